@@ -18,7 +18,7 @@ const PATIENCE_MS = 60_000
 /** Shorter timeouts than a real network needs, so that the example runs quickly. */
 const QUICK = {
   swim: { probeIntervalMs: 300, pingTimeoutMs: 150, suspicionMult: 3, gossipIntervalMs: 50 },
-  timings: { tickMs: 200, rebirthDelayMs: 200 },
+  timings: { tickMs: 200, rejoinDelayMs: 200 },
 }
 
 const startMs = performance.now()

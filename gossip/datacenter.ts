@@ -13,7 +13,7 @@ export interface HasRoles {
 /** The name in the first `dc-` role; `default` without one. */
 export function memberDc(member: HasRoles): string {
   if (member.roles.length === 0) return DEFAULT_DC
-  const role = member.roles.find((one) => one.startsWith(DC_ROLE_PREFIX))
+  const role = member.roles.find((name) => name.startsWith(DC_ROLE_PREFIX))
   return role === undefined ? DEFAULT_DC : role.slice(DC_ROLE_PREFIX.length)
 }
 

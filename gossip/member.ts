@@ -34,13 +34,13 @@ export const ROLE_BYTES_MAX = 64
 export const META_BYTES_MAX = 512
 
 /** Identifies one generation of a member. */
-export interface Life {
+export interface GenerationId {
   readonly id: string
   readonly birth: number
 }
 
 /** Negative if `a` is the older of two records with the same id. */
-export function compareLife(
+export function compareRecordVersions(
   a: { readonly birth: number; readonly incarnation: number },
   b: { readonly birth: number; readonly incarnation: number },
 ): number {

@@ -20,7 +20,7 @@ export interface SplitBrainEvent {
 }
 
 /** The previous generation ended, and this process continues as a new generation of the same node. */
-export interface RebornEvent {
+export interface NewGenerationEvent {
   readonly type: 'self_reborn'
   readonly record: MemberRecord
 }
@@ -39,7 +39,7 @@ export interface IdConflictEvent {
 }
 
 /** The encryption key has reached its safe usage limit and should be rotated. */
-export interface KeyWornEvent {
+export interface KeyExhaustedEvent {
   readonly type: 'key_worn'
   readonly keyId: string
 }
@@ -54,8 +54,8 @@ export type GossipEvent =
   | AgreementEvent
   | UdpPathEvent
   | SplitBrainEvent
-  | RebornEvent
+  | NewGenerationEvent
   | MeshChangedEvent
   | IdConflictEvent
-  | KeyWornEvent
+  | KeyExhaustedEvent
   | LeftEvent

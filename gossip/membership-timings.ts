@@ -7,40 +7,40 @@ export interface MembershipTimings {
    * Shorter tick used while members are joining, leaving or unconverged, so that a probe result is used before the next
    * probe.
    */
-  readonly hastyTickMs: number
+  readonly fastTickMs: number
   /**
    * How long to listen for an existing mesh before bootstrapping, when all seeds are present and none is in a mesh.
    * Longer than the heartbeat interval, so that non-seed members are detected too.
    */
-  readonly seedsHeardMs: number
+  readonly seedsSeenMs: number
   /** How long a node with no other seeds listens for beacons from an existing mesh before bootstrapping. */
-  readonly loneMs: number
-  /** Interval between beacons to missing nodes. At most half of `loneMs`. */
+  readonly soloBootstrapMs: number
+  /** Interval between beacons to missing nodes. At most half of `soloBootstrapMs`. */
   readonly callMs: number
   /** Time to wait for an existing mesh and for missing seeds. */
   readonly seedTimeoutMs: number
   /** Interval at which a node without a mesh queries known nodes for theirs. */
-  readonly seekingMs: number
+  readonly discoveryMs: number
   /** Timeout for a graceful leave, after which the node sends its leave message without waiting to be removed. */
   readonly leaveTimeoutMs: number
   /** Delay before a downed or removed node starts a new generation. */
-  readonly rebirthDelayMs: number
+  readonly rejoinDelayMs: number
   /** How long a majority of removed nodes searches for its mesh before bootstrapping it again. */
-  readonly refoundAfterMs: number
+  readonly rebootstrapAfterMs: number
   /** How long a mesh may be silent, or without any up member, before nodes stop waiting to join it. */
-  readonly desertedMsMax: number
+  readonly abandonedMsMax: number
 }
 
 export const MEMBERSHIP_TIMINGS: MembershipTimings = {
   tickMs: 1000,
-  hastyTickMs: 500,
-  seedsHeardMs: 1100,
-  loneMs: 205,
+  fastTickMs: 500,
+  seedsSeenMs: 1100,
+  soloBootstrapMs: 205,
   callMs: 100,
   seedTimeoutMs: 3000,
-  seekingMs: 200,
+  discoveryMs: 200,
   leaveTimeoutMs: 10_000,
-  rebirthDelayMs: 1000,
-  refoundAfterMs: 10_000,
-  desertedMsMax: 20_000,
+  rejoinDelayMs: 1000,
+  rebootstrapAfterMs: 10_000,
+  abandonedMsMax: 20_000,
 }

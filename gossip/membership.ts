@@ -7,35 +7,35 @@
  */
 import { EMPTY_STATE, latestBirthOf, limitRemovals, removalTimeMs } from './agreement/merge.ts'
 import type { MeshState } from './agreement/mesh-state.ts'
-import { AGREEMENT_ROWS } from './agreement/messages.ts'
+import { AGREEMENT_MESSAGE_SPECS } from './agreement/messages.ts'
 import type { AgreementSnapshot } from './agreement/snapshot.ts'
-import { CALL, CALL_ROWS, Calls } from './calls.ts'
+import { BEACON, BEACON_MESSAGE_SPECS, Beacons } from './calls.ts'
 import { EventBus } from './events.ts'
 import {
   BEAT,
-  BEAT_ROWS,
+  HEARTBEAT_MESSAGE_SPECS,
   type Beat,
   HeartbeatMonitor,
   type MonitorPeer,
 } from './heartbeats/heartbeat-monitor.ts'
 import { MONITOR_DEFAULTS, type MonitorConfig } from './heartbeats/heartbeat-stages.ts'
-import { Life, type LifeSettings } from './life.ts'
+import { Generation, type GenerationSettings } from './life.ts'
 import type { MemberRecord } from './member.ts'
 import type { GossipEvent } from './membership-events.ts'
 import { MEMBERSHIP_TIMINGS, type MembershipTimings } from './membership-timings.ts'
-import { type MeshIdentity, NO_MESH_ID, newMeshId, OwnMesh } from './mesh-identity.ts'
+import { type MeshIdentity, NO_MESH_ID, newMeshId, LocalMesh } from './mesh-identity.ts'
 import type { Message, Sender } from './messages.ts'
 import type { Address, GossipPorts } from './ports.ts'
 import { nextRoundMs } from './rounds.ts'
-import { type Awaited, Seeking } from './seeking.ts'
+import { type Awaited, Discovery } from './seeking.ts'
 import { explain } from './split-brain/explain.ts'
 import { PEKKO_DEFAULTS, type SplitBrainSettings } from './split-brain/settings.ts'
 import { viewOf } from './split-brain/view.ts'
 import { LAN_CONFIG, type SwimConfig } from './swim/config.ts'
 import type { SelfUpdate } from './swim/local-member.ts'
 import type { MemberView } from './swim/members.ts'
-import { SWIM_ROWS } from './swim/messages.ts'
-import { type MessageSink, USER, USER_ROWS, userFrameOf, userMessageOf } from './user-messages.ts'
+import { SWIM_MESSAGE_SPECS } from './swim/messages.ts'
+import { type MessageSink, USER, USER_MESSAGE_SPECS, userFrameOf, userMessageOf } from './user-messages.ts'
 import { Codec } from './wire/codec.ts'
 import { Keyring } from './wire/keyring.ts'
 import { WireMessenger } from './wire/messenger.ts'
@@ -44,9 +44,9 @@ export interface MembershipOptions {
   /** The name of the mesh: packets of other meshes are ignored. */
   readonly cluster: string
   readonly swim?: Partial<SwimConfig>
-  readonly agreement?: LifeSettings['agreement']
+  readonly agreement?: GenerationSettings['agreement']
   readonly splitBrain?: SplitBrainSettings
-  readonly lease?: LifeSettings['lease']
+  readonly lease?: GenerationSettings['lease']
   /** Direct heartbeats in addition to probes, sent to all peers or to `sampleCount` peers at a time. Default: none. */
   readonly heartbeats?: Partial<MonitorConfig>
   /** See MonitorPorts.onMissed. */
@@ -74,18 +74,18 @@ export interface MembershipOptions {
   /** The addresses of other members without seeds (calls.ts). Default: none. */
   readonly seedless?: () => readonly Address[]
   /** Whether to rejoin as a new generation after being downed or removed. Default: true. */
-  readonly isReborn?: boolean
+  readonly isRejoining?: boolean
   readonly onListenerError?: (error: unknown) => void
 }
 
 /** Eviction delay for nodes that died before being admitted. Members are evicted when the mesh agrees on their removal. */
-const STRANGERS_FORGOTTEN_AFTER_MS = 3_600_000
+const NON_MEMBER_EVICTION_MS = 3_600_000
 
 /**
  * Minimum interval between heartbeat replies to unknown nodes. Two mutually unknown nodes would otherwise reply
  * forever.
  */
-const STRANGE_BEATS_GAP_MS = 100
+const UNKNOWN_PEER_REPLY_GAP_MS = 100
 
 /** How long to send beacons after `meet`, and after a member's link closes (long enough for SWIM to suspect it). */
 const [MEET_MS, LINK_DOWN_MS] = [60_000, 5000]
@@ -108,7 +108,7 @@ export interface MembershipSnapshot extends AgreementSnapshot {
   readonly awarenessScore: number
 }
 
-const ALL_ROWS = [...SWIM_ROWS, ...AGREEMENT_ROWS, ...USER_ROWS, ...BEAT_ROWS, ...CALL_ROWS]
+const MESSAGE_SPECS = [...SWIM_MESSAGE_SPECS, ...AGREEMENT_MESSAGE_SPECS, ...USER_MESSAGE_SPECS, ...HEARTBEAT_MESSAGE_SPECS, ...BEACON_MESSAGE_SPECS]
 
 export class Membership {
   readonly events: EventBus<GossipEvent>
@@ -124,21 +124,21 @@ export class Membership {
     messagesUnknown: 0,
     ofOtherMeshes: 0,
   }
-  /** If false, this node bootstraps a mesh only through `refound`. */
+  /** If false, this node bootstraps a mesh only through `rebootstrap`. */
   mayFound = true
   readonly #ports: GossipPorts
-  #settings: LifeSettings
+  #settings: GenerationSettings
   readonly #options: MembershipOptions
-  readonly #mesh: OwnMesh
-  readonly #calls: Calls
+  readonly #mesh: LocalMesh
+  readonly #beacons: Beacons
   /** The last mesh state of the previous generation. */
-  #former = EMPTY_STATE
-  #life: Life
+  #formerState = EMPTY_STATE
+  #generation: Generation
   #phase: 'new' | 'running' | 'leaving' | 'stopped'
-  readonly #seeking: Seeking
+  readonly #discovery: Discovery
   /** Members or seeds have changed since the last tick. */
-  #hasNews = true
-  #strangeBeatMs = Number.NEGATIVE_INFINITY
+  #hasChanges = true
+  #unknownPeerReplyMs = Number.NEGATIVE_INFINITY
 
   constructor(
     self: NewMember,
@@ -147,43 +147,43 @@ export class Membership {
     timings: Partial<MembershipTimings> = {},
   ) {
     this.#options = options
-    this.#mesh = new OwnMesh(options.holdsData ?? (() => false))
+    this.#mesh = new LocalMesh(options.holdsData ?? (() => false))
     this.#ports = ports
     this.timings = { ...MEMBERSHIP_TIMINGS, ...timings }
     this.events = new EventBus(options)
-    this.keyring = new Keyring({ onKeyWorn: (keyId) => this.events.emit({ type: 'key_worn', keyId }) })
+    this.keyring = new Keyring({ onKeyExhausted: (keyId) => this.events.emit({ type: 'key_worn', keyId }) })
     for (const key of options.keys ?? []) {
-      const answer = this.keyring.install(key)
-      if (!answer.isDone) throw new Error(answer.why)
+      const result = this.keyring.install(key)
+      if (!result.isDone) throw new Error(result.why)
     }
     this.messenger = new WireMessenger(
       { selfId: self.id, label: options.cluster },
-      new Codec(ALL_ROWS),
+      new Codec(MESSAGE_SPECS),
       ports,
       this.keyring,
       {
         receive: (sender, message, identity) => this.#receive(sender, message, identity),
         identity: () => this.identity,
-        takeBroadcasts: (bytesLeft) => this.#life.swim.takeBroadcasts(bytesLeft),
+        takeBroadcasts: (bytesLeft) => this.#generation.swim.takeBroadcasts(bytesLeft),
         isKnownAddress: (address) =>
-          this.#life.isKnownAddress(address) ||
-          this.#seeking.seeds.includes(address) ||
-          this.#calls.isCalled(address),
+          this.#generation.isKnownAddress(address) ||
+          this.#discovery.seeds.includes(address) ||
+          this.#beacons.isBeaconTarget(address),
         receiverAt: (address) => options.receiverAt?.(address),
       },
     )
     this.#settings = {
-      swim: { ...LAN_CONFIG, evictAfterMs: STRANGERS_FORGOTTEN_AFTER_MS, ...options.swim },
+      swim: { ...LAN_CONFIG, evictAfterMs: NON_MEMBER_EVICTION_MS, ...options.swim },
       agreement: options.agreement ?? {},
       splitBrain: options.splitBrain ?? PEKKO_DEFAULTS,
       lease: options.lease,
     }
     this.#phase = 'new'
-    this.#seeking = this.#makeSeeking()
-    this.#calls = this.#makeCalls()
+    this.#discovery = this.#makeDiscovery()
+    this.#beacons = this.#makeBeacons()
     const { id, address, roles = [], meta = new Uint8Array(0) } = self
     const birth = Math.floor(ports.wallMs())
-    this.#life = this.#newLife({
+    this.#generation = this.#newGeneration({
       id,
       birth,
       incarnation: 0,
@@ -196,7 +196,7 @@ export class Membership {
 
   /** Applies immediately and to later generations. Like the constructor, throws on invalid timings. */
   configure(times: Required<Pick<MembershipOptions, 'swim' | 'heartbeats' | 'splitBrain'>>): void {
-    const { resolver, swim } = this.#life
+    const { resolver, swim } = this.#generation
     const problem = swim.configure(times.swim)[0] ?? this.heartbeats?.configure(times.heartbeats)
     if (problem !== undefined) throw new Error(problem)
     resolver.configure(times.splitBrain)
@@ -204,11 +204,11 @@ export class Membership {
   }
 
   get self(): MemberRecord {
-    return this.#life.swim.self
+    return this.#generation.swim.self
   }
 
-  get life(): Life {
-    return this.#life
+  get generation(): Generation {
+    return this.#generation
   }
 
   get isRunning(): boolean {
@@ -221,17 +221,17 @@ export class Membership {
 
   /** If false, this node would bootstrap a new mesh on restart unless a member's beacon reached it in time. */
   get hasSeeds(): boolean {
-    return this.#seeking.expectedCount > 1 || this.#seeking.othersThan(this.self.address).length > 0
+    return this.#discovery.expectedCount > 1 || this.#discovery.seedsExcept(this.self.address).length > 0
   }
 
   /** What this node is waiting for. Meaningful only while it is not a member. */
   get awaited(): Awaited {
-    return this.#seeking.awaited(this.#life)
+    return this.#discovery.awaited(this.#generation)
   }
 
   /** Seed addresses at which no node is known to be alive. */
   get silentSeeds(): Address[] {
-    return this.#seeking.silentSeeds(this.#life)
+    return this.#discovery.silentSeeds(this.#generation)
   }
 
   /**
@@ -241,28 +241,28 @@ export class Membership {
   get areSeedsMissed(): boolean {
     const count = this.silentSeeds.length
     if (count === 0 || !this.isRunning) return false
-    return !this.#life.agreement.isMember || 2 * count >= this.#seeking.seeds.length
+    return !this.#generation.agreement.isMember || 2 * count >= this.#discovery.seeds.length
   }
 
   /** Contacts the seeds, then joins or bootstraps a mesh (seeking.ts). */
   start(seeds: readonly Address[] = [], remembered?: Remembered): void {
     if (this.#phase !== 'new') return
     this.#phase = 'running'
-    this.#seeking.seeds = seeds
+    this.#discovery.seeds = seeds
     this.#begin(remembered)
     this.heartbeats?.start()
-    this.#awaitTick()
+    this.#scheduleTick()
   }
 
   /** Immediately bootstraps a mesh from all nodes known to be alive. The caller must know that no mesh exists. */
   found(): void {
-    const { agreement } = this.#life
-    if (agreement.state.members.size > 0 || this.#life.isOver || !this.mayFound) return
-    const { founding } = this.#seeking
-    if (founding.isRefounding)
+    const { agreement } = this.#generation
+    if (agreement.state.members.size > 0 || this.#generation.isOver || !this.mayFound) return
+    const { bootstrap: founding } = this.#discovery
+    if (founding.isRebootstrap)
       return void agreement.form(
-        this.#former.settings,
-        founding.removalsAfter(this.#former, removalTimeMs(this.#ports)),
+        this.#formerState.settings,
+        founding.removalsAfter(this.#formerState, removalTimeMs(this.#ports)),
       )
     const formerMeshId = this.#mesh.meshId
     this.#mesh.enter(newMeshId(this.#ports.wallMs(), this.#ports.random()), this.#ports.monotonicMs())
@@ -283,21 +283,21 @@ export class Membership {
     if (this.#phase !== 'new') throw new Error('restore must be called before start')
     const nowMs = this.#ports.monotonicMs()
     this.#mesh.enter(meshId, nowMs)
-    this.#mesh.onHeard({ meshId, stage: isWritten ? 'written' : 'member' }, nowMs)
+    this.#mesh.onPeerSeen({ meshId, stage: isWritten ? 'written' : 'member' }, nowMs)
     this.#mesh.isMember = true
-    this.#former = { ...EMPTY_STATE, ...former }
+    this.#formerState = { ...EMPTY_STATE, ...former }
     this.mayFound = false
     // The wall clock may have moved backward.
-    if (this.self.birth <= birth) this.#life = this.#newLife({ ...this.self, birth: birth + 1 })
+    if (this.self.birth <= birth) this.#generation = this.#newGeneration({ ...this.self, birth: birth + 1 })
   }
 
   /** Bootstraps the restored mesh again. The caller must know that it is not running anywhere. */
-  refound(
+  rebootstrap(
     { removals, settings }: Pick<MeshState, 'removals' | 'settings'>,
     oldestIds: readonly string[],
   ): void {
-    if (this.#life.isOver) return
-    this.#life.agreement.form(settings, limitRemovals(removals), oldestIds)
+    if (this.#generation.isOver) return
+    this.#generation.agreement.form(settings, limitRemovals(removals), oldestIds)
   }
 
   /**
@@ -305,13 +305,13 @@ export class Membership {
    * other.
    */
   meet(address: Address): void {
-    this.#calls.add(address, MEET_MS)
+    this.#beacons.add(address, MEET_MS)
   }
 
   /** Records an operator's declaration that a node will not return. Returns false if the node is unknown. */
   forget(id: string): boolean {
-    const wasAwaited = this.#seeking.founding.forget(id)
-    return this.#life.agreement.forget(id) || wasAwaited
+    const wasAwaited = this.#discovery.bootstrap.forget(id)
+    return this.#generation.agreement.forget(id) || wasAwaited
   }
 
   /** Permanently abandons the mesh without notifying it, and joins the next mesh discovered. */
@@ -319,7 +319,7 @@ export class Membership {
     if (this.#phase !== 'running') return
     const formerMeshId = this.#mesh.meshId
     this.#mesh.dissolve(this.#ports.monotonicMs())
-    this.#startOver(formerMeshId, this.#life.addresses)
+    this.#startOver(formerMeshId, this.#generation.addresses)
   }
 
   isOtherMesh(identity: MeshIdentity): boolean {
@@ -330,18 +330,18 @@ export class Membership {
    * Handles the mesh identity advertised by a peer, switching to that mesh if appropriate. Returns false if the two
    * nodes remain in different meshes.
    */
-  onMeshHeard(address: Address, identity: MeshIdentity): boolean {
+  onMeshDiscovered(address: Address, identity: MeshIdentity): boolean {
     const own = this.#mesh
     const { meshId } = identity
     if (meshId === NO_MESH_ID) return true
     const nowMs = this.#ports.monotonicMs()
     const formerMeshId = own.meshId
     if (own.isOther(identity)) {
-      const { isBusy, isReborn = true } = this.#options
-      if (this.#phase !== 'running' || !isReborn || isBusy?.() || !own.prefers(identity, nowMs)) return false
+      const { isBusy, isRejoining = true } = this.#options
+      if (this.#phase !== 'running' || !isRejoining || isBusy?.() || !own.prefers(identity, nowMs)) return false
     }
     if (meshId !== formerMeshId) own.enter(meshId, nowMs)
-    own.onHeard(identity, nowMs)
+    own.onPeerSeen(identity, nowMs)
     if (formerMeshId === NO_MESH_ID) this.events.emit({ type: 'mesh_changed', meshId, formerMeshId })
     else if (meshId !== formerMeshId) this.#startOver(formerMeshId, [address])
     return true
@@ -349,30 +349,30 @@ export class Membership {
 
   /** Replaces the seed addresses. */
   useSeeds(addresses: readonly Address[]): void {
-    this.#seeking.seeds = addresses
-    this.#hasNews = true
-    if (this.#phase === 'running') this.#life.swim.join(addresses)
+    this.#discovery.seeds = addresses
+    this.#hasChanges = true
+    if (this.#phase === 'running') this.#generation.swim.join(addresses)
   }
 
   /**
    * Leaves gracefully: the node goes through leaving, exiting and removed, then sends a leave message. `self_left` is
    * the last event. With `defersRemoval`, it stays exiting (reachable but non-voting) until `go` is called.
    */
-  leave(lingers = false): void {
+  leave(defersRemoval = false): void {
     if (this.#phase !== 'running') return
     this.#phase = 'leaving'
-    const { agreement, swim } = this.#life
+    const { agreement, swim } = this.#generation
     // Between generations there are no peers to notify and no timers running.
-    if (this.#life.isOver) this.#onLeft()
-    else if (swim.aliveCount <= 1 || !agreement.leave(lingers)) swim.leave()
-    else if (!lingers) this.go()
+    if (this.#generation.isOver) this.#onLeft()
+    else if (swim.aliveCount <= 1 || !agreement.leave(defersRemoval)) swim.leave()
+    else if (!defersRemoval) this.go()
   }
 
   go(): void {
     if (this.#phase !== 'leaving') return
-    this.#life.agreement.go()
+    this.#generation.agreement.go()
     this.#ports.after(this.timings.leaveTimeoutMs, () => {
-      if (this.#phase === 'leaving' && !this.#life.isOver) this.#life.swim.leave()
+      if (this.#phase === 'leaving' && !this.#generation.isOver) this.#generation.swim.leave()
     })
   }
 
@@ -380,17 +380,17 @@ export class Membership {
   stop(): void {
     if (this.#phase === 'stopped') return
     this.#phase = 'stopped'
-    this.#life.end()
+    this.#generation.end()
     this.heartbeats?.stop()
   }
 
   updateSelf(update: SelfUpdate): boolean {
-    return this.#life.swim.updateSelf(update)
+    return this.#generation.swim.updateSelf(update)
   }
 
   /** Sends a user message to a member; false if the member is unknown or the message is invalid or too large. */
   send(toId: string, path: string, manifest: string, payload: Uint8Array, senderPath = ''): boolean {
-    const member = this.#life.swim.get(toId)
+    const member = this.#generation.swim.get(toId)
     const message = userFrameOf(path, manifest, payload, senderPath)
     if (member === undefined || message === undefined || !this.isRunning) {
       this.counters.userRefused++
@@ -410,7 +410,7 @@ export class Membership {
   }
 
   onStreamFailed(to: Address): void {
-    if (this.isRunning) this.#life.swim.onStreamFailed(to)
+    if (this.isRunning) this.#generation.swim.onStreamFailed(to)
   }
 
   /** Called before the first datagram of an event loop turn. */
@@ -420,31 +420,31 @@ export class Membership {
 
   /** Reports event loop lag, so that a local stall such as a GC pause does not make this node declare peers dead. */
   onLoopLag(lagMs: number): void {
-    this.#life.swim.onLoopLag(lagMs)
+    this.#generation.swim.onLoopLag(lagMs)
   }
 
   /** Reports that the application knows a member is alive even though it cannot currently reply. */
-  onSignOfLife(id: string): void {
-    const member = this.#life.swim.get(id)
+  onPeerActivity(id: string): void {
+    const member = this.#generation.swim.get(id)
     if (!this.isRunning || member === undefined) return
-    this.#life.swim.onSignOfLife(id)
+    this.#generation.swim.onPeerActivity(id)
     this.heartbeats?.onHeartbeat(this.#options.cluster, id, member.record.address)
   }
 
   /** Reports that the application's link to a member was refused or reset. Triggers an immediate probe. */
   onLinkDown(id: string): void {
-    const { swim } = this.#life
+    const { swim } = this.#generation
     swim.onLinkDown(id)
     const member = swim.get(id)
-    if (member !== undefined) this.#calls.add(member.record.address, LINK_DOWN_MS)
+    if (member !== undefined) this.#beacons.add(member.record.address, LINK_DOWN_MS)
   }
 
   members(): IterableIterator<MemberView> {
-    return this.#life.swim.members()
+    return this.#generation.swim.members()
   }
 
   snapshot(): MembershipSnapshot {
-    const { swim, agreement } = this.#life
+    const { swim, agreement } = this.#generation
     const liveness = Array.from(swim.members(), ({ record, liveness }) => ({
       id: record.id,
       address: record.address,
@@ -455,86 +455,86 @@ export class Membership {
 
   /** Returns a human-readable explanation of what the split-brain resolver would decide now. */
   explain(): string {
-    const { agreement, resolver, swim } = this.#life
+    const { agreement, resolver, swim } = this.#generation
     const { splitBrain } = this.#settings
     const view = viewOf(agreement.state, swim.self.id, splitBrain.compat)
     return explain(view, splitBrain, this.#ports.monotonicMs(), resolver.deadlines())
   }
 
   #receive(sender: Sender, message: Message, identity: MeshIdentity): void {
-    const isOurs = this.onMeshHeard(sender.address, identity)
-    if (message[0] === CALL) this.#onCall(sender, message[1] === true, isOurs)
+    const isOurs = this.onMeshDiscovered(sender.address, identity)
+    if (message[0] === BEACON) this.#onBeacon(sender, message[1] === true, isOurs)
     else if (!isOurs) this.counters.ofOtherMeshes++
     else if (message[0] === BEAT) this.#onBeat(sender, message as unknown as Beat)
     else if (message[0] === USER) {
       this.counters.userReceived++
       this.#options.sink?.receive(userMessageOf(sender.id, message))
-    } else this.#life.onMessage(sender, message)
+    } else this.#generation.onMessage(sender, message)
   }
 
   /**
    * The beacon's sender initiates the member list sync, because a newly started node does not open streams to unknown
    * peers.
    */
-  #onCall(sender: Sender, isReply: boolean, isOurs: boolean): void {
+  #onBeacon(sender: Sender, isReply: boolean, isOurs: boolean): void {
     if (!isReply) {
-      if (sender.isStream) this.messenger.sendReliably(sender.address, [CALL, true])
-      else this.messenger.sendPacked(sender.address, [[CALL, true]])
+      if (sender.isStream) this.messenger.sendReliably(sender.address, [BEACON, true])
+      else this.messenger.sendPacked(sender.address, [[BEACON, true]])
     } else if (isOurs) {
-      const { agreement, swim } = this.#life
-      const isRoutine = !this.hasSeeds && agreement.isMember && !this.#calls.isCalled(sender.address)
+      const { agreement, swim } = this.#generation
+      const isRoutine = !this.hasSeeds && agreement.isMember && !this.#beacons.isBeaconTarget(sender.address)
       if (isRoutine && swim.get(sender.id)?.liveness === 'alive') return
-      this.#calls.onReply(sender.address)
+      this.#beacons.onReply(sender.address)
       swim.compareWith(sender.address)
     }
   }
 
   #onTick(): void {
     if (!this.isRunning) return
-    this.#life.onTick()
-    if (!this.#life.isRecovered || this.#hasNews) this.#calls.look()
-    this.#hasNews = false
+    this.#generation.onTick()
+    if (!this.#generation.isRecovered || this.#hasChanges) this.#beacons.schedule()
+    this.#hasChanges = false
     if (this.#phase === 'running') {
-      if (this.#seeking.isMeshOver(this.#life)) this.#onEnded(this.#life)
-      else this.#seeking.foundIfDue(this.#life)
+      if (this.#discovery.isMeshDead(this.#generation)) this.#onEnded(this.#generation)
+      else this.#discovery.bootstrapIfDue(this.#generation)
     }
-    this.#awaitTick()
+    this.#scheduleTick()
   }
 
-  #awaitTick(): void {
+  #scheduleTick(): void {
     const nowMs = this.#ports.monotonicMs()
-    const { hastyTickMs, tickMs } = this.timings
-    const dueMs = nextRoundMs(nowMs, this.#life.isRecovered ? tickMs : hastyTickMs)
+    const { fastTickMs, tickMs } = this.timings
+    const dueMs = nextRoundMs(nowMs, this.#generation.isRecovered ? tickMs : fastTickMs)
     this.#ports.after(dueMs - nowMs, () => this.#onTick())
   }
 
-  #newLife(record: MemberRecord): Life {
-    const life: Life = new Life(record, this.#settings, this.#ports, this.messenger, {
+  #newGeneration(record: MemberRecord): Generation {
+    const generation: Generation = new Generation(record, this.#settings, this.#ports, this.messenger, {
       emit: (event) => this.#emit(event),
-      isOver: (state) => this.#seeking.founding.hasEnded(state),
-      formerState: () => this.#former,
-      onNothingHeld: (id) => this.#seeking.founding.onIdle(id, this.#ports.monotonicMs()),
-      onEnded: () => this.#onEnded(life),
+      isOver: (state) => this.#discovery.bootstrap.hasEnded(state),
+      formerState: () => this.#formerState,
+      onPeerEmpty: (id) => this.#discovery.bootstrap.onIdle(id, this.#ports.monotonicMs()),
+      onEnded: () => this.#onEnded(generation),
     })
-    return life
+    return generation
   }
 
   #emit(event: GossipEvent): void {
     if (event.type === 'peer_joined') this.heartbeats?.registerPeer(event.id, event.record!.address)
     else if (event.type === 'peer_evicted') this.heartbeats?.removePeer(event.id)
-    else if (event.type === 'member_up' && this.#life.agreement.status === 'up') this.#mesh.isMember = true
-    else if (event.type === 'peer_suspect' || event.type === 'peer_left') this.#calls.look()
+    else if (event.type === 'member_up' && this.#generation.agreement.status === 'up') this.#mesh.isMember = true
+    else if (event.type === 'peer_suspect' || event.type === 'peer_left') this.#beacons.schedule()
     else if (event.type === 'udp_blocked' || event.type === 'udp_restored')
-      this.#calls.areStreamsNeeded = event.type === 'udp_blocked'
-    this.#hasNews = true
+      this.#beacons.areStreamsNeeded = event.type === 'udp_blocked'
+    this.#hasChanges = true
     this.events.emit(event)
   }
 
   #begin(remembered?: Remembered, known: readonly Address[] = []): void {
-    const { swim, agreement } = this.#life
-    const others = [...this.#seeking.othersThan(this.self.address), ...known]
+    const { swim, agreement } = this.#generation
+    const others = [...this.#discovery.seedsExcept(this.self.address), ...known]
     swim.start()
-    this.#seeking.begin(this.#life)
+    this.#discovery.begin(this.#generation)
     if (remembered?.state !== undefined && agreement.resume(remembered.state)) {
       this.#mesh.enter(REMEMBERED_MESH_ID, this.#ports.monotonicMs())
       this.#mesh.isMember = true
@@ -548,71 +548,71 @@ export class Membership {
     this.events.emit({ type: 'self_left' })
   }
 
-  #onEnded(life: Life): void {
-    if (life !== this.#life || life.isOver) return
+  #onEnded(generation: Generation): void {
+    if (generation !== this.#generation || generation.isOver) return
     if (this.#phase === 'leaving') {
       // Removed as requested, so send the leave message. This method is called again once it has been sent.
-      return life.swim.hasLeft ? this.#onLeft() : life.swim.leave()
+      return generation.swim.hasLeft ? this.#onLeft() : generation.swim.leave()
     }
     // A node that was never up has no data, and must not re-bootstrap the mesh without the nodes that do.
-    if (this.#mesh.isMember) this.#seeking.founding.onGivenUp(life.agreement.state)
-    this.#former = life.agreement.state
-    const known = life.addresses
-    life.end()
-    if (this.#options.isReborn === false) return this.stop()
-    this.#ports.after(this.timings.rebirthDelayMs, () => this.#beReborn(life, known))
+    if (this.#mesh.isMember) this.#discovery.bootstrap.onSelfRemoved(generation.agreement.state)
+    this.#formerState = generation.agreement.state
+    const known = generation.addresses
+    generation.end()
+    if (this.#options.isRejoining === false) return this.stop()
+    this.#ports.after(this.timings.rejoinDelayMs, () => this.#startNextGeneration(generation, known))
   }
 
   /** Starts a new generation with no prior state after switching meshes. */
   #startOver(formerMeshId: number, known: readonly Address[]): void {
-    this.#life.end()
-    this.#seeking.founding.forgetMesh()
-    this.#former = EMPTY_STATE
-    this.#beReborn(this.#life, known, { type: 'mesh_changed', meshId: this.#mesh.meshId, formerMeshId })
+    this.#generation.end()
+    this.#discovery.bootstrap.forgetMesh()
+    this.#formerState = EMPTY_STATE
+    this.#startNextGeneration(this.#generation, known, { type: 'mesh_changed', meshId: this.#mesh.meshId, formerMeshId })
   }
 
-  #beReborn(former: Life, known: readonly Address[], cause?: GossipEvent): void {
-    if (this.#phase !== 'running' || this.#life !== former) return
+  #startNextGeneration(former: Generation, known: readonly Address[], cause?: GossipEvent): void {
+    if (this.#phase !== 'running' || this.#generation !== former) return
     const last = former.swim.self
     // The wall clock may have moved backward since an earlier generation that peers still remember.
     const latest = Math.max(last.birth, latestBirthOf(former.agreement.state, last.id))
     const birth = Math.max(Math.floor(this.#ports.wallMs()), latest + 1)
     const record: MemberRecord = { ...last, birth, incarnation: 0 }
     this.counters.rebirths++
-    this.#life = this.#newLife(record)
+    this.#generation = this.#newGeneration(record)
     if (cause !== undefined) this.events.emit(cause)
     this.events.emit({ type: 'self_reborn', record })
     this.#begin(undefined, known)
   }
 
-  #makeSeeking(): Seeking {
+  #makeDiscovery(): Discovery {
     const { expectedCount = 1, placeOf = (address) => address } = this.#options
-    const seeking = new Seeking(
+    const discovery = new Discovery(
       {
         monotonicMs: () => this.#ports.monotonicMs(),
         after: (delayMs, run) => this.#ports.after(delayMs, run),
         placeOf,
-        memberHeardMs: () => this.#mesh.heardMs,
+        memberSeenMs: () => this.#mesh.lastSeenMs,
         found: () => this.found(),
       },
       this.timings,
     )
-    seeking.expectedCount = expectedCount
-    seeking.needsAllSeeds = this.#options.needsAllSeeds === true
-    return seeking
+    discovery.expectedCount = expectedCount
+    discovery.needsAllSeeds = this.#options.needsAllSeeds === true
+    return discovery
   }
 
-  #makeCalls(): Calls {
+  #makeBeacons(): Beacons {
     // A seed may be an alternate address of a connected member.
     const isLinked = (seed: Address): boolean => this.#options.receiverAt?.(seed) !== undefined
-    return new Calls(
+    return new Beacons(
       {
         monotonicMs: () => this.#ports.monotonicMs(),
         wallMs: () => removalTimeMs(this.#ports),
         after: (delayMs, run) => this.#ports.after(delayMs, run),
         random: () => this.#ports.random(),
         messenger: this.messenger,
-        life: () => (this.#phase === 'running' ? this.#life : undefined),
+        generation: () => (this.#phase === 'running' ? this.#generation : undefined),
         silentSeeds: () => this.silentSeeds.filter((seed) => !isLinked(seed)),
         seedless: () => this.#options.seedless?.() ?? [],
       },
@@ -634,7 +634,7 @@ export class Membership {
         const { birth, incarnation } = this.self
         for (const peer of to) this.messenger.send(peer.endpoint, [BEAT, birth, incarnation])
       },
-      memberOf: (id: string) => this.#life.swim.get(id)?.record ?? this.self,
+      memberOf: (id: string) => this.#generation.swim.get(id)?.record ?? this.self,
       onMissed: (id: string) => options.onHeartbeatMissed?.(id),
     }
     const monitor = new HeartbeatMonitor(
@@ -644,7 +644,7 @@ export class Membership {
     )
     // Missed heartbeats only trigger a probe, so that SWIM can probe indirectly before suspecting the peer.
     monitor.events.subscribe((event) => {
-      if (event.type === 'peer_suspect') this.#life.swim.onLinkDown(event.id)
+      if (event.type === 'peer_suspect') this.#generation.swim.onLinkDown(event.id)
     })
     return monitor
   }
@@ -654,20 +654,20 @@ export class Membership {
    * not open streams to unknown peers, but a heartbeat reply causes no amplification. From it the sender learns of the
    * new generation and starts a sync.
    */
-  #onStrangeBeat(sender: Sender): void {
-    this.#life.swim.onKnownHere(sender)
+  #onUnknownPeerBeat(sender: Sender): void {
+    this.#generation.swim.onUnknownSender(sender)
     const nowMs = this.#ports.monotonicMs()
-    if (nowMs - this.#strangeBeatMs < STRANGE_BEATS_GAP_MS) return
-    this.#strangeBeatMs = nowMs
+    if (nowMs - this.#unknownPeerReplyMs < UNKNOWN_PEER_REPLY_GAP_MS) return
+    this.#unknownPeerReplyMs = nowMs
     this.messenger.send(sender.address, [BEAT, this.self.birth, this.self.incarnation])
   }
 
   #onBeat(sender: Sender, [, birth, incarnation]: Beat): void {
     const { heartbeats } = this
-    const member = this.#life.swim.get(sender.id)
+    const member = this.#generation.swim.get(sender.id)
     if (heartbeats === undefined) return
-    if (member === undefined) this.#onStrangeBeat(sender)
-    else this.#life.swim.onBeat(sender, birth, incarnation)
+    if (member === undefined) this.#onUnknownPeerBeat(sender)
+    else this.#generation.swim.onBeat(sender, birth, incarnation)
     heartbeats.onHeartbeat(this.#options.cluster, sender.id, member?.record.address ?? sender.address)
   }
 }

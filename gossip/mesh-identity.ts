@@ -47,12 +47,12 @@ export function meshIdText(meshId: number): string {
   return meshId.toString(16).padStart(14, '0')
 }
 
-export class OwnMesh {
+export class LocalMesh {
   meshId = NO_MESH_ID
   /** True if any generation of this process has been up in the mesh. */
   isMember = false
   /** When a member was last seen. */
-  heardMs = Number.NEGATIVE_INFINITY
+  lastSeenMs = Number.NEGATIVE_INFINITY
   #enteredMs = 0
   #isWritten = false
   /** The mesh that an operator has dissolved: some of its members may not know that yet. */
@@ -75,7 +75,7 @@ export class OwnMesh {
     this.isMember = false
     this.#isWritten = false
     this.#enteredMs = nowMs
-    this.heardMs = nowMs
+    this.lastSeenMs = nowMs
   }
 
   dissolve(nowMs: number): void {
@@ -90,15 +90,15 @@ export class OwnMesh {
   }
 
   /** Records a packet from a node of this mesh. */
-  onHeard({ stage }: MeshIdentity, nowMs: number): void {
-    if (stage !== 'joining') this.heardMs = nowMs
+  onPeerSeen({ stage }: MeshIdentity, nowMs: number): void {
+    if (stage !== 'joining') this.lastSeenMs = nowMs
     if (stage === 'written') this.#isWritten = true
   }
 
   /** True if this node should switch to the other mesh. */
   prefers({ meshId, stage }: MeshIdentity, nowMs: number): boolean {
     if (stage === 'joining' || meshId === this.#dissolvedId) return false
-    if (!this.isMember && nowMs - this.heardMs > SILENCE_MS) return true
+    if (!this.isMember && nowMs - this.lastSeenMs > SILENCE_MS) return true
     const isOlder = meshId < this.meshId
     if (this.identity.stage !== 'written' && !this.#isWritten) return stage === 'written' || isOlder
     // Both meshes send beacons to a restarted node, and the younger mesh may admit it first.

@@ -12,7 +12,7 @@ export type Message = readonly [kind: number, ...fields: unknown[]]
 
 export type FieldCheck = (value: unknown) => boolean
 
-export interface MessageRow {
+export interface MessageSpec {
   /** Unique across protocols: SWIM uses 1-19, agreement 20-39, and other messages 40-59. */
   readonly kind: number
   readonly name: string
@@ -85,18 +85,18 @@ export interface Messenger {
 }
 
 /** A peer's address and the transport used to reach it. */
-export interface Way {
+export interface Route {
   readonly address: string
   readonly isStream: boolean
 }
 
 /** `id` is the sender claimed in the packet. `address` is the packet's actual source. */
-export interface Sender extends Way {
+export interface Sender extends Route {
   readonly id: string
 }
 
 /** Replies over the same transport as the request, because datagrams may be blocked. */
-export function answer(messenger: Messenger, way: Way, message: Message): void {
-  if (way.isStream) messenger.sendReliably(way.address, message)
-  else messenger.send(way.address, message)
+export function sendVia(messenger: Messenger, route: Route, message: Message): void {
+  if (route.isStream) messenger.sendReliably(route.address, message)
+  else messenger.send(route.address, message)
 }

@@ -7,18 +7,18 @@
  */
 import { expireRemovals, limitRemovals, type Removals, removalOf } from './agreement/merge.ts'
 import type { MeshState, StateMember } from './agreement/mesh-state.ts'
-import type { Life } from './life.ts'
+import type { Generation } from './life.ts'
 import { compareAddresses } from './member.ts'
 import type { MembershipTimings } from './membership-timings.ts'
 import type { Address, Timing } from './ports.ts'
 import type { MemberView } from './swim/members.ts'
 import { isGone } from './swim/precedence.ts'
 
-export interface SeekingPorts extends Pick<Timing, 'monotonicMs' | 'after'> {
+export interface DiscoveryPorts extends Pick<Timing, 'monotonicMs' | 'after'> {
   /** Maps an address to a canonical name, so that several addresses of one machine compare equal. */
   placeOf(address: Address): string
   /** When a member of a mesh that this node would join was last seen. */
-  memberHeardMs(): number
+  memberSeenMs(): number
   found(): void
 }
 
@@ -33,20 +33,20 @@ export interface Awaited {
   readonly needsAllSeeds: boolean
 }
 
-export class Seeking {
-  readonly founding: Founding
+export class Discovery {
+  readonly bootstrap: BootstrapPolicy
   /** Minimum number of nodes needed to bootstrap a mesh. */
   expectedCount = 1
   /** Bootstrap only when every seed is present. */
   needsAllSeeds = false
-  readonly #ports: SeekingPorts
+  readonly #ports: DiscoveryPorts
   readonly #timings: MembershipTimings
   #seeds: readonly Address[] = []
 
-  constructor(ports: SeekingPorts, timings: MembershipTimings) {
+  constructor(ports: DiscoveryPorts, timings: MembershipTimings) {
     this.#ports = ports
     this.#timings = timings
-    this.founding = new Founding(timings)
+    this.bootstrap = new BootstrapPolicy(timings)
   }
 
   get seeds(): readonly Address[] {
@@ -58,95 +58,95 @@ export class Seeking {
   }
 
   /** All seeds except this node itself. */
-  othersThan(self: Address): Address[] {
-    const place = this.#ports.placeOf(self)
-    return this.#seeds.filter((seed) => this.#ports.placeOf(seed) !== place)
+  seedsExcept(self: Address): Address[] {
+    const position = this.#ports.placeOf(self)
+    return this.#seeds.filter((seed) => this.#ports.placeOf(seed) !== position)
   }
 
-  silentSeeds({ swim }: Life): Address[] {
+  silentSeeds({ swim }: Generation): Address[] {
     const present = new Set<string>()
     for (const view of swim.members())
-      if (isThere(view)) present.add(this.#ports.placeOf(view.record.address))
+      if (isPresent(view)) present.add(this.#ports.placeOf(view.record.address))
     return this.#seeds.filter((seed) => !present.has(this.#ports.placeOf(seed)))
   }
 
   /** Runs until this generation has a mesh state or ends. */
-  begin(life: Life): void {
-    this.founding.onLife(this.#ports.monotonicMs())
-    const seek = (): void => {
-      if (life.isOver || life.agreement.state.members.size > 0) return
-      const { id } = life.swim.self
-      const others = [...life.swim.members()].filter((one) => isThere(one) && one.record.id !== id)
-      for (const { record } of others.slice(0, IDLE_MAX)) life.agreement.pull(record.address)
-      this.foundIfDue(life)
-      this.#ports.after(this.#timings.seekingMs, seek)
+  begin(generation: Generation): void {
+    this.bootstrap.onNewGeneration(this.#ports.monotonicMs())
+    const poll = (): void => {
+      if (generation.isOver || generation.agreement.state.members.size > 0) return
+      const { id } = generation.swim.self
+      const others = [...generation.swim.members()].filter((member) => isPresent(member) && member.record.id !== id)
+      for (const { record } of others.slice(0, QUERIED_PEERS_MAX)) generation.agreement.pull(record.address)
+      this.bootstrapIfDue(generation)
+      this.#ports.after(this.#timings.discoveryMs, poll)
     }
-    this.#ports.after(this.#timings.seekingMs, seek)
+    this.#ports.after(this.#timings.discoveryMs, poll)
     // Clients are waiting, so bootstrap as early as allowed. Add 1 ms because timers have millisecond resolution.
-    for (const dueMs of [this.#timings.loneMs, this.#timings.seedsHeardMs])
-      this.#ports.after(dueMs + 1, () => life.isOver || this.foundIfDue(life))
+    for (const dueMs of [this.#timings.soloBootstrapMs, this.#timings.seedsSeenMs])
+      this.#ports.after(dueMs + 1, () => generation.isOver || this.bootstrapIfDue(generation))
   }
 
-  foundIfDue(life: Life): void {
-    const { agreement } = life
+  bootstrapIfDue(generation: Generation): void {
+    const { agreement } = generation
     if (agreement.state.members.size > 0) return
-    if (this.founding.isDue(this.#ports.monotonicMs(), this.#sightOf(life))) this.#ports.found()
+    if (this.bootstrap.isDue(this.#ports.monotonicMs(), this.#viewOf(generation))) this.#ports.found()
   }
 
-  awaited(life: Life): Awaited {
-    const { agreement, swim } = life
+  awaited(generation: Generation): Awaited {
+    const { agreement, swim } = generation
     const { members } = agreement.state
     const known =
       members.size > 0
         ? [...members.values()].filter(({ status }) => status === 'up')
-        : this.founding.founders
-    const isAway = ({ id }: { id: string }): boolean => isGone(swim.get(id)?.liveness ?? 'dead')
-    if (known.length > 0) return { members: known.filter(isAway), seeds: [], count: 0, needsAllSeeds: false }
+        : this.bootstrap.formerMembers
+    const isMissing = ({ id }: { id: string }): boolean => isGone(swim.get(id)?.liveness ?? 'dead')
+    if (known.length > 0) return { members: known.filter(isMissing), seeds: [], count: 0, needsAllSeeds: false }
     return {
       members: [],
-      seeds: this.silentSeeds(life),
+      seeds: this.silentSeeds(generation),
       count: Math.max(0, this.expectedCount - swim.aliveCount),
       needsAllSeeds: this.needsAllSeeds,
     }
   }
 
   /** True if this generation is waiting to join a mesh that no longer has any up members. */
-  isMeshOver(life: Life): boolean {
-    const { agreement, swim } = life
-    const lifeOf = ({ birth, id }: StateMember): Lived => {
+  isMeshDead(generation: Generation): boolean {
+    const { agreement, swim } = generation
+    const generationStatusOf = ({ birth, id }: StateMember): GenerationStatus => {
       const view = swim.get(id)
       if (view !== undefined && view.record.birth > birth) return 'over'
-      return view !== undefined && view.record.birth === birth && isThere(view) ? 'seen' : 'unseen'
+      return view !== undefined && view.record.birth === birth && isPresent(view) ? 'seen' : 'unseen'
     }
-    return this.founding.isOver(this.#ports.monotonicMs(), agreement.state, lifeOf)
+    return this.bootstrap.isOver(this.#ports.monotonicMs(), agreement.state, generationStatusOf)
   }
 
-  #sightOf({ swim }: Life): Sight {
+  #viewOf({ swim }: Generation): DiscoveryView {
     const { address, id } = swim.self
     const seeds = this.#seeds.length === 0 ? [address] : this.#seeds
-    const places = new Set(seeds.map((seed) => this.#ports.placeOf(seed)))
-    const alive = [...swim.members()].filter(isThere).map(({ record }) => record)
-    const present = alive.filter((record) => places.has(this.#ports.placeOf(record.address)))
+    const canonicalSeeds = new Set(seeds.map((seed) => this.#ports.placeOf(seed)))
+    const alive = [...swim.members()].filter(isPresent).map(({ record }) => record)
+    const present = alive.filter((record) => canonicalSeeds.has(this.#ports.placeOf(record.address)))
     present.sort((a, b) => compareAddresses(a.address, b.address))
     return {
       selfId: id,
       isFirstSeed: this.#ports.placeOf(seeds[0]!) === this.#ports.placeOf(address),
       aliveIds: alive.map((record) => record.id),
       seedIds: present.map((record) => record.id),
-      seedsCount: places.size,
+      seedsCount: canonicalSeeds.size,
       expectedCount: this.expectedCount,
       needsAllSeeds: this.needsAllSeeds,
-      memberHeardMs: this.#ports.memberHeardMs(),
+      memberSeenMs: this.#ports.memberSeenMs(),
     }
   }
 }
 
-function isThere({ liveness }: MemberView): boolean {
+function isPresent({ liveness }: MemberView): boolean {
   return !isGone(liveness)
 }
 
 /** The live nodes known to a node without a mesh, including itself. */
-export interface Sight {
+export interface DiscoveryView {
   readonly selfId: string
   readonly isFirstSeed: boolean
   readonly aliveIds: readonly string[]
@@ -156,19 +156,19 @@ export interface Sight {
   readonly seedsCount: number
   readonly expectedCount: number
   readonly needsAllSeeds: boolean
-  readonly memberHeardMs: number
+  readonly memberSeenMs: number
 }
 
 /** Maximum number of nodes to query. If none of them has a mesh, the others are assumed to have none either. */
-const IDLE_MAX = 64
+const QUERIED_PEERS_MAX = 64
 
 /** Enough query rounds to discover a mesh bootstrapped by the node whose turn came before. */
-const SEEKS_PER_TURN = 3
+const POLLS_PER_TURN = 3
 
 const NEVER = Number.NEGATIVE_INFINITY
 
 /** What is known about a member's generation. `over` means that a later generation has been seen. */
-type Lived = 'seen' | 'unseen' | 'over'
+type GenerationStatus = 'seen' | 'unseen' | 'over'
 
 /**
  * Decides whether a node without a mesh may bootstrap one, and whether the mesh it is waiting to join is dead.
@@ -192,16 +192,16 @@ type Lived = 'seen' | 'unseen' | 'over'
  * A mesh with no up members cannot admit any node. Nodes waiting to join it reject its state permanently: they time out
  * at different moments and would otherwise gossip it back to each other forever.
  */
-export class Founding {
+export class BootstrapPolicy {
   readonly #timings: MembershipTimings
   /** The members that were ever up in the mesh that removed this node. */
-  #founders: Map<string, StateMember> | undefined
+  #formerMembers: Map<string, StateMember> | undefined
   /** The former members that were still up when this node was removed. */
   #survivors = new Set<string>()
   #waitingSinceMs = 0
   /** The last time there were too few nodes for an initial bootstrap. */
   #tooFewMs = NEVER
-  #desertedSinceMs = 0
+  #abandonedSinceMs = 0
   /** When each peer last reported that it has no mesh. */
   readonly #idleMs = new Map<string, number>()
   /** The members of the last mesh that ended. */
@@ -212,12 +212,12 @@ export class Founding {
   }
 
   /** True if bootstrapping would re-create the mesh that removed this node. */
-  get isRefounding(): boolean {
-    return this.#founders !== undefined
+  get isRebootstrap(): boolean {
+    return this.#formerMembers !== undefined
   }
 
-  get founders(): StateMember[] {
-    return [...(this.#founders?.values() ?? [])]
+  get formerMembers(): StateMember[] {
+    return [...(this.#formerMembers?.values() ?? [])]
   }
 
   /**
@@ -227,51 +227,51 @@ export class Founding {
    */
   removalsAfter(former: MeshState, removedWallMs: number): Removals {
     const removals = new Map(expireRemovals(former.removals, removedWallMs))
-    for (const founder of this.founders) removals.set(founder.id, removalOf(founder, removedWallMs))
+    for (const member of this.formerMembers) removals.set(member.id, removalOf(member, removedWallMs))
     return limitRemovals(removals)
   }
 
   /** Stops waiting for a node that will not return. Returns false if it was not a former member. */
   forget(id: string): boolean {
     this.#survivors.delete(id)
-    return this.#founders?.delete(id) === true
+    return this.#formerMembers?.delete(id) === true
   }
 
   forgetMesh(): void {
-    this.#founders = undefined
+    this.#formerMembers = undefined
     this.#ended = new Map()
   }
 
-  onLife(nowMs: number): void {
+  onNewGeneration(nowMs: number): void {
     this.#idleMs.clear()
     this.#waitingSinceMs = nowMs
-    this.#desertedSinceMs = nowMs
+    this.#abandonedSinceMs = nowMs
   }
 
   /** Records that a peer has no mesh either. */
   onIdle(id: string, nowMs: number): void {
     this.#idleMs.delete(id)
     this.#idleMs.set(id, nowMs)
-    if (this.#idleMs.size > IDLE_MAX) this.#idleMs.delete(this.#idleMs.keys().next().value!)
+    if (this.#idleMs.size > QUERIED_PEERS_MAX) this.#idleMs.delete(this.#idleMs.keys().next().value!)
   }
 
-  onGivenUp({ members }: MeshState): void {
+  onSelfRemoved({ members }: MeshState): void {
     const all = [...members.values()]
-    this.#founders = new Map(all.filter(({ upNumber }) => upNumber > 0).map((member) => [member.id, member]))
+    this.#formerMembers = new Map(all.filter(({ upNumber }) => upNumber > 0).map((member) => [member.id, member]))
     this.#survivors = new Set(all.filter(({ status }) => status === 'up').map(({ id }) => id))
   }
 
-  /** True if, for `desertedMsMax`, no member has been up (reachable or not) and no reachable member has been leaving. */
-  isOver(nowMs: number, { members }: MeshState, lifeOf: (member: StateMember) => Lived): boolean {
-    let isDeserted = members.size > 0
+  /** True if, for `abandonedMsMax`, no member has been up (reachable or not) and no reachable member has been leaving. */
+  isOver(nowMs: number, { members }: MeshState, generationStatusOf: (member: StateMember) => GenerationStatus): boolean {
+    let isAbandoned = members.size > 0
     for (const member of members.values()) {
       const { status } = member
       const isLeaving = status === 'leaving' || status === 'exiting'
-      const life = lifeOf(member)
-      if ((status === 'up' && life !== 'over') || (isLeaving && life === 'seen')) isDeserted = false
+      const generation = generationStatusOf(member)
+      if ((status === 'up' && generation !== 'over') || (isLeaving && generation === 'seen')) isAbandoned = false
     }
-    if (!isDeserted) this.#desertedSinceMs = nowMs
-    const isOver = nowMs - this.#desertedSinceMs >= this.#timings.desertedMsMax
+    if (!isAbandoned) this.#abandonedSinceMs = nowMs
+    const isOver = nowMs - this.#abandonedSinceMs >= this.#timings.abandonedMsMax
     if (isOver) this.#ended = members
     return isOver
   }
@@ -285,48 +285,48 @@ export class Founding {
     })
   }
 
-  isDue(nowMs: number, sight: Sight): boolean {
-    const founders = this.#founders
-    if (founders === undefined) return this.#isFirstDue(nowMs, sight)
-    const { aliveIds, isFirstSeed, selfId } = sight
-    const { refoundAfterMs, seedsHeardMs, seekingMs } = this.#timings
-    const areEnough = isMajority(aliveIds, founders) && isMajority(aliveIds, this.#survivors)
+  isDue(nowMs: number, view: DiscoveryView): boolean {
+    const formerMembers = this.#formerMembers
+    if (formerMembers === undefined) return this.#isInitialBootstrapDue(nowMs, view)
+    const { aliveIds, isFirstSeed, selfId } = view
+    const { rebootstrapAfterMs, seedsSeenMs, discoveryMs } = this.#timings
+    const areEnough = isMajority(aliveIds, formerMembers) && isMajority(aliveIds, this.#survivors)
     if (!areEnough) this.#waitingSinceMs = nowMs
     const aheadCount = aliveIds.filter((id) => id < selfId).length
     const waitedMs = nowMs - this.#waitingSinceMs
     // If all former members are present and report no mesh, there is no mesh to wait for.
-    const areAll = this.#areIdle(nowMs, sight) && this.founders.every(({ id }) => aliveIds.includes(id))
-    if (areAll && waitedMs >= seedsHeardMs + SEEKS_PER_TURN * seekingMs * aheadCount) return true
-    return waitedMs >= refoundAfterMs * (isFirstSeed ? 1 : 2 + aheadCount)
+    const areAllIdle = this.#areIdle(nowMs, view) && this.formerMembers.every(({ id }) => aliveIds.includes(id))
+    if (areAllIdle && waitedMs >= seedsSeenMs + POLLS_PER_TURN * discoveryMs * aheadCount) return true
+    return waitedMs >= rebootstrapAfterMs * (isFirstSeed ? 1 : 2 + aheadCount)
   }
 
-  #areIdle(nowMs: number, { aliveIds, selfId }: Sight): boolean {
+  #areIdle(nowMs: number, { aliveIds, selfId }: DiscoveryView): boolean {
     // On a busy machine replies take longer, so an older reply counts too.
     const sinceMs = nowMs - this.#timings.seedTimeoutMs
     const idleCount = aliveIds.filter(
       (id) => id !== selfId && (this.#idleMs.get(id) ?? NEVER) >= sinceMs,
     ).length
-    return idleCount >= Math.min(aliveIds.length - 1, IDLE_MAX)
+    return idleCount >= Math.min(aliveIds.length - 1, QUERIED_PEERS_MAX)
   }
 
   /** True if this node should perform the initial bootstrap now. */
-  #isFirstDue(nowMs: number, sight: Sight): boolean {
-    const { aliveIds, expectedCount, memberHeardMs, seedIds, seedsCount, selfId } = sight
-    const { desertedMsMax, loneMs, seedsHeardMs, seedTimeoutMs, seekingMs } = this.#timings
-    const place = seedIds.indexOf(selfId)
-    const seedsNeeded = sight.needsAllSeeds ? seedsCount : (seedsCount >> 1) + 1
+  #isInitialBootstrapDue(nowMs: number, view: DiscoveryView): boolean {
+    const { aliveIds, expectedCount, memberSeenMs, seedIds, seedsCount, selfId } = view
+    const { abandonedMsMax, soloBootstrapMs, seedsSeenMs, seedTimeoutMs, discoveryMs } = this.#timings
+    const position = seedIds.indexOf(selfId)
+    const seedsNeeded = view.needsAllSeeds ? seedsCount : (seedsCount >> 1) + 1
     const areEnough = seedIds.length >= seedsNeeded && aliveIds.length >= expectedCount
-    if (place < 0 || !areEnough) this.#tooFewMs = nowMs
-    if (place < 0 || !areEnough || nowMs - memberHeardMs < desertedMsMax) return false
+    if (position < 0 || !areEnough) this.#tooFewMs = nowMs
+    if (position < 0 || !areEnough || nowMs - memberSeenMs < abandonedMsMax) return false
     const waitedMs = nowMs - this.#waitingSinceMs
-    if (seedsCount === 1) return waitedMs >= loneMs
-    if (!this.#areIdle(nowMs, sight)) return false
-    if (place === 0 && seedIds.length === seedsCount) return waitedMs >= seedsHeardMs
+    if (seedsCount === 1) return waitedMs >= soloBootstrapMs
+    if (!this.#areIdle(nowMs, view)) return false
+    if (position === 0 && seedIds.length === seedsCount) return waitedMs >= seedsSeenMs
     // Give earlier seeds their turn first, with enough time to discover a mesh they bootstrap. If the nodes waited a
     // long time for each other, all those turns have already expired, so also stagger by short turns from the moment
     // enough nodes are present.
     return (
-      waitedMs >= seedTimeoutMs * (1 + place) && nowMs - this.#tooFewMs >= SEEKS_PER_TURN * seekingMs * place
+      waitedMs >= seedTimeoutMs * (1 + position) && nowMs - this.#tooFewMs >= POLLS_PER_TURN * discoveryMs * position
     )
   }
 }

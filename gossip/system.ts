@@ -48,7 +48,7 @@ export async function startMembership(options: SystemOptions): Promise<RunningMe
   const { udp, tcp, address } = adapters
   const timers = new Set<NodeJS.Timeout>()
   const ports: GossipPorts = {
-    ...timingBy(timers),
+    ...trackedTiming(timers),
     random: () => Math.random(),
     randomBytes: (count) => randomBytes(count),
     sendDatagram: (to, bytes) => udp.sendDatagram(to, bytes),
@@ -71,7 +71,7 @@ export async function startMembership(options: SystemOptions): Promise<RunningMe
 }
 
 /** Keeps all timers so that `close` can clear them: a closed membership must not keep the process alive. */
-function timingBy(timers: Set<NodeJS.Timeout>): Timing {
+function trackedTiming(timers: Set<NodeJS.Timeout>): Timing {
   return {
     monotonicMs,
     wallMs: () => Date.now(),
@@ -115,7 +115,7 @@ async function openAdapters(options: SystemOptions): Promise<Adapters> {
         listeningAddress: () => adapters.address,
         onStream: (from, bytes) => adapters.owner?.onStream(from, bytes),
         onFailed: (to) => adapters.owner?.onStreamFailed(to),
-        isKnownAddress: (address) => adapters.owner?.life.isKnownAddress(address) ?? false,
+        isKnownAddress: (address) => adapters.owner?.generation.isKnownAddress(address) ?? false,
         onError,
       })
       return Object.assign(adapters, { udp, tcp })

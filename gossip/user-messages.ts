@@ -5,7 +5,7 @@
  * by stream, so it arrives intact and in order or not at all. Delivery is not acknowledged, so applications that need
  * that must send their own replies.
  */
-import { isBytes, isName, type Message, type MessageRow } from './messages.ts'
+import { isBytes, isName, type Message, type MessageSpec } from './messages.ts'
 
 export const USER = 40
 
@@ -24,7 +24,7 @@ export type UserFrame = readonly [
   senderPath: string,
 ]
 
-export const USER_ROWS: readonly MessageRow[] = [
+export const USER_MESSAGE_SPECS: readonly MessageSpec[] = [
   { kind: USER, name: 'user', fields: [isPath, isPathOrNone, isBytes(PAYLOAD_BYTES_MAX), isPathOrNone] },
 ]
 
@@ -50,8 +50,8 @@ export function userFrameOf(
   senderPath: string,
 ): UserFrame | undefined {
   const message: UserFrame = [USER, path, manifest, payload, senderPath]
-  const isSound = USER_ROWS[0]!.fields.every((check, at) => check(message[at + 1]))
-  return isSound ? message : undefined
+  const isValid = USER_MESSAGE_SPECS[0]!.fields.every((check, at) => check(message[at + 1]))
+  return isValid ? message : undefined
 }
 
 export function userMessageOf(fromId: string, message: Message): UserMessage {

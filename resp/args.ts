@@ -10,7 +10,7 @@ import { Buffer } from 'node:buffer'
 // V8 stores typed arrays of up to 64 bytes on its heap, so retaining many requests uses no off-heap memory.
 const offsetsMin = 16
 const offsetsKeptMax = 4096
-const nothing: Buffer = Buffer.alloc(0)
+const EMPTY_BUFFER: Buffer = Buffer.alloc(0)
 
 export class Args {
   bytes: Buffer
@@ -22,7 +22,7 @@ export class Args {
   requestEnd: number
 
   constructor() {
-    this.bytes = nothing
+    this.bytes = EMPTY_BUFFER
     this.count = 0
     this.starts = new Int32Array(offsetsMin)
     this.ends = new Int32Array(offsetsMin)
@@ -38,17 +38,17 @@ export class Args {
   /** Like `from`, for lists too long to spread into a call. */
   static fromList(parts: readonly (string | Buffer | number)[]): Args {
     const args = new Args()
-    const pieces: Buffer[] = [Buffer.from(`*${parts.length}\r\n`, 'latin1')]
-    let at = pieces[0]!.length
+    const chunks: Buffer[] = [Buffer.from(`*${parts.length}\r\n`, 'latin1')]
+    let at = chunks[0]!.length
     for (const part of parts) {
       const body = typeof part === 'object' ? part : Buffer.from(String(part), 'latin1')
       const header = Buffer.from(`$${body.length}\r\n`, 'latin1')
-      pieces.push(header, body, lineEnd)
+      chunks.push(header, body, lineEnd)
       at += header.length
       args.push(at, at + body.length)
       at += body.length + 2
     }
-    args.bytes = Buffer.concat(pieces)
+    args.bytes = Buffer.concat(chunks)
     args.requestEnd = at
     return args
   }
@@ -58,15 +58,15 @@ export class Args {
   }
 
   /** Compares argument i with `keyword`, ignoring case. `keyword` must be uppercase. */
-  is(i: number, word: string): boolean {
+  is(i: number, keyword: string): boolean {
     const start = this.starts[i]!
     const length = this.ends[i]! - start
-    if (length !== word.length) return false
+    if (length !== keyword.length) return false
     const bytes = this.bytes
     for (let k = 0; k < length; k++) {
       let byte = bytes[start + k]!
       if (byte >= 97 && byte <= 122) byte -= 32
-      if (byte !== word.charCodeAt(k)) return false
+      if (byte !== keyword.charCodeAt(k)) return false
     }
     return true
   }
@@ -75,9 +75,9 @@ export class Args {
     const from = this.starts[i]!
     const length = this.ends[i]! - from
     if (length !== end - start) return false
-    const mine = this.bytes
+    const source = this.bytes
     for (let k = 0; k < length; k++) {
-      if (mine[from + k] !== bytes[start + k]) return false
+      if (source[from + k] !== bytes[start + k]) return false
     }
     return true
   }
@@ -91,9 +91,9 @@ export class Args {
   copy(i: number): Buffer {
     const start = this.starts[i]!
     const length = this.ends[i]! - start
-    const own = Buffer.allocUnsafeSlow(length)
-    this.bytes.copy(own, 0, start, start + length)
-    return own
+    const result = Buffer.allocUnsafeSlow(length)
+    this.bytes.copy(result, 0, start, start + length)
+    return result
   }
 
   push(start: number, end: number): void {
@@ -106,7 +106,7 @@ export class Args {
 
   /** Releases the buffer, and the offset arrays if an unusually long request grew them. */
   clear(): void {
-    this.bytes = nothing
+    this.bytes = EMPTY_BUFFER
     this.count = 0
     if (this.starts.length > offsetsKeptMax) {
       this.starts = new Int32Array(offsetsMin)

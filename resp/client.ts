@@ -58,7 +58,7 @@ export interface CallOptions {
 }
 
 /** The requests of one call. */
-interface Waiting {
+interface PendingCall {
   readonly resolve: (replies: Reply[]) => void
   readonly reject: (error: Error) => void
   readonly count: number
@@ -104,18 +104,18 @@ export class Client {
   readonly #socket: Duplex
   readonly #parser: RedisParser
   readonly #deadlineMs: number
-  #waiting: Waiting[]
+  #pending: PendingCall[]
   #first: number
   #inFlightCount = 0
-  #lost: Error | undefined
+  #closeError: Error | undefined
   #timer: NodeJS.Timeout | undefined
 
   constructor(socket: Duplex, deadlineMs: number) {
     this.#socket = socket
     this.#deadlineMs = deadlineMs
-    this.#waiting = []
+    this.#pending = []
     this.#first = 0
-    this.#lost = undefined
+    this.#closeError = undefined
     this.#timer = undefined
     this.#parser = new RedisParser({
       returnReply: (reply) => this.#settle(reply),
@@ -138,11 +138,11 @@ export class Client {
     const { deadlineMs = this.#deadlineMs } = options
     const dueMs = deadlineMs > 0 ? Date.now() + deadlineMs : Infinity
     return new Promise((resolve, reject) => {
-      if (this.#lost !== undefined) return reject(this.#lost)
+      if (this.#closeError !== undefined) return reject(this.#closeError)
       if (this.#inFlightCount >= inFlightMax) return reject(new Error('too many requests in flight'))
       if (requests.length === 0) return resolve([])
       this.#inFlightCount += requests.length
-      this.#waiting.push({ resolve, reject, count: requests.length, replies: [], dueMs })
+      this.#pending.push({ resolve, reject, count: requests.length, replies: [], dueMs })
       if (deadlineMs > 0) this.#timer ??= setInterval(() => this.#onTick(), deadlineTickMs)
       this.#socket.write('bytes' in requests ? requests.bytes : encodeRequests(requests))
     })
@@ -150,21 +150,21 @@ export class Client {
 
   /** Sends nothing more, waits for pending replies, then closes the connection. */
   async close(): Promise<void> {
-    if (this.#lost !== undefined) return
-    const owed = this.#waiting[this.#waiting.length - 1]
-    if (owed !== undefined) await this.pipeline([['PING']]).catch(() => undefined)
+    if (this.#closeError !== undefined) return
+    const lastPending = this.#pending[this.#pending.length - 1]
+    if (lastPending !== undefined) await this.pipeline([['PING']]).catch(() => undefined)
     this.destroy(new Error('the connection was closed by its owner'))
   }
 
   destroy(reason: Error): void {
-    if (this.#lost !== undefined) return
-    this.#lost = reason
+    if (this.#closeError !== undefined) return
+    this.#closeError = reason
     clearInterval(this.#timer)
     this.#socket.destroy()
-    const waiting = this.#waiting.slice(this.#first)
-    this.#waiting = []
+    const pending = this.#pending.slice(this.#first)
+    this.#pending = []
     this.#first = 0
-    for (const entry of waiting) entry.reject(reason)
+    for (const entry of pending) entry.reject(reason)
   }
 
   #onData(chunk: Buffer): void {
@@ -176,17 +176,17 @@ export class Client {
   }
 
   #settle(reply: unknown): void {
-    const entry = this.#waiting[this.#first]
+    const entry = this.#pending[this.#first]
     if (entry === undefined || entry.replies.push(toReply(reply)) < entry.count) return
     this.#inFlightCount -= entry.count
     this.#first++
-    if (this.#first === this.#waiting.length) {
-      this.#waiting = []
+    if (this.#first === this.#pending.length) {
+      this.#pending = []
       this.#first = 0
       clearInterval(this.#timer)
       this.#timer = undefined
-    } else if (this.#first >= 4096 && this.#first * 2 > this.#waiting.length) {
-      this.#waiting = this.#waiting.slice(this.#first)
+    } else if (this.#first >= 4096 && this.#first * 2 > this.#pending.length) {
+      this.#pending = this.#pending.slice(this.#first)
       this.#first = 0
     }
     entry.resolve(entry.replies)
@@ -195,8 +195,8 @@ export class Client {
   /** Rejects timed-out calls but keeps them queued, so that late replies still match the right requests. */
   #onTick(): void {
     const nowMs = Date.now()
-    for (let i = this.#first; i < this.#waiting.length; i++) {
-      const entry = this.#waiting[i]!
+    for (let i = this.#first; i < this.#pending.length; i++) {
+      const entry = this.#pending[i]!
       if (entry.dueMs <= nowMs) entry.reject(new Error('no reply within the deadline'))
     }
   }
@@ -214,50 +214,50 @@ function toReply(reply: unknown): Reply {
 export function encodeRequests(requests: readonly Request[]): Buffer {
   let size = 0
   for (const request of requests) {
-    size += headBytesMax
-    for (const word of request) size += headBytesMax + bytesMaxOf(word)
+    size += headerBytesMax
+    for (const arg of request) size += headerBytesMax + bytesMaxOf(arg)
   }
   const bytes = Buffer.allocUnsafe(size)
   if (size > Buffer.poolSize) withView(bytes)
   let at = 0
   for (const request of requests) {
-    at = writeHead(bytes, at, 42, request.length)
-    for (const word of request) {
-      if (typeof word !== 'object') at = writeText(bytes, at, String(word))
-      else at = ArrayBuffer.isView(word) ? writeBytes(bytes, at, word) : writeRange(bytes, at, word)
+    at = writeHeader(bytes, at, 42, request.length)
+    for (const arg of request) {
+      if (typeof arg !== 'object') at = writeText(bytes, at, String(arg))
+      else at = ArrayBuffer.isView(arg) ? writeBytes(bytes, at, arg) : writeRange(bytes, at, arg)
     }
   }
   return bytes.subarray(0, at)
 }
 
 /** Includes the CRLF after the argument. */
-const headBytesMax = 16
+const headerBytesMax = 16
 /** Up to this length, a loop is faster than a native call. */
 const loopBytesMax = 24
 
-function bytesMaxOf(word: Argument | ByteRange): number {
-  if (typeof word !== 'object') return typeof word === 'number' ? 32 : 3 * word.length
-  return ArrayBuffer.isView(word) ? word.length : word.end - word.start
+function bytesMaxOf(arg: Argument | ByteRange): number {
+  if (typeof arg !== 'object') return typeof arg === 'number' ? 32 : 3 * arg.length
+  return ArrayBuffer.isView(arg) ? arg.length : arg.end - arg.start
 }
 
-function writeRange(bytes: Buffer, start: number, word: ByteRange): number {
-  const length = word.end - word.start
-  const at = writeHead(bytes, start, 36, length)
-  copyBytes(word.bytes, word.start, word.end, bytes, at)
+function writeRange(bytes: Buffer, start: number, arg: ByteRange): number {
+  const length = arg.end - arg.start
+  const at = writeHeader(bytes, start, 36, length)
+  copyBytes(arg.bytes, arg.start, arg.end, bytes, at)
   return endLine(bytes, at + length)
 }
 
-function writeBytes(bytes: Buffer, start: number, word: Buffer): number {
-  const { length } = word
-  const at = writeHead(bytes, start, 36, length)
-  if (length > loopBytesMax) bytes.set(word, at)
-  else for (let i = 0; i < length; i++) bytes[at + i] = word[i]!
+function writeBytes(bytes: Buffer, start: number, arg: Buffer): number {
+  const { length } = arg
+  const at = writeHeader(bytes, start, 36, length)
+  if (length > loopBytesMax) bytes.set(arg, at)
+  else for (let i = 0; i < length; i++) bytes[at + i] = arg[i]!
   return endLine(bytes, at + length)
 }
 
 /** Command names, options and numbers are short ASCII strings, so they are written without a temporary buffer. */
 function writeText(bytes: Buffer, start: number, text: string): number {
-  const at = writeHead(bytes, start, 36, text.length)
+  const at = writeHeader(bytes, start, 36, text.length)
   for (let i = 0; i < text.length; i++) {
     const code = text.charCodeAt(i)
     if (code > 127 || i === loopBytesMax) return writeBytes(bytes, start, Buffer.from(text))
@@ -266,7 +266,7 @@ function writeText(bytes: Buffer, start: number, text: string): number {
   return endLine(bytes, at + text.length)
 }
 
-function writeHead(bytes: Buffer, at: number, mark: number, count: number): number {
+function writeHeader(bytes: Buffer, at: number, mark: number, count: number): number {
   bytes[at] = mark
   const end = at + 1 + decimalWidth(count)
   writeDecimal(bytes, end, count)

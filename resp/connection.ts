@@ -10,7 +10,7 @@ import type { Args } from './args.ts'
 import {
   type ConnectionLimits,
   type ConnectionStats,
-  countedEnds,
+  counterByCloseReason,
   type OutputLimits,
   unlimitedOutput,
 } from './limits.ts'
@@ -27,7 +27,7 @@ const PENDING = 8
 const CLOSING = 16
 const HELD = 32
 /** The clock is checked once per this many requests. */
-const REQUESTS_PER_GLANCE = 16
+const REQUESTS_PER_CLOCK_CHECK = 16
 
 // Ports
 //
@@ -35,7 +35,7 @@ const REQUESTS_PER_GLANCE = 16
 // back synchronously: results arrive later as events.
 
 /** The remote and local 'address:port'. Resolved lazily, because that takes system calls. */
-export interface Ends {
+export interface Endpoints {
   readonly remote: string
   readonly local: string
   readonly isTls?: boolean | undefined
@@ -44,7 +44,7 @@ export interface Ends {
 }
 
 /** The socket operations that a connection uses. */
-export interface Outlet extends Ends {
+export interface Sink extends Endpoints {
   /** Sends the first `length` bytes. Returns the number of bytes still queued for the kernel. */
   write(bytes: Buffer, length: number): number
   pauseReading(): void
@@ -55,7 +55,7 @@ export interface Outlet extends Ends {
 }
 
 /** Processes the requests of a connection. */
-export interface Conversation {
+export interface ConnectionHandler {
   readonly isAuthenticated: boolean
   /** Called before each batch of requests. They all use `nowMs` as the current time. */
   onTurnStart?(nowMs: number): void
@@ -63,7 +63,7 @@ export interface Conversation {
   /** Called once per turn. Return true to receive `onLookahead` calls. */
   wantsScan?(): boolean
   /** A prefetch hint: `scan` contains the keys of the upcoming requests. */
-  onAhead?(scan: RequestScan): void
+  onLookahead?(scan: RequestScan): void
   onRequest(args: Args): void
   /** Called when queued output has been written to the kernel. */
   onDrain?(): void
@@ -71,9 +71,9 @@ export interface Conversation {
 }
 
 /** What the turn queue needs from a connection. */
-export interface TurnTaker {
+export interface Schedulable {
   isDirty: boolean
-  isKeeping: boolean
+  isCorked: boolean
   readonly isRunning: boolean
   readonly pending: { readonly openCount: number; readonly hasReleasable: boolean }
   onTurn(nowMs: number): void
@@ -81,11 +81,11 @@ export interface TurnTaker {
 }
 
 /** Schedules connections. */
-export interface Turns {
+export interface TurnScheduler {
   /** Calls `onTurn` after the other waiting connections had their turn. */
-  later(connection: TurnTaker): void
+  later(connection: Schedulable): void
   /** Calls `flush` when the current chunk or turn ends. */
-  dirty(connection: TurnTaker): void
+  dirty(connection: Schedulable): void
 }
 
 export type CloseReason =
@@ -105,20 +105,20 @@ export interface ConnectionContext {
   readonly slabs: SlabPool
   readonly limits: ConnectionLimits
   readonly stats: ConnectionStats
-  readonly turns: Turns
+  readonly turns: TurnScheduler
   readonly clock: { nowMs(): number }
 }
 
 export class Connection {
   readonly id: number
   readonly writer: ReplyWriter
-  readonly conversation: Conversation
-  readonly ends: Ends
+  readonly handler: ConnectionHandler
+  readonly ends: Endpoints
   outputLimits: OutputLimits = unlimitedOutput()
   /** Exempts subscribers and monitors, which are normally idle, from `timeout`. */
   isIdleExempt = false
   /** When the client was last seen authenticated; before that, when it connected. */
-  knownMs: number
+  lastAuthenticatedMs: number
   lastActiveMs: number
   bytesIn = 0
   bytesOut = 0
@@ -127,57 +127,57 @@ export class Connection {
   isRunning = false
   isDirty = false
   /** True while output is briefly delayed so that it can be sent together with pending replies. */
-  isKeeping = false
+  isCorked = false
   isClosed = false
   readonly #context: ConnectionContext
-  readonly #outlet: Outlet
+  readonly #sink: Sink
   readonly #parser: RequestParser
   readonly #pending: PendingReplies
-  readonly #gauge = new OutputGauge()
-  readonly #pace = new RequestPace()
+  readonly #outputLimiter = new OutputLimiter()
+  readonly #slowRequestDetector = new SlowRequestDetector()
   #nowMs: number
-  #halts = 0
+  #pauseFlags = 0
   /** Calls of `hold` without a `release` yet. */
   #holdsCount = 0
   #isScheduled = false
   #isReadingPaused = false
   #hasEnded = false
-  #isOutletClosed = false
+  #isSinkClosed = false
   #closeReason: CloseReason = 'client'
-  #outletBytes = 0
+  #sinkBytes = 0
   #replyStart = 0
   /** Messages to send after the current reply, if any. */
   #afterReply: Buffer[] | null = null
   /** When output last made progress: the client read some, or a write began on an empty queue. */
-  movedMs: number
+  outputProgressMs: number
 
   constructor(
     id: number,
     context: ConnectionContext,
-    outlet: Outlet,
+    sink: Sink,
     nowMs: number,
-    converse: (connection: Connection) => Conversation,
+    createHandler: (connection: Connection) => ConnectionHandler,
   ) {
     this.id = id
     this.writer = new ReplyWriter(context.slabs)
-    this.knownMs = nowMs
+    this.lastAuthenticatedMs = nowMs
     this.lastActiveMs = nowMs
     this.#context = context
-    this.#outlet = outlet
-    this.ends = outlet
+    this.#sink = sink
+    this.ends = sink
     this.#parser = new RequestParser(context.limits.parser)
     this.#pending = new PendingReplies(this.writer, context.slabs, this)
     this.#nowMs = nowMs
-    this.movedMs = nowMs
-    this.conversation = converse(this)
+    this.outputProgressMs = nowMs
+    this.handler = createHandler(this)
   }
 
   get isBlocked(): boolean {
-    return (this.#halts & BLOCKED) !== 0
+    return (this.#pauseFlags & BLOCKED) !== 0
   }
 
   get isClosing(): boolean {
-    return (this.#halts & CLOSING) !== 0
+    return (this.#pauseFlags & CLOSING) !== 0
   }
 
   /** Request bytes that have not run yet. */
@@ -192,18 +192,18 @@ export class Connection {
 
   /** All reply bytes that the client has not read yet. */
   get queuedBytes(): number {
-    return this.#outletBytes + this.writer.length + this.#pending.output.length + this.#pending.waitingBytes
+    return this.#sinkBytes + this.writer.length + this.#pending.output.length + this.#pending.waitingBytes
   }
 
   /** The part of `queuedBytes` that is ready to send and not blocked behind a pending reply. */
   get unsentBytes(): number {
     const { isInUse, output } = this.#pending
-    return this.#outletBytes + (isInUse ? output.length : this.writer.length)
+    return this.#sinkBytes + (isInUse ? output.length : this.writer.length)
   }
 
   /** True if output is still queued for the kernel. */
   get hasUnsent(): boolean {
-    return this.#outletBytes > 0
+    return this.#sinkBytes > 0
   }
 
   onChunk(chunk: Buffer, nowMs: number, length = chunk.length): void {
@@ -211,53 +211,53 @@ export class Connection {
     this.lastActiveMs = nowMs
     this.bytesIn += length
     this.#context.stats.bytesIn += length
-    if (this.isClosed || (this.#halts & CLOSING) !== 0) return
+    if (this.isClosed || (this.#pauseFlags & CLOSING) !== 0) return
     this.#parser.feed(chunk, 0, length)
-    if (this.#halts === 0) this.#run()
+    if (this.#pauseFlags === 0) this.#run()
     else {
       this.#parser.endOfChunk()
-      this.#steerReading()
+      this.#updateReading()
     }
   }
 
   onTurn(nowMs: number): void {
     this.#nowMs = nowMs
     this.#isScheduled = false
-    this.#halts &= ~TURN
-    if (this.#halts === 0) this.#run()
-    else this.#steerReading()
+    this.#pauseFlags &= ~TURN
+    if (this.#pauseFlags === 0) this.#run()
+    else this.#updateReading()
   }
 
   /** The socket has sent output; `stillQueued` bytes remain. */
   onDrain(stillQueued = 0): void {
-    if (stillQueued < this.#outletBytes) this.movedMs = this.#nowMs
-    this.#outletBytes = stillQueued
+    if (stillQueued < this.#sinkBytes) this.outputProgressMs = this.#nowMs
+    this.#sinkBytes = stillQueued
     this.flush()
-    if (!this.isClosed) this.#judgeOutput()
-    this.conversation.onDrain?.()
+    if (!this.isClosed) this.#checkOutputLimits()
+    this.handler.onDrain?.()
   }
 
   /** Handles EOF from the client. Requests already received still get replies, unless the connection is blocked. */
   onEnd(): void {
     this.#hasEnded = true
     if (this.isBlocked) this.destroy('client')
-    else if (this.#halts === 0) this.closeAfterFlush('client')
+    else if (this.#pauseFlags === 0) this.closeAfterFlush('client')
   }
 
   onTick(nowMs: number): void {
     this.#nowMs = nowMs
     if (this.isClosed) return
-    if (this.conversation.isAuthenticated) this.knownMs = nowMs
+    if (this.handler.isAuthenticated) this.lastAuthenticatedMs = nowMs
     const { limits, stats } = this.#context
-    this.#judgeOutput()
+    this.#checkOutputLimits()
     if (this.isClosing) {
-      if (nowMs - this.movedMs > limits.closeLingerMs) this.destroy(this.#closeReason)
+      if (nowMs - this.outputProgressMs > limits.closeLingerMs) this.destroy(this.#closeReason)
       return
     }
-    const isPartTooSlow = this.#halts === 0 && this.#pace.isTooSlow(limits, nowMs)
-    const reason = isPartTooSlow ? 'slow-request' : silenceOf(this, limits, nowMs)
+    const isRequestTooSlow = this.#pauseFlags === 0 && this.#slowRequestDetector.isTooSlow(limits, nowMs)
+    const reason = isRequestTooSlow ? 'slow-request' : timeoutReason(this, limits, nowMs)
     if (reason === undefined) return
-    stats[countedEnds[reason]]++
+    stats[counterByCloseReason[reason]]++
     this.destroy(reason)
   }
 
@@ -276,31 +276,31 @@ export class Connection {
   onClosed(reason: CloseReason): void {
     if (!this.isClosed) this.#closeReason = this.isClosing ? this.#closeReason : reason
     this.isClosed = true
-    this.#halts |= CLOSING
+    this.#pauseFlags |= CLOSING
     this.writer.reset(true)
     this.#pending.output.reset(true)
-    this.conversation.onClose(this.#closeReason)
+    this.handler.onClose(this.#closeReason)
   }
 
   /** Stops running requests until `unblock`, while the last command is blocked. */
   block(): void {
-    this.#halts |= BLOCKED
+    this.#pauseFlags |= BLOCKED
   }
 
   unblock(): void {
-    if (this.isBlocked) this.#lift(BLOCKED)
+    if (this.isBlocked) this.#clearPauseFlag(BLOCKED)
   }
 
   /** Applies backpressure: stops reading and running requests until every `hold` has a matching `release`. */
   hold(): void {
     this.#holdsCount++
-    this.#halts |= HELD
-    this.#steerReading()
+    this.#pauseFlags |= HELD
+    this.#updateReading()
   }
 
   release(): void {
     this.#holdsCount--
-    if (this.#holdsCount === 0) this.#lift(HELD)
+    if (this.#holdsCount === 0) this.#clearPauseFlag(HELD)
   }
 
   /** Reserves a placeholder for a reply that is not known yet. Later requests keep running. */
@@ -309,16 +309,16 @@ export class Connection {
   }
 
   /** Fills a placeholder. The reply is sent once all earlier output has been sent. */
-  fillReply(place: number, reply: Buffer, start = 0, end = reply.length): void {
+  fillReply(placeholder: number, reply: Buffer, start = 0, end = reply.length): void {
     if (this.isClosed) return
-    this.#pending.fill(place, reply, start, end)
+    this.#pending.fill(placeholder, reply, start, end)
     this.markDirty()
   }
 
   /** Like `fillReply`, but copies the bytes during the call. Requires `pending.canWriteThrough`. */
-  sendReply(place: number, reply: Buffer, start: number, end: number): void {
+  sendReply(placeholder: number, reply: Buffer, start: number, end: number): void {
     if (this.isClosed) return
-    this.#pending.pass(place, reply, start, end)
+    this.#pending.writeThrough(placeholder, reply, start, end)
     // Flush a long reply immediately, so that the next one can reuse the slab.
     if (end - start >= longReplyBytesMin && !this.isRunning) this.flush()
     else this.markDirty()
@@ -330,7 +330,7 @@ export class Connection {
   }
 
   /** The reply to the current request has begun: anything written to `writer` now becomes part of it. */
-  get isAnswering(): boolean {
+  get isReplying(): boolean {
     return this.isRunning && this.writer.length > this.#replyStart
   }
 
@@ -350,21 +350,21 @@ export class Connection {
   /** Stops reading, sends all pending replies, then closes. */
   closeAfterFlush(reason: CloseReason = 'closed'): void {
     if (this.isClosed || this.isClosing) return
-    this.#halts |= CLOSING
+    this.#pauseFlags |= CLOSING
     this.#closeReason = reason
-    this.movedMs = this.#nowMs
+    this.outputProgressMs = this.#nowMs
     if (this.isRunning) return
     this.flush()
-    this.#steerReading()
+    this.#updateReading()
   }
 
   /** Closes immediately. `onClosed` follows once the socket has closed. */
   destroy(reason: CloseReason): void {
     if (this.isClosed) return
     this.isClosed = true
-    this.#halts |= CLOSING
+    this.#pauseFlags |= CLOSING
     this.#closeReason = reason
-    this.#outlet.destroy()
+    this.#sink.destroy()
   }
 
   /** Sends the output that is ready. A slow client gets it in slab-sized writes, not in many small ones. */
@@ -372,8 +372,8 @@ export class Connection {
     if (this.isClosed) return
     const isOrdered = this.#pending.isInUse
     const output = isOrdered ? this.#pending.release() : this.writer
-    if (this.#outletBytes === 0 || output.length >= slabBytes || this.isClosing) this.#send(output)
-    if (this.#outletBytes > 0 || isOrdered || this.#halts !== 0) this.#afterFlush()
+    if (this.#sinkBytes === 0 || output.length >= slabBytes || this.isClosing) this.#send(output)
+    if (this.#sinkBytes > 0 || isOrdered || this.#pauseFlags !== 0) this.#afterFlush()
   }
 
   /** Sends a long reply without copying it, after the output that is ready. */
@@ -385,76 +385,76 @@ export class Connection {
   #send(output: ReplyWriter): void {
     if (output.length === 0) return
     this.#write(output.bytes, output.length)
-    output.reset(this.#outletBytes === 0)
+    output.reset(this.#sinkBytes === 0)
   }
 
   #write(bytes: Buffer, length: number): void {
     this.bytesOut += length
     this.#context.stats.bytesOut += length
     this.lastActiveMs = this.#nowMs
-    if (this.#outletBytes === 0) this.movedMs = this.#nowMs
-    this.#outletBytes = this.#outlet.write(bytes, length)
+    if (this.#sinkBytes === 0) this.outputProgressMs = this.#nowMs
+    this.#sinkBytes = this.#sink.write(bytes, length)
   }
 
   #afterFlush(): void {
-    this.#judgeOutput()
+    this.#checkOutputLimits()
     if (this.isClosed) return
     const limits = this.#context.limits
-    if ((this.#halts & PENDING) !== 0 && this.#pending.count <= limits.pendingMax >> 1) this.#lift(PENDING)
-    if ((this.#halts & OUTPUT) !== 0 && this.queuedBytes < limits.outputResumeBytes) this.#lift(OUTPUT)
-    if (this.isClosing && !this.isRunning && !this.#isOutletClosed && !this.#pending.isInUse) {
-      this.#isOutletClosed = true
-      this.#outlet.close()
+    if ((this.#pauseFlags & PENDING) !== 0 && this.#pending.count <= limits.pendingMax >> 1) this.#clearPauseFlag(PENDING)
+    if ((this.#pauseFlags & OUTPUT) !== 0 && this.queuedBytes < limits.outputResumeBytes) this.#clearPauseFlag(OUTPUT)
+    if (this.isClosing && !this.isRunning && !this.#isSinkClosed && !this.#pending.isInUse) {
+      this.#isSinkClosed = true
+      this.#sink.close()
     }
   }
 
-  #lift(halt: number): void {
-    this.#halts &= ~halt
+  #clearPauseFlag(flag: number): void {
+    this.#pauseFlags &= ~flag
     if (this.isRunning) return
     if (this.#parser.pendingBytes > 0 || this.#hasEnded) this.#schedule()
-    this.#steerReading()
+    this.#updateReading()
   }
 
   /** Runs requests until the connection is paused, the turn's budget is spent or no complete request remains. */
   #run(): void {
     const { args, clock, limits, scan, stats } = this.#context
     const parser = this.#parser
-    const { conversation, requests: requestsBefore, writer } = this
+    const { handler: handler, requests: requestsBefore, writer } = this
     let budget = limits.commandsPerTurnMax
     const turnEndMs = this.#nowMs + limits.turnMsMax
     this.isRunning = true
-    conversation.onTurnStart?.(this.#nowMs)
-    const wantsScan = conversation.wantsScan?.() === true
-    while (this.#halts === 0) {
-      if (budget-- === 0 || (budget % REQUESTS_PER_GLANCE === 0 && clock.nowMs() >= turnEndMs)) {
-        if (parser.pendingBytes > 0) this.#halts |= TURN
+    handler.onTurnStart?.(this.#nowMs)
+    const wantsScan = handler.wantsScan?.() === true
+    while (this.#pauseFlags === 0) {
+      if (budget-- === 0 || (budget % REQUESTS_PER_CLOCK_CHECK === 0 && clock.nowMs() >= turnEndMs)) {
+        if (parser.pendingBytes > 0) this.#pauseFlags |= TURN
         break
       }
-      if (wantsScan && parser.position >= scan.until && parser.lookAhead(scan)) conversation.onAhead?.(scan)
-      const result = parser.next(args, conversation.isAuthenticated)
+      if (wantsScan && parser.position >= scan.until && parser.lookAhead(scan)) handler.onLookahead?.(scan)
+      const result = parser.next(args, handler.isAuthenticated)
       if (result !== READY) {
-        if (result === FAILED) this.#refuse()
+        if (result === FAILED) this.#onParseError()
         break
       }
       this.requests++
       this.#replyStart = writer.length
-      conversation.onRequest(args)
+      handler.onRequest(args)
       if (this.#afterReply !== null) this.#endReply(this.#afterReply)
       if (writer.length > limits.flushBytes) this.flush()
-      if (this.#pending.count >= limits.pendingMax) this.#halts |= PENDING
+      if (this.#pending.count >= limits.pendingMax) this.#pauseFlags |= PENDING
     }
     this.isRunning = false
-    conversation.onTurnEnd?.()
+    handler.onTurnEnd?.()
     args.clear()
     scan.forget()
     parser.endOfChunk()
     stats.requests += this.requests - requestsBefore
-    this.#pace.note(limits, parser.pendingBytes, this.requests !== requestsBefore, this.bytesIn, this.#nowMs)
-    if ((this.#halts & TURN) !== 0) this.#schedule()
-    else if (this.#hasEnded && this.#halts === 0) this.closeAfterFlush('client')
-    if (this.#halts === 0 && this.#outletBytes === 0) this.markDirty()
+    this.#slowRequestDetector.note(limits, parser.pendingBytes, this.requests !== requestsBefore, this.bytesIn, this.#nowMs)
+    if ((this.#pauseFlags & TURN) !== 0) this.#schedule()
+    else if (this.#hasEnded && this.#pauseFlags === 0) this.closeAfterFlush('client')
+    if (this.#pauseFlags === 0 && this.#sinkBytes === 0) this.markDirty()
     else this.flush()
-    this.#steerReading()
+    this.#updateReading()
   }
 
   #endReply(messages: readonly Buffer[]): void {
@@ -462,7 +462,7 @@ export class Connection {
     for (const message of messages) this.writer.raw(message, 0, message.length)
   }
 
-  #refuse(): void {
+  #onParseError(): void {
     const stats = this.#context.stats
     const error = this.#parser.error
     if (error === '') {
@@ -476,18 +476,18 @@ export class Connection {
   }
 
   /** Above the pause limit a connection stops running requests; above the limit of its client class it is closed. */
-  #judgeOutput(): void {
+  #checkOutputLimits(): void {
     const queued = this.queuedBytes
-    const isKnown = this.conversation.isAuthenticated
-    const outputLimits = isKnown ? this.outputLimits : this.#context.limits.unauthenticatedOutput
-    if (this.#gauge.isOver(outputLimits, queued, this.#nowMs)) {
+    const isAuthenticated = this.handler.isAuthenticated
+    const outputLimits = isAuthenticated ? this.outputLimits : this.#context.limits.unauthenticatedOutput
+    if (this.#outputLimiter.isOver(outputLimits, queued, this.#nowMs)) {
       this.#context.stats.outputLimitDisconnections++
       this.destroy('output-buffer-limit')
       return
     }
-    if (queued <= this.#context.limits.outputPauseBytes || (this.#halts & OUTPUT) !== 0) return
-    this.#halts |= OUTPUT
-    this.#steerReading()
+    if (queued <= this.#context.limits.outputPauseBytes || (this.#pauseFlags & OUTPUT) !== 0) return
+    this.#pauseFlags |= OUTPUT
+    this.#updateReading()
   }
 
   #schedule(): void {
@@ -496,17 +496,17 @@ export class Connection {
     this.#context.turns.later(this)
   }
 
-  #steerReading(): void {
+  #updateReading(): void {
     if (this.isClosed || this.isRunning) return
-    const halts = this.#halts
+    const pauseFlags = this.#pauseFlags
     const shouldPause =
-      (halts & CLOSING) === 0 &&
-      ((halts & (OUTPUT | TURN | PENDING | HELD)) !== 0 ||
-        ((halts & BLOCKED) !== 0 && this.#parser.pendingBytes > this.#context.limits.inputPauseBytes))
+      (pauseFlags & CLOSING) === 0 &&
+      ((pauseFlags & (OUTPUT | TURN | PENDING | HELD)) !== 0 ||
+        ((pauseFlags & BLOCKED) !== 0 && this.#parser.pendingBytes > this.#context.limits.inputPauseBytes))
     if (shouldPause === this.#isReadingPaused) return
     this.#isReadingPaused = shouldPause
-    if (shouldPause) this.#outlet.pauseReading()
-    else this.#outlet.resumeReading()
+    if (shouldPause) this.#sink.pauseReading()
+    else this.#sink.resumeReading()
   }
 }
 
@@ -514,7 +514,7 @@ export class Connection {
  * Enforces Redis' client-output-buffer-limit, which is exceeded immediately at the hard limit, or after more than
  * `softSeconds` at the soft limit.
  */
-class OutputGauge {
+class OutputLimiter {
   #softSinceMs: number
 
   constructor() {
@@ -536,7 +536,7 @@ class OutputGauge {
  * Detects partial requests that make no progress (Slowloris). The timeout restarts after every `partialRequestBytes`,
  * so a huge value on a slow link is accepted but one byte every ten seconds is not.
  */
-class RequestPace {
+class SlowRequestDetector {
   #sinceMs: number
   #sinceBytes: number
 
@@ -563,13 +563,13 @@ class RequestPace {
 }
 
 /** The connection state that `timeoutReason` needs. */
-interface Observed {
-  readonly conversation: { readonly isAuthenticated: boolean }
+interface TimeoutState {
+  readonly handler: { readonly isAuthenticated: boolean }
   readonly isBlocked: boolean
   readonly isIdleExempt: boolean
-  readonly knownMs: number
+  readonly lastAuthenticatedMs: number
   readonly lastActiveMs: number
-  readonly movedMs: number
+  readonly outputProgressMs: number
   readonly requests: number
   readonly unsentBytes: number
 }
@@ -580,16 +580,16 @@ interface Observed {
  * An unauthenticated client has one deadline for its first request and another for authenticating. After that only
  * `timeout` applies. A client with a large output backlog must keep reading it.
  */
-function silenceOf(
-  connection: Observed,
+function timeoutReason(
+  connection: TimeoutState,
   limits: ConnectionLimits,
   nowMs: number,
 ): 'slow-request' | 'idle' | 'output-buffer-limit' | undefined {
-  const { conversation, isBlocked, isIdleExempt, knownMs, lastActiveMs, requests } = connection
-  const isStuck = nowMs - connection.movedMs > limits.stuckOutputMs
+  const { handler: handler, isBlocked, isIdleExempt, lastAuthenticatedMs: knownMs, lastActiveMs, requests } = connection
+  const isStuck = nowMs - connection.outputProgressMs > limits.stuckOutputMs
   if (isStuck && connection.unsentBytes > limits.outputPauseBytes) return 'output-buffer-limit'
-  const strangerMs = requests === 0 ? limits.unauthenticatedMs : limits.authenticationMs
-  if (!conversation.isAuthenticated && nowMs - knownMs > strangerMs) return 'slow-request'
+  const authTimeoutMs = requests === 0 ? limits.unauthenticatedMs : limits.authenticationMs
+  if (!handler.isAuthenticated && nowMs - knownMs > authTimeoutMs) return 'slow-request'
   if (limits.idleTimeoutMs === 0 || isIdleExempt || isBlocked) return undefined
   return nowMs - lastActiveMs > limits.idleTimeoutMs ? 'idle' : undefined
 }

@@ -13,18 +13,18 @@ export {
   type CloseReason,
   Connection,
   type ConnectionContext,
-  type Conversation,
-  type Ends,
-  type Outlet,
-  type Turns,
+  type ConnectionHandler,
+  type Endpoints,
+  type Sink,
+  type TurnScheduler,
 } from './connection.ts'
 export { DiscardingWriter } from './discarding-writer.ts'
 export {
   dropIdleLarge,
   emptyLargePool,
-  giveLarge,
-  keptBytesMax,
-  keptCountMax,
+  releaseLarge,
+  pooledBytesMax,
+  pooledCountMax,
   largeBytesMin,
   limitLargePool,
   takeLarge,
@@ -48,8 +48,8 @@ export type { RunningServer, ServerLimits, ServerOptions } from './server.ts'
 export { defaultServerLimits, startServer } from './server.ts'
 export { SlabPool, slabBytes, slabsForClients } from './slab-pool.ts'
 export { NO_DESCRIPTOR, type SocketIo, standardSocketIo } from './socket-io.ts'
-export { type ClientOutlet, type SocketEvents, SocketOutlet } from './socket-outlet.ts'
+export { type ClientSink, type SocketEvents, SocketSink } from './socket-outlet.ts'
 export { SocketWriter } from './socket-writer.ts'
-export { Spares } from './spares.ts'
-export { isTlsHello, type TlsClient, TlsOutlet } from './tls-outlet.ts'
+export { ObjectPool } from './spares.ts'
+export { isTlsHello, type TlsClient, TlsSink } from './tls-outlet.ts'
 export { TurnQueue } from './turn-queue.ts'

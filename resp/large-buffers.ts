@@ -13,66 +13,66 @@ export const largeBytesMin = 64 * 1024
 /** Up to this size buffers are powers of two; above it there are four steps per doubling. */
 const coarseBytes = 4 * 1024 * 1024
 /** Total size limit of the pool, unless lowered by `limitLargePool`. */
-export const keptBytesMax = 256 * 1024 * 1024
+export const pooledBytesMax = 256 * 1024 * 1024
 /** Bounds the linear scan that every pool operation performs. */
-export const keptCountMax = 1024
+export const pooledCountMax = 1024
 /** A buffer is reused only if at least this fraction of it is needed. */
-const shareMin = 1 / 2
+const utilizationMin = 1 / 2
 
-interface Kept {
+interface PooledBuffer {
   readonly buffer: Buffer
   /** True if unused since the last `dropIdleLarge`. */
   isIdle: boolean
 }
 
-let kept: Kept[] = []
-let keptBytes = 0
-let poolBytesMax = keptBytesMax
+let pool: PooledBuffer[] = []
+let pooledBytes = 0
+let limitBytes = pooledBytesMax
 
 /** Lowers the limit for a process with little memory. Buffers already pooled are released once idle. */
 export function limitLargePool(bytes: number): void {
-  poolBytesMax = bytes
+  limitBytes = bytes
 }
 
 /** Returns an uninitialized buffer of at least `bytes` bytes. */
 export function takeLarge(bytes: number): Buffer {
   if (bytes < largeBytesMin / 2) return withView(Buffer.allocUnsafeSlow(bytes))
   let best = -1
-  for (let at = 0; at < kept.length; at++) {
-    const { length } = kept[at]!.buffer
-    const isFit = length >= bytes && length * shareMin <= bytes
-    if (isFit && (best < 0 || length < kept[best]!.buffer.length)) best = at
+  for (let at = 0; at < pool.length; at++) {
+    const { length } = pool[at]!.buffer
+    const isFit = length >= bytes && length * utilizationMin <= bytes
+    if (isFit && (best < 0 || length < pool[best]!.buffer.length)) best = at
   }
   if (best < 0) return withView(Buffer.allocUnsafeSlow(sizeFor(bytes)))
-  const [{ buffer }] = kept.splice(best, 1) as [Kept]
-  keptBytes -= buffer.length
+  const [{ buffer }] = pool.splice(best, 1) as [PooledBuffer]
+  pooledBytes -= buffer.length
   return buffer
 }
 
 /** Returns a buffer to the pool. Small buffers and those over the limits are left to the garbage collector. */
-export function giveLarge(buffer: Buffer): void {
-  if (buffer.length < largeBytesMin || keptBytes + buffer.length > poolBytesMax) return
-  if (kept.length === keptCountMax) return
-  for (const one of kept) if (one.buffer === buffer) return
-  kept.push({ buffer, isIdle: false })
-  keptBytes += buffer.length
+export function releaseLarge(buffer: Buffer): void {
+  if (buffer.length < largeBytesMin || pooledBytes + buffer.length > limitBytes) return
+  if (pool.length === pooledCountMax) return
+  for (const entry of pool) if (entry.buffer === buffer) return
+  pool.push({ buffer, isIdle: false })
+  pooledBytes += buffer.length
 }
 
 /** Releases buffers that were not taken since the last call; returns the remaining bytes. */
 export function dropIdleLarge(): number {
-  if (kept.length === 0) return 0
-  kept = kept.filter(({ isIdle }) => !isIdle)
-  keptBytes = 0
-  for (const one of kept) {
-    one.isIdle = true
-    keptBytes += one.buffer.length
+  if (pool.length === 0) return 0
+  pool = pool.filter(({ isIdle }) => !isIdle)
+  pooledBytes = 0
+  for (const entry of pool) {
+    entry.isIdle = true
+    pooledBytes += entry.buffer.length
   }
-  return keptBytes
+  return pooledBytes
 }
 
 export function emptyLargePool(): void {
-  kept = []
-  keptBytes = 0
+  pool = []
+  pooledBytes = 0
 }
 
 function sizeFor(bytes: number): number {

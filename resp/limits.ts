@@ -86,7 +86,7 @@ export interface ConnectionStats {
 }
 
 /** The counter for each of these close reasons. */
-export const countedEnds = {
+export const counterByCloseReason = {
   idle: 'idleDisconnections',
   'output-buffer-limit': 'outputLimitDisconnections',
   'slow-request': 'slowRequestDisconnections',

@@ -16,7 +16,7 @@ const compactBytesMin = 65536
 export const longReplyBytesMin = 65536
 
 /** Sentinel for a reply that consists of several chunks. */
-const inPieces = Buffer.alloc(0)
+const CHUNKED = Buffer.alloc(0)
 
 /** Sends a reply without copying it, after all output that is ready. */
 export interface LongReplies {
@@ -24,7 +24,7 @@ export interface LongReplies {
 }
 
 /** Notified when pending replies have been sent. */
-export interface AnswerListener {
+export interface ReplyListener {
   onReply(): void
 }
 
@@ -47,14 +47,14 @@ export class PendingReplies {
   #replies: (Buffer | null)[]
   #starts: number[]
   #ends: number[]
-  readonly #pieces: Map<number, readonly Buffer[]>
+  readonly #chunks: Map<number, readonly Buffer[]>
   #first: number
   /** Notified once everything before placeholder `#awaited` has been sent. */
-  #listener: AnswerListener | null
+  #listener: ReplyListener | null
   #awaited: number
   /** Stream position of the writer's first byte, and of the first byte that was not sent yet. */
   #base: number
-  #left: number
+  #released: number
 
   constructor(writer: ReplyWriter, slabs: SlabPool, longReplies: LongReplies | null = null) {
     this.count = 0
@@ -67,12 +67,12 @@ export class PendingReplies {
     this.#replies = []
     this.#starts = []
     this.#ends = []
-    this.#pieces = new Map()
+    this.#chunks = new Map()
     this.#first = 0
     this.#listener = null
     this.#awaited = -1
     this.#base = 0
-    this.#left = 0
+    this.#released = 0
   }
 
   /** False while the writer's output may be sent directly. */
@@ -84,7 +84,7 @@ export class PendingReplies {
   get hasReleasable(): boolean {
     if (this.output.length > 0 || this.count === 0) return true
     const index = this.#first & (this.#positions.length - 1)
-    return this.#positions[index] !== this.#left || this.#replies[index] !== null
+    return this.#positions[index] !== this.#released || this.#replies[index] !== null
   }
 
   /** Writer offset of the last placeholder. The writer must not be truncated below it. */
@@ -98,28 +98,28 @@ export class PendingReplies {
     if (this.count === this.#positions.length) this.#grow()
     if (this.count === 0 && this.output.length === 0) {
       this.#base = 0
-      this.#left = 0
+      this.#released = 0
     }
-    const place = this.#first + this.count
-    const index = place & (this.#positions.length - 1)
+    const placeholder = this.#first + this.count
+    const index = placeholder & (this.#positions.length - 1)
     this.#positions[index] = this.#base + length
     this.#replies[index] = null
     this.count++
     this.openCount++
-    return place
+    return placeholder
   }
 
   /** Notifies once, as soon as all replies pending now were sent. One listener at a time. */
-  notifyOnReply(listener: AnswerListener): void {
+  notifyOnReply(listener: ReplyListener): void {
     this.#listener = listener
     this.#awaited = this.#first + this.count
   }
 
   /** Fills a placeholder. The bytes are not copied, so they must not change until they are sent. */
-  fill(place: number, reply: Buffer, start = 0, end = reply.length): void {
-    const index = place & (this.#positions.length - 1)
-    const isOpen = place >= this.#first && place < this.#first + this.count && this.#replies[index] === null
-    if (!isOpen) throw new Error(`pending reply ${place} is not open`)
+  fill(placeholder: number, reply: Buffer, start = 0, end = reply.length): void {
+    const index = placeholder & (this.#positions.length - 1)
+    const isOpen = placeholder >= this.#first && placeholder < this.#first + this.count && this.#replies[index] === null
+    if (!isOpen) throw new Error(`pending reply ${placeholder} is not open`)
     this.openCount--
     this.#replies[index] = reply
     this.#starts[index] = start
@@ -131,16 +131,16 @@ export class PendingReplies {
    * True if this is the first placeholder and the reply fits in a slab, where copying is cheaper than a separate
    * buffer.
    */
-  mayPass(place: number, length: number): boolean {
-    if (place !== this.#first || this.count === 0 || length === 0) return false
-    return this.#positionOf(place) - this.#left + length <= slabBytes
+  canWriteThrough(placeholder: number, length: number): boolean {
+    if (placeholder !== this.#first || this.count === 0 || length === 0) return false
+    return this.#positionOf(placeholder) - this.#released + length <= slabBytes
   }
 
   /** Copies the reply straight to `output`. Requires `canWriteThrough`. */
-  pass(place: number, reply: Buffer, start: number, end: number): void {
-    if (this.#replies[place & (this.#positions.length - 1)] !== null)
-      throw new Error(`pending reply ${place} is not open`)
-    this.#releaseUpTo(this.#positionOf(place))
+  writeThrough(placeholder: number, reply: Buffer, start: number, end: number): void {
+    if (this.#replies[placeholder & (this.#positions.length - 1)] !== null)
+      throw new Error(`pending reply ${placeholder} is not open`)
+    this.#releaseUpTo(this.#positionOf(placeholder))
     this.output.raw(reply, start, end)
     this.openCount--
     this.count--
@@ -148,44 +148,44 @@ export class PendingReplies {
   }
 
   /** Like `fill`, for a long reply in several chunks. */
-  fillPieces(place: number, pieces: readonly Buffer[]): void {
-    const bytes = pieces.reduce((sum, { length }) => sum + length, 0)
-    this.fill(place, inPieces, 0, bytes)
-    this.#pieces.set(place, pieces)
+  fillChunks(placeholder: number, chunks: readonly Buffer[]): void {
+    const bytes = chunks.reduce((sum, { length }) => sum + length, 0)
+    this.fill(placeholder, CHUNKED, 0, bytes)
+    this.#chunks.set(placeholder, chunks)
   }
 
   /**
    * Byte distance from an open placeholder to the reply at writer offset `length`. Unaffected by sending earlier
    * output.
    */
-  distanceFrom(place: number, length = this.#writer.length): number {
-    return this.#base + length - this.#positionOf(place)
+  distanceFrom(placeholder: number, length = this.#writer.length): number {
+    return this.#base + length - this.#positionOf(placeholder)
   }
 
   /**
    * Replaces the replies at these distances (in ascending order) after an open placeholder. Later placeholders are
    * shifted if a reply's length changes.
    */
-  replace(openPlace: number, distances: readonly number[], replies: readonly Buffer[]): void {
+  replace(openPlaceholder: number, distances: readonly number[], replies: readonly Buffer[]): void {
     if (distances.length === 0) return
     const writer = this.#writer
-    const from = this.#positionOf(openPlace)
+    const from = this.#positionOf(openPlaceholder)
     const positions = distances.map((distance) => from + distance)
     const start = positions[0]! - this.#base
     const tail = Buffer.from(writer.bytes.subarray(start, writer.length))
     const tailAt = positions[0]!
     const mask = this.#positions.length - 1
-    let place = this.#first
+    let placeholder = this.#first
     let read = 0
     writer.truncate(start)
     const copyUpTo = (position: number): void => {
-      for (; place < this.#first + this.count; place++) {
-        const reservedAt = this.#positions[place & mask]!
+      for (; placeholder < this.#first + this.count; placeholder++) {
+        const reservedAt = this.#positions[placeholder & mask]!
         if (reservedAt > position) break
         if (reservedAt <= tailAt) continue
         writer.raw(tail, read, reservedAt - tailAt)
         read = reservedAt - tailAt
-        this.#positions[place & mask] = this.#base + writer.length
+        this.#positions[placeholder & mask] = this.#base + writer.length
       }
       writer.raw(tail, read, position - tailAt)
       read = position - tailAt
@@ -198,8 +198,8 @@ export class PendingReplies {
     copyUpTo(tailAt + tail.length)
   }
 
-  #positionOf(place: number): number {
-    return this.#positions[place & (this.#positions.length - 1)]!
+  #positionOf(placeholder: number): number {
+    return this.#positions[placeholder & (this.#positions.length - 1)]!
   }
 
   /** Moves all sendable bytes to `output` and returns it, or returns the writer itself if it holds exactly those bytes. */
@@ -213,46 +213,46 @@ export class PendingReplies {
       if (!reply) break
       const start = this.#starts[index]!
       const end = this.#ends[index]!
-      const place = this.#first
+      const placeholder = this.#first
       this.waitingBytes -= end - start
       this.#replies[index] = null
       this.#first++
       this.count--
-      if (reply === inPieces) this.#leaveInPieces(place)
-      else this.#leave(reply, start, end)
+      if (reply === CHUNKED) this.#emitChunks(placeholder)
+      else this.#emit(reply, start, end)
       if (this.#first === this.#awaited) this.#listener!.onReply()
     }
     if (this.count === 0) {
-      if (this.output.length === 0 && this.#left === this.#base) return writer
+      if (this.output.length === 0 && this.#released === this.#base) return writer
       this.#releaseUpTo(this.#base + writer.length)
       writer.reset(true)
-      this.#base = this.#left
+      this.#base = this.#released
       return this.output
     }
-    const gone = this.#left - this.#base
-    if (gone < compactBytesMin || gone * 2 < writer.length) return this.output
-    writer.dropFront(gone)
-    this.#base = this.#left
+    const releasedBytes = this.#released - this.#base
+    if (releasedBytes < compactBytesMin || releasedBytes * 2 < writer.length) return this.output
+    writer.dropFront(releasedBytes)
+    this.#base = this.#released
     return this.output
   }
 
-  #leave(reply: Buffer, start: number, end: number): void {
+  #emit(reply: Buffer, start: number, end: number): void {
     if (start === end) return
     const isCopied = this.#longReplies === null || end - start < longReplyBytesMin
     if (isCopied) this.output.raw(reply, start, end)
     else this.#longReplies.sendLong(reply.subarray(start, end))
   }
 
-  #leaveInPieces(place: number): void {
-    const pieces = this.#pieces.get(place)!
-    this.#pieces.delete(place)
-    for (const piece of pieces) this.#leave(piece, 0, piece.length)
+  #emitChunks(placeholder: number): void {
+    const chunks = this.#chunks.get(placeholder)!
+    this.#chunks.delete(placeholder)
+    for (const chunk of chunks) this.#emit(chunk, 0, chunk.length)
   }
 
   #releaseUpTo(position: number): void {
-    if (position === this.#left) return
-    this.output.raw(this.#writer.bytes, this.#left - this.#base, position - this.#base)
-    this.#left = position
+    if (position === this.#released) return
+    this.output.raw(this.#writer.bytes, this.#released - this.#base, position - this.#base)
+    this.#released = position
   }
 
   #grow(): void {
@@ -262,11 +262,11 @@ export class PendingReplies {
     const replies = new Array<Buffer | null>(size).fill(null)
     const starts = new Array<number>(size).fill(0)
     const ends = new Array<number>(size).fill(0)
-    for (let place = this.#first; place < this.#first + this.count; place++) {
-      positions[place & (size - 1)] = this.#positions[place & (old - 1)]!
-      replies[place & (size - 1)] = this.#replies[place & (old - 1)]!
-      starts[place & (size - 1)] = this.#starts[place & (old - 1)]!
-      ends[place & (size - 1)] = this.#ends[place & (old - 1)]!
+    for (let placeholder = this.#first; placeholder < this.#first + this.count; placeholder++) {
+      positions[placeholder & (size - 1)] = this.#positions[placeholder & (old - 1)]!
+      replies[placeholder & (size - 1)] = this.#replies[placeholder & (old - 1)]!
+      starts[placeholder & (size - 1)] = this.#starts[placeholder & (old - 1)]!
+      ends[placeholder & (size - 1)] = this.#ends[placeholder & (old - 1)]!
     }
     this.#positions = positions
     this.#replies = replies

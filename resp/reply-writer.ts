@@ -7,10 +7,10 @@
 
 import { Buffer } from 'node:buffer'
 import { copyBytes } from './bytes.ts'
-import { giveLarge, takeLarge } from './large-buffers.ts'
+import { releaseLarge, takeLarge } from './large-buffers.ts'
 import type { SlabPool } from './slab-pool.ts'
 
-const nothing: Buffer = Buffer.alloc(0)
+const EMPTY_BUFFER: Buffer = Buffer.alloc(0)
 const headerBytesMax = 32
 const loopCopyMax = 128
 const longBytesMin = 1024 * 1024
@@ -38,13 +38,13 @@ export class ReplyWriter {
 
   constructor(slabs: SlabPool) {
     this.protocol = 2
-    this.bytes = nothing
+    this.bytes = EMPTY_BUFFER
     this.length = 0
     this.#slabs = slabs
   }
 
   ok(): void {
-    const at = this.#room(5)
+    const at = this.#ensureCapacity(5)
     const bytes = this.bytes
     bytes[at] = 43
     bytes[at + 1] = 79
@@ -59,7 +59,7 @@ export class ReplyWriter {
   }
 
   pong(): void {
-    const at = this.#room(7)
+    const at = this.#ensureCapacity(7)
     const bytes = this.bytes
     bytes[at] = 43
     bytes[at + 1] = 80
@@ -104,7 +104,7 @@ export class ReplyWriter {
     const needed = start + length + 2
     if (needed > buffer.length) {
       this.bulk(buffer, 0, length)
-      return giveLarge(buffer)
+      return releaseLarge(buffer)
     }
     if (needed > this.#lengthMax()) this.limit!.onExcess(needed)
     buffer.copyWithin(start, 0, length)
@@ -191,14 +191,14 @@ export class ReplyWriter {
 
   /** Appends already encoded RESP bytes. */
   raw(bytes: Uint8Array, start: number, end: number): void {
-    const at = this.#room(end - start)
+    const at = this.#ensureCapacity(end - start)
     copyBytes(bytes, start, end, this.bytes, at)
     this.length = at + end - start
   }
 
   /** Ensures capacity for `count` more bytes and returns the buffer. The caller writes them and advances `length`. */
   reserve(count: number): Buffer {
-    this.#room(count)
+    this.#ensureCapacity(count)
     return this.bytes
   }
 
@@ -206,7 +206,7 @@ export class ReplyWriter {
   expect(count: number): void {
     if (count <= longBytesMin) return
     // Clamp to the limit, so that an overestimate cannot abort the reply.
-    this.#room(Math.min(count, expectedBytesMax, this.#lengthMax() - this.length))
+    this.#ensureCapacity(Math.min(count, expectedBytesMax, this.#lengthMax() - this.length))
   }
 
   /** Returns the current position, for inserting a header once its elements have been counted. */
@@ -253,12 +253,12 @@ export class ReplyWriter {
   /** Empties the writer. Pass `canReuse` only if the socket no longer references the slab. */
   reset(canReuse: boolean): void {
     if (canReuse) this.#slabs.give(this.bytes)
-    this.bytes = nothing
+    this.bytes = EMPTY_BUFFER
     this.length = 0
   }
 
   /** Makes sure that `count` bytes fit, and returns where they start. */
-  #room(count: number): number {
+  #ensureCapacity(count: number): number {
     const at = this.length
     if (at + count > this.bytes.length) this.#grow(at + count)
     return at
@@ -280,8 +280,8 @@ export class ReplyWriter {
     const old = this.bytes
     const lengthMax = this.#lengthMax()
     if (needed > lengthMax) this.limit!.onExcess(needed)
-    const ample = needed > lengthMax ? old.length * 2 : Math.min(old.length * 2, lengthMax)
-    return takeLarge(Math.max(needed, ample))
+    const doubled = needed > lengthMax ? old.length * 2 : Math.min(old.length * 2, lengthMax)
+    return takeLarge(Math.max(needed, doubled))
   }
 
   #lengthMax(): number {
@@ -289,14 +289,14 @@ export class ReplyWriter {
   }
 
   #numberLine(marker: number, n: number): void {
-    const at = this.#room(headerBytesMax)
+    const at = this.#ensureCapacity(headerBytesMax)
     this.bytes[at] = marker
     this.#lineEnd(writeInteger(this.bytes, at + 1, n))
   }
 
   /** Writes `$length`, ensures capacity for the body and CRLF, and returns the body's offset. */
   #bulkHeader(marker: number, length: number): number {
-    let at = this.#room(headerBytesMax + length)
+    let at = this.#ensureCapacity(headerBytesMax + length)
     const bytes = this.bytes
     bytes[at] = marker
     at = writeInteger(bytes, at + 1, length)
@@ -313,7 +313,7 @@ export class ReplyWriter {
   }
 
   #textLine(marker: number, text: string): void {
-    const at = this.#room(text.length + 3)
+    const at = this.#ensureCapacity(text.length + 3)
     const bytes = this.bytes
     bytes[at] = marker
     for (let k = 0; k < text.length; k++) {
@@ -328,14 +328,14 @@ export class ReplyWriter {
       this.#numberLine(marker, -1)
       return
     }
-    const at = this.#room(3)
+    const at = this.#ensureCapacity(3)
     this.bytes[at] = 95
     this.#lineEnd(at + 1)
   }
 
   #insertHeader(mark: number, marker: number, count: number): void {
     const headerBytes = decimalWidth(count) + 3
-    const end = this.#room(headerBytes)
+    const end = this.#ensureCapacity(headerBytes)
     const bytes = this.bytes
     bytes.copyWithin(mark + headerBytes, mark, end)
     bytes[mark] = marker

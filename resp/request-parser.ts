@@ -10,7 +10,7 @@
  */
 import { Buffer } from 'node:buffer'
 import { Args } from './args.ts'
-import { giveLarge, takeLarge } from './large-buffers.ts'
+import { releaseLarge, takeLarge } from './large-buffers.ts'
 import type { RequestScan } from './request-scan.ts'
 
 export interface ParserLimits {
@@ -46,9 +46,9 @@ const LF = 10
 const digitsFastMax = 9
 
 /** Results of `#readHeader` other than a length. */
-const UNFINISHED = -1
-const BROKEN = -2
-const NOTHING = -3
+const INCOMPLETE = -1
+const INVALID = -2
+const SKIP = -3
 
 export class RequestParser {
   /** After FAILED: the error reply without its dash, or '' if the connection must be closed without a reply. */
@@ -115,7 +115,7 @@ export class RequestParser {
   next(args: Args, isAuthenticated: boolean): ParseResult {
     const input = this.#input
     args.reuse()
-    if (this.#remaining === 0 && isAuthenticated && this.#readUsual(args)) return READY
+    if (this.#remaining === 0 && isAuthenticated && this.#readFast(args)) return READY
     while (true) {
       let result: ParseResult
       if (this.#remaining > 0) {
@@ -127,8 +127,8 @@ export class RequestParser {
         result = this.#readInline(args)
       } else {
         const count = this.#readCount(isAuthenticated)
-        if (count === NOTHING) continue
-        if (count < 0) return count === BROKEN ? FAILED : this.#needMore(isAuthenticated)
+        if (count === SKIP) continue
+        if (count < 0) return count === INVALID ? FAILED : this.#needMore(isAuthenticated)
         result = this.#readArguments(args, isAuthenticated)
       }
       if (result === NEED_MORE) return this.#needMore(isAuthenticated)
@@ -141,7 +141,7 @@ export class RequestParser {
    * Fast path for a complete request with up to nine arguments under 10,000 bytes each. Consumes nothing if it returns
    * false.
    */
-  #readUsual(args: Args): boolean {
+  #readFast(args: Args): boolean {
     const { bytes, end } = this.#input
     let at = this.#at
     if (at + 3 >= end || bytes[at] !== STAR || bytes[at + 2] !== CR) return false
@@ -173,14 +173,14 @@ export class RequestParser {
   #readCount(isAuthenticated: boolean): number {
     const limits = this.#limits
     const count = this.#readHeader(STAR, 'too big mbulk count string')
-    if (count === UNFINISHED || count === BROKEN) return count
-    if (count === NOTHING || count === 0) {
+    if (count === INCOMPLETE || count === INVALID) return count
+    if (count === SKIP || count === 0) {
       this.#input.start = this.#at
-      return NOTHING
+      return SKIP
     }
-    if (!(count <= limits.argumentsMax)) return this.#broken('invalid multibulk length')
+    if (!(count <= limits.argumentsMax)) return this.#protocolError('invalid multibulk length')
     if (count > limits.unauthenticated.argumentsMax && !isAuthenticated) {
-      return this.#broken('unauthenticated multibulk length')
+      return this.#protocolError('unauthenticated multibulk length')
     }
     this.#remaining = count
     return count
@@ -226,8 +226,8 @@ export class RequestParser {
           this.#at = at
           this.#remaining = remaining
           length = this.#readBulkLength(isAuthenticated)
-          if (length === BROKEN) return FAILED
-          if (length === UNFINISHED) return this.#suspend(args, at, remaining, UNFINISHED)
+          if (length === INVALID) return FAILED
+          if (length === INCOMPLETE) return this.#suspend(args, at, remaining, INCOMPLETE)
           at = this.#at
         }
       }
@@ -254,10 +254,10 @@ export class RequestParser {
   #readBulkLength(isAuthenticated: boolean): number {
     const limits = this.#limits
     const length = this.#readHeader(DOLLAR, 'too big bulk count string')
-    if (length === UNFINISHED || length === BROKEN) return length
-    if (length === NOTHING || !(length <= limits.bulkBytesMax)) return this.#broken('invalid bulk length')
+    if (length === INCOMPLETE || length === INVALID) return length
+    if (length === SKIP || !(length <= limits.bulkBytesMax)) return this.#protocolError('invalid bulk length')
     if (length > limits.unauthenticated.bulkBytesMax && !isAuthenticated) {
-      return this.#broken('unauthenticated bulk length')
+      return this.#protocolError('unauthenticated bulk length')
     }
     return length
   }
@@ -270,9 +270,9 @@ export class RequestParser {
     const bytes = this.#input.bytes
     const start = this.#at
     const lineEnd = this.#findLineEnd(CR)
-    if (lineEnd === BROKEN) return this.#broken(tooLong)
-    if (lineEnd === UNFINISHED || lineEnd + 1 >= this.#input.end) return UNFINISHED
-    if (bytes[start] !== marker) return this.#broken(`expected '$', got '${printable(bytes[start]!)}'`)
+    if (lineEnd === INVALID) return this.#protocolError(tooLong)
+    if (lineEnd === INCOMPLETE || lineEnd + 1 >= this.#input.end) return INCOMPLETE
+    if (bytes[start] !== marker) return this.#protocolError(`expected '$', got '${printable(bytes[start]!)}'`)
     this.#at = lineEnd + 2
     this.#searched = this.#at
     return parseLength(bytes, start + 1, lineEnd)
@@ -282,15 +282,15 @@ export class RequestParser {
     const input = this.#input
     const start = this.#at
     const lineEnd = this.#findLineEnd(LF)
-    if (lineEnd === UNFINISHED) return NEED_MORE
-    if (lineEnd === BROKEN) {
-      this.#broken('too big inline request')
+    if (lineEnd === INCOMPLETE) return NEED_MORE
+    if (lineEnd === INVALID) {
+      this.#protocolError('too big inline request')
       return FAILED
     }
     const hasReturn = lineEnd > start && input.bytes[lineEnd - 1] === CR
     this.#finish(args, lineEnd + 1)
     if (splitInline(args, input.bytes, start, hasReturn ? lineEnd - 1 : lineEnd)) return READY
-    this.#broken('unbalanced quotes in request')
+    this.#protocolError('unbalanced quotes in request')
     return FAILED
   }
 
@@ -311,7 +311,7 @@ export class RequestParser {
       cursor++
     }
     this.#searched = cursor
-    return this.#input.end > longest ? BROKEN : UNFINISHED
+    return this.#input.end > longest ? INVALID : INCOMPLETE
   }
 
   #finish(args: Args, at: number): void {
@@ -325,15 +325,15 @@ export class RequestParser {
 
   #needMore(isAuthenticated: boolean): ParseResult {
     const { queryBytesMax, unauthenticated } = this.#limits
-    const most = isAuthenticated ? queryBytesMax : Math.min(queryBytesMax, unauthenticated.queryBytesMax)
-    if (this.pendingBytes <= most) return NEED_MORE
+    const limit = isAuthenticated ? queryBytesMax : Math.min(queryBytesMax, unauthenticated.queryBytesMax)
+    if (this.pendingBytes <= limit) return NEED_MORE
     this.error = ''
     return FAILED
   }
 
-  #broken(text: string): number {
+  #protocolError(text: string): number {
     this.error = `ERR Protocol error: ${text}`
-    return BROKEN
+    return INVALID
   }
 
   #shift(distance: number): void {
@@ -359,7 +359,7 @@ function parseLength(bytes: Buffer, start: number, end: number): number {
   }
   if (!isNegative) return value
   const isBelowInt64 = digits === 19 && bytes.toString('latin1', first, end) > '9223372036854775808'
-  return isBelowInt64 ? NaN : NOTHING
+  return isBelowInt64 ? NaN : SKIP
 }
 
 /** The byte as shown in an error reply: a line break would end the reply. */
@@ -384,31 +384,31 @@ function splitInline(args: Args, bytes: Buffer, start: number, end: number): boo
   while (true) {
     while (at < end && isSpace(bytes[at]!)) at++
     if (at >= end) return true
-    const word = at
-    while (at < end && !endsWord(bytes[at]!)) at++
-    args.push(word, at)
+    const tokenStart = at
+    while (at < end && !endsToken(bytes[at]!)) at++
+    args.push(tokenStart, at)
   }
 }
 
 /** Copies a quoted line to a new buffer: first the raw line, which may be forwarded, then the unescaped arguments. */
 function splitQuoted(args: Args, bytes: Buffer, start: number, end: number): boolean {
   const rawBytes = args.requestEnd - args.requestStart
-  const own = Buffer.allocUnsafe(rawBytes + (end - start))
-  bytes.copy(own, 0, args.requestStart, args.requestEnd)
+  const copy = Buffer.allocUnsafe(rawBytes + (end - start))
+  bytes.copy(copy, 0, args.requestStart, args.requestEnd)
   let at = start - args.requestStart
   const stop = end - args.requestStart
-  args.bytes = own
+  args.bytes = copy
   args.requestStart = 0
   args.requestEnd = rawBytes
-  const cursor: Cursor = { bytes: own, at, stop, out: rawBytes }
+  const cursor: Cursor = { bytes: copy, at, stop, out: rawBytes }
   while (true) {
     at = cursor.at
-    while (at < stop && isSpace(own[at]!)) at++
+    while (at < stop && isSpace(copy[at]!)) at++
     if (at >= stop) return true
     cursor.at = at
-    const word = cursor.out
-    if (!readWord(cursor)) return false
-    args.push(word, cursor.out)
+    const tokenStart = cursor.out
+    if (!readToken(cursor)) return false
+    args.push(tokenStart, cursor.out)
   }
 }
 
@@ -419,14 +419,14 @@ interface Cursor {
   out: number
 }
 
-function readWord(cursor: Cursor): boolean {
+function readToken(cursor: Cursor): boolean {
   const { bytes, stop } = cursor
   while (cursor.at < stop) {
     const byte = bytes[cursor.at]!
-    if (endsWord(byte)) return true
+    if (endsToken(byte)) return true
     cursor.at++
-    if (byte === DOUBLE_QUOTE) return readDoubleQuoted(cursor) && isWordOver(cursor)
-    if (byte === SINGLE_QUOTE) return readSingleQuoted(cursor) && isWordOver(cursor)
+    if (byte === DOUBLE_QUOTE) return readDoubleQuoted(cursor) && isAtTokenEnd(cursor)
+    if (byte === SINGLE_QUOTE) return readSingleQuoted(cursor) && isAtTokenEnd(cursor)
     bytes[cursor.out++] = byte
   }
   return true
@@ -484,7 +484,7 @@ function readEscape(cursor: Cursor): number {
   }
 }
 
-function isWordOver(cursor: Cursor): boolean {
+function isAtTokenEnd(cursor: Cursor): boolean {
   return cursor.at >= cursor.stop || isSpace(cursor.bytes[cursor.at]!)
 }
 
@@ -502,7 +502,7 @@ function isSpace(byte: number): boolean {
 }
 
 /** As in Redis, vertical tab and form feed do not end an unquoted token. */
-function endsWord(byte: number): boolean {
+function endsToken(byte: number): boolean {
   return byte === 32 || byte === 10 || byte === 13 || byte === 9
 }
 
@@ -513,7 +513,7 @@ function hexDigit(byte: number): number {
   return -1
 }
 
-const nothing: Buffer = Buffer.alloc(0)
+const EMPTY_BUFFER: Buffer = Buffer.alloc(0)
 /** A connection without unread bytes keeps at most this much memory. */
 const idleBytesMax = 16384
 const shrinkBytesMin = 262144
@@ -534,10 +534,10 @@ export class InputBuffer {
   #own: Buffer
 
   constructor() {
-    this.bytes = nothing
+    this.bytes = EMPTY_BUFFER
     this.start = 0
     this.end = 0
-    this.#own = nothing
+    this.#own = EMPTY_BUFFER
   }
 
   /** Memory owned by this buffer. */
@@ -557,7 +557,7 @@ export class InputBuffer {
       this.end = end
       return moved
     }
-    const moved = this.#makeRoom(end - start, wantedBytes)
+    const moved = this.#ensureCapacity(end - start, wantedBytes)
     chunk.copy(this.bytes, this.end, start, end)
     this.end += end - start
     return moved
@@ -567,21 +567,21 @@ export class InputBuffer {
   settle(): number {
     const live = this.end - this.start
     if (live === 0) {
-      if (this.#own.length > idleBytesMax) this.#replaceOwn(nothing)
+      if (this.#own.length > idleBytesMax) this.#replaceOwn(EMPTY_BUFFER)
       const moved = this.start
-      this.bytes = nothing
+      this.bytes = EMPTY_BUFFER
       this.start = 0
       this.end = 0
       return moved
     }
-    if (this.bytes !== this.#own) return this.#makeRoom(0, 0)
+    if (this.bytes !== this.#own) return this.#ensureCapacity(0, 0)
     if (this.#own.length > shrinkBytesMin && live * 4 < this.#own.length) {
       return this.#moveTo(Math.max(live * 2, ownBytesMin))
     }
     return 0
   }
 
-  #makeRoom(extra: number, wantedBytes: number): number {
+  #ensureCapacity(extra: number, wantedBytes: number): number {
     const live = this.end - this.start
     const needed = live + extra
     const isOwn = this.bytes === this.#own
@@ -608,7 +608,7 @@ export class InputBuffer {
 
   /** The unread bytes of the old buffer were copied, so it can be reused. */
   #replaceOwn(buffer: Buffer): void {
-    giveLarge(this.#own)
+    releaseLarge(this.#own)
     this.#own = buffer
   }
 }

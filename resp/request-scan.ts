@@ -72,15 +72,15 @@ export class RequestScan {
     for (at++; at < end && bytes[at] !== CR; at++) argumentCount = argumentCount * 10 + bytes[at]! - 48
     if (!(argumentCount >= 1 && argumentCount <= ARGUMENTS_MAX)) return -1
     at += 2
-    let isNoted = false
+    let hasKey = false
     let keyAt = 1
     for (let argument = 0; argument < argumentCount; argument++) {
       at = this.#argument(bytes, at, end)
       if (at < 0) return -1
       if (argument === 1 && this.#end - at === SHA_BYTES && bytes[at - SHA_HEAD_BYTES]! % 32 === LETTER_A)
         keyAt = 3
-      if (argument === keyAt) isNoted = this.#note(at)
-      else if (argument === 2 && isNoted) this.#noteNext(at)
+      if (argument === keyAt) hasKey = this.#recordKey(at)
+      else if (argument === 2 && hasKey) this.#recordNextArg(at)
       at = this.#end + 2
     }
     return at <= end ? at : -1
@@ -95,7 +95,7 @@ export class RequestScan {
     return length >= 0 && this.#end <= end ? at + 2 : -1
   }
 
-  #note(start: number): boolean {
+  #recordKey(start: number): boolean {
     if (this.#end - start > KEY_BYTES_MAX) return false
     this.starts[this.count] = start
     this.ends[this.count] = this.#end
@@ -104,7 +104,7 @@ export class RequestScan {
     return true
   }
 
-  #noteNext(start: number): void {
+  #recordNextArg(start: number): void {
     if (this.#end - start > KEY_BYTES_MAX) return
     this.nextStarts[this.count - 1] = start
     this.nextEnds[this.count - 1] = this.#end

@@ -11,13 +11,13 @@ import { Buffer } from 'node:buffer'
 import net from 'node:net'
 import { Args } from './args.ts'
 import { withView } from './bytes.ts'
-import { type CloseReason, Connection, type ConnectionContext, type Conversation } from './connection.ts'
+import { type CloseReason, Connection, type ConnectionContext, type ConnectionHandler } from './connection.ts'
 import { type ConnectionLimits, type ConnectionStats, defaultConnectionLimits } from './limits.ts'
 import { RequestScan } from './request-scan.ts'
 import { slabsForClients } from './slab-pool.ts'
 import { type SocketIo, standardSocketIo } from './socket-io.ts'
-import { type ClientOutlet, type SocketEvents, SocketOutlet } from './socket-outlet.ts'
-import { isTlsHello, type TlsClient, TlsOutlet } from './tls-outlet.ts'
+import { type ClientSink, type SocketEvents, SocketSink } from './socket-outlet.ts'
+import { isTlsHello, type TlsClient, TlsSink } from './tls-outlet.ts'
 import { TurnQueue } from './turn-queue.ts'
 
 export interface ServerLimits extends ConnectionLimits {
@@ -39,7 +39,7 @@ export interface ServerOptions {
   stats: ConnectionStats
   clock: { nowMs(): number }
   socketIo?: SocketIo
-  onConnection(connection: Connection): Conversation
+  onConnection(connection: Connection): ConnectionHandler
   /** Allocates connection ids, for listeners that share an id space. */
   nextId?(): number
   /** The error text for a rejected client ('DENIED ...'), or undefined to accept it. */
@@ -66,7 +66,7 @@ export interface RunningServer {
 /** Maximum size of one read; the kernel's socket buffers are about this large. */
 const readBytes = 65536
 /** How long output waits for the other replies of a pipeline. */
-const KEPT_MS = 1
+const CORK_MS = 1
 const tickMs = 500
 const refusalLingerMs = 1000
 const refusedMax = 1000
@@ -94,10 +94,10 @@ class Listener implements RunningServer {
   readonly #io: SocketIo
   readonly #context: ConnectionContext
   readonly #turns: TurnQueue<Connection>
-  readonly #outlets: Set<ClientOutlet>
+  readonly #sinks: Set<ClientSink>
   /** Clients that had not authenticated when they connected, oldest first. */
-  readonly #strangers: Set<Connection>
-  readonly #refused: Map<ClientOutlet, number>
+  readonly #unauthenticated: Set<Connection>
+  readonly #refused: Map<ClientSink, number>
   readonly #servers: net.Server[]
   /** All sockets read into this buffer; at the end of its chunk a connection copies the unparsed bytes. */
   readonly #chunk: Buffer
@@ -116,29 +116,29 @@ class Listener implements RunningServer {
     this.#io = options.socketIo ?? standardSocketIo
     const { guard = (run) => run } = options
     const onImmediate = guard(() => this.#onImmediate())
-    const onMoment = guard(() => this.#turns.onMoment())
+    const onCorkTimeout = guard(() => this.#turns.onCorkTimeout())
     this.#turns = new TurnQueue(
       () => setImmediate(onImmediate),
-      () => setTimeout(onMoment, KEPT_MS),
+      () => setTimeout(onCorkTimeout, CORK_MS),
     )
     this.#tick = guard(() => this.#onTick())
     this.#events = {
-      onRead: guard((outlet, chunk, length) => {
-        const { connection } = outlet
+      onRead: guard((sink, chunk, length) => {
+        const { connection } = sink
         if (connection === undefined) return
         if (connection.bytesIn !== 0 || !isTlsHello(chunk.subarray(0, length)))
           return this.#onData(connection, chunk, length)
         // The parser would wait for the end of an inline request, and the client for the handshake.
-        options.onTlsHello?.(outlet.socket.remoteAddress ?? '')
+        options.onTlsHello?.(sink.socket.remoteAddress ?? '')
         connection.destroy('error')
       }),
       onWritten: guard(({ connection, queuedBytes }) => {
         if (connection?.hasUnsent) connection.onDrain(queuedBytes)
       }),
       onEnd: guard(({ connection }) => connection?.onEnd()),
-      onClosed: guard((outlet, hadError) => {
-        if (outlet.connection === undefined) this.#refused.delete(outlet)
-        else this.#onClose(outlet, outlet.connection, hadError ? 'error' : 'client')
+      onClosed: guard((sink, hadError) => {
+        if (sink.connection === undefined) this.#refused.delete(sink)
+        else this.#onClose(sink, sink.connection, hadError ? 'error' : 'client')
       }),
     }
     this.#context = {
@@ -150,8 +150,8 @@ class Listener implements RunningServer {
       turns: this.#turns,
       clock: options.clock,
     }
-    this.#outlets = new Set()
-    this.#strangers = new Set()
+    this.#sinks = new Set()
+    this.#unauthenticated = new Set()
     this.#refused = new Map()
     this.#servers = []
     this.#chunk = withView(Buffer.allocUnsafeSlow(readBytes))
@@ -163,7 +163,7 @@ class Listener implements RunningServer {
   async listen(): Promise<void> {
     for (const host of this.#options.hosts) {
       const server = net.createServer({ allowHalfOpen: true }, (socket) =>
-        this.#onAccepted(new SocketOutlet(socket, this.#io, this.#chunk, this.#events)),
+        this.#onAccepted(new SocketSink(socket, this.#io, this.#chunk, this.#events)),
       )
       await new Promise<void>((resolve, reject) => {
         server.once('error', reject)
@@ -181,7 +181,7 @@ class Listener implements RunningServer {
   }
 
   adopt(client: TlsClient): void {
-    this.#onAccepted(new TlsOutlet(client, this.#io, this.#chunk, this.#events))
+    this.#onAccepted(new TlsSink(client, this.#io, this.#chunk, this.#events))
   }
 
   flush(): void {
@@ -191,12 +191,12 @@ class Listener implements RunningServer {
   async close(graceMs = 1000): Promise<void> {
     for (const server of this.#servers) server.close()
     this.#servers.length = 0
-    for (const outlet of this.#refused.keys()) outlet.destroy()
-    if (graceMs === 0) for (const outlet of this.#outlets) outlet.destroy()
+    for (const sink of this.#refused.keys()) sink.destroy()
+    if (graceMs === 0) for (const sink of this.#sinks) sink.destroy()
     else for (const connection of this.connections.values()) connection.closeAfterFlush()
-    if (this.#outlets.size > 0) {
+    if (this.#sinks.size > 0) {
       const timer = setTimeout(() => {
-        for (const outlet of this.#outlets) outlet.socket.destroy()
+        for (const sink of this.#sinks) sink.socket.destroy()
       }, graceMs)
       await new Promise<void>((resolve) => {
         this.#onEmpty.push(resolve)
@@ -206,30 +206,30 @@ class Listener implements RunningServer {
     clearInterval(this.#ticker)
   }
 
-  #onAccepted(outlet: ClientOutlet): void {
+  #onAccepted(sink: ClientSink): void {
     const { limits, stats, accept } = this.#options
     stats.connectionsReceived++
     this.#ticker ??= setInterval(this.#tick, tickMs).unref()
     const refusal =
-      this.connections.size >= limits.clientsMax && !this.#makeRoom()
+      this.connections.size >= limits.clientsMax && !this.#evictUnauthenticated()
         ? 'ERR max number of clients reached'
-        : accept?.(outlet.socket.remoteAddress ?? '')
-    if (refusal !== undefined) this.#refuse(outlet, refusal)
-    else this.#meet(outlet)
+        : accept?.(sink.socket.remoteAddress ?? '')
+    if (refusal !== undefined) this.#refuse(sink, refusal)
+    else this.#createConnection(sink)
   }
 
-  #meet(outlet: ClientOutlet): void {
+  #createConnection(sink: ClientSink): void {
     const { clock, onConnection, onError } = this.#options
     try {
       const id = this.#options.nextId?.() ?? this.#nextId++
-      const connection = new Connection(id, this.#context, outlet, clock.nowMs(), onConnection)
-      outlet.connection = connection
+      const connection = new Connection(id, this.#context, sink, clock.nowMs(), onConnection)
+      sink.connection = connection
       this.connections.set(connection.id, connection)
-      this.#outlets.add(outlet)
-      if (!connection.conversation.isAuthenticated) this.#strangers.add(connection)
+      this.#sinks.add(sink)
+      if (!connection.handler.isAuthenticated) this.#unauthenticated.add(connection)
     } catch (error) {
       onError?.('connection', error)
-      outlet.destroy()
+      sink.destroy()
     }
   }
 
@@ -237,10 +237,10 @@ class Listener implements RunningServer {
    * Closes the oldest unauthenticated client, which has had the most time to authenticate. Returns false if there is
    * none.
    */
-  #makeRoom(): boolean {
-    for (const connection of this.#strangers) {
-      this.#strangers.delete(connection)
-      if (connection.isClosed || connection.conversation.isAuthenticated) continue
+  #evictUnauthenticated(): boolean {
+    for (const connection of this.#unauthenticated) {
+      this.#unauthenticated.delete(connection)
+      if (connection.isClosed || connection.handler.isAuthenticated) continue
       this.#options.stats.slowRequestDisconnections++
       connection.destroy('slow-request')
       return true
@@ -249,14 +249,14 @@ class Listener implements RunningServer {
   }
 
   /** Sends the error and closes. The socket lingers briefly so that a TCP reset does not discard the message. */
-  #refuse(outlet: ClientOutlet, text: string): void {
+  #refuse(sink: ClientSink, text: string): void {
     this.#options.stats.connectionsRejected++
     if (this.#refused.size >= refusedMax) {
-      outlet.destroy()
+      sink.destroy()
       return
     }
-    this.#refused.set(outlet, this.#options.clock.nowMs() + refusalLingerMs)
-    outlet.socket.end(`-${text}\r\n`, 'latin1')
+    this.#refused.set(sink, this.#options.clock.nowMs() + refusalLingerMs)
+    sink.socket.end(`-${text}\r\n`, 'latin1')
   }
 
   #onData(connection: Connection, chunk: Buffer, length: number): void {
@@ -279,16 +279,16 @@ class Listener implements RunningServer {
     this.#turns.flush()
   }
 
-  #onClose(outlet: ClientOutlet, connection: Connection, reason: CloseReason): void {
+  #onClose(sink: ClientSink, connection: Connection, reason: CloseReason): void {
     this.connections.delete(connection.id)
-    this.#outlets.delete(outlet)
-    this.#strangers.delete(connection)
+    this.#sinks.delete(sink)
+    this.#unauthenticated.delete(connection)
     try {
       connection.onClosed(reason)
     } catch (error) {
       this.#options.onError?.('close', error)
     }
-    if (this.#outlets.size === 0) for (const resolve of this.#onEmpty.splice(0)) resolve()
+    if (this.#sinks.size === 0) for (const resolve of this.#onEmpty.splice(0)) resolve()
     this.#turns.flush()
   }
 
@@ -300,15 +300,15 @@ class Listener implements RunningServer {
   #onTick(): void {
     const nowMs = this.#options.clock.nowMs()
     this.#keepAlive()
-    for (const outlet of this.#outlets) {
-      const connection = outlet.connection!
-      if (connection.hasUnsent) connection.onDrain(outlet.queuedBytes)
+    for (const sink of this.#sinks) {
+      const connection = sink.connection!
+      if (connection.hasUnsent) connection.onDrain(sink.queuedBytes)
       connection.onTick(nowMs)
     }
-    for (const [outlet, untilMs] of this.#refused) {
-      if (nowMs > untilMs) outlet.destroy()
+    for (const [sink, untilMs] of this.#refused) {
+      if (nowMs > untilMs) sink.destroy()
     }
-    if (this.#outlets.size > 0 || this.#refused.size > 0) return
+    if (this.#sinks.size > 0 || this.#refused.size > 0) return
     clearInterval(this.#ticker)
     this.#ticker = undefined
   }
@@ -321,9 +321,9 @@ class Listener implements RunningServer {
     const { tcpKeepAliveSeconds } = this.#options.limits
     if (tcpKeepAliveSeconds === 0) return
     let count = 0
-    for (const outlet of this.#outlets) {
-      if (outlet.isKeptAlive) continue
-      outlet.keepAlive(tcpKeepAliveSeconds)
+    for (const sink of this.#sinks) {
+      if (sink.isKeptAlive) continue
+      sink.keepAlive(tcpKeepAliveSeconds)
       if (++count === keptAlivePerTick) break
     }
   }

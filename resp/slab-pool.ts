@@ -9,23 +9,23 @@
 
 import { Buffer } from 'node:buffer'
 import { withView } from './bytes.ts'
-import { giveLarge } from './large-buffers.ts'
-import { Spares } from './spares.ts'
+import { releaseLarge } from './large-buffers.ts'
+import { ObjectPool } from './spares.ts'
 
 export const slabBytes = 131072
 
 /** Number of takes between trims of idle slabs. This is minutes under steady load, so slabs for frequent peaks are kept. */
-export const takesPerLook = 65536
+export const takesPerTrim = 65536
 
 export class SlabPool {
   readonly bytes: number
   readonly #smaller: SlabPool | null
-  readonly #free: Spares<Buffer>
+  readonly #free: ObjectPool<Buffer>
 
   constructor(slabsMax = 64, bytes = slabBytes, smaller: SlabPool | null = null) {
     this.bytes = bytes
     this.#smaller = smaller
-    this.#free = new Spares(slabsMax, () => withView(Buffer.allocUnsafeSlow(bytes)), takesPerLook)
+    this.#free = new ObjectPool(slabsMax, () => withView(Buffer.allocUnsafeSlow(bytes)), takesPerTrim)
   }
 
   get freeCount(): number {
@@ -41,7 +41,7 @@ export class SlabPool {
   /** Returns a slab or a larger buffer to its pool; slabs beyond the limit are left to the garbage collector. */
   give(slab: Buffer): void {
     if (this.#smaller !== null && slab.length < this.bytes) this.#smaller.give(slab)
-    else if (slab.length !== this.bytes) giveLarge(slab)
+    else if (slab.length !== this.bytes) releaseLarge(slab)
     else this.#free.give(slab)
   }
 }

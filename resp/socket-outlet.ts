@@ -4,14 +4,14 @@
 
 import type { Buffer } from 'node:buffer'
 import type net from 'node:net'
-import type { Connection, Outlet } from './connection.ts'
+import type { Connection, Sink } from './connection.ts'
 import type { SocketIo } from './socket-io.ts'
 import { SocketWriter } from './socket-writer.ts'
 
-const pieceBytes = 4 * 1024 * 1024
+const writeChunkBytes = 4 * 1024 * 1024
 
 /** The listener's view of an accepted client socket, with or without TLS. */
-export interface ClientOutlet extends Outlet {
+export interface ClientSink extends Sink {
   readonly socket: net.Socket
   connection: Connection | undefined
   readonly queuedBytes: number
@@ -22,15 +22,15 @@ export interface ClientOutlet extends Outlet {
 /** Events of all sockets of a listener. */
 export interface SocketEvents {
   /** The first `length` bytes of `chunk` are valid only during this call. */
-  onRead(outlet: ClientOutlet, chunk: Buffer, length: number): void
+  onRead(sink: ClientSink, chunk: Buffer, length: number): void
   /** Called when queued output has been written to the kernel. */
-  onWritten(outlet: ClientOutlet): void
+  onWritten(sink: ClientSink): void
   /** Called on EOF from the client. */
-  onEnd(outlet: ClientOutlet): void
-  onClosed(outlet: ClientOutlet, hadError: boolean): void
+  onEnd(sink: ClientSink): void
+  onClosed(sink: ClientSink, hadError: boolean): void
 }
 
-export class SocketOutlet implements ClientOutlet {
+export class SocketSink implements ClientSink {
   readonly socket: net.Socket
   connection: Connection | undefined
   /** True once TCP keep-alive has been enabled. */
@@ -73,10 +73,10 @@ export class SocketOutlet implements ClientOutlet {
   /** If the result is 0, the kernel has copied everything and the bytes may be reused. */
   write(bytes: Buffer, length: number): number {
     // Write in chunks, so that a slow client's progress is visible.
-    for (let at = 0; at < length; at += pieceBytes) {
+    for (let at = 0; at < length; at += writeChunkBytes) {
       // Nagle's algorithm never delays the first write, and a client with a single request gets only one.
       if (this.#writesCount < 2 && ++this.#writesCount === 2) this.socket.setNoDelay(true)
-      this.#writer.write(bytes, at, Math.min(at + pieceBytes, length))
+      this.#writer.write(bytes, at, Math.min(at + writeChunkBytes, length))
     }
     return this.queuedBytes
   }

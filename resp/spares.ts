@@ -8,22 +8,22 @@
  */
 
 /** With this default, fewer than 1% of takes have to re-create a trimmed item. */
-const TAKES_PER_SPARE = 64
+const TAKES_PER_ITEM = 64
 
-export class Spares<Item> {
+export class ObjectPool<Item> {
   readonly #items: Item[] = []
   readonly #countMax: number
   readonly #make: () => Item
-  readonly #takesPerLook: number
+  readonly #takesPerTrim: number
   /** Number of items at the bottom of the stack that have not been used since the last trim. */
   #idleCount = 0
   #takesCount = 0
 
   /** Items beyond `countMax` are left to the garbage collector. Idle items are trimmed every `takesPerTrim` takes. */
-  constructor(countMax: number, make: () => Item, takesPerLook = countMax * TAKES_PER_SPARE) {
+  constructor(countMax: number, make: () => Item, takesPerTrim = countMax * TAKES_PER_ITEM) {
     this.#countMax = countMax
     this.#make = make
-    this.#takesPerLook = takesPerLook
+    this.#takesPerTrim = takesPerTrim
   }
 
   get count(): number {
@@ -31,7 +31,7 @@ export class Spares<Item> {
   }
 
   take(): Item {
-    if (++this.#takesCount >= this.#takesPerLook) this.#look()
+    if (++this.#takesCount >= this.#takesPerTrim) this.#trim()
     const item = this.#items.pop()
     if (this.#items.length < this.#idleCount) this.#idleCount = this.#items.length
     return item ?? this.#make()
@@ -42,7 +42,7 @@ export class Spares<Item> {
     if (this.#items.length < this.#countMax) this.#items.push(item)
   }
 
-  #look(): void {
+  #trim(): void {
     if (this.#idleCount > 0) this.#items.splice(0, Math.ceil(this.#idleCount / 2))
     this.#idleCount = this.#items.length
     this.#takesCount = 0

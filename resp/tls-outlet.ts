@@ -9,13 +9,13 @@ import type { TLSSocket } from 'node:tls'
 import type { Connection } from './connection.ts'
 import { slabBytes } from './slab-pool.ts'
 import type { SocketIo } from './socket-io.ts'
-import { type ClientOutlet, endpoint, type SocketEvents } from './socket-outlet.ts'
+import { type ClientSink, endpoint, type SocketEvents } from './socket-outlet.ts'
 
 /**
  * Large writes are chunked. Otherwise the stream would encrypt everything up front, doubling memory and reporting no
  * progress.
  */
-const pieceBytes = 262144
+const writeChunkBytes = 262144
 
 /** A client whose handshake is complete. */
 export interface TlsClient {
@@ -29,7 +29,7 @@ export function isTlsHello(bytes: Buffer): boolean {
   return bytes[0] === 0x16 && bytes[1] === 3 && bytes[5] === 1
 }
 
-export class TlsOutlet implements ClientOutlet {
+export class TlsSink implements ClientSink {
   readonly socket: TLSSocket
   readonly isTls = true
   readonly certificateName: string
@@ -39,7 +39,7 @@ export class TlsOutlet implements ClientOutlet {
   queuedBytes = 0
   isKeptAlive = false
   /** Queued chunks. Only the first has been passed to the stream. */
-  readonly #pieces: Buffer[] = []
+  readonly #chunks: Buffer[] = []
   readonly #events: SocketEvents
   readonly #io: SocketIo
   #isClosing = false
@@ -71,17 +71,17 @@ export class TlsOutlet implements ClientOutlet {
       this.socket.write(this.#io.encryptsSynchronously(this.socket) ? bytes : Buffer.from(bytes))
       return 0
     }
-    for (let at = 0; at < bytes.length; at += pieceBytes)
-      this.#pieces.push(bytes.subarray(at, at + pieceBytes))
-    if (this.queuedBytes === 0) this.socket.write(this.#pieces[0]!, this.#onPieceWritten)
+    for (let at = 0; at < bytes.length; at += writeChunkBytes)
+      this.#chunks.push(bytes.subarray(at, at + writeChunkBytes))
+    if (this.queuedBytes === 0) this.socket.write(this.#chunks[0]!, this.#onChunkWritten)
     this.queuedBytes += bytes.length
     return this.queuedBytes
   }
 
-  readonly #onPieceWritten = (error?: Error | null): void => {
+  readonly #onChunkWritten = (error?: Error | null): void => {
     if (error || this.socket.destroyed) return
-    this.queuedBytes -= this.#pieces.shift()!.length
-    if (this.queuedBytes > 0) this.socket.write(this.#pieces[0]!, this.#onPieceWritten)
+    this.queuedBytes -= this.#chunks.shift()!.length
+    if (this.queuedBytes > 0) this.socket.write(this.#chunks[0]!, this.#onChunkWritten)
     else if (this.#isClosing) this.socket.end()
     this.#events.onWritten(this)
   }

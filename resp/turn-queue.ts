@@ -7,48 +7,48 @@
  * in one write. Timers are injected: `wake` schedules `onWake`, and `wakeSoon` schedules `onCorkTimeout`.
  */
 
-import type { Turns, TurnTaker } from './connection.ts'
+import type { TurnScheduler, Schedulable } from './connection.ts'
 
 /** Every dirty connection holds a slab, so a message to thousands of clients is flushed in batches. */
 const dirtyMax = 256
 
-export class TurnQueue<Taker extends TurnTaker> implements Turns {
+export class TurnQueue<Conn extends Schedulable> implements TurnScheduler {
   readonly #wake: () => void
   readonly #wakeSoon: (() => void) | null
-  #isAwaited: boolean
-  #isMomentAwaited: boolean
-  #waiting: Taker[]
+  #isWakeScheduled: boolean
+  #isCorkTimerArmed: boolean
+  #waiting: Conn[]
   #next: number
-  #dirty: Taker[]
+  #dirty: Conn[]
   /** Connections corked until their replies are complete or the timeout fires. Some may already have been flushed. */
-  #keeping: Taker[]
+  #corked: Conn[]
 
   /** `wakeSoon` bounds how long output is corked and must call back within 1-2 ms. Without it, output is never corked. */
   constructor(wake: () => void, wakeSoon: (() => void) | null = null) {
     this.#wake = wake
     this.#wakeSoon = wakeSoon
-    this.#isAwaited = false
-    this.#isMomentAwaited = false
+    this.#isWakeScheduled = false
+    this.#isCorkTimerArmed = false
     this.#waiting = []
     this.#next = 0
     this.#dirty = []
-    this.#keeping = []
+    this.#corked = []
   }
 
-  later(connection: Taker): void {
+  later(connection: Conn): void {
     this.#waiting.push(connection)
     this.#schedule()
   }
 
-  dirty(connection: Taker): void {
+  dirty(connection: Conn): void {
     this.#dirty.push(connection)
     if (this.#dirty.length >= dirtyMax) this.flush()
     else this.#schedule()
   }
 
   /** Callback for `wake`. Returns the next connection to run, if any. */
-  onWake(): Taker | undefined {
-    this.#isAwaited = false
+  onWake(): Conn | undefined {
+    this.#isWakeScheduled = false
     const connection = this.#waiting[this.#next]
     if (connection === undefined) return undefined
     this.#next++
@@ -73,36 +73,36 @@ export class TurnQueue<Taker extends TurnTaker> implements Turns {
       if (connection.isRunning) continue
       const { pending } = connection
       if (this.#wakeSoon === null || pending.openCount === 0) this.#send(connection)
-      else if (pending.hasReleasable) this.#keep(connection)
+      else if (pending.hasReleasable) this.#cork(connection)
     }
   }
 
   /** Callback for `wakeSoon`. Flushes the connections that are still corked. */
-  onMoment(): void {
-    this.#isMomentAwaited = false
-    const keeping = this.#keeping
-    this.#keeping = []
-    for (const connection of keeping)
-      if (connection.isKeeping && !connection.isRunning) this.#send(connection)
+  onCorkTimeout(): void {
+    this.#isCorkTimerArmed = false
+    const corked = this.#corked
+    this.#corked = []
+    for (const connection of corked)
+      if (connection.isCorked && !connection.isRunning) this.#send(connection)
   }
 
-  #send(connection: Taker): void {
-    connection.isKeeping = false
+  #send(connection: Conn): void {
+    connection.isCorked = false
     connection.flush()
   }
 
-  #keep(connection: Taker): void {
-    if (connection.isKeeping) return
-    connection.isKeeping = true
-    this.#keeping.push(connection)
-    if (this.#isMomentAwaited) return
-    this.#isMomentAwaited = true
+  #cork(connection: Conn): void {
+    if (connection.isCorked) return
+    connection.isCorked = true
+    this.#corked.push(connection)
+    if (this.#isCorkTimerArmed) return
+    this.#isCorkTimerArmed = true
     this.#wakeSoon!()
   }
 
   #schedule(): void {
-    if (this.#isAwaited) return
-    this.#isAwaited = true
+    if (this.#isWakeScheduled) return
+    this.#isWakeScheduled = true
     this.#wake()
   }
 }

@@ -20,8 +20,8 @@ export class AssertionFailure extends Error {
 }
 
 /** `invariant` describes what should have been true. */
-export function assertionFailed(rule: string, state: AssertionState = {}): never {
-  throw new AssertionFailure(`${rule} State: ${JSON.stringify(state)}`)
+export function assertionFailed(invariant: string, state: AssertionState = {}): never {
+  throw new AssertionFailure(`${invariant} State: ${JSON.stringify(state)}`)
 }
 
 /** Receives errors caught by a component, so that the node's owner decides in one place whether to keep running. */

@@ -12,16 +12,16 @@ import type { Message, Messenger, Sender } from '../messages.ts'
 import type { Address, RandomSource, Timing } from '../ports.ts'
 import { Candidates } from './candidates.ts'
 import { AGREEMENT_DEFAULTS, type AgreementConfig } from './config.ts'
-import { isConvergedBy, mayBeSilent } from './convergence.ts'
+import { isConvergedBy, mayBeUnreachable } from './convergence.ts'
 import { type AgreementCounters, newCounters } from './counters.ts'
 import { type AgreementEvent, memberEvents, reachabilityEvents } from './events.ts'
 import { Exchange, History } from './exchange.ts'
 import { leaderBy } from './leader.ts'
 import { admit, forgetNode, type LeaderSettings, leaderActions, weaklyUpActions } from './leader-actions.ts'
-import { givenUp, statusAfterLeave } from './lifecycle.ts'
+import { markDown, statusAfterLeave } from './lifecycle.ts'
 import {
   expireRemovals,
-  isLifeOver,
+  hasGenerationEnded,
   type Merged,
   mergeContent,
   removalExpiryTimeMs,
@@ -31,12 +31,12 @@ import {
 import type { MemberStatus, MeshState, ReachabilityStatus, Removal, StateMember } from './mesh-state.ts'
 import { SETTINGS_COUNT_MAX } from './messages.ts'
 import { newRow } from './observers.ts'
-import { silentSubjects, withRow } from './reachability.ts'
+import { unreachableSubjects, withRow } from './reachability.ts'
 import { SeenSet } from './seen-set.ts'
 import { type AgreementSnapshot, snapshotOf } from './snapshot.ts'
-import { type Peer, Spreading } from './spreading.ts'
+import { type Peer, Disseminator } from './spreading.ts'
 import { type Envelope, RECORDS_COUNT_MAX } from './state-codec.ts'
-import { increment, lifeKey } from './vector-clock.ts'
+import { increment, generationKey } from './vector-clock.ts'
 
 export interface AgreementHooks {
   emit(event: AgreementEvent): void
@@ -48,11 +48,11 @@ export interface AgreementHooks {
    * True if this node has abandoned that mesh. Its state must then not be accepted again from nodes still waiting to
    * join it.
    */
-  isOver(state: MeshState): boolean
+  hasAbandoned(state: MeshState): boolean
   /** The last state held by this node's previous generation. */
   formerState?(): MeshState
   /** Called when neither the peer nor this node has a mesh state. */
-  onNothingHeld?(peerId: string): void
+  onPeerEmpty?(peerId: string): void
 }
 
 export interface FormerMember extends Removal {
@@ -67,7 +67,7 @@ const SETTLED_TICKS = 5
 export class Agreement {
   readonly counters: AgreementCounters
   /** While set, an exiting node does not mark the state as seen, so the leader cannot remove it until `go()`. */
-  #lingers = false
+  #defersRemoval = false
   readonly #self: MemberRecord
   readonly #selfKey: string
   readonly #dc: string
@@ -76,19 +76,19 @@ export class Agreement {
   readonly #hooks: AgreementHooks
   readonly #history: History
   readonly #exchange: Exchange
-  readonly #farewells: Farewells
+  readonly #leaveTracker: LeaveTracker
   readonly #handover: LeaderHandover
   readonly #candidates: Candidates
   readonly #outbox: Outbox
-  readonly #spreading: Spreading
+  readonly #disseminator: Disseminator
   #end: 'none' | 'downed' | 'removed' = 'none'
   #ticks = 0
   #unconvergedSinceMs: number | undefined
   #wasConverged = false
   #announced: MeshState | undefined
   /** The last full tick found this state converged, with nothing to do. */
-  #restingState: MeshState | undefined
-  #silent: ReadonlyMap<string, unknown> = new Map()
+  #idleState: MeshState | undefined
+  #unreachable: ReadonlyMap<string, unknown> = new Map()
   #former: (Pick<MeshState, 'members' | 'removals'> & { readonly list: readonly FormerMember[] }) | undefined
 
   constructor(
@@ -100,7 +100,7 @@ export class Agreement {
   ) {
     this.counters = newCounters()
     this.#self = self
-    this.#selfKey = lifeKey(self.id, self.birth)
+    this.#selfKey = generationKey(self.id, self.birth)
     this.#dc = memberDc(self)
     this.#config = { ...AGREEMENT_DEFAULTS, ...config }
     this.#ports = ports
@@ -108,21 +108,21 @@ export class Agreement {
     this.#history = new History(this.#config.pool)
     const adopt = (envelope: Envelope): void => this.#onEnvelope(envelope)
     this.#exchange = new Exchange(self.id, this.#history, messenger, this.counters, adopt, {
-      onNewlySeen: () => this.#farewells.look(),
-      onNothingHeld: (peerId) => hooks.onNothingHeld?.(peerId),
+      onNewlySeen: () => this.#leaveTracker.scheduleCheck(),
+      onPeerEmpty: (peerId) => hooks.onPeerEmpty?.(peerId),
     })
-    const known = {
+    const sharedHooks = {
       state: () => this.state,
       isReachable: (id: string) => hooks.isReachable(id),
       sendStatus: (to: string) => this.#exchange.sendStatus(to),
     }
-    this.#farewells = new Farewells(ports, { ...known, letGo: () => this.#letGo() })
+    this.#leaveTracker = new LeaveTracker(ports, { ...sharedHooks, advanceLeaves: () => this.#advanceLeaves() })
     this.#handover = new LeaderHandover((state) => this.#leaderIn(state))
     this.#candidates = new Candidates(this.#config.candidatesCountMax, this.counters)
     this.#outbox = new Outbox((event) => hooks.emit(event))
-    this.#spreading = new Spreading(this.#config, { id: self.id, dc: this.#dc }, ports, {
-      ...known,
-      isSeenByAll: () => this.isConverged && this.#farewells.isSeen,
+    this.#disseminator = new Disseminator(this.#config, { id: self.id, dc: this.#dc }, ports, {
+      ...sharedHooks,
+      isSeenByAll: () => this.isConverged && this.#leaveTracker.isSeen,
       drawPeer: () => hooks.pickPeer(),
     })
   }
@@ -139,7 +139,7 @@ export class Agreement {
 
   /** True if all required members of this data center have seen the current version. */
   get isConverged(): boolean {
-    return this.isMember && isConvergedBy(this.#config.book, this.state, this.#dc)
+    return this.isMember && isConvergedBy(this.#config.ruleSet, this.state, this.#dc)
   }
 
   /** True if the state contains this node's current generation. */
@@ -181,7 +181,7 @@ export class Agreement {
     if (this.state.members.size > 0 || this.#end !== 'none') return false
     const config = { ...this.#config, dc: this.#dc }
     const { byId } = this.#candidates
-    const first = firstState(
+    const first = initialState(
       { ...this.state, settings, removals },
       this.#self,
       byId,
@@ -199,7 +199,7 @@ export class Agreement {
    */
   takeOver(): boolean {
     if (this.isMember || this.state.members.size === 0 || this.#end !== 'none') return false
-    this.#enter()
+    this.#addSelf()
     return true
   }
 
@@ -208,31 +208,31 @@ export class Agreement {
    * mesh.
    */
   resume(state: MeshState): boolean {
-    const isIn = state.members.get(this.#self.id)?.birth === this.#self.birth
-    if (!isIn || this.state.members.size > 0 || this.#end !== 'none') return false
+    const containsSelf = state.members.get(this.#self.id)?.birth === this.#self.birth
+    if (!containsSelf || this.state.members.size > 0 || this.#end !== 'none') return false
     this.#history.advance(state, { members: [], removals: [], observers: [] })
     this.#history.seen = SeenSet.of(this.state.members, state.seen).with(this.#self.id)
     return true
   }
 
   /** With `defersRemoval`, the node stays `exiting` until `go()` is called. */
-  leave(lingers = false): boolean {
-    this.#lingers = lingers
+  leave(defersRemoval = false): boolean {
+    this.#defersRemoval = defersRemoval
     return this.isMember && this.leaveOf(this.#self.id)
   }
 
   /** Lets the leader remove this node after a `leave` that deferred removal. */
   go(): void {
-    this.#lingers = false
-    this.#sign()
-    this.#noticeEnd()
-    this.#spreading.onNews(this.state.members.size)
+    this.#defersRemoval = false
+    this.#markSeen()
+    this.#checkSelfStatus()
+    this.#disseminator.onNewVersion(this.state.members.size)
   }
 
   /** Marks a member as leaving. Returns false if it is unknown or already leaving. */
   leaveOf(id: string): boolean {
     const member = this.state.members.get(id)
-    const status = member === undefined ? undefined : statusAfterLeave(member.status, this.#config.book)
+    const status = member === undefined ? undefined : statusAfterLeave(member.status, this.#config.ruleSet)
     if (status === undefined || !this.#mayChange()) return false
     this.#change(withMembers(this.state, [{ ...member!, status }], []))
     return true
@@ -241,7 +241,7 @@ export class Agreement {
   /** Permanently marks members as down. Returns how many changed status. */
   down(ids: Iterable<string>): number {
     if (!this.#mayChange()) return 0
-    const put = givenUp(this.state.members, ids, this.#config.book)
+    const put = markDown(this.state.members, ids, this.#config.ruleSet)
     if (put.length > 0) this.#change(withMembers(this.state, put, []))
     return put.length
   }
@@ -252,7 +252,7 @@ export class Agreement {
    */
   forget(id: string): boolean {
     const merged = this.#end === 'none' ? forgetNode(this.state, id, removalTimeMs(this.#ports)) : undefined
-    this.#act(merged)
+    this.#changeIfAny(merged)
     return merged !== undefined
   }
 
@@ -287,33 +287,33 @@ export class Agreement {
   /** Drops the node as a candidate. The reachability table is updated on the next tick, as it is for recovered members. */
   onUnreachable(id: string): void {
     this.#candidates.byId.delete(id)
-    this.#farewells.look()
+    this.#leaveTracker.scheduleCheck()
   }
 
   /** `isSettled` means that no node is known to be missing the current version. */
-  onTick(isRecovered = false): void {
+  onTick(isSettled = false): void {
     this.#ticks++
     const { state } = this
     const isFull = this.#ticks % SETTLED_TICKS === 0
-    if (isRecovered && !isFull && state === this.#restingState && this.#candidates.byId.size === 0) return
+    if (isSettled && !isFull && state === this.#idleState && this.#candidates.byId.size === 0) return
     if (this.#ticks % PURGE_TICKS === 0) this.#purgeRemovals()
     if (!this.isMember && isAbandoned(this.state, this.#self, this.#candidates.byId)) {
-      if (isFirstToEnter(this.#self, this.#candidates.byId)) this.takeOver()
+      if (hasLowestAddress(this.#self, this.#candidates.byId)) this.takeOver()
     }
-    this.#sign()
+    this.#markSeen()
     if (this.#mayChange()) {
       this.#observe()
       this.#lead()
     }
     this.#announce()
-    if (!isRecovered || isFull) this.#spreading.onTick()
-    this.#restingState = isRecovered && this.state === state ? state : undefined
+    if (!isSettled || isFull) this.#disseminator.onTick()
+    this.#idleState = isSettled && this.state === state ? state : undefined
   }
 
   /** Stops sending. Called when this generation ends. */
   stop(): void {
-    this.#spreading.stop()
-    this.#farewells.stop()
+    this.#disseminator.stop()
+    this.#leaveTracker.stop()
   }
 
   // State transitions
@@ -321,7 +321,7 @@ export class Agreement {
   #onEnvelope(envelope: Envelope): void {
     const { state: remote, digest, seenBits } = envelope
     const before = this.state
-    if (before.members.size === 0 && (this.#hooks.isOver(remote) || this.#refutes(remote))) return
+    if (before.members.size === 0 && (this.#hooks.hasAbandoned(remote) || this.#refuteStaleMembers(remote))) return
     const removals = expireRemovals(remote.removals, removalExpiryTimeMs(this.#ports))
     const merged = mergeContent(before, { ...remote, removals }, this.#config.pool)
     const recordsCount = merged.state.reachability.length
@@ -330,13 +330,13 @@ export class Agreement {
       this.counters.refusedFull++
       return
     }
-    const isNews = this.#history.advance(merged.state, merged.touched)
+    const hasChanged = this.#history.advance(merged.state, merged.touched)
     if (this.#history.digest === digest) {
       const seen = SeenSet.ofBits(this.state.members, seenBits)
       if (seen !== undefined) this.#history.seen = this.#history.seen.union(seen)
     }
-    if (isNews) this.counters.changesMerged++
-    this.#settle(before, merged)
+    if (hasChanged) this.counters.changesMerged++
+    this.#afterTransition(before, merged)
   }
 
   /**
@@ -344,13 +344,13 @@ export class Agreement {
    * see our previous generation terminate and could then win a split-brain tie against the rest of the mesh. Send it
    * our previous generation's state so that it learns of its removal. Returns true if there is such a member.
    */
-  #refutes({ members }: MeshState): boolean {
+  #refuteStaleMembers({ members }: MeshState): boolean {
     const former = this.#hooks.formerState?.()
     if (former === undefined) return false
     const removed = [...members.values()].filter(
       ({ birth, id, status }) => status === 'up' && birth <= (former.removals.get(id)?.birth ?? -1),
     )
-    for (const { address } of removed) this.#exchange.sendFormer(address, former)
+    for (const { address } of removed) this.#exchange.sendFormerState(address, former)
     return removed.length > 0
   }
 
@@ -362,16 +362,16 @@ export class Agreement {
     const version = isStillMember ? increment(state.version, this.#selfKey) : state.version
     this.counters.changesMade++
     this.#history.advance({ ...state, version }, merged.touched)
-    this.#settle(before, merged)
+    this.#afterTransition(before, merged)
   }
 
-  #enter(): void {
+  #addSelf(): void {
     const { id, birth, address, roles } = this.#self
     const self: StateMember = { id, birth, address, roles, status: 'joining', upNumber: 0 }
     this.#change(withMembers(this.state, [self], []))
   }
 
-  #act(merged: Merged | undefined): void {
+  #changeIfAny(merged: Merged | undefined): void {
     if (merged !== undefined) this.#change(merged)
   }
 
@@ -379,33 +379,33 @@ export class Agreement {
    * Runs after every transition: marks the state as seen, drops admitted candidates and emits events for the
    * differences.
    */
-  #settle(before: MeshState, { touched }: Merged): void {
+  #afterTransition(before: MeshState, { touched }: Merged): void {
     const after = this.state
-    this.#sign()
-    if (after.version !== before.version) this.#spreading.onNews(after.members.size)
-    this.#farewells.look()
-    this.#candidates.settle(touched, after)
+    this.#markSeen()
+    if (after.version !== before.version) this.#disseminator.onNewVersion(after.members.size)
+    this.#leaveTracker.scheduleCheck()
+    this.#candidates.prune(touched, after)
     for (const id of touched.removals) {
       const isForgotten = after.removals.get(id)?.address === '' && !after.members.has(id)
       if (isForgotten) this.#outbox.put({ type: 'member_forgotten', id })
     }
     memberEvents(before, after, touched.members, this.#outbox.put)
     if (after.settings !== before.settings) this.#outbox.put({ type: 'settings_changed' })
-    this.#noticeEnd()
+    this.#checkSelfStatus()
   }
 
-  #sign(): void {
+  #markSeen(): void {
     const isExiting = this.status === 'exiting'
-    if (!this.isMember || (this.#lingers && isExiting)) return
+    if (!this.isMember || (this.#defersRemoval && isExiting)) return
     const { seen } = this.#history
     this.#history.seen = seen.with(this.#self.id)
     // The leader removes an exiting member only after that member has seen the state.
-    if (isExiting && this.#history.seen !== seen) this.#farewells.requestRemoval(this.leaderId)
+    if (isExiting && this.#history.seen !== seen) this.#leaveTracker.requestRemoval(this.leaderId)
   }
 
-  #noticeEnd(): void {
-    const isLast = this.status === 'exiting' && !this.#lingers && this.#farewells.isNobodyLeft()
-    if (isLast || isLifeOver(this.state, this.#self)) {
+  #checkSelfStatus(): void {
+    const isLast = this.status === 'exiting' && !this.#defersRemoval && this.#leaveTracker.areAllExiting()
+    if (isLast || hasGenerationEnded(this.state, this.#self)) {
       if (this.#end !== 'removed') this.#outbox.put({ type: 'self_removed' })
       this.#end = 'removed'
     } else if (this.#end === 'none' && this.status === 'down') {
@@ -446,37 +446,37 @@ export class Agreement {
   }
 
   /** Runs between ticks while a member is leaving, in case all members have now seen its latest status. */
-  #letGo(): void {
+  #advanceLeaves(): void {
     if (!this.#mayChange()) return
-    if (this.#farewells.isSeen) this.#takeSteps()
-    this.#noticeEnd()
+    if (this.#leaveTracker.isSeen) this.#runLeaderActions()
+    this.#checkSelfStatus()
     this.#announce()
   }
 
-  #takeSteps(): void {
+  #runLeaderActions(): void {
     const { members } = this.state
     const settings = { ...this.#config, dc: this.#dc }
-    this.#act(leaderActions(this.state, this.#self.id, settings, removalTimeMs(this.#ports)))
-    this.#farewells.onSteps(members)
+    this.#changeIfAny(leaderActions(this.state, this.#self.id, settings, removalTimeMs(this.#ports)))
+    this.#leaveTracker.notifyRemoved(members)
   }
 
   #lead(): void {
     const { id } = this.#self
     const nowMs = this.#ports.monotonicMs()
-    this.#takeSteps()
+    this.#runLeaderActions()
     if (!this.#mayChange()) return
     if (this.isConverged) this.#unconvergedSinceMs = undefined
     else {
       this.#unconvergedSinceMs ??= nowMs
       const isWeaklyUpDue = nowMs - this.#unconvergedSinceMs >= this.#config.weaklyUpAfterMs
-      if (isWeaklyUpDue && this.#config.book === 'pekko') {
-        this.#act(weaklyUpActions(this.state, id, this.#dc))
+      if (isWeaklyUpDue && this.#config.ruleSet === 'pekko') {
+        this.#changeIfAny(weaklyUpActions(this.state, id, this.#dc))
       }
     }
     const { byId } = this.#candidates
     if (byId.size === 0) return
     const { membersCountMax } = this.#config
-    this.#act(admit(this.state, id, byId, membersCountMax))
+    this.#changeIfAny(admit(this.state, id, byId, membersCountMax))
     if (this.state.members.size >= membersCountMax && byId.size > 0) this.counters.refusedFull++
   }
 
@@ -490,18 +490,18 @@ export class Agreement {
       this.#wasConverged = isConverged
       this.#outbox.put({ type: 'convergence', isConverged })
     }
-    const silent = silentSubjects(this.state.reachability)
-    reachabilityEvents(this.#silent, silent, this.state, this.#outbox.put)
-    this.#silent = silent
+    const unreachable = unreachableSubjects(this.state.reachability)
+    reachabilityEvents(this.#unreachable, unreachable, this.state, this.#outbox.put)
+    this.#unreachable = unreachable
     this.#outbox.flush()
   }
 
   #leaderIn(state: MeshState): string | undefined {
-    return leaderBy(this.#config.book, state, this.#dc, this.#self.id)
+    return leaderBy(this.#config.ruleSet, state, this.#dc, this.#self.id)
   }
 }
 
-interface FoundingSettings extends LeaderSettings {
+interface BootstrapSettings extends LeaderSettings {
   readonly membersCountMax: number
 }
 
@@ -513,32 +513,32 @@ interface FoundingSettings extends LeaderSettings {
  *
  * `before` has no members. Its removal records are kept.
  */
-function firstState(
+function initialState(
   before: MeshState,
   self: MemberRecord,
   candidates: ReadonlyMap<string, MemberRecord>,
-  settings: FoundingSettings,
+  settings: BootstrapSettings,
   nowWallMs: number,
 ): Merged {
   const { id, birth, address, roles } = self
   const founder: StateMember = { id, birth, address, roles, status: 'joining', upNumber: 0 }
   // No other node holds this state yet, so it is converged once this node has seen it.
-  const seenHere = (state: MeshState): MeshState => ({ ...state, seen: SeenSet.of(state.members, [id]) })
-  const led = (state: MeshState): MeshState =>
-    seenHere(leaderActions(state, id, settings, nowWallMs)?.state ?? state)
-  const alone = led(seenHere(withMembers(before, [founder], []).state))
+  const markSeen = (state: MeshState): MeshState => ({ ...state, seen: SeenSet.of(state.members, [id]) })
+  const applyLeaderActions = (state: MeshState): MeshState =>
+    markSeen(leaderActions(state, id, settings, nowWallMs)?.state ?? state)
+  const alone = applyLeaderActions(markSeen(withMembers(before, [founder], []).state))
   const all = admit(alone, id, candidates, settings.membersCountMax)?.state ?? alone
-  const state = led(seenHere(all))
+  const state = applyLeaderActions(markSeen(all))
   return { state, touched: { members: [...state.members.keys()], removals: [], observers: [] } }
 }
 
 function withAges(state: MeshState, oldestIds: readonly string[]): MeshState {
   const aged = [...state.members.values()].filter(({ upNumber }) => upNumber > 0)
-  const placeOf = ({ id, upNumber }: StateMember): number =>
+  const upNumberOf = ({ id, upNumber }: StateMember): number =>
     oldestIds.indexOf(id) + 1 || oldestIds.length + upNumber
   return withMembers(
     state,
-    aged.map((member) => ({ ...member, upNumber: placeOf(member) })),
+    aged.map((member) => ({ ...member, upNumber: upNumberOf(member) })),
     [],
   ).state
 }
@@ -558,7 +558,7 @@ function isAbandoned(
 ): boolean {
   if (state.members.size === 0) return false
   for (const member of state.members.values()) {
-    if (mayBeSilent(member.status)) continue
+    if (mayBeUnreachable(member.status)) continue
     const next = member.id === self.id ? self : candidates.get(member.id)
     if (next === undefined || next.birth <= member.birth) return false
   }
@@ -566,23 +566,23 @@ function isAbandoned(
 }
 
 /** True if this node has the lowest address among the live non-members. */
-function isFirstToEnter(self: MemberRecord, candidates: ReadonlyMap<string, MemberRecord>): boolean {
+function hasLowestAddress(self: MemberRecord, candidates: ReadonlyMap<string, MemberRecord>): boolean {
   for (const candidate of candidates.values()) {
     if (compareAddresses(candidate.address, self.address) < 0) return false
   }
   return true
 }
 
-interface FarewellHooks {
+interface LeaveTrackerHooks {
   readonly state: () => MeshState
-  readonly letGo: () => void
+  readonly advanceLeaves: () => void
   readonly isReachable: (id: string) => boolean
   /** Sends the local version to the node at `address`. */
   readonly sendStatus: (address: Address) => void
 }
 
 /** Delay before the leader acts, to coalesce messages that arrive together. */
-const LOOK_MS = 10
+const CHECK_DELAY_MS = 10
 
 /**
  * Speeds up graceful leaves by running leader actions between ticks.
@@ -592,13 +592,13 @@ const LOOK_MS = 10
  * This is stricter than convergence: otherwise a leader leaving together with other members could exit before they
  * learn that they may exit too.
  */
-class Farewells {
+class LeaveTracker {
   readonly #ports: Timing
-  readonly #hooks: FarewellHooks
+  readonly #hooks: LeaveTrackerHooks
   #isArmed = false
-  #isOver = false
+  #isStopped = false
 
-  constructor(ports: Timing, hooks: FarewellHooks) {
+  constructor(ports: Timing, hooks: LeaveTrackerHooks) {
     this.#ports = ports
     this.#hooks = hooks
   }
@@ -606,11 +606,11 @@ class Farewells {
   /** True if no member is leaving, or if all members have seen the latest version. */
   get isSeen(): boolean {
     const { members, seen } = this.#hooks.state()
-    return seen.size === members.size || !this.#isAnyGoing()
+    return seen.size === members.size || !this.#isAnyLeaving()
   }
 
   /** True if no leader remains to remove members: all are exiting or down, and each has seen that or is unreachable. */
-  isNobodyLeft(): boolean {
+  areAllExiting(): boolean {
     const { members, seen } = this.#hooks.state()
     // A single member is the leader and removes itself.
     if (members.size === 1) return false
@@ -628,7 +628,7 @@ class Farewells {
   }
 
   /** Notifies members that were just removed, because other members stop gossiping to them on learning of the removal. */
-  onSteps(before: MeshState['members']): void {
+  notifyRemoved(before: MeshState['members']): void {
     const { members } = this.#hooks.state()
     if (members === before) return
     for (const { address, id, status } of before.values())
@@ -636,20 +636,20 @@ class Farewells {
   }
 
   /** Schedules a check for whether the leader can make the next transition. */
-  look(): void {
-    if (this.#isArmed || this.#isOver || !this.#isAnyGoing()) return
+  scheduleCheck(): void {
+    if (this.#isArmed || this.#isStopped || !this.#isAnyLeaving()) return
     this.#isArmed = true
-    this.#ports.after(LOOK_MS, () => {
+    this.#ports.after(CHECK_DELAY_MS, () => {
       this.#isArmed = false
-      if (!this.#isOver) this.#hooks.letGo()
+      if (!this.#isStopped) this.#hooks.advanceLeaves()
     })
   }
 
   stop(): void {
-    this.#isOver = true
+    this.#isStopped = true
   }
 
-  #isAnyGoing(): boolean {
+  #isAnyLeaving(): boolean {
     for (const { status } of this.#hooks.state().members.values())
       if (status === 'leaving' || status === 'exiting') return true
     return false
@@ -695,13 +695,13 @@ export class LeaderHandover {
 class Outbox {
   readonly put: (event: AgreementEvent) => void
   readonly #emit: (event: AgreementEvent) => void
-  readonly #waiting: AgreementEvent[]
+  readonly #queue: AgreementEvent[]
   #isFlushing: boolean
 
   constructor(emit: (event: AgreementEvent) => void) {
-    this.put = (event) => void this.#waiting.push(event)
+    this.put = (event) => void this.#queue.push(event)
     this.#emit = emit
-    this.#waiting = []
+    this.#queue = []
     this.#isFlushing = false
   }
 
@@ -709,9 +709,9 @@ class Outbox {
     if (this.#isFlushing) return
     this.#isFlushing = true
     try {
-      for (let at = 0; at < this.#waiting.length; at++) this.#emit(this.#waiting[at]!)
+      for (let at = 0; at < this.#queue.length; at++) this.#emit(this.#queue[at]!)
     } finally {
-      this.#waiting.length = 0
+      this.#queue.length = 0
       this.#isFlushing = false
     }
   }

@@ -4,7 +4,7 @@
  */
 import type { MemberRecord } from '../member.ts'
 import type { AgreementCounters } from './counters.ts'
-import { isLifeOver, type Touched } from './merge.ts'
+import { hasGenerationEnded, type Touched } from './merge.ts'
 import type { MeshState } from './mesh-state.ts'
 
 export class Candidates {
@@ -20,7 +20,7 @@ export class Candidates {
   add(record: MemberRecord, state: MeshState): void {
     const known = state.members.get(record.id)
     if (known !== undefined && known.birth >= record.birth) return
-    if (isLifeOver(state, record)) {
+    if (hasGenerationEnded(state, record)) {
       this.#counters.candidatesRemoved++
       return
     }
@@ -34,16 +34,16 @@ export class Candidates {
   }
 
   /** Drops the candidates in `touched` that have been admitted or removed. */
-  settle(touched: Touched, state: MeshState): void {
+  prune(touched: Touched, state: MeshState): void {
     if (this.byId.size === 0) return
-    for (const id of touched.members) this.#settleOne(id, state)
-    for (const id of touched.removals) this.#settleOne(id, state)
+    for (const id of touched.members) this.#pruneOne(id, state)
+    for (const id of touched.removals) this.#pruneOne(id, state)
   }
 
-  #settleOne(id: string, state: MeshState): void {
+  #pruneOne(id: string, state: MeshState): void {
     const record = this.byId.get(id)
     if (record === undefined) return
-    const isIn = (state.members.get(id)?.birth ?? -1) >= record.birth
-    if (isIn || isLifeOver(state, record)) this.byId.delete(id)
+    const isAdmitted = (state.members.get(id)?.birth ?? -1) >= record.birth
+    if (isAdmitted || hasGenerationEnded(state, record)) this.byId.delete(id)
   }
 }

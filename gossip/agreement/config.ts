@@ -3,11 +3,11 @@
  * equivalent, and assume one tick per second.
  */
 import { CROSS_DC_DEFAULTS } from '../datacenter.ts'
-import type { RuleBook } from './lifecycle.ts'
+import type { RuleSet } from './lifecycle.ts'
 import type { MembersPool } from './roster.ts'
 
 export interface AgreementConfig {
-  readonly book: RuleBook
+  readonly ruleSet: RuleSet
   /**
    * Number of reachable members each member monitors. More means better failure detection but more reachability
    * updates.
@@ -34,7 +34,7 @@ export interface AgreementConfig {
 }
 
 export const AGREEMENT_DEFAULTS: AgreementConfig = {
-  book: 'pekko',
+  ruleSet: 'pekko',
   monitoredCount: 9,
   crossDcMonitoredCount: CROSS_DC_DEFAULTS.monitoredCount,
   crossDcProbability: CROSS_DC_DEFAULTS.gossipProbability,

@@ -5,9 +5,9 @@
  * convergence until it is down or exiting. Each data center converges independently.
  */
 import { memberDc } from '../datacenter.ts'
-import type { RuleBook } from './lifecycle.ts'
+import type { RuleSet } from './lifecycle.ts'
 import type { MemberStatus, MeshState, ReachabilityStatus, StateMember } from './mesh-state.ts'
-import { silentSubjects } from './reachability.ts'
+import { unreachableSubjects } from './reachability.ts'
 import { membersOfDc, sortedIds } from './roster.ts'
 import { SeenSet } from './seen-set.ts'
 
@@ -17,7 +17,7 @@ export function mustHaveSeen(status: MemberStatus): boolean {
 }
 
 /** Pekko's convergenceSkipUnreachableWithMemberStatus. */
-export function mayBeSilent(status: MemberStatus): boolean {
+export function mayBeUnreachable(status: MemberStatus): boolean {
   return status === 'down' || status === 'exiting'
 }
 
@@ -25,9 +25,9 @@ export function mayBeSilent(status: MemberStatus): boolean {
  * Members of a data center that its own members report as unreachable. Downed observers are ignored, because they may
  * be the ones that are cut off.
  */
-export function silentInDc(state: MeshState, dc: string): ReadonlyMap<string, ReachabilityStatus> {
-  if (state.reachability.length === 0) return NOBODY
-  return silentSubjects(state.reachability, (record) => {
+export function unreachableInDc(state: MeshState, dc: string): ReadonlyMap<string, ReachabilityStatus> {
+  if (state.reachability.length === 0) return NONE_UNREACHABLE
+  return unreachableSubjects(state.reachability, (record) => {
     const observer = state.members.get(record.observerId)
     const subject = state.members.get(record.subjectId)
     if (observer === undefined || subject === undefined || observer.status === 'down') return false
@@ -35,21 +35,21 @@ export function silentInDc(state: MeshState, dc: string): ReadonlyMap<string, Re
   })
 }
 
-const NOBODY: ReadonlyMap<string, ReachabilityStatus> = new Map()
+const NONE_UNREACHABLE: ReadonlyMap<string, ReachabilityStatus> = new Map()
 
 /** Pekko's rule. An empty data center is converged. */
 export function isConvergedIn(
   state: MeshState,
   dc: string,
-  silent: ReadonlyMap<string, ReachabilityStatus> = silentInDc(state, dc),
+  unreachable: ReadonlyMap<string, ReachabilityStatus> = unreachableInDc(state, dc),
 ): boolean {
-  for (const id of silent.keys()) if (!mayBeSilent(state.members.get(id)!.status)) return false
+  for (const id of unreachable.keys()) if (!mayBeUnreachable(state.members.get(id)!.status)) return false
   if (state.seen.size === state.members.size) return true
   const ids = sortedIds(state.members)
   const seen = SeenSet.of(state.members, state.seen)
-  for (let place = 0; place < ids.length; place++) {
-    if (seen.hasAt(place)) continue
-    const member = state.members.get(ids[place]!)!
+  for (let index = 0; index < ids.length; index++) {
+    if (seen.hasAt(index)) continue
+    const member = state.members.get(ids[index]!)!
     if (mustHaveSeen(member.status) && memberDc(member) === dc) return false
   }
   return true
@@ -67,8 +67,8 @@ export function isConvergedAtomr(
   return true
 }
 
-export function isConvergedBy(book: RuleBook, state: MeshState, dc: string): boolean {
-  const silent = silentInDc(state, dc)
-  if (book === 'pekko') return isConvergedIn(state, dc, silent)
-  return isConvergedAtomr(membersOfDc(state.members, dc), (id) => !silent.has(id))
+export function isConvergedBy(ruleSet: RuleSet, state: MeshState, dc: string): boolean {
+  const unreachable = unreachableInDc(state, dc)
+  if (ruleSet === 'pekko') return isConvergedIn(state, dc, unreachable)
+  return isConvergedAtomr(membersOfDc(state.members, dc), (id) => !unreachable.has(id))
 }

@@ -90,14 +90,14 @@ export function memberEvents(
   for (const id of new Set(ids)) {
     const former = before.members.get(id)
     const member = after.members.get(id)
-    const isSameLife = former !== undefined && member !== undefined && former.birth === member.birth
-    if (former !== undefined && !isSameLife) {
+    const isSameGeneration = former !== undefined && member !== undefined && former.birth === member.birth
+    if (former !== undefined && !isSameGeneration) {
       emit({ type: 'member_removed', member: former, previous: former.status })
     }
     if (member === undefined) continue
-    if (!isSameLife) emit({ type: 'member_joined', member })
-    const isFurther = statusRank(member.status) > (isSameLife ? statusRank(former.status) : 0)
-    if (isFurther) emit({ type: EVENT_OF_STATUS[member.status as Exclude<MemberStatus, 'removed'>], member })
+    if (!isSameGeneration) emit({ type: 'member_joined', member })
+    const hasAdvanced = statusRank(member.status) > (isSameGeneration ? statusRank(former.status) : 0)
+    if (hasAdvanced) emit({ type: EVENT_OF_STATUS[member.status as Exclude<MemberStatus, 'removed'>], member })
   }
 }
 

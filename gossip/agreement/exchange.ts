@@ -15,12 +15,12 @@
  * Replies use the transport of the request, so a node reachable only by stream gets its replies by stream. The full
  * state is requested by stream, because a stream verifies the sender's address and a datagram does not.
  */
-import { answer, type Message, type Messenger, type Sender, type Way } from '../messages.ts'
+import { sendVia, type Message, type Messenger, type Sender, type Route } from '../messages.ts'
 import type { AgreementCounters } from './counters.ts'
-import { EMPTY_STATE, isLifeOver, type Touched } from './merge.ts'
+import { EMPTY_STATE, hasGenerationEnded, type Touched } from './merge.ts'
 import type { MeshState, Removal, StateMember, VectorClock } from './mesh-state.ts'
 import {
-  AGREEMENT_ROWS,
+  AGREEMENT_MESSAGE_SPECS,
   type AgreementMessage,
   CLOCK,
   ENVELOPE,
@@ -37,15 +37,15 @@ import type { MembersPool } from './roster.ts'
 import { SeenSet } from './seen-set.ts'
 import { decodeClock, decodeEnvelope, type Envelope, encodeClock, encodeEnvelope } from './state-codec.ts'
 import { EMPTY_DIGEST, stateDigest } from './state-digest.ts'
-import { type ClockRelation, EMPTY_CLOCK, lifeOfKey, relation } from './vector-clock.ts'
+import { type ClockRelation, EMPTY_CLOCK, parseGenerationKey, relation } from './vector-clock.ts'
 
-const ROW_OF_KIND = new Map(AGREEMENT_ROWS.map((row) => [row.kind, row]))
+const SPEC_BY_KIND = new Map(AGREEMENT_MESSAGE_SPECS.map((spec) => [spec.kind, spec]))
 
 export interface ExchangeHooks {
   /** Called after a peer's seen set for the current version has been merged. */
   onNewlySeen?(): void
   /** Neither this peer nor this node has a state. */
-  onNothingHeld?(peerId: string): void
+  onPeerEmpty?(peerId: string): void
 }
 
 export class Exchange {
@@ -113,15 +113,15 @@ export class Exchange {
     const history = this.#history
     if (digest === history.digest) {
       if (digest === EMPTY_DIGEST) {
-        this.#hooks.onNothingHeld?.(from.id)
-        if (!isReply) answer(this.#messenger, from, this.#status(true))
+        this.#hooks.onPeerEmpty?.(from.id)
+        if (!isReply) sendVia(this.#messenger, from, this.#status(true))
       } else if (seenDigest !== history.seen.digest) this.#sendSeen(from, false)
       return
     }
-    const lack = history.lackSince(digest)
-    if (digest === EMPTY_DIGEST) this.#sendWhole(from.address)
-    else if (lack !== undefined) this.#sendLack(from, digest, lack)
-    else if (!isReply) answer(this.#messenger, from, this.#status(true))
+    const delta = history.deltaSinceDigest(digest)
+    if (digest === EMPTY_DIGEST) this.#sendFullState(from.address)
+    else if (delta !== undefined) this.#sendDelta(from, digest, delta)
+    else if (!isReply) sendVia(this.#messenger, from, this.#status(true))
     else {
       this.#messenger.sendReliably(from.address, [CLOCK, history.digest, encodeClock(history.state.version)])
     }
@@ -137,16 +137,16 @@ export class Exchange {
     if (digest === history.digest) return
     switch (gossipDecide(history.state.version, remote)) {
       case 'send-envelope':
-        return this.#sendBehind(from, digest, remote)
+        return this.#sendChangesSince(from, digest, remote)
       case 'request-merge':
-        if (this.#endedIn(remote).length > 0) this.#sendBehind(from, digest, remote)
+        if (this.#endedIn(remote).length > 0) this.#sendChangesSince(from, digest, remote)
         return this.#requestMerge(from, history.state.version)
       case 'merge-both':
-        this.#sendBehind(from, digest, remote)
+        this.#sendChangesSince(from, digest, remote)
         return this.#requestMerge(from, history.state.version)
       case 'same':
         // Equal clocks but different contents: only an exchange of both complete states repairs that.
-        this.#sendWhole(from)
+        this.#sendFullState(from)
         return this.#requestMerge(from, EMPTY_CLOCK)
     }
   }
@@ -154,7 +154,7 @@ export class Exchange {
   #onMerge(from: string, digest: number, wireClock: WireClock): void {
     const remote = decodeClock(wireClock)
     if (remote === undefined) this.#counters.messagesRefused++
-    else if (digest !== this.#history.digest) this.#sendBehind(from, digest, remote)
+    else if (digest !== this.#history.digest) this.#sendChangesSince(from, digest, remote)
   }
 
   #onEnvelope(message: EnvelopeMessage): void {
@@ -184,18 +184,18 @@ export class Exchange {
   }
 
   #sendSeen(to: Sender, isReply: boolean): void {
-    answer(this.#messenger, to, [SEEN, this.#history.digest, this.#history.seen.bits, isReply])
+    sendVia(this.#messenger, to, [SEEN, this.#history.digest, this.#history.seen.bits, isReply])
   }
 
   #requestMerge(to: string, clock: VectorClock): void {
     this.#messenger.sendReliably(to, [MERGE, this.#history.digest, encodeClock(clock)])
   }
 
-  #sendBehind(to: string, digest: number, clock: VectorClock): void {
-    const lack = clock.size === 0 ? undefined : this.#history.lackBehind(clock)
-    if (lack === undefined || this.#endedIn(clock).some((id) => !lack.touched.members.includes(id)))
-      this.#sendWhole(to)
-    else this.#sendLack({ address: to, isStream: true }, digest, lack)
+  #sendChangesSince(to: string, digest: number, clock: VectorClock): void {
+    const delta = clock.size === 0 ? undefined : this.#history.deltaSinceClock(clock)
+    if (delta === undefined || this.#endedIn(clock).some((id) => !delta.touched.members.includes(id)))
+      this.#sendFullState(to)
+    else this.#sendDelta({ address: to, isStream: true }, digest, delta)
   }
 
   /**
@@ -204,22 +204,22 @@ export class Exchange {
    */
   #endedIn(clock: VectorClock): string[] {
     const { state } = this.#history
-    return Array.from(clock.keys(), lifeOfKey).flatMap((life) => (isLifeOver(state, life) ? life.id : []))
+    return Array.from(clock.keys(), parseGenerationKey).flatMap((generation) => (hasGenerationEnded(state, generation) ? generation.id : []))
   }
 
-  #sendLack(to: Way, base: number, lack: Lack): void {
+  #sendDelta(to: Route, base: number, delta: Delta): void {
     const { state } = this.#history
-    if (lack.touched.members.length * 2 > state.members.size) return this.#sendWhole(to.address)
-    let envelope = this.#envelopesNow().get(base)
+    if (delta.touched.members.length * 2 > state.members.size) return this.#sendFullState(to.address)
+    let envelope = this.#envelopeCache().get(base)
     if (envelope === undefined) {
-      envelope = encodeEnvelope(base, this.#history.digest, partOf(state, lack), this.#history.seen)
+      envelope = encodeEnvelope(base, this.#history.digest, partialState(state, delta), this.#history.seen)
       this.#envelopes.set(base, envelope)
     }
-    answer(this.#messenger, to, envelope)
+    sendVia(this.#messenger, to, envelope)
   }
 
   /** Sends the full state of this node's previous generation. */
-  sendFormer(to: string, state: MeshState): void {
+  sendFormerState(to: string, state: MeshState): void {
     this.#messenger.sendReliably(
       to,
       encodeEnvelope(EMPTY_DIGEST, stateDigest(state), state, SeenSet.of(state.members)),
@@ -227,8 +227,8 @@ export class Exchange {
   }
 
   /** A full state is sent by stream: it does not fit in a datagram, and no part of it may be lost. */
-  #sendWhole(to: string): void {
-    let envelope = this.#envelopesNow().get(EMPTY_DIGEST)
+  #sendFullState(to: string): void {
+    let envelope = this.#envelopeCache().get(EMPTY_DIGEST)
     if (envelope === undefined) {
       envelope = encodeEnvelope(EMPTY_DIGEST, this.#history.digest, this.#history.state, this.#history.seen)
       this.#envelopes.set(EMPTY_DIGEST, envelope)
@@ -237,7 +237,7 @@ export class Exchange {
     this.#messenger.sendReliably(to, envelope)
   }
 
-  #envelopesNow(): Map<number, EnvelopeMessage> {
+  #envelopeCache(): Map<number, EnvelopeMessage> {
     if (this.#envelopesDigest !== this.#history.digest || this.#envelopes.size >= ENVELOPES_COUNT_MAX) {
       this.#envelopes.clear()
       this.#envelopesDigest = this.#history.digest
@@ -249,13 +249,13 @@ export class Exchange {
 const ENVELOPES_COUNT_MAX = 64
 
 function isWellFormed(message: Message): boolean {
-  const row = ROW_OF_KIND.get(message[0])
-  if (row === undefined || message.length !== row.fields.length + 1) return false
-  return row.fields.every((check, at) => check(message[at + 1]))
+  const spec = SPEC_BY_KIND.get(message[0])
+  if (spec === undefined || message.length !== spec.fields.length + 1) return false
+  return spec.fields.every((check, at) => check(message[at + 1]))
 }
 
 /** Builds a partial state from the changed entries, all members referenced by changed rows, and the newer clock entries. */
-function partOf(state: MeshState, { touched, known }: Lack): Omit<MeshState, 'seen'> {
+function partialState(state: MeshState, { touched, known }: Delta): Omit<MeshState, 'seen'> {
   const ids = new Set(touched.members)
   const reachability: Records[number][] = []
   for (const observerId of [...touched.observers].sort()) {
@@ -308,7 +308,7 @@ interface Step {
 }
 
 /** The entries a peer is missing, and the clock of the version it is known to have. */
-interface Lack {
+interface Delta {
   readonly touched: Touched
   readonly known: VectorClock
 }
@@ -368,13 +368,13 @@ export class History {
   }
 
   /** Returns the changes since the version with this digest, or undefined if it is not in the history. */
-  lackSince(digest: number): Lack | undefined {
+  deltaSinceDigest(digest: number): Delta | undefined {
     const at = this.#stepOf(digest)
     return at < 0 ? undefined : { touched: this.#touchedFrom(at), known: this.#steps[at]!.version }
   }
 
   /** Returns the changes since the latest version in the history that `clock` covers. */
-  lackBehind(clock: VectorClock): Lack | undefined {
+  deltaSinceClock(clock: VectorClock): Delta | undefined {
     for (let at = this.#steps.length - 1; at >= 0; at--) {
       const related = relation(this.#steps[at]!.version, clock)
       if (related !== 'same' && related !== 'before') continue

@@ -9,24 +9,24 @@
 import { memberDc } from '../datacenter.ts'
 import type { MemberRecord } from '../member.ts'
 import { compareAges } from './ages.ts'
-import { isConvergedBy, silentInDc } from './convergence.ts'
-import { firstToLead, leaderBy, leaderOfAll, leaderOfDc } from './leader.ts'
-import { canMove, nextStatus, type RuleBook } from './lifecycle.ts'
+import { isConvergedBy, unreachableInDc } from './convergence.ts'
+import { pickLeader, leaderBy, globalLeader, leaderOfDc } from './leader.ts'
+import { canTransition, nextStatus, type RuleSet } from './lifecycle.ts'
 import { isRemoved, limitRemovals, type Merged, removalOf, withMembers } from './merge.ts'
 import type { MeshState, ReachabilityStatus, Removal, StateMember } from './mesh-state.ts'
 import { membersByDc, membersOfDc } from './roster.ts'
 
 export interface LeaderSettings {
   readonly dc: string
-  readonly book: RuleBook
+  readonly ruleSet: RuleSet
   /** Minimum number of members before any is promoted to `up`. */
   readonly membersCountMin: number
 }
 
 /** True if the state has converged and every node holding it computes `selfId` as the leader. */
 export function isActingLeader(state: MeshState, selfId: string, settings: LeaderSettings): boolean {
-  const { book, dc } = settings
-  return leaderBy(book, state, dc) === selfId && isConvergedBy(book, state, dc)
+  const { ruleSet, dc } = settings
+  return leaderBy(ruleSet, state, dc) === selfId && isConvergedBy(ruleSet, state, dc)
 }
 
 /**
@@ -40,18 +40,18 @@ export function leaderActions(
   nowWallMs: number,
 ): Merged | undefined {
   if (!isActingLeader(state, selfId, settings)) return undefined
-  const silent = silentInDc(state, settings.dc)
+  const unreachable = unreachableInDc(state, settings.dc)
   const put = new Map<string, StateMember>()
   const drop = orphans(state, selfId)
   const newcomers: StateMember[] = []
   for (const member of membersOfDc(state.members, settings.dc)) {
-    const next = nextStatus(member.status, { isConverged: true, isWeaklyUpDue: false }, settings.book)
+    const next = nextStatus(member.status, { isConverged: true, isWeaklyUpDue: false }, settings.ruleSet)
     if (next === 'up') newcomers.push(member)
     else if (next === 'removed') {
-      if (isReadyToGo(state, member, silent)) drop.push(member.id)
+      if (isRemovable(state, member, unreachable)) drop.push(member.id)
     } else if (next !== undefined) put.set(member.id, { ...member, status: next })
   }
-  number(state, settings, newcomers, drop, put)
+  assignUpNumbers(state, settings, newcomers, drop, put)
   if (put.size === 0 && drop.length === 0) return undefined
   return removeMembers(state, [...put.values()], drop, nowWallMs)
 }
@@ -59,7 +59,7 @@ export function leaderActions(
 /** Returns the down members of leaderless data centers, which the global leader removes. */
 function orphans(state: MeshState, selfId: string): string[] {
   const dcs = membersByDc(state.members)
-  if (dcs.size === 1 || leaderOfAll(state) !== selfId) return []
+  if (dcs.size === 1 || globalLeader(state) !== selfId) return []
   const found: string[] = []
   for (const [dc, members] of dcs) {
     if (leaderOfDc(state, dc) !== undefined) continue
@@ -69,15 +69,15 @@ function orphans(state: MeshState, selfId: string): string[] {
 }
 
 /** A reachable exiting member is removed only after it has seen its `exiting` status. */
-function isReadyToGo(
+function isRemovable(
   state: MeshState,
   member: StateMember,
-  silent: ReadonlyMap<string, ReachabilityStatus>,
+  unreachable: ReadonlyMap<string, ReachabilityStatus>,
 ): boolean {
-  return member.status !== 'exiting' || silent.has(member.id) || state.seen.has(member.id)
+  return member.status !== 'exiting' || unreachable.has(member.id) || state.seen.has(member.id)
 }
 
-function number(
+function assignUpNumbers(
   state: MeshState,
   settings: LeaderSettings,
   newcomers: StateMember[],
@@ -130,11 +130,11 @@ export function forgetNode(state: MeshState, id: string, removedWallMs: number):
 
 /** After too long without convergence, joining members that are reachable become weakly up and may be used. */
 export function weaklyUpActions(state: MeshState, selfId: string, dc: string): Merged | undefined {
-  const silent = silentInDc(state, dc)
-  if (leaderOfDc(state, dc, selfId, silent) !== selfId) return undefined
+  const unreachable = unreachableInDc(state, dc)
+  if (leaderOfDc(state, dc, selfId, unreachable) !== selfId) return undefined
   const put: StateMember[] = []
   for (const member of membersOfDc(state.members, dc)) {
-    const next = nextStatus(member.status, { isConverged: false, isWeaklyUpDue: !silent.has(member.id) })
+    const next = nextStatus(member.status, { isConverged: false, isWeaklyUpDue: !unreachable.has(member.id) })
     if (next !== undefined) put.push({ ...member, status: next })
   }
   return put.length === 0 ? undefined : withMembers(state, put, [])
@@ -144,11 +144,11 @@ export function weaklyUpActions(state: MeshState, selfId: string, dc: string): M
  * True if this node is responsible for admitting nodes to `dc` and downing their previous generations. Using local
  * knowledge of restarts is safe: two nodes that admit the same node make the same change.
  */
-function mayAdmit(state: MeshState, selfId: string, dc: string, isOver: (id: string) => boolean): boolean {
-  const silent = silentInDc(state, dc)
-  const isReachable = (id: string) => id === selfId || (!silent.has(id) && !isOver(id))
-  const leader = firstToLead(membersOfDc(state.members, dc), isReachable)
-  return (leader ?? leaderOfAll(state, isOver)) === selfId
+function mayAdmit(state: MeshState, selfId: string, dc: string, hasRestarted: (id: string) => boolean): boolean {
+  const unreachable = unreachableInDc(state, dc)
+  const isReachable = (id: string) => id === selfId || (!unreachable.has(id) && !hasRestarted(id))
+  const leader = pickLeader(membersOfDc(state.members, dc), isReachable)
+  return (leader ?? globalLeader(state, hasRestarted)) === selfId
 }
 
 /** Admits live non-members as `joining`. If a candidate replaces an existing member, that member is downed first. */
@@ -160,27 +160,27 @@ export function admit(
 ): Merged | undefined {
   const byAddress = new Map<string, StateMember>()
   for (const member of state.members.values()) byAddress.set(member.address, member)
-  const isOver = (id: string) => (candidates.get(id)?.birth ?? 0) > (state.members.get(id)?.birth ?? 0)
-  const isOpenByDc = new Map<string, boolean>()
-  const isOurs = (member: { readonly roles: readonly string[] }) => {
+  const hasRestarted = (id: string) => (candidates.get(id)?.birth ?? 0) > (state.members.get(id)?.birth ?? 0)
+  const mayAdmitByDc = new Map<string, boolean>()
+  const isResponsibleFor = (member: { readonly roles: readonly string[] }) => {
     const dc = memberDc(member)
-    let isOpen = isOpenByDc.get(dc)
-    if (isOpen === undefined) isOpenByDc.set(dc, (isOpen = mayAdmit(state, selfId, dc, isOver)))
-    return isOpen
+    let isAllowed = mayAdmitByDc.get(dc)
+    if (isAllowed === undefined) mayAdmitByDc.set(dc, (isAllowed = mayAdmit(state, selfId, dc, hasRestarted)))
+    return isAllowed
   }
   const put: StateMember[] = []
-  let room = membersCountMax - state.members.size
+  let capacity = membersCountMax - state.members.size
   for (const record of candidates.values()) {
     const former = state.members.get(record.id) ?? byAddress.get(record.address)
     if (former !== undefined) {
-      const isReplaced = former.birth < record.birth && canMove(former.status, 'down')
-      if (isReplaced && isOurs(former)) put.push({ ...former, status: 'down' })
-    } else if (room > 0 && !isRemoved(record, state.removals) && isOurs(record)) {
+      const isReplaced = former.birth < record.birth && canTransition(former.status, 'down')
+      if (isReplaced && isResponsibleFor(former)) put.push({ ...former, status: 'down' })
+    } else if (capacity > 0 && !isRemoved(record, state.removals) && isResponsibleFor(record)) {
       const { id, birth, address, roles } = record
       const member: StateMember = { id, birth, address, roles, status: 'joining', upNumber: 0 }
       byAddress.set(address, member)
       put.push(member)
-      room--
+      capacity--
     }
   }
   return put.length === 0 ? undefined : withMembers(state, put, [])

@@ -4,19 +4,19 @@
  * All nodes with the same state pick the same leader: the reachable member with the lowest address. A leader acts only
  * on versions that all members have seen, so two leaders never act on the same version.
  */
-import { silentInDc } from './convergence.ts'
-import type { RuleBook } from './lifecycle.ts'
+import { unreachableInDc } from './convergence.ts'
+import type { RuleSet } from './lifecycle.ts'
 import type { MemberStatus, MeshState, ReachabilityStatus, StateMember } from './mesh-state.ts'
-import { silentSubjects } from './reachability.ts'
+import { unreachableSubjects } from './reachability.ts'
 import { membersByAddress, membersByDc, membersOfDc } from './roster.ts'
 
 /** Members with these statuses are preferred as leader. */
-function isLeading(status: MemberStatus): boolean {
+function isLeaderStatus(status: MemberStatus): boolean {
   return status === 'up' || status === 'leaving'
 }
 
 /** Pekko's leaderStatusOrdering, for a mesh without up members: joining members lead before exiting ones. */
-const LAST_RESORT: readonly MemberStatus[] = ['weakly-up', 'joining', 'exiting']
+const FALLBACK_ORDER: readonly MemberStatus[] = ['weakly-up', 'joining', 'exiting']
 
 /**
  * Returns the leader of a data center. With `selfId`, this node counts as reachable regardless of what others report,
@@ -26,9 +26,9 @@ export function leaderOfDc(
   state: MeshState,
   dc: string,
   selfId?: string,
-  silent: ReadonlyMap<string, ReachabilityStatus> = silentInDc(state, dc),
+  unreachable: ReadonlyMap<string, ReachabilityStatus> = unreachableInDc(state, dc),
 ): string | undefined {
-  return firstToLead(membersOfDc(state.members, dc), (id) => id === selfId || !silent.has(id))
+  return pickLeader(membersOfDc(state.members, dc), (id) => id === selfId || !unreachable.has(id))
 }
 
 /**
@@ -36,37 +36,37 @@ export function leaderOfDc(
  * address. Only observers that are themselves reachable count. `hasRestarted` excludes members locally known to have
  * restarted.
  */
-export function leaderOfAll(state: MeshState, isOver = (_id: string) => false): string | undefined {
-  const isDown = (id: string) => state.members.get(id)?.status === 'down' || isOver(id)
-  const suspected = silentSubjects(state.reachability, (record) => !isDown(record.observerId))
-  const silent = silentSubjects(
+export function globalLeader(state: MeshState, hasRestarted = (_id: string) => false): string | undefined {
+  const isDown = (id: string) => state.members.get(id)?.status === 'down' || hasRestarted(id)
+  const suspected = unreachableSubjects(state.reachability, (record) => !isDown(record.observerId))
+  const unreachable = unreachableSubjects(
     state.reachability,
     ({ observerId }) => !isDown(observerId) && !suspected.has(observerId),
   )
-  const isReachable = (id: string) => !silent.has(id) && !isOver(id)
+  const isReachable = (id: string) => !unreachable.has(id) && !hasRestarted(id)
   for (const members of membersByDc(state.members).values()) {
-    const leader = firstToLead(members, isReachable)
-    if (leader !== undefined && isLeading(state.members.get(leader)!.status)) return leader
+    const leader = pickLeader(members, isReachable)
+    if (leader !== undefined && isLeaderStatus(state.members.get(leader)!.status)) return leader
   }
-  return firstToLead(membersByAddress(state.members), isReachable)
+  return pickLeader(membersByAddress(state.members), isReachable)
 }
 
 /** `members` must be sorted by address. */
-export function firstToLead(
+export function pickLeader(
   members: readonly StateMember[],
   isReachable: (id: string) => boolean,
 ): string | undefined {
   let best: StateMember | undefined
   for (const member of members) {
     if (member.status === 'down' || !isReachable(member.id)) continue
-    if (isLeading(member.status)) return member.id
-    if (best === undefined || resortRank(member) < resortRank(best)) best = member
+    if (isLeaderStatus(member.status)) return member.id
+    if (best === undefined || fallbackRank(member) < fallbackRank(best)) best = member
   }
   return best?.id
 }
 
-function resortRank(member: StateMember): number {
-  return LAST_RESORT.indexOf(member.status)
+function fallbackRank(member: StateMember): number {
+  return FALLBACK_ORDER.indexOf(member.status)
 }
 
 /** atomr's elect_leader: the smallest address as text among reachable up or leaving members, so port 10000 is before 9000. */
@@ -76,18 +76,18 @@ export function electLeaderAtomr(
 ): string | undefined {
   let leader: StateMember | undefined
   for (const member of members) {
-    if (!isLeading(member.status) || !isReachable(member.id)) continue
+    if (!isLeaderStatus(member.status) || !isReachable(member.id)) continue
     if (leader === undefined || member.address < leader.address) leader = member
   }
   return leader?.id
 }
 
 /** Falls back to Pekko's order when atomr's yields no leader, as in a mesh with no up members. */
-export function leaderBy(book: RuleBook, state: MeshState, dc: string, selfId?: string): string | undefined {
-  const silent = silentInDc(state, dc)
+export function leaderBy(ruleSet: RuleSet, state: MeshState, dc: string, selfId?: string): string | undefined {
+  const unreachable = unreachableInDc(state, dc)
   const elected =
-    book === 'atomr'
-      ? electLeaderAtomr(membersOfDc(state.members, dc), (id) => id === selfId || !silent.has(id))
+    ruleSet === 'atomr'
+      ? electLeaderAtomr(membersOfDc(state.members, dc), (id) => id === selfId || !unreachable.has(id))
       : undefined
-  return elected ?? leaderOfDc(state, dc, selfId, silent)
+  return elected ?? leaderOfDc(state, dc, selfId, unreachable)
 }

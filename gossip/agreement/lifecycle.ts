@@ -11,7 +11,7 @@
 import type { MemberStatus, MeshState, StateMember } from './mesh-state.ts'
 
 /** The default is `pekko`. `atomr` follows the atomr specification exactly. */
-export type RuleBook = 'pekko' | 'atomr'
+export type RuleSet = 'pekko' | 'atomr'
 
 /** In lifecycle order. The index is both the rank and the wire encoding. */
 export const STATUSES: readonly MemberStatus[] = [
@@ -41,28 +41,28 @@ const TRANSITIONS: Readonly<Record<MemberStatus, readonly MemberStatus[]>> = {
   removed: [],
 }
 
-export function canMove(from: MemberStatus, to: MemberStatus): boolean {
+export function canTransition(from: MemberStatus, to: MemberStatus): boolean {
   return TRANSITIONS[from].includes(to)
 }
 
 /** The status after a request to leave; undefined if it changes nothing. */
-export function statusAfterLeave(status: MemberStatus, book: RuleBook = 'pekko'): MemberStatus | undefined {
-  const isHeard = status === 'up' || status === 'weakly-up' || (book === 'pekko' && status === 'joining')
-  return isHeard ? 'leaving' : undefined
+export function statusAfterLeave(status: MemberStatus, ruleSet: RuleSet = 'pekko'): MemberStatus | undefined {
+  const isAllowed = status === 'up' || status === 'weakly-up' || (ruleSet === 'pekko' && status === 'joining')
+  return isAllowed ? 'leaving' : undefined
 }
 
 /** The status after downing; undefined if it changes nothing. */
-export function statusAfterDown(status: MemberStatus, book: RuleBook = 'pekko'): MemberStatus | undefined {
-  const isHeard = book === 'pekko' ? canMove(status, 'down') : ['up', 'weakly-up', 'leaving'].includes(status)
-  return isHeard ? 'down' : undefined
+export function statusAfterDown(status: MemberStatus, ruleSet: RuleSet = 'pekko'): MemberStatus | undefined {
+  const isAllowed = ruleSet === 'pekko' ? canTransition(status, 'down') : ['up', 'weakly-up', 'leaving'].includes(status)
+  return isAllowed ? 'down' : undefined
 }
 
 /** Returns copies of the given members with status `down`, omitting those that would not change. */
-export function givenUp(members: MeshState['members'], ids: Iterable<string>, book: RuleBook): StateMember[] {
+export function markDown(members: MeshState['members'], ids: Iterable<string>, ruleSet: RuleSet): StateMember[] {
   const down: StateMember[] = []
   for (const id of new Set(ids)) {
     const member = members.get(id)
-    const status = member === undefined ? undefined : statusAfterDown(member.status, book)
+    const status = member === undefined ? undefined : statusAfterDown(member.status, ruleSet)
     if (status !== undefined) down.push({ ...member!, status })
   }
   return down
@@ -79,9 +79,9 @@ export interface Progress {
 export function nextStatus(
   status: MemberStatus,
   progress: Progress,
-  book: RuleBook = 'pekko',
+  ruleSet: RuleSet = 'pekko',
 ): MemberStatus | undefined {
-  if (book === 'atomr') return nextStatusAtomr(status, progress.isConverged)
+  if (ruleSet === 'atomr') return nextStatusAtomr(status, progress.isConverged)
   if (!progress.isConverged) return status === 'joining' && progress.isWeaklyUpDue ? 'weakly-up' : undefined
   switch (status) {
     case 'joining':

@@ -7,7 +7,7 @@
  * only members that have seen the merged result stay in it.
  */
 
-import type { Life } from '../member.ts'
+import type { GenerationId } from '../member.ts'
 import type { Timing } from '../ports.ts'
 import { statusRank } from './lifecycle.ts'
 import type { MeshState, Removal, StateMember, VectorClock } from './mesh-state.ts'
@@ -16,7 +16,7 @@ import { changeMembers, type Members, type MembersPool } from './roster.ts'
 import { SeenSet } from './seen-set.ts'
 import {
   addDigests,
-  noteRecordsDigest,
+  cacheRecordsDigest,
   recordHash,
   recordsDigest,
   stateDigest,
@@ -29,7 +29,7 @@ export type Removals = ReadonlyMap<string, Removal>
 const REMOVALS_COUNT_MAX = 16_384
 
 /** Longer than any partition should last: Pekko's prune-gossip-tombstones-after. */
-export const REMOVAL_KEPT_MS = 24 * 3600 * 1000
+export const REMOVAL_RETENTION_MS = 24 * 3600 * 1000
 
 export const EMPTY_STATE: MeshState = {
   members: new Map(),
@@ -69,7 +69,7 @@ export function mergeContent(local: MeshState, remote: MeshState, pool?: Members
   const removals = mergeRemovals(local.removals, remote.removals, touched.removals)
   const members = mergeMembers(local, remote, removals, touched.members, pool)
   const reachability = mergeRecords(local, remote, members, touched.observers)
-  const version = clockOf(mergeClocks(local.version, remote.version), members)
+  const version = pruneClock(mergeClocks(local.version, remote.version), members)
   const settings = mergeSettings(local.settings, remote.settings)
   return { state: { members, removals, settings, reachability, version, seen: local.seen }, touched }
 }
@@ -85,14 +85,14 @@ function mergeSettings(a: MeshState['settings'], b: MeshState['settings']): Mesh
 }
 
 /** Keeps only the clock entries of current members. All nodes already have the changes made by ended generations. */
-function clockOf(version: VectorClock, members: Members): VectorClock {
-  return prune(version, (life) => members.get(life.id)?.birth !== life.birth)
+function pruneClock(version: VectorClock, members: Members): VectorClock {
+  return prune(version, (generation) => members.get(generation.id)?.birth !== generation.birth)
 }
 
 /** True if this generation has been removed or superseded by a later one. */
-export function isLifeOver(state: MeshState, life: Life): boolean {
-  if (isRemoved(life, state.removals)) return true
-  return (state.members.get(life.id)?.birth ?? -1) > life.birth
+export function hasGenerationEnded(state: MeshState, generation: GenerationId): boolean {
+  if (isRemoved(generation, state.removals)) return true
+  return (state.members.get(generation.id)?.birth ?? -1) > generation.birth
 }
 
 /** The highest `birth` recorded for `id`, as a member or a removal. A new generation must exceed it. */
@@ -146,7 +146,7 @@ export function removalExpiryTimeMs(clock: RemovalClock): number {
 export function expireRemovals(removals: Removals, nowWallMs: number): Removals {
   let kept: Map<string, Removal> | undefined
   for (const [id, removal] of removals) {
-    if (nowWallMs - removal.removedWallMs <= REMOVAL_KEPT_MS) continue
+    if (nowWallMs - removal.removedWallMs <= REMOVAL_RETENTION_MS) continue
     kept ??= new Map(removals)
     kept.delete(id)
   }
@@ -181,8 +181,8 @@ function mergeMembers(
   return changeMembers(a.members, put, drop, pool)
 }
 
-export function isRemoved(life: Life, removals: Removals): boolean {
-  return (removals.get(life.id)?.birth ?? -1) >= life.birth
+export function isRemoved(generation: GenerationId, removals: Removals): boolean {
+  return (removals.get(generation.id)?.birth ?? -1) >= generation.birth
 }
 
 /**
@@ -193,10 +193,10 @@ export function mergeMember(a: StateMember, b: StateMember): StateMember {
   if (a.birth !== b.birth) return a.birth > b.birth ? a : b
   const status = statusRank(a.status) >= statusRank(b.status) ? a.status : b.status
   const upNumber = Math.max(a.upNumber, b.upNumber)
-  const place = placeText(a) >= placeText(b) ? a : b
-  if (a.status === status && a.upNumber === upNumber && place === a) return a
-  if (b.status === status && b.upNumber === upNumber && placeText(b) >= placeText(a)) return b
-  const { address, roles } = place
+  const winner = tieBreakKey(a) >= tieBreakKey(b) ? a : b
+  if (a.status === status && a.upNumber === upNumber && winner === a) return a
+  if (b.status === status && b.upNumber === upNumber && tieBreakKey(b) >= tieBreakKey(a)) return b
+  const { address, roles } = winner
   return { id: a.id, birth: a.birth, address, roles, status, upNumber }
 }
 
@@ -204,7 +204,7 @@ export function mergeMember(a: StateMember, b: StateMember): StateMember {
  * Address and roles are fixed within a generation. If two records differ anyway, this key breaks the tie
  * deterministically.
  */
-function placeText(member: StateMember): string {
+function tieBreakKey(member: StateMember): string {
   return member.roles.length === 0 ? member.address : member.address + ' ' + member.roles.join(' ')
 }
 
@@ -221,10 +221,10 @@ class TableWriter {
 
   /** `former` is the row in the local table. */
   put(former: Records, row: Records): void {
-    for (const one of row) this.records.push(one)
+    for (const item of row) this.records.push(item)
     if (former === row || isSameRow(former, row)) return
-    for (const one of former) this.digest = subtractDigests(this.digest, recordHash(one))
-    for (const one of row) this.digest = addDigests(this.digest, recordHash(one))
+    for (const item of former) this.digest = subtractDigests(this.digest, recordHash(item))
+    for (const item of row) this.digest = addDigests(this.digest, recordHash(item))
     this.touched.push((former[0] ?? row[0])!.observerId)
   }
 }
@@ -250,7 +250,7 @@ function mergeRecords(a: MeshState, b: MeshState, members: Members, touched: str
     atB = endB
   }
   if (touched.length === 0) return a.reachability
-  noteRecordsDigest(writer.records, writer.digest)
+  cacheRecordsDigest(writer.records, writer.digest)
   return writer.records
 }
 
@@ -267,9 +267,9 @@ function currentRow(row: Records, from: Members, members: Members): Records {
 
 /** Returns the state with an updated member list, dropping the rows and clock entries of removed generations. */
 export function withMembers(state: MeshState, put: readonly StateMember[], drop: readonly string[]): Merged {
-  const touched: Touched = { members: [...drop, ...put.map((one) => one.id)], removals: [], observers: [] }
+  const touched: Touched = { members: [...drop, ...put.map((item) => item.id)], removals: [], observers: [] }
   const members = changeMembers(state.members, put, drop)
-  const nothing: MeshState = { ...EMPTY_STATE, members }
-  const reachability = mergeRecords(state, nothing, members, touched.observers)
-  return { state: { ...state, members, reachability, version: clockOf(state.version, members) }, touched }
+  const empty: MeshState = { ...EMPTY_STATE, members }
+  const reachability = mergeRecords(state, empty, members, touched.observers)
+  return { state: { ...state, members, reachability, version: pruneClock(state.version, members) }, touched }
 }

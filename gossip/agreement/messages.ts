@@ -11,7 +11,7 @@ import {
   isListOf,
   isName,
   isTupleOf,
-  type MessageRow,
+  type MessageSpec,
 } from '../messages.ts'
 import { DIGEST_LIMIT } from './state-digest.ts'
 import { CLOCK_COUNT_MAX } from './vector-clock.ts'
@@ -89,7 +89,7 @@ const isLongList = isListOf(anything, ENVELOPE_COUNT_MAX)
 const isSettings = isListOf(isTupleOf(isName(64), isCount, isName(256)), SETTINGS_COUNT_MAX)
 const isSeen: FieldCheck = (value) => value instanceof Uint8Array && value.length <= ENVELOPE_COUNT_MAX / 8
 
-export const AGREEMENT_ROWS: readonly MessageRow[] = [
+export const AGREEMENT_MESSAGE_SPECS: readonly MessageSpec[] = [
   { kind: STATUS, name: 'status', fields: [isDigest, isDigest, isFlag] },
   { kind: CLOCK, name: 'clock', fields: [isDigest, isClock] },
   { kind: MERGE, name: 'merge', fields: [isDigest, isClock] },

@@ -9,7 +9,7 @@ import { memberDc } from '../datacenter.ts'
 import { watchedBy } from '../heartbeats/watch-ring.ts'
 import type { MeshState, ReachabilityStatus } from './mesh-state.ts'
 import { makeRow, type Records, rowOf, rowVersion } from './reachability.ts'
-import { agedOfDc, membersByDc, ringOf } from './roster.ts'
+import { dcMembersByAge, membersByDc, ringOf } from './roster.ts'
 
 export interface ObserverSettings {
   /** Number of reachable members each member monitors in its own data center. */
@@ -31,13 +31,13 @@ export function watchedMembers(
   const dcs = membersByDc(state.members)
   if (dcs.size === 1) return watched
   const count = settings.crossDcMonitoredCount
-  const isAmongOldest = agedOfDc(state.members, dc)
+  const isAmongOldest = dcMembersByAge(state.members, dc)
     .slice(0, count)
     .some((member) => member.id === selfId)
   if (!isAmongOldest) return watched
   for (const other of dcs.keys()) {
     if (other === dc) continue
-    for (const member of agedOfDc(state.members, other).slice(0, count)) watched.push(member.id)
+    for (const member of dcMembersByAge(state.members, other).slice(0, count)) watched.push(member.id)
   }
   return watched
 }
@@ -50,12 +50,12 @@ export function newRow(
   settings: ObserverSettings,
 ): Records | undefined {
   const statuses = new Map<string, ReachabilityStatus>()
-  let isNews = false
+  let hasChanged = false
   for (const { subjectId, status } of rowOf(state.reachability, selfId)) {
     if (status === 'reachable') continue
-    const now = status === 'terminated' ? status : statusOf(subjectId)
-    if (now !== status) isNews = true
-    statuses.set(subjectId, now)
+    const current = status === 'terminated' ? status : statusOf(subjectId)
+    if (current !== status) hasChanged = true
+    statuses.set(subjectId, current)
   }
   const isReachable = (id: string) => statusOf(id) === 'reachable'
   for (const id of watchedMembers(state, selfId, isReachable, settings)) {
@@ -63,8 +63,8 @@ export function newRow(
     const status = statusOf(id)
     if (status === 'reachable') continue
     statuses.set(id, status)
-    isNews = true
+    hasChanged = true
   }
-  if (!isNews) return undefined
+  if (!hasChanged) return undefined
   return makeRow(selfId, rowVersion(state.reachability, selfId) + 1, statuses)
 }

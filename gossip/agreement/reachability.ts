@@ -79,7 +79,7 @@ export function withRow(records: Records, observerId: string, row: Records): Rec
 
 /** The observer's status for one subject; reachable if it has no record. */
 export function statusSeenBy(records: Records, observerId: string, subjectId: string): ReachabilityStatus {
-  return rowOf(records, observerId).find((one) => one.subjectId === subjectId)?.status ?? 'reachable'
+  return rowOf(records, observerId).find((entry) => entry.subjectId === subjectId)?.status ?? 'reachable'
 }
 
 /** Adds one observation. Returns the same table if nothing changes, or if the subject is terminated, which is final. */
@@ -89,7 +89,7 @@ export function observe(
   subjectId: string,
   status: ReachabilityStatus,
 ): Records {
-  const statuses = new Map(rowOf(records, observerId).map((one) => [one.subjectId, one.status]))
+  const statuses = new Map(rowOf(records, observerId).map((entry) => [entry.subjectId, entry.status]))
   const former = statuses.get(subjectId) ?? 'reachable'
   if (former === status || former === 'terminated') return records
   statuses.set(subjectId, status)
@@ -99,44 +99,44 @@ export function observe(
 /** The worst status that any observer reports for the subject. */
 export function subjectStatus(records: Records, subjectId: string): ReachabilityStatus {
   let worst: ReachabilityStatus = 'reachable'
-  for (const one of records) if (one.subjectId === subjectId) worst = worseStatus(worst, one.status)
+  for (const entry of records) if (entry.subjectId === subjectId) worst = worseStatus(worst, entry.status)
   return worst
 }
 
 /** All members that are not reachable according to the accepted observers. */
-export function silentSubjects(
+export function unreachableSubjects(
   records: Records,
-  isHeeded: (record: ReachabilityRecord) => boolean = () => true,
+  isAccepted: (record: ReachabilityRecord) => boolean = () => true,
 ): ReadonlyMap<string, ReachabilityStatus> {
   const subjects = new Map<string, ReachabilityStatus>()
-  for (const one of records) {
-    if (one.status === 'reachable' || !isHeeded(one)) continue
-    subjects.set(one.subjectId, worseStatus(subjects.get(one.subjectId) ?? 'reachable', one.status))
+  for (const entry of records) {
+    if (entry.status === 'reachable' || !isAccepted(entry)) continue
+    subjects.set(entry.subjectId, worseStatus(subjects.get(entry.subjectId) ?? 'reachable', entry.status))
   }
   return subjects
 }
 
 export function unreachableFrom(records: Records, observerId: string): readonly string[] {
   return rowOf(records, observerId)
-    .filter((one) => one.status !== 'reachable')
-    .map((one) => one.subjectId)
+    .filter((entry) => entry.status !== 'reachable')
+    .map((entry) => entry.subjectId)
 }
 
 export function observersOf(records: Records, subjectId: string): readonly string[] {
   return records
-    .filter((one) => one.subjectId === subjectId && one.status !== 'reachable')
-    .map((one) => one.observerId)
+    .filter((entry) => entry.subjectId === subjectId && entry.status !== 'reachable')
+    .map((entry) => entry.observerId)
 }
 
 export function isAllReachable(records: Records): boolean {
-  return records.every((one) => one.status === 'reachable')
+  return records.every((entry) => entry.status === 'reachable')
 }
 
 /** Filters a row by subject. Returns the same row if nothing is dropped. */
 export function keepSubjects(row: Records, isKept: (subjectId: string) => boolean): Records {
-  if (row.every((one) => isKept(one.subjectId))) return row
+  if (row.every((entry) => isKept(entry.subjectId))) return row
   const first = row[0]!
-  const kept = new Map(row.filter((one) => isKept(one.subjectId)).map((one) => [one.subjectId, one.status]))
+  const kept = new Map(row.filter((entry) => isKept(entry.subjectId)).map((entry) => [entry.subjectId, entry.status]))
   return makeRow(first.observerId, first.version, kept)
 }
 
@@ -145,7 +145,7 @@ export function newerRow(a: Records, b: Records): Records {
   const difference = a[0]!.version - b[0]!.version
   if (difference !== 0) return difference > 0 ? a : b
   if (isSameRow(a, b)) return a
-  const statuses = new Map(a.map((one) => [one.subjectId, one.status]))
+  const statuses = new Map(a.map((entry) => [entry.subjectId, entry.status]))
   for (const { subjectId, status } of b) {
     statuses.set(subjectId, worseStatus(statuses.get(subjectId) ?? 'reachable', status))
   }
@@ -155,8 +155,8 @@ export function newerRow(a: Records, b: Records): Records {
 export function isSameRow(a: Records, b: Records): boolean {
   if (a === b) return true
   if (a.length !== b.length) return false
-  return a.every((one, at) => {
+  return a.every((entry, at) => {
     const other = b[at]!
-    return one.subjectId === other.subjectId && one.status === other.status && one.version === other.version
+    return entry.subjectId === other.subjectId && entry.status === other.status && entry.version === other.version
   })
 }

@@ -9,11 +9,11 @@ import { memberDc } from '../datacenter.ts'
 import { ringOrder } from '../heartbeats/watch-ring.ts'
 import { compareAges } from './ages.ts'
 import type { StateMember } from './mesh-state.ts'
-import { addDigests, memberHash, membersDigest, noteMembersDigest, subtractDigests } from './state-digest.ts'
+import { addDigests, memberHash, membersDigest, cacheMembersDigest, subtractDigests } from './state-digest.ts'
 
 export type Members = ReadonlyMap<string, StateMember>
 
-interface Facts {
+interface CachedViews {
   ids: readonly string[] | undefined
   byDc: ReadonlyMap<string, readonly StateMember[]> | undefined
   byAddress: readonly StateMember[] | undefined
@@ -21,26 +21,26 @@ interface Facts {
   agedByDc: Map<string, readonly StateMember[]> | undefined
 }
 
-const factsOfMembers = new WeakMap<Members, Facts>()
+const viewCache = new WeakMap<Members, CachedViews>()
 
-function factsOf(members: Members): Facts {
-  let facts = factsOfMembers.get(members)
-  if (facts === undefined) {
-    facts = { ids: undefined, byDc: undefined, byAddress: undefined, rings: undefined, agedByDc: undefined }
-    factsOfMembers.set(members, facts)
+function viewsOf(members: Members): CachedViews {
+  let views = viewCache.get(members)
+  if (views === undefined) {
+    views = { ids: undefined, byDc: undefined, byAddress: undefined, rings: undefined, agedByDc: undefined }
+    viewCache.set(members, views)
   }
-  return facts
+  return views
 }
 
 /** Sorted lexicographically. An id's index is its bit position in a seen set. */
 export function sortedIds(members: Members): readonly string[] {
-  const facts = factsOf(members)
-  facts.ids ??= [...members.keys()].sort()
-  return facts.ids
+  const views = viewsOf(members)
+  views.ids ??= [...members.keys()].sort()
+  return views.ids
 }
 
 /** Index of the id among sorted ids, or -1. */
-export function placeOfId(ids: readonly string[], id: string): number {
+export function indexOfId(ids: readonly string[], id: string): number {
   let low = 0
   let high = ids.length
   while (low < high) {
@@ -53,8 +53,8 @@ export function placeOfId(ids: readonly string[], id: string): number {
 
 /** By host, then by port number. */
 export function membersByAddress(members: Members): readonly StateMember[] {
-  const facts = factsOf(members)
-  if (facts.byAddress !== undefined) return facts.byAddress
+  const views = viewsOf(members)
+  if (views.byAddress !== undefined) return views.byAddress
   const split = Array.from(members.values(), (member) => {
     const colon = member.address.lastIndexOf(':')
     return { host: member.address.slice(0, colon), port: Number(member.address.slice(colon + 1)), member }
@@ -62,14 +62,14 @@ export function membersByAddress(members: Members): readonly StateMember[] {
   split.sort((a, b) =>
     a.host === b.host ? a.port - b.port || (a.member.id < b.member.id ? -1 : 1) : a.host < b.host ? -1 : 1,
   )
-  facts.byAddress = split.map((one) => one.member)
-  return facts.byAddress
+  views.byAddress = split.map((entry) => entry.member)
+  return views.byAddress
 }
 
 /** Groups members by data center, sorted by address. Data centers are ordered by their first member. */
 export function membersByDc(members: Members): ReadonlyMap<string, readonly StateMember[]> {
-  const facts = factsOf(members)
-  if (facts.byDc !== undefined) return facts.byDc
+  const views = viewsOf(members)
+  if (views.byDc !== undefined) return views.byDc
   const byDc = new Map<string, StateMember[]>()
   for (const member of membersByAddress(members)) {
     const dc = memberDc(member)
@@ -77,7 +77,7 @@ export function membersByDc(members: Members): ReadonlyMap<string, readonly Stat
     if (found === undefined) byDc.set(dc, [member])
     else found.push(member)
   }
-  facts.byDc = byDc
+  views.byDc = byDc
   return byDc
 }
 
@@ -87,26 +87,26 @@ export function membersOfDc(members: Members, dc: string): readonly StateMember[
 
 /** The monitoring ring of a data center. */
 export function ringOf(members: Members, dc: string): readonly string[] {
-  const facts = factsOf(members)
-  facts.rings ??= new Map()
-  let ring = facts.rings.get(dc)
+  const views = viewsOf(members)
+  views.rings ??= new Map()
+  let ring = views.rings.get(dc)
   if (ring === undefined) {
     ring = ringOrder(membersOfDc(members, dc).map((member) => member.id))
-    facts.rings.set(dc, ring)
+    views.rings.set(dc, ring)
   }
   return ring
 }
 
 /** The members of a data center that have an up number, oldest first. */
-export function agedOfDc(members: Members, dc: string): readonly StateMember[] {
-  const facts = factsOf(members)
-  facts.agedByDc ??= new Map()
-  let aged = facts.agedByDc.get(dc)
+export function dcMembersByAge(members: Members, dc: string): readonly StateMember[] {
+  const views = viewsOf(members)
+  views.agedByDc ??= new Map()
+  let aged = views.agedByDc.get(dc)
   if (aged === undefined) {
     aged = membersOfDc(members, dc)
       .filter((member) => member.upNumber > 0)
       .sort(compareAges)
-    facts.agedByDc.set(dc, aged)
+    views.agedByDc.set(dc, aged)
   }
   return aged
 }
@@ -145,9 +145,9 @@ function copyMembers(
     if (member === undefined) changed.delete(id)
     else changed.set(id, member)
   }
-  noteMembersDigest(changed, digest)
-  const ids = factsOfMembers.get(members)?.ids
-  if (isSameSet && ids !== undefined) factsOf(changed).ids = ids
+  cacheMembersDigest(changed, digest)
+  const ids = viewCache.get(members)?.ids
+  if (isSameSet && ids !== undefined) viewsOf(changed).ids = ids
   return changed
 }
 

@@ -4,7 +4,7 @@
  * Nodes with the same version have the same id list, so ids need not be sent. Five thousand members fit in a datagram,
  * and a union is a bitwise OR.
  */
-import { type Members, placeOfId, sortedIds } from './roster.ts'
+import { type Members, indexOfId, sortedIds } from './roster.ts'
 import { hashBytes } from './state-digest.ts'
 
 /**
@@ -30,8 +30,8 @@ export class SeenSet implements Iterable<string> {
     if (seen instanceof SeenSet && seen.ids === ids) return seen
     const bits = new Uint8Array((ids.length + 7) >>> 3)
     for (const id of seen) {
-      const place = placeOfId(ids, id)
-      if (place >= 0) bits[place >>> 3] = bits[place >>> 3]! | (1 << (place & 7))
+      const index = indexOfId(ids, id)
+      if (index >= 0) bits[index >>> 3] = bits[index >>> 3]! | (1 << (index & 7))
     }
     return new SeenSet(ids, bits)
   }
@@ -40,26 +40,26 @@ export class SeenSet implements Iterable<string> {
   static ofBits(members: Members, bits: Uint8Array): SeenSet | undefined {
     const ids = sortedIds(members)
     if (bits.length !== (ids.length + 7) >>> 3) return undefined
-    const spare = ids.length & 7
-    if (spare !== 0 && bits[bits.length - 1]! >>> spare !== 0) return undefined
+    const trailingBits = ids.length & 7
+    if (trailingBits !== 0 && bits[bits.length - 1]! >>> trailingBits !== 0) return undefined
     return new SeenSet(ids, Uint8Array.from(bits))
   }
 
-  hasAt(place: number): boolean {
-    return ((this.bits[place >>> 3]! >>> (place & 7)) & 1) === 1
+  hasAt(index: number): boolean {
+    return ((this.bits[index >>> 3]! >>> (index & 7)) & 1) === 1
   }
 
   has(id: string): boolean {
-    const place = placeOfId(this.ids, id)
-    return place >= 0 && this.hasAt(place)
+    const index = indexOfId(this.ids, id)
+    return index >= 0 && this.hasAt(index)
   }
 
   /** Returns the same set if nothing is added. */
   with(id: string): SeenSet {
-    const place = placeOfId(this.ids, id)
-    if (place < 0 || this.hasAt(place)) return this
+    const index = indexOfId(this.ids, id)
+    if (index < 0 || this.hasAt(index)) return this
     const bits = Uint8Array.from(this.bits)
-    bits[place >>> 3] = bits[place >>> 3]! | (1 << (place & 7))
+    bits[index >>> 3] = bits[index >>> 3]! | (1 << (index & 7))
     return new SeenSet(this.ids, bits)
   }
 
@@ -81,7 +81,7 @@ export class SeenSet implements Iterable<string> {
   }
 
   *values(): SetIterator<string> {
-    for (let place = 0; place < this.ids.length; place++) if (this.hasAt(place)) yield this.ids[place]!
+    for (let index = 0; index < this.ids.length; index++) if (this.hasAt(index)) yield this.ids[index]!
   }
 
   keys(): SetIterator<string> {
@@ -96,8 +96,8 @@ export class SeenSet implements Iterable<string> {
     return this.values()
   }
 
-  forEach(run: (id: string, again: string, set: ReadonlySet<string>) => void): void {
-    for (const id of this.values()) run(id, id, this)
+  forEach(callback: (id: string, key: string, set: ReadonlySet<string>) => void): void {
+    for (const id of this.values()) callback(id, id, this)
   }
 }
 

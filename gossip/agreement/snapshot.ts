@@ -4,7 +4,7 @@
  */
 import { compareAges } from './ages.ts'
 import type { MeshState, ReachabilityStatus, StateMember } from './mesh-state.ts'
-import { observersOf, silentSubjects } from './reachability.ts'
+import { observersOf, unreachableSubjects } from './reachability.ts'
 
 export interface SnapshotMember extends StateMember {
   readonly reachability: ReachabilityStatus
@@ -34,11 +34,11 @@ export function snapshotOf(
   leader: string | undefined,
   isConverged: boolean,
 ): AgreementSnapshot {
-  const silent = silentSubjects(state.reachability)
+  const unreachable = unreachableSubjects(state.reachability)
   const members = Array.from(state.members.values(), (member) => ({
     ...member,
-    reachability: silent.get(member.id) ?? ('reachable' as const),
-    observedBy: silent.has(member.id) ? observersOf(state.reachability, member.id) : [],
+    reachability: unreachable.get(member.id) ?? ('reachable' as const),
+    observedBy: unreachable.has(member.id) ? observersOf(state.reachability, member.id) : [],
     hasSeen: state.seen.has(member.id),
   })).sort(compareAges)
   return {
@@ -49,7 +49,7 @@ export function snapshotOf(
     digest,
     version: Object.fromEntries(state.version),
     seenCount: state.seen.size,
-    unreachableCount: silent.size,
+    unreachableCount: unreachable.size,
     removalsCount: state.removals.size,
   }
 }

@@ -12,7 +12,7 @@ import type { AgreementConfig } from './config.ts'
 import type { MeshState } from './mesh-state.ts'
 import { membersByDc, membersOfDc } from './roster.ts'
 
-export interface SpreadingHooks {
+export interface DisseminatorHooks {
   readonly state: () => MeshState
   /** All members that must see the version have seen it, as far as this node knows. */
   readonly isSeenByAll: () => boolean
@@ -22,24 +22,24 @@ export interface SpreadingHooks {
 }
 
 /** Rounds beyond the log2(n) needed to reach all members, to allow for message loss and for seen sets to propagate back. */
-const SPARE_ROUNDS = 5
+const EXTRA_ROUNDS = 5
 /** Send a new version almost immediately, because nodes disagree on slot ownership until they all have it. */
 const FIRST_ROUND_MS = 10
 
-export class Spreading {
+export class Disseminator {
   readonly #config: AgreementConfig
   readonly #settings: TargetSettings
   readonly #ports: Timing & RandomSource
-  readonly #hooks: SpreadingHooks
+  readonly #hooks: DisseminatorHooks
   #roundsLeft: number
   #isArmed: boolean
-  #isOver: boolean
+  #isStopped: boolean
 
   constructor(
     config: AgreementConfig,
     self: { readonly id: string; readonly dc: string },
     ports: Timing & RandomSource,
-    hooks: SpreadingHooks,
+    hooks: DisseminatorHooks,
   ) {
     this.#config = config
     const { differentViewProbability, crossDcProbability } = config
@@ -48,12 +48,12 @@ export class Spreading {
     this.#hooks = hooks
     this.#roundsLeft = 0
     this.#isArmed = false
-    this.#isOver = false
+    this.#isStopped = false
   }
 
   /** Starts the fast gossip rounds. */
-  onNews(membersCount: number): void {
-    this.#roundsLeft = SPARE_ROUNDS + Math.ceil(Math.log2(membersCount + 1))
+  onNewVersion(membersCount: number): void {
+    this.#roundsLeft = EXTRA_ROUNDS + Math.ceil(Math.log2(membersCount + 1))
     if (!this.#isArmed) this.#arm(FIRST_ROUND_MS)
   }
 
@@ -63,7 +63,7 @@ export class Spreading {
   }
 
   stop(): void {
-    this.#isOver = true
+    this.#isStopped = true
   }
 
   /** Jitters the delay so that members do not send in lockstep. */
@@ -74,7 +74,7 @@ export class Spreading {
 
   #onRound(): void {
     this.#isArmed = false
-    if (this.#isOver || this.#roundsLeft === 0) return
+    if (this.#isStopped || this.#roundsLeft === 0) return
     if (this.#hooks.state().members.size === 0 || this.#hooks.isSeenByAll()) {
       this.#roundsLeft = 0
       return
@@ -132,23 +132,23 @@ export function chooseTarget(
   settings: TargetSettings,
 ): Peer | undefined {
   const dcs = membersByDc(state.members)
-  const wantsOther = dcs.size > 1 && rng.random() < settings.crossDcProbability
+  const wantsRemoteDc = dcs.size > 1 && rng.random() < settings.crossDcProbability
   const wantsUnseen = state.seen.size < state.members.size && rng.random() < settings.differentViewProbability
   let fallback: Peer | undefined
-  let isFallbackRight = false
+  let isFallbackInTargetDc = false
   for (let draw = 0; draw < DRAWS_MAX; draw++) {
     const peer = drawPeer()
     if (peer === undefined) break
     const member = state.members.get(peer.id)
-    const isRight = dcs.size <= 1 || member === undefined || (memberDc(member) !== settings.dc) === wantsOther
-    if (isRight && !(wantsUnseen && state.seen.has(peer.id))) return peer
-    if (fallback === undefined || (isRight && !isFallbackRight)) {
+    const isInTargetDc = dcs.size <= 1 || member === undefined || (memberDc(member) !== settings.dc) === wantsRemoteDc
+    if (isInTargetDc && !(wantsUnseen && state.seen.has(peer.id))) return peer
+    if (fallback === undefined || (isInTargetDc && !isFallbackInTargetDc)) {
       fallback = peer
-      isFallbackRight = isRight
+      isFallbackInTargetDc = isInTargetDc
     }
   }
-  if (fallback === undefined || isFallbackRight) return fallback
-  return drawMember(state, rng, isReachable, settings, wantsOther) ?? fallback
+  if (fallback === undefined || isFallbackInTargetDc) return fallback
+  return drawMember(state, rng, isReachable, settings, wantsRemoteDc) ?? fallback
 }
 
 function drawMember(
@@ -156,10 +156,10 @@ function drawMember(
   rng: RandomSource,
   isReachable: (id: string) => boolean,
   settings: TargetSettings,
-  wantsOther: boolean,
+  wantsRemoteDc: boolean,
 ): Peer | undefined {
   const others = [...membersByDc(state.members).keys()].filter((dc) => dc !== settings.dc)
-  const dc = wantsOther ? others[Math.floor(rng.random() * others.length)]! : settings.dc
+  const dc = wantsRemoteDc ? others[Math.floor(rng.random() * others.length)]! : settings.dc
   const members = membersOfDc(state.members, dc)
   for (let draw = 0; draw < DRAWS_MAX && members.length > 0; draw++) {
     const member = members[Math.floor(rng.random() * members.length)]!

@@ -27,7 +27,7 @@ import {
 } from './messages.ts'
 import { makeRow, type Records, rowEnd } from './reachability.ts'
 import type { SeenSet } from './seen-set.ts'
-import { CLOCK_COUNT_MAX, COUNTER_MAX, lifeKey, lifeOfKey } from './vector-clock.ts'
+import { CLOCK_COUNT_MAX, COUNTER_MAX, generationKey, parseGenerationKey } from './vector-clock.ts'
 
 /** Limit on the total number of reachability records. A mesh partitioned in half has a few per member. */
 export const RECORDS_COUNT_MAX = 262_144
@@ -81,9 +81,9 @@ function encodeMember(member: StateMember): WireMember {
 
 function decodeMembers(wire: readonly unknown[]): Map<string, StateMember> | undefined {
   const members = new Map<string, StateMember>()
-  for (const one of wire) {
-    if (!Array.isArray(one) || one.length !== 6) return undefined
-    const [id, birth, address, roles, rank, upNumber] = one as unknown as WireMember
+  for (const item of wire) {
+    if (!Array.isArray(item) || item.length !== 6) return undefined
+    const [id, birth, address, roles, rank, upNumber] = item as unknown as WireMember
     if (!isId(id) || !isCount(birth) || !isAddress(address) || !isRoles(roles)) return undefined
     if (!isU32(rank) || rank >= RANK_REMOVED || !isU32(upNumber) || members.has(id)) return undefined
     members.set(id, { id, birth, address, roles, status: STATUSES[rank]!, upNumber })
@@ -93,9 +93,9 @@ function decodeMembers(wire: readonly unknown[]): Map<string, StateMember> | und
 
 function decodeRemovals(wire: readonly unknown[]): Removals | undefined {
   const removals = new Map<string, Removal>()
-  for (const one of wire) {
-    if (!Array.isArray(one) || one.length !== 5) return undefined
-    const [id, birth, removedWallMs, address, hasLeft] = one as unknown as WireRemoval
+  for (const item of wire) {
+    if (!Array.isArray(item) || item.length !== 5) return undefined
+    const [id, birth, removedWallMs, address, hasLeft] = item as unknown as WireRemoval
     if (!isId(id) || !isCount(birth) || !isCount(removedWallMs) || removals.has(id)) return undefined
     if ((address !== '' && !isAddress(address)) || !isFlag(hasLeft)) return undefined
     removals.set(id, { birth, removedWallMs, address, hasLeft })
@@ -106,8 +106,8 @@ function decodeRemovals(wire: readonly unknown[]): Removals | undefined {
 export function encodeClock(version: VectorClock): WireClock {
   const wire: (string | number)[] = []
   for (const [key, counter] of version) {
-    const life = lifeOfKey(key)
-    wire.push(life.id, life.birth, counter)
+    const generation = parseGenerationKey(key)
+    wire.push(generation.id, generation.birth, counter)
   }
   return wire
 }
@@ -120,7 +120,7 @@ export function decodeClock(wire: WireClock): VectorClock | undefined {
     const birth = wire[at + 1]
     const counter = wire[at + 2]
     if (!isId(id) || !isCount(birth) || !isCounter(counter)) return undefined
-    const key = lifeKey(id as string, birth as number)
+    const key = generationKey(id as string, birth as number)
     if (version.has(key)) return undefined
     version.set(key, counter as number)
   }
@@ -150,9 +150,9 @@ function encodeRows(records: Records): WireRow[] {
 function decodeRows(wire: readonly unknown[], members: MeshState['members']): Records | undefined {
   const rows = new Map<string, Records>()
   let recordsCount = 0
-  for (const one of wire) {
-    if (!Array.isArray(one) || one.length !== 3) return undefined
-    const [observerId, version, subjects] = one as unknown as WireRow
+  for (const item of wire) {
+    if (!Array.isArray(item) || item.length !== 3) return undefined
+    const [observerId, version, subjects] = item as unknown as WireRow
     if (!isId(observerId) || rows.has(observerId) || !members.has(observerId)) return undefined
     if (!isCounter(version) || !Array.isArray(subjects)) return undefined
     recordsCount += subjects.length / 2

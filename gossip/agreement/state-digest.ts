@@ -35,7 +35,7 @@ export function membersDigest(members: ReadonlyMap<string, StateMember>): number
 }
 
 /** Caches a digest that the caller computed incrementally. */
-export function noteMembersDigest(members: ReadonlyMap<string, StateMember>, digest: number): void {
+export function cacheMembersDigest(members: ReadonlyMap<string, StateMember>, digest: number): void {
   memberDigests.set(members, digest)
 }
 
@@ -48,7 +48,7 @@ export function recordsDigest(records: readonly ReachabilityRecord[]): number {
   return digest
 }
 
-export function noteRecordsDigest(records: readonly ReachabilityRecord[], digest: number): void {
+export function cacheRecordsDigest(records: readonly ReachabilityRecord[], digest: number): void {
   recordDigests.set(records, digest)
 }
 
@@ -62,8 +62,8 @@ function clockDigest(clock: VectorClock): number {
 }
 
 export function memberHash(member: StateMember): number {
-  const life = 'm ' + member.id + ' ' + member.birth + ' ' + member.status + ' ' + member.upNumber
-  return hashText(life + ' ' + member.address + ' ' + member.roles.join(' '))
+  const prefix = 'm ' + member.id + ' ' + member.birth + ' ' + member.status + ' ' + member.upNumber
+  return hashText(prefix + ' ' + member.address + ' ' + member.roles.join(' '))
 }
 
 export function recordHash(record: ReachabilityRecord): number {

@@ -4,7 +4,7 @@
  * Each member counts its own changes, and versions are compared entry by entry. Entries are keyed by id and generation,
  * so a restarted node's changes are never confused with those it made before the restart.
  */
-import type { Life } from '../member.ts'
+import type { GenerationId } from '../member.ts'
 import type { VectorClock } from './mesh-state.ts'
 
 /** `after`: the first clock covers everything in the second, and more. */
@@ -18,11 +18,11 @@ export const CLOCK_COUNT_MAX = 16_384
 export const COUNTER_MAX = 2 ** 48
 
 /** An id contains no spaces. */
-export function lifeKey(id: string, birth: number): string {
+export function generationKey(id: string, birth: number): string {
   return id + ' ' + birth
 }
 
-export function lifeOfKey(key: string): Life {
+export function parseGenerationKey(key: string): GenerationId {
   const split = key.lastIndexOf(' ')
   return { id: key.slice(0, split), birth: Number(key.slice(split + 1)) }
 }
@@ -56,10 +56,10 @@ export function mergeClocks(a: VectorClock, b: VectorClock): VectorClock {
 }
 
 /** Drops the entries of ended generations, whose changes all nodes already have. */
-export function prune(clock: VectorClock, isGone: (life: Life) => boolean): VectorClock {
+export function prune(clock: VectorClock, isGone: (generation: GenerationId) => boolean): VectorClock {
   let kept: Map<string, number> | undefined
   for (const key of clock.keys()) {
-    if (!isGone(lifeOfKey(key))) continue
+    if (!isGone(parseGenerationKey(key))) continue
     kept ??= new Map(clock)
     kept.delete(key)
   }

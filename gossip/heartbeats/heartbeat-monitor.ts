@@ -8,13 +8,13 @@
 import { type HasRoles, heartbeatIntervalFor, isSameDc } from '../datacenter.ts'
 import { EventBus, type MembershipEvent, type MembershipEventType, type Subscription } from '../events.ts'
 import { ADDRESS_BYTES_MAX } from '../member.ts'
-import { isCount, isId, isU32, type MessageRow } from '../messages.ts'
+import { isCount, isId, isU32, type MessageSpec } from '../messages.ts'
 import type { RandomSource, Timing } from '../ports.ts'
 import { nextRoundMs } from '../rounds.ts'
 import {
   beatsInRound,
   type MonitorConfig,
-  monitorProblem,
+  validateMonitorConfig,
   type Stage,
   stageOf,
   stepDown,
@@ -30,7 +30,7 @@ export const BEAT = 41
 
 export type Beat = readonly [kind: typeof BEAT, birth: number, incarnation: number]
 
-export const BEAT_ROWS: readonly MessageRow[] = [{ kind: BEAT, name: 'beat', fields: [isCount, isU32] }]
+export const HEARTBEAT_MESSAGE_SPECS: readonly MessageSpec[] = [{ kind: BEAT, name: 'beat', fields: [isCount, isU32] }]
 
 export interface MonitorSelf {
   readonly clusterName: string
@@ -42,7 +42,7 @@ export interface MonitorPeer {
   /** The peer's address; empty while only its heartbeats are known. */
   readonly endpoint: string
   /** When the peer was last seen, on the local monotonic clock. */
-  readonly heardMs: number
+  readonly lastSeenMs: number
   readonly stage: Stage
 }
 
@@ -111,7 +111,7 @@ export class HeartbeatMonitor {
     ports: MonitorPorts,
     replica: ReplicaPort = NO_REPLICA,
   ) {
-    const problem = monitorProblem(config)
+    const problem = validateMonitorConfig(config)
     if (problem !== undefined) throw new Error(problem)
     this.self = self
     this.current = config
@@ -165,13 +165,13 @@ export class HeartbeatMonitor {
   /** Applies the changes immediately. If they are invalid, returns an error message and changes nothing. */
   configure(changes: Partial<MonitorConfig>): string | undefined {
     const next = { ...this.current, ...changes }
-    const problem = monitorProblem(next)
+    const problem = validateMonitorConfig(next)
     if (problem !== undefined) return problem
-    const isNewRhythm = next.heartbeatMs !== this.current.heartbeatMs
+    const hasIntervalChanged = next.heartbeatMs !== this.current.heartbeatMs
     this.current = next
-    if (isNewRhythm && this.isRunning) {
+    if (hasIntervalChanged && this.isRunning) {
       this.run = ++this.runLast
-      this.awaitNextBeat()
+      this.scheduleNextBeat()
     }
     return undefined
   }
@@ -211,14 +211,14 @@ export class HeartbeatMonitor {
       return 'ignored'
     }
     const entry = this.entries.get(nodeId)
-    const isTaken = entry === undefined ? this.join(nodeId, endpoint) : isEndpoint(endpoint)
-    if (!isTaken) {
+    const isAccepted = entry === undefined ? this.join(nodeId, endpoint) : isEndpoint(endpoint)
+    if (!isAccepted) {
       this.counters.heartbeatsRefused++
       return 'refused'
     }
     this.counters.heartbeatsReceived++
     if (entry === undefined) return 'joined'
-    entry.heardMs = this.ports.monotonicMs()
+    entry.lastSeenMs = this.ports.monotonicMs()
     entry.missedCount = 0
     if (endpoint !== '') entry.endpoint = endpoint
     const wasSilent = entry.stage !== 'alive'
@@ -235,13 +235,13 @@ export class HeartbeatMonitor {
     const rounds = beatsInRound(this.entries.size, this.current.sampleCount)
     for (const entry of this.entries.values()) {
       const tolerance = rounds * this.timeoutFactorFor(entry)
-      this.noteMissed(entry, nowMs)
+      this.recordMissed(entry, nowMs)
       // A callback may revive or remove the peer, so check again at each step; there are only three stages below alive.
       for (let step = 0; step < 3; step++) {
-        const ageMs = Math.max(0, nowMs - entry.heardMs) / tolerance
+        const ageMs = Math.max(0, nowMs - entry.lastSeenMs) / tolerance
         const next = stepDown(entry.stage, stageOf(ageMs, this.current))
         if (next === undefined || this.entries.get(entry.id) !== entry) break
-        this.goDown(entry, next)
+        this.demote(entry, next)
       }
     }
   }
@@ -257,7 +257,7 @@ export class HeartbeatMonitor {
     this.counters.peersBeaten += due.length
     this.ports.beat(this.channel, due)
     this.scan(nowMs)
-    if (run === this.run) this.awaitNextBeat()
+    if (run === this.run) this.scheduleNextBeat()
   }
 
   private isDue(entry: Entry, nowMs: number): boolean {
@@ -283,22 +283,22 @@ export class HeartbeatMonitor {
     return isLocal ? 1 : Math.max(1, crossDcPauseMs / suspectMs)
   }
 
-  private noteMissed(entry: Entry, nowMs: number): void {
+  private recordMissed(entry: Entry, nowMs: number): void {
     const dueMs = this.periodOf(entry.id)!
-    const missedCount = Math.floor((nowMs - entry.heardMs) / dueMs - 0.5)
+    const missedCount = Math.floor((nowMs - entry.lastSeenMs) / dueMs - 0.5)
     if (missedCount <= entry.missedCount) return
     this.counters.heartbeatsMissed += missedCount - entry.missedCount
     entry.missedCount = missedCount
     this.ports.onMissed?.(entry.id)
   }
 
-  private awaitNextBeat(): void {
+  private scheduleNextBeat(): void {
     const run = this.run
     const nowMs = this.ports.monotonicMs()
     this.ports.after(nextRoundMs(nowMs, this.current.heartbeatMs) - nowMs, () => this.onBeatDue(run))
   }
 
-  private goDown(entry: Entry, stage: Stage): void {
+  private demote(entry: Entry, stage: Stage): void {
     entry.stage = stage
     if (stage === 'suspect') {
       this.counters.peersSuspected++
@@ -337,10 +337,10 @@ export class HeartbeatMonitor {
   }
 }
 
-class Entry implements MonitorPeer, Rounded {
+class Entry implements MonitorPeer, Indexed {
   readonly id: string
   endpoint: string
-  heardMs: number
+  lastSeenMs: number
   stage: Stage = 'alive'
   at = 0
   /** When this node last sent a heartbeat to the peer. */
@@ -348,10 +348,10 @@ class Entry implements MonitorPeer, Rounded {
   /** Heartbeats missed since the last one that arrived. */
   missedCount = 0
 
-  constructor(id: string, endpoint: string, heardMs: number) {
+  constructor(id: string, endpoint: string, lastSeenMs: number) {
     this.id = id
     this.endpoint = endpoint
-    this.heardMs = heardMs
+    this.lastSeenMs = lastSeenMs
   }
 }
 
@@ -359,7 +359,7 @@ function isEndpoint(endpoint: string): boolean {
   return endpoint.length <= ADDRESS_BYTES_MAX
 }
 
-interface Rounded {
+interface Indexed {
   /** The peer's array index, maintained by BeatRounds. */
   at: number
 }
@@ -371,7 +371,7 @@ interface Rounded {
  * spreads the load while keeping consecutive heartbeats to any peer less than two rounds apart. The array is shuffled
  * incrementally in place, so the cost is proportional to the number of recipients.
  */
-export class BeatRounds<Peer extends Rounded> {
+export class BeatRounds<Peer extends Indexed> {
   private readonly peers: Peer[] = []
   /** Peers before this index have been sent a heartbeat in this round. */
   private servedCount = 0

@@ -52,7 +52,7 @@ export const MONITOR_DEFAULTS: MonitorConfig = {
 const TIMEOUT_MS_MAX = 86_400_000
 
 /** Returns an error message, or undefined if the config is valid. */
-export function monitorProblem(config: MonitorConfig): string | undefined {
+export function validateMonitorConfig(config: MonitorConfig): string | undefined {
   for (const name of ['heartbeatMs', 'suspectMs', 'deadMs', 'evictMs'] as const) {
     const valueMs = config[name]
     if (!(valueMs > 0 && valueMs <= TIMEOUT_MS_MAX)) return `${name} must be above 0 and at most a day`

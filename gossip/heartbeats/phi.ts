@@ -31,7 +31,7 @@ export const PHI_DEFAULTS: PhiConfig = {
 const FIRST_DEVIATION_SHARE = 0.25
 
 /** Returns an error message, or undefined if the config is valid. */
-export function phiProblem(config: PhiConfig): string | undefined {
+export function validatePhiConfig(config: PhiConfig): string | undefined {
   if (!(config.threshold > 0)) return 'threshold must be above 0'
   if (!Number.isSafeInteger(config.samplesCountMax) || config.samplesCountMax < 1)
     return 'samplesCountMax must be an integer of at least 1'
@@ -97,11 +97,11 @@ export class PhiDetector {
   private readonly history: GapHistory
   /** Time of the last heartbeat, or the start of monitoring if none has arrived. */
   private sinceMs: number | undefined = undefined
-  private hasBeaten = false
+  private hasHeartbeat = false
 
   /** Throws if `config` is invalid. */
   constructor(config: PhiConfig = PHI_DEFAULTS) {
-    const problem = phiProblem(config)
+    const problem = validatePhiConfig(config)
     if (problem !== undefined) throw new Error(problem)
     this.config = config
     this.history = new GapHistory(config.samplesCountMax)
@@ -118,8 +118,8 @@ export class PhiDetector {
 
   onBeat(nowMs: number): void {
     // An interval that spans a failure is an outlier, so keep it out of the history.
-    if (this.hasBeaten && this.isAvailable(nowMs)) this.history.add(Math.max(0, nowMs - this.sinceMs!))
-    this.hasBeaten = true
+    if (this.hasHeartbeat && this.isAvailable(nowMs)) this.history.add(Math.max(0, nowMs - this.sinceMs!))
+    this.hasHeartbeat = true
     this.sinceMs = nowMs
   }
 

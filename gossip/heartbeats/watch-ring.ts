@@ -27,7 +27,7 @@ export function compareOnRing(a: string, b: string): number {
 export function ringOrder(ids: Iterable<string>): string[] {
   const hashed = Array.from(ids, (id) => ({ id, hash: ringHash(id) }))
   hashed.sort((a, b) => a.hash - b.hash || (a.id < b.id ? -1 : a.id > b.id ? 1 : 0))
-  return hashed.map((one) => one.id)
+  return hashed.map((entry) => entry.id)
 }
 
 /**
@@ -42,7 +42,7 @@ export function watchedBy(
 ): string[] {
   const watched: string[] = []
   if (count <= 0) return watched
-  const start = placeOf(self, ids)
+  const start = positionOf(self, ids)
   let reachableCount = 0
   for (let step = 0; step < ids.length; step++) {
     const id = ids[(start + step) % ids.length]!
@@ -54,7 +54,7 @@ export function watchedBy(
 }
 
 /** The index of `id` on the ring, or its insertion point. */
-function placeOf(id: string, ids: readonly string[]): number {
+function positionOf(id: string, ids: readonly string[]): number {
   let low = 0
   let high = ids.length
   while (low < high) {

@@ -6,7 +6,7 @@
  */
 import { ROLE_BYTES_MAX } from '../member.ts'
 import { isAddress, isName } from '../messages.ts'
-import { ATOMR_DEFAULTS, PEKKO_DEFAULTS, type RuleBook, type SplitBrainSettings } from './settings.ts'
+import { ATOMR_DEFAULTS, PEKKO_DEFAULTS, type RuleSet, type SplitBrainSettings } from './settings.ts'
 import { findStrategy, type OptionName, STRATEGIES, STRATEGY_NAMES } from './strategies.ts'
 
 export type SplitBrainOptions = Readonly<Record<string, unknown>>
@@ -17,7 +17,7 @@ export type ParsedSettings =
 
 type CommonName = 'active-strategy' | 'compat' | 'stable-after' | 'down-all-when-unstable'
 
-export interface OptionRow {
+export interface OptionSpec {
   readonly name: OptionName | CommonName
   readonly expects: string
   readonly summary: string
@@ -30,109 +30,109 @@ const QUORUM_SIZE_MAX = 100_000
 const ROLE_WEIGHT_MAX = 1_000_000
 const ROLE_WEIGHTS_COUNT_MAX = 64
 
-const A_DURATION = 'a duration such as 20s, 500ms or 2m, or a number of milliseconds, at most a day'
-const A_COUNT = `an integer from 1 to ${QUORUM_SIZE_MAX}`
+const EXPECTS_DURATION = 'a duration such as 20s, 500ms or 2m, or a number of milliseconds, at most a day'
+const EXPECTS_COUNT = `an integer from 1 to ${QUORUM_SIZE_MAX}`
 
-export const OPTIONS: readonly OptionRow[] = [
+export const OPTIONS: readonly OptionSpec[] = [
   {
     name: 'active-strategy',
     expects: `one of ${STRATEGY_NAMES.join(', ')}`,
     summary: 'The strategy that decides which side of a partition survives.',
-    read: (value) => into('strategy', typeof value === 'string' ? findStrategy(value)?.name : undefined),
+    read: (value) => toSetting('strategy', typeof value === 'string' ? findStrategy(value)?.name : undefined),
   },
   {
     name: 'compat',
     expects: 'pekko or atomr',
     summary: 'The library whose rules the strategies follow.',
-    read: (value) => into('compat', value === 'pekko' || value === 'atomr' ? value : undefined),
+    read: (value) => toSetting('compat', value === 'pekko' || value === 'atomr' ? value : undefined),
   },
   {
     name: 'stable-after',
-    expects: A_DURATION,
+    expects: EXPECTS_DURATION,
     summary:
       'How long membership and reachability must be stable before a decision. Longer than any network interruption that ' +
       'the mesh should ride out; by default 7 s for 5 members up to 30 s for 1,000 (20 s with atomr).',
-    read: (value) => into('stableAfterMs', durationOf(value)),
+    read: (value) => toSetting('stableAfterMs', durationOf(value)),
   },
   {
     name: 'down-all-when-unstable',
-    expects: `on, off, or ${A_DURATION}`,
+    expects: `on, off, or ${EXPECTS_DURATION}`,
     summary:
       'Down all members when reachability is still changing this long after stable-after; on: 3/4 of stable-after, at least 4 s.',
-    read: (value) => into('downAllWhenUnstableMs', unstableLimitOf(value)),
+    read: (value) => toSetting('downAllWhenUnstableMs', unstableLimitOf(value)),
   },
   {
     name: 'role',
     expects: 'the name of a role, or empty for all',
     summary: 'Only members with this role are counted.',
-    read: (value) => (value === '' ? {} : into('role', isRole(value) ? (value as string) : undefined)),
+    read: (value) => (value === '' ? {} : toSetting('role', isRole(value) ? (value as string) : undefined)),
   },
   {
     name: 'quorum-size',
-    expects: A_COUNT,
+    expects: EXPECTS_COUNT,
     summary:
       'The minimum number of members a side needs to survive; more than half of the largest size the mesh will have.',
-    read: (value) => into('quorumSize', wholeOf(value, 1, QUORUM_SIZE_MAX)),
+    read: (value) => toSetting('quorumSize', parseInteger(value, 1, QUORUM_SIZE_MAX)),
   },
   {
     name: 'down-if-alone',
     expects: 'on or off',
     summary: 'An oldest member that is cut off from all others goes down.',
-    read: (value) => into('downIfAlone', flagOf(value)),
+    read: (value) => toSetting('downIfAlone', flagOf(value)),
   },
   {
     name: 'referee',
     expects: 'an address host:port',
     summary: 'The member whose side survives.',
-    read: (value) => into('referee', isAddress(value) ? (value as string) : undefined),
+    read: (value) => toSetting('referee', isAddress(value) ? (value as string) : undefined),
   },
   {
     name: 'down-all-if-less-than',
-    expects: A_COUNT,
+    expects: EXPECTS_COUNT,
     summary: "The referee's side also goes down if it has fewer members than this.",
-    read: (value) => into('downAllIfLessThan', wholeOf(value, 1, QUORUM_SIZE_MAX)),
+    read: (value) => toSetting('downAllIfLessThan', parseInteger(value, 1, QUORUM_SIZE_MAX)),
   },
   {
     name: 'role-weights',
     expects: `role=weight,... or an object, at most ${ROLE_WEIGHTS_COUNT_MAX} roles, weights 0 to ${ROLE_WEIGHT_MAX}`,
     summary: 'The weight of each role; a member has the weight of its heaviest role.',
-    read: (value) => into('roleWeights', weightsOf(value)),
+    read: (value) => toSetting('roleWeights', weightsOf(value)),
   },
   {
     name: 'min-weight',
     expects: 'an integer of at least 1',
     summary: 'The minimum weight a side needs to survive; more than half of the total.',
-    read: (value) => into('minWeight', wholeOf(value, 1, ROLE_WEIGHT_MAX * QUORUM_SIZE_MAX)),
+    read: (value) => toSetting('minWeight', parseInteger(value, 1, ROLE_WEIGHT_MAX * QUORUM_SIZE_MAX)),
   },
   {
     name: 'acquire-lease-delay-for-minority',
-    expects: A_DURATION,
+    expects: EXPECTS_DURATION,
     summary: 'How long the smaller side waits before it requests the lease.',
-    read: (value) => into('minorityDelayMs', durationOf(value)),
+    read: (value) => toSetting('minorityDelayMs', durationOf(value)),
   },
   {
     name: 'release-after',
-    expects: A_DURATION,
+    expects: EXPECTS_DURATION,
     summary: 'How long the lease is kept after the downed members were removed.',
-    read: (value) => into('releaseAfterMs', durationOf(value)),
+    read: (value) => toSetting('releaseAfterMs', durationOf(value)),
   },
   {
     name: 'lease-ttl',
-    expects: A_DURATION,
+    expects: EXPECTS_DURATION,
     summary: 'How long a lease stays valid after its holder has failed; longer than the slowest decision.',
-    read: (value) => into('leaseTtlMs', durationOf(value)),
+    read: (value) => toSetting('leaseTtlMs', durationOf(value)),
   },
   {
     name: 'lease-timeout',
-    expects: A_DURATION,
+    expects: EXPECTS_DURATION,
     summary: 'A lease that is not granted within this time counts as denied.',
-    read: (value) => into('leaseAnswerMsMax', durationOf(value)),
+    read: (value) => toSetting('leaseReplyMsMax', durationOf(value)),
   },
   {
     name: 'lease-acquired',
     expects: 'on or off',
     summary: "atomr's fixed result for a tie, in place of a lease.",
-    read: (value) => into('isLeaseAcquired', flagOf(value)),
+    read: (value) => toSetting('isLeaseAcquired', flagOf(value)),
   },
 ]
 
@@ -140,13 +140,13 @@ const COMMON: readonly string[] = ['active-strategy', 'compat', 'stable-after', 
 
 export function parseSplitBrain(options: SplitBrainOptions): ParsedSettings {
   const errors: string[] = []
-  const book: RuleBook = options.compat === 'atomr' ? 'atomr' : 'pekko'
-  let settings: SplitBrainSettings = book === 'atomr' ? ATOMR_DEFAULTS : PEKKO_DEFAULTS
+  const ruleSet: RuleSet = options.compat === 'atomr' ? 'atomr' : 'pekko'
+  let settings: SplitBrainSettings = ruleSet === 'atomr' ? ATOMR_DEFAULTS : PEKKO_DEFAULTS
   for (const [name, value] of Object.entries(options)) {
-    const row = OPTIONS.find((one) => one.name === name)
-    const read = row?.read(value)
-    if (row === undefined) errors.push(`${name}: unknown option; valid options are ${optionNames()}`)
-    else if (read === undefined) errors.push(`${name}: expected ${row.expects}, got ${show(value)}`)
+    const spec = OPTIONS.find((candidate) => candidate.name === name)
+    const read = spec?.read(value)
+    if (spec === undefined) errors.push(`${name}: unknown option; valid options are ${optionNames()}`)
+    else if (read === undefined) errors.push(`${name}: expected ${spec.expects}, got ${show(value)}`)
     else settings = { ...settings, ...read }
   }
   if (errors.length === 0) errors.push(...mismatches(settings, options))
@@ -157,13 +157,13 @@ export function parseSplitBrain(options: SplitBrainOptions): ParsedSettings {
 function mismatches(settings: SplitBrainSettings, options: SplitBrainOptions): readonly string[] {
   const errors: string[] = []
   const { strategy, compat } = settings
-  const row = findStrategy(strategy)!
+  const spec = findStrategy(strategy)!
   for (const name of Object.keys(options)) {
-    if (COMMON.includes(name) || row.options.some((one) => one === name)) continue
-    const owners = STRATEGIES.filter((one) => one.options.some((option) => option === name))
-    errors.push(`${name}: applies to ${owners.map((one) => one.name).join(', ')}, not to ${strategy}`)
+    if (COMMON.includes(name) || spec.options.some((candidate) => candidate === name)) continue
+    const owners = STRATEGIES.filter((candidate) => candidate.options.some((option) => option === name))
+    errors.push(`${name}: applies to ${owners.map((candidate) => candidate.name).join(', ')}, not to ${strategy}`)
   }
-  for (const name of row.required) {
+  for (const name of spec.required) {
     const hasDefault = name === 'quorum-size' && compat === 'atomr'
     if (options[name] === undefined && !hasDefault) errors.push(`${name}: required by ${strategy}`)
   }
@@ -173,17 +173,17 @@ function mismatches(settings: SplitBrainSettings, options: SplitBrainOptions): r
   if (compat === 'pekko' && settings.isLeaseAcquired !== undefined) {
     errors.push("lease-acquired: applies only to atomr's rules; Pekko's rules acquire a real lease")
   }
-  const way = (settings.stableAfterMs ?? 0) + settings.minorityDelayMs + settings.leaseAnswerMsMax
-  if (strategy === 'lease-majority' && settings.leaseTtlMs <= way) {
+  const decisionTimeMs = (settings.stableAfterMs ?? 0) + settings.minorityDelayMs + settings.leaseReplyMsMax
+  if (strategy === 'lease-majority' && settings.leaseTtlMs <= decisionTimeMs) {
     errors.push(
       `lease-ttl: ${settings.leaseTtlMs} ms must be longer than stable-after, ` +
-        `acquire-lease-delay-for-minority and lease-timeout together, ${way} ms`,
+        `acquire-lease-delay-for-minority and lease-timeout together, ${decisionTimeMs} ms`,
     )
   }
   return errors
 }
 
-function into<K extends keyof SplitBrainSettings>(
+function toSetting<K extends keyof SplitBrainSettings>(
   key: K,
   value: SplitBrainSettings[K] | undefined,
 ): Partial<SplitBrainSettings> | undefined {
@@ -195,7 +195,7 @@ const UNIT_MS: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 60_000, h
 function durationOf(value: unknown): number | undefined {
   const match = typeof value === 'string' ? /^(\d{1,9}) ?(ms|s|m|h)?$/.exec(value.trim()) : null
   const ms = match === null ? value : Number(match[1]) * UNIT_MS[match[2] ?? 'ms']!
-  return wholeOf(ms, 0, DURATION_MS_MAX)
+  return parseInteger(ms, 0, DURATION_MS_MAX)
 }
 
 function unstableLimitOf(value: unknown): number | 'derived' | undefined {
@@ -205,7 +205,7 @@ function unstableLimitOf(value: unknown): number | 'derived' | undefined {
   return ms === 0 ? undefined : ms
 }
 
-function wholeOf(value: unknown, min: number, max: number): number | undefined {
+function parseInteger(value: unknown, min: number, max: number): number | undefined {
   const number = typeof value === 'string' && /^\d{1,15}$/.test(value) ? Number(value) : value
   if (typeof number !== 'number' || !Number.isSafeInteger(number)) return undefined
   return number >= min && number <= max ? number : undefined
@@ -223,7 +223,7 @@ function weightsOf(value: unknown): ReadonlyMap<string, number> | undefined {
   if (pairs === undefined || pairs.length === 0 || pairs.length > ROLE_WEIGHTS_COUNT_MAX) return undefined
   const weights = new Map<string, number>()
   for (const [role, given] of pairs) {
-    const weight = wholeOf(given, 0, ROLE_WEIGHT_MAX)
+    const weight = parseInteger(given, 0, ROLE_WEIGHT_MAX)
     if (weight === undefined || !isRole(role) || weights.has(role)) return undefined
     weights.set(role, weight)
   }
@@ -241,7 +241,7 @@ function pairsOf(value: unknown): readonly (readonly [string, unknown])[] | unde
 }
 
 function optionNames(): string {
-  return OPTIONS.map((row) => row.name).join(', ')
+  return OPTIONS.map((spec) => spec.name).join(', ')
 }
 
 function show(value: unknown): string {

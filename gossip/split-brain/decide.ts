@@ -8,22 +8,22 @@
 import type { MemberStatus } from '../agreement/mesh-state.ts'
 import { memberDc } from '../datacenter.ts'
 import { atomrSidesOf } from './atomr-sides.ts'
-import { type Decision, type DowningAction, type Outcome, STAY_WHOLE } from './decision.ts'
-import { cleanRest, hasCleanSplit, indirectlyConnected } from './indirect.ts'
+import { type Decision, type DowningAction, type Outcome, NO_PARTITION } from './decision.ts'
+import { withoutIndirectRecords, hasCleanPartition, indirectlyConnected } from './indirect.ts'
 import { isDownable, type Partition, partitionOf } from './partition.ts'
 import type { SplitBrainSettings } from './settings.ts'
-import { findStrategy, type StrategyRow } from './strategies.ts'
+import { findStrategy, type StrategySpec } from './strategies.ts'
 import type { PartitionView } from './view.ts'
 
 export function decide(view: PartitionView, settings: SplitBrainSettings): Decision {
   const strategy = findStrategy(settings.strategy)!
   if (settings.compat === 'atomr') {
     const sides = atomrSidesOf(view)
-    if (sides.unreachable.length === 0) return STAY_WHOLE
+    if (sides.unreachable.length === 0) return NO_PARTITION
     return decisionOf(strategy.decideAtomr(sides, settings), (action) => atomrIds(view, action))
   }
   const partition = partitionOf(view, settings.role)
-  if (partition === undefined || !isTorn(partition)) return STAY_WHOLE
+  if (partition === undefined || !hasUnreachableMembers(partition)) return NO_PARTITION
   const outcome = strategy.decide(partition, settings)
   const ids = idsFor(partition, outcome.action, strategy, settings)
   if (ids === undefined) {
@@ -44,23 +44,23 @@ export function decideDownAll(view: PartitionView, settings: SplitBrainSettings,
 }
 
 /** True if any member that counts under the configured rules is unreachable. */
-export function isSplit(view: PartitionView, settings: SplitBrainSettings): boolean {
+export function isPartitioned(view: PartitionView, settings: SplitBrainSettings): boolean {
   if (view.members.every((member) => member.isReachable)) return false
   if (settings.compat === 'atomr') return atomrSidesOf(view).unreachable.length > 0
   const self = view.members.find((member) => member.id === view.selfId)
   if (self === undefined) return false
   const dc = memberDc(self)
   return view.members.some(
-    (member) => !member.isReachable && member !== self && isProbed(member.status) && memberDc(member) === dc,
+    (member) => !member.isReachable && member !== self && needsDecision(member.status) && memberDc(member) === dc,
   )
 }
 
-function isTorn({ members, unreachable }: Partition): boolean {
-  return unreachable.size > 0 && members.some(({ id, status }) => isProbed(status) && unreachable.has(id))
+function hasUnreachableMembers({ members, unreachable }: Partition): boolean {
+  return unreachable.size > 0 && members.some(({ id, status }) => needsDecision(status) && unreachable.has(id))
 }
 
 /** Members that are already down need no decision. */
-function isProbed(status: MemberStatus): boolean {
+function needsDecision(status: MemberStatus): boolean {
   return status !== 'down' && status !== 'removed'
 }
 
@@ -80,7 +80,7 @@ function decisionOf(outcome: Outcome, idsOf: (action: DowningAction) => readonly
 function idsFor(
   partition: Partition,
   action: DowningAction,
-  strategy: StrategyRow,
+  strategy: StrategySpec,
   settings: SplitBrainSettings,
 ): readonly string[] | undefined {
   const { unreachable } = partition
@@ -101,7 +101,7 @@ function idsFor(
     }
     case 'down-indirectly-connected': {
       const indirect = indirectlyConnected(partition)
-      const rest = hasCleanSplit(partition) ? idsOfRest(cleanRest(partition), strategy, settings) : []
+      const rest = hasCleanPartition(partition) ? idsOfRest(withoutIndirectRecords(partition), strategy, settings) : []
       if (rest === undefined) return undefined
       const others = new Set(rest)
       return selectIds(partition, (id) => indirect.has(id) || others.has(id))
@@ -111,7 +111,7 @@ function idsFor(
 
 function idsOfRest(
   rest: Partition,
-  strategy: StrategyRow,
+  strategy: StrategySpec,
   settings: SplitBrainSettings,
 ): readonly string[] | undefined {
   const { action } = strategy.decide(rest, settings)

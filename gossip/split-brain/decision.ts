@@ -41,7 +41,7 @@ export interface Decision {
   readonly epoch?: number
 }
 
-export const STAY_WHOLE: Decision = { action: 'stay', ids: [], reason: 'no member is unreachable' }
+export const NO_PARTITION: Decision = { action: 'stay', ids: [], reason: 'no member is unreachable' }
 
 // Outcome constructors
 

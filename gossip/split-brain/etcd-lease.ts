@@ -6,7 +6,7 @@
  * malformed response counts as "not held", and a grant with an unknown outcome is revoked. Lease operations never
  * throw.
  */
-import type { LeaseAnswer, LeasePort } from './lease.ts'
+import type { LeaseResult, LeasePort } from './lease.ts'
 
 export interface EtcdLeaseOptions {
   /** `http://host:2379`, tried in turn, beginning with the last that replied; at most ENDPOINTS_COUNT_MAX. */
@@ -20,12 +20,12 @@ export interface EtcdLeaseOptions {
 }
 
 const ENDPOINTS_COUNT_MAX = 9
-export const ANSWER_BYTES_MAX = 64 * 1024
+export const RESPONSE_BYTES_MAX = 64 * 1024
 /** When this many operations are queued, a new one immediately returns "not held". */
-const QUESTIONS_COUNT_MAX = 8
+const QUEUED_OPERATIONS_MAX = 8
 
 const REQUEST_MS_MAX = 1500
-const NOT_HELD: LeaseAnswer = { isHeld: false, epoch: 0 }
+const NOT_HELD: LeaseResult = { isHeld: false, epoch: 0 }
 
 type Json = Readonly<Record<string, unknown>>
 
@@ -71,45 +71,45 @@ export class EtcdLease implements LeasePort {
     this.grant = undefined
   }
 
-  acquire(holderId: string, ttlMs: number, callback: (answer: LeaseAnswer) => void): void {
-    void this.inTurn(() => this.tryAcquire(holderId, ttlMs)).then((answer) => {
-      if (answer.isHeld) this.counters.granted++
+  acquire(holderId: string, ttlMs: number, callback: (result: LeaseResult) => void): void {
+    void this.enqueue(() => this.tryAcquire(holderId, ttlMs)).then((result) => {
+      if (result.isHeld) this.counters.granted++
       else this.counters.denied++
-      callback(answer)
+      callback(result)
     })
   }
 
-  renew(epoch: number, callback: (answer: LeaseAnswer) => void): void {
-    void this.inTurn(() => this.tryRenew(epoch)).then(callback)
+  renew(epoch: number, callback: (result: LeaseResult) => void): void {
+    void this.enqueue(() => this.tryRenew(epoch)).then(callback)
   }
 
   release(epoch: number): void {
-    void this.inTurn(() => this.revoke(epoch))
+    void this.enqueue(() => this.revoke(epoch))
   }
 
-  private inTurn(operation: () => Promise<LeaseAnswer>): Promise<LeaseAnswer> {
-    if (this.queuedCount >= QUESTIONS_COUNT_MAX) return Promise.resolve(NOT_HELD)
+  private enqueue(operation: () => Promise<LeaseResult>): Promise<LeaseResult> {
+    if (this.queuedCount >= QUEUED_OPERATIONS_MAX) return Promise.resolve(NOT_HELD)
     this.queuedCount++
-    const turn = this.queue.then(operation).finally(() => this.queuedCount--)
-    this.queue = turn
-    return turn
+    const pending = this.queue.then(operation).finally(() => this.queuedCount--)
+    this.queue = pending
+    return pending
   }
 
-  private async tryAcquire(holderId: string, ttlMs: number): Promise<LeaseAnswer> {
+  private async tryAcquire(holderId: string, ttlMs: number): Promise<LeaseResult> {
     const granted = await this.post('/v3/lease/grant', { TTL: String(Math.ceil(ttlMs / 1000)) })
     const leaseId = textOf(granted?.ID)
     if (leaseId === undefined || granted?.error !== undefined) return NOT_HELD
-    const answer = await this.post('/v3/kv/txn', {
+    const result = await this.post('/v3/kv/txn', {
       compare: [{ key: this.key, target: 'CREATE', result: 'EQUAL', create_revision: '0' }],
       success: [{ request_put: { key: this.key, value: base64(holderId), lease: leaseId } }],
       failure: [{ request_range: { key: this.key } }],
     })
-    const epoch = revisionOf(objectOf(answer?.header)?.revision)
-    if (answer?.succeeded === true && epoch !== undefined) {
+    const epoch = revisionOf(objectOf(result?.header)?.revision)
+    if (result?.succeeded === true && epoch !== undefined) {
       this.grant = { leaseId, epoch }
       return { isHeld: true, epoch }
     }
-    const entry = entryOf(objectOf(objectOf(listOf(answer?.responses)?.[0])?.response_range))
+    const entry = entryOf(objectOf(objectOf(listOf(result?.responses)?.[0])?.response_range))
     if (entry?.leaseId !== leaseId) await this.post('/v3/lease/revoke', { ID: leaseId })
     if (entry === undefined || entry.holderId !== holderId) return NOT_HELD
     // We already own the key, from a request whose response was lost. Renew it.
@@ -117,7 +117,7 @@ export class EtcdLease implements LeasePort {
     return this.tryRenew(entry.epoch)
   }
 
-  private async revoke(epoch: number): Promise<LeaseAnswer> {
+  private async revoke(epoch: number): Promise<LeaseResult> {
     const { grant } = this
     if (grant === undefined || grant.epoch !== epoch) return NOT_HELD
     this.grant = undefined
@@ -126,7 +126,7 @@ export class EtcdLease implements LeasePort {
   }
 
   /** The etcd lease may be alive although the key was deleted: check both. */
-  private async tryRenew(epoch: number): Promise<LeaseAnswer> {
+  private async tryRenew(epoch: number): Promise<LeaseResult> {
     const { grant } = this
     if (grant === undefined || grant.epoch !== epoch) return NOT_HELD
     const alive = objectOf((await this.post('/v3/lease/keepalive', { ID: grant.leaseId }))?.result)
@@ -138,8 +138,8 @@ export class EtcdLease implements LeasePort {
   /** Tries each endpoint in turn. Returns undefined if none responds. */
   private async post(path: string, body: Json): Promise<Json | undefined> {
     for (let tries = 0; tries < this.endpoints.length; tries++) {
-      const answer = await this.postTo(this.endpoints[this.endpointIndex]!, path, body)
-      if (answer !== undefined) return answer
+      const result = await this.postTo(this.endpoints[this.endpointIndex]!, path, body)
+      if (result !== undefined) return result
       this.endpointIndex = (this.endpointIndex + 1) % this.endpoints.length
     }
     return undefined
@@ -155,9 +155,9 @@ export class EtcdLease implements LeasePort {
         redirect: 'error',
         signal: AbortSignal.timeout(this.requestMsMax),
       })
-      const text = await textWithin(response, ANSWER_BYTES_MAX)
-      const answer = response.ok && text !== undefined ? objectOf(JSON.parse(text)) : undefined
-      if (answer !== undefined) return answer
+      const text = await readBody(response, RESPONSE_BYTES_MAX)
+      const result = response.ok && text !== undefined ? objectOf(JSON.parse(text)) : undefined
+      if (result !== undefined) return result
     } catch {
       // Refused, late, incomplete or not JSON: all count as a failed request.
     }
@@ -167,7 +167,7 @@ export class EtcdLease implements LeasePort {
 }
 
 /** Reads the body. Returns undefined if it exceeds `bytesMax`. */
-async function textWithin(response: Response, bytesMax: number): Promise<string | undefined> {
+async function readBody(response: Response, bytesMax: number): Promise<string | undefined> {
   const chunks: Uint8Array[] = []
   let bytes = 0
   for await (const chunk of response.body ?? []) {

@@ -6,15 +6,15 @@
  */
 import { memberDc } from '../datacenter.ts'
 import { atomrSidesOf } from './atomr-sides.ts'
-import { isSplit } from './decide.ts'
+import { isPartitioned } from './decide.ts'
 import type { Decision } from './decision.ts'
 import { indirectlyConnected } from './indirect.ts'
-import { decideAsHeard } from './lost-observers.ts'
+import { decideConservatively } from './lost-observers.ts'
 import { AS_KNOWN, isCounted, partitionOf } from './partition.ts'
 import type { SplitBrainSettings } from './settings.ts'
 import type { Deadlines } from './stability.ts'
 import { findStrategy } from './strategies.ts'
-import { hangsOnUnheard, unheardIn } from './unheard.ts'
+import { dependsOnLaggingMembers, laggingMembers } from './unheard.ts'
 import type { PartitionView, ViewedMember } from './view.ts'
 
 /** Longer lists are truncated. */
@@ -33,14 +33,14 @@ export function explain(
       findStrategy(settings.strategy)!.summary,
     ...(settings.compat === 'atomr' ? atomrCounts(view, settings) : pekkoCounts(view, self, settings)),
   ]
-  if (!isSplit(view, settings)) {
+  if (!isPartitioned(view, settings)) {
     lines.push('Decision: nothing to decide, all counted members are reachable.')
     return lines.join('\n')
   }
-  const decision = decideAsHeard(view, settings)
+  const decision = decideConservatively(view, settings)
   lines.push(...decisionLines(decision))
-  if (settings.compat === 'pekko' && hangsOnUnheard(view, self, settings, decision)) {
-    lines.push(`Waiting for: ${listed(unheardIn(view, self))}, reachable, whose view has not arrived yet.`)
+  if (settings.compat === 'pekko' && dependsOnLaggingMembers(view, self, settings, decision)) {
+    lines.push(`Waiting for: ${formatList(laggingMembers(view, self))}, reachable, whose view has not arrived yet.`)
   }
   if (deadlines !== undefined) lines.push(...timeLines(deadlines, nowMs))
   return lines.join('\n')
@@ -49,22 +49,22 @@ export function explain(
 function pekkoCounts(view: PartitionView, self: ViewedMember, settings: SplitBrainSettings): string[] {
   const partition = partitionOf(view, settings.role)!
   const dc = memberDc(self)
-  const here: string[] = []
-  const there: string[] = []
-  const left: string[] = []
+  const reachable: string[] = []
+  const unreachable: string[] = []
+  const excluded: string[] = []
   for (const member of view.members) {
     const why = whyNotCounted(member, dc, settings.role)
-    if (why !== undefined) left.push(`${member.id} (${why})`)
-    else if (partition.unreachable.has(member.id)) there.push(nameOf(member, settings))
-    else here.push(nameOf(member, settings))
+    if (why !== undefined) excluded.push(`${member.id} (${why})`)
+    else if (partition.unreachable.has(member.id)) unreachable.push(nameOf(member, settings))
+    else reachable.push(nameOf(member, settings))
   }
   const scope = `data center ${dc}${settings.role === undefined ? '' : `, role ${settings.role}`}`
   return [
-    `Seen by ${view.selfId}, which counts ${here.length + there.length} members of ${scope}.`,
-    `Reachable (${here.length}): ${listed(here)}`,
-    `Unreachable (${there.length}): ${listed(there)}`,
-    `Not counted (${left.length}): ${listed(left)}`,
-    `Indirectly connected: ${listed([...indirectlyConnected(partition)])}`,
+    `Seen by ${view.selfId}, which counts ${reachable.length + unreachable.length} members of ${scope}.`,
+    `Reachable (${reachable.length}): ${formatList(reachable)}`,
+    `Unreachable (${unreachable.length}): ${formatList(unreachable)}`,
+    `Not counted (${excluded.length}): ${formatList(excluded)}`,
+    `Indirectly connected: ${formatList([...indirectlyConnected(partition)])}`,
   ]
 }
 
@@ -72,22 +72,22 @@ function whyNotCounted(member: ViewedMember, dc: string, role: string | undefine
   const own = memberDc(member)
   if (own !== dc) return `data center ${own}`
   if (isCounted(member, role, AS_KNOWN)) return undefined
-  const isOutOfReach = member.isReachable ? '' : ', unreachable'
-  return isCounted(member, undefined, AS_KNOWN) ? `without role ${role}` : member.status + isOutOfReach
+  const suffix = member.isReachable ? '' : ', unreachable'
+  return isCounted(member, undefined, AS_KNOWN) ? `without role ${role}` : member.status + suffix
 }
 
 function atomrCounts(view: PartitionView, settings: SplitBrainSettings): string[] {
   const { reachable, unreachable } = atomrSidesOf(view)
   const name = (member: { id: string; status: string; upNumber: number }) =>
     `${nameOf(member, settings)}${member.status === 'up' ? '' : ` (${member.status})`}`
-  const left = view.members
+  const excluded = view.members
     .filter((member) => member.status === 'down')
     .map((member) => `${member.id} (down)`)
   return [
     `Seen by ${view.selfId}, of ${view.members.length} members.`,
-    `Reachable (${reachable.length}): ${listed(reachable.map(name))}`,
-    `Unreachable (${unreachable.length}): ${listed(unreachable.map(name))}`,
-    `Not counted (${left.length}): ${listed(left)}`,
+    `Reachable (${reachable.length}): ${formatList(reachable.map(name))}`,
+    `Unreachable (${unreachable.length}): ${formatList(unreachable.map(name))}`,
+    `Not counted (${excluded.length}): ${formatList(excluded)}`,
   ]
 }
 
@@ -98,13 +98,13 @@ function nameOf(member: { id: string; upNumber: number }, settings: SplitBrainSe
 
 function decisionLines(decision: Decision): string[] {
   const { action, ids, reason, lease } = decision
-  const down = ids.length === 0 ? 'no member goes down' : `${ids.length} go down: ${listed(ids)}`
+  const down = ids.length === 0 ? 'no member goes down' : `${ids.length} go down: ${formatList(ids)}`
   if (lease === undefined) return [`Decision: ${action}, ${down}.`, `Why: ${reason}.`]
   const wait = lease.delayMs === 0 ? 'immediately' : `after ${seconds(lease.delayMs)}`
   const { denied } = lease
   return [
     `Decision: request the lease ${wait}; if granted ${action}, ${down}.`,
-    `If denied: ${denied.action}, ${denied.ids.length} go down: ${listed(denied.ids)}.`,
+    `If denied: ${denied.action}, ${denied.ids.length} go down: ${formatList(denied.ids)}.`,
     `Why: ${reason}.`,
   ]
 }
@@ -132,7 +132,7 @@ function seconds(ms: number): string {
   return `${(ms / 1000).toFixed(1)} s`
 }
 
-function listed(names: readonly string[]): string {
+function formatList(names: readonly string[]): string {
   if (names.length === 0) return 'none'
   const shown = names.slice(0, NAMES_SHOWN_MAX).join(', ')
   return names.length > NAMES_SHOWN_MAX ? `${shown} and ${names.length - NAMES_SHOWN_MAX} more` : shown

@@ -23,20 +23,20 @@ function inCycles(partition: Partition): ReadonlySet<string> {
  * Returns the observer and subject of each record whose subject has seen this version, and so is reachable by some
  * member.
  */
-function heardOf(partition: Partition): ReadonlySet<string> {
-  const heard = new Set<string>()
+function withSeenSubject(partition: Partition): ReadonlySet<string> {
+  const seenIds = new Set<string>()
   for (const record of partition.records) {
     if (!partition.seen.has(record.subjectId)) continue
-    heard.add(record.observerId)
-    heard.add(record.subjectId)
+    seenIds.add(record.observerId)
+    seenIds.add(record.subjectId)
   }
-  return heard
+  return seenIds
 }
 
 export function indirectlyConnected(partition: Partition): ReadonlySet<string> {
-  if (partition.records.length === 0) return NOBODY
+  if (partition.records.length === 0) return EMPTY_SET
   const all = new Set(inCycles(partition))
-  for (const id of heardOf(partition)) all.add(id)
+  for (const id of withSeenSubject(partition)) all.add(id)
   return all
 }
 
@@ -45,16 +45,16 @@ export function hasIndirectlyConnected(partition: Partition): boolean {
 }
 
 /** True if some unreachable member is not indirectly connected. */
-export function hasCleanSplit(partition: Partition): boolean {
+export function hasCleanPartition(partition: Partition): boolean {
   const indirect = indirectlyConnected(partition)
   for (const id of partition.unreachable) if (!indirect.has(id)) return true
   return false
 }
 
 /** Returns the partition without the records between indirectly connected members. */
-export function cleanRest(partition: Partition): Partition {
+export function withoutIndirectRecords(partition: Partition): Partition {
   const cycles = inCycles(partition)
-  const heard = heardOf(partition)
+  const seenIds = withSeenSubject(partition)
   const downable = new Set<string>()
   for (const member of partition.members) if (isDownable(member)) downable.add(member.id)
   const records = partition.records.filter(
@@ -62,10 +62,10 @@ export function cleanRest(partition: Partition): Partition {
       downable.has(observerId) &&
       downable.has(subjectId) &&
       !(cycles.has(observerId) && cycles.has(subjectId)) &&
-      !(heard.has(observerId) && heard.has(subjectId)),
+      !(seenIds.has(observerId) && seenIds.has(subjectId)),
   )
   const unreachable = new Set(records.map((record) => record.subjectId))
   return { ...partition, records, unreachable }
 }
 
-const NOBODY: ReadonlySet<string> = new Set()
+const EMPTY_SET: ReadonlySet<string> = new Set()

@@ -7,7 +7,7 @@
  * "not held".
  */
 
-export interface LeaseAnswer {
+export interface LeaseResult {
   readonly isHeld: boolean
   /** The epoch of the grant. Meaningless if the lease is not held. */
   readonly epoch: number
@@ -18,9 +18,9 @@ export interface LeasePort {
    * Grants the lease for at least `ttlMs` from now on, unless another holder has it. The current holder gets it again, with
    * the same epoch.
    */
-  acquire(holderId: string, ttlMs: number, callback: (answer: LeaseAnswer) => void): void
+  acquire(holderId: string, ttlMs: number, callback: (result: LeaseResult) => void): void
   /** Resets the TTL. */
-  renew(epoch: number, callback: (answer: LeaseAnswer) => void): void
+  renew(epoch: number, callback: (result: LeaseResult) => void): void
   /** If this fails, the lease ends after its TTL. */
   release(epoch: number): void
 }

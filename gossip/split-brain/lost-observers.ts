@@ -16,9 +16,9 @@ import type { SplitBrainSettings } from './settings.ts'
 import type { PartitionView } from './view.ts'
 
 /** Like `decide`, but never lets a side survive because of records that their observers can no longer correct. */
-export function decideAsHeard(view: PartitionView, settings: SplitBrainSettings): Decision {
+export function decideConservatively(view: PartitionView, settings: SplitBrainSettings): Decision {
   const decision = decide(view, settings)
-  if (settings.compat !== 'pekko' || !goesOnByHalfLinks(view, decision)) return decision
+  if (settings.compat !== 'pekko' || !survivesByDowningIndirect(view, decision)) return decision
   const lost = lostObservers(view)
   const records = view.records.filter((record) => !lost.has(record.observerId))
   if (records.length === view.records.length) return decision
@@ -30,7 +30,7 @@ export function decideAsHeard(view: PartitionView, settings: SplitBrainSettings)
   }
 }
 
-function goesOnByHalfLinks(view: PartitionView, decision: Decision): boolean {
+function survivesByDowningIndirect(view: PartitionView, decision: Decision): boolean {
   return decision.action === 'down-indirectly-connected' && !decision.ids.includes(view.selfId)
 }
 

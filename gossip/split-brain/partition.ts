@@ -52,7 +52,7 @@ export const AS_KNOWN: Assumption = { countsJoining: false, countsLeaving: true 
 export const AT_LEAST: Assumption = { countsJoining: false, countsLeaving: false }
 export const AT_MOST: Assumption = { countsJoining: true, countsLeaving: true }
 /** The statuses after the next leader action. */
-export const AFTER_ACT: Assumption = { countsJoining: true, countsLeaving: false }
+export const AFTER_LEADER_ACTION: Assumption = { countsJoining: true, countsLeaving: false }
 
 export function isCounted(member: StateMember, role: string | undefined, assumption: Assumption): boolean {
   if (role !== undefined && !member.roles.includes(role)) return false
@@ -73,23 +73,23 @@ export interface Tally {
   /** Counted reachable members. */
   readonly here: number
   /** Counted unreachable members. */
-  readonly there: number
+  readonly otherSide: number
 }
 
 /** Each side can be counted under its own assumption. */
 export function tally(
   partition: Partition,
   assumedHere: Assumption,
-  assumedThere: Assumption = assumedHere,
+  assumedOtherSide: Assumption = assumedHere,
 ): Tally {
   let here = 0
   let there = 0
   for (const member of partition.members) {
     if (partition.unreachable.has(member.id)) {
-      if (isCounted(member, partition.role, assumedThere)) there++
+      if (isCounted(member, partition.role, assumedOtherSide)) there++
     } else if (isCounted(member, partition.role, assumedHere)) here++
   }
-  return { here, there }
+  return { here, otherSide: there }
 }
 
 /** The first counted member in the given order. */
@@ -97,11 +97,11 @@ export function firstMember(
   partition: Partition,
   compare: (a: StateMember, b: StateMember) => number,
   assumedHere: Assumption,
-  assumedThere: Assumption = assumedHere,
+  assumedOtherSide: Assumption = assumedHere,
 ): StateMember | undefined {
   let first: StateMember | undefined
   for (const member of partition.members) {
-    const assumption = partition.unreachable.has(member.id) ? assumedThere : assumedHere
+    const assumption = partition.unreachable.has(member.id) ? assumedOtherSide : assumedHere
     if (!isCounted(member, partition.role, assumption)) continue
     if (first === undefined || compare(member, first) < 0) first = member
   }

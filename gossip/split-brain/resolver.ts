@@ -13,15 +13,15 @@
  */
 import { decide, decideDownAll } from './decide.ts'
 import type { Decision } from './decision.ts'
-import type { LeaseAnswer, LeasePort } from './lease.ts'
-import { decideAsHeard } from './lost-observers.ts'
+import type { LeaseResult, LeasePort } from './lease.ts'
+import { decideConservatively } from './lost-observers.ts'
 import type { SplitBrainSettings } from './settings.ts'
-import { type Deadlines, StabilityWatch } from './stability.ts'
-import { hangsOnUnheard } from './unheard.ts'
+import { type Deadlines, StabilityTracker } from './stability.ts'
+import { dependsOnLaggingMembers } from './unheard.ts'
 import type { PartitionView, ViewedMember } from './view.ts'
 
 /** Maximum time a decision waits for lagging members. The instability limit may end the wait sooner. */
-const UNHEARD_WAIT_MS_MAX = 30_000
+const LAGGING_WAIT_MS_MAX = 30_000
 
 export interface ResolverPorts {
   /** Required by lease-majority. */
@@ -44,7 +44,7 @@ export interface ResolverCounters extends LeaseCounters {
   /** Decisions dropped while waiting for the lease, because the partition changed or this node may no longer act. */
   leaseWaitsDropped: number
   /** Ticks on which a due decision waited for a member that had not replied yet. */
-  waitsForUnheard: number
+  waitsForLagging: number
   quorumLosses: number
 }
 
@@ -62,7 +62,7 @@ export class SplitBrainResolver {
 
   private settings: SplitBrainSettings
   private readonly ports: ResolverPorts
-  private readonly watch: StabilityWatch
+  private readonly watch: StabilityTracker
   private readonly lease: LeaseHolder | undefined
   private leaseWait: LeaseWait | undefined
   private hasLostQuorum: boolean
@@ -74,7 +74,7 @@ export class SplitBrainResolver {
       membersDowned: 0,
       deadlineRestarts: 0,
       leaseWaitsDropped: 0,
-      waitsForUnheard: 0,
+      waitsForLagging: 0,
       quorumLosses: 0,
       leaseRequests: 0,
       leasesDenied: 0,
@@ -85,7 +85,7 @@ export class SplitBrainResolver {
     }
     this.settings = settings
     this.ports = ports
-    this.watch = new StabilityWatch()
+    this.watch = new StabilityTracker()
     this.lease = ports.lease && new LeaseHolder(ports.lease, this.counters)
     this.leaseWait = undefined
     this.hasLostQuorum = false
@@ -116,13 +116,13 @@ export class SplitBrainResolver {
       this.settings.compat === 'atomr'
         ? this.tickAtomr(view, self, nowMs, shouldAct)
         : this.tickPekko(view, self, nowMs, shouldAct)
-    this.followQuorum(decision)
+    this.checkQuorumRegained(decision)
     return decision
   }
 
   /** True if all members are reachable or the partition has been unchanged for long enough. */
   isStable(nowMs: number): boolean {
-    return !this.watch.isSplit || this.watch.isDue(nowMs, this.settings)
+    return !this.watch.isPartitioned || this.watch.isDue(nowMs, this.settings)
   }
 
   deadlines(): Deadlines {
@@ -137,19 +137,19 @@ export class SplitBrainResolver {
   ): Decision | undefined {
     if (this.leaseWait !== undefined) return this.advanceLeaseWait(view, self, nowMs, shouldAct)
     const { settings, watch } = this
-    if (settings.strategy !== 'none' && watch.isRestlessTooLong(nowMs, settings)) {
+    if (settings.strategy !== 'none' && watch.isUnstableTooLong(nowMs, settings)) {
       this.counters.unstableDecisions++
-      const reason = `the partition was still unstable after ${watch.restlessCount} reachability changes`
-      return this.hand(view, decideDownAll(view, settings, reason), nowMs)
+      const reason = `the partition was still unstable after ${watch.reachabilityChanges} reachability changes`
+      return this.finalize(view, decideDownAll(view, settings, reason), nowMs)
     }
     if (!shouldAct || !watch.isDue(nowMs, settings)) return undefined
-    const decision = decideAsHeard(view, settings)
+    const decision = decideConservatively(view, settings)
     const { decidesAtMs } = watch.deadlines(settings)
-    if (nowMs < decidesAtMs! + UNHEARD_WAIT_MS_MAX && hangsOnUnheard(view, self, settings, decision)) {
-      this.counters.waitsForUnheard++
+    if (nowMs < decidesAtMs! + LAGGING_WAIT_MS_MAX && dependsOnLaggingMembers(view, self, settings, decision)) {
+      this.counters.waitsForLagging++
       return undefined
     }
-    return this.startOrHand(view, self, decision, nowMs)
+    return this.finalizeOrAwaitLease(view, self, decision, nowMs)
   }
 
   private tickAtomr(
@@ -162,19 +162,19 @@ export class SplitBrainResolver {
     if (!this.watch.isDue(nowMs, this.settings)) return undefined
     const decision = decide(view, this.settings)
     if (decision.lease !== undefined && !shouldAct) return undefined
-    return this.startOrHand(view, self, decision, nowMs)
+    return this.finalizeOrAwaitLease(view, self, decision, nowMs)
   }
 
-  private startOrHand(
+  private finalizeOrAwaitLease(
     view: PartitionView,
     self: ViewedMember,
     decision: Decision,
     nowMs: number,
   ): Decision | undefined {
-    if (decision.lease === undefined) return this.hand(view, decision, nowMs)
+    if (decision.lease === undefined) return this.finalize(view, decision, nowMs)
     const births = new Map<string, number>()
     for (const member of view.members) births.set(member.id, member.birth)
-    if (this.lease!.heldEpoch(nowMs) !== undefined) return this.handUnderLease(view, decision, births, nowMs)
+    if (this.lease!.heldEpoch(nowMs) !== undefined) return this.finalizeUnderLease(view, decision, births, nowMs)
     const { delayMs } = decision.lease
     this.leaseWait = { decision, dueAtMs: nowMs + delayMs, isRequested: false, births }
     if (delayMs === 0) this.requestLease(this.leaseWait, self, nowMs)
@@ -193,11 +193,11 @@ export class SplitBrainResolver {
       else if (nowMs >= wait.dueAtMs) this.requestLease(wait, self, nowMs)
       return undefined
     }
-    const outcome = this.lease!.outcome(nowMs, this.settings.leaseAnswerMsMax)
+    const outcome = this.lease!.outcome(nowMs, this.settings.leaseReplyMsMax)
     if (outcome === 'waiting') return undefined
     this.leaseWait = undefined
-    if (outcome === 'held') return this.handUnderLease(view, wait.decision, wait.births, nowMs)
-    return this.hand(view, stillThere(wait.decision.lease!.denied, view, wait.births), nowMs)
+    if (outcome === 'held') return this.finalizeUnderLease(view, wait.decision, wait.births, nowMs)
+    return this.finalize(view, withCurrentMembers(wait.decision.lease!.denied, view, wait.births), nowMs)
   }
 
   /** The holder id includes the generation, so a restarted node is a different holder. */
@@ -206,7 +206,7 @@ export class SplitBrainResolver {
     this.lease!.request(`${self.id}/${self.birth}`, nowMs, this.settings.leaseTtlMs)
   }
 
-  private handUnderLease(
+  private finalizeUnderLease(
     view: PartitionView,
     planned: Decision,
     births: ReadonlyMap<string, number>,
@@ -214,13 +214,13 @@ export class SplitBrainResolver {
   ): Decision | undefined {
     const { action, reason } = planned
     const epoch = this.lease!.heldEpoch(nowMs)!
-    const { ids } = stillThere(planned, view, births)
-    const lives = new Map(ids.map((id) => [id, births.get(id)!]))
-    this.lease!.keepFor(lives, this.settings.releaseAfterMs)
-    return this.hand(view, { action, ids, reason, epoch }, nowMs)
+    const { ids } = withCurrentMembers(planned, view, births)
+    const generations = new Map(ids.map((id) => [id, births.get(id)!]))
+    this.lease!.keepFor(generations, this.settings.releaseAfterMs)
+    return this.finalize(view, { action, ids, reason, epoch }, nowMs)
   }
 
-  private hand(view: PartitionView, decision: Decision, nowMs: number): Decision | undefined {
+  private finalize(view: PartitionView, decision: Decision, nowMs: number): Decision | undefined {
     if (decision.ids.length === 0) return undefined
     this.counters.decisions++
     this.counters.membersDowned += decision.ids.length
@@ -233,15 +233,15 @@ export class SplitBrainResolver {
     return decision
   }
 
-  private followQuorum(decision: Decision | undefined): void {
-    if (decision !== undefined || this.watch.isSplit || !this.hasLostQuorum) return
+  private checkQuorumRegained(decision: Decision | undefined): void {
+    if (decision !== undefined || this.watch.isPartitioned || !this.hasLostQuorum) return
     this.hasLostQuorum = false
     this.ports.onQuorumRegained?.()
   }
 
   private dropLeaseWait(): void {
     if (this.leaseWait === undefined) return
-    if (this.leaseWait.isRequested) this.lease!.forgetQuestion()
+    if (this.leaseWait.isRequested) this.lease!.abandonRequest()
     this.leaseWait = undefined
     this.counters.leaseWaitsDropped++
   }
@@ -258,7 +258,7 @@ function losesQuorum(decision: Decision, selfId: string, settings: SplitBrainSet
 }
 
 /** Drops members that were removed, downed or restarted since the decision was made. */
-function stillThere(decision: Decision, view: PartitionView, births: ReadonlyMap<string, number>): Decision {
+function withCurrentMembers(decision: Decision, view: PartitionView, births: ReadonlyMap<string, number>): Decision {
   const present = new Set<string>()
   for (const member of view.members) {
     if (member.status !== 'down' && births.get(member.id) === member.birth) present.add(member.id)
@@ -279,13 +279,13 @@ interface LeaseCounters {
 
 type LeaseOutcome = 'waiting' | 'held' | 'denied'
 
-interface Question {
+interface LeaseRequest {
   readonly sentMs: number
   readonly ttlMs: number
-  answer: LeaseAnswer | undefined
+  reply: LeaseResult | undefined
 }
 
-interface Holding {
+interface HeldLease {
   readonly epoch: number
   readonly ttlMs: number
   endsMs: number
@@ -298,7 +298,7 @@ interface Holding {
 }
 
 /** Renew after this fraction of the TTL, which leaves time for two attempts before it expires. */
-const RENEW_PART = 1 / 3
+const RENEW_FRACTION = 1 / 3
 
 /**
  * Acquires, renews and releases the lease for one node.
@@ -310,13 +310,13 @@ const RENEW_PART = 1 / 3
 class LeaseHolder {
   private readonly port: LeasePort
   private readonly counters: LeaseCounters
-  private question: Question | undefined
-  private holding: Holding | undefined
+  private pendingRequest: LeaseRequest | undefined
+  private holding: HeldLease | undefined
 
   constructor(port: LeasePort, counters: LeaseCounters) {
     this.port = port
     this.counters = counters
-    this.question = undefined
+    this.pendingRequest = undefined
     this.holding = undefined
   }
 
@@ -326,39 +326,39 @@ class LeaseHolder {
   }
 
   request(holderId: string, nowMs: number, ttlMs: number): void {
-    if (this.question !== undefined) throw new Error('the lease has already been requested')
-    const question: Question = { sentMs: nowMs, ttlMs, answer: undefined }
-    this.question = question
+    if (this.pendingRequest !== undefined) throw new Error('the lease has already been requested')
+    const pendingRequest: LeaseRequest = { sentMs: nowMs, ttlMs, reply: undefined }
+    this.pendingRequest = pendingRequest
     this.counters.leaseRequests++
-    this.port.acquire(holderId, ttlMs, (answer) => {
-      if (this.question === question) question.answer = answer
-      else this.onLateAnswer(answer)
+    this.port.acquire(holderId, ttlMs, (result) => {
+      if (this.pendingRequest === pendingRequest) pendingRequest.reply = result
+      else this.onLateReply(result)
     })
   }
 
   /** Polls the pending request. Any result other than `waiting` completes it. */
-  outcome(nowMs: number, answerMsMax: number): LeaseOutcome {
-    const { question } = this
-    if (question === undefined) throw new Error('the lease has not been requested')
-    const { sentMs, ttlMs, answer } = question
-    if (answer === undefined) {
-      if (nowMs - sentMs < answerMsMax) return 'waiting'
-      this.question = undefined
+  outcome(nowMs: number, timeoutMs: number): LeaseOutcome {
+    const { pendingRequest } = this
+    if (pendingRequest === undefined) throw new Error('the lease has not been requested')
+    const { sentMs, ttlMs, reply: result } = pendingRequest
+    if (result === undefined) {
+      if (nowMs - sentMs < timeoutMs) return 'waiting'
+      this.pendingRequest = undefined
       this.counters.leaseTimeouts++
       this.counters.leasesDenied++
       return 'denied'
     }
-    this.question = undefined
-    if (!answer.isHeld || nowMs >= sentMs + ttlMs) {
-      if (answer.isHeld) this.port.release(answer.epoch)
+    this.pendingRequest = undefined
+    if (!result.isHeld || nowMs >= sentMs + ttlMs) {
+      if (result.isHeld) this.port.release(result.epoch)
       this.counters.leasesDenied++
       return 'denied'
     }
     this.holding = {
-      epoch: answer.epoch,
+      epoch: result.epoch,
       ttlMs,
       endsMs: sentMs + ttlMs,
-      renewAtMs: sentMs + ttlMs * RENEW_PART,
+      renewAtMs: sentMs + ttlMs * RENEW_FRACTION,
       awaited: new Map(),
       releaseAfterMs: 0,
       releaseAtMs: undefined,
@@ -367,14 +367,14 @@ class LeaseHolder {
   }
 
   /** Stops waiting for the reply. A grant that arrives later is released immediately. */
-  forgetQuestion(): void {
-    this.question = undefined
+  abandonRequest(): void {
+    this.pendingRequest = undefined
   }
 
   /** Holds the lease until `releaseAfterMs` after all of these generations (keyed by id) have been removed. */
-  keepFor(lives: ReadonlyMap<string, number>, releaseAfterMs: number): void {
+  keepFor(generations: ReadonlyMap<string, number>, releaseAfterMs: number): void {
     if (this.holding === undefined) throw new Error('the lease is not held')
-    for (const [id, birth] of lives) this.holding.awaited.set(id, birth)
+    for (const [id, birth] of generations) this.holding.awaited.set(id, birth)
     this.holding.releaseAfterMs = releaseAfterMs
     this.holding.releaseAtMs = undefined
   }
@@ -405,22 +405,22 @@ class LeaseHolder {
   }
 
   /** Does not release the grant if a later request got, or will get, the same one. */
-  private onLateAnswer(answer: LeaseAnswer): void {
-    if (!answer.isHeld) return
+  private onLateReply(result: LeaseResult): void {
+    if (!result.isHeld) return
     this.counters.leasesLate++
-    if (this.question === undefined && this.holding?.epoch !== answer.epoch) this.port.release(answer.epoch)
+    if (this.pendingRequest === undefined && this.holding?.epoch !== result.epoch) this.port.release(result.epoch)
   }
 
-  private renew(holding: Holding, nowMs: number): void {
-    holding.renewAtMs = nowMs + holding.ttlMs * RENEW_PART
-    this.port.renew(holding.epoch, (answer) => {
+  private renew(holding: HeldLease, nowMs: number): void {
+    holding.renewAtMs = nowMs + holding.ttlMs * RENEW_FRACTION
+    this.port.renew(holding.epoch, (result) => {
       if (this.holding !== holding) return
-      if (!answer.isHeld || answer.epoch !== holding.epoch) this.lose(holding)
+      if (!result.isHeld || result.epoch !== holding.epoch) this.lose(holding)
       else holding.endsMs = Math.max(holding.endsMs, nowMs + holding.ttlMs)
     })
   }
 
-  private lose(holding: Holding): void {
+  private lose(holding: HeldLease): void {
     if (this.holding !== holding) return
     this.counters.leasesLost++
     this.holding = undefined

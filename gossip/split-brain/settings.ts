@@ -14,11 +14,11 @@ export type StrategyName =
   | 'none'
 
 /** The rules to follow: Pekko's, or atomr's exactly as shipped. */
-export type RuleBook = 'pekko' | 'atomr'
+export type RuleSet = 'pekko' | 'atomr'
 
 export interface SplitBrainSettings {
   readonly strategy: StrategyName
-  readonly compat: RuleBook
+  readonly compat: RuleSet
   /** How long membership and reachability must be unchanged before a decision. If undefined, derived from the mesh size. */
   readonly stableAfterMs: number | undefined
   /** How long beyond `stableAfterMs` a partition may be unstable before all members go down. 0 means no limit. */
@@ -44,7 +44,7 @@ export interface SplitBrainSettings {
   /** lease-majority: the TTL without renewal; must be longer than any side needs for its decision. */
   readonly leaseTtlMs: number
   /** lease-majority: a lease not granted within this time counts as denied. */
-  readonly leaseAnswerMsMax: number
+  readonly leaseReplyMsMax: number
   /** lease-majority under atomr's rules: a fixed result for ties. If undefined, the lease is actually requested. */
   readonly isLeaseAcquired: boolean | undefined
 }
@@ -65,7 +65,7 @@ export const PEKKO_DEFAULTS: SplitBrainSettings = {
   minorityDelayMs: 2000,
   releaseAfterMs: 40_000,
   leaseTtlMs: 120_000,
-  leaseAnswerMsMax: 5000,
+  leaseReplyMsMax: 5000,
   isLeaseAcquired: undefined,
 }
 

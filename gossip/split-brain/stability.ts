@@ -7,7 +7,7 @@
  * seen.
  */
 import { memberDc } from '../datacenter.ts'
-import { isSplit } from './decide.ts'
+import { isPartitioned } from './decide.ts'
 import type { SplitBrainSettings } from './settings.ts'
 import type { PartitionView, ViewedMember } from './view.ts'
 
@@ -42,55 +42,55 @@ export interface Deadlines {
   readonly downsAllAtMs: number | undefined
 }
 
-export class StabilityWatch {
+export class StabilityTracker {
   /** True if any counted member is unreachable. */
-  isSplit: boolean
+  isPartitioned: boolean
   /** Number of members that count under these rules; it determines the deadline. */
   memberCount: number
   /** The last change that restarted the deadline. */
   changedMs: number
   /** When the current partition began, if there is one. */
-  splitSinceMs: number | undefined
+  partitionedSinceMs: number | undefined
   /** Changes of reachability since all members were last reachable. */
-  restlessCount: number
+  reachabilityChanges: number
 
-  private firstRestlessMs: number
-  private latestRestlessMs: number
+  private firstChangeMs: number
+  private latestChangeMs: number
   private known: readonly ViewedMember[]
   private members: readonly ViewedMember[] | undefined
-  private hasLooked: boolean
+  private hasSeenView: boolean
 
   constructor() {
-    this.isSplit = false
+    this.isPartitioned = false
     this.memberCount = 0
     this.changedMs = 0
-    this.splitSinceMs = undefined
-    this.restlessCount = 0
-    this.firstRestlessMs = 0
-    this.latestRestlessMs = 0
+    this.partitionedSinceMs = undefined
+    this.reachabilityChanges = 0
+    this.firstChangeMs = 0
+    this.latestChangeMs = 0
     this.known = []
     this.members = undefined
-    this.hasLooked = false
+    this.hasSeenView = false
   }
 
   /** Returns true if the deadline restarts. No-op if the members array is unchanged. */
   onView(view: PartitionView, nowMs: number, settings: SplitBrainSettings): boolean {
     if (view.members === this.members) return false
-    const isFirst = !this.hasLooked
-    this.hasLooked = true
+    const isFirst = !this.hasSeenView
+    this.hasSeenView = true
     this.members = view.members
-    this.isSplit = isSplit(view, settings)
-    if (!this.isSplit) this.splitSinceMs = undefined
-    else this.splitSinceMs ??= nowMs
-    const hasMoved = this.noteChanges(view, nowMs, settings) || isFirst
-    if (hasMoved) this.changedMs = nowMs
-    return hasMoved
+    this.isPartitioned = isPartitioned(view, settings)
+    if (!this.isPartitioned) this.partitionedSinceMs = undefined
+    else this.partitionedSinceMs ??= nowMs
+    const hasChanged = this.noteChanges(view, nowMs, settings) || isFirst
+    if (hasChanged) this.changedMs = nowMs
+    return hasChanged
   }
 
   /** Restarts the deadline, because the effects of a decision also need time to stabilize. */
   onDecided(nowMs: number): void {
     this.changedMs = nowMs
-    this.restlessCount = 0
+    this.reachabilityChanges = 0
   }
 
   /** Forces reevaluation, because new settings may change which members count. */
@@ -102,12 +102,12 @@ export class StabilityWatch {
     return this.known.some((member) => member.id === id && member.birth === birth)
   }
 
-  isRestlessTooLong(nowMs: number, settings: SplitBrainSettings): boolean {
-    if (this.restlessCount === 0) return false
+  isUnstableTooLong(nowMs: number, settings: SplitBrainSettings): boolean {
+    if (this.reachabilityChanges === 0) return false
     const stableAfterMs = stableAfterFor(this.memberCount, settings)
     const timeoutMs = unstableLimitFor(stableAfterMs, settings)
-    if (timeoutMs > 0 && nowMs - this.firstRestlessMs > stableAfterMs + timeoutMs) return true
-    if (nowMs - this.latestRestlessMs > stableAfterMs * 2) this.restlessCount = 0
+    if (timeoutMs > 0 && nowMs - this.firstChangeMs > stableAfterMs + timeoutMs) return true
+    if (nowMs - this.latestChangeMs > stableAfterMs * 2) this.reachabilityChanges = 0
     return false
   }
 
@@ -118,16 +118,16 @@ export class StabilityWatch {
   }
 
   deadlines(settings: SplitBrainSettings): Deadlines {
-    if (!this.isSplit) return { decidesAtMs: undefined, downsAllAtMs: undefined }
+    if (!this.isPartitioned) return { decidesAtMs: undefined, downsAllAtMs: undefined }
     const stableAfterMs = stableAfterFor(this.memberCount, settings)
     if (settings.compat === 'atomr') {
-      return { decidesAtMs: this.splitSinceMs! + stableAfterMs, downsAllAtMs: undefined }
+      return { decidesAtMs: this.partitionedSinceMs! + stableAfterMs, downsAllAtMs: undefined }
     }
     const timeoutMs = unstableLimitFor(stableAfterMs, settings)
-    const canTimeOut = timeoutMs > 0 && this.restlessCount > 0
+    const canTimeOut = timeoutMs > 0 && this.reachabilityChanges > 0
     return {
       decidesAtMs: this.changedMs + stableAfterMs,
-      downsAllAtMs: canTimeOut ? this.firstRestlessMs + stableAfterMs + timeoutMs : undefined,
+      downsAllAtMs: canTimeOut ? this.firstChangeMs + stableAfterMs + timeoutMs : undefined,
     }
   }
 
@@ -136,7 +136,7 @@ export class StabilityWatch {
     if (self === undefined) return false
     const dc = settings.compat === 'pekko' ? memberDc(self) : undefined
     const former = new FormerMembers(this.known)
-    let hasMoved = false
+    let hasChanged = false
     let isRecovered = true
     let count = 0
     for (const member of view.members) {
@@ -147,43 +147,43 @@ export class StabilityWatch {
       if (last === member) continue
       const before = last?.birth === member.birth ? last : undefined
       const isNewStatus = before?.status !== member.status
-      if (isNewStatus && (member.status === 'up' || member.status === 'exiting')) hasMoved = true
+      if (isNewStatus && (member.status === 'up' || member.status === 'exiting')) hasChanged = true
       if (member === self) continue
-      const isNewReach = (before?.isReachable ?? true) !== member.isReachable
-      if (isNewReach || (isNewStatus && member.status === 'down')) {
-        hasMoved = true
-        this.noteRestlessness(nowMs)
+      const hasReachabilityChanged = (before?.isReachable ?? true) !== member.isReachable
+      if (hasReachabilityChanged || (isNewStatus && member.status === 'down')) {
+        hasChanged = true
+        this.recordReachabilityChange(nowMs)
       }
     }
-    if (isRecovered) this.restlessCount = 0
+    if (isRecovered) this.reachabilityChanges = 0
     this.known = view.members
     this.memberCount = count
-    return hasMoved
+    return hasChanged
   }
 
-  private noteRestlessness(nowMs: number): void {
-    if (this.restlessCount++ === 0) this.firstRestlessMs = nowMs
-    this.latestRestlessMs = nowMs
+  private recordReachabilityChange(nowMs: number): void {
+    if (this.reachabilityChanges++ === 0) this.firstChangeMs = nowMs
+    this.latestChangeMs = nowMs
   }
 }
 
 /** Looks up members in the previous list. They are usually at the next index, or one further if a member was removed. */
 class FormerMembers {
   private readonly list: readonly ViewedMember[]
-  private place: number
+  private cursor: number
   private byId: Map<string, ViewedMember> | undefined
 
   constructor(list: readonly ViewedMember[]) {
     this.list = list
-    this.place = 0
+    this.cursor = 0
     this.byId = undefined
   }
 
   next(id: string): ViewedMember | undefined {
     for (let skip = 0; skip < 2; skip++) {
-      const member = this.list[this.place + skip]
+      const member = this.list[this.cursor + skip]
       if (member?.id !== id) continue
-      this.place += skip + 1
+      this.cursor += skip + 1
       return member
     }
     this.byId ??= new Map(this.list.map((member) => [member.id, member]))

@@ -16,7 +16,7 @@ import {
 } from './decision.ts'
 import { hasIndirectlyConnected } from './indirect.ts'
 import {
-  AFTER_ACT,
+  AFTER_LEADER_ACTION,
   AS_KNOWN,
   type Assumption,
   AT_LEAST,
@@ -46,7 +46,7 @@ export type OptionName =
   | 'lease-timeout'
   | 'lease-acquired'
 
-export interface StrategyRow {
+export interface StrategySpec {
   readonly name: StrategyName
   readonly summary: string
   readonly options: readonly OptionName[]
@@ -56,7 +56,7 @@ export interface StrategyRow {
   decideAtomr(sides: AtomrSides, settings: SplitBrainSettings): Outcome
 }
 
-export const STRATEGIES: readonly StrategyRow[] = [
+export const STRATEGIES: readonly StrategySpec[] = [
   {
     name: 'keep-majority',
     summary: 'The side with more members survives; a tie goes to the side of the lowest address.',
@@ -125,16 +125,16 @@ export const STRATEGIES: readonly StrategyRow[] = [
     summary: 'No decision is made; both sides survive.',
     options: [],
     required: [],
-    decide: leaveAsItIs,
-    decideAtomr: leaveAsItIs,
+    decide: noDowning,
+    decideAtomr: noDowning,
   },
 ]
 
-export const STRATEGY_NAMES: readonly StrategyName[] = STRATEGIES.map((row) => row.name)
+export const STRATEGY_NAMES: readonly StrategyName[] = STRATEGIES.map((spec) => spec.name)
 
-const BY_NAME: ReadonlyMap<string, StrategyRow> = new Map(STRATEGIES.map((row) => [row.name, row]))
+const BY_NAME: ReadonlyMap<string, StrategySpec> = new Map(STRATEGIES.map((spec) => [spec.name, spec]))
 
-export function findStrategy(name: string): StrategyRow | undefined {
+export function findStrategy(name: string): StrategySpec | undefined {
   return BY_NAME.get(name)
 }
 
@@ -148,13 +148,13 @@ export function findStrategy(name: string): StrategyRow | undefined {
 function keepMajority(partition: Partition): Outcome {
   if (hasIndirectlyConnected(partition)) return downIndirectlyConnected()
   const counts = tally(partition, AS_KNOWN)
-  if (counts.here + counts.there === 0) return downAll('no member counts for the decision')
+  if (counts.here + counts.otherSide === 0) return downAll('no member counts for the decision')
   const known = majority(partition, counts, AS_KNOWN, AS_KNOWN)
   if (known.action !== 'down-unreachable') return known
   // The other side may have seen a later leader action, so recount with the fewest possible members here and the most
   // possible there. Its joining members also count for the tie-break, because the one with the lowest address may be up
   // by now. (Pekko omits them, so both sides can survive if a role is configured that the leader does not have.)
-  const worstCase = majority(partition, tally(partition, AT_LEAST, AT_MOST), AT_LEAST, AFTER_ACT)
+  const worstCase = majority(partition, tally(partition, AT_LEAST, AT_MOST), AT_LEAST, AFTER_LEADER_ACTION)
   if (worstCase.action === 'down-unreachable') return known
   return downAll(`${known.reason}, but if members join or leave on the other side now, ${worstCase.reason}`)
 }
@@ -162,14 +162,14 @@ function keepMajority(partition: Partition): Outcome {
 /** A tie is decided by the lowest address among the members counted. */
 function majority(
   partition: Partition,
-  { here, there }: Tally,
+  { here, otherSide: there }: Tally,
   assumedHere: Assumption,
-  assumedThere: Assumption,
+  assumedOtherSide: Assumption,
 ): Outcome {
   const count = `${here} reachable against ${there}`
   if (here > there) return downUnreachable(`the majority is on this side: ${count}`)
   if (here < there) return downReachable(`the majority is on the other side: ${count}`)
-  const lowest = firstMember(partition, compareByAddress, assumedHere, assumedThere)
+  const lowest = firstMember(partition, compareByAddress, assumedHere, assumedOtherSide)
   if (lowest === undefined) return downReachable('no counted member is left')
   return partition.unreachable.has(lowest.id)
     ? downReachable(`a tie, and ${lowest.address}, the lowest address, is on the other side: ${count}`)
@@ -197,7 +197,7 @@ function leaseMajority(partition: Partition, settings: SplitBrainSettings): Outc
     const lease = { delayMs: 0, whenDenied: 'down-reachable-and-indirectly-connected' } as const
     return { ...downIndirectlyConnected(), lease }
   }
-  const { here, there } = tally(partition, AS_KNOWN)
+  const { here, otherSide: there } = tally(partition, AS_KNOWN)
   const isSmaller = isMinority(partition, here, there)
   const delayMs = isSmaller ? settings.minorityDelayMs : 0
   const part = isSmaller ? 'this side is the smaller one' : 'this side is not the smaller one'
@@ -227,7 +227,7 @@ function leaseMajorityAtomr(sides: AtomrSides, settings: SplitBrainSettings): Ou
  */
 function staticQuorum(partition: Partition, settings: SplitBrainSettings): Outcome {
   const { quorumSize } = settings
-  const { here, there } = tally(partition, AS_KNOWN)
+  const { here, otherSide: there } = tally(partition, AS_KNOWN)
   const countMax = quorumSize * 2 - 1
   if (here + there > countMax) {
     return downAll(`${here + there} members are more than ${countMax}: two sides could have a quorum`)
@@ -308,10 +308,10 @@ function keepOldest(partition: Partition, settings: SplitBrainSettings): Outcome
   if (known.action !== 'down-unreachable') return known
   // The other side may have seen a later leader action: a leaving oldest member may already be exiting there, and
   // joining members may change whether the oldest is alone.
-  const heir = firstMember(partition, compareByAge, AT_LEAST)
-  if (heir === undefined) return downAll(`${known.reason}, but all counted members are leaving`)
+  const successor = firstMember(partition, compareByAge, AT_LEAST)
+  if (successor === undefined) return downAll(`${known.reason}, but all counted members are leaving`)
   const counts = tally(partition, { countsJoining: downIfAlone, countsLeaving: false })
-  const worstCase = sideOfOldest(partition, heir, counts, downIfAlone)
+  const worstCase = sideOfOldest(partition, successor, counts, downIfAlone)
   if (worstCase.action === 'down-unreachable') return known
   return downAll(`${known.reason}, but if members join or leave on the other side now, ${worstCase.reason}`)
 }
@@ -319,7 +319,7 @@ function keepOldest(partition: Partition, settings: SplitBrainSettings): Outcome
 function sideOfOldest(
   partition: Partition,
   oldest: StateMember,
-  { here, there }: Tally,
+  { here, otherSide: there }: Tally,
   downIfAlone: boolean,
 ): Outcome {
   const name = `${oldest.id}, the oldest,`
@@ -363,7 +363,7 @@ function lowestUpNumber(members: readonly StateMember[]): number | undefined {
 function keepReferee(partition: Partition, settings: SplitBrainSettings): Outcome {
   if (hasIndirectlyConnected(partition)) return downIndirectlyConnected()
   const { referee, downAllIfLessThan } = settings
-  const { here, there } = tally(partition, AS_KNOWN)
+  const { here, otherSide: there } = tally(partition, AS_KNOWN)
   if (here + there === 0) return downAll('no member counts for the decision')
   const isHere = partition.members.some(
     (member) =>
@@ -407,6 +407,6 @@ function downEveryoneAtomr(sides: AtomrSides): Outcome {
 }
 
 /** Never downs a member, so both sides keep running. An operator or external system must resolve partitions. */
-function leaveAsItIs(): Outcome {
+function noDowning(): Outcome {
   return stay('no strategy is set')
 }

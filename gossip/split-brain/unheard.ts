@@ -14,26 +14,26 @@ import type { Decision } from './decision.ts'
 import type { SplitBrainSettings } from './settings.ts'
 import type { PartitionView, ViewedMember } from './view.ts'
 
-export function unheardIn(view: PartitionView, self: ViewedMember): string[] {
-  const unheard: string[] = []
+export function laggingMembers(view: PartitionView, self: ViewedMember): string[] {
+  const lagging: string[] = []
   for (const member of partitionByDc(view.members, self).inDc) {
     if (!member.isReachable || !mustHaveSeen(member.status) || view.seen.has(member.id)) continue
-    if (member.id !== self.id) unheard.push(member.id)
+    if (member.id !== self.id) lagging.push(member.id)
   }
-  return unheard
+  return lagging
 }
 
 /** True if the decision would differ if the lagging members were unreachable. */
-export function hangsOnUnheard(
+export function dependsOnLaggingMembers(
   view: PartitionView,
   self: ViewedMember,
   settings: SplitBrainSettings,
   decision: Decision,
 ): boolean {
-  const unheard = new Set(unheardIn(view, self))
-  if (unheard.size === 0) return false
+  const lagging = new Set(laggingMembers(view, self))
+  if (lagging.size === 0) return false
   const members = view.members.map((member) =>
-    unheard.has(member.id) ? { ...member, isReachable: false } : member,
+    lagging.has(member.id) ? { ...member, isReachable: false } : member,
   )
   return decide({ ...view, members }, settings).action !== decision.action
 }

@@ -8,7 +8,7 @@
  */
 import type { MeshState, ReachabilityRecord, StateMember } from '../agreement/mesh-state.ts'
 import { memberDc } from '../datacenter.ts'
-import type { RuleBook } from './settings.ts'
+import type { RuleSet } from './settings.ts'
 
 export interface ViewedMember extends StateMember {
   readonly isReachable: boolean
@@ -22,16 +22,16 @@ export interface PartitionView {
   readonly seen: ReadonlySet<string>
 }
 
-export function viewOf(state: MeshState, selfId: string, book: RuleBook = 'pekko'): PartitionView {
-  const records = state.reachability.filter((record) => isHeeded(record, state, book))
+export function viewOf(state: MeshState, selfId: string, ruleSet: RuleSet = 'pekko'): PartitionView {
+  const records = state.reachability.filter((record) => isAccepted(record, state, ruleSet))
   const unreachable = new Set<string>()
   for (const record of records) {
-    if (book === 'pekko' && (record.subjectId === selfId || isOtherDc(record, state))) continue
+    if (ruleSet === 'pekko' && (record.subjectId === selfId || isOtherDc(record, state))) continue
     unreachable.add(record.subjectId)
   }
-  const whole = wholeOf(state.members)
-  if (unreachable.size === 0) return { selfId, members: whole, records, seen: state.seen }
-  const members = whole.map((member) =>
+  const allReachable = asAllReachable(state.members)
+  if (unreachable.size === 0) return { selfId, members: allReachable, records, seen: state.seen }
+  const members = allReachable.map((member) =>
     unreachable.has(member.id) ? { ...member, isReachable: false } : member,
   )
   return { selfId, members, records, seen: state.seen }
@@ -39,16 +39,16 @@ export function viewOf(state: MeshState, selfId: string, book: RuleBook = 'pekko
 
 /** Reachable members, and complete lists of them, are cached, because successive states share them. */
 const viewedMembers = new WeakMap<StateMember, ViewedMember>()
-const wholes = new WeakMap<MeshState['members'], readonly ViewedMember[]>()
+const allReachableLists = new WeakMap<MeshState['members'], readonly ViewedMember[]>()
 
-function wholeOf(members: MeshState['members']): readonly ViewedMember[] {
-  let whole = wholes.get(members)
-  if (whole === undefined) {
+function asAllReachable(members: MeshState['members']): readonly ViewedMember[] {
+  let allReachable = allReachableLists.get(members)
+  if (allReachable === undefined) {
     const present = [...members.values()].filter((member) => member.status !== 'removed')
-    whole = present.map(viewedOf)
-    wholes.set(members, whole)
+    allReachable = present.map(viewedOf)
+    allReachableLists.set(members, allReachable)
   }
-  return whole
+  return allReachable
 }
 
 function viewedOf(member: StateMember): ViewedMember {
@@ -60,9 +60,9 @@ function viewedOf(member: StateMember): ViewedMember {
   return viewed
 }
 
-function isHeeded(record: ReachabilityRecord, state: MeshState, book: RuleBook): boolean {
+function isAccepted(record: ReachabilityRecord, state: MeshState, ruleSet: RuleSet): boolean {
   if (record.status === 'reachable' || !state.members.has(record.subjectId)) return false
-  if (book === 'atomr') return true
+  if (ruleSet === 'atomr') return true
   const observer = state.members.get(record.observerId)
   return observer !== undefined && observer.status !== 'down' && observer.status !== 'removed'
 }
@@ -72,26 +72,26 @@ function isOtherDc(record: ReachabilityRecord, state: MeshState): boolean {
 }
 
 /** Caches the latest view. If only `seen` changes, the `members` and `records` arrays are reused. */
-export class ViewTaker {
+export class ViewCache {
   private readonly selfId: string
-  private book: RuleBook
+  private ruleSet: RuleSet
   private state: MeshState | undefined
   private view: PartitionView | undefined
 
   constructor(selfId: string) {
     this.selfId = selfId
-    this.book = 'pekko'
+    this.ruleSet = 'pekko'
     this.state = undefined
     this.view = undefined
   }
 
-  take(state: MeshState, book: RuleBook = 'pekko'): PartitionView {
+  take(state: MeshState, ruleSet: RuleSet = 'pekko'): PartitionView {
     const { state: last, view } = this
     const isSameMesh = last?.members === state.members && last?.reachability === state.reachability
-    if (view === undefined || !isSameMesh || book !== this.book) this.view = viewOf(state, this.selfId, book)
+    if (view === undefined || !isSameMesh || ruleSet !== this.ruleSet) this.view = viewOf(state, this.selfId, ruleSet)
     else if (last?.seen !== state.seen) this.view = { ...view, seen: state.seen }
     this.state = state
-    this.book = book
+    this.ruleSet = ruleSet
     return this.view!
   }
 }

@@ -13,21 +13,21 @@ const BUCKET_SHIFT = 26
 export function hashOfId(id: string): number {
   let hash = 0x811c9dc5
   for (let at = 0; at < id.length; at++) hash = Math.imul(hash ^ id.charCodeAt(at), 0x01000193)
-  return mixed(hash)
+  return mix(hash)
 }
 
 export function bucketOf(idHash: number): number {
   return idHash >>> BUCKET_SHIFT
 }
 
-export function hashOfLife(idHash: number, birth: number, incarnation: number): number {
+export function hashOfVersion(idHash: number, birth: number, incarnation: number): number {
   const low = birth | 0
   const high = Math.floor(birth / 4294967296)
-  return mixed(mixed(mixed(idHash ^ low) + high) ^ Math.imul(incarnation, 0x9e3779b1))
+  return mix(mix(mix(idHash ^ low) + high) ^ Math.imul(incarnation, 0x9e3779b1))
 }
 
 /** murmur3's finalizer: every input bit changes about half of the output bits. */
-function mixed(value: number): number {
+function mix(value: number): number {
   let hash = value | 0
   hash = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b)
   hash = Math.imul(hash ^ (hash >>> 13), 0xc2b2ae35)

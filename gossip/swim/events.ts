@@ -28,7 +28,7 @@ export interface SwimEvents {
   onUdpRestored(id: string): void
   /** Another process uses our id and has precedence. This process should exit or use another id. */
   onIdConflict(record: MemberRecord): void
-  onSelfChanged(record: MemberRecord, former: MemberRecord, why: SelfChange): void
+  onSelfChanged(record: MemberRecord, former: MemberRecord, reason: SelfChange): void
   /** The leave message was sent as often as needed, or there is no member that could receive it. */
   onSelfLeft(): void
 }

@@ -7,11 +7,11 @@
  * The loser stops announcing itself and notifies the application.
  */
 import { compareAddresses, type MemberRecord } from '../member.ts'
-import { answer, type Sender } from '../messages.ts'
+import { sendVia, type Sender } from '../messages.ts'
 import type { SwimContext } from './context.ts'
 import type { SelfChange } from './events.ts'
 import { aliveOf, deadOf } from './messages.ts'
-import { BIRTH_MAX, INCARNATION_MAX, isJump } from './precedence.ts'
+import { BIRTH_MAX, INCARNATION_MAX, isIncarnationJump } from './precedence.ts'
 
 /** The record fields that a member may change at runtime. */
 export type SelfUpdate = Partial<Pick<MemberRecord, 'roles' | 'meta' | 'address'>>
@@ -37,7 +37,7 @@ export class LocalMember {
   }
 
   update(update: SelfUpdate): void {
-    this.#change({ ...this.record, ...update, ...this.#lifeAbove(this.record.incarnation) }, 'updated')
+    this.#change({ ...this.record, ...update, ...this.#nextVersion(this.record.incarnation) }, 'updated')
   }
 
   leave(): void {
@@ -75,29 +75,29 @@ export class LocalMember {
     const { record } = this
     // A suspect with a later generation may be a live process using our id. Only its death frees the id.
     if (birth > record.birth && isSuspicion) return
-    if (isJump(birth, incarnation, this.#context.members.self)) {
+    if (isIncarnationJump(birth, incarnation, this.#context.members.self)) {
       counters.jumpsRefused++
       return
     }
     if (birth > record.birth) this.raiseBirthAbove(birth)
     else if (this.isSuperseded) return
-    else if (birth === record.birth && incarnation >= record.incarnation) this.#refuteRumour(incarnation)
+    else if (birth === record.birth && incarnation >= record.incarnation) this.#refuteRumor(incarnation)
     else counters.rumoursStale++
-    if (sender !== undefined) answer(messenger, sender, aliveOf(this.record))
+    if (sender !== undefined) sendVia(messenger, sender, aliveOf(this.record))
   }
 
   /** An `alive` message about our id, which may come from another process. */
-  onAlive(heard: MemberRecord, sender: Sender | undefined): void {
+  onAlive(received: MemberRecord, sender: Sender | undefined): void {
     if (this.isLeaving) return
     const { record } = this
-    const isHere = heard.address === record.address
-    if (heard.birth > record.birth) {
-      if (isHere) this.raiseBirthAbove(heard.birth)
-      else this.#yield(heard)
-    } else if (heard.birth === record.birth) {
-      this.#onAliveInThisLife(heard, isHere)
+    const isSameAddress = received.address === record.address
+    if (received.birth > record.birth) {
+      if (isSameAddress) this.raiseBirthAbove(received.birth)
+      else this.#yield(received)
+    } else if (received.birth === record.birth) {
+      this.#onAliveInSameGeneration(received, isSameAddress)
     } else if (sender !== undefined && !this.isSuperseded && sender.id !== record.id) {
-      answer(this.#context.messenger, sender, aliveOf(record))
+      sendVia(this.#context.messenger, sender, aliveOf(record))
     }
   }
 
@@ -105,22 +105,22 @@ export class LocalMember {
   onDuplicateId(sender: Sender): void {
     this.#context.counters.idConflicts++
     if (this.isSuperseded || this.isLeaving) return
-    answer(this.#context.messenger, sender, aliveOf(this.record))
+    sendVia(this.#context.messenger, sender, aliveOf(this.record))
   }
 
-  #onAliveInThisLife(heard: MemberRecord, isHere: boolean): void {
+  #onAliveInSameGeneration(received: MemberRecord, isSameAddress: boolean): void {
     const { record } = this
-    if (isJump(heard.birth, heard.incarnation, this.#context.members.self)) {
+    if (isIncarnationJump(received.birth, received.incarnation, this.#context.members.self)) {
       this.#context.counters.jumpsRefused++
-    } else if (!isHere && heard.incarnation >= record.incarnation) {
-      if (compareAddresses(record.address, heard.address) > 0) this.#yield(heard)
-      else this.#refuteRumour(heard.incarnation)
-    } else if (heard.incarnation > record.incarnation) {
-      this.#refuteRumour(heard.incarnation)
+    } else if (!isSameAddress && received.incarnation >= record.incarnation) {
+      if (compareAddresses(record.address, received.address) > 0) this.#yield(received)
+      else this.#refuteRumor(received.incarnation)
+    } else if (received.incarnation > record.incarnation) {
+      this.#refuteRumor(received.incarnation)
     }
   }
 
-  #refuteRumour(incarnation: number): void {
+  #refuteRumor(incarnation: number): void {
     if (this.isSuperseded) return
     const { awareness, config } = this.#context
     awareness.add(1, config.awarenessMax)
@@ -129,11 +129,11 @@ export class LocalMember {
 
   #refute(incarnation: number): void {
     this.#context.counters.refutations++
-    this.#change({ ...this.record, ...this.#lifeAbove(incarnation) }, 'refuted')
+    this.#change({ ...this.record, ...this.#nextVersion(incarnation) }, 'refuted')
   }
 
   /** Returns the next (birth, incarnation). Incarnations are 32 bits on the wire, and overflow starts a new generation. */
-  #lifeAbove(incarnation: number): { birth: number; incarnation: number } {
+  #nextVersion(incarnation: number): { birth: number; incarnation: number } {
     const { birth } = this.record
     return incarnation < INCARNATION_MAX
       ? { birth, incarnation: incarnation + 1 }
@@ -151,12 +151,12 @@ export class LocalMember {
     events.onIdConflict(rival)
   }
 
-  #change(record: MemberRecord, why: SelfChange): void {
+  #change(record: MemberRecord, reason: SelfChange): void {
     const { members, timers, events } = this.#context
     const former = this.record
     members.change(members.self, record, members.self.liveness, timers.nowMs())
     this.announce()
-    events.onSelfChanged(record, former, why)
+    events.onSelfChanged(record, former, reason)
   }
 
   #broadcast(message: ReturnType<typeof aliveOf> | ReturnType<typeof deadOf>): void {

@@ -6,7 +6,7 @@
  * list.
  */
 import type { Liveness, MemberRecord } from '../member.ts'
-import { BUCKET_COUNT, bucketOf, hashOfId, hashOfLife } from './digest.ts'
+import { BUCKET_COUNT, bucketOf, hashOfId, hashOfVersion } from './digest.ts'
 import { isGone } from './precedence.ts'
 
 /** The public view of a member. */
@@ -14,14 +14,14 @@ export interface MemberView {
   readonly record: MemberRecord
   readonly liveness: Liveness
   /** Monotonic times of the last message from the member and of its last liveness change. */
-  readonly heardMs: number
+  readonly lastSeenMs: number
   readonly changedMs: number
 }
 
 export class Member implements MemberView {
   record: MemberRecord
   liveness: Liveness = 'alive'
-  heardMs: number
+  lastSeenMs: number
   changedMs: number
   /** When it was last sent an accusation that it has to refute. */
   accusedMs = -1
@@ -30,13 +30,13 @@ export class Member implements MemberView {
   /** When it was last probed. */
   probedMs = Number.NEGATIVE_INFINITY
   /** Index in the probe order, or -1 for the local node. */
-  place: number
+  probeIndex: number
 
-  constructor(record: MemberRecord, place: number, nowMs: number) {
+  constructor(record: MemberRecord, index: number, nowMs: number) {
     this.record = record
-    this.heardMs = nowMs
+    this.lastSeenMs = nowMs
     this.changedMs = nowMs
-    this.place = place
+    this.probeIndex = index
   }
 }
 
@@ -51,7 +51,7 @@ export class Members {
   readonly sums: number[] = new Array<number>(BUCKET_COUNT).fill(0)
   readonly #random: () => number
   readonly #byId = new Map<string, Member>()
-  readonly #line: Member[] = []
+  readonly #probeOrder: Member[] = []
   /** Dead and left members, in the order in which they are contacted next. */
   readonly #gone = new Set<Member>()
   #cursor = 0
@@ -60,7 +60,7 @@ export class Members {
     this.#random = random
     this.self = new Member(self, -1, nowMs)
     this.#byId.set(self.id, this.self)
-    this.#count(self, 1)
+    this.#updateDigest(self, 1)
   }
 
   get size(): number {
@@ -85,18 +85,18 @@ export class Members {
   }
 
   add(record: MemberRecord, nowMs: number): Member {
-    const place = this.#line.length
-    const member = new Member(record, place, nowMs)
+    const index = this.#probeOrder.length
+    const member = new Member(record, index, nowMs)
     this.#byId.set(record.id, member)
-    this.#line.push(member)
-    this.#swap(place, this.#below(this.#line.length))
-    this.#count(record, 1)
+    this.#probeOrder.push(member)
+    this.#swap(index, this.#randomIndex(this.#probeOrder.length))
+    this.#updateDigest(record, 1)
     return member
   }
 
   change(member: Member, record: MemberRecord, liveness: Liveness, nowMs: number): void {
-    if (!isGone(member.liveness)) this.#count(member.record, -1)
-    if (!isGone(liveness)) this.#count(record, 1)
+    if (!isGone(member.liveness)) this.#updateDigest(member.record, -1)
+    if (!isGone(liveness)) this.#updateDigest(record, 1)
     if (liveness !== member.liveness) {
       member.changedMs = nowMs
       if (isGone(liveness)) this.#gone.add(member)
@@ -107,20 +107,20 @@ export class Members {
   }
 
   remove(member: Member): void {
-    if (!isGone(member.liveness)) this.#count(member.record, -1)
+    if (!isGone(member.liveness)) this.#updateDigest(member.record, -1)
     this.#gone.delete(member)
     this.#byId.delete(member.record.id)
-    const last = this.#line.length - 1
-    this.#swap(member.place, last)
-    this.#line.pop()
+    const last = this.#probeOrder.length - 1
+    this.#swap(member.probeIndex, last)
+    this.#probeOrder.pop()
   }
 
   /** The next member in the probe order that is due and not gone. At the end of the array the order is shuffled. */
   nextToProbe(isDue: (member: Member) => boolean = () => true): Member | undefined {
     // Twice the length: the rest of this round, then a complete one.
-    for (let steps = 2 * this.#line.length; steps > 0; steps--) {
-      if (this.#cursor >= this.#line.length) this.#shuffle()
-      const member = this.#line[this.#cursor++]!
+    for (let steps = 2 * this.#probeOrder.length; steps > 0; steps--) {
+      if (this.#cursor >= this.#probeOrder.length) this.#shuffle()
+      const member = this.#probeOrder[this.#cursor++]!
       if (!isGone(member.liveness) && isDue(member)) return member
     }
     return undefined
@@ -141,43 +141,43 @@ export class Members {
   /** Returns up to `count` distinct random members that match `accepts`. May return fewer if matches are rare. */
   pick(count: number, accepts: (member: Member) => boolean): Member[] {
     const picked: Member[] = []
-    const length = this.#line.length
+    const length = this.#probeOrder.length
     if (length === 0) return picked
     for (let draws = count * DRAWS_PER_PICK; draws > 0 && picked.length < count; draws--) {
-      const member = this.#line[this.#below(length)]!
+      const member = this.#probeOrder[this.#randomIndex(length)]!
       if (accepts(member) && !picked.includes(member)) picked.push(member)
     }
-    const start = this.#below(length)
+    const start = this.#randomIndex(length)
     const steps = Math.min(length, WALK_STEPS_MAX)
     for (let step = 0; step < steps && picked.length < count; step++) {
-      const member = this.#line[(start + step) % length]!
+      const member = this.#probeOrder[(start + step) % length]!
       if (accepts(member) && !picked.includes(member)) picked.push(member)
     }
     return picked
   }
 
-  #count(record: MemberRecord, sign: 1 | -1): void {
+  #updateDigest(record: MemberRecord, sign: 1 | -1): void {
     const idHash = hashOfId(record.id)
     const bucket = bucketOf(idHash)
-    const hash = hashOfLife(idHash, record.birth, record.incarnation)
+    const hash = hashOfVersion(idHash, record.birth, record.incarnation)
     this.sums[bucket] = (this.sums[bucket]! + sign * hash) >>> 0
   }
 
-  #below(limit: number): number {
+  #randomIndex(limit: number): number {
     return Math.floor(this.#random() * limit)
   }
 
-  #swap(place: number, other: number): void {
-    const a = this.#line[place]!
-    const b = this.#line[other]!
-    this.#line[place] = b
-    this.#line[other] = a
-    b.place = place
-    a.place = other
+  #swap(index: number, other: number): void {
+    const a = this.#probeOrder[index]!
+    const b = this.#probeOrder[other]!
+    this.#probeOrder[index] = b
+    this.#probeOrder[other] = a
+    b.probeIndex = index
+    a.probeIndex = other
   }
 
   #shuffle(): void {
     this.#cursor = 0
-    for (let place = this.#line.length - 1; place > 0; place--) this.#swap(place, this.#below(place + 1))
+    for (let index = this.#probeOrder.length - 1; index > 0; index--) this.#swap(index, this.#randomIndex(index + 1))
   }
 }

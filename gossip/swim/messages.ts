@@ -18,7 +18,7 @@ import {
   isTupleOf,
   isU32,
   type Message,
-  type MessageRow,
+  type MessageSpec,
   type Messenger,
 } from '../messages.ts'
 import { BUCKET_COUNT } from './digest.ts'
@@ -94,7 +94,7 @@ const isSums: FieldCheck = (value) =>
 
 const isEntry: FieldCheck = isTupleOf(...RECORD_CHECKS, isOneOf(0, 1, 2, 3))
 
-export const SWIM_ROWS: readonly MessageRow[] = [
+export const SWIM_MESSAGE_SPECS: readonly MessageSpec[] = [
   { kind: PING, name: 'ping', fields: [isU32, isId, isBirth] },
   { kind: ACK, name: 'ack', fields: [isU32] },
   { kind: RELAY, name: 'relay', fields: [isU32, isId] },

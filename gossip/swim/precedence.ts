@@ -19,7 +19,7 @@ export const INCARNATION_MAX = 0xffffffff
 /** Upper bound on generation numbers, so that a restart can always use a higher one. */
 export const BIRTH_MAX = 2 ** 52
 
-export interface Belief {
+export interface KnownState {
   readonly record: { readonly birth: number; readonly incarnation: number }
   readonly liveness: Liveness
 }
@@ -29,7 +29,7 @@ export function isGone(liveness: Liveness): boolean {
 }
 
 /** True if `liveness` at (birth, incarnation) overrides the known state. */
-export function supersedes(liveness: Liveness, birth: number, incarnation: number, known: Belief): boolean {
+export function supersedes(liveness: Liveness, birth: number, incarnation: number, known: KnownState): boolean {
   const order = birth - known.record.birth || incarnation - known.record.incarnation
   if (order < 0) return false
   if (order === 0) return LIVENESS_RANK[liveness] > LIVENESS_RANK[known.liveness]
@@ -38,6 +38,6 @@ export function supersedes(liveness: Liveness, birth: number, incarnation: numbe
 }
 
 /** True if the incarnation is implausibly far ahead within the same generation, which indicates forgery. */
-export function isJump(birth: number, incarnation: number, known: Belief): boolean {
+export function isIncarnationJump(birth: number, incarnation: number, known: KnownState): boolean {
   return birth === known.record.birth && incarnation - known.record.incarnation > INCARNATION_JUMP_MAX
 }

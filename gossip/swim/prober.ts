@@ -14,7 +14,7 @@ import { failedProbeDelta } from './lifeguard.ts'
 import type { Member } from './members.ts'
 import { PING, type Ping, RELAY, suspectOf } from './messages.ts'
 import { isGone } from './precedence.ts'
-import type { Rumours } from './rumours.ts'
+import type { Rumors } from './rumours.ts'
 
 /** Heartbeats come once per probe interval; after this many intervals one counts as missing. */
 const BEAT_INTERVALS_MAX = 1.25
@@ -23,17 +23,17 @@ const PROBED_AFTER_BEATS = 10
 
 export class Prober {
   readonly #context: SwimContext
-  readonly #rumours: Rumours
+  readonly #rumors: Rumors
   readonly #nextSequence: () => number
   readonly #probes = new Map<number, Probe>()
   /** Members probed in this interval because a link to them broke. */
-  readonly #lookedAt = new Set<string>()
+  readonly #probedOutOfTurn = new Set<string>()
 
-  constructor(context: SwimContext, rumours: Rumours, nextSequence: () => number) {
+  constructor(context: SwimContext, rumors: Rumors, nextSequence: () => number) {
     this.#context = context
-    this.#rumours = rumours
+    this.#rumors = rumors
     this.#nextSequence = nextSequence
-    rumours.lookAgain = (id) => this.#begin(context.members.get(id)!)
+    rumors.reprobe = (id) => this.#begin(context.members.get(id)!)
   }
 
   get inFlight(): number {
@@ -41,12 +41,12 @@ export class Prober {
   }
 
   onTick(): void {
-    this.#lookedAt.clear()
+    this.#probedOutOfTurn.clear()
     const { members } = this.#context
     const target = members.nextToProbe((member) => this.#isDue(member))
     if (target !== undefined) this.#begin(target)
     const dead = members.nextDead()
-    if (dead !== undefined) this.#rumours.accuse(dead)
+    if (dead !== undefined) this.#rumors.accuse(dead)
   }
 
   /**
@@ -58,7 +58,7 @@ export class Prober {
     const { probedMs, record } = member
     if (isSameDc(record, members.self.record)) {
       const isRecent = timers.nowMs() - probedMs < PROBED_AFTER_BEATS * config.probeIntervalMs
-      return !isRecent || !this.#isBeating(member)
+      return !isRecent || !this.#canRelyOnHeartbeats(member)
     }
     const roundMs = config.crossDcProbeIntervalMs * (members.aliveCount - 1)
     return timers.nowMs() - probedMs > roundMs - config.probeIntervalMs / 2
@@ -68,32 +68,32 @@ export class Prober {
    * Heartbeats do not replace probes for a suspect, which must learn of the suspicion, or while the local health score
    * is degraded, because acks are what restores it.
    */
-  #isBeating({ beatMs, liveness, record }: Member): boolean {
+  #canRelyOnHeartbeats({ beatMs, liveness, record }: Member): boolean {
     const { awareness, config, timers, udpPaths } = this.#context
     if (liveness !== 'alive' || awareness.score > 0 || !udpPaths.isOpen(record.id)) return false
     return timers.nowMs() - beatMs < BEAT_INTERVALS_MAX * config.probeIntervalMs
   }
 
   /** Probes a member out of turn, at most once per interval. */
-  onUnconfirmed(id: string): void {
+  probeNow(id: string): void {
     const member = this.#context.members.get(id)
-    if (member === undefined || member.place < 0 || isGone(member.liveness) || this.#lookedAt.has(id)) return
-    this.#lookedAt.add(id)
+    if (member === undefined || member.probeIndex < 0 || isGone(member.liveness) || this.#probedOutOfTurn.has(id)) return
+    this.#probedOutOfTurn.add(id)
     this.#begin(member)
   }
 
   /** False if no probe in flight has this sequence. */
   onAck(sender: Sender, sequence: number): boolean {
     const { counters, awareness, config } = this.#context
-    if (!sender.isStream) this.#onDatagramAnswer(sender.id)
+    if (!sender.isStream) this.#onDatagramAck(sender.id)
     const probe = this.#probes.get(sequence)
     if (probe === undefined || !probe.acceptsAckFrom(sender.id)) return false
     this.#probes.delete(sequence)
     counters.acks++
-    this.#rumours.suspicions.onAnswer(probe.target.id)
+    this.#rumors.suspicions.onReply(probe.target.id)
     awareness.add(-1, config.awarenessMax)
     if (sender.id !== probe.target.id) counters.probesSavedByRelay++
-    else if (sender.isStream) this.#onStreamAnswer(probe)
+    else if (sender.isStream) this.#onStreamAck(probe)
     return true
   }
 
@@ -138,7 +138,7 @@ export class Prober {
     const { messenger, udpPaths, config, members } = this.#context
     const { record } = member
     const ping = pingOf(probe)
-    const accuserId = this.#rumours.suspicions.accuserOf(record.id) ?? members.self.record.id
+    const accuserId = this.#rumors.suspicions.accuserOf(record.id) ?? members.self.record.id
     if (probe.isStreamFirst) {
       if (member.liveness === 'suspect') messenger.sendReliably(record.address, suspectOf(record, accuserId))
       messenger.sendReliably(record.address, ping)
@@ -171,21 +171,21 @@ export class Prober {
     counters.probesFailed++
     awareness.add(failedProbeDelta(probe.relayCount, probe.nacksReceived), config.awarenessMax)
     const { id, birth, incarnation } = probe.target
-    this.#rumours.hearSuspect(id, birth, incarnation, members.self.record.id, true, undefined)
+    this.#rumors.handleSuspect(id, birth, incarnation, members.self.record.id, true, undefined)
   }
 
-  #onStreamAnswer(probe: Probe): void {
+  #onStreamAck(probe: Probe): void {
     const { counters, udpPaths, config, events } = this.#context
     const { id } = probe.target
     if (!probe.isStreamFirst) counters.probesSavedByStream++
-    if (!udpPaths.onStreamAnswer(id, config.udpMissesMax)) return
+    if (!udpPaths.onStreamAck(id, config.udpMissesMax)) return
     counters.udpBlocked++
     events.onUdpBlocked(id)
   }
 
-  #onDatagramAnswer(id: string): void {
+  #onDatagramAck(id: string): void {
     const { udpPaths, events } = this.#context
-    if (udpPaths.onDatagramAnswer(id)) events.onUdpRestored(id)
+    if (udpPaths.onDatagramAck(id)) events.onUdpRestored(id)
   }
 }
 

@@ -15,7 +15,7 @@ import { pushPullScale } from './lifeguard.ts'
 import type { Member } from './members.ts'
 import { type Entry, PUSH_PULL, type PushPull, SYNC, type Sync } from './messages.ts'
 import { isGone, LIVENESS_BY_RANK, LIVENESS_RANK, supersedes } from './precedence.ts'
-import type { Rumours } from './rumours.ts'
+import type { Rumors } from './rumours.ts'
 
 /** Whole buckets are added to a message until it has this many entries, so that no message blocks the receiver for long. */
 const ENTRIES_PER_MESSAGE = 512
@@ -28,16 +28,16 @@ export class PushPullExchange {
   /** A member has replied to us with its list. */
   hasJoined = false
   readonly #context: SwimContext
-  readonly #rumours: Rumours
+  readonly #rumors: Rumors
   #seeds: readonly Address[] = []
   #windowStartMs = Number.NEGATIVE_INFINITY
-  #answersInWindow = 0
-  #hasNews = false
+  #repliesInWindow = 0
+  #hasUpdates = false
   #ticksWaited = 0
 
-  constructor(context: SwimContext, rumours: Rumours) {
+  constructor(context: SwimContext, rumors: Rumors) {
     this.#context = context
-    this.#rumours = rumours
+    this.#rumors = rumors
   }
 
   get hasSeeds(): boolean {
@@ -48,17 +48,17 @@ export class PushPullExchange {
   join(addresses: readonly Address[]): void {
     const own = this.#context.members.self.record.address
     this.#seeds = [...new Set(addresses)].filter((address) => address !== own).slice(0, SEEDS_MAX)
-    this.callSeeds()
+    this.syncWithSeeds()
   }
 
-  callSeeds(): void {
+  syncWithSeeds(): void {
     for (const seed of this.#seeds) this.syncWith(seed)
   }
 
   /** Called once per interval. Unless the last sync brought updates, large meshes sync only on every nth call. */
   onTick(): void {
     this.#ticksWaited++
-    if (!this.#hasNews && this.#ticksWaited < pushPullScale(this.#context.members.aliveCount)) return
+    if (!this.#hasUpdates && this.#ticksWaited < pushPullScale(this.#context.members.aliveCount)) return
     this.syncWithAny()
   }
 
@@ -69,20 +69,20 @@ export class PushPullExchange {
   syncWithAny(): void {
     const { members, rng } = this.#context
     this.#ticksWaited = 0
-    this.#hasNews = false
+    this.#hasUpdates = false
     const [partner] = members.pick(1, isAlive)
     if (partner !== undefined) this.syncWith(partner.record.address)
     if (this.#seeds.length === 0) return
     const seed = this.#seeds[Math.floor(rng.random() * this.#seeds.length)]!
-    if (this.#isSilent(seed)) this.syncWith(seed)
+    if (this.#isMissingSeed(seed)) this.syncWith(seed)
   }
 
   /** Syncs with every seed that is not a known live member. */
-  callSilentSeeds(): void {
-    for (const seed of this.#seeds) if (this.#isSilent(seed)) this.syncWith(seed)
+  syncWithMissingSeeds(): void {
+    for (const seed of this.#seeds) if (this.#isMissingSeed(seed)) this.syncWith(seed)
   }
 
-  #isSilent(seed: Address): boolean {
+  #isMissingSeed(seed: Address): boolean {
     for (const member of this.#context.members.all()) {
       if (member.record.address === seed && !isGone(member.liveness)) return false
     }
@@ -100,7 +100,7 @@ export class PushPullExchange {
     }
     if (differing === 0) {
       counters.syncsEqual++
-    } else if (!this.#mayAnswer()) {
+    } else if (!this.#mayReply()) {
       counters.syncsRefused++
     } else {
       counters.syncsServed++
@@ -115,17 +115,17 @@ export class PushPullExchange {
       this.hasJoined = true
       this.#sendMissing(sender.address, buckets, entries)
     }
-    this.#rumours.isQuiet = isJoin
+    this.#rumors.isQuiet = isJoin
     for (const entry of entries) this.#merge(entry, sender)
-    this.#rumours.isQuiet = false
+    this.#rumors.isQuiet = false
   }
 
   /** Starts a push/pull with the node at `address`. */
   syncWith(address: Address): void {
     const { messenger, members, counters } = this.#context
-    const isLonely = members.aliveCount <= 1
-    if (isLonely) counters.joinsTried++
-    messenger.sendReliably(address, [SYNC, isLonely, [...members.sums]])
+    const isAlone = members.aliveCount <= 1
+    if (isAlone) counters.joinsTried++
+    messenger.sendReliably(address, [SYNC, isAlone, [...members.sums]])
   }
 
   /** Does not allocate for entries that are already known. */
@@ -134,24 +134,24 @@ export class PushPullExchange {
     const liveness = LIVENESS_BY_RANK[rank]!
     const { members } = this.#context
     const known = members.get(id)
-    const isNews =
+    const isUpdate =
       known === undefined
         ? !isGone(liveness)
         : known === members.self || supersedes(liveness, birth, incarnation, known)
-    if (!isNews) return
-    if (known !== members.self) this.#hasNews = true
+    if (!isUpdate) return
+    if (known !== members.self) this.#hasUpdates = true
     if (liveness === 'left') {
-      this.#rumours.hearDead(id, birth, incarnation, id, undefined)
+      this.#rumors.handleDead(id, birth, incarnation, id, undefined)
       return
     }
     if (liveness === 'dead' && known === members.self) {
-      this.#rumours.hearDead(id, birth, incarnation, sender.id, undefined)
+      this.#rumors.handleDead(id, birth, incarnation, sender.id, undefined)
       return
     }
     if (liveness !== 'dead' && (liveness === 'alive' || known === undefined)) {
-      this.#rumours.hearAlive(id, birth, incarnation, address, roles, meta, undefined)
+      this.#rumors.handleAlive(id, birth, incarnation, address, roles, meta, undefined)
     }
-    if (liveness !== 'alive') this.#rumours.hearSuspect(id, birth, incarnation, sender.id, false, undefined)
+    if (liveness !== 'alive') this.#rumors.handleSuspect(id, birth, incarnation, sender.id, false, undefined)
   }
 
   #sendBuckets(to: Address, wanted: Uint8Array, isJoin: boolean): void {
@@ -195,14 +195,14 @@ export class PushPullExchange {
   }
 
   /** Rate-limits replies. A node that gets no reply retries later. */
-  #mayAnswer(): boolean {
+  #mayReply(): boolean {
     const { timers, config } = this.#context
     const nowMs = timers.nowMs()
     if (nowMs - this.#windowStartMs >= 1000) {
       this.#windowStartMs = nowMs
-      this.#answersInWindow = 0
+      this.#repliesInWindow = 0
     }
-    return ++this.#answersInWindow <= config.syncAnswersPerSecond
+    return ++this.#repliesInWindow <= config.syncRepliesPerSecond
   }
 }
 

@@ -4,23 +4,23 @@
  * All updates pass through here, whether from gossip, push/pull or local probes. An update that takes precedence is
  * rebroadcast and any other is dropped, so gossip terminates. Updates about the local node go to `LocalMember`.
  */
-import { compareLife, type MemberRecord } from '../member.ts'
-import { answer, type Message, type Sender, type Way } from '../messages.ts'
+import { compareRecordVersions, type MemberRecord } from '../member.ts'
+import { sendVia, type Message, type Sender, type Route } from '../messages.ts'
 import type { Address } from '../ports.ts'
 import type { SwimContext } from './context.ts'
 import type { LocalMember } from './local-member.ts'
 import type { Member } from './members.ts'
 import { aliveOf, DEAD, deadOf, suspectOf } from './messages.ts'
-import { isJump, supersedes } from './precedence.ts'
+import { isIncarnationJump, supersedes } from './precedence.ts'
 import { Suspicions } from './suspicions.ts'
 
-export class Rumours {
+export class Rumors {
   readonly suspicions: Suspicions
   readonly departed = new Departed()
   /** While set, accepted updates are not rebroadcast, because they are new only to this node. */
   isQuiet = false
   /** Set by the prober: probes a suspect once more through relays and by stream, since our datagrams may not reach it. */
-  lookAgain: (id: string) => void = () => {}
+  reprobe: (id: string) => void = () => {}
   readonly #context: SwimContext
   readonly #localMember: LocalMember
 
@@ -28,13 +28,13 @@ export class Rumours {
     this.#context = context
     this.#localMember = localMember
     this.suspicions = new Suspicions(context, {
-      onLastCall: (id, accuserId, isFirst) => this.#onLastCall(id, accuserId, isFirst),
+      onReminder: (id, accuserId, isFirst) => this.#onReminder(id, accuserId, isFirst),
       onExpired: (id) => this.endSuspicion(id),
     })
   }
 
   /** `sender` is known for a single message, and undefined for an entry of a push/pull. */
-  hearAlive(
+  handleAlive(
     id: string,
     birth: number,
     incarnation: number,
@@ -46,22 +46,22 @@ export class Rumours {
     const { members, counters } = this.#context
     const known = members.get(id)
     if (known === undefined) {
-      this.#meet(recordOf(id, birth, incarnation, address, roles, meta, members.self.record), sender)
+      this.#onUnknownMember(recordOf(id, birth, incarnation, address, roles, meta, members.self.record), sender)
     } else if (known === members.self) {
       this.#localMember.onAlive(recordOf(id, birth, incarnation, address, roles, meta, known.record), sender)
-    } else if (isJump(birth, incarnation, known)) {
+    } else if (isIncarnationJump(birth, incarnation, known)) {
       counters.jumpsRefused++
     } else if (supersedes('alive', birth, incarnation, known)) {
-      this.#believeAlive(known, recordOf(id, birth, incarnation, address, roles, meta, known.record))
+      this.#markAlive(known, recordOf(id, birth, incarnation, address, roles, meta, known.record))
     } else if (known.liveness === 'dead') {
-      this.accuse(known, sender?.id === id ? sender : this.#wayTo(id, address))
+      this.accuse(known, sender?.id === id ? sender : this.#routeTo(id, address))
     } else if (birth === known.record.birth && incarnation === known.record.incarnation) {
       if (address !== known.record.address) counters.idConflicts++
     }
   }
 
   /** `isIndependent`: the accuser's own probe failed, so it may confirm another member's suspicion. */
-  hearSuspect(
+  handleSuspect(
     id: string,
     birth: number,
     incarnation: number,
@@ -74,17 +74,17 @@ export class Rumours {
     if (known === undefined || accuserId === id) return
     if (known === members.self) {
       this.#localMember.onAccused(true, birth, incarnation, sender)
-    } else if (isJump(birth, incarnation, known)) {
+    } else if (isIncarnationJump(birth, incarnation, known)) {
       counters.jumpsRefused++
     } else if (supersedes('suspect', birth, incarnation, known)) {
-      this.#believeSuspect(known, birth, incarnation, accuserId)
+      this.#markSuspect(known, birth, incarnation, accuserId)
     } else if (isIndependent && birth === known.record.birth && incarnation === known.record.incarnation) {
       this.#confirm(known, accuserId)
     }
   }
 
   /** A member that is its own accuser has left. */
-  hearDead(
+  handleDead(
     id: string,
     birth: number,
     incarnation: number,
@@ -97,10 +97,10 @@ export class Rumours {
     const liveness = accuserId === id ? 'left' : 'dead'
     if (known === members.self) {
       this.#localMember.onAccused(false, birth, incarnation, sender)
-    } else if (isJump(birth, incarnation, known)) {
+    } else if (isIncarnationJump(birth, incarnation, known)) {
       counters.jumpsRefused++
     } else if (supersedes(liveness, birth, incarnation, known)) {
-      this.#believeGone(known, liveness, birth, incarnation, accuserId)
+      this.#markGone(known, liveness, birth, incarnation, accuserId)
     }
   }
 
@@ -108,13 +108,13 @@ export class Rumours {
    * Notifies a member that it is considered dead so that it can refute, at most once per probe interval. Pass the
    * `route` of a message just received from the member. The default is the route known to reach it.
    */
-  accuse(member: Member, way = this.#wayTo(member.record.id, member.record.address)): void {
+  accuse(member: Member, route = this.#routeTo(member.record.id, member.record.address)): void {
     const { timers, config, counters, messenger, members } = this.#context
     const nowMs = timers.nowMs()
     if (member.accusedMs >= 0 && nowMs - member.accusedMs < config.probeIntervalMs) return
     member.accusedMs = nowMs
     counters.accusationsSent++
-    answer(messenger, way, deadOf(member.record, members.self.record.id))
+    sendVia(messenger, route, deadOf(member.record, members.self.record.id))
   }
 
   /** Declares a suspect dead, because the suspicion timed out or the mesh agreed that it is down. */
@@ -123,7 +123,7 @@ export class Rumours {
     const member = members.get(id)
     if (member?.liveness !== 'suspect') return
     const { birth, incarnation } = member.record
-    this.#believeGone(member, 'dead', birth, incarnation, members.self.record.id)
+    this.#markGone(member, 'dead', birth, incarnation, members.self.record.id)
   }
 
   /** Evicts a member permanently. No message about the same generation can bring it back. */
@@ -134,7 +134,7 @@ export class Rumours {
   }
 
   /** Evicts members that have been dead or left for `evictAfterMs`. Covers nodes that the agreement does not remove. */
-  evictLongGone(): void {
+  evictExpired(): void {
     const { config, members, timers, events } = this.#context
     if (config.evictAfterMs === 0) return
     const nowMs = timers.nowMs()
@@ -148,23 +148,23 @@ export class Rumours {
   /** Adds a member remembered from an earlier run, without broadcasting it. */
   assume(record: MemberRecord): void {
     const { members } = this.#context
-    if (members.get(record.id) !== undefined || !this.#hasRoom(record)) return
+    if (members.get(record.id) !== undefined || !this.#canAdd(record)) return
     this.#add(record)
   }
 
-  #meet(record: MemberRecord, sender: Sender | undefined): void {
+  #onUnknownMember(record: MemberRecord, sender: Sender | undefined): void {
     const { counters } = this.#context
     if (this.departed.refuses(record.id, record.birth, record.incarnation)) {
       counters.departedRefused++
       this.#accuseDeparted(record, sender)
-    } else if (this.#hasRoom(record)) {
+    } else if (this.#canAdd(record)) {
       this.departed.forget(record.id)
-      this.#spread(record.id, aliveOf(record))
+      this.#broadcast(record.id, aliveOf(record))
       this.#add(record)
     }
   }
 
-  #hasRoom(record: MemberRecord): boolean {
+  #canAdd(record: MemberRecord): boolean {
     const { config, counters, members } = this.#context
     if (members.size < config.membersMax && record.id !== members.self.record.id) return true
     counters.membersRefused++
@@ -180,37 +180,37 @@ export class Rumours {
   #accuseDeparted(record: MemberRecord, sender: Sender | undefined): void {
     const { timers, config, counters, messenger, members } = this.#context
     const { id, birth } = record
-    const life = this.departed.lifeToExceed(id, birth, timers.nowMs(), config.probeIntervalMs)
-    if (life === undefined) return
+    const version = this.departed.versionToExceed(id, birth, timers.nowMs(), config.probeIntervalMs)
+    if (version === undefined) return
     counters.accusationsSent++
-    const way = sender?.id === id ? sender : this.#wayTo(id, record.address)
-    answer(messenger, way, [DEAD, id, life.birth, life.incarnation, members.self.record.id])
+    const route = sender?.id === id ? sender : this.#routeTo(id, record.address)
+    sendVia(messenger, route, [DEAD, id, version.birth, version.incarnation, members.self.record.id])
   }
 
   /** By stream if datagrams are known not to arrive. */
-  #wayTo(id: string, address: Address): Way {
+  #routeTo(id: string, address: Address): Route {
     return { address, isStream: this.#context.udpPaths.isBlocked(id) }
   }
 
-  #believeAlive(member: Member, record: MemberRecord): void {
+  #markAlive(member: Member, record: MemberRecord): void {
     const { members, timers, events } = this.#context
     const { record: former, liveness } = member
     this.suspicions.end(record.id)
     members.change(member, record, 'alive', timers.nowMs())
-    this.#spread(record.id, aliveOf(record))
+    this.#broadcast(record.id, aliveOf(record))
     if (liveness === 'left') events.onJoined(record)
     else if (liveness !== 'alive' || record.birth !== former.birth) events.onAlive(record)
     if (liveness !== 'left' && !hasSameDetails(record, former)) events.onUpdated(record, former)
   }
 
-  #believeSuspect(member: Member, birth: number, incarnation: number, accuserId: string): void {
+  #markSuspect(member: Member, birth: number, incarnation: number, accuserId: string): void {
     const { members, timers, events, counters } = this.#context
     const wasAlive = member.liveness === 'alive'
-    const record = withLife(member.record, birth, incarnation)
+    const record = withVersion(member.record, birth, incarnation)
     counters.suspicions++
     members.change(member, record, 'suspect', timers.nowMs())
     this.suspicions.begin(record.id, accuserId)
-    this.#spread(record.id, suspectOf(record, accuserId))
+    this.#broadcast(record.id, suspectOf(record, accuserId))
     if (wasAlive) events.onSuspect(record, accuserId)
   }
 
@@ -224,10 +224,10 @@ export class Rumours {
     if (liveness !== 'suspect' || members.get(accuserId) === undefined) return
     if (this.suspicions.confirm(record.id, accuserId)) counters.confirmations++
     else if (accuserId !== members.self.record.id || this.suspicions.isConfirmed(record.id)) return
-    this.#spread(record.id, suspectOf(record, accuserId))
+    this.#broadcast(record.id, suspectOf(record, accuserId))
   }
 
-  #believeGone(
+  #markGone(
     member: Member,
     liveness: 'dead' | 'left',
     birth: number,
@@ -236,10 +236,10 @@ export class Rumours {
   ): void {
     const { members, timers, events, counters } = this.#context
     const former = member.liveness
-    const record = withLife(member.record, birth, incarnation)
+    const record = withVersion(member.record, birth, incarnation)
     this.suspicions.end(record.id)
     members.change(member, record, liveness, timers.nowMs())
-    this.#spread(record.id, deadOf(record, accuserId))
+    this.#broadcast(record.id, deadOf(record, accuserId))
     if (liveness === former) return
     if (liveness === 'left') events.onLeft(record)
     else if (former !== 'left') {
@@ -248,15 +248,15 @@ export class Rumours {
     }
   }
 
-  #onLastCall(id: string, accuserId: string, isFirst: boolean): void {
+  #onReminder(id: string, accuserId: string, isFirst: boolean): void {
     const { members, messenger, counters } = this.#context
     const { record } = members.get(id)!
     counters.lastCalls++
-    if (isFirst) this.lookAgain(id)
-    answer(messenger, this.#wayTo(id, record.address), suspectOf(record, accuserId))
+    if (isFirst) this.reprobe(id)
+    sendVia(messenger, this.#routeTo(id, record.address), suspectOf(record, accuserId))
   }
 
-  #forget(member: Member, isForGood: boolean): void {
+  #forget(member: Member, isPermanent: boolean): void {
     const { members, broadcasts, udpPaths, counters, config } = this.#context
     const { record } = member
     counters.evictions++
@@ -264,22 +264,22 @@ export class Rumours {
     broadcasts.drop(record.id)
     udpPaths.forget(record.id)
     members.remove(member)
-    if (!this.departed.remember(record, isForGood, config.departedMax)) counters.departedForgotten++
+    if (!this.departed.remember(record, isPermanent, config.departedMax)) counters.departedForgotten++
   }
 
-  #spread(subjectId: string, message: Message): void {
+  #broadcast(subjectId: string, message: Message): void {
     if (this.isQuiet) return this.#context.broadcasts.drop(subjectId)
     const { broadcasts, config, counters } = this.#context
     if (!broadcasts.add(subjectId, message, config.broadcastsMax)) counters.broadcastsDropped++
   }
 }
 
-function withLife(record: MemberRecord, birth: number, incarnation: number): MemberRecord {
+function withVersion(record: MemberRecord, birth: number, incarnation: number): MemberRecord {
   if (birth === record.birth && incarnation === record.incarnation) return record
   return { ...record, birth, incarnation }
 }
 
-interface EvictedLife {
+interface EvictedGeneration {
   readonly birth: number
   /** Infinity if this generation can never return. */
   readonly incarnation: number
@@ -293,14 +293,14 @@ interface EvictedLife {
  * and is notified of that. When the table is full, the oldest entry is dropped.
  */
 export class Departed {
-  readonly #departures = new Map<string, EvictedLife>()
+  readonly #departures = new Map<string, EvictedGeneration>()
 
   get size(): number {
     return this.#departures.size
   }
 
   /** False if the oldest entry had to be dropped. */
-  remember(record: MemberRecord, isForGood: boolean, countMax: number): boolean {
+  remember(record: MemberRecord, isPermanent: boolean, countMax: number): boolean {
     this.#departures.delete(record.id)
     const isFull = this.#departures.size >= countMax
     if (isFull)
@@ -308,7 +308,7 @@ export class Departed {
         this.#departures.delete(oldest)
         break
       }
-    const incarnation = isForGood ? Number.POSITIVE_INFINITY : record.incarnation
+    const incarnation = isPermanent ? Number.POSITIVE_INFINITY : record.incarnation
     this.#departures.set(record.id, { birth: record.birth, incarnation, accusedMs: Number.NEGATIVE_INFINITY })
     return !isFull
   }
@@ -319,7 +319,7 @@ export class Departed {
 
   refuses(id: string, birth: number, incarnation: number): boolean {
     const departure = this.#departures.get(id)
-    return departure !== undefined && compareLife({ birth, incarnation }, departure) <= 0
+    return departure !== undefined && compareRecordVersions({ birth, incarnation }, departure) <= 0
   }
 
   /**
@@ -327,7 +327,7 @@ export class Departed {
    * was notified within `pauseMs`. A generation below the evicted one may be a new process whose wall clock was set
    * back.
    */
-  lifeToExceed(
+  versionToExceed(
     id: string,
     birth: number,
     nowMs: number,
@@ -355,15 +355,15 @@ export function recordOf(
   address: string,
   roles: readonly string[],
   meta: Uint8Array,
-  like: MemberRecord,
+  template: MemberRecord,
 ): MemberRecord {
   return {
     id,
     birth,
     incarnation,
-    address: address === like.address ? like.address : address,
-    roles: isSameList(roles, like.roles) ? like.roles : [...roles],
-    meta: meta.length === 0 ? NO_BYTES : isSameList(meta, like.meta) ? like.meta : Uint8Array.from(meta),
+    address: address === template.address ? template.address : address,
+    roles: isSameList(roles, template.roles) ? template.roles : [...roles],
+    meta: meta.length === 0 ? NO_BYTES : isSameList(meta, template.meta) ? template.meta : Uint8Array.from(meta),
   }
 }
 

@@ -8,7 +8,7 @@ import type { SwimContext } from './context.ts'
 import { confirmationsWanted, suspicionMinMs, suspicionMs } from './lifeguard.ts'
 
 export interface SuspicionHooks {
-  onLastCall(id: string, accuserId: string, isFirst: boolean): void
+  onReminder(id: string, accuserId: string, isFirst: boolean): void
   onExpired(id: string): void
 }
 
@@ -34,13 +34,13 @@ export class Suspicions {
     const { config, members, timers } = this.#context
     const count = members.aliveCount
     const { suspicionMs, suspicionMult } = config
-    const grownMs =
+    const scaledMs =
       suspicionMs > 0
         ? suspicionMinMs(1, count, suspicionMs)
         : suspicionMinMs(suspicionMult, count, config.probeIntervalMs)
-    const minMs = Math.min(grownMs, Math.max(config.suspicionMinMsMax, suspicionMs))
+    const minMs = Math.min(scaledMs, Math.max(config.suspicionMinMsMax, suspicionMs))
     const wanted = confirmationsWanted(suspicionMult, count)
-    const maxMs = grownMs * config.suspicionMaxMult
+    const maxMs = scaledMs * config.suspicionMaxMult
     const suspicion = new Suspicion(accuserId, wanted, minMs, maxMs, timers.nowMs())
     this.#byId.set(id, suspicion)
     this.#arm(id, suspicion)
@@ -60,7 +60,7 @@ export class Suspicions {
   }
 
   /** The suspect has replied, perhaps through a relay, but its refutation has not arrived yet: restart the suspicion. */
-  onAnswer(id: string): void {
+  onReply(id: string): void {
     if (this.#byId.size > 0) this.#byId.get(id)?.restart(this.#context.timers.nowMs())
   }
 
@@ -96,9 +96,9 @@ export class Suspicions {
       return
     }
     if (nowMs >= suspicion.nextMs(config.pingTimeoutMs)) {
-      const isFirst = !suspicion.isCalled
-      suspicion.call(nowMs, config.pingTimeoutMs)
-      this.#hooks.onLastCall(id, suspicion.accuserId, isFirst)
+      const isFirst = !suspicion.hasReminded
+      suspicion.markReminded(nowMs, config.pingTimeoutMs)
+      this.#hooks.onReminder(id, suspicion.accuserId, isFirst)
     }
     this.#arm(id, suspicion)
   }
@@ -108,7 +108,7 @@ export class Suspicions {
  * Number of times the suspicion is resent to the suspect before it expires, in case we missed its refutation. The first
  * reminder also starts a new probe.
  */
-const LAST_CALLS = 6
+const REMINDER_COUNT = 6
 
 /**
  * One suspicion and its dynamic timeout (Lifeguard 4.2).
@@ -123,7 +123,7 @@ export class Suspicion {
   readonly #maxMs: number
   #startMs: number
   readonly #confirmerIds: string[] = []
-  #callsLeft = LAST_CALLS
+  #remindersLeft = REMINDER_COUNT
   /** The earliest time for which the owner has set a timer. */
   armedMs = Number.POSITIVE_INFINITY
 
@@ -144,17 +144,17 @@ export class Suspicion {
    * deadline.
    */
   nextMs(gapMs: number): number {
-    return this.deadlineMs - this.#callsLeft * gapMs
+    return this.deadlineMs - this.#remindersLeft * gapMs
   }
 
   /** True once the first reminder has been sent. */
-  get isCalled(): boolean {
-    return this.#callsLeft < LAST_CALLS
+  get hasReminded(): boolean {
+    return this.#remindersLeft < REMINDER_COUNT
   }
 
   /** Marks all due reminders as sent. If the timeout was shortened, this skips the overdue ones. */
-  call(nowMs: number, gapMs: number): void {
-    while (this.#callsLeft > 0 && this.nextMs(gapMs) <= nowMs) this.#callsLeft--
+  markReminded(nowMs: number, gapMs: number): void {
+    while (this.#remindersLeft > 0 && this.nextMs(gapMs) <= nowMs) this.#remindersLeft--
   }
 
   get isConfirmed(): boolean {
@@ -172,7 +172,7 @@ export class Suspicion {
   /** Restarts the timeout because the suspect replied. */
   restart(nowMs: number): void {
     this.#startMs = nowMs
-    this.#callsLeft = LAST_CALLS
+    this.#remindersLeft = REMINDER_COUNT
   }
 
   /** Excludes time during which this process was stalled. */

@@ -9,7 +9,7 @@ import { isAddress, isMeta, isRoles, type Message, type Sender } from '../messag
 import type { Address, RandomSource, Timing } from '../ports.ts'
 import { nextRoundMs } from '../rounds.ts'
 import { Broadcasts } from './broadcasts.ts'
-import { problemsOf, type SwimConfig } from './config.ts'
+import { validateSwimConfig, type SwimConfig } from './config.ts'
 import type { SwimContext } from './context.ts'
 import { SwimCounters, type SwimEvents } from './events.ts'
 import { Awareness, lagDelta, nackAfterMs, transmitsMax } from './lifeguard.ts'
@@ -33,25 +33,25 @@ import {
 import { isGone } from './precedence.ts'
 import { Prober } from './prober.ts'
 import { PushPullExchange } from './push-pull.ts'
-import { Rumours } from './rumours.ts'
+import { Rumors } from './rumours.ts'
 import { Timers } from './timers.ts'
 import { UdpPaths } from './udp-paths.ts'
 
 /** Factor by which push/pull runs more often while any member is unreachable by datagram. */
-const STREAMS_ONLY_TIMES = 6
+const UDP_BLOCKED_SYNC_FACTOR = 6
 
 export class Swim {
   readonly counters = new SwimCounters()
   readonly #context: SwimContext
   readonly #localMember: LocalMember
-  readonly #rumours: Rumours
+  readonly #rumors: Rumors
   readonly #prober: Prober
   readonly #relays: Relays
   readonly #gossiper: Gossiper
   readonly #pushPull: PushPullExchange
   #phase: 'new' | 'running' | 'stopped' = 'new'
   #sequence: number
-  #strangerMs = Number.NEGATIVE_INFINITY
+  #unknownPeerSyncMs = Number.NEGATIVE_INFINITY
   #joinTries = 0
 
   constructor(
@@ -61,13 +61,13 @@ export class Swim {
     messenger: PackingMessenger,
     events: SwimEvents,
   ) {
-    const problems = problemsOf(config)
+    const problems = validateSwimConfig(config)
     if (problems.length > 0) throw new Error(problems.join('; '))
     const timers = new Timers(ports, config.pauseMs, (lateMs) => this.#onPause(lateMs))
     this.#context = {
       config,
       members: new Members(self, () => ports.random(), timers.nowMs()),
-      broadcasts: new Broadcasts(() => this.#gossiper.onNews()),
+      broadcasts: new Broadcasts(() => this.#gossiper.onBroadcastQueued()),
       awareness: new Awareness(),
       udpPaths: new UdpPaths(),
       timers,
@@ -83,11 +83,11 @@ export class Swim {
     // Start at a random number, so that an ack meant for a previous generation does not match a current probe.
     this.#sequence = Math.floor(ports.random() * 0xffffffff)
     this.#localMember = new LocalMember(this.#context)
-    this.#rumours = new Rumours(this.#context, this.#localMember)
-    this.#prober = new Prober(this.#context, this.#rumours, nextSequence)
+    this.#rumors = new Rumors(this.#context, this.#localMember)
+    this.#prober = new Prober(this.#context, this.#rumors, nextSequence)
     this.#relays = new Relays(this.#context, nextSequence)
     this.#gossiper = new Gossiper(this.#context, this.#localMember)
-    this.#pushPull = new PushPullExchange(this.#context, this.#rumours)
+    this.#pushPull = new PushPullExchange(this.#context, this.#rumors)
   }
 
   get self(): MemberRecord {
@@ -131,11 +131,11 @@ export class Swim {
   }
 
   get suspicionCount(): number {
-    return this.#rumours.suspicions.size
+    return this.#rumors.suspicions.size
   }
 
   get departedCount(): number {
-    return this.#rumours.departed.size
+    return this.#rumors.departed.size
   }
 
   /** Unordered, this node included. */
@@ -160,7 +160,7 @@ export class Swim {
     if (this.#phase !== 'new') return
     this.#phase = 'running'
     const { timers, rng, config } = this.#context
-    this.#awaitProbeTick(config.probeIntervalMs)
+    this.#scheduleProbeTick(config.probeIntervalMs)
     // Jitter the first push/pull over the whole interval, so that members started together do not sync in lockstep.
     timers.after(rng.random() * config.pushPullIntervalMs, () => this.#onPushPullTick())
     this.#localMember.announce()
@@ -173,7 +173,7 @@ export class Swim {
     this.#gossiper.stop()
     this.#prober.cancelAll()
     this.#relays.clear()
-    this.#rumours.suspicions.clear()
+    this.#rumors.suspicions.clear()
   }
 
   /**
@@ -190,7 +190,7 @@ export class Swim {
 
   /** Adds members remembered from an earlier run: assumed alive until a probe fails. */
   assume(records: Iterable<MemberRecord>): void {
-    for (const record of records) this.#rumours.assume(record)
+    for (const record of records) this.#rumors.assume(record)
   }
 
   /** Compares lists with the member at `address`, which gossip may have missed. */
@@ -202,8 +202,8 @@ export class Swim {
    * Syncs with every seed that is not a known live member, even if other peers are alive. Used while this node has no
    * mesh.
    */
-  seekMesh(): void {
-    if (this.#phase === 'running') this.#pushPull.callSilentSeeds()
+  discoverMesh(): void {
+    if (this.#phase === 'running') this.#pushPull.syncWithMissingSeeds()
   }
 
   /** Sends the leave message; `onSelfLeft` follows. This node still answers pings until `stop`. */
@@ -222,18 +222,18 @@ export class Swim {
 
   /** Declares a suspect dead because the membership agreement has downed it. */
   endSuspicion(id: string): void {
-    this.#rumours.endSuspicion(id)
+    this.#rumors.endSuspicion(id)
   }
 
   /** Evicts a member permanently. Its generation is refused for as long as it is remembered as departed. */
   evict(id: string): void {
-    this.#rumours.evict(id)
+    this.#rumors.evict(id)
   }
 
   /** Applies the changes if they are valid. Returns the validation errors. */
   configure(changes: Partial<SwimConfig>): string[] {
     const config = { ...this.#context.config, ...changes }
-    const problems = problemsOf(config)
+    const problems = validateSwimConfig(config)
     if (problems.length > 0) return problems
     this.#context.config = config
     this.#context.timers.pauseMs = config.pauseMs
@@ -249,19 +249,19 @@ export class Swim {
     if (this.#phase !== 'running') return
     const { members, timers } = this.#context
     if (sender.id === this.self.id) {
-      this.#onOwnName(sender, message as SwimMessage)
+      this.#onOwnId(sender, message as SwimMessage)
       return
     }
     const member = members.get(sender.id)
     if (member === undefined) {
-      if (message[0] === PING) this.onKnownHere(sender)
+      if (message[0] === PING) this.onUnknownSender(sender)
       this.#dispatch(sender, message as SwimMessage)
       return
     }
-    member.heardMs = timers.nowMs()
+    member.lastSeenMs = timers.nowMs()
     this.#dispatch(sender, message as SwimMessage)
     if (member.liveness === 'dead' && members.get(sender.id) === member) {
-      this.#rumours.accuse(member, sender)
+      this.#rumors.accuse(member, sender)
     }
   }
 
@@ -278,16 +278,16 @@ export class Swim {
 
   /** Probes a member immediately because a link to it was refused or reset. At most once per probe interval. */
   onLinkDown(id: string): void {
-    if (this.#phase === 'running') this.#prober.onUnconfirmed(id)
+    if (this.#phase === 'running') this.#prober.probeNow(id)
   }
 
   /** The member is alive although it cannot reply: cancel its probe and restart its suspicion. */
-  onSignOfLife(id: string): void {
+  onPeerActivity(id: string): void {
     const member = this.#context.members.get(id)
     if (this.#phase !== 'running' || member === undefined) return
-    member.heardMs = this.#context.timers.nowMs()
+    member.lastSeenMs = this.#context.timers.nowMs()
     this.#prober.cancel(id)
-    this.#rumours.suspicions.onAnswer(id)
+    this.#rumors.suspicions.onReply(id)
   }
 
   /**
@@ -315,15 +315,15 @@ export class Swim {
         return this.#prober.onNack(sender, message[1])
       case ALIVE: {
         const [, id, birth, incarnation, address, roles, meta] = message
-        return this.#rumours.hearAlive(id, birth, incarnation, address, roles, meta, sender)
+        return this.#rumors.handleAlive(id, birth, incarnation, address, roles, meta, sender)
       }
       case SUSPECT: {
         const [, id, birth, incarnation, accuserId] = message
-        return this.#rumours.hearSuspect(id, birth, incarnation, accuserId, true, sender)
+        return this.#rumors.handleSuspect(id, birth, incarnation, accuserId, true, sender)
       }
       case DEAD: {
         const [, id, birth, incarnation, accuserId] = message
-        return this.#rumours.hearDead(id, birth, incarnation, accuserId, sender)
+        return this.#rumors.handleDead(id, birth, incarnation, accuserId, sender)
       }
       case SYNC:
         return this.#pushPull.onSync(sender, message)
@@ -343,12 +343,12 @@ export class Swim {
       return
     }
     if (targetBirth > birth) this.#localMember.raiseBirthAbove(targetBirth)
-    const answers: Message[] = [[ACK, sequence]]
+    const replies: Message[] = [[ACK, sequence]]
     const isSilent = this.#localMember.isLeaving || this.#localMember.isSuperseded
-    if (targetBirth !== birth && !isSilent) answers.push(aliveOf(this.self))
-    if (sender.isStream) for (const answer of answers) messenger.sendReliably(sender.address, answer)
-    else if (answers.length === 1) messenger.send(sender.address, answers[0]!)
-    else messenger.sendPacked(sender.address, answers)
+    if (targetBirth !== birth && !isSilent) replies.push(aliveOf(this.self))
+    if (sender.isStream) for (const reply of replies) messenger.sendReliably(sender.address, reply)
+    else if (replies.length === 1) messenger.send(sender.address, replies[0]!)
+    else messenger.sendPacked(sender.address, replies)
   }
 
   #onAck(sender: Sender, sequence: number): void {
@@ -360,30 +360,30 @@ export class Swim {
    * Handles a packet with our own id. It is a loopback if we are one of our own seeds, or an id conflict if its address
    * differs.
    */
-  #onOwnName(sender: Sender, message: SwimMessage): void {
+  #onOwnId(sender: Sender, message: SwimMessage): void {
     if (sender.address === this.self.address) return
     if (message[0] === ALIVE && message[1] === this.self.id) this.#dispatch(sender, message)
     else this.#localMember.onDuplicateId(sender)
   }
 
   /** An unknown node has us in its member list, so ours is incomplete. Syncs with that node. */
-  onKnownHere(sender: Sender): void {
+  onUnknownSender(sender: Sender): void {
     const { timers, config } = this.#context
     const nowMs = timers.nowMs()
-    if (this.#phase !== 'running' || nowMs - this.#strangerMs < config.probeIntervalMs) return
-    this.#strangerMs = nowMs
+    if (this.#phase !== 'running' || nowMs - this.#unknownPeerSyncMs < config.probeIntervalMs) return
+    this.#unknownPeerSyncMs = nowMs
     this.#pushPull.syncWith(sender.address)
   }
 
   #onProbeTick(): void {
     const { awareness, config } = this.#context
-    this.#rumours.evictLongGone()
+    this.#rumors.evictExpired()
     this.#prober.onTick()
-    this.#awaitProbeTick(awareness.scale(config.probeIntervalMs))
+    this.#scheduleProbeTick(awareness.scale(config.probeIntervalMs))
   }
 
   /** `intervalMs` is one probe interval, or several. */
-  #awaitProbeTick(intervalMs: number): void {
+  #scheduleProbeTick(intervalMs: number): void {
     const { timers, config } = this.#context
     const nowMs = timers.nowMs()
     const lastRoundMs = nowMs + intervalMs - config.probeIntervalMs
@@ -395,7 +395,7 @@ export class Swim {
     this.#pushPull.onTick()
     // Without datagrams no gossip arrives, so push/pull is the only source of updates.
     const isSlow = !this.#context.udpPaths.isAnyBlocked
-    const intervalMs = isSlow ? config.pushPullIntervalMs : config.pushPullIntervalMs / STREAMS_ONLY_TIMES
+    const intervalMs = isSlow ? config.pushPullIntervalMs : config.pushPullIntervalMs / UDP_BLOCKED_SYNC_FACTOR
     timers.after(intervalMs, () => this.#onPushPullTick())
   }
 
@@ -404,7 +404,7 @@ export class Swim {
     const backedOffMs = Math.min(config.joinRetryMs * 2 ** this.#joinTries, config.pushPullIntervalMs)
     this.#joinTries = Math.min(this.#joinTries + 1, 30)
     timers.after(backedOffMs * (0.5 + rng.random() / 2), () => {
-      if (this.aliveCount <= 1 && !this.#localMember.isLeaving) this.#pushPull.callSeeds()
+      if (this.aliveCount <= 1 && !this.#localMember.isLeaving) this.#pushPull.syncWithSeeds()
       this.#armJoinRetry()
     })
   }
@@ -415,14 +415,14 @@ export class Swim {
     this.onLoopLag(lateMs)
     this.#prober.cancelAll()
     this.#relays.clear()
-    this.#rumours.suspicions.extendAll(lateMs)
+    this.#rumors.suspicions.extendAll(lateMs)
     this.#localMember.refuteAfterPause()
     this.#pushPull.syncWithAny()
   }
 }
 
 /** Gossip interval while leaving. Short, because process exit waits for the last round. */
-const FAREWELL_INTERVAL_MS = 20
+const LEAVE_GOSSIP_INTERVAL_MS = 20
 
 /**
  * Sends queued broadcasts to a few random members per round.
@@ -437,7 +437,7 @@ class Gossiper {
   readonly #localMember: LocalMember
   #isRunning = false
   #isArmed = false
-  #turnMs = 0
+  #roundMs = 0
 
   constructor(context: SwimContext, localMember: LocalMember) {
     this.#context = context
@@ -446,7 +446,7 @@ class Gossiper {
 
   start(): void {
     this.#isRunning = true
-    this.onNews()
+    this.onBroadcastQueued()
   }
 
   stop(): void {
@@ -457,7 +457,7 @@ class Gossiper {
    * Schedules the first round with jitter, so that members do not send in lockstep. A leave message is sent
    * immediately.
    */
-  onNews(): void {
+  onBroadcastQueued(): void {
     if (!this.#isRunning || this.#isArmed || this.#context.broadcasts.size === 0) return
     const { config, rng } = this.#context
     this.#arm(this.#localMember.isLeaving ? 0 : rng.random() * config.gossipIntervalMs)
@@ -471,28 +471,28 @@ class Gossiper {
 
   #arm(delayMs: number): void {
     this.#isArmed = true
-    this.#context.timers.after(delayMs, () => this.#onTurn())
+    this.#context.timers.after(delayMs, () => this.#onRound())
   }
 
-  #onTurn(): void {
+  #onRound(): void {
     const { config, members, broadcasts, timers } = this.#context
     this.#isArmed = false
-    this.#turnMs = timers.nowMs()
+    this.#roundMs = timers.nowMs()
     const targets = members.pick(config.gossipFanOut, this.#isGossipTarget)
     for (const target of targets) {
       const messages = this.take(config.gossipBytes)
       if (messages.length === 0) break
       this.#deliver(target.record.address, target.record.id, messages)
     }
-    if (this.#localMember.isLeaving) this.#onFarewellTurn(targets.length)
+    if (this.#localMember.isLeaving) this.#onLeaveRound(targets.length)
     const isWaiting = broadcasts.size > 0 || (this.#localMember.isLeaving && !this.hasLeft)
     if (!isWaiting || !this.#isRunning || this.#isArmed) return
-    this.#arm(this.#localMember.isLeaving ? FAREWELL_INTERVAL_MS : config.gossipIntervalMs)
+    this.#arm(this.#localMember.isLeaving ? LEAVE_GOSSIP_INTERVAL_MS : config.gossipIntervalMs)
   }
 
   #isGossipTarget = (member: Member): boolean => {
     if (member.liveness === 'alive' || member.liveness === 'suspect') return true
-    return member.liveness === 'dead' && this.#turnMs - member.changedMs < this.#context.config.gossipToDeadMs
+    return member.liveness === 'dead' && this.#roundMs - member.changedMs < this.#context.config.gossipToDeadMs
   }
 
   #deliver(address: string, id: string, messages: readonly Message[]): void {
@@ -501,9 +501,9 @@ class Gossiper {
     else for (const message of messages) messenger.sendReliably(address, message)
   }
 
-  #onFarewellTurn(hearers: number): void {
+  #onLeaveRound(recipientCount: number): void {
     const { broadcasts, events } = this.#context
-    if (this.hasLeft || (hearers > 0 && broadcasts.has(this.#localMember.record.id))) return
+    if (this.hasLeft || (recipientCount > 0 && broadcasts.has(this.#localMember.record.id))) return
     this.hasLeft = true
     events.onSelfLeft()
   }
@@ -552,7 +552,7 @@ class Relays {
     const request: RelayedPing = { originAddress: origin.address, originSequence, targetId }
     this.#pings.set(sequence, request)
     messenger.send(target.record.address, [PING, sequence, targetId, target.record.birth])
-    timers.after(nackAfterMs(config.pingTimeoutMs), () => this.#onSilence(sequence))
+    timers.after(nackAfterMs(config.pingTimeoutMs), () => this.#onPingTimeout(sequence))
   }
 
   /** False if no relayed ping has this sequence, or if the sender is not its target. */
@@ -568,7 +568,7 @@ class Relays {
     this.#pings.clear()
   }
 
-  #onSilence(sequence: number): void {
+  #onPingTimeout(sequence: number): void {
     const request = this.#pings.get(sequence)
     if (request === undefined) return
     const { messenger, timers, config } = this.#context

@@ -10,7 +10,7 @@ export class Timers {
   readonly #ports: Timing
   readonly #onPause: (lateMs: number) => void
   #pauseMs: number
-  #isOver = false
+  #isStopped = false
   #resumedMs = Number.NEGATIVE_INFINITY
 
   constructor(ports: Timing, pauseMs: number, onPause: (lateMs: number) => void) {
@@ -28,22 +28,22 @@ export class Timers {
   }
 
   after(delayMs: number, run: () => void): void {
-    if (this.#isOver) return
+    if (this.#isStopped) return
     const wholeMs = Math.ceil(delayMs)
     const dueMs = this.nowMs() + wholeMs
     this.#ports.after(wholeMs, () => {
-      if (this.#isOver) return
-      this.#judgeLateness(dueMs)
-      if (!this.#isOver) run()
+      if (this.#isStopped) return
+      this.#detectPause(dueMs)
+      if (!this.#isStopped) run()
     })
   }
 
   /** Cancels all timers and ignores any set later. */
   end(): void {
-    this.#isOver = true
+    this.#isStopped = true
   }
 
-  #judgeLateness(dueMs: number): void {
+  #detectPause(dueMs: number): void {
     const nowMs = this.nowMs()
     if (nowMs - dueMs <= this.#pauseMs || dueMs <= this.#resumedMs) return
     this.#resumedMs = nowMs

@@ -31,7 +31,7 @@ export class UdpPaths {
   }
 
   /** Records a probe acked only by stream. Returns true if the member has just become blocked. */
-  onStreamAnswer(id: string, missesMax: number): boolean {
+  onStreamAck(id: string, missesMax: number): boolean {
     const path = this.#paths.get(id) ?? { misses: 0, isBlocked: false, probes: 0 }
     this.#paths.set(id, path)
     path.misses++
@@ -41,7 +41,7 @@ export class UdpPaths {
   }
 
   /** Records a datagram ack. Returns true if the member was blocked. */
-  onDatagramAnswer(id: string): boolean {
+  onDatagramAck(id: string): boolean {
     if (this.#paths.size === 0) return false
     const wasBlocked = this.isBlocked(id)
     this.#paths.delete(id)

@@ -6,7 +6,7 @@
  */
 import { Buffer } from 'node:buffer'
 import { Packr, RESERVE_START_SPACE, RESET_BUFFER_MODE, Unpackr } from 'msgpackr'
-import { areFields, type Message, type MessageRow } from '../messages.ts'
+import { areFields, type Message, type MessageSpec } from '../messages.ts'
 
 /** Maximum number of messages per packet. */
 export const MESSAGES_COUNT_MAX = 4096
@@ -16,22 +16,22 @@ export const ENVELOPE_BYTES_MAX = 3
 export const RESERVED_BYTES_MAX = 255
 
 export class Codec {
-  readonly #rows: (MessageRow | undefined)[]
+  readonly #specs: (MessageSpec | undefined)[]
   readonly #packr: Packr
   readonly #unpackr: Unpackr
   readonly #range: { start: number; end: number }
   /** Bound once, for hooks that measure messages. */
   readonly sizeOf: (message: Message) => number
 
-  constructor(rows: readonly MessageRow[]) {
-    this.#rows = []
-    for (const row of rows) {
-      const former = this.#rows[row.kind]
+  constructor(specs: readonly MessageSpec[]) {
+    this.#specs = []
+    for (const spec of specs) {
+      const former = this.#specs[spec.kind]
       if (former !== undefined)
-        throw new Error(`message kind ${row.kind} is both ${former.name} and ${row.name}`)
-      if (!Number.isInteger(row.kind) || row.kind < 0 || row.kind > 127)
-        throw new Error(`message kind ${row.kind} (${row.name}) is not between 0 and 127`)
-      this.#rows[row.kind] = row
+        throw new Error(`message kind ${spec.kind} is both ${former.name} and ${spec.name}`)
+      if (!Number.isInteger(spec.kind) || spec.kind < 0 || spec.kind > 127)
+        throw new Error(`message kind ${spec.kind} (${spec.name}) is not between 0 and 127`)
+      this.#specs[spec.kind] = spec
     }
     this.#packr = new Packr({ useRecords: false })
     this.#unpackr = new Unpackr({ useRecords: false, int64AsType: 'number', copyBuffers: true })
@@ -42,8 +42,8 @@ export class Codec {
   /** Encodes the messages, leaving `reservedBytes` in front for a header. The result is valid only until the next call. */
   encode(messages: readonly Message[], reservedBytes = 0): Uint8Array {
     for (const message of messages) {
-      const row = this.#rows[message[0]]
-      if (row === undefined || message.length !== row.fields.length + 1)
+      const spec = this.#specs[message[0]]
+      if (spec === undefined || message.length !== spec.fields.length + 1)
         throw new Error(`message kind ${message[0]} with ${message.length - 1} fields was never declared`)
     }
     if (messages.length === 0 || messages.length > MESSAGES_COUNT_MAX)
@@ -79,8 +79,8 @@ export class Codec {
 
   #isMessage(message: unknown): message is Message {
     if (!Array.isArray(message) || typeof message[0] !== 'number') return false
-    const row = this.#rows[message[0]]
-    return row !== undefined && areFields(row.fields, message, 1)
+    const spec = this.#specs[message[0]]
+    return spec !== undefined && areFields(spec.fields, message, 1)
   }
 }
 

@@ -7,7 +7,7 @@
 import { Buffer } from 'node:buffer'
 
 export const LENGTH_BYTES = 4
-const FIRST_BYTES = 4096
+const INITIAL_BUFFER_BYTES = 4096
 
 export class FrameReader {
   /** The largest accepted frame; raised by the owner after the peer's hello. */
@@ -16,7 +16,7 @@ export class FrameReader {
   #lengthFilled: number
   #frame: Buffer
   #filled: number
-  #wanted: number
+  #frameLength: number
 
   constructor(frameBytesMax: number) {
     this.frameBytesMax = frameBytesMax
@@ -24,7 +24,7 @@ export class FrameReader {
     this.#lengthFilled = 0
     this.#frame = Buffer.alloc(0)
     this.#filled = 0
-    this.#wanted = -1
+    this.#frameLength = -1
   }
 
   /** Memory held for an incomplete frame. */
@@ -32,8 +32,8 @@ export class FrameReader {
     return this.#frame.length
   }
 
-  get hasHalfFrame(): boolean {
-    return this.#lengthFilled > 0 || this.#wanted >= 0
+  get hasPartialFrame(): boolean {
+    return this.#lengthFilled > 0 || this.#frameLength >= 0
   }
 
   /**
@@ -43,22 +43,22 @@ export class FrameReader {
   onBytes(chunk: Buffer, onFrame: (frame: Buffer) => boolean): boolean {
     let at = 0
     while (at < chunk.length) {
-      if (this.#wanted < 0) {
+      if (this.#frameLength < 0) {
         at = this.#readLength(chunk, at)
         if (this.#lengthFilled < LENGTH_BYTES) return true
         this.#lengthFilled = 0
-        this.#wanted = this.#length.readUInt32BE(0)
-        if (this.#wanted === 0 || this.#wanted > this.frameBytesMax) return false
+        this.#frameLength = this.#length.readUInt32BE(0)
+        if (this.#frameLength === 0 || this.#frameLength > this.frameBytesMax) return false
       }
-      const missing = this.#wanted - this.#filled
+      const missing = this.#frameLength - this.#filled
       const taken = Math.min(missing, chunk.length - at)
-      const isWhole = taken === missing
-      if (isWhole && this.#filled === 0) {
-        this.#wanted = -1
+      const isComplete = taken === missing
+      if (isComplete && this.#filled === 0) {
+        this.#frameLength = -1
         if (!onFrame(chunk.subarray(at, at + taken))) return false
       } else {
-        this.#keep(chunk, at, taken)
-        if (isWhole && !onFrame(this.#takeFrame())) return false
+        this.#append(chunk, at, taken)
+        if (isComplete && !onFrame(this.#takeFrame())) return false
       }
       at += taken
     }
@@ -73,10 +73,10 @@ export class FrameReader {
     return at
   }
 
-  #keep(chunk: Buffer, at: number, count: number): void {
+  #append(chunk: Buffer, at: number, count: number): void {
     const needed = this.#filled + count
     if (needed > this.#frame.length) {
-      const size = Math.min(this.#wanted, Math.max(FIRST_BYTES, needed, this.#frame.length * 2))
+      const size = Math.min(this.#frameLength, Math.max(INITIAL_BUFFER_BYTES, needed, this.#frame.length * 2))
       const larger = Buffer.allocUnsafeSlow(size)
       this.#frame.copy(larger, 0, 0, this.#filled)
       this.#frame = larger
@@ -86,10 +86,10 @@ export class FrameReader {
   }
 
   #takeFrame(): Buffer {
-    const frame = this.#frame.subarray(0, this.#wanted)
+    const frame = this.#frame.subarray(0, this.#frameLength)
     this.#frame = Buffer.alloc(0)
     this.#filled = 0
-    this.#wanted = -1
+    this.#frameLength = -1
     return frame
   }
 }

@@ -6,22 +6,22 @@
  * the rotation happens early and the evicted entries are counted.
  */
 
-export class Generations<Value> {
-  readonly #lifeMs: number
+export class GenerationalCache<Value> {
+  readonly #ttlMs: number
   readonly #youngCountMax: number
   #young: Map<string, Value>
   #old: Map<string, Value>
-  #turnedMs: number
+  #rotatedMs: number
   /** Entries evicted before their TTL. */
   forgottenEarlyCount: number
 
-  constructor(lifeMs: number, countMax: number) {
+  constructor(ttlMs: number, countMax: number) {
     if (countMax < 2) throw new Error('each generation needs capacity for at least one entry')
-    this.#lifeMs = lifeMs
+    this.#ttlMs = ttlMs
     this.#youngCountMax = Math.floor(countMax / 2)
     this.#young = new Map()
     this.#old = new Map()
-    this.#turnedMs = Number.NEGATIVE_INFINITY
+    this.#rotatedMs = Number.NEGATIVE_INFINITY
     this.forgottenEarlyCount = 0
   }
 
@@ -32,7 +32,7 @@ export class Generations<Value> {
 
   /** Reading an entry counts as using it. */
   get(key: string, nowMs: number): Value | undefined {
-    if (nowMs - this.#turnedMs >= this.#lifeMs) this.#age(nowMs)
+    if (nowMs - this.#rotatedMs >= this.#ttlMs) this.#age(nowMs)
     const young = this.#young.get(key)
     if (young !== undefined) return young
     const old = this.#old.get(key)
@@ -41,24 +41,24 @@ export class Generations<Value> {
   }
 
   set(key: string, value: Value, nowMs: number): void {
-    if (nowMs - this.#turnedMs >= this.#lifeMs) this.#age(nowMs)
+    if (nowMs - this.#rotatedMs >= this.#ttlMs) this.#age(nowMs)
     this.#old.delete(key)
     if (this.#young.size >= this.#youngCountMax && !this.#young.has(key)) {
       this.forgottenEarlyCount += this.#old.size
-      this.#turn(nowMs)
+      this.#rotate(nowMs)
     }
     this.#young.set(key, value)
   }
 
   #age(nowMs: number): void {
-    const isLongAgo = nowMs - this.#turnedMs >= 2 * this.#lifeMs
-    this.#turn(nowMs)
-    if (isLongAgo) this.#old = new Map()
+    const areBothExpired = nowMs - this.#rotatedMs >= 2 * this.#ttlMs
+    this.#rotate(nowMs)
+    if (areBothExpired) this.#old = new Map()
   }
 
-  #turn(nowMs: number): void {
+  #rotate(nowMs: number): void {
     this.#old = this.#young
     this.#young = new Map()
-    this.#turnedMs = nowMs
+    this.#rotatedMs = nowMs
   }
 }

@@ -68,7 +68,7 @@ export class HostNames {
   }
 
   /** Records a lookup result. Returns the queued datagrams to send, or none if the name was not found. */
-  onAnswer(name: string, host: string | undefined, nowMs: number): readonly WaitingDatagram[] {
+  onResolved(name: string, host: string | undefined, nowMs: number): readonly WaitingDatagram[] {
     const known = this.#names.get(name)
     if (known === undefined) return []
     const { waiting } = known

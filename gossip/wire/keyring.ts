@@ -7,7 +7,7 @@
  */
 import { Buffer } from 'node:buffer'
 import { createHash, timingSafeEqual } from 'node:crypto'
-import { Generations } from './generations.ts'
+import { GenerationalCache } from './generations.ts'
 import { deriveSenderKey } from './sealed-packet.ts'
 
 export const KEYS_COUNT_MAX = 8
@@ -15,7 +15,7 @@ export const KEYS_COUNT_MAX = 8
 const PACKETS_PER_KEY_MAX = 2 ** 32
 /** Cached derived keys for each shared key; others are derived again when needed. */
 const SENDER_KEYS_COUNT_MAX = 16_384
-const SENDER_KEY_LIFE_MS = 120_000
+const SENDER_KEY_TTL_MS = 120_000
 
 /** Public information about a key. */
 export interface KeyInfo {
@@ -24,15 +24,15 @@ export interface KeyInfo {
   readonly sealedCount: number
   readonly openedCount: number
   /** The key has sealed as many packets as is safe: rotate it. */
-  readonly isWorn: boolean
+  readonly needsRotation: boolean
 }
 
-export type KeyringAnswer =
+export type KeyringResult =
   | { readonly isDone: true; readonly id: string }
   | { readonly isDone: false; readonly why: string }
 
 export interface KeyringEvents {
-  onKeyWorn(keyId: string): void
+  onKeyExhausted(keyId: string): void
 }
 
 export class GossipKey {
@@ -40,7 +40,7 @@ export class GossipKey {
   /** The first byte of the id. Packets carry it, so that a receiver tries one key instead of eight. */
   readonly hint: number
   readonly bytes: Buffer
-  readonly senderKeys: Generations<Buffer>
+  readonly senderKeys: GenerationalCache<Buffer>
   sealedCount: number
   openedCount: number
 
@@ -49,7 +49,7 @@ export class GossipKey {
     this.id = hash.toString('hex', 0, 8)
     this.hint = hash[0]!
     this.bytes = Buffer.from(bytes)
-    this.senderKeys = new Generations(SENDER_KEY_LIFE_MS, SENDER_KEYS_COUNT_MAX)
+    this.senderKeys = new GenerationalCache(SENDER_KEY_TTL_MS, SENDER_KEYS_COUNT_MAX)
     this.sealedCount = 0
     this.openedCount = 0
   }
@@ -86,12 +86,12 @@ export class Keyring {
       isPrimary: at === 0,
       sealedCount: key.sealedCount,
       openedCount: key.openedCount,
-      isWorn: key.sealedCount >= this.#packetsPerKeyMax,
+      needsRotation: key.sealedCount >= this.#packetsPerKeyMax,
     }))
   }
 
   /** The first key installed becomes the primary key. Reinstalling a known key is a no-op. */
-  install(bytes: Uint8Array): KeyringAnswer {
+  install(bytes: Uint8Array): KeyringResult {
     if (bytes.length !== 16 && bytes.length !== 24 && bytes.length !== 32)
       return refused(`a gossip key must have 16, 24 or 32 bytes, not ${bytes.length}`)
     const key = new GossipKey(bytes)
@@ -106,14 +106,14 @@ export class Keyring {
     return done(key.id)
   }
 
-  use(keyId: string): KeyringAnswer {
+  use(keyId: string): KeyringResult {
     const key = this.#find(keyId)
     if (key === undefined) return refused(`no key with the id ${keyId} is installed`)
     this.#keys = [key, ...this.#keys.filter((other) => other !== key)]
     return done(keyId)
   }
 
-  remove(keyId: string): KeyringAnswer {
+  remove(keyId: string): KeyringResult {
     const key = this.#find(keyId)
     if (key === undefined) return refused(`no key with the id ${keyId} is installed`)
     if (key === this.#keys[0]) return refused('the primary key cannot be removed: use another one first')
@@ -125,7 +125,7 @@ export class Keyring {
   /** Call this for every sealed packet. */
   onSealed(key: GossipKey): void {
     key.sealedCount++
-    if (key.sealedCount === this.#packetsPerKeyMax) this.#events.onKeyWorn(key.id)
+    if (key.sealedCount === this.#packetsPerKeyMax) this.#events.onKeyExhausted(key.id)
   }
 
   #find(keyId: string): GossipKey | undefined {
@@ -133,10 +133,10 @@ export class Keyring {
   }
 }
 
-function done(id: string): KeyringAnswer {
+function done(id: string): KeyringResult {
   return { isDone: true, id }
 }
 
-function refused(why: string): KeyringAnswer {
+function refused(why: string): KeyringResult {
   return { isDone: false, why }
 }

@@ -11,18 +11,18 @@ import { type MeshIdentity, NO_IDENTITY } from '../mesh-identity.ts'
 import { isId, type Message, type Messenger, type Sender } from '../messages.ts'
 import type { Address, GossipPorts } from '../ports.ts'
 import { type Codec, ENVELOPE_BYTES_MAX } from './codec.ts'
-import { Generations } from './generations.ts'
+import { GenerationalCache } from './generations.ts'
 import type { Keyring } from './keyring.ts'
 import {
   bodyAt,
-  FLAG_FOR_ONE,
+  FLAG_RECEIVER_BOUND,
   FLAG_SEALED,
   FLAG_STREAM,
   hasMagic,
   headerBytes,
   headerFault,
   identityOf,
-  isForOne,
+  isReceiverBound,
   isSealedPacket,
   type PacketLabel,
   packetLabel,
@@ -37,7 +37,7 @@ import {
   DATAGRAM_BYTES_ACCEPTED_MAX,
   DATAGRAM_BYTES_MAX,
   type DropReason,
-  freshCounters,
+  newMessengerCounters,
   MESSENGER_LIMITS,
   type MessengerCounters,
   type MessengerHooks,
@@ -82,7 +82,7 @@ export class WireMessenger implements Messenger {
   readonly #limits: MessengerLimits
   readonly #codec: Codec
   readonly #sealing: Sealing
-  readonly #strangers: StrangerCredit
+  readonly #amplificationLimiter: AmplificationLimiter
   #held: HeldPacket[] = []
   #verification: Verification
   /** Infinity until `onTurn` is first called, which disables the time budget. */
@@ -100,7 +100,7 @@ export class WireMessenger implements Messenger {
     limits: MessengerLimits = MESSENGER_LIMITS,
   ) {
     if (!isId(identity.selfId)) throw new Error(`${identity.selfId} is not a valid member id`)
-    this.counters = freshCounters()
+    this.counters = newMessengerCounters()
     this.rateLimit = new RateLimit(limits.rates, ports.monotonicMs())
     this.#selfId = identity.selfId
     this.#label = packetLabel(identity.label)
@@ -110,7 +110,7 @@ export class WireMessenger implements Messenger {
     this.#limits = limits
     this.#codec = codec
     this.#sealing = new Sealing(keyring, this.#label, ports)
-    this.#strangers = new StrangerCredit(limits.strangersCountMax)
+    this.#amplificationLimiter = new AmplificationLimiter(limits.unknownPeersMax)
     this.#verification = { verifyIncoming: true, verifyOutgoing: true }
     this.#turnStartedMs = Number.POSITIVE_INFINITY
     this.#unknownSender = ''
@@ -135,7 +135,7 @@ export class WireMessenger implements Messenger {
   }
 
   /** True if only authenticated packets are accepted. */
-  get #isProven(): boolean {
+  get #requiresAuth(): boolean {
     return this.#verification.verifyIncoming && this.#keyring.primary !== undefined
   }
 
@@ -145,31 +145,31 @@ export class WireMessenger implements Messenger {
   }
 
   /** True if the amplification limit applies to `to`. It cannot apply until some unknown address has sent a packet. */
-  #isStranger(to: Address): boolean {
-    if (this.#isProven || this.#strangers.strangersCount === 0) return false
+  #isUnknownPeer(to: Address): boolean {
+    if (this.#requiresAuth || this.#amplificationLimiter.addressCount === 0) return false
     return !this.#hooks.isKnownAddress(to)
   }
 
   send(to: Address, message: Message): void {
-    const roomBytes = this.messageBytesMax - this.#codec.sizeOf(message)
-    if (roomBytes < 0) {
+    const freeBytes = this.messageBytesMax - this.#codec.sizeOf(message)
+    if (freeBytes < 0) {
       this.sendReliably(to, message)
       return
     }
-    const isStranger = this.#isStranger(to)
+    const isUnknownPeer = this.#isUnknownPeer(to)
     const broadcasts =
-      isStranger || roomBytes === 0 ? NO_MESSAGES : this.#hooks.takeBroadcasts(roomBytes, this.#codec.sizeOf)
+      isUnknownPeer || freeBytes === 0 ? NO_MESSAGES : this.#hooks.takeBroadcasts(freeBytes, this.#codec.sizeOf)
     if (broadcasts.length === 0) {
-      this.#sendDatagram(to, [message], isStranger)
+      this.#sendDatagram(to, [message], isUnknownPeer)
       return
     }
     this.counters.broadcastsSent += broadcasts.length
-    this.#sendDatagram(to, [message, ...broadcasts], isStranger)
+    this.#sendDatagram(to, [message, ...broadcasts], isUnknownPeer)
   }
 
   /** Sends several messages in their order, in as few datagrams as possible, without broadcasts. */
   sendPacked(to: Address, messages: readonly Message[]): void {
-    const isStranger = this.#isStranger(to)
+    const isUnknownPeer = this.#isUnknownPeer(to)
     let batch: Message[] = []
     let leftBytes = this.messageBytesMax
     for (const message of messages) {
@@ -179,14 +179,14 @@ export class WireMessenger implements Messenger {
         continue
       }
       if (bytes > leftBytes) {
-        this.#sendDatagram(to, batch, isStranger)
+        this.#sendDatagram(to, batch, isUnknownPeer)
         batch = []
         leftBytes = this.messageBytesMax
       }
       batch.push(message)
       leftBytes -= bytes
     }
-    if (batch.length > 0) this.#sendDatagram(to, batch, isStranger)
+    if (batch.length > 0) this.#sendDatagram(to, batch, isUnknownPeer)
   }
 
   sendReliably(to: Address, message: Message): void {
@@ -206,18 +206,18 @@ export class WireMessenger implements Messenger {
     this.#ports.sendStream(to, packet)
   }
 
-  #sendDatagram(to: Address, messages: readonly Message[], isStranger: boolean): void {
+  #sendDatagram(to: Address, messages: readonly Message[], isUnknownPeer: boolean): void {
     const packet = this.#pack(to, messages, 0)
     if (packet.length > DATAGRAM_BYTES_MAX)
       throw new Error(`packed an oversized datagram of ${packet.length} bytes`)
-    if (isStranger) {
+    if (isUnknownPeer) {
       const nowMs = this.#ports.monotonicMs()
-      const leftBytes = this.#strangers.leftFor(to, nowMs)
+      const leftBytes = this.#amplificationLimiter.creditFor(to, nowMs)
       if (leftBytes !== undefined && packet.length > leftBytes) {
         this.counters.repliesWithheld += messages.length
         return
       }
-      this.#strangers.spend(to, packet.length, nowMs)
+      this.#amplificationLimiter.spend(to, packet.length, nowMs)
     }
     this.counters.datagramsSent++
     this.counters.datagramBytesSent += packet.length
@@ -230,11 +230,11 @@ export class WireMessenger implements Messenger {
     const key = this.#isSealing ? this.#keyring.primary : undefined
     const receiverId = key === undefined ? undefined : this.#hooks.receiverAt?.(to)
     const frontBytes = headerBytes(this.#selfId) + (key === undefined ? 0 : SEAL_FRONT_BYTES)
-    const packet = bufferOver(this.#codec.encode(messages, frontBytes))
-    const sealFlags = (key === undefined ? 0 : FLAG_SEALED) | (receiverId === undefined ? 0 : FLAG_FOR_ONE)
+    const packet = asBuffer(this.#codec.encode(messages, frontBytes))
+    const sealFlags = (key === undefined ? 0 : FLAG_SEALED) | (receiverId === undefined ? 0 : FLAG_RECEIVER_BOUND)
     writeHeader(packet, flags | sealFlags, key?.hint ?? 0, this.#label, this.#selfId)
     writeIdentity(packet, this.#hooks.identity?.() ?? NO_IDENTITY)
-    return plainOver(key === undefined ? packet : this.#sealing.seal(packet, this.#selfId, key, receiverId))
+    return asUint8Array(key === undefined ? packet : this.#sealing.seal(packet, this.#selfId, key, receiverId))
   }
 
   /** Replies with the key that opened the received packet, because its sender may have no other. */
@@ -244,10 +244,10 @@ export class WireMessenger implements Messenger {
     { key, stamp }: Unsealed,
   ): void {
     const packet = encodeHandshake(kind, stamp, headerBytes(this.#selfId) + SEAL_FRONT_BYTES)
-    const flags = FLAG_SEALED | FLAG_FOR_ONE | (isStream ? FLAG_STREAM : 0)
+    const flags = FLAG_SEALED | FLAG_RECEIVER_BOUND | (isStream ? FLAG_STREAM : 0)
     writeHeader(packet, flags, key.hint, this.#label, this.#selfId)
     writeIdentity(packet, NO_IDENTITY)
-    const sealed = plainOver(this.#sealing.seal(packet, this.#selfId, key, id, true))
+    const sealed = asUint8Array(this.#sealing.seal(packet, this.#selfId, key, id, true))
     this.counters.handshakesSent++
     if (isStream) this.#ports.sendStream(address, sealed)
     else this.#ports.sendDatagram(address, sealed)
@@ -268,8 +268,8 @@ export class WireMessenger implements Messenger {
     const isKnown = this.#hooks.isKnownAddress(from)
     if (!this.rateLimit.admit(from, isKnown, nowMs)) return this.#drop('rate')
     const { turnBudgetMs, turnDatagramsMin } = this.#limits
-    const isOver = nowMs - this.#turnStartedMs > turnBudgetMs
-    if (isOver && this.#turnDatagrams >= turnDatagramsMin) return this.#drop('budget')
+    const isOverBudget = nowMs - this.#turnStartedMs > turnBudgetMs
+    if (isOverBudget && this.#turnDatagrams >= turnDatagramsMin) return this.#drop('budget')
     this.#turnDatagrams++
     this.#open(from, bytes, false, isKnown, nowMs)
   }
@@ -287,24 +287,24 @@ export class WireMessenger implements Messenger {
   }
 
   #open(from: Address, bytes: Uint8Array, isStream: boolean, isKnown: boolean, nowMs: number): void {
-    const packet = bufferOver(bytes)
+    const packet = asBuffer(bytes)
     const fault = headerFault(packet, this.#label, isStream)
     if (fault !== undefined) return this.#drop(fault)
     const senderId = senderIdOf(packet)
     if (senderId === this.#selfId) return this.#drop('own')
     const isSealed = isSealedPacket(packet)
-    if (!isSealed && this.#isProven) return this.#drop('plain')
+    if (!isSealed && this.#requiresAuth) return this.#drop('plain')
     const sender = { id: senderId, address: from, isStream }
     if (isSealed) return this.#openSealed(sender, packet)
-    const isQuestion = !isKnown && !isStream
+    const isUnverifiedRequest = !isKnown && !isStream
     const messages = this.#decode(packet.subarray(bodyAt(packet)))
     if (messages === undefined) return
-    if (isQuestion) this.#strangers.onQuestion(from, bytes.length, nowMs)
-    this.#handOn(sender, identityOf(packet), messages, isQuestion)
+    if (isUnverifiedRequest) this.#amplificationLimiter.addCredit(from, bytes.length, nowMs)
+    this.#deliver(sender, identityOf(packet), messages, isUnverifiedRequest)
   }
 
   #openSealed(sender: Sender, packet: Buffer): void {
-    const opened = this.#sealing.open(packet, bodyAt(packet), sender.id, isForOne(packet) ? this.#selfId : '')
+    const opened = this.#sealing.open(packet, bodyAt(packet), sender.id, isReceiverBound(packet) ? this.#selfId : '')
     if (opened === undefined) return this.#drop('sealed')
     if (isHandshake(opened)) return this.#onHandshake(sender, opened)
     const sealed = { ...opened, sender, identity: identityOf(packet) }
@@ -315,10 +315,10 @@ export class WireMessenger implements Messenger {
 
   /** Delivers the packet or drops it as a replay. Returns false, doing neither, if its age cannot be verified yet. */
   #acceptIfProven({ body, identity, sender, stamp }: HeldPacket): boolean {
-    const freshness = this.#sealing.judge(sender.id, stamp, sender.isStream)
+    const freshness = this.#sealing.checkFreshness(sender.id, stamp, sender.isStream)
     if (freshness === 'replayed') this.#drop('replayed')
     const messages = freshness === 'fresh' ? this.#decode(body) : undefined
-    if (messages !== undefined) this.#handOn(sender, identity, messages, false)
+    if (messages !== undefined) this.#deliver(sender, identity, messages, false)
     return freshness !== 'unproven'
   }
 
@@ -338,9 +338,9 @@ export class WireMessenger implements Messenger {
     // replay.
     if (isChallenge(handshake)) this.#sendHandshake('response', sender, handshake)
     if (!this.#sealing.acceptHandshake(sender.id, handshake)) return
-    const ofSender = this.#held.filter((packet) => packet.sender.id === sender.id)
+    const senderPackets = this.#held.filter((packet) => packet.sender.id === sender.id)
     this.#held = this.#held.filter((packet) => packet.sender.id !== sender.id)
-    for (const packet of ofSender) if (!this.#acceptIfProven(packet)) this.#drop('stale')
+    for (const packet of senderPackets) if (!this.#acceptIfProven(packet)) this.#drop('stale')
   }
 
   #decode(body: Uint8Array): readonly Message[] | undefined {
@@ -351,8 +351,8 @@ export class WireMessenger implements Messenger {
     return messages
   }
 
-  #handOn(sender: Sender, identity: MeshIdentity, messages: readonly Message[], isQuestion: boolean): void {
-    this.#unknownSender = isQuestion ? sender.address : ''
+  #deliver(sender: Sender, identity: MeshIdentity, messages: readonly Message[], isUnverifiedRequest: boolean): void {
+    this.#unknownSender = isUnverifiedRequest ? sender.address : ''
     try {
       for (const message of messages) this.#hooks.receive(sender, message, identity)
     } finally {
@@ -365,17 +365,17 @@ export class WireMessenger implements Messenger {
   }
 }
 
-function bufferOver(bytes: Uint8Array): Buffer {
+function asBuffer(bytes: Uint8Array): Buffer {
   return Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
 }
 
 /** Returns a plain array, whose `slice` copies, and not a Buffer, whose `slice` does not. */
-function plainOver(packet: Buffer): Uint8Array {
+function asUint8Array(packet: Buffer): Uint8Array {
   return new Uint8Array(packet.buffer, packet.byteOffset, packet.length)
 }
 
 /** Longer than any reply takes. */
-const CREDIT_LIFE_MS = 10_000
+const CREDIT_TTL_MS = 10_000
 
 /**
  * Prevents amplification attacks when no key is set, by limiting replies to an unknown address to the bytes it has
@@ -385,25 +385,25 @@ const CREDIT_LIFE_MS = 10_000
  * received from an unknown address add to its credit, and every reply deducts from it, including delayed relay replies.
  * An evicted address is treated as never having sent anything.
  */
-export class StrangerCredit {
-  readonly #credits: Generations<{ leftBytes: number }>
+export class AmplificationLimiter {
+  readonly #credits: GenerationalCache<{ leftBytes: number }>
 
-  constructor(strangersCountMax: number) {
-    this.#credits = new Generations(CREDIT_LIFE_MS, strangersCountMax)
+  constructor(addressesMax: number) {
+    this.#credits = new GenerationalCache(CREDIT_TTL_MS, addressesMax)
   }
 
-  get strangersCount(): number {
+  get addressCount(): number {
     return this.#credits.count
   }
 
-  onQuestion(from: Address, bytes: number, nowMs: number): void {
+  addCredit(from: Address, bytes: number, nowMs: number): void {
     const credit = this.#credits.get(from, nowMs)
     if (credit === undefined) this.#credits.set(from, { leftBytes: bytes }, nowMs)
     else credit.leftBytes += bytes
   }
 
   /** Returns undefined if the address has sent nothing, in which case a packet to it is not a reply. */
-  leftFor(to: Address, nowMs: number): number | undefined {
+  creditFor(to: Address, nowMs: number): number | undefined {
     return this.#credits.get(to, nowMs)?.leftBytes
   }
 

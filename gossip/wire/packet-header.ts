@@ -21,8 +21,8 @@ export const FLAG_SEALED = 1
 /** A packet sent as a datagram cannot be replayed as a stream, nor the other way round. */
 export const FLAG_STREAM = 2
 /** Sealed for one receiver: other nodes cannot open it. */
-export const FLAG_FOR_ONE = 4
-const FLAGS_KNOWN = FLAG_SEALED | FLAG_STREAM | FLAG_FOR_ONE
+export const FLAG_RECEIVER_BOUND = 4
+const FLAGS_KNOWN = FLAG_SEALED | FLAG_STREAM | FLAG_RECEIVER_BOUND
 
 const FLAGS_AT = 2
 const HINT_AT = 3
@@ -83,8 +83,8 @@ export function isSealedPacket(packet: Uint8Array): boolean {
   return (packet[FLAGS_AT]! & FLAG_SEALED) !== 0
 }
 
-export function isForOne(packet: Uint8Array): boolean {
-  return (packet[FLAGS_AT]! & FLAG_FOR_ONE) !== 0
+export function isReceiverBound(packet: Uint8Array): boolean {
+  return (packet[FLAGS_AT]! & FLAG_RECEIVER_BOUND) !== 0
 }
 
 export function keyHintOf(packet: Uint8Array): number {
@@ -100,7 +100,7 @@ export function headerFault(packet: Buffer, label: PacketLabel, isStream: boolea
   }
   const flags = packet[FLAGS_AT]!
   if ((flags & ~FLAGS_KNOWN) !== 0 || ((flags & FLAG_STREAM) !== 0) !== isStream) return 'header'
-  if ((flags & FLAG_SEALED) === 0 && (packet[HINT_AT] !== 0 || isForOne(packet))) return 'header'
+  if ((flags & FLAG_SEALED) === 0 && (packet[HINT_AT] !== 0 || isReceiverBound(packet))) return 'header'
   if (!isCount(packet.readDoubleBE(MESH_ID_AT)) || packet[STAGE_AT]! >= STAGES.length) return 'header'
   const idBytes = packet[ID_LENGTH_AT]!
   if (idBytes === 0 || idBytes > ID_BYTES_MAX || ID_AT + idBytes >= packet.length) return 'header'

@@ -5,7 +5,7 @@
  * unknown sources, which is smaller than the total, so known members still get through. A full bucket is the same as a
  * new one, so a source is tracked only until its bucket has refilled.
  */
-import { Generations } from './generations.ts'
+import { GenerationalCache } from './generations.ts'
 
 export interface RateLimits {
   readonly perSourcePerSecond: number
@@ -13,7 +13,7 @@ export interface RateLimits {
   readonly perSourceBurst: number
   readonly perSecond: number
   /** Must be below `perSecond`, or a flood from unknown sources leaves no capacity for members. */
-  readonly strangersPerSecond: number
+  readonly unknownPeerPacketsPerSecond: number
   /** Beyond this limit, the least recently seen half of the sources is evicted and starts over with full buckets. */
   readonly sourcesCountMax: number
 }
@@ -22,7 +22,7 @@ export const RATE_LIMITS: RateLimits = {
   perSourcePerSecond: 200,
   perSourceBurst: 400,
   perSecond: 20_000,
-  strangersPerSecond: 15_000,
+  unknownPeerPacketsPerSecond: 15_000,
   sourcesCountMax: 16_384,
 }
 
@@ -55,16 +55,16 @@ class Bucket {
 export class RateLimit {
   readonly #limits: RateLimits
   readonly #all: Bucket
-  readonly #strangers: Bucket
-  readonly #sources: Generations<Bucket>
+  readonly #unknownSources: Bucket
+  readonly #sources: GenerationalCache<Bucket>
   readonly counters: { refusedAll: number; refusedStrangers: number; refusedSource: number }
 
   constructor(limits: RateLimits, nowMs: number) {
     this.#limits = limits
     this.#all = new Bucket(limits.perSecond, limits.perSecond, nowMs)
-    this.#strangers = new Bucket(limits.strangersPerSecond, limits.strangersPerSecond, nowMs)
+    this.#unknownSources = new Bucket(limits.unknownPeerPacketsPerSecond, limits.unknownPeerPacketsPerSecond, nowMs)
     const refillMs = (limits.perSourceBurst / limits.perSourcePerSecond) * 1000
-    this.#sources = new Generations(refillMs, limits.sourcesCountMax)
+    this.#sources = new GenerationalCache(refillMs, limits.sourcesCountMax)
     this.counters = { refusedAll: 0, refusedStrangers: 0, refusedSource: 0 }
   }
 
@@ -81,7 +81,7 @@ export class RateLimit {
       this.counters.refusedAll++
       return false
     }
-    if (!isKnown && !this.#strangers.hasToken(nowMs)) {
+    if (!isKnown && !this.#unknownSources.hasToken(nowMs)) {
       this.counters.refusedStrangers++
       return false
     }
@@ -96,7 +96,7 @@ export class RateLimit {
     }
     bucket.take()
     this.#all.take()
-    if (!isKnown) this.#strangers.take()
+    if (!isKnown) this.#unknownSources.take()
     return true
   }
 }

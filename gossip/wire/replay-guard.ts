@@ -6,14 +6,14 @@
  * windows, since thousands of datagrams may overtake a frame that is waiting for its connection. Only a handshake adds
  * a session, so an attacker without the key cannot exhaust memory.
  */
-import { Generations } from './generations.ts'
+import { GenerationalCache } from './generations.ts'
 import type { Stamp } from './sealed-packet.ts'
 
 export const WINDOW_COUNT = 1024
 /** Older packets are refused, so a session is safe to evict once all packets in its windows are this old. */
 export const STALE_MS = 30_000
 /** Much longer than STALE_MS, to save handshakes between members that rarely talk to each other. */
-export const SESSION_LIFE_MS = 3_600_000
+export const SESSION_TTL_MS = 3_600_000
 
 /** `unproven` means that the session is unknown or the packet seems too old, so a handshake is needed. */
 export type Freshness = 'fresh' | 'unproven' | 'replayed'
@@ -26,10 +26,10 @@ interface Session {
 }
 
 export class ReplayGuard {
-  readonly #sessions: Generations<Session>
+  readonly #sessions: GenerationalCache<Session>
 
   constructor(sessionsCountMax: number) {
-    this.#sessions = new Generations(SESSION_LIFE_MS, sessionsCountMax)
+    this.#sessions = new GenerationalCache(SESSION_TTL_MS, sessionsCountMax)
   }
 
   get sessionsCount(): number {
@@ -42,7 +42,7 @@ export class ReplayGuard {
 
   /** Records the sender's clock offset from a stamp that a handshake has proven current. */
   onProven(senderId: string, stamp: Stamp, nowMs: number): void {
-    const name = nameOf(senderId, stamp)
+    const name = sessionKey(senderId, stamp)
     const offsetMs = stamp.seconds * 1000 - nowMs
     const known = this.#sessions.get(name, nowMs)
     if (known !== undefined) known.offsetMs = offsetMs
@@ -54,8 +54,8 @@ export class ReplayGuard {
       )
   }
 
-  judge(senderId: string, stamp: Stamp, isStream: boolean, nowMs: number): Freshness {
-    const session = this.#sessions.get(nameOf(senderId, stamp), nowMs)
+  checkFreshness(senderId: string, stamp: Stamp, isStream: boolean, nowMs: number): Freshness {
+    const session = this.#sessions.get(sessionKey(senderId, stamp), nowMs)
     if (session === undefined) return 'unproven'
     // No packet comes from the future, so a later stamp shows that the sender's clock runs faster.
     session.offsetMs = Math.max(session.offsetMs, stamp.seconds * 1000 - nowMs)
@@ -64,7 +64,7 @@ export class ReplayGuard {
   }
 }
 
-function nameOf(senderId: string, { session }: Stamp): string {
+function sessionKey(senderId: string, { session }: Stamp): string {
   return `${session} ${senderId}`
 }
 

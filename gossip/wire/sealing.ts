@@ -112,8 +112,8 @@ export class Sealing {
   }
 
   /** Returns `fresh` at most once per packet. */
-  judge(senderId: string, stamp: Stamp, isStream: boolean): Freshness {
-    return this.#guard.judge(senderId, stamp, isStream, this.#ports.monotonicMs())
+  checkFreshness(senderId: string, stamp: Stamp, isStream: boolean): Freshness {
+    return this.#guard.checkFreshness(senderId, stamp, isStream, this.#ports.monotonicMs())
   }
 
   /** Learns the sender's clock from a handshake packet. Returns false unless it echoes a recent stamp of this process. */

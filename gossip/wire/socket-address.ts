@@ -39,7 +39,7 @@ export function isLiteral(host: string): boolean {
  * The address for replies to a peer that connected from `remoteHost` and says that it listens on `claimed`. That is
  * `claimed` if the peer came from that host, or if a member is known there; otherwise the claimed port on `remoteHost`.
  */
-export function answerAddress(
+export function replyAddress(
   claimed: Address,
   remoteHost: string,
   isKnownAddress: (address: Address) => boolean,

@@ -80,7 +80,7 @@ export interface TcpCounters {
   handlerErrors: number
 }
 
-export function freshTcpCounters(): TcpCounters {
+export function newTcpCounters(): TcpCounters {
   return {
     accepted: 0,
     refusedFull: 0,

@@ -12,9 +12,9 @@ import { monotonicMs } from '../clock.ts'
 import { isAddress } from '../messages.ts'
 import type { Address, Streams } from '../ports.ts'
 import { FrameReader, framed } from './frame-reader.ts'
-import { answerAddress, joinAddress, splitAddress } from './socket-address.ts'
+import { replyAddress, joinAddress, splitAddress } from './socket-address.ts'
 import { decodeHello, encodeHello, HELLO_BYTES_MAX } from './tcp-hello.ts'
-import { freshTcpCounters, TCP_LIMITS, type TcpCounters, type TcpLimits } from './tcp-limits.ts'
+import { newTcpCounters, TCP_LIMITS, type TcpCounters, type TcpLimits } from './tcp-limits.ts'
 
 /** How long `close` waits for pending writes. */
 const CLOSE_GRACE_MS = 500
@@ -43,9 +43,9 @@ export async function openTcp(options: TcpOptions): Promise<TcpAdapter> {
   server.maxConnections = limits.inboundCountMax
   await new Promise<void>((resolve, reject) => {
     server.once('error', (error: NodeJS.ErrnoException) => {
-      const where = joinAddress(options.host, options.port)
-      const why = error.code ?? String(error)
-      reject(new Error(`cannot listen on TCP ${where} for gossip: ${why}`, { cause: error }))
+      const address = joinAddress(options.host, options.port)
+      const reason = error.code ?? String(error)
+      reject(new Error(`cannot listen on TCP ${address} for gossip: ${reason}`, { cause: error }))
     })
     server.listen({ host: options.host, port: options.port, exclusive: true }, resolve)
   })
@@ -67,12 +67,12 @@ export class TcpAdapter implements Streams {
   readonly #sweeper: NodeJS.Timeout
   readonly #inboundEvents: InboundEvents
   readonly #outboundEvents: OutboundEvents
-  #halfFramesBytes: number
+  #partialFrameBytes: number
   #closing: Promise<void> | undefined
 
   constructor(server: net.Server, limits: TcpLimits, options: TcpOptions) {
     this.port = (server.address() as net.AddressInfo).port
-    this.counters = freshTcpCounters()
+    this.counters = newTcpCounters()
     this.#server = server
     this.#limits = limits
     this.#options = options
@@ -80,12 +80,12 @@ export class TcpAdapter implements Streams {
     this.#inboundsPerHost = new Map()
     this.#outbounds = new Map()
     this.#refused = new Set()
-    this.#halfFramesBytes = 0
+    this.#partialFrameBytes = 0
     this.#closing = undefined
     this.#inboundEvents = {
-      greet: (hello, remoteHost) => this.#greet(hello, remoteHost),
+      greet: (hello, remoteHost) => this.#onHello(hello, remoteHost),
       onFrame: (from, frame) => this.#onFrame(from, frame),
-      onHeld: (moreBytes) => (this.#halfFramesBytes += moreBytes) <= limits.halfFramesBytesMax,
+      onHeld: (deltaBytes) => (this.#partialFrameBytes += deltaBytes) <= limits.halfFramesBytesMax,
       onClosed: (inbound) => this.#onClosed(inbound),
     }
     this.#outboundEvents = {
@@ -110,8 +110,8 @@ export class TcpAdapter implements Streams {
   }
 
   /** Memory held for incomplete frames. */
-  get halfFramesBytes(): number {
-    return this.#halfFramesBytes
+  get partialFrameBytes(): number {
+    return this.#partialFrameBytes
   }
 
   sendStream(to: Address, bytes: Uint8Array): void {
@@ -137,14 +137,14 @@ export class TcpAdapter implements Streams {
   #outboundTo(to: Address): TcpOutbound | undefined {
     const former = this.#outbounds.get(to)
     if (former !== undefined) return former
-    if (this.#outbounds.size >= this.#limits.outboundCountMax && !this.#makeRoom()) return undefined
+    if (this.#outbounds.size >= this.#limits.outboundCountMax && !this.#evictIdlePeer()) return undefined
     const outbound = new TcpOutbound(to, this.#limits, this.counters, this.#outboundEvents)
     this.#outbounds.set(to, outbound)
     return outbound
   }
 
   /** Evicts the least recently used peer with an empty queue. Returns false if there is none. */
-  #makeRoom(): boolean {
+  #evictIdlePeer(): boolean {
     let idlest: [Address, TcpOutbound] | undefined
     for (const entry of this.#outbounds) {
       if (entry[1].isIdle && (idlest === undefined || entry[1].usedMs < idlest[1].usedMs)) idlest = entry
@@ -190,10 +190,10 @@ export class TcpAdapter implements Streams {
     else this.#inboundsPerHost.delete(inbound.remoteHost)
   }
 
-  #greet(hello: Buffer, remoteHost: string): Address | undefined {
+  #onHello(hello: Buffer, remoteHost: string): Address | undefined {
     const claimed = decodeHello(hello, this.#options.label)
     if (claimed === undefined) return undefined
-    return answerAddress(claimed, remoteHost, (address) => this.#options.isKnownAddress(address))
+    return replyAddress(claimed, remoteHost, (address) => this.#options.isKnownAddress(address))
   }
 
   #onFrame(from: Address, frame: Buffer): void {
@@ -246,10 +246,10 @@ class TcpOutbound {
   #queuedBytes: number
   #socket: net.Socket | undefined
   #isOpen: boolean
-  #dialledMs: number
+  #dialedMs: number
   #usedMs: number
   #failureCount: number
-  #restUntilMs: number
+  #backoffUntilMs: number
 
   constructor(to: Address, limits: TcpLimits, counters: TcpCounters, events: OutboundEvents) {
     this.#to = to
@@ -260,10 +260,10 @@ class TcpOutbound {
     this.#queuedBytes = 0
     this.#socket = undefined
     this.#isOpen = false
-    this.#dialledMs = 0
+    this.#dialedMs = 0
     this.#usedMs = 0
     this.#failureCount = 0
-    this.#restUntilMs = Number.NEGATIVE_INFINITY
+    this.#backoffUntilMs = Number.NEGATIVE_INFINITY
   }
 
   get isIdle(): boolean {
@@ -276,7 +276,7 @@ class TcpOutbound {
 
   /** Returns false if the peer is in backoff or its queue is full. */
   send(frame: Buffer, nowMs: number): boolean {
-    if (nowMs < this.#restUntilMs) return false
+    if (nowMs < this.#backoffUntilMs) return false
     const { queueCountMax, queueBytesMax } = this.#limits
     if (this.#queue.length >= queueCountMax || this.#queuedBytes + frame.length > queueBytesMax) return false
     this.#usedMs = nowMs
@@ -291,14 +291,14 @@ class TcpOutbound {
   onSweep(nowMs: number): boolean {
     const oldest = this.#queue[0]
     const isDialSlow =
-      this.#socket !== undefined && !this.#isOpen && nowMs - this.#dialledMs > this.#limits.dialMs
+      this.#socket !== undefined && !this.#isOpen && nowMs - this.#dialedMs > this.#limits.dialMs
     if (isDialSlow || (oldest !== undefined && nowMs - oldest.sentMs > this.#limits.deliveryMs)) {
       this.#fail(nowMs)
       return false
     }
     if (!this.isIdle || nowMs - this.#usedMs <= this.#limits.outboundIdleMs) return false
     void this.end(this.#limits.dialMs)
-    return nowMs >= this.#restUntilMs
+    return nowMs >= this.#backoffUntilMs
   }
 
   /** Closes the connection once everything is written; resolves when it is closed, after `graceMs` at the latest. */
@@ -325,7 +325,7 @@ class TcpOutbound {
 
   #dial(nowMs: number): void {
     this.#counters.dialled++
-    this.#dialledMs = nowMs
+    this.#dialedMs = nowMs
     const { host, port } = splitAddress(this.#to)
     const socket = net.connect({ host, port, noDelay: true })
     this.#socket = socket
@@ -371,7 +371,7 @@ class TcpOutbound {
     this.#counters.framesFailed += this.#queue.length
     this.#queue = []
     this.#queuedBytes = 0
-    this.#restUntilMs = nowMs + Math.min(backOffMaxMs, backOffMinMs * 2 ** this.#failureCount++)
+    this.#backoffUntilMs = nowMs + Math.min(backOffMaxMs, backOffMinMs * 2 ** this.#failureCount++)
     this.#events.onFailed(this.#to)
   }
 }
@@ -384,7 +384,7 @@ interface InboundEvents {
    * Reports a change in the memory held for a partial frame. Returns false if the total across connections is over the
    * limit.
    */
-  onHeld(moreBytes: number): boolean
+  onHeld(deltaBytes: number): boolean
   onClosed(inbound: TcpInbound): void
 }
 
@@ -404,9 +404,9 @@ class TcpInbound {
   readonly #openedMs: number
   readonly #onFrame: (frame: Buffer) => boolean
   #from: Address | undefined
-  #heardMs: number
+  #lastReceivedMs: number
   /** When the incomplete frame began, if there is one. */
-  #halfSinceMs: number | undefined
+  #partialSinceMs: number | undefined
   #heldBytes: number
 
   constructor(
@@ -423,10 +423,10 @@ class TcpInbound {
     this.#events = events
     this.#reader = new FrameReader(HELLO_BYTES_MAX)
     this.#openedMs = nowMs
-    this.#onFrame = (frame) => this.#take(frame)
+    this.#onFrame = (frame) => this.#handleFrame(frame)
     this.#from = undefined
-    this.#heardMs = nowMs
-    this.#halfSinceMs = undefined
+    this.#lastReceivedMs = nowMs
+    this.#partialSinceMs = undefined
     this.#heldBytes = 0
     socket.on('data', (chunk: Buffer) => this.#onData(chunk))
     // 'close' follows every error and does the cleanup.
@@ -438,9 +438,9 @@ class TcpInbound {
     const { helloMs, frameMs, inboundIdleMs } = this.#limits
     if (this.#from === undefined) {
       if (nowMs - this.#openedMs > helloMs) this.#close('NoHello')
-    } else if (this.#halfSinceMs !== undefined) {
-      if (nowMs - this.#halfSinceMs > frameMs) this.#close('SlowFrame')
-    } else if (nowMs - this.#heardMs > inboundIdleMs) {
+    } else if (this.#partialSinceMs !== undefined) {
+      if (nowMs - this.#partialSinceMs > frameMs) this.#close('SlowFrame')
+    } else if (nowMs - this.#lastReceivedMs > inboundIdleMs) {
       this.#close('Idle')
     }
   }
@@ -451,20 +451,20 @@ class TcpInbound {
 
   #onData(chunk: Buffer): void {
     if (this.#socket.destroyed) return
-    this.#heardMs = monotonicMs()
+    this.#lastReceivedMs = monotonicMs()
     this.#counters.bytesReceived += chunk.length
     if (!this.#reader.onBytes(chunk, this.#onFrame))
       return this.#close(this.#from === undefined ? 'BadHello' : 'BadFrame')
-    if (!this.#reader.hasHalfFrame) this.#halfSinceMs = undefined
-    else this.#halfSinceMs ??= this.#heardMs
+    if (!this.#reader.hasPartialFrame) this.#partialSinceMs = undefined
+    else this.#partialSinceMs ??= this.#lastReceivedMs
     const { heldBytes } = this.#reader
-    const moreBytes = heldBytes - this.#heldBytes
+    const deltaBytes = heldBytes - this.#heldBytes
     this.#heldBytes = heldBytes
-    if (moreBytes !== 0 && !this.#events.onHeld(moreBytes)) this.#close('HalfFrames')
+    if (deltaBytes !== 0 && !this.#events.onHeld(deltaBytes)) this.#close('HalfFrames')
   }
 
-  #take(frame: Buffer): boolean {
-    this.#halfSinceMs = undefined
+  #handleFrame(frame: Buffer): boolean {
+    this.#partialSinceMs = undefined
     if (this.#from !== undefined) {
       this.#counters.framesReceived++
       this.#events.onFrame(this.#from, frame)

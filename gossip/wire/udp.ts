@@ -45,22 +45,22 @@ export async function openUdp(options: UdpOptions): Promise<UdpAdapter> {
   const socket = DgramAsPromised.createSocket({
     type: isIpv6 ? 'udp6' : 'udp4',
     reuseAddr: false,
-    lookup: asIs,
+    lookup: identityLookup,
   })
   try {
     const { port } = await socket.bind(options.port, options.host)
     return new UdpAdapter(socket, port, isIpv6, options)
   } catch (error) {
     await socket.close().catch(() => undefined)
-    const why = (error as NodeJS.ErrnoException).code ?? String(error)
-    throw new Error(`cannot bind UDP ${joinAddress(options.host, options.port)} for gossip: ${why}`, {
+    const reason = (error as NodeJS.ErrnoException).code ?? String(error)
+    throw new Error(`cannot bind UDP ${joinAddress(options.host, options.port)} for gossip: ${reason}`, {
       cause: error,
     })
   }
 }
 
 /** Only IP addresses reach the socket, so skip the resolver and call back synchronously. */
-function asIs(
+function identityLookup(
   host: string,
   _options: unknown,
   done: (error: null, host: string, family: number) => void,
@@ -140,7 +140,7 @@ export class UdpAdapter implements Datagrams {
     lookup(name, { family: this.#isIpv6 ? 0 : 4 }, (error, host) => {
       if (this.#closing !== undefined) return
       const found = error === null ? host : undefined
-      for (const { port, bytes } of this.names.onAnswer(name, found, monotonicMs()))
+      for (const { port, bytes } of this.names.onResolved(name, found, monotonicMs()))
         this.#send(host, port, bytes)
     })
   }

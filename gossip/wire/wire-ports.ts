@@ -35,14 +35,14 @@ export interface MessengerLimits {
    */
   readonly turnDatagramsMin: number
   /** Maximum number of unknown, unauthenticated addresses tracked for the amplification limit. */
-  readonly strangersCountMax: number
+  readonly unknownPeersMax: number
 }
 
 export const MESSENGER_LIMITS: MessengerLimits = {
   rates: RATE_LIMITS,
   turnBudgetMs: 2,
   turnDatagramsMin: 16,
-  strangersCountMax: 4096,
+  unknownPeersMax: 4096,
 }
 
 export type DropReason =
@@ -84,7 +84,7 @@ export interface MessengerCounters {
   messagesTooLong: number
 }
 
-export function freshCounters(): MessengerCounters {
+export function newMessengerCounters(): MessengerCounters {
   return {
     datagramsReceived: 0,
     datagramBytesReceived: 0,

@@ -8,7 +8,7 @@ import type { Codec, CustomCodec } from './api.ts'
 import { CacheError } from './cache-error.ts'
 import { isLeased } from './lease.ts'
 
-export interface CodecRow {
+export interface ValueCodec {
   readonly name: string
   /** Returns undefined if the codec cannot represent the value. */
   encode(value: unknown): string | Uint8Array | undefined
@@ -20,7 +20,7 @@ const msgpack = (): Packr => (packr ??= newPackr())
 const unchanged = (value: unknown) =>
   typeof value === 'string' || value instanceof Uint8Array ? value : undefined
 
-const CODECS: readonly CodecRow[] = [
+const CODECS: readonly ValueCodec[] = [
   {
     name: 'json',
     encode: (value) => (value instanceof Uint8Array ? undefined : JSON.stringify(value)),
@@ -56,16 +56,16 @@ function jsonOrText(bytes: Buffer): unknown {
   }
 }
 
-export function codecOf(codec: Codec): CodecRow {
-  if (typeof codec === 'object' && codec !== null) return customRow(codec)
-  const row = CODECS.find((one) => one.name === codec)
-  if (row === undefined)
+export function codecOf(codec: Codec): ValueCodec {
+  if (typeof codec === 'object' && codec !== null) return wrapCustomCodec(codec)
+  const builtIn = CODECS.find((candidate) => candidate.name === codec)
+  if (builtIn === undefined)
     throw new CacheError(`INVALID codec must be json, msgpack, text, bytes or an object, not ${codec}`)
-  return row
+  return builtIn
 }
 
 /** Copies bytes in both directions, because the codec may reuse its output buffer and keep or modify its input. */
-function customRow(codec: CustomCodec): CodecRow {
+function wrapCustomCodec(codec: CustomCodec): ValueCodec {
   if (
     typeof codec.name !== 'string' ||
     typeof codec.encode !== 'function' ||
@@ -83,7 +83,7 @@ function customRow(codec: CustomCodec): CodecRow {
   }
 }
 
-export function encode(codec: CodecRow, value: unknown): string | Uint8Array {
+export function encode(codec: ValueCodec, value: unknown): string | Uint8Array {
   try {
     const encoded = value === undefined ? undefined : codec.encode(value)
     if (
@@ -98,7 +98,7 @@ export function encode(codec: CodecRow, value: unknown): string | Uint8Array {
   }
 }
 
-export function decode(codec: CodecRow, bytes: Buffer): unknown {
+export function decode(codec: ValueCodec, bytes: Buffer): unknown {
   try {
     return codec.decode(bytes)
   } catch (error) {

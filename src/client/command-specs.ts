@@ -4,7 +4,7 @@
  */
 import type { CommandArgument } from './api.ts'
 import { CacheError } from './cache-error.ts'
-import { type Access, textOf, type Words } from './request.ts'
+import { type Access, textOf, type CommandArgs } from './request.ts'
 
 interface KeySpec {
   readonly begin_search: { readonly spec: { readonly index?: number; readonly keyword?: string } }
@@ -24,14 +24,14 @@ export type CommandInfo = readonly [
   subcommands: CommandInfo[],
 ]
 
-export interface Nature {
+export interface CommandTraits {
   readonly access: Access
   readonly key: CommandArgument | undefined
   readonly blockMs?: number
   /** True if `key` is the command's only key. */
   readonly isOneKey?: boolean
   /** True for a read that any owner of its keys can answer. */
-  readonly suitsReplica?: boolean
+  readonly canRunOnReplica?: boolean
   /** True if the near cache keeps the reply. */
   readonly isCached?: boolean
 }
@@ -47,16 +47,16 @@ export class CommandSpecs {
   readonly #infos = new Map<string, CommandInfo>()
 
   constructor(infos: readonly CommandInfo[]) {
-    for (const info of infos) for (const one of [info, ...info[9]]) this.#infos.set(one[0], one)
+    for (const info of infos) for (const entry of [info, ...info[9]]) this.#infos.set(entry[0], entry)
   }
 
-  natureOf(words: Words): Nature {
-    if (!Array.isArray(words) || words.length === 0)
+  traitsOf(args: CommandArgs): CommandTraits {
+    if (!Array.isArray(args) || args.length === 0)
       throw new CacheError("INVALID a command must be a list of arguments, such as ['GET', 'key']")
-    let name = textOf(words[0]).toLowerCase()
-    if (words.length > 1 && this.#infos.get(name)?.[9].length) name += `|${textOf(words[1]).toLowerCase()}`
-    const isQuestion = name.startsWith('mesh|') && words.length === 2
-    if (STATEFUL.test(name) && !isQuestion)
+    let name = textOf(args[0]).toLowerCase()
+    if (args.length > 1 && this.#infos.get(name)?.[9].length) name += `|${textOf(args[1]).toLowerCase()}`
+    const isQuery = name.startsWith('mesh|') && args.length === 2
+    if (STATEFUL.test(name) && !isQuery)
       throw new CacheError(
         `INVALID ${name} would change a connection that all calls share: use an option, multi(), or a Redis client`,
       )
@@ -65,32 +65,32 @@ export class CommandSpecs {
     const [, , flags, firstKey, lastKey] = info
     return {
       access: flags.includes('readonly') ? 'read' : /^(?:eval|fcall)/.test(name) ? 'script' : 'write',
-      key: firstKey > 0 ? words[firstKey] : movableKey(info[8][0], words),
-      blockMs: flags.includes('blocking') ? blockMsOf(name, words) : 0,
+      key: firstKey > 0 ? args[firstKey] : movableKey(info[8][0], args),
+      blockMs: flags.includes('blocking') ? blockMsOf(name, args) : 0,
       isOneKey: firstKey > 0 && firstKey === lastKey && !flags.includes('movablekeys'),
-      suitsReplica: flags.includes('readonly') && !BOUND_TO_PRIMARY.test(name),
+      canRunOnReplica: flags.includes('readonly') && !BOUND_TO_PRIMARY.test(name),
     }
   }
 }
 
-function movableKey(spec: KeySpec | undefined, words: Words): CommandArgument | undefined {
+function movableKey(spec: KeySpec | undefined, args: CommandArgs): CommandArgument | undefined {
   const { index, keyword } = spec?.begin_search.spec ?? {}
-  if (keyword !== undefined) return words[indexOf(keyword, words, 1) + 1]
+  if (keyword !== undefined) return args[indexOf(keyword, args, 1) + 1]
   if (index === undefined) return undefined
-  if (spec!.find_keys.type !== 'keynum') return words[index]
-  return Number(words[index]) > 0 ? words[index + 1] : undefined
+  if (spec!.find_keys.type !== 'keynum') return args[index]
+  return Number(args[index]) > 0 ? args[index + 1] : undefined
 }
 
-function blockMsOf(name: string, words: Words): number {
+function blockMsOf(name: string, args: CommandArgs): number {
   const orForever = (ms: number): number => (ms > 0 ? ms : Number.POSITIVE_INFINITY)
-  if (!name.startsWith('xread')) return orForever(Number(words.at(name.endsWith('mpop') ? 1 : -1)) * 1000)
-  const streams = indexOf('STREAMS', words, name === 'xreadgroup' ? 4 : 1)
-  const block = indexOf('BLOCK', words, 1)
-  return block < streams ? orForever(Number(words[block + 1])) : 0
+  if (!name.startsWith('xread')) return orForever(Number(args.at(name.endsWith('mpop') ? 1 : -1)) * 1000)
+  const streams = indexOf('STREAMS', args, name === 'xreadgroup' ? 4 : 1)
+  const block = indexOf('BLOCK', args, 1)
+  return block < streams ? orForever(Number(args[block + 1])) : 0
 }
 
 /** Returns `args.length` if the keyword is missing. */
-function indexOf(keyword: string, words: Words, from: number): number {
-  const at = words.findIndex((word, i) => i >= from && textOf(word).toUpperCase() === keyword)
-  return at === -1 ? words.length : at
+function indexOf(keyword: string, args: CommandArgs, from: number): number {
+  const at = args.findIndex((arg, i) => i >= from && textOf(arg).toUpperCase() === keyword)
+  return at === -1 ? args.length : at
 }

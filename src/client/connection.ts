@@ -11,7 +11,7 @@ import type net from 'node:net'
 import { type Failure, failureOf } from './outcomes.ts'
 import { clearInterval, setImmediate, setInterval } from './real-time.ts'
 import { ErrorReply, type ReplyListener, ReplyReader } from './reply-reader.ts'
-import { payloadOf, type Request, type Words } from './request.ts'
+import { payloadOf, type Request, type CommandArgs } from './request.ts'
 import { addressOf, type Endpoint, type Settings } from './settings.ts'
 
 /** Node timeouts are counted in ticks, so that a stall of this process is not mistaken for an unresponsive node. */
@@ -30,7 +30,7 @@ export interface RequestListener {
   onFailure(request: Request, failure: Failure): void
 }
 
-export interface ConnectionParts {
+export interface ConnectionDeps {
   readonly settings: Settings
   readonly endpoint: Endpoint
   readonly levels: string
@@ -44,7 +44,7 @@ export interface ConnectionParts {
 export class Connection implements ReplyListener {
   state: 'connecting' | 'ready' | 'retired' | 'closed' = 'connecting'
   readonly closed: Promise<unknown>
-  readonly #parts: ConnectionParts
+  readonly #deps: ConnectionDeps
   readonly #socket: net.Socket
   readonly #connectTimer: NodeJS.Timeout
   #unsent: Request[] = []
@@ -53,7 +53,7 @@ export class Connection implements ReplyListener {
   #first = 0
   /** Replies collected so far for the handshake or a multi-command request. */
   #replies: unknown[] = []
-  readonly #handshake: readonly Words[]
+  readonly #handshake: readonly CommandArgs[]
   #awaitsId: boolean
   #traceparent: string | undefined
   #silentTicks = 0
@@ -61,17 +61,17 @@ export class Connection implements ReplyListener {
   /** The near cache may have values that only this connection would invalidate. */
   #hasCached = false
 
-  constructor(parts: ConnectionParts) {
-    const { endpoint, settings } = parts
+  constructor(deps: ConnectionDeps) {
+    const { endpoint, settings } = deps
     const reader = new ReplyReader(this)
     const socket = settings.connect(endpoint).setNoDelay(true)
-    this.#parts = parts
+    this.#deps = deps
     this.#socket = socket
-    this.#handshake = handshakeOf(parts)
+    this.#handshake = handshakeOf(deps)
     this.#awaitsId = settings.password !== undefined
     let ticksLeft = settings.connectTimeoutMs / TICK_MS
     this.#connectTimer = setInterval(() => {
-      if (--ticksLeft <= 0) this.#lose(`no response within ${settings.connectTimeoutMs} ms`)
+      if (--ticksLeft <= 0) this.#onConnectionLost(`no response within ${settings.connectTimeoutMs} ms`)
     }, TICK_MS)
     this.closed = new Promise((resolve) => socket.once('close', resolve))
     socket.setKeepAlive(true, KEEP_ALIVE_MS)
@@ -80,12 +80,12 @@ export class Connection implements ReplyListener {
       try {
         reader.read(chunk)
       } catch (error) {
-        this.#lose((error as Error).message)
+        this.#onConnectionLost((error as Error).message)
       }
     })
     socket.on('drain', this.#flush)
-    socket.on('error', (error: NodeJS.ErrnoException) => this.#lose(error.code ?? error.message))
-    socket.on('end', () => this.#lose('the node closed the connection'))
+    socket.on('error', (error: NodeJS.ErrnoException) => this.#onConnectionLost(error.code ?? error.message))
+    socket.on('end', () => this.#onConnectionLost('the node closed the connection'))
     socket.write(payloadOf(this.#awaitsId ? [['MESH', 'MYID']] : this.#handshake))
   }
 
@@ -112,8 +112,8 @@ export class Connection implements ReplyListener {
     if (this.#sent.length === 0) return
     if (this.state === 'retired' || this.#isBlocked) {
       // Closing also cancels a blocking command, which could otherwise pop an element that no caller receives.
-      if (this.#owed().length === 0) this.close()
-    } else if (++this.#silentTicks >= SILENT_TICKS) this.#onSilence()
+      if (this.#awaitingReply().length === 0) this.close()
+    } else if (++this.#silentTicks >= SILENT_TICKS) this.#onUnresponsive()
   }
 
   /** Returns unsent requests to the dispatcher, and closes after the last reply. */
@@ -131,8 +131,8 @@ export class Connection implements ReplyListener {
     this.#endTracking()
     clearInterval(this.#connectTimer)
     this.#socket.destroy()
-    this.#parts.onClosed()
-    this.#fail(this.#owed(), message, true)
+    this.#deps.onClosed()
+    this.#fail(this.#awaitingReply(), message, true)
     this.#fail(this.#unsent.splice(0), message, false)
     this.#sent = []
   }
@@ -153,22 +153,22 @@ export class Connection implements ReplyListener {
     }
     if (request !== null) {
       if (reply instanceof ErrorReply)
-        this.#parts.requests.onFailure(request, this.#failureOf(request, reply))
-      else this.#parts.requests.onReply(request, reply)
+        this.#deps.requests.onFailure(request, this.#failureOf(request, reply))
+      else this.#deps.requests.onReply(request, reply)
       if (request.replyCount > 1) this.#replies = []
     }
     if (this.state === 'retired' && this.isIdle) this.close()
   }
 
   onPush([kind, names]: unknown[]): void {
-    if (String(kind) === 'invalidate' && this.#hasCached) this.#parts.settings.nearCache!.invalidate(names)
+    if (String(kind) === 'invalidate' && this.#hasCached) this.#deps.settings.nearCache!.invalidate(names)
     if (String(kind) !== 'MOVING' || !this.isUsable) return
     this.#isNodeLeaving = true
-    this.#giveUp(this.#describe('the node is leaving'))
+    this.#markDownAndRetire(this.#describe('the node is leaving'))
   }
 
   #endTracking(): void {
-    if (this.#hasCached) this.#parts.settings.nearCache!.invalidate(null)
+    if (this.#hasCached) this.#deps.settings.nearCache!.invalidate(null)
   }
 
   #failureOf(request: Request, { message }: ErrorReply): Failure {
@@ -180,26 +180,26 @@ export class Connection implements ReplyListener {
     // If MULTI itself was refused, the commands after it have run one by one.
     if (this.#replies[0] instanceof ErrorReply) return { message, mayHaveRun: true, isTransient: false }
     const cause = message.startsWith('EXECABORT')
-      ? this.#replies.find((one) => one instanceof ErrorReply)
+      ? this.#replies.find((item) => item instanceof ErrorReply)
       : undefined
     return failureOf(cause?.message ?? message, request.access)
   }
 
   #onHandshake(reply: unknown): void {
     if (reply instanceof ErrorReply)
-      return this.#giveUp(`${reply.message} (${addressOf(this.#parts.endpoint)})`)
+      return this.#markDownAndRetire(`${reply.message} (${addressOf(this.#deps.endpoint)})`)
     if (!this.#awaitsId && this.#replies.push(reply) < this.#handshake.length) return
     this.#replies = []
     const nodeId = typeof reply === 'string' ? reply : ''
     // Behind NAT, an announced address such as 127.0.0.1:6379 may lead to a node of another mesh.
-    if (!NODE_ID.test(nodeId) || nodeId !== (this.#parts.endpoint.id ?? nodeId)) return this.#lose(OTHER_NODE)
+    if (!NODE_ID.test(nodeId) || nodeId !== (this.#deps.endpoint.id ?? nodeId)) return this.#onConnectionLost(OTHER_NODE)
     if (this.#awaitsId) {
       this.#awaitsId = false
       return void this.#socket.write(payloadOf(this.#handshake))
     }
     clearInterval(this.#connectTimer)
     this.state = 'ready'
-    this.#parts.onReady(nodeId)
+    this.#deps.onReady(nodeId)
     this.#flush()
   }
 
@@ -234,42 +234,42 @@ export class Connection implements ReplyListener {
   }
 
   /** The node may just be busy, so writes keep waiting. Reads are hedged to another node, and the first reply wins. */
-  #onSilence(): void {
+  #onUnresponsive(): void {
     const message = this.#describe('the node is unresponsive')
-    const reads = this.#owed().filter(({ access, hedgesLeft }) => access === 'read' && hedgesLeft > 0)
+    const reads = this.#awaitingReply().filter(({ access, hedgesLeft }) => access === 'read' && hedgesLeft > 0)
     for (const read of reads) read.hedgesLeft--
-    this.#giveUp(message)
+    this.#markDownAndRetire(message)
     this.#fail(reads, message, false)
   }
 
-  #giveUp(message: string): void {
-    this.#parts.onDown(message)
+  #markDownAndRetire(message: string): void {
+    this.#deps.onDown(message)
     this.retire(message)
   }
 
-  #lose(reason: string): void {
+  #onConnectionLost(reason: string): void {
     const message = this.#describe(reason)
     // A healthy node also closes idle connections (the `timeout` directive).
-    if (this.state === 'connecting' || (this.state === 'ready' && !this.isIdle)) this.#parts.onDown(message)
+    if (this.state === 'connecting' || (this.state === 'ready' && !this.isIdle)) this.#deps.onDown(message)
     this.close(message)
   }
 
   #describe(reason: string): string {
-    return `UNREACHABLE ${addressOf(this.#parts.endpoint)}: ${reason}`
+    return `UNREACHABLE ${addressOf(this.#deps.endpoint)}: ${reason}`
   }
 
-  #owed(): Request[] {
-    return this.#sent.slice(this.#first).filter((one): one is Request => one !== null && !one.isSettled)
+  #awaitingReply(): Request[] {
+    return this.#sent.slice(this.#first).filter((item): item is Request => item !== null && !item.isSettled)
   }
 
   #fail(requests: readonly Request[], message: string, mayHaveRun: boolean): void {
     for (const request of requests)
-      this.#parts.requests.onFailure(request, { message, mayHaveRun, isTransient: true })
+      this.#deps.requests.onFailure(request, { message, mayHaveRun, isTransient: true })
   }
 }
 
 /** MYID comes last, so that a leaving node's MOVING notification arrives before the connection is ready. */
-function handshakeOf({ levels, settings }: ConnectionParts): Words[] {
+function handshakeOf({ levels, settings }: ConnectionDeps): CommandArgs[] {
   const { database, password, username } = settings
   return [
     password === undefined ? ['HELLO', 3] : ['HELLO', 3, 'AUTH', username, password],

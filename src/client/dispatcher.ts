@@ -6,7 +6,7 @@
  */
 import type { RequestOptions } from './api.ts'
 import { CacheError } from './cache-error.ts'
-import type { CommandInfo, Nature } from './command-specs.ts'
+import type { CommandInfo, CommandTraits } from './command-specs.ts'
 import { CLOSED, type Connection, type RequestListener, TICK_MS } from './connection.ts'
 import type { Failure } from './outcomes.ts'
 import {
@@ -18,12 +18,12 @@ import {
   setTimeout,
 } from './real-time.ts'
 import { ReplicaReads } from './replica-reads.ts'
-import { checkLength, type LengthLimits, NO_SLOT, Request, type Words } from './request.ts'
+import { checkLength, type LengthLimits, NO_SLOT, Request, type CommandArgs } from './request.ts'
 import { type NodePool, Ring } from './ring.ts'
 import { levelsOf, positive, type Settings } from './settings.ts'
 import { commandsOf, VIEW_REQUESTS, type View, viewOf } from './view.ts'
 
-const LATE = 'TIMEOUT no reply within the call timeout'
+const TIMEOUT_MESSAGE = 'TIMEOUT no reply within the call timeout'
 const BACKOFF_MS_MAX = 500
 const REFRESH_AFTER_FAILURE_MS = 100
 const REFRESH_WHILE_FORWARDED_MS = 1000
@@ -42,7 +42,7 @@ export class Dispatcher implements RequestListener {
   readonly #pending = new Set<Request>()
   readonly #replicaReads: ReplicaReads | undefined
   /** Each discovery request targets a specific node and is exempt from the limits. */
-  readonly #own = new Set<Request>()
+  readonly #discoveryRequests = new Set<Request>()
   /** Tick-based clock for discovery deadlines. Does not advance while this process is stalled. */
   #tickedMs = 0
   #pendingBytes = 0
@@ -61,28 +61,28 @@ export class Dispatcher implements RequestListener {
       queueMicrotask(() => settings.onError(new CacheError(message)))
     }
     this.#settings = settings
-    this.#replicaReads = settings.usesReplicas ? new ReplicaReads((read) => this.#recall(read)) : undefined
+    this.#replicaReads = settings.usesReplicas ? new ReplicaReads((read) => this.#rerouteToPrimary(read)) : undefined
     this.ring = new Ring({ settings, requests: this, connections: this.#connections, onDown })
-    this.discovery = new Discovery(this.ring, (pool, words) => this.#request(pool, words), settings)
+    this.discovery = new Discovery(this.ring, (pool, args) => this.#request(pool, args), settings)
   }
 
   /** Resolves with the reply to the last command. */
   submit<T>(
-    commands: readonly Words[],
-    nature: Nature,
+    commands: readonly CommandArgs[],
+    traits: CommandTraits,
     options: RequestOptions = {},
     wantsBytes = false,
   ): Promise<T> {
     const { nearCache } = this.#settings
-    const result = this.#submit<T>(commands, nature, options, wantsBytes)
-    if (nearCache === undefined || nature.access === 'read') return result
+    const result = this.#submit<T>(commands, traits, options, wantsBytes)
+    if (nearCache === undefined || traits.access === 'read') return result
     nearCache.onWrite(commands)
     return result.finally(() => nearCache.onWrite(commands))
   }
 
   #submit<T>(
-    commands: readonly Words[],
-    nature: Nature,
+    commands: readonly CommandArgs[],
+    traits: CommandTraits,
     options: RequestOptions,
     wantsBytes: boolean,
   ): Promise<T> {
@@ -90,11 +90,11 @@ export class Dispatcher implements RequestListener {
       const settings = this.#settings
       const { consistency, idempotent, timeoutMs } = options
       const request = new Request(commands, resolve as Request['resolve'], reject)
-      request.access = nature.access
-      request.blockMs = nature.blockMs ?? 0
-      request.slot = this.ring.slotOf(nature.key)
-      request.isOneKey = nature.isOneKey === true
-      request.isCached = nature.isCached === true
+      request.access = traits.access
+      request.blockMs = traits.blockMs ?? 0
+      request.slot = this.ring.slotOf(traits.key)
+      request.isOneKey = traits.isOneKey === true
+      request.isCached = traits.isCached === true
       request.levels = consistency === undefined ? settings.levels : levelsOf(consistency)
       request.traceparent = settings.traceparent?.()
       request.wantsBytes = wantsBytes
@@ -106,7 +106,7 @@ export class Dispatcher implements RequestListener {
       checkLength(commands, request.bytes, this.discovery.limits)
       this.#admit(request)
       this.#replicaReads?.onSubmit(request)
-      if (!nature.suitsReplica || !this.#tryReplica(request)) this.#send(request)
+      if (!traits.canRunOnReplica || !this.#tryReplica(request)) this.#send(request)
     })
   }
 
@@ -116,12 +116,12 @@ export class Dispatcher implements RequestListener {
 
   onFailure(request: Request, { isTransient, mayHaveRun, message }: Failure): void {
     if (request.isSettled) return
-    if (this.#replicaReads?.has(request)) return this.#recall(request)
+    if (this.#replicaReads?.has(request)) return this.#rerouteToPrimary(request)
     request.isSent = false
-    request.isOpen ||= mayHaveRun && request.access !== 'read'
-    if (!isTransient || this.#own.has(request)) return this.#reject(request, message)
+    request.isOutcomeUnknown ||= mayHaveRun && request.access !== 'read'
+    if (!isTransient || this.#discoveryRequests.has(request)) return this.#reject(request, message)
     this.discovery.refreshIn(REFRESH_AFTER_FAILURE_MS)
-    if (request.isOpen && !request.isIdempotent) return this.#reject(request, message)
+    if (request.isOutcomeUnknown && !request.isIdempotent) return this.#reject(request, message)
     const backoffMs = Math.min(BACKOFF_MS_MAX, TICK_MS * (2 ** request.failures++ - 1))
     request.retryMs = performance.now() + backoffMs * (0.5 + Math.random() / 2)
     // Retrying just before the deadline could turn a definite failure into an unknown outcome.
@@ -143,15 +143,15 @@ export class Dispatcher implements RequestListener {
     await Promise.all(connections.map(({ closed }) => closed))
   }
 
-  #request(pool: NodePool, words: Words): Promise<unknown> {
+  #request(pool: NodePool, args: CommandArgs): Promise<unknown> {
     return new Promise((resolve, reject) => {
       const { connectTimeoutMs, levels, timeoutMs } = this.#settings
-      const request = new Request([words], resolve, reject)
+      const request = new Request([args], resolve, reject)
       request.levels = levels
       request.dueMs = this.#tickedMs + connectTimeoutMs + timeoutMs
       // During bootstrap there may be no other node to query.
       if (!this.discovery.hasRing) request.hedgesLeft = 0
-      this.#own.add(request)
+      this.#discoveryRequests.add(request)
       this.#startTicking()
       pool.send(request)
     })
@@ -198,7 +198,7 @@ export class Dispatcher implements RequestListener {
    * Resends a replica read via the normal route. The replica's reply is then ignored, because it may reflect a later
    * write.
    */
-  #recall(read: Request): void {
+  #rerouteToPrimary(read: Request): void {
     const copy = Object.assign(new Request([], read.resolve, read.reject), read, { isSent: false })
     this.#pending.add(copy)
     this.#pendingBytes += copy.bytes
@@ -215,13 +215,13 @@ export class Dispatcher implements RequestListener {
   readonly #tick = (nowMs: number): void => {
     this.#tickedMs += TICK_MS
     for (const request of this.#pending) {
-      if (nowMs >= request.dueMs) this.#reject(request, LATE)
+      if (nowMs >= request.dueMs) this.#reject(request, TIMEOUT_MESSAGE)
       else if (nowMs < request.retryMs) continue
-      else if (this.#replicaReads?.has(request)) this.#recall(request)
+      else if (this.#replicaReads?.has(request)) this.#rerouteToPrimary(request)
       else this.#send(request)
     }
-    for (const request of this.#own) if (this.#tickedMs >= request.dueMs) this.#reject(request, LATE)
-    let isIdle = this.#pending.size + this.#own.size === 0
+    for (const request of this.#discoveryRequests) if (this.#tickedMs >= request.dueMs) this.#reject(request, TIMEOUT_MESSAGE)
+    let isIdle = this.#pending.size + this.#discoveryRequests.size === 0
     for (const connection of this.#connections) {
       connection.tick()
       isIdle &&= connection.isIdle
@@ -232,8 +232,8 @@ export class Dispatcher implements RequestListener {
   }
 
   #reject(request: Request, message: string): void {
-    const isOpen = request.isOpen || (request.isSent && request.access !== 'read')
-    if (this.#settle(request)) request.reject(new CacheError(message, isOpen ? 'open' : 'not-done'))
+    const isOutcomeUnknown = request.isOutcomeUnknown || (request.isSent && request.access !== 'read')
+    if (this.#settle(request)) request.reject(new CacheError(message, isOutcomeUnknown ? 'open' : 'not-done'))
   }
 
   /** Returns false if the request was already settled. */
@@ -242,7 +242,7 @@ export class Dispatcher implements RequestListener {
     request.isSettled = true
     // Free the payload, because the connection retains the request until its late reply arrives.
     request.payload = ''
-    if (!this.#pending.delete(request)) return this.#own.delete(request)
+    if (!this.#pending.delete(request)) return this.#discoveryRequests.delete(request)
     this.#replicaReads?.onSettled(request)
     this.#pendingBytes -= request.bytes
     if (request.blockMs > 0) this.#blockingCount--
@@ -258,7 +258,7 @@ export function overloaded(limit: string): CacheError {
 /** Limits the nodes queried per refresh, so that clients do not flood a degraded mesh. */
 const QUERIED_MAX = 3
 
-type Send = (pool: NodePool, words: Words) => Promise<unknown>
+type Send = (pool: NodePool, args: CommandArgs) => Promise<unknown>
 
 /**
  * Loads the ring from the first seed that replies, then refreshes it periodically from any known node, so the client
@@ -286,10 +286,10 @@ class Discovery {
 
   /** Loads the initial ring and returns the mesh's COMMAND metadata. */
   async bootstrap(): Promise<CommandInfo[]> {
-    const answers = this.#ring.seeds.map((seed) =>
+    const replies = this.#ring.seeds.map((seed) =>
       Promise.all([this.#viewOf(seed), this.#send(seed, ['COMMAND']).then(commandsOf)]),
     )
-    const [view, commands] = await Promise.any(answers).catch(({ errors }: { errors: CacheError[] }) => {
+    const [view, commands] = await Promise.any(replies).catch(({ errors }: { errors: CacheError[] }) => {
       // An error such as a wrong password is more informative than an unreachable seed.
       const refusal = errors.find(({ code }) => code !== 'UNREACHABLE')
       throw refusal ?? new CacheError(errors.map(({ message }) => message).join('; '))
@@ -320,7 +320,7 @@ class Discovery {
     }
     if (this.#isReading) return
     this.#isReading = true
-    for (const pool of this.#ring.inTurn().slice(0, QUERIED_MAX)) {
+    for (const pool of this.#ring.roundRobin().slice(0, QUERIED_MAX)) {
       // The pool already reports unreachable nodes.
       const view = await this.#viewOf(pool).catch(() => undefined)
       if (this.#isClosed) return
@@ -338,6 +338,6 @@ class Discovery {
   }
 
   async #viewOf(pool: NodePool): Promise<View> {
-    return viewOf(await Promise.all(VIEW_REQUESTS.map((words) => this.#send(pool, words))), this.#isTls)
+    return viewOf(await Promise.all(VIEW_REQUESTS.map((args) => this.#send(pool, args))), this.#isTls)
   }
 }

@@ -5,72 +5,72 @@
 import type { CommandArgument, Outcome, RequestOptions } from './api.ts'
 import { CacheError } from './cache-error.ts'
 import type { Dispatcher } from './dispatcher.ts'
-import { type Access, textOf, type Words } from './request.ts'
+import { type Access, textOf, type CommandArgs } from './request.ts'
 
 interface Part {
-  readonly words: CommandArgument[]
+  readonly args: CommandArgument[]
   /** The index of each of this part's keys among the keys of the original command. */
-  readonly places: number[]
+  readonly keyIndexes: number[]
 }
 
 interface Split {
   readonly access: Access
-  readonly suitsReplica?: true
-  readonly wordsPerKey: number
+  readonly canRunOnReplica?: true
+  readonly argsPerKey: number
   join(replies: readonly unknown[], parts: readonly Part[]): unknown
 }
 
-const sum: Split['join'] = (replies) => (replies as number[]).reduce((total, one) => total + one, 0)
+const sum: Split['join'] = (replies) => (replies as number[]).reduce((total, count) => total + count, 0)
 
 const inKeyOrder: Split['join'] = (replies, parts) => {
-  const values = new Array(parts.reduce((count, { places }) => count + places.length, 0))
-  for (const [i, { places }] of parts.entries()) {
-    for (const [at, place] of places.entries()) values[place] = (replies[i] as unknown[])[at]
+  const values = new Array(parts.reduce((count, { keyIndexes: places }) => count + places.length, 0))
+  for (const [i, { keyIndexes: places }] of parts.entries()) {
+    for (const [at, keyIndex] of places.entries()) values[keyIndex] = (replies[i] as unknown[])[at]
   }
   return values
 }
 
 const SPLITS: Readonly<Record<string, Split>> = {
-  MGET: { access: 'read', suitsReplica: true, wordsPerKey: 1, join: inKeyOrder },
-  EXISTS: { access: 'read', suitsReplica: true, wordsPerKey: 1, join: sum },
-  TOUCH: { access: 'read', wordsPerKey: 1, join: sum },
-  DEL: { access: 'write', wordsPerKey: 1, join: sum },
-  UNLINK: { access: 'write', wordsPerKey: 1, join: sum },
-  MSET: { access: 'write', wordsPerKey: 2, join: () => 'OK' },
+  MGET: { access: 'read', canRunOnReplica: true, argsPerKey: 1, join: inKeyOrder },
+  EXISTS: { access: 'read', canRunOnReplica: true, argsPerKey: 1, join: sum },
+  TOUCH: { access: 'read', argsPerKey: 1, join: sum },
+  DEL: { access: 'write', argsPerKey: 1, join: sum },
+  UNLINK: { access: 'write', argsPerKey: 1, join: sum },
+  MSET: { access: 'write', argsPerKey: 2, join: () => 'OK' },
 }
 
-const splitOf = (words: Words): Split | undefined => SPLITS[textOf(words[0]!).toUpperCase()]
+const splitOf = (args: CommandArgs): Split | undefined => SPLITS[textOf(args[0]!).toUpperCase()]
 
 /** A command with the wrong number of arguments is not split, so that the node refuses all of it. */
-export function canFanOut(words: Words): boolean {
-  const split = splitOf(words)
-  return split !== undefined && words.length > 1 && (words.length - 1) % split.wordsPerKey === 0
+export function canFanOut(args: CommandArgs): boolean {
+  const split = splitOf(args)
+  return split !== undefined && args.length > 1 && (args.length - 1) % split.argsPerKey === 0
 }
 
 export async function fanOut<T>(
   dispatcher: Dispatcher,
-  words: Words,
+  args: CommandArgs,
   options?: RequestOptions,
   wantsBytes = false,
 ): Promise<T> {
   const { ring } = dispatcher
-  const { access, join, suitsReplica = false, wordsPerKey } = splitOf(words)!
+  const { access, join, canRunOnReplica = false, argsPerKey: argsPerKey } = splitOf(args)!
   const byNode = new Map<unknown, Part>()
-  for (let at = 1; at < words.length; at += wordsPerKey) {
+  for (let at = 1; at < args.length; at += argsPerKey) {
     // Use each key's normal route even if its primary is unavailable. Otherwise it could overtake an earlier call.
-    const node = ring.route(ring.slotOf(words[at]), 0)
+    const node = ring.route(ring.slotOf(args[at]), 0)
     let part = byNode.get(node)
-    if (part === undefined) byNode.set(node, (part = { words: [words[0]!], places: [] }))
-    part.words.push(...words.slice(at, at + wordsPerKey))
-    part.places.push((at - 1) / wordsPerKey)
+    if (part === undefined) byNode.set(node, (part = { args: [args[0]!], keyIndexes: [] }))
+    part.args.push(...args.slice(at, at + argsPerKey))
+    part.keyIndexes.push((at - 1) / argsPerKey)
   }
   const parts = [...byNode.values()]
   const replies = parts.map((part) => {
-    const nature = { access, key: part.words[1], isOneKey: part.places.length === 1, suitsReplica }
-    return dispatcher.submit([part.words], nature, options, wantsBytes)
+    const traits = { access, key: part.args[1], isOneKey: part.keyIndexes.length === 1, canRunOnReplica }
+    return dispatcher.submit([part.args], traits, options, wantsBytes)
   })
   const keysOf = (i: number): string[] =>
-    parts[i]!.places.map((place) => String(words[1 + place * wordsPerKey]))
+    parts[i]!.keyIndexes.map((keyIndex) => String(args[1 + keyIndex * argsPerKey]))
   return join(await (access === 'read' ? Promise.all(replies) : allWrites(replies, keysOf)), parts) as T
 }
 

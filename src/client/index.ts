@@ -17,14 +17,14 @@ import type {
   WrapOptions,
 } from './api.ts'
 import { CacheError } from './cache-error.ts'
-import { type CodecRow, codecOf, decode, encode } from './codecs.ts'
+import { type ValueCodec, codecOf, decode, encode } from './codecs.ts'
 import { CommandSpecs } from './command-specs.ts'
 import { Dispatcher } from './dispatcher.ts'
 import { allWrites, canFanOut, fanOut } from './fan-out.ts'
-import { valueIn } from './lease.ts'
+import { stripLease } from './lease.ts'
 import type { NearCache } from './near-cache.ts'
 import { performance } from './real-time.ts'
-import type { Words } from './request.ts'
+import type { CommandArgs } from './request.ts'
 import { checkOptions, positive, type Settings, settingsOf } from './settings.ts'
 import { SingleFlight } from './single-flight.ts'
 import { connectPlain, tlsConnector } from './sockets.ts'
@@ -48,7 +48,7 @@ export async function createClient(options: ClientOptions): Promise<CacheClient>
 }
 
 class MeshClient implements CacheClient {
-  readonly #codec: CodecRow
+  readonly #codec: ValueCodec
   readonly #dispatcher: Dispatcher
   readonly #specs: CommandSpecs
   readonly #singleFlight: SingleFlight
@@ -67,20 +67,20 @@ class MeshClient implements CacheClient {
     const codec = this.#codecOf(options)
     if (this.#nearCache !== undefined && options?.consistency === undefined && typeof key === 'string')
       return decoded(codec, await this.#getNear(this.#nearCache, key, options))
-    const nature = { access: 'read', key, isOneKey: true, suitsReplica: true } as const
-    return decoded(codec, await this.#dispatcher.submit([['GET', key]], nature, options, true))
+    const traits = { access: 'read', key, isOneKey: true, canRunOnReplica: true } as const
+    return decoded(codec, await this.#dispatcher.submit([['GET', key]], traits, options, true))
   }
 
   async set(key: string, value: unknown, options?: SetOptions): Promise<boolean> {
-    const words = ['SET', key, encode(this.#codecOf(options), value)]
-    if (options?.ttlMs !== undefined) words.push('PX', String(positive('ttlMs', options.ttlMs)))
+    const args = ['SET', key, encode(this.#codecOf(options), value)]
+    if (options?.ttlMs !== undefined) args.push('PX', String(positive('ttlMs', options.ttlMs)))
     if (options?.onlyIf !== undefined) {
       if (!Object.hasOwn(CONDITIONS, options.onlyIf))
         throw new CacheError('INVALID onlyIf must be absent or present')
-      words.push(CONDITIONS[options.onlyIf])
+      args.push(CONDITIONS[options.onlyIf])
     }
     return (
-      (await this.#dispatcher.submit([words], { access: 'write', key, isOneKey: true }, options)) !== null
+      (await this.#dispatcher.submit([args], { access: 'write', key, isOneKey: true }, options)) !== null
     )
   }
 
@@ -118,19 +118,19 @@ class MeshClient implements CacheClient {
     }
   }
 
-  async call<T>(command: Words, options?: CommandOptions): Promise<T> {
+  async call<T>(command: CommandArgs, options?: CommandOptions): Promise<T> {
     checkOptions(options)
-    const nature = this.#specs.natureOf(command)
+    const traits = this.#specs.traitsOf(command)
     if (canFanOut(command)) return fanOut(this.#dispatcher, command, options, options?.bytes)
-    return this.#dispatcher.submit([command], nature, options, options?.bytes)
+    return this.#dispatcher.submit([command], traits, options, options?.bytes)
   }
 
-  async multi(commands: readonly Words[], options?: CommandOptions): Promise<unknown[]> {
+  async multi(commands: readonly CommandArgs[], options?: CommandOptions): Promise<unknown[]> {
     if (!Array.isArray(commands)) throw new CacheError('INVALID multi needs a list of commands')
     checkOptions(options)
-    const natures = commands.map((command) => this.#specs.natureOf(command))
-    const key = natures.find((nature) => nature.key !== undefined)?.key
-    const access = natures.every((nature) => nature.access === 'read') ? 'read' : 'write'
+    const commandTraits = commands.map((command) => this.#specs.traitsOf(command))
+    const key = commandTraits.find((traits) => traits.key !== undefined)?.key
+    const access = commandTraits.every((traits) => traits.access === 'read') ? 'read' : 'write'
     return this.#dispatcher.submit(
       [['MULTI'], ...commands, ['EXEC']],
       { access, key },
@@ -153,15 +153,15 @@ class MeshClient implements CacheClient {
   }
 
   async #getNear(cache: NearCache, key: string, options: ValueOptions | undefined): Promise<Buffer | null> {
-    const known = this.#closed === undefined ? cache.get(key, performance.now()) : undefined
-    if (known !== undefined) return known && Buffer.from(known)
+    const cached = this.#closed === undefined ? cache.get(key, performance.now()) : undefined
+    if (cached !== undefined) return cached && Buffer.from(cached)
     const entry = cache.expect(key, performance.now())
-    const nature = { access: 'read', key, isOneKey: true, isCached: true } as const
+    const traits = { access: 'read', key, isOneKey: true, isCached: true } as const
     const commands = [
       ['CLIENT', 'CACHING', 'YES'],
       ['GET', key],
     ]
-    const value = await this.#dispatcher.submit<Buffer | null>(commands, nature, options, true)
+    const value = await this.#dispatcher.submit<Buffer | null>(commands, traits, options, true)
     // Invalidations identify keys by their bytes, so do not cache a key that does not round-trip through UTF-8 (a lone
     // surrogate).
     if (Buffer.from(key).toString() === key) cache.fill(key, entry, value)
@@ -169,13 +169,13 @@ class MeshClient implements CacheClient {
   }
 
   /** Also validates the options. */
-  #codecOf(options: ValueOptions | undefined): CodecRow {
+  #codecOf(options: ValueOptions | undefined): ValueCodec {
     checkOptions(options)
     return options?.codec === undefined ? this.#codec : codecOf(options.codec)
   }
 }
 
-function decoded<T>(codec: CodecRow, stored: Buffer | null): T | null {
-  const value = valueIn(stored, Date.now)
+function decoded<T>(codec: ValueCodec, stored: Buffer | null): T | null {
+  const value = stripLease(stored, Date.now)
   return value === null ? null : (decode(codec, value) as T)
 }

@@ -63,7 +63,7 @@ export function isLeased(stored: Buffer): boolean {
  * Strips the lease from a stored value. Returns null if the old value has expired and only the lease keeps the key
  * alive.
  */
-export function valueIn(stored: Buffer | null, wallMs: () => number): Buffer | null {
+export function stripLease(stored: Buffer | null, wallMs: () => number): Buffer | null {
   if (stored === null || !isLeased(stored)) return stored
   const end = stored.length - MARK.length
   return Number(stored.toString('latin1', end - TIME_BYTES, end)) > wallMs()

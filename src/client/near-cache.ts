@@ -7,7 +7,7 @@
  */
 
 import { QueueMap } from '../scheduling/queue-map.ts'
-import type { Words } from './request.ts'
+import type { CommandArgs } from './request.ts'
 
 export interface NearCacheLimits {
   readonly maxKeys: number
@@ -70,8 +70,8 @@ export class NearCache {
   }
 
   /** Invalidates locally, because the write may use a different connection than the read did. Any argument may be a key. */
-  onWrite(commands: readonly Words[]): void {
-    for (const words of commands) for (const word of words) if (typeof word === 'string') this.#remove(word)
+  onWrite(commands: readonly CommandArgs[]): void {
+    for (const args of commands) for (const arg of args) if (typeof arg === 'string') this.#remove(arg)
   }
 
   #remove(key: string): void {

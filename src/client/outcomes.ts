@@ -13,7 +13,7 @@ export interface Failure {
 }
 
 const TRANSIENT = /^(?:TRYAGAIN|LOADING|CLUSTERDOWN|NOREPLICAS|MOVED|BUSY|TIMEOUT) /
-const OPEN = /^(?:TIMEOUT |ERR internal error)/
+const UNKNOWN_OUTCOME = /^(?:TIMEOUT |ERR internal error)/
 const DISCARDED = 'EXECABORT Transaction discarded because of: '
 
 /** A script can write and then return any error code, so only the node's exact error messages prove that it did not run. */
@@ -23,11 +23,11 @@ const BEFORE_SCRIPT =
 export function failureOf(error: string, access: Access): Failure {
   const message = error.startsWith(DISCARDED) ? error.slice(DISCARDED.length) : error
   const mayHaveRun =
-    access === 'script' ? !isBeforeScript(error) : OPEN.test(message) || message.endsWith(refusals.PARTLY)
+    access === 'script' ? !isBeforeScript(error) : UNKNOWN_OUTCOME.test(message) || message.endsWith(refusals.PARTIAL_FAILURE_SUFFIX)
   return { message, mayHaveRun, isTransient: TRANSIENT.test(message) }
 }
 
 function isBeforeScript(error: string): boolean {
-  const isOfMesh = Object.values(refusals).some((one) => one === error || String(one) === `-${error}\r\n`)
-  return isOfMesh ? !OPEN.test(error) : BEFORE_SCRIPT.test(error)
+  const isMeshError = Object.values(refusals).some((refusal) => refusal === error || String(refusal) === `-${error}\r\n`)
+  return isMeshError ? !UNKNOWN_OUTCOME.test(error) : BEFORE_SCRIPT.test(error)
 }

@@ -12,10 +12,10 @@ export class ReplicaReads {
   /** In-flight requests by slot. Empty sets are removed. */
   readonly #reads = new Map<number, Set<Request>>()
   readonly #writes = new Map<number, Set<Request>>()
-  readonly #recall: (read: Request) => void
+  readonly #rerouteToPrimary: (read: Request) => void
 
-  constructor(recall: (read: Request) => void) {
-    this.#recall = recall
+  constructor(rerouteToPrimary: (read: Request) => void) {
+    this.#rerouteToPrimary = rerouteToPrimary
   }
 
   /** Call before sending the request. Blocking writes use dedicated connections and have no ordering guarantee. */
@@ -23,7 +23,7 @@ export class ReplicaReads {
     if (request.access === 'read' || request.blockMs > 0) return
     addTo(this.#writes, request)
     for (const slot of request.isOneKey ? [request.slot, ANY_SLOT] : this.#reads.keys())
-      for (const read of this.#reads.get(slot) ?? []) this.#recall(read)
+      for (const read of this.#reads.get(slot) ?? []) this.#rerouteToPrimary(read)
   }
 
   allows({ isOneKey, slot }: Request): boolean {

@@ -42,7 +42,7 @@ export class ReplyReader {
   readonly #listener: ReplyListener
   readonly #open: Aggregate[] = []
   /** The beginning of an incomplete element. */
-  #kept: Buffer[] = []
+  #partial: Buffer[] = []
   #missingBytes = 0
 
   constructor(listener: ReplyListener) {
@@ -51,15 +51,15 @@ export class ReplyReader {
 
   /** Throws if the bytes are not RESP3. */
   read(chunk: Buffer): void {
-    this.#kept.push(chunk)
+    this.#partial.push(chunk)
     this.#missingBytes -= chunk.length
     if (this.#missingBytes > 0) return
-    const bytes = this.#kept.length === 1 ? chunk : Buffer.concat(this.#kept)
-    this.#kept = []
+    const bytes = this.#partial.length === 1 ? chunk : Buffer.concat(this.#partial)
+    this.#partial = []
     for (let at = 0; at < bytes.length; ) {
       const end = this.#element(bytes, at)
       this.#missingBytes = end - bytes.length
-      if (end > bytes.length) this.#kept.push(bytes.subarray(at))
+      if (end > bytes.length) this.#partial.push(bytes.subarray(at))
       at = end
     }
   }

@@ -4,7 +4,7 @@
 import type { CommandArgument } from './api.ts'
 import { CacheError } from './cache-error.ts'
 
-export type Words = readonly CommandArgument[]
+export type CommandArgs = readonly CommandArgument[]
 /** A script differs from other writes: it may fail after it has written. */
 export type Access = 'read' | 'write' | 'script'
 
@@ -39,10 +39,10 @@ export class Request {
   /** The current attempt was written to a socket. */
   isSent = false
   /** An earlier attempt may have run. */
-  isOpen = false
+  isOutcomeUnknown = false
   isSettled = false
 
-  constructor(commands: readonly Words[], resolve: Request['resolve'], reject: Request['reject']) {
+  constructor(commands: readonly CommandArgs[], resolve: Request['resolve'], reject: Request['reject']) {
     this.payload = payloadOf(commands)
     this.bytes = Buffer.byteLength(this.payload)
     this.replyCount = commands.length
@@ -55,41 +55,41 @@ export class Request {
 export type LengthLimits = Readonly<Record<'client-query-buffer-limit' | 'proto-max-bulk-len', string>>
 
 /** A node closes the connection when these limits are exceeded, which would leave the outcome of other writes unknown. */
-export function checkLength(commands: readonly Words[], bytes: number, limits: LengthLimits): void {
+export function checkLength(commands: readonly CommandArgs[], bytes: number, limits: LengthLimits): void {
   if (bytes > Number(limits['client-query-buffer-limit']))
     throw new CacheError("INVALID the request is longer than the server's client-query-buffer-limit")
-  const wordBytesMax = Number(limits['proto-max-bulk-len'])
-  if (bytes <= wordBytesMax) return
+  const argBytesMax = Number(limits['proto-max-bulk-len'])
+  if (bytes <= argBytesMax) return
   if (
     commands
       .flat()
-      .some((word) => Buffer.byteLength(typeof word === 'object' ? word : `${word}`) > wordBytesMax)
+      .some((arg) => Buffer.byteLength(typeof arg === 'object' ? arg : `${arg}`) > argBytesMax)
   )
     throw new CacheError("INVALID a value is longer than the server's proto-max-bulk-len")
 }
 
 /** Copies binary arguments, so the caller may reuse them immediately. */
-export function payloadOf(commands: readonly Words[]): string | Buffer {
-  const pieces: Uint8Array[] = []
+export function payloadOf(commands: readonly CommandArgs[]): string | Buffer {
+  const chunks: Uint8Array[] = []
   let text = ''
-  for (const words of commands) {
-    text += `*${words.length}\r\n`
-    for (const word of words) {
-      if (word instanceof Uint8Array) {
-        pieces.push(Buffer.from(`${text}$${word.length}\r\n`), word)
+  for (const args of commands) {
+    text += `*${args.length}\r\n`
+    for (const arg of args) {
+      if (arg instanceof Uint8Array) {
+        chunks.push(Buffer.from(`${text}$${arg.length}\r\n`), arg)
         text = '\r\n'
       } else {
-        const body = textOf(word)
+        const body = textOf(arg)
         text += `$${Buffer.byteLength(body)}\r\n${body}\r\n`
       }
     }
   }
-  return pieces.length === 0 ? text : Buffer.concat([...pieces, Buffer.from(text)])
+  return chunks.length === 0 ? text : Buffer.concat([...chunks, Buffer.from(text)])
 }
 
-export function textOf(word: CommandArgument): string {
-  if (typeof word === 'string') return word
-  if (typeof word === 'number' || typeof word === 'bigint') return String(word)
-  if (word instanceof Uint8Array) return Buffer.from(word).toString()
-  throw new CacheError(`INVALID a key or argument must be a string, a number or bytes, not ${typeof word}`)
+export function textOf(arg: CommandArgument): string {
+  if (typeof arg === 'string') return arg
+  if (typeof arg === 'number' || typeof arg === 'bigint') return String(arg)
+  if (arg instanceof Uint8Array) return Buffer.from(arg).toString()
+  throw new CacheError(`INVALID a key or argument must be a string, a number or bytes, not ${typeof arg}`)
 }

@@ -18,7 +18,7 @@ export class Ring {
   readonly seeds: readonly NodePool[]
   /** The nodes that the client may connect to. Members come first, because their identity is checked. */
   pools: readonly NodePool[]
-  readonly #parts: PoolParts
+  readonly #deps: PoolDeps
   readonly #groups = new KeyGroups()
   readonly #keyBytes = Buffer.alloc(SHORT_KEY_BYTES)
   /** By slot; the primary comes first. */
@@ -27,9 +27,9 @@ export class Ring {
   #turn = 0
   #readTurn = 0
 
-  constructor(parts: PoolParts) {
-    this.#parts = parts
-    this.seeds = parts.settings.seeds.map((seed) => new NodePool(seed, parts))
+  constructor(deps: PoolDeps) {
+    this.#deps = deps
+    this.seeds = deps.settings.seeds.map((seed) => new NodePool(seed, deps))
     this.pools = this.seeds
   }
 
@@ -42,14 +42,14 @@ export class Ring {
         if (endpoint === undefined) return undefined
         const name = `${endpoint.id} ${endpoint.host} ${endpoint.port} ${endpoint.hostname}`
         if (!members.has(name))
-          members.set(name, this.#members.get(name) ?? new NodePool(endpoint, this.#parts))
+          members.set(name, this.#members.get(name) ?? new NodePool(endpoint, this.#deps))
         return members.get(name)
       })
       for (let i = 0; i < slots.length; i += 2) this.#owners.fill(owners, slots[i], slots[i + 1]! + 1)
     }
     const former = this.#members
     this.#members = members
-    if (this.#parts.settings.isDirect) this.pools = [...members.values(), ...this.seeds]
+    if (this.#deps.settings.isDirect) this.pools = [...members.values(), ...this.seeds]
     for (const [name, pool] of former) if (!members.has(name)) pool.retire()
   }
 
@@ -68,7 +68,7 @@ export class Ring {
 
   /** Returns undefined if no reachable primary is known. */
   primaryOf(slot: number): NodePool | undefined {
-    const primary = slot !== NO_SLOT && this.#parts.settings.isDirect ? this.#owners[slot]![0] : undefined
+    const primary = slot !== NO_SLOT && this.#deps.settings.isDirect ? this.#owners[slot]![0] : undefined
     return primary?.state === 'down' ? undefined : primary
   }
 
@@ -83,12 +83,12 @@ export class Ring {
 
   /** Returns undefined if all nodes are down. */
   route(slot: number, failures: number): NodePool | undefined {
-    if (failures % DETOUR_EVERY === DETOUR_EVERY - 1) return this.inTurn()[0]
+    if (failures % DETOUR_EVERY === DETOUR_EVERY - 1) return this.roundRobin()[0]
     return this.primaryOf(slot) ?? this.#coordinatorOf(slot)
   }
 
   /** Returns the nodes that are not down, rotated on each call. Members come before seeds. */
-  inTurn(): NodePool[] {
+  roundRobin(): NodePool[] {
     const turn = this.#turn++
     const members = this.pools.slice(0, -this.seeds.length)
     return [members, this.seeds].flatMap((pools) => {
@@ -109,7 +109,7 @@ export class Ring {
   /** Chosen by slot, so that the requests of a key stay in order. */
   #coordinatorOf(slot: number): NodePool | undefined {
     const { pools } = this
-    const { isDirect } = this.#parts.settings
+    const { isDirect } = this.#deps.settings
     // Prefer members, because a seed's address may have been reassigned to a node of another mesh.
     const memberCount = pools.length - this.seeds.length
     for (let i = 0; i < memberCount; i++) {
@@ -128,7 +128,7 @@ export class Ring {
   }
 }
 
-interface PoolParts {
+interface PoolDeps {
   readonly settings: Settings
   readonly requests: RequestListener
   /** All open connections of the client. */
@@ -147,14 +147,14 @@ export class NodePool {
   state: 'untried' | 'up' | 'down' = 'untried'
   /** The node id from the last handshake. */
   nodeId: string | undefined
-  readonly #parts: PoolParts
+  readonly #deps: PoolDeps
   readonly #shared = new Map<string, Connection>()
   /** Connections for blocking commands, mapped to their consistency levels. */
   readonly #blocking = new Map<Connection, string>()
 
-  constructor(endpoint: Endpoint, parts: PoolParts) {
+  constructor(endpoint: Endpoint, deps: PoolDeps) {
     this.endpoint = endpoint
-    this.#parts = parts
+    this.#deps = deps
   }
 
   send(request: Request): void {
@@ -165,7 +165,7 @@ export class NodePool {
 
   /** Checks whether a down or untried node is reachable. */
   probe(): void {
-    const { levels } = this.#parts.settings
+    const { levels } = this.#deps.settings
     const connection = this.#shared.get(levels)
     if (connection?.state === 'ready') connection.retire()
     this.#sharedFor(levels)
@@ -192,8 +192,8 @@ export class NodePool {
   }
 
   #idleFor(levels: string): Connection {
-    for (const [connection, its] of this.#blocking) {
-      if (its === levels && connection.isUsable && connection.isIdle) return connection
+    for (const [connection, connectionLevels] of this.#blocking) {
+      if (connectionLevels === levels && connection.isUsable && connection.isIdle) return connection
     }
     const connection = this.#open(levels)
     this.#blocking.set(connection, levels)
@@ -201,7 +201,7 @@ export class NodePool {
   }
 
   #open(levels: string): Connection {
-    const { connections, onDown, requests, settings } = this.#parts
+    const { connections, onDown, requests, settings } = this.#deps
     const connection: Connection = new Connection({
       settings,
       requests,

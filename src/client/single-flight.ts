@@ -6,12 +6,12 @@
 import { randomBytes } from 'node:crypto'
 import type { RequestOptions, WrapOptions } from './api.ts'
 import { CacheError } from './cache-error.ts'
-import { type CodecRow, decode, encode } from './codecs.ts'
+import { type ValueCodec, decode, encode } from './codecs.ts'
 import { CLOSED } from './connection.ts'
 import { type Dispatcher, overloaded } from './dispatcher.ts'
-import { isLeased, LEASE_SCRIPT, type LeaseReply, type LeaseStep, TOKEN_BYTES, valueIn } from './lease.ts'
+import { isLeased, LEASE_SCRIPT, type LeaseReply, type LeaseStep, TOKEN_BYTES, stripLease } from './lease.ts'
 import { clearInterval, clearTimeout, performance, setInterval, setTimeout } from './real-time.ts'
-import type { Words } from './request.ts'
+import type { CommandArgs } from './request.ts'
 import { delay, positive, type Settings } from './settings.ts'
 
 export class SingleFlight {
@@ -29,8 +29,8 @@ export class SingleFlight {
     this.#settings = settings
   }
 
-  async wrap(key: string, compute: () => unknown, codec: CodecRow, options: WrapOptions): Promise<unknown> {
-    const plan = { key, compute, codec, onError: this.#settings.onError, ...termsOf(options) }
+  async wrap(key: string, compute: () => unknown, codec: ValueCodec, options: WrapOptions): Promise<unknown> {
+    const plan = { key, compute, codec, onError: this.#settings.onError, ...parseWrapOptions(options) }
     // Different binary keys can have the same text, and would share a flight.
     if (typeof key !== 'string') throw new CacheError('INVALID the key of wrap must be a string')
     if (typeof compute !== 'function') throw new CacheError('INVALID compute must be a function')
@@ -63,9 +63,9 @@ export class SingleFlight {
     const name = `${plan.request.consistency} ${plan.key}`
     while (!this.#isClosed) {
       const { flight, result } = this.#flights.get(name) ?? this.#begin(name, plan)
-      const place = ++flight.callers
+      const position = ++flight.callers
       const found = await result
-      if (place <= found.callers) return found
+      if (position <= found.callers) return found
     }
     throw new CacheError(CLOSED)
   }
@@ -99,7 +99,7 @@ export class SingleFlight {
   }
 }
 
-function termsOf({
+function parseWrapOptions({
   consistency,
   leaseMs = 5000,
   staleMs = 0,
@@ -124,7 +124,7 @@ const RENEWALS_PER_LEASE = 3
 
 interface FlightPlan {
   readonly key: string
-  readonly codec: CodecRow
+  readonly codec: ValueCodec
   readonly request: RequestOptions
   /** The key's TTL, including the stale window. 0 means no expiry. */
   readonly lifeMs: number
@@ -208,7 +208,7 @@ class Flight {
       read<Buffer | null>('GET'),
       staleMs > 0 ? read<number>('PTTL') : -1,
     ])
-    const value = valueIn(stored, Date.now)
+    const value = stripLease(stored, Date.now)
     if (value === null) return undefined
     return { value, callers, isStale: isLeased(stored!) || (leftMs >= 0 && leftMs <= staleMs) }
   }
@@ -254,15 +254,15 @@ class Flight {
     })
   }
 
-  #step(step: LeaseStep, ...rest: Words): Promise<LeaseReply> {
+  #step(step: LeaseStep, ...rest: CommandArgs): Promise<LeaseReply> {
     const { key, request } = this.#plan
     this.#token ??= randomBytes(TOKEN_BYTES / 2).toString('hex')
-    const words = ['EVAL', LEASE_SCRIPT, 1, key, step, this.#token, ...rest]
-    return this.#dispatcher.submit([words], { access: 'script', key, isOneKey: true }, request)
+    const args = ['EVAL', LEASE_SCRIPT, 1, key, step, this.#token, ...rest]
+    return this.#dispatcher.submit([args], { access: 'script', key, isOneKey: true }, request)
   }
 
   /** For steps whose failure must not hide the result of `compute`. */
-  #tryStep(step: LeaseStep, ...rest: Words): Promise<unknown> {
+  #tryStep(step: LeaseStep, ...rest: CommandArgs): Promise<unknown> {
     return this.#step(step, ...rest).catch((error) => void this.#plan.onError(error))
   }
 }

@@ -5,7 +5,7 @@
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
 import { CacheError } from './cache-error.ts'
 import type { CommandInfo } from './command-specs.ts'
-import type { LengthLimits, Words } from './request.ts'
+import type { LengthLimits, CommandArgs } from './request.ts'
 import type { Endpoint } from './settings.ts'
 
 export interface Shard {
@@ -24,7 +24,7 @@ export interface View {
 }
 
 /** None of them is an administrative command. */
-export const VIEW_REQUESTS: readonly Words[] = [
+export const VIEW_REQUESTS: readonly CommandArgs[] = [
   ['MESH', 'KEYGROUPS'],
   ['CLUSTER', 'SHARDS'],
   ['CLUSTER', 'INFO'],
@@ -35,8 +35,8 @@ const HOST = /^[\w.:%-]{1,255}$/
 
 /** Throws a CacheError if the replies to VIEW_REQUESTS are malformed. */
 export function viewOf([keyGroups, shards, info, limits]: readonly unknown[], isTls: boolean): View {
-  const { 'client-query-buffer-limit': requestBytes, 'proto-max-bulk-len': wordBytes } = fieldsOf(limits)
-  expect(typeof info === 'string' && [requestBytes, wordBytes].every((one) => typeof one === 'string'))
+  const { 'client-query-buffer-limit': requestBytes, 'proto-max-bulk-len': argBytes } = fieldsOf(limits)
+  expect(typeof info === 'string' && [requestBytes, argBytes].every((limit) => typeof limit === 'string'))
   expect(listOf(keyGroups).every((pattern) => typeof pattern === 'string' && /^[^*]/.test(pattern)))
   return {
     shards: listOf(shards).map((shard) => shardOf(shard, isTls)),

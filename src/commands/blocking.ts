@@ -6,7 +6,7 @@ import { SYNTAX_ERROR } from './arguments.ts'
 import { type Call, WRONG_TYPE_REF } from './call.ts'
 
 /** Result of `readTimeoutMs` if the timeout is invalid; the error reply is already written. */
-export const REFUSED_TIMEOUT = -1
+export const INVALID_TIMEOUT = -1
 
 /** Timeout value used by the non-blocking variants. */
 export const NEVER_BLOCKS = -2
@@ -23,7 +23,7 @@ export function readTimeoutMs(call: Call, i: number): number {
   if (timeoutMs !== timeoutMs) call.reply.error('ERR timeout is not a float or out of range')
   else if (timeoutMs < 0 || timeoutMs >= INT64_LIMIT) call.reply.error('ERR timeout is negative')
   else return timeoutMs
-  return REFUSED_TIMEOUT
+  return INVALID_TIMEOUT
 }
 
 /** The arguments of the running LMPOP, BLMPOP, ZMPOP or BZMPOP; all calls share one object. */
@@ -39,24 +39,24 @@ export function readPop(call: Call, at: number, firstEnd: string, lastEnd: strin
   const end = at + keyCount + 1
   const hasCount = args.count > end + 1
   pop.count = 1
-  let fault = ''
-  if (!(keyCount >= 1)) fault = 'ERR numkeys should be greater than 0'
-  else if (end >= args.count || !(args.is(end, firstEnd) || args.is(end, lastEnd))) fault = SYNTAX_ERROR
-  else if (hasCount && (!args.is(end + 1, 'COUNT') || args.count === end + 2)) fault = SYNTAX_ERROR
+  let error = ''
+  if (!(keyCount >= 1)) error = 'ERR numkeys should be greater than 0'
+  else if (end >= args.count || !(args.is(end, firstEnd) || args.is(end, lastEnd))) error = SYNTAX_ERROR
+  else if (hasCount && (!args.is(end + 1, 'COUNT') || args.count === end + 2)) error = SYNTAX_ERROR
   else {
     if (hasCount) pop.count = call.integer(end + 2)
-    if (!(pop.count >= 1)) fault = 'ERR count should be greater than 0'
-    else if (args.count > end + 3) fault = SYNTAX_ERROR
+    if (!(pop.count >= 1)) error = 'ERR count should be greater than 0'
+    else if (args.count > end + 3) error = SYNTAX_ERROR
   }
-  if (fault !== '') {
-    call.reply.error(fault)
+  if (error !== '') {
+    call.reply.error(error)
     return false
   }
   pop.firstKey = at + 1
   pop.lastKey = end - 1
   pop.isAtFirstEnd = args.is(end, firstEnd)
   pop.timeoutMs = at === 1 ? NEVER_BLOCKS : readTimeoutMs(call, 1)
-  return pop.timeoutMs !== REFUSED_TIMEOUT
+  return pop.timeoutMs !== INVALID_TIMEOUT
 }
 
 /** Out parameter of `findOrWait`: the entry it found. */
@@ -71,7 +71,7 @@ export function findOrWait(
   timeoutMs: number,
 ): number {
   for (let i = firstKey; i <= lastKey; i++) {
-    if (!call.node.waiters.offers(call.args, i)) continue
+    if (!call.node.waiters.mayConsume(call.args, i)) continue
     found.ref = call.findTypedForWrite(i, type)
     if (found.ref === WRONG_TYPE_REF) return 0
     if (found.ref !== 0) return i

@@ -34,7 +34,7 @@ export {
 export const WRONG_TYPE_REF = -1
 
 /** The subset of its spec that a running command can access (command-row.ts). */
-export interface RunningRow {
+export interface RunningSpec {
   readonly name: string
   readonly flags: number
   readonly group: string
@@ -46,8 +46,8 @@ export interface RunningRow {
   mayWait(args: Args): boolean
 }
 
-export interface RowTable {
-  readonly rows: readonly RunningRow[]
+export interface SpecTable {
+  readonly specs: readonly RunningSpec[]
 }
 
 export class Call {
@@ -56,11 +56,11 @@ export class Call {
   readonly effects: EffectLog
   readonly budget: RequestBudget
   /** All command specs. Use `commandTableOf` (command-table.ts) for the full table interface. */
-  readonly table: RowTable
+  readonly table: SpecTable
   args: Args
   reply: ReplyWriter
   session: Session
-  row: RunningRow
+  spec: RunningSpec
   /** Physical database of the running command (SWAPDB changes which logical database it is). */
   database = 0
   nowMs = 0
@@ -78,8 +78,8 @@ export class Call {
     space: Keyspace,
     effects: EffectLog,
     session: Session,
-    row: RunningRow,
-    table: RowTable,
+    spec: RunningSpec,
+    table: SpecTable,
     limits = defaultRequestLimits(),
   ) {
     this.node = node
@@ -90,7 +90,7 @@ export class Call {
     this.session = session
     this.args = new Args()
     this.reply = session.writer
-    this.row = row
+    this.spec = spec
   }
 
   /** Looks up the key at argument i for reading and counts a hit or miss. Returns 0 if it does not exist. */
@@ -98,7 +98,7 @@ export class Call {
     const args = this.args
     const ref = this.space.lookupRead(this.database, args.bytes, args.starts[i]!, args.ends[i]!)
     if (ref === 0) this.notify(NOTIFY_KEY_MISS, 'keymiss', i)
-    else if (this.space.snapshots !== null && this.row.mayWrite(args)) this.space.snapshots.beforeChange(ref)
+    else if (this.space.snapshots !== null && this.spec.mayWrite(args)) this.space.snapshots.beforeChange(ref)
     return ref
   }
 
@@ -115,11 +115,11 @@ export class Call {
 
   /** Like `find`, with a type check. On a mismatch, writes the error and returns WRONG_TYPE_REF. */
   findTyped(i: number, type: number): number {
-    return this.#checked(this.find(i), type)
+    return this.#checkType(this.find(i), type)
   }
 
   findTypedForWrite(i: number, type: number): number {
-    return this.#checked(this.findForWrite(i), type)
+    return this.#checkType(this.findForWrite(i), type)
   }
 
   /**
@@ -182,7 +182,7 @@ export class Call {
     this.isBlocked = true
     this.node.waiters.park(
       this.session,
-      this.row,
+      this.spec,
       this.args,
       this.database,
       first,
@@ -194,7 +194,7 @@ export class Call {
     )
   }
 
-  #checked(ref: number, type: number): number {
+  #checkType(ref: number, type: number): number {
     if (ref === 0 || this.space.entries.typeOf(ref) === type) return ref
     this.reply.error(WRONG_TYPE)
     return WRONG_TYPE_REF

@@ -14,7 +14,7 @@ import type { Keyspace } from '../store/keyspace.ts'
 import type { RequestBudget } from './request-budget.ts'
 
 /** The subset of `Call` that these checks need. */
-interface Growth {
+interface GrowthContext {
   readonly args: Args
   readonly reply: ReplyWriter
   readonly space: Keyspace
@@ -22,7 +22,7 @@ interface Growth {
 }
 
 /** Extra fraction of the limit allowed for pending entries, so that consumers can drain a full stream. */
-const DELIVERIES_SHARE = 1 / 32
+const PENDING_ENTRIES_HEADROOM = 1 / 32
 /** A collection's size depends on the requests that built it, so re-importing a full one needs headroom. */
 const IMPORT_FACTOR = 1.25
 const PENDING_ENTRY_BYTES = 40
@@ -38,29 +38,29 @@ export const TOO_LARGE =
  * Writes an error reply and returns true if adding the request's arguments plus `extraBytes` would exceed the limit.
  * `ref` is 0 for a new key.
  */
-export function refusesGrowth(call: Growth, ref: number, moreBytes = 0): boolean {
+export function refusesGrowth(call: GrowthContext, ref: number, extraBytes = 0): boolean {
   const { args, space } = call
-  const roomBytes = bytesMaxOf(call) - moreBytes - bytesOfRequest(args)
-  if (ref === 0 ? roomBytes >= 0 : fits(space, ref, roomBytes)) return false
+  const availableBytes = bytesMaxOf(call) - extraBytes - bytesOfRequest(args)
+  if (ref === 0 ? availableBytes >= 0 : fits(space, ref, availableBytes)) return false
   call.reply.error(TOO_LARGE)
   return true
 }
 
 /** Like `refusesGrowth`, for a stream that may gain a consumer and `count` pending entries. */
-export function refusesDeliveries(call: Growth, ref: number, count: number): boolean {
-  const moreBytes = count * PENDING_ENTRY_BYTES - call.budget.limits.collectionBytesMax * DELIVERIES_SHARE
-  return refusesGrowth(call, ref, moreBytes)
+export function refusesDeliveries(call: GrowthContext, ref: number, count: number): boolean {
+  const extraBytes = count * PENDING_ENTRY_BYTES - call.budget.limits.collectionBytesMax * PENDING_ENTRIES_HEADROOM
+  return refusesGrowth(call, ref, extraBytes)
 }
 
 /** Like `refusesGrowth`, for a result that will replace a key. Releases the result if it is refused. */
-export function refusesResult(call: Growth, result: LargeValue): boolean {
+export function refusesResult(call: GrowthContext, result: LargeValue): boolean {
   call.budget.checkResult(result)
   const isRefused = refusesGrowth(call, 0, result.bytes + result.arenaBytes)
   if (isRefused) result.release()
   return isRefused
 }
 
-function bytesMaxOf({ budget, space }: Growth): number {
+function bytesMaxOf({ budget, space }: GrowthContext): number {
   const { collectionBytesMax } = budget.limits
   const isImporting = space.isExpirySuspended
   if (!isImporting || collectionBytesMax >= COLLECTION_BYTES_MAX) return collectionBytesMax
@@ -71,12 +71,12 @@ function bytesOfRequest(args: Args): number {
   return lastByteOf(args) - firstByteOf(args) + ARGUMENT_BYTES * args.count
 }
 
-function fits(space: Keyspace, ref: number, roomBytes: number): boolean {
+function fits(space: Keyspace, ref: number, availableBytes: number): boolean {
   const { entries } = space
   const bytes = entries.bytesOf(ref)
   // Fast path: every element takes at least one byte, so most collections can skip counting their elements.
-  if (bytes * (1 + PACKED_ELEMENT_BYTES) <= roomBytes) return true
+  if (bytes * (1 + PACKED_ELEMENT_BYTES) <= availableBytes) return true
   const count = valueTypeOf(space, ref).length(space, ref)
-  if (entries.typeOf(ref) === TYPE_LIST) return bytes + count * LIST_ELEMENT_BYTES <= roomBytes
-  return bytes + (entries.isLarge(ref) ? 0 : count * PACKED_ELEMENT_BYTES) <= roomBytes
+  if (entries.typeOf(ref) === TYPE_LIST) return bytes + count * LIST_ELEMENT_BYTES <= availableBytes
+  return bytes + (entries.isLarge(ref) ? 0 : count * PACKED_ELEMENT_BYTES) <= availableBytes
 }

@@ -15,19 +15,19 @@ import {
   type KeyRange,
   MAY_WRITE,
   MOVABLE_KEYS,
-  type NamedByValues,
+  type IndirectKeyFinder,
   NO_KEYS,
   NO_MANDATORY_KEYS,
   type ScriptName,
-  type Spread,
+  type CrossNodeStrategy,
   WRITE,
 } from './command.ts'
 
-export class CommandRow {
+export class CommandSpec {
   readonly name: string
   readonly upperName: string
   /** `upperName` as bytes. Faster to compare, because V8 rechecks a string's representation on every character access. */
-  readonly letters: Uint8Array
+  readonly upperNameBytes: Uint8Array
   /** `client|list` for sub-commands, the name itself otherwise. */
   readonly fullName: string
   readonly number: number
@@ -35,12 +35,12 @@ export class CommandRow {
   readonly flags: number
   readonly keys: KeyRange
   readonly findKeys: KeyFinder | undefined
-  readonly namedByValues: NamedByValues | undefined
+  readonly namedByValues: IndirectKeyFinder | undefined
   readonly group: Group
   readonly categories: readonly string[]
   readonly effect: 'self' | 'declared' | undefined
   readonly onlyReads: ((args: Args) => boolean) | undefined
-  readonly spread: Spread | undefined
+  readonly crossNode: CrossNodeStrategy | undefined
   readonly gather: Gather | undefined
   readonly script: ScriptName | undefined
   /** Index of the timeout argument. Negative counts from the end; 0 means no fixed position. */
@@ -49,26 +49,26 @@ export class CommandRow {
   readonly run: ((call: Call) => void) | undefined
   readonly serve: ((call: Call) => void) | undefined
   /** Whether the command may run on behalf of another node's client. Other commands are for local clients only. */
-  readonly travels: boolean
+  readonly isForwardable: boolean
   readonly actsAsClient: boolean
   readonly isBulkPop: boolean
   readonly handler: (call: Call) => void
-  readonly subrows: Map<string, CommandRow>
-  readonly subcommands: readonly CommandRow[]
+  readonly subcommandsByName: Map<string, CommandSpec>
+  readonly subcommands: readonly CommandSpec[]
   readonly summary: string
   readonly since: string
   readonly complexity: string
   readonly syntax: string
   readonly isSelfEffect: boolean
   /** Cheap and constant-time: consecutive calls are timed together instead of one by one. */
-  readonly isTimedInRuns: boolean
+  readonly isTimedInBatches: boolean
   /** One request may use keys of several slots, and cannot be split by slot. */
-  readonly mayJoinSlots: boolean
+  readonly maySpanSlots: boolean
 
   constructor(command: Command, parent: string | undefined, numbers: { next: number }) {
     this.name = command.name
     this.upperName = command.name.toUpperCase()
-    this.letters = Buffer.from(this.upperName)
+    this.upperNameBytes = Buffer.from(this.upperName)
     this.fullName = parent === undefined ? command.name : `${parent}|${command.name}`
     this.number = numbers.next++
     this.arity = command.arity
@@ -80,28 +80,28 @@ export class CommandRow {
     this.categories = command.categories ?? []
     this.effect = command.effect
     this.onlyReads = command.onlyReads
-    this.spread = command.spread
+    this.crossNode = command.crossNode
     this.gather = command.gather
     this.script = command.script
     this.timeout = command.timeout ?? 0
     this.findTimeoutMs = command.findTimeoutMs
     this.run = command.run
     this.serve = command.serve
-    this.travels = command.run !== undefined || command.travels === true
+    this.isForwardable = command.run !== undefined || command.isForwardable === true
     this.actsAsClient = command.actsAsClient === true
     this.isBulkPop = command.isBulkPop === true
-    this.subcommands = (command.subcommands ?? []).map((sub) => new CommandRow(sub, command.name, numbers))
-    this.subrows = new Map(this.subcommands.map((sub) => [sub.name, sub]))
+    this.subcommands = (command.subcommands ?? []).map((sub) => new CommandSpec(sub, command.name, numbers))
+    this.subcommandsByName = new Map(this.subcommands.map((sub) => [sub.name, sub]))
     this.summary = command.summary
     this.since = command.since
     this.complexity = command.complexity
     this.syntax = command.syntax
     this.isSelfEffect = command.effect === 'self'
-    this.isTimedInRuns = (command.flags & FAST) !== 0 || this.fullName === 'set' || this.fullName === 'mset'
+    this.isTimedInBatches = (command.flags & FAST) !== 0 || this.fullName === 'set' || this.fullName === 'mset'
     const hasSeveralKeys = this.keys.first !== this.keys.last || this.findKeys !== undefined
-    this.mayJoinSlots = (hasSeveralKeys && this.spread !== 'by-slot') || this.fullName === 'exec'
+    this.maySpanSlots = (hasSeveralKeys && this.crossNode !== 'by-slot') || this.fullName === 'exec'
     this.handler = command.run ?? command.serve ?? noHandler
-    this.#refuseImpossible()
+    this.#validate()
   }
 
   /** `count` includes the name. */
@@ -114,10 +114,10 @@ export class CommandRow {
     // Setting `length` to 0 would free the array's memory, and each request would allocate it again.
     while (positions.length > 0) positions.pop()
     if (this.findKeys !== undefined) {
-      const kept = call.args
+      const savedArgs = call.args
       call.args = args
       this.findKeys(call, positions)
-      call.args = kept
+      call.args = savedArgs
       // @upstash/ratelimit 2.0 passes an empty last key for a disabled feature. If the script does use that key, it is
       // checked on access.
       if (this.script !== undefined && positions.length > 1 && args.length(positions.at(-1)!) === 0)
@@ -139,39 +139,39 @@ export class CommandRow {
     return (this.flags & BLOCKING) !== 0 && this.findTimeoutMs?.(args) !== 0
   }
 
-  #refuseImpossible(): void {
-    const refuse = (why: string): never => {
-      throw new Error(`command row ${this.fullName}: ${why}`)
+  #validate(): void {
+    const fail = (reason: string): never => {
+      throw new Error(`command row ${this.fullName}: ${reason}`)
     }
     const handlers = (this.run ? 1 : 0) + (this.serve ? 1 : 0)
-    if (handlers > 1) refuse('has both run and serve')
-    if (handlers === 0 && this.subcommands.length === 0) refuse('has neither handler nor subcommands')
-    if (this.travels && (this.flags & ADMIN) !== 0 && this.keys.first === 0)
-      refuse('is an admin command, but may be forwarded')
-    if (this.arity === 0) refuse('arity must not be 0')
-    if (this.summary === '' || this.since === '' || this.complexity === '') refuse('lacks its documentation')
+    if (handlers > 1) fail('has both run and serve')
+    if (handlers === 0 && this.subcommands.length === 0) fail('has neither handler nor subcommands')
+    if (this.isForwardable && (this.flags & ADMIN) !== 0 && this.keys.first === 0)
+      fail('is an admin command, but may be forwarded')
+    if (this.arity === 0) fail('arity must not be 0')
+    if (this.summary === '' || this.since === '' || this.complexity === '') fail('lacks its documentation')
     const hasKeys = this.keys.first > 0 || this.findKeys !== undefined
     const mayHaveNone = this.keys.last === -1 && this.arity === -this.keys.first
     if (this.keys.first > 0 && !mayHaveNone && Math.abs(this.arity) <= this.keys.first)
-      refuse('arity does not cover its first key')
+      fail('arity does not cover its first key')
     if (this.keys.last > 0 && Math.abs(this.arity) <= this.keys.last)
-      refuse('arity does not cover its last key')
+      fail('arity does not cover its last key')
     // FUNCTION writes libraries, not keys.
     const writesKeys = (this.flags & WRITE) !== 0 && this.group !== 'scripting'
-    if (writesKeys && this.effect === undefined) refuse('writes without an effect')
-    if (writesKeys && !hasKeys && this.spread !== 'all-nodes') refuse('writes without keys')
-    if (this.onlyReads !== undefined && (this.flags & WRITE) === 0) refuse('reads anyway')
+    if (writesKeys && this.effect === undefined) fail('writes without an effect')
+    if (writesKeys && !hasKeys && this.crossNode !== 'all-nodes') fail('writes without keys')
+    if (this.onlyReads !== undefined && (this.flags & WRITE) === 0) fail('reads anyway')
     if (this.isSelfEffect && (this.keys.first !== 1 || this.keys.last !== 1))
-      refuse('effect self needs one key')
+      fail('effect self needs one key')
     if ((this.flags & MOVABLE_KEYS) !== 0 && this.findKeys === undefined)
-      refuse('movable keys without a key finder')
+      fail('movable keys without a key finder')
     if (((this.flags & BLOCKING) !== 0) !== (this.timeout !== 0 || this.findTimeoutMs !== undefined))
-      refuse('waits without a timeout')
-    if (this.flags & NO_MANDATORY_KEYS && !hasKeys) refuse('optional keys without a key finder')
+      fail('waits without a timeout')
+    if (this.flags & NO_MANDATORY_KEYS && !hasKeys) fail('optional keys without a key finder')
   }
 }
 
 /** A container called without a sub-command. Dispatch replies to arity errors before this handler can run. */
 function noHandler(call: Call): void {
-  call.reply.error(`ERR wrong number of arguments for '${call.row.name}' command`)
+  call.reply.error(`ERR wrong number of arguments for '${call.spec.name}' command`)
 }

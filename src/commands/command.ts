@@ -76,7 +76,7 @@ export type KeyFinder = (call: Call, into: number[]) => void
  * Finds keys derived from stored values (SORT BY weight_*): the pattern arguments, and the key names once the values
  * are known.
  */
-export interface NamedByValues {
+export interface IndirectKeyFinder {
   readonly patterns: KeyFinder
   /** Stops when `visit` returns false. */
   readonly keys: (call: Call, visit: (key: Buffer) => boolean) => void
@@ -118,7 +118,7 @@ export type Group =
  * - one-slot: needs an atomic view of all keys, so it is refused unless they share a slot or the mesh is in
  *   single-primary mode.
  */
-export type Spread =
+export type CrossNodeStrategy =
   | 'by-slot'
   | 'all-nodes'
   | 'to-first'
@@ -140,14 +140,14 @@ export interface Command {
   readonly flags: number
   readonly keys?: KeyRange
   readonly findKeys?: KeyFinder
-  readonly namedByValues?: NamedByValues
+  readonly namedByValues?: IndirectKeyFinder
   readonly group: Group
   /** ACL categories that do not follow from flags and group, e.g. 'keyspace', 'dangerous' ('slow' is derived). */
   readonly categories?: readonly string[]
   readonly effect?: 'self' | 'declared'
   /** Write commands only: true if a request with these arguments is read-only. */
   readonly onlyReads?: (args: Args) => boolean
-  readonly spread?: Spread
+  readonly crossNode?: CrossNodeStrategy
   readonly gather?: Gather
   /** Set for commands that run a script. */
   readonly script?: ScriptName
@@ -161,7 +161,7 @@ export interface Command {
   readonly run?: (call: Call) => void
   readonly serve?: (call: Call) => void
   /** Session commands only: may run on another node inside a transaction. Peers may send only these and data commands. */
-  readonly travels?: true
+  readonly isForwardable?: true
   /**
    * Session commands only: accesses its keys by issuing requests as a local client. Those requests are routed and
    * committed instead of this one.

@@ -15,9 +15,9 @@ import type { RunningScript } from '../session/scripting.ts'
 import type { Session, SessionTracer } from '../session/session.ts'
 import type { Transaction } from '../session/transaction.ts'
 import type { Eviction } from '../store/eviction/eviction.ts'
-import { carriedBytesMax } from '../transport/frame.ts'
-import { forgetOutcome, mustWait } from './acl/login.ts'
-import { refusalOf } from './acl/permissions.ts'
+import { payloadBytesMax } from '../transport/frame.ts'
+import { clearAuthResult, mustWait } from './acl/login.ts'
+import { aclErrorOf } from './acl/permissions.ts'
 import {
   ALLOW_BUSY,
   DENYOOM,
@@ -29,14 +29,14 @@ import {
   READONLY,
   WRITE,
 } from './command.ts'
-import type { CommandRow } from './command-row.ts'
+import type { CommandSpec } from './command-row.ts'
 import type { CommandTable } from './command-table.ts'
 import { endCaching, trackForwarded } from './connection/client-tracking.ts'
 import type { Executor } from './execute.ts'
 import { needsWriteQuorum } from './scripting/script-lookup.ts'
 import { hasLongerArgument, STRING_TOO_LONG } from './strings/string-limit.ts'
 import { runQueue } from './transactions/transactions.ts'
-import { noRoomError, writeRefusal } from './write-refusals.ts'
+import { outOfSpaceError, writeRefusal } from './write-refusals.ts'
 
 export const INTERNAL_ERROR = 'ERR internal error'
 const NO_AUTH_ERROR = 'NOAUTH Authentication required.'
@@ -51,7 +51,7 @@ const ABOVE_BULK_LIMIT = 'ERR an argument is longer than proto-max-bulk-len of i
 const SHORT_REQUEST_BYTES = 2 ** 20
 const FRAME_OVER_BUDGET =
   'TRYAGAIN earlier requests of this pipeline have used up request-memory-limit: nothing was run'
-const ERROR_MARK = 45
+const ERROR_PREFIX = 45
 const MONITOR_ERROR = "ERR Replica can't interact with the keyspace"
 /** Commands that run immediately inside MULTI instead of being queued. */
 const RUNS_INSIDE_MULTI = new Set(['exec', 'discard', 'multi', 'watch', 'quit', 'reset'])
@@ -64,7 +64,7 @@ export class Dispatch {
   readonly #executor: Executor
   readonly #eviction: Eviction
   /** True if held requests are already scheduled for release by the long-script pause. */
-  #isReleaseAwaited = false
+  #isReleaseScheduled = false
 
   constructor(node: NodeState, table: CommandTable, executor: Executor, eviction: Eviction) {
     this.#node = node
@@ -98,13 +98,13 @@ export class Dispatch {
     session.requestCount++
     const before = session.writer.length
     session.replyStart = before
-    const row = this.#admit(session, args)
-    if (row !== null) {
-      if (session.transaction !== null && !RUNS_INSIDE_MULTI.has(row.name)) this.#queue(session, row, args)
-      else this.#run(session, row, args)
+    const spec = this.#admit(session, args)
+    if (spec !== null) {
+      if (session.transaction !== null && !RUNS_INSIDE_MULTI.has(spec.name)) this.#queue(session, spec, args)
+      else this.#run(session, spec, args)
     }
-    if (session.replyMode !== 'on') this.#mute(session, row, before)
-    if (session.tracker !== null) endCaching(session, row)
+    if (session.replyMode !== 'on') this.#mute(session, spec, before)
+    if (session.tracker !== null) endCaching(session, spec)
   }
 
   /**
@@ -122,12 +122,12 @@ export class Dispatch {
   }
 
   /** Locally runs one queued request of a transaction that otherwise ran on another node, and returns its reply. */
-  runQueued(session: Session, row: CommandRow, args: Args): Buffer {
+  runQueued(session: Session, spec: CommandSpec, args: Args): Buffer {
     const start = session.writer.mark()
     session.replyStart = start
     this.#executor.beginTurn(this.#node.ports.wallMs())
     try {
-      if (this.#executor.admitsQueued(session, row, args)) this.#executor.execute(session, row, args, false)
+      if (this.#executor.admitsQueued(session, spec, args)) this.#executor.execute(session, spec, args, false)
     } catch (error) {
       this.onFault(session, start, error)
     }
@@ -144,18 +144,18 @@ export class Dispatch {
 
   /** Serves clients that are blocked on keys which earlier commands made ready. */
   serveWaiters(): void {
-    this.#node.waiters.serveReady((session, row, args, database) => {
-      const kept = session.database
+    this.#node.waiters.serveReady((session, spec, args, database) => {
+      const savedDatabase = session.database
       session.database = this.#executor.call.space.logicalDatabase(database)
       const { length } = session.writer
       session.replyStart = length
       let hasReplied = true
       try {
-        hasReplied = this.#executor.execute(session, row as CommandRow, args, true)
+        hasReplied = this.#executor.execute(session, spec as CommandSpec, args, true)
       } catch (error) {
         this.onFault(session, length, error)
       }
-      session.database = kept
+      session.database = savedDatabase
       const { disk, router } = this.#node
       if (router === null) disk?.holdReply(session, length)
       else if (router.hasWritten) {
@@ -215,12 +215,12 @@ export class Dispatch {
     })
   }
 
-  #run(session: Session, row: CommandRow, args: Args): void {
+  #run(session: Session, spec: CommandSpec, args: Args): void {
     const node = this.#node
-    if (session.lastCommand !== row.fullName) session.lastCommand = row.fullName
+    if (session.lastCommand !== spec.fullName) session.lastCommand = spec.fullName
     // While a script is running, only commands that access no data reach this point.
-    if (node.scripting.long !== null) return this.#executor.serve(session, row, args, true)
-    if (node.pausedUntilMs !== 0 && this.#isHeldByPause(session, row, args)) {
+    if (node.scripting.long !== null) return this.#executor.serve(session, spec, args, true)
+    if (node.pausedUntilMs !== 0 && this.#isHeldByPause(session, spec, args)) {
       node.clients.hold(session, args, this.#resume)
       return keepSkip(session)
     }
@@ -228,61 +228,61 @@ export class Dispatch {
     space.touchesAccess = !session.isNoTouch
     const { router } = node
     const { length } = session.writer
-    if (router !== null && !this.#route(router, session, row, args)) return
-    if (session.isProxied && router !== null && this.#refusesInFullFrame(router, session, row, args)) return
+    if (router !== null && !this.#route(router, session, spec, args)) return
+    if (session.isProxied && router !== null && this.#refusesInFullFrame(router, session, spec, args)) return
     const mayRefuse = router !== null && (node.disk !== null || node.replicasMin !== 0)
-    if (mayRefuse && this.#refusesWrite(session, row, args)) return
-    space.keepsExpired = node.pausedUntilMs !== 0 && (row.flags & READONLY) !== 0
-    this.#executor.serve(session, row, args, true)
+    if (mayRefuse && this.#refusesWrite(session, spec, args)) return
+    space.keepsExpired = node.pausedUntilMs !== 0 && (spec.flags & READONLY) !== 0
+    this.#executor.serve(session, spec, args, true)
     space.keepsExpired = false
     this.#finish(session, length, session.replyMode === 'on')
-    if (row.fullName === 'client|unpause') this.endPause()
+    if (spec.fullName === 'client|unpause') this.endPause()
   }
 
   /**
    * Rejects a write if `writeRefusal` returns an error, and returns true if so. Scripts are instead rejected at their
    * first write.
    */
-  #refusesWrite(session: Session, row: CommandRow, args: Args): boolean {
-    const flags = row.name === 'exec' ? (session.transaction?.flags ?? 0) : row.flags
+  #refusesWrite(session: Session, spec: CommandSpec, args: Args): boolean {
+    const flags = spec.name === 'exec' ? (session.transaction?.flags ?? 0) : spec.flags
     const refusal =
-      (flags & WRITE) === 0 || row.onlyReads?.(args) === true ? undefined : writeRefusal(this.#node)
-    if (refusal !== undefined) this.#reject(session, row, refusal)
+      (flags & WRITE) === 0 || spec.onlyReads?.(args) === true ? undefined : writeRefusal(this.#node)
+    if (refusal !== undefined) this.#reject(session, spec, refusal)
     return refusal !== undefined
   }
 
   /** Rejects a forwarded write, and returns true, if earlier requests in its frame have exhausted the memory budget. */
-  #refusesInFullFrame(router: RequestRouter, session: Session, row: CommandRow, args: Args): boolean {
+  #refusesInFullFrame(router: RequestRouter, session: Session, spec: CommandSpec, args: Args): boolean {
     const bytesMax = this.#node.requestLimits.memoryBytesMax
     if (router.turnEffectBytes <= bytesMax && session.writer.length <= bytesMax) return false
-    const isRefused = row.name === 'exec' || row.mayWrite(args)
-    if (isRefused) this.#reject(session, row, FRAME_OVER_BUDGET)
+    const isRefused = spec.name === 'exec' || spec.mayWrite(args)
+    if (isRefused) this.#reject(session, spec, FRAME_OVER_BUDGET)
     return isRefused
   }
 
   /** ACL and configuration changes are also rejected while loading, because the disk may hold newer values. */
-  #admitWhileLoading(disk: NodeDisk, session: Session, row: CommandRow): CommandRow | null {
-    const isChange = row.fullName === 'config|set' || row.fullName.startsWith('acl|') || row.name === 'debug'
-    return (row.flags & LOADING) !== 0 && !isChange ? row : this.#reject(session, row, disk.loadingError)
+  #admitWhileLoading(disk: NodeDisk, session: Session, spec: CommandSpec): CommandSpec | null {
+    const isChange = spec.fullName === 'config|set' || spec.fullName.startsWith('acl|') || spec.name === 'debug'
+    return (spec.flags & LOADING) !== 0 && !isChange ? spec : this.#reject(session, spec, disk.loadingError)
   }
 
   /**
    * Post-processes a request whose reply starts at offset `length`. `sendsReply` is false if the reply will be
    * discarded.
    */
-  #finish(session: Session, length: number, isHeard: boolean): void {
+  #finish(session: Session, length: number, sendsReply: boolean): void {
     const { router, scripting } = this.#node
-    if (scripting.long !== null) return this.#suspend(scripting.long, session, length, isHeard)
+    if (scripting.long !== null) return this.#suspend(scripting.long, session, length, sendsReply)
     // With no reply to hold back, there is no need to wait for the commit.
-    if (!isHeard) router?.forgetWritten()
+    if (!sendsReply) router?.forgetWritten()
     this.onWritten(session, length)
   }
 
   /** Suspends the request until its script finishes on the worker thread. Any partial EXEC reply is held until then. */
-  #suspend(script: RunningScript, session: Session, length: number, isHeard: boolean): void {
+  #suspend(script: RunningScript, session: Session, length: number, sendsReply: boolean): void {
     const node = this.#node
     const { connection, writer } = session
-    const begun = writer.cut(length)
+    const partialReply = writer.cut(length)
     session.isBlocked = true
     connection.block()
     script.resume = (writeReply) => {
@@ -291,7 +291,7 @@ export class Dispatch {
       connection.unblock()
       const start = writer.mark()
       session.replyStart = start
-      writer.raw(begun, 0, begun.length)
+      writer.raw(partialReply, 0, partialReply.length)
       writeReply()
       try {
         if (session.transaction !== null) runQueue(this.#executor.call, session, session.transaction, start)
@@ -300,9 +300,9 @@ export class Dispatch {
       }
       this.#executor.endTurn()
       if (node.scripting.long === null) this.#executor.endSuspended()
-      const isStillHeard = isHeard && (session.isProxied || node.clients.get(session.id) === session)
-      if (!isStillHeard) writer.truncate(start)
-      this.#finish(session, start, isStillHeard)
+      const stillSendsReply = sendsReply && (session.isProxied || node.clients.get(session.id) === session)
+      if (!stillSendsReply) writer.truncate(start)
+      this.#finish(session, start, stillSendsReply)
       node.router?.onTurnEnd(session)
       // A forwarded frame runs its next requests within this call.
       connection.markDirty()
@@ -313,9 +313,9 @@ export class Dispatch {
   /** Returns an error message if memory or disk is full. If `slot` is given, also checks the slot's other owners. */
   refusesMemory(slot?: number): string | undefined {
     const { disk } = this.#node
-    const isFull = (this.#eviction.isOverLimit() && !this.#makesRoom()) || disk?.isFull === true
+    const isFull = (this.#eviction.isOverLimit() && !this.#tryFreeMemory()) || disk?.isFull === true
     const isFullElsewhere = slot !== undefined && this.#node.router?.isFullAt(slot) === true
-    return isFull || isFullElsewhere ? noRoomError(this.#node) : undefined
+    return isFull || isFullElsewhere ? outOfSpaceError(this.#node) : undefined
   }
 
   /**
@@ -330,144 +330,144 @@ export class Dispatch {
   }
 
   /** Returns true if the request should run locally, false if it was forwarded, parked or rejected. */
-  #route(router: RequestRouter, session: Session, row: CommandRow, args: Args): boolean {
+  #route(router: RequestRouter, session: Session, spec: CommandSpec, args: Args): boolean {
     const { transaction, writer } = session
     const { length } = writer
-    session.routedCommand = row.number
-    const isHere = router.route(session, row, args)
+    session.routedCommand = spec.number
+    const isLocal = router.route(session, spec, args)
     session.routedCommand = -1
-    if (isHere || session.isProxied) return isHere
+    if (isLocal || session.isProxied) return isLocal
     const { monitors, statistics } = this.#node
     if (router.hasTakenOver(session, length)) {
-      statistics.calls[row.number]!++
-      if (session.tracker !== null) trackForwarded(this.#executor.call, session, row, args, transaction)
-      if (monitors.isWatched) this.#show(session, row, args, transaction)
-    } else if (writer.length > length && writer.bytes[length] === ERROR_MARK) {
-      statistics.rejectedCalls[row.number]!++
+      statistics.calls[spec.number]!++
+      if (session.tracker !== null) trackForwarded(this.#executor.call, session, spec, args, transaction)
+      if (monitors.isWatched) this.#feedMonitors(session, spec, args, transaction)
+    } else if (writer.length > length && writer.bytes[length] === ERROR_PREFIX) {
+      statistics.rejectedCalls[spec.number]!++
       statistics.countErrorReply(writer.bytes, length, writer.length)
     } else keepSkip(session)
     return false
   }
 
   /** Feeds a forwarded request to MONITOR clients. For a transaction, the queued commands precede the EXEC. */
-  #show(session: Session, row: CommandRow, args: Args, transaction: Transaction | null): void {
+  #feedMonitors(session: Session, spec: CommandSpec, args: Args, transaction: Transaction | null): void {
     // When an edge key is in use, the executing node feeds the monitors instead.
     if (this.#node.users.edgeUser !== undefined) return
-    if (row.name === 'exec' && transaction !== null) {
+    if (spec.name === 'exec' && transaction !== null) {
       transaction.rewind()
       for (let queued = transaction.next(); queued !== undefined; queued = transaction.next()) {
-        this.#executor.show(session, queued.row as CommandRow, queued.args)
+        this.#executor.feedMonitors(session, queued.row as CommandSpec, queued.args)
       }
     }
-    this.#executor.show(session, row, args)
+    this.#executor.feedMonitors(session, spec, args)
   }
 
-  #admit(session: Session, args: Args): CommandRow | null {
+  #admit(session: Session, args: Args): CommandSpec | null {
     const found = this.#table.find(args)
     if (found === undefined) return this.#admitUnknown(session, args)
-    let row = found
-    if (row.subrows.size !== 0 && args.count > 1) {
-      const sub = row.subrows.get(args.text(1).toLowerCase())
-      if (sub === undefined) return this.#reject(session, row, unknownSubcommand(row, args))
-      row = sub
+    let spec = found
+    if (spec.subcommandsByName.size !== 0 && args.count > 1) {
+      const sub = spec.subcommandsByName.get(args.text(1).toLowerCase())
+      if (sub === undefined) return this.#reject(session, spec, unknownSubcommand(spec, args))
+      spec = sub
     }
-    if (!row.acceptsCount(args.count)) {
-      return this.#reject(session, row, `ERR wrong number of arguments for '${row.fullName}' command`)
+    if (!spec.acceptsCount(args.count)) {
+      return this.#reject(session, spec, `ERR wrong number of arguments for '${spec.fullName}' command`)
     }
-    const flags = row.flags
-    const isChecked = !session.isAuthenticated || !session.user.isUnrestricted || (flags & NO_AUTH) !== 0
-    if (isChecked && !this.#admitsUser(session, row, args)) return null
-    if (session.isProxied && !row.travels) return this.#reject(session, row, NOT_FOR_PEERS)
+    const flags = spec.flags
+    const needsAclCheck = !session.isAuthenticated || !session.user.isUnrestricted || (flags & NO_AUTH) !== 0
+    if (needsAclCheck && !this.#admitsUser(session, spec, args)) return null
+    if (session.isProxied && !spec.isForwardable) return this.#reject(session, spec, NOT_FOR_PEERS)
     if (args.requestEnd - args.requestStart > SHORT_REQUEST_BYTES) {
-      const refusal = this.#refusesLength(session, row, args)
-      if (refusal !== undefined) return this.#reject(session, row, refusal)
+      const refusal = this.#checkLength(session, spec, args)
+      if (refusal !== undefined) return this.#reject(session, spec, refusal)
     }
     if ((flags & NO_MULTI) !== 0 && session.transaction !== null) {
-      return this.#reject(session, row, 'ERR Command not allowed inside a transaction')
+      return this.#reject(session, spec, 'ERR Command not allowed inside a transaction')
     }
     const { disk, scripting } = this.#node
-    if (disk?.isLoading === true) return this.#admitWhileLoading(disk, session, row)
-    if (scripting.long !== null) return this.#admitDuringScript(scripting.long, session, row, args)
+    if (disk?.isLoading === true) return this.#admitWhileLoading(disk, session, spec)
+    if (scripting.long !== null) return this.#admitDuringScript(scripting.long, session, spec, args)
     scripting.isMemoryFull = this.refusesMemory() !== undefined
-    const isGrowth = (flags & DENYOOM) !== 0 || (session.transaction !== null && !ENDS_MULTI.has(row.name))
-    if (isGrowth && this.#lacksRoom(scripting.isMemoryFull, row, args)) {
-      return this.#reject(session, row, noRoomError(this.#node))
+    const isGrowth = (flags & DENYOOM) !== 0 || (session.transaction !== null && !ENDS_MULTI.has(spec.name))
+    if (isGrowth && this.#lacksCapacity(scripting.isMemoryFull, spec, args)) {
+      return this.#reject(session, spec, outOfSpaceError(this.#node))
     }
-    if (session.transaction !== null && row.name === 'exec' && this.#isTooLateToGrow(session.transaction))
-      return this.#reject(session, row, noRoomError(this.#node))
+    if (session.transaction !== null && spec.name === 'exec' && this.#lacksCapacityAtExec(session.transaction))
+      return this.#reject(session, spec, outOfSpaceError(this.#node))
     const mayRefuse = (disk !== null || this.#node.replicasMin !== 0) && this.#node.router === null
-    if (mayRefuse && this.#refusesWrite(session, row, args)) return null
+    if (mayRefuse && this.#refusesWrite(session, spec, args)) return null
     if (session.subscriptions !== null) {
-      const refusal = refusesWhileSubscribed(session, row.fullName)
-      if (refusal !== undefined) return this.#reject(session, row, refusal)
+      const refusal = refusesWhileSubscribed(session, spec.fullName)
+      if (refusal !== undefined) return this.#reject(session, spec, refusal)
     }
     if (session.isMonitor && (flags & (READONLY | WRITE | MAY_REPLICATE)) !== 0) {
-      return this.#reject(session, row, MONITOR_ERROR)
+      return this.#reject(session, spec, MONITOR_ERROR)
     }
-    return row
+    return spec
   }
 
   /**
    * Rechecks the length limits: the parser grants RESTORE's extra allowance to every command, and a forwarded request
    * has only been checked against its coordinator's limits.
    */
-  #refusesLength(session: Session, row: CommandRow, args: Args): string | undefined {
+  #checkLength(session: Session, spec: CommandSpec, args: Args): string | undefined {
     const { config } = this.#node
     const length = args.requestEnd - args.requestStart
-    if (length > carriedBytesMax) return TOO_LONG
+    if (length > payloadBytesMax) return TOO_LONG
     const allowanceBytes = dumpAllowanceBytes(config)
     if (!session.isProxied && allowanceBytes === 0) return undefined
     if (session.isProxied && length > config.number('client-query-buffer-limit')) return ABOVE_QUERY_LIMIT
     const bulkBytesMax =
-      config.number('proto-max-bulk-len') + (row.name.startsWith('restore') ? allowanceBytes : 0)
+      config.number('proto-max-bulk-len') + (spec.name.startsWith('restore') ? allowanceBytes : 0)
     if (!hasLongerArgument(args, bulkBytesMax)) return undefined
     return session.isProxied ? ABOVE_BULK_LIMIT : STRING_TOO_LONG
   }
 
   /** True if memory filled up after the transaction queued a DENYOOM command. */
-  #isTooLateToGrow(transaction: Transaction): boolean {
+  #lacksCapacityAtExec(transaction: Transaction): boolean {
     if ((transaction.flags & DENYOOM) === 0) return false
     const isFull = this.#node.scripting.isMemoryFull
     if (!isFull && this.#node.router?.isFullAt(Math.max(0, transaction.slot)) !== true) return false
     return hasQueued(
       transaction,
-      (row, args) => (row.flags & DENYOOM) !== 0 && this.#lacksRoom(isFull, row, args),
+      (spec, args) => (spec.flags & DENYOOM) !== 0 && this.#lacksCapacity(isFull, spec, args),
     )
   }
 
   /** Checks authentication and ACLs. Returns false if the request was rejected or held. */
-  #admitsUser(session: Session, row: CommandRow, args: Args): boolean {
-    const waits = mustWait(this.#node, session, row, args, this.releaseLogins)
+  #admitsUser(session: Session, spec: CommandSpec, args: Args): boolean {
+    const waits = mustWait(this.#node, session, spec, args, this.releaseLogins)
     if (waits === true) {
       this.#node.clients.hold(session, args, this.#resume)
       keepSkip(session)
       return false
     }
     let refusal = waits || undefined
-    if (!session.isAuthenticated && (row.flags & NO_AUTH) === 0) refusal ??= NO_AUTH_ERROR
+    if (!session.isAuthenticated && (spec.flags & NO_AUTH) === 0) refusal ??= NO_AUTH_ERROR
     // A forwarded transaction was already checked when its coordinator queued it. EXEC rechecks its commands.
-    if (!session.isProxied || session.transaction === null || row.name === 'exec')
-      refusal ??= refusalOf(this.#executor.call, session, row, args, 'request')
-    if (refusal !== undefined) this.#reject(session, row, refusal)
+    if (!session.isProxied || session.transaction === null || spec.name === 'exec')
+      refusal ??= aclErrorOf(this.#executor.call, session, spec, args, 'request')
+    if (refusal !== undefined) this.#reject(session, spec, refusal)
     return refusal === undefined
   }
 
   #admitDuringScript(
     script: RunningScript,
     session: Session,
-    row: CommandRow,
+    spec: CommandSpec,
     args: Args,
-  ): CommandRow | null {
+  ): CommandSpec | null {
     // SCRIPT KILL and FUNCTION KILL are allowed before the busy threshold is reached.
-    const isAllowed = (row.flags & ALLOW_BUSY) !== 0 && (script.isBusy || row.group === 'scripting')
-    if (isAllowed) return row
-    if (script.isBusy) return this.#reject(session, row, script.busyError)
+    const isAllowed = (spec.flags & ALLOW_BUSY) !== 0 && (script.isBusy || spec.group === 'scripting')
+    if (isAllowed) return spec
+    if (script.isBusy) return this.#reject(session, spec, script.busyError)
     this.#node.clients.hold(session, args, this.#resume)
     keepSkip(session)
-    if (this.#isReleaseAwaited) return null
-    this.#isReleaseAwaited = true
+    if (this.#isReleaseScheduled) return null
+    this.#isReleaseScheduled = true
     this.#node.pause.run('request', () => {
-      this.#isReleaseAwaited = false
+      this.#isReleaseScheduled = false
       this.#releaseHeld(true)
     })
     return null
@@ -477,20 +477,20 @@ export class Dispatch {
    * A write needs memory on every owner. A full owner rejects it immediately, even inside MULTI, as Redis does. The
    * primary also checks the other owners.
    */
-  #lacksRoom(isFull: boolean, row: CommandRow, args: Args): boolean {
+  #lacksCapacity(isFull: boolean, spec: CommandSpec, args: Args): boolean {
     const { router } = this.#node
     if (router === null) return isFull
-    return isFull ? !router.hasKeysElsewhere(row, args) : router.growsFullOwner(row, args)
+    return isFull ? !router.hasKeysElsewhere(spec, args) : router.growsFullOwner(spec, args)
   }
 
   /**
    * Evicts keys and returns whether enough memory was freed. Evictions are not client writes, so no reply waits for
    * them to commit.
    */
-  #makesRoom(): boolean {
-    const isRoomMade = this.#eviction.makeRoom()
+  #tryFreeMemory(): boolean {
+    const hasFreedEnough = this.#eviction.reclaimMemory()
     this.#node.router?.forgetWritten()
-    return isRoomMade
+    return hasFreedEnough
   }
 
   /** A browser tricked into sending requests to this port begins with POST or Host: close without a reply. */
@@ -505,12 +505,12 @@ export class Dispatch {
     return this.#reject(session, null, unknownCommand(args))
   }
 
-  #reject(session: Session, row: CommandRow | null, error: string): null {
-    forgetOutcome(session)
+  #reject(session: Session, spec: CommandSpec | null, error: string): null {
+    clearAuthResult(session)
     const statistics = this.#node.statistics
     if (!session.isProxied) statistics.countError(error.slice(0, error.indexOf(' ')))
-    if (row !== null && !session.isProxied) statistics.rejectedCalls[row.number]!++
-    if (row !== null && row.name === 'exec') {
+    if (spec !== null && !session.isProxied) statistics.rejectedCalls[spec.number]!++
+    if (spec !== null && spec.name === 'exec') {
       session.writer.error(`EXECABORT Transaction discarded because of: ${error.replace(/^ERR /, '')}`)
       session.transaction = null
       this.#node.watches.unwatch(session)
@@ -521,44 +521,44 @@ export class Dispatch {
     return null
   }
 
-  #queue(session: Session, row: CommandRow, args: Args): void {
-    session.lastCommand = row.fullName
+  #queue(session: Session, spec: CommandSpec, args: Args): void {
+    session.lastCommand = spec.fullName
     const refusal =
-      this.#node.router?.refusesQueued(session, row, args) ?? session.transaction!.queue(row, args)
+      this.#node.router?.refusesQueued(session, spec, args) ?? session.transaction!.queue(spec, args)
     if (refusal === undefined) session.writer.queued()
-    else this.#reject(session, row, refusal)
+    else this.#reject(session, spec, refusal)
   }
 
-  #isHeldByPause(session: Session, row: CommandRow, args: Args): boolean {
+  #isHeldByPause(session: Session, spec: CommandSpec, args: Args): boolean {
     const node = this.#node
     const nowMs = node.ports.monotonicUs() / 1000
     if (node.pausedUntilMs <= nowMs) {
       this.endPause()
       return false
     }
-    if (row.name === 'client' || row.fullName.startsWith('client|') || row.name === 'quit') return false
-    if (row.fullName === 'mesh|scope') return false
+    if (spec.name === 'client' || spec.fullName.startsWith('client|') || spec.name === 'quit') return false
+    if (spec.fullName === 'mesh|scope') return false
     if (session.isProxied && nowMs < node.pausesPeersFromMs) return false
     // A forwarded transaction is held as a whole (`holds`).
-    if (!node.pausesWritesOnly) return !session.isProxied || row.name !== 'multi'
-    return row.name === 'exec' ? this.#mayReplicateAny(session.transaction) : this.#mayReplicate(row, args)
+    if (!node.pausesWritesOnly) return !session.isProxied || spec.name !== 'multi'
+    return spec.name === 'exec' ? this.#mayReplicateAny(session.transaction) : this.#mayReplicate(spec, args)
   }
 
   /** Scripts flagged `no-writes` never replicate. */
-  #mayReplicate(row: CommandRow, args: Args): boolean {
-    if ((row.flags & (WRITE | MAY_REPLICATE)) === 0) return false
-    return row.script === undefined || needsWriteQuorum(this.#node.scripting, row, args)
+  #mayReplicate(spec: CommandSpec, args: Args): boolean {
+    if ((spec.flags & (WRITE | MAY_REPLICATE)) === 0) return false
+    return spec.script === undefined || needsWriteQuorum(this.#node.scripting, spec, args)
   }
 
   #mayReplicateAny(transaction: Transaction | null): boolean {
     if (transaction === null || !transaction.hasWrites) return false
-    return hasQueued(transaction, (row, args) => this.#mayReplicate(row, args))
+    return hasQueued(transaction, (spec, args) => this.#mayReplicate(spec, args))
   }
 
   /** CLIENT REPLY OFF and SKIP: removes the reply to this request from the buffer. */
-  #mute(session: Session, row: CommandRow | null, before: number): void {
+  #mute(session: Session, spec: CommandSpec | null, before: number): void {
     // Subscription acknowledgments are push messages, not replies.
-    if (row !== null && (row.flags & PUBSUB) !== 0 && row.name !== 'publish' && row.name !== 'spublish')
+    if (spec !== null && (spec.flags & PUBSUB) !== 0 && spec.name !== 'publish' && spec.name !== 'spublish')
       return
     if (session.replyMode === 'skip-next') session.replyMode = 'skip'
     else {
@@ -582,8 +582,8 @@ function unknownCommand(args: Args): string {
   return `ERR unknown command '${printable(args, 0, 128)}', with args beginning with: ${shown}`
 }
 
-function unknownSubcommand(row: CommandRow, args: Args): string {
-  return `ERR unknown subcommand '${printable(args, 1, 128)}'. Try ${row.upperName} HELP.`
+function unknownSubcommand(spec: CommandSpec, args: Args): string {
+  return `ERR unknown subcommand '${printable(args, 1, 128)}'. Try ${spec.upperName} HELP.`
 }
 
 function printable(args: Args, i: number, lengthMax: number): string {
@@ -596,9 +596,9 @@ function printable(args: Args, i: number, lengthMax: number): string {
   return nul === -1 ? text : text.slice(0, nul)
 }
 
-function hasQueued(transaction: Transaction, fits: (row: CommandRow, args: Args) => boolean): boolean {
+function hasQueued(transaction: Transaction, predicate: (spec: CommandSpec, args: Args) => boolean): boolean {
   let queued = transaction.next()
-  while (queued !== undefined && !fits(queued.row as CommandRow, queued.args)) queued = transaction.next()
+  while (queued !== undefined && !predicate(queued.row as CommandSpec, queued.args)) queued = transaction.next()
   transaction.rewind()
   return queued !== undefined
 }

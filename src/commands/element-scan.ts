@@ -25,7 +25,7 @@ export class ElementScan {
   /** Set by HSCAN's NOVALUES or SCAN's WITHTYPE (an Upstash extension). */
   hasFlag = false
   #mark = 0
-  #taken = 0
+  #writtenCount = 0
 
   /** The hash at which the scan of a large collection continues. */
   get fromHash(): number {
@@ -78,7 +78,7 @@ export class ElementScan {
   }
 
   /** True if the name matches MATCH. */
-  admits(call: Call, bytes: Uint8Array, start: number, end: number): boolean {
+  matchesPattern(call: Call, bytes: Uint8Array, start: number, end: number): boolean {
     const i = this.patternArgument
     if (i === 0) return true
     const args = call.args
@@ -90,15 +90,15 @@ export class ElementScan {
     call.reply.array(2)
     call.reply.bulkText(String(nextCursor))
     this.#mark = call.reply.mark()
-    this.#taken = 0
+    this.#writtenCount = 0
   }
 
-  took(count: number): void {
-    this.#taken += count
+  addCount(count: number): void {
+    this.#writtenCount += count
   }
 
   end(call: Call): void {
-    call.reply.insertArray(this.#mark, this.#taken)
+    call.reply.insertArray(this.#mark, this.#writtenCount)
   }
 }
 

@@ -49,10 +49,10 @@ export function scanElements(call: Call, type: number): void {
   if (ref === 0) return
   const withValues = type === TYPE_HASH && !scan.hasFlag
   const visit: ElementVisitor = (bytes, start, end, valueStart, valueEnd) => {
-    if (!scan.admits(call, bytes, start, end)) return
+    if (!scan.matchesPattern(call, bytes, start, end)) return
     reply.bulk(bytes, start, end)
     if (withValues) reply.bulk(bytes, valueStart, valueEnd)
-    scan.took(withValues ? 2 : 1)
+    scan.addCount(withValues ? 2 : 1)
   }
   if (space.entries.isLarge(ref)) {
     const elements: number[] = []

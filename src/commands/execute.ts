@@ -15,20 +15,20 @@ import { NAME_BYTES_MAX, SLOW_US } from '../session/hot-keys.ts'
 import { isShownHere } from '../session/monitors.ts'
 import type { NodeState } from '../session/node-state.ts'
 import type { Session } from '../session/session.ts'
-import { refusalOf } from './acl/permissions.ts'
+import { aclErrorOf } from './acl/permissions.ts'
 import type { Call } from './call.ts'
 import { ADMIN, MAY_WRITE, SKIP_MONITOR, SKIP_SLOWLOG, WRITE } from './command.ts'
-import type { CommandRow } from './command-row.ts'
+import type { CommandSpec } from './command-row.ts'
 import { trackRead } from './connection/client-tracking.ts'
 import { removeExpiredFieldsOf } from './hashes/expired-fields.ts'
 import { isStoppable, ReplyLimit } from './reply-limit.ts'
 import { hasLongerArgument, STRING_TOO_LONG, stringBytesMax } from './strings/string-limit.ts'
 
-const RUN_CALLS_MAX = 256
+const TIMING_BATCH_CALLS_MAX = 256
 const SMALL_REQUEST_BYTES = 65536
-const ERROR_MARK = 45
+const ERROR_PREFIX = 45
 /** Maximum number of keys per request that are sampled for hot-key detection. */
-const NOTED_KEYS_MAX = 16
+const SAMPLED_KEYS_MAX = 16
 /** A write is replicated by value if it took longer than this plus the estimated time to send the value. */
 const EXPENSIVE_US = 10_000
 const SENT_BYTES_PER_US = 20
@@ -40,10 +40,10 @@ export class Executor {
   firstUs = 0
   lastUs = 0
   readonly #node: NodeState
-  #runRow: CommandRow | null = null
-  #runCalls = 0
-  #isRunForwarded = false
-  #runStartUs = 0
+  #batchSpec: CommandSpec | null = null
+  #batchCalls = 0
+  #isBatchForwarded = false
+  #batchStartUs = 0
   /** Nesting depth. Commands inside EXEC are always timed individually. */
   #depth = 0
   /** True if the script that just ended returned an error from one of its commands, which has already been counted. */
@@ -72,17 +72,17 @@ export class Executor {
 
   /** Flushes the current timing batch to the statistics. */
   endTurn(): void {
-    const row = this.#runRow
-    if (row === null) return
-    this.#runRow = null
-    this.#count(this.#isRunForwarded, row, this.#runCalls, this.#readUs() - this.#runStartUs)
-    this.#runCalls = 0
+    const spec = this.#batchSpec
+    if (spec === null) return
+    this.#batchSpec = null
+    this.#count(this.#isBatchForwarded, spec, this.#batchCalls, this.#readUs() - this.#batchStartUs)
+    this.#batchCalls = 0
   }
 
-  #count(isForwarded: boolean, row: CommandRow, calls: number, microseconds: number): void {
+  #count(isForwarded: boolean, spec: CommandSpec, calls: number, microseconds: number): void {
     const { statistics } = this.#node
     if (isForwarded) statistics.commandsProcessed += calls
-    else statistics.add(row.number, calls, microseconds)
+    else statistics.add(spec.number, calls, microseconds)
   }
 
   #readUs(): number {
@@ -92,20 +92,20 @@ export class Executor {
   }
 
   /** Runs a client's request and feeds it to MONITOR clients. */
-  serve(session: Session, row: CommandRow, args: Args, mayBlock: boolean): void {
-    this.execute(session, row, args, mayBlock)
+  serve(session: Session, spec: CommandSpec, args: Args, mayBlock: boolean): void {
+    this.execute(session, spec, args, mayBlock)
     // A script feeds the monitors itself, so that it appears before its commands.
-    if (this.#node.monitors.isWatched && row.script === undefined) this.show(session, row, args)
+    if (this.#node.monitors.isWatched && spec.script === undefined) this.feedMonitors(session, spec, args)
   }
 
-  show(session: Session, row: CommandRow, args: Args): void {
-    const isSkipped = (row.flags & (SKIP_MONITOR | ADMIN)) !== 0 && row.script === undefined
-    if (!isShownHere(session) || isSkipped || row.name === 'quit') return
+  feedMonitors(session: Session, spec: CommandSpec, args: Args): void {
+    const isSkipped = (spec.flags & (SKIP_MONITOR | ADMIN)) !== 0 && spec.script === undefined
+    if (!isShownHere(session) || isSkipped || spec.name === 'quit') return
     this.#node.monitors.feed(session, args, this.call.nowMs)
   }
 
   /** Runs the command. Returns false if the client blocked without a reply. */
-  execute(session: Session, row: CommandRow, args: Args, mayBlock: boolean): boolean {
+  execute(session: Session, spec: CommandSpec, args: Args, mayBlock: boolean): boolean {
     const call = this.call
     const writer = session.writer
     const before = writer.length
@@ -116,63 +116,63 @@ export class Executor {
       writer.limit = this.replyLimit
     }
     if (call.args !== args) call.args = args
-    if (call.row !== row) call.row = row
+    if (call.spec !== spec) call.spec = spec
     call.database = call.space.databaseMap[session.database]!
     call.mayBlock = mayBlock
     call.isBlocked = false
-    const isInner = this.#depth > 0 || session.caller !== null
-    if (call.space.fieldExpiries !== null) this.#expireFields(row, args, isInner)
+    const isNested = this.#depth > 0 || session.caller !== null
+    if (call.space.fieldExpiries !== null) this.#expireFields(spec, args, isNested)
     const { hotKeys, tracking } = this.#node
-    if (hotKeys.isOn && hotKeys.drawsCall()) this.#noteKeys(session, row, args, 0)
+    if (hotKeys.isOn && hotKeys.shouldSample()) this.#recordHotKeys(session, spec, args, 0)
     if (tracking.isOn) tracking.writer = session.caller ?? session
-    if (row.mayJoinSlots || isInner) this.#node.guard?.onCommand(session, row, args, isInner)
+    if (spec.maySpanSlots || isNested) this.#node.guard?.onCommand(session, spec, args, isNested)
     try {
-      if (row.isTimedInRuns && this.#depth === 0 && this.#isSmall(args)) this.#executeInRun(call, row, args)
+      if (spec.isTimedInBatches && this.#depth === 0 && this.#isSmall(args)) this.#executeBatchTimed(call, spec, args)
       else if (
         session.caller !== null &&
         this.#isSmall(args) &&
-        this.#node.statistics.tryEstimate(row.number)
+        this.#node.statistics.tryEstimate(spec.number)
       )
-        this.#invoke(call, row, args)
-      else this.#executeTimed(call, row, args)
+        this.#invoke(call, spec, args)
+      else this.#executeTimed(call, spec, args)
     } catch (error) {
-      if (!this.replyLimit.takes(error, before)) throw error
-      if (isInner && row.mayWrite(args)) call.budget.isExceeded = true
+      if (!this.replyLimit.handleAbort(error, before)) throw error
+      if (isNested && spec.mayWrite(args)) call.budget.isExceeded = true
     }
-    if (writer.length > before && writer.bytes[before] === ERROR_MARK) this.#countError(row, session, before)
-    if (tracking.isOn) this.#track(session.caller ?? session, row, args)
+    if (writer.length > before && writer.bytes[before] === ERROR_PREFIX) this.#countError(spec, session, before)
+    if (tracking.isOn) this.#track(session.caller ?? session, spec, args)
     return !call.isBlocked
   }
 
-  #noteKeys({ database }: Session, row: CommandRow, args: Args, slowUs: number): void {
+  #recordHotKeys({ database }: Session, spec: CommandSpec, args: Args, slowUs: number): void {
     const positions: number[] = []
-    row.keysOf(this.call, args, positions)
-    for (const at of positions.slice(0, NOTED_KEYS_MAX)) {
+    spec.keysOf(this.call, args, positions)
+    for (const at of positions.slice(0, SAMPLED_KEYS_MAX)) {
       const [start, keyBytes] = [args.starts[at]!, args.length(at)]
       const key = args.bytes.toString('latin1', start, start + Math.min(keyBytes, NAME_BYTES_MAX))
-      this.#node.hotKeys.add({ database, key, keyBytes, command: row.fullName }, slowUs / positions.length)
+      this.#node.hotKeys.add({ database, key, keyBytes, command: spec.fullName }, slowUs / positions.length)
     }
   }
 
-  #track(client: Session, row: CommandRow, args: Args): void {
+  #track(client: Session, spec: CommandSpec, args: Args): void {
     this.#node.tracking.writer = null
-    if (client.tracker !== null) trackRead(this.call, client, row, args)
+    if (client.tracker !== null) trackRead(this.call, client, spec, args)
   }
 
   /** As with key expiry, the reply does not wait for these removals to replicate. */
-  #expireFields(row: CommandRow, args: Args, isInner: boolean): void {
+  #expireFields(spec: CommandSpec, args: Args, isNested: boolean): void {
     const { call } = this
     if (call.space.fieldExpiries!.earliestMs > call.nowMs) return
-    removeExpiredFieldsOf(call, row, args)
-    if (!isInner) this.#node.router?.forgetWritten()
+    removeExpiredFieldsOf(call, spec, args)
+    if (!isNested) this.#node.router?.forgetWritten()
   }
 
   /**
    * Rechecks ACLs, which may have changed since the request was queued. Writes an error reply and returns false if
    * denied.
    */
-  admitsQueued(session: Session, row: CommandRow, args: Args): boolean {
-    const refusal = session.user.isUnrestricted ? undefined : refusalOf(this.call, session, row, args, 'exec')
+  admitsQueued(session: Session, spec: CommandSpec, args: Args): boolean {
+    const refusal = session.user.isUnrestricted ? undefined : aclErrorOf(this.call, session, spec, args, 'exec')
     if (refusal !== undefined) session.writer.error(refusal)
     return refusal === undefined
   }
@@ -181,61 +181,61 @@ export class Executor {
    * Checks the budget before each command of a transaction or script. Writes an error reply and returns false if it is
    * exhausted. Reads are exempt because the reply limit bounds them.
    */
-  #fitsBudget(session: Session, row: CommandRow, args: Args): boolean {
+  #fitsBudget(session: Session, spec: CommandSpec, args: Args): boolean {
     const { budget } = this.call
-    if (budget.admitsNextCommand() || isStoppable(row, args)) return true
+    if (budget.admitsNextCommand() || isStoppable(spec, args)) return true
     budget.isExceeded = true
     session.writer.error(budget.error)
     return false
   }
 
   /** Runs a queued command inside EXEC, then restores the call's fields for the EXEC itself. */
-  executeQueued(session: Session, row: CommandRow, args: Args): void {
+  executeQueued(session: Session, spec: CommandSpec, args: Args): void {
     const call = this.call
-    const { args: outerArgs, row: outerRow } = call
+    const { args: outerArgs, spec: outerSpec } = call
     const before = session.writer.length
-    if (this.admitsQueued(session, row, args) && this.#fitsBudget(session, row, args))
-      this.serve(session, row, args, false)
-    const changesLibrary = row.group === 'scripting' && (row.flags & WRITE) !== 0
-    if (changesLibrary && session.writer.bytes[before] !== ERROR_MARK) call.budget.isReversible = false
-    if (!isStoppable(row, args)) call.budget.countOutput(session.writer.length - before)
+    if (this.admitsQueued(session, spec, args) && this.#fitsBudget(session, spec, args))
+      this.serve(session, spec, args, false)
+    const changesLibrary = spec.group === 'scripting' && (spec.flags & WRITE) !== 0
+    if (changesLibrary && session.writer.bytes[before] !== ERROR_PREFIX) call.budget.isReversible = false
+    if (!isStoppable(spec, args)) call.budget.countOutput(session.writer.length - before)
     call.args = outerArgs
-    call.row = outerRow
+    call.spec = outerSpec
     call.mayBlock = true
     call.isBlocked = false
   }
 
   /** Runs a command issued by a script and feeds it to this node's monitors. */
-  executeForScript(session: Session, row: CommandRow, args: Args): void {
+  executeForScript(session: Session, spec: CommandSpec, args: Args): void {
     session.replyStart = session.writer.length
-    if (!this.#fitsBudget(session, row, args)) return
+    if (!this.#fitsBudget(session, spec, args)) return
     // These arguments bypassed the parser's length checks. RESTORE checks the value in its payload itself.
-    if (!this.#isSmall(args) && row.name !== 'restore' && hasLongerArgument(args, stringBytesMax(this.call)))
+    if (!this.#isSmall(args) && spec.name !== 'restore' && hasLongerArgument(args, stringBytesMax(this.call)))
       return session.writer.error(STRING_TOO_LONG)
-    this.execute(session, row, args, false)
+    this.execute(session, spec, args, false)
     const { monitors } = this.#node
-    if (monitors.isWatched && (row.flags & ADMIN) === 0) monitors.feed(session, args, this.call.nowMs, 'lua')
+    if (monitors.isWatched && (spec.flags & ADMIN) === 0) monitors.feed(session, args, this.call.nowMs, 'lua')
   }
 
   /** Restores the call's fields for the request that ran the script. */
-  endScript(session: Session, row: CommandRow, args: Args, isErrorCounted: boolean): void {
+  endScript(session: Session, spec: CommandSpec, args: Args, isErrorCounted: boolean): void {
     const call = this.call
     this.#isErrorCounted = isErrorCounted
     if (call.args === args) return
     call.session = session
     call.reply = session.writer
     call.args = args
-    call.row = row
+    call.spec = spec
   }
 
   /** Records statistics for a script that finished on the worker thread. Call after `endScript`. */
-  countResumed(row: CommandRow, startUs: number, replyStart: number): void {
+  countResumed(spec: CommandSpec, startUs: number, replyStart: number): void {
     const { args, reply, session } = this.call
     this.endTurn()
     const elapsedUs = this.#readUs() - startUs
-    this.#count(isForwarded(session), row, 1, elapsedUs)
-    this.#noteDuration(session, row, args, elapsedUs)
-    if (reply.bytes[replyStart] === ERROR_MARK) this.#countError(row, session, replyStart)
+    this.#count(isForwarded(session), spec, 1, elapsedUs)
+    this.#recordDuration(session, spec, args, elapsedUs)
+    if (reply.bytes[replyStart] === ERROR_PREFIX) this.#countError(spec, session, replyStart)
   }
 
   /** Ends a request that ran long scripts, grouping all its effects into one atomic write. */
@@ -253,19 +253,19 @@ export class Executor {
     return args.requestEnd - args.requestStart < SMALL_REQUEST_BYTES && !this.#node.slowLog.wantsCheapCommands
   }
 
-  #executeInRun(call: Call, row: CommandRow, args: Args): void {
-    if (row !== this.#runRow || this.#runCalls >= RUN_CALLS_MAX) {
+  #executeBatchTimed(call: Call, spec: CommandSpec, args: Args): void {
+    if (spec !== this.#batchSpec || this.#batchCalls >= TIMING_BATCH_CALLS_MAX) {
       this.endTurn()
       if (this.#suspended === null) call.budget.beginSingleCommand()
-      this.#runRow = row
-      this.#isRunForwarded = isForwarded(call.session)
-      this.#runStartUs = this.#readUs()
+      this.#batchSpec = spec
+      this.#isBatchForwarded = isForwarded(call.session)
+      this.#batchStartUs = this.#readUs()
     }
-    this.#runCalls++
-    this.#invoke(call, row, args)
+    this.#batchCalls++
+    this.#invoke(call, spec, args)
   }
 
-  #executeTimed(call: Call, row: CommandRow, args: Args): void {
+  #executeTimed(call: Call, spec: CommandSpec, args: Args): void {
     this.endTurn()
     if (this.#depth++ === 0 && this.#suspended === null) {
       call.versionBeforeRequest = call.space.hlc.last
@@ -274,30 +274,30 @@ export class Executor {
     const session = call.session
     const startUs = this.#readUs()
     try {
-      this.#invoke(call, row, args)
+      this.#invoke(call, spec, args)
     } finally {
       this.#depth--
     }
     const elapsedUs = this.#readUs() - startUs
-    if (!call.isBlocked) this.#count(isForwarded(session), row, 1, elapsedUs)
-    else if (row.script !== undefined) return
-    this.#noteDuration(session, row, args, elapsedUs)
+    if (!call.isBlocked) this.#count(isForwarded(session), spec, 1, elapsedUs)
+    else if (spec.script !== undefined) return
+    this.#recordDuration(session, spec, args, elapsedUs)
     // The commands after a slow command must not see a stale clock.
     if (elapsedUs > 1000 && this.#depth === 0) this.beginTurn(this.#node.ports.wallMs())
   }
 
-  #noteDuration(session: Session, row: CommandRow, args: Args, elapsedUs: number): void {
+  #recordDuration(session: Session, spec: CommandSpec, args: Args, elapsedUs: number): void {
     const { nowMs } = this.call
     const { hotKeys, latency, others, slowLog } = this.#node
-    if (hotKeys.isOn && elapsedUs > SLOW_US) this.#noteKeys(session, row, args, elapsedUs)
+    if (hotKeys.isOn && elapsedUs > SLOW_US) this.#recordHotKeys(session, spec, args, elapsedUs)
     const client = session.caller ?? session
     const entry =
-      (row.flags & SKIP_SLOWLOG) === 0 ? slowLog.consider(elapsedUs, client, args, nowMs) : undefined
-    if (entry !== undefined && client.isProxied) others?.nameClient(client, entry)
+      (spec.flags & SKIP_SLOWLOG) === 0 ? slowLog.recordIfSlow(elapsedUs, client, args, nowMs) : undefined
+    if (entry !== undefined && client.isProxied) others?.resolveClient(client, entry)
     if (elapsedUs > 1000 && !client.isProxied) latency.sample('command', elapsedUs / 1000, nowMs)
   }
 
-  #invoke(call: Call, row: CommandRow, args: Args): void {
+  #invoke(call: Call, spec: CommandSpec, args: Args): void {
     const { reply } = call
     const before = reply.length
     const changesBefore = call.space.changes
@@ -305,53 +305,53 @@ export class Executor {
     const versionBefore = call.space.hlc.last
     call.budget.reservedBytes = 0
     const outer = call.space.running
-    call.space.running = (row.flags & WRITE) === 0 ? 'read' : 'write'
+    call.space.running = (spec.flags & WRITE) === 0 ? 'read' : 'write'
     this.replyLimit.isRunning = true
     try {
-      row.handler(call)
+      spec.handler(call)
     } finally {
       call.space.running = outer
     }
     this.replyLimit.isRunning = false
-    if (this.#node.scripting.long !== null) this.#noteSuspended(effectsBefore, versionBefore)
+    if (this.#node.scripting.long !== null) this.#recordSuspended(effectsBefore, versionBefore)
     if (call.space.changes !== changesBefore) {
-      if (row.isSelfEffect && call.effects.isOn) this.#recordSelfEffect(call, row, args)
+      if (spec.isSelfEffect && call.effects.isOn) this.#recordSelfEffect(call, spec, args)
       // Passing a version allocates: commands with one effect skip the call.
       else if (call.effects.count - effectsBefore > 1) call.effects.endCommand(effectsBefore, versionBefore)
       // A write to several keys may have left some of them unchanged, as DEL does with absent ones.
-      if (row.keys.first !== row.keys.last && this.#node.router?.mayHaveOrphans === true)
-        this.#node.router.onUnchanged(call.session, row, args)
+      if (spec.keys.first !== spec.keys.last && this.#node.router?.mayHaveOrphans === true)
+        this.#node.router.onUnchanged(call.session, spec, args)
       return
     }
     const { router } = this.#node
     if (router === null) return
-    if ((row.flags & MAY_WRITE) === 0 && call.session.readLevel === 'one' && !router.confirmsReads) return
-    if (!call.isBlocked && reply.bytes[before] !== ERROR_MARK) router.onUnchanged(call.session, row, args)
+    if ((spec.flags & MAY_WRITE) === 0 && call.session.readLevel === 'one' && !router.confirmsReads) return
+    if (!call.isBlocked && reply.bytes[before] !== ERROR_PREFIX) router.onUnchanged(call.session, spec, args)
   }
 
   /**
    * Replicates an expensive request by value, since otherwise every replica and every restart would repeat the work.
    * Batch-timed commands are always cheap.
    */
-  #recordSelfEffect(call: Call, row: CommandRow, args: Args): void {
+  #recordSelfEffect(call: Call, spec: CommandSpec, args: Args): void {
     const startUs = this.lastUs
-    const excessUs = row.isTimedInRuns ? 0 : this.#readUs() - startUs - EXPENSIVE_US
+    const excessUs = spec.isTimedInBatches ? 0 : this.#readUs() - startUs - EXPENSIVE_US
     const ref = excessUs > 0 ? call.peek(1) : 0
     if (ref !== 0 && call.space.entries.bytesOf(ref) < excessUs * SENT_BYTES_PER_US) call.effects.put(ref)
     else call.effects.self(call.database, args)
   }
 
-  #noteSuspended(effectCount: number, version: number): void {
+  #recordSuspended(effectCount: number, version: number): void {
     if (this.#suspended === null || effectCount < this.#suspended.effectCount)
       this.#suspended = { effectCount, version }
   }
 
-  #countError(row: CommandRow, session: Session, at: number): void {
+  #countError(spec: CommandSpec, session: Session, at: number): void {
     const { statistics } = this.#node
     const { bytes, length } = session.writer
     if (!this.#isErrorCounted && !session.isProxied) statistics.countErrorReply(bytes, at, length)
     this.#isErrorCounted = false
-    if (!isForwarded(session)) statistics.failedCalls[row.number]!++
+    if (!isForwarded(session)) statistics.failedCalls[spec.number]!++
   }
 }
 

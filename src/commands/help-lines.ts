@@ -12,6 +12,6 @@ export function writeHelp(reply: ReplyWriter, container: string, lines: readonly
 }
 
 /** The error for an existing sub-command with a wrong number of arguments. */
-export function misusedSubcommand(container: string, word: string): string {
-  return `ERR unknown subcommand or wrong number of arguments for '${word.slice(0, 128)}'. Try ${container} HELP.`
+export function subcommandSyntaxError(container: string, subcommand: string): string {
+  return `ERR unknown subcommand or wrong number of arguments for '${subcommand.slice(0, 128)}'. Try ${container} HELP.`
 }

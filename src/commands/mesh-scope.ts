@@ -16,7 +16,7 @@ export function hasMeshScope({ session }: Call): boolean {
 }
 
 /** True if the request also runs on the other nodes. */
-export function isAtAllNodes(call: Call): boolean {
+export function runsOnAllNodes(call: Call): boolean {
   return call.node.others !== null && hasMeshScope(call)
 }
 
@@ -24,7 +24,7 @@ export function isAtAllNodes(call: Call): boolean {
  * Holds the reply that begins at `start` until all nodes have received this node's updated subscription or monitor
  * counts.
  */
-export function replyWhenCounted(call: Call, start: number): void {
+export function replyAfterCountsPropagate(call: Call, start: number): void {
   if (call.mayBlock) call.node.others?.awaitCounts(call.session, start)
 }
 
@@ -32,30 +32,30 @@ export function replyWhenCounted(call: Call, start: number): void {
  * Runs the request on the peers and merges their replies into the local reply that begins at `start`. A transaction or
  * script cannot wait, so there the peers still run the request but only the local reply is returned.
  */
-export function runAtOtherNodes(call: Call, start: number, merge: Merge = keepOwn): void {
+export function runOnPeers(call: Call, start: number, merge: Merge = keepLocalReply): void {
   const { args, node, reply, session } = call
-  if (!isAtAllNodes(call) || session.isProxied) return
+  if (!runsOnAllNodes(call) || session.isProxied) return
   const { protocol } = session
   if (!call.mayBlock || session.replyMode !== 'on') return node.others!.run(args, protocol, () => {})
   const { connection } = session
-  const own = reply.cut(start)
-  const place = connection.reserveReply()
+  const localReply = reply.cut(start)
+  const placeholder = connection.reserveReply()
   // Pause the connection so that one client cannot flood the peer links.
   connection.hold()
   node.others!.run(args, protocol, (replies) => {
     const merged = new ReplyWriter(new SlabPool(0, 256))
     merged.protocol = protocol
     // A local error only means that the target client is not connected to this node.
-    const fitting = replies.filter((one) => (own[0] === MINUS ? one[0] !== MINUS : one[0] === own[0]))
-    merge([own, ...fitting], merged)
+    const compatible = replies.filter((peerReply) => (localReply[0] === MINUS ? peerReply[0] !== MINUS : peerReply[0] === localReply[0]))
+    merge([localReply, ...compatible], merged)
     if (merged.bytes[0] === MINUS) node.statistics.countErrorReply(merged.bytes, 0, merged.length)
-    connection.fillReply(place, merged.detach())
+    connection.fillReply(placeholder, merged.detach())
     connection.release()
   })
 }
 
-function keepOwn([own]: readonly Buffer[], merged: ReplyWriter): void {
-  merged.raw(own!, 0, own!.length)
+function keepLocalReply([localReply]: readonly Buffer[], merged: ReplyWriter): void {
+  merged.raw(localReply!, 0, localReply!.length)
 }
 
 /** Parses the integer on the first line of the reply that begins at `start`. */
@@ -63,6 +63,6 @@ export function numberAt(reply: Buffer, start: number): number {
   return Number.parseInt(reply.toString('latin1', start + 1, reply.indexOf('\r\n', start)), 10) || 0
 }
 
-export function addUp(replies: readonly Buffer[], merged: ReplyWriter): void {
+export function sumReplies(replies: readonly Buffer[], merged: ReplyWriter): void {
   merged.integer(replies.reduce((sum, reply) => sum + numberAt(reply, 0), 0))
 }

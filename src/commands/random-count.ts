@@ -38,12 +38,12 @@ export function replyDraws(call: Call, draws: number, header: number, draw: () =
   const mark = reply.mark()
   if (draws <= DRAWS_MAX) {
     reply.array(header)
-    let left = draws
-    while (left > 0 && reply.length - mark <= DRAWN_BYTES_MAX) {
+    let remaining = draws
+    while (remaining > 0 && reply.length - mark <= DRAWN_BYTES_MAX) {
       draw()
-      left--
+      remaining--
     }
-    if (left === 0) return
+    if (remaining === 0) return
     reply.truncate(mark)
   }
   reply.error(OUT_OF_RANGE)

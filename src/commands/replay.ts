@@ -12,7 +12,7 @@
 
 import { Args, DiscardingWriter, SlabPool } from '../../resp/index.ts'
 import type { NodeState } from '../session/node-state.ts'
-import { ownSession } from '../session/own-session.ts'
+import { createInternalSession } from '../session/own-session.ts'
 import { replayLimits } from '../session/request-limits.ts'
 import { ByteReader } from '../store/byte-writer.ts'
 import { decide, type Incoming, supersedes } from '../store/conflict-rule.ts'
@@ -36,9 +36,9 @@ import { KeyState } from '../store/key-state.ts'
 import type { Keyspace } from '../store/keyspace.ts'
 import type { KeyspaceObserver } from '../store/keyspace-observer.ts'
 import { applyPlain } from '../store/plain-string.ts'
-import { addsEntry, applyEdits, areEdits } from '../store/streams/stream-codec.ts'
+import { addsEntry, applyEdits, areValidEdits } from '../store/streams/stream-codec.ts'
 import { STRING_FLAGS, writeString } from '../store/strings/string.ts'
-import { buildTakenTombstone } from '../store/taken-entry.ts'
+import { tombstoneMovedEntry } from '../store/taken-entry.ts'
 import { Call } from './call.ts'
 import { DENYOOM, WRITE } from './command.ts'
 import type { CommandTable } from './command-table.ts'
@@ -54,7 +54,7 @@ const HEAD_BYTES = 9
 /** Encoded size of an Origin (effect-log.ts), which identifies the source of a TAKE effect. */
 const ORIGIN_BYTES = 14
 /** Suffix of the temporary key that holds a new value until it is fully validated. */
-export const STAGING_MARK = Buffer.from('\0staging', 'latin1')
+export const STAGING_SUFFIX = Buffer.from('\0staging', 'latin1')
 
 const NO_VIEW: DataView = new DataView(new ArrayBuffer(0))
 
@@ -102,9 +102,9 @@ export class Replay {
     this.#table = table
     this.#keyState = new KeyState(node.space)
     // This effect log stays off: replayed effects were recorded at their primary and must not be recorded again.
-    const silent = new EffectLog(node.space)
-    const session = ownSession(new DiscardingWriter(new SlabPool()))
-    this.#call = new Call(node, node.space, silent, session, table.rows[0]!, table, replayLimits())
+    const disabledLog = new EffectLog(node.space)
+    const session = createInternalSession(new DiscardingWriter(new SlabPool()))
+    this.#call = new Call(node, node.space, disabledLog, session, table.specs[0]!, table, replayLimits())
     this.#call.isReplay = true
     const touch = (database: number, ref: number): void => {
       if (node.watches.keyCount !== 0) node.watches.onEntryTouched(database, ref)
@@ -135,7 +135,7 @@ export class Replay {
   get isGrowth(): boolean {
     if (this.verb === EFFECT_RUN) return ((this.#table.find(this.#args)?.flags ?? 0) & DENYOOM) !== 0
     if (this.verb === EFFECT_EDIT) return addsEntry(this.#args)
-    return this.verb === EFFECT_PUT || (this.verb === EFFECT_TAKE && this.#staysAtOrigin)
+    return this.verb === EFFECT_PUT || (this.verb === EFFECT_TAKE && this.#keepsSource)
   }
 
   /** True if the current effect's result does not depend on the key's previous value. */
@@ -147,22 +147,22 @@ export class Replay {
   /** Applies the most recently read effect. */
   applyRead(nowMs: number): ReplayOutcome {
     const outcome = this.#applyRead(nowMs)
-    if (this.#space.journal !== null && outcome === 'applied') this.#report(this.#space.journal)
+    if (this.#space.journal !== null && outcome === 'applied') this.#writeToJournal(this.#space.journal)
     return outcome
   }
 
-  #report(journal: Journal): void {
+  #writeToJournal(journal: Journal): void {
     const [space, { bytes }] = [this.#space, this.#args]
     journal.onApplied(bytes, this.#start, this.#end)
     if (this.verb !== EFFECT_TAKE) return
     space.ignoresExpiry = true
     const ref = space.peek(this.database, bytes, this.keyStart, this.keyEnd)
     space.ignoresExpiry = false
-    if (ref !== 0) journal.onTaken(ref)
+    if (ref !== 0) journal.onValueMoved(ref)
   }
 
   #applyRead(nowMs: number): ReplayOutcome {
-    if (this.verb === EFFECT_PUT && this.#takesPlain()) return 'applied'
+    if (this.verb === EFFECT_PUT && this.#tryApplyPlainString()) return 'applied'
     const space = this.#space
     const hits = space.stats.hits
     const misses = space.stats.misses
@@ -197,15 +197,15 @@ export class Replay {
   }
 
   /** Fast path for the most common effect: a plain string that overwrites another string or creates a key. */
-  #takesPlain(): boolean {
+  #tryApplyPlainString(): boolean {
     const args = this.#args
     const { bytes } = args
     const start = args.starts[1]!
     const length = args.length(1) - STRING_HEAD_BYTES
     if (length < 0 || bytes[start] !== TYPE_STRING || bytes[start + 9] !== 0) return false
     this.expiryMs = this.#view.getFloat64(start + 1, true)
-    const isSound = this.expiryMs >= 0 && this.expiryMs < Number.POSITIVE_INFINITY
-    if (!isSound || this.#view.getUint32(start + 10, true) !== length) return false
+    const isValid = this.expiryMs >= 0 && this.expiryMs < Number.POSITIVE_INFINITY
+    if (!isValid || this.#view.getUint32(start + 10, true) !== length) return false
     return applyPlain(this.#space, this, bytes, start + STRING_HEAD_BYTES, args.ends[1]!)
   }
 
@@ -232,16 +232,16 @@ export class Replay {
       input.sized()
       args.push(input.start, input.stop)
     }
-    const isSound =
+    const isValid =
       !input.isBroken &&
       this.database < DATABASE_COUNT &&
       this.version > 0 &&
       this.#base >= 0 &&
       Number.isSafeInteger(this.version) &&
       Number.isSafeInteger(this.#base)
-    if (!isSound) return 0
+    if (!isValid) return 0
     this.#keyArgument = keyArgumentOf(verb)
-    if (verb === EFFECT_EDIT) return areEdits(args) ? verb : 0
+    if (verb === EFFECT_EDIT) return areValidEdits(args) ? verb : 0
     if (verb === EFFECT_RUN) return count >= 2 ? verb : 0
     if (verb === EFFECT_PUT || verb === EFFECT_EXPIRE) return count === 2 ? verb : 0
     if (verb === EFFECT_TAKE) return count === 3 && this.#args.length(2) === ORIGIN_BYTES ? verb : 0
@@ -250,13 +250,13 @@ export class Replay {
 
   #applyVerb(verb: number): ReplayOutcome {
     if (verb === EFFECT_RUN && !this.#isRunnable()) return 'broken'
-    const hasMoment = verb === EFFECT_EXPIRE || (verb === EFFECT_REMOVE && this.#args.count === 2)
-    if (hasMoment && (this.#args.length(1) !== 8 || !this.#isExpirySound(0))) return 'broken'
-    if (verb === EFFECT_PUT && (this.#args.length(1) < HEAD_BYTES || !this.#isExpirySound(1))) return 'broken'
-    const ref = this.#peekLiving(verb)
+    const hasTimestamp = verb === EFFECT_EXPIRE || (verb === EFFECT_REMOVE && this.#args.count === 2)
+    if (hasTimestamp && (this.#args.length(1) !== 8 || !this.#isExpiryValid(0))) return 'broken'
+    if (verb === EFFECT_PUT && (this.#args.length(1) < HEAD_BYTES || !this.#isExpiryValid(1))) return 'broken'
+    const ref = this.#peekLive(verb)
     const keyState = this.#keyState
-    keyState.take(ref, this.database, this.#args.bytes, this.keyStart, this.keyEnd)
-    const { here, version, term } = keyState
+    keyState.loadRef(ref, this.database, this.#args.bytes, this.keyStart, this.keyEnd)
+    const { presence: here, version, term } = keyState
     if (this.version <= keyState.flushed) return this.#refuse('ahead')
     const incoming = INCOMING[verb]!
     const decision = decide(
@@ -280,12 +280,12 @@ export class Replay {
     else if (ref === 0) this.#addTombstone()
     else if (this.version !== version || this.term !== term) {
       this.#space.remove(ref)
-      if (hasMoment) this.#addTombstone()
-    } else if (this.#space.entries.expiryOf(ref) !== 0) this.#space.vanish(ref, 'expired')
+      if (hasTimestamp) this.#addTombstone()
+    } else if (this.#space.entries.expiryOf(ref) !== 0) this.#space.removeUnstamped(ref, 'expired')
     return 'applied'
   }
 
-  get #staysAtOrigin(): boolean {
+  get #keepsSource(): boolean {
     return this.#args.bytes[this.#args.ends[2]! - 1] === 1
   }
 
@@ -299,15 +299,15 @@ export class Replay {
     const { entries } = space
     const at = starts[2]!
     const source = space.peek(bytes[at + 12]! % DATABASE_COUNT, bytes, starts[1]!, ends[1]!)
-    const stands = source !== 0 && source !== ref && entries.versionOf(source) === bytes.readDoubleLE(at)
-    if (!stands || entries.termOf(source) !== bytes.readUInt32LE(at + 8)) return this.#refuse('gap')
+    const isSourceCurrent = source !== 0 && source !== ref && entries.versionOf(source) === bytes.readDoubleLE(at)
+    if (!isSourceCurrent || entries.termOf(source) !== bytes.readUInt32LE(at + 8)) return this.#refuse('gap')
     if (ref !== 0) space.remove(ref)
     const { database, keyEnd, keyStart } = this
-    const made = this.#staysAtOrigin
+    const created = this.#keepsSource
       ? copyEntry(space, source, database, bytes, keyStart, keyEnd)
       : space.transfer(source, database, bytes, keyStart, keyEnd)
-    if (!this.#staysAtOrigin) buildTakenTombstone(space, source, bytes, starts[1]!, ends[1]!)
-    space.changed(made)
+    if (!this.#keepsSource) tombstoneMovedEntry(space, source, bytes, starts[1]!, ends[1]!)
+    space.changed(created)
     return 'applied'
   }
 
@@ -338,29 +338,29 @@ export class Replay {
    * Returns the key's entry, or 0. If a newer effect has no base entry while the local entry has an expiry, the key
    * must have expired on the primary, so it is expired here without consulting a clock.
    */
-  #peekLiving(verb: number): number {
+  #peekLive(verb: number): number {
     const space = this.#space
     const ref = space.peek(this.database, this.#args.bytes, this.keyStart, this.keyEnd)
     if (ref === 0 || this.#base !== 0 || INCOMING[verb] !== 'run') return ref
     const { entries } = space
     const isNewer = supersedes(this.version, this.term, entries.versionOf(ref), entries.termOf(ref))
     if (entries.expiryOf(ref) === 0 || !isNewer) return ref
-    space.vanish(ref, 'expired')
+    space.removeUnstamped(ref, 'expired')
     return 0
   }
 
   /** Valid RUN effects are write requests on a single key. */
   #isRunnable(): boolean {
     const args = this.#args
-    const row = this.#table.find(args)
-    if (row === undefined || (row.flags & WRITE) === 0 || row.run === undefined) return false
-    if (row.keys.first !== 1 || row.findKeys !== undefined) return false
-    if (row.arity > 0 ? args.count !== row.arity : args.count < -row.arity) return false
-    const last = row.keys.last < 0 ? args.count + row.keys.last : row.keys.last
-    for (let i = 1 + row.keys.step; i <= last; i += row.keys.step) {
+    const spec = this.#table.find(args)
+    if (spec === undefined || (spec.flags & WRITE) === 0 || spec.run === undefined) return false
+    if (spec.keys.first !== 1 || spec.findKeys !== undefined) return false
+    if (spec.arity > 0 ? args.count !== spec.arity : args.count < -spec.arity) return false
+    const last = spec.keys.last < 0 ? args.count + spec.keys.last : spec.keys.last
+    for (let i = 1 + spec.keys.step; i <= last; i += spec.keys.step) {
       if (!args.equals(i, args.bytes, args.starts[1]!, args.ends[1]!)) return false
     }
-    this.#call.row = row
+    this.#call.spec = spec
     return true
   }
 
@@ -371,7 +371,7 @@ export class Replay {
     call.database = this.database
     call.nowMs = this.#space.nowMs
     call.mayBlock = false
-    call.row.handler(call)
+    call.spec.handler(call)
     call.reply.truncate(0)
     return this.#space.changes === changes ? this.#refuse('gap') : 'applied'
   }
@@ -384,20 +384,20 @@ export class Replay {
     const keyStart = args.starts[0]!
     const keyEnd = args.ends[0]!
     if (ref === 0) {
-      const made = this.#readValue(args.bytes, keyStart, keyEnd)
-      if (made === 0) return 'broken'
-      space.changed(made)
+      const created = this.#readValue(args.bytes, keyStart, keyEnd)
+      if (created === 0) return 'broken'
+      space.changed(created)
       return 'applied'
     }
     // Decode under a temporary key first, so that a corrupt value cannot destroy the existing one.
     let staging = args.bytes.subarray(keyStart, keyEnd)
-    do staging = Buffer.concat([staging, STAGING_MARK])
+    do staging = Buffer.concat([staging, STAGING_SUFFIX])
     while (space.peek(this.database, staging, 0, staging.length) !== 0)
-    const made = this.#readValue(staging, 0, staging.length)
-    if (made === 0) return 'broken'
+    const created = this.#readValue(staging, 0, staging.length)
+    if (created === 0) return 'broken'
     space.remove(ref)
-    const moved = space.transfer(made, this.database, args.bytes, keyStart, keyEnd)
-    space.remove(made)
+    const moved = space.transfer(created, this.database, args.bytes, keyStart, keyEnd)
+    space.remove(created)
     space.changed(moved)
     return 'applied'
   }
@@ -406,9 +406,9 @@ export class Replay {
   #readValue(key: Uint8Array, keyStart: number, keyEnd: number): number {
     const args = this.#args
     const input = new ByteReader(args.bytes, args.starts[1]!, args.ends[1]!)
-    const made = readEntry(this.#space, this.database, key, keyStart, keyEnd, input)
-    if (made === 0 || (input.isAtEnd && !input.isBroken)) return made
-    this.#space.remove(made)
+    const created = readEntry(this.#space, this.database, key, keyStart, keyEnd, input)
+    if (created === 0 || (input.isAtEnd && !input.isBroken)) return created
+    this.#space.remove(created)
     return 0
   }
 
@@ -432,7 +432,7 @@ export class Replay {
     return 'applied'
   }
 
-  #isExpirySound(offset: number): boolean {
+  #isExpiryValid(offset: number): boolean {
     const expiryMs = this.#expiryAt(offset)
     return expiryMs >= 0 && Number.isFinite(expiryMs)
   }

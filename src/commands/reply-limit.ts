@@ -4,7 +4,7 @@
  * `isReplyFull` and stop early, or call `reserveReply` before its first change.
  */
 import type { Args, GrowthLimit, ReplyWriter } from '../../resp/index.ts'
-import type { Call, RunningRow } from './call.ts'
+import type { Call, RunningSpec } from './call.ts'
 import { ADMIN, READONLY, WRITE } from './command.ts'
 import { CommandStopped } from './request-budget.ts'
 
@@ -12,7 +12,7 @@ export const REPLY_TOO_LONG = 'ERR the reply would be longer than proto-max-repl
 /** Lower limit for HTTP clients (on whichever node the request runs) and for reads that have failed over. */
 export const SHORT_REPLY_BYTES_MAX = 32 * 2 ** 20
 const RESPONSE_TOO_LONG = `ERR max response size exceeded (${SHORT_REPLY_BYTES_MAX} bytes): request less at a time`
-const TOO_LONG_TO_REPEAT =
+const TOO_LONG_TO_RETRY =
   'TIMEOUT no reply from the primary of the slot: this long read may have crashed that node, so it is not retried on another node'
 
 /** Slack for the RESP framing around a maximum-length value, and for reserved but unused buffer space. */
@@ -35,9 +35,9 @@ export class ReplyLimit implements GrowthLimit {
 
   onExcess(neededLength: number): void {
     const call = this.#call
-    const { args, budget, node, reply, row, session } = call
-    if (row.isBulkPop) return checkPoppedBytes(call, neededLength - session.replyStart)
-    if (!isStoppable(row, args)) return
+    const { args, budget, node, reply, spec, session } = call
+    if (spec.isBulkPop) return checkPoppedBytes(call, neededLength - session.replyStart)
+    if (!isStoppable(spec, args)) return
     // Any value that can be stored must be readable, unless the operator has set the limit explicitly.
     const valueBytesMax = Math.max(budget.limits.stringBytesMax, budget.limits.collectionBytesMax)
     const isOneValue =
@@ -48,7 +48,7 @@ export class ReplyLimit implements GrowthLimit {
   }
 
   /** If `error` is a reply-limit or budget abort, replaces the partial reply with its message and returns true. */
-  takes(error: unknown, replyFrom: number): boolean {
+  handleAbort(error: unknown, replyFrom: number): boolean {
     this.isRunning = false
     if (!(error instanceof CommandStopped)) return false
     const { reply } = this.#call
@@ -62,9 +62,9 @@ export class ReplyLimit implements GrowthLimit {
  * True if the request has no side effects. This includes commands such as INFO and COMMAND DOCS, which lack the
  * READONLY flag.
  */
-export function isStoppable(row: RunningRow, args: Args): boolean {
-  if ((row.flags & WRITE) !== 0) return !row.mayWrite(args)
-  return (row.flags & READONLY) !== 0 || (row.group === 'server' && (row.flags & ADMIN) === 0)
+export function isStoppable(spec: RunningSpec, args: Args): boolean {
+  if ((spec.flags & WRITE) !== 0) return !spec.mayWrite(args)
+  return (spec.flags & READONLY) !== 0 || (spec.group === 'server' && (spec.flags & ADMIN) === 0)
 }
 
 function hasShortReplies({ session }: Call): boolean {
@@ -80,7 +80,7 @@ export function replyBytesMax(call: Call): number {
 export function stopReply(call: Call): never {
   const isShort = hasShortReplies(call) && replyBytesMax(call) === SHORT_REPLY_BYTES_MAX
   if (!isShort) throw new CommandStopped(REPLY_TOO_LONG)
-  throw new CommandStopped(call.session.hasFailedOver ? TOO_LONG_TO_REPEAT : RESPONSE_TOO_LONG)
+  throw new CommandStopped(call.session.hasFailedOver ? TOO_LONG_TO_RETRY : RESPONSE_TOO_LONG)
 }
 
 /**

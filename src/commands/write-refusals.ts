@@ -15,11 +15,11 @@ const DISK_FULL =
  */
 export function writeRefusal({ config, disk, replicas, replicasMin }: NodeState): string | undefined {
   if (replicasMin === 0) return disk?.writeRefusal
-  const inStep = replicas?.countInStep(1000 * config.number('min-replicas-max-lag')) ?? 0
-  return inStep < replicasMin ? NO_REPLICAS : disk?.writeRefusal
+  const inSyncCount = replicas?.countInSync(1000 * config.number('min-replicas-max-lag')) ?? 0
+  return inSyncCount < replicasMin ? NO_REPLICAS : disk?.writeRefusal
 }
 
 /** The error message for a write that needs space when an owner's memory or disk is full. */
-export function noRoomError({ disk }: NodeState): string {
+export function outOfSpaceError({ disk }: NodeState): string {
   return disk?.isFull || disk?.isPeerFull ? DISK_FULL : OUT_OF_MEMORY
 }

@@ -5,30 +5,30 @@
 import type { Directive } from './directive.ts'
 
 export interface Assignment {
-  readonly row: Directive
+  readonly directive: Directive
   readonly text: string
-  readonly place: string
+  readonly location: string
 }
 
 /** The result of parsing one source. Errors and notices are complete messages that include their location. */
-export interface Reading {
+export interface ParsedSource {
   readonly assignments: Assignment[]
   readonly errors: string[]
   readonly notices: string[]
 }
 
-export function emptyReading(): Reading {
+export function emptyParsedSource(): ParsedSource {
   return { assignments: [], errors: [], notices: [] }
 }
 
 /** True if the directive takes multiple arguments. All others take exactly one. */
-export function takesWords(row: Directive): boolean {
+export function takesMultipleArgs(directive: Directive): boolean {
   return (
-    row.type === 'list' ||
-    row.type === 'enum-set' ||
-    row.type === 'output-limits' ||
-    row.type === 'percentiles' ||
-    row.type === 'save-points' ||
-    row.type === 'consistency-policy'
+    directive.type === 'list' ||
+    directive.type === 'enum-set' ||
+    directive.type === 'output-limits' ||
+    directive.type === 'percentiles' ||
+    directive.type === 'save-points' ||
+    directive.type === 'consistency-policy'
   )
 }

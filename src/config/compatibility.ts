@@ -10,66 +10,66 @@ import {
   UINT64_MAX,
 } from './directive.ts'
 
-type More = Partial<Directive>
+type Overrides = Partial<Directive>
 
 /** Marks directives as ignored, with a shared explanation. */
-function withoutEffect(notice: string, rows: readonly Directive[]): Directive[] {
-  return rows.map((row) => ({ ...row, notice }))
+function withoutEffect(notice: string, directives: readonly Directive[]): Directive[] {
+  return directives.map((directive) => ({ ...directive, notice }))
 }
 
 /** Marks a directive of an unsupported feature: any value other than the default is an error. */
-function refused(refusal: string, row: Directive): Directive {
-  return { ...row, refusal }
+function refused(refusal: string, directive: Directive): Directive {
+  return { ...directive, refusal }
 }
 
-function atStart(row: Directive): Directive {
-  return { ...row, isMutable: false }
+function immutable(directive: Directive): Directive {
+  return { ...directive, isMutable: false }
 }
 
 /** `alias` is the name from before Redis replaced `slave` and `ziplist`. */
-function formerly(alias: string, row: Directive): Directive {
-  return { ...row, aliases: [alias] }
+function formerly(alias: string, directive: Directive): Directive {
+  return { ...directive, aliases: [alias] }
 }
 
-function row(name: string, type: DirectiveType, value: string, doc: string, more: More = {}): Directive {
-  return { name, type, default: value, isMutable: true, doc, ...more }
+function directive(name: string, type: DirectiveType, value: string, doc: string, overrides: Overrides = {}): Directive {
+  return { name, type, default: value, isMutable: true, doc, ...overrides }
 }
 
 function bool(name: string, value: 'yes' | 'no', doc: string): Directive {
-  return row(name, 'bool', value, doc)
+  return directive(name, 'bool', value, doc)
 }
 
 function int(name: string, value: number, range: [number, number | bigint], doc: string): Directive {
-  return row(name, 'int', String(value), doc, { min: range[0], max: range[1] })
+  return directive(name, 'int', String(value), doc, { min: range[0], max: range[1] })
 }
 
 function bytes(name: string, value: number, range: [number, number | bigint], doc: string): Directive {
-  return row(name, 'bytes', String(value), doc, { min: range[0], max: range[1] })
+  return directive(name, 'bytes', String(value), doc, { min: range[0], max: range[1] })
 }
 
 /** An enum directive. The default is the first value unless `value` is given. */
 function choice(name: string, values: readonly string[], doc: string, value = values[0]!): Directive {
-  return row(name, 'enum', value, doc, { values })
+  return directive(name, 'enum', value, doc, { values })
 }
 
 function choices(name: string, values: readonly string[], doc: string): Directive {
-  return row(name, 'enum-set', values[0]!, doc, { values })
+  return directive(name, 'enum-set', values[0]!, doc, { values })
 }
 
-function text(name: string, value: string, doc: string, more: More = {}): Directive {
-  return row(name, 'text', value, doc, more)
+function text(name: string, value: string, doc: string, overrides: Overrides = {}): Directive {
+  return directive(name, 'text', value, doc, overrides)
 }
 
 function secret(name: string, doc: string): Directive {
-  return row(name, 'text', '', doc, { isSecret: true })
+  return directive(name, 'text', '', doc, { isSecret: true })
 }
 
-function words(name: string, value: string, wordsMax: number, doc: string): Directive {
-  return row(name, 'list', value, doc, { wordsMax })
+function list(name: string, value: string, wordsMax: number, doc: string): Directive {
+  return directive(name, 'list', value, doc, { wordsMax })
 }
 
 function savePoints(name: string, doc: string): Directive {
-  return row(name, 'save-points', '', doc)
+  return directive(name, 'save-points', '', doc)
 }
 
 const NO_DISK = 'the files use a different format, and are written only with appendonly yes'
@@ -82,12 +82,12 @@ const NO_ALLOCATOR =
  * Redis directives about disk, process, log files and allocator. They are accepted so that an existing redis.conf works and
  * CONFIG GET returns them. They have no effect; each group says why.
  */
-export const singleProcessRows: readonly Directive[] = [
+export const localCompatDirectives: readonly Directive[] = [
   ...withoutEffect('the log records every write, and a snapshot is taken when it has grown', [
     savePoints('save', 'Snapshot points. They are refused without appendonly yes.'),
   ]),
   ...withoutEffect(NO_DISK, [
-    atStart(text('appendfilename', 'appendonly.aof', 'Name of the append-only file.')),
+    immutable(text('appendfilename', 'appendonly.aof', 'Name of the append-only file.')),
     bool('no-appendfsync-on-rewrite', 'no', 'Flushing during a rewrite.'),
     bool('aof-load-truncated', 'yes', 'Accept an append-only file with a torn tail.'),
     bool('aof-use-rdb-preamble', 'yes', 'Start the append-only file with a snapshot.'),
@@ -96,7 +96,7 @@ export const singleProcessRows: readonly Directive[] = [
     bool('aof-disable-auto-gc', 'no', 'Keep old append-only files.'),
     bool('stop-writes-on-bgsave-error', 'yes', 'Refuse writes when a snapshot failed.'),
     bool('rdbcompression', 'yes', 'Compress snapshots.'),
-    atStart(bool('rdbchecksum', 'yes', 'Checksum snapshots.')),
+    immutable(bool('rdbchecksum', 'yes', 'Checksum snapshots.')),
     bool('rdb-del-sync-files', 'no', 'Remove snapshots used for replication.'),
     bool('rdb-save-incremental-fsync', 'yes', 'Flush a snapshot incrementally.'),
     choice(
@@ -107,22 +107,22 @@ export const singleProcessRows: readonly Directive[] = [
     text('dbfilename', 'dump.rdb', 'Name of the snapshot.', { isProtected: true }),
   ]),
   ...withoutEffect(NO_PROCESS, [
-    atStart(bool('daemonize', 'no', 'Run in the background.')),
-    atStart(choice('supervised', ['upstart', 'systemd', 'auto', 'no'], 'Which supervisor to notify.', 'no')),
-    atStart(text('pidfile', '', 'File with the process id.')),
-    atStart(bool('set-proc-title', 'yes', 'Change the title of the process.')),
+    immutable(bool('daemonize', 'no', 'Run in the background.')),
+    immutable(choice('supervised', ['upstart', 'systemd', 'auto', 'no'], 'Which supervisor to notify.', 'no')),
+    immutable(text('pidfile', '', 'File with the process id.')),
+    immutable(bool('set-proc-title', 'yes', 'Change the title of the process.')),
     text('proc-title-template', '{title} {listen-addr} {server-mode}', 'The title of the process.'),
-    atStart(bool('always-show-logo', 'no', 'Print a logo at start.')),
+    immutable(bool('always-show-logo', 'no', 'Print a logo at start.')),
     bool('crash-log-enabled', 'yes', 'Log crashes.'),
     bool('crash-memcheck-enabled', 'yes', 'Check memory after a crash.'),
-    atStart(bool('disable-thp', 'yes', 'Turn off huge pages.')),
+    immutable(bool('disable-thp', 'yes', 'Turn off huge pages.')),
     choice('oom-score-adj', ['no', 'yes', 'relative', 'absolute'], 'Adjust the OOM score of the process.'),
-    words('oom-score-adj-values', '0 200 800', 3, 'The values of that adjustment.'),
+    list('oom-score-adj-values', '0 200 800', 3, 'The values of that adjustment.'),
     text('ignore-warnings', '', 'Start warnings to ignore.'),
-    atStart(text('server_cpulist', '', 'CPUs of the server.')),
-    atStart(text('bio_cpulist', '', 'CPUs of background threads.')),
-    atStart(text('aof_rewrite_cpulist', '', 'CPUs of the rewriting process.')),
-    atStart(text('bgsave_cpulist', '', 'CPUs of the saving process.')),
+    immutable(text('server_cpulist', '', 'CPUs of the server.')),
+    immutable(text('bio_cpulist', '', 'CPUs of background threads.')),
+    immutable(text('aof_rewrite_cpulist', '', 'CPUs of the rewriting process.')),
+    immutable(text('bgsave_cpulist', '', 'CPUs of the saving process.')),
     choices(
       'shutdown-on-sigterm',
       ['default', 'save', 'nosave', 'now', 'force'],
@@ -135,10 +135,10 @@ export const singleProcessRows: readonly Directive[] = [
     ),
   ]),
   ...withoutEffect(NO_LOG_FILE, [
-    atStart(text('logfile', '', 'File to log to.')),
-    atStart(bool('syslog-enabled', 'no', 'Log to syslog.')),
-    atStart(text('syslog-ident', 'redis', 'Name used with syslog.')),
-    atStart(
+    immutable(text('logfile', '', 'File to log to.')),
+    immutable(bool('syslog-enabled', 'no', 'Log to syslog.')),
+    immutable(text('syslog-ident', 'redis', 'Name used with syslog.')),
+    immutable(
       choice(
         'syslog-facility',
         ['user', 'local0', 'local1', 'local2', 'local3', 'local4', 'local5', 'local6', 'local7'],
@@ -148,8 +148,8 @@ export const singleProcessRows: readonly Directive[] = [
     ),
   ]),
   ...withoutEffect(NO_ALLOCATOR, [
-    atStart(int('io-threads', 1, [1, 128], 'Threads for reading and writing.')),
-    atStart(bool('io-threads-do-reads', 'no', 'Threads for reading.')),
+    immutable(int('io-threads', 1, [1, 128], 'Threads for reading and writing.')),
+    immutable(bool('io-threads-do-reads', 'no', 'Threads for reading.')),
     bool('jemalloc-bg-thread', 'yes', 'Background thread of the allocator.'),
   ]),
   ...withoutEffect('defragmentation walks pages of memory, not the fields of collections', [
@@ -165,7 +165,7 @@ const NO_NETWORK = 'source addresses and socket marks are not supported'
  * Redis directives about replicas, Redis Cluster, sockets and TLS. They are accepted so that an existing redis.conf works.
  * Directives that would be dangerous to ignore are refused, with a hint.
  */
-export const manyProcessRows: readonly Directive[] = [
+export const networkCompatDirectives: readonly Directive[] = [
   ...withoutEffect(NO_REPLICAOF, [
     secret('masterauth', 'Password of the primary.'),
     text('masteruser', '', 'User at the primary.'),
@@ -208,9 +208,9 @@ export const manyProcessRows: readonly Directive[] = [
     ),
   ]),
   ...withoutEffect(NO_CLUSTER_FILE, [
-    atStart(text('cluster-config-file', 'nodes.conf', 'The Redis Cluster state file.')),
+    immutable(text('cluster-config-file', 'nodes.conf', 'The Redis Cluster state file.')),
     int('cluster-node-timeout', 15000, [0, INT64_MAX], 'Milliseconds until a node is failing.'),
-    atStart(int('cluster-port', 0, [0, 65535], 'The bus port. Here: bus-port.')),
+    immutable(int('cluster-port', 0, [0, 65535], 'The bus port. Here: bus-port.')),
     choice(
       'cluster-preferred-endpoint-type',
       ['ip', 'hostname', 'unknown-endpoint'],
@@ -235,11 +235,11 @@ export const manyProcessRows: readonly Directive[] = [
   ]),
   ...withoutEffect(NO_NETWORK, [
     text('bind-source-addr', '', 'Source address of outgoing connections.'),
-    atStart(int('socket-mark-id', 0, [0, UINT32_MAX], 'Mark on every socket.')),
-    atStart(int('unixsocketperm', 0, [0, 777], 'Permissions of the Unix socket.')),
+    immutable(int('socket-mark-id', 0, [0, UINT32_MAX], 'Mark on every socket.')),
+    immutable(int('unixsocketperm', 0, [0, 777], 'Permissions of the Unix socket.')),
   ]),
   ...withoutEffect('there are no modules', [
-    atStart(choice('enable-module-command', ['no', 'yes', 'local'], 'Which clients may load modules.')),
+    immutable(choice('enable-module-command', ['no', 'yes', 'local'], 'Which clients may load modules.')),
   ]),
   ...withoutEffect('a node has one certificate, that of tls-cert-file', [
     text('tls-client-cert-file', '', 'The certificate for outgoing connections.'),
@@ -255,10 +255,10 @@ export const manyProcessRows: readonly Directive[] = [
   ),
   refused(
     'Unix sockets are not supported: use port',
-    atStart(text('unixsocket', '', 'A Unix socket to listen on.')),
+    immutable(text('unixsocket', '', 'A Unix socket to listen on.')),
   ),
   refused(
     'there is no primary to replicate from: join a mesh with seeds',
-    formerly('slaveof', atStart(text('replicaof', '', 'The primary to replicate from.'))),
+    formerly('slaveof', immutable(text('replicaof', '', 'The primary to replicate from.'))),
   ),
 ]

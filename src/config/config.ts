@@ -6,12 +6,12 @@
  * `text`, `requested`, `configured` and `rewrite` do not.
  */
 
-import { takesWords } from './assignment.ts'
+import { takesMultipleArgs } from './assignment.ts'
 import { maxmemoryWithin, nodeMemory, shareOf } from './container-memory.ts'
-import { meaning } from './describe.ts'
-import { belongsToMesh, type Directive } from './directive.ts'
+import { supportLevel } from './describe.ts'
+import { isReplicatedDirective, type Directive } from './directive.ts'
 import {
-  type ClaimName,
+  type BooleanName,
   type DirectiveName,
   directives,
   findDirective,
@@ -23,22 +23,22 @@ import {
 import { matchesName } from './glob.ts'
 import { formatMemory } from './memory-units.ts'
 import { type ClientClass, type OutputLimit, outputLimit, parseValue } from './parse-value.ts'
-import { isRelated, relationProblems } from './relations.ts'
+import { isConstrained, constraintViolations } from './relations.ts'
 import type { Parsed, Value } from './value.ts'
-import { quoteWord, splitWords } from './words.ts'
+import { quoteToken, splitTokens } from './words.ts'
 
 /** In increasing order of precedence. `runtime` (CONFIG SET) always replaces the previous value. */
 export type Source = 'default' | 'container' | 'file' | 'environment' | 'flag' | 'secret-file' | 'runtime'
 
 /** Secrets from these sources are available again after a restart, so CONFIG REWRITE does not write them to the file. */
-const KEPT_ELSEWHERE: readonly Source[] = ['environment', 'flag', 'secret-file']
+const EXTERNAL_SECRET_SOURCES: readonly Source[] = ['environment', 'flag', 'secret-file']
 
-interface Slot {
-  readonly row: Directive
+interface ConfigEntry {
+  readonly directive: Directive
   value: Value
   source: Source
   /** The value and source that a restart would produce. */
-  started: { readonly value: Value; readonly source: Source }
+  startup: { readonly value: Value; readonly source: Source }
   /** The value given to the last CONFIG SET, before any cap was applied. */
   requested?: string
   /**
@@ -50,7 +50,7 @@ interface Slot {
   apply?: () => string | undefined
 }
 
-export interface Described {
+export interface DirectiveDescription {
   readonly name: string
   /** `(hidden)` for a secret that is set. */
   readonly text: string
@@ -70,20 +70,20 @@ function validValue(parsed: Parsed): Value {
 export class Config {
   /** True if the persistence layer has a key for encrypting secrets set by CONFIG SET. */
   canStoreSecrets = false
-  private readonly slots: Map<string, Slot>
+  private readonly entries: Map<string, ConfigEntry>
   private readonly containerBytes: number | undefined
 
   /** `containerBytes`: the memory limit of the container, if it has one. */
   constructor(containerBytes?: number) {
     this.containerBytes = containerBytes
-    this.slots = new Map()
-    defaults ??= directives.map((row) => validValue(parseValue(row, row.default, undefined)))
+    this.entries = new Map()
+    defaults ??= directives.map((directive) => validValue(parseValue(directive, directive.default, undefined)))
     defaults.forEach((value, i) => {
-      const row = directives[i]!
-      const started = { value, source: 'default' } as const
-      this.slots.set(row.name, { row, ...started, started, listeners: [] })
+      const directive = directives[i]!
+      const startup = { value, source: 'default' } as const
+      this.entries.set(directive.name, { directive, ...startup, startup, listeners: [] })
     })
-    this.followMemory()
+    this.updateMemoryDefaults()
   }
 
   /** The node's total memory budget, or Infinity if unlimited. Depends on `maxmemory`. */
@@ -92,33 +92,33 @@ export class Config {
   }
 
   number(name: NumberName): number {
-    return this.slots.get(name)!.value.number
+    return this.entries.get(name)!.value.number
   }
 
   /** Returns the value of a boolean directive. */
-  is(name: ClaimName): boolean {
-    return this.slots.get(name)!.value.number === 1
+  is(name: BooleanName): boolean {
+    return this.entries.get(name)!.value.number === 1
   }
 
   text(name: TextName): string {
-    return this.slots.get(name)!.value.text
+    return this.entries.get(name)!.value.text
   }
 
-  words(name: ListName): readonly string[] {
-    return this.slots.get(name)!.value.words
+  list(name: ListName): readonly string[] {
+    return this.entries.get(name)!.value.list
   }
 
   outputLimit(clientClass: ClientClass): OutputLimit {
-    return outputLimit(this.words('client-output-buffer-limit'), clientClass)
+    return outputLimit(this.list('client-output-buffer-limit'), clientClass)
   }
 
   source(name: DirectiveName): Source {
-    return this.slots.get(name)!.source
+    return this.entries.get(name)!.source
   }
 
   /** Registers a change listener. It runs after all changes from the same call have been applied. */
   onChange(name: DirectiveName, changed: () => void): void {
-    this.slots.get(name)!.listeners.push(changed)
+    this.entries.get(name)!.listeners.push(changed)
   }
 
   /**
@@ -127,24 +127,24 @@ export class Config {
    * rolled back.
    */
   onApply(names: readonly DirectiveName[], apply: () => string | undefined): void {
-    for (const name of names) this.slots.get(name)!.apply = apply
+    for (const name of names) this.entries.get(name)!.apply = apply
   }
 
   /** Sets any directive, including an immutable one, at startup. Returns an error message without the directive's name. */
-  assign(row: Directive, text: string, source: Source): string | undefined {
-    const slot = this.slots.get(row.name)!
-    const parsed = parseValue(row, text, slot.value)
+  assign(directive: Directive, text: string, source: Source): string | undefined {
+    const entry = this.entries.get(directive.name)!
+    const parsed = parseValue(directive, text, entry.value)
     if ('error' in parsed) return parsed.error
-    slot.value = parsed.value
-    slot.source = source
-    slot.started = { value: parsed.value, source }
-    if (source === 'container') slot.needsLine = true
-    if (row.name === 'maxmemory') this.followMemory()
+    entry.value = parsed.value
+    entry.source = source
+    entry.startup = { value: parsed.value, source }
+    if (source === 'container') entry.needsLine = true
+    if (directive.name === 'maxmemory') this.updateMemoryDefaults()
     return undefined
   }
 
-  differsFromDefault(row: Directive): boolean {
-    return this.slots.get(row.name)!.value.text !== row.default
+  differsFromDefault(directive: Directive): boolean {
+    return this.entries.get(directive.name)!.value.text !== directive.default
   }
 
   /** CONFIG SET for one directive. Returns the Redis error message without the `ERR ` prefix. */
@@ -157,22 +157,22 @@ export class Config {
    * true for a loopback client (see enable-protected-configs).
    */
   setMany(pairs: readonly string[], isLocal = false): string | undefined {
-    const refused = this.refusePairs(pairs, isLocal)
+    const refused = this.validatePairs(pairs, isLocal)
     if (refused !== undefined) return refused
-    const changes = new Map<Slot, Value>()
+    const changes = new Map<ConfigEntry, Value>()
     for (let at = 0; at < pairs.length; at += 2) {
-      const slot = this.find(pairs[at]!)!
-      const parsed = parseValue(slot.row, pairs[at + 1]!, changes.get(slot) ?? slot.value)
+      const entry = this.find(pairs[at]!)!
+      const parsed = parseValue(entry.directive, pairs[at + 1]!, changes.get(entry) ?? entry.value)
       if ('error' in parsed) return failed(pairs[at]!, parsed.error)
-      changes.set(slot, parsed.value)
+      changes.set(entry, parsed.value)
     }
     const problem = this.change(changes)
     return problem === undefined ? undefined : failed(pairs[0]!, problem)
   }
 
   /** Returns the uncapped CONFIG SET value for propagation to other nodes, each of which applies its own cap. */
-  requested(row: Directive): string {
-    const { requested, value } = this.slots.get(row.name)!
+  requested(directive: Directive): string {
+    const { requested, value } = this.entries.get(directive.name)!
     return requested ?? value.text
   }
 
@@ -182,10 +182,10 @@ export class Config {
    */
   adopt(texts: ReadonlyMap<Directive, string>): string | undefined {
     const changes = [...texts].map(
-      ([row, text]) => [this.slots.get(row.name)!, validValue(parseValue(row, text, undefined))] as const,
+      ([directive, text]) => [this.entries.get(directive.name)!, validValue(parseValue(directive, text, undefined))] as const,
     )
     const problem = this.change(new Map(changes))
-    if (problem !== undefined) this.change(new Map(changes.filter(([{ row }]) => !isRelated(row.name))))
+    if (problem !== undefined) this.change(new Map(changes.filter(([{ directive }]) => !isConstrained(directive.name))))
     return problem
   }
 
@@ -193,20 +193,20 @@ export class Config {
    * Returns the value that a restart would produce, or undefined if the startup configuration does not set the
    * directive.
    */
-  configured(row: Directive): string | undefined {
-    const { source, value } = this.slots.get(row.name)!.started
+  configured(directive: Directive): string | undefined {
+    const { source, value } = this.entries.get(directive.name)!.startup
     return source === 'default' ? undefined : value.text
   }
 
   /** Reverts these directives to their startup values. Returns an error if that would violate a constraint. */
-  revert(rows: readonly Directive[]): string | undefined {
-    const slots = rows.map(({ name }) => this.slots.get(name)!).filter(({ source }) => source === 'runtime')
-    return this.change(new Map(slots.map((slot) => [slot, slot.started.value])), true)
+  revert(selected: readonly Directive[]): string | undefined {
+    const entries = selected.map(({ name }) => this.entries.get(name)!).filter(({ source }) => source === 'runtime')
+    return this.change(new Map(entries.map((entry) => [entry, entry.startup.value])), true)
   }
 
   /** Reverts all directives that CONFIG SET replicates across the mesh to their startup values. */
-  forgetMesh(): void {
-    this.revert(directives.filter(belongsToMesh))
+  revertMeshDirectives(): void {
+    this.revert(directives.filter(isReplicatedDirective))
   }
 
   /**
@@ -214,35 +214,35 @@ export class Config {
    * Replicated directives that are persisted on disk are excluded.
    */
   get unsaved(): string[] {
-    return this.changedRows.filter((row) => !this.isOnDisk(row)).map(({ name }) => name)
+    return this.changedDirectives.filter((directive) => !this.isOnDisk(directive)).map(({ name }) => name)
   }
 
   /** Names of the directives whose configured value is overridden by a persisted CONFIG SET value. */
   get overridden(): string[] {
-    const rows = this.changedRows.filter((row) => this.isOnDisk(row) && this.configured(row) !== undefined)
-    return rows.map(({ name }) => name)
+    const selected = this.changedDirectives.filter((directive) => this.isOnDisk(directive) && this.configured(directive) !== undefined)
+    return selected.map(({ name }) => name)
   }
 
-  private get changedRows(): Directive[] {
-    return [...this.slots.values()]
-      .filter(({ row, started, value }) => meaning(row) === 'used' && value.text !== started.value.text)
-      .map(({ row }) => row)
+  private get changedDirectives(): Directive[] {
+    return [...this.entries.values()]
+      .filter(({ directive, startup, value }) => supportLevel(directive) === 'used' && value.text !== startup.value.text)
+      .map(({ directive }) => directive)
   }
 
-  private isOnDisk(row: Directive): boolean {
+  private isOnDisk(directive: Directive): boolean {
     return (
       this.is('appendonly') &&
       this.is('mesh') &&
-      belongsToMesh(row) &&
-      (!row.isSecret || this.canStoreSecrets)
+      isReplicatedDirective(directive) &&
+      (!directive.isSecret || this.canStoreSecrets)
     )
   }
 
   /** Call after writing the output of `rewrite` to the file. Flags and environment variables still take precedence. */
   onRewritten(): void {
-    for (const slot of this.slots.values()) {
-      if (slot.source === 'runtime' && !this.overridesFile(slot.row.name))
-        slot.started = { value: slot.value, source: 'file' }
+    for (const entry of this.entries.values()) {
+      if (entry.source === 'runtime' && !this.overridesFile(entry.directive.name))
+        entry.startup = { value: entry.value, source: 'file' }
     }
   }
 
@@ -255,18 +255,18 @@ export class Config {
     if (!followsRequirepass || this.text('requirepass') === password || this.overridesFile('requirepass'))
       return
     this.assign(findDirective('mesh-password')!, password, 'file')
-    this.slots.get('mesh-password')!.needsLine = true
+    this.entries.get('mesh-password')!.needsLine = true
   }
 
   /** CONFIG GET: returns alternating names and values of all directives that match any pattern. */
   get(patterns: readonly string[]): string[] {
     const found: string[] = []
-    for (const { row, value } of this.slots.values()) {
-      for (const name of [row.name, ...(row.aliases ?? [])]) {
-        const isWanted = patterns.some((pattern) =>
+    for (const { directive, value } of this.entries.values()) {
+      for (const name of [directive.name, ...(directive.aliases ?? [])]) {
+        const isMatch = patterns.some((pattern) =>
           /[*?[]/.test(pattern) ? matchesName(pattern, name) : pattern.toLowerCase() === name,
         )
-        if (isWanted) found.push(name, visible(row, value))
+        if (isMatch) found.push(name, displayText(directive, value))
       }
     }
     return found
@@ -274,106 +274,106 @@ export class Config {
 
   /** CONFIG REWRITE: returns the file's text, updated so that a restart reproduces the current values. */
   rewrite(text: string, userLines: readonly string[] = []): string {
-    const kept = [...this.slots.values()].filter(
-      (slot) =>
-        slot.row.name !== 'user' &&
-        !isDerived(slot) &&
-        !(slot.row.isSecret && KEPT_ELSEWHERE.includes(slot.source)),
+    const kept = [...this.entries.values()].filter(
+      (entry) =>
+        entry.directive.name !== 'user' &&
+        !isDerived(entry) &&
+        !(entry.directive.isSecret && EXTERNAL_SECRET_SOURCES.includes(entry.source)),
     )
     const rest = rewriteFile(text.replace(/^[ \t]*user[ \t].*\n?/gim, ''), kept)
     return rest + userLines.map((line) => `${line}\n`).join('')
   }
 
   /** Directives that have an effect here or differ from their defaults, for the log. Contains no secrets. */
-  describe(): Described[] {
-    const described: Described[] = []
-    for (const { row, value, source } of this.slots.values()) {
-      if (source === 'default' && meaning(row) !== 'used') continue
-      described.push({ name: row.name, text: visible(row, value), source })
+  describe(): DirectiveDescription[] {
+    const described: DirectiveDescription[] = []
+    for (const { directive, value, source } of this.entries.values()) {
+      if (source === 'default' && supportLevel(directive) !== 'used') continue
+      described.push({ name: directive.name, text: displayText(directive, value), source })
     }
     return described
   }
 
   /** Applies the changes atomically. Returns an error if they violate a constraint or an `apply` hook fails. */
-  private change(requested: ReadonlyMap<Slot, Value>, isUndo = false): string | undefined {
+  private change(requested: ReadonlyMap<ConfigEntry, Value>, isUndo = false): string | undefined {
     const changed = [...requested]
-      .map(([slot, value]) => ({
-        slot,
-        former: slot.value,
-        value: isUndo ? value : this.capped(slot, value),
+      .map(([entry, value]) => ({
+        slot: entry,
+        former: entry.value,
+        value: isUndo ? value : this.capped(entry, value),
       }))
-      .filter(({ former, value }) => former.text !== value.text)
-    for (const { slot, value } of changed) slot.value = value
-    let [problem] = changed.length === 0 ? [] : relationProblems(this)
-    for (const apply of new Set([...requested.keys()].map((slot) => slot.apply))) problem ??= apply?.()
+      .filter(({ former: previous, value }) => previous.text !== value.text)
+    for (const { slot: entry, value } of changed) entry.value = value
+    let [problem] = changed.length === 0 ? [] : constraintViolations(this)
+    for (const apply of new Set([...requested.keys()].map((entry) => entry.apply))) problem ??= apply?.()
     if (problem !== undefined) {
-      for (const { former, slot } of changed) slot.value = former
+      for (const { former: previous, slot: entry } of changed) entry.value = previous
       return problem
     }
-    for (const [slot, { text }] of requested) {
-      slot.source = isUndo ? slot.started.source : 'runtime'
-      slot.requested = text
+    for (const [entry, { text }] of requested) {
+      entry.source = isUndo ? entry.startup.source : 'runtime'
+      entry.requested = text
     }
-    for (const slot of [...changed.map((one) => one.slot), ...this.followMemory()]) {
-      for (const listener of slot.listeners) listener()
+    for (const entry of [...changed.map((change) => change.slot), ...this.updateMemoryDefaults()]) {
+      for (const listener of entry.listeners) listener()
     }
     return undefined
   }
 
   /** CONFIG SET maxmemory applies to nodes of all sizes, so cap it to keep a small node from being OOM-killed. */
-  private capped({ row, started }: Slot, value: Value): Value {
-    if (row.name !== 'maxmemory') return value
+  private capped({ directive, startup }: ConfigEntry, value: Value): Value {
+    if (directive.name !== 'maxmemory') return value
     const limitOf = ({ number }: Value): number => number || Number.POSITIVE_INFINITY
-    const read = (text: string): Value => validValue(parseValue(row, text, undefined))
+    const read = (text: string): Value => validValue(parseValue(directive, text, undefined))
     const allowed = read(this.containerBytes === undefined ? '0' : maxmemoryWithin(this.containerBytes, 1))
-    const isGiven = started.source !== 'default'
-    const cap = this.number('memory-cap') || Math.max(limitOf(allowed), isGiven ? limitOf(started.value) : 0)
+    const isGiven = startup.source !== 'default'
+    const cap = this.number('memory-cap') || Math.max(limitOf(allowed), isGiven ? limitOf(startup.value) : 0)
     return limitOf(value) > cap ? read(String(cap)) : value
   }
 
   private overridesFile(name: string): boolean {
-    const { source } = this.slots.get(name)!.started
+    const { source } = this.entries.get(name)!.startup
     if (source === 'secret-file') return this.overridesFile(`${name}-file`)
     return source === 'environment' || source === 'flag'
   }
 
   /** Recomputes the defaults that scale with the node's memory, and returns the entries that changed. */
-  private followMemory(): Slot[] {
-    const changed: Slot[] = []
-    for (const slot of this.slots.values()) {
-      const { row } = slot
-      if (row.memoryShare === undefined || slot.source !== 'default') continue
+  private updateMemoryDefaults(): ConfigEntry[] {
+    const changed: ConfigEntry[] = []
+    for (const entry of this.entries.values()) {
+      const { directive } = entry
+      if (directive.memoryShare === undefined || entry.source !== 'default') continue
       // A default of 0 means no limit.
       const bytes = shareOf(
         this.memoryBytes,
-        row.memoryShare,
-        Number(row.default) || Number.POSITIVE_INFINITY,
+        directive.memoryShare,
+        Number(directive.default) || Number.POSITIVE_INFINITY,
       )
-      const text = Number.isFinite(bytes) ? String(bytes) : row.default
-      if (text === slot.value.text) continue
-      this.assign(row, text, 'default')
-      slot.needsLine = true
-      changed.push(slot)
+      const text = Number.isFinite(bytes) ? String(bytes) : directive.default
+      if (text === entry.value.text) continue
+      this.assign(directive, text, 'default')
+      entry.needsLine = true
+      changed.push(entry)
     }
     return changed
   }
 
-  private find(name: string): Slot | undefined {
-    const row = findDirective(name)
-    return row === undefined ? undefined : this.slots.get(row.name)
+  private find(name: string): ConfigEntry | undefined {
+    const directive = findDirective(name)
+    return directive === undefined ? undefined : this.entries.get(directive.name)
   }
 
-  private refusePairs(pairs: readonly string[], isLocal: boolean): string | undefined {
+  private validatePairs(pairs: readonly string[], isLocal: boolean): string | undefined {
     if (pairs.length % 2 !== 0) return 'syntax error'
     const seen = new Set<string>()
     for (let at = 0; at < pairs.length; at += 2) {
       const name = pairs[at]!
-      const row = findDirective(name)
-      if (row === undefined) return `Unknown option or number of arguments for CONFIG SET - '${name}'`
-      const isKept =
-        row.restartHint !== undefined && pairs[at + 1]!.toLowerCase() === this.find(name)!.value.text
-      if (!row.isMutable && !isKept) return failed(name, row.restartHint ?? "can't set immutable config")
-      if (row.isProtected && !this.mayChangeProtected(isLocal))
+      const directive = findDirective(name)
+      if (directive === undefined) return `Unknown option or number of arguments for CONFIG SET - '${name}'`
+      const isUnchanged =
+        directive.restartHint !== undefined && pairs[at + 1]!.toLowerCase() === this.find(name)!.value.text
+      if (!directive.isMutable && !isUnchanged) return failed(name, directive.restartHint ?? "can't set immutable config")
+      if (directive.isProtected && !this.mayChangeProtected(isLocal))
         return failed(name, "can't set protected config")
       if (seen.has(name.toLowerCase())) return failed(name, 'duplicate parameter')
       seen.add(name.toLowerCase())
@@ -387,24 +387,24 @@ export class Config {
   }
 }
 
-function isDerived({ row, source }: Slot): boolean {
-  return source === 'container' || (source === 'default' && row.memoryShare !== undefined)
+function isDerived({ directive, source }: ConfigEntry): boolean {
+  return source === 'container' || (source === 'default' && directive.memoryShare !== undefined)
 }
 
 function failed(name: string, reason: string): string {
   return `CONFIG SET failed (possibly related to argument '${name}') - ${reason}`
 }
 
-function visible(row: Directive, value: Value): string {
+function displayText(directive: Directive, value: Value): string {
   // Redis 7.0 omits `n` after `A` in CONFIG GET. The stored value keeps it for peers and CONFIG REWRITE.
-  if (row.type === 'keyspace-events') return value.text.replace('An', 'A')
-  return row.isSecret && value.text !== '' ? HIDDEN : value.text
+  if (directive.type === 'keyspace-events') return value.text.replace('An', 'A')
+  return directive.isSecret && value.text !== '' ? HIDDEN : value.text
 }
 
 const HEADING = '# Generated by CONFIG REWRITE'
 
 interface Setting {
-  readonly row: Directive
+  readonly directive: Directive
   readonly value: Value
   /** Write the directive even at its default value, because omitting it could yield a different value at startup. */
   readonly needsLine?: boolean
@@ -416,23 +416,23 @@ interface Setting {
  * alone.
  */
 function rewriteFile(text: string, settings: readonly Setting[]): string {
-  const byRow = new Map(settings.map((setting) => [setting.row, setting]))
+  const byDirective = new Map(settings.map((setting) => [setting.directive, setting]))
   const written = new Set<Directive>()
   const lines: string[] = []
   for (const line of splitLines(text)) {
-    const words = splitWords(line.trim()) ?? []
-    const row = line.trim().startsWith('#') || words.length === 0 ? undefined : findSpelling(words[0]!)
-    const setting = row === undefined ? undefined : byRow.get(row)
+    const tokens = splitTokens(line.trim()) ?? []
+    const directive = line.trim().startsWith('#') || tokens.length === 0 ? undefined : findSpelling(tokens[0]!)
+    const setting = directive === undefined ? undefined : byDirective.get(directive)
     if (setting === undefined) {
       lines.push(line)
       continue
     }
-    if (written.has(setting.row)) continue
-    written.add(setting.row)
-    lines.push(saysValue(setting, words.slice(1).join(' ')) ? line : formatLine(setting))
+    if (written.has(setting.directive)) continue
+    written.add(setting.directive)
+    lines.push(parsesToCurrentValue(setting, tokens.slice(1).join(' ')) ? line : formatLine(setting))
   }
   const missing = settings.filter(
-    ({ row, value, needsLine }) => !written.has(row) && (needsLine || value.text !== row.default),
+    ({ directive, value, needsLine }) => !written.has(directive) && (needsLine || value.text !== directive.default),
   )
   if (missing.length > 0 && !lines.includes(HEADING)) {
     if (lines.length > 0) lines.push('')
@@ -449,17 +449,17 @@ function splitLines(text: string): string[] {
 }
 
 /** True if `text`, parsed on its own, yields the complete current value. */
-function saysValue({ row, value }: Setting, text: string): boolean {
-  const parsed = parseValue(row, text, undefined)
+function parsesToCurrentValue({ directive, value }: Setting, text: string): boolean {
+  const parsed = parseValue(directive, text, undefined)
   return 'value' in parsed && parsed.value.text === value.text
 }
 
-function formatLine({ row, value }: Setting): string {
-  return `${row.name} ${formatText(row, value.text)}`
+function formatLine({ directive, value }: Setting): string {
+  return `${directive.name} ${formatText(directive, value.text)}`
 }
 
-function formatText(row: Directive, text: string): string {
-  if (row.type === 'bytes') return formatMemory(BigInt(text))
-  if (takesWords(row) && text !== '') return text.split(' ').map(quoteWord).join(' ')
-  return quoteWord(text)
+function formatText(directive: Directive, text: string): string {
+  if (directive.type === 'bytes') return formatMemory(BigInt(text))
+  if (takesMultipleArgs(directive) && text !== '') return text.split(' ').map(quoteToken).join(' ')
+  return quoteToken(text)
 }

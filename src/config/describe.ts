@@ -2,23 +2,23 @@
  * Generates `--help` and docs/run/configuration.md from the directive definitions. A test checks that the committed
  * page is up to date.
  */
-import { belongsToMesh, type Directive } from './directive.ts'
-import { directives, meaningfulDirectives } from './directives.ts'
+import { isReplicatedDirective, type Directive } from './directive.ts'
+import { directives, supportedDirectives } from './directives.ts'
 
 const HELP_COLUMNS = 100
 const PAGE_COLUMNS = 126
 
-export function meaning(row: Directive): 'used' | 'accepted' | 'refused' {
-  if (row.refusal !== undefined) return 'refused'
-  return row.notice === undefined ? 'used' : 'accepted'
+export function supportLevel(directive: Directive): 'used' | 'accepted' | 'refused' {
+  if (directive.refusal !== undefined) return 'refused'
+  return directive.notice === undefined ? 'used' : 'accepted'
 }
 
 /** For example `int, seconds, 0 to 65535`. */
-function kind(row: Directive): string {
-  const parts: string[] = [row.values === undefined ? row.type : row.values.join(' \\| ')]
-  if (row.unit !== undefined) parts.push(row.unit)
-  const isBounded = row.max !== undefined && row.max < 2 ** 31 - 1
-  if (isBounded) parts.push(`${row.min} to ${row.max}`)
+function kind(directive: Directive): string {
+  const parts: string[] = [directive.values === undefined ? directive.type : directive.values.join(' \\| ')]
+  if (directive.unit !== undefined) parts.push(directive.unit)
+  const isBounded = directive.max !== undefined && directive.max < 2 ** 31 - 1
+  if (isBounded) parts.push(`${directive.min} to ${directive.max}`)
   return parts.join(', ')
 }
 
@@ -34,12 +34,12 @@ export function helpText(): string {
     '  --version        print the version and exit',
     '',
   ]
-  for (const row of meaningfulDirectives) {
-    if (meaning(row) !== 'used') continue
+  for (const directive of supportedDirectives) {
+    if (supportLevel(directive) !== 'used') continue
     lines.push(
-      `  --${row.name} <${row.values?.join('|') ?? row.type}>${row.default === '' ? '' : `  [${row.default}]`}`,
+      `  --${directive.name} <${directive.values?.join('|') ?? directive.type}>${directive.default === '' ? '' : `  [${directive.default}]`}`,
     )
-    lines.push(...wrap(row.doc, HELP_COLUMNS - 6).map((line) => `      ${line}`))
+    lines.push(...wrap(directive.doc, HELP_COLUMNS - 6).map((line) => `      ${line}`))
   }
   return `${lines.join('\n')}\n`
 }
@@ -66,18 +66,18 @@ function escapeCell(text: string): string {
   return text.replaceAll('|', '\\|').replaceAll('<', '&lt;')
 }
 
-function usedRow(row: Directive): string {
-  const older = row.aliases === undefined ? '' : ` Also \`${row.aliases.join('`, `')}\`.`
-  const when = belongsToMesh(row) ? 'mesh' : row.isMutable ? 'node' : 'start'
-  const scope = row.isMeshWide ? ' **Must be the same on every node.**' : ''
-  return `| \`${row.name}\` | ${kind(row)} | ${code(row.default)} | ${when} | ${escapeCell(row.doc)}${scope}${older} |`
+function formatTableRow(directive: Directive): string {
+  const older = directive.aliases === undefined ? '' : ` Also \`${directive.aliases.join('`, `')}\`.`
+  const when = isReplicatedDirective(directive) ? 'mesh' : directive.isMutable ? 'node' : 'start'
+  const scope = directive.isMeshWide ? ' **Must be the same on every node.**' : ''
+  return `| \`${directive.name}\` | ${kind(directive)} | ${code(directive.default)} | ${when} | ${escapeCell(directive.doc)}${scope}${older} |`
 }
 
 /** Lists the ignored directives, grouped by reason. */
 function acceptedLines(): string[] {
-  const rows = directives.filter((row) => meaning(row) === 'accepted')
-  return [...new Set(rows.map(({ notice }) => notice))].flatMap((reason) => {
-    const names = rows.filter(({ notice }) => notice === reason).map(({ name }) => code(name))
+  const accepted = directives.filter((directive) => supportLevel(directive) === 'accepted')
+  return [...new Set(accepted.map(({ notice }) => notice))].flatMap((reason) => {
+    const names = accepted.filter(({ notice }) => notice === reason).map(({ name }) => code(name))
     return wrap(`${names.join(', ')}: ${reason}.`, PAGE_COLUMNS).map(
       (line, at) => (at === 0 ? '- ' : '  ') + line,
     )
@@ -129,7 +129,7 @@ export function configurationPage(): string {
     '',
     '| Name | Value | Default | Changed | Meaning |',
     '|---|---|---|---|---|',
-    ...directives.filter((row) => meaning(row) === 'used').map(usedRow),
+    ...directives.filter((directive) => supportLevel(directive) === 'used').map(formatTableRow),
     '',
     '## Accepted for compatibility',
     '',
@@ -145,8 +145,8 @@ export function configurationPage(): string {
     '| Name | Why |',
     '|---|---|',
     ...directives
-      .filter((row) => meaning(row) === 'refused')
-      .map((row) => `| \`${row.name}\` | ${escapeCell(row.refusal!)} |`),
+      .filter((directive) => supportLevel(directive) === 'refused')
+      .map((directive) => `| \`${directive.name}\` | ${escapeCell(directive.refusal!)} |`),
   ]
   return `${page.join('\n')}\n`
 }

@@ -48,7 +48,7 @@ export interface Directive {
   /** Redacted from CONFIG GET, describe() and error messages. */
   readonly isSecret?: boolean
   /** Allows a multi-line value. Only for immutable secrets, which are never printed. */
-  readonly hasLines?: boolean
+  readonly isMultiline?: boolean
   /** This directive is a file path, and the file's content becomes the value of the directive named here. */
   readonly contentOf?: string
   /** Older names that Redis still accepts; CONFIG GET returns them in addition to the name. */
@@ -68,7 +68,7 @@ export interface Directive {
 }
 
 /** True if CONFIG SET changes the directive on all nodes. */
-export function belongsToMesh({ isMutable, isPerNode, notice, refusal }: Directive): boolean {
+export function isReplicatedDirective({ isMutable, isPerNode, notice, refusal }: Directive): boolean {
   return isMutable && !isPerNode && notice === undefined && refusal === undefined
 }
 

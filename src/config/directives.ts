@@ -3,44 +3,44 @@
  * directives have separate name types, so a misspelled or misused name is a compile error.
  */
 
-import { manyProcessRows, singleProcessRows } from './compatibility.ts'
-import { belongsToMesh, type Directive } from './directive.ts'
-import { diskRows } from './disk-rows.ts'
-import { httpRows } from './http-rows.ts'
-import { membershipRows } from './membership-rows.ts'
-import { memoryRows } from './memory-rows.ts'
-import { meshRows } from './mesh-rows.ts'
-import { repairRows } from './repair-rows.ts'
-import { serverRows } from './server-rows.ts'
-import { tlsRows } from './tls-rows.ts'
+import { networkCompatDirectives, localCompatDirectives } from './compatibility.ts'
+import { isReplicatedDirective, type Directive } from './directive.ts'
+import { diskDirectives } from './disk-rows.ts'
+import { httpDirectives } from './http-rows.ts'
+import { membershipDirectives } from './membership-rows.ts'
+import { memoryDirectives } from './memory-rows.ts'
+import { meshDirectives } from './mesh-rows.ts'
+import { repairDirectives } from './repair-rows.ts'
+import { serverDirectives } from './server-rows.ts'
+import { tlsDirectives } from './tls-rows.ts'
 
-export type Row = (
-  | typeof serverRows
-  | typeof memoryRows
-  | typeof diskRows
-  | typeof httpRows
-  | typeof tlsRows
-  | typeof meshRows
-  | typeof repairRows
-  | typeof membershipRows
+export type KnownDirective = (
+  | typeof serverDirectives
+  | typeof memoryDirectives
+  | typeof diskDirectives
+  | typeof httpDirectives
+  | typeof tlsDirectives
+  | typeof meshDirectives
+  | typeof repairDirectives
+  | typeof membershipDirectives
 )[number]
-type Named<T> = Extract<Row, { readonly type: T }>['name']
+type Named<T> = Extract<KnownDirective, { readonly type: T }>['name']
 
 export type NumberName = Named<'int' | 'bytes' | 'bytes-or-percent' | 'keyspace-events'>
-export type ClaimName = Named<'bool'>
+export type BooleanName = Named<'bool'>
 export type TextName = Named<'enum' | 'text'>
 export type ListName = Named<'list' | 'output-limits' | 'percentiles' | 'consistency-policy'>
-export type DirectiveName = Row['name']
+export type DirectiveName = KnownDirective['name']
 
 /** In the order in which CONFIG GET and the documentation list them. */
-export const meaningfulDirectives: readonly Directive[] = [
-  ...[...serverRows, ...memoryRows, ...diskRows, ...httpRows, ...tlsRows],
-  ...[...meshRows, ...repairRows, ...membershipRows],
+export const supportedDirectives: readonly Directive[] = [
+  ...[...serverDirectives, ...memoryDirectives, ...diskDirectives, ...httpDirectives, ...tlsDirectives],
+  ...[...meshDirectives, ...repairDirectives, ...membershipDirectives],
 ]
 export const directives: readonly Directive[] = [
-  ...meaningfulDirectives,
-  ...singleProcessRows,
-  ...manyProcessRows,
+  ...supportedDirectives,
+  ...localCompatDirectives,
+  ...networkCompatDirectives,
 ]
 
 /** Lines of a redis.conf that are not directives with a value, and why they are refused. */
@@ -52,17 +52,17 @@ export const refusedLines: ReadonlyMap<string, string> = new Map([
 const byName = new Map<string, Directive>()
 const bySpelling = new Map<string, Directive>()
 
-function index(map: Map<string, Directive>, name: string, row: Directive): void {
+function index(map: Map<string, Directive>, name: string, entry: Directive): void {
   if (map.has(name)) throw new Error(`directive declared twice: ${name}`)
-  map.set(name, row)
+  map.set(name, entry)
 }
 
-for (const row of directives) {
-  for (const name of [row.name, ...(row.aliases ?? [])]) {
-    index(byName, name, row)
-    index(bySpelling, name, row)
+for (const entry of directives) {
+  for (const name of [entry.name, ...(entry.aliases ?? [])]) {
+    index(byName, name, entry)
+    index(bySpelling, name, entry)
   }
-  for (const spelling of row.spellings ?? []) index(bySpelling, spelling, row)
+  for (const spelling of entry.spellings ?? []) index(bySpelling, spelling, entry)
 }
 
 /** Case-insensitive lookup by the names that CONFIG accepts. */
@@ -71,9 +71,9 @@ export function findDirective(name: string): Directive | undefined {
 }
 
 /** Returns the directives in a CONFIG SET name/value list that are replicated across the mesh. */
-export function meshRowsOf(pairs: readonly string[]): Directive[] {
-  const rows = pairs.map((word, at) => (at % 2 === 0 ? findDirective(word) : undefined))
-  return rows.filter((row): row is Directive => row !== undefined && belongsToMesh(row))
+export function replicatedDirectivesOf(pairs: readonly string[]): Directive[] {
+  const found = pairs.map((arg, at) => (at % 2 === 0 ? findDirective(arg) : undefined))
+  return found.filter((entry): entry is Directive => entry !== undefined && isReplicatedDirective(entry))
 }
 
 /** Case-insensitive lookup by the names accepted in files, environment variables and flags. */
@@ -85,11 +85,11 @@ export function findSpelling(name: string): Directive | undefined {
 export function suggestion(name: string): string {
   const wanted = name.toLowerCase().slice(0, 64)
   let nearest = ''
-  let least = Math.min(4, Math.ceil(wanted.length / 3) + 1)
+  let minDistance = Math.min(4, Math.ceil(wanted.length / 3) + 1)
   for (const known of bySpelling.keys()) {
-    const distance = editDistance(wanted, known, least)
-    if (distance < least) {
-      least = distance
+    const distance = editDistance(wanted, known, minDistance)
+    if (distance < minDistance) {
+      minDistance = distance
       nearest = known
     }
   }
@@ -101,12 +101,12 @@ function editDistance(a: string, b: string, limit: number): number {
   if (Math.abs(a.length - b.length) >= limit) return limit
   let above = Array.from({ length: b.length + 1 }, (_, column) => column)
   for (let i = 1; i <= a.length; i++) {
-    const row = [i]
+    const entry = [i]
     for (let j = 1; j <= b.length; j++) {
       const replaced = above[j - 1]! + (a[i - 1] === b[j - 1] ? 0 : 1)
-      row.push(Math.min(replaced, above[j]! + 1, row[j - 1]! + 1))
+      entry.push(Math.min(replaced, above[j]! + 1, entry[j - 1]! + 1))
     }
-    above = row
+    above = entry
   }
   return above[b.length]!
 }
@@ -114,10 +114,10 @@ function editDistance(a: string, b: string, limit: number): number {
 /** The subset of `Config` needed for cross-directive validation. */
 export interface DirectiveValues {
   number(name: NumberName): number
-  is(name: ClaimName): boolean
+  is(name: BooleanName): boolean
   text(name: TextName): string
-  words(name: ListName): readonly string[]
+  list(name: ListName): readonly string[]
   /** Like CONFIG GET: returns alternating names and values. */
   get(patterns: readonly string[]): string[]
-  differsFromDefault(row: Directive): boolean
+  differsFromDefault(entry: Directive): boolean
 }

@@ -4,7 +4,7 @@
  */
 import { type Directive, INT_MAX, INT64_MAX } from './directive.ts'
 
-export const diskRows = [
+export const diskDirectives = [
   {
     name: 'appendonly',
     type: 'bool',

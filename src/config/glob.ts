@@ -66,11 +66,11 @@ function step(
   byte: number,
   ignoresCase: boolean,
 ): number {
-  let wanted = pattern[token]!
-  if (wanted === QUESTION_MARK) return token + 1
-  if (wanted === BRACKET_OPEN) return stepClass(pattern, token + 1, patternEnd, byte, ignoresCase)
-  if (wanted === BACKSLASH && token + 1 < patternEnd) wanted = pattern[++token]!
-  if (wanted === byte || (ignoresCase && lower(wanted) === lower(byte))) return token + 1
+  let expected = pattern[token]!
+  if (expected === QUESTION_MARK) return token + 1
+  if (expected === BRACKET_OPEN) return stepClass(pattern, token + 1, patternEnd, byte, ignoresCase)
+  if (expected === BACKSLASH && token + 1 < patternEnd) expected = pattern[++token]!
+  if (expected === byte || (ignoresCase && lower(expected) === lower(byte))) return token + 1
   return 0
 }
 
@@ -85,14 +85,14 @@ function stepClass(
   if (isNegated) at++
   let isIn = false
   while (at < patternEnd && pattern[at] !== BRACKET_CLOSE) {
-    const wanted = pattern[at]!
-    if (wanted === BACKSLASH && at + 1 < patternEnd) {
+    const expected = pattern[at]!
+    if (expected === BACKSLASH && at + 1 < patternEnd) {
       // An escaped byte in a class is always compared case-sensitively.
       if (pattern[++at] === byte) isIn = true
     } else if (at + 2 < patternEnd && pattern[at + 1] === MINUS) {
-      if (isBetween(wanted, pattern[at + 2]!, byte, ignoresCase)) isIn = true
+      if (isBetween(expected, pattern[at + 2]!, byte, ignoresCase)) isIn = true
       at += 2
-    } else if (wanted === byte || (ignoresCase && lower(wanted) === lower(byte))) isIn = true
+    } else if (expected === byte || (ignoresCase && lower(expected) === lower(byte))) isIn = true
     at++
   }
   if (isIn === isNegated) return 0

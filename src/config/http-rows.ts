@@ -13,7 +13,7 @@ const token = {
 } as const
 const tokenFile = { type: 'text', default: '', isMutable: false } as const
 
-export const httpRows = [
+export const httpDirectives = [
   {
     name: 'http',
     type: 'bool',

@@ -2,7 +2,7 @@
  * The patterns that `presets` expands to in the `key-groups` directive. Each keeps all keys of one queue or rate
  * limiter in a single slot, as the library's scripts require.
  */
-export const PRESETS_WORD = 'presets'
+export const PRESETS_KEYWORD = 'presets'
 export const PATTERNS_MAX = 32
 
 /**
@@ -27,6 +27,6 @@ export const PRESETS: readonly string[] = [
 ]
 
 /** Expands `presets` and removes duplicates. */
-export function groupPatterns(words: readonly string[]): string[] {
-  return [...new Set(words.flatMap((word) => (word === PRESETS_WORD ? PRESETS : word)))]
+export function groupPatterns(items: readonly string[]): string[] {
+  return [...new Set(items.flatMap((item) => (item === PRESETS_KEYWORD ? PRESETS : item)))]
 }

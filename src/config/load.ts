@@ -3,13 +3,13 @@
  * precedence. All errors are collected so that a single startup attempt reports them together. The caller provides the
  * I/O.
  */
-import { type Assignment, emptyReading, type Reading, takesWords } from './assignment.ts'
+import { type Assignment, emptyParsedSource, type ParsedSource, takesMultipleArgs } from './assignment.ts'
 import { Config, type Source } from './config.ts'
 import { containerNotice, maxmemoryWithin } from './container-memory.ts'
 import type { Directive } from './directive.ts'
 import { findDirective, findSpelling, suggestion } from './directives.ts'
 import { type ReadFile, readConfigFile } from './read-file.ts'
-import { relationProblems } from './relations.ts'
+import { constraintViolations } from './relations.ts'
 import { fromLatin1, toLatin1 } from './words.ts'
 import { TUNING_VARIABLE } from '../tuning/switch.ts'
 
@@ -45,22 +45,22 @@ export function loadConfig(sources: Sources): Loaded {
   const configFile = flags.configFile || sources.environment[CONFIG_VARIABLE] || ''
   const file = configFile === '' ? undefined : readConfigFile(configFile, sources.readFile)
   const errors: string[] = []
-  const places = new Map<Directive, string>()
-  const assign = (reading: Reading, source: Source): void => {
-    errors.push(...reading.errors)
+  const locations = new Map<Directive, string>()
+  const assign = (parsed: ParsedSource, source: Source): void => {
+    errors.push(...parsed.errors)
     const [secretFiles, others] = [true, false].map((isFile) =>
-      reading.assignments.filter(({ row }) => (row.contentOf !== undefined) === isFile),
+      parsed.assignments.filter(({ directive }) => (directive.contentOf !== undefined) === isFile),
     )
     // A secret that is set directly wins over a secret file from the same source, so it is assigned last.
-    assignAll(config, secretFiles!, source, errors, places)
-    for (const given of secretFiles!) assignContent(config, given, sources.readFile, errors)
-    assignAll(config, others!, source, errors, places)
+    assignAll(config, secretFiles!, source, errors, locations)
+    for (const given of secretFiles!) assignFromFile(config, given, sources.readFile, errors)
+    assignAll(config, others!, source, errors, locations)
   }
   if (file !== undefined) assign(file, 'file')
   assign(environment, 'environment')
   assign(flags, 'flag')
-  if (errors.length === 0) errors.push(...relationProblems(config))
-  const notices = [...(file?.notices ?? []), ...environment.notices, ...withoutEffect(config, places)]
+  if (errors.length === 0) errors.push(...constraintViolations(config))
+  const notices = [...(file?.notices ?? []), ...environment.notices, ...ignoredDirectiveNotices(config, locations)]
   const containerBytes = config.source('maxmemory') === 'default' ? sources.containerBytes : undefined
   if (containerBytes !== undefined) {
     config.assign(findDirective('maxmemory')!, maxmemoryWithin(containerBytes, 1), 'container')
@@ -74,19 +74,19 @@ function assignAll(
   assignments: readonly Assignment[],
   source: Source,
   errors: string[],
-  places: Map<Directive, string>,
+  locations: Map<Directive, string>,
 ): void {
-  for (const { row, text, place } of assignments) {
-    const error = config.assign(row, text, source)
-    if (error === undefined) places.set(row, place)
-    else errors.push(place.startsWith('--') ? `${place}: ${error}` : `${place}: ${row.name}: ${error}`)
+  for (const { directive, text, location } of assignments) {
+    const error = config.assign(directive, text, source)
+    if (error === undefined) locations.set(directive, location)
+    else errors.push(location.startsWith('--') ? `${location}: ${error}` : `${location}: ${directive.name}: ${error}`)
   }
 }
 
 /** Loads a secret from its file, stripping a trailing newline. */
-function assignContent(
+function assignFromFile(
   config: Config,
-  { place, row, text: given }: Assignment,
+  { location, directive, text: given }: Assignment,
   readFile: ReadFile,
   errors: string[],
 ): void {
@@ -96,21 +96,21 @@ function assignContent(
   try {
     text = readFile(path).replace(/\r?\n$/, '')
   } catch {
-    errors.push(`${place}: the file ${path} cannot be read`)
+    errors.push(`${location}: the file ${path} cannot be read`)
     return
   }
   const error =
-    text === '' ? 'it is empty' : config.assign(findDirective(row.contentOf!)!, text, 'secret-file')
-  if (error !== undefined) errors.push(`${place}: the file ${path}: ${error}`)
+    text === '' ? 'it is empty' : config.assign(findDirective(directive.contentOf!)!, text, 'secret-file')
+  if (error !== undefined) errors.push(`${location}: the file ${path}: ${error}`)
 }
 
-function withoutEffect(config: Config, places: ReadonlyMap<Directive, string>): string[] {
+function ignoredDirectiveNotices(config: Config, locations: ReadonlyMap<Directive, string>): string[] {
   const notices: string[] = []
-  for (const [row, place] of places) {
-    if (row.notice === undefined || !config.differsFromDefault(row)) continue
-    notices.push(`${place}: ${row.name} is accepted but has no effect: ${row.notice}`)
+  for (const [directive, location] of locations) {
+    if (directive.notice === undefined || !config.differsFromDefault(directive)) continue
+    notices.push(`${location}: ${directive.name} is accepted but has no effect: ${directive.notice}`)
   }
-  const dir = places.get(findDirective('dir')!)
+  const dir = locations.get(findDirective('dir')!)
   if (dir !== undefined && !config.is('appendonly'))
     notices.push(
       `${dir}: dir has no effect, and nothing is written: to keep the data there, set appendonly yes`,
@@ -120,7 +120,7 @@ function withoutEffect(config: Config, places: ReadonlyMap<Directive, string>): 
 
 type Action = 'start' | 'help' | 'version'
 
-interface Flags extends Reading {
+interface Flags extends ParsedSource {
   action: Action
   configFile: string
   /** Flags of the calling command itself, such as `nodes` of `hypercache mesh`. */
@@ -134,7 +134,7 @@ interface Flags extends Reading {
  * takes one value, which is returned unchanged.
  */
 function readFlags(argv: readonly string[], ownNames: readonly string[] = []): Flags {
-  const flags: Flags = { ...emptyReading(), action: 'start', configFile: '', own: new Map() }
+  const flags: Flags = { ...emptyParsedSource(), action: 'start', configFile: '', own: new Map() }
   const seen = new Set<Directive | string>()
   let at = 0
   if (argv[0] !== undefined && !argv[0].startsWith('-')) {
@@ -143,11 +143,11 @@ function readFlags(argv: readonly string[], ownNames: readonly string[] = []): F
     at = 1
   }
   while (at < argv.length) {
-    const word = argv[at++]!
-    if (word === '--help' || word === '-h') flags.action = 'help'
-    else if (word === '--version' || word === '-v') flags.action = 'version'
-    else if (!word.startsWith('--')) flags.errors.push(strayWordError(word))
-    else at = readFlag(flags, seen, ownNames, argv, at, word)
+    const arg = argv[at++]!
+    if (arg === '--help' || arg === '-h') flags.action = 'help'
+    else if (arg === '--version' || arg === '-v') flags.action = 'version'
+    else if (!arg.startsWith('--')) flags.errors.push(strayArgumentError(arg))
+    else at = readFlag(flags, seen, ownNames, argv, at, arg)
   }
   return flags
 }
@@ -158,9 +158,9 @@ const LONG_FLAGS = new Map([
   ['-a', '--requirepass'],
 ])
 
-function strayWordError(word: string): string {
-  const flag = LONG_FLAGS.get(word)
-  if (flag !== undefined) return `${word}: unknown flag (write ${flag})`
+function strayArgumentError(arg: string): string {
+  const flag = LONG_FLAGS.get(arg)
+  if (flag !== undefined) return `${arg}: unknown flag (write ${flag})`
   return 'an argument is neither a flag nor its value (flags begin with --, and a value with spaces needs quotes)'
 }
 
@@ -171,40 +171,40 @@ function readFlag(
   ownNames: readonly string[],
   argv: readonly string[],
   start: number,
-  word: string,
+  arg: string,
 ): number {
-  const equals = word.indexOf('=')
-  const name = word.slice(2, equals === -1 ? undefined : equals).toLowerCase()
-  const place = `--${name.slice(0, 64)}`
-  const row = findSpelling(name)
+  const equals = arg.indexOf('=')
+  const name = arg.slice(2, equals === -1 ? undefined : equals).toLowerCase()
+  const location = `--${name.slice(0, 64)}`
+  const directive = findSpelling(name)
   const isOwn = name === 'config' || ownNames.includes(name)
-  const values = equals === -1 ? followingValues(argv, start, row) : [word.slice(equals + 1)]
+  const values = equals === -1 ? followingValues(argv, start, directive) : [arg.slice(equals + 1)]
   const next = equals === -1 ? start + values.length : start
-  if (row === undefined && !isOwn) {
-    flags.errors.push(`${place}: unknown flag${suggestion(name)}`)
+  if (directive === undefined && !isOwn) {
+    flags.errors.push(`${location}: unknown flag${suggestion(name)}`)
     return next
   }
-  const key = row ?? name
+  const key = directive ?? name
   if (seen.has(key)) {
-    flags.errors.push(`${place}: given twice`)
+    flags.errors.push(`${location}: given twice`)
     return next
   }
   seen.add(key)
-  if (values.length === 0 && row?.type === 'bool') values.push('yes')
-  if (values.length === 0) flags.errors.push(`${place}: needs a value`)
+  if (values.length === 0 && directive?.type === 'bool') values.push('yes')
+  if (values.length === 0) flags.errors.push(`${location}: needs a value`)
   else if (name === 'config') flags.configFile = values[0]!
   else if (isOwn) flags.own.set(name, values[0]!)
-  else flags.assignments.push({ row: row!, text: toLatin1(values.join(' ')), place })
+  else flags.assignments.push({ directive: directive!, text: toLatin1(values.join(' ')), location })
   return next
 }
 
-function followingValues(argv: readonly string[], start: number, row: Directive | undefined): string[] {
-  const valuesMax = row !== undefined && takesWords(row) ? argv.length : 1
+function followingValues(argv: readonly string[], start: number, directive: Directive | undefined): string[] {
+  const valuesMax = directive !== undefined && takesMultipleArgs(directive) ? argv.length : 1
   const values: string[] = []
   while (values.length < valuesMax && start + values.length < argv.length) {
-    const word = argv[start + values.length]!
-    if (word.startsWith('--')) break
-    values.push(word)
+    const arg = argv[start + values.length]!
+    if (arg.startsWith('--')) break
+    values.push(arg)
   }
   return values
 }
@@ -219,31 +219,31 @@ type Environment = Readonly<Record<string, string | undefined>>
  * Converts HYPERCACHE_MAXMEMORY=1gb to an assignment of maxmemory. Other programs set variables with this prefix too, such as
  * Kubernetes for a service named hypercache. So an unknown name is only a notice, and an empty variable is ignored.
  */
-function readEnvironment(environment: Environment): Reading {
-  const reading = emptyReading()
+function readEnvironment(environment: Environment): ParsedSource {
+  const parsed = emptyParsedSource()
   const seen = new Map<Directive, Assignment>()
   for (const variable of Object.keys(environment).sort()) {
     const text = environment[variable]
     if (!variable.startsWith(ENVIRONMENT_PREFIX) || [CONFIG_VARIABLE, TUNING_VARIABLE].includes(variable)) continue
     if (text === undefined || text === '') continue
     const name = variable.slice(ENVIRONMENT_PREFIX.length).toLowerCase().replaceAll('_', '-')
-    const row = findSpelling(name)
-    if (row === undefined) {
-      reading.notices.push(`${variable}: ignored, there is no directive '${name}'${suggestion(name)}`)
+    const directive = findSpelling(name)
+    if (directive === undefined) {
+      parsed.notices.push(`${variable}: ignored, there is no directive '${name}'${suggestion(name)}`)
       continue
     }
-    if (row.type === 'int' && /^(tcp|udp):\/\//.test(text)) {
-      reading.notices.push(`${variable}: ignored, this is the address of a Kubernetes service`)
+    if (directive.type === 'int' && /^(tcp|udp):\/\//.test(text)) {
+      parsed.notices.push(`${variable}: ignored, this is the address of a Kubernetes service`)
       continue
     }
-    const before = seen.get(row)
+    const before = seen.get(directive)
     if (before !== undefined) {
-      reading.errors.push(`${variable}: ${row.name}: already set by ${before.place}`)
+      parsed.errors.push(`${variable}: ${directive.name}: already set by ${before.location}`)
       continue
     }
-    const assignment = { row, text: toLatin1(text), place: variable }
-    seen.set(row, assignment)
-    reading.assignments.push(assignment)
+    const assignment = { directive, text: toLatin1(text), location: variable }
+    seen.set(directive, assignment)
+    parsed.assignments.push(assignment)
   }
-  return reading
+  return parsed
 }

@@ -13,7 +13,7 @@ const milliseconds = { type: 'int', unit: 'milliseconds', isMutable: false, isMe
 const text = { type: 'text', default: '', isMutable: false, isMeshWide: true } as const
 const count = { type: 'int', max: 100_000, isMutable: false, isMeshWide: true } as const
 
-export const membershipRows = [
+export const membershipDirectives = [
   {
     ...milliseconds,
     name: 'heartbeat-interval',

@@ -11,7 +11,7 @@ const lazyFree = {
   notice: 'large values are always freed incrementally',
 } as const
 
-const PACED = 'this work is always done in short steps'
+const ALWAYS_INCREMENTAL = 'this work is always done in short steps'
 
 const entriesMax = { type: 'int', min: 0, max: INT64_MAX, isMutable: true } as const
 const valueBytesMax = { type: 'bytes', min: 0, max: INT64_MAX, isMutable: true } as const
@@ -33,7 +33,7 @@ const effortPercent = {
   isPerNode: true,
 } as const
 
-export const memoryRows = [
+export const memoryDirectives = [
   {
     name: 'maxmemory',
     type: 'bytes',
@@ -90,7 +90,7 @@ export const memoryRows = [
     max: 100,
     isMutable: true,
     doc: 'How long eviction may run without a pause, from 0 (least delay for clients) to 100 (no limit).',
-    notice: PACED,
+    notice: ALWAYS_INCREMENTAL,
   },
   {
     name: 'lfu-log-factor',
@@ -159,7 +159,7 @@ export const memoryRows = [
     default: 'yes',
     isMutable: true,
     doc: 'Run the background work more often while many clients are connected.',
-    notice: PACED,
+    notice: ALWAYS_INCREMENTAL,
   },
   {
     name: 'activerehashing',
@@ -168,7 +168,7 @@ export const memoryRows = [
     default: 'yes',
     isMutable: true,
     doc: 'Let tables shrink in the background when they have become too large for what they hold.',
-    notice: PACED,
+    notice: ALWAYS_INCREMENTAL,
   },
   {
     name: 'activedefrag',

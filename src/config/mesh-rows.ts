@@ -3,14 +3,14 @@
  * Redis, and most are fixed at startup.
  */
 import { type Directive, INT_MAX } from './directive.ts'
-import { GROUP_PATTERN, PATTERNS_MAX, PRESETS, PRESETS_WORD } from './key-groups.ts'
+import { GROUP_PATTERN, PATTERNS_MAX, PRESETS, PRESETS_KEYWORD } from './key-groups.ts'
 
 const level = { type: 'enum', values: ['one', 'quorum', 'all'], isMutable: false } as const
 const HOST = /^(|\[[0-9a-fA-F:.]+\]|[0-9a-fA-F:]+|[A-Za-z0-9._-]{1,255})$/
 const HOST_TEXT = 'argument must be a host name or an address'
 const SEED = /^(dns:\/\/[A-Za-z0-9._-]+(:[0-9]{1,5})?|(\[[0-9a-fA-F:.]+\]|[A-Za-z0-9._-]+):[0-9]{1,5})$/
 
-export const meshRows = [
+export const meshDirectives = [
   {
     name: 'id',
     type: 'text',
@@ -188,7 +188,7 @@ export const meshRows = [
   {
     name: 'key-groups',
     type: 'list',
-    default: PRESETS_WORD,
+    default: PRESETS_KEYWORD,
     wordsMax: PATTERNS_MAX,
     pattern: GROUP_PATTERN,
     patternText:
@@ -328,7 +328,7 @@ export const meshRows = [
     default: '',
     isMutable: false,
     isSecret: true,
-    hasLines: true,
+    isMultiline: true,
     pattern: /^(|.{16,}(\r?\n.*)*)$/,
     patternText: 'argument must have at least 16 characters: hypercache secret prints a random one',
     doc: 'The secret with which the nodes of a mesh authenticate each other and encrypt all their traffic, at least 16 characters: hypercache secret prints a random one. An edge node may have an edge key instead. Without it only nodes on this machine are accepted, and if requirepass is set, only those that were started with the same password.',

@@ -7,49 +7,49 @@
  */
 import { createHash } from 'node:crypto'
 import type { Config } from './config.ts'
-import { findDirective, meaningfulDirectives } from './directives.ts'
+import { findDirective, supportedDirectives } from './directives.ts'
 
-const MARK_LETTERS = 4
-const MARKS = /^(?:[A-Za-z0-9+/]{4}){0,32}$/
+const FINGERPRINT_LENGTH = 4
+const FINGERPRINTS_PATTERN = /^(?:[A-Za-z0-9+/]{4}){0,32}$/
 
 const NAMES: ReadonlyMap<number, string> = new Map(
-  meaningfulDirectives.flatMap(({ isMeshWide, name }) => (isMeshWide ? [[bitsOf(name), name]] : [])),
+  supportedDirectives.flatMap(({ isMeshWide, name }) => (isMeshWide ? [[hash12(name), name]] : [])),
 )
 
-function bitsOf(text: string): number {
+function hash12(text: string): number {
   return createHash('sha256').update(text).digest().readUInt16BE(0) & 0xfff
 }
 
-export function meshWideMarks(config: Config, which: 'all' | 'fixed' = 'all'): string {
-  let marks = ''
+export function meshWideFingerprints(config: Config, which: 'all' | 'fixed' = 'all'): string {
+  let fingerprints = ''
   for (const [bits, name] of NAMES) {
-    const row = findDirective(name)!
-    if (!config.differsFromDefault(row) || (which === 'fixed' && row.isMutable)) continue
-    const mark = Buffer.alloc(3)
-    mark.writeUIntBE(bits * 0x1000 + bitsOf(config.get([name])[1]!), 0, 3)
-    marks += mark.toString('base64')
+    const directive = findDirective(name)!
+    if (!config.differsFromDefault(directive) || (which === 'fixed' && directive.isMutable)) continue
+    const fingerprint = Buffer.alloc(3)
+    fingerprint.writeUIntBE(bits * 0x1000 + hash12(config.get([name])[1]!), 0, 3)
+    fingerprints += fingerprint.toString('base64')
   }
-  return marks
+  return fingerprints
 }
 
-export function areMarks(value: unknown): value is string {
-  return typeof value === 'string' && MARKS.test(value)
+export function areFingerprints(value: unknown): value is string {
+  return typeof value === 'string' && FINGERPRINTS_PATTERN.test(value)
 }
 
 /** Returns the directives on which two nodes differ, ignoring any that this version does not know. */
-export function differingDirectives(marks: string, others: string): string[] {
-  if (marks === others) return []
-  const [own, theirs] = [split(marks), split(others)]
-  const apart = [
-    ...own.filter((mark) => !theirs.includes(mark)),
-    ...theirs.filter((mark) => !own.includes(mark)),
+export function differingDirectives(fingerprints: string, others: string): string[] {
+  if (fingerprints === others) return []
+  const [own, theirs] = [split(fingerprints), split(others)]
+  const mismatched = [
+    ...own.filter((fingerprint) => !theirs.includes(fingerprint)),
+    ...theirs.filter((fingerprint) => !own.includes(fingerprint)),
   ]
-  const names = apart.map((mark) => NAMES.get(Buffer.from(mark, 'base64').readUInt16BE(0) >>> 4))
+  const names = mismatched.map((fingerprint) => NAMES.get(Buffer.from(fingerprint, 'base64').readUInt16BE(0) >>> 4))
   return [...new Set(names.filter((name) => name !== undefined))]
 }
 
-function split(marks: string): string[] {
+function split(fingerprints: string): string[] {
   const found: string[] = []
-  for (let at = 0; at < marks.length; at += MARK_LETTERS) found.push(marks.slice(at, at + MARK_LETTERS))
+  for (let at = 0; at < fingerprints.length; at += FINGERPRINT_LENGTH) found.push(fingerprints.slice(at, at + FINGERPRINT_LENGTH))
   return found
 }

@@ -11,34 +11,34 @@ const INT64_MIN = -(2n ** 63n)
 const TOO_LONG = `argument must be at most ${TEXT_LENGTH_MAX} bytes long`
 
 /** `current` is needed by directives that allow partial updates. Pass undefined to parse a value from scratch. */
-export function parseValue(row: Directive, text: string, current: Value | undefined): Parsed {
-  if ((row.hasLines ? /\0/ : /[\r\n\0]/).test(text)) return refusal('argument must not contain CR, LF or NUL')
+export function parseValue(directive: Directive, text: string, current: Value | undefined): Parsed {
+  if ((directive.isMultiline ? /\0/ : /[\r\n\0]/).test(text)) return refusal('argument must not contain CR, LF or NUL')
   if (text.length > TEXT_LENGTH_MAX) return refusal(TOO_LONG)
-  const parsed = parseByType(row, text, current)
+  const parsed = parseByType(directive, text, current)
   // Peers and the configuration file receive the canonical text, which may be longer than the input.
   if (!('error' in parsed) && parsed.value.text.length > TEXT_LENGTH_MAX) return refusal(TOO_LONG)
-  if (row.refusal === undefined || 'error' in parsed || parsed.value.text === row.default) return parsed
-  return refusal(row.refusal)
+  if (directive.refusal === undefined || 'error' in parsed || parsed.value.text === directive.default) return parsed
+  return refusal(directive.refusal)
 }
 
-function parseByType(row: Directive, text: string, current: Value | undefined): Parsed {
-  switch (row.type) {
+function parseByType(directive: Directive, text: string, current: Value | undefined): Parsed {
+  switch (directive.type) {
     case 'int':
-      return parseInteger(row, text)
+      return parseInteger(directive, text)
     case 'bytes':
-      return parseBytes(row, text)
+      return parseBytes(directive, text)
     case 'bytes-or-percent':
       return parseBytesOrPercent(text)
     case 'bool':
-      return parseClaim(text)
+      return parseBoolean(text)
     case 'enum':
-      return parseChoice(row.values!, text)
+      return parseChoice(directive.values!, text)
     case 'enum-set':
-      return parseChoices(row.values!, text)
+      return parseChoices(directive.values!, text)
     case 'text':
-      return matches(row, text) ? accepted(text, 0) : refusal(row.patternText!)
+      return matches(directive, text) ? accepted(text, 0) : refusal(directive.patternText!)
     case 'list':
-      return parseList(row, text)
+      return parseList(directive, text)
     case 'output-limits':
       return parseOutputLimits(text, current)
     case 'keyspace-events':
@@ -52,29 +52,29 @@ function parseByType(row: Directive, text: string, current: Value | undefined): 
   }
 }
 
-function outOfRange(row: Directive, number: bigint): Parsed | undefined {
-  const isBelow = row.min !== undefined && number < row.min
-  const isAbove = row.max !== undefined && number > row.max
+function outOfRange(directive: Directive, number: bigint): Parsed | undefined {
+  const isBelow = directive.min !== undefined && number < directive.min
+  const isAbove = directive.max !== undefined && number > directive.max
   if (!isBelow && !isAbove) return undefined
-  return refusal(`argument must be between ${row.min} and ${row.max} inclusive`)
+  return refusal(`argument must be between ${directive.min} and ${directive.max} inclusive`)
 }
 
-function parseInteger(row: Directive, text: string): Parsed {
+function parseInteger(directive: Directive, text: string): Parsed {
   const exact = /^(0|-?[1-9]\d{0,18})$/.test(text) ? BigInt(text) : undefined
   if (exact === undefined || exact < INT64_MIN || exact > INT64_MAX) {
     return refusal("argument couldn't be parsed into an integer")
   }
-  const wrong = outOfRange(row, exact)
-  if (wrong !== undefined) return wrong
-  if (row.clamp === undefined) return accepted(String(exact), Number(exact))
-  const clamped = Math.min(Math.max(Number(exact), row.clamp[0]), row.clamp[1])
+  const rangeError = outOfRange(directive, exact)
+  if (rangeError !== undefined) return rangeError
+  if (directive.clamp === undefined) return accepted(String(exact), Number(exact))
+  const clamped = Math.min(Math.max(Number(exact), directive.clamp[0]), directive.clamp[1])
   return accepted(String(clamped), clamped)
 }
 
-function parseBytes(row: Directive, text: string): Parsed {
+function parseBytes(directive: Directive, text: string): Parsed {
   const bytes = parseMemory(text)
   if (bytes === undefined) return refusal('argument must be a memory value')
-  return outOfRange(row, bytes) ?? accepted(String(bytes), Number(bytes))
+  return outOfRange(directive, bytes) ?? accepted(String(bytes), Number(bytes))
 }
 
 function parseBytesOrPercent(text: string): Parsed {
@@ -89,43 +89,43 @@ function parseBytesOrPercent(text: string): Parsed {
   return accepted(String(bytes), Number(bytes))
 }
 
-function parseClaim(text: string): Parsed {
-  const word = text.toLowerCase()
-  if (word !== 'yes' && word !== 'no') return refusal("argument must be 'yes' or 'no'")
-  return accepted(word, word === 'yes' ? 1 : 0)
+function parseBoolean(text: string): Parsed {
+  const token = text.toLowerCase()
+  if (token !== 'yes' && token !== 'no') return refusal("argument must be 'yes' or 'no'")
+  return accepted(token, token === 'yes' ? 1 : 0)
 }
 
-function noneOf(values: readonly string[]): Parsed {
+function invalidChoice(values: readonly string[]): Parsed {
   return refusal(`argument(s) must be one of the following: ${values.join(', ')}`)
 }
 
 function parseChoice(values: readonly string[], text: string): Parsed {
   const index = values.findIndex((value) => value.toLowerCase() === text.toLowerCase())
-  return index === -1 ? noneOf(values) : accepted(values[index]!, index)
+  return index === -1 ? invalidChoice(values) : accepted(values[index]!, index)
 }
 
 /** Parses a set of enum values. The first enum value stands for the empty set. */
 function parseChoices(values: readonly string[], text: string): Parsed {
-  const words = text.toLowerCase().split(' ')
-  if (words.some((word) => !values.includes(word))) return noneOf(values)
-  if (words.includes('save') && words.includes('nosave')) {
+  const tokens = text.toLowerCase().split(' ')
+  if (tokens.some((token) => !values.includes(token))) return invalidChoice(values)
+  if (tokens.includes('save') && tokens.includes('nosave')) {
     return refusal("shutdown options SAVE and NOSAVE can't be used simultaneously")
   }
-  const chosen = values.filter((value, index) => index > 0 && words.includes(value))
+  const chosen = values.filter((value, index) => index > 0 && tokens.includes(value))
   return accepted(chosen.join(' ') || values[0]!, 0, chosen)
 }
 
-function matches(row: Directive, text: string): boolean {
-  return row.pattern === undefined || row.pattern.test(text)
+function matches(directive: Directive, text: string): boolean {
+  return directive.pattern === undefined || directive.pattern.test(text)
 }
 
-function parseList(row: Directive, text: string): Parsed {
-  const words = text.split(row.separator === ',' ? /[, ]+/ : / +/).filter((word) => word !== '')
-  if (row.wordsMax !== undefined && words.length > row.wordsMax) {
-    return refusal(row.name === 'bind' ? 'Too many bind addresses specified.' : 'wrong number of arguments')
+function parseList(directive: Directive, text: string): Parsed {
+  const tokens = text.split(directive.separator === ',' ? /[, ]+/ : / +/).filter((token) => token !== '')
+  if (directive.wordsMax !== undefined && tokens.length > directive.wordsMax) {
+    return refusal(directive.name === 'bind' ? 'Too many bind addresses specified.' : 'wrong number of arguments')
   }
-  if (!words.every((word) => matches(row, word))) return refusal(row.patternText!)
-  return accepted(words.join(row.separator ?? ' '), 0, words)
+  if (!tokens.every((token) => matches(directive, token))) return refusal(directive.patternText!)
+  return accepted(tokens.join(directive.separator ?? ' '), 0, tokens)
 }
 
 function parseEvents(text: string): Parsed {
@@ -135,24 +135,24 @@ function parseEvents(text: string): Parsed {
 }
 
 function parsePercentiles(text: string): Parsed {
-  const words = text === '' ? [] : text.split(' ')
-  if (words.some((word) => word === '' || !Number.isFinite(Number(word)))) {
+  const tokens = text === '' ? [] : text.split(' ')
+  if (tokens.some((token) => token === '' || !Number.isFinite(Number(token)))) {
     return refusal('Invalid latency-tracking-info-percentiles parameters')
   }
-  if (words.some((word) => Number(word) < 0 || Number(word) > 100)) {
+  if (tokens.some((token) => Number(token) < 0 || Number(token) > 100)) {
     return refusal('latency-tracking-info-percentiles parameters should sit between [0.0,100.0]')
   }
-  const canonical = words.map((word) => String(Number(Number(word).toFixed(6))))
+  const canonical = tokens.map((token) => String(Number(Number(token).toFixed(6))))
   return accepted(canonical.join(' '), 0, canonical)
 }
 
 function parseSavePoints(text: string): Parsed {
   if (text === '') return accepted('', 0)
-  const words = text.split(' ')
-  const isPaired = words.length % 2 === 0 && words.every((word) => /^\d{1,18}$/.test(word))
-  const hasPeriod = words.every((word, index) => index % 2 === 1 || Number(word) >= 1)
+  const tokens = text.split(' ')
+  const isPaired = tokens.length % 2 === 0 && tokens.every((token) => /^\d{1,18}$/.test(token))
+  const hasPeriod = tokens.every((token, index) => index % 2 === 1 || Number(token) >= 1)
   if (!isPaired || !hasPeriod) return refusal('Invalid save parameters')
-  const canonical = words.map((word) => String(Number(word)))
+  const canonical = tokens.map((token) => String(Number(token)))
   return accepted(canonical.join(' '), 0, canonical)
 }
 
@@ -167,7 +167,7 @@ export interface PolicyRule {
 
 const RULES_MAX = 64
 const LEVELS: readonly string[] = ['one', 'quorum', 'all']
-const SHAPE = 'each rule must be a pattern with READ one|quorum|all, WRITE one|quorum|all or both'
+const RULE_SYNTAX_ERROR = 'each rule must be a pattern with READ one|quorum|all, WRITE one|quorum|all or both'
 
 /**
  * Parses `pattern READ level WRITE level, pattern ...`, which overrides consistency levels per key pattern. Order
@@ -180,19 +180,19 @@ function parseConsistencyPolicy(text: string): Parsed {
   const rules: string[] = []
   for (const part of parts) {
     const rule = canonicalRule(part.split(/ +/))
-    if (rule === undefined) return refusal(SHAPE)
+    if (rule === undefined) return refusal(RULE_SYNTAX_ERROR)
     rules.push(rule)
   }
   return accepted(rules.join(', '), 0, rules)
 }
 
-function canonicalRule([pattern, ...words]: string[]): string | undefined {
+function canonicalRule([pattern, ...tokens]: string[]): string | undefined {
   const levels = new Map<string, string>()
-  if (pattern === undefined || pattern === '' || words.length === 0 || words.length % 2 !== 0)
+  if (pattern === undefined || pattern === '' || tokens.length === 0 || tokens.length % 2 !== 0)
     return undefined
-  for (let i = 0; i < words.length; i += 2) {
-    const access = words[i]!.toUpperCase()
-    const level = words[i + 1]!.toLowerCase()
+  for (let i = 0; i < tokens.length; i += 2) {
+    const access = tokens[i]!.toUpperCase()
+    const level = tokens[i + 1]!.toLowerCase()
     if ((access !== 'READ' && access !== 'WRITE') || levels.has(access) || !LEVELS.includes(level))
       return undefined
     levels.set(access, level)
@@ -202,8 +202,8 @@ function canonicalRule([pattern, ...words]: string[]): string | undefined {
 }
 
 /** Converts the directive's canonical rule strings to objects. */
-export function policyRules(words: readonly string[]): PolicyRule[] {
-  return words.map((rule) => {
+export function policyRules(tokens: readonly string[]): PolicyRule[] {
+  return tokens.map((rule) => {
     const [pattern, ...parts] = rule.split(' ')
     const levelOf = (access: string): PolicyLevel | undefined => {
       const at = parts.indexOf(access)
@@ -223,7 +223,7 @@ export interface OutputLimit {
 export type ClientClass = 'normal' | 'replica' | 'pubsub'
 
 const CLASSES: readonly string[] = ['normal', 'slave', 'pubsub']
-const WORDS_PER_CLASS = 4
+const TOKENS_PER_CLASS = 4
 
 /**
  * Parses `class hard soft seconds ...`, the output buffer limits per client class. Classes that are not listed keep
@@ -231,20 +231,20 @@ const WORDS_PER_CLASS = 4
  */
 function parseOutputLimits(text: string, current: Value | undefined): Parsed {
   const limits = CLASSES.map((name, index) => {
-    const at = index * WORDS_PER_CLASS
-    return current === undefined ? [name, '0', '0', '0'] : current.words.slice(at, at + WORDS_PER_CLASS)
+    const at = index * TOKENS_PER_CLASS
+    return current === undefined ? [name, '0', '0', '0'] : current.list.slice(at, at + TOKENS_PER_CLASS)
   })
-  const words = text === '' ? [] : text.split(' ')
-  if (words.length % WORDS_PER_CLASS !== 0) {
+  const tokens = text === '' ? [] : text.split(' ')
+  if (tokens.length % TOKENS_PER_CLASS !== 0) {
     return refusal('Wrong number of arguments in buffer limit configuration.')
   }
-  for (let at = 0; at < words.length; at += WORDS_PER_CLASS) {
-    const name = words[at]!.toLowerCase()
+  for (let at = 0; at < tokens.length; at += TOKENS_PER_CLASS) {
+    const name = tokens[at]!.toLowerCase()
     const index = CLASSES.indexOf(name === 'replica' ? 'slave' : name)
     if (index === -1) return refusal('Invalid client class specified in buffer limit configuration.')
-    const hard = parseMemory(words[at + 1]!)
-    const soft = parseMemory(words[at + 2]!)
-    const seconds = /^\d{0,10}$/.test(words[at + 3]!) ? Number(words[at + 3]) : INT_MAX + 1
+    const hard = parseMemory(tokens[at + 1]!)
+    const soft = parseMemory(tokens[at + 2]!)
+    const seconds = /^\d{0,10}$/.test(tokens[at + 3]!) ? Number(tokens[at + 3]) : INT_MAX + 1
     if (hard === undefined || soft === undefined || seconds > INT_MAX) {
       return refusal('Error in hard, soft or soft_seconds setting in buffer limit configuration.')
     }
@@ -255,11 +255,11 @@ function parseOutputLimits(text: string, current: Value | undefined): Parsed {
 }
 
 /** Extracts one class's limit from the directive's tokens. */
-export function outputLimit(words: readonly string[], clientClass: ClientClass): OutputLimit {
-  const at = words.indexOf(clientClass === 'replica' ? 'slave' : clientClass)
+export function outputLimit(tokens: readonly string[], clientClass: ClientClass): OutputLimit {
+  const at = tokens.indexOf(clientClass === 'replica' ? 'slave' : clientClass)
   return {
-    hardBytes: Number(words[at + 1]),
-    softBytes: Number(words[at + 2]),
-    softSeconds: Number(words[at + 3]),
+    hardBytes: Number(tokens[at + 1]),
+    softBytes: Number(tokens[at + 2]),
+    softSeconds: Number(tokens[at + 3]),
   }
 }

@@ -5,28 +5,28 @@
  * error, because one of the lines would have no effect. Only `save`, `client-output-buffer-limit` and `user` may be
  * repeated. Errors never quote a line, since it may contain a password.
  */
-import { type Assignment, emptyReading, type Reading, takesWords } from './assignment.ts'
+import { type Assignment, emptyParsedSource, type ParsedSource, takesMultipleArgs } from './assignment.ts'
 import type { Directive } from './directive.ts'
 import { findSpelling, refusedLines, suggestion } from './directives.ts'
-import { fromLatin1, quoteWord, splitWords } from './words.ts'
+import { fromLatin1, quoteToken, splitTokens } from './words.ts'
 
 const INCLUDE_DEPTH_MAX = 8
 
 /** Returns a file's content as latin1 (one character per byte). Throws if the file cannot be read. */
 export type ReadFile = (path: string) => string
 
-export function readConfigFile(path: string, readFile: ReadFile): Reading {
-  const reading = emptyReading()
-  readInto(reading, path, readFile, path, 0)
-  return reading
+export function readConfigFile(path: string, readFile: ReadFile): ParsedSource {
+  const parsed = emptyParsedSource()
+  readInto(parsed, path, readFile, path, 0)
+  return parsed
 }
 
-function readInto(into: Reading, path: string, readFile: ReadFile, place: string, depth: number): void {
+function readInto(into: ParsedSource, path: string, readFile: ReadFile, location: string, depth: number): void {
   let text: string
   try {
     text = readFile(path)
   } catch {
-    into.errors.push(`${place}: the file ${path} cannot be read`)
+    into.errors.push(`${location}: the file ${path} cannot be read`)
     return
   }
   const seen = new Map<Directive, Assignment>()
@@ -35,75 +35,75 @@ function readInto(into: Reading, path: string, readFile: ReadFile, place: string
     number++
     const trimmed = line.trim()
     if (trimmed === '' || trimmed.startsWith('#')) continue
-    const here = `${path}:${number}`
-    const words = splitWords(line)
-    if (words === undefined) {
-      into.errors.push(`${here}: unbalanced quotes`)
-    } else if (words[0]!.toLowerCase() === 'include') {
-      readIncluded(into, words, readFile, here, depth)
+    const lineLocation = `${path}:${number}`
+    const tokens = splitTokens(line)
+    if (tokens === undefined) {
+      into.errors.push(`${lineLocation}: unbalanced quotes`)
+    } else if (tokens[0]!.toLowerCase() === 'include') {
+      readIncluded(into, tokens, readFile, lineLocation, depth)
     } else {
-      readLine(into, seen, words, here)
+      readLine(into, seen, tokens, lineLocation)
     }
   }
 }
 
 function readIncluded(
-  into: Reading,
-  words: readonly string[],
+  into: ParsedSource,
+  tokens: readonly string[],
   readFile: ReadFile,
-  here: string,
+  lineLocation: string,
   depth: number,
 ): void {
-  const path = words[1]
-  if (words.length !== 2 || path === undefined) {
-    into.errors.push(`${here}: include: wrong number of arguments`)
+  const path = tokens[1]
+  if (tokens.length !== 2 || path === undefined) {
+    into.errors.push(`${lineLocation}: include: wrong number of arguments`)
   } else if (/[*?[]/.test(path)) {
-    into.errors.push(`${here}: include: wildcards are not supported, name each file`)
+    into.errors.push(`${lineLocation}: include: wildcards are not supported, name each file`)
   } else if (depth === INCLUDE_DEPTH_MAX) {
-    into.errors.push(`${here}: include: nested more than ${INCLUDE_DEPTH_MAX} deep`)
+    into.errors.push(`${lineLocation}: include: nested more than ${INCLUDE_DEPTH_MAX} deep`)
   } else {
-    readInto(into, fromLatin1(path), readFile, here, depth + 1)
+    readInto(into, fromLatin1(path), readFile, lineLocation, depth + 1)
   }
 }
 
 function readLine(
-  into: Reading,
+  into: ParsedSource,
   seen: Map<Directive, Assignment>,
-  words: readonly string[],
-  here: string,
+  tokens: readonly string[],
+  lineLocation: string,
 ): void {
-  const name = words[0]!.toLowerCase()
-  const row = findSpelling(name)
-  if (row === undefined) {
+  const name = tokens[0]!.toLowerCase()
+  const directive = findSpelling(name)
+  if (directive === undefined) {
     const reason = refusedLines.get(name)
-    const shown = `'${words[0]!.slice(0, 64)}'`
+    const shown = `'${tokens[0]!.slice(0, 64)}'`
     into.errors.push(
       reason === undefined
-        ? `${here}: unknown directive ${shown}${suggestion(name)}`
-        : `${here}: ${name}: ${reason}`,
+        ? `${lineLocation}: unknown directive ${shown}${suggestion(name)}`
+        : `${lineLocation}: ${name}: ${reason}`,
     )
     return
   }
-  if (name === 'user') return addUser(into, row, words, here)
-  const isCountRight = takesWords(row) ? words.length >= 2 : words.length === 2
-  if (!isCountRight) {
-    into.errors.push(`${here}: ${name}: wrong number of arguments`)
+  if (name === 'user') return addUser(into, directive, tokens, lineLocation)
+  const hasValidArity = takesMultipleArgs(directive) ? tokens.length >= 2 : tokens.length === 2
+  if (!hasValidArity) {
+    into.errors.push(`${lineLocation}: ${name}: wrong number of arguments`)
     return
   }
-  const before = seen.get(row)
-  const text = words.slice(1).join(' ')
-  if (before !== undefined && row.type !== 'save-points' && row.type !== 'output-limits') {
-    into.errors.push(`${here}: ${name}: already set at ${before.place}`)
+  const before = seen.get(directive)
+  const text = tokens.slice(1).join(' ')
+  if (before !== undefined && directive.type !== 'save-points' && directive.type !== 'output-limits') {
+    into.errors.push(`${lineLocation}: ${name}: already set at ${before.location}`)
     return
   }
-  const assignment = { row, text, place: here }
-  seen.set(row, assignment)
+  const assignment = { directive, text, location: lineLocation }
+  seen.set(directive, assignment)
   into.assignments.push(assignment)
 }
 
 /** The `user` lines of all files are combined into one multi-line value. */
-function addUser({ assignments }: Reading, row: Directive, words: readonly string[], place: string): void {
-  const at = assignments.findIndex((one) => one.row === row)
+function addUser({ assignments }: ParsedSource, directive: Directive, tokens: readonly string[], location: string): void {
+  const at = assignments.findIndex((assignment) => assignment.directive === directive)
   const before = at === -1 ? '' : `${assignments.splice(at, 1)[0]!.text}\n`
-  assignments.push({ row, text: before + words.slice(1).map(quoteWord).join(' '), place })
+  assignments.push({ directive, text: before + tokens.slice(1).map(quoteToken).join(' '), location })
 }

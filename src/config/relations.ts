@@ -7,9 +7,9 @@ import { secretProblem } from './secret-lines.ts'
 import { splitBrainSettings } from './split-brain.ts'
 
 /** Time for both sides of a partition to converge on nearly the same membership view. Neither side may decide earlier. */
-const SAME_VIEW_MS = 2000
+const VIEW_CONVERGENCE_MS = 2000
 
-interface Relation {
+interface Constraint {
   readonly longer: NumberName
   readonly shorter: NumberName
   /** Minimum difference; if missing, any difference is enough. */
@@ -18,7 +18,7 @@ interface Relation {
   readonly why: string
 }
 
-const RELATIONS: readonly Relation[] = [
+const CONSTRAINTS: readonly Constraint[] = [
   {
     longer: 'dead-timeout',
     shorter: 'suspect-timeout',
@@ -28,7 +28,7 @@ const RELATIONS: readonly Relation[] = [
   {
     longer: 'evict-timeout',
     shorter: 'dead-timeout',
-    by: SAME_VIEW_MS,
+    by: VIEW_CONVERGENCE_MS,
     unit: 'ms',
     why: 'both sides of a partition must have the same view of the nodes before they decide',
   },
@@ -52,14 +52,14 @@ const RELATIONS: readonly Relation[] = [
   },
 ]
 
-export function isRelated(name: string): boolean {
-  return name === 'save' || RELATIONS.some(({ longer, shorter }) => name === longer || name === shorter)
+export function isConstrained(name: string): boolean {
+  return name === 'save' || CONSTRAINTS.some(({ longer, shorter }) => name === longer || name === shorter)
 }
 
 /** Returns an error message for each violated constraint. */
-export function relationProblems(config: DirectiveValues): string[] {
+export function constraintViolations(config: DirectiveValues): string[] {
   const problems: string[] = []
-  for (const { by = 0, longer, shorter, unit, why } of RELATIONS) {
+  for (const { by = 0, longer, shorter, unit, why } of CONSTRAINTS) {
     const [long, short] = [config.number(longer), config.number(shorter)]
     const isUnset = longer === 'evict-timeout' && long === 0
     if (isUnset || (long > short && long >= short + by)) continue

@@ -8,7 +8,7 @@ const toggle = { type: 'bool', default: 'yes', isMutable: true } as const
 const count = { type: 'int', min: 1, max: 100_000_000, isMutable: true } as const
 const bytes = { type: 'bytes', min: 1024, max: 2 ** 40, isMutable: true } as const
 
-export const repairRows = [
+export const repairDirectives = [
   {
     ...toggle,
     name: 'hinted-handoff',

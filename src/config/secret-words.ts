@@ -10,64 +10,64 @@ import { ENVIRONMENT_PREFIX } from './load.ts'
 const HIDDEN = '(hidden)'
 
 interface Flag {
-  readonly row: Directive
+  readonly directive: Directive
   /** The flag's index in argv. `count` is the number of arguments it occupies, including its value. */
   readonly at: number
   readonly count: 1 | 2
   readonly text: string
 }
 
-export interface Parted {
-  readonly words: readonly string[]
+export interface SanitizedCommandLine {
+  readonly args: readonly string[]
   /** Environment variables that replace the removed flags in the child process. */
   readonly environment: Readonly<Record<string, string>>
 }
 
 /** Moves secret flags to environment variables and leaves the other arguments unchanged. */
-export function withoutSecrets(argv: readonly string[]): Parted {
-  const words = [...argv]
+export function withoutSecrets(argv: readonly string[]): SanitizedCommandLine {
+  const args = [...argv]
   const environment: Record<string, string> = {}
   const flags = flagsIn(argv)
   const secrets = flags.filter(isSecret)
-  for (const { row, text } of secrets)
-    environment[ENVIRONMENT_PREFIX + row.name.toUpperCase().replaceAll('-', '_')] = text
+  for (const { directive, text } of secrets)
+    environment[ENVIRONMENT_PREFIX + directive.name.toUpperCase().replaceAll('-', '_')] = text
   // Also remove the matching secret-file flag. The removed flag took precedence over it, but an environment variable
   // would not.
-  const isReplaced = ({ row }: Flag): boolean => secrets.some((one) => one.row.name === row.contentOf)
+  const isReplaced = ({ directive }: Flag): boolean => secrets.some((secret) => secret.directive.name === directive.contentOf)
   for (const flag of flags.reverse())
-    if (isSecret(flag) || isReplaced(flag)) words.splice(flag.at, flag.count)
-  return { words, environment }
+    if (isSecret(flag) || isReplaced(flag)) args.splice(flag.at, flag.count)
+  return { args, environment }
 }
 
 /** Returns the arguments with secrets redacted, or undefined if they contain none. */
-export function hiddenWords(argv: readonly string[]): readonly string[] | undefined {
+export function redactArgs(argv: readonly string[]): readonly string[] | undefined {
   const secrets = flagsIn(argv).filter(isSecret)
   // The source of an import may have a password in its URL.
-  const words = argv.map((word) => word.replace(/^((?:redis|valkey)s?:\/\/).*@/s, `$1${HIDDEN}@`))
-  if (secrets.length === 0 && words.every((word, at) => word === argv[at])) return undefined
-  for (const { at, count, row } of secrets) {
-    if (count === 2) words[at + 1] = HIDDEN
-    else words[at] = `--${row.name}=${HIDDEN}`
+  const args = argv.map((arg) => arg.replace(/^((?:redis|valkey)s?:\/\/).*@/s, `$1${HIDDEN}@`))
+  if (secrets.length === 0 && args.every((arg, at) => arg === argv[at])) return undefined
+  for (const { at, count, directive } of secrets) {
+    if (count === 2) args[at + 1] = HIDDEN
+    else args[at] = `--${directive.name}=${HIDDEN}`
   }
-  return words
+  return args
 }
 
-function isSecret({ row }: Flag): boolean {
-  return row.isSecret === true
+function isSecret({ directive }: Flag): boolean {
+  return directive.isSecret === true
 }
 
 /** Flags with one value. An empty value is not secret, and an empty environment variable would be ignored. */
 function flagsIn(argv: readonly string[]): Flag[] {
   const found: Flag[] = []
-  for (const [at, word] of argv.entries()) {
-    if (!word.startsWith('--')) continue
-    const [name, text] = word.slice(2).split(/=(.*)/s)
-    const row = findSpelling(name!)
-    if (row === undefined) continue
+  for (const [at, arg] of argv.entries()) {
+    if (!arg.startsWith('--')) continue
+    const [name, text] = arg.slice(2).split(/=(.*)/s)
+    const directive = findSpelling(name!)
+    if (directive === undefined) continue
     const next = argv[at + 1]
-    if (text !== undefined && text !== '') found.push({ row, at, count: 1, text })
+    if (text !== undefined && text !== '') found.push({ directive, at, count: 1, text })
     else if (text === undefined && next !== undefined && next !== '' && !next.startsWith('--'))
-      found.push({ row, at, count: 2, text: next })
+      found.push({ directive, at, count: 2, text: next })
   }
   return found
 }

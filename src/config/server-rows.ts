@@ -4,7 +4,7 @@
  */
 import { type Directive, INT_MAX, INT64_MAX, UINT32_MAX } from './directive.ts'
 
-export const serverRows = [
+export const serverDirectives = [
   {
     name: 'port',
     type: 'int',
@@ -192,7 +192,7 @@ export const serverRows = [
   },
   {
     name: 'user',
-    hasLines: true,
+    isMultiline: true,
     type: 'text',
     default: '',
     isMutable: false,

@@ -22,18 +22,18 @@ const OPTIONS = {
 } as const satisfies Partial<Record<DirectiveName, string>>
 
 export function splitBrainSettings(config: DirectiveValues): ParsedSettings {
-  const given: Record<string, string> = {}
+  const options: Record<string, string> = {}
   for (const [name, option] of Object.entries(OPTIONS)) {
-    if (config.differsFromDefault(findDirective(name)!)) given[option] = config.get([name])[1]!
+    if (config.differsFromDefault(findDirective(name)!)) options[option] = config.get([name])[1]!
   }
   const [evictMs, deadMs] = [config.number('evict-timeout'), config.number('dead-timeout')]
   const unstable = config.text('split-brain-down-all-when-unstable')
-  if (evictMs > 0) given['stable-after'] = String(evictMs - deadMs)
-  given['down-all-when-unstable'] = unstable === 'auto' ? (evictMs === 0 ? 'on' : 'off') : unstable
-  const parsed = parseSplitBrain(given)
-  const errors = 'errors' in parsed ? parsed.errors.map(inOurNames) : []
+  if (evictMs > 0) options['stable-after'] = String(evictMs - deadMs)
+  options['down-all-when-unstable'] = unstable === 'auto' ? (evictMs === 0 ? 'on' : 'off') : unstable
+  const parsed = parseSplitBrain(options)
+  const errors = 'errors' in parsed ? parsed.errors.map(withDirectiveNames) : []
   const strategy = config.text('split-brain-strategy')
-  const hasLease = config.words('split-brain-lease').length > 0
+  const hasLease = config.list('split-brain-lease').length > 0
   if (strategy === 'lease-majority' && !hasLease) errors.push('split-brain-lease: required by lease-majority')
   if (strategy !== 'lease-majority' && hasLease) {
     errors.push(`split-brain-lease: applies to lease-majority, not to ${strategy}`)
@@ -41,7 +41,7 @@ export function splitBrainSettings(config: DirectiveValues): ParsedSettings {
   return errors.length > 0 ? { errors } : parsed
 }
 
-function inOurNames(error: string): string {
+function withDirectiveNames(error: string): string {
   let message = error
   for (const [name, option] of Object.entries(OPTIONS)) {
     message = message.replace(new RegExp(`(?<![\\w-])${option}(?![\\w-]| =)`, 'g'), name)
@@ -66,7 +66,7 @@ const SURVIVORS: Readonly<Record<SplitBrainSettings['strategy'], string>> = {
 }
 
 /** Describes the configured strategy for the startup log. */
-export function splitSentence(config: DirectiveValues): string {
+export function describeSplitBrainStrategy(config: DirectiveValues): string {
   const strategy = config.text('split-brain-strategy') as SplitBrainSettings['strategy']
   return `in a partition ${SURVIVORS[strategy]}; acknowledged writes are kept`
 }

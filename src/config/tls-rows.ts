@@ -8,7 +8,7 @@ const port = { type: 'int', default: '0', min: 0, max: 65535, isMutable: false }
 const perNode = { isMutable: true, isPerNode: true } as const
 const text = { type: 'text', default: '', ...perNode } as const
 
-export const tlsRows = [
+export const tlsDirectives = [
   {
     name: 'tls-port',
     ...port,

@@ -8,7 +8,7 @@
 export interface Value {
   readonly text: string
   readonly number: number
-  readonly words: readonly string[]
+  readonly list: readonly string[]
 }
 
 export type Parsed = { readonly value: Value } | { readonly error: string }
@@ -16,7 +16,7 @@ export type Parsed = { readonly value: Value } | { readonly error: string }
 const NO_WORDS: readonly string[] = []
 
 export function accepted(text: string, number: number, words: readonly string[] = NO_WORDS): Parsed {
-  return { value: { text, number, words } }
+  return { value: { text, number, list: words } }
 }
 
 export function refusal(error: string): Parsed {

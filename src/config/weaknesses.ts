@@ -19,7 +19,7 @@ const SECRETS = [
   'http-metrics-token',
 ] as const
 const LENGTH_MIN = 12
-const NAMED_MAX = 5
+const REPORTED_USERS_MAX = 5
 /** Publicly known values that appear, or once appeared, in our documentation and examples. */
 const PUBLISHED = ['5f0c7a1e94d2b86350ae17cf', 'a-long-password']
 const LOOPBACK = /^-?(?:127\.[\d.]+|::1|localhost)$/
@@ -39,14 +39,14 @@ function adviceFor(name: string): string {
 }
 
 /** Summary of a running node's ACL users. */
-export interface UserFacts {
+export interface AclSummary {
   /** Enabled users that require no password. */
-  readonly openNames: readonly string[]
+  readonly passwordlessNames: readonly string[]
   /** True if the node's configuration or ACL file matches the current users. */
   readonly areSaved: boolean
 }
 
-export function weaknessesOf(config: Config, users?: UserFacts): Weakness[] {
+export function weaknessesOf(config: Config, users?: AclSummary): Weakness[] {
   const found = publishedSecrets(config)
   for (const name of SECRETS) {
     const value = config.text(name)
@@ -72,14 +72,14 @@ export function weaknessesOf(config: Config, users?: UserFacts): Weakness[] {
       text: 'any certificate from the CA can join the mesh, including client certificates.',
       advice: 'Set a mesh-secret too.',
     })
-  const isLocal = config.is('protected-mode') || config.words('bind').every((host) => LOOPBACK.test(host))
-  const isOpen = users?.openNames.includes('default') ?? config.text('requirepass') === ''
+  const isLocal = config.is('protected-mode') || config.list('bind').every((host) => LOOPBACK.test(host))
+  const isOpen = users?.passwordlessNames.includes('default') ?? config.text('requirepass') === ''
   if (!isLocal && isOpen)
     found.push({
       text: 'other machines can use the client port without a password.',
       advice: 'Set --requirepass.',
     })
-  for (const name of isOpen ? [] : (users?.openNames.slice(0, NAMED_MAX) ?? []))
+  for (const name of isOpen ? [] : (users?.passwordlessNames.slice(0, REPORTED_USERS_MAX) ?? []))
     found.push({
       text: `the user ${name} needs no password, from any machine.`,
       advice: 'Give it one with ACL SETUSER.',

@@ -5,32 +5,32 @@
 const ESCAPES: Readonly<Record<string, string>> = { n: '\n', r: '\r', t: '\t', b: '\b', a: '\x07' }
 
 /** Returns the tokens, or undefined if a quote is not closed properly. */
-export function splitWords(line: string): string[] | undefined {
-  const words: string[] = []
+export function splitTokens(line: string): string[] | undefined {
+  const tokens: string[] = []
   let at = 0
   for (;;) {
     while (isSpace(line[at])) at++
-    if (at >= line.length) return words
-    let word = ''
+    if (at >= line.length) return tokens
+    let token = ''
     while (at < line.length && !isSpace(line[at])) {
       const quote = line[at]!
       if (quote !== '"' && quote !== "'") {
-        word += quote
+        token += quote
         at++
         continue
       }
       const quoted = readQuoted(line, at + 1, quote)
       if (quoted === undefined) return undefined
-      word += quoted.text
+      token += quoted.text
       at = quoted.end
     }
-    words.push(word)
+    tokens.push(token)
   }
 }
 
 /** Avoids `\s` and `trim`, which also match 0xa0, a common UTF-8 continuation byte. */
-function isSpace(letter: string | undefined): boolean {
-  return letter !== undefined && /[ \t-\r]/.test(letter)
+function isSpace(char: string | undefined): boolean {
+  return char !== undefined && /[ \t-\r]/.test(char)
 }
 
 function readQuoted(line: string, start: number, quote: string): { text: string; end: number } | undefined {
@@ -58,13 +58,13 @@ function readQuoted(line: string, start: number, quote: string): { text: string;
 }
 
 /** Formats a token for a configuration file, quoting it only if necessary. */
-export function quoteWord(word: string): string {
-  if (/^[A-Za-z0-9._/:*@%+,=$-]+$/.test(word)) return word
+export function quoteToken(token: string): string {
+  if (/^[A-Za-z0-9._/:*@%+,=$-]+$/.test(token)) return token
   let quoted = ''
-  for (const letter of word) {
-    const code = letter.charCodeAt(0)
-    if (letter === '"' || letter === '\\') quoted += `\\${letter}`
-    else if (code >= 32 && code < 127) quoted += letter
+  for (const char of token) {
+    const code = char.charCodeAt(0)
+    if (char === '"' || char === '\\') quoted += `\\${char}`
+    else if (code >= 32 && code < 127) quoted += char
     else quoted += `\\x${code.toString(16).padStart(2, '0')}`
   }
   return `"${quoted}"`

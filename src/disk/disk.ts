@@ -10,31 +10,31 @@ import type { Replay } from '../commands/replay.ts'
 import type { Clock } from '../scheduling/clock.ts'
 import { dropFirst } from '../scheduling/reused-lists.ts'
 import type { Catalog } from '../scripting/catalog.ts'
-import type { DiskFigures, NodeDisk } from '../session/disk.ts'
+import type { DiskStats, NodeDisk } from '../session/disk.ts'
 import type { NodeState } from '../session/node-state.ts'
 import type { Session, SessionConnection } from '../session/session.ts'
 import { ByteReader } from '../store/byte-writer.ts'
 import type { EffectLog } from '../store/effects/effect-log.ts'
-import { DiskFailure, type Folder } from './folder.ts'
+import { DiskFailure, type DataDirectory } from './folder.ts'
 import {
-  DAMAGED,
+  DAMAGED_PREFIX,
   type DiskOwner,
   filesOf,
   isDataFile,
   logName,
   type Manifest,
   ManifestCopies,
-  mayRefill,
+  canRecoverFromPeers,
 } from './manifest.ts'
 import { applyOperations, type Section } from './operations.ts'
 import { HEADER_BYTES, type RecordReader, RecordWriter } from './records.ts'
-import { cutLog, type Findings, scan } from './scan.ts'
+import { truncateLog, type ScanResult, scan } from './scan.ts'
 import { type CatalogCodec, catalogSection, databasesSection, expiriesSection } from './sections.ts'
 import { Snapshot } from './snapshot.ts'
 import { WriteAheadLog } from './write-ahead-log.ts'
 
 export interface DiskPorts extends Clock {
-  readonly folder: Folder
+  readonly directory: DataDirectory
   /** Calls `run` at the end of the current event loop iteration. */
   soon(run: () => void): void
 }
@@ -46,13 +46,13 @@ export interface StoredNode {
 }
 
 /** A ballast file. It is truncated when the disk fills up, so that pending records and further deletions still fit. */
-const RESERVE = 'reserve'
+const RESERVE_FILE = 'reserve'
 /** Limit on changes buffered in memory, either by a long script or because disk writes are failing. */
 export const BACKLOG_BYTES_MAX = 2 ** 30
 /** As a fraction of the node's memory: how far the data may exceed `maxmemory` when an automatic snapshot begins. */
 const SNAPSHOT_EXCESS_SHARE = 1 / 8
 const TICK_MS = 500
-const NOTHING = Buffer.alloc(0)
+const EMPTY_BUFFER = Buffer.alloc(0)
 
 export class Disk implements NodeDisk {
   readonly limits = {
@@ -97,16 +97,16 @@ export class Disk implements NodeDisk {
   readonly #snapshotRequests = { made: 0, served: 0 }
   #isSnapshotPostponed = false
   /** Replies held by `holdReply`, with the LSN each one is waiting for. */
-  readonly #held = { connections: [] as SessionConnection[], places: [] as number[], tickets: [] as number[] }
+  readonly #held = { connections: [] as SessionConnection[], placeholders: [] as number[], lsns: [] as number[] }
 
   constructor(node: StoredNode, ports: DiskPorts) {
     const { config, pause, scripting, space, users } = node.state
     this.#node = node
     this.#ports = ports
-    this.manifest = new ManifestCopies(ports.folder)
-    const makeRoom = (): boolean => this.#dropReserve()
+    this.manifest = new ManifestCopies(ports.directory)
+    const reclaimSpace = (): boolean => this.#dropReserve()
     const { limits, sections } = this
-    this.log = new WriteAheadLog({ ...ports, space, pause, sections, limits, makeRoom })
+    this.log = new WriteAheadLog({ ...ports, space, pause, sections, limits, reclaimSpace })
     this.sections.push(databasesSection(space))
     // On a full disk, expiries must not use up the space for deletions or block reads on a record that cannot be
     // written.
@@ -116,12 +116,12 @@ export class Disk implements NodeDisk {
     this.addCatalog('scripts', scripting.cache.catalog)
     this.addCatalog('libraries', scripting.libraries.catalog)
     this.addCatalog('users', users.catalog, () => users.refresh())
-    const follow = (): void => {
+    const applyFsyncPolicy = (): void => {
       this.log.syncsAlways = config.text('appendfsync') === 'always'
       if (!this.isLoading) this.log.requestSync()
     }
-    follow()
-    config.onChange('appendfsync', follow)
+    applyFsyncPolicy()
+    config.onChange('appendfsync', applyFsyncPolicy)
     this.#progress.sinceMs = ports.wallMs()
     node.state.disk = this
   }
@@ -143,34 +143,34 @@ export class Disk implements NodeDisk {
    * start.
    */
   load(owner: DiskOwner, done: () => void): void {
-    const { folder } = this.#ports
+    const { directory } = this.#ports
     const stored = this.manifest.current
-    this.#hasReserve = this.#sizeOf(RESERVE) === this.limits.reserveBytes
+    this.#hasReserve = this.#sizeOf(RESERVE_FILE) === this.limits.reserveBytes
     this.#ports.after(TICK_MS, this.#tickWhileLoading)
     if (stored === undefined) return this.#format(owner, done)
-    const refusal = refusalOf(stored, owner)
-    if (refusal !== undefined) throw new DiskFailure(`the files in ${folder.path} ${refusal}`)
+    const refusal = incompatibilityOf(stored, owner)
+    if (refusal !== undefined) throw new DiskFailure(`the files in ${directory.path} ${refusal}`)
     this.#progress.totalBytes = 2 * filesOf(stored).reduce((sum, name) => sum + this.#sizeOf(name), 0)
     const apply = (): void => this.#scan(this.#apply, ({ lastRecord }) => this.#open(owner, lastRecord, done))
     this.#scan(undefined, ({ cut, damage }) => {
-      if (damage !== undefined) return this.#putAside(damage, owner, done)
+      if (damage !== undefined) return this.#quarantine(damage, owner, done)
       if (cut === undefined) return apply()
       const { isTorn, ...where } = cut
       if (isTorn)
         this.#node.state.log.notice('truncated the torn tail of the log: it held no synced write', where)
-      cutLog(folder, stored, cut, apply)
+      truncateLog(directory, stored, cut, apply)
     })
   }
 
   #sizeOf(name: string): number {
-    const file = this.#ports.folder.open(name)
+    const file = this.#ports.directory.open(name)
     const size = file?.size ?? 0
     file?.close()
     return size
   }
 
-  #scan(visit: ((record: RecordReader) => void) | undefined, done: (findings: Findings) => void): void {
-    const records = scan(this.#ports.folder, this.manifest.current!)
+  #scan(visit: ((record: RecordReader) => void) | undefined, done: (findings: ScanResult) => void): void {
+    const records = scan(this.#ports.directory, this.manifest.current!)
     const progress = this.#progress
     const step = (): void => {
       for (const until = progress.bytes + this.limits.loadBytes; progress.bytes < until; ) {
@@ -186,12 +186,12 @@ export class Disk implements NodeDisk {
 
   readonly #apply = ({ bytes, end, number, start }: RecordReader): void => {
     const { replay, state } = this.#node
-    const parts = { space: state.space, replay, sections: this.sections }
+    const deps = { space: state.space, replay, sections: this.sections }
     // Later log records may modify a key that has expired by now.
     state.space.isExpirySuspended = true
-    if (applyOperations(parts, new ByteReader(bytes, start, end), this.#ports.wallMs())) return
+    if (applyOperations(deps, new ByteReader(bytes, start, end), this.#ports.wallMs())) return
     throw new DiskFailure(
-      `record ${number} in ${this.#ports.folder.path} has a valid checksum, but cannot be applied: report this, and keep the files`,
+      `record ${number} in ${this.#ports.directory.path} has a valid checksum, but cannot be applied: report this, and keep the files`,
     )
   }
 
@@ -200,47 +200,47 @@ export class Disk implements NodeDisk {
    * have copies.
    */
   #format(owner: DiskOwner, done: () => void): void {
-    const { folder } = this.#ports
-    const names = folder.names()
+    const { directory } = this.#ports
+    const names = directory.names()
     if (names.some((name) => isDataFile(name) && this.#sizeOf(name) > 0))
       throw new DiskFailure(
-        `both copies of the manifest in ${folder.path} are missing or corrupt: if other nodes have the keys, move the directory away and start again`,
+        `both copies of the manifest in ${directory.path} are missing or corrupt: if other nodes have the keys, move the directory away and start again`,
       )
     if (names.some((name) => /\.aof(?:\.manifest)?$/.test(name)))
       throw new DiskFailure(
-        `${folder.path} holds Redis files: choose another dir, and load the keys with hypercache import`,
+        `${directory.path} holds Redis files: choose another dir, and load the keys with hypercache import`,
       )
     const salt = this.#node.state.ports.secret32() >>> 0
     this.#beginEmpty({ salt, owner, hasTombstones: false, roll: null }, 1, done)
   }
 
-  #putAside(damage: string, owner: DiskOwner, done: () => void): void {
-    const { folder } = this.#ports
+  #quarantine(damage: string, owner: DiskOwner, done: () => void): void {
+    const { directory } = this.#ports
     const stored = this.manifest.current!
     const { logs, roll } = stored
-    if (!mayRefill(stored))
+    if (!canRecoverFromPeers(stored))
       throw new DiskFailure(
-        `${damage}, and no other node has a copy of these keys: run hypercache check ${folder.path}`,
+        `${damage}, and no other node has a copy of these keys: run hypercache check ${directory.path}`,
       )
-    const names = folder.names()
+    const names = directory.names()
     const kept = filesOf(stored).filter((name) => names.includes(name))
-    if (kept.length > 0) for (const name of names) if (name.startsWith(DAMAGED)) folder.remove(name)
-    for (const name of kept) folder.rename(name, DAMAGED + name)
+    if (kept.length > 0) for (const name of names) if (name.startsWith(DAMAGED_PREFIX)) directory.remove(name)
+    for (const name of kept) directory.rename(name, DAMAGED_PREFIX + name)
     this.#node.state.log.warning(
       `${damage}: the files are quarantined, and this node fetches its keys from the others. Check its disk`,
-      { path: folder.path },
+      { path: directory.path },
     )
     this.#beginEmpty({ owner, roll: roll && { ...roll, isDamaged: true } }, logs.at(-1)! + 1, done)
   }
 
   #beginEmpty(change: Partial<Manifest>, generation: number, done: () => void): void {
-    const { folder } = this.#ports
-    const file = folder.create(logName(generation))
+    const { directory } = this.#ports
+    const file = directory.create(logName(generation))
     if (file === undefined)
-      throw new DiskFailure(`no space left in ${folder.path}: free up space, and start again`)
+      throw new DiskFailure(`no space left in ${directory.path}: free up space, and start again`)
     file.close()
     const manifest = { ...change, snapshot: null, logs: [generation] }
-    folder.sync(() => this.manifest.save(manifest, () => this.#open(change.owner!, 0, done)))
+    directory.sync(() => this.manifest.save(manifest, () => this.#open(change.owner!, 0, done)))
   }
 
   /** Rewriting a truncated manifest needs free space, so startup retries until there is some. */
@@ -253,10 +253,10 @@ export class Disk implements NodeDisk {
 
   /** Syncs all logs before serving, because a killed process may have left writes in the page cache. */
   #open(owner: DiskOwner, lastRecord: number, done: () => void): void {
-    const { folder } = this.#ports
+    const { directory } = this.#ports
     const manifest = this.manifest.current!
     const names = manifest.logs.map(logName)
-    const writers = names.map((name) => new RecordWriter(folder.open(name)!, name, manifest.salt))
+    const writers = names.map((name) => new RecordWriter(directory.open(name)!, name, manifest.salt))
     const last = writers.at(-1)!
     this.#logBaseBytes = writers.reduce((sum, { size }) => sum + size, 0)
     const syncNext = (): void => {
@@ -272,10 +272,10 @@ export class Disk implements NodeDisk {
 
   #serve(writer: RecordWriter, lastRecord: number, done: () => void): void {
     const { effects, state } = this.#node
-    const { folder, wallMs } = this.#ports
+    const { directory, wallMs } = this.#ports
     const { log, space } = state
-    const [names, counted] = [folder.names(), filesOf(this.manifest.current!)]
-    for (const name of names) if (isDataFile(name) && !counted.includes(name)) folder.remove(name)
+    const [names, referenced] = [directory.names(), filesOf(this.manifest.current!)]
+    for (const name of names) if (isDataFile(name) && !referenced.includes(name)) directory.remove(name)
     space.isExpirySuspended = false
     this.log.begin(writer, lastRecord)
     for (const section of this.sections) section.onLoaded()
@@ -285,7 +285,7 @@ export class Disk implements NodeDisk {
     this.#loadedKeys = space.totalKeyCount()
     this.#saves.changes = space.changes
     const seconds = Math.round(wallMs() - this.#progress.sinceMs) / 1000
-    log.notice('data loaded from disk', { path: folder.path, keys: this.#loadedKeys, seconds })
+    log.notice('data loaded from disk', { path: directory.path, keys: this.#loadedKeys, seconds })
     this.#tick()
     done()
   }
@@ -310,31 +310,31 @@ export class Disk implements NodeDisk {
 
   holdReply({ connection, isProxied }: Session, length: number): void {
     const { log } = this
-    const { ticket } = log
+    const { lsn } = log
     // Writes are refused while the disk is full, and reads must not block until an operator frees space.
-    if (ticket <= log.confirmed || isProxied || log.isIdleWhileStuck) return
-    const { connections, places, tickets } = this.#held
-    const last = tickets.length - 1
-    const isSameTicket = last >= 0 && tickets[last] === ticket
-    if (isSameTicket && connections[last] === connection) return
+    if (lsn <= log.committed || isProxied || log.isIdleWhileStuck) return
+    const { connections, placeholders, lsns } = this.#held
+    const last = lsns.length - 1
+    const isSameLsn = last >= 0 && lsns[last] === lsn
+    if (isSameLsn && connections[last] === connection) return
     connections.push(connection)
-    places.push(connection.reserveReply(length))
-    tickets.push(ticket)
-    if (!isSameTicket) log.whenConfirmed(this.#releaseReplies)
+    placeholders.push(connection.reserveReply(length))
+    lsns.push(lsn)
+    if (!isSameLsn) log.whenCommitted(this.#releaseReplies)
   }
 
   readonly #releaseReplies = (): void => {
-    const { connections, places, tickets } = this.#held
+    const { connections, placeholders, lsns } = this.#held
     let count = 0
-    for (; count < tickets.length && tickets[count]! <= this.log.confirmed; count++)
-      connections[count]!.fillReply(places[count]!, NOTHING)
+    for (; count < lsns.length && lsns[count]! <= this.log.committed; count++)
+      connections[count]!.fillReply(placeholders[count]!, EMPTY_BUFFER)
     dropFirst(connections, count)
-    dropFirst(places, count)
-    dropFirst(tickets, count)
+    dropFirst(placeholders, count)
+    dropFirst(lsns, count)
   }
 
-  whenConfirmed(run: () => void): void {
-    this.log.whenConfirmed(run)
+  whenCommitted(run: () => void): void {
+    this.log.whenCommitted(run)
   }
 
   whenSynced(run: () => void): void {
@@ -348,14 +348,14 @@ export class Disk implements NodeDisk {
 
   save(done?: (isSaved: boolean) => void): boolean {
     if (this.#snapshot !== undefined) return false
-    const { log: lines, pause, space } = this.#node.state
+    const { log: logger, pause, space } = this.#node.state
     const { limits, log, manifest } = this
     const saves = this.#saves
     const { changes } = space
     const { made } = this.#snapshotRequests
     saves.sinceMs = this.#ports.wallMs()
-    const parts = { ...this.#ports, space, pause, sections: this.sections, limits, log, manifest }
-    const snapshot: Snapshot = new Snapshot(parts, (isSaved) => {
+    const deps = { ...this.#ports, space, pause, sections: this.sections, limits, log, manifest }
+    const snapshot: Snapshot = new Snapshot(deps, (isSaved) => {
       this.#snapshot = undefined
       saves.lastSeconds = Math.round(this.#ports.wallMs() - saves.sinceMs) / 1000
       saves.failuresInARow = isSaved ? 0 : saves.failuresInARow + 1
@@ -364,14 +364,14 @@ export class Disk implements NodeDisk {
         this.#snapshotRequests.served = made
         saves.changes = changes
         this.#logBaseBytes = -snapshot.logBytesBefore
-        lines.notice('log truncated after a snapshot', {
+        logger.notice('log truncated after a snapshot', {
           keys: snapshot.keyCount,
           seconds: saves.lastSeconds,
         })
       } else {
         saves.retryMs = this.#ports.monotonicMs() + limits.retryMs
-        lines.warning('not enough disk space for a snapshot: free up space, or remove keys', {
-          path: parts.folder.path,
+        logger.warning('not enough disk space for a snapshot: free up space, or remove keys', {
+          path: deps.directory.path,
         })
       }
       done?.(isSaved)
@@ -393,17 +393,17 @@ export class Disk implements NodeDisk {
 
   readonly #tick = (): void => {
     const { limits, log } = this
-    const { after, folder } = this.#ports
+    const { after, directory } = this.#ports
     const { pause } = this.#node.state
     after(TICK_MS, this.#tick)
     this.manifest.retry()
     log.onTick()
-    const isHopeless = log.stalledMs > limits.stalledMsMax || log.backlogBytes > 2 * limits.backlogBytesMax
-    if (isHopeless && this.hasPeers() && !pause.isOn)
+    const isDiskFailing = log.stalledMs > limits.stalledMsMax || log.backlogBytes > 2 * limits.backlogBytesMax
+    if (isDiskFailing && this.hasPeers() && !pause.isOn)
       throw new DiskFailure(
-        `the disk of ${folder.path} has completed no write for ${Math.round(log.stalledMs / 1000)} s: this node is exiting so that the others can take over. Check the disk and its free space`,
+        `the disk of ${directory.path} has completed no write for ${Math.round(log.stalledMs / 1000)} s: this node is exiting so that the others can take over. Check the disk and its free space`,
       )
-    this.#freeBytes = folder.freeBytes()
+    this.#freeBytes = directory.freeBytes()
     const snapshotBytes = this.#nextSnapshotBytes
     // A snapshot in progress consumes the space that was reserved for it.
     const spareBytes = this.#freeBytes + (this.#snapshot?.bytes ?? 0) - snapshotBytes
@@ -454,7 +454,7 @@ export class Disk implements NodeDisk {
   #setFull(isFull: boolean): void {
     if (isFull === this.isFull) return
     const { log } = this.#node.state
-    const fields = { path: this.#ports.folder.path, freeBytes: this.#freeBytes }
+    const fields = { path: this.#ports.directory.path, freeBytes: this.#freeBytes }
     this.isFull = isFull
     if (isFull)
       log.warning(
@@ -466,14 +466,14 @@ export class Disk implements NodeDisk {
   }
 
   #makeReserve(): void {
-    const file = this.#ports.folder.create(RESERVE)
+    const file = this.#ports.directory.create(RESERVE_FILE)
     this.#hasReserve =
       file?.write(Buffer.alloc(this.limits.reserveBytes), this.limits.reserveBytes, 0) === true
     file?.close()
   }
 
   #dropReserve(): boolean {
-    const file = this.#hasReserve ? this.#ports.folder.open(RESERVE) : undefined
+    const file = this.#hasReserve ? this.#ports.directory.open(RESERVE_FILE) : undefined
     this.#hasReserve = false
     this.#setFull(true)
     file?.truncate(0)
@@ -481,12 +481,12 @@ export class Disk implements NodeDisk {
     return file !== undefined
   }
 
-  get figures(): DiskFigures {
+  get stats(): DiskStats {
     const { log, manifest } = this
     const { space, startedMs } = this.#node.state
     const [saves, snapshot] = [this.#saves, manifest.current?.snapshot]
     return {
-      path: this.#ports.folder.path,
+      path: this.#ports.directory.path,
       loading: this.isLoading ? { ...this.#progress, percent: this.#percent } : null,
       loadedKeys: this.#loadedKeys,
       snapshotBytes: snapshot?.bytes ?? 0,
@@ -507,13 +507,13 @@ export class Disk implements NodeDisk {
       lastSaveSeconds: saves.lastSeconds,
       failuresInARow: saves.failuresInARow,
       changesSinceSave: space.changes - saves.changes,
-      damagedFiles: () => this.#ports.folder.names().filter((name) => name.startsWith(DAMAGED)),
+      damagedFiles: () => this.#ports.directory.names().filter((name) => name.startsWith(DAMAGED_PREFIX)),
     }
   }
 }
 
 /** Returns the reason the node must not start with these files, or undefined if it may. */
-function refusalOf({ hasTombstones, owner: stored }: Manifest, owner: DiskOwner): string | undefined {
+function incompatibilityOf({ hasTombstones, owner: stored }: Manifest, owner: DiskOwner): string | undefined {
   if ((stored.id === '') !== (owner.id === ''))
     return `were written with mesh ${stored.id === '' ? 'no' : 'yes'}: start with the same setting, or move the keys with hypercache export and import`
   if (stored.id !== owner.id)

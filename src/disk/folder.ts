@@ -22,7 +22,7 @@ export interface DiskFile {
   close(): void
 }
 
-export interface Folder {
+export interface DataDirectory {
   /** Used in log and error messages. */
   readonly path: string
   names(): string[]

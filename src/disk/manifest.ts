@@ -8,8 +8,8 @@
  * either is tolerated, and the manifest can be updated on a full disk.
  */
 import { hashBytes } from '../store/xxhash.ts'
-import { DiskFailure, type DiskFile, type Folder } from './folder.ts'
-import type { Roll } from './roll.ts'
+import { DiskFailure, type DiskFile, type DataDirectory } from './folder.ts'
+import type { Roster } from './roll.ts'
 
 /** Format version of all files in the directory, including the encoding of effects and full entries. */
 const FORMAT = 2
@@ -20,7 +20,7 @@ const FORMAT = 2
 const FORMAT_MIN = 1
 export const MANIFEST_NAMES = ['manifest.1', 'manifest.2'] as const
 /** File name prefix of quarantined files. */
-export const DAMAGED = 'damaged.'
+export const DAMAGED_PREFIX = 'damaged.'
 const BLOCK_BYTES = 4096
 const BYTES_MAX = 8 * 2 ** 20
 
@@ -54,7 +54,7 @@ export interface Manifest {
   readonly logs: readonly number[]
   readonly hasTombstones: boolean
   /** Null if the node has never been a member of a mesh. */
-  readonly roll: Roll | null
+  readonly roll: Roster | null
 }
 
 export const logName = (generation: number): string => `log.${generation}`
@@ -72,7 +72,7 @@ export function filesOf({ logs, snapshot }: Manifest): string[] {
  * Whether a node may start empty if these files are damaged: other nodes have its keys, or it never joined and so
  * acknowledged nothing.
  */
-export function mayRefill({ owner, roll }: Manifest): boolean {
+export function canRecoverFromPeers({ owner, roll }: Manifest): boolean {
   return roll === null ? owner.id !== '' : Math.min(roll.replicationFactor, roll.holders.length) > 1
 }
 
@@ -87,8 +87,8 @@ function encode(manifest: Manifest): Buffer {
   return Buffer.concat([head, json, padding])
 }
 
-function readCopy(folder: Folder, name: string): Manifest | undefined {
-  const file = folder.open(name)
+function readCopy(directory: DataDirectory, name: string): Manifest | undefined {
+  const file = directory.open(name)
   const bytes = Buffer.alloc(Math.min(file?.size ?? 0, BYTES_MAX))
   const isRead = file?.read(bytes, bytes.length, 0)
   file?.close()
@@ -97,7 +97,7 @@ function readCopy(folder: Folder, name: string): Manifest | undefined {
   if (hashBytes(Buffer.from(json), Number(format)) !== Number(hash)) return undefined
   if (Number(format) >= FORMAT_MIN && Number(format) <= FORMAT) return JSON.parse(json) as Manifest
   throw new DiskFailure(
-    `the files in ${folder.path} have format ${format}, and this version reads formats ${FORMAT_MIN} to ${FORMAT}: start the version that wrote them`,
+    `the files in ${directory.path} have format ${format}, and this version reads formats ${FORMAT_MIN} to ${FORMAT}: start the version that wrote them`,
   )
 }
 
@@ -106,17 +106,17 @@ export class ManifestCopies {
   current: Manifest | undefined
   /** The copies that are missing or damaged. */
   readonly unreadable: readonly string[]
-  readonly #folder: Folder
+  readonly #directory: DataDirectory
   /** The older or damaged copy comes first, so the better one is not overwritten until the other is intact. */
   readonly #names: readonly string[]
   #isSaving = false
   #waiting: (() => void)[] = []
   /** A write that failed for lack of space, to be resumed by `retry`. */
-  #stuck: (() => void) | undefined
+  #pendingRetry: (() => void) | undefined
 
-  constructor(folder: Folder) {
-    this.#folder = folder
-    const copies = MANIFEST_NAMES.map((name) => ({ name, manifest: readCopy(folder, name) }))
+  constructor(directory: DataDirectory) {
+    this.#directory = directory
+    const copies = MANIFEST_NAMES.map((name) => ({ name, manifest: readCopy(directory, name) }))
     copies.sort((a, b) => (a.manifest?.serial ?? 0) - (b.manifest?.serial ?? 0))
     this.#names = copies.map(({ name }) => name)
     this.unreadable = copies.flatMap(({ manifest, name }) => (manifest === undefined ? name : []))
@@ -124,7 +124,7 @@ export class ManifestCopies {
   }
 
   get isStuck(): boolean {
-    return this.#stuck !== undefined
+    return this.#pendingRetry !== undefined
   }
 
   /**
@@ -138,9 +138,9 @@ export class ManifestCopies {
   }
 
   retry(): void {
-    const stuck = this.#stuck
-    this.#stuck = undefined
-    stuck?.()
+    const pendingRetry = this.#pendingRetry
+    this.#pendingRetry = undefined
+    pendingRetry?.()
   }
 
   #saveBoth(): void {
@@ -157,17 +157,17 @@ export class ManifestCopies {
   }
 
   #saveOne(name: string, bytes: Buffer, done: () => void): void {
-    const known = this.#folder.open(name)
-    const file: DiskFile | undefined = known ?? this.#folder.create(name)
+    const existing = this.#directory.open(name)
+    const file: DiskFile | undefined = existing ?? this.#directory.create(name)
     if (file?.write(bytes, bytes.length, 0)) {
       file.sync(() => {
         file.close()
-        if (known === undefined) this.#folder.sync(done)
+        if (existing === undefined) this.#directory.sync(done)
         else done()
       })
       return
     }
     file?.close()
-    this.#stuck = () => this.#saveOne(name, bytes, done)
+    this.#pendingRetry = () => this.#saveOne(name, bytes, done)
   }
 }

@@ -45,39 +45,39 @@ export interface Section {
   readonly name: keyof typeof SECTION_NUMBERS
   /** Whether the state changed since the last `write`. Read in the middle of commands, so it must have no side effects. */
   readonly hasChanged: boolean
-  write(out: ByteWriter, isWhole: boolean): void
+  write(out: ByteWriter, isFull: boolean): void
   /** Marks `input` as broken if it is malformed. */
   read(input: ByteReader): void
   /** Called after all records have been read. */
   onLoaded(): void
 }
 
-export function writeSection(section: Section, out: ByteWriter, isWhole: boolean): void {
+export function writeSection(section: Section, out: ByteWriter, isFull: boolean): void {
   out.u8(SECTION)
   out.u8(SECTION_NUMBERS[section.name])
   const mark = out.beginSized()
-  section.write(out, isWhole)
+  section.write(out, isFull)
   out.endSized(mark)
 }
 
-export interface OperationParts {
+export interface OperationDeps {
   readonly space: Keyspace
   readonly replay: Replay
   readonly sections: readonly Section[]
 }
 
 /** Returns false if the input is malformed. */
-export function applyOperations(parts: OperationParts, input: ByteReader, nowMs: number): boolean {
-  parts.space.nowMs = nowMs
-  let isSound = true
-  while (isSound && !input.isAtEnd)
-    isSound =
-      input.bytes[input.position]! < FORGET ? applyEffect(parts, input, nowMs) : applyOther(parts, input)
-  parts.replay.release()
-  return isSound && !input.isBroken
+export function applyOperations(deps: OperationDeps, input: ByteReader, nowMs: number): boolean {
+  deps.space.nowMs = nowMs
+  let isValid = true
+  while (isValid && !input.isAtEnd)
+    isValid =
+      input.bytes[input.position]! < FORGET ? applyEffect(deps, input, nowMs) : applyOther(deps, input)
+  deps.replay.release()
+  return isValid && !input.isBroken
 }
 
-function applyEffect({ replay, space }: OperationParts, input: ByteReader, nowMs: number): boolean {
+function applyEffect({ replay, space }: OperationDeps, input: ByteReader, nowMs: number): boolean {
   if (!replay.read(input)) return false
   space.hlc.observe(replay.version)
   const outcome = replay.applyRead(nowMs)
@@ -86,7 +86,7 @@ function applyEffect({ replay, space }: OperationParts, input: ByteReader, nowMs
   return replay.applyRead(nowMs) !== 'broken'
 }
 
-function applyOther({ sections, space }: OperationParts, input: ByteReader): boolean {
+function applyOther({ sections, space }: OperationDeps, input: ByteReader): boolean {
   const operation = input.u8()
   if (operation === RESET) space.reset()
   else if (operation === DROP_SLOT) space.dropSlot(input.u16() % SLOT_COUNT)

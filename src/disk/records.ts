@@ -68,7 +68,7 @@ export class RecordWriter {
    * preallocated zeros, as in PostgreSQL. For long records that would only double the bytes written. Failure to
    * preallocate is harmless.
    */
-  fillAhead(recordBytes: number, zeroBytes: number): void {
+  preallocate(recordBytes: number, zeroBytes: number): void {
     if (this.size < this.#zerosUntil || 16 * recordBytes > zeroBytes) return
     if (zeros.length < zeroBytes) zeros = Buffer.alloc(zeroBytes)
     this.file.write(zeros, zeroBytes, this.size)

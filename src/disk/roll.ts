@@ -24,7 +24,7 @@ export interface Holder {
 }
 
 /** A gossip removal record. */
-export interface EndedLife {
+export interface RemovedMember {
   readonly id: string
   readonly birth: number
   readonly removedWallMs: number
@@ -33,7 +33,7 @@ export interface EndedLife {
   readonly hasLeft: boolean
 }
 
-export interface Roll {
+export interface Roster {
   readonly meshId: number
   readonly isWritten: boolean
   /** The last generation in which this node was a member. */
@@ -43,26 +43,26 @@ export interface Roll {
   readonly isDamaged: boolean
   /** Includes this node. */
   readonly holders: readonly Holder[]
-  readonly ended: readonly EndedLife[]
+  readonly ended: readonly RemovedMember[]
   readonly settings: readonly { readonly name: string; readonly value: string; readonly version: number }[]
 }
 
 export const HOLDERS_MAX = 4096
 /** Only the most recent removal records are kept. */
-export const ENDED_MAX = 256
+export const REMOVED_MEMBERS_MAX = 256
 
 const isText: FieldCheck = (value) => typeof value === 'string' && value.length <= 512
 
-const has =
+const hasFields =
   (checks: Record<string, FieldCheck>): FieldCheck =>
   (value) =>
     typeof value === 'object' &&
     value !== null &&
     Object.entries(checks).every(([name, check]) => check((value as Record<string, unknown>)[name]))
 
-const isHolder = has({ id: isId, name: isText, address: isAddress, birth: isCount, upNumber: isU32 })
+const isHolder = hasFields({ id: isId, name: isText, address: isAddress, birth: isCount, upNumber: isU32 })
 
-const isEnded = has({
+const isRemovedMember = hasFields({
   id: isId,
   birth: isCount,
   removedWallMs: Number.isFinite,
@@ -70,22 +70,22 @@ const isEnded = has({
   hasLeft: isFlag,
 })
 
-const isRoll = has({
+const isRoster = hasFields({
   meshId: isCount,
   isWritten: isFlag,
   birth: isCount,
   replicationFactor: isU32,
   isDamaged: isFlag,
   holders: isListOf(isHolder, HOLDERS_MAX),
-  ended: isListOf(isEnded, ENDED_MAX),
-  settings: isListOf(has({ name: isText, value: isText, version: isCount }), 32),
+  ended: isListOf(isRemovedMember, REMOVED_MEMBERS_MAX),
+  settings: isListOf(hasFields({ name: isText, value: isText, version: isCount }), 32),
 })
 
 /** Returns undefined if the text is not a valid roster. */
-export function readRoll(text: string): Roll | undefined {
+export function parseRoster(text: string): Roster | undefined {
   try {
     const value: unknown = JSON.parse(text)
-    return isRoll(value) ? (value as Roll) : undefined
+    return isRoster(value) ? (value as Roster) : undefined
   } catch {
     return undefined
   }

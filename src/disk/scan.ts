@@ -9,33 +9,33 @@
  * A log truncated at a record boundary looks valid. That is harmless in a mesh, where no disk is assumed to be a
  * complete copy.
  */
-import type { Folder } from './folder.ts'
+import type { DataDirectory } from './folder.ts'
 import { logName, type Manifest, snapshotName } from './manifest.ts'
 import { RecordReader } from './records.ts'
 
 /** Where the valid log ends. The rest of this file and all later logs are discarded. */
-export interface Cut {
+export interface TruncationPoint {
   readonly name: string
   readonly position: number
   /** False if only zeros follow. */
   readonly isTorn: boolean
 }
 
-export interface Findings {
+export interface ScanResult {
   readonly lastRecord: number
   /** Without `damage`, this marks a torn tail. With `damage`, the state up to this point is consistent. */
-  readonly cut?: Cut | undefined
+  readonly cut?: TruncationPoint | undefined
   readonly damage?: string | undefined
 }
 
 /** Yields the reader, positioned at each record to replay. */
-export type Scan = Generator<RecordReader, Findings>
+export type Scan = Generator<RecordReader, ScanResult>
 
-export function* scan(folder: Folder, manifest: Manifest): Scan {
+export function* scan(directory: DataDirectory, manifest: Manifest): Scan {
   const { salt, snapshot } = manifest
-  if (snapshot === null) return yield* scanLogs(folder, manifest)
+  if (snapshot === null) return yield* scanLogs(directory, manifest)
   const name = snapshotName(snapshot.generation)
-  const file = folder.open(name)
+  const file = directory.open(name)
   if (file === undefined) return { lastRecord: 0, damage: `${name} is missing` }
   const reader = new RecordReader(file, name, salt)
   try {
@@ -46,15 +46,15 @@ export function* scan(folder: Folder, manifest: Manifest): Scan {
   } finally {
     file.close()
   }
-  return yield* scanLogs(folder, manifest)
+  return yield* scanLogs(directory, manifest)
 }
 
-function* scanLogs(folder: Folder, { logs, salt, snapshot }: Manifest): Scan {
+function* scanLogs(directory: DataDirectory, { logs, salt, snapshot }: Manifest): Scan {
   const firstRecord = snapshot?.firstRecord ?? 1
   let [lastRecord, synced] = [0, 0]
-  let cut: Cut | undefined
+  let cut: TruncationPoint | undefined
   for (const name of logs.map(logName)) {
-    const file = folder.open(name)
+    const file = directory.open(name)
     if (file === undefined) return { lastRecord, damage: `${name} is missing` }
     const reader = new RecordReader(file, name, salt)
     try {
@@ -84,17 +84,17 @@ function* scanLogs(folder: Folder, { logs, salt, snapshot }: Manifest): Scan {
 }
 
 /** Truncates the log and calls `done` once that is synced, so discarded records cannot reappear after new ones. */
-export function cutLog(folder: Folder, { logs }: Manifest, { name, position }: Cut, done: () => void): void {
+export function truncateLog(directory: DataDirectory, { logs }: Manifest, { name, position }: TruncationPoint, done: () => void): void {
   const names = logs.map(logName)
-  const files = names.slice(names.indexOf(name)).map((each) => folder.open(each)!)
-  const cutLast = (): void => {
+  const files = names.slice(names.indexOf(name)).map((fileName) => directory.open(fileName)!)
+  const truncateLast = (): void => {
     const file = files.pop()
     if (file === undefined) return done()
     file.truncate(files.length === 0 ? position : 0)
     file.sync(() => {
       file.close()
-      cutLast()
+      truncateLast()
     })
   }
-  cutLast()
+  truncateLast()
 }

@@ -55,8 +55,8 @@ export function expiriesSection(space: Keyspace, bytesMax: () => number): Sectio
     get hasChanged() {
       return pending.length > 0
     },
-    write(out, isWhole) {
-      if (isWhole) return
+    write(out, isFull) {
+      if (isFull) return
       out.raw(pending.bytes, 0, pending.length)
       pending.clear()
     },
@@ -67,7 +67,7 @@ export function expiriesSection(space: Keyspace, bytesMax: () => number): Sectio
         if (input.isBroken) return
         const ref = space.peek(database, input.bytes, input.start, input.stop)
         if (ref !== 0 && entries.versionOf(ref) === version && entries.termOf(ref) === term)
-          space.vanish(ref, 'expired')
+          space.removeUnstamped(ref, 'expired')
       }
     },
     onLoaded() {
@@ -81,22 +81,22 @@ export function expiriesSection(space: Keyspace, bytesMax: () => number): Sectio
  *
  *   f64 purged up to | u8 count | { f64 flush mark }* | { u16 slot | f64 version | u32 term of its purge mark }*
  */
-export function removalsSection(space: Keyspace, all: NonNullable<Keyspace['tombstones']>): Section {
-  const { flushVersion, purgeMarks } = all
+export function removalsSection(space: Keyspace, tombstones: NonNullable<Keyspace['tombstones']>): Section {
+  const { flushVersion, purgeMarks } = tombstones
   const changed = (purgeMarks.changedSlots = new Set<number>())
   let purgedUpTo = 0
   return {
     name: 'removals',
     get hasChanged() {
-      return changed.size > 0 || purgedUpTo !== all.purgedUpTo
+      return changed.size > 0 || purgedUpTo !== tombstones.purgedUpTo
     },
-    write(out, isWhole) {
-      out.f64((purgedUpTo = all.purgedUpTo))
+    write(out, isFull) {
+      out.f64((purgedUpTo = tombstones.purgedUpTo))
       // The log has an operation for each flush.
-      out.u8(isWhole ? DATABASE_COUNT : 0)
-      if (isWhole) for (const version of flushVersion) out.f64(version)
-      for (const slot of isWhole ? purgeMarks.versions.keys() : changed) {
-        if (isWhole && purgeMarks.versions[slot] === 0) continue
+      out.u8(isFull ? DATABASE_COUNT : 0)
+      if (isFull) for (const version of flushVersion) out.f64(version)
+      for (const slot of isFull ? purgeMarks.versions.keys() : changed) {
+        if (isFull && purgeMarks.versions[slot] === 0) continue
         out.u16(slot)
         out.f64(purgeMarks.versions[slot]!)
         out.u32(purgeMarks.terms[slot]!)
@@ -104,9 +104,9 @@ export function removalsSection(space: Keyspace, all: NonNullable<Keyspace['tomb
       changed.clear()
     },
     read(input) {
-      all.notePurged(input.f64())
+      tombstones.notePurged(input.f64())
       for (let database = 0, count = input.u8(); database < count; database++)
-        all.onFlush(database, input.f64())
+        tombstones.onFlush(database, input.f64())
       while (!input.isAtEnd) {
         const [slot, version, term] = [input.u16() % SLOT_COUNT, input.f64(), input.u32()]
         purgeMarks.restore(slot, version, term)
@@ -114,7 +114,7 @@ export function removalsSection(space: Keyspace, all: NonNullable<Keyspace['tomb
       }
     },
     onLoaded() {
-      purgedUpTo = all.purgedUpTo
+      purgedUpTo = tombstones.purgedUpTo
       changed.clear()
     },
   }
@@ -129,7 +129,7 @@ export interface CatalogCodec {
   decode(entry: CatalogEntry): CatalogEntry | undefined
 }
 
-const AS_IS: CatalogCodec = { encode: (entry) => entry, onRead() {}, decode: (entry) => entry }
+const IDENTITY_CODEC: CatalogCodec = { encode: (entry) => entry, onRead() {}, decode: (entry) => entry }
 
 /**
  * Persists a catalog. The stored entries are merged with those from the node's configuration, as if a peer had sent
@@ -141,7 +141,7 @@ export function catalogSection(
   name: Section['name'],
   catalog: Catalog,
   onMerged: () => void,
-  codec = AS_IS,
+  codec = IDENTITY_CODEC,
 ): Section {
   const emptyCatalog = (): Catalog =>
     Object.assign(new Catalog({ onChanged() {} }), { tombstonesMax: catalog.tombstonesMax })
@@ -152,8 +152,8 @@ export function catalogSection(
     get hasChanged() {
       return changeCount !== catalog.changeCount
     },
-    write(out, isWhole) {
-      const isAll = isWhole || clearCount !== catalog.clearCount
+    write(out, isFull) {
+      const isAll = isFull || clearCount !== catalog.clearCount
       const entries = encodeEntries(
         catalog.changedSince(isAll ? 0 : changeCount).map((entry) => codec.encode(entry)),
       )
@@ -174,15 +174,15 @@ export function catalogSection(
       }
     },
     onLoaded() {
-      const hasOwn = catalog.changedSince(0).length > 0
+      const hasConfiguredEntries = catalog.changedSince(0).length > 0
       const { bytesMax } = catalog
       // Restarting with a lower limit must not lose acknowledged entries.
       catalog.bytesMax = Number.POSITIVE_INFINITY
       catalog.mergeFlush(stored.flushVersion)
-      for (const entry of stored.changedSince(0).flatMap((one) => codec.decode(one) ?? []))
+      for (const entry of stored.changedSince(0).flatMap((encoded) => codec.decode(encoded) ?? []))
         catalog.merge(entry)
       catalog.bytesMax = bytesMax
-      changeCount = hasOwn ? 0 : catalog.changeCount
+      changeCount = hasConfiguredEntries ? 0 : catalog.changeCount
       clearCount = catalog.clearCount
       if (stored.changeCount > 0) onMerged()
       stored = emptyCatalog()

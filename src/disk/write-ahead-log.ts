@@ -25,7 +25,7 @@ import type { Keyspace } from '../store/keyspace.ts'
 import { DROP_SLOT, FLUSH, FORGET, RESET, type Section, writeSection } from './operations.ts'
 import { beginRecord, HEADER_BYTES, type RecordWriter } from './records.ts'
 
-export interface LogParts extends Pick<Clock, 'after' | 'monotonicMs'> {
+export interface LogDeps extends Pick<Clock, 'after' | 'monotonicMs'> {
   readonly space: Keyspace
   readonly pause: Pause
   readonly sections: readonly Section[]
@@ -33,12 +33,12 @@ export interface LogParts extends Pick<Clock, 'after' | 'monotonicMs'> {
   /** Calls `run` at the end of the current event loop iteration. */
   soon(run: () => void): void
   /** Called when a write fails for lack of space. Returns true if a retry may succeed. */
-  makeRoom(): boolean
+  reclaimSpace(): boolean
 }
 
 /** Applies to `appendfsync everysec`. */
-const SYNC_EVERY_MS = 400
-const AT_RISK_MS = 1000
+const SYNC_INTERVAL_MS = 400
+const UNSYNCED_AGE_MS_MAX = 1000
 const NEVER = Number.POSITIVE_INFINITY
 
 export class WriteAheadLog implements Journal, EffectRoute {
@@ -46,9 +46,9 @@ export class WriteAheadLog implements Journal, EffectRoute {
   /** The destination of effects while this node replicates to others. The log copies them from there. */
   route: EffectRoute | null = null
   /** True while a snapshot is scanning the keys. */
-  isWalking = false
+  isSnapshotScanning = false
   /** LSN watermarks. */
-  confirmed = 0
+  committed = 0
   synced = 0
   syncing = 0
   /** Called after each sync, even during a long script. */
@@ -57,9 +57,9 @@ export class WriteAheadLog implements Journal, EffectRoute {
    * Called when there is something to flush. A mesh flushes when it sends the effects, so that all owners sync in
    * parallel.
    */
-  onWake = (): void => this.#parts.soon(this.#onRoundEnd)
+  onWake = (): void => this.#deps.soon(this.#onRoundEnd)
   readonly counters = { bytes: 0, syncs: 0, syncSeconds: 0, delays: 0 }
-  readonly #parts: LogParts
+  readonly #deps: LogDeps
   #writer: RecordWriter | undefined
   /** The previous log, kept open until its last records are synced. */
   #retired: RecordWriter | undefined
@@ -71,10 +71,10 @@ export class WriteAheadLog implements Journal, EffectRoute {
   #closed = 0
   /** The last record with changes, and the highest `synced` value written in a record header. */
   #lastChange = 0
-  #vouched = 0
+  #recordedSyncLsn = 0
   /** Like `synced`, but ignoring `#holds`. */
   #onDisk = 0
-  #wanted = 0
+  #requestedSyncLsn = 0
   #syncStartedMs = NEVER
   #stuckSinceMs = NEVER
   /** When the oldest unsynced record was written, and the oldest one that the running sync does not cover. */
@@ -83,24 +83,24 @@ export class WriteAheadLog implements Journal, EffectRoute {
   #isDelaying = false
   /** LSNs blocked by `hold`, in ascending order. */
   readonly #holds: number[] = []
-  readonly #untilConfirmed = new Waiting()
-  readonly #untilSynced = new Waiting()
+  readonly #commitWaiters = new LsnWaiters()
+  readonly #syncWaiters = new LsnWaiters()
   /** The replication batch with effects not yet copied to the log, and the offset at which they start. */
   #batch: ByteWriter | null = null
   #batchFrom = 0
-  /** Keys passed to `onTaken` during the open record, each prefixed with its database number as one character. */
+  /** Keys passed to `onAcked` during the open record, each prefixed with its database number as one character. */
   readonly #takenKeys = new Set<string>()
 
-  constructor(parts: LogParts) {
-    this.#parts = parts
+  constructor(deps: LogDeps) {
+    this.#deps = deps
     beginRecord(this.#open)
   }
 
   /** All records up to `lastRecord` are synced. */
   begin(writer: RecordWriter, lastRecord: number): void {
     this.#writer = writer
-    this.#closed = this.#lastChange = this.#vouched = this.#onDisk = lastRecord
-    this.confirmed = this.synced = this.syncing = lastRecord
+    this.#closed = this.#lastChange = this.#recordedSyncLsn = this.#onDisk = lastRecord
+    this.committed = this.synced = this.syncing = lastRecord
   }
 
   /** Called when the node stops. Nothing is written or committed afterward. */
@@ -124,7 +124,7 @@ export class WriteAheadLog implements Journal, EffectRoute {
 
   /** How long the current sync or failed write has been outstanding. */
   get stalledMs(): number {
-    return Math.max(0, this.#parts.monotonicMs() - Math.min(this.#syncStartedMs, this.#stuckSinceMs))
+    return Math.max(0, this.#deps.monotonicMs() - Math.min(this.#syncStartedMs, this.#stuckSinceMs))
   }
 
   // Changes
@@ -165,9 +165,9 @@ export class WriteAheadLog implements Journal, EffectRoute {
    * and so miss the value. The value is therefore appended to the record, once per key however often a transaction
    * renames it.
    */
-  onTaken(ref: number): void {
-    if (!this.isWalking) return
-    const { entries } = this.#parts.space
+  onValueMoved(ref: number): void {
+    if (!this.isSnapshotScanning) return
+    const { entries } = this.#deps.space
     const start = entries.keyStart(ref)
     const key = entries.keyBuffer(ref).toString('latin1', start, start + entries.keyLength(ref))
     this.#takenKeys.add(String.fromCharCode(entries.databaseOf(ref)) + key)
@@ -175,11 +175,11 @@ export class WriteAheadLog implements Journal, EffectRoute {
   }
 
   #writeTakenKeys(): void {
-    const { space } = this.#parts
+    const { space } = this.#deps
     const keyState = new KeyState(space)
     for (const name of this.#takenKeys) {
       const bytes = Buffer.from(name, 'latin1')
-      keyState.look(bytes[0]!, bytes, 1, bytes.length)
+      keyState.load(bytes[0]!, bytes, 1, bytes.length)
       // The key may have expired since, and the snapshot may have an older value of it.
       if (!writeKeyState(space, keyState, bytes[0]!, bytes, 1, bytes.length, this.#open))
         this.onForgotten(bytes[0]!, bytes, 1, bytes.length)
@@ -218,31 +218,31 @@ export class WriteAheadLog implements Journal, EffectRoute {
   // LSNs
 
   /** The LSN that covers all key changes and everything reported through `onChanged`. */
-  get ticket(): number {
+  get lsn(): number {
     return this.#isDirty ? this.#closed + 1 : this.#lastChange
   }
 
   /** Starts a sync as soon as possible. The returned LSN also covers all section changes. */
   requestSync(): number {
-    this.#lookAtSections()
-    const { ticket } = this
-    if (ticket <= this.#wanted || ticket <= this.syncing) return ticket
-    this.#wanted = ticket
+    this.#pollSections()
+    const { lsn } = this
+    if (lsn <= this.#requestedSyncLsn || lsn <= this.syncing) return lsn
+    this.#requestedSyncLsn = lsn
     this.#wake()
-    return ticket
+    return lsn
   }
 
   /** Callbacks run in registration order, possibly synchronously. */
-  whenConfirmed(run: () => void): void {
-    const { ticket } = this
-    if (ticket <= this.confirmed && this.#untilConfirmed.isEmpty) run()
-    else this.#untilConfirmed.add(ticket, run)
+  whenCommitted(run: () => void): void {
+    const { lsn } = this
+    if (lsn <= this.committed && this.#commitWaiters.isEmpty) run()
+    else this.#commitWaiters.add(lsn, run)
   }
 
   whenSynced(run: () => void): void {
-    const ticket = this.requestSync()
-    if (ticket <= this.synced && this.#untilSynced.isEmpty) run()
-    else this.#untilSynced.add(ticket, run)
+    const lsn = this.requestSync()
+    if (lsn <= this.synced && this.#syncWaiters.isEmpty) run()
+    else this.#syncWaiters.add(lsn, run)
   }
 
   /**
@@ -251,7 +251,7 @@ export class WriteAheadLog implements Journal, EffectRoute {
    */
   hold(): () => void {
     this.onChanged()
-    this.#holds.push(this.ticket)
+    this.#holds.push(this.lsn)
     return () => {
       this.#holds.shift()
       this.#advance()
@@ -262,18 +262,18 @@ export class WriteAheadLog implements Journal, EffectRoute {
 
   /** Called a few times a second. */
   onTick(): void {
-    this.#lookAtSections()
+    this.#pollSections()
     if (this.isStuck) this.#wake()
     // Without a later record, damage in the last one would look like a torn tail.
-    const isIdle = !this.#isDirty && !this.isStuck && !this.#parts.pause.isOn
-    if (isIdle && this.#vouched < this.#lastChange && this.#onDisk >= this.#lastChange) this.#close()
+    const isIdle = !this.#isDirty && !this.isStuck && !this.#deps.pause.isOn
+    if (isIdle && this.#recordedSyncLsn < this.#lastChange && this.#onDisk >= this.#lastChange) this.#close()
   }
 
   /** Closes the open record and switches to `writer`, if given. Returns the next record's LSN, or 0 if the disk is full. */
   rotate(writer: RecordWriter | undefined): number {
     if (writer && this.#retired)
       assertionFailed('A log file must be synced before the file after its successor is started.')
-    this.#lookAtSections()
+    this.#pollSections()
     if (this.#isDirty && !this.isStuck) this.#close()
     if (this.isStuck) return 0
     if (writer !== undefined) [this.#retired, this.#writer] = [this.#writer, writer]
@@ -283,7 +283,7 @@ export class WriteAheadLog implements Journal, EffectRoute {
 
   /** Called at the end of an event loop iteration. */
   flush(): void {
-    const { pause } = this.#parts
+    const { pause } = this.#deps
     if (!this.#isFlushDue || this.#writer === undefined || pause.isOn) return
     this.#isFlushDue = false
     const isSyncRunning = this.#syncStartedMs !== NEVER
@@ -291,7 +291,7 @@ export class WriteAheadLog implements Journal, EffectRoute {
     // While a sync is running, writing now would not commit anything sooner.
     if (this.#isDirty && !this.isStuck && !(this.syncsAlways && isSyncRunning)) this.#close()
     const written = this.#written
-    const isDue = this.syncsAlways ? this.#lastChange > this.#onDisk : this.#wanted > this.#onDisk
+    const isDue = this.syncsAlways ? this.#lastChange > this.#onDisk : this.#requestedSyncLsn > this.#onDisk
     if (!isSyncRunning && ((isDue && written > this.#onDisk) || this.#retired !== undefined))
       this.#sync(written)
     if (!this.syncsAlways) this.#advance()
@@ -305,9 +305,9 @@ export class WriteAheadLog implements Journal, EffectRoute {
     return this.isStuck ? this.#closed - 1 : this.#closed
   }
 
-  #lookAtSections(): void {
+  #pollSections(): void {
     if (this.#isDirty || this.#writer === undefined) return
-    for (const section of this.#parts.sections) if (section.hasChanged) return this.onChanged()
+    for (const section of this.#deps.sections) if (section.hasChanged) return this.onChanged()
   }
 
   #wake(): void {
@@ -317,7 +317,7 @@ export class WriteAheadLog implements Journal, EffectRoute {
   }
 
   /** Waits for any long script, whose partial changes are in the open record. */
-  readonly #onRoundEnd = (): void => this.#parts.pause.run('data', this.#flush)
+  readonly #onRoundEnd = (): void => this.#deps.pause.run('data', this.#flush)
   readonly #flush = (): void => this.flush()
 
   #close(): void {
@@ -325,7 +325,7 @@ export class WriteAheadLog implements Journal, EffectRoute {
     this.copyEffects()
     const record = this.#open
     if (this.#takenKeys.size > 0) this.#writeTakenKeys()
-    for (const section of this.#parts.sections) if (section.hasChanged) writeSection(section, record, false)
+    for (const section of this.#deps.sections) if (section.hasChanged) writeSection(section, record, false)
     this.#closed++
     if (this.#isDirty) this.#lastChange = this.#closed
     this.#isDirty = false
@@ -336,27 +336,27 @@ export class WriteAheadLog implements Journal, EffectRoute {
   }
 
   #write(): void {
-    const { after, makeRoom, monotonicMs } = this.#parts
+    const { after, reclaimSpace, monotonicMs } = this.#deps
     const [record, writer] = [this.#unwritten, this.#writer!]
     const isWritten =
       writer.append(record, this.#closed, this.#onDisk) ||
-      (makeRoom() && writer.append(record, this.#closed, this.#onDisk))
+      (reclaimSpace() && writer.append(record, this.#closed, this.#onDisk))
     this.#stuckSinceMs = isWritten ? NEVER : Math.min(this.#stuckSinceMs, monotonicMs())
     if (!isWritten) return
-    if (this.syncsAlways) writer.fillAhead(record.length, this.#parts.limits.zeroBytes)
+    if (this.syncsAlways) writer.preallocate(record.length, this.#deps.limits.zeroBytes)
     this.counters.bytes += record.length
-    this.#vouched = this.#onDisk
+    this.#recordedSyncLsn = this.#onDisk
     record.clear()
     if (this.syncsAlways || this.#nextOldestMs !== NEVER || this.#lastChange < this.#closed) return
     this.#nextOldestMs = monotonicMs()
     this.#oldestMs = Math.min(this.#oldestMs, this.#nextOldestMs)
-    after(SYNC_EVERY_MS, () => this.#nextOldestMs !== NEVER && this.requestSync())
+    after(SYNC_INTERVAL_MS, () => this.#nextOldestMs !== NEVER && this.requestSync())
   }
 
   #sync(upTo: number): void {
     const [retired, { file }] = [this.#retired, this.#writer!]
     this.syncing = upTo
-    this.#syncStartedMs = this.#parts.monotonicMs()
+    this.#syncStartedMs = this.#deps.monotonicMs()
     this.#nextOldestMs = NEVER
     if (retired === undefined) return file.sync(this.#onSyncEnd, this.syncsAlways)
     retired.file.sync(() => {
@@ -368,55 +368,55 @@ export class WriteAheadLog implements Journal, EffectRoute {
 
   readonly #onSyncEnd = (): void => {
     this.counters.syncs++
-    this.counters.syncSeconds += (this.#parts.monotonicMs() - this.#syncStartedMs) / 1000
+    this.counters.syncSeconds += (this.#deps.monotonicMs() - this.#syncStartedMs) / 1000
     this.#syncStartedMs = NEVER
     this.#onDisk = this.syncing
     this.#oldestMs = this.#nextOldestMs
-    if (this.ticket > this.#onDisk || this.#retired !== undefined) this.#wake()
+    if (this.lsn > this.#onDisk || this.#retired !== undefined) this.#wake()
     this.#advance()
   }
 
   #advance(): void {
     const limit = this.#holds.length === 0 ? NEVER : this.#holds[0]! - 1
-    const isLagging = this.#oldestMs !== NEVER && this.#parts.monotonicMs() - this.#oldestMs > AT_RISK_MS
+    const isLagging = this.#oldestMs !== NEVER && this.#deps.monotonicMs() - this.#oldestMs > UNSYNCED_AGE_MS_MAX
     if (isLagging && !this.#isDelaying) this.counters.delays++
     this.#isDelaying = isLagging
-    const counted = this.syncsAlways || isLagging ? this.#onDisk : this.#written
+    const committable = this.syncsAlways || isLagging ? this.#onDisk : this.#written
     const synced = Math.min(this.#onDisk, limit)
-    this.confirmed = Math.max(this.confirmed, Math.min(counted, limit))
+    this.committed = Math.max(this.committed, Math.min(committable, limit))
     if (synced > this.synced) {
       this.synced = synced
       this.onSynced()
     }
-    if (!this.#untilConfirmed.isEmpty || !this.#untilSynced.isEmpty)
-      this.#parts.pause.run('data', this.#release)
+    if (!this.#commitWaiters.isEmpty || !this.#syncWaiters.isEmpty)
+      this.#deps.pause.run('data', this.#release)
   }
 
   readonly #release = (): void => {
-    this.#untilConfirmed.release(this.confirmed)
-    this.#untilSynced.release(this.synced)
+    this.#commitWaiters.release(this.committed)
+    this.#syncWaiters.release(this.synced)
   }
 }
 
 /** A queue of callbacks in nondecreasing LSN order. */
-class Waiting {
-  readonly #tickets: number[] = []
+class LsnWaiters {
+  readonly #lsns: number[] = []
   readonly #callbacks: (() => void)[] = []
   #next = 0
 
   get isEmpty(): boolean {
-    return this.#next === this.#tickets.length
+    return this.#next === this.#lsns.length
   }
 
-  add(ticket: number, run: () => void): void {
-    this.#tickets.push(ticket)
+  add(lsn: number, run: () => void): void {
+    this.#lsns.push(lsn)
     this.#callbacks.push(run)
   }
 
   /** A callback may add another one. */
   release(upTo: number): void {
-    while (!this.isEmpty && this.#tickets[this.#next]! <= upTo) this.#callbacks[this.#next++]!()
-    dropFirst(this.#tickets, this.#next)
+    while (!this.isEmpty && this.#lsns[this.#next]! <= upTo) this.#callbacks[this.#next++]!()
+    dropFirst(this.#lsns, this.#next)
     dropFirst(this.#callbacks, this.#next)
     this.#next = 0
   }

@@ -11,14 +11,14 @@ import type { Authenticator } from './options.ts'
 
 const DEADLINE_MS = 5000
 /** Any client can trigger the callback, so logins fail immediately once this many calls are pending. */
-export const QUESTIONS_MAX = 1024
+export const PENDING_LOGINS_MAX = 1024
 
 export function authenticatorOf(
   authenticate: Authenticator,
   timers: TimerGroup,
   log: Log,
 ): AuthenticatorPort {
-  let openCount = 0
+  let pendingCount = 0
   return ({ address, password, user }, done) => {
     let isDecided = false
     const decide = (name: unknown, problem?: unknown): void => {
@@ -28,12 +28,12 @@ export function authenticatorOf(
         log.warning('login refused: the authenticator failed', { error: String(problem) })
       timers.soon(() => done(typeof name === 'string' ? toLatin1(name) : undefined))
     }
-    if (openCount === QUESTIONS_MAX) return decide(undefined, 'too many logins are pending')
-    openCount++
+    if (pendingCount === PENDING_LOGINS_MAX) return decide(undefined, 'too many logins are pending')
+    pendingCount++
     timers.after(DEADLINE_MS, () => decide(undefined, `no response within ${DEADLINE_MS} ms`))
     Promise.resolve({ user: fromLatin1(user), password: fromLatin1(password), address })
       .then(authenticate)
       .then(decide, (error) => decide(undefined, error ?? 'rejected'))
-      .finally(() => openCount--)
+      .finally(() => pendingCount--)
   }
 }

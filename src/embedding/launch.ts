@@ -11,9 +11,9 @@ import type { MeshNode } from '../mesh/node.ts'
 import { isPortTaken, RunningNode } from '../process/running-node.ts'
 import { authenticatorOf } from './authenticator.ts'
 import { freePorts } from './free-ports.ts'
-import { aboutOptions, flagsOf, type NodeOptions } from './options.ts'
+import { toOptionsError, flagsOf, type NodeOptions } from './options.ts'
 
-export interface Launch {
+export interface LaunchRequest {
   readonly count: number
   /** Returns the options of each node. Each `freePort` call returns a different port, up to five per node. */
   plan(freePort: () => number): readonly NodeOptions[]
@@ -27,9 +27,9 @@ export interface Launch {
 
 const PORT_ATTEMPTS = 5
 const START_TIMEOUT_MS = 30_000
-const LOOK_MS = 2
+const POLL_INTERVAL_MS = 2
 
-export async function launch(request: Launch, attemptsLeft = PORT_ATTEMPTS): Promise<RunningNode[]> {
+export async function launch(request: LaunchRequest, attemptsLeft = PORT_ATTEMPTS): Promise<RunningNode[]> {
   const ports = await freePorts(request.count * 5)
   const plans = request.plan(() => ports.pop()!)
   const loaded = plans.map(load)
@@ -45,7 +45,7 @@ export async function launch(request: Launch, attemptsLeft = PORT_ATTEMPTS): Pro
     await Promise.all(nodes.map((node) => node.kill()))
     if (!isPortTaken(error)) throw error
     if (attemptsLeft > 1) return launch(request, attemptsLeft - 1)
-    throw Object.assign(error, { code: 'EADDRINUSE', message: aboutOptions(error.message) })
+    throw Object.assign(error, { code: 'EADDRINUSE', message: toOptionsError(error.message) })
   }
 }
 
@@ -58,7 +58,7 @@ function load({
 }: NodeOptions): Loaded {
   const readFile = (path: string): string => readFileSync(path, 'latin1')
   const loaded = loadConfig({ argv: flagsOf(directives), environment: {}, readFile })
-  const errors = loaded.errors.map(aboutOptions)
+  const errors = loaded.errors.map(toOptionsError)
   if (log !== undefined && typeof log !== 'function') errors.push('log: argument must be a function')
   if (authenticate !== undefined && typeof authenticate !== 'function')
     errors.push('authenticate: argument must be a function')
@@ -84,7 +84,7 @@ function makeNode({ config }: Loaded, { authenticate, log }: NodeOptions): Runni
   return running
 }
 
-async function untilReady(nodes: readonly RunningNode[], request: Launch, timeoutMs: number): Promise<void> {
+async function untilReady(nodes: readonly RunningNode[], request: LaunchRequest, timeoutMs: number): Promise<void> {
   const members = nodes.flatMap(({ mesh }) => mesh?.mesh ?? [])
   const endMs = monotonicMs() + timeoutMs
   while (!members.every((member) => isSettled(member, members))) {
@@ -100,7 +100,7 @@ async function untilReady(nodes: readonly RunningNode[], request: Launch, timeou
     // Even with a new name, a node may have loaded an existing mesh from disk.
     const isNew = request.isNewMesh && members.every(({ membership }) => membership.mayFound)
     if (isNew && silentSeeds.length === 0) members[0]!.membership.found()
-    await new Promise((resolve) => setTimeout(resolve, LOOK_MS))
+    await new Promise((resolve) => setTimeout(resolve, POLL_INTERVAL_MS))
   }
 }
 

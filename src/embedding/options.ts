@@ -3,7 +3,7 @@
  * definition, so a new directive automatically becomes an option, validated like its flag.
  */
 
-import type { Row } from '../config/directives.ts'
+import type { KnownDirective } from '../config/directives.ts'
 import type { Transport } from '../transport/custom-transport.ts'
 
 type CamelCase<Name> = Name extends `${infer First}-${infer Rest}`
@@ -18,13 +18,13 @@ interface ValueByType {
   text: string
 }
 
-type ValueOf<R extends Row> = R extends { type: 'enum'; values: readonly (infer Word)[] }
+type ValueOf<R extends KnownDirective> = R extends { type: 'enum'; values: readonly (infer Word)[] }
   ? Word
   : R['type'] extends keyof ValueByType
     ? ValueByType[R['type']]
     : string | readonly string[]
 
-export type DirectiveOptions = { readonly [R in Row as CamelCase<R['name']>]?: ValueOf<R> | undefined }
+export type DirectiveOptions = { readonly [R in KnownDirective as CamelCase<R['name']>]?: ValueOf<R> | undefined }
 
 /**
  * Verifies a password or HTTP token that matches no user. `user` is `default` if the client gave none. Returns the ACL
@@ -69,7 +69,7 @@ function textOf(value: unknown): string {
 }
 
 /** Rewrites an error message to refer to options instead of flags. */
-export function aboutOptions(error: string): string {
+export function toOptionsError(error: string): string {
   const camelCase = (name: string): string => name.replace(/-(\w)/g, (_, letter) => letter.toUpperCase())
   return error
     .replace(/(?:--|(?<=did you mean '))([\w-]+)/g, (_, name) => camelCase(name))

@@ -7,7 +7,7 @@ import { fromLatin1 } from '../config/words.ts'
 import type { MembershipMessage } from '../mesh/membership-message.ts'
 import { hostOf, LOOPBACK, NODES_MAX } from '../process/local-mesh.ts'
 import type { RunningNode } from '../process/running-node.ts'
-import { freshId } from '../process/system.ts'
+import { generateId } from '../process/system.ts'
 import { xxhashReady } from '../store/xxhash.ts'
 import type { EmbeddedMesh, EmbeddedNode } from './handles.ts'
 import { launch } from './launch.ts'
@@ -17,7 +17,7 @@ export async function startNode(options: NodeOptions): Promise<EmbeddedNode> {
   checkIsObject(options)
   await xxhashReady
   const isNewMesh = !options.seeds?.length && !options.busPort
-  const [running] = await launch({ count: 1, plan: (freePort) => [placed(options, freePort)], isNewMesh })
+  const [running] = await launch({ count: 1, plan: (freePort) => [withAddresses(options, freePort)], isNewMesh })
   return new NodeHandle(running!)
 }
 
@@ -33,12 +33,12 @@ export async function startMesh(meshOptions: MeshOptions): Promise<EmbeddedMesh<
   const options = {
     ...given,
     mesh: true,
-    ...(isNewMesh && { meshName: `embedded-${freshId().slice(0, 16)}` }),
+    ...(isNewMesh && { meshName: `embedded-${generateId().slice(0, 16)}` }),
   }
   const plan = (freePort: () => number): NodeOptions[] => {
-    const plans = Array.from({ length: count }, (_, i) => placed(numbered(options, i), freePort))
+    const plans = Array.from({ length: count }, (_, i) => withAddresses(optionsForNode(options, i), freePort))
     const seeds = plans.map(({ bind, busPort }) => joinAddress(hostOf(String(bind).split(/[ ,]+/)), busPort!))
-    return joins ? plans : plans.map((one) => ({ ...one, seeds }))
+    return joins ? plans : plans.map((item) => ({ ...item, seeds }))
   }
   return new MeshHandle(options, await launch({ count, plan, isNewMesh }))
 }
@@ -49,15 +49,15 @@ function checkIsObject(options: unknown): void {
 }
 
 /** Derives the options of one node from those of the mesh. */
-function numbered(options: NodeOptions, index: number): NodeOptions {
+function optionsForNode(options: NodeOptions, index: number): NodeOptions {
   // Nodes that join an existing mesh get no default names, since those may already be in use.
   const prefix = options.id || (options.seeds?.length ? '' : 'node')
-  const folder = options.appendonly && { dir: `${options.dir ?? '.'}/${prefix || 'node'}-${index + 1}` }
-  const own = { ...options, ...folder, id: prefix && `${prefix}-${index + 1}` }
+  const dirOption = options.appendonly && { dir: `${options.dir ?? '.'}/${prefix || 'node'}-${index + 1}` }
+  const own = { ...options, ...dirOption, id: prefix && `${prefix}-${index + 1}` }
   return withPorts(own, (first) => first && +first + index)
 }
 
-function placed({ bind = LOOPBACK, ...options }: NodeOptions, freePort: () => number): NodeOptions {
+function withAddresses({ bind = LOOPBACK, ...options }: NodeOptions, freePort: () => number): NodeOptions {
   return withPorts({ ...options, bind }, (given) => (given === 0 ? freePort() : given))
 }
 
@@ -91,7 +91,7 @@ class NodeHandle implements EmbeddedNode {
   constructor(running: RunningNode) {
     const { config, port } = running.node.state
     const password = fromLatin1(config.text('requirepass'))
-    this.host = hostOf(config.words('bind'))
+    this.host = hostOf(config.list('bind'))
     this.port = port
     this.tlsPort = config.number('tls-port')
     this.name = config.text('id') || joinAddress(this.host, port || this.tlsPort)
@@ -125,15 +125,15 @@ class NodeHandle implements EmbeddedNode {
     if (typeof listener !== 'function') throw new TypeError('the listener must be a function')
     const listeners = this.#listeners
     // The listener may throw or close the node: it must not run in the middle of gossip.
-    const later = (message: MembershipMessage) =>
-      queueMicrotask(() => listeners.has(later) && listener(message))
-    listeners.add(later)
+    const deferredListener = (message: MembershipMessage) =>
+      queueMicrotask(() => listeners.has(deferredListener) && listener(message))
+    listeners.add(deferredListener)
     const channel = this.#running?.mesh?.mesh.pubsub.channel
     if (channel !== undefined)
       channel.onEvent ??= (message) => {
-        for (const one of listeners) one(message)
+        for (const item of listeners) item(message)
       }
-    return () => void listeners.delete(later)
+    return () => void listeners.delete(deferredListener)
   }
 
   close(): Promise<void> {
@@ -181,7 +181,7 @@ class MeshHandle implements EmbeddedMesh<number> {
     const index = this.#nextIndex++
     const added = launch({
       count: 1,
-      plan: (freePort) => [placed({ ...numbered(this.#options, index), seeds, ...own }, freePort)],
+      plan: (freePort) => [withAddresses({ ...optionsForNode(this.#options, index), seeds, ...own }, freePort)],
       isCancelled: () => this.#closing !== undefined,
     }).then(([running]) => {
       this.nodes.push(new NodeHandle(running!))

@@ -9,33 +9,33 @@ import { Buffer } from 'node:buffer'
 import type { Guard } from '../assertion.ts'
 import type { Config } from '../config/index.ts'
 import { type Coding, codingOf } from './protocol/negotiation.ts'
-import type { HttpAnswer, HttpHead, Respond } from './route.ts'
+import type { HttpResponse, HttpHead, Respond } from './route.ts'
 
 /** Compressing this much takes less than a millisecond. */
-export const AT_ONCE_BYTES_MAX = 32_768
-export const IN_THREADS_MAX = 2
+export const SYNC_BYTES_MAX = 32_768
+export const ASYNC_JOBS_MAX = 2
 
 interface Compressor {
   readonly options: object
-  atOnce(plain: Buffer, options: object): Buffer
-  inThread(plain: Buffer, options: object, onDone: (error: Error | null, body: Buffer) => void): void
+  compressSync(plain: Buffer, options: object): Buffer
+  compressAsync(plain: Buffer, options: object, onDone: (error: Error | null, body: Buffer) => void): void
 }
 
 /** Uses the fastest levels that still compress well, because a cache needs low latency. */
 function compressorOf(coding: Coding, length: number): Compressor {
   const zlib = process.getBuiltinModule('node:zlib')
   // Each chunk of output is one more trip to the thread pool.
-  const chunkSize = length > AT_ONCE_BYTES_MAX ? 262_144 : 8192
+  const chunkSize = length > SYNC_BYTES_MAX ? 262_144 : 8192
   const options = { chunkSize, level: 1, params: { [zlib.constants.BROTLI_PARAM_QUALITY]: 1 } }
   return coding === 'br'
-    ? { options, atOnce: zlib.brotliCompressSync, inThread: zlib.brotliCompress }
-    : { options, atOnce: zlib.gzipSync, inThread: zlib.gzip }
+    ? { options, compressSync: zlib.brotliCompressSync, compressAsync: zlib.brotliCompress }
+    : { options, compressSync: zlib.gzipSync, compressAsync: zlib.gzip }
 }
 
 export class Compression {
   readonly #config: Config
   readonly #guard: Guard
-  #inThreads = 0
+  #asyncJobCount = 0
 
   constructor(config: Config, guard: Guard) {
     this.#config = config
@@ -43,26 +43,26 @@ export class Compression {
   }
 
   /** Calls `send` exactly once, possibly synchronously. The body of `response` is valid only during the call. */
-  compress(answer: HttpAnswer, head: HttpHead, send: Respond): void {
+  compress(response: HttpResponse, head: HttpHead, send: Respond): void {
     const mode = this.#config.text('http-compression')
-    if (mode === 'no' || (answer.hasSeveralReplies && mode !== 'all')) return send(answer)
-    const headers = { ...answer.headers, vary: 'accept, accept-encoding' }
+    if (mode === 'no' || (response.hasSeveralReplies && mode !== 'all')) return send(response)
+    const headers = { ...response.headers, vary: 'accept, accept-encoding' }
     const coding = head.method === 'HEAD' ? undefined : codingOf(head)
-    const isLong = answer.body!.length > AT_ONCE_BYTES_MAX
-    if (coding === undefined || (isLong && this.#inThreads >= IN_THREADS_MAX))
-      return send({ ...answer, headers })
-    const plain = Buffer.from(answer.body!)
+    const isLong = response.body!.length > SYNC_BYTES_MAX
+    if (coding === undefined || (isLong && this.#asyncJobCount >= ASYNC_JOBS_MAX))
+      return send({ ...response, headers })
+    const plain = Buffer.from(response.body!)
     const sendShorter = (error: Error | null, body: Buffer): void => {
-      if (error !== null || body.length >= plain.length) send({ ...answer, body: plain, headers })
-      else send({ ...answer, body, headers: { ...headers, 'content-encoding': coding } })
+      if (error !== null || body.length >= plain.length) send({ ...response, body: plain, headers })
+      else send({ ...response, body, headers: { ...headers, 'content-encoding': coding } })
     }
-    const { atOnce, inThread, options } = compressorOf(coding, plain.length)
-    if (!isLong) return sendShorter(null, atOnce(plain, options))
+    const { compressSync, compressAsync, options } = compressorOf(coding, plain.length)
+    if (!isLong) return sendShorter(null, compressSync(plain, options))
     const onDone = (error: Error | null, body: Buffer): void => {
-      this.#inThreads--
+      this.#asyncJobCount--
       sendShorter(error, body)
     }
-    inThread(plain, options, this.#guard(onDone))
-    this.#inThreads++
+    compressAsync(plain, options, this.#guard(onDone))
+    this.#asyncJobCount++
   }
 }

@@ -1,7 +1,7 @@
 /**
  * Routes for load balancers, probes and Prometheus: liveness, readiness, primary status and metrics.
  */
-import { answerOf, type HttpContext, INTERNAL, type Respond, type Route, type Visit } from './route.ts'
+import { errorResponse, type HttpContext, INTERNAL, type Respond, type Route, type HttpRequest } from './route.ts'
 
 export const HEALTH_ROUTES: readonly Route[] = [
   { method: 'GET', path: '/healthz', access: 'public', serve: health },
@@ -10,12 +10,12 @@ export const HEALTH_ROUTES: readonly Route[] = [
   { method: 'GET', path: '/metrics', access: 'metrics', serve: metrics },
 ]
 
-function health(_context: HttpContext, _visit: Visit, respond: Respond): void {
+function health(_context: HttpContext, _request: HttpRequest, respond: Respond): void {
   respond({ status: 200, json: { status: 'ok' } })
 }
 
 /** The status is 200 if load balancers may send client requests to this node. */
-function readiness({ isDraining, node: { state } }: HttpContext, _visit: Visit, respond: Respond): void {
+function readiness({ isDraining, node: { state } }: HttpContext, _request: HttpRequest, respond: Respond): void {
   if (isDraining || state.isShuttingDown) respond({ status: 503, json: { status: 'draining' } })
   else if (!state.mesh.isReady) respond({ status: 503, json: { status: 'not ready' } })
   else respond({ status: 200, json: { status: 'ready' } })
@@ -25,10 +25,10 @@ function readiness({ isDraining, node: { state } }: HttpContext, _visit: Visit, 
  * Returns 200 if the node is ready and is the primary of any slot, so a load balancer still finds nodes in sharded
  * mode.
  */
-function primary(context: HttpContext, visit: Visit, respond: Respond): void {
+function primary(context: HttpContext, request: HttpRequest, respond: Respond): void {
   const { mesh } = context.node.state
-  readiness(context, visit, (answer) => {
-    if (answer.status !== 200) return respond(answer)
+  readiness(context, request, (response) => {
+    if (response.status !== 200) return respond(response)
     const self = mesh.nodes().findIndex(({ isSelf }) => isSelf)
     if (mesh.ranges().some(({ owners }) => owners[0] === self))
       respond({ status: 200, json: { status: 'primary' } })
@@ -36,9 +36,9 @@ function primary(context: HttpContext, visit: Visit, respond: Respond): void {
   })
 }
 
-function metrics({ scrape }: HttpContext, _visit: Visit, respond: Respond): void {
+function metrics({ scrape }: HttpContext, _request: HttpRequest, respond: Respond): void {
   scrape((exposition) => {
-    if (exposition === undefined) respond(answerOf(INTERNAL))
+    if (exposition === undefined) respond(errorResponse(INTERNAL))
     else respond({ status: 200, body: exposition.text, headers: { 'content-type': exposition.contentType } })
   })
 }

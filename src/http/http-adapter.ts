@@ -8,16 +8,16 @@ import { Buffer } from 'node:buffer'
 import { once } from 'node:events'
 import { type AddressInfo, createServer, type Server } from 'node:net'
 import {
-  type ClientOutlet,
+  type ClientSink,
   isTlsHello,
   type SocketEvents,
-  SocketOutlet,
+  SocketSink,
   type TlsClient,
-  TlsOutlet,
+  TlsSink,
 } from '../../resp/index.ts'
-import { NO_TLS_HERE, type OnRefused, tlsRefusals } from '../log/tls-refusals.ts'
+import { TLS_ON_PLAINTEXT_PORT, type OnRefused, tlsRefusals } from '../log/tls-refusals.ts'
 import type { TimerGroup } from '../scheduling/timers.ts'
-import { ConnectionPlaces } from '../transport/connection-places.ts'
+import { ConnectionLimiter } from '../transport/connection-places.ts'
 import { isOwnAddress } from '../transport/own-addresses.ts'
 import { socketIo } from '../tuning/sockets.ts'
 import { Compression } from './compression.ts'
@@ -34,7 +34,7 @@ const CLOSE_GRACE_MS = 5000
 
 export class HttpAdapter {
   port = 0
-  readonly places: ConnectionPlaces<HttpConnection>
+  readonly limiter: ConnectionLimiter<HttpConnection>
   readonly connectionContext: HttpConnectionContext
   readonly #context: HttpContext
   readonly #timers: TimerGroup
@@ -63,7 +63,7 @@ export class HttpAdapter {
     this.#onRefused = tlsRefusals(log, 'http-port', () => ports.wallMs())
     this.#batch = new CommandBatch(context.node.table)
     this.#held = new HeldReplies(limits.repliesBytesMax)
-    this.places = new ConnectionPlaces(
+    this.limiter = new ConnectionLimiter(
       limits.connections,
       (connection) => !connection.isServing,
       (connection) => connection.destroy(),
@@ -77,8 +77,8 @@ export class HttpAdapter {
       bodiesBytes: 0,
       unreadBytes: 0,
       onOutputFull: () => this.#dropSlowestReader(),
-      onBodiesFull: (bytes) => this.#endLargestWaits(bytes),
-      compress: (answer, head, send) => compression.compress(answer, head, send),
+      onBodiesFull: (bytes) => this.#abortLargestBlocked(bytes),
+      compress: (response, head, send) => compression.compress(response, head, send),
       onError,
       soon: timers.soon,
     }
@@ -90,9 +90,9 @@ export class HttpAdapter {
     try {
       for (const host of hosts) {
         const server = createServer({ allowHalfOpen: true }, (socket) =>
-          this.#onAccepted((events) => new SocketOutlet(socket, socketIo, this.#chunk, events)),
+          this.#onAccepted((events) => new SocketSink(socket, socketIo, this.#chunk, events)),
         )
-        server.listen({ host, port: this.port, backlog: this.places.limits.countMax })
+        server.listen({ host, port: this.port, backlog: this.limiter.limits.countMax })
         await once(server, 'listening')
         this.#servers.push(server.on('error', this.connectionContext.onError))
         this.port = (server.address() as AddressInfo).port
@@ -107,7 +107,7 @@ export class HttpAdapter {
   adopt(client: TlsClient): void {
     const needsCertificate = this.#context.node.state.config.text('tls-auth-clients') === 'yes'
     this.#onAccepted(
-      (events) => new TlsOutlet(client, socketIo, this.#chunk, events),
+      (events) => new TlsSink(client, socketIo, this.#chunk, events),
       needsCertificate && client.certificateName === undefined,
     )
   }
@@ -128,28 +128,28 @@ export class HttpAdapter {
     clearTimeout(timer)
   }
 
-  #onAccepted(open: (events: SocketEvents) => ClientOutlet, lacksCertificate = false): void {
+  #onAccepted(open: (events: SocketEvents) => ClientSink, lacksCertificate = false): void {
     const { guard } = this.#timers
     let isNew = true
-    const outlet = open({
-      onRead: guard((_outlet, bytes, length) => {
+    const sink = open({
+      onRead: guard((_sink, bytes, length) => {
         const chunk = bytes.subarray(0, length)
-        if (isNew && isTlsHello(chunk)) this.#onRefused(remoteAddress, NO_TLS_HERE)
+        if (isNew && isTlsHello(chunk)) this.#onRefused(remoteAddress, TLS_ON_PLAINTEXT_PORT)
         isNew = false
         connection.onChunk(chunk)
       }),
       onWritten: guard(({ queuedBytes }) => connection.onDrain(queuedBytes)),
-      onEnd: guard<ClientOutlet>(() => connection.onEnd()),
+      onEnd: guard<ClientSink>(() => connection.onEnd()),
       onClosed: () => this.#onClosed(connection),
     })
-    const remoteAddress = outlet.socket.remoteAddress ?? ''
+    const remoteAddress = sink.socket.remoteAddress ?? ''
     const isFromThisMachine = isOwnAddress(remoteAddress)
-    const rest = new RestSession(this.#context, outlet, this.#batch, this.#held)
-    const router = new HttpRouter(this.#context, rest, () => this.#admit(connection, outlet))
+    const rest = new RestSession(this.#context, sink, this.#batch, this.#held)
+    const router = new HttpRouter(this.#context, rest, () => this.#admit(connection, sink))
     const connection: HttpConnection = new HttpConnection(
       this.connectionContext,
-      outlet,
-      { remoteAddress, isFromThisMachine, certificateName: outlet.certificateName ?? '', lacksCertificate },
+      sink,
+      { remoteAddress, isFromThisMachine, certificateName: sink.certificateName ?? '', lacksCertificate },
       router,
     )
     if (this.#connections.size === 0) {
@@ -158,19 +158,19 @@ export class HttpAdapter {
       this.#ticker = setInterval(tick, TICK_MS).unref()
     }
     this.#connections.add(connection)
-    if (this.places.makeRoomFor(remoteAddress, () => isFromThisMachine))
-      this.places.take(connection, remoteAddress)
+    if (this.limiter.tryAdmit(remoteAddress, () => isFromThisMachine))
+      this.limiter.add(connection, remoteAddress)
     else connection.destroy()
   }
 
   /** Registers a connection that has authenticated. Returns false if `maxclients` is reached. */
-  #admit(connection: HttpConnection, outlet: ClientOutlet): boolean {
+  #admit(connection: HttpConnection, sink: ClientSink): boolean {
     if (this.#clients.has(connection)) return true
     const { clientsMax, tcpKeepAliveSeconds } = this.#context.node.serverLimits
     if (this.#clients.size >= clientsMax) return false
     // A blocked command has no timeout, so only TCP can notice that its client is gone.
-    if (tcpKeepAliveSeconds > 0) outlet.keepAlive(tcpKeepAliveSeconds)
-    this.places.leave(connection)
+    if (tcpKeepAliveSeconds > 0) sink.keepAlive(tcpKeepAliveSeconds)
+    this.limiter.remove(connection)
     this.#clients.add(connection)
     return true
   }
@@ -184,12 +184,12 @@ export class HttpAdapter {
    * Frees `bytes` of the body budget by aborting the largest blocked requests. They have no timeout, so even a
    * read-only client could otherwise starve all others. Aborts nothing if that would not free enough.
    */
-  #endLargestWaits(bytes: number): void {
-    const waiting = [...this.#connections].filter((one) => one.waitingBodyBytes > 0)
-    if (waiting.reduce((sum, one) => sum + one.waitingBodyBytes, 0) < bytes) return
+  #abortLargestBlocked(bytes: number): void {
+    const waiting = [...this.#connections].filter((candidate) => candidate.waitingBodyBytes > 0)
+    if (waiting.reduce((sum, candidate) => sum + candidate.waitingBodyBytes, 0) < bytes) return
     const bytesMax = this.connectionContext.bodiesBytes - bytes
     for (const connection of waiting.sort((a, b) => b.waitingBodyBytes - a.waitingBodyBytes))
-      if (this.connectionContext.bodiesBytes > bytesMax) connection.endWait()
+      if (this.connectionContext.bodiesBytes > bytesMax) connection.abortBlockedRequest()
   }
 
   #dropSlowestReader(): void {
@@ -199,7 +199,7 @@ export class HttpAdapter {
   }
 
   #onClosed(connection: HttpConnection): void {
-    this.places.leave(connection)
+    this.limiter.remove(connection)
     this.#clients.delete(connection)
     this.#connections.delete(connection)
     try {

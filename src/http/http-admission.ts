@@ -8,10 +8,10 @@
  * read-only.
  */
 import { hasTokens, TOKENS } from '../config/http-tokens.ts'
-import { SIGNATURE_MS, type UsedSignatures } from '../mesh/used-signatures.ts'
-import { noteFailedLogin, usersUnknown, userWith } from '../session/logins.ts'
+import { SIGNATURE_WINDOW_MS, type UsedSignatures } from '../mesh/used-signatures.ts'
+import { logFailedLogin, usersUnknownError, verifyCredentials } from '../session/logins.ts'
 import type { Credentials, NodeState } from '../session/node-state.ts'
-import { admits, DEFAULT_USER, isOpen, trustedUser, type User } from '../users/user.ts'
+import { checkPassword, DEFAULT_USER, isPasswordless, trustedUser, type User } from '../users/user.ts'
 import { type Problem, problem } from './item-port.ts'
 import { percentDecoded } from './json-bytes.ts'
 import {
@@ -33,10 +33,10 @@ export const UNAUTHORIZED = unauthorized(
 export const BAD_SIGNATURE = unauthorized(
   'the signature is malformed, or does not match the request and a token of this node',
 )
-const NOT_NEW = {
+const REPLAY_PROBLEMS = {
   used: unauthorized('this signature has already been used: sign each request with a new nonce'),
   untimely: unauthorized(
-    `the time of the signature is more than ${SIGNATURE_MS / 1000} s from the clock of this node, or before its start: sign the request again`,
+    `the time of the signature is more than ${SIGNATURE_WINDOW_MS / 1000} s from the clock of this node, or before its start: sign the request again`,
   ),
   unknown: problem(
     503,
@@ -44,22 +44,22 @@ const NOT_NEW = {
     'TRYAGAIN this signature could not be recorded on a majority of nodes: sign the request again',
   ),
 }
-const loading = (node: NodeState) => problem(503, 'NOT_DONE', usersUnknown(node))
-const FOREIGN_PAGE = problem(403, 'FORBIDDEN', 'cross-origin requests are not allowed')
-const BLIND_BROWSER = problem(
+const loading = (node: NodeState) => problem(503, 'NOT_DONE', usersUnknownError(node))
+const CROSS_ORIGIN = problem(403, 'FORBIDDEN', 'cross-origin requests are not allowed')
+const NO_FETCH_METADATA = problem(
   403,
   'FORBIDDEN',
   'a browser that sends no Sec-Fetch-Site must send an Authorization header: use localhost, or HTTPS and a current browser',
 )
-const STRANGER = problem(403, 'FORBIDDEN', 'only local clients are allowed: start the node with --http-token')
-const FOREIGN_NAME = problem(
+const NOT_LOCAL = problem(403, 'FORBIDDEN', 'only local clients are allowed: start the node with --http-token')
+const UNTRUSTED_HOST = problem(
   403,
   'FORBIDDEN',
   'this host name is not allowed: use localhost or an address, or start the node with --http-token',
 )
 
 /** A built-in user for each token directive, restricted by its access level. */
-const OF_TOKENS = TOKENS.map(([directive, access]) => ({ directive, access, user: trustedUser(directive) }))
+const TOKEN_USERS = TOKENS.map(([directive, access]) => ({ directive, access, user: trustedUser(directive) }))
 /** The ACL command required for each access level, unless the route specifies one. */
 const COMMANDS: Readonly<Record<Access, string>> = {
   metrics: 'mesh|info',
@@ -76,27 +76,27 @@ export function requesterOf(
   node: NodeState,
   signatures: UsedSignatures,
 ): Outcome | Pending<Outcome> {
-  if (isFromForeignPage(head)) return FOREIGN_PAGE
+  if (isCrossOrigin(head)) return CROSS_ORIGIN
   const { users } = node
   if (!users.isKnown && !head.isFromThisMachine) return loading(node)
   const authorization = head.headers.get('authorization')
   const token = tokenOf(head)
-  const ofToken = tokenRequester(node, (value) => isSameToken(token, value))
-  if (ofToken !== undefined) return ofToken
+  const byToken = tokenRequester(node, (value) => isSameToken(token, value))
+  if (byToken !== undefined) return byToken
   if (SIGNED.test(authorization ?? '')) return signerOf(head, node, signatures)
   const candidates = credentialsOf(token, head, node)
   for (const given of candidates) {
-    const user = userWith(node, given, () => head.isFromThisMachine)
+    const user = verifyCredentials(node, given, () => head.isFromThisMachine)
     if (user !== undefined)
       return { access: 'admin', user, credential: { kind: 'password', password: given.password } }
   }
-  const certified = token === '' && users.isKnown ? users.get(head.certificateName || ' ') : undefined
-  if (certified?.isOn) return ambientRequester(head, certified, 'certificate')
-  if (!isClosed(node) && candidates.length === 0)
-    return refusesStranger(head, node) ?? ambientRequester(head, users.default, 'local')
+  const certificateUser = token === '' && users.isKnown ? users.get(head.certificateName || ' ') : undefined
+  if (certificateUser?.isOn) return ambientRequester(head, certificateUser, 'certificate')
+  if (!requiresToken(node) && candidates.length === 0)
+    return checkLocalRequest(head, node) ?? ambientRequester(head, users.default, 'local')
   if (token === '') return UNAUTHORIZED
   return users.isKnown
-    ? refuse(candidates[0] ?? { user: DEFAULT_USER, password: token, address: head.remoteAddress }, node)
+    ? tryAuthenticator(candidates[0] ?? { user: DEFAULT_USER, password: token, address: head.remoteAddress }, node)
     : loading(node)
 }
 
@@ -108,18 +108,18 @@ export function revalidated(requester: Requester, node: NodeState): Requester | 
   const { credential } = requester
   if (credential.kind === 'token')
     return node.config.text(credential.directive) === credential.value ? requester : undefined
-  if (credential.kind === 'local' && isClosed(node)) return undefined
+  if (credential.kind === 'local' && requiresToken(node)) return undefined
   const user = node.users.get(requester.user.name)
   if (user === requester.user) return requester
   if (!user?.isOn) return undefined
-  if (credential.kind === 'password' && !admits(user, Buffer.from(credential.password, 'latin1')))
+  if (credential.kind === 'password' && !checkPassword(user, Buffer.from(credential.password, 'latin1')))
     return undefined
   return { ...requester, user }
 }
 
 /** The requester of the first token directive whose value matches. */
 function tokenRequester({ config }: NodeState, matches: (value: string) => boolean): Requester | undefined {
-  for (const { access, directive, user } of OF_TOKENS) {
+  for (const { access, directive, user } of TOKEN_USERS) {
     const value = config.text(directive)
     if (matches(value)) return { access, user, credential: { kind: 'token', directive, value } }
   }
@@ -141,9 +141,9 @@ function credentialsOf(token: string, { remoteAddress: address }: HttpHead, node
   return token === '' ? [] : found.filter(({ user }) => hasPassword(user))
 }
 
-function refuse(given: Credentials, node: NodeState): Problem | Pending<Outcome> {
+function tryAuthenticator(given: Credentials, node: NodeState): Problem | Pending<Outcome> {
   const fail = (): Problem => {
-    noteFailedLogin(node, given.user, given.address, `addr=${given.address} cmd=http`)
+    logFailedLogin(node, given.user, given.address, `addr=${given.address} cmd=http`)
     return UNAUTHORIZED
   }
   const { authenticator, users } = node
@@ -161,13 +161,13 @@ function signerOf(head: HttpHead, node: NodeState, signatures: UsedSignatures): 
   const signature = signatureOf(head)
   const signer = signature && tokenRequester(node, signature.isMadeWith)
   if (signature === undefined || signer === undefined) {
-    noteFailedLogin(node, DEFAULT_USER, head.remoteAddress, `addr=${head.remoteAddress} cmd=http`)
+    logFailedLogin(node, DEFAULT_USER, head.remoteAddress, `addr=${head.remoteAddress} cmd=http`)
     return BAD_SIGNATURE
   }
   return {
     start: (done) =>
-      signatures.use(signature.timeMs, signature.bytes, (novelty) =>
-        done(novelty === 'new' ? { ...signer, coversBody: signature.covers } : NOT_NEW[novelty]),
+      signatures.use(signature.timeMs, signature.bytes, (freshness) =>
+        done(freshness === 'new' ? { ...signer, coversBody: signature.covers } : REPLAY_PROBLEMS[freshness]),
       ),
   }
 }
@@ -176,26 +176,26 @@ function signerOf(head: HttpHead, node: NodeState, signatures: UsedSignatures): 
 function ambientRequester(head: HttpHead, user: User, kind: 'certificate' | 'local'): Outcome {
   const hasHeader = head.headers.has('authorization')
   // Browsers send no Sec-Fetch-Site to 0.0.0.0 or a LAN address. A page cannot add a header without a preflight.
-  if (isBrowser(head) && !hasHeader && !head.headers.has('sec-fetch-site')) return BLIND_BROWSER
-  const mayBeFetched = !hasHeader && (head.method === 'GET' || head.method === 'HEAD')
+  if (isBrowser(head) && !hasHeader && !head.headers.has('sec-fetch-site')) return NO_FETCH_METADATA
+  const mayBeForged = !hasHeader && (head.method === 'GET' || head.method === 'HEAD')
   // Only a script on the node's own page can send Bearer. A browser sends Basic automatically if the URL contains a
   // user name.
   const isOwnPage = /^Bearer\b/i.test(head.headers.get('authorization') ?? '')
-  const access = (isBrowser(head) && !isOwnPage) || mayBeFetched ? 'read' : 'admin'
+  const access = (isBrowser(head) && !isOwnPage) || mayBeForged ? 'read' : 'admin'
   return { access, user, credential: { kind } }
 }
 
-function isClosed({ config, users }: NodeState): boolean {
-  return hasTokens(config) || !isOpen(users.default)
+function requiresToken({ config, users }: NodeState): boolean {
+  return hasTokens(config) || !isPasswordless(users.default)
 }
 
-export function refusesPage(head: HttpHead, node: NodeState): Problem | undefined {
-  return isClosed(node) ? undefined : refusesStranger(head, node)
+export function checkPageAccess(head: HttpHead, node: NodeState): Problem | undefined {
+  return requiresToken(node) ? undefined : checkLocalRequest(head, node)
 }
 
-export function refusesRoute(requester: Requester, route: Route, { users }: NodeState): Problem | undefined {
+export function checkRouteAccess(requester: Requester, route: Route, { users }: NodeState): Problem | undefined {
   const needed = route.access as Access
-  const refusal = refusesAccess(requester, needed)
+  const refusal = checkAccess(requester, needed)
   if (refusal !== undefined) return refusal
   const { keysCommand } = route
   const command = keysCommand ?? COMMANDS[needed]
@@ -208,9 +208,9 @@ export function refusesRoute(requester: Requester, route: Route, { users }: Node
   )
 }
 
-export function refusesAccess(requester: Requester, needed: Access): Problem | undefined {
+export function checkAccess(requester: Requester, needed: Access): Problem | undefined {
   if (allows(requester.access, needed)) return undefined
-  return problem(403, 'FORBIDDEN', `this request needs ${whatGives(needed, requester)}`)
+  return problem(403, 'FORBIDDEN', `this request needs ${accessHint(needed, requester)}`)
 }
 
 export function allows(access: Access, needed: Access): boolean {
@@ -218,7 +218,7 @@ export function allows(access: Access, needed: Access): boolean {
 }
 
 /** Describes how to obtain this access level, for error messages. */
-export function whatGives(access: Access, { credential }: Requester): string {
+export function accessHint(access: Access, { credential }: Requester): string {
   return credential.kind === 'local' || credential.kind === 'certificate'
     ? 'the header Authorization: Bearer, or a POST that does not come from a browser: any other request may only read'
     : `the token that --${tokenNameOf(access)} sets`
@@ -245,7 +245,7 @@ function isSameToken(given: string, token: string): boolean {
 }
 
 /** Sec-Fetch-Site takes precedence, because a reverse proxy may have changed the Host header. */
-function isFromForeignPage({ headers }: HttpHead): boolean {
+function isCrossOrigin({ headers }: HttpHead): boolean {
   const site = headers.get('sec-fetch-site')
   if (site !== undefined) return site !== 'same-origin' && site !== 'none'
   const origin = headers.get('origin')
@@ -262,14 +262,14 @@ function isBrowser({ headers }: HttpHead): boolean {
 }
 
 /** Also refuses requests forwarded by a local proxy, and host names that an attacker could point here (DNS rebinding). */
-function refusesStranger(
+function checkLocalRequest(
   { headers, isFromThisMachine }: HttpHead,
   { config }: NodeState,
 ): Problem | undefined {
-  if (!isFromThisMachine || headers.has('x-forwarded-for') || headers.has('forwarded')) return STRANGER
+  if (!isFromThisMachine || headers.has('x-forwarded-for') || headers.has('forwarded')) return NOT_LOCAL
   const host = headers.get('host') ?? ''
   if (/^(?:[0-9.]+|\[[0-9a-f:.]+\]|localhost)(?::[0-9]*)?$/i.test(host)) return undefined
   return host.replace(/:[0-9]*$/, '').toLowerCase() === config.text('advertise').toLowerCase()
     ? undefined
-    : FOREIGN_NAME
+    : UNTRUSTED_HOST
 }

@@ -9,9 +9,9 @@ import { HEALTH_ROUTES } from './health-routes.ts'
 import {
   BAD_SIGNATURE,
   type Outcome,
-  refusesAccess,
-  refusesPage,
-  refusesRoute,
+  checkAccess,
+  checkPageAccess,
+  checkRouteAccess,
   requesterOf,
   revalidated,
   TOKEN_PARAMETER,
@@ -19,11 +19,11 @@ import {
 } from './http-admission.ts'
 import { badRequest, type Problem, problem } from './item-port.ts'
 import { percentDecoded, readQuery } from './json-bytes.ts'
-import type { HttpConversation } from './protocol/http-connection.ts'
+import type { HttpRequestProcessor } from './protocol/http-connection.ts'
 import { REST_HEADERS, REST_METHODS, type RestSession } from './rest/rest-session.ts'
 import {
-  answerOf,
-  type HttpAnswer,
+  errorResponse,
+  type HttpResponse,
   type HttpContext,
   type HttpHead,
   type Pending,
@@ -40,7 +40,7 @@ const PREFIXES = [...FIXED_PATHS]
   .map((path) => ({ path, prefix: prefixOf(path) }))
 /** Health checks from Kubernetes and load balancers cannot present a certificate. */
 const PUBLIC_PATHS = new Set(HEALTH_ROUTES.flatMap(({ access, path }) => (access === 'public' ? path : [])))
-const UNCERTIFIED = problem(403, 'FORBIDDEN', NO_CERTIFICATE)
+const CERTIFICATE_REQUIRED = problem(403, 'FORBIDDEN', NO_CERTIFICATE)
 const TOO_MANY_CLIENTS = problem(503, 'OVERLOADED', 'ERR max number of clients reached')
 const WRONG_METHOD = problem(405, 'METHOD_NOT_ALLOWED', 'this path does not support that method')
 const MALFORMED = badRequest('the path or the query is malformed')
@@ -50,10 +50,10 @@ const NO_BODY = badRequest('this path takes no body')
 interface ProtectedEndpoint {
   refuses(requester: Requester): Problem | undefined
   route(requester: Requester): Routed
-  answerOf(refusal: Problem): HttpAnswer
+  errorResponse(refusal: Problem): HttpResponse
 }
 
-export class HttpRouter implements HttpConversation {
+export class HttpRouter implements HttpRequestProcessor {
   readonly #context: HttpContext
   readonly #rest: RestSession
   readonly #admitsClient: () => boolean
@@ -70,16 +70,16 @@ export class HttpRouter implements HttpConversation {
 
   route(head: HttpHead): Routed | Pending<Routed> {
     this.#admitted = undefined
-    if (head.lacksCertificate && !PUBLIC_PATHS.has(head.path)) return answerOf(UNCERTIFIED)
+    if (head.lacksCertificate && !PUBLIC_PATHS.has(head.path)) return errorResponse(CERTIFICATE_REQUIRED)
     const fixed = FIXED_PATHS.has(head.path)
       ? head.path
       : PREFIXES.find(({ prefix }) => head.path.startsWith(prefix))?.path
     const wanted = head.method === 'HEAD' ? 'GET' : head.method
     // The status page and the REST API share the path `/`.
     if (fixed === undefined || (fixed === '/' && wanted !== 'GET')) return this.#routeRest(head)
-    const rows = ROUTES.filter(({ path }) => path === fixed)
-    const route = rows.find(({ method }) => method === wanted)
-    return route === undefined ? wrongMethod(rows.map(({ method }) => method)) : this.#admit(route, head)
+    const routes = ROUTES.filter(({ path }) => path === fixed)
+    const route = routes.find(({ method }) => method === wanted)
+    return route === undefined ? wrongMethod(routes.map(({ method }) => method)) : this.#admit(route, head)
   }
 
   onEnd(): void {
@@ -105,9 +105,9 @@ export class HttpRouter implements HttpConversation {
   #routeRest(head: HttpHead): Routed | Pending<Routed> {
     if (!REST_METHODS.includes(head.method)) return withRestHeaders(wrongMethod(REST_METHODS))
     return this.#authenticate(head, {
-      refuses: (requester) => refusesAccess(requester, 'read'),
+      refuses: (requester) => checkAccess(requester, 'read'),
       route: (requester) => this.#rest.route(head, requester),
-      answerOf: (refusal) => withRestHeaders(answerOf(refusal)),
+      errorResponse: (refusal) => withRestHeaders(errorResponse(refusal)),
     })
   }
 
@@ -124,23 +124,23 @@ export class HttpRouter implements HttpConversation {
   }
 
   #onAuthenticated(head: HttpHead, endpoint: ProtectedEndpoint, outcome: Outcome): Routed {
-    if (!('user' in outcome)) return endpoint.answerOf(outcome)
-    if (!this.#admitsClient()) return endpoint.answerOf(TOO_MANY_CLIENTS)
+    if (!('user' in outcome)) return endpoint.errorResponse(outcome)
+    if (!this.#admitsClient()) return endpoint.errorResponse(TOO_MANY_CLIENTS)
     const routed = this.#authorize(endpoint, outcome)
     if (typeof routed !== 'function' || (head.bodyLength === 0 && outcome.coversBody === undefined))
       return routed
     return (body, respond) => {
-      if (outcome.coversBody?.(body) === false) return respond(endpoint.answerOf(BAD_SIGNATURE))
+      if (outcome.coversBody?.(body) === false) return respond(endpoint.errorResponse(BAD_SIGNATURE))
       // The user or token may have changed while the body was being received.
       const requester = revalidated(outcome, this.#context.node.state)
-      if (requester === undefined) return respond(endpoint.answerOf(UNAUTHORIZED))
+      if (requester === undefined) return respond(endpoint.errorResponse(UNAUTHORIZED))
       serve(requester === outcome ? routed : this.#authorize(endpoint, requester), body, respond)
     }
   }
 
   #authorize(endpoint: ProtectedEndpoint, requester: Requester): Routed {
     const refusal = endpoint.refuses(requester)
-    if (refusal !== undefined) return endpoint.answerOf(refusal)
+    if (refusal !== undefined) return endpoint.errorResponse(refusal)
     this.#admitted = { endpoint, requester }
     return endpoint.route(requester)
   }
@@ -149,22 +149,22 @@ export class HttpRouter implements HttpConversation {
     const { state } = this.#context.node
     if (route.access !== 'public' && route.access !== 'page')
       return this.#authenticate(head, {
-        refuses: (requester) => refusesRoute(requester, route, state),
+        refuses: (requester) => checkRouteAccess(requester, route, state),
         route: (requester) => this.#handlerOf(route, head, requester),
-        answerOf,
+        errorResponse,
       })
-    const refusal = route.access === 'page' ? refusesPage(head, state) : undefined
-    if (refusal !== undefined) return answerOf(refusal)
+    const refusal = route.access === 'page' ? checkPageAccess(head, state) : undefined
+    if (refusal !== undefined) return errorResponse(refusal)
     // All bodies share one budget. Without this check, anyone could exhaust it with eight health checks.
-    return head.bodyLength === 0 ? this.#handlerOf(route, head) : answerOf(NO_BODY)
+    return head.bodyLength === 0 ? this.#handlerOf(route, head) : errorResponse(NO_BODY)
   }
 
   #handlerOf(route: Route, head: HttpHead, requester?: Requester): Routed {
     const refusal = route.refuses?.(this.#context, head)
-    if (refusal !== undefined) return answerOf(refusal)
+    if (refusal !== undefined) return errorResponse(refusal)
     const query = readQuery(head.query)
     const parameter = percentDecoded(head.path.slice(prefixOf(route.path).length))
-    if (query === undefined || parameter === undefined) return answerOf(MALFORMED)
+    if (query === undefined || parameter === undefined) return errorResponse(MALFORMED)
     query.delete(TOKEN_PARAMETER)
     return (body, respond) =>
       route.serve(this.#context, { requester, head, query, parameter, body: Buffer.from(body) }, respond)
@@ -180,10 +180,10 @@ function prefixOf(path: string): string {
   return path.split(':', 1)[0]!
 }
 
-function wrongMethod(allowed: readonly string[]): HttpAnswer {
-  return { ...answerOf(WRONG_METHOD), headers: { allow: allowed.join(', ') } }
+function wrongMethod(allowed: readonly string[]): HttpResponse {
+  return { ...errorResponse(WRONG_METHOD), headers: { allow: allowed.join(', ') } }
 }
 
-function withRestHeaders(answer: HttpAnswer): HttpAnswer {
-  return { ...answer, headers: { ...answer.headers, ...REST_HEADERS } }
+function withRestHeaders(response: HttpResponse): HttpResponse {
+  return { ...response, headers: { ...response.headers, ...REST_HEADERS } }
 }

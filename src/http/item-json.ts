@@ -39,8 +39,8 @@ const REMOVE_FIELDS: readonly string[] = [...COMMON, ...STAMP]
 
 export function readSet(json: unknown): SetRequest | Problem {
   if (!isJson(json)) return badRequest('the body must be a JSON object')
-  const stranger = strangerIn(Object.keys(json), SET_FIELDS)
-  if (stranger !== undefined) return stranger
+  const unknownField = rejectUnknownFields(Object.keys(json), SET_FIELDS)
+  if (unknownField !== undefined) return unknownField
   const common = readCommon(json)
   const value = readBytes(json, 'value')
   const stamp = readStamp(json)
@@ -55,18 +55,18 @@ export function readSet(json: unknown): SetRequest | Problem {
 
 export function readGet(query: ReadonlyMap<string, string>): GetRequest | Problem {
   const json = jsonOf(query)
-  const stranger = strangerIn([...query.keys()], GET_FIELDS)
-  if (stranger !== undefined) return stranger
+  const unknownField = rejectUnknownFields([...query.keys()], GET_FIELDS)
+  if (unknownField !== undefined) return unknownField
   const common = readCommon(json, query)
-  const isOwnCopyEnough = readClaim(json, 'local', false)
+  const isOwnCopyEnough = readBoolean(json, 'local', false)
   for (const read of [common, isOwnCopyEnough]) if (isProblem(read)) return read
   return { ...common, isOwnCopyEnough } as GetRequest
 }
 
 export function readRemove(query: ReadonlyMap<string, string>): RemoveRequest | Problem {
   const json = jsonOf(query)
-  const stranger = strangerIn([...query.keys()], REMOVE_FIELDS)
-  if (stranger !== undefined) return stranger
+  const unknownField = rejectUnknownFields([...query.keys()], REMOVE_FIELDS)
+  if (unknownField !== undefined) return unknownField
   const common = readCommon(json, query)
   const stamp = readStamp(json)
   for (const read of [common, stamp]) if (isProblem(read)) return read
@@ -126,9 +126,9 @@ function jsonOf(query: ReadonlyMap<string, string>): Json {
   return json
 }
 
-function strangerIn(names: readonly string[], known: readonly string[]): Problem | undefined {
-  const stranger = names.find((name) => !known.includes(name))
-  return stranger === undefined ? undefined : badRequest(`unknown field '${stranger.slice(0, 64)}'`)
+function rejectUnknownFields(names: readonly string[], known: readonly string[]): Problem | undefined {
+  const unknownField = names.find((name) => !known.includes(name))
+  return unknownField === undefined ? undefined : badRequest(`unknown field '${unknownField.slice(0, 64)}'`)
 }
 
 /** If `query` is given, its key is already decoded to one character per byte. */
@@ -163,19 +163,19 @@ export function readCount(json: Json, name: string): number | Problem {
   return isCount(value) ? value : badRequest(`${name} must be an integer`)
 }
 
-function readClaim(json: Json, name: string, otherwise: boolean): boolean | Problem {
-  const value = json[name] ?? otherwise
+function readBoolean(json: Json, name: string, defaultValue: boolean): boolean | Problem {
+  const value = json[name] ?? defaultValue
   return typeof value === 'boolean' ? value : badRequest(`${name} must be true or false`)
 }
 
 function readStamp(json: Json): Stamp | undefined | Problem {
-  const replicates = readClaim(json, 'replicate', true)
+  const replicates = readBoolean(json, 'replicate', true)
   if (isProblem(replicates)) return replicates
   const { term, version } = json
   const isStamped = version !== undefined || term !== undefined
   if (replicates) {
     return isStamped ? badRequest('the node chooses the version, unless replicate is false') : undefined
   }
-  const isSound = isCount(version) && version > 0 && isCount(term) && term <= U32_MAX
-  return isSound ? { version, term } : badRequest('a copy needs its version and term')
+  const isValid = isCount(version) && version > 0 && isCount(term) && term <= U32_MAX
+  return isValid ? { version, term } : badRequest('a copy needs its version and term')
 }

@@ -5,15 +5,15 @@ import { isProblem, outcomeJson, readGet, readRemove, readSet } from './item-jso
 import { type Problem, problem } from './item-port.ts'
 import { messagePackTypeOf } from './protocol/negotiation.ts'
 import {
-  answerOf,
-  type HttpAnswer,
+  errorResponse,
+  type HttpResponse,
   type HttpContext,
   type HttpHead,
   jsonOf,
   type Requester,
   type Respond,
   type Route,
-  type Visit,
+  type HttpRequest,
 } from './route.ts'
 
 export const ITEM_ROUTES: readonly Route[] = [
@@ -22,7 +22,7 @@ export const ITEM_ROUTES: readonly Route[] = [
   { method: 'DELETE', path: '/internal/del', access: 'write', keysCommand: 'del', refuses, serve: remove },
 ]
 const JSON_TYPE = /^application\/json\s*(?:;.*)?$/i
-const CLOSED = problem(403, 'FORBIDDEN', 'this route is disabled: start this node with --http-items yes')
+const DISABLED = problem(403, 'FORBIDDEN', 'this route is disabled: start this node with --http-items yes')
 const NO_SELECT = problem(
   403,
   'FORBIDDEN',
@@ -31,7 +31,7 @@ const NO_SELECT = problem(
 const NOT_JSON = problem(415, 'UNSUPPORTED_MEDIA_TYPE', 'send Content-Type: application/json')
 
 function refuses({ node }: HttpContext, { headers, method }: HttpHead): Problem | undefined {
-  if (!node.state.config.is('http-items')) return CLOSED
+  if (!node.state.config.is('http-items')) return DISABLED
   return method === 'POST' && !JSON_TYPE.test(headers.get('content-type') ?? '') ? NOT_JSON : undefined
 }
 
@@ -44,35 +44,35 @@ function permitted<Request extends { readonly database: number }>(
   return isProblem(request) || request.database === 0 || state.users.may(user, 'select') ? request : NO_SELECT
 }
 
-function set({ items, node }: HttpContext, { body, head, requester }: Visit, respond: Respond): void {
+function set({ items, node }: HttpContext, { body, head, requester }: HttpRequest, respond: Respond): void {
   const request = permitted(readSet(jsonOf(body)), node, requester!)
-  if (isProblem(request)) return respond(answerOf(request))
+  if (isProblem(request)) return respond(errorResponse(request))
   items
     .portFor(head.remoteAddress, head.headers.get('traceparent'))
-    .set(request, (outcome) => respond(outcomeAnswer(outcome, request, head)))
+    .set(request, (outcome) => respond(outcomeResponse(outcome, request, head)))
 }
 
-function get({ items, node }: HttpContext, { head, query, requester }: Visit, respond: Respond): void {
+function get({ items, node }: HttpContext, { head, query, requester }: HttpRequest, respond: Respond): void {
   const request = permitted(readGet(query), node, requester!)
-  if (isProblem(request)) return respond(answerOf(request))
+  if (isProblem(request)) return respond(errorResponse(request))
   items
     .portFor(head.remoteAddress, head.headers.get('traceparent'))
-    .get(request, (outcome) => respond(outcomeAnswer(outcome, request, head)))
+    .get(request, (outcome) => respond(outcomeResponse(outcome, request, head)))
 }
 
-function remove({ items, node }: HttpContext, { head, query, requester }: Visit, respond: Respond): void {
+function remove({ items, node }: HttpContext, { head, query, requester }: HttpRequest, respond: Respond): void {
   const request = permitted(readRemove(query), node, requester!)
-  if (isProblem(request)) return respond(answerOf(request))
+  if (isProblem(request)) return respond(errorResponse(request))
   items
     .portFor(head.remoteAddress, head.headers.get('traceparent'))
-    .remove(request, (outcome) => respond(outcomeAnswer(outcome, request, head)))
+    .remove(request, (outcome) => respond(outcomeResponse(outcome, request, head)))
 }
 
-function outcomeAnswer(
+function outcomeResponse(
   outcome: Parameters<typeof outcomeJson>[0],
   request: Parameters<typeof outcomeJson>[1],
   head: HttpHead,
-): HttpAnswer {
+): HttpResponse {
   const status = outcome.kind === 'problem' ? outcome.status : 200
   return { status, json: outcomeJson(outcome, request, messagePackTypeOf(head) !== undefined) }
 }

@@ -16,8 +16,8 @@ export function encodeBytes(bytes: Buffer): EncodedBytes {
   return { text: bytes.toString('base64'), encoding: 'base64' }
 }
 
-export function isEncoding(word: unknown): word is Encoding {
-  return word === 'utf8' || word === 'base64'
+export function isEncoding(value: unknown): value is Encoding {
+  return value === 'utf8' || value === 'base64'
 }
 
 /** Returns undefined if the text is invalid in its encoding, rather than silently replacing bytes. */

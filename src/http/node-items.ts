@@ -26,11 +26,11 @@ import {
   type Stamp,
   type Stored,
 } from './item-port.ts'
-import type { OwnClient, OwnReplies, OwnRequest } from './own-client.ts'
+import type { InProcessClient, InProcessReplies, InProcessRequest } from './own-client.ts'
 
 /** Applies replica writes through the same path as data from other owners. */
-export interface CopiesPort {
-  take(bytes: Buffer): ApplyResult
+export interface ReplicaPort {
+  apply(bytes: Buffer): ApplyResult
   /** The highest term this node knows of for the slot. */
   termOf(slot: number): number
 }
@@ -54,24 +54,24 @@ const PROBLEMS: ReadonlyMap<string, readonly [status: number, code: string]> = n
 const WRONG_TYPE = problem(409, 'WRONG_TYPE', 'the value of this key is not a string')
 export const BUSY = problem(503, 'BUSY', 'this node is running a long script')
 const NO_DATABASE = badRequest('ERR DB index is out of range')
-const ALONE = problem(409, 'NO_MESH', 'this node is standalone and accepts no copies')
-const FOREIGN = problem(409, 'VERSION_REFUSED', 'this node does not know that term')
+const STANDALONE = problem(409, 'NO_MESH', 'this node is standalone and accepts no copies')
+const UNKNOWN_TERM = problem(409, 'VERSION_REFUSED', 'this node does not know that term')
 /** Replica writes come from clients, which must not be able to push mesh time far ahead. */
 const VERSION_LEAD_MS_MAX = 120_000
 const SKEWED = problem(409, 'VERSION_REFUSED', 'the version is too far ahead of the clock of this node')
 
 export class NodeItems {
   readonly #node: Node
-  readonly #client: OwnClient
-  readonly #copies: CopiesPort | undefined
+  readonly #client: InProcessClient
+  readonly #replica: ReplicaPort | undefined
   readonly #bytes = new ByteWriter()
   readonly #keyState: KeyState
 
   /** `replica` is undefined on a standalone node. */
-  constructor(node: Node, client: OwnClient, copies: CopiesPort | undefined) {
+  constructor(node: Node, client: InProcessClient, replica: ReplicaPort | undefined) {
     this.#node = node
     this.#client = client
-    this.#copies = copies
+    this.#replica = replica
     this.#keyState = new KeyState(node.space)
   }
 
@@ -88,31 +88,31 @@ export class NodeItems {
   #set(requester: Requester, request: SetRequest, done: (outcome: Stored | Problem) => void): void {
     const { database, expiresAtMs, key, stamp, ttlMs, value } = request
     if (stamp !== undefined) {
-      const current = this.#takeCopy(request, stamp, (physical) => {
+      const current = this.#applyReplicaWrite(request, stamp, (physical) => {
         writeStringEntry(physical, key, value, expiresAtMs, stamp.version, stamp.term, this.#bytes)
       })
       return this.#client.soon(() => done('kind' in current ? current : { kind: 'stored', current }))
     }
-    const words: (string | Buffer)[] = ['SET', key, value]
-    if (ttlMs !== 0) words.push('PX', String(ttlMs))
-    if (expiresAtMs !== 0) words.push('PXAT', String(expiresAtMs))
-    this.#request(requester, { ...request, database }, [words], (reply) => {
+    const args: (string | Buffer)[] = ['SET', key, value]
+    if (ttlMs !== 0) args.push('PX', String(ttlMs))
+    if (expiresAtMs !== 0) args.push('PXAT', String(expiresAtMs))
+    this.#request(requester, { ...request, database }, [args], (reply) => {
       done('kind' in reply ? reply : { kind: 'stored', current: undefined })
     })
   }
 
   #get(requester: Requester, request: GetRequest, done: (outcome: Found | Problem) => void): void {
-    const commands: OwnRequest[] = [['MESH', 'ITEM', request.key]]
+    const commands: InProcessRequest[] = [['MESH', 'ITEM', request.key]]
     if (request.isOwnCopyEnough) commands.unshift(['READONLY'])
     this.#request(requester, request, commands, (reply) =>
-      done('kind' in reply ? reply : foundIn(reply.value)),
+      done('kind' in reply ? reply : parseItemReply(reply.value)),
     )
   }
 
   #remove(requester: Requester, request: RemoveRequest, done: (outcome: Removed | Problem) => void): void {
     const { key, stamp } = request
     if (stamp !== undefined) {
-      const current = this.#takeCopy(request, stamp, (physical) => {
+      const current = this.#applyReplicaWrite(request, stamp, (physical) => {
         writeRemoval(physical, key, 0, key.length, stamp.version, stamp.term, this.#bytes)
       })
       const outcome = 'kind' in current ? current : ({ kind: 'removed', count: 0, current } as const)
@@ -124,15 +124,15 @@ export class NodeItems {
   }
 
   /** Returns the version that is stored under the key afterwards. */
-  #takeCopy(
+  #applyReplicaWrite(
     { database, key }: { readonly database: number; readonly key: Buffer },
     stamp: Stamp,
     write: (physicalDatabase: number) => void,
   ): Stamp | Problem {
-    if (this.#copies === undefined) return ALONE
+    if (this.#replica === undefined) return STANDALONE
     if (this.#node.state.pause.isOn) return BUSY
     // A write with a term that no primary was granted would win against every later write.
-    if (stamp.term > this.#copies.termOf(this.#node.space.groups.slotOf(key, 0, key.length))) return FOREIGN
+    if (stamp.term > this.#replica.termOf(this.#node.space.groups.slotOf(key, 0, key.length))) return UNKNOWN_TERM
     if (!isSelectable(database, this.#node.state.config)) return NO_DATABASE
     const { space, state } = this.#node
     const wallMs = state.ports.wallMs()
@@ -141,9 +141,9 @@ export class NodeItems {
     const physical = space.databaseMap[database]!
     this.#bytes.clear()
     write(physical)
-    const result = this.#copies.take(this.#bytes.copy())
+    const result = this.#replica.apply(this.#bytes.copy())
     if (result.refusals.some(({ reason }) => reason === 'skewed')) return SKEWED
-    this.#keyState.look(physical, key, 0, key.length)
+    this.#keyState.load(physical, key, 0, key.length)
     const { term, version } = this.#keyState
     return version === 0 ? stamp : { version, term }
   }
@@ -155,20 +155,20 @@ export class NodeItems {
   #request(
     { remote, traceparent }: Requester,
     { database, level }: Pick<GetRequest, 'database' | 'level'>,
-    commands: readonly OwnRequest[],
+    commands: readonly InProcessRequest[],
     done: (reply: { readonly value: unknown } | Problem) => void,
   ): void {
     // If SELECT failed, the commands would run in database 0.
     if (!isSelectable(database, this.#node.state.config)) return this.#client.soon(() => done(NO_DATABASE))
-    const setupRequests: OwnRequest[] = []
+    const setupRequests: InProcessRequest[] = []
     if (level !== undefined) setupRequests.push(['MESH', 'CONSISTENCY', 'READ', level, 'WRITE', level])
     if (database !== 0) setupRequests.push(['SELECT', String(database)])
     if (traceparent !== undefined) setupRequests.push(['MESH', 'TRACE', traceparent])
-    this.#client.request(remote, [...setupRequests, ...commands], (replies) => done(lastOf(replies)))
+    this.#client.request(remote, [...setupRequests, ...commands], (replies) => done(lastReplyOrProblem(replies)))
   }
 }
 
-function lastOf(replies: OwnReplies | undefined): { readonly value: unknown } | Problem {
+function lastReplyOrProblem(replies: InProcessReplies | undefined): { readonly value: unknown } | Problem {
   if (replies === undefined) return outcomeUnknown
   const error = replies.find((reply) => reply instanceof Error)
   if (error === undefined) return { value: replies.at(-1) }
@@ -177,13 +177,13 @@ function lastOf(replies: OwnReplies | undefined): { readonly value: unknown } | 
 }
 
 /** Parses a MESH ITEM reply. */
-function foundIn(reply: unknown): Found | Problem {
+function parseItemReply(reply: unknown): Found | Problem {
   if (!Array.isArray(reply)) return { kind: 'found', item: undefined }
-  const figures = new Map<string, unknown>()
-  for (let i = 0; i < reply.length; i += 2) figures.set(String(reply[i]), reply[i + 1])
-  const value = figures.get('value')
+  const fields = new Map<string, unknown>()
+  for (let i = 0; i < reply.length; i += 2) fields.set(String(reply[i]), reply[i + 1])
+  const value = fields.get('value')
   if (!Buffer.isBuffer(value)) return WRONG_TYPE
-  const numberOf = (name: string): number => Number(figures.get(name))
+  const numberOf = (name: string): number => Number(fields.get(name))
   const item = {
     value,
     version: numberOf('version'),

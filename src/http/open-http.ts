@@ -13,7 +13,7 @@ import type { Node } from '../node/node.ts'
 import type { TimerGroup } from '../scheduling/timers.ts'
 import { HttpAdapter } from './http-adapter.ts'
 import { NodeItems } from './node-items.ts'
-import { OwnClient } from './own-client.ts'
+import { InProcessClient } from './own-client.ts'
 import { defaultHttpLimits, type HttpLimits } from './protocol/limits.ts'
 import type { HttpContext } from './route.ts'
 
@@ -52,9 +52,9 @@ export async function openHttp(
   const { ports } = node.state
   const { onError, timers } = options
   const { after, soon } = timers
-  const client = new OwnClient(node, { wallMs: () => ports.wallMs(), after, onError, soon })
-  const copies = mesh && {
-    take: (bytes: Buffer) => mesh.replica.onTransfer(bytes, ports.wallMs()),
+  const client = new InProcessClient(node, { wallMs: () => ports.wallMs(), after, onError, soon })
+  const replica = mesh && {
+    apply: (bytes: Buffer) => mesh.replica.onTransfer(bytes, ports.wallMs()),
     termOf: (slot: number) => Math.max(mesh.replication.claims.termOf(slot), node.space.terms[slot]!),
   }
   const management =
@@ -65,7 +65,7 @@ export async function openHttp(
     mesh,
     client,
     signatures: mesh?.signatures ?? new UsedSignatures(() => ports.wallMs()),
-    items: new NodeItems(node, client, copies),
+    items: new NodeItems(node, client, replica),
     scrape: (callback) =>
       void scrape(node.state, node.table).then(callback, (error) => {
         onError(error)
@@ -79,7 +79,7 @@ export async function openHttp(
   const limits = { ...defaultHttpLimits(), ...options.limits }
   const adapter = new HttpAdapter(context, limits, timers, onError)
   await adapter.listen(options.hosts, options.port)
-  node.state.httpPlaces = adapter.places.counters
+  node.state.httpAdmissionStats = adapter.limiter.counters
   node.state.httpResponses = adapter.connectionContext.responses
   return {
     port: adapter.port,

@@ -7,8 +7,8 @@ import RedisParser from 'redis-parser'
 import {
   Args,
   Connection,
-  type Ends,
-  type Outlet,
+  type Endpoints,
+  type Sink,
   RequestScan,
   slabsForClients,
   TurnQueue,
@@ -18,7 +18,7 @@ import type { Clock } from '../scheduling/clock.ts'
 import type { Session } from '../session/session.ts'
 import { TRUSTED } from '../users/user.ts'
 
-export interface OwnClientPorts extends Pick<Clock, 'wallMs' | 'after'> {
+export interface InProcessClientPorts extends Pick<Clock, 'wallMs' | 'after'> {
   /** Calls `run` at the end of the current event loop iteration. */
   soon(run: () => void): void
   onError(error: unknown): void
@@ -31,7 +31,7 @@ export interface ReplyListener {
   onClosed(): void
 }
 
-export interface OwnConnection {
+export interface InProcessConnection {
   readonly session: Session
   /** The caller may reuse the bytes after the call. */
   send(requests: Buffer): void
@@ -41,24 +41,24 @@ export interface OwnConnection {
   close(): void
 }
 
-export type OwnRequest = readonly (string | Buffer)[]
+export type InProcessRequest = readonly (string | Buffer)[]
 /** As returned by redis-parser: errors are Errors and strings are Buffers. */
-export type OwnReplies = readonly unknown[]
+export type InProcessReplies = readonly unknown[]
 
 /** Exceeds the longest time a request can be parked for its slot and then wait for another node's reply. */
 const DEADLINE_MS = 10_000
-const LOOK_MS = 1000
+const DEADLINE_CHECK_INTERVAL_MS = 1000
 
-export class OwnClient {
+export class InProcessClient {
   readonly #node: Node
-  readonly #ports: OwnClientPorts
+  readonly #ports: InProcessClientPorts
   readonly #turns: TurnQueue<Connection>
   readonly #context: ConstructorParameters<typeof Connection>[1]
   /** Pending `request` calls, oldest first. */
-  readonly #open = new Set<{ readonly dueMs: number; readonly end: () => void }>()
-  #isWatching = false
+  readonly #pending = new Set<{ readonly dueMs: number; readonly end: () => void }>()
+  #isTimerArmed = false
 
-  constructor(node: Node, ports: OwnClientPorts) {
+  constructor(node: Node, ports: InProcessClientPorts) {
     this.#node = node
     this.#ports = ports
     this.#turns = new TurnQueue(() => ports.soon(() => this.#onTurn()))
@@ -73,7 +73,7 @@ export class OwnClient {
     }
   }
 
-  connect(ends: Ends, listener: ReplyListener): OwnConnection {
+  connect(endpoints: Endpoints, listener: ReplyListener): InProcessConnection {
     const ports = this.#ports
     const { clients } = this.#node.state
     let isOpen = true
@@ -97,8 +97,8 @@ export class OwnClient {
       }
       return 0
     }
-    const { certificateName, isTls, local, remote } = ends
-    const outlet: Outlet = {
+    const { certificateName, isTls, local, remote } = endpoints
+    const sink: Sink = {
       remote,
       local,
       isTls,
@@ -109,8 +109,8 @@ export class OwnClient {
       pauseReading() {},
       resumeReading() {},
     }
-    const connection = new Connection(clients.nextId, this.#context, outlet, ports.wallMs(), (fresh) =>
-      this.#node.converse(fresh),
+    const connection = new Connection(clients.nextId, this.#context, sink, ports.wallMs(), (created) =>
+      this.#node.acceptClient(created),
     )
     const session = clients.get(connection.id)!
     session.isAuthenticated = true
@@ -130,19 +130,19 @@ export class OwnClient {
    */
   request(
     remote: string,
-    requests: readonly OwnRequest[],
-    callback: (replies: OwnReplies | undefined) => void,
+    requests: readonly InProcessRequest[],
+    callback: (replies: InProcessReplies | undefined) => void,
   ): void {
     const replies: unknown[] = []
-    const end = (result?: OwnReplies): void => {
-      if (!this.#open.delete(call)) return
+    const end = (result?: InProcessReplies): void => {
+      if (!this.#pending.delete(call)) return
       connection.close()
       this.#ports.soon(() => callback(result))
     }
-    const take = (reply: unknown): void => {
+    const onReply = (reply: unknown): void => {
       if (replies.push(reply) === requests.length) end(replies)
     }
-    const parser = new RedisParser({ returnReply: take, returnError: take, returnBuffers: true })
+    const parser = new RedisParser({ returnReply: onReply, returnError: onReply, returnBuffers: true })
     const connection = this.connect(
       { remote, local: '' },
       {
@@ -151,9 +151,9 @@ export class OwnClient {
       },
     )
     const call = { dueMs: this.#ports.wallMs() + DEADLINE_MS, end }
-    this.#open.add(call)
-    this.#watch()
-    connection.send(Buffer.concat(requests.map((words) => Args.fromList(words).bytes)))
+    this.#pending.add(call)
+    this.#armTimer()
+    connection.send(Buffer.concat(requests.map((args) => Args.fromList(args).bytes)))
   }
 
   /** Calls `run` after this call has returned, and before later input is read. */
@@ -162,17 +162,17 @@ export class OwnClient {
   }
 
   /** One deadline timer serves all requests, and runs only while some are pending. */
-  #watch(): void {
-    if (this.#isWatching || this.#open.size === 0) return
-    this.#isWatching = true
-    this.#ports.after(LOOK_MS, () => {
-      this.#isWatching = false
+  #armTimer(): void {
+    if (this.#isTimerArmed || this.#pending.size === 0) return
+    this.#isTimerArmed = true
+    this.#ports.after(DEADLINE_CHECK_INTERVAL_MS, () => {
+      this.#isTimerArmed = false
       const nowMs = this.#ports.wallMs()
-      for (const { dueMs, end } of [...this.#open]) {
+      for (const { dueMs, end } of [...this.#pending]) {
         if (dueMs > nowMs) break
         end()
       }
-      this.#watch()
+      this.#armTimer()
     })
   }
 

@@ -14,7 +14,7 @@ import type { User } from '../users/user.ts'
 import type { Json } from './item-json.ts'
 import { type Problem, problem } from './item-port.ts'
 import type { NodeItems } from './node-items.ts'
-import type { OwnClient } from './own-client.ts'
+import type { InProcessClient } from './own-client.ts'
 
 /** What a token allows. Each level includes the levels before it. */
 export const ACCESS_LEVELS = ['metrics', 'read', 'write', 'admin'] as const
@@ -55,7 +55,7 @@ export interface HttpHead {
   readonly bodyLength: number | 'chunked'
 }
 
-export interface Visit {
+export interface HttpRequest {
   /** Undefined if the route needs no authentication. */
   readonly requester?: Requester | undefined
   readonly head: HttpHead
@@ -74,7 +74,7 @@ export interface EventStream {
 }
 
 /** Has one of `json`, `body` and `events`. */
-export interface HttpAnswer {
+export interface HttpResponse {
   readonly status: number
   /** Sent as JSON, or as MessagePack if the client asks for that. */
   readonly json?: Json
@@ -88,13 +88,13 @@ export interface HttpAnswer {
   readonly headers?: Readonly<Record<string, string>>
 }
 
-export type Respond = (answer: HttpAnswer) => void
+export type Respond = (response: HttpResponse) => void
 
 /** Serves a request whose head was accepted, and calls `respond` once. `body` is valid only during the call. */
 export type Handler = (body: Buffer, respond: Respond) => void
 
 /** The result of routing a request head: an immediate response, or a handler for the body. */
-export type Routed = HttpAnswer | Handler
+export type Routed = HttpResponse | Handler
 
 /** An asynchronous result that depends on other nodes or the application's authenticator. */
 export interface Pending<Result> {
@@ -107,7 +107,7 @@ export interface HttpContext {
   readonly node: Node
   /** Undefined with `mesh no`. */
   readonly mesh: MeshNode | undefined
-  readonly client: OwnClient
+  readonly client: InProcessClient
   readonly items: NodeItems
   readonly signatures: UsedSignatures
   /** Calls `callback` once with all metrics, or with undefined if collection failed. */
@@ -134,12 +134,12 @@ export interface Route {
   /** A further check before the body is read. */
   readonly refuses?: (context: HttpContext, head: HttpHead) => Problem | undefined
   /** Calls `respond` once. */
-  readonly serve: (context: HttpContext, visit: Visit, respond: Respond) => void
+  readonly serve: (context: HttpContext, request: HttpRequest, respond: Respond) => void
 }
 
 export const INTERNAL = problem(500, 'INTERNAL', 'internal error')
 
-export function answerOf({ code, error, status }: Problem): HttpAnswer {
+export function errorResponse({ code, error, status }: Problem): HttpResponse {
   const json = { error, code }
   return status === 401 ? { status, json, headers: { 'www-authenticate': 'Bearer' } } : { status, json }
 }

@@ -2,12 +2,12 @@
  * Logs a per-minute summary of dropped gossip packets, if there are any. The breakdown by reason distinguishes an
  * attack from a mismatched secret or a network that duplicates packets.
  */
-import { counted, type OperatorLog } from './operator-log.ts'
+import { pluralize, type OperatorLog } from './operator-log.ts'
 
 /** Counts by reason since process start. */
 export type DropCounts = Readonly<Record<string, number>>
 
-const EVERY_MS = 60_000
+const REPORT_INTERVAL_MS = 60_000
 
 const REASONS: Readonly<Record<string, string>> = {
   stranger: 'from other machines, and this node has no mesh-secret',
@@ -29,7 +29,7 @@ export const DROP_REASONS: readonly string[] = [...Object.keys(REASONS), ...ROUT
 
 export class DroppedPackets {
   readonly #operatorLog: OperatorLog
-  #before: DropCounts = {}
+  #previousCounts: DropCounts = {}
   #dueMs = Number.NEGATIVE_INFINITY
 
   constructor(operatorLog: OperatorLog) {
@@ -38,23 +38,23 @@ export class DroppedPackets {
 
   onTick(countsNow: () => DropCounts, nowMs: number): void {
     if (nowMs < this.#dueMs) return
-    this.#dueMs = nowMs + EVERY_MS
+    this.#dueMs = nowMs + REPORT_INTERVAL_MS
     const counts = { ...countsNow() }
     const byText = new Map<string, number>()
     const fields: Record<string, number> = {}
     let total = 0
     for (const [reason, count] of Object.entries(counts)) {
-      const fresh = count - (this.#before[reason] ?? 0)
-      if (fresh === 0 || ROUTINE.has(reason)) continue
+      const delta = count - (this.#previousCounts[reason] ?? 0)
+      if (delta === 0 || ROUTINE.has(reason)) continue
       const text = REASONS[reason] ?? reason
-      byText.set(text, (byText.get(text) ?? 0) + fresh)
-      fields[reason] = fresh
-      total += fresh
+      byText.set(text, (byText.get(text) ?? 0) + delta)
+      fields[reason] = delta
+      total += delta
     }
-    this.#before = counts
+    this.#previousCounts = counts
     if (total === 0) return
     const parts = [...byText].sort(([, a], [, b]) => b - a).map(([text, count]) => `${count} ${text}`)
-    const sentence = `${counted(total, 'packet')} of gossip dropped in the last minute: ${parts.join('; ')}`
-    this.#operatorLog.report('warning', 'packets-dropped', sentence, fields)
+    const message = `${pluralize(total, 'packet')} of gossip dropped in the last minute: ${parts.join('; ')}`
+    this.#operatorLog.report('warning', 'packets-dropped', message, fields)
   }
 }

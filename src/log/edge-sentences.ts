@@ -1,15 +1,15 @@
 /**
  * Log messages about edge nodes, used by both edge and data nodes.
  */
-import { counted, lasted } from './operator-log.ts'
+import { pluralize, formatDuration } from './operator-log.ts'
 
 export const IS_EDGE =
   'this is an edge node: it stores no data, is not a member of the mesh, and opens no bus port'
 export const NO_SEEDS =
   'an edge node cannot bootstrap a mesh: specify data nodes with --seeds or CLUSTER MEET'
 
-export function thawed(ms: number, linkedCount: number): string {
-  return `${lasted(ms)} after its pause this node is serving again, connected to ${counted(linkedCount, 'data node')}`
+export function resumedAfterPause(ms: number, linkedCount: number): string {
+  return `${formatDuration(ms)} after its pause this node is serving again, connected to ${pluralize(linkedCount, 'data node')}`
 }
 
 export function edgesChanged({
@@ -17,5 +17,5 @@ export function edgesChanged({
   count,
   gone,
 }: Record<'connected' | 'count' | 'gone', number>): string {
-  return `connected to ${counted(count, 'edge node')}: ${connected} connected, ${gone} left or timed out`
+  return `connected to ${pluralize(count, 'edge node')}: ${connected} connected, ${gone} left or timed out`
 }

@@ -9,7 +9,7 @@ import { Buffer } from 'node:buffer'
 /** One or two thousand lines. The first lines of an incident are kept, because they explain more than the last ones. */
 export const QUEUED_BYTES_MAX = 262_144
 
-export interface OutletPorts {
+export interface LineSinkPorts {
   /** Returns the number of bytes written, or 0 if the output is blocked. */
   write(bytes: Buffer, start: number): number
   /** Called when lines start to queue. The owner must call `retry` until it returns true. */
@@ -22,16 +22,16 @@ export function lostLinesText(count: number): string {
   return `${count} ${count === 1 ? 'line is' : 'lines are'} missing here: the output was blocked for a while`
 }
 
-export class LineOutlet {
+export class LineSink {
   readonly counters = { linesLost: 0 }
-  readonly #ports: OutletPorts
+  readonly #ports: LineSinkPorts
   readonly #queue: Buffer[] = []
   #queuedBytes = 0
   /** Bytes of the first queued line that are written already. */
   #writtenBytes = 0
   #lostCount = 0
 
-  constructor(ports: OutletPorts) {
+  constructor(ports: LineSinkPorts) {
     this.#ports = ports
   }
 

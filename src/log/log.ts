@@ -18,7 +18,7 @@ export interface LogOptions {
   readonly format?: LogFormat
 }
 
-const NUMBERS: Readonly<Record<LogLevel, number>> = { debug: 10, verbose: 20, notice: 30, warning: 40 }
+const LEVEL_NUMBERS: Readonly<Record<LogLevel, number>> = { debug: 10, verbose: 20, notice: 30, warning: 40 }
 
 const LINES_PER_SECOND_MAX = 10
 const WINDOW_MS = 1000
@@ -63,7 +63,7 @@ export class Log {
       format: options.format ?? 'json',
       windows: new Map(),
       node: options.node ?? '',
-      threshold: NUMBERS[options.level ?? 'notice'],
+      threshold: LEVEL_NUMBERS[options.level ?? 'notice'],
     }
   }
 
@@ -73,7 +73,7 @@ export class Log {
   }
 
   setLevel(level: LogLevel): void {
-    this.output.threshold = NUMBERS[level]
+    this.output.threshold = LEVEL_NUMBERS[level]
   }
 
   /** Adds the fields of the currently running request, if any, to each line. */
@@ -83,7 +83,7 @@ export class Log {
 
   /** Whether this level is enabled. Check it before computing expensive fields. */
   isOn(level: LogLevel): boolean {
-    return NUMBERS[level] >= this.output.threshold
+    return LEVEL_NUMBERS[level] >= this.output.threshold
   }
 
   debug(message: string, fields?: LogFields): void {
@@ -106,19 +106,19 @@ export class Log {
    * Logs a fully formatted message. `event` identifies its type and is the rate limit key. The pretty format prints
    * only the message; JSON includes the fields.
    */
-  report(level: LogLevel, event: string, sentence: string, fields: LogFields = {}): void {
+  report(level: LogLevel, event: string, message: string, fields: LogFields = {}): void {
     if (!this.isOn(level)) return
     const now = this.output.nowMs()
     if (!this.admits(level, event, now)) return
-    const isForPeople = this.output.format === 'pretty'
-    this.print(level, this.component, now, sentence, isForPeople ? {} : { event, ...fields })
+    const isPretty = this.output.format === 'pretty'
+    this.print(level, this.component, now, message, isPretty ? {} : { event, ...fields })
   }
 
   /** Reports the lines suppressed in expired windows. Call about once a second and before exit. */
   onTick(): void {
     const now = this.output.nowMs()
     for (const [key, window] of this.output.windows) {
-      if (isOver(window, now)) {
+      if (isExpired(window, now)) {
         this.output.windows.delete(key)
         this.reportSuppressed(window, now)
       }
@@ -126,7 +126,7 @@ export class Log {
   }
 
   private write(level: LogLevel, message: string, fields: LogFields | undefined): void {
-    if (NUMBERS[level] < this.output.threshold) return
+    if (LEVEL_NUMBERS[level] < this.output.threshold) return
     const now = this.output.nowMs()
     if (this.admits(level, message, now)) this.print(level, this.component, now, message, fields)
   }
@@ -151,7 +151,7 @@ export class Log {
         suppressedCount: 0,
       }
       windows.set(key, window)
-    } else if (isOver(window, now)) {
+    } else if (isExpired(window, now)) {
       this.reportSuppressed(window, now)
       window.startMs = now
       window.count = 0
@@ -173,7 +173,7 @@ export class Log {
 
   private print(level: LogLevel, component: string, now: number, message: string, fields?: LogFields): void {
     const shown = shorten(message, MESSAGE_LENGTH_MAX)
-    const safe = readable({ ...this.output.requestFields?.(), ...fields })
+    const safe = sanitizeFields({ ...this.output.requestFields?.(), ...fields })
     const { format, node, sink } = this.output
     sink(
       format === 'json'
@@ -184,7 +184,7 @@ export class Log {
 }
 
 /** Also true if the clock was set back. */
-function isOver(window: Window, now: number): boolean {
+function isExpired(window: Window, now: number): boolean {
   return now - window.startMs >= WINDOW_MS || now < window.startMs
 }
 
@@ -193,7 +193,7 @@ function shorten(text: string, lengthMax: number): string {
 }
 
 /** Converts fields to printable values and redacts secrets. Reserved names get a trailing underscore. */
-function readable(fields: LogFields): [name: string, value: string | number | boolean | null][] {
+function sanitizeFields(fields: LogFields): [name: string, value: string | number | boolean | null][] {
   const pairs: [string, string | number | boolean | null][] = []
   for (const [name, value] of Object.entries(fields)) {
     if (value === undefined) continue
@@ -221,7 +221,7 @@ function formatJson(
   message: string,
   pairs: Pairs,
 ): string {
-  let line = `{"level":${NUMBERS[level]},"time":${now}`
+  let line = `{"level":${LEVEL_NUMBERS[level]},"time":${now}`
   if (node !== '') line += `,"node":${JSON.stringify(node)}`
   line += `,"comp":${JSON.stringify(component)},"msg":${JSON.stringify(message)}`
   for (const [name, value] of pairs) line += `,${JSON.stringify(name)}:${JSON.stringify(value)}`

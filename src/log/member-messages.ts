@@ -4,13 +4,13 @@
  *
  * So thirty nodes starting, or half of them failing, takes a few lines, and an idle mesh logs nothing.
  */
-import * as sentences from './member-sentences.ts'
+import * as messages from './member-sentences.ts'
 import { type MemberView, membersCount, type SeenNode } from './member-sentences.ts'
 import type { OperatorLog } from './operator-log.ts'
 
 /** The last reported state of a node. `met` means nothing has been reported yet. */
 type State = 'met' | 'here' | 'suspected' | 'away' | 'removed' | 'left'
-type News = Exclude<State, 'met'>
+type Change = Exclude<State, 'met'>
 
 interface Entry {
   readonly id: string
@@ -20,7 +20,7 @@ interface Entry {
   /** When this state began, in monotonic milliseconds. */
   sinceMs: number
   /** A newer state that is not reported yet, and when it began. */
-  next: News | undefined
+  next: Change | undefined
   nextMs: number
   /** True once the node was seen ready, reported or not. */
   hasServed: boolean
@@ -32,33 +32,33 @@ interface Entry {
 }
 
 /** Changes of one kind are reported after `quietMs` without another, or `maxWaitMs` after the first. */
-const DELAYS: Readonly<Record<News, { readonly calmMs: number; readonly mostMs: number }>> = {
-  away: { calmMs: 500, mostMs: 2000 },
-  suspected: { calmMs: 3000, mostMs: 6000 },
-  removed: { calmMs: 500, mostMs: 2000 },
-  left: { calmMs: 500, mostMs: 2000 },
-  here: { calmMs: 1000, mostMs: 5000 },
+const DELAYS: Readonly<Record<Change, { readonly quietMs: number; readonly maxWaitMs: number }>> = {
+  away: { quietMs: 500, maxWaitMs: 2000 },
+  suspected: { quietMs: 3000, maxWaitMs: 6000 },
+  removed: { quietMs: 500, maxWaitMs: 2000 },
+  left: { quietMs: 500, maxWaitMs: 2000 },
+  here: { quietMs: 1000, maxWaitMs: 5000 },
 }
 /** Extra delay for a member that this node has never seen ready: the two may still be connecting. */
-const CONTACT_MS = 5000
-const KINDS = Object.keys(DELAYS) as News[]
+const CONNECT_GRACE_MS = 5000
+const KINDS = Object.keys(DELAYS) as Change[]
 /** Delay before reporting a quorum loss or recovery that no membership message has covered. */
-const QUORUM_MS = 1500
+const QUORUM_REPORT_DELAY_MS = 1500
 /** Former members to remember, so that their return is reported as a return. */
-export const FORMER_MAX = 1024
+export const FORMER_MEMBERS_MAX = 1024
 
 export class MemberMessages {
   readonly #operatorLog: OperatorLog
   readonly #entries = new Map<string, Entry>()
   /** Whether this node is a ready member. Undefined if it has never been. */
-  #isIn: boolean | undefined
-  #outMs = 0
+  #isMember: boolean | undefined
+  #excludedSinceMs = 0
   #contactMs = 0
   #keysReceivedBefore = 0
   /** The last reported fraction of unavailable keys, and when they became unavailable. */
   #lostShare = 0
   #lostMs = 0
-  #quorumNewsMs = Number.POSITIVE_INFINITY
+  #quorumChangedMs = Number.POSITIVE_INFINITY
 
   constructor(operatorLog: OperatorLog) {
     this.#operatorLog = operatorLog
@@ -70,7 +70,7 @@ export class MemberMessages {
 
   /** True while a change is waiting to be reported. The caller must keep calling `poll` even if nothing else happens. */
   get isWaiting(): boolean {
-    if (this.#lostShare > 0 || this.#quorumNewsMs !== Number.POSITIVE_INFINITY) return true
+    if (this.#lostShare > 0 || this.#quorumChangedMs !== Number.POSITIVE_INFINITY) return true
     for (const { next } of this.#entries.values()) if (next !== undefined) return true
     return false
   }
@@ -81,31 +81,31 @@ export class MemberMessages {
     if (entry !== undefined) entry.removedBy = by
   }
 
-  look(view: MemberView, nowMs: number): void {
-    if (!view.isReady) return this.#lookFromOutside(view, nowMs)
-    if (this.#isIn !== true) this.#enter(view, nowMs)
+  poll(view: MemberView, nowMs: number): void {
+    if (!view.isReady) return this.#pollWhileNotReady(view, nowMs)
+    if (this.#isMember !== true) this.#onReady(view, nowMs)
     const present = new Set<string>()
     for (const node of view.others) {
       present.add(node.id)
-      this.#see(node, view, nowMs)
+      this.#observe(node, view, nowMs)
     }
     for (const entry of this.#entries.values()) {
-      if (!present.has(entry.id)) this.#miss(entry, nowMs)
+      if (!present.has(entry.id)) this.#onMissing(entry, nowMs)
     }
     for (const kind of KINDS) this.#reportDue(kind, view, nowMs)
-    this.#lookAtQuorum(view, nowMs)
-    this.#forgetFormer()
+    this.#checkQuorum(view, nowMs)
+    this.#pruneFormerMembers()
   }
 
   /** While this node is not a member or has not caught up, its view of the others is unreliable and is not reported. */
-  #lookFromOutside(view: MemberView, nowMs: number): void {
-    if (this.#isIn === true) {
-      this.#isIn = false
-      this.#outMs = this.#lostShare > 0 ? this.#lostMs : nowMs
+  #pollWhileNotReady(view: MemberView, nowMs: number): void {
+    if (this.#isMember === true) {
+      this.#isMember = false
+      this.#excludedSinceMs = this.#lostShare > 0 ? this.#lostMs : nowMs
       // Redundant if all keys were already reported as unavailable.
-      if (this.#lostShare < 1) this.#operatorLog.report('warning', 'removed-here', sentences.removedHere())
+      if (this.#lostShare < 1) this.#operatorLog.report('warning', 'removed-here', messages.selfRemoved())
       this.#contactMs = 0
-      this.#quorumNewsMs = Number.POSITIVE_INFINITY
+      this.#quorumChangedMs = Number.POSITIVE_INFINITY
       for (const entry of this.#entries.values()) entry.next = undefined
     }
     const isInContact = view.others.some(({ state }) => state === 'ready')
@@ -114,26 +114,26 @@ export class MemberMessages {
     this.#keysReceivedBefore = view.keysReceived
   }
 
-  #enter(view: MemberView, nowMs: number): void {
-    const here = view.others.filter(({ state }) => state === 'ready')
-    const learnt = {
+  #onReady(view: MemberView, nowMs: number): void {
+    const readyNodes = view.others.filter(({ state }) => state === 'ready')
+    const caughtUp = {
       keys: view.keysReceived - this.#keysReceivedBefore,
       ms: this.#contactMs === 0 ? 0 : nowMs - this.#contactMs,
     }
-    const names = namesOf(here)
-    const fields = { nodes: names, keys: learnt.keys, ms: Math.round(learnt.ms) }
-    if (this.#isIn === false) {
+    const names = namesOf(readyNodes)
+    const fields = { nodes: names, keys: caughtUp.keys, ms: Math.round(caughtUp.ms) }
+    if (this.#isMember === false) {
       // This node missed any removals while it was out. Assume that an unreachable node which is now gone did not leave
       // gracefully.
       for (const entry of this.#entries.values()) if (entry.state === 'away') entry.removedBy ||= 'the mesh'
-      const awayMs = nowMs - this.#outMs
-      this.#operatorLog.report('warning', 'back-here', sentences.backHere(names, awayMs, learnt), fields)
-    } else if (here.length > 0) {
-      this.#operatorLog.report('notice', 'joined-here', sentences.joinedHere(names, learnt), fields)
+      const awayMs = nowMs - this.#excludedSinceMs
+      this.#operatorLog.report('warning', 'back-here', messages.selfRejoined(names, awayMs, caughtUp), fields)
+    } else if (readyNodes.length > 0) {
+      this.#operatorLog.report('notice', 'joined-here', messages.selfJoined(names, caughtUp), fields)
     }
-    this.#isIn = true
+    this.#isMember = true
     this.#lostShare = 0
-    for (const { birth, id, name } of here) {
+    for (const { birth, id, name } of readyNodes) {
       const entry = this.#entryOf(id, name, birth, nowMs)
       Object.assign(entry, { name, birth, state: 'here', sinceMs: nowMs, next: undefined, removedBy: '' })
     }
@@ -149,7 +149,7 @@ export class MemberMessages {
     return entry
   }
 
-  #see({ birth, id, name, state }: SeenNode, view: MemberView, nowMs: number): void {
+  #observe({ birth, id, name, state }: SeenNode, view: MemberView, nowMs: number): void {
     const entry = this.#entryOf(id, name, birth, nowMs)
     entry.name = name
     const isBack = state === 'ready' || state === 'catching-up' || state === 'joining'
@@ -160,40 +160,40 @@ export class MemberMessages {
     }
     const isRestarted = state === 'ready' && entry.birth !== birth
     if (state === 'ready') entry.hasServed = true
-    if (state === 'ready') this.#consider(entry, 'here', nowMs, isRestarted)
-    else if (state === 'away') this.#consider(entry, 'away', nowMs)
-    else if (state === 'suspect' && entry.state === 'here') this.#consider(entry, 'suspected', nowMs)
+    if (state === 'ready') this.#queueChange(entry, 'here', nowMs, isRestarted)
+    else if (state === 'away') this.#queueChange(entry, 'away', nowMs)
+    else if (state === 'suspect' && entry.state === 'here') this.#queueChange(entry, 'suspected', nowMs)
     else entry.next = undefined
     if (isRestarted && entry.state !== 'here') entry.birth = birth
   }
 
   /** Handles a node that is no longer in the member list. */
-  #miss(entry: Entry, nowMs: number): void {
+  #onMissing(entry: Entry, nowMs: number): void {
     if (entry.state === 'met') this.#entries.delete(entry.id)
     // Its departure was already reported, and a brief return is not worth reporting.
     else if (entry.state === 'removed' || entry.state === 'left') entry.next = undefined
-    else this.#consider(entry, entry.removedBy === '' ? 'left' : 'removed', nowMs)
+    else this.#queueChange(entry, entry.removedBy === '' ? 'left' : 'removed', nowMs)
   }
 
-  #consider(entry: Entry, news: News, nowMs: number, isNewsAnyway = false): void {
-    if (entry.state === news && !isNewsAnyway) entry.next = undefined
-    else if (entry.next !== news) {
-      entry.next = news
+  #queueChange(entry: Entry, change: Change, nowMs: number, isForced = false): void {
+    if (entry.state === change && !isForced) entry.next = undefined
+    else if (entry.next !== change) {
+      entry.next = change
       entry.nextMs = nowMs
     }
   }
 
-  #reportDue(kind: News, view: MemberView, nowMs: number): void {
-    const all = [...this.#entries.values()].filter(({ next }) => next === kind)
-    if (all.length === 0) return
-    const { calmMs, mostMs } = DELAYS[kind]
-    const times = all.map(({ hasServed, nextMs }) => nextMs + (hasServed ? 0 : CONTACT_MS))
-    if (nowMs - Math.max(...times) < calmMs && nowMs - Math.min(...times) < mostMs) return
-    if (kind === 'here') this.#reportHere(all, view, nowMs)
-    else if (kind === 'away') this.#reportAway(all, view)
-    else if (kind === 'suspected') this.#report('notice', kind, sentences.suspected(namesOf(all)), all)
-    else this.#reportEnd(kind, all, view)
-    for (const entry of all) {
+  #reportDue(kind: Change, view: MemberView, nowMs: number): void {
+    const entries = [...this.#entries.values()].filter(({ next }) => next === kind)
+    if (entries.length === 0) return
+    const { quietMs, maxWaitMs } = DELAYS[kind]
+    const times = entries.map(({ hasServed, nextMs }) => nextMs + (hasServed ? 0 : CONNECT_GRACE_MS))
+    if (nowMs - Math.max(...times) < quietMs && nowMs - Math.min(...times) < maxWaitMs) return
+    if (kind === 'here') this.#reportReady(entries, view, nowMs)
+    else if (kind === 'away') this.#reportUnreachable(entries, view)
+    else if (kind === 'suspected') this.#report('notice', kind, messages.suspected(namesOf(entries)), entries)
+    else this.#reportDeparture(kind, entries, view)
+    for (const entry of entries) {
       // When an unreachable node is removed, keep the time at which it became unreachable.
       if (kind !== 'removed' || entry.state !== 'away') entry.sinceMs = entry.nextMs
       entry.state = kind
@@ -205,12 +205,12 @@ export class MemberMessages {
     }
   }
 
-  #reportHere(all: readonly Entry[], view: MemberView, nowMs: number): void {
-    const fresh = all.filter(({ state }) => state === 'met')
+  #reportReady(entries: readonly Entry[], view: MemberView, nowMs: number): void {
+    const fresh = entries.filter(({ state }) => state === 'met')
     if (fresh.length > 0) {
-      this.#report('notice', 'joined', sentences.joined(namesOf(fresh), membersCount(view)), fresh)
+      this.#report('notice', 'joined', messages.joined(namesOf(fresh), membersCount(view)), fresh)
     }
-    const back = all.filter(({ state }) => state !== 'met')
+    const back = entries.filter(({ state }) => state !== 'met')
     if (back.length === 0) return
     const isQuorumBack = this.#lostShare > 0 && view.lostShare === 0 && view.isRecovered
     const returnedMs = Math.min(...back.map((entry) => entry.returnedMs))
@@ -220,66 +220,66 @@ export class MemberMessages {
     }
     // A quick restart may be noticed only after the node is back.
     const awayMs = Math.max(0, returnedMs - Math.min(...back.map(({ sinceMs }) => sinceMs)))
-    const sentence = sentences.back(namesOf(back), { awayMs, caughtUp, isQuorumBack })
-    const more = { awayMs: Math.round(awayMs), keys: caughtUp.keys }
-    this.#report(isQuorumBack ? 'warning' : 'notice', 'back', sentence, back, more)
+    const message = messages.back(namesOf(back), { awayMs, caughtUp, isQuorumBack })
+    const extraFields = { awayMs: Math.round(awayMs), keys: caughtUp.keys }
+    this.#report(isQuorumBack ? 'warning' : 'notice', 'back', message, back, extraFields)
     if (isQuorumBack) this.#noteQuorum(0, nowMs)
   }
 
-  #reportAway(all: readonly Entry[], view: MemberView): void {
+  #reportUnreachable(entries: readonly Entry[], view: MemberView): void {
     const { lostShare } = view
-    const servers = view.serversFor(all.map(({ id }) => id))
-    const consequence = lostShare > 0 ? sentences.lostQuorum(view) : sentences.failingOverTo(servers)
-    const sentence = sentences.away(namesOf(all), consequence)
-    this.#report('warning', 'away', sentence, all, { servers, lostShare })
-    if (lostShare > 0) this.#noteQuorum(lostShare, Math.min(...all.map(({ nextMs }) => nextMs)))
+    const servers = view.serversFor(entries.map(({ id }) => id))
+    const consequence = lostShare > 0 ? messages.lostQuorum(view) : messages.failingOverTo(servers)
+    const message = messages.unreachable(namesOf(entries), consequence)
+    this.#report('warning', 'away', message, entries, { servers, lostShare })
+    if (lostShare > 0) this.#noteQuorum(lostShare, Math.min(...entries.map(({ nextMs }) => nextMs)))
   }
 
-  #reportEnd(kind: 'left' | 'removed', all: readonly Entry[], view: MemberView): void {
-    const names = namesOf(all)
-    const leftCount = membersCount(view)
-    if (kind === 'left') return this.#report('notice', kind, sentences.left(names, leftCount), all)
-    const by = all[0]!.removedBy
+  #reportDeparture(kind: 'left' | 'removed', entries: readonly Entry[], view: MemberView): void {
+    const names = namesOf(entries)
+    const remainingCount = membersCount(view)
+    if (kind === 'left') return this.#report('notice', kind, messages.left(names, remainingCount), entries)
+    const by = entries[0]!.removedBy
     const silentMs = Math.max(
-      ...all.map((entry) => (entry.state === 'away' ? entry.nextMs - entry.sinceMs : 0)),
+      ...entries.map((entry) => (entry.state === 'away' ? entry.nextMs - entry.sinceMs : 0)),
     )
-    this.#report('warning', kind, sentences.removed(names, by, silentMs, leftCount), all, { by })
+    this.#report('warning', kind, messages.removed(names, by, silentMs, remainingCount), entries, { by })
   }
 
   /** Reports quorum loss and recovery that the membership messages did not cover. */
-  #lookAtQuorum(view: MemberView, nowMs: number): void {
+  #checkQuorum(view: MemberView, nowMs: number): void {
     const { lostShare } = view
-    const isNews = this.#lostShare === 0 ? lostShare > 0 : lostShare === 0 && view.isRecovered
-    if (!isNews) this.#quorumNewsMs = Number.POSITIVE_INFINITY
-    else if (this.#quorumNewsMs === Number.POSITIVE_INFINITY) this.#quorumNewsMs = nowMs
-    if (nowMs - this.#quorumNewsMs < QUORUM_MS || !isNews) return
-    const [event, sentence] =
+    const hasChanged = this.#lostShare === 0 ? lostShare > 0 : lostShare === 0 && view.isRecovered
+    if (!hasChanged) this.#quorumChangedMs = Number.POSITIVE_INFINITY
+    else if (this.#quorumChangedMs === Number.POSITIVE_INFINITY) this.#quorumChangedMs = nowMs
+    if (nowMs - this.#quorumChangedMs < QUORUM_REPORT_DELAY_MS || !hasChanged) return
+    const [event, message] =
       lostShare > 0
-        ? ['quorum-lost', sentences.lostQuorum(view)]
-        : ['quorum-back', sentences.quorumBack(this.#quorumNewsMs - this.#lostMs)]
-    this.#operatorLog.report('warning', event!, sentence!, { lostShare })
-    this.#noteQuorum(lostShare, this.#quorumNewsMs)
+        ? ['quorum-lost', messages.lostQuorum(view)]
+        : ['quorum-back', messages.quorumRestored(this.#quorumChangedMs - this.#lostMs)]
+    this.#operatorLog.report('warning', event!, message!, { lostShare })
+    this.#noteQuorum(lostShare, this.#quorumChangedMs)
   }
 
   #noteQuorum(lostShare: number, sinceMs: number): void {
     if (this.#lostShare === 0) this.#lostMs = sinceMs
     this.#lostShare = lostShare
-    this.#quorumNewsMs = Number.POSITIVE_INFINITY
+    this.#quorumChangedMs = Number.POSITIVE_INFINITY
   }
 
   #report(
     level: 'notice' | 'warning',
     event: string,
-    sentence: string,
-    all: readonly Entry[],
-    more: Readonly<Record<string, unknown>> = {},
+    message: string,
+    entries: readonly Entry[],
+    extraFields: Readonly<Record<string, unknown>> = {},
   ): void {
-    this.#operatorLog.report(level, event, sentence, { nodes: namesOf(all), ...more })
+    this.#operatorLog.report(level, event, message, { nodes: namesOf(entries), ...extraFields })
   }
 
-  #forgetFormer(): void {
-    if (this.#entries.size <= FORMER_MAX) return
-    let surplus = this.#entries.size - FORMER_MAX
+  #pruneFormerMembers(): void {
+    if (this.#entries.size <= FORMER_MEMBERS_MAX) return
+    let surplus = this.#entries.size - FORMER_MEMBERS_MAX
     for (const { id, state } of this.#entries.values()) {
       if (surplus === 0) return
       if (state !== 'left' && state !== 'removed') continue
@@ -289,8 +289,8 @@ export class MemberMessages {
   }
 }
 
-function namesOf(all: readonly { readonly name: string }[]): string[] {
-  return all.map(({ name }) => name).sort(compareNames)
+function namesOf(entries: readonly { readonly name: string }[]): string[] {
+  return entries.map(({ name }) => name).sort(compareNames)
 }
 
 /** node-2 comes before node-10. Intl.Collator would load the collation tables into the memory of each node. */

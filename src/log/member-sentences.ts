@@ -1,7 +1,7 @@
 /**
  * Text of the membership log messages: which nodes, what happened, and the effect on key availability.
  */
-import { counted, lasted, listed } from './operator-log.ts'
+import { pluralize, formatDuration, formatList } from './operator-log.ts'
 
 /**
  * - `ready`: serving
@@ -59,56 +59,56 @@ export interface CaughtUp {
 
 type Names = readonly string[]
 
-export function joinedHere(others: Names, learnt: CaughtUp): string {
-  return `this node has joined ${listed(others)}${learntText(learnt)}`
+export function selfJoined(others: Names, caughtUp: CaughtUp): string {
+  return `this node has joined ${formatList(others)}${catchUpText(caughtUp)}`
 }
 
-export function removedHere(): string {
+export function selfRemoved(): string {
   return 'the mesh removed this node because it did not respond: rejoining and fetching missed writes'
 }
 
-export function backHere(others: Names, awayMs: number, learnt: CaughtUp): string {
+export function selfRejoined(others: Names, awayMs: number, caughtUp: CaughtUp): string {
   const where =
-    others.length === 0 ? 'this node is serving again' : `this node has reconnected to ${listed(others)}`
-  return `${where} after ${lasted(awayMs)}${learntText(learnt)}`
+    others.length === 0 ? 'this node is serving again' : `this node has reconnected to ${formatList(others)}`
+  return `${where} after ${formatDuration(awayMs)}${catchUpText(caughtUp)}`
 }
 
 /** `isBusy` means a command blocked the event loop, and the peers were notified. */
-export function stoodStill(ms: number, isBusy: boolean): string {
+export function stalled(ms: number, isBusy: boolean): string {
   if (isBusy)
-    return `requests were delayed for ${lasted(ms)}: a command ran too long, or the machine is overloaded`
-  return `this node was paused for ${lasted(ms)}: its process was stopped, or got no CPU time`
+    return `requests were delayed for ${formatDuration(ms)}: a command ran too long, or the machine is overloaded`
+  return `this node was paused for ${formatDuration(ms)}: its process was stopped, or got no CPU time`
 }
 
 /** `slotsLeft`: slots that no other node took over in time. */
 export function goodbye(keys: number, slotsLeft: number): string {
   if (slotsLeft > 0)
-    return `shutting down, but ${counted(slotsLeft, 'slot')} could not be handed over in time`
+    return `shutting down, but ${pluralize(slotsLeft, 'slot')} could not be handed over in time`
   return keys === 0
     ? 'nothing to hand over, shutting down'
-    : `handed over ${counted(keys, 'key')}, shutting down`
+    : `handed over ${pluralize(keys, 'key')}, shutting down`
 }
 
-function learntText({ keys, ms }: CaughtUp): string {
-  return keys === 0 ? '' : `: it fetched ${counted(keys, 'key')} in ${lasted(ms)}`
+function catchUpText({ keys, ms }: CaughtUp): string {
+  return keys === 0 ? '' : `: it fetched ${pluralize(keys, 'key')} in ${formatDuration(ms)}`
 }
 
 export function joined(names: Names, count: number): string {
-  return `${subject(names, 'has', 'have')} joined the mesh: ${counted(count, 'node')}`
+  return `${subject(names, 'has', 'have')} joined the mesh: ${pluralize(count, 'node')}`
 }
 
 export function suspected(names: Names): string {
   return `${subject(names, 'is', 'are')} suspected to have failed: no replies to gossip, though the connection is open`
 }
 
-export function away(names: Names, consequence: string): string {
-  const sentence = `${subject(names, 'does', 'do')} not respond`
-  return consequence === '' ? sentence : `${sentence}: ${consequence}`
+export function unreachable(names: Names, consequence: string): string {
+  const message = `${subject(names, 'does', 'do')} not respond`
+  return consequence === '' ? message : `${message}: ${consequence}`
 }
 
 /** The new primaries serve only after a recovery, which may stall. mesh/readiness.ts reports that. */
 export function failingOverTo(primaries: Names): string {
-  return primaries.length === 0 ? '' : `failing over to ${listed(primaries)}`
+  return primaries.length === 0 ? '' : `failing over to ${formatList(primaries)}`
 }
 
 export function lostQuorum(view: MemberView): string {
@@ -121,11 +121,11 @@ export function lostQuorum(view: MemberView): string {
   return `${gone}, no reads or writes of ${percent} % of the keys until ${until}`
 }
 
-export function otherSettings(name: string, directives: Names): string {
-  return `${name} has a different value for ${listed(directives)} than this node: set the same value on all nodes`
+export function settingsMismatch(name: string, directives: Names): string {
+  return `${name} has a different value for ${formatList(directives)} than this node: set the same value on all nodes`
 }
 
-export function founded(meshId: string): string {
+export function bootstrapped(meshId: string): string {
   return `this node has bootstrapped a new mesh, ${meshId}`
 }
 
@@ -133,7 +133,7 @@ export function leftMesh(meshId: string): string {
   return `this node has left mesh ${meshId}, which was empty or was dissolved, and is joining another one without keys`
 }
 
-export function otherFactor(name: string, own: number, factor: number): string {
+export function factorMismatch(name: string, own: number, factor: number): string {
   return `${name} is configured with replication-factor ${own}, but uses the mesh's value: ${factor}`
 }
 
@@ -141,8 +141,8 @@ export function newFactor(factor: number): string {
   return `the replication factor of the mesh is now ${factor}`
 }
 
-export function quorumBack(lostMs: number): string {
-  return `all keys can be read and written again, after ${lasted(lostMs)}`
+export function quorumRestored(lostMs: number): string {
+  return `all keys can be read and written again, after ${formatDuration(lostMs)}`
 }
 
 export interface Return {
@@ -153,31 +153,31 @@ export interface Return {
 
 export function back(names: Names, { awayMs, caughtUp, isQuorumBack }: Return): string {
   const { keys, ms } = caughtUp
-  const sentence = `${subject(names, 'is', 'are')} back after ${lasted(awayMs)}`
-  const sent = `this node sent ${names.length === 1 ? 'it' : 'them'} ${counted(keys, 'key')} in ${lasted(ms)}`
+  const message = `${subject(names, 'is', 'are')} back after ${formatDuration(awayMs)}`
+  const sent = `this node sent ${names.length === 1 ? 'it' : 'them'} ${pluralize(keys, 'key')} in ${formatDuration(ms)}`
   const consequences = [
     ...(isQuorumBack ? ['all keys can be read and written again'] : []),
     ...(keys > 0 ? [sent] : []),
   ]
-  return consequences.length === 0 ? sentence : `${sentence}: ${consequences.join('; ')}`
+  return consequences.length === 0 ? message : `${message}: ${consequences.join('; ')}`
 }
 
 export function left(names: Names, count: number): string {
-  return `${subject(names, 'has', 'have')} left the mesh gracefully: ${goOn(count)}`
+  return `${subject(names, 'has', 'have')} left the mesh gracefully: ${remainingNodesText(count)}`
 }
 
 export function removed(names: Names, by: string, silentMs: number, count: number): string {
-  const after = silentMs > 0 ? ` after ${lasted(silentMs)} without a response` : ''
-  const rest = count === 1 ? 'only this node is left' : goOn(count)
+  const after = silentMs > 0 ? ` after ${formatDuration(silentMs)} without a response` : ''
+  const rest = count === 1 ? 'only this node is left' : remainingNodesText(count)
   return `${subject(names, 'was', 'were')} removed from the mesh${after}, as decided by ${by}: ${rest}`
 }
 
-function goOn(count: number): string {
+function remainingNodesText(count: number): string {
   return count === 1 ? 'this node continues alone' : `${count} nodes remain`
 }
 
-function subject(names: Names, one: string, many: string): string {
-  return `${listed(names)} ${names.length === 1 ? one : many}`
+function subject(names: Names, singular: string, plural: string): string {
+  return `${formatList(names)} ${names.length === 1 ? singular : plural}`
 }
 
 export function returnedAfterForget(name: string): { text: string; advice: string } {

@@ -2,10 +2,10 @@
  * Logs when a node's memory is nearly full, full, and back below the limit. Brief spikes are not logged, because this
  * node or other primaries may be about to evict keys.
  */
-import { lasted, type OperatorLog } from './operator-log.ts'
+import { formatDuration, type OperatorLog } from './operator-log.ts'
 
 /** Either state has to last this long before it is reported. */
-const LASTING_MS = 2000
+const DEBOUNCE_MS = 2000
 const WARNING_PERCENT = 80
 /** Usage must fall below this before the next warning, so that usage around 80 % does not fill the log. */
 const REARM_PERCENT = 70
@@ -29,35 +29,35 @@ export class MemoryMessages {
   }
 
   /** Warns before writes are refused. With an eviction policy, full memory is normal. */
-  lookAtUsage(usedBytes: number, { maxmemoryBytes, policy }: MemorySettings): void {
+  checkUsage(usedBytes: number, { maxmemoryBytes, policy }: MemorySettings): void {
     const mayRefuse = maxmemoryBytes > 0 && policy === 'noeviction'
     const percent = mayRefuse ? Math.floor((100 * usedBytes) / maxmemoryBytes) : 0
     if (percent < REARM_PERCENT) this.#hasWarned = false
     if (percent < WARNING_PERCENT || this.#hasWarned) return
     this.#hasWarned = true
-    const sentence =
+    const message =
       `memory is ${Math.min(percent, 100)} % full (maxmemory ${Math.round(maxmemoryBytes / MEBIBYTE)} MB): at 100 % writes are refused. ` +
       'For a cache, set maxmemory-policy allkeys-lru. For queues and locks, add memory'
-    this.#operatorLog.report('warning', 'memory-nearly-full', sentence, { usedBytes, maxmemoryBytes })
+    this.#operatorLog.report('warning', 'memory-nearly-full', message, { usedBytes, maxmemoryBytes })
   }
 
   /** `isFull` means that writes which need memory are being refused. */
-  look(isFull: boolean, { maxmemoryBytes, policy }: MemorySettings, nowMs: number): void {
+  poll(isFull: boolean, { maxmemoryBytes, policy }: MemorySettings, nowMs: number): void {
     if (isFull !== this.#wasFull) this.#changedMs = nowMs
     this.#wasFull = isFull
-    if (isFull === this.#hasLoggedFull || nowMs - this.#changedMs < LASTING_MS) return
+    if (isFull === this.#hasLoggedFull || nowMs - this.#changedMs < DEBOUNCE_MS) return
     this.#hasLoggedFull = isFull
     if (isFull) {
       this.#loggedMs = this.#changedMs
       const limit = `maxmemory ${Math.round(maxmemoryBytes / MEBIBYTE)} MB, ${policy}`
-      const sentence = `memory is full (${limit}): writes that need memory are refused`
-      this.#operatorLog.report('warning', 'memory-full', sentence, { maxmemoryBytes, policy })
+      const message = `memory is full (${limit}): writes that need memory are refused`
+      this.#operatorLog.report('warning', 'memory-full', message, { maxmemoryBytes, policy })
     } else {
       const fullMs = this.#changedMs - this.#loggedMs
       this.#operatorLog.report(
         'warning',
         'memory-relieved',
-        `memory is below the limit again after ${lasted(fullMs)}: writes are accepted`,
+        `memory is below the limit again after ${formatDuration(fullMs)}: writes are accepted`,
       )
     }
   }

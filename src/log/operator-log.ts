@@ -7,14 +7,14 @@ import type { LogFields } from './log.ts'
 export type MessageLevel = 'verbose' | 'notice' | 'warning'
 
 export interface OperatorLog {
-  report(level: MessageLevel, event: string, sentence: string, fields?: LogFields): void
+  report(level: MessageLevel, event: string, message: string, fields?: LogFields): void
 }
 
 /** Longer lists are abbreviated, so messages stay short in a mesh of hundreds of nodes. */
 const NAMES_MAX = 4
 
 /** `a`, `a and b`, `a, b and c`. A long list shows the first three names and a count of the rest. */
-export function listed(names: readonly string[]): string {
+export function formatList(names: readonly string[]): string {
   if (names.length === 0) return 'nobody'
   if (names.length === 1) return names[0]!
   const isLong = names.length > NAMES_MAX
@@ -24,7 +24,7 @@ export function listed(names: readonly string[]): string {
 }
 
 /** `0.8 s`, `12 s`, `3 min`, `2 h`. */
-export function lasted(ms: number): string {
+export function formatDuration(ms: number): string {
   const seconds = Math.max(0, ms) / 1000
   if (seconds < 10) return `${seconds.toFixed(1)} s`
   if (seconds < 120) return `${Math.round(seconds)} s`
@@ -33,6 +33,6 @@ export function lasted(ms: number): string {
 }
 
 /** `1 key`, `212 keys`. */
-export function counted(count: number, noun: string, plural = `${noun}s`): string {
+export function pluralize(count: number, noun: string, plural = `${noun}s`): string {
   return `${count} ${count === 1 ? noun : plural}`
 }

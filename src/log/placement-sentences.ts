@@ -1,7 +1,7 @@
 /**
  * Messages about a mesh's placement, shared by the log, the web page, `status` and `doctor`.
  */
-import { lasted, listed } from './operator-log.ts'
+import { formatDuration, formatList } from './operator-log.ts'
 
 export interface PlacementFacts {
   /** `auto`, or the placement that an operator has chosen. */
@@ -23,15 +23,15 @@ const PHASE_TEXTS = {
   gathering: 'The mesh is switching to single-primary mode.',
 }
 
-export function placementText(facts: PlacementFacts): { text: string; advice: string } {
-  const { mode, phase, primary, requests, spreadsInMs, standbys } = facts
+export function placementText(status: PlacementFacts): { text: string; advice: string } {
+  const { mode, phase, primary, requests, spreadsInMs, standbys } = status
   if (phase !== 'together') return { text: PHASE_TEXTS[phase], advice: '' }
   const together =
     primary === null
       ? 'The mesh is in single-primary mode.'
       : `The mesh is in single-primary mode, and ${primary} is the primary.`
   if (standbys.length === 0) return { text: together, advice: '' }
-  const text = `${together} ${listed(standbys)} ${standbys.length === 1 ? 'stands' : 'stand'} by`
+  const text = `${together} ${formatList(standbys)} ${standbys.length === 1 ? 'stands' : 'stand'} by`
   if (mode === 'together')
     return {
       text: `${text}, because the placement is set to together.`,
@@ -46,14 +46,14 @@ export function placementText(facts: PlacementFacts): { text: string; advice: st
         'To keep this mode after a restart of all nodes, set the directive placement together. To scale out, give the keys of ' +
         'each such request a common {tag} or a key-groups rule, and run hypercache placement spread --force.',
     }
-  const when = spreadsInMs === null ? 'some time after its first write' : `in ${lasted(spreadsInMs)}`
+  const when = spreadsInMs === null ? 'some time after its first write' : `in ${formatDuration(spreadsInMs)}`
   return {
     text: `${text}. The mesh will shard its keys across all nodes ${when}, unless a request needs a single primary.`,
     advice: 'To decide now, run hypercache placement spread, or hypercache placement together.',
   }
 }
 
-export function otherPlacement(name: string, own: string, mode: string): string {
+export function placementMismatch(name: string, own: string, mode: string): string {
   return `${name} has the directive placement ${own}, but the placement of the mesh is ${mode}`
 }
 
@@ -64,11 +64,11 @@ export function needsOnePrimary(requests: readonly string[]): string {
   )
 }
 
-export function noRoomTogether(
+export function tooLargeForSinglePrimary(
   bytes: number,
   nodes: readonly { name: string; missingBytes: number }[],
 ): string {
   const megabytes = (count: number): string => `${Math.ceil(count / 2 ** 20)} MB`
-  const lacks = nodes.map(({ missingBytes, name }) => `${name} lacks ${megabytes(missingBytes)}`)
-  return `the whole dataset takes ${megabytes(bytes)}, and ${listed(lacks)}: raise maxmemory, or remove keys`
+  const shortfalls = nodes.map(({ missingBytes, name }) => `${name} lacks ${megabytes(missingBytes)}`)
+  return `the whole dataset takes ${megabytes(bytes)}, and ${formatList(shortfalls)}: raise maxmemory, or remove keys`
 }

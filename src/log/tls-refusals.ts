@@ -8,14 +8,14 @@ import { RepeatLimit } from './repeat-limit.ts'
 export type OnRefused = (host: string, reason: string) => void
 
 export const NO_CERTIFICATE = 'this port needs a client certificate (tls-auth-clients)'
-export const NO_TLS_HERE = 'it began a TLS handshake, but this port has no TLS'
+export const TLS_ON_PLAINTEXT_PORT = 'it began a TLS handshake, but this port has no TLS'
 
 /** `directive` names the port in the message. */
 export function tlsRefusals(log: Log, directive: string, nowMs: () => number): OnRefused {
   const limit = new RepeatLimit()
   return (host, reason) => {
-    if (!limit.noteIfDue(`${host} ${reason}`, nowMs())) return
-    const sentence = `a client at ${host} was refused on ${directive}: ${reason}`
-    log.report('warning', 'tls-refused', sentence, { from: host })
+    if (!limit.shouldLog(`${host} ${reason}`, nowMs())) return
+    const message = `a client at ${host} was refused on ${directive}: ${reason}`
+    log.report('warning', 'tls-refused', message, { from: host })
   }
 }

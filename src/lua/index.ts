@@ -39,7 +39,7 @@ import { Abort, failureOf, type LuaError, NO_MEMORY } from './runtime/errors.ts'
 import { globals, strictTable } from './runtime/globals.ts'
 import { beginRun, charge, checkMemory, meter, STEPS_PER_TICK } from './runtime/limits.ts'
 import { numberText } from './runtime/numbers.ts'
-import { textOfBytes, untilZero } from './runtime/strings.ts'
+import { textOfBytes, truncateAtNul } from './runtime/strings.ts'
 import { collectGarbage, readHeap } from './runtime/v8.ts'
 import { first, isTrue, type LuaFunction, NONE, Table, type Value } from './runtime/values.ts'
 
@@ -113,11 +113,11 @@ class LuaProgram implements Program {
 
   #call(args: Args, firstArgumentAt: number): Value {
     const keys = tableOf(args, FIRST_KEY_AT, firstArgumentAt)
-    const others = tableOf(args, firstArgumentAt, args.count)
+    const argv = tableOf(args, firstArgumentAt, args.count)
     const main = this.#main
-    if (this.#globals === functionGlobals) return first(main(keys, others))
+    if (this.#globals === functionGlobals) return first(main(keys, argv))
     globals.KEYS = keys
-    globals.ARGV = others
+    globals.ARGV = argv
     try {
       return first(main())
     } finally {
@@ -164,7 +164,7 @@ function messageOf(failure: LuaError | Abort): string {
   const value = failure.value as Value
   const shown = value instanceof Table ? (value.get('err') ?? 'ERR unknown error') : value
   // The run is over, so nothing here may count steps.
-  const text = untilZero(typeof shown === 'number' ? numberText(shown) : describe(shown))
+  const text = truncateAtNul(typeof shown === 'number' ? numberText(shown) : describe(shown))
   return value instanceof Table ? text : `ERR ${text}`
 }
 

@@ -17,7 +17,7 @@ import {
 } from '../../gossip/index.ts'
 import type { Guard, OnError } from '../assertion.ts'
 import type { Config } from '../config/index.ts'
-import { splitSentence } from '../config/split-brain.ts'
+import { describeSplitBrainStrategy } from '../config/split-brain.ts'
 import type { Disk } from '../disk/disk.ts'
 import type { Log } from '../log/log.ts'
 import type { Node } from '../node/node.ts'
@@ -49,9 +49,9 @@ export interface RunningMesh {
    * Leaves the mesh gracefully. Resolves when done or on timeout. `afterHandover` runs while the other nodes still
    * accept requests from this one, and must enforce its own timeout.
    */
-  leave(lastWork: () => Promise<unknown>): Promise<void>
+  leave(afterHandover: () => Promise<unknown>): Promise<void>
   /** Like `leave`, for a node that will restart from its disk: hands over only the primary role. */
-  resign(lastWork: () => Promise<unknown>): Promise<void>
+  resign(afterHandover: () => Promise<unknown>): Promise<void>
   /** If `hasFailed`, the sockets are closed first so that nothing more is sent. */
   close(hasFailed: boolean): Promise<void>
 }
@@ -68,12 +68,12 @@ export interface OpenMeshOptions {
   readonly onError: OnError
 }
 
-const LEAVE_MS = 3000
-const RESIGN_LOOK_MS = 20
+const LEAVE_TIMEOUT_MS = 3000
+const RESIGN_POLL_MS = 20
 export const NO_SEED = 'cannot resolve seed, retrying'
 
 /** The bus addresses of the open nodes in this event loop. */
-const addressesHere = new Set<Address>()
+const inProcessAddresses = new Set<Address>()
 
 function timingOf({ after }: TimerGroup) {
   return { monotonicMs, wallMs: () => Date.now(), after, random: () => Math.random() }
@@ -96,9 +96,9 @@ export async function openMesh(
   // Fault injection exists only where enable-debug-command allows it, so other nodes pay nothing for it.
   const faults = node.state.config.text('enable-debug-command') === 'no' ? null : new Faults(timing)
   const datagrams = faults === null ? null : new DatagramFaults(faults, sendDatagram)
-  const speaker = speakerOf(settings, node.state.log, faults)
+  const busyNotifier = createBusyThread(settings, node.state.log, faults)
   // The busy-notice thread supports only UDP.
-  if (transport) void speaker.close()
+  if (transport) void busyNotifier.close()
   const mesh = new MeshNode(node, settings, {
     ...timing,
     soon,
@@ -106,45 +106,45 @@ export async function openMesh(
     randomBytes: (count) => randomBytes(count),
     sendDatagram: datagrams === null ? sendDatagram : (to, bytes) => datagrams.send(to, bytes),
     wires: faults?.wrap(wires) ?? wires,
-    speaker,
+    busyNotifier: busyNotifier,
     disk: options.disk,
     zlib: settings.compression === 'no' ? undefined : await import('node:zlib'),
     lease: leaseOf(node.state.config, settings.cluster, guard),
     isThisMachine: isOwnAddress,
-    placeOf: (address) => placeOf(address, settings.host),
+    placeOf: (address) => canonicalAddress(address, settings.host),
   })
   node.state.mesh = new MeshStatus(mesh, faults)
   logNewPassword(node)
-  const secretFile = followSecretFile(node, settings, options)
+  const secretFile = watchSecretFile(node, settings, options)
   if (wires instanceof StreamWires) bus = await openTransport(mesh, options, { wires, faults, datagrams })
   else if (!settings.isEdge) bus = await openBus(mesh, options, { wires, faults, datagrams })
   const seeds = seedNames(options, settings.busPort, node.state.log)
-  addressesHere.add(mesh.busAddress)
+  inProcessAddresses.add(mesh.busAddress)
   const stop = guard(() => mesh.stop())
   const close = async (hasFailed: boolean): Promise<void> => {
     seeds.stop()
-    addressesHere.delete(mesh.busAddress)
+    inProcessAddresses.delete(mesh.busAddress)
     if (!hasFailed) stop()
-    const closed = [bus?.udp.close(), bus?.listener?.close(), speaker.close(), wires.destroy()]
+    const closed = [bus?.udp.close(), bus?.listener?.close(), busyNotifier.close(), wires.destroy()]
     if (hasFailed) stop()
     await Promise.all(closed)
   }
   const start = (): Promise<void> => startWith(mesh, seeds, guard)
   return {
     ...{ mesh, secretFile, close, start },
-    leave: (lastWork) => leave(mesh, options.timers, lastWork),
-    resign: (lastWork) => resign(mesh, options.timers, lastWork),
+    leave: (afterHandover) => leave(mesh, options.timers, afterHandover),
+    resign: (afterHandover) => resign(mesh, options.timers, afterHandover),
   }
 }
 
-function followSecretFile(
+function watchSecretFile(
   node: Node,
   { keys }: MeshSettings,
   { timers }: OpenMeshOptions,
 ): SecretFile | undefined {
   const { config, log } = node.state
   const file = hasSecretFile(config) ? new SecretFile(config, keys, log, timers) : undefined
-  file?.follow()
+  file?.watch()
   return file
 }
 
@@ -173,7 +173,7 @@ async function openBus(
   { wires, faults, datagrams }: { wires: TcpWires; faults: Faults | null; datagrams: DatagramFaults | null },
 ): Promise<Bus> {
   const { settings } = mesh
-  const mayEnter = (remote: string): boolean => settings.isForOtherMachines || isOwnAddress(remote)
+  const mayEnter = (remote: string): boolean => settings.allowsRemotePeers || isOwnAddress(remote)
   const udp = await openUdp({
     host: bindHosts[0]!,
     port: settings.busPort,
@@ -206,7 +206,7 @@ async function openTransport(
     datagrams,
   }: { wires: StreamWires; faults: Faults | null; datagrams: DatagramFaults | null },
 ): Promise<Bus> {
-  const mayEnter = (remote: string): boolean => mesh.settings.isForOtherMachines || isOwnAddress(remote)
+  const mayEnter = (remote: string): boolean => mesh.settings.allowsRemotePeers || isOwnAddress(remote)
   const accept: AcceptWire = (wire, remote) => mesh.pool.accept(wire, remote)
   const onDatagram = datagramsFor(mesh, mayEnter, datagrams)
   let isInTurn = false
@@ -233,13 +233,13 @@ function datagramsFor(
   datagrams: DatagramFaults | null,
 ): (from: Address, bytes: Uint8Array) => void {
   return (from, bytes) => {
-    if (!mayEnter(splitAddress(from).host)) mesh.eventLog.strangersCount++
-    else if (datagrams?.hears(from) !== false) mesh.onDatagram(from, bytes)
+    if (!mayEnter(splitAddress(from).host)) mesh.eventLog.disallowedDatagramCount++
+    else if (datagrams?.acceptsFrom(from) !== false) mesh.onDatagram(from, bytes)
   }
 }
 
 function leaseOf(config: Config, cluster: string, guard: Guard): LeasePort | undefined {
-  const endpoints = config.words('split-brain-lease')
+  const endpoints = config.list('split-brain-lease')
   if (endpoints.length === 0) return undefined
   const lease = new EtcdLease({ endpoints, key: `hypercache/${cluster}/split-brain` })
   return {
@@ -255,19 +255,19 @@ function logNewPassword({ state }: Node): void {
 }
 
 /** Canonicalizes an address: all local addresses and this node's advertised host count as the same host. */
-function placeOf(address: string, ownHost: string): string {
+function canonicalAddress(address: string, ownHost: string): string {
   const { host, port } = splitAddress(address)
   return host === ownHost || isOwnAddress(host) ? `here:${port}` : address
 }
 
-function speakerOf({ id }: MeshSettings, log: Log, faults: Faults | null): BusyThread {
+function createBusyThread({ id }: MeshSettings, log: Log, faults: Faults | null): BusyThread {
   const onError = (error: unknown): void =>
     log.warning('busy notices are off: peers may mistake long commands for failures', {
       error: String(error),
     })
   return new BusyThread({
     id,
-    sharesLoop: (address) => addressesHere.has(address),
+    sharesLoop: (address) => inProcessAddresses.has(address),
     isSilent: () => faults?.isOn === true,
     onError,
   })
@@ -285,29 +285,29 @@ export function reachableHost(bindHosts: readonly string[]): string {
   return '127.0.0.1'
 }
 
-async function leave(mesh: MeshNode, timers: TimerGroup, lastWork: () => Promise<unknown>): Promise<void> {
+async function leave(mesh: MeshNode, timers: TimerGroup, afterHandover: () => Promise<unknown>): Promise<void> {
   // There is no other node to hand over to or notify.
-  if (!mesh.members.hasOthers && mesh.membership.life.swim.aliveCount <= 1) return
+  if (!mesh.members.hasOthers && mesh.membership.generation.swim.aliveCount <= 1) return
   await new Promise<void>((resolve) => {
     const timeoutMs = mesh.node.state.config.number('shutdown-timeout') * 1000
     const { decommission } = mesh.members
-    const timeout = timers.after(timeoutMs + LEAVE_MS, resolve)
+    const timeout = timers.after(timeoutMs + LEAVE_TIMEOUT_MS, resolve)
     const subscription = mesh.membership.events.subscribe((event) => {
       if (event.type !== 'self_left') return
       subscription.dispose()
       resolve()
     })
-    decommission.begin(timeoutMs, async (go) => {
+    decommission.begin(timeoutMs, async (proceed) => {
       timers.cancel(timeout)
-      await lastWork()
-      timers.after(decommission.leftMs! + LEAVE_MS, resolve)
-      timers.guard(go)()
+      await afterHandover()
+      timers.after(decommission.leftMs! + LEAVE_TIMEOUT_MS, resolve)
+      timers.guard(proceed)()
     })
     if (!mesh.membership.isRunning) resolve()
   })
 }
 
-async function resign(mesh: MeshNode, timers: TimerGroup, lastWork: () => Promise<unknown>): Promise<void> {
+async function resign(mesh: MeshNode, timers: TimerGroup, afterHandover: () => Promise<unknown>): Promise<void> {
   const { batches, forwards, members, peerStatuses, replication, roles } = mesh
   const hasSuccessor = (): boolean =>
     roles.table.members.some((id) => id !== mesh.settings.id && peerStatuses.mayBePrimary(id))
@@ -317,10 +317,10 @@ async function resign(mesh: MeshNode, timers: TimerGroup, lastWork: () => Promis
   const isNeeded = (): boolean => batches.waitingCount + forwards.count > 0 || roles.roles.some(isHolder)
   if (members.isReady && roles.hasPeers && hasSuccessor()) {
     timers.guard(() => members.resign())()
-    for (const untilMs = monotonicMs() + LEAVE_MS; monotonicMs() < untilMs && hasSuccessor() && isNeeded(); )
-      await new Promise<void>((resolve) => timers.after(RESIGN_LOOK_MS, resolve))
+    for (const untilMs = monotonicMs() + LEAVE_TIMEOUT_MS; monotonicMs() < untilMs && hasSuccessor() && isNeeded(); )
+      await new Promise<void>((resolve) => timers.after(RESIGN_POLL_MS, resolve))
   }
-  await lastWork()
+  await afterHandover()
 }
 
 async function startWith(mesh: MeshNode, seeds: SeedNames, guard: Guard): Promise<void> {
@@ -328,16 +328,16 @@ async function startWith(mesh: MeshNode, seeds: SeedNames, guard: Guard): Promis
   guard(() => mesh.start(seeds.addresses))()
   const { edge, membership, node } = mesh
   if (edge !== undefined)
-    return seeds.follow(
+    return seeds.watch(
       () => edge.linkedCount + 1,
       (addresses) => {
         edge.seeds = addresses
       },
     )
   const { config, log } = node.state
-  log.notice(splitSentence(config), { strategy: config.text('split-brain-strategy') })
-  seeds.follow(
-    () => membership.life.swim.aliveCount,
+  log.notice(describeSplitBrainStrategy(config), { strategy: config.text('split-brain-strategy') })
+  seeds.watch(
+    () => membership.generation.swim.aliveCount,
     (addresses) => membership.useSeeds(addresses),
     () => membership.areSeedsMissed,
   )
@@ -349,8 +349,8 @@ async function startWith(mesh: MeshNode, seeds: SeedNames, guard: Guard): Promis
  */
 export async function addressesOf(name: string, family: number): Promise<string[]> {
   const found = await process.getBuiltinModule('node:dns/promises').lookup(name, { all: true })
-  const fitting = found.filter((one) => one.family === family)
-  return (fitting.length > 0 ? fitting : found).map(({ address }) => address)
+  const matching = found.filter((entry) => entry.family === family)
+  return (matching.length > 0 ? matching : found).map(({ address }) => address)
 }
 
 function seedNames({ bindHosts, seeds, timers }: OpenMeshOptions, busPort: number, log: Log): SeedNames {
@@ -362,7 +362,7 @@ function seedNames({ bindHosts, seeds, timers }: OpenMeshOptions, busPort: numbe
         callback([], error.code ?? error.message),
       )
     },
-    onTrouble: (name, why) => log.warning(NO_SEED, { name, why }),
-    onRelief: (name, addresses) => log.notice('seed resolved', { name, addresses: addresses.join() }),
+    onResolveFailed: (name, why) => log.warning(NO_SEED, { name, why }),
+    onResolveRecovered: (name, addresses) => log.notice('seed resolved', { name, addresses: addresses.join() }),
   })
 }

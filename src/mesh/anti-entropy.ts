@@ -6,12 +6,12 @@ import { MerkleReplies } from '../replication/anti-entropy/merkle-replies.ts'
 import { AntiEntropy, RepairedSlots } from '../replication/anti-entropy/schedule.ts'
 import { SlotScans } from '../replication/anti-entropy/slot-scan.ts'
 import { ZombieCheck } from '../replication/anti-entropy/zombie-check.ts'
-import type { OwnerParts } from '../replication/owner-queries/key-pull.ts'
+import type { OwnerDeps } from '../replication/owner-queries/key-pull.ts'
 import { RECOVERING, SERVING } from '../replication/ownership/slot-roles.ts'
 import type { SlotRecovery } from '../replication/recovery/slot-recovery.ts'
 import type { RepairState } from '../session/mesh-interface.ts'
 
-export interface MeshAntiEntropyParts extends OwnerParts {
+export interface MeshAntiEntropyDeps extends OwnerDeps {
   readonly recovery: SlotRecovery
   /** `repair-interval` in milliseconds; 0: repair is off. */
   intervalMs(): number
@@ -27,21 +27,21 @@ export class MeshAntiEntropy {
   readonly scans: SlotScans
   readonly repaired = new RepairedSlots()
   readonly zombieCheck: ZombieCheck
-  readonly answers: MerkleReplies
+  readonly replies: MerkleReplies
   readonly antiEntropy: AntiEntropy
-  readonly #parts: MeshAntiEntropyParts
+  readonly #deps: MeshAntiEntropyDeps
 
-  constructor(parts: MeshAntiEntropyParts) {
-    const { recovery, roles, space } = parts
-    this.#parts = parts
+  constructor(deps: MeshAntiEntropyDeps) {
+    const { recovery, roles, space } = deps
+    this.#deps = deps
     this.scans = new SlotScans(space)
-    this.zombieCheck = new ZombieCheck(parts)
+    this.zombieCheck = new ZombieCheck(deps)
     const mayCompare = (slot: number): boolean =>
       recovery.isComplete(slot) && roles.roles[slot] !== RECOVERING
-    const comparing = { ...parts, scans: this.scans, mayCompare }
-    this.answers = new MerkleReplies(comparing)
+    const compareDeps = { ...deps, scans: this.scans, mayCompare }
+    this.replies = new MerkleReplies(compareDeps)
     this.antiEntropy = new AntiEntropy({
-      ...comparing,
+      ...compareDeps,
       repaired: this.repaired,
       onPossiblyDeleted: (keys) => this.zombieCheck.resolve(keys),
       mayStart: () => recovery.pendingCount === 0 && recovery.missingCount === 0,
@@ -49,21 +49,21 @@ export class MeshAntiEntropy {
   }
 
   /** True while a comparison is running or queued, and so needs ticks. */
-  get isAtWork(): boolean {
+  get isActive(): boolean {
     const { antiEntropy, scans } = this
     return antiEntropy.isRunning || antiEntropy.queuedCount > 0 || scans.waitingCount > 0
   }
 
   onTick(nowMs: number): void {
     this.antiEntropy.onTick(nowMs)
-    this.#tendTombstones()
+    this.#purgeTombstones()
   }
 
   state(): RepairState {
     const { counters, durations, isRunning, queuedCount } = this.antiEntropy
-    const figures = Object.entries({ running: isRunning ? 1 : 0, ordered: queuedCount, ...counters })
+    const stats = Object.entries({ running: isRunning ? 1 : 0, ordered: queuedCount, ...counters })
     return {
-      figures: figures.map(([name, value]) => [wordsOf(name), value] as const),
+      stats: stats.map(([name, value]) => [toKebabCase(name), value] as const),
       cycleTimes: durations.steps(),
       owners: this.antiEntropy.rows(),
     }
@@ -74,30 +74,30 @@ export class MeshAntiEntropy {
    * the delete. An expired key's tombstone goes when no owner is behind, because each owner sees the expiry itself.
    * Both require that a purge mark can replace the tombstone.
    */
-  #tendTombstones(): void {
-    const { tombstones } = this.#parts.space
+  #purgeTombstones(): void {
+    const { tombstones } = this.#deps.space
     if (tombstones === null) return
-    const isAnyBehind = this.#parts.isAnyBehind()
+    const isAnyBehind = this.#deps.isAnyBehind()
     tombstones.collect(
-      this.#parts.space.hlc.timeMs(this.#parts.clock.wallMs()),
+      this.#deps.space.hlc.timeMs(this.#deps.clock.wallMs()),
       tombstones.limits.ageMsMin,
       TOMBSTONE_BUDGET_US,
       (slot, removedMs, hasExpired) =>
-        (hasExpired ? !isAnyBehind : this.repaired.isSince(slot, removedMs, this.#parts.roles)) &&
+        (hasExpired ? !isAnyBehind : this.repaired.isRepairedSince(slot, removedMs, this.#deps.roles)) &&
         this.#hasCaughtUp(slot, removedMs),
     )
-    tombstones.purgeMarks.advance(tombstones.isCrowded, this.#hasCaughtUp)
+    tombstones.purgeMarks.advance(tombstones.isNearCapacity, this.#hasCaughtUp)
   }
 
   /** Whether this copy includes every write committed before `sinceMs`. */
   readonly #hasCaughtUp = (slot: number, sinceMs: number): boolean => {
-    const { followsPrimary, past, recovery, roles } = this.#parts
+    const { followsPrimary, past, recovery, roles } = this.#deps
     if (roles.roles[slot] === SERVING) return true
     if (!recovery.isComplete(slot) || past.areNeeded(slot) || roles.roles[slot] === RECOVERING) return false
-    return this.repaired.isSince(slot, sinceMs, roles) || followsPrimary(slot)
+    return this.repaired.isRepairedSince(slot, sinceMs, roles) || followsPrimary(slot)
   }
 }
 
-function wordsOf(name: string): string {
+function toKebabCase(name: string): string {
   return name.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)
 }

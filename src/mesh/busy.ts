@@ -25,7 +25,7 @@ import {
 import { PausableClock } from '../transport/pausable-clock.ts'
 import type { MeshDatagrams } from './datagrams.ts'
 import type { EdgeLinks } from './edge/edge-links.ts'
-import type { MeshParts } from './parts.ts'
+import type { MeshDeps } from './parts.ts'
 
 /** The thread that sends busy notices while the event loop of this node is blocked. */
 export interface BusyPort {
@@ -38,7 +38,7 @@ export interface BusyPort {
   notifies(address: string): boolean
 }
 
-export interface MeshBusyParts extends MeshParts {
+export interface MeshBusyDeps extends MeshDeps {
   readonly datagrams: MeshDatagrams
   readonly edgeLinks: EdgeLinks
 }
@@ -46,8 +46,8 @@ export interface MeshBusyParts extends MeshParts {
 export class MeshBusy {
   readonly peers = new BusyPeers()
   readonly clock: PausableClock
-  readonly #parts: MeshBusyParts
-  readonly #speaker: BusyPort
+  readonly #deps: MeshBusyDeps
+  readonly #notifier: BusyPort
   readonly #isEdge: boolean
   /** Unlike the timers of `deps.clock`, these run during a long script. */
   readonly #after: Clock['after']
@@ -58,19 +58,19 @@ export class MeshBusy {
   #notifiedMs = 0
   #isNoticeDue = false
 
-  constructor(parts: MeshBusyParts, speaker: BusyPort, after: Clock['after']) {
-    const { isEdge } = parts.settings
+  constructor(deps: MeshBusyDeps, notifier: BusyPort, after: Clock['after']) {
+    const { isEdge } = deps.settings
     this.#isEdge = isEdge
-    this.#speaker = speaker
-    this.#parts = parts
+    this.#notifier = notifier
+    this.#deps = deps
     this.#after = after
-    parts.node.state.pause.onStart = () => this.#notifySoon()
-    this.clock = new PausableClock(parts.clock.monotonicMs)
-    parts.node.state.config.onChange('busy-timeout', () => this.onMembers())
+    deps.node.state.pause.onStart = () => this.#notifySoon()
+    this.clock = new PausableClock(deps.clock.monotonicMs)
+    deps.node.state.config.onChange('busy-timeout', () => this.onMembers())
     if (!isEdge) return
-    parts.handlers.bind('busy-notice', (_from, { fields }) => {
+    deps.handlers.bind('busy-notice', (_from, { fields }) => {
       const [id, birth, sentMs] = fields as [string, number, number]
-      this.#onNotice({ id, birth, sentMs })
+      this.#onNotice({ id, generation: birth, sentMs })
     })
   }
 
@@ -82,73 +82,73 @@ export class MeshBusy {
   }
 
   #onNotice(notice: BusyNotice): void {
-    const { clock, edgeLinks, membership, pool } = this.#parts
+    const { clock, edgeLinks, membership, pool } = this.#deps
     // A busy notice does not revive a member that is dead or gone: the member has to refute that itself.
-    if (this.#liveBirthOf(notice.id) !== notice.birth) return
+    if (this.#liveGenerationOf(notice.id) !== notice.generation) return
     if (!this.peers.onNotice(notice, clock.monotonicMs())) return
-    membership.onSignOfLife(notice.id)
-    pool.onSignOfLife(notice.id)
+    membership.onPeerActivity(notice.id)
+    pool.onPeerActivity(notice.id)
     edgeLinks.relayBusyNotice(notice)
   }
 
-  #liveBirthOf(id: string): number | undefined {
-    const { membership, peerStatuses } = this.#parts
+  #liveGenerationOf(id: string): number | undefined {
+    const { membership, peerStatuses } = this.#deps
     // The data node that relays a notice has checked the liveness.
     if (this.#isEdge) return peerStatuses.get(id)?.record.birth
-    const member = membership.life.swim.get(id)
+    const member = membership.generation.swim.get(id)
     return member === undefined || isGone(member.liveness) ? undefined : member.record.birth
   }
 
   #notifySoon(): void {
     const { birth, limitMs, peers } = this.#plan
-    const leftOut = peers.filter(({ address }) => !this.#speaker.notifies(address))
-    if (this.#isNoticeDue || leftOut.length === 0) return
+    const skippedPeers = peers.filter(({ address }) => !this.#notifier.notifies(address))
+    if (this.#isNoticeDue || skippedPeers.length === 0) return
     this.#isNoticeDue = true
     this.#after(NOTICE_INTERVAL_MS, () => {
-      const { clock, datagrams, node, settings } = this.#parts
+      const { clock, datagrams, node, settings } = this.#deps
       this.#isNoticeDue = false
       if (!node.state.pause.isOn || clock.monotonicMs() - this.clock.tickDueMs > limitMs) return
       this.#notifiedMs += NOTICE_INTERVAL_MS
-      const notice = encodeBusyNotice({ id: settings.id, birth, sentMs: Math.floor(clock.monotonicMs()) })
-      for (const { address } of leftOut) datagrams.send(address, notice)
+      const notice = encodeBusyNotice({ id: settings.id, generation: birth, sentMs: Math.floor(clock.monotonicMs()) })
+      for (const { address } of skippedPeers) datagrams.send(address, notice)
       this.#notifySoon()
     })
   }
 
   /** Whether busy notices were sent for at least half of this pause. */
-  wasSpokenFor(pauseMs: number): boolean {
-    return Math.max(this.#awakeMs, this.#notifiedMs, this.#speaker.awakeMs()) >= pauseMs / 2
+  wasReportedBusy(pauseMs: number): boolean {
+    return Math.max(this.#awakeMs, this.#notifiedMs, this.#notifier.awakeMs()) >= pauseMs / 2
   }
 
   isBusy(id: string): boolean {
-    return this.peers.isBusy(id, this.#parts.clock.monotonicMs())
+    return this.peers.isBusy(id, this.#deps.clock.monotonicMs())
   }
 
   onTick(nowMs: number): void {
-    this.#awakeMs = Math.max(this.#notifiedMs, this.#speaker.awakeMs())
+    this.#awakeMs = Math.max(this.#notifiedMs, this.#notifier.awakeMs())
     this.#notifiedMs = 0
     this.clock.onTick(nowMs, this.peers.isAnyBusy(nowMs))
   }
 
   expectTick(dueMs: number): void {
     this.clock.tickDueMs = dueMs
-    this.#speaker.beat(dueMs - this.#parts.clock.monotonicMs())
+    this.#notifier.beat(dueMs - this.#deps.clock.monotonicMs())
   }
 
   /** Called when the live peers, their keys or `busy-timeout` have changed. */
   onMembers(): void {
     // No node waits for an edge node.
     if (this.#isEdge) return
-    const { datagrams, peerStatuses, membership } = this.#parts
+    const { datagrams, peerStatuses, membership } = this.#deps
     const peers = [...peerStatuses.all()]
       .filter(({ isAlive }) => isAlive)
       .map(({ id, record }) => ({ address: record.address, key: datagrams.keyFor(id) }))
       .filter(({ key }) => key !== undefined || !datagrams.areSealed)
-    const limitMs = this.#parts.node.state.config.number('busy-timeout') * 1000
+    const limitMs = this.#deps.node.state.config.number('busy-timeout') * 1000
     const { birth } = membership.self
     const plan = { peers, birth, limitMs }
     if (JSON.stringify(plan) === JSON.stringify(this.#plan)) return
     this.#plan = plan
-    this.#speaker.configure(plan)
+    this.#notifier.configure(plan)
   }
 }

@@ -19,12 +19,12 @@ import { disconnect } from '../session/logins.ts'
 import type { Session } from '../session/session.ts'
 import type { Invalidation, Tracking, TrackingPeers } from '../session/tracking.ts'
 import { ByteReader, ByteWriter } from '../store/byte-writer.ts'
-import { type Arrival, type Correspondent, nothing, type Outcome } from '../transport/link-ports.ts'
+import { type IncomingFrame, type PeerChannel, EMPTY_BODY, type Outcome } from '../transport/link-ports.ts'
 import { verbs } from '../transport/verbs.ts'
 import { mayReadKey } from '../users/user.ts'
-import type { MeshParts } from './parts.ts'
+import type { MeshDeps } from './parts.ts'
 
-export interface ChangedKeysParts extends MeshParts {
+export interface ChangedKeysDeps extends MeshDeps {
   readonly observers: { readonly linkedIds: readonly string[] }
 }
 
@@ -34,14 +34,14 @@ interface Feed {
   readonly names: ByteWriter
   hasGap: boolean
   /** The pending long poll. */
-  request: { readonly from: Correspondent; readonly correlation: number } | undefined
+  request: { readonly from: PeerChannel; readonly correlation: number } | undefined
   /** When the last request arrived or was replied to. */
   sinceMs: number
 }
 
 interface Subscription {
   readonly number: number
-  hasAnswer: boolean
+  hasReply: boolean
 }
 
 export const FEED_BYTES_MAX = 2 ** 20
@@ -52,7 +52,7 @@ const DEADLINE_MS = 3 * HOLD_MS
 const WAIT_MS = 1000
 
 export class ChangedKeys implements TrackingPeers {
-  readonly #parts: ChangedKeysParts
+  readonly #deps: ChangedKeysDeps
   readonly #tracking: Tracking
   readonly #primaries: Primaries
   readonly #waits: BriefWaits
@@ -63,21 +63,21 @@ export class ChangedKeys implements TrackingPeers {
   #lastNumber = 0
   #lapseCount = 0
 
-  constructor(parts: ChangedKeysParts) {
-    const { clock, handlers, node, roles } = parts
-    this.#parts = parts
+  constructor(deps: ChangedKeysDeps) {
+    const { clock, handlers, node, roles } = deps
+    this.#deps = deps
     this.#tracking = node.state.tracking
     this.#primaries = new Primaries(roles)
     this.#waits = new BriefWaits(clock.after)
     handlers.bind('changed-keys', (from, arrival) => this.#onRequest(from, arrival))
     handlers.bind('invalidate', (from, { body, correlation, fields }) => {
-      const messages = messagesIn(new ByteReader(body, 0, body.length))
-      from.answer(correlation, [this.#tracking.sendRedirected(fields[0] as number, messages)])
+      const messages = decodeInvalidations(new ByteReader(body, 0, body.length))
+      from.reply(correlation, [this.#tracking.sendRedirected(fields[0] as number, messages)])
     })
   }
 
   onChanged(key: Buffer, start: number, end: number, writer: Session | null): void {
-    const { pool, routing, wake } = this.#parts
+    const { pool, routing, wake } = this.#deps
     for (const [peerId, feed] of this.#feeds) {
       feed.hasGap ||= feed.names.length + end - start > FEED_BYTES_MAX - 8
       if (feed.hasGap) continue
@@ -93,11 +93,11 @@ export class ChangedKeys implements TrackingPeers {
 
   onGap(): void {
     for (const feed of this.#feeds.values()) feed.hasGap = true
-    if (this.#tracking.isOn) this.#parts.wake()
+    if (this.#tracking.isOn) this.#deps.wake()
   }
 
   subscribe(done: () => void): void {
-    const awaited = this.#subscribeToAll().filter((id) => !this.#subscriptions.get(id)!.hasAnswer)
+    const awaited = this.#subscribeToAll().filter((id) => !this.#subscriptions.get(id)!.hasReply)
     const waiter = { onEnded(_peerId: string): void {} }
     this.#waiting.add(waiter)
     waiter.onEnded = this.#waits.begin(awaited, WAIT_MS, () => {
@@ -111,25 +111,25 @@ export class ChangedKeys implements TrackingPeers {
    * been reported.
    */
   catchUp(done: () => void): void {
-    const { pool, wake } = this.#parts
-    let leftCount = this.#subscriptions.size
-    if (leftCount === 0) done()
+    const { pool, wake } = this.#deps
+    let pendingCount = this.#subscriptions.size
+    if (pendingCount === 0) done()
     for (const [peerId, { number }] of [...this.#subscriptions]) {
-      pool.request(peerId, verbs.changedKeys, [number, false, true], nothing, DEADLINE_MS, (outcome) => {
+      pool.request(peerId, verbs.changedKeys, [number, false, true], EMPTY_BODY, DEADLINE_MS, (outcome) => {
         this.#onOutcome(outcome, true)
-        if (--leftCount === 0) done()
+        if (--pendingCount === 0) done()
       })
     }
     wake()
   }
 
   findClient(publicId: number, done: (peerId: string | undefined) => void): void {
-    const { observers, pool } = this.#parts
+    const { observers, pool } = this.#deps
     const peerIds = observers.linkedIds
     let found: string | undefined
     const onEnded = this.#waits.begin(peerIds, WAIT_MS, () => done(found))
     for (const id of peerIds) {
-      pool.request(id, verbs.invalidate, [publicId], nothing, DEADLINE_MS, (outcome) => {
+      pool.request(id, verbs.invalidate, [publicId], EMPTY_BODY, DEADLINE_MS, (outcome) => {
         if (outcome.kind === 'answer' && outcome.fields[0] === true) found = id
         onEnded(id)
       })
@@ -138,9 +138,9 @@ export class ChangedKeys implements TrackingPeers {
 
   /** If the messages may be lost, the client is disconnected: that is the only way left to make it drop its cache. */
   redirect(session: Session, messages: readonly Invalidation[]): void {
-    const { node, pool, replication } = this.#parts
+    const { node, pool, replication } = this.#deps
     const { redirectId, redirectPeerId } = session.tracker!
-    const body = bytesOf(messages)
+    const body = encodeInvalidations(messages)
     const onOutcome = (outcome: Outcome): void => {
       if (node.state.clients.get(session.id) !== session) return
       if (outcome.kind !== 'answer') disconnect(node.state, session, false)
@@ -157,12 +157,12 @@ export class ChangedKeys implements TrackingPeers {
   }
 
   onTick(nowMs: number): void {
-    const { lapses } = this.#parts.roles.counters
+    const { lapses } = this.#deps.roles.counters
     if (lapses !== this.#lapseCount) this.#tracking.onGap()
     this.#lapseCount = lapses
     if (this.#tracking.sessions.size > 0) this.#subscribeToAll()
     for (const [peerId, feed] of this.#feeds) {
-      if (feed.request !== undefined && nowMs - feed.sinceMs >= HOLD_MS) this.#answer(feed)
+      if (feed.request !== undefined && nowMs - feed.sinceMs >= HOLD_MS) this.#completePoll(feed)
       else if (nowMs - feed.sinceMs >= DEADLINE_MS) this.#feeds.delete(peerId)
     }
     this.#tracking.setSubscribed(this.#feeds.size > 0)
@@ -173,14 +173,14 @@ export class ChangedKeys implements TrackingPeers {
     if (!this.#tracking.isOn) return
     this.#tracking.flush()
     for (const feed of this.#feeds.values())
-      if (feed.request !== undefined && (feed.hasGap || feed.names.length > 0)) this.#answer(feed)
+      if (feed.request !== undefined && (feed.hasGap || feed.names.length > 0)) this.#completePoll(feed)
   }
 
-  #onRequest(from: Correspondent, { correlation, fields }: Arrival): void {
+  #onRequest(from: PeerChannel, { correlation, fields }: IncomingFrame): void {
     const [number, isFirst, isUrgent] = fields as [number, boolean, boolean]
     let feed = this.#feeds.get(from.peer.id)
     if (isUrgent)
-      return feed?.number === number ? this.#send(feed, from, correlation) : from.answer(correlation, [true])
+      return feed?.number === number ? this.#send(feed, from, correlation) : from.reply(correlation, [true])
     if (feed?.request !== undefined)
       feed.request.from.fail(feed.request.correlation, 'superseded by a later request')
     if (feed?.number !== number || isFirst) {
@@ -189,32 +189,32 @@ export class ChangedKeys implements TrackingPeers {
       this.#tracking.setSubscribed(true)
     }
     feed.request = { from, correlation }
-    feed.sinceMs = this.#parts.clock.monotonicMs()
-    this.#parts.wake()
+    feed.sinceMs = this.#deps.clock.monotonicMs()
+    this.#deps.wake()
   }
 
-  #answer(feed: Feed): void {
+  #completePoll(feed: Feed): void {
     const { correlation, from } = feed.request!
     feed.request = undefined
-    feed.sinceMs = this.#parts.clock.monotonicMs()
+    feed.sinceMs = this.#deps.clock.monotonicMs()
     this.#send(feed, from, correlation)
   }
 
   /** A client that gets the message may read the key again at a replica, which must have the write by then. */
-  #send(feed: Feed, from: Correspondent, correlation: number): void {
+  #send(feed: Feed, from: PeerChannel, correlation: number): void {
     const { hasGap, names } = feed
-    const body = hasGap ? nothing : names.copy()
+    const body = hasGap ? EMPTY_BODY : names.copy()
     names.clear()
     feed.hasGap = false
-    this.#parts.replication.leases.whenStable(() => from.answer(correlation, [hasGap], body))
+    this.#deps.replication.leases.whenStable(() => from.reply(correlation, [hasGap], body))
   }
 
   /** Returns the other primaries. */
   #subscribeToAll(): string[] {
-    const ids = this.#primaries.all().flatMap(({ id }) => (id === this.#parts.settings.id ? [] : id))
+    const ids = this.#primaries.all().flatMap(({ id }) => (id === this.#deps.settings.id ? [] : id))
     for (const id of ids) {
       if (this.#subscriptions.has(id)) continue
-      const subscription = { number: ++this.#lastNumber, hasAnswer: false }
+      const subscription = { number: ++this.#lastNumber, hasReply: false }
       this.#subscriptions.set(id, subscription)
       this.#request(id, subscription)
     }
@@ -222,33 +222,33 @@ export class ChangedKeys implements TrackingPeers {
   }
 
   #request(peerId: string, subscription: Subscription): void {
-    const { pool, wake } = this.#parts
-    const { hasAnswer, number } = subscription
-    pool.request(peerId, verbs.changedKeys, [number, !hasAnswer, false], nothing, DEADLINE_MS, (outcome) => {
-      const isAnswer = outcome.kind === 'answer'
-      this.#onOutcome(outcome, hasAnswer)
-      subscription.hasAnswer = isAnswer
+    const { pool, wake } = this.#deps
+    const { hasReply, number } = subscription
+    pool.request(peerId, verbs.changedKeys, [number, !hasReply, false], EMPTY_BODY, DEADLINE_MS, (outcome) => {
+      const isReply = outcome.kind === 'answer'
+      this.#onOutcome(outcome, hasReply)
+      subscription.hasReply = isReply
       const isAwaited = this.#waiting.size > 0
-      if (isAnswer) this.#waits.onHeard(peerId)
+      if (isReply) this.#waits.onLateReply(peerId)
       for (const { onEnded } of [...this.#waiting]) onEnded(peerId)
       const isWanted =
         (isAwaited || this.#tracking.sessions.size > 0) &&
         this.#primaries.all().some(({ id }) => id === peerId)
-      if (isAnswer && isWanted) this.#request(peerId, subscription)
+      if (isReply && isWanted) this.#request(peerId, subscription)
       else this.#subscriptions.delete(peerId)
     })
     wake()
   }
 
   #onOutcome(outcome: Outcome, isFailureGap: boolean): void {
-    const isAnswer = outcome.kind === 'answer'
-    if (isAnswer ? outcome.fields[0] === true : isFailureGap) this.#tracking.invalidateAll()
-    else if (isAnswer) this.#onNames(new ByteReader(outcome.body, 0, outcome.body.length))
+    const isReply = outcome.kind === 'answer'
+    if (isReply ? outcome.fields[0] === true : isFailureGap) this.#tracking.invalidateAll()
+    else if (isReply) this.#onNames(new ByteReader(outcome.body, 0, outcome.body.length))
     this.#tracking.flush()
   }
 
   #onNames(input: ByteReader): void {
-    const { clients } = this.#parts.node.state
+    const { clients } = this.#deps.node.state
     while (!input.isAtEnd) {
       const number = input.u32()
       input.sized()
@@ -261,16 +261,16 @@ export class ChangedKeys implements TrackingPeers {
 }
 
 /** { u32 number of names, 0: all keys | { u32 length | name }* }* */
-function bytesOf(messages: readonly Invalidation[]): Buffer {
+function encodeInvalidations(messages: readonly Invalidation[]): Buffer {
   const out = new ByteWriter()
   for (const names of messages) {
     out.u32(names?.length ?? 0)
     for (const name of names ?? []) out.sizedText(name)
   }
-  return out.length > FEED_BYTES_MAX ? bytesOf([null]) : out.copy()
+  return out.length > FEED_BYTES_MAX ? encodeInvalidations([null]) : out.copy()
 }
 
-function messagesIn(input: ByteReader): Invalidation[] {
+function decodeInvalidations(input: ByteReader): Invalidation[] {
   const messages: Invalidation[] = []
   while (!input.isAtEnd) {
     const names: string[] = []

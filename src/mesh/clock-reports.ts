@@ -13,19 +13,19 @@
  *
  *   body: { u16 first slot | u16 end slot }*
  */
-import { lasted, type OperatorLog } from '../log/operator-log.ts'
+import { formatDuration, type OperatorLog } from '../log/operator-log.ts'
 import { PAUSE_MS } from '../replication/ownership/failover-timing.ts'
 import { SERVING } from '../replication/ownership/slot-roles.ts'
 import { ByteReader, ByteWriter } from '../store/byte-writer.ts'
 import { PHYSICAL_MS_MAX } from '../store/hybrid-logical-clock.ts'
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
 import type { ExpiryClock } from '../store/keyspace.ts'
-import type { Arrival, Correspondent } from '../transport/link-ports.ts'
+import type { IncomingFrame, PeerChannel } from '../transport/link-ports.ts'
 import { verbs } from '../transport/verbs.ts'
-import { SET_CLOCKS, SKEW_MS_MAX, skewText } from './management/verdict.ts'
-import type { MeshParts } from './parts.ts'
+import { CLOCK_ADVICE, SKEW_MS_MAX, skewText } from './management/verdict.ts'
+import type { MeshDeps } from './parts.ts'
 
-export interface ClockReportsParts extends MeshParts {
+export interface ClockReportsDeps extends MeshDeps {
   readonly eventLog: OperatorLog
 }
 
@@ -47,7 +47,7 @@ interface PeerClock {
 export class ClockReports implements ExpiryClock {
   /** This node's wall clock minus the median of all linked data nodes, as of the last tick. */
   skewMs = 0
-  readonly #parts: ClockReportsParts
+  readonly #deps: ClockReportsDeps
   readonly #peers = new Map<string, PeerClock>()
   /** Each linked node's clock lead, as last reported to it. Undefined if a report is due. */
   readonly #reportedLeads = new Map<string, number | undefined>()
@@ -56,10 +56,10 @@ export class ClockReports implements ExpiryClock {
   #reportedRoles = ''
   #dueMs = 0
 
-  constructor(parts: ClockReportsParts) {
-    this.#parts = parts
-    this.#offsetMs = parts.clock.wallMs() - parts.clock.monotonicMs()
-    parts.handlers.bind('clock', (from, arrival) => this.#onReport(from, arrival))
+  constructor(deps: ClockReportsDeps) {
+    this.#deps = deps
+    this.#offsetMs = deps.clock.wallMs() - deps.clock.monotonicMs()
+    deps.handlers.bind('clock', (from, arrival) => this.#onReport(from, arrival))
   }
 
   onLinkUp(peerId: string): void {
@@ -77,7 +77,7 @@ export class ClockReports implements ExpiryClock {
    * step.
    */
   reportStep(): void {
-    const { clock, eventLog } = this.#parts
+    const { clock, eventLog } = this.#deps
     const offsetMs = clock.wallMs() - clock.monotonicMs()
     if (Math.abs(offsetMs - this.#offsetMs) <= TOLERANCE_MS) return
     // The process may have been suspended between the two readings. A real step shows in a second pair too.
@@ -86,7 +86,7 @@ export class ClockReports implements ExpiryClock {
     this.#offsetMs += stepMs
     this.#reportToAll()
     if (Math.abs(stepMs) <= SKEW_MS_MAX) return
-    const step = `${stepMs > 0 ? 'forward' : 'back'} by ${lasted(Math.abs(stepMs))}`
+    const step = `${stepMs > 0 ? 'forward' : 'back'} by ${formatDuration(Math.abs(stepMs))}`
     eventLog.report(
       'warning',
       'clock-step',
@@ -95,11 +95,11 @@ export class ClockReports implements ExpiryClock {
   }
 
   onTick(nowMs: number): void {
-    const { meshTime, roles, routing } = this.#parts
+    const { meshTime, roles, routing } = this.#deps
     meshTime.advance()
     this.reportStep()
     const { changes, recoveries } = roles.counters
-    const state = `${changes} ${recoveries} ${routing.lease.isOver} ${meshTime.isKnown}`
+    const state = `${changes} ${recoveries} ${routing.lease.isExpired} ${meshTime.isKnown}`
     if (state !== this.#reportedRoles || nowMs >= this.#dueMs) {
       this.#reportedRoles = state
       this.#dueMs = nowMs + REPORT_INTERVAL_MS
@@ -116,7 +116,7 @@ export class ClockReports implements ExpiryClock {
   // Expiry
 
   timeIn(slot: number, wallMs: number, isCommand: boolean): number {
-    const { clock, roles } = this.#parts
+    const { clock, roles } = this.#deps
     // Before a command runs, the router has checked that this node is still the primary.
     if (roles.roles[slot] === SERVING) return isCommand || this.#isActing(slot) ? wallMs : NO_TIME
     const primary = this.#peers.get(roles.primaryId(slot) ?? '')
@@ -126,7 +126,7 @@ export class ClockReports implements ExpiryClock {
   }
 
   latestMs(wallMs: number): number {
-    const monotonicMs = this.#parts.clock.monotonicMs()
+    const monotonicMs = this.#deps.clock.monotonicMs()
     let latestMs = wallMs
     for (const { actingSlots, offsetMs } of this.#peers.values())
       if (actingSlots !== undefined) latestMs = Math.max(latestMs, offsetMs + monotonicMs)
@@ -135,13 +135,13 @@ export class ClockReports implements ExpiryClock {
 
   /** False for a primary that may have been replaced, because it has lost contact with a quorum or was just paused. */
   #isActing(slot: number): boolean {
-    const { roles } = this.#parts
-    return !roles.isLapsed(slot) && (roles.peersOf(slot).length === 0 || !this.#wasPaused())
+    const { roles } = this.#deps
+    return !roles.isQuorumLost(slot) && (roles.peersOf(slot).length === 0 || !this.#wasPaused())
   }
 
   #wasPaused(): boolean {
-    const { clock, routing } = this.#parts
-    return routing.lease.isOver || clock.monotonicMs() - routing.lease.lookedMs > PAUSE_MS
+    const { clock, routing } = this.#deps
+    return routing.lease.isExpired || clock.monotonicMs() - routing.lease.lastCheckMs > PAUSE_MS
   }
 
   // Reports
@@ -152,7 +152,7 @@ export class ClockReports implements ExpiryClock {
   }
 
   #sendDue(): void {
-    const { clock, meshTime, pool } = this.#parts
+    const { clock, meshTime, pool } = this.#deps
     let body: Buffer | undefined
     for (const [peerId, reportedMs] of this.#reportedLeads) {
       if (reportedMs !== undefined) continue
@@ -164,12 +164,12 @@ export class ClockReports implements ExpiryClock {
   }
 
   #encodeActingSlots(): Buffer {
-    const { roles } = this.#parts
+    const { roles } = this.#deps
     const out = new ByteWriter()
     let first = this.#wasPaused() ? -1 : roles.roles.indexOf(SERVING)
     while (first !== -1) {
       let end = first
-      while (roles.roles[end] === SERVING && !roles.isLapsed(end)) end++
+      while (roles.roles[end] === SERVING && !roles.isQuorumLost(end)) end++
       if (end > first) {
         out.u16(first)
         out.u16(end)
@@ -179,8 +179,8 @@ export class ClockReports implements ExpiryClock {
     return out.copy()
   }
 
-  #onReport({ peer }: Correspondent, { bytes, end, fields, start }: Arrival): void {
-    const { clock, meshTime } = this.#parts
+  #onReport({ peer }: PeerChannel, { bytes, end, fields, start }: IncomingFrame): void {
+    const { clock, meshTime } = this.#deps
     const [wallMs, meshTimeMs, ownLeadMs] = fields as [number, number, number]
     if (peer.isEdge) return
     if (meshTimeMs !== 0) meshTime.observe(Math.min(meshTimeMs, PHYSICAL_MS_MAX))
@@ -204,12 +204,12 @@ export class ClockReports implements ExpiryClock {
     const wasSkewed = Math.abs(this.skewMs) > SKEW_MS_MAX
     this.skewMs = 0 - leads.sort((a, b) => a - b)[leads.length >> 1]!
     const isSkewed = Math.abs(this.skewMs) > SKEW_MS_MAX
-    const { eventLog } = this.#parts
+    const { eventLog } = this.#deps
     if (isSkewed && !wasSkewed)
       eventLog.report(
         'warning',
         'clock-skew',
-        `the clock of this node ${skewText(this.skewMs)}. ${SET_CLOCKS}`,
+        `the clock of this node ${skewText(this.skewMs)}. ${CLOCK_ADVICE}`,
       )
     else if (wasSkewed && !isSkewed && this.#peers.size > 0)
       eventLog.report(

@@ -43,14 +43,14 @@ export interface ConfiguredValue {
 /** `own` and `all` are the stored records for this directive, including those for older overrides. */
 export function nextRecord(
   version: number,
-  { equalsOverride, hash, predatesOverride: isRunningLonger }: ConfiguredValue,
+  { equalsOverride, hash, predatesOverride: startedBeforeOverride }: ConfiguredValue,
   own: ConfigRecord | undefined,
   all: readonly ConfigRecord[],
 ): ConfigRecord {
   const last = own?.version === version ? own : undefined
   if (last?.ignoresOverride) return { ...last, latest: hash }
   const predatesOverride =
-    last === undefined ? isRunningLonger : last.predatesOverride && last.latest === hash
+    last === undefined ? startedBeforeOverride : last.predatesOverride && last.latest === hash
   if (!equalsOverride && !predatesOverride) {
     if (last !== undefined && last.latest !== hash)
       return { ...last, latest: hash, ignoresOverride: true, predatesOverride }

@@ -11,7 +11,7 @@
  */
 import { Buffer } from 'node:buffer'
 import type { Address, GossipPorts } from '../../gossip/index.ts'
-import type { Correspondent } from '../transport/link-ports.ts'
+import type { PeerChannel } from '../transport/link-ports.ts'
 import { derive } from '../transport/mesh-keys.ts'
 import {
   CIPHERS,
@@ -21,9 +21,9 @@ import {
   sealDatagram,
 } from '../transport/sealed-datagram.ts'
 import { verbs } from '../transport/verbs.ts'
-import type { MeshParts } from './parts.ts'
+import type { MeshDeps } from './parts.ts'
 
-export interface DatagramsParts extends MeshParts {
+export interface DatagramsDeps extends MeshDeps {
   /** Called when `keyFor` has changed. */
   onDatagramKeys(): void
 }
@@ -33,29 +33,29 @@ type Ports = Pick<GossipPorts, 'randomBytes' | 'sendDatagram'>
 const KEY_BYTES = 32
 
 export class MeshDatagrams {
-  readonly #parts: DatagramsParts
+  readonly #deps: DatagramsDeps
   readonly #ports: Ports
   /** Decryption keys. */
   #keys: readonly Uint8Array[]
   /** With tls-cluster: the keys of the linked peers, by id. */
   readonly #peerKeys: Map<string, Uint8Array> | undefined
 
-  constructor(parts: DatagramsParts, ports: Ports) {
-    const { handlers, settings } = parts
-    this.#parts = parts
+  constructor(deps: DatagramsDeps, ports: Ports) {
+    const { handlers, settings } = deps
+    this.#deps = deps
     this.#ports = ports
     this.#peerKeys = settings.hasCertificates ? new Map() : undefined
     this.#keys = settings.hasCertificates ? [ports.randomBytes(KEY_BYTES)] : this.#derived('datagrams')
     settings.keys.onChange(() => this.#onKeys())
     if (!settings.hasCertificates) return
     handlers.bind('datagram-key', ({ peer }, { fields }) => {
-      if (!parts.pool.isUp(peer.id)) return
+      if (!deps.pool.isUp(peer.id)) return
       this.#peerKeys!.set(peer.id, fields[0] as Uint8Array)
-      parts.onDatagramKeys()
+      deps.onDatagramKeys()
     })
     handlers.bind('datagram', ({ peer }, { body }) => {
-      parts.membership.onTurn()
-      parts.membership.onDatagram(peer.address, body)
+      deps.membership.onTurn()
+      deps.membership.onDatagram(peer.address, body)
     })
   }
 
@@ -79,7 +79,7 @@ export class MeshDatagrams {
 
   readonly send = (to: Address, bytes: Uint8Array): void => {
     if (!this.areSealed) return this.#ports.sendDatagram(to, bytes)
-    const { pool, wake } = this.#parts
+    const { pool, wake } = this.#deps
     const key = this.keyFor(pool.idAt(to))
     if (key !== undefined)
       return this.#ports.sendDatagram(
@@ -95,32 +95,32 @@ export class MeshDatagrams {
     const isSealed = isSealedDatagram(bytes)
     const content = this.areSealed || isSealed ? openDatagram(bytes, this.#keys) : bytes
     if (content === undefined)
-      this.#parts.membership.messenger.counters.dropped[isSealed ? 'sealed' : 'plain']++
+      this.#deps.membership.messenger.counters.dropped[isSealed ? 'sealed' : 'plain']++
     return content
   }
 
-  onLinkUp(link: Correspondent): void {
+  onLinkUp(link: PeerChannel): void {
     if (this.#peerKeys !== undefined) link.send(verbs.datagramKey, [this.#keys[0]])
   }
 
   onLinkDown(peerId: string): void {
-    if (this.#peerKeys?.delete(peerId)) this.#parts.onDatagramKeys()
+    if (this.#peerKeys?.delete(peerId)) this.#deps.onDatagramKeys()
   }
 
   #derived(purpose: 'datagrams' | 'gossip'): Uint8Array[] {
-    return this.#parts.settings.keys.all.map(({ root }) => derive(root, purpose))
+    return this.#deps.settings.keys.all.map(({ root }) => derive(root, purpose))
   }
 
   #onKeys(): void {
-    const { keyring } = this.#parts.membership
+    const { keyring } = this.#deps.membership
     const ids = this.gossipKeys.map((key) => {
-      const answer = keyring.install(key)
-      if (!answer.isDone) throw new Error(answer.why)
-      return answer.id
+      const result = keyring.install(key)
+      if (!result.isDone) throw new Error(result.why)
+      return result.id
     })
     keyring.use(ids[0]!)
     for (const { id } of keyring.list()) if (!ids.includes(id)) keyring.remove(id)
     if (this.#peerKeys === undefined) this.#keys = this.#derived('datagrams')
-    this.#parts.onDatagramKeys()
+    this.#deps.onDatagramKeys()
   }
 }

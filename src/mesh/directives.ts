@@ -10,7 +10,7 @@
 
 import { createHash, scryptSync } from 'node:crypto'
 import type { Directive } from '../config/directive.ts'
-import { meshRowsOf } from '../config/directives.ts'
+import { replicatedDirectivesOf } from '../config/directives.ts'
 import { parseValue } from '../config/parse-value.ts'
 import { OK } from '../routing/forwarding/merge-replies.ts'
 import { errorReply } from '../routing/forwarding/refusals.ts'
@@ -18,15 +18,15 @@ import { Catalog, type CatalogEntry } from '../scripting/catalog.ts'
 import type { DirectivePeers } from '../session/node-state.ts'
 import type { Session } from '../session/session.ts'
 import { verbs } from '../transport/verbs.ts'
-import { admits } from '../users/user.ts'
+import { checkPassword } from '../users/user.ts'
 import type { MeshCatalogs } from './catalogs.ts'
 import { type ConfigRecord, decodeRecord, encodeRecord, nextRecord, UNSET } from './config-precedence.ts'
-import type { MeshParts } from './parts.ts'
-import { meshPassword, stretching } from './secret.ts'
+import type { MeshDeps } from './parts.ts'
+import { meshPassword, scryptArgs } from './secret.ts'
 import { membershipSettings } from './settings.ts'
 import type { MeshUsers } from './users.ts'
 
-export interface DirectivesParts extends MeshParts {
+export interface DirectivesDeps extends MeshDeps {
   readonly catalogs: MeshCatalogs
   readonly users: MeshUsers
 }
@@ -44,7 +44,7 @@ const MEMBERSHIP_TIMES = [
 export const FORMER_RECORDS_MAX = 64
 
 export class MeshDirectives implements DirectivePeers {
-  readonly #parts: DirectivesParts
+  readonly #deps: DirectivesDeps
   readonly catalog = new Catalog({ onChanged() {} })
   readonly #meshPassword: string
   /** Caches the hash of each directive's configured value, because hashing a secret is slow. */
@@ -53,29 +53,29 @@ export class MeshDirectives implements DirectivePeers {
   /** By directive: the version of the override that this process found when it joined its mesh. */
   readonly #versionsAtStart = new Map<Directive, number>()
 
-  constructor(parts: DirectivesParts) {
-    const { config } = parts.node.state
-    this.#parts = parts
+  constructor(deps: DirectivesDeps) {
+    const { config } = deps.node.state
+    this.#deps = deps
     this.#meshPassword = meshPassword(config)
-    parts.catalogs.add(this.catalog, {
+    deps.catalogs.add(this.catalog, {
       verb: verbs.directives,
       isValid,
-      shownTo: (peerId, entry) =>
-        !parts.pool.isTrusted(peerId) && rowOf(entry)!.isSecret ? undefined : entry,
+      filterForPeer: (peerId, entry) =>
+        !deps.pool.isTrusted(peerId) && directiveOf(entry)!.isSecret ? undefined : entry,
       onMerged: () => this.adopt(),
     })
     for (const name of MEMBERSHIP_TIMES)
-      config.onChange(name, () => parts.membership.configure(membershipSettings(config)))
+      config.onChange(name, () => deps.membership.configure(membershipSettings(config)))
   }
 
   set(session: Session, pairs: readonly string[], isLocal: boolean, mayWait: boolean): void {
-    const { catalogs, clock, node, users } = this.#parts
+    const { catalogs, clock, node, users } = this.#deps
     const { config } = node.state
     catalogs.change({ session, name: 'CONFIG SET', mayWait }, this.catalog, () => {
       const refusal = config.setMany(pairs, isLocal)
       if (refusal !== undefined) return errorReply(`ERR ${refusal.replace(/[\r\n]/g, ' ')}`)
-      const entries = meshRowsOf(pairs).map((row) =>
-        this.catalog.put(row.name, config.requested(row), clock.wallMs()),
+      const entries = replicatedDirectivesOf(pairs).map((directive) =>
+        this.catalog.put(directive.name, config.requested(directive), clock.wallMs()),
       )
       this.adopt()
       if (entries.some(({ name }) => name === 'requirepass'))
@@ -85,7 +85,7 @@ export class MeshDirectives implements DirectivePeers {
   }
 
   onRewrite(): void {
-    const { members, node } = this.#parts
+    const { members, node } = this.#deps
     // A node without peers cannot lock itself out, so after its next start the new password also protects the bus port.
     if (members.hasOthers) node.state.config.keepMeshPassword(this.#meshPassword)
   }
@@ -93,26 +93,26 @@ export class MeshDirectives implements DirectivePeers {
   /** The values of the former mesh must not reach the new one. */
   onMeshChanged(nowMs: number): void {
     this.catalog.clear(nowMs)
-    this.#parts.node.state.config.forgetMesh()
+    this.#deps.node.state.config.revertMeshDirectives()
   }
 
   onTick(): void {
-    if (this.#hasUnsavedRecords && this.#parts.node.state.users.isKnown) this.adopt()
+    if (this.#hasUnsavedRecords && this.#deps.node.state.users.isKnown) this.adopt()
   }
 
   /** Applies all overrides every time, so a value that depends on another is applied once both have arrived. */
   adopt(cause = 'directives changed by CONFIG SET on another node'): void {
-    const { config, log } = this.#parts.node.state
+    const { config, log } = this.#deps.node.state
     const texts = new Map<Directive, string>()
     const ignored: Directive[] = []
     this.#hasUnsavedRecords = false
     for (const override of this.catalog.changedSince(0).filter((entry) => !isRecord(entry))) {
-      const row = rowOf(override)!
+      const directive = directiveOf(override)!
       // An import renews its directive every few seconds, and no configuration sets it.
-      if (row.name !== 'import-until' && this.#updateRecord(row, override).ignoresOverride) ignored.push(row)
-      else texts.set(row, override.source!)
+      if (directive.name !== 'import-until' && this.#updateRecord(directive, override).ignoresOverride) ignored.push(directive)
+      else texts.set(directive, override.source!)
     }
-    const names = [...texts].filter(([row, text]) => config.requested(row) !== text).map(([{ name }]) => name)
+    const names = [...texts].filter(([directive, text]) => config.requested(directive) !== text).map(([{ name }]) => name)
     const problem = config.adopt(texts) ?? config.revert(ignored)
     // An import has log lines of its own.
     if (names.some((name) => name !== 'import-until')) log.notice(cause, { directives: names.join(' ') })
@@ -123,20 +123,20 @@ export class MeshDirectives implements DirectivePeers {
       )
   }
 
-  #updateRecord(row: Directive, override: CatalogEntry): ConfigRecord {
-    const { node, settings } = this.#parts
+  #updateRecord(directive: Directive, override: CatalogEntry): ConfigRecord {
+    const { node, settings } = this.#deps
     const { config, users } = node.state
     const entries = this.catalog
       .changedSince(0)
-      .filter(({ name, source }) => name.startsWith(`${row.name} `) && source !== null)
-    const name = `${row.name} ${settings.id}`
+      .filter(({ name, source }) => name.startsWith(`${directive.name} `) && source !== null)
+    const name = `${directive.name} ${settings.id}`
     const stored = entries.find((entry) => entry.name === name)?.source ?? ''
     const own = decodeRecord(stored)
-    if (!users.isKnown) this.#versionsAtStart.set(row, override.version)
+    if (!users.isKnown) this.#versionsAtStart.set(directive, override.version)
     const configured = {
-      hash: this.#hashOf(row),
-      equalsOverride: config.configured(row) === override.source,
-      predatesOverride: this.#versionsAtStart.get(row) !== override.version,
+      hash: this.#hashOf(directive),
+      equalsOverride: config.configured(directive) === override.source,
+      predatesOverride: this.#versionsAtStart.get(directive) !== override.version,
     }
     const record = nextRecord(
       override.version,
@@ -150,14 +150,14 @@ export class MeshDirectives implements DirectivePeers {
     else {
       this.#save(name, record, entries)
       if (record.ignoresOverride && !(own?.version === record.version && own.ignoresOverride))
-        this.#parts.clock.after(0, () => this.#onSuperseded(row, override))
+        this.#deps.clock.after(0, () => this.#onSuperseded(directive, override))
     }
     return record
   }
 
   /** `others` are the stored records for the same directive. */
   #save(name: string, record: ConfigRecord, others: readonly CatalogEntry[]): void {
-    const { catalogs, clock, members } = this.#parts
+    const { catalogs, clock, members } = this.#deps
     const former = others.filter((entry) => !members.isMember(entry.name.split(' ')[1]!))
     const dropped = former.sort((a, b) => b.version - a.version).slice(FORMER_RECORDS_MAX)
     const entries = [
@@ -171,28 +171,28 @@ export class MeshDirectives implements DirectivePeers {
     )
   }
 
-  #onSuperseded(row: Directive, override: CatalogEntry): void {
-    const { clock, node } = this.#parts
+  #onSuperseded(directive: Directive, override: CatalogEntry): void {
+    const { clock, node } = this.#deps
     const { config, log, users } = node.state
-    log.notice('the configuration has changed and overrides an older CONFIG SET', { directive: row.name })
-    if (row.name !== 'requirepass' || config.text('requirepass') === '') return
+    log.notice('the configuration has changed and overrides an older CONFIG SET', { directive: directive.name })
+    if (directive.name !== 'requirepass' || config.text('requirepass') === '') return
     // If the default user has ACL rules of its own, CONFIG SET has put the old password there too.
-    if (admits(users.default, Buffer.from(override.source!, 'latin1')))
-      this.#parts.users.share(users.followRequirepass(clock.wallMs()))
+    if (checkPassword(users.default, Buffer.from(override.source!, 'latin1')))
+      this.#deps.users.share(users.followRequirepass(clock.wallMs()))
   }
 
   /** Records are persisted, so secrets use the same key stretching as the mesh key. */
-  #hashOf(row: Directive): string {
-    const { config } = this.#parts.node.state
-    const text = config.configured(row)
+  #hashOf(directive: Directive): string {
+    const { config } = this.#deps.node.state
+    const text = config.configured(directive)
     if (text === undefined) return UNSET
-    const known = this.#hashes.get(row)
-    if (known?.text === text) return known.hash
-    const digest = row.isSecret
-      ? scryptSync(...stretching(`${row.name}\0${text}`, config))
+    const cached = this.#hashes.get(directive)
+    if (cached?.text === text) return cached.hash
+    const digest = directive.isSecret
+      ? scryptSync(...scryptArgs(`${directive.name}\0${text}`, config))
       : createHash('sha256').update(text).digest()
     const hash = digest.toString('hex', 0, 8)
-    this.#hashes.set(row, { text, hash })
+    this.#hashes.set(directive, { text, hash })
     return hash
   }
 }
@@ -202,17 +202,17 @@ function isRecord({ name }: CatalogEntry): boolean {
 }
 
 /** Returns undefined if the entry does not name a mesh-wide directive. */
-function rowOf(entry: CatalogEntry): Directive | undefined {
+function directiveOf(entry: CatalogEntry): Directive | undefined {
   const [name] = entry.name.split(' ')
-  const [row] = meshRowsOf([name!])
-  return row?.name === name ? row : undefined
+  const [directive] = replicatedDirectivesOf([name!])
+  return directive?.name === name ? directive : undefined
 }
 
 function isValid(entry: CatalogEntry): boolean {
   const { name, source } = entry
-  const row = rowOf(entry)
-  if (row === undefined) return false
+  const directive = directiveOf(entry)
+  if (directive === undefined) return false
   if (isRecord(entry))
     return /^\S+ \w{1,64}$/.test(name) && (source === null || decodeRecord(source) !== undefined)
-  return source !== null && !('error' in parseValue(row, source, undefined))
+  return source !== null && !('error' in parseValue(directive, source, undefined))
 }

@@ -13,13 +13,13 @@ import { ByteWriter } from '../store/byte-writer.ts'
 import type { Entries } from '../store/entries.ts'
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
 import type { Keyspace } from '../store/keyspace.ts'
-import type { MeshParts } from './parts.ts'
+import type { MeshDeps } from './parts.ts'
 
 /**
  * The highest term that this node has promised, the placement epoch, and the version of the database order. Terms must
  * not be reused after a full restart, or an old uncommitted write could win over the new primary's writes.
  */
-export function termsSection({ pool, replication, routing }: MeshParts): Section {
+export function termsSection({ pool, replication, routing }: MeshDeps): Section {
   const { atomic, claims, placementSwitch } = replication
   const { order } = routing.scatterGather.databases
   const current = () => ({
@@ -54,7 +54,7 @@ export function termsSection({ pool, replication, routing }: MeshParts): Section
         claims.restore(stored.highestTerm)
         placementSwitch.follow(stored.epoch)
         pool.announceEpoch(stored.epoch)
-        atomic.tails.isTogether = hasJointTail(stored.epoch)
+        atomic.tails.isSinglePrimary = hasJointTail(stored.epoch)
         order.restore(stored.version)
       }
       written = current()
@@ -79,10 +79,10 @@ export function tailsSection({ marker, tails }: AtomicWrites, space: Keyspace): 
     get hasChanged() {
       return changed.size > 0 || marker.hasUnread
     },
-    write(out, isWhole) {
+    write(out, isFull) {
       marker.update()
-      for (const scope of isWhole ? tails.servedTerms.keys() : changed) {
-        if (isWhole && tails.servedTerms[scope] === 0) continue
+      for (const scope of isFull ? tails.servedTerms.keys() : changed) {
+        if (isFull && tails.servedTerms[scope] === 0) continue
         const tail = tails.byScope.get(scope)
         out.u16(scope)
         out.u32(tails.servedTerms[scope]!)
@@ -101,7 +101,7 @@ export function tailsSection({ marker, tails }: AtomicWrites, space: Keyspace): 
     },
     onLoaded() {
       for (const [scope, tail] of stored) {
-        const writes = writesOf(space, tails.isTogether ? tails.servedTerms.keys() : [scope], tail)
+        const writes = writesOf(space, tails.isSinglePrimary ? tails.servedTerms.keys() : [scope], tail)
         tails.add(tails.open(scope, tail.term, tail.committed), { ...writes, last: tail.last })
       }
       stored.clear()

@@ -10,48 +10,48 @@ import { type MeshState, NO_MESH_ID } from '../../gossip/index.ts'
 import type { Disk } from '../disk/disk.ts'
 import { DiskFailure } from '../disk/folder.ts'
 import type { DiskOwner } from '../disk/manifest.ts'
-import { ENDED_MAX, HOLDERS_MAX, type Holder, type Roll } from '../disk/roll.ts'
+import { REMOVED_MEMBERS_MAX, HOLDERS_MAX, type Holder, type Roster } from '../disk/roll.ts'
 import { removalsSection } from '../disk/sections.ts'
 import type { Catalog } from '../scripting/catalog.ts'
 import type { Tombstones } from '../store/tombstones.ts'
 import type { OutputGate } from '../transport/link-ports.ts'
 import { tailsSection, termsSection } from './disk-sections.ts'
 import type { MeshEventLog } from './event-log.ts'
-import type { MeshParts } from './parts.ts'
-import { isReleased, type RollCall, rememberedOf } from './roll-call.ts'
+import type { MeshDeps } from './parts.ts'
+import { isReleased, type ColdStartRecovery, toGossipState } from './roll-call.ts'
 import { StoredSecrets } from './stored-secrets.ts'
 
-export interface MeshDiskParts extends MeshParts {
+export interface MeshDiskDeps extends MeshDeps {
   readonly tombstones: Tombstones
-  readonly rollCall: RollCall
+  readonly coldStart: ColdStartRecovery
   readonly eventLog: MeshEventLog
   readonly busAddress: string
   readonly directives: { readonly catalog: Catalog; adopt(cause: string): void }
 }
 
 /** How long a node whose address has changed probes its previous address. */
-const [PROBE_MS, PROBE_LOOK_MS] = [1000, 20]
+const [PROBE_MS, PROBE_POLL_MS] = [1000, 20]
 
 export class MeshDisk implements OutputGate {
   readonly disk: Disk
-  readonly #parts: MeshDiskParts
+  readonly #deps: MeshDiskDeps
   /** Whether this node has joined the mesh since it started. */
   #hasJoined = false
   /** The inputs from which the roster was last built. */
-  #seen: readonly unknown[] = []
+  #rosterInputs: readonly unknown[] = []
   #isShrinking = false
   /** Until this record is synced, all frames wait. */
-  #recoveredTicket = 0
+  #recoveredLsn = 0
 
-  constructor(parts: MeshDiskParts, disk: Disk) {
-    const { batches, directives, members, node, pool, replication, roles, tombstones } = parts
-    this.#parts = parts
+  constructor(deps: MeshDiskDeps, disk: Disk) {
+    const { batches, directives, members, node, pool, replication, roles, tombstones } = deps
+    this.#deps = deps
     this.disk = disk
     disk.sections.push(removalsSection(node.space, tombstones))
-    disk.sections.push(termsSection(parts))
+    disk.sections.push(termsSection(deps))
     disk.sections.push(tailsSection(replication.atomic, node.space))
     const { config, log, ports } = node.state
-    const { keys } = parts.settings
+    const { keys } = deps.settings
     const secrets = new StoredSecrets({
       keys,
       log,
@@ -66,7 +66,7 @@ export class MeshDisk implements OutputGate {
       secrets,
     )
     disk.hasPeers = () => roles.hasPeers
-    disk.onFullChanged = disk.log.onWake = () => parts.wake()
+    disk.onFullChanged = disk.log.onWake = () => deps.wake()
     disk.log.onSynced = () => pool.context.onGateOpen()
     batches.log = disk.log
     pool.context.gate = this
@@ -87,10 +87,10 @@ export class MeshDisk implements OutputGate {
    * Returns the LSN that a frame must wait for. Without a router there is no reply barrier for forwarded requests, so
    * all frames wait. During a long script no record can be closed, so none do.
    */
-  ticketFor(waitsForDisk: boolean): number {
-    const { pause, router } = this.#parts.node.state
+  lsnFor(waitsForDisk: boolean): number {
+    const { pause, router } = this.#deps.node.state
     if (pause.isOn) return 0
-    return waitsForDisk || router === null ? this.disk.log.requestSync() : this.#recoveredTicket
+    return waitsForDisk || router === null ? this.disk.log.requestSync() : this.#recoveredLsn
   }
 
   /**
@@ -98,21 +98,21 @@ export class MeshDisk implements OutputGate {
    * copy is synced.
    */
   onRecovered(): void {
-    this.#recoveredTicket = this.disk.log.requestSync()
+    this.#recoveredLsn = this.disk.log.requestSync()
   }
 
-  get #roll(): Roll | null {
+  get #roster(): Roster | null {
     return this.disk.manifest.current?.roll ?? null
   }
 
   /** The nodes that hold data of this node's mesh, according to its disk. */
   get holders(): readonly Holder[] {
-    return this.#roll?.holders ?? []
+    return this.#roster?.holders ?? []
   }
 
   /** Loads the disk. Peer links are refused until `done` is called. */
   load(done: () => void): void {
-    const { busAddress: address, node, pool, settings, tombstones } = this.#parts
+    const { busAddress: address, node, pool, settings, tombstones } = this.#deps
     const { hasTombstones, owner: former } = this.disk.manifest.current ?? {}
     const owner: DiskOwner = { id: settings.id, name: settings.name, address, layout: settings.layout }
     if (hasTombstones) node.space.tombstones = tombstones
@@ -128,90 +128,90 @@ export class MeshDisk implements OutputGate {
 
   /** Detects a cloned disk, which has the original node's id and would push that node out of the mesh. */
   #unlessRunningAt(address: string, run: () => void): void {
-    const { clock, pool } = this.#parts
+    const { clock, pool } = this.#deps
     const link = pool.probe(address)
     const untilMs = clock.monotonicMs() + PROBE_MS
-    const look = (): void => {
-      if (link.turnedAway === 'identity')
+    const poll = (): void => {
+      if (link.peerRefusal === 'identity')
         throw new DiskFailure(
-          `the files in ${this.disk.figures.path} are a copy of those of the node at ${address}, which is running: give a new node an empty directory`,
+          `the files in ${this.disk.stats.path} are a copy of those of the node at ${address}, which is running: give a new node an empty directory`,
         )
-      if (link.state !== 'closed' && clock.monotonicMs() < untilMs) return clock.after(PROBE_LOOK_MS, look)
+      if (link.state !== 'closed' && clock.monotonicMs() < untilMs) return clock.after(PROBE_POLL_MS, poll)
       link.close('dropped')
       run()
     }
-    look()
+    poll()
   }
 
   #restore(): void {
-    const { eventLog, membership, node } = this.#parts
-    const roll = this.#roll
-    if (roll === null) {
+    const { eventLog, membership, node } = this.#deps
+    const roster = this.#roster
+    if (roster === null) {
       // The node stopped before its first roster was saved, so it has acknowledged none of these keys.
       if (node.space.keyCount.some((count) => count > 0)) node.space.reset()
       return
     }
-    for (const { id, name } of roll.holders) eventLog.names.remember(id, name)
-    membership.restore(roll, rememberedOf(roll.settings, roll.ended))
+    for (const { id, name } of roster.holders) eventLog.names.remember(id, name)
+    membership.restore(roster, toGossipState(roster.settings, roster.ended))
   }
 
   /** Called once gossip has started. */
   onStarted(): void {
-    if (this.#roll !== null) this.#parts.rollCall.begin()
+    if (this.#roster !== null) this.#deps.coldStart.begin()
   }
 
   /** Must be called whenever the members may have changed, before slot recovery is notified. */
-  look(): void {
-    const { members, membership, node, rollCall, settings } = this.#parts
-    const { agreement } = membership.life
+  refreshRoster(): void {
+    const { members, membership, node, coldStart: coldStart, settings } = this.#deps
+    const { agreement } = membership.generation
     const { state, status } = agreement
     if (this.disk.isLoading || (status !== 'up' && status !== 'leaving' && status !== 'exiting')) return
     const { meshId, stage } = membership.identity
-    const seen = [state.members, state.removals, state.settings, stage]
-    if (meshId === NO_MESH_ID || seen.every((one, at) => one === this.#seen[at])) return
-    this.#seen = seen
+    const inputs = [state.members, state.removals, state.settings, stage]
+    if (meshId === NO_MESH_ID || inputs.every((item, at) => item === this.#rosterInputs[at])) return
+    this.#rosterInputs = inputs
     const present = this.#membersOf(state)
-    const former = [...(this.#roll?.holders ?? []), ...rollCall.holders].filter(
+    const former = [...(this.#roster?.holders ?? []), ...coldStart.holders].filter(
       (holder) =>
         !present.some(({ id }) => id === holder.id) && !isReleased(holder, state.removals.get(holder.id)),
     )
-    const holders = [...present, ...new Map(former.map((one) => [one.id, one])).values()].slice(
+    const holders = [...present, ...new Map(former.map((item) => [item.id, item])).values()].slice(
       0,
       HOLDERS_MAX,
     )
     if (!this.#hasJoined) this.#onJoined(holders.map(({ id }) => id).filter((id) => id !== settings.id))
     const ended = Array.from(state.removals, ([id, removal]) => ({ id, ...removal }))
-    const roll: Roll = {
+    const roster: Roster = {
       meshId,
       isWritten: stage === 'written',
       birth: membership.self.birth,
       replicationFactor: members.replicationFactor,
-      isDamaged: this.#roll?.isDamaged === true,
+      isDamaged: this.#roster?.isDamaged === true,
       holders,
-      ended: ended.sort((a, b) => b.removedWallMs - a.removedWallMs).slice(0, ENDED_MAX),
+      ended: ended.sort((a, b) => b.removedWallMs - a.removedWallMs).slice(0, REMOVED_MEMBERS_MAX),
       settings: Array.from(state.settings, ([name, setting]) => ({ name, ...setting })),
     }
     const hasTombstones = members.hasOthers || node.space.tombstones !== null
     const { manifest, log } = this.disk
     if (
       hasTombstones === manifest.current!.hasTombstones &&
-      JSON.stringify(roll) === JSON.stringify(this.#roll)
+      JSON.stringify(roster) === JSON.stringify(this.#roster)
     )
       return
-    manifest.save({ roll, hasTombstones }, log.hold())
+    manifest.save({ roll: roster, hasTombstones }, log.hold())
   }
 
   /** Implements rule 3 of cold-start recovery (roll-call.ts). */
   #onJoined(otherIds: readonly string[]): void {
-    const { membership, replication, rollCall, settings } = this.#parts
+    const { membership, replication, coldStart: coldStart, settings } = this.#deps
     this.#hasJoined = true
-    rollCall.end()
+    coldStart.end()
     membership.mayFound = true
     if (otherIds.length > 0) replication.past.addEarliest([settings.id, ...otherIds])
   }
 
   #membersOf({ members }: MeshState): Holder[] {
-    const { names } = this.#parts.eventLog
+    const { names } = this.#deps.eventLog
     return [...members.values()]
       .filter(({ status, upNumber }) => upNumber > 0 && status !== 'down')
       .map(({ address, birth, id, upNumber }) => ({
@@ -224,20 +224,20 @@ export class MeshDisk implements OutputGate {
   }
 
   onTick(): void {
-    this.look()
-    const { members, replication } = this.#parts
-    const roll = this.#roll
-    if (roll === null || this.#isShrinking || !members.isUp || !members.isReady) return
+    this.refreshRoster()
+    const { members, replication } = this.#deps
+    const roster = this.#roster
+    if (roster === null || this.#isShrinking || !members.isUp || !members.isReady) return
     const isMember = ({ id }: Holder): boolean => members.isMember(id)
-    if (!roll.isDamaged && roll.holders.every(isMember)) return
+    if (!roster.isDamaged && roster.holders.every(isMember)) return
     if (!replication.hasRecovered || replication.atomic.tails.late.byScope.size > 0) return
-    const gone = roll.holders.filter((holder) => !isMember(holder))
+    const gone = roster.holders.filter((holder) => !isMember(holder))
     this.#isShrinking = true
     this.disk.log.whenSynced(() => {
       this.#isShrinking = false
       const isGone = (holder: Holder): boolean =>
         gone.some(({ birth, id }) => id === holder.id && birth === holder.birth)
-      this.#change((now) => ({ isDamaged: false, holders: now.holders.filter((one) => !isGone(one)) }))
+      this.#patchRoster((current) => ({ isDamaged: false, holders: current.holders.filter((item) => !isGone(item)) }))
     })
   }
 
@@ -246,34 +246,34 @@ export class MeshDisk implements OutputGate {
    * that node.
    */
   #release(id: string): boolean {
-    const { clock, meshTime, rollCall } = this.#parts
-    const holder = [...rollCall.holders, ...(this.#roll?.holders ?? [])].find((one) => one.id === id)
+    const { clock, meshTime, coldStart: coldStart } = this.#deps
+    const holder = [...coldStart.holders, ...(this.#roster?.holders ?? [])].find((item) => item.id === id)
     if (holder === undefined) return false
-    const life = {
+    const removal = {
       id,
       birth: holder.birth,
       removedWallMs: meshTime.nowMs() ?? clock.wallMs(),
       address: '',
       hasLeft: false,
     } as const
-    this.#change(({ ended, holders }) => ({
-      holders: holders.filter((one) => one.id !== id),
-      ended: [life, ...ended.filter((one) => one.id !== id)].slice(0, ENDED_MAX),
+    this.#patchRoster(({ ended, holders }) => ({
+      holders: holders.filter((item) => item.id !== id),
+      ended: [removal, ...ended.filter((item) => item.id !== id)].slice(0, REMOVED_MEMBERS_MAX),
     }))
     return true
   }
 
-  #change(changeOf: (roll: Roll) => Partial<Roll>): void {
-    const roll = this.#roll
-    if (roll !== null) this.disk.manifest.save({ roll: { ...roll, ...changeOf(roll) } }, () => {})
+  #patchRoster(changeOf: (roster: Roster) => Partial<Roster>): void {
+    const roster = this.#roster
+    if (roster !== null) this.disk.manifest.save({ roll: { ...roster, ...changeOf(roster) } }, () => {})
   }
 
   /** The previous mesh's keys are being dropped. Clearing the roster makes a restart drop any that remain on disk. */
   onMeshChanged(): void {
-    const { membership, rollCall } = this.#parts
+    const { membership, coldStart: coldStart } = this.#deps
     this.#hasJoined = false
-    this.#seen = []
-    rollCall.end()
+    this.#rosterInputs = []
+    coldStart.end()
     membership.mayFound = true
     this.disk.manifest.save({ roll: null }, this.disk.log.hold())
   }

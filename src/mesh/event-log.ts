@@ -8,50 +8,50 @@ import { type DropCounts, DroppedPackets } from '../log/dropped-packets.ts'
 import type { LogFields } from '../log/log.ts'
 import { MemberMessages } from '../log/member-messages.ts'
 import type { MemberState, MemberView, SeenNode } from '../log/member-sentences.ts'
-import * as sentences from '../log/member-sentences.ts'
+import * as messages from '../log/member-sentences.ts'
 import type { MessageLevel, OperatorLog } from '../log/operator-log.ts'
-import { otherPlacement } from '../log/placement-sentences.ts'
+import { placementMismatch } from '../log/placement-sentences.ts'
 import { PAUSE_MS } from '../replication/ownership/failover-timing.ts'
 import { NO_MEMBER, type OwnerLists } from '../replication/ownership/owners-table.ts'
-import { NOBODY, RECOVERING } from '../replication/ownership/slot-roles.ts'
+import { NO_PRIMARY, RECOVERING } from '../replication/ownership/slot-roles.ts'
 import type { MeshEvent } from '../session/mesh-interface.ts'
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
 import type { MeshBusy } from './busy.ts'
 import { NodeNames } from './node-names.ts'
-import type { MeshParts } from './parts.ts'
+import type { MeshDeps } from './parts.ts'
 
-export interface EventLogParts extends MeshParts {
+export interface EventLogDeps extends MeshDeps {
   readonly busy: MeshBusy
 }
 
 const EVENTS_MAX = 256
 /** Poll interval while a change is waiting to be reported. */
-const LOOK_MS = 250
+const POLL_INTERVAL_MS = 250
 /** Minimum interval between reports of a busy event loop. */
-const BUSY_MS = 60_000
+const BUSY_LOG_INTERVAL_MS = 60_000
 /** Events that only an operator can fix. */
 const WARNINGS: ReadonlySet<string> = new Set(['id_conflict', 'key_worn'])
 const JOINING: ReadonlySet<string> = new Set(['joining', 'weakly-up'])
 
 export class MeshEventLog implements OperatorLog {
   /** Datagrams dropped because their host is not allowed to connect. */
-  strangersCount = 0
+  disallowedDatagramCount = 0
   readonly names: NodeNames
   readonly memberMessages: MemberMessages = new MemberMessages(this)
   readonly #dropped = new DroppedPackets(this)
-  readonly #mesh: EventLogParts
+  readonly #mesh: EventLogDeps
   readonly #events: MeshEvent[] = []
   /** Members whose removal was decided on this node, mapped to who decided: the split-brain resolver or an operator. */
-  readonly #givenUpHere = new Map<string, string>()
+  readonly #locallyRemoved = new Map<string, string>()
   #factor: number | undefined
   #hasMode = false
-  #hasNews = true
-  #lookedMs = 0
+  #hasChanges = true
+  #lastPollMs = 0
   #busyLoggedMs = Number.NEGATIVE_INFINITY
   #lists: OwnerLists | undefined
   #slotCounts: readonly number[] = []
 
-  constructor(mesh: EventLogParts) {
+  constructor(mesh: EventLogDeps) {
     this.#mesh = mesh
     this.names = new NodeNames(mesh.settings, mesh.peerStatuses)
     mesh.membership.events.subscribe((event) => this.#onGossip(event))
@@ -62,19 +62,19 @@ export class MeshEventLog implements OperatorLog {
     return this.#events
   }
 
-  report(level: MessageLevel, event: string, sentence: string, fields?: LogFields): void {
-    this.#note(sentence, level === 'verbose')
-    this.#mesh.node.state.log.report(level, event, sentence, fields)
+  report(level: MessageLevel, event: string, message: string, fields?: LogFields): void {
+    this.#recordEvent(message, level === 'verbose')
+    this.#mesh.node.state.log.report(level, event, message, fields)
   }
 
   /** Called when anything about the members has changed. */
-  onNews(): void {
-    this.#hasNews = true
+  onMembersChanged(): void {
+    this.#hasChanges = true
   }
 
-  onDiffering(name: string, directives: readonly string[]): void {
+  onSettingsMismatch(name: string, directives: readonly string[]): void {
     const fields = { nodes: [name], directives }
-    this.report('warning', 'other-settings', sentences.otherSettings(name, directives), fields)
+    this.report('warning', 'other-settings', messages.settingsMismatch(name, directives), fields)
   }
 
   /** Called with the mesh's replication factor. */
@@ -83,9 +83,9 @@ export class MeshEventLog implements OperatorLog {
     const own = this.#mesh.settings.replicationFactor
     this.#factor = factor
     if (factor === (former ?? own)) return
-    const sentence =
-      former === undefined ? sentences.otherFactor('this node', own, factor) : sentences.newFactor(factor)
-    this.report(former === undefined ? 'warning' : 'notice', 'replication-factor', sentence, { factor })
+    const message =
+      former === undefined ? messages.factorMismatch('this node', own, factor) : messages.newFactor(factor)
+    this.report(former === undefined ? 'warning' : 'notice', 'replication-factor', message, { factor })
   }
 
   /** Called with the mesh's placement mode. Only the first value is compared with the local directive. */
@@ -94,34 +94,34 @@ export class MeshEventLog implements OperatorLog {
     if (this.#hasMode) return
     this.#hasMode = true
     if (own !== 'auto' && own !== mode)
-      this.report('warning', 'placement', otherPlacement('this node', own, mode))
+      this.report('warning', 'placement', placementMismatch('this node', own, mode))
   }
 
   onLag(lagMs: number): void {
     // A starting node is busy, and no client waits for it yet.
     if (lagMs < PAUSE_MS || !this.#mesh.isReady) return
     const nowMs = this.#mesh.clock.monotonicMs()
-    const isBusy = this.#mesh.busy.wasSpokenFor(lagMs)
-    if (isBusy && nowMs - this.#busyLoggedMs < BUSY_MS) return
+    const isBusy = this.#mesh.busy.wasReportedBusy(lagMs)
+    if (isBusy && nowMs - this.#busyLoggedMs < BUSY_LOG_INTERVAL_MS) return
     if (isBusy) this.#busyLoggedMs = nowMs
-    this.report(isBusy ? 'notice' : 'warning', 'stood-still', sentences.stoodStill(lagMs, isBusy), {
+    this.report(isBusy ? 'notice' : 'warning', 'stood-still', messages.stalled(lagMs, isBusy), {
       ms: Math.round(lagMs),
     })
   }
 
   /** Gossip packets that this node dropped, by reason. */
   get dropCounts(): DropCounts {
-    return { ...this.#mesh.membership.messenger.counters.dropped, stranger: this.strangersCount }
+    return { ...this.#mesh.membership.messenger.counters.dropped, stranger: this.disallowedDatagramCount }
   }
 
   onTick(nowMs: number): void {
     this.#dropped.onTick(() => this.dropCounts, nowMs)
-    const isDue = this.#hasNews || (nowMs - this.#lookedMs >= LOOK_MS && this.memberMessages.isWaiting)
+    const isDue = this.#hasChanges || (nowMs - this.#lastPollMs >= POLL_INTERVAL_MS && this.memberMessages.isWaiting)
     // A leaving node does not report changes in other members.
     if (!isDue || this.#mesh.members.decommission.state !== 'staying') return
-    this.#hasNews = false
-    this.#lookedMs = nowMs
-    this.memberMessages.look(this.#sight(), nowMs)
+    this.#hasChanges = false
+    this.#lastPollMs = nowMs
+    this.memberMessages.poll(this.#buildView(), nowMs)
   }
 
   /** Keys sent since the process started, to nodes that missed them or own them now. */
@@ -131,27 +131,27 @@ export class MeshEventLog implements OperatorLog {
   }
 
   /** Logs a leaving node's final line. `keysSentBefore` is the value of `keysSent` when it started to leave. */
-  sayGoodbye(keysSentBefore: number): void {
+  logDeparture(keysSentBefore: number): void {
     const slots = this.#mesh.members.decommission.abandonedCount
     const keys = this.keysSent - keysSentBefore
-    this.report(slots > 0 ? 'warning' : 'notice', 'goodbye', sentences.goodbye(keys, slots), { keys, slots })
+    this.report(slots > 0 ? 'warning' : 'notice', 'goodbye', messages.goodbye(keys, slots), { keys, slots })
   }
 
   #onGossip(event: GossipEvent): void {
-    this.#hasNews = true
+    this.#hasChanges = true
     if (event.type === 'split_brain_decided') {
-      for (const id of event.decision.ids) this.#givenUpHere.set(id, this.#mesh.settings.name)
+      for (const id of event.decision.ids) this.#locallyRemoved.set(id, this.#mesh.settings.name)
     }
     if (event.type === 'member_forgotten' && this.#mesh.peerStatuses.get(event.id))
-      this.#givenUpHere.set(event.id, 'an operator')
+      this.#locallyRemoved.set(event.id, 'an operator')
     if (event.type === 'mesh_changed') this.#onMeshChanged(event.meshId, event.formerMeshId)
     if (event.type === 'member_downed' || (event.type === 'member_removed' && this.#wasNotDowned(event)))
       this.memberMessages.onRemoved(event.member.id, this.#deciderOf(event.member.id))
-    if (event.type === 'member_removed') this.#givenUpHere.delete(event.member.id)
+    if (event.type === 'member_removed') this.#locallyRemoved.delete(event.member.id)
     if ('record' in event && event.record !== undefined) this.names.learn(event.record.id)
     const text = gossipText(event, this.names)
     if (text === undefined) return
-    this.#note(text, !WARNINGS.has(event.type))
+    this.#recordEvent(text, !WARNINGS.has(event.type))
     this.#mesh.node.state.log.report(WARNINGS.has(event.type) ? 'warning' : 'verbose', event.type, text)
   }
 
@@ -159,39 +159,39 @@ export class MeshEventLog implements OperatorLog {
     const fields = { mesh: meshIdText(meshId) }
     this.#factor = undefined
     if (formerMeshId !== NO_MESH_ID) {
-      const sentence = sentences.leftMesh(meshIdText(formerMeshId))
-      this.report('notice', 'mesh-left', sentence, fields)
+      const message = messages.leftMesh(meshIdText(formerMeshId))
+      this.report('notice', 'mesh-left', message, fields)
     }
     if (this.#mesh.membership.identity.stage !== 'joining')
-      this.report('notice', 'mesh-founded', sentences.founded(fields.mesh), fields)
+      this.report('notice', 'mesh-founded', messages.bootstrapped(fields.mesh), fields)
   }
 
   /** Detects forced removals that skip the `down` status: a forgotten member, or an exiting member that died. */
   #wasNotDowned({ member, previous }: { member: { id: string }; previous: string }): boolean {
-    if (previous !== 'down' && this.#givenUpHere.get(member.id) === 'an operator') return true
-    return previous === 'exiting' && this.#mesh.membership.life.swim.get(member.id)?.liveness === 'dead'
+    if (previous !== 'down' && this.#locallyRemoved.get(member.id) === 'an operator') return true
+    return previous === 'exiting' && this.#mesh.membership.generation.swim.get(member.id)?.liveness === 'dead'
   }
 
   /** All other removals are decisions of the mesh leader (as in Pekko), which is the same on all nodes. */
   #deciderOf(id: string): string {
-    const { leaderId } = this.#mesh.membership.life.agreement
-    return this.#givenUpHere.get(id) ?? (leaderId === undefined ? 'the mesh' : this.names.of(leaderId))
+    const { leaderId } = this.#mesh.membership.generation.agreement
+    return this.#locallyRemoved.get(id) ?? (leaderId === undefined ? 'the mesh' : this.names.of(leaderId))
   }
 
-  #note(text: string, isVerbose: boolean): void {
+  #recordEvent(text: string, isVerbose: boolean): void {
     if (this.#events.length === EVENTS_MAX) this.#events.shift()
     this.#events.push({ atMs: this.#mesh.clock.wallMs(), text, isVerbose })
   }
 
-  #sight(): MemberView {
+  #buildView(): MemberView {
     const { replication, members, roles } = this.#mesh
     const { counters: sent } = replication.transfers
     return {
       isReady: (members.isReady || members.hasResigned) && members.isUp,
       isEdge: this.#mesh.settings.isEdge,
       others: this.#others(),
-      ...this.#lostKeys(),
-      isRecovered: !roles.hasLapses && !roles.roles.includes(RECOVERING) && !roles.roles.includes(NOBODY),
+      ...this.#unavailableKeys(),
+      isRecovered: !roles.hasQuorumLoss && !roles.roles.includes(RECOVERING) && !roles.roles.includes(NO_PRIMARY),
       serversFor: (ids) => this.#serversFor(ids),
       keysReceived: sent.keysIn + replication.exchangeCounters.keysPulled,
       keysSent: this.keysSent,
@@ -219,12 +219,12 @@ export class MeshEventLog implements OperatorLog {
     const { peerStatuses, replication, membership } = this.#mesh
     if (status !== 'up') return 'leaving'
     if (!peerStatuses.mayHold(id)) return 'away'
-    if (membership.life.swim.get(id)?.liveness === 'suspect') return 'suspect'
+    if (membership.generation.swim.get(id)?.liveness === 'suspect') return 'suspect'
     return peerStatuses.mayBePrimary(id) && !replication.hints.isBehind(id) ? 'ready' : 'catching-up'
   }
 
   /** Counts the slots without a reachable quorum of owners. This ignores primaries, so all nodes count the same way. */
-  #lostKeys(): Pick<MemberView, 'lostShare' | 'missingCount'> {
+  #unavailableKeys(): Pick<MemberView, 'lostShare' | 'missingCount'> {
     const { peerStatuses, roles } = this.#mesh
     const counts = this.#countSlots(roles.lists)
     let lostCount = 0
@@ -263,7 +263,7 @@ export class MeshEventLog implements OperatorLog {
   }
 }
 
-const OF_PEERS: Readonly<Record<string, string>> = {
+const PEER_EVENT_TEXTS: Readonly<Record<string, string>> = {
   peer_joined: 'was discovered',
   peer_alive: 'is alive again',
   peer_suspect: 'is suspected to have failed',
@@ -276,7 +276,7 @@ const OF_PEERS: Readonly<Record<string, string>> = {
   udp_restored: 'can be reached over UDP again',
 }
 
-const OF_MEMBERS: Readonly<Record<string, string>> = {
+const MEMBER_EVENT_TEXTS: Readonly<Record<string, string>> = {
   member_joined: 'is joining the mesh',
   member_weakly_up: 'is admitted while other nodes are unreachable',
   member_up: 'is a member of the mesh',
@@ -293,15 +293,15 @@ const OF_MEMBERS: Readonly<Record<string, string>> = {
  * see.
  */
 function gossipText(event: GossipEvent, names: NodeNames): string | undefined {
-  if ('member' in event) return `${names.of(event.member.id)} ${OF_MEMBERS[event.type]}`
-  if ('id' in event) return `${names.of(event.id)} ${OF_PEERS[event.type]}`
+  if ('member' in event) return `${names.of(event.member.id)} ${MEMBER_EVENT_TEXTS[event.type]}`
+  if ('id' in event) return `${names.of(event.id)} ${PEER_EVENT_TEXTS[event.type]}`
   switch (event.type) {
     case 'leader_changed':
       return event.to === undefined
         ? 'the mesh has no leader'
         : `${names.of(event.to)} is the leader of the mesh`
     case 'split_brain_decided':
-      return names.in(
+      return names.replaceIds(
         `this node has resolved the partition: ${event.decision.action}, because ${event.decision.reason}`,
       )
     case 'self_downed':

@@ -8,32 +8,32 @@
  * node, because a replica that cannot store a write would leave it uncommitted.
  */
 import type { MeshContext } from '../replication/ownership/context.ts'
-import type { Eviction, EvictionElsewhere } from '../store/eviction/eviction.ts'
+import type { Eviction, RemoteEvictor } from '../store/eviction/eviction.ts'
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
-import { nothing } from '../transport/link-ports.ts'
+import { EMPTY_BODY } from '../transport/link-ports.ts'
 import { verbs } from '../transport/verbs.ts'
 
 /** Several owners may ask a primary to free the same memory concurrently. Small batches limit over-eviction. */
-const PIECE_BYTES_MIN = 65_536
-const PIECE_BYTES_MAX = 2 ** 20
-const PIECE_SHARE = 1 / 128
+const BATCH_BYTES_MIN = 65_536
+const BATCH_BYTES_MAX = 2 ** 20
+const BATCH_FRACTION = 1 / 128
 const DEADLINE_MS = 1000
 /** Delay before retrying a primary that evicted nothing or did not reply. */
 const RETRY_MS = 100
 
-interface Debt {
+interface EvictionDebt {
   /** Bytes still to be requested, and bytes in the in-flight request. */
   dueBytes: number
   pendingBytes: number
   retryAtMs: number
 }
 
-export class MeshEviction implements EvictionElsewhere {
+export class MeshEviction implements RemoteEvictor {
   readonly counters = { requested: 0 }
-  awaitedBytes = 0
+  pendingBytes = 0
   readonly #eviction: Eviction
-  readonly #parts: MeshContext
-  readonly #debts = new Map<string, Debt>()
+  readonly #deps: MeshContext
+  readonly #debts = new Map<string, EvictionDebt>()
   /** Peers that have reported being full. The value is true if their disk is full. */
   readonly #full = new Map<string, boolean>()
   /** All linked peers are notified, because any of them may become an owner later. */
@@ -41,29 +41,29 @@ export class MeshEviction implements EvictionElsewhere {
   #isFull = false
   #isDiskFull = false
 
-  constructor(eviction: Eviction, parts: MeshContext) {
+  constructor(eviction: Eviction, deps: MeshContext) {
     this.#eviction = eviction
-    this.#parts = parts
-    parts.handlers.bind('evict', (from, { correlation, fields }) => {
+    this.#deps = deps
+    deps.handlers.bind('evict', (from, { correlation, fields }) => {
       const slots = this.#slotsSharedWith(from.peer.id)
-      from.answer(correlation, [eviction.evictFor(slots, fields[0] as number)])
+      from.reply(correlation, [eviction.evictFor(slots, fields[0] as number)])
     })
-    parts.handlers.bind('full', (from, { correlation, fields }) => {
+    deps.handlers.bind('full', (from, { correlation, fields }) => {
       if (fields[0] === true) this.#full.set(from.peer.id, fields[1] === true)
       else this.#full.delete(from.peer.id)
       this.#onFullPeers()
-      from.answer(correlation, [])
+      from.reply(correlation, [])
     })
   }
 
   request(slot: number, bytes: number): boolean {
-    const id = this.#parts.roles.primaryId(slot)
+    const id = this.#deps.roles.primaryId(slot)
     if (id === undefined) return false
     const debt = this.#debtOf(id)
-    if (this.#parts.clock.monotonicMs() < debt.retryAtMs) return false
+    if (this.#deps.clock.monotonicMs() < debt.retryAtMs) return false
     debt.dueBytes += bytes
-    this.awaitedBytes += bytes
-    this.#parts.wake()
+    this.pendingBytes += bytes
+    this.#deps.wake()
     return true
   }
 
@@ -78,7 +78,7 @@ export class MeshEviction implements EvictionElsewhere {
 
   /** True if another owner of this slot is full. */
   isFullAt(slot: number): boolean {
-    return this.#full.size !== 0 && this.#parts.roles.peersOf(slot).some((id) => this.#full.has(id))
+    return this.#full.size !== 0 && this.#deps.roles.peersOf(slot).some((id) => this.#full.has(id))
   }
 
   onLinkUp(peerId: string): void {
@@ -93,7 +93,7 @@ export class MeshEviction implements EvictionElsewhere {
   }
 
   #onFullPeers(): void {
-    const { disk } = this.#parts.node
+    const { disk } = this.#deps.node
     if (disk !== null) disk.isPeerFull = [...this.#full.values()].includes(true)
   }
 
@@ -108,8 +108,8 @@ export class MeshEviction implements EvictionElsewhere {
   flush(): void {
     const eviction = this.#eviction
     const isOver = eviction.isOverLimit()
-    this.#setFull(isOver && !eviction.makeRoom())
-    if (this.awaitedBytes === 0) return
+    this.#setFull(isOver && !eviction.reclaimMemory())
+    if (this.pendingBytes === 0) return
     for (const [id, debt] of this.#debts) {
       // Back below the limit, so cancel what has not been requested yet.
       if (!isOver) this.#drop(debt)
@@ -118,7 +118,7 @@ export class MeshEviction implements EvictionElsewhere {
   }
 
   #setFull(isFull: boolean): void {
-    const isDiskFull = this.#parts.node.disk?.isFull === true
+    const isDiskFull = this.#deps.node.disk?.isFull === true
     if (isFull === this.#isFull && isDiskFull === this.#isDiskFull) return
     this.#isFull = isFull
     this.#isDiskFull = isDiskFull
@@ -128,39 +128,39 @@ export class MeshEviction implements EvictionElsewhere {
   /** The notice is lost if the link drops; `onLinkUp` resends it. */
   #notifyPeer(id: string): void {
     const fields = [this.#isFull || this.#isDiskFull, this.#isDiskFull]
-    this.#parts.peers.request(id, verbs.full, fields, nothing, DEADLINE_MS, () => {})
+    this.#deps.peers.request(id, verbs.full, fields, EMPTY_BODY, DEADLINE_MS, () => {})
   }
 
-  #requestEviction(id: string, debt: Debt): void {
+  #requestEviction(id: string, debt: EvictionDebt): void {
     const { maxmemoryBytes } = this.#eviction.settings
-    const pieceBytes = Math.min(PIECE_BYTES_MAX, Math.max(PIECE_BYTES_MIN, maxmemoryBytes * PIECE_SHARE))
-    const bytes = Math.ceil(Math.min(debt.dueBytes, pieceBytes))
+    const batchBytes = Math.min(BATCH_BYTES_MAX, Math.max(BATCH_BYTES_MIN, maxmemoryBytes * BATCH_FRACTION))
+    const bytes = Math.ceil(Math.min(debt.dueBytes, batchBytes))
     debt.dueBytes = Math.max(0, debt.dueBytes - bytes)
     debt.pendingBytes = bytes
     this.counters.requested++
-    this.#parts.peers.request(id, verbs.evict, [bytes], nothing, DEADLINE_MS, (outcome) => {
+    this.#deps.peers.request(id, verbs.evict, [bytes], EMPTY_BODY, DEADLINE_MS, (outcome) => {
       const hasEvicted = outcome.kind === 'answer' && (outcome.fields[0] as number) > 0
       this.#endRequest(debt, hasEvicted)
     })
   }
 
   /** The primary has replied to the request, or the request has failed. */
-  #endRequest(debt: Debt, hasEvicted: boolean): void {
-    this.awaitedBytes -= debt.pendingBytes
+  #endRequest(debt: EvictionDebt, hasEvicted: boolean): void {
+    this.pendingBytes -= debt.pendingBytes
     debt.pendingBytes = 0
     if (!hasEvicted) {
       this.#drop(debt)
-      debt.retryAtMs = this.#parts.clock.monotonicMs() + RETRY_MS
+      debt.retryAtMs = this.#deps.clock.monotonicMs() + RETRY_MS
     }
-    this.#parts.wake()
+    this.#deps.wake()
   }
 
-  #drop(debt: Debt): void {
-    this.awaitedBytes -= debt.dueBytes
+  #drop(debt: EvictionDebt): void {
+    this.pendingBytes -= debt.dueBytes
     debt.dueBytes = 0
   }
 
-  #debtOf(id: string): Debt {
+  #debtOf(id: string): EvictionDebt {
     let debt = this.#debts.get(id)
     if (debt === undefined) {
       debt = { dueBytes: 0, pendingBytes: 0, retryAtMs: 0 }
@@ -171,7 +171,7 @@ export class MeshEviction implements EvictionElsewhere {
 
   /** Returns a mask of the slots that the peer also owns, or null if it owns all of this node's slots. */
   #slotsSharedWith(id: string): Uint8Array | null {
-    const { groupOf, groups } = this.#parts.roles
+    const { groupOf, groups } = this.#deps.roles
     // Slots that this node does not own have a group without peers.
     const isShared = groups.map(({ peerIds }) => peerIds.length === 0 || peerIds.includes(id))
     if (isShared.every(Boolean)) return null

@@ -4,11 +4,11 @@
  */
 import { metrics } from '../metrics/mesh-metrics.ts'
 import { SERVING } from '../replication/ownership/slot-roles.ts'
-import type { Figure, FigureMetric, MeshInterface } from '../session/mesh-interface.ts'
+import type { Stat, StatMetric, MeshInterface } from '../session/mesh-interface.ts'
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
 import type { MeshNode } from './node.ts'
 
-export function figuresOf(mesh: MeshNode, status: MeshInterface): readonly Figure[] {
+export function statsOf(mesh: MeshNode, status: MeshInterface): readonly Stat[] {
   const { edge, edgeLinks, members, peerStatuses, readiness, roles, settings } = mesh
   const snapshot = mesh.membership.snapshot()
   const peersAlive = [...peerStatuses.all()].filter(({ isAlive }) => isAlive).length
@@ -28,18 +28,18 @@ export function figuresOf(mesh: MeshNode, status: MeshInterface): readonly Figur
     ['mesh_epoch', status.epoch, metrics.membership_epoch],
     ['mesh_fingerprint', status.fingerprint],
     ['mesh_replication_factor', members.replicationFactor, metrics.replication_factor],
-    ['mesh_slots_acting', slotsIn(roles.roles, SERVING), metrics.slots, 'acting'],
+    ['mesh_slots_acting', countSlotsWithRole(roles.roles, SERVING), metrics.slots, 'acting'],
     ['mesh_slots_unsettled', status.slotsSuspect, metrics.slots, 'unsettled'],
-    ...writeFigures(mesh),
-    ...failureFigures(mesh),
-    ...rebalanceFigures(mesh),
-    ...requestFigures(mesh),
-    ...repairFigures(mesh),
-    ...scrubFigures(mesh),
+    ...writeStats(mesh),
+    ...failureStats(mesh),
+    ...rebalanceStats(mesh),
+    ...requestStats(mesh),
+    ...repairStats(mesh),
+    ...scrubStats(mesh),
     ...status
       .limits()
       .map(
-        ({ most, name, now, shed }): Figure => [
+        ({ most, name, now, shed }): Stat => [
           `mesh_limit_${name.replaceAll('-', '_')}`,
           `now=${now},most=${most},shed=${shed}`,
         ],
@@ -53,15 +53,15 @@ export function figuresOf(mesh: MeshNode, status: MeshInterface): readonly Figur
   ]
 }
 
-function writeFigures(mesh: MeshNode): Figure[] {
+function writeStats(mesh: MeshNode): Stat[] {
   const { atomic, batches, replica } = mesh
-  const { dropped, leftOpen, opened, overwritten, renewed } = mesh.replication.unconfirmed.counters
+  const { dropped, leftOpen, opened, overwritten, renewed } = mesh.replication.uncommitted.counters
   return [
     ['mesh_batches_sent', batches.counters.batches, metrics.batches_sent_total],
     ['mesh_batches_unconfirmed', batches.counters.expired, metrics.batches_unconfirmed_total, 'expired'],
     ['mesh_effects_applied', replica.counters.applied, metrics.effects_applied_total],
     ['mesh_effects_gaps', replica.counters.gaps, metrics.effects_gaps_total],
-    ...figuresByReason('mesh_effects_refused', replica.counters.refused, metrics.effects_refused_total),
+    ...statsByReason('mesh_effects_refused', replica.counters.refused, metrics.effects_refused_total),
     ['mesh_promised', promisesOf(mesh)],
     ['mesh_batches_refused', batches.counters.refusals, metrics.batches_unconfirmed_total, 'refused'],
     ['mesh_batches_missed', batches.counters.missed, metrics.batches_unconfirmed_total, 'missed'],
@@ -74,14 +74,14 @@ function writeFigures(mesh: MeshNode): Figure[] {
   ]
 }
 
-function failureFigures({ eventLog, members, membership, pool, replication }: MeshNode): Figure[] {
-  const beats = membership.heartbeats!.counters
+function failureStats({ eventLog, members, membership, pool, replication }: MeshNode): Stat[] {
+  const heartbeats = membership.heartbeats!.counters
   const { hintedDropped, hintedExpired, hintedQueued, hintedReplayed } = replication.hints.counters
   const { compared, repaired } = replication.readRepair.counters
   return [
-    ['mesh_heartbeats_sent', beats.peersBeaten, metrics.heartbeats_total, 'sent'],
-    ['mesh_heartbeats_received', beats.heartbeatsReceived, metrics.heartbeats_total, 'received'],
-    ['mesh_heartbeats_missed', beats.heartbeatsMissed, metrics.heartbeats_total, 'missed'],
+    ['mesh_heartbeats_sent', heartbeats.peersBeaten, metrics.heartbeats_total, 'sent'],
+    ['mesh_heartbeats_received', heartbeats.heartbeatsReceived, metrics.heartbeats_total, 'received'],
+    ['mesh_heartbeats_missed', heartbeats.heartbeatsMissed, metrics.heartbeats_total, 'missed'],
     ['mesh_members_suspected', members.counters.suspected, metrics.member_failures_total, 'suspect'],
     ['mesh_members_dead', members.counters.dead, metrics.member_failures_total, 'dead'],
     ['mesh_members_removed', members.counters.removed, metrics.member_failures_total, 'removed'],
@@ -91,19 +91,19 @@ function failureFigures({ eventLog, members, membership, pool, replication }: Me
     ['mesh_hints_dropped', hintedDropped, metrics.hints_total, 'dropped'],
     ['mesh_read_repairs_compared', compared, metrics.read_repairs_total, 'compared'],
     ['mesh_read_repairs_repaired', repaired, metrics.read_repairs_total, 'repaired'],
-    ...figuresByReason('mesh_packets_dropped', eventLog.dropCounts, metrics.gossip_packets_dropped_total),
+    ...statsByReason('mesh_packets_dropped', eventLog.dropCounts, metrics.gossip_packets_dropped_total),
     [
       'mesh_connections_displaced',
-      pool.greetings.counters.displaced,
+      pool.handshakes.counters.displaced,
       metrics.bus_connections_displaced_total,
     ],
   ]
 }
 
-function rebalanceFigures({ replication }: MeshNode): Figure[] {
-  const { answers, contents, importing, migrating, recovery, transfers } = replication
+function rebalanceStats({ replication }: MeshNode): Stat[] {
+  const { ownerReplies: answers, contents, importing, migrating, recovery, transfers } = replication
   const { bytesPulled, keysPulled, keysPushed } = replication.exchange.counters
-  const { completed, completedMs, lastMs, placesGained, placesLost, plans } = replication.rebalance.counters
+  const { completed, completedMs, lastMs, copiesGained, copiesLost, plans } = replication.rebalance.counters
   const [throttledMs, yieldedMs] = [Math.round(importing.throttle.waitedMs), Math.round(importing.yieldedMs)]
   const oversized = contents.counters.oversized + answers.counters.oversized + transfers.counters.oversized
   return [
@@ -111,8 +111,8 @@ function rebalanceFigures({ replication }: MeshNode): Figure[] {
     ['mesh_rebalance_completed', completed, metrics.rebalances_total],
     ['mesh_rebalance_completed_ms', completedMs, metrics.rebalance_seconds_total],
     ['mesh_rebalance_last_ms', lastMs, metrics.rebalance_last_seconds],
-    ['mesh_rebalance_places_gained', placesGained, metrics.rebalance_places_total, 'gained'],
-    ['mesh_rebalance_places_lost', placesLost, metrics.rebalance_places_total, 'lost'],
+    ['mesh_rebalance_places_gained', copiesGained, metrics.rebalance_places_total, 'gained'],
+    ['mesh_rebalance_places_lost', copiesLost, metrics.rebalance_places_total, 'lost'],
     ['mesh_rebalance_slots_missing', recovery.missingCount, metrics.slots, 'missing'],
     ['mesh_rebalance_keys_in', keysPulled, metrics.rebalance_keys_total, 'in'],
     ['mesh_rebalance_bytes_in', bytesPulled, metrics.rebalance_bytes_total, 'in'],
@@ -133,7 +133,7 @@ function rebalanceFigures({ replication }: MeshNode): Figure[] {
   ]
 }
 
-function requestFigures({ eviction, forwards, pool, pubsub, replication, routing }: MeshNode): Figure[] {
+function requestStats({ eviction, forwards, pool, pubsub, replication, routing }: MeshNode): Stat[] {
   const { held, leases } = replication
   const { counters: messages } = pubsub.relay
   const { circuitsOpened, silentLinks } = pool.context.counters
@@ -168,7 +168,7 @@ function requestFigures({ eviction, forwards, pool, pubsub, replication, routing
   ]
 }
 
-function repairFigures({ node, replication }: MeshNode): Figure[] {
+function repairStats({ node, replication }: MeshNode): Stat[] {
   const { antiEntropy, zombieCheck } = replication.repair
   const { counters } = antiEntropy
   const { tombstones } = node.space
@@ -200,7 +200,7 @@ function repairFigures({ node, replication }: MeshNode): Figure[] {
   ]
 }
 
-function scrubFigures({ replication: { scrub } }: MeshNode): Figure[] {
+function scrubStats({ replication: { scrub } }: MeshNode): Stat[] {
   const { counters, mismatchCounts, unresolvedCount } = scrub
   return [
     ['mesh_scrub_passes', counters.passes, metrics.scrub_passes_total],
@@ -208,7 +208,7 @@ function scrubFigures({ replication: { scrub } }: MeshNode): Figure[] {
     ['mesh_scrub_keys_equal', counters.keysEqual, metrics.scrub_keys_total, 'equal'],
     ['mesh_scrub_keys_skipped', counters.keysSkipped, metrics.scrub_keys_total, 'skipped'],
     ...Object.entries(mismatchCounts).map(
-      ([result, count]): Figure => [
+      ([result, count]): Stat => [
         `mesh_scrub_${result.replace('-', '_')}`,
         count,
         metrics.scrub_mismatches_total,
@@ -219,11 +219,11 @@ function scrubFigures({ replication: { scrub } }: MeshNode): Figure[] {
   ]
 }
 
-function figuresByReason(
+function statsByReason(
   name: string,
   counts: Readonly<Record<string, number>>,
-  metric: FigureMetric,
-): Figure[] {
+  metric: StatMetric,
+): Stat[] {
   return Object.entries(counts).map(([reason, count]) => [`${name}_${reason}`, count, metric, reason])
 }
 
@@ -240,7 +240,7 @@ function promisesOf({ eventLog, replication }: MeshNode): string {
   return [...counts].map(([id, slots]) => `${eventLog.names.of(id)}=${slots}`).join(',')
 }
 
-export function slotsIn(roles: Uint8Array, role: number): number {
+export function countSlotsWithRole(roles: Uint8Array, role: number): number {
   let total = 0
   for (let slot = 0; slot < SLOT_COUNT; slot++) if (roles[slot] === role) total++
   return total

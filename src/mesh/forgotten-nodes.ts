@@ -9,10 +9,10 @@
 import { returnedAfterForget } from '../log/member-sentences.ts'
 import type { MeshEventLog } from './event-log.ts'
 import { type Management, outputOf } from './management/management.ts'
-import type { MeshParts } from './parts.ts'
+import type { MeshDeps } from './parts.ts'
 import type { MeshReadiness } from './readiness.ts'
 
-export interface ForgottenNodesParts extends MeshParts {
+export interface ForgottenNodesDeps extends MeshDeps {
   readonly eventLog: MeshEventLog
   readonly management: Management
   readonly readiness: Pick<MeshReadiness, 'awaited'>
@@ -24,13 +24,13 @@ export const FORGOTTEN_MAX = 64
 export class ForgottenNodes {
   /** The names of the nodes that were running when they were forgotten, and have returned since. */
   returned: readonly string[] = []
-  readonly #parts: ForgottenNodesParts
+  readonly #deps: ForgottenNodesDeps
   /** By node id: the monotonic time of `forget`. */
   readonly #forgottenMs = new Map<string, number>()
   readonly #pending = new Set<string>()
 
-  constructor(parts: ForgottenNodesParts) {
-    this.#parts = parts
+  constructor(deps: ForgottenNodesDeps) {
+    this.#deps = deps
   }
 
   /**
@@ -38,7 +38,7 @@ export class ForgottenNodes {
    * risk.
    */
   onForget(id: string): void {
-    const { clock, readiness } = this.#parts
+    const { clock, readiness } = this.#deps
     if (!readiness.awaited.some((node) => node.id === id && !node.isEmpty)) return
     this.#forgottenMs.set(id, clock.monotonicMs())
     if (this.#forgottenMs.size > FORGOTTEN_MAX)
@@ -48,11 +48,11 @@ export class ForgottenNodes {
   onTick(): void {
     if (this.#forgottenMs.size === 0) return
     for (const [id, forgottenMs] of this.#forgottenMs)
-      if (this.#parts.pool.isUp(id) && !this.#pending.has(id)) this.#checkUptime(id, forgottenMs)
+      if (this.#deps.pool.isUp(id) && !this.#pending.has(id)) this.#checkUptime(id, forgottenMs)
   }
 
   #checkUptime(id: string, forgottenMs: number): void {
-    const { clock, eventLog, management } = this.#parts
+    const { clock, eventLog, management } = this.#deps
     const elapsedMs = clock.monotonicMs() - forgottenMs
     this.#pending.add(id)
     management.request(id, 'report', {}, (reply) => {
@@ -61,7 +61,7 @@ export class ForgottenNodes {
       this.#forgottenMs.delete(id)
       if (1000 * (outputOf(reply)?.figures.uptimeSeconds ?? 0) <= elapsedMs) return
       const name = eventLog.names.of(id)
-      this.returned = [...this.returned.filter((one) => one !== name), name].slice(-FORGOTTEN_MAX)
+      this.returned = [...this.returned.filter((other) => other !== name), name].slice(-FORGOTTEN_MAX)
       const { advice, text } = returnedAfterForget(name)
       eventLog.report('warning', 'forgotten-node-returned', `${text} ${advice}`, { nodes: [name] })
     })

@@ -7,29 +7,29 @@
 import type { Catalog } from '../scripting/catalog.ts'
 import { REFUSED_COUNT_MAX } from '../scripting/refused-scripts.ts'
 import { EVICTABLE_COUNT_MAX } from '../scripting/script-cache.ts'
-import type { Bound } from '../session/mesh-interface.ts'
+import type { ResourceLimit } from '../session/mesh-interface.ts'
 import { OPEN_SPANS_MAX } from '../tracing/spans.ts'
 import type { MeshNode } from './node.ts'
 
 /** Current size, limit, and number of refusals. */
 type Reading = readonly [now: number, most: number, shed: number]
 
-interface Row {
+interface LimitDefinition {
   readonly name: string
   /** What happens beyond the limit. */
   readonly beyond: string
   read(mesh: MeshNode): Reading
 }
 
-function worst(mesh: MeshNode, of: (link: { queuedBytes: number; waitingCount: number }) => number): number {
-  return mesh.pool.describe().reduce((most, link) => Math.max(most, of(link)), 0)
+function maxOverLinks(mesh: MeshNode, measure: (link: { queuedBytes: number; waitingCount: number }) => number): number {
+  return mesh.pool.describe().reduce((most, link) => Math.max(most, measure(link)), 0)
 }
 
 function readCatalog({ bytes, bytesMax, refusedCount }: Catalog): Reading {
   return [bytes, bytesMax, refusedCount]
 }
 
-const ROWS: readonly Row[] = [
+const LIMITS: readonly LimitDefinition[] = [
   {
     name: 'parked-requests',
     beyond: 'refused with -TRYAGAIN before anything is run',
@@ -68,7 +68,7 @@ const ROWS: readonly Row[] = [
     beyond:
       'long replies wait at their primaries; a client that reads nothing for 10 s meanwhile is disconnected',
     read: ({ forwards: { fetcher } }) => [
-      fetcher.room.bytes,
+      fetcher.budget.bytes,
       fetcher.limits.heldBytes,
       fetcher.counters.delayed,
     ],
@@ -169,7 +169,7 @@ const ROWS: readonly Row[] = [
     beyond: 'effects become hints, messages are dropped, requests fail: -TRYAGAIN',
     read: (mesh) => {
       const { counters, limits } = mesh.pool.context
-      return [worst(mesh, ({ queuedBytes }) => queuedBytes), limits.outputBytesMax, counters.framesShed]
+      return [maxOverLinks(mesh, ({ queuedBytes }) => queuedBytes), limits.outputBytesMax, counters.framesShed]
     },
   },
   {
@@ -192,7 +192,7 @@ const ROWS: readonly Row[] = [
     beyond: 'they fail without having run: forwards with -TRYAGAIN, repair pauses',
     read: (mesh) => {
       const { counters, limits } = mesh.pool.context
-      return [worst(mesh, ({ waitingCount }) => waitingCount), limits.pendingCountMax, counters.requestsShed]
+      return [maxOverLinks(mesh, ({ waitingCount }) => waitingCount), limits.pendingCountMax, counters.requestsShed]
     },
   },
   {
@@ -204,8 +204,8 @@ const ROWS: readonly Row[] = [
     name: 'strangers',
     beyond: 'refused: capacity',
     read: ({ pool }) => [
-      pool.strangersCount,
-      pool.limits.strangersCountMax,
+      pool.nonMembersCount,
+      pool.limits.nonMembersCountMax,
       pool.context.counters.refusals.capacity,
     ],
   },
@@ -264,7 +264,7 @@ const ROWS: readonly Row[] = [
   {
     name: 'keys-in-doubt',
     beyond: 'the outcome stays unknown: -TIMEOUT',
-    read: ({ replication: { unconfirmed } }) => [
+    read: ({ replication: { uncommitted: unconfirmed } }) => [
       unconfirmed.size,
       unconfirmed.limits.keysMax,
       unconfirmed.counters.dropped,
@@ -315,7 +315,7 @@ const ROWS: readonly Row[] = [
     name: 'gossip-members',
     beyond: 'unknown nodes are refused',
     read: ({ membership }) => {
-      const { config, counters, size } = membership.life.swim
+      const { config, counters, size } = membership.generation.swim
       return [size, config.membersMax, counters.membersRefused]
     },
   },
@@ -323,14 +323,14 @@ const ROWS: readonly Row[] = [
     name: 'gossip-rumours',
     beyond: 'the most often sent rumor is dropped',
     read: ({ membership }) => {
-      const { broadcastsWaiting, config, counters } = membership.life.swim
+      const { broadcastsWaiting, config, counters } = membership.generation.swim
       return [broadcastsWaiting, config.broadcastsMax, counters.broadcastsDropped]
     },
   },
 ]
 
-export function limitsOf(mesh: MeshNode): readonly Bound[] {
-  return ROWS.map(({ beyond, name, read }) => {
+export function limitsOf(mesh: MeshNode): readonly ResourceLimit[] {
+  return LIMITS.map(({ beyond, name, read }) => {
     const [now, most, shed] = read(mesh)
     return { name, now, most, shed, beyond }
   })

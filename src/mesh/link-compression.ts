@@ -6,7 +6,7 @@
 
 import type { Buffer } from 'node:buffer'
 import { viewOf } from '../../resp/index.ts'
-import { EARLY_BYTES, earlyOf, rawsAt } from '../routing/forwarding/forward-codec.ts'
+import { EARLY_BYTES, parseEarlyPrefix, rawRequestsOffset } from '../routing/forwarding/forward-codec.ts'
 import {
   argumentCountAt,
   EFFECT_EDIT,
@@ -17,7 +17,7 @@ import {
 import { STRING_HEAD_BYTES } from '../store/effects/effect-log.ts'
 import { TYPE_STRING } from '../store/entry.ts'
 import type { Compression, FindValues, Zlib } from '../transport/compression.ts'
-import { type VerbRow, verbs } from '../transport/verbs.ts'
+import { type VerbSpec, verbs } from '../transport/verbs.ts'
 import { dcOf, type MeshSettings } from './settings.ts'
 
 type OnValue = Parameters<FindValues>[1]
@@ -34,28 +34,28 @@ export function linkCompression(
   return {
     zlib,
     isForAllLinks: compression === 'all',
-    dataCentre: dcOf(roles),
-    inFrames: new Map<VerbRow, FindValues>([
-      [verbs.forward, (body, onValue) => inProtocol(body, rawsAt(body), onValue)],
-      [verbs.effects, inEffects],
-      [verbs.transfer, inEffects],
-      [verbs.confirmed, inEffects],
+    dataCenter: dcOf(roles),
+    inFrames: new Map<VerbSpec, FindValues>([
+      [verbs.forward, (body, onValue) => findValuesInResp(body, rawRequestsOffset(body), onValue)],
+      [verbs.effects, findValuesInEffects],
+      [verbs.transfer, findValuesInEffects],
+      [verbs.confirmed, findValuesInEffects],
     ]),
-    inReplies: new Map<VerbRow, FindValues>([
-      [verbs.forward, inReplies],
-      [verbs.stream, inEffects],
-      [verbs.read, inEffects],
+    inReplies: new Map<VerbSpec, FindValues>([
+      [verbs.forward, findValuesInReplies],
+      [verbs.stream, findValuesInEffects],
+      [verbs.read, findValuesInEffects],
     ]),
   }
 }
 
-function inReplies(body: Buffer, onValue: OnValue): void {
-  const at = earlyOf(body, 0, body.length) === undefined ? 0 : EARLY_BYTES
-  inProtocol(body, at + 4 + 4 * body.readUInt32LE(at), onValue)
+function findValuesInReplies(body: Buffer, onValue: OnValue): void {
+  const at = parseEarlyPrefix(body, 0, body.length) === undefined ? 0 : EARLY_BYTES
+  findValuesInResp(body, at + 4 + 4 * body.readUInt32LE(at), onValue)
 }
 
 /** RESP consists of lines, except for length-prefixed strings. */
-function inProtocol(body: Buffer, from: number, onValue: OnValue): void {
+function findValuesInResp(body: Buffer, from: number, onValue: OnValue): void {
   for (let at = from; at >= 0 && at < body.length; ) {
     const start = body.indexOf(LINE_FEED, at) + 1
     if (start === 0) return
@@ -68,7 +68,7 @@ function inProtocol(body: Buffer, from: number, onValue: OnValue): void {
 }
 
 /** Stops at the first bytes that are not an effect, such as tail marks and tail snapshots. */
-function inEffects(body: Buffer, onValue: OnValue): void {
+function findValuesInEffects(body: Buffer, onValue: OnValue): void {
   for (let at = 0; at + EFFECT_HEADER_BYTES <= body.length; ) {
     const [verb, count] = [body[at]!, argumentCountAt(viewOf(body), at)]
     if (verb < EFFECT_RUN || verb > EFFECT_EDIT) return

@@ -2,7 +2,7 @@
  * Creates a node's link pool and dispatches link up and down events to its components.
  */
 
-import { HEARD_WHILE_IDLE_MS } from '../scheduling/idle-mode.ts'
+import { IDLE_PEER_TIMEOUT_MS } from '../scheduling/idle-mode.ts'
 import type { Zlib } from '../transport/compression.ts'
 import type { MeshCheck } from '../transport/link-ports.ts'
 import { Pool } from '../transport/pool.ts'
@@ -12,12 +12,12 @@ import type { MeshBusy } from './busy.ts'
 import type { ClockReports } from './clock-reports.ts'
 import type { MeshDatagrams } from './datagrams.ts'
 import type { EdgeLinks } from './edge/edge-links.ts'
-import type { EdgeNode, EdgeParts } from './edge/edge-node.ts'
+import type { EdgeNode, EdgeDeps } from './edge/edge-node.ts'
 import { edgePolicyOf } from './edge/edge-policy.ts'
 import { linkCompression } from './link-compression.ts'
 import type { MeshPubsub } from './pubsub.ts'
 
-interface LinkParts extends EdgeParts {
+interface LinkDeps extends EdgeDeps {
   readonly busAddress: string
   readonly busy: MeshBusy
   readonly clockReports: ClockReports
@@ -28,7 +28,7 @@ interface LinkParts extends EdgeParts {
   readonly pubsub: MeshPubsub
 }
 
-export function makePool(mesh: LinkParts, ports: MeshPorts, wires: Wires, zlib: Zlib | undefined): Pool {
+export function makePool(mesh: LinkDeps, ports: MeshPorts, wires: Wires, zlib: Zlib | undefined): Pool {
   const { cluster, id, isEdge, keys, layout } = mesh.settings
   return new Pool({
     ports,
@@ -42,7 +42,7 @@ export function makePool(mesh: LinkParts, ports: MeshPorts, wires: Wires, zlib: 
     identity: {
       cluster,
       id,
-      birth: mesh.node.state.startedMs,
+      generation: mesh.node.state.startedMs,
       address: mesh.busAddress,
       isEdge,
       isTracing: mesh.node.state.spans !== null,
@@ -52,7 +52,7 @@ export function makePool(mesh: LinkParts, ports: MeshPorts, wires: Wires, zlib: 
     },
     log: mesh.node.state.log,
     isBusy: (peerId) => mesh.busy.isBusy(peerId),
-    isBeating: (peerId) => mesh.clock.monotonicMs() - mesh.members.beatMs(peerId) < HEARD_WHILE_IDLE_MS,
+    hasHeartbeat: (peerId) => mesh.clock.monotonicMs() - mesh.members.lastHeartbeatMs(peerId) < IDLE_PEER_TIMEOUT_MS,
     onFault: (error) => {
       throw error
     },
@@ -61,7 +61,7 @@ export function makePool(mesh: LinkParts, ports: MeshPorts, wires: Wires, zlib: 
 }
 
 /** A data node's link handlers. Gossip and replication are never notified of edge node links. */
-function linkEvents(mesh: LinkParts): PoolEvents {
+function linkEvents(mesh: LinkDeps): PoolEvents {
   return {
     onLinkUp: (peerId, link) => {
       mesh.clockReports.onLinkUp(peerId)
@@ -74,13 +74,13 @@ function linkEvents(mesh: LinkParts): PoolEvents {
       }
       mesh.datagrams.onLinkUp(link)
       mesh.routing.requests.inDoubt.onLinkUp(peerId)
-      mesh.replication.past.onLinkUp(peerId, link.peer.birth)
+      mesh.replication.past.onLinkUp(peerId, link.peer.generation)
       mesh.peerStatuses.onLinkUp(peerId, mesh.clock.monotonicMs())
       mesh.onMembers(false)
       mesh.replication.hints.onPeerUp(peerId)
       mesh.eviction.onLinkUp(peerId)
       mesh.routing.scatterGather.databases.onLinkUp(peerId)
-      mesh.routing.waits.onLinkUp(peerId, link.peer.birth)
+      mesh.routing.waits.onLinkUp(peerId, link.peer.generation)
     },
     onLinkReplaced: (_peerId, link) => link.peer.isEdge && mesh.edgeLinks.onLinkReplaced(link),
     onLinkDown: (peerId, isLost) => {

@@ -18,7 +18,7 @@ import type { OnError } from '../assertion.ts'
 import { differingDirectives } from '../config/index.ts'
 import type { Node } from '../node/node.ts'
 import { phaseOf } from '../placement/epoch.ts'
-import { KnownPlacements } from '../placement/known-placements.ts'
+import { PlacementCache } from '../placement/known-placements.ts'
 import { Placement } from '../placement/placement.ts'
 import { planOf } from '../placement/plan.ts'
 import { REPLICATION_MAX } from '../placement/ring.ts'
@@ -45,7 +45,7 @@ export interface MembersPorts extends Omit<GossipPorts, 'sendStream'> {
 }
 
 /** The pool and replication are created after the members, and are not read before gossip starts. */
-export interface MembersParts {
+export interface MembersDeps {
   readonly datagrams: { readonly gossipKeys: Uint8Array[]; readonly send: GossipPorts['sendDatagram'] }
   readonly meshTime: { nowMs(): number | undefined }
   readonly node: Node
@@ -55,11 +55,11 @@ export interface MembersParts {
   readonly pool: Pool
   readonly replication: MeshReplication
   readonly eventLog: {
-    onDiffering(name: string, directives: readonly string[]): void
+    onSettingsMismatch(name: string, directives: readonly string[]): void
     onFactor(factor: number): void
     onMode(mode: PlacementMode): void
   }
-  readonly placing: { onSettings(): void }
+  readonly placementController: { onSettings(): void }
   readonly forgotten: { onForget(id: string): void }
   wake(): void
   /** `canDialChanged`: the peers or their addresses have changed, not only their statuses. */
@@ -72,16 +72,16 @@ export interface MembersParts {
 }
 
 /** Mesh-wide settings: the effective replication factor, and the target that an operator requested. */
-const [FACTOR, WANTED_FACTOR] = ['replication-factor', 'wanted-replication-factor']
+const [FACTOR, TARGET_FACTOR] = ['replication-factor', 'wanted-replication-factor']
 
 /** Mesh-wide settings: the requested placement mode, and the mode at bootstrap. */
-export const [MODE, FOUNDING_MODE] = ['placement', 'founding-placement']
+export const [MODE, BOOTSTRAP_MODE] = ['placement', 'founding-placement']
 export const RING_SIZE = 'ring-size'
 /** The placement epoch in which a mesh with `placement auto` returns to `together`. */
-export const GATHERING_EPOCH = 'gathering-epoch'
+export const CONSOLIDATION_EPOCH = 'gathering-epoch'
 
 /** Shared by all nodes of one process. */
-const placements = new KnownPlacements()
+const placements = new PlacementCache()
 
 export class MeshMembers {
   readonly membership: Membership
@@ -99,20 +99,20 @@ export class MeshMembers {
    */
   onReleased: (id: string) => boolean = () => false
   readonly #settings: MeshSettings
-  readonly #parts: MembersParts
+  readonly #deps: MembersDeps
   readonly #ports: MembersPorts
   /** Last seen configuration hashes of peers whose configuration differed from ours, so each mismatch is reported once. */
-  readonly #marksSeen = new Map<string, string>()
+  readonly #peerConfigHashes = new Map<string, string>()
   #isStalled = false
   /** The agreed members at the last tick. */
-  #membersSeen: unknown
+  #previousMembers: unknown
   /** The member list received from a data node. Only set on edge nodes, which do not run gossip. */
-  #followed: MemberList | undefined
+  #edgeMemberList: MemberList | undefined
 
-  constructor(parts: MembersParts, ports: MembersPorts) {
-    const { busAddress: address, handlers, node, settings } = parts
+  constructor(deps: MembersDeps, ports: MembersPorts) {
+    const { busAddress: address, handlers, node, settings } = deps
     const { idleMode, pause } = node.state
-    this.#parts = parts
+    this.#deps = deps
     this.#ports = ports
     this.#settings = settings
     const { id, membership, roles } = settings
@@ -120,11 +120,11 @@ export class MeshMembers {
       { id, address, roles, meta: this.#nodeMeta() },
       {
         cluster: gossipLabel(settings),
-        keys: parts.datagrams.gossipKeys,
+        keys: deps.datagrams.gossipKeys,
         lease: ports.lease,
         expectedCount: settings.expectedCount,
         needsAllSeeds: settings.needsAllSeeds,
-        settings: foundingSettings(settings),
+        settings: bootstrapSettings(settings),
         holdsData: () =>
           node.space.keyCount.some((count) => count > 0) || node.state.scripting.libraries.count > 0,
         isBusy: () => pause.isOn,
@@ -132,7 +132,7 @@ export class MeshMembers {
           [...this.peerStatuses.all()].flatMap(({ isAlive, nodeMeta, record }) =>
             isAlive && nodeMeta.isSeedless ? record.address : [],
           ),
-        receiverAt: (peerAddress) => parts.pool.idAt(peerAddress),
+        receiverAt: (peerAddress) => deps.pool.idAt(peerAddress),
         onListenerError: (error) => ports.onError('a gossip event', error),
         onHeartbeatMissed: () => idleMode.end(),
         ...(ports.placeOf && { placeOf: ports.placeOf }),
@@ -140,12 +140,12 @@ export class MeshMembers {
       },
       {
         ...ports,
-        sharedTimeMs: () => parts.meshTime.nowMs(),
-        sendDatagram: parts.datagrams.send,
+        sharedTimeMs: () => deps.meshTime.nowMs(),
+        sendDatagram: deps.datagrams.send,
         sendStream: (to, bytes) => {
           // Copy the bytes: all packers share one buffer, and the frame header is packed before the body is read.
-          parts.pool.sendToAddress(to, verbs.gossip, [], Buffer.from(bytes))
-          parts.wake()
+          deps.pool.sendToAddress(to, verbs.gossip, [], Buffer.from(bytes))
+          deps.wake()
         },
       },
     )
@@ -153,68 +153,68 @@ export class MeshMembers {
     this.peerStatuses = new PeerStatuses(
       id,
       () => this.isReady,
-      (peerId) => this.#heardMs(peerId),
+      (peerId) => this.#lastSeenMs(peerId),
     )
     this.decommission = new Decommission({
       monotonicMs: ports.monotonicMs,
       leave: () => this.membership.leave(true),
-      go: () => this.membership.go(),
+      exit: () => this.membership.go(),
       isOwner: () => this.placement.numberOf(id) >= 0,
-      pendingCount: () => parts.replication.migrating.pendingCount,
+      pendingCount: () => deps.replication.migrating.pendingCount,
     })
     // Gossip continues during a long script, but its events must not change ownership until the script ends.
     this.membership.events.subscribe((event) => {
       if (event.type === 'mesh_changed' && event.formerMeshId === NO_MESH_ID)
-        parts.pool.announceMesh(this.membership.identity)
+        deps.pool.announceMesh(this.membership.identity)
       pause.run('data', () => this.#onGossip(event))
     })
   }
 
   get agreed(): ReadonlyMap<string, StateMember> {
-    return (this.#followed ?? this.membership.life.agreement.state).members
+    return (this.#edgeMemberList ?? this.membership.generation.agreement.state).members
   }
 
   get replicationFactor(): number {
-    return this.#followed?.replicationFactor ?? this.#factorOf(FACTOR) ?? this.#settings.replicationFactor
+    return this.#edgeMemberList?.replicationFactor ?? this.#factorOf(FACTOR) ?? this.#settings.replicationFactor
   }
 
-  get wantedFactor(): number {
-    return this.#factorOf(WANTED_FACTOR) ?? this.replicationFactor
+  get targetFactor(): number {
+    return this.#factorOf(TARGET_FACTOR) ?? this.replicationFactor
   }
 
   /** Returns false if this node is not a member. */
   setReplicationFactor(factor: number): boolean {
-    return this.membership.life.agreement.set(WANTED_FACTOR, String(factor))
+    return this.membership.generation.agreement.set(TARGET_FACTOR, String(factor))
   }
 
   get placementMode(): PlacementMode {
-    const word = this.#followed?.placementMode ?? this.setting(MODE)
-    return PLACEMENT_MODES.find((mode) => mode === word) ?? this.#settings.placement
+    const modeName = this.#edgeMemberList?.placementMode ?? this.setting(MODE)
+    return PLACEMENT_MODES.find((mode) => mode === modeName) ?? this.#settings.placement
   }
 
   /** The placement mode, or `together` while a mesh in `auto` mode is returning to single-primary mode. */
   get targetPlacement(): PlacementMode {
     const mode = this.placementMode
-    const { number } = this.#parts.replication.placementSwitch.epoch
-    return mode === 'auto' && this.setting(GATHERING_EPOCH) === String(number) ? 'together' : mode
+    const { number } = this.#deps.replication.placementSwitch.epoch
+    return mode === 'auto' && this.setting(CONSOLIDATION_EPOCH) === String(number) ? 'together' : mode
   }
 
   /** True if all slots have the same owners. When returning to single-primary mode, this holds before the epoch changes. */
   get #hasOneGroup(): boolean {
     return (
-      phaseOf(this.#parts.replication.placementSwitch.epoch) !== 'spread' ||
+      phaseOf(this.#deps.replication.placementSwitch.epoch) !== 'spread' ||
       this.targetPlacement === 'together'
     )
   }
 
   /** The nodes that would own the slots in single-primary mode. */
-  get togetherIds(): readonly string[] {
+  get singlePrimaryOwnerIds(): readonly string[] {
     return this.#placementOf(['up'], true).members
   }
 
   /** If positive, only this many of the oldest members are on the ring, and the rest are standbys (placement.ts). */
   get ringSize(): number {
-    return this.#followed?.ringSize ?? Number(this.setting(RING_SIZE)) >>> 0
+    return this.#edgeMemberList?.ringSize ?? Number(this.setting(RING_SIZE)) >>> 0
   }
 
   /** Precomputes the ring of the given size, so that requests do not have to wait for it later. */
@@ -223,7 +223,7 @@ export class MeshMembers {
   }
 
   setting(name: string): string | undefined {
-    return this.membership.life.agreement.state.settings.get(name)?.value
+    return this.membership.generation.agreement.state.settings.get(name)?.value
   }
 
   #factorOf(name: string): number | undefined {
@@ -236,33 +236,33 @@ export class MeshMembers {
    * quorum therefore always overlaps the other nodes' quorums, as in Raft membership changes (thesis, 4.1).
    */
   #stepFactor(): void {
-    const { agreement } = this.membership.life
-    const step = Math.sign(this.wantedFactor - this.replicationFactor)
+    const { agreement } = this.membership.generation
+    const step = Math.sign(this.targetFactor - this.replicationFactor)
     if (step === 0 || agreement.leaderId !== this.#settings.id) return
     const isSeen = agreement.state.seen.size === agreement.state.members.size
     const areReady = this.placement.members.every((id) => this.peerStatuses.mayBePrimary(id))
-    if (isSeen && areReady && this.#parts.replication.hasRecovered)
+    if (isSeen && areReady && this.#deps.replication.hasRecovered)
       agreement.set(FACTOR, String(this.replicationFactor + step))
   }
 
   /** Returns the member list to send to edge nodes. Empty while this node is not a member itself. */
-  listed(): ListedMember[] {
+  listMembers(): ListedMember[] {
     const { membership, peerStatuses } = this
-    const isMember = (membership.life.agreement.status ?? 'down') !== 'down'
-    if (!isMember || this.#parts.otherMeshes.refusal !== undefined) return []
+    const isMember = (membership.generation.agreement.status ?? 'down') !== 'down'
+    if (!isMember || this.#deps.otherMeshes.refusal !== undefined) return []
     return [...this.agreed.values()].map((member) => {
       const { id } = member
       const record = id === this.#settings.id ? membership.self : peerStatuses.get(id)?.record
-      const belief = { mayHold: peerStatuses.mayHold(id), mayBePrimary: peerStatuses.mayBePrimary(id) }
-      return { incarnation: 0, meta: new Uint8Array(0), ...member, ...record, roles: member.roles, ...belief }
+      const eligibility = { mayHold: peerStatuses.mayHold(id), mayBePrimary: peerStatuses.mayBePrimary(id) }
+      return { incarnation: 0, meta: new Uint8Array(0), ...member, ...record, roles: member.roles, ...eligibility }
     })
   }
 
   /** Applies a member list from a data node. On an edge node this replaces all gossip events. */
-  follow(list: MemberList): void {
+  applyMemberList(list: MemberList): void {
     for (const id of this.agreed.keys()) if (!list.members.has(id)) this.#onEvicted(id)
-    this.#followed = list
-    this.#parts.replication.placementSwitch.follow({ number: list.epoch, term: 0 })
+    this.#edgeMemberList = list
+    this.#deps.replication.placementSwitch.follow({ number: list.epoch, term: 0 })
     for (const member of list.members.values()) this.peerStatuses.onGossip(member, member.mayHold)
     this.onAgreed()
   }
@@ -272,20 +272,20 @@ export class MeshMembers {
    * is unknown.
    */
   forget(id: string): boolean {
-    this.#parts.forgotten.onForget(id)
-    const wasAwaited = this.#parts.replication.markDataLost(id)
+    this.#deps.forgotten.onForget(id)
+    const wasAwaited = this.#deps.replication.markDataLost(id)
     const wasHolder = this.onReleased(id)
     return this.membership.forget(id) || wasAwaited || wasHolder
   }
 
   #onEvicted(id: string): void {
     this.peerStatuses.forget(id)
-    this.#marksSeen.delete(id)
-    this.#parts.onGone(id)
+    this.#peerConfigHashes.delete(id)
+    this.#deps.onGone(id)
   }
 
   get isUp(): boolean {
-    return this.#followed !== undefined || this.membership.life.agreement.status === 'up'
+    return this.#edgeMemberList !== undefined || this.membership.generation.agreement.status === 'up'
   }
 
   /**
@@ -310,13 +310,13 @@ export class MeshMembers {
   onTick(nowMs: number): void {
     this.decommission.onTick(nowMs)
     this.#stepFactor()
-    const { members } = this.membership.life.agreement.state
+    const { members } = this.membership.generation.agreement.state
     // Ownership can depend on member age, and no event fires when a gossip merge changes an age.
-    if ((this.#hasOneGroup || this.ringSize > 0) && members !== this.#membersSeen) this.#placeIfChanged()
-    this.#membersSeen = members
+    if ((this.#hasOneGroup || this.ringSize > 0) && members !== this.#previousMembers) this.#updatePlacementIfChanged()
+    this.#previousMembers = members
   }
 
-  #placeIfChanged(): void {
+  #updatePlacementIfChanged(): void {
     if (this.#placementOf(['up']).fingerprint !== this.placement.fingerprint) this.onAgreed()
   }
 
@@ -325,7 +325,7 @@ export class MeshMembers {
     if (this.isReady || !this.isUp || this.hasResigned) return this.isReady
     this.isReady = true
     if (!this.#settings.isEdge) this.membership.updateSelf({ meta: this.#nodeMeta() })
-    this.#parts.onMembers(false)
+    this.#deps.onMembers(false)
     return true
   }
 
@@ -334,7 +334,7 @@ export class MeshMembers {
     this.hasResigned = true
     this.isReady = false
     this.membership.updateSelf({ meta: this.#nodeMeta() })
-    this.#parts.onMembers(false)
+    this.#deps.onMembers(false)
   }
 
   /** Announces whether this node is failing to serve slots for which it is the primary. */
@@ -342,7 +342,7 @@ export class MeshMembers {
     if (isStalled === this.#isStalled) return
     this.#isStalled = isStalled
     this.membership.updateSelf({ meta: this.#nodeMeta() })
-    this.#parts.edgeLinks.onMembers()
+    this.#deps.edgeLinks.onMembers()
   }
 
   /** The address `host:port` at which clients reach the node. */
@@ -365,7 +365,7 @@ export class MeshMembers {
     return [...this.peerStatuses.all()].map(({ id }) => id).filter((id) => this.peerStatuses.mayHold(id))
   }
 
-  get isAnyAway(): boolean {
+  get isAnyUnavailable(): boolean {
     return [...this.peerStatuses.all()].some(({ id }) => !this.peerStatuses.mayBePrimary(id))
   }
 
@@ -375,23 +375,23 @@ export class MeshMembers {
    */
   get isAnyMissing(): boolean {
     const isUnreachable = [...this.peerStatuses.all()].some(({ id }) => !this.peerStatuses.mayHold(id))
-    return isUnreachable || this.membership.life.agreement.formerMembers.some(({ hasLeft }) => !hasLeft)
+    return isUnreachable || this.membership.generation.agreement.formerMembers.some(({ hasLeft }) => !hasLeft)
   }
 
   /** When the last heartbeat of the peer arrived. */
-  beatMs(id: string): number {
-    return this.membership.heartbeats?.peer(id)?.heardMs ?? Number.NEGATIVE_INFINITY
+  lastHeartbeatMs(id: string): number {
+    return this.membership.heartbeats?.peer(id)?.lastSeenMs ?? Number.NEGATIVE_INFINITY
   }
 
   /** Time of the last heartbeat or frame received from the peer. */
-  #heardMs(id: string): number {
-    return Math.max(this.beatMs(id), this.#parts.pool.to(id)?.heardAtMs ?? Number.NEGATIVE_INFINITY)
+  #lastSeenMs(id: string): number {
+    return Math.max(this.lastHeartbeatMs(id), this.#deps.pool.to(id)?.lastReceivedAtMs ?? Number.NEGATIVE_INFINITY)
   }
 
   #nodeMeta(): Buffer {
-    const { client, httpPort, httpsPort, marks, name } = this.#settings
+    const { client, httpPort, httpsPort, configHashes: marks, name } = this.#settings
     return encodeNodeMeta({
-      clientPort: client.port || this.#parts.node.state.port,
+      clientPort: client.port || this.#deps.node.state.port,
       httpPort,
       tlsPort: client.tlsPort,
       httpsPort,
@@ -408,10 +408,10 @@ export class MeshMembers {
 
   #compareSettings(id: string): void {
     const { marks, name } = this.peerStatuses.get(id)!.nodeMeta
-    if (marks === undefined || marks === (this.#marksSeen.get(id) ?? this.#settings.marks)) return
-    this.#marksSeen.set(id, marks)
-    const directives = differingDirectives(this.#settings.marks, marks)
-    if (directives.length > 0) this.#parts.eventLog.onDiffering(name || id, directives)
+    if (marks === undefined || marks === (this.#peerConfigHashes.get(id) ?? this.#settings.configHashes)) return
+    this.#peerConfigHashes.set(id, marks)
+    const directives = differingDirectives(this.#settings.configHashes, marks)
+    if (directives.length > 0) this.#deps.eventLog.onSettingsMismatch(name || id, directives)
   }
 
   #onGossip(event: GossipEvent): void {
@@ -424,16 +424,16 @@ export class MeshMembers {
       case 'peer_updated':
         this.peerStatuses.onGossip(event.record!, true)
         this.#compareSettings(event.id)
-        return this.#parts.onMembers(true)
+        return this.#deps.onMembers(true)
       case 'peer_suspect':
       case 'peer_dead':
       case 'peer_left':
         if (event.record !== undefined)
           this.peerStatuses.onGossip(event.record, event.type === 'peer_suspect')
-        return this.#parts.onMembers(false)
+        return this.#deps.onMembers(false)
       case 'peer_evicted':
         this.#onEvicted(event.id)
-        return this.#parts.onMembers(true)
+        return this.#deps.onMembers(true)
       case 'member_joined':
         // The new member will soon own slots. Compute that placement now, so that requests wait less at the change.
         return void this.#placementOf(['up', 'joining'])
@@ -443,23 +443,23 @@ export class MeshMembers {
         return this.onAgreed()
       case 'member_exited':
         this.onAgreed()
-        return void this.#parts.replication.markDataLost(event.member.id)
+        return void this.#deps.replication.markDataLost(event.member.id)
       case 'member_removed':
         this.onAgreed()
-        if (event.previous === 'exiting') this.#parts.replication.markDataLost(event.member.id)
+        if (event.previous === 'exiting') this.#deps.replication.markDataLost(event.member.id)
         return
       case 'settings_changed':
-        this.#parts.eventLog.onFactor(this.replicationFactor)
-        this.#parts.eventLog.onMode(this.placementMode)
+        this.#deps.eventLog.onFactor(this.replicationFactor)
+        this.#deps.eventLog.onMode(this.placementMode)
         return this.onAgreed()
       case 'member_forgotten':
-        return void this.#parts.replication.markDataLost(event.id)
+        return void this.#deps.replication.markDataLost(event.id)
       case 'mesh_changed':
         return event.formerMeshId === NO_MESH_ID ? undefined : this.#forgetMesh()
       case 'self_downed':
       case 'self_removed':
         this.isReady = false
-        this.#parts.replication.onOut()
+        this.#deps.replication.onSelfRemoved()
         return this.onAgreed()
       case 'self_reborn':
         this.membership.updateSelf({ meta: this.#nodeMeta() })
@@ -469,22 +469,22 @@ export class MeshMembers {
   }
 
   #forgetMesh(): void {
-    const { pool, replication } = this.#parts
+    const { pool, replication } = this.#deps
     this.isReady = false
     for (const { id } of [...this.peerStatuses.all()]) {
-      if (this.membership.life.swim.get(id) !== undefined) continue
+      if (this.membership.generation.swim.get(id) !== undefined) continue
       replication.markDataLost(id)
       this.#onEvicted(id)
     }
     this.onAgreed()
     pool.closeLinks()
-    this.#parts.forgetMesh()
+    this.#deps.forgetMesh()
   }
 
   /** The placement of all members with one of these statuses. */
   #placementOf(
     statuses: readonly MemberStatus[],
-    isTogether = this.#hasOneGroup,
+    isSinglePrimary = this.#hasOneGroup,
     ringSize = this.ringSize,
   ): Placement {
     const { self } = this.membership
@@ -495,8 +495,8 @@ export class MeshMembers {
       return statuses.includes(status) && (id !== self.id || birth === self.birth)
     })
     const { replicationFactor } = this
-    if (isTogether || ringSize > 0) owning.sort((a, b) => a.upNumber - b.upNumber || (a.id < b.id ? -1 : 1))
-    if (!isTogether && ringSize > 0) owning.splice(Math.max(ringSize, replicationFactor))
+    if (isSinglePrimary || ringSize > 0) owning.sort((a, b) => a.upNumber - b.upNumber || (a.id < b.id ? -1 : 1))
+    if (!isSinglePrimary && ringSize > 0) owning.splice(Math.max(ringSize, replicationFactor))
     const members = owning.map(({ id, roles }) => ({
       id,
       weight: weightOf(roles),
@@ -506,28 +506,28 @@ export class MeshMembers {
     }))
     return placements.of(members, {
       replicationFactor,
-      isTogether,
+      isSinglePrimary,
       keyGroups: this.#settings.keyGroups,
-      epoch: this.#parts.replication.placementSwitch.epoch.number,
+      epoch: this.#deps.replication.placementSwitch.epoch.number,
     })
   }
 
   /** Recomputes slot ownership after a change to the agreed members, the settings or the epoch. */
   onAgreed(): void {
-    this.#parts.placing.onSettings()
+    this.#deps.placementController.onSettings()
     const placement = this.#placementOf(['up'])
     if (placement.fingerprint !== this.placement.fingerprint) {
-      const { past, rebalance } = this.#parts.replication
-      for (const { id, record } of this.peerStatuses.all()) past.onBirth(id, record.birth)
+      const { past, rebalance } = this.#deps.replication
+      for (const { id, record } of this.peerStatuses.all()) past.onGeneration(id, record.birth)
       rebalance.onPlaced(planOf(this.placement, placement))
       this.placement = placement
     }
     // A node without slots has nothing to catch up with.
     if (placement.numberOf(this.#settings.id) === -1 && placement.copies > 0) this.becomeReady()
-    this.#parts.onMembers(true)
+    this.#deps.onMembers(true)
   }
 }
 
-function foundingSettings({ placement, replicationFactor }: MeshSettings): Record<string, string> {
-  return { [FACTOR]: String(replicationFactor), [MODE]: placement, [FOUNDING_MODE]: placement }
+function bootstrapSettings({ placement, replicationFactor }: MeshSettings): Record<string, string> {
+  return { [FACTOR]: String(replicationFactor), [MODE]: placement, [BOOTSTRAP_MODE]: placement }
 }

@@ -28,9 +28,9 @@ export class NodeNames {
   /** Returns the node's name, falling back to `address` if the node is unknown. */
   of(id: string, address?: string): string {
     if (id === this.#settings.id) return this.#settings.name
-    const belief = this.#peerStatuses.get(id)
-    if (belief === undefined) return this.#names.get(id) ?? address ?? id.slice(0, 8)
-    const { record, nodeMeta } = belief
+    const peerStatus = this.#peerStatuses.get(id)
+    if (peerStatus === undefined) return this.#names.get(id) ?? address ?? id.slice(0, 8)
+    const { record, nodeMeta } = peerStatus
     if (nodeMeta.name !== '') return nodeMeta.name
     if (nodeMeta.host !== '') return `${nodeMeta.host}:${nodeMeta.clientPort || nodeMeta.tlsPort}`
     return splitAddress(record.address).host
@@ -51,7 +51,7 @@ export class NodeNames {
   }
 
   /** Replaces node ids in the text by names. */
-  in(text: string): string {
+  replaceIds(text: string): string {
     return text.replace(ID, (id) => this.of(id))
   }
 }

@@ -50,14 +50,14 @@ import { type MembersPorts, MeshMembers } from './members.ts'
 import { MeshTime } from './mesh-time.ts'
 import { MeshObservers } from './observers.ts'
 import { OtherMeshes } from './other-meshes.ts'
-import { isAwaited, isCalm, type MeshParts, roleEvents } from './parts.ts'
-import { MeshPlacement } from './placement.ts'
+import { hasPendingRequests, isQuiescent, type MeshDeps, roleEvents } from './parts.ts'
+import { PlacementController } from './placement.ts'
 import { PrimaryAnnouncer } from './primary-announcer.ts'
 import { MeshPubsub } from './pubsub.ts'
 import { MeshReadiness } from './readiness.ts'
 import { ReplicaWaits } from './replica-waits.ts'
 import { MeshReplication } from './replication.ts'
-import { RollCall } from './roll-call.ts'
+import { ColdStartRecovery } from './roll-call.ts'
 import { MeshRouting } from './routing.ts'
 import { MeshScripts } from './scripts.ts'
 import type { MeshSettings } from './settings.ts'
@@ -67,7 +67,7 @@ import { MeshUsers } from './users.ts'
 
 export interface MeshNodePorts extends MembersPorts {
   readonly wires: Wires
-  readonly speaker: BusyPort
+  readonly busyNotifier: BusyPort
   /** Present with `appendonly yes`. Its contents have not been loaded yet. */
   readonly disk?: Disk | undefined
   /** Needed only with link-compression. */
@@ -81,7 +81,7 @@ const TICK_MS = 50
 const IDLE_TICK_MS = 200
 const IDLE_AFTER_MS = 1000
 
-export class MeshNode implements MeshParts {
+export class MeshNode implements MeshDeps {
   readonly node: Node
   readonly settings: MeshSettings
   readonly datagrams: MeshDatagrams
@@ -110,8 +110,8 @@ export class MeshNode implements MeshParts {
   readonly management: Management
   readonly udpProbes: UdpProbes
   readonly readiness: MeshReadiness
-  readonly placing: MeshPlacement
-  readonly rollCall: RollCall
+  readonly placementController: PlacementController
+  readonly coldStart: ColdStartRecovery
   /** Undefined if persistence is off. */
   readonly disk: MeshDisk | undefined
   readonly clock: MeshClock
@@ -123,12 +123,12 @@ export class MeshNode implements MeshParts {
   readonly #announcer = new PrimaryAnnouncer(this)
   #isStopped = false
   #workFrames = 0
-  #workedMs = 0
+  #lastActiveMs = 0
   #isIdle = false
-  #isTickFar = false
-  #tickMs = 0
+  #usesLongTick = false
+  #nextTickMs = 0
   /** Earliest time for which the next tick was scheduled. Any delay beyond it is local and must not count against peers. */
-  #awaitedMs = Number.POSITIVE_INFINITY
+  #earliestTickMs = Number.POSITIVE_INFINITY
 
   constructor(node: Node, settings: MeshSettings, ports: MeshNodePorts) {
     this.node = node
@@ -145,9 +145,9 @@ export class MeshNode implements MeshParts {
     this.datagrams = new MeshDatagrams(this, ports)
     this.members = new MeshMembers(this, ports)
     this.edge = settings.isEdge ? new EdgeNode(this) : undefined
-    const belief = this.edge ?? this.peerStatuses
-    this.roles = new SlotRoles(settings.id, belief, roleEvents(this), () => PRESENCE_MS, true)
-    this.busy = new MeshBusy(this, ports.speaker, ports.after)
+    const peerView = this.edge ?? this.peerStatuses
+    this.roles = new SlotRoles(settings.id, peerView, roleEvents(this), () => PRESENCE_MS, true)
+    this.busy = new MeshBusy(this, ports.busyNotifier, ports.after)
     this.pool = makePool(this, ports, ports.wires, ports.zlib)
     const context: MeshContext = {
       selfId: settings.id,
@@ -161,7 +161,7 @@ export class MeshNode implements MeshParts {
       clock: this.clock,
       wake: this.wake,
       fingerprint: () => this.placement.fingerprint,
-      mayAnswer: (peerId) => this.peerStatuses.mayHold(peerId),
+      isPeerAlive: (peerId) => this.peerStatuses.mayHold(peerId),
       isServing: () => node.state.statistics.isServing,
     }
     this.eviction = new MeshEviction(node.eviction, context)
@@ -180,8 +180,8 @@ export class MeshNode implements MeshParts {
     this.udpProbes = new UdpProbes(this, { sendDatagram: this.datagrams.send })
     this.management = new Management(node.state, this, ports)
     this.readiness = new MeshReadiness(this)
-    this.placing = new MeshPlacement(this)
-    this.rollCall = new RollCall(this, { roll: () => ports.disk?.manifest.current?.roll ?? null })
+    this.placementController = new PlacementController(this)
+    this.coldStart = new ColdStartRecovery(this, { roll: () => ports.disk?.manifest.current?.roll ?? null })
     this.disk = ports.disk && new MeshDisk(this, ports.disk)
     this.#attach()
   }
@@ -193,9 +193,9 @@ export class MeshNode implements MeshParts {
     const { atomic, tracer } = this.replication
     // With persistence, effects go to the write-ahead log first.
     if (this.disk === undefined) effects.route = tracer ?? this.batches
-    effects.onSeveral = (before) => atomic.marker.onCommand(before)
+    effects.onMultipleEffects = (before) => atomic.marker.onCommand(before)
     this.node.space.expiryClock = this.clockReports
-    eviction.elsewhere = this.eviction
+    eviction.remote = this.eviction
     scripting.peers = this.scripts
     state.replicas = this.replicaWaits
     state.tracking.peers = this.changedKeys
@@ -210,11 +210,11 @@ export class MeshNode implements MeshParts {
       spans.peerName = (peerId) => this.eventLog.names.of(peerId)
     }
     // From now on requests go through the router, because other nodes may own slots.
-    this.#route()
-    idleMode.mayBegin = () => this.#isIdle && this.#isCalm
+    this.#updateRouting()
+    idleMode.mayBegin = () => this.#isIdle && this.#isQuiescent
     idleMode.onEnd(() => {
       this.#isIdle = false
-      this.#expectTick(TICK_MS)
+      this.#scheduleTick(TICK_MS)
     })
     pressure.onLag = (lagMs) => {
       this.membership.onLoopLag(lagMs)
@@ -272,10 +272,10 @@ export class MeshNode implements MeshParts {
     if (this.edge === undefined) this.membership.start(seeds)
     else this.edge.start(seeds)
     const { silentSeeds } = this.membership
-    const awaited = { seeds: silentSeeds.join(', ') }
-    if (silentSeeds.length > 0) this.node.state.log.notice('discovering the nodes of the mesh', awaited)
+    const logFields = { seeds: silentSeeds.join(', ') }
+    if (silentSeeds.length > 0) this.node.state.log.notice('discovering the nodes of the mesh', logFields)
     this.disk?.onStarted()
-    this.#workedMs = this.clock.monotonicMs()
+    this.#lastActiveMs = this.clock.monotonicMs()
     this.#tick()
   }
 
@@ -291,7 +291,7 @@ export class MeshNode implements MeshParts {
     this.pubsub.relay.flushLines()
     // The effects of a long script are sent together once it ends.
     if (this.node.state.pause.isOn) return this.pool.flush()
-    if (this.node.state.idleMode.isOn) this.#lookWhileIdle()
+    if (this.node.state.idleMode.isOn) this.#checkIdleMode()
     this.pool.context.expectFlush()
     this.clockReports.reportStep()
     this.disk?.disk.log.flush()
@@ -306,23 +306,23 @@ export class MeshNode implements MeshParts {
     this.pubsub.flush()
     this.replication.leases.flushDeferred()
     this.pool.flush()
-    if (!this.#isIdle || !this.#hasWorked) return
+    if (!this.#isIdle || !this.#hasActivity) return
     this.#isIdle = false
-    this.#expectTick(TICK_MS)
+    this.#scheduleTick(TICK_MS)
   }
 
   /** Ends idle mode if there is work, or brings the next tick forward while anti-entropy is running. */
-  #lookWhileIdle(): void {
-    if (this.#hasWorked || isAwaited(this)) this.node.state.idleMode.end()
-    else if (this.#isTickFar && this.replication.repair.isAtWork) this.#expectTick(IDLE_TICK_MS)
+  #checkIdleMode(): void {
+    if (this.#hasActivity || hasPendingRequests(this)) this.node.state.idleMode.end()
+    else if (this.#usesLongTick && this.replication.repair.isActive) this.#scheduleTick(IDLE_TICK_MS)
   }
 
   #tick(): void {
     if (this.#isStopped) return
     const nowMs = this.clock.monotonicMs()
-    this.#awaitedMs = Number.POSITIVE_INFINITY
+    this.#earliestTickMs = Number.POSITIVE_INFINITY
     this.busy.onTick(nowMs)
-    this.edge?.look()
+    this.edge?.refresh()
     this.edgeLinks.onTick(nowMs)
     this.routing.onTick(nowMs)
     this.clockReports.onTick(nowMs)
@@ -335,7 +335,7 @@ export class MeshNode implements MeshParts {
     this.replication.onTick(nowMs, this.node.state.pressure.share)
     this.members.onTick(nowMs)
     this.disk?.onTick()
-    this.placing.onTick(nowMs)
+    this.placementController.onTick(nowMs)
     this.otherMeshes.onTick(nowMs)
     this.forgotten.onTick()
     this.pubsub.onTick(nowMs)
@@ -343,39 +343,39 @@ export class MeshNode implements MeshParts {
     this.observers.counts.onTick()
     this.scripts.onTick(nowMs)
     this.eventLog.onTick(nowMs)
-    this.users.look()
+    this.users.checkSynced()
     this.directives.onTick()
     this.readiness.onTick(nowMs)
     this.#announcer.onTick(nowMs)
     this.flush()
-    if (this.#hasWorked) this.#workedMs = nowMs
+    if (this.#hasActivity) this.#lastActiveMs = nowMs
     this.#workFrames = this.pool.context.counters.workFrames
-    this.#isIdle = nowMs - this.#workedMs >= IDLE_AFTER_MS
-    this.#expectTick(this.#isIdle ? IDLE_TICK_MS : TICK_MS)
+    this.#isIdle = nowMs - this.#lastActiveMs >= IDLE_AFTER_MS
+    this.#scheduleTick(this.#isIdle ? IDLE_TICK_MS : TICK_MS)
   }
 
-  #expectTick(shortMs: number): void {
+  #scheduleTick(intervalMs: number): void {
     const nowMs = this.clock.monotonicMs()
     const { isOn } = this.node.state.idleMode
     // Most anti-entropy runs find no difference and end after one or two ticks, so they do not end idle mode.
-    this.#isTickFar = isOn && !this.replication.repair.isAtWork
-    const tickMs = dueMs(nowMs, this.#isTickFar ? IDLE_INTERVAL_MS : shortMs)
-    this.#tickMs = tickMs
-    this.#awaitedMs = Math.min(this.#awaitedMs, tickMs)
-    this.pool.context.tickDueMs = this.#awaitedMs
+    this.#usesLongTick = isOn && !this.replication.repair.isActive
+    const tickMs = dueMs(nowMs, this.#usesLongTick ? IDLE_INTERVAL_MS : intervalMs)
+    this.#nextTickMs = tickMs
+    this.#earliestTickMs = Math.min(this.#earliestTickMs, tickMs)
+    this.pool.context.tickDueMs = this.#earliestTickMs
     this.pool.context.isIdle = isOn
-    this.replication.repair.antiEntropy.tickDueMs = this.#awaitedMs
-    this.busy.expectTick(this.#awaitedMs)
+    this.replication.repair.antiEntropy.tickDueMs = this.#earliestTickMs
+    this.busy.expectTick(this.#earliestTickMs)
     // Ignore the timer of a tick that was rescheduled.
-    this.clock.after(tickMs - nowMs, () => tickMs === this.#tickMs && this.#tick())
+    this.clock.after(tickMs - nowMs, () => tickMs === this.#nextTickMs && this.#tick())
   }
 
-  get #isCalm(): boolean {
-    return !this.eventLog.memberMessages.isWaiting && isCalm(this) && this.readiness.isReady
+  get #isQuiescent(): boolean {
+    return !this.eventLog.memberMessages.isWaiting && isQuiescent(this) && this.readiness.isReady
   }
 
   /** True if the links carried anything other than keepalives since the last tick. */
-  get #hasWorked(): boolean {
+  get #hasActivity(): boolean {
     return this.pool.context.counters.workFrames !== this.#workFrames
   }
 
@@ -416,21 +416,21 @@ export class MeshNode implements MeshParts {
     this.directives.onMeshChanged(nowMs)
     this.users.onMeshChanged(nowMs)
     this.otherMeshes.onMeshChanged()
-    this.placing.onMeshChanged()
+    this.placementController.onMeshChanged()
     this.readiness.onMeshChanged()
   }
 
   onMembers(canDialChanged: boolean): void {
     if (canDialChanged) {
-      this.roles.onNews(this.clock.monotonicMs())
+      this.roles.onTopologyChange(this.clock.monotonicMs())
       const peers = [...this.peerStatuses.all()].map(({ id, record }) => ({ id, address: record.address }))
       this.pool.onMembers(peers)
       this.busy.onMembers()
     }
     // Any other member may be a former owner, whose old copy would bring deleted keys back.
     if (this.members.hasOthers) this.node.space.tombstones = this.tombstones
-    this.disk?.look()
-    const isAdopted = this.placement !== this.roles.table
+    this.disk?.refreshRoster()
+    const isNewPlacement = this.placement !== this.roles.table
     const { changes } = this.roles.counters
     this.roles.update(this.placement, this.clock.monotonicMs())
     if (this.roles.counters.changes !== changes) {
@@ -438,7 +438,7 @@ export class MeshNode implements MeshParts {
       this.replicaWaits.onPrimariesChanged()
       this.changedKeys.onPrimariesChanged()
     }
-    if (isAdopted) {
+    if (isNewPlacement) {
       this.batches.onGroups(this.roles.groups, this.roles.groupOf)
       // Without other owners, effects are only needed for persistence.
       this.node.effects.isOn = this.roles.hasPeers || this.disk !== undefined
@@ -447,16 +447,16 @@ export class MeshNode implements MeshParts {
     this.replication.repair.antiEntropy.onMembers()
     this.pubsub.onMembers()
     this.edgeLinks.onMembers()
-    this.eventLog.onNews()
-    this.users.look()
-    this.readiness.look()
-    if (this.node.state.idleMode.isOn && !this.#isCalm) this.node.state.idleMode.end()
-    this.#route()
+    this.eventLog.onMembersChanged()
+    this.users.checkSynced()
+    this.readiness.refresh()
+    if (this.node.state.idleMode.isOn && !this.#isQuiescent) this.node.state.idleMode.end()
+    this.#updateRouting()
     this.wake()
   }
 
   /** Enables the router only while other nodes may own slots, so that a single node has no routing overhead. */
-  #route(): void {
+  #updateRouting(): void {
     const { replication, members, node, routing } = this
     // The router tracks remote blocked clients until they are served, even if their keys are local by now.
     const isQuiet = replication.hasRecovered && routing.waits.remote.count === 0
@@ -473,15 +473,15 @@ export class MeshNode implements MeshParts {
       pool: this.pool,
       replay: this.node.replay,
       eviction: this.node.eviction,
-      isAnyAway: () => this.members.isAnyAway,
+      isAnyUnreachable: () => this.members.isAnyUnavailable,
       isAnyMissing: () => this.members.isAnyMissing,
       isMember: (id) => this.members.isMember(id),
       isWritten: () => this.membership.identity.stage === 'written',
       onReady: (peerId) => this.peerStatuses.onReady(peerId) && this.onMembers(false),
       waitingSlots: () => this.routing.awaitedSlots,
       mayBeReplaced: () => {
-        this.routing.lease.look()
-        return this.routing.lease.isOver
+        this.routing.lease.check()
+        return this.routing.lease.isExpired
       },
       onEpoch: () => this.members.onAgreed(),
       onRecovered: (slots) => {
@@ -493,9 +493,9 @@ export class MeshNode implements MeshParts {
         if (placementSwitch.isSealed) return placementSwitch.onRecovered()
         this.replication.leases.onRecovered()
         this.roles.noteEachRecovered(slots)
-        this.replication.unconfirmed.onTick(this.clock.pausableMs())
+        this.replication.uncommitted.onTick(this.clock.pausableMs())
         this.routing.release(slots)
-        this.#route()
+        this.#updateRouting()
       },
       onAllComplete: () => this.members.becomeReady(),
     })
@@ -522,7 +522,7 @@ export class MeshNode implements MeshParts {
       held: this.replication.held,
       evictionSettings: this.node.eviction.settings,
       soon: (run) => this.soon(() => state.pause.run('data', run)),
-      wasSpokenFor: (pauseMs) => this.busy.wasSpokenFor(pauseMs),
+      wasReportedBusy: (pauseMs) => this.busy.wasReportedBusy(pauseMs),
       onDatabasesSwapped: () => this.edgeLinks.onMembers(),
     })
   }

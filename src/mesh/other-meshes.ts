@@ -17,9 +17,9 @@ import type { OtherMesh } from '../session/mesh-interface.ts'
 import type { MeshCheck, PeerIdentity, PeerMesh } from '../transport/link-ports.ts'
 import type { MeshEventLog } from './event-log.ts'
 import { twoMeshes } from './management/verdict.ts'
-import type { MeshParts } from './parts.ts'
+import type { MeshDeps } from './parts.ts'
 
-export interface OtherMeshesParts extends MeshParts {
+export interface OtherMeshesDeps extends MeshDeps {
   readonly eventLog: MeshEventLog
   readonly readiness: { readonly hasQuorum: boolean }
   readonly disk: { readonly holders: readonly Holder[] } | undefined
@@ -30,59 +30,59 @@ export interface OtherMeshesParts extends MeshParts {
 
 type NodeName = Pick<Holder, 'address' | 'id'>
 
-interface Stranger extends PeerMesh {
+interface ForeignNode extends PeerMesh {
   readonly address: Address
-  readonly heardMs: number
+  readonly lastSeenMs: number
 }
 
 /** How long a foreign node is remembered. Members try to contact a missing node every two seconds. */
-const REMEMBERED_MS = 30_000
-export const STRANGERS_MAX = 64
+const RETENTION_MS = 30_000
+export const FOREIGN_NODES_MAX = 64
 /** Gives the other members time to receive the dissolve request before their links are closed. */
-const DISSOLVING_MS = 1000
+const DISSOLVE_DELAY_MS = 1000
 
 export class OtherMeshes implements MeshCheck {
-  readonly #parts: OtherMeshesParts
+  readonly #deps: OtherMeshesDeps
   /** Members of other meshes that will not merge with this one, keyed by node id. */
-  readonly #strangers = new Map<string, Stranger>()
+  readonly #foreignNodes = new Map<string, ForeignNode>()
   /** Another mesh that an operator has dissolved through a node of this one. */
-  #doomed = { meshId: NO_MESH_ID, untilMs: 0 }
+  #meshToDissolve = { meshId: NO_MESH_ID, untilMs: 0 }
   #dissolveAtMs: number | undefined
   #wasStopped = false
 
-  constructor(parts: OtherMeshesParts) {
-    this.#parts = parts
+  constructor(deps: OtherMeshesDeps) {
+    this.#deps = deps
   }
 
   get count(): number {
-    return this.#strangers.size
+    return this.#foreignNodes.size
   }
 
   /** The error to return for all requests with keys, or undefined if this node may serve. */
   get refusal(): string | undefined {
     if (this.#dissolveAtMs !== undefined) return OTHER_MESH
-    if (this.#strangers.size === 0) return undefined
-    const own = this.#parts.membership.identity.meshId
-    const mustStop = ({ demand, meshId }: Stranger): boolean => demand === 'stop' && meshId < own
-    return [...this.#strangers.values()].some(mustStop) ? OTHER_MESH : undefined
+    if (this.#foreignNodes.size === 0) return undefined
+    const ownMeshId = this.#deps.membership.identity.meshId
+    const mustStop = ({ demand, meshId }: ForeignNode): boolean => demand === 'stop' && meshId < ownMeshId
+    return [...this.#foreignNodes.values()].some(mustStop) ? OTHER_MESH : undefined
   }
 
   /** One of the other meshes, with the bus addresses of its known nodes. */
   get first(): OtherMesh | null {
-    const all = [...this.#strangers.values()]
+    const all = [...this.#foreignNodes.values()]
     if (all.length === 0) return null
     const { meshId } = all[0]!
-    const addresses = all.filter((one) => one.meshId === meshId).map(({ address }) => address)
+    const addresses = all.filter((node) => node.meshId === meshId).map(({ address }) => address)
     return { meshId: meshIdText(meshId), addresses }
   }
 
   describeTo(peer: PeerIdentity): PeerMesh {
-    const { clock, disk, membership, readiness, settings } = this.#parts
+    const { clock, disk, membership, readiness, settings } = this.#deps
     if (settings.isEdge) return { ...NO_IDENTITY, demand: 'none' }
     const { identity } = membership
-    const isDoomed = this.#strangers.get(peer.id)?.meshId === this.#doomed.meshId
-    if (isDoomed && clock.monotonicMs() < this.#doomed.untilMs) return { ...identity, demand: 'dissolve' }
-    if (readiness.hasQuorum && this.#knows(peer)) return { ...identity, demand: 'stop' }
+    const shouldDissolve = this.#foreignNodes.get(peer.id)?.meshId === this.#meshToDissolve.meshId
+    if (shouldDissolve && clock.monotonicMs() < this.#meshToDissolve.untilMs) return { ...identity, demand: 'dissolve' }
+    if (readiness.hasQuorum && this.#isRecentMember(peer)) return { ...identity, demand: 'stop' }
     return {
       ...identity,
       demand: disk !== undefined && isAmong(peer, disk.holders) ? 'stop-if-unknown' : 'none',
@@ -90,47 +90,47 @@ export class OtherMeshes implements MeshCheck {
   }
 
   /** True if the node is a current or recent member of this mesh. */
-  #knows(node: NodeName): boolean {
-    const { formerMembers, state } = this.#parts.membership.life.agreement
+  #isRecentMember(node: NodeName): boolean {
+    const { formerMembers, state } = this.#deps.membership.generation.agreement
     return isAmong(node, [...state.members.values(), ...formerMembers])
   }
 
   admits(peer: PeerIdentity, mesh: PeerMesh): boolean {
-    const { membership, settings, soon } = this.#parts
+    const { membership, settings, soon } = this.#deps
     if (settings.isEdge || peer.isEdge) return true
     if (membership.isOtherMesh(mesh)) {
       // Deferred, because switching to another mesh closes all links.
-      soon(() => this.#onOther(peer, mesh))
+      soon(() => this.#onOtherMesh(peer, mesh))
       return false
     }
-    if (this.#strangers.delete(peer.id)) soon(() => this.#parts.onMembers(false))
-    return membership.onMeshHeard(peer.address, mesh)
+    if (this.#foreignNodes.delete(peer.id)) soon(() => this.#deps.onMembers(false))
+    return membership.onMeshDiscovered(peer.address, mesh)
   }
 
   /** Discards the data of this mesh or another one at an operator's request. Returns false if the mesh id is unknown. */
-  dissolve(meshIdWord: string): boolean {
-    const { clock, membership } = this.#parts
-    const isNamed = ({ meshId }: MeshIdentity): boolean => meshIdText(meshId) === meshIdWord
-    if (isNamed(membership.identity)) {
-      this.#dissolveAtMs ??= clock.monotonicMs() + DISSOLVING_MS
-      this.#parts.onMembers(false)
+  dissolve(targetMeshId: string): boolean {
+    const { clock, membership } = this.#deps
+    const isTarget = ({ meshId }: MeshIdentity): boolean => meshIdText(meshId) === targetMeshId
+    if (isTarget(membership.identity)) {
+      this.#dissolveAtMs ??= clock.monotonicMs() + DISSOLVE_DELAY_MS
+      this.#deps.onMembers(false)
       return true
     }
-    const meshId = [...this.#strangers.values()].find(isNamed)?.meshId
-    if (meshId !== undefined) this.#doomed = { meshId, untilMs: clock.monotonicMs() + REMEMBERED_MS }
+    const meshId = [...this.#foreignNodes.values()].find(isTarget)?.meshId
+    if (meshId !== undefined) this.#meshToDissolve = { meshId, untilMs: clock.monotonicMs() + RETENTION_MS }
     return meshId !== undefined
   }
 
   onTick(nowMs: number): void {
-    if (this.#strangers.size === 0 && this.#dissolveAtMs === undefined) return
-    const { batches, forwards, membership, replication } = this.#parts
-    for (const [id, { heardMs }] of this.#strangers) {
-      if (nowMs - heardMs > REMEMBERED_MS && this.#strangers.delete(id)) this.#parts.onMembers(false)
+    if (this.#foreignNodes.size === 0 && this.#dissolveAtMs === undefined) return
+    const { batches, forwards, membership, replication } = this.#deps
+    for (const [id, { lastSeenMs }] of this.#foreignNodes) {
+      if (nowMs - lastSeenMs > RETENTION_MS && this.#foreignNodes.delete(id)) this.#deps.onMembers(false)
     }
     // Wait for in-flight writes, which would otherwise carry over into the next mesh.
-    const isQuiet = batches.waitingCount + forwards.count + replication.unconfirmed.size === 0
+    const isQuiet = batches.waitingCount + forwards.count + replication.uncommitted.size === 0
     if (!isQuiet || nowMs < (this.#dissolveAtMs ?? Number.POSITIVE_INFINITY)) return
-    const addresses = [...this.#strangers.values()].map(({ address }) => address)
+    const addresses = [...this.#foreignNodes.values()].map(({ address }) => address)
     this.#dissolveAtMs = undefined
     membership.dissolve()
     for (const address of addresses) membership.meet(address)
@@ -138,30 +138,30 @@ export class OtherMeshes implements MeshCheck {
 
   /** Also cancels a pending dissolve, which applied to the previous mesh. */
   onMeshChanged(): void {
-    this.#strangers.clear()
+    this.#foreignNodes.clear()
     this.#dissolveAtMs = undefined
   }
 
-  #onOther({ address, id }: PeerIdentity, mesh: PeerMesh): void {
-    const { clock, eventLog, membership } = this.#parts
-    if (membership.onMeshHeard(address, mesh)) return
+  #onOtherMesh({ address, id }: PeerIdentity, mesh: PeerMesh): void {
+    const { clock, eventLog, membership } = this.#deps
+    if (membership.onMeshDiscovered(address, mesh)) return
     // Unless both meshes have data, one is about to join the other.
     if (mesh.stage !== 'written' || membership.identity.stage !== 'written') return
-    const isNews = this.#strangers.size === 0
-    const demand = mesh.demand === 'stop-if-unknown' && !this.#knows({ address, id }) ? 'stop' : mesh.demand
-    if (this.#strangers.size < STRANGERS_MAX || this.#strangers.has(id))
-      this.#strangers.set(id, { ...mesh, demand, address, heardMs: clock.monotonicMs() })
-    const own = meshIdText(membership.identity.meshId)
+    const isFirstContact = this.#foreignNodes.size === 0
+    const demand = mesh.demand === 'stop-if-unknown' && !this.#isRecentMember({ address, id }) ? 'stop' : mesh.demand
+    if (this.#foreignNodes.size < FOREIGN_NODES_MAX || this.#foreignNodes.has(id))
+      this.#foreignNodes.set(id, { ...mesh, demand, address, lastSeenMs: clock.monotonicMs() })
+    const ownMeshId = meshIdText(membership.identity.meshId)
     const isStopped = this.refusal !== undefined
-    if (isNews || isStopped !== this.#wasStopped) {
-      const { advice, text } = twoMeshes(own, this.first!)
+    if (isFirstContact || isStopped !== this.#wasStopped) {
+      const { advice, text } = twoMeshes(ownMeshId, this.first!)
       const consequence = isStopped ? ' This node has stopped serving.' : ''
       eventLog.report('warning', 'other-mesh', `${text}${consequence} ${advice}`, { address })
       this.#wasStopped = isStopped
-      this.#parts.onMembers(false)
+      this.#deps.onMembers(false)
     }
     if (mesh.demand !== 'dissolve' || this.#dissolveAtMs !== undefined) return
-    this.#parts.onDissolving(own)
+    this.#deps.onDissolving(ownMeshId)
   }
 }
 

@@ -10,7 +10,7 @@ import type { Batches } from '../replication/writes/batches.ts'
 import type { Forwards } from '../routing/forwarding.ts'
 import type { PeerStatuses } from '../routing/peer-status.ts'
 import type { MeshClock } from '../scheduling/clock.ts'
-import { HEARD_WHILE_IDLE_MS } from '../scheduling/idle-mode.ts'
+import { IDLE_PEER_TIMEOUT_MS } from '../scheduling/idle-mode.ts'
 import type { Pool } from '../transport/pool.ts'
 import type { Verbs } from '../transport/verb-handlers.ts'
 import type { MeshEviction } from './eviction.ts'
@@ -21,7 +21,7 @@ import type { MeshRouting } from './routing.ts'
 import type { MeshSettings } from './settings.ts'
 
 /** A constructor may only read components that were created before it. */
-export interface MeshParts {
+export interface MeshDeps {
   readonly node: Node
   readonly settings: MeshSettings
   readonly membership: Membership
@@ -50,24 +50,24 @@ export interface MeshParts {
  * True if the mesh has no work for this node: all peers are alive and ready, no client is waiting for another node, and
  * no slot is changing owners. One tick per second is then enough (idle-mode.ts).
  */
-export function isCalm(mesh: MeshParts): boolean {
+export function isQuiescent(mesh: MeshDeps): boolean {
   const { peerStatuses, replication, members } = mesh
-  if (isAwaited(mesh)) return false
+  if (hasPendingRequests(mesh)) return false
   for (const { id, isAlive, isLinkUp } of peerStatuses.all()) {
-    const isThere =
-      isAlive && isLinkUp && mesh.clock.monotonicMs() - peerStatuses.heardMs(id) < HEARD_WHILE_IDLE_MS
-    if (!isThere || !peerStatuses.mayBePrimary(id)) return false
+    const isResponsive =
+      isAlive && isLinkUp && mesh.clock.monotonicMs() - peerStatuses.lastSeenMs(id) < IDLE_PEER_TIMEOUT_MS
+    if (!isResponsive || !peerStatuses.mayBePrimary(id)) return false
   }
   return members.decommission.state === 'staying' && replication.hasRecovered
 }
 
 /** True if a request, a client or a reply is waiting for other nodes. */
-export function isAwaited({ batches, forwards, routing }: MeshParts): boolean {
+export function hasPendingRequests({ batches, forwards, routing }: MeshDeps): boolean {
   return forwards.count + routing.parking.count + routing.waits.remote.count + batches.waitingCount > 0
 }
 
 /** Returns callbacks that notify the components when this node gains or loses the primary role for slots. */
-export function roleEvents(mesh: MeshParts): RoleEvents {
+export function roleEvents(mesh: MeshDeps): RoleEvents {
   return {
     onRecovering: (slots) => {
       mesh.node.state.tracking.onGap()

@@ -4,7 +4,7 @@
  */
 import { SERVING } from '../replication/ownership/slot-roles.ts'
 import type { MeshNode } from '../session/mesh-interface.ts'
-import type { MeshParts } from './parts.ts'
+import type { MeshDeps } from './parts.ts'
 
 const CHANNEL = '+switch-master'
 /**
@@ -14,32 +14,32 @@ const CHANNEL = '+switch-master'
 const PREFIX = '+'
 
 export class PrimaryAnnouncer {
-  readonly #parts: MeshParts
+  readonly #deps: MeshDeps
   /** Includes the address, because the node may have been removed from the mesh by the time it is needed. */
   #primary: MeshNode | undefined
-  #believed: { readonly id: string | undefined; readonly sinceMs: number } = { id: undefined, sinceMs: 0 }
+  #candidate: { readonly id: string | undefined; readonly sinceMs: number } = { id: undefined, sinceMs: 0 }
 
-  constructor(parts: MeshParts) {
-    this.#parts = parts
+  constructor(deps: MeshDeps) {
+    this.#deps = deps
   }
 
   onTick(nowMs: number): void {
-    const { isReady, node, peerStatuses, roles, settings } = this.#parts
-    const id = roles.isTogether ? roles.primaryId(0) : undefined
-    if (id !== this.#believed.id) this.#believed = { id, sinceMs: nowMs }
+    const { isReady, node, peerStatuses, roles, settings } = this.#deps
+    const id = roles.isSinglePrimary ? roles.primaryId(0) : undefined
+    if (id !== this.#candidate.id) this.#candidate = { id, sinceMs: nowMs }
     if (id === undefined || id === this.#primary?.id || !isReady) return
     // A partitioned node assumes each owner in turn to be the primary, and must not direct clients to it without
     // evidence.
-    const isThere =
-      id === settings.id ? roles.roles[0] === SERVING : peerStatuses.heardMs(id) > this.#believed.sinceMs
-    if (!isThere) return
+    const isVerified =
+      id === settings.id ? roles.roles[0] === SERVING : peerStatuses.lastSeenMs(id) > this.#candidate.sinceMs
+    if (!isVerified) return
     const { channels, config, mesh } = node.state
-    const primary = mesh.nodes().find((one) => one.id === id)
+    const primary = mesh.nodes().find((member) => member.id === id)
     if (primary === undefined) return
     const former = this.#primary
     this.#primary = primary
     if (former === undefined) return
-    for (const name of config.words('sentinel-master-names')) {
+    for (const name of config.list('sentinel-master-names')) {
       for (const kind of ['port', 'tlsPort'] as const) {
         if (primary[kind] === 0) continue
         const text = `${name} ${former.host} ${former[kind]} ${primary.host} ${primary[kind]}`

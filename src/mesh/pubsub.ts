@@ -8,7 +8,7 @@ import { shareOf } from '../config/index.ts'
 import { decodeNodeMeta } from '../routing/peer-status.ts'
 import { HeldMessages } from '../routing/pubsub/held-messages.ts'
 import {
-  type Hearing,
+  type DeliveryStatus,
   type MessageCounts,
   type MessageFrame,
   QUEUE_BYTES_MAX,
@@ -17,14 +17,14 @@ import { countsOf, filterMessages, PubsubRelay } from '../routing/pubsub/pubsub-
 import type { Clock } from '../scheduling/clock.ts'
 import type { Channels } from '../session/channels.ts'
 import { ByteReader } from '../store/byte-writer.ts'
-import { nothing } from '../transport/link-ports.ts'
+import { EMPTY_BODY } from '../transport/link-ports.ts'
 import { verbs } from '../transport/verbs.ts'
-import { mayHear } from '../users/user.ts'
+import { mayAccessChannel } from '../users/user.ts'
 import type { EdgeLinks } from './edge/edge-links.ts'
 import type { MembershipMessage } from './membership-message.ts'
-import type { MeshParts } from './parts.ts'
+import type { MeshDeps } from './parts.ts'
 
-export interface MeshPubsubPorts extends MeshParts {
+export interface MeshPubsubPorts extends MeshDeps {
   readonly edgeLinks: EdgeLinks
   readonly edge: { readonly relayId: string | undefined } | undefined
 }
@@ -46,16 +46,16 @@ export class MeshPubsub {
       peers: () => this.#peers(),
       send: (peerId, { bytes, count, length }) =>
         pool.to(peerId)?.send(verbs.publish, [count], bytes, 0, length) ?? false,
-      hear: (peerId, callback) => this.#hear(peerId, callback),
-      toEdges: (frame) => this.#toEdges(frame),
+      requestAck: (peerId, callback) => this.#requestDeliveryAck(peerId, callback),
+      toEdges: (frame) => this.#sendToEdges(frame),
       wake: ports.wake,
     })
     const { config } = ports.node.state
-    const followMemory = (): void => {
+    const applyMemoryLimit = (): void => {
       this.relay.queues.limits.queueBytes = shareOf(config.memoryBytes, 1 / 8, QUEUE_BYTES_MAX)
     }
-    followMemory()
-    config.onChange('maxmemory', followMemory)
+    applyMemoryLimit()
+    config.onChange('maxmemory', applyMemoryLimit)
     this.channel = new MeshChannel({
       cluster: settings.cluster,
       selfId: settings.id,
@@ -67,18 +67,18 @@ export class MeshPubsub {
     ports.handlers.bind('publish', (from, { body, bytes, end, fields, start }) => {
       if (from.peer.edgeUser === undefined)
         return this.relay.onMessages(fields[0] as number, bytes, start, end)
-      const allowed = this.#allowed(from.peer.id, body, true)
+      const allowed = this.#filterAllowed(from.peer.id, body, true)
       this.relay.onMessages(fields[0] as number, allowed, 0, allowed.length)
     })
     ports.handlers.bind('edge-publish', (from, arrival) => {
       const { fields } = arrival
-      const body = this.#allowed(from.peer.id, arrival.body, true)
+      const body = this.#filterAllowed(from.peer.id, arrival.body, true)
       if (from.peer.isEdge)
-        this.#passOn(countsOf(fields[0] as number, new ByteReader(body, 0, body.length)), body, from.peer.id)
+        this.#relayToEdges(countsOf(fields[0] as number, new ByteReader(body, 0, body.length)), body, from.peer.id)
       else this.relay.onMessages(fields[0] as number, body, 0, body.length)
     })
     ports.handlers.bind('delivered', (from, { correlation }) => {
-      this.#whenDelivered(() => from.answer(correlation, []))
+      this.#whenDelivered(() => from.reply(correlation, []))
     })
   }
 
@@ -105,23 +105,23 @@ export class MeshPubsub {
    */
   #whenDelivered(done: () => void): void {
     const { node, roles, settings } = this.#ports
-    const isPublisher = roles.isTogether && roles.primaryId(0) === settings.id
-    node.state.channels.slow.whenCaughtUp(() => (isPublisher ? this.relay.queues.whenRoom(done) : done()))
+    const isPublisher = roles.isSinglePrimary && roles.primaryId(0) === settings.id
+    node.state.channels.slow.whenCaughtUp(() => (isPublisher ? this.relay.queues.whenWritable(done) : done()))
   }
 
   /** Edge nodes have no links to each other, so a data node relays their messages. */
-  #toEdges(frame: MessageFrame): void {
+  #sendToEdges(frame: MessageFrame): void {
     const { bytes, count, length } = frame
     const { edge, edgeLinks, pool } = this.#ports
     const relayId = edge?.relayId
     if (relayId !== undefined) pool.send(relayId, verbs.edgePublish, [count], bytes, 0, length)
-    else if (edgeLinks.count > 0) this.#passOn(frame, bytes.subarray(0, length), '')
+    else if (edgeLinks.count > 0) this.#relayToEdges(frame, bytes.subarray(0, length), '')
   }
 
-  #passOn(counts: MessageCounts, body: Buffer, fromId: string): void {
-    const bodyFor = (id: string): Buffer => this.#allowed(id, body, false)
-    this.#ports.edgeLinks.publish([counts.count], bodyFor, fromId, (isTaken) =>
-      this.relay.onSent(counts, isTaken),
+  #relayToEdges(counts: MessageCounts, body: Buffer, fromId: string): void {
+    const bodyFor = (id: string): Buffer => this.#filterAllowed(id, body, false)
+    this.#ports.edgeLinks.publish([counts.count], bodyFor, fromId, (isAccepted) =>
+      this.relay.onSent(counts, isAccepted),
     )
   }
 
@@ -129,14 +129,14 @@ export class MeshPubsub {
    * Filters messages to those that the edge key's user may publish or receive. Only data nodes may originate keyspace
    * events and MONITOR lines.
    */
-  #allowed(peerId: string, body: Buffer, isFromPeer: boolean): Buffer {
+  #filterAllowed(peerId: string, body: Buffer, isFromPeer: boolean): Buffer {
     const { node, pool, routing } = this.#ports
     if (pool.isTrusted(peerId)) return body
     const user = routing.requests.userOf(peerId)
     const may = (command: string): boolean => node.state.users.may(user, command)
     return filterMessages(body, (kind, channel) => {
       if (kind === 'line') return !isFromPeer && may('monitor')
-      if (!mayHear(user, channel, false)) return false
+      if (!mayAccessChannel(user, channel, false)) return false
       if (isFromPeer) return kind !== 'event' && may(kind === 'shard' ? 'spublish' : 'publish')
       return kind === 'shard' ? may('ssubscribe') : may('subscribe') || may('psubscribe')
     })
@@ -150,15 +150,15 @@ export class MeshPubsub {
    * Asks the peer to reply once its subscribers have received all earlier messages. Relies on frames being processed in
    * order.
    */
-  #hear(peerId: string, callback: (hearing: Hearing) => void): void {
-    this.#ports.pool.request(peerId, verbs.delivered, [], nothing, Number.POSITIVE_INFINITY, (outcome) => {
+  #requestDeliveryAck(peerId: string, callback: (result: DeliveryStatus) => void): void {
+    this.#ports.pool.request(peerId, verbs.delivered, [], EMPTY_BODY, Number.POSITIVE_INFINITY, (outcome) => {
       if (outcome.kind === 'answer') callback('heard')
       else callback(outcome.reason === 'overload' ? 'later' : 'gone')
     })
   }
 }
 
-export interface MeshChannelParts {
+export interface MeshChannelDeps {
   readonly cluster: string
   readonly selfId: string
   readonly channels: Channels
@@ -183,61 +183,61 @@ const PREFIX = '__system.'
 export class MeshChannel {
   /** Listener for the embedding application. Receives all events except heartbeats. */
   onEvent: ((message: MembershipMessage) => void) | undefined
-  readonly #parts: MeshChannelParts
+  readonly #deps: MeshChannelDeps
   /** Each member's last-seen time as of the previous heartbeat message. */
-  #heardMs = new Map<string, number>()
+  #lastSeenMs = new Map<string, number>()
   #sentMs = Number.NEGATIVE_INFINITY
 
-  constructor(parts: MeshChannelParts) {
-    this.#parts = parts
-    parts.membership.events.subscribe((event) => this.#onGossip(event))
+  constructor(deps: MeshChannelDeps) {
+    this.#deps = deps
+    deps.membership.events.subscribe((event) => this.#onGossip(event))
   }
 
   onTick(nowMs: number): void {
-    const { channels, membership, selfId } = this.#parts
+    const { channels, membership, selfId } = this.#deps
     const { heartbeats } = membership
     if (!channels.hasListeners || nowMs - this.#sentMs < HEARTBEAT_MS) return
     if (heartbeats === undefined || !heartbeats.isRunning) return
     this.#sentMs = nowMs
     this.#publish('heartbeat', selfId)
-    const heardMs = new Map<string, number>()
+    const lastSeenMs = new Map<string, number>()
     for (const peer of heartbeats.peers()) {
-      heardMs.set(peer.id, peer.heardMs)
-      if (peer.heardMs > (this.#heardMs.get(peer.id) ?? peer.heardMs)) this.#publish('heartbeat', peer.id)
+      lastSeenMs.set(peer.id, peer.lastSeenMs)
+      if (peer.lastSeenMs > (this.#lastSeenMs.get(peer.id) ?? peer.lastSeenMs)) this.#publish('heartbeat', peer.id)
     }
-    this.#heardMs = heardMs
+    this.#lastSeenMs = lastSeenMs
   }
 
   #onGossip(event: GossipEvent): void {
-    if (!this.#parts.channels.hasListeners && this.onEvent === undefined) return
+    if (!this.#deps.channels.hasListeners && this.onEvent === undefined) return
     if ('member' in event) {
       const { id, birth, status } = event.member
       this.#publish(event.type, id, { birth, status: event.type === 'member_removed' ? 'removed' : status })
     } else if ('record' in event && event.record !== undefined) {
       const { id, birth, meta } = event.record
-      this.#publish(event.type, id, { birth, name: decodeNodeMeta(meta).name || this.#parts.nameOf(id) })
+      this.#publish(event.type, id, { birth, name: decodeNodeMeta(meta).name || this.#deps.nameOf(id) })
     } else if ('id' in event) {
       this.#publish(event.type, event.id)
     } else if (event.type === 'leader_changed') {
       if (event.to !== undefined) this.#publish('leader_changed', event.to)
     } else if (event.type.startsWith('self_')) {
-      this.#publish(event.type, this.#parts.selfId)
+      this.#publish(event.type, this.#deps.selfId)
     }
   }
 
   #publish(event: MembershipMessage['event'], node: string, known: Partial<MembershipMessage> = {}): void {
-    const { channels, cluster, membership } = this.#parts
-    const { agreement, swim } = membership.life
-    const believed = swim.get(node)
+    const { channels, cluster, membership } = this.#deps
+    const { agreement, swim } = membership.generation
+    const localView = swim.get(node)
     const agreed = agreement.state.members.get(node)
     const message: MembershipMessage = {
       event,
       node,
-      name: known.name ?? this.#parts.nameOf(node),
+      name: known.name ?? this.#deps.nameOf(node),
       status: known.status ?? agreed?.status ?? 'removed',
-      liveness: event === 'peer_evicted' ? 'evicted' : (believed?.liveness ?? 'evicted'),
-      birth: known.birth ?? believed?.record.birth ?? agreed?.birth ?? 0,
-      at: Math.floor(this.#parts.clock.wallMs()),
+      liveness: event === 'peer_evicted' ? 'evicted' : (localView?.liveness ?? 'evicted'),
+      birth: known.birth ?? localView?.record.birth ?? agreed?.birth ?? 0,
+      at: Math.floor(this.#deps.clock.wallMs()),
     }
     if (event !== 'heartbeat') this.onEvent?.(message)
     const bytes = Buffer.from(JSON.stringify(message), 'utf8')

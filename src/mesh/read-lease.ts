@@ -13,61 +13,61 @@ import { SERVING, type SlotRoles } from '../replication/ownership/slot-roles.ts'
 import type { ReadIndex } from '../replication/reads/read-index.ts'
 import type { Clock } from '../scheduling/clock.ts'
 
-export interface LeaseParts {
+export interface LeaseDeps {
   readonly roles: SlotRoles
   readonly readIndex: Pick<ReadIndex, 'confirm'>
   readonly clock: Clock
   /** True if the background thread sent keepalives to the peers during the pause. */
-  wasSpokenFor(pauseMs: number): boolean
+  wasReportedBusy(pauseMs: number): boolean
   /** Called when the whole process resumes after being suspended. */
-  onThaw(): void
+  onProcessResumed(): void
   /** An edge node has no slots, and handles pauses by itself. */
   readonly edge?: { onTurn(): void } | undefined
 }
 
 export class ReadLease {
   /** While true, ordinary reads need a quorum vote. */
-  isOver = false
-  lookedMs: number
-  readonly #parts: LeaseParts
+  isExpired = false
+  lastCheckMs: number
+  readonly #deps: LeaseDeps
   #pauses = 0
-  #lookedWallMs: number
+  #lastCheckWallMs: number
 
-  constructor(parts: LeaseParts) {
-    this.#parts = parts
-    this.lookedMs = parts.clock.monotonicMs()
-    this.#lookedWallMs = parts.clock.wallMs()
+  constructor(deps: LeaseDeps) {
+    this.#deps = deps
+    this.lastCheckMs = deps.clock.monotonicMs()
+    this.#lastCheckWallMs = deps.clock.wallMs()
   }
 
   /**
    * Detects process pauses and checks that enough owners are in contact. Called on each tick and before processing a
    * connection's requests.
    */
-  look(): void {
-    this.#parts.edge?.onTurn()
-    const { roles } = this.#parts
-    const nowMs = this.#parts.clock.monotonicMs()
-    const pauseMs = nowMs - this.lookedMs
-    this.lookedMs = nowMs
+  check(): void {
+    this.#deps.edge?.onTurn()
+    const { roles } = this.#deps
+    const nowMs = this.#deps.clock.monotonicMs()
+    const pauseMs = nowMs - this.lastCheckMs
+    this.lastCheckMs = nowMs
     if (pauseMs > PAUSE_MS) {
       this.#pauses++
-      if (this.#parts.wasSpokenFor(pauseMs)) this.#renew(nowMs)
+      if (this.#deps.wasReportedBusy(pauseMs)) this.#renew(nowMs)
       else {
-        this.#parts.onThaw()
+        this.#deps.onProcessResumed()
         this.#recover()
       }
     }
     // In a suspended virtual machine the monotonic clock stops, and only the wall clock reveals the pause.
-    const wallMs = this.#parts.clock.wallMs()
-    if (wallMs - this.#lookedWallMs - pauseMs > PAUSE_MS) this.#parts.onThaw()
-    this.#lookedWallMs = wallMs
-    roles.look(nowMs)
+    const wallMs = this.#deps.clock.wallMs()
+    if (wallMs - this.#lastCheckWallMs - pauseMs > PAUSE_MS) this.#deps.onProcessResumed()
+    this.#lastCheckWallMs = wallMs
+    roles.checkQuorums(nowMs)
   }
 
   #renew(nowMs: number): void {
-    const { readIndex, roles } = this.#parts
+    const { readIndex, roles } = this.#deps
     const pauses = this.#pauses
-    this.isOver = true
+    this.isExpired = true
     roles.onPause(nowMs)
     const slots: number[] = []
     roles.roles.forEach((role, slot) => {
@@ -75,14 +75,14 @@ export class ReadLease {
     })
     readIndex.confirm(slots, (isConfirmed) => {
       if (pauses !== this.#pauses) return
-      if (isConfirmed) this.isOver = false
+      if (isConfirmed) this.isExpired = false
       else this.#recover()
     })
   }
 
   /** Recovery also queries the owners, so it supersedes any outstanding votes. */
   #recover(): void {
-    this.isOver = false
-    this.#parts.roles.recoverAll()
+    this.isExpired = false
+    this.#deps.roles.recoverAll()
   }
 }

@@ -8,25 +8,25 @@
  */
 
 import { meshIdText } from '../../gossip/index.ts'
-import { NOBODY, SERVING, type SlotRoles } from '../replication/ownership/slot-roles.ts'
+import { NO_PRIMARY, SERVING, type SlotRoles } from '../replication/ownership/slot-roles.ts'
 import { NO_OWNERS } from '../routing/forwarding/parking.ts'
-import type { NamedNode, Situation } from '../session/mesh-interface.ts'
+import type { NamedNode, LocalMeshView } from '../session/mesh-interface.ts'
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
 import type { MeshEventLog } from './event-log.ts'
-import { seekingText, waitingFor } from './management/verdict.ts'
+import { discoveryText, waitingFor } from './management/verdict.ts'
 import type { OtherMeshes } from './other-meshes.ts'
-import type { MeshParts } from './parts.ts'
-import type { RollCall } from './roll-call.ts'
+import type { MeshDeps } from './parts.ts'
+import type { ColdStartRecovery } from './roll-call.ts'
 
-export interface ReadinessParts extends MeshParts {
+export interface ReadinessDeps extends MeshDeps {
   readonly edge: { readonly isLinking: boolean; readonly silentSeeds: readonly string[] } | undefined
   readonly eventLog: MeshEventLog
-  readonly rollCall: Pick<RollCall, 'awaited' | 'hasReplied' | 'refusal'>
+  readonly coldStart: Pick<ColdStartRecovery, 'awaited' | 'hasReplied' | 'refusal'>
   readonly otherMeshes: Pick<OtherMeshes, 'refusal' | 'first'>
 }
 
 /** Delay before logging which nodes this node is waiting for. Until then they may still be starting. */
-const WAITING_MS = 5000
+const WAIT_WARNING_DELAY_MS = 5000
 /** A primary counts as stalled if its recovery makes no progress for this long. Requests time out after three seconds. */
 const STALLED_MS = 2000
 export const NOT_SERVING = 'this node is not serving'
@@ -34,69 +34,69 @@ export const NOT_SERVING = 'this node is not serving'
 export class MeshReadiness {
   /** True if this node has been unable to serve some of its primary slots for a while. */
   isStalled = false
-  readonly #parts: ReadinessParts
+  readonly #deps: ReadinessDeps
   #knowsOwners = false
   #hasBeenReady = false
   #onReady: (() => void) | undefined
   #progress = { recovered: 0, atMs: 0 }
   /** Undefined until the first tick, because a node contacts no peers while it loads data from disk. */
-  #servedMs: number | undefined
+  #lastServingMs: number | undefined
   #lastWarning = ''
 
-  constructor(parts: ReadinessParts) {
-    this.#parts = parts
-    parts.routing.router.isClosed = true
+  constructor(deps: ReadinessDeps) {
+    this.#deps = deps
+    deps.routing.router.isClosed = true
   }
 
   get isReady(): boolean {
-    const { members, node, otherMeshes } = this.#parts
-    const isAnswering = !node.state.scripting.long?.isOverdue && otherMeshes.refusal === undefined
+    const { members, node, otherMeshes } = this.#deps
+    const isResponsive = !node.state.scripting.long?.isOverdue && otherMeshes.refusal === undefined
     return (
-      this.#hasBeenReady && isAnswering && members.isReady && this.hasQuorum && this.#stalledIds.length === 0
+      this.#hasBeenReady && isResponsive && members.isReady && this.hasQuorum && this.#stalledIds.length === 0
     )
   }
 
   /** True if each slot has a primary and enough reachable owners to commit a write. */
   get hasQuorum(): boolean {
-    const { roles } = this.#parts
+    const { roles } = this.#deps
     return (
-      areAllServed(roles) && !roles.hasLapses && roles.lists.all.every((owners) => this.#spareOf(owners) >= 0)
+      areAllServed(roles) && !roles.hasQuorumLoss && roles.lists.all.every((owners) => this.#quorumMargin(owners) >= 0)
     )
   }
 
   get silentSeeds(): readonly string[] {
-    return (this.#parts.edge ?? this.#parts.members.membership).silentSeeds
+    return (this.#deps.edge ?? this.#deps.members.membership).silentSeeds
   }
 
   /** The absent nodes without which this node cannot join its mesh, or cannot recover some slot. */
-  get awaited(): Situation['awaited'] {
-    const { edge, eventLog, members, membership, peerStatuses, replication, roles } = this.#parts
-    const { agreement } = membership.life
+  get awaited(): LocalMeshView['awaited'] {
+    const { edge, eventLog, members, membership, peerStatuses, replication, roles } = this.#deps
+    const { agreement } = membership.generation
     const named = (id: string): NamedNode => ({ id, name: eventLog.names.of(id) })
-    const { rollCall } = this.#parts
-    const holders = rollCall.awaited
+    const { coldStart: coldStart } = this.#deps
+    const holders = coldStart.awaited
     if (holders.length > 0)
-      return holders.map(({ id, name }) => ({ id, name, ...(rollCall.hasReplied(id) && { isEmpty: true }) }))
+      return holders.map(({ id, name }) => ({ id, name, ...(coldStart.hasReplied(id) && { isEmpty: true }) }))
     if (edge === undefined && !agreement.isMember) {
       const { members: absent } = membership.awaited
       return absent.map(({ address, id }) => ({ id, name: eventLog.names.of(id, address) }))
     }
-    const owners = roles.lists.all.filter((list) => this.#spareOf(list) < 0).flat()
+    const owners = roles.lists.all.filter((list) => this.#quorumMargin(list) < 0).flat()
     const isWaiting = this.isStalled || !members.isReady
     const recovering = isWaiting ? [...replication.past.awaitedIds, ...roles.table.members] : []
     return [...new Set([...owners, ...recovering])].filter((id) => !peerStatuses.mayHold(id)).map(named)
   }
 
-  get situation(): Situation {
-    const { edge, eventLog, members, membership, otherMeshes, peerStatuses, roles } = this.#parts
-    const { agreement } = membership.life
-    const spares = roles.lists.all.map((owners) => this.#spareOf(owners))
+  get situation(): LocalMeshView {
+    const { edge, eventLog, members, membership, otherMeshes, peerStatuses, roles } = this.#deps
+    const { agreement } = membership.generation
+    const margins = roles.lists.all.map((owners) => this.#quorumMargin(owners))
     let unservedSlots = 0
     roles.lists.forEachRange((start, end, list) => {
-      const isLapsed = roles.roles[start] === SERVING && roles.isLapsed(start)
-      if (spares[list]! < 0 || roles.roles[start] === NOBODY || isLapsed) unservedSlots += end - start
+      const isLapsed = roles.roles[start] === SERVING && roles.isQuorumLost(start)
+      if (margins[list]! < 0 || roles.roles[start] === NO_PRIMARY || isLapsed) unservedSlots += end - start
     })
-    const spareOwners = spares.reduce((least, spare) => Math.min(least, spare))
+    const spareOwners = margins.reduce((min, margin) => Math.min(min, margin))
     const lost = agreement.formerMembers.filter(({ hasLeft }) => !hasLeft)
     return {
       isOn: true,
@@ -125,30 +125,30 @@ export class MeshReadiness {
   /** Parks requests again until this node knows the owners in its new mesh. */
   onMeshChanged(): void {
     this.#knowsOwners = false
-    this.look()
+    this.refresh()
   }
 
   /** Called when peer statuses, owners or slot states may have changed. */
-  look(): void {
-    const { edge, members, otherMeshes, roles, rollCall, routing } = this.#parts
+  refresh(): void {
+    const { edge, members, otherMeshes, roles, coldStart: coldStart, routing } = this.#deps
     const { router } = routing
     const wasClosed = router.isClosed
     this.#knowsOwners ||= edge === undefined ? areAllServed(roles) : members.isReady
-    router.refusal = otherMeshes.refusal ?? rollCall.refusal
+    router.refusal = otherMeshes.refusal ?? coldStart.refusal
     router.isClosed = !this.#knowsOwners || edge?.isLinking === true || router.refusal !== undefined
     if (wasClosed && !router.isClosed) routing.release([NO_OWNERS])
-    if (this.#hasBeenReady || router.isClosed || !this.#parts.node.state.users.isKnown) return
+    if (this.#hasBeenReady || router.isClosed || !this.#deps.node.state.users.isKnown) return
     // Not ready while local slots are still recovering, because requests for them would block.
-    if (!members.isReady || !this.#parts.replication.hasRecovered || !this.hasQuorum) return
+    if (!members.isReady || !this.#deps.replication.hasRecovered || !this.hasQuorum) return
     this.#hasBeenReady = true
     this.#onReady?.()
   }
 
   onTick(nowMs: number): void {
-    const { members, replication, roles } = this.#parts
+    const { members, replication, roles } = this.#deps
     const { recovered } = replication.recovery.counters
     const isLapsed =
-      roles.hasLapses && roles.roles.some((role, slot) => role === SERVING && roles.isLapsed(slot))
+      roles.hasQuorumLoss && roles.roles.some((role, slot) => role === SERVING && roles.isQuorumLost(slot))
     const isServing = roles.recoveringSlot === -1 && !isLapsed
     if (isServing || recovered !== this.#progress.recovered) {
       this.#progress.recovered = recovered
@@ -156,29 +156,29 @@ export class MeshReadiness {
     }
     this.isStalled = nowMs - this.#progress.atMs >= STALLED_MS
     members.announceStalled(this.isStalled)
-    this.look()
-    this.#servedMs ??= nowMs
+    this.refresh()
+    this.#lastServingMs ??= nowMs
     if (members.isUp && members.isReady && !this.isStalled) {
-      this.#servedMs = nowMs
+      this.#lastServingMs = nowMs
       this.#lastWarning = ''
-    } else if (nowMs - this.#servedMs >= WAITING_MS) this.#sayWhy(nowMs)
+    } else if (nowMs - this.#lastServingMs >= WAIT_WARNING_DELAY_MS) this.#logWaitReason(nowMs)
   }
 
   /** Logs which nodes this node is waiting for, whenever that changes. */
-  #sayWhy(nowMs: number): void {
-    const { eventLog, members } = this.#parts
-    this.#servedMs = nowMs
+  #logWaitReason(nowMs: number): void {
+    const { eventLog, members } = this.#deps
+    this.#lastServingMs = nowMs
     if (members.decommission.state !== 'staying') return
     const { awaited, seeking } = this.situation
-    const why =
-      awaited.length > 0 ? waitingFor(awaited, NOT_SERVING) : seeking && seekingText(seeking, NOT_SERVING)
-    if (why === undefined || why.text === this.#lastWarning) return
-    this.#lastWarning = why.text
-    eventLog.report('warning', 'waiting', `${why.text} ${why.advice}`.trimEnd())
+    const reason =
+      awaited.length > 0 ? waitingFor(awaited, NOT_SERVING) : seeking && discoveryText(seeking, NOT_SERVING)
+    if (reason === undefined || reason.text === this.#lastWarning) return
+    this.#lastWarning = reason.text
+    eventLog.report('warning', 'waiting', `${reason.text} ${reason.advice}`.trimEnd())
   }
 
   get #stalledIds(): string[] {
-    const { peerStatuses, roles, settings } = this.#parts
+    const { peerStatuses, roles, settings } = this.#deps
     const isStalled = (id: string): boolean =>
       id === settings.id
         ? this.isStalled
@@ -187,11 +187,11 @@ export class MeshReadiness {
   }
 
   /** Returns how many more of these owners can fail without losing quorum. */
-  #spareOf(owners: readonly string[]): number {
-    return owners.filter((id) => this.#parts.peerStatuses.mayHold(id)).length - (owners.length >> 1) - 1
+  #quorumMargin(owners: readonly string[]): number {
+    return owners.filter((id) => this.#deps.peerStatuses.mayHold(id)).length - (owners.length >> 1) - 1
   }
 }
 
 function areAllServed({ roles, table }: SlotRoles): boolean {
-  return table.copies > 0 && !roles.includes(NOBODY)
+  return table.copies > 0 && !roles.includes(NO_PRIMARY)
 }

@@ -3,7 +3,7 @@
  */
 import {
   ELSEWHERE,
-  NOBODY,
+  NO_PRIMARY,
   RECOVERING,
   SERVING,
   type SlotRoles,
@@ -22,11 +22,11 @@ export function slotStateOf(
   if (role === RECOVERING) return 'settling'
   if (roles.owns(slot) && !recovery.isComplete(slot)) return 'learning'
   if (migrating.holds(slot)) return 'handing-over'
-  if (role === NOBODY) return 'failed'
+  if (role === NO_PRIMARY) return 'failed'
   return role === ELSEWHERE && roles.owns(slot) ? 'copy' : 'elsewhere'
 }
 
-export function handOffOf(
+export function rebalanceStatusOf(
   replication: MeshReplication,
   decommission: Decommission,
   nameOf: (id: string) => string,
@@ -38,7 +38,7 @@ export function handOffOf(
   const activity = isBusy ? 'moving' : 'idle'
   return {
     state: decommission.state === 'staying' ? activity : 'leaving',
-    figures: [
+    stats: [
       ['slots-planned', progress.slotsPlanned],
       ['slots-done', progress.slotsDone],
       ['ranges-planned', progress.rangesPlanned],
@@ -51,7 +51,7 @@ export function handOffOf(
       ['bytes-per-second', progress.bytesPerSecond],
       ['elapsed-ms', progress.elapsedMs],
       ['eta-ms', progress.etaMs],
-      ...queueFigures(replication),
+      ...queueStats(replication),
     ],
     ranges: rebalance.ranges().map(({ first, from, last, slotsDone, state }) => {
       return { first, last, state, slotsDone, from: from.map(nameOf) }
@@ -59,11 +59,11 @@ export function handOffOf(
   }
 }
 
-function queueFigures({ importing, migrating, recovery }: MeshReplication): [name: string, value: number][] {
+function queueStats({ importing, migrating, recovery }: MeshReplication): [name: string, value: number][] {
   const { counters } = importing
   return [
     ['queued', importing.queuedCount],
-    ['under-way', importing.underWayCount],
+    ['under-way', importing.inFlightCount],
     ['succeeded', counters.succeeded],
     ['failed', counters.failed],
     ['retries', recovery.counters.retries],

@@ -19,13 +19,13 @@ import { ReplyPlaceholder } from '../session/reply-placeholder.ts'
 import type { ReplicaCounter } from '../session/request-router.ts'
 import type { Session } from '../session/session.ts'
 import { UNBLOCKED_ERROR } from '../session/waiters.ts'
-import { nothing } from '../transport/link-ports.ts'
+import { EMPTY_BODY } from '../transport/link-ports.ts'
 import { verbs } from '../transport/verbs.ts'
-import type { MeshParts } from './parts.ts'
+import type { MeshDeps } from './parts.ts'
 
 interface Wait {
   readonly session: Session
-  readonly place: ReplyPlaceholder
+  readonly placeholder: ReplyPlaceholder
   readonly wanted: number
   readonly isSynced: boolean
   readonly untilMs: number
@@ -37,11 +37,11 @@ interface Wait {
 const REPLICA_DEADLINE_MS = 1500
 const PRIMARY_DEADLINE_MS = 2000
 const TICK_MS = 10
-const AGAIN_MS = 100
+const RETRY_INTERVAL_MS = 100
 const NEVER = Number.POSITIVE_INFINITY
 
 export class ReplicaWaits implements ReplicaCounter {
-  readonly #parts: MeshParts
+  readonly #deps: MeshDeps
   readonly #primaries: Primaries
   readonly #waits = new Map<Session, Wait>()
   /** Clients that have completed a WAIT since the last primary change. */
@@ -50,65 +50,65 @@ export class ReplicaWaits implements ReplicaCounter {
   #lastIdBeforeChange = 0
   #isTicking = false
   /** Cached, because every write needs the count and computing it scans all slot ranges. */
-  #inStep = { countedMs: -NEVER, count: 0 }
+  #inSyncCache = { countedMs: -NEVER, count: 0 }
 
-  constructor(parts: MeshParts) {
-    const { handlers, replication, roles } = parts
-    this.#parts = parts
+  constructor(deps: MeshDeps) {
+    const { handlers, replication, roles } = deps
+    this.#deps = deps
     this.#primaries = new Primaries(roles)
     handlers.bind('count-replicas', (from, { correlation, fields }) => {
-      const answer = (count: number): void => {
-        from.answer(correlation, [count])
-        parts.wake()
+      const sendCount = (count: number): void => {
+        from.reply(correlation, [count])
+        deps.wake()
       }
-      if (fields[0] === this.#fingerprint) this.#count(fields[1] as number, fields[2] === true, answer)
-      else answer(0)
+      if (fields[0] === this.#fingerprint) this.#count(fields[1] as number, fields[2] === true, sendCount)
+      else sendCount(0)
     })
     handlers.bind('is-complete', (from, { correlation, fields }) => {
       replication.writes.acknowledge(from.peer.id)
-      const { disk } = parts.node.state
-      const counts = fields[0] === this.#fingerprint && replication.recovery.missingCount === 0
-      if (disk === null) from.answer(correlation, [counts && fields[1] === false])
-      else if (fields[1] === true) disk.whenSynced(() => from.answer(correlation, [counts]))
-      else disk.whenConfirmed(() => from.answer(correlation, [counts]))
+      const { disk } = deps.node.state
+      const qualifies = fields[0] === this.#fingerprint && replication.recovery.missingCount === 0
+      if (disk === null) from.reply(correlation, [qualifies && fields[1] === false])
+      else if (fields[1] === true) disk.whenSynced(() => from.reply(correlation, [qualifies]))
+      else disk.whenCommitted(() => from.reply(correlation, [qualifies]))
     })
   }
 
   get #fingerprint(): number {
-    return this.#parts.members.placement.fingerprint
+    return this.#deps.members.placement.fingerprint
   }
 
   onPrimariesChanged(): void {
     this.#waitedSinceChange = new WeakSet()
-    this.#lastIdBeforeChange = this.#parts.node.state.clients.latestId
+    this.#lastIdBeforeChange = this.#deps.node.state.clients.latestId
   }
 
   countNow(): number {
-    const { batches, roles, settings } = this.#parts
+    const { batches, roles, settings } = this.#deps
     const isOnlyPrimary = this.#primaries.all().every(({ id }) => id === settings.id)
     const { lastSent } = batches
-    return isOnlyPrimary ? this.#fewest((id) => roles.mayBePrimary(id) && this.#holds(id, lastSent)) : 0
+    return isOnlyPrimary ? this.#minReplicaCount((id) => roles.mayBePrimary(id) && this.#hasReplicated(id, lastSent)) : 0
   }
 
-  countInStep(lagMs: number): number {
-    const { clock, peerStatuses, roles } = this.#parts
+  countInSync(lagMs: number): number {
+    const { clock, peerStatuses, roles } = this.#deps
     const nowMs = clock.monotonicMs()
-    if (nowMs - this.#inStep.countedMs >= TICK_MS)
-      this.#inStep = {
+    if (nowMs - this.#inSyncCache.countedMs >= TICK_MS)
+      this.#inSyncCache = {
         countedMs: nowMs,
-        count: this.#fewest((id) => roles.mayBePrimary(id) && nowMs - peerStatuses.heardMs(id) <= lagMs),
+        count: this.#minReplicaCount((id) => roles.mayBePrimary(id) && nowMs - peerStatuses.lastSeenMs(id) <= lagMs),
       }
-    return this.#inStep.count
+    return this.#inSyncCache.count
   }
 
   wait(session: Session, wanted: number, timeoutMs: number, isSynced = false): void {
-    const { clock, node, soon } = this.#parts
-    const place = new ReplyPlaceholder(session)
+    const { clock, node, soon } = this.#deps
+    const placeholder = new ReplyPlaceholder(session)
     const untilMs = timeoutMs > 0 ? clock.monotonicMs() + timeoutMs : NEVER
-    const wait = { session, place, wanted, isSynced, untilMs, dueMs: NEVER, count: 0 }
-    place.hold()
+    const wait = { session, placeholder, wanted, isSynced, untilMs, dueMs: NEVER, count: 0 }
+    placeholder.hold()
     this.#waits.set(session, wait)
-    this.#expectTick()
+    this.#scheduleTick()
     // Deferred, because the current batch must stay open for the connection's replies that are yet to be attached to
     // it.
     soon(() => node.state.pause.run('data', () => this.#request(wait)))
@@ -121,16 +121,16 @@ export class ReplicaWaits implements ReplicaCounter {
   }
 
   #request(wait: Wait): void {
-    const { pool, settings, wake } = this.#parts
+    const { pool, settings, wake } = this.#deps
     const primaries = this.#primaries.isComplete ? this.#primaries.all() : []
     const next = wait.count + 1
-    let [left, fewest] = [primaries.length, NEVER]
+    let [remaining, minCount] = [primaries.length, NEVER]
     const onCount = (count: number): void => {
-      fewest = Math.min(fewest, count)
-      if (--left <= 0) this.#onCount(wait, fewest)
+      minCount = Math.min(minCount, count)
+      if (--remaining <= 0) this.#onCount(wait, minCount)
     }
     wait.dueMs = NEVER
-    if (left === 0) onCount(0)
+    if (remaining === 0) onCount(0)
     for (const { id } of primaries) {
       if (id === settings.id) this.#count(next, wait.isSynced, onCount)
       else {
@@ -138,7 +138,7 @@ export class ReplicaWaits implements ReplicaCounter {
           id,
           verbs.countReplicas,
           [this.#fingerprint, next, wait.isSynced],
-          nothing,
+          EMPTY_BODY,
           PRIMARY_DEADLINE_MS,
           (outcome) => onCount(outcome.kind === 'answer' ? (outcome.fields[0] as number) : 0),
         )
@@ -157,22 +157,22 @@ export class ReplicaWaits implements ReplicaCounter {
     if (hasGrown) wait.count = count
     if (wait.count >= wait.wanted) this.#end(wait)
     else if (hasGrown) this.#request(wait)
-    else wait.dueMs = this.#parts.clock.monotonicMs() + AGAIN_MS
+    else wait.dueMs = this.#deps.clock.monotonicMs() + RETRY_INTERVAL_MS
   }
 
-  #end({ count, isSynced, place, session }: Wait, error?: Buffer): void {
+  #end({ count, isSynced, placeholder, session }: Wait, error?: Buffer): void {
     this.#waits.delete(session)
     this.#waitedSinceChange.add(session)
     const reply = isSynced
       ? `*2\r\n:${Math.min(count, 1)}\r\n:${Math.max(count - 1, 0)}\r\n`
       : `:${count}\r\n`
-    place.fill(error ?? Buffer.from(reply, 'latin1'))
+    placeholder.fill(error ?? Buffer.from(reply, 'latin1'))
   }
 
   /** Uses a dedicated timer, because an idle single node rarely ticks. */
-  #expectTick(): void {
+  #scheduleTick(): void {
     if (this.#isTicking || this.#waits.size === 0) return
-    const { clock, node } = this.#parts
+    const { clock, node } = this.#deps
     this.#isTicking = true
     clock.after(TICK_MS, () => {
       const nowMs = clock.monotonicMs()
@@ -181,54 +181,54 @@ export class ReplicaWaits implements ReplicaCounter {
         else if (nowMs >= wait.dueMs) this.#request(wait)
       }
       this.#isTicking = false
-      this.#expectTick()
+      this.#scheduleTick()
     })
   }
 
   /** Calls `done` exactly once, possibly synchronously. */
   #count(wanted: number, isSynced: boolean, done: (count: number) => void): void {
-    const { disk } = this.#parts.node.state
+    const { disk } = this.#deps.node.state
     if (!isSynced) this.#countReplicas(wanted, false, done)
     else if (disk === null) done(0)
     else disk.whenSynced(() => this.#countReplicas(wanted - 1, true, (count) => done(count + 1)))
   }
 
   #countReplicas(wanted: number, isSynced: boolean, done: (count: number) => void): void {
-    const { batches, pool, roles } = this.#parts
+    const { batches, pool, roles } = this.#deps
     const peerIds = new Set(roles.groups.flatMap((group) => group.peerIds))
     if (peerIds.size === 0 || wanted <= 0) return done(0)
     batches.flush()
     const { lastSent } = batches
     const fingerprint = this.#fingerprint
     const holders = new Set<string>()
-    let left = peerIds.size
+    let remaining = peerIds.size
     for (const id of peerIds) {
-      pool.request(id, verbs.isComplete, [fingerprint, isSynced], nothing, REPLICA_DEADLINE_MS, (outcome) => {
-        if (left === 0) return
-        if (outcome.kind === 'answer' && outcome.fields[0] === true && this.#holds(id, lastSent))
+      pool.request(id, verbs.isComplete, [fingerprint, isSynced], EMPTY_BODY, REPLICA_DEADLINE_MS, (outcome) => {
+        if (remaining === 0) return
+        if (outcome.kind === 'answer' && outcome.fields[0] === true && this.#hasReplicated(id, lastSent))
           holders.add(id)
-        const count = fingerprint === this.#fingerprint ? this.#fewest((one) => holders.has(one)) : 0
-        left = count >= wanted ? 0 : left - 1
-        if (left === 0) done(count)
+        const count = fingerprint === this.#fingerprint ? this.#minReplicaCount((peerId) => holders.has(peerId)) : 0
+        remaining = count >= wanted ? 0 : remaining - 1
+        if (remaining === 0) done(count)
       })
     }
   }
 
   /** True if the peer has all writes up to `batch`. Writes that it refused or missed remain as hints until delivered. */
-  #holds(peerId: string, batch: number): boolean {
-    const { batches, replication } = this.#parts
+  #hasReplicated(peerId: string, batch: number): boolean {
+    const { batches, replication } = this.#deps
     return !batches.awaits(peerId, batch) && !replication.hints.isBehind(peerId)
   }
 
   /** Returns the minimum number of matching replicas over all slots for which this node is the primary. */
-  #fewest(counts: (peerId: string) => boolean): number {
-    const { roles, settings } = this.#parts
-    let fewest = NEVER
+  #minReplicaCount(qualifies: (peerId: string) => boolean): number {
+    const { roles, settings } = this.#deps
+    let minCount = NEVER
     if (roles.recoveringSlot !== -1) return 0
     roles.lists.forEachRange((slot) => {
       if (roles.primaryId(slot) === settings.id)
-        fewest = Math.min(fewest, roles.peersOf(slot).filter(counts).length)
+        minCount = Math.min(minCount, roles.peersOf(slot).filter(qualifies).length)
     })
-    return fewest === NEVER ? 0 : fewest
+    return minCount === NEVER ? 0 : minCount
   }
 }

@@ -6,54 +6,54 @@
 
 import type { Config, DirectiveName } from '../config/index.ts'
 import { AtomicWrites } from '../replication/atomic/atomic-writes.ts'
-import { PlacementSwitch, type SwitchParts } from '../replication/atomic/placement-switch.ts'
-import { GrantedLeases, type GrantedLeasesParts } from '../replication/leases/granted-leases.ts'
+import { PlacementSwitch, type SwitchDeps } from '../replication/atomic/placement-switch.ts'
+import { GrantedLeases, type GrantedLeasesDeps } from '../replication/leases/granted-leases.ts'
 import { HeldLeases } from '../replication/leases/held-leases.ts'
-import type { ExchangeParts, OwnerParts } from '../replication/owner-queries/key-pull.ts'
+import type { ExchangeDeps, OwnerDeps } from '../replication/owner-queries/key-pull.ts'
 import { OwnerReplies } from '../replication/owner-queries/owner-replies.ts'
 import { Claims } from '../replication/ownership/claims.ts'
 import { CompleteSlots } from '../replication/ownership/complete-slots.ts'
 import type { MeshContext } from '../replication/ownership/context.ts'
 import { PastOwners } from '../replication/ownership/past-owners.ts'
 import { SERVING } from '../replication/ownership/slot-roles.ts'
-import { OrphanedWrites, type OrphanedWritesParts } from '../replication/reads/orphaned-writes.ts'
-import { ReadIndex, type ReadIndexParts } from '../replication/reads/read-index.ts'
+import { OrphanedWrites, type OrphanedWritesDeps } from '../replication/reads/orphaned-writes.ts'
+import { ReadIndex, type ReadIndexDeps } from '../replication/reads/read-index.ts'
 import { ReadRepair } from '../replication/reads/read-repair.ts'
-import { ImportRoom } from '../replication/rebalance/import-room.ts'
+import { ImportCapacity } from '../replication/rebalance/import-room.ts'
 import { ImportingSlots } from '../replication/rebalance/importing-slots.ts'
 import { MigratingSlots } from '../replication/rebalance/migrating-slots.ts'
 import { Rebalance } from '../replication/rebalance/rebalance-progress.ts'
 import { PushQueue } from '../replication/rebalance/slot-push.ts'
 import { SlotStreamSource } from '../replication/rebalance/slot-stream.ts'
 import { LeadershipTransfer } from '../replication/recovery/leadership-transfer.ts'
-import { type RecoveryParts, SlotRecovery } from '../replication/recovery/slot-recovery.ts'
+import { type RecoveryDeps, SlotRecovery } from '../replication/recovery/slot-recovery.ts'
 import { StalePrimaryNotices } from '../replication/recovery/stale-primary-notice.ts'
 import { Scrubber } from '../replication/scrub/scrubber.ts'
-import { EffectFrames, type EffectFramesParts } from '../replication/writes/effect-frames.ts'
+import { EffectFrames, type EffectFramesDeps } from '../replication/writes/effect-frames.ts'
 import { Hints } from '../replication/writes/hinted-handoff.ts'
 import { Transfers } from '../replication/writes/transfers.ts'
-import { UnconfirmedWrites } from '../replication/writes/unconfirmed-writes.ts'
+import { UncommittedWrites } from '../replication/writes/unconfirmed-writes.ts'
 import { verbs } from '../transport/verbs.ts'
 import { MeshAntiEntropy } from './anti-entropy.ts'
 import { FanoutSpans } from './tracing/fanout-spans.ts'
 import { FrameContexts } from './tracing/frame-contexts.ts'
 
-export interface ReplicationParts
+export interface ReplicationDeps
   extends MeshContext,
-    Pick<EffectFramesParts, 'pool' | 'replay' | 'eviction'>,
-    Pick<SwitchParts, 'onEpoch'>,
-    Pick<OrphanedWritesParts, 'isAnyMissing' | 'isWritten'>,
-    Pick<GrantedLeasesParts, 'mayBeReplaced'>,
-    Pick<RecoveryParts, 'isMember' | 'waitingSlots' | 'onRecovered' | 'onAllComplete'> {
+    Pick<EffectFramesDeps, 'pool' | 'replay' | 'eviction'>,
+    Pick<SwitchDeps, 'onEpoch'>,
+    Pick<OrphanedWritesDeps, 'isAnyMissing' | 'isWritten'>,
+    Pick<GrantedLeasesDeps, 'mayBeReplaced'>,
+    Pick<RecoveryDeps, 'isMember' | 'waitingSlots' | 'onRecovered' | 'onAllComplete'> {
   /** True if any peer is unreachable or has not caught up. */
-  isAnyAway(): boolean
+  isAnyUnreachable(): boolean
   /** The peer reported that it has caught up. */
   onReady(peerId: string): void
 }
 
 const DEADLINE_MS = 1500
 
-const FOLLOWED = [
+const WATCHED_DIRECTIVES = [
   ...(['rebalance', 'rebalance-rate', 'rebalance-concurrency', 'rebalance-yield'] as const),
   ...(['read-repair', 'hinted-handoff', 'hints-max-age'] as const),
   ...(['hints-max-count', 'hints-max-bytes'] as const),
@@ -82,25 +82,25 @@ export class MeshReplication {
   readonly held: HeldLeases
   readonly readRepair: ReadRepair
   readonly transfer: LeadershipTransfer
-  readonly unconfirmed: UnconfirmedWrites
-  readonly answers: OwnerReplies
+  readonly uncommitted: UncommittedWrites
+  readonly ownerReplies: OwnerReplies
   readonly repair: MeshAntiEntropy
   readonly scrub: Scrubber
-  readonly exchange: ExchangeParts
+  readonly exchange: ExchangeDeps
   readonly exchangeCounters = { pages: 0, keysPulled: 0, keysPushed: 0, bytesPulled: 0 }
-  readonly #parts: ReplicationParts
+  readonly #deps: ReplicationDeps
 
-  constructor(given: ReplicationParts) {
-    const { clock, handlers, node, peers, pool, space } = given
-    this.#parts = given
+  constructor(baseDeps: ReplicationDeps) {
+    const { clock, handlers, node, peers, pool, space } = baseDeps
+    this.#deps = baseDeps
     const context = {
-      ...given,
+      ...baseDeps,
       claims: this.claims,
       past: this.past,
       completeSlots: new CompleteSlots(),
       admitEffects: (slot: number, senderId: string, term: number) => this.admitEffects(slot, senderId, term),
       noteTerm: (slot: number, term: number) => this.noteTerm(slot, term),
-      onOutclaimed: (slots: readonly number[]) => this.recovery.onOutclaimed(slots),
+      onPreempted: (slots: readonly number[]) => this.recovery.onPreempted(slots),
     }
     this.writes = new EffectFrames(context, this)
     const { batches, replica } = this.writes
@@ -111,66 +111,66 @@ export class MeshReplication {
     const counters = this.exchangeCounters
     this.exchange = { space, replica, peers, wallMs: clock.wallMs, deadlineMs: () => DEADLINE_MS, counters }
     const leases = (this.leases = new GrantedLeases({ ...context, batches }))
-    const parts = { ...context, batches, replica, leases, transfers: this.transfers, exchange: this.exchange }
-    this.stalePrimaries = new StalePrimaryNotices(parts)
-    this.repairs = new PushQueue(parts, given.waitingSlots)
-    this.contents = new SlotStreamSource(parts)
-    const room = new ImportRoom({ ...context, log: node.log })
-    this.importing = new ImportingSlots(this.exchange, { ...clock, room, waitingSlots: given.waitingSlots })
-    this.migrating = new MigratingSlots(parts)
-    this.rebalance = new Rebalance(parts)
-    this.unconfirmed = new UnconfirmedWrites(parts)
-    this.readRepair = new ReadRepair(parts)
+    const deps = { ...context, batches, replica, leases, transfers: this.transfers, exchange: this.exchange }
+    this.stalePrimaries = new StalePrimaryNotices(deps)
+    this.repairs = new PushQueue(deps, baseDeps.waitingSlots)
+    this.contents = new SlotStreamSource(deps)
+    const capacity = new ImportCapacity({ ...context, log: node.log })
+    this.importing = new ImportingSlots(this.exchange, { ...clock, capacity, waitingSlots: baseDeps.waitingSlots })
+    this.migrating = new MigratingSlots(deps)
+    this.rebalance = new Rebalance(deps)
+    this.uncommitted = new UncommittedWrites(deps)
+    this.readRepair = new ReadRepair(deps)
     this.hints = new Hints(this.transfers, {
-      ...parts,
+      ...deps,
       repair: (peerId, done) => this.#repairPeer(peerId, done),
     })
-    this.answers = new OwnerReplies({
-      ...parts,
+    this.ownerReplies = new OwnerReplies({
+      ...deps,
       migrating: this.migrating,
       // Coarse but safe: while any effect waits for a pulled entry, all slots count as waiting.
       hasPulls: () => replica.pulls.size > 0,
     })
-    this.atomic = this.#makeAtomicWrites(parts)
-    this.held = new HeldLeases({ ...parts, copies: this.atomic.copies })
+    this.atomic = this.#makeAtomicWrites(deps)
+    this.held = new HeldLeases({ ...deps, copies: this.atomic.copies })
     space.onUnreplicated = (slot) => this.#onUnreplicated(slot)
-    this.recovery = this.#makeRecovery(parts)
-    this.placementSwitch = new PlacementSwitch({ ...parts, atomic: this.atomic, recovery: this.recovery })
-    this.repair = this.#makeRepair(parts)
-    this.scrub = new Scrubber(parts)
-    this.orphans = this.#makeOrphans(given)
-    this.readIndex = this.#makeReadIndex(parts)
+    this.recovery = this.#makeRecovery(deps)
+    this.placementSwitch = new PlacementSwitch({ ...deps, atomic: this.atomic, recovery: this.recovery })
+    this.repair = this.#makeRepair(deps)
+    this.scrub = new Scrubber(deps)
+    this.orphans = this.#makeOrphans(baseDeps)
+    this.readIndex = this.#makeReadIndex(deps)
     this.transfer = new LeadershipTransfer({
-      ...parts,
+      ...deps,
       readIndex: this.readIndex,
       onTakenOver: (slots) => this.recovery.onTakenOver(slots),
     })
-    this.#follow(node.config)
+    this.#watchConfig(node.config)
   }
 
-  #makeAtomicWrites(parts: ReplicationParts & OwnerParts): AtomicWrites {
+  #makeAtomicWrites(deps: ReplicationDeps & OwnerDeps): AtomicWrites {
     return new AtomicWrites({
-      ...parts,
+      ...deps,
       writes: this.writes,
       batches: this.writes.batches,
-      unconfirmed: this.unconfirmed,
+      uncommitted: this.uncommitted,
       migrating: this.migrating,
       isImporting: (slot, term) => this.recovery.isImporting(slot, term),
       onRolledBack: (scope) => this.recovery.onRolledBack(scope),
     })
   }
 
-  #makeRecovery(parts: ReplicationParts & OwnerParts): SlotRecovery {
+  #makeRecovery(deps: ReplicationDeps & OwnerDeps): SlotRecovery {
     return new SlotRecovery({
-      ...parts,
+      ...deps,
       repairs: this.repairs,
       importing: this.importing,
       tails: this.atomic.recovery,
-      hasOnlyConfirmed: (slot) => {
+      hasOnlyCommitted: (slot) => {
         const { tails } = this.atomic
         const scope = tails.scopeOf(slot)
-        const isQuiet = this.unconfirmed.size + this.writes.batches.waitingCount === 0 && !tails.has(scope)
-        return isQuiet && parts.space.terms[slot]! >= Math.max(1, tails.servedTerms[scope]!)
+        const isQuiet = this.uncommitted.size + this.writes.batches.waitingCount === 0 && !tails.has(scope)
+        return isQuiet && deps.space.terms[slot]! >= Math.max(1, tails.servedTerms[scope]!)
       },
       takeOver: (start, end, servers) => this.transfer.takeOver(start, end, servers),
       isYielding: (holder) => this.transfer.isYielding(holder),
@@ -178,31 +178,31 @@ export class MeshReplication {
   }
 
   #makeReadIndex(
-    parts: Omit<ReadIndexParts, 'orphans' | 'readRepair' | 'resolvePossiblyDeleted'>,
+    deps: Omit<ReadIndexDeps, 'orphans' | 'readRepair' | 'resolvePossiblyDeleted'>,
   ): ReadIndex {
     return new ReadIndex({
-      ...parts,
+      ...deps,
       orphans: this.orphans,
       readRepair: this.readRepair,
       resolvePossiblyDeleted: (key, done) => this.repair.zombieCheck.resolve([key], done),
     })
   }
 
-  #makeOrphans(parts: ReplicationParts): OrphanedWrites {
+  #makeOrphans(deps: ReplicationDeps): OrphanedWrites {
     return new OrphanedWrites({
-      ...parts,
-      timeMs: () => parts.space.hlc.timeMs(parts.clock.wallMs()),
-      isRepairedSince: (slot, ms) => this.repair.repaired.isSince(slot, ms, parts.roles),
+      ...deps,
+      timeMs: () => deps.space.hlc.timeMs(deps.clock.wallMs()),
+      isRepairedSince: (slot, ms) => this.repair.repaired.isRepairedSince(slot, ms, deps.roles),
     })
   }
 
-  #makeRepair(parts: ReplicationParts & OwnerParts): MeshAntiEntropy {
-    const { claims, isAnyAway, node, roles } = parts
+  #makeRepair(deps: ReplicationDeps & OwnerDeps): MeshAntiEntropy {
+    const { claims, isAnyUnreachable, node, roles } = deps
     return new MeshAntiEntropy({
-      ...parts,
+      ...deps,
       recovery: this.recovery,
       intervalMs: () => (node.config.is('repair') ? node.config.number('repair-interval') * 1000 : 0),
-      isAnyBehind: () => isAnyAway() || this.hints.rows().length > 0,
+      isAnyBehind: () => isAnyUnreachable() || this.hints.rows().length > 0,
       followsPrimary: (slot) =>
         claims.holderOf(slot) === roles.primaryId(slot) && this.atomic.copies.admitRead(slot),
     })
@@ -215,16 +215,16 @@ export class MeshReplication {
   #onUnreplicated(slot: number | undefined): void {
     this.atomic.copies.forget(slot)
     if (slot === undefined) this.held.end()
-    if (slot === undefined || this.#parts.roles.roles[slot] === SERVING) this.leases.revokeAll()
+    if (slot === undefined || this.#deps.roles.roles[slot] === SERVING) this.leases.revokeAll()
   }
 
   #repairPeer(peerId: string, done: (isDone: boolean) => void): void {
-    if (this.#parts.node.config.is('repair')) this.repair.antiEntropy.repairPeer(peerId, done)
+    if (this.#deps.node.config.is('repair')) this.repair.antiEntropy.repairPeer(peerId, done)
     else done(false)
   }
 
   /** Applies the directives now and after each change. */
-  #follow(config: Config): void {
+  #watchConfig(config: Config): void {
     const { hints, importing, readRepair } = this
     const apply = (): void => {
       importing.throttle.bytesPerSecond = config.number('rebalance-rate')
@@ -240,7 +240,7 @@ export class MeshReplication {
       hints.limits.bytesPerPeerMax = config.number('hints-max-bytes-per-node')
     }
     apply()
-    for (const name of FOLLOWED) config.onChange(name, apply)
+    for (const name of WATCHED_DIRECTIVES) config.onChange(name, apply)
   }
 
   /** True if no slot of this node is recovering or being copied. */
@@ -261,13 +261,13 @@ export class MeshReplication {
     this.atomic.copies.forget()
     this.leases.onOwners()
     this.held.end()
-    this.past.follow(this.#parts.roles.table)
+    this.past.follow(this.#deps.roles.table)
     this.migrating.onOwners()
     this.recovery.onOwners()
   }
 
   /** The mesh removed this node, so it missed writes: its copies count as incomplete until they have been compared. */
-  onOut(): void {
+  onSelfRemoved(): void {
     this.recovery.forgetAll()
     this.migrating.onOut()
   }
@@ -279,7 +279,7 @@ export class MeshReplication {
     this.migrating.forgetMesh()
     this.atomic.tails.forgetMesh()
     this.placementSwitch.forgetMesh()
-    this.#parts.space.terms.fill(0)
+    this.#deps.space.terms.fill(0)
   }
 
   /** Called when a peer is permanently evicted. */
@@ -300,7 +300,7 @@ export class MeshReplication {
 
   /** `share` is the fraction of its budget that background work may currently use. */
   onTick(nowMs: number, share: number): void {
-    this.writes.batches.onTick(this.#parts.clock.pausableMs())
+    this.writes.batches.onTick(this.#deps.clock.pausableMs())
     this.importing.onTick()
     this.stalePrimaries.onTick(nowMs)
     this.recovery.onTick(nowMs)
@@ -308,7 +308,7 @@ export class MeshReplication {
     this.rebalance.onTick(nowMs)
     this.hints.onTick(nowMs, share)
     this.readIndex.onTick(nowMs)
-    this.unconfirmed.onTick(this.#parts.clock.pausableMs())
+    this.uncommitted.onTick(this.#deps.clock.pausableMs())
     this.repair.onTick(nowMs)
     this.scrub.onTick(nowMs, share)
     this.orphans.onTick(nowMs)
@@ -321,9 +321,9 @@ export class MeshReplication {
    * again.
    */
   admitEffects(slot: number, senderId: string, term: number): boolean {
-    const isOurs = this.#parts.roles.roles[slot] === SERVING
+    const isOurs = this.#deps.roles.roles[slot] === SERVING
     if (!this.claims.promiseIfCurrent(slot, senderId, term)) return false
-    if (isOurs) this.recovery.onOutclaimed([slot])
+    if (isOurs) this.recovery.onPreempted([slot])
     return true
   }
 
@@ -333,8 +333,8 @@ export class MeshReplication {
    */
   noteTerm(slot: number, term: number): boolean {
     if (!this.claims.isPossible(slot, term)) return false
-    const isNews = this.claims.learn(slot, term)
-    if (isNews && this.#parts.roles.roles[slot] === SERVING) this.recovery.onOutclaimed([slot])
+    const isNewTerm = this.claims.learn(slot, term)
+    if (isNewTerm && this.#deps.roles.roles[slot] === SERVING) this.recovery.onPreempted([slot])
     return true
   }
 }

@@ -31,10 +31,10 @@
  *      key.
  */
 import type { MeshState } from '../../gossip/index.ts'
-import { type EndedLife, type Holder, type Roll, readRoll } from '../disk/roll.ts'
-import { listed } from '../log/operator-log.ts'
+import { type RemovedMember, type Holder, type Roster, parseRoster } from '../disk/roll.ts'
+import { formatList } from '../log/operator-log.ts'
 import { verbs } from '../transport/verbs.ts'
-import type { MeshParts } from './parts.ts'
+import type { MeshDeps } from './parts.ts'
 
 /**
  * - `member`: the node has the state of a running mesh.
@@ -46,21 +46,21 @@ type Stage = 'member' | 'seeking' | 'calling'
 interface Reply {
   readonly stage: Stage
   /** Null if the node has no persistence or its disk is empty. */
-  readonly roll: Roll | null
+  readonly roll: Roster | null
   readonly atMs: number
 }
 
-export interface Attendance {
+export interface HolderPresence {
   readonly holders: readonly Holder[]
   readonly absent: readonly Holder[]
   /** Holders that are present but have lost their data. Empty unless there are enough to block recovery (rule 4). */
   readonly emptied: readonly Holder[]
   /** The latest removal record of each node. */
-  readonly ended: ReadonlyMap<string, EndedLife>
+  readonly ended: ReadonlyMap<string, RemovedMember>
 }
 
 /** True if the holder has handed off its data, or an operator has abandoned it. */
-export function isReleased({ birth }: Holder, ended: Omit<EndedLife, 'id'> | undefined): boolean {
+export function isReleased({ birth }: Holder, ended: Omit<RemovedMember, 'id'> | undefined): boolean {
   return ended !== undefined && ended.birth >= birth && (ended.hasLeft || ended.address === '')
 }
 
@@ -68,31 +68,31 @@ export function isReleased({ birth }: Holder, ended: Omit<EndedLife, 'id'> | und
  * Determines which holders are required and which are missing, from the persisted lists of all present nodes, including
  * this one.
  */
-function attendanceOf(selfId: string, rolls: ReadonlyMap<string, Roll | null>): Attendance {
+function holderPresenceOf(selfId: string, rolls: ReadonlyMap<string, Roster | null>): HolderPresence {
   const all = [...rolls.values()].filter((roll) => roll !== null)
-  const rank = ({ address, birth }: EndedLife): number => 2 * birth + Number(address === '')
-  const lives = all.flatMap((roll) => roll.ended).sort((a, b) => rank(a) - rank(b))
-  const ended = new Map(lives.map((life) => [life.id, life]))
+  const rank = ({ address, birth }: RemovedMember): number => 2 * birth + Number(address === '')
+  const records = all.flatMap((roll) => roll.ended).sort((a, b) => rank(a) - rank(b))
+  const ended = new Map(records.map((record) => [record.id, record]))
   const holders = new Map<string, Holder>()
-  const called = new Set([selfId])
-  for (const id of called) {
+  const visited = new Set([selfId])
+  for (const id of visited) {
     const roll = rolls.get(id)
     if (!roll) continue
     // If other nodes list a later generation of this node, its disk is an old backup and may list nodes that are long
     // gone. Use their lists instead.
     const later = [...rolls].filter(([, other]) =>
-      other?.holders.some((one) => one.id === id && one.birth > roll.birth),
+      other?.holders.some((candidate) => candidate.id === id && candidate.birth > roll.birth),
     )
-    for (const [other] of later) called.add(other)
+    for (const [other] of later) visited.add(other)
     for (const holder of later.length > 0 ? [] : roll.holders) {
       if (isReleased(holder, ended.get(holder.id))) continue
       if (holder.birth >= (holders.get(holder.id)?.birth ?? 0)) holders.set(holder.id, holder)
-      called.add(holder.id)
+      visited.add(holder.id)
     }
   }
   const list = [...holders.values()]
   const emptied = list.filter(({ id }) => rolls.get(id) === null || rolls.get(id)?.isDamaged)
-  const factor = Math.max(...[...called].map((id) => rolls.get(id)?.replicationFactor ?? 0))
+  const factor = Math.max(...[...visited].map((id) => rolls.get(id)?.replicationFactor ?? 0))
   const copies = Math.min(factor, list.length)
   const areTooMany = emptied.length > copies >> 1 && all.some(({ isWritten }) => isWritten)
   return {
@@ -103,62 +103,62 @@ function attendanceOf(selfId: string, rolls: ReadonlyMap<string, Roll | null>): 
   }
 }
 
-export interface RollCallPorts {
+export interface ColdStartPorts {
   /** Returns the membership state stored in the manifest. */
-  roll(): Roll | null
+  roll(): Roster | null
 }
 
-const CALL_MS = 200
-const REPLY_MS = 2000
+const POLL_INTERVAL_MS = 200
+const REPLY_TIMEOUT_MS = 2000
 /**
  * Delay before bootstrapping: time to discover a mesh that is still running, plus a stagger for each node that takes
  * precedence.
  */
-const [LISTEN_MS, TURN_MS] = [300, 1000]
+const [DISCOVERY_DELAY_MS, STAGGER_MS] = [300, 1000]
 /** Requests are parked for this long before being refused, because the other nodes may be about to start. */
 const REFUSE_AFTER_MS = 5000
 
-export class RollCall {
+export class ColdStartRecovery {
   /** True from startup with persisted membership until this node is a member again. */
-  isCalling = false
-  readonly #parts: MeshParts
-  readonly #ports: RollCallPorts
+  isActive = false
+  readonly #deps: MeshDeps
+  readonly #ports: ColdStartPorts
   readonly #replies = new Map<string, Reply>()
   readonly #pending = new Set<string>()
-  #attendance: Attendance | undefined
+  #presence: HolderPresence | undefined
   /** The missing nodes as reported by a peer. A node with an empty disk cannot determine them itself. */
   #reported: { readonly names: string; readonly atMs: number } | undefined
-  #beganMs = 0
+  #startedMs = 0
   #completeSinceMs = Number.POSITIVE_INFINITY
 
   /** Registers the handler on every data node, even one without persistence. */
-  constructor(parts: MeshParts, ports: RollCallPorts) {
-    this.#parts = parts
+  constructor(deps: MeshDeps, ports: ColdStartPorts) {
+    this.#deps = deps
     this.#ports = ports
-    parts.handlers.bind('roll-call', (from, { bytes, correlation, end, start }) => {
+    deps.handlers.bind('roll-call', (from, { bytes, correlation, end, start }) => {
       if (end > start)
-        this.#reported = { names: bytes.toString('utf8', start, end), atMs: parts.clock.monotonicMs() }
-      from.answer(correlation, [this.#stage], Buffer.from(JSON.stringify(ports.roll())))
+        this.#reported = { names: bytes.toString('utf8', start, end), atMs: deps.clock.monotonicMs() }
+      from.reply(correlation, [this.#stage], Buffer.from(JSON.stringify(ports.roll())))
     })
   }
 
   get #stage(): Stage {
-    if (this.#parts.members.agreed.size > 0) return 'member'
-    return this.isCalling ? 'calling' : 'seeking'
+    if (this.#deps.members.agreed.size > 0) return 'member'
+    return this.isActive ? 'calling' : 'seeking'
   }
 
   get holders(): readonly Holder[] {
-    return this.#attendance?.holders ?? []
+    return this.#presence?.holders ?? []
   }
 
   /** The holders that are blocking recovery. */
   get awaited(): readonly Holder[] {
-    const { absent = [], emptied = [] } = this.#attendance ?? {}
+    const { absent = [], emptied = [] } = this.#presence ?? {}
     return absent.length > 0 ? absent : emptied
   }
 
   hasReplied(id: string): boolean {
-    return this.#replies.has(id) || id === this.#parts.settings.id
+    return this.#replies.has(id) || id === this.#deps.settings.id
   }
 
   /** The error to return for requests with keys, or undefined if they should wait. */
@@ -170,109 +170,109 @@ export class RollCall {
 
   /** Empty while requests should wait instead of being refused. */
   get #missingNames(): string {
-    const { clock } = this.#parts
+    const { clock } = this.#deps
     if (this.#reported !== undefined && this.#stage === 'seeking')
-      return clock.monotonicMs() - this.#reported.atMs < REPLY_MS ? this.#reported.names : ''
+      return clock.monotonicMs() - this.#reported.atMs < REPLY_TIMEOUT_MS ? this.#reported.names : ''
     const { awaited } = this
-    if (awaited.length === 0 || clock.monotonicMs() - this.#beganMs < REFUSE_AFTER_MS) return ''
-    return listed(awaited.map(({ name }) => name).sort())
+    if (awaited.length === 0 || clock.monotonicMs() - this.#startedMs < REFUSE_AFTER_MS) return ''
+    return formatList(awaited.map(({ name }) => name).sort())
   }
 
   begin(): void {
-    this.isCalling = true
-    this.#beganMs = this.#parts.clock.monotonicMs()
-    this.#call()
+    this.isActive = true
+    this.#startedMs = this.#deps.clock.monotonicMs()
+    this.#poll()
   }
 
   /** Called when this node is a member again or has abandoned its mesh. */
   end(): void {
-    this.isCalling = false
-    this.#attendance = undefined
+    this.isActive = false
+    this.#presence = undefined
     this.#replies.clear()
   }
 
-  readonly #call = (): void => {
-    if (!this.isCalling) return
-    const { clock, membership, peerStatuses } = this.#parts
-    clock.after(CALL_MS, this.#call)
+  readonly #poll = (): void => {
+    if (!this.isActive) return
+    const { clock, membership, peerStatuses } = this.#deps
+    clock.after(POLL_INTERVAL_MS, this.#poll)
     if (this.#stage === 'calling')
       for (const { id, isAlive } of peerStatuses.all()) if (isAlive) this.#request(id)
-    this.#look()
-    for (const { address } of this.#attendance?.absent ?? []) membership.meet(address)
+    this.#evaluate()
+    for (const { address } of this.#presence?.absent ?? []) membership.meet(address)
   }
 
   #request(peerId: string): void {
-    const { clock, pool } = this.#parts
+    const { clock, pool } = this.#deps
     if (this.#pending.has(peerId)) return
     this.#pending.add(peerId)
     const body = Buffer.from(this.#missingNames).subarray(0, verbs.rollCall.bodyBytesMax)
-    pool.request(peerId, verbs.rollCall, [], body, REPLY_MS, (outcome) => {
+    pool.request(peerId, verbs.rollCall, [], body, REPLY_TIMEOUT_MS, (outcome) => {
       this.#pending.delete(peerId)
       this.#replies.delete(peerId)
-      if (outcome.kind !== 'answer' || !this.isCalling) return
+      if (outcome.kind !== 'answer' || !this.isActive) return
       const text = outcome.body.toString()
-      const roll = text === 'null' ? null : readRoll(text)
+      const roll = text === 'null' ? null : parseRoster(text)
       if (roll !== undefined)
         this.#replies.set(peerId, { stage: outcome.fields[0] as Stage, roll, atMs: clock.monotonicMs() })
     })
   }
 
-  #look(): void {
-    const { clock, peerStatuses, settings } = this.#parts
+  #evaluate(): void {
+    const { clock, peerStatuses, settings } = this.#deps
     const nowMs = clock.monotonicMs()
     for (const [id, { atMs }] of this.#replies)
-      if (nowMs - atMs > REPLY_MS || !peerStatuses.mayHold(id)) this.#replies.delete(id)
+      if (nowMs - atMs > REPLY_TIMEOUT_MS || !peerStatuses.mayHold(id)) this.#replies.delete(id)
     const replies = [...this.#replies]
     const rolls = new Map([
       ...replies.map(([id, { roll }]) => [id, roll] as const),
       [settings.id, this.#ports.roll()],
     ])
-    this.#attendance = this.#stage === 'calling' ? attendanceOf(settings.id, rolls) : undefined
-    const isMeshNear = this.#stage === 'member' || replies.some(([, { stage }]) => stage === 'member')
-    const isComplete = !isMeshNear && this.awaited.length === 0
+    this.#presence = this.#stage === 'calling' ? holderPresenceOf(settings.id, rolls) : undefined
+    const isMeshRunning = this.#stage === 'member' || replies.some(([, { stage }]) => stage === 'member')
+    const isComplete = !isMeshRunning && this.awaited.length === 0
     this.#completeSinceMs = isComplete ? Math.min(this.#completeSinceMs, nowMs) : Number.POSITIVE_INFINITY
     // A node that was removed while running also takes precedence: it may bootstrap the mesh by the rules in
     // seeking.ts.
     const ahead = replies.filter(([id, { roll, stage }]) =>
       stage === 'calling' ? id < settings.id : roll !== null,
     )
-    if (nowMs - this.#completeSinceMs >= LISTEN_MS + TURN_MS * ahead.length) this.#found(rolls)
+    if (nowMs - this.#completeSinceMs >= DISCOVERY_DELAY_MS + STAGGER_MS * ahead.length) this.#bootstrap(rolls)
   }
 
   /**
    * Bootstraps the mesh again. Adds removal records for all previous generations, which fence off a suspended process
    * that still considers itself a member.
    */
-  #found(rolls: ReadonlyMap<string, Roll | null>): void {
-    const { clock, membership, meshTime, replication } = this.#parts
+  #bootstrap(rolls: ReadonlyMap<string, Roster | null>): void {
+    const { clock, membership, meshTime, replication } = this.#deps
     const removedWallMs = meshTime.nowMs() ?? clock.wallMs()
-    const { ended, holders } = this.#attendance!
+    const { ended, holders } = this.#presence!
     const removals = new Map(ended)
     for (const { address, birth, id } of holders) {
-      const isOver = birth < (membership.life.swim.get(id)?.record.birth ?? 0)
-      if (isOver && birth > (removals.get(id)?.birth ?? -1))
+      const hasRestarted = birth < (membership.generation.swim.get(id)?.record.birth ?? 0)
+      if (hasRestarted && birth > (removals.get(id)?.birth ?? -1))
         removals.set(id, { id, address, birth, hasLeft: false, removedWallMs })
     }
-    const own = this.#ports.roll()!.holders
-    for (const holder of own)
+    const localHolders = this.#ports.roll()!.holders
+    for (const holder of localHolders)
       if (isReleased(holder, ended.get(holder.id))) replication.markDataLost(holder.id)
     const stored = [...rolls.values()].flatMap((roll) => roll?.settings ?? [])
     stored.sort((a, b) => a.version - b.version || (a.value < b.value ? -1 : 1))
     const byAge = holders.toSorted((a, b) => a.upNumber - b.upNumber)
     // Nodes that were still members at shutdown come first, so that they become the owners again.
     const wasRemoved = ({ birth, id }: Holder): boolean => birth <= (ended.get(id)?.birth ?? -1)
-    const oldestFirst = [...byAge.filter((one) => !wasRemoved(one)), ...byAge.filter(wasRemoved)]
-    membership.refound(
-      rememberedOf(stored, removals.values()),
+    const oldestFirst = [...byAge.filter((candidate) => !wasRemoved(candidate)), ...byAge.filter(wasRemoved)]
+    membership.rebootstrap(
+      toGossipState(stored, removals.values()),
       oldestFirst.map(({ id }) => id),
     )
   }
 }
 
 /** Converts persisted settings and removal records to gossip state. If a setting appears twice, the later entry wins. */
-export function rememberedOf(
-  settings: Roll['settings'],
-  ended: Iterable<EndedLife>,
+export function toGossipState(
+  settings: Roster['settings'],
+  ended: Iterable<RemovedMember>,
 ): Pick<MeshState, 'removals' | 'settings'> {
   return {
     settings: new Map(settings.map(({ name, ...setting }) => [name, setting])),

@@ -6,12 +6,12 @@ import type { Args } from '../../resp/index.ts'
 import { policyRules, shareOf } from '../config/index.ts'
 import { RECOVERING, type SlotRoles } from '../replication/ownership/slot-roles.ts'
 import { BlockingRequests } from '../routing/blocking/blocking-requests.ts'
-import { ForwardProtocol, type ProtocolParts } from '../routing/forwarding/forward-protocol.ts'
-import { expiryOf, NO_OWNERS, Parking } from '../routing/forwarding/parking.ts'
+import { ForwardProtocol, type ProtocolDeps } from '../routing/forwarding/forward-protocol.ts'
+import { timeoutErrorFor, NO_OWNERS, Parking } from '../routing/forwarding/parking.ts'
 import type { RouterSettings } from '../routing/forwarding/router-settings.ts'
-import type { RoutingParts } from '../routing/forwarding/routing-parts.ts'
+import type { RoutingDeps } from '../routing/forwarding/routing-parts.ts'
 import { InternalCommands } from '../routing/internal-commands/internal-commands.ts'
-import { type FullOwners, Router, type RouterParts } from '../routing/router.ts'
+import { type FullOwners, Router, type RouterDeps } from '../routing/router.ts'
 import { ScatterGather } from '../routing/scatter-gather.ts'
 import { useConfiguredLevels } from '../session/consistency.ts'
 import type { Level } from '../session/consistency-level.ts'
@@ -20,43 +20,43 @@ import type { NodeState } from '../session/node-state.ts'
 import type { Session } from '../session/session.ts'
 import { verbs } from '../transport/verbs.ts'
 import type { MeshMembers } from './members.ts'
-import { type LeaseParts, ReadLease } from './read-lease.ts'
+import { type LeaseDeps, ReadLease } from './read-lease.ts'
 import { ForwardSpans } from './tracing/forward-spans.ts'
 import { FrameContexts } from './tracing/frame-contexts.ts'
 
-export interface MeshRoutingParts
-  extends Omit<ProtocolParts, 'tracer'>,
-    Pick<LeaseParts, 'edge' | 'wasSpokenFor'>,
-    Pick<RouterParts, 'evictionSettings'>,
-    Pick<RoutingParts, 'batches' | 'readIndex' | 'copies' | 'onDatabasesSwapped'> {
+export interface MeshRoutingDeps
+  extends Omit<ProtocolDeps, 'tracer'>,
+    Pick<LeaseDeps, 'edge' | 'wasReportedBusy'>,
+    Pick<RouterDeps, 'evictionSettings'>,
+    Pick<RoutingDeps, 'batches' | 'readIndex' | 'copies' | 'onDatabasesSwapped'> {
   readonly members: MeshMembers
   readonly eviction: FullOwners
 }
 
 /** How long a node drains its sockets after a process pause before running the requests it read. */
-const THAW_MS = 50
+const RESUME_DELAY_MS = 50
 
 /** Applies these directives now and after each change. */
-function followConfig({ clients, config }: NodeState, settings: RouterSettings): void {
-  const follow = (): void => {
+function watchConfig({ clients, config }: NodeState, settings: RouterSettings): void {
+  const applySettings = (): void => {
     settings.redirects = config.text('redirect') === 'moved'
     settings.allowsStaleReads = config.is('allow-stale-reads')
     settings.replyBytesMax = config.number('proto-max-reply-len')
   }
-  const followPolicy = (): void => {
-    const rules = policyRules(config.words('consistency-policy'))
+  const applyPolicy = (): void => {
+    const rules = policyRules(config.list('consistency-policy'))
     const read = config.text('read-consistency') as Level
     const write = config.text('write-consistency') as Level
     settings.policy = rules.length === 0 ? null : new ConsistencyPolicy(rules, read, write)
     // Sessions must not keep the levels that the old policy chose for their last key.
     for (const session of clients.all()) if (!session.hasOwnLevels) useConfiguredLevels(session, config)
   }
-  follow()
-  followPolicy()
-  config.onChange('redirect', follow)
-  config.onChange('allow-stale-reads', follow)
-  config.onChange('proto-max-reply-len', follow)
-  config.onChange('consistency-policy', followPolicy)
+  applySettings()
+  applyPolicy()
+  config.onChange('redirect', applySettings)
+  config.onChange('allow-stale-reads', applySettings)
+  config.onChange('proto-max-reply-len', applySettings)
+  config.onChange('consistency-policy', applyPolicy)
 }
 
 export class MeshRouting {
@@ -68,20 +68,20 @@ export class MeshRouting {
   readonly waits: BlockingRequests
   readonly router: Router
   readonly #roles: SlotRoles
-  #thawCount = 0
+  #resumeCount = 0
 
-  constructor(given: MeshRoutingParts) {
-    const { clock, edge, executor, handlers, members, node, pool, roles } = given
+  constructor(baseDeps: MeshRoutingDeps) {
+    const { clock, edge, executor, handlers, members, node, pool, roles } = baseDeps
     this.#roles = roles
     const tracer =
       node.spans && new ForwardSpans(node.spans, new FrameContexts(pool, handlers, verbs.forwardContexts))
-    this.requests = new ForwardProtocol({ ...given, tracer }, this)
+    this.requests = new ForwardProtocol({ ...baseDeps, tracer }, this)
     const run = (session: Session, args: Args): void => this.requests.resume(session, args)
     this.parking = new Parking(
       run,
       (session, slot, refusal) => {
-        if (refusal !== undefined) roles.onGivenUp()
-        const error = refusal ?? expiryOf(slot)
+        if (refusal !== undefined) roles.onWaitTimeout()
+        const error = refusal ?? timeoutErrorFor(slot)
         if (!session.isProxied) node.statistics.countError(error.slice(0, error.indexOf(' ')))
         // A request that expires immediately is still in dispatch, which applies CLIENT REPLY itself.
         if (session.replyMode === 'on' || session.routedCommand !== -1) session.writer.error(error)
@@ -94,7 +94,7 @@ export class MeshRouting {
       clock.pausableMs,
       () => [...roles.roles.keys()].filter((slot) => roles.roles[slot] === RECOVERING),
     )
-    this.parking.onPostponed = () => given.soon(() => this.parking.releasePostponed(node.pause))
+    this.parking.onPostponed = () => baseDeps.soon(() => this.parking.releasePostponed(node.pause))
     const settings: RouterSettings = {
       redirects: false,
       allowsStaleReads: false,
@@ -102,9 +102,9 @@ export class MeshRouting {
       policy: null,
       clientAddressOf: (peerId, session) => members.clientAddressOf(peerId, session),
     }
-    followConfig(node, settings)
-    const parts = {
-      ...given,
+    watchConfig(node, settings)
+    const deps = {
+      ...baseDeps,
       isEdge: edge !== undefined,
       call: executor.call,
       forwards: this.requests.forwards,
@@ -115,17 +115,17 @@ export class MeshRouting {
       run,
       reachablePeers: () => members.reachableIds,
     }
-    this.internal = new InternalCommands(parts)
-    this.scatterGather = new ScatterGather(parts, this.internal)
-    this.waits = new BlockingRequests(parts, {
-      lastMs: (peerId) => members.beatMs(peerId),
+    this.internal = new InternalCommands(deps)
+    this.scatterGather = new ScatterGather(deps, this.internal)
+    this.waits = new BlockingRequests(deps, {
+      lastMs: (peerId) => members.lastHeartbeatMs(peerId),
       intervalMs: (peerId) => members.membership.heartbeats?.periodOf(peerId) ?? 0,
     })
-    this.lease = new ReadLease({ ...parts, onThaw: () => this.#holdClients(given) })
+    this.lease = new ReadLease({ ...deps, onProcessResumed: () => this.#holdClients(baseDeps) })
     const { lease, scatterGather, waits } = this
-    this.router = new Router({ ...parts, lease, scatterGather, waits })
-    this.#followMemory(node.config.memoryBytes)
-    node.config.onChange('maxmemory', () => this.#followMemory(node.config.memoryBytes))
+    this.router = new Router({ ...deps, lease, scatterGather, waits })
+    this.#applyMemoryLimits(node.config.memoryBytes)
+    node.config.onChange('maxmemory', () => this.#applyMemoryLimits(node.config.memoryBytes))
   }
 
   /**
@@ -133,19 +133,19 @@ export class MeshRouting {
    * connection and may have since written the same key through another node. The EOF is only read after its requests,
    * so they must not run yet. Closing a session discards its parked request.
    */
-  #holdClients({ clock, soon }: MeshRoutingParts): void {
-    const thaw = ++this.#thawCount
+  #holdClients({ clock, soon }: MeshRoutingDeps): void {
+    const resumeId = ++this.#resumeCount
     this.router.isThawing = true
-    clock.after(THAW_MS, () =>
+    clock.after(RESUME_DELAY_MS, () =>
       soon(() => {
-        if (thaw !== this.#thawCount) return
+        if (resumeId !== this.#resumeCount) return
         this.router.isThawing = false
         this.release([NO_OWNERS])
       }),
     )
   }
 
-  #followMemory(bytes: number): void {
+  #applyMemoryLimits(bytes: number): void {
     const { backlog, forwards } = this.requests
     this.parking.limits.bytesMax = shareOf(bytes, 1 / 8, 256 * 2 ** 20)
     forwards.limits.bytesMax = shareOf(bytes, 1 / 8, 256 * 2 ** 20)
@@ -167,7 +167,7 @@ export class MeshRouting {
   }
 
   onTick(nowMs: number): void {
-    this.lease.look()
+    this.lease.check()
     // Resume requests whose slots have a serving primary by now.
     if (this.parking.count > 0)
       this.release([...this.parking.slots].filter((slot) => this.#roles.isServed(slot)))

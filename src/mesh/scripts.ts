@@ -9,23 +9,23 @@ import { ScriptRollback } from '../replication/atomic/script-rollback.ts'
 import type { ChangeKind } from '../replication/catalog-sync.ts'
 import type { MeshContext } from '../replication/ownership/context.ts'
 import { NOTHING } from '../routing/forwarding/merge-replies.ts'
-import { errorReply, TOO_FEW_OWNERS, UNCONFIRMED } from '../routing/forwarding/refusals.ts'
+import { errorReply, TOO_FEW_OWNERS, UNCOMMITTED } from '../routing/forwarding/refusals.ts'
 import { decodeNodeMeta } from '../routing/peer-status.ts'
 import type { Catalog, CatalogEntry } from '../scripting/catalog.ts'
 import { idOf, REFUSED_MS } from '../scripting/refused-scripts.ts'
 import type { Script } from '../scripting/script.ts'
 import { shaOf } from '../scripting/script-cache.ts'
 import { readLibraryShebang } from '../scripting/shebang.ts'
-import { ownSession } from '../session/own-session.ts'
+import { createInternalSession } from '../session/own-session.ts'
 import { ReplyPlaceholder } from '../session/reply-placeholder.ts'
 import type { PendingReply, ScriptPeers } from '../session/scripting.ts'
-import type { Arrival, Correspondent } from '../transport/link-ports.ts'
+import type { IncomingFrame, PeerChannel } from '../transport/link-ports.ts'
 import { verbs } from '../transport/verbs.ts'
 import type { MeshBusy } from './busy.ts'
 import type { MeshCatalogs } from './catalogs.ts'
-import type { MeshParts } from './parts.ts'
+import type { MeshDeps } from './parts.ts'
 
-export interface MeshScriptsParts extends MeshParts {
+export interface MeshScriptsDeps extends MeshDeps {
   readonly busy: MeshBusy
   readonly catalogs: MeshCatalogs
 }
@@ -33,28 +33,28 @@ export interface MeshScriptsParts extends MeshParts {
 /** The only commands that a peer may run through the `running-script` verb, identified by index. */
 const RUNNING_SCRIPT_COMMANDS = ['SCRIPT KILL', 'FUNCTION KILL', 'FUNCTION STATS']
 const DEADLINE_MS = 2000
-const REPAIR_MS = 1000
+const REPAIR_INTERVAL_MS = 1000
 
 export class MeshScripts implements ScriptPeers {
   readonly rollback: ScriptRollback
-  readonly #parts: MeshScriptsParts
+  readonly #deps: MeshScriptsDeps
   readonly #linked = new Set<string>()
   #repairedMs = 0
 
-  constructor(parts: MeshScriptsParts, context: MeshContext) {
-    const { batches, handlers, pool: peers } = parts
-    const { atomic, recovery } = parts.replication
-    this.#parts = parts
-    const { cache, libraries, refused } = parts.node.state.scripting
-    parts.catalogs.add(libraries.catalog, {
+  constructor(deps: MeshScriptsDeps, context: MeshContext) {
+    const { batches, handlers, pool: peers } = deps
+    const { atomic, recovery } = deps.replication
+    this.#deps = deps
+    const { cache, libraries, refused } = deps.node.state.scripting
+    deps.catalogs.add(libraries.catalog, {
       verb: verbs.libraries,
       isValid: isLibrary,
-      mayChange: this.#needs('function|load', 'function|delete', 'function|flush'),
+      mayChange: this.#permissionCheck('function|load', 'function|delete', 'function|flush'),
     })
-    parts.catalogs.add(cache.catalog, {
+    deps.catalogs.add(cache.catalog, {
       verb: verbs.scripts,
       isValid: isScript,
-      mayChange: this.#needs('evalsha', 'script|flush', 'script|flush'),
+      mayChange: this.#permissionCheck('evalsha', 'script|flush', 'script|flush'),
     })
     handlers.bind('running-script', (from, arrival) => this.#onRunningScript(from, arrival))
     handlers.bind('refused-script', (_from, { fields }) => refused.add(...(fields as [string, number])))
@@ -63,25 +63,25 @@ export class MeshScripts implements ScriptPeers {
   }
 
   /** Builds a permission check from the command that an edge key's user needs for each kind of change. */
-  #needs(put: string, remove: string, flush: string): (peerId: string, kind: ChangeKind) => boolean {
+  #permissionCheck(put: string, remove: string, flush: string): (peerId: string, kind: ChangeKind) => boolean {
     return (peerId, kind) => this.#allows(peerId, { put, remove, flush }[kind])
   }
 
   #allows(peerId: string, command: string): boolean {
-    const { node, routing } = this.#parts
+    const { node, routing } = this.#deps
     return node.state.users.may(routing.requests.userOf(peerId), command)
   }
 
   /** Reads gossip directly, because peer statuses are not updated while a long script pauses the node. */
   #isUpToDate(peerId: string): boolean {
-    const { membership, replication } = this.#parts
-    const member = membership.life.swim.get(peerId)
+    const { membership, replication } = this.#deps
+    const member = membership.generation.swim.get(peerId)
     const isReady = member?.liveness === 'alive' && decodeNodeMeta(member.record.meta).isReady
     return isReady && !replication.hints.isBehind(peerId)
   }
 
   refuse(script: Script): void {
-    const { node, pool, wake } = this.#parts
+    const { node, pool, wake } = this.#deps
     const fields = [idOf(script), REFUSED_MS] as const
     node.state.scripting.refused.add(...fields)
     for (const peerId of this.#linked) pool.send(peerId, verbs.refusedScript, fields, NOTHING)
@@ -90,43 +90,43 @@ export class MeshScripts implements ScriptPeers {
 
   onLinkUp(peerId: string, isEdge = false): void {
     if (!isEdge) this.#linked.add(peerId)
-    this.#parts.catalogs.onLinkUp(peerId, isEdge)
-    const { node, pool } = this.#parts
+    this.#deps.catalogs.onLinkUp(peerId, isEdge)
+    const { node, pool } = this.#deps
     for (const fields of node.state.scripting.refused.list())
       pool.send(peerId, verbs.refusedScript, fields, NOTHING)
   }
 
   onLinkDown(peerId: string): void {
     this.#linked.delete(peerId)
-    this.#parts.catalogs.onLinkDown(peerId)
+    this.#deps.catalogs.onLinkDown(peerId)
   }
 
   onTick(nowMs: number): void {
-    if (nowMs - this.#repairedMs < REPAIR_MS) return
+    if (nowMs - this.#repairedMs < REPAIR_INTERVAL_MS) return
     this.#repairedMs = nowMs
-    this.#parts.catalogs.repair()
-    this.#parts.node.state.scripting.refused.dropOld()
+    this.#deps.catalogs.repair()
+    this.#deps.node.state.scripting.refused.dropOld()
   }
 
   refusesLibraryChange(): string | undefined {
-    return this.#parts.catalogs.hasMajority ? undefined : TOO_FEW_OWNERS
+    return this.#deps.catalogs.hasMajority ? undefined : TOO_FEW_OWNERS
   }
 
   share(catalog: Catalog, entries: readonly CatalogEntry[], reply: PendingReply | null): void {
-    const { catalogs, node } = this.#parts
-    const release = reply === null || this.#linked.size === 0 ? undefined : holdBack(reply)
+    const { catalogs, node } = this.#deps
+    const release = reply === null || this.#linked.size === 0 ? undefined : deferReply(reply)
     // Scripts are a cache: a client that gets -NOSCRIPT sends its script again.
     const isCache = catalog === node.state.scripting.cache.catalog
-    catalogs.share(catalog, entries, (isConfirmed) =>
-      release?.(isCache || isConfirmed ? undefined : UNCONFIRMED),
+    catalogs.share(catalog, entries, (isCommitted) =>
+      release?.(isCache || isCommitted ? undefined : UNCOMMITTED),
     )
   }
 
   queryRunning(command: string, reply: PendingReply): void {
     if (this.#linked.size === 0) return
-    const { busy, members, pool } = this.#parts
+    const { busy, members, pool } = this.#deps
     const fields = [RUNNING_SCRIPT_COMMANDS.indexOf(command), reply.session.protocol === 3]
-    const release = holdBack(reply)
+    const release = deferReply(reply)
     let found: Buffer | undefined
     let failure: Buffer | undefined
     let pendingCount = this.#linked.size
@@ -144,16 +144,16 @@ export class MeshScripts implements ScriptPeers {
     }
   }
 
-  #onRunningScript(from: Correspondent, { correlation, fields }: Arrival): void {
-    const { executor, state, table } = this.#parts.node
-    const words = RUNNING_SCRIPT_COMMANDS[fields[0] as number]?.split(' ')
-    if (words === undefined || !this.#allows(from.peer.id, words.join('|').toLowerCase()))
+  #onRunningScript(from: PeerChannel, { correlation, fields }: IncomingFrame): void {
+    const { executor, state, table } = this.#deps.node
+    const tokens = RUNNING_SCRIPT_COMMANDS[fields[0] as number]?.split(' ')
+    if (tokens === undefined || !this.#allows(from.peer.id, tokens.join('|').toLowerCase()))
       return from.fail(correlation, 'unknown command')
-    const session = ownSession()
+    const session = createInternalSession()
     session.writer.protocol = fields[1] === true ? 3 : 2
     if (state.scripting.long !== null)
-      executor.execute(session, table.named(words.join('|'))!, Args.from(...words), false)
-    from.answer(correlation, [], session.writer.detach())
+      executor.execute(session, table.named(tokens.join('|'))!, Args.from(...tokens), false)
+    from.reply(correlation, [], session.writer.detach())
   }
 }
 
@@ -161,11 +161,11 @@ export class MeshScripts implements ScriptPeers {
  * Removes the reply from the output buffer and blocks the client. The returned function sends that reply or a
  * replacement.
  */
-function holdBack({ session, start }: PendingReply): (instead: Buffer | undefined) => void {
-  const own = session.writer.cut(start)
-  const place = new ReplyPlaceholder(session)
-  place.hold()
-  return (instead) => place.fill(instead ?? own)
+function deferReply({ session, start }: PendingReply): (replacement: Buffer | undefined) => void {
+  const original = session.writer.cut(start)
+  const placeholder = new ReplyPlaceholder(session)
+  placeholder.hold()
+  return (replacement) => placeholder.fill(replacement ?? original)
 }
 
 function isScript({ name, source }: CatalogEntry): boolean {

@@ -12,10 +12,10 @@ import { fromLatin1 } from '../config/words.ts'
 import type { Log } from '../log/log.ts'
 import type { TimerGroup } from '../scheduling/timers.ts'
 import { type MeshKey, type MeshKeys, meshKeyOf } from '../transport/mesh-keys.ts'
-import { edgeKeyIn, stretching } from './secret.ts'
+import { edgeKeyFromLine, scryptArgs } from './secret.ts'
 
 /** Polling works on every file system, and through the symbolic links that Kubernetes swaps. */
-const LOOK_MS = 1000
+const POLL_INTERVAL_MS = 1000
 /** The file may be partially written, so a change only takes effect if the contents are still the same after this delay. */
 const SETTLE_MS = 100
 
@@ -28,7 +28,7 @@ export class SecretFile {
   readonly #keys: MeshKeys
   readonly #log: Log
   readonly #timers: Pick<TimerGroup, 'after' | 'guard'>
-  #isLooking = false
+  #isReloading = false
   #loggedProblem = ''
 
   constructor(config: Config, keys: MeshKeys, log: Log, timers: Pick<TimerGroup, 'after' | 'guard'>) {
@@ -38,19 +38,19 @@ export class SecretFile {
     this.#timers = timers
   }
 
-  follow(): void {
-    this.#timers.after(LOOK_MS, () => void this.look().then(() => this.follow()))
+  watch(): void {
+    this.#timers.after(POLL_INTERVAL_MS, () => void this.reload().then(() => this.watch()))
   }
 
   /** Never rejects. */
-  async look(): Promise<void> {
-    if (this.#isLooking) return
-    this.#isLooking = true
+  async reload(): Promise<void> {
+    if (this.#isReloading) return
+    this.#isReloading = true
     const problem = await this.#load().then(
       () => '',
       (error: Error) => error.message,
     )
-    this.#isLooking = false
+    this.#isReloading = false
     if (problem !== '' && problem !== this.#loggedProblem)
       this.#log.report(
         'warning',
@@ -72,7 +72,7 @@ export class SecretFile {
     const all: MeshKey[] = []
     for (const line of secretLines(text))
       all.push(
-        this.#keys.all[known.indexOf(line)] ?? edgeKeyIn(line) ?? meshKeyOf(await stretched(line, config)),
+        this.#keys.all[known.indexOf(line)] ?? edgeKeyFromLine(line) ?? meshKeyOf(await deriveRootKey(line, config)),
       )
     if (all[0]!.edgeUser !== this.#keys.first!.edgeUser)
       throw new Error('it would give this node the permissions of another user, which needs a restart')
@@ -80,8 +80,8 @@ export class SecretFile {
     if (refusal !== undefined) throw new Error(refusal)
     this.#timers.guard(() => this.#keys.replace(all))()
     const { ids } = this.#keys
-    const sentence = `mesh-secret-file was reloaded: this node uses the key ${ids[0]} and accepts ${ids.join(', ')}`
-    this.#log.report('notice', 'keys-reloaded', sentence)
+    const message = `mesh-secret-file was reloaded: this node uses the key ${ids[0]} and accepts ${ids.join(', ')}`
+    this.#log.report('notice', 'keys-reloaded', message)
   }
 
   async #read(): Promise<string> {
@@ -94,8 +94,8 @@ export class SecretFile {
   }
 }
 
-function stretched(line: string, config: Config): Promise<Buffer> {
+function deriveRootKey(line: string, config: Config): Promise<Buffer> {
   return new Promise((resolve, reject) =>
-    scrypt(...stretching(line, config), (error, root) => (error === null ? resolve(root) : reject(error))),
+    scrypt(...scryptArgs(line, config), (error, root) => (error === null ? resolve(root) : reject(error))),
   )
 }

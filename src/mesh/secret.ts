@@ -23,30 +23,30 @@ export interface MeshSecret {
   /** True with `tls-cluster yes`: peers authenticate with a certificate, in addition to any key. */
   readonly hasCertificates: boolean
   /** True if peers on other machines may connect. */
-  readonly isForOtherMachines: boolean
+  readonly allowsRemotePeers: boolean
 }
 
 /** Costs 16 MiB and about 60 ms of CPU time per guess. A node pays this once per secret at startup. */
-const STRETCH = { N: 2 ** 14, r: 8, p: 1 } as const
+const SCRYPT_OPTIONS = { N: 2 ** 14, r: 8, p: 1 } as const
 const KEY_BYTES = 32
 
 export function meshSecret(config: Config): MeshSecret {
   const lines = secretLines(config.text('mesh-secret'))
-  const stretch = (text: string): MeshKey => meshKeyOf(scryptSync(...stretching(text, config)))
+  const deriveKey = (text: string): MeshKey => meshKeyOf(scryptSync(...scryptArgs(text, config)))
   const passwords = [meshPassword(config)].filter((password) => password !== '')
   const all =
-    lines.length > 0 ? lines.map((line) => edgeKeyIn(line) ?? stretch(line)) : passwords.map(stretch)
+    lines.length > 0 ? lines.map((line) => edgeKeyFromLine(line) ?? deriveKey(line)) : passwords.map(deriveKey)
   const hasCertificates = config.is('tls-cluster')
-  const isForOtherMachines = lines.length > 0 || hasCertificates
-  return { keys: new MeshKeys(all), edgeUser: all[0]?.edgeUser, hasCertificates, isForOtherMachines }
+  const allowsRemotePeers = lines.length > 0 || hasCertificates
+  return { keys: new MeshKeys(all), edgeUser: all[0]?.edgeUser, hasCertificates, allowsRemotePeers }
 }
 
 /** The arguments of scrypt. The mesh name is the salt: apart from the secret it is the only value that all nodes share. */
-export function stretching(text: string, config: Config) {
-  return [text, `hypercache-mesh\0${config.text('mesh-name')}`, KEY_BYTES, STRETCH] as const
+export function scryptArgs(text: string, config: Config) {
+  return [text, `hypercache-mesh\0${config.text('mesh-name')}`, KEY_BYTES, SCRYPT_OPTIONS] as const
 }
 
-export function edgeKeyIn(line: string): MeshKey | undefined {
+export function edgeKeyFromLine(line: string): MeshKey | undefined {
   const key = readEdgeKey(line)
   return key && { id: key.id, edgeUser: key.user, root: Buffer.from(key.hex, 'hex') }
 }

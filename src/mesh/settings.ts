@@ -11,7 +11,7 @@ import {
   type SplitBrainSettings,
   type SwimConfig,
 } from '../../gossip/index.ts'
-import { type Config, meshWideMarks } from '../config/index.ts'
+import { type Config, meshWideFingerprints } from '../config/index.ts'
 import { groupPatterns } from '../config/key-groups.ts'
 import { portsOf } from '../config/ports.ts'
 import { splitBrainSettings } from '../config/split-brain.ts'
@@ -23,14 +23,14 @@ import { readSeed } from '../transport/seed-names.ts'
 import { type MeshSecret, meshSecret } from './secret.ts'
 
 /** The default for virtual-nodes, which corresponds to weight 1. */
-export const ORDINARY_POINTS = 64
-const ORDINARY_PRIORITY = 100
+export const DEFAULT_VIRTUAL_NODES = 64
+const DEFAULT_PRIORITY = 100
 /** The smallest mesh that survives a failure. */
 const EXPECTED_WITH_DNS = 3
 /** Longer than the slowest expected round trip. After this timeout SWIM falls back to indirect pings. */
 const PING_TIMEOUT_MS_MAX = 500
 /** Missed heartbeats before a node is probed out of turn. Missed heartbeats alone never mark a node as failed. */
-const SILENT_BEATS = { suspect: 3, dead: 5, evicted: 10 }
+const MISSED_HEARTBEATS = { suspect: 3, dead: 5, evicted: 10 }
 
 /** The address announced to clients. */
 export interface ClientAddress extends Announced {
@@ -85,7 +85,7 @@ export interface MeshSettings extends MeshSecret {
   readonly compression: string
   readonly membership: MembershipSettings
   /** Hashes of the directives that must be equal on all nodes, and are fixed at start. */
-  readonly marks: string
+  readonly configHashes: string
 }
 
 /**
@@ -105,25 +105,25 @@ export function meshSettings(
   const name = config.text('id')
   const ports = portsOf(config, port)
   const busPort = Math.min(ports.busPort, 65535)
-  const points = config.number('virtual-nodes')
+  const virtualNodes = config.number('virtual-nodes')
   const priority = config.number('replica-priority')
-  const weightRole = points === ORDINARY_POINTS ? [] : [`${WEIGHT_ROLE}${points}`]
-  const priorityRole = priority === ORDINARY_PRIORITY ? [] : [`${PRIORITY_ROLE}${priority}`]
+  const weightRole = virtualNodes === DEFAULT_VIRTUAL_NODES ? [] : [`${WEIGHT_ROLE}${virtualNodes}`]
+  const priorityRole = priority === DEFAULT_PRIORITY ? [] : [`${PRIORITY_ROLE}${priority}`]
   const client = clientAddress(config, boundHost, bindHosts)
   const host = plainHost(config.text('advertise') || config.text('cluster-announce-ip') || boundHost)
   const announcedBusPort = config.number('cluster-announce-bus-port') || busPort
-  const hasDnsSeed = config.words('seeds').some((seed) => readSeed(seed, busPort).isSet)
-  const keyGroups = groupPatterns(config.words('key-groups'))
+  const hasDnsSeed = config.list('seeds').some((seed) => readSeed(seed, busPort).isSet)
+  const keyGroups = groupPatterns(config.list('key-groups'))
   const secret = meshSecret(config)
   const edgeId = secret.edgeUser === undefined ? nodeId : edgeIdOf(nodeId, secret.edgeUser)
   return {
     cluster: config.text('mesh-name'),
-    isEdge: points === 0,
+    isEdge: virtualNodes === 0,
     // Edge ids are random, because instances of a serverless function share one configuration and thus one name. A data
     // node needs a stable id across restarts: other owners wait for its reply before serving a slot for which it may
     // have the newest data.
     id:
-      points === 0
+      virtualNodes === 0
         ? edgeId
         : (name === '' && storedId) || hexIdOf(name || joinAddress(host, announcedBusPort)),
     name: name === '' ? joinAddress(client.host, client.port || port || client.tlsPort) : name,
@@ -133,7 +133,7 @@ export function meshSettings(
     client,
     httpPort: ports.httpPort,
     httpsPort: ports.httpsPort,
-    roles: [...config.words('roles'), ...weightRole, ...priorityRole],
+    roles: [...config.list('roles'), ...weightRole, ...priorityRole],
     ...secret,
     replicationFactor: config.number('replication-factor'),
     expectedCount: config.number('bootstrap-expect') || (hasDnsSeed ? EXPECTED_WITH_DNS : 1),
@@ -143,7 +143,7 @@ export function meshSettings(
     layout: `the key groups '${keyGroups.join(' ')}'`,
     compression: config.text('link-compression'),
     membership: membershipSettings(config),
-    marks: meshWideMarks(config, 'fixed'),
+    configHashes: meshWideFingerprints(config, 'fixed'),
   }
 }
 
@@ -173,9 +173,9 @@ export function membershipSettings(config: Config): MembershipSettings {
     heartbeats: {
       heartbeatMs,
       sampleCount: config.number('heartbeat-sample'),
-      suspectMs: heartbeatMs * SILENT_BEATS.suspect,
-      deadMs: heartbeatMs * SILENT_BEATS.dead,
-      evictMs: heartbeatMs * SILENT_BEATS.evicted,
+      suspectMs: heartbeatMs * MISSED_HEARTBEATS.suspect,
+      deadMs: heartbeatMs * MISSED_HEARTBEATS.dead,
+      evictMs: heartbeatMs * MISSED_HEARTBEATS.evicted,
       crossDcHeartbeatMs: crossDcMs,
       crossDcPauseMs: config.number('cross-dc-acceptable-pause'),
     },
@@ -189,14 +189,14 @@ export function membershipSettings(config: Config): MembershipSettings {
 
 /** A node with a configured address is announced at that address only. */
 function clientAddress(config: Config, boundHost: string, bindHosts: readonly string[]): ClientAddress {
-  const given = config.text('cluster-announce-ip') || config.text('advertise')
-  const host = plainHost(given || boundHost)
+  const configuredHost = config.text('cluster-announce-ip') || config.text('advertise')
+  const host = plainHost(configuredHost || boundHost)
   return {
     host,
     hostname: config.text('cluster-announce-hostname') || hostnameOf(host),
     port: config.number('cluster-announce-port'),
     tlsPort: config.number('cluster-announce-tls-port') || config.number('tls-port'),
-    listensOnAll: given === '' ? listensOnAllOf(bindHosts) : 0,
+    listensOnAll: configuredHost === '' ? listensOnAllOf(bindHosts) : 0,
   }
 }
 
@@ -210,25 +210,25 @@ const ZONE_ROLE = 'zone-'
 const DC_ROLE = 'dc-'
 
 /** All nodes agree on the roles of a member, so values read from roles are equal everywhere. */
-function textIn(roles: readonly string[], prefix: string): string | undefined {
-  return roles.find((one) => one.startsWith(prefix))?.slice(prefix.length)
+function roleValue(roles: readonly string[], prefix: string): string | undefined {
+  return roles.find((role) => role.startsWith(prefix))?.slice(prefix.length)
 }
 
 export function weightOf(roles: readonly string[]): number {
-  const points = Number(textIn(roles, WEIGHT_ROLE) ?? ORDINARY_POINTS)
-  return Number.isFinite(points) && points >= 0 ? points / ORDINARY_POINTS : 1
+  const virtualNodes = Number(roleValue(roles, WEIGHT_ROLE) ?? DEFAULT_VIRTUAL_NODES)
+  return Number.isFinite(virtualNodes) && virtualNodes >= 0 ? virtualNodes / DEFAULT_VIRTUAL_NODES : 1
 }
 
 /** As in replica-priority: the lowest value comes first, and 0 last. */
 export function priorityOf(roles: readonly string[]): number {
-  const priority = Number(textIn(roles, PRIORITY_ROLE) ?? ORDINARY_PRIORITY)
-  return Number.isInteger(priority) && priority >= 0 ? priority : ORDINARY_PRIORITY
+  const priority = Number(roleValue(roles, PRIORITY_ROLE) ?? DEFAULT_PRIORITY)
+  return Number.isInteger(priority) && priority >= 0 ? priority : DEFAULT_PRIORITY
 }
 
 export function zoneOf(roles: readonly string[]): string {
-  return textIn(roles, ZONE_ROLE) ?? ''
+  return roleValue(roles, ZONE_ROLE) ?? ''
 }
 
 export function dcOf(roles: readonly string[]): string {
-  return textIn(roles, DC_ROLE) ?? ''
+  return roleValue(roles, DC_ROLE) ?? ''
 }

@@ -8,64 +8,64 @@ import type { Clock } from '../scheduling/clock.ts'
 import type { Session } from '../session/session.ts'
 import type { SlowLogEntry } from '../session/slow-log.ts'
 import { verbs } from '../transport/verbs.ts'
-import type { MeshParts } from './parts.ts'
+import type { MeshDeps } from './parts.ts'
 
 /** Well below the time that another node waits for this node's slow log. */
 const WAIT_MS = 250
 /** With a shorter deadline, these requests could trip the circuit breaker and block client requests. */
 const DEADLINE_MS = 5000
 /** Limit on in-flight lookups. Beyond it, clients are left unidentified. */
-const QUESTIONS_MAX = 128
+const LOOKUPS_MAX = 128
 const NAME_LENGTH_MAX = 256
 
-interface Question {
+interface Lookup {
   readonly entries: SlowLogEntry[]
   readonly listeners: ((key: string) => void)[]
 }
 
 export class SlowClients {
-  readonly #parts: MeshParts
+  readonly #deps: MeshDeps
   readonly #waits: BriefWaits
   /** Keyed by coordinator and client, so that pipelined requests share one lookup. */
-  readonly #questions = new Map<string, Question>()
+  readonly #lookups = new Map<string, Lookup>()
 
-  constructor(parts: MeshParts, after: Clock['after']) {
-    this.#parts = parts
+  constructor(deps: MeshDeps, after: Clock['after']) {
+    this.#deps = deps
     this.#waits = new BriefWaits(after)
-    parts.handlers.bind('client-name', (from, { correlation, fields }) => {
-      from.answer(correlation, this.#addressAndNameOf(fields[0] as number))
+    deps.handlers.bind('client-name', (from, { correlation, fields }) => {
+      from.reply(correlation, this.#addressAndNameOf(fields[0] as number))
     })
   }
 
-  name({ clientNumber, connection }: Session, entry: SlowLogEntry): void {
-    const { node, pool, settings } = this.#parts
+  identify({ clientNumber, connection }: Session, entry: SlowLogEntry): void {
+    const { node, pool, settings } = this.#deps
     const peerId = connection.remoteAddress
     if (peerId === settings.id) return fillIn(entry, this.#addressAndNameOf(clientNumber))
     const key = `${peerId} ${clientNumber}`
-    const open = this.#questions.get(key)
-    if (open !== undefined) {
-      if (open.entries.push(entry) > node.state.slowLog.entriesMax) open.entries.shift()
+    const pending = this.#lookups.get(key)
+    if (pending !== undefined) {
+      if (pending.entries.push(entry) > node.state.slowLog.entriesMax) pending.entries.shift()
       return
     }
-    if (clientNumber === 0 || this.#questions.size === QUESTIONS_MAX) return
-    const question: Question = { entries: [entry], listeners: [] }
-    this.#questions.set(key, question)
+    if (clientNumber === 0 || this.#lookups.size === LOOKUPS_MAX) return
+    const lookup: Lookup = { entries: [entry], listeners: [] }
+    this.#lookups.set(key, lookup)
     // The lookup is sent before the reply to the slow request, so the client is still connected.
     pool.request(peerId, verbs.clientName, [clientNumber], NOTHING, DEADLINE_MS, (outcome) => {
-      this.#questions.delete(key)
-      if (outcome.kind === 'answer') for (const one of question.entries) fillIn(one, outcome.fields)
-      for (const onEnded of question.listeners) onEnded(key)
+      this.#lookups.delete(key)
+      if (outcome.kind === 'answer') for (const logEntry of lookup.entries) fillIn(logEntry, outcome.fields)
+      for (const onEnded of lookup.listeners) onEnded(key)
     })
   }
 
   /** Waits briefly for the lookups currently in flight. `done` may be called synchronously. */
   awaitNames(done: () => void): void {
-    const onEnded = this.#waits.begin([...this.#questions.keys()], WAIT_MS, done)
-    for (const { listeners } of this.#questions.values()) listeners.push(onEnded)
+    const onEnded = this.#waits.begin([...this.#lookups.keys()], WAIT_MS, done)
+    for (const { listeners } of this.#lookups.values()) listeners.push(onEnded)
   }
 
   #addressAndNameOf(clientNumber: number): [string, string] {
-    const session = this.#parts.routing.requests.sessionOf(clientNumber)
+    const session = this.#deps.routing.requests.sessionOf(clientNumber)
     if (session === undefined) return ['', '']
     return [
       session.connection.remoteAddress.slice(0, NAME_LENGTH_MAX),

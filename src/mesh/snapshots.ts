@@ -12,11 +12,11 @@
  */
 import { type SnapshotReader, type SnapshotSource, THIS_NODE } from '../node/snapshots.ts'
 import { SERVING } from '../replication/ownership/slot-roles.ts'
-import { isTogether } from '../routing/forwarding/slot-rule.ts'
+import { isSinglePrimary } from '../routing/forwarding/slot-rule.ts'
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
-import { type Arrival, type Correspondent, type Failed, nothing } from '../transport/link-ports.ts'
+import { type IncomingFrame, type PeerChannel, type Failed, EMPTY_BODY } from '../transport/link-ports.ts'
 import { verbs } from '../transport/verbs.ts'
-import type { MeshParts } from './parts.ts'
+import type { MeshDeps } from './parts.ts'
 
 /** A snapshot on this node. */
 interface LocalSnapshot {
@@ -32,17 +32,17 @@ const NO_QUORUM = 'the primary cannot confirm that a quorum has its writes: run 
 const NO_PERMISSION = 'NOPERM the user of the edge key must be allowed to run SYNC and to access all keys'
 
 export class MeshSnapshots implements SnapshotSource {
-  readonly #parts: MeshParts
+  readonly #deps: MeshDeps
 
-  constructor(parts: MeshParts) {
-    this.#parts = parts
-    const { handlers, node } = parts
+  constructor(deps: MeshDeps) {
+    this.#deps = deps
+    const { handlers, node } = deps
     handlers.bind('snapshot-open', (from, arrival) => this.#onOpen(from, arrival))
     handlers.bind('snapshot-read', (from, { correlation, fields }) => {
       const [id, offset] = fields as [number, number]
       const chunk = node.snapshots.read(id, from.peer.id, offset)
       if (typeof chunk === 'string') from.fail(correlation, chunk)
-      else from.answer(correlation, [chunk.isLast], chunk.bytes)
+      else from.reply(correlation, [chunk.isLast], chunk.bytes)
     })
     handlers.bind('snapshot-close', (from, { fields }) =>
       node.snapshots.close(fields[0] as number, from.peer.id),
@@ -50,7 +50,7 @@ export class MeshSnapshots implements SnapshotSource {
   }
 
   open(wanted: Uint8Array, done: (reader: SnapshotReader | string) => void): void {
-    const { node, roles, settings } = this.#parts
+    const { node, roles, settings } = this.#deps
     node.state.pause.run('data', () => {
       const refusal = node.state.router?.refusal
       const primaryId = roles.primaryId(wanted.indexOf(1))
@@ -63,11 +63,11 @@ export class MeshSnapshots implements SnapshotSource {
   }
 
   #openRemote(peerId: string, wanted: Uint8Array, done: (reader: SnapshotReader | string) => void): void {
-    const { pool, wake } = this.#parts
+    const { pool, wake } = this.#deps
     pool.request(peerId, verbs.snapshotOpen, [], Buffer.from(wanted), OPEN_DEADLINE_MS, (outcome) => {
       if (outcome.kind !== 'answer') return done(describeFailure(outcome))
       const slots = Uint8Array.from(outcome.bytes.subarray(outcome.start, outcome.end))
-      const isValid = slots.includes(1) && slots.every((isTaken, slot) => isTaken <= wanted[slot]!)
+      const isValid = slots.includes(1) && slots.every((isIncluded, slot) => isIncluded <= wanted[slot]!)
       if (slots.length !== SLOT_COUNT || !isValid) return done('the primary has sent a malformed reply')
       done(this.#remoteReader(peerId, outcome.fields[0] as number, slots))
     })
@@ -75,12 +75,12 @@ export class MeshSnapshots implements SnapshotSource {
   }
 
   #remoteReader(peerId: string, id: number, slots: Uint8Array): SnapshotReader {
-    const { pool, wake } = this.#parts
+    const { pool, wake } = this.#deps
     let offset = 0
     return {
       slots,
       read(done) {
-        pool.request(peerId, verbs.snapshotRead, [id, offset], nothing, READ_DEADLINE_MS, (outcome) => {
+        pool.request(peerId, verbs.snapshotRead, [id, offset], EMPTY_BODY, READ_DEADLINE_MS, (outcome) => {
           if (outcome.kind !== 'answer') return done(describeFailure(outcome))
           const bytes = outcome.bytes.subarray(outcome.start, outcome.end)
           offset += bytes.length
@@ -89,37 +89,37 @@ export class MeshSnapshots implements SnapshotSource {
         wake()
       },
       close() {
-        pool.send(peerId, verbs.snapshotClose, [id], nothing)
+        pool.send(peerId, verbs.snapshotClose, [id], EMPTY_BODY)
         wake()
       },
     }
   }
 
-  #onOpen(from: Correspondent, { body, correlation }: Arrival): void {
-    const { node, routing, wake } = this.#parts
+  #onOpen(from: PeerChannel, { body, correlation }: IncomingFrame): void {
+    const { node, routing, wake } = this.#deps
     const user = routing.requests.userOf(from.peer.id)
     if (!node.state.users.may(user, 'sync', true)) return from.fail(correlation, NO_PERMISSION)
     if (body.length !== SLOT_COUNT || !body.includes(1)) return from.fail(correlation, 'not a set of slots')
     this.#openLocal(body, from.peer.id, (local) => {
       if (typeof local === 'string') from.fail(correlation, local)
-      else from.answer(correlation, [local.id], Buffer.from(local.slots))
+      else from.reply(correlation, [local.id], Buffer.from(local.slots))
       wake()
     })
   }
 
   #openLocal(wanted: Uint8Array, readerId: string, done: (local: LocalSnapshot | string) => void): void {
-    const { node, replication, roles } = this.#parts
+    const { node, replication, roles } = this.#deps
     const slots = this.#servedAmong(wanted)
     if (slots === undefined) return done(node.state.router?.refusal ?? NO_PRIMARY)
     const id = node.snapshots.begin(slots, !wanted.includes(0), readerId)
     if (typeof id === 'string') return done(id)
     if (node.state.router === null) return done({ id, slots })
     // In single-primary mode all slots share one term and the same owners, so checking one slot is enough.
-    const voted = roles.isTogether
+    const slotsToConfirm = roles.isSinglePrimary
       ? [slots.indexOf(1)]
       : [...slots.keys()].filter((slot) => slots[slot] === 1)
-    const groups = [...new Set(voted.map((slot) => roles.groups[roles.groupOf[slot]!]!))]
-    replication.readIndex.confirm(voted, (isConfirmed) => {
+    const groups = [...new Set(slotsToConfirm.map((slot) => roles.groups[roles.groupOf[slot]!]!))]
+    replication.readIndex.confirm(slotsToConfirm, (isConfirmed) => {
       const isReplicated = groups.every(
         ({ acksForQuorum, peerIds }) =>
           peerIds.filter((peerId) => !replication.hints.isBehind(peerId)).length >= acksForQuorum,
@@ -135,13 +135,13 @@ export class MeshSnapshots implements SnapshotSource {
    * single-primary mode, all of them.
    */
   #servedAmong(wanted: Uint8Array): Uint8Array | undefined {
-    const { node, roles } = this.#parts
+    const { node, roles } = this.#deps
     if (node.state.router?.refusal !== undefined) return undefined
     const slots = new Uint8Array(SLOT_COUNT)
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
       if (wanted[slot] !== 1) continue
-      if (roles.roles[slot] === SERVING && !roles.isLapsed(slot)) slots[slot] = 1
-      else if (isTogether(roles)) return undefined
+      if (roles.roles[slot] === SERVING && !roles.isQuorumLost(slot)) slots[slot] = 1
+      else if (isSinglePrimary(roles)) return undefined
     }
     return slots[wanted.indexOf(1)] === 1 ? slots : undefined
   }

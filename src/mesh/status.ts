@@ -18,7 +18,7 @@ import type {
   PlacementStatus,
   RebalanceStatus,
   RepairState,
-  Situation,
+  LocalMeshView,
   SlotRange,
   SlotState,
   SlotStatus,
@@ -27,14 +27,14 @@ import { ReplyPlaceholder } from '../session/reply-placeholder.ts'
 import type { Session } from '../session/session.ts'
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
 import type { Faults } from '../transport/fault-injection.ts'
-import { figuresOf, slotsIn } from './figures.ts'
+import { statsOf, countSlotsWithRole } from './figures.ts'
 import { limitsOf } from './limits.ts'
-import { verdictOf } from './management/verdict.ts'
+import { meshHealthOf } from './management/verdict.ts'
 import type { MeshNode as MeshNodeMachine } from './node.ts'
-import { handOffOf, slotStateOf } from './rebalance-status.ts'
-import { ORDINARY_POINTS, weightOf } from './settings.ts'
+import { rebalanceStatusOf, slotStateOf } from './rebalance-status.ts'
+import { DEFAULT_VIRTUAL_NODES, weightOf } from './settings.ts'
 
-const NO_MEMBER = 'an edge node is not a member of the mesh'
+const NOT_A_MEMBER = 'an edge node is not a member of the mesh'
 
 export class MeshStatus implements MeshInterface {
   readonly isOn = true
@@ -51,19 +51,19 @@ export class MeshStatus implements MeshInterface {
   }
 
   get state(): 'ok' | 'fail' {
-    return verdictOf(this.situation(), []).state === 'down' ? 'fail' : 'ok'
+    return meshHealthOf(this.localView(), []).state === 'down' ? 'fail' : 'ok'
   }
 
   get isReady(): boolean {
     return this.#mesh.readiness.isReady
   }
 
-  situation(): Situation {
+  localView(): LocalMeshView {
     return this.#mesh.readiness.situation
   }
 
   placement(): PlacementStatus {
-    return this.#mesh.placing.status
+    return this.#mesh.placementController.status
   }
 
   get slotsServed(): number {
@@ -71,11 +71,11 @@ export class MeshStatus implements MeshInterface {
   }
 
   get slotsSuspect(): number {
-    return slotsIn(this.#mesh.roles.roles, RECOVERING)
+    return countSlotsWithRole(this.#mesh.roles.roles, RECOVERING)
   }
 
   get slotsFailed(): number {
-    return this.situation().unservedSlots
+    return this.localView().unservedSlots
   }
 
   get fingerprint(): string {
@@ -110,14 +110,14 @@ export class MeshStatus implements MeshInterface {
   }
 
   messageCounts(): ReturnType<MeshInterface['messageCounts']> {
-    const { swim } = this.#mesh.membership.life
-    const { counters: wire } = this.#mesh.membership.messenger
+    const { swim } = this.#mesh.membership.generation
+    const { counters: gossip } = this.#mesh.membership.messenger
     const { counters: links } = this.#mesh.pool.context
     const { counters: messages } = this.#mesh.pubsub.relay
     return [
       { kind: 'ping', sent: swim.counters.probes, received: 0 },
       { kind: 'pong', sent: 0, received: swim.counters.acks },
-      { kind: 'gossip', sent: wire.messagesSent, received: wire.messagesReceived },
+      { kind: 'gossip', sent: gossip.messagesSent, received: gossip.messagesReceived },
       { kind: 'frames', sent: links.framesOut, received: links.framesIn },
       { kind: 'publish', sent: messages.sent, received: messages.received },
       { kind: 'publishshard', sent: messages.shardSent, received: messages.shardReceived },
@@ -141,7 +141,7 @@ export class MeshStatus implements MeshInterface {
       slot,
       owners,
       primaryId,
-      isServedHere: role === SERVING && !roles.isLapsed(slot),
+      isServedHere: role === SERVING && !roles.isQuorumLost(slot),
       explanation: this.#explain(slot, role, primaryId),
     }
   }
@@ -152,7 +152,7 @@ export class MeshStatus implements MeshInterface {
 
   rebalanceStatus(): RebalanceStatus {
     const { decommission } = this.#mesh.members
-    return handOffOf(this.#mesh.replication, decommission, (id) => this.#nameOf(id))
+    return rebalanceStatusOf(this.#mesh.replication, decommission, (id) => this.#nameOf(id))
   }
 
   hints(): ReturnType<MeshInterface['hints']> {
@@ -171,17 +171,17 @@ export class MeshStatus implements MeshInterface {
     return this.#mesh.eventLog.events.slice(-countMax).reverse()
   }
 
-  explainSplit(): string {
-    if (this.#mesh.settings.isEdge) return `${NO_MEMBER}: the data nodes resolve partitions`
-    return this.#mesh.eventLog.names.in(this.#mesh.membership.explain())
+  explainPartition(): string {
+    if (this.#mesh.settings.isEdge) return `${NOT_A_MEMBER}: the data nodes resolve partitions`
+    return this.#mesh.eventLog.names.replaceIds(this.#mesh.membership.explain())
   }
 
   limits(): ReturnType<MeshInterface['limits']> {
     return limitsOf(this.#mesh)
   }
 
-  figures(): ReturnType<MeshInterface['figures']> {
-    return figuresOf(this.#mesh, this)
+  stats(): ReturnType<MeshInterface['stats']> {
+    return statsOf(this.#mesh, this)
   }
 
   meet(host: string, busPort: number): string | undefined {
@@ -194,7 +194,7 @@ export class MeshStatus implements MeshInterface {
 
   forget(nodeId: string): string | undefined {
     if (this.#mesh.settings.isEdge && this.#mesh.members.agreed.has(nodeId))
-      return `ERR ${NO_MEMBER}: send this to a data node`
+      return `ERR ${NOT_A_MEMBER}: send this to a data node`
     if (nodeId === this.selfId) return "ERR I tried hard but I can't forget myself..."
     if (!this.#mesh.members.forget(nodeId)) return `ERR Unknown node ${nodeId}`
     this.#mesh.management.forgetEverywhere(nodeId, () => {})
@@ -202,18 +202,18 @@ export class MeshStatus implements MeshInterface {
   }
 
   leave(): string | undefined {
-    if (this.#mesh.settings.isEdge) return `ERR ${NO_MEMBER}: stop it with SHUTDOWN`
+    if (this.#mesh.settings.isEdge) return `ERR ${NOT_A_MEMBER}: stop it with SHUTDOWN`
     const { members, node } = this.#mesh
     members.decommission.begin(node.state.config.number('shutdown-timeout') * 1000)
     return undefined
   }
 
-  orderPlacement(session: Session, mode: PlacementMode, isForced: boolean): void {
-    const place = new ReplyPlaceholder(session)
-    this.#mesh.placing.request(mode, isForced, (refusal) =>
-      place.fill(refusal === undefined ? OK : errorReply(`ERR ${refusal}`)),
+  setPlacement(session: Session, mode: PlacementMode, isForced: boolean): void {
+    const placeholder = new ReplyPlaceholder(session)
+    this.#mesh.placementController.request(mode, isForced, (refusal) =>
+      placeholder.fill(refusal === undefined ? OK : errorReply(`ERR ${refusal}`)),
     )
-    place.hold()
+    placeholder.hold()
   }
 
   failover(): string | undefined {
@@ -226,7 +226,7 @@ export class MeshStatus implements MeshInterface {
 
   #self(): MeshNode {
     const { node, settings } = this.#mesh
-    const member = this.#mesh.membership.life.agreement.state.members.get(this.selfId)
+    const member = this.#mesh.membership.generation.agreement.state.members.get(this.selfId)
     return {
       id: this.selfId,
       name: settings.name,
@@ -246,7 +246,7 @@ export class MeshStatus implements MeshInterface {
       isLinkUp: true,
       circuit: 'none',
       answerMs: 0,
-      weight: weightOf(settings.roles) * ORDINARY_POINTS,
+      weight: weightOf(settings.roles) * DEFAULT_VIRTUAL_NODES,
       upNumber: member?.upNumber ?? 0,
       pingSentMs: 0,
       pongReceivedMs: 0,
@@ -260,23 +260,23 @@ export class MeshStatus implements MeshInterface {
     status: string
     upNumber: number
   }): MeshNode {
-    const belief = this.#mesh.peerStatuses.get(member.id)
+    const peerStatus = this.#mesh.peerStatuses.get(member.id)
     const bus = splitAddress(member.address)
-    const host = belief?.nodeMeta.host || bus.host
-    const { clientPort = 0, httpPort = 0, httpsPort = 0, tlsPort = 0 } = belief?.nodeMeta ?? {}
+    const host = peerStatus?.nodeMeta.host || bus.host
+    const { clientPort = 0, httpPort = 0, httpsPort = 0, tlsPort = 0 } = peerStatus?.nodeMeta ?? {}
     // Assume the default port offsets until the node has announced its ports.
     const isKnown = clientPort + tlsPort !== 0
     const port = isKnown ? clientPort : Math.max(0, bus.port - BUS_OFFSET)
     const nowMs = this.#mesh.clock.monotonicMs()
-    const heardMs = this.#mesh.peerStatuses.heardMs(member.id)
-    const isHeard = Number.isFinite(heardMs)
+    const lastSeenMs = this.#mesh.peerStatuses.lastSeenMs(member.id)
+    const wasSeen = Number.isFinite(lastSeenMs)
     const linkHealth = this.#mesh.pool.linkHealth(member.id)
     return {
       id: member.id,
       name: this.#nameOf(member.id),
       host,
-      listensOnAll: belief === undefined ? 0 : this.#mesh.members.listensOnAll(belief.nodeMeta),
-      hostname: belief?.nodeMeta.hostname || hostnameOf(host),
+      listensOnAll: peerStatus === undefined ? 0 : this.#mesh.members.listensOnAll(peerStatus.nodeMeta),
+      hostname: peerStatus?.nodeMeta.hostname || hostnameOf(host),
       port,
       busHost: bus.host,
       busPort: bus.port,
@@ -287,24 +287,24 @@ export class MeshStatus implements MeshInterface {
       status: member.status,
       health: this.#healthOf(member.id),
       isSelf: false,
-      isLinkUp: belief?.isLinkUp ?? false,
+      isLinkUp: peerStatus?.isLinkUp ?? false,
       circuit: linkHealth?.circuit ?? 'none',
-      answerMs: linkHealth?.answerMs ?? 0,
-      weight: weightOf(member.roles) * ORDINARY_POINTS,
+      answerMs: linkHealth?.replyLatencyMs ?? 0,
+      weight: weightOf(member.roles) * DEFAULT_VIRTUAL_NODES,
       upNumber: member.upNumber,
       pingSentMs: 0,
-      pongReceivedMs: isHeard ? Math.floor(this.#mesh.clock.wallMs() - (nowMs - heardMs)) : 0,
+      pongReceivedMs: wasSeen ? Math.floor(this.#mesh.clock.wallMs() - (nowMs - lastSeenMs)) : 0,
     }
   }
 
   #healthOf(id: string): NodeHealth {
     if (id === this.selfId) return this.#mesh.isReady ? 'online' : 'loading'
-    const belief = this.#mesh.peerStatuses.get(id)
-    const liveness = this.#mesh.membership.life.swim.get(id)?.liveness
-    if (!belief?.isAlive || liveness === 'dead' || liveness === 'left') return 'failed'
-    if (liveness === 'suspect' || belief.isLost) return 'suspect'
+    const peerStatus = this.#mesh.peerStatuses.get(id)
+    const liveness = this.#mesh.membership.generation.swim.get(id)?.liveness
+    if (!peerStatus?.isAlive || liveness === 'dead' || liveness === 'left') return 'failed'
+    if (liveness === 'suspect' || peerStatus.isLost) return 'suspect'
     // A node announces readiness over its links and starts serving right away. Gossip only reflects this later.
-    return belief.nodeMeta.isReady || this.#mesh.peerStatuses.mayBePrimary(id) ? 'online' : 'loading'
+    return peerStatus.nodeMeta.isReady || this.#mesh.peerStatuses.mayBePrimary(id) ? 'online' : 'loading'
   }
 
   #nameOf(id: string): string {
@@ -313,7 +313,7 @@ export class MeshStatus implements MeshInterface {
 
   #explain(slot: number, role: number, primaryId: string | undefined): string {
     const { roles } = this.#mesh
-    if (role === SERVING && roles.isLapsed(slot))
+    if (role === SERVING && roles.isQuorumLost(slot))
       return 'this node is the primary of the slot, but too few other owners respond for a quorum'
     if (role === SERVING) return 'this node is the primary of the slot and has recovered it'
     if (role === RECOVERING)

@@ -13,23 +13,23 @@ import type { Session } from '../session/session.ts'
 import { verbs } from '../transport/verbs.ts'
 import type { UsersChange } from '../users/users.ts'
 import type { MeshCatalogs } from './catalogs.ts'
-import type { MeshParts } from './parts.ts'
+import type { MeshDeps } from './parts.ts'
 
-export interface UsersParts extends MeshParts {
+export interface UsersDeps extends MeshDeps {
   readonly catalogs: MeshCatalogs
 }
 
-const STRAGGLERS_MS = 2000
+const STRAGGLER_WAIT_MS = 2000
 
 export class MeshUsers implements UserPeers {
-  readonly #parts: UsersParts
-  readonly #heard = new Set<string>()
+  readonly #deps: UsersDeps
+  readonly #receivedFrom = new Set<string>()
   #majorityMs = Number.POSITIVE_INFINITY
 
-  constructor(parts: UsersParts) {
-    const { catalogs, node, pool, settings } = parts
+  constructor(deps: UsersDeps) {
+    const { catalogs, node, pool, settings } = deps
     const { users } = node.state
-    this.#parts = parts
+    this.#deps = deps
     users.isKnown = false
     users.edgeUser = settings.edgeUser
     // Edge instances start frequently, always with the files from their image, so those files must not override the
@@ -38,29 +38,29 @@ export class MeshUsers implements UserPeers {
     catalogs.add(users.catalog, {
       verb: verbs.users,
       isValid: (entry) => users.isValid(entry),
-      shownTo: (peerId, entry) =>
+      filterForPeer: (peerId, entry) =>
         pool.isTrusted(peerId) ? entry : users.redactedFor(pool.edgeUserOf(peerId), entry),
       onMerged: () => users.refresh(),
-      onHeard: (peerId) => {
-        if (!users.isKnown) this.#heard.add(peerId)
-        this.look()
+      onReceived: (peerId) => {
+        if (!users.isKnown) this.#receivedFrom.add(peerId)
+        this.checkSynced()
       },
     })
   }
 
   /** Called at each tick, and when members or links have changed. */
-  look(): void {
-    const { catalogs, clock, members, node, peerStatuses, settings } = this.#parts
+  checkSynced(): void {
+    const { catalogs, clock, members, node, peerStatuses, settings } = this.#deps
     const { users } = node.state
     if (users.isKnown) return
     const owners = members.placement.members
     const isMember = settings.isEdge ? owners.length > 0 : members.isUp
-    if (!isMember || !catalogs.isMajority(this.#heard)) return
+    if (!isMember || !catalogs.isMajority(this.#receivedFrom)) return
     this.#majorityMs = Math.min(this.#majorityMs, clock.monotonicMs())
     const isAwaited = (id: string): boolean =>
-      id !== settings.id && !this.#heard.has(id) && peerStatuses.mayHold(id)
-    if (owners.some(isAwaited) && clock.monotonicMs() < this.#majorityMs + STRAGGLERS_MS) return
-    this.#heard.clear()
+      id !== settings.id && !this.#receivedFrom.has(id) && peerStatuses.mayHold(id)
+    if (owners.some(isAwaited) && clock.monotonicMs() < this.#majorityMs + STRAGGLER_WAIT_MS) return
+    this.#receivedFrom.clear()
     users.isKnown = true
     const entries = users.supersedeFutureFile(clock.wallMs())
     users.refresh()
@@ -72,7 +72,7 @@ export class MeshUsers implements UserPeers {
 
   /** The users of the former mesh must not reach the new one. */
   onMeshChanged(nowMs: number): void {
-    this.#parts.node.state.users.restart(nowMs, false)
+    this.#deps.node.state.users.restart(nowMs, false)
   }
 
   change(
@@ -81,7 +81,7 @@ export class MeshUsers implements UserPeers {
     replyOf: (count: number) => string,
     mayWait: boolean,
   ): void {
-    const { catalogs, clock, node } = this.#parts
+    const { catalogs, clock, node } = this.#deps
     const { users } = node.state
     const request = { session, name: 'ACL', mayWait, isReady: () => users.isKnown }
     catalogs.change(request, users.catalog, () => {
@@ -93,7 +93,7 @@ export class MeshUsers implements UserPeers {
 
   /** Replicates entries without waiting for acknowledgment. */
   share(entries: readonly CatalogEntry[]): void {
-    const { catalogs, node } = this.#parts
+    const { catalogs, node } = this.#deps
     if (entries.length > 0) catalogs.share(node.state.users.catalog, entries, () => {})
   }
 }

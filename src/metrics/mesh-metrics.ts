@@ -3,8 +3,8 @@
  * declares its metric in src/mesh/figures.ts. Related stats share one metric and are distinguished by a label.
  */
 import { DROP_REASONS } from '../log/dropped-packets.ts'
-import type { FigureMetric } from '../session/mesh-interface.ts'
-import { type Metric, one, oneEach } from './metric.ts'
+import type { StatMetric } from '../session/mesh-interface.ts'
+import { type Metric, singleSample, labeledSamples } from './metric.ts'
 
 /** Listed in output order. Names ending in `_total` are counters, and all others are gauges. */
 export const metrics = {
@@ -127,24 +127,24 @@ export const metrics = {
     help: 'Tombstones purged: at their age limit, or early because there were too many.',
   },
   awareness: { help: 'Local health score of the failure detector (Lifeguard); 0 is healthy.' },
-} satisfies Record<string, FigureMetric>
+} satisfies Record<string, StatMetric>
 
-function metricOfFigures([name, metric]: [string, FigureMetric]): Metric {
+function metricFromStats([name, metric]: [string, StatMetric]): Metric {
   const { help, label, scale = 1, sequence = [] } = metric
   const read: Metric['read'] = ({ mesh }) => {
-    const figures = mesh.filter((figure) => figure[2] === metric)
-    const values = figures.map(([, value, , labelValue = '']) => [labelValue, Number(value) * scale] as const)
+    const stats = mesh.filter((stat) => stat[2] === metric)
+    const values = stats.map(([, value, , labelValue = '']) => [labelValue, Number(value) * scale] as const)
     values.sort(([a], [b]) => sequence.indexOf(a) - sequence.indexOf(b))
-    return label === undefined ? one(values[0]![1]) : oneEach(label, values)
+    return label === undefined ? singleSample(values[0]![1]) : labeledSamples(label, values)
   }
   return { name, kind: name.endsWith('_total') ? 'counter' : 'gauge', help, read }
 }
 
-function bounds(pick: 'now' | 'most' | 'shed'): Metric['read'] {
+function limitSamples(pick: 'now' | 'most' | 'shed'): Metric['read'] {
   return ({ node }) =>
-    oneEach(
+    labeledSamples(
       'limit',
-      node.mesh.limits().map((bound) => [bound.name, bound[pick]]),
+      node.mesh.limits().map((limit) => [limit.name, limit[pick]]),
     )
 }
 
@@ -152,12 +152,12 @@ function hintsByOwner(pick: 'count' | 'bytes'): Metric['read'] {
   return ({ node }) => {
     const names = new Map(node.mesh.nodes().map(({ id, name }) => [id, name]))
     const values = node.mesh.hints().map((row) => [names.get(row.nodeId) ?? row.nodeId, row[pick]] as const)
-    return oneEach('node', values)
+    return labeledSamples('node', values)
   }
 }
 
 export const meshMetrics: readonly Metric[] = [
-  ...Object.entries(metrics).map(metricOfFigures),
+  ...Object.entries(metrics).map(metricFromStats),
   {
     name: 'hints',
     kind: 'gauge',
@@ -174,13 +174,13 @@ export const meshMetrics: readonly Metric[] = [
     name: 'limit_now',
     kind: 'gauge',
     help: 'Current size of each bounded resource (docs/run/limits.md).',
-    read: bounds('now'),
+    read: limitSamples('now'),
   },
-  { name: 'limit_most', kind: 'gauge', help: 'Limit of each bounded resource.', read: bounds('most') },
+  { name: 'limit_most', kind: 'gauge', help: 'Limit of each bounded resource.', read: limitSamples('most') },
   {
     name: 'limit_shed_total',
     kind: 'counter',
     help: 'How often the limit was reached and something was refused or dropped.',
-    read: bounds('shed'),
+    read: limitSamples('shed'),
   },
 ]

@@ -3,8 +3,8 @@
  * scrape, so a metric has no other runtime cost.
  */
 import type { CommandTable } from '../commands/command-table.ts'
-import type { MemoryFigures } from '../commands/server/memory-figures.ts'
-import type { Figure } from '../session/mesh-interface.ts'
+import type { MemoryStats } from '../commands/server/memory-figures.ts'
+import type { Stat } from '../session/mesh-interface.ts'
 import type { NodeState } from '../session/node-state.ts'
 
 /** Prefix of all metric names. Once published, a name never changes its meaning. */
@@ -22,25 +22,25 @@ export interface Metric {
   readonly name: string
   readonly kind: 'counter' | 'gauge' | 'histogram'
   readonly help: string
-  readonly read: (scene: Scene) => readonly Sample[]
+  readonly read: (context: ScrapeContext) => readonly Sample[]
 }
 
 /** The data of one scrape, all read at the same moment. */
-export interface Scene {
+export interface ScrapeContext {
   readonly node: NodeState
   readonly table: CommandTable
-  readonly memory: MemoryFigures
-  readonly mesh: readonly Figure[]
+  readonly memory: MemoryStats
+  readonly mesh: readonly Stat[]
 }
 
-export function one(value: number): readonly Sample[] {
+export function singleSample(value: number): readonly Sample[] {
   return [{ value }]
 }
 
 /** One sample per value, distinguished by this label. */
-export function oneEach(
+export function labeledSamples(
   label: string,
-  values: Iterable<readonly [said: string, value: number]>,
+  values: Iterable<readonly [labelValue: string, value: number]>,
 ): readonly Sample[] {
-  return Array.from(values, ([said, value]) => ({ value, labels: { [label]: said } }))
+  return Array.from(values, ([labelValue, value]) => ({ value, labels: { [label]: labelValue } }))
 }

@@ -4,10 +4,10 @@
  */
 import type { Metric as Registered } from 'prom-client'
 import type { CommandTable } from '../commands/command-table.ts'
-import { memoryFigures } from '../commands/server/memory-figures.ts'
+import { memoryStats } from '../commands/server/memory-figures.ts'
 import type { NodeState } from '../session/node-state.ts'
 import { meshMetrics } from './mesh-metrics.ts'
-import { METRIC_PREFIX, type Metric, type Scene } from './metric.ts'
+import { METRIC_PREFIX, type Metric, type ScrapeContext } from './metric.ts'
 import { diskMetrics, nodeMetrics } from './node-metrics.ts'
 
 export interface Exposition {
@@ -17,22 +17,22 @@ export interface Exposition {
 
 export async function scrape(node: NodeState, table: CommandTable): Promise<Exposition> {
   const { Registry } = await import('prom-client')
-  const collection = new Registry()
-  const scene: Scene = { node, table, memory: memoryFigures(node), mesh: node.mesh.figures() }
-  const rows = [...nodeMetrics, ...(node.disk ? diskMetrics : []), ...(node.mesh.isOn ? meshMetrics : [])]
-  for (const row of rows) collection.registerMetric(registered(row, scene))
-  return { contentType: collection.contentType, text: await collection.metrics() }
+  const registry = new Registry()
+  const context: ScrapeContext = { node, table, memory: memoryStats(node), mesh: node.mesh.stats() }
+  const definitions = [...nodeMetrics, ...(node.disk ? diskMetrics : []), ...(node.mesh.isOn ? meshMetrics : [])]
+  for (const definition of definitions) registry.registerMetric(toRegistryMetric(definition, context))
+  return { contentType: registry.contentType, text: await registry.metrics() }
 }
 
 /**
  * Builds a registry metric from the node's own counters. Using prom-client's counters would add overhead to every
  * command.
  */
-function registered(row: Metric, scene: Scene): Registered {
-  const name = `${METRIC_PREFIX}${row.name}`
-  const values = row.read(scene).map(({ labels, suffix, value }) => {
+function toRegistryMetric(definition: Metric, context: ScrapeContext): Registered {
+  const name = `${METRIC_PREFIX}${definition.name}`
+  const values = definition.read(context).map(({ labels, suffix, value }) => {
     return { value, labels: labels ?? {}, metricName: `${name}${suffix ?? ''}` }
   })
-  const metric = { name, help: row.help, type: row.kind, aggregator: 'sum', values }
+  const metric = { name, help: definition.help, type: definition.kind, aggregator: 'sum', values }
   return { ...metric, get: () => Promise.resolve(metric) } as unknown as Registered
 }

@@ -6,16 +6,16 @@
 import { ADMIN } from '../commands/command.ts'
 import { VERSION } from '../config/version.ts'
 import { TIMED_COMMANDS } from '../session/answer-times.ts'
-import type { DiskFigures } from '../session/disk.ts'
+import type { DiskStats } from '../session/disk.ts'
 import { boundUs } from '../session/latency-buckets.ts'
 import { DAY_MS } from '../transport/certificate-troubles.ts'
-import { type Metric, one, oneEach, type Sample, type Scene } from './metric.ts'
+import { type Metric, singleSample, labeledSamples, type Sample, type ScrapeContext } from './metric.ts'
 
 /** A subset of the internal histogram's bucket bounds, each about 16 times the previous one. */
-const STEPS_US: readonly number[] = [66, 1056, 16_908]
+const COMMAND_BUCKETS_US: readonly number[] = [66, 1056, 16_908]
 
 function eachCommand(
-  { node, table }: Scene,
+  { node, table }: ScrapeContext,
   read: (number: number, name: string) => readonly Sample[],
 ): Sample[] {
   const { calls, failedCalls, rejectedCalls } = node.statistics
@@ -27,32 +27,32 @@ function eachCommand(
 }
 
 /** Omits zero values, since most commands never fail. */
-function perCommand(pick: (scene: Scene) => Float64Array): Metric['read'] {
-  return (scene) =>
-    eachCommand(scene, (number, command) => {
-      const value = pick(scene)[number]!
+function perCommand(pick: (context: ScrapeContext) => Float64Array): Metric['read'] {
+  return (context) =>
+    eachCommand(context, (number, command) => {
+      const value = pick(context)[number]!
       return value === 0 ? [] : [{ value, labels: { command } }]
     })
 }
 
-function durations(scene: Scene): Sample[] {
-  const { statistics } = scene.node
-  return eachCommand(scene, (number, command) => {
+function durations(context: ScrapeContext): Sample[] {
+  const { statistics } = context.node
+  return eachCommand(context, (number, command) => {
     // A container command such as CLIENT has its time attributed to its subcommands.
-    const { flags, fullName, group, name, run, serve } = scene.table.byNumber[number]!
+    const { flags, fullName, group, name, run, serve } = context.table.byNumber[number]!
     // Admin commands and server subcommands such as MEMORY STATS are not application load, so they are skipped too.
-    const isOfOperators =
+    const isAdminCommand =
       (flags & ADMIN) !== 0 || (fullName !== name && (group === 'server' || group === 'cluster'))
-    if ((run === undefined && serve === undefined) || isOfOperators) return []
-    const steps = statistics.histogram(number)
+    if ((run === undefined && serve === undefined) || isAdminCommand) return []
+    const histogram = statistics.histogram(number)
     const bucket = (le: string, value: number): Sample => ({
       suffix: '_bucket',
       value,
       labels: { command, le },
     })
     return [
-      ...STEPS_US.map((us) =>
-        bucket(`${us / 1e6}`, steps.findLast(({ upToUs }) => upToUs <= us)?.calls ?? 0),
+      ...COMMAND_BUCKETS_US.map((us) =>
+        bucket(`${us / 1e6}`, histogram.findLast(({ upToUs }) => upToUs <= us)?.calls ?? 0),
       ),
       bucket('+Inf', statistics.calls[number]!),
       { suffix: '_sum', value: statistics.microseconds[number]! / 1e6, labels: { command } },
@@ -62,14 +62,14 @@ function durations(scene: Scene): Sample[] {
 }
 
 /** From 0.25 ms to 1 s, with two buckets per doubling. */
-const ANSWER_STEPS_US: readonly number[] = Array.from({ length: 25 }, (_, step) => boundUs(16 + step))
+const REQUEST_BUCKETS_US: readonly number[] = Array.from({ length: 25 }, (_, step) => boundUs(16 + step))
 
-function answerTimes({ node }: Scene): Sample[] {
-  const { buckets, microseconds } = node.statistics.answers
+function requestDurations({ node }: ScrapeContext): Sample[] {
+  const { buckets, microseconds } = node.statistics.responseTimes
   return TIMED_COMMANDS.flatMap((command, kind) => {
     const count = buckets.counts[kind]!
     return [
-      ...ANSWER_STEPS_US.map((us) => {
+      ...REQUEST_BUCKETS_US.map((us) => {
         const le = (us / 1e6).toPrecision(4)
         return { suffix: '_bucket', value: buckets.countUpTo(kind, us), labels: { command, le } }
       }),
@@ -80,7 +80,7 @@ function answerTimes({ node }: Scene): Sample[] {
   })
 }
 
-function memoryKinds({ memory }: Scene): readonly Sample[] {
+function memoryKinds({ memory }: ScrapeContext): readonly Sample[] {
   const kinds = {
     used: memory.usedBytes,
     peak: memory.peakBytes,
@@ -90,16 +90,16 @@ function memoryKinds({ memory }: Scene): readonly Sample[] {
     heap: memory.heapUsedBytes,
     resident: memory.residentBytes,
   }
-  return oneEach('kind', Object.entries(kinds))
+  return labeledSamples('kind', Object.entries(kinds))
 }
 
-function certificateDays({ node: { certificates, ports } }: Scene): readonly Sample[] {
+function certificateDays({ node: { certificates, ports } }: ScrapeContext): readonly Sample[] {
   if (certificates === undefined) return []
   const { authoritiesExpireMs: ca, expiresMs: node } = certificates.current
-  const ends = Object.entries({ node, ca }).filter(([, ms]) => Number.isFinite(ms))
-  return oneEach(
+  const expiries = Object.entries({ node, ca }).filter(([, ms]) => Number.isFinite(ms))
+  return labeledSamples(
     'certificate',
-    ends.map(([name, ms]) => [name, (ms - ports.wallMs()) / DAY_MS]),
+    expiries.map(([name, ms]) => [name, (ms - ports.wallMs()) / DAY_MS]),
   )
 }
 
@@ -114,7 +114,7 @@ export const nodeMetrics: readonly Metric[] = [
     name: 'start_time_seconds',
     kind: 'gauge',
     help: 'When the node was started, in seconds since the Unix epoch.',
-    read: ({ node }) => one(Math.floor(node.startedMs / 1000)),
+    read: ({ node }) => singleSample(Math.floor(node.startedMs / 1000)),
   },
   {
     name: 'certificate_days_left',
@@ -127,7 +127,7 @@ export const nodeMetrics: readonly Metric[] = [
     kind: 'gauge',
     help: '1: the TLS files have changed and cannot be used, so the old certificate is still in use. Only with TLS.',
     read: ({ node: { certificates } }) =>
-      certificates === undefined ? [] : one(Number(certificates.problem !== '')),
+      certificates === undefined ? [] : singleSample(Number(certificates.problem !== '')),
   },
   {
     name: 'command_duration_seconds',
@@ -139,7 +139,7 @@ export const nodeMetrics: readonly Metric[] = [
     name: 'request_duration_seconds',
     kind: 'histogram',
     help: 'Client latency of GET, SET and DEL, including the quorum and other nodes; for pipelined requests only the last one.',
-    read: answerTimes,
+    read: requestDurations,
   },
   {
     name: 'commands_failed_total',
@@ -157,7 +157,7 @@ export const nodeMetrics: readonly Metric[] = [
     name: 'errors_total',
     kind: 'counter',
     help: 'Error replies by error code.',
-    read: ({ node }) => oneEach('code', node.statistics.errors),
+    read: ({ node }) => labeledSamples('code', node.statistics.errors),
   },
   {
     name: 'keys',
@@ -172,25 +172,25 @@ export const nodeMetrics: readonly Metric[] = [
     name: 'keyspace_hits_total',
     kind: 'counter',
     help: 'Lookups that found their key.',
-    read: ({ node }) => one(node.space.stats.hits),
+    read: ({ node }) => singleSample(node.space.stats.hits),
   },
   {
     name: 'keyspace_misses_total',
     kind: 'counter',
     help: 'Lookups that found nothing.',
-    read: ({ node }) => one(node.space.stats.misses),
+    read: ({ node }) => singleSample(node.space.stats.misses),
   },
   {
     name: 'expired_keys_total',
     kind: 'counter',
     help: 'Keys that expired.',
-    read: ({ node }) => one(node.space.stats.expired),
+    read: ({ node }) => singleSample(node.space.stats.expired),
   },
   {
     name: 'evicted_keys_total',
     kind: 'counter',
     help: 'Keys evicted because of maxmemory.',
-    read: ({ node }) => one(node.space.stats.evicted),
+    read: ({ node }) => singleSample(node.space.stats.evicted),
   },
   {
     name: 'memory_bytes',
@@ -202,7 +202,7 @@ export const nodeMetrics: readonly Metric[] = [
     name: 'memory_most_bytes',
     kind: 'gauge',
     help: 'maxmemory; 0: no limit.',
-    read: ({ node }) => one(node.config.number('maxmemory')),
+    read: ({ node }) => singleSample(node.config.number('maxmemory')),
   },
   {
     name: 'cpu_seconds_total',
@@ -210,7 +210,7 @@ export const nodeMetrics: readonly Metric[] = [
     help: 'CPU time of the process.',
     read: ({ node }) => {
       const { cpuSystemSeconds, cpuUserSeconds } = node.ports.readProcess()
-      return oneEach('mode', Object.entries({ user: cpuUserSeconds, system: cpuSystemSeconds }))
+      return labeledSamples('mode', Object.entries({ user: cpuUserSeconds, system: cpuSystemSeconds }))
     },
   },
   {
@@ -218,8 +218,8 @@ export const nodeMetrics: readonly Metric[] = [
     kind: 'gauge',
     help: 'Connected clients, and how many of them are blocked or subscribed.',
     read: ({ node }) => {
-      const { blocked, connected, subscribed } = node.clients.figures()
-      return oneEach('state', Object.entries({ connected, blocked, subscribed }))
+      const { blocked, connected, subscribed } = node.clients.stats()
+      return labeledSamples('state', Object.entries({ connected, blocked, subscribed }))
     },
   },
   {
@@ -227,7 +227,7 @@ export const nodeMetrics: readonly Metric[] = [
     kind: 'counter',
     help: 'Client connections, accepted and refused.',
     read: ({ node: { connectionStats } }) =>
-      oneEach(
+      labeledSamples(
         'result',
         Object.entries({
           accepted: connectionStats.connectionsReceived,
@@ -239,28 +239,28 @@ export const nodeMetrics: readonly Metric[] = [
     name: 'http_connections_total',
     kind: 'counter',
     help: 'Idle HTTP connections closed to admit new ones, or refused at the connection limit.',
-    read: ({ node }) => oneEach('result', Object.entries(node.httpPlaces ?? { displaced: 0, refused: 0 })),
+    read: ({ node }) => labeledSamples('result', Object.entries(node.httpAdmissionStats ?? { displaced: 0, refused: 0 })),
   },
   {
     name: 'http_responses_total',
     kind: 'counter',
     help: 'Responses on the HTTP port by status. 401 is a wrong token, and 400 includes the errors of single REST commands.',
     read: ({ node }) =>
-      oneEach('status', Object.entries({ 200: 0, ...Object.fromEntries(node.httpResponses) })),
+      labeledSamples('status', Object.entries({ 200: 0, ...Object.fromEntries(node.httpResponses) })),
   },
   {
     name: 'client_bytes_total',
     kind: 'counter',
     help: 'Bytes from and to clients.',
     read: ({ node: { connectionStats } }) =>
-      oneEach('direction', Object.entries({ in: connectionStats.bytesIn, out: connectionStats.bytesOut })),
+      labeledSamples('direction', Object.entries({ in: connectionStats.bytesIn, out: connectionStats.bytesOut })),
   },
   {
     name: 'clients_dropped_total',
     kind: 'counter',
     help: 'Clients disconnected, by the limit they reached.',
     read: ({ node: { connectionStats } }) =>
-      oneEach(
+      labeledSamples(
         'limit',
         Object.entries({
           request: connectionStats.queryLimitDisconnections,
@@ -274,12 +274,12 @@ export const nodeMetrics: readonly Metric[] = [
     name: 'event_loop_lag_seconds',
     kind: 'gauge',
     help: 'Recent delay of the event loop.',
-    read: ({ node }) => one(node.pressure.lagMs / 1000),
+    read: ({ node }) => singleSample(node.pressure.lagMs / 1000),
   },
 ]
 
-function ofDisk(read: (disk: DiskFigures) => readonly Sample[]): Metric['read'] {
-  return ({ node }) => read(node.disk!.figures)
+function fromDiskStats(read: (disk: DiskStats) => readonly Sample[]): Metric['read'] {
+  return ({ node }) => read(node.disk!.stats)
 }
 
 /** Only with `appendonly yes`. */
@@ -288,8 +288,8 @@ export const diskMetrics: readonly Metric[] = [
     name: 'disk_bytes',
     kind: 'gauge',
     help: 'Size of the snapshot and the log, and free disk space.',
-    read: ofDisk((disk) =>
-      oneEach(
+    read: fromDiskStats((disk) =>
+      labeledSamples(
         'part',
         Object.entries({ snapshot: disk.snapshotBytes, log: disk.logBytes, free: disk.freeBytes }),
       ),
@@ -299,8 +299,8 @@ export const diskMetrics: readonly Metric[] = [
     name: 'disk_trouble',
     kind: 'gauge',
     help: '1 while the disk is nearly full, corrupt files are quarantined, or the last snapshot has failed.',
-    read: ofDisk(({ damagedFiles, failuresInARow, isFull }) =>
-      oneEach(
+    read: fromDiskStats(({ damagedFiles, failuresInARow, isFull }) =>
+      labeledSamples(
         'kind',
         Object.entries({
           full: Number(isFull),
@@ -314,14 +314,14 @@ export const diskMetrics: readonly Metric[] = [
     name: 'disk_events_total',
     kind: 'counter',
     help: 'Syncs of the log, snapshots, and the times that everysec has held replies back for a slow disk.',
-    read: ofDisk(({ delays, saves, syncs }) =>
-      oneEach('event', Object.entries({ sync: syncs, snapshot: saves, delay: delays })),
+    read: fromDiskStats(({ delays, saves, syncs }) =>
+      labeledSamples('event', Object.entries({ sync: syncs, snapshot: saves, delay: delays })),
     ),
   },
   {
     name: 'disk_sync_seconds_total',
     kind: 'counter',
     help: 'Time spent in syncs of the log.',
-    read: ofDisk(({ syncSeconds }) => one(syncSeconds)),
+    read: fromDiskStats(({ syncSeconds }) => singleSample(syncSeconds)),
   },
 ]

@@ -15,11 +15,11 @@
 import { dropIdleLarge } from '../../resp/index.ts'
 import type { Pressure } from '../scheduling/pressure.ts'
 
-const LOOK_MS = 5000
+const CHECK_INTERVAL_MS = 5000
 const GARBAGE_BYTES = 64 * 2 ** 20
 const GARBAGE_BYTES_MIN = 8 * 2 ** 20
 /** Largest change between two checks that still counts as stable. Small requests stay below it. */
-const CHANGE_BYTES_AT_REST = 2 ** 20
+const STABLE_DELTA_BYTES = 2 ** 20
 
 export interface IdleMemoryPorts {
   /** All memory of the process outside the V8 heap. */
@@ -35,10 +35,10 @@ export class IdleMemory {
   readonly #ports: IdleMemoryPorts
   readonly #pressure: Pressure
   #nextMs = 0
-  #usedBytes = Number.POSITIVE_INFINITY
+  #baselineBytes = Number.POSITIVE_INFINITY
   #lastBytes = 0
   /** Checks since the last collection. */
-  #looks = 0
+  #checkCount = 0
 
   constructor(ports: IdleMemoryPorts, pressure: Pressure) {
     this.#ports = ports
@@ -47,23 +47,23 @@ export class IdleMemory {
 
   onCycle(nowMs: number): void {
     if (nowMs < this.#nextMs) return
-    this.#nextMs = nowMs + LOOK_MS
-    this.#looks++
+    this.#nextMs = nowMs + CHECK_INTERVAL_MS
+    this.#checkCount++
     this.#ports.dropIdleSegments()
-    const keptBytes = dropIdleLarge()
-    const bytes = this.#otherBytes(keptBytes)
-    if (bytes < this.#usedBytes) this.#usedBytes = bytes
-    const worthyBytes = Math.max(GARBAGE_BYTES / this.#looks, GARBAGE_BYTES_MIN)
-    const isAtRest = Math.abs(bytes - this.#lastBytes) <= CHANGE_BYTES_AT_REST
+    const pooledBytes = dropIdleLarge()
+    const bytes = this.#otherBytes(pooledBytes)
+    if (bytes < this.#baselineBytes) this.#baselineBytes = bytes
+    const thresholdBytes = Math.max(GARBAGE_BYTES / this.#checkCount, GARBAGE_BYTES_MIN)
+    const isStable = Math.abs(bytes - this.#lastBytes) <= STABLE_DELTA_BYTES
     this.#lastBytes = bytes
-    if (!isAtRest || bytes - this.#usedBytes < worthyBytes || this.#pressure.isHigh) return
-    this.#looks = 0
+    if (!isStable || bytes - this.#baselineBytes < thresholdBytes || this.#pressure.isHigh) return
+    this.#checkCount = 0
     this.#ports.collectGarbage(() => {
-      this.#usedBytes = this.#otherBytes(keptBytes)
+      this.#baselineBytes = this.#otherBytes(pooledBytes)
     })
   }
 
-  #otherBytes(keptBytes: number): number {
-    return this.#ports.externalBytes() - this.#ports.storeBytes() - keptBytes
+  #otherBytes(pooledBytes: number): number {
+    return this.#ports.externalBytes() - this.#ports.storeBytes() - pooledBytes
   }
 }

@@ -6,7 +6,7 @@
 import {
   type Args,
   type Connection,
-  type Conversation,
+  type ConnectionHandler,
   defaultServerLimits,
   newConnectionStats,
   type RequestScan,
@@ -15,12 +15,12 @@ import {
 import { commandNamesOf } from '../commands/acl/permissions.ts'
 import { Call } from '../commands/call.ts'
 import { BLOCKING } from '../commands/command.ts'
-import type { CommandRow } from '../commands/command-row.ts'
+import type { CommandSpec } from '../commands/command-row.ts'
 import { CommandTable } from '../commands/command-table.ts'
 import { Dispatch } from '../commands/dispatch.ts'
 import { Executor } from '../commands/execute.ts'
 import { families } from '../commands/families.ts'
-import { RANGES_AT_ONCE, removeExpiredFields } from '../commands/hashes/expired-fields.ts'
+import { RANGES_PER_STEP, removeExpiredFields } from '../commands/hashes/expired-fields.ts'
 import { isServed } from '../commands/keys/served-slots.ts'
 import { Replay } from '../commands/replay.ts'
 import { ScriptRunner } from '../commands/scripting/script-runner.ts'
@@ -30,13 +30,13 @@ import type { Log } from '../log/log.ts'
 import { MemoryMessages } from '../log/memory-messages.ts'
 import { type BackgroundStep, BackgroundSteps, dueMs } from '../scheduling/background-steps.ts'
 import { IDLE_CYCLE_MS } from '../scheduling/idle-mode.ts'
-import { AnswerTimer } from '../session/answer-times.ts'
+import { ResponseTimer } from '../session/answer-times.ts'
 import { ClientConnection } from '../session/client-connection.ts'
 import { useConfiguredLevels } from '../session/consistency.ts'
-import { freshState } from '../session/fresh-state.ts'
+import { createNodeState } from '../session/fresh-state.ts'
 import { beginLogin } from '../session/logins.ts'
 import type { NodePorts, NodeState } from '../session/node-state.ts'
-import { ownSession } from '../session/own-session.ts'
+import { createInternalSession } from '../session/own-session.ts'
 import { ReplyTally } from '../session/reply-tally.ts'
 import { requestFields } from '../session/request-fields.ts'
 import { Session } from '../session/session.ts'
@@ -58,10 +58,10 @@ const [EXPIRE_SHARE, EXPIRE_SHARE_STEP] = [0.25, 0.02]
 /** Lower bound for `maxmemory-clients`, as in Redis. A smaller limit would disconnect the operator trying to raise it. */
 const CLIENTS_BYTES_MIN = 128 * 1024
 /** Interval between lazy-free steps while deleted collections are waiting to be freed. */
-const FREEING_MS = 4
+const LAZY_FREE_INTERVAL_MS = 4
 /** Above maxmemory, entries are evicted in small steps to avoid latency spikes. */
 const EVICTIONS_PER_STEP_MAX = 128
-const EVICTING_MS = 2
+const EVICTION_INTERVAL_MS = 2
 
 /** Shared by all nodes in the process. */
 let commandTable: CommandTable | undefined
@@ -87,14 +87,14 @@ export class Node {
   /** Time between two cycles: 1000 / hz. */
   cycleMs = 100
   /** Time until the next cycle. Longer while idle, to avoid needless wakeups. */
-  #cycleGapMs = 100
+  #cycleDelayMs = 100
   #commandsSeen = 0
   /** Shared by all connections of a class, so that CONFIG SET reaches them all. */
   readonly outputLimits = { normal: unlimitedOutput(), pubsub: unlimitedOutput() }
 
   constructor(config: Config, log: Log, ports: NodePorts, runId: string) {
     this.space = new Keyspace(hashSecret(ports.secret32))
-    this.space.groups.use(groupPatterns(config.words('key-groups')))
+    this.space.groups.use(groupPatterns(config.list('key-groups')))
     this.effects = new EffectLog(this.space)
     commandTable ??= new CommandTable(families)
     this.table = commandTable
@@ -102,10 +102,10 @@ export class Node {
     this.expiry = new ExpiryCycle(this.space, ports.monotonicUs)
     this.#fieldExpiry = new ExpiryCycle(this.space, ports.monotonicUs, {
       bounds: () => this.space.fieldExpiries,
-      expire: (ref) => removeExpiredFields(this.executor.call, ref, RANGES_AT_ONCE),
+      expire: (ref) => removeExpiredFields(this.executor.call, ref, RANGES_PER_STEP),
     })
     this.defragmentation = new Defragmentation(this.space, ports.monotonicUs)
-    this.state = freshState(
+    this.state = createNodeState(
       config,
       log,
       ports,
@@ -126,12 +126,12 @@ export class Node {
     for (const { flags, number } of this.table.byNumber)
       this.state.statistics.mayBlock[number] = Number((flags & BLOCKING) !== 0)
     const { effects, space, state, table } = this
-    const call = new Call(state, space, effects, ownSession(), table.rows[0]!, table, state.requestLimits)
+    const call = new Call(state, space, effects, createInternalSession(), table.specs[0]!, table, state.requestLimits)
     this.executor = new Executor(this.state, call)
     this.dispatch = new Dispatch(this.state, this.table, this.executor, this.eviction)
     this.replay = new Replay(this.state, this.table)
     this.snapshotSource = this.snapshots = new Snapshots(this.state)
-    this.state.runRow = (session, row, args) => this.executor.executeQueued(session, row as CommandRow, args)
+    this.state.runNested = (session, spec, args) => this.executor.executeQueued(session, spec as CommandSpec, args)
     const scripts = new ScriptRunner(this.executor)
     this.state.scripting.run = (script, keyCount) => scripts.run(script, keyCount)
     log.setRequestFields(() => (this.executor.isInCommand ? requestFields(call.session) : undefined))
@@ -140,20 +140,20 @@ export class Node {
     applySettings(this)
     const steps = new BackgroundSteps(this.#backgroundSteps(), () => ports.monotonicUs() / 1000)
     const isPaused = (): boolean => this.state.pause.isOn || this.state.disk?.isLoading === true
-    const hasten = ports.every(
-      () => (isPaused() ? this.cycleMs : steps.restMs()),
+    const reschedule = ports.every(
+      () => (isPaused() ? this.cycleMs : steps.nextDelayMs()),
       () => (isPaused() ? this.#onPausedCycle() : steps.run()),
     )
     this.state.idleMode.onEnd(() => {
-      this.#cycleGapMs = this.cycleMs
-      steps.hasten()
-      this.state.pressure.hastenCycle(this.#nextCycleMs())
-      hasten()
+      this.#cycleDelayMs = this.cycleMs
+      steps.reschedule()
+      this.state.pressure.expectEarlierCycle(this.#nextCycleMs())
+      reschedule()
     })
   }
 
   /** Creates the session for a new client and returns the handler for its requests. */
-  converse(connection: Connection): ClientConversation {
+  acceptClient(connection: Connection): ClientHandler {
     const { state, dispatch, executor, outputLimits, space } = this
     const traced =
       state.spans && new TracedConnection(connection, outputLimits, state.spans, this.table, state.log)
@@ -164,34 +164,34 @@ export class Node {
     session.isNodeScope = state.config.text('command-scope') === 'node'
     useConfiguredLevels(session, state.config)
     state.clients.add(session)
-    const timer = new AnswerTimer(session, connection, state.statistics.answers, state.ports.monotonicUs)
+    const timer = new ResponseTimer(session, connection, state.statistics.responseTimes, state.ports.monotonicUs)
     client.timer = timer
     client.tally = new ReplyTally(state, session, connection)
-    return new ClientConversation(session, state, space.ahead, dispatch, executor, timer)
+    return new ClientHandler(session, state, space.lookAhead, dispatch, executor, timer)
   }
 
   #backgroundSteps(): BackgroundStep[] {
     const { defragmentation, eviction, space, state } = this
     const { lazyFree } = space.entries.large
-    const memoryStory = new MemoryMessages(state.log)
+    const memoryMessages = new MemoryMessages(state.log)
     let isEvicting = false
     return [
-      { intervalMs: () => this.#cycleGapMs, run: () => this.onCycle() },
+      { intervalMs: () => this.#cycleDelayMs, run: () => this.onCycle() },
       {
-        intervalMs: () => (lazyFree.waitingCount === 0 ? this.#cycleGapMs : FREEING_MS),
+        intervalMs: () => (lazyFree.waitingCount === 0 ? this.#cycleDelayMs : LAZY_FREE_INTERVAL_MS),
         run: () => void lazyFree.step(),
       },
       {
-        intervalMs: () => (isEvicting ? EVICTING_MS : this.#cycleGapMs),
+        intervalMs: () => (isEvicting ? EVICTION_INTERVAL_MS : this.#cycleDelayMs),
         run: () => {
           const isOver = eviction.isOverLimit()
-          isEvicting = isOver && eviction.makeRoom(EVICTIONS_PER_STEP_MAX)
-          memoryStory.lookAtUsage(space.usedBytes(), eviction.settings)
-          memoryStory.look(isOver && !isEvicting, eviction.settings, state.ports.monotonicUs() / 1000)
+          isEvicting = isOver && eviction.reclaimMemory(EVICTIONS_PER_STEP_MAX)
+          memoryMessages.checkUsage(space.usedBytes(), eviction.settings)
+          memoryMessages.poll(isOver && !isEvicting, eviction.settings, state.ports.monotonicUs() / 1000)
         },
       },
       {
-        intervalMs: () => (defragmentation.effortPercent === 0 ? this.#cycleGapMs : DEFRAGMENTATION_MS),
+        intervalMs: () => (defragmentation.effortPercent === 0 ? this.#cycleDelayMs : DEFRAGMENTATION_MS),
         run: () => defragmentation.run(),
       },
     ]
@@ -206,7 +206,7 @@ export class Node {
     const nowMs = state.ports.wallMs()
     this.executor.beginTurn(nowMs)
     this.eviction.refresh(nowMs)
-    if (space.isExpirySuspended) this.lookAtImport(nowMs)
+    if (space.isExpirySuspended) this.updateImportMode(nowMs)
     // As in Redis, the dataset must not change during CLIENT PAUSE.
     if (state.isActiveExpireOn && state.pausedUntilMs <= monotonicMs) {
       const startUs = state.ports.monotonicUs()
@@ -230,7 +230,7 @@ export class Node {
     state.log.onTick()
     state.channels.slow.onTick(state.ports.monotonicUs() / 1000)
     this.idleMemory.onCycle(state.ports.monotonicUs() / 1000)
-    this.#cycleGapMs = this.#gapAfter(nowMs)
+    this.#cycleDelayMs = this.#nextCycleDelay(nowMs)
     this.#commandsSeen = state.statistics.commandsProcessed
     pressure.expectCycle(this.#nextCycleMs())
   }
@@ -238,10 +238,10 @@ export class Node {
   /** Enforces maxmemory-clients. A negative value is a percentage of maxmemory. */
   #evictClients(): void {
     const { clients, config, connectionStats, log } = this.state
-    const given = config.number('maxmemory-clients')
-    const limitBytes = given < 0 ? (-given * this.eviction.settings.maxmemoryBytes) / 100 : given
+    const configured = config.number('maxmemory-clients')
+    const limitBytes = configured < 0 ? (-configured * this.eviction.settings.maxmemoryBytes) / 100 : configured
     if (limitBytes === 0) return
-    const evicted = clients.beyond(Math.max(limitBytes, CLIENTS_BYTES_MIN))
+    const evicted = clients.selectForEviction(Math.max(limitBytes, CLIENTS_BYTES_MIN))
     if (evicted.length === 0) return
     const fields = { count: evicted.length, largest: evicted[0]!.connection.remoteAddress }
     log.warning(
@@ -253,7 +253,7 @@ export class Node {
   }
 
   /** Suspends or resumes expiry according to the import-until directive. */
-  lookAtImport(nowMs: number): void {
+  updateImportMode(nowMs: number): void {
     const { space, state } = this
     const isImporting = nowMs < state.config.number('import-until')
     if (isImporting === space.isExpirySuspended) return
@@ -278,23 +278,23 @@ export class Node {
   }
 
   #nextCycleMs(): number {
-    return dueMs(this.state.ports.monotonicUs() / 1000, this.#cycleGapMs)
+    return dueMs(this.state.ports.monotonicUs() / 1000, this.#cycleDelayMs)
   }
 
   /**
    * Returns the delay until the next cycle. It is longer if no command ran since the last cycle, no client is waiting,
    * and nothing is about to expire.
    */
-  #gapAfter(nowMs: number): number {
+  #nextCycleDelay(nowMs: number): number {
     const { clients, pausedUntilMs, ports, idleMode, statistics, waiters } = this.state
     const hasWork = statistics.commandsProcessed !== this.#commandsSeen || waiters.count !== 0
     const isPaused = pausedUntilMs !== 0 || clients.heldCount !== 0
     const { expiries, fieldExpiries } = this.space
     const expiryMs = Math.min(expiries.earliestMs, (fieldExpiries ?? expiries).earliestMs)
-    const calmMs = hasWork || isPaused ? 0 : expiryMs - nowMs
-    idleMode.look(calmMs > IDLE_CYCLE_MS, ports.monotonicUs() / 1000)
+    const idleMs = hasWork || isPaused ? 0 : expiryMs - nowMs
+    idleMode.update(idleMs > IDLE_CYCLE_MS, ports.monotonicUs() / 1000)
     if (idleMode.isOn) return Math.max(IDLE_CYCLE_MS, this.cycleMs)
-    return calmMs > this.cycleMs * 2 ? this.cycleMs * 2 : this.cycleMs
+    return idleMs > this.cycleMs * 2 ? this.cycleMs * 2 : this.cycleMs
   }
 
   /** Applies the notify-keyspace-events directive. */
@@ -343,13 +343,13 @@ export class Node {
  * (the requests processed in one go). It is a class because per-connection object literals would have different V8
  * shapes, which would slow down property access on every request.
  */
-class ClientConversation implements Conversation {
+class ClientHandler implements ConnectionHandler {
   readonly #session: Session
   readonly #state: NodeState
   readonly #ahead: LookAhead
   readonly #dispatch: Dispatch
   readonly #executor: Executor
-  readonly #timer: AnswerTimer
+  readonly #timer: ResponseTimer
 
   constructor(
     session: Session,
@@ -357,7 +357,7 @@ class ClientConversation implements Conversation {
     ahead: LookAhead,
     dispatch: Dispatch,
     executor: Executor,
-    timer: AnswerTimer,
+    timer: ResponseTimer,
   ) {
     this.#session = session
     this.#state = state
@@ -392,10 +392,10 @@ class ClientConversation implements Conversation {
   }
 
   wantsScan(): boolean {
-    return this.#ahead.wantsScan()
+    return this.#ahead.shouldScan()
   }
 
-  onAhead(scan: RequestScan): void {
+  onLookahead(scan: RequestScan): void {
     this.#ahead.expect(scan)
   }
 

@@ -2,7 +2,7 @@
  * Maps directives to the components that use them. Values are applied at startup and after each CONFIG SET, so hot
  * paths never read the configuration.
  */
-import { keptBytesMax, limitLargePool, type OutputLimits, type ServerLimits } from '../../resp/index.ts'
+import { pooledBytesMax, limitLargePool, type OutputLimits, type ServerLimits } from '../../resp/index.ts'
 import { shareOf } from '../config/container-memory.ts'
 import type { Config, DirectiveName } from '../config/index.ts'
 import type { LogLevel } from '../log/log.ts'
@@ -11,10 +11,10 @@ import { dumpAllowanceBytes } from '../session/request-limits.ts'
 import type { Eviction } from '../store/eviction/eviction.ts'
 import type { Keyspace } from '../store/keyspace.ts'
 import type { Defragmentation } from '../store/memory/defragmentation.ts'
-import { carriedBytesMax } from '../transport/frame.ts'
+import { payloadBytesMax } from '../transport/frame.ts'
 
 /** The node components that directives configure. */
-export interface AdjustedNode {
+export interface ConfigurableNode {
   readonly state: NodeState
   readonly space: Keyspace
   readonly eviction: Eviction
@@ -23,10 +23,10 @@ export interface AdjustedNode {
   readonly outputLimits: Readonly<Record<'normal' | 'pubsub', OutputLimits>>
   cycleMs: number
   setEventFlags(flags: number): void
-  lookAtImport(nowMs: number): void
+  updateImportMode(nowMs: number): void
 }
 
-type Apply = (node: AdjustedNode, config: Config) => void
+type Apply = (node: ConfigurableNode, config: Config) => void
 
 interface Setting {
   readonly directives: readonly DirectiveName[]
@@ -59,7 +59,7 @@ const SETTINGS: readonly Setting[] = [
       state.tracking.keysMax = config.number('tracking-table-max-keys')
     },
   },
-  { directives: ['import-until'], apply: (node) => node.lookAtImport(node.state.ports.wallMs()) },
+  { directives: ['import-until'], apply: (node) => node.updateImportMode(node.state.ports.wallMs()) },
   {
     directives: ['tracing-sample-every'],
     apply: ({ state: { spans } }, config) => {
@@ -120,14 +120,14 @@ const SETTINGS: readonly Setting[] = [
   {
     directives: ['proto-max-bulk-len', 'collection-size-limit', 'request-memory-limit'],
     apply: ({ state: { requestLimits } }, config) => {
-      requestLimits.stringBytesMax = Math.min(config.number('proto-max-bulk-len'), carriedBytesMax)
+      requestLimits.stringBytesMax = Math.min(config.number('proto-max-bulk-len'), payloadBytesMax)
       requestLimits.collectionBytesMax = config.number('collection-size-limit')
       requestLimits.memoryBytesMax = config.number('request-memory-limit') || Number.POSITIVE_INFINITY
     },
   },
   {
     directives: ['maxmemory'],
-    apply: (_node, config) => limitLargePool(shareOf(config.memoryBytes, 1 / 8, keptBytesMax)),
+    apply: (_node, config) => limitLargePool(shareOf(config.memoryBytes, 1 / 8, pooledBytesMax)),
   },
   {
     directives: ['proto-max-reply-len'],
@@ -156,8 +156,8 @@ const SETTINGS: readonly Setting[] = [
   {
     directives: ['client-output-buffer-limit'],
     apply: (node, config) => {
-      for (const limited of ['normal', 'pubsub'] as const) {
-        Object.assign(node.outputLimits[limited], config.outputLimit(limited))
+      for (const clientClass of ['normal', 'pubsub'] as const) {
+        Object.assign(node.outputLimits[clientClass], config.outputLimit(clientClass))
       }
     },
   },
@@ -196,7 +196,7 @@ const SETTINGS: readonly Setting[] = [
   },
 ]
 
-export function applySettings(node: AdjustedNode): void {
+export function applySettings(node: ConfigurableNode): void {
   const config = node.state.config
   for (const setting of SETTINGS) {
     const apply = () => setting.apply(node, config)

@@ -62,13 +62,13 @@ export class Snapshots implements SnapshotHooks, SnapshotSource {
     this.#node = node
     // Ids differ between runs, so that a reader from before a restart cannot resume with an unrelated snapshot.
     this.#lastId = Number.parseInt(node.runId.slice(0, 8), 16)
-    const followMemory = (): void => {
+    const applyMemoryLimits = (): void => {
       this.limits.bytesMax = shareOf(node.config.memoryBytes, 1 / 8, 256 * 2 ** 20)
       const count = Math.floor(node.config.memoryBytes / NODE_BYTES_PER_SNAPSHOT)
       this.limits.countMax = Math.max(1, Math.min(COUNT_MAX, count))
     }
-    followMemory()
-    node.config.onChange('maxmemory', followMemory)
+    applyMemoryLimits()
+    node.config.onChange('maxmemory', applyMemoryLimits)
   }
 
   get count(): number {
@@ -104,7 +104,7 @@ export class Snapshots implements SnapshotHooks, SnapshotSource {
     if (this.count === 0) {
       space.snapshots = this
       // Turns off the fast paths for plain strings, which call no hooks.
-      space.attention++
+      space.watcherCount++
     }
     this.#open.set(id, { snapshot, readerId, offset: 0, lastReadMs: this.#monotonicMs() })
     return id
@@ -128,7 +128,7 @@ export class Snapshots implements SnapshotHooks, SnapshotSource {
     this.#open.delete(id)
     if (this.count > 0) return
     this.#node.space.snapshots = null
-    this.#node.space.attention--
+    this.#node.space.watcherCount--
   }
 
   localReader(id: number, slots: Uint8Array): SnapshotReader {

@@ -8,7 +8,7 @@
  */
 import type { Args, Connection } from '../../resp/index.ts'
 import { MAY_REPLICATE, READONLY, WRITE } from '../commands/command.ts'
-import type { CommandRow } from '../commands/command-row.ts'
+import type { CommandSpec } from '../commands/command-row.ts'
 import type { CommandTable } from '../commands/command-table.ts'
 import type { Log } from '../log/log.ts'
 import { ClientConnection, type OutputClasses } from '../session/client-connection.ts'
@@ -18,7 +18,7 @@ import { traceIdOf } from '../tracing/traceparent.ts'
 
 interface TracedRequest {
   readonly span: Span
-  readonly row: CommandRow
+  readonly spec: CommandSpec
   /** Offset of the reply in the session's writer. */
   replyStart: number
   /** Distance from the placeholder to the reply, or -1 if the request is not waiting on a placeholder. */
@@ -33,7 +33,7 @@ export class TracedConnection extends ClientConnection implements SessionTracer 
   /** The request that is running or blocking the connection. */
   #request: TracedRequest | null = null
   #isRunning = false
-  readonly #byPlace = new Map<number, TracedRequest[]>()
+  readonly #byPlaceholder = new Map<number, TracedRequest[]>()
 
   constructor(connection: Connection, limits: OutputClasses, spans: Spans, table: CommandTable, log: Log) {
     super(connection, limits)
@@ -49,7 +49,7 @@ export class TracedConnection extends ClientConnection implements SessionTracer 
   beforeRequest(session: Session, args: Args): void {
     this.#isRunning = true
     // A parked request is dispatched again and keeps its span.
-    if (this.#request === null && this.#spans.samples(session.traceparent)) this.#start(session, args)
+    if (this.#request === null && this.#spans.shouldSample(session.traceparent)) this.#start(session, args)
   }
 
   afterRequest(hasThrown: boolean): void {
@@ -59,10 +59,10 @@ export class TracedConnection extends ClientConnection implements SessionTracer 
   }
 
   onClose(): void {
-    const open = new Set([this.#request ?? [], ...this.#byPlace.values()].flat())
+    const open = new Set([this.#request ?? [], ...this.#byPlaceholder.values()].flat())
     for (const request of open) this.#end(request, 'connection_closed')
     this.#request = null
-    this.#byPlace.clear()
+    this.#byPlaceholder.clear()
   }
 
   override unblock(): void {
@@ -76,57 +76,57 @@ export class TracedConnection extends ClientConnection implements SessionTracer 
   }
 
   override reserveReply(length?: number): number {
-    const place = super.reserveReply(length)
-    this.#waitFor(place, 0)
-    return place
+    const placeholder = super.reserveReply(length)
+    this.#waitFor(placeholder, 0)
+    return placeholder
   }
 
-  override distanceFrom(place: number, length: number): number {
-    const distance = super.distanceFrom(place, length)
-    this.#waitFor(place, distance)
+  override distanceFrom(placeholder: number, length: number): number {
+    const distance = super.distanceFrom(placeholder, length)
+    this.#waitFor(placeholder, distance)
     return distance
   }
 
-  override replaceReplies(place: number, distances: readonly number[], replies: readonly Buffer[]): void {
-    for (const request of this.#byPlace.get(place) ?? []) {
+  override replaceReplies(placeholder: number, distances: readonly number[], replies: readonly Buffer[]): void {
+    for (const request of this.#byPlaceholder.get(placeholder) ?? []) {
       const reply = replies[distances.indexOf(request.distance)]
       if (reply !== undefined) request.error = errorOf(reply)
     }
-    super.replaceReplies(place, distances, replies)
+    super.replaceReplies(placeholder, distances, replies)
   }
 
-  override fillReply(place: number, reply: Buffer): void {
-    this.fillSpan(place, reply, 0, reply.length)
+  override fillReply(placeholder: number, reply: Buffer): void {
+    this.fillSpan(placeholder, reply, 0, reply.length)
   }
 
-  override fillSpan(place: number, bytes: Buffer, start: number, end: number): void {
-    if (this.#byPlace.size > 0) this.#onFilled(place, errorOf(bytes, start, end))
-    super.fillSpan(place, bytes, start, end)
+  override fillSpan(placeholder: number, bytes: Buffer, start: number, end: number): void {
+    if (this.#byPlaceholder.size > 0) this.#onFilled(placeholder, errorOf(bytes, start, end))
+    super.fillSpan(placeholder, bytes, start, end)
   }
 
-  override fillPieces(place: number, pieces: readonly Buffer[]): void {
-    this.#onFilled(place, undefined)
-    super.fillPieces(place, pieces)
+  override fillChunks(placeholder: number, chunks: readonly Buffer[]): void {
+    this.#onFilled(placeholder, undefined)
+    super.fillChunks(placeholder, chunks)
   }
 
   #start(session: Session, args: Args): void {
-    const row = session.isAuthenticated ? rowOf(this.#table, args) : undefined
-    if (row === undefined || !isTraced(row, session)) return
-    const span = this.#spans.start(spanNameOf(row), 'server', session.traceparent, {
+    const spec = session.isAuthenticated ? findCommand(this.#table, args) : undefined
+    if (spec === undefined || !isTraced(spec, session)) return
+    const span = this.#spans.start(spanNameOf(spec), 'server', session.traceparent, {
       'db.system.name': 'redis',
-      'db.operation.name': row.fullName.replace('|', ' ').toUpperCase(),
+      'db.operation.name': spec.fullName.replace('|', ' ').toUpperCase(),
       'db.namespace': String(session.database),
     })
     if (span !== null)
-      this.#request = { span, row, replyStart: session.writer.length, distance: -1, error: undefined }
+      this.#request = { span, spec, replyStart: session.writer.length, distance: -1, error: undefined }
   }
 
-  #waitFor(place: number, distance: number): void {
+  #waitFor(placeholder: number, distance: number): void {
     const request = this.#request
     if (request === null || request.distance >= 0) return
     request.distance = distance
-    const others = this.#byPlace.get(place)
-    if (others === undefined) this.#byPlace.set(place, [request])
+    const others = this.#byPlaceholder.get(placeholder)
+    if (others === undefined) this.#byPlaceholder.set(placeholder, [request])
     else others.push(request)
   }
 
@@ -135,44 +135,44 @@ export class TracedConnection extends ClientConnection implements SessionTracer 
     const request = this.#request
     if (request === null) return
     const { isBlocked, writer } = this.connection
-    const hasPlace = request.distance >= 0
-    if (isBlocked && !hasPlace) return
+    const hasPlaceholder = request.distance >= 0
+    if (isBlocked && !hasPlaceholder) return
     this.#request = null
     request.error ??= errorOf(writer.bytes, request.replyStart, writer.length)
-    if (!hasPlace) this.#end(request, request.error)
+    if (!hasPlaceholder) this.#end(request, request.error)
   }
 
-  #onFilled(place: number, error: string | undefined): void {
-    for (const request of this.#byPlace.get(place) ?? []) {
+  #onFilled(placeholder: number, error: string | undefined): void {
+    for (const request of this.#byPlaceholder.get(placeholder) ?? []) {
       if (request === this.#request) this.#request = null
       this.#end(request, error ?? request.error)
     }
-    this.#byPlace.delete(place)
+    this.#byPlaceholder.delete(placeholder)
   }
 
-  #end({ row, span }: TracedRequest, error: string | undefined): void {
+  #end({ spec, span }: TracedRequest, error: string | undefined): void {
     span.end(error)
     if (error === undefined && !this.#log.isOn('debug')) return
-    const fields = { op: row.fullName, trace: traceIdOf(span.context), error }
+    const fields = { op: spec.fullName, trace: traceIdOf(span.context), error }
     if (error === undefined) this.#log.debug('request served', fields)
     else this.#log.verbose('request failed', fields)
   }
 }
 
-function rowOf(table: CommandTable, args: Args): CommandRow | undefined {
-  const row = table.find(args)
-  const hasSubcommand = row !== undefined && row.subrows.size !== 0 && args.count > 1
-  return hasSubcommand ? row.subrows.get(args.text(1).toLowerCase()) : row
+function findCommand(table: CommandTable, args: Args): CommandSpec | undefined {
+  const spec = table.find(args)
+  const hasSubcommand = spec !== undefined && spec.subcommandsByName.size !== 0 && args.count > 1
+  return hasSubcommand ? spec.subcommandsByName.get(args.text(1).toLowerCase()) : spec
 }
 
 /** Only data commands are traced. A transaction gets a single span, for its EXEC. */
-function isTraced(row: CommandRow, session: Session): boolean {
-  if (session.transaction !== null) return row.name === 'exec'
-  return (row.flags & (READONLY | WRITE | MAY_REPLICATE)) !== 0 || row.script !== undefined
+function isTraced(spec: CommandSpec, session: Session): boolean {
+  if (session.transaction !== null) return spec.name === 'exec'
+  return (spec.flags & (READONLY | WRITE | MAY_REPLICATE)) !== 0 || spec.script !== undefined
 }
 
 /** `Set`, `Get`, `Hset` ... `/internal/get` reads its key with MESH ITEM. */
-function spanNameOf({ fullName }: CommandRow): string {
+function spanNameOf({ fullName }: CommandSpec): string {
   if (fullName === 'mesh|item') return 'Get'
   return fullName.replace(/(?:^|\|)(.)/g, (_, letter: string) => letter.toUpperCase())
 }

@@ -15,7 +15,7 @@ import { hashText } from '../store/xxhash.ts'
 import { evenLevel, type Topology, zonesOfDc } from './topology.ts'
 
 /** Maximum slots per chunk. All slots in a chunk have the same owners. */
-const PIECE_SLOTS_MAX = 4
+const CHUNK_SLOTS_MAX = 4
 /** Extra candidates per chunk, which substitute for members that already have their share. */
 const SPARE_CANDIDATES = 5
 /** Candidates per copy when there are multiple zones. */
@@ -25,8 +25,8 @@ const SLOT_SPAN = 2 ** 32 / SLOT_COUNT
 /** Limit on the total number of points. Beyond it, each member's count is scaled down. */
 const POINTS_MAX = 2 ** 20
 
-export interface Circle {
-  readonly pieceCount: number
+export interface HashRing {
+  readonly chunkCount: number
   /** First slot and slot count of each chunk. */
   readonly firstSlots: Uint16Array
   readonly slotCounts: Uint8Array
@@ -43,9 +43,9 @@ interface Points {
   readonly positions: Float64Array
 }
 
-export function circleOf(topology: Topology, copies: number, virtualNodes: number): Circle {
+export function buildHashRing(topology: Topology, copies: number, virtualNodes: number): HashRing {
   const points = pointsOf(topology, virtualNodes)
-  return new Round(topology, copies, points).walk()
+  return new RingBuilder(topology, copies, points).walk()
 }
 
 /** A member's points are hashes of its id and the point's index, so they stay in place when members join or leave. */
@@ -78,7 +78,7 @@ function pointsOf({ ids, weights }: Topology, virtualNodes: number): Points {
 }
 
 /** Builds the ring in one walk from the last slot to the first. */
-class Round {
+class RingBuilder {
   readonly #topology: Topology
   readonly #points: Points
   /** Linked list of members, ordered by distance to their next point. The extra last entry is the list head. */
@@ -95,7 +95,7 @@ class Round {
   readonly #slotCounts: Uint8Array
   readonly #candidates: Uint16Array
   readonly #distances: Float64Array
-  #pieceCount = 0
+  #chunkCount = 0
 
   constructor(topology: Topology, copies: number, points: Points) {
     const memberCount = topology.ids.length
@@ -112,19 +112,19 @@ class Round {
     this.#zoneLimits = zoneLimits(topology, copies, this.#dcLimit)
     this.#zoneFill = new Uint16Array(topology.zoneSizes.length)
     this.#dcFill = new Uint16Array(topology.dcSizes.length)
-    this.#candidateCount = Math.min(wanted, this.#candidatesAtMost())
-    const piecesMax = Math.min(
+    this.#candidateCount = Math.min(wanted, this.#maxCandidates())
+    const chunksMax = Math.min(
       SLOT_COUNT,
-      points.positions.length + 1 + Math.ceil(SLOT_COUNT / PIECE_SLOTS_MAX),
+      points.positions.length + 1 + Math.ceil(SLOT_COUNT / CHUNK_SLOTS_MAX),
     )
-    this.#firstSlots = new Uint16Array(piecesMax)
-    this.#slotCounts = new Uint8Array(piecesMax)
-    this.#candidates = new Uint16Array(piecesMax * this.#candidateCount)
-    this.#distances = new Float64Array(piecesMax * this.#candidateCount)
+    this.#firstSlots = new Uint16Array(chunksMax)
+    this.#slotCounts = new Uint8Array(chunksMax)
+    this.#candidates = new Uint16Array(chunksMax * this.#candidateCount)
+    this.#distances = new Float64Array(chunksMax * this.#candidateCount)
   }
 
   /** The maximum number of candidates per chunk that the zone and data center limits allow. */
-  #candidatesAtMost(): number {
+  #maxCandidates(): number {
     const { zoneDcs, zoneSizes, dcSizes } = this.#topology
     const fill = dcSizes.map(() => 0)
     for (const [zone, dc] of zoneDcs.entries())
@@ -132,21 +132,21 @@ class Round {
     return fill.reduce((sum, count) => sum + Math.min(count, this.#dcLimit), 0)
   }
 
-  walk(): Circle {
+  walk(): HashRing {
     const { positions } = this.#points
-    for (let point = positions.length - 1; point >= 0; point--) this.#pass(point, SLOT_COUNT)
+    for (let point = positions.length - 1; point >= 0; point--) this.#visitPoint(point, SLOT_COUNT)
     let last = SLOT_COUNT - 1
     for (let point = positions.length - 1; point >= -1; point--) {
       const before = point < 0 ? -1 : Math.floor(positions[point]!)
       while (last > before) {
-        const first = Math.max(before + 1, last - PIECE_SLOTS_MAX + 1)
-        this.#cut(first, last)
+        const first = Math.max(before + 1, last - CHUNK_SLOTS_MAX + 1)
+        this.#addChunk(first, last)
         last = first - 1
       }
-      if (point >= 0) this.#pass(point, 0)
+      if (point >= 0) this.#visitPoint(point, 0)
     }
     return {
-      pieceCount: this.#pieceCount,
+      chunkCount: this.#chunkCount,
       firstSlots: this.#firstSlots,
       slotCounts: this.#slotCounts,
       candidateCount: this.#candidateCount,
@@ -155,12 +155,12 @@ class Round {
     }
   }
 
-  #pass(point: number, lapsSlots: number): void {
+  #visitPoint(point: number, wrapOffset: number): void {
     const next = this.#next
     const previous = this.#previous
     const member = this.#points.members[point]!
     const head = next.length - 1
-    this.#ahead[member] = this.#points.positions[point]! + lapsSlots
+    this.#ahead[member] = this.#points.positions[point]! + wrapOffset
     next[previous[member]!] = next[member]!
     previous[next[member]!] = previous[member]!
     const first = next[head]!
@@ -170,16 +170,16 @@ class Round {
     previous[first] = member
   }
 
-  #cut(first: number, last: number): void {
-    const piece = this.#pieceCount++
-    this.#firstSlots[piece] = first
-    this.#slotCounts[piece] = last - first + 1
+  #addChunk(first: number, last: number): void {
+    const chunk = this.#chunkCount++
+    this.#firstSlots[chunk] = first
+    this.#slotCounts[chunk] = last - first + 1
     this.#zoneFill.fill(0)
     this.#dcFill.fill(0)
     const middle = (first + last) / 2
-    const end = (piece + 1) * this.#candidateCount
+    const end = (chunk + 1) * this.#candidateCount
     let member = this.#next[this.#next.length - 1]!
-    for (let at = piece * this.#candidateCount; at < end; member = this.#next[member]!) {
+    for (let at = chunk * this.#candidateCount; at < end; member = this.#next[member]!) {
       const zone = this.#topology.zoneOf[member]!
       const dc = this.#topology.dcOf[member]!
       if (this.#zoneFill[zone]! >= this.#zoneLimits[zone]! || this.#dcFill[dc]! >= this.#dcLimit) continue

@@ -5,7 +5,7 @@
  */
 import { evenLevel, type Topology, zonesOfDc } from './topology.ts'
 
-const HALVINGS = 100
+const BISECTION_STEPS = 100
 
 /** Returns the shares, indexed by member number. They sum to `copies`. */
 export function fairShares(topology: Topology, copies: number): Float64Array {
@@ -13,18 +13,18 @@ export function fairShares(topology: Topology, copies: number): Float64Array {
   const numbers = [...topology.ids.keys()]
   const dcs = [...topology.dcSizes.keys()]
   const dcWeights = dcs.map((dc) => weightOf(topology, (member) => topology.dcOf[member] === dc))
-  const ofDcs = evenShares(topology.dcSizes, dcWeights, copies)
+  const dcShares = evenShares(topology.dcSizes, dcWeights, copies)
   for (const dc of dcs) {
     const zones = zonesOfDc(topology, dc)
     const zoneSizes = zones.map((zone) => topology.zoneSizes[zone]!)
     const zoneWeights = zones.map((zone) => weightOf(topology, (member) => topology.zoneOf[member] === zone))
-    const ofZones = evenShares(zoneSizes, zoneWeights, ofDcs[dc]!)
+    const zoneShares = evenShares(zoneSizes, zoneWeights, dcShares[dc]!)
     for (const [at, zone] of zones.entries()) {
       const members = numbers.filter((member) => topology.zoneOf[member] === zone)
       const weights = members.map((member) => topology.weights[member]!)
       const ones = members.map(() => 1)
-      const ofMembers = evenShares(ones, weights, ofZones[at]!)
-      for (const [index, member] of members.entries()) shares[member] = ofMembers[index]!
+      const memberShares = evenShares(ones, weights, zoneShares[at]!)
+      for (const [index, member] of members.entries()) shares[member] = memberShares[index]!
     }
   }
   return shares
@@ -44,16 +44,16 @@ function weightOf(topology: Topology, isCounted: (member: number) => boolean): n
  */
 function evenShares(sizes: readonly number[], weights: readonly number[], count: number): Float64Array {
   const whole = Math.floor(count)
-  const part = count - whole
+  const fraction = count - whole
   const level = evenLevel(sizes, whole)
   const levelAbove = evenLevel(sizes, whole + 1)
-  const low = sizes.map((size) => mix(Math.min(size, level - 1), Math.min(size, levelAbove - 1), part))
-  const high = sizes.map((size) => mix(Math.min(size, level), Math.min(size, levelAbove), part))
+  const low = sizes.map((size) => interpolate(Math.min(size, level - 1), Math.min(size, levelAbove - 1), fraction))
+  const high = sizes.map((size) => interpolate(Math.min(size, level), Math.min(size, levelAbove), fraction))
   return sharesByWeight(weights, low, high, count)
 }
 
-function mix(a: number, b: number, part: number): number {
-  return Math.max(0, a) * (1 - part) + Math.max(0, b) * part
+function interpolate(a: number, b: number, fraction: number): number {
+  return Math.max(0, a) * (1 - fraction) + Math.max(0, b) * fraction
 }
 
 /** Divides `total` by weight, with every share within its limits. */
@@ -67,7 +67,7 @@ export function sharesByWeight(
   let below = 0
   let above = 0
   for (let at = 0; at < shares.length; at++) above = Math.max(above, high[at]! / weights[at]!)
-  for (let halving = 0; halving < HALVINGS; halving++) {
+  for (let step = 0; step < BISECTION_STEPS; step++) {
     const factor = (below + above) / 2
     let sum = 0
     for (let at = 0; at < shares.length; at++) {

@@ -5,16 +5,16 @@
 import type { Placement, PlacementMember } from './placement.ts'
 import { placementOf, type RingOptions, withRules } from './ring.ts'
 
-const KEPT_MAX = 16
+const ENTRIES_MAX = 16
 
-export class KnownPlacements {
+export class PlacementCache {
   readonly counters = { known: 0, made: 0 }
   /** Least recently used first. */
-  readonly #byName = new Map<string, Placement>()
+  readonly #byKey = new Map<string, Placement>()
 
   of(members: readonly PlacementMember[], options: RingOptions): Placement {
-    const name = JSON.stringify([{ ...options, epoch: options.epoch ?? 0 }, members])
-    let placement = this.#byName.get(name)
+    const key = JSON.stringify([{ ...options, epoch: options.epoch ?? 0 }, members])
+    let placement = this.#byKey.get(key)
     if (placement === undefined) {
       this.counters.made++
       // The epoch does not affect the owners, so a ring computed before a switch is reused after it.
@@ -23,10 +23,10 @@ export class KnownPlacements {
         : placementOf(members, options)
     } else {
       this.counters.known++
-      this.#byName.delete(name)
+      this.#byKey.delete(key)
     }
-    this.#byName.set(name, placement)
-    if (this.#byName.size > KEPT_MAX) this.#byName.delete(this.#byName.keys().next().value!)
+    this.#byKey.set(key, placement)
+    if (this.#byKey.size > ENTRIES_MAX) this.#byKey.delete(this.#byKey.keys().next().value!)
     return placement
   }
 }

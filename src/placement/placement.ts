@@ -130,13 +130,13 @@ export function rangeEnd(table: Table, start: number, limit = SLOT_COUNT): numbe
   while (slot < limit) {
     for (let at = slot * copies; at < (slot + 1) * copies; at++)
       if (owners[at] !== owners[at - copies]) return slot
-    slot += slot % BLOCK_SLOTS === 1 && isBlockAlike(table, slot) ? BLOCK_SLOTS : 1
+    slot += slot % BLOCK_SLOTS === 1 && isBlockUniform(table, slot) ? BLOCK_SLOTS : 1
   }
   return limit
 }
 
 /** True if every slot in the block starting at `first` has the same owners as the preceding slot. */
-function isBlockAlike({ copies, owners }: Table, first: number): boolean {
+function isBlockUniform({ copies, owners }: Table, first: number): boolean {
   const rowBytes = copies * owners.BYTES_PER_ELEMENT
   const length = Math.min(BLOCK_SLOTS, SLOT_COUNT - first) * rowBytes
   const from = (slot: number) => new Uint8Array(owners.buffer, owners.byteOffset + slot * rowBytes, length)

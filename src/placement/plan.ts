@@ -24,16 +24,16 @@ export interface Plan {
   /** Ascending, without slots that keep the same owners in the same order. */
   readonly ranges: readonly PlanRange[]
   /** (slot, owner) pairs that need a copy. */
-  readonly placesGained: number
-  readonly placesLost: number
+  readonly copiesGained: number
+  readonly copiesLost: number
   readonly primariesChanged: number
 }
 
 export function planOf(before: Placement, after: Placement): Plan {
   const numbers = Int32Array.from(before.members, (id) => after.numberOf(id))
   const ranges: PlanRange[] = []
-  let placesGained = 0
-  let placesLost = 0
+  let copiesGained = 0
+  let copiesLost = 0
   let primariesChanged = 0
   for (let start = 0, endBefore = 0; start < SLOT_COUNT; ) {
     if (endBefore === start) endBefore = rangeEnd(before, start)
@@ -42,13 +42,13 @@ export function planOf(before: Placement, after: Placement): Plan {
       const range = rangeOf(before, after, start, slot)
       ranges.push(range)
       const slotCount = slot - start + 1
-      placesGained += slotCount * range.gained.length
-      placesLost += slotCount * range.lost.length
+      copiesGained += slotCount * range.gained.length
+      copiesLost += slotCount * range.lost.length
       if (range.hasNewPrimary) primariesChanged += slotCount
     }
     start = slot + 1
   }
-  return { ranges, placesGained, placesLost, primariesChanged }
+  return { ranges, copiesGained, copiesLost, primariesChanged }
 }
 
 function rangeOf(before: Placement, after: Placement, start: number, end: number): PlanRange {

@@ -13,13 +13,13 @@
  * ranges. Choosing a primary moves no data, so adjacent slots can share one, which keeps CLUSTER NODES short.
  */
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
-import { type Circle, circleOf } from './circle.ts'
+import { type HashRing, buildHashRing } from './circle.ts'
 import { fairShares } from './fair-share.ts'
 import { Placement, type PlacementMember } from './placement.ts'
 import { Runs } from './runs.ts'
-import { Spread } from './spread.ts'
-import { type Stretches, stretchesOf, undividedStretches } from './stretches.ts'
-import { togetherPlacement } from './together.ts'
+import { OwnerSelector } from './spread.ts'
+import { type RingRanges, mergeChunks, fullyReplicatedRanges } from './stretches.ts'
+import { singlePrimaryPlacement } from './together.ts'
 import { type Topology, topologyOf } from './topology.ts'
 
 export interface RingOptions {
@@ -28,7 +28,7 @@ export interface RingOptions {
   /** Ring points for a member of weight 1. Must be the same on every node. */
   readonly virtualNodes?: number
   /** If true, all slots have the same owners (together.ts), and the members must be ordered oldest first. */
-  readonly isTogether?: boolean
+  readonly isSinglePrimary?: boolean
   /** The `key-groups` patterns. They only affect the fingerprint. */
   readonly keyGroups?: readonly string[]
   /** The epoch number (epoch.ts). It only affects the fingerprint. */
@@ -36,12 +36,12 @@ export interface RingOptions {
 }
 
 export const REPLICATION_MAX = 7
-const PLACES_PER_MEMBER = 672
+const ARCS_PER_MEMBER = 672
 /** How far a member's number of copies may be from its fair share, as a fraction of it. */
 const LOAD_BOUND = 0.05
 const PRIMARY_BOUND = 0.02
 /** Balancing targets this fraction of the bound, leaving slack because chunks are assigned whole. */
-const AIM = 0.92
+const TARGET_FRACTION = 0.92
 
 /**
  * The count is constant for replication factors of three or more, so changing the factor by one only adds or removes
@@ -49,7 +49,7 @@ const AIM = 0.92
  * would fail to reach a quorum.
  */
 export function defaultVirtualNodes(replicationFactor: number): number {
-  return Math.floor(PLACES_PER_MEMBER / Math.min(replicationFactor, 3))
+  return Math.floor(ARCS_PER_MEMBER / Math.min(replicationFactor, 3))
 }
 
 export function placementOf(members: readonly PlacementMember[], options: RingOptions): Placement {
@@ -69,45 +69,45 @@ function plainPlacementOf(members: readonly PlacementMember[], options: RingOpti
     throw new Error(`a replication factor must be an integer from 1 to ${REPLICATION_MAX}`)
   }
   if (!(virtualNodes >= 1)) throw new Error('a member must have at least one point')
-  if (options.isTogether === true) return togetherPlacement(members, replicationFactor)
+  if (options.isSinglePrimary === true) return singlePrimaryPlacement(members, replicationFactor)
   const topology = topologyOf(members)
   const copies = Math.min(replicationFactor, topology.ids.length)
   if (copies === 0) return new Placement([], 0, new Uint16Array(0))
   if (topology.ids.length === 1) return new Placement(topology.ids, 1, new Uint16Array(SLOT_COUNT))
   // If every member owns every slot, no ring is needed.
-  if (copies === topology.ids.length) return rankedInRuns(undividedStretches(copies), topology)
-  const circle = circleOf(topology, copies, virtualNodes)
-  const spread = balancedSpread(circle, topology, copies, copies === 1 ? PRIMARY_BOUND : LOAD_BOUND)
-  return rankedInRuns(stretchesOf(circle, spread.owners, copies), topology)
+  if (copies === topology.ids.length) return rankedInRuns(fullyReplicatedRanges(copies), topology)
+  const ring = buildHashRing(topology, copies, virtualNodes)
+  const selector = selectBalancedOwners(ring, topology, copies, copies === 1 ? PRIMARY_BOUND : LOAD_BOUND)
+  return rankedInRuns(mergeChunks(ring, selector.owners, copies), topology)
 }
 
-function rankedInRuns(stretches: Stretches, topology: Topology): Placement {
-  const { copies } = stretches
-  const { choices, loads, shares, worstExcess } = new Runs(stretches, topology)
-  const { table } = new Successors(stretches, choices, loads)
+function rankedInRuns(ranges: RingRanges, topology: Topology): Placement {
+  const { copies } = ranges
+  const { choices, loads, shares, worstExcess } = new Runs(ranges, topology)
+  const { table } = new Successors(ranges, choices, loads)
   if (worstExcess > PRIMARY_BOUND) evenOutPrimaries(table, copies, loads, shares, PRIMARY_BOUND)
   rankByPriority(table, copies, topology.priorities)
   return new Placement(topology.ids, copies, table)
 }
 
-function balancedSpread(circle: Circle, topology: Topology, copies: number, loadBound: number): Spread {
-  const spread = new Spread(circle, topology, copies)
+function selectBalancedOwners(ring: HashRing, topology: Topology, copies: number, loadBound: number): OwnerSelector {
+  const selector = new OwnerSelector(ring, topology, copies)
   const shares = fairShares(topology, copies)
   // Distances are roughly exponentially distributed. When a member's factor grows by 1%, its load therefore falls by
   // about (1 - p)(1 + p/2 + p^2/3)%, where p is the fraction of all slots that it owns.
   const slopes = shares.map((share) => Math.max(0.04, (1 - share) * (1 + share / 2 + (share * share) / 3)))
   balance({
     shares: shares.map((share) => share * SLOT_COUNT),
-    loads: spread.loads,
-    weigh: (factors) => spread.choose(factors),
+    loads: selector.loads,
+    computeLoads: (factors) => selector.choose(factors),
     slopes,
-    aim: AIM * loadBound,
+    target: TARGET_FRACTION * loadBound,
     bound: loadBound,
   })
-  return spread
+  return selector
 }
 
-const COMMON_ROUNDS = 16
+const GLOBAL_ROUNDS = 16
 /** After this many rounds, the best result so far is used. */
 const ROUNDS_MAX = 64
 /** Number of rounds at the full step size, after which it decays. */
@@ -119,16 +119,16 @@ const FACTOR_MAX = 64
 /** Loads are whole slots: a difference of one is always accepted. */
 const SLACK_SLOTS = 1
 
-interface Scales {
+interface BalanceModel {
   /** Target slot count per member. */
   readonly shares: Float64Array
   /** Current slot count per member, as set by `computeLoads`. */
   readonly loads: Float64Array
-  weigh(factors: Float64Array): void
+  computeLoads(factors: Float64Array): void
   /** Per member, the relative drop in load for a small relative increase in its factor. */
   readonly slopes: Float64Array
   /** The target deviation, and the deviation that is good enough to stop, both as fractions of the share. */
-  readonly aim: number
+  readonly target: number
   readonly bound: number
 }
 
@@ -146,28 +146,28 @@ interface Scales {
  *
  * On return, `loads` holds the best distribution found.
  */
-function balance(scales: Scales): Float64Array {
-  const { loads } = scales
+function balance(model: BalanceModel): Float64Array {
+  const { loads } = model
   const factors = new Float64Array(loads.length).fill(1)
   const best = new Float64Array(factors)
   let bestExcess = Infinity
   for (let round = 0; round < ROUNDS_MAX; round++) {
-    scales.weigh(factors)
-    const excess = worstExcess(scales)
+    model.computeLoads(factors)
+    const excess = worstExcess(model)
     if (excess < bestExcess) {
       bestExcess = excess
       best.set(factors)
     }
-    if (excess === 0 || (round >= COMMON_ROUNDS && excess <= scales.bound)) break
-    if (round < FULL_ROUNDS) adjust(scales, factors, STEP)
-    else if (round < COMMON_ROUNDS) adjust(scales, factors, (STEP * FULL_ROUNDS) / round)
-    else touchUp(scales, factors)
+    if (excess === 0 || (round >= GLOBAL_ROUNDS && excess <= model.bound)) break
+    if (round < FULL_ROUNDS) adjust(model, factors, STEP)
+    else if (round < GLOBAL_ROUNDS) adjust(model, factors, (STEP * FULL_ROUNDS) / round)
+    else adjustOutliers(model, factors)
   }
-  scales.weigh(best)
+  model.computeLoads(best)
   return best
 }
 
-function worstExcess({ shares, loads }: Scales): number {
+function worstExcess({ shares, loads }: BalanceModel): number {
   let worst = 0
   for (let member = 0; member < loads.length; member++) {
     const offSlots = Math.abs(loads[member]! - shares[member]!)
@@ -176,18 +176,18 @@ function worstExcess({ shares, loads }: Scales): number {
   return worst
 }
 
-function adjust(scales: Scales, factors: Float64Array, step: number): void {
+function adjust(model: BalanceModel, factors: Float64Array, step: number): void {
   for (let member = 0; member < factors.length; member++) {
-    factors[member] = nextFactor(scales, member, factors[member]!, step, scales.aim)
+    factors[member] = nextFactor(model, member, factors[member]!, step, model.target)
   }
 }
 
-function touchUp(scales: Scales, factors: Float64Array): void {
-  const aim = (scales.aim + scales.bound) / 2
+function adjustOutliers(model: BalanceModel, factors: Float64Array): void {
+  const target = (model.target + model.bound) / 2
   for (let member = 0; member < factors.length; member++) {
-    const share = scales.shares[member]!
-    const isWithin = Math.abs(scales.loads[member]! - share) <= Math.max(SLACK_SLOTS, share * scales.bound)
-    if (!isWithin) factors[member] = nextFactor(scales, member, factors[member]!, LAST_STEP, aim)
+    const share = model.shares[member]!
+    const isWithin = Math.abs(model.loads[member]! - share) <= Math.max(SLACK_SLOTS, share * model.bound)
+    if (!isWithin) factors[member] = nextFactor(model, member, factors[member]!, LAST_STEP, target)
   }
 }
 
@@ -195,17 +195,17 @@ function touchUp(scales: Scales, factors: Float64Array): void {
  * Raises the factor above 1 for a member over the target range, lowers it below 1 for one under it, and otherwise moves
  * it toward 1.
  */
-function nextFactor(scales: Scales, member: number, factor: number, step: number, aim: number): number {
-  const excess = scales.loads[member]! / scales.shares[member]! - 1
-  const stepHere = step / scales.slopes[member]!
-  const toUpperEdge = factor * changeBy(stepHere * (excess - aim))
-  const toLowerEdge = factor * changeBy(stepHere * (excess + aim))
+function nextFactor(model: BalanceModel, member: number, factor: number, step: number, target: number): number {
+  const excess = model.loads[member]! / model.shares[member]! - 1
+  const stepHere = step / model.slopes[member]!
+  const toUpperEdge = factor * changeBy(stepHere * (excess - target))
+  const toLowerEdge = factor * changeBy(stepHere * (excess + target))
   const next = toUpperEdge > 1 ? toUpperEdge : toLowerEdge < 1 ? toLowerEdge : 1
   return Math.min(FACTOR_MAX, Math.max(1 / FACTOR_MAX, next))
 }
 
-function changeBy(part: number): number {
-  return Math.min(FACTOR_CHANGE_MAX, Math.max(1 / FACTOR_CHANGE_MAX, 1 + part))
+function changeBy(fraction: number): number {
+  return Math.min(FACTOR_CHANGE_MAX, Math.max(1 / FACTOR_CHANGE_MAX, 1 + fraction))
 }
 
 /**
@@ -220,7 +220,7 @@ function evenOutPrimaries(
   shares: Float64Array,
   bound: number,
 ): void {
-  const rooms = shares.map((share) => Math.max(1, share * bound))
+  const tolerances = shares.map((share) => Math.max(1, share * bound))
   for (let slot = 0; slot < SLOT_COUNT; slot++) {
     const primary = table[slot * copies]!
     const excess = loads[primary]! - shares[primary]!
@@ -229,8 +229,8 @@ function evenOutPrimaries(
     let mostNeeded = 0
     for (let rank = 1; rank < copies; rank++) {
       const owner = table[slot * copies + rank]!
-      const needed = (shares[owner]! - loads[owner]!) / rooms[owner]!
-      if (needed <= mostNeeded || (needed <= 1 && excess <= rooms[primary]!)) continue
+      const needed = (shares[owner]! - loads[owner]!) / tolerances[owner]!
+      if (needed <= mostNeeded || (needed <= 1 && excess <= tolerances[primary]!)) continue
       chosenRank = rank
       mostNeeded = needed
     }
@@ -261,26 +261,26 @@ class Successors {
   /** Number of slots for which each member is the primary. */
   readonly #loads: Float64Array
   /** Slots assigned so far to each (primary, successor) pair. */
-  readonly #given = new Map<number, number>()
+  readonly #assigned = new Map<number, number>()
   #primary = -1
   #successor = -1
   /** How many more consecutive slots the current successor may receive. */
-  #room = 0
+  #remainingQuota = 0
 
   /** `choices` holds, for each range, the index of the primary among its owners. */
-  constructor(stretches: Stretches, choices: Uint8Array, loads: Float64Array) {
-    const { copies, count, firstSlots, owners, slotCounts } = stretches
+  constructor(ranges: RingRanges, choices: Uint8Array, loads: Float64Array) {
+    const { copies, count, firstSlots, owners, slotCounts } = ranges
     const table = new Uint16Array(SLOT_COUNT * copies)
     this.table = table
     this.#owners = owners
     this.#copies = copies
     this.#loads = loads
-    for (let stretch = 0; stretch < count; stretch++) {
-      const start = stretch * copies
-      const slotCount = slotCounts[stretch]!
-      const row = firstSlots[stretch]! * copies
-      const primary = owners[start + choices[stretch]!]!
-      if (copies > 1) this.#follow(primary, start, slotCount)
+    for (let range = 0; range < count; range++) {
+      const start = range * copies
+      const slotCount = slotCounts[range]!
+      const row = firstSlots[range]! * copies
+      const primary = owners[start + choices[range]!]!
+      if (copies > 1) this.#assignSuccessor(primary, start, slotCount)
       this.#rank(primary, start, row)
       const end = row + slotCount * copies
       for (let at = row + copies; at < end; at++) table[at] = table[at - copies]!
@@ -291,13 +291,13 @@ class Successors {
    * Keeps the current successor until it has an even share of the primary's slots, then switches to the one with the
    * fewest.
    */
-  #follow(primary: number, start: number, slotCount: number): void {
-    const goesOn = primary === this.#primary && this.#room > 0 && this.#isOwner(this.#successor, start)
+  #assignSuccessor(primary: number, start: number, slotCount: number): void {
+    const keepsSuccessor = primary === this.#primary && this.#remainingQuota > 0 && this.#isOwner(this.#successor, start)
     this.#primary = primary
-    if (!goesOn) this.#choose(start)
+    if (!keepsSuccessor) this.#choose(start)
     const pair = this.#pairOf(this.#successor)
-    this.#given.set(pair, (this.#given.get(pair) ?? 0) + slotCount)
-    this.#room -= slotCount
+    this.#assigned.set(pair, (this.#assigned.get(pair) ?? 0) + slotCount)
+    this.#remainingQuota -= slotCount
   }
 
   #isOwner(member: number, start: number): boolean {
@@ -310,12 +310,12 @@ class Successors {
     for (let at = start; at < start + this.#copies; at++) {
       const owner = this.#owners[at]!
       if (owner === this.#primary) continue
-      const given = this.#given.get(this.#pairOf(owner)) ?? 0
-      if (given > least || (given === least && owner > this.#successor)) continue
-      least = given
+      const assigned = this.#assigned.get(this.#pairOf(owner)) ?? 0
+      if (assigned > least || (assigned === least && owner > this.#successor)) continue
+      least = assigned
       this.#successor = owner
     }
-    this.#room = this.#loads[this.#primary]! / (this.#loads.length - 1)
+    this.#remainingQuota = this.#loads[this.#primary]! / (this.#loads.length - 1)
   }
 
   #pairOf(successor: number): number {
@@ -327,14 +327,14 @@ class Successors {
     const { table } = this
     for (let count = 0; count < this.#copies; count++) {
       const owner = this.#owners[start + count]!
-      const place = this.#placeOf(owner, primary)
+      const sortKey = this.#sortKeyOf(owner, primary)
       let at = row + count
-      for (; at > row && this.#placeOf(table[at - 1]!, primary) > place; at--) table[at] = table[at - 1]!
+      for (; at > row && this.#sortKeyOf(table[at - 1]!, primary) > sortKey; at--) table[at] = table[at - 1]!
       table[at] = owner
     }
   }
 
-  #placeOf(owner: number, primary: number): number {
+  #sortKeyOf(owner: number, primary: number): number {
     if (owner === primary) return -2
     if (owner === this.#successor) return -1
     return owner > primary ? owner : owner + this.#loads.length

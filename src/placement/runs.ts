@@ -13,24 +13,24 @@
  */
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
 import { sharesByWeight } from './fair-share.ts'
-import type { Stretches } from './stretches.ts'
+import type { RingRanges } from './stretches.ts'
 import type { Topology } from './topology.ts'
 
 /** Cost of changing the primary, equal to eight slots that are half the ring away from the home range. */
-const TOLL = 4 * SLOT_COUNT
+const SWITCH_COST = 4 * SLOT_COUNT
 const ROUNDS_MAX = 12
 /** Rounds with full price steps; later steps get smaller. */
 const FULL_ROUNDS = 8
 /** Price increase per round for a member that has twice its share, in slots of distance. */
 const PRICE_STEP = SLOT_COUNT / 20
 /** Load tolerance for the pricing phase and the boundary phase, as a fraction of the share. */
-const PRICE_BOUND = 0.1
-const BORDER_BOUND = 0.01
+const PRICE_TOLERANCE = 0.1
+const BOUNDARY_TOLERANCE = 0.01
 const SWEEPS_MAX = 12
 /** Runs are split if a load still deviates from its share by more than this. */
-const CUT_BOUND = 0.015
-const NOWHERE = 0xff
-const NOBODY = -1
+const SPLIT_TOLERANCE = 0.015
+const NO_INDEX = 0xff
+const NO_MEMBER = -1
 
 export class Runs {
   /** For each range, the index of the primary among its owners (in selection order). */
@@ -43,76 +43,76 @@ export class Runs {
   readonly #owners: Uint16Array
   readonly #slotCounts: Uint8Array
   /** For each owner of each range, its index among the previous range's owners, or NO_INDEX. */
-  readonly #placesBefore: Uint8Array
+  readonly #previousIndexes: Uint8Array
   /** For each owner of each range, the distance in slots to its home range. Infinite if another owner takes priority. */
-  readonly #ways: Float64Array
+  readonly #distances: Float64Array
   /** Viterbi back pointers: the index of the previous primary in the cheapest sequence that leads to each owner. */
-  readonly #forerunners: Uint8Array
+  readonly #backPointers: Uint8Array
 
-  constructor({ copies, count, firstSlots, owners, slotCounts }: Stretches, topology: Topology) {
+  constructor({ copies, count, firstSlots, owners, slotCounts }: RingRanges, topology: Topology) {
     this.#count = count
     this.#copies = copies
     this.#owners = owners
     this.#slotCounts = slotCounts
     this.choices = new Uint8Array(this.#count)
     this.loads = new Float64Array(topology.ids.length)
-    this.#placesBefore = new Uint8Array(this.#count * copies).fill(NOWHERE)
-    this.#ways = new Float64Array(this.#count * copies)
-    this.#forerunners = new Uint8Array(this.#count * copies)
-    const atMost = this.#excludeByPriority(topology.priorities)
-    this.shares = sharesByWeight(topology.weights, new Float64Array(atMost.length), atMost, SLOT_COUNT)
-    this.#measure(firstSlots)
-    this.#settle()
-    this.#moveBorders()
-    if (this.worstExcess > CUT_BOUND) this.#cutRuns()
+    this.#previousIndexes = new Uint8Array(this.#count * copies).fill(NO_INDEX)
+    this.#distances = new Float64Array(this.#count * copies)
+    this.#backPointers = new Uint8Array(this.#count * copies)
+    const maxSlots = this.#excludeByPriority(topology.priorities)
+    this.shares = sharesByWeight(topology.weights, new Float64Array(maxSlots.length), maxSlots, SLOT_COUNT)
+    this.#computeDistances(firstSlots)
+    this.#tunePrices()
+    this.#moveBoundaries()
+    if (this.worstExcess > SPLIT_TOLERANCE) this.#splitRuns()
   }
 
   /** Rules out owners that lose on priority. Returns the maximum number of primary slots for each member. */
   #excludeByPriority(priorities: Float64Array): Float64Array {
-    const atMost = new Float64Array(priorities.length)
+    const maxSlots = new Float64Array(priorities.length)
     const areEqual = priorities.every((priority) => priority === priorities[0])
-    for (let stretch = 0; stretch < this.#count; stretch++) {
-      const start = stretch * this.#copies
+    for (let range = 0; range < this.#count; range++) {
+      const start = range * this.#copies
       const end = start + this.#copies
       let lowest = areEqual ? priorities[0]! : Infinity
       for (let at = start; at < end && !areEqual; at++)
         lowest = Math.min(lowest, priorities[this.#owners[at]!]!)
       for (let at = start; at < end; at++) {
         const owner = this.#owners[at]!
-        if (priorities[owner] === lowest) atMost[owner]! += this.#slotCounts[stretch]!
-        else this.#ways[at] = Infinity
+        if (priorities[owner] === lowest) maxSlots[owner]! += this.#slotCounts[range]!
+        else this.#distances[at] = Infinity
       }
     }
-    return atMost
+    return maxSlots
   }
 
-  #measure(firstSlots: Uint16Array): void {
+  #computeDistances(firstSlots: Uint16Array): void {
     const middles = new Float64Array(this.shares.length)
     let reached = 0
     for (const [member, share] of this.shares.entries()) {
       middles[member] = reached + share / 2
       reached += share
     }
-    for (let stretch = 0; stretch < this.#count; stretch++) {
-      const middle = firstSlots[stretch]! + this.#slotCounts[stretch]! / 2
-      for (let at = stretch * this.#copies; at < (stretch + 1) * this.#copies; at++) {
+    for (let range = 0; range < this.#count; range++) {
+      const middle = firstSlots[range]! + this.#slotCounts[range]! / 2
+      for (let at = range * this.#copies; at < (range + 1) * this.#copies; at++) {
         const owner = this.#owners[at]!
-        const apart = Math.abs(middle - middles[owner]!)
-        const way = Math.min(apart, SLOT_COUNT - apart) - this.shares[owner]! / 2
-        this.#ways[at]! += Math.max(0, way)
-        if (stretch > 0) this.#placesBefore[at] = this.#placeOf(stretch - 1, owner)
+        const gap = Math.abs(middle - middles[owner]!)
+        const distance = Math.min(gap, SLOT_COUNT - gap) - this.shares[owner]! / 2
+        this.#distances[at]! += Math.max(0, distance)
+        if (range > 0) this.#previousIndexes[at] = this.#indexOf(range - 1, owner)
       }
     }
   }
 
-  #placeOf(stretch: number, owner: number): number {
-    const start = stretch * this.#copies
+  #indexOf(range: number, owner: number): number {
+    const start = range * this.#copies
     for (let copy = 0; copy < this.#copies; copy++) if (this.#owners[start + copy] === owner) return copy
-    return NOWHERE
+    return NO_INDEX
   }
 
   /** Adjusts the prices iteratively and keeps the best result. */
-  #settle(): void {
+  #tunePrices(): void {
     const prices = new Float64Array(this.loads.length)
     const best = new Float64Array(prices)
     let bestExcess = Infinity
@@ -123,7 +123,7 @@ export class Runs {
         bestExcess = excess
         best.set(prices)
       }
-      if (excess <= PRICE_BOUND) return
+      if (excess <= PRICE_TOLERANCE) return
       const step = PRICE_STEP * Math.min(1, FULL_ROUNDS / round)
       for (let member = 0; member < prices.length; member++) {
         prices[member]! += step * Math.max(-1, Math.min(1, this.#excessOf(member)))
@@ -133,35 +133,35 @@ export class Runs {
   }
 
   #choose(prices: Float64Array): void {
-    let last = this.#walk(prices)
+    let last = this.#forwardPass(prices)
     this.loads.fill(0)
-    for (let stretch = this.#count - 1; stretch >= 0; stretch--) {
-      const at = stretch * this.#copies + last
-      this.choices[stretch] = last
-      this.loads[this.#owners[at]!]! += this.#slotCounts[stretch]!
-      last = this.#forerunners[at]!
+    for (let range = this.#count - 1; range >= 0; range--) {
+      const at = range * this.#copies + last
+      this.choices[range] = last
+      this.loads[this.#owners[at]!]! += this.#slotCounts[range]!
+      last = this.#backPointers[at]!
     }
   }
 
   /** Viterbi forward pass. Returns the index of the last range's owner in the cheapest sequence. */
-  #walk(prices: Float64Array): number {
+  #forwardPass(prices: Float64Array): number {
     const copies = this.#copies
     let costs = new Float64Array(copies)
     let costsBefore = new Float64Array(copies)
     let cheapest = 0
-    for (let stretch = 0; stretch < this.#count; stretch++) {
-      const start = stretch * copies
-      const slotCount = this.#slotCounts[stretch]!
+    for (let range = 0; range < this.#count; range++) {
+      const start = range * copies
+      const slotCount = this.#slotCounts[range]!
       const before = cheapest
-      const changed = stretch === 0 ? 0 : costsBefore[before]! + TOLL
+      const costIfSwitched = range === 0 ? 0 : costsBefore[before]! + SWITCH_COST
       cheapest = 0
       for (let copy = 0; copy < copies; copy++) {
         const at = start + copy
-        const place = this.#placesBefore[at]!
-        const hasStayed = place !== NOWHERE && costsBefore[place]! <= changed
-        this.#forerunners[at] = hasStayed ? place : before
-        const soFar = hasStayed ? costsBefore[place]! : changed
-        costs[copy] = soFar + slotCount * (this.#ways[at]! + prices[this.#owners[at]!]!)
+        const index = this.#previousIndexes[at]!
+        const hasStayed = index !== NO_INDEX && costsBefore[index]! <= costIfSwitched
+        this.#backPointers[at] = hasStayed ? index : before
+        const soFar = hasStayed ? costsBefore[index]! : costIfSwitched
+        costs[copy] = soFar + slotCount * (this.#distances[at]! + prices[this.#owners[at]!]!)
         if (costs[copy]! < costs[cheapest]!) cheapest = copy
       }
       const spare = costsBefore
@@ -189,15 +189,15 @@ export class Runs {
    * Fallback when no boundary can move: overloaded members give up parts of their runs, to the same recipient for as
    * long as it has capacity.
    */
-  #cutRuns(): void {
-    let taker = NOBODY
-    for (let stretch = 0; stretch < this.#count; stretch++) {
-      const giver = this.#primaryOf(stretch)
-      const slotCount = this.#slotCounts[stretch]!
-      if (this.#surplusOf(giver) < slotCount) continue
-      if (this.#placeFor(taker, stretch) === NOWHERE) taker = this.#neediestOf(stretch)
-      const place = this.#placeFor(taker, stretch)
-      if (place !== NOWHERE) this.#promote(stretch, place)
+  #splitRuns(): void {
+    let recipient = NO_MEMBER
+    for (let range = 0; range < this.#count; range++) {
+      const donor = this.#primaryOf(range)
+      const slotCount = this.#slotCounts[range]!
+      if (this.#surplusOf(donor) < slotCount) continue
+      if (this.#indexIfHasCapacity(recipient, range) === NO_INDEX) recipient = this.#leastLoadedOwner(range)
+      const index = this.#indexIfHasCapacity(recipient, range)
+      if (index !== NO_INDEX) this.#promote(range, index)
     }
   }
 
@@ -205,58 +205,58 @@ export class Runs {
    * Returns the owner farthest below its share. An owner within tolerance only qualifies if the primary is over
    * tolerance.
    */
-  #neediestOf(stretch: number): number {
-    const giver = this.#primaryOf(stretch)
-    let neediest = NOBODY
-    let least = this.#excessOf(giver) > CUT_BOUND ? 0 : -CUT_BOUND
-    for (let at = stretch * this.#copies; at < (stretch + 1) * this.#copies; at++) {
+  #leastLoadedOwner(range: number): number {
+    const donor = this.#primaryOf(range)
+    let leastLoaded = NO_MEMBER
+    let least = this.#excessOf(donor) > SPLIT_TOLERANCE ? 0 : -SPLIT_TOLERANCE
+    for (let at = range * this.#copies; at < (range + 1) * this.#copies; at++) {
       const owner = this.#owners[at]!
       const excess = this.#excessOf(owner)
-      if (excess >= least || this.#placeFor(owner, stretch) === NOWHERE) continue
-      neediest = owner
+      if (excess >= least || this.#indexIfHasCapacity(owner, range) === NO_INDEX) continue
+      leastLoaded = owner
       least = excess
     }
-    return neediest
+    return leastLoaded
   }
 
   /**
    * Returns the member's index among the range's owners if it is eligible as primary and has capacity, or else
    * NO_INDEX.
    */
-  #placeFor(member: number, stretch: number): number {
-    if (member === NOBODY || this.#surplusOf(member) > -this.#slotCounts[stretch]!) return NOWHERE
-    return this.#placeOfCandidate(stretch, member)
+  #indexIfHasCapacity(member: number, range: number): number {
+    if (member === NO_MEMBER || this.#surplusOf(member) > -this.#slotCounts[range]!) return NO_INDEX
+    return this.#indexIfEligible(range, member)
   }
 
-  #placeOfCandidate(stretch: number, member: number): number {
-    const place = this.#placeOf(stretch, member)
-    return place === NOWHERE || this.#ways[stretch * this.#copies + place] === Infinity ? NOWHERE : place
+  #indexIfEligible(range: number, member: number): number {
+    const index = this.#indexOf(range, member)
+    return index === NO_INDEX || this.#distances[range * this.#copies + index] === Infinity ? NO_INDEX : index
   }
 
-  #promote(stretch: number, place: number): void {
-    const slotCount = this.#slotCounts[stretch]!
-    this.loads[this.#primaryOf(stretch)]! -= slotCount
-    this.choices[stretch] = place
-    this.loads[this.#primaryOf(stretch)]! += slotCount
+  #promote(range: number, index: number): void {
+    const slotCount = this.#slotCounts[range]!
+    this.loads[this.#primaryOf(range)]! -= slotCount
+    this.choices[range] = index
+    this.loads[this.#primaryOf(range)]! += slotCount
   }
 
   #surplusOf(member: number): number {
     return this.loads[member]! - this.shares[member]!
   }
 
-  #moveBorders(): void {
-    for (let sweep = 0; sweep < SWEEPS_MAX && this.worstExcess > BORDER_BOUND; sweep++) {
+  #moveBoundaries(): void {
+    for (let sweep = 0; sweep < SWEEPS_MAX && this.worstExcess > BOUNDARY_TOLERANCE; sweep++) {
       let hasMoved = false
       let before = this.#primaryOf(0)
-      for (let stretch = 1; stretch < this.#count; stretch++) {
-        const primary = this.#primaryOf(stretch)
+      for (let range = 1; range < this.#count; range++) {
+        const primary = this.#primaryOf(range)
         if (primary === before) continue
         // A boundary moves forward one range per iteration, but backward as far as possible in one go.
-        if (this.#hand(before, stretch)) {
+        if (this.#tryReassign(before, range)) {
           hasMoved = true
           continue
         }
-        for (let at = stretch - 1; at >= 0 && this.#hand(primary, at); at--) hasMoved = true
+        for (let at = range - 1; at >= 0 && this.#tryReassign(primary, at); at--) hasMoved = true
         before = primary
       }
       if (!hasMoved) return
@@ -264,17 +264,17 @@ export class Runs {
   }
 
   /** Reassigns the range to an adjacent range's primary, if that member is an eligible owner and the balance improves. */
-  #hand(taker: number, stretch: number): boolean {
-    const giver = this.#primaryOf(stretch)
-    if (taker === giver) return false
-    if (this.#surplusOf(giver) - this.#surplusOf(taker) < 2 * this.#slotCounts[stretch]!) return false
-    const place = this.#placeOfCandidate(stretch, taker)
-    if (place === NOWHERE) return false
-    this.#promote(stretch, place)
+  #tryReassign(recipient: number, range: number): boolean {
+    const donor = this.#primaryOf(range)
+    if (recipient === donor) return false
+    if (this.#surplusOf(donor) - this.#surplusOf(recipient) < 2 * this.#slotCounts[range]!) return false
+    const index = this.#indexIfEligible(range, recipient)
+    if (index === NO_INDEX) return false
+    this.#promote(range, index)
     return true
   }
 
-  #primaryOf(stretch: number): number {
-    return this.#owners[stretch * this.#copies + this.choices[stretch]!]!
+  #primaryOf(range: number): number {
+    return this.#owners[range * this.#copies + this.choices[range]!]!
   }
 }

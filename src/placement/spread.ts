@@ -3,37 +3,37 @@
  * of that chunk, then to the zone with the fewest, then to the nearest member. Distances are scaled by a per-member
  * factor, so a member with a factor above 1 appears farther away and owns less.
  */
-import type { Circle } from './circle.ts'
+import type { HashRing } from './circle.ts'
 import { evenLevel, type Topology, zonesOfDc } from './topology.ts'
 
 /** One copy in the same data center outweighs any number of copies in the same zone. */
 const DC_SCORE = 64
 
-export class Spread {
+export class OwnerSelector {
   /** The owners of chunk i start at i * copies, in selection order. */
   readonly owners: Uint16Array
   /** Number of slots that each member owns. */
   readonly loads: Float64Array
-  readonly #circle: Circle
+  readonly #ring: HashRing
   readonly #topology: Topology
   readonly #copies: number
   /** The lowest achievable score for each copy. A nearby candidate with this score ends the search early. */
   readonly #scoreFloors: Int32Array
   /** Scaled distances of the owners chosen so far, by rank. */
-  readonly #seen: Float64Array
+  readonly #scaledDistances: Float64Array
   readonly #isTaken: Uint8Array
   readonly #zoneCopies: Uint8Array
   readonly #dcCopies: Uint8Array
 
-  constructor(circle: Circle, topology: Topology, copies: number) {
-    this.#circle = circle
+  constructor(ring: HashRing, topology: Topology, copies: number) {
+    this.#ring = ring
     this.#topology = topology
     this.#copies = copies
-    this.owners = new Uint16Array(circle.pieceCount * copies)
+    this.owners = new Uint16Array(ring.chunkCount * copies)
     this.loads = new Float64Array(topology.ids.length)
     this.#scoreFloors = Int32Array.from({ length: copies }, (_, copy) => scoreFloor(topology, copy))
-    this.#seen = new Float64Array(copies)
-    this.#isTaken = new Uint8Array(circle.candidateCount)
+    this.#scaledDistances = new Float64Array(copies)
+    this.#isTaken = new Uint8Array(ring.candidateCount)
     this.#zoneCopies = new Uint8Array(topology.zoneSizes.length)
     this.#dcCopies = new Uint8Array(topology.dcSizes.length)
   }
@@ -41,45 +41,45 @@ export class Spread {
   choose(factors: Float64Array): void {
     let factorMin = Infinity
     for (const factor of factors) factorMin = Math.min(factorMin, factor)
-    const isUngrouped = this.#topology.zoneSizes.length === 1
+    const isSingleZone = this.#topology.zoneSizes.length === 1
     this.loads.fill(0)
-    for (let piece = 0; piece < this.#circle.pieceCount; piece++) {
-      if (isUngrouped) this.#chooseNearest(piece, factors, factorMin)
-      else this.#chooseFor(piece, factors, factorMin)
+    for (let chunk = 0; chunk < this.#ring.chunkCount; chunk++) {
+      if (isSingleZone) this.#chooseNearest(chunk, factors, factorMin)
+      else this.#chooseFor(chunk, factors, factorMin)
     }
   }
 
   /** Fast path of `#chooseFor` for a single zone: selects the nearest members in one pass. */
-  #chooseNearest(piece: number, factors: Float64Array, factorMin: number): void {
-    const { candidates, distances, candidateCount, slotCounts } = this.#circle
+  #chooseNearest(chunk: number, factors: Float64Array, factorMin: number): void {
+    const { candidates, distances, candidateCount, slotCounts } = this.#ring
     const owners = this.owners
-    const seen = this.#seen
+    const scaled = this.#scaledDistances
     const copies = this.#copies
-    const base = piece * candidateCount
-    const start = piece * copies
+    const base = chunk * candidateCount
+    const start = chunk * copies
     let count = 0
     for (let at = base; at < base + candidateCount; at++) {
       const distance = distances[at]!
       const isFull = count === copies
-      if (isFull && distance * factorMin >= seen[copies - 1]!) break
+      if (isFull && distance * factorMin >= scaled[copies - 1]!) break
       const member = candidates[at]!
-      const seenHere = distance * factors[member]!
-      if (isFull && seenHere >= seen[copies - 1]!) continue
+      const candidateScaled = distance * factors[member]!
+      if (isFull && candidateScaled >= scaled[copies - 1]!) continue
       let rank = isFull ? copies - 1 : count++
-      for (; rank > 0 && seen[rank - 1]! > seenHere; rank--) {
-        seen[rank] = seen[rank - 1]!
+      for (; rank > 0 && scaled[rank - 1]! > candidateScaled; rank--) {
+        scaled[rank] = scaled[rank - 1]!
         owners[start + rank] = owners[start + rank - 1]!
       }
-      seen[rank] = seenHere
+      scaled[rank] = candidateScaled
       owners[start + rank] = member
     }
-    for (let at = start; at < start + copies; at++) this.loads[owners[at]!]! += slotCounts[piece]!
+    for (let at = start; at < start + copies; at++) this.loads[owners[at]!]! += slotCounts[chunk]!
   }
 
-  #chooseFor(piece: number, factors: Float64Array, factorMin: number): void {
-    const { candidates, candidateCount, slotCounts } = this.#circle
+  #chooseFor(chunk: number, factors: Float64Array, factorMin: number): void {
+    const { candidates, candidateCount, slotCounts } = this.#ring
     const { zoneOf, dcOf } = this.#topology
-    const base = piece * candidateCount
+    const base = chunk * candidateCount
     this.#isTaken.fill(0)
     for (let copy = 0; copy < this.#copies; copy++) {
       const chosen = this.#nearest(base, factors, factorMin, this.#scoreFloors[copy]!)
@@ -87,33 +87,33 @@ export class Spread {
       this.#isTaken[chosen] = 1
       this.#zoneCopies[zoneOf[member]!]!++
       this.#dcCopies[dcOf[member]!]!++
-      this.owners[piece * this.#copies + copy] = member
-      this.loads[member]! += slotCounts[piece]!
+      this.owners[chunk * this.#copies + copy] = member
+      this.loads[member]! += slotCounts[chunk]!
     }
     for (let copy = 0; copy < this.#copies; copy++) {
-      const member = this.owners[piece * this.#copies + copy]!
+      const member = this.owners[chunk * this.#copies + copy]!
       this.#zoneCopies[zoneOf[member]!] = 0
       this.#dcCopies[dcOf[member]!] = 0
     }
   }
 
   #nearest(base: number, factors: Float64Array, factorMin: number, scoreFloor: number): number {
-    const { candidates, distances, candidateCount } = this.#circle
+    const { candidates, distances, candidateCount } = this.#ring
     const { zoneOf, dcOf } = this.#topology
     let best = -1
     let bestScore = 0
-    let bestSeen = 0
+    let bestScaled = 0
     for (let at = 0; at < candidateCount; at++) {
       if (this.#isTaken[at] === 1) continue
       const distance = distances[base + at]!
-      if (best >= 0 && bestScore === scoreFloor && distance * factorMin >= bestSeen) break
+      if (best >= 0 && bestScore === scoreFloor && distance * factorMin >= bestScaled) break
       const member = candidates[base + at]!
       const score = this.#dcCopies[dcOf[member]!]! * DC_SCORE + this.#zoneCopies[zoneOf[member]!]!
-      const seen = distance * factors[member]!
-      if (best >= 0 && (score > bestScore || (score === bestScore && seen >= bestSeen))) continue
+      const scaled = distance * factors[member]!
+      if (best >= 0 && (score > bestScore || (score === bestScore && scaled >= bestScaled))) continue
       best = at
       bestScore = score
-      bestSeen = seen
+      bestScaled = scaled
     }
     return best
   }

@@ -2,12 +2,12 @@
  * Merges consecutive ring chunks that have the same owners into ranges, which reduces the work of choosing primaries.
  */
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
-import type { Circle } from './circle.ts'
+import type { HashRing } from './circle.ts'
 
 /** Maximum slots per range. A primary is chosen for the range as a whole. */
-const STRETCH_SLOTS_MAX = 16
+const RANGE_SLOTS_MAX = 16
 
-export interface Stretches {
+export interface RingRanges {
   /** Like chunks, ranges are numbered from the last slot to the first. */
   readonly count: number
   readonly firstSlots: Uint16Array
@@ -18,32 +18,32 @@ export interface Stretches {
 }
 
 /** With as many members as copies, every member owns every slot. */
-export function undividedStretches(copies: number): Stretches {
-  const count = SLOT_COUNT / STRETCH_SLOTS_MAX
-  const firstSlots = Uint16Array.from({ length: count }, (_, at) => (count - 1 - at) * STRETCH_SLOTS_MAX)
-  const slotCounts = new Uint8Array(count).fill(STRETCH_SLOTS_MAX)
+export function fullyReplicatedRanges(copies: number): RingRanges {
+  const count = SLOT_COUNT / RANGE_SLOTS_MAX
+  const firstSlots = Uint16Array.from({ length: count }, (_, at) => (count - 1 - at) * RANGE_SLOTS_MAX)
+  const slotCounts = new Uint8Array(count).fill(RANGE_SLOTS_MAX)
   const owners = Uint16Array.from({ length: count * copies }, (_, at) => at % copies)
   return { count, firstSlots, slotCounts, copies, owners }
 }
 
 /** `owners` lists the owners of each chunk. */
-export function stretchesOf(circle: Circle, owners: Uint16Array, copies: number): Stretches {
-  const firstSlots = new Uint16Array(circle.pieceCount)
-  const slotCounts = new Uint8Array(circle.pieceCount)
-  const joined = new Uint16Array(owners.length)
+export function mergeChunks(ring: HashRing, owners: Uint16Array, copies: number): RingRanges {
+  const firstSlots = new Uint16Array(ring.chunkCount)
+  const slotCounts = new Uint8Array(ring.chunkCount)
+  const merged = new Uint16Array(owners.length)
   let last = -1
-  for (let piece = 0; piece < circle.pieceCount; piece++) {
-    const start = piece * copies
-    const slotCount = circle.slotCounts[piece]!
-    const isFull = last < 0 || slotCounts[last]! + slotCount > STRETCH_SLOTS_MAX
-    if (isFull || !haveSameOwners(joined, last * copies, owners, start, copies)) {
+  for (let chunk = 0; chunk < ring.chunkCount; chunk++) {
+    const start = chunk * copies
+    const slotCount = ring.slotCounts[chunk]!
+    const isFull = last < 0 || slotCounts[last]! + slotCount > RANGE_SLOTS_MAX
+    if (isFull || !haveSameOwners(merged, last * copies, owners, start, copies)) {
       last++
-      for (let copy = 0; copy < copies; copy++) joined[last * copies + copy] = owners[start + copy]!
+      for (let copy = 0; copy < copies; copy++) merged[last * copies + copy] = owners[start + copy]!
     }
-    firstSlots[last] = circle.firstSlots[piece]!
+    firstSlots[last] = ring.firstSlots[chunk]!
     slotCounts[last]! += slotCount
   }
-  return { count: last + 1, firstSlots, slotCounts, copies, owners: joined }
+  return { count: last + 1, firstSlots, slotCounts, copies, owners: merged }
 }
 
 function haveSameOwners(

@@ -11,7 +11,7 @@ import { SLOT_COUNT } from '../store/index/hash-slot.ts'
 import { Placement, type PlacementMember } from './placement.ts'
 
 /** `members` must be ordered oldest first. */
-export function togetherPlacement(members: readonly PlacementMember[], replicationFactor: number): Placement {
+export function singlePrimaryPlacement(members: readonly PlacementMember[], replicationFactor: number): Placement {
   const ranked = members.filter(({ weight }) => weight > 0).sort((a, b) => priorityOf(a) - priorityOf(b))
   const copies = Math.min(replicationFactor, ranked.length)
   const chosen: PlacementMember[] = []
@@ -31,8 +31,8 @@ function priorityOf({ priority = 1 }: PlacementMember): number {
 /** Returns the first member in the data center with the fewest copies, preferring the zone with the fewest. */
 function nextOwner(ranked: readonly PlacementMember[], chosen: readonly PlacementMember[]): PlacementMember {
   const scoreOf = ({ dc, zone }: PlacementMember): number => {
-    const near = chosen.filter((owner) => owner.dc === dc)
-    return near.length * ranked.length + near.filter((owner) => owner.zone === zone).length
+    const sameDc = chosen.filter((owner) => owner.dc === dc)
+    return sameDc.length * ranked.length + sameDc.filter((owner) => owner.zone === zone).length
   }
   const free = ranked.filter((member) => !chosen.includes(member))
   return free.reduce((best, member) => (scoreOf(member) < scoreOf(best) ? member : best))

@@ -24,12 +24,12 @@ export interface Topology {
 /** A member's number has to fit 16 bits, and the highest value means no member. */
 export const MEMBERS_MAX = 65535
 
-export function topologyOf(given: readonly PlacementMember[]): Topology {
-  for (const { id, weight } of given) {
+export function topologyOf(allMembers: readonly PlacementMember[]): Topology {
+  for (const { id, weight } of allMembers) {
     if (!(weight >= 0 && weight < Infinity))
       throw new Error(`the weight of ${id} is not a non-negative number`)
   }
-  const members = given.filter(({ weight }) => weight > 0).sort((a, b) => (a.id < b.id ? -1 : 1))
+  const members = allMembers.filter(({ weight }) => weight > 0).sort((a, b) => (a.id < b.id ? -1 : 1))
   if (members.length > MEMBERS_MAX) throw new Error(`more than ${MEMBERS_MAX} members hold data`)
   const zones = new Map<string, number>()
   const dcs = new Map<string, number>()
@@ -69,10 +69,10 @@ export function evenLevel(sizes: readonly number[], count: number): number {
   let level = 0
   let placed = 0
   while (placed < count) {
-    let room = 0
-    for (const size of sizes) if (size > level) room++
-    if (room === 0) return level
-    placed += room
+    let openGroups = 0
+    for (const size of sizes) if (size > level) openGroups++
+    if (openGroups === 0) return level
+    placed += openGroups
     level++
   }
   return level

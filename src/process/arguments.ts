@@ -5,7 +5,7 @@
 import { readFileSync } from 'node:fs'
 import { totalmem } from 'node:os'
 import { containerLimit } from '../config/container-memory.ts'
-import { helpText, hiddenWords, type Loaded, loadConfig } from '../config/index.ts'
+import { helpText, redactArgs, type Loaded, loadConfig } from '../config/index.ts'
 import { VERSION } from '../config/version.ts'
 
 /**
@@ -19,8 +19,8 @@ export function readArguments(
 ): Loaded | undefined {
   const containerBytes = containerLimit(readFile, totalmem())
   const loaded = loadConfig({ argv, environment: process.env, readFile, ownFlags, containerBytes })
-  if (loaded.action === 'help') say(help ?? helpText())
-  else if (loaded.action === 'version') sayVersion()
+  if (loaded.action === 'help') printLine(help ?? helpText())
+  else if (loaded.action === 'version') printVersion()
   else if (loaded.errors.length > 0) reportErrors(loaded.errors)
   else return loaded
   return undefined
@@ -32,15 +32,15 @@ export function readFile(path: string): string {
 
 /** Hides secrets from the process list where possible. Until this is called, any local user can read them there. */
 export function hideSecrets(): void {
-  const words = hiddenWords(process.argv.slice(1))
-  if (words !== undefined) process.title = ['node', ...process.execArgv, ...words].join(' ')
+  const args = redactArgs(process.argv.slice(1))
+  if (args !== undefined) process.title = ['node', ...process.execArgv, ...args].join(' ')
 }
 
-export function sayVersion(): void {
-  say(`hypercache ${VERSION}`)
+export function printVersion(): void {
+  printLine(`hypercache ${VERSION}`)
 }
 
-export function say(text: string): void {
+export function printLine(text: string): void {
   process.stdout.write(`${text}\n`)
 }
 

@@ -8,7 +8,7 @@ import { containerNotice } from '../config/container-memory.ts'
 import { EDGE_USER } from '../config/secret-lines.ts'
 import { edgeKeyLine, meshSecret } from '../mesh/secret.ts'
 import { xxhashReady } from '../store/xxhash.ts'
-import { hideSecrets, readArguments, readFile, reportErrors, say, sayVersion } from './arguments.ts'
+import { hideSecrets, readArguments, readFile, reportErrors, printLine, printVersion } from './arguments.ts'
 import { checkDisk } from './check-disk.ts'
 import {
   COMMANDS,
@@ -23,7 +23,7 @@ import { MESH_HELP, OWN_FLAGS, planLocalMesh, readyText } from './local-mesh.ts'
 import { localHostOf } from './operator/invocation.ts'
 import { runOperatorCommand } from './operator/operator-commands.ts'
 import { supervise } from './supervise.ts'
-import { freshSecret } from './system.ts'
+import { generateSecret } from './system.ts'
 import { connectToNode } from './tls-client.ts'
 import { runTransfer } from './transfer/transfer-commands.ts'
 
@@ -38,21 +38,21 @@ const RUNNERS: Readonly<
   check: checkDisk,
   ping,
   secret,
-  version: sayVersion,
-  help: () => say(commandsHelp()),
+  version: printVersion,
+  help: () => printLine(commandsHelp()),
 }
 
-export async function runCommand([word = 'mesh', ...rest]: readonly string[]): Promise<void> {
+export async function runCommand([command = 'mesh', ...rest]: readonly string[]): Promise<void> {
   hideSecrets()
   await xxhashReady
-  const name = commandNamed(word)
-  if (name === undefined && word.startsWith('--')) return startMesh([word, ...rest])
+  const name = commandNamed(command)
+  if (name === undefined && command.startsWith('--')) return startMesh([command, ...rest])
   if (name === undefined || name === 'start')
-    return reportErrors([`unknown command '${word.slice(0, 64)}': hypercache --help lists the commands`])
+    return reportErrors([`unknown command '${command.slice(0, 64)}': hypercache --help lists the commands`])
   if (isOperatorCommand(name)) return runOnMesh(name, rest)
   if (name === 'import' || name === 'export') return transfer(name, rest)
   // `mesh` has its own, longer help text.
-  if (name !== 'mesh' && COMMANDS.help.aliases.some((flag) => rest.includes(flag))) return say(helpOf(name))
+  if (name !== 'mesh' && COMMANDS.help.aliases.some((flag) => rest.includes(flag))) return printLine(helpOf(name))
   await RUNNERS[name](rest)
 }
 
@@ -77,13 +77,13 @@ async function startMesh(argv: readonly string[]): Promise<void> {
   const { nodes, environment, errors } = planLocalMesh(argv, loaded, process.stdout.isTTY === true)
   if (errors.length > 0) return reportErrors(errors)
   if (loaded.containerBytes !== undefined)
-    say(`hypercache: ${containerNotice(loaded.containerBytes, nodes.length)}`)
+    printLine(`hypercache: ${containerNotice(loaded.containerBytes, nodes.length)}`)
   Object.assign(process.env, environment)
   process.exit(await supervise(nodes, loaded.config, readyText(nodes, loaded.config)))
 }
 
 function secret(argv: readonly string[]): void {
-  if (argv.length === 0) return say(freshSecret())
+  if (argv.length === 0) return printLine(generateSecret())
   const loaded = readArguments(argv, undefined, ['edge'])
   if (loaded === undefined) return
   const user = loaded.own.get('edge') ?? ''
@@ -94,7 +94,7 @@ function secret(argv: readonly string[]): void {
     return reportErrors([
       'an edge key is derived from the mesh-secret: pass --config, --mesh-secret-file or HYPERCACHE_MESH_SECRET',
     ])
-  say(edgeKeyLine(key, user))
+  printLine(edgeKeyLine(key, user))
 }
 
 async function ping(argv: readonly string[]): Promise<void> {
@@ -106,5 +106,5 @@ async function ping(argv: readonly string[]): Promise<void> {
   const reply = await client.call('PING')
   await client.close()
   if (reply instanceof ReplyError) throw reply
-  say(String(reply))
+  printLine(String(reply))
 }

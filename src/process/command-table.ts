@@ -2,7 +2,7 @@
  * Defines the `hypercache` subcommands. Help text is generated from these definitions, and a test checks the
  * documentation against them.
  */
-export interface CommandRow {
+export interface CliCommandSpec {
   /** The positional argument, in brackets if optional. */
   readonly operand?: string
   readonly summary: string
@@ -61,7 +61,7 @@ const OPERATOR_COMMANDS = {
     summary: 'Check keys, memory, disks, ports, UDP, clocks, versions, settings, secrets, TLS',
     flags: { '--before-start': 'Check whether a node could start here, without contacting any' },
   },
-} as const satisfies Record<string, CommandRow>
+} as const satisfies Record<string, CliCommandSpec>
 
 const OPERATOR_FLAGS = {
   '--json': 'Print the result as JSON, on one line',
@@ -129,7 +129,7 @@ export const COMMANDS = {
   },
   version: { summary: 'Print the version', aliases: ['--version', '-v'] },
   help: { summary: 'Print this list', aliases: ['--help', '-h'] },
-} as const satisfies Record<string, CommandRow>
+} as const satisfies Record<string, CliCommandSpec>
 
 export type CommandName = keyof typeof COMMANDS
 export type OperatorCommand = keyof typeof OPERATOR_COMMANDS
@@ -138,32 +138,32 @@ export function isOperatorCommand(name: CommandName): name is OperatorCommand {
   return name in OPERATOR_COMMANDS
 }
 
-function rows(): [CommandName, CommandRow][] {
-  return Object.entries(COMMANDS) as [CommandName, CommandRow][]
+function commandSpecs(): [CommandName, CliCommandSpec][] {
+  return Object.entries(COMMANDS) as [CommandName, CliCommandSpec][]
 }
 
-export function commandNamed(word: string): CommandName | undefined {
-  return rows().find(([name, { aliases }]) => name === word || aliases?.includes(word))?.[0]
+export function commandNamed(arg: string): CommandName | undefined {
+  return commandSpecs().find(([name, { aliases }]) => name === arg || aliases?.includes(arg))?.[0]
 }
 
 export function commandsHelp(): string {
   return [
     'Usage: hypercache COMMAND [flags]',
     '',
-    ...helpLines(rows().map(([name, { summary }]) => [usageOf(name), summary])),
+    ...helpLines(commandSpecs().map(([name, { summary }]) => [usageOf(name), summary])),
     '',
     'hypercache COMMAND --help shows the flags of a command; hypercache start --help shows all directives.',
   ].join('\n')
 }
 
 export function usageOf(name: CommandName): string {
-  const { operand }: CommandRow = COMMANDS[name]
+  const { operand }: CliCommandSpec = COMMANDS[name]
   return operand === undefined ? `hypercache ${name}` : `hypercache ${name} ${operand}`
 }
 
 /** `shared` lists common flags to show in addition to the command's own. */
-export function helpOf(name: CommandName, shared: CommandRow['flags'] = {}): string {
-  const { flags, summary }: CommandRow = COMMANDS[name]
+export function helpOf(name: CommandName, shared: CliCommandSpec['flags'] = {}): string {
+  const { flags, summary }: CliCommandSpec = COMMANDS[name]
   const lines = helpLines(Object.entries({ ...flags, ...shared }))
   const usage = `Usage: ${usageOf(name)}${lines.length > 0 ? ' [flags]' : ''}`
   return [usage, '', `${summary}.`, '', ...lines].join('\n').trimEnd()
@@ -182,7 +182,7 @@ export function transferHelp(name: 'import' | 'export'): string {
 }
 
 /** Two aligned columns. */
-function helpLines(entries: readonly (readonly [usage: string, meaning: string])[]): string[] {
+function helpLines(entries: readonly (readonly [usage: string, description: string])[]): string[] {
   const width = Math.max(...entries.map(([usage]) => usage.length))
-  return entries.map(([usage, meaning]) => `  ${usage.padEnd(width)}  ${meaning}`)
+  return entries.map(([usage, description]) => `  ${usage.padEnd(width)}  ${description}`)
 }

@@ -12,11 +12,11 @@ import { connect, createServer, type Server } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import type { Guard } from '../assertion.ts'
-import { DiskFailure, type DiskFile, type Folder } from '../disk/folder.ts'
+import { DiskFailure, type DiskFile, type DataDirectory } from '../disk/folder.ts'
 
-const NO_ROOM = ['ENOSPC', 'EDQUOT', 'EFBIG']
+const NO_SPACE_CODES = ['ENOSPC', 'EDQUOT', 'EFBIG']
 /** Owner-only access, because the files contain all data and the password hashes. */
-const [FOLDER_MODE, FILE_MODE] = [0o700, 0o600]
+const [DIRECTORY_MODE, FILE_MODE] = [0o700, 0o600]
 const LOCK = 'lock.'
 const SOCKET_PATH_MAX = 100
 /**
@@ -25,17 +25,17 @@ const SOCKET_PATH_MAX = 100
  */
 const FREE_STEP_BYTES = 2 ** 20
 /** The main thread only fsyncs up to this many bytes, and only while the average fsync is faster than this. */
-const [QUICK_BYTES_MAX, QUICK_MS] = [2 ** 14, 1]
+const [INLINE_SYNC_BYTES_MAX, INLINE_SYNC_MS_MAX] = [2 ** 14, 1]
 
 const codeOf = (error: unknown): string => (error as NodeJS.ErrnoException).code ?? String(error)
 
-function failure(what: string, path: string, error: unknown): DiskFailure {
+function failure(operation: string, path: string, error: unknown): DiskFailure {
   return new DiskFailure(
-    `cannot ${what} ${path} (${codeOf(error)}): check the disk, and the permissions of this user`,
+    `cannot ${operation} ${path} (${codeOf(error)}): check the disk, and the permissions of this user`,
   )
 }
 
-function syncHere(descriptor: number, onEnd: (error: Error | null) => void): void {
+function syncInline(descriptor: number, onEnd: (error: Error | null) => void): void {
   try {
     fs.fdatasyncSync(descriptor)
   } catch (error) {
@@ -45,17 +45,17 @@ function syncHere(descriptor: number, onEnd: (error: Error | null) => void): voi
 }
 
 class RealFile implements DiskFile {
-  readonly #folder: RealFolder
+  readonly #directory: RealDirectory
   readonly #path: string
   #descriptor: number
   #syncCount = 0
   #unsyncedBytes = 0
   /** Exponential moving average of the duration of small fsyncs. */
-  #syncMs = 2 * QUICK_MS
+  #syncMs = 2 * INLINE_SYNC_MS_MAX
   #isClosed = false
 
-  constructor(folder: RealFolder, path: string, descriptor: number) {
-    this.#folder = folder
+  constructor(directory: RealDirectory, path: string, descriptor: number) {
+    this.#directory = directory
     this.#path = path
     this.#descriptor = descriptor
   }
@@ -83,7 +83,7 @@ class RealFile implements DiskFile {
         at += fs.writeSync(this.#descriptor, bytes, at, Math.min(length - at, 2 ** 30), position + at)
       return true
     } catch (error) {
-      if (NO_ROOM.includes(codeOf(error))) return false
+      if (NO_SPACE_CODES.includes(codeOf(error))) return false
       throw failure('write', this.#path, error)
     }
   }
@@ -98,16 +98,16 @@ class RealFile implements DiskFile {
 
   sync(done: () => void, isUrgent = false): void {
     // I/O on another file, such as a snapshot, can delay this file's fsync.
-    const isSmall = this.#unsyncedBytes <= QUICK_BYTES_MAX && this.#folder.files.size === 1
+    const isSmall = this.#unsyncedBytes <= INLINE_SYNC_BYTES_MAX && this.#directory.files.size === 1
     const startedMs = performance.now()
     const onEnd = (error: Error | null): void => {
       if (isSmall) this.#syncMs += (performance.now() - startedMs - this.#syncMs) / 16
       if (--this.#syncCount === 0 && this.#isClosed) this.#release()
-      this.#folder.onSynced(this.#path, error, done)
+      this.#directory.onSynced(this.#path, error, done)
     }
     this.#syncCount++
     this.#unsyncedBytes = 0
-    if (isUrgent && isSmall && this.#syncMs < QUICK_MS) process.nextTick(syncHere, this.#descriptor, onEnd)
+    if (isUrgent && isSmall && this.#syncMs < INLINE_SYNC_MS_MAX) process.nextTick(syncInline, this.#descriptor, onEnd)
     else fs.fdatasync(this.#descriptor, onEnd)
   }
 
@@ -127,14 +127,14 @@ class RealFile implements DiskFile {
     const shrink = (left: number): void => {
       if (left > 0)
         fs.ftruncate(descriptor, left, (error) => shrink(error === null ? left - FREE_STEP_BYTES : 0))
-      else fs.close(descriptor, () => this.#folder.files.delete(this))
+      else fs.close(descriptor, () => this.#directory.files.delete(this))
     }
     this.#descriptor = -1
     shrink(nlink === 0 ? size - FREE_STEP_BYTES : 0)
   }
 }
 
-export class RealFolder implements Folder {
+export class RealDirectory implements DataDirectory {
   readonly path: string
   readonly files = new Set<RealFile>()
   readonly onSynced: (path: string, error: Error | null, done: () => void) => void
@@ -156,7 +156,7 @@ export class RealFolder implements Folder {
   /** Creates the directory if needed, and fsyncs the parent of each directory it created. */
   make(): void {
     try {
-      const first = fs.mkdirSync(this.path, { recursive: true, mode: FOLDER_MODE })
+      const first = fs.mkdirSync(this.path, { recursive: true, mode: DIRECTORY_MODE })
       for (let path = this.path; first !== undefined && path.length >= first.length; ) {
         path = resolve(path, '..')
         if (process.platform === 'win32') return
@@ -179,7 +179,7 @@ export class RealFolder implements Folder {
   }
 
   create(name: string): DiskFile | undefined {
-    return this.#open(name, 'w+', NO_ROOM)
+    return this.#open(name, 'w+', NO_SPACE_CODES)
   }
 
   #open(name: string, flags: string, expected: readonly string[]): DiskFile | undefined {
@@ -227,23 +227,23 @@ export class RealFolder implements Folder {
    * socket in the directory and then tries to connect to any others. The kernel closes the socket of a killed process.
    */
   async lock(): Promise<void> {
-    const own = LOCK + randomBytes(4).toString('hex')
+    const lockName = LOCK + randomBytes(4).toString('hex')
     const descriptor = process.platform === 'linux' ? fs.openSync(this.path, 'r') : undefined
-    const short = descriptor === undefined ? this.path : `/proc/self/fd/${descriptor}`
-    const mayLieHere = process.platform !== 'win32' && join(short, own).length <= SOCKET_PATH_MAX
+    const shortPath = descriptor === undefined ? this.path : `/proc/self/fd/${descriptor}`
+    const canUseSocket = process.platform !== 'win32' && join(shortPath, lockName).length <= SOCKET_PATH_MAX
     let isTaken = false
-    if (mayLieHere && (await this.#listen(join(short, own), join(this.path, own)))) {
-      for (const name of this.names().filter((one) => one.startsWith(LOCK) && one !== own)) {
-        if (await isListening(join(short, name))) isTaken = true
+    if (canUseSocket && (await this.#listen(join(shortPath, lockName), join(this.path, lockName)))) {
+      for (const name of this.names().filter((entry) => entry.startsWith(LOCK) && entry !== lockName)) {
+        if (await isListening(join(shortPath, name))) isTaken = true
         else fs.rmSync(join(this.path, name), { force: true })
       }
-    } else isTaken = !(await this.#lockElsewhere())
+    } else isTaken = !(await this.#lockFallback())
     if (descriptor !== undefined) fs.closeSync(descriptor)
     if (isTaken) throw new DiskFailure(`another process uses ${this.path}: give each node its own dir`)
   }
 
   /** Fallback for file systems without Unix sockets. Only excludes processes in the same container. */
-  async #lockElsewhere(): Promise<boolean> {
+  async #lockFallback(): Promise<boolean> {
     const name = `hypercache-${createHash('sha256').update(fs.realpathSync(this.path)).digest('hex').slice(0, 16)}`
     const path = process.platform === 'win32' ? `\\\\.\\pipe\\${name}` : join(tmpdir(), name)
     if (await isListening(path)) return false

@@ -19,7 +19,7 @@ export const OWN_FLAGS: readonly string[] = ['nodes']
 /** The message that a node sends to its parent process, over their IPC channel, when it is ready. */
 export const READY = 'ready'
 /** Flags that are set per node instead of being passed through. */
-const DIVIDED_FLAGS: readonly string[] = [
+const PER_NODE_FLAGS: readonly string[] = [
   'nodes',
   'id',
   'port',
@@ -40,7 +40,7 @@ export const LOOPBACK = '127.0.0.1'
 const RESTART_MS = 500
 const RESTART_MS_MAX = 30_000
 /** A run of at least this length resets the backoff. */
-const PROBATION_MS = 60_000
+const STABLE_UPTIME_MS = 60_000
 
 export interface PlannedNode {
   readonly name: string
@@ -70,11 +70,11 @@ export function planLocalMesh(argv: readonly string[], loaded: Loaded, isTermina
   const first = portsOf(config)
   errors.push(...portErrors(config, count))
   if (errors.length > 0) return { nodes: [], environment: {}, errors }
-  const host = hostOf(config.words('bind'))
+  const host = hostOf(config.list('bind'))
   const buses = Array.from({ length: count }, (_, i) => joinAddress(host, first.busPort + i))
-  const outer = config.words('seeds')
-  const { words, environment } = withoutSecrets(withoutDivided(argv))
-  const shared = [...words, ...defaultFlags(config, isTerminal)]
+  const externalSeeds = config.list('seeds')
+  const { args, environment } = withoutSecrets(withoutPerNodeFlags(argv))
+  const shared = [...args, ...defaultFlags(config, isTerminal)]
   if (loaded.containerBytes !== undefined) {
     const share = maxmemoryWithin(loaded.containerBytes, count)
     shared.push('--maxmemory', share)
@@ -84,11 +84,11 @@ export function planLocalMesh(argv: readonly string[], loaded: Loaded, isTermina
   const nodes = buses.map((bus, i): PlannedNode => {
     const name = `${config.text('id') || 'node'}-${i + 1}`
     const ports = firstPorts(config).flatMap(([flag, port]) => [`--${flag}`, `${port + i}`])
-    const own = ['--id', name, ...ports, ...(isTlsOnly(config) ? ['--port', '0'] : []), '--mesh', 'yes']
-    const seeds = outer.length === 0 ? buses : [...outer, ...buses.filter((one) => one !== bus)]
-    const dir = hasDisks(config) ? ['--dir', `${fromLatin1(config.text('dir'))}/${name}`] : []
+    const nodeFlags = ['--id', name, ...ports, ...(isTlsOnly(config) ? ['--port', '0'] : []), '--mesh', 'yes']
+    const seeds = externalSeeds.length === 0 ? buses : [...externalSeeds, ...buses.filter((address) => address !== bus)]
+    const dir = isPersistent(config) ? ['--dir', `${fromLatin1(config.text('dir'))}/${name}`] : []
     if (dir.length > 0 && !config.is('appendonly')) dir.push('--appendonly', 'yes')
-    const argv = ['start', ...shared, ...own, ...dir, '--seeds', seeds.join(',')]
+    const argv = ['start', ...shared, ...nodeFlags, ...dir, '--seeds', seeds.join(',')]
     const [scheme, httpPort] = first.httpPort === 0 ? ['https', first.httpsPort] : ['http', first.httpPort]
     const httpUrl = config.is('http') ? `${scheme}://${joinAddress(host, httpPort + i)}` : undefined
     return { name, host, port: (first.port || first.tlsPort) + i, httpUrl, argv, primaryCount }
@@ -97,7 +97,7 @@ export function planLocalMesh(argv: readonly string[], loaded: Loaded, isTermina
 }
 
 /** The `--dir` flag implies persistence, but `dir` in a redis.conf does not. */
-function hasDisks(config: Config): boolean {
+function isPersistent(config: Config): boolean {
   return (
     config.is('appendonly') || (config.source('dir') === 'flag' && config.source('appendonly') === 'default')
   )
@@ -130,38 +130,38 @@ function portErrors(config: Config, count: number): string[] {
     const last = from + count - 1
     if (last > PORT_MAX) errors.push(`--${name}: ${from} to ${last} are not ports: at most ${PORT_MAX}`)
     for (const [other, start] of ranges.slice(i + 1)) {
-      const isApart = Math.abs(start - from) >= count
-      if (!isApart) errors.push(`--${name}, --${other}: the nodes would need the same ports`)
+      const isDisjoint = Math.abs(start - from) >= count
+      if (!isDisjoint) errors.push(`--${name}, --${other}: the nodes would need the same ports`)
     }
   }
   return errors
 }
 
 /** Removes the per-node flags, keeping all other arguments including a leading file name. */
-function withoutDivided(argv: readonly string[]): string[] {
+function withoutPerNodeFlags(argv: readonly string[]): string[] {
   const kept: string[] = []
   let isKept = true
-  for (const word of argv) {
-    if (word.startsWith('--')) isKept = !DIVIDED_FLAGS.includes(word.slice(2).split('=')[0]!.toLowerCase())
-    if (isKept) kept.push(word)
+  for (const arg of argv) {
+    if (arg.startsWith('--')) isKept = !PER_NODE_FLAGS.includes(arg.slice(2).split('=')[0]!.toLowerCase())
+    if (isKept) kept.push(arg)
   }
   return kept
 }
 
 /** Default flags for all nodes, where the user has not set them. */
 function defaultFlags(config: Config, isTerminal: boolean): string[] {
-  const words: string[] = []
-  if (isTerminal && config.text('log-format') === 'auto') words.push('--log-format', 'pretty')
+  const args: string[] = []
+  if (isTerminal && config.text('log-format') === 'auto') args.push('--log-format', 'pretty')
   // Without a secret only local peers may connect, and without a password only local clients, so announce the loopback
   // address.
-  const isForAnyone = config.text('mesh-secret') !== '' && config.text('requirepass') !== ''
-  const hasAddress = config.text('advertise') !== '' || literalHost(config.words('bind')) !== undefined
-  if (!isForAnyone && !hasAddress) words.push('--advertise', LOOPBACK)
-  return words
+  const allowsRemoteAccess = config.text('mesh-secret') !== '' && config.text('requirepass') !== ''
+  const hasAddress = config.text('advertise') !== '' || literalHost(config.list('bind')) !== undefined
+  if (!allowsRemoteAccess && !hasAddress) args.push('--advertise', LOOPBACK)
+  return args
 }
 
 function literalHost(bind: readonly string[]): string | undefined {
-  return bind.find((word) => !/^-?(\*|::\*|0\.0\.0\.0|::)$/.test(word))
+  return bind.find((arg) => !/^-?(\*|::\*|0\.0\.0\.0|::)$/.test(arg))
 }
 
 /** The address at which this machine reaches a node with this `bind`. */
@@ -169,7 +169,7 @@ export function hostOf(bind: readonly string[]): string {
   return literalHost(bind)?.replace(/^-/, '') ?? LOOPBACK
 }
 
-export type AfterEnd =
+export type ExitAction =
   /** The node shut down on request. It is not restarted, and the others keep running. */
   | { readonly kind: 'gone' }
   /** The mesh cannot start with this configuration, so all nodes are stopped. */
@@ -177,22 +177,22 @@ export type AfterEnd =
   | { readonly kind: 'restart'; readonly delayMs: number }
 
 /** `earlyExits` is the number of consecutive short runs before this one. */
-export function afterEnd(code: number | null, hasMeshFormed: boolean, shortLives: number): AfterEnd {
+export function actionAfterExit(code: number | null, hasMeshFormed: boolean, earlyExits: number): ExitAction {
   if (code === 0) return { kind: 'gone' }
   if (!hasMeshFormed && (code === 1 || code === 2)) return { kind: 'failed' }
-  return { kind: 'restart', delayMs: Math.min(RESTART_MS * 2 ** shortLives, RESTART_MS_MAX) }
+  return { kind: 'restart', delayMs: Math.min(RESTART_MS * 2 ** earlyExits, RESTART_MS_MAX) }
 }
 
-export function isShortLife(livedMs: number): boolean {
-  return livedMs < PROBATION_MS
+export function isEarlyExit(uptimeMs: number): boolean {
+  return uptimeMs < STABLE_UPTIME_MS
 }
 
 /** True if the CLUSTER INFO reply reports state ok and at least the given numbers of nodes and primaries. */
-export function isWhole(clusterInfo: string, count: number, primaryCount: number): boolean {
-  const figure = (name: string): number =>
+export function isMeshFormed(clusterInfo: string, count: number, primaryCount: number): boolean {
+  const field = (name: string): number =>
     Number(new RegExp(`^${name}:(\\d+)`, 'm').exec(clusterInfo)?.[1] ?? 0)
   const isOk = /^cluster_state:ok\r?$/m.test(clusterInfo)
-  return isOk && figure('cluster_known_nodes') >= count && figure('cluster_size') >= primaryCount
+  return isOk && field('cluster_known_nodes') >= count && field('cluster_size') >= primaryCount
 }
 
 export function readyText(nodes: readonly PlannedNode[], config: Config): string {

@@ -12,11 +12,11 @@ import { hideSecrets, readArguments } from './arguments.ts'
 import { READY } from './local-mesh.ts'
 import { flushSpans } from './opentelemetry.ts'
 import { RunningNode } from './running-node.ts'
-import { standardOutlet } from './standard-output.ts'
+import { standardSink } from './standard-output.ts'
 import { limitHeapGrowth } from '../tuning/heap.ts'
 
 /** EX_SOFTWARE from sysexits.h. */
-const EXIT_DEFECT = 70
+const EXIT_INTERNAL_ERROR = 70
 /** EX_IOERR. A disk failure during the initial load exits with 1 instead, like other startup failures. */
 const EXIT_DISK = 74
 
@@ -28,9 +28,9 @@ export async function runNode(argv: readonly string[]): Promise<void> {
   if (loaded === undefined) return
   const { config, configFile, notices } = loaded
   const format = config.text('log-format')
-  const outlet = standardOutlet('stdout', (count) => log.warning(lostLinesText(count), { lost: count }))
+  const output = standardSink('stdout', (count) => log.warning(lostLinesText(count), { lost: count }))
   const log: Log = new Log({
-    sink: (line) => outlet.write(line),
+    sink: (line) => output.write(line),
     nowMs: () => Date.now(),
     node: config.text('id'),
     level: config.text('loglevel') as LogLevel,
@@ -43,11 +43,11 @@ export async function runNode(argv: readonly string[]): Promise<void> {
     if (config.is('tracing')) await flushSpans(log)
     const { failure } = running
     if (failure instanceof DiskFailure) process.exit(running.node.state.disk?.isLoading ? 1 : EXIT_DISK)
-    process.exit(failure === undefined ? 0 : EXIT_DEFECT)
+    process.exit(failure === undefined ? 0 : EXIT_INTERNAL_ERROR)
   })
   watchProcess(log, (reason) => void running.stop(reason))
   // Without a secret file SIGHUP keeps its default action, so the node exits when its terminal closes.
-  if (hasSecretFile(config)) process.on('SIGHUP', () => void running.mesh?.secretFile?.look())
+  if (hasSecretFile(config)) process.on('SIGHUP', () => void running.mesh?.secretFile?.reload())
   await running.listen()
   await running.join(notices, () => {
     // Notify the parent process if there is an IPC channel, as with `hypercache mesh`.
@@ -66,6 +66,6 @@ function watchProcess(log: Log, stop: (reason: string) => void): void {
   process.once('disconnect', () => stop('disconnected'))
   process.on('uncaughtException', (error) => {
     log.warning('uncaught exception, exiting', { error: error.stack ?? String(error) })
-    process.exit(EXIT_DEFECT)
+    process.exit(EXIT_INTERNAL_ERROR)
   })
 }

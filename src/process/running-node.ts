@@ -18,7 +18,7 @@ import { Disk } from '../disk/disk.ts'
 import { DiskFailure } from '../disk/folder.ts'
 import { openHttp, type RunningHttp, refusalResponse } from '../http/open-http.ts'
 import type { Log } from '../log/log.ts'
-import { NO_TLS_HERE, tlsRefusals } from '../log/tls-refusals.ts'
+import { TLS_ON_PLAINTEXT_PORT, tlsRefusals } from '../log/tls-refusals.ts'
 import {
   addressesOf,
   type OpenMeshOptions,
@@ -30,7 +30,7 @@ import { meshSettings } from '../mesh/settings.ts'
 import { Node } from '../node/node.ts'
 import { TimerGroup } from '../scheduling/timers.ts'
 import type { NodePorts } from '../session/node-state.ts'
-import { refusesStranger } from '../session/protected-mode.ts'
+import { protectedModeError } from '../session/protected-mode.ts'
 import { releaseAll } from '../store/reusable.ts'
 import { type Certificates, openCertificates } from '../transport/certificates.ts'
 import type { Transport } from '../transport/custom-transport.ts'
@@ -38,14 +38,14 @@ import { isLoopback, isOwnAddress } from '../transport/own-addresses.ts'
 import { TlsListener, type TlsListenerOptions } from '../transport/tls-listener.ts'
 import { socketIo } from '../tuning/sockets.ts'
 import { bindHosts } from './bind-hosts.ts'
-import { RealFolder } from './disk-folder.ts'
+import { RealDirectory } from './disk-folder.ts'
 import { luaPorts, releaseLuaHost } from './lua.ts'
-import { freshId, systemPorts } from './system.ts'
+import { generateId, systemPorts } from './system.ts'
 import { NodeTransfers } from './transfer/node-transfers.ts'
 
 const GRACE_MS = 5000
 /** How often a leaving node checks whether its clients have disconnected. */
-const HANDOFF_LOOK_MS = 10
+const HANDOFF_POLL_MS = 10
 const FAILED = 'this node is stopping because of a bug: restart it, and report this line'
 
 export class RunningNode {
@@ -61,7 +61,7 @@ export class RunningNode {
   httpsPort = 0
   readonly #tlsListeners = new Map<string, TlsListener>()
   #server: RunningServer | undefined
-  #folder: RealFolder | undefined
+  #directory: RealDirectory | undefined
   #disk: Disk | undefined
   #hosts: readonly string[] = []
   readonly timers = new TimerGroup(guardOf((error) => this.#fail(error)))
@@ -73,7 +73,7 @@ export class RunningNode {
   /** `ports` overrides the default system ports. */
   constructor(config: Config, log: Log, ports: Partial<NodePorts> = {}) {
     const system = systemPorts((reason) => void this.stop(reason), this.timers, this.#lua)
-    this.node = new Node(config, log, { ...system, onLeaving: () => this.#onLeaving(), ...ports }, freshId())
+    this.node = new Node(config, log, { ...system, onLeaving: () => this.#onLeaving(), ...ports }, generateId())
     this.node.state.onError = this.#onError
     this.#transfers = new NodeTransfers(this.node, this.timers, (error) => this.#onError('request', error))
     this.node.state.transfers = this.#transfers
@@ -91,7 +91,7 @@ export class RunningNode {
     const { node } = this
     const { config } = node.state
     if (node.state.users.startError !== undefined) throw new Error(node.state.users.startError)
-    const hosts = await Promise.all(bindHosts(config.words('bind')).map(addressOf))
+    const hosts = await Promise.all(bindHosts(config.list('bind')).map(addressOf))
     this.#hosts = hosts
     this.certificates = await openCertificates(config, node.state.log, this.timers)
     if (this.certificates !== undefined) node.state.certificates = this.certificates
@@ -104,7 +104,7 @@ export class RunningNode {
         certificates: this.certificates,
         disk: this.#disk,
       })
-    if (config.is('http')) this.http = await answerHttp(node, this.mesh, hosts, this.timers, this.#onError)
+    if (config.is('http')) this.http = await serveHttp(node, this.mesh, hosts, this.timers, this.#onError)
     const { httpsPort, tlsPort } = portsOf(config)
     const [server, http] = [this.#server, this.http]
     if (tlsPort !== 0) {
@@ -113,25 +113,25 @@ export class RunningNode {
         onClient: server.adopt.bind(server),
       }
       await this.#listenWithTls('tls-port', tlsPort, clients).catch(
-        advised('for TLS: choose another --tls-port'),
+        rethrowWithAdvice('for TLS: choose another --tls-port'),
       )
     }
     if (httpsPort === 0 || http === undefined) return
     const clients = { errorOf: refusalResponse, onClient: http.adopt, admitsProbes: true }
     this.httpsPort = await this.#listenWithTls('https-port', httpsPort, clients).then(
       () => httpsPort,
-      (error) => goOnWithout(node, 'https-port', httpsPort, error) ?? 0,
+      (error) => continueWithoutPort(node, 'https-port', httpsPort, error) ?? 0,
     )
   }
 
   async #openDisk(): Promise<void> {
     const { config, ports } = this.node.state
     const { after, guard, soon } = this.timers
-    const folder = new RealFolder(fromLatin1(join(config.text('dir'), config.text('appenddirname'))), guard)
-    this.#folder = folder
-    folder.make()
-    await folder.lock()
-    this.#disk = new Disk(this.node, { folder, after, soon, monotonicMs, wallMs: ports.wallMs })
+    const directory = new RealDirectory(fromLatin1(join(config.text('dir'), config.text('appenddirname'))), guard)
+    this.#directory = directory
+    directory.make()
+    await directory.lock()
+    this.#disk = new Disk(this.node, { directory, after, soon, monotonicMs, wallMs: ports.wallMs })
   }
 
   /** Loads the persisted data, while clients get -LOADING. Returns false if the node was stopped in the meantime. */
@@ -219,12 +219,12 @@ export class RunningNode {
     this.#phase = 'closing'
     this.timers.close()
     this.#disk?.log.end()
-    this.#folder?.close()
+    this.#directory?.close()
     this.#transfers.close()
     this.node.state.spans?.close()
-    const parts: unknown[] = [this.#lua.thread.end(), this.#closeClients(0)]
-    parts.push(this.mesh?.close(this.failure !== undefined))
-    void Promise.allSettled(parts).then(releaseShared).then(this.#onClosed)
+    const closing: unknown[] = [this.#lua.thread.end(), this.#closeClients(0)]
+    closing.push(this.mesh?.close(this.failure !== undefined))
+    void Promise.allSettled(closing).then(releaseShared).then(this.#onClosed)
     return this.closed
   }
 
@@ -257,10 +257,10 @@ export class RunningNode {
   async #drain(): Promise<void> {
     const { http, mesh, node } = this
     const keysSentBefore = mesh?.mesh.eventLog.keysSent ?? 0
-    const wait = (): Promise<void> => new Promise((resolve) => this.timers.after(HANDOFF_LOOK_MS, resolve))
+    const wait = (): Promise<void> => new Promise((resolve) => this.timers.after(HANDOFF_POLL_MS, resolve))
     http?.drain()
     if (!(await endLongScript(node, wait))) return
-    await sendClientsOn(node, wait)
+    await redirectClients(node, wait)
     const closeClients = () => this.#closeClients(GRACE_MS)
     const disk = this.#disk
     // A persistent node keeps its slots. If each one handed off its keys, a full shutdown would leave a single copy.
@@ -270,7 +270,7 @@ export class RunningNode {
     await closeClients()
     if (disk !== undefined) await new Promise<void>((done) => this.timers.guard(() => disk.finish(done))())
     if (mesh === undefined || staysOwner) node.state.log.report('notice', 'goodbye', 'goodbye')
-    else mesh.mesh.eventLog.sayGoodbye(keysSentBefore)
+    else mesh.mesh.eventLog.logDeparture(keysSentBefore)
   }
 }
 
@@ -302,7 +302,7 @@ async function endLongScript(
   return false
 }
 
-async function sendClientsOn({ state }: Node, wait: () => Promise<void>): Promise<void> {
+async function redirectClients({ state }: Node, wait: () => Promise<void>): Promise<void> {
   const { handoff, log, router, waiters } = state
   const count = handoff.begin()
   while (handoff.waitingCount() > 0) {
@@ -326,7 +326,7 @@ function openBus(
   hosts: readonly string[],
   timers: TimerGroup,
   onError: OnError,
-  given: Pick<OpenMeshOptions, 'certificates' | 'transport' | 'disk'>,
+  overrides: Pick<OpenMeshOptions, 'certificates' | 'transport' | 'disk'>,
 ): Promise<RunningMesh> {
   const { config, port, runId } = node.state
   const settings = meshSettings(
@@ -335,15 +335,15 @@ function openBus(
     port,
     reachableHost(hosts),
     hosts,
-    given.disk?.manifest.current?.owner.id,
+    overrides.disk?.manifest.current?.owner.id,
   )
-  const options = { bindHosts: hosts, seeds: config.words('seeds'), ...given, timers, onError }
+  const options = { bindHosts: hosts, seeds: config.list('seeds'), ...overrides, timers, onError }
   return openMesh(node, settings, options).catch(
-    advised('for the mesh: choose another --bus-port, or --mesh no'),
+    rethrowWithAdvice('for the mesh: choose another --bus-port, or --mesh no'),
   )
 }
 
-async function answerHttp(
+async function serveHttp(
   node: Node,
   mesh: RunningMesh | undefined,
   hosts: readonly string[],
@@ -351,26 +351,26 @@ async function answerHttp(
   onError: OnError,
 ): Promise<RunningHttp | undefined> {
   const { httpPort: port, httpsPort } = portsOf(node.state.config, node.state.port)
-  const open = (at: number): Promise<RunningHttp> =>
+  const open = (listenPort: number): Promise<RunningHttp> =>
     openHttp(node, mesh?.mesh, {
-      hosts: at === 0 ? [] : hosts,
-      port: at,
+      hosts: listenPort === 0 ? [] : hosts,
+      port: listenPort,
       timers,
       onError: (error) => onError('http', error),
     })
   return open(port).catch(
-    (error) => goOnWithout(node, 'http-port', port, error) ?? (httpsPort === 0 ? undefined : open(0)),
+    (error) => continueWithoutPort(node, 'http-port', port, error) ?? (httpsPort === 0 ? undefined : open(0)),
   )
 }
 
 /** Continues without an HTTP port that cannot be opened, unless the operator configured that port explicitly. */
-function goOnWithout(
+function continueWithoutPort(
   { state }: Node,
   name: 'http-port' | 'https-port',
   port: number,
   error: PortError,
 ): undefined {
-  if (state.config.number(name) !== 0) advised(`for HTTP: choose another --${name}, or --http no`)(error)
+  if (state.config.number(name) !== 0) rethrowWithAdvice(`for HTTP: choose another --${name}, or --http no`)(error)
   state.log.warning('HTTP listener disabled', { port, error: error.message })
 }
 
@@ -396,20 +396,20 @@ function listen(
   return startServer({
     socketIo,
     hosts: isTlsOnly(config) ? [] : hosts,
-    onTlsHello: (host) => onRefused(host, NO_TLS_HERE),
+    onTlsHello: (host) => onRefused(host, TLS_ON_PLAINTEXT_PORT),
     port: config.number('port'),
     limits: node.serverLimits,
     stats: node.state.connectionStats,
     clock: { nowMs: () => Date.now() },
-    onConnection: (connection) => node.converse(connection),
+    onConnection: (connection) => node.acceptClient(connection),
     nextId: () => node.state.clients.nextId,
     // Reading a client's address takes a system call per client. On loopback only this machine can connect, so skip it.
     ...(hosts.every(isLoopback)
       ? {}
-      : { accept: (from) => (isOwnAddress(from) ? undefined : refusesStranger(node.state)) }),
+      : { accept: (from) => (isOwnAddress(from) ? undefined : protectedModeError(node.state)) }),
     guard,
     onError,
-  }).catch(advised('for clients: choose another --port'))
+  }).catch(rethrowWithAdvice('for clients: choose another --port'))
 }
 
 type PortError = NodeJS.ErrnoException & { readonly port?: number }
@@ -419,7 +419,7 @@ export function isPortTaken(error: unknown): error is PortError {
 }
 
 /** Returns a handler that rethrows a listen error. If the port is in use, it adds the port and `advice` to the message. */
-function advised(advice: string): (error: PortError) => never {
+function rethrowWithAdvice(advice: string): (error: PortError) => never {
   return (error) => {
     const { port } = (error.cause ?? error) as PortError
     if (isPortTaken(error)) error.message = `port in use: ${port ?? error.message} (${advice})`

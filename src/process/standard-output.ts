@@ -4,32 +4,32 @@
  */
 import type { Buffer } from 'node:buffer'
 import { constants, fstatSync, openSync, writeSync } from 'node:fs'
-import { LineOutlet } from '../log/line-outlet.ts'
+import { LineSink } from '../log/line-outlet.ts'
 
 const RETRY_MS = 100
 const RETRY_MS_MAX = 5000
 
 /** `onLost` is called with the number of dropped lines once the output is writable again. */
-export function standardOutlet(which: 'stdout' | 'stderr', onLost: (count: number) => void): LineOutlet {
-  const descriptor = withoutWaiting(which)
-  const outlet = new LineOutlet({
-    write: (bytes, start) => bytesTaken(descriptor, bytes, start),
-    onStuck: () => retryLater(outlet, RETRY_MS),
+export function standardSink(which: 'stdout' | 'stderr', onLost: (count: number) => void): LineSink {
+  const descriptor = openNonBlocking(which)
+  const sink = new LineSink({
+    write: (bytes, start) => tryWrite(descriptor, bytes, start),
+    onStuck: () => retryLater(sink, RETRY_MS),
     onLost,
   })
-  process.once('exit', () => outlet.retry())
-  return outlet
+  process.once('exit', () => sink.retry())
+  return sink
 }
 
-function retryLater(outlet: LineOutlet, delayMs: number): void {
-  const again = (): void => {
-    if (!outlet.retry()) retryLater(outlet, Math.min(delayMs * 2, RETRY_MS_MAX))
+function retryLater(sink: LineSink, delayMs: number): void {
+  const retry = (): void => {
+    if (!sink.retry()) retryLater(sink, Math.min(delayMs * 2, RETRY_MS_MAX))
   }
-  setTimeout(again, delayMs).unref()
+  setTimeout(retry, delayMs).unref()
 }
 
 /** Returns the number of bytes written. Any error (full or closed pipe, full disk) counts as 0, to be retried later. */
-function bytesTaken(descriptor: number, bytes: Buffer, start: number): number {
+function tryWrite(descriptor: number, bytes: Buffer, start: number): number {
   try {
     return writeSync(descriptor, bytes, start)
   } catch {
@@ -38,7 +38,7 @@ function bytesTaken(descriptor: number, bytes: Buffer, start: number): number {
 }
 
 /** Returns a non-blocking file descriptor for the stream. */
-function withoutWaiting(which: 'stdout' | 'stderr'): number {
+function openNonBlocking(which: 'stdout' | 'stderr'): number {
   const descriptor = which === 'stdout' ? 1 : 2
   // Regular files never block on a reader, and reopening one would reset the write offset.
   if (fstatSync(descriptor).isFile()) return descriptor

@@ -8,14 +8,14 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { performance } from 'node:perf_hooks'
 import type { Config } from '../config/index.ts'
-import { type LineOutlet, lostLinesText } from '../log/line-outlet.ts'
-import { afterEnd, isShortLife, isWhole, type PlannedNode, READY } from './local-mesh.ts'
+import { type LineSink, lostLinesText } from '../log/line-outlet.ts'
+import { actionAfterExit, isEarlyExit, isMeshFormed, type PlannedNode, READY } from './local-mesh.ts'
 import { MALLOC_ENVIRONMENT } from '../tuning/malloc.ts'
-import { standardOutlet } from './standard-output.ts'
+import { standardSink } from './standard-output.ts'
 import { connectToNode } from './tls-client.ts'
 
-const LOOK_MS = 100
-const ANSWER_MS = 1000
+const POLL_INTERVAL_MS = 100
+const REPLY_TIMEOUT_MS = 1000
 const SLOW_START_MS = 20_000
 /** Head start for the first node, which bootstraps the mesh if it finds none. The others would compete with it for CPU. */
 const HEAD_START_MS = 300
@@ -30,7 +30,7 @@ interface Child {
   process: ChildProcess | undefined
   /** True once the node itself has reported it. Until then another process may be listening on its port. */
   isReady: boolean
-  shortLives: number
+  earlyExits: number
   restart: NodeJS.Timeout | undefined
 }
 
@@ -43,11 +43,11 @@ class Supervisor {
   readonly #children: readonly Child[]
   readonly #config: Config
   readonly #readyText: string
-  readonly #onOver: (code: number) => void
-  readonly #out: LineOutlet = standardOutlet('stdout', (count) =>
+  readonly #onFinished: (code: number) => void
+  readonly #out: LineSink = standardSink('stdout', (count) =>
     this.#out.write(`hypercache: ${lostLinesText(count)}`),
   )
-  readonly #err: LineOutlet = standardOutlet('stderr', (count) => this.#warn(lostLinesText(count)))
+  readonly #err: LineSink = standardSink('stderr', (count) => this.#warn(lostLinesText(count)))
   #hasFormed = false
   #isStopping = false
   #code = 0
@@ -56,18 +56,18 @@ class Supervisor {
     nodes: readonly PlannedNode[],
     config: Config,
     readyText: string,
-    onOver: (code: number) => void,
+    onFinished: (code: number) => void,
   ) {
     this.#children = nodes.map((node) => ({
       node,
       process: undefined,
       isReady: false,
-      shortLives: 0,
+      earlyExits: 0,
       restart: undefined,
     }))
     this.#config = config
     this.#readyText = readyText
-    this.#onOver = onOver
+    this.#onFinished = onFinished
   }
 
   start(): void {
@@ -85,47 +85,47 @@ class Supervisor {
 
   #launch(child: Child): void {
     const { argv, name } = child.node
-    const words = [...process.execArgv, process.argv[1]!, ...argv]
+    const args = [...process.execArgv, process.argv[1]!, ...argv]
     const env = { ...MALLOC_ENVIRONMENT, ...process.env }
-    const born = spawn(process.execPath, words, { env, stdio: ['ignore', 'pipe', 'pipe', 'ipc'] })
+    const spawned = spawn(process.execPath, args, { env, stdio: ['ignore', 'pipe', 'pipe', 'ipc'] })
     const startedMs = performance.now()
-    child.process = born
-    born.on('message', (message) => {
+    child.process = spawned
+    spawned.on('message', (message) => {
       child.isReady ||= message === READY
     })
-    passOn(born.stdout!, this.#out, `[${name}] `)
-    passOn(born.stderr!, this.#err, `[${name}] `)
-    born.once('error', (error) => this.#warn(`${name}: ${error.message}`))
-    born.once('close', (code, signal) => {
+    forwardLines(spawned.stdout!, this.#out, `[${name}] `)
+    forwardLines(spawned.stderr!, this.#err, `[${name}] `)
+    spawned.once('error', (error) => this.#warn(`${name}: ${error.message}`))
+    spawned.once('close', (code, signal) => {
       child.process = undefined
       child.isReady = false
-      this.#onEnd(child, code, signal, performance.now() - startedMs)
+      this.#onExit(child, code, signal, performance.now() - startedMs)
     })
   }
 
-  #onEnd(child: Child, code: number | null, signal: string | null, livedMs: number): void {
+  #onExit(child: Child, code: number | null, signal: string | null, uptimeMs: number): void {
     const { name } = child.node
-    const how = signal === null ? `exit code ${code}` : signal
+    const exitStatus = signal === null ? `exit code ${code}` : signal
     if (this.#isStopping) {
       if (code !== 0 && this.#code === 0) {
         this.#code = 1
-        this.#warn(`${name} did not stop cleanly (${how})`)
+        this.#warn(`${name} did not stop cleanly (${exitStatus})`)
       }
-      return this.#lookForEnd()
+      return this.#finishIfAllExited()
     }
-    const next = afterEnd(code, this.#hasFormed, child.shortLives)
+    const next = actionAfterExit(code, this.#hasFormed, child.earlyExits)
     if (next.kind === 'gone') {
       this.#warn(`${name} has stopped, as requested`)
-      return this.#lookForEnd()
+      return this.#finishIfAllExited()
     }
     if (next.kind === 'failed') {
-      this.#warn(`${name} could not start (${how}): the mesh is not started`)
+      this.#warn(`${name} could not start (${exitStatus}): the mesh is not started`)
       this.#code = code ?? 1
       this.#stop()
-      return this.#lookForEnd()
+      return this.#finishIfAllExited()
     }
-    child.shortLives = isShortLife(livedMs) ? child.shortLives + 1 : 0
-    this.#warn(`${name} stopped unexpectedly (${how}): restarting it in ${next.delayMs} ms`)
+    child.earlyExits = isEarlyExit(uptimeMs) ? child.earlyExits + 1 : 0
+    this.#warn(`${name} stopped unexpectedly (${exitStatus}): restarting it in ${next.delayMs} ms`)
     this.#launchIn(next.delayMs, child)
   }
 
@@ -145,7 +145,7 @@ class Supervisor {
       child.process?.kill('SIGTERM')
     }
     setTimeout(() => this.#kill(1), DRAIN_MS).unref()
-    this.#lookForEnd()
+    this.#finishIfAllExited()
   }
 
   #kill(code: number): void {
@@ -156,12 +156,12 @@ class Supervisor {
       child.restart = undefined
       child.process?.kill('SIGKILL')
     }
-    this.#lookForEnd()
+    this.#finishIfAllExited()
   }
 
-  #lookForEnd(): void {
-    const isOver = this.#children.every((child) => child.process === undefined && child.restart === undefined)
-    if (isOver) this.#onOver(this.#code)
+  #finishIfAllExited(): void {
+    const haveAllExited = this.#children.every((child) => child.process === undefined && child.restart === undefined)
+    if (haveAllExited) this.#onFinished(this.#code)
   }
 
   #warn(text: string): void {
@@ -171,42 +171,42 @@ class Supervisor {
   async #awaitMesh(): Promise<void> {
     const slowMs = performance.now() + SLOW_START_MS
     let hasWarned = false
-    while (!this.#isStopping && !(await this.#isMeshWhole())) {
+    while (!this.#isStopping && !(await this.#hasMeshFormed())) {
       if (!hasWarned && performance.now() > slowMs) {
         hasWarned = true
         this.#warn('the nodes have not found each other yet: still trying')
       }
-      await new Promise((resolve) => setTimeout(resolve, LOOK_MS))
+      await new Promise((resolve) => setTimeout(resolve, POLL_INTERVAL_MS))
     }
     if (this.#isStopping) return
     this.#hasFormed = true
     for (const line of this.#readyText.split('\n')) this.#out.write(`hypercache: ${line}`)
   }
 
-  async #isMeshWhole(): Promise<boolean> {
+  async #hasMeshFormed(): Promise<boolean> {
     if (!this.#children.every(({ isReady }) => isReady)) return false
-    const answers = this.#children.map(({ node }) => clusterInfo(node, this.#config))
-    const whole = (await Promise.all(answers)).map((answer, i) =>
-      isWhole(answer, this.#children.length, this.#children[i]!.node.primaryCount),
+    const replies = this.#children.map(({ node }) => clusterInfo(node, this.#config))
+    const results = (await Promise.all(replies)).map((reply, i) =>
+      isMeshFormed(reply, this.#children.length, this.#children[i]!.node.primaryCount),
     )
-    return whole.every((isOne) => isOne)
+    return results.every((isFormed) => isFormed)
   }
 }
 
 /** Returns the CLUSTER INFO reply, or an empty string if the node does not respond. */
 async function clusterInfo({ host, port }: PlannedNode, config: Config): Promise<string> {
   try {
-    const client = await connectToNode(config, host, port, ANSWER_MS)
-    const answer = await client.call('CLUSTER', 'INFO')
+    const client = await connectToNode(config, host, port, REPLY_TIMEOUT_MS)
+    const reply = await client.call('CLUSTER', 'INFO')
     await client.close()
-    return Buffer.isBuffer(answer) ? answer.toString('latin1') : ''
+    return Buffer.isBuffer(reply) ? reply.toString('latin1') : ''
   } catch {
     return ''
   }
 }
 
 /** Forwards output line by line, so that lines from different nodes do not interleave. Overlong lines are split. */
-function passOn(from: NodeJS.ReadableStream, to: LineOutlet, prefix: string): void {
+function forwardLines(from: NodeJS.ReadableStream, to: LineSink, prefix: string): void {
   let rest = ''
   from.setEncoding('utf8')
   from.on('data', (text: string) => {

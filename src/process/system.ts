@@ -17,7 +17,7 @@ import { totalmem } from 'node:os'
 import { monotonicMs } from '../../gossip/index.ts'
 import { collectGarbage } from '../lua/runtime/v8.ts'
 import { TimerGroup } from '../scheduling/timers.ts'
-import type { NodePorts, ProcessFigures } from '../session/node-state.ts'
+import type { NodePorts, ProcessStats } from '../session/node-state.ts'
 import { luaPorts } from './lua.ts'
 import { OpenTelemetryTracer } from './opentelemetry.ts'
 
@@ -32,16 +32,16 @@ export function systemPorts(
     random32: makeRandom(),
     secret32: () => randomInt(2 ** 32),
     every(intervalMs, run) {
-      const again = (): void => {
+      const tick = (): void => {
         run()
-        expect()
+        reschedule()
       }
-      const expect = (): void => {
+      const reschedule = (): void => {
         timers.cancel(timer)
-        timer = timers.after(intervalMs(), again)
+        timer = timers.after(intervalMs(), tick)
       }
-      let timer = timers.after(intervalMs(), again)
-      return expect
+      let timer = timers.after(intervalMs(), tick)
+      return reschedule
     },
     readProcess,
     readFile: (path) => readFileSync(path, 'latin1'),
@@ -62,15 +62,15 @@ export function systemPorts(
  */
 function replaceFile(path: string, text: string): void {
   const { mode } = statSync(path)
-  const fresh = `${path}.${randomBytes(8).toString('hex')}`
-  const file = openSync(fresh, 'wx', 0o600)
+  const tempPath = `${path}.${randomBytes(8).toString('hex')}`
+  const file = openSync(tempPath, 'wx', 0o600)
   try {
     writeFileSync(file, text, 'latin1')
     fchmodSync(file, mode & 0o777)
     fsyncSync(file)
-    renameSync(fresh, path)
+    renameSync(tempPath, path)
   } catch (error) {
-    rmSync(fresh, { force: true })
+    rmSync(tempPath, { force: true })
     throw error
   } finally {
     closeSync(file)
@@ -95,12 +95,12 @@ function runCollection(): void {
 }
 
 /** 40 hex characters. */
-export function freshId(): string {
+export function generateId(): string {
   return randomBytes(20).toString('hex')
 }
 
 /** Generates a mesh-secret. It is alphanumeric, so it needs no quoting in files or shells. */
-export function freshSecret(): string {
+export function generateSecret(): string {
   return randomBytes(32).toString('hex')
 }
 
@@ -120,7 +120,7 @@ function makeRandom(): () => number {
   }
 }
 
-function readProcess(): ProcessFigures {
+function readProcess(): ProcessStats {
   // V8 only subtracts freed external memory from its stats when a buffer is allocated, which an idle process never
   // does.
   void new ArrayBuffer(1)

@@ -4,7 +4,7 @@
  */
 import { ByteReader } from '../store/byte-writer.ts'
 import { TYPE_HASH, TYPE_JSON, TYPE_LIST, TYPE_SORTED_SET, TYPE_STREAM, TYPE_STRING } from '../store/entry.ts'
-import { HASH_FORM } from '../store/hashes/hash.ts'
+import { HASH_ENCODING } from '../store/hashes/hash.ts'
 
 /** The entry occupies bytes[start, length). `start` defaults to 0, so a ByteWriter can be passed directly. */
 export interface EncodedEntry {
@@ -32,11 +32,11 @@ export class EntryElements {
     const input = new ByteReader(entry.bytes, entry.start ?? 0, entry.length)
     const type = input.u8()
     input.f64()
-    const isWhole = type === TYPE_STREAM || type === TYPE_JSON
-    const form = isWhole || type === TYPE_LIST ? 0 : input.u8()
+    const isOpaque = type === TYPE_STREAM || type === TYPE_JSON
+    const form = isOpaque || type === TYPE_LIST ? 0 : input.u8()
     this.type = type
-    this.count = isWhole || type === TYPE_STRING ? 1 : input.u32()
-    this.isExpiring = type === TYPE_HASH && form === HASH_FORM.expiring
+    this.count = isOpaque || type === TYPE_STRING ? 1 : input.u32()
+    this.isExpiring = type === TYPE_HASH && form === HASH_ENCODING.expiring
     this.bytes = entry.bytes
     this.#input = input
   }

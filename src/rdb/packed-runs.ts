@@ -11,9 +11,9 @@
 import type { ByteWriter } from '../store/byte-writer.ts'
 import { corrupt } from './rdb-bytes.ts'
 
-export type RunFormat = 'listpack' | 'ziplist' | 'intset' | 'zipmap'
+export type PackedFormat = 'listpack' | 'ziplist' | 'intset' | 'zipmap'
 
-const HEAD_BYTES: Readonly<Record<RunFormat, number>> = { listpack: 6, ziplist: 10, intset: 8, zipmap: 1 }
+const HEADER_BYTES: Readonly<Record<PackedFormat, number>> = { listpack: 6, ziplist: 10, intset: 8, zipmap: 1 }
 const END_MARK = 255
 /** Marks a five-byte length in a ziplist or zipmap. */
 const LONG_LENGTH = 254
@@ -21,36 +21,36 @@ const LONG_LENGTH = 254
 const ZIPLIST_WIDTHS: Readonly<Record<number, number>> = { 254: 1, 192: 2, 240: 3, 208: 4, 224: 8 }
 const LISTPACK_WIDTHS: Readonly<Record<number, number>> = { 241: 2, 242: 3, 243: 4, 244: 8 }
 
-export class PackedRun {
+export class PackedReader {
   /** The current element if it is an integer. Otherwise it is bytes[start, stop). */
   integer: number | bigint | undefined
   start = 0
   stop = 0
   readonly bytes: Buffer
-  readonly #format: RunFormat
+  readonly #format: PackedFormat
   readonly #first: number
   readonly #end: number
   #at: number
   #count = 0
 
-  constructor(format: RunFormat, bytes: Buffer, start: number, end: number) {
+  constructor(format: PackedFormat, bytes: Buffer, start: number, end: number) {
     this.bytes = bytes
     this.#format = format
     this.#first = this.#at = start
     this.#end = end
-    this.#take(HEAD_BYTES[format])
+    this.#take(HEADER_BYTES[format])
   }
 
   /** Advances to the next element. Returns false at the end. */
   next(): boolean {
     const format = this.#format
     this.integer = undefined
-    if (format === 'intset') return this.#nextOfIntset()
+    if (format === 'intset') return this.#nextIntsetElement()
     const first = this.bytes[this.#take(1)]!
     if (first === END_MARK) return this.#at === this.#end ? false : corrupt(`a ${format}`)
-    if (format === 'listpack') this.#readOfListpack(first)
-    else if (format === 'ziplist') this.#readOfZiplist(first)
-    else this.#readOfZipmap(first)
+    if (format === 'listpack') this.#readListpackElement(first)
+    else if (format === 'ziplist') this.#readZiplistElement(first)
+    else this.#readZipmapElement(first)
     return true
   }
 
@@ -72,14 +72,14 @@ export class PackedRun {
     else out.sizedText(String(integer))
   }
 
-  #nextOfIntset(): boolean {
+  #nextIntsetElement(): boolean {
     if (this.#at === this.#end) return false
     const width = this.bytes.readUInt32LE(this.#first)
     this.#readInteger(width === 2 || width === 4 || width === 8 ? width : undefined)
     return true
   }
 
-  #readOfListpack(first: number): void {
+  #readListpackElement(first: number): void {
     const { bytes } = this
     const from = this.#at - 1
     if (first < 0x80) this.integer = first
@@ -91,9 +91,9 @@ export class PackedRun {
     this.#take(backLengthBytes(this.#at - from))
   }
 
-  #readOfZiplist(before: number): void {
+  #readZiplistElement(prevLength: number): void {
     const { bytes } = this
-    if (before === LONG_LENGTH) this.#take(4)
+    if (prevLength === LONG_LENGTH) this.#take(4)
     const first = bytes[this.#take(1)]!
     if (first < 0x40) this.#readText(first)
     else if (first < 0x80) this.#readText(((first & 63) << 8) | bytes[this.#take(1)]!)
@@ -102,7 +102,7 @@ export class PackedRun {
     else this.#readInteger(ZIPLIST_WIDTHS[first])
   }
 
-  #readOfZipmap(first: number): void {
+  #readZipmapElement(first: number): void {
     const length = first === LONG_LENGTH ? this.bytes.readUInt32LE(this.#take(4)) : first
     const freeBytes = this.#count++ % 2 === 1 ? this.bytes[this.#take(1)]! : 0
     this.#readText(length)

@@ -118,7 +118,7 @@ export class RdbReader {
     const width = 1 << (first - INTEGER_STRING)
     this.text =
       first === LZF_STRING
-        ? this.#expand()
+        ? this.#decompress()
         : Buffer.from(String(this.bytes.readIntLE(this.take(width), width)))
     this.start = 0
     this.stop = this.text.length
@@ -151,7 +151,7 @@ export class RdbReader {
   }
 
   /** Decompresses LZF, which consists of literal runs of up to 32 bytes and back-references to earlier output. */
-  #expand(): Buffer {
+  #decompress(): Buffer {
     const { bytes } = this
     const storedLength = this.length()
     const length = this.length()
@@ -222,7 +222,7 @@ export function plainStringOf(payload: Buffer): Buffer | undefined {
 export function versionOfPayload(bytes: Buffer, start: number, end: number): number {
   if (end - start < FOOTER_BYTES) return -1
   const sumAt = end - CHECKSUM_BYTES
-  return new Checksum().add(bytes, start, sumAt).isAt(bytes, sumAt) ? bytes.readUInt16LE(sumAt - 2) : -1
+  return new Checksum().add(bytes, start, sumAt).matchesAt(bytes, sumAt) ? bytes.readUInt16LE(sumAt - 2) : -1
 }
 
 /** Slicing-by-8 tables (8 x 256 entries), split into low and high 32 bits. Filled on first use. */
@@ -264,7 +264,7 @@ export class Checksum {
     return this
   }
 
-  isAt(bytes: Buffer, at: number): boolean {
+  matchesAt(bytes: Buffer, at: number): boolean {
     return bytes.readInt32LE(at) === this.#low && bytes.readInt32LE(at + 4) === this.#high
   }
 

@@ -132,7 +132,7 @@ export class RdbFileReader {
       return record
     }
     input.position = start
-    if (this.#name !== undefined) record.message += ` (key ${shown(bufferOf(this.#name))})`
+    if (this.#name !== undefined) record.message += ` (key ${formatKeyName(bufferOf(this.#name))})`
     return record
   }
 
@@ -160,12 +160,12 @@ export class RdbFileReader {
     else if (type === OPCODE.expiryMs) this.#expiryMs = Math.max(1, input.timeMs())
     else if (type === OPCODE.expirySeconds)
       this.#expiryMs = Math.max(1, 1000 * input.bytes.readInt32LE(input.take(4)))
-    else if (!this.#skips(input, type)) return this.#readKey(input, type)
+    else if (!this.#trySkip(input, type)) return this.#readKey(input, type)
     return OTHER
   }
 
   /** Skips an ignorable record. Returns false if the opcode is not one. */
-  #skips(input: RdbReader, opcode: number): boolean {
+  #trySkip(input: RdbReader, opcode: number): boolean {
     const skipLengths = (count: number): void => {
       for (let left = count; left > 0; left--) input.length()
     }
@@ -211,14 +211,14 @@ export class RdbFileReader {
 
   #readEnd(input: RdbReader): RdbRecord {
     const at = input.take(CHECKSUM_BYTES)
-    const isLeftOut = input.bytes.readBigUInt64LE(at) === 0n
-    if (isLeftOut || this.#checksum.add(input.bytes, at - 1, at).isAt(input.bytes, at)) return { kind: 'end' }
+    const isOmitted = input.bytes.readBigUInt64LE(at) === 0n
+    if (isOmitted || this.#checksum.add(input.bytes, at - 1, at).matchesAt(input.bytes, at)) return { kind: 'end' }
     return corrupt('the checksum is wrong, so the data')
   }
 }
 
 /** Formats a key name for display, truncating it if necessary. */
-export function shown(name: Buffer): string {
+export function formatKeyName(name: Buffer): string {
   return JSON.stringify(name.toString('utf8', 0, 100)) + (name.length > 100 ? '...' : '')
 }
 

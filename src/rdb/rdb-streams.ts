@@ -22,7 +22,7 @@ import type { Stream } from '../store/streams/stream.ts'
 import { EditWriter } from '../store/streams/stream-edits.ts'
 import { LOW_DIGITS, LOWEST_ID, StreamId } from '../store/streams/stream-id.ts'
 import { EntryReader, type StreamNode } from '../store/streams/stream-node.ts'
-import { ListpackWriter, PackedRun } from './packed-runs.ts'
+import { ListpackWriter, PackedReader } from './packed-runs.ts'
 import { corrupt, type RdbReader, writeLength, writeString, writeTime } from './rdb-bytes.ts'
 import { RDB } from './rdb-types.ts'
 
@@ -72,38 +72,38 @@ function readNode(input: RdbReader, edits: EditWriter, isForDigest: boolean): vo
   if (first.length !== ID_BYTES) corrupt('a stream')
   const [ms, sequence] = idAt(first, 0)
   input.string()
-  const run = new PackedRun('listpack', input.text, input.start, input.stop).expect().expect().expect()
-  const words = new Args()
+  const packed = new PackedReader('listpack', input.text, input.start, input.stop).expect().expect().expect()
+  const args = new Args()
   scratch.clear()
   const fieldEnds = [0]
-  for (let left = run.number; left > 0; left--) {
-    run.expect().writeSized(scratch)
+  for (let left = packed.number; left > 0; left--) {
+    packed.expect().writeSized(scratch)
     input.assertFits(PENDING_BYTES * fieldEnds.push(scratch.length))
   }
-  run.expect()
-  for (let opensNode = !isForDigest; run.next(); run.expect()) {
-    const flags = run.number
-    const id = streamIdOf([ms + nextDistance(run), sequence + nextDistance(run)])
+  packed.expect()
+  for (let opensNode = !isForDigest; packed.next(); packed.expect()) {
+    const flags = packed.number
+    const id = streamIdOf([ms + nextDelta(packed), sequence + nextDelta(packed)])
     const sharesFields = (flags & SAME_FIELDS) !== 0
-    const count = sharesFields ? fieldEnds.length - 1 : 2 * run.expect().number
-    words.reuse()
+    const count = sharesFields ? fieldEnds.length - 1 : 2 * packed.expect().number
+    args.reuse()
     scratch.length = fieldEnds.at(-1)!
     for (let i = 0; i < count; i++) {
-      if (sharesFields) words.push(fieldEnds[i]! + 4, fieldEnds[i + 1]!)
+      if (sharesFields) args.push(fieldEnds[i]! + 4, fieldEnds[i + 1]!)
       const start = scratch.length + 4
-      run.expect().writeSized(scratch)
-      words.push(start, scratch.length)
+      packed.expect().writeSized(scratch)
+      args.push(start, scratch.length)
     }
     if ((flags & DELETED) !== 0) continue
     input.assertFits(edits.out.length + scratch.length)
-    words.bytes = scratch.bytes
-    edits.append(id, words, 0, opensNode)
+    args.bytes = scratch.bytes
+    edits.append(id, args, 0, opensNode)
     opensNode = false
   }
 }
 
-function nextDistance(run: PackedRun): bigint {
-  return BigInt(run.expect().integer ?? corrupt('a stream'))
+function nextDelta(packed: PackedReader): bigint {
+  return BigInt(packed.expect().integer ?? corrupt('a stream'))
 }
 
 function readGroup(input: RdbReader, type: number, edits: EditWriter, isForDigest: boolean): void {
@@ -219,29 +219,29 @@ function writeNode(node: StreamNode, out: ByteWriter): void {
   const reader = new EntryReader()
   scratch.clear()
   const listpack = new ListpackWriter(scratch)
-  let first: { readonly id: Id; readonly words: readonly Buffer[] } | undefined
+  let first: { readonly id: Id; readonly args: readonly Buffer[] } | undefined
   for (let at = node.liveAt; at < node.length; at = reader.nextAt) {
     reader.read(node, at)
     if (reader.isDeleted) continue
     const id = idOf(reader.id)
-    const words = Array.from({ length: 2 * reader.openPairs() }, (_, index) => reader.wordAt(index).word())
-    const pairCount = words.length / 2
+    const args = Array.from({ length: 2 * reader.openPairs() }, (_, index) => reader.readerAt(index).readString())
+    const pairCount = args.length / 2
     if (first === undefined) {
-      first = { id, words }
+      first = { id, args }
       writeLength(out, ID_BYTES)
       writeRawId(out, reader.id)
       for (const count of [node.liveCount, 0, pairCount]) listpack.integer(count)
-      for (let i = 0; i < words.length; i += 2) listpack.text(words[i]!)
+      for (let i = 0; i < args.length; i += 2) listpack.text(args[i]!)
       listpack.integer(0)
     }
-    const shared = first.words
+    const shared = first.args
     const sharesFields =
-      shared.length === words.length && words.every((word, i) => i % 2 === 1 || word.equals(shared[i]!))
+      shared.length === args.length && args.every((arg, i) => i % 2 === 1 || arg.equals(shared[i]!))
     for (const number of [sharesFields ? SAME_FIELDS : 0, id[0] - first.id[0], id[1] - first.id[1]])
       listpack.integer(number)
     if (!sharesFields) listpack.integer(pairCount)
-    for (const [i, word] of words.entries()) if (!sharesFields || i % 2 === 1) listpack.text(word)
-    listpack.integer(sharesFields ? pairCount + 3 : words.length + 4)
+    for (const [i, arg] of args.entries()) if (!sharesFields || i % 2 === 1) listpack.text(arg)
+    listpack.integer(sharesFields ? pairCount + 3 : args.length + 4)
   }
   listpack.end()
   writeString(out, scratch.bytes, 0, scratch.length)

@@ -5,8 +5,8 @@
  */
 import type { ByteWriter } from '../store/byte-writer.ts'
 import { TYPE_HASH, TYPE_JSON, TYPE_LIST, TYPE_SET, TYPE_SORTED_SET, TYPE_STRING } from '../store/entry.ts'
-import { HASH_FORM } from '../store/hashes/hash.ts'
-import { PackedRun, type RunFormat } from './packed-runs.ts'
+import { HASH_ENCODING } from '../store/hashes/hash.ts'
+import { PackedReader, type PackedFormat } from './packed-runs.ts'
 import { corrupt, RdbError, type RdbReader, VALKEY_VERSION } from './rdb-bytes.ts'
 import { readStream } from './rdb-streams.ts'
 import { JSON_MODULE_ID, MODULE_ITEM, moduleNameOf, RDB } from './rdb-types.ts'
@@ -18,9 +18,9 @@ const SPECIAL_SCORES: Readonly<Record<number, number>> = { 253: Number.NaN, 254:
 
 /** Writes the elements, and returns their number. */
 type Elements = (input: RdbReader, out: ByteWriter) => number
-type Row = readonly [type: number, form: number | undefined, elements: Elements]
+type CollectionSpec = readonly [type: number, form: number | undefined, elements: Elements]
 
-const COLLECTIONS: Readonly<Record<number, Row>> = {
+const COLLECTIONS: Readonly<Record<number, CollectionSpec>> = {
   [RDB.list]: [TYPE_LIST, undefined, counted(copyString)],
   [RDB.listZiplist]: [TYPE_LIST, undefined, packed('ziplist', copyElement)],
   [RDB.listOfZiplists]: [TYPE_LIST, undefined, nodes(packed('ziplist', copyElement))],
@@ -32,13 +32,13 @@ const COLLECTIONS: Readonly<Record<number, Row>> = {
   [RDB.sortedSet]: [TYPE_SORTED_SET, 0, counted(numbered(copyString, readScore))],
   [RDB.sortedSetZiplist]: [TYPE_SORTED_SET, 0, packed('ziplist', numbered(copyElement, nextScore))],
   [RDB.sortedSetListpack]: [TYPE_SORTED_SET, 0, packed('listpack', numbered(copyElement, nextScore))],
-  [RDB.hash]: [TYPE_HASH, HASH_FORM.packed, counted(copyStrings)],
-  [RDB.hashZipmap]: [TYPE_HASH, HASH_FORM.packed, packed('zipmap', copyElements)],
-  [RDB.hashZiplist]: [TYPE_HASH, HASH_FORM.packed, packed('ziplist', copyElements)],
-  [RDB.hashListpack]: [TYPE_HASH, HASH_FORM.packed, packed('listpack', copyElements)],
-  [RDB.valkeyExpiringHash]: [TYPE_HASH, HASH_FORM.expiring, counted(numbered(copyStrings, readFieldExpiry))],
-  [RDB.expiringHash]: [TYPE_HASH, HASH_FORM.expiring, readExpiringFields],
-  [RDB.expiringHashListpack]: [TYPE_HASH, HASH_FORM.expiring, readExpiringListpack],
+  [RDB.hash]: [TYPE_HASH, HASH_ENCODING.packed, counted(copyStrings)],
+  [RDB.hashZipmap]: [TYPE_HASH, HASH_ENCODING.packed, packed('zipmap', copyElements)],
+  [RDB.hashZiplist]: [TYPE_HASH, HASH_ENCODING.packed, packed('ziplist', copyElements)],
+  [RDB.hashListpack]: [TYPE_HASH, HASH_ENCODING.packed, packed('listpack', copyElements)],
+  [RDB.valkeyExpiringHash]: [TYPE_HASH, HASH_ENCODING.expiring, counted(numbered(copyStrings, readFieldExpiry))],
+  [RDB.expiringHash]: [TYPE_HASH, HASH_ENCODING.expiring, readExpiringFields],
+  [RDB.expiringHashListpack]: [TYPE_HASH, HASH_ENCODING.expiring, readExpiringListpack],
 }
 
 const SINGLE_STRINGS: readonly number[] = [
@@ -70,8 +70,8 @@ export function readValue(
 ): string | undefined {
   const isKnown =
     type < RDB.valkeyExpiringHash || version >= VALKEY_VERSION === (type === RDB.valkeyExpiringHash)
-  const row = COLLECTIONS[type]
-  if (isKnown && row !== undefined) readCollection(input, row, out)
+  const spec = COLLECTIONS[type]
+  if (isKnown && spec !== undefined) readCollection(input, spec, out)
   else if (isKnown && STREAMS.includes(type)) readStream(input, type, out, isForDigest)
   else if (type === RDB.module) return readModule(input, out)
   else if (type === RDB.string) {
@@ -99,7 +99,7 @@ function begin(out: ByteWriter, type: number, form: number | undefined): void {
   if (form !== undefined) out.u8(form)
 }
 
-function readCollection(input: RdbReader, [type, form, elements]: Row, out: ByteWriter): void {
+function readCollection(input: RdbReader, [type, form, elements]: CollectionSpec, out: ByteWriter): void {
   begin(out, type, form)
   const countAt = out.length
   out.u32(0)
@@ -116,13 +116,13 @@ function counted(copy: (input: RdbReader, out: ByteWriter) => void): Elements {
   }
 }
 
-function packed(format: RunFormat, copy: (run: PackedRun, out: ByteWriter) => void): Elements {
+function packed(format: PackedFormat, copy: (reader: PackedReader, out: ByteWriter) => void): Elements {
   return (input, out) => {
     input.string()
-    const run = new PackedRun(format, input.text, input.start, input.stop)
+    const reader = new PackedReader(format, input.text, input.start, input.stop)
     let count = 0
-    for (; run.next(); count++) {
-      copy(run, out)
+    for (; reader.next(); count++) {
+      copy(reader, out)
       input.assertFits(out.length)
     }
     return count
@@ -170,13 +170,13 @@ function copyStrings(input: RdbReader, out: ByteWriter): void {
   copyString(input, out)
 }
 
-function copyElement(run: PackedRun, out: ByteWriter): void {
-  run.writeSized(out)
+function copyElement(reader: PackedReader, out: ByteWriter): void {
+  reader.writeSized(out)
 }
 
-function copyElements(run: PackedRun, out: ByteWriter): void {
-  run.writeSized(out)
-  run.expect().writeSized(out)
+function copyElements(reader: PackedReader, out: ByteWriter): void {
+  reader.writeSized(out)
+  reader.expect().writeSized(out)
 }
 
 function readScore(input: RdbReader): number {
@@ -188,8 +188,8 @@ function readTextScore(input: RdbReader): number {
   return SPECIAL_SCORES[length] ?? scoreOf(input.bytes, input.take(length), input.position)
 }
 
-function nextScore(run: PackedRun): number {
-  return run.expect().integer === undefined ? scoreOf(run.bytes, run.start, run.stop) : run.number
+function nextScore(reader: PackedReader): number {
+  return reader.expect().integer === undefined ? scoreOf(reader.bytes, reader.start, reader.stop) : reader.number
 }
 
 function scoreOf(bytes: Buffer, start: number, end: number): number {
@@ -207,8 +207,8 @@ function readFieldExpiry(input: RdbReader): number {
 function readExpiringFields(input: RdbReader, out: ByteWriter): number {
   const firstMs = input.timeMs()
   return counted(() => {
-    const distance = input.length()
-    out.f64(distance === 0 ? 0 : Math.max(1, firstMs + distance - 1))
+    const delta = input.length()
+    out.f64(delta === 0 ? 0 : Math.max(1, firstMs + delta - 1))
     copyStrings(input, out)
   })(input, out)
 }
@@ -218,8 +218,8 @@ function readExpiringListpack(input: RdbReader, out: ByteWriter): number {
   return packed('listpack', numbered(copyElements, nextExpiry))(input, out)
 }
 
-function nextExpiry(run: PackedRun): number {
-  return run.expect().number
+function nextExpiry(reader: PackedReader): number {
+  return reader.expect().number
 }
 
 function readModule(input: RdbReader, out: ByteWriter): string | undefined {

@@ -14,15 +14,15 @@
 import { isCount } from '../../gossip/index.ts'
 import { bytesOf, type Catalog, type CatalogEntry, type LibraryContents } from '../scripting/catalog.ts'
 import { ByteReader, ByteWriter } from '../store/byte-writer.ts'
-import type { Arrival, Correspondent } from '../transport/link-ports.ts'
+import type { IncomingFrame, PeerChannel } from '../transport/link-ports.ts'
 import type { Verbs } from '../transport/verb-handlers.ts'
-import type { VerbRow } from '../transport/verbs.ts'
+import type { VerbSpec } from '../transport/verbs.ts'
 import type { PeerPort } from './peer-port.ts'
 
 export interface CatalogSyncPorts {
   readonly peers: PeerPort
   readonly handlers: Verbs
-  readonly verb: VerbRow
+  readonly verb: VerbSpec
   /** Entries beyond this size are sent sequentially in further frames. By default, all go in one frame. */
   readonly frameBytes?: number
   /** Whether the entry's name matches its source. */
@@ -32,9 +32,9 @@ export interface CatalogSyncPorts {
   /** Called when all entries of a frame are merged, if they have changed the catalog. */
   onMerged?(): void
   /** Called after each accepted frame. If set, a frame is sent on every new link even when the catalog is empty. */
-  onHeard?(peerId: string): void
+  onReceived?(peerId: string): void
   /** Returns the entry as this peer should see it, or undefined to withhold it. */
-  shownTo?(peerId: string, entry: CatalogEntry): CatalogEntry | undefined
+  filterForPeer?(peerId: string, entry: CatalogEntry): CatalogEntry | undefined
   /** Authorizes a change from a peer authenticated with an edge key. If omitted, all such changes are denied. */
   mayChange?(peerId: string, kind: ChangeKind): boolean
 }
@@ -46,12 +46,12 @@ interface PeerProgress {
   changeCount: number
   isPending: boolean
   /** Number of upcoming repair passes that skip this peer. */
-  restCount: number
+  skipCount: number
 }
 
 const DEADLINE_MS = 4000
 /** Repair passes to skip after a failed send. A peer at capacity refuses every attempt, and each can be many megabytes. */
-const REST_COUNT = 10
+const BACKOFF_PASSES = 10
 
 export class CatalogSync {
   readonly catalog: Catalog
@@ -65,10 +65,10 @@ export class CatalogSync {
   }
 
   onLinkUp(peerId: string): void {
-    const progress = { changeCount: 0, isPending: false, restCount: 0 }
+    const progress = { changeCount: 0, isPending: false, skipCount: 0 }
     this.#progress.set(peerId, progress)
     // Skip the digest comparison: the entries must arrive before the first request that this node forwards.
-    if (this.catalog.changeCount > 0 || this.#ports.onHeard !== undefined)
+    if (this.catalog.changeCount > 0 || this.#ports.onReceived !== undefined)
       this.#catchUp(peerId, progress, false)
   }
 
@@ -79,7 +79,7 @@ export class CatalogSync {
   /** Compares with the peers that may lack a change. */
   repair(): void {
     for (const [peerId, progress] of this.#progress) {
-      if (progress.restCount > 0) progress.restCount--
+      if (progress.skipCount > 0) progress.skipCount--
       else if (!progress.isPending && progress.changeCount < this.catalog.changeCount)
         this.#catchUp(peerId, progress, true)
     }
@@ -91,7 +91,7 @@ export class CatalogSync {
     entries: readonly CatalogEntry[],
     callback: (digest: number | undefined) => void,
   ): void {
-    const { frameBytes = Number.POSITIVE_INFINITY, peers, shownTo, verb } = this.#ports
+    const { frameBytes = Number.POSITIVE_INFINITY, peers, filterForPeer: shownTo, verb } = this.#ports
     const first = entries.slice(0, countWithin(entries, frameBytes))
     const body = encodeEntries(shownTo ? first.flatMap((entry) => shownTo(peerId, entry) ?? []) : first)
     peers.request(peerId, verb, [this.catalog.flushVersion], body, DEADLINE_MS, (outcome) => {
@@ -101,40 +101,40 @@ export class CatalogSync {
     })
   }
 
-  #onEntries(from: Correspondent, { body, correlation, fields }: Arrival): void {
+  #onEntries(from: PeerChannel, { body, correlation, fields }: IncomingFrame): void {
     const { catalog } = this
     const entries = decodeEntries(body)
     if (!entries?.every(this.#ports.isValid)) return from.fail(correlation, 'malformed catalog entries')
-    const newest = entries.reduce((most, { version }) => Math.max(most, version), fields[0] as number)
+    const newest = entries.reduce((max, { version }) => Math.max(max, version), fields[0] as number)
     if (this.#ports.isTooNew?.(newest, from.peer.edgeUser === undefined))
       return from.fail(correlation, 'a version is far ahead of the clock')
-    if (from.peer.edgeUser !== undefined && !this.#mayMake(from.peer.id, entries, fields[0] as number))
+    if (from.peer.edgeUser !== undefined && !this.#isAuthorized(from.peer.id, entries, fields[0] as number))
       return from.fail(correlation, 'the user of this edge key may not make this change')
     const { changeCount } = catalog
     catalog.mergeFlush(fields[0] as number)
     const refused = entries.filter((entry) => !catalog.merge(entry))
     if (catalog.changeCount !== changeCount) this.#ports.onMerged?.()
-    if (refused.length === 0) this.#ports.onHeard?.(from.peer.id)
-    if (refused.length === 0) from.answer(correlation, [catalog.digest])
+    if (refused.length === 0) this.#ports.onReceived?.(from.peer.id)
+    if (refused.length === 0) from.reply(correlation, [catalog.digest])
     else from.fail(correlation, 'script-cache-limit is reached')
   }
 
   /** An edge node also echoes entries it received from data nodes. Those are no-ops and need no permission. */
-  #mayMake(peerId: string, entries: readonly CatalogEntry[], flushVersion: number): boolean {
-    const may = (kind: ChangeKind): boolean => this.#ports.mayChange?.(peerId, kind) === true
-    if (flushVersion > this.catalog.flushVersion && !may('flush')) return false
+  #isAuthorized(peerId: string, entries: readonly CatalogEntry[], flushVersion: number): boolean {
+    const isAllowed = (kind: ChangeKind): boolean => this.#ports.mayChange?.(peerId, kind) === true
+    if (flushVersion > this.catalog.flushVersion && !isAllowed('flush')) return false
     return entries.every(
-      (entry) => !this.catalog.isNews(entry) || may(entry.source === null ? 'remove' : 'put'),
+      (entry) => !this.catalog.isNewer(entry) || isAllowed(entry.source === null ? 'remove' : 'put'),
     )
   }
 
   #catchUp(peerId: string, progress: PeerProgress, comparesFirst: boolean): void {
     const { changeCount, digest } = this.catalog
     progress.isPending = true
-    this.send(peerId, comparesFirst ? [] : this.catalog.changedSince(progress.changeCount), (theirs) => {
+    this.send(peerId, comparesFirst ? [] : this.catalog.changedSince(progress.changeCount), (peerDigest) => {
       progress.isPending = false
-      if (theirs === undefined) progress.restCount = comparesFirst ? 0 : REST_COUNT
-      else if (comparesFirst && theirs !== digest) this.#catchUp(peerId, progress, false)
+      if (peerDigest === undefined) progress.skipCount = comparesFirst ? 0 : BACKOFF_PASSES
+      else if (comparesFirst && peerDigest !== digest) this.#catchUp(peerId, progress, false)
       else progress.changeCount = changeCount
     })
   }

@@ -7,13 +7,13 @@
 import { ByteReader, type ByteWriter } from '../store/byte-writer.ts'
 import { DATABASE_COUNT } from '../store/entry.ts'
 import type { Callback } from '../transport/link-ports.ts'
-import type { VerbRow } from '../transport/verbs.ts'
+import type { VerbSpec } from '../transport/verbs.ts'
 
 export interface PeerPort {
   /** Does not retain `body`. Calls `callback` exactly once, asynchronously. */
   request(
     peerId: string,
-    verb: VerbRow,
+    verb: VerbSpec,
     fields: readonly unknown[],
     body: Buffer,
     deadlineMs: number,

@@ -14,7 +14,7 @@
  * read: on at most one other node, and only if it is simple and small.
  */
 
-import { type Args, Spares } from '../../resp/index.ts'
+import { type Args, ObjectPool } from '../../resp/index.ts'
 import { assertionFailed } from '../assertion.ts'
 import { NO_SCRIPT } from '../commands/scripting/script-lookup.ts'
 import type { SessionConnection } from '../session/session.ts'
@@ -22,7 +22,7 @@ import { ByteWriter } from '../store/byte-writer.ts'
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
 import { errorOf } from '../tracing/spans.ts'
 import { slowestBytesPerMs } from '../transport/frame.ts'
-import { Numbered } from '../transport/numbered.ts'
+import { SequenceMap } from '../transport/numbered.ts'
 import { Correlations, isAfter } from '../transport/pending-requests.ts'
 import { ClientOrder } from './forwarding/client-order.ts'
 import { ALL_SLOTS, type Fences, type IssuedPermit, PERMIT_WINDOW_MS } from './forwarding/fencing.ts'
@@ -52,15 +52,15 @@ import type { InDoubtFrames } from './forwarding/in-doubt-frames.ts'
 import { OK } from './forwarding/merge-replies.ts'
 import {
   FENCED_REPLY,
-  NOT_REPEATED_REPLY,
-  OUTCOME_OPEN,
+  NOT_RETRIED_REPLY,
+  OUTCOME_UNKNOWN,
   OVERLOADED_REPLY,
   STALE,
   UNREACHABLE,
 } from './forwarding/refusals.ts'
 import {
   type FetcherPorts,
-  type ForwardAnswer,
+  type ForwardReply,
   type ForwardOutcome,
   ReplyFetcher,
 } from './forwarding/reply-fetcher.ts'
@@ -119,7 +119,7 @@ export interface ForwardPorts extends Pick<FetcherPorts, 'clock' | 'connectionOf
   connectionToClose?(client: number): SessionConnection | undefined
   wake(): void
   /** Called when capacity becomes available after `hasCapacity` has returned false. */
-  onRoom(): void
+  onCapacity(): void
 }
 
 const PLUS = 43
@@ -135,14 +135,14 @@ const PERMIT_DOUBLINGS_MAX = 4
 /** More attempts would add load to a node that is overloaded. */
 const OVERLOADED_TRIES_MAX = 2
 /** Frames are pooled because allocating off-heap buffers triggers frequent garbage collections. */
-const SPARES_MAX = 64
-const SPARE_ITEMS_MAX = 4096
+const POOL_SIZE_MAX = 64
+const POOLED_ITEMS_MAX = 4096
 const RESENDS_MAX = 64
 /** Longer requests are not retried, because they may have made the primary run out of memory. */
-const REPEATED_BYTES_MAX = 2 ** 20
+const RETRY_BYTES_MAX = 2 ** 20
 /** Number of pending-request counters. Clients are hashed onto them. */
 const CLIENT_COUNTERS = 4096
-const NOT_RUN: ForwardOutcome = { kind: 'failed', hasRunMaybe: false, isOverloaded: false }
+const NOT_RUN: ForwardOutcome = { kind: 'failed', mayHaveRun: false, isOverloaded: false }
 
 /** One attempt to send a frame. */
 interface Attempt {
@@ -174,16 +174,16 @@ export class Forwards {
   readonly fetcher: ReplyFetcher
   readonly flow: FlowControl
   readonly order: ClientOrder
-  #isRoomWanted = false
+  #isCapacityAwaited = false
   /** Item pool. Items passed to `forward` are returned to it on completion. */
-  readonly items = new Spares(SPARE_ITEMS_MAX, () => newItem())
+  readonly items = new ObjectPool(POOLED_ITEMS_MAX, () => newItem())
   /** Frames still being filled, at most one per peer. */
-  readonly #open: Frame[] = []
-  readonly #sent = new Numbered<Frame>()
+  readonly #openFrames: Frame[] = []
+  readonly #sent = new SequenceMap<Frame>()
   /** For each peer, the number of the last frame sent. The peer must accept it before the next one. */
-  readonly #lastTo = new Map<string, number>()
-  readonly #spares = new Spares(SPARES_MAX, () => new Frame())
-  readonly #attempts = new Spares(SPARES_MAX, () => {
+  readonly #lastFrameByPeer = new Map<string, number>()
+  readonly #framePool = new ObjectPool(POOL_SIZE_MAX, () => new Frame())
+  readonly #attempts = new ObjectPool(POOL_SIZE_MAX, () => {
     const attempt: Attempt = {
       frame: null,
       number: 0,
@@ -192,10 +192,10 @@ export class Forwards {
     return attempt
   })
   /** Pooled for reentrancy: a reply may resume its client, whose next request may synchronously complete another frame. */
-  readonly #ends = new Spares<number[]>(1, () => [])
+  readonly #ends = new ObjectPool<number[]>(1, () => [])
   readonly #body = new ByteWriter()
   readonly #numbers = new Correlations()
-  readonly #openCounts = new Uint32Array(CLIENT_COUNTERS)
+  readonly #pendingCounts = new Uint32Array(CLIENT_COUNTERS)
   /** Pending writes per slot. The last element counts writes that may touch any slot. */
   readonly #writeCounts = new Uint32Array(SLOT_COUNT + 1)
   #lastOrder = 0
@@ -207,7 +207,7 @@ export class Forwards {
   constructor(ports: ForwardPorts) {
     this.#ports = ports
     this.flow = new FlowControl((client) => ports.connectionOf(client), ports.clock.monotonicMs)
-    this.order = new ClientOrder({ ...ports, firstOpen: () => this.#firstOpen() })
+    this.order = new ClientOrder({ ...ports, oldestInFlight: () => this.#oldestInFlight() })
     this.fetcher = new ReplyFetcher({
       ...ports,
       fetchReplies: (peerId, client, bytes, lengthMax, callback) => {
@@ -219,15 +219,15 @@ export class Forwards {
       },
       frameOf: (number) => this.#sent.get(number),
       onReply: (frame, item, reply, isBorrowed) => {
-        if (!this.#pass(item, reply, 0, reply.length))
+        if (!this.#trySendDirect(item, reply, 0, reply.length))
           this.#fill(frame, item, isBorrowed ? Buffer.from(reply) : reply, 0, reply.length)
         this.#complete(item, frame)
         this.#finish(frame)
       },
       onLost: (frame, item, outcome) => {
-        if (outcome !== undefined && item.isWrite) return this.#giveUpDeferred(frame, item)
+        if (outcome !== undefined && item.isWrite) return this.#abandonDeferred(frame, item)
         if (outcome === undefined) this.#fail(item, UNREACHABLE)
-        else this.#onSilence(frame, item, outcome)
+        else this.#onNoReply(frame, item, outcome)
         this.#complete(item, frame)
         this.#finish(frame)
       },
@@ -238,22 +238,22 @@ export class Forwards {
    * Whether there is capacity to forward a client request. Check this before starting the request, because `forward`
    * never refuses one. After a false result, `onCapacity` is called when capacity becomes available.
    */
-  hasRoom(bytes: number): boolean {
-    if (this.#hasRoomFor(bytes)) return true
-    this.#isRoomWanted = true
+  hasCapacity(bytes: number): boolean {
+    if (this.#hasCapacityFor(bytes)) return true
+    this.#isCapacityAwaited = true
     this.counters.delayed++
     return false
   }
 
-  #hasRoomFor(bytes: number): boolean {
+  #hasCapacityFor(bytes: number): boolean {
     const { countMax, bytesMax } = this.limits
     const isLong = bytes >= this.flow.limits.longBytes
-    return this.count < countMax && this.bytes < bytesMax && (!isLong || this.flow.hasRoom)
+    return this.count < countMax && this.bytes < bytesMax && (!isLong || this.flow.hasCapacity)
   }
 
   /** Whether the client may have forwarded requests awaiting a reply. False positives are possible. */
-  mayHaveOpen(client: number): boolean {
-    return this.#openCounts[client % CLIENT_COUNTERS]! > 0 || this.order.holds(client)
+  mayHavePending(client: number): boolean {
+    return this.#pendingCounts[client % CLIENT_COUNTERS]! > 0 || this.order.holds(client)
   }
 
   /** Whether an in-flight write may modify the slot. */
@@ -277,26 +277,26 @@ export class Forwards {
   }
 
   flush(): void {
-    while (this.#open.length > 0) this.#leave(this.#open[0]!)
+    while (this.#openFrames.length > 0) this.#flushFrame(this.#openFrames[0]!)
   }
 
-  #openTo(peerId: string): Frame | undefined {
-    const open = this.#open
+  #openFrameFor(peerId: string): Frame | undefined {
+    const open = this.#openFrames
     for (let at = 0; at < open.length; at++) if (open[at]!.peerId === peerId) return open[at]
     return undefined
   }
 
-  #leave(frame: Frame): void {
+  #flushFrame(frame: Frame): void {
     this.#close(frame)
     this.#send(frame)
   }
 
   #close(frame: Frame): void {
-    if (this.#open[0] === frame) this.#open.shift()
-    else this.#open.splice(this.#open.indexOf(frame), 1)
-    if (frame.hasReply || frame.openCount !== 0) assertionFailed('A frame in flight is not reused.')
+    if (this.#openFrames[0] === frame) this.#openFrames.shift()
+    else this.#openFrames.splice(this.#openFrames.indexOf(frame), 1)
+    if (frame.hasReply || frame.pendingCount !== 0) assertionFailed('A frame in flight is not reused.')
     this.counters.frames++
-    frame.openCount = frame.items.length
+    frame.pendingCount = frame.items.length
   }
 
   #send(frame: Frame): void {
@@ -305,8 +305,8 @@ export class Forwards {
     frame.number = number
     // Sending now would overtake the in-doubt frames.
     if (this.#ports.inDoubt?.isDeciding(peerId)) return this.#onOutcome(peerId, frame, NOT_RUN)
-    frame.previous = this.#lastTo.get(peerId) ?? 0
-    this.#lastTo.set(peerId, number)
+    frame.previous = this.#lastFrameByPeer.get(peerId) ?? 0
+    this.#lastFrameByPeer.set(peerId, number)
     this.#sent.add(number, frame)
     const body = this.#body
     body.clear()
@@ -330,11 +330,11 @@ export class Forwards {
     const { peerId } = frame
     // The peer did not accept this frame, so the next frame must not name it as its predecessor. The exception is a
     // frame that is already being filled: it must be rejected too, or its requests would overtake these.
-    const isUntaken = outcome.kind === 'failed' && !outcome.hasRunMaybe
-    if (isUntaken && this.#lastTo.get(peerId) === number && this.#openTo(peerId) === undefined)
-      this.#lastTo.set(peerId, frame.previous)
-    if (outcome.kind === 'out-of-order') this.#resend(frame, outcome.lastTaken)
-    else if (outcome.kind === 'failed' && outcome.hasRunMaybe) this.#onInDoubt(frame, outcome)
+    const wasRejected = outcome.kind === 'failed' && !outcome.mayHaveRun
+    if (wasRejected && this.#lastFrameByPeer.get(peerId) === number && this.#openFrameFor(peerId) === undefined)
+      this.#lastFrameByPeer.set(peerId, frame.previous)
+    if (outcome.kind === 'out-of-order') this.#resend(frame, outcome.lastAccepted)
+    else if (outcome.kind === 'failed' && outcome.mayHaveRun) this.#onInDoubt(frame, outcome)
     else this.#onOutcome(peerId, frame, outcome)
   }
 
@@ -349,39 +349,39 @@ export class Forwards {
     if (writes.length === 0) return this.#onOutcome(peerId, frame, outcome)
     for (const item of items) {
       if (item.isWrite || item.isDone) continue
-      this.#onSilence(frame, item, outcome)
+      this.#onNoReply(frame, item, outcome)
       this.#complete(item, frame)
     }
     const repeatable = items.filter((_item, at) => isRepeatable(headAt(heads.bytes, at)))
-    let hasNoTrace = false
+    let hadNoEffect = false
     let awaitedCount = repeatable.length === 0 ? 1 : 2
     const conclude = (): void => {
       if (--awaitedCount > 0) return
       if (this.#sent.get(number) !== frame) assertionFailed('A frame in doubt is not sent again.', { number })
       for (const item of repeatable) {
-        if (!hasNoTrace || item.isDone) continue
-        this.#again(frame, { ...item, tries: { ...item.tries, endedId: peerId } })
+        if (!hadNoEffect || item.isDone) continue
+        this.#retryItem(frame, { ...item, tries: { ...item.tries, crashedId: peerId } })
         this.#complete(item, frame)
       }
       this.#onOutcome(peerId, frame, outcome)
     }
     this.#fence(frame, writes, conclude)
     if (repeatable.length === 0) return
-    this.#ports.inDoubt!.decide(peerId, (lastTaken) => {
-      hasNoTrace = lastTaken !== undefined && isAfter(number, lastTaken)
+    this.#ports.inDoubt!.decide(peerId, (lastAccepted) => {
+      hadNoEffect = lastAccepted !== undefined && isAfter(number, lastAccepted)
       conclude()
     })
   }
 
   /** Abandons a write that the primary deferred, after fetching its reply has failed. */
-  #giveUpDeferred(frame: Frame, item: ForwardItem): void {
+  #abandonDeferred(frame: Frame, item: ForwardItem): void {
     const { order } = item
     frame.isInDoubt = true
     this.#fence(frame, [item], () => {
       // A late fetch may have delivered the reply in the meantime, and the item may have been reused for another
       // request.
       if (item.isDone || item.order !== order) return
-      this.#failOpen(item)
+      this.#failWithUnknownOutcome(item)
       this.#complete(item, frame)
       this.#finish(frame)
     })
@@ -402,24 +402,24 @@ export class Forwards {
   }
 
   /** Resends all frames after `lastAccepted`, in order. The peer has not run any of them and never will. */
-  #resend(refused: Frame, lastTaken: number): void {
+  #resend(refused: Frame, lastAccepted: number): void {
     if (++refused.resendCount > RESENDS_MAX) return this.#onOutcome(refused.peerId, refused, NOT_RUN)
-    const behind: Frame[] = []
+    const toResend: Frame[] = []
     for (const frame of this.#sent.values()) {
       if (frame.peerId !== refused.peerId || frame.isInDoubt) continue
-      if (lastTaken === 0 || isAfter(frame.number, lastTaken)) behind.push(frame)
+      if (lastAccepted === 0 || isAfter(frame.number, lastAccepted)) toResend.push(frame)
     }
     const { peerId } = refused
     // Requests from the missing frame may be waiting for a retry, in which case all later ones must wait too.
     const mayOvertake = this.order.hasHeld
-    const open = this.#openTo(peerId)
+    const open = this.#openFrameFor(peerId)
     if (mayOvertake && open !== undefined) {
       this.#close(open)
-      behind.push(open)
+      toResend.push(open)
     }
-    this.#lastTo.set(peerId, lastTaken)
-    this.counters.framesResent += behind.length
-    for (const frame of behind) {
+    this.#lastFrameByPeer.set(peerId, lastAccepted)
+    this.counters.framesResent += toResend.length
+    for (const frame of toResend) {
       if (mayOvertake && !frame.hasReply) this.#onOutcome(peerId, frame, NOT_RUN)
       else {
         this.#sent.take(frame.number)
@@ -430,15 +430,15 @@ export class Forwards {
   }
 
   #add(peerId: string, item: ForwardItem, bytes: Uint8Array, start: number, end: number): void {
-    let frame = this.#openTo(peerId)
+    let frame = this.#openFrameFor(peerId)
     if (frame !== undefined && frame.raws.length + end - start > this.limits.frameBytes) {
-      this.#leave(frame)
+      this.#flushFrame(frame)
       frame = undefined
     }
     if (frame === undefined) {
-      frame = this.#spares.take()
+      frame = this.#framePool.take()
       frame.peerId = peerId
-      this.#open.push(frame)
+      this.#openFrames.push(frame)
       this.#ports.wake()
     }
     item.start = frame.raws.length
@@ -454,34 +454,34 @@ export class Forwards {
     this.#ports.tracer?.onAttempt(peerId, item)
     this.count++
     this.bytes += end - start
-    this.#openCounts[clientOf(item.clientFlags) % CLIENT_COUNTERS]!++
+    this.#pendingCounts[clientOf(item.clientFlags) % CLIENT_COUNTERS]!++
     if (item.isWrite) this.#writeCounts[item.isOneKey ? item.slot : SLOT_COUNT]!++
     this.flow.add(clientOf(item.clientFlags), end - start)
   }
 
   #mayRepeat({ end, isPlain, isWrite, start, tries }: ForwardItem): boolean {
-    const isFit = isWrite && isPlain && end - start <= REPEATED_BYTES_MAX && tries.endedId === undefined
-    return isFit && this.#ports.mayRepeat?.() === true
+    const isEligible = isWrite && isPlain && end - start <= RETRY_BYTES_MAX && tries.crashedId === undefined
+    return isEligible && this.#ports.mayRepeat?.() === true
   }
 
   #onOutcome(peerId: string, frame: Frame, outcome: ForwardOutcome): void {
     const { items } = frame
-    const spareEnds = this.#ends.take()
+    const pooledEnds = this.#ends.take()
     const ends =
       outcome.kind === 'answer'
-        ? replyEndsOf(outcome.bytes, outcome.start, outcome.end, items.length, spareEnds)
+        ? replyEndsOf(outcome.bytes, outcome.start, outcome.end, items.length, pooledEnds)
         : undefined
     frame.hasReply = true
     if (ends === undefined) {
       for (const item of items) {
         if (item.isDone) continue
-        this.#onSilence(frame, item, outcome)
+        this.#onNoReply(frame, item, outcome)
         this.#complete(item, frame)
       }
       return this.#finish(frame)
     }
-    const { bytes, start } = outcome as ForwardAnswer
-    let own: Buffer | undefined
+    const { bytes, start } = outcome as ForwardReply
+    let copy: Buffer | undefined
     for (let at = 0; at < items.length; at++) {
       const item = items[at]!
       // A fetch has already delivered this reply, so ignore any duplicate.
@@ -490,23 +490,23 @@ export class Forwards {
         this.fetcher.add(peerId, clientOf(item.clientFlags), frame, item)
         continue
       }
-      if (!this.#pass(item, bytes, ends[at]!, ends[at + 1]!)) {
+      if (!this.#trySendDirect(item, bytes, ends[at]!, ends[at + 1]!)) {
         // This reply must wait behind earlier replies to its client. Others may have to as well, so copy them all in
         // one go.
-        own ??= Buffer.from(bytes.subarray(ends[0]!, ends[items.length]!))
-        this.#fill(frame, item, own, ends[at]! - ends[0]!, ends[at + 1]! - ends[0]!)
+        copy ??= Buffer.from(bytes.subarray(ends[0]!, ends[items.length]!))
+        this.#fill(frame, item, copy, ends[at]! - ends[0]!, ends[at + 1]! - ends[0]!)
       }
       this.#complete(item, frame)
     }
-    this.#ends.give(spareEnds)
+    this.#ends.give(pooledEnds)
     this.#finish(frame)
-    this.fetcher.go()
+    this.fetcher.sendFetches()
   }
 
   /** Tries to write the reply directly to the client's output, and returns whether it did. */
-  #pass(item: ForwardItem, replies: Buffer, start: number, end: number): boolean {
+  #trySendDirect(item: ForwardItem, replies: Buffer, start: number, end: number): boolean {
     if (item.trace !== undefined || isSignal(replies, start)) return false
-    return item.taker.sendSpan?.(item.place, replies, start, end) === true
+    return item.receiver.sendSpan?.(item.placeholder, replies, start, end) === true
   }
 
   /** Releases the accounting for an item that has received its reply or been requeued. */
@@ -515,11 +515,11 @@ export class Forwards {
     item.isDone = true
     item.trace?.span?.end('no_reply')
     const bytes = item.end - item.start
-    this.#openCounts[clientOf(item.clientFlags) % CLIENT_COUNTERS]!--
+    this.#pendingCounts[clientOf(item.clientFlags) % CLIENT_COUNTERS]!--
     if (item.isWrite) this.#writeCounts[item.isOneKey ? item.slot : SLOT_COUNT]!--
     this.flow.remove(clientOf(item.clientFlags), bytes)
-    if (--frame.openCount < 0) assertionFailed('A frame gets no more replies than it has requests.')
-    this.order.lookSoon()
+    if (--frame.pendingCount < 0) assertionFailed('A frame gets no more replies than it has requests.')
+    this.order.scheduleCheck()
     this.#remove(bytes)
   }
 
@@ -528,36 +528,36 @@ export class Forwards {
     this.bytes -= bytes
     if (this.count > 0 ? this.bytes < 0 : this.count < 0 || this.bytes !== 0)
       assertionFailed('The totals must match the pending requests.', { count: this.count, bytes: this.bytes })
-    if (!this.#isRoomWanted || !this.#hasRoomFor(this.flow.limits.longBytes)) return
-    this.#isRoomWanted = false
-    this.#ports.clock.after(0, () => this.#ports.onRoom())
+    if (!this.#isCapacityAwaited || !this.#hasCapacityFor(this.flow.limits.longBytes)) return
+    this.#isCapacityAwaited = false
+    this.#ports.clock.after(0, () => this.#ports.onCapacity())
   }
 
   #finish(frame: Frame): void {
-    if (frame.openCount > 0 || !frame.hasReply) return
+    if (frame.pendingCount > 0 || !frame.hasReply) return
     this.#sent.take(frame.number)
     for (const item of frame.items) {
       clearItem(item)
       this.items.give(item)
     }
     frame.clear()
-    this.#spares.give(frame)
+    this.#framePool.give(frame)
   }
 
   #fill(frame: Frame, item: ForwardItem, replies: Buffer, start: number, end: number): void {
-    const { taker, place } = item
+    const { receiver: receiver, placeholder: placeholder } = item
     const wasSignal = takeSignal(replies, start)
     item.trace?.span?.end(errorOf(replies, start, end))
-    if (replies[start] === PLUS && isOk(replies, start, end)) taker.fillReply(place, OK)
+    if (replies[start] === PLUS && isOk(replies, start, end)) receiver.fillReply(placeholder, OK)
     else if (wasSignal && FENCED_REPLY.equals(replies.subarray(start, end))) this.#renewPermit(frame, item)
-    else if (wasSignal && this.#runsAgain(item, replies.subarray(start, end))) this.#again(frame, item)
-    else if (wasSignal && this.#sendsScript(frame, item, replies.subarray(start, end))) return
-    else if (taker.fillSpan !== undefined) taker.fillSpan(place, replies, start, end)
-    else taker.fillReply(place, replies.subarray(start, end))
+    else if (wasSignal && this.#shouldRetry(item, replies.subarray(start, end))) this.#retryItem(frame, item)
+    else if (wasSignal && this.#tryResendWithScript(frame, item, replies.subarray(start, end))) return
+    else if (receiver.fillSpan !== undefined) receiver.fillSpan(placeholder, replies, start, end)
+    else receiver.fillReply(placeholder, replies.subarray(start, end))
   }
 
   /** If the primary replied NOSCRIPT and this node has the script, resends the request with the source and returns true. */
-  #sendsScript(frame: Frame, item: ForwardItem, reply: Buffer): boolean {
+  #tryResendWithScript(frame: Frame, item: ForwardItem, reply: Buffer): boolean {
     if (!reply.equals(NO_SCRIPT_REPLY)) return false
     const raw = this.#ports.withScript(frame.raws.bytes.subarray(item.start, item.end))
     if (raw !== undefined) this.#add(frame.peerId, newItem({ ...item, isDone: false }), raw, 0, raw.length)
@@ -565,29 +565,29 @@ export class Forwards {
   }
 
   /** A command that ran and changed nothing may run again only if its client has sent no request since. */
-  #runsAgain({ origin, request }: ForwardItem, reply: Buffer): boolean {
+  #shouldRetry({ origin, request }: ForwardItem, reply: Buffer): boolean {
     return isNotPrimary(reply) || (origin !== null && origin.requestCount === request && STALE.equals(reply))
   }
 
-  #onSilence(frame: Frame, item: ForwardItem, outcome: ForwardOutcome): void {
-    const hasRunMaybe = outcome.kind === 'answer' || (outcome.kind === 'failed' && outcome.hasRunMaybe)
-    if (item.isWrite && hasRunMaybe) return this.#failOpen(item)
-    if (hasRunMaybe) {
-      const isLong = item.end - item.start > REPEATED_BYTES_MAX
-      if (isLong || isFailover(item.tries, frame.peerId)) return this.#fail(item, NOT_REPEATED_REPLY)
-      return this.#again(frame, { ...item, tries: { ...item.tries, silentId: frame.peerId } })
+  #onNoReply(frame: Frame, item: ForwardItem, outcome: ForwardOutcome): void {
+    const mayHaveRun = outcome.kind === 'answer' || (outcome.kind === 'failed' && outcome.mayHaveRun)
+    if (item.isWrite && mayHaveRun) return this.#failWithUnknownOutcome(item)
+    if (mayHaveRun) {
+      const isLong = item.end - item.start > RETRY_BYTES_MAX
+      if (isLong || isFailover(item.tries, frame.peerId)) return this.#fail(item, NOT_RETRIED_REPLY)
+      return this.#retryItem(frame, { ...item, tries: { ...item.tries, silentId: frame.peerId } })
     }
     const isOverloaded = outcome.kind === 'failed' && outcome.isOverloaded
-    if (!isOverloaded || item.tries.count < OVERLOADED_TRIES_MAX) return this.#again(frame, item)
+    if (!isOverloaded || item.tries.count < OVERLOADED_TRIES_MAX) return this.#retryItem(frame, item)
     this.counters.overloaded++
     this.#fail(item, OVERLOADED_REPLY)
   }
 
   /** The write must be fenced by now. */
-  #failOpen(item: ForwardItem): void {
-    const { place, taker } = item
+  #failWithUnknownOutcome(item: ForwardItem): void {
+    const { placeholder: placeholder, receiver: receiver } = item
     this.counters.failed++
-    this.reportUnknownOutcome(clientOf(item.clientFlags), () => taker.fillReply(place, OUTCOME_OPEN))
+    this.reportUnknownOutcome(clientOf(item.clientFlags), () => receiver.fillReply(placeholder, OUTCOME_UNKNOWN))
   }
 
   /**
@@ -617,7 +617,7 @@ export class Forwards {
     this.#sendLater(item, { ...item.tries, fencedCount }, frame.peerId, request, 0)
   }
 
-  #again(frame: Frame, item: ForwardItem): void {
+  #retryItem(frame: Frame, item: ForwardItem): void {
     this.retry(item, frame.peerId, frame.raws.bytes.subarray(item.start, item.end))
   }
 
@@ -646,19 +646,19 @@ export class Forwards {
 
   #sendAgain(item: ForwardItem, raw: Buffer): void {
     const peerId = this.#ports.primaryId(item.slot)
-    const { endedId } = item.tries
+    const { crashedId: crashedId } = item.tries
     if (this.#disconnected.has(clientOf(item.clientFlags))) this.#fail(item, UNREACHABLE)
     // A refused connection may also come from a firewall. In that case the process is alive and may have run the write.
-    else if (endedId !== undefined && (peerId ?? endedId) === endedId) this.#failOpen(item)
-    else if (item.taker.reroute !== undefined) item.taker.reroute(item.place, item.tries, raw)
+    else if (crashedId !== undefined && (peerId ?? crashedId) === crashedId) this.#failWithUnknownOutcome(item)
+    else if (item.receiver.reroute !== undefined) item.receiver.reroute(item.placeholder, item.tries, raw)
     else if (peerId === undefined) this.#fail(item, UNREACHABLE)
     else if (!this.#ports.divide?.(item, raw)) this.#add(peerId, item, raw, 0, raw.length)
     this.#remove(raw.length)
   }
 
-  #firstOpen(): Map<number, number> {
+  #oldestInFlight(): Map<number, number> {
     const first = new Map<number, number>()
-    for (const { items } of [...this.#sent.values(), ...this.#open]) {
+    for (const { items } of [...this.#sent.values(), ...this.#openFrames]) {
       for (const item of items) {
         const client = clientOf(item.clientFlags)
         if (!item.isDone && orderOf(item) < (first.get(client) ?? Number.POSITIVE_INFINITY))
@@ -670,7 +670,7 @@ export class Forwards {
 
   #fail(item: ForwardItem, error: Buffer): void {
     this.counters.failed++
-    item.taker.fillReply(item.place, error)
+    item.receiver.fillReply(item.placeholder, error)
   }
 }
 

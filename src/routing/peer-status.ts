@@ -6,7 +6,7 @@
  * writes it receives, but does not become a primary or vote until it has caught up.
  */
 import type { MemberRecord } from '../../gossip/index.ts'
-import { areMarks } from '../config/index.ts'
+import { areFingerprints } from '../config/index.ts'
 
 export interface NodeMeta {
   readonly clientPort: number
@@ -49,9 +49,9 @@ export function decodeNodeMeta(meta: Uint8Array): NodeMeta {
     if (!Array.isArray(fields) || fields[0] !== 1) return NO_NODE_META
     const [, clientPort, httpPort, flags, host, name, marks, all, hostname, tlsPort, httpsPort] =
       fields as unknown[]
-    const isSound =
+    const isValid =
       isPort(clientPort) && isPort(httpPort) && typeof host === 'string' && typeof name === 'string'
-    if (!isSound) return NO_NODE_META
+    if (!isValid) return NO_NODE_META
     return {
       clientPort,
       httpPort,
@@ -62,7 +62,7 @@ export function decodeNodeMeta(meta: Uint8Array): NodeMeta {
       isSeedless: (Number(flags) & SEEDLESS) !== 0,
       host,
       name,
-      marks: areMarks(marks) ? marks : undefined,
+      marks: areFingerprints(marks) ? marks : undefined,
       listensOnAll: typeof all === 'number' ? all : 0,
       hostname: typeof hostname === 'string' ? hostname : '',
     }
@@ -86,7 +86,7 @@ export interface PeerStatus {
    * again.
    */
   isLost: boolean
-  heardMs: number
+  lastSeenMs: number
   /**
    * The record that was current when the peer directly reported being ready, or null. The report holds until gossip
    * delivers a newer record.
@@ -98,13 +98,13 @@ export class PeerStatuses {
   readonly #byId = new Map<string, PeerStatus>()
   readonly #selfId: string
   readonly #isSelfReady: () => boolean
-  readonly #beatMs: (id: string) => number | undefined
+  readonly #lastHeartbeatMs: (id: string) => number | undefined
 
   /** `lastHeartbeatMs` returns the monotonic time of a peer's last heartbeat. */
-  constructor(selfId: string, isSelfReady: () => boolean, beatMs: (id: string) => number | undefined) {
+  constructor(selfId: string, isSelfReady: () => boolean, lastHeartbeatMs: (id: string) => number | undefined) {
     this.#selfId = selfId
     this.#isSelfReady = isSelfReady
-    this.#beatMs = beatMs
+    this.#lastHeartbeatMs = lastHeartbeatMs
   }
 
   get(id: string): PeerStatus | undefined {
@@ -119,8 +119,8 @@ export class PeerStatuses {
     const known = this.#byId.get(record.id)
     const nodeMeta = decodeNodeMeta(record.meta)
     if (known === undefined) {
-      const fresh = { isLinkUp: false, isLost: false, heardMs: Number.NEGATIVE_INFINITY, readyRecord: null }
-      this.#byId.set(record.id, { id: record.id, record, nodeMeta, isAlive, ...fresh })
+      const initial = { isLinkUp: false, isLost: false, lastSeenMs: Number.NEGATIVE_INFINITY, readyRecord: null }
+      this.#byId.set(record.id, { id: record.id, record, nodeMeta, isAlive, ...initial })
       return
     }
     if (known.record.birth !== record.birth) known.isLost = false
@@ -146,7 +146,7 @@ export class PeerStatuses {
     if (known === undefined) return
     known.isLinkUp = true
     known.isLost = false
-    known.heardMs = nowMs
+    known.lastSeenMs = nowMs
   }
 
   onLinkDown(id: string, isLost: boolean): void {
@@ -170,8 +170,8 @@ export class PeerStatuses {
     return nodeMeta.isReady || isRecordOld
   }
 
-  heardMs(id: string): number {
-    const heardMs = this.#byId.get(id)?.heardMs ?? Number.NEGATIVE_INFINITY
-    return Math.max(heardMs, this.#beatMs(id) ?? Number.NEGATIVE_INFINITY)
+  lastSeenMs(id: string): number {
+    const lastSeenMs = this.#byId.get(id)?.lastSeenMs ?? Number.NEGATIVE_INFINITY
+    return Math.max(lastSeenMs, this.#lastHeartbeatMs(id) ?? Number.NEGATIVE_INFINITY)
   }
 }

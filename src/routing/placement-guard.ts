@@ -8,11 +8,11 @@
 import type { Args } from '../../resp/index.ts'
 import type { Call } from '../commands/call.ts'
 import { PUBSUB } from '../commands/command.ts'
-import type { CommandRow } from '../commands/command-row.ts'
+import type { CommandSpec } from '../commands/command-row.ts'
 import type { RequestGuard } from '../session/request-router.ts'
 import type { Session } from '../session/session.ts'
 import { RequestKeys } from './forwarding/request-keys.ts'
-import { namesOtherSlots, slotOfScan } from './forwarding/slot-rule.ts'
+import { referencesOtherSlots, slotOfScan } from './forwarding/slot-rule.ts'
 
 /** The request's command name, followed by the offending keys or the nested command that it ran. */
 export type Example = readonly string[]
@@ -44,36 +44,36 @@ export class PlacementGuard implements RequestGuard {
     this.#watched = keys
   }
 
-  onCommand(session: Session, row: CommandRow, args: Args, isInner: boolean): void {
-    if (!isInner) this.#begin(session, row)
+  onCommand(session: Session, spec: CommandSpec, args: Args, isInner: boolean): void {
+    if (!isInner) this.#begin(session, spec)
     const isInScript = session.caller !== null
     // The channel of SPUBLISH counts as a key of its transaction.
-    const hasChannelOnly = (row.flags & PUBSUB) !== 0 && (row.name !== 'spublish' || !isInner || isInScript)
-    if (hasChannelOnly || row.name === 'watch') return
+    const hasChannelOnly = (spec.flags & PUBSUB) !== 0 && (spec.name !== 'spublish' || !isInner || isInScript)
+    if (hasChannelOnly || spec.name === 'watch') return
     const mayUseKeys = !isInScript || !this.#isScriptKeyless
-    if (row.spread === 'all-nodes') {
+    if (spec.crossNode === 'all-nodes') {
       const isInSlot =
-        isInScript && mayUseKeys && this.#slot >= 0 && slotOfScan(this.#call, row, args) === this.#slot
-      if (isInner && !isInSlot) this.#onFound([this.#name, row.upperName])
+        isInScript && mayUseKeys && this.#slot >= 0 && slotOfScan(this.#call, spec, args) === this.#slot
+      if (isInner && !isInSlot) this.#onFound([this.#name, spec.upperName])
       return
     }
     const keys = this.#keys
-    keys.read(row, args)
-    if (row.script !== undefined) this.#isScriptKeyless = keys.count === 0
+    keys.read(spec, args)
+    if (spec.script !== undefined) this.#isScriptKeyless = keys.count === 0
     for (let i = 0; i < keys.count; i++) {
       const at = keys.positions[i]!
       const start = args.starts[at]!
       if (!mayUseKeys) return this.#onFound([this.#name, textOf(args.bytes, start, args.ends[at]!)])
       this.#onKey(keys.slots[i]!, args.bytes, start, args.ends[at]!)
     }
-    if (keys.count > 0 && namesOtherSlots(row, this.#call, args, keys.slots[0]!))
-      this.#onFound([row.upperName, textOf(this.#key, 0, this.#keyLength)])
+    if (keys.count > 0 && referencesOtherSlots(spec, this.#call, args, keys.slots[0]!))
+      this.#onFound([spec.upperName, textOf(this.#key, 0, this.#keyLength)])
   }
 
-  #begin(session: Session, row: CommandRow): void {
-    this.#name = row.upperName
+  #begin(session: Session, spec: CommandSpec): void {
+    this.#name = spec.upperName
     this.#slot = NO_SLOT
-    if (row.name !== 'exec' || (session.watches === null && this.#watched.length === 0)) return
+    if (spec.name !== 'exec' || (session.watches === null && this.#watched.length === 0)) return
     const { node, space } = this.#call
     const own = node.watches.keysOf(session).map(([, key]) => key)
     const remote = session.watches?.remote.map(({ key }) => key) ?? []

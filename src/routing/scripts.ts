@@ -4,27 +4,27 @@
  */
 import type { Args } from '../../resp/index.ts'
 import { PUBSUB, WRITE } from '../commands/command.ts'
-import type { CommandRow } from '../commands/command-row.ts'
+import type { CommandSpec } from '../commands/command-row.ts'
 import { NO_WRITES } from '../lua/redis/script-flags.ts'
 import { SERVING } from '../replication/ownership/slot-roles.ts'
 import { memoryOf } from '../scripting/catalog.ts'
 import type { ScriptScope } from '../session/request-router.ts'
 import { acceptsStaleReads, type Session } from '../session/session.ts'
-import { ONE_PRIMARY_CURE, ONE_SLOT_CURE, quoted } from './forwarding/refusals.ts'
+import { SINGLE_PRIMARY_ADVICE, SINGLE_SLOT_ADVICE, quoted } from './forwarding/refusals.ts'
 import { RequestKeys } from './forwarding/request-keys.ts'
-import type { RoutingParts } from './forwarding/routing-parts.ts'
-import { isTogether, slotOfScan, strayPatternOf } from './forwarding/slot-rule.ts'
+import type { RoutingDeps } from './forwarding/routing-parts.ts'
+import { isSinglePrimary, slotOfScan, findCrossSlotPattern } from './forwarding/slot-rule.ts'
 
 const NOT_LOCAL = 'ERR Script attempted to access a non local key in a cluster node'
 const NO_QUORUM = 'ERR Script attempted to execute a command while the cluster is down'
 
 export class ScriptRouting {
-  readonly #parts: RoutingParts
+  readonly #deps: RoutingDeps
   readonly #keys: RequestKeys
 
-  constructor(parts: RoutingParts) {
-    this.#parts = parts
-    this.#keys = new RequestKeys(parts.call)
+  constructor(deps: RoutingDeps) {
+    this.#deps = deps
+    this.#keys = new RequestKeys(deps.call)
   }
 
   /**
@@ -32,11 +32,11 @@ export class ScriptRouting {
    * coordinator therefore caches the source and loads it on all nodes on the first EVALSHA, sending it ahead of the
    * request.
    */
-  prepare(row: CommandRow, args: Args): void {
-    const { node, nowMs } = this.#parts.call
+  prepare(spec: CommandSpec, args: Args): void {
+    const { node, nowMs } = this.#deps.call
     const { cache, peers } = node.scripting
-    if (row.script === 'source') cache.add(args.text(1))
-    const script = row.script === 'sha' ? cache.find(args, 1) : undefined
+    if (spec.script === 'source') cache.add(args.text(1))
+    const script = spec.script === 'sha' ? cache.find(args, 1) : undefined
     if (script === undefined || script.isLoaded) return
     script.useCount++
     // The other half of the catalog is kept for SCRIPT LOAD.
@@ -45,63 +45,63 @@ export class ScriptRouting {
   }
 
   /** Returns an error if a command called from a script cannot run on this node now. */
-  refusalOf(session: Session, row: CommandRow, args: Args, script: ScriptScope): string | undefined {
-    const { call, roles } = this.#parts
-    if ((row.flags & PUBSUB) !== 0) return undefined
-    if (row.keys.last === 1 && row.findKeys === undefined) {
+  refusalOf(session: Session, spec: CommandSpec, args: Args, script: ScriptScope): string | undefined {
+    const { call, roles } = this.#deps
+    if ((spec.flags & PUBSUB) !== 0) return undefined
+    if (spec.keys.last === 1 && spec.findKeys === undefined) {
       const slot = call.space.groups.slotOf(args.bytes, args.starts[1]!, args.ends[1]!)
-      return this.#refusesSlot(session, row, slot, script, args, 1)
+      return this.#checkSlot(session, spec, slot, script, args, 1)
     }
-    const hasAllKeys = isTogether(roles) && roles.roles[0] === SERVING
-    if (row.spread === 'all-nodes') {
+    const hasAllKeys = isSinglePrimary(roles) && roles.roles[0] === SERVING
+    if (spec.crossNode === 'all-nodes') {
       // Libraries use KEYS and SCAN to find the keys of their own key group, all of which are on this primary.
-      const isInSlot = roles.roles[script.slot] === SERVING && slotOfScan(call, row, args) === script.slot
-      return hasAllKeys || isInSlot ? undefined : overAllNodes(row)
+      const isInSlot = roles.roles[script.slot] === SERVING && slotOfScan(call, spec, args) === script.slot
+      return hasAllKeys || isInSlot ? undefined : allNodesError(spec)
     }
     const keys = this.#keys
-    keys.read(row, args)
+    keys.read(spec, args)
     for (let i = 0; i < keys.count; i++) {
-      const refusal = this.#refusesSlot(session, row, keys.slots[i]!, script, args, keys.positions[i]!)
+      const refusal = this.#checkSlot(session, spec, keys.slots[i]!, script, args, keys.positions[i]!)
       if (refusal !== undefined) return refusal
     }
-    const pattern = hasAllKeys || keys.count === 0 ? 0 : strayPatternOf(row, call, args, keys.slots[0]!)
-    return pattern === 0 ? undefined : otherSlot(args.copy(pattern), script)
+    const pattern = hasAllKeys || keys.count === 0 ? 0 : findCrossSlotPattern(spec, call, args, keys.slots[0]!)
+    return pattern === 0 ? undefined : crossSlotError(args.copy(pattern), script)
   }
 
   /**
    * Another slot is refused even if this node is currently its primary, because the script would break when a node
    * joins.
    */
-  #refusesSlot(
+  #checkSlot(
     session: Session,
-    row: CommandRow,
+    spec: CommandSpec,
     slot: number,
     script: ScriptScope,
     args: Args,
     at: number,
   ): string | undefined {
-    const { copies, roles } = this.#parts
-    if (slot !== script.slot && !isTogether(roles)) return otherSlot(args.copy(at), script)
+    const { copies, roles } = this.#deps
+    if (slot !== script.slot && !isSinglePrimary(roles)) return crossSlotError(args.copy(at), script)
     if (roles.roles[slot] !== SERVING) {
       const readsReplica = acceptsStaleReads(session) && (script.flags & NO_WRITES) !== 0
       return readsReplica && roles.owns(slot) && copies.admitRead(slot) ? undefined : NOT_LOCAL
     }
-    if (!roles.hasLapses || !roles.isLapsed(slot)) return undefined
-    return (row.flags & WRITE) !== 0 || !this.#parts.settings.allowsStaleReads ? NO_QUORUM : undefined
+    if (!roles.hasQuorumLoss || !roles.isQuorumLost(slot)) return undefined
+    return (spec.flags & WRITE) !== 0 || !this.#deps.settings.allowsStaleReads ? NO_QUORUM : undefined
   }
 }
 
 /** Starts with the same text as the Redis error. */
-function otherSlot(key: Buffer, { slot }: ScriptScope): string {
-  const cure = slot === -1 ? `declare it in KEYS, or ${ONE_PRIMARY_CURE}` : ONE_SLOT_CURE
-  const which = slot === -1 ? 'is not declared' : 'is not in the slot of the declared keys'
-  return `ERR Script attempted to access keys that do not hash to the same slot (${quoted(key)} ${which}): ${cure}`
+function crossSlotError(key: Buffer, { slot }: ScriptScope): string {
+  const advice = slot === -1 ? `declare it in KEYS, or ${SINGLE_PRIMARY_ADVICE}` : SINGLE_SLOT_ADVICE
+  const reason = slot === -1 ? 'is not declared' : 'is not in the slot of the declared keys'
+  return `ERR Script attempted to access keys that do not hash to the same slot (${quoted(key)} ${reason}): ${advice}`
 }
 
-function overAllNodes({ name, upperName }: CommandRow): string {
-  const cure =
+function allNodesError({ name, upperName }: CommandSpec): string {
+  const advice =
     name === 'keys' || name === 'scan'
       ? 'begin its pattern with the {tag} or key group of the declared keys'
       : 'send it alone'
-  return `ERR Script attempted to run ${upperName} over the keys of all nodes: ${cure}, or ${ONE_PRIMARY_CURE}`
+  return `ERR Script attempted to run ${upperName} over the keys of all nodes: ${advice}, or ${SINGLE_PRIMARY_ADVICE}`
 }

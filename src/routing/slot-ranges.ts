@@ -26,12 +26,12 @@ export class SlotRanges {
     if (updates !== this.#updates || !isSame(ids, this.#ids)) {
       this.#updates = updates
       this.#ids = ids
-      this.#ranges = this.#make()
+      this.#ranges = this.#build()
     }
     return this.#ranges
   }
 
-  #make(): SlotRange[] {
+  #build(): SlotRange[] {
     this.counters.made++
     const { primaries, table } = this.#roles
     const { copies, owners } = table
@@ -59,13 +59,13 @@ export class SlotRanges {
 
   #nodesOf(slot: number): number[] {
     const { primaries, table } = this.#roles
-    const own = [...table.owners.subarray(slot * table.copies, (slot + 1) * table.copies)]
+    const slotOwners = [...table.owners.subarray(slot * table.copies, (slot + 1) * table.copies)]
     const first = primaries[slot]!
-    const ranked = first === NO_MEMBER ? own : [first, ...own.filter((owner) => owner !== first)]
-    const places = ranked
+    const ranked = first === NO_MEMBER ? slotOwners : [first, ...slotOwners.filter((owner) => owner !== first)]
+    const indexes = ranked
       .filter((owner) => owner !== NO_MEMBER)
       .map((o) => this.#ids.indexOf(table.members[o]!))
-    return places.filter((place) => place >= 0)
+    return indexes.filter((index) => index >= 0)
   }
 }
 

@@ -11,12 +11,12 @@ export interface BackgroundStep {
 }
 
 /** A step that is due within this time runs now. */
-const NEAR_MS = 2
+const TIMER_SLACK_MS = 2
 /**
  * Steps with shorter intervals are working off a backlog. They are not aligned, so that other work can run between
  * them.
  */
-const SHARED_MS_MIN = 50
+const ALIGNED_INTERVAL_MS_MIN = 50
 
 export class BackgroundSteps {
   readonly #steps: readonly BackgroundStep[]
@@ -30,12 +30,12 @@ export class BackgroundSteps {
   }
 
   /** Time until the next step is due. */
-  restMs(): number {
+  nextDelayMs(): number {
     return Math.max(0, Math.min(...this.#dueMs) - this.#monotonicMs())
   }
 
   /** Recomputes when each step is due. Call after intervals have become shorter. */
-  hasten(): void {
+  reschedule(): void {
     for (const [i, step] of this.#steps.entries()) {
       this.#dueMs[i] = Math.min(this.#dueMs[i]!, dueMs(this.#monotonicMs(), step.intervalMs()))
     }
@@ -44,7 +44,7 @@ export class BackgroundSteps {
   run(): void {
     const nowMs = this.#monotonicMs()
     for (const [i, step] of this.#steps.entries()) {
-      if (this.#dueMs[i]! - nowMs > NEAR_MS) continue
+      if (this.#dueMs[i]! - nowMs > TIMER_SLACK_MS) continue
       step.run()
       this.#dueMs[i] = dueMs(this.#monotonicMs(), step.intervalMs())
     }
@@ -53,6 +53,6 @@ export class BackgroundSteps {
 
 /** Returns the next due time, aligned to a multiple of the interval so that equal intervals share a wake-up. */
 export function dueMs(nowMs: number, intervalMs: number): number {
-  if (intervalMs < SHARED_MS_MIN) return nowMs + intervalMs
+  if (intervalMs < ALIGNED_INTERVAL_MS_MIN) return nowMs + intervalMs
   return nextRoundMs(nowMs, intervalMs)
 }

@@ -22,7 +22,7 @@ export const GATHER_MS = 0.5
 
 export class GroupCommit {
   readonly #ports: GroupCommitPorts
-  #isDue = false
+  #isScheduled = false
   /** The write count at the end of the previous iteration, or 0 in the group's first iteration. */
   #writeCount = 0
   #sinceMs = 0
@@ -33,19 +33,19 @@ export class GroupCommit {
 
   /** Schedules a commit. */
   readonly wake = (): void => {
-    if (this.#isDue) return
-    this.#isDue = true
-    this.#ports.soon(this.#onRoundEnd)
+    if (this.#isScheduled) return
+    this.#isScheduled = true
+    this.#ports.soon(this.#onIterationEnd)
   }
 
-  readonly #onRoundEnd = (): void => {
-    if (this.#waitsForMore()) return this.#ports.soon(this.#onRoundEnd)
-    this.#isDue = false
+  readonly #onIterationEnd = (): void => {
+    if (this.#shouldWait()) return this.#ports.soon(this.#onIterationEnd)
+    this.#isScheduled = false
     this.#writeCount = 0
     this.#ports.commit()
   }
 
-  #waitsForMore(): boolean {
+  #shouldWait(): boolean {
     const count = this.#ports.writeCount()
     if (count <= this.#writeCount) return false
     const nowMs = this.#ports.monotonicMs()

@@ -9,15 +9,15 @@ export const IDLE_INTERVAL_MS = 1000
 /** Interval of the node's own periodic work while idle. */
 export const IDLE_CYCLE_MS = 5000
 /** A peer seen within this time counts as alive. An idle node sends one heartbeat per second. */
-export const HEARD_WHILE_IDLE_MS = 1500
+export const IDLE_PEER_TIMEOUT_MS = 1500
 /** Idle mode begins after this time without work. */
-const CALM_MS = 2000
+const IDLE_AFTER_MS = 2000
 
 export class IdleMode {
   isOn = false
   /** Lets the mesh prevent idle mode, because it knows of work that a standalone node does not have. */
   mayBegin: () => boolean = () => true
-  #calmSinceMs: number | undefined
+  #quietSinceMs: number | undefined
   readonly #onEnd: (() => void)[] = []
 
   /** Calls `run` whenever idle mode ends. */
@@ -26,9 +26,9 @@ export class IdleMode {
   }
 
   /** Call periodically. `isQuiet` means that nothing has happened since the last call and no work is due on this node. */
-  look(isCalm: boolean, nowMs: number): void {
-    if (!isCalm || this.#calmSinceMs === undefined) this.#calmSinceMs = nowMs
-    const isOn = isCalm && nowMs - this.#calmSinceMs >= CALM_MS && this.mayBegin()
+  update(isQuiet: boolean, nowMs: number): void {
+    if (!isQuiet || this.#quietSinceMs === undefined) this.#quietSinceMs = nowMs
+    const isOn = isQuiet && nowMs - this.#quietSinceMs >= IDLE_AFTER_MS && this.mayBegin()
     if (!isOn) this.end()
     this.isOn = isOn
   }
@@ -36,7 +36,7 @@ export class IdleMode {
   end(): void {
     if (!this.isOn) return
     this.isOn = false
-    this.#calmSinceMs = undefined
+    this.#quietSinceMs = undefined
     for (const run of this.#onEnd) run()
   }
 }

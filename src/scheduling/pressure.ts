@@ -11,7 +11,7 @@
  */
 
 /** Normal lag for a busy but healthy event loop: serving every connection once, or a minor garbage collection. */
-const CALM_MS = 5
+const NORMAL_LAG_MS = 5
 /** Longer lags (a frozen process) are clamped to this, so that they do not throttle later work for long. */
 const LAG_MS_MAX = 1000
 const SHARE_MIN = 1 / 16
@@ -32,12 +32,12 @@ export class Pressure {
 
   /** Whether background work must be throttled. */
   get isHigh(): boolean {
-    return this.#lagMs > CALM_MS
+    return this.#lagMs > NORMAL_LAG_MS
   }
 
   /** The fraction of a budget (time, bytes or keys) that background work may use now. */
   get share(): number {
-    return this.isHigh ? Math.max(SHARE_MIN, CALM_MS / this.#lagMs) : 1
+    return this.isHigh ? Math.max(SHARE_MIN, NORMAL_LAG_MS / this.#lagMs) : 1
   }
 
   /** Scales a budget by `share`. The result is at least 1, so that work always makes progress. */
@@ -51,7 +51,7 @@ export class Pressure {
   onCycle(nowMs: number): void {
     const lagMs = Math.max(0, nowMs - this.#dueMs)
     if (lagMs > this.lagMsMax) this.lagMsMax = lagMs
-    if (lagMs > CALM_MS) this.counters.lateCycles++
+    if (lagMs > NORMAL_LAG_MS) this.counters.lateCycles++
     this.#lagMs = Math.max(Math.min(lagMs, LAG_MS_MAX), this.#lagMs / 2)
     this.onLag?.(lagMs)
   }
@@ -62,7 +62,7 @@ export class Pressure {
   }
 
   /** Moves the next cycle's due time earlier. A cycle that is already late stays late. */
-  hastenCycle(dueMs: number): void {
+  expectEarlierCycle(dueMs: number): void {
     this.#dueMs = Math.min(this.#dueMs, dueMs)
   }
 }

@@ -6,7 +6,7 @@
 import { monotonicMs } from '../../gossip/index.ts'
 import { type Guard, unguarded } from '../assertion.ts'
 
-interface Moment {
+interface TimerBucket {
   readonly timeout: NodeJS.Timeout
   readonly timers: Set<Timer>
 }
@@ -16,31 +16,31 @@ export interface Timer {
   readonly run: () => void
 }
 
-const moments = new Map<number, Moment>()
+const buckets = new Map<number, TimerBucket>()
 
 export function after(delayMs: number, run: () => void): Timer {
   const dueMs = Math.round(monotonicMs() + delayMs)
   const timer = { dueMs, run }
-  const moment = moments.get(dueMs)
-  if (moment !== undefined) moment.timers.add(timer)
+  const bucket = buckets.get(dueMs)
+  if (bucket !== undefined) bucket.timers.add(timer)
   else {
-    const timeout = setTimeout(() => onMoment(dueMs), delayMs).unref()
-    moments.set(dueMs, { timeout, timers: new Set([timer]) })
+    const timeout = setTimeout(() => fireBucket(dueMs), delayMs).unref()
+    buckets.set(dueMs, { timeout, timers: new Set([timer]) })
   }
   return timer
 }
 
 /** Cancels the timer, if it has not run yet. */
 export function cancel(timer: Timer): void {
-  const moment = moments.get(timer.dueMs)
-  if (moment === undefined || !moment.timers.delete(timer) || moment.timers.size > 0) return
-  clearTimeout(moment.timeout)
-  moments.delete(timer.dueMs)
+  const bucket = buckets.get(timer.dueMs)
+  if (bucket === undefined || !bucket.timers.delete(timer) || bucket.timers.size > 0) return
+  clearTimeout(bucket.timeout)
+  buckets.delete(timer.dueMs)
 }
 
-function onMoment(dueMs: number): void {
-  const { timers } = moments.get(dueMs)!
-  moments.delete(dueMs)
+function fireBucket(dueMs: number): void {
+  const { timers } = buckets.get(dueMs)!
+  buckets.delete(dueMs)
   for (const { run } of timers) run()
 }
 

@@ -97,7 +97,7 @@ export class Catalog {
    */
   merge(entry: CatalogEntry): boolean {
     const known = this.#entries.get(entry.name)
-    if (!this.isNews(entry)) return true
+    if (!this.isNewer(entry)) return true
     if (!this.tryReserve(bytesOf(entry) - bytesOf(known), 2 * this.bytesMax)) return false
     this.#clock.observe(entry.version)
     this.#store(entry)
@@ -105,7 +105,7 @@ export class Catalog {
   }
 
   /** Whether merging this entry would change the catalog. */
-  isNews(entry: CatalogEntry): boolean {
+  isNewer(entry: CatalogEntry): boolean {
     const known = this.#entries.get(entry.name)
     return entry.version > this.flushVersion && (known === undefined || wins(entry, known))
   }

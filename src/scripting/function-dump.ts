@@ -39,13 +39,13 @@ export function decodeFunctionDump(payload: Buffer, bytesMax: number): string[] 
   if (versionOfPayload(payload, 0, payload.length) === -1) return WRONG_FOOTER
   const input = new RdbReader(payload, 0, end, bytesMax)
   const sources: string[] = []
-  let roomBytes = bytesMax
+  let remainingBytes = bytesMax
   while (input.position < end) {
     if (input.u8() !== OPCODE.function) return 'ERR given type is not a function'
     const source = attempt(() => input.buffer().toString('latin1'))
     if (source instanceof RdbError) return UNREADABLE
-    roomBytes -= memoryOf(source)
-    if (roomBytes < 0) return CATALOG_FULL
+    remainingBytes -= memoryOf(source)
+    if (remainingBytes < 0) return CATALOG_FULL
     sources.push(source)
   }
   return sources

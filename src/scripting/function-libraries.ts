@@ -33,14 +33,14 @@ interface LibraryPorts {
 }
 
 /** As in Redis. */
-const LOAD_MS = 500
+const LOAD_TIMEOUT_MS = 500
 /** A library that another node has accepted must not fail here only because this machine is slower. */
 const ACCEPTED_LOAD_MS = 10_000
 /** Checked only between libraries, because compilation cannot be interrupted. */
 const RESTORE_MS = 2000
 const RESTORE_TIMEOUT =
   'ERR FUNCTION RESTORE timeout: the libraries take too long to load, and none was restored. Send them one by one with FUNCTION LOAD.'
-const KEEPS_TOO_MUCH =
+const LIBRARY_MEMORY_EXCEEDED =
   "OOM command not allowed when function libraries would keep more than half of 'lua-memory-limit'. Keep large values in keys, or raise the limit."
 /** A run too short to reach an engine tick allocates little, so the heap is checked less often. */
 const SMALL_RUNS_PER_CHECK = 16
@@ -48,7 +48,7 @@ const SMALL_RUNS_PER_CHECK = 16
 const GARBAGE_BYTES = 32 * 2 ** 20
 
 export class FunctionLibraries {
-  readonly catalog = new Catalog({ onChanged: (...words) => this.#onCatalog(...words) })
+  readonly catalog = new Catalog({ onChanged: (...args) => this.#onCatalog(...args) })
   readonly #ports: LibraryPorts
   readonly #limits: ScriptLimits
   readonly #log: Log
@@ -108,12 +108,12 @@ export class FunctionLibraries {
     const conflict =
       conflictAmong(libraries) ?? (policy === 'FLUSH' ? undefined : this.#conflictOf(libraries, policy))
     if (conflict !== undefined) return conflict
-    const present = [...this.#libraries.values()]
+    const existing = [...this.#libraries.values()]
     const replaced =
-      policy === 'FLUSH' ? present : libraries.flatMap(({ name }) => this.#libraries.get(name) ?? [])
+      policy === 'FLUSH' ? existing : libraries.flatMap(({ name }) => this.#libraries.get(name) ?? [])
     const moreKeptBytes = sum(libraries, keptBytesOf) - sum(replaced, keptBytesOf)
-    if (moreKeptBytes > 0 && sum(present, keptBytesOf) + moreKeptBytes > this.#keptBytesMax)
-      return KEEPS_TOO_MUCH
+    if (moreKeptBytes > 0 && sum(existing, keptBytesOf) + moreKeptBytes > this.#keptBytesMax)
+      return LIBRARY_MEMORY_EXCEEDED
     const freedBytes = policy === 'FLUSH' ? this.catalog.bytes : sum(replaced, bytesOf)
     if (!this.catalog.tryReserve(sum(libraries, bytesOf) - freedBytes)) return CATALOG_FULL
     if (policy === 'FLUSH') this.catalog.flush(nowMs)
@@ -158,7 +158,7 @@ export class FunctionLibraries {
       const library = this.#load(source)
       if (typeof library === 'string') return library
       keptBytes += keptBytesOf(library)
-      if (keptBytes > this.#keptBytesMax) return KEEPS_TOO_MUCH
+      if (keptBytes > this.#keptBytesMax) return LIBRARY_MEMORY_EXCEEDED
       libraries.push(library)
     }
     return libraries
@@ -168,7 +168,7 @@ export class FunctionLibraries {
     const { memoryBytesMax } = this.#limits
     const failure = this.#failures.get(name)
     if (failure?.memoryBytesMax === memoryBytesMax) return failure.error
-    const library = contents.keptBytes > this.#keptBytesMax ? KEEPS_TOO_MUCH : this.#load(source, contents)
+    const library = contents.keptBytes > this.#keptBytesMax ? LIBRARY_MEMORY_EXCEEDED : this.#load(source, contents)
     if (typeof library !== 'string') return this.#keep(library)
     this.#log.warning('cannot load a function library of another node', { library: name, error: library })
     this.#failures.set(name, { error: library, memoryBytesMax })
@@ -191,7 +191,7 @@ export class FunctionLibraries {
       isMeasured: accepted === undefined,
       log: (args) => logForScript(this.#log, args),
       interruption: () => {
-        deadlineUs ??= monotonicUs() + (accepted === undefined ? LOAD_MS : ACCEPTED_LOAD_MS) * 1000
+        deadlineUs ??= monotonicUs() + (accepted === undefined ? LOAD_TIMEOUT_MS : ACCEPTED_LOAD_MS) * 1000
         return monotonicUs() > deadlineUs ? 'ERR FUNCTION LOAD timeout' : undefined
       },
     })
@@ -199,7 +199,7 @@ export class FunctionLibraries {
     const { functions, keptBytes } = loaded
     if (functions.length === 0) return 'ERR No functions registered'
     const scripts = new Map<string, Script>(
-      functions.toReversed().map((one) => [one.name.toLowerCase(), { ...one, kind: 'FUNCTION', body }]),
+      functions.toReversed().map((fn) => [fn.name.toLowerCase(), { ...fn, kind: 'FUNCTION', body }]),
     )
     return { name, source, scripts, contents: accepted ?? contentsOf(functions, keptBytes) }
   }
@@ -222,19 +222,19 @@ export class FunctionLibraries {
   }
 
   #conflictOf(libraries: readonly Library[], policy: InstallPolicy): string | undefined {
-    const taken = policy === 'APPEND' ? libraries.find(({ name }) => this.has(name)) : undefined
-    if (taken !== undefined) return `ERR Library ${taken.name} already exists`
+    const duplicate = policy === 'APPEND' ? libraries.find(({ name }) => this.has(name)) : undefined
+    if (duplicate !== undefined) return `ERR Library ${duplicate.name} already exists`
     const replaced = new Set(libraries.map(({ name }) => name))
     for (const { name } of libraries.flatMap(({ contents }) => contents.functions)) {
-      const present = this.#libraryNames.get(name.toLowerCase())?.[0]
-      if (present !== undefined && !replaced.has(present)) return `ERR Function ${name} already exists`
+      const existing = this.#libraryNames.get(name.toLowerCase())?.[0]
+      if (existing !== undefined && !replaced.has(existing)) return `ERR Function ${name} already exists`
     }
     return undefined
   }
 
   #onCatalog(name: string, source: string | null, contents?: LibraryContents): void {
-    for (const one of this.#libraries.get(name)?.contents.functions ?? []) {
-      const key = one.name.toLowerCase()
+    for (const fn of this.#libraries.get(name)?.contents.functions ?? []) {
+      const key = fn.name.toLowerCase()
       const others = this.#libraryNames.get(key)?.filter((other) => other !== name) ?? []
       if (others.length === 0) this.#libraryNames.delete(key)
       else this.#libraryNames.set(key, others)
@@ -243,8 +243,8 @@ export class FunctionLibraries {
     for (const map of [this.#libraries, this.#loaded, this.#failures]) map.delete(name)
     if (source === null || contents === undefined) return
     this.#libraries.set(name, { name, source, contents })
-    for (const one of contents.functions) {
-      const key = one.name.toLowerCase()
+    for (const fn of contents.functions) {
+      const key = fn.name.toLowerCase()
       this.#libraryNames.set(key, [...(this.#libraryNames.get(key) ?? []), name].sort())
     }
   }
@@ -271,9 +271,9 @@ function conflictAmong(libraries: readonly Library[]): string | undefined {
   for (const { contents, name } of libraries) {
     if (libraryNames.has(name)) return `ERR Library '${name}' already exists`
     libraryNames.add(name)
-    const taken = contents.functions.find((one) => functionNames.has(one.name.toLowerCase()))
-    if (taken !== undefined) return `ERR Function ${taken.name} already exists`
-    for (const one of contents.functions) functionNames.add(one.name.toLowerCase())
+    const duplicate = contents.functions.find((fn) => functionNames.has(fn.name.toLowerCase()))
+    if (duplicate !== undefined) return `ERR Function ${duplicate.name} already exists`
+    for (const fn of contents.functions) functionNames.add(fn.name.toLowerCase())
   }
   return undefined
 }

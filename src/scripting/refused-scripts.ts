@@ -41,7 +41,7 @@ export class RefusedScripts {
   }
 
   /** The ids, each with the milliseconds for which it is still refused. */
-  list(): [id: string, leftMs: number][] {
+  list(): [id: string, remainingMs: number][] {
     const nowMs = this.#monotonicMs()
     return [...this.#untilMs].map(([id, untilMs]) => [id, Math.max(0, Math.ceil(untilMs - nowMs))])
   }
@@ -49,8 +49,8 @@ export class RefusedScripts {
   /** The error reply, or undefined if the script may run. */
   refusalOf(script: Script): string | undefined {
     if (this.#untilMs.size === 0) return undefined
-    const leftMs = (this.#untilMs.get(idOf(script)) ?? 0) - this.#monotonicMs()
-    if (leftMs <= 0) return undefined
-    return `ERR Script refused: an earlier run wrote data and did not finish. Nothing was run. Fix the script, or try again in ${Math.ceil(leftMs / 1000)} seconds.`
+    const remainingMs = (this.#untilMs.get(idOf(script)) ?? 0) - this.#monotonicMs()
+    if (remainingMs <= 0) return undefined
+    return `ERR Script refused: an earlier run wrote data and did not finish. Nothing was run. Fix the script, or try again in ${Math.ceil(remainingMs / 1000)} seconds.`
   }
 }

@@ -73,10 +73,10 @@ export class ScriptCache {
     if (args.length(i) !== SHA_LENGTH) return undefined
     const { bytes } = args
     const start = args.starts[i]!
-    const recent = this.#recent[placeOf(bytes[start]!, bytes[start + 1]!, bytes[start + 2]!)]
-    if (recent !== undefined && isAt(recent.shaWords, bytes, start)) return recent
+    const recent = this.#recent[bucketOf(bytes[start]!, bytes[start + 1]!, bytes[start + 2]!)]
+    if (recent !== undefined && matchesAt(recent.shaWords, bytes, start)) return recent
     const script = this.#bySha.get(args.text(i).toLowerCase())
-    if (script !== undefined) this.#recent[placeOfSha(script.sha)] = script
+    if (script !== undefined) this.#recent[bucketOfSha(script.sha)] = script
     return script
   }
 
@@ -87,7 +87,7 @@ export class ScriptCache {
     const sha = shaOf(source)
     const compiled = this.#compile(sha, source)
     if (typeof compiled === 'string') return compiled
-    this.#makeRoom(memoryOf(source))
+    this.#evictFor(memoryOf(source))
     const script = this.#insert(sha, source)
     script.compiled = compiled
     this.#evictable.add(script)
@@ -116,7 +116,7 @@ export class ScriptCache {
   }
 
   /** Second-chance eviction, so that using a script only has to increment a counter. */
-  #makeRoom(bytes: number): void {
+  #evictFor(bytes: number): void {
     const evictable = this.#evictable
     for (const script of evictable) {
       if (evictable.size < EVICTABLE_COUNT_MAX && this.#evictableBytes + bytes <= EVICTABLE_BYTES_MAX) return
@@ -135,7 +135,7 @@ export class ScriptCache {
     const known = this.#bySha.get(sha)
     if (source !== null) {
       const script = known ?? this.#insert(sha, source)
-      this.#endEvictable(script)
+      this.#removeEvictable(script)
       script.isLoaded = true
     } else if (known !== undefined) this.#drop(known)
   }
@@ -150,26 +150,26 @@ export class ScriptCache {
   }
 
   #drop(script: CachedScript): void {
-    this.#endEvictable(script)
+    this.#removeEvictable(script)
     this.#bySha.delete(script.sha)
     this.#bySource.delete(script.source)
-    this.#recent[placeOfSha(script.sha)] = undefined
+    this.#recent[bucketOfSha(script.sha)] = undefined
   }
 
-  #endEvictable(script: CachedScript): void {
+  #removeEvictable(script: CachedScript): void {
     if (this.#evictable.delete(script)) this.#evictableBytes -= memoryOf(script.source)
   }
 }
 
-function placeOf(first: number, second: number, third: number): number {
+function bucketOf(first: number, second: number, third: number): number {
   return (first * 421 + second * 23 + third) & (RECENT_COUNT - 1)
 }
 
-function placeOfSha(sha: string): number {
-  return placeOf(sha.charCodeAt(0), sha.charCodeAt(1), sha.charCodeAt(2))
+function bucketOfSha(sha: string): number {
+  return bucketOf(sha.charCodeAt(0), sha.charCodeAt(1), sha.charCodeAt(2))
 }
 
-function isAt(words: Int32Array, bytes: Uint8Array, start: number): boolean {
+function matchesAt(words: Int32Array, bytes: Uint8Array, start: number): boolean {
   for (let i = 0, at = start; i < words.length; i++, at += 4) {
     if (words[i] !== (bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24)))
       return false

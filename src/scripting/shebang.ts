@@ -2,14 +2,14 @@
  * Parses the first line of a script (`#!lua flags=no-writes`) or library (`#!lua name=mylib`). Error replies are
  * returned as strings. The body keeps that line's newline, so line numbers in errors stay correct.
  */
-import { splitWords } from '../config/words.ts'
+import { splitTokens } from '../config/words.ts'
 import { INVALID_NAME, isValidName, NO_SHEBANG, SCRIPT_FLAG_NAMES } from '../lua/redis/script-flags.ts'
 
 export function readScriptShebang(source: string): { flags: number; body: string } | string {
   if (!source.startsWith('#!')) return { flags: NO_SHEBANG, body: source }
   const end = source.indexOf('\n')
   if (end === -1) return 'ERR Invalid script shebang'
-  const [engine, ...options] = splitWords(source.slice(0, end)) ?? []
+  const [engine, ...options] = splitTokens(source.slice(0, end)) ?? []
   if (engine === undefined) return 'ERR Invalid engine in script shebang'
   if (engine !== '#!lua') return `ERR Unexpected engine in script shebang: ${engine}`
   let flags = 0
@@ -30,7 +30,7 @@ export function readScriptShebang(source: string): { flags: number; body: string
 export function readLibraryShebang(source: string): { name: string; body: string } | string {
   if (!source.startsWith('#!')) return 'ERR Missing library metadata'
   const end = source.indexOf('\n')
-  const [engine, ...options] = (end === -1 ? undefined : splitWords(source.slice(0, end))) ?? []
+  const [engine, ...options] = (end === -1 ? undefined : splitTokens(source.slice(0, end))) ?? []
   if (engine === undefined) return 'ERR Invalid library metadata'
   let name: string | undefined
   for (const option of options) {

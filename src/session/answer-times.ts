@@ -10,7 +10,7 @@ import type { Session } from './session.ts'
 /** Full command names. */
 export const TIMED_COMMANDS: readonly string[] = ['get', 'set', 'del']
 
-export class AnswerTimes {
+export class ResponseTimes {
   readonly microseconds = new Float64Array(TIMED_COMMANDS.length)
   readonly buckets = new LatencyBuckets(TIMED_COMMANDS.length)
 
@@ -28,9 +28,9 @@ export class AnswerTimes {
   }
 
   /** Returns an upper bound in microseconds for the quantile (0..1), or undefined if there are no samples. */
-  percentileUs(command: string, share: number): number | undefined {
+  percentileUs(command: string, quantile: number): number | undefined {
     const kind = TIMED_COMMANDS.indexOf(command)
-    return kind < 0 || this.buckets.counts[kind] === 0 ? undefined : this.buckets.percentileUs(kind, share)
+    return kind < 0 || this.buckets.counts[kind] === 0 ? undefined : this.buckets.percentileUs(kind, quantile)
   }
 
   reset(): void {
@@ -48,10 +48,10 @@ export class AnswerTimes {
  * - with a reply pending, it is recorded when that reply is sent
  * - if the request itself is parked, the check is repeated after it has run
  */
-export class AnswerTimer {
+export class ResponseTimer {
   readonly #session: Session
   readonly #connection: Connection
-  readonly #times: AnswerTimes
+  readonly #times: ResponseTimes
   readonly #nowUs: () => number
   #startUs = 0
   /** Number of requests before this turn. */
@@ -60,7 +60,7 @@ export class AnswerTimer {
   #kind = -1
   #isParked = false
 
-  constructor(session: Session, connection: Connection, times: AnswerTimes, nowUs: () => number) {
+  constructor(session: Session, connection: Connection, times: ResponseTimes, nowUs: () => number) {
     this.#session = session
     this.#connection = connection
     this.#times = times
@@ -79,30 +79,30 @@ export class AnswerTimer {
     if (session.transaction !== null || session.replyMode !== 'on') return
     this.#kind = TIMED_COMMANDS.indexOf(session.lastCommand)
     if (this.#kind < 0) return
-    const isHere = firstUs !== 0
-    this.#startUs = isHere ? firstUs : this.#nowUs()
-    this.#expect(isHere ? lastUs : this.#startUs)
+    const ranLocally = firstUs !== 0
+    this.#startUs = ranLocally ? firstUs : this.#nowUs()
+    this.#recordOrWait(ranLocally ? lastUs : this.#startUs)
   }
 
   /** Output was written outside a turn, perhaps by a request that had to wait. */
   onDirty(): void {
-    if (this.#isParked) this.#expect(this.#nowUs())
+    if (this.#isParked) this.#recordOrWait(this.#nowUs())
   }
 
   onReply(): void {
-    this.#note(this.#nowUs())
+    this.#record(this.#nowUs())
   }
 
-  #note(nowUs: number): void {
+  #record(nowUs: number): void {
     this.#times.add(this.#kind, nowUs - this.#startUs)
     this.#kind = -1
   }
 
-  #expect(nowUs: number): void {
+  #recordOrWait(nowUs: number): void {
     const { isBlocked, pending } = this.#connection
     this.#isParked = isBlocked
     if (isBlocked) return
-    if (pending.openCount === 0) this.#note(nowUs)
+    if (pending.openCount === 0) this.#record(nowUs)
     else pending.notifyOnReply(this)
   }
 }

@@ -37,7 +37,7 @@ interface Listeners {
 }
 
 export class Channels {
-  readonly slow = new SlowListeners()
+  readonly slow = new SlowSubscribers()
   readonly remote = new RemoteSubscribers()
   /** Called when the subscriber count for a name changes. */
   onChange: (kind: Kind, name: string) => void = () => {}
@@ -49,7 +49,7 @@ export class Channels {
     shard: new Map(),
   }
   /** Set while publishing a message that some subscribers must not receive. */
-  #isLeftOut: ((session: Session) => boolean) | null = null
+  #isExcluded: ((session: Session) => boolean) | null = null
 
   get channelCount(): number {
     return this.#listeners.channel.size
@@ -77,7 +77,7 @@ export class Channels {
   subscribe(session: Session, kind: Kind, name: string): void {
     if (session.subscriptions === null) {
       session.subscriptions = new Subscriptions()
-      session.connection.listens(true)
+      session.connection.setListening(true)
     }
     const subscriptions = session.subscriptions
     if (subscriptions[kind].has(name)) return
@@ -103,7 +103,7 @@ export class Channels {
     if (listeners.sessions.size === 0) this.#listeners[kind].delete(name)
     if (subscriptions.count !== 0) return
     session.subscriptions = null
-    session.connection.listens(session.isMonitor)
+    session.connection.setListening(session.isMonitor)
   }
 
   /** Removes all subscriptions of a closed or reset session. */
@@ -135,16 +135,16 @@ export class Channels {
 
   /** Delivers a keyspace event from another node. */
   publishRemoteEvent(channel: string, message: Uint8Array, start: number, end: number): void {
-    this.#isLeftOut = isNodeScope
+    this.#isExcluded = isNodeScope
     this.publish(channel, message, start, end)
-    this.#isLeftOut = null
+    this.#isExcluded = null
   }
 
   /** Publishes only to TLS or only to plaintext subscribers. Used for messages that contain port numbers. */
   publishByKind(isTls: boolean, channel: string, message: Uint8Array, prefix: string): void {
-    this.#isLeftOut = ({ connection }) => connection.isTls !== isTls
+    this.#isExcluded = ({ connection }) => connection.isTls !== isTls
     this.publish(channel, message, 0, message.length, prefix)
-    this.#isLeftOut = null
+    this.#isExcluded = null
   }
 
   publishToShard(channel: string, message: Uint8Array, start: number, end: number): number {
@@ -157,8 +157,8 @@ export class Channels {
 
   /** Returns the names with local subscribers (on any node if `withRemote`), optionally filtered by `pattern`. */
   active(kind: Kind, pattern: Uint8Array | undefined, withRemote = false): Buffer[] {
-    const here = this.#listeners[kind]
-    const all = withRemote ? new Map<string, { name: Buffer }>([...here, ...this.remote.byName[kind]]) : here
+    const local = this.#listeners[kind]
+    const all = withRemote ? new Map<string, { name: Buffer }>([...local, ...this.remote.byName[kind]]) : local
     const names: Buffer[] = []
     for (const { name } of all.values()) {
       const isWanted =
@@ -175,7 +175,7 @@ export class Channels {
 
   /** `channel` is set only for pattern subscribers. Returns the number of subscribers. */
   #deliver(
-    word: string,
+    messageType: string,
     to: Listeners | undefined,
     channel: Buffer | null,
     message: Uint8Array,
@@ -183,21 +183,21 @@ export class Channels {
     end: number,
   ): number {
     if (to === undefined) return 0
-    const words = channel === null ? [word, to.name] : [word, to.name, channel]
+    const header = channel === null ? [messageType, to.name] : [messageType, to.name, channel]
     if (end - start >= longReplyBytesMin) {
-      this.#deliverLong(words, to.sessions, message.subarray(start, end))
+      this.#deliverLong(header, to.sessions, message.subarray(start, end))
       return to.sessions.size
     }
     for (const session of to.sessions) {
-      if (this.#isLeftOut?.(session)) continue
+      if (this.#isExcluded?.(session)) continue
       this.gate?.hold(session)
-      if (session.connection.isAnswering) {
-        session.connection.sendShared(encoded(session.writer.protocol, words, message.subarray(start, end)))
+      if (session.connection.isReplying) {
+        session.connection.sendShared(encodeMessage(session.writer.protocol, header, message.subarray(start, end)))
         continue
       }
       const writer = session.writer
       writer.push(channel === null ? 3 : 4)
-      writer.bulkText(word)
+      writer.bulkText(messageType)
       writer.bulkBuffer(to.name)
       if (channel !== null) writer.bulkBuffer(channel)
       writer.bulk(message, start, end)
@@ -208,16 +208,16 @@ export class Channels {
 
   /** A long message is encoded once per protocol version; all subscribers share these bytes. */
   #deliverLong(
-    words: readonly (string | Buffer)[],
+    header: readonly (string | Buffer)[],
     sessions: ReadonlySet<Session>,
     message: Uint8Array,
   ): void {
     const outputs: Partial<Record<2 | 3, Buffer>> = {}
     for (const session of sessions) {
-      if (this.#isLeftOut?.(session)) continue
+      if (this.#isExcluded?.(session)) continue
       this.gate?.hold(session)
       const { protocol } = session.writer
-      session.connection.sendShared((outputs[protocol] ??= encoded(protocol, words, message)))
+      session.connection.sendShared((outputs[protocol] ??= encodeMessage(protocol, header, message)))
       this.slow.onWritten(session)
     }
   }
@@ -227,9 +227,9 @@ function isNodeScope(session: Session): boolean {
   return session.isNodeScope
 }
 
-function encoded(protocol: 2 | 3, words: readonly (string | Buffer)[], message: Uint8Array): Buffer {
-  const parts: Uint8Array[] = [Buffer.from(`${protocol === 2 ? '*' : '>'}${words.length + 1}\r\n`)]
-  for (const part of [...words, message]) {
+function encodeMessage(protocol: 2 | 3, header: readonly (string | Buffer)[], message: Uint8Array): Buffer {
+  const parts: Uint8Array[] = [Buffer.from(`${protocol === 2 ? '*' : '>'}${header.length + 1}\r\n`)]
+  for (const part of [...header, message]) {
     const bytes = typeof part === 'string' ? Buffer.from(part, 'latin1') : part
     parts.push(Buffer.from(`$${bytes.length}\r\n`), bytes, LINE_END)
   }
@@ -276,17 +276,17 @@ export const WAIT_MS_MAX = 1000
  * A publisher waits at most WAIT_MS_MAX from the moment a subscriber fell behind. After that, the output buffer limit
  * applies, as in Redis.
  */
-class SlowListeners {
+class SlowSubscribers {
   /** When each subscriber fell behind; NaN until the next tick. */
   readonly #behind = new Map<Session, number>()
   #waiting: (() => void)[] = []
-  #areAwaited = false
+  #isThrottling = false
 
   /** A long message was written to this session. */
   onWritten(session: Session): void {
     if (session.connection.queuedBytes < BEHIND_BYTES || this.#behind.has(session)) return
     this.#behind.set(session, Number.NaN)
-    this.#areAwaited = true
+    this.#isThrottling = true
   }
 
   /** Called when some of the session's output has been flushed to the kernel. */
@@ -296,7 +296,7 @@ class SlowListeners {
 
   /** The session has closed or caught up. */
   forget(session: Session): void {
-    if (this.#behind.delete(session)) this.#judge()
+    if (this.#behind.delete(session)) this.#updateBackpressure()
   }
 
   onTick(nowMs: number): void {
@@ -305,28 +305,28 @@ class SlowListeners {
       if (Number.isNaN(sinceMs)) this.#behind.set(session, nowMs)
       else if (nowMs - sinceMs >= WAIT_MS_MAX) this.#behind.set(session, Number.NEGATIVE_INFINITY)
     }
-    this.#judge()
+    this.#updateBackpressure()
   }
 
   /** Stops reading from a publisher until all slow subscribers have caught up or used up their time. */
   holdBack(publisher: Session): void {
-    if (!this.#areAwaited) return
+    if (!this.#isThrottling) return
     publisher.connection.hold()
     this.whenCaughtUp(() => publisher.connection.release())
   }
 
   /** Calls `done`, now or later, when publishers need not wait for any subscriber. */
   whenCaughtUp(done: () => void): void {
-    if (this.#areAwaited) this.#waiting.push(done)
+    if (this.#isThrottling) this.#waiting.push(done)
     else done()
   }
 
-  #judge(): void {
-    this.#areAwaited = false
+  #updateBackpressure(): void {
+    this.#isThrottling = false
     for (const sinceMs of this.#behind.values()) {
-      if (sinceMs !== Number.NEGATIVE_INFINITY) this.#areAwaited = true
+      if (sinceMs !== Number.NEGATIVE_INFINITY) this.#isThrottling = true
     }
-    if (this.#areAwaited) return
+    if (this.#isThrottling) return
     const waiting = this.#waiting
     this.#waiting = []
     for (const done of waiting) done()

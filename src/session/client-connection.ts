@@ -3,7 +3,7 @@
  * CLIENT LIST shows a number derived from the connection id.
  */
 import type { Connection, OutputLimits } from '../../resp/index.ts'
-import type { AnswerTimer } from './answer-times.ts'
+import type { ResponseTimer } from './answer-times.ts'
 import type { ReplyTally } from './reply-tally.ts'
 import type { SessionConnection } from './session.ts'
 
@@ -16,7 +16,7 @@ type Reason = Parameters<Connection['destroy']>[0]
 
 export class ClientConnection implements SessionConnection {
   readonly connection: Connection
-  timer: AnswerTimer | null = null
+  timer: ResponseTimer | null = null
   tally: ReplyTally | null = null
   readonly #limits: OutputClasses
 
@@ -26,7 +26,7 @@ export class ClientConnection implements SessionConnection {
     connection.outputLimits = limits.normal
   }
 
-  listens(isListening: boolean): void {
+  setListening(isListening: boolean): void {
     this.connection.outputLimits = isListening ? this.#limits.pubsub : this.#limits.normal
     this.connection.isIdleExempt = isListening
   }
@@ -48,42 +48,42 @@ export class ClientConnection implements SessionConnection {
     this.timer?.onDirty()
   }
   reserveReply(length?: number): number {
-    const place = length === undefined ? this.connection.reserveReply() : this.connection.pending.open(length)
-    this.tally?.onReserved(place, length === undefined)
-    return place
+    const placeholder = length === undefined ? this.connection.reserveReply() : this.connection.pending.open(length)
+    this.tally?.onReserved(placeholder, length === undefined)
+    return placeholder
   }
-  distanceFrom(place: number, length: number): number {
-    return this.connection.pending.distanceFrom(place, length)
+  distanceFrom(placeholder: number, length: number): number {
+    return this.connection.pending.distanceFrom(placeholder, length)
   }
-  fillReply(place: number, reply: Buffer): void {
-    this.tally?.onFilled(place, reply, 0, reply.length)
-    this.connection.fillReply(place, reply)
+  fillReply(placeholder: number, reply: Buffer): void {
+    this.tally?.onFilled(placeholder, reply, 0, reply.length)
+    this.connection.fillReply(placeholder, reply)
   }
-  fillSpan(place: number, bytes: Buffer, start: number, end: number): void {
-    this.tally?.onFilled(place, bytes, start, end)
-    this.connection.fillReply(place, bytes, start, end)
+  fillSpan(placeholder: number, bytes: Buffer, start: number, end: number): void {
+    this.tally?.onFilled(placeholder, bytes, start, end)
+    this.connection.fillReply(placeholder, bytes, start, end)
   }
-  sendSpan(place: number, bytes: Buffer, start: number, end: number): boolean {
-    if (!this.connection.pending.mayPass(place, end - start)) return false
-    this.tally?.onFilled(place, bytes, start, end)
-    this.connection.sendReply(place, bytes, start, end)
+  sendSpan(placeholder: number, bytes: Buffer, start: number, end: number): boolean {
+    if (!this.connection.pending.canWriteThrough(placeholder, end - start)) return false
+    this.tally?.onFilled(placeholder, bytes, start, end)
+    this.connection.sendReply(placeholder, bytes, start, end)
     return true
   }
-  fillPieces(place: number, pieces: readonly Buffer[]): void {
-    if (pieces[0] !== undefined) this.tally?.onFilled(place, pieces[0], 0, pieces[0].length)
+  fillChunks(placeholder: number, chunks: readonly Buffer[]): void {
+    if (chunks[0] !== undefined) this.tally?.onFilled(placeholder, chunks[0], 0, chunks[0].length)
     if (this.connection.isClosed) return
-    this.connection.pending.fillPieces(place, pieces)
+    this.connection.pending.fillChunks(placeholder, chunks)
     this.connection.markDirty()
   }
   sendShared(output: Buffer): void {
     const { connection } = this
-    if (connection.isAnswering) connection.sendAfterReply(output)
+    if (connection.isReplying) connection.sendAfterReply(output)
     else if (connection.isRunning) connection.writer.raw(output, 0, output.length)
     else connection.fillReply(this.reserveReply(connection.writer.length), output)
   }
-  replaceReplies(place: number, distances: readonly number[], replies: readonly Buffer[]): void {
+  replaceReplies(placeholder: number, distances: readonly number[], replies: readonly Buffer[]): void {
     this.tally?.onReplaced(replies)
-    if (!this.connection.isClosed) this.connection.pending.replace(place, distances, replies)
+    if (!this.connection.isClosed) this.connection.pending.replace(placeholder, distances, replies)
   }
   closeAfterFlush(): void {
     this.connection.closeAfterFlush()
@@ -91,8 +91,8 @@ export class ClientConnection implements SessionConnection {
   destroy(reason: string): void {
     this.connection.destroy(reason as Reason)
   }
-  get isAnswering(): boolean {
-    return this.connection.isAnswering
+  get isReplying(): boolean {
+    return this.connection.isReplying
   }
   get queuedBytes(): number {
     return this.connection.queuedBytes

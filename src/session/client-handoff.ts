@@ -29,7 +29,7 @@ export class ClientHandoff {
   readonly #notified = new Map<Session, number>()
   /** When the handoff began, or NaN if this node is not leaving. */
   #beganMs = Number.NaN
-  #turn = 0
+  #roundRobinIndex = 0
   #sequence = 0
 
   constructor(clients: Clients, mesh: () => MeshInterface, ports: HandoffPorts) {
@@ -51,7 +51,7 @@ export class ClientHandoff {
   /** Starts the handoff. Returns the number of clients notified. */
   begin(): number {
     this.#beganMs = this.#ports.wallMs()
-    this.#turn = this.#ports.random32() >>> 0
+    this.#roundRobinIndex = this.#ports.random32() >>> 0
     for (const session of this.#clients.all()) this.#notify(session)
     return this.#notified.size
   }
@@ -96,33 +96,33 @@ export class ClientHandoff {
   #endpointFor(session: Session, wanted: MovingEndpoint): string | undefined {
     const nodes = this.#mesh().nodes()
     const staying = nodes.filter(
-      (node) => isStaying(node, session) && endpointOf(node, session, wanted) !== undefined,
+      (node) => isHandoffTarget(node, session) && endpointOf(node, session, wanted) !== undefined,
     )
-    const dataCentre = dataCentreOf(nodes.find(({ isSelf }) => isSelf))
-    const near = staying.filter((node) => dataCentreOf(node) === dataCentre)
+    const dataCenter = dataCenterOf(nodes.find(({ isSelf }) => isSelf))
+    const near = staying.filter((node) => dataCenterOf(node) === dataCenter)
     const eligible = near.length > 0 ? near : staying
     if (eligible.length === 0) return undefined
-    return endpointOf(eligible[this.#turn++ % eligible.length]!, session, wanted)
+    return endpointOf(eligible[this.#roundRobinIndex++ % eligible.length]!, session, wanted)
   }
 }
 
 /** Can this client of a leaving node continue on that node? */
-export function isStaying(node: MeshNode, session: Session): boolean {
+export function isHandoffTarget(node: MeshNode, session: Session): boolean {
   const { circuit, health, isLinkUp, isSelf, status } = node
-  const isWell = health === 'online' && isLinkUp && circuit !== 'open'
-  return !isSelf && status === 'up' && isWell && portOf(node, session) !== 0
+  const isHealthy = health === 'online' && isLinkUp && circuit !== 'open'
+  return !isSelf && status === 'up' && isHealthy && portOf(node, session) !== 0
 }
 
 /** Returns undefined if the client could not reach the node or parse its address. */
 function endpointOf(node: MeshNode, session: Session, wanted: MovingEndpoint): string | undefined {
   const host = hostOf(node, session)
-  const readable = [wanted === 'name' ? node.hostname : host, host, node.hostname]
-  const endpoint = readable.find((one) => one !== '' && !HAS_COLON.test(one))
+  const candidates = [wanted === 'name' ? node.hostname : host, host, node.hostname]
+  const endpoint = candidates.find((candidate) => candidate !== '' && !HAS_COLON.test(candidate))
   if (endpoint === undefined) return undefined
-  const isOutOfReach = isLoopbackHost(endpoint) && !isLoopbackHost(hostIn(session.connection.localAddress))
-  return isOutOfReach ? undefined : `${endpoint}:${portOf(node, session)}`
+  const isUnreachable = isLoopbackHost(endpoint) && !isLoopbackHost(hostIn(session.connection.localAddress))
+  return isUnreachable ? undefined : `${endpoint}:${portOf(node, session)}`
 }
 
-function dataCentreOf(node: MeshNode | undefined): string {
+function dataCenterOf(node: MeshNode | undefined): string {
   return node?.roles.find((role) => role.startsWith('dc-')) ?? ''
 }

@@ -8,8 +8,8 @@ import type { Session } from './session.ts'
 export type ClientType = 'normal' | 'pubsub' | 'replica' | 'master'
 
 /** Parses a client type, ignoring case. No client of this server is ever a replica or a master. */
-export function clientTypeOf(word: string): ClientType | undefined {
-  const lower = word.toLowerCase()
+export function clientTypeOf(name: string): ClientType | undefined {
+  const lower = name.toLowerCase()
   if (lower === 'slave') return 'replica'
   return lower === 'normal' || lower === 'pubsub' || lower === 'replica' || lower === 'master'
     ? lower

@@ -16,7 +16,7 @@ export interface ClientFilter {
   readonly userName: string | undefined
 }
 
-export interface ClientFigures {
+export interface ClientStats {
   connected: number
   blocked: number
   subscribed: number
@@ -84,8 +84,8 @@ export class Clients {
     return found
   }
 
-  figures(): ClientFigures {
-    const figures = {
+  stats(): ClientStats {
+    const stats = {
       connected: this.#byId.size,
       blocked: 0,
       subscribed: 0,
@@ -96,21 +96,21 @@ export class Clients {
     }
     for (const session of this.#byId.values()) {
       const { bufferBytes, queuedBytes } = session.connection
-      if (session.isBlocked) figures.blocked++
-      if (session.subscriptions !== null) figures.subscribed++
-      figures.inputBytes += bufferBytes
-      figures.outputBytes += queuedBytes
-      figures.inputBytesMax = Math.max(figures.inputBytesMax, bufferBytes)
-      figures.outputBytesMax = Math.max(figures.outputBytesMax, queuedBytes)
+      if (session.isBlocked) stats.blocked++
+      if (session.subscriptions !== null) stats.subscribed++
+      stats.inputBytes += bufferBytes
+      stats.outputBytes += queuedBytes
+      stats.inputBytesMax = Math.max(stats.inputBytesMax, bufferBytes)
+      stats.outputBytesMax = Math.max(stats.outputBytesMax, queuedBytes)
     }
-    return figures
+    return stats
   }
 
   /**
    * Returns the largest clients that must be evicted to get within the limit. CLIENT NO-EVICT clients are counted but
    * never returned.
    */
-  beyond(limitBytes: number): Session[] {
+  selectForEviction(limitBytes: number): Session[] {
     let excessBytes = -limitBytes
     for (const session of this.all()) excessBytes += memoryOf(session)
     if (excessBytes <= 0) return []

@@ -3,7 +3,7 @@
  */
 import type { Session } from './session.ts'
 
-export interface DiskFigures {
+export interface DiskStats {
   readonly path: string
   /** Progress while the node is loading from disk, otherwise null. */
   readonly loading: {
@@ -55,11 +55,11 @@ export interface NodeDisk {
   readonly writeRefusal: string | undefined
   /** The error for requests that need data, while the node loads. */
   readonly loadingError: string
-  readonly figures: DiskFigures
+  readonly stats: DiskStats
   /** On a standalone node, holds the reply at offset `length` until all changes so far are committed. */
   holdReply(session: Session, length: number): void
   /** Both methods run their callbacks in call order, possibly synchronously. */
-  whenConfirmed(run: () => void): void
+  whenCommitted(run: () => void): void
   whenSynced(run: () => void): void
   /** Starts a snapshot. Returns false without calling `done` if one is already in progress. */
   save(done?: (isSaved: boolean) => void): boolean

@@ -24,7 +24,7 @@ import { History } from './history.ts'
 import { HotKeys } from './hot-keys.ts'
 import { publishKeyspaceEvent } from './keyspace-events.ts'
 import { LatencyMonitor } from './latency-monitor.ts'
-import { renewLogins } from './logins.ts'
+import { revalidateSessions } from './logins.ts'
 import { SingleNodeMesh } from './lone-mesh.ts'
 import { Monitors } from './monitors.ts'
 import type { NodePorts, NodeState } from './node-state.ts'
@@ -50,7 +50,7 @@ const WITHOUT_MESH = {
 
 const WITHOUT_ADAPTERS = { authenticator: null, transfers: null, disk: null }
 
-export function freshState(
+export function createNodeState(
   config: Config,
   log: Log,
   ports: NodePorts,
@@ -69,15 +69,15 @@ export function freshState(
     space,
     runId,
     connectionStats,
-    httpPlaces: null,
+    httpAdmissionStats: null,
     httpResponses: new Map(),
     expiry,
     defragmentation,
     pressure: new Pressure(),
     idleMode: new IdleMode(),
-    scripting: freshScripting(ports, log),
+    scripting: createScripting(ports, log),
     pause: new Pause(),
-    spans: freshSpans(config, log, ports, runId),
+    spans: createSpans(config, log, ports, runId),
     channels,
     clients,
     users: new Users(config, commands, (path) => ports.readFile(path)),
@@ -86,7 +86,7 @@ export function freshState(
     watches: new Watches(space),
     tracking: new Tracking(space, clients, channels),
     monitors: new Monitors((line) => state.relay?.show(line)),
-    ...freshFigures(commands, ports, space, clients),
+    ...createStats(commands, ports, space, clients),
     startedMs: ports.wallMs(),
     startedUs: ports.monotonicUs(),
     mesh: new SingleNodeMesh(config, runId, () => state.port),
@@ -103,26 +103,26 @@ export function freshState(
     replicasMin: 0,
     isShuttingDown: false,
     isDraining: false,
-    onError: throwAgain,
-    runRow() {},
+    onError: rethrow,
+    runNested() {},
     notifyKeyspace: (...event) => publishKeyspaceEvent(state, ...event),
   }
-  followUsers(state)
+  watchUserChanges(state)
   return state
 }
 
-function followUsers(state: NodeState): void {
+function watchUserChanges(state: NodeState): void {
   const { config, users } = state
   let wasKnown = true
   users.onChanged = () => {
-    renewLogins(state, wasKnown)
+    revalidateSessions(state, wasKnown)
     wasKnown = users.isKnown
   }
   users.restart(state.startedMs, true)
   config.onChange('requirepass', () => users.refresh())
 }
 
-function freshFigures(commands: CommandNames, ports: NodePorts, space: Keyspace, clients: Clients) {
+function createStats(commands: CommandNames, ports: NodePorts, space: Keyspace, clients: Clients) {
   const statistics = new Statistics(commands.count)
   return {
     slowLog: new SlowLog(),
@@ -133,17 +133,17 @@ function freshFigures(commands: CommandNames, ports: NodePorts, space: Keyspace,
   }
 }
 
-function freshSpans(config: Config, log: Log, ports: NodePorts, runId: string): Spans | null {
+function createSpans(config: Config, log: Log, ports: NodePorts, runId: string): Spans | null {
   const tracer = config.is('tracing') && ports.openTracer?.(log)
   return tracer ? new Spans(tracer, config.text('id') || runId) : null
 }
 
-function throwAgain(_what: string, error: unknown): never {
+function rethrow(_what: string, error: unknown): never {
   throw error
 }
 
 /** The limits are set from the directives (node/settings.ts). */
-function freshScripting(ports: NodePorts, log: Log): Scripting {
+function createScripting(ports: NodePorts, log: Log): Scripting {
   const limits = { memoryBytesMax: 0, keptBytes: 0, replyBytesMax: 0 }
   return {
     cache: new ScriptCache(ports.lua),

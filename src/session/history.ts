@@ -45,26 +45,26 @@ export class History {
   onCycle(nowMs: number): void {
     const atMs = nowMs - (nowMs % POINT_MS)
     if (atMs === this.#atMs) return
-    if (this.#atMs !== 0) this.#points.push(this.#openPoint())
+    if (this.#atMs !== 0) this.#points.push(this.#currentPoint())
     // The wall clock may have been set back.
     while ((this.#points.at(-1)?.atMs ?? 0) >= atMs && this.#points.length > 0) this.#points.pop()
     if (this.#points.length > POINTS_MAX) this.#points.shift()
     this.#atMs = atMs
     this.#before = this.#totals()
-    this.#latencyBefore = this.#statistics.answers.buckets.merged()
+    this.#latencyBefore = this.#statistics.responseTimes.buckets.merged()
   }
 
   /** Returns the points oldest first. The last one is still incomplete. */
   since(sinceMs: number): HistoryPoint[] {
     const fromMs = Math.max(sinceMs, this.#atMs - POINTS_MAX * POINT_MS, 1)
-    return [...this.#points, this.#openPoint()].filter(({ atMs }) => atMs >= fromMs)
+    return [...this.#points, this.#currentPoint()].filter(({ atMs }) => atMs >= fromMs)
   }
 
-  #openPoint(): HistoryPoint {
+  #currentPoint(): HistoryPoint {
     const counts = this.#totals()
     // After CONFIG RESETSTAT, a total can be lower than its previous value.
     for (const name of COUNTERS) if (counts[name] >= this.#before[name]) counts[name] -= this.#before[name]
-    const latency = this.#statistics.answers.buckets.merged(this.#latencyBefore)
+    const latency = this.#statistics.responseTimes.buckets.merged(this.#latencyBefore)
     return {
       atMs: this.#atMs,
       ...counts,

@@ -16,7 +16,7 @@ const SAMPLES_MIN = 3
 /** Assumed cost of a fast call. Used only for ranking. */
 const CALL_US = 5
 /** How long sampling continues after the last poll. */
-const ON_MS = 10_000
+const SAMPLING_DURATION_MS = 10_000
 /** When the counts span this much time, they are halved so that old calls decay. */
 const WINDOW_MS = 20_000
 
@@ -67,7 +67,7 @@ export class HotKeys {
    * Call for each command. The gaps between samples are random, because a client may repeat its commands in a fixed
    * order.
    */
-  drawsCall(): boolean {
+  shouldSample(): boolean {
     if (--this.#callsLeft > 0) return false
     this.#callsLeft = 1 + ((this.#random32() >>> 0) % (2 * this.#stride - 1))
     return true
@@ -88,10 +88,10 @@ export class HotKeys {
   }
 
   /** Returns the hottest keys first. The first call starts sampling and returns nothing. */
-  look(nowMs: number, opsPerSecond: number, countMax: number): HotKey[] {
+  poll(nowMs: number, opsPerSecond: number, countMax: number): HotKey[] {
     if (!this.isOn) this.#sinceMs = nowMs
     this.isOn = true
-    this.#untilMs = nowMs + ON_MS
+    this.#untilMs = nowMs + SAMPLING_DURATION_MS
     this.onCycle(nowMs, opsPerSecond)
     const seconds = Math.max(1, (nowMs - this.#sinceMs) / 1000)
     return [...this.#tallies.values()]

@@ -52,13 +52,13 @@ export class LatencyBuckets {
   }
 
   /** Returns an upper bound in microseconds for the quantile (0..1), slightly above the exact value. */
-  percentileUs(kind: number, share: number): number {
+  percentileUs(kind: number, quantile: number): number {
     const buckets = this.#buckets[kind]!
-    const wanted = Math.max(1, Math.ceil(this.counts[kind]! * share))
+    const wanted = Math.max(1, Math.ceil(this.counts[kind]! * quantile))
     let seen = 0
     for (let bucket = 0; bucket < LATENCY_BUCKETS; bucket++) {
       seen += buckets[bucket]!
-      if (seen >= wanted) return unitsBelow(bucket) / UNITS_PER_US
+      if (seen >= wanted) return upperBoundUnits(bucket) / UNITS_PER_US
     }
     return 0
   }
@@ -84,7 +84,7 @@ export class LatencyBuckets {
     const buckets = this.#buckets[kind]!
     let count = 0
     for (let bucket = 0; bucket < LATENCY_BUCKETS; bucket++) {
-      if (unitsBelow(bucket) > microseconds * UNITS_PER_US + ROUNDING) break
+      if (upperBoundUnits(bucket) > microseconds * UNITS_PER_US + ROUNDING) break
       count += buckets[bucket]!
     }
     return count
@@ -123,7 +123,7 @@ function bucketOf(microseconds: number): number {
 }
 
 /** Where the next bucket begins. */
-function unitsBelow(bucket: number): number {
+function upperBoundUnits(bucket: number): number {
   const exponent = Math.floor(bucket / BUCKETS_PER_DOUBLING)
   return 2 ** (exponent - 3) * (BUCKETS_PER_DOUBLING + (bucket % BUCKETS_PER_DOUBLING) + 1)
 }

@@ -3,36 +3,36 @@
  */
 
 import { isOwnAddress } from '../transport/own-addresses.ts'
-import { admits, DEFAULT_USER, isOpen, mayHear, powerlessUser, type User } from '../users/user.ts'
+import { checkPassword, DEFAULT_USER, isPasswordless, mayAccessChannel, denyAllUser, type User } from '../users/user.ts'
 import { hostIn } from './announced-address.ts'
 import type { Credentials, NodeState } from './node-state.ts'
 import type { Session } from './session.ts'
 
 /** Placeholder user for remote clients until this node has received the mesh's users. */
-export const UNDECIDED = powerlessUser(DEFAULT_USER)
+export const UNDECIDED = denyAllUser(DEFAULT_USER)
 const USERS_UNKNOWN =
   'LOADING this node has not received the users of its mesh yet: try again or use another node. Until then it admits only an administrator on its own machine'
-const ROLL_CALL =
+const COLD_START_ERROR =
   'LOADING the mesh is waiting for nodes that hold its data: run hypercache status on the machine of this node'
 
 /** Returns the error for a client that cannot log in until this node has received the mesh's users. */
-export function usersUnknown(node: NodeState): string {
+export function usersUnknownError(node: NodeState): string {
   if (node.disk?.isLoading) return node.disk.loadingError
-  return rollCallError(node, undefined) ?? USERS_UNKNOWN
+  return coldStartError(node, undefined) ?? USERS_UNKNOWN
 }
 
 /**
  * Returns an error if cold-start recovery is waiting for missing nodes. The users stored on disk may be stale, so they
  * cannot be used to log in. A client that they would authenticate is still allowed to see which nodes are missing.
  */
-export function rollCallError(
+export function coldStartError(
   { router, users }: NodeState,
-  given: Credentials | undefined,
+  credentials: Credentials | undefined,
 ): string | undefined {
   if (!router?.refusal?.startsWith('LOADING')) return undefined
-  const user = users.lastKnown(given?.user ?? DEFAULT_USER) ?? UNDECIDED
-  const mayKnow = given === undefined ? isOpen(user) : admits(user, Buffer.from(given.password, 'latin1'))
-  return mayKnow ? `${router.refusal} on the machine of this node` : ROLL_CALL
+  const user = users.lastKnown(credentials?.user ?? DEFAULT_USER) ?? UNDECIDED
+  const maySeeDetails = credentials === undefined ? isPasswordless(user) : checkPassword(user, Buffer.from(credentials.password, 'latin1'))
+  return maySeeDetails ? `${router.refusal} on the machine of this node` : COLD_START_ERROR
 }
 
 export function isFromThisMachine(session: Session): boolean {
@@ -46,22 +46,22 @@ export function beginLogin({ users }: NodeState, session: Session): void {
   const isEarly =
     !users.isKnown && (!!name || !isFromThisMachine(session) || !users.isAdministrator(users.default))
   session.user = named?.isOn ? named : isEarly ? UNDECIDED : users.default
-  session.isAuthenticated = named?.isOn === true || isOpen(users.default)
+  session.isAuthenticated = named?.isOn === true || isPasswordless(users.default)
 }
 
 /** Returns the user if the credentials are valid. `isLocal` reports whether the client is on this machine. */
-export function userWith({ users }: NodeState, given: Credentials, isLocal: () => boolean): User | undefined {
-  const user = users.get(given.user)
+export function verifyCredentials({ users }: NodeState, credentials: Credentials, isLocal: () => boolean): User | undefined {
+  const user = users.get(credentials.user)
   // Check the password even for an unknown user, so that timing does not reveal which names exist.
-  const isRight = admits(user ?? UNDECIDED, Buffer.from(given.password, 'latin1'))
-  return isRight && (users.isKnown || (isLocal() && users.isAdministrator(user!))) ? user : undefined
+  const isValid = checkPassword(user ?? UNDECIDED, Buffer.from(credentials.password, 'latin1'))
+  return isValid && (users.isKnown || (isLocal() && users.isAdministrator(user!))) ? user : undefined
 }
 
 /**
  * The log is rate-limited to ten lines per second. Only existing user names are logged, because people type passwords
  * into the wrong field.
  */
-export function noteFailedLogin(
+export function logFailedLogin(
   node: NodeState,
   userName: string,
   address: string,
@@ -79,7 +79,7 @@ export function noteFailedLogin(
  * its user is now disabled. It is closed if its user is deleted or loses access to a subscribed channel. `wasKnown`
  * means that the sessions authenticated against the mesh's users.
  */
-export function renewLogins(node: NodeState, wasKnown: boolean): void {
+export function revalidateSessions(node: NodeState, wasKnown: boolean): void {
   for (const session of [...node.clients.all()]) {
     const old = session.user
     if (old === UNDECIDED) beginLogin(node, session)
@@ -89,27 +89,27 @@ export function renewLogins(node: NodeState, wasKnown: boolean): void {
     // HTTP clients send their password with each request. A password from the local file may have been changed while
     // this node was offline.
     const needsSameLogin = session.isHttp || (!wasKnown && session.isAuthenticated)
-    const isOver =
-      user === undefined || (needsSameLogin && !keepsLogins(old, user)) || !mayGoOn(node, session, user)
-    session.user = isOver ? powerlessUser(old.name) : user
+    const mustDisconnect =
+      user === undefined || (needsSameLogin && !acceptsOldCredentials(old, user)) || !mayStayConnected(node, session, user)
+    session.user = mustDisconnect ? denyAllUser(old.name) : user
     // A user may have deleted itself, alone or in a transaction.
-    if (isOver)
-      disconnect(node, session, session.lastCommand.startsWith('acl|') || session.connection.isAnswering)
+    if (mustDisconnect)
+      disconnect(node, session, session.lastCommand.startsWith('acl|') || session.connection.isReplying)
   }
 }
 
-function keepsLogins(old: User, user: User): boolean {
+function acceptsOldCredentials(old: User, user: User): boolean {
   if (!user.isOn || user.needsNoPassword) return user.isOn
   return !old.needsNoPassword && old.passwords.every((hash) => user.passwords.includes(hash))
 }
 
-function mayGoOn({ users }: NodeState, { isMonitor, subscriptions }: Session, user: User): boolean {
+function mayStayConnected({ users }: NodeState, { isMonitor, subscriptions }: Session, user: User): boolean {
   if (isMonitor && !users.may(user, 'monitor')) return false
   if (subscriptions === null) return true
   const { channel, pattern, shard } = subscriptions
   return (
-    [...channel, ...shard].every((name) => mayHear(user, name, false)) &&
-    [...pattern].every((name) => mayHear(user, name, true))
+    [...channel, ...shard].every((name) => mayAccessChannel(user, name, false)) &&
+    [...pattern].every((name) => mayAccessChannel(user, name, true))
   )
 }
 

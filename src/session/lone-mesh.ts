@@ -14,7 +14,7 @@ import type {
   PlacementStatus,
   RebalanceStatus,
   RepairState,
-  Situation,
+  LocalMeshView,
   SlotRange,
   SlotState,
   SlotStatus,
@@ -24,7 +24,7 @@ import type { Session } from './session.ts'
 const PORT_MAX = 65535
 const NOTHING: readonly never[] = []
 const EVERY_SLOT: readonly SlotRange[] = [{ first: 0, last: SLOT_COUNT - 1, owners: [0] }]
-const ALONE = 'this node is standalone'
+const STANDALONE = 'this node is standalone'
 
 export class SingleNodeMesh implements MeshInterface {
   readonly isOn = false
@@ -51,7 +51,7 @@ export class SingleNodeMesh implements MeshInterface {
     this.fingerprint = hexIdOf(this.selfId).slice(0, 16)
   }
 
-  situation(): Situation {
+  localView(): LocalMeshView {
     const none = { stalled: NOTHING, awaited: NOTHING, peerIds: NOTHING, lost: NOTHING }
     const copies = { replicationFactor: this.#config.number('replication-factor'), copies: 1, spareOwners: 0 }
     return {
@@ -96,7 +96,7 @@ export class SingleNodeMesh implements MeshInterface {
       owners: [{ id: this.selfId, name: this.#name, health: 'online' }],
       primaryId: this.selfId,
       isServedHere: true,
-      explanation: `${ALONE} and serves every slot`,
+      explanation: `${STANDALONE} and serves every slot`,
     }
   }
 
@@ -105,7 +105,7 @@ export class SingleNodeMesh implements MeshInterface {
   }
 
   rebalanceStatus(): RebalanceStatus {
-    return { state: 'idle', figures: [], ranges: NOTHING }
+    return { state: 'idle', stats: [], ranges: NOTHING }
   }
 
   hints(): ReturnType<MeshInterface['hints']> {
@@ -118,22 +118,22 @@ export class SingleNodeMesh implements MeshInterface {
   }
 
   repairState(): RepairState {
-    return { figures: NOTHING, cycleTimes: NOTHING, owners: NOTHING }
+    return { stats: NOTHING, cycleTimes: NOTHING, owners: NOTHING }
   }
 
   events(): ReturnType<MeshInterface['events']> {
     return NOTHING
   }
 
-  explainSplit(): string {
-    return `${ALONE}: no partition is possible`
+  explainPartition(): string {
+    return `${STANDALONE}: no partition is possible`
   }
 
   limits(): ReturnType<MeshInterface['limits']> {
     return []
   }
 
-  figures(): ReturnType<MeshInterface['figures']> {
+  stats(): ReturnType<MeshInterface['stats']> {
     return [
       ['mesh_enabled', 0],
       ['mesh_state', this.state],
@@ -146,7 +146,7 @@ export class SingleNodeMesh implements MeshInterface {
   }
 
   meet(): string | undefined {
-    return `ERR ${ALONE} and cannot join a mesh at run time: start it with --seeds host:busport`
+    return `ERR ${STANDALONE} and cannot join a mesh at run time: start it with --seeds host:busport`
   }
 
   forget(nodeId: string): string | undefined {
@@ -158,8 +158,8 @@ export class SingleNodeMesh implements MeshInterface {
     return undefined
   }
 
-  orderPlacement({ writer }: Session): void {
-    writer.error(`ERR ${ALONE}, and has no placement to change`)
+  setPlacement({ writer }: Session): void {
+    writer.error(`ERR ${STANDALONE}, and has no placement to change`)
   }
 
   failover(): string | undefined {
@@ -169,8 +169,8 @@ export class SingleNodeMesh implements MeshInterface {
   #self(): MeshNode {
     const config = this.#config
     const { busPort, httpPort, httpsPort, port, tlsPort } = portsOf(config, this.#listeningPort())
-    const given = config.text('cluster-announce-ip') || config.text('advertise')
-    const host = given || firstAddress(config.words('bind'))
+    const configured = config.text('cluster-announce-ip') || config.text('advertise')
+    const host = configured || firstAddress(config.list('bind'))
     return {
       id: this.selfId,
       name: this.#name,
@@ -183,7 +183,7 @@ export class SingleNodeMesh implements MeshInterface {
       busPort: config.number('cluster-announce-bus-port') || inRange(busPort),
       httpPort: inRange(httpPort),
       httpsPort: inRange(httpsPort),
-      roles: config.words('roles'),
+      roles: config.list('roles'),
       status: 'up',
       health: 'online',
       isSelf: true,
@@ -199,8 +199,8 @@ export class SingleNodeMesh implements MeshInterface {
 }
 
 /** The first specific address in `bind`; empty when the node listens on all addresses. */
-function firstAddress(words: readonly string[]): string {
-  const hosts = words.map((word) => word.replace(/^-/, ''))
+function firstAddress(addresses: readonly string[]): string {
+  const hosts = addresses.map((address) => address.replace(/^-/, ''))
   return hosts.find((host) => !/^(?:\*|::\*|0\.0\.0\.0|::)$/.test(host))?.replace(/^\[|\]$/g, '') ?? ''
 }
 

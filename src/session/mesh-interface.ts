@@ -101,7 +101,7 @@ export type SlotState = (typeof SLOT_STATES)[number]
 export interface RebalanceStatus {
   readonly state: 'idle' | 'moving' | 'leaving'
   /** In order, with the names that MESH REBALANCE STATUS uses. */
-  readonly figures: readonly (readonly [name: string, value: number])[]
+  readonly stats: readonly (readonly [name: string, value: number])[]
   readonly ranges: readonly {
     readonly first: number
     readonly last: number
@@ -114,7 +114,7 @@ export interface RebalanceStatus {
 
 /** Results of comparing slots with other owners (anti-entropy). */
 export interface RepairState {
-  readonly figures: readonly (readonly [name: string, value: number])[]
+  readonly stats: readonly (readonly [name: string, value: number])[]
   /** Cumulative: `count` comparisons took at most `upToMs`. */
   readonly cycleTimes: readonly { readonly upToMs: number; readonly count: number }[]
   readonly owners: readonly {
@@ -130,7 +130,7 @@ export interface RepairState {
 }
 
 /** A resource that can grow, and its limit. */
-export interface Bound {
+export interface ResourceLimit {
   readonly name: string
   readonly now: number
   readonly most: number
@@ -141,9 +141,9 @@ export interface Bound {
 }
 
 /** A MESH INFO line, with the metric that exports it and its label value. */
-export type Figure = readonly [name: string, value: string | number, metric?: FigureMetric, label?: string]
+export type Stat = readonly [name: string, value: string | number, metric?: StatMetric, label?: string]
 
-export interface FigureMetric {
+export interface StatMetric {
   readonly help: string
   readonly label?: string
   /** The label values, if a scrape lists them in a different order than MESH INFO. */
@@ -182,7 +182,7 @@ export interface PlacementStatus extends PlacementFacts {
 }
 
 /** A node's local view of its mesh. */
-export interface Situation {
+export interface LocalMeshView {
   /** False on a standalone node. */
   readonly isOn: boolean
   readonly meshId: string
@@ -214,7 +214,7 @@ export interface MeshInterface {
   readonly state: 'ok' | 'fail'
   /** This node is a member, has its share of the keys, and can get requests served. */
   readonly isReady: boolean
-  situation(): Situation
+  localView(): LocalMeshView
   placement(): PlacementStatus
   readonly slotsServed: number
   readonly slotsSuspect: number
@@ -244,13 +244,13 @@ export interface MeshInterface {
   repair(slot: number): number
   repairState(): RepairState
   /** All resources that can grow. */
-  limits(): readonly Bound[]
+  limits(): readonly ResourceLimit[]
   /** The latest membership events, newest first. */
   events(countMax: number): readonly MeshEvent[]
   /** What the split-brain resolver would decide now, as text. */
-  explainSplit(): string
+  explainPartition(): string
   /** Stats for MESH INFO and the mesh section of INFO, in display order. */
-  figures(): readonly Figure[]
+  stats(): readonly Stat[]
   /** Injected faults between this node and its peers; null when debugging was not enabled at start. */
   readonly faults: Faults | null
   /**
@@ -261,7 +261,7 @@ export interface MeshInterface {
   forget(nodeId: string): string | undefined
   leave(): string | undefined
   /** Implements MESH PLACEMENT with a mode. May reply asynchronously, after querying the memory of the other nodes. */
-  orderPlacement(session: Session, mode: PlacementMode, isForced: boolean): void
+  setPlacement(session: Session, mode: PlacementMode, isForced: boolean): void
   /** CLUSTER FAILOVER: always an error. The primary of a slot is the first owner that is ready, so no manual failover exists. */
   failover(): string | undefined
 }

@@ -29,7 +29,7 @@ export class Monitors {
 
   add(session: Session): void {
     session.isMonitor = true
-    session.connection.listens(true)
+    session.connection.setListening(true)
     this.#sessions.add(session)
     this.onChange()
   }
@@ -37,14 +37,14 @@ export class Monitors {
   remove(session: Session): void {
     if (!this.#sessions.delete(session)) return
     session.isMonitor = false
-    session.connection.listens(session.subscriptions !== null)
+    session.connection.setListening(session.subscriptions !== null)
     this.onChange()
   }
 
   /** Reports a request that `session` has just run. Commands called from scripts override `address`. */
-  feed(session: Session, args: Args, nowMs: number, addressWord = session.connection.remoteAddress): void {
+  feed(session: Session, args: Args, nowMs: number, address = session.connection.remoteAddress): void {
     if (!this.isWatched) return
-    const line = monitorLine(session.database, addressWord, args, nowMs)
+    const line = monitorLine(session.database, address, args, nowMs)
     if (this.remoteCount !== 0) this.#relay(line)
     this.show(line, false)
   }

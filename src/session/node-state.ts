@@ -52,7 +52,7 @@ export interface NodePorts extends Pick<Clock, 'wallMs'> {
    */
   every(intervalMs: () => number, run: () => void): () => void
   /** Process stats for INFO: resident set, heap, CPU time, pid and host details. */
-  readProcess(): ProcessFigures
+  readProcess(): ProcessStats
   /** Returns bytes as latin1, one character each. */
   readFile(path: string): string
   /** Replaces an existing file. */
@@ -70,7 +70,7 @@ export interface NodePorts extends Pick<Clock, 'wallMs'> {
   openTracer?(log: Log): TracerPort
 }
 
-export interface ProcessFigures {
+export interface ProcessStats {
   pid: number
   residentBytes: number
   heapUsedBytes: number
@@ -115,7 +115,7 @@ export interface Credentials {
 }
 
 /** Checks credentials that match no ACL user. `done` is called once, never synchronously, with a user name or undefined. */
-export type AuthenticatorPort = (given: Credentials, done: (name: string | undefined) => void) => void
+export type AuthenticatorPort = (credentials: Credentials, done: (name: string | undefined) => void) => void
 
 export interface NodeState {
   readonly config: Config
@@ -152,7 +152,7 @@ export interface NodeState {
   /** Counters of the listener's connections. */
   readonly connectionStats: ConnectionStats
   /** HTTP connection limit counters: idle connections evicted, and new ones refused. Null if the port is closed. */
-  httpPlaces: { readonly displaced: number; readonly refused: number } | null
+  httpAdmissionStats: { readonly displaced: number; readonly refused: number } | null
   /** The number of HTTP responses by status. */
   httpResponses: ReadonlyMap<number, number>
   readonly expiry: ExpiryCycle
@@ -204,7 +204,7 @@ export interface NodeState {
   /** Handles exceptions that a request throws outside its own connection. Rethrows by default. */
   onError: OnError
   /** Runs a command nested in the current one (from the EXEC queue). The nested command must not block. */
-  runRow: (session: Session, row: unknown, args: Args) => void
+  runNested: (session: Session, spec: unknown, args: Args) => void
   notifyKeyspace(
     eventClass: number,
     event: string,

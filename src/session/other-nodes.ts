@@ -15,5 +15,5 @@ export interface OtherNodes {
   /** Holds back the reply that begins at `start` until the other nodes know of the subscriptions and monitors of this node. */
   awaitCounts(session: Session, start: number): void
   /** Fetches a forwarded request's client details from its coordinator and stores them in `entry`. */
-  nameClient(session: Session, entry: SlowLogEntry): void
+  resolveClient(session: Session, entry: SlowLogEntry): void
 }

@@ -5,23 +5,23 @@
 import { ReplyWriter, SlabPool } from '../../resp/index.ts'
 import { Session, type SessionConnection } from './session.ts'
 
-const NOWHERE: SessionConnection = {
+const NULL_CONNECTION: SessionConnection = {
   block() {},
   unblock() {},
   hold() {},
   release() {},
   markDirty() {},
   reserveReply: () => 0,
-  distanceFrom: (_place, length) => length,
+  distanceFrom: (_placeholder, length) => length,
   fillReply() {},
   fillSpan() {},
-  fillPieces() {},
+  fillChunks() {},
   sendShared() {},
   replaceReplies() {},
   closeAfterFlush() {},
   destroy() {},
-  listens() {},
-  isAnswering: false,
+  setListening() {},
+  isReplying: false,
   queuedBytes: 0,
   unsentBytes: 0,
   pendingBytes: 0,
@@ -33,8 +33,8 @@ const NOWHERE: SessionConnection = {
   certificateName: '',
 }
 
-export function ownSession(writer = new ReplyWriter(new SlabPool())): Session {
-  const session = new Session(0, writer, NOWHERE, 0)
+export function createInternalSession(writer = new ReplyWriter(new SlabPool())): Session {
+  const session = new Session(0, writer, NULL_CONNECTION, 0)
   session.isAuthenticated = true
   return session
 }

@@ -1,7 +1,7 @@
 /**
  * Protected mode: while it is enabled and the default user has no password, only clients on this machine are accepted.
  */
-import { isOpen } from '../users/user.ts'
+import { isPasswordless } from '../users/user.ts'
 import type { NodeState } from './node-state.ts'
 
 const DENIED =
@@ -17,6 +17,6 @@ const DENIED =
   'order for the server to start accepting connections from the outside.'
 
 /** The error for a client on another machine, or undefined if the client is accepted. */
-export function refusesStranger({ config, users }: NodeState): string | undefined {
-  return config.is('protected-mode') && isOpen(users.default) ? DENIED : undefined
+export function protectedModeError({ config, users }: NodeState): string | undefined {
+  return config.is('protected-mode') && isPasswordless(users.default) ? DENIED : undefined
 }

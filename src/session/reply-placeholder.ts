@@ -9,7 +9,7 @@ const NOTHING = Buffer.alloc(0)
 
 export class ReplyPlaceholder {
   readonly #session: Session
-  readonly #place: number
+  readonly #placeholder: number
   readonly #isMuted: boolean
   readonly #request: number
   #isHolding = false
@@ -19,7 +19,7 @@ export class ReplyPlaceholder {
     this.#session = session
     this.#isMuted = session.replyMode !== 'on'
     this.#request = session.requestCount
-    this.#place = session.connection.reserveReply()
+    this.#placeholder = session.connection.reserveReply()
   }
 
   /** Blocks further requests from this client until the reply is filled in. */
@@ -35,12 +35,12 @@ export class ReplyPlaceholder {
 
   /** `reply` is one buffer or a list of chunks. */
   fill(reply: Buffer | readonly Buffer[]): void {
-    if (this.#isFilled) assertionFailed('Each request gets one reply.', { place: this.#place })
+    if (this.#isFilled) assertionFailed('Each request gets one reply.', { place: this.#placeholder })
     this.#isFilled = true
     const { connection } = this.#session
-    if (this.#isMuted) connection.fillReply(this.#place, NOTHING)
-    else if (Buffer.isBuffer(reply)) connection.fillReply(this.#place, reply)
-    else connection.fillPieces(this.#place, reply)
+    if (this.#isMuted) connection.fillReply(this.#placeholder, NOTHING)
+    else if (Buffer.isBuffer(reply)) connection.fillReply(this.#placeholder, reply)
+    else connection.fillChunks(this.#placeholder, reply)
     if (!this.#isHolding) return
     this.#session.isBlocked = false
     connection.unblock()

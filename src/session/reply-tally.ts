@@ -9,21 +9,21 @@
 import { type Connection, replyEnd } from '../../resp/index.ts'
 import type { NodeState } from './node-state.ts'
 import type { Session } from './session.ts'
-import type { QueuedRow } from './transaction.ts'
+import type { QueuedCommand } from './transaction.ts'
 
 const MINUS = 45
 const ASTERISK = 42
-const PLACES_MIN = 4
+const INITIAL_CAPACITY = 4
 
 export class ReplyTally {
   readonly #node: NodeState
   readonly #session: Session
   readonly #connection: Connection
   /** Ring buffer of command numbers (or -1), indexed by placeholder & (length - 1). */
-  #commands = new Int32Array(PLACES_MIN).fill(-1)
+  #commands = new Int32Array(INITIAL_CAPACITY).fill(-1)
   /** The queued commands of each pending EXEC, by placeholder. */
-  #queues: Map<number, readonly QueuedRow[]> | null = null
-  #timedPlace = -1
+  #queues: Map<number, readonly QueuedCommand[]> | null = null
+  #timedPlaceholder = -1
   #startUs = 0
   /** Rounded to an integer, because V8 would allocate a heap number per reply for a fractional value. */
   #lastUs = 0
@@ -35,33 +35,33 @@ export class ReplyTally {
   }
 
   /** `isForReply` is false if the placeholder only holds back a reply that is already written. */
-  onReserved(place: number, isForReply: boolean): void {
-    if (this.#connection.pending.count > this.#commands.length) this.#grow(place)
+  onReserved(placeholder: number, isForReply: boolean): void {
+    if (this.#connection.pending.count > this.#commands.length) this.#grow(placeholder)
     const { routedCommand, transaction } = this.#session
     const command = isForReply ? routedCommand : -1
-    this.#commands[place & (this.#commands.length - 1)] = command
+    this.#commands[placeholder & (this.#commands.length - 1)] = command
     if (command === -1) return
-    if (transaction !== null) (this.#queues ??= new Map()).set(place, transaction.rows.slice())
-    if (this.#timedPlace !== -1 || this.#node.statistics.mayBlock[command] === 1) return
-    this.#timedPlace = place
+    if (transaction !== null) (this.#queues ??= new Map()).set(placeholder, transaction.commands.slice())
+    if (this.#timedPlaceholder !== -1 || this.#node.statistics.mayBlock[command] === 1) return
+    this.#timedPlaceholder = placeholder
     this.#startUs = this.#node.ports.monotonicUs()
   }
 
   /** For a chunked reply, the bytes are those of the first chunk. */
-  onFilled(place: number, bytes: Buffer, start: number, end: number): void {
-    const command = this.#commands[place & (this.#commands.length - 1)]!
+  onFilled(placeholder: number, bytes: Buffer, start: number, end: number): void {
+    const command = this.#commands[placeholder & (this.#commands.length - 1)]!
     if (command === -1) return
     const { latency, ports, statistics } = this.#node
-    if (place === this.#timedPlace) {
-      this.#timedPlace = -1
+    if (placeholder === this.#timedPlaceholder) {
+      this.#timedPlaceholder = -1
       this.#lastUs = Math.round(ports.monotonicUs() - this.#startUs)
       if (this.#lastUs > 1000) latency.sample('command', this.#lastUs / 1000, ports.wallMs())
     }
     statistics.addTime(command, statistics.mayBlock[command] === 1 ? 0 : this.#lastUs)
     if (end > start && bytes[start] === MINUS) statistics.countFailure(command, bytes, start, end)
-    const queue = this.#queues?.get(place)
+    const queue = this.#queues?.get(placeholder)
     if (queue === undefined) return
-    this.#queues!.delete(place)
+    this.#queues!.delete(placeholder)
     const hasRun = end > start && bytes[start] === ASTERISK && bytes[start + 1] !== MINUS
     if (hasRun) this.#countQueue(queue, bytes.subarray(start, end))
   }
@@ -73,18 +73,18 @@ export class ReplyTally {
   }
 
   /** Skips commands that were not forwarded, which ran locally and are already counted. */
-  #countQueue(queue: readonly QueuedRow[], reply: Buffer): void {
+  #countQueue(queue: readonly QueuedCommand[], reply: Buffer): void {
     const { statistics } = this.#node
-    for (const { number, travels } of queue) {
-      if (!travels) continue
+    for (const { number, isForwardable } of queue) {
+      if (!isForwardable) continue
       statistics.calls[number]!++
       statistics.addTime(number, this.#lastUs / queue.length)
     }
     if (!reply.includes('\n-')) return
     let at = reply.indexOf('\n') + 1
     try {
-      for (const { number, travels } of queue) {
-        if (travels && reply[at] === MINUS) statistics.countFailure(number, reply, at, reply.length)
+      for (const { number, isForwardable } of queue) {
+        if (isForwardable && reply[at] === MINUS) statistics.countFailure(number, reply, at, reply.length)
         at = replyEnd(reply, at)
       }
     } catch {
@@ -92,10 +92,10 @@ export class ReplyTally {
     }
   }
 
-  #grow(place: number): void {
+  #grow(placeholder: number): void {
     const old = this.#commands
     this.#commands = new Int32Array(old.length * 2).fill(-1)
-    for (let earlier = Math.max(0, place - old.length); earlier < place; earlier++) {
+    for (let earlier = Math.max(0, placeholder - old.length); earlier < placeholder; earlier++) {
       this.#commands[earlier & (this.#commands.length - 1)] = old[earlier & (old.length - 1)]!
     }
   }

@@ -3,7 +3,7 @@
  * (node/settings.ts), and are enforced by commands/request-budget.ts.
  */
 import type { Config } from '../config/index.ts'
-import { carriedBytesMax } from '../transport/frame.ts'
+import { payloadBytesMax } from '../transport/frame.ts'
 
 /** Upper bound for `collection-size-limit`, because a collection is sent to other nodes in one frame. */
 export const COLLECTION_BYTES_MAX = 600 * 2 ** 20
@@ -32,7 +32,7 @@ export function defaultRequestLimits(): RequestLimits {
 /** For replicas and log replay. The primary has accepted the write, perhaps under other limits. */
 export function replayLimits(): RequestLimits {
   return {
-    stringBytesMax: carriedBytesMax,
+    stringBytesMax: payloadBytesMax,
     collectionBytesMax: Number.POSITIVE_INFINITY,
     memoryBytesMax: Number.POSITIVE_INFINITY,
   }

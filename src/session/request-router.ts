@@ -5,17 +5,17 @@ import type { Args } from '../../resp/index.ts'
 import type { Session } from './session.ts'
 
 /** The fields of a command definition that the router reads. */
-export interface RoutedRow {
+export interface RoutedCommand {
   readonly fullName: string
   readonly flags: number
   readonly keys: { readonly first: number; readonly last: number; readonly step: number }
-  readonly spread: string | undefined
+  readonly crossNode: string | undefined
 }
 
 /** Sees the commands that may use keys of several slots, before they run (routing/placement-guard.ts). */
 export interface RequestGuard {
   /** `isInner` means that the command runs inside a transaction or script. */
-  onCommand(session: Session, row: RoutedRow, args: Args, isInner: boolean): void
+  onCommand(session: Session, spec: RoutedCommand, args: Args, isInner: boolean): void
   /** Reports keys that were watched through another node for the next EXEC. */
   onWatched(keys: readonly Buffer[]): void
 }
@@ -25,7 +25,7 @@ export interface ReplicaCounter {
   /** Returns the count from local state, without querying other nodes. */
   countNow(): number
   /** Counts this primary's replicas that are caught up and were last seen within `lagMs`. */
-  countInStep(lagMs: number): number
+  countInSync(lagMs: number): number
   /**
    * Blocks the client until `wanted` replicas have the writes or the timeout expires (0 waits forever). `isSynced`
    * selects WAITAOF, where the primary counts too.
@@ -46,32 +46,32 @@ export interface RequestRouter {
   /** The error for all requests with keys, while this node must not serve any. */
   readonly refusal: string | undefined
   /** Whether all slots are guaranteed to have the same primary. */
-  readonly isTogether: boolean
+  readonly isSinglePrimary: boolean
   /** Returns an error if a command called from a script cannot run on this node now. */
-  refusesInScript(session: Session, row: RoutedRow, args: Args, script: ScriptScope): string | undefined
+  refusesInScript(session: Session, spec: RoutedCommand, args: Args, script: ScriptScope): string | undefined
   /** Returns true if the request should run locally now, or false if it was forwarded, parked, split or refused. */
-  route(session: Session, row: RoutedRow, args: Args): boolean
+  route(session: Session, spec: RoutedCommand, args: Args): boolean
   /**
    * Call after `route` returned false. Returns true if the request runs on another node or in steps, or false if it was
    * parked or refused (with an error at `replyOffset`).
    */
-  hasTakenOver(session: Session, replyPlace: number): boolean
+  hasTakenOver(session: Session, replyOffset: number): boolean
   /** Whether any key of the request is stored only on other nodes. */
-  hasKeysElsewhere(row: RoutedRow, args: Args): boolean
+  hasKeysElsewhere(spec: RoutedCommand, args: Args): boolean
   /** Whether this request would write a local key that has another owner that is out of memory. */
-  growsFullOwner(row: RoutedRow, args: Args): boolean
+  growsFullOwner(spec: RoutedCommand, args: Args): boolean
   /** Is this node the primary of the slot while another owner has no memory left? */
   isFullAt(slot: number): boolean
   /** Returns an error if the request cannot be queued in the session's transaction. */
-  refusesQueued(session: Session, row: RoutedRow, args: Args): string | undefined
+  refusesQueued(session: Session, spec: RoutedCommand, args: Args): string | undefined
   /** Called when the session's last request wrote or its reply depends on a quorum. The reply begins at `replyOffset`. */
-  onWritten(session: Session, replyPlace: number): void
+  onWritten(session: Session, replyOffset: number): void
   /** Must even reads at level ONE be confirmed by other owners at the moment? */
   readonly confirmsReads: boolean
   /** Must a write leave a version even on the keys that it does not change (orphaned-writes.ts)? */
   readonly mayHaveOrphans: boolean
   /** Called when a local command left some or all of its keys unchanged. */
-  onUnchanged(session: Session, row: RoutedRow, args: Args): void
+  onUnchanged(session: Session, spec: RoutedCommand, args: Args): void
   /** Are there new effects, or replies that may have to wait for other owners, since the last call of `onWritten`? */
   readonly hasWritten: boolean
   /** Stops tracking writes that no reply waits for (expiry, eviction, or an unblocked client that has disconnected). */

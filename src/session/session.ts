@@ -29,31 +29,31 @@ export interface SessionConnection {
    */
   reserveReply(length?: number): number
   /** Returns the distance from a placeholder to the reply written at offset `length`. */
-  distanceFrom(place: number, length: number): number
+  distanceFrom(placeholder: number, length: number): number
   /** Fills a placeholder. `reply` is empty if the placeholder only held back later replies. */
-  fillReply(place: number, reply: Buffer): void
+  fillReply(placeholder: number, reply: Buffer): void
   /** Like `fillReply`, for bytes[start, end). */
-  fillSpan(place: number, bytes: Buffer, start: number, end: number): void
+  fillSpan(placeholder: number, bytes: Buffer, start: number, end: number): void
   /**
    * Like `fillSpan`, for bytes that are valid only during the call. Returns false and does nothing if the reply must be
    * copied.
    */
-  sendSpan?(place: number, bytes: Buffer, start: number, end: number): boolean
+  sendSpan?(placeholder: number, bytes: Buffer, start: number, end: number): boolean
   /** Like `fillReply`, for a large reply in several chunks. */
-  fillPieces(place: number, pieces: readonly Buffer[]): void
+  fillChunks(placeholder: number, chunks: readonly Buffer[]): void
   /**
    * True while a reply to this client is partially written. Messages must then go through `sendShared`, or they would
    * split the reply.
    */
-  readonly isAnswering: boolean
+  readonly isReplying: boolean
   /** Sends output that several clients share, after everything written so far. Long output is not copied. */
   sendShared(output: Buffer): void
   /** Replaces replies held behind a placeholder, identified by their distances from it in ascending order. */
-  replaceReplies(place: number, distances: readonly number[], replies: readonly Buffer[]): void
+  replaceReplies(placeholder: number, distances: readonly number[], replies: readonly Buffer[]): void
   closeAfterFlush(): void
   destroy(reason: string): void
   /** Marks the client as receiving push messages, which applies the pubsub output limits and disables the idle timeout. */
-  listens(isListening: boolean): void
+  setListening(isListening: boolean): void
   /** The part of `queuedBytes` that waits only for the client to read. */
   readonly unsentBytes: number
   /** Bytes waiting to be sent, and bytes received but not yet parsed (CLIENT LIST). */
@@ -208,7 +208,7 @@ export class Tracker {
   redirectPeerId: string | undefined
   isRedirectBroken = false
 
-  get notesReads(): boolean {
+  get tracksReads(): boolean {
     return this.prefixes.size === 0 && (this.mode === 'all' || this.isOpted === (this.mode === 'optin'))
   }
 }

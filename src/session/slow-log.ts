@@ -8,8 +8,8 @@ import type { Args } from '../../resp/index.ts'
 import { isSecretArgument, REDACTED } from './secret-arguments.ts'
 import type { Session } from './session.ts'
 
-const WORDS_MAX = 32
-const WORD_BYTES_MAX = 128
+const ARGS_MAX = 32
+const ARG_BYTES_MAX = 128
 /** Below this threshold, even cheap commands must be timed one by one; normally they are not. */
 const CHEAP_US = 1000
 /** What Redis shows when it cannot determine a client's address. */
@@ -49,7 +49,7 @@ export class SlowLog {
   }
 
   /** Logs the request if it reached the threshold, and returns the new entry. */
-  consider(elapsedUs: number, session: Session, args: Args, nowMs: number): SlowLogEntry | undefined {
+  recordIfSlow(elapsedUs: number, session: Session, args: Args, nowMs: number): SlowLogEntry | undefined {
     if (this.thresholdUs < 0 || elapsedUs < this.thresholdUs) return undefined
     const id = this.#nextId++
     this.#meshId = Math.max(this.#meshId + 1, Math.floor(nowMs) * 1000 + this.offsetUs)
@@ -58,7 +58,7 @@ export class SlowLog {
       meshId: this.#meshId,
       unixSeconds: Math.floor(nowMs / 1000),
       elapsedUs: Math.floor(elapsedUs),
-      words: shortened(args),
+      words: truncateArgs(args),
       address: session.isProxied ? UNKNOWN_ADDRESS : session.connection.remoteAddress,
       clientName: session.name,
     })
@@ -81,19 +81,19 @@ export class SlowLog {
   }
 }
 
-function shortened(args: Args): string[] {
-  const words: string[] = []
-  const isCut = args.count > WORDS_MAX
-  const shown = isCut ? WORDS_MAX - 1 : args.count
-  for (let i = 0; i < shown; i++) words.push(isSecretArgument(args, i) ? REDACTED : shortWord(args, i))
-  if (isCut) words.push(`... (${args.count - shown} more arguments)`)
-  return words
+function truncateArgs(args: Args): string[] {
+  const argv: string[] = []
+  const isTruncated = args.count > ARGS_MAX
+  const shown = isTruncated ? ARGS_MAX - 1 : args.count
+  for (let i = 0; i < shown; i++) argv.push(isSecretArgument(args, i) ? REDACTED : truncateArg(args, i))
+  if (isTruncated) argv.push(`... (${args.count - shown} more arguments)`)
+  return argv
 }
 
-function shortWord(args: Args, i: number): string {
+function truncateArg(args: Args, i: number): string {
   const length = args.length(i)
-  if (length <= WORD_BYTES_MAX) return args.text(i)
+  if (length <= ARG_BYTES_MAX) return args.text(i)
   const start = args.starts[i]!
-  const head = args.bytes.toString('latin1', start, start + WORD_BYTES_MAX)
-  return `${head}... (${length - WORD_BYTES_MAX} more bytes)`
+  const head = args.bytes.toString('latin1', start, start + ARG_BYTES_MAX)
+  return `${head}... (${length - ARG_BYTES_MAX} more bytes)`
 }

@@ -2,7 +2,7 @@
  * Counters for INFO, LATENCY and metrics. They are typed arrays indexed by command number, so the hot path only does
  * additions. Cheap commands are timed in batches: consecutive calls of one command share a pair of clock reads.
  */
-import { AnswerTimes } from './answer-times.ts'
+import { ResponseTimes } from './answer-times.ts'
 import { type HistogramStep, LatencyBuckets } from './latency-buckets.ts'
 
 /** Below this rate, requests come from operators and monitoring only. */
@@ -31,7 +31,7 @@ export class Statistics {
   readonly #lastUs: Float64Array
   readonly #untimed: Uint8Array
   /** How long clients have waited for replies, other nodes included. */
-  readonly answers = new AnswerTimes()
+  readonly responseTimes = new ResponseTimes()
   /** Error counts by code for INFO errorstats. Limited to 128 codes, because clients can generate arbitrary ones. */
   readonly errors = new Map<string, number>()
   /** Commands executed on this node, including forwarded ones. All other stats cover only this node's own clients. */
@@ -117,8 +117,8 @@ export class Statistics {
    * Returns an upper bound in microseconds for the quantile (0..1) of a command's calls, slightly above the exact
    * value.
    */
-  percentileUs(command: number, share: number): number {
-    return this.#latency.percentileUs(command, share)
+  percentileUs(command: number, quantile: number): number {
+    return this.#latency.percentileUs(command, quantile)
   }
 
   /** Returns a command's cumulative histogram in power-of-two steps, omitting empty steps. */
@@ -152,7 +152,7 @@ export class Statistics {
     this.rejectedCalls.fill(0)
     this.failedCalls.fill(0)
     this.#latency.reset()
-    this.answers.reset()
+    this.responseTimes.reset()
     this.errors.clear()
     this.commandsProcessed = this.errorReplies = 0
     this.#sampledCommands = this.#sampledMs = 0

@@ -91,7 +91,7 @@ export class Tracking {
       tracker.prefixes.add(prefix)
       this.prefixes.set(prefix, (this.prefixes.get(prefix) ?? new Set()).add(session))
     }
-    this.#onSessions(prefixes.length > 0)
+    this.#onSessionsChanged(prefixes.length > 0)
     return tracker
   }
 
@@ -105,13 +105,13 @@ export class Tracking {
     session.tracker = null
     this.sessions.delete(session)
     if (this.sessions.size === 0) this.#forgetKeys()
-    this.#onSessions(tracker.prefixes.size > 0)
+    this.#onSessionsChanged(tracker.prefixes.size > 0)
   }
 
   /** Sets whether other nodes are subscribed to this node's changes. */
   setSubscribed(hasSubscribers: boolean): void {
     this.#hasSubscribers = hasSubscribers
-    this.#onSessions(false)
+    this.#onSessionsChanged(false)
   }
 
   onRead({ id }: Session, name: string): void {
@@ -281,9 +281,9 @@ export class Tracking {
     this.readerCount = this.#bytes = 0
   }
 
-  #onSessions(havePrefixesChanged: boolean): void {
+  #onSessionsChanged(havePrefixesChanged: boolean): void {
     const isOn = this.sessions.size > 0 || this.#hasSubscribers
-    this.#space.attention += Number(isOn) - Number(this.isOn)
+    this.#space.watcherCount += Number(isOn) - Number(this.isOn)
     this.isOn = isOn
     if (havePrefixesChanged)
       this.#prefixLengths = [...new Set(Array.from(this.prefixes.keys(), ({ length }) => length))]

@@ -8,7 +8,7 @@ import { empty } from '../scheduling/reused-lists.ts'
 import type { Level } from './consistency-level.ts'
 import { firstByteOf, lastByteOf } from './kept-args.ts'
 
-const FIRST_BYTES = 512
+const INITIAL_BYTES = 512
 /** A transaction with a larger buffer is not reused. */
 const REUSED_BYTES_MAX = 65_536
 /** Memory overhead per queued request: its command reference and fixed offsets. */
@@ -16,13 +16,13 @@ const REQUEST_BYTES = 64
 const ARGUMENT_BYTES = 16
 const TOO_LARGE = 'ERR transaction exceeds client-query-buffer-limit'
 
-export interface QueuedRow {
+export interface QueuedCommand {
   readonly flags: number
   readonly number: number
-  readonly travels: boolean
+  readonly isForwardable: boolean
 }
 
-const NO_ROW: QueuedRow = { flags: 0, number: 0, travels: false }
+const NO_COMMAND: QueuedCommand = { flags: 0, number: 0, isForwardable: false }
 
 export class Transaction {
   /** A request could not be queued: EXEC will refuse the transaction. */
@@ -38,17 +38,17 @@ export class Transaction {
   writeLevel: Level | null = null
   /** In a mesh, the slot of the first queued key, or -1. */
   slot = -1
-  readonly rows: QueuedRow[] = []
+  readonly commands: QueuedCommand[] = []
   bytesMax: number
   readonly #writeFlags: number
   /** The request that `next` returned last. */
-  readonly #next = { row: NO_ROW, args: new Args() }
-  #bytes: Buffer = withView(Buffer.allocUnsafe(FIRST_BYTES))
+  readonly #next = { row: NO_COMMAND, args: new Args() }
+  #bytes: Buffer = withView(Buffer.allocUnsafe(INITIAL_BYTES))
   #used = 0
   /** For each request: its start and end, the number of arguments, then start and end of each argument. */
   readonly #offsets: number[] = []
-  #taken = 0
-  #offsetsTaken = 0
+  #readIndex = 0
+  #offsetsReadIndex = 0
 
   constructor(bytesMax: number, writeFlags: number) {
     this.bytesMax = bytesMax
@@ -60,7 +60,7 @@ export class Transaction {
   }
 
   get count(): number {
-    return this.rows.length
+    return this.commands.length
   }
 
   get hasWrites(): boolean {
@@ -69,47 +69,47 @@ export class Transaction {
 
   /** Memory of the queue (CLIENT LIST multi-mem). */
   get queuedBytes(): number {
-    return this.#used + this.rows.length * REQUEST_BYTES + this.#offsets.length * (ARGUMENT_BYTES / 2)
+    return this.#used + this.commands.length * REQUEST_BYTES + this.#offsets.length * (ARGUMENT_BYTES / 2)
   }
 
   /** Copies a request to the end of the queue. Returns an error if the queue is full. */
-  queue(row: QueuedRow, args: Args): string | undefined {
+  queue(spec: QueuedCommand, args: Args): string | undefined {
     const first = firstByteOf(args)
     const length = lastByteOf(args) - first
     const more = length + REQUEST_BYTES + args.count * ARGUMENT_BYTES
     if (this.queuedBytes + more > this.bytesMax) return TOO_LARGE
-    const at = this.#room(length)
+    const at = this.#allocate(length)
     copyBytes(args.bytes, first, first + length, this.#bytes, at)
     const shift = at - first
     const offsets = this.#offsets
     offsets.push(args.requestStart + shift, args.requestEnd + shift, args.count)
     for (let i = 0; i < args.count; i++) offsets.push(args.starts[i]! + shift, args.ends[i]! + shift)
-    this.rows.push(row)
-    this.flags |= row.flags
+    this.commands.push(spec)
+    this.flags |= spec.flags
     return undefined
   }
 
   /** The next queued request, or undefined after the last. It is valid until the next call. */
-  next(): { readonly row: QueuedRow; readonly args: Args } | undefined {
-    if (this.#taken === this.rows.length) return undefined
+  next(): { readonly row: QueuedCommand; readonly args: Args } | undefined {
+    if (this.#readIndex === this.commands.length) return undefined
     const offsets = this.#offsets
     const next = this.#next
     const { args } = next
-    let at = this.#offsetsTaken
+    let at = this.#offsetsReadIndex
     args.reuse()
     if (args.bytes !== this.#bytes) args.bytes = this.#bytes
     args.requestStart = offsets[at++]!
     args.requestEnd = offsets[at++]!
     for (let left = offsets[at++]!; left > 0; left--) args.push(offsets[at++]!, offsets[at++]!)
-    this.#offsetsTaken = at
-    next.row = this.rows[this.#taken++]!
+    this.#offsetsReadIndex = at
+    next.row = this.commands[this.#readIndex++]!
     return next
   }
 
   /** Makes `next` start again with the first request. */
   rewind(): void {
-    this.#taken = 0
-    this.#offsetsTaken = 0
+    this.#readIndex = 0
+    this.#offsetsReadIndex = 0
   }
 
   /** Resets the queue for reuse by any client. Returns false if it has grown too large to reuse. */
@@ -120,13 +120,13 @@ export class Transaction {
     this.readLevel = this.writeLevel = null
     this.flags = this.#used = 0
     this.slot = -1
-    empty(this.rows)
+    empty(this.commands)
     empty(this.#offsets)
     this.rewind()
     return true
   }
 
-  #room(length: number): number {
+  #allocate(length: number): number {
     const at = this.#used
     this.#used = at + length
     if (this.#used <= this.#bytes.length) return at

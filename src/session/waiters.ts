@@ -15,7 +15,7 @@ import type { Session } from './session.ts'
 export const UNBLOCKED_ERROR = 'UNBLOCKED client unblocked via CLIENT UNBLOCK'
 
 /** Reruns a parked request. Returns true if it replied, or false if it would block again. */
-export type RunAgain<Row> = (session: Session, row: Row, args: Args, database: number) => boolean
+export type RunAgain<Spec> = (session: Session, spec: Spec, args: Args, database: number) => boolean
 
 /** Whether to rerun the request, given the current entry of one of its keys (0 if missing). */
 export type WaitCondition = (ref: number) => boolean
@@ -30,15 +30,15 @@ export interface WaitOptions {
 const PLAIN_WAIT: WaitOptions = { rewritten: null, condition: null }
 
 /** A waiter that was removed without a reply. */
-export interface TakenOut<Row> {
+export interface DetachedWaiter<Spec> {
   readonly session: Session
-  readonly row: Row
+  readonly spec: Spec
   readonly args: Args
   /** Monotonic time in ms, or Infinity for no timeout. */
   readonly deadlineMs: number
 }
 
-interface Waiter<Row> extends TakenOut<Row> {
+interface Waiter<Spec> extends DetachedWaiter<Spec> {
   readonly first: number
   readonly last: number
   readonly type: number
@@ -49,19 +49,19 @@ interface Waiter<Row> extends TakenOut<Row> {
 }
 
 /** A key with waiters, in order of arrival. */
-interface WaitedKey<Row> {
+interface WaitedKey<Spec> {
   readonly database: number
   readonly hash: number
   readonly bytes: Buffer
-  readonly waiters: Set<Waiter<Row>>
+  readonly waiters: Set<Waiter<Spec>>
   /** The next key with the same hash. */
-  next: WaitedKey<Row> | undefined
+  next: WaitedKey<Spec> | undefined
   isReady: boolean
   /** A waiter with a condition has joined this queue. */
   hasConditions: boolean
 }
 
-export class Waiters<Row = unknown> {
+export class Waiters<Spec = unknown> {
   /** Number of waiting clients. The keyspace observer checks this before it calls `onKeyChanged`. */
   count = 0
   /** Number of different keys with waiters. */
@@ -70,12 +70,12 @@ export class Waiters<Row = unknown> {
   readyCount = 0
   readonly #space: Keyspace
   readonly #clock: { monotonicUs(): number }
-  readonly #bySession = new Map<Session, Waiter<Row>>()
-  readonly #byHash = new Map<number, WaitedKey<Row>>()
+  readonly #bySession = new Map<Session, Waiter<Spec>>()
+  readonly #byHash = new Map<number, WaitedKey<Spec>>()
   readonly #countOfType = new Uint32Array(16)
   #conditionCount = 0
-  #ready: WaitedKey<Row>[] = []
-  #offered: WaitedKey<Row> | null = null
+  #ready: WaitedKey<Spec>[] = []
+  #wakingKey: WaitedKey<Spec> | null = null
   #isServing = false
   #nextDeadlineMs = Number.POSITIVE_INFINITY
 
@@ -95,7 +95,7 @@ export class Waiters<Row = unknown> {
    */
   park(
     session: Session,
-    row: Row,
+    spec: Spec,
     args: Args,
     database: number,
     first: number,
@@ -107,11 +107,11 @@ export class Waiters<Row = unknown> {
   ): void {
     if (this.#bySession.has(session)) return
     const deadlineMs = timeoutMs > 0 ? this.#clock.monotonicUs() / 1000 + timeoutMs : Number.POSITIVE_INFINITY
-    const own = keepArgs(options.rewritten ?? args)
-    const waiter = { session, row, args: own, first, last, type, options, onTimeout, deadlineMs, database }
+    const copy = keepArgs(options.rewritten ?? args)
+    const waiter = { session, spec: spec, args: copy, first, last, type, options, onTimeout, deadlineMs, database }
     this.#bySession.set(session, waiter)
     this.count++
-    this.#space.attention++
+    this.#space.watcherCount++
     this.#countOfType[type]!++
     if (options.condition !== null) this.#conditionCount++
     this.#enlist(waiter, false)
@@ -126,7 +126,7 @@ export class Waiters<Row = unknown> {
 
   /** True while a request runs again because one of its keys is ready. */
   get isWaking(): boolean {
-    return this.#offered !== null
+    return this.#wakingKey !== null
   }
 
   /** Returns the session's rewritten request, if any. */
@@ -171,18 +171,18 @@ export class Waiters<Row = unknown> {
   }
 
   /** Serves all ready keys. `runAgain` runs a parked request and returns whether it replied. */
-  serveReady(runAgain: RunAgain<Row>): void {
+  serveReady(runAgain: RunAgain<Spec>): void {
     if (this.#isServing || this.readyCount === 0) return
     this.#isServing = true
     try {
       while (this.readyCount > 0) {
-        const round = this.#ready
+        const batch = this.#ready
         this.#ready = []
         this.readyCount = 0
-        for (const key of round) this.#serve(key, runAgain)
+        for (const key of batch) this.#serve(key, runAgain)
       }
     } finally {
-      this.#offered = null
+      this.#wakingKey = null
       this.#isServing = false
     }
   }
@@ -197,8 +197,8 @@ export class Waiters<Row = unknown> {
    * Whether the running request may consume from the key at argument i. A woken request may use only the key that woke
    * it.
    */
-  offers(args: Args, i: number): boolean {
-    const key = this.#offered
+  mayConsume(args: Args, i: number): boolean {
+    const key = this.#wakingKey
     return key === null || args.equals(i, key.bytes, 0, key.bytes.length)
   }
 
@@ -206,7 +206,7 @@ export class Waiters<Row = unknown> {
     if (monotonicMs < this.#nextDeadlineMs) return
     let next = Number.POSITIVE_INFINITY
     for (const waiter of this.#bySession.values()) {
-      if (waiter.deadlineMs <= monotonicMs) this.#dismiss(waiter, null)
+      if (waiter.deadlineMs <= monotonicMs) this.#cancel(waiter, null)
       else if (waiter.deadlineMs < next) next = waiter.deadlineMs
     }
     this.#nextDeadlineMs = next
@@ -216,13 +216,13 @@ export class Waiters<Row = unknown> {
   unblock(session: Session, withError: boolean): boolean {
     const waiter = this.#bySession.get(session)
     if (waiter === undefined) return false
-    this.#dismiss(waiter, withError ? UNBLOCKED_ERROR : null)
+    this.#cancel(waiter, withError ? UNBLOCKED_ERROR : null)
     return true
   }
 
   /** Removes the waiters that match `predicate` without replying. The caller becomes responsible for their clients. */
-  takeOut(concerns: (row: Row, args: Args) => boolean): readonly TakenOut<Row>[] {
-    const taken = [...this.#bySession.values()].filter(({ row, args }) => concerns(row, args))
+  detach(predicate: (spec: Spec, args: Args) => boolean): readonly DetachedWaiter<Spec>[] {
+    const taken = [...this.#bySession.values()].filter(({ spec: spec, args }) => predicate(spec, args))
     for (const waiter of taken) this.#remove(waiter)
     return taken
   }
@@ -233,25 +233,25 @@ export class Waiters<Row = unknown> {
     if (waiter !== undefined) this.#remove(waiter)
   }
 
-  #serve(key: WaitedKey<Row>, runAgain: RunAgain<Row>): void {
+  #serve(key: WaitedKey<Spec>, runAgain: RunAgain<Spec>): void {
     key.isReady = false
     const space = this.#space
     let ref = space.peek(key.database, key.bytes, 0, key.bytes.length)
     for (const waiter of key.waiters) {
       if (ref === 0 && !key.hasConditions) return
-      const isDue =
+      const shouldWake =
         waiter.options.condition?.(ref) ?? (ref !== 0 && space.entries.typeOf(ref) === waiter.type)
-      if (!isDue) continue
-      this.#offered = key
-      const hasReplied = runAgain(waiter.session, waiter.row, waiter.args, waiter.database)
-      this.#offered = null
+      if (!shouldWake) continue
+      this.#wakingKey = key
+      const hasReplied = runAgain(waiter.session, waiter.spec, waiter.args, waiter.database)
+      this.#wakingKey = null
       if (hasReplied) this.#release(waiter)
       ref = space.peek(key.database, key.bytes, 0, key.bytes.length)
     }
   }
 
   /** Ends the wait with the timeout reply or an error. */
-  #dismiss(waiter: Waiter<Row>, error: string | null): void {
+  #cancel(waiter: Waiter<Spec>, error: string | null): void {
     const { writer, replyMode } = waiter.session
     if (replyMode !== 'off') {
       if (error !== null) writer.error(error)
@@ -261,24 +261,24 @@ export class Waiters<Row = unknown> {
     this.#release(waiter)
   }
 
-  #release(waiter: Waiter<Row>): void {
+  #release(waiter: Waiter<Spec>): void {
     this.#remove(waiter)
     waiter.session.connection.unblock()
     waiter.session.connection.markDirty()
   }
 
-  #remove(waiter: Waiter<Row>): void {
+  #remove(waiter: Waiter<Spec>): void {
     if (!this.#bySession.delete(waiter.session)) return
     waiter.session.isBlocked = false
     this.count--
-    this.#space.attention--
+    this.#space.watcherCount--
     this.#countOfType[waiter.type]!--
     if (waiter.options.condition !== null) this.#conditionCount--
     this.#delist(waiter)
     if (this.count === 0) this.#nextDeadlineMs = Number.POSITIVE_INFINITY
   }
 
-  #enlist(waiter: Waiter<Row>, isReady: boolean): void {
+  #enlist(waiter: Waiter<Spec>, isReady: boolean): void {
     const { args, database } = waiter
     for (let i = waiter.first; i <= waiter.last; i++) {
       const start = args.starts[i]!
@@ -305,7 +305,7 @@ export class Waiters<Row = unknown> {
     }
   }
 
-  #delist(waiter: Waiter<Row>): void {
+  #delist(waiter: Waiter<Spec>): void {
     const { args, database } = waiter
     for (let i = waiter.first; i <= waiter.last; i++) {
       const start = args.starts[i]!
@@ -319,7 +319,7 @@ export class Waiters<Row = unknown> {
     }
   }
 
-  #unlink(key: WaitedKey<Row>): void {
+  #unlink(key: WaitedKey<Spec>): void {
     const head = this.#byHash.get(key.hash)
     if (head === key) {
       if (key.next === undefined) this.#byHash.delete(key.hash)
@@ -337,16 +337,16 @@ export class Waiters<Row = unknown> {
     bytes: Uint8Array,
     start: number,
     end: number,
-  ): WaitedKey<Row> | undefined {
+  ): WaitedKey<Spec> | undefined {
     let key = this.#byHash.get(hash)
     while (key !== undefined) {
-      if (key.database === database && holds(key.bytes, bytes, start, end)) return key
+      if (key.database === database && bytesEqual(key.bytes, bytes, start, end)) return key
       key = key.next
     }
     return undefined
   }
 
-  #makeReady(key: WaitedKey<Row>): void {
+  #makeReady(key: WaitedKey<Spec>): void {
     if (key.isReady) return
     key.isReady = true
     this.#ready.push(key)
@@ -354,8 +354,8 @@ export class Waiters<Row = unknown> {
   }
 }
 
-function holds(own: Uint8Array, bytes: Uint8Array, start: number, end: number): boolean {
-  if (own.length !== end - start) return false
-  for (let i = 0; i < own.length; i++) if (own[i] !== bytes[start + i]) return false
+function bytesEqual(copy: Uint8Array, bytes: Uint8Array, start: number, end: number): boolean {
+  if (copy.length !== end - start) return false
+  for (let i = 0; i < copy.length; i++) if (copy[i] !== bytes[start + i]) return false
   return true
 }

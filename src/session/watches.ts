@@ -12,14 +12,14 @@ import { type RemoteKey, type Session, WatchList } from './session.ts'
 /** Limits for one client. */
 const WATCHED_KEYS_MAX = 1048576
 const WATCHED_BYTES_MAX = 64 * 1024 * 1024
-const TOO_MUCH = 'ERR too many watched keys for one client'
-const TALLY_SIZE = 1024
+const TOO_MANY_KEYS = 'ERR too many watched keys for one client'
+const FILTER_SIZE = 1024
 
 export class Watches {
   readonly #space: Keyspace
   /** Name (a character for the database, then the key as latin1) -> sessions. */
   readonly #watchers = new Map<string, Set<Session>>()
-  readonly #tally = new Uint32Array(TALLY_SIZE)
+  readonly #filter = new Uint32Array(FILTER_SIZE)
 
   constructor(space: Keyspace) {
     this.#space = space
@@ -34,7 +34,7 @@ export class Watches {
     const list = session.watches
     const isTooMany = count + (list === null ? 0 : list.names.size + list.remote.length) > WATCHED_KEYS_MAX
     const isTooLong = bytes + (list === null ? 0 : list.bytes) > WATCHED_BYTES_MAX
-    return isTooMany || isTooLong ? TOO_MUCH : undefined
+    return isTooMany || isTooLong ? TOO_MANY_KEYS : undefined
   }
 
   watch(session: Session, key: Uint8Array, start: number, end: number): void {
@@ -46,12 +46,12 @@ export class Watches {
     if (list.isTouched || list.names.has(name)) return
     list.names.add(name)
     list.bytes += name.length
-    this.#tally[tallyOf(key, start, end)]!++
+    this.#filter[filterIndexOf(key, start, end)]!++
     const watchers = this.#watchers.get(name)
     if (watchers !== undefined) watchers.add(session)
     else {
       this.#watchers.set(name, new Set([session]))
-      this.#space.attention++
+      this.#space.watcherCount++
     }
   }
 
@@ -63,7 +63,7 @@ export class Watches {
 
   /** The keys that are watched on this node for the session, with their logical databases. */
   keysOf(session: Session): readonly (readonly [database: number, key: Buffer])[] {
-    return session.watches === null ? [] : [...session.watches.names].map(partsOf)
+    return session.watches === null ? [] : [...session.watches.names].map(parseName)
   }
 
   /** Removes the session's watches and clears its touched flag. */
@@ -78,7 +78,7 @@ export class Watches {
     const list = session.watches
     if (list === null) return false
     for (const name of list.names) {
-      const [database, key] = partsOf(name)
+      const [database, key] = parseName(name)
       this.#peek(database, key)
       if (list.isTouched) break
     }
@@ -87,7 +87,7 @@ export class Watches {
 
   /** A key was changed or removed, for any reason. The database is the physical one, as in entries. */
   onTouched(physicalDatabase: number, key: Uint8Array, start: number, end: number): void {
-    if (this.#watchers.size === 0 || this.#tally[tallyOf(key, start, end)] === 0) return
+    if (this.#watchers.size === 0 || this.#filter[filterIndexOf(key, start, end)] === 0) return
     const watchers = this.#watchers.get(
       nameOf(this.#space.logicalDatabase(physicalDatabase), key, start, end),
     )
@@ -121,7 +121,7 @@ export class Watches {
   #touchWhere(isTouched: (database: number, key: Buffer) => boolean): void {
     const touched: Set<Session>[] = []
     for (const [name, watchers] of this.#watchers) {
-      const [database, key] = partsOf(name)
+      const [database, key] = parseName(name)
       if (isTouched(database, key)) touched.push(watchers)
     }
     for (const watchers of touched) this.#touch(watchers)
@@ -145,19 +145,19 @@ export class Watches {
       watchers.delete(session)
       if (watchers.size === 0) {
         this.#watchers.delete(name)
-        this.#space.attention--
+        this.#space.watcherCount--
       }
-      const key = partsOf(name)[1]
-      this.#tally[tallyOf(key, 0, key.length)]!--
+      const key = parseName(name)[1]
+      this.#filter[filterIndexOf(key, 0, key.length)]!--
     }
     list.names.clear()
     list.bytes = 0
   }
 }
 
-function tallyOf(key: Uint8Array, start: number, end: number): number {
+function filterIndexOf(key: Uint8Array, start: number, end: number): number {
   const last = end === start ? 0 : key[end - 1]!
-  return ((end - start) * 37 + last) & (TALLY_SIZE - 1)
+  return ((end - start) * 37 + last) & (FILTER_SIZE - 1)
 }
 
 function nameOf(database: number, key: Uint8Array, start: number, end: number): string {
@@ -165,6 +165,6 @@ function nameOf(database: number, key: Uint8Array, start: number, end: number): 
   return String.fromCharCode(database) + bytes.toString('latin1')
 }
 
-function partsOf(name: string): [database: number, key: Buffer] {
+function parseName(name: string): [database: number, key: Buffer] {
   return [name.charCodeAt(0), Buffer.from(name.slice(1), 'latin1')]
 }

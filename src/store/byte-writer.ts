@@ -6,7 +6,7 @@
 import {
   copyBytes,
   decimalWidth,
-  giveLarge,
+  releaseLarge,
   largeBytesMin,
   takeLarge,
   viewOf,
@@ -18,45 +18,45 @@ import {
  * Kept small because most messages are short and thousands queue up behind a slow peer. malloc retains the memory of
  * the highest such peak.
  */
-const FIRST_BYTES = 256
+const INITIAL_BYTES = 256
 const SHORT_TEXT_MAX = 32
 const KEPT_BYTES_MAX = 1 << 20
-const KEPT_SHARE_MIN = 1 / 4
+const UTILIZATION_MIN = 1 / 4
 
 export class ByteWriter {
-  bytes: Buffer = withView(Buffer.allocUnsafeSlow(FIRST_BYTES))
+  bytes: Buffer = withView(Buffer.allocUnsafeSlow(INITIAL_BYTES))
   /** A DataView over `bytes`. The Buffer methods validate their arguments and are several times slower. */
   view = viewOf(this.bytes)
   length = 0
   /** The most recent buffer that did not come from the large-buffer pool. */
-  #own = this.bytes
+  #smallBuffer = this.bytes
 
   u8(value: number): void {
-    this.#room(1)
+    this.#ensureCapacity(1)
     this.bytes[this.length++] = value
   }
   u16(value: number): void {
-    this.#room(2)
+    this.#ensureCapacity(2)
     this.view.setUint16(this.length, value, true)
     this.length += 2
   }
   u32(value: number): void {
-    this.#room(4)
+    this.#ensureCapacity(4)
     this.view.setUint32(this.length, value, true)
     this.length += 4
   }
   f64(value: number): void {
-    this.#room(8)
+    this.#ensureCapacity(8)
     this.view.setFloat64(this.length, value, true)
     this.length += 8
   }
   /** Ensures capacity for `count` more bytes. The caller writes them and advances `length`. */
   reserve(count: number): void {
-    this.#room(count)
+    this.#ensureCapacity(count)
   }
   raw(bytes: Uint8Array, start: number, end: number): void {
     const length = end - start
-    this.#room(length)
+    this.#ensureCapacity(length)
     copyBytes(bytes, start, end, this.bytes, this.length)
     this.length += length
   }
@@ -66,7 +66,7 @@ export class ByteWriter {
   }
   sizedText(text: string): void {
     this.u32(text.length)
-    this.#room(text.length)
+    this.#ensureCapacity(text.length)
     // For short strings such as command names, the loop is no slower than the overhead of calling `write`.
     if (text.length > SHORT_TEXT_MAX) this.length += this.bytes.write(text, this.length, 'latin1')
     else for (let at = 0; at < text.length; at++) this.bytes[this.length++] = text.charCodeAt(at)
@@ -77,7 +77,7 @@ export class ByteWriter {
       return this.sizedText(String(value < 2 ** 63 ? BigInt(value) : 2n ** 63n - 1n))
     const width = decimalWidth(value)
     this.u32(width)
-    this.#room(width)
+    this.#ensureCapacity(width)
     this.length += width
     writeDecimal(this.bytes, this.length, value)
   }
@@ -92,7 +92,7 @@ export class ByteWriter {
   /** Keeps a large buffer only while the messages need it. Each writer would otherwise stay as large as its longest message. */
   clear(): void {
     const { length } = this.bytes
-    const wasShort = this.length > 0 && this.length < length * KEPT_SHARE_MIN
+    const wasShort = this.length > 0 && this.length < length * UTILIZATION_MIN
     if (wasShort || length > KEPT_BYTES_MAX) this.release()
     else this.length = 0
   }
@@ -102,29 +102,29 @@ export class ByteWriter {
    */
   release(): void {
     this.length = 0
-    if (this.bytes !== this.#own) this.#use(this.#own)
+    if (this.bytes !== this.#smallBuffer) this.#switchBuffer(this.#smallBuffer)
   }
   /** Clears the writer and transfers its buffer to the caller. Valid only for a large buffer from the pool. */
   detach(): Buffer {
     const { bytes } = this
     this.length = 0
-    this.bytes = this.#own
-    this.view = viewOf(this.#own)
+    this.bytes = this.#smallBuffer
+    this.view = viewOf(this.#smallBuffer)
     return bytes
   }
   copy(): Buffer {
     return Buffer.from(this.bytes.subarray(0, this.length))
   }
 
-  #room(count: number): void {
+  #ensureCapacity(count: number): void {
     if (this.length + count > this.bytes.length)
-      this.#use(takeLarge(Math.max(this.bytes.length * 2, this.length + count)))
+      this.#switchBuffer(takeLarge(Math.max(this.bytes.length * 2, this.length + count)))
   }
 
-  #use(bytes: Buffer): void {
+  #switchBuffer(bytes: Buffer): void {
     this.bytes.copy(bytes, 0, 0, this.length)
-    giveLarge(this.bytes)
-    if (bytes.length < largeBytesMin) this.#own = bytes
+    releaseLarge(this.bytes)
+    if (bytes.length < largeBytesMin) this.#smallBuffer = bytes
     this.bytes = bytes
     this.view = viewOf(bytes)
   }

@@ -11,7 +11,7 @@
  */
 
 /** The state of a key on this node. */
-export type Here = 'nothing' | 'entry' | 'tombstone'
+export type LocalState = 'nothing' | 'entry' | 'tombstone'
 
 /** `put` and `remove` replace the whole key. `run` and `expire` modify a specific base version. */
 export type Incoming = 'put' | 'remove' | 'run' | 'expire'
@@ -25,14 +25,14 @@ export type Incoming = 'put' | 'remove' | 'run' | 'expire'
  */
 export type Decision = 'apply' | 'done' | 'ahead' | 'gap'
 
-export function supersedes(version: number, term: number, overVersion: number, overTerm: number): boolean {
-  return term > overTerm || (term === overTerm && version > overVersion)
+export function supersedes(version: number, term: number, otherVersion: number, otherTerm: number): boolean {
+  return term > otherTerm || (term === otherTerm && version > otherVersion)
 }
 
 export type Decisions = readonly [older: Decision, same: Decision, fits: Decision, mismatch: Decision]
 
 /** Any version is newer than `nothing`, so the first two columns of `nothing` are never used. */
-export const RECONCILIATION: Readonly<Record<Incoming, Readonly<Record<Here, Decisions>>>> = {
+export const RECONCILIATION: Readonly<Record<Incoming, Readonly<Record<LocalState, Decisions>>>> = {
   put: {
     nothing: ['ahead', 'done', 'apply', 'apply'],
     entry: ['ahead', 'done', 'apply', 'apply'],
@@ -67,13 +67,13 @@ export function decide(
   baseTerm: number,
   version: number,
   term: number,
-  here: Here,
-  hereVersion: number,
-  hereTerm: number,
+  local: LocalState,
+  localVersion: number,
+  localTerm: number,
 ): Decision {
-  const decisions = RECONCILIATION[incoming][here]
-  if (supersedes(hereVersion, hereTerm, version, term)) return decisions[0]
-  if (!supersedes(version, term, hereVersion, hereTerm)) return decisions[1]
-  if (here !== 'entry') return base === 0 ? decisions[2] : decisions[3]
-  return base === hereVersion && baseTerm === hereTerm ? decisions[2] : decisions[3]
+  const decisions = RECONCILIATION[incoming][local]
+  if (supersedes(localVersion, localTerm, version, term)) return decisions[0]
+  if (!supersedes(version, term, localVersion, localTerm)) return decisions[1]
+  if (local !== 'entry') return base === 0 ? decisions[2] : decisions[3]
+  return base === localVersion && baseTerm === localTerm ? decisions[2] : decisions[3]
 }

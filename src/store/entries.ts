@@ -6,7 +6,7 @@
 import { copyBytes } from '../../resp/index.ts'
 import type { LargeValue } from './collections/large-value.ts'
 import * as E from './entry.ts'
-import { APART_OVERHEAD_BYTES, ApartValues } from './memory/apart-values.ts'
+import { OUT_OF_LINE_OVERHEAD_BYTES, OutOfLineValues } from './memory/apart-values.ts'
 import { type Arena, CELL_BYTES_MAX, SEGMENT_MASK, SEGMENT_SHIFT } from './memory/arena.ts'
 import { LargeValues } from './memory/large-values.ts'
 import type { Span } from './span.ts'
@@ -16,7 +16,7 @@ const OUTSIDE_BITS = 3 << E.META_STORAGE_SHIFT
 
 export class Entries {
   readonly arena: Arena
-  readonly apart = new ApartValues()
+  readonly outOfLine = new OutOfLineValues()
   readonly large = new LargeValues()
   /** Bytes outside the arena: long values, long keys, and large collections as last accounted. */
   outsideBytes = 0
@@ -41,9 +41,9 @@ export class Entries {
   ): number {
     const keyLength = keyEnd - keyStart
     const isLongKey = keyLength > E.KEY_INLINE_MAX
-    const keyRoom = isLongKey ? 0 : keyLength
-    const isApart = valueLength > INLINE_VALUE_MAX
-    const ref = this.arena.allocate(E.HEADER_BYTES + keyRoom + (isApart ? 0 : valueLength))
+    const inlineKeyBytes = isLongKey ? 0 : keyLength
+    const isOutOfLine = valueLength > INLINE_VALUE_MAX
+    const ref = this.arena.allocate(E.HEADER_BYTES + inlineKeyBytes + (isOutOfLine ? 0 : valueLength))
     const segment = ref >>> SEGMENT_SHIFT
     const units = ref & SEGMENT_MASK
     const u32 = this.arena.u32[segment]!
@@ -53,16 +53,16 @@ export class Entries {
     f64[(units << 1) + 1] = 0
     u32[word + 4] = 0
     u32[word + 5] = 0
-    u32[word + 6] = isApart ? this.#takeApart(valueLength) : valueLength
+    u32[word + 6] = isOutOfLine ? this.#allocateOutOfLine(valueLength) : valueLength
     u32[word + 7] =
-      (isLongKey ? E.KEY_APART : keyLength) |
+      (isLongKey ? E.KEY_OUT_OF_LINE : keyLength) |
       (type << E.META_TYPE_SHIFT) |
       (database << E.META_DATABASE_SHIFT) |
-      ((isApart ? E.STORAGE_APART : E.STORAGE_INLINE) << E.META_STORAGE_SHIFT)
+      ((isOutOfLine ? E.STORAGE_OUT_OF_LINE : E.STORAGE_INLINE) << E.META_STORAGE_SHIFT)
     if (isLongKey) {
-      const own = Buffer.from(key.subarray(keyStart, keyEnd))
-      this.#longKeys.set(ref, own)
-      this.outsideBytes += own.length + APART_OVERHEAD_BYTES
+      const keyCopy = Buffer.from(key.subarray(keyStart, keyEnd))
+      this.#longKeys.set(ref, keyCopy)
+      this.outsideBytes += keyCopy.length + OUT_OF_LINE_OVERHEAD_BYTES
     } else copyBytes(key, keyStart, keyEnd, this.arena.bytes[segment]!, (units << 4) + E.HEADER_BYTES)
     return ref
   }
@@ -70,9 +70,9 @@ export class Entries {
   free(ref: number): void {
     const meta = this.metaOf(ref)
     const storage = (meta >>> E.META_STORAGE_SHIFT) & 3
-    if (storage === E.STORAGE_APART) this.#giveApart(this.#lengthWord(ref))
+    if (storage === E.STORAGE_OUT_OF_LINE) this.#freeOutOfLine(this.#lengthWord(ref))
     else if (storage === E.STORAGE_OBJECT) this.outsideBytes -= this.large.remove(this.#lengthWord(ref))
-    if ((meta & 0xffff) === E.KEY_APART) this.#dropLongKey(ref)
+    if ((meta & 0xffff) === E.KEY_OUT_OF_LINE) this.#dropLongKey(ref)
     this.arena.free(ref)
   }
 
@@ -80,7 +80,7 @@ export class Entries {
   reset(): void {
     this.arena.reset()
     this.outsideBytes = 0
-    this.apart.reset()
+    this.outOfLine.reset()
     this.large.forget()
     this.#longKeys.clear()
   }
@@ -132,44 +132,44 @@ export class Entries {
   }
 
   keyBuffer(ref: number): Buffer {
-    if ((this.metaOf(ref) & 0xffff) === E.KEY_APART) return this.#longKeys.get(ref)!
+    if ((this.metaOf(ref) & 0xffff) === E.KEY_OUT_OF_LINE) return this.#longKeys.get(ref)!
     return this.arena.bytes[ref >>> SEGMENT_SHIFT]!
   }
   keyStart(ref: number): number {
-    if ((this.metaOf(ref) & 0xffff) === E.KEY_APART) return 0
+    if ((this.metaOf(ref) & 0xffff) === E.KEY_OUT_OF_LINE) return 0
     return ((ref & SEGMENT_MASK) << 4) + E.HEADER_BYTES
   }
   keyLength(ref: number): number {
     const length = this.metaOf(ref) & 0xffff
-    return length === E.KEY_APART ? this.#longKeys.get(ref)!.length : length
+    return length === E.KEY_OUT_OF_LINE ? this.#longKeys.get(ref)!.length : length
   }
 
   /** Whether the entry has an out-of-line key (according to `meta`) that equals the given one. */
   holdsLongKey(ref: number, meta: number, key: Uint8Array, start: number, end: number): boolean {
-    if ((meta & 0xffff) !== E.KEY_APART || this.keyLength(ref) !== end - start) return false
+    if ((meta & 0xffff) !== E.KEY_OUT_OF_LINE || this.keyLength(ref) !== end - start) return false
     return this.keyBuffer(ref).compare(key, start, end) === 0
   }
 
   /** Buffer, start and length of a value's bytes (strings and packed collections). Valid until the next change. */
   valueBuffer(ref: number): Buffer {
-    if (this.storageOf(ref) === E.STORAGE_APART) return this.apart.bufferOf(this.#lengthWord(ref))
+    if (this.storageOf(ref) === E.STORAGE_OUT_OF_LINE) return this.outOfLine.bufferOf(this.#lengthWord(ref))
     return this.arena.bytes[ref >>> SEGMENT_SHIFT]!
   }
   valueStart(ref: number): number {
     const meta = this.metaOf(ref)
-    if (((meta >>> E.META_STORAGE_SHIFT) & 3) === E.STORAGE_APART) return 0
+    if (((meta >>> E.META_STORAGE_SHIFT) & 3) === E.STORAGE_OUT_OF_LINE) return 0
     const keyLength = meta & 0xffff
-    return ((ref & SEGMENT_MASK) << 4) + E.HEADER_BYTES + (keyLength === E.KEY_APART ? 0 : keyLength)
+    return ((ref & SEGMENT_MASK) << 4) + E.HEADER_BYTES + (keyLength === E.KEY_OUT_OF_LINE ? 0 : keyLength)
   }
   valueLength(ref: number): number {
     const word = this.#lengthWord(ref)
-    return this.storageOf(ref) === E.STORAGE_APART ? this.apart.lengthOf(word) : word
+    return this.storageOf(ref) === E.STORAGE_OUT_OF_LINE ? this.outOfLine.lengthOf(word) : word
   }
 
   /** Sets `value` to the value's buffer and bounds in one call. */
   valueInto(ref: number, value: Span): void {
     const meta = this.metaOf(ref)
-    if ((meta & OUTSIDE_BITS) !== 0 || (meta & 0xffff) === E.KEY_APART) {
+    if ((meta & OUTSIDE_BITS) !== 0 || (meta & 0xffff) === E.KEY_OUT_OF_LINE) {
       const start = this.valueStart(ref)
       return value.set(this.valueBuffer(ref), start, start + this.valueLength(ref))
     }
@@ -187,15 +187,15 @@ export class Entries {
    * entry had to move; the caller must then update the index. `slack` requests extra capacity for growing values.
    */
   resizeValue(ref: number, length: number, slack: number): number {
-    if (this.storageOf(ref) === E.STORAGE_APART) return this.#resizeApart(ref, length, slack)
+    if (this.storageOf(ref) === E.STORAGE_OUT_OF_LINE) return this.#resizeOutOfLine(ref, length, slack)
     const meta = this.metaOf(ref)
-    const keyRoom = (meta & 0xffff) === E.KEY_APART ? 0 : meta & 0xffff
-    const needed = E.HEADER_BYTES + keyRoom + length
-    if (this.resizeInPlace(ref, keyRoom, length, slack)) return ref
-    if (length > INLINE_VALUE_MAX) return this.#moveApart(ref, length, slack, keyRoom)
-    const room = Math.min(needed + slack, CELL_BYTES_MAX)
-    const moved = this.arena.allocate(room)
-    const copied = Math.min(needed, E.HEADER_BYTES + keyRoom + this.#lengthWord(ref))
+    const inlineKeyBytes = (meta & 0xffff) === E.KEY_OUT_OF_LINE ? 0 : meta & 0xffff
+    const needed = E.HEADER_BYTES + inlineKeyBytes + length
+    if (this.resizeInPlace(ref, inlineKeyBytes, length, slack)) return ref
+    if (length > INLINE_VALUE_MAX) return this.#moveOutOfLine(ref, length, slack, inlineKeyBytes)
+    const cellBytes = Math.min(needed + slack, CELL_BYTES_MAX)
+    const moved = this.arena.allocate(cellBytes)
+    const copied = Math.min(needed, E.HEADER_BYTES + inlineKeyBytes + this.#lengthWord(ref))
     this.#copyCell(ref, moved, copied)
     this.#setLengthWord(moved, length)
     this.#moveLongKey(ref, moved)
@@ -204,8 +204,8 @@ export class Entries {
   }
 
   /** Resizes an inline value without moving it. Returns false if the cell is too small or too large for this length. */
-  resizeInPlace(ref: number, keyRoom: number, length: number, slack: number): boolean {
-    const needed = E.HEADER_BYTES + keyRoom + length
+  resizeInPlace(ref: number, inlineKeyBytes: number, length: number, slack: number): boolean {
+    const needed = E.HEADER_BYTES + inlineKeyBytes + length
     const capacity = this.arena.capacityOf(ref)
     if (needed > capacity || ((needed + slack) * 2 < capacity && capacity > 64)) return false
     this.#setLengthWord(ref, length)
@@ -217,14 +217,14 @@ export class Entries {
     const capacity = this.arena.capacityOf(ref)
     if (capacity < E.HEADER_BYTES) return false
     const keyLength = this.metaOf(ref) & 0xffff
-    if (keyLength === E.KEY_APART) return this.#longKeys.has(ref)
+    if (keyLength === E.KEY_OUT_OF_LINE) return this.#longKeys.has(ref)
     return keyLength <= E.KEY_INLINE_MAX && E.HEADER_BYTES + keyLength <= capacity
   }
 
   /** Moves an entry unchanged to another cell of its size; the caller updates the index. */
   relocate(ref: number): number {
     const moved = this.arena.move(ref)
-    if ((this.metaOf(moved) & 0xffff) === E.KEY_APART) this.#moveLongKey(ref, moved)
+    if ((this.metaOf(moved) & 0xffff) === E.KEY_OUT_OF_LINE) this.#moveLongKey(ref, moved)
     return moved
   }
 
@@ -253,18 +253,18 @@ export class Entries {
     const storage = this.storageOf(ref)
     const length = storage === E.STORAGE_INLINE ? this.#lengthWord(ref) : 0
     const from = this.valueStart(ref)
-    const made = this.create(database, this.typeOf(ref), key, start, end, length)
-    this.setFlags(made, this.flagsOf(ref))
+    const created = this.create(database, this.typeOf(ref), key, start, end, length)
+    this.setFlags(created, this.flagsOf(ref))
     if (storage === E.STORAGE_INLINE) {
       const source = this.arena.bytes[ref >>> SEGMENT_SHIFT]!
-      source.copy(this.arena.bytes[made >>> SEGMENT_SHIFT]!, this.valueStart(made), from, from + length)
+      source.copy(this.arena.bytes[created >>> SEGMENT_SHIFT]!, this.valueStart(created), from, from + length)
     } else {
-      this.#setLengthWord(made, this.#lengthWord(ref))
-      this.#setStorage(made, storage)
+      this.#setLengthWord(created, this.#lengthWord(ref))
+      this.#setStorage(created, storage)
       this.#setStorage(ref, E.STORAGE_INLINE)
     }
     this.#setLengthWord(ref, 0)
-    return made
+    return created
   }
 
   /** Updates the byte count of a large collection; call after each change of it. */
@@ -276,13 +276,13 @@ export class Entries {
   bytesOf(ref: number): number {
     let bytes = this.arena.capacityOf(ref)
     const storage = this.storageOf(ref)
-    if (storage === E.STORAGE_APART) bytes += this.apart.bytesOf(this.#lengthWord(ref))
+    if (storage === E.STORAGE_OUT_OF_LINE) bytes += this.outOfLine.bytesOf(this.#lengthWord(ref))
     else if (storage === E.STORAGE_OBJECT) {
       const object = this.objectOf(ref)
       bytes += object.bytes + object.arenaBytes
     }
     const longKey = this.#longKeys.get(ref)
-    return longKey ? bytes + longKey.length + APART_OVERHEAD_BYTES : bytes
+    return longKey ? bytes + longKey.length + OUT_OF_LINE_OVERHEAD_BYTES : bytes
   }
 
   #lengthWord(ref: number): number {
@@ -304,51 +304,51 @@ export class Entries {
     copyBytes(source, sourceStart, sourceStart + byteCount, target, (to & SEGMENT_MASK) << 4)
   }
 
-  #moveApart(ref: number, length: number, slack: number, keyRoom: number): number {
+  #moveOutOfLine(ref: number, length: number, slack: number, inlineKeyBytes: number): number {
     const oldLength = this.#lengthWord(ref)
     const oldStart = this.valueStart(ref)
-    const handle = this.#takeApart(length + slack)
-    this.apart.setLength(handle, length)
+    const handle = this.#allocateOutOfLine(length + slack)
+    this.outOfLine.setLength(handle, length)
     const source = this.arena.bytes[ref >>> SEGMENT_SHIFT]!
-    source.copy(this.apart.bufferOf(handle), 0, oldStart, oldStart + Math.min(oldLength, length))
-    const moved = this.arena.allocate(E.HEADER_BYTES + keyRoom)
-    this.#copyCell(ref, moved, E.HEADER_BYTES + keyRoom)
+    source.copy(this.outOfLine.bufferOf(handle), 0, oldStart, oldStart + Math.min(oldLength, length))
+    const moved = this.arena.allocate(E.HEADER_BYTES + inlineKeyBytes)
+    this.#copyCell(ref, moved, E.HEADER_BYTES + inlineKeyBytes)
     this.#setLengthWord(moved, handle)
-    this.#setStorage(moved, E.STORAGE_APART)
+    this.#setStorage(moved, E.STORAGE_OUT_OF_LINE)
     this.#moveLongKey(ref, moved)
     this.arena.free(ref)
     return moved
   }
 
-  #resizeApart(ref: number, length: number, slack: number): number {
+  #resizeOutOfLine(ref: number, length: number, slack: number): number {
     const handle = this.#lengthWord(ref)
-    const buffer = this.apart.bufferOf(handle)
+    const buffer = this.outOfLine.bufferOf(handle)
     if (length <= INLINE_VALUE_MAX / 2) {
-      const kept = Math.min(this.apart.lengthOf(handle), length)
+      const kept = Math.min(this.outOfLine.lengthOf(handle), length)
       this.#setStorage(ref, E.STORAGE_INLINE)
       this.#setLengthWord(ref, 0)
       const moved = this.resizeValue(ref, length, 0)
       buffer.copy(this.arena.bytes[moved >>> SEGMENT_SHIFT]!, this.valueStart(moved), 0, kept)
-      this.#giveApart(handle)
+      this.#freeOutOfLine(handle)
       return moved
     }
     if (length > buffer.length || length * 2 < buffer.length) {
-      this.apart.reallocate(handle, length + slack)
-      this.outsideBytes += this.apart.bufferOf(handle).length - buffer.length
+      this.outOfLine.reallocate(handle, length + slack)
+      this.outsideBytes += this.outOfLine.bufferOf(handle).length - buffer.length
     }
-    this.apart.setLength(handle, length)
+    this.outOfLine.setLength(handle, length)
     return ref
   }
 
-  #takeApart(length: number): number {
-    const handle = this.apart.take(length)
-    this.outsideBytes += this.apart.bytesOf(handle)
+  #allocateOutOfLine(length: number): number {
+    const handle = this.outOfLine.allocate(length)
+    this.outsideBytes += this.outOfLine.bytesOf(handle)
     return handle
   }
 
-  #giveApart(handle: number): void {
-    this.outsideBytes -= this.apart.bytesOf(handle)
-    this.apart.give(handle)
+  #freeOutOfLine(handle: number): void {
+    this.outsideBytes -= this.outOfLine.bytesOf(handle)
+    this.outOfLine.free(handle)
   }
 
   #moveLongKey(from: number, to: number): void {
@@ -359,7 +359,7 @@ export class Entries {
   }
 
   #dropLongKey(ref: number): void {
-    this.outsideBytes -= this.#longKeys.get(ref)!.length + APART_OVERHEAD_BYTES
+    this.outsideBytes -= this.#longKeys.get(ref)!.length + OUT_OF_LINE_OVERHEAD_BYTES
     this.#longKeys.delete(ref)
   }
 }

@@ -34,7 +34,7 @@ export function valueTypeOf(space: Keyspace, ref: number): ValueType {
   return byNumber[space.entries.typeOf(ref)]!
 }
 
-const copied = new ByteWriter()
+const scratch = new ByteWriter()
 
 /** Copies value and expiry to a key that has no entry; returns its ref. The caller stamps the change. */
 export function copyEntry(
@@ -45,11 +45,11 @@ export function copyEntry(
   start: number,
   end: number,
 ): number {
-  writeEntry(space, ref, copied)
-  const made = readEntry(space, database, key, start, end, new ByteReader(copied.bytes, 0, copied.length))
-  copied.clear()
-  if (made === 0) throw new Error('copy: a copied entry could not be read')
-  return made
+  writeEntry(space, ref, scratch)
+  const created = readEntry(space, database, key, start, end, new ByteReader(scratch.bytes, 0, scratch.length))
+  scratch.clear()
+  if (created === 0) throw new Error('copy: a copied entry could not be read')
+  return created
 }
 
 export function writeEntry(space: Keyspace, ref: number, out: ByteWriter): void {

@@ -27,7 +27,7 @@ export const TYPE_TOMBSTONE = 15
 export const TYPE_NAMES: readonly string[] = ['string', 'list', 'set', 'zset', 'hash', 'ReJSON-RL', 'stream']
 
 export const STORAGE_INLINE = 0
-export const STORAGE_APART = 1
+export const STORAGE_OUT_OF_LINE = 1
 export const STORAGE_OBJECT = 2
 
 /** Set on strings made by APPEND, SETRANGE, SETBIT ...: Redis calls their encoding `raw` whatever their length. */
@@ -38,7 +38,7 @@ export const FLAG_INTEGERS = 2
 export const FLAG_FIELD_EXPIRY = 4
 
 export const KEY_INLINE_MAX = 8192
-export const KEY_APART = 0xffff
+export const KEY_OUT_OF_LINE = 0xffff
 
 export const META_TYPE_SHIFT = 16
 export const META_DATABASE_SHIFT = 20

@@ -8,7 +8,7 @@ export interface Journal {
   /** An effect from another node, or a full entry, was applied. */
   onApplied(bytes: Uint8Array, start: number, end: number): void
   /** Another key's value was moved into this entry, and the effect has been emitted. */
-  onTaken(ref: number): void
+  onValueMoved(ref: number): void
   /** The key's entry or tombstone was dropped without leaving a tombstone. */
   onForgotten(database: number, key: Uint8Array, start: number, end: number): void
   onSlotDropped(slot: number): void

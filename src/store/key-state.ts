@@ -3,11 +3,11 @@
  * compared against it, other owners query it, and it is sent to owners that missed a write. Flushes are tracked
  * separately: a flush covers every version up to its own, regardless of term.
  */
-import { type Here, supersedes } from './conflict-rule.ts'
+import { type LocalState, supersedes } from './conflict-rule.ts'
 import type { Keyspace } from './keyspace.ts'
 
 export class KeyState {
-  here: Here = 'nothing'
+  presence: LocalState = 'nothing'
   /** The entry, or 0. Valid until the next change, like any ref. */
   ref = 0
   /** Both 0 if there is neither entry nor tombstone. */
@@ -21,33 +21,33 @@ export class KeyState {
     this.#space = space
   }
 
-  look(database: number, key: Uint8Array, start: number, end: number): void {
-    this.take(this.#space.peek(database, key, start, end), database, key, start, end)
+  load(database: number, key: Uint8Array, start: number, end: number): void {
+    this.loadRef(this.#space.peek(database, key, start, end), database, key, start, end)
   }
 
   /** Like `load`, for a key that has already been looked up. `ref` is the result of `peek`. */
-  take(ref: number, database: number, key: Uint8Array, start: number, end: number): void {
+  loadRef(ref: number, database: number, key: Uint8Array, start: number, end: number): void {
     const { entries, tombstones } = this.#space
     this.ref = ref
     this.flushed = tombstones === null ? 0 : tombstones.flushVersion[database]!
     if (ref !== 0) {
-      this.here = 'entry'
+      this.presence = 'entry'
       this.version = entries.versionOf(ref)
       this.term = entries.termOf(ref)
       return
     }
-    this.here = tombstones?.look(database, key, start, end) ? 'tombstone' : 'nothing'
-    this.version = this.here === 'tombstone' ? tombstones!.version : 0
-    this.term = this.here === 'tombstone' ? tombstones!.term : 0
+    this.presence = tombstones?.lookup(database, key, start, end) ? 'tombstone' : 'nothing'
+    this.version = this.presence === 'tombstone' ? tombstones!.version : 0
+    this.term = this.presence === 'tombstone' ? tombstones!.term : 0
     if (this.version > this.flushed) return
-    this.here = 'nothing'
+    this.presence = 'nothing'
     this.version = 0
     this.term = 0
   }
 
   /** The version token: version and term as text, `none ...` after a removal. WATCH and RENAME compare it to detect a change. */
   get token(): string {
-    return `${this.here === 'entry' ? 'entry' : 'none'} ${this.version} ${this.term}`
+    return `${this.presence === 'entry' ? 'entry' : 'none'} ${this.version} ${this.term}`
   }
 
   /** True if this version, received from another node, is newer than the local one. */
@@ -60,14 +60,14 @@ export class KeyState {
    * another node's clock.
    */
   isExpiredBy(version: number, term: number): boolean {
-    const isThis = this.here === 'entry' && version === this.version && term === this.term
-    return isThis && this.#space.entries.expiryOf(this.ref) !== 0
+    const isSameVersion = this.presence === 'entry' && version === this.version && term === this.term
+    return isSameVersion && this.#space.entries.expiryOf(this.ref) !== 0
   }
 
   /** True if the key has a tombstone created by expiry. The key must be the one loaded last. */
   isExpiredTombstone(database: number, key: Uint8Array, start: number, end: number): boolean {
     const tombstones = this.#space.tombstones!
-    return this.here === 'tombstone' && tombstones.hasExpired(tombstones.find(database, key, start, end))
+    return this.presence === 'tombstone' && tombstones.hasExpired(tombstones.find(database, key, start, end))
   }
 
   /**

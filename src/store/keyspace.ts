@@ -46,12 +46,12 @@ export class Keyspace {
   readonly groups = new KeyGroups()
   readonly digest = new SlotDigest()
   readonly hlc = new Hlc()
-  readonly stats = freshKeyspaceStats()
+  readonly stats = createKeyspaceStats()
   readonly keyCount = new Float64Array(DATABASE_COUNT)
   readonly expiries = new SlotExpiries(DATABASE_COUNT)
   /** Expiry bounds for hash fields. Null until a field gets an expiry. */
   fieldExpiries: ExpiryBounds | null = null
-  readonly ahead: LookAhead
+  readonly lookAhead: LookAhead
   /** Logical database (SELECT) -> physical database (stored in entries). SWAPDB changes only this. */
   readonly databaseMap = Uint8Array.from({ length: DATABASE_COUNT }, (_, database) => database)
   readonly limits: EncodingLimits = defaultEncodingLimits()
@@ -67,7 +67,7 @@ export class Keyspace {
   /** Null while no point-in-time snapshot is open. */
   snapshots: SnapshotHooks | null = null
   /** Number of watched keys and blocked clients, plus 1 for snapshots. While 0, `observer.onChanged` is not called. */
-  attention = 0
+  watcherCount = 0
   /** Wall time of the running command. */
   nowMs = 0
   /** The value that `lookupRead`/`lookupWrite` stamp into entries; the eviction clock sets it (LRU seconds). */
@@ -110,7 +110,7 @@ export class Keyspace {
     this.secret = secret
     this.entries = new Entries(this.arena)
     this.index = new HashIndex(new Arena(), SLOT_COUNT)
-    this.ahead = new LookAhead(this.index, this.entries, secret, this.groups)
+    this.lookAhead = new LookAhead(this.index, this.entries, secret, this.groups)
   }
 
   /** Number of keys across all databases. */
@@ -134,10 +134,10 @@ export class Keyspace {
     let ref = this.#foundRef
     // Scripts, replays and hot keys repeat lookups. Comparing the key is cheaper than hashing it, unless the hash was
     // prefetched.
-    if (ref === 0 || this.ahead.keys.shows(key) || !this.#holds(ref, database, key, start, end)) {
-      this.#place(key, start, end)
+    if (ref === 0 || this.lookAhead.keys.refersTo(key) || !this.#keyEquals(ref, database, key, start, end)) {
+      this.#hashKey(key, start, end)
       ref = this.index.seek(this.#foundSlot, this.#foundHash)
-      while (ref !== 0 && !this.#holds(ref, database, key, start, end)) ref = this.index.seekNext()
+      while (ref !== 0 && !this.#keyEquals(ref, database, key, start, end)) ref = this.index.seekNext()
       this.#foundRef = ref
     }
     if (ref === 0) return 0
@@ -145,7 +145,7 @@ export class Keyspace {
     if (expiry === 0 || expiry > this.nowMs || !this.isPast(expiry)) return ref
     // As in Redis, a replica hides the key from its clients by its own clock, but only the primary's clock removes it.
     if (!this.hasExpired(this.#foundSlot, expiry)) return this.running === 'read' ? 0 : ref
-    if (!this.keepsExpired) this.vanish(ref, 'expired')
+    if (!this.keepsExpired) this.removeUnstamped(ref, 'expired')
     return 0
   }
 
@@ -202,7 +202,7 @@ export class Keyspace {
     valueLength: number,
   ): number {
     const ref = this.entries.create(database, type, key, start, end, valueLength)
-    this.#enter(ref, database, key, start, end)
+    this.#addToIndex(ref, database, key, start, end)
     return ref
   }
 
@@ -250,13 +250,13 @@ export class Keyspace {
     return moved
   }
 
-  becomeObject(ref: number, object: LargeValue): number {
+  convertToObject(ref: number, object: LargeValue): number {
     const moved = this.entries.becomeObject(ref, object)
     if (moved !== ref) this.#moved(ref, moved)
     return moved
   }
 
-  becomeInline(ref: number, length: number): number {
+  convertToInline(ref: number, length: number): number {
     const moved = this.entries.becomeInline(ref, length)
     if (moved !== ref) this.#moved(ref, moved)
     return moved
@@ -267,11 +267,11 @@ export class Keyspace {
    * removes `ref` and calls `changed` for the returned ref.
    */
   transfer(ref: number, database: number, key: Uint8Array, start: number, end: number): number {
-    const made = this.entries.transfer(ref, database, key, start, end)
-    this.#enter(made, database, key, start, end)
+    const target = this.entries.transfer(ref, database, key, start, end)
+    this.#addToIndex(target, database, key, start, end)
     const expiryMs = this.entries.expiryOf(ref)
-    if (expiryMs !== 0) this.setExpiryUnstamped(made, expiryMs)
-    return made
+    if (expiryMs !== 0) this.setExpiryUnstamped(target, expiryMs)
+    return target
   }
 
   /** Stamps the change just made to the entry. Once per key and command, after its last change. */
@@ -280,22 +280,22 @@ export class Keyspace {
     this.restamp(ref)
     if (entries.isLarge(ref)) this.#onLargeChanged(ref)
     this.changes++
-    if (this.attention !== 0) this.observer!.onChanged(entries.databaseOf(ref), ref)
+    if (this.watcherCount !== 0) this.observer!.onChanged(entries.databaseOf(ref), ref)
   }
 
   /** Removes an entry on behalf of a command. The removal gets its own version. */
   remove(ref: number): void {
     this.changes++
-    this.#takeOut(ref, 'command')
+    this.#removeStamped(ref, 'command')
   }
 
   /** Removes an entry to free memory; counted as evicted, otherwise like `remove`. */
   evict(ref: number): void {
-    this.#takeOut(ref, 'evicted')
+    this.#removeStamped(ref, 'evicted')
   }
 
   /** Removes an entry without generating a new version, for example because it expired or its slot migrated. */
-  vanish(ref: number, reason: RemoveReason): void {
+  removeUnstamped(ref: number, reason: RemoveReason): void {
     if (reason === 'expired') {
       this.stats.expired++
       this.onExpired?.(ref)
@@ -305,7 +305,7 @@ export class Keyspace {
     this.index.locate(this.#foundSlot, this.#foundHash, ref)
     this.index.removeFound()
     this.#foundRef = 0
-    if (reason === 'expired') this.expiries.endedMs[this.#foundSlot] = this.nowMs
+    if (reason === 'expired') this.expiries.lastExpiredMs[this.#foundSlot] = this.nowMs
     else if (reason === 'moved') this.onUnreplicated?.(this.#foundSlot)
     const timer = reason === 'expired' && this.entries.isLarge(ref) ? this.expiryTimer : null
     timer?.start()
@@ -323,7 +323,7 @@ export class Keyspace {
       start,
       start + entries.keyLength(ref),
     )
-    this.vanish(ref, 'moved')
+    this.removeUnstamped(ref, 'moved')
   }
 
   /** Drops a key's entry or tombstone, leaving no record of it. */
@@ -400,27 +400,27 @@ export class Keyspace {
     this.tombstones?.onFlush(database, version)
     this.journal?.onFlushed(database, version)
     this.onUnreplicated?.()
-    const doomed: number[] = []
+    const toRemove: number[] = []
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
-      doomed.length = 0
+      toRemove.length = 0
       index.each(slot, (_hash, ref) => {
-        const isThere = database === -1 || entries.databaseOf(ref) === database
-        if (isThere && entries.versionOf(ref) <= version) doomed.push(ref)
+        const isInDatabase = database === -1 || entries.databaseOf(ref) === database
+        if (isInDatabase && entries.versionOf(ref) <= version) toRemove.push(ref)
       })
-      for (const ref of doomed) this.remove(ref)
+      for (const ref of toRemove) this.remove(ref)
     }
   }
 
   /** Drops the keys of one slot. Rebuilds its table from the remaining keys, which is faster than removing pairs one by one. */
   clearSlot(slot: number, database: number, reason: RemoveReason = 'command'): void {
-    const doomed: number[] = []
+    const toRemove: number[] = []
     const kept: number[] = []
     this.index.each(slot, (hash, ref) => {
-      if (database === -1 || this.entries.databaseOf(ref) === database) doomed.push(ref)
+      if (database === -1 || this.entries.databaseOf(ref) === database) toRemove.push(ref)
       else kept.push(hash, ref)
     })
-    if (doomed.length === 0) return
-    for (const ref of doomed) this.#discard(slot, ref, reason)
+    if (toRemove.length === 0) return
+    for (const ref of toRemove) this.#discard(slot, ref, reason)
     this.index.clear(slot)
     for (let i = 0; i < kept.length; i += 2) this.index.insert(slot, kept[i]!, kept[i + 1]!)
   }
@@ -462,8 +462,8 @@ export class Keyspace {
     this.#foundRef = 0
   }
 
-  #enter(ref: number, database: number, key: Uint8Array, start: number, end: number): void {
-    this.#place(key, start, end)
+  #addToIndex(ref: number, database: number, key: Uint8Array, start: number, end: number): void {
+    this.#hashKey(key, start, end)
     this.index.insert(this.#foundSlot, this.#foundHash, ref)
     this.keyCount[database]!++
     this.entries.setAccess(ref, this.accessRule === null ? this.accessClock : this.accessRule(-1))
@@ -471,23 +471,23 @@ export class Keyspace {
     if (this.observer !== null && this.observer.onCreated !== null) this.observer.onCreated(database, ref)
   }
 
-  #holds(ref: number, database: number, key: Uint8Array, start: number, end: number): boolean {
+  #keyEquals(ref: number, database: number, key: Uint8Array, start: number, end: number): boolean {
     const meta = this.arena.u32[ref >>> SEGMENT_SHIFT]![((ref & SEGMENT_MASK) << 2) + 7]!
     if (((meta >>> E.META_DATABASE_SHIFT) & 15) !== database) return false
     const length = end - start
     if ((meta & 0xffff) !== length || length > E.KEY_INLINE_MAX)
       return this.entries.holdsLongKey(ref, meta, key, start, end)
-    return this.ahead.isInCell(ref, E.HEADER_BYTES, key, start, end)
+    return this.lookAhead.isInCell(ref, E.HEADER_BYTES, key, start, end)
   }
 
-  #takeOut(ref: number, reason: RemoveReason): void {
+  #removeStamped(ref: number, reason: RemoveReason): void {
     this.baseVersion = this.entries.versionOf(ref)
     this.baseTerm = this.entries.termOf(ref)
     if (this.forcedVersion !== 0) this.newVersion = this.forcedVersion
     else this.hlc.stamp(this)
     this.#find(ref)
     this.newTerm = this.forcedVersion !== 0 ? this.forcedTerm : this.terms[this.#foundSlot]!
-    this.vanish(ref, reason)
+    this.removeUnstamped(ref, reason)
   }
 
   /** Gives the entry a new version under the current term. Does not count as a change and does not call the observer. */
@@ -517,7 +517,7 @@ export class Keyspace {
     const database = entries.databaseOf(ref)
     if (this.snapshots !== null) this.snapshots.beforeRemove(ref)
     if (this.observer !== null) this.observer.onRemoved(database, ref, reason)
-    if (entries.expiryOf(ref) !== 0) this.expiries.onGone(slot, database)
+    if (entries.expiryOf(ref) !== 0) this.expiries.onRemoved(slot, database)
     const u32 = this.arena.u32[ref >>> SEGMENT_SHIFT]!
     const word = (ref & SEGMENT_MASK) << 2
     if (entries.versionOf(ref) !== 0) this.digest.subtract(slot, u32, word)
@@ -537,13 +537,13 @@ export class Keyspace {
     if (ref === this.#foundRef) return
     const start = this.entries.keyStart(ref)
     this.#foundRef = ref
-    this.#place(this.entries.keyBuffer(ref), start, start + this.entries.keyLength(ref))
+    this.#hashKey(this.entries.keyBuffer(ref), start, start + this.entries.keyLength(ref))
   }
 
-  #place(key: Uint8Array, start: number, end: number): void {
-    this.ahead.place(key, start, end)
-    this.#foundSlot = this.ahead.slot
-    this.#foundHash = this.ahead.hash
+  #hashKey(key: Uint8Array, start: number, end: number): void {
+    this.lookAhead.hashKey(key, start, end)
+    this.#foundSlot = this.lookAhead.slot
+    this.#foundHash = this.lookAhead.hash
   }
 }
 
@@ -556,7 +556,7 @@ interface KeyspaceStats {
   evicted: number
 }
 
-export function freshKeyspaceStats(): KeyspaceStats {
+export function createKeyspaceStats(): KeyspaceStats {
   return { hits: 0, misses: 0, expired: 0, expiredFields: 0, evicted: 0 }
 }
 
@@ -592,7 +592,7 @@ class SlotExpiries extends ExpiryBounds {
   readonly perDatabase: Float64Array
   readonly perSlot = new Uint32Array(SLOT_COUNT)
   /** Per slot, when an expired entry was last removed. */
-  readonly endedMs = new Float64Array(SLOT_COUNT)
+  readonly lastExpiredMs = new Float64Array(SLOT_COUNT)
 
   constructor(databaseCount: number) {
     super()
@@ -612,7 +612,7 @@ class SlotExpiries extends ExpiryBounds {
   }
 
   /** An entry with an expiry was removed. */
-  onGone(slot: number, database: number): void {
+  onRemoved(slot: number, database: number): void {
     this.perDatabase[database]!--
     if (--this.perSlot[slot]! === 0) this.nextMs[slot] = Number.POSITIVE_INFINITY
   }

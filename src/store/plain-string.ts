@@ -17,7 +17,7 @@ import type { Tombstones } from './tombstones.ts'
 
 /** The fields of a keyspace that are read and changed here; see `Keyspace` for their meaning. */
 export interface PlainStrings {
-  readonly ahead: LookAhead
+  readonly lookAhead: LookAhead
   readonly arena: Arena
   readonly entries: Entries
   readonly index: HashIndex
@@ -30,7 +30,7 @@ export interface PlainStrings {
   readonly tombstones: Tombstones | null
   readonly accessRule: ((access: number) => number) | null
   readonly accessClock: number
-  readonly attention: number
+  readonly watcherCount: number
   readonly forcedVersion: number
   readonly nowMs: number
   readonly touchesAccess: boolean
@@ -61,14 +61,14 @@ function findPlain(
   end: number,
 ): number {
   if (end - start > KEY_INLINE_MAX) return 0
-  const ahead = space.ahead
-  ahead.place(key, start, end)
-  const ref = space.index.seek(ahead.slot, ahead.hash)
+  const lookAhead = space.lookAhead
+  lookAhead.hashKey(key, start, end)
+  const ref = space.index.seek(lookAhead.slot, lookAhead.hash)
   if (ref === 0) return 0
   // Type string, storage inline and no flags are all zero bits, so the expected word is known.
   const meta = space.arena.u32[ref >>> SEGMENT_SHIFT]![((ref & SEGMENT_MASK) << 2) + 7]
   if (meta !== end - start + (database << META_DATABASE_SHIFT)) return 0
-  return ahead.isInCell(ref, HEADER_BYTES, key, start, end) ? ref : 0
+  return lookAhead.isInCell(ref, HEADER_BYTES, key, start, end) ? ref : 0
 }
 
 function isExpired(space: PlainStrings, ref: number): boolean {
@@ -99,14 +99,14 @@ function replaceValue(
 }
 
 function replaceExpiry(space: PlainStrings, ref: number, database: number, { expiryMs }: Expiring): void {
-  const { ahead, expiries } = space
+  const { lookAhead, expiries } = space
   const doubles = space.arena.f64[ref >>> SEGMENT_SHIFT]!
   const at = ((ref & SEGMENT_MASK) << 1) + 1
   const before = doubles[at]!
   doubles[at] = expiryMs
   // Extending an expiry, as most cache writes do, leaves the lower bound valid.
   const isCounted = before !== 0 ? expiryMs >= before : expiryMs === 0
-  if (!isCounted) expiries.onChanged(ahead.slot, database, before, expiryMs)
+  if (!isCounted) expiries.onChanged(lookAhead.slot, database, before, expiryMs)
 }
 
 /**
@@ -114,7 +114,7 @@ function replaceExpiry(space: PlainStrings, ref: number, database: number, { exp
  * fields. Versions and times are passed in fields because V8 boxes any argument that is not a small integer.
  */
 function restamp(space: PlainStrings, ref: number): void {
-  const slot = space.ahead.slot
+  const slot = space.lookAhead.slot
   const words = space.arena.u32[ref >>> SEGMENT_SHIFT]!
   const word = (ref & SEGMENT_MASK) << 2
   space.baseTerm = words[word + 4]!
@@ -160,7 +160,7 @@ export function overwritePlain(
   valueEnd: number,
   expiring: Expiring,
 ): number {
-  if (space.forcedVersion !== 0 || space.attention !== 0 || space.accessRule !== null) return 0
+  if (space.forcedVersion !== 0 || space.watcherCount !== 0 || space.accessRule !== null) return 0
   const ref = findPlain(space, database, key, start, end)
   if (ref === 0) return 0
   const doubles = space.arena.f64[ref >>> SEGMENT_SHIFT]!
@@ -173,7 +173,7 @@ export function overwritePlain(
   if (space.touchesAccess) space.arena.u32[ref >>> SEGMENT_SHIFT]![word + 5] = space.accessClock
   space.baseVersion = doubles[word >> 1]!
   space.hlc.stamp(space)
-  space.newTerm = space.terms[space.ahead.slot]!
+  space.newTerm = space.terms[space.lookAhead.slot]!
   restamp(space, ref)
   return ref
 }
@@ -200,17 +200,17 @@ export function applyPlain(
   valueEnd: number,
 ): boolean {
   const { database, keyEnd, keyStart, term, version } = put
-  if (keyEnd - keyStart > KEY_INLINE_MAX || space.attention !== 0) return false
+  if (keyEnd - keyStart > KEY_INLINE_MAX || space.watcherCount !== 0) return false
   const ref = findPlain(space, database, bytes, keyStart, keyEnd)
   if (ref === 0) return createPlain(space, put, bytes, valueStart, valueEnd)
   const words = space.arena.u32[ref >>> SEGMENT_SHIFT]!
   const word = (ref & SEGMENT_MASK) << 2
-  const hereVersion = space.arena.f64[ref >>> SEGMENT_SHIFT]![word >> 1]!
+  const localVersion = space.arena.f64[ref >>> SEGMENT_SHIFT]![word >> 1]!
   const flushed = space.tombstones === null ? 0 : space.tombstones.flushVersion[database]!
-  const isNewer = version > flushed && supersedes(version, term, hereVersion, words[word + 4]!)
+  const isNewer = version > flushed && supersedes(version, term, localVersion, words[word + 4]!)
   if (!isNewer || !replaceValue(space, ref, keyEnd - keyStart, bytes, valueStart, valueEnd)) return false
   replaceExpiry(space, ref, database, put)
-  space.baseVersion = hereVersion
+  space.baseVersion = localVersion
   space.newVersion = version
   space.newTerm = term
   restamp(space, ref)
@@ -226,9 +226,9 @@ function createPlain(
   valueEnd: number,
 ): boolean {
   const { database, keyEnd, keyStart, term, version } = put
-  const { ahead, entries, tombstones } = space
+  const { lookAhead, entries, tombstones } = space
   const length = valueEnd - valueStart
-  const { hash, slot } = ahead
+  const { hash, slot } = lookAhead
   if (space.index.seek(slot, hash) !== 0) return false
   if (tombstones !== null && tombstones.countIn(slot) !== 0) return false
   if (tombstones !== null && version <= tombstones.flushVersion[database]!) return false

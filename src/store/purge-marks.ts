@@ -62,7 +62,7 @@ export class PurgeMarks {
   readonly #suspendedMs = new Float64Array(SLOT_COUNT)
   /** Some mark may be lower than a purged tombstone. */
   #isLagging = false
-  #isOff = false
+  #isDisabled = false
   /** Slots whose marks have changed since they were last persisted. Null if persistence is disabled. */
   changedSlots: Set<number> | null = null
 
@@ -122,12 +122,12 @@ export class PurgeMarks {
   clear(slot: number): void {
     if (this.#newest.versions[slot] === 0) return
     if (this.versions[slot] !== 0) this.changedSlots?.add(slot)
-    for (const each of [this.#marks, this.#newest, this.#purged, this.#caughtUp]) each.clear(slot)
+    for (const slotVersions of [this.#marks, this.#newest, this.#purged, this.#caughtUp]) slotVersions.clear(slot)
   }
 
   /** Disables marks when keys are lost on purpose (DEBUG LOSE), so other owners never treat those keys as deleted. */
-  switchOff(): void {
-    this.#isOff = true
+  disable(): void {
+    this.#isDisabled = true
     for (let slot = 0; slot < SLOT_COUNT; slot++) this.clear(slot)
   }
 
@@ -135,11 +135,11 @@ export class PurgeMarks {
    * Checks whether slots with lagging marks have caught up. Under memory pressure, also checks all slots that may soon
    * lose a tombstone.
    */
-  advance(isCrowded: boolean, hasCaughtUp: (slot: number, sinceMs: number) => boolean): void {
-    if (!isCrowded && !this.#isLagging) return
+  advance(isNearCapacity: boolean, hasCaughtUp: (slot: number, sinceMs: number) => boolean): void {
+    if (!isNearCapacity && !this.#isLagging) return
     this.#isLagging = false
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
-      if (!this.#caughtUp.lagsBehind(slot, isCrowded ? this.#newest : this.#purged)) continue
+      if (!this.#caughtUp.lagsBehind(slot, isNearCapacity ? this.#newest : this.#purged)) continue
       const sinceMs = Math.max(wallMsOf(this.#newest.versions[slot]!), this.#suspendedMs[slot]!)
       if (hasCaughtUp(slot, sinceMs)) this.onCaughtUp(slot)
       else this.#update(slot)
@@ -150,7 +150,7 @@ export class PurgeMarks {
     const isLagging = this.#caughtUp.lagsBehind(slot, this.#purged)
     this.#isLagging ||= isLagging
     const mark = isLagging ? this.#caughtUp : this.#purged
-    if (this.#isOff || !this.#marks.lagsBehind(slot, mark)) return
+    if (this.#isDisabled || !this.#marks.lagsBehind(slot, mark)) return
     this.#marks.raiseTo(slot, mark)
     this.changedSlots?.add(slot)
   }

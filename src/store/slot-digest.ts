@@ -25,7 +25,7 @@ export class SlotDigest {
     const addend = mix(versionLow, words[word + 1]! | 0, words[word + TERM_WORD]! | 0)
     const at = slot << 1
     this.sums[at] = (this.sums[at]! + addend) | 0
-    this.sums[at + 1] = (this.sums[at + 1]! + second(addend, versionLow)) | 0
+    this.sums[at + 1] = (this.sums[at + 1]! + secondHash(addend, versionLow)) | 0
   }
 
   /** Subtracts an entry. Call before removing it or changing its version. */
@@ -34,17 +34,17 @@ export class SlotDigest {
     const addend = mix(versionLow, words[word + 1]! | 0, words[word + TERM_WORD]! | 0)
     const at = slot << 1
     this.sums[at] = (this.sums[at]! - addend) | 0
-    this.sums[at + 1] = (this.sums[at + 1]! - second(addend, versionLow)) | 0
+    this.sums[at + 1] = (this.sums[at + 1]! - secondHash(addend, versionLow)) | 0
   }
 }
 
 function mix(versionLow: number, versionHigh: number, term: number): number {
-  const own = versionLow ^ Math.imul(term, 0x165667b1)
-  let hash = Math.imul(own ^ (versionHigh >>> 11), 0x85ebca6b) ^ Math.imul(versionHigh, 0x9e3779b1)
+  const seed = versionLow ^ Math.imul(term, 0x165667b1)
+  let hash = Math.imul(seed ^ (versionHigh >>> 11), 0x85ebca6b) ^ Math.imul(versionHigh, 0x9e3779b1)
   hash ^= hash >>> 15
   return Math.imul(hash, 0xc2b2ae35)
 }
 
-function second(addend: number, versionLow: number): number {
+function secondHash(addend: number, versionLow: number): number {
   return Math.imul(addend ^ (addend >>> 13), 0x27d4eb2f) ^ versionLow
 }

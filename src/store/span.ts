@@ -2,10 +2,10 @@
  * A reusable view of a byte range in a borrowed buffer, which lets lookups avoid copying. Valid until the entry (or
  * scratch buffer) it points into changes.
  */
-const NOTHING = Buffer.alloc(0)
+const NO_BYTES = Buffer.alloc(0)
 
 export class Span {
-  bytes: Buffer = NOTHING
+  bytes: Buffer = NO_BYTES
   start = 0
   end = 0
 
@@ -20,7 +20,7 @@ export class Span {
   }
 
   release(): void {
-    this.set(NOTHING, 0, 0)
+    this.set(NO_BYTES, 0, 0)
   }
 
   copy(): Buffer {

@@ -7,7 +7,7 @@ import { wallMsOf } from './hybrid-logical-clock.ts'
 import type { Keyspace } from './keyspace.ts'
 
 /** Replaces the emptied entry of the key in bytes[start, end) by a tombstone. */
-export function buildTakenTombstone(
+export function tombstoneMovedEntry(
   space: Keyspace,
   ref: number,
   bytes: Buffer,
@@ -16,6 +16,6 @@ export function buildTakenTombstone(
 ): void {
   const { entries, tombstones } = space
   const [database, version, term] = [entries.databaseOf(ref), entries.versionOf(ref), entries.termOf(ref)]
-  space.vanish(ref, 'moved')
+  space.removeUnstamped(ref, 'moved')
   tombstones?.addTombstone(database, bytes, start, end, version, term, wallMsOf(version))
 }

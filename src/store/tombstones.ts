@@ -112,7 +112,7 @@ export class Tombstones {
   }
 
   /** True once half of either limit is reached. */
-  get isCrowded(): boolean {
+  get isNearCapacity(): boolean {
     return 2 * this.count >= this.limits.countMax || 2 * this.usedBytes() >= this.limits.bytesMax
   }
 
@@ -134,7 +134,7 @@ export class Tombstones {
   }
 
   /** Sets `version` and `term` to those of the key's tombstone; false if there is none. Flush marks are not considered. */
-  look(database: number, key: Uint8Array, start: number, end: number): boolean {
+  lookup(database: number, key: Uint8Array, start: number, end: number): boolean {
     const ref = this.find(database, key, start, end)
     if (ref === 0) return false
     this.version = this.entries.versionOf(ref)
@@ -213,12 +213,12 @@ export class Tombstones {
   /** Called when the keyspace removes an entry, while it is still readable. */
   onEntryRemoved(space: ChangingKeyspace, ref: number, reason: RemoveReason): void {
     const entries = space.entries
-    const own = entries.versionOf(ref)
+    const entryVersion = entries.versionOf(ref)
     // An entry without a version was never visible, and a moved entry still exists elsewhere.
-    if (own === 0 || reason === 'moved') return
+    if (entryVersion === 0 || reason === 'moved') return
     const isExpired = reason === 'expired'
     if (isExpired && !this.keepsExpired) return
-    const version = isExpired ? own : space.newVersion
+    const version = isExpired ? entryVersion : space.newVersion
     const term = isExpired ? entries.termOf(ref) : space.newTerm
     const removedMs = isExpired ? expiryTimeOf(space, version) : wallMsOf(version)
     const start = entries.keyStart(ref)
@@ -297,7 +297,7 @@ export class Tombstones {
     const before = this.counters.collected
     for (let visits = 1; this.#cursor !== 0; visits++) {
       const ref = this.#cursor
-      this.#cursor = this.#words(ref)[at(ref, NEWER_WORD)]!
+      this.#cursor = this.#words(ref)[wordOffset(ref, NEWER_WORD)]!
       if (this.isFlushed(ref)) this.#purge(ref)
       else if (this.#isPurgeable(ref, nowMs, nowMs - ttlMs, mayPurge)) {
         if (!this.hasExpired(ref)) this.notePurged(this.entries.versionOf(ref))
@@ -349,7 +349,7 @@ export class Tombstones {
   #recomputeSums(): void {
     this.sums.fill(0)
     this.expirySums.fill(0)
-    for (let ref = this.#oldest; ref !== 0; ref = this.#words(ref)[at(ref, NEWER_WORD)]!)
+    for (let ref = this.#oldest; ref !== 0; ref = this.#words(ref)[wordOffset(ref, NEWER_WORD)]!)
       this.#addToSums(this.slotOfRef(ref), ref, 1)
   }
 
@@ -362,11 +362,11 @@ export class Tombstones {
 
   #find(slot: number, hash: number, database: number, key: Uint8Array, start: number, end: number): number {
     let ref = this.#index.seek(slot, hash)
-    while (ref !== 0 && !this.#holds(ref, database, key, start, end)) ref = this.#index.seekNext()
+    while (ref !== 0 && !this.#keyEquals(ref, database, key, start, end)) ref = this.#index.seekNext()
     return ref
   }
 
-  #holds(ref: number, database: number, key: Uint8Array, start: number, end: number): boolean {
+  #keyEquals(ref: number, database: number, key: Uint8Array, start: number, end: number): boolean {
     const { entries } = this
     if (entries.databaseOf(ref) !== database || entries.keyLength(ref) !== end - start) return false
     const from = entries.keyStart(ref)
@@ -378,7 +378,7 @@ export class Tombstones {
     const double = (ref & SEGMENT_MASK) << 1
     doubles[double] = version
     doubles[double + 1] = removedMs
-    this.#words(ref)[at(ref, 4)] = term
+    this.#words(ref)[wordOffset(ref, 4)] = term
     if (version > this.#versionMax) this.#versionMax = version
   }
 
@@ -398,19 +398,19 @@ export class Tombstones {
   /** Appends the tombstone as the newest. */
   #addToList(ref: number): void {
     const newest = this.#newest
-    this.#words(ref)[at(ref, NEWER_WORD)] = 0
-    this.#words(ref)[at(ref, OLDER_WORD)] = newest
-    if (newest !== 0) this.#words(newest)[at(newest, NEWER_WORD)] = ref
+    this.#words(ref)[wordOffset(ref, NEWER_WORD)] = 0
+    this.#words(ref)[wordOffset(ref, OLDER_WORD)] = newest
+    if (newest !== 0) this.#words(newest)[wordOffset(newest, NEWER_WORD)] = ref
     else this.#oldest = ref
     this.#newest = ref
   }
 
   #removeFromList(ref: number): void {
-    const newer = this.#words(ref)[at(ref, NEWER_WORD)]!
-    const older = this.#words(ref)[at(ref, OLDER_WORD)]!
-    if (newer !== 0) this.#words(newer)[at(newer, OLDER_WORD)] = older
+    const newer = this.#words(ref)[wordOffset(ref, NEWER_WORD)]!
+    const older = this.#words(ref)[wordOffset(ref, OLDER_WORD)]!
+    if (newer !== 0) this.#words(newer)[wordOffset(newer, OLDER_WORD)] = older
     else this.#newest = older
-    if (older !== 0) this.#words(older)[at(older, NEWER_WORD)] = newer
+    if (older !== 0) this.#words(older)[wordOffset(older, NEWER_WORD)] = newer
     else this.#oldest = newer
     if (ref === this.#cursor) this.#cursor = newer
   }
@@ -443,6 +443,6 @@ export function expiryTimeOf(
   return Math.max(Math.floor(hlc.timeMs(nowMs)), wallMsOf(version) + 1)
 }
 
-function at(ref: number, word: number): number {
+function wordOffset(ref: number, word: number): number {
   return ((ref & SEGMENT_MASK) << 2) + word
 }

@@ -59,7 +59,7 @@ export class Spans {
   }
 
   /** If the client passed a trace context, its sampling decision applies. */
-  samples(parent: Traceparent | null): boolean {
+  shouldSample(parent: Traceparent | null): boolean {
     if (parent !== null) return isSampled(parent)
     return this.sampleEvery !== 0 && this.#tracer.random() * this.sampleEvery < 1
   }
@@ -83,7 +83,7 @@ export class Spans {
   }
 
   /** Starts a span for an operation involving one peer. */
-  startWith(peerId: string, name: string, kind: SpanKind, parent: Traceparent | null = null): Span | null {
+  startPeerSpan(peerId: string, name: string, kind: SpanKind, parent: Traceparent | null = null): Span | null {
     return this.start(name, kind, parent, { 'mesh.peer': this.peerName(peerId) })
   }
 

@@ -10,6 +10,6 @@ export interface BackoffLimits {
 
 /** `random` is a random number in 0 <= x < 1; `failuresCount` counts failed dials since the peer was last reached. */
 export function backoffMs(failuresCount: number, limits: BackoffLimits, random: number): number {
-  const wholeMs = Math.min(limits.maxMs, limits.firstMs * 2 ** Math.min(failuresCount, 30))
-  return wholeMs / 2 + (random * wholeMs) / 2
+  const baseMs = Math.min(limits.maxMs, limits.firstMs * 2 ** Math.min(failuresCount, 30))
+  return baseMs / 2 + (random * baseMs) / 2
 }

@@ -14,7 +14,7 @@ export const NOTICE_INTERVAL_MS = 200
 export interface BusyNotice {
   readonly id: string
   /** Process start time. Distinguishes a restarted node from its previous process. */
-  readonly birth: number
+  readonly generation: number
   /** Read from the sender's monotonic clock. It only orders the notices of one process. */
   readonly sentMs: number
 }
@@ -32,12 +32,12 @@ const MAGIC = 0x48434d42
 const ID_AT = 21
 
 /** Passed to the thread as source text, so it may use only its arguments and JavaScript built-ins. */
-export function encodeBusyNotice({ id, birth, sentMs }: BusyNotice): Uint8Array {
+export function encodeBusyNotice({ id, generation, sentMs }: BusyNotice): Uint8Array {
   const notice = new Uint8Array(21 + id.length)
   const view = new DataView(notice.buffer)
   view.setUint32(0, 0x48434d42)
   view.setFloat64(4, sentMs)
-  view.setFloat64(12, birth)
+  view.setFloat64(12, generation)
   view.setUint8(20, id.length)
   for (let at = 0; at < id.length; at++) notice[21 + at] = id.charCodeAt(at)
   return notice
@@ -48,15 +48,15 @@ export function decodeBusyNotice(bytes: Uint8Array): BusyNotice | undefined {
   if (bytes[ID_AT - 1] !== bytes.length - ID_AT) return undefined
   const notice = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
   if (notice.readUInt32BE(0) !== MAGIC) return undefined
-  const [sentMs, birth] = [Math.floor(notice.readDoubleBE(4)), notice.readDoubleBE(12)]
-  return isCount(sentMs) ? { sentMs, birth, id: notice.toString('latin1', ID_AT) } : undefined
+  const [sentMs, generation] = [Math.floor(notice.readDoubleBE(4)), notice.readDoubleBE(12)]
+  return isCount(sentMs) ? { sentMs, generation, id: notice.toString('latin1', ID_AT) } : undefined
 }
 
 /** How long a notice is valid. Notices are sent every 200 ms, so this tolerates losing two. */
-export const NOTICE_MS = 700
+export const NOTICE_TTL_MS = 700
 
-interface Heard {
-  readonly birth: number
+interface ReceivedNotice {
+  readonly generation: number
   readonly sentMs: number
   readonly untilMs: number
 }
@@ -68,16 +68,16 @@ interface Heard {
  */
 export class BusyPeers {
   readonly counters = { noticesRefused: 0 }
-  readonly #byId = new Map<string, Heard>()
+  readonly #byId = new Map<string, ReceivedNotice>()
 
   /** Returns false for a stale or replayed notice. */
-  onNotice({ birth, id, sentMs }: BusyNotice, nowMs: number): boolean {
+  onNotice({ generation, id, sentMs }: BusyNotice, nowMs: number): boolean {
     const last = this.#byId.get(id)
-    if (last !== undefined && (birth < last.birth || (birth === last.birth && sentMs <= last.sentMs))) {
+    if (last !== undefined && (generation < last.generation || (generation === last.generation && sentMs <= last.sentMs))) {
       this.counters.noticesRefused++
       return false
     }
-    this.#byId.set(id, { birth, sentMs, untilMs: nowMs + NOTICE_MS })
+    this.#byId.set(id, { generation, sentMs, untilMs: nowMs + NOTICE_TTL_MS })
     return true
   }
 

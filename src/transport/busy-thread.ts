@@ -55,9 +55,9 @@ export class BusyThread {
     Atomics.store(this.#beats, 2, this.#settings.isSilent() ? 1 : 0)
     this.#awakeMs = Atomics.load(this.#beats, 1)
     // Round up to whole polling intervals, so small changes in the idle time do not wake the thread.
-    const restMs =
+    const idleMs =
       nextMs > NOTICE_INTERVAL_MS ? Math.ceil(nextMs / NOTICE_INTERVAL_MS) * NOTICE_INTERVAL_MS : 0
-    if (Atomics.exchange(this.#beats, 3, restMs) > restMs) Atomics.notify(this.#beats, 3)
+    if (Atomics.exchange(this.#beats, 3, idleMs) > idleMs) Atomics.notify(this.#beats, 3)
   }
 
   /** How long the thread has been awake since the last `beat`. */
@@ -70,7 +70,7 @@ export class BusyThread {
   configure(plan: BusyPlan): void {
     const peers = plan.peers.filter(({ address }) => this.notifies(address))
     if (this.#isClosed || (this.#worker === undefined && peers.length === 0)) return
-    this.#worker ??= this.#begin()
+    this.#worker ??= this.#startWorker()
     this.#worker.postMessage({
       ...plan,
       peers: peers.map((peer) => ({ ...peer, ...splitAddress(peer.address) })),
@@ -86,11 +86,11 @@ export class BusyThread {
     await this.#worker?.terminate()
   }
 
-  #begin(): Worker {
+  #startWorker(): Worker {
     // Passed as source text, so the thread loads only Node.js built-ins regardless of this process's module loader.
-    const code = `const __name = (f) => f; (${speak.toString()})(require, ${encodeBusyNotice.toString()}, ${sealDatagram.toString()})`
+    const code = `const __name = (f) => f; (${runWatchdog.toString()})(require, ${encodeBusyNotice.toString()}, ${sealDatagram.toString()})`
     const { id, onError } = this.#settings
-    const workerData = { id, beats: this.#beats, lookMs: NOTICE_INTERVAL_MS }
+    const workerData = { id, beats: this.#beats, pollMs: NOTICE_INTERVAL_MS }
     const { Worker } = process.getBuiltinModule('node:worker_threads')
     const worker = new Worker(code, { eval: true, execArgv: [], resourceLimits: RESOURCES, workerData })
     worker.on('error', onError)
@@ -100,18 +100,18 @@ export class BusyThread {
 }
 
 /** Entry point of the thread. Must be self-contained. */
-function speak(load: NodeJS.Require, encode: typeof encodeBusyNotice, seal: typeof sealDatagram): void {
+function runWatchdog(load: NodeJS.Require, encode: typeof encodeBusyNotice, seal: typeof sealDatagram): void {
   const { parentPort, workerData } = load('node:worker_threads') as typeof import('node:worker_threads')
   const dgram = load('node:dgram') as typeof import('node:dgram')
   const { isIPv6 } = load('node:net') as typeof import('node:net')
   const crypto = load('node:crypto') as typeof import('node:crypto')
-  const quietMs = 250
-  const { beats, id, lookMs } = workerData as BusyThreadSettings & { beats: Int32Array; lookMs: number }
+  const blockedThresholdMs = 250
+  const { beats, id, pollMs } = workerData as BusyThreadSettings & { beats: Int32Array; pollMs: number }
   const sockets = new Map<string, import('node:dgram').Socket>()
   let plan: PostedPlan = { peers: [], birth: 0, limitMs: 0 }
   let beat = 0
   let sinceMs = performance.now()
-  let lookedMs = sinceMs
+  let polledAtMs = sinceMs
 
   const socketFor = (host: string): import('node:dgram').Socket => {
     const type = isIPv6(host) ? 'udp6' : 'udp4'
@@ -125,31 +125,31 @@ function speak(load: NodeJS.Require, encode: typeof encodeBusyNotice, seal: type
     plan = message
   })
   /** `expectedMs` is the intended sleep duration. */
-  const look = (expectedMs: number): void => {
+  const poll = (expectedMs: number): void => {
     const nowMs = performance.now()
     const counted = Atomics.load(beats, 0)
-    const sleptMs = nowMs - lookedMs
-    lookedMs = nowMs
+    const sleptMs = nowMs - polledAtMs
+    polledAtMs = nowMs
     // If the whole process was paused, the event loop has not had a chance to run yet.
-    const hasStood = sleptMs > expectedMs + 3 * lookMs
-    Atomics.add(beats, 1, Math.round(hasStood ? lookMs : sleptMs))
-    if (counted !== beat || hasStood) sinceMs = nowMs
+    const wasPaused = sleptMs > expectedMs + 3 * pollMs
+    Atomics.add(beats, 1, Math.round(wasPaused ? pollMs : sleptMs))
+    if (counted !== beat || wasPaused) sinceMs = nowMs
     beat = counted
   }
-  const isHeldUp = (): boolean => lookedMs - sinceMs >= quietMs + Atomics.load(beats, 3)
+  const isBlocked = (): boolean => polledAtMs - sinceMs >= blockedThresholdMs + Atomics.load(beats, 3)
   setInterval(() => {
-    look(lookMs)
+    poll(pollMs)
     // While the node is idle, sleep until its next announced tick. If that tick does not come, the event loop is
     // blocked.
-    for (let restMs = Atomics.load(beats, 3); restMs > 0 && !isHeldUp(); restMs = Atomics.load(beats, 3)) {
-      Atomics.wait(beats, 3, restMs, restMs)
-      look(restMs)
+    for (let idleMs = Atomics.load(beats, 3); idleMs > 0 && !isBlocked(); idleMs = Atomics.load(beats, 3)) {
+      Atomics.wait(beats, 3, idleMs, idleMs)
+      poll(idleMs)
     }
-    if (!isHeldUp() || lookedMs - sinceMs > plan.limitMs || Atomics.load(beats, 2) === 1) return
-    const notice = encode({ id, birth: plan.birth, sentMs: lookedMs })
+    if (!isBlocked() || polledAtMs - sinceMs > plan.limitMs || Atomics.load(beats, 2) === 1) return
+    const notice = encode({ id, generation: plan.birth, sentMs: polledAtMs })
     for (const { host, key, port } of plan.peers) {
       const bytes = key === undefined ? notice : seal(notice, key, crypto.randomBytes(16), crypto)
       socketFor(host).send(bytes, port, host, () => {})
     }
-  }, lookMs)
+  }, pollMs)
 }

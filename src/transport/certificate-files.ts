@@ -6,12 +6,12 @@ import { readdirSync, readFileSync, statSync } from 'node:fs'
 import type { SecureContext, SecureContextOptions } from 'node:tls'
 import type { Config } from '../config/index.ts'
 import { fromLatin1 } from '../config/words.ts'
-import type { CertificateFacts } from './certificate-troubles.ts'
+import type { CertificateInfo } from './certificate-troubles.ts'
 
 /** node:tls takes a few milliseconds to load, so it is imported lazily. */
 export type Tls = typeof import('node:tls')
 
-export interface Credentials extends CertificateFacts {
+export interface Credentials extends CertificateInfo {
   /** For `tls.createServer`. `ca` is always an array, so the public CAs bundled with Node.js are never trusted. */
   readonly options: SecureContextOptions
   /** Built from `options`, for `tls.connect`. */
@@ -98,7 +98,7 @@ export function readClientOptions(config: Config): {
  * Returns a fingerprint that changes whenever one of the files does. Follows symlinks, which Kubernetes swaps to update
  * a secret.
  */
-export function stampOfFiles(config: Config): string {
+export function fingerprintFiles(config: Config): string {
   try {
     const paths = FILES.map((name) => fromLatin1(config.text(name))).filter((path) => path !== '')
     const stats = [...paths, ...authorityFiles(config)].map((path) => statSync(path))
@@ -115,9 +115,9 @@ function expiryOf(certificate: X509Certificate): number {
 function protocolOptions(config: Config, tls: Tls): SecureContextOptions {
   const protocols = config.text('tls-protocols') || '1.2 1.3'
   // Node.js uses one cipher list for both TLS versions and recognizes TLS 1.3 suites by name.
-  const usual = (isSuite: boolean): string[] =>
+  const defaultCiphers = (isSuite: boolean): string[] =>
     tls.DEFAULT_CIPHERS.split(':').filter((name) => name.startsWith('TLS_') === isSuite)
-  const ciphers = [config.text('tls-ciphersuites') || usual(true), config.text('tls-ciphers') || usual(false)]
+  const ciphers = [config.text('tls-ciphersuites') || defaultCiphers(true), config.text('tls-ciphers') || defaultCiphers(false)]
   const hasTickets = config.is('tls-session-caching') && config.number('tls-session-cache-timeout') > 0
   return {
     minVersion: protocols.includes('1.2') ? 'TLSv1.2' : 'TLSv1.3',
@@ -130,9 +130,9 @@ function protocolOptions(config: Config, tls: Tls): SecureContextOptions {
 }
 
 function authorityFiles(config: Config): string[] {
-  const folder = fromLatin1(config.text('tls-ca-cert-dir'))
-  if (folder === '') return []
-  const paths = readdirSync(folder).map((name) => `${folder}/${name}`)
+  const directory = fromLatin1(config.text('tls-ca-cert-dir'))
+  if (directory === '') return []
+  const paths = readdirSync(directory).map((name) => `${directory}/${name}`)
   return paths.filter((path) => statSync(path, { throwIfNoEntry: false })?.isFile())
 }
 

@@ -3,20 +3,20 @@
  * invalid. Open connections keep the credentials from their handshake.
  */
 import type { Config } from '../config/index.ts'
-import { tlsRows } from '../config/tls-rows.ts'
+import { tlsDirectives } from '../config/tls-rows.ts'
 import type { Log } from '../log/log.ts'
 import type { TimerGroup } from '../scheduling/timers.ts'
 import {
   type Credentials,
   needsCertificates,
   readCredentials,
-  stampOfFiles,
+  fingerprintFiles,
   type Tls,
 } from './certificate-files.ts'
-import { DAY_MS, expiryTroubles } from './certificate-troubles.ts'
+import { DAY_MS, expiryProblems } from './certificate-troubles.ts'
 
 /** Unlike file watching, polling works on every file system and through symlinks. */
-const LOOK_MS = 1000
+const POLL_INTERVAL_MS = 1000
 
 /** Resolves to undefined if the node needs no certificates. Rejects if it needs them and they are invalid. */
 export async function openCertificates(
@@ -26,11 +26,11 @@ export async function openCertificates(
 ): Promise<Certificates | undefined> {
   if (!needsCertificates(config)) return undefined
   const certificates = new Certificates(config, log.child('tls'), await import('node:tls'))
-  const look = (): void => {
-    certificates.look(Date.now())
-    timers.after(LOOK_MS, look)
+  const poll = (): void => {
+    certificates.poll(Date.now())
+    timers.after(POLL_INTERVAL_MS, poll)
   }
-  look()
+  poll()
   return certificates
 }
 
@@ -42,7 +42,7 @@ export class Certificates {
   readonly #config: Config
   readonly #log: Log
   readonly #listeners: (() => void)[] = []
-  #stamp: string
+  #filesFingerprint: string
   #lastFailure = ''
   #warnedMs = -Infinity
 
@@ -50,12 +50,12 @@ export class Certificates {
     this.tls = tls
     this.#config = config
     this.#log = log
-    this.#stamp = stampOfFiles(config)
+    this.#filesFingerprint = fingerprintFiles(config)
     const first = readCredentials(config, tls)
     if (typeof first === 'string') throw new Error(first)
     this.current = first
     config.onApply(
-      tlsRows.map(({ name }) => name),
+      tlsDirectives.map(({ name }) => name),
       () => this.#reload(Date.now()),
     )
   }
@@ -65,18 +65,18 @@ export class Certificates {
     this.#listeners.push(listener)
   }
 
-  look(nowMs: number): void {
-    const failure = stampOfFiles(this.#config) === this.#stamp ? '' : (this.#reload(nowMs) ?? '')
+  poll(nowMs: number): void {
+    const failure = fingerprintFiles(this.#config) === this.#filesFingerprint ? '' : (this.#reload(nowMs) ?? '')
     // A key and its certificate are often not replaced atomically, so report a failure only when it is seen twice.
     if (failure === '') this.problem = ''
     else if (failure === this.#lastFailure && failure !== this.problem) {
       this.problem = failure
-      const sentence = `the new TLS files cannot be used, so the old certificate stays in use: ${failure}`
-      this.#log.report('warning', 'certificate-not-reloaded', sentence)
+      const message = `the new TLS files cannot be used, so the old certificate stays in use: ${failure}`
+      this.#log.report('warning', 'certificate-not-reloaded', message)
     }
     this.#lastFailure = failure
     if (nowMs - this.#warnedMs < DAY_MS) return
-    for (const { advice, text } of expiryTroubles(this.current, nowMs)) {
+    for (const { advice, text } of expiryProblems(this.current, nowMs)) {
       this.#warnedMs = nowMs
       this.#log.report('warning', 'certificate-expires', `${text} ${advice}`)
     }
@@ -84,7 +84,7 @@ export class Certificates {
 
   /** Returns an error message if the old credentials remain in use. */
   #reload(nowMs: number): string | undefined {
-    const stamp = stampOfFiles(this.#config)
+    const filesFingerprint = fingerprintFiles(this.#config)
     const next = readCredentials(this.#config, this.tls)
     if (typeof next === 'string') return next
     const { fingerprint256, serialNumber, validFrom, validTo } = next.certificate
@@ -94,10 +94,10 @@ export class Certificates {
       this.#warnedMs = -Infinity
     }
     this.current = next
-    this.#stamp = stamp
+    this.#filesFingerprint = filesFingerprint
     this.problem = ''
-    const sentence = `the TLS files were reloaded: the certificate ${serialNumber} is valid until ${validTo}`
-    this.#log.report('notice', 'certificate-reloaded', sentence)
+    const message = `the TLS files were reloaded: the certificate ${serialNumber} is valid until ${validTo}`
+    this.#log.report('notice', 'certificate-reloaded', message)
     for (const listener of this.#listeners) listener()
     return undefined
   }

@@ -40,12 +40,12 @@ export class Breaker {
     if (this.circuit === 'closed') return true
     if (nowMs < this.#probeAtMs) return false
     this.circuit = 'probing'
-    this.#waitFrom(nowMs)
+    this.#scheduleProbe(nowMs)
     return true
   }
 
   /** Records a timely reply, including a refusal. */
-  onAnswer(nowMs: number): void {
+  onReply(nowMs: number): void {
     this.#repliedAtMs = nowMs
     this.#deadlinesCount = 0
     this.#opensCount = 0
@@ -56,7 +56,7 @@ export class Breaker {
    * Records a reply that missed its deadline. The peer is slow but working and may recover at any time, so probe it
    * soon.
    */
-  onLateAnswer(nowMs: number): void {
+  onLateReply(nowMs: number): void {
     this.#opensCount = 0
     this.#probeAtMs = Math.min(this.#probeAtMs, nowMs + this.#limits.backoff.firstMs)
   }
@@ -69,11 +69,11 @@ export class Breaker {
     const isQuiet = nowMs - this.#repliedAtMs >= this.#limits.quietMs
     if (this.#deadlinesCount < this.#limits.deadlinesMax || !isQuiet) return false
     this.circuit = 'open'
-    this.#waitFrom(nowMs)
+    this.#scheduleProbe(nowMs)
     return true
   }
 
-  #waitFrom(nowMs: number): void {
+  #scheduleProbe(nowMs: number): void {
     this.#probeAtMs = nowMs + backoffMs(this.#opensCount++, this.#limits.backoff, this.#random())
   }
 }

@@ -9,7 +9,7 @@
  */
 import { Buffer } from 'node:buffer'
 import { headerLengthBytes } from './frame.ts'
-import type { VerbRow } from './verbs.ts'
+import type { VerbSpec } from './verbs.ts'
 
 /** Calls `onValue` for the values in a body, in order. May skip values, but must never report two as one. */
 export type FindValues = (body: Buffer, onValue: (start: number, end: number) => void) => void
@@ -24,10 +24,10 @@ export interface Compression {
   readonly zlib: Zlib
   /** If false, only links to other data centers are compressed. */
   readonly isForAllLinks: boolean
-  readonly dataCentre: string
-  readonly inFrames: ReadonlyMap<VerbRow, FindValues>
+  readonly dataCenter: string
+  readonly inFrames: ReadonlyMap<VerbSpec, FindValues>
   /** Keyed by the request's verb. */
-  readonly inReplies: ReadonlyMap<VerbRow, FindValues>
+  readonly inReplies: ReadonlyMap<VerbSpec, FindValues>
 }
 
 /** For shorter values, calling zlib costs more than it saves on the network. */
@@ -41,14 +41,14 @@ export const VALUES_BYTES_MAX = 8 * 2 ** 20
 /** The compression offer sent in the handshake. Empty means no compression. */
 export function offerOf(compression: Compression | undefined): string {
   if (compression === undefined) return ''
-  return `${compression.isForAllLinks ? 'all' : 'dc'} ${compression.dataCentre}`
+  return `${compression.isForAllLinks ? 'all' : 'dc'} ${compression.dataCenter}`
 }
 
 /** A link is compressed only if both nodes' offers cover it. */
 export function isAgreed(offer: string, otherOffer: string): boolean {
-  const [[links, place], [otherLinks, otherPlace]] = [offer.split(' '), otherOffer.split(' ')]
+  const [[links, dataCenter], [otherLinks, otherDataCenter]] = [offer.split(' '), otherOffer.split(' ')]
   if (offer === '' || otherOffer === '') return false
-  return place !== otherPlace || (links === 'all' && otherLinks === 'all')
+  return dataCenter !== otherDataCenter || (links === 'all' && otherLinks === 'all')
 }
 
 /** Returns undefined if no value was worth compressing. */
@@ -58,54 +58,54 @@ export function compressFrame(
   findValues: FindValues,
   zlib: Zlib,
 ): Buffer | undefined {
-  const pieces: Uint8Array[] = []
+  const chunks: Uint8Array[] = []
   let plainAt = 0
-  let leftBytes = VALUES_BYTES_MAX
+  let remainingBytes = VALUES_BYTES_MAX
   const addPlain = (end: number): void => {
-    const isFirst = pieces.length === 0
-    pieces.push(u32(end - plainAt + (isFirst ? headerLengthBytes + header.length : 0)))
-    if (isFirst) pieces.push(u32(header.length).subarray(-headerLengthBytes), header)
-    pieces.push(body.subarray(plainAt, end))
+    const isFirst = chunks.length === 0
+    chunks.push(u32(end - plainAt + (isFirst ? headerLengthBytes + header.length : 0)))
+    if (isFirst) chunks.push(u32(header.length).subarray(-headerLengthBytes), header)
+    chunks.push(body.subarray(plainAt, end))
   }
   findValues(body, (start, end) => {
     const length = end - start
-    if (length < VALUE_BYTES_MIN || length > leftBytes) return
-    leftBytes -= length
+    if (length < VALUE_BYTES_MIN || length > remainingBytes) return
+    remainingBytes -= length
     const compressed = zlib.deflateRawSync(body.subarray(start, end), { level: 1 })
     if (compressed.length > 0.9 * length) return
     addPlain(start)
-    pieces.push(u32(length), u32(compressed.length), compressed)
+    chunks.push(u32(length), u32(compressed.length), compressed)
     plainAt = end
   })
-  if (pieces.length === 0) return undefined
+  if (chunks.length === 0) return undefined
   addPlain(body.length)
-  return Buffer.concat(pieces)
+  return Buffer.concat(chunks)
 }
 
 /** Returns undefined if the input is malformed, or expands beyond its declared length or the limit. */
 export function expandFrame(bytes: Buffer, zlib: Zlib): Buffer | undefined {
-  const pieces: Buffer[] = []
+  const chunks: Buffer[] = []
   let at = 0
-  let leftBytes = VALUES_BYTES_MAX
+  let remainingBytes = VALUES_BYTES_MAX
   const next = (): Buffer => {
     const start = at + 4
     at = start + bytes.readUInt32BE(at)
     return bytes.subarray(start, at)
   }
   try {
-    for (pieces.push(next()); at < bytes.length; pieces.push(next())) {
+    for (chunks.push(next()); at < bytes.length; chunks.push(next())) {
       const length = bytes.readUInt32BE(at)
       at += 4
-      leftBytes -= length
-      if (length < VALUE_BYTES_MIN || leftBytes < 0) return undefined
+      remainingBytes -= length
+      if (length < VALUE_BYTES_MIN || remainingBytes < 0) return undefined
       const value = zlib.inflateRawSync(next(), { maxOutputLength: length })
       if (value.length !== length) return undefined
-      pieces.push(value)
+      chunks.push(value)
     }
   } catch {
     return undefined
   }
-  return at === bytes.length && pieces[0]!.length >= headerLengthBytes ? Buffer.concat(pieces) : undefined
+  return at === bytes.length && chunks[0]!.length >= headerLengthBytes ? Buffer.concat(chunks) : undefined
 }
 
 function u32(value: number): Buffer {

@@ -3,28 +3,28 @@
  * idle connection is closed to admit the new one, so silent connections cannot lock out clients or nodes. The caller
  * defines which connections are idle.
  */
-export interface ConnectionPlacesLimits {
+export interface ConnectionLimiterLimits {
   readonly countMax: number
   readonly perHostMax: number
   /** Additional connections allowed beyond `countMax` for known addresses. */
   readonly knownCountMax: number
 }
 
-export class ConnectionPlaces<Guest> {
+export class ConnectionLimiter<Connection> {
   /** Idle connections evicted, and new connections refused because none was idle. */
   readonly counters = { displaced: 0, refused: 0 }
-  readonly limits: ConnectionPlacesLimits
-  readonly #isIdle: (guest: Guest) => boolean
-  readonly #close: (guest: Guest) => void
+  readonly limits: ConnectionLimiterLimits
+  readonly #isIdle: (connection: Connection) => boolean
+  readonly #close: (connection: Connection) => void
   /** Remote address of each connection. The oldest comes first. */
-  readonly #hosts = new Map<Guest, string>()
+  readonly #hosts = new Map<Connection, string>()
   readonly #counts = new Map<string, number>()
 
   /** `close` is called after the connection has been removed from the limiter. */
   constructor(
-    limits: ConnectionPlacesLimits,
-    isIdle: (guest: Guest) => boolean,
-    close: (guest: Guest) => void,
+    limits: ConnectionLimiterLimits,
+    isIdle: (connection: Connection) => boolean,
+    close: (connection: Connection) => void,
   ) {
     this.limits = limits
     this.#isIdle = isIdle
@@ -36,48 +36,48 @@ export class ConnectionPlaces<Guest> {
   }
 
   /** Evicts an idle connection if necessary. Returns false if a new connection from `host` must be rejected. */
-  makeRoomFor(host: string, isKnown: () => boolean): boolean {
+  tryAdmit(host: string, isKnown: () => boolean): boolean {
     const { countMax, knownCountMax, perHostMax } = this.limits
-    const ofHost = this.#counts.get(host) ?? 0
+    const hostCount = this.#counts.get(host) ?? 0
     const isFull = this.count >= countMax && (this.count >= countMax + knownCountMax || !isKnown())
-    if (ofHost < perHostMax && !isFull) return true
-    const idle = this.#longestIdle(ofHost < perHostMax ? this.#mostCrowded() : host)
+    if (hostCount < perHostMax && !isFull) return true
+    const idle = this.#longestIdle(hostCount < perHostMax ? this.#hostWithMostIdle() : host)
     if (idle === undefined) {
       this.counters.refused++
       return false
     }
     this.counters.displaced++
-    this.leave(idle)
+    this.remove(idle)
     this.#close(idle)
     return true
   }
 
-  take(guest: Guest, host: string): void {
-    this.#hosts.set(guest, host)
+  add(connection: Connection, host: string): void {
+    this.#hosts.set(connection, host)
     this.#counts.set(host, (this.#counts.get(host) ?? 0) + 1)
   }
 
   /** Call when the connection closes or authenticates. */
-  leave(guest: Guest): void {
-    const host = this.#hosts.get(guest)
+  remove(connection: Connection): void {
+    const host = this.#hosts.get(connection)
     if (host === undefined) return
-    this.#hosts.delete(guest)
-    const rest = this.#counts.get(host)! - 1
-    if (rest === 0) this.#counts.delete(host)
-    else this.#counts.set(host, rest)
+    this.#hosts.delete(connection)
+    const remaining = this.#counts.get(host)! - 1
+    if (remaining === 0) this.#counts.delete(host)
+    else this.#counts.set(host, remaining)
   }
 
-  #longestIdle(host: string): Guest | undefined {
-    for (const [guest, from] of this.#hosts) if (from === host && this.#isIdle(guest)) return guest
+  #longestIdle(host: string): Connection | undefined {
+    for (const [connection, from] of this.#hosts) if (from === host && this.#isIdle(connection)) return connection
     return undefined
   }
 
   /** The address with the most idle connections. */
-  #mostCrowded(): string {
+  #hostWithMostIdle(): string {
     const idle = new Map<string, number>()
     let most = ''
-    for (const [guest, host] of this.#hosts) {
-      if (!this.#isIdle(guest)) continue
+    for (const [connection, host] of this.#hosts) {
+      if (!this.#isIdle(connection)) continue
       idle.set(host, (idle.get(host) ?? 0) + 1)
       if (idle.get(host)! > (idle.get(most) ?? 0)) most = host
     }

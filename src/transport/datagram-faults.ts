@@ -34,7 +34,7 @@ export class DatagramFaults {
   }
 
   /** Returns false if a datagram from this address must be dropped. */
-  hears(from: Address): boolean {
+  acceptsFrom(from: Address): boolean {
     if (!this.#faults.isOn || !this.#faults.of(from).isCutIn) return true
     this.counters.dropped++
     return false

@@ -6,7 +6,7 @@
  * connection breaks. With no faults active, the overhead is one comparison per write.
  */
 import { Buffer } from 'node:buffer'
-import type { AcceptWire, Address, LaterPort, MeshPorts, Wire, WireEnd, WireEvents, Wires } from './wires.ts'
+import type { AcceptWire, Address, TimerPort, MeshPorts, Wire, WireCloseReason, WireEvents, Wires } from './wires.ts'
 
 export interface Fault {
   /** Fraction of outgoing packets lost, from 0 to 1. A loss drops a datagram or stalls a stream. */
@@ -20,7 +20,7 @@ export interface Fault {
   readonly isCutIn: boolean
 }
 
-export type FaultPorts = LaterPort & Pick<MeshPorts, 'monotonicMs' | 'random'>
+export type FaultPorts = TimerPort & Pick<MeshPorts, 'monotonicMs' | 'random'>
 
 const noFault: Fault = {
   dropShare: 0,
@@ -116,7 +116,7 @@ export class Faults {
   }
 
   #onChange(): void {
-    this.isOn = !isNothing(this.#forAll) || [...this.#byAddress.values()].some((fault) => !isNothing(fault))
+    this.isOn = !isFaultFree(this.#forAll) || [...this.#byAddress.values()].some((fault) => !isFaultFree(fault))
     // Deferred, because ports must never invoke callbacks synchronously.
     this.ports.after(0, () => {
       for (const wire of [...this.wires]) wire.onFaultsChanged()
@@ -124,12 +124,12 @@ export class Faults {
   }
 }
 
-function isNothing(fault: Fault): boolean {
+function isFaultFree(fault: Fault): boolean {
   const { dropShare, breakShare, delayMsMax, isCutOut, isCutIn } = fault
   return dropShare === 0 && breakShare === 0 && delayMsMax === 0 && !isCutOut && !isCutIn
 }
 
-interface Held {
+interface DelayedWrite {
   readonly bytes: Buffer
   readonly dueMs: number
 }
@@ -140,7 +140,7 @@ class FaultyWire implements Wire, WireEvents {
   inner!: Wire
   events: WireEvents | undefined
   #address: Address
-  readonly #out: Held[]
+  readonly #out: DelayedWrite[]
   #outBytes: number
   /** Events that arrived while the incoming direction was cut. */
   readonly #in: (() => void)[]
@@ -184,8 +184,8 @@ class FaultyWire implements Wire, WireEvents {
       return true
     }
     const delayMs = fault.delayMsMin + faults.ports.random() * (fault.delayMsMax - fault.delayMsMin)
-    const isPrompt = delayMs <= 0 && fault.dropShare === 0 && !fault.isCutOut
-    if (isPrompt && this.#out.length === 0) return this.#writeThrough(bytes)
+    const isImmediate = delayMs <= 0 && fault.dropShare === 0 && !fault.isCutOut
+    if (isImmediate && this.#out.length === 0) return this.#writeThrough(bytes)
     faults.counters.writesHeld++
     this.#out.push({ bytes: Buffer.from(bytes), dueMs: faults.ports.monotonicMs() + delayMs })
     this.#outBytes += bytes.length
@@ -220,9 +220,9 @@ class FaultyWire implements Wire, WireEvents {
     return this.inner.holdsOutput
   }
 
-  onNamed(address: Address): void {
+  onPeerIdentified(address: Address): void {
     this.#address = address
-    this.inner.onNamed?.(address)
+    this.inner.onPeerIdentified?.(address)
   }
 
   onOpen(): void {
@@ -230,7 +230,7 @@ class FaultyWire implements Wire, WireEvents {
   }
 
   onBytes(chunk: Buffer, length = chunk.length): void {
-    if (this.#isHearing()) {
+    if (this.#canDeliver()) {
       this.events?.onBytes(chunk, length)
     } else if (!this.#isClosing) {
       const copy = Buffer.from(chunk.subarray(0, length))
@@ -244,7 +244,7 @@ class FaultyWire implements Wire, WireEvents {
     this.#pump()
   }
 
-  onClosed(end: WireEnd, detail?: string): void {
+  onClosed(end: WireCloseReason, detail?: string): void {
     this.#isEnded = true
     const finish = () => this.#finish(this.#isBroken ? 'reset' : end, detail)
     if (this.#isClosing) finish()
@@ -263,25 +263,25 @@ class FaultyWire implements Wire, WireEvents {
     return this.faults.isOn && this.faults.of(this.#address).isCutIn
   }
 
-  #isHearing(): boolean {
+  #canDeliver(): boolean {
     return this.#in.length === 0 && !this.#isCutIn()
   }
 
   #receive(run: () => void): void {
-    if (this.#isHearing()) run()
+    if (this.#canDeliver()) run()
     else this.#in.push(run)
   }
 
-  #finish(end: WireEnd, detail?: string): void {
+  #finish(end: WireCloseReason, detail?: string): void {
     this.faults.wires.delete(this)
     this.events?.onClosed(end, detail)
   }
 
   #writeThrough(bytes: Buffer): boolean {
-    const isTaken = this.inner.write(bytes)
-    this.#isInnerFull = !isTaken
-    this.#isWaiting = !isTaken
-    return isTaken
+    const isAccepted = this.inner.write(bytes)
+    this.#isInnerFull = !isAccepted
+    this.#isWaiting = !isAccepted
+    return isAccepted
   }
 
   /** Sends due writes in order, and calls `onDrain` for a waiting writer once the queue is empty. */

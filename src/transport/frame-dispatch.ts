@@ -11,20 +11,20 @@ import { expandFrame } from './compression.ts'
 import { headerLengthBytes } from './frame.ts'
 import type { Exchange } from './frame-exchange.ts'
 import type { LinkClose } from './link-close.ts'
-import { type Correspondent, type FarewellReason, nothing } from './link-ports.ts'
-import { isOpenToEdgeKeys, ownNumberMax, verbs } from './verbs.ts'
+import { type PeerChannel, type GoodbyeReason, EMPTY_BODY } from './link-ports.ts'
+import { isOpenToEdgeKeys, linkVerbNumberMax, verbs } from './verbs.ts'
 
 /** The link on which a frame has arrived (link.ts). */
-export interface ReceivingLink extends Correspondent {
+export interface ReceivingLink extends PeerChannel {
   readonly isUp: boolean
-  readonly farewell: LinkClose
+  readonly gracefulClose: LinkClose
   /** Defers a copy of the frame until its kind of input is no longer paused. */
   holdFrame(kind: InputKind, frame: Buffer): void
-  onGreeting(number: number, fields: readonly unknown[], header: Buffer): void
-  onGoodbye(reason: FarewellReason): void
+  onHandshakeFrame(number: number, fields: readonly unknown[], header: Buffer): void
+  onGoodbye(reason: GoodbyeReason): void
   onMesh(fields: readonly unknown[]): void
   /** Logs the error and closes the link. */
-  refuseBytes(error: string): void
+  onProtocolError(error: string): void
 }
 
 /** Returns false if the frame cannot be decoded, in which case no further bytes may be read. */
@@ -43,7 +43,7 @@ export function dispatchFrame(
   const bodyAt = headerAt + view.getUint16(start)
   const fields = bodyAt <= end ? headers.decode(bytes, view, headerAt, bodyAt) : undefined
   if (fields === undefined) {
-    link.refuseBytes('unreadable header')
+    link.onProtocolError('unreadable header')
     return false
   }
   const { correlation, verb: number } = headers
@@ -51,12 +51,12 @@ export function dispatchFrame(
     const zlib = isExpanded ? undefined : exchange.compression?.zlib
     const frame = zlib && expandFrame(bytes.subarray(bodyAt, end), zlib)
     if (frame !== undefined) return dispatchFrame(link, exchange, frame, 0, frame.length, true)
-    link.refuseBytes('a compressed frame that is corrupt, too long or not negotiated')
+    link.onProtocolError('a compressed frame that is corrupt, too long or not negotiated')
     return false
   }
   // 2. A long script may have applied only some of its writes. Defer frames that could observe them (pause.ts).
   if (pause.isOn) {
-    const kind = (link.isUp ? handlers.rowOf(number)?.kind : undefined) ?? 'data'
+    const kind = (link.isUp ? handlers.specOf(number)?.kind : undefined) ?? 'data'
     if (pause.holds(kind)) {
       link.holdFrame(kind, bytes.subarray(start, end))
       return true
@@ -65,13 +65,13 @@ export function dispatchFrame(
   counters.framesIn++
   // 3. Until the peer is authenticated, every frame belongs to the handshake.
   if (!link.isUp) {
-    link.onGreeting(number, fields, bytes.subarray(headerAt, bodyAt))
+    link.onHandshakeFrame(number, fields, bytes.subarray(headerAt, bodyAt))
     return true
   }
   const error = dispatchVerb(link, exchange, number, correlation, fields, bytes, bodyAt, end)
-  if (error !== '') link.refuseBytes(error)
+  if (error !== '') link.onProtocolError(error)
   // This frame may have completed the last request keeping a retiring link open. The next flush checks for that.
-  if (link.farewell.isSaid) exchange.announce()
+  if (link.gracefulClose.isGoodbyeSent) exchange.scheduleFlush()
   return true
 }
 
@@ -88,21 +88,21 @@ function dispatchVerb(
 ): string {
   const { arrival, counters, verbs: handlers } = exchange.context
   // 4. Validate a reply against its request's verb and pass it to the request's callback.
-  if (number === verbs.answer.number) return exchange.onAnswer(correlation, fields, bytes, bodyAt, end)
+  if (number === verbs.answer.number) return exchange.onReply(correlation, fields, bytes, bodyAt, end)
   // 5. Refuse verbs that have no handler, but keep the link open.
-  const row = handlers.rowOf(number)
+  const spec = handlers.specOf(number)
   const handler = handlers.handlerOf(number)
-  if (row === undefined || (number > ownNumberMax && handler === undefined)) {
+  if (spec === undefined || (number > linkVerbNumberMax && handler === undefined)) {
     counters.unknownVerbs++
     if (correlation !== 0) exchange.putFailure(correlation, 'refused', 'unknown verb')
     return ''
   }
   // 6. Check the peer's permissions, the fields and the body length against the verb's definition (verbs.ts).
-  if (link.peer.edgeUser !== undefined && !isOpenToEdgeKeys(row))
-    return `an edge key (user ${link.peer.edgeUser}) is not permitted to send ${row.name}`
-  const isRequest = row.answer !== undefined || number === verbs.failure.number
-  if (!areFields(row.fields, fields) || end - bodyAt > row.bodyBytesMax || isRequest !== (correlation !== 0))
-    return `malformed ${row.name} frame`
+  if (link.peer.edgeUser !== undefined && !isOpenToEdgeKeys(spec))
+    return `an edge key (user ${link.peer.edgeUser}) is not permitted to send ${spec.name}`
+  const isRequest = spec.reply !== undefined || number === verbs.failure.number
+  if (!areFields(spec.fields, fields) || end - bodyAt > spec.bodyBytesMax || isRequest !== (correlation !== 0))
+    return `malformed ${spec.name} frame`
   // 7. Handle the link-level verbs: failure, mesh, fencing-token, ping and goodbye.
   if (handler === undefined) {
     if (number === verbs.failure.number)
@@ -110,16 +110,16 @@ function dispatchVerb(
     else if (number === verbs.mesh.number) link.onMesh(fields)
     else if (number === verbs.fencingToken.number)
       link.fencing.onToken(fields[0] as number, fields[1] as number, exchange.context.ports.monotonicMs())
-    else if (row.answer === undefined) return `${row.name} frame after the handshake`
-    else exchange.put(verbs.answer, correlation, [], nothing, 0, 0)
+    else if (spec.reply === undefined) return `${spec.name} frame after the handshake`
+    else exchange.put(verbs.answer, correlation, [], EMPTY_BODY, 0, 0)
     if (number === verbs.goodbye.number) link.onGoodbye(fields[0] === 'leaving' ? 'leaving' : 'duplicate')
     return ''
   }
-  if (row.isRoutine !== true) counters.workFrames++
+  if (spec.isRoutine !== true) counters.workFrames++
   // 8. Refuse a request if the peer has too many in flight or is not reading its replies.
   if (correlation !== 0) {
-    if (exchange.owed.has(correlation)) return 'duplicate number of a request that is still pending'
-    if (!exchange.admitRequest(correlation, row)) return ''
+    if (exchange.inboundRequests.has(correlation)) return 'duplicate number of a request that is still pending'
+    if (!exchange.admitRequest(correlation, spec)) return ''
   }
   // 9. Call the verb's handler, which validates the body and consumes any preceding trace contexts.
   arrival.set(correlation, fields, bytes, bodyAt, end)

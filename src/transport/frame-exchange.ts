@@ -15,7 +15,7 @@ import { Breaker } from './circuit-breaker.ts'
 import { type Compression, compressFrame, VALUE_BYTES_MIN } from './compression.ts'
 import {
   fixedBytesOf,
-  hasRoomFor,
+  hasCapacityFor,
   longBodyBytesMax,
   prefixBytes,
   slowestBytesPerMs,
@@ -23,17 +23,17 @@ import {
   writeLengths,
 } from './frame.ts'
 import type { FlushableLink, LinkContext } from './link-context.ts'
-import { type Callback, type FailReason, type LinkLimits, nothing } from './link-ports.ts'
-import { Numbered } from './numbered.ts'
+import { type Callback, type FailReason, type LinkLimits, EMPTY_BODY } from './link-ports.ts'
+import { SequenceMap } from './numbered.ts'
 import { type PendingRequest, PendingRequests } from './pending-requests.ts'
-import { detailLengthMax, isOpenToEdgeKeys, ownNumberMax, type VerbRow, verbs } from './verbs.ts'
+import { detailLengthMax, isOpenToEdgeKeys, linkVerbNumberMax, type VerbSpec, verbs } from './verbs.ts'
 import type { Wire } from './wires.ts'
 
 /** Added to the size of every request, however short, when limits are checked. */
 const overheadBytes = 64
 
 /** Weight of the latest reply in the moving average. */
-const ANSWER_SHARE = 1 / 16
+const LATENCY_EWMA_WEIGHT = 1 / 16
 
 /**
  * Failure reasons, indexed by wire code. An unknown code is treated as `unanswered`: the request may have been
@@ -47,21 +47,21 @@ export class Exchange {
   readonly pending: PendingRequests
   readonly breaker: Breaker
   /** Incoming requests that have not been replied to yet, with their verbs. */
-  readonly owed: Numbered<VerbRow>
+  readonly inboundRequests: SequenceMap<VerbSpec>
   /** Set if both sides have agreed on it. */
   compression: Compression | undefined
   /** Moving average of reply latency, including pings. */
-  answerMs: number
+  replyLatencyMs: number
   /** Whether new frames may be queued. */
   isAccepting: boolean
   readonly #link: FlushableLink
   /** With an edge key, sending a restricted verb would make the peer close the link. */
   readonly #hasEdgeKey: boolean
-  #isAnnounced: boolean
+  #isFlushScheduled: boolean
   /** The last placement epoch sent on this link. */
   #sentEpoch = 0
   /** The value of `context.acceptedCount` when accepted frames were last reported on this link. */
-  #sentTakenCount = 0
+  #sentAcceptedCount = 0
   /** The serial number of the last fencing token sent on this link. */
   #sentTokenSerial = 0
 
@@ -71,23 +71,23 @@ export class Exchange {
     this.pending = new PendingRequests()
     const { limits, ports } = context
     this.breaker = new Breaker(limits.breaker, () => ports.random(), ports.monotonicMs())
-    this.owed = new Numbered()
-    this.answerMs = 0
+    this.inboundRequests = new SequenceMap()
+    this.replyLatencyMs = 0
     this.isAccepting = true
     this.#link = link
     this.#hasEdgeKey = context.identity.keys.first?.edgeUser !== undefined
-    this.#isAnnounced = false
+    this.#isFlushScheduled = false
   }
 
-  send(verb: VerbRow, fields: readonly unknown[], body: Buffer, start: number, end: number): boolean {
+  send(verb: VerbSpec, fields: readonly unknown[], body: Buffer, start: number, end: number): boolean {
     requireShape(verb, fields, false)
     if (this.#hasEdgeKey && !isOpenToEdgeKeys(verb)) return false
     const bytes = end - start
     const { outputBytesMax } = this.context.limits
-    const hasRoom = hasRoomFor(bytes, this.output.queuedBytes, outputBytesMax)
-    if (!this.isAccepting || !hasRoom || bytes > verb.bodyBytesMax) {
+    const hasCapacity = hasCapacityFor(bytes, this.output.queuedBytes, outputBytesMax)
+    if (!this.isAccepting || !hasCapacity || bytes > verb.bodyBytesMax) {
       this.context.counters.framesDropped++
-      if (!hasRoom) this.context.counters.framesShed++
+      if (!hasCapacity) this.context.counters.framesShed++
       return false
     }
     this.put(verb, 0, fields, body, start, end)
@@ -95,7 +95,7 @@ export class Exchange {
   }
 
   request(
-    verb: VerbRow,
+    verb: VerbSpec,
     fields: readonly unknown[],
     body: Buffer,
     deadlineMs: number,
@@ -117,25 +117,25 @@ export class Exchange {
       this.context.fail(callback, 'overload', error)
       return
     }
-    const correlation = this.#awaitAnswer(verb, bytes, deadlineMs, callback)
+    const correlation = this.#trackRequest(verb, bytes, deadlineMs, callback)
     this.put(verb, correlation, fields, body, start, end)
   }
 
   /** Sends a link-level request, exempt from all limits. Returns its correlation ID. */
-  forceRequest(verb: VerbRow, fields: readonly unknown[], deadlineMs: number, callback: Callback): number {
-    const correlation = this.#awaitAnswer(verb, overheadBytes, deadlineMs, callback)
-    this.put(verb, correlation, fields, nothing, 0, 0)
+  forceRequest(verb: VerbSpec, fields: readonly unknown[], deadlineMs: number, callback: Callback): number {
+    const correlation = this.#trackRequest(verb, overheadBytes, deadlineMs, callback)
+    this.put(verb, correlation, fields, EMPTY_BODY, 0, 0)
     return correlation
   }
 
-  answer(correlation: number, fields: readonly unknown[], body: Buffer, start: number, end: number): void {
-    const request = this.owed.get(correlation)
+  reply(correlation: number, fields: readonly unknown[], body: Buffer, start: number, end: number): void {
+    const request = this.inboundRequests.get(correlation)
     const findValues = this.compression?.inReplies.get(request!)
     this.#markReplied(correlation)
     const bytes = end - start
     if (bytes > longBodyBytesMax) {
       this.putFailure(correlation, 'unanswered', 'the reply is too long')
-    } else if (!hasRoomFor(bytes, this.output.queuedBytes, this.context.limits.answersBytesMax)) {
+    } else if (!hasCapacityFor(bytes, this.output.queuedBytes, this.context.limits.replyBytesMax)) {
       this.context.counters.repliesWithheld++
       this.putFailure(correlation, 'unanswered', 'the peer is not reading its replies')
     } else {
@@ -143,14 +143,14 @@ export class Exchange {
     }
   }
 
-  fail(correlation: number, detail: string, isOpen: boolean): void {
+  fail(correlation: number, detail: string, mayHaveExecuted: boolean): void {
     this.#markReplied(correlation)
-    this.putFailure(correlation, isOpen ? 'unanswered' : 'refused', detail)
+    this.putFailure(correlation, mayHaveExecuted ? 'unanswered' : 'refused', detail)
   }
 
   /** Queues a frame, exempt from all limits. */
   put(
-    verb: VerbRow,
+    verb: VerbSpec,
     correlation: number,
     fields: readonly unknown[],
     body: Buffer,
@@ -159,11 +159,11 @@ export class Exchange {
     findValues = this.compression?.inFrames.get(verb),
     waitsForDisk = verb.waitsForDisk,
   ): void {
-    const { counters, epoch, gate, headers, takenCount } = this.context
-    if (takenCount !== this.#sentTakenCount) this.#sendTaken()
+    const { counters, epoch, gate, headers, acceptedCount } = this.context
+    if (acceptedCount !== this.#sentAcceptedCount) this.#sendAcceptedFrames()
     if (epoch.number !== this.#sentEpoch) this.sendEpoch()
     if (this.context.fencingTokenSerial !== this.#sentTokenSerial) this.sendFencingToken()
-    if (verb.number > ownNumberMax && verb.isRoutine !== true) counters.workFrames++
+    if (verb.number > linkVerbNumberMax && verb.isRoutine !== true) counters.workFrames++
     const mayCompress = findValues !== undefined && end - start >= VALUE_BYTES_MIN
     const fixedBytes = mayCompress ? 0 : fixedBytesOf(fields)
     const header = fixedBytes === 0 ? headers.encode(verb.number, correlation, fields) : undefined
@@ -175,60 +175,60 @@ export class Exchange {
       counters.bytesSaved += headerBytes + end - start - compressed.length
       return this.put(verbs.compressed, 0, [], compressed, 0, compressed.length, undefined, waitsForDisk)
     }
-    const ticket = gate === null ? 0 : gate.ticketFor(waitsForDisk === true)
-    const parcel = this.output.append(headerBytes, body, start, end, ticket)
-    const headerAt = parcel.length - (end - start) - headerBytes
-    if (header === undefined) writeFixed(parcel.view, headerAt, verb.number, correlation, fields)
-    else parcel.bytes.set(header, headerAt)
+    const lsn = gate === null ? 0 : gate.lsnFor(waitsForDisk === true)
+    const chunk = this.output.append(headerBytes, body, start, end, lsn)
+    const headerAt = chunk.length - (end - start) - headerBytes
+    if (header === undefined) writeFixed(chunk.view, headerAt, verb.number, correlation, fields)
+    else chunk.bytes.set(header, headerAt)
     counters.framesOut++
     counters.bytesOut += prefixBytes + headerBytes + end - start
-    this.announce()
+    this.scheduleFlush()
   }
 
   sendEpoch(): void {
     const { number, term } = this.context.epoch
     this.#sentEpoch = number
-    this.put(verbs.epoch, 0, [number, term], nothing, 0, 0)
+    this.put(verbs.epoch, 0, [number, term], EMPTY_BODY, 0, 0)
   }
 
   sendFencingToken(): void {
     const { fencingGeneration, fencingTokenSerial, ports } = this.context
     this.#sentTokenSerial = fencingTokenSerial
-    this.put(verbs.fencingToken, 0, [fencingGeneration, Math.floor(ports.monotonicMs())], nothing, 0, 0)
+    this.put(verbs.fencingToken, 0, [fencingGeneration, Math.floor(ports.monotonicMs())], EMPTY_BODY, 0, 0)
   }
 
-  #sendTaken(): void {
-    const sentCount = this.#sentTakenCount
-    this.#sentTakenCount = this.context.takenCount
-    for (const { count, fields, id } of this.context.taken.values())
+  #sendAcceptedFrames(): void {
+    const sentCount = this.#sentAcceptedCount
+    this.#sentAcceptedCount = this.context.acceptedCount
+    for (const { count, fields, id } of this.context.acceptedFrames.values())
       if (count > sentCount) this.put(verbs.taken, 0, fields, id, 0, id.length)
   }
 
   /** Schedules the link for the next flush, unless its output may be delayed to batch more frames. */
-  announce(): void {
-    if (this.#isAnnounced || (this.context.isFlushDelayed && this.output.queuedBytes < slabBytes)) return
-    this.#isAnnounced = true
+  scheduleFlush(): void {
+    if (this.#isFlushScheduled || (this.context.isFlushDelayed && this.output.queuedBytes < slabBytes)) return
+    this.#isFlushScheduled = true
     this.context.onOutput(this.#link)
   }
 
   onFlush(): void {
-    this.#isAnnounced = false
+    this.#isFlushScheduled = false
   }
 
   /** Takes over the queue of a link that has never been up. */
   adopt(other: Exchange): void {
     this.output.takeFrom(other.output)
     other.pending.takeAll((request) => this.pending.add(request))
-    this.announce()
+    this.scheduleFlush()
   }
 
   /**
    * `isDelayExpected` means the peer is busy or this process was paused, so timeouts do not count toward the circuit
    * breaker.
    */
-  onTick(nowMs: number, isExcused: boolean): void {
+  onTick(nowMs: number, isDelayExpected: boolean): void {
     this.pending.takeExpired(nowMs, this.context.pausableMs(), (request) => {
-      if (!isExcused && this.breaker.onDeadline(nowMs)) this.context.counters.circuitsOpened++
+      if (!isDelayExpected && this.breaker.onDeadline(nowMs)) this.context.counters.circuitsOpened++
       this.context.failRequest(request, 'deadline', 'no reply in time')
     })
   }
@@ -237,11 +237,11 @@ export class Exchange {
     this.isAccepting = false
     this.context.counters.framesDropped += this.output.drop()
     this.pending.takeAll((request) => this.context.failRequest(request, 'closed', reason))
-    this.owed.clear()
+    this.inboundRequests.clear()
   }
 
   /** Returns an error message if the reply is malformed, otherwise an empty string. */
-  onAnswer(
+  onReply(
     correlation: number,
     fields: readonly unknown[],
     bytes: Buffer,
@@ -250,7 +250,7 @@ export class Exchange {
   ): string {
     const request = this.#takePending(correlation)
     if (request === undefined) return ''
-    const shape = request.verb.answer!
+    const shape = request.verb.reply!
     if (!areFields(shape.fields, fields) || end - bodyAt > shape.bodyBytesMax) {
       this.context.failRequest(request, 'closed', 'the reply is malformed')
       return `malformed reply to ${request.verb.name}`
@@ -268,14 +268,14 @@ export class Exchange {
   }
 
   /** Returns true if the request was admitted and must be replied to, or false if it was refused. */
-  admitRequest(correlation: number, verb: VerbRow): boolean {
+  admitRequest(correlation: number, verb: VerbSpec): boolean {
     const { counters, limits } = this.context
-    if (this.owed.size >= limits.owedCountMax || this.output.queuedBytes > limits.outputBytesMax) {
+    if (this.inboundRequests.size >= limits.inboundCountMax || this.output.queuedBytes > limits.outputBytesMax) {
       counters.requestsRefused++
       this.putFailure(correlation, 'overload', 'too many requests are waiting')
       return false
     }
-    this.owed.add(correlation, verb)
+    this.inboundRequests.add(correlation, verb)
     return true
   }
 
@@ -288,32 +288,32 @@ export class Exchange {
     const nowMs = this.context.ports.monotonicMs()
     if (request === undefined) {
       this.context.counters.lateAnswers++
-      this.breaker.onLateAnswer(nowMs)
+      this.breaker.onLateReply(nowMs)
       return undefined
     }
-    this.answerMs += (nowMs - request.sentAtMs - this.answerMs) * ANSWER_SHARE
-    if (request.verb.number > ownNumberMax) this.breaker.onAnswer(nowMs)
+    this.replyLatencyMs += (nowMs - request.sentAtMs - this.replyLatencyMs) * LATENCY_EWMA_WEIGHT
+    if (request.verb.number > linkVerbNumberMax) this.breaker.onReply(nowMs)
     return request
   }
 
-  #refusal(verb: VerbRow, bytes: number, deadlineMs: number): string {
+  #refusal(verb: VerbSpec, bytes: number, deadlineMs: number): string {
     const { limits, ports } = this.context
     if (bytes - overheadBytes > verb.bodyBytesMax) return 'the body is too long'
-    const fullness = this.#fullness(bytes, limits)
-    if (fullness !== '') this.context.counters.requestsShed++
-    if (fullness !== '' || deadlineMs === Number.POSITIVE_INFINITY) return fullness
+    const overloadReason = this.#overloadReason(bytes, limits)
+    if (overloadReason !== '') this.context.counters.requestsShed++
+    if (overloadReason !== '' || deadlineMs === Number.POSITIVE_INFINITY) return overloadReason
     return this.breaker.tryAcquire(ports.monotonicMs()) ? '' : 'the peer does not reply'
   }
 
-  #fullness(bytes: number, limits: LinkLimits): string {
+  #overloadReason(bytes: number, limits: LinkLimits): string {
     const { pending, output } = this
     if (pending.count >= limits.pendingCountMax) return 'too many requests are waiting'
-    if (!hasRoomFor(bytes, pending.bytes, limits.pendingBytesMax)) return 'too many bytes are waiting'
-    if (!hasRoomFor(bytes, output.queuedBytes, limits.outputBytesMax)) return 'the peer is not reading'
+    if (!hasCapacityFor(bytes, pending.bytes, limits.pendingBytesMax)) return 'too many bytes are waiting'
+    if (!hasCapacityFor(bytes, output.queuedBytes, limits.outputBytesMax)) return 'the peer is not reading'
     return ''
   }
 
-  #awaitAnswer(verb: VerbRow, bytes: number, deadlineMs: number, callback: Callback): number {
+  #trackRequest(verb: VerbSpec, bytes: number, deadlineMs: number, callback: Callback): number {
     const correlation = this.context.correlations.next()
     if (this.pending.has(correlation)) throw new Error('a request is still pending after four billion others')
     const sentAtMs = this.context.ports.monotonicMs()
@@ -325,27 +325,27 @@ export class Exchange {
 
   putFailure(correlation: number, reason: FailReason, detail: string): void {
     const fields = [FAILURES.indexOf(reason), detail.slice(0, detailLengthMax)]
-    this.put(verbs.failure, correlation, fields, nothing, 0, 0)
+    this.put(verbs.failure, correlation, fields, EMPTY_BODY, 0, 0)
   }
 
   #markReplied(correlation: number): void {
-    if (this.owed.take(correlation) === undefined)
+    if (this.inboundRequests.take(correlation) === undefined)
       throw new Error(`no pending request has the number ${correlation}`)
   }
 }
 
-function requireShape(verb: VerbRow, fields: readonly unknown[], isRequest: boolean): void {
-  if (fields.length !== verb.fields.length || (verb.answer !== undefined) !== isRequest)
+function requireShape(verb: VerbSpec, fields: readonly unknown[], isRequest: boolean): void {
+  if (fields.length !== verb.fields.length || (verb.reply !== undefined) !== isRequest)
     throw new Error(`wrong fields for verb ${verb.name}`)
 }
 
-interface Parcel {
+interface OutputChunk {
   bytes: Buffer
   view: DataView
   length: number
   framesCount: number
   /** The chunk is not sent until the WAL is synced up to this LSN. */
-  ticket: number
+  lsn: number
 }
 
 /**
@@ -361,7 +361,7 @@ class Output {
   readonly #context: LinkContext
   readonly #slabs: SlabPool
   /** Oldest first; the last one may still grow. */
-  #parcels: Parcel[]
+  #chunks: OutputChunk[]
   /** True while the socket holds the first chunk and has not drained. */
   #isBlocked: boolean
 
@@ -369,7 +369,7 @@ class Output {
     this.queuedBytes = 0
     this.#context = context
     this.#slabs = context.slabs
-    this.#parcels = []
+    this.#chunks = []
     this.#isBlocked = false
   }
 
@@ -384,26 +384,26 @@ class Output {
   /** Memory allocated for the queue. */
   get allocatedBytes(): number {
     let total = 0
-    for (const parcel of this.#parcels) total += parcel.bytes.length
+    for (const chunk of this.#chunks) total += chunk.bytes.length
     return total
   }
 
   get framesCount(): number {
     let total = 0
-    for (const parcel of this.#parcels) total += parcel.framesCount
+    for (const chunk of this.#chunks) total += chunk.framesCount
     return total
   }
 
   /** Copies the frame to the end of the returned chunk. The caller fills in the header. */
-  append(headerBytes: number, body: Uint8Array, start: number, end: number, ticket: number): Parcel {
+  append(headerBytes: number, body: Uint8Array, start: number, end: number, lsn: number): OutputChunk {
     const bytes = prefixBytes + headerBytes + end - start
-    const parcel = ticket === 0 ? this.#parcelFor(bytes) : this.#gatedParcelFor(bytes, ticket)
-    const bodyAt = writeLengths(parcel.view, parcel.length, headerBytes, end - start) + headerBytes
-    copyBytes(body, start, end, parcel.bytes, bodyAt)
-    parcel.length += bytes
-    parcel.framesCount++
+    const chunk = lsn === 0 ? this.#chunkFor(bytes) : this.#gatedChunkFor(bytes, lsn)
+    const bodyAt = writeLengths(chunk.view, chunk.length, headerBytes, end - start) + headerBytes
+    copyBytes(body, start, end, chunk.bytes, bodyAt)
+    chunk.length += bytes
+    chunk.framesCount++
     this.queuedBytes += bytes
-    return parcel
+    return chunk
   }
 
   /**
@@ -412,51 +412,51 @@ class Output {
    */
   writeFirst(wire: Wire, frame: Buffer): void {
     this.queuedBytes += frame.length
-    this.#parcels.unshift({
+    this.#chunks.unshift({
       bytes: frame,
       view: viewOf(frame),
       length: frame.length,
       framesCount: 0,
-      ticket: 0,
+      lsn: 0,
     })
-    if (wire.write(frame)) this.#finish(this.#parcels.shift()!)
+    if (wire.write(frame)) this.#finish(this.#chunks.shift()!)
     else this.#isBlocked = true
   }
 
   /** Returns false if frames are waiting for a WAL sync. */
   flush(wire: Wire): boolean {
-    let taken = 0
-    while (taken < this.#parcels.length && !this.#isBlocked) {
-      const parcel = this.#parcels[taken]!
-      if (parcel.ticket !== 0 && parcel.ticket > this.#context.gate!.synced) break
-      const { bytes, length } = parcel
+    let written = 0
+    while (written < this.#chunks.length && !this.#isBlocked) {
+      const chunk = this.#chunks[written]!
+      if (chunk.lsn !== 0 && chunk.lsn > this.#context.gate!.synced) break
+      const { bytes, length } = chunk
       if (wire.write(length === bytes.length ? bytes : bytes.subarray(0, length))) {
-        this.#finish(parcel)
-        taken++
+        this.#finish(chunk)
+        written++
       } else {
         this.#isBlocked = true
       }
     }
-    dropFirst(this.#parcels, taken)
-    return this.#isBlocked || this.#parcels.length === 0
+    dropFirst(this.#chunks, written)
+    return this.#isBlocked || this.#chunks.length === 0
   }
 
   /** Call when the socket has released the first chunk. Returns its length in bytes. */
   onDrain(): number {
     if (!this.#isBlocked) return 0
     this.#isBlocked = false
-    const parcel = this.#parcels.shift()!
-    this.#finish(parcel)
-    return parcel.length
+    const chunk = this.#chunks.shift()!
+    this.#finish(chunk)
+    return chunk.length
   }
 
   /** Moves the chunks that `other` has not started writing to the end of this queue. */
   takeFrom(other: Output): void {
-    const untouched = other.#parcels.splice(other.#isBlocked ? 1 : 0)
-    for (const parcel of untouched) {
-      this.#parcels.push(parcel)
-      this.queuedBytes += parcel.length
-      other.queuedBytes -= parcel.length
+    const unsent = other.#chunks.splice(other.#isBlocked ? 1 : 0)
+    for (const chunk of unsent) {
+      this.#chunks.push(chunk)
+      this.queuedBytes += chunk.length
+      other.queuedBytes -= chunk.length
     }
   }
 
@@ -466,38 +466,38 @@ class Output {
    */
   drop(): number {
     const count = this.framesCount
-    this.#parcels = []
+    this.#chunks = []
     this.queuedBytes = 0
     this.#isBlocked = false
     return count
   }
 
   /** Starts a new chunk if this frame would make earlier ones wait for an additional sync. */
-  #gatedParcelFor(bytes: number, ticket: number): Parcel {
+  #gatedChunkFor(bytes: number, lsn: number): OutputChunk {
     const { synced, syncing } = this.#context.gate!
-    const lastTicket = this.#parcels.at(-1)?.ticket ?? 0
-    const isApart = ticket > synced && ticket > lastTicket && lastTicket <= syncing
-    const parcel = isApart ? this.#newParcel(bytes) : this.#parcelFor(bytes)
-    parcel.ticket = Math.max(parcel.ticket, ticket)
-    return parcel
+    const lastLsn = this.#chunks.at(-1)?.lsn ?? 0
+    const needsOwnChunk = lsn > synced && lsn > lastLsn && lastLsn <= syncing
+    const chunk = needsOwnChunk ? this.#newChunk(bytes) : this.#chunkFor(bytes)
+    chunk.lsn = Math.max(chunk.lsn, lsn)
+    return chunk
   }
 
-  #parcelFor(bytes: number): Parcel {
-    const last = this.#parcels.length === 0 ? undefined : this.#parcels[this.#parcels.length - 1]
-    const isWithWire = this.#isBlocked && this.#parcels.length === 1
-    if (last !== undefined && !isWithWire && last.bytes.length - last.length >= bytes) return last
-    return this.#newParcel(bytes)
+  #chunkFor(bytes: number): OutputChunk {
+    const last = this.#chunks.length === 0 ? undefined : this.#chunks[this.#chunks.length - 1]
+    const isBeingWritten = this.#isBlocked && this.#chunks.length === 1
+    if (last !== undefined && !isBeingWritten && last.bytes.length - last.length >= bytes) return last
+    return this.#newChunk(bytes)
   }
 
-  #newParcel(bytes: number): Parcel {
-    const fresh = bytes <= slabBytes ? this.#slabs.take() : takeLarge(bytes)
-    const parcel: Parcel = { bytes: fresh, view: viewOf(fresh), length: 0, framesCount: 0, ticket: 0 }
-    this.#parcels.push(parcel)
-    return parcel
+  #newChunk(bytes: number): OutputChunk {
+    const buffer = bytes <= slabBytes ? this.#slabs.take() : takeLarge(bytes)
+    const chunk: OutputChunk = { bytes: buffer, view: viewOf(buffer), length: 0, framesCount: 0, lsn: 0 }
+    this.#chunks.push(chunk)
+    return chunk
   }
 
-  #finish(parcel: Parcel): void {
-    this.queuedBytes -= parcel.length
-    this.#slabs.give(parcel.bytes)
+  #finish(chunk: OutputChunk): void {
+    this.queuedBytes -= chunk.length
+    this.#slabs.give(chunk.bytes)
   }
 }

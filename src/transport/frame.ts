@@ -9,7 +9,7 @@
 import { Buffer } from 'node:buffer'
 import { Packr, Unpackr } from 'msgpackr'
 import { isWellFormed } from '../../gossip/index.ts'
-import { giveLarge, takeLarge, viewOf } from '../../resp/index.ts'
+import { releaseLarge, takeLarge, viewOf } from '../../resp/index.ts'
 
 /** The length of a header is sent in 16 bits. */
 const headerBytesMax = 65535
@@ -23,14 +23,14 @@ export const bodyBytesMax = 64 * 1024 * 1024
 /** Body limit for verbs that carry values: Redis's maximum value size of 512 MiB, plus accompanying data. */
 export const longBodyBytesMax = 640 * 1024 * 1024
 /** Maximum size of a single value or request, leaving headroom for accompanying data. */
-export const carriedBytesMax = longBodyBytesMax - 16 * 1024 * 1024
+export const payloadBytesMax = longBodyBytesMax - 16 * 1024 * 1024
 /** Deadlines are extended by the body's transfer time on a slow network (10 MB/s). */
 export const slowestBytesPerMs = 10_000
 /** Maximum frame size, excluding the length prefix. */
 export const frameBytesMax = headerLengthBytes + headerBytesMax + longBodyBytesMax
 
 /** True if `bytes` more can be queued. A single oversized item is accepted as long as the queue is within the limit. */
-export function hasRoomFor(bytes: number, waitingBytes: number, limitBytes: number): boolean {
+export function hasCapacityFor(bytes: number, waitingBytes: number, limitBytes: number): boolean {
   return waitingBytes + bytes <= limitBytes || (bytes > limitBytes && waitingBytes <= limitBytes)
 }
 /** Verb, correlation, count and flags (`HeaderCodec`). */
@@ -93,9 +93,9 @@ export class FrameReader {
       this.#filledBytes = 0
       const isLarge = whole.length > keptBytesMax
       if (isLarge) this.#partial = Buffer.alloc(0)
-      const isOfInterest = sink.onFrame(whole, lengthBytes, endsAt)
-      if (isLarge) giveLarge(whole)
-      if (!isOfInterest) return true
+      const shouldContinue = sink.onFrame(whole, lengthBytes, endsAt)
+      if (isLarge) releaseLarge(whole)
+      if (!shouldContinue) return true
     }
     const view = viewOf(chunk)
     while (end - at >= lengthBytes) {
@@ -142,7 +142,7 @@ export class FrameReader {
     const sizeBytes = Math.max(256, Math.min(wholeBytes, Math.max(trustedBytes, 4 * neededBytes)))
     const grown = takeLarge(sizeBytes)
     this.#partial.copy(grown, 0, 0, this.#filledBytes)
-    giveLarge(this.#partial)
+    releaseLarge(this.#partial)
     this.#partial = grown
   }
 }
@@ -154,7 +154,7 @@ const fixedFieldsMax = 8
 /** Sentinel field count: the fields are encoded as one MessagePack array. */
 const PACKED = 255
 /** Template arrays to copy, indexed by length. Their elements kind can hold any value. */
-const BLANKS = Array.from({ length: fixedFieldsMax + 1 }, (_, length): unknown[] => Array.from({ length }))
+const FIELD_TEMPLATES = Array.from({ length: fixedFieldsMax + 1 }, (_, length): unknown[] => Array.from({ length }))
 
 /**
  * Returns the header length in the fixed-width encoding (numbers and booleans only, as in all frequent frames), or 0 if
@@ -228,7 +228,7 @@ export class HeaderCodec {
     if (count === PACKED) return this.#unpack(bytes, start + fixedBytes, end)
     if (count > fixedFieldsMax || end - start !== fixedBytes + 8 * count) return undefined
     const flags = view.getUint8(start + 6)
-    const fields = BLANKS[count]!.slice()
+    const fields = FIELD_TEMPLATES[count]!.slice()
     for (let i = 0; i < count; i++) {
       const number = view.getFloat64(start + fixedBytes + 8 * i)
       // V8 stores small integers inline but boxes all other numbers.

@@ -22,35 +22,35 @@ import {
   type LinkLimits,
   type MeshCheck,
   type NodeIdentity,
-  nothing,
+  EMPTY_BODY,
   type PeerIdentity,
   type PeerMesh,
   type Refusal,
 } from './link-ports.ts'
 import { derive, edgeIdOf, type MeshKey } from './mesh-keys.ts'
-import { PROTOCOL, type VerbRow, verbs } from './verbs.ts'
+import { PROTOCOL, type VerbSpec, verbs } from './verbs.ts'
 
-export interface Greeting {
-  readonly verb: VerbRow
+export interface HandshakeMessage {
+  readonly verb: VerbSpec
   readonly fields: readonly unknown[]
 }
 
 export interface HandshakeStep {
-  readonly send?: Greeting
+  readonly send?: HandshakeMessage
   /** The link is ready after `send`. */
   readonly isDone?: true
   readonly refusal?: Refusal
   /** Details of the refusal, for the local log. */
   readonly detail?: string
   /** The reason given by the peer, if it refused this node. */
-  readonly turnedAway?: string
+  readonly peerRefusal?: string
 }
 
 type Introduction = readonly [
   protocol: number,
   cluster: string,
   id: string,
-  birth: number,
+  generation: number,
   address: string,
   linkSerial: number,
   keyId: string,
@@ -63,7 +63,7 @@ type Introduction = readonly [
 ]
 
 /** Local parameters of one handshake. */
-export interface HandshakePart {
+export interface HandshakeOptions {
   readonly side: Side
   /** The node the dialer expects to reach; empty for any node. */
   readonly expectedId: string
@@ -88,79 +88,79 @@ export class Handshake {
   /** The other side's protocol if it differs from ours; for the log. */
   theirProtocol: number
   readonly #self: NodeIdentity
-  readonly #part: HandshakePart
+  readonly #options: HandshakeOptions
   /** Asks the link's owner whether to accept the peer, once its identity is known. */
   readonly #admits: (peer: PeerIdentity) => Refusal | undefined
   /** The raw headers of the hello and challenge frames. */
   #hello: Uint8Array
   #challenge: Uint8Array
-  #awaited: VerbRow | undefined
+  #awaited: VerbSpec | undefined
 
-  constructor(self: NodeIdentity, part: HandshakePart, admits: (peer: PeerIdentity) => Refusal | undefined) {
+  constructor(self: NodeIdentity, options: HandshakeOptions, admits: (peer: PeerIdentity) => Refusal | undefined) {
     this.peer = undefined
     this.key = self.keys.first
     this.theirProtocol = PROTOCOL
     this.#self = self
-    this.#part = part
+    this.#options = options
     this.#admits = admits
-    this.#hello = nothing
-    this.#challenge = nothing
-    this.#awaited = part.side === 'acceptor' ? verbs.hello : undefined
+    this.#hello = EMPTY_BODY
+    this.#challenge = EMPTY_BODY
+    this.#awaited = options.side === 'acceptor' ? verbs.hello : undefined
   }
 
   /** Returns the dialer's first frame. */
-  onOpen(): Greeting {
+  onOpen(): HandshakeMessage {
     this.#awaited = verbs.challenge
     return { verb: verbs.hello, fields: this.#introduction() }
   }
 
   /** Called for every frame this side sends, so that both sides sign the same bytes. */
-  onSent(verb: VerbRow, header: Uint8Array): void {
+  onSent(verb: VerbSpec, header: Uint8Array): void {
     if (verb === verbs.hello) this.#hello = header
     if (verb === verbs.challenge) this.#challenge = header
   }
 
   /** `header` copies the frame's header; called only if the proof needs it. */
-  onGreeting(verbNumber: number, fields: readonly unknown[], header: () => Uint8Array): HandshakeStep {
+  onFrame(verbNumber: number, fields: readonly unknown[], header: () => Uint8Array): HandshakeStep {
     if (verbNumber === verbs.refusal.number && areFields(verbs.refusal.fields, fields))
-      return { turnedAway: fields[0] as string }
+      return { peerRefusal: fields[0] as string }
     const awaited = this.#awaited
     if (awaited === undefined || verbNumber !== awaited.number) return malformed
     this.#awaited = undefined
     if (awaited === verbs.hello || awaited === verbs.challenge) {
-      const refusal = this.#meet(awaited, fields)
+      const refusal = this.#onIntroduction(awaited, fields)
       if (refusal !== undefined) return { refusal }
       if (awaited === verbs.hello) this.#hello = header()
       else this.#challenge = header()
-      return awaited === verbs.hello ? this.#challengeThem() : this.#prove()
+      return awaited === verbs.hello ? this.#sendChallenge() : this.#prove()
     }
     return this.#onProof(awaited, fields)
   }
 
-  #onProof(awaited: VerbRow, fields: readonly unknown[]): HandshakeStep {
+  #onProof(awaited: VerbSpec, fields: readonly unknown[]): HandshakeStep {
     const isAcceptor = awaited === verbs.proof
     if (!areFields(awaited.fields, fields)) return malformed
-    if (!isProof(this.#proof(isAcceptor ? 'dialler' : 'acceptor'), fields[0] as Uint8Array))
+    if (!isValidProof(this.#proof(isAcceptor ? 'dialler' : 'acceptor'), fields[0] as Uint8Array))
       return { refusal: 'secret' }
     // Only after the proof, so that nobody without the key learns which users exist.
     const { edgeUser } = this.peer!
-    const refusal = edgeUser === undefined ? undefined : this.#part.edgePolicy?.refusalOf(edgeUser)
+    const refusal = edgeUser === undefined ? undefined : this.#options.edgePolicy?.refusalOf(edgeUser)
     if (refusal !== undefined) return { refusal, detail: `The user is '${edgeUser}'.` }
     const { layout } = this.#self
     const detail = `That node has ${fields[1]}; this node has ${layout}.`
     let step: HandshakeStep = { isDone: true }
     if (fields[1] !== layout) step = { refusal: 'layout', detail }
-    else if (!this.#part.meshes.admits(this.peer!, peerMeshOf(fields.slice(2)))) step = { refusal: 'mesh' }
+    else if (!this.#options.meshes.admits(this.peer!, peerMeshOf(fields.slice(2)))) step = { refusal: 'mesh' }
     // A refused dialer also gets the welcome, so it can log our key layout and mesh ID.
     if (!isAcceptor) return step
     return { ...step, send: { verb: verbs.welcome, fields: this.#proofFields('acceptor') } }
   }
 
   #proofFields(side: Side): unknown[] {
-    return [this.#proof(side), this.#self.layout, ...meshFields(this.#part.meshes.describeTo(this.peer!))]
+    return [this.#proof(side), this.#self.layout, ...meshFields(this.#options.meshes.describeTo(this.peer!))]
   }
 
-  #challengeThem(): HandshakeStep {
+  #sendChallenge(): HandshakeStep {
     this.#awaited = verbs.proof
     return { send: { verb: verbs.challenge, fields: this.#introduction() } }
   }
@@ -170,17 +170,17 @@ export class Handshake {
     return { send: { verb: verbs.proof, fields: this.#proofFields('dialler') } }
   }
 
-  #meet(awaited: VerbRow, fields: readonly unknown[]): Refusal | undefined {
+  #onIntroduction(awaited: VerbSpec, fields: readonly unknown[]): Refusal | undefined {
     const protocol = fields[0]
     if (typeof protocol === 'number' && protocol !== PROTOCOL) {
       this.theirProtocol = protocol
       return 'version'
     }
     if (!areFields(awaited.fields, fields)) return 'malformed'
-    const [, cluster, id, birth, address, linkSerial, keyId, user, saysEdge, isTracing, isRenewal, offer] =
+    const [, cluster, id, generation, address, linkSerial, keyId, user, claimsEdge, isTracing, isRenewal, offer] =
       fields as unknown as Introduction
     if (cluster !== this.#self.cluster) return 'cluster'
-    const { expectedId, side } = this.#part
+    const { expectedId, side } = this.#options
     const edgeUser = user === '' ? undefined : user
     if (side === 'acceptor') this.key = this.#self.keys.find(keyId, edgeUser) ?? this.key
     if (keyId !== (this.key?.id ?? '') || edgeUser !== (side === 'acceptor' ? this.key?.edgeUser : undefined))
@@ -190,20 +190,20 @@ export class Handshake {
     if (side === 'acceptor') this.isRenewal = isRenewal
     this.isCompressed = isAgreed(offerOf(this.#self.compression), offer)
     // A peer with an edge key is an edge node, regardless of what it claims.
-    const isEdge = saysEdge || edgeUser !== undefined
-    this.peer = { id, birth, address, linkSerial, isEdge, edgeUser, isTracing }
+    const isEdge = claimsEdge || edgeUser !== undefined
+    this.peer = { id, generation, address, linkSerial, isEdge, edgeUser, isTracing }
     return this.#admits(this.peer)
   }
 
   #introduction(): Introduction {
-    const { cluster, id, birth, address, isEdge, isTracing } = this.#self
-    const { nonce, serial, side } = this.#part
+    const { cluster, id, generation, address, isEdge, isTracing } = this.#self
+    const { nonce, serial, side } = this.#options
     const key = [this.key?.id ?? '', (side === 'dialler' && this.key?.edgeUser) || ''] as const
     return [
       PROTOCOL,
       cluster,
       id,
-      birth,
+      generation,
       address,
       serial,
       ...key,
@@ -217,8 +217,8 @@ export class Handshake {
 
   #proof(side: Side): Uint8Array {
     return this.key === undefined
-      ? nothing
-      : proofOf(this.key, side, this.#hello, this.#challenge, this.#part.binding?.() ?? nothing)
+      ? EMPTY_BODY
+      : proofOf(this.key, side, this.#hello, this.#challenge, this.#options.binding?.() ?? EMPTY_BODY)
   }
 }
 
@@ -238,17 +238,17 @@ export function peerMeshOf([meshId, stage, demand]: readonly unknown[]): PeerMes
 export class HandshakeDeadline {
   #isSilent = true
   #endsAtMs: number
-  readonly #restMs: number
+  readonly #extensionMs: number
 
-  constructor(nowMs: number, { firstByteMs, greetingMs }: LinkLimits, isAccepted: boolean) {
-    this.#restMs = isAccepted ? greetingMs - firstByteMs : 0
-    this.#endsAtMs = nowMs + greetingMs - this.#restMs
+  constructor(nowMs: number, { firstByteMs, handshakeMs }: LinkLimits, isAccepted: boolean) {
+    this.#extensionMs = isAccepted ? handshakeMs - firstByteMs : 0
+    this.#endsAtMs = nowMs + handshakeMs - this.#extensionMs
   }
 
   onBytes(): void {
     if (!this.#isSilent) return
     this.#isSilent = false
-    this.#endsAtMs += this.#restMs
+    this.#endsAtMs += this.#extensionMs
   }
 
   onPause(pauseMs: number): void {
@@ -260,10 +260,10 @@ export class HandshakeDeadline {
    * another.
    */
   isIdle(nowMs: number): boolean {
-    return this.#isSilent || nowMs >= this.#endsAtMs - this.#restMs
+    return this.#isSilent || nowMs >= this.#endsAtMs - this.#extensionMs
   }
 
-  isOver(nowMs: number): boolean {
+  isExpired(nowMs: number): boolean {
     return nowMs >= this.#endsAtMs
   }
 }
@@ -294,6 +294,6 @@ function proofOf(
     .digest()
 }
 
-function isProof(expected: Uint8Array, given: Uint8Array): boolean {
+function isValidProof(expected: Uint8Array, given: Uint8Array): boolean {
   return given.length === expected.length && timingSafeEqual(expected, given)
 }

@@ -5,19 +5,19 @@
  */
 export class LinkClose {
   /** This node has sent its goodbye and issues no new requests. */
-  isSaid: boolean
+  isGoodbyeSent: boolean
   /** The peer has processed everything sent before our goodbye. */
   hasReply: boolean
   /** The peer has sent its goodbye and issues no new requests. */
-  isHeard: boolean
+  isGoodbyeReceived: boolean
 
   constructor() {
-    this.isSaid = false
+    this.isGoodbyeSent = false
     this.hasReply = false
-    this.isHeard = false
+    this.isGoodbyeReceived = false
   }
 
-  isDone(waitingCount: number, owedCount: number, isOutputEmpty: boolean): boolean {
-    return this.hasReply && this.isHeard && waitingCount === 0 && owedCount === 0 && isOutputEmpty
+  isDone(waitingCount: number, inboundCount: number, isOutputEmpty: boolean): boolean {
+    return this.hasReply && this.isGoodbyeReceived && waitingCount === 0 && inboundCount === 0 && isOutputEmpty
   }
 }

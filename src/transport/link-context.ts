@@ -15,8 +15,8 @@ import { EdgeInput } from './edge-input.ts'
 import { frameBytesMax, HeaderCodec } from './frame.ts'
 import { NO_GENERATION } from './link-fencing.ts'
 import {
-  Answer,
-  Arrival,
+  PeerReply,
+  IncomingFrame,
   type Callback,
   defaultLinkLimits,
   type EdgePolicy,
@@ -49,7 +49,7 @@ export interface LinkContextOptions {
   /** Whether the peer has reported being busy. Default: false. */
   isBusy?(id: string): boolean
   /** Whether heartbeats are arriving from the peer. Default: false. */
-  isBeating?(id: string): boolean
+  hasHeartbeat?(id: string): boolean
   /** Requests a call to `flush`. Not called again until that flush has run. */
   wake(): void
   /** A handler or a callback has thrown; its link is closed. */
@@ -66,9 +66,9 @@ interface Failure {
   readonly detail: string
 }
 
-interface TakenFrame {
-  /** Fields of the `taken` verb. */
-  readonly fields: [birth: number, number: number]
+interface AcceptedFrame {
+  /** Fields of the `acceptedFrames` verb. */
+  readonly fields: [generation: number, number: number]
   readonly id: Buffer
   /** The value of `acceptedCount` after this frame was accepted. */
   count: number
@@ -100,8 +100,8 @@ export class LinkContext {
   readonly headers: HeaderCodec
   readonly correlations: Correlations
   /** Reused for every frame. */
-  readonly arrival: Arrival
-  readonly reply: Answer
+  readonly arrival: IncomingFrame
+  readonly reply: PeerReply
   /**
    * While true, small writes do not schedule a flush. They are sent with the link's next urgent frame, or when the link
    * is passed to `onOutput`.
@@ -120,8 +120,8 @@ export class LinkContext {
    * The last forwarded frame accepted from each coordinator. A peer must learn of it before reading any later frame
    * (in-doubt-frames.ts).
    */
-  readonly taken = new Map<string, TakenFrame>()
-  takenCount = 0
+  readonly acceptedFrames = new Map<string, AcceptedFrame>()
+  acceptedCount = 0
   /** The generation in this node's fencing tokens (routing/forwarding/fencing.ts). */
   fencingGeneration = NO_GENERATION
   /** When this number has changed, each link sends a new token before its next frame. */
@@ -151,8 +151,8 @@ export class LinkContext {
     this.slabs = new SlabPool()
     this.headers = new HeaderCodec()
     this.correlations = new Correlations()
-    this.arrival = new Arrival()
-    this.reply = new Answer()
+    this.arrival = new IncomingFrame()
+    this.reply = new PeerReply()
     this.isFlushDelayed = false
     this.#options = options
     this.#linksCount = 0
@@ -169,8 +169,8 @@ export class LinkContext {
     return this.#options.isBusy?.(id) ?? false
   }
 
-  isBeating(id: string): boolean {
-    return this.#options.isBeating?.(id) ?? false
+  hasHeartbeat(id: string): boolean {
+    return this.#options.hasHeartbeat?.(id) ?? false
   }
 
   onGateOpen(): void {
@@ -183,14 +183,14 @@ export class LinkContext {
    * Call before executing the frame's requests. Does nothing with persistence enabled, because a write may then survive
    * the process on disk.
    */
-  noteTaken(id: string, birth: number, number: number): void {
+  recordAcceptedFrame(id: string, generation: number, number: number): void {
     if (this.gate !== null) return
-    let last = this.taken.get(id)
+    let last = this.acceptedFrames.get(id)
     if (last === undefined)
-      this.taken.set(id, (last = { fields: [birth, number], id: Buffer.from(id, 'latin1'), count: 0 }))
-    last.fields[0] = birth
+      this.acceptedFrames.set(id, (last = { fields: [generation, number], id: Buffer.from(id, 'latin1'), count: 0 }))
+    last.fields[0] = generation
     last.fields[1] = number
-    last.count = ++this.takenCount
+    last.count = ++this.acceptedCount
   }
 
   nextSerial(): number {

@@ -16,38 +16,38 @@ import { PROTOCOL, verbs } from './verbs.ts'
 const ROUTINE_REFUSALS = ['identity', 'mesh', 'starting']
 
 export class LinkLog {
-  readonly #parts: LinkContext
+  readonly #context: LinkContext
   readonly #direction: 'to' | 'from'
   readonly #remote: string
 
-  constructor(parts: LinkContext, direction: 'to' | 'from', remote: string) {
-    this.#parts = parts
+  constructor(context: LinkContext, direction: 'to' | 'from', remote: string) {
+    this.#context = context
     this.#direction = direction
     this.#remote = remote
   }
 
   ready(): void {
-    this.#routine('link is up')
+    this.#verbose('link is up')
   }
 
   refused(refusal: Refusal, theirProtocol: number, detail: string): void {
     const why = `${refusalText(refusal, theirProtocol)} ${detail}`.trimEnd()
-    const sentence =
+    const message =
       this.#direction === 'from'
-        ? turnedAwayText(this.#host, why)
+        ? joinRefusedText(this.#host, why)
         : `this node refused ${this.#remote}: ${why}`
-    if (ROUTINE_REFUSALS.includes(refusal)) return this.#routine(sentence)
-    this.#seldom('turned-away', refusal, sentence)
+    if (ROUTINE_REFUSALS.includes(refusal)) return this.#verbose(message)
+    this.#warnRateLimited('turned-away', refusal, message)
   }
 
-  turnedAway(reason: string): void {
-    const sentence = `${this.#remote} has refused this node: ${refusedHereText(reason)}`
-    if (ROUTINE_REFUSALS.includes(reason)) return this.#routine(sentence)
-    this.#seldom('turned-away-here', reason, sentence)
+  refusedByPeer(reason: string): void {
+    const message = `${this.#remote} has refused this node: ${refusedByPeerText(reason)}`
+    if (ROUTINE_REFUSALS.includes(reason)) return this.#verbose(message)
+    this.#warnRateLimited('turned-away-here', reason, message)
   }
 
   badFrame(why: string): void {
-    this.#seldom(
+    this.#warnRateLimited(
       'bad-frame',
       why,
       `the connection with ${this.#remote} was closed after a malformed frame: ${why}`,
@@ -55,41 +55,41 @@ export class LinkLog {
   }
 
   inputOverflow(): void {
-    const sentence = `the link with ${this.#remote} was closed because the incomplete frames of edge nodes exceed the limit edge-input-bytes: send fewer large requests at a time, or add memory`
-    this.#seldom('bad-frame', 'overflow', sentence)
+    const message = `the link with ${this.#remote} was closed because the incomplete frames of edge nodes exceed the limit edge-input-bytes: send fewer large requests at a time, or add memory`
+    this.#warnRateLimited('bad-frame', 'overflow', message)
   }
 
   damaged(): void {
-    const sentence = `the connection with ${this.#remote} was closed because a TLS integrity check failed: check the network`
-    this.#seldom('bad-frame', 'damaged', sentence)
+    const message = `the connection with ${this.#remote} was closed because a TLS integrity check failed: check the network`
+    this.#warnRateLimited('bad-frame', 'damaged', message)
   }
 
   keyRemoved(id: string): void {
-    const sentence = `the link with ${this.#remote} was closed because its key ${id} was removed: give that node the new one`
-    this.#seldom('key-removed', 'secret', sentence)
+    const message = `the link with ${this.#remote} was closed because its key ${id} was removed: give that node the new one`
+    this.#warnRateLimited('key-removed', 'secret', message)
   }
 
   userRevoked(user: string): void {
-    const sentence = `the link with ${this.#remote} was closed because the user of its edge key, '${user}', was deleted or disabled`
-    this.#seldom('key-removed', 'user', sentence)
+    const message = `the link with ${this.#remote} was closed because the user of its edge key, '${user}', was deleted or disabled`
+    this.#warnRateLimited('key-removed', 'user', message)
   }
 
   closed(reason: CloseReason): void {
-    this.#routine('link is closed', reason)
+    this.#verbose('link is closed', reason)
   }
 
   get #host(): string {
     return splitAddress(this.#remote).host
   }
 
-  #seldom(event: string, reason: string, sentence: string): void {
-    const { log, ports, repeats } = this.#parts
-    if (!repeats.noteIfDue(`${event} ${reason} ${this.#host}`, ports.monotonicMs())) return
-    log.report('warning', event, sentence, { address: this.#remote, reason })
+  #warnRateLimited(event: string, reason: string, message: string): void {
+    const { log, ports, repeats } = this.#context
+    if (!repeats.shouldLog(`${event} ${reason} ${this.#host}`, ports.monotonicMs())) return
+    log.report('warning', event, message, { address: this.#remote, reason })
   }
 
-  #routine(message: string, reason?: string): void {
-    const { log } = this.#parts
+  #verbose(message: string, reason?: string): void {
+    const { log } = this.#context
     if (log.isOn('verbose'))
       log.verbose(message, { direction: this.#direction, address: this.#remote, reason })
   }
@@ -104,8 +104,8 @@ export function refusalFor(context: LinkContext, remote: string): Buffer | undef
   const { counters, headers, log, ports, repeats } = context
   const { host } = splitAddress(remote)
   counters.refusals.secret++
-  if (!repeats.noteIfDue(`stranger ${host}`, ports.monotonicMs())) return undefined
-  log.report('warning', 'turned-away', turnedAwayText(host, NO_SECRET), { address: remote, reason: 'secret' })
+  if (!repeats.shouldLog(`stranger ${host}`, ports.monotonicMs())) return undefined
+  log.report('warning', 'turned-away', joinRefusedText(host, NO_SECRET), { address: remote, reason: 'secret' })
   return frameOf(headers.encode(verbs.refusal.number, 0, ['secret']))
 }
 
@@ -123,7 +123,7 @@ const OTHER_LAYOUT = 'it maps keys to different slots. Give all nodes the same -
 
 const ENABLE_USER = 'is missing or disabled. Enable it with ACL SETUSER, or use the key of another user.'
 
-const OF_OTHERS: Readonly<Record<Exclude<Refusal, 'version'>, string>> = {
+const REFUSAL_MESSAGES: Readonly<Record<Exclude<Refusal, 'version'>, string>> = {
   cluster: 'it belongs to a mesh with a different name. Give all nodes the same --mesh-name.',
   identity: 'it has the same name as this node, or is not the expected node. Give each node its own --id.',
   secret: `its mesh-secret differs from that of this node, or one of them has none. ${SAME_SECRET}`,
@@ -136,7 +136,7 @@ const OF_OTHERS: Readonly<Record<Exclude<Refusal, 'version'>, string>> = {
   malformed: 'it does not speak the peer protocol. Does a client or a port check use the bus port?',
 }
 
-const OF_THIS_NODE: Readonly<Record<string, string>> = {
+const REFUSED_BY_PEER_MESSAGES: Readonly<Record<string, string>> = {
   version: 'it speaks a different version of the peer protocol. Run the same release on all nodes.',
   cluster: 'it belongs to a mesh with a different name. Give all nodes the same --mesh-name.',
   secret: `its mesh-secret differs from that of this node, or one of them has none. ${SAME_SECRET}`,
@@ -150,7 +150,7 @@ const OF_THIS_NODE: Readonly<Record<string, string>> = {
 export const NO_SECRET = 'this node has no mesh-secret. Give all nodes the same --mesh-secret.'
 
 /** Message for a refused incoming connection. `why` is one of the explanations in this file. */
-export function turnedAwayText(host: string, why: string): string {
+export function joinRefusedText(host: string, why: string): string {
   return `${host.replace(/^::ffff:/, '')} tried to join and was refused: ${why}`
 }
 
@@ -158,13 +158,13 @@ const FULL_RESTART =
   'A rolling upgrade cannot change the protocol: stop all nodes, then start the new release on the same data directories.'
 
 export function refusalText(refusal: Refusal, theirProtocol: number): string {
-  if (refusal !== 'version') return OF_OTHERS[refusal]
+  if (refusal !== 'version') return REFUSAL_MESSAGES[refusal]
   const isOlder = theirProtocol < PROTOCOL
   const versions = `it speaks version ${theirProtocol} of the peer protocol, this node version ${PROTOCOL}`
   return `${versions}. Upgrade ${isOlder ? 'that' : 'this'} node. ${FULL_RESTART}`
 }
 
 /** `reason` comes from the peer and may belong to a later version. */
-export function refusedHereText(reason: string): string {
-  return OF_THIS_NODE[reason] ?? `it reports '${reason}'.`
+export function refusedByPeerText(reason: string): string {
+  return REFUSED_BY_PEER_MESSAGES[reason] ?? `it reports '${reason}'.`
 }

@@ -9,7 +9,7 @@ import type { Compression } from './compression.ts'
 import { bodyBytesMax } from './frame.ts'
 import type { LinkFencing } from './link-fencing.ts'
 import type { MeshKeys } from './mesh-keys.ts'
-import type { DEMANDS, VerbRow } from './verbs.ts'
+import type { DEMANDS, VerbSpec } from './verbs.ts'
 import type { Address } from './wires.ts'
 
 /** The identity this node presents in every handshake. */
@@ -19,7 +19,7 @@ export interface NodeIdentity {
   readonly cluster: string
   readonly id: string
   /** Process start time. Distinguishes a restarted node from its previous process. */
-  readonly birth: number
+  readonly generation: number
   /** Where the node listens for peers. */
   readonly address: Address
   readonly isEdge: boolean
@@ -31,7 +31,7 @@ export interface NodeIdentity {
 
 export interface PeerIdentity {
   readonly id: string
-  readonly birth: number
+  readonly generation: number
   readonly address: Address
   /** The peer's serial number for this link. Orders the links that the peer dialed. */
   readonly linkSerial: number
@@ -72,7 +72,7 @@ export interface EdgePolicy {
 
 export const noPeer: PeerIdentity = {
   id: '',
-  birth: 0,
+  generation: 0,
   address: '',
   linkSerial: 0,
   isTracing: false,
@@ -80,11 +80,11 @@ export const noPeer: PeerIdentity = {
   edgeUser: undefined,
 }
 
-export const nothing: Buffer = Buffer.alloc(0)
+export const EMPTY_BODY: Buffer = Buffer.alloc(0)
 const noFields: readonly unknown[] = []
 
 /** An incoming frame, valid only during the handler call. */
-export class Arrival {
+export class IncomingFrame {
   correlation: number
   fields: readonly unknown[]
   /** The body is `bytes` from `start` to `end`; copy it to keep it. */
@@ -95,7 +95,7 @@ export class Arrival {
   constructor() {
     this.correlation = 0
     this.fields = []
-    this.bytes = nothing
+    this.bytes = EMPTY_BODY
     this.start = 0
     this.end = 0
   }
@@ -113,12 +113,12 @@ export class Arrival {
   }
 
   clear(): void {
-    this.set(0, noFields, nothing, 0, 0)
+    this.set(0, noFields, EMPTY_BODY, 0, 0)
   }
 }
 
 /** A reply to a request, valid only during the callback. */
-export class Answer extends Arrival {
+export class PeerReply extends IncomingFrame {
   readonly kind = 'answer'
 }
 
@@ -131,19 +131,19 @@ export interface Failed {
   readonly detail: string
 }
 
-export type Outcome = Answer | Failed
+export type Outcome = PeerReply | Failed
 
 /** Called exactly once per request, never synchronously. */
 export type Callback = (outcome: Outcome) => void
 
 /** The view of a link that verb handlers use. */
-export interface Correspondent {
+export interface PeerChannel {
   readonly peer: PeerIdentity
   readonly fencing: LinkFencing
   /** Returns false if the frame was dropped. */
-  send(verb: VerbRow, fields: readonly unknown[], body?: Buffer, start?: number, end?: number): boolean
+  send(verb: VerbSpec, fields: readonly unknown[], body?: Buffer, start?: number, end?: number): boolean
   request(
-    verb: VerbRow,
+    verb: VerbSpec,
     fields: readonly unknown[],
     body: Buffer,
     deadlineMs: number,
@@ -152,9 +152,9 @@ export interface Correspondent {
     end?: number,
   ): void
   /** Call once per incoming request. Has no effect if the link is closed. */
-  answer(correlation: number, fields: readonly unknown[], body?: Buffer, start?: number, end?: number): void
+  reply(correlation: number, fields: readonly unknown[], body?: Buffer, start?: number, end?: number): void
   /** Set `mayHaveExecuted` if the request may have been partially executed. */
-  fail(correlation: number, detail: string, isOpen?: boolean): void
+  fail(correlation: number, detail: string, mayHaveExecuted?: boolean): void
   /** Writes queued output immediately instead of at the next scheduled flush. */
   flush(): void
   /** True after `flush` if the output is buffered until the end of this event loop iteration, as can happen with TLS. */
@@ -167,7 +167,7 @@ export interface LinkOwner<Link> {
   refusalOf(link: Link, peer: PeerIdentity): Refusal | undefined
   onReady(link: Link): void
   /** The peer starts no new requests on this link. */
-  onGoodbye(link: Link, reason: FarewellReason): void
+  onGoodbye(link: Link, reason: GoodbyeReason): void
   /** The peer has processed everything sent before our goodbye. */
   onGoodbyeReply(link: Link): void
   /** Called once; no other event follows. */
@@ -213,13 +213,13 @@ export type CloseReason =
   | 'unreachable'
   | 'damaged'
 
-export type FarewellReason = 'duplicate' | 'leaving'
+export type GoodbyeReason = 'duplicate' | 'leaving'
 
 export interface LinkLimits {
   /** Maximum frame size before the peer is authenticated. */
-  greetingFrameBytesMax: number
+  handshakeFrameBytesMax: number
   /** Timeout for dialing plus the handshake. */
-  greetingMs: number
+  handshakeMs: number
   /** The part of `handshakeMs` within which an incoming connection must send its first byte. */
   firstByteMs: number
   /** Pending requests; above this, new ones fail with `overload`. A single one may be longer than `pendingBytesMax`. */
@@ -228,27 +228,27 @@ export interface LinkLimits {
   /** Limit on unsent output. Beyond it, new frames fail or are dropped, and the peer's requests are refused. */
   outputBytesMax: number
   /** Above this much output, replies are replaced by failures. */
-  answersBytesMax: number
+  replyBytesMax: number
   /** Limit on incoming requests not yet replied to. Beyond it, new ones are refused. */
-  owedCountMax: number
+  inboundCountMax: number
   /** When to stop sending requests to a peer that is alive but does not reply. */
   breaker: BreakerLimits
   /** Send a ping after receiving nothing for this long. */
   pingIdleMs: number
   /** Ping threshold on an idle node. Half the tick interval, so that only one of the two peers pings. */
-  pingIdleAtRestMs: number
+  idleNodePingMs: number
   /**
    * Ping threshold on an idle node that receives the peer's heartbeats. Still needed, because firewalls drop
    * connections that are idle for minutes.
    */
-  pingBesideBeatsMs: number
+  keepalivePingMs: number
   /**
    * Close the link if nothing is received for this long while a reply is outstanding. At most `pingIdleMs` of the
    * silence before the ping counts. Must exceed `pingIdleMs`.
    */
   silenceMs: number
   /** How long a goodbye may wait for its reply. */
-  farewellMs: number
+  goodbyeTimeoutMs: number
   /** Grace period for a link whose key was removed, since the dialer may be about to replace it. */
   removedKeyMs: number
   /** A tick that comes this late was delayed by a pause of this process; the pause does not count against the peer. */
@@ -257,20 +257,20 @@ export interface LinkLimits {
 
 export function defaultLinkLimits(): LinkLimits {
   return {
-    greetingFrameBytesMax: 4096,
-    greetingMs: 5000,
+    handshakeFrameBytesMax: 4096,
+    handshakeMs: 5000,
     firstByteMs: 1000,
     pendingCountMax: 4096,
     pendingBytesMax: bodyBytesMax / 2,
     outputBytesMax: bodyBytesMax,
-    answersBytesMax: 4 * bodyBytesMax,
-    owedCountMax: 8192,
+    replyBytesMax: 4 * bodyBytesMax,
+    inboundCountMax: 8192,
     breaker: { deadlinesMax: 5, quietMs: 2000, backoff: { firstMs: 500, maxMs: 10_000 } },
     pingIdleMs: 300,
-    pingIdleAtRestMs: 500,
-    pingBesideBeatsMs: 10_000,
+    idleNodePingMs: 500,
+    keepalivePingMs: 10_000,
     silenceMs: 2000,
-    farewellMs: 5000,
+    goodbyeTimeoutMs: 5000,
     removedKeyMs: 3000,
     tickGapMs: 500,
   }
@@ -363,5 +363,5 @@ export interface OutputGate {
   /** The sync in progress covers records up to this LSN. */
   readonly syncing: number
   /** Returns the LSN that the frame being queued must wait for. */
-  ticketFor(waitsForDisk: boolean): number
+  lsnFor(waitsForDisk: boolean): number
 }

@@ -11,7 +11,7 @@ import type { Circuit } from './circuit-breaker.ts'
 import { FrameReader, frameBytesMax, frameOf, slowestBytesPerMs, TLS_HANDSHAKE } from './frame.ts'
 import { dispatchFrame, type ReceivingLink } from './frame-dispatch.ts'
 import { Exchange } from './frame-exchange.ts'
-import { type Greeting, Handshake, HandshakeDeadline, peerMeshOf } from './handshake.ts'
+import { type HandshakeMessage, Handshake, HandshakeDeadline, peerMeshOf } from './handshake.ts'
 import { LinkClose } from './link-close.ts'
 import type { LinkContext } from './link-context.ts'
 import { LinkFencing } from './link-fencing.ts'
@@ -19,15 +19,15 @@ import { LinkLog } from './link-log.ts'
 import {
   type Callback,
   type CloseReason,
-  type FarewellReason,
+  type GoodbyeReason,
   type LinkOwner,
   noPeer,
-  nothing,
+  EMPTY_BODY,
   type PeerIdentity,
   type Refusal,
 } from './link-ports.ts'
-import { nonceBytes, type VerbRow, verbs } from './verbs.ts'
-import type { Wire, WireEnd, WireEvents } from './wires.ts'
+import { nonceBytes, type VerbSpec, verbs } from './verbs.ts'
+import type { Wire, WireCloseReason, WireEvents } from './wires.ts'
 
 export type LinkState = 'opening' | 'greeting' | 'up' | 'closed'
 
@@ -44,8 +44,8 @@ export class Link implements ReceivingLink, WireEvents {
   peer: PeerIdentity
   state: LinkState
   /** Why the peer has refused the handshake. */
-  turnedAway: string | undefined
-  readonly farewell: LinkClose
+  peerRefusal: string | undefined
+  readonly gracefulClose: LinkClose
   readonly deadline: HandshakeDeadline
   readonly fencing = new LinkFencing()
   /** While true, nothing is sent, so that frames on an older link to the same peer arrive first. */
@@ -77,14 +77,14 @@ export class Link implements ReceivingLink, WireEvents {
     this.owner = owner
     this.peer = noPeer
     this.state = direction === 'to' ? 'opening' : 'greeting'
-    this.farewell = new LinkClose()
+    this.gracefulClose = new LinkClose()
     this.#isCorked = false
     this.#exchange = new Exchange(context, this)
-    this.#reader = new FrameReader(context.limits.greetingFrameBytesMax)
+    this.#reader = new FrameReader(context.limits.handshakeFrameBytesMax)
     const side = direction === 'to' ? 'dialler' : 'acceptor'
     const { edgePolicy, meshes } = context
     const binding = () => this.#wire?.binding
-    const mine = {
+    const options = {
       side,
       expectedId,
       serial: this.serial,
@@ -93,7 +93,7 @@ export class Link implements ReceivingLink, WireEvents {
       edgePolicy,
       binding,
     } as const
-    this.#handshake = new Handshake(context.identity, mine, (peer) => this.owner.refusalOf(this, peer))
+    this.#handshake = new Handshake(context.identity, options, (peer) => this.owner.refusalOf(this, peer))
     this.#log = new LinkLog(context, direction, remote)
     this.#wire = undefined
     this.deadline = new HandshakeDeadline(nowMs, context.limits, direction === 'from')
@@ -112,7 +112,7 @@ export class Link implements ReceivingLink, WireEvents {
   }
 
   /** The ID the peer claims, which may not be authenticated yet. */
-  get namedId(): string | undefined {
+  get claimedId(): string | undefined {
     return this.#handshake.peer?.id
   }
 
@@ -135,8 +135,8 @@ export class Link implements ReceivingLink, WireEvents {
   }
 
   /** Monotonic time at which data was last received from the peer. */
-  get heardAtMs(): number {
-    return this.#timeout.heardAtMs
+  get lastReceivedAtMs(): number {
+    return this.#timeout.lastReceivedAtMs
   }
 
   /** Whether new frames can be sent or queued. */
@@ -149,13 +149,13 @@ export class Link implements ReceivingLink, WireEvents {
     return this.#exchange.pending.count
   }
 
-  get owedCount(): number {
-    return this.#exchange.owed.size
+  get inboundCount(): number {
+    return this.#exchange.inboundRequests.size
   }
 
   /** Moving average of the peer's reply time. */
-  get answerMs(): number {
-    return this.#exchange.answerMs
+  get replyLatencyMs(): number {
+    return this.#exchange.replyLatencyMs
   }
 
   get circuit(): Circuit {
@@ -171,7 +171,7 @@ export class Link implements ReceivingLink, WireEvents {
     return this.#exchange.output.allocatedBytes
   }
 
-  send(verb: VerbRow, fields: readonly unknown[], body = nothing, start = 0, end = body.length): boolean {
+  send(verb: VerbSpec, fields: readonly unknown[], body = EMPTY_BODY, start = 0, end = body.length): boolean {
     return this.#exchange.send(verb, fields, body, start, end)
   }
 
@@ -185,7 +185,7 @@ export class Link implements ReceivingLink, WireEvents {
 
   /** `deadlineMs` is relative to now. Infinity waits until the link closes. */
   request(
-    verb: VerbRow,
+    verb: VerbSpec,
     fields: readonly unknown[],
     body: Buffer,
     deadlineMs: number,
@@ -196,29 +196,29 @@ export class Link implements ReceivingLink, WireEvents {
     this.#exchange.request(verb, fields, body, deadlineMs, callback, start, end)
   }
 
-  answer(
+  reply(
     correlation: number,
     fields: readonly unknown[],
-    body = nothing,
+    body = EMPTY_BODY,
     start = 0,
     end = body.length,
   ): void {
-    if (this.state === 'up') this.#exchange.answer(correlation, fields, body, start, end)
+    if (this.state === 'up') this.#exchange.reply(correlation, fields, body, start, end)
   }
 
-  fail(correlation: number, detail: string, isOpen = false): void {
-    if (this.state === 'up') this.#exchange.fail(correlation, detail, isOpen)
+  fail(correlation: number, detail: string, mayHaveExecuted = false): void {
+    if (this.state === 'up') this.#exchange.fail(correlation, detail, mayHaveExecuted)
   }
 
   /** Starts a graceful close: sends a goodbye, accepts no new requests, and closes once none is outstanding. */
-  retire(reason: FarewellReason): void {
-    if (this.state !== 'up' || this.farewell.isSaid) return
-    this.farewell.isSaid = true
+  retire(reason: GoodbyeReason): void {
+    if (this.state !== 'up' || this.gracefulClose.isGoodbyeSent) return
+    this.gracefulClose.isGoodbyeSent = true
     this.#exchange.isAccepting = false
-    this.#exchange.forceRequest(verbs.goodbye, [reason], this.context.limits.farewellMs, (outcome) => {
+    this.#exchange.forceRequest(verbs.goodbye, [reason], this.context.limits.goodbyeTimeoutMs, (outcome) => {
       if (outcome.kind === 'failed') this.close('silent')
       if (this.state === 'closed') return
-      this.farewell.hasReply = true
+      this.gracefulClose.hasReply = true
       this.owner.onGoodbyeReply(this)
       this.#closeIfDone()
     })
@@ -231,8 +231,8 @@ export class Link implements ReceivingLink, WireEvents {
   uncork(): void {
     if (!this.#isCorked) return
     this.#isCorked = false
-    this.#timeout.heardAtMs = this.context.ports.monotonicMs()
-    if (this.state !== 'closed') this.#exchange.announce()
+    this.#timeout.lastReceivedAtMs = this.context.ports.monotonicMs()
+    if (this.state !== 'closed') this.#exchange.scheduleFlush()
   }
 
   /** Takes over the queue of a link that has never been up. */
@@ -245,7 +245,7 @@ export class Link implements ReceivingLink, WireEvents {
   close(reason: CloseReason): void {
     if (this.state === 'closed') return
     const wire = this.#wire
-    if (this.#isEndHeld) {
+    if (this.#isCloseDeferred) {
       wire?.pause()
       return this.context.pause.run('data', () => this.close(reason))
     }
@@ -257,8 +257,8 @@ export class Link implements ReceivingLink, WireEvents {
   }
 
   /** Resets the silence timer on out-of-band evidence that the peer is alive. */
-  onSignOfLife(nowMs: number): void {
-    this.#timeout.heardAtMs = nowMs
+  onPeerActivity(nowMs: number): void {
+    this.#timeout.lastReceivedAtMs = nowMs
   }
 
   /** Writes the queued output. Called by `LinkContext.flush`. */
@@ -282,12 +282,12 @@ export class Link implements ReceivingLink, WireEvents {
     if (!this.#timeout.isReceivingLong(nowMs, pendingBytes, limits.pingIdleMs)) {
       this.#exchange.onTick(nowMs, hasPaused || this.context.isBusy(this.peer.id))
     }
-    if (this.farewell.isSaid && this.state === 'up') this.#exchange.announce()
+    if (this.gracefulClose.isGoodbyeSent && this.state === 'up') this.#exchange.scheduleFlush()
     this.#checkKey(nowMs)
     if (this.state === 'up' && this.peer.isEdge) this.#applyEdgePolicy()
     if (this.state === 'up') {
-      if (!this.#isCorked) this.#listen(nowMs)
-    } else if (this.state !== 'closed' && this.deadline.isOver(nowMs)) {
+      if (!this.#isCorked) this.#checkLiveness(nowMs)
+    } else if (this.state !== 'closed' && this.deadline.isExpired(nowMs)) {
       counters.greetingsLate++
       this.close('deadline')
     }
@@ -296,12 +296,12 @@ export class Link implements ReceivingLink, WireEvents {
   onOpen(): void {
     if (this.state !== 'opening') return
     this.state = 'greeting'
-    this.#greet(this.#handshake.onOpen())
+    this.#sendHandshake(this.#handshake.onOpen())
   }
 
   onBytes(chunk: Buffer, length = chunk.length): void {
     if (this.state === 'closed') return
-    this.#timeout.heardAtMs = this.context.ports.monotonicMs()
+    this.#timeout.lastReceivedAtMs = this.context.ports.monotonicMs()
     this.deadline.onBytes()
     this.context.counters.bytesIn += length
     if (this.state === 'greeting' && chunk[0] === TLS_HANDSHAKE && this.#isFirstChunk)
@@ -324,21 +324,21 @@ export class Link implements ReceivingLink, WireEvents {
 
   onDrain(): void {
     if (this.state === 'closed') return
-    const takenBytes = this.#exchange.output.onDrain()
-    this.#timeout.onTaken(takenBytes, this.context.ports.monotonicMs())
+    const drainedBytes = this.#exchange.output.onDrain()
+    this.#timeout.onDrained(drainedBytes, this.context.ports.monotonicMs())
     this.#write()
   }
 
-  onClosed(end: WireEnd, detail = ''): void {
+  onClosed(end: WireCloseReason, detail = ''): void {
     if (this.state === 'closed') return
-    if (this.#isEndHeld) return this.context.pause.run('data', () => this.onClosed(end, detail))
+    if (this.#isCloseDeferred) return this.context.pause.run('data', () => this.onClosed(end, detail))
     this.#wire = undefined
     this.#reportTls(end, detail)
-    const isDrained = this.farewell.isSaid && this.farewell.isHeard && this.waitingCount === 0
+    const isDrained = this.gracefulClose.isGoodbyeSent && this.gracefulClose.isGoodbyeReceived && this.waitingCount === 0
     this.#end(end === 'closed' && isDrained ? 'retired' : end)
   }
 
-  #reportTls(end: WireEnd, detail: string): void {
+  #reportTls(end: WireCloseReason, detail: string): void {
     const { counters } = this.context
     if (end === 'damaged') {
       counters.badFrames++
@@ -346,7 +346,7 @@ export class Link implements ReceivingLink, WireEvents {
     } else if (end !== 'secret' && end !== 'certificate' && end !== 'malformed') return
     else if (this.direction === 'to' && detail === '') {
       counters.turnedAway++
-      this.#log.turnedAway(end)
+      this.#log.refusedByPeer(end)
     } else {
       counters.refusals[end]++
       this.#log.refused(end, this.#handshake.theirProtocol, detail)
@@ -361,7 +361,7 @@ export class Link implements ReceivingLink, WireEvents {
   holdFrame(kind: InputKind, frame: Buffer): void {
     const { pause } = this.context
     // An unauthenticated sender must not fill the queue. A real peer will redial.
-    if (!this.#isEndHeld) return this.close('deadline')
+    if (!this.#isCloseDeferred) return this.close('deadline')
     const copy = Buffer.from(frame)
     pause.run(kind, () => this.#isOpen() && this.onFrame(copy, 0, copy.length), copy.length)
     if (!pause.isFull) return
@@ -370,12 +370,12 @@ export class Link implements ReceivingLink, WireEvents {
   }
 
   /** Replication reacts to a link closing, so the close is also deferred while a long script runs. */
-  get #isEndHeld(): boolean {
+  get #isCloseDeferred(): boolean {
     return this.context.pause.isOn && (this.isUp || this.direction === 'to')
   }
 
-  onGoodbye(reason: FarewellReason): void {
-    this.farewell.isHeard = true
+  onGoodbye(reason: GoodbyeReason): void {
+    this.gracefulClose.isGoodbyeReceived = true
     this.owner.onGoodbye(this, reason)
   }
 
@@ -383,29 +383,29 @@ export class Link implements ReceivingLink, WireEvents {
     if (!this.context.meshes.admits(this.peer, peerMeshOf(fields))) this.close('mesh')
   }
 
-  onGreeting(number: number, fields: readonly unknown[], header: Buffer): void {
-    const step = this.#handshake.onGreeting(number, fields, () => Buffer.from(header))
-    if (step.send !== undefined) this.#greet(step.send)
-    if (step.turnedAway !== undefined) {
-      this.turnedAway = step.turnedAway
+  onHandshakeFrame(number: number, fields: readonly unknown[], header: Buffer): void {
+    const step = this.#handshake.onFrame(number, fields, () => Buffer.from(header))
+    if (step.send !== undefined) this.#sendHandshake(step.send)
+    if (step.peerRefusal !== undefined) {
+      this.peerRefusal = step.peerRefusal
       this.context.counters.turnedAway++
-      this.#log.turnedAway(step.turnedAway)
+      this.#log.refusedByPeer(step.peerRefusal)
       // Redial a starting node with the same backoff as one whose port is still closed.
-      this.close(step.turnedAway === 'starting' ? 'refused' : 'turned-away')
+      this.close(step.peerRefusal === 'starting' ? 'refused' : 'turned-away')
     } else if (step.refusal !== undefined) {
       this.#refuse(step.refusal, step.detail)
-    } else if (step.isDone) this.#becomeUp()
+    } else if (step.isDone) this.#onHandshakeDone()
   }
 
-  #becomeUp(): void {
+  #onHandshakeDone(): void {
     this.peer = this.#handshake.peer!
     this.state = 'up'
     this.#reader.bytesMax = this.peer.isEdge ? this.context.edgePolicy.frameBytesMax() : frameBytesMax
     if (this.#handshake.isCompressed) this.#exchange.compression = this.context.identity.compression
     this.context.counters.linksReady++
-    this.#wire!.onNamed?.(this.peer.address)
+    this.#wire!.onPeerIdentified?.(this.peer.address)
     this.#log.ready()
-    this.#exchange.announce()
+    this.#exchange.scheduleFlush()
     this.owner.onReady(this)
   }
 
@@ -413,13 +413,13 @@ export class Link implements ReceivingLink, WireEvents {
     this.context.counters.refusals[refusal]++
     this.#log.refused(refusal, this.#handshake.theirProtocol, detail)
     // Not our protocol: close without a reply.
-    if (refusal !== 'malformed') this.#greet({ verb: verbs.refusal, fields: [refusal] })
+    if (refusal !== 'malformed') this.#sendHandshake({ verb: verbs.refusal, fields: [refusal] })
     this.close(refusal)
   }
 
   /** Bypasses the output queue, which is held until the peer is authenticated. */
-  #greet(greeting: Greeting): void {
-    const { verb, fields } = greeting
+  #sendHandshake(message: HandshakeMessage): void {
+    const { verb, fields } = message
     const { counters, headers } = this.context
     const header = headers.encode(verb.number, 0, fields)
     const frame = frameOf(header)
@@ -456,20 +456,20 @@ export class Link implements ReceivingLink, WireEvents {
   }
 
   #refuseLength(): void {
-    if (!this.peer.isEdge) return this.refuseBytes('invalid frame length')
-    this.refuseBytes(
+    if (!this.peer.isEdge) return this.onProtocolError('invalid frame length')
+    this.onProtocolError(
       `invalid frame length: an edge node may send ${this.#reader.bytesMax} bytes. Give it the client-query-buffer-limit of the data nodes`,
     )
   }
 
   /** Pings a quiet peer, and closes the link if it stays silent while a reply is outstanding. */
-  #listen(nowMs: number): void {
+  #checkLiveness(nowMs: number): void {
     const { counters, isIdle, limits } = this.context
-    const pingIdleMs = isIdle ? limits.pingIdleAtRestMs : limits.pingIdleMs
+    const pingIdleMs = isIdle ? limits.idleNodePingMs : limits.pingIdleMs
     const { pending } = this.#exchange
-    if (isIdle && pending.count === 0 && this.#isHeardByBeats(nowMs))
+    if (isIdle && pending.count === 0 && this.#isAliveByHeartbeat(nowMs))
       this.#timeout.limitSilence(nowMs, limits.pingIdleMs)
-    else if (pending.count > 0 && this.#timeout.isTooQuiet(nowMs, limits.silenceMs, this.queuedBytes)) {
+    else if (pending.count > 0 && this.#timeout.hasTimedOut(nowMs, limits.silenceMs, this.queuedBytes)) {
       counters.silentLinks++
       this.close('silent')
     } else if (this.#timeout.quietMs(nowMs) >= pingIdleMs && !pending.has(this.#pingCorrelation)) {
@@ -479,20 +479,20 @@ export class Link implements ReceivingLink, WireEvents {
   }
 
   /** True if the peer's heartbeats are arriving and the connection has carried data recently. */
-  #isHeardByBeats(nowMs: number): boolean {
+  #isAliveByHeartbeat(nowMs: number): boolean {
     const { limits } = this.context
-    return nowMs - this.#timeout.heardAtMs < limits.pingBesideBeatsMs && this.context.isBeating(this.peer.id)
+    return nowMs - this.#timeout.lastReceivedAtMs < limits.keepalivePingMs && this.context.hasHeartbeat(this.peer.id)
   }
 
-  refuseBytes(why: string): void {
+  onProtocolError(why: string): void {
     this.context.counters.badFrames++
     this.#log.badFrame(why)
     this.close('bad-frame')
   }
 
   #closeIfDone(): void {
-    const { pending, owed, output } = this.#exchange
-    if (this.farewell.isDone(pending.count, owed.size, output.isEmpty)) this.close('retired')
+    const { pending, inboundRequests, output } = this.#exchange
+    if (this.gracefulClose.isDone(pending.count, inboundRequests.size, output.isEmpty)) this.close('retired')
   }
 
   #isOpen(): boolean {
@@ -526,40 +526,40 @@ const longFrameBytes = 16 * 1024 * 1024
  */
 export class LinkTimeout {
   /** When data was last received from the peer. */
-  heardAtMs: number
-  #takenAtMs: number
+  lastReceivedAtMs: number
+  #drainedAtMs: number
   #silenceSinceMs = Number.NEGATIVE_INFINITY
 
   constructor(nowMs: number) {
-    this.heardAtMs = nowMs
-    this.#takenAtMs = nowMs
+    this.lastReceivedAtMs = nowMs
+    this.#drainedAtMs = nowMs
   }
 
   /** Call when a write of this many bytes has drained. */
-  onTaken(bytes: number, nowMs: number): void {
-    if (bytes >= longFrameBytes) this.#takenAtMs = nowMs
+  onDrained(bytes: number, nowMs: number): void {
+    if (bytes >= longFrameBytes) this.#drainedAtMs = nowMs
   }
 
   /** Counts at most `countedMs` of the silence so far. Call when pinging the peer, or while its heartbeats are arriving. */
-  limitSilence(nowMs: number, borneMs: number): void {
-    this.#silenceSinceMs = nowMs - borneMs
+  limitSilence(nowMs: number, countedMs: number): void {
+    this.#silenceSinceMs = nowMs - countedMs
   }
 
   /** This process was paused for this long; the pause does not count against the peer. */
   onPause(gapMs: number): void {
-    this.heardAtMs += gapMs
+    this.lastReceivedAtMs += gapMs
   }
 
   quietMs(nowMs: number): number {
-    return nowMs - Math.max(this.heardAtMs, this.#takenAtMs, this.#silenceSinceMs)
+    return nowMs - Math.max(this.lastReceivedAtMs, this.#drainedAtMs, this.#silenceSinceMs)
   }
 
-  isTooQuiet(nowMs: number, silenceMs: number, queuedBytes: number): boolean {
+  hasTimedOut(nowMs: number, silenceMs: number, queuedBytes: number): boolean {
     return this.quietMs(nowMs) >= silenceMs + queuedBytes / slowestBytesPerMs
   }
 
   /** True if a large frame is partially received (`pendingBytes`) and data last arrived less than `pauseMs` ago. */
   isReceivingLong(nowMs: number, pendingBytes: number, pauseMs: number): boolean {
-    return pendingBytes >= longFrameBytes && nowMs - this.heardAtMs < pauseMs
+    return pendingBytes >= longFrameBytes && nowMs - this.lastReceivedAtMs < pauseMs
   }
 }

@@ -77,7 +77,7 @@ export class MeshKeys {
 
   /** Returns the key requested by a dialer, or undefined if this node does not accept it. */
   find(id: string, edgeUser: string | undefined): MeshKey | undefined {
-    const key = this.#all.find((one) => one.id === id && one.edgeUser === undefined)
+    const key = this.#all.find((candidate) => candidate.id === id && candidate.edgeUser === undefined)
     return key === undefined || edgeUser === undefined ? key : edgeKeyOf(key, edgeUser)
   }
 

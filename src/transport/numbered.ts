@@ -3,19 +3,19 @@
  * go. This one indexes a fixed array by the low bits of the key, and spills to a Map only the values that outlive many
  * later ones.
  */
-const PLACES = 32
+const BUCKET_COUNT = 32
 
-export class Numbered<Value> {
+export class SequenceMap<Value> {
   size = 0
-  readonly #numbers = new Float64Array(PLACES)
-  readonly #values = new Array<Value | undefined>(PLACES).fill(undefined)
+  readonly #numbers = new Float64Array(BUCKET_COUNT)
+  readonly #values = new Array<Value | undefined>(BUCKET_COUNT).fill(undefined)
   /** Insertion order of each value. */
-  readonly #orders = new Float64Array(PLACES)
+  readonly #orders = new Float64Array(BUCKET_COUNT)
   readonly #displaced = new Map<number, { value: Value; order: number }>()
   #lastOrder = 0
 
   get(number: number): Value | undefined {
-    const at = number & (PLACES - 1)
+    const at = number & (BUCKET_COUNT - 1)
     if (this.#numbers[at] === number && this.#values[at] !== undefined) return this.#values[at]
     return this.#displaced.size === 0 ? undefined : this.#displaced.get(number)?.value
   }
@@ -26,7 +26,7 @@ export class Numbered<Value> {
 
   /** `number` must not already be present. */
   add(number: number, value: Value): void {
-    const at = number & (PLACES - 1)
+    const at = number & (BUCKET_COUNT - 1)
     const other = this.#values[at]
     if (other !== undefined)
       this.#displaced.set(this.#numbers[at]!, { value: other, order: this.#orders[at]! })
@@ -40,7 +40,7 @@ export class Numbered<Value> {
   take(number: number): Value | undefined {
     const value = this.get(number)
     if (value === undefined) return undefined
-    const at = number & (PLACES - 1)
+    const at = number & (BUCKET_COUNT - 1)
     if (this.#numbers[at] === number && this.#values[at] !== undefined) this.#values[at] = undefined
     else this.#displaced.delete(number)
     this.size--

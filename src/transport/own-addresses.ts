@@ -6,32 +6,32 @@ import { networkInterfaces } from 'node:os'
 import { performance } from 'node:perf_hooks'
 
 /** Interfaces can change, but listing them costs as much as all other processing of a datagram, so the list is cached. */
-const READ_AGAIN_MS = 1000
+const MISS_TTL_MS = 1000
 /** Cache lifetime when the address is in the list. */
-const KNOWN_MS = 10_000
+const HIT_TTL_MS = 10_000
 
 let addresses: ReadonlySet<string> = new Set()
 let readMs = Number.NEGATIVE_INFINITY
 
 export function isLoopback(address: string): boolean {
-  const plain = plainOf(address)
+  const plain = normalizeAddress(address)
   return plain === '::1' || plain.startsWith('127.')
 }
 
 export function isOwnAddress(address: string): boolean {
   if (isLoopback(address)) return true
-  const plain = plainOf(address)
+  const plain = normalizeAddress(address)
   const nowMs = performance.now()
-  if (nowMs - readMs >= (addresses.has(plain) ? KNOWN_MS : READ_AGAIN_MS)) {
-    const interfaces = Object.values(networkInterfaces()).flatMap((each) => each ?? [])
-    addresses = new Set(interfaces.map((each) => each.address))
+  if (nowMs - readMs >= (addresses.has(plain) ? HIT_TTL_MS : MISS_TTL_MS)) {
+    const interfaces = Object.values(networkInterfaces()).flatMap((entry) => entry ?? [])
+    addresses = new Set(interfaces.map((entry) => entry.address))
     readMs = nowMs
   }
   return addresses.has(plain)
 }
 
 /** Unwraps IPv4 addresses that are mapped to IPv6, and removes the zone of a link-local address. */
-function plainOf(address: string): string {
+function normalizeAddress(address: string): string {
   const plain = address.startsWith('::ffff:') ? address.slice(7) : address
   const zoneAt = plain.indexOf('%')
   return zoneAt === -1 ? plain : plain.slice(0, zoneAt)

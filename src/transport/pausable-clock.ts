@@ -9,42 +9,42 @@
 /** A tick that is later than this was delayed by a pause of this process. */
 const GAP_MS = 250
 /** Grace period after such a pause, for reading the replies that have arrived. */
-export const READING_MS = 250
+export const RESUME_GRACE_MS = 250
 
 export class PausableClock {
   /** When the next tick is due. */
   tickDueMs = Number.NEGATIVE_INFINITY
   readonly #monotonicMs: () => number
   /** Total time the clock has been paused. */
-  #heldMs = 0
+  #totalPausedMs = 0
   /** The clock's reading while it is paused. */
-  #shownMs: number | undefined
-  #standsUntilMs = 0
+  #frozenAtMs: number | undefined
+  #pausedUntilMs = 0
   #tickedMs: number
-  #lastShownMs: number
+  #lastReadingMs: number
 
   constructor(monotonicMs: () => number) {
     this.#monotonicMs = monotonicMs
     this.#tickedMs = monotonicMs()
-    this.#lastShownMs = this.#tickedMs
+    this.#lastReadingMs = this.#tickedMs
   }
 
   nowMs(): number {
-    return this.#shownMs ?? this.#monotonicMs() - this.#heldMs
+    return this.#frozenAtMs ?? this.#monotonicMs() - this.#totalPausedMs
   }
 
   onTick(nowMs: number, isAnyBusy: boolean): void {
-    const hasStood = nowMs - Math.max(this.#tickedMs, this.tickDueMs) > GAP_MS
+    const wasProcessPaused = nowMs - Math.max(this.#tickedMs, this.tickDueMs) > GAP_MS
     this.#tickedMs = nowMs
-    if (hasStood) {
-      this.#shownMs ??= Math.min(this.nowMs(), this.#lastShownMs + GAP_MS)
-      this.#standsUntilMs = nowMs + READING_MS
+    if (wasProcessPaused) {
+      this.#frozenAtMs ??= Math.min(this.nowMs(), this.#lastReadingMs + GAP_MS)
+      this.#pausedUntilMs = nowMs + RESUME_GRACE_MS
     } else if (isAnyBusy) {
-      this.#shownMs ??= this.nowMs()
-    } else if (this.#shownMs !== undefined && nowMs >= this.#standsUntilMs) {
-      this.#heldMs = nowMs - this.#shownMs
-      this.#shownMs = undefined
+      this.#frozenAtMs ??= this.nowMs()
+    } else if (this.#frozenAtMs !== undefined && nowMs >= this.#pausedUntilMs) {
+      this.#totalPausedMs = nowMs - this.#frozenAtMs
+      this.#frozenAtMs = undefined
     }
-    this.#lastShownMs = this.nowMs()
+    this.#lastReadingMs = this.nowMs()
   }
 }

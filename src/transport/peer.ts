@@ -9,7 +9,7 @@
  */
 import { backoffMs } from './backoff.ts'
 import type { Link } from './link.ts'
-import type { CloseReason, FarewellReason, LinkOwner, PeerIdentity, Refusal } from './link-ports.ts'
+import type { CloseReason, GoodbyeReason, LinkOwner, PeerIdentity, Refusal } from './link-ports.ts'
 import type { PoolLimits } from './pool-ports.ts'
 import type { Address, MeshPorts } from './wires.ts'
 
@@ -26,7 +26,7 @@ export interface PeerHost {
    */
   onIdentified(peer: Peer, link: Link): boolean
   /** True if this link must be refused because another link to the peer exists. */
-  isSurplus(link: Link, id: string): boolean
+  isRedundant(link: Link, id: string): boolean
   onUp(peer: Peer, link: Link): void
   /** Called when `link` becomes the current link without the peer going down. */
   onReplaced(peer: Peer, link: Link): void
@@ -82,18 +82,18 @@ export class Peer implements LinkOwner<Link> {
   }
 
   /** No link of any kind is left. */
-  get isAlone(): boolean {
+  get hasNoLinks(): boolean {
     return this.current === undefined && this.#pending === undefined && this.#retiring.size === 0
   }
 
   /** Returns the link to send on, dialing if necessary, or undefined if the peer is unreachable. */
   link(): Link | undefined {
-    const link = this.linkForWaiting()
+    const link = this.linkForQueuing()
     return this.#isUp || this.#failuresCount === 0 ? link : undefined
   }
 
   /** Like `link`, for frames that may be queued while an unreachable peer is redialed. */
-  linkForWaiting(): Link | undefined {
+  linkForQueuing(): Link | undefined {
     this.#isWanted = true
     if (this.current === undefined) this.#dialIfDue(this.#host.ports.monotonicMs())
     return this.current
@@ -127,9 +127,9 @@ export class Peer implements LinkOwner<Link> {
   }
 
   refusalOf(link: Link, peer: PeerIdentity): Refusal | undefined {
-    if (!link.isRenewal && this.#host.isSurplus(link, peer.id)) return 'identity'
+    if (!link.isRenewal && this.#host.isRedundant(link, peer.id)) return 'identity'
     const { current } = this
-    return current?.isUp && current.peer.birth > peer.birth ? 'identity' : undefined
+    return current?.isUp && current.peer.generation > peer.generation ? 'identity' : undefined
   }
 
   onReady(link: Link): void {
@@ -141,20 +141,20 @@ export class Peer implements LinkOwner<Link> {
     }
     if (link === this.#pending) this.#pending = undefined
     if (current === undefined || current === link) {
-      this.#serve(link)
+      this.#activate(link)
     } else if (!current.isUp) {
       link.adopt(current)
       this.#pending = current
-      this.#serve(link)
+      this.#activate(link)
     } else if (!supersedes(link, current, this.#host.selfId)) {
       this.#retiring.set(link, undefined)
-      if (link.peer.birth < current.peer.birth) link.close('replaced')
+      if (link.peer.generation < current.peer.generation) link.close('replaced')
       else link.retire('duplicate')
-    } else if (link.peer.birth > current.peer.birth || (this.isEdge && !link.isRenewal)) {
+    } else if (link.peer.generation > current.peer.generation || (this.isEdge && !link.isRenewal)) {
       // Except for renewal, an edge node redials only after abandoning its old link, so a goodbye would get no reply.
       current.close('replaced')
       this.#pending = this.current
-      this.#serve(link)
+      this.#activate(link)
     } else {
       link.cork()
       this.#retiring.set(current, link)
@@ -164,7 +164,7 @@ export class Peer implements LinkOwner<Link> {
     }
   }
 
-  onGoodbye(link: Link, reason: FarewellReason): void {
+  onGoodbye(link: Link, reason: GoodbyeReason): void {
     if (reason !== 'leaving') return
     const { ports, limits } = this.#host
     this.#mayDialAtMs = ports.monotonicMs() + limits.backoff.maxMs
@@ -183,7 +183,7 @@ export class Peer implements LinkOwner<Link> {
     this.#host.onLinkClosed(link)
     // If a link is lost mid-renewal, one side would see a switch and the other a disconnect. Make both see a
     // disconnect.
-    const isLost = this.#retiring.has(link) && !link.farewell.isHeard
+    const isLost = this.#retiring.has(link) && !link.gracefulClose.isGoodbyeReceived
     this.#retiring.get(link)?.uncork()
     this.#retiring.delete(link)
     if (link === this.#pending) this.#pending = undefined
@@ -199,7 +199,7 @@ export class Peer implements LinkOwner<Link> {
     else this.#host.onUnreachable(this, reason)
   }
 
-  #serve(link: Link): void {
+  #activate(link: Link): void {
     this.current = link
     this.#failuresCount = 0
     if (this.#isUp) return
@@ -207,7 +207,7 @@ export class Peer implements LinkOwner<Link> {
     this.#host.onUp(this, link)
   }
 
-  #retire(current: Link, reason: FarewellReason): void {
+  #retire(current: Link, reason: GoodbyeReason): void {
     this.#retiring.set(current, undefined)
     this.current = undefined
     current.retire(reason)
@@ -236,13 +236,13 @@ export class Peer implements LinkOwner<Link> {
   }
 }
 
-interface Rival {
+interface LinkCandidate {
   /** `to` if this node dialed, `from` if the peer did. */
   readonly direction: 'to' | 'from'
   /** The local serial number of the link. */
   readonly serial: number
-  readonly peer: { readonly id: string; readonly birth: number; readonly linkSerial: number }
-  readonly farewell: { readonly isHeard: boolean }
+  readonly peer: { readonly id: string; readonly generation: number; readonly linkSerial: number }
+  readonly gracefulClose: { readonly isGoodbyeReceived: boolean }
 }
 
 /**
@@ -254,13 +254,13 @@ interface Rival {
  * 3. If each side dialed one link, the one dialed by the node with the lower ID wins.
  * 4. If one side dialed both, the later dial wins.
  */
-export function supersedes(fresh: Rival, current: Rival, selfId: string): boolean {
-  if (fresh.peer.birth !== current.peer.birth) return fresh.peer.birth > current.peer.birth
-  if (current.farewell.isHeard) return true
-  const isOurs = fresh.direction === 'to'
-  if (fresh.direction === current.direction) {
+export function supersedes(candidate: LinkCandidate, current: LinkCandidate, selfId: string): boolean {
+  if (candidate.peer.generation !== current.peer.generation) return candidate.peer.generation > current.peer.generation
+  if (current.gracefulClose.isGoodbyeReceived) return true
+  const isOurs = candidate.direction === 'to'
+  if (candidate.direction === current.direction) {
     // Compare the dialer's serial numbers. The order in which the links came up may differ between the two ends.
-    return isOurs ? fresh.serial > current.serial : fresh.peer.linkSerial > current.peer.linkSerial
+    return isOurs ? candidate.serial > current.serial : candidate.peer.linkSerial > current.peer.linkSerial
   }
-  return isOurs === selfId < fresh.peer.id
+  return isOurs === selfId < candidate.peer.id
 }

@@ -6,12 +6,12 @@
  */
 
 import type { Callback } from './link-ports.ts'
-import { Numbered } from './numbered.ts'
-import type { VerbRow } from './verbs.ts'
+import { SequenceMap } from './numbered.ts'
+import type { VerbSpec } from './verbs.ts'
 
 export interface PendingRequest {
   readonly correlation: number
-  readonly verb: VerbRow
+  readonly verb: VerbSpec
   readonly bytes: number
   readonly sentAtMs: number
   /** Absolute deadline, on the pausable clock if the verb `isPausable`. Infinity waits until the link closes. */
@@ -44,13 +44,13 @@ export function isAfter(number: number, other: number): boolean {
 
 export class PendingRequests {
   bytes: number
-  readonly #waiting: Numbered<PendingRequest>
+  readonly #waiting: SequenceMap<PendingRequest>
   /** No deadline is earlier than this. */
   #earliestAtMs: number
 
   constructor() {
     this.bytes = 0
-    this.#waiting = new Numbered()
+    this.#waiting = new SequenceMap()
     this.#earliestAtMs = Number.POSITIVE_INFINITY
   }
 

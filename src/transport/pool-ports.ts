@@ -3,7 +3,7 @@
  * peers are; the pool reports which of them are reachable.
  */
 import type { BackoffLimits } from './backoff.ts'
-import type { ConnectionPlacesLimits } from './connection-places.ts'
+import type { ConnectionLimiterLimits } from './connection-places.ts'
 import type { Link } from './link.ts'
 import type { CloseReason } from './link-ports.ts'
 import type { Address } from './wires.ts'
@@ -35,22 +35,22 @@ export interface PoolLimits {
   /** Limit on the total number of links. Beyond it, incoming connections are refused. */
   readonly linksCountMax: number
   /** Accepted links whose peers have not identified themselves yet. */
-  readonly greetings: ConnectionPlacesLimits
+  readonly handshakes: ConnectionLimiterLimits
   /** Peers outside the membership: nodes that want to join, and nodes that do not know yet that they were removed. */
-  readonly strangersCountMax: number
+  readonly nonMembersCountMax: number
   readonly edgesCountMax: number
   /** How long a peer outside the membership keeps its links. */
-  readonly strangerMs: number
+  readonly nonMemberTtlMs: number
 }
 
 export function defaultPoolLimits(): PoolLimits {
   return {
     backoff: { firstMs: 50, maxMs: 2000 },
     linksCountMax: 2048,
-    greetings: { countMax: 128, perHostMax: 32, knownCountMax: 32 },
-    strangersCountMax: 128,
+    handshakes: { countMax: 128, perHostMax: 32, knownCountMax: 32 },
+    nonMembersCountMax: 128,
     edgesCountMax: 1024,
-    strangerMs: 60000,
+    nonMemberTtlMs: 60000,
   }
 }
 

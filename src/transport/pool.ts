@@ -7,7 +7,7 @@
  */
 import type { Buffer } from 'node:buffer'
 import { type MeshIdentity, splitAddress } from '../../gossip/index.ts'
-import { ConnectionPlaces } from './connection-places.ts'
+import { ConnectionLimiter } from './connection-places.ts'
 import { meshFields } from './handshake.ts'
 import { Link } from './link.ts'
 import { LinkContext, type LinkContextOptions } from './link-context.ts'
@@ -15,7 +15,7 @@ import {
   type Callback,
   type CloseReason,
   type LinkOwner,
-  nothing,
+  EMPTY_BODY,
   type PeerIdentity,
   type Refusal,
 } from './link-ports.ts'
@@ -29,7 +29,7 @@ import {
   type PoolEvents,
   type PoolLimits,
 } from './pool-ports.ts'
-import { type VerbRow, verbs } from './verbs.ts'
+import { type VerbSpec, verbs } from './verbs.ts'
 import type { Address, MeshPorts, Wire, WireEvents, Wires } from './wires.ts'
 
 export interface PoolOptions extends LinkContextOptions {
@@ -39,7 +39,7 @@ export interface PoolOptions extends LinkContextOptions {
 }
 
 /** No-op listener for a rejected connection. */
-const deaf: WireEvents = { onOpen() {}, onBytes() {}, onDrain() {}, onClosed() {} }
+const NOOP_EVENTS: WireEvents = { onOpen() {}, onBytes() {}, onDrain() {}, onClosed() {} }
 
 export class Pool implements PeerHost, LinkOwner<Link> {
   readonly context: LinkContext
@@ -55,7 +55,7 @@ export class Pool implements PeerHost, LinkOwner<Link> {
   readonly #byAddress: Map<Address, Peer>
   readonly #links: Set<Link>
   /** Accepted links whose peers have not identified themselves yet. */
-  readonly greetings: ConnectionPlaces<Link>
+  readonly handshakes: ConnectionLimiter<Link>
   #isLeaving: boolean
 
   constructor(options: PoolOptions) {
@@ -69,8 +69,8 @@ export class Pool implements PeerHost, LinkOwner<Link> {
     this.#peers = new Map()
     this.#byAddress = new Map()
     this.#links = new Set()
-    this.greetings = new ConnectionPlaces(
-      this.limits.greetings,
+    this.handshakes = new ConnectionLimiter(
+      this.limits.handshakes,
       (link) => link.deadline.isIdle(ports.monotonicMs()),
       (link) => link.close('capacity'),
     )
@@ -102,16 +102,16 @@ export class Pool implements PeerHost, LinkOwner<Link> {
   /** Handles an incoming connection and returns its event listener. */
   accept(wire: Wire, remote: string): WireEvents {
     const host = splitAddress(remote).host
-    const hasRoom = this.isAccepting && !this.#isLeaving && this.#links.size < this.limits.linksCountMax
-    if (!hasRoom || !this.greetings.makeRoomFor(host, () => this.#knows(host))) {
+    const canAccept = this.isAccepting && !this.#isLeaving && this.#links.size < this.limits.linksCountMax
+    if (!canAccept || !this.handshakes.tryAdmit(host, () => this.#isKnownHost(host))) {
       this.counters.turnedDown++
       wire.close()
-      return deaf
+      return NOOP_EVENTS
     }
     this.counters.accepted++
     const link = new Link(this.context, this, 'from', remote)
     this.#links.add(link)
-    this.greetings.take(link, host)
+    this.handshakes.add(link, host)
     link.start(wire)
     return link
   }
@@ -147,7 +147,7 @@ export class Pool implements PeerHost, LinkOwner<Link> {
   }
 
   /** Health stats of the link to a peer, or undefined if none is up. */
-  linkHealth(id: string): Pick<Link, 'circuit' | 'answerMs' | 'queuedBytes' | 'peer'> | undefined {
+  linkHealth(id: string): Pick<Link, 'circuit' | 'replyLatencyMs' | 'queuedBytes' | 'peer'> | undefined {
     const link = this.#peers.get(id)?.current
     return link?.isUp ? link : undefined
   }
@@ -162,9 +162,9 @@ export class Pool implements PeerHost, LinkOwner<Link> {
   /** Returns true if the frame was queued, on a link that is up or being dialed for the first time. */
   send(
     id: string,
-    verb: VerbRow,
+    verb: VerbSpec,
     fields: readonly unknown[],
-    body = nothing,
+    body = EMPTY_BODY,
     start = 0,
     end = body.length,
   ): boolean {
@@ -177,7 +177,7 @@ export class Pool implements PeerHost, LinkOwner<Link> {
   /** `callback` is called exactly once, no earlier than the next flush. */
   request(
     id: string,
-    verb: VerbRow,
+    verb: VerbSpec,
     fields: readonly unknown[],
     body: Buffer,
     deadlineMs: number,
@@ -195,22 +195,22 @@ export class Pool implements PeerHost, LinkOwner<Link> {
    */
   sendToAddress(
     address: Address,
-    verb: VerbRow,
+    verb: VerbSpec,
     fields: readonly unknown[],
-    body = nothing,
+    body = EMPTY_BODY,
     start = 0,
     end = body.length,
   ): boolean {
-    const link = this.meet(address)
+    const link = this.linkToAddress(address)
     if (link !== undefined) return link.send(verb, fields, body, start, end)
     this.context.counters.framesDropped++
     return false
   }
 
   /** Returns the link to the node at this address, dialing if necessary. */
-  meet(address: Address): Link | undefined {
-    const peer = this.#byAddress.get(address) ?? this.#meetAt(address)
-    return this.#isLeaving ? undefined : peer?.linkForWaiting()
+  linkToAddress(address: Address): Link | undefined {
+    const peer = this.#byAddress.get(address) ?? this.#addPeerAt(address)
+    return this.#isLeaving ? undefined : peer?.linkForQueuing()
   }
 
   /** Dials only to find out whether the node at this address has the same ID as this one. The link never comes up. */
@@ -228,8 +228,8 @@ export class Pool implements PeerHost, LinkOwner<Link> {
   }
 
   /** The peer is alive, though it cannot reply right now. */
-  onSignOfLife(id: string): void {
-    for (const link of this.#links) if (link.peer.id === id) link.onSignOfLife(this.ports.monotonicMs())
+  onPeerActivity(id: string): void {
+    for (const link of this.#links) if (link.peer.id === id) link.onPeerActivity(this.ports.monotonicMs())
   }
 
   onTick(nowMs: number): void {
@@ -237,7 +237,7 @@ export class Pool implements PeerHost, LinkOwner<Link> {
     for (const peer of [...this.#allPeers()]) {
       if (!this.#isLeaving) peer.onTick(nowMs)
       if (peer.isMember) continue
-      if (peer.isAlone || (!peer.isEdge && nowMs - peer.sinceMs >= this.limits.strangerMs)) this.#remove(peer)
+      if (peer.hasNoLinks || (!peer.isEdge && nowMs - peer.sinceMs >= this.limits.nonMemberTtlMs)) this.#remove(peer)
     }
     this.flush()
   }
@@ -294,14 +294,14 @@ export class Pool implements PeerHost, LinkOwner<Link> {
 
   /** All links that are up, for CLUSTER LINKS. */
   describe(): LinkDescription[] {
-    const rows: LinkDescription[] = []
+    const descriptions: LinkDescription[] = []
     for (const link of this.#links) {
       if (!link.isUp) continue
       const { direction, createdMs, queuedBytes, allocatedBytes, waitingCount } = link
       const { id, address } = link.peer
-      rows.push({ id, address, direction, createdMs, queuedBytes, allocatedBytes, waitingCount })
+      descriptions.push({ id, address, direction, createdMs, queuedBytes, allocatedBytes, waitingCount })
     }
-    return rows
+    return descriptions
   }
 
   // LinkOwner implementation, for incoming links that have not completed their handshake.
@@ -309,7 +309,7 @@ export class Pool implements PeerHost, LinkOwner<Link> {
   refusalOf(link: Link, peer: PeerIdentity): Refusal | undefined {
     const known = this.#peers.get(peer.id)
     if (known !== undefined) return known.isEdge === peer.isEdge ? known.refusalOf(link, peer) : 'identity'
-    if (!peer.isEdge) return this.strangersCount >= this.limits.strangersCountMax ? 'capacity' : undefined
+    if (!peer.isEdge) return this.nonMembersCount >= this.limits.nonMembersCountMax ? 'capacity' : undefined
     if ([...this.#peers.values()].filter(({ isEdge }) => isEdge).length < this.limits.edgesCountMax)
       return undefined
     this.counters.edgesRefused++
@@ -324,7 +324,7 @@ export class Pool implements PeerHost, LinkOwner<Link> {
       link.close('capacity')
       return
     }
-    this.greetings.leave(link)
+    this.handshakes.remove(link)
     const peer = this.#peers.get(id) ?? this.#admit(id, address)
     peer.isEdge = link.peer.isEdge === true
     if (!peer.isMember && !peer.isEdge) {
@@ -341,7 +341,7 @@ export class Pool implements PeerHost, LinkOwner<Link> {
   onGoodbyeReply(): void {}
 
   onClosed(link: Link): void {
-    this.greetings.leave(link)
+    this.handshakes.remove(link)
     this.#links.delete(link)
   }
 
@@ -373,9 +373,9 @@ export class Pool implements PeerHost, LinkOwner<Link> {
    * An edge node may dial the same node both as a seed and as a member. That node would close the first link in favor
    * of the second.
    */
-  isSurplus(link: Link, id: string): boolean {
+  isRedundant(link: Link, id: string): boolean {
     if (!this.context.identity.isEdge) return false
-    return [...this.#links].some((other) => other !== link && other.namedId === id)
+    return [...this.#links].some((other) => other !== link && other.claimedId === id)
   }
 
   onUp(peer: Peer, link: Link): void {
@@ -410,8 +410,8 @@ export class Pool implements PeerHost, LinkOwner<Link> {
   }
 
   /** Adds a peer known only by address. Returns undefined if there are too many non-members. */
-  #meetAt(address: Address): Peer | undefined {
-    if (this.#isLeaving || this.strangersCount >= this.limits.strangersCountMax) return undefined
+  #addPeerAt(address: Address): Peer | undefined {
+    if (this.#isLeaving || this.nonMembersCount >= this.limits.nonMembersCountMax) return undefined
     const peer = new Peer(this, '', address, false)
     this.#byAddress.set(address, peer)
     return peer
@@ -430,7 +430,7 @@ export class Pool implements PeerHost, LinkOwner<Link> {
   }
 
   /** True if a member, seed or other peer has an address on this host. */
-  #knows(host: string): boolean {
+  #isKnownHost(host: string): boolean {
     for (const address of this.#byAddress.keys()) if (splitAddress(address).host === host) return true
     return false
   }
@@ -442,7 +442,7 @@ export class Pool implements PeerHost, LinkOwner<Link> {
   }
 
   /** Number of peers that are neither members nor edge nodes. */
-  get strangersCount(): number {
+  get nonMembersCount(): number {
     let count = 0
     for (const peer of this.#allPeers()) if (!peer.isMember && !peer.isEdge) count++
     return count

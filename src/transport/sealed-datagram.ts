@@ -27,8 +27,8 @@ export function sealDatagram(
   const sealed = new Uint8Array(20 + content.length + 16)
   sealed.set([0x48, 0x53, key[0]!, key[1]!])
   sealed.set(salt, 4)
-  const ownKey = crypto.createHmac('sha256', key).update(sealed.subarray(0, 20)).digest()
-  const cipher = crypto.createCipheriv('aes-256-gcm', ownKey, new Uint8Array(12))
+  const datagramKey = crypto.createHmac('sha256', key).update(sealed.subarray(0, 20)).digest()
+  const cipher = crypto.createCipheriv('aes-256-gcm', datagramKey, new Uint8Array(12))
   sealed.set(cipher.update(content), 20)
   cipher.final()
   sealed.set(cipher.getAuthTag(), 20 + content.length)
@@ -44,8 +44,8 @@ export function openDatagram(bytes: Uint8Array, keys: readonly Uint8Array[]): Bu
   if (!isSealedDatagram(bytes)) return undefined
   for (const key of keys) {
     if (key[0] !== bytes[2] || key[1] !== bytes[3]) continue
-    const ownKey = createHmac('sha256', key).update(bytes.subarray(0, HEAD_BYTES)).digest()
-    const cipher = createDecipheriv('aes-256-gcm', ownKey, NONCE).setAuthTag(bytes.subarray(-TAG_BYTES))
+    const datagramKey = createHmac('sha256', key).update(bytes.subarray(0, HEAD_BYTES)).digest()
+    const cipher = createDecipheriv('aes-256-gcm', datagramKey, NONCE).setAuthTag(bytes.subarray(-TAG_BYTES))
     const content = cipher.update(bytes.subarray(HEAD_BYTES, -TAG_BYTES))
     try {
       return Buffer.concat([content, cipher.final()])

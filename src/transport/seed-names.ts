@@ -23,8 +23,8 @@ export interface SeedPorts extends Pick<Clock, 'monotonicMs' | 'after'> {
   /** Calls back once, asynchronously, with all addresses of a name, or with none and the reason. */
   resolve(name: string, callback: (addresses: readonly string[], why?: string) => void): void
   /** Called when a name starts failing to resolve, and when it recovers. */
-  onTrouble(name: string, why: string): void
-  onRelief(name: string, addresses: readonly string[]): void
+  onResolveFailed(name: string, why: string): void
+  onResolveRecovered(name: string, addresses: readonly string[]): void
 }
 
 export interface SeedTimings {
@@ -33,10 +33,10 @@ export interface SeedTimings {
   /** Lookup interval while a peer is missing; also the maximum interval while alone. */
   readonly intervalMs: number
   /** Lookup interval while no peer is missing. */
-  readonly calmMs: number
+  readonly steadyStateMs: number
   /** How long to keep searching for a missing peer. */
   readonly missedMs: number
-  readonly lookMs: number
+  readonly pollMs: number
   /** Lookup interval while unreachable seeds could bootstrap a second mesh or keep this node waiting. */
   readonly urgentMs: number
 }
@@ -44,9 +44,9 @@ export interface SeedTimings {
 const SEED_TIMINGS: SeedTimings = {
   aloneMs: 1000,
   intervalMs: 30_000,
-  calmMs: 60_000,
+  steadyStateMs: 60_000,
   missedMs: 600_000,
-  lookMs: 1000,
+  pollMs: 1000,
   urgentMs: 300,
 }
 
@@ -64,17 +64,17 @@ export class SeedNames {
   readonly #timings: SeedTimings
   /** The last known addresses of each name. */
   readonly #found = new Map<string, readonly string[]>()
-  readonly #troubled = new Set<string>()
+  readonly #failing = new Set<string>()
   #isResolving = false
   #lookupMs = Number.NEGATIVE_INFINITY
   #waitMs: number
   /** Peak number of live nodes. A lower count means a node is missing. */
-  #most = 0
+  #peakAliveCount = 0
   #missingSinceMs = 0
   #isStopped = false
 
-  constructor(words: readonly string[], busPort: number, ports: SeedPorts, timings = SEED_TIMINGS) {
-    this.#seeds = words.map((word) => readSeed(word, busPort))
+  constructor(specs: readonly string[], busPort: number, ports: SeedPorts, timings = SEED_TIMINGS) {
+    this.#seeds = specs.map((spec) => readSeed(spec, busPort))
     this.#ports = ports
     this.#timings = timings
     this.#waitMs = timings.aloneMs
@@ -85,7 +85,7 @@ export class SeedNames {
     const all = this.#seeds.flatMap(({ host, isSet, port }) => {
       const found = isLiteral(host) ? [host] : (this.#found.get(host) ?? [])
       if (found.length === 0) return [joinAddress(host, port)]
-      return (isSet ? [...found].sort() : found.slice(0, 1)).map((one) => joinAddress(one, port))
+      return (isSet ? [...found].sort() : found.slice(0, 1)).map((ip) => joinAddress(ip, port))
     })
     return [...new Set(all)]
   }
@@ -99,7 +99,7 @@ export class SeedNames {
     let waiting = names.length
     for (const name of names) {
       this.#ports.resolve(name, (addresses, why = 'the name has no addresses') => {
-        this.#onAnswer(name, addresses, why)
+        this.#onResolved(name, addresses, why)
         waiting--
         if (waiting > 0) return
         this.#isResolving = false
@@ -109,16 +109,16 @@ export class SeedNames {
   }
 
   /** Re-resolves periodically and calls `changed` with the full address list whenever it changes. */
-  follow(
+  watch(
     aliveCount: () => number,
     changed: (addresses: readonly Address[]) => void,
     isUrgent = () => false,
   ): void {
     if (this.#seeds.every(({ host }) => isLiteral(host))) return
     let known = this.addresses.join()
-    const look = (): void => {
+    const poll = (): void => {
       if (this.#isStopped) return
-      const { lookMs, urgentMs } = this.#timings
+      const { pollMs, urgentMs } = this.#timings
       if (this.#isDue(aliveCount()) || (isUrgent() && !this.#isResolving)) {
         this.lookUp(() => {
           const { addresses } = this
@@ -127,9 +127,9 @@ export class SeedNames {
           changed(addresses)
         })
       }
-      this.#ports.after(isUrgent() ? urgentMs : lookMs, look)
+      this.#ports.after(isUrgent() ? urgentMs : pollMs, poll)
     }
-    this.#ports.after(this.#timings.lookMs, look)
+    this.#ports.after(this.#timings.pollMs, poll)
   }
 
   stop(): void {
@@ -137,39 +137,39 @@ export class SeedNames {
   }
 
   #isDue(aliveCount: number): boolean {
-    const { aloneMs, calmMs, intervalMs, missedMs } = this.#timings
+    const { aloneMs, steadyStateMs, intervalMs, missedMs } = this.#timings
     const nowMs = this.#ports.monotonicMs()
-    const isFirstMiss = aliveCount < this.#most && this.#missingSinceMs === 0
-    if (aliveCount >= this.#most) {
-      this.#most = aliveCount
+    const isFirstMiss = aliveCount < this.#peakAliveCount && this.#missingSinceMs === 0
+    if (aliveCount >= this.#peakAliveCount) {
+      this.#peakAliveCount = aliveCount
       this.#missingSinceMs = 0
     } else if (isFirstMiss) this.#missingSinceMs = nowMs
-    else if (nowMs - this.#missingSinceMs > missedMs) this.#most = aliveCount
+    else if (nowMs - this.#missingSinceMs > missedMs) this.#peakAliveCount = aliveCount
     if (this.#isResolving) return false
     if (isFirstMiss) return true
     if (aliveCount > 1) {
       this.#waitMs = aloneMs
-      return nowMs - this.#lookupMs >= (aliveCount < this.#most ? intervalMs : calmMs)
+      return nowMs - this.#lookupMs >= (aliveCount < this.#peakAliveCount ? intervalMs : steadyStateMs)
     }
     if (nowMs - this.#lookupMs < this.#waitMs) return false
     this.#waitMs = Math.min(this.#waitMs * 2, intervalMs)
     return true
   }
 
-  #onAnswer(name: string, addresses: readonly string[], why: string): void {
+  #onResolved(name: string, addresses: readonly string[], why: string): void {
     if (addresses.length > 0) {
       this.#found.set(name, addresses)
-      if (this.#troubled.delete(name)) this.#ports.onRelief(name, addresses)
-    } else if (!this.#troubled.has(name)) {
-      this.#troubled.add(name)
-      this.#ports.onTrouble(name, why)
+      if (this.#failing.delete(name)) this.#ports.onResolveRecovered(name, addresses)
+    } else if (!this.#failing.has(name)) {
+      this.#failing.add(name)
+      this.#ports.onResolveFailed(name, why)
     }
   }
 }
 
-export function readSeed(word: string, busPort: number): Seed {
-  const isSet = word.startsWith(DNS)
-  const rest = isSet ? word.slice(DNS.length) : word
+export function readSeed(spec: string, busPort: number): Seed {
+  const isSet = spec.startsWith(DNS)
+  const rest = isSet ? spec.slice(DNS.length) : spec
   if (isSet && !/:[0-9]+$/.test(rest)) return { isSet, host: rest, port: busPort }
   return { isSet, ...splitAddress(rest) }
 }

@@ -11,7 +11,7 @@ import type { Guard, OnError } from '../assertion.ts'
 import type { Transport, TransportEndpoint } from './custom-transport.ts'
 import { type Encryption, endOf, type ListenOptions } from './tcp.ts'
 import { WireStream } from './wire-stream.ts'
-import type { Address, Wire, WireEnd, WireEvents, Wires } from './wires.ts'
+import type { Address, Wire, WireCloseReason, WireEvents, Wires } from './wires.ts'
 
 /** Apply backpressure to the link above this many unwritten bytes. */
 export const UNWRITTEN_BYTES_MAX = 262_144
@@ -60,7 +60,7 @@ class StreamWire implements Wire {
       this.#isFull = false
       this.events?.onDrain()
     })
-    this.#later((stream) => stream.write(copy, () => onWritten()))
+    this.#defer((stream) => stream.write(copy, () => onWritten()))
     this.#isFull = this.#unwrittenBytes > UNWRITTEN_BYTES_MAX
     return !this.#isFull
   }
@@ -69,7 +69,7 @@ class StreamWire implements Wire {
     if (this.#isClosed) return
     this.#isClosed = true
     this.#linger = setTimeout(() => this.destroy('closed'), this.#stream === undefined ? 0 : LINGER_MS)
-    this.#later((stream) => stream.end())
+    this.#defer((stream) => stream.end())
   }
 
   pause(): void {
@@ -80,14 +80,14 @@ class StreamWire implements Wire {
     this.#stream?.resume()
   }
 
-  destroy(end: WireEnd): void {
+  destroy(end: WireCloseReason): void {
     this.#isClosed = true
     clearTimeout(this.#linger)
-    this.#later((stream) => stream.destroy())
+    this.#defer((stream) => stream.destroy())
     if (this.#open.delete(this)) queueMicrotask(this.#guard(() => this.events?.onClosed(end)))
   }
 
-  #later(use: (stream: Duplex) => void): void {
+  #defer(use: (stream: Duplex) => void): void {
     queueMicrotask(() => {
       try {
         if (this.#stream?.destroyed === false) use(this.#stream)
@@ -128,7 +128,7 @@ export class StreamWires implements Wires {
       ),
     })
     if (
-      ![endpoint?.connect, endpoint?.sendDatagram, endpoint?.close].every((one) => typeof one === 'function')
+      ![endpoint?.connect, endpoint?.sendDatagram, endpoint?.close].every((method) => typeof method === 'function')
     )
       throw new TypeError('transport: open must return the functions connect, sendDatagram and close')
     this.#endpoint = endpoint

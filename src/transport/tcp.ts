@@ -11,7 +11,7 @@ import { joinAddress, splitAddress } from '../../gossip/index.ts'
 import { SocketWriter, withView } from '../../resp/index.ts'
 import { type Guard, unguarded } from '../assertion.ts'
 import { socketIo } from '../tuning/sockets.ts'
-import type { AcceptWire, Address, Wire, WireEnd, WireEvents, Wires } from './wires.ts'
+import type { AcceptWire, Address, Wire, WireCloseReason, WireEvents, Wires } from './wires.ts'
 
 /** Maximum size of one read. */
 const readBytes = 262144
@@ -48,7 +48,7 @@ class TcpWire implements Wire {
   readonly #writer: SocketWriter
   events: WireEvents | undefined
   #isClosed: boolean
-  #end: WireEnd
+  #end: WireCloseReason
 
   constructor(socket: net.Socket, guard: Guard) {
     this.#socket = socket
@@ -112,8 +112,8 @@ export class TcpWires implements Wires {
   dial(address: Address, events: WireEvents): Wire {
     const { host, port } = splitAddress(address)
     let wire: TcpWire | undefined
-    const reading = this.#reading((chunk, length) => wire?.onRead(chunk, length))
-    const options = { noDelay: true, keepAlive: true, keepAliveInitialDelay: keepAliveMs, ...reading }
+    const readOptions = this.#readOptions((chunk, length) => wire?.onRead(chunk, length))
+    const options = { noDelay: true, keepAlive: true, keepAliveInitialDelay: keepAliveMs, ...readOptions }
     // Node.js throws on an invalid port. Report it as an ordinary closed connection instead.
     const isPort = port >= 1 && port <= 65535
     const socket = this.#track(isPort ? net.connect({ ...options, host, port }) : new net.Socket().destroy())
@@ -167,15 +167,15 @@ export class TcpWires implements Wires {
     if (remoteAddress === undefined) return void socket.destroy()
     const remote = joinAddress(remoteAddress, remotePort!)
     if (options.mayEnter?.(remoteAddress) === false) {
-      const word = options.refusalFor?.(remote)
-      if (word === undefined) return void socket.destroy()
-      socket.on('error', () => {}).write(word)
+      const refusal = options.refusalFor?.(remote)
+      if (refusal === undefined) return void socket.destroy()
+      socket.on('error', () => {}).write(refusal)
       return endSocket(socket.resume())
     }
     socket.setNoDelay(true)
     socket.setKeepAlive(true, keepAliveMs)
     if (this.#encryption !== undefined)
-      return this.#encryption.accept(socket, (one) => options.accept(one, remote))
+      return this.#encryption.accept(socket, (encrypted) => options.accept(encrypted, remote))
     const wire = new TcpWire(socket, this.#guard)
     socketIo.read(
       socket,
@@ -186,7 +186,7 @@ export class TcpWires implements Wires {
   }
 
   /** TLS reads its sockets itself. */
-  #reading(onRead: (chunk: Buffer, length: number) => void): { onread?: net.OnReadOpts } {
+  #readOptions(onRead: (chunk: Buffer, length: number) => void): { onread?: net.OnReadOpts } {
     if (this.#encryption !== undefined) return {}
     const buffer = this.#chunk
     const guarded = this.#guard(onRead)
@@ -214,7 +214,7 @@ function listening(server: net.Server, host: string, port: number): Promise<numb
   })
 }
 
-export function endOf(error: unknown): WireEnd {
+export function endOf(error: unknown): WireCloseReason {
   switch ((error as NodeJS.ErrnoException).code) {
     case 'ECONNREFUSED':
       return 'refused'

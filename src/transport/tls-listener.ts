@@ -11,10 +11,10 @@ import { toLatin1 } from '../config/words.ts'
 import { NO_CERTIFICATE, type OnRefused } from '../log/tls-refusals.ts'
 import type { Timer, TimerGroup } from '../scheduling/timers.ts'
 import type { Certificates } from './certificates.ts'
-import { ConnectionPlaces, type ConnectionPlacesLimits } from './connection-places.ts'
+import { ConnectionLimiter, type ConnectionLimiterLimits } from './connection-places.ts'
 import { TLS_HANDSHAKE } from './frame.ts'
 
-export interface HandshakeLimits extends ConnectionPlacesLimits {
+export interface HandshakeLimits extends ConnectionLimiterLimits {
   readonly handshakeMs: number
 }
 
@@ -48,12 +48,12 @@ export class TlsListener {
   /** Keyed by TCP socket. A refused client stays here until it has read the error and disconnected. */
   readonly #handshakes = new Map<Socket, Handshake>()
   readonly #byEndpoints = new Map<string, Socket>()
-  readonly #places: ConnectionPlaces<Socket>
+  readonly #limiter: ConnectionLimiter<Socket>
   #tlsServer: TlsServer
 
   constructor(options: TlsListenerOptions) {
     this.#options = options
-    this.#places = new ConnectionPlaces(
+    this.#limiter = new ConnectionLimiter(
       options.limits ?? LIMITS,
       () => true,
       (socket) => this.#drop(socket, 'too many handshakes are in progress, and this was the oldest'),
@@ -101,12 +101,12 @@ export class TlsListener {
     const { limits = LIMITS, timers } = this.#options
     const host = socket.remoteAddress ?? ''
     socket.on('error', () => socket.destroy()).on('close', () => this.#forget(socket))
-    if (!this.#places.makeRoomFor(host, () => false)) return void socket.destroy()
-    this.#places.take(socket, host)
-    const late = (): void => this.#drop(socket, `the handshake took longer than ${limits.handshakeMs} ms`)
+    if (!this.#limiter.tryAdmit(host, () => false)) return void socket.destroy()
+    this.#limiter.add(socket, host)
+    const onTimeout = (): void => this.#drop(socket, `the handshake took longer than ${limits.handshakeMs} ms`)
     const endpoints = endpointsOf(socket)
     this.#byEndpoints.set(endpoints, socket)
-    this.#handshakes.set(socket, { host, endpoints, deadline: timers.after(limits.handshakeMs, late), isRefused: false })
+    this.#handshakes.set(socket, { host, endpoints, deadline: timers.after(limits.handshakeMs, onTimeout), isRefused: false })
     socket.once(
       'readable',
       timers.guard(() => this.#onFirstBytes(socket)),
@@ -168,7 +168,7 @@ this.#options.timers.cancel(handshake.deadline)
 this.#byEndpoints.delete(handshake.endpoints)
 }
     this.#handshakes.delete(socket)
-    this.#places.leave(socket)
+    this.#limiter.remove(socket)
   }
 }
 

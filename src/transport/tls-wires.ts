@@ -16,11 +16,11 @@ import type { Guard } from '../assertion.ts'
 import { socketIo } from '../tuning/sockets.ts'
 import type { Credentials, Tls } from './certificate-files.ts'
 import { frameOf, HeaderCodec, TLS_HANDSHAKE } from './frame.ts'
-import { nothing } from './link-ports.ts'
+import { EMPTY_BODY } from './link-ports.ts'
 import { derive, type MeshKeys, pskIdentityOf } from './mesh-keys.ts'
 import { type Encryption, endOf, endSocket } from './tcp.ts'
 import { verbs } from './verbs.ts'
-import type { Wire, WireEnd, WireEvents } from './wires.ts'
+import type { Wire, WireCloseReason, WireEvents } from './wires.ts'
 
 const COMMON = {
   minVersion: 'TLSv1.3',
@@ -34,7 +34,7 @@ const WITH_PSK = { ...COMMON, ca: [], ciphers: 'TLS_AES_128_GCM_SHA256' }
 /** Output up to this size is copied, so the caller can reuse its buffer and keep writing. */
 const COPIED_BYTES_MAX = 256 * 1024
 /** TLS encrypts each write in full into its own buffer, so large writes are split into chunks. */
-const PIECE_BYTES = 1024 * 1024
+const WRITE_CHUNK_BYTES = 1024 * 1024
 
 export class TlsEncryption implements Encryption {
   readonly #tls: Tls
@@ -106,7 +106,7 @@ export class TlsEncryption implements Encryption {
         )
         .on('tlsClientError', wire.onError)
         .emit('connection', raw)
-      wire.events!.onBytes(nothing)
+      wire.events!.onBytes(EMPTY_BODY)
     }
     raw.once('data', this.#guard(onFirstBytes))
   }
@@ -156,7 +156,7 @@ export class TlsEncryption implements Encryption {
 
 class TlsWire implements Wire {
   events: WireEvents | undefined
-  binding: Buffer = nothing
+  binding: Buffer = EMPTY_BODY
   isClosed = false
   /** True once TLS owns the raw socket. */
   isWrapped = false
@@ -165,12 +165,12 @@ class TlsWire implements Wire {
   readonly #raw: Duplex
   readonly #guard: Guard
   /** The close reason to report if the handshake fails. */
-  readonly #failure: WireEnd
+  readonly #failure: WireCloseReason
   #socket: TLSSocket | undefined
-  #end: WireEnd | undefined
+  #end: WireCloseReason | undefined
   #writesCount = 0
 
-  constructor(raw: Duplex, guard: Guard, failure: WireEnd) {
+  constructor(raw: Duplex, guard: Guard, failure: WireCloseReason) {
     this.#raw = raw
     this.#guard = guard
     this.#failure = failure
@@ -202,7 +202,7 @@ class TlsWire implements Wire {
 
   open(socket: TLSSocket, chunk: Buffer): void {
     this.#socket = socket
-    this.binding = socket.exportKeyingMaterial(32, 'EXPORTER-Channel-Binding', nothing)
+    this.binding = socket.exportKeyingMaterial(32, 'EXPORTER-Channel-Binding', EMPTY_BODY)
     socketIo.read(
       socket,
       chunk,
@@ -211,7 +211,7 @@ class TlsWire implements Wire {
   }
 
   /** Sends a refusal frame with the reason and closes the connection. */
-  refuse(socket: Duplex, end: WireEnd, detail: string): void {
+  refuse(socket: Duplex, end: WireCloseReason, detail: string): void {
     this.#end = end
     this.detail = detail
     this.isClosed = true
@@ -255,7 +255,7 @@ class TlsWire implements Wire {
   readonly #onWritten = (): void => void this.#writesCount--
 
   #writeFrom(bytes: Buffer, start: number): void {
-    const end = Math.min(bytes.length, start + PIECE_BYTES)
+    const end = Math.min(bytes.length, start + WRITE_CHUNK_BYTES)
     const onWritten = (error?: Error | null): void => {
       this.#writesCount--
       if (error || this.isClosed) return

@@ -20,12 +20,12 @@ import {
 import type { InputKind } from '../scheduling/pause.ts'
 import { bodyBytesMax, longBodyBytesMax } from './frame.ts'
 
-export interface AnswerShape {
+export interface ReplyShape {
   readonly fields: readonly FieldCheck[]
   readonly bodyBytesMax: number
 }
 
-export interface VerbRow {
+export interface VerbSpec {
   /** Unique and below 128. 1 to 15 are reserved for link-level verbs. */
   readonly number: number
   readonly name: string
@@ -48,7 +48,7 @@ export interface VerbRow {
   /** May be sent by a node that has only an edge key. The handler checks the request against that key's user. */
   readonly isForEdgeKeys?: boolean
   /** The shape of the reply, or undefined for a one-way verb. */
-  readonly answer: AnswerShape | undefined
+  readonly reply: ReplyShape | undefined
 }
 
 /** Peer protocol version. Peers with a different version are refused. */
@@ -56,7 +56,7 @@ export const PROTOCOL = 2
 
 export const verbNumberMax = 127
 /** Verbs up to this number are handled by the link itself. */
-export const ownNumberMax = 15
+export const linkVerbNumberMax = 15
 
 export const nonceBytes = 16
 const proofBytes = 32
@@ -70,19 +70,19 @@ const isText =
     typeof value === 'string' && value.length <= lengthMax
 const isNonce: FieldCheck = (value) => value instanceof Uint8Array && value.length === nonceBytes
 const isFingerprint = isCount
-const empty: AnswerShape = { fields: [], bodyBytesMax: 0 }
-const bytesOnly: AnswerShape = { fields: [], bodyBytesMax }
-const long = { bodyBytesMax: longBodyBytesMax, answer: undefined }
-const contexts = { fields: [isCount], bodyBytesMax, answer: undefined }
-const notice = { kind: 'control', bodyBytesMax: 0, answer: undefined } as const
-const values: AnswerShape = { fields: [], bodyBytesMax: longBodyBytesMax }
+const empty: ReplyShape = { fields: [], bodyBytesMax: 0 }
+const bytesOnly: ReplyShape = { fields: [], bodyBytesMax }
+const long = { bodyBytesMax: longBodyBytesMax, reply: undefined }
+const contexts = { fields: [isCount], bodyBytesMax, reply: undefined }
+const notice = { kind: 'control', bodyBytesMax: 0, reply: undefined } as const
+const values: ReplyShape = { fields: [], bodyBytesMax: longBodyBytesMax }
 /** Catalog entries (catalog-sync.ts). Field: version of the catalog's last flush. Reply: the receiver's digest. */
 const catalog = {
   waitsForDisk: true,
   kind: 'control',
   fields: [isCount],
   bodyBytesMax: longBodyBytesMax,
-  answer: { fields: [isU32], bodyBytesMax: 0 },
+  reply: { fields: [isU32], bodyBytesMax: 0 },
 } as const
 
 /**
@@ -114,37 +114,37 @@ const mesh: readonly FieldCheck[] = [isCount, isOneOf(...STAGES), isOneOf(...DEM
 /** Proof of the secret (empty if there is none), the key layout, and the mesh fields. */
 const proof: readonly FieldCheck[] = [isBytes(proofBytes), isText(layoutLengthMax), ...mesh]
 
-export function isOpenToEdgeKeys({ isForEdgeKeys, number }: VerbRow): boolean {
-  return isForEdgeKeys === true || number <= ownNumberMax
+export function isOpenToEdgeKeys({ isForEdgeKeys, number }: VerbSpec): boolean {
+  return isForEdgeKeys === true || number <= linkVerbNumberMax
 }
 
 export const verbs = {
-  hello: { number: 1, name: 'hello', fields: introduction, bodyBytesMax: 0, answer: undefined },
-  challenge: { number: 2, name: 'challenge', fields: introduction, bodyBytesMax: 0, answer: undefined },
+  hello: { number: 1, name: 'hello', fields: introduction, bodyBytesMax: 0, reply: undefined },
+  challenge: { number: 2, name: 'challenge', fields: introduction, bodyBytesMax: 0, reply: undefined },
   /** The dialer's proof. */
-  proof: { number: 3, name: 'proof', fields: proof, bodyBytesMax: 0, answer: undefined },
+  proof: { number: 3, name: 'proof', fields: proof, bodyBytesMax: 0, reply: undefined },
   /** The acceptor's proof. */
-  welcome: { number: 4, name: 'welcome', fields: proof, bodyBytesMax: 0, answer: undefined },
+  welcome: { number: 4, name: 'welcome', fields: proof, bodyBytesMax: 0, reply: undefined },
   /** Why the handshake was refused. */
-  refusal: { number: 5, name: 'refusal', fields: [isName(32)], bodyBytesMax: 0, answer: undefined },
+  refusal: { number: 5, name: 'refusal', fields: [isName(32)], bodyBytesMax: 0, reply: undefined },
   /**
    * The sender will issue no new requests on this link. The reply confirms that everything sent earlier has been
    * processed.
    */
-  goodbye: { number: 6, name: 'goodbye', fields: [isName(32)], bodyBytesMax: 0, answer: empty },
+  goodbye: { number: 6, name: 'goodbye', fields: [isName(32)], bodyBytesMax: 0, reply: empty },
   /** A reply. Its fields and body are defined by the request's verb. */
-  answer: { number: 7, name: 'answer', fields: [], bodyBytesMax: longBodyBytesMax, answer: undefined },
+  answer: { number: 7, name: 'answer', fields: [], bodyBytesMax: longBodyBytesMax, reply: undefined },
   /** Sent instead of a reply. Fields: reason code (FAILURES), message. */
   failure: {
     number: 8,
     name: 'failure',
     fields: [isU32, isText(detailLengthMax)],
     bodyBytesMax: 0,
-    answer: undefined,
+    reply: undefined,
   },
-  ping: { number: 9, name: 'ping', fields: [], bodyBytesMax: 0, answer: empty },
+  ping: { number: 9, name: 'ping', fields: [], bodyBytesMax: 0, reply: empty },
   /** The sender has joined or bootstrapped a mesh since the handshake. All subsequent frames belong to that mesh. */
-  mesh: { number: 10, name: 'mesh', kind: 'control', fields: mesh, bodyBytesMax: 0, answer: undefined },
+  mesh: { number: 10, name: 'mesh', kind: 'control', fields: mesh, bodyBytesMax: 0, reply: undefined },
   /** Body: another frame, with its long values compressed (compression.ts). */
   compressed: { ...long, number: 11, name: 'compressed', fields: [] },
   /** The sender's fencing token (routing/forwarding/fencing.ts): its generation, and its monotonic clock in milliseconds. */
@@ -158,7 +158,7 @@ export const verbs = {
     isRoutine: true,
     fields: [],
     bodyBytesMax,
-    answer: undefined,
+    reply: undefined,
   },
   /**
    * Forwards raw requests to their slots' primary. Fields: placement fingerprint, number of the previous frame (0 =
@@ -176,7 +176,7 @@ export const verbs = {
     isPausable: true,
     fields: [isFingerprint, isU32, isCount, isCount],
     bodyBytesMax: longBodyBytesMax,
-    answer: { ...values, fields: [isCount, isCount] },
+    reply: { ...values, fields: [isCount, isCount] },
   },
   /**
    * Fetches more of the replies that `forward` deferred. Fields: client number, byte count (0 if the client
@@ -192,7 +192,7 @@ export const verbs = {
     isPausable: true,
     fields: [isU32, isU32, isU32, isU32, isCount, isCount],
     bodyBytesMax: 0,
-    answer: values,
+    reply: values,
   },
   /** Revokes all write permits that the sender has issued so far (fencing.ts). Refused while it has another link to the receiver. */
   revokePermits: {
@@ -201,7 +201,7 @@ export const verbs = {
     isForEdgeKeys: true,
     fields: [],
     bodyBytesMax: 0,
-    answer: empty,
+    reply: empty,
   },
   /**
    * Asks the receiver to confirm with a quorum that it is primary of these slots (fencing.ts). Body: { u16 slot }*, or
@@ -213,7 +213,7 @@ export const verbs = {
     isForEdgeKeys: true,
     fields: [],
     bodyBytesMax: 2 ** 15,
-    answer: empty,
+    reply: empty,
   },
   /**
    * Queries the outcome of early replies, identified by number. Reply: the final replies, or empty if the early ones
@@ -225,7 +225,7 @@ export const verbs = {
     isPausable: true,
     fields: [isCount],
     bodyBytesMax: 0,
-    answer: values,
+    reply: values,
   },
   /**
    * Reports the last frame with retryable writes that the sender accepted (in-doubt-frames.ts). Fields: coordinator's
@@ -248,7 +248,7 @@ export const verbs = {
     name: 'last-taken',
     fields: [isId, isCount],
     bodyBytesMax: 0,
-    answer: { fields: [isU32], bodyBytesMax: 0 },
+    reply: { fields: [isU32], bodyBytesMax: 0 },
   },
   /**
    * WAIT, sent to a primary (replica-waits.ts). Fields: placement fingerprint, required replica count, whether it is
@@ -260,7 +260,7 @@ export const verbs = {
     isForEdgeKeys: true,
     fields: [isFingerprint, isU32, isFlag],
     bodyBytesMax: 0,
-    answer: { fields: [isU32], bodyBytesMax: 0 },
+    reply: { fields: [isU32], bodyBytesMax: 0 },
   },
   /**
    * Polls for changed keys (mesh/changed-keys.ts). Fields: subscription number, whether this starts the subscription,
@@ -274,7 +274,7 @@ export const verbs = {
     isRoutine: true,
     fields: [isCount, isFlag, isFlag],
     bodyBytesMax: 0,
-    answer: { fields: [isFlag], bodyBytesMax },
+    reply: { fields: [isFlag], bodyBytesMax },
   },
   /** Invalidation messages for the client with this public ID. Reply: whether that client is connected to the receiver. */
   invalidate: {
@@ -283,7 +283,7 @@ export const verbs = {
     isPausable: true,
     fields: [isCount],
     bodyBytesMax,
-    answer: { fields: [isFlag], bodyBytesMax: 0 },
+    reply: { fields: [isFlag], bodyBytesMax: 0 },
   },
   /**
    * WAIT, from a primary to a replica. Fields: placement fingerprint, whether it is WAITAOF. The reply follows an
@@ -294,7 +294,7 @@ export const verbs = {
     name: 'is-complete',
     fields: [isFingerprint, isFlag],
     bodyBytesMax: 0,
-    answer: { fields: [isFlag], bodyBytesMax: 0 },
+    reply: { fields: [isFlag], bodyBytesMax: 0 },
   },
   /**
    * A batch of command effects, followed by tail marks (tail-codec.ts). Fields: batch number, previous batch on this
@@ -319,7 +319,7 @@ export const verbs = {
    * Asks the primary whether the tails with these marks are committed. Field: whether to send those that are not.
    * Reply: snapshots.
    */
-  tails: { number: 81, name: 'tails', waitsForDisk: true, fields: [isFlag], bodyBytesMax, answer: values },
+  tails: { number: 81, name: 'tails', waitsForDisk: true, fields: [isFlag], bodyBytesMax, reply: values },
   /** A new primary collects the tails of the slots that it has claimed (tail-recovery.ts). */
   collectTails: {
     ...long,
@@ -327,7 +327,7 @@ export const verbs = {
     name: 'collect-tails',
     waitsForDisk: true,
     fields: [],
-    answer: values,
+    reply: values,
   },
   /** Asks the primary for digests of the slots in the body. Reply: its wall time, and each slot's term and digest. */
   slotDigests: {
@@ -335,7 +335,7 @@ export const verbs = {
     name: 'slot-digests',
     fields: [],
     bodyBytesMax,
-    answer: { fields: [isCount], bodyBytesMax },
+    reply: { fields: [isCount], bodyBytesMax },
   },
   /** A replica requests a lease, or renews it (lease-terms.ts). */
   lease: {
@@ -343,10 +343,10 @@ export const verbs = {
     name: 'lease',
     fields: [isCount, isCount, isU32],
     bodyBytesMax: 0,
-    answer: { fields: [isCount, isCount, isCount, isCount], bodyBytesMax: 0 },
+    reply: { fields: [isCount, isCount, isCount, isCount], bodyBytesMax: 0 },
   },
   /** The reply confirms that the receiver no longer uses the sender's lease. */
-  revoke: { number: 89, name: 'revoke', fields: [], bodyBytesMax: 0, answer: empty },
+  revoke: { number: 89, name: 'revoke', fields: [], bodyBytesMax: 0, reply: empty },
   /** Body: keys that the holder of a lease has read. */
   touched: { ...long, number: 96, name: 'touched', fields: [] },
   /** The number and the term of the sender's placement epoch. A link sends it before the first frame of that epoch. */
@@ -357,7 +357,7 @@ export const verbs = {
     isForEdgeKeys: true,
     fields: [isU32, isU32],
     bodyBytesMax: 0,
-    answer: undefined,
+    reply: undefined,
   },
   /**
    * A sealed primary asks the owners to record that it served requests in its term (placement-switch.ts). Fields:
@@ -369,10 +369,10 @@ export const verbs = {
     waitsForDisk: true,
     fields: [isFingerprint, isU32],
     bodyBytesMax: 0,
-    answer: empty,
+    reply: empty,
   },
   /** All batches up to this number are applied. Body: the exceptions. */
-  acknowledge: { number: 19, name: 'acknowledge', fields: [isCount], bodyBytesMax, answer: undefined },
+  acknowledge: { number: 19, name: 'acknowledge', fields: [isCount], bodyBytesMax, reply: undefined },
   /**
    * Reads the keys in the body. Field: 0 for versions only, otherwise whole entries. The reply field is the number of
    * keys covered.
@@ -384,7 +384,7 @@ export const verbs = {
     isPausable: true,
     fields: [isU32],
     bodyBytesMax,
-    answer: { fields: [isU32], bodyBytesMax: longBodyBytesMax },
+    reply: { fields: [isU32], bodyBytesMax: longBodyBytesMax },
   },
   /** Requests digests of the slots in the body. Field: placement fingerprint. */
   digests: {
@@ -393,7 +393,7 @@ export const verbs = {
     waitsForDisk: true,
     fields: [isFingerprint],
     bodyBytesMax,
-    answer: bytesOnly,
+    reply: bytesOnly,
   },
   /**
    * Streams the entries and tombstones of the slots in the body. Fields: cursor within the first slot, exclusive lower
@@ -407,7 +407,7 @@ export const verbs = {
     isPausable: true,
     fields: [isCount, isCount, isFlag],
     bodyBytesMax,
-    answer: { fields: [isU32, isCount, isFlag], bodyBytesMax: longBodyBytesMax },
+    reply: { fields: [isU32, isCount, isFlag], bodyBytesMax: longBodyBytesMax },
   },
   /**
    * Notifies a stale primary that the sender has promised these slots to another node. Field: placement fingerprint.
@@ -418,7 +418,7 @@ export const verbs = {
     name: 'stale-primaries',
     fields: [isFingerprint],
     bodyBytesMax,
-    answer: empty,
+    reply: empty,
   },
   /**
    * Checks that the sender is still primary of these slots (read-index.ts). Field: whether the body starts with flush
@@ -426,7 +426,7 @@ export const verbs = {
    * Body: { u16 slot | u32 term }*.
    * Reply: the slots for which the owner withholds its vote, as { u16 index | u32 promised term }*.
    */
-  readIndex: { number: 52, name: 'read-index', fields: [isFlag], bodyBytesMax, answer: bytesOnly },
+  readIndex: { number: 52, name: 'read-index', fields: [isFlag], bodyBytesMax, reply: bytesOnly },
   /**
    * Leadership transfer: the sender is about to query slots and, if ready, claim those for which it ranks first.
    * Fields: placement fingerprint, whether it is ready. The receiver replies once all work it started as their primary
@@ -438,7 +438,7 @@ export const verbs = {
     isPausable: true,
     fields: [isFingerprint, isFlag],
     bodyBytesMax: 0,
-    answer: empty,
+    reply: empty,
   },
   /** Pub/sub messages for the receiver's subscribers. Field: message count. */
   publish: {
@@ -447,7 +447,7 @@ export const verbs = {
     isForEdgeKeys: true,
     fields: [isU32],
     bodyBytesMax: longBodyBytesMax,
-    answer: undefined,
+    reply: undefined,
   },
   /**
    * Requests a page of a slot's versions. Fields: slot, cursor. The reply field is the next cursor, or 0 after the last
@@ -459,12 +459,12 @@ export const verbs = {
     waitsForDisk: true,
     fields: [isU32, isCount],
     bodyBytesMax: 0,
-    answer: { fields: [isCount], bodyBytesMax },
+    reply: { fields: [isCount], bodyBytesMax },
   },
   /** Body: a page of versions that the sender has. The reply lists, by index, those that are new to the receiver. */
-  offer: { number: 26, name: 'offer', waitsForDisk: true, fields: [], bodyBytesMax, answer: bytesOnly },
+  offer: { number: 26, name: 'offer', waitsForDisk: true, fields: [], bodyBytesMax, reply: bytesOnly },
   /** Body: a page of versions, as in `offer`. Reply: the entries that the receiver's purge marks show to be deleted. */
-  removed: { number: 84, name: 'removed', waitsForDisk: true, fields: [], bodyBytesMax, answer: bytesOnly },
+  removed: { number: 84, name: 'removed', waitsForDisk: true, fields: [], bodyBytesMax, reply: bytesOnly },
   /** Whole entries and tombstones that an owner missed. Reply: how many were applied, outdated, late, refused. */
   transfer: {
     number: 27,
@@ -472,7 +472,7 @@ export const verbs = {
     waitsForDisk: true,
     fields: [],
     bodyBytesMax: longBodyBytesMax,
-    answer: { fields: [isU32, isU32, isU32, isU32], bodyBytesMax: 0 },
+    reply: { fields: [isU32, isU32, isU32, isU32], bodyBytesMax: 0 },
   },
   /** Like `transfer`, for entries held by a quorum of their owners. */
   confirmed: {
@@ -481,7 +481,7 @@ export const verbs = {
     waitsForDisk: true,
     fields: [],
     bodyBytesMax: longBodyBytesMax,
-    answer: { fields: [isU32, isU32, isU32, isU32], bodyBytesMax: 0 },
+    reply: { fields: [isU32, isU32, isU32, isU32], bodyBytesMax: 0 },
   },
   /**
    * Requests nodes of the Merkle tree over the slots two owners share. Fields: placement fingerprint, level. Body: the
@@ -494,7 +494,7 @@ export const verbs = {
     isRoutine: true,
     fields: [isFingerprint, isU32],
     bodyBytesMax,
-    answer: bytesOnly,
+    reply: bytesOnly,
   },
   /** Requests point-in-time bucket digests for some slots. Field: placement fingerprint. */
   bucketDigests: {
@@ -503,7 +503,7 @@ export const verbs = {
     waitsForDisk: true,
     fields: [isFingerprint],
     bodyBytesMax,
-    answer: bytesOnly,
+    reply: bytesOnly,
   },
   /** Versions in some buckets. Reply: which of them are new to the receiver, and its own versions in those buckets. */
   compare: {
@@ -512,7 +512,7 @@ export const verbs = {
     waitsForDisk: true,
     fields: [isFingerprint],
     bodyBytesMax,
-    answer: bytesOnly,
+    reply: bytesOnly,
   },
   /**
    * Flushes a database. Fields: 1-based physical database number (0 = all), version to delete up to (0 = everything
@@ -526,7 +526,7 @@ export const verbs = {
     isPausable: true,
     fields: [isU32, isCount, isCount, isCount],
     bodyBytesMax: 0,
-    answer: { fields: [isCount], bodyBytesMax: 0 },
+    reply: { fields: [isCount], bodyBytesMax: 0 },
   },
   /** The logical-to-physical database mapping, one byte per database. Field: version of the mapping. */
   order: {
@@ -536,7 +536,7 @@ export const verbs = {
     isPausable: true,
     fields: [isCount],
     bodyBytesMax: 16,
-    answer: empty,
+    reply: empty,
   },
   /**
    * Asks a primary to evict keys because the sender, a replica, is low on memory. Field: bytes to free. Reply: bytes
@@ -547,13 +547,13 @@ export const verbs = {
     name: 'evict',
     fields: [isCount],
     bodyBytesMax: 0,
-    answer: { fields: [isCount], bodyBytesMax: 0 },
+    reply: { fields: [isCount], bodyBytesMax: 0 },
   },
   /**
    * Fields: whether the sender is out of space, and whether that is disk space. While it is, the receiver refuses
    * writes that need space there.
    */
-  full: { number: 55, name: 'full', fields: [isFlag, isFlag], bodyBytesMax: 0, answer: empty },
+  full: { number: 55, name: 'full', fields: [isFlag, isFlag], bodyBytesMax: 0, reply: empty },
   /** The receiver replies once all of its earlier writes have committed or no longer can. */
   drain: {
     number: 34,
@@ -563,7 +563,7 @@ export const verbs = {
     isPausable: true,
     fields: [],
     bodyBytesMax: 0,
-    answer: empty,
+    reply: empty,
   },
   /** The receiver replies once all earlier messages have been delivered to its subscribers. */
   delivered: {
@@ -573,7 +573,7 @@ export const verbs = {
     isPausable: true,
     fields: [],
     bodyBytesMax: 0,
-    answer: empty,
+    reply: empty,
   },
   /**
    * The sender's subscriber counts (subscriber-counts.ts). Fields: whether they replace all earlier counts, whether the
@@ -586,7 +586,7 @@ export const verbs = {
     isForEdgeKeys: true,
     kind: 'control',
     fields: [isFlag, isFlag, isFlag],
-    answer: empty,
+    reply: empty,
   },
   /**
    * A command about clients or the slow log (mesh/observers.ts). Fields: whether to use RESP3, whether to include edge
@@ -599,7 +599,7 @@ export const verbs = {
     isForEdgeKeys: true,
     kind: 'control',
     fields: [isFlag, isFlag],
-    answer: values,
+    reply: values,
   },
   /** Looks up one of the receiver's clients by number. Reply: its address and name, empty if it has disconnected. */
   clientName: {
@@ -607,7 +607,7 @@ export const verbs = {
     number: 66,
     name: 'client-name',
     fields: [isU32],
-    answer: { fields: [isText(256), isText(256)], bodyBytesMax: 0 },
+    reply: { fields: [isText(256), isText(256)], bodyBytesMax: 0 },
   },
   /**
    * A blocking request with no deadline. Fields: the sender's wait number (increasing), request header, client flags,
@@ -621,7 +621,7 @@ export const verbs = {
     isPausable: true,
     fields: [isCount, isU32, isU32, isCount, isCount],
     bodyBytesMax: longBodyBytesMax,
-    answer: { fields: [isFlag], bodyBytesMax: 0 },
+    reply: { fields: [isFlag], bodyBytesMax: 0 },
   },
   /** Cancels the sender's waits in an inclusive range of wait numbers. Those still blocked get a nil reply. */
   unwait: {
@@ -631,7 +631,7 @@ export const verbs = {
     isPausable: true,
     fields: [isCount, isCount],
     bodyBytesMax: 0,
-    answer: empty,
+    reply: empty,
   },
   /**
    * The result of a wait: its number (0 = all waits) and its reply. Interim frames may precede it: one without a body
@@ -644,7 +644,7 @@ export const verbs = {
     isPausable: true,
     fields: [isCount, isFlag, isCount],
     bodyBytesMax: longBodyBytesMax,
-    answer: empty,
+    reply: empty,
   },
   /**
    * A management request (mesh/management/). Field: its name. Body and reply are JSON; an empty reply means the
@@ -658,7 +658,7 @@ export const verbs = {
     isPausable: true,
     fields: [isName(32)],
     bodyBytesMax: 2 ** 18,
-    answer: { fields: [], bodyBytesMax: 2 ** 18 },
+    reply: { fields: [], bodyBytesMax: 2 ** 18 },
   },
   /**
    * Opens a point-in-time snapshot (mesh/snapshots.ts). Body: a byte for each slot, 1 if it is wanted. Reply: the id of the snapshot,
@@ -671,7 +671,7 @@ export const verbs = {
     isPausable: true,
     fields: [],
     bodyBytesMax: 2 ** 14,
-    answer: { fields: [isU32], bodyBytesMax: 2 ** 14 },
+    reply: { fields: [isU32], bodyBytesMax: 2 ** 14 },
   },
   /** The id of a snapshot, and the number of bytes read so far. Reply: whether this is the last chunk, and its bytes. */
   snapshotRead: {
@@ -681,7 +681,7 @@ export const verbs = {
     isPausable: true,
     fields: [isU32, isCount],
     bodyBytesMax: 0,
-    answer: { fields: [isFlag], bodyBytesMax },
+    reply: { fields: [isFlag], bodyBytesMax },
   },
   snapshotClose: { ...notice, number: 115, name: 'snapshot-close', isForEdgeKeys: true, fields: [isU32] },
   /**
@@ -693,7 +693,7 @@ export const verbs = {
     name: 'roll-call',
     fields: [],
     bodyBytesMax: 1024,
-    answer: { fields: [isOneOf('member', 'seeking', 'calling')], bodyBytesMax },
+    reply: { fields: [isOneOf('member', 'seeking', 'calling')], bodyBytesMax },
   },
   /**
    * mesh/clock-reports.ts: the sender's wall time, its mesh time (0: unknown), and how far the receiver's wall clock is ahead of
@@ -720,7 +720,7 @@ export const verbs = {
     kind: 'control',
     fields: [isU32, isFlag],
     bodyBytesMax: 0,
-    answer: values,
+    reply: values,
   },
   /** Makes every node refuse a script (refused-scripts.ts). Fields: script ID, duration in ms. */
   refusedScript: { ...notice, number: 73, name: 'refused-script', fields: [isName(40), isU32] },
@@ -737,7 +737,7 @@ export const verbs = {
     name: 'scrub-digests',
     isRoutine: true,
     fields: [],
-    answer: bytesOnly,
+    reply: bytesOnly,
   },
   /** The whole value of one key, for an outvoted primary. Reply: its version and term. */
   scrubValue: {
@@ -746,7 +746,7 @@ export const verbs = {
     name: 'scrub-value',
     isPausable: true,
     fields: [],
-    answer: { fields: [isCount, isU32], bodyBytesMax: longBodyBytesMax },
+    reply: { fields: [isCount, isU32], bodyBytesMax: longBodyBytesMax },
   },
   /**
    * Membership update for an edge node. Fields: replication factor, version and bytes of `order`, epoch, placement
@@ -757,7 +757,7 @@ export const verbs = {
     name: 'members',
     fields: [isU32, isCount, isBytes(16), isU32, isName(16), isU32],
     bodyBytesMax,
-    answer: empty,
+    reply: empty,
   },
   /** Relays a busy notice to an edge node, which receives no datagrams. Fields: node ID, generation, send time. */
   busyNotice: {
@@ -765,7 +765,7 @@ export const verbs = {
     name: 'busy-notice',
     fields: [isId, isCount, isCount],
     bodyBytesMax: 0,
-    answer: undefined,
+    reply: undefined,
   },
   /** With tls-cluster (mesh/datagrams.ts): the key for datagrams to the sender, and gossip for a peer whose key is unknown. */
   datagramKey: { ...notice, number: 101, name: 'datagram-key', isRoutine: true, fields: [isBytes(32)] },
@@ -783,6 +783,6 @@ export const verbs = {
     name: 'signature',
     isForEdgeKeys: true,
     fields: [isCount, isBytes(32)],
-    answer: { fields: [isFlag], bodyBytesMax: 0 },
+    reply: { fields: [isFlag], bodyBytesMax: 0 },
   },
-} as const satisfies Record<string, VerbRow>
+} as const satisfies Record<string, VerbSpec>

@@ -3,9 +3,9 @@
  */
 import { Buffer } from 'node:buffer'
 import { Duplex } from 'node:stream'
-import type { Wire, WireEnd, WireEvents } from './wires.ts'
+import type { Wire, WireCloseReason, WireEvents } from './wires.ts'
 
-const CODES: Partial<Record<WireEnd, string>> = {
+const CODES: Partial<Record<WireCloseReason, string>> = {
   refused: 'ECONNREFUSED',
   reset: 'ECONNRESET',
   unreachable: 'EHOSTUNREACH',
@@ -35,7 +35,7 @@ export class WireStream extends Duplex implements WireEvents {
     done?.()
   }
 
-  onClosed(end: WireEnd): void {
+  onClosed(end: WireCloseReason): void {
     this.#hasEnded = true
     this.onDrain()
     // Let buffered input be read first, since it may contain the reason for a refusal.

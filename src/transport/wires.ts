@@ -14,7 +14,7 @@ export type Address = string
  * route. TLS only: authentication by `secret` or `certificate` failed, the peer does not speak TLS (`malformed`), or
  * data was `damaged` in transit.
  */
-export type WireEnd =
+export type WireCloseReason =
   | 'closed'
   | 'refused'
   | 'reset'
@@ -36,7 +36,7 @@ export interface Wire {
   pause(): void
   resume(): void
   /** Called once the peer is identified, for implementations with per-peer behavior. */
-  onNamed?(address: Address): void
+  onPeerIdentified?(address: Address): void
   /** TLS channel binding (RFC 9266), known only to the two endpoints. A proof that covers it cannot be relayed. */
   readonly binding?: Buffer | undefined
   /** True if written bytes reach the kernel only at the end of this event loop iteration. */
@@ -50,7 +50,7 @@ export interface WireEvents {
   onBytes(chunk: Buffer, length?: number): void
   onDrain(): void
   /** Called exactly once, even after `close`, as the final event. `detail` is a message for the log. */
-  onClosed(end: WireEnd, detail?: string): void
+  onClosed(end: WireCloseReason, detail?: string): void
 }
 
 export interface Wires {
@@ -68,4 +68,4 @@ export interface MeshPorts extends Pick<Clock, 'monotonicMs' | 'wallMs'> {
 }
 
 /** Timer for `Wire` implementations that are not sockets. */
-export type LaterPort = Pick<Clock, 'after'>
+export type TimerPort = Pick<Clock, 'after'>

@@ -12,8 +12,8 @@ export interface AclEvent {
   readonly atMs: number
 }
 
-const SAME_MS = 60_000
-const LOOKED_AT_MAX = 10
+const GROUPING_WINDOW_MS = 60_000
+const GROUPING_SCAN_MAX = 10
 /** These strings are controlled by unauthenticated clients. */
 const TEXT_LENGTH_MAX = 1024
 
@@ -22,10 +22,10 @@ export class AclLog {
   /** Newest first. */
   entries: (AclEvent & { readonly count: number })[] = []
 
-  add(given: AclEvent): void {
-    const [object, userName, clientInfo] = [given.object, given.userName, given.clientInfo].map(shortened)
-    const event = { ...given, object: object!, userName: userName!, clientInfo: clientInfo! }
-    const at = this.entries.slice(0, LOOKED_AT_MAX).findIndex((entry) => isRepeated(entry, event))
+  add(input: AclEvent): void {
+    const [object, userName, clientInfo] = [input.object, input.userName, input.clientInfo].map(truncate)
+    const event = { ...input, object: object!, userName: userName!, clientInfo: clientInfo! }
+    const at = this.entries.slice(0, GROUPING_SCAN_MAX).findIndex((entry) => isRepeated(entry, event))
     const count = at === -1 ? 1 : this.entries.splice(at, 1)[0]!.count + 1
     this.entries.unshift({ ...event, count })
     this.entries.length = Math.min(this.entries.length, this.entriesMax)
@@ -33,11 +33,11 @@ export class AclLog {
 }
 
 /** Returns a copy, because a string slice would keep the whole original alive. */
-function shortened(text: string): string {
+function truncate(text: string): string {
   return Buffer.from(text.slice(0, TEXT_LENGTH_MAX), 'latin1').toString('latin1')
 }
 
 function isRepeated(a: AclEvent, b: AclEvent): boolean {
   const isSame = a.reason === b.reason && a.context === b.context && a.object === b.object
-  return isSame && a.userName === b.userName && b.atMs - a.atMs < SAME_MS
+  return isSame && a.userName === b.userName && b.atMs - a.atMs < GROUPING_WINDOW_MS
 }

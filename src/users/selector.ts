@@ -18,7 +18,7 @@ export const [READS, WRITES] = [1, 2]
 interface KeyPattern {
   readonly text: string
   readonly bytes: Buffer
-  uses: number
+  access: number
 }
 
 export const SYNTAX = 'Syntax error'
@@ -56,7 +56,7 @@ export class Selector {
 
   get keysText(): string {
     const prefixes = ['', '%R', '%W', '']
-    return this.hasAllKeys ? '~*' : this.#keys.map(({ text, uses }) => `${prefixes[uses]}~${text}`).join(' ')
+    return this.hasAllKeys ? '~*' : this.#keys.map(({ text, access }) => `${prefixes[access]}~${text}`).join(' ')
   }
 
   get channelsText(): string {
@@ -72,17 +72,17 @@ export class Selector {
   }
 
   /** `access` is a bitmask of READS and WRITES. A single pattern must grant all of it. */
-  allowsKey(bytes: Uint8Array, start: number, end: number, uses: number): boolean {
+  allowsKey(bytes: Uint8Array, start: number, end: number, access: number): boolean {
     if (this.hasAllKeys) return true
     for (const pattern of this.#keys) {
-      if ((pattern.uses & uses) !== uses) continue
+      if ((pattern.access & access) !== access) continue
       if (matchesGlob(pattern.bytes, 0, pattern.bytes.length, bytes, start, end, false)) return true
     }
     return false
   }
 
   get readsAllKeys(): boolean {
-    return this.hasAllKeys || this.#keys.some(({ text, uses }) => text === '*' && (uses & READS) !== 0)
+    return this.hasAllKeys || this.#keys.some(({ text, access }) => text === '*' && (access & READS) !== 0)
   }
 
   /** A PSUBSCRIBE pattern must literally equal one of the allowed patterns. */
@@ -95,9 +95,9 @@ export class Selector {
   }
 
   /** Returns the error, if there is one. */
-  apply(given: string): string | undefined {
-    const lower = given.toLowerCase()
-    const rule = SYNONYMS.get(lower) ?? given
+  apply(input: string): string | undefined {
+    const lower = input.toLowerCase()
+    const rule = SYNONYMS.get(lower) ?? input
     if (SPACE.test(rule)) return SYNTAX
     if (rule === '~*' || lower === 'resetkeys') {
       this.hasAllKeys = rule === '~*'
@@ -107,7 +107,7 @@ export class Selector {
       this.#channels.clear()
     } else if (rule[0] === '~' || rule[0] === '%') return this.#addKeys(rule)
     else if (rule[0] === '&') {
-      if (this.hasAllChannels) return afterStar('allchannels', 'resetchannels', 'channels')
+      if (this.hasAllChannels) return patternAfterWildcardError('allchannels', 'resetchannels', 'channels')
       this.#channels.set(rule.slice(1), Buffer.from(rule.slice(1), 'latin1'))
     } else if (rule[0] === '+' || rule[0] === '-') return this.#changeCommands(rule.toLowerCase())
     else return SYNTAX
@@ -115,15 +115,15 @@ export class Selector {
   }
 
   #addKeys(rule: string): string | undefined {
-    if (this.hasAllKeys) return afterStar('allkeys', 'resetkeys', 'patterns')
+    if (this.hasAllKeys) return patternAfterWildcardError('allkeys', 'resetkeys', 'patterns')
     const [, letters = 'rw', text] = /^(?:%([rw]+))?~(.*)$/is.exec(rule) ?? []
     if (text === undefined) return SYNTAX
-    const uses = (/r/i.test(letters) ? READS : 0) | (/w/i.test(letters) ? WRITES : 0)
+    const access = (/r/i.test(letters) ? READS : 0) | (/w/i.test(letters) ? WRITES : 0)
     const known = this.#keys.find((pattern) => pattern.text === text)
-    if (known === undefined) this.#keys.push({ text, bytes: Buffer.from(text, 'latin1'), uses })
-    else known.uses |= uses
+    if (known === undefined) this.#keys.push({ text, bytes: Buffer.from(text, 'latin1'), access })
+    else known.access |= access
     // Such a pattern is written as `~*`, which no other pattern may follow.
-    return text === '*' && (known?.uses ?? uses) === (READS | WRITES) ? this.apply('~*') : undefined
+    return text === '*' && (known?.access ?? access) === (READS | WRITES) ? this.apply('~*') : undefined
   }
 
   #changeCommands(rule: string): string | undefined {
@@ -160,6 +160,6 @@ export class Selector {
   }
 }
 
-function afterStar(flag: string, reset: string, what: string): string {
+function patternAfterWildcardError(flag: string, reset: string, what: string): string {
   return `Adding a pattern after the * pattern (or the '${flag}' flag) is not valid and does not have any effect. Try '${reset}' to start with an empty list of ${what}`
 }

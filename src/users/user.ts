@@ -38,12 +38,12 @@ export function trustedUser(name: string): User {
 export const TRUSTED = trustedUser(DEFAULT_USER)
 
 /** A user with no permissions. */
-export function powerlessUser(name: string): User {
+export function denyAllUser(name: string): User {
   return blank(name, false)
 }
 
 /** Returns `user` with its permissions intersected with those of `bound`. */
-export function within(user: User, bound: User): User {
+export function restrictUser(user: User, bound: User): User {
   return bound.isUnrestricted ? user : { ...user, bound, isUnrestricted: false }
 }
 
@@ -61,13 +61,13 @@ export interface RuleContext {
 }
 
 /** Builds a user from scratch by applying the rules. Returns the ACL SETUSER error message on failure. */
-export function userOf(name: string, words: readonly string[], context: RuleContext): User | string {
+export function userOf(name: string, tokens: readonly string[], context: RuleContext): User | string {
   // Allow one extra rule for the password that requirepass may add to a default user at the limit.
-  if (words.length > RULES_MAX + 1) return TOO_MANY_RULES
-  const rules = joinSelectors(words)
+  if (tokens.length > RULES_MAX + 1) return TOO_MANY_RULES
+  const rules = joinSelectors(tokens)
   if (typeof rules === 'string') return rules
   const user = blank(name, false)
-  user.selectors.push(freshSelector(context))
+  user.selectors.push(newSelector(context))
   for (const rule of rules) {
     const error = apply(user, rule, context)
     if (error !== undefined) return `Error in ACL SETUSER modifier '${rule}': ${error}`
@@ -77,20 +77,20 @@ export function userOf(name: string, words: readonly string[], context: RuleCont
   return user
 }
 
-function freshSelector({ commands, startsWithAllChannels }: RuleContext): Selector {
+function newSelector({ commands, startsWithAllChannels }: RuleContext): Selector {
   const selector = new Selector(commands)
   selector.hasAllChannels = startsWithAllChannels
   return selector
 }
 
 /** Rejoins parenthesized selectors that span several tokens. */
-function joinSelectors(words: readonly string[]): string[] | string {
+function joinSelectors(tokens: readonly string[]): string[] | string {
   const rules: string[] = []
   let openedBy: string | undefined
-  for (const word of words) {
-    rules.push(openedBy === undefined ? word : `${rules.pop()} ${word}`)
-    if (word.endsWith(')')) openedBy = undefined
-    else if (word.startsWith('(')) openedBy ??= word
+  for (const token of tokens) {
+    rules.push(openedBy === undefined ? token : `${rules.pop()} ${token}`)
+    if (token.endsWith(')')) openedBy = undefined
+    else if (token.startsWith('(')) openedBy ??= token
   }
   return openedBy === undefined ? rules : `Unmatched parenthesis in acl selector starting at '${openedBy}'.`
 }
@@ -107,7 +107,7 @@ function apply(user: Draft, rule: string, context: RuleContext): string | undefi
     user.passwords = []
   } else if (lower === 'clearselectors') user.selectors.length = 1
   else if (lower === 'reset') {
-    const selectors = [freshSelector(context)]
+    const selectors = [newSelector(context)]
     Object.assign(user, blank(user.name, false), { payloadFlag: 'sanitize-payload', selectors })
   } else return user.selectors[0]!.apply(rule)
   return undefined
@@ -127,12 +127,12 @@ function changePasswords(user: Draft, rule: string): string | undefined {
 }
 
 function addSelector(user: Draft, rules: string, context: RuleContext): string | undefined {
-  const selector = freshSelector(context)
-  const words = rules.split(' ').filter((word) => word !== '')
-  if (words.length > RULES_MAX) return SYNTAX
-  for (const word of words) {
+  const selector = newSelector(context)
+  const tokens = rules.split(' ').filter((token) => token !== '')
+  if (tokens.length > RULES_MAX) return SYNTAX
+  for (const token of tokens) {
     // A trailing `)` would end the selector when the user's text form is parsed again.
-    const error = word.endsWith(')') ? SYNTAX : selector.apply(word)
+    const error = token.endsWith(')') ? SYNTAX : selector.apply(token)
     if (error !== undefined) return error
   }
   user.selectors.push(selector)
@@ -154,14 +154,14 @@ export function textOf(user: User): string {
 }
 
 /** Compares hashes, so timing reveals neither a password's length nor how many bytes match. */
-export function admits(user: User, password: Uint8Array): boolean {
+export function checkPassword(user: User, password: Uint8Array): boolean {
   const given = hashOf(password)
-  const isRight = user.passwords.some((hash) => timingSafeEqual(given, Buffer.from(hash, 'hex')))
-  return user.isOn && (user.needsNoPassword || isRight)
+  const isMatch = user.passwords.some((hash) => timingSafeEqual(given, Buffer.from(hash, 'hex')))
+  return user.isOn && (user.needsNoPassword || isMatch)
 }
 
 /** True if the user is enabled and requires no password. */
-export function isOpen({ isOn, needsNoPassword }: User): boolean {
+export function isPasswordless({ isOn, needsNoPassword }: User): boolean {
   return isOn && needsNoPassword
 }
 
@@ -169,21 +169,21 @@ export function isOpen({ isOn, needsNoPassword }: User): boolean {
 export function mayRun(user: User, command: number, onAllKeys = false): boolean {
   if (user.isUnrestricted) return true
   const isAllowed = user.selectors.some(
-    (one) => one.commands[command] === 1 && (one.hasAllKeys || !onAllKeys),
+    (selector) => selector.commands[command] === 1 && (selector.hasAllKeys || !onAllKeys),
   )
   return isAllowed && (user.bound === null || mayRun(user.bound, command, onAllKeys))
 }
 
-export function mayHear(user: User, channel: string, isPattern: boolean): boolean {
+export function mayAccessChannel(user: User, channel: string, isPattern: boolean): boolean {
   if (user.isUnrestricted) return true
   const bytes = Buffer.from(channel, 'latin1')
-  const isAllowed = user.selectors.some((one) => one.allowsChannel(bytes, 0, bytes.length, isPattern))
-  return isAllowed && (user.bound === null || mayHear(user.bound, channel, isPattern))
+  const isAllowed = user.selectors.some((selector) => selector.allowsChannel(bytes, 0, bytes.length, isPattern))
+  return isAllowed && (user.bound === null || mayAccessChannel(user.bound, channel, isPattern))
 }
 
 export function mayReadKey(user: User, key: Uint8Array): boolean {
   if (user.isUnrestricted) return true
-  const isAllowed = user.selectors.some((one) => one.allowsKey(key, 0, key.length, READS))
+  const isAllowed = user.selectors.some((selector) => selector.allowsKey(key, 0, key.length, READS))
   return isAllowed && (user.bound === null || mayReadKey(user.bound, key))
 }
 

@@ -15,23 +15,23 @@
 
 import { assertionFailed } from '../assertion.ts'
 import type { Config } from '../config/index.ts'
-import type { UserFacts } from '../config/weaknesses.ts'
-import { fromLatin1, splitWords } from '../config/words.ts'
+import type { AclSummary } from '../config/weaknesses.ts'
+import { fromLatin1, splitTokens } from '../config/words.ts'
 import { bytesOf, Catalog, type CatalogEntry } from '../scripting/catalog.ts'
 import { wallMsOf } from '../store/hybrid-logical-clock.ts'
 import { AclLog } from './acl-log.ts'
 import { type CommandNames, SPACE } from './selector.ts'
 import {
   DEFAULT_USER,
-  isOpen,
+  isPasswordless,
   mayRun,
-  powerlessUser,
+  denyAllUser,
   RULES_MAX,
   TOO_MANY_RULES,
   textOf,
   type User,
   userOf,
-  within,
+  restrictUser,
 } from './user.ts'
 
 /**
@@ -42,7 +42,7 @@ const FILE = 'the file'
 const USERS_BYTES_MAX = 32 * 2 ** 20
 /** Limited because a user's rules are sent along with each script it runs. */
 const TEXT_LENGTH_MAX = 65_536
-const CARRIED_MAX = 256
+const FORWARDED_CACHE_MAX = 256
 const LOCKOUT =
   'This change would leave no user who can log in and run ACL SETUSER. Create another administrator first'
 const FULL = 'The mesh has reached its user limit. Delete some'
@@ -63,7 +63,7 @@ export class Users {
   onChanged: () => void = () => {}
   readonly #config: Config
   readonly #commands: CommandNames
-  readonly #own: ReadonlyMap<string, User>
+  readonly #localUsers: ReadonlyMap<string, User>
   #all: ReadonlyMap<string, User> = new Map()
   #default!: User
   #sharesFile = false
@@ -71,7 +71,7 @@ export class Users {
   #savedText: string
   /** Parse caches keyed by name and rule text, for catalog users and for users sent with forwarded requests. */
   #parsed = new Map<string, User>()
-  readonly #carried = new Map<string, User>()
+  readonly #forwarded = new Map<string, User>()
 
   constructor(config: Config, commands: CommandNames, readFile: (path: string) => string) {
     this.#config = config
@@ -79,11 +79,11 @@ export class Users {
     this.catalog.bytesMax = USERS_BYTES_MAX
     // Without its tombstone, a deleted user would come back from a file.
     this.catalog.tombstonesMax = Number.POSITIVE_INFINITY
-    const own = this.#readFiles(readFile)
-    this.#own = typeof own === 'string' ? new Map() : own
-    this.startError = typeof own === 'string' ? own : undefined
+    const localUsers = this.#readFiles(readFile)
+    this.#localUsers = typeof localUsers === 'string' ? new Map() : localUsers
+    this.startError = typeof localUsers === 'string' ? localUsers : undefined
     this.refresh()
-    this.#savedText = fileTextOf(this.all().filter(({ name }) => this.#own.has(name)))
+    this.#savedText = fileTextOf(this.all().filter(({ name }) => this.#localUsers.has(name)))
   }
 
   /** The user of a client that has not logged in. */
@@ -95,10 +95,10 @@ export class Users {
   get(name: string): User | undefined {
     // A node with an edge key receives no administrator passwords, so its default user comes from the local
     // configuration.
-    const isOwn = this.edgeUser !== undefined && name === DEFAULT_USER
-    const user = isOwn ? (this.#own.get(name) ?? this.#byRequirepass()) : this.#all.get(name)
+    const isLocal = this.edgeUser !== undefined && name === DEFAULT_USER
+    const user = isLocal ? (this.#localUsers.get(name) ?? this.#byRequirepass()) : this.#all.get(name)
     if (user === undefined || this.edgeUser === undefined || !this.isKnown) return user
-    return within(user, this.ofEdgeKey(this.edgeUser))
+    return restrictUser(user, this.ofEdgeKey(this.edgeUser))
   }
 
   /**
@@ -125,10 +125,10 @@ export class Users {
     this.#savedText = fileTextOf(this.toSave())
   }
 
-  get facts(): UserFacts {
-    const openNames = this.all().flatMap((user) => (isOpen(user) ? user.name : []))
+  get facts(): AclSummary {
+    const openNames = this.all().flatMap((user) => (isPasswordless(user) ? user.name : []))
     return {
-      openNames,
+      passwordlessNames: openNames,
       areSaved: this.edgeUser !== undefined || fileTextOf(this.toSave()) === this.#savedText,
     }
   }
@@ -136,14 +136,14 @@ export class Users {
   /** An edge key grants nothing while its user is missing or disabled. */
   ofEdgeKey(name: string): User {
     const user = this.#all.get(name)
-    return user?.isOn ? user : powerlessUser(name)
+    return user?.isOn ? user : denyAllUser(name)
   }
 
   /** Parses the user rules sent with a forwarded request. Returns undefined if they are invalid. */
-  carried(name: string, rules: string): User | undefined {
+  forwardedUser(name: string, rules: string): User | undefined {
     if (rules.length > TEXT_LENGTH_MAX) return undefined
-    if (this.#carried.size >= CARRIED_MAX) this.#carried.clear()
-    return this.#parse(name, rules, this.#carried)
+    if (this.#forwarded.size >= FORWARDED_CACHE_MAX) this.#forwarded.clear()
+    return this.#parse(name, rules, this.#forwarded)
   }
 
   /** True if the user may run at least one command in the `admin` category. */
@@ -161,8 +161,8 @@ export class Users {
    */
   restart(nowMs: number, sharesFile: boolean): void {
     this.catalog.clear(nowMs)
-    this.#sharesFile = sharesFile && this.#own.size > 0
-    if (this.#sharesFile) this.catalog.put(FILE, fileTextOf(this.#own.values()), nowMs)
+    this.#sharesFile = sharesFile && this.#localUsers.size > 0
+    if (this.#sharesFile) this.catalog.put(FILE, fileTextOf(this.#localUsers.values()), nowMs)
     this.refresh()
   }
 
@@ -174,7 +174,7 @@ export class Users {
   supersedeFutureFile(wallMs: number): readonly CatalogEntry[] {
     const shared = this.catalog.changedSince(0).find(({ name }) => name === FILE)
     if (!this.#sharesFile || shared === undefined) return []
-    const text = fileTextOf(this.#own.values())
+    const text = fileTextOf(this.#localUsers.values())
     if (shared.source === text || wallMsOf(shared.version) <= wallMs) return []
     return [this.catalog.put(FILE, text, wallMs)]
   }
@@ -236,7 +236,7 @@ export class Users {
     if (name !== FILE && (SPACE.test(name) || source?.includes('\n'))) return false
     if (source === null) return name !== FILE && name !== DEFAULT_USER
     const lines = this.#linesOf([{ name, source, version: 0 }])
-    return [...lines].every(([one, text]) => this.#parse(one, text, this.#parsed) !== undefined)
+    return [...lines].every(([userName, text]) => this.#parse(userName, text, this.#parsed) !== undefined)
   }
 
   /**
@@ -259,7 +259,7 @@ export class Users {
     const isFileShared = entries.some(({ name }) => name === FILE)
     const all = new Map([
       [DEFAULT_USER, this.#byRequirepass()],
-      ...(isFileShared && this.isKnown ? [] : this.#own),
+      ...(isFileShared && this.isKnown ? [] : this.#localUsers),
     ])
     const parsed = new Map<string, User>()
     for (const [name, text] of this.isKnown ? this.#linesOf(entries) : []) {
@@ -326,8 +326,8 @@ export class Users {
     const hasCertificates = this.#config.text('tls-auth-clients-user') !== 'off'
     const canLogIn = (user: User): boolean =>
       hasCertificates || user.needsNoPassword || user.passwords.length > 0
-    const isAble = (user: User): boolean => user.isOn && canLogIn(user) && this.may(user, 'acl|setuser')
-    return [...this.#all.values()].some(isAble) && ![...users.values()].some(isAble)
+    const canAdminister = (user: User): boolean => user.isOn && canLogIn(user) && this.may(user, 'acl|setuser')
+    return [...this.#all.values()].some(canAdminister) && ![...users.values()].some(canAdminister)
   }
 
   /** Loads the users from the `user` and `aclfile` directives. Errors never quote a rule, since it may be a password. */
@@ -344,16 +344,16 @@ export class Users {
     const users = new Map<string, User>()
     for (const [at, line] of text.split('\n').entries()) {
       if (/^\s*(?:#|$)/.test(line)) continue
-      const place = path === '' ? `user ${at + 1} of the configuration` : `${path}:${at + 1}`
-      const [keyword, name, ...rules] = (path === '' ? splitWords(line) : line.match(/[^ \t-\r]+/g)) ?? []
+      const location = path === '' ? `user ${at + 1} of the configuration` : `${path}:${at + 1}`
+      const [keyword, name, ...rules] = (path === '' ? splitTokens(line) : line.match(/[^ \t-\r]+/g)) ?? []
       if (keyword !== 'user' || name === undefined || SPACE.test(name))
-        return `${place}: a line must begin with the word user and a name`
-      if (users.has(name)) return `${place}: the user '${name}' is defined twice`
+        return `${location}: a line must begin with the word user and a name`
+      if (users.has(name)) return `${location}: the user '${name}' is defined twice`
       const user = this.#storableUserOf(name, rules)
       if (typeof user === 'string')
-        return `${place}: ${user.replace(/^Error in ACL SETUSER modifier '.*': /s, '')}`
+        return `${location}: ${user.replace(/^Error in ACL SETUSER modifier '.*': /s, '')}`
       if (textOf(user).length > TEXT_LENGTH_MAX)
-        return `${place}: the rules have more than ${TEXT_LENGTH_MAX} bytes`
+        return `${location}: the rules have more than ${TEXT_LENGTH_MAX} bytes`
       users.set(name, user)
     }
     return users

@@ -9,12 +9,12 @@
  * this checkout is still slower than allowed.
  */
 import { RespSocket } from '../support/resp-socket.ts'
-import { contest, contestantOfLanes, contestOfNodes, type Figures } from './contest.ts'
+import { contest, closedLoopContestant, compareNodes, type Stats } from './contest.ts'
 import { type LoadShape, slotMapOf } from './lanes.ts'
 import { CONNECTIONS, KEY_SPACE } from './load.ts'
-import { bytesPerKey, geometricMean, inTurn, median, medianBy, startMs } from './measures.ts'
+import { bytesPerKey, geometricMean, measureAlternating, median, medianBy, startMs } from './measures.ts'
 import type { Report } from './report.ts'
-import { fill, OUR_PROGRAM, programIn, startNode, startSpreadMesh, withFreshMesh } from './sides.ts'
+import { fill, OUR_PROGRAM, programIn, startNode, startShardedMesh, withFreshMesh } from './sides.ts'
 import { nameOf, requestsOf, runsOf } from './workloads.ts'
 
 export interface AgainstOptions {
@@ -31,7 +31,7 @@ interface Task {
 }
 
 /** One measurement of a row. */
-interface Finding {
+interface Measurement {
   readonly row: string
   readonly unit: string
   /** Lower is better. */
@@ -58,38 +58,38 @@ const RETRY_MS = 5
 /** Resolves with false when this checkout is slower than allowed. */
 export async function measureAgainst(
   report: Report,
-  folder: string,
+  directory: string,
   { only, rounds }: AgainstOptions,
 ): Promise<boolean> {
-  const theirs = programIn(folder)
-  const found = new Map<string, Finding[]>()
+  const theirs = programIn(directory)
+  const results = new Map<string, Measurement[]>()
   const measure = async (isWanted: Task['isWanted']): Promise<void> => {
-    for await (const finding of findings({ theirs, rounds, isWanted })) {
+    for await (const finding of measureAll({ theirs, rounds, isWanted })) {
       if (!isWanted(finding.row)) continue
-      found.set(finding.row, [...(found.get(finding.row) ?? []), finding])
+      results.set(finding.row, [...(results.get(finding.row) ?? []), finding])
       console.error(`  ${finding.row}: ${ratioOf(finding).toFixed(3)}`)
     }
   }
-  const begins = (row: string, word: string): boolean => row.toLowerCase().startsWith(word.toLowerCase())
-  await measure((row) => only.length === 0 || only.some((word) => begins(row, word)))
-  if (found.size === 0) throw new Error(`no row begins with ${only.join(' or ')}`)
-  const middles = (): Finding[] => [...found.values()].map(middleOf)
-  for (let repeat = 0; repeat < REPEATS && !isFastEnough(middles()); repeat++) {
-    const slow = new Set(middles().flatMap((one) => (ratioOf(one) > MEAN_MAX ? [one.row] : [])))
+  const hasPrefix = (row: string, prefix: string): boolean => row.toLowerCase().startsWith(prefix.toLowerCase())
+  await measure((row) => only.length === 0 || only.some((prefix) => hasPrefix(row, prefix)))
+  if (results.size === 0) throw new Error(`no row begins with ${only.join(' or ')}`)
+  const medians = (): Measurement[] => [...results.values()].map(medianAttempt)
+  for (let repeat = 0; repeat < REPEATS && !isFastEnough(medians()); repeat++) {
+    const slow = new Set(medians().flatMap((one) => (ratioOf(one) > MEAN_MAX ? [one.row] : [])))
     await measure((row) => slow.has(row))
   }
-  print(report, middles())
-  return isFastEnough(middles())
+  print(report, medians())
+  return isFastEnough(medians())
 }
 
-async function* findings(task: Task): AsyncGenerator<Finding> {
-  yield* loadsOfNodes(task)
-  yield* loadsOfMeshes(task)
-  yield* starts(task)
+async function* measureAll(task: Task): AsyncGenerator<Measurement> {
+  yield* measureNodeLoads(task)
+  yield* measureMeshLoads(task)
+  yield* measureStartup(task)
   yield* memory(task)
 }
 
-async function* loadsOfNodes({ isWanted, rounds, theirs }: Task): AsyncGenerator<Finding> {
+async function* measureNodeLoads({ isWanted, rounds, theirs }: Task): AsyncGenerator<Measurement> {
   const runs = runsOf(false, COMMANDS).filter((run) => {
     return run.valueSize === 3 && PIPELINES.includes(run.pipeline) && isWanted(nameOf(run))
   })
@@ -97,25 +97,25 @@ async function* loadsOfNodes({ isWanted, rounds, theirs }: Task): AsyncGenerator
   const servers = [await startNode(), await startNode(theirs)]
   try {
     // Discard the first run, which includes JIT warm-up of the code shared by all commands.
-    await contestOfNodes(servers, runs[0]!, requestsOf(runs[0]!, false), 1)
+    await compareNodes(servers, runs[0]!, requestsOf(runs[0]!, false), 1)
     for (const run of runs)
-      yield load(nameOf(run), await contestOfNodes(servers, run, requestsOf(run, true), rounds))
+      yield load(nameOf(run), await compareNodes(servers, run, requestsOf(run, true), rounds))
   } finally {
     await Promise.all(servers.map((server) => server.kill()))
   }
 }
 
-async function* loadsOfMeshes({ isWanted, rounds, theirs }: Task): AsyncGenerator<Finding> {
+async function* measureMeshLoads({ isWanted, rounds, theirs }: Task): AsyncGenerator<Measurement> {
   const wanted = meshLoads().filter(({ row }) => isWanted(row))
   if (wanted.length === 0) return
-  const sides = [await startSpreadMesh(), await startSpreadMesh([], [], theirs)]
+  const sides = [await startShardedMesh(), await startShardedMesh([], [], theirs)]
   try {
     const maps = await Promise.all(sides.map(({ ports }) => slotMapOf(ports[0]!)))
     for (const side of sides) await fill(side, KEY_SPACE, ['key:'])
     const loads = wanted.map(({ shape, row }) => ({
       row,
       requests: MESH_REQUESTS[shape.pipeline]!,
-      contestants: sides.map((side, i) => contestantOfLanes(side, maps[i]!, shape)),
+      contestants: sides.map((side, i) => closedLoopContestant(side, maps[i]!, shape)),
     }))
     for (const { contestants, requests } of loads)
       for (const { run } of contestants) await run(requests * WARM_UP_ROUNDS)
@@ -130,15 +130,15 @@ async function* loadsOfMeshes({ isWanted, rounds, theirs }: Task): AsyncGenerato
 function meshLoads(): { readonly row: string; readonly shape: LoadShape }[] {
   return PIPELINES.flatMap((pipeline) =>
     (['SET', 'GET'] as const).flatMap((command) =>
-      (['any', 'direct'] as const).map((manner) => ({
-        row: `mesh: ${command} at QUORUM, ${manner === 'any' ? 'plain' : 'aware'} client, pipeline ${pipeline}`,
-        shape: { command, connections: CONNECTIONS, pipeline, manner, greeting: AT_QUORUM },
+      (['any', 'direct'] as const).map((routing) => ({
+        row: `mesh: ${command} at QUORUM, ${routing === 'any' ? 'plain' : 'aware'} client, pipeline ${pipeline}`,
+        shape: { command, connections: CONNECTIONS, pipeline, routing, greeting: AT_QUORUM },
       })),
     ),
   )
 }
 
-async function* starts({ isWanted, theirs }: Task): AsyncGenerator<Finding> {
+async function* measureStartup({ isWanted, theirs }: Task): AsyncGenerator<Measurement> {
   const rows = [
     {
       row: 'start to first PONG',
@@ -148,8 +148,8 @@ async function* starts({ isWanted, theirs }: Task): AsyncGenerator<Finding> {
     { row: 'start of a mesh to first OK', times: MESH_STARTS, measure: firstOkMs },
   ]
   for (const { measure, row, times } of rows.filter((one) => isWanted(one.row))) {
-    const found = await inTurn(times, OUR_PROGRAM, theirs, measure)
-    yield { row, unit: 'ms', ours: median(found.ours), theirs: median(found.theirs) }
+    const results = await measureAlternating(times, OUR_PROGRAM, theirs, measure)
+    yield { row, unit: 'ms', ours: median(results.ours), theirs: median(results.theirs) }
   }
 }
 
@@ -165,42 +165,42 @@ async function firstOkMs(program: string): Promise<number> {
   }, program)
 }
 
-async function* memory({ isWanted, theirs }: Task): AsyncGenerator<Finding> {
+async function* memory({ isWanted, theirs }: Task): AsyncGenerator<Measurement> {
   const [idle, full] = ['memory of an idle node', 'memory with a million keys'] as const
   if (!isWanted(idle) && !isWanted(full)) return
-  const found = await inTurn(1, OUR_PROGRAM, theirs, (one) => bytesPerKey(() => startNode(one), KEYS))
-  const [ours, other] = [found.ours[0]!, found.theirs[0]!]
+  const results = await measureAlternating(1, OUR_PROGRAM, theirs, (one) => bytesPerKey(() => startNode(one), KEYS))
+  const [ours, other] = [results.ours[0]!, results.theirs[0]!]
   yield { row: idle, unit: 'MB', ours: ours.idleBytes / 1e6, theirs: other.idleBytes / 1e6 }
   yield { row: full, unit: 'MB', ours: ours.fullBytes / 1e6, theirs: other.fullBytes / 1e6 }
 }
 
-function load(row: string, [ours, theirs]: readonly Figures[]): Finding {
+function load(row: string, [ours, theirs]: readonly Stats[]): Measurement {
   const rates = [ours!.perSecond!, theirs!.perSecond!] as const
   return { row, unit: 's per million', ours: ours!.cpuPerMillion!, theirs: theirs!.cpuPerMillion!, rates }
 }
 
-const ratioOf = ({ ours, theirs }: Finding): number => ours / theirs
+const ratioOf = ({ ours, theirs }: Measurement): number => ours / theirs
 
 /** The attempt with the median ratio. With an even count, the slower of the two in the middle. */
-function middleOf(attempts: readonly Finding[]): Finding {
+function medianAttempt(attempts: readonly Measurement[]): Measurement {
   return medianBy(attempts, ratioOf)
 }
 
-function isFastEnough(found: readonly Finding[]): boolean {
-  const ratios = found.map(ratioOf)
+function isFastEnough(results: readonly Measurement[]): boolean {
+  const ratios = results.map(ratioOf)
   return geometricMean(ratios) <= MEAN_MAX && Math.max(...ratios) <= ROW_MAX
 }
 
-function print(report: Report, found: readonly Finding[]): void {
-  for (const { ours, rates, row, theirs, unit } of found) {
+function print(report: Report, results: readonly Measurement[]): void {
+  for (const { ours, rates, row, theirs, unit } of results) {
     if (rates !== undefined)
       report.add({ what: row, unit: 'requests/s', ours: rates[0], theirs: rates[1], isRate: true })
     report.add({ what: rates === undefined ? row : `${row}: CPU`, unit, ours, theirs, isRate: false })
   }
-  const slowest = found.reduce((a, b) => (ratioOf(a) >= ratioOf(b) ? a : b))
-  const rates = found.flatMap((one) => (one.rates === undefined ? [] : [one.rates[0] / one.rates[1]]))
+  const slowest = results.reduce((a, b) => (ratioOf(a) >= ratioOf(b) ? a : b))
+  const rates = results.flatMap((one) => (one.rates === undefined ? [] : [one.rates[0] / one.rates[1]]))
   console.log(
-    `\ngeometric mean of costs: ${geometricMean(found.map(ratioOf)).toFixed(3)} (at most ${MEAN_MAX})`,
+    `\ngeometric mean of costs: ${geometricMean(results.map(ratioOf)).toFixed(3)} (at most ${MEAN_MAX})`,
   )
   if (rates.length > 0)
     console.log(`geometric mean of requests/s: ${geometricMean(rates).toFixed(3)} (not judged)`)

@@ -42,8 +42,8 @@ function viewsAt(port: number): Record<string, () => Promise<void>> {
   let cursor = '0'
   return {
     'a search that finds nothing': async () => {
-      const words = ['SCAN', cursor, 'MATCH', '*missing*', 'COUNT', SCAN_COUNT, 'WITHTYPE']
-      cursor = JSON.parse(await text(await open(port, '/pipeline', [words])))[0].result[0]
+      const args = ['SCAN', cursor, 'MATCH', '*missing*', 'COUNT', SCAN_COUNT, 'WITHTYPE']
+      cursor = JSON.parse(await text(await open(port, '/pipeline', [args])))[0].result[0]
       await sleep(SCAN_PAUSE_MS)
     },
     Top: async () => {
@@ -63,14 +63,14 @@ export async function measureBrowsing(report: Report, rounds: number): Promise<v
     for (const [view, step] of Object.entries(viewsAt(replica))) {
       const browse = async (count: number) => {
         const overviews = (await open(replica, '/cluster/events')).resume()
-        let isLoaded = true
+        let isLoadRunning = true
         const steps = async (): Promise<void> => {
-          while (isLoaded) await step()
+          while (isLoadRunning) await step()
         }
-        const [figures] = await Promise.all([load(count).finally(() => (isLoaded = false)), steps()])
+        const [stats] = await Promise.all([load(count).finally(() => (isLoadRunning = false)), steps()])
         overviews.destroy()
         if (view === 'Top') await sleep(WALK_MS)
-        return figures
+        return stats
       }
       const contestants = [browse, load].map((run) => ({ side, run }))
       const [ours, theirs] = (await pairedContest(contestants, REQUESTS, rounds)).map(({ p99Ms }) => p99Ms!)

@@ -29,10 +29,10 @@ const [LEFT, TOP, BOTTOM] = [60, 76, 202]
 const BAR_WIDTH = 28
 const LETTER_WIDTH = 6.4
 
-const text = (x: number, y: number, words: string, style = ''): string =>
-  `<text x="${Math.round(x)}" y="${Math.round(y)}" ${style}>${words}</text>`
-const box = (x: number, y: number, width: number, height: number, colour: string): string =>
-  `<rect x="${Math.round(x)}" y="${y}" width="${width}" height="${height}" fill="${colour}"/>`
+const text = (x: number, y: number, content: string, style = ''): string =>
+  `<text x="${Math.round(x)}" y="${Math.round(y)}" ${style}>${content}</text>`
+const box = (x: number, y: number, width: number, height: number, color: string): string =>
+  `<rect x="${Math.round(x)}" y="${y}" width="${width}" height="${height}" fill="${color}"/>`
 
 export function chartOf(all: readonly Series[]): string {
   const ratios = GROUPS.map(([, loads]) =>
@@ -75,8 +75,8 @@ export function chartOf(all: readonly Series[]): string {
 
 function legend(): string[] {
   let x = MARGIN
-  return BARS.flatMap(([label, colour]) => {
-    const entry = [box(x, 36, 10, 10, colour), text(x + 15, 45, label)]
+  return BARS.flatMap(([label, color]) => {
+    const entry = [box(x, 36, 10, 10, color), text(x + 15, 45, label)]
     x += 32 + label.length * LETTER_WIDTH
     return entry
   })

@@ -14,15 +14,15 @@ export interface Lane {
   /** The lane sends these batches round-robin. */
   readonly batches: readonly Buffer[]
   /** Total reply length per batch: a single value for all batches, or one value for each. */
-  readonly answerBytes: number | readonly number[]
+  readonly replyBytes: number | readonly number[]
   /** Substring that identifies an error in non-RESP replies. */
   readonly errorMark?: string
 }
 
-export interface Course {
+export interface RunResult {
   readonly seconds: number
   /** The latency of every batch, in ascending order. */
-  readonly waitsMs: Float64Array
+  readonly latenciesMs: Float64Array
 }
 
 const OK = '+OK\r\n'
@@ -31,7 +31,7 @@ const MINUS = 45
 const READ_BYTES = 65_536
 
 /** Sends `batchCount` batches in total over all lanes. */
-export async function runLanes(lanes: readonly Lane[], batchCount: number): Promise<Course> {
+export async function runLanes(lanes: readonly Lane[], batchCount: number): Promise<RunResult> {
   const { close, run } = await openLanes(lanes)
   return run(batchCount).finally(close)
 }
@@ -52,14 +52,14 @@ export async function openLanes(lanes: readonly Lane[]) {
   return { run: (batchCount: number) => sendBatches(runners, batchCount), close }
 }
 
-async function sendBatches(runners: readonly Runner[], batchCount: number): Promise<Course> {
-  const waitsMs = new Float64Array(batchCount)
+async function sendBatches(runners: readonly Runner[], batchCount: number): Promise<RunResult> {
+  const latenciesMs = new Float64Array(batchCount)
   let sent = 0
   let replyCount = 0
   const startedMs = performance.now()
   await new Promise<void>((resolve, reject) => {
-    const onReply = (runner: Runner, waitMs: number): void => {
-      waitsMs[replyCount++] = waitMs
+    const onReply = (runner: Runner, latencyMs: number): void => {
+      latenciesMs[replyCount++] = latencyMs
       if (replyCount === batchCount) resolve()
       else if (sent < batchCount) {
         sent++
@@ -73,22 +73,22 @@ async function sendBatches(runners: readonly Runner[], batchCount: number): Prom
     }
   })
   const seconds = (performance.now() - startedMs) / 1000
-  return { seconds, waitsMs: waitsMs.sort() }
+  return { seconds, latenciesMs: latenciesMs.sort() }
 }
 
-export function percentile(sorted: Float64Array, share: number): number {
-  return sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * share))]!
+export function percentile(sorted: Float64Array, fraction: number): number {
+  return sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * fraction))]!
 }
 
 class Runner {
-  onReply: (runner: Runner, waitMs: number) => void = () => {}
+  onReply: (runner: Runner, latencyMs: number) => void = () => {}
   onFailed: (error: Error) => void = () => {}
   /** Resolves once the lane is connected and has received the reply to its greeting, if any. */
   readonly ready: Promise<void>
   readonly #lane: Lane
   readonly #socket: net.Socket
   #next = 0
-  #dueBytes = 0
+  #remainingBytes = 0
   #sentMs = 0
 
   constructor(lane: Lane) {
@@ -108,9 +108,9 @@ class Runner {
   }
 
   send(): void {
-    const { answerBytes, batches } = this.#lane
+    const { replyBytes, batches } = this.#lane
     const at = this.#next++ % batches.length
-    this.#write(batches[at]!, typeof answerBytes === 'number' ? answerBytes : answerBytes[at]!)
+    this.#write(batches[at]!, typeof replyBytes === 'number' ? replyBytes : replyBytes[at]!)
   }
 
   end(): void {
@@ -118,17 +118,17 @@ class Runner {
     this.#socket.destroy()
   }
 
-  #write(bytes: Buffer, answerBytes: number): void {
-    this.#dueBytes = answerBytes
+  #write(bytes: Buffer, replyBytes: number): void {
+    this.#remainingBytes = replyBytes
     this.#sentMs = performance.now()
     this.#socket.write(bytes)
   }
 
   #onRead(count: number, buffer: Uint8Array): boolean {
-    this.#dueBytes -= count
-    if (this.#dueBytes < 0 || (buffer as Buffer).subarray(0, count).includes(this.#lane.errorMark ?? MINUS))
+    this.#remainingBytes -= count
+    if (this.#remainingBytes < 0 || (buffer as Buffer).subarray(0, count).includes(this.#lane.errorMark ?? MINUS))
       this.onFailed(new Error(`answer: ${Buffer.from(buffer.subarray(0, count)).toString('latin1', 0, 200)}`))
-    else if (this.#dueBytes === 0) this.onReply(this, performance.now() - this.#sentMs)
+    else if (this.#remainingBytes === 0) this.onReply(this, performance.now() - this.#sentMs)
     return true
   }
 }

@@ -11,7 +11,7 @@ import { execFile } from 'node:child_process'
 import { existsSync, mkdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs'
 import { MALLOC_ENVIRONMENT } from '../../src/tuning/malloc.ts'
 import type { ChildServer } from '../support/child-server.ts'
-import { MeshProcesses, type Place } from '../support/mesh-processes.ts'
+import { MeshProcesses, type NodeLocation } from '../support/mesh-processes.ts'
 
 const MB = 2 ** 20
 const [parent, limitMb = '512', policy = 'allkeys-lru'] = process.argv.slice(2)
@@ -22,7 +22,7 @@ const [limitFile, peakFile] = existsSync(`${parent}/cgroup.controllers`)
   : ['memory.limit_in_bytes', 'memory.max_usage_in_bytes']
 const groups = [1, 2, 3].map((number) => `${parent}/hypercache-${process.pid}-${number}`)
 
-const placeOf = (index: number): Place => ({
+const hostOf = (index: number): NodeLocation => ({
   host: '127.0.0.1',
   launch: (command, argv) => [
     'sh',
@@ -32,9 +32,9 @@ const placeOf = (index: number): Place => ({
 
 async function overfill(server: ChildServer, valueBytes: number): Promise<void> {
   const count = Math.ceil((0.6 * limitBytes) / (valueBytes + 50))
-  const words = `-p ${server.port} -t set -q -r 1000000000 -d ${valueBytes} -n ${count} -P ${valueBytes > 10_000 ? 1 : 16}`
+  const args = `-p ${server.port} -t set -q -r 1000000000 -d ${valueBytes} -n ${count} -P ${valueBytes > 10_000 ? 1 : 16}`
   const stderr = await new Promise<string>((resolve, reject) => {
-    const load = execFile('redis-benchmark', words.split(' '), (error, _, text) =>
+    const load = execFile('redis-benchmark', args.split(' '), (error, _, text) =>
       error?.code === 'ENOENT' ? reject(error) : resolve(text),
     )
     // redis-benchmark retries forever once the server is gone.
@@ -52,7 +52,7 @@ try {
     mkdirSync(group)
     writeFileSync(`${group}/${limitFile}`, `${limitBytes}`)
   }
-  mesh = await MeshProcesses.start(3, ['--maxmemory-policy', policy], [], MALLOC_ENVIRONMENT, placeOf)
+  mesh = await MeshProcesses.start(3, ['--maxmemory-policy', policy], [], MALLOC_ENVIRONMENT, hostOf)
   const { server } = mesh.at(0)
   console.log(/maxmemory is [^"]+/.exec(server.output)?.[0])
   for (const valueBytes of [200, 4000, 100_000]) await overfill(server, valueBytes)

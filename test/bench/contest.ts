@@ -9,7 +9,7 @@ import { percentile, runLanes } from './closed-loop.ts'
 import { type LoadShape, lanesOf, type SlotMap } from './lanes.ts'
 import { benchmark, prepare } from './load.ts'
 import { median, medianBy } from './measures.ts'
-import { type Side, sideOfOne } from './sides.ts'
+import { type Side, standaloneSide } from './sides.ts'
 import type { Run } from './workloads.ts'
 
 export interface Contestant {
@@ -18,17 +18,17 @@ export interface Contestant {
   run(requests: number): Promise<Record<string, number>>
 }
 
-export type Figures = Readonly<Record<string, number>>
+export type Stats = Readonly<Record<string, number>>
 
 /** Fraction of the request count that is run as an unmeasured warm-up. */
-const WARM_UP_SHARE = 0.5
+const WARM_UP_FRACTION = 0.5
 
 /** Returns stats in contestant order. `cpuPerMillion` covers all processes of a side. */
 export async function contest(
   contestants: readonly Contestant[],
   requests: number,
   rounds: number,
-): Promise<Figures[]> {
+): Promise<Stats[]> {
   return (await runRounds(contestants, requests, rounds)).map(medians)
 }
 
@@ -40,14 +40,14 @@ export async function pairedContest(
   contestants: readonly Contestant[],
   requests: number,
   rounds: number,
-): Promise<Figures[]> {
+): Promise<Stats[]> {
   const [first, second] = await runRounds(contestants, requests, rounds)
   const pairs = Object.keys(first![0]!).map((name) => {
     const round = medianBy([...first!.keys()], (at) => first![at]![name]! / second![at]![name]!)
     return { name, round }
   })
-  return [first!, second!].map((found) =>
-    Object.fromEntries(pairs.map(({ name, round }) => [name, found[round]![name]!])),
+  return [first!, second!].map((results) =>
+    Object.fromEntries(pairs.map(({ name, round }) => [name, results[round]![name]!])),
   )
 }
 
@@ -55,31 +55,31 @@ async function runRounds(
   contestants: readonly Contestant[],
   requests: number,
   rounds: number,
-): Promise<Figures[][]> {
-  for (const { run } of contestants) await run(Math.ceil(requests * WARM_UP_SHARE))
-  const found = contestants.map((): Figures[] => [])
+): Promise<Stats[][]> {
+  for (const { run } of contestants) await run(Math.ceil(requests * WARM_UP_FRACTION))
+  const results = contestants.map((): Stats[] => [])
   for (let round = 0; round < rounds; round++) {
     for (let turn = 0; turn < contestants.length; turn++) {
       const index = (round + turn) % contestants.length
       const { run, side } = contestants[index]!
-      await side.quiet()
+      await side.quiesce()
       const before = side.cpuSeconds
-      const figures = await run(requests)
-      await side.quiet()
+      const stats = await run(requests)
+      await side.quiesce()
       const cpuPerMillion = ((side.cpuSeconds - before) / requests) * 1e6
-      found[index]!.push({ ...figures, cpuPerMillion })
+      results[index]!.push({ ...stats, cpuPerMillion })
     }
   }
-  return found
+  return results
 }
 
 /** Runs the same redis-benchmark workload against two standalone servers, flushing both first. */
-export async function contestOfNodes(
+export async function compareNodes(
   servers: readonly ChildServer[],
   run: Run,
   requests: number,
   rounds: number,
-): Promise<Figures[]> {
+): Promise<Stats[]> {
   for (const server of servers) {
     const socket = await server.connect()
     await socket.call('FLUSHALL')
@@ -87,29 +87,29 @@ export async function contestOfNodes(
     await prepare(server, run)
   }
   const contestants = servers.map((server) => ({
-    side: sideOfOne(server),
+    side: standaloneSide(server),
     run: async (count: number) => ({ perSecond: await benchmark(server, run, count) }),
   }))
   return pairedContest(contestants, requests, rounds)
 }
 
 /** A contestant driven by the closed-loop client, for workloads that redis-benchmark cannot produce. */
-export function contestantOfLanes(side: Side, map: SlotMap, shape: LoadShape): Contestant {
+export function closedLoopContestant(side: Side, map: SlotMap, shape: LoadShape): Contestant {
   const lanes = lanesOf(side.ports, map, shape)
   return {
     side,
     async run(requests) {
-      const { seconds, waitsMs } = await runLanes(lanes, Math.ceil(requests / shape.pipeline))
+      const { seconds, latenciesMs } = await runLanes(lanes, Math.ceil(requests / shape.pipeline))
       return {
         perSecond: requests / seconds,
-        p50: percentile(waitsMs, 0.5),
-        p95: percentile(waitsMs, 0.95),
+        p50: percentile(latenciesMs, 0.5),
+        p95: percentile(latenciesMs, 0.95),
       }
     },
   }
 }
 
-function medians(rounds: readonly Figures[]): Figures {
+function medians(rounds: readonly Stats[]): Stats {
   const names = Object.keys(rounds[0]!)
-  return Object.fromEntries(names.map((name) => [name, median(rounds.map((figures) => figures[name]!))]))
+  return Object.fromEntries(names.map((name) => [name, median(rounds.map((stats) => stats[name]!))]))
 }

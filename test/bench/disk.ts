@@ -17,7 +17,7 @@ import {
   OUR_PROGRAM,
   primaryOf,
   type Side,
-  sideOfOne,
+  standaloneSide,
   startDefaultMesh,
   startNode,
   startRedis,
@@ -32,11 +32,11 @@ const VALUE_BYTES = 100
 
 /** Passes `run` a function that returns persistence flags with a new data directory on each call. */
 async function withDisks(run: (flagsOf: () => string[]) => Promise<void>): Promise<void> {
-  const folder = mkdtempSync(join(tmpdir(), 'hypercache-bench-'))
+  const directory = mkdtempSync(join(tmpdir(), 'hypercache-bench-'))
   try {
-    await run(() => ['--dir', mkdtempSync(join(folder, 'server-')), '--appendonly', 'yes'])
+    await run(() => ['--dir', mkdtempSync(join(directory, 'server-')), '--appendonly', 'yes'])
   } finally {
-    rmSync(folder, { recursive: true, force: true })
+    rmSync(directory, { recursive: true, force: true })
   }
 }
 
@@ -44,8 +44,8 @@ export function measureDisk(report: Report, rounds: number): Promise<void> {
   return withDisks(async (diskFlags) => {
     for (const mode of ['always', 'everysec']) {
       const flagsOf = (): string[] => [...diskFlags(), '--appendfsync', mode]
-      const alone = [await startLoaded(flagsOf()), await startRealRedis(flagsOf())].map(sideOfOne)
-      await compare(report, rounds, `one node, ${mode}`, alone, 0.9)
+      const standalone = [await startLoaded(flagsOf()), await startRealRedis(flagsOf())].map(standaloneSide)
+      await compare(report, rounds, `one node, ${mode}`, standalone, 0.9)
       const three = [
         await startDefaultMesh([], OUR_PROGRAM, flagsOf),
         await startRedis([], undefined, flagsOf),
@@ -73,9 +73,9 @@ async function compare(
       }))
       const [ours, theirs] = await pairedContest(contestants, requests, rounds)
       const what = `SET, ${name}, pipeline ${pipeline}`
-      const of = (figure: string) => ({
-        ours: ours![figure]!,
-        theirs: theirs![figure]!,
+      const of = (metric: string) => ({
+        ours: ours![metric]!,
+        theirs: theirs![metric]!,
         against: 'redis-server',
       })
       report.add({ what, unit: 'requests/s', ...of('perSecond'), isRate: true, target })
@@ -139,9 +139,9 @@ export function measureSnapshot(report: Report): Promise<void> {
 
 /** The old log is reclaimed after the snapshot, which can also affect client latency. */
 function isFreeingFiles({ pid }: ChildServer): boolean {
-  const folder = `/proc/${pid}/fd`
-  return readdirSync(folder).some(
-    (name) => statSync(join(folder, name), { throwIfNoEntry: false })?.nlink === 0,
+  const directory = `/proc/${pid}/fd`
+  return readdirSync(directory).some(
+    (name) => statSync(join(directory, name), { throwIfNoEntry: false })?.nlink === 0,
   )
 }
 

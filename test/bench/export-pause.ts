@@ -27,25 +27,25 @@ const random = new Prng(1)
 
 /** Keeps writing while `work` runs. Returns the maximum pipeline latency in milliseconds. */
 async function measure(title: string, work: () => Promise<unknown>): Promise<number> {
-  const waitsMs: number[] = []
-  let isOver = false
+  const latenciesMs: number[] = []
+  let isDone = false
   const write = async (): Promise<void> => {
     const client = await clientOf(cleanup, primary!)
     const set = (): string[] => ['SET', `key:${random.below(keyCount)}`, 'x'.repeat(100)]
-    while (!isOver) {
+    while (!isDone) {
       const startMs = performance.now()
       await sendAll(client, Array.from({ length: WRITES_PER_PIPELINE }, set))
-      waitsMs.push(performance.now() - startMs)
+      latenciesMs.push(performance.now() - startMs)
     }
   }
   const writers = Array.from({ length: WRITER_COUNT }, write)
-  await work().finally(() => (isOver = true))
+  await work().finally(() => (isDone = true))
   await Promise.all(writers)
-  waitsMs.sort((a, b) => a - b)
-  const at = (share: number): string => `${waitsMs[Math.floor(share * (waitsMs.length - 1))]!.toFixed(1)} ms`
-  const writes = `${WRITES_PER_PIPELINE * waitsMs.length} writes`
+  latenciesMs.sort((a, b) => a - b)
+  const at = (fraction: number): string => `${latenciesMs[Math.floor(fraction * (latenciesMs.length - 1))]!.toFixed(1)} ms`
+  const writes = `${WRITES_PER_PIPELINE * latenciesMs.length} writes`
   console.log(`${title}: ${writes}, median ${at(0.5)}, p99 ${at(0.99)}, longest ${at(1)}`)
-  return waitsMs.at(-1)!
+  return latenciesMs.at(-1)!
 }
 
 try {

@@ -4,7 +4,7 @@
  */
 import { Prng } from '../support/prng.ts'
 import { hasServer, type ServerKind, startServer } from '../support/real-redis.ts'
-import { contestOfNodes } from './contest.ts'
+import { compareNodes } from './contest.ts'
 import { KEY_SPACE } from './load.ts'
 import type { Report } from './report.ts'
 import { startNode } from './sides.ts'
@@ -12,31 +12,31 @@ import { runOf } from './streams.ts'
 import { type Run, requestsOf } from './workloads.ts'
 
 /** redis-benchmark expands this to random coordinates within a 10 by 10 degree square. */
-const PLACE = '__rand_int__e-4 __rand_int__e-4'
+const COORDINATES = '__rand_int__e-4 __rand_int__e-4'
 
 /** Builds requests that add one element for every possible value of __rand_int__. */
-function filling(head: string, wordsOf: (number: string) => string[]): string[][] {
+function fillRequests(head: string, argsOf: (number: string) => string[]): string[][] {
   return Array.from({ length: KEY_SPACE / 1000 }, (_, page) => [
     ...head.split(' '),
-    ...Array.from({ length: 1000 }, (_, i) => wordsOf(String(1000 * page + i).padStart(12, '0'))).flat(),
+    ...Array.from({ length: 1000 }, (_, i) => argsOf(String(1000 * page + i).padStart(12, '0'))).flat(),
   ])
 }
 
 export async function measureFamilies(report: Report, rounds: number): Promise<void> {
   const random = new Prng(1)
-  const places = filling('GEOADD places', (name) => [
+  const places = fillRequests('GEOADD places', (name) => [
     ...[0, 1].map(() => String(10 * random.fraction())),
     name,
   ])
   const runs: readonly (readonly [ServerKind, Run])[] = [
     ['redis-7', runOf('PFADD to one key', 'PFADD visitors __rand_int__', 1)],
     ['redis-7', runOf('PFADD to many keys', 'PFADD page:__rand_int__ __rand_int__', 0.6)],
-    ['redis-7', runOf('GEOADD', `GEOADD places ${PLACE} __rand_int__`, 0.2)],
+    ['redis-7', runOf('GEOADD', `GEOADD places ${COORDINATES} __rand_int__`, 0.2)],
     [
       'redis-7',
       runOf(
         'GEOSEARCH',
-        `GEOSEARCH places FROMLONLAT ${PLACE} BYRADIUS 10 km ASC COUNT 10 WITHDIST`,
+        `GEOSEARCH places FROMLONLAT ${COORDINATES} BYRADIUS 10 km ASC COUNT 10 WITHDIST`,
         0.03,
         places,
       ),
@@ -47,14 +47,14 @@ export async function measureFamilies(report: Report, rounds: number): Promise<v
         'HEXPIRE',
         'HEXPIRE fields 1000 FIELDS 1 __rand_int__',
         0.3,
-        filling('HSET fields', (name) => [name, 'xxx']),
+        fillRequests('HSET fields', (name) => [name, 'xxx']),
       ),
     ],
   ]
-  for (const [kind, run] of runs.filter(([one]) => hasServer(one))) {
+  for (const [kind, run] of runs.filter(([serverKind]) => hasServer(serverKind))) {
     const servers = [await startNode(), await startServer(kind)]
     try {
-      const [ours, theirs] = await contestOfNodes(servers, run, requestsOf(run, false), rounds)
+      const [ours, theirs] = await compareNodes(servers, run, requestsOf(run, false), rounds)
       const what = `${run.workload.name} beside ${kind}`
       report.add({
         what,

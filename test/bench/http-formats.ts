@@ -25,7 +25,7 @@ async function send(command: readonly string[], headers = {}): Promise<Buffer> {
   return buffer((await once(outgoing, 'response'))[0] as IncomingMessage)
 }
 
-async function processorUs(): Promise<number> {
+async function cpuTimeUs(): Promise<number> {
   const times = String(await send(['INFO', 'cpu'])).matchAll(/used_cpu_(?:sys|user):([\d.]+)/g)
   return [...times].reduce((sum, [, seconds]) => sum + Number(seconds) * 1e6, 0)
 }
@@ -45,10 +45,10 @@ for (const [records, count] of SIZES) {
   await send(['SET', 'bench', JSON.stringify(Array.from({ length: records }, (_, id) => record(id)))])
   for (const [name, headers] of Object.entries(FORMATS)) {
     for (let i = 0; i < count; i++) await send(['GET', 'bench'], headers)
-    const beforeUs = await processorUs()
+    const beforeUs = await cpuTimeUs()
     let bytes = 0
     for (let i = 0; i < count; i++) bytes = (await send(['GET', 'bench'], headers)).length
-    const us = ((await processorUs()) - beforeUs) / count
+    const us = ((await cpuTimeUs()) - beforeUs) / count
     console.log(`${records} records, ${name}: ${bytes} bytes, ${us.toFixed(0)} µs`)
   }
 }

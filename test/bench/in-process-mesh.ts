@@ -12,7 +12,7 @@ import { MeshNode } from '../../src/mesh/node.ts'
 import { meshSettings } from '../../src/mesh/settings.ts'
 import { MeshStatus } from '../../src/mesh/status.ts'
 import { Node } from '../../src/node/node.ts'
-import { freshId, systemPorts } from '../../src/process/system.ts'
+import { generateId, systemPorts } from '../../src/process/system.ts'
 import { InProcessNetwork } from '../support/in-process-wires.ts'
 import { socketIo } from '../../src/tuning/sockets.ts'
 
@@ -24,12 +24,12 @@ const after = (delayMs: number, run: () => void): void => {
   else setImmediate(run)
 }
 const network = new InProcessNetwork({ after })
-const homes = new Map<string, MeshNode>()
+const nodesByAddress = new Map<string, MeshNode>()
 
-function carry(from: string, to: string, bytes: Uint8Array): void {
+function deliver(from: string, to: string, bytes: Uint8Array): void {
   const copy = Buffer.from(bytes)
   setImmediate(() => {
-    const membership = homes.get(to)?.membership
+    const membership = nodesByAddress.get(to)?.membership
     membership?.onTurn()
     membership?.onDatagram(from, copy)
   })
@@ -48,7 +48,7 @@ function makeNode(port: number, name: string): MeshNode {
     config,
     log,
     systemPorts(() => process.exit(0)),
-    freshId(),
+    generateId(),
   )
   node.state.port = port
   const settings = meshSettings(config, node.state.runId, port, HOST)
@@ -63,13 +63,13 @@ function makeNode(port: number, name: string): MeshNode {
     },
     random: () => Math.random(),
     randomBytes: (count) => randomBytes(count),
-    sendDatagram: (to, bytes) => carry(address, to, bytes),
+    sendDatagram: (to, bytes) => deliver(address, to, bytes),
     wires: network.wiresOf(address),
-    speaker: { beat() {}, awakeMs: () => 0, configure() {}, notifies: () => false },
+    busyNotifier: { beat() {}, awakeMs: () => 0, configure() {}, notifies: () => false },
   })
   node.state.mesh = new MeshStatus(mesh)
   network.listen(address, (wire, remote) => mesh.pool.accept(wire, remote))
-  homes.set(address, mesh)
+  nodesByAddress.set(address, mesh)
   return mesh
 }
 
@@ -80,12 +80,12 @@ async function serve({ node }: MeshNode): Promise<void> {
     limits: node.serverLimits,
     stats: node.state.connectionStats,
     clock: { nowMs: () => Date.now() },
-    onConnection: (connection) => node.converse(connection),
+    onConnection: (connection) => node.acceptClient(connection),
   })
 }
 
 const meshes = ports.map((port, i) => makeNode(Number(port), `node-${i + 1}`))
 for (const mesh of meshes) {
   await serve(mesh)
-  mesh.start([...homes.keys()].slice(0, 1))
+  mesh.start([...nodesByAddress.keys()].slice(0, 1))
 }

@@ -14,13 +14,13 @@ import { KEY_SPACE } from './load.ts'
 export type SlotMap = readonly number[]
 
 /** Where a request goes: to any node, to the primary of the key, or to a node that is not the primary. */
-export type Manner = 'any' | 'direct' | 'proxied'
+export type Routing = 'any' | 'direct' | 'proxied'
 
 export interface LoadShape {
   readonly command: 'SET' | 'GET'
   readonly connections: number
   readonly pipeline: number
-  readonly manner: Manner
+  readonly routing: Routing
   /** Sends WAIT 1 after every N commands. 0 disables it. */
   readonly waitEvery?: number
   readonly greeting?: readonly string[] | undefined
@@ -30,9 +30,9 @@ const BATCHES = 64
 /** A generous bound: with three nodes, at least about one in three random keys qualifies. */
 const DRAWS_MAX = 1000
 const VALUE = 'xxx'
-const ANSWER_BYTES = { SET: '+OK\r\n'.length, GET: `$3\r\n${VALUE}\r\n`.length }
+const REPLY_BYTES = { SET: '+OK\r\n'.length, GET: `$3\r\n${VALUE}\r\n`.length }
 const WAIT = encodeRequest(['WAIT', '1', '0'])
-const WAIT_ANSWER_BYTES = ':1\r\n'.length
+const WAIT_REPLY_BYTES = ':1\r\n'.length
 
 export async function slotMapOf(port: number): Promise<SlotMap> {
   const client = await RespSocket.connect(port)
@@ -51,30 +51,30 @@ export async function slotMapOf(port: number): Promise<SlotMap> {
 export function lanesOf(ports: readonly number[], map: SlotMap, shape: LoadShape): Lane[] {
   const { command, connections, greeting, pipeline, waitEvery = 0 } = shape
   const waits = waitEvery === 0 ? 0 : pipeline / waitEvery
-  const answerBytes = pipeline * ANSWER_BYTES[command] + waits * WAIT_ANSWER_BYTES
+  const replyBytes = pipeline * REPLY_BYTES[command] + waits * WAIT_REPLY_BYTES
   return Array.from({ length: connections }, (_, i) => {
     const port = ports[i % ports.length]!
     const batches = Array.from({ length: BATCHES }, () => batch(port, map, shape))
-    return { port, batches, answerBytes, greeting: greeting && encodeRequest(greeting) }
+    return { port, batches, replyBytes, greeting: greeting && encodeRequest(greeting) }
   })
 }
 
-function batch(port: number, map: SlotMap, { command, manner, pipeline, waitEvery = 0 }: LoadShape): Buffer {
+function batch(port: number, map: SlotMap, { command, routing, pipeline, waitEvery = 0 }: LoadShape): Buffer {
   const parts: Buffer[] = []
   for (let i = 1; i <= pipeline; i++) {
-    const key = drawKey(port, map, manner)
+    const key = randomKey(port, map, routing)
     parts.push(encodeRequest(command === 'SET' ? ['SET', key, VALUE] : ['GET', key]))
     if (waitEvery > 0 && i % waitEvery === 0) parts.push(WAIT)
   }
   return Buffer.concat(parts)
 }
 
-function drawKey(port: number, map: SlotMap, manner: Manner): Buffer {
+function randomKey(port: number, map: SlotMap, routing: Routing): Buffer {
   for (let draws = 0; draws < DRAWS_MAX; draws++) {
     const number = Math.floor(Math.random() * KEY_SPACE)
     const key = Buffer.from(`key:${String(number).padStart(12, '0')}`)
     const isOwn = map[slotOf(key, 0, key.length)] === port
-    if (manner === 'any' || isOwn === (manner === 'direct')) return key
+    if (routing === 'any' || isOwn === (routing === 'direct')) return key
   }
-  throw new Error(`no key to be asked of port ${port} (${manner})`)
+  throw new Error(`no key to be asked of port ${port} (${routing})`)
 }

@@ -13,9 +13,9 @@ export const CONNECTIONS = 50
 /** Runs redis-benchmark to completion and returns requests per second. */
 export async function benchmark(server: ChildServer, run: Run, requests: number): Promise<number> {
   const { workload, valueSize, pipeline } = run
-  const what = workload.test === undefined ? (workload.command ?? []) : ['-t', workload.test]
+  const trailingArgs = workload.test === undefined ? (workload.command ?? []) : ['-t', workload.test]
   const flags = { P: pipeline, d: valueSize, r: KEY_SPACE }
-  return redisBenchmark(server.port, requests, flags, what)
+  return redisBenchmark(server.port, requests, flags, trailingArgs)
 }
 
 /** Writes the keys that the workload reads. Keys are named as redis-benchmark names them. */
@@ -27,8 +27,8 @@ export async function prepare(server: ChildServer, run: Run): Promise<void> {
 }
 
 /** Returns requests per second. */
-export async function redisBenchmark(...words: Parameters<typeof runRedisBenchmark>): Promise<number> {
-  return (await runRedisBenchmark(...words)).perSecond
+export async function redisBenchmark(...args: Parameters<typeof runRedisBenchmark>): Promise<number> {
+  return (await runRedisBenchmark(...args)).perSecond
 }
 
 /**
@@ -39,23 +39,23 @@ export async function runRedisBenchmark(
   port: number,
   requests: number,
   flags: Readonly<Record<string, number>>,
-  what: readonly string[],
+  trailingArgs: readonly string[],
 ): Promise<{ perSecond: number; p99Ms: number }> {
   const all = { p: port, c: CONNECTIONS, n: requests, ...flags }
-  const words = Object.entries(all).flatMap(([flag, value]) => [`-${flag}`, String(value)])
-  const text = await outputOf('redis-benchmark', ['-h', '127.0.0.1', ...words, '--csv', ...what])
+  const args = Object.entries(all).flatMap(([flag, value]) => [`-${flag}`, String(value)])
+  const text = await outputOf('redis-benchmark', ['-h', '127.0.0.1', ...args, '--csv', ...trailingArgs])
   const line = text.trim().split('\n').at(-1) ?? ''
   // Index from the end, since the first column (the command) may contain quotes. Six latencies follow the rate; p99 is
   // second to last.
   const columns = line.split('","')
   const perSecond = Number(columns.at(-7))
-  if (!(perSecond > 0)) throw new Error(`redis-benchmark ${what.join(' ')} at port ${port}:\n${text}`)
+  if (!(perSecond > 0)) throw new Error(`redis-benchmark ${trailingArgs.join(' ')} at port ${port}:\n${text}`)
   return { perSecond, p99Ms: Number(columns.at(-2)) }
 }
 
-function outputOf(command: string, words: readonly string[]): Promise<string> {
+function outputOf(command: string, args: readonly string[]): Promise<string> {
   return new Promise((resolve, reject) => {
-    const child = spawn(command, words, { stdio: ['ignore', 'pipe', 'pipe'] })
+    const child = spawn(command, args, { stdio: ['ignore', 'pipe', 'pipe'] })
     let text = ''
     child.stdout.on('data', (chunk: Buffer) => (text += chunk.toString('latin1')))
     child.stderr.on('data', (chunk: Buffer) => (text += chunk.toString('latin1')))
@@ -84,17 +84,17 @@ export function loadKeys(
   const { promise, resolve, reject } = withResolvers<number>()
   const started = performance.now()
   const socket = net.connect({ port, host: '127.0.0.1' })
-  const one = encodeRequest(['SET', `${prefix}000000000000`, 'v'.repeat(valueBytes), ...options])
-  const numberEnd = one.indexOf(prefix) + prefix.length + 12
+  const template = encodeRequest(['SET', `${prefix}000000000000`, 'v'.repeat(valueBytes), ...options])
+  const numberEnd = template.indexOf(prefix) + prefix.length + 12
   let sent = 0
   let repliedBytes = 0
   const send = (): void => {
     while (sent < count && sent - repliedBytes / OK_BYTES < BATCH * BATCHES_IN_FLIGHT) {
       const size = Math.min(BATCH, count - sent)
-      const batch = Buffer.alloc(one.length * size)
+      const batch = Buffer.alloc(template.length * size)
       for (let index = 0; index < size; index++) {
-        one.copy(batch, index * one.length)
-        let at = index * one.length + numberEnd - 1
+        template.copy(batch, index * template.length)
+        let at = index * template.length + numberEnd - 1
         for (let left = sent + index; left > 0; left = Math.floor(left / 10)) batch[at--] = 48 + (left % 10)
       }
       sent += size

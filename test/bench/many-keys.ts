@@ -21,15 +21,15 @@ const SETTLE_MS = 1500
 const LIMIT_MEGABYTES = 512
 const TOLERANCE = 0.05
 
-const words = process.argv.slice(2)
-const wordAfter = (flag: string, otherwise: string): string => {
-  const at = words.indexOf(flag)
-  return at === -1 ? otherwise : (words[at + 1] ?? otherwise)
+const args = process.argv.slice(2)
+const flagValue = (flag: string, fallback: string): string => {
+  const at = args.indexOf(flag)
+  return at === -1 ? fallback : (args[at + 1] ?? fallback)
 }
-const keyCount = Number(wordAfter('--keys', '24000000'))
-const sampleCount = Math.min(Number(wordAfter('--sample', '1000000')), keyCount)
-const limitMegabytes = Number(wordAfter('--megabytes', String(LIMIT_MEGABYTES)))
-const only = wordAfter('--only', 'load,evict').split(',')
+const keyCount = Number(flagValue('--keys', '24000000'))
+const sampleCount = Math.min(Number(flagValue('--sample', '1000000')), keyCount)
+const limitMegabytes = Number(flagValue('--megabytes', String(LIMIT_MEGABYTES)))
+const only = flagValue('--only', 'load,evict').split(',')
 
 const settle = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms))
 const keyOf = (i: number): string => `k${String(i).padStart(7, '0')}`
@@ -42,14 +42,14 @@ function start(flags: readonly string[] = []): Promise<ChildServer> {
   })
 }
 
-async function infoFigure(server: ChildServer, section: string, field: string): Promise<number> {
+async function infoNumber(server: ChildServer, section: string, field: string): Promise<number> {
   const socket = await server.connect()
   const reply = await socket.call('INFO', section)
   socket.destroy()
   return Number(new RegExp(`\\b${field}:([\\d.]+)`).exec(String(reply.value))?.[1])
 }
 
-const usedMemory = (server: ChildServer): Promise<number> => infoFigure(server, 'memory', 'used_memory')
+const usedMemory = (server: ChildServer): Promise<number> => infoNumber(server, 'memory', 'used_memory')
 
 async function databaseSize(server: ChildServer): Promise<number> {
   const socket = await server.connect()
@@ -181,7 +181,7 @@ async function loadAndRead(): Promise<boolean> {
 }
 
 /** Loads far more data than fits, in ten steps, and samples memory usage after each. */
-async function stayWithin(policy: string): Promise<boolean> {
+async function checkMemoryLimit(policy: string): Promise<boolean> {
   const limit = limitMegabytes * 2 ** 20
   const server = await start(['--maxmemory', `${limitMegabytes}mb`, '--maxmemory-policy', policy])
   try {
@@ -196,11 +196,11 @@ async function stayWithin(policy: string): Promise<boolean> {
       residentMax = Math.max(residentMax, server.residentBytes)
       fragmentationMax = Math.max(
         fragmentationMax,
-        await infoFigure(server, 'memory', 'allocator_frag_ratio'),
+        await infoNumber(server, 'memory', 'allocator_frag_ratio'),
       )
     }
     const size = await databaseSize(server)
-    const moved = await infoFigure(server, 'stats', 'active_defrag_hits')
+    const moved = await infoNumber(server, 'stats', 'active_defrag_hits')
     const isWithin = usedMax <= limit * (1 + TOLERANCE)
     console.log(
       `${policy}, ${limitMegabytes} MB: used_memory at most ${megabytes(usedMax)}; ` +
@@ -218,9 +218,9 @@ async function stayWithin(policy: string): Promise<boolean> {
   }
 }
 
-let isGood = true
-if (only.includes('load')) isGood = (await loadAndRead()) && isGood
+let passed = true
+if (only.includes('load')) passed = (await loadAndRead()) && passed
 if (only.includes('evict')) {
-  for (const policy of ['allkeys-lru', 'allkeys-random']) isGood = (await stayWithin(policy)) && isGood
+  for (const policy of ['allkeys-lru', 'allkeys-random']) passed = (await checkMemoryLimit(policy)) && passed
 }
-process.exitCode = isGood ? 0 : 1
+process.exitCode = passed ? 0 : 1

@@ -21,19 +21,19 @@ export const median = (numbers: readonly number[]): number => {
 const settle = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms))
 
 /** Measures both sides `times` times, alternating which goes first. */
-export async function inTurn<Side, Found>(
+export async function measureAlternating<Side, Result>(
   times: number,
   ours: Side,
   theirs: Side,
-  measure: (side: Side) => Promise<Found>,
-): Promise<{ ours: Found[]; theirs: Found[] }> {
-  const found = { ours: [] as Found[], theirs: [] as Found[] }
+  measure: (side: Side) => Promise<Result>,
+): Promise<{ ours: Result[]; theirs: Result[] }> {
+  const results = { ours: [] as Result[], theirs: [] as Result[] }
   for (let round = 0; round < times; round++) {
-    if (round % 2 === 1) found.theirs.push(await measure(theirs))
-    found.ours.push(await measure(ours))
-    if (round % 2 === 0) found.theirs.push(await measure(theirs))
+    if (round % 2 === 1) results.theirs.push(await measure(theirs))
+    results.ours.push(await measure(ours))
+    if (round % 2 === 0) results.theirs.push(await measure(theirs))
   }
-  return found
+  return results
 }
 
 async function usedMemory(server: ChildServer): Promise<number> {

@@ -10,11 +10,11 @@
 import { createHash } from 'node:crypto'
 import type { Reply } from '../support/reply.ts'
 import { RespSocket } from '../support/resp-socket.ts'
-import { type Contestant, contest, contestantOfLanes, type Figures, pairedContest } from './contest.ts'
-import { type LoadShape, type Manner, type SlotMap, slotMapOf } from './lanes.ts'
+import { type Contestant, contest, closedLoopContestant, type Stats, pairedContest } from './contest.ts'
+import { type LoadShape, type Routing, type SlotMap, slotMapOf } from './lanes.ts'
 import { CONNECTIONS, KEY_SPACE, redisBenchmark } from './load.ts'
 import type { Report, Row } from './report.ts'
-import { fill, SECRET, type Side, startRedis, startSpreadInProcess, startSpreadMesh } from './sides.ts'
+import { fill, SECRET, type Side, startRedis, startShardedInProcess, startShardedMesh } from './sides.ts'
 
 export interface MeshBenchOptions {
   readonly isQuick: boolean
@@ -31,17 +31,17 @@ const TAGGED_KEY = `${TAGGED}__rand_int__`
 const TAGGED_COMMANDS = { SET: ['SET', TAGGED_KEY, 'xxx'], GET: ['GET', TAGGED_KEY] }
 /** One connection to each node, so that the latency shows service time and not queueing. */
 const LATENCY_CONNECTIONS = NODES
-const QUICK_SHARE = 0.25
+const QUICK_FRACTION = 0.25
 const ASYNC = 'SET of redis-server, unconfirmed'
-const UNCONFIRMED: Readonly<Record<number, number | undefined>> = { 16: 1, 64: 1 }
-const CONFIRMED: Readonly<Record<number, number>> = { 1: 1.2, 16: 3 }
-const PLAIN_SHARE = 0.6
-const GET_SHARE = 0.9
-const CPU_SHARE = 1.1
-const IN_PROCESS_SET_SHARE = 3
-const IN_PROCESS_GET_SHARE = 2
-const DIRECT_SHARE = 0.85
-const ENCRYPTED_SHARE = 0.85
+const ASYNC_TARGETS: Readonly<Record<number, number | undefined>> = { 16: 1, 64: 1 }
+const WAIT_TARGETS: Readonly<Record<number, number>> = { 1: 1.2, 16: 3 }
+const PLAIN_TARGET = 0.6
+const GET_TARGET = 0.9
+const CPU_TARGET = 1.1
+const IN_PROCESS_SET_TARGET = 3
+const IN_PROCESS_GET_TARGET = 2
+const DIRECT_TARGET = 0.85
+const ENCRYPTED_TARGET = 0.85
 
 /** Sized so that a run takes one to two seconds. */
 const SET_REQUESTS: Readonly<Record<number, number>> = { 1: 60_000, 16: 500_000, 64: 700_000 }
@@ -52,12 +52,12 @@ const COMPRESSED_REQUESTS = 20_000
 const JSON_BYTES = 4096
 
 export async function measureMesh(report: Report, options: MeshBenchOptions): Promise<void> {
-  const [mesh, redis] = [await startSpreadMesh(), await startRedis()]
+  const [mesh, redis] = [await startShardedMesh(), await startRedis()]
   try {
     const bench = new MeshBench(report, options, mesh, redis, await slotMapOf(mesh.ports[0]!))
     await bench.prepare()
     if (options.isWanted('set')) await bench.sets()
-    if (options.isWanted('wait')) await bench.confirmedSets()
+    if (options.isWanted('wait')) await bench.synchronousSets()
     if (options.isWanted('get')) await bench.gets()
     if (options.isWanted('latency')) await bench.latencies()
     if (options.isWanted('encrypted')) await bench.encryptedLinks()
@@ -84,8 +84,8 @@ class MeshBench {
 
   /** Loads the same number of keys on both sides: half untagged, half with the hash tags that redis-benchmark uses. */
   async prepare(): Promise<void> {
-    await this.#aware('SET', 16).run(10_000)
-    const tagged = await tagsChosen(this.#mesh.ports[0]!)
+    await this.#clusterAware('SET', 16).run(10_000)
+    const tagged = await taggedPrefixes(this.#mesh.ports[0]!)
     if (tagged.length !== NODES) throw new Error(`redis-benchmark --cluster chose ${tagged.join()}`)
     await fill(this.#mesh, TAGGED_KEYS, tagged)
     await fill(this.#mesh, KEY_SPACE, ['key:'])
@@ -95,25 +95,25 @@ class MeshBench {
   async sets(): Promise<void> {
     for (const pipeline of [1, 16, 64]) {
       const what = `SET 3 B, pipeline ${pipeline}`
-      const contestants = [this.#aware('SET', pipeline), this.#plainRedis('SET', pipeline)]
+      const contestants = [this.#clusterAware('SET', pipeline), this.#plainRedis('SET', pipeline)]
       if (pipeline === 16) contestants.push(this.#oneNode('SET', pipeline))
       const [ours, theirs, plain] = await this.#contest(contestants, SET_REQUESTS[pipeline]!)
-      this.#rate(what, ours!, theirs!, ASYNC, UNCONFIRMED[pipeline])
-      this.#cpu(what, ours!, theirs!, ASYNC, pipeline === 16 ? CPU_SHARE : undefined)
+      this.#rate(what, ours!, theirs!, ASYNC, ASYNC_TARGETS[pipeline])
+      this.#cpu(what, ours!, theirs!, ASYNC, pipeline === 16 ? CPU_TARGET : undefined)
       if (plain !== undefined) this.#plain(what, plain, ours!, theirs!)
     }
   }
 
-  async confirmedSets(): Promise<void> {
+  async synchronousSets(): Promise<void> {
     for (const pipeline of [1, 16]) {
       const what = `SET 3 B, pipeline ${pipeline}, confirmed`
       const shape = { command: 'SET', connections: CONNECTIONS, pipeline } as const
-      const ours = this.#lanes(this.#mesh, { ...shape, manner: 'direct' })
-      const each = this.#lanes(this.#redis, { ...shape, manner: 'any', waitEvery: 1 })
-      const last = this.#lanes(this.#redis, { ...shape, manner: 'any', waitEvery: pipeline })
+      const ours = this.#lanes(this.#mesh, { ...shape, routing: 'direct' })
+      const each = this.#lanes(this.#redis, { ...shape, routing: 'any', waitEvery: 1 })
+      const last = this.#lanes(this.#redis, { ...shape, routing: 'any', waitEvery: pipeline })
       const contestants = pipeline === 1 ? [ours, each] : [ours, each, last]
       const [a, b, c] = await this.#contest(contestants, WAIT_REQUESTS[pipeline]!)
-      this.#rate(what, a!, b!, 'SET, WAIT 1 of redis-server', CONFIRMED[pipeline])
+      this.#rate(what, a!, b!, 'SET, WAIT 1 of redis-server', WAIT_TARGETS[pipeline])
       this.#cpu(what, a!, b!, 'SET, WAIT 1 of redis-server')
       if (c !== undefined) this.#rate(what, a!, c, `${pipeline} SETs, one WAIT 1 of redis-server`)
     }
@@ -125,25 +125,25 @@ class MeshBench {
     otherFlags: readonly string[],
     run: (one: Side, other: Side) => Promise<void>,
   ): Promise<void> {
-    const sides = [await startSpreadMesh(flags), await startSpreadMesh(otherFlags)] as const
+    const sides = [await startShardedMesh(flags), await startShardedMesh(otherFlags)] as const
     await run(...sides).finally(() => Promise.all(sides.map((side) => side.kill())))
   }
 
   encryptedLinks(): Promise<void> {
     return this.#withLinks(SECRET, [], async (...sides) => {
       const { isQuick, rounds } = this.#options
-      for (const [client, words] of [
+      for (const [client, args] of [
         ['', ['--cluster', ...TAGGED_COMMANDS.SET]],
         [', plain client', ['-t', 'set']],
       ] as const) {
-        const contestants = sides.map((side) => redisBenchmarkOf(side, { P: 16, r: TAGGED_KEYS }, words))
+        const contestants = sides.map((side) => redisBenchmarkOf(side, { P: 16, r: TAGGED_KEYS }, args))
         const [encrypted, plain] = await pairedContest(
           contestants,
-          SET_REQUESTS[16]! * (isQuick ? QUICK_SHARE : 1),
+          SET_REQUESTS[16]! * (isQuick ? QUICK_FRACTION : 1),
           rounds,
         )
         const what = `SET 3 B, pipeline 16${client}, encrypted links`
-        this.#rate(what, encrypted!, plain!, 'plain links', ENCRYPTED_SHARE)
+        this.#rate(what, encrypted!, plain!, 'plain links', ENCRYPTED_TARGET)
         this.#cpu(what, encrypted!, plain!, 'plain links')
       }
     })
@@ -180,26 +180,26 @@ class MeshBench {
   async gets(): Promise<void> {
     for (const pipeline of [1, 16]) {
       const what = `GET 3 B, pipeline ${pipeline}`
-      const contestants = [this.#aware('GET', pipeline), this.#plainRedis('GET', pipeline)]
+      const contestants = [this.#clusterAware('GET', pipeline), this.#plainRedis('GET', pipeline)]
       if (pipeline === 16) contestants.push(this.#oneNode('GET', pipeline))
       const [ours, theirs, plain] = await this.#contest(contestants, GET_REQUESTS[pipeline]!)
-      this.#rate(what, ours!, theirs!, 'GET of redis-server', GET_SHARE)
+      this.#rate(what, ours!, theirs!, 'GET of redis-server', GET_TARGET)
       this.#cpu(what, ours!, theirs!, 'GET of redis-server')
       if (plain !== undefined) this.#plain(what, plain, ours!, theirs!)
     }
   }
 
   async latencies(): Promise<void> {
-    const inProcess = await startSpreadInProcess()
+    const inProcess = await startShardedInProcess()
     try {
       await fill(inProcess, KEY_SPACE, ['key:'])
       const map = await slotMapOf(inProcess.ports[0]!)
       for (const command of ['SET', 'GET'] as const) {
-        const ours = this.#one(this.#mesh, command, 'direct')
-        const theirs = this.#one(inProcess, command, 'direct', map)
+        const ours = this.#unpipelined(this.#mesh, command, 'direct')
+        const theirs = this.#unpipelined(inProcess, command, 'direct', map)
         const [a, b] = await this.#contest([ours, theirs], LATENCY_REQUESTS)
         const what = `${command} at QUORUM, one request per node on its way`
-        const target = command === 'SET' ? IN_PROCESS_SET_SHARE : IN_PROCESS_GET_SHARE
+        const target = command === 'SET' ? IN_PROCESS_SET_TARGET : IN_PROCESS_GET_TARGET
         this.#latency(what, 'p50', a!, b!, 'the same nodes in one process')
         this.#latency(what, 'p95', a!, b!, 'the same nodes in one process', target)
       }
@@ -207,30 +207,30 @@ class MeshBench {
       await inProcess.kill()
     }
     for (const command of ['SET', 'GET'] as const) {
-      const contestants = (['direct', 'proxied'] as const).map((manner) => {
+      const contestants = (['direct', 'proxied'] as const).map((routing) => {
         return this.#lanes(this.#mesh, {
           command,
           connections: LATENCY_CONNECTIONS,
           pipeline: 1,
-          manner,
+          routing,
         })
       })
       const [direct, proxied] = await this.#contest(contestants, LATENCY_REQUESTS)
       const what = `${command} sent to the primary of its key`
-      this.#latency(what, 'p50', direct!, proxied!, 'asked of another node', DIRECT_SHARE)
-      this.#latency(what, 'p95', direct!, proxied!, 'asked of another node', DIRECT_SHARE)
+      this.#latency(what, 'p50', direct!, proxied!, 'asked of another node', DIRECT_TARGET)
+      this.#latency(what, 'p95', direct!, proxied!, 'asked of another node', DIRECT_TARGET)
     }
   }
 
-  #contest(contestants: readonly Contestant[], requests: number): Promise<Figures[]> {
+  #contest(contestants: readonly Contestant[], requests: number): Promise<Stats[]> {
     const { isQuick, rounds } = this.#options
-    return contest(contestants, Math.ceil(requests * (isQuick ? QUICK_SHARE : 1)), rounds)
+    return contest(contestants, Math.ceil(requests * (isQuick ? QUICK_FRACTION : 1)), rounds)
   }
 
   // Contestants
 
   /** redis-benchmark --cluster, which uses one slot per node. */
-  #aware(command: 'SET' | 'GET', pipeline: number): Contestant {
+  #clusterAware(command: 'SET' | 'GET', pipeline: number): Contestant {
     const flags = { P: pipeline, r: TAGGED_KEYS }
     return redisBenchmarkOf(this.#mesh, flags, ['--cluster', ...TAGGED_COMMANDS[command]])
   }
@@ -246,34 +246,34 @@ class MeshBench {
   }
 
   /** One request in flight per node; reads and writes at QUORUM. */
-  #one(side: Side, command: 'SET' | 'GET', manner: Manner, map = this.#map): Contestant {
+  #unpipelined(side: Side, command: 'SET' | 'GET', routing: Routing, map = this.#map): Contestant {
     const greeting = ['MESH', 'CONSISTENCY', 'READ', 'QUORUM', 'WRITE', 'QUORUM']
-    const shape = { command, connections: LATENCY_CONNECTIONS, pipeline: 1, manner, greeting }
+    const shape = { command, connections: LATENCY_CONNECTIONS, pipeline: 1, routing, greeting }
     return this.#lanes(side, shape, map)
   }
 
   #lanes(side: Side, shape: LoadShape, map = this.#map): Contestant {
-    return contestantOfLanes(side, map, shape)
+    return closedLoopContestant(side, map, shape)
   }
 
   // Report
 
-  #rate(what: string, a: Figures, b: Figures, against: string, target?: number): void {
+  #rate(what: string, a: Stats, b: Stats, against: string, target?: number): void {
     this.#add({
       ...{ what, against, target, unit: 'requests/s', isRate: true },
       ...{ ours: a.perSecond!, theirs: b.perSecond! },
     })
   }
 
-  #cpu(what: string, a: Figures, b: Figures, against: string, target?: number): void {
+  #cpu(what: string, a: Stats, b: Stats, against: string, target?: number): void {
     this.#add({
       ...{ what: `${what}: CPU of all three`, against, target, unit: 's per million', isRate: false },
       ...{ ours: a.cpuPerMillion!, theirs: b.cpuPerMillion! },
     })
   }
 
-  #plain(what: string, plain: Figures, aware: Figures, redis: Figures): void {
-    this.#rate(`${what}, plain client`, plain, aware, 'our cluster-aware client', PLAIN_SHARE)
+  #plain(what: string, plain: Stats, aware: Stats, redis: Stats): void {
+    this.#rate(`${what}, plain client`, plain, aware, 'our cluster-aware client', PLAIN_TARGET)
     this.#rate(`${what}, plain client`, plain, redis, 'redis-server')
     this.#cpu(`${what}, plain client`, plain, redis, 'redis-server')
   }
@@ -281,8 +281,8 @@ class MeshBench {
   #latency(
     what: string,
     which: 'p50' | 'p95',
-    a: Figures,
-    b: Figures,
+    a: Stats,
+    b: Stats,
     against: string,
     target?: number,
   ): void {
@@ -321,14 +321,14 @@ function redisBenchmarkOf(
   return {
     side,
     async run(requests) {
-      const words = ['--threads', '1', ...what]
-      return { perSecond: await redisBenchmark(side.ports[0]!, requests, flags, words) }
+      const args = ['--threads', '1', ...what]
+      return { perSecond: await redisBenchmark(side.ports[0]!, requests, flags, args) }
     },
   }
 }
 
 /** The prefixes of the keys that redis-benchmark --cluster has written. */
-async function tagsChosen(port: number): Promise<string[]> {
+async function taggedPrefixes(port: number): Promise<string[]> {
   const client = await RespSocket.connect(port)
   const { value } = await client.call('KEYS', `${TAGGED.replace('tag', '???')}*`)
   client.destroy()

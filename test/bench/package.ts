@@ -5,7 +5,7 @@
 import { execFileSync } from 'node:child_process'
 import { join } from 'node:path'
 import { pack } from '../support/packed.ts'
-import { idleResidentBytes, inTurn, median, type Starter, startMs } from './measures.ts'
+import { idleResidentBytes, measureAlternating, median, type Starter, startMs } from './measures.ts'
 import type { Report } from './report.ts'
 import { startNode } from './sides.ts'
 import { rmSync } from 'node:fs'
@@ -27,11 +27,11 @@ export async function measurePackage(
     for (const node of nodes) {
       const version = execFileSync(node, ['--version'], { encoding: 'utf8' }).trim()
       for (const [what, unit, measure] of MEASURES) {
-        const found = await inTurn(rounds, warm, cold, (program) => {
+        const results = await measureAlternating(rounds, warm, cold, (program) => {
 rmSync(join(cold, '../../compile-cache'), { recursive: true, force: true })
 return measure(() => startNode(program, [], node))
 })
-report.add({ what: `${version}: ${what}`, unit, ours: median(found.ours), theirs: median(found.theirs), isRate: false, against: 'the first start' })
+report.add({ what: `${version}: ${what}`, unit, ours: median(results.ours), theirs: median(results.theirs), isRate: false, against: 'the first start' })
       }
     }
   } finally {

@@ -8,41 +8,41 @@ import { Queue, Worker } from 'bullmq5'
 import { Redis } from 'ioredis'
 import { percentile } from './closed-loop.ts'
 import type { Client, Command, Pattern } from './patterns.ts'
-import type { Clients, Work } from './sample.ts'
+import type { Clients, LoadResult } from './sample.ts'
 
 const LOOPS = 100
 const JOB_LOOPS = 30
 /** Longer than the mesh takes to reply with TIMEOUT. */
-const ANSWER_MS = 6000
+const COMMAND_TIMEOUT_MS = 6000
 const HOST = '127.0.0.1'
 
 class Loops {
-  #waitsMs: number[] = []
+  #latenciesMs: number[] = []
 
   /** Runs `count` concurrent loops for `iterations` iterations in total, or until `seconds` have elapsed. */
   async run(
     count: number,
-    turn: (loop: number, n: number) => Promise<unknown>,
-    turns: number,
+    iterate: (loop: number, n: number) => Promise<unknown>,
+    iterations: number,
     seconds = Infinity,
-  ): Promise<Work> {
-    this.#waitsMs = []
+  ): Promise<LoadResult> {
+    this.#latenciesMs = []
     const startMs = performance.now()
-    const passed = (): number => (performance.now() - startMs) / 1000
+    const elapsedSeconds = (): number => (performance.now() - startMs) / 1000
     let n = 0
     const runLoop = async (_: unknown, loop: number): Promise<void> => {
-      while (n < turns && passed() < seconds) await turn(loop, n++)
+      while (n < iterations && elapsedSeconds() < seconds) await iterate(loop, n++)
     }
     await Promise.all(Array.from({ length: count }, runLoop))
-    const work = { operations: this.#waitsMs.length, seconds: passed() }
-    return { ...work, p99Ms: percentile(Float64Array.from(this.#waitsMs).sort(), 0.99) }
+    const work = { operations: this.#latenciesMs.length, seconds: elapsedSeconds() }
+    return { ...work, p99Ms: percentile(Float64Array.from(this.#latenciesMs).sort(), 0.99) }
   }
 
   /** Runs one operation and records its latency. */
   async measure(send: () => Promise<unknown>): Promise<unknown> {
     const sentMs = performance.now()
     const reply = await send()
-    this.#waitsMs.push(performance.now() - sentMs)
+    this.#latenciesMs.push(performance.now() - sentMs)
     return reply
   }
 }
@@ -51,7 +51,7 @@ class Loops {
 export async function openPattern(pattern: Pattern, ports: readonly number[], isMesh: boolean) {
   const loops = new Loops()
   // Disable retries so that a lost connection fails its commands. By default ioredis would silently resend them.
-  const options = { host: HOST, commandTimeout: ANSWER_MS, retryStrategy: null, lazyConnect: true }
+  const options = { host: HOST, commandTimeout: COMMAND_TIMEOUT_MS, retryStrategy: null, lazyConnect: true }
   const connections = ports.map((port) => new Redis({ ...options, port }))
   for (const connection of connections) {
     await connection.connect()
@@ -59,14 +59,14 @@ export async function openPattern(pattern: Pattern, ports: readonly number[], is
   }
   const clients = connections.map(
     (connection): Client => ({
-      request: (name, ...words) => loops.measure(() => connection.call(name, ...words)),
+      request: (name, ...args) => loops.measure(() => connection.call(name, ...args)),
       transaction: (...commands) => loops.measure(() => execute(connection, commands)),
     }),
   )
   for (const command of pattern.prepare) await clients[0]!.request(...command)
   return {
-    run: (turns: number, seconds?: number) =>
-      loops.run(LOOPS, (loop, n) => pattern.turn(clients[loop % clients.length]!, n), turns, seconds),
+    run: (iterations: number, seconds?: number) =>
+      loops.run(LOOPS, (loop, n) => pattern.iterate(clients[loop % clients.length]!, n), iterations, seconds),
     close(): void {
       for (const connection of connections) connection.disconnect()
     },
@@ -74,18 +74,18 @@ export async function openPattern(pattern: Pattern, ports: readonly number[], is
 }
 
 async function execute(connection: Redis, commands: readonly Command[]): Promise<unknown> {
-  const answers = await connection.multi(commands.map((command) => ['call', ...command])).exec()
-  for (const [error] of answers ?? []) if (error !== null) throw error
-  return answers
+  const replies = await connection.multi(commands.map((command) => ['call', ...command])).exec()
+  for (const [error] of replies ?? []) if (error !== null) throw error
+  return replies
 }
 
 /** One producer and one worker at each of `ports`, all for one queue whose prefix has no hash tag. */
 export async function openBullmq(ports: readonly number[]): Promise<Clients> {
   const loops = new Loops()
   const options = ports.map((port) => ({ prefix: 'shop', connection: { host: HOST, port } }))
-  const queues = options.map((one) => new Queue('mail', one))
+  const queues = options.map((item) => new Queue('mail', item))
   const concurrency = JOB_LOOPS / ports.length
-  const workers = options.map((one) => new Worker('mail', async () => {}, { ...one, concurrency }))
+  const workers = options.map((item) => new Worker('mail', async () => {}, { ...item, concurrency }))
   const onCompleted: (() => void)[] = []
   for (const worker of workers) worker.on('completed', ({ data }) => onCompleted[data.loop]!())
   const failure = new Promise<never>((_, reject) => {
@@ -98,9 +98,9 @@ export async function openBullmq(ports: readonly number[]): Promise<Clients> {
       const queue = queues[loop % queues.length]!
       queue.add('send', { loop, to: 'ada@example.com' }, { removeOnComplete: true }).catch(reject)
     })
-  const run = (turns: number): Promise<Work> =>
-    Promise.race([failure, loops.run(JOB_LOOPS, (loop) => loops.measure(() => runJob(loop)), turns)])
+  const run = (iterations: number): Promise<LoadResult> =>
+    Promise.race([failure, loops.run(JOB_LOOPS, (loop) => loops.measure(() => runJob(loop)), iterations)])
   // A new connection sends each script's full source once. These warm-up jobs keep that cost out of the sample.
   await run(JOB_LOOPS)
-  return { run, close: () => Promise.all([...workers, ...queues].map((one) => one.close())) }
+  return { run, close: () => Promise.all([...workers, ...queues].map((item) => item.close())) }
 }

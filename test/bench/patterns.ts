@@ -5,8 +5,8 @@
  * `prepare` runs before each measurement, so every measurement starts from the same data. Each client calls `iterate`
  * in a loop. No two patterns share a key.
  */
-export type Word = string | number
-export type Command = readonly [name: string, ...args: Word[]]
+export type Arg = string | number
+export type Command = readonly [name: string, ...args: Arg[]]
 
 export interface Client {
   request(...command: Command): Promise<unknown>
@@ -20,7 +20,7 @@ export interface Pattern {
   readonly readLevel?: 'QUORUM'
   readonly prepare: readonly Command[]
   /** `n` is an iteration counter shared by all clients of the pattern. */
-  turn(client: Client, n: number): Promise<unknown>
+  iterate(client: Client, n: number): Promise<unknown>
 }
 
 const LARGE_VALUE = 'v'.repeat(100_000)
@@ -33,14 +33,14 @@ const SIDEKIQ_JOB =
   '{"retry":true,"queue":"default","class":"WelcomeJob","args":[42],"jid":"b4a577edbccf1d805744efa9","created_at":1760000000.1}'
 
 /** Splits the elements into commands of a thousand each, so that no request is huge. */
-function filled(command: Command, count: number, wordsOf: (i: number) => readonly Word[]): Command[] {
+function fillCommands(command: Command, count: number, argsOf: (i: number) => readonly Arg[]): Command[] {
   return Array.from({ length: Math.ceil(count / FILL_BATCH) }, (_, batch): Command => {
     const size = Math.min(FILL_BATCH, count - batch * FILL_BATCH)
-    return [...command, ...Array.from({ length: size }, (_, i) => wordsOf(batch * FILL_BATCH + i)).flat()]
+    return [...command, ...Array.from({ length: size }, (_, i) => argsOf(batch * FILL_BATCH + i)).flat()]
   })
 }
 
-const spread = (n: number, i: number): string => `key:${(n * 7919 + i * 104_729) % KEY_SPACE}`
+const scatteredKey = (n: number, i: number): string => `key:${(n * 7919 + i * 104_729) % KEY_SPACE}`
 
 async function readAndWrite({ request }: Client, n: number, key: string): Promise<void> {
   await request('GET', key)
@@ -51,7 +51,7 @@ export const PATTERNS: readonly Pattern[] = [
   {
     name: 'locks',
     prepare: [['DEL', 'locks']],
-    async turn({ request }, n) {
+    async iterate({ request }, n) {
       const isHeld = (await request('SET', 'locks', `owner ${n}`, 'NX', 'PX', 5)) === 'OK'
       // About half of the lock holders let the lock expire.
       if (isHeld && n % 2 === 0) await request('DEL', 'locks')
@@ -60,7 +60,7 @@ export const PATTERNS: readonly Pattern[] = [
   {
     name: 'counters',
     prepare: [['DEL', 'counters']],
-    async turn({ request }) {
+    async iterate({ request }) {
       await request('INCR', 'counters')
       await request('INCRBY', 'counters', 5)
       await request('GET', 'counters')
@@ -68,13 +68,13 @@ export const PATTERNS: readonly Pattern[] = [
   },
   {
     name: 'tags',
-    prepare: [['DEL', 'tags'], ...filled(['SADD', 'tags'], KNOWN_TAGS, (i) => [`known ${i}`])],
-    turn: ({ request }, n) => request('SADD', 'tags', `known ${n % KNOWN_TAGS}`, `new ${n}`),
+    prepare: [['DEL', 'tags'], ...fillCommands(['SADD', 'tags'], KNOWN_TAGS, (i) => [`known ${i}`])],
+    iterate: ({ request }, n) => request('SADD', 'tags', `known ${n % KNOWN_TAGS}`, `new ${n}`),
   },
   {
     name: 'leaderboards',
     prepare: [['DEL', 'leaderboards']],
-    async turn({ request }, n) {
+    async iterate({ request }, n) {
       await request('ZADD', 'leaderboards', (n * 7919) % 100_000, `player ${n % 1000}`)
       await request('ZREVRANGE', 'leaderboards', 0, 9)
     },
@@ -82,7 +82,7 @@ export const PATTERNS: readonly Pattern[] = [
   {
     name: 'feeds',
     prepare: [['DEL', 'feeds']],
-    async turn({ request }, n) {
+    async iterate({ request }, n) {
       await request('LPUSH', 'feeds', `post ${n}`)
       await request('LTRIM', 'feeds', 0, 99)
       await request('LRANGE', 'feeds', 0, 9)
@@ -91,7 +91,7 @@ export const PATTERNS: readonly Pattern[] = [
   {
     name: 'sessions',
     prepare: [['DEL', 'sessions']],
-    async turn({ request }, n) {
+    async iterate({ request }, n) {
       await request('HSET', 'sessions', 'user', 'ann', 'page', n, 'theme', 'dark')
       await request('EXPIRE', 'sessions', 1800)
       await request('HGETALL', 'sessions')
@@ -101,9 +101,9 @@ export const PATTERNS: readonly Pattern[] = [
     name: 'large-hash',
     prepare: [
       ['DEL', 'large-hash'],
-      ...filled(['HSET', 'large-hash'], HASH_FIELDS, (i) => [`field ${i}`, 'value']),
+      ...fillCommands(['HSET', 'large-hash'], HASH_FIELDS, (i) => [`field ${i}`, 'value']),
     ],
-    async turn({ request }, n) {
+    async iterate({ request }, n) {
       // Half of these fields already exist.
       await request('HSETNX', 'large-hash', `field ${n % (2 * HASH_FIELDS)}`, 'value')
       await request('HGET', 'large-hash', `field ${(n * 7919) % HASH_FIELDS}`)
@@ -112,7 +112,7 @@ export const PATTERNS: readonly Pattern[] = [
   {
     name: 'queues',
     prepare: [['DEL', '{queues}:waiting', '{queues}:running']],
-    async turn({ request }, n) {
+    async iterate({ request }, n) {
       await request('LPUSH', '{queues}:waiting', `job ${n}`)
       await request('LMOVE', '{queues}:waiting', '{queues}:running', 'RIGHT', 'LEFT')
       await request('RPOP', '{queues}:running')
@@ -121,7 +121,7 @@ export const PATTERNS: readonly Pattern[] = [
   {
     name: 'bitmaps',
     prepare: [['DEL', 'bitmaps']],
-    async turn({ request }, n) {
+    async iterate({ request }, n) {
       await request('SETBIT', 'bitmaps', (n * 7919) % 100_000, 1)
       await request('BITCOUNT', 'bitmaps')
     },
@@ -129,7 +129,7 @@ export const PATTERNS: readonly Pattern[] = [
   {
     name: 'large-values',
     prepare: [['SET', 'large-values', LARGE_VALUE]],
-    async turn({ request }, n) {
+    async iterate({ request }, n) {
       const condition = n % 4 === 0 ? ['NX'] : []
       await request('SET', 'large-values', LARGE_VALUE, ...condition)
       await request('GET', 'large-values')
@@ -138,31 +138,31 @@ export const PATTERNS: readonly Pattern[] = [
   {
     name: 'transactions',
     prepare: [['DEL', 'transactions']],
-    turn: ({ transaction }) => transaction(['INCR', 'transactions'], ['GET', 'transactions']),
+    iterate: ({ transaction }) => transaction(['INCR', 'transactions'], ['GET', 'transactions']),
   },
   {
     name: 'reads-at-quorum',
     readLevel: 'QUORUM',
     prepare: [['SET', 'reads-at-quorum', 'value']],
-    turn: (client, n) => readAndWrite(client, n, 'reads-at-quorum'),
+    iterate: (client, n) => readAndWrite(client, n, 'reads-at-quorum'),
   },
   {
     name: 'reads-at-one',
     prepare: [['SET', 'reads-at-one', 'value']],
-    turn: (client, n) => readAndWrite(client, n, 'reads-at-one'),
+    iterate: (client, n) => readAndWrite(client, n, 'reads-at-one'),
   },
   {
     name: 'many-keys',
-    prepare: filled(['MSET'], KEY_SPACE, (i) => [`key:${i}`, 'value']),
-    async turn({ request }, n) {
-      await request('MGET', ...Array.from({ length: 20 }, (_, i) => spread(n, i)))
-      await request('MSET', ...Array.from({ length: 10 }, (_, i) => [spread(n, i), `value ${n}`]).flat())
+    prepare: fillCommands(['MSET'], KEY_SPACE, (i) => [`key:${i}`, 'value']),
+    async iterate({ request }, n) {
+      await request('MGET', ...Array.from({ length: 20 }, (_, i) => scatteredKey(n, i)))
+      await request('MSET', ...Array.from({ length: 10 }, (_, i) => [scatteredKey(n, i), `value ${n}`]).flat())
     },
   },
   {
     name: 'rate-limiters',
     prepare: [['DEL', 'rate-limiters']],
-    async turn({ request }) {
+    async iterate({ request }) {
       await request('INCR', 'rate-limiters')
       await request('EXPIRE', 'rate-limiters', 1, 'NX')
       await request('PTTL', 'rate-limiters')
@@ -171,7 +171,7 @@ export const PATTERNS: readonly Pattern[] = [
   {
     name: 'tokens',
     prepare: [['DEL', 'tokens']],
-    async turn({ request }, n) {
+    async iterate({ request }, n) {
       await request('GETSET', 'tokens', `token ${n}`)
       await request('GETDEL', 'tokens')
     },
@@ -179,7 +179,7 @@ export const PATTERNS: readonly Pattern[] = [
   {
     name: 'idempotency-keys',
     prepare: [['DEL', 'idempotency-keys']],
-    async turn({ request }, n) {
+    async iterate({ request }, n) {
       await request('SADD', 'idempotency-keys', `request ${n % 1000}`)
       await request('SREM', 'idempotency-keys', `request ${(n + 500) % 1000}`)
     },
@@ -187,7 +187,7 @@ export const PATTERNS: readonly Pattern[] = [
   {
     name: 'sliding-windows',
     prepare: [['DEL', 'sliding-windows']],
-    async turn({ request }, n) {
+    async iterate({ request }, n) {
       await request('ZADD', 'sliding-windows', n, `request ${n}`)
       await request('ZREMRANGEBYSCORE', 'sliding-windows', '-inf', n - 1000)
       await request('ZCARD', 'sliding-windows')
@@ -196,7 +196,7 @@ export const PATTERNS: readonly Pattern[] = [
   {
     name: 'cache-aside',
     prepare: [['DEL', ...Array.from({ length: 10 }, (_, i) => `cache-aside:${i}`)]],
-    async turn({ request }, n) {
+    async iterate({ request }, n) {
       const key = `cache-aside:${n % 10}`
       if ((await request('GET', key)) === null) await request('SET', key, `page ${n}`, 'EX', 1)
     },
@@ -204,7 +204,7 @@ export const PATTERNS: readonly Pattern[] = [
   {
     name: 'presence',
     prepare: [['DEL', 'presence']],
-    async turn({ request }) {
+    async iterate({ request }) {
       await request('SETEX', 'presence', 30, 'online')
       await request('EXISTS', 'presence')
       await request('TTL', 'presence')
@@ -216,15 +216,15 @@ export const TRANSACTIONS: readonly Pattern[] = [
   {
     name: 'sidekiq',
     prepare: [['DEL', 'queue:default']],
-    turn: ({ transaction }) =>
+    iterate: ({ transaction }) =>
       transaction(['SADD', 'sidekiq:queues', 'default'], ['LPUSH', 'queue:default', SIDEKIQ_JOB]),
   },
   {
     // The commands that Django's cache backend sends for set_many.
     name: 'set-many',
     prepare: [],
-    turn({ transaction }, n) {
-      const keys = Array.from({ length: 100 }, (_, i) => `:1:${spread(n, i)}`)
+    iterate({ transaction }, n) {
+      const keys = Array.from({ length: 100 }, (_, i) => `:1:${scatteredKey(n, i)}`)
       const expiries = keys.map((key): Command => ['EXPIRE', key, 300])
       return transaction(['MSET', ...keys.flatMap((key) => [key, PAGE])], ...expiries)
     },

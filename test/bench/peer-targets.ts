@@ -2,21 +2,21 @@
  * Target ratios for `npm run bench -- --peers`. They apply to unencrypted links.
  */
 import { PATTERNS } from './patterns.ts'
-import type { Place, SeriesName } from './sample.ts'
+import type { ClientPlacement, SeriesName } from './sample.ts'
 
-export const FIGURES = {
+export const METRICS = {
   perSecond: 'throughput',
   allUs: 'processor time of all servers',
   busiestUs: 'processor time of the busiest',
 } as const
-export type Figure = keyof typeof FIGURES
+export type Metric = keyof typeof METRICS
 
 export type Target = readonly [
   what: string,
   /** The result is either the geometric mean across the loads or the value of the worst load. */
   loads: readonly [combine: 'mean' | 'worst', ...names: string[]],
-  clients: Place,
-  figure: Figure,
+  clients: ClientPlacement,
+  stat: Metric,
   /** Overrides applied to our series name to select the baseline series. */
   against: Partial<SeriesName>,
   /** Minimum ratio for throughput, maximum ratio for CPU time. */

@@ -19,13 +19,13 @@ import { startRealRedis } from '../support/real-redis.ts'
 import { chartOf } from './chart.ts'
 import { GROUPS, type Group, type Load } from './peer-loads.ts'
 import { printSeries, printTargets } from './peer-report.ts'
-import { PLACES, type Place, type Sample, type Series, sampleOf } from './sample.ts'
+import { CLIENT_PLACEMENTS, type ClientPlacement, type Sample, type Series, sampleOf } from './sample.ts'
 import {
   primaryOf,
   programIn,
   SECRET,
   type Side,
-  sideOfOne,
+  standaloneSide,
   startDefaultMesh,
   startNode,
   startRedis,
@@ -51,24 +51,24 @@ export interface PeerOptions {
 
 interface Peer {
   readonly name: string
-  readonly places: readonly Place[]
+  readonly placements: readonly ClientPlacement[]
   /** The names of the groups in which this side takes part. */
   readonly groups?: readonly string[]
-  readonly three: () => Promise<Side>
-  readonly one?: () => Promise<ChildServer>
+  readonly startReplicated: () => Promise<Side>
+  readonly startStandalone?: () => Promise<ChildServer>
 }
 
 /** A running side and where its clients connect. */
 interface Entrant {
   readonly name: string
   readonly side: Side
-  readonly clients: Place
+  readonly clients: ClientPlacement
 }
 
 const WARM_UP = 'warm-up'
 /** Each entrant is under load for at least this long between its cold samples and its first round. */
 const WARM_UP_SECONDS = 4
-const QUICK_SHARE = 0.4
+const QUICK_FRACTION = 0.4
 
 export async function measurePeers(options: PeerOptions): Promise<void> {
   const { clients, only, sides } = options
@@ -76,35 +76,35 @@ export async function measurePeers(options: PeerOptions): Promise<void> {
   const namesOf = (list: readonly { name: string }[]): string[] => list.map(({ name }) => name)
   checkNames('--only', only, [...GROUPS.flatMap((group) => namesOf([group, ...group.loads])), WARM_UP])
   checkNames('--sides', sides, namesOf(known))
-  checkNames('--clients', clients, PLACES)
+  checkNames('--clients', clients, CLIENT_PLACEMENTS)
   const peers = known.filter(({ name }) => sides?.includes(name) ?? true)
-  const found: Series[] = []
+  const results: Series[] = []
   for (const group of GROUPS) {
-    const isWhole = only.length === 0 || only.includes(group.name)
-    const loads = group.loads.filter(({ name }) => isWhole || only.includes(name))
+    const isWholeGroup = only.length === 0 || only.includes(group.name)
+    const loads = group.loads.filter(({ name }) => isWholeGroup || only.includes(name))
     if (loads.length === 0) continue
     const series = await measureGroup({ ...group, loads }, peers, options)
     printSeries(group.name, series)
-    found.push(...series)
+    results.push(...series)
   }
-  if (only.includes(WARM_UP)) found.push(...(await measureWarmUps(peers, options)))
-  const targets = printTargets(found)
-  const facts = { node: process.version, options, targets, series: found }
-  if (options.json !== undefined) writeFileSync(options.json, `${JSON.stringify(facts, null, 2)}\n`)
-  if (options.chart !== undefined) writeFileSync(options.chart, chartOf(found))
+  if (only.includes(WARM_UP)) results.push(...(await measureWarmUps(peers, options)))
+  const targets = printTargets(results)
+  const summary = { node: process.version, options, targets, series: results }
+  if (options.json !== undefined) writeFileSync(options.json, `${JSON.stringify(summary, null, 2)}\n`)
+  if (options.chart !== undefined) writeFileSync(options.chart, chartOf(results))
 }
 
 function peersOf({ other, sides, valkey = 'valkey-server' }: PeerOptions): Peer[] {
   const withoutLeases = () => startDefaultMesh(['--replica-leases', 'no'])
   const peers: Peer[] = [
-    { name: 'mesh', places: PLACES, three: startDefaultMesh, one: startNode },
-    { name: 'encrypted', places: PLACES, three: () => startDefaultMesh(SECRET) },
-    { name: 'no-leases', places: ['all'], groups: ['patterns'], three: withoutLeases },
-    { name: 'redis', places: ['primary'], three: startRedis, one: startRealRedis },
+    { name: 'mesh', placements: CLIENT_PLACEMENTS, startReplicated: startDefaultMesh, startStandalone: startNode },
+    { name: 'encrypted', placements: CLIENT_PLACEMENTS, startReplicated: () => startDefaultMesh(SECRET) },
+    { name: 'no-leases', placements: ['all'], groups: ['patterns'], startReplicated: withoutLeases },
+    { name: 'redis', placements: ['primary'], startReplicated: startRedis, startStandalone: startRealRedis },
   ]
   if (spawnSync(valkey, ['--version']).status === 0) {
-    const [three, one] = [() => startRedis([], valkey), () => startRealRedis([], valkey)]
-    peers.push({ name: 'valkey', places: ['primary'], three, one })
+    const [startReplicated, startStandalone] = [() => startRedis([], valkey), () => startRealRedis([], valkey)]
+    peers.push({ name: 'valkey', placements: ['primary'], startReplicated, startStandalone })
   } else if (sides?.includes('valkey') ?? true)
     console.log(
       'Valkey is left out: install it from valkey.io, and put valkey-server on the PATH or pass --valkey PATH.\n',
@@ -113,9 +113,9 @@ function peersOf({ other, sides, valkey = 'valkey-server' }: PeerOptions): Peer[
     const program = programIn(other)
     peers.push({
       name: 'other',
-      places: PLACES,
-      three: () => startDefaultMesh([], program),
-      one: () => startNode(program),
+      placements: CLIENT_PLACEMENTS,
+      startReplicated: () => startDefaultMesh([], program),
+      startStandalone: () => startNode(program),
     })
   }
   return peers
@@ -130,9 +130,9 @@ async function measureGroup(group: Group, peers: readonly Peer[], options: PeerO
   const { loads } = group
   const entrants = await startEntrants(group, peers, options)
   if (entrants.length === 0) return []
-  const seconds = options.seconds ?? group.seconds * (options.isQuick ? QUICK_SHARE : 1)
+  const seconds = options.seconds ?? group.seconds * (options.isQuick ? QUICK_FRACTION : 1)
   const warmUps = options.isQuick ? 0 : Math.ceil(WARM_UP_SECONDS / seconds / loads.length)
-  const turns = loads.map((load) => load.turns)
+  const iterations = loads.map((load) => load.iterations)
   const series: Series[][] = []
   await warmClients(loads)
   for (let pass = 0; pass <= warmUps + options.rounds; pass++) {
@@ -142,7 +142,7 @@ async function measureGroup(group: Group, peers: readonly Peer[], options: PeerO
     for (const [i, load] of loads.entries()) {
       const samples: Sample[] = []
       for (const at of orderOf(entrants.length, pass, i))
-        samples[at] = await measure(load, entrants[at]!, turns[i]!)
+        samples[at] = await measure(load, entrants[at]!, iterations[i]!)
       series[i] ??= entrants.map(({ clients, name }, at) => ({
         load: load.name,
         side: name,
@@ -152,7 +152,7 @@ async function measureGroup(group: Group, peers: readonly Peer[], options: PeerO
       }))
       if (pass > warmUps) for (const [at, sample] of samples.entries()) series[i][at]!.rounds.push(sample)
       const meanSeconds = samples.reduce((sum, sample) => sum + sample.seconds, 0) / samples.length
-      turns[i] = Math.ceil((turns[i]! * seconds) / meanSeconds)
+      iterations[i] = Math.ceil((iterations[i]! * seconds) / meanSeconds)
     }
   }
   await Promise.all(entrants.map(({ side }) => side.kill()))
@@ -161,13 +161,13 @@ async function measureGroup(group: Group, peers: readonly Peer[], options: PeerO
 
 async function startEntrants(group: Group, peers: readonly Peer[], options: PeerOptions): Promise<Entrant[]> {
   const entrants: Entrant[] = []
-  for (const { groups, name, one, places, three } of peers) {
+  for (const { groups, name, startStandalone, placements, startReplicated } of peers) {
     // A side whose clients can only use the primary is the baseline for both client placements.
-    const isFixed = group.isAlone || !places.includes('all')
+    const isFixed = group.isStandalone || !placements.includes('all')
     const wanted = isFixed
       ? (['primary'] as const)
-      : places.filter((place) => options.clients?.includes(place) ?? true)
-    const start = group.isAlone ? one && (() => one().then(sideOfOne)) : three
+      : placements.filter((placement) => options.clients?.includes(placement) ?? true)
+    const start = group.isStandalone ? startStandalone && (() => startStandalone().then(standaloneSide)) : startReplicated
     if (start === undefined || wanted.length === 0 || groups?.includes(group.name) === false) continue
     const side = await start()
     await fill(side, group.loads)
@@ -182,10 +182,10 @@ async function fill(side: Side, loads: readonly Load[]): Promise<void> {
 
 /** Runs each load against a throwaway server, so cold samples do not include the client's own JIT warm-up. */
 async function warmClients(loads: readonly Load[]): Promise<void> {
-  const side = sideOfOne(await startRealRedis())
+  const side = standaloneSide(await startRealRedis())
   await fill(side, loads)
   for (const load of loads)
-    await measure(load, { name: 'a spare server', side, clients: 'primary' }, load.turns)
+    await measure(load, { name: 'a spare server', side, clients: 'primary' }, load.iterations)
   await side.kill()
 }
 
@@ -195,14 +195,14 @@ function orderOf(count: number, pass: number, load: number): number[] {
   return pass % 2 === 0 ? order : order.reverse()
 }
 
-async function measure(load: Load, { clients, name, side }: Entrant, turns: number): Promise<Sample> {
+async function measure(load: Load, { clients, name, side }: Entrant, iterations: number): Promise<Sample> {
   try {
     const primary = await primaryOf(side)
     const opened = await load.open(
       clients === 'all' ? side.ports : [primary, primary, primary],
       side.name === 'mesh',
     )
-    const sample = await sampleOf(side, () => opened.run(turns))
+    const sample = await sampleOf(side, () => opened.run(iterations))
     await opened.close()
     return sample
   } catch (cause) {
@@ -212,9 +212,9 @@ async function measure(load: Load, { clients, name, side }: Entrant, turns: numb
 
 async function measureWarmUps(peers: readonly Peer[], options: PeerOptions): Promise<Series[]> {
   const series: Series[] = []
-  for (const { groups, name, places, three } of peers) {
-    if (!places.includes('all') || groups !== undefined) continue
-    const { second, sixtieth } = await measureWarmUp(three, options)
+  for (const { groups, name, placements, startReplicated } of peers) {
+    if (!placements.includes('all') || groups !== undefined) continue
+    const { second, sixtieth } = await measureWarmUp(startReplicated, options)
     series.push(
       { load: 'second-second', side: name, clients: 'all', rounds: second },
       { load: 'sixtieth-second', side: name, clients: 'all', rounds: sixtieth },

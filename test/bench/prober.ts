@@ -9,7 +9,7 @@ import net from 'node:net'
 const PONG_BYTES = '+PONG\r\n'.length
 const INTERVAL_MS = 1
 
-const waits: number[] = []
+const latencies: number[] = []
 const sentAt: number[] = []
 let repliedBytes = 0
 let ownLatenessMs = 0
@@ -20,7 +20,7 @@ socket.setNoDelay(true)
 socket.on('data', (chunk: Buffer) => {
   const now = performance.now()
   repliedBytes += chunk.length
-  while (waits.length < Math.floor(repliedBytes / PONG_BYTES)) waits.push(now - sentAt[waits.length]!)
+  while (latencies.length < Math.floor(repliedBytes / PONG_BYTES)) latencies.push(now - sentAt[latencies.length]!)
 })
 socket.once('connect', () => {
   lastTick = performance.now()
@@ -35,12 +35,12 @@ socket.once('connect', () => {
 
 process.stdin.on('end', () => {
   const now = performance.now()
-  for (let index = waits.length; index < sentAt.length; index++) waits.push(now - sentAt[index]!)
-  waits.sort((a, b) => a - b)
-  const at = (share: number): number =>
-    waits[Math.min(waits.length - 1, Math.floor(waits.length * share))] ?? 0
+  for (let index = latencies.length; index < sentAt.length; index++) latencies.push(now - sentAt[index]!)
+  latencies.sort((a, b) => a - b)
+  const at = (fraction: number): number =>
+    latencies[Math.min(latencies.length - 1, Math.floor(latencies.length * fraction))] ?? 0
   process.stdout.write(
-    `${JSON.stringify({ pings: waits.length, p99Ms: at(0.99), p999Ms: at(0.999), longestMs: at(1), ownLatenessMs })}\n`,
+    `${JSON.stringify({ pings: latencies.length, p99Ms: at(0.99), p999Ms: at(0.999), longestMs: at(1), ownLatenessMs })}\n`,
     () => process.exit(0),
   )
 })

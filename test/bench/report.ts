@@ -19,7 +19,7 @@ export interface Row {
 
 export type Columns = 'ours and redis' | 'ours and the other checkout' | 'ours and targets'
 
-const HEADS: Readonly<Record<Columns, string>> = {
+const HEADERS: Readonly<Record<Columns, string>> = {
   'ours and redis': '| what | ours | redis-server | ratio | unit |\n| --- | ---: | ---: | ---: | --- |',
   'ours and the other checkout':
     '| what | ours | other checkout | ratio | unit |\n| --- | ---: | ---: | ---: | --- |',
@@ -33,7 +33,7 @@ export class Report {
 
   constructor(columns: Columns) {
     this.#columns = columns
-    console.log(HEADS[columns])
+    console.log(HEADERS[columns])
   }
 
   add(row: Row): void {
@@ -42,9 +42,9 @@ export class Report {
   }
 
   /** Writes all rows and the run's `metadata` as JSON. */
-  write(file: string, facts: object): void {
-    const rows = this.rows.map((row) => ({ ...row, holds: holds(row) }))
-    writeFileSync(file, `${JSON.stringify({ ...facts, rows }, null, 2)}\n`)
+  write(file: string, metadata: object): void {
+    const rows = this.rows.map((row) => ({ ...row, holds: meetsTarget(row) }))
+    writeFileSync(file, `${JSON.stringify({ ...metadata, rows }, null, 2)}\n`)
   }
 
   #line(row: Row): string {
@@ -52,14 +52,14 @@ export class Report {
     const cells = [what, format(ours), format(theirs), (ours / theirs).toFixed(2)]
     if (this.#columns === 'ours and targets') {
       const bound = target === undefined ? '' : `${isRate ? '>=' : '<='} ${target}`
-      const outcome = { true: 'yes', false: '**no**', undefined: '' }[`${holds(row)}`]!
+      const outcome = { true: 'yes', false: '**no**', undefined: '' }[`${meetsTarget(row)}`]!
       cells.push(bound, outcome, unit, against ?? '')
     } else cells.push(unit)
     return `| ${cells.join(' | ')} |`
   }
 }
 
-function holds({ isRate, ours, target, theirs }: Row): boolean | undefined {
+function meetsTarget({ isRate, ours, target, theirs }: Row): boolean | undefined {
   if (target === undefined) return undefined
   return isRate ? ours / theirs >= target : ours / theirs <= target
 }

@@ -8,7 +8,7 @@ import { Args } from '../../resp/index.ts'
 import { type Lane, runLanes } from './closed-loop.ts'
 import { type Contestant, pairedContest } from './contest.ts'
 import type { Report } from './report.ts'
-import { type Side, sideOfOne, startNode, startSpreadMesh } from './sides.ts'
+import { type Side, standaloneSide, startNode, startShardedMesh } from './sides.ts'
 
 const TOKEN = '0123456789abcdef0123456789abcdef'
 const HEADERS = [
@@ -40,7 +40,7 @@ const HEADERS = [
 const KEY_COUNT = 1024
 const VALUE = 'x'.repeat(100)
 const SECONDS_PER_MILLION_MAX = 10
-const LONE_GET_RATIO_MAX = 3
+const UNPIPELINED_GET_RATIO_MAX = 3
 
 /** SET comes first, so that GET finds its keys. */
 const LOADS = [
@@ -51,13 +51,13 @@ const LOADS = [
 ] as const
 type Load = (typeof LOADS)[number]
 
-function overRest(commands: string[][]): Buffer {
+function encodeRest(commands: string[][]): Buffer {
   const body = JSON.stringify(commands)
   return Buffer.from(`POST /pipeline HTTP/1.1\r\n${HEADERS}\r\ncontent-length: ${body.length}\r\n\r\n${body}`)
 }
 
-function overResp(commands: string[][]): Buffer {
-  return Buffer.concat(commands.map((words) => Args.fromList(words).bytes))
+function encodeResp(commands: string[][]): Buffer {
+  return Buffer.concat(commands.map((args) => Args.fromList(args).bytes))
 }
 
 async function responseLength(port: number, request: Buffer): Promise<number> {
@@ -88,34 +88,34 @@ async function contestants(side: Side, { clients, command, pipeline }: Load): Pr
       run: async (requests) => ({ seconds: (await runLanes(lanes, requests / pipeline)).seconds }),
     }
   }
-  const requests = batches.map(overRest)
+  const requests = batches.map(encodeRest)
   const reply = command === 'set' ? '+OK\r\n' : `$${VALUE.length}\r\n${VALUE}\r\n`
-  const greeting = overResp([['MESH', 'CONSISTENCY', 'READ', 'QUORUM']])
+  const greeting = encodeResp([['MESH', 'CONSISTENCY', 'READ', 'QUORUM']])
   return [
     contestant(2000, {
       batches: requests,
-      answerBytes: await responseLength(side.ports[0]! + 2000, requests[0]!),
+      replyBytes: await responseLength(side.ports[0]! + 2000, requests[0]!),
       errorMark: '"error"',
     }),
-    contestant(0, { batches: batches.map(overResp), answerBytes: pipeline * reply.length, greeting }),
+    contestant(0, { batches: batches.map(encodeResp), replyBytes: pipeline * reply.length, greeting }),
   ]
 }
 
 export async function measureRest(report: Report, rounds: number): Promise<void> {
   process.env.HYPERCACHE_HTTP_TOKEN = TOKEN
-  for (const start of [async () => sideOfOne(await startNode()), startSpreadMesh]) {
+  for (const start of [async () => standaloneSide(await startNode()), startShardedMesh]) {
     const side = await start()
     try {
       for (const load of LOADS) {
-        const figures = await pairedContest(await contestants(side, load), load.requests, rounds)
-        const [ours, theirs] = figures.map(({ cpuPerMillion }) => cpuPerMillion!) as [number, number]
+        const stats = await pairedContest(await contestants(side, load), load.requests, rounds)
+        const [ours, theirs] = stats.map(({ cpuPerMillion }) => cpuPerMillion!) as [number, number]
         const what = `${side.name}: REST ${load.command}, pipeline ${load.pipeline}, ${load.clients} clients: CPU`
         const row = { what, unit: 's per million', ours, isRate: false }
         report.add({
           ...row,
           theirs,
           against: 'RESP',
-          target: load.pipeline === 1 ? LONE_GET_RATIO_MAX : undefined,
+          target: load.pipeline === 1 ? UNPIPELINED_GET_RATIO_MAX : undefined,
         })
         if (load.pipeline === 1 || side.ports.length > 1) continue
         report.add({ ...row, theirs: SECONDS_PER_MILLION_MAX, against: 'the limit', target: 1 })

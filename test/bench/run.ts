@@ -16,14 +16,14 @@ import type { ChildServer } from '../support/child-server.ts'
 import { startRealRedis } from '../support/real-redis.ts'
 import { measureAgainst } from './against.ts'
 import { measureBrowsing } from './browsing.ts'
-import { contestOfNodes } from './contest.ts'
+import { compareNodes } from './contest.ts'
 import { measureDisk, measureSnapshot } from './disk.ts'
 import { measureEmbedded } from './embedded.ts'
 import { measureFamilies } from './families.ts'
 import {
   bytesPerKey,
   idleResidentBytes,
-  inTurn,
+  measureAlternating,
   median,
   type Starter,
   stallWhileLoading,
@@ -42,7 +42,7 @@ import { measureTls } from './tls.ts'
 import { nameOf, type Run, requestsOf, runsOf } from './workloads.ts'
 
 /** Throughput below this fraction of redis-server's indicates a bug rather than machine noise. */
-const BROKEN_SHARE = 0.05
+const BROKEN_RATIO = 0.05
 
 /** Suites with their own targets, selected with --only. The sdk suite also runs at the end of the full benchmark. */
 const SUITES: Readonly<Record<string, (report: Report, rounds: number) => unknown>> = {
@@ -51,24 +51,24 @@ const SUITES: Readonly<Record<string, (report: Report, rounds: number) => unknow
   snapshot: measureSnapshot,
   embedded: measureEmbedded,
   families: measureFamilies,
-  package: (report, rounds) => measurePackage(report, rounds, wordAfter('--nodes')?.split(',')),
+  package: (report, rounds) => measurePackage(report, rounds, flagValue('--nodes')?.split(',')),
   rest: measureRest,
   scripts: measureScripts,
   sdk: measureSdk,
   tls: measureTls,
 }
 
-const words = process.argv.slice(2)
-const isQuick = words.includes('--quick')
-const isMesh = words.includes('--mesh')
-const isPeers = words.includes('--peers')
-const wordAfter = (flag: string): string | undefined =>
-  words.includes(flag) ? words[words.indexOf(flag) + 1] : undefined
-const only = (wordAfter('--only') ?? '').split(',').filter((name) => name !== '')
+const args = process.argv.slice(2)
+const isQuick = args.includes('--quick')
+const isMesh = args.includes('--mesh')
+const isPeers = args.includes('--peers')
+const flagValue = (flag: string): string | undefined =>
+  args.includes(flag) ? args[args.indexOf(flag) + 1] : undefined
+const only = (flagValue('--only') ?? '').split(',').filter((name) => name !== '')
 const suites = only.filter((name) => name in SUITES)
-const other = wordAfter('--against')
-const json = wordAfter('--json')
-const rounds = Number(wordAfter('--rounds') ?? (isPeers ? 5 : other === undefined ? 3 : 9))
+const other = flagValue('--against')
+const json = flagValue('--json')
+const rounds = Number(flagValue('--rounds') ?? (isPeers ? 5 : other === undefined ? 3 : 9))
 const isWanted = (name: string): boolean => only.length === 0 || only.includes(name)
 const hasStreams = isQuick ? only.includes('streams') : isWanted('streams')
 
@@ -80,7 +80,7 @@ function add(what: string, unit: string, ours: number, theirs: number, isRate = 
 }
 
 async function compareThroughput(ours: ChildServer, theirs: ChildServer, run: Run): Promise<void> {
-  const [a, b] = await contestOfNodes([ours, theirs], run, requestsOf(run, isQuick), rounds)
+  const [a, b] = await compareNodes([ours, theirs], run, requestsOf(run, isQuick), rounds)
   const what = nameOf(run)
   add(what, 'requests/s', a!.perSecond!, b!.perSecond!, true)
   add(`${what}: CPU`, 's per million', a!.cpuPerMillion!, b!.cpuPerMillion!)
@@ -100,7 +100,7 @@ async function throughput(): Promise<void> {
 async function streamMemory(): Promise<void> {
   const count = isQuick ? 1_000_000 : 3_000_000
   for (const [name, fields] of Object.entries(STREAM_ENTRIES)) {
-    const { ours, theirs } = await inTurn(1, startOurs, startTheirs, (start) =>
+    const { ours, theirs } = await measureAlternating(1, startOurs, startTheirs, (start) =>
       bytesPerEntry(start, fields, count),
     )
     add(`stream entry of ${name}: resident`, 'bytes per entry', ours[0]!.resident, theirs[0]!.resident)
@@ -108,25 +108,25 @@ async function streamMemory(): Promise<void> {
   }
 }
 
-async function others(): Promise<void> {
+async function otherMeasurements(): Promise<void> {
   if (isWanted('startup')) {
-    const { ours, theirs } = await inTurn(5, startOurs, startTheirs, startMs)
+    const { ours, theirs } = await measureAlternating(5, startOurs, startTheirs, startMs)
     add('start to first PONG', 'ms', median(ours), median(theirs))
   }
   if (isWanted('idle')) {
-    const { ours, theirs } = await inTurn(1, startOurs, startTheirs, idleResidentBytes)
+    const { ours, theirs } = await measureAlternating(1, startOurs, startTheirs, idleResidentBytes)
     add('idle resident memory', 'MB', ours[0]! / 1e6, theirs[0]! / 1e6)
   }
   if (isWanted('memory') && (!isQuick || only.includes('memory'))) {
     const count = isQuick ? 200_000 : 1_000_000
-    const { ours, theirs } = await inTurn(1, startOurs, startTheirs, (start) => bytesPerKey(start, count))
+    const { ours, theirs } = await measureAlternating(1, startOurs, startTheirs, (start) => bytesPerKey(start, count))
     const what = `${count.toLocaleString('en-US')} keys of 16+100 B`
     add(`${what}: resident`, 'bytes per key', ours[0]!.resident, theirs[0]!.resident)
     add(`${what}: used_memory`, 'bytes per key', ours[0]!.used, theirs[0]!.used)
   }
   if (isWanted('stall') && (!isQuick || only.includes('stall'))) {
     const count = isQuick ? 500_000 : 2_000_000
-    const { ours, theirs } = await inTurn(isQuick ? 1 : 3, startOurs, startTheirs, (start) =>
+    const { ours, theirs } = await measureAlternating(isQuick ? 1 : 3, startOurs, startTheirs, (start) =>
       stallWhileLoading(start, count),
     )
     const what = `PING while ${count.toLocaleString('en-US')} keys load`
@@ -154,12 +154,12 @@ console.log(
 if (isPeers) {
   await measurePeers({
     ...{ rounds, isQuick, only, other, json },
-    seconds: Number(wordAfter('--seconds')) || undefined,
-    sides: wordAfter('--sides')?.split(','),
-    clients: wordAfter('--clients')?.split(','),
-    chart: wordAfter('--chart'),
-    valkey: wordAfter('--valkey'),
-    idleSeconds: Number(wordAfter('--idle') ?? 0),
+    seconds: Number(flagValue('--seconds')) || undefined,
+    sides: flagValue('--sides')?.split(','),
+    clients: flagValue('--clients')?.split(','),
+    chart: flagValue('--chart'),
+    valkey: flagValue('--valkey'),
+    idleSeconds: Number(flagValue('--idle') ?? 0),
   })
   process.exit(0)
 }
@@ -171,15 +171,15 @@ const report = new Report(
       : 'ours and redis',
 )
 if (other !== undefined) {
-  const isGood = await measureAgainst(report, other, { rounds, only })
-  process.exitCode = isGood ? 0 : 1
+  const passed = await measureAgainst(report, other, { rounds, only })
+  process.exitCode = passed ? 0 : 1
 } else if (isMesh) await measureMesh(report, { isQuick, rounds, isWanted })
 else if (suites.length > 0) for (const name of suites) await SUITES[name]!(report, rounds)
 else {
   await throughput()
-  await others()
+  await otherMeasurements()
   if (hasStreams) await streamMemory()
-  const broken = report.rows.filter(({ isRate, ours, theirs }) => isRate && ours < theirs * BROKEN_SHARE)
+  const broken = report.rows.filter(({ isRate, ours, theirs }) => isRate && ours < theirs * BROKEN_RATIO)
   for (const { what } of broken) console.error(`${what}: too slow to be noise`)
   if (broken.length > 0) process.exitCode = 1
   if (only.length === 0 && !isQuick) {

@@ -5,7 +5,7 @@
  */
 import type { Side } from './sides.ts'
 
-export interface Work {
+export interface LoadResult {
   readonly operations: number
   readonly seconds: number
   readonly p99Ms: number
@@ -14,7 +14,7 @@ export interface Work {
 /** The clients of a load, ready to start. */
 export interface Clients {
   /** Rejects after the first error reply. */
-  run(turns: number): Promise<Work>
+  run(iterations: number): Promise<LoadResult>
   close(): unknown
 }
 
@@ -28,13 +28,13 @@ export interface Sample {
 }
 
 /** Clients either all connect to the primary or are split evenly across the three nodes. */
-export const PLACES = ['primary', 'all'] as const
-export type Place = (typeof PLACES)[number]
+export const CLIENT_PLACEMENTS = ['primary', 'all'] as const
+export type ClientPlacement = (typeof CLIENT_PLACEMENTS)[number]
 
 export interface SeriesName {
   readonly load: string
   readonly side: string
-  readonly clients: Place
+  readonly clients: ClientPlacement
 }
 
 /** Samples with the same index in two series were taken within seconds of each other. */
@@ -45,14 +45,14 @@ export interface Series extends SeriesName {
 
 const DEADLINE_MS = 60_000
 
-export async function sampleOf(side: Side, run: () => Promise<Work>): Promise<Sample> {
-  await side.quiet()
+export async function sampleOf(side: Side, run: () => Promise<LoadResult>): Promise<Sample> {
+  await side.quiesce()
   const before = side.cpuSecondsByProcess
-  const { operations, p99Ms, seconds } = await new Promise<Work>((resolve, reject) => {
+  const { operations, p99Ms, seconds } = await new Promise<LoadResult>((resolve, reject) => {
     setTimeout(reject, DEADLINE_MS, new Error(`the load has not ended after ${DEADLINE_MS / 1000} s`)).unref()
     run().then(resolve, reject)
   })
-  await side.quiet()
+  await side.quiesce()
   const costs = side.cpuSecondsByProcess.map((after, i) => ((after - before[i]!) / operations) * 1e6)
   const allUs = costs.reduce((sum, cost) => sum + cost, 0)
   return { seconds, perSecond: operations / seconds, p99Ms, allUs, busiestUs: Math.max(...costs) }

@@ -17,12 +17,12 @@ import { type Contestant, pairedContest } from './contest.ts'
 import { CONNECTIONS, KEY_SPACE, redisBenchmark } from './load.ts'
 import { median } from './measures.ts'
 import type { Report } from './report.ts'
-import { type Side, sideOfOne, startNode, startSpreadMesh } from './sides.ts'
+import { type Side, standaloneSide, startNode, startShardedMesh } from './sides.ts'
 
 /** The script source, followed by the key count, the keys and the arguments. */
 type ScriptCall = readonly [source: string, ...rest: Argument[]]
 
-interface ScriptRow {
+interface ScriptCase {
   readonly name: string
   readonly call: ScriptCall
   /** An unmeasured command that runs before each call. */
@@ -47,7 +47,7 @@ const PATTERNS = `local n = 0 for i = 1, 2000 do
 const INCRS = "for i = 1, tonumber(ARGV[1]) do redis.call('incr', KEYS[1]) end"
 const TOKEN = 'f'.repeat(32)
 
-function rowsOf(add: ScriptCall, take: ScriptCall): ScriptRow[] {
+function scriptCases(add: ScriptCall, take: ScriptCall): ScriptCase[] {
   return [
     { name: 'empty', call: ['', '0'], calls: 10_000, target: 0.5 },
     { name: 'rate limiter', call: [RATE_LIMITER, '1', 'rate:user:1', '60'], calls: 10_000, target: 1.1 },
@@ -71,9 +71,9 @@ function rowsOf(add: ScriptCall, take: ScriptCall): ScriptRow[] {
 export async function measureScripts(report: Report, rounds: number): Promise<void> {
   const servers = [await startNode(), await startRealRedis()]
   const [add, take] = await recordBullmq(servers[1]!)
-  for (const row of rowsOf(add, take)) {
+  for (const row of scriptCases(add, take)) {
     const contestants = servers.map((server) => ({
-      side: sideOfOne(server),
+      side: standaloneSide(server),
       run: (calls: number) => timeCalls(server, row, calls),
     }))
     // Use many short rounds, because a shared machine's speed varies from second to second.
@@ -101,7 +101,7 @@ async function measureOneCore(report: Report): Promise<void> {
     execFileSync('taskset', ['--all-tasks', '--pid', '--cpu-list', '0', String(pid)])
   for (const count of [100_000, 1_000_000]) {
     const contestants = servers.map((server) => ({
-      side: sideOfOne(server),
+      side: standaloneSide(server),
       run: (calls: number) => timeCalls(server, { call: [INCRS, '1', 'count', String(count)] }, calls),
     }))
     const [ours, theirs] = await pairedContest(contestants, 1, 5)
@@ -120,7 +120,7 @@ async function measureOneCore(report: Report): Promise<void> {
 
 async function timeCalls(
   server: ChildServer,
-  { before, call: [source, ...rest] }: Pick<ScriptRow, 'before' | 'call'>,
+  { before, call: [source, ...rest] }: Pick<ScriptCase, 'before' | 'call'>,
   calls: number,
 ): Promise<{ us: number }> {
   const client = await server.connect()
@@ -228,9 +228,9 @@ function overNetwork(side: Side, request: readonly string[]): Contestant {
 
 async function measureNetwork(report: Report, rounds: number): Promise<void> {
   const [node, redis, mesh] = [
-    sideOfOne(await startNode()),
-    sideOfOne(await startRealRedis()),
-    await startSpreadMesh(),
+    standaloneSide(await startNode()),
+    standaloneSide(await startRealRedis()),
+    await startShardedMesh(),
   ]
   for (const { ports } of [node, redis, mesh])
     await (await RespSocket.connect(ports[0]!)).call('SCRIPT', 'LOAD', RATE_LIMITER)

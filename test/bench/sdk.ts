@@ -14,11 +14,11 @@ import { BROKER_FLAGS } from '../support/mesh-processes.ts'
 import { percentile } from './closed-loop.ts'
 import { type Contestant, pairedContest } from './contest.ts'
 import type { Report } from './report.ts'
-import { type Side, startNode, startSpreadMesh } from './sides.ts'
+import { type Side, startNode, startShardedMesh } from './sides.ts'
 
 const KEYS = Array.from({ length: 1000 }, (_, i) => `key:${i}`)
 const VALUE = 'x'.repeat(100)
-const DIRECT_SHARE = 0.85
+const DIRECT_TARGET = 0.85
 const WARM_UP_REQUESTS = 10_000
 const LATENCY = { requests: 500, pairsPerRound: 7 }
 const THROUGHPUT = { requests: 20_000, pairsPerRound: 1, callers: 200 }
@@ -34,7 +34,7 @@ const COMMANDS = {
 }
 
 export async function measureSdk(report: Report, rounds: number): Promise<void> {
-  await onMesh(3, async (mesh) => {
+  await withMesh(3, async (mesh) => {
     await throughputs(report, mesh, rounds)
     await latencies(report, mesh, rounds, mesh.ports[0]!, 'one of 3 nodes, owner of all keys')
     const seeds = `127.0.0.1:${mesh.ports[0]! + BUS_OFFSET}`
@@ -43,13 +43,13 @@ export async function measureSdk(report: Report, rounds: number): Promise<void> 
       proxy.kill(),
     )
   })
-  await onMesh(5, (mesh) =>
+  await withMesh(5, (mesh) =>
     latencies(report, mesh, rounds, mesh.ports[0]!, 'one of 5 nodes, owner of 60 % of the keys'),
   )
 }
 
-async function onMesh(count: number, measure: (mesh: Side) => Promise<void>): Promise<void> {
-  const mesh = await startSpreadMesh([], [], undefined, count)
+async function withMesh(count: number, measure: (mesh: Side) => Promise<void>): Promise<void> {
+  const mesh = await startShardedMesh([], [], undefined, count)
   await measure(mesh).finally(() => mesh.kill())
 }
 
@@ -67,12 +67,12 @@ async function latencies(
       const pair = clients.map((client) => contestantOf(mesh, callers, (key) => command(client, key)))
       for (const { run } of pair) await run(WARM_UP_REQUESTS)
       const [direct, proxied] = await pairedContest(pair, LATENCY.requests, rounds * LATENCY.pairsPerRound)
-      for (const figure of ['p50', 'p95']) {
+      for (const metric of ['p50', 'p95']) {
         report.add({
-          what: `SDK, direct QUORUM ${name}, ${callers} at a time: ${figure}`,
-          ...{ ours: direct![figure]!, theirs: proxied![figure]!, unit: 'ms', isRate: false },
+          what: `SDK, direct QUORUM ${name}, ${callers} at a time: ${metric}`,
+          ...{ ours: direct![metric]!, theirs: proxied![metric]!, unit: 'ms', isRate: false },
           against: `proxied by ${proxy}`,
-          target: figure === 'p95' ? DIRECT_SHARE : undefined,
+          target: metric === 'p95' ? DIRECT_TARGET : undefined,
         })
       }
     }
@@ -93,7 +93,7 @@ async function throughputs(report: Report, mesh: Side, rounds: number): Promise<
       const pair = [sdk, other].map((client) => contestantOf(mesh, callers, (key) => command(client, key)))
       const [ours, theirs] = await pairedContest(pair, requests, rounds * pairsPerRound)
       const what = `SDK, ${name} 100 B, ${callers} at a time`
-      const of = (figure: string) => ({ against, ours: ours![figure]!, theirs: theirs![figure]! })
+      const of = (metric: string) => ({ against, ours: ours![metric]!, theirs: theirs![metric]! })
       report.add({ what, ...of('perSecond'), unit: 'requests/s', isRate: true })
       report.add({
         what: `${what}: CPU of the client`,
@@ -110,25 +110,25 @@ async function throughputs(report: Report, mesh: Side, rounds: number): Promise<
 /** Each caller waits for its reply before it sends the next request. */
 function contestantOf(side: Side, callers: number, request: (key: string) => Promise<unknown>): Contestant {
   const run: Contestant['run'] = async (requests) => {
-    const waitsMs = new Float64Array(requests)
+    const latenciesMs = new Float64Array(requests)
     let next = 0
     const caller = async (): Promise<void> => {
       for (let i = next++; i < requests; i = next++) {
         const sentMs = performance.now()
         await request(KEYS[i % KEYS.length]!)
-        waitsMs[i] = performance.now() - sentMs
+        latenciesMs[i] = performance.now() - sentMs
       }
     }
     const [cpuBefore, startMs] = [process.cpuUsage(), performance.now()]
     await Promise.all(Array.from({ length: callers }, caller))
     const perSecond = (requests * 1000) / (performance.now() - startMs)
     const { system, user } = process.cpuUsage(cpuBefore)
-    waitsMs.sort()
+    latenciesMs.sort()
     return {
       perSecond,
       clientCpu: (system + user) / requests,
-      p50: percentile(waitsMs, 0.5),
-      p95: percentile(waitsMs, 0.95),
+      p50: percentile(latenciesMs, 0.5),
+      p95: percentile(latenciesMs, 0.95),
     }
   }
   return { side, run }

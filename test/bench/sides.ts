@@ -12,7 +12,7 @@ import { fileURLToPath } from 'node:url'
 import { buildSync } from 'esbuild'
 import { MALLOC_ENVIRONMENT } from '../../src/tuning/malloc.ts'
 import { ChildServer, freePort, freePorts } from '../support/child-server.ts'
-import { figuresOf, MeshProcesses, type Place, SPREAD_FLAGS } from '../support/mesh-processes.ts'
+import { parseStats, MeshProcesses, type NodeLocation, SPREAD_FLAGS } from '../support/mesh-processes.ts'
 import { nodeCommand } from '../support/our-node.ts'
 import { startRealRedis } from '../support/real-redis.ts'
 import { RespSocket } from '../support/resp-socket.ts'
@@ -30,7 +30,7 @@ export interface Side {
   /** Total bytes written to sockets and files by all processes. */
   readonly writtenBytes: number
   /** Resolves when all acknowledged writes have reached all replicas. */
-  quiet(): Promise<void>
+  quiesce(): Promise<void>
   kill(): Promise<void>
 }
 
@@ -43,16 +43,16 @@ const COPIES = 3
 const SLOT_COUNT = 16_384
 const DEADLINE_MS = 30_000
 const READY_MS = 60_000
-const LOOK_MS = 50
+const POLL_INTERVAL_MS = 50
 /** Enough keys that every node is the primary of some, and so replicates to every other node. */
 const PROBES = 64
 
 const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms))
 
 /** Returns the path of another checkout's compiled entry point. */
-export function programIn(folder: string): string {
-  const program = path.resolve(folder, 'dist/src/main.js')
-  if (!existsSync(program)) throw new Error(`${program} is missing: run "npm run build" in ${folder} first`)
+export function programIn(directory: string): string {
+  const program = path.resolve(directory, 'dist/src/main.js')
+  if (!existsSync(program)) throw new Error(`${program} is missing: run "npm run build" in ${directory} first`)
   return program
 }
 
@@ -71,12 +71,12 @@ export function startNode(
 }
 
 /** Wraps a standalone server, which has no replication to wait for. */
-export function sideOfOne(server: ChildServer): Side {
+export function standaloneSide(server: ChildServer): Side {
   return sideOf('node', [server], [server.port], async () => {})
 }
 
 /** Starts a mesh with `placement spread` (three processes by default). */
-export function startSpreadMesh(
+export function startShardedMesh(
   flags: readonly string[] = [],
   firstFlags: readonly string[] = [],
   program = OUR_PROGRAM,
@@ -90,28 +90,28 @@ async function startProcesses(
   firstFlags: readonly string[],
   program: string,
   count: number,
-  ownFlags: () => readonly string[] = () => [],
+  perServerFlags: () => readonly string[] = () => [],
 ): Promise<Side> {
   process.env.HYPERCACHE_NODE = 'dist'
-  const place: Place = {
+  const host: NodeLocation = {
     host: '127.0.0.1',
-    launch: (command, [, ...words]) => [command, [program, ...words]],
+    launch: (command, [, ...args]) => [command, [program, ...args]],
   }
-  const each = Array.from({ length: count }, (_, i) => [...(i === 0 ? firstFlags : []), ...ownFlags()])
-  const mesh = await MeshProcesses.start(count, flags, each, MALLOC_ENVIRONMENT, () => place)
+  const each = Array.from({ length: count }, (_, i) => [...(i === 0 ? firstFlags : []), ...perServerFlags()])
+  const mesh = await MeshProcesses.start(count, flags, each, MALLOC_ENVIRONMENT, () => host)
   const servers = mesh.members.map(({ server }) => server)
   const ports = servers.map(({ port }) => port)
-  return sideOf('mesh', servers, ports, () => quietMesh(ports))
+  return sideOf('mesh', servers, ports, () => quiesceMesh(ports))
 }
 
 /** Three processes, as `npm start` runs them. One node is the primary of all keys, so one probe is enough. */
 export async function startDefaultMesh(
   flags: readonly string[] = [],
   program = OUR_PROGRAM,
-  ownFlags?: () => readonly string[],
+  perServerFlags?: () => readonly string[],
 ): Promise<Side> {
-  const side = await startProcesses(flags, [], program, COPIES, ownFlags)
-  return Object.assign(side, { quiet: () => quietMesh(side.ports.slice(0, 1), 1) })
+  const side = await startProcesses(flags, [], program, COPIES, perServerFlags)
+  return Object.assign(side, { quiesce: () => quiesceMesh(side.ports.slice(0, 1), 1) })
 }
 
 /** The port of the server that is the primary of all keys at this moment. */
@@ -119,9 +119,9 @@ export async function primaryOf({ ports }: Side): Promise<number> {
   if (ports.length === 1) return ports[0]!
   for (const port of ports) {
     const client = await RespSocket.connect(port)
-    const figures = figuresOf(await client.call('MESH', 'INFO'))
+    const stats = parseStats(await client.call('MESH', 'INFO'))
     client.destroy()
-    if (Number(figures.get('mesh_slots_acting')) === SLOT_COUNT) return port
+    if (Number(stats.get('mesh_slots_acting')) === SLOT_COUNT) return port
   }
   throw new Error('no node is the primary of all slots')
 }
@@ -132,8 +132,8 @@ export async function withFreshMesh<T>(
   program = OUR_PROGRAM,
 ): Promise<T> {
   const port = await freePorts(COPIES)
-  const words = [program, 'mesh', '--nodes', String(COPIES), '--port', String(port)]
-  const mesh = spawn(process.execPath, words, { stdio: ['ignore', 'pipe', 'inherit'] })
+  const args = [program, 'mesh', '--nodes', String(COPIES), '--port', String(port)]
+  const mesh = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'] })
   const ended = new Promise<void>((resolve) => mesh.once('exit', () => resolve()))
   const kill = (): boolean => mesh.kill('SIGKILL')
   process.once('exit', kill)
@@ -160,13 +160,13 @@ export async function withFreshMesh<T>(
 export async function startRedis(
   flags: readonly string[] = [],
   program?: string,
-  ownFlags: () => readonly string[] = () => [],
+  perServerFlags: () => readonly string[] = () => [],
 ): Promise<Side> {
   const diskless = ['--repl-diskless-sync', 'yes', '--repl-diskless-sync-delay', '0']
-  const primary = await startRealRedis([...diskless, ...flags, ...ownFlags()], program)
+  const primary = await startRealRedis([...diskless, ...flags, ...perServerFlags()], program)
   const follow = ['--replicaof', '127.0.0.1', String(primary.port), '--repl-diskless-load', 'swapdb']
   const replicas = await Promise.all(
-    Array.from({ length: COPIES - 1 }, () => startRealRedis([...follow, ...ownFlags()], program)),
+    Array.from({ length: COPIES - 1 }, () => startRealRedis([...follow, ...perServerFlags()], program)),
   )
   const servers = [primary, ...replicas]
   await until(async () => {
@@ -187,7 +187,7 @@ export async function startRedis(
  * Starts three sharded nodes in one process, connected by src/transport/in-process.ts and bundled like the production
  * build.
  */
-export async function startSpreadInProcess(): Promise<Side> {
+export async function startShardedInProcess(): Promise<Side> {
   const script = buildInProcess()
   const others = [await freePort(), await freePort()]
   const server = await ChildServer.start(
@@ -201,8 +201,8 @@ export async function startSpreadInProcess(): Promise<Side> {
     const maps = await Promise.all(ports.map(slotMapOf))
     return maps.every((map) => new Set(map).size === ports.length)
   }, 'the nodes in one process never became one mesh')
-  await quietMesh(ports)
-  return sideOf('in-process mesh', [server], ports, () => quietMesh(ports))
+  await quiesceMesh(ports)
+  return sideOf('in-process mesh', [server], ports, () => quiesceMesh(ports))
 }
 
 function buildInProcess(): string {
@@ -229,7 +229,7 @@ function sideOf(
   name: string,
   servers: readonly ChildServer[],
   ports: readonly number[],
-  quiet: () => Promise<void>,
+  quiesce: () => Promise<void>,
 ): Side {
   return {
     name,
@@ -248,7 +248,7 @@ function sideOf(
         Number(/wchar: (\d+)/.exec(readFileSync(`/proc/${pid}/io`, 'latin1'))![1])
       return servers.reduce((sum, { pid }) => sum + writtenBy(pid), 0)
     },
-    quiet,
+    quiesce,
     async kill() {
       await Promise.all(servers.map((server) => server.kill()))
     },
@@ -265,7 +265,7 @@ function cpuSecondsOf(pid: number): number {
 }
 
 /** Replication preserves write order, so once writes at ALL are acknowledged, every owner also has all earlier writes. */
-async function quietMesh(ports: readonly number[], probes = PROBES): Promise<void> {
+async function quiesceMesh(ports: readonly number[], probes = PROBES): Promise<void> {
   for (const port of ports) {
     const client = await RespSocket.connect(port)
     await client.call('MESH', 'CONSISTENCY', 'WRITE', 'ALL')
@@ -280,11 +280,11 @@ async function quietMesh(ports: readonly number[], probes = PROBES): Promise<voi
 }
 
 /** Polls until the condition is true; an exception counts as false. Throws after the deadline. */
-async function until(claim: () => Promise<boolean>, message: string): Promise<void> {
+async function until(condition: () => Promise<boolean>, message: string): Promise<void> {
   const deadlineMs = performance.now() + DEADLINE_MS
-  for (let reason = ''; ; await pause(LOOK_MS)) {
+  for (let reason = ''; ; await pause(POLL_INTERVAL_MS)) {
     try {
-      if (await claim()) return
+      if (await condition()) return
     } catch (error) {
       reason = String(error)
     }

@@ -8,9 +8,9 @@ import type { Run, Workload } from './workloads.ts'
 /** The fields BullMQ writes for each job event. */
 const EVENT = ['event', 'completed', 'jobId', '1234567', 'prev', 'active']
 
-export function runOf(name: string, command: string, share: number, prepare: Workload['prepare'] = []): Run {
+export function runOf(name: string, command: string, requestScale: number, prepare: Workload['prepare'] = []): Run {
   return {
-    workload: { name, command: command.split(' '), prepare, valueSizes: [3], share },
+    workload: { name, command: command.split(' '), prepare, valueSizes: [3], requestScale },
     valueSize: 3,
     pipeline: 16,
   }

@@ -7,7 +7,7 @@ import { startRealRedis } from '../support/real-redis.ts'
 import { pairedContest } from './contest.ts'
 import { KEY_SPACE, loadKeys, redisBenchmark } from './load.ts'
 import type { Report } from './report.ts'
-import { OUR_PROGRAM, sideOfOne, startNode } from './sides.ts'
+import { OUR_PROGRAM, standaloneSide, startNode } from './sides.ts'
 
 const LOADS = [
   { pipeline: 1, requests: 40_000, target: 0.6 },
@@ -25,7 +25,7 @@ export async function measureTls(report: Report, rounds: number): Promise<void> 
     for (const { pipeline, requests, target } of LOADS) {
       for (const command of ['SET', 'GET']) {
         const contestants = servers.map((server, i) => ({
-          side: sideOfOne(server),
+          side: standaloneSide(server),
           run: async (count: number) => ({
             perSecond: await redisBenchmark(firstPort + i, count, { P: pipeline, r: KEY_SPACE }, [
               ...client,
@@ -36,7 +36,7 @@ export async function measureTls(report: Report, rounds: number): Promise<void> 
         }))
         const [ours, theirs] = await pairedContest(contestants, requests, rounds)
         const [what, against] = [`${command} with TLS, pipeline ${pipeline}`, 'redis-server with TLS']
-        const of = (figure: string) => ({ ours: ours![figure]!, theirs: theirs![figure]!, against })
+        const of = (metric: string) => ({ ours: ours![metric]!, theirs: theirs![metric]!, against })
         report.add({ what, unit: 'requests/s', ...of('perSecond'), isRate: true, target })
         report.add({ what: `${what}: CPU`, unit: 's per million', ...of('cpuPerMillion'), isRate: false })
       }

@@ -23,22 +23,22 @@ export async function measureWarmUp(
   { idleSeconds, isQuick, rounds }: { idleSeconds: number; isQuick: boolean; rounds: number },
 ): Promise<{ second: Sample[]; sixtieth: Sample[] }> {
   const warm = await start()
-  const rested: Side[] = []
-  while (idleSeconds > 0 && rested.length < rounds) rested.push(await start())
+  const idled: Side[] = []
+  while (idleSeconds > 0 && idled.length < rounds) idled.push(await start())
   await sleep(idleSeconds * 1000)
   const warmClients = await openPattern(PATTERN, warm.ports, true)
   await warmClients.run(Infinity, isQuick ? QUICK_WARM_SECONDS : WARM_SECONDS)
-  const found = { second: [] as Sample[], sixtieth: [] as Sample[] }
+  const samples = { second: [] as Sample[], sixtieth: [] as Sample[] }
   for (let round = 0; round < rounds; round++) {
-    const fresh = rested.pop() ?? (await start())
-    const clients = await openPattern(PATTERN, fresh.ports, true)
+    const cold = idled.pop() ?? (await start())
+    const clients = await openPattern(PATTERN, cold.ports, true)
     await clients.run(Infinity, 1)
-    found.second.push(await sampleOf(fresh, () => clients.run(Infinity, 1)))
+    samples.second.push(await sampleOf(cold, () => clients.run(Infinity, 1)))
     clients.close()
-    await fresh.kill()
-    found.sixtieth.push(await sampleOf(warm, () => warmClients.run(Infinity, 1)))
+    await cold.kill()
+    samples.sixtieth.push(await sampleOf(warm, () => warmClients.run(Infinity, 1)))
   }
   warmClients.close()
   await warm.kill()
-  return found
+  return samples
 }

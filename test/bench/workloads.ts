@@ -15,7 +15,7 @@ export interface Workload {
   readonly prepare?: readonly (readonly string[])[]
   readonly valueSizes: readonly number[]
   /** Request count relative to SET. */
-  readonly share: number
+  readonly requestScale: number
 }
 
 export interface Run {
@@ -27,21 +27,21 @@ export interface Run {
 const SMALL = [3]
 
 export const WORKLOADS: readonly Workload[] = [
-  { name: 'set', test: 'set', valueSizes: [3, 100, 1024], share: 1 },
-  { name: 'get', test: 'get', readsKeys: true, valueSizes: [3, 100, 1024], share: 1 },
-  { name: 'incr', test: 'incr', valueSizes: SMALL, share: 1 },
-  { name: 'mset', test: 'mset', valueSizes: SMALL, share: 0.2 },
-  { name: 'lpush', test: 'lpush', valueSizes: SMALL, share: 1 },
+  { name: 'set', test: 'set', valueSizes: [3, 100, 1024], requestScale: 1 },
+  { name: 'get', test: 'get', readsKeys: true, valueSizes: [3, 100, 1024], requestScale: 1 },
+  { name: 'incr', test: 'incr', valueSizes: SMALL, requestScale: 1 },
+  { name: 'mset', test: 'mset', valueSizes: SMALL, requestScale: 0.2 },
+  { name: 'lpush', test: 'lpush', valueSizes: SMALL, requestScale: 1 },
   {
     name: 'lrange',
     command: ['LRANGE', 'mylist', '0', '99'],
     prepare: [['RPUSH', 'mylist', ...Array.from({ length: 100 }, () => 'xxx')]],
     valueSizes: SMALL,
-    share: 0.15,
+    requestScale: 0.15,
   },
-  { name: 'hset', test: 'hset', valueSizes: SMALL, share: 0.8 },
-  { name: 'sadd', test: 'sadd', valueSizes: SMALL, share: 0.8 },
-  { name: 'zadd', test: 'zadd', valueSizes: SMALL, share: 0.5 },
+  { name: 'hset', test: 'hset', valueSizes: SMALL, requestScale: 0.8 },
+  { name: 'sadd', test: 'sadd', valueSizes: SMALL, requestScale: 0.8 },
+  { name: 'zadd', test: 'zadd', valueSizes: SMALL, requestScale: 0.5 },
 ]
 
 const PIPELINES = [1, 16, 64]
@@ -54,7 +54,7 @@ export function runsOf(isQuick: boolean, only: readonly string[]): Run[] {
     for (const valueSize of workload.valueSizes) {
       for (const pipeline of PIPELINES) {
         const isKept =
-          pipeline === 16 || (workload.share === 1 && workload.valueSizes.length > 1 && valueSize === 3)
+          pipeline === 16 || (workload.requestScale === 1 && workload.valueSizes.length > 1 && valueSize === 3)
         if (isKept || !isQuick) runs.push({ workload, valueSize, pipeline })
       }
     }
@@ -69,5 +69,5 @@ export function nameOf({ pipeline, valueSize, workload }: Run): string {
 /** Enough requests for a run of about two seconds, a quarter of a second when quick. */
 export function requestsOf(run: Run, isQuick: boolean): number {
   const perSecond = run.pipeline === 1 ? 60_000 : run.pipeline === 16 ? 500_000 : 800_000
-  return Math.ceil(perSecond * run.workload.share * (isQuick ? 0.25 : 2))
+  return Math.ceil(perSecond * run.workload.requestScale * (isQuick ? 0.25 : 2))
 }

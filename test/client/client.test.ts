@@ -153,16 +153,16 @@ test('any command can be called, except those that change the connection', async
   assert.deepEqual(await cache.call(['HGETALL', 'hash']), { name: 'Ada' })
   assert.deepEqual([await cache.mget([]), await cache.del([])], [[], 0])
   await assert.rejects(cache.incr('hash'), { code: 'WRONGTYPE', outcome: 'not-done' })
-  for (const words of [['NONSENSE'], ['MSET', 'a', 1, 'b']])
-    await assert.rejects(cache.call(words), { code: 'ERR', outcome: 'not-done' })
-  for (const words of [
+  for (const args of [['NONSENSE'], ['MSET', 'a', 1, 'b']])
+    await assert.rejects(cache.call(args), { code: 'ERR', outcome: 'not-done' })
+  for (const args of [
     [],
     ['multi'],
     ['SUBSCRIBE', 'a'],
     ['CLIENT', 'REPLY', 'OFF'],
     ['GET', undefined as never],
   ])
-    await assert.rejects(cache.call(words), { code: 'INVALID' })
+    await assert.rejects(cache.call(args), { code: 'INVALID' })
 })
 
 test('a transaction returns all results, or the reason nothing ran', async (t) => {

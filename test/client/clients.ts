@@ -38,6 +38,6 @@ export function keysOf(prefix: string, count: number): string[] {
 }
 
 /** Blocks the event loop, like a serverless function frozen between invocations. */
-export function standStill(ms: number): void {
+export function blockEventLoop(ms: number): void {
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms)
 }

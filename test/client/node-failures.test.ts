@@ -142,8 +142,8 @@ test('reads route around a frozen node, even in a mesh that redirects', (t) =>
   }))
 
 test('all requests go through the seed if announced addresses are unreachable or belong to another mesh', (t) =>
-  withMesh(1, [], async (stranger) => {
-    const announced = [1, stranger.at(0).port].map((port) => ['--cluster-announce-port', String(port)])
+  withMesh(1, [], async (unknownPeer) => {
+    const announced = [1, unknownPeer.at(0).port].map((port) => ['--cluster-announce-port', String(port)])
     const mesh = await MeshProcesses.start(2, SPREAD_FLAGS, announced)
     t.after(() => mesh.kill())
     const errors: unknown[] = []
@@ -155,19 +155,19 @@ test('all requests go through the seed if announced addresses are unreachable or
       [true, true],
     )
     assert.match(errors.join(), /a different node is listening/)
-    assert.equal(await total(stranger.members, 'cmdstat_incrby:calls='), 0)
+    assert.equal(await total(unknownPeer.members, 'cmdstat_incrby:calls='), 0)
   }))
 
 test('a seed address reused by another mesh gets no requests while a member is reachable', (t) =>
-  withMesh(1, [], async (stranger) => {
+  withMesh(1, [], async (unknownPeer) => {
     const mesh = await MeshProcesses.start(2, SPREAD_FLAGS, [[], ['--cluster-announce-port', '1']])
     t.after(() => mesh.kill())
     const seed = await Relay.to(t, mesh.at(0))
     const cache = await clientOf(t, seed)
     const keys = keysOf('key', 50)
     await Promise.all(keys.map((key) => cache.get(key)))
-    seed.moveTo(stranger.at(0))
+    seed.moveTo(unknownPeer.at(0))
     await Promise.all(keys.map((key) => cache.get(key)))
     await Promise.all(keys.map((key) => cache.incr(key)))
-    assert.equal(await total(stranger.members, 'cmdstat_incrby:calls='), 0)
+    assert.equal(await total(unknownPeer.members, 'cmdstat_incrby:calls='), 0)
   }))

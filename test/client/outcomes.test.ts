@@ -13,7 +13,7 @@ import * as refusals from '../../src/routing/forwarding/refusals.ts'
 import { ChildServer } from '../support/child-server.ts'
 import { eventually } from '../support/eventually.ts'
 import { nodeCommand } from '../support/our-node.ts'
-import { clientOf, keysOf, standStill } from './clients.ts'
+import { clientOf, keysOf, blockEventLoop } from './clients.ts'
 import { Relay } from './relay.ts'
 
 const argv = (port: number) => [
@@ -31,7 +31,7 @@ after(() => node.kill())
 
 const textOf = (refusal: string | Buffer): string => String(refusal).replace(/^-|\r\n$/g, '')
 
-async function stage(t: TestContext, faults: Relay['faults'], options: Partial<ClientOptions> = {}) {
+async function harness(t: TestContext, faults: Relay['faults'], options: Partial<ClientOptions> = {}) {
   const relay = await Relay.to(t, node)
   const cache = await clientOf(t, relay, { direct: false, ...options })
   await cache.del('faulty')
@@ -55,7 +55,7 @@ test('recognizes every transient mesh error, for commands and scripts', () => {
 })
 
 test('a refused write is retried until it succeeds, and runs once', async (t) => {
-  const { cache, relay } = await stage(t, [`-${refusals.OVERLOADED}`, `-${refusals.DOWN}`, '-MOVED 1 a:1'])
+  const { cache, relay } = await harness(t, [`-${refusals.OVERLOADED}`, `-${refusals.DOWN}`, '-MOVED 1 a:1'])
   assert.equal(await cache.incr('faulty'), 1)
   assert.equal(relay.count('INCRBY'), 4)
 })
@@ -63,10 +63,10 @@ test('a refused write is retried until it succeeds, and runs once', async (t) =>
 test('a write that may have run has an unknown outcome and is not retried', async (t) => {
   for (const fault of [
     'cut',
-    `-${textOf(refusals.UNCONFIRMED)}`,
-    `-${refusals.DOWN}${refusals.PARTLY}`,
+    `-${textOf(refusals.UNCOMMITTED)}`,
+    `-${refusals.DOWN}${refusals.PARTIAL_FAILURE_SUFFIX}`,
   ] as const) {
-    const { cache, relay } = await stage(t, [fault])
+    const { cache, relay } = await harness(t, [fault])
     await assert.rejects(cache.incr('faulty'), { outcome: 'open' })
     assert.equal(await cache.get('faulty'), fault === 'cut' ? 1 : null)
     assert.equal(relay.count('INCRBY'), 1)
@@ -74,21 +74,21 @@ test('a write that may have run has an unknown outcome and is not retried', asyn
 })
 
 test('an idempotent write is retried, and its outcome stays unknown if the retry is refused', async (t) => {
-  const { cache, relay } = await stage(t, ['cut'])
+  const { cache, relay } = await harness(t, ['cut'])
   assert.equal(await cache.set('faulty', 1, { idempotent: true }), true)
   relay.faults = ['cut', '-OOM no room']
   await assert.rejects(cache.set('faulty', 2, { idempotent: true }), { code: 'OOM', outcome: 'open' })
 })
 
 test('a read is retried when its connection drops or stops responding', async (t) => {
-  const { cache, relay } = await stage(t, ['cut', 'mute'])
+  const { cache, relay } = await harness(t, ['cut', 'mute'])
   assert.equal(await cache.get('faulty'), null)
   assert.deepEqual(relay.faults, [])
 })
 
 test('on timeout, a sent write has an unknown outcome and an unsent write is reported as not applied', async (t) => {
   let isLost = false
-  const { cache, relay } = await stage(t, ['mute'], { onError: () => (isLost = true) })
+  const { cache, relay } = await harness(t, ['mute'], { onError: () => (isLost = true) })
   await assert.rejects(cache.incr('faulty', 1, { timeoutMs: 50 }), { code: 'TIMEOUT', outcome: 'open' })
   relay.close()
   await eventually('the client has lost the node', () => isLost)
@@ -115,10 +115,10 @@ test('a call is sent before it times out, even if the client stalls just before 
   const outcome = new Promise((resolve) =>
     setTimeout(() => {
       cache.incr('late', 1, { timeoutMs: 10 }).catch((error) => resolve(error.outcome))
-      standStill(20)
+      blockEventLoop(20)
     }, TICK_MS + 5),
   )
-  standStill(2 * TICK_MS)
+  blockEventLoop(2 * TICK_MS)
   await outcome
   node.signal('SIGCONT')
   assert.equal(await outcome, 'open')
@@ -126,7 +126,7 @@ test('a call is sent before it times out, even if the client stalls just before 
 })
 
 test('calls made in the same tick are coalesced into one socket write', async (t) => {
-  const { cache, relay } = await stage(t, [])
+  const { cache, relay } = await harness(t, [])
   const write = t.mock.method(Socket.prototype, 'write')
   await Promise.all(keysOf('piped', 100).map((key) => cache.get(key)))
   const own = write.mock.calls.filter((call) => (call.this as Socket).remotePort === relay.port)
@@ -136,7 +136,7 @@ test('calls made in the same tick are coalesced into one socket write', async (t
 test('the trace context is sent when it changes, and does not leak to the next caller', async (t) => {
   const parent = `00-${'a'.repeat(32)}-${'b'.repeat(16)}-01`
   const contexts = [undefined, parent, parent]
-  const { cache, relay } = await stage(t, [], { traceparent: () => contexts.shift() })
+  const { cache, relay } = await harness(t, [], { traceparent: () => contexts.shift() })
   assert.deepEqual(await Promise.all([1, 2, 3].map(() => cache.incr('traced'))), [1, 2, 3])
   assert.deepEqual(relay.chunks.join('').match(/00-\S+|OFF|traced/g), [
     parent,
@@ -149,7 +149,7 @@ test('the trace context is sent when it changes, and does not leak to the next c
 
 test('a client that stalls while connecting does not mark the node as failed', async (t) => {
   const client = clientOf(t, node, { connectTimeoutMs: 600, timeoutMs: 1 })
-  standStill(700)
+  blockEventLoop(700)
   await client
 })
 
@@ -157,7 +157,7 @@ test('accepts a reply that arrived while the client was stalled', async (t) => {
   const cache = await clientOf(t, node, { direct: false })
   const count = cache.incr('thawed', 1, { timeoutMs: 50 })
   await new Promise(setImmediate)
-  standStill(60)
+  blockEventLoop(60)
   // Another process sees the write, so its reply has left the node.
   const wait = `const socket = net.connect(${node.port}, '127.0.0.1'), ask = () => socket.write('GET thawed\\r\\n')
     socket.on('connect', ask).on('data', (reply) => (reply.includes('-') ? ask() : socket.destroy()))`

@@ -28,7 +28,7 @@ function untilAllAreReached(command: string, send: () => Promise<unknown>): Prom
 }
 
 /** Returns a client that is connected to all nodes. */
-async function spreadingClient(t: TestContext): Promise<CacheClient> {
+async function replicaReadClient(t: TestContext): Promise<CacheClient> {
   const cache = await clientOf(t, seed, { useReplicas: true })
   await untilAllAreReached('get', () => cache.get('key'))
   return cache
@@ -47,7 +47,7 @@ test('ioredis and node-redis in cluster mode can read from every owner without f
 })
 
 test('with useReplicas, plain reads go to all owners and other requests only to the primary', async (t) => {
-  const cache = await spreadingClient(t)
+  const cache = await replicaReadClient(t)
   await untilAllAreReached('mget', () => cache.mget(['a', 'b']))
   await untilAllAreReached('hget', () => cache.call(['HGET', 'a', 'b']))
   const plain = await clientOf(t, seed)
@@ -64,7 +64,7 @@ test('with useReplicas, plain reads go to all owners and other requests only to 
 })
 
 test('a blocking write or a write to another key does not pin reads to the primary', async (t) => {
-  const cache = await spreadingClient(t)
+  const cache = await replicaReadClient(t)
   const popped = cache.call(['BLPOP', 'list', 0])
   await untilAllAreReached('get', () => Promise.all([cache.set('a', 1), cache.get('b')]))
   await cache.call(['RPUSH', 'list', 'end'])
@@ -72,7 +72,7 @@ test('a blocking write or a write to another key does not pin reads to the prima
 })
 
 test('reads and writes of the same key stay ordered, for every key position', async (t) => {
-  const cache = await spreadingClient(t)
+  const cache = await replicaReadClient(t)
   const reads = [() => cache.get('n'), async () => (await cache.mget(['other', 'n']))[1]]
   const writes: ((value: number) => Promise<unknown>)[] = [
     (value) => cache.set('n', value),
@@ -99,7 +99,7 @@ test('reads and writes of the same key stay ordered, for every key position', as
 })
 
 test('no read fails because a replica is frozen or killed', async (t) => {
-  const cache = await spreadingClient(t)
+  const cache = await replicaReadClient(t)
   const { address } = cache.nodes().find(({ slots }) => slots === 0)!
   const replica = mesh.members.find(({ port }) => address.endsWith(`:${port}`))!
   await cache.set('kept', 1)

@@ -43,9 +43,9 @@ async function fakeServer(t: TestContext) {
       .on('data', (chunk: Buffer) => {
         parser.feed(chunk)
         for (let request = parser.next(); request !== undefined; request = parser.next()) {
-          const words = [...request.value].map((word) => (word as { value: string }).value)
-          const name = words.slice(0, 2).join(' ')
-          requests.push(words.join(' '))
+          const args = [...request.value].map((word) => (word as { value: string }).value)
+          const name = args.slice(0, 2).join(' ')
+          requests.push(args.join(' '))
           socket.write(encoded(name in replies ? replies[name] : 'OK'))
         }
       })
@@ -85,18 +85,18 @@ test('a malformed topology reply does not crash the application', async (t) => {
 })
 
 test('never sends the password to an impostor at a node or seed address', async (t) => {
-  const [node, stranger] = [await fakeServer(t), await fakeServer(t)]
-  node.replies['CLUSTER SHARDS'] = shardsOf({ port: stranger.port })
+  const [node, unknownPeer] = [await fakeServer(t), await fakeServer(t)]
+  node.replies['CLUSTER SHARDS'] = shardsOf({ port: unknownPeer.port })
   const cache = await createClient({ seeds: node.seeds, password: 'hunter2', refreshMs: 5, codec: 'text' })
   t.after(() => cache.close())
   for (const reply of [OWN_ID, 'OK', '-NOAUTH Authentication required.']) {
-    stranger.replies['MESH MYID'] = reply
-    const count = stranger.requests.length
+    unknownPeer.replies['MESH MYID'] = reply
+    const count = unknownPeer.requests.length
     assert.equal(await cache.get('k'), 'OK')
-    await eventually('more probes', () => stranger.requests.length > count + 2)
-    if (reply !== OWN_ID) await assert.rejects(createClient({ seeds: stranger.seeds, password: 'hunter2' }))
+    await eventually('more probes', () => unknownPeer.requests.length > count + 2)
+    if (reply !== OWN_ID) await assert.rejects(createClient({ seeds: unknownPeer.seeds, password: 'hunter2' }))
   }
-  assert.deepEqual(new Set(stranger.requests), new Set(['MESH MYID']))
+  assert.deepEqual(new Set(unknownPeer.requests), new Set(['MESH MYID']))
   assert.ok(node.requests.includes('HELLO 3 AUTH default hunter2'))
 })
 

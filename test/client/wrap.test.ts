@@ -145,14 +145,14 @@ test('a holder whose lease has expired does not interfere with the next holder',
 
 test('after a plain DEL or SET during the computation, its result is neither stored nor given to later callers', async (t) => {
   const [cache, other] = [await clientOf(t, seed), await clientOf(t, seed)]
-  for (const words of [
+  for (const args of [
     ['DEL', 'deleted'],
     ['SET', 'replaced', 'new'],
   ]) {
-    const [key, work] = [words[1]!, computation()]
+    const [key, work] = [args[1]!, computation()]
     const before = cache.wrap(key, work.run, LONG)
     await work.begun()
-    await other.call(words)
+    await other.call(args)
     const later = cache.wrap(key, () => 'new', LONG)
     work.end('old')
     assert.deepEqual([await before, await later, await other.get(key)], ['old', 'new', 'new'])

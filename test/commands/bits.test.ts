@@ -6,10 +6,10 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Prng } from '../support/prng.ts'
-import { StringRows } from './string-rows.ts'
+import { StringHarness } from './string-rows.ts'
 
 test('SETBIT changes the entry only when a bit or the length changes', () => {
-  const rows = new StringRows()
+  const rows = new StringHarness()
   assert.equal(rows.run('SETBIT', 'k', 7, 0), ':0\r\n')
   assert.equal(rows.space.changes, 1)
   rows.run('SETBIT', 'k', 3, 0)
@@ -23,7 +23,7 @@ test('SETBIT changes the entry only when a bit or the length changes', () => {
 })
 
 test('BITOP can store into one of its sources, and an empty result removes the destination', () => {
-  const rows = new StringRows()
+  const rows = new StringHarness()
   rows.run('MSET', 'a', '\xf0\xff', 'b', '\xff')
   assert.equal(rows.run('BITOP', 'AND', 'a', 'a', 'b'), ':2\r\n')
   assert.equal(rows.run('GET', 'a'), '$2\r\n\xf0\x00\r\n')
@@ -37,7 +37,7 @@ test('BITOP can store into one of its sources, and an empty result removes the d
 })
 
 test('BITPOS treats the string as zero-padded unless an end is given', () => {
-  const rows = new StringRows()
+  const rows = new StringHarness()
   rows.run('SET', 'k', '\xff\xff')
   assert.equal(rows.run('BITPOS', 'k', 0), ':16\r\n')
   assert.equal(rows.run('BITPOS', 'k', 0, 1), ':16\r\n')
@@ -46,7 +46,7 @@ test('BITPOS treats the string as zero-padded unless an end is given', () => {
 })
 
 test('BITFIELD wraps, saturates or fails according to the last OVERFLOW before an operation', () => {
-  const rows = new StringRows()
+  const rows = new StringHarness()
   const rounds: [string[], string][] = [
     [['SET', 'u8', '0', '250'], '*1\r\n:0\r\n'],
     [['INCRBY', 'u8', '0', '10'], '*1\r\n:4\r\n'],
@@ -57,8 +57,8 @@ test('BITFIELD wraps, saturates or fails according to the last OVERFLOW before a
     ],
     [['OVERFLOW', 'SAT', 'INCRBY', 'i5', '#3', '-100', 'GET', 'u5', '15'], '*2\r\n:-16\r\n:16\r\n'],
   ]
-  for (const [words, reply] of rounds)
-    assert.equal(rows.run('BITFIELD', 'k', ...words), reply, words.join(' '))
+  for (const [args, reply] of rounds)
+    assert.equal(rows.run('BITFIELD', 'k', ...args), reply, args.join(' '))
   rows.run('SET', 'k', '')
   const wide = rows.run('BITFIELD', 'k', 'SET', 'i64', 3, '-9223372036854775808', 'GET', 'i64', 3)
   assert.equal(wide, '*2\r\n:0\r\n:-9223372036854775808\r\n')
@@ -69,7 +69,7 @@ test('BITFIELD wraps, saturates or fails according to the last OVERFLOW before a
 })
 
 test('BITFIELD checks every operation before the first one runs, and counts one change', () => {
-  const rows = new StringRows()
+  const rows = new StringHarness()
   assert.match(
     rows.run('BITFIELD', 'k', 'SET', 'u8', 0, 1, 'SET', 'u64', 0, 1),
     /^-ERR Invalid bitfield type/,
@@ -89,7 +89,7 @@ test('BITFIELD checks every operation before the first one runs, and counts one 
 })
 
 test('BITCOUNT of a long range is the sum of its bytes', () => {
-  const rows = new StringRows()
+  const rows = new StringHarness()
   const bytes = Buffer.from(new Prng(1).bytes(700)).fill(0xff, 300, 500)
   rows.run('SET', 'k', bytes.toString('latin1'))
   for (let start = 0; start < 700; start += 13) {

@@ -10,7 +10,7 @@ import { SlotRoles } from '../../src/replication/ownership/slot-roles.ts'
 import { SlotRanges } from '../../src/routing/slot-ranges.ts'
 import type { SlotRange } from '../../src/session/mesh-interface.ts'
 import type { Reply } from '../support/reply.ts'
-import { idOf, member, meshOf, Stage } from './mesh-double.ts'
+import { idOf, member, meshOf, Harness } from './mesh-double.ts'
 
 const SLOTS = 16384
 
@@ -30,7 +30,7 @@ test('CLUSTER SLOTS covers every slot, for any node count, replication factor an
     const members = ids.map((id) => ({ id, weight: 1, zone: '', dc: '' }))
     for (const replicationFactor of [1, 3]) {
       const gone = new Set<string>()
-      const belief = { mayBePrimary: (id: string) => !gone.has(id), mayHold: () => true, heardMs: () => 0 }
+      const belief = { mayBePrimary: (id: string) => !gone.has(id), mayHold: () => true, lastSeenMs: () => 0 }
       const roles = new SlotRoles(ids[0]!, belief, { onRecovering() {}, onLost() {} }, () => 3000)
       const placement = placementOf(members, { replicationFactor })
       roles.update(placement, 0)
@@ -48,8 +48,8 @@ test('CLUSTER SLOTS covers every slot, for any node count, replication factor an
 
 test('the fourth element of a node in CLUSTER SLOTS is a list, even if it is empty', () => {
   const nodes = ['a', 'b'].map((letter) => member(letter))
-  const stage = new Stage({}, meshOf(nodes, [{ first: 0, last: SLOTS - 1, owners: [0, 1] }]))
-  const [range] = stage.say('CLUSTER SLOTS').value as readonly Reply[]
+  const harness = new Harness({}, meshOf(nodes, [{ first: 0, last: SLOTS - 1, owners: [0, 1] }]))
+  const [range] = harness.run('CLUSTER SLOTS').value as readonly Reply[]
   const listed = (range!.value as readonly Reply[]).slice(2)
   assert.equal(listed.length, 2)
   for (const node of listed) {

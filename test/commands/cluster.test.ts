@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { hexIdOf } from '../../src/session/hex-id.ts'
-import { idOf, member, meshOf, plain, Stage } from './mesh-double.ts'
+import { idOf, member, meshOf, plain, Harness } from './mesh-double.ts'
 
 const [A, B, C] = [idOf('a'), idOf('b'), idOf('c')]
 const THREE = [member('a'), member('b'), member('c')]
@@ -16,7 +16,7 @@ const RANGES = [
   { first: 8001, last: 8001, owners: [0, 1] },
   { first: 8002, last: 16383, owners: [2, 0] },
 ]
-const threeNodes = (): Stage => new Stage({}, meshOf(THREE, RANGES))
+const threeNodes = (): Harness => new Harness({}, meshOf(THREE, RANGES))
 
 function lines(text: string): string[] {
   assert.ok(text.endsWith('\n'))
@@ -36,13 +36,13 @@ test('a node that is only a replica is shown with a primary, and with the epoch 
     { first: 0, last: 9000, owners: [1, 0] },
     { first: 9001, last: 16383, owners: [2, 0] },
   ]
-  const stage = new Stage({}, meshOf(THREE, ranges))
+  const harness = new Harness({}, meshOf(THREE, ranges))
   assert.equal(
-    lines(stage.text('CLUSTER NODES'))[0],
+    lines(harness.text('CLUSTER NODES'))[0],
     `${A} 10.0.0.1:7000@17000 myself,slave ${B} 0 1700000000000 2 connected`,
   )
-  assert.equal(stage.text('CLUSTER MYSHARDID'), hexIdOf(B))
-  assert.equal(stage.text(`CLUSTER REPLICAS ${A}`), 'ERR The specified node is not a master')
+  assert.equal(harness.text('CLUSTER MYSHARDID'), hexIdOf(B))
+  assert.equal(harness.text(`CLUSTER REPLICAS ${A}`), 'ERR The specified node is not a master')
 })
 
 test('CLUSTER NODES shows which nodes are suspected, failed, disconnected or joining', () => {
@@ -54,7 +54,7 @@ test('CLUSTER NODES shows which nodes are suspected, failed, disconnected or joi
     member('f', { host: 'f.example', hostname: 'f.example', weight: 0 }),
   ]
   const ranges = [{ first: 0, last: 16383, owners: [0, 1, 2] }]
-  assert.deepEqual(lines(new Stage({}, meshOf(nodes, ranges)).text('CLUSTER NODES')).slice(1), [
+  assert.deepEqual(lines(new Harness({}, meshOf(nodes, ranges)).text('CLUSTER NODES')).slice(1), [
     `${B} 10.0.0.2:7000@17000 slave,fail? ${A} 5 1700000000000 1 disconnected`,
     `${C} 10.0.0.3:7000@17000 slave,fail ${A} 0 1700000000000 1 disconnected`,
     `${idOf('d')} 10.0.0.4:7000@17000 handshake - 0 1700000000000 4 connected`,
@@ -65,7 +65,7 @@ test('CLUSTER NODES shows which nodes are suspected, failed, disconnected or joi
 test('CLUSTER SLOTS names the owners of every range, always as lists and never as nil', () => {
   const endpoint = (letter: string, host: string): unknown[] => [host, 7000, idOf(letter), []]
   const [a, b, c] = [endpoint('a', '10.0.0.1'), endpoint('b', '10.0.0.2'), endpoint('c', '10.0.0.3')]
-  assert.deepEqual(plain(threeNodes().say('CLUSTER SLOTS')), [
+  assert.deepEqual(plain(threeNodes().run('CLUSTER SLOTS')), [
     [0, 99, a, b],
     [100, 100, a, c],
     [101, 8000, b, c],
@@ -81,8 +81,8 @@ test('CLUSTER SLOTS omits replicas that have failed or are still empty, but neve
     member('c', { health: 'loading' }),
     member('d', { health: 'suspect' }),
   ]
-  const stage = new Stage({}, meshOf(nodes, [{ first: 0, last: 16383, owners: [0, 1, 2, 3] }]))
-  const [range] = plain(stage.say('CLUSTER SLOTS')) as unknown[][]
+  const harness = new Harness({}, meshOf(nodes, [{ first: 0, last: 16383, owners: [0, 1, 2, 3] }]))
+  const [range] = plain(harness.run('CLUSTER SLOTS')) as unknown[][]
   assert.deepEqual(
     range!.slice(2).map((endpoint) => (endpoint as unknown[])[2]),
     [A, idOf('d')],
@@ -91,14 +91,14 @@ test('CLUSTER SLOTS omits replicas that have failed or are still empty, but neve
 
 test('CLUSTER SLOTS adds the host name of a node that is shown by its address', () => {
   const nodes = [member('a', { hostname: 'a.example' })]
-  const stage = new Stage({}, meshOf(nodes, [{ first: 0, last: 16383, owners: [0] }]))
-  assert.deepEqual(plain(stage.say('CLUSTER SLOTS')), [
+  const harness = new Harness({}, meshOf(nodes, [{ first: 0, last: 16383, owners: [0] }]))
+  assert.deepEqual(plain(harness.run('CLUSTER SLOTS')), [
     [0, 16383, ['10.0.0.1', 7000, A, ['hostname', 'a.example']]],
   ])
 })
 
 test('CLUSTER SHARDS has one shard per primary, with the replicas of any of its slots', () => {
-  const shards = plain(threeNodes().say('CLUSTER SHARDS')) as unknown[][]
+  const shards = plain(threeNodes().run('CLUSTER SHARDS')) as unknown[][]
   const summary = shards.map(([, slots, , nodes]) => [
     slots,
     (nodes as unknown[][]).map((node) => [node[1], node[9]]),
@@ -137,9 +137,9 @@ test('CLUSTER SHARDS describes a node with the same fields and values as Redis',
     member('d', { health: 'loading' }),
     member('f', { status: 'joining' }),
   ]
-  const stage = new Stage({}, meshOf(nodes, [{ first: 0, last: 16383, owners: [0, 1, 2, 3] }]))
-  stage.say('HELLO 3')
-  const reply = stage.say('CLUSTER SHARDS')
+  const harness = new Harness({}, meshOf(nodes, [{ first: 0, last: 16383, owners: [0, 1, 2, 3] }]))
+  harness.run('HELLO 3')
+  const reply = harness.run('CLUSTER SHARDS')
   assert.equal((reply.value as readonly { type: string }[])[0]!.type, 'map')
   const [shard] = plain(reply) as unknown[][]
   const members = shard![3] as unknown[][]
@@ -157,20 +157,20 @@ test('CLUSTER SHARDS describes a node with the same fields and values as Redis',
 
 test('a node without data is a shard without slots', () => {
   const nodes = [member('a'), member('b', { weight: 0 })]
-  const stage = new Stage({}, meshOf(nodes, [{ first: 0, last: 16383, owners: [0] }]))
-  const shards = plain(stage.say('CLUSTER SHARDS')) as unknown[][]
+  const harness = new Harness({}, meshOf(nodes, [{ first: 0, last: 16383, owners: [0] }]))
+  const shards = plain(harness.run('CLUSTER SHARDS')) as unknown[][]
   assert.deepEqual(shards[1]![1], [])
 })
 
 test("CLUSTER REPLICAS returns the replicas of a primary's slots", () => {
-  assert.deepEqual(plain(threeNodes().say(`CLUSTER REPLICAS ${A}`)), [
+  assert.deepEqual(plain(threeNodes().run(`CLUSTER REPLICAS ${A}`)), [
     `${B} 10.0.0.2:7000@17000 slave ${A} 0 1700000000000 1 connected`,
     `${C} 10.0.0.3:7000@17000 slave ${A} 0 1700000000000 1 connected`,
   ])
 })
 
 test('CLUSTER INFO counts slots, nodes and messages', () => {
-  const stage = new Stage(
+  const harness = new Harness(
     {},
     meshOf(THREE, RANGES, {
       state: 'fail',
@@ -183,7 +183,7 @@ test('CLUSTER INFO counts slots, nodes and messages', () => {
       ],
     }),
   )
-  assert.deepEqual(stage.text('CLUSTER INFO').split('\r\n'), [
+  assert.deepEqual(harness.text('CLUSTER INFO').split('\r\n'), [
     ...['cluster_state:fail', 'cluster_slots_assigned:16384', 'cluster_slots_ok:16000'],
     ...['cluster_slots_pfail:300', 'cluster_slots_fail:84', 'cluster_known_nodes:3', 'cluster_size:3'],
     ...['cluster_current_epoch:3', 'cluster_my_epoch:1'],
@@ -197,7 +197,7 @@ test('CLUSTER LINKS describes each connection', () => {
   const link = { direction: 'to', nodeId: B, createdMs: 5, events: 'rw' } as const
   const links = [{ ...link, sendBufferAllocated: 4096, sendBufferUsed: 17 }]
   // biome-ignore format: names beside their values
-  assert.deepEqual(plain(new Stage({}, meshOf(THREE, RANGES, { links: () => links })).say('CLUSTER LINKS')), [
+  assert.deepEqual(plain(new Harness({}, meshOf(THREE, RANGES, { links: () => links })).run('CLUSTER LINKS')), [
     ['direction', 'to', 'node', B, 'create-time', 5, 'events', 'rw', 'send-buffer-allocated', 4096, 'send-buffer-used', 17],
   ])
 })
@@ -213,20 +213,20 @@ test('MEET, FORGET, RESET and FAILOVER forward the request, and return the reaso
     failover: () => 'ERR nobody could take over',
     failureReports: (id) => (id === B ? 2 : 0),
   })
-  const stage = new Stage({}, mesh)
-  assert.equal(stage.text('CLUSTER MEET 10.0.0.9 7000'), 'OK')
-  assert.equal(stage.text('CLUSTER MEET nine.example 7000 7009'), 'OK')
+  const harness = new Harness({}, mesh)
+  assert.equal(harness.text('CLUSTER MEET 10.0.0.9 7000'), 'OK')
+  assert.equal(harness.text('CLUSTER MEET nine.example 7000 7009'), 'OK')
   assert.equal(
-    stage.text('CLUSTER MEET 10.0.0.9 60000'),
+    harness.text('CLUSTER MEET 10.0.0.9 60000'),
     'ERR Invalid node address specified: 10.0.0.9:60000',
   )
-  assert.equal(stage.text(`CLUSTER FORGET ${B}`), 'OK')
-  assert.equal(stage.text(`CLUSTER FORGET ${A}`), "ERR I tried hard but I can't forget myself...")
-  assert.equal(stage.text(`CLUSTER FORGET ${idOf('d')}`), `ERR Unknown node ${idOf('d')}`)
-  assert.equal(stage.text(`CLUSTER FORGET ${idOf('e')}`), 'OK')
-  assert.equal(stage.text('CLUSTER RESET hard'), 'OK')
-  assert.equal(stage.text('CLUSTER FAILOVER FORCE'), 'ERR nobody could take over')
-  assert.equal(stage.text(`CLUSTER COUNT-FAILURE-REPORTS ${B}`), '2')
+  assert.equal(harness.text(`CLUSTER FORGET ${B}`), 'OK')
+  assert.equal(harness.text(`CLUSTER FORGET ${A}`), "ERR I tried hard but I can't forget myself...")
+  assert.equal(harness.text(`CLUSTER FORGET ${idOf('d')}`), `ERR Unknown node ${idOf('d')}`)
+  assert.equal(harness.text(`CLUSTER FORGET ${idOf('e')}`), 'OK')
+  assert.equal(harness.text('CLUSTER RESET hard'), 'OK')
+  assert.equal(harness.text('CLUSTER FAILOVER FORCE'), 'ERR nobody could take over')
+  assert.equal(harness.text(`CLUSTER COUNT-FAILURE-REPORTS ${B}`), '2')
   assert.deepEqual(requests, [
     'meet 10.0.0.9 17000',
     'meet nine.example 7009',
@@ -237,42 +237,42 @@ test('MEET, FORGET, RESET and FAILOVER forward the request, and return the reaso
 })
 
 test('sub-commands that would set slots or epochs manually are refused with a reason', () => {
-  const stage = threeNodes()
+  const harness = threeNodes()
   for (const line of ['ADDSLOTS 1', 'SETSLOT 1 STABLE', 'FLUSHSLOTS', 'DELSLOTSRANGE 1 2'])
     assert.match(
-      stage.text(`CLUSTER ${line}`),
+      harness.text(`CLUSTER ${line}`),
       /^ERR CLUSTER [A-Z]+ is not supported: slots are assigned .*hash ring/,
     )
-  assert.match(stage.text('CLUSTER BUMPEPOCH'), /^ERR .*gossip/)
-  assert.match(stage.text('CLUSTER SAVECONFIG'), /^ERR .*seeds/)
-  assert.match(stage.text(`CLUSTER REPLICATE ${B}`), /^ERR .*every node is the primary/)
+  assert.match(harness.text('CLUSTER BUMPEPOCH'), /^ERR .*gossip/)
+  assert.match(harness.text('CLUSTER SAVECONFIG'), /^ERR .*seeds/)
+  assert.match(harness.text(`CLUSTER REPLICATE ${B}`), /^ERR .*every node is the primary/)
 })
 
 test('COUNTKEYSINSLOT and GETKEYSINSLOT use the selected database', () => {
-  const stage = new Stage()
-  stage.say('SET {t}a 1')
-  stage.say('SELECT 2')
-  stage.say('SET {t}b 1')
-  stage.say('SET {t}c 1')
-  assert.equal(stage.text('CLUSTER COUNTKEYSINSLOT 15891'), '2')
-  assert.deepEqual((plain(stage.say('CLUSTER GETKEYSINSLOT 15891 10')) as string[]).sort(), ['{t}b', '{t}c'])
-  assert.equal((plain(stage.say('CLUSTER GETKEYSINSLOT 15891 1')) as string[]).length, 1)
-  stage.say('SELECT 0')
-  assert.deepEqual(plain(stage.say('CLUSTER GETKEYSINSLOT 15891 10')), ['{t}a'])
-  stage.say('SELECT 1')
-  assert.equal(stage.text('CLUSTER COUNTKEYSINSLOT 15891'), '0')
+  const harness = new Harness()
+  harness.run('SET {t}a 1')
+  harness.run('SELECT 2')
+  harness.run('SET {t}b 1')
+  harness.run('SET {t}c 1')
+  assert.equal(harness.text('CLUSTER COUNTKEYSINSLOT 15891'), '2')
+  assert.deepEqual((plain(harness.run('CLUSTER GETKEYSINSLOT 15891 10')) as string[]).sort(), ['{t}b', '{t}c'])
+  assert.equal((plain(harness.run('CLUSTER GETKEYSINSLOT 15891 1')) as string[]).length, 1)
+  harness.run('SELECT 0')
+  assert.deepEqual(plain(harness.run('CLUSTER GETKEYSINSLOT 15891 10')), ['{t}a'])
+  harness.run('SELECT 1')
+  assert.equal(harness.text('CLUSTER COUNTKEYSINSLOT 15891'), '0')
 })
 
 test('GETKEYSINSLOT returns all keys of a very large slot', () => {
-  const stage = new Stage()
-  for (let i = 0; i < 2000; i++) stage.say(`SET {t}${i} 1`)
-  assert.equal(new Set(plain(stage.say('CLUSTER GETKEYSINSLOT 15891 100000')) as string[]).size, 2000)
-  assert.equal((plain(stage.say('CLUSTER GETKEYSINSLOT 15891 1500')) as string[]).length, 1500)
+  const harness = new Harness()
+  for (let i = 0; i < 2000; i++) harness.run(`SET {t}${i} 1`)
+  assert.equal(new Set(plain(harness.run('CLUSTER GETKEYSINSLOT 15891 100000')) as string[]).size, 2000)
+  assert.equal((plain(harness.run('CLUSTER GETKEYSINSLOT 15891 1500')) as string[]).length, 1500)
 })
 
 test('a single node owns all slots, and reports its announced address, bind address or the address the client used', () => {
   const hostOf = (settings: Record<string, string>): unknown => {
-    const [range] = plain(new Stage(settings).say('CLUSTER SLOTS')) as unknown[][]
+    const [range] = plain(new Harness(settings).run('CLUSTER SLOTS')) as unknown[][]
     assert.deepEqual(range!.slice(0, 2), [0, 16383])
     return (range![2] as unknown[])[0]
   }
@@ -284,18 +284,18 @@ test('a single node owns all slots, and reports its announced address, bind addr
 })
 
 test('a node keeps its id as long as it keeps its name, and gets a new one without a name', () => {
-  const named = (id: string): string => new Stage({ id }).text('CLUSTER MYID')
+  const named = (id: string): string => new Harness({ id }).text('CLUSTER MYID')
   assert.match(named('n1'), /^[0-9a-f]{40}$/)
   assert.equal(named('n1'), named('n1'))
   assert.notEqual(named('n1'), named('n2'))
-  assert.equal(new Stage().text('CLUSTER MYID'), idOf('e'))
+  assert.equal(new Harness().text('CLUSTER MYID'), idOf('e'))
 })
 
 test('READONLY is remembered until READWRITE or RESET', () => {
-  const stage = new Stage()
+  const harness = new Harness()
   const isReadonly = (line: string): boolean => {
-    stage.say(line)
-    return stage.session.isReadonly
+    harness.run(line)
+    return harness.session.isReadonly
   }
   assert.deepEqual(['READONLY', 'READWRITE', 'READONLY', 'RESET'].map(isReadonly), [true, false, true, false])
 })

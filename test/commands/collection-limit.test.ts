@@ -7,8 +7,8 @@ import test from 'node:test'
 import { defaultRequestLimits } from '../../src/session/request-limits.ts'
 import { ByteWriter } from '../../src/store/byte-writer.ts'
 import { writeEntry } from '../../src/store/entry-codec.ts'
-import { carriedBytesMax } from '../../src/transport/frame.ts'
-import { NodeStage } from './node-stage.ts'
+import { payloadBytesMax } from '../../src/transport/frame.ts'
+import { NodeHarness } from './node-stage.ts'
 
 const LIMIT_BYTES = 32_768
 const TOO_LARGE = /-ERR the collection would be larger than collection-size-limit/
@@ -49,18 +49,18 @@ function withGroup(request: string): string[] {
   return ['XADD k 1-1 a a', 'XGROUP CREATE k g 0', request]
 }
 
-function smallStage(): NodeStage {
-  const stage = new NodeStage({ 'set-max-intset-entries': '100000' })
-  stage.node.state.requestLimits.collectionBytesMax = LIMIT_BYTES
-  return stage
+function smallHarness(): NodeHarness {
+  const harness = new NodeHarness({ 'set-max-intset-entries': '100000' })
+  harness.node.state.requestLimits.collectionBytesMax = LIMIT_BYTES
+  return harness
 }
 
-function say(stage: NodeStage, request: string, number = 0): string {
-  const words = request.replaceAll('#', String(number)).replaceAll('$', LONG).replaceAll('hash', '#')
-  return stage.say(...words.split(' '))
+function say(harness: NodeHarness, request: string, number = 0): string {
+  const args = request.replaceAll('#', String(number)).replaceAll('$', LONG).replaceAll('hash', '#')
+  return harness.run(...args.split(' '))
 }
 
-function encodedBytesOf({ node: { space } }: NodeStage): number {
+function encodedBytesOf({ node: { space } }: NodeHarness): number {
   const out = new ByteWriter()
   writeEntry(space, space.peek(0, Buffer.from('k'), 0, 1), out)
   return out.length
@@ -68,46 +68,46 @@ function encodedBytesOf({ node: { space } }: NodeStage): number {
 
 test('every way to grow a collection is refused before its encoding is too long for a frame', () => {
   for (const requests of GROWTH) {
-    const stage = smallStage()
-    const { space } = stage.node
+    const harness = smallHarness()
+    const { space } = harness.node
     const last = requests.at(-1)!
     for (let number = 0, isRefused = false; !isRefused; number++) {
       assert.ok(number < LIMIT_BYTES / 4, `never refused: ${last}`)
-      for (const request of requests.slice(0, -1)) say(stage, request, number)
+      for (const request of requests.slice(0, -1)) say(harness, request, number)
       const { changes } = space
-      isRefused = TOO_LARGE.test(say(stage, last, number))
+      isRefused = TOO_LARGE.test(say(harness, last, number))
       if (isRefused) assert.equal(space.changes, changes, last)
     }
-    const bytes = encodedBytesOf(stage)
+    const bytes = encodedBytesOf(harness)
     assert.ok(
-      bytes > 1000 && bytes <= (LIMIT_BYTES * carriedBytesMax) / defaultRequestLimits().collectionBytesMax,
+      bytes > 1000 && bytes <= (LIMIT_BYTES * payloadBytesMax) / defaultRequestLimits().collectionBytesMax,
       `${last}: ${bytes}`,
     )
   }
 })
 
 test('pending entries in all consumer groups count toward the stream size limit', () => {
-  const stage = smallStage()
-  for (let i = 0; i < 300; i++) say(stage, 'XADD k * a a')
-  for (let group = 0; group < 5; group++) say(stage, 'XGROUP CREATE k # 0', group)
-  const replies = [0, 1, 2, 3, 4].map((group) => say(stage, 'XREADGROUP GROUP # c STREAMS k >', group))
+  const harness = smallHarness()
+  for (let i = 0; i < 300; i++) say(harness, 'XADD k * a a')
+  for (let group = 0; group < 5; group++) say(harness, 'XGROUP CREATE k # 0', group)
+  const replies = [0, 1, 2, 3, 4].map((group) => say(harness, 'XREADGROUP GROUP # c STREAMS k >', group))
   assert.match(replies[0]!, /^\*1/)
   assert.match(replies[4]!, TOO_LARGE)
-  assert.ok(encodedBytesOf(stage) <= LIMIT_BYTES)
+  assert.ok(encodedBytesOf(harness) <= LIMIT_BYTES)
 })
 
 test('a full list or stream can be emptied, and then grows again', () => {
-  const stage = smallStage()
-  stage.node.state.requestLimits.collectionBytesMax = 8 * LIMIT_BYTES
-  say(stage, 'XGROUP CREATE stream g 0 MKSTREAM')
-  for (const request of ['RPUSH list $', 'XADD stream * a $']) while (!TOO_LARGE.test(say(stage, request)));
-  assert.doesNotMatch(say(stage, 'LMOVE list list LEFT RIGHT'), TOO_LARGE)
-  assert.match(say(stage, 'XREADGROUP GROUP g c COUNT 1 STREAMS stream >'), /^\*1/)
+  const harness = smallHarness()
+  harness.node.state.requestLimits.collectionBytesMax = 8 * LIMIT_BYTES
+  say(harness, 'XGROUP CREATE stream g 0 MKSTREAM')
+  for (const request of ['RPUSH list $', 'XADD stream * a $']) while (!TOO_LARGE.test(say(harness, request)));
+  assert.doesNotMatch(say(harness, 'LMOVE list list LEFT RIGHT'), TOO_LARGE)
+  assert.match(say(harness, 'XREADGROUP GROUP g c COUNT 1 STREAMS stream >'), /^\*1/)
   for (const request of ['LTRIM list 0 9', 'XTRIM stream MAXLEN 9', 'RPUSH list $', 'XADD stream * a $'])
-    assert.doesNotMatch(say(stage, request), /^-/)
+    assert.doesNotMatch(say(harness, request), /^-/)
 })
 
 test('a standalone node rejects a string too large to send to a peer', () => {
-  const stage = new NodeStage({ 'proto-max-bulk-len': '2gb' })
-  assert.match(stage.say('SETRANGE', 'k', String(carriedBytesMax), 'x'), /^-ERR string exceeds/)
+  const harness = new NodeHarness({ 'proto-max-bulk-len': '2gb' })
+  assert.match(harness.run('SETRANGE', 'k', String(payloadBytesMax), 'x'), /^-ERR string exceeds/)
 })

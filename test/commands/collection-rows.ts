@@ -7,11 +7,11 @@ import assert from 'node:assert/strict'
 import { Args } from '../../resp/index.ts'
 import { Call } from '../../src/commands/call.ts'
 import type { Command } from '../../src/commands/command.ts'
-import { CommandRow } from '../../src/commands/command-row.ts'
+import { CommandSpec } from '../../src/commands/command-row.ts'
 import { hashCommands } from '../../src/commands/hashes/hashes.ts'
 import { setCommands } from '../../src/commands/sets/sets.ts'
 import type { NodeState } from '../../src/session/node-state.ts'
-import { ownSession } from '../../src/session/own-session.ts'
+import { createInternalSession } from '../../src/session/own-session.ts'
 import { ByteReader, ByteWriter } from '../../src/store/byte-writer.ts'
 import { EFFECT_PUT, EFFECT_REMOVE, EFFECT_RUN } from '../../src/store/effects/effect-header.ts'
 import { EffectLog } from '../../src/store/effects/effect-log.ts'
@@ -27,7 +27,7 @@ class ScratchStore {
   readonly space: Keyspace
   readonly effects: EffectLog
   readonly events: string[] = []
-  readonly session = ownSession()
+  readonly session = createInternalSession()
   readonly call: Call
 
   constructor(seed: number) {
@@ -48,7 +48,7 @@ class ScratchStore {
         this.events.push(`${event} ${key.toString('latin1', start, end)}`)
       },
     }
-    const row = new CommandRow(rows.get('hset')!, undefined, { next: 0 })
+    const row = new CommandSpec(rows.get('hset')!, undefined, { next: 0 })
     const table = rows as unknown as Call['table']
     this.call = new Call(node as unknown as NodeState, this.space, this.effects, this.session, row, table)
   }
@@ -56,7 +56,7 @@ class ScratchStore {
   run(args: Args): string {
     const { call, space, effects } = this
     const row = rows.get(args.text(0).toLowerCase())!
-    call.row = new CommandRow(row, undefined, { next: 0 })
+    call.spec = new CommandSpec(row, undefined, { next: 0 })
     call.args = args
     const before = space.changes
     row.run!(call)
@@ -75,7 +75,7 @@ class ScratchStore {
   }
 }
 
-export class CollectionRows {
+export class CollectionHarness {
   readonly #main = new ScratchStore(12345)
   readonly #replica = new ScratchStore(678)
   readonly #usedBefore = this.#main.space.usedBytes()
@@ -139,20 +139,20 @@ export class CollectionRows {
     input.u32()
     space.forcedVersion = input.f64()
     space.forcedTerm = input.u32()
-    const words: Buffer[] = []
+    const args: Buffer[] = []
     for (let i = 0; i < count; i++) {
       input.sized()
-      words.push(Buffer.from(input.bytes.subarray(input.start, input.stop)))
+      args.push(Buffer.from(input.bytes.subarray(input.start, input.stop)))
     }
-    const key = words[verb === EFFECT_RUN ? 1 : 0]!
+    const key = args[verb === EFFECT_RUN ? 1 : 0]!
     const ref = space.peek(database, key, 0, key.length)
     if (verb !== EFFECT_PUT)
       assert.equal(ref === 0 ? 0 : space.entries.versionOf(ref), base, 'builds on what is there')
-    if (verb === EFFECT_RUN) this.#replica.run(Args.from(...words))
+    if (verb === EFFECT_RUN) this.#replica.run(Args.from(...args))
     else if (ref !== 0) space.remove(ref)
     if (verb === EFFECT_PUT) {
       space.changed(
-        readEntry(space, database, key, 0, key.length, new ByteReader(words[1]!, 0, words[1]!.length)),
+        readEntry(space, database, key, 0, key.length, new ByteReader(args[1]!, 0, args[1]!.length)),
       )
     } else assert.ok(verb === EFFECT_RUN || verb === EFFECT_REMOVE)
   }

@@ -3,7 +3,7 @@
  * sync.
  */
 import type { Group } from '../../src/commands/command.ts'
-import type { CommandRow } from '../../src/commands/command-row.ts'
+import type { CommandSpec } from '../../src/commands/command-row.ts'
 import type { CommandTable } from '../../src/commands/command-table.ts'
 import { deprecationOf } from '../../src/commands/documentation/command-tips.ts'
 
@@ -38,28 +38,28 @@ export function commandsPage(table: CommandTable): string {
     '[adding-a-command.md](../inside/adding-a-command.md).',
   ]
   for (const [group, title] of TITLES) {
-    const rows = table.rows.filter((row) => row.group === group).sort((a, b) => (a.name < b.name ? -1 : 1))
+    const rows = table.specs.filter((spec) => spec.group === group).sort((a, b) => (a.name < b.name ? -1 : 1))
     if (rows.length === 0) continue
     lines.push('', `## ${title}`, '', '| Command | What it does | Cost | Since |', '|---|---|---|---|')
-    for (const row of rows) lines.push(...linesOf(row))
+    for (const spec of rows) lines.push(...linesOf(spec))
   }
   return `${lines.join('\n')}\n`
 }
 
-function linesOf(row: CommandRow): string[] {
-  if (row.subcommands.length === 0) return [lineOf(row)]
-  const subcommands = [...row.subcommands].sort((a, b) => (a.name < b.name ? -1 : 1)).map(lineOf)
-  const hasHandler = row.run !== undefined || row.serve !== undefined
-  return hasHandler ? [lineOf(row), ...subcommands] : subcommands
+function linesOf(spec: CommandSpec): string[] {
+  if (spec.subcommands.length === 0) return [lineOf(spec)]
+  const subcommands = [...spec.subcommands].sort((a, b) => (a.name < b.name ? -1 : 1)).map(lineOf)
+  const hasHandler = spec.run !== undefined || spec.serve !== undefined
+  return hasHandler ? [lineOf(spec), ...subcommands] : subcommands
 }
 
-function lineOf(row: CommandRow): string {
-  const words = row.fullName.toUpperCase().replace('|', ' ')
-  const call = row.syntax === '' ? words : `${words} ${row.syntax}`
-  const replaced = deprecationOf(row.fullName)?.replacedBy.replace('`!GET`', '`GET`')
+function lineOf(spec: CommandSpec): string {
+  const commandName = spec.fullName.toUpperCase().replace('|', ' ')
+  const call = spec.syntax === '' ? commandName : `${commandName} ${spec.syntax}`
+  const replaced = deprecationOf(spec.fullName)?.replacedBy.replace('`!GET`', '`GET`')
   const summary =
-    replaced === undefined ? row.summary : `${row.summary}. Kept for old clients: use ${replaced}`
-  return `| \`${call.replaceAll('|', '\\|')}\` | ${cell(summary)} | ${cell(row.complexity)} | ${row.since} |`
+    replaced === undefined ? spec.summary : `${spec.summary}. Kept for old clients: use ${replaced}`
+  return `| \`${call.replaceAll('|', '\\|')}\` | ${cell(summary)} | ${cell(spec.complexity)} | ${spec.since} |`
 }
 
 function cell(text: string): string {

@@ -21,8 +21,8 @@ test('the page has a line for every command', () => {
   const page = commandsPage(table)
   for (const row of table.byNumber) {
     if (row.run === undefined && row.serve === undefined) continue
-    const words = row.fullName.toUpperCase().replace('|', ' ')
-    assert.match(page, new RegExp(`^\\| \`${words}[ \`]`, 'm'), words)
+    const args = row.fullName.toUpperCase().replace('|', ' ')
+    assert.match(page, new RegExp(`^\\| \`${args}[ \`]`, 'm'), args)
   }
 })
 

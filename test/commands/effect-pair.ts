@@ -9,7 +9,7 @@ import { Config } from '../../src/config/index.ts'
 import { Log } from '../../src/log/log.ts'
 import { Node } from '../../src/node/node.ts'
 import type { NodePorts } from '../../src/session/node-state.ts'
-import { ownSession } from '../../src/session/own-session.ts'
+import { createInternalSession } from '../../src/session/own-session.ts'
 import { ByteReader, ByteWriter } from '../../src/store/byte-writer.ts'
 import { eachElement } from '../../src/store/collections/elements.ts'
 import { tableOf } from '../../src/store/collections/large-table.ts'
@@ -36,8 +36,8 @@ export class EffectPair {
   nowMs = 1_800_000_000_000
   readonly a: Node
   readonly b: Node
-  readonly session = ownSession()
-  readonly #sessionB = ownSession()
+  readonly session = createInternalSession()
+  readonly #sessionB = createInternalSession()
 
   constructor(seed: number) {
     this.a = this.#makeNode(seed)
@@ -48,10 +48,10 @@ export class EffectPair {
   }
 
   /** Runs a request on the first node and returns the raw reply. Effects accumulate in `a.effects.out`. */
-  run(...parts: (string | Buffer | number)[]): string {
+  run(...args: (string | Buffer | number)[]): string {
     const { a, session } = this
     a.executor.beginTurn(this.nowMs)
-    a.dispatch.onRequest(session, Args.from(...parts))
+    a.dispatch.onRequest(session, Args.from(...args))
     a.executor.endTurn()
     if (session.isBlocked) {
       this.nowMs += 10
@@ -63,10 +63,10 @@ export class EffectPair {
   }
 
   /** Runs a request on the second node as well (for commands that every node runs itself); returns the raw reply. */
-  runOnB(...parts: (string | Buffer | number)[]): string {
+  runOnB(...args: (string | Buffer | number)[]): string {
     this.#sessionB.database = this.session.database
     this.b.executor.beginTurn(this.nowMs)
-    this.b.dispatch.onRequest(this.#sessionB, Args.from(...parts))
+    this.b.dispatch.onRequest(this.#sessionB, Args.from(...args))
     this.b.executor.endTurn()
     const reply = this.#sessionB.writer.detach().toString('latin1')
     this.#sessionB.writer.reset(true)
@@ -94,7 +94,7 @@ export class EffectPair {
       space.nowMs = this.nowMs
       for (const ref of refsOf(space)) {
         const expiryMs = space.entries.expiryOf(ref)
-        if (expiryMs !== 0 && expiryMs <= this.nowMs) space.vanish(ref, 'expired')
+        if (expiryMs !== 0 && expiryMs <= this.nowMs) space.removeUnstamped(ref, 'expired')
       }
     }
   }
@@ -126,7 +126,7 @@ export function dump(space: Keyspace): string[] {
     .map((ref) => {
       const start = entries.keyStart(ref)
       const key = entries.keyBuffer(ref).toString('latin1', start, start + entries.keyLength(ref))
-      const facts = [
+      const properties = [
         entries.databaseOf(ref),
         JSON.stringify(key),
         TYPE_NAMES[entries.typeOf(ref)],
@@ -135,7 +135,7 @@ export function dump(space: Keyspace): string[] {
         entries.versionOf(ref),
         entries.termOf(ref),
       ]
-      return `${facts.join(' ')} ${JSON.stringify(wordsOf(space, ref))}`
+      return `${properties.join(' ')} ${JSON.stringify(elementsOf(space, ref))}`
     })
     .sort()
 }
@@ -150,41 +150,41 @@ function encodingOf(space: Keyspace, ref: number): string {
   return valueTypeOf(space, ref).encoding(space, ref)
 }
 
-function wordsOf(space: Keyspace, ref: number): string[] {
+function elementsOf(space: Keyspace, ref: number): string[] {
   const entries = space.entries
   const type = entries.typeOf(ref)
-  const words: string[] = []
+  const elements: string[] = []
   const text = (bytes: Buffer, start: number, end: number): string => bytes.toString('latin1', start, end)
   if (type === TYPE_STRING || type === TYPE_JSON) {
     const start = entries.valueStart(ref)
-    words.push(text(entries.valueBuffer(ref), start, start + entries.valueLength(ref)))
+    elements.push(text(entries.valueBuffer(ref), start, start + entries.valueLength(ref)))
   } else if (type === TYPE_LIST) {
     const cursor = new ListCursor()
     cursor.seek(space, ref, 0)
     for (let left = listLength(space, ref); left > 0; left--) {
-      words.push(text(cursor.buffer, cursor.start, cursor.end))
+      elements.push(text(cursor.buffer, cursor.start, cursor.end))
       cursor.next()
     }
   } else if (type === TYPE_STREAM) {
     const out = new ByteWriter()
     valueTypeOf(space, ref).write(space, ref, out)
-    words.push(text(out.bytes, 0, out.length))
+    elements.push(text(out.bytes, 0, out.length))
   } else if (type === TYPE_SET) {
-    eachElement(space, ref, (bytes, start, end) => words.push(text(bytes, start, end)))
-    words.sort()
+    eachElement(space, ref, (bytes, start, end) => elements.push(text(bytes, start, end)))
+    elements.sort()
   } else if (type === TYPE_HASH) {
     const table = hasFieldExpiry(space, ref) ? tableOf(space, ref) : undefined
     eachElement(space, ref, (bytes, start, end, valueStart, valueEnd) => {
       const expiryMs = table?.scoreOf(table.find(bytes, start, end))
-      words.push(
+      elements.push(
         `${text(bytes, start, end)}=${text(bytes, valueStart, valueEnd)}${expiryMs ? ` until ${expiryMs}` : ''}`,
       )
     })
-    words.sort()
+    elements.sort()
   } else {
     const walk = new SortedSetWalk()
     walk.open(space, ref, 0, countMembers(space, ref), false)
-    while (walk.next()) words.push(`${walk.score} ${text(walk.buffer, walk.start, walk.end)}`)
+    while (walk.next()) elements.push(`${walk.score} ${text(walk.buffer, walk.start, walk.end)}`)
   }
-  return words
+  return elements
 }

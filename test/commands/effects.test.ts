@@ -45,7 +45,7 @@ const NEWER = [...VALKEY_GRAMMAR, ...REDIS_8_GRAMMAR].map((row) => row.template)
 const totalWeight = GRAMMAR.reduce((sum, row) => sum + row.weight, 0)
 
 function draw(random: Prng): Argument[] {
-  if (random.chance(0.3)) return random.pick(random.chance(0.5) ? MORE : NEWER).draw(random)
+  if (random.chance(0.3)) return random.pick(random.chance(0.5) ? MORE : NEWER).generate(random)
   let left = random.fraction() * totalWeight
   let template: Template = GRAMMAR[0]!.template
   for (const row of GRAMMAR) {
@@ -53,7 +53,7 @@ function draw(random: Prng): Argument[] {
     left -= row.weight
     if (left < 0) break
   }
-  return template.draw(random)
+  return template.generate(random)
 }
 
 function bytesOf(argv: readonly Argument[]): (string | Buffer)[] {
@@ -261,7 +261,7 @@ test('a corrupted value does not replace the existing entry', () => {
     const effects = pair.takeEffects()
     const before = dump(pair.b.space)
     const put = lastPut(effects)
-    for (const spoilt of spoilings(put)) {
+    for (const spoilt of corruptedVariants(put)) {
       assert.deepEqual(pair.replay(spoilt), ['broken'], request)
       assert.deepEqual(dump(pair.b.space), before)
     }
@@ -277,7 +277,7 @@ function lastPut(effects: Buffer): Buffer {
 }
 
 /** Returns corrupted variants of the effect: wrong type code, one byte too long, or one byte too short. */
-function spoilings(put: Buffer): Buffer[] {
+function corruptedVariants(put: Buffer): Buffer[] {
   const bodyAt = EFFECT_HEADER_BYTES + 5 + 4
   const wrongType = Buffer.from(put)
   wrongType[bodyAt] = 9
@@ -290,11 +290,11 @@ function spoilings(put: Buffer): Buffer[] {
 
 /** Creates one value of each type, each too large to be replicated in full on every write. */
 function fillLong(pair: EffectPair): string[] {
-  const words = (count: number) => Array.from({ length: count }, (_, i) => `member ${i}`)
-  pair.run('SADD', 'set', ...words(4000))
-  pair.run('HSET', 'hash', ...words(4000))
-  pair.run('RPUSH', 'list', ...words(4000))
-  pair.run('ZADD', 'sorted', ...words(4000).flatMap((word, i) => [String(i % 7), word]))
+  const args = (count: number) => Array.from({ length: count }, (_, i) => `member ${i}`)
+  pair.run('SADD', 'set', ...args(4000))
+  pair.run('HSET', 'hash', ...args(4000))
+  pair.run('RPUSH', 'list', ...args(4000))
+  pair.run('ZADD', 'sorted', ...args(4000).flatMap((word, i) => [String(i % 7), word]))
   pair.run('SET', 'string', 'x'.repeat(100_000))
   pair.run('PEXPIREAT', 'hash', '1900000000000')
   return ['set', 'hash', 'list', 'sorted', 'string']

@@ -6,12 +6,12 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { digestOfAll } from '../../src/commands/server/debug.ts'
 import { Prng, seedOfRun } from '../support/prng.ts'
-import { NodeStage } from './node-stage.ts'
+import { NodeHarness } from './node-stage.ts'
 
-function stageWith(...lines: string[]): NodeStage {
-  const stage = new NodeStage()
-  for (const line of lines) assert.doesNotMatch(stage.say(...line.split(' ')), /^-/, line)
-  return stage
+function harnessWith(...lines: string[]): NodeHarness {
+  const harness = new NodeHarness()
+  for (const line of lines) assert.doesNotMatch(harness.run(...line.split(' ')), /^-/, line)
+  return harness
 }
 
 test('no command sees an expired field', () => {
@@ -29,13 +29,13 @@ test('no command sees an expired field', () => {
     'SORT l BY nosort GET *->a': '*1 $-1',
   }
   for (const [line, reply] of Object.entries(replies)) {
-    const stage = stageWith('HSET h a 5 b 6', 'HPEXPIRE h 100 FIELDS 1 a', 'RPUSH l h')
-    stage.wallMs += 99
-    assert.equal(stage.say('HEXISTS', 'h', 'a'), ':1\r\n')
-    stage.wallMs += 2
+    const harness = harnessWith('HSET h a 5 b 6', 'HPEXPIRE h 100 FIELDS 1 a', 'RPUSH l h')
+    harness.wallMs += 99
+    assert.equal(harness.run('HEXISTS', 'h', 'a'), ':1\r\n')
+    harness.wallMs += 2
     assert.equal(
-      stage
-        .say(...line.split(' '))
+      harness
+        .run(...line.split(' '))
         .trim()
         .replaceAll('\r\n', ' '),
       reply,
@@ -51,56 +51,56 @@ test('a hash is deleted when its last field expires', () => {
     ['RPUSH h a', ':1'],
     ['DUMP h', '$-1'],
   ] as const) {
-    const stage = stageWith('HSETEX h PX 100 FIELDS 2 a 1 b 2')
-    stage.wallMs += 101
-    assert.equal(stage.say(...line.split(' ')).trim(), reply)
+    const harness = harnessWith('HSETEX h PX 100 FIELDS 2 a 1 b 2')
+    harness.wallMs += 101
+    assert.equal(harness.run(...line.split(' ')).trim(), reply)
   }
 })
 
 test('the active expiry cycle removes unread fields and frees their memory', () => {
-  const stage = stageWith()
+  const harness = harnessWith()
   const fields = Array.from({ length: 20_000 }, (_, i) => [`f${i}`, 'v']).flat()
-  stage.say('HSETEX', 'large', 'PX', '100', 'FIELDS', '20000', ...fields)
-  stage.say('HSETEX', 'large', 'PX', '900', 'FIELDS', '1', 'late', 'v')
-  for (let i = 0; i < 500; i++) stage.say('HSETEX', `h${i}`, 'PX', String(100 + i), 'FIELDS', '1', 'a', '1')
+  harness.run('HSETEX', 'large', 'PX', '100', 'FIELDS', '20000', ...fields)
+  harness.run('HSETEX', 'large', 'PX', '900', 'FIELDS', '1', 'late', 'v')
+  for (let i = 0; i < 500; i++) harness.run('HSETEX', `h${i}`, 'PX', String(100 + i), 'FIELDS', '1', 'a', '1')
   for (const [passedMs, count] of [
     [700, 20_500],
     [300, 20_501],
   ] as const) {
-    stage.wallMs += passedMs
-    for (let i = 0; i < 50; i++) stage.node.onCycle()
-    assert.match(stage.say('INFO', 'stats'), new RegExp(`expired_(subkeys|fields):${count}\r`))
+    harness.wallMs += passedMs
+    for (let i = 0; i < 50; i++) harness.node.onCycle()
+    assert.match(harness.run('INFO', 'stats'), new RegExp(`expired_(subkeys|fields):${count}\r`))
   }
-  const { arena, entries } = stage.node.space
-  assert.deepEqual([stage.say('DBSIZE'), arena.usedBytes, entries.outsideBytes], [':0\r\n', 0, 0])
+  const { arena, entries } = harness.node.space
+  assert.deepEqual([harness.run('DBSIZE'), arena.usedBytes, entries.outsideBytes], [':0\r\n', 0, 0])
 })
 
 test('DEBUG DIGEST shows whether a field expires', () => {
-  const stage = stageWith('HSET h a 1')
-  const digest = (): string => digestOfAll(stage.node.space)
+  const harness = harnessWith('HSET h a 1')
+  const digest = (): string => digestOfAll(harness.node.space)
   const before = digest()
-  stage.say('HEXPIRE', 'h', '100', 'FIELDS', '1', 'a')
+  harness.run('HEXPIRE', 'h', '100', 'FIELDS', '1', 'a')
   assert.notEqual(digest(), before)
-  stage.say('HPERSIST', 'h', 'FIELDS', '1', 'a')
+  harness.run('HPERSIST', 'h', 'FIELDS', '1', 'a')
   assert.equal(digest(), before)
 })
 
 test('under random writes, a large hash contains exactly its unexpired fields', () => {
   const seed = seedOfRun()
   const random = new Prng(seed)
-  const stage = stageWith()
+  const harness = harnessWith()
   const model = new Map<string, number>()
   for (let step = 0; step < 40_000; step++) {
     // The hash grows and shrinks so that its ranges split and merge.
     const [field, lifeMs] = [`f${random.below(5000)}`, random.between(1, step % 10_000 < 6000 ? 5000 : 20)]
     const kind = random.below(100)
-    if (kind < 90) stage.say('HSETEX', 'h', 'PX', String(lifeMs), 'FIELDS', '1', field, 'v'.repeat(kind))
-    else stage.say(...(kind === 90 ? ['HSET', 'h', field, 'v'] : ['HDEL', 'h', field]))
-    model.set(field, kind < 90 ? stage.wallMs + lifeMs : kind === 90 ? Number.POSITIVE_INFINITY : 0)
-    stage.wallMs += random.below(3)
-    if (step % 7 === 0) stage.node.onCycle()
+    if (kind < 90) harness.run('HSETEX', 'h', 'PX', String(lifeMs), 'FIELDS', '1', field, 'v'.repeat(kind))
+    else harness.run(...(kind === 90 ? ['HSET', 'h', field, 'v'] : ['HDEL', 'h', field]))
+    model.set(field, kind < 90 ? harness.wallMs + lifeMs : kind === 90 ? Number.POSITIVE_INFINITY : 0)
+    harness.wallMs += random.below(3)
+    if (step % 7 === 0) harness.node.onCycle()
     if (step % 50 !== 0) continue
-    const count = [...model.values()].filter((endMs) => endMs > stage.wallMs).length
-    assert.equal(stage.say('HLEN', 'h'), `:${count}\r\n`, `SEED=${seed}, step ${step}`)
+    const count = [...model.values()].filter((endMs) => endMs > harness.wallMs).length
+    assert.equal(harness.run('HLEN', 'h'), `:${count}\r\n`, `SEED=${seed}, step ${step}`)
   }
 })

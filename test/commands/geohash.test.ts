@@ -3,7 +3,7 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { LATITUDE_MAX, Place } from '../../src/commands/geo/geohash.ts'
+import { LATITUDE_MAX, GeoPoint } from '../../src/commands/geo/geohash.ts'
 
 const [WEST, SOUTH] = [-179.99999731779099, -85.05112751263943]
 
@@ -15,7 +15,7 @@ test('an out-of-range score decodes to the same position as in Redis on x86-64',
   ]
   for (const [scores, ...expected] of rows) {
     for (const score of scores) {
-      const { latitude, longitude } = new Place().setScore(score)
+      const { latitude, longitude } = new GeoPoint().setScore(score)
       assert.deepEqual([longitude, latitude], expected, `${score}`)
     }
   }

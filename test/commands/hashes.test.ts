@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Prng } from '../support/prng.ts'
-import { CollectionRows } from './collection-rows.ts'
+import { CollectionHarness } from './collection-rows.ts'
 
 test('random hash commands keep a replica in sync and leak no memory', () => {
   for (const [seed, fields, longest] of [
@@ -14,7 +14,7 @@ test('random hash commands keep a replica in sync and leak no memory', () => {
     [3, 10, 50_000],
   ] as const) {
     const random = new Prng(seed)
-    const rows = new CollectionRows()
+    const rows = new CollectionHarness()
     const field = (): string => `f${random.below(fields)}`
     const value = (): Buffer => random.bytes(random.below(longest))
     for (let i = 0; i < 1500; i++) {
@@ -37,7 +37,7 @@ test('random hash commands keep a replica in sync and leak no memory', () => {
 })
 
 test('hash commands publish keyspace events in the same order as Redis', () => {
-  const rows = new CollectionRows()
+  const rows = new CollectionHarness()
   rows.run('HSET', 'h', 'a', 1)
   rows.run('HMSET', 'h', 'b', 1)
   rows.run('HSETNX', 'h', 'b', 1)
@@ -60,7 +60,7 @@ test('hash commands publish keyspace events in the same order as Redis', () => {
 })
 
 test('HINCRBY is exact over all of int64', () => {
-  const rows = new CollectionRows()
+  const rows = new CollectionHarness()
   rows.run('HSET', 'h', 'a', '9007199254740992')
   assert.equal(rows.run('HINCRBY', 'h', 'a', 1), ':9007199254740993\r\n')
   assert.equal(rows.run('HINCRBY', 'h', 'a', '-9007199254740994'), ':-1\r\n')
@@ -70,18 +70,18 @@ test('HINCRBY is exact over all of int64', () => {
 })
 
 test('HSCAN of a large hash returns every remaining field once', () => {
-  const rows = new CollectionRows()
+  const rows = new CollectionHarness()
   for (let i = 0; i < 3000; i++) rows.run('HSET', 'h', `f${i}`, i)
   const seen: string[] = []
   let cursor = '0'
   let round = 0
   do {
-    const words = rows
+    const args = rows
       .run('HSCAN', 'h', cursor, 'COUNT', 100)
       .split('\r\n')
       .filter((line) => !/^[*$]/.test(line))
-    cursor = words[0]!
-    for (let i = 1; i + 1 < words.length; i += 2) seen.push(words[i]!)
+    cursor = args[0]!
+    for (let i = 1; i + 1 < args.length; i += 2) seen.push(args[i]!)
     // Fields that are added and removed meanwhile must not affect the others.
     rows.run('HSET', 'h', `x${round}`, 1)
     rows.run('HDEL', 'h', `x${round - 1}`)
@@ -93,7 +93,7 @@ test('HSCAN of a large hash returns every remaining field once', () => {
 })
 
 test('HRANDFIELD refuses unlimited counts, and returns every field after enough draws', () => {
-  const rows = new CollectionRows()
+  const rows = new CollectionHarness()
   for (let i = 0; i < 200; i++) {
     rows.run('HSET', 'h', `f${i}`, i)
     if (i < 5) rows.run('HSET', 'small', `f${i}`, i)

@@ -8,7 +8,7 @@ import { JSON_BYTES_MAX, JSON_DEPTH_MAX } from '../../src/store/json/json-text.t
 import { splitLine } from '../conformance/script.ts'
 import { Prng, seedOfRun } from '../support/prng.ts'
 import { type Reply, ReplyParser } from '../support/reply.ts'
-import { NodeStage } from './node-stage.ts'
+import { NodeHarness } from './node-stage.ts'
 
 function plain({ type, value }: Reply): unknown {
   if (typeof value !== 'string') return value.map(plain)
@@ -16,28 +16,28 @@ function plain({ type, value }: Reply): unknown {
   return type === 'error' ? `-${value}` : /^(nil|null)/.test(type) ? null : value
 }
 
-function run(stage: NodeStage, ...words: string[]): unknown {
+function run(harness: NodeHarness, ...args: string[]): unknown {
   const parser = new ReplyParser()
-  parser.feed(Buffer.from(stage.say(...words), 'latin1'))
+  parser.feed(Buffer.from(harness.run(...args), 'latin1'))
   return plain(parser.next()!)
 }
 
 /** A request, and its reply or a pattern for it. */
 type Line = readonly [request: string, reply: unknown]
 
-function scene(name: string, document: string, ...lines: Line[]): void {
+function scenario(name: string, document: string, ...lines: Line[]): void {
   test(name, () => {
-    const stage = new NodeStage()
-    assert.equal(run(stage, 'JSON.SET', 'd', '$', document), 'OK')
+    const harness = new NodeHarness()
+    assert.equal(run(harness, 'JSON.SET', 'd', '$', document), 'OK')
     for (const [request, expected] of lines) {
-      const reply = run(stage, ...splitLine(request))
+      const reply = run(harness, ...splitLine(request))
       if (expected instanceof RegExp) assert.match(String(reply), expected, request)
       else assert.deepEqual(reply, expected, request)
     }
   })
 }
 
-scene(
+scenario(
   'JSON.SET replaces values and adds members',
   '{"f1": {"a":1}, "f2":{"a":2}}',
   ['JSON.SET d $..a 3', 'OK'],
@@ -58,7 +58,7 @@ scene(
   ['JSON.SET d $[0] 1', /^-ERR array index out of range/],
 )
 
-scene(
+scenario(
   'JSON.GET returns a list for JSONPath, and one value for a legacy path',
   '{"a":2, "b": 3, "nested": {"a": 4, "b": null}}',
   ['JSON.GET d $..b', '[3,null]'],
@@ -74,7 +74,7 @@ scene(
 const BIKES =
   '{"bikes":[{"m":"Phoebe","p":1920,"c":["black","silver"]},{"m":"Quaoar","p":2072,"s":{"w":7.9}},{"m":"Weywot","p":3264,"s":{"w":13.8}}],"max":2100}'
 
-scene(
+scenario(
   'JSONPath has wildcards, unions, slices and filters',
   BIKES,
   ['JSON.GET d $.bikes[*].m', '["Phoebe","Quaoar","Weywot"]'],
@@ -90,13 +90,13 @@ scene(
   ['JSON.GET d "$.bikes[?(process.exit(1))]"', /^-ERR the JSON path is not valid/],
 )
 
-scene(
+scenario(
   'numbers keep their digits, and strings their characters',
   '[12345678901234567890, 1.10, 1e3, "\\u0041\\n\\/", {"b":1,"b":3,"1":2}]',
   ['JSON.GET d', '[12345678901234567890,1.10,1e3,"A\\n/",{"b":3,"1":2}]'],
 )
 
-scene(
+scenario(
   'JSON.MSET sets all or nothing, and JSON.MGET reads several keys',
   '{"a":1,"nested":{"a":3}}',
   [`JSON.MSET e $ '{"a":4}' d $.a 2 e $.nested '{"a":6}'`, 'OK'],
@@ -105,7 +105,7 @@ scene(
   ['JSON.MGET d e .a', ['2', '4']],
 )
 
-scene(
+scenario(
   'JSON.MERGE follows RFC 7396',
   '{"a":2,"f":{"x":1,"y":[1]}}',
   ['JSON.MERGE d $.b 8', 'OK'],
@@ -114,7 +114,7 @@ scene(
   ['JSON.GET d', '{"f":{"y":[2,3],"z":{}},"b":8}'],
 )
 
-scene(
+scenario(
   'JSON.DEL, JSON.FORGET and JSON.CLEAR count what they change',
   '{"a":1,"nested":{"a":2,"b":3},"arr":[1,2,3],"str":"foo","bool":true,"float":3.14}',
   ['JSON.DEL d $..a', 2],
@@ -127,7 +127,7 @@ scene(
   ['EXISTS d', 0],
 )
 
-scene(
+scenario(
   'the commands for arrays',
   '{"a":["black","silver"],"n":{"a":[]},"s":{"a":1}}',
   [`JSON.ARRAPPEND d $..a '"blue"'`, [3, 1, null]],
@@ -147,7 +147,7 @@ scene(
   ['JSON.ARRAPPEND none $ 1', /^-ERR could not perform/],
 )
 
-scene(
+scenario(
   'the commands for objects, strings and booleans',
   '{"a":"foo","nested":{"a":"hello"},"nested2":{"a":31},"t":true}',
   [`JSON.STRAPPEND d $..a '"baz"'`, [6, 8, null]],
@@ -165,7 +165,7 @@ scene(
   ['JSON.DEBUG MEMORY d .a', 8],
 )
 
-scene(
+scenario(
   'the commands for numbers',
   '{"a":"b","b":[{"a":2},{"a":5},{"a":"c"}]}',
   ['JSON.NUMINCRBY d $.a 2', '[null]'],
@@ -179,32 +179,32 @@ scene(
 )
 
 test('a document that is too deep or too large is refused, and changes nothing', () => {
-  const stage = new NodeStage()
+  const harness = new NodeHarness()
   const nested = (depth: number): string => '['.repeat(depth) + ']'.repeat(depth)
-  assert.equal(run(stage, 'JSON.SET', 'd', '$', nested(JSON_DEPTH_MAX)), 'OK')
+  assert.equal(run(harness, 'JSON.SET', 'd', '$', nested(JSON_DEPTH_MAX)), 'OK')
   for (const depth of [JSON_DEPTH_MAX + 1, 10_000, 1_000_000])
-    assert.match(String(run(stage, 'JSON.SET', 'd', '$', nested(depth))), /nested deeper/)
-  assert.match(String(run(stage, 'JSON.ARRAPPEND', 'd', '$..*', '[]')), /nested deeper/)
-  assert.equal(run(stage, 'JSON.GET', 'd'), nested(JSON_DEPTH_MAX))
+    assert.match(String(run(harness, 'JSON.SET', 'd', '$', nested(depth))), /nested deeper/)
+  assert.match(String(run(harness, 'JSON.ARRAPPEND', 'd', '$..*', '[]')), /nested deeper/)
+  assert.equal(run(harness, 'JSON.GET', 'd'), nested(JSON_DEPTH_MAX))
   const half = `"${'x'.repeat(JSON_BYTES_MAX / 2)}"`
-  run(stage, 'JSON.SET', 'd', '$', '[1,2,3]')
-  assert.match(String(run(stage, 'JSON.SET', 'd', '$[*]', half)), /larger than 16 MiB/)
-  assert.equal(run(stage, 'JSON.GET', 'd'), '[1,2,3]')
+  run(harness, 'JSON.SET', 'd', '$', '[1,2,3]')
+  assert.match(String(run(harness, 'JSON.SET', 'd', '$[*]', half)), /larger than 16 MiB/)
+  assert.equal(run(harness, 'JSON.GET', 'd'), '[1,2,3]')
 })
 
 test('a path that causes a combinatorial explosion returns an error', () => {
-  const stage = new NodeStage()
-  run(stage, 'JSON.SET', 'd', '$', '[1,'.repeat(100) + '1' + ']'.repeat(100))
+  const harness = new NodeHarness()
+  run(harness, 'JSON.SET', 'd', '$', '[1,'.repeat(100) + '1' + ']'.repeat(100))
   for (const path of [`$${'..*'.repeat(8)}`, `$${'[1,1,1,1]'.repeat(40)}`, '$..[?($..[?($..[?($..*)])])]'])
-    assert.match(String(run(stage, 'JSON.DEL', 'd', path)), /visits too many values/, path)
-  assert.match(String(run(stage, 'JSON.GET', 'd', `$[?${'('.repeat(10_000)}`)), /levels of filters/)
-  assert.match(String(run(stage, 'JSON.GET', 'd', '.a'.repeat(50_000))), /may have at most 65536 bytes/)
+    assert.match(String(run(harness, 'JSON.DEL', 'd', path)), /visits too many values/, path)
+  assert.match(String(run(harness, 'JSON.GET', 'd', `$[?${'('.repeat(10_000)}`)), /levels of filters/)
+  assert.match(String(run(harness, 'JSON.GET', 'd', '.a'.repeat(50_000))), /may have at most 65536 bytes/)
 })
 
 test('input is accepted if and only if JSON.parse accepts it, and every edit leaves valid JSON', () => {
   const seed = seedOfRun()
   const random = new Prng(seed)
-  const stage = new NodeStage()
+  const harness = new NodeHarness()
   const edits = [
     'DEL $..p',
     'DEL $..[0,1]',
@@ -223,29 +223,29 @@ test('input is accepted if and only if JSON.parse accepts it, and every edit lea
     try {
       expected = JSON.parse(text)
     } catch {}
-    const reply = String(run(stage, 'JSON.SET', 'd', '$', text))
+    const reply = String(run(harness, 'JSON.SET', 'd', '$', text))
     // A number that no double can hold is refused.
     if (/\de\d{3}/.test(text)) continue
     assert.equal(reply === 'OK', expected !== undefined, context)
     if (expected === undefined) continue
-    assert.deepEqual(JSON.parse(run(stage, 'JSON.GET', 'd') as string), expected, context)
+    assert.deepEqual(JSON.parse(run(harness, 'JSON.GET', 'd') as string), expected, context)
     const [name, ...rest] = random.pick(edits).split(' ')
-    assert.doesNotMatch(String(run(stage, `JSON.${name}`, 'd', ...rest)), /^-/, context)
-    assert.doesNotThrow(() => JSON.parse(run(stage, 'JSON.GET', 'd') as string), context)
+    assert.doesNotMatch(String(run(harness, `JSON.${name}`, 'd', ...rest)), /^-/, context)
+    assert.doesNotThrow(() => JSON.parse(run(harness, 'JSON.GET', 'd') as string), context)
   }
 })
 
 test('a document counts toward used_memory until it is deleted', () => {
-  const stage = new NodeStage()
-  const { arena, entries } = stage.node.space
-  run(stage, 'JSON.SET', 'd', '$', `"${'x'.repeat(100_000)}"`)
+  const harness = new NodeHarness()
+  const { arena, entries } = harness.node.space
+  run(harness, 'JSON.SET', 'd', '$', `"${'x'.repeat(100_000)}"`)
   assert.ok(arena.usedBytes + entries.outsideBytes > 100_000)
-  run(stage, 'JSON.DEL', 'd')
+  run(harness, 'JSON.DEL', 'd')
   assert.equal(arena.usedBytes + entries.outsideBytes, 0)
 })
 
 test('a path segment may contain byte 0xa0, as in the UTF-8 encoding of à', () => {
-  const stage = new NodeStage()
-  stage.say('JSON.SET', 'k', '$', '{"citt\xc3\xa0":1}')
-  assert.equal(stage.say('JSON.GET', 'k', '$.citt\xc3\xa0'), '$3\r\n[1]\r\n')
+  const harness = new NodeHarness()
+  harness.run('JSON.SET', 'k', '$', '{"citt\xc3\xa0":1}')
+  assert.equal(harness.run('JSON.GET', 'k', '$.citt\xc3\xa0'), '$3\r\n[1]\r\n')
 })

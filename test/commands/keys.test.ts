@@ -178,10 +178,10 @@ test('SORT returns the same order as a direct sort of the elements', () => {
   for (let round = 0; round < 60; round++) {
     const pair = node(round + 1)
     const numbers = Array.from({ length: random.between(1, 300) }, () => random.between(-500, 500) / 4)
-    const words = numbers.map(String)
-    pair.run('RPUSH', 'l', ...words)
-    const byNumber = [...words].sort((a, b) => Number(a) - Number(b) || (a < b ? -1 : 1))
-    const byText = [...words].sort()
+    const args = numbers.map(String)
+    pair.run('RPUSH', 'l', ...args)
+    const byNumber = [...args].sort((a, b) => Number(a) - Number(b) || (a < b ? -1 : 1))
+    const byText = [...args].sort()
     const offset = random.below(20)
     const count = random.below(40)
     assert.deepEqual(reply(pair, 'SORT', 'l'), byNumber)
@@ -189,7 +189,7 @@ test('SORT returns the same order as a direct sort of the elements', () => {
     assert.deepEqual(reply(pair, 'SORT', 'l', 'ALPHA'), byText)
     const limited = reply(pair, 'SORT', 'l', 'ALPHA', 'LIMIT', offset, count)
     assert.deepEqual(limited, byText.slice(offset, offset + count))
-    assert.equal(reply(pair, 'SORT', 'l', 'STORE', 'l'), words.length)
+    assert.equal(reply(pair, 'SORT', 'l', 'STORE', 'l'), args.length)
     assert.deepEqual(reply(pair, 'LRANGE', 'l', 0, -1), byNumber)
   }
 })
@@ -210,9 +210,9 @@ test('SORT accepts elements and weights with any bytes and any length', () => {
 test('SORT with several STORE options uses the last one as its second key', () => {
   const pair = node()
   const { table, executor } = pair.a
-  const keysOf = (...words: string[]): number[] => {
+  const keysOf = (...args: string[]): number[] => {
     const into: number[] = []
-    executor.call.args = Args.from(...words)
+    executor.call.args = Args.from(...args)
     table.named('sort')!.findKeys!(executor.call, into)
     return into
   }

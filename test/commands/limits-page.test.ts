@@ -8,10 +8,10 @@
 import assert from 'node:assert/strict'
 import { readFileSync, writeFileSync } from 'node:fs'
 import test from 'node:test'
-import { CALLED_MAX } from '../../gossip/calls.ts'
+import { BEACON_TARGETS_MAX } from '../../gossip/calls.ts'
 import { LAN_CONFIG } from '../../gossip/swim/config.ts'
 import { SEEDS_MAX } from '../../gossip/swim/push-pull.ts'
-import { keptBytesMax, keptCountMax } from '../../resp/index.ts'
+import { pooledBytesMax, pooledCountMax } from '../../resp/index.ts'
 import { defaultConnectionLimits } from '../../resp/limits.ts'
 import { PREFIXES_MAX } from '../../src/commands/connection/client-tracking.ts'
 import { BACKLOG_BYTES_MAX } from '../../src/disk/disk.ts'
@@ -19,7 +19,7 @@ import { FORMER_RECORDS_MAX } from '../../src/mesh/directives.ts'
 import { FORGOTTEN_MAX } from '../../src/mesh/forgotten-nodes.ts'
 import { limitsOf } from '../../src/mesh/limits.ts'
 import { PREFIXES_MAX as SIZED_PREFIXES_MAX } from '../../src/mesh/management/key-sizes.ts'
-import { STRANGERS_MAX } from '../../src/mesh/other-meshes.ts'
+import { FOREIGN_NODES_MAX } from '../../src/mesh/other-meshes.ts'
 import { FrameOrder } from '../../src/routing/forwarding/frame-order.ts'
 import { SUBSCRIPTIONS_MAX } from '../../src/session/channels.ts'
 import { POINTS_MAX } from '../../src/session/history.ts'
@@ -301,14 +301,14 @@ const OTHERS: readonly (readonly [name: string, most: number | string, beyond: s
   ],
   [
     'bytes of buffers kept for long values',
-    keptBytesMax,
+    pooledBytesMax,
     'left to the collector',
     'resp/large-buffers',
     'kept buffers are limited in bytes, and small ones are not kept',
   ],
   [
     'buffers kept for long values',
-    keptCountMax,
+    pooledCountMax,
     'left to the collector',
     'resp/large-buffers',
     'kept buffers are limited in number',
@@ -350,7 +350,7 @@ const OTHERS: readonly (readonly [name: string, most: number | string, beyond: s
   ],
   [
     'links that have not said who they are',
-    defaultPoolLimits().greetings.countMax,
+    defaultPoolLimits().handshakes.countMax,
     'the one that has been silent longest makes room',
     'transport/tcp',
     'silent connections never keep a node out, however many there are',
@@ -377,8 +377,8 @@ const OTHERS: readonly (readonly [name: string, most: number | string, beyond: s
     'pings on behalf of others are limited, and finished ones make room',
   ],
   ['seeds', SEEDS_MAX, 'ignored', 'gossip/swim-limits', 'seeds are limited'],
-  ['addresses of missing nodes that are called', CALLED_MAX, 'not called', ...CALLED_AND_REMEMBERED],
-  ['nodes of other meshes, remembered', STRANGERS_MAX, 'not listed', ...CALLED_AND_REMEMBERED],
+  ['addresses of missing nodes that are called', BEACON_TARGETS_MAX, 'not called', ...CALLED_AND_REMEMBERED],
+  ['nodes of other meshes, remembered', FOREIGN_NODES_MAX, 'not listed', ...CALLED_AND_REMEMBERED],
   [
     'forgotten nodes whose return is reported',
     FORGOTTEN_MAX,
@@ -395,12 +395,12 @@ const OTHERS: readonly (readonly [name: string, most: number | string, beyond: s
   ],
 ]
 
-function figure(most: number | string): string {
+function stat(most: number | string): string {
   return typeof most === 'string' ? most : most.toLocaleString('en-US')
 }
 
 function rowOf(name: string, most: number | string, beyond: string, [file, title]: Reached): string {
-  return `| ${name} | ${figure(most)} | ${beyond} | [${file}](../../test/${file}.test.ts): ${title} |`
+  return `| ${name} | ${stat(most)} | ${beyond} | [${file}](../../test/${file}.test.ts): ${title} |`
 }
 
 function table(): string {

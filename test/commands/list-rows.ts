@@ -8,14 +8,14 @@ import type { Command } from '../../src/commands/command.ts'
 import { listCommands } from '../../src/commands/lists/lists.ts'
 import { stringCommands } from '../../src/commands/strings/strings.ts'
 import type { NodeState } from '../../src/session/node-state.ts'
-import { ownSession } from '../../src/session/own-session.ts'
+import { createInternalSession } from '../../src/session/own-session.ts'
 import type { Session } from '../../src/session/session.ts'
 import { Waiters } from '../../src/session/waiters.ts'
 import type { EffectLog } from '../../src/store/effects/effect-log.ts'
 import { hashSecret } from '../../src/store/index/hash-slot.ts'
 import { Keyspace } from '../../src/store/keyspace.ts'
 
-export class ListRows {
+export class ListHarness {
   readonly space = new Keyspace(hashSecret(() => 12345))
   readonly waiters = new Waiters<Command>(this.space, { monotonicUs: () => this.space.nowMs * 1000 })
   events: string[] = []
@@ -48,12 +48,12 @@ export class ListRows {
       run: (_db: number, name: string, args: Args, key: number, ...words: (string | Buffer)[]) =>
         this.effects.push([name, args.copy(key), ...words].map((word) => word.toString('latin1')).join(' ')),
     }
-    const row = listCommands[0] as unknown as Call['row']
+    const row = listCommands[0] as unknown as Call['spec']
     this.#call = new Call(
       node as unknown as NodeState,
       this.space,
       effects as unknown as EffectLog,
-      ownSession(),
+      createInternalSession(),
       row,
       undefined as unknown as Call['table'],
     )
@@ -69,7 +69,7 @@ export class ListRows {
   client(name: string): Session {
     const known = this.#sessions.get(name)
     if (known !== undefined) return known
-    const session = ownSession()
+    const session = createInternalSession()
     this.#sessions.set(name, session)
     return session
   }
@@ -118,7 +118,7 @@ export class ListRows {
     call.session = session
     call.reply = session.writer
     call.args = args
-    call.row = row as unknown as Call['row']
+    call.spec = row as unknown as Call['spec']
     call.nowMs = this.space.nowMs
     call.mayBlock = this.mayBlock
     call.isBlocked = false

@@ -5,10 +5,10 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Prng } from '../support/prng.ts'
-import { ListRows } from './list-rows.ts'
+import { ListHarness } from './list-rows.ts'
 
 test('commands replicated verbatim declare no extra effect, and publish the deletion of an emptied key', () => {
-  const rows = new ListRows()
+  const rows = new ListHarness()
   rows.run('RPUSH l a b c')
   rows.run('LPOP l')
   rows.run('LTRIM l 5 6')
@@ -32,7 +32,7 @@ test('commands replicated verbatim declare no extra effect, and publish the dele
 })
 
 test('a request that changes nothing creates no version and no event', () => {
-  const rows = new ListRows()
+  const rows = new ListHarness()
   rows.run('RPUSH l a b')
   rows.events = []
   const changes = rows.space.changes
@@ -43,7 +43,7 @@ test('a request that changes nothing creates no version and no event', () => {
 })
 
 test('LMOVE declares a push and a pop, then the removal of an emptied source', () => {
-  const rows = new ListRows()
+  const rows = new ListHarness()
   rows.run('RPUSH a 1 2')
   rows.events = []
   assert.equal(rows.run('LMOVE a b LEFT RIGHT'), '$1\r\n1\r\n')
@@ -53,7 +53,7 @@ test('LMOVE declares a push and a pop, then the removal of an emptied source', (
 })
 
 test('LMOVE within one list is one change with one effect', () => {
-  const rows = new ListRows()
+  const rows = new ListHarness()
   rows.run('RPUSH l 1 2 3')
   const changes = rows.space.changes
   rows.run('LMOVE l l LEFT RIGHT')
@@ -63,7 +63,7 @@ test('LMOVE within one list is one change with one effect', () => {
 })
 
 test('LMPOP declares the pop of the key that had elements', () => {
-  const rows = new ListRows()
+  const rows = new ListHarness()
   rows.run('RPUSH b 1 2 3 4')
   rows.run('LMPOP 2 a b RIGHT COUNT 2')
   rows.run('LMPOP 2 a b LEFT')
@@ -72,7 +72,7 @@ test('LMPOP declares the pop of the key that had elements', () => {
 })
 
 test('an element too long for the buffer and for a cell is moved completely', () => {
-  const rows = new ListRows()
+  const rows = new ListHarness()
   const element = new Prng(5).bytes(70_000)
   rows.send('c1', 'RPUSH', 'a', element)
   const expected = `$70000\r\n${element.toString('latin1')}\r\n`
@@ -82,7 +82,7 @@ test('an element too long for the buffer and for a cell is moved completely', ()
 })
 
 test('blocked clients are served in FIFO order, and leftover elements stay in the list', () => {
-  const rows = new ListRows()
+  const rows = new ListHarness()
   const waits = ['c2> BLPOP l 0', 'c3> BRPOP l 0', 'c4> BLMPOP 0 1 l LEFT COUNT 10']
   for (const line of waits) assert.equal(rows.run(line), '')
   assert.equal(rows.waiters.count, 3)
@@ -97,7 +97,7 @@ test('blocked clients are served in FIFO order, and leftover elements stay in th
 })
 
 test('an element that BLMOVE moves can serve the next blocked client', () => {
-  const rows = new ListRows()
+  const rows = new ListHarness()
   const waits = ['c2> BLMOVE a b LEFT RIGHT 0', 'c3> BLMOVE b c LEFT RIGHT 0', 'c4> BLPOP c 0']
   for (const line of waits) rows.run(line)
   rows.run('RPUSH a x')
@@ -108,7 +108,7 @@ test('an element that BLMOVE moves can serve the next blocked client', () => {
 })
 
 test('a woken client gets an element of the key that woke it, not of another of its keys', () => {
-  const rows = new ListRows()
+  const rows = new ListHarness()
   rows.run('c2> BLPOP a b c 0')
   rows.execute('c1', 'SET', 'a', 'x')
   rows.execute('c1', 'RPUSH', 'c', '1')
@@ -120,7 +120,7 @@ test('a woken client gets an element of the key that woke it, not of another of 
 })
 
 test('a client whose list was emptied by an earlier client keeps its position', () => {
-  const rows = new ListRows()
+  const rows = new ListHarness()
   rows.run('c2> BLPOP l 0')
   rows.run('c3> BLPOP l 0')
   rows.run('c4> BLPOP l 0')
@@ -132,7 +132,7 @@ test('a client whose list was emptied by an earlier client keeps its position', 
 })
 
 test('a push followed by a pop in the same batch of requests wakes no client', () => {
-  const rows = new ListRows()
+  const rows = new ListHarness()
   rows.run('c2> BLPOP l 0')
   rows.execute('c1', 'RPUSH', 'l', 'a')
   rows.execute('c1', 'LPOP', 'l')
@@ -142,7 +142,7 @@ test('a push followed by a pop in the same batch of requests wakes no client', (
 })
 
 test('blocking commands return nil immediately where blocking is not allowed', () => {
-  const rows = new ListRows()
+  const rows = new ListHarness()
   rows.mayBlock = false
   assert.equal(rows.run('BLPOP l 0'), '*-1\r\n')
   assert.equal(rows.run('BLMOVE l m LEFT LEFT 0'), '$-1\r\n')

@@ -7,7 +7,7 @@
  * copies a huge element is also repeated in a transaction and in a script.
  */
 import { ADMIN, READONLY, WRITE } from '../../src/commands/command.ts'
-import type { CommandRow } from '../../src/commands/command-row.ts'
+import type { CommandSpec } from '../../src/commands/command-row.ts'
 import { CommandTable } from '../../src/commands/command-table.ts'
 import { type ArgumentDocs, parseSyntax } from '../../src/commands/documentation/command-docs.ts'
 import { families } from '../../src/commands/families.ts'
@@ -47,7 +47,7 @@ const NOT_ATTACKED =
   /^(?:quit|reset|multi|hello|auth|select|migrate|wait|waitaof|flushall|flushdb|swapdb|client\|reply|.*subscribe)$/
 
 /** Valid values by argument name. Other integers default to 1, and other strings to the name of the first element. */
-const WORDS: Readonly<Record<string, string>> = {
+const ARG_VALUES: Readonly<Record<string, string>> = {
   start: '0',
   stop: '-1',
   end: '-1',
@@ -73,16 +73,16 @@ const WORDS: Readonly<Record<string, string>> = {
   script: 'return ARGV',
   'command-name': 'set',
 }
-const WORDS_OF_COMMAND_OR_GROUP: Readonly<Record<string, Readonly<Record<string, string>>>> = {
+const ARG_VALUE_OVERRIDES: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   stream: { start: '-', end: '+', milliseconds: '1' },
   json: { value: '1' },
   'json.strappend': { value: '"x"' },
   bitmap: { value: '1' },
 }
 
-export function attackedRows(): CommandRow[] {
-  return new CommandTable(families).rows
-    .flatMap((row) => (row.subcommands.length === 0 ? [row] : row.subcommands))
+export function attackedCommands(): CommandSpec[] {
+  return new CommandTable(families).specs
+    .flatMap((spec) => (spec.subcommands.length === 0 ? [spec] : spec.subcommands))
     .filter(({ flags, fullName }) => (flags & ADMIN) === 0 && !NOT_ATTACKED.test(fullName))
 }
 
@@ -90,13 +90,13 @@ export function attackedRows(): CommandRow[] {
  * True if at least one attack must be accepted. RESTORE needs a payload and has its own test; EVALSHA and FCALL behave
  * like EVAL.
  */
-export function hasValidRequests({ name, run, script }: CommandRow): boolean {
+export function hasValidRequests({ name, run, script }: CommandSpec): boolean {
   return run !== undefined && !name.startsWith('restore') && (script === undefined || script === 'source')
 }
 
-export function isAttackedWith(row: CommandRow, { groups, shape }: Target): boolean {
-  const usesKeys = (row.flags & (READONLY | WRITE)) !== 0
-  return shape === 'missing' || (usesKeys && (row.group === 'generic' || groups.includes(row.group)))
+export function isAttackedWith(spec: CommandSpec, { groups, shape }: Target): boolean {
+  const usesKeys = (spec.flags & (READONLY | WRITE)) !== 0
+  return shape === 'missing' || (usesKeys && (spec.group === 'generic' || groups.includes(spec.group)))
 }
 
 export function targets({ hugeBytes, tinyCount }: Sizes): Target[] {
@@ -105,7 +105,7 @@ export function targets({ hugeBytes, tinyCount }: Sizes): Target[] {
     name: `a ${name} with a huge element`,
     groups: groups.split(' '),
     shape: 'huge',
-    create: (key) => requests.map((words) => words.map((word) => (word === KEY ? key : word))),
+    create: (key) => requests.map((args) => args.map((arg) => (arg === KEY ? key : arg))),
   })
   const many = (name: string, groups: string, command: string, element: (i: number) => string[]): Target => ({
     name: `a ${name} with tiny elements`,
@@ -152,9 +152,9 @@ function times<T>(count: number, make: (i: number) => T): T[] {
   return Array.from({ length: count }, (_, i) => make(i))
 }
 
-function repeat(words: readonly string[], count: number): string[] {
+function repeat(args: readonly string[], count: number): string[] {
   const repeated: string[] = []
-  for (let i = 0; i < count; i++) for (const word of words) repeated.push(word)
+  for (let i = 0; i < count; i++) for (const arg of args) repeated.push(arg)
   return repeated
 }
 
@@ -169,9 +169,9 @@ interface Choice {
 }
 
 /** The requests that attack this command when the target exists. */
-export function attacksOn(row: CommandRow, { shape }: Target, sizes: Sizes): Request[] {
+export function attacksOn(spec: CommandSpec, { shape }: Target, sizes: Sizes): Request[] {
   // The syntax parser supports multi-token alternatives only inside square brackets.
-  const syntax = parseSyntax(row.syntax.replace(/\|FROMLONLAT.*>/, ' BYRADIUS radius M'), row.fullName)
+  const syntax = parseSyntax(spec.syntax.replace(/\|FROMLONLAT.*>/, ' BYRADIUS radius M'), spec.fullName)
   const repeats = { huge: sizes.repeats, tiny: 1, missing: sizes.manyRepeats }[shape]
   const paths = {
     huge: [`$[${times(sizes.repeats, () => '0')}]`],
@@ -190,10 +190,10 @@ export function attacksOn(row: CommandRow, { shape }: Target, sizes: Sizes): Req
         choices.push({ option, path, repeats, number: undefined })
       for (const number of [undefined, ...HUGE_NUMBERS]) choices.push({ option, path, repeats: 1, number })
     }
-    if (shape === 'missing' && row.syntax.includes('path'))
+    if (shape === 'missing' && spec.syntax.includes('path'))
       choices.push({ option, path: `$${'.a'.repeat(32_000)}`, repeats: 60, number: undefined })
   }
-  const requests = choices.map((choice) => [...row.fullName.split('|'), ...fillIn(row, syntax, choice)])
+  const requests = choices.map((choice) => [...spec.fullName.split('|'), ...fillIn(spec, syntax, choice)])
   return [...new Map(requests.map((request) => [request.join(' '), request])).values()]
 }
 
@@ -209,8 +209,8 @@ function contains(one: ArgumentDocs, option: ArgumentDocs | undefined): boolean 
   return one === option || one.parts.some((part) => contains(part, option))
 }
 
-function fillIn(row: CommandRow, syntax: readonly ArgumentDocs[], choice: Choice): string[] {
-  const wordsOf = (one: ArgumentDocs, isInRepetition: boolean): string[] => {
+function fillIn(spec: CommandSpec, syntax: readonly ArgumentDocs[], choice: Choice): string[] {
+  const argsOf = (one: ArgumentDocs, isInRepetition: boolean): string[] => {
     if (one.isOptional && !contains(one, choice.option)) return []
     const token = one.token === undefined ? [] : [one.token]
     const isRepeated = one.isMultiple && !isInRepetition
@@ -218,26 +218,26 @@ function fillIn(row: CommandRow, syntax: readonly ArgumentDocs[], choice: Choice
       one.type === 'oneof'
         ? [one.parts.find((part) => contains(part, choice.option)) ?? one.parts[0]!]
         : one.parts
-    let words = parts.flatMap((part) => wordsOf(part, isInRepetition || isRepeated))
-    if (parts.length === 0 && one.type !== 'pure-token') words = [wordFor(row, one, choice)]
-    if (one.isTokenMultiple) return repeat([...token, ...words], choice.repeats)
-    return token.concat(repeat(words, isRepeated ? choice.repeats : 1))
+    let args = parts.flatMap((part) => argsOf(part, isInRepetition || isRepeated))
+    if (parts.length === 0 && one.type !== 'pure-token') args = [valueFor(spec, one, choice)]
+    if (one.isTokenMultiple) return repeat([...token, ...args], choice.repeats)
+    return token.concat(repeat(args, isRepeated ? choice.repeats : 1))
   }
-  return syntax.flatMap((one) => wordsOf(one, false))
+  return syntax.flatMap((one) => argsOf(one, false))
 }
 
-function wordFor(row: CommandRow, { name, token, type }: ArgumentDocs, choice: Choice): string {
+function valueFor(spec: CommandSpec, { name, token, type }: ArgumentDocs, choice: Choice): string {
   const isDestination = /^(?:dest|dst|newkey)/.test(name) || token?.startsWith('STORE') === true
   if (type === 'key') return isDestination ? OTHER_KEY : KEY
   if (name === 'path') return choice.path
   if (/^num(?:keys|fields|ids)$/.test(name)) return String(choice.repeats)
   if (choice.number !== undefined && OFFSETS_AND_COUNTS.test(name)) return choice.number
   if (type === 'unix-time') return name.endsWith('milliseconds') ? '4000000000000' : '4000000000'
-  if (row.group === 'sorted-set' && row.name.includes('lex') && /^m(?:in|ax)$/.test(name))
+  if (spec.group === 'sorted-set' && spec.name.includes('lex') && /^m(?:in|ax)$/.test(name))
     return name === 'min' ? '-' : '+'
   return (
-    (WORDS_OF_COMMAND_OR_GROUP[row.name] ?? WORDS_OF_COMMAND_OR_GROUP[row.group])?.[name] ??
-    WORDS[name] ??
+    (ARG_VALUE_OVERRIDES[spec.name] ?? ARG_VALUE_OVERRIDES[spec.group])?.[name] ??
+    ARG_VALUES[name] ??
     (type === 'integer' || type === 'double' ? '1' : '0')
   )
 }
@@ -249,7 +249,7 @@ export function isWorthRepeating(
   replyBytes: number,
   sizes: Sizes,
 ): boolean {
-  const isShort = request.length < 20 && request.every((word) => word.length < 1000)
+  const isShort = request.length < 20 && request.every((arg) => arg.length < 1000)
   return (
     isShort &&
     ((shape !== 'tiny' && replyBytes >= sizes.hugeBytes) || (shape === 'huge' && request.includes(OTHER_KEY)))
@@ -260,8 +260,8 @@ export function isWorthRepeating(
  * Repeats the request within one transaction and, for writes, also within one script. Each repetition uses a different
  * destination key.
  */
-export function repetitionsOf(row: CommandRow, request: Request, { repeats }: Sizes): Request[][] {
-  const rounds = times(repeats, (i) => request.map((word) => (word === OTHER_KEY ? `${word}${i}` : word)))
+export function repetitionsOf(spec: CommandSpec, request: Request, { repeats }: Sizes): Request[][] {
+  const rounds = times(repeats, (i) => request.map((arg) => (arg === OTHER_KEY ? `${arg}${i}` : arg)))
   const script = `for i = 0, ${repeats - 1} do
     local words = {}
     for at, word in ipairs(ARGV) do words[at] = word == '${OTHER_KEY}' and word .. i or word end
@@ -269,7 +269,7 @@ export function repetitionsOf(row: CommandRow, request: Request, { repeats }: Si
   end`
   const transaction = [['MULTI'], ...rounds, ['EXEC']]
   // What a script reads becomes a Lua value, which `lua-memory-limit` bounds.
-  return (row.flags & WRITE) === 0 ? [transaction] : [transaction, [['EVAL', script, '1', KEY, ...request]]]
+  return (spec.flags & WRITE) === 0 ? [transaction] : [transaction, [['EVAL', script, '1', KEY, ...request]]]
 }
 
 /** Removes everything an attack may have created. */
@@ -280,6 +280,6 @@ export function cleanUp({ repeats }: Sizes): Request[] {
 
 export function describe(requests: readonly Request[]): string {
   const request = requests[requests.length > 1 ? 1 : 0]!
-  const words = request.slice(0, 12).map((word) => word.slice(0, 20))
-  return `${requests.length > 1 ? 'MULTI of ' : ''}${words.join(' ')} (${request.length} words)`
+  const args = request.slice(0, 12).map((arg) => arg.slice(0, 20))
+  return `${requests.length > 1 ? 'MULTI of ' : ''}${args.join(' ')} (${request.length} words)`
 }

@@ -4,63 +4,63 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Faults } from '../../src/transport/fault-injection.ts'
-import { idOf, member, meshOf, plain, Stage } from './mesh-double.ts'
+import { idOf, member, meshOf, plain, Harness } from './mesh-double.ts'
 
-function stageOf() {
+function createHarness() {
   const ports = { monotonicMs: () => 0, random: () => 0.5, after: () => {} }
   const faults = new Faults(ports)
   const nodes = [member('a'), member('b'), member('c')]
-  const stage = new Stage({ 'enable-debug-command': 'yes' }, meshOf(nodes, [], { faults }))
-  return { faults, stage }
+  const harness = new Harness({ 'enable-debug-command': 'yes' }, meshOf(nodes, [], { faults }))
+  return { faults, stage: harness }
 }
 
 const B = '10.0.0.2:17000'
 const C = '10.0.0.3:17000'
 
 test('MESH CHAOS is allowed if and only if DEBUG is', () => {
-  const closed = new Stage({}, meshOf([member('a')], []))
+  const closed = new Harness({}, meshOf([member('a')], []))
   assert.match(closed.text('MESH CHAOS STATUS'), /^ERR MESH CHAOS command not allowed\. If the enable-debug-/)
   assert.match(closed.text('DEBUG SLEEP 0'), /^ERR DEBUG command not allowed\. If the enable-debug-/)
-  assert.equal(stageOf().stage.text('MESH CHAOS CLEAR'), 'OK')
+  assert.equal(createHarness().stage.text('MESH CHAOS CLEAR'), 'OK')
 })
 
 test('MESH CHAOS is refused on a standalone node', () => {
-  const stage = new Stage({ 'enable-debug-command': 'yes' })
-  assert.match(stage.text('MESH CHAOS CLEAR'), /^ERR this node is standalone/)
+  const harness = new Harness({ 'enable-debug-command': 'yes' })
+  assert.match(harness.text('MESH CHAOS CLEAR'), /^ERR this node is standalone/)
 })
 
 test('MESH CHAOS DROP and DELAY affect all nodes, or only the named ones', () => {
-  const { faults, stage } = stageOf()
-  assert.equal(stage.text('MESH CHAOS DROP 12.5'), 'OK')
-  assert.equal(stage.text('mesh chaos delay 5 20 node-b'), 'OK')
+  const { faults, stage: harness } = createHarness()
+  assert.equal(harness.text('MESH CHAOS DROP 12.5'), 'OK')
+  assert.equal(harness.text('mesh chaos delay 5 20 node-b'), 'OK')
   assert.deepEqual([faults.of(C).dropShare, faults.of(C).delayMsMax], [0.125, 0])
   assert.deepEqual([faults.of(B).dropShare, faults.of(B).delayMsMin, faults.of(B).delayMsMax], [0.125, 5, 20])
 })
 
 test('MESH CHAOS PARTITION, DEAFEN and MUTE cut nodes off by name or id, in both directions or one', () => {
-  const { faults, stage } = stageOf()
+  const { faults, stage: harness } = createHarness()
   const cuts = (): boolean[] => [B, C].flatMap((at) => [faults.of(at).isCutIn, faults.of(at).isCutOut])
-  assert.equal(stage.text(`MESH CHAOS PARTITION node-b ${idOf('c')}`), 'OK')
+  assert.equal(harness.text(`MESH CHAOS PARTITION node-b ${idOf('c')}`), 'OK')
   assert.deepEqual(cuts(), [true, true, true, true])
-  assert.equal(stage.text('MESH CHAOS CLEAR'), 'OK')
+  assert.equal(harness.text('MESH CHAOS CLEAR'), 'OK')
   assert.deepEqual([cuts(), faults.isOn], [[false, false, false, false], false])
-  stage.say('MESH CHAOS DEAFEN node-b')
-  stage.say('MESH CHAOS MUTE node-c')
+  harness.run('MESH CHAOS DEAFEN node-b')
+  harness.run('MESH CHAOS MUTE node-c')
   assert.deepEqual(cuts(), [true, false, false, true])
 })
 
 test('MESH CHAOS PAUSE stops the traffic with all nodes', () => {
-  const { faults, stage } = stageOf()
-  assert.equal(stage.text('MESH CHAOS PAUSE'), 'OK')
+  const { faults, stage: harness } = createHarness()
+  assert.equal(harness.text('MESH CHAOS PAUSE'), 'OK')
   assert.deepEqual([faults.of(B).isCutIn, faults.of(C).isCutOut], [true, true])
 })
 
 test('MESH CHAOS STATUS returns the faults that are set', () => {
-  const { stage } = stageOf()
-  stage.say('MESH CHAOS DELAY 5 20')
-  stage.say('MESH CHAOS MUTE node-c')
+  const { stage: harness } = createHarness()
+  harness.run('MESH CHAOS DELAY 5 20')
+  harness.run('MESH CHAOS MUTE node-c')
   const rest = ['hears', 'yes', 'is-heard'] as const
-  assert.deepEqual(plain(stage.say('MESH CHAOS STATUS')), [
+  assert.deepEqual(plain(harness.run('MESH CHAOS STATUS')), [
     ...['on', 'yes', 'stalls', 0, 'wires-broken', 0, 'writes-held', 0, 'faults'],
     [
       ['node', '*', 'drop-percent', '0', 'delay-ms', '5-20', ...rest, 'yes'],
@@ -70,21 +70,21 @@ test('MESH CHAOS STATUS returns the faults that are set', () => {
 })
 
 test('a refused MESH CHAOS changes nothing', () => {
-  const { faults, stage } = stageOf()
+  const { faults, stage: harness } = createHarness()
   const misused = ['BOGUS', 'DROP', 'DELAY 5', 'PARTITION', 'PAUSE 5', 'CLEAR node-b']
-  for (const words of misused)
-    assert.match(stage.text(`MESH CHAOS ${words}`), /^ERR unknown subcommand or wrong number/, words)
+  for (const args of misused)
+    assert.match(harness.text(`MESH CHAOS ${args}`), /^ERR unknown subcommand or wrong number/, args)
   for (const bad of ['-1', '101', 'x', '1e1'])
-    assert.match(stage.text(`MESH CHAOS DROP ${bad}`), /^ERR percent must be/, bad)
+    assert.match(harness.text(`MESH CHAOS DROP ${bad}`), /^ERR percent must be/, bad)
   for (const bad of ['5 4', '0 600001', 'x 1'])
-    assert.match(stage.text(`MESH CHAOS DELAY ${bad}`), /^ERR delays must be/, bad)
-  assert.equal(stage.text('MESH CHAOS PARTITION node-b node-z'), 'ERR Unknown node node-z')
-  assert.equal(stage.text('MESH CHAOS PARTITION node-a'), 'ERR Unknown node node-a', 'not from itself')
+    assert.match(harness.text(`MESH CHAOS DELAY ${bad}`), /^ERR delays must be/, bad)
+  assert.equal(harness.text('MESH CHAOS PARTITION node-b node-z'), 'ERR Unknown node node-z')
+  assert.equal(harness.text('MESH CHAOS PARTITION node-a'), 'ERR Unknown node node-a', 'not from itself')
   assert.equal(faults.isOn, false)
 })
 
 test('MESH HELP describes CHAOS', () => {
-  const help = String(plain(stageOf().stage.say('MESH HELP')))
+  const help = String(plain(createHarness().stage.run('MESH HELP')))
   for (const word of ['DROP', 'DELAY', 'PARTITION', 'PAUSE', 'CLEAR', 'STATUS'])
     assert.match(help, new RegExp(`CHAOS.*\\b${word}\\b`))
 })

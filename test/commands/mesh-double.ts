@@ -12,7 +12,7 @@ import { loadEngine } from '../../src/process/lua.ts'
 import { SingleNodeMesh } from '../../src/session/lone-mesh.ts'
 import type { MeshInterface, MeshNode, SlotRange } from '../../src/session/mesh-interface.ts'
 import type { NodePorts } from '../../src/session/node-state.ts'
-import { ownSession } from '../../src/session/own-session.ts'
+import { createInternalSession } from '../../src/session/own-session.ts'
 import { Session } from '../../src/session/session.ts'
 import { type Reply, ReplyParser } from '../support/reply.ts'
 
@@ -20,7 +20,7 @@ export function idOf(letter: string): string {
   return letter.repeat(40)
 }
 
-export function member(letter: string, changes: Partial<MeshNode> = {}): MeshNode {
+export function member(letter: string, overrides: Partial<MeshNode> = {}): MeshNode {
   return {
     id: idOf(letter),
     name: `node-${letter}`,
@@ -44,11 +44,11 @@ export function member(letter: string, changes: Partial<MeshNode> = {}): MeshNod
     upNumber: letter.charCodeAt(0) - 96,
     pingSentMs: 0,
     pongReceivedMs: 1_700_000_000_000,
-    ...changes,
+    ...overrides,
   }
 }
 
-export class Stage {
+export class Harness {
   readonly node: Node
   readonly session: Session
 
@@ -56,14 +56,14 @@ export class Stage {
     const argv = Object.entries(settings).flatMap(([name, value]) => [`--${name}`, value])
     const { config, errors } = loadConfig({ argv, environment: {}, readFile: () => '' })
     assert.deepEqual(errors, [])
-    this.node = new Node(config, new Log({ sink: () => {}, nowMs: () => 0 }), quietPorts(), idOf('e'))
-    const connection = { ...ownSession().connection, localAddress: '[fe80::1]:6379' }
+    this.node = new Node(config, new Log({ sink: () => {}, nowMs: () => 0 }), stubPorts(), idOf('e'))
+    const connection = { ...createInternalSession().connection, localAddress: '[fe80::1]:6379' }
     this.session = new Session(7, new ReplyWriter(new SlabPool(0)), connection, 0)
     this.session.isAuthenticated = true
     if (mesh !== undefined) this.node.state.mesh = mesh
   }
 
-  say(line: string): Reply {
+  run(line: string): Reply {
     this.node.executor.beginTurn(1)
     this.node.dispatch.onRequest(this.session, Args.from(...line.split(' ')))
     this.node.executor.endTurn()
@@ -78,7 +78,7 @@ export class Stage {
   }
 
   text(line: string): string {
-    return String(this.say(line).value)
+    return String(this.run(line).value)
   }
 }
 
@@ -92,16 +92,16 @@ export function plain(reply: Reply): unknown {
 export function meshOf(
   nodes: readonly MeshNode[],
   ranges: readonly SlotRange[],
-  changes: Partial<MeshInterface> = {},
+  overrides: Partial<MeshInterface> = {},
 ): MeshInterface {
   return {
     isOn: true,
     selfId: nodes.find((node) => node.isSelf)!.id,
     state: 'ok',
     isReady: true,
-    situation: () => new SingleNodeMesh(new Config(), '', () => 0).situation(),
+    localView: () => new SingleNodeMesh(new Config(), '', () => 0).localView(),
     placement: () => ({ ...new SingleNodeMesh(new Config(), '', () => 0).placement(), phase: 'spread' }),
-    orderPlacement: ({ writer }) => writer.ok(),
+    setPlacement: ({ writer }) => writer.ok(),
     slotsServed: 16384,
     slotsSuspect: 0,
     slotsFailed: 0,
@@ -122,22 +122,22 @@ export function meshOf(
       explanation: 'nobody is asked',
     }),
     slotState: () => 'elsewhere',
-    rebalanceStatus: () => ({ state: 'idle', figures: [], ranges: [] }),
+    rebalanceStatus: () => ({ state: 'idle', stats: [], ranges: [] }),
     hints: () => [],
     repair: () => 0,
-    repairState: () => ({ figures: [], cycleTimes: [], owners: [] }),
+    repairState: () => ({ stats: [], cycleTimes: [], owners: [] }),
     events: () => [],
-    explainSplit: () => 'nothing is split',
-    figures: () => [],
+    explainPartition: () => 'nothing is split',
+    stats: () => [],
     meet: () => undefined,
     forget: () => undefined,
     leave: () => undefined,
     failover: () => undefined,
-    ...changes,
+    ...overrides,
   }
 }
 
-function quietPorts(): NodePorts {
+function stubPorts(): NodePorts {
   return {
     wallMs: () => 1_700_000_000_000,
     monotonicUs: () => 0,

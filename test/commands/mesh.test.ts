@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import type { MeshInterface, SlotStatus } from '../../src/session/mesh-interface.ts'
-import { idOf, member, meshOf, plain, Stage } from './mesh-double.ts'
+import { idOf, member, meshOf, plain, Harness } from './mesh-double.ts'
 
 const NODES = [member('a', { roles: ['dc-north'] }), member('b', { health: 'suspect', isLinkUp: false })]
 const RANGES = [
@@ -25,12 +25,12 @@ function status(slot: number): SlotStatus {
   }
 }
 
-function stageOf(changes: Partial<MeshInterface> = {}): Stage {
-  return new Stage({}, meshOf(NODES, RANGES, { explainSlot: status, ...changes }))
+function createHarness(changes: Partial<MeshInterface> = {}): Harness {
+  return new Harness({}, meshOf(NODES, RANGES, { explainSlot: status, ...changes }))
 }
 
 test('MESH MEMBERS returns the nodes and their health', () => {
-  const [a, b] = plain(stageOf().say('MESH MEMBERS')) as unknown[][]
+  const [a, b] = plain(createHarness().run('MESH MEMBERS')) as unknown[][]
   // biome-ignore format: names beside their values
   assert.deepEqual(a, [
     'name', 'node-a', 'id', idOf('a'), 'self', 'yes', 'host', '10.0.0.1', 'port', 7000, 'bus-port', 17000,
@@ -41,16 +41,16 @@ test('MESH MEMBERS returns the nodes and their health', () => {
 })
 
 test('MESH returns maps to RESP3 clients', () => {
-  const stage = stageOf()
-  stage.say('HELLO 3')
-  assert.equal(stage.say('MESH RING').type, 'map')
-  assert.equal(stage.say('MESH CONSISTENCY').type, 'map')
-  assert.equal(stage.say('MESH INFO').type, 'map')
+  const harness = createHarness()
+  harness.run('HELLO 3')
+  assert.equal(harness.run('MESH RING').type, 'map')
+  assert.equal(harness.run('MESH CONSISTENCY').type, 'map')
+  assert.equal(harness.run('MESH INFO').type, 'map')
 })
 
 test('MESH RING returns the owners of all slots in order of rank', () => {
   // biome-ignore format: names beside their values
-  assert.deepEqual(plain(stageOf().say('MESH RING')), [
+  assert.deepEqual(plain(createHarness().run('MESH RING')), [
     'state', 'ok', 'epoch', 3, 'fingerprint', '0123456789abcdef', 'ranges', [
       ['first', 0, 'last', 8191, 'owners', ['node-a', 'node-b']],
       ['first', 8192, 'last', 16383, 'owners', ['node-b']],
@@ -59,74 +59,74 @@ test('MESH RING returns the owners of all slots in order of rank', () => {
 })
 
 test('MESH OWNERS and EXPLAIN return the owners of a key, and which node serves it and why', () => {
-  const stage = stageOf()
-  assert.deepEqual(plain(stage.say('MESH OWNERS foo')), [
+  const harness = createHarness()
+  assert.deepEqual(plain(harness.run('MESH OWNERS foo')), [
     ['name', 'node-b', 'id', idOf('b'), 'health', 'suspect', 'acts-as', 'replica'],
     ['name', 'node-a', 'id', idOf('a'), 'health', 'online', 'acts-as', 'primary'],
   ])
   // biome-ignore format: names beside their values
-  assert.deepEqual(plain(stage.say('MESH EXPLAIN {foo}x')), [
+  assert.deepEqual(plain(harness.run('MESH EXPLAIN {foo}x')), [
     'slot', 12182, 'state', 'elsewhere', 'owners', ['node-b', 'node-a'], 'acting-primary', 'node-a', 'served-here', 'yes',
     'explanation', 'node-b is suspected',
   ])
-  const unserved = stageOf({ explainSlot: (slot) => ({ ...status(slot), primaryId: undefined }) })
-  assert.equal((plain(unserved.say('MESH EXPLAIN foo')) as unknown[])[7], 'none')
-  assert.equal(stage.text('MESH EXPLAIN SPLIT'), 'nothing is split')
-  assert.equal(stage.text('MESH EXPLAIN split'), 'nothing is split')
+  const unserved = createHarness({ explainSlot: (slot) => ({ ...status(slot), primaryId: undefined }) })
+  assert.equal((plain(unserved.run('MESH EXPLAIN foo')) as unknown[])[7], 'none')
+  assert.equal(harness.text('MESH EXPLAIN SPLIT'), 'nothing is split')
+  assert.equal(harness.text('MESH EXPLAIN split'), 'nothing is split')
 })
 
 test('MESH HINTS returns the hints for each unreachable node', () => {
   const hints = [{ nodeId: idOf('b'), count: 3, bytes: 300, oldestMs: 17 }]
-  assert.deepEqual(plain(stageOf({ hints: () => hints }).say('MESH HINTS')), [
+  assert.deepEqual(plain(createHarness({ hints: () => hints }).run('MESH HINTS')), [
     ['name', 'node-b', 'id', idOf('b'), 'count', 3, 'bytes', 300, 'oldest-ms', 17],
   ])
 })
 
 test('MESH EVENTS returns the requested number of events', () => {
   const counts: number[] = []
-  const stage = stageOf({
+  const harness = createHarness({
     events: (countMax) => {
       counts.push(countMax)
       return [{ atMs: 1, text: 'node-b is suspected' }]
     },
   })
-  assert.deepEqual(plain(stage.say('MESH EVENTS')), [['at-ms', 1, 'event', 'node-b is suspected']])
-  stage.say('MESH EVENTS 5')
+  assert.deepEqual(plain(harness.run('MESH EVENTS')), [['at-ms', 1, 'event', 'node-b is suspected']])
+  harness.run('MESH EVENTS 5')
   for (const bad of ['0', '-1', 'x', '1001'])
-    assert.equal(stage.text(`MESH EVENTS ${bad}`), 'ERR count must be between 1 and 1000')
+    assert.equal(harness.text(`MESH EVENTS ${bad}`), 'ERR count must be between 1 and 1000')
   assert.match(
-    stage.text('MESH EVENTS 5 5'),
+    harness.text('MESH EVENTS 5 5'),
     /^ERR unknown subcommand or wrong number of arguments for 'EVENTS'/,
   )
   assert.deepEqual(counts, [20, 5])
 })
 
 test('MESH INFO and the mesh section of INFO return the same stats', () => {
-  const stage = stageOf({
-    figures: () => [
+  const harness = createHarness({
+    stats: () => [
       ['mesh_state', 'ok'],
       ['mesh_ratio', 0.5],
       ['mesh_nodes', 2],
     ],
   })
-  assert.deepEqual(plain(stage.say('MESH INFO')), ['mesh_state', 'ok', 'mesh_ratio', '0.5', 'mesh_nodes', 2])
-  assert.equal(stage.text('INFO mesh'), '# Mesh\r\nmesh_state:ok\r\nmesh_ratio:0.5\r\nmesh_nodes:2\r\n')
+  assert.deepEqual(plain(harness.run('MESH INFO')), ['mesh_state', 'ok', 'mesh_ratio', '0.5', 'mesh_nodes', 2])
+  assert.equal(harness.text('INFO mesh'), '# Mesh\r\nmesh_state:ok\r\nmesh_ratio:0.5\r\nmesh_nodes:2\r\n')
 })
 
 test('MESH CONSISTENCY sets either level or both, for this connection, until RESET', () => {
-  const stage = stageOf()
-  const levels = (): unknown => plain(stage.say('MESH CONSISTENCY'))
+  const harness = createHarness()
+  const levels = (): unknown => plain(harness.run('MESH CONSISTENCY'))
   assert.deepEqual(levels(), ['read', 'one', 'write', 'quorum'])
-  assert.equal(stage.text('MESH CONSISTENCY READ quorum'), 'OK')
+  assert.equal(harness.text('MESH CONSISTENCY READ quorum'), 'OK')
   assert.deepEqual(levels(), ['read', 'quorum', 'write', 'quorum'])
-  assert.equal(stage.text('mesh consistency write ALL read One'), 'OK')
+  assert.equal(harness.text('mesh consistency write ALL read One'), 'OK')
   assert.deepEqual(levels(), ['read', 'one', 'write', 'all'])
-  stage.say('RESET')
+  harness.run('RESET')
   assert.deepEqual(levels(), ['read', 'one', 'write', 'quorum'])
 })
 
 test('a refused MESH CONSISTENCY changes nothing', () => {
-  const stage = stageOf()
+  const harness = createHarness()
   const refusals = [
     'READ',
     'READ all WRITE',
@@ -136,28 +136,28 @@ test('a refused MESH CONSISTENCY changes nothing', () => {
     'READ all x',
   ]
   assert.deepEqual(
-    refusals.map((words) => stage.text(`MESH CONSISTENCY ${words}`)),
+    refusals.map((args) => harness.text(`MESH CONSISTENCY ${args}`)),
     [
       ...['ERR syntax error', 'ERR syntax error', 'ERR consistency level must be one, quorum or all'],
       ...['ERR syntax error', 'ERR syntax error', 'ERR syntax error'],
     ],
   )
-  assert.deepEqual(plain(stage.say('MESH CONSISTENCY')), ['read', 'one', 'write', 'quorum'])
+  assert.deepEqual(plain(harness.run('MESH CONSISTENCY')), ['read', 'one', 'write', 'quorum'])
 })
 
 test('RESET sets a connection back to the configured levels', () => {
-  const stage = new Stage({ 'read-consistency': 'all', 'write-consistency': 'one' })
-  stage.say('MESH CONSISTENCY READ quorum')
-  stage.say('RESET')
-  assert.deepEqual(plain(stage.say('MESH CONSISTENCY')), ['read', 'all', 'write', 'one'])
+  const harness = new Harness({ 'read-consistency': 'all', 'write-consistency': 'one' })
+  harness.run('MESH CONSISTENCY READ quorum')
+  harness.run('RESET')
+  assert.deepEqual(plain(harness.run('MESH CONSISTENCY')), ['read', 'all', 'write', 'one'])
 })
 
 test('MESH REPAIR starts comparisons of all slots or of one, and returns their results', () => {
   const slots: number[] = []
-  const stage = stageOf({
+  const harness = createHarness({
     repair: (slot) => slots.push(slot),
     repairState: () => ({
-      figures: [['cycles', 2]],
+      stats: [['cycles', 2]],
       cycleTimes: [{ upToMs: 8, count: 2 }],
       owners: [
         {
@@ -167,14 +167,14 @@ test('MESH REPAIR starts comparisons of all slots or of one, and returns their r
       ],
     }),
   })
-  assert.deepEqual(plain(stage.say('MESH REPAIR')), ['slots', 'all', 'comparisons', 1])
-  assert.deepEqual(plain(stage.say('MESH REPAIR all')), ['slots', 'all', 'comparisons', 2])
-  assert.deepEqual(plain(stage.say('MESH REPAIR 16383')), ['slots', '16383', 'comparisons', 3])
+  assert.deepEqual(plain(harness.run('MESH REPAIR')), ['slots', 'all', 'comparisons', 1])
+  assert.deepEqual(plain(harness.run('MESH REPAIR all')), ['slots', 'all', 'comparisons', 2])
+  assert.deepEqual(plain(harness.run('MESH REPAIR 16383')), ['slots', '16383', 'comparisons', 3])
   assert.deepEqual(slots, [-1, -1, 16_383])
   for (const wrong of ['16384', '-1', 'x', '1.5'])
-    assert.match(stage.text(`MESH REPAIR ${wrong}`), /^ERR Invalid or out of range slot/)
-  assert.match(stage.text('MESH REPAIR 1 2'), /^ERR unknown subcommand/)
-  assert.deepEqual(plain(stage.say('MESH REPAIR STATUS')), [
+    assert.match(harness.text(`MESH REPAIR ${wrong}`), /^ERR Invalid or out of range slot/)
+  assert.match(harness.text('MESH REPAIR 1 2'), /^ERR unknown subcommand/)
+  assert.deepEqual(plain(harness.run('MESH REPAIR STATUS')), [
     ...['cycles', 2, 'cycles-by-ms', [8, 2], 'owners'],
     // biome-ignore format: names beside their values
     [[
@@ -185,29 +185,29 @@ test('MESH REPAIR starts comparisons of all slots or of one, and returns their r
 })
 
 test('DEBUG LOSE deletes keys without tombstones', () => {
-  const stage = new Stage({ 'enable-debug-command': 'yes' })
-  for (let i = 0; i < 20; i++) stage.say(`SET k${i} v`)
-  const { space } = stage.node
-  assert.match(stage.text('DEBUG LOSE 101'), /^ERR percent/)
-  assert.equal(stage.text('DEBUG LOSE 0'), '0')
-  assert.equal(stage.text('DEBUG LOSE 100'), '20')
-  assert.equal(stage.text('DBSIZE'), '0')
+  const harness = new Harness({ 'enable-debug-command': 'yes' })
+  for (let i = 0; i < 20; i++) harness.run(`SET k${i} v`)
+  const { space } = harness.node
+  assert.match(harness.text('DEBUG LOSE 101'), /^ERR percent/)
+  assert.equal(harness.text('DEBUG LOSE 0'), '0')
+  assert.equal(harness.text('DEBUG LOSE 100'), '20')
+  assert.equal(harness.text('DBSIZE'), '0')
   assert.ok(space.digest.sums.every((sum) => sum === 0))
 })
 
 test('MESH reports a single node as such', () => {
-  const stage = new Stage({ id: 'solo', bind: '127.0.0.1' })
-  assert.equal((plain(stage.say('MESH MEMBERS')) as unknown[][])[0]![1], 'solo')
-  assert.match(stage.text('MESH EXPLAIN SPLIT'), /standalone/)
-  assert.match(String((plain(stage.say('MESH EXPLAIN key')) as unknown[])[11]), /standalone/)
-  for (const empty of ['HINTS', 'EVENTS']) assert.deepEqual(plain(stage.say(`MESH ${empty}`)), [])
-  assert.match(stage.text('INFO mesh'), /^mesh_nodes:1\r$/m)
-  assert.match(stage.text('MESH REPAIR'), /^ERR there is no other owner/)
-  assert.match(stage.text('CLUSTER MEET 127.0.0.1 7000'), /^ERR this node is standalone/)
+  const harness = new Harness({ id: 'solo', bind: '127.0.0.1' })
+  assert.equal((plain(harness.run('MESH MEMBERS')) as unknown[][])[0]![1], 'solo')
+  assert.match(harness.text('MESH EXPLAIN SPLIT'), /standalone/)
+  assert.match(String((plain(harness.run('MESH EXPLAIN key')) as unknown[])[11]), /standalone/)
+  for (const empty of ['HINTS', 'EVENTS']) assert.deepEqual(plain(harness.run(`MESH ${empty}`)), [])
+  assert.match(harness.text('INFO mesh'), /^mesh_nodes:1\r$/m)
+  assert.match(harness.text('MESH REPAIR'), /^ERR there is no other owner/)
+  assert.match(harness.text('CLUSTER MEET 127.0.0.1 7000'), /^ERR this node is standalone/)
 })
 
 test('MESH HELP lists every sub-command', () => {
-  const help = String(plain(stageOf().say('MESH HELP')))
+  const help = String(plain(createHarness().run('MESH HELP')))
   for (const word of [
     'CONSISTENCY',
     'TRACE',
@@ -221,5 +221,5 @@ test('MESH HELP lists every sub-command', () => {
     'RING',
   ])
     assert.match(help, new RegExp(`\\b${word}\\b`))
-  assert.match(stageOf().text('MESH BOGUS'), /^ERR unknown subcommand 'BOGUS'. Try MESH HELP./)
+  assert.match(createHarness().text('MESH BOGUS'), /^ERR unknown subcommand 'BOGUS'. Try MESH HELP./)
 })

@@ -7,7 +7,7 @@ import { digestOfAll } from '../../src/commands/server/debug.ts'
 import { dropIdleSegments } from '../../src/store/memory/held-memory.ts'
 import { Prng, seedOfRun } from '../support/prng.ts'
 import { sized } from '../support/thorough.ts'
-import { NodeStage } from './node-stage.ts'
+import { NodeHarness } from './node-stage.ts'
 
 const SETTINGS = {
   'hash-max-listpack-entries': '8',
@@ -68,7 +68,7 @@ const KEYS = ['h', 's', 'z', 'l', 'x', 'k'].flatMap((type) =>
   [0, 1, 2, 3].map((number) => `${type}${number}`),
 )
 /** Temporary keys added and removed between commands, to fragment pages and segments. */
-const PASSERS_BY = 900
+const CHURN_KEY_COUNT = 900
 const SIZES = [30_000, ...Array.from({ length: 30 }, (_, i) => 4 * i)]
 const passersBy = (number: number, value: (size: number) => string[]): string[] =>
   SIZES.flatMap((size) => [`passer-by:${number}:${size}`, ...value(size)])
@@ -76,17 +76,17 @@ const passersBy = (number: number, value: (size: number) => string[]): string[] 
 test('defragmentation does not change replies', () => {
   const seed = seedOfRun()
   const random = new Prng(seed)
-  const moving = new NodeStage({ ...SETTINGS })
-  const resting = new NodeStage({ ...SETTINGS, activedefrag: 'no' })
-  const both = (...words: string[]): void =>
-    assert.equal(moving.say(...words), resting.say(...words), `seed ${seed}: ${words.slice(0, 3).join(' ')}`)
+  const moving = new NodeHarness({ ...SETTINGS })
+  const resting = new NodeHarness({ ...SETTINGS, activedefrag: 'no' })
+  const both = (...args: string[]): void =>
+    assert.equal(moving.run(...args), resting.run(...args), `seed ${seed}: ${args.slice(0, 3).join(' ')}`)
   const { defragmentation, space } = moving.node
   for (let round = 0; round < sized(3, 6); round++) {
-    for (let i = 0; i < PASSERS_BY; i++) {
+    for (let i = 0; i < CHURN_KEY_COUNT; i++) {
       both(...random.pick(COMMANDS)(random))
-      moving.say('MSET', ...passersBy(i, (size) => ['x'.repeat(size)]))
+      moving.run('MSET', ...passersBy(i, (size) => ['x'.repeat(size)]))
     }
-    for (let i = 0; i < PASSERS_BY; i++) moving.say('DEL', ...passersBy(i, () => []))
+    for (let i = 0; i < CHURN_KEY_COUNT; i++) moving.run('DEL', ...passersBy(i, () => []))
     for (let look = 0; look < 2; look++) dropIdleSegments(space)
     moving.monotonicUs += 60_000_000
     for (let runs = 0; runs === 0 || defragmentation.effortPercent !== 0; runs++) {
@@ -98,7 +98,7 @@ test('defragmentation does not change replies', () => {
   }
   // How much a round moves depends on the layout: collections are only moved if that is worth it.
   assert.ok(defragmentation.stats.moved > 1000, `${defragmentation.stats.moved} cells have moved`)
-  assert.ok(space.arena.pages.touchedCount < PASSERS_BY / 4, 'what was passed by has gone')
+  assert.ok(space.arena.pages.touchedCount < CHURN_KEY_COUNT / 4, 'what was passed by has gone')
   for (const one of KEYS) both('DEL', one)
   while (space.entries.large.lazyFree.step());
   assert.deepEqual([space.arena.usedBytes, space.index.arena.usedBytes], [0, 0])

@@ -9,10 +9,10 @@ import { Log } from '../../src/log/log.ts'
 import { Node } from '../../src/node/node.ts'
 import { loadEngine } from '../../src/process/lua.ts'
 import type { NodePorts } from '../../src/session/node-state.ts'
-import { ownSession } from '../../src/session/own-session.ts'
+import { createInternalSession } from '../../src/session/own-session.ts'
 import { Session } from '../../src/session/session.ts'
 
-export class NodeStage {
+export class NodeHarness {
   readonly files = new Map<string, string>()
   readonly stops: string[] = []
   readonly node: Node
@@ -33,18 +33,18 @@ export class NodeStage {
     for (const [name, value] of Object.entries(settings)) assert.equal(config.set(name, value), undefined)
     const log = new Log({ sink: () => {}, nowMs: () => this.wallMs })
     this.node = new Node(config, log, this.#ports(), 'a'.repeat(40))
-    this.session = new Session(7, new ReplyWriter(new SlabPool(0)), ownSession().connection, this.wallMs)
+    this.session = new Session(7, new ReplyWriter(new SlabPool(0)), createInternalSession().connection, this.wallMs)
     this.session.isAuthenticated = true
   }
 
-  say(...words: string[]): string {
-    return this.sayList(words)
+  run(...args: string[]): string {
+    return this.runList(args)
   }
 
   /** Like run(), for argument lists too long to spread into a call. */
-  sayList(words: readonly string[]): string {
+  runList(args: readonly string[]): string {
     this.node.executor.beginTurn(this.wallMs)
-    this.node.dispatch.onRequest(this.session, Args.fromList(words))
+    this.node.dispatch.onRequest(this.session, Args.fromList(args))
     this.node.executor.endTurn()
     const writer = this.session.writer
     const text = writer.bytes.toString('latin1', 0, writer.length)

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { systemPorts } from '../../src/process/system.ts'
 import { dropIdleSegments } from '../../src/store/memory/held-memory.ts'
-import { NodeStage } from './node-stage.ts'
+import { NodeHarness } from './node-stage.ts'
 
 const names = (count: number): string[] => Array.from({ length: count }, (_, i) => `element:${i}`)
 const scored = (element: string, i: number): string[] => [String(i), element]
@@ -42,22 +42,22 @@ const COMMANDS: readonly (readonly string[])[] = [
 ]
 
 test('nothing retains the memory of deleted keys', async () => {
-  const stage = new NodeStage()
-  const { space } = stage.node
+  const harness = new NodeHarness()
+  const { space } = harness.node
   const { arena } = space
   const runs: number[] = []
   // Each value goes into a different segment than the previous one, so any leaked reference would retain a segment.
   // Untouched memory costs nothing.
-  for (const words of COMMANDS) {
+  for (const args of COMMANDS) {
     const { reservedBytes } = arena.pages
     while (arena.pages.reservedBytes === reservedBytes) runs.push(arena.allocateRun(1))
-    assert.notEqual(stage.say(...words)[0], '-', words[0])
+    assert.notEqual(harness.run(...args)[0], '-', args[0])
   }
-  const all = [...arena.bytes, ...space.index.arena.bytes, ...space.entries.apart.pages.bytes]
+  const all = [...arena.bytes, ...space.index.arena.bytes, ...space.entries.outOfLine.pages.bytes]
   const segments = all.filter((bytes) => bytes.length > 2 ** 20).map((bytes) => new WeakRef(bytes))
   assert.ok(segments.length > COMMANDS.length)
   all.length = 0
-  assert.match(stage.say('DEL', 'h', 'counters', 's', 'z', 'u', 'l2', 'apart', 'z2'), /^:8/)
+  assert.match(harness.run('DEL', 'h', 'counters', 's', 'z', 'u', 'l2', 'apart', 'z2'), /^:8/)
   for (const ref of runs) arena.freeRun(ref, 1)
   while (space.entries.large.lazyFree.step());
   for (let look = 0; look < 2; look++) dropIdleSegments(space)

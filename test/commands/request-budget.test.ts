@@ -8,9 +8,9 @@ import { emptyLargePool } from '../../resp/index.ts'
 import { Config } from '../../src/config/index.ts'
 import { ByteReader } from '../../src/store/byte-writer.ts'
 import { EFFECT_PUT, EFFECT_RUN } from '../../src/store/effects/effect-header.ts'
-import { buffersMade } from '../support/made-buffers.ts'
+import { recordAllocations } from '../support/made-buffers.ts'
 import * as attacks from './memory-attacks.ts'
-import { NodeStage } from './node-stage.ts'
+import { NodeHarness } from './node-stage.ts'
 
 const MB = 2 ** 20
 const LIMITS = ['proto-max-bulk-len', 'proto-max-reply-len', 'collection-size-limit', 'request-memory-limit']
@@ -21,19 +21,19 @@ const OVER_BUDGET = /-ERR the request needs more memory than request-memory-limi
 
 /** A primary that records its effects, and a replica that applies them. */
 class Pair {
-  readonly primary: NodeStage
-  readonly replica: NodeStage
+  readonly primary: NodeHarness
+  readonly replica: NodeHarness
 
   constructor(primarySettings: Record<string, string>, replicaSettings = primarySettings) {
-    this.primary = new NodeStage(primarySettings)
-    this.replica = new NodeStage(replicaSettings)
+    this.primary = new NodeHarness(primarySettings)
+    this.replica = new NodeHarness(replicaSettings)
     this.primary.node.effects.isOn = true
   }
 
   /** Runs the requests at the primary, and returns the last reply. */
   run(requests: Iterable<attacks.Request>): string {
     let reply = ''
-    for (const request of requests) reply = this.primary.sayList(request)
+    for (const request of requests) reply = this.primary.runList(request)
     return reply
   }
 
@@ -49,9 +49,9 @@ class Pair {
   }
 }
 
-function dumpOf(stage: NodeStage, key: string): string {
-  return stage
-    .say('DUMP', key)
+function dumpOf(harness: NodeHarness, key: string): string {
+  return harness
+    .run('DUMP', key)
     .replace(/^\$\d+\r\n/, '')
     .slice(0, -2)
 }
@@ -63,7 +63,7 @@ function attack(pair: Pair, requests: readonly attacks.Request[], targetName: st
   const name = `${attacks.describe(requests)} against ${targetName}`
   let reply = ''
   emptyLargePool()
-  const buffers = buffersMade(() => {
+  const buffers = recordAllocations(() => {
     reply = pair.run(requests)
   })
   const sizes = { reply: reply.length, growth: space.usedBytes() - usedBytes, effects: effects.out.length }
@@ -73,7 +73,7 @@ function attack(pair: Pair, requests: readonly attacks.Request[], targetName: st
     assert.equal(space.changes, changes, `${name}: ${reply}`)
   if (space.changes === changes)
     assert.ok(sizes.growth < SIZES.hugeBytes, `${name}: leaks ${sizes.growth} bytes`)
-  buffers.push(...buffersMade(() => pair.replicate()))
+  buffers.push(...recordAllocations(() => pair.replicate()))
   for (const bytes of buffers) assert.ok(bytes <= 4 * MB, `${name}: a buffer of ${bytes} bytes`)
   return reply
 }
@@ -81,7 +81,7 @@ function attack(pair: Pair, requests: readonly attacks.Request[], targetName: st
 test('no command exceeds the limits with huge offsets and counts or repeated arguments, alone or repeated', () => {
   const pair = new Pair(SMALL)
   const { space } = pair.primary.node
-  const rows = attacks.attackedRows()
+  const rows = attacks.attackedCommands()
   const neverAccepted = new Set(rows.filter(attacks.hasValidRequests).map(({ fullName }) => fullName))
   for (const target of attacks.targets(SIZES)) {
     let changesOfTarget = -1
@@ -127,16 +127,16 @@ test('limits scale with node memory, and match Redis when memory is plentiful', 
 })
 
 test('without replicas, a transaction or script that exceeds its budget keeps its first writes and makes no more', () => {
-  const stage = new NodeStage(SMALL)
-  stage.say('SETRANGE', 'big', '400000', 'x')
-  stage.say('MULTI')
-  for (const copy of ['a', 'b', 'c']) stage.say('COPY', 'big', copy)
-  stage.say('SET', 'd', 'small')
-  assert.match(stage.say('EXEC'), /^\*4\r\n:1\r\n:1\r\n(?:-ERR the request needs more memory.*\r\n){2}$/)
-  assert.equal(stage.say('EXISTS', 'c', 'd'), ':0\r\n')
-  assert.equal(stage.say('COPY', 'big', 'c'), ':1\r\n', 'the next request has a budget of its own')
-  assert.match(stage.say('EVAL', GREEDY_SCRIPT, '0'), OVER_BUDGET)
-  assert.equal(stage.say('EXISTS', 'k1', 'k4'), ':1\r\n')
+  const harness = new NodeHarness(SMALL)
+  harness.run('SETRANGE', 'big', '400000', 'x')
+  harness.run('MULTI')
+  for (const copy of ['a', 'b', 'c']) harness.run('COPY', 'big', copy)
+  harness.run('SET', 'd', 'small')
+  assert.match(harness.run('EXEC'), /^\*4\r\n:1\r\n:1\r\n(?:-ERR the request needs more memory.*\r\n){2}$/)
+  assert.equal(harness.run('EXISTS', 'c', 'd'), ':0\r\n')
+  assert.equal(harness.run('COPY', 'big', 'c'), ':1\r\n', 'the next request has a budget of its own')
+  assert.match(harness.run('EVAL', GREEDY_SCRIPT, '0'), OVER_BUDGET)
+  assert.equal(harness.run('EXISTS', 'k1', 'k4'), ':1\r\n')
 })
 
 test('the messages that a script publishes count towards its budget', () => {
@@ -144,29 +144,29 @@ test('the messages that a script publishes count towards its budget', () => {
   const script =
     "for i = 1, tonumber(ARGV[2]) do redis.call(ARGV[1], 'channel', string.rep('x', 100000)) end return 1"
   for (const command of ['PUBLISH', 'SPUBLISH']) {
-    assert.equal(primary.sayList(['EVAL', script, '0', command, '5']), ':1\r\n')
-    assert.match(primary.sayList(['EVAL', script, '0', command, '50']), OVER_BUDGET)
+    assert.equal(primary.runList(['EVAL', script, '0', command, '5']), ':1\r\n')
+    assert.match(primary.runList(['EVAL', script, '0', command, '50']), OVER_BUDGET)
   }
 })
 
 test('RESTORE is charged for the expanded size of a small payload', () => {
-  const source = new NodeStage()
-  source.sayList(['SADD', 'set', ...Array.from({ length: 50_000 }, (_, i) => String(i))])
-  source.say('JSON.SET', 'object', '$', `{${Array.from({ length: 50_000 }, (_, i) => `"${i}":0`)}}`)
+  const source = new NodeHarness()
+  source.runList(['SADD', 'set', ...Array.from({ length: 50_000 }, (_, i) => String(i))])
+  source.run('JSON.SET', 'object', '$', `{${Array.from({ length: 50_000 }, (_, i) => `"${i}":0`)}}`)
   for (const key of ['set', 'object']) {
     const payload = dumpOf(source, key)
     assert.match(
-      new NodeStage({ 'request-memory-limit': '1mb' }).say('RESTORE', key, '0', payload),
+      new NodeHarness({ 'request-memory-limit': '1mb' }).run('RESTORE', key, '0', payload),
       OVER_BUDGET,
     )
-    assert.equal(new NodeStage().say('RESTORE', key, '0', payload), '+OK\r\n')
+    assert.equal(new NodeHarness().run('RESTORE', key, '0', payload), '+OK\r\n')
   }
 })
 
 test('all paths of a JSON command share one budget, even without a memory limit', () => {
   const paths = new Array<string>(60).fill(`$${'.a'.repeat(32_000)}`)
-  assert.match(new NodeStage({ maxmemory: '128mb' }).say('JSON.GET', 'missing', ...paths), OVER_BUDGET)
-  assert.match(new NodeStage().say('JSON.GET', 'missing', ...paths), /^-ERR the JSON path/)
+  assert.match(new NodeHarness({ maxmemory: '128mb' }).run('JSON.GET', 'missing', ...paths), OVER_BUDGET)
+  assert.match(new NodeHarness().run('JSON.GET', 'missing', ...paths), /^-ERR the JSON path/)
 })
 
 test('a replica with lower limits applies what its primary has accepted, and builds no reply', () => {
@@ -185,10 +185,10 @@ test('a replica with lower limits applies what its primary has accepted, and bui
   ])
   emptyLargePool()
   assert.deepEqual(
-    buffersMade(() => pair.replicate()).filter((bytes) => bytes > MB),
+    recordAllocations(() => pair.replicate()).filter((bytes) => bytes > MB),
     [],
   )
-  assert.equal(pair.replica.say('STRLEN', 'bits'), `:${2 * MB + 1}\r\n`)
+  assert.equal(pair.replica.run('STRLEN', 'bits'), `:${2 * MB + 1}\r\n`)
 })
 
 test('an expensive write is replicated as its result, unless the result is more expensive', () => {
@@ -202,22 +202,22 @@ test('an expensive write is replicated as its result, unless the result is more 
   assert.deepEqual(verbsOf(1, 'JSON.SET', 'large', '$', `[1,"${'x'.repeat(MB)}"]`), [EFFECT_RUN])
   assert.deepEqual(verbsOf(20_000, 'JSON.SET', 'small', '$.abc', '2'), [EFFECT_PUT])
   assert.deepEqual(verbsOf(20_000, 'JSON.SET', 'large', '$[0]', '2'), [EFFECT_RUN])
-  assert.equal(pair.replica.say('JSON.GET', 'small'), '$9\r\n{"abc":2}\r\n')
+  assert.equal(pair.replica.run('JSON.GET', 'small'), '$9\r\n{"abc":2}\r\n')
   verbsOf(1, 'JSON.SET', 'wide', '$', `{${Array.from({ length: 900 }, (_, i) => `"${100 + i}":0`)}}`)
   assert.deepEqual(verbsOf(1, 'JSON.MSET', 'wide', `$["100"${',"zzz"'.repeat(5000)}]`, '1'), [EFFECT_PUT])
 })
 
 test('the budget error says whether earlier writes were applied', () => {
-  const stage = new NodeStage(SMALL)
-  assert.match(stage.say('EVAL', GREEDY_SCRIPT, '0'), /earlier writes .* were applied/)
-  assert.match(stage.say('JSON.GET', 'missing', `$${'.a'.repeat(32_000)}`), /split it\r\n$/)
+  const harness = new NodeHarness(SMALL)
+  assert.match(harness.run('EVAL', GREEDY_SCRIPT, '0'), /earlier writes .* were applied/)
+  assert.match(harness.run('JSON.GET', 'missing', `$${'.a'.repeat(32_000)}`), /split it\r\n$/)
 })
 
 test('a fast command does not inherit the used budget of the previous request', () => {
-  const stage = new NodeStage(SMALL)
-  stage.say('SADD', 'set', 'a', 'b', 'c')
-  assert.match(stage.say('EVAL', GREEDY_SCRIPT, '0'), OVER_BUDGET)
-  assert.match(stage.say('SPOP', 'set', '2'), /^\*2/)
+  const harness = new NodeHarness(SMALL)
+  harness.run('SADD', 'set', 'a', 'b', 'c')
+  assert.match(harness.run('EVAL', GREEDY_SCRIPT, '0'), OVER_BUDGET)
+  assert.match(harness.run('SPOP', 'set', '2'), /^\*2/)
 })
 
 test('BITOP does not reread a repeated source, and is replicated as its result', (context) => {
@@ -237,20 +237,20 @@ test('BITOP does not reread a repeated source, and is replicated as its result',
     pair.run([['BITOP', operation, 'result', 'a', ...new Array<string>(count).fill('b')]])
     assert.ok(reads.callCount() < 10, operation)
     assert.deepEqual(pair.replicate(), [EFFECT_PUT])
-    assert.equal(pair.replica.say('GET', 'result'), `$1\r\n${String.fromCharCode(result)}\r\n`)
+    assert.equal(pair.replica.run('GET', 'result'), `$1\r\n${String.fromCharCode(result)}\r\n`)
   }
 })
 
 test('neither RESTORE, a script nor a JSON command stores a value that is too long to be imported again', () => {
-  const source = new NodeStage()
-  source.say('SETRANGE', 'k', String(MB), 'x')
-  const stage = new NodeStage({ 'proto-max-bulk-len': '1mb' })
+  const source = new NodeHarness()
+  source.run('SETRANGE', 'k', String(MB), 'x')
+  const harness = new NodeHarness({ 'proto-max-bulk-len': '1mb' })
   const half = `"${'x'.repeat(MB / 2)}"`
-  stage.say('JSON.SET', 'json', '$', half)
+  harness.run('JSON.SET', 'json', '$', half)
   const replies = [
-    stage.say('RESTORE', 'k', '0', dumpOf(source, 'k')),
-    stage.say('EVAL', "return redis.call('set', 'k', ('x'):rep(2^20 + 1))", '0'),
-    stage.say('JSON.STRAPPEND', 'json', '$', half),
+    harness.run('RESTORE', 'k', '0', dumpOf(source, 'k')),
+    harness.run('EVAL', "return redis.call('set', 'k', ('x'):rep(2^20 + 1))", '0'),
+    harness.run('JSON.STRAPPEND', 'json', '$', half),
   ]
   assert.deepEqual(
     replies.filter((reply) => !reply.includes('proto-max-bulk-len')),
@@ -259,21 +259,21 @@ test('neither RESTORE, a script nor a JSON command stores a value that is too lo
 })
 
 test('DUMP of a large collection needs one buffer, even if each element is larger in RDB format', () => {
-  const stage = new NodeStage()
+  const harness = new NodeHarness()
   for (let i = 0; i < 150; i++) {
     const word = String(i).padEnd(16_384, '.')
-    stage.say('RPUSH', 'list', word, word)
-    stage.say('HSETEX', 'hash', 'PX', String(1000 + i * 2 ** 33), 'FIELDS', '1', word, word)
+    harness.run('RPUSH', 'list', word, word)
+    harness.run('HSETEX', 'hash', 'PX', String(1000 + i * 2 ** 33), 'FIELDS', '1', word, word)
   }
   for (const key of ['list', 'hash']) {
     let payload = ''
     emptyLargePool()
-    const buffers = buffersMade(() => (payload = dumpOf(stage, key)))
+    const buffers = recordAllocations(() => (payload = dumpOf(harness, key)))
     assert.equal(buffers.filter((bytes) => bytes > MB).length, 1)
-    assert.equal(stage.say('RESTORE', 'copy', '0', payload, 'REPLACE'), '+OK\r\n')
+    assert.equal(harness.run('RESTORE', 'copy', '0', payload, 'REPLACE'), '+OK\r\n')
     const valuesOf = (name: string) =>
-      stage
-        .sayList(key === 'list' ? ['LRANGE', name, '0', '-1'] : ['HVALS', name])
+      harness
+        .runList(key === 'list' ? ['LRANGE', name, '0', '-1'] : ['HVALS', name])
         .split('\r\n')
         .sort()
         .join()

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Prng } from '../support/prng.ts'
-import { CollectionRows } from './collection-rows.ts'
+import { CollectionHarness } from './collection-rows.ts'
 
 const KEYS = ['a', 'b', 'c', 'd']
 
@@ -16,7 +16,7 @@ test('random set commands keep a replica in sync and leak no memory', () => {
     [3, 1200],
   ] as const) {
     const random = new Prng(seed)
-    const rows = new CollectionRows()
+    const rows = new CollectionHarness()
     const member = (): string => (random.chance(0.9) ? '' : 'word') + String(random.below(spread) * 1_000_003)
     const members = (): string[] => Array.from({ length: random.between(1, spread / 8) }, member)
     for (let i = 0; i < 1500; i++) {
@@ -42,7 +42,7 @@ test('random set commands keep a replica in sync and leak no memory', () => {
 })
 
 test('set commands publish keyspace events in the same order as Redis', () => {
-  const rows = new CollectionRows()
+  const rows = new CollectionHarness()
   rows.run('SADD', 's', 'a', 'b', 'c', 'd')
   rows.run('SADD', 's', 'a')
   rows.run('SREM', 's', 'none')
@@ -73,7 +73,7 @@ test('set commands publish keyspace events in the same order as Redis', () => {
 })
 
 test('a stored result replaces any value and its time to live', () => {
-  const rows = new CollectionRows()
+  const rows = new CollectionHarness()
   const key = Buffer.from('u')
   rows.run('SADD', 's', 1, 2)
   const ref = rows.space.setString(0, key, 0, 1, Buffer.alloc(100_000), 0, 100_000, false)
@@ -88,7 +88,7 @@ test('a stored result replaces any value and its time to live', () => {
 })
 
 test('SPOP of more members than fit into an effect is replicated as the remaining set', () => {
-  const rows = new CollectionRows()
+  const rows = new CollectionHarness()
   for (let i = 0; i < 70_000; i += 1000)
     rows.run('SADD', 's', ...Array.from({ length: 1000 }, (_, k) => `m${i + k}`))
   rows.run('SPOP', 's', 65_000)
@@ -97,24 +97,24 @@ test('SPOP of more members than fit into an effect is replicated as the remainin
 })
 
 test('SSCAN of a large set returns every remaining member once', () => {
-  const rows = new CollectionRows()
+  const rows = new CollectionHarness()
   for (let i = 0; i < 3000; i++) rows.run('SADD', 's', `m${i}`)
   const seen: string[] = []
   let cursor = '0'
   do {
-    const words = rows
+    const args = rows
       .run('SSCAN', 's', cursor, 'COUNT', 37)
       .split('\r\n')
       .filter((line) => !/^[*$]/.test(line))
-    cursor = words[0]!
-    seen.push(...words.slice(1, -1))
+    cursor = args[0]!
+    seen.push(...args.slice(1, -1))
   } while (cursor !== '0')
   assert.equal(seen.length, 3000)
   assert.equal(new Set(seen).size, 3000)
 })
 
 test('SRANDMEMBER refuses unlimited counts, and returns every member after enough draws', () => {
-  const rows = new CollectionRows()
+  const rows = new CollectionHarness()
   for (let i = 0; i < 200; i++) {
     rows.run('SADD', 'packed', `m${i % 100}`)
     rows.run('SADD', 'integers', i)

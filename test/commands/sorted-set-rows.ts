@@ -7,14 +7,14 @@ import assert from 'node:assert/strict'
 import { Args } from '../../resp/index.ts'
 import { Call, NOTIFY_GENERIC, NOTIFY_SORTED_SET } from '../../src/commands/call.ts'
 import type { Command } from '../../src/commands/command.ts'
-import { CommandRow } from '../../src/commands/command-row.ts'
+import { CommandSpec } from '../../src/commands/command-row.ts'
 import type { CommandTable } from '../../src/commands/command-table.ts'
 import { hashCommands } from '../../src/commands/hashes/hashes.ts'
 import { setCommands } from '../../src/commands/sets/sets.ts'
 import { sortedSetCommands } from '../../src/commands/sorted-sets/sorted-sets.ts'
 import { stringCommands } from '../../src/commands/strings/strings.ts'
 import type { NodeState } from '../../src/session/node-state.ts'
-import { ownSession } from '../../src/session/own-session.ts'
+import { createInternalSession } from '../../src/session/own-session.ts'
 import { ByteReader } from '../../src/store/byte-writer.ts'
 import { EFFECT_PUT, EFFECT_REMOVE, EFFECT_RUN } from '../../src/store/effects/effect-header.ts'
 import { EffectLog } from '../../src/store/effects/effect-log.ts'
@@ -44,7 +44,7 @@ class ScratchStore {
     const node = {
       config: { number: () => 2 ** 29 },
       ports: { random32: () => random.bits() },
-      waiters: { offers: () => true, park: () => {} },
+      waiters: { mayConsume: () => true, park: () => {} },
       notifyFlags: NOTIFY_GENERIC | NOTIFY_SORTED_SET,
       notifyKeyspace: (
         _class: number,
@@ -57,16 +57,16 @@ class ScratchStore {
         this.events.push(`${event} ${key.toString('latin1', start, end)}`)
       },
     }
-    const row = new CommandRow(rows.get('zadd')!, undefined, { next: 0 })
+    const row = new CommandSpec(rows.get('zadd')!, undefined, { next: 0 })
     const table = { find: () => undefined } as unknown as CommandTable
-    this.call = new Call(node as unknown as NodeState, this.space, this.effects, ownSession(), row, table)
+    this.call = new Call(node as unknown as NodeState, this.space, this.effects, createInternalSession(), row, table)
   }
 
   run(args: Args): Buffer {
     const { call, space, effects } = this
     const row = rows.get(args.text(0).toLowerCase())
     if (row === undefined) throw new Error(`no row for ${args.text(0)}`)
-    call.row = new CommandRow(row, undefined, { next: 0 })
+    call.spec = new CommandSpec(row, undefined, { next: 0 })
     call.args = args
     call.isBlocked = false
     const before = space.changes
@@ -100,7 +100,7 @@ class ScratchStore {
   }
 }
 
-export class SortedSetRows {
+export class SortedSetHarness {
   readonly #main = new ScratchStore(12345)
   readonly #replica = new ScratchStore(678)
   readonly #usedBefore = this.#main.space.usedBytes()
@@ -174,20 +174,20 @@ export class SortedSetRows {
     input.u32()
     space.forcedVersion = input.f64()
     space.forcedTerm = input.u32()
-    const words: Buffer[] = []
+    const args: Buffer[] = []
     for (let i = 0; i < count; i++) {
       input.sized()
-      words.push(Buffer.from(input.bytes.subarray(input.start, input.stop)))
+      args.push(Buffer.from(input.bytes.subarray(input.start, input.stop)))
     }
-    const key = words[verb === EFFECT_RUN ? 1 : 0]!
+    const key = args[verb === EFFECT_RUN ? 1 : 0]!
     const ref = space.peek(database, key, 0, key.length)
     if (verb !== EFFECT_PUT)
       assert.equal(ref === 0 ? 0 : space.entries.versionOf(ref), base, 'builds on what is there')
-    if (verb === EFFECT_RUN) this.#replica.run(Args.from(...words))
+    if (verb === EFFECT_RUN) this.#replica.run(Args.from(...args))
     else if (ref !== 0) space.remove(ref)
     if (verb === EFFECT_PUT) {
       space.changed(
-        readEntry(space, database, key, 0, key.length, new ByteReader(words[1]!, 0, words[1]!.length)),
+        readEntry(space, database, key, 0, key.length, new ByteReader(args[1]!, 0, args[1]!.length)),
       )
     } else assert.ok(verb === EFFECT_RUN || verb === EFFECT_REMOVE)
   }

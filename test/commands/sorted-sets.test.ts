@@ -5,12 +5,12 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Prng } from '../support/prng.ts'
-import { SortedSetRows } from './sorted-set-rows.ts'
+import { SortedSetHarness } from './sorted-set-rows.ts'
 
 test("random requests keep a replica's members, scores and versions in sync", () => {
   for (let seed = 0; seed < 6; seed++) {
     const random = new Prng(seed)
-    const rows = new SortedSetRows()
+    const rows = new SortedSetHarness()
     rows.space.limits.sortedSetListpackEntries = [128, 4, 0][seed % 3]!
     const key = (): string => random.pick(['a', 'b', 'c'])
     const member = (): string => `m${random.below(40)}`
@@ -47,7 +47,7 @@ test("random requests keep a replica's members, scores and versions in sync", ()
 })
 
 test('a request that changes nothing creates no version and no event', () => {
-  const rows = new SortedSetRows()
+  const rows = new SortedSetHarness()
   rows.line('zadd z 1 a 2 b')
   rows.takeEvents()
   const before = rows.space.changes
@@ -75,7 +75,7 @@ test('a request that changes nothing creates no version and no event', () => {
 })
 
 test('each change publishes its event, followed by del for the last member', () => {
-  const rows = new SortedSetRows()
+  const rows = new SortedSetHarness()
   const eventsOf = (request: string): string[] => {
     rows.line(request)
     return rows.takeEvents()
@@ -97,7 +97,7 @@ test('each change publishes its event, followed by del for the last member', () 
 })
 
 test('a NaN result is refused and changes nothing', () => {
-  const rows = new SortedSetRows()
+  const rows = new SortedSetHarness()
   rows.line('zadd z inf a')
   assert.equal(rows.line('zincrby z -inf a'), '-ERR resulting score is not a number (NaN)')
   assert.equal(rows.line('zadd z incr -inf a'), '-ERR resulting score is not a number (NaN)')
@@ -108,7 +108,7 @@ test('a NaN result is refused and changes nothing', () => {
 })
 
 test('pops return pairs in RESP3 only with a count', () => {
-  const rows = new SortedSetRows()
+  const rows = new SortedSetHarness()
   rows.useProtocol(3)
   rows.line('zadd z 1 a 2 b 3 c 4 d')
   assert.equal(rows.line('zpopmin z'), '*2 $1 a ,1')
@@ -119,7 +119,7 @@ test('pops return pairs in RESP3 only with a count', () => {
 })
 
 test('blocking pops block only where this is allowed', () => {
-  const rows = new SortedSetRows()
+  const rows = new SortedSetHarness()
   assert.equal(rows.line('bzpopmin z 0'), '(blocked)')
   assert.equal(rows.line('bzmpop 0 1 z min'), '(blocked)')
   assert.equal(rows.line('zmpop 1 z min'), '*-1')
@@ -128,7 +128,7 @@ test('blocking pops block only where this is allowed', () => {
 
 test('ZRANDMEMBER returns existing members, distinct ones unless repeats are requested', () => {
   for (const count of [10, 500]) {
-    const rows = new SortedSetRows()
+    const rows = new SortedSetHarness()
     for (let i = 0; i < count; i++) rows.line(`zadd z ${i % 9} m${i}`)
     for (const wanted of [1, 3, 9, count, count * 2]) {
       const members = rows.line(`zrandmember z ${wanted}`).match(/m\d+/g)!
@@ -141,7 +141,7 @@ test('ZRANDMEMBER returns existing members, distinct ones unless repeats are req
 })
 
 test('ZSCAN of a large sorted set returns every remaining member', () => {
-  const rows = new SortedSetRows()
+  const rows = new SortedSetHarness()
   const random = new Prng(5)
   for (let i = 0; i < 3000; i++) rows.line(`zadd z ${i} stays${i} ${i} goes${i}`)
   const seen = new Set<string>()
@@ -157,7 +157,7 @@ test('ZSCAN of a large sorted set returns every remaining member', () => {
 })
 
 test('members can have any bytes and any length', () => {
-  const rows = new SortedSetRows()
+  const rows = new SortedSetHarness()
   const members = [Buffer.alloc(0), Buffer.from([0]), Buffer.from([255, 13, 10]), Buffer.alloc(100_000, 200)]
   for (const [score, member] of members.entries()) rows.run('zadd', 'z', score, member)
   for (const [score, member] of members.entries()) {
@@ -171,5 +171,5 @@ test('members can have any bytes and any length', () => {
 })
 
 test('rejects a score bound of a million digits and a letter without stalling the node', () => {
-  assert.match(new SortedSetRows().line(`zcount a ${'1'.repeat(1_000_000)}x 1`), /not a float/)
+  assert.match(new SortedSetHarness().line(`zcount a ${'1'.repeat(1_000_000)}x 1`), /not a float/)
 })

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Args } from '../../resp/index.ts'
-import { ownSession } from '../../src/session/own-session.ts'
+import { createInternalSession } from '../../src/session/own-session.ts'
 import { EFFECT_HEADER_BYTES } from '../../src/store/effects/effect-header.ts'
 import { NAME_BYTES_MAX } from '../../src/store/streams/consumer-group.ts'
 import { streamSequence } from '../fuzz/differential.ts'
@@ -13,7 +13,7 @@ import { Prng, seedOfRun } from '../support/prng.ts'
 import { ReplyParser } from '../support/reply.ts'
 import { seeded } from '../support/seeded.ts'
 import { dump, EffectPair } from './effect-pair.ts'
-import { NodeStage } from './node-stage.ts'
+import { NodeHarness } from './node-stage.ts'
 
 const ROUNDS = Number(process.env.ROUNDS ?? 150)
 const everything = (key: string): string[] => ['XINFO', 'STREAM', key, 'FULL', 'COUNT', '0']
@@ -77,11 +77,11 @@ test('a new primary with a lagging clock still generates increasing ids', () => 
 })
 
 test('a client that blocked without COUNT gets at most 1000 entries', () => {
-  const stage = new NodeStage()
-  for (let i = 0; i < 1001; i++) stage.say('XADD', 'other', '*', 'f', 'v')
-  const reader = ownSession()
-  stage.node.dispatch.onRequest(reader, Args.from('XREAD', 'BLOCK', '0', 'STREAMS', 's', '$'))
-  stage.say('RENAME', 'other', 's')
+  const harness = new NodeHarness()
+  for (let i = 0; i < 1001; i++) harness.run('XADD', 'other', '*', 'f', 'v')
+  const reader = createInternalSession()
+  harness.node.dispatch.onRequest(reader, Args.from('XREAD', 'BLOCK', '0', 'STREAMS', 's', '$'))
+  harness.run('RENAME', 'other', 's')
   assert.match(reader.writer.detach().toString('latin1', 0, 30), /s\r\n\*1000\r\n/)
 })
 
@@ -156,9 +156,9 @@ test('entries can follow deleted entries with higher ids', () => {
 })
 
 test('group and consumer names are length-limited, and counters saturate at 2^53 - 1', () => {
-  const stage = new NodeStage()
+  const harness = new NodeHarness()
   const longest = 'n'.repeat(NAME_BYTES_MAX)
-  const say = (line: string): string => stage.say(...line.replaceAll('?', longest).split(' '))
+  const say = (line: string): string => harness.run(...line.replaceAll('?', longest).split(' '))
   assert.equal(say('XGROUP CREATE s ? 0 MKSTREAM'), '+OK\r\n')
   for (const line of [
     'XGROUP CREATE s ?n 0',
@@ -174,14 +174,14 @@ test('group and consumer names are length-limited, and counters saturate at 2^53
 })
 
 test('streams count toward maxmemory: they are refused or evicted, and a capped stream does not grow', () => {
-  const stage = new NodeStage({ maxmemory: '3mb', 'maxmemory-policy': 'noeviction' })
-  const add = (...words: string[]): string => stage.say('XADD', ...words, '*', 'f', 'x'.repeat(1000))
+  const harness = new NodeHarness({ maxmemory: '3mb', 'maxmemory-policy': 'noeviction' })
+  const add = (...args: string[]): string => harness.run('XADD', ...args, '*', 'f', 'x'.repeat(1000))
   for (let i = 0; i < 5000; i++) assert.match(add('s', 'MAXLEN', '~', '100'), /^\$/)
-  const usage = Number(stage.say('MEMORY', 'USAGE', 's').slice(1))
+  const usage = Number(harness.run('MEMORY', 'USAGE', 's').slice(1))
   assert.ok(usage > 100_000 && usage < 120_000, `${usage} bytes`)
   for (let i = 0; i < 4000; i++) add('s')
   assert.match(add('s'), /^-OOM/)
-  stage.say('CONFIG', 'SET', 'maxmemory-policy', 'allkeys-lru')
+  harness.run('CONFIG', 'SET', 'maxmemory-policy', 'allkeys-lru')
   assert.match(add('other'), /^\$/)
-  assert.equal(stage.say('EXISTS', 's'), ':0\r\n')
+  assert.equal(harness.run('EXISTS', 's'), ':0\r\n')
 })

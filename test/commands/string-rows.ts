@@ -6,31 +6,31 @@ import { Args } from '../../resp/index.ts'
 import { bitfieldCommands } from '../../src/commands/bitmaps/bitfield.ts'
 import { bitCommands } from '../../src/commands/bitmaps/bits.ts'
 import { Call } from '../../src/commands/call.ts'
-import { CommandRow } from '../../src/commands/command-row.ts'
+import { CommandSpec } from '../../src/commands/command-row.ts'
 import type { CommandTable } from '../../src/commands/command-table.ts'
 import { stringCommands } from '../../src/commands/strings/strings.ts'
 import type { NodeState } from '../../src/session/node-state.ts'
-import { ownSession } from '../../src/session/own-session.ts'
+import { createInternalSession } from '../../src/session/own-session.ts'
 import { defaultRequestLimits } from '../../src/session/request-limits.ts'
 import type { EffectLog } from '../../src/store/effects/effect-log.ts'
 import { hashSecret } from '../../src/store/index/hash-slot.ts'
 import { Keyspace } from '../../src/store/keyspace.ts'
 import { stringValueType } from '../../src/store/strings/string.ts'
 
-export class StringRows {
+export class StringHarness {
   readonly space = new Keyspace(hashSecret(() => 12345))
   events: string[] = []
   effects: string[] = []
   readonly limits = defaultRequestLimits()
   nowMs = 1_700_000_000_000
-  readonly #session = ownSession()
-  readonly #rows = new Map<string, CommandRow>()
+  readonly #session = createInternalSession()
+  readonly #rows = new Map<string, CommandSpec>()
   readonly #call: Call
 
   constructor() {
     const numbers = { next: 0 }
     for (const command of [...stringCommands, ...bitCommands, ...bitfieldCommands]) {
-      this.#rows.set(command.name, new CommandRow(command, undefined, numbers))
+      this.#rows.set(command.name, new CommandSpec(command, undefined, numbers))
     }
     const node = {
       notifyFlags: -1,
@@ -71,7 +71,7 @@ export class StringRows {
     const call = this.#call
     const args = Args.from(...parts)
     const row = this.#rows.get(args.text(0).toLowerCase())!
-    call.row = row
+    call.spec = row
     call.args = args
     call.nowMs = this.nowMs
     this.space.nowMs = this.nowMs

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { TYPE_LIST } from '../../src/store/entry.ts'
-import { StringRows } from './string-rows.ts'
+import { StringHarness } from './string-rows.ts'
 
 const NOT_AN_INTEGER = '-ERR value is not an integer or out of range\r\n'
 const WRONG_TYPE = '-WRONGTYPE Operation against a key holding the wrong kind of value\r\n'
@@ -16,7 +16,7 @@ function bulk(text: string): string {
 }
 
 test('new values are replicated as full entries, one effect per key, in order', () => {
-  const rows = new StringRows()
+  const rows = new StringHarness()
   rows.run('SET', 'a', '1')
   rows.run('MSET', 'a', '2', 'b', '3', 'a', '4')
   rows.run('GETSET', 'b', '5')
@@ -46,7 +46,7 @@ test('new values are replicated as full entries, one effect per key, in order', 
 })
 
 test('keyspace event names match Redis', () => {
-  const rows = new StringRows()
+  const rows = new StringHarness()
   rows.run('SET', 'a', '1', 'EX', '10')
   rows.run('INCR', 'a')
   rows.run('DECRBY', 'a', 5)
@@ -82,7 +82,7 @@ test('keyspace event names match Redis', () => {
 })
 
 test('counters are exact beyond 2^53, and refuse results outside int64', () => {
-  const rows = new StringRows()
+  const rows = new StringHarness()
   const steps: [string[], string][] = [
     [['SET', 'n', '9007199254740990'], OK],
     [['INCR', 'n'], ':9007199254740991\r\n'],
@@ -105,7 +105,7 @@ test('counters are exact beyond 2^53, and refuse results outside int64', () => {
 })
 
 test('counters keep their TTL, work with any digit count and leak no memory', () => {
-  const rows = new StringRows()
+  const rows = new StringHarness()
   rows.run('SET', 'n', '99', 'PX', 5000)
   assert.equal(rows.run('INCR', 'n'), ':100\r\n')
   assert.equal(rows.run('INCRBY', 'n', '123456789012'), ':123456789112\r\n')
@@ -116,7 +116,7 @@ test('counters keep their TTL, work with any digit count and leak no memory', ()
 })
 
 test('the encoding depends on the command that wrote the string', () => {
-  const rows = new StringRows()
+  const rows = new StringHarness()
   rows.run('SET', 'a', '10')
   assert.equal(rows.encoding('a'), 'int')
   rows.run('APPEND', 'a', '')
@@ -130,7 +130,7 @@ test('the encoding depends on the command that wrote the string', () => {
 })
 
 test('strings longer than proto-max-bulk-len are refused before memory is allocated', () => {
-  const rows = new StringRows()
+  const rows = new StringHarness()
   const tooLong = '-ERR string exceeds maximum allowed size (proto-max-bulk-len)\r\n'
   const badOffset = '-ERR bit offset is not an integer or out of range\r\n'
   assert.equal(rows.run('SETRANGE', 'k', 536870911, 'ab'), tooLong)
@@ -148,7 +148,7 @@ test('strings longer than proto-max-bulk-len are refused before memory is alloca
 })
 
 test('a refused request changes nothing', () => {
-  const rows = new StringRows()
+  const rows = new StringHarness()
   const key = Buffer.from('l')
   rows.space.changed(rows.space.create(0, TYPE_LIST, key, 0, 1, 0))
   const changes = rows.space.changes
@@ -186,13 +186,13 @@ test('a refused request changes nothing', () => {
 })
 
 test('if an expiry option is repeated, the last value wins', () => {
-  const rows = new StringRows()
+  const rows = new StringHarness()
   rows.run('SET', 'k', 'v', 'EX', '10', 'GET', 'EX', '20')
   assert.equal(rows.expiryMs('k'), rows.nowMs + 20000)
 })
 
 test('LCS returns the text, its length, and the ranges from last to first', () => {
-  const rows = new StringRows()
+  const rows = new StringHarness()
   rows.run('MSET', 'a', 'ohmytext', 'b', 'mynewtext')
   assert.equal(rows.run('LCS', 'a', 'b'), bulk('mytext'))
   assert.equal(rows.run('LCS', 'a', 'b', 'LEN'), ':6\r\n')

@@ -13,7 +13,7 @@ test('the default configuration has no password, no memory limit and 16 database
   assert.equal(config.number('databases'), 16)
   assert.equal(config.text('requirepass'), '')
   assert.equal(config.text('maxmemory-policy'), 'noeviction')
-  assert.deepEqual(config.words('bind'), ['*', '-::*'])
+  assert.deepEqual(config.list('bind'), ['*', '-::*'])
   assert.equal(config.is('protected-mode'), true)
   assert.equal(config.source('port'), 'default')
   assert.deepEqual(config.outputLimit('normal'), { hardBytes: 0, softBytes: 0, softSeconds: 0 })

@@ -50,7 +50,7 @@ test('a flag takes its value after a space or an equals sign, and boolean flags 
   assert.deepEqual(errors, [])
   assert.equal(config.number('port'), 7000)
   assert.equal(config.is('lazyfree-lazy-expire'), true)
-  assert.deepEqual(config.words('bind'), ['127.0.0.1', '-::1'])
+  assert.deepEqual(config.list('bind'), ['127.0.0.1', '-::1'])
   assert.equal(config.text('loglevel'), 'debug')
 })
 
@@ -60,8 +60,8 @@ test('parses mesh flags', () => {
     environment: { HYPERCACHE_REPLICATION_FACTOR: '2' },
   })
   assert.deepEqual(errors, [])
-  assert.deepEqual(config.words('seeds'), ['a:1', '[::1]:2'])
-  assert.deepEqual(config.words('roles'), ['dc-x', 'edge'])
+  assert.deepEqual(config.list('seeds'), ['a:1', '[::1]:2'])
+  assert.deepEqual(config.list('roles'), ['dc-x', 'edge'])
   assert.equal(config.text('write-consistency'), 'all')
   assert.equal(config.number('replication-factor'), 2)
 })

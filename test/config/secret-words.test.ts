@@ -1,7 +1,7 @@
 /* Secrets on the command line and in separate files. */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { hiddenWords, type Loaded, loadConfig, withoutSecrets } from '../../src/config/index.ts'
+import { redactArgs, type Loaded, loadConfig, withoutSecrets } from '../../src/config/index.ts'
 import { planLocalMesh } from '../../src/process/local-mesh.ts'
 
 const SECRET = 'the secret of all nodes'
@@ -30,14 +30,14 @@ test('secrets are moved from the command line to the environment, in every spell
     '--http',
     'no',
   ])
-  assert.deepEqual(parted.words, ['a.conf', '--port', '1', '--http', 'no'])
+  assert.deepEqual(parted.args, ['a.conf', '--port', '1', '--http', 'no'])
   assert.deepEqual(parted.environment, { HYPERCACHE_REQUIREPASS: 'pw', HYPERCACHE_MESH_SECRET: 'x=y' })
   assert.deepEqual(withoutSecrets(['--requirepass', '', '--port', '1']).environment, {})
 })
 
 test('the visible command line of a process contains no secret', () => {
-  const words = hiddenWords(['main.js', 'start', '--REQUIREPASS', 'pw', '--mesh-secret=x', '--port', '1'])
-  assert.deepEqual(words, [
+  const args = redactArgs(['main.js', 'start', '--REQUIREPASS', 'pw', '--mesh-secret=x', '--port', '1'])
+  assert.deepEqual(args, [
     'main.js',
     'start',
     '--REQUIREPASS',
@@ -46,7 +46,7 @@ test('the visible command line of a process contains no secret', () => {
     '--port',
     '1',
   ])
-  assert.equal(hiddenWords(['main.js', 'start', '--port', '1']), undefined)
+  assert.equal(redactArgs(['main.js', 'start', '--port', '1']), undefined)
 })
 
 test('the nodes of hypercache mesh get the secrets, but not as arguments', () => {
@@ -63,9 +63,9 @@ test('the nodes of hypercache mesh get the secrets, but not as arguments', () =>
   const { environment, errors, nodes } = planLocalMesh(argv, load(argv, files), false)
   assert.deepEqual(errors, [])
   assert.equal(nodes.length, 3)
-  for (const { argv: words } of nodes) {
-    assert.doesNotMatch(words.join(' '), /pw of all|the secret/)
-    const { config } = load(words.slice(1), files, environment)
+  for (const { argv: args } of nodes) {
+    assert.doesNotMatch(args.join(' '), /pw of all|the secret/)
+    const { config } = load(args.slice(1), files, environment)
     assert.deepEqual([config.text('requirepass'), config.text('mesh-secret')], ['pw of all', SECRET])
   }
 })

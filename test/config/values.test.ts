@@ -8,7 +8,7 @@ import { matchesName } from '../../src/config/glob.ts'
 import { formatKeyspaceEvents, parseKeyspaceEvents } from '../../src/config/keyspace-events.ts'
 import { formatMemory, parseMemory } from '../../src/config/memory-units.ts'
 import { parseValue } from '../../src/config/parse-value.ts'
-import { quoteWord, splitWords } from '../../src/config/words.ts'
+import { quoteToken, splitTokens } from '../../src/config/words.ts'
 
 test('k is 1000 and kb is 1024, case-insensitively', () => {
   const rows: [string, bigint | undefined][] = [
@@ -88,15 +88,15 @@ test('lines are tokenized as in redis.conf', () => {
     ['x "a"b', undefined],
     ['', []],
   ]
-  for (const [line, words] of rows) assert.deepEqual(splitWords(line), words, line)
+  for (const [line, args] of rows) assert.deepEqual(splitTokens(line), args, line)
 })
 
 test('a quoted token round-trips', () => {
   const all = Array.from({ length: 256 }, (_, code) => String.fromCharCode(code)).join('')
   for (const word of ['', 'plain', 'a b', '#no comment', 'say "x"', "it's", '\\', all]) {
-    assert.deepEqual(splitWords(`x ${quoteWord(word)}`), ['x', word])
+    assert.deepEqual(splitTokens(`x ${quoteToken(word)}`), ['x', word])
   }
-  assert.equal(quoteWord('127.0.0.1:6379'), '127.0.0.1:6379')
+  assert.equal(quoteToken('127.0.0.1:6379'), '127.0.0.1:6379')
 })
 
 test('event flags are kept in Redis order, including the n that Redis omits after A', () => {
@@ -118,7 +118,7 @@ test('seeds are addresses, names, or dns:// names with or without a port', () =>
   const row = findDirective('seeds')!
   const good = 'a:1,10.0.0.1:2,[::1]:3,dns://cache,dns://cache.local:16379'
   assert.deepEqual(
-    (parseValue(row, good, undefined) as { value: { words: unknown } }).value.words,
+    (parseValue(row, good, undefined) as { value: { list: unknown } }).value.list,
     good.split(','),
   )
   for (const bad of ['cache', 'dns://', 'dns://a:b', 'http://a:1', 'dns://a/b', 'dns://:1'])

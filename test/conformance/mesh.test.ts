@@ -7,10 +7,10 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { type Subject, startBrokeredSubject, startDividedSubject } from '../support/mesh-subject.ts'
+import { type Subject, startBrokeredSubject, startShardedSubject } from '../support/mesh-subject.ts'
 import { hasRealRedis, startRealCluster } from '../support/real-redis.ts'
 import { conformance } from './runner.ts'
-import { type Case, inOne } from './script.ts'
+import { type Case, mergeCases } from './script.ts'
 import { cases as acl } from './scripts/acl.ts'
 import { cases as arity } from './scripts/arity.ts'
 import { cases as binary } from './scripts/binary.ts'
@@ -85,7 +85,7 @@ const WITHOUT_COPIES = /WATCH notices what a woken client took/
  * Cases that depend on the node's own share of the cluster. test/process/cluster-face.test.ts checks their reply
  * structure.
  */
-const OF_ONE_NODE = /INFO, NODES, SLOTS|the mode is|KEYSINSLOT|still lies|FAILOVER and RESET|in a transaction/
+const NODE_SPECIFIC_CASES = /INFO, NODES, SLOTS|the mode is|KEYSINSLOT|still lies|FAILOVER and RESET|in a transaction/
 
 function casesOf(families: Readonly<Record<string, readonly Case[]>>): Case[] {
   return Object.entries(families).flatMap(([family, cases]) => {
@@ -97,15 +97,15 @@ function casesOf(families: Readonly<Record<string, readonly Case[]>>): Case[] {
 const refused = new Set<string>()
 let divided: Promise<Subject> | undefined
 const startDivided = (flags: readonly string[]): Promise<Subject> => {
-  divided ??= startDividedSubject(flags)
+  divided ??= startShardedSubject(flags)
   return divided
 }
 
 conformance(
   'through a mesh that divides the keys',
   [
-    inOne('arity', arity),
-    inOne('commands', commands),
+    mergeCases('arity', arity),
+    mergeCases('commands', commands),
     ...casesOf({
       binary,
       bits,
@@ -133,12 +133,12 @@ conformance(
   ],
   {
     startOurs: startDivided,
-    meantToDiffer: { error: /^CROSSSLOT /, onMet: (command) => refused.add(command) },
+    expectedDifference: { error: /^CROSSSLOT /, onMatch: (command) => refused.add(command) },
   },
 )
 conformance(
   'through a mesh: cluster',
-  cluster.filter(({ name }) => !OF_ONE_NODE.test(name)),
+  cluster.filter(({ name }) => !NODE_SPECIFIC_CASES.test(name)),
   { startOracle: startRealCluster, startOurs: startDivided },
 )
 conformance(

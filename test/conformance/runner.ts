@@ -23,7 +23,7 @@ type Delivery = 'stepwise' | 'bytewise' | 'together'
 /** The result of one case on one server: a reply for each action, then all other output of each connection. */
 interface Transcript {
   readonly replies: (Reply | undefined)[]
-  readonly rests: Map<string, { replies: Reply[]; pushes: Reply[] }>
+  readonly leftovers: Map<string, { replies: Reply[]; pushes: Reply[] }>
 }
 
 const FLAGS = ['--enable-debug-command', 'yes']
@@ -36,14 +36,14 @@ const STREAMING = /^(p|s|pun|un|sun)?subscribe$|^monitor$/i
  * In a mesh these take several round trips to all nodes, so a reply to a later request does not prove they have
  * finished.
  */
-const OF_ALL_NODES = /^(flushall|flushdb|swapdb)$/i
+const MESH_WIDE = /^(flushall|flushdb|swapdb)$/i
 /**
  * Commands that cannot be sent in a single write, because their replies could not be told apart or another connection
  * is needed in between.
  */
-const NOT_TOGETHER = /^(p|s|pun|un|sun)?subscribe$|^monitor$|^quit$|^client$|^reset$|^hello$|^debug$|^scan$/i
+const NOT_PIPELINED = /^(p|s|pun|un|sun)?subscribe$|^monitor$|^quit$|^client$|^reset$|^hello$|^debug$|^scan$/i
 
-export interface Contest {
+export interface ConformanceOptions {
   /** The reference server; by default a redis-server. */
   readonly startOracle?: (flags: readonly string[]) => Promise<Subject>
   /** For commands that redis-server 7.0 does not have. */
@@ -56,17 +56,17 @@ export interface Contest {
    * An error that intentionally differs from Redis. The rest of the case depends on the failed command and is not
    * compared. The callback runs for each command that returned the error.
    */
-  readonly meantToDiffer?: { readonly error: RegExp; onMet(command: string): void }
+  readonly expectedDifference?: { readonly error: RegExp; onMatch(command: string): void }
   /** Alternates cases between RESP2 and RESP3 and skips byte-by-byte delivery. */
   readonly isBrief?: boolean
 }
 
 /** HYPERCACHE_SUBJECT=mesh uses a mesh instead of one node, with requests to a node that owns nothing. */
-const startUsual = process.env.HYPERCACHE_SUBJECT === 'mesh' ? startBrokeredSubject : startSubject
+const startDefault = process.env.HYPERCACHE_SUBJECT === 'mesh' ? startBrokeredSubject : startSubject
 
-export function conformance(family: string, cases: readonly Case[], contest: Contest = {}): void {
-  const { oracle = 'redis-7', startOurs = startUsual, isBrief = false } = contest
-  const { startOracle = (flags: readonly string[]) => startServer(oracle, flags) } = contest
+export function conformance(family: string, cases: readonly Case[], options: ConformanceOptions = {}): void {
+  const { oracle = 'redis-7', startOurs = startDefault, isBrief = false } = options
+  const { startOracle = (flags: readonly string[]) => startServer(oracle, flags) } = options
   if (!hasServer(oracle)) {
     test(`${family}: SKIPPED: ${oracle} not found`, { skip: true }, () => {})
     return
@@ -75,7 +75,7 @@ export function conformance(family: string, cases: readonly Case[], contest: Con
   let theirs: Subject
   before(async () => {
     theirs = await startOracle(FLAGS)
-    ours = await startOurs([...FLAGS, ...(contest.ourFlags ?? [])])
+    ours = await startOurs([...FLAGS, ...(options.ourFlags ?? [])])
   })
   after(async () => {
     await Promise.all([ours?.kill(), theirs?.kill()])
@@ -86,10 +86,10 @@ export function conformance(family: string, cases: readonly Case[], contest: Con
       const protocols = ([2, 3] as const).filter((protocol) => !isBrief || protocol % 2 === index % 2)
       for (const protocol of one.protocol === undefined ? protocols : [one.protocol]) {
         for (const delivery of deliveriesOf(index, actions, isBrief)) {
-          const run = { one, actions, protocol, delivery }
+          const run = { testCase: one, actions, protocol, delivery }
           const theirTranscript = await transcriptOf(theirs, run)
-          const ourTranscript = await transcriptOf(ours, run, contest.meantToDiffer?.error, theirTranscript)
-          const found = firstDifference(actions, ourTranscript, theirTranscript, contest.meantToDiffer)
+          const ourTranscript = await transcriptOf(ours, run, options.expectedDifference?.error, theirTranscript)
+          const found = firstDifference(actions, ourTranscript, theirTranscript, options.expectedDifference)
           assert.ok(found === undefined, `${one.name} (RESP${protocol}, ${delivery})\n  ${found}`)
         }
       }
@@ -108,9 +108,9 @@ export function conformanceWith(oracle: ServerKind, family: string, cases: reado
 }
 
 function deliveriesOf(index: number, actions: readonly Action[], isBrief: boolean): Delivery[] {
-  const isAlone = actions.every((action) => action.client === MAIN && action.kind === 'send')
+  const isSingleClient = actions.every((action) => action.client === MAIN && action.kind === 'send')
   const names = actions.map((action) => String(action.argv[0] ?? ''))
-  if (!isAlone || names.some((name) => NOT_TOGETHER.test(name))) return ['stepwise']
+  if (!isSingleClient || names.some((name) => NOT_PIPELINED.test(name))) return ['stepwise']
   if (index % SAMPLE_EVERY !== 0) return ['stepwise']
   if (isBrief) return ['stepwise', 'together']
   const bytes = actions.reduce((sum, action) => sum + encodeRequest(action.argv).length, 0)
@@ -121,20 +121,20 @@ function firstDifference(
   actions: readonly Action[],
   ours: Transcript,
   theirs: Transcript,
-  meantToDiffer: Contest['meantToDiffer'],
+  expectedDifference: ConformanceOptions['expectedDifference'],
 ): string | undefined {
   for (const [at, action] of actions.entries()) {
     const [mine, other] = [ours.replies[at], theirs.replies[at]]
     if (mine === undefined || other === undefined) continue
-    if (mine.type === 'error' && meantToDiffer?.error.test(String(mine.value))) {
-      meantToDiffer.onMet(nameOf(actions, at))
+    if (mine.type === 'error' && expectedDifference?.error.test(String(mine.value))) {
+      expectedDifference.onMatch(nameOf(actions, at))
       return undefined
     }
     const found = difference(mine, other, action.comparison)
     if (found !== undefined) return `${showAction(action)}   (command ${at + 1})\n  ${found}`
   }
-  for (const [client, rest] of theirs.rests) {
-    const mine = ours.rests.get(client)!
+  for (const [client, rest] of theirs.leftovers) {
+    const mine = ours.leftovers.get(client)!
     const found =
       firstInList(byKey(mine.replies), byKey(rest.replies)) ??
       firstInList(byKey(mine.pushes), byKey(rest.pushes))
@@ -172,28 +172,28 @@ function byKey(messages: readonly Reply[]): Reply[] {
  * undefined for other messages.
  */
 function keyOfEvent({ value }: Reply): string | undefined {
-  const [channel, word] = typeof value === 'string' ? [] : value.slice(-2).map((part) => String(part.value))
+  const [channel, payload] = typeof value === 'string' ? [] : value.slice(-2).map((part) => String(part.value))
   const named = /^__key(space|event)@\d+__:(.*)$/s.exec(channel ?? '')
   if (named === null) return undefined
-  return named[1] === 'space' ? named[2] : word
+  return named[1] === 'space' ? named[2] : payload
 }
 
 /** True for a notification about a key that the runner itself accessed. */
-function isOfStage(reply: Reply): boolean {
+function isHarnessEvent(reply: Reply): boolean {
   return keyOfEvent(reply)?.startsWith('far:') === true
 }
 
-const isIdOfClient = (argument: Argument): boolean => typeof argument === 'string' && /^@c\d$/.test(argument)
-const STAGE_LINES = /^seen \[0\] "(PING"$|UNSUBSCRIBE"$|EXISTS" "far:)/
+const isClientIdRef = (argument: Argument): boolean => typeof argument === 'string' && /^@c\d$/.test(argument)
+const HARNESS_LINES = /^seen \[0\] "(PING"$|UNSUBSCRIBE"$|EXISTS" "far:)/
 
 /** Strips the timestamp and address from MONITOR lines and drops the runner's own commands. */
-function withoutClock(replies: readonly Reply[]): Reply[] {
+function normalizeMonitorLines(replies: readonly Reply[]): Reply[] {
   const cleaned = replies.map((reply) =>
     reply.type === 'status' && typeof reply.value === 'string'
       ? { ...reply, value: reply.value.replace(/^\d+\.\d{6} \[(\d+) [^\]]+\]/, 'seen [$1]') }
       : reply,
   )
-  return cleaned.filter(({ value }) => !STAGE_LINES.test(String(value)))
+  return cleaned.filter(({ value }) => !HARNESS_LINES.test(String(value)))
 }
 
 function showAction(action: Action): string {
@@ -203,7 +203,7 @@ function showAction(action: Action): string {
 }
 
 interface Run {
-  readonly one: Case
+  readonly testCase: Case
   readonly actions: readonly Action[]
   readonly protocol: 2 | 3
   readonly delivery: Delivery
@@ -217,19 +217,19 @@ interface Run {
 async function transcriptOf(
   server: Subject,
   run: Run,
-  ending?: RegExp,
+  stopError?: RegExp,
   expected?: Transcript,
 ): Promise<Transcript> {
-  const { actions, delivery, one, protocol } = run
-  const stage = await Stage.open(server, one, actions, protocol)
+  const { actions, delivery, testCase: one, protocol } = run
+  const harness = await Harness.open(server, one, actions, protocol)
   try {
     const replies =
-      delivery === 'together' ? await stage.runTogether(actions) : await stage.run(actions, delivery, ending)
-    const hasEnded = replies.some((reply) => reply?.type === 'error' && ending?.test(String(reply.value)))
-    if (expected !== undefined && !hasEnded) await stage.awaitRests(expected.rests)
-    return { replies, rests: await stage.collectRests() }
+      delivery === 'together' ? await harness.runPipelined(actions) : await harness.run(actions, delivery, stopError)
+    const hasEnded = replies.some((reply) => reply?.type === 'error' && stopError?.test(String(reply.value)))
+    if (expected !== undefined && !hasEnded) await harness.awaitLeftovers(expected.leftovers)
+    return { replies, leftovers: await harness.collectLeftovers() }
   } finally {
-    await stage.close()
+    await harness.close()
   }
 }
 
@@ -246,14 +246,14 @@ function controlsOf(server: Subject): Promise<readonly RespSocket[]> {
 }
 
 /** The connections of one case on one server. */
-class Stage {
+class Harness {
   private readonly clients = new Map<string, RespSocket>()
   private readonly server: Subject
   /** One connection per node, because settings must be applied to every node. The first node receives the requests. */
   private readonly nodes: readonly RespSocket[]
   private readonly control: RespSocket
   private readonly ids = new Map<string, string>()
-  private readonly before: [name: string, value: string][] = []
+  private readonly savedConfig: [name: string, value: string][] = []
 
   private constructor(server: Subject, nodes: readonly RespSocket[]) {
     this.server = server
@@ -261,29 +261,29 @@ class Stage {
     this.control = nodes[0]!
   }
 
-  static async open(server: Subject, one: Case, actions: readonly Action[], protocol: 2 | 3): Promise<Stage> {
-    const stage = new Stage(server, await controlsOf(server))
-    await stage.control.call('FLUSHALL')
+  static async open(server: Subject, one: Case, actions: readonly Action[], protocol: 2 | 3): Promise<Harness> {
+    const harness = new Harness(server, await controlsOf(server))
+    await harness.control.call('FLUSHALL')
     // Active expiry has unpredictable timing, so expire keys only on access.
-    await stage.everywhere('DEBUG', 'SET-ACTIVE-EXPIRE', '0')
+    await harness.callAllNodes('DEBUG', 'SET-ACTIVE-EXPIRE', '0')
     for (const [name, value] of Object.entries(one.config ?? {})) {
-      const known = await stage.control.call('CONFIG', 'GET', name)
-      stage.before.push([name, String((known.value as readonly Reply[])[1]?.value ?? '')])
-      const set = await stage.everywhere('CONFIG', 'SET', name, value)
+      const known = await harness.control.call('CONFIG', 'GET', name)
+      harness.savedConfig.push([name, String((known.value as readonly Reply[])[1]?.value ?? '')])
+      const set = await harness.callAllNodes('CONFIG', 'SET', name, value)
       if (set.type !== 'status') throw new Error(`${server.name}: CONFIG SET ${name} ${value}: ${show(set)}`)
     }
-    const usesIds = actions.some((action) => action.argv.some(isIdOfClient))
+    const usesIds = actions.some((action) => action.argv.some(isClientIdRef))
     for (const name of new Set([MAIN, ...actions.map((action) => action.client)].sort())) {
       const client = await server.connect()
-      stage.clients.set(name, client)
+      harness.clients.set(name, client)
       if (protocol === 3) await client.call('HELLO', '3')
-      if (usesIds) stage.ids.set(`@${name}`, String((await client.call('CLIENT', 'ID')).value))
+      if (usesIds) harness.ids.set(`@${name}`, String((await client.call('CLIENT', 'ID')).value))
     }
-    return stage
+    return harness
   }
 
   /** Runs a command on every node and returns the first node's reply. */
-  private async everywhere(...argv: string[]): Promise<Reply> {
+  private async callAllNodes(...argv: string[]): Promise<Reply> {
     const replies = await Promise.all(this.nodes.map((node) => node.call(...argv)))
     return replies[0]!
   }
@@ -297,12 +297,12 @@ class Stage {
   async run(
     actions: readonly Action[],
     delivery: Delivery,
-    ending: RegExp | undefined,
+    stopError: RegExp | undefined,
   ): Promise<(Reply | undefined)[]> {
     const replies: (Reply | undefined)[] = []
     for (const action of actions) {
       const last = replies.at(-1)
-      if (last?.type === 'error' && ending?.test(String(last.value))) break
+      if (last?.type === 'error' && stopError?.test(String(last.value))) break
       const client = this.clients.get(action.client)!
       const repliesAfter = client.replies.length + 1
       if (action.kind === 'await') {
@@ -313,9 +313,9 @@ class Stage {
       else await this.deliver(client, encodeRequest(this.withIds(action.argv)), delivery)
       const name = String(action.argv[0] ?? '')
       const waits = action.kind === 'send' && action.client === MAIN && !STREAMING.test(name)
-      if (waits) replies.push(await this.wholeScan(client, action, await client.next()))
+      if (waits) replies.push(await this.fullScan(client, action, await client.next()))
       else {
-        if (OF_ALL_NODES.test(name)) await client.holds(repliesAfter)
+        if (MESH_WIDE.test(name)) await client.waitForReplies(repliesAfter)
         await this.settle()
         if (STREAMING.test(name) && this.nodes.length > 1) await this.settleSubscription()
         replies.push(undefined)
@@ -325,7 +325,7 @@ class Stage {
   }
 
   /** In a mesh, a SCAN page never spans nodes, so read all pages and merge them into one. */
-  private async wholeScan(client: RespSocket, { argv }: Action, first: Reply): Promise<Reply> {
+  private async fullScan(client: RespSocket, { argv }: Action, first: Reply): Promise<Reply> {
     if (this.nodes.length === 1 || !/^scan$/i.test(String(argv[0])) || typeof first.value === 'string')
       return first
     let [cursor, page] = first.value as [Reply, Reply]
@@ -338,7 +338,7 @@ class Stage {
     return { ...first, value: [cursor, { ...page, value: keys }] }
   }
 
-  async runTogether(actions: readonly Action[]): Promise<Reply[]> {
+  async runPipelined(actions: readonly Action[]): Promise<Reply[]> {
     const client = this.clients.get(MAIN)!
     client.send(Buffer.concat(actions.map((action) => encodeRequest(action.argv))))
     return client.take(actions.length)
@@ -362,7 +362,7 @@ class Stage {
    * another node proves that earlier requests have arrived there.
    */
   private async settle(): Promise<void> {
-    const requests = [['PING'], ...(this.server.farKeys ?? []).map((key) => ['EXISTS', key])]
+    const requests = [['PING'], ...(this.server.remoteKeys ?? []).map((key) => ['EXISTS', key])]
     const bytes = Buffer.concat(requests.map((argv) => encodeRequest(argv)))
     for (let turn = 0; turn < 3; turn++) {
       this.control.send(bytes)
@@ -379,32 +379,32 @@ class Stage {
     await this.settle()
   }
 
-  async awaitRests(expected: Transcript['rests']): Promise<void> {
+  async awaitLeftovers(expected: Transcript['leftovers']): Promise<void> {
     for (const [name, client] of this.clients) {
-      await client.holds(expected.get(name)!.replies.length)
-      await client.holdsPushes(expected.get(name)!.pushes.length)
+      await client.waitForReplies(expected.get(name)!.replies.length)
+      await client.waitForPushes(expected.get(name)!.pushes.length)
     }
   }
 
   /** Collects the unread replies, messages and pushes of every connection. */
-  async collectRests(): Promise<Transcript['rests']> {
+  async collectLeftovers(): Promise<Transcript['leftovers']> {
     await this.settle()
     await setImmediate()
     // A message for another connection may need an extra hop between nodes, and a large one may need several reads.
     if (this.clients.size > 1) await this.settle()
-    const rests: Transcript['rests'] = new Map()
+    const leftovers: Transcript['leftovers'] = new Map()
     for (const [name, client] of this.clients) {
-      const replies = withoutClock(client.replies).filter((reply) => !isOfStage(reply))
-      const pushes = client.pushes.filter((push) => !isOfStage(push))
-      rests.set(name, { replies, pushes })
+      const replies = normalizeMonitorLines(client.replies).filter((reply) => !isHarnessEvent(reply))
+      const pushes = client.pushes.filter((push) => !isHarnessEvent(push))
+      leftovers.set(name, { replies, pushes })
     }
-    return rests
+    return leftovers
   }
 
   async close(): Promise<void> {
     for (const client of this.clients.values()) client.destroy()
     await this.control.call('CLIENT', 'UNPAUSE')
-    await this.everywhere('DEBUG', 'SET-ACTIVE-EXPIRE', '1')
-    for (const [name, value] of this.before) await this.everywhere('CONFIG', 'SET', name, value)
+    await this.callAllNodes('DEBUG', 'SET-ACTIVE-EXPIRE', '1')
+    for (const [name, value] of this.savedConfig) await this.callAllNodes('CONFIG', 'SET', name, value)
   }
 }

@@ -84,31 +84,31 @@ const ESCAPES: Record<string, string> = { n: '\n', r: '\r', t: '\t', b: '\b', a:
 
 /** Splits a line as redis-cli does (sdssplitargs). */
 export function splitLine(line: string): string[] {
-  const words: string[] = []
+  const args: string[] = []
   let at = 0
   while (at < line.length) {
     while (line[at] === ' ') at++
     if (at >= line.length) break
-    let word = ''
+    let arg = ''
     while (at < line.length && line[at] !== ' ') {
       const char = line[at++]!
       if (char !== '"' && char !== "'") {
-        word += char
+        arg += char
         continue
       }
       while (line[at] !== char) {
         if (at >= line.length) throw new Error(`unbalanced quotes: ${line}`)
         if (char === '"' && line[at] === '\\') {
           const [text, length] = escapeAt(line, at + 1)
-          word += text
+          arg += text
           at += 1 + length
-        } else word += line[at++]
+        } else arg += line[at++]
       }
       at++
     }
-    words.push(word)
+    args.push(arg)
   }
-  return words
+  return args
 }
 
 function escapeAt(line: string, at: number): [text: string, length: number] {
@@ -128,12 +128,12 @@ export function many(prefix: string, first: number, last: number): string[] {
  * member).
  */
 export function manyPairs(prefix: string, first: number, last: number, flip = false): string[] {
-  return many(prefix, first, last).flatMap((word, index) =>
-    flip ? [String(first + index), word] : [word, String(first + index)],
+  return many(prefix, first, last).flatMap((arg, index) =>
+    flip ? [String(first + index), arg] : [arg, String(first + index)],
   )
 }
 
 /** Merges cases into one, since setup dominates a case's run time. Only for requests that reply before any key lookup. */
-export function inOne(name: string, cases: readonly Case[]): Case {
+export function mergeCases(name: string, cases: readonly Case[]): Case {
   return { name, run: cases.flatMap(({ run }) => run) }
 }

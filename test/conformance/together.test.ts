@@ -5,7 +5,7 @@
 
 import { startDefaultSubject } from '../support/mesh-subject.ts'
 import { conformance } from './runner.ts'
-import { inOne } from './script.ts'
+import { mergeCases } from './script.ts'
 import { cases as acl } from './scripts/acl.ts'
 import { cases as arity } from './scripts/arity.ts'
 import { cases as binary } from './scripts/binary.ts'
@@ -43,8 +43,8 @@ import { cases as wrongTypes } from './scripts/wrong-types.ts'
 const WITHOUT_REPLICAS = /WAIT (answers at once without|without) replicas/
 
 const FAMILIES = {
-  arity: [inOne('all', arity)],
-  commands: [inOne('all', commands)],
+  arity: [mergeCases('all', arity)],
+  commands: [mergeCases('all', commands)],
   acl,
   binary,
   bits,

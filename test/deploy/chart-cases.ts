@@ -23,7 +23,7 @@ const TLS_CLIENT = { ...AUTHORITY.issue(), ca: AUTHORITY.cert, servername: SERVI
 /** An application with a connection to each pod that tracks its acknowledged writes. */
 class Application {
   /** A null value means the key was deleted. */
-  readonly #confirmed = new Map<string, string | null>()
+  readonly #acknowledged = new Map<string, string | null>()
   readonly #cluster: Cluster
   #count = 0
 
@@ -43,31 +43,31 @@ class Application {
     return connect({ host, port: 6379, password, deadlineMs: DEADLINE_MS, ...(socket && { socket }) })
   }
 
-  async call(...words: [string, ...string[]]) {
+  async call(...args: [string, ...string[]]) {
     const client = await this.#connect(this.#cluster.pods.get(0)!)
-    return client.call(...words).finally(() => client.close())
+    return client.call(...args).finally(() => client.close())
   }
 
   /** Writes during `work`, and then checks all writes so far. A pod may close its connection. Returns the error replies. */
   async writeDuring(work: () => Promise<unknown>): Promise<string[]> {
     const clients = await Promise.all([...this.#cluster.pods.values()].map((pod) => this.#connect(pod)))
-    const [errors, sizeBefore] = [new Set<string>(), this.#confirmed.size]
-    let isOver = false
+    const [errors, sizeBefore] = [new Set<string>(), this.#acknowledged.size]
+    let isDone = false
     const write = async (client: Client): Promise<void> => {
-      for (; !isOver; await sleep(WRITE_EVERY_MS)) {
+      for (; !isDone; await sleep(WRITE_EVERY_MS)) {
         const key = `key:${this.#count++}`
         const [reply] = await client.pipeline([['SET', key, key]])
         if (reply instanceof ReplyError) errors.add(reply.message)
-        else this.#confirmed.set(key, key)
+        else this.#acknowledged.set(key, key)
       }
       await client.close()
     }
     const writers = Promise.allSettled(clients.map(write))
     try {
-      await eventually('a write is confirmed', () => this.#confirmed.size > sizeBefore, DEADLINE_MS)
+      await eventually('a write is confirmed', () => this.#acknowledged.size > sizeBefore, DEADLINE_MS)
       await work()
     } finally {
-      isOver = true
+      isDone = true
     }
     await writers
     await this.check()
@@ -81,12 +81,12 @@ class Application {
 
   /** Deletes or overwrites all existing keys, to check that a stale volume does not resurrect their old values. */
   async changeOldKeys(): Promise<void> {
-    const keys = [...this.#confirmed.keys()]
+    const keys = [...this.#acknowledged.keys()]
     const removed = keys.splice(0, keys.length >> 1)
     await this.call('DEL', ...removed)
     await this.call('MSET', ...keys.flatMap((key) => [key, 'changed']))
-    for (const key of removed) this.#confirmed.set(key, null)
-    for (const key of keys) this.#confirmed.set(key, 'changed')
+    for (const key of removed) this.#acknowledged.set(key, null)
+    for (const key of keys) this.#acknowledged.set(key, 'changed')
   }
 
   /** Waits until all pods are serving and no node is missing from the mesh. */
@@ -101,19 +101,19 @@ class Application {
       headers,
     }
     let overview!: Overview
-    const claim = async (): Promise<boolean> => {
+    const condition = async (): Promise<boolean> => {
       overview = JSON.parse((await get('certificate' in secrets, request)).body)
       const { nodes, state } = overview
       return state === 'ok' && nodes.length === pods.size && nodes.every((node) => node.state === 'serving')
     }
-    await eventually(() => overview.summary, claim, DEADLINE_MS)
+    await eventually(() => overview.summary, condition, DEADLINE_MS)
   }
 
   async check(): Promise<void> {
     await this.#settled()
-    const values = (await this.call('MGET', ...this.#confirmed.keys())) as (Buffer | null)[]
+    const values = (await this.call('MGET', ...this.#acknowledged.keys())) as (Buffer | null)[]
     assert.deepEqual(
-      [...this.#confirmed].filter(([, value], at) => (values[at]?.toString() ?? null) !== value),
+      [...this.#acknowledged].filter(([, value], at) => (values[at]?.toString() ?? null) !== value),
       [],
     )
   }
@@ -203,17 +203,17 @@ export const CHART_CASES: Readonly<Record<string, (cluster: Cluster) => Promise<
     await application.writeDuring(() => cluster.delete().then(() => cluster.reconcile()))
 
     await assert.rejects(cluster.runCronJob('restore'), /there is no backup/)
-    const folder = cluster.claims.backups!
+    const directory = cluster.claims.backups!
     const kept = ['other.20010101T000000Z.rdb', `${NAME}.20020101T000000Z.rdb`]
     for (const name of [...kept, `${NAME}.20010101T000000Z.rdb`, `${NAME}.20030101T000000Z.rdb.7.part`])
-      writeFileSync(join(folder, name), '')
+      writeFileSync(join(directory, name), '')
     const [, newest] = /(\S+) is a (?:per-slot )?point-in-time snapshot of the mesh/.exec(
       await cluster.runCronJob('backup'),
     )!
     await assert.rejects(cluster.runCronJob('restore'), /empty it with FLUSHALL/)
     await cluster.delete(undefined, 'kill')
     await assert.rejects(cluster.runCronJob('backup'), /cannot reach/)
-    assert.deepEqual(readdirSync(folder).sort(), [...kept, newest])
+    assert.deepEqual(readdirSync(directory).sort(), [...kept, newest])
     for (const name of Object.keys(cluster.claims)) if (name !== 'backups') delete cluster.claims[name]
     await cluster.apply({ replicas: 3 })
     await cluster.runCronJob('restore')

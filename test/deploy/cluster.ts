@@ -11,7 +11,7 @@ import type { IPodSpec } from 'kubernetes-models/v1/PodSpec'
 import type { IVolume } from 'kubernetes-models/v1/Volume'
 import type { Namespaces } from '../namespaces/namespaces.ts'
 import { eventually } from '../support/eventually.ts'
-import type { Place } from '../support/mesh-processes.ts'
+import type { NodeLocation } from '../support/mesh-processes.ts'
 import { Container, volumeIn } from './container.ts'
 import { bytesOf, dockerRun } from './deployments.ts'
 import { NAME, type Release, rendered } from './helm.ts'
@@ -32,7 +32,7 @@ export class Cluster {
   #values = {}
   readonly #image: string
   readonly #hostsFile: string
-  readonly #free: Place[]
+  readonly #free: NodeLocation[]
 
   constructor(image: string, network: Namespaces, firstMachine: number) {
     this.#image = image
@@ -141,7 +141,7 @@ export class Cluster {
       mounts: Object.fromEntries(
         volumeMounts!.map(({ mountPath, name }) => [
           mountPath,
-          this.#folderOf(pod.volumes!.find((one) => one.name === name)!),
+          this.#directoryOf(pod.volumes!.find((one) => one.name === name)!),
         ]),
       ),
       probes: [livenessProbe, readinessProbe]
@@ -157,7 +157,7 @@ export class Cluster {
     return container
   }
 
-  #folderOf({ persistentVolumeClaim: claim, projected }: IVolume): string {
+  #directoryOf({ persistentVolumeClaim: claim, projected }: IVolume): string {
     if (claim !== undefined) return (this.claims[claim.claimName] ??= volumeIn(this.#image))
     const secrets = projected!.sources!.map(({ secret }) => {
       const { items, name, optional } = secret!

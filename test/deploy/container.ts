@@ -20,7 +20,7 @@ import http from 'node:http'
 import https from 'node:https'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
-import type { Place } from '../support/mesh-processes.ts'
+import type { NodeLocation } from '../support/mesh-processes.ts'
 import { ROOT, readText } from '../tidy/source.ts'
 import { instruction, type NodeSpec, type Probe } from './deployments.ts'
 
@@ -32,10 +32,10 @@ export function buildImage(image: string): void {
   for (const name of ['build', 'bin', 'node_modules', 'root', 'etc']) mkdirSync(join(image, name))
   const [, stage, lastStage] = readText('examples/deploy/Dockerfile').split(/^FROM .*$/m)
   for (const [, verb, rest] of stage!.matchAll(/^(COPY|RUN) (.*)$/gm)) {
-    const words = rest!.split(' ')
-    const last = words.pop()!
+    const args = rest!.split(' ')
+    const last = args.pop()!
     if (verb === 'COPY') {
-      for (const name of words)
+      for (const name of args)
         cpSync(join(ROOT, name), join(cwd, last === './' ? name : last), { recursive: true })
     } else if (rest === 'npm ci') symlinkSync(join(ROOT, 'node_modules'), join(cwd, 'node_modules'))
     else run(rest!.startsWith('npm install') ? `tar -xzf ${last} -C ..` : rest!)
@@ -53,10 +53,10 @@ const [USER, GROUP] = instruction('USER').split(':').map(Number) as [number, num
 
 /** Creates a directory owned by the image's user. */
 export function volumeIn(image: string, files: NodeSpec['files'] = {}): string {
-  const folder = mkdtempSync(join(image, 'volume-'))
-  chownSync(folder, USER, GROUP)
-  for (const [name, text] of Object.entries(files)) writeFileSync(join(folder, name), text)
-  return folder
+  const directory = mkdtempSync(join(image, 'volume-'))
+  chownSync(directory, USER, GROUP)
+  for (const [name, text] of Object.entries(files)) writeFileSync(join(directory, name), text)
+  return directory
 }
 
 export function get(
@@ -85,14 +85,14 @@ const MOUNTS = `
 
 export class Container {
   output = ''
-  readonly place: Place
+  readonly place: NodeLocation
   readonly #image: string
   readonly #hostsFile: string
   readonly #spec: NodeSpec
   readonly #child: ChildProcess
   readonly #closed: Promise<unknown>
 
-  constructor(image: string, hostsFile: string, place: Place, spec: NodeSpec) {
+  constructor(image: string, hostsFile: string, place: NodeLocation, spec: NodeSpec) {
     this.place = place
     this.#image = image
     this.#hostsFile = hostsFile

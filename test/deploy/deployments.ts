@@ -43,16 +43,16 @@ export const bytesOf = (size: string): number => Number.parseInt(size, 10) * 2 *
 const variableOf = (text: string): Record<string, string> => Object.fromEntries([text.split(/=(.*)/)])
 
 /** Returns the rest of the line that starts with `keyword`: an instruction's arguments or a key's value. */
-function after(file: string, word: string, hasOptions = false): string {
-  const found = new RegExp(`^${word}[ =]+(.*)$`, 'm').exec(read(file, hasOptions).replaceAll('\\\n', ''))
-  return found?.[1] ?? assert.fail(`${file} has no ${word}`)
+function after(file: string, keyword: string, hasOptions = false): string {
+  const found = new RegExp(`^${keyword}[ =]+(.*)$`, 'm').exec(read(file, hasOptions).replaceAll('\\\n', ''))
+  return found?.[1] ?? assert.fail(`${file} has no ${keyword}`)
 }
 
 /** The platform mounts these secrets in `directory`. In tests they are in the working directory. */
-function withSecrets(spec: NodeSpec, folder: string, names: readonly string[]): NodeSpec {
+function withSecrets(spec: NodeSpec, directory: string, names: readonly string[]): NodeSpec {
   const variables = Object.entries(spec.environment).map(([name, value]) => [
     name,
-    value.replace(`${folder}/`, './'),
+    value.replace(`${directory}/`, './'),
   ])
   for (const [, value] of variables)
     if (value!.slice(2) in SECRET_FILES) assert.ok(names.includes(value!.slice(2)), `no file for ${value}`)
@@ -101,7 +101,7 @@ export const systemd: Deployment = (index, _address, hasOptions) => {
     [...read('hypercache.service', hasOptions).matchAll(new RegExp(`^${name}=(.*)$`, 'gm'))].map(
       ([, value]) => value!,
     )
-  const credentials = all('LoadCredential').map((one) => one.split(':')[0]!)
+  const credentials = all('LoadCredential').map((entry) => entry.split(':')[0]!)
   const spec = {
     command: setting('ExecStart')
       .replace(/\$\{CREDENTIALS_DIRECTORY\}/, '.')
@@ -109,7 +109,7 @@ export const systemd: Deployment = (index, _address, hasOptions) => {
       .split(' '),
     environment: Object.assign(
       {},
-      ...all('Environment').map((one) => variableOf(one.replace('%S', '/data'))),
+      ...all('Environment').map((entry) => variableOf(entry.replace('%S', '/data'))),
     ),
     dnsName,
     memoryMax: bytesOf(setting('MemoryMax')),

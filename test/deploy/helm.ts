@@ -11,9 +11,9 @@ export const NEEDS_HELM = {
 /** Name prefix of all rendered objects. */
 export const NAME = 'shop-hypercache'
 
-export async function helm(words: readonly string[], values: object): Promise<string> {
+export async function helm(args: readonly string[], values: object): Promise<string> {
   const running = promisify(execFile)('helm', [
-    ...words,
+    ...args,
     `${ROOT}examples/deploy/chart`,
     '--namespace=prod',
     '--values=-',
@@ -24,10 +24,10 @@ export async function helm(words: readonly string[], values: object): Promise<st
 
 /** Returns the rendered objects, keyed by kind and name suffix, such as `Service-peers`. */
 export async function rendered(values: object, ...flags: string[]) {
-  const objects = parseAllDocuments(await helm(['template', 'shop', ...flags], values)).map((one) =>
-    one.toJS(),
+  const objects = parseAllDocuments(await helm(['template', 'shop', ...flags], values)).map((doc) =>
+    doc.toJS(),
   )
-  return Object.fromEntries(objects.map((one) => [`${one.kind}${one.metadata.name.replace(NAME, '')}`, one]))
+  return Object.fromEntries(objects.map((doc) => [`${doc.kind}${doc.metadata.name.replace(NAME, '')}`, doc]))
 }
 
 export type Release = Awaited<ReturnType<typeof rendered>>

@@ -55,9 +55,9 @@ class Platform {
   useIpv6(): void {
     for (const [i, machine] of this.#machines.entries()) {
       this.#addresses[i] = `fdaa:0:1:a7b:1:0:${i + 1}:2`
-      const words = ['addr', 'add', `${this.#addresses[i]}/64`, 'dev', 'eth0', 'nodad']
-      execFileSync(...this.#network.place(machine).launch('ip', words))
-      this.#network.part([machine], this.#machines.slice(0, i))
+      const args = ['addr', 'add', `${this.#addresses[i]}/64`, 'dev', 'eth0', 'nodad']
+      execFileSync(...this.#network.place(machine).launch('ip', args))
+      this.#network.partition([machine], this.#machines.slice(0, i))
     }
   }
 
@@ -79,14 +79,14 @@ class Platform {
   }
 }
 
-async function call({ place: { host } }: Container, ...words: [string, ...string[]]): Promise<string> {
+async function call({ place: { host } }: Container, ...args: [string, ...string[]]): Promise<string> {
   const client = await connect({
     host,
     port: 6379,
     password: SECRETS.CACHE_PASSWORD,
     deadlineMs: DEADLINE_MS,
   })
-  return String(await client.call(...words).finally(() => client.close()))
+  return String(await client.call(...args).finally(() => client.close()))
 }
 
 const logs = (node: Container, text: RegExp) =>

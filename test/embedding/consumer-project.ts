@@ -11,12 +11,12 @@ import type { Packed } from '../support/packed.ts'
 export const VITEST = ['node_modules/vitest/vitest.mjs', 'run', '--no-color', '--testTimeout=60000']
 
 export function consumerProject(packed: Packed) {
-  const folder = packed.install(['ioredis', 'vitest', 'typescript', '@types/node'])
-  cpSync(new URL('consumer', import.meta.url), folder, { recursive: true })
+  const directory = packed.install(['ioredis', 'vitest', 'typescript', '@types/node'])
+  cpSync(new URL('consumer', import.meta.url), directory, { recursive: true })
   /** Runs a program to completion, asserts exit code 0, and returns its stdout and stderr. */
-  const run = (words: readonly string[], program = process.execPath): string => {
-    const { status, stderr, stdout } = spawnSync(program, words, {
-      cwd: folder,
+  const run = (args: readonly string[], program = process.execPath): string => {
+    const { status, stderr, stdout } = spawnSync(program, args, {
+      cwd: directory,
       env: packed.env,
       encoding: 'utf8',
       timeout: 400_000,
@@ -24,6 +24,6 @@ export function consumerProject(packed: Packed) {
     assert.equal(status, 0, stdout + stderr)
     return (stdout + stderr).trim()
   }
-  const installed = (path: string): string => join(folder, 'node_modules/hypercache-mesh', path)
-  return { folder, installed, run }
+  const installed = (path: string): string => join(directory, 'node_modules/hypercache-mesh', path)
+  return { directory, installed, run }
 }

@@ -6,8 +6,8 @@ import dns from 'node:dns/promises'
 import { syncBuiltinESMExports } from 'node:module'
 import test from 'node:test'
 import { connect } from '../../resp/index.ts'
-import { meaningfulDirectives } from '../../src/config/directives.ts'
-import { aboutOptions, flagsOf } from '../../src/embedding/options.ts'
+import { supportedDirectives } from '../../src/config/directives.ts'
+import { toOptionsError, flagsOf } from '../../src/embedding/options.ts'
 import { type EmbeddedNode, startMesh, startNode } from '../../src/index.ts'
 import { eventually } from '../support/eventually.ts'
 import { assertLongScriptIsAwaited } from './long-script.ts'
@@ -49,8 +49,8 @@ test('options are directives, the environment is not read, and the log goes to t
 })
 
 test('the camelCase name of each directive maps back to it', () => {
-  for (const { name } of meaningfulDirectives)
-    assert.deepEqual(flagsOf({ [aboutOptions(`--${name}`)]: 1 }), [`--${name}=1`])
+  for (const { name } of supportedDirectives)
+    assert.deepEqual(flagsOf({ [toOptionsError(`--${name}`)]: 1 }), [`--${name}=1`])
 })
 
 test('a failed start reports the reason', async () => {

@@ -16,10 +16,10 @@ import { Replica } from '../../src/replication/writes/replica.ts'
 import { Router } from '../../src/routing/router.ts'
 import { eventually } from '../support/eventually.ts'
 
-async function call({ host, port }: EmbeddedNode, ...words: string[]): Promise<string> {
+async function call({ host, port }: EmbeddedNode, ...args: string[]): Promise<string> {
   const client = await connect({ host, port, deadlineMs: 60_000 })
   try {
-    return String((await client.pipeline([words]))[0])
+    return String((await client.pipeline([args]))[0])
   } finally {
     await client.close()
   }

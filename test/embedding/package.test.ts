@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import test, { after } from 'node:test'
 import { buildSync } from 'esbuild'
 import { blocksOf } from '../namespaces/page-runner.ts'
-import { assertOutput, PART_EXAMPLES } from '../process/example-outputs.ts'
+import { assertOutput, PACKAGE_EXAMPLES } from '../process/example-outputs.ts'
 import { pack, ROOT } from '../support/packed.ts'
 import { sized } from '../support/thorough.ts'
 import { BUNDLED_PACKAGES } from '../tidy/house.ts'
@@ -15,7 +15,7 @@ import { consumerProject, VITEST } from './consumer-project.ts'
 
 const packed = pack()
 after(() => packed.remove())
-const { folder, installed, run } = consumerProject(packed)
+const { directory: directory, installed, run } = consumerProject(packed)
 
 test('the package has few files, no sources, no native code, no bytecode and no dependencies', () => {
   assert.ok(
@@ -26,7 +26,7 @@ test('the package has few files, no sources, no native code, no bytecode and no 
     packed.files.filter((path) => /\.(?:map|node|cache)$|(?<!\.d)\.ts$/.test(path)),
     [],
   )
-  const { packages } = JSON.parse(readFileSync(join(folder, 'package-lock.json'), 'utf8'))
+  const { packages } = JSON.parse(readFileSync(join(directory, 'package-lock.json'), 'utf8'))
   assert.deepEqual(Object.keys(packages), ['', 'node_modules/hypercache-mesh'])
 })
 
@@ -45,7 +45,7 @@ test('the SBOM lists every bundled package at its lockfile version', () => {
 
 test('the executable is installed under both names', () => {
   for (const name of ['hypercache', 'hypercache-mesh'])
-    assert.match(run(['start', '--version'], join(folder, 'node_modules/.bin', name)), /^hypercache \d/)
+    assert.match(run(['start', '--version'], join(directory, 'node_modules/.bin', name)), /^hypercache \d/)
 })
 
 test('type declarations work for ES modules and CommonJS, and reject invalid options', () => {
@@ -60,7 +60,7 @@ test('closed nodes and failed starts leave no timers, sockets, threads, memory, 
 
 test('vitest runs the mesh-per-test suite, the fake timer tests and the documentation example', () => {
   const blocks = blocksOf(readFileSync(join(ROOT, 'docs/use/embedding.md'), 'utf8'))
-  writeFileSync(join(folder, 'page.test.ts'), blocks.find(({ notes }) => notes[1] === 'vitest')!.text)
+  writeFileSync(join(directory, 'page.test.ts'), blocks.find(({ notes }) => notes[1] === 'vitest')!.text)
   assert.match(run(VITEST), new RegExp(`Tests +${sized(12, 50) + 3} passed`))
 })
 
@@ -70,11 +70,11 @@ test('require starts a node', () => {
 })
 
 test('the pluggable component examples type-check and run against the package', () => {
-  const names = PART_EXAMPLES.map((name) => {
+  const names = PACKAGE_EXAMPLES.map((name) => {
     const text = readFileSync(join(ROOT, 'examples', name), 'utf8')
       .replace("'../src/index.ts'", "'hypercache-mesh'")
       .replace("'../gossip/index.ts'", "'hypercache-mesh/gossip'")
-    writeFileSync(join(folder, name), text)
+    writeFileSync(join(directory, name), text)
     return name
   })
   run(['node_modules/typescript/bin/tsc', '--strict', '--module', 'nodenext', '--types', 'node', ...names])
@@ -90,8 +90,8 @@ test('require loads the membership library too', () => {
 test('an application can bundle the client as CommonJS or as an ES module', () => {
   const contents = "import { createClient } from 'hypercache-mesh/client'; console.log(typeof createClient)"
   for (const format of ['cjs', 'esm'] as const) {
-    const outfile = join(folder, `bundled.${format === 'cjs' ? 'cjs' : 'mjs'}`)
-    buildSync({ stdin: { contents, resolveDir: folder }, bundle: true, platform: 'node', format, outfile })
+    const outfile = join(directory, `bundled.${format === 'cjs' ? 'cjs' : 'mjs'}`)
+    buildSync({ stdin: { contents, resolveDir: directory }, bundle: true, platform: 'node', format, outfile })
     assert.equal(run([outfile]), 'function')
   }
 })

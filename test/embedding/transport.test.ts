@@ -105,8 +105,8 @@ test('without a secret, a node also refuses remote peers over a custom transport
   const transport = new Network()
   const lines: string[] = []
   await using node = await startNode({ transport, log: (line) => lines.push(line) })
-  const stranger = await transport.open('192.0.2.1:1', { onConnection() {}, onDatagram() {} })
-  const stream = await stranger.connect(node.busAddress)
+  const unknownPeer = await transport.open('192.0.2.1:1', { onConnection() {}, onDatagram() {} })
+  const stream = await unknownPeer.connect(node.busAddress)
   await once(stream.on('error', () => {}).resume(), 'end')
   await eventually('it is logged', () => lines.some((line) => line.includes('192.0.2.1 tried to join')))
 })

@@ -7,7 +7,7 @@ import { Redis } from 'ioredis'
 import { eventually } from '../support/eventually.ts'
 import { type MeshMember, until, withMesh } from '../support/mesh-processes.ts'
 import { show } from '../support/reply.ts'
-import { absenceOf, CELERY, Program, SIDEKIQ } from './frameworks.ts'
+import { skipReason, CELERY, Program, SIDEKIQ } from './frameworks.ts'
 
 const PATIENCE_MS = 120_000
 const JOBS_BETWEEN = 100
@@ -86,7 +86,7 @@ for (const queues of QUEUES) {
   const { framework } = queues
   test(
     `while each node is killed in turn, ${framework.title} loses at most the jobs in flight on its worker's node`,
-    { skip: absenceOf(framework) },
+    { skip: skipReason(framework) },
     (t) =>
       withMesh(3, [], async (mesh) => {
         const members = await mesh.byRank()
@@ -111,7 +111,7 @@ for (const queues of QUEUES) {
   )
 }
 
-test('with Celery running, two new nodes join as standbys and no task fails', { skip: absenceOf(CELERY) }, (t) =>
+test('with Celery running, two new nodes join as standbys and no task fails', { skip: skipReason(CELERY) }, (t) =>
   withMesh(3, ['--spread-after', '2'], async (mesh) => {
     const program = new Program(CELERY, mesh.at(1), mesh.at(2), 'produce')
     t.after(() => program.kill())

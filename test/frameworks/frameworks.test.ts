@@ -10,12 +10,12 @@ import type { Address } from '../libraries/flow.ts'
 import { withMesh } from '../support/mesh-processes.ts'
 import { startSubject } from '../support/our-node.ts'
 import { sized } from '../support/thorough.ts'
-import { absenceOf, FRAMEWORKS, Program } from './frameworks.ts'
+import { skipReason, FRAMEWORKS, Program } from './frameworks.ts'
 
 const PAGE = new URL('../../docs/use/libraries.md', import.meta.url)
 const TABLE = /^\| Framework \|.*\n(?:\|.*\n)*/m
 const SIDE_BY_SIDE = { concurrency: FRAMEWORKS.length }
-const absences = new Map(FRAMEWORKS.map((framework) => [framework, absenceOf(framework)]))
+const absences = new Map(FRAMEWORKS.map((framework) => [framework, skipReason(framework)]))
 const flows = new Map<string, string[]>()
 
 async function runAll(

@@ -17,7 +17,7 @@ export interface Framework {
   readonly probe: readonly string[]
 }
 
-const FOLDER = fileURLToPath(new URL('programs/', import.meta.url))
+const PROGRAMS_DIR = fileURLToPath(new URL('programs/', import.meta.url))
 
 function inPython(title: string, name: string, module = name): Framework {
   const command = process.env.HYPERCACHE_PYTHON ?? 'python3'
@@ -43,7 +43,7 @@ export const FRAMEWORKS: readonly Framework[] = [
 ]
 
 /** Returns the reason to skip the framework's tests, or false if it is installed. */
-export function absenceOf({ command, probe, title }: Framework): string | false {
+export function skipReason({ command, probe, title }: Framework): string | false {
   return spawnSync(command, probe).status !== 0 && `${title} is not installed`
 }
 
@@ -55,23 +55,23 @@ export class Program {
   /** Messages from `label: message` output lines, grouped by label. */
   readonly #reported = new Map<string, string[]>()
 
-  constructor({ command, file }: Framework, entry: Address, other: Address, ...words: string[]) {
+  constructor({ command, file }: Framework, entry: Address, other: Address, ...args: string[]) {
     const ports = { ENTRY_PORT: String(entry.port), OTHER_PORT: String(other.port) }
     const env = { ...process.env, ...ports, PYTHONDONTWRITEBYTECODE: '1' }
-    this.#child = spawn(command, [file, ...words], { cwd: FOLDER, env, detached: true })
+    this.#child = spawn(command, [file, ...args], { cwd: PROGRAMS_DIR, env, detached: true })
     this.#closed = once(this.#child, 'close')
     for (const input of [this.#child.stdout, this.#child.stderr]) {
       createInterface({ input }).on('line', (line) => {
-        const [, word, rest] = /^(passed|confirmed|failed|done): (.*)/.exec(line) ?? []
-        if (word !== undefined) this.reported(word).push(rest!)
-        if (word !== 'confirmed' && word !== 'done') this.output += `${line}\n`
+        const [, label, rest] = /^(passed|confirmed|failed|done): (.*)/.exec(line) ?? []
+        if (label !== undefined) this.reported(label).push(rest!)
+        if (label !== 'confirmed' && label !== 'done') this.output += `${line}\n`
       })
     }
   }
 
-  reported(word: string): string[] {
-    if (!this.#reported.has(word)) this.#reported.set(word, [])
-    return this.#reported.get(word)!
+  reported(label: string): string[] {
+    if (!this.#reported.has(label)) this.#reported.set(label, [])
+    return this.#reported.get(label)!
   }
 
   /** Stops the producer from adding jobs. The worker keeps running. */

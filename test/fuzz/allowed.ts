@@ -15,8 +15,8 @@ export const ALLOWED: readonly Allowed[] = [
     reason:
       'elements of a set or sorted set whose weights are equal come in the order of a hash that is seeded at start',
     covers: (argv, ours, theirs) => {
-      const words = argv.map((word) => String(word).toLowerCase())
-      return /^sort(_ro)?$/.test(words[0]!) && words.includes('by') && isReordered(ours, theirs)
+      const args = argv.map((arg) => String(arg).toLowerCase())
+      return /^sort(_ro)?$/.test(args[0]!) && args.includes('by') && isReordered(ours, theirs)
     },
   },
   {

@@ -13,8 +13,8 @@ import { type Argument, encodeRequest, type Reply, showCommand } from '../suppor
 import type { RespSocket } from '../support/resp-socket.ts'
 import { ALLOWED } from './allowed.ts'
 import { KEYS_STORED, LEX_KEYS, MEMBERS } from './generators.ts'
-import { GRAMMAR, MILLISECONDS, REDIS_8_GRAMMAR, type Row, VALKEY_GRAMMAR } from './grammar.ts'
-import { STREAM_GRAMMAR, STREAM_KEYS, streamOpening } from './stream-grammar.ts'
+import { GRAMMAR, MILLISECONDS, REDIS_8_GRAMMAR, type Rule, VALKEY_GRAMMAR } from './grammar.ts'
+import { STREAM_GRAMMAR, STREAM_KEYS, streamSetup } from './stream-grammar.ts'
 
 export interface Command {
   readonly argv: readonly Argument[]
@@ -61,29 +61,29 @@ export const DIRECTIVES: readonly (readonly [name: string, value: string])[] = [
  * redis-server's SORT does not clear errno before strtod, so it fails if an earlier command from any client left ERANGE
  * there. This no-op command clears it.
  */
-const FORGET_RANGE_ERROR: Command = { argv: ['ZADD', 'no-such-key', 'XX', '1', 'm'], comparison: EXACT }
+const CLEAR_ERRNO: Command = { argv: ['ZADD', 'no-such-key', 'XX', '1', 'm'], comparison: EXACT }
 
-function pickRow(random: Prng, rows: readonly Row[]): Row {
-  let left = random.fraction() * rows.reduce((sum, row) => sum + row.weight, 0)
-  for (const row of rows) {
-    left -= row.weight
-    if (left < 0) return row
+function pickRule(random: Prng, rules: readonly Rule[]): Rule {
+  let left = random.fraction() * rules.reduce((sum, rule) => sum + rule.weight, 0)
+  for (const rule of rules) {
+    left -= rule.weight
+    if (left < 0) return rule
   }
-  return rows.at(-1)!
+  return rules.at(-1)!
 }
 
 /** The commands of one sequence: a pure function of its seed. */
 export function sequenceOf(seed: number, oracle: ServerKind = 'redis-7'): Command[] {
   const random = new Prng(seed)
   if (oracle !== 'redis-7')
-    return drawCommands(random, oracle === 'valkey-9' ? VALKEY_GRAMMAR : REDIS_8_GRAMMAR, NEWER_COMMANDS)
-  return random.chance(STREAMS_CHANCE) ? streamSequence(random) : drawCommands(random, GRAMMAR)
+    return generateCommands(random, oracle === 'valkey-9' ? VALKEY_GRAMMAR : REDIS_8_GRAMMAR, NEWER_COMMANDS)
+  return random.chance(STREAMS_CHANCE) ? streamSequence(random) : generateCommands(random, GRAMMAR)
 }
 
 export function streamSequence(random: Prng): Command[] {
   return [
-    ...streamOpening(random).map((argv) => ({ argv, comparison: EXACT })),
-    ...drawCommands(random, STREAM_GRAMMAR),
+    ...streamSetup(random).map((argv) => ({ argv, comparison: EXACT })),
+    ...generateCommands(random, STREAM_GRAMMAR),
     ...STREAM_KEYS.map(
       (key): Command => ({
         argv: ['XINFO', 'STREAM', key, 'FULL', 'COUNT', '0'],
@@ -93,21 +93,21 @@ export function streamSequence(random: Prng): Command[] {
   ]
 }
 
-function drawCommands(random: Prng, rows: readonly Row[], breakable = /./): Command[] {
+function generateCommands(random: Prng, rules: readonly Rule[], mutable = /./): Command[] {
   const commands: Command[] = []
   for (let left = random.between(COMMANDS_MIN, COMMANDS_MAX); left > 0; left--) {
-    const row = pickRow(random, rows)
-    const argv = row.template.draw(random)
-    if (/^SORT/.test(String(argv[0]))) commands.push(FORGET_RANGE_ERROR)
+    const rule = pickRule(random, rules)
+    const argv = rule.template.generate(random)
+    if (/^SORT/.test(String(argv[0]))) commands.push(CLEAR_ERRNO)
     const isMutated =
-      random.chance(MUTATION_CHANCE) && breakable.test(String(argv[0])) && isBreakable(argv, row.comparison)
-    commands.push({ argv: isMutated ? mutate(argv, random) : argv, comparison: row.comparison })
+      random.chance(MUTATION_CHANCE) && mutable.test(String(argv[0])) && canMutate(argv, rule.comparison)
+    commands.push({ argv: isMutated ? mutate(argv, random) : argv, comparison: rule.comparison })
   }
   return commands
 }
 
 /** Whether a command is safe to mutate: it must never store a random result or block forever. */
-function isBreakable(argv: readonly Argument[], comparison: Comparison): boolean {
+function canMutate(argv: readonly Argument[], comparison: Comparison): boolean {
   const name = String(argv[0])
   // Replacing the idle time with a small number would make the reply depend on the clock.
   if (comparison.how === 'stream-state') return !/CLAIM|PENDING/.test(name)
@@ -145,7 +145,7 @@ function mutate(argv: readonly Argument[], random: Prng): Argument[] {
 }
 
 /** Commands that empty the server before each sequence. Their replies are compared too, except that of HELLO. */
-function opening(protocol: 2 | 3): Command[] {
+function setupCommands(protocol: 2 | 3): Command[] {
   return [
     { argv: ['DISCARD'], comparison: { how: 'ignore' } },
     { argv: ['UNWATCH'], comparison: EXACT },
@@ -156,7 +156,7 @@ function opening(protocol: 2 | 3): Command[] {
 }
 
 /** Reads all stored data. Commands that do not fit the type return the same error on both. */
-function closing(oracle: ServerKind): Command[] {
+function dumpCommands(oracle: ServerKind): Command[] {
   const commands: Command[] = [
     { argv: ['DISCARD'], comparison: EXACT },
     { argv: ['DBSIZE'], comparison: EXACT },
@@ -231,7 +231,7 @@ function differs(command: Command, ours: Reply, theirs: Reply): string | undefin
  * Scales time tolerances. Both servers ran every command within a window of `seconds`, so times in their replies differ
  * by at most that.
  */
-function runWithin(commands: readonly Command[], seconds: number): Command[] {
+function scaleTolerances(commands: readonly Command[], seconds: number): Command[] {
   return commands.map(({ argv, comparison }) => ({
     argv,
     comparison:
@@ -261,24 +261,24 @@ export class Differential {
   }
 
   /** Runs sequences [first, last) in one write. Returns the first failing sequence, shrunk. */
-  async runBatch(seedOfAll: number, first: number, last: number): Promise<Finding | undefined> {
+  async runBatch(baseSeed: number, first: number, last: number): Promise<Finding | undefined> {
     const sequences: { seed: number; protocol: 2 | 3; commands: Command[]; whole: Command[] }[] = []
     for (let index = first; index < last; index++) {
-      const seed = seedOf(seedOfAll, index)
+      const seed = seedOf(baseSeed, index)
       const protocol = index % 2 === 0 ? 2 : 3
       const commands = sequenceOf(seed, this.oracle)
       sequences.push({
         seed,
         protocol,
         commands,
-        whole: [...opening(protocol), ...commands, ...closing(this.oracle)],
+        whole: [...setupCommands(protocol), ...commands, ...dumpCommands(this.oracle)],
       })
     }
     const [ours, theirs, seconds] = await this.exchange(sequences.flatMap((sequence) => sequence.whole))
     let at = 0
     for (const { seed, protocol, commands, whole } of sequences) {
       const end = at + whole.length
-      const text = compareReplies(runWithin(whole, seconds), ours.slice(at, end), theirs.slice(at, end))
+      const text = compareReplies(scaleTolerances(whole, seconds), ours.slice(at, end), theirs.slice(at, end))
       if (text !== undefined) return this.shrink({ seed, protocol, commands, text })
       at = end
     }
@@ -287,9 +287,9 @@ export class Differential {
 
   /** Runs one list of commands on empty servers; returns the difference, or undefined. */
   async runAlone(commands: readonly Command[], protocol: 2 | 3): Promise<string | undefined> {
-    const whole = [...opening(protocol), ...commands, ...closing(this.oracle)]
+    const whole = [...setupCommands(protocol), ...commands, ...dumpCommands(this.oracle)]
     const [ours, theirs, seconds] = await this.exchange(whole)
-    return compareReplies(runWithin(whole, seconds), ours, theirs)
+    return compareReplies(scaleTolerances(whole, seconds), ours, theirs)
   }
 
   private async exchange(commands: readonly Command[]): Promise<[Reply[], Reply[], seconds: number]> {
@@ -304,16 +304,16 @@ export class Differential {
   /** Removes ever smaller runs of commands, from halves down to single commands, while the difference persists. */
   private async shrink(found: Finding): Promise<Finding> {
     let { commands, text } = found
-    const again = await this.runAlone(commands, found.protocol)
-    if (again === undefined) return { ...found, text: `${text}\n  (not seen again when run alone)` }
+    const reproduced = await this.runAlone(commands, found.protocol)
+    if (reproduced === undefined) return { ...found, text: `${text}\n  (not seen again when run alone)` }
     for (let size = Math.ceil(commands.length / 2); size >= 1; size = size === 1 ? 0 : Math.ceil(size / 2)) {
       for (let at = 0; at < commands.length; ) {
         const fewer = [...commands.slice(0, at), ...commands.slice(at + size)]
-        const still = await this.runAlone(fewer, found.protocol)
-        if (still === undefined) at += size
+        const remainingDifference = await this.runAlone(fewer, found.protocol)
+        if (remainingDifference === undefined) at += size
         else {
           commands = fewer
-          text = still
+          text = remainingDifference
         }
         if (this.ours.isClosed || this.theirs.isClosed) return { ...found, commands, text }
       }

@@ -46,11 +46,11 @@ export function garbage(random: Prng): Buffer {
   const request = encodeRequest(random.pick(REQUESTS))
   if (kind === 2) return request.subarray(0, random.between(1, request.length))
   if (kind === 3) return Buffer.concat([request, Buffer.from(random.pick(HOSTILE), 'latin1')])
-  return broken(request, random)
+  return corrupt(request, random)
 }
 
 /** A request with a few bytes changed, inserted or removed. */
-function broken(request: Buffer, random: Prng): Buffer {
+function corrupt(request: Buffer, random: Prng): Buffer {
   const bytes = [...request]
   for (let left = random.between(1, 4); left > 0; left--) {
     const at = random.below(bytes.length)

@@ -66,7 +66,7 @@ const VALUES: readonly Argument[] = [
   'hello world',
 ]
 const INTEGERS = ['0', '1', '-1', '2', '3', '-2', '5', '-5', '10', '100', '-100']
-const ODD_INTEGERS = [
+const EDGE_CASE_INTEGERS = [
   '9223372036854775807',
   '-9223372036854775808',
   '9223372036854775808',
@@ -84,7 +84,7 @@ const ODD_INTEGERS = [
  * TTLs in seconds. There are many, to make repeats unlikely: GT and LT on equal TTLs would depend on whether a
  * millisecond elapsed between the two commands.
  */
-const LIVES: readonly number[] = Array.from({ length: 500 }, (_, i) => 100 + i * 211)
+const TTLS: readonly number[] = Array.from({ length: 500 }, (_, i) => 100 + i * 211)
 
 const FLOATS = [
   '0',
@@ -108,7 +108,7 @@ const FLOATS = [
 ]
 // No values outside the range of a double: strtod would leave ERANGE in redis-server's errno and make a later SORT
 // fail.
-const ODD_FLOATS = [
+const EDGE_CASE_FLOATS = [
   'inf',
   '-inf',
   '+inf',
@@ -125,7 +125,7 @@ const ODD_FLOATS = [
 ]
 const PATTERNS = ['*', 'a*', '?', '*1', '[a-c]*', '[^a]*', 's?', '\\a*', '', 'h[12]', '**b']
 
-const odd = (usual: readonly string[], unusual: readonly string[]): Generator => {
+const mostly = (usual: readonly string[], unusual: readonly string[]): Generator => {
   return (random) => [random.chance(0.93) ? random.pick(usual) : random.pick(unusual)]
 }
 const oneOf = (...choices: readonly Argument[]): Generator => {
@@ -135,16 +135,16 @@ const repeated = (one: Generator, low: number, high: number): Generator => {
   return (random) => Array.from({ length: random.between(low, high) }, () => one(random)).flat()
 }
 const member = oneOf(...MEMBERS)
-const score = odd(FLOATS, ODD_FLOATS)
+const score = mostly(FLOATS, EDGE_CASE_FLOATS)
 const value = oneOf(...VALUES)
 
 /** `numkeys key [key ...]`, occasionally with a wrong count. */
-const counted = (key: Generator, wordsEach = 1): Generator => {
+const counted = (key: Generator, argsPerItem = 1): Generator => {
   return (random) => {
     const keys = repeated(key, 1, 3)(random)
-    const count = keys.length / wordsEach
-    const isHonest = random.chance(0.96) ? count : random.pick([0, -1, count + 1, count - 1, 'x'])
-    return [String(isHonest), ...keys]
+    const count = keys.length / argsPerItem
+    const declaredCount = random.chance(0.96) ? count : random.pick([0, -1, count + 1, count - 1, 'x'])
+    return [String(declaredCount), ...keys]
   }
 }
 
@@ -170,7 +170,7 @@ const position: Generator = (random) => {
     [0, 84, 1],
     [0, 0, 85],
   ] as const)
-  const around = (centre: number, by: number): number => centre + (random.fraction() * 2 - 1) * by
+  const around = (center: number, by: number): number => center + (random.fraction() * 2 - 1) * by
   return [
     (((around(longitude, spread * 2) + 180) % 360) - 180).toFixed(6),
     around(latitude, spread).toFixed(6),
@@ -185,10 +185,10 @@ export const GENERATORS: Readonly<Record<string, Generator>> = {
   set: keyOf('set'),
   zset: keyOf('zset'),
   hll: keyOf('hll'),
-  geo: odd(GEO_KEYS, ['l1']),
+  geo: mostly(GEO_KEYS, ['l1']),
   position,
-  distance: odd(['0.5', '1', '40', '300', '1000', '5000', '30000'], ['0', '-1', 'x']),
-  unit: odd(['km', 'KM', 'mi', 'm'], ['ft', 'yd']),
+  distance: mostly(['0.5', '1', '40', '300', '1000', '5000', '30000'], ['0', '-1', 'x']),
+  unit: mostly(['km', 'KM', 'mi', 'm'], ['ft', 'yd']),
   countedFields: counted(member),
   countedPairs: counted((random) => [...member(random), ...value(random)], 2),
   countedStrPairs: counted((random) => [...keyOf('str')(random), ...value(random)], 2),
@@ -212,43 +212,43 @@ export const GENERATORS: Readonly<Record<string, Generator>> = {
   scored: repeated((random) => [...score(random), ...member(random)], 1, 4),
   manyScored: repeated((random) => [random.pick(FLOATS), ...member(random)], 8, 16),
   strPairs: repeated((random) => [...keyOf('str')(random), ...value(random)], 1, 3),
-  int: odd(INTEGERS, ODD_INTEGERS),
-  count: odd(['1', '2', '3', '0', '10', '-1'], ODD_INTEGERS.slice(2)),
+  int: mostly(INTEGERS, EDGE_CASE_INTEGERS),
+  count: mostly(['1', '2', '3', '0', '10', '-1'], EDGE_CASE_INTEGERS.slice(2)),
   /** A count that covers everything, so that no random choice affects stored data. */
   all: oneOf('1000'),
-  index: odd(INTEGERS, ODD_INTEGERS),
-  offset: odd(
+  index: mostly(INTEGERS, EDGE_CASE_INTEGERS),
+  offset: mostly(
     ['0', '1', '3', '7', '20', '50', '-1'],
     ['x', '', '-9223372036854775808', '4294967296', '9223372036854775807', '1.5'],
   ),
-  bitOffset: odd(
+  bitOffset: mostly(
     ['0', '1', '7', '8', '31', '63', '100', '-1', '#0', '#1', '#5'],
     ['x', '', '#x', '9223372036854775807', '4294967296'],
   ),
-  bit: odd(['0', '1'], ['2', '-1', 'x']),
-  fieldType: odd(
+  bit: mostly(['0', '1'], ['2', '-1', 'x']),
+  fieldType: mostly(
     ['u1', 'u4', 'u8', 'u16', 'i5', 'i8', 'i16', 'i32', 'i64', 'u63'],
     ['u64', 'i65', 'x8', 'u0', '8'],
   ),
-  float: odd(FLOATS, ODD_FLOATS),
+  float: mostly(FLOATS, EDGE_CASE_FLOATS),
   score,
   bound,
   word,
   /** Seconds: longer than the run, or already in the past. */
-  ttl: odd(LIVES.map(String), ['0', '-1', 'abc', '', '9223372036854775807', '9223372036854775', '1.5']),
-  ttlMs: odd(
-    LIVES.map((seconds) => `${seconds}500`),
+  ttl: mostly(TTLS.map(String), ['0', '-1', 'abc', '', '9223372036854775807', '9223372036854775', '1.5']),
+  ttlMs: mostly(
+    TTLS.map((seconds) => `${seconds}500`),
     ['0', '-1', 'abc', '', '9223372036854775807', '1.5'],
   ),
-  at: odd(['33177117420', '33177119999', '1'], ['0', '-1', 'abc', '9223372036854775807']),
-  atMs: odd(['33177117420000', '33177117420999', '1'], ['0', '-1', 'abc', '9223372036854775807']),
+  at: mostly(['33177117420', '33177119999', '1'], ['0', '-1', 'abc', '9223372036854775807']),
+  atMs: mostly(['33177117420000', '33177117420999', '1'], ['0', '-1', 'abc', '9223372036854775807']),
   /** Future timestamps for SET. A past one would leave a key that DBSIZE counts until the next expiry cycle. */
-  later: odd(['33177117420', '33177119999'], ['0', '-1', 'abc', '9223372036854775807']),
-  laterMs: odd(['33177117420000', '33177117420999'], ['0', '-1', 'abc', '9223372036854775807']),
+  later: mostly(['33177117420', '33177119999'], ['0', '-1', 'abc', '9223372036854775807']),
+  laterMs: mostly(['33177117420000', '33177117420999'], ['0', '-1', 'abc', '9223372036854775807']),
   pattern: oneOf(...PATTERNS),
   type: oneOf('string', 'list', 'hash', 'set', 'zset', 'STRING', 'bogus'),
-  side: odd(['LEFT', 'RIGHT', 'left'], ['MIDDLE', '']),
-  database: odd(['0', '1'], ['16', '-1', 'x']),
+  side: mostly(['LEFT', 'RIGHT', 'left'], ['MIDDLE', '']),
+  database: mostly(['0', '1'], ['16', '-1', 'x']),
   byPattern: oneOf('nosort', 's*', 'h*->1', 'none*', '*'),
   getPattern: oneOf('#', 's*', 'h*->1', 'none*', '*', 'h1->a'),
 }

@@ -37,7 +37,7 @@ test('templates omit, choose and repeat parts', () => {
   const template = compile('X [A] (B|C D) {E}', {})
   const seen = new Set<string>()
   const random = new Prng(1)
-  for (let draw = 0; draw < 500; draw++) seen.add(template.draw(random).join(' '))
+  for (let draw = 0; draw < 500; draw++) seen.add(template.generate(random).join(' '))
   assert.deepEqual(
     [...seen].sort(),
     ['X A B', 'X A C D', 'X B', 'X C D']

@@ -5,11 +5,11 @@
 import type { Prng } from '../support/prng.ts'
 import type { Argument } from '../support/reply.ts'
 import { GENERATORS } from './generators.ts'
-import type { Row } from './grammar.ts'
+import type { Rule } from './grammar.ts'
 import { compile, type Generator } from './template.ts'
 
 const MAX = '18446744073709551615'
-const ODD_IDS = [
+const EDGE_CASE_IDS = [
   '0',
   '-',
   '+',
@@ -27,7 +27,7 @@ const ODD_IDS = [
 export const STREAM_KEYS: readonly string[] = ['x1', 'x2']
 
 function id(random: Prng): string {
-  if (random.chance(0.04)) return random.pick(ODD_IDS)
+  if (random.chance(0.04)) return random.pick(EDGE_CASE_IDS)
   return random.chance(0.3) ? String(random.between(1, 9)) : `${random.between(1, 9)}-${random.below(3)}`
 }
 
@@ -41,7 +41,7 @@ const generators: Readonly<Record<string, Generator>> = {
   size: (random) => [String(random.between(-1, 20))],
 }
 
-const row = (text: string, weight = 2): Row => ({
+const rule = (text: string, weight = 2): Rule => ({
   template: compile(text, generators),
   weight,
   comparison: { how: 'stream-state' },
@@ -50,43 +50,43 @@ const row = (text: string, weight = 2): Row => ({
 const FIELDS = '(f :value|f :value|f :int 10 :float|:pairs)'
 const TRIM = '(MAXLEN [=] :size|MINID [=] :id|(MAXLEN ~ :size|MINID ~ :id) [LIMIT :size])'
 
-export const STREAM_GRAMMAR: readonly Row[] = [
-  row(`XADD :stream (9-*|9-*|:id) ${FIELDS}`, 8),
-  row(`XADD :stream [NOMKSTREAM] ${TRIM} 9-* ${FIELDS}`, 1),
-  row(`XTRIM :stream ${TRIM}`),
-  row('XLEN :stream', 1),
-  row('XRANGE :stream (-|:edge) (+|:edge) [COUNT :count]'),
-  row('XREVRANGE :stream (+|:edge) (-|:edge) [COUNT :count]'),
-  row('XDEL :stream {:id}', 4),
-  row('XSETID :stream (9-50|9-99) [ENTRIESADDED :size] [MAXDELETEDID :id]', 0.5),
-  row('XREAD [COUNT :count] STREAMS (:stream :id|:stream :stream :id ($|:id))'),
-  row('XREADGROUP GROUP :group :consumer COUNT :count STREAMS :stream >', 6),
-  row(
+export const STREAM_GRAMMAR: readonly Rule[] = [
+  rule(`XADD :stream (9-*|9-*|:id) ${FIELDS}`, 8),
+  rule(`XADD :stream [NOMKSTREAM] ${TRIM} 9-* ${FIELDS}`, 1),
+  rule(`XTRIM :stream ${TRIM}`),
+  rule('XLEN :stream', 1),
+  rule('XRANGE :stream (-|:edge) (+|:edge) [COUNT :count]'),
+  rule('XREVRANGE :stream (+|:edge) (-|:edge) [COUNT :count]'),
+  rule('XDEL :stream {:id}', 4),
+  rule('XSETID :stream (9-50|9-99) [ENTRIESADDED :size] [MAXDELETEDID :id]', 0.5),
+  rule('XREAD [COUNT :count] STREAMS (:stream :id|:stream :stream :id ($|:id))'),
+  rule('XREADGROUP GROUP :group :consumer COUNT :count STREAMS :stream >', 6),
+  rule(
     'XREADGROUP GROUP :group :consumer [COUNT :count] [NOACK] STREAMS (:stream (0|:id)|:stream :stream > (>|:id))',
     3,
   ),
-  row('XACK :stream :group {:id}', 3),
-  row('XPENDING :stream :group [[IDLE (0|300000)] (-|:edge) (+|:edge) :size [:consumer]]', 4),
-  row(
+  rule('XACK :stream :group {:id}', 3),
+  rule('XPENDING :stream :group [[IDLE (0|300000)] (-|:edge) (+|:edge) :size [:consumer]]', 4),
+  rule(
     'XCLAIM :stream :group :consumer (0|300000) {:id} [IDLE (500000|-5)|TIME 7] [RETRYCOUNT :size] [FORCE] [JUSTID] [[LASTID :id]]',
     4,
   ),
-  row('XAUTOCLAIM :stream :group :consumer (0|300000) (-|:edge) [COUNT :count] [JUSTID]', 3),
-  row('XGROUP CREATE :stream :group ($|0|:id) [MKSTREAM] [ENTRIESREAD :size]'),
-  row('XGROUP SETID :stream :group ($|0|:id) [ENTRIESREAD :size]'),
-  row('XGROUP DESTROY :stream :group', 0.3),
-  row('XGROUP (CREATECONSUMER|DELCONSUMER) :stream :group :consumer'),
-  row('XINFO (STREAM :stream [FULL [COUNT :count]]|GROUPS :stream|CONSUMERS :stream :group)', 6),
-  row('(COPY x1 x2 REPLACE|COPY x2 x1 REPLACE|RENAME x2 x1|DEL x2|SET x2 v)', 1),
+  rule('XAUTOCLAIM :stream :group :consumer (0|300000) (-|:edge) [COUNT :count] [JUSTID]', 3),
+  rule('XGROUP CREATE :stream :group ($|0|:id) [MKSTREAM] [ENTRIESREAD :size]'),
+  rule('XGROUP SETID :stream :group ($|0|:id) [ENTRIESREAD :size]'),
+  rule('XGROUP DESTROY :stream :group', 0.3),
+  rule('XGROUP (CREATECONSUMER|DELCONSUMER) :stream :group :consumer'),
+  rule('XINFO (STREAM :stream [FULL [COUNT :count]]|GROUPS :stream|CONSUMERS :stream :group)', 6),
+  rule('(COPY x1 x2 REPLACE|COPY x2 x1 REPLACE|RENAME x2 x1|DEL x2|SET x2 v)', 1),
 ]
 
 const fields = compile(FIELDS, generators)
 
 /** The commands that fill a stream and create its group. */
-export function streamOpening(random: Prng): Argument[][] {
+export function streamSetup(random: Prng): Argument[][] {
   const times = Array.from({ length: random.below(25) }, () => random.between(1, 8)).sort()
   return [
     ['XGROUP', 'CREATE', 'x1', 'g', '0', 'MKSTREAM'],
-    ...times.map((ms) => ['XADD', 'x1', `${ms}-*`, ...fields.draw(random)]),
+    ...times.map((ms) => ['XADD', 'x1', `${ms}-*`, ...fields.generate(random)]),
   ]
 }

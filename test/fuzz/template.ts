@@ -8,12 +8,12 @@ import type { Prng } from '../support/prng.ts'
 import type { Argument } from '../support/reply.ts'
 
 export type Generator = (random: Prng) => readonly Argument[]
-type Piece = (random: Prng, into: Argument[]) => void
+type Emitter = (random: Prng, into: Argument[]) => void
 
 export interface Template {
   /** The command name (the first token). */
   readonly name: string
-  draw(random: Prng): Argument[]
+  generate(random: Prng): Argument[]
 }
 
 const OPTIONAL_CHANCE = 0.4
@@ -22,24 +22,24 @@ export function compile(text: string, generators: Readonly<Record<string, Genera
   const tokens = text.match(/[[\](){}|]|[^\s[\](){}|]+/g) ?? []
   let at = 0
 
-  const sequence = (end: string): Piece => {
-    const choices: Piece[][] = [[]]
+  const sequence = (end: string): Emitter => {
+    const choices: Emitter[][] = [[]]
     while (at < tokens.length && tokens[at] !== end) {
       const token = tokens[at++]!
       if (token === '|') choices.push([])
-      else choices.at(-1)!.push(piece(token))
+      else choices.at(-1)!.push(parseToken(token))
     }
     if (end !== '' && tokens[at++] !== end) throw new Error(`no ${end} in ${text}`)
-    const run = (pieces: readonly Piece[]): Piece => {
+    const run = (emitters: readonly Emitter[]): Emitter => {
       return (random, into) => {
-        for (const one of pieces) one(random, into)
+        for (const emit of emitters) emit(random, into)
       }
     }
     const runs = choices.map(run)
     return runs.length === 1 ? runs[0]! : (random, into) => random.pick(runs)(random, into)
   }
 
-  const piece = (token: string): Piece => {
+  const parseToken = (token: string): Emitter => {
     if (token === '(') return sequence(')')
     if (token === '[') {
       const inner = sequence(']')
@@ -59,12 +59,12 @@ export function compile(text: string, generators: Readonly<Record<string, Genera
     return (random, into) => into.push(...generator(random))
   }
 
-  const whole = sequence('')
+  const root = sequence('')
   return {
     name: tokens[0]!,
-    draw: (random) => {
+    generate: (random) => {
       const argv: Argument[] = []
-      whole(random, argv)
+      root(random, argv)
       return argv
     },
   }

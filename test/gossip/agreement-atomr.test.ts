@@ -241,7 +241,7 @@ test('vector clock: an increment is newer', () => {
 })
 
 test('three nodes converge under atomr rules: one leader, three up, one view', () => {
-  const mesh = new AgreementMesh(1, { book: 'atomr' })
+  const mesh = new AgreementMesh(1, { ruleSet: 'atomr' })
   const ids = ['a1', 'b1', 'c1']
   for (const id of ids) mesh.start(id)
   mesh.agreementOf('b1').form()

@@ -12,7 +12,7 @@ import {
   merge,
   mergeContent,
   mergeMember,
-  REMOVAL_KEPT_MS,
+  REMOVAL_RETENTION_MS,
 } from '../../gossip/agreement/merge.ts'
 import type { MeshState, Removal, StateMember } from '../../gossip/agreement/mesh-state.ts'
 import { makeRow, type Records, rowVersion, subjectStatus } from '../../gossip/agreement/reachability.ts'
@@ -21,8 +21,8 @@ import { SeenSet } from '../../gossip/agreement/seen-set.ts'
 import { membersDigest, recordsDigest, stateDigest } from '../../gossip/agreement/state-digest.ts'
 import {
   increment,
-  lifeKey,
-  lifeOfKey,
+  generationKey,
+  parseGenerationKey,
   mergeClocks,
   prune,
   relation,
@@ -81,7 +81,7 @@ function build(
     if (!one || one.birth <= (removal?.[0] ?? 0)) return
     const { birth, rank, upNumber, port, roles } = one
     members.set(id, { id, birth, address: `h:${port}`, roles, status: STATUSES[rank]!, upNumber })
-    if (clock[at]! > 0) version.set(lifeKey(id, birth), clock[at]!)
+    if (clock[at]! > 0) version.set(generationKey(id, birth), clock[at]!)
   })
   const statuses = new Map<string, Map<string, 'unreachable' | 'terminated'>>()
   const versions = new Map<string, number>()
@@ -190,7 +190,7 @@ test('no member of a merged state has a removal record in it, and no record refe
       for (const one of members.values()) assert.ok((removals.get(one.id)?.birth ?? 0) < one.birth)
       for (const one of reachability) assert.ok(members.has(one.observerId) && members.has(one.subjectId))
       for (const key of version.keys())
-        assert.equal(members.get(lifeOfKey(key).id)?.birth, lifeOfKey(key).birth)
+        assert.equal(members.get(parseGenerationKey(key).id)?.birth, parseGenerationKey(key).birth)
     }),
     RUNS,
   )
@@ -213,7 +213,7 @@ test('down takes precedence over all outdated reports about that process', () =>
 
 test("an observer's newer reachability row wins outright, even if it withdraws reports", () => {
   const members = [member('a1'), member('b1'), member('c1')]
-  const old = stateOf(members, { silent: ['a1>b1'] })
+  const old = stateOf(members, { unreachable: ['a1>b1'] })
   const takenBack = { ...old, reachability: makeRow('a1', 2, new Map([['c1', 'unreachable' as const]])) }
   for (const state of [merge(old, takenBack), merge(takenBack, old)]) {
     assert.equal(subjectStatus(state.reachability, 'b1'), 'reachable')
@@ -223,7 +223,7 @@ test("an observer's newer reachability row wins outright, even if it withdraws r
 })
 
 test('observations by and about earlier generations are dropped', () => {
-  const former = stateOf([member('a1'), member('b1'), member('c1')], { silent: ['a1>b1', 'b1>c1', 'c1>b1'] })
+  const former = stateOf([member('a1'), member('b1'), member('c1')], { unreachable: ['a1>b1', 'b1>c1', 'c1>b1'] })
   const reborn = stateOf([member('a1'), member('b1', 'joining', { birth: 2 }), member('c1')])
   const merged = merge(former, reborn)
   assert.equal(
@@ -252,8 +252,8 @@ test('removal records expire, and above their limit the oldest are removed first
   )
   assert.deepEqual([...limitRemovals(removed, 2).keys()].sort(), ['a3', 'a4'])
   assert.equal(limitRemovals(removed, 5), removed)
-  assert.deepEqual([...expireRemovals(removed, REMOVAL_KEPT_MS + 3).keys()], ['a3', 'a4'])
-  assert.equal(expireRemovals(removed, REMOVAL_KEPT_MS), removed)
+  assert.deepEqual([...expireRemovals(removed, REMOVAL_RETENTION_MS + 3).keys()], ['a3', 'a4'])
+  assert.equal(expireRemovals(removed, REMOVAL_RETENTION_MS), removed)
 })
 
 // Clocks
@@ -280,11 +280,11 @@ test('clocks are ordered by their entries, and a merge is their least upper boun
 
 test('a restarted process has its own clock entry, and entries of ended processes are pruned', () => {
   const clock = new Map([
-    [lifeKey('a', 1), 7],
-    [lifeKey('a', 2), 1],
-    [lifeKey('b', 1), 2],
+    [generationKey('a', 1), 7],
+    [generationKey('a', 2), 1],
+    [generationKey('b', 1), 2],
   ])
-  assert.deepEqual(Object.fromEntries(prune(clock, (life) => life.id === 'a' && life.birth === 1)), {
+  assert.deepEqual(Object.fromEntries(prune(clock, (generation) => generation.id === 'a' && generation.birth === 1)), {
     'a 2': 1,
     'b 1': 2,
   })

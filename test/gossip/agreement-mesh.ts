@@ -46,13 +46,13 @@ export class AgreementMesh {
   /** Envelopes recorded for replay. */
   readonly recorded: { from: string; bytes: Uint8Array }[] = []
   /** The acting leader for each data center and state version. A second leader is recorded in `violations`. */
-  readonly actors = new Map<string, string>()
+  readonly actingLeaders = new Map<string, string>()
   readonly violations: string[] = []
   readonly rng: Prng
   nowMs = 0
-  lossShare = 0
+  lossRate = 0
   /** Whether a terminated process is restarted, as in production. */
-  isReborn = false
+  autoRestart = false
   bytesSent = 0
   messagesSent = 0
   readonly #config: Partial<AgreementConfig>
@@ -100,7 +100,7 @@ export class AgreementMesh {
       },
       isReachable: (peer) => this.#believesReachable(node, peer),
       pickPeer: () => this.#pickPeer(node),
-      isOver: () => false,
+      hasAbandoned: () => false,
     }
     const agreement = new Agreement(record, this.#config, ports, messenger, hooks)
     const node: MeshNode = {
@@ -158,13 +158,13 @@ export class AgreementMesh {
   }
 
   /** Runs until the condition is true. Returns false on timeout. */
-  runUntil(holds: () => boolean, limitMs: number): boolean {
+  runUntil(condition: () => boolean, limitMs: number): boolean {
     const untilMs = this.nowMs + limitMs
     while (this.nowMs < untilMs) {
-      if (holds()) return true
+      if (condition()) return true
       this.run(TICK_MS)
     }
-    return holds()
+    return condition()
   }
 
   /** Whether all running members have converged on a state in which exactly these members are up. */
@@ -184,34 +184,34 @@ export class AgreementMesh {
 
   #tick(): void {
     for (const node of this.running()) {
-      if (this.isReborn && node.isOver) this.start(node.record.id)
+      if (this.autoRestart && node.isOver) this.start(node.record.id)
     }
-    for (const node of this.running()) this.#watch(node)
+    for (const node of this.running()) this.#detectFailures(node)
     for (const node of this.running()) {
-      this.#noteActor(node)
+      this.#recordLeader(node)
       node.agreement.onTick()
     }
   }
 
-  #noteActor(node: MeshNode): void {
+  #recordLeader(node: MeshNode): void {
     const { id } = node.record
     const dc = memberDc(node.record)
-    const settings = { dc, book: 'pekko' as const, membersCountMin: 1 }
+    const settings = { dc, ruleSet: 'pekko' as const, membersCountMin: 1 }
     if (!node.agreement.isMember || !isActingLeader(node.agreement.state, id, settings)) return
     const key = `${dc} ${node.agreement.snapshot().digest}`
-    const actor = this.actors.get(key)
-    if (actor === undefined) this.actors.set(key, id)
-    else if (actor !== id) this.violations.push(`${actor} and ${id} at ${this.nowMs} ms`)
+    const leader = this.actingLeaders.get(key)
+    if (leader === undefined) this.actingLeaders.set(key, id)
+    else if (leader !== id) this.violations.push(`${leader} and ${id} at ${this.nowMs} ms`)
   }
 
   #runTimers(): void {
-    const due = this.#timers.filter((one) => one.atMs <= this.nowMs)
-    this.#timers = this.#timers.filter((one) => one.atMs > this.nowMs)
+    const due = this.#timers.filter((entry) => entry.atMs <= this.nowMs)
+    this.#timers = this.#timers.filter((entry) => entry.atMs > this.nowMs)
     for (const { node, run } of due) if (node.isRunning && this.nodes.get(node.record.id) === node) run()
   }
 
   /** The simple failure detector. */
-  #watch(node: MeshNode): void {
+  #detectFailures(node: MeshNode): void {
     for (const peer of this.nodes.values()) {
       const { id } = peer.record
       if (id === node.record.id) continue
@@ -246,19 +246,19 @@ export class AgreementMesh {
     this.messagesSent++
     this.bytesSent += bytes.length
     if (this.#isRecording && message[0] === 23) this.recorded.push({ from: from.record.id, bytes })
-    if (!isStream && this.rng.chance(this.lossShare)) return
+    if (!isStream && this.rng.chance(this.lossRate)) return
     const atMs = this.nowMs + this.rng.between(1, 80)
     this.#queue.push({ atMs, order: this.#order++, from, to, bytes, isStream })
   }
 
   #deliver(): void {
     while (true) {
-      const due = this.#queue.filter((one) => one.atMs <= this.nowMs)
+      const due = this.#queue.filter((entry) => entry.atMs <= this.nowMs)
       if (due.length === 0) return
-      this.#queue = this.#queue.filter((one) => one.atMs > this.nowMs)
+      this.#queue = this.#queue.filter((entry) => entry.atMs > this.nowMs)
       due.sort((a, b) => a.atMs - b.atMs || a.order - b.order)
       for (const { from, to, bytes, isStream } of due) {
-        const node = this.running().find((one) => one.record.address === to)
+        const node = this.running().find((entry) => entry.record.address === to)
         if (node === undefined || !this.#isLinked(from, node)) continue
         const sender = { id: from.record.id, address: from.record.address, isStream }
         node.agreement.onMessage(sender, packr.unpack(bytes) as Message)

@@ -8,7 +8,7 @@ import { Exchange, History, STEPS_COUNT_MAX } from '../../gossip/agreement/excha
 import { mergeContent, withMembers } from '../../gossip/agreement/merge.ts'
 import type { MeshState } from '../../gossip/agreement/mesh-state.ts'
 import {
-  AGREEMENT_ROWS,
+  AGREEMENT_MESSAGE_SPECS,
   CLOCK,
   ENVELOPE,
   type EnvelopeMessage,
@@ -24,7 +24,7 @@ import {
   encodeEnvelope,
 } from '../../gossip/agreement/state-codec.ts'
 import { stateDigest } from '../../gossip/agreement/state-digest.ts'
-import { COUNTER_MAX, increment, lifeKey } from '../../gossip/agreement/vector-clock.ts'
+import { COUNTER_MAX, increment, generationKey } from '../../gossip/agreement/vector-clock.ts'
 import type { Message } from '../../gossip/messages.ts'
 import { Codec } from '../../gossip/wire/codec.ts'
 import { Prng, seedOfRun } from '../support/prng.ts'
@@ -42,7 +42,7 @@ function fullState(): MeshState {
     member('c1', 'joining', { address: '[::1]:7' }),
   ]
   return stateOf(members, {
-    silent: ['a1>b1', 'a1>c1!', 'b1>c1'],
+    unreachable: ['a1>b1', 'a1>c1!', 'b1>c1'],
     seen: ['a1', 'c1'],
     clock: { a1: 3, c1: 1 },
     removals: { d1: { birth: 4, removedWallMs: 1_700_000_000_001, address: 'gone:1', hasLeft: false } },
@@ -53,7 +53,7 @@ function fullState(): MeshState {
 
 test('a state round-trips through encoding', () => {
   const state = fullState()
-  const codec = new Codec(AGREEMENT_ROWS)
+  const codec = new Codec(AGREEMENT_MESSAGE_SPECS)
   const [message] = codec.decode(Uint8Array.from(codec.encode([envelopeOf(state)])))!
   const { state: read, seenBits, digest } = decodeEnvelope(message as unknown as EnvelopeMessage)!
   assert.deepEqual(read.members, state.members)
@@ -65,7 +65,7 @@ test('a state round-trips through encoding', () => {
 })
 
 test('the seen set of five thousand members fits into a datagram', () => {
-  const codec = new Codec(AGREEMENT_ROWS)
+  const codec = new Codec(AGREEMENT_MESSAGE_SPECS)
   const members = Array.from({ length: 5000 }, (_, at) => member(`a${at}`))
   const seen = stateOf(members).seen as SeenSet
   assert.ok(codec.sizeOf([SEEN, 2 ** 52 - 1, seen.bits, false]) < 1300)
@@ -74,8 +74,8 @@ test('the seen set of five thousand members fits into a datagram', () => {
 
 test('a clock round-trips through encoding, and a malformed one is refused', () => {
   const clock = new Map([
-    [lifeKey('a1', 7), 3],
-    [lifeKey('b1', 1), COUNTER_MAX],
+    [generationKey('a1', 7), 3],
+    [generationKey('b1', 1), COUNTER_MAX],
   ])
   assert.deepEqual(decodeClock(encodeClock(clock)), clock)
   for (const odd of [
@@ -139,7 +139,7 @@ test('any malformed part invalidates the whole envelope', () => {
 
 function grow(history: History, id: string, by = 'a1'): void {
   const { state, touched } = withMembers(history.state, [member(id)], [])
-  history.advance({ ...state, version: increment(state.version, lifeKey(by, 1)) }, touched)
+  history.advance({ ...state, version: increment(state.version, generationKey(by, 1)) }, touched)
 }
 
 test('a peer with an earlier version lacks only what changed since', () => {
@@ -148,13 +148,13 @@ test('a peer with an earlier version lacks only what changed since', () => {
   const { digest, state } = history
   grow(history, 'b1')
   grow(history, 'c1')
-  assert.deepEqual(history.lackSince(digest)?.touched.members, ['b1', 'c1'])
-  assert.deepEqual(history.lackBehind(state.version)?.touched.members, ['b1', 'c1'])
-  assert.deepEqual(history.lackBehind(new Map([...state.version, [lifeKey('z1', 1), 5]]))?.touched.members, [
+  assert.deepEqual(history.deltaSinceDigest(digest)?.touched.members, ['b1', 'c1'])
+  assert.deepEqual(history.deltaSinceClock(state.version)?.touched.members, ['b1', 'c1'])
+  assert.deepEqual(history.deltaSinceClock(new Map([...state.version, [generationKey('z1', 1), 5]]))?.touched.members, [
     'b1',
     'c1',
   ])
-  assert.equal(history.lackSince(12345), undefined)
+  assert.equal(history.deltaSinceDigest(12345), undefined)
   assert.equal(history.hasHeld(digest) && history.hasHeld(0) && history.hasHeld(history.digest), true)
 })
 
@@ -163,8 +163,8 @@ test('a peer further behind than the retained history needs the full state', () 
   grow(history, 'a1')
   const { digest, state } = history
   for (let step = 0; step <= STEPS_COUNT_MAX; step++) grow(history, `b${step}`)
-  assert.equal(history.lackSince(digest), undefined)
-  assert.equal(history.lackBehind(state.version), undefined)
+  assert.equal(history.deltaSinceDigest(digest), undefined)
+  assert.equal(history.deltaSinceClock(state.version), undefined)
   assert.equal(history.hasHeld(digest), false)
 })
 
@@ -172,8 +172,8 @@ test('a peer without any state gets the full state', () => {
   const history = new History(undefined)
   grow(history, 'a1')
   grow(history, 'b1')
-  assert.equal(history.lackSince(0), undefined)
-  assert.equal(history.lackBehind(new Map()), undefined)
+  assert.equal(history.deltaSinceDigest(0), undefined)
+  assert.equal(history.deltaSinceClock(new Map()), undefined)
 })
 
 test('the seen set belongs to its version, and changes of removal records alone create no version', () => {
@@ -206,16 +206,16 @@ interface Side {
  * in `streamed`.
  */
 function pair(): { left: Side; right: Side; said: string[]; streamed: string[] } {
-  const said: string[] = []
+  const output: string[] = []
   const streamed: string[] = []
-  const codec = new Codec(AGREEMENT_ROWS)
+  const codec = new Codec(AGREEMENT_MESSAGE_SPECS)
   const inbox: (() => void)[] = []
   const make = (id: string, other: () => Side): Side => {
     const history = new History(undefined)
     const counters = newCounters()
     const deliver = (message: Message, isStream: boolean) => {
-      const name = `${id} ${AGREEMENT_ROWS.find((row) => row.kind === message[0])!.name}`
-      said.push(name)
+      const name = `${id} ${AGREEMENT_MESSAGE_SPECS.find((row) => row.kind === message[0])!.name}`
+      output.push(name)
       if (isStream) streamed.push(name)
       const [copy] = codec.decode(Uint8Array.from(codec.encode([message])))!
       inbox.push(() => other().exchange.onMessage({ id, address: id, isStream }, copy!))
@@ -239,7 +239,7 @@ function pair(): { left: Side; right: Side; said: string[]; streamed: string[] }
   }
   const left: Side = make('l1', () => right)
   const right: Side = make('r1', () => left)
-  return { left, right, said, streamed }
+  return { left, right, said: output, streamed }
 }
 
 /** Both sides know the same ten members. */
@@ -254,28 +254,28 @@ function agreed(): ReturnType<typeof pair> {
 }
 
 test('an equal version gets no reply', () => {
-  const { left, said } = agreed()
+  const { left, said: output } = agreed()
   left.exchange.sendStatus('r1')
-  assert.deepEqual(said, ['l1 status'])
+  assert.deepEqual(output, ['l1 status'])
 })
 
 test('if the seen sets of one version differ, both sides merge them, and then send nothing more', () => {
-  const { left, right, said } = agreed()
+  const { left, right, said: output } = agreed()
   left.history.seen = left.history.seen.with('a1')
   right.history.seen = right.history.seen.with('a2')
   left.exchange.sendStatus('r1')
-  assert.deepEqual(said, ['l1 status', 'r1 seen', 'l1 seen'])
+  assert.deepEqual(output, ['l1 status', 'r1 seen', 'l1 seen'])
   assert.deepEqual([...left.history.seen], ['a1', 'a2'])
   assert.deepEqual([...right.history.seen], ['a1', 'a2'])
   left.exchange.sendStatus('r1')
-  assert.equal(said.length, 4)
+  assert.equal(output.length, 4)
 })
 
 test('a new member gets the full state', () => {
-  const { left, right, said } = pair()
+  const { left, right, said: output } = pair()
   for (let at = 0; at < 10; at++) grow(left.history, `a${at}`, 'a0')
   right.exchange.sendStatus('l1')
-  assert.deepEqual(said, ['r1 status', 'l1 envelope'])
+  assert.deepEqual(output, ['r1 status', 'l1 envelope'])
   assert.equal(left.counters.fullStatesSent, 1)
   assert.equal(right.history.digest, left.history.digest)
 })
@@ -283,22 +283,22 @@ test('a new member gets the full state', () => {
 test('a peer with a known earlier version gets only the changes, whichever side starts', () => {
   for (const requester of ['left', 'right'] as const) {
     const sides = agreed()
-    const { left, right, said } = sides
+    const { left, right, said: output } = sides
     grow(left.history, 'b1', 'a0')
     sides[requester].exchange.sendStatus(requester === 'left' ? 'r1' : 'l1')
-    assert.equal(said.at(-1), 'l1 envelope')
-    assert.equal(said.length, requester === 'left' ? 3 : 2)
+    assert.equal(output.at(-1), 'l1 envelope')
+    assert.equal(output.length, requester === 'left' ? 3 : 2)
     assert.equal(left.counters.fullStatesSent, 1, 'only the one that made them agree')
     assert.equal(right.history.digest, left.history.digest)
   }
 })
 
 test('after concurrent changes both sides send theirs', () => {
-  const { left, right, said } = agreed()
+  const { left, right, said: output } = agreed()
   grow(left.history, 'b1', 'a1')
   grow(right.history, 'b2', 'a2')
   left.exchange.sendStatus('r1')
-  assert.deepEqual(said, ['l1 status', 'r1 status', 'l1 clock', 'r1 envelope', 'r1 merge', 'l1 envelope'])
+  assert.deepEqual(output, ['l1 status', 'r1 status', 'l1 clock', 'r1 envelope', 'r1 merge', 'l1 envelope'])
   assert.equal(left.history.state.members.size, 12)
   assert.equal(right.history.digest, left.history.digest)
 })
@@ -318,10 +318,10 @@ test('state is requested and sent over a stream, because datagram source address
 
 test('replies use the same transport as the request, so a peer without datagrams gets streams', () => {
   const { left, right } = agreed()
-  const heard: [way: string, kind: number][] = []
+  const received: [way: string, kind: number][] = []
   const messenger = {
-    send: (_to: string, [kind]: Message) => void heard.push(['datagram', kind]),
-    sendReliably: (_to: string, [kind]: Message) => void heard.push(['stream', kind]),
+    send: (_to: string, [kind]: Message) => void received.push(['datagram', kind]),
+    sendReliably: (_to: string, [kind]: Message) => void received.push(['stream', kind]),
   }
   const before = left.history.digest
   grow(left.history, 'b1', 'a1')
@@ -340,7 +340,7 @@ test('replies use the same transport as the request, so a peer without datagrams
     ])
   }
   const kinds = [ENVELOPE, STATUS, SEEN, SEEN]
-  assert.deepEqual(heard, [
+  assert.deepEqual(received, [
     ...kinds.map((kind) => ['stream', kind]),
     ...kinds.map((kind) => ['datagram', kind]),
   ])

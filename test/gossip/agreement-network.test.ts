@@ -53,7 +53,7 @@ test('the loss of a third of all datagrams delays the agreement, but does not pr
   for (let seed = 1; seed <= 10; seed++) {
     const ids = idsOf(9)
     const mesh = meshOf(seed, ids)
-    mesh.lossShare = 0.33
+    mesh.lossRate = 0.33
     assert.ok(
       mesh.runUntil(() => mesh.isAgreedOn(ids), 90_000),
       `seed ${seed}`,
@@ -179,7 +179,7 @@ test('the mesh survives a rolling restart that is faster than members can rejoin
 test('the downed side of a partition finds out after healing, and its members rejoin as new generations', () => {
   const ids = idsOf(5)
   const mesh = settledMesh(7, ids)
-  mesh.isReborn = true
+  mesh.autoRestart = true
   mesh.partition(['a1', 'a2'], ['a3', 'a4', 'a5'])
   mesh.run(8000)
   mesh.agreementOf('a3').down(['a1', 'a2'])
@@ -256,9 +256,9 @@ test('60 members converge within 30 seconds, and a stable mesh generates little 
 })
 
 /** One round of faults: partition, crash, restart, downing, loss, and their consequences. */
-function trouble(mesh: AgreementMesh, rng: Prng, ids: readonly string[], centres: readonly string[]): void {
+function injectFaults(mesh: AgreementMesh, rng: Prng, ids: readonly string[], centres: readonly string[]): void {
   const isRunning = (id: string) => mesh.nodes.get(id)!.isRunning
-  mesh.lossShare = rng.pick([0, 0.1, 0.4])
+  mesh.lossRate = rng.pick([0, 0.1, 0.4])
   const kind = rng.below(5)
   if (kind === 0) mesh.partition()
   else if (kind === 1) {
@@ -278,7 +278,7 @@ function trouble(mesh: AgreementMesh, rng: Prng, ids: readonly string[], centres
 }
 
 /** The state of each node, one line per node. */
-function pictureOf(mesh: AgreementMesh): string {
+function describeMesh(mesh: AgreementMesh): string {
   const lines = mesh.running().map(({ record, agreement }) => {
     const { members, leader, isConverged, digest } = agreement.snapshot()
     const parts = members.map((one) => {
@@ -300,18 +300,18 @@ test('after any fault the mesh agrees again, and no version ever has two active 
     const ids = idsOf(rng.between(3, 8))
     const centres = rng.pick([['dc-east'], ['dc-east'], ['dc-east', 'dc-west']])
     const mesh = meshOf(seed, ids, () => [rng.pick(centres)])
-    mesh.isReborn = true
+    mesh.autoRestart = true
     mesh.run(20_000)
-    for (let round = 0; round < 12; round++) trouble(mesh, rng, ids, centres)
+    for (let round = 0; round < 12; round++) injectFaults(mesh, rng, ids, centres)
     mesh.partition()
-    mesh.lossShare = 0
+    mesh.lossRate = 0
     for (const id of ids) if (!mesh.nodes.get(id)!.isRunning) mesh.start(id, [rng.pick(centres)])
     const hasState = mesh.running().some((node) => node.agreement.state.members.size > 0)
     if (!hasState) mesh.agreementOf(ids[0]!).form()
     const isAgreed = mesh.runUntil(() => mesh.isAgreedOn(ids), 300_000)
-    assert.ok(isAgreed, `SEED=${seedOfAll} run ${run}:\n${pictureOf(mesh)}`)
+    assert.ok(isAgreed, `SEED=${seedOfAll} run ${run}:\n${describeMesh(mesh)}`)
     assert.deepEqual(mesh.violations, [], `SEED=${seedOfAll} run ${run}`)
-    assert.ok(mesh.actors.size > 0)
+    assert.ok(mesh.actingLeaders.size > 0)
     const names = mesh
       .agreementOf(ids[0]!)
       .snapshot()

@@ -8,7 +8,7 @@ import { compareAges } from '../../gossip/agreement/ages.ts'
 import { AGREEMENT_DEFAULTS } from '../../gossip/agreement/config.ts'
 import { isConvergedIn } from '../../gossip/agreement/convergence.ts'
 import { type AgreementEvent, memberEvents, reachabilityEvents } from '../../gossip/agreement/events.ts'
-import { leaderOfAll, leaderOfDc } from '../../gossip/agreement/leader.ts'
+import { globalLeader, leaderOfDc } from '../../gossip/agreement/leader.ts'
 import {
   admit as admitAll,
   isActingLeader,
@@ -16,7 +16,7 @@ import {
   weaklyUpActions,
 } from '../../gossip/agreement/leader-actions.ts'
 import {
-  canMove,
+  canTransition,
   nextStatus,
   STATUSES,
   statusAfterDown,
@@ -29,9 +29,9 @@ import { chooseTarget } from '../../gossip/agreement/spreading.ts'
 import { DEFAULT_DC } from '../../gossip/datacenter.ts'
 import type { MemberRecord } from '../../gossip/member.ts'
 import { Prng } from '../support/prng.ts'
-import { member, recordOf, type Scene, stateOf } from './agreement-scenes.ts'
+import { member, recordOf, type Scenario, stateOf } from './agreement-scenes.ts'
 
-const SETTINGS = { dc: DEFAULT_DC, book: 'pekko' as const, membersCountMin: 1 }
+const SETTINGS = { dc: DEFAULT_DC, ruleSet: 'pekko' as const, membersCountMin: 1 }
 const east = { roles: ['dc-east'] }
 const west = { roles: ['dc-west'] }
 
@@ -57,7 +57,7 @@ function admit(
 // Lifecycle
 
 test('the status of a process only advances, and never leaves removed', () => {
-  const allowed = STATUSES.map((from) => STATUSES.filter((to) => canMove(from, to)).join(' '))
+  const allowed = STATUSES.map((from) => STATUSES.filter((to) => canTransition(from, to)).join(' '))
   assert.deepEqual(allowed, [
     'weakly-up up leaving down removed',
     'up leaving down removed',
@@ -115,23 +115,23 @@ test('convergence requires that all members that are up or leaving have seen the
 
 test('an unreachable member stops convergence unless it is down or exiting', () => {
   for (const status of ['joining', 'weakly-up', 'up', 'leaving'] as const) {
-    const state = stateOf([member('a1'), member('b1', status)], { silent: ['a1>b1'] })
+    const state = stateOf([member('a1'), member('b1', status)], { unreachable: ['a1>b1'] })
     assert.equal(isConvergedIn(state, DEFAULT_DC), false, status)
   }
   for (const status of ['exiting', 'down'] as const) {
-    const state = stateOf([member('a1'), member('b1', status)], { silent: ['a1>b1'], seen: ['a1'] })
+    const state = stateOf([member('a1'), member('b1', status)], { unreachable: ['a1>b1'], seen: ['a1'] })
     assert.equal(isConvergedIn(state, DEFAULT_DC), true, status)
   }
 })
 
 test('reports of a downed observer are ignored', () => {
   const members = [member('a1'), member('b1', 'down')]
-  assert.equal(isConvergedIn(stateOf(members, { silent: ['b1>a1'], seen: ['a1'] }), DEFAULT_DC), true)
+  assert.equal(isConvergedIn(stateOf(members, { unreachable: ['b1>a1'], seen: ['a1'] }), DEFAULT_DC), true)
 })
 
 test('each data center converges independently', () => {
   const members = [member('a1', 'up', east), member('b1', 'up', west), member('b2', 'up', west)]
-  const state = stateOf(members, { silent: ['b1>a1', 'b1>b2'], seen: ['a1'] })
+  const state = stateOf(members, { unreachable: ['b1>a1', 'b1>b2'], seen: ['a1'] })
   assert.equal(isConvergedIn(state, 'east'), true)
   assert.equal(isConvergedIn(state, 'west'), false)
 })
@@ -145,7 +145,7 @@ test('the leader is the first reachable up or leaving member, ordered by host an
     member('a3', 'joining', { address: 'h:1' }),
   ]
   assert.equal(leaderOfDc(stateOf(members), DEFAULT_DC), 'a2')
-  assert.equal(leaderOfDc(stateOf(members, { silent: ['a1>a2'] }), DEFAULT_DC), 'a1')
+  assert.equal(leaderOfDc(stateOf(members, { unreachable: ['a1>a2'] }), DEFAULT_DC), 'a1')
 })
 
 test('without a member that is up, a joining one leads before an exiting one', () => {
@@ -157,7 +157,7 @@ test('without a member that is up, a joining one leads before an exiting one', (
 })
 
 test('a node that others cannot reach sees itself as leader, but then no leader is active', () => {
-  const state = stateOf([member('a1'), member('b1')], { silent: ['b1>a1'] })
+  const state = stateOf([member('a1'), member('b1')], { unreachable: ['b1>a1'] })
   assert.equal(leaderOfDc(state, DEFAULT_DC, 'a1'), 'a1')
   assert.equal(leaderOfDc(state, DEFAULT_DC, 'b1'), 'b1')
   assert.equal(isActingLeader(state, 'a1', SETTINGS), false)
@@ -168,7 +168,7 @@ test('each data center has a leader, and one of them is the overall leader', () 
   const state = stateOf([member('b1', 'up', east), member('a1', 'joining', west), member('c1', 'up', west)])
   assert.equal(leaderOfDc(state, 'east'), 'b1')
   assert.equal(leaderOfDc(state, 'west'), 'c1')
-  assert.equal(leaderOfAll(state), 'c1')
+  assert.equal(globalLeader(state), 'c1')
 })
 
 // Leader actions
@@ -207,7 +207,7 @@ test('no member is moved to up until the minimum member count is reached', () =>
 
 test('a downed member is removed with its record, its observations, the reports about it and its clock entry', () => {
   const members = [member('a1', 'up', { upNumber: 1 }), member('b1', 'down', { birth: 9 }), member('c1')]
-  const state = stateOf(members, { silent: ['a1>b1', 'b1>c1'], clock: { a1: 2, b1: 4 } })
+  const state = stateOf(members, { unreachable: ['a1>b1', 'b1>c1'], clock: { a1: 2, b1: 4 } })
   const next = act(state, 'a1')!
   assert.deepEqual([...next.members.keys()], ['a1', 'c1'])
   assert.deepEqual(next.removals.get('b1'), {
@@ -222,7 +222,7 @@ test('a downed member is removed with its record, its observations, the reports 
 })
 
 test('withdrawn reports keep their version, so that older rows cannot return', () => {
-  const state = stateOf([member('a1'), member('b1', 'down')], { silent: ['a1>b1'] })
+  const state = stateOf([member('a1'), member('b1', 'down')], { unreachable: ['a1>b1'] })
   assert.equal(rowVersion(act(state, 'a1')!.reachability, 'a1'), 1)
 })
 
@@ -233,7 +233,7 @@ test('a leaving member becomes exiting, and is removed once it has seen that or 
   const members = [...exiting.members.values()]
   assert.equal(act(stateOf(members, { seen: ['a1'] }), 'a1'), undefined)
   assert.deepEqual([...act(stateOf(members), 'a1')!.members.keys()], ['a1'])
-  const silent = stateOf(members, { seen: ['a1'], silent: ['a1>b1'] })
+  const silent = stateOf(members, { seen: ['a1'], unreachable: ['a1>b1'] })
   assert.deepEqual([...act(silent, 'a1')!.members.keys()], ['a1'])
 })
 
@@ -295,13 +295,13 @@ test('without convergence the leader makes reachable joining members weakly up',
     member('d1', 'joining'),
     member('e1', 'down'),
   ]
-  const scene: Scene = { silent: ['a1>b1', 'a1>d1'] }
-  const next = weaklyUpActions(stateOf(members, scene), 'a1', DEFAULT_DC)!.state
+  const scenario: Scenario = { unreachable: ['a1>b1', 'a1>d1'] }
+  const next = weaklyUpActions(stateOf(members, scenario), 'a1', DEFAULT_DC)!.state
   assert.deepEqual(
     [...next.members.values()].map((one) => one.status),
     ['up', 'up', 'weakly-up', 'joining', 'down'],
   )
-  assert.equal(weaklyUpActions(stateOf(members, scene), 'c1', DEFAULT_DC), undefined)
+  assert.equal(weaklyUpActions(stateOf(members, scenario), 'c1', DEFAULT_DC), undefined)
 })
 
 // Admission
@@ -331,11 +331,11 @@ test('a restarted node waits until its previous generation is down and removed',
 
 test('a new id at a known address waits until the former member there is down and removed', () => {
   const state = stateOf([member('a1'), member('b1', 'up', { birth: 5 })])
-  const stranger = recordOf('z9', 6, { address: 'b:1001' })
-  const next = admit(state, 'a1', [stranger], 10)!.state
+  const unknownPeer = recordOf('z9', 6, { address: 'b:1001' })
+  const next = admit(state, 'a1', [unknownPeer], 10)!.state
   assert.deepEqual([...next.members.keys()], ['a1', 'b1'])
   assert.equal(next.members.get('b1')?.status, 'down')
-  assert.equal(admit(state, 'a1', [{ ...stranger, birth: 4 }], 10), undefined)
+  assert.equal(admit(state, 'a1', [{ ...unknownPeer, birth: 4 }], 10), undefined)
 })
 
 test('no node is admitted beyond the member limit', () => {
@@ -386,7 +386,7 @@ test('an observer withdraws its report even if the ring has changed', () => {
   const settings = { monitoredCount: 1, crossDcMonitoredCount: 5 }
   const watched = watchedMembers(state, 'a1', () => true, settings)[0]!
   const other = watched === 'b1' ? 'c1' : 'b1'
-  const written = stateOf([...state.members.values()], { silent: [`a1>${other}`] })
+  const written = stateOf([...state.members.values()], { unreachable: [`a1>${other}`] })
   const row = newRow(written, 'a1', believes({}), settings)!
   assert.deepEqual(unreachableFrom(row, 'a1'), [])
   assert.equal(rowVersion(row, 'a1'), 2)
@@ -399,7 +399,7 @@ test('terminated is recorded once and never withdrawn', () => {
   const row = newRow(stateOf(members), 'a1', believes({ b1: 'terminated' }), AGREEMENT_DEFAULTS)!
   assert.equal(row[0]?.status, 'terminated')
   assert.equal(
-    newRow(stateOf(members, { silent: ['a1>b1!'] }), 'a1', believes({}), AGREEMENT_DEFAULTS),
+    newRow(stateOf(members, { unreachable: ['a1>b1!'] }), 'a1', believes({}), AGREEMENT_DEFAULTS),
     undefined,
   )
 })

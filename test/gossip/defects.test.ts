@@ -9,7 +9,7 @@ import { DEAD, SUSPECT } from '../../gossip/swim/messages.ts'
 import { supersedes } from '../../gossip/swim/precedence.ts'
 import { SimulatedMesh, addressOf as simulatedAddressOf } from '../support/simulated-mesh.ts'
 import { member, stateOf } from './agreement-scenes.ts'
-import { Stage } from './swim-stage.ts'
+import { SwimHarness } from './swim-stage.ts'
 
 test('bug 6: a removed member is not resurrected by a peer that missed the removal', () => {
   const stale = stateOf([member('a1'), member('a2'), member('a3')])
@@ -27,12 +27,12 @@ test('bug 6: a removed member is not resurrected by a peer that missed the remov
 })
 
 test("bug 6: a suspicion does not change a member's incarnation, so the member can refute it", () => {
-  const stage = Stage.among(2)
-  stage.hear('n2', [SUSPECT, 'n1', 1000, 0, 'n2'])
-  stage.pass(60_000)
-  assert.equal(stage.livenessOf('n1'), 'dead')
-  const words = stage.letters.flatMap(({ messages }) => messages)
-  const accusations = words.filter((word) => (word[0] === SUSPECT || word[0] === DEAD) && word[1] === 'n1')
+  const harness = SwimHarness.withPeers(2)
+  harness.receive('n2', [SUSPECT, 'n1', 1000, 0, 'n2'])
+  harness.advance(60_000)
+  assert.equal(harness.livenessOf('n1'), 'dead')
+  const args = harness.packets.flatMap(({ messages }) => messages)
+  const accusations = args.filter((word) => (word[0] === SUSPECT || word[0] === DEAD) && word[1] === 'n1')
   assert.ok(accusations.length > 0)
   for (const word of accusations) assert.equal(word[3], 0, 'its own number')
   const accused = (incarnation: number) => ({
@@ -45,14 +45,14 @@ test("bug 6: a suspicion does not change a member's incarnation, so the member c
 })
 
 test('bug 9: nine dead members do not delay the detection of a tenth', () => {
-  const mesh = new SimulatedMesh({ seed: 3, size: 20, isGrown: true })
+  const mesh = new SimulatedMesh({ seed: 3, size: 20, isPreformed: true })
   mesh.world.run(5000)
   for (let dead = 11; dead < 20; dead++) mesh.crash(dead)
   const atMs = mesh.world.nowMs
   mesh.crash(10)
   const { id } = mesh.at(10).self
   const survivors = Array.from({ length: 10 }, (_, number) => mesh.at(number))
-  const isFound = (): boolean => survivors.every(({ life }) => life.swim.get(id)?.liveness !== 'alive')
+  const isFound = (): boolean => survivors.every(({ generation }) => generation.swim.get(id)?.liveness !== 'alive')
   assert.ok(mesh.world.runUntil(isFound, 60_000))
   const foundMs = mesh.world.nowMs - atMs
   // The original bug: every tick probes all peers serially, trying three relays serially for each.

@@ -10,12 +10,12 @@ import {
 
 test('listeners are called before emit returns, in the order in which they subscribed', () => {
   const bus = new EventBus<number>()
-  const heard: string[] = []
-  bus.subscribe((event) => heard.push(`first ${event}`))
-  bus.subscribe((event) => heard.push(`second ${event}`))
+  const received: string[] = []
+  bus.subscribe((event) => received.push(`first ${event}`))
+  bus.subscribe((event) => received.push(`second ${event}`))
   bus.emit(1)
   bus.emit(2)
-  assert.deepEqual(heard, ['first 1', 'second 1', 'first 2', 'second 2'])
+  assert.deepEqual(received, ['first 1', 'second 1', 'first 2', 'second 2'])
   assert.equal(bus.counters.emitted, 2)
 })
 
@@ -35,62 +35,62 @@ test('a filter selects events, and can narrow their type', () => {
 
 test('a disposed subscription gets no more events, and disposing it again has no effect', () => {
   const bus = new EventBus<number>()
-  const heard: number[] = []
-  const subscription = bus.subscribe((event) => heard.push(event))
+  const received: number[] = []
+  const subscription = bus.subscribe((event) => received.push(event))
   bus.emit(1)
   assert.equal(subscription.isActive, true)
   subscription.dispose()
   subscription.dispose()
   bus.emit(2)
-  assert.deepEqual(heard, [1])
+  assert.deepEqual(received, [1])
   assert.equal(subscription.isActive, false)
   assert.equal(bus.subscriberCount, 0)
 })
 
 test('a subscription is disposed at the end of its `using` block', () => {
   const bus = new EventBus<number>()
-  const heard: number[] = []
+  const received: number[] = []
   {
-    using _subscription = bus.subscribe((event) => heard.push(event))
+    using _subscription = bus.subscribe((event) => received.push(event))
     bus.emit(1)
   }
   bus.emit(2)
-  assert.deepEqual(heard, [1])
+  assert.deepEqual(received, [1])
 })
 
 test('a listener that another one disposes does not get the current event', () => {
   const bus = new EventBus<number>()
-  const heard: string[] = []
+  const received: string[] = []
   bus.subscribe(() => victim.dispose())
-  const victim = bus.subscribe((event) => heard.push(`victim ${event}`))
-  bus.subscribe((event) => heard.push(`last ${event}`))
+  const victim = bus.subscribe((event) => received.push(`victim ${event}`))
+  bus.subscribe((event) => received.push(`last ${event}`))
   bus.emit(1)
-  assert.deepEqual(heard, ['last 1'])
+  assert.deepEqual(received, ['last 1'])
 })
 
 test('a listener can dispose itself while it is called, and no other is skipped', () => {
   const bus = new EventBus<number>()
-  const heard: string[] = []
+  const received: string[] = []
   const once = bus.subscribe((event) => {
-    heard.push(`once ${event}`)
+    received.push(`once ${event}`)
     once.dispose()
   })
-  bus.subscribe((event) => heard.push(`always ${event}`))
+  bus.subscribe((event) => received.push(`always ${event}`))
   bus.emit(1)
   bus.emit(2)
-  assert.deepEqual(heard, ['once 1', 'always 1', 'always 2'])
+  assert.deepEqual(received, ['once 1', 'always 1', 'always 2'])
 })
 
 test('a listener added by another listener starts with the next event', () => {
   const bus = new EventBus<number>()
-  const heard: number[] = []
+  const received: number[] = []
   const adder = bus.subscribe(() => {
     adder.dispose()
-    bus.subscribe((event) => heard.push(event))
+    bus.subscribe((event) => received.push(event))
   })
   bus.emit(1)
   bus.emit(2)
-  assert.deepEqual(heard, [2])
+  assert.deepEqual(received, [2])
 })
 
 test('an event emitted by a listener follows the current event, for all listeners', () => {
@@ -112,7 +112,7 @@ test('a throwing listener or filter is reported and counted, and does not stop o
   const bus = new EventBus<number>({
     onListenerError: (error, event) => reports.push([String(error), event]),
   })
-  const heard: number[] = []
+  const received: number[] = []
   bus.subscribe(() => {
     throw new Error('listener')
   })
@@ -121,9 +121,9 @@ test('a throwing listener or filter is reported and counted, and does not stop o
       throw new Error('filter')
     },
   })
-  bus.subscribe((event) => heard.push(event))
+  bus.subscribe((event) => received.push(event))
   bus.emit(7)
-  assert.deepEqual(heard, [7])
+  assert.deepEqual(received, [7])
   assert.deepEqual(reports, [
     ['Error: listener', 7],
     ['Error: filter', 7],
@@ -161,15 +161,15 @@ test('subscribers beyond the limit are refused with a reason, and disposal frees
 test('an infinite event cycle is stopped, and the bus keeps working', () => {
   const bus = new EventBus<number>()
   let isEcho = true
-  let heardCount = 0
+  let receivedCount = 0
   bus.subscribe((event) => {
-    heardCount++
+    receivedCount++
     if (isEcho) bus.emit(event + 1)
   })
   bus.emit(0)
-  assert.equal(heardCount, CHAINED_EVENTS_COUNT_MAX + 1)
+  assert.equal(receivedCount, CHAINED_EVENTS_COUNT_MAX + 1)
   assert.equal(bus.counters.dropped, 1)
   isEcho = false
   bus.emit(0)
-  assert.equal(heardCount, CHAINED_EVENTS_COUNT_MAX + 2)
+  assert.equal(receivedCount, CHAINED_EVENTS_COUNT_MAX + 2)
 })

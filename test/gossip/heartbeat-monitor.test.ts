@@ -18,7 +18,7 @@ import { SimulatedWorld } from '../support/simulated-world.ts'
 const A = { clusterName: 'c1', nodeId: 'a' }
 
 /** A manually advanced clock that also records sent heartbeats. */
-class HandClock implements MonitorPorts {
+class FakeMonitorPorts implements MonitorPorts {
   nowMs = 1000
   onMissed = (_id: string): void => {}
   readonly beats: { readonly channel: string; readonly to: readonly string[] }[] = []
@@ -74,7 +74,7 @@ class RecordingReplica implements ReplicaPort {
 }
 
 function monitorOf(changes: Partial<MonitorConfig> = {}) {
-  const clock = new HandClock()
+  const clock = new FakeMonitorPorts()
   const replica = new RecordingReplica()
   const monitor = new HeartbeatMonitor(A, { ...MONITOR_DEFAULTS, ...changes }, clock, replica)
   const events: string[] = []
@@ -181,7 +181,7 @@ test('a heartbeat refreshes a known peer, and its endpoint only if it contains o
   monitor.registerPeer('b', 'h:1')
   clock.advance(700)
   assert.equal(monitor.onHeartbeat('c1', 'b', ''), 'refreshed')
-  assert.equal(monitor.peer('b')?.heardMs, clock.nowMs)
+  assert.equal(monitor.peer('b')?.lastSeenMs, clock.nowMs)
   assert.equal(monitor.peer('b')?.endpoint, 'h:1')
   monitor.onHeartbeat('c1', 'b', 'h:2')
   assert.equal(monitor.peer('b')?.endpoint, 'h:2')
@@ -311,24 +311,24 @@ test('a heartbeat revives a suspect or dead peer, emits an event, and resets its
 
 test('callbacks are numbered from one and receive timestamped events until removed', () => {
   const { clock, monitor } = monitorOf()
-  const heard: MembershipEvent[] = []
-  const callbackId = monitor.addCallback((event) => heard.push(event))
+  const received: MembershipEvent[] = []
+  const callbackId = monitor.addCallback((event) => received.push(event))
   assert.equal(callbackId, 2)
   monitor.registerPeer('b', 'h:1')
-  assert.deepEqual(heard, [{ type: 'peer_joined', id: 'b', wallMs: clock.wallMs() }])
+  assert.deepEqual(received, [{ type: 'peer_joined', id: 'b', wallMs: clock.wallMs() }])
   assert.equal(monitor.removeCallback(callbackId), true)
   assert.equal(monitor.removeCallback(callbackId), false)
   monitor.registerPeer('c', 'h:2')
-  assert.equal(heard.length, 1)
+  assert.equal(received.length, 1)
 })
 
 test('a callback can add and remove callbacks and change peers', () => {
   const { clock, monitor, events } = monitorOf()
-  const heard: string[] = []
+  const received: string[] = []
   const once = monitor.addCallback((event) => {
-    heard.push(`once ${event.id}`)
+    received.push(`once ${event.id}`)
     monitor.removeCallback(once)
-    monitor.addCallback((later) => heard.push(`later ${later.type} ${later.id}`))
+    monitor.addCallback((later) => received.push(`later ${later.type} ${later.id}`))
   })
   monitor.addCallback((event) => {
     if (event.type === 'peer_suspect' && event.id === 'b') monitor.onHeartbeat('c1', 'b', '')
@@ -341,7 +341,7 @@ test('a callback can add and remove callbacks and change peers', () => {
   assert.equal(monitor.peer('b')?.stage, 'alive')
   assert.equal(monitor.peer('c'), undefined)
   assert.equal(monitor.peer('d')?.stage, 'alive')
-  assert.deepEqual(heard.slice(0, 3), ['once b', 'later peer_joined c', 'later peer_joined d'])
+  assert.deepEqual(received.slice(0, 3), ['once b', 'later peer_joined c', 'later peer_joined d'])
   assert.deepEqual(events.slice(3), [
     'peer_suspect b',
     'peer_alive b',
@@ -367,7 +367,7 @@ test('an invalid configuration returns an error and changes nothing', () => {
   assert.match(monitor.configure({ sampleCount: -1 })!, /sampleCount/)
   assert.match(monitor.configure({ peersCountMax: 0 })!, /peersCountMax/)
   assert.equal(monitor.config, before)
-  assert.throws(() => new HeartbeatMonitor(A, { ...MONITOR_DEFAULTS, deadMs: 1 }, new HandClock()), /deadMs/)
+  assert.throws(() => new HeartbeatMonitor(A, { ...MONITOR_DEFAULTS, deadMs: 1 }, new FakeMonitorPorts()), /deadMs/)
 })
 
 test('new timeouts and a new interval apply at run time', () => {
@@ -389,7 +389,7 @@ test('two connected nodes find each other by heartbeats; a crashed one is evicte
   const registered: string[] = []
   const start = (nodeId: string, address: string) => {
     const replica = new RecordingReplica()
-    const life: { monitor?: HeartbeatMonitor } = {}
+    const generation: { monitor?: HeartbeatMonitor } = {}
     const events: string[] = []
     world.restart(address, (ports) => {
       const monitor = new HeartbeatMonitor(
@@ -406,7 +406,7 @@ test('two connected nodes find each other by heartbeats; a crashed one is evicte
       )
       monitor.addCallback((event) => events.push(`${event.type} ${event.id}`))
       monitor.start()
-      life.monitor = monitor
+      generation.monitor = monitor
       return {
         onDatagram(_from, bytes) {
           const [cluster, id, endpoint] = JSON.parse(Buffer.from(bytes).toString('latin1'))
@@ -416,7 +416,7 @@ test('two connected nodes find each other by heartbeats; a crashed one is evicte
         onStreamFailed() {},
       }
     })
-    return { monitor: life.monitor!, replica, events }
+    return { monitor: generation.monitor!, replica, events }
   }
   const a = start('a', '10.0.0.1:1')
   const b = start('b', '10.0.0.2:1')

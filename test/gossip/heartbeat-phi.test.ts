@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { HeartbeatSender } from '../../gossip/heartbeats/heartbeat-sender.ts'
-import { GapHistory, PHI_DEFAULTS, PhiDetector, phi, phiProblem } from '../../gossip/heartbeats/phi.ts'
+import { GapHistory, PHI_DEFAULTS, PhiDetector, phi, validatePhiConfig } from '../../gossip/heartbeats/phi.ts'
 
 function near(actual: number, expected: number, within: number): void {
   assert.ok(Math.abs(actual - expected) <= within, `${actual} is not ${expected}`)
@@ -103,12 +103,12 @@ test('a missing first heartbeat is detected, and a late one is not added to the 
 })
 
 test('an invalid detector configuration is refused with an error', () => {
-  assert.equal(phiProblem(PHI_DEFAULTS), undefined)
-  assert.match(phiProblem({ ...PHI_DEFAULTS, threshold: 0 })!, /threshold/)
-  assert.match(phiProblem({ ...PHI_DEFAULTS, samplesCountMax: 0.5 })!, /samplesCountMax/)
-  assert.match(phiProblem({ ...PHI_DEFAULTS, stdDeviationMsMin: 0 })!, /stdDeviationMsMin/)
-  assert.match(phiProblem({ ...PHI_DEFAULTS, acceptablePauseMs: -1 })!, /acceptablePauseMs/)
-  assert.match(phiProblem({ ...PHI_DEFAULTS, firstEstimateMs: Number.NaN })!, /firstEstimateMs/)
+  assert.equal(validatePhiConfig(PHI_DEFAULTS), undefined)
+  assert.match(validatePhiConfig({ ...PHI_DEFAULTS, threshold: 0 })!, /threshold/)
+  assert.match(validatePhiConfig({ ...PHI_DEFAULTS, samplesCountMax: 0.5 })!, /samplesCountMax/)
+  assert.match(validatePhiConfig({ ...PHI_DEFAULTS, stdDeviationMsMin: 0 })!, /stdDeviationMsMin/)
+  assert.match(validatePhiConfig({ ...PHI_DEFAULTS, acceptablePauseMs: -1 })!, /acceptablePauseMs/)
+  assert.match(validatePhiConfig({ ...PHI_DEFAULTS, firstEstimateMs: Number.NaN })!, /firstEstimateMs/)
   assert.throws(() => new PhiDetector({ ...PHI_DEFAULTS, threshold: -1 }), /threshold/)
 })
 

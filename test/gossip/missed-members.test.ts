@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Membership } from '../../gossip/index.ts'
-import { addressOf, grown, idOf } from '../support/simulated-mesh.ts'
+import { addressOf, preformedState, idOf } from '../support/simulated-mesh.ts'
 import { SimulatedWorld } from '../support/simulated-world.ts'
 
 /** No probe and no exchange of member lists is due during the test: either would find the member too. */
@@ -23,9 +23,9 @@ test('SWIM quickly discovers an agreed member after missing all gossip about it'
   })
   const records = members.map(({ self }) => self)
   const [first, ...others] = members as [Membership, ...Membership[]]
-  first.start([], { ...grown(records), records: records.slice(0, 2) })
-  for (const member of others) member.start([], grown(records))
-  assert.equal(first.life.swim.get(idOf(2)), undefined)
+  first.start([], { ...preformedState(records), records: records.slice(0, 2) })
+  for (const member of others) member.start([], preformedState(records))
+  assert.equal(first.generation.swim.get(idOf(2)), undefined)
   world.runFor(3000)
-  assert.equal(first.life.swim.get(idOf(2))?.liveness, 'alive')
+  assert.equal(first.generation.swim.get(idOf(2))?.liveness, 'alive')
 })

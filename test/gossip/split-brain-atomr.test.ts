@@ -10,7 +10,7 @@ import { SplitBrainResolver } from '../../gossip/split-brain/resolver.ts'
 import type { SplitBrainSettings } from '../../gossip/split-brain/settings.ts'
 import { findStrategy } from '../../gossip/split-brain/strategies.ts'
 import { viewOf } from '../../gossip/split-brain/view.ts'
-import { atomr, decided, said, stateOf, viewOfLinks, viewOfText } from './split-brain-scenes.ts'
+import { atomr, decisionText, formatDecision, stateOf, viewOfLinks, viewOfText } from './split-brain-scenes.ts'
 
 interface Case {
   readonly name: string
@@ -176,7 +176,7 @@ const CASES: readonly Case[] = [
 
 for (const { name, settings, rows } of CASES) {
   test(`atomr ${name}`, () => {
-    for (const [sides, decision] of rows) assert.equal(decided(sides, atomr(settings)), decision, sides)
+    for (const [sides, decision] of rows) assert.equal(decisionText(sides, atomr(settings)), decision, sides)
   })
 }
 
@@ -191,8 +191,8 @@ test('atomr: edge cases of keep-oldest: without members nothing is decided, and 
 
 test('atomr: without a fixed result a tie needs the lease, and a majority does not', () => {
   const settings = atomr({ strategy: 'lease-majority' })
-  assert.equal(decided('a b | c d', settings), 'ask after 0, down-unreachable c d, else down-all b c d a')
-  assert.equal(decided('a b | c', settings), 'down-unreachable c')
+  assert.equal(decisionText('a b | c d', settings), 'ask after 0, down-unreachable c d, else down-all b c d a')
+  assert.equal(decisionText('a b | c', settings), 'down-unreachable c')
 })
 
 test('atomr: reports from any observer count, including reports about the deciding node', () => {
@@ -201,7 +201,7 @@ test('atomr: reports from any observer count, including reports about the decidi
     view.members.map((member) => member.isReachable),
     [false, true, false],
   )
-  assert.equal(decided(view, atomr({ strategy: 'keep-majority' })), 'down-self a')
+  assert.equal(decisionText(view, atomr({ strategy: 'keep-majority' })), 'down-self a')
 })
 
 test('atomr runtime: the first unreachable member starts a timer that later changes do not restart', () => {
@@ -214,9 +214,9 @@ test('atomr runtime: the first unreachable member starts a timer that later chan
   assert.equal(resolver.onTick(viewOfText('a b c | d e'), 15_000, false), undefined)
   assert.equal(resolver.onTick(viewOfText('a b c | d e'), 20_999, false), undefined)
   const due = viewOfText('a b c | d e')
-  assert.equal(said(resolver.onTick(due, 21_000, false)), 'down-unreachable d e')
+  assert.equal(formatDecision(resolver.onTick(due, 21_000, false)), 'down-unreachable d e')
   assert.ok(resolver.isStable(21_000))
-  assert.equal(said(resolver.onTick(due, 21_001, false)), 'down-unreachable d e')
+  assert.equal(formatDecision(resolver.onTick(due, 21_001, false)), 'down-unreachable d e')
 })
 
 test('atomr runtime: healing clears the timer', () => {
@@ -226,7 +226,7 @@ test('atomr runtime: healing clears the timer', () => {
   assert.ok(resolver.isStable(19_000))
   assert.equal(resolver.onTick(viewOfText('a b | c'), 20_000, false), undefined)
   assert.equal(resolver.onTick(viewOfText('a b | c'), 39_999, false), undefined)
-  assert.equal(said(resolver.onTick(viewOfText('a b | c'), 40_000, false)), 'down-unreachable c')
+  assert.equal(formatDecision(resolver.onTick(viewOfText('a b | c'), 40_000, false)), 'down-unreachable c')
 })
 
 test('atomr runtime: quorum loss and recovery are each reported once', () => {
@@ -236,7 +236,7 @@ test('atomr runtime: quorum loss and recovery are each reported once', () => {
     { onQuorumLost: () => reported.push('lost'), onQuorumRegained: () => reported.push('regained') },
   )
   const split = viewOfText('a | b c')
-  for (const nowMs of [0, 1, 2]) assert.equal(said(resolver.onTick(split, nowMs, false)), 'down-self a')
+  for (const nowMs of [0, 1, 2]) assert.equal(formatDecision(resolver.onTick(split, nowMs, false)), 'down-self a')
   assert.deepEqual(reported, ['lost'])
   const whole = viewOfText('a b c')
   resolver.onTick(whole, 3, false)

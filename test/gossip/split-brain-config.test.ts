@@ -54,7 +54,7 @@ test('every strategy can be set, with all its options', () => {
     'lease-timeout': '750',
   })
   assert.deepEqual(
-    [lease.minorityDelayMs, lease.releaseAfterMs, lease.leaseTtlMs, lease.leaseAnswerMsMax],
+    [lease.minorityDelayMs, lease.releaseAfterMs, lease.leaseTtlMs, lease.leaseReplyMsMax],
     [3000, 60_000, 200_000, 750],
   )
   const weighted = settingsOf({
@@ -163,9 +163,9 @@ test('every strategy and option has a definition, and every option belongs to a 
 
 test('an explanation lists the members that count, those that do not and why, the decision and its time', () => {
   const view = viewOfText('n1 n2 n3 n6/joining | n4 n5 n7/down n8/dc-west')
-  const words = explain(view, pekko({}), 21_000, { decidesAtMs: 25_500, downsAllAtMs: 40_500 })
+  const args = explain(view, pekko({}), 21_000, { decidesAtMs: 25_500, downsAllAtMs: 40_500 })
   assert.equal(
-    words,
+    args,
     [
       "Strategy keep-majority, Pekko's rules: The side with more members survives; a tie goes to the side of the lowest address.",
       'Seen by n1, which counts 5 members of data center default.',
@@ -204,16 +204,16 @@ test('an explanation covers ties, edge cases, indirect connections, the lease an
 })
 
 test("an explanation under atomr's rules shows both sides", () => {
-  const words = explain(viewOfText('a b/leaving c/down | d'), atomr({ strategy: 'keep-majority' }), 0, {
+  const args = explain(viewOfText('a b/leaving c/down | d'), atomr({ strategy: 'keep-majority' }), 0, {
     decidesAtMs: 0,
     downsAllAtMs: undefined,
   })
   assert.match(
-    words,
+    args,
     /atomr's rules[\s\S]*Reachable \(2\): a, b \(leaving\)\nUnreachable \(1\): d\nNot counted \(1\): c/,
   )
   assert.match(
-    words,
+    args,
     /Decision: down-all, 4 go down: b, c, d, a\.\nWhy: a tie: 1 up[\s\S]*Time: the decision is due\./,
   )
 })
@@ -222,7 +222,7 @@ test('the explanation is short for an unpartitioned mesh, an unknown member and 
   assert.match(explain(viewOfText('a b'), pekko({}), 0), /Decision: nothing to decide/)
   assert.match(explain({ ...viewOfText('a b'), selfId: 'z' }, pekko({}), 0), /^z is not a member/)
   const names = Array.from({ length: 1000 }, (_, index) => `n${index}`)
-  const words = explain(viewOfText(`${names.slice(0, 600).join(' ')} | n600 n601`), pekko({}), 0)
-  assert.match(words, new RegExp(`and ${600 - NAMES_SHOWN_MAX} more`))
-  assert.ok(words.length < 2000)
+  const args = explain(viewOfText(`${names.slice(0, 600).join(' ')} | n600 n601`), pekko({}), 0)
+  assert.match(args, new RegExp(`and ${600 - NAMES_SHOWN_MAX} more`))
+  assert.ok(args.length < 2000)
 })

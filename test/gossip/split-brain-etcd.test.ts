@@ -15,7 +15,7 @@ import { join } from 'node:path'
 import test, { after, before } from 'node:test'
 import { setTimeout } from 'node:timers/promises'
 import { EtcdLease } from '../../gossip/split-brain/etcd-lease.ts'
-import type { LeaseAnswer } from '../../gossip/split-brain/lease.ts'
+import type { LeaseResult } from '../../gossip/split-brain/lease.ts'
 
 const hasEtcd = spawnSync('etcd', ['--version']).status === 0
 if (!hasEtcd) console.error('SKIPPED: etcd not found, the etcd lease is not tested against it')
@@ -71,11 +71,11 @@ after(async () => {
   if (directory !== undefined) rmSync(directory, { recursive: true, force: true })
 })
 
-function acquire(lease: EtcdLease, holderId: string, ttlMs: number): Promise<LeaseAnswer> {
+function acquire(lease: EtcdLease, holderId: string, ttlMs: number): Promise<LeaseResult> {
   return new Promise((resolve) => lease.acquire(holderId, ttlMs, resolve))
 }
 
-function renew(lease: EtcdLease, epoch: number): Promise<LeaseAnswer> {
+function renew(lease: EtcdLease, epoch: number): Promise<LeaseResult> {
   return new Promise((resolve) => lease.renew(epoch, resolve))
 }
 
@@ -119,10 +119,10 @@ test('the holder reacquires the lease with the same epoch, even after crashing',
 test('one of many simultaneous requests is granted', { skip }, async () => {
   const key = freshKey()
   const names = Array.from({ length: 12 }, (_, index) => `n${index}/1`)
-  const answers = await Promise.all(
+  const replies = await Promise.all(
     names.map((name) => acquire(new EtcdLease({ endpoints: [endpoint], key }), name, 60_000)),
   )
-  assert.equal(answers.filter((answer) => answer.isHeld).length, 1)
+  assert.equal(replies.filter((reply) => reply.isHeld).length, 1)
 })
 
 test('a lease that is not renewed expires, and another node can get it', { skip }, async () => {
@@ -130,12 +130,12 @@ test('a lease that is not renewed expires, and another node can get it', { skip 
   const first = new EtcdLease({ endpoints: [endpoint], key })
   const { epoch } = await acquire(first, 'a/1', 1000)
   const next = new EtcdLease({ endpoints: [endpoint], key })
-  let answer: LeaseAnswer = { isHeld: false, epoch: 0 }
-  for (let tries = 0; tries < 100 && !answer.isHeld; tries++) {
-    answer = await acquire(next, 'b/1', 60_000)
-    if (!answer.isHeld) await setTimeout(100)
+  let reply: LeaseResult = { isHeld: false, epoch: 0 }
+  for (let tries = 0; tries < 100 && !reply.isHeld; tries++) {
+    reply = await acquire(next, 'b/1', 60_000)
+    if (!reply.isHeld) await setTimeout(100)
   }
-  assert.ok(answer.isHeld && answer.epoch > epoch)
+  assert.ok(reply.isHeld && reply.epoch > epoch)
   assert.equal((await renew(first, epoch)).isHeld, false)
 })
 
@@ -151,9 +151,9 @@ test('deleting the key revokes ownership, even if the etcd lease is still valid'
 test('an unreachable endpoint is skipped', { skip }, async () => {
   const gone = `http://127.0.0.1:${await freePort()}`
   const lease = new EtcdLease({ endpoints: [gone, `${endpoint}/`], key: freshKey() })
-  const answer = await acquire(lease, 'a/1', 60_000)
-  assert.equal(answer.isHeld, true)
-  assert.equal((await renew(lease, answer.epoch)).isHeld, true)
+  const reply = await acquire(lease, 'a/1', 60_000)
+  assert.equal(reply.isHeld, true)
+  assert.equal((await renew(lease, reply.epoch)).isHeld, true)
   assert.equal(lease.counters.requestsFailed, 1)
 })
 
@@ -194,8 +194,8 @@ test('malformed replies count as `not held`, and their grant is revoked', async 
       )
     }
     await serving(listener, async (url) => {
-      const answer = await acquire(new EtcdLease({ endpoints: [url], key: 'k' }), 'a/1', 1000)
-      assert.deepEqual(answer, { isHeld: false, epoch: 0 }, JSON.stringify(txn))
+      const reply = await acquire(new EtcdLease({ endpoints: [url], key: 'k' }), 'a/1', 1000)
+      assert.deepEqual(reply, { isHeld: false, epoch: 0 }, JSON.stringify(txn))
       assert.ok(paths.includes('/v3/lease/revoke'))
     })
   }
@@ -207,14 +207,14 @@ test('after a lost reply, the client recognizes its own transaction at the next 
   const paths: string[] = []
   const listener: RequestListener = (request, response) => {
     paths.push(request.url!)
-    const answers: Record<string, unknown> = {
+    const replies: Record<string, unknown> = {
       '/v3/lease/grant': GRANT,
       '/v3/kv/txn': { responses: [{ response_range: { kvs: [entry] } }] },
       '/v3/lease/keepalive': { result: GRANT },
       '/v3/kv/range': { kvs: [entry] },
     }
     if (request.url === '/v3/kv/txn' && txns++ === 0) request.socket.destroy()
-    else response.end(JSON.stringify(answers[request.url!] ?? {}))
+    else response.end(JSON.stringify(replies[request.url!] ?? {}))
   }
   await serving(listener, async (url) => {
     const lease = new EtcdLease({ endpoints: [url, url], key: 'k' })
@@ -254,8 +254,8 @@ test('requests above a limit are refused without asking etcd', async () => {
     },
     async (url) => {
       const lease = new EtcdLease({ endpoints: [url], key: 'k' })
-      const answers = await Promise.all(Array.from({ length: 50 }, () => acquire(lease, 'a/1', 1000)))
-      assert.ok(answers.every((answer) => !answer.isHeld))
+      const replies = await Promise.all(Array.from({ length: 50 }, () => acquire(lease, 'a/1', 1000)))
+      assert.ok(replies.every((reply) => !reply.isHeld))
       assert.equal(requests, 8)
     },
   )

@@ -6,11 +6,11 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import type { LeaseAnswer } from '../../gossip/split-brain/lease.ts'
+import type { LeaseResult } from '../../gossip/split-brain/lease.ts'
 import { SplitBrainResolver } from '../../gossip/split-brain/resolver.ts'
 import type { SplitBrainSettings } from '../../gossip/split-brain/settings.ts'
-import { FAIR_WEATHER, MemoryLease } from '../support/memory-lease.ts'
-import { atomr, pekko, said, viewOfText } from './split-brain-scenes.ts'
+import { NO_LEASE_FAULTS, MemoryLease } from '../support/memory-lease.ts'
+import { atomr, pekko, formatDecision, viewOfText } from './split-brain-scenes.ts'
 
 class World {
   nowMs = 0
@@ -48,30 +48,30 @@ class Node {
   /** The decision at `atMs`; late replies due before that have arrived. */
   tick(atMs: number, sides: string, shouldAct = true): string {
     this.world.runTo(atMs)
-    return said(this.resolver.onTick(viewOfText(sides), atMs, shouldAct))
+    return formatDecision(this.resolver.onTick(viewOfText(sides), atMs, shouldAct))
   }
 }
 
 /** Fault settings (lost messages, reply delay) that a test can change as it runs. */
-function stormy(): { delayMs: number; isQuestionLost: boolean; isAnswerLost: boolean } {
-  return { delayMs: 0, isQuestionLost: false, isAnswerLost: false }
+function createLeaseFaults(): { delayMs: number; isRequestLost: boolean; isReplyLost: boolean } {
+  return { delayMs: 0, isRequestLost: false, isReplyLost: false }
 }
 
-function leaseIn(world: World, storm = stormy()): MemoryLease {
+function leaseIn(world: World, storm = createLeaseFaults()): MemoryLease {
   return new MemoryLease(world, {
-    answerDelayMs: () => storm.delayMs,
-    isQuestionLost: () => storm.isQuestionLost,
-    isAnswerLost: () => storm.isAnswerLost,
+    replyDelayMs: () => storm.delayMs,
+    isRequestLost: () => storm.isRequestLost,
+    isReplyLost: () => storm.isReplyLost,
   })
 }
 
 test('the lease service grants the lease to one holder at a time, each time with a higher epoch', () => {
   const world = new World()
-  const lease = new MemoryLease(world, FAIR_WEATHER)
-  const answers: LeaseAnswer[] = []
-  const keep = (answer: LeaseAnswer) => answers.push(answer)
+  const lease = new MemoryLease(world, NO_LEASE_FAULTS)
+  const replies: LeaseResult[] = []
+  const keep = (reply: LeaseResult) => replies.push(reply)
   lease.acquire('a', 1000, keep)
-  assert.equal(answers.length, 0, 'an answer never comes inside the call')
+  assert.equal(replies.length, 0, 'an answer never comes inside the call')
   lease.acquire('b', 1000, keep)
   lease.acquire('a', 1000, keep)
   world.runTo(999)
@@ -87,7 +87,7 @@ test('the lease service grants the lease to one holder at a time, each time with
   lease.acquire('a', 1000, keep)
   world.runTo(2000)
   assert.deepEqual(
-    answers.map(({ isHeld, epoch }) => `${isHeld ? 'held' : 'no'} ${epoch}`),
+    replies.map(({ isHeld, epoch }) => `${isHeld ? 'held' : 'no'} ${epoch}`),
     ['held 1', 'no 1', 'held 1', 'held 1', 'held 2', 'no 2', 'held 3'],
   )
   assert.deepEqual(lease.counters, { granted: 4, denied: 1, renewed: 1, released: 1, expired: 1 })
@@ -104,7 +104,7 @@ test('the larger side requests the lease immediately and downs the other; the sm
   assert.equal(small.tick(20_000, 'd e | a b c'), 'nothing')
   world.runTo(21_000)
   const decision = large.resolver.onTick(viewOfText('a b c | d e'), 21_000, true)
-  assert.equal(said(decision), 'down-unreachable d e')
+  assert.equal(formatDecision(decision), 'down-unreachable d e')
   assert.equal(decision!.epoch, 1)
   assert.equal(small.tick(21_000, 'd e | a b c'), 'nothing')
   assert.equal(small.tick(22_000, 'd e | a b c'), 'nothing')
@@ -164,14 +164,14 @@ test('a second partition while the lease is held is resolved with the same epoch
   node.tick(22_000, 'a b c | d')
   world.runTo(42_000)
   const decision = node.resolver.onTick(viewOfText('a b c | d'), 42_000, true)
-  assert.equal(said(decision), 'down-unreachable d')
+  assert.equal(formatDecision(decision), 'down-unreachable d')
   assert.equal(decision!.epoch, 1)
   assert.equal(node.resolver.counters.leaseRequests, 1)
 })
 
 test('a late reply counts as a denial; if it is a grant, the lease is released', () => {
   const world = new World()
-  const storm = stormy()
+  const storm = createLeaseFaults()
   const lease = leaseIn(world, storm)
   const node = new Node(world, lease)
   storm.delayMs = 7000
@@ -188,16 +188,16 @@ test('a late reply counts as a denial; if it is a grant, the lease is released',
 
 test('a grant that has already expired on arrival counts as a denial', () => {
   const world = new World()
-  const node = new Node(world, leaseIn(world), { leaseTtlMs: 3000, leaseAnswerMsMax: 60_000 })
+  const node = new Node(world, leaseIn(world), { leaseTtlMs: 3000, leaseReplyMsMax: 60_000 })
   node.tick(0, 'a b | c')
   node.tick(20_000, 'a b | c')
   assert.equal(node.tick(23_000, 'a b | c'), 'down-reachable b a')
 })
 
 test('a lost request and a lost reply count as denials, and the lease expires in time', () => {
-  for (const kind of ['isQuestionLost', 'isAnswerLost'] as const) {
+  for (const kind of ['isRequestLost', 'isReplyLost'] as const) {
     const world = new World()
-    const storm = stormy()
+    const storm = createLeaseFaults()
     const lease = leaseIn(world, storm)
     const node = new Node(world, lease)
     storm[kind] = true
@@ -211,12 +211,12 @@ test('a lost request and a lost reply count as denials, and the lease expires in
 
 test('a lease that cannot be renewed is lost when it expires', () => {
   const world = new World()
-  const storm = stormy()
+  const storm = createLeaseFaults()
   const node = new Node(world, leaseIn(world, storm))
   node.tick(0, 'a b | c')
   node.tick(20_000, 'a b | c')
   node.tick(21_000, 'a b | c')
-  storm.isAnswerLost = true
+  storm.isReplyLost = true
   for (let second = 22; second < 141; second++) node.tick(second * 1000, 'a b | c/down')
   assert.equal(node.resolver.counters.leasesLost, 1)
 })
@@ -252,7 +252,7 @@ test('a node that is no longer responsible, is downed or has new settings does n
 
 test('a grant for a request that new settings have cancelled is released', () => {
   const world = new World()
-  const storm = stormy()
+  const storm = createLeaseFaults()
   const lease = leaseIn(world, storm)
   const node = new Node(world, lease)
   storm.delayMs = 1000
@@ -265,7 +265,7 @@ test('a grant for a request that new settings have cancelled is released', () =>
 
 test('a late grant does not disturb a later request of the same node', () => {
   const world = new World()
-  const storm = stormy()
+  const storm = createLeaseFaults()
   const lease = leaseIn(world, storm)
   const node = new Node(world, lease)
   storm.delayMs = 3000
@@ -289,8 +289,8 @@ test('members that were downed or restarted during the request are not downed wi
 
 test('an unstable partition downs no member while the lease request is in flight', () => {
   const world = new World()
-  const storm = stormy()
-  const node = new Node(world, leaseIn(world, storm), { stableAfterMs: 2000, leaseAnswerMsMax: 60_000 })
+  const storm = createLeaseFaults()
+  const node = new Node(world, leaseIn(world, storm), { stableAfterMs: 2000, leaseReplyMsMax: 60_000 })
   storm.delayMs = 30_000
   node.tick(0, 'a b c')
   node.tick(1000, 'a b | c')

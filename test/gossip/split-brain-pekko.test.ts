@@ -5,14 +5,14 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import type { SplitBrainSettings } from '../../gossip/split-brain/settings.ts'
-import { ViewTaker, viewOf } from '../../gossip/split-brain/view.ts'
-import { decided, memberOf, missed, pekko, stateOf, viewOfLinks, viewOfText } from './split-brain-scenes.ts'
+import { ViewCache, viewOf } from '../../gossip/split-brain/view.ts'
+import { decisionText, memberOf, unreachableRecord, pekko, stateOf, viewOfLinks, viewOfText } from './split-brain-scenes.ts'
 
 type Rows = readonly (readonly [sides: string, decision: string])[]
 
 function table(name: string, settings: Partial<SplitBrainSettings>, rows: Rows): void {
   test(`Pekko: ${name}`, () => {
-    for (const [sides, decision] of rows) assert.equal(decided(sides, pekko(settings)), decision, sides)
+    for (const [sides, decision] of rows) assert.equal(decisionText(sides, pekko(settings)), decision, sides)
   })
 }
 
@@ -219,52 +219,52 @@ test('Pekko: without unreachable members, or with only downed ones, nothing is d
     'down-all',
     'lease-majority',
   ] as const) {
-    assert.equal(decided('a b c', pekko({ strategy, quorumSize: 9 })), 'stay')
-    assert.equal(decided('a b | c/down', pekko({ strategy, quorumSize: 9 })), 'stay')
+    assert.equal(decisionText('a b c', pekko({ strategy, quorumSize: 9 })), 'stay')
+    assert.equal(decisionText('a b | c/down', pekko({ strategy, quorumSize: 9 })), 'stay')
   }
 })
 
 test('Pekko: a node that is not a member decides nothing', () => {
-  assert.equal(decided({ ...viewOfText('a | b c'), selfId: 'z' }, pekko(majority)), 'stay')
+  assert.equal(decisionText({ ...viewOfText('a | b c'), selfId: 'z' }, pekko(majority)), 'stay')
 })
 
 test('Pekko: members that report each other as unreachable are downed, the others stay', () => {
   const view = viewOfLinks('a b c d e', 'd>e e>d', 'a b c')
-  assert.equal(decided(view, pekko(majority)), 'down-indirectly-connected d e')
-  assert.equal(decided(view, pekko(oldest)), 'down-indirectly-connected d e')
+  assert.equal(decisionText(view, pekko(majority)), 'down-indirectly-connected d e')
+  assert.equal(decisionText(view, pekko(oldest)), 'down-indirectly-connected d e')
   assert.equal(
-    decided(view, pekko({ strategy: 'static-quorum', quorumSize: 3 })),
+    decisionText(view, pekko({ strategy: 'static-quorum', quorumSize: 3 })),
     'down-indirectly-connected d e',
   )
 })
 
 test('Pekko: an unreachable member that has seen this version is downed together with its observer', () => {
   const view = viewOfLinks('a b c d', 'b>d', 'a b c d')
-  assert.equal(decided(view, pekko(majority)), 'down-indirectly-connected b d')
-  assert.equal(decided(viewOfLinks('a b c d', 'b>d', 'a b c'), pekko(majority)), 'down-unreachable d')
+  assert.equal(decisionText(view, pekko(majority)), 'down-indirectly-connected b d')
+  assert.equal(decisionText(viewOfLinks('a b c d', 'b>d', 'a b c'), pekko(majority)), 'down-unreachable d')
 })
 
 test('Pekko: indirectly connected members are downed, and a simultaneous clean partition is resolved separately', () => {
   const links = 'b>c c>b a>f b>f c>f d>f e>f a>g b>g c>g d>g e>g'
   const view = viewOfLinks('a b c d e f g', links, 'a b c d e')
-  assert.equal(decided(view, pekko(majority)), 'down-indirectly-connected b c f g')
+  assert.equal(decisionText(view, pekko(majority)), 'down-indirectly-connected b c f g')
   const few = viewOfLinks('x b c f g h i', 'b>c c>b x>f x>g x>h x>i', 'x b c')
-  assert.equal(decided(few, pekko(majority)), 'down-indirectly-connected b c x')
+  assert.equal(decisionText(few, pekko(majority)), 'down-indirectly-connected b c x')
 })
 
 test('Pekko: if the remainder is not a clean partition either, all members are downed', () => {
   const chain = viewOfLinks('a b c d e', 'a>b b>c', 'a')
-  assert.equal(decided(chain, pekko(majority)), 'down-all b c d e a')
+  assert.equal(decisionText(chain, pekko(majority)), 'down-all b c d e a')
 })
 
 test('Pekko: all members are downed if there are too many for the quorum, before indirect connections are considered', () => {
   const view = viewOfLinks('a b c d e', 'd>e e>d', 'a b c')
-  assert.equal(decided(view, pekko({ strategy: 'static-quorum', quorumSize: 2 })), 'down-all b c d e a')
+  assert.equal(decisionText(view, pekko({ strategy: 'static-quorum', quorumSize: 2 })), 'down-all b c d e a')
 })
 
 test('Pekko: with indirect connections, lease-majority requests the lease immediately, and a denial also downs reachable members', () => {
   assert.equal(
-    decided(viewOfLinks('a b c d', 'c>d d>c', 'a b'), pekko({ strategy: 'lease-majority' })),
+    decisionText(viewOfLinks('a b c d', 'c>d d>c', 'a b'), pekko({ strategy: 'lease-majority' })),
     'ask after 0, down-indirectly-connected c d, else down-reachable-and-indirectly-connected b c d a',
   )
 })
@@ -272,11 +272,11 @@ test('Pekko: with indirect connections, lease-majority requests the lease immedi
 test('Pekko: only members of the local data center are counted and downed', () => {
   const east = 'a/dc-east b/dc-east c/dc-east'
   assert.equal(
-    decided(`a/dc-east b/dc-east x/dc-west | c/dc-east y/dc-west z/dc-west`, pekko(majority)),
+    decisionText(`a/dc-east b/dc-east x/dc-west | c/dc-east y/dc-west z/dc-west`, pekko(majority)),
     'down-unreachable c',
   )
-  assert.equal(decided(`${east} | x/dc-west y/dc-west z/dc-west`, pekko(majority)), 'stay')
-  assert.equal(decided('a x/dc-west | b c/dc-default d/dc-west', pekko(majority)), 'down-reachable a')
+  assert.equal(decisionText(`${east} | x/dc-west y/dc-west z/dc-west`, pekko(majority)), 'stay')
+  assert.equal(decisionText('a x/dc-west | b c/dc-default d/dc-west', pekko(majority)), 'down-reachable a')
 })
 
 test('a view ignores reports from other data centers about the local one, from downed members, and about this node', () => {
@@ -286,15 +286,15 @@ test('a view ignores reports from other data centers about the local one, from d
     view.members.map((member) => member.isReachable),
     [true, true, true, true],
   )
-  assert.deepEqual(view.records, [missed('x', 'b'), missed('b', 'a')])
+  assert.deepEqual(view.records, [unreachableRecord('x', 'b'), unreachableRecord('b', 'a')])
   const own = viewOf(stateOf(viewOfLinks(line, 'a>b', 'a')), 'a')
   assert.equal(own.members[1]!.isReachable, false)
 })
 
 test('a view ignores records that say reachable, and removed members', () => {
   const state = stateOf(viewOfLinks('a b c/removed', '', 'a'))
-  const record = { ...missed('a', 'b'), status: 'reachable' as const }
-  const ended = { ...missed('a', 'b'), status: 'terminated' as const }
+  const record = { ...unreachableRecord('a', 'b'), status: 'reachable' as const }
+  const ended = { ...unreachableRecord('a', 'b'), status: 'terminated' as const }
   assert.equal(viewOf({ ...state, reachability: [record] }, 'a').members[1]!.isReachable, true)
   assert.equal(viewOf({ ...state, reachability: [ended] }, 'a').members[1]!.isReachable, false)
   assert.deepEqual(
@@ -304,14 +304,14 @@ test('a view ignores records that say reachable, and removed members', () => {
 })
 
 test('a view is computed once per state, and keeps its array of members if only the seen set changes', () => {
-  const taker = new ViewTaker('a')
+  const receiver = new ViewCache('a')
   const state = stateOf(viewOfLinks('a b', 'a>b', 'a'))
-  const view = taker.take(state)
-  assert.equal(taker.take(state), view)
-  const seen = taker.take({ ...state, seen: new Set(['a', 'b']) })
+  const view = receiver.take(state)
+  assert.equal(receiver.take(state), view)
+  const seen = receiver.take({ ...state, seen: new Set(['a', 'b']) })
   assert.equal(seen.members, view.members)
   assert.equal(seen.seen.size, 2)
-  const more = taker.take({ ...state, members: new Map([...state.members, ['c', memberOf('c', 3, true)]]) })
+  const more = receiver.take({ ...state, members: new Map([...state.members, ['c', memberOf('c', 3, true)]]) })
   assert.equal(more.members.length, 3)
-  assert.notEqual(taker.take(state, 'atomr'), taker.take(state))
+  assert.notEqual(receiver.take(state, 'atomr'), receiver.take(state))
 })

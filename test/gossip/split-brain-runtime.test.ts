@@ -8,7 +8,7 @@ import { explain } from '../../gossip/split-brain/explain.ts'
 import { SplitBrainResolver } from '../../gossip/split-brain/resolver.ts'
 import { PEKKO_DEFAULTS } from '../../gossip/split-brain/settings.ts'
 import { stableAfterFor, unstableLimitFor } from '../../gossip/split-brain/stability.ts'
-import { pekko, said, viewOfLinks, viewOfText } from './split-brain-scenes.ts'
+import { pekko, formatDecision, viewOfLinks, viewOfText } from './split-brain-scenes.ts'
 
 const settings = pekko({ strategy: 'keep-majority' })
 
@@ -19,7 +19,7 @@ function ticks(
   ...steps: readonly (readonly [atMs: number, sides: string])[]
 ): string {
   let last = 'nothing'
-  for (const [atMs, sides] of steps) last = said(resolver.onTick(viewOfText(sides), atMs, shouldAct))
+  for (const [atMs, sides] of steps) last = formatDecision(resolver.onTick(viewOfText(sides), atMs, shouldAct))
   return last
 }
 
@@ -41,14 +41,14 @@ test('a decision waits for the views of reachable members that could change it',
   for (const atMs of [0, 10_000, 20_000, 39_999]) {
     assert.equal(resolver.onTick(unheard, atMs, true), undefined)
   }
-  assert.equal(resolver.counters.waitsForUnheard, 3)
+  assert.equal(resolver.counters.waitsForLagging, 3)
   assert.match(explain(unheard, patient, 0), /^Waiting for: c, reachable, whose view has not arrived yet\.$/m)
   assert.doesNotMatch(explain(view, patient, 0), /Waiting for/)
-  assert.equal(said(resolver.onTick(unheard, 40_000, true)), 'down-unreachable d e', 'not for ever')
+  assert.equal(formatDecision(resolver.onTick(unheard, 40_000, true)), 'down-unreachable d e', 'not for ever')
   const other = new SplitBrainResolver(patient)
   assert.equal(other.onTick(unheard, 0, true), undefined)
   assert.equal(other.onTick(unheard, 10_000, true), undefined)
-  assert.equal(said(other.onTick(view, 11_000, true)), 'down-unreachable d e')
+  assert.equal(formatDecision(other.onTick(view, 11_000, true)), 'down-unreachable d e')
 })
 
 test('old reports among a majority that is now cut off do not let a minority survive', () => {
@@ -57,7 +57,7 @@ test('old reports among a majority that is now cut off do not let a minority sur
     const resolver = new SplitBrainResolver(impatient)
     const view = viewOfLinks('a b c d e', links, seen)
     assert.equal(resolver.onTick(view, 0, true), undefined)
-    return said(resolver.onTick(view, 10_000, true))
+    return formatDecision(resolver.onTick(view, 10_000, true))
   }
   const cut = 'a>c a>d a>e b>c b>d b>e'
   assert.equal(answerTo(cut, 'a b'), 'down-reachable b a')
@@ -71,7 +71,7 @@ test('old reports among a majority that is now cut off do not let a minority sur
 })
 
 test('a decision does not wait for members that cannot change it, need not see the version, or are in another data center', () => {
-  for (const [sides, seen, answer] of [
+  for (const [sides, seen, reply] of [
     ['a b c d | e', 'a b c', 'down-unreachable e'],
     ['a | b c d e', 'a', 'down-reachable a'],
     ['a b c/joining d/exiting f/dc-far | e', 'a b', 'down-unreachable e'],
@@ -79,7 +79,7 @@ test('a decision does not wait for members that cannot change it, need not see t
     const resolver = new SplitBrainResolver(settings)
     const view = { ...viewOfText(sides), seen: new Set(seen.split(' ')) }
     assert.equal(resolver.onTick(view, 0, true), undefined)
-    assert.equal(said(resolver.onTick(view, 20_000, true)), answer, sides)
+    assert.equal(formatDecision(resolver.onTick(view, 20_000, true)), reply, sides)
   }
 })
 
@@ -136,7 +136,7 @@ test('a view with the same members is not examined again', () => {
   resolver.onTick(view, 0, true)
   resolver.onTick({ ...view, seen: new Set() }, 1000, true)
   assert.equal(resolver.counters.deadlineRestarts, 1)
-  assert.equal(said(resolver.onTick(view, 20_000, true)), 'down-unreachable c')
+  assert.equal(formatDecision(resolver.onTick(view, 20_000, true)), 'down-unreachable c')
 })
 
 test('a partition that heals before the deadline is ignored', () => {
@@ -168,8 +168,8 @@ test('the deadline restarts after a decision, so the decision is not immediately
 test('a node that is not a member, or is down, decides nothing', () => {
   const resolver = new SplitBrainResolver(settings)
   assert.equal(ticks(resolver, true, [0, 'a/down b | c'], [60_000, 'a/down b | c']), 'nothing')
-  const stranger = { ...viewOfText('a b | c'), selfId: 'z' }
-  assert.equal(resolver.onTick(stranger, 120_000, true), undefined)
+  const unknownPeer = { ...viewOfText('a b | c'), selfId: 'z' }
+  assert.equal(resolver.onTick(unknownPeer, 120_000, true), undefined)
 })
 
 test('an unstable partition downs all members after 1.75 times stable-after, even on non-responsible nodes', () => {

@@ -24,13 +24,13 @@ const STATUSES: readonly MemberStatus[] = [
  * Parses one member: `id`, then any number of `/status` or `/role`, then `#upNumber`. The status defaults to up. The
  * up-number defaults to the position in the line, or 0 if the member has never been up. The address is `id:7000`.
  */
-export function memberOf(text: string, place: number, isReachable: boolean): ViewedMember {
-  const [words = '', number] = text.split('#')
-  const [id = '', ...rest] = words.split('/')
+export function memberOf(text: string, position: number, isReachable: boolean): ViewedMember {
+  const [tokens = '', number] = text.split('#')
+  const [id = '', ...rest] = tokens.split('/')
   const status = STATUSES.find((one) => rest.includes(one)) ?? 'up'
-  const roles = rest.filter((word) => word !== status).sort()
-  const isYoung = status === 'joining' || status === 'weakly-up'
-  const upNumber = number === undefined ? (isYoung ? 0 : place) : Number(number)
+  const roles = rest.filter((token) => token !== status).sort()
+  const isNotYetUp = status === 'joining' || status === 'weakly-up'
+  const upNumber = number === undefined ? (isNotYetUp ? 0 : position) : Number(number)
   return { id, birth: 1, address: `${id}:7000`, roles, status, upNumber, isReachable }
 }
 
@@ -39,22 +39,22 @@ export function memberOf(text: string, place: number, isReachable: boolean): Vie
  * on the right as unreachable.
  */
 export function viewOfText(text: string): PartitionView {
-  const [here = '', there = ''] = text.split('|')
+  const [reachable = '', unreachable = ''] = text.split('|')
   const members: ViewedMember[] = []
-  for (const word of here.trim().split(/\s+/).filter(Boolean)) {
-    members.push(memberOf(word, members.length + 1, true))
+  for (const token of reachable.trim().split(/\s+/).filter(Boolean)) {
+    members.push(memberOf(token, members.length + 1, true))
   }
   const observers = members.map((member) => member.id)
   const records: ReachabilityRecord[] = []
-  for (const word of there.trim().split(/\s+/).filter(Boolean)) {
-    const member = memberOf(word, members.length + 1, false)
+  for (const token of unreachable.trim().split(/\s+/).filter(Boolean)) {
+    const member = memberOf(token, members.length + 1, false)
     members.push(member)
-    for (const observerId of observers) records.push(missed(observerId, member.id))
+    for (const observerId of observers) records.push(unreachableRecord(observerId, member.id))
   }
   return { selfId: members[0]?.id ?? 'nobody', members, records, seen: new Set(observers) }
 }
 
-export function missed(observerId: string, subjectId: string): ReachabilityRecord {
+export function unreachableRecord(observerId: string, subjectId: string): ReachabilityRecord {
   return { observerId, subjectId, status: 'unreachable', version: 1 }
 }
 
@@ -63,13 +63,13 @@ export function viewOfLinks(line: string, links: string, seen: string): Partitio
   const records = links
     .split(/\s+/)
     .filter(Boolean)
-    .map((link) => missed(link.split('>')[0]!, link.split('>')[1]!))
-  const words = line.split(/\s+/).filter(Boolean)
-  const selfId = words[0]!.split(/[/#]/)[0]!
-  const members = words.map((word, index) => {
-    const id = word.split(/[/#]/)[0]!
-    const isMissed = id !== selfId && records.some((record) => record.subjectId === id)
-    return memberOf(word, index + 1, !isMissed)
+    .map((link) => unreachableRecord(link.split('>')[0]!, link.split('>')[1]!))
+  const tokens = line.split(/\s+/).filter(Boolean)
+  const selfId = tokens[0]!.split(/[/#]/)[0]!
+  const members = tokens.map((token, index) => {
+    const id = token.split(/[/#]/)[0]!
+    const isUnreachable = id !== selfId && records.some((record) => record.subjectId === id)
+    return memberOf(token, index + 1, !isUnreachable)
   })
   return { selfId, members, records, seen: new Set(seen.split(/\s+/).filter(Boolean)) }
 }
@@ -95,15 +95,15 @@ export function atomr(settings: Partial<SplitBrainSettings>): SplitBrainSettings
 }
 
 /** Formats the decision as `action ids`, or with a lease as `ask after ms, action ids, else action ids`. */
-export function decided(text: string | PartitionView, settings: SplitBrainSettings): string {
-  return said(decide(typeof text === 'string' ? viewOfText(text) : text, settings))
+export function decisionText(text: string | PartitionView, settings: SplitBrainSettings): string {
+  return formatDecision(decide(typeof text === 'string' ? viewOfText(text) : text, settings))
 }
 
-export function said(decision: Decision | undefined): string {
+export function formatDecision(decision: Decision | undefined): string {
   if (decision === undefined) return 'nothing'
-  const words = [decision.action, ...decision.ids].join(' ')
+  const tokens = [decision.action, ...decision.ids].join(' ')
   const { lease } = decision
   return lease === undefined
-    ? words
-    : `ask after ${lease.delayMs}, ${words}, else ${[lease.denied.action, ...lease.denied.ids].join(' ')}`
+    ? tokens
+    : `ask after ${lease.delayMs}, ${tokens}, else ${[lease.denied.action, ...lease.denied.ids].join(' ')}`
 }

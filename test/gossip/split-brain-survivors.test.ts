@@ -22,13 +22,13 @@ import { Prng, seedOf, seedOfRun } from '../support/prng.ts'
 import { sized } from '../support/thorough.ts'
 import { atomr, pekko } from './split-brain-scenes.ts'
 import {
-  afterLeadersAct,
+  afterLeaderActions,
   leadingSide,
-  type Outlook,
-  outlooksOf,
+  type SideView,
+  sideViewsOf,
   survivorsOf,
-  type World,
-  worldOf,
+  type PartitionedMesh,
+  randomPartitionedMesh,
 } from './split-brain-worlds.ts'
 
 const SEED = seedOfRun()
@@ -40,10 +40,10 @@ const WEIGHTS = new Map([
 ])
 
 /** Chooses settings for a generated mesh, deriving the sizes and weights that an operator would configure. */
-type Choice = (world: World, prng: Prng) => SplitBrainSettings
+type Choice = (world: PartitionedMesh, prng: Prng) => SplitBrainSettings
 
 const role = (prng: Prng) => (prng.chance(0.3) ? 'data' : undefined)
-const referee = (world: World, prng: Prng) => prng.pick(world.members).address
+const referee = (world: PartitionedMesh, prng: Prng) => prng.pick(world.members).address
 
 /** The smallest quorum that two sides cannot both have, or a larger one. */
 function quorumOf(members: readonly StateMember[], prng: Prng): number {
@@ -107,7 +107,7 @@ function check(
   name: string,
   score: Score,
   alive: ReadonlyMap<string, number[]>,
-  world: World,
+  world: PartitionedMesh,
   index: number,
 ): void {
   for (const [dc, sides] of alive) {
@@ -128,9 +128,9 @@ test(`at most one side survives in ${WORLDS} partitioned meshes, for every strat
   const scores = new Map(Object.keys(CHOICES).map((name) => [name, { cuts: 0, survived: 0 }]))
   for (let index = 0; index < WORLDS; index++) {
     const prng = new Prng(seedOf(SEED, index))
-    const world = worldOf(prng)
-    const byDc = outlooksOf(world, false, prng)
-    const whole = outlooksOf(world, true, prng)
+    const world = randomPartitionedMesh(prng)
+    const byDc = sideViewsOf(world, false, prng)
+    const whole = sideViewsOf(world, true, prng)
     for (const [name, choice] of Object.entries(CHOICES)) {
       const settings = choice(world, prng)
       const outlooks = settings.compat === 'atomr' ? whole : byDc
@@ -166,15 +166,15 @@ test(`at most one side survives if only some sides know the leader's last change
   )
   for (let index = 0; index < WORLDS / 2; index++) {
     const prng = new Prng(seedOf(SEED ^ 0x5eed, index))
-    const drawn = worldOf(prng)
-    const before: World = { ...drawn, members: drawn.members.map(withoutDc) }
+    const drawn = randomPartitionedMesh(prng)
+    const before: PartitionedMesh = { ...drawn, members: drawn.members.map(withoutDc) }
     const leading = leadingSide(before)
     if (leading === undefined) continue
     const after = worldAfter(before)
-    const knows = (outlook: Outlook) => outlook.side === leading || (outlook.side * 7 + index) % 3 === 0
+    const knows = (outlook: SideView) => outlook.side === leading || (outlook.side * 7 + index) % 3 === 0
     const outlooks = [
-      ...outlooksOf(before, true, prng).filter((outlook) => !knows(outlook)),
-      ...outlooksOf(after, true, prng).filter(knows),
+      ...sideViewsOf(before, true, prng).filter((outlook) => !knows(outlook)),
+      ...sideViewsOf(after, true, prng).filter(knows),
     ]
     for (const [name, score] of scores) {
       const settings = CHOICES[name]!(before, prng)
@@ -194,20 +194,20 @@ function withoutDc(member: StateMember): StateMember {
   return { ...member, roles: member.roles.filter((one) => !one.startsWith('dc-')) }
 }
 
-function worldAfter(world: World): World {
-  const members = afterLeadersAct(world.members)
+function worldAfter(world: PartitionedMesh): PartitionedMesh {
+  const members = afterLeaderActions(world.members)
   const sides = members.map((member) => world.sides[world.members.findIndex((one) => one.id === member.id)]!)
   return { members, sides, sideCount: world.sideCount }
 }
 
 /** One side of the partition, with its own resolver and detection time. */
 class Side {
-  readonly outlook: Outlook
+  readonly outlook: SideView
   readonly resolver: SplitBrainResolver
   readonly splitAtMs: number
   private view: PartitionView
 
-  constructor(outlook: Outlook, resolver: SplitBrainResolver, splitAtMs: number) {
+  constructor(outlook: SideView, resolver: SplitBrainResolver, splitAtMs: number) {
     this.outlook = outlook
     this.resolver = resolver
     this.splitAtMs = splitAtMs
@@ -248,13 +248,13 @@ test(`at most one side survives with staggered partition detection and a slow le
   const scores = new Map(['keep-majority', 'lease-majority'].map((name) => [name, { cuts: 0, survived: 0 }]))
   for (let index = 0; index < 400; index++) {
     const prng = new Prng(seedOf(SEED ^ 0x1ea5e, index))
-    const drawn = worldOf(prng)
-    const world: World = { ...drawn, members: drawn.members.map(withoutDc) }
-    const outlooks = outlooksOf(world, true, prng)
+    const drawn = randomPartitionedMesh(prng)
+    const world: PartitionedMesh = { ...drawn, members: drawn.members.map(withoutDc) }
+    const outlooks = sideViewsOf(world, true, prng)
     for (const [name, score] of scores) {
       const clock = new Clock()
-      const weather = { answerDelayMs: () => prng.below(7000), isQuestionLost: () => prng.chance(0.1) }
-      const lease = new MemoryLease(clock, { ...weather, isAnswerLost: () => prng.chance(0.1) })
+      const weather = { replyDelayMs: () => prng.below(7000), isRequestLost: () => prng.chance(0.1) }
+      const lease = new MemoryLease(clock, { ...weather, isReplyLost: () => prng.chance(0.1) })
       const settings = { ...CHOICES[name]!(world, prng), stableAfterMs: 7000 }
       const sides = outlooks.map(
         (outlook) =>
@@ -299,7 +299,7 @@ test('known atomr bug: with equal up-numbers, both sides survive under keep-olde
   const members = ['a', 'b'].map(
     (id): StateMember => ({ id, birth: 1, address: `${id}:1`, roles: [], status: 'up', upNumber: 0 }),
   )
-  const outlooks = outlooksOf({ members, sides: [0, 1], sideCount: 2 }, true, prng)
+  const outlooks = sideViewsOf({ members, sides: [0, 1], sideCount: 2 }, true, prng)
   const alive = survivorsOf(
     outlooks,
     () => atomr({ strategy: 'keep-oldest' }),

@@ -12,9 +12,9 @@ import { compareByAddress } from '../../gossip/split-brain/partition.ts'
 import type { SplitBrainSettings } from '../../gossip/split-brain/settings.ts'
 import type { PartitionView, ViewedMember } from '../../gossip/split-brain/view.ts'
 import type { Prng } from '../support/prng.ts'
-import { missed } from './split-brain-scenes.ts'
+import { unreachableRecord } from './split-brain-scenes.ts'
 
-export interface World {
+export interface PartitionedMesh {
   readonly members: readonly StateMember[]
   /** The side of each member, by its index in the list. */
   readonly sides: readonly number[]
@@ -22,7 +22,7 @@ export interface World {
 }
 
 /** One data center on one side, as seen by one of its members. */
-export interface Outlook {
+export interface SideView {
   readonly side: number
   readonly dc: string
   readonly view: PartitionView
@@ -42,22 +42,22 @@ const ROLES: readonly (readonly string[])[] = [
 ]
 export const MEMBERS_MAX = 10
 
-export function worldOf(prng: Prng): World {
+export function randomPartitionedMesh(prng: Prng): PartitionedMesh {
   const count = prng.between(2, MEMBERS_MAX)
   const sideCount = prng.between(2, Math.min(4, count))
-  const isCalm = prng.chance(0.3)
+  const isAllUp = prng.chance(0.3)
   const hasDcs = prng.chance(0.2)
   const ages = shuffled(count, prng)
   const hosts = shuffled(count, prng)
   const members: StateMember[] = []
   const sides: number[] = []
-  for (let place = 0; place < count; place++) {
+  for (let index = 0; index < count; index++) {
     const roles = [...prng.pick(ROLES)]
     if (hasDcs && prng.chance(0.5)) roles.push('dc-east')
-    const status = isCalm ? 'up' : prng.pick(STATUSES)
-    const address = `10.0.0.${hosts[place]}:7946`
-    members.push({ id: `n${place}`, birth: 1, address, roles, status, upNumber: ages[place]! + 1 })
-    sides.push(place < sideCount ? place : prng.below(sideCount))
+    const status = isAllUp ? 'up' : prng.pick(STATUSES)
+    const address = `10.0.0.${hosts[index]}:7946`
+    members.push({ id: `n${index}`, birth: 1, address, roles, status, upNumber: ages[index]! + 1 })
+    sides.push(index < sideCount ? index : prng.below(sideCount))
   }
   return { members, sides, sideCount }
 }
@@ -74,57 +74,57 @@ function shuffled(count: number, prng: Prng): number[] {
 }
 
 /** Builds each side's views: one per data center, or a single one with `isOnePerSide`. */
-export function outlooksOf(world: World, isOneEach: boolean, prng: Prng): readonly Outlook[] {
-  const inReach = world.members.map((member): ViewedMember => ({ ...member, isReachable: true }))
-  const outOfReach = world.members.map((member): ViewedMember => ({ ...member, isReachable: false }))
-  const outlooks: Outlook[] = []
-  for (let side = 0; side < world.sideCount; side++) {
-    const members = world.members.map(
-      (_, place) => (world.sides[place] === side ? inReach : outOfReach)[place]!,
+export function sideViewsOf(mesh: PartitionedMesh, isOnePerSide: boolean, prng: Prng): readonly SideView[] {
+  const reachable = mesh.members.map((member): ViewedMember => ({ ...member, isReachable: true }))
+  const unreachable = mesh.members.map((member): ViewedMember => ({ ...member, isReachable: false }))
+  const sideViews: SideView[] = []
+  for (let side = 0; side < mesh.sideCount; side++) {
+    const members = mesh.members.map(
+      (_, index) => (mesh.sides[index] === side ? reachable : unreachable)[index]!,
     )
     const here = members.filter((member) => member.isReachable && member.status !== 'down')
     const seen = new Set(here.map((member) => member.id))
-    const dcs = isOneEach ? [''] : [...new Set(here.map(memberDc))]
+    const dcs = isOnePerSide ? [''] : [...new Set(here.map(memberDc))]
     for (const dc of dcs) {
-      const lookers = isOneEach ? here : here.filter((member) => memberDc(member) === dc)
-      if (lookers.length === 0) continue
-      const self = prng.pick(lookers)
-      const records = recordsOf(self.id, prng.pick(lookers).id, members)
-      outlooks.push({ side, dc, view: { selfId: self.id, members, records, seen } })
+      const observers = isOnePerSide ? here : here.filter((member) => memberDc(member) === dc)
+      if (observers.length === 0) continue
+      const self = prng.pick(observers)
+      const records = recordsOf(self.id, prng.pick(observers).id, members)
+      sideViews.push({ side, dc, view: { selfId: self.id, members, records, seen } })
     }
   }
-  return outlooks
+  return sideViews
 }
 
 function recordsOf(selfId: string, otherId: string, members: readonly ViewedMember[]): ReachabilityRecord[] {
   const records: ReachabilityRecord[] = []
   for (const member of members) {
     if (member.isReachable) continue
-    records.push(missed(selfId, member.id))
-    if (otherId !== selfId) records.push(missed(otherId, member.id))
+    records.push(unreachableRecord(selfId, member.id))
+    if (otherId !== selfId) records.push(unreachableRecord(otherId, member.id))
   }
   return records
 }
 
 /** Picks the contender that gets a data center's lease. A correct lease service grants it to only one. */
-export type LeaseJudge = (contenders: readonly Decision[]) => number
+export type LeaseArbiter = (contenders: readonly Decision[]) => number
 
 /** The sides that survive in each data center when every side applies its own decision. */
 export function survivorsOf(
-  outlooks: readonly Outlook[],
-  settingsFor: (outlook: Outlook) => SplitBrainSettings,
-  grantsTo: LeaseJudge,
+  sideViews: readonly SideView[],
+  settingsFor: (sideView: SideView) => SplitBrainSettings,
+  grantsTo: LeaseArbiter,
 ): ReadonlyMap<string, number[]> {
   const survivors = new Map<string, number[]>()
-  for (const dc of new Set(outlooks.map((outlook) => outlook.dc))) {
-    const lookers = outlooks.filter((outlook) => outlook.dc === dc)
-    const decisions = lookers.map((outlook) => decide(outlook.view, settingsFor(outlook)))
+  for (const dc of new Set(sideViews.map((sideView) => sideView.dc))) {
+    const observers = sideViews.filter((sideView) => sideView.dc === dc)
+    const decisions = observers.map((sideView) => decide(sideView.view, settingsFor(sideView)))
     const contenders = decisions.filter((decision) => decision.lease !== undefined)
     const granted = contenders.length === 0 ? undefined : contenders[grantsTo(contenders)]
     const alive: number[] = []
     for (const [index, decision] of decisions.entries()) {
       const final = decision.lease === undefined || decision === granted ? decision : decision.lease.denied
-      if (livesOn(lookers[index]!, final)) alive.push(lookers[index]!.side)
+      if (survives(observers[index]!, final)) alive.push(observers[index]!.side)
     }
     survivors.set(dc, alive)
   }
@@ -135,7 +135,7 @@ export function survivorsOf(
  * Whether any member on this side, other than exiting or downed ones, survives the decision. With down-self, every
  * member of the side downs itself.
  */
-function livesOn({ view, dc }: Outlook, decision: Decision): boolean {
+function survives({ view, dc }: SideView, decision: Decision): boolean {
   if (decision.action === 'down-self') return false
   for (const member of view.members) {
     if (!member.isReachable || member.status === 'exiting' || member.status === 'down') continue
@@ -148,7 +148,7 @@ function livesOn({ view, dc }: Outlook, decision: Decision): boolean {
  * Applies the leader's next actions: joining members become up, leaving members become exiting, and exiting or downed
  * members are removed.
  */
-export function afterLeadersAct(members: readonly StateMember[]): StateMember[] {
+export function afterLeaderActions(members: readonly StateMember[]): StateMember[] {
   let upNumber = Math.max(...members.map((member) => member.upNumber))
   const next: StateMember[] = []
   for (const member of members) {
@@ -161,8 +161,8 @@ export function afterLeadersAct(members: readonly StateMember[]): StateMember[] 
 }
 
 /** The side of the leader: the member with the lowest address among those up or leaving. */
-export function leadingSide(world: World): number | undefined {
-  const able = world.members.filter((member) => member.status === 'up' || member.status === 'leaving')
-  const leader = able.sort(compareByAddress)[0]
-  return leader && world.sides[world.members.indexOf(leader)]
+export function leadingSide(mesh: PartitionedMesh): number | undefined {
+  const eligible = mesh.members.filter((member) => member.status === 'up' || member.status === 'leaving')
+  const leader = eligible.sort(compareByAddress)[0]
+  return leader && mesh.sides[mesh.members.indexOf(leader)]
 }

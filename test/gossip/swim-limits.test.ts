@@ -5,77 +5,77 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import type { Message } from '../../gossip/messages.ts'
-import { LAN_CONFIG, problemsOf } from '../../gossip/swim/config.ts'
+import { LAN_CONFIG, validateSwimConfig } from '../../gossip/swim/config.ts'
 import { BUCKET_COUNT } from '../../gossip/swim/digest.ts'
-import { ACK, NACK, PING, PUSH_PULL, RELAY, SUSPECT, SWIM_ROWS, SYNC } from '../../gossip/swim/messages.ts'
+import { ACK, NACK, PING, PUSH_PULL, RELAY, SUSPECT, SWIM_MESSAGE_SPECS, SYNC } from '../../gossip/swim/messages.ts'
 import { SEEDS_MAX } from '../../gossip/swim/push-pull.ts'
 import { Prng } from '../support/prng.ts'
-import { isWellFormed, recordOf, Stage } from './swim-stage.ts'
+import { isWellFormed, recordOf, SwimHarness } from './swim-stage.ts'
 
 test('a full member list rejects and counts new members until an eviction frees capacity', () => {
-  const stage = Stage.among(5, { membersMax: 4 })
-  assert.equal(stage.swim.size, 4)
-  assert.equal(stage.swim.counters.membersRefused, 2)
-  stage.swim.assume([recordOf('n8')])
-  assert.equal(stage.swim.counters.membersRefused, 3)
-  stage.swim.evict('n1')
-  stage.hearAlive(recordOf('n9'))
-  assert.equal(stage.livenessOf('n9'), 'alive')
+  const harness = SwimHarness.withPeers(5, { membersMax: 4 })
+  assert.equal(harness.swim.size, 4)
+  assert.equal(harness.swim.counters.membersRefused, 2)
+  harness.swim.assume([recordOf('n8')])
+  assert.equal(harness.swim.counters.membersRefused, 3)
+  harness.swim.evict('n1')
+  harness.receiveAlive(recordOf('n9'))
+  assert.equal(harness.livenessOf('n9'), 'alive')
 })
 
 test('the evicted member history is bounded and counts dropped entries', () => {
-  const stage = Stage.among(3, { departedMax: 2 })
-  for (const id of ['n1', 'n2', 'n3']) stage.swim.evict(id)
-  assert.equal(stage.swim.departedCount, 2)
-  assert.equal(stage.swim.counters.departedForgotten, 1)
+  const harness = SwimHarness.withPeers(3, { departedMax: 2 })
+  for (const id of ['n1', 'n2', 'n3']) harness.swim.evict(id)
+  assert.equal(harness.swim.departedCount, 2)
+  assert.equal(harness.swim.counters.departedForgotten, 1)
 })
 
 test('the broadcast queue is bounded and counts dropped entries', () => {
-  const stage = Stage.among(0, { broadcastsMax: 3 })
-  for (let each = 1; each <= 5; each++) stage.hearAlive(recordOf(`n${each}`))
-  assert.equal(stage.swim.broadcastsWaiting, 3)
-  assert.equal(stage.swim.counters.broadcastsDropped, 2)
+  const harness = SwimHarness.withPeers(0, { broadcastsMax: 3 })
+  for (let each = 1; each <= 5; each++) harness.receiveAlive(recordOf(`n${each}`))
+  assert.equal(harness.swim.broadcastsWaiting, 3)
+  assert.equal(harness.swim.counters.broadcastsDropped, 2)
 })
 
 test('probes in flight are limited', () => {
-  const stage = Stage.among(5, { probesMax: 2 })
-  for (const id of ['n1', 'n2', 'n3']) stage.swim.onLinkDown(id)
-  assert.equal(stage.swim.probesInFlight, 2)
-  assert.equal(stage.swim.counters.probesRefused, 1)
+  const harness = SwimHarness.withPeers(5, { probesMax: 2 })
+  for (const id of ['n1', 'n2', 'n3']) harness.swim.onLinkDown(id)
+  assert.equal(harness.swim.probesInFlight, 2)
+  assert.equal(harness.swim.counters.probesRefused, 1)
 })
 
 test('indirect pings are limited, and completed ones free capacity', () => {
-  const stage = Stage.among(3, { relaysMax: 2 })
-  for (let sequence = 0; sequence < 5; sequence++) stage.hear('n1', [RELAY, sequence, 'n2'])
-  assert.equal(stage.sent(PING).length, 2)
-  assert.equal(stage.swim.counters.relaysRefused, 3)
-  stage.pass(1000)
-  stage.hear('n1', [RELAY, 9, 'n2'])
-  assert.equal(stage.swim.counters.relaysServed, 3)
+  const harness = SwimHarness.withPeers(3, { relaysMax: 2 })
+  for (let sequence = 0; sequence < 5; sequence++) harness.receive('n1', [RELAY, sequence, 'n2'])
+  assert.equal(harness.sent(PING).length, 2)
+  assert.equal(harness.swim.counters.relaysRefused, 3)
+  harness.advance(1000)
+  harness.receive('n1', [RELAY, 9, 'n2'])
+  assert.equal(harness.swim.counters.relaysServed, 3)
 })
 
 test('replies to digest mismatches are rate-limited', () => {
-  const stage = Stage.among(1, { syncAnswersPerSecond: 2 })
+  const harness = SwimHarness.withPeers(1, { syncRepliesPerSecond: 2 })
   const sums = new Array<number>(BUCKET_COUNT).fill(0)
-  for (let each = 0; each < 5; each++) stage.hear('n1', [SYNC, false, sums], true)
-  assert.equal(stage.sent(PUSH_PULL).length, 2)
-  assert.equal(stage.swim.counters.syncsRefused, 3)
-  stage.pass(1000)
-  stage.forget()
-  stage.hear('n1', [SYNC, false, sums], true)
-  assert.equal(stage.sent(PUSH_PULL).length, 1)
+  for (let each = 0; each < 5; each++) harness.receive('n1', [SYNC, false, sums], true)
+  assert.equal(harness.sent(PUSH_PULL).length, 2)
+  assert.equal(harness.swim.counters.syncsRefused, 3)
+  harness.advance(1000)
+  harness.clearRecorded()
+  harness.receive('n1', [SYNC, false, sums], true)
+  assert.equal(harness.sent(PUSH_PULL).length, 1)
 })
 
 test('seeds are limited', () => {
-  const stage = Stage.among(0)
-  stage.swim.join(Array.from({ length: 100 }, (_, at) => `10.1.0.1:${1000 + at}`))
-  assert.equal(stage.sent(SYNC).length, SEEDS_MAX)
+  const harness = SwimHarness.withPeers(0)
+  harness.swim.join(Array.from({ length: 100 }, (_, at) => `10.1.0.1:${1000 + at}`))
+  assert.equal(harness.sent(SYNC).length, SEEDS_MAX)
 })
 
 test('a list is sent in messages with a limited number of records and complete buckets', () => {
-  const stage = Stage.among(2000)
-  stage.hear('n1', [SYNC, true, new Array<number>(BUCKET_COUNT).fill(0)], true)
-  const messages = stage.sent(PUSH_PULL).map(({ message }) => message)
+  const harness = SwimHarness.withPeers(2000)
+  harness.receive('n1', [SYNC, true, new Array<number>(BUCKET_COUNT).fill(0)], true)
+  const messages = harness.sent(PUSH_PULL).map(({ message }) => message)
   assert.ok(messages.length >= 3)
   const counts = messages.map((message) => (message[4] as unknown[]).length)
   assert.ok(Math.max(...counts) < 700, `${counts}`)
@@ -91,28 +91,28 @@ test('a list is sent in messages with a limited number of records and complete b
 })
 
 test('forged incarnations are refused however high, and the member stays unchanged', () => {
-  const stage = Stage.among(2)
+  const harness = SwimHarness.withPeers(2)
   for (const incarnation of [2 ** 21, 2 ** 31, 2 ** 32 - 1]) {
-    stage.hear('n2', [7, 'n1', 1000, incarnation, 'n2'])
-    stage.hear('n2', [6, 'n1', 1000, incarnation, 'n2'])
+    harness.receive('n2', [7, 'n1', 1000, incarnation, 'n2'])
+    harness.receive('n2', [6, 'n1', 1000, incarnation, 'n2'])
   }
-  assert.equal(stage.livenessOf('n1'), 'alive')
-  assert.equal(stage.swim.counters.jumpsRefused, 6)
+  assert.equal(harness.livenessOf('n1'), 'alive')
+  assert.equal(harness.swim.counters.jumpsRefused, 6)
 })
 
 test('configuration changes are atomic and apply immediately', () => {
-  const stage = Stage.among(5)
-  assert.match(stage.swim.configure({ probeIntervalMs: 400 })[0]!, /pingTimeoutMs must be below/)
-  assert.equal(stage.swim.config.probeIntervalMs, 1000)
-  assert.deepEqual(stage.swim.configure({ pingTimeoutMs: 100, relayCount: 1, membersMax: 6 }), [])
-  const ping = stage.passUntilSent(PING)
-  stage.pass(100)
-  assert.equal(stage.sent(RELAY).length, 1)
-  stage.hear(ping.message[2] as string, [ACK, ping.message[1]])
-  stage.hearAlive(recordOf('n9'))
-  assert.equal(stage.swim.counters.membersRefused, 1)
-  assert.throws(() => new Stage({ gossipFanOut: 0 }), /gossipFanOut/)
-  assert.deepEqual(problemsOf({ ...LAN_CONFIG, evictAfterMs: 10_000 }), [])
+  const harness = SwimHarness.withPeers(5)
+  assert.match(harness.swim.configure({ probeIntervalMs: 400 })[0]!, /pingTimeoutMs must be below/)
+  assert.equal(harness.swim.config.probeIntervalMs, 1000)
+  assert.deepEqual(harness.swim.configure({ pingTimeoutMs: 100, relayCount: 1, membersMax: 6 }), [])
+  const ping = harness.advanceUntilSent(PING)
+  harness.advance(100)
+  assert.equal(harness.sent(RELAY).length, 1)
+  harness.receive(ping.message[2] as string, [ACK, ping.message[1]])
+  harness.receiveAlive(recordOf('n9'))
+  assert.equal(harness.swim.counters.membersRefused, 1)
+  assert.throws(() => new SwimHarness({ gossipFanOut: 0 }), /gossipFanOut/)
+  assert.deepEqual(validateSwimConfig({ ...LAN_CONFIG, evictAfterMs: 10_000 }), [])
 })
 
 /** Any well-formed message about a few members, with numbers near each other and near the limits. */
@@ -155,7 +155,7 @@ function anyMessage(prng: Prng): Message {
 
 test('a hundred thousand hostile messages: nothing throws, all limits hold, and all sent messages are well formed', () => {
   const prng = new Prng(99)
-  const stage = Stage.among(4, {
+  const harness = SwimHarness.withPeers(4, {
     membersMax: 6,
     broadcastsMax: 5,
     relaysMax: 10,
@@ -171,24 +171,24 @@ test('a hundred thousand hostile messages: nothing throws, all limits hold, and 
       address: recordOf(`n${prng.below(9)}`).address,
       isStream: prng.chance(0.5),
     }
-    stage.swim.onMessage(sender, message)
-    if (prng.chance(0.01)) stage.pass(prng.below(500))
-    if (prng.chance(0.001)) stage.swim.evict(`n${prng.below(8)}`)
-    if (stage.letters.length > 1000) stage.forget()
-    const { swim } = stage
+    harness.swim.onMessage(sender, message)
+    if (prng.chance(0.01)) harness.advance(prng.below(500))
+    if (prng.chance(0.001)) harness.swim.evict(`n${prng.below(8)}`)
+    if (harness.packets.length > 1000) harness.clearRecorded()
+    const { swim } = harness
     assert.ok(swim.size <= 6 && swim.broadcastsWaiting <= 5 && swim.departedCount <= 3)
     assert.ok(swim.suspicionCount <= swim.size && swim.self.birth >= birth)
     birth = swim.self.birth
   }
-  assert.equal(stage.swim.self.id, 'n0')
-  assert.equal(stage.swim.self.address, recordOf('n0').address)
-  assert.ok(stage.swim.counters.jumpsRefused > 0)
+  assert.equal(harness.swim.self.id, 'n0')
+  assert.equal(harness.swim.self.address, recordOf('n0').address)
+  assert.ok(harness.swim.counters.jumpsRefused > 0)
 })
 
 test('message kinds of other subsystems are counted and ignored', () => {
-  const stage = Stage.among(1)
-  for (const kind of [0, 10, 20, 59, -1]) stage.hear('n1', [kind, 'whatever'])
-  assert.equal(stage.swim.counters.messagesUnknown, 5)
-  assert.deepEqual(stage.letters, [])
-  assert.equal(SWIM_ROWS.length, 9)
+  const harness = SwimHarness.withPeers(1)
+  for (const kind of [0, 10, 20, 59, -1]) harness.receive('n1', [kind, 'whatever'])
+  assert.equal(harness.swim.counters.messagesUnknown, 5)
+  assert.deepEqual(harness.packets, [])
+  assert.equal(SWIM_MESSAGE_SPECS.length, 9)
 })

@@ -33,10 +33,10 @@ test('a seed that starts later is found, and a member without peers retries with
 })
 
 test('all of five members detect a crash within ten seconds: suspect, then dead', () => {
-  const { network, nodes } = Network.grown(3, 5)
+  const { network, nodes } = Network.converged(3, 5)
   const [victim, ...others] = nodes
   network.crash(victim!)
-  assert.ok(network.runUntil(() => others.every((node) => node.believes('n0') === 'dead'), 10_000))
+  assert.ok(network.runUntil(() => others.every((node) => node.livenessOf('n0') === 'dead'), 10_000))
   for (const { events } of others) {
     assert.deepEqual(
       events.map((event) => event.split(' ').slice(0, 2).join(' ')),
@@ -46,24 +46,24 @@ test('all of five members detect a crash within ten seconds: suspect, then dead'
 })
 
 test('all of thirty members detect two simultaneous crashes, and no other member stays suspect for long', () => {
-  const { network, nodes } = Network.grown(4, 30)
+  const { network, nodes } = Network.converged(4, 30)
   network.crash(nodes[3]!)
   network.crash(nodes[17]!)
   const others = nodes.filter((node) => !node.isCrashed)
-  const bothDead = (node: Node): boolean => node.believes('n3') === 'dead' && node.believes('n17') === 'dead'
+  const bothDead = (node: Node): boolean => node.livenessOf('n3') === 'dead' && node.livenessOf('n17') === 'dead'
   assert.ok(network.runUntil(() => others.every(bothDead), 20_000))
   network.run(5000)
   assert.ok(others.every((node) => node.swim.aliveCount === 28))
 })
 
 test('all members learn of a leave within two seconds, and none suspects the member', () => {
-  const { network, nodes } = Network.grown(5, 20)
+  const { network, nodes } = Network.converged(5, 20)
   const leaver = nodes[7]!
   leaver.swim.leave()
   const others = nodes.filter((node) => node !== leaver)
   assert.ok(network.runUntil(() => leaver.swim.hasLeft, 5000))
   network.crash(leaver)
-  assert.ok(network.runUntil(() => others.every((node) => node.believes('n7') === 'left'), 2000))
+  assert.ok(network.runUntil(() => others.every((node) => node.livenessOf('n7') === 'left'), 2000))
   network.run(30_000)
   for (const { events } of others) assert.deepEqual(events, [events[0]])
   assert.ok(others.every(({ events }) => events[0]!.startsWith('left n7')))
@@ -71,8 +71,8 @@ test('all members learn of a leave within two seconds, and none suspects the mem
 
 for (const seed of [11, 12, 13]) {
   test(`ten percent loss, thirty members, ten minutes: no false death (seed ${seed})`, () => {
-    const { network, nodes } = Network.grown(seed, 30)
-    network.lossShare = 0.1
+    const { network, nodes } = Network.converged(seed, 30)
+    network.lossRate = 0.1
     network.run(600_000)
     assert.ok(nobodyDied(nodes))
     const failed = nodes.reduce((sum, { swim }) => sum + swim.counters.probesFailed, 0)
@@ -81,8 +81,8 @@ for (const seed of [11, 12, 13]) {
 }
 
 test('ten percent loss and no streams: suspicions are refuted in time', () => {
-  const { network, nodes } = Network.grown(14, 20)
-  network.lossShare = 0.1
+  const { network, nodes } = Network.converged(14, 20)
+  network.lossRate = 0.1
   network.areStreamsBlocked = true
   network.run(600_000)
   assert.ok(nobodyDied(nodes))
@@ -90,52 +90,52 @@ test('ten percent loss and no streams: suspicions are refuted in time', () => {
 })
 
 test('30% loss and no streams: thousands of suspicions cause almost no false deaths, and those are corrected', () => {
-  const { network, nodes } = Network.grown(15, 20)
-  network.lossShare = 0.3
+  const { network, nodes } = Network.converged(15, 20)
+  network.lossRate = 0.3
   network.areStreamsBlocked = true
   network.run(600_000)
   const total = (count: (node: Node) => number): number => nodes.reduce((sum, node) => sum + count(node), 0)
   assert.ok(total(({ swim }) => swim.counters.suspicions) > 5000)
   assert.ok(total(({ swim }) => swim.counters.deaths) <= 3)
-  network.lossShare = 0
+  network.lossRate = 0
   const isWell = ({ swim }: Node): boolean => swim.suspicionCount === 0 && swim.aliveCount === 20
   assert.ok(network.runUntil(() => nodes.every(isWell), 20_000))
 })
 
 test('a process that was paused for five seconds refutes the suspicion, and suspects no others because of its pause', () => {
-  const { network, nodes } = Network.grown(15, 10)
+  const { network, nodes } = Network.converged(15, 10)
   const frozen = nodes[4]!
   network.freeze(frozen, 5000)
   network.run(30_000)
   assert.ok(nobodyDied(nodes))
   assert.equal(frozen.swim.counters.pauses, 1)
   assert.ok(frozen.swim.self.incarnation > 0)
-  assert.ok(nodes.every((node) => node.swim.aliveCount === 10 && node.believes('n4') === 'alive'))
+  assert.ok(nodes.every((node) => node.swim.aliveCount === 10 && node.livenessOf('n4') === 'alive'))
   assert.ok(!frozen.events.some((event) => event.startsWith('suspect')))
 })
 
 test('a process that was paused until it was declared dead comes back without a restart', () => {
-  const { network, nodes } = Network.grown(16, 5)
+  const { network, nodes } = Network.converged(16, 5)
   network.freeze(nodes[2]!, 60_000)
   network.run(59_000)
-  assert.ok(nodes.every((node) => node === nodes[2] || node.believes('n2') === 'dead'))
+  assert.ok(nodes.every((node) => node === nodes[2] || node.livenessOf('n2') === 'dead'))
   network.run(4000)
-  assert.ok(nodes.every((node) => node.believes('n2') === 'alive' && node.swim.aliveCount === 5))
+  assert.ok(nodes.every((node) => node.livenessOf('n2') === 'alive' && node.swim.aliveCount === 5))
 })
 
 test('a crashed member is marked alive immediately after restarting', () => {
-  const { network, nodes } = Network.grown(17, 5)
+  const { network, nodes } = Network.converged(17, 5)
   network.crash(nodes[1]!)
   network.run(20_000)
   const reborn = network.add('n1', [nodes[0]!.address])
   const others = nodes.filter((node) => !node.isCrashed)
   const knowsBirth = (node: Node): boolean => node.swim.get('n1')?.record.birth === reborn.swim.self.birth
-  assert.ok(network.runUntil(() => others.every((node) => node.believes('n1') === 'alive'), 2000))
+  assert.ok(network.runUntil(() => others.every((node) => node.livenessOf('n1') === 'alive'), 2000))
   assert.ok(others.every(knowsBirth))
 })
 
 test('an unnoticed restart is detected by the next ping, even without a seed', () => {
-  const { network, nodes } = Network.grown(18, 5)
+  const { network, nodes } = Network.converged(18, 5)
   network.crash(nodes[1]!)
   const reborn = network.add('n1')
   const others = nodes.filter((node) => !node.isCrashed)
@@ -145,7 +145,7 @@ test('an unnoticed restart is detected by the next ping, even without a seed', (
 })
 
 test('after a restart of all but one member at once, with clocks set back, none stays dead', () => {
-  const { network, nodes } = Network.grown(19, 20)
+  const { network, nodes } = Network.converged(19, 20)
   const survivor = nodes[0]!
   for (const node of nodes) if (node !== survivor) network.crash(node)
   // This is slow because a member that gets no replies first degrades its own local health.
@@ -159,7 +159,7 @@ test('after a restart of all but one member at once, with clocks set back, none 
 })
 
 test('a member that flaps for minutes is alive for all once it stays up', () => {
-  const { network, nodes } = Network.grown(20, 8)
+  const { network, nodes } = Network.converged(20, 8)
   for (let flap = 0; flap < 10; flap++) {
     network.isCut = (from, to) => from === nodes[5]!.address || to === nodes[5]!.address
     network.run(12_000)
@@ -170,7 +170,7 @@ test('a member that flaps for minutes is alive for all once it stays up', () => 
 })
 
 test('both sides of a partition declare the other dead, and reunite within seconds, however long it lasted', () => {
-  const { network, nodes } = Network.grown(21, 12)
+  const { network, nodes } = Network.converged(21, 12)
   const left = new Set(nodes.slice(0, 5).map(({ address }) => address))
   network.isCut = (from, to) => left.has(from) !== left.has(to)
   assert.ok(
@@ -185,7 +185,7 @@ test('both sides of a partition declare the other dead, and reunite within secon
 })
 
 test('sides that have evicted each other reconnect through their seeds', () => {
-  const { network, nodes } = Network.grown(22, 6, { evictAfterMs: 10_000 })
+  const { network, nodes } = Network.converged(22, 6, { evictAfterMs: 10_000 })
   const left = new Set(nodes.slice(0, 3).map(({ address }) => address))
   network.isCut = (from, to) => left.has(from) !== left.has(to)
   network.run(120_000)
@@ -195,7 +195,7 @@ test('sides that have evicted each other reconnect through their seeds', () => {
 })
 
 test('indirect pings bridge a one-way cut between two members', () => {
-  const { network, nodes } = Network.grown(23, 6)
+  const { network, nodes } = Network.converged(23, 6)
   network.isCut = (from, to) => from === nodes[1]!.address && to === nodes[2]!.address
   network.run(120_000)
   assert.ok(nobodyDied(nodes))
@@ -203,7 +203,7 @@ test('indirect pings bridge a one-way cut between two members', () => {
 })
 
 test('a member with blocked UDP but working streams stays alive, and is marked until UDP works again', () => {
-  const { network, nodes } = Network.grown(24, 5)
+  const { network, nodes } = Network.converged(24, 5)
   const deaf = nodes[3]!
   network.udpBlocked.add(deaf.address)
   const others = nodes.filter((node) => node !== deaf)
@@ -219,7 +219,7 @@ test('a member with blocked UDP but working streams stays alive, and is marked u
 })
 
 test('two processes with one id do not flap: the later one stays, the other one is notified', () => {
-  const { network, nodes } = Network.grown(25, 6)
+  const { network, nodes } = Network.converged(25, 6)
   const twin = network.add('n3', [nodes[0]!.address], { address: '10.0.0.9:7003' })
   network.run(60_000)
   const others = nodes.filter(({ id }) => id !== 'n3')
@@ -233,7 +233,7 @@ test('two processes with one id do not flap: the later one stays, the other one 
 })
 
 test('a change of roles reaches everyone', () => {
-  const { network, nodes } = Network.grown(26, 30)
+  const { network, nodes } = Network.converged(26, 30)
   nodes[9]!.swim.updateSelf({ roles: ['dc-east', 'edge'] })
   assert.ok(
     network.runUntil(
@@ -245,7 +245,7 @@ test('a change of roles reaches everyone', () => {
 
 test('in a stable mesh the traffic per member grows no faster than the logarithm of the members', () => {
   const perSecond = [8, 64, 256].map((count) => {
-    const { network, nodes } = Network.grown(27, count)
+    const { network, nodes } = Network.converged(27, count)
     network.run(30_000)
     for (const node of nodes) node.datagramBytes = node.streamBytes = 0
     network.run(60_000)
@@ -258,8 +258,8 @@ test('in a stable mesh the traffic per member grows no faster than the logarithm
 
 test('runs are deterministic for a given seed', () => {
   const trace = (): string => {
-    const { network, nodes } = Network.grown(28, 15)
-    network.lossShare = 0.2
+    const { network, nodes } = Network.converged(28, 15)
+    network.lossRate = 0.2
     network.crash(nodes[4]!)
     network.run(60_000)
     return JSON.stringify(nodes.map(({ events, swim }) => [events, swim.counters]))

@@ -18,7 +18,7 @@ const HEADER_BYTES = 100
 /** Header size of a list with more than 15 messages. */
 const LIST_BYTES = 3
 
-interface Happening {
+interface ScheduledEvent {
   readonly atMs: number
   readonly order: number
   readonly run: () => void
@@ -46,14 +46,14 @@ export class Node {
     )
   }
 
-  believes(id: string): string | undefined {
+  livenessOf(id: string): string | undefined {
     return this.swim.get(id)?.liveness
   }
 }
 
 export class Network {
   nowMs = 0
-  lossShare = 0
+  lossRate = 0
   latencyMinMs = 1
   latencyMaxMs = 20
   readonly udpBlocked = new Set<string>()
@@ -63,19 +63,19 @@ export class Network {
   readonly nodes = new Map<string, Node>()
   readonly prng: Prng
   readonly #config: SwimConfig
-  readonly #heap: Happening[] = []
+  readonly #heap: ScheduledEvent[] = []
   #order = 0
 
-  constructor(seed: number, changes: Partial<SwimConfig> = {}) {
+  constructor(seed: number, overrides: Partial<SwimConfig> = {}) {
     this.prng = new Prng(seed)
-    this.#config = { ...LAN_CONFIG, ...changes }
+    this.#config = { ...LAN_CONFIG, ...overrides }
   }
 
   /** Starts a node, crashing any previous process at its address. */
-  add(id: string, seeds: readonly string[] = [], changes: Partial<MemberRecord> = {}): Node {
-    const record = recordOf(id, { birth: 1_700_000_000_000 + this.nowMs, ...changes })
-    const former = this.nodes.get(record.address)
-    if (former !== undefined) former.isCrashed = true
+  add(id: string, seeds: readonly string[] = [], overrides: Partial<MemberRecord> = {}): Node {
+    const record = recordOf(id, { birth: 1_700_000_000_000 + this.nowMs, ...overrides })
+    const previous = this.nodes.get(record.address)
+    if (previous !== undefined) previous.isCrashed = true
     const node = new Node(this, record, this.#config)
     this.nodes.set(record.address, node)
     node.swim.start()
@@ -84,19 +84,19 @@ export class Network {
   }
 
   /** Creates nodes n0 to n<count - 1>, joins them through n0, and runs until they all know each other. */
-  static grown(
+  static converged(
     seed: number,
     count: number,
-    changes: Partial<SwimConfig> = {},
+    overrides: Partial<SwimConfig> = {},
   ): { network: Network; nodes: Node[] } {
-    const network = new Network(seed, changes)
+    const network = new Network(seed, overrides)
     const nodes: Node[] = []
     for (let at = 0; at < count; at++) {
       nodes.push(network.add(`n${at}`, at === 0 ? [] : [nodes[0]!.address]))
       network.run(50)
     }
-    const allKnowAll = (): boolean => nodes.every((node) => node.swim.aliveCount === count)
-    if (!network.runUntil(allKnowAll, 60_000)) throw new Error('the mesh did not come together')
+    const hasConverged = (): boolean => nodes.every((node) => node.swim.aliveCount === count)
+    if (!network.runUntil(hasConverged, 60_000)) throw new Error('the mesh did not come together')
     for (const node of nodes) node.events.length = 0
     return { network, nodes }
   }
@@ -131,7 +131,7 @@ export class Network {
       wallMs: () => this.nowMs,
       random: () => this.prng.fraction(),
       randomBytes: (count: number) => this.prng.bytes(count),
-      after: (delayMs: number, run: () => void) => this.#happen(delayMs, () => this.#whenAwake(node, run)),
+      after: (delayMs: number, run: () => void) => this.#schedule(delayMs, () => this.#whenAwake(node, run)),
     }
   }
 
@@ -150,9 +150,9 @@ export class Network {
     const bytes = HEADER_BYTES + bytesOf(messages)
     if (bytes > DATAGRAM_BYTES) throw new Error(`a datagram of ${bytes} bytes`)
     from.datagramBytes += bytes
-    const isLost = this.prng.chance(this.lossShare) || this.isCut(from.address, to)
+    const isLost = this.prng.chance(this.lossRate) || this.isCut(from.address, to)
     if (isLost || this.udpBlocked.has(from.address) || this.udpBlocked.has(to)) return
-    this.#happen(this.#latency(), () => {
+    this.#schedule(this.#latency(), () => {
       const target = this.nodes.get(to)
       if (target !== undefined) this.#whenAwake(target, () => this.#deliver(from, target, messages, false))
     })
@@ -160,7 +160,7 @@ export class Network {
 
   #sendStream(from: Node, to: string, message: Message): void {
     from.streamBytes += HEADER_BYTES + bytesOf(message)
-    this.#happen(2 * this.#latency(), () => {
+    this.#schedule(2 * this.#latency(), () => {
       const target = this.nodes.get(to)
       const isPassable = !this.areStreamsBlocked && !this.isCut(from.address, to)
       if (target === undefined || target.isCrashed || !isPassable) {
@@ -181,7 +181,7 @@ export class Network {
   #whenAwake(node: Node, run: () => void): void {
     if (node.isCrashed) return
     if (node.frozenUntilMs > this.nowMs)
-      this.#happen(node.frozenUntilMs - this.nowMs, () => this.#whenAwake(node, run))
+      this.#schedule(node.frozenUntilMs - this.nowMs, () => this.#whenAwake(node, run))
     else run()
   }
 
@@ -189,17 +189,17 @@ export class Network {
     return this.prng.between(this.latencyMinMs, this.latencyMaxMs)
   }
 
-  #happen(delayMs: number, run: () => void): void {
+  #schedule(delayMs: number, run: () => void): void {
     const heap = this.#heap
-    const happening: Happening = { atMs: this.nowMs + delayMs, order: this.#order++, run }
-    let at = heap.push(happening) - 1
+    const event: ScheduledEvent = { atMs: this.nowMs + delayMs, order: this.#order++, run }
+    let at = heap.push(event) - 1
     while (at > 0) {
       const parent = (at - 1) >> 1
-      if (!isBefore(happening, heap[parent]!)) break
+      if (!isBefore(event, heap[parent]!)) break
       heap[at] = heap[parent]!
       at = parent
     }
-    heap[at] = happening
+    heap[at] = event
   }
 
   #step(): void {
@@ -223,6 +223,6 @@ export class Network {
   }
 }
 
-function isBefore(a: Happening, b: Happening): boolean {
+function isBefore(a: ScheduledEvent, b: ScheduledEvent): boolean {
   return a.atMs < b.atMs || (a.atMs === b.atMs && a.order < b.order)
 }

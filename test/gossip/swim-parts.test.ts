@@ -170,11 +170,11 @@ test('the health score stays between 0 and its limit, and scales the interval', 
 
 test('a path is marked blocked after consecutive misses, retried periodically, and restored by one reply', () => {
   const paths = new UdpPaths()
-  assert.equal(paths.onStreamAnswer('a', 3), false)
-  assert.equal(paths.onStreamAnswer('a', 3), false)
-  assert.equal(paths.onDatagramAnswer('a'), false)
+  assert.equal(paths.onStreamAck('a', 3), false)
+  assert.equal(paths.onStreamAck('a', 3), false)
+  assert.equal(paths.onDatagramAck('a'), false)
   assert.deepEqual(
-    [1, 2, 3, 4].map(() => paths.onStreamAnswer('a', 3)),
+    [1, 2, 3, 4].map(() => paths.onStreamAck('a', 3)),
     [false, false, true, false],
   )
   assert.equal(paths.isBlocked('a'), true)
@@ -182,7 +182,7 @@ test('a path is marked blocked after consecutive misses, retried periodically, a
     [1, 2, 3, 4, 5, 6].map(() => paths.isRetryDue('a', 3)),
     [false, false, true, false, false, true],
   )
-  assert.equal(paths.onDatagramAnswer('a'), true)
+  assert.equal(paths.onDatagramAck('a'), true)
   assert.equal(paths.isBlocked('a'), false)
   assert.equal(paths.isRetryDue('a', 1), false)
 })
@@ -192,15 +192,15 @@ test('an evicted generation is refused permanently, but a forgotten one can refu
   departed.remember(recordOf('a1', { birth: 5, incarnation: 3 }), true, 10)
   assert.equal(departed.refuses('a1', 5, 1000), true)
   assert.equal(departed.refuses('a1', 6, 0), false)
-  assert.equal(departed.lifeToExceed('a1', 5, 0, 100), undefined)
+  assert.equal(departed.versionToExceed('a1', 5, 0, 100), undefined)
   // A new process whose clock was set back is sent the generation it must exceed.
-  assert.deepEqual(departed.lifeToExceed('a1', 4, 0, 100), { birth: 5, incarnation: 0 })
+  assert.deepEqual(departed.versionToExceed('a1', 4, 0, 100), { birth: 5, incarnation: 0 })
   departed.remember(recordOf('b1', { birth: 5, incarnation: 3 }), false, 10)
   assert.equal(departed.refuses('b1', 5, 3), true)
   assert.equal(departed.refuses('b1', 5, 4), false)
-  assert.deepEqual(departed.lifeToExceed('b1', 5, 0, 100), { birth: 5, incarnation: 3 })
-  assert.equal(departed.lifeToExceed('b1', 5, 99, 100), undefined)
-  assert.deepEqual(departed.lifeToExceed('b1', 5, 100, 100), { birth: 5, incarnation: 3 })
+  assert.deepEqual(departed.versionToExceed('b1', 5, 0, 100), { birth: 5, incarnation: 3 })
+  assert.equal(departed.versionToExceed('b1', 5, 99, 100), undefined)
+  assert.deepEqual(departed.versionToExceed('b1', 5, 100, 100), { birth: 5, incarnation: 3 })
   assert.equal(departed.refuses('c1', 5, 0), false)
 })
 

@@ -9,11 +9,11 @@ import type { Message } from '../../gossip/messages.ts'
 import {
   LAN_CONFIG,
   LOCAL_CONFIG,
-  problemsOf,
-  SWIM_CONFIG_ROWS,
+  validateSwimConfig,
+  SWIM_CONFIG_SPECS,
   WAN_CONFIG,
 } from '../../gossip/swim/config.ts'
-import { BUCKET_COUNT, bucketOf, hashOfId, hashOfLife } from '../../gossip/swim/digest.ts'
+import { BUCKET_COUNT, bucketOf, hashOfId, hashOfVersion } from '../../gossip/swim/digest.ts'
 import {
   confirmationsWanted,
   failedProbeDelta,
@@ -24,8 +24,8 @@ import {
   suspicionMs,
   transmitsMax,
 } from '../../gossip/swim/lifeguard.ts'
-import { aliveOf, bytesOf, SWIM_ROWS } from '../../gossip/swim/messages.ts'
-import { INCARNATION_JUMP_MAX, isJump, supersedes } from '../../gossip/swim/precedence.ts'
+import { aliveOf, bytesOf, SWIM_MESSAGE_SPECS } from '../../gossip/swim/messages.ts'
+import { INCARNATION_JUMP_MAX, isIncarnationJump, supersedes } from '../../gossip/swim/precedence.ts'
 import { Codec } from '../../gossip/wire/codec.ts'
 import { isWellFormed, recordOf } from './swim-stage.ts'
 
@@ -120,9 +120,9 @@ test('a later generation always supersedes an earlier one, regardless of incarna
 
 test('incarnation jumps are bounded within a generation, and unbounded in a new one', () => {
   const known = { record: { birth: 7, incarnation: 5 }, liveness: 'alive' as const }
-  assert.equal(isJump(7, 5 + INCARNATION_JUMP_MAX, known), false)
-  assert.equal(isJump(7, 6 + INCARNATION_JUMP_MAX, known), true)
-  assert.equal(isJump(8, 2 ** 31, known), false)
+  assert.equal(isIncarnationJump(7, 5 + INCARNATION_JUMP_MAX, known), false)
+  assert.equal(isIncarnationJump(7, 6 + INCARNATION_JUMP_MAX, known), true)
+  assert.equal(isIncarnationJump(8, 2 ** 31, known), false)
 })
 
 test('record hashes depend on id, generation and incarnation, and ids are distributed over all buckets', () => {
@@ -130,17 +130,17 @@ test('record hashes depend on id, generation and incarnation, and ids are distri
   const counts = new Array<number>(BUCKET_COUNT).fill(0)
   for (let id = 0; id < 6400; id++) counts[bucketOf(hashOfId(`node-${id}`))]!++
   for (let at = 0; at < 1000; at++) {
-    hashes.add(hashOfLife(hashOfId(`node-${at}`), 1, 1))
-    hashes.add(hashOfLife(hashOfId('node'), 1_700_000_000_000 + at, 1))
-    hashes.add(hashOfLife(hashOfId('node'), 1, 2 + at))
+    hashes.add(hashOfVersion(hashOfId(`node-${at}`), 1, 1))
+    hashes.add(hashOfVersion(hashOfId('node'), 1_700_000_000_000 + at, 1))
+    hashes.add(hashOfVersion(hashOfId('node'), 1, 2 + at))
   }
   assert.equal(hashes.size, 3000)
   assert.ok(Math.min(...counts) > 50 && Math.max(...counts) < 170, `${counts}`)
 })
 
 test('the presets match memberlist and are all valid', () => {
-  assert.deepEqual([LAN_CONFIG, WAN_CONFIG, LOCAL_CONFIG].flatMap(problemsOf), [])
-  const figures = [LAN_CONFIG, WAN_CONFIG, LOCAL_CONFIG].map((config) => [
+  assert.deepEqual([LAN_CONFIG, WAN_CONFIG, LOCAL_CONFIG].flatMap(validateSwimConfig), [])
+  const stats = [LAN_CONFIG, WAN_CONFIG, LOCAL_CONFIG].map((config) => [
     config.probeIntervalMs,
     config.pingTimeoutMs,
     config.relayCount,
@@ -151,7 +151,7 @@ test('the presets match memberlist and are all valid', () => {
     config.gossipToDeadMs,
     config.pushPullIntervalMs,
   ])
-  assert.deepEqual(figures, [
+  assert.deepEqual(stats, [
     [1000, 500, 3, 4, 4, 200, 3, 30_000, 30_000],
     [5000, 3000, 3, 6, 4, 500, 4, 60_000, 60_000],
     [1000, 200, 1, 3, 2, 100, 3, 15_000, 15_000],
@@ -159,21 +159,21 @@ test('the presets match memberlist and are all valid', () => {
 })
 
 test('a configuration that is out of range or contradicts itself is refused with a reason for each option', () => {
-  for (const { name, min, max } of SWIM_CONFIG_ROWS) {
+  for (const { name, min, max } of SWIM_CONFIG_SPECS) {
     for (const value of [min - 1, max + 1, 1.5, Number.NaN]) {
-      const problems = problemsOf({ ...LAN_CONFIG, [name]: value })
+      const problems = validateSwimConfig({ ...LAN_CONFIG, [name]: value })
       assert.ok(
         problems.some((problem) => problem.startsWith(name)),
         `${name} ${value}`,
       )
     }
   }
-  assert.match(problemsOf({ ...LAN_CONFIG, pingTimeoutMs: 1000 }).join(), /below probeIntervalMs/)
-  assert.match(problemsOf({ ...LAN_CONFIG, pauseMs: 400 }).join(), /above pingTimeoutMs/)
+  assert.match(validateSwimConfig({ ...LAN_CONFIG, pingTimeoutMs: 1000 }).join(), /below probeIntervalMs/)
+  assert.match(validateSwimConfig({ ...LAN_CONFIG, pauseMs: 400 }).join(), /above pingTimeoutMs/)
 })
 
 test('message kinds are unique and within the SWIM range', () => {
-  const kinds = SWIM_ROWS.map(({ kind }) => kind)
+  const kinds = SWIM_MESSAGE_SPECS.map(({ kind }) => kind)
   assert.equal(new Set(kinds).size, kinds.length)
   assert.ok(kinds.every((kind) => kind >= 1 && kind <= 19))
 })
@@ -219,7 +219,7 @@ test('a message with an extra, missing or mistyped field is malformed', () => {
 })
 
 test('the estimated size is never below the encoded size, and close to it', () => {
-  const codec = new Codec(SWIM_ROWS)
+  const codec = new Codec(SWIM_MESSAGE_SPECS)
   const record = recordOf('n1', { birth: 1_700_000_000_000, roles: ['dc-east', 'x'.repeat(40)] })
   const messages: Message[] = [
     [2, 7],

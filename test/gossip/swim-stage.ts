@@ -6,11 +6,11 @@ import type { MemberRecord } from '../../gossip/member.ts'
 import type { Message, Sender } from '../../gossip/messages.ts'
 import { LAN_CONFIG, type SwimConfig } from '../../gossip/swim/config.ts'
 import type { SwimEvents } from '../../gossip/swim/events.ts'
-import { ALIVE, type PackingMessenger, SWIM_ROWS } from '../../gossip/swim/messages.ts'
+import { ALIVE, type PackingMessenger, SWIM_MESSAGE_SPECS } from '../../gossip/swim/messages.ts'
 import { Swim } from '../../gossip/swim/swim.ts'
 import { Prng } from '../support/prng.ts'
 
-export function recordOf(id: string, changes: Partial<MemberRecord> = {}): MemberRecord {
+export function recordOf(id: string, overrides: Partial<MemberRecord> = {}): MemberRecord {
   return {
     id,
     birth: 1000,
@@ -18,59 +18,59 @@ export function recordOf(id: string, changes: Partial<MemberRecord> = {}): Membe
     address: `10.0.0.1:${7000 + Number(id.replace(/\D/g, ''))}`,
     roles: [],
     meta: new Uint8Array(0),
-    ...changes,
+    ...overrides,
   }
 }
 
 /** The checks that the real messenger makes before it delivers a message. */
 export function isWellFormed(message: Message): boolean {
-  const row = SWIM_ROWS.find(({ kind }) => kind === message[0])
-  if (row === undefined || message.length !== row.fields.length + 1) return false
-  return row.fields.every((check, at) => check(message[at + 1]))
+  const spec = SWIM_MESSAGE_SPECS.find(({ kind }) => kind === message[0])
+  if (spec === undefined || message.length !== spec.fields.length + 1) return false
+  return spec.fields.every((check, at) => check(message[at + 1]))
 }
 
 /** Records each event as one line: name, member, and remaining fields. */
 export function eventsInto(lines: string[]): SwimEvents {
-  const life = (record: MemberRecord): string => `${record.id} ${record.birth}.${record.incarnation}`
+  const formatRecord = (record: MemberRecord): string => `${record.id} ${record.birth}.${record.incarnation}`
   return {
-    onJoined: (record) => lines.push(`joined ${life(record)}`),
-    onAlive: (record) => lines.push(`alive ${life(record)}`),
-    onSuspect: (record, accuserId) => lines.push(`suspect ${life(record)} by ${accuserId}`),
-    onDead: (record) => lines.push(`dead ${life(record)}`),
-    onLeft: (record) => lines.push(`left ${life(record)}`),
-    onUpdated: (record, former) =>
-      lines.push(`updated ${life(record)} from ${former.birth}.${former.incarnation}`),
-    onEvicted: (record) => lines.push(`evicted ${life(record)}`),
+    onJoined: (record) => lines.push(`joined ${formatRecord(record)}`),
+    onAlive: (record) => lines.push(`alive ${formatRecord(record)}`),
+    onSuspect: (record, accuserId) => lines.push(`suspect ${formatRecord(record)} by ${accuserId}`),
+    onDead: (record) => lines.push(`dead ${formatRecord(record)}`),
+    onLeft: (record) => lines.push(`left ${formatRecord(record)}`),
+    onUpdated: (record, previous) =>
+      lines.push(`updated ${formatRecord(record)} from ${previous.birth}.${previous.incarnation}`),
+    onEvicted: (record) => lines.push(`evicted ${formatRecord(record)}`),
     onUdpBlocked: (id) => lines.push(`udp-blocked ${id}`),
     onUdpRestored: (id) => lines.push(`udp-restored ${id}`),
-    onIdConflict: (record) => lines.push(`id-conflict ${life(record)} at ${record.address}`),
+    onIdConflict: (record) => lines.push(`id-conflict ${formatRecord(record)} at ${record.address}`),
     onSelfChanged: (record, _former, why) => lines.push(`self ${why} ${record.birth}.${record.incarnation}`),
     onSelfLeft: () => lines.push('self-left'),
   }
 }
 
-export interface Letter {
+export interface SentPacket {
   readonly atMs: number
   readonly to: string
-  readonly way: 'datagram' | 'packed' | 'stream'
+  readonly transport: 'datagram' | 'packed' | 'stream'
   readonly messages: readonly Message[]
 }
 
-export class Stage {
+export class SwimHarness {
   readonly swim: Swim
   readonly events: string[] = []
-  letters: Letter[] = []
+  packets: SentPacket[] = []
   nowMs = 5000
   readonly #timers: { readonly atMs: number; readonly run: () => void }[] = []
   readonly #prng: Prng
 
-  constructor(changes: Partial<SwimConfig> = {}, self: MemberRecord = recordOf('n0'), seed = 1) {
+  constructor(overrides: Partial<SwimConfig> = {}, self: MemberRecord = recordOf('n0'), seed = 1) {
     this.#prng = new Prng(seed)
-    const write = (way: Letter['way'], to: string, messages: readonly Message[]): void => {
+    const write = (transport: SentPacket['transport'], to: string, messages: readonly Message[]): void => {
       for (const message of messages) {
         if (!isWellFormed(message)) throw new Error(`sent what nobody accepts: ${JSON.stringify(message)}`)
       }
-      this.letters.push({ atMs: this.nowMs, to, way, messages })
+      this.packets.push({ atMs: this.nowMs, to, transport, messages })
     }
     const messenger: PackingMessenger = {
       send: (to, message) => write('datagram', to, [message]),
@@ -86,39 +86,39 @@ export class Stage {
       random: () => this.#prng.fraction(),
       randomBytes: (count: number) => this.#prng.bytes(count),
     }
-    this.swim = new Swim(self, { ...LAN_CONFIG, ...changes }, ports, messenger, eventsInto(this.events))
+    this.swim = new Swim(self, { ...LAN_CONFIG, ...overrides }, ports, messenger, eventsInto(this.events))
   }
 
   /** Returns a started harness that knows members n1 to n<count>, with the recorded messages and events cleared. */
-  static among(count: number, changes: Partial<SwimConfig> = {}, self: MemberRecord = recordOf('n0')): Stage {
-    const stage = new Stage(changes, self)
-    stage.swim.start()
-    for (let each = 1; each <= count; each++) stage.hearAlive(recordOf(`n${each}`))
-    while (stage.swim.takeBroadcasts(1e6).length > 0);
-    stage.forget()
-    return stage
+  static withPeers(count: number, overrides: Partial<SwimConfig> = {}, self: MemberRecord = recordOf('n0')): SwimHarness {
+    const harness = new SwimHarness(overrides, self)
+    harness.swim.start()
+    for (let each = 1; each <= count; each++) harness.receiveAlive(recordOf(`n${each}`))
+    while (harness.swim.takeBroadcasts(1e6).length > 0);
+    harness.clearRecorded()
+    return harness
   }
 
   get timersCount(): number {
     return this.#timers.length
   }
 
-  forget(): void {
-    this.letters = []
+  clearRecorded(): void {
+    this.packets = []
     this.events.length = 0
   }
 
-  hear(senderId: string, message: Message, isStream = false): void {
+  receive(senderId: string, message: Message, isStream = false): void {
     this.swim.onMessage(senderOf(senderId, isStream), message)
   }
 
-  hearAlive(record: MemberRecord, sender: Sender = senderOf(record.id)): void {
+  receiveAlive(record: MemberRecord, sender: Sender = senderOf(record.id)): void {
     const { id, birth, incarnation, address, roles, meta } = record
     this.swim.onMessage(sender, [ALIVE, id, birth, incarnation, address, roles, meta])
   }
 
   /** Advances time, firing each timer when it is due. */
-  pass(ms: number): void {
+  advance(ms: number): void {
     const untilMs = this.nowMs + ms
     for (;;) {
       const next = this.#nextTimer(untilMs)
@@ -141,17 +141,17 @@ export class Stage {
   }
 
   /** All messages of a kind sent so far, with their targets. */
-  sent(kind: number): { to: string; way: string; atMs: number; message: Message }[] {
-    return this.letters.flatMap(({ to, way, atMs, messages }) =>
-      messages.filter((message) => message[0] === kind).map((message) => ({ to, way, atMs, message })),
+  sent(kind: number): { to: string; transport: string; atMs: number; message: Message }[] {
+    return this.packets.flatMap(({ to, transport, atMs, messages }) =>
+      messages.filter((message) => message[0] === kind).map((message) => ({ to, transport, atMs, message })),
     )
   }
 
   /** Advances time in small steps until a message of this kind is sent. */
-  passUntilSent(kind: number, limitMs = 60_000): { to: string; way: string; atMs: number; message: Message } {
-    this.letters = []
+  advanceUntilSent(kind: number, limitMs = 60_000): { to: string; transport: string; atMs: number; message: Message } {
+    this.packets = []
     for (let waited = 0; waited < limitMs; waited += 10) {
-      this.pass(10)
+      this.advance(10)
       const [first] = this.sent(kind)
       if (first !== undefined) return first
     }

@@ -3,7 +3,7 @@ import { Buffer } from 'node:buffer'
 import test from 'node:test'
 import fc from 'fast-check'
 import { Packr, pack } from 'msgpackr'
-import { isFlag, isListOf, type Message, type MessageRow } from '../../gossip/messages.ts'
+import { isFlag, isListOf, type Message, type MessageSpec } from '../../gossip/messages.ts'
 import {
   Codec,
   DEPTH_MAX,
@@ -15,7 +15,7 @@ import {
 } from '../../gossip/wire/codec.ts'
 
 const anything = () => true
-const rows: readonly MessageRow[] = [
+const rows: readonly MessageSpec[] = [
   { kind: 0, name: 'nothing', fields: [] },
   { kind: 1, name: 'anything', fields: [anything] },
   { kind: 2, name: 'pair', fields: [anything, isFlag] },

@@ -10,7 +10,7 @@ import {
   isName,
   isU32,
   type Message,
-  type MessageRow,
+  type MessageSpec,
   type Sender,
 } from '../../gossip/messages.ts'
 import type { GossipPorts } from '../../gossip/ports.ts'
@@ -28,14 +28,14 @@ export const SAY = 2
 export const NOTE = 3
 export const LIST = 4
 
-export const ROWS: readonly MessageRow[] = [
+export const MESSAGE_SPECS: readonly MessageSpec[] = [
   { kind: QUERY, name: 'query', fields: [isU32, isId] },
   { kind: SAY, name: 'say', fields: [isBytes(20_000_000)] },
   { kind: NOTE, name: 'note', fields: [isName(64), isCount] },
   { kind: LIST, name: 'list', fields: [isListOf(isU32, 100_000)] },
 ]
 
-export const codec = new Codec(ROWS)
+export const codec = new Codec(MESSAGE_SPECS)
 
 export function keyOf(byte: number, length = 32): Uint8Array {
   return new Uint8Array(length).fill(byte)
@@ -59,16 +59,16 @@ export interface Packet {
 }
 
 /** Maps a packet's bytes to the harness that sent it. */
-const origins = new WeakMap<Uint8Array, Desk>()
+const origins = new WeakMap<Uint8Array, WireHarness>()
 
-export class Desk implements GossipPorts {
+export class WireHarness implements GossipPorts {
   readonly id: string
   readonly address: string
   readonly keyring: Keyring
   readonly messenger: WireMessenger
   readonly packets: Packet[] = []
-  readonly heard: { sender: Sender; message: Message }[] = []
-  readonly wornKeys: string[] = []
+  readonly received: { sender: Sender; message: Message }[] = []
+  readonly exhaustedKeys: string[] = []
   readonly #rng: () => number
   broadcasts: Message[] = []
   knownAddresses: Set<string> | undefined
@@ -78,11 +78,11 @@ export class Desk implements GossipPorts {
   nowMs = 0
   wallNowMs: number
 
-  constructor(id: string, options: DeskOptions = {}) {
+  constructor(id: string, options: WireHarnessOptions = {}) {
     this.id = id
     this.address = `${id}.example:7946`
     this.wallNowMs = options.wallMs ?? 1_700_000_000_000
-    this.keyring = new Keyring({ onKeyWorn: (keyId) => this.wornKeys.push(keyId) }, options.packetsPerKeyMax)
+    this.keyring = new Keyring({ onKeyExhausted: (keyId) => this.exhaustedKeys.push(keyId) }, options.packetsPerKeyMax)
     for (const key of options.keys ?? []) this.keyring.install(key)
     this.#rng = rngOf(id.length * 7919 + id.charCodeAt(0) + (options.restarts ?? 0) * 104_729)
     this.messenger = new WireMessenger(
@@ -92,10 +92,10 @@ export class Desk implements GossipPorts {
       this.keyring,
       {
         receive: (sender, message) => {
-          this.heard.push({ sender, message })
+          this.received.push({ sender, message })
           this.onMessage?.(sender, message)
         },
-        takeBroadcasts: (bytesLeft, sizeOf) => this.#take(bytesLeft, sizeOf),
+        takeBroadcasts: (bytesLeft, sizeOf) => this.#takeBroadcasts(bytesLeft, sizeOf),
         isKnownAddress: (address) => this.knownAddresses?.has(address) ?? true,
         receiverAt: (address) => this.receivers.get(address),
       },
@@ -103,7 +103,7 @@ export class Desk implements GossipPorts {
     )
   }
 
-  #take(bytesLeft: number, sizeOf: (message: Message) => number): Message[] {
+  #takeBroadcasts(bytesLeft: number, sizeOf: (message: Message) => number): Message[] {
     let left = bytesLeft
     const taken = this.broadcasts.filter((message) => {
       const fits = sizeOf(message) <= left
@@ -157,27 +157,27 @@ export class Desk implements GossipPorts {
   }
 
   /** Delivers the packet. If that triggers a challenge, completes the handshake with the sender. */
-  take(from: string, packet: Packet): void {
+  deliver(from: string, packet: Packet): void {
     const { handshakesSent } = this.messenger.counters
-    this.takeOnly(from, packet)
+    this.deliverWithoutHandshake(from, packet)
     const origin = origins.get(packet.bytes)
     if (origin === undefined || this.messenger.counters.handshakesSent === handshakesSent) return
-    origin.takeOnly(this.address, this.packets.pop()!)
-    this.takeOnly(from, origin.packets.pop()!)
+    origin.deliverWithoutHandshake(this.address, this.packets.pop()!)
+    this.deliverWithoutHandshake(from, origin.packets.pop()!)
   }
 
-  takeOnly(from: string, { bytes, isStream }: Packet): void {
+  deliverWithoutHandshake(from: string, { bytes, isStream }: Packet): void {
     if (isStream) this.messenger.onStream(from, bytes)
     else this.messenger.onDatagram(from, bytes)
   }
 
   /** The messages received since the last call. */
   messages(): Message[] {
-    return this.heard.splice(0).map(({ message }) => message)
+    return this.received.splice(0).map(({ message }) => message)
   }
 }
 
-export interface DeskOptions {
+export interface WireHarnessOptions {
   readonly label?: string
   readonly keys?: readonly Uint8Array[]
   readonly limits?: Partial<MessengerLimits>
@@ -192,6 +192,6 @@ export function droppedCount(counters: MessengerCounters): number {
 }
 
 /** Drop counts by reason, omitting zeros. */
-export function dropsOf(desk: Desk): Record<string, number> {
-  return Object.fromEntries(Object.entries(desk.messenger.counters.dropped).filter(([, count]) => count > 0))
+export function dropsOf(harness: WireHarness): Record<string, number> {
+  return Object.fromEntries(Object.entries(harness.messenger.counters.dropped).filter(([, count]) => count > 0))
 }

@@ -4,7 +4,7 @@ import type { Message } from '../../gossip/messages.ts'
 import { RATE_LIMITS } from '../../gossip/wire/rate-limit.ts'
 import { MESSENGER_LIMITS } from '../../gossip/wire/wire-ports.ts'
 import { sized } from '../support/thorough.ts'
-import { Desk, droppedCount, dropsOf, keyOf, LIST, NOTE, QUERY, rngOf, SAY } from './wire-desk.ts'
+import { WireHarness, droppedCount, dropsOf, keyOf, LIST, NOTE, QUERY, rngOf, SAY } from './wire-desk.ts'
 
 /** Limits high enough that no packet is dropped before it is parsed. */
 const UNRATED = {
@@ -14,7 +14,7 @@ const UNRATED = {
     perSourcePerSecond: 1e9,
     perSourceBurst: 1e9,
     perSecond: 1e9,
-    strangersPerSecond: 1e9,
+    unknownPeerPacketsPerSecond: 1e9,
   },
 }
 
@@ -23,7 +23,7 @@ const seed = Number(process.env.SEED ?? Date.now() % 2 ** 31)
 type Rng = () => number
 
 /** Every way to corrupt a packet, each on a copy. */
-const SPOILERS: readonly ((good: Uint8Array, rng: Rng) => Uint8Array)[] = [
+const CORRUPTIONS: readonly ((good: Uint8Array, rng: Rng) => Uint8Array)[] = [
   (_good, rng) => junk(rng() % 200, rng),
   (_good, rng) => junk(rng() % 1600, rng),
   (good, rng) => junkBehind(good, 2, rng),
@@ -82,10 +82,10 @@ function anyMessage(rng: Rng): Message {
 test('junk, truncated, altered, replayed and wrong-key packets are all dropped and counted', (t) => {
   t.diagnostic(`SEED=${seed}`)
   const rng = rngOf(seed)
-  const receiver = new Desk('b', { keys: [keyOf(1), keyOf(2)], limits: UNRATED })
-  const honest = new Desk('a', { keys: [keyOf(1)] })
-  const foreign = ['a', 'x', 'y'].map((id, at) => new Desk(id, { keys: [keyOf(50 + at)] }))
-  const plain = new Desk('a')
+  const receiver = new WireHarness('b', { keys: [keyOf(1), keyOf(2)], limits: UNRATED })
+  const honest = new WireHarness('a', { keys: [keyOf(1)] })
+  const foreign = ['a', 'x', 'y'].map((id, at) => new WireHarness(id, { keys: [keyOf(50 + at)] }))
+  const plain = new WireHarness('a')
   const replays: Uint8Array[] = []
   let [fedCount, honestCount] = [0, 0]
   const feed = (bytes: Uint8Array) => {
@@ -94,7 +94,7 @@ test('junk, truncated, altered, replayed and wrong-key packets are all dropped a
   }
 
   // The first packet and its handshake.
-  receiver.take('10.0.0.1:7946', honest.packetOf(anyMessage(rng)))
+  receiver.deliver('10.0.0.1:7946', honest.packetOf(anyMessage(rng)))
   receiver.messages()
   ;[fedCount, honestCount] = [2, 1]
 
@@ -103,11 +103,11 @@ test('junk, truncated, altered, replayed and wrong-key packets are all dropped a
     honest.nowMs += 1
     const message = anyMessage(rng)
     const good = honest.packetOf(message).bytes
-    for (let count = 0; count < 60; count++) feed(SPOILERS[rng() % SPOILERS.length]!(good, rng))
+    for (let count = 0; count < 60; count++) feed(CORRUPTIONS[rng() % CORRUPTIONS.length]!(good, rng))
     feed(foreign[rng() % foreign.length]!.packetOf(message).bytes)
     feed(plain.packetOf(message).bytes)
     if (replays.length > 0) for (let count = 0; count < 4; count++) feed(replays[rng() % replays.length]!)
-    assert.equal(receiver.heard.length, 0, `SEED=${seed}: something was heard that nobody said`)
+    assert.equal(receiver.received.length, 0, `SEED=${seed}: something was heard that nobody said`)
 
     feed(good)
     assert.deepEqual(receiver.messages(), [message])
@@ -129,14 +129,14 @@ test('junk, truncated, altered, replayed and wrong-key packets are all dropped a
 test('corrupted plaintext packets and frames never throw, and only registered messages are delivered', (t) => {
   t.diagnostic(`SEED=${seed}`)
   const rng = rngOf(seed ^ 0x5bd1e995)
-  const receiver = new Desk('b', { limits: UNRATED })
-  const honest = new Desk('a')
+  const receiver = new WireHarness('b', { limits: UNRATED })
+  const honest = new WireHarness('a')
   let fedCount = 0
   while (fedCount < 300_000) {
     honest.messenger.sendPacked('b:1', [anyMessage(rng), anyMessage(rng)])
     const { bytes } = honest.sent()[0]!
     for (let count = 0; count < 50; count++) {
-      const spoiled = SPOILERS[rng() % SPOILERS.length]!(bytes, rng)
+      const spoiled = CORRUPTIONS[rng() % CORRUPTIONS.length]!(bytes, rng)
       fedCount++
       if (count % 5 > 0) {
         receiver.messenger.onDatagram('10.0.0.1:1', spoiled)

@@ -2,14 +2,14 @@ import assert from 'node:assert/strict'
 import { Buffer } from 'node:buffer'
 import test from 'node:test'
 import { FrameReader, framed } from '../../gossip/wire/frame-reader.ts'
-import { Generations } from '../../gossip/wire/generations.ts'
+import { GenerationalCache } from '../../gossip/wire/generations.ts'
 import { HOST_NAME_LIMITS, HostNames } from '../../gossip/wire/host-names.ts'
 import { RATE_LIMITS, RateLimit } from '../../gossip/wire/rate-limit.ts'
-import { answerAddress, isLiteral, joinAddress, splitAddress } from '../../gossip/wire/socket-address.ts'
+import { replyAddress, isLiteral, joinAddress, splitAddress } from '../../gossip/wire/socket-address.ts'
 import { decodeHello, encodeHello, HELLO_BYTES_MAX } from '../../gossip/wire/tcp-hello.ts'
 
 test('the cache keeps accessed entries and expires those idle for their TTL', () => {
-  const memory = new Generations<number>(1000, 100)
+  const memory = new GenerationalCache<number>(1000, 100)
   memory.set('kept', 1, 0)
   memory.set('left', 2, 0)
   for (let nowMs = 0; nowMs <= 10_000; nowMs += 500) assert.equal(memory.get('kept', nowMs), 1)
@@ -20,7 +20,7 @@ test('the cache keeps accessed entries and expires those idle for their TTL', ()
 
 test('below capacity, no entry is evicted before its TTL', () => {
   for (const offsetMs of [0, 1, 999, 1000, 1001]) {
-    const memory = new Generations<number>(1000, 100)
+    const memory = new GenerationalCache<number>(1000, 100)
     memory.set('early', 0, 0)
     memory.set('entry', 1, offsetMs)
     memory.get('other', offsetMs + 600)
@@ -29,7 +29,7 @@ test('below capacity, no entry is evicted before its TTL', () => {
 })
 
 test('a full cache evicts and counts the less recently used half', () => {
-  const memory = new Generations<number>(1e9, 10)
+  const memory = new GenerationalCache<number>(1e9, 10)
   for (let at = 0; at < 8; at++) memory.set(`${at}`, at, 0)
   assert.equal(memory.get('0', 0), 0)
   for (let at = 8; at < 12; at++) memory.set(`${at}`, at, 0)
@@ -37,7 +37,7 @@ test('a full cache evicts and counts the less recently used half', () => {
   assert.equal(memory.get('1', 0), undefined)
   assert.ok(memory.count <= 10)
   assert.ok(memory.forgottenEarlyCount > 0)
-  assert.throws(() => new Generations(1, 1), /needs capacity/)
+  assert.throws(() => new GenerationalCache(1, 1), /needs capacity/)
 })
 
 test('a source gets one burst and then its steady rate, however long it was idle', () => {
@@ -92,7 +92,7 @@ test('a hostname is resolved once, and queued datagrams are then sent', () => {
   assert.equal(names.hostFor('n', { port: 1, bytes }, 0), undefined)
   bytes.fill(9)
   assert.equal(names.hostFor('n', { port: 2, bytes }, 0), undefined)
-  assert.deepEqual(names.onAnswer('n', '10.0.0.1', 5), [
+  assert.deepEqual(names.onResolved('n', '10.0.0.1', 5), [
     { port: 1, bytes: new Uint8Array([1, 2]) },
     { port: 2, bytes: new Uint8Array([9, 9]) },
   ])
@@ -103,20 +103,20 @@ test('a hostname is resolved once, and queued datagrams are then sent', () => {
 test('a resolved hostname keeps its address during a refresh, even if the refresh fails', () => {
   const { names, lookups } = namesWith()
   names.hostFor('n', datagram, 0)
-  names.onAnswer('n', '10.0.0.1', 0)
+  names.onResolved('n', '10.0.0.1', 0)
   assert.equal(names.hostFor('n', datagram, 30_000), '10.0.0.1')
   assert.deepEqual(lookups, ['n', 'n'])
-  assert.deepEqual(names.onAnswer('n', undefined, 30_001), [])
+  assert.deepEqual(names.onResolved('n', undefined, 30_001), [])
   assert.equal(names.hostFor('n', datagram, 30_002), '10.0.0.1')
   names.hostFor('n', datagram, 32_001)
-  names.onAnswer('n', '10.0.0.2', 32_002)
+  names.onResolved('n', '10.0.0.2', 32_002)
   assert.equal(names.hostFor('n', datagram, 32_003), '10.0.0.2')
 })
 
 test('a failed lookup drops queued datagrams and is not retried immediately', () => {
   const { names, lookups } = namesWith()
   names.hostFor('n', datagram, 0)
-  assert.deepEqual(names.onAnswer('n', undefined, 1), [])
+  assert.deepEqual(names.onResolved('n', undefined, 1), [])
   assert.equal(names.hostFor('n', datagram, 2), undefined)
   assert.deepEqual(names.counters, { lookups: 1, notFound: 1, datagramsLost: 2 })
   names.hostFor('n', datagram, 2001)
@@ -130,7 +130,7 @@ test('cached hostnames and queued datagrams are bounded', () => {
   for (let at = 0; at < 20; at++) names.hostFor(`n${at}`, datagram, 0)
   assert.equal(names.namesCount, 4)
   assert.equal(names.counters.datagramsLost, 3 + 2 + 16)
-  assert.deepEqual(names.onAnswer('a', '10.0.0.1', 1), [])
+  assert.deepEqual(names.onResolved('a', '10.0.0.1', 1), [])
 })
 
 test('addresses are normalized', () => {
@@ -144,12 +144,12 @@ test('addresses are normalized', () => {
 
 test("a peer's advertised address is used only if it matches the source or belongs to a member", () => {
   const known = (address: string) => address === 'member.example:7'
-  assert.equal(answerAddress('10.0.0.1:7', '10.0.0.1', known), '10.0.0.1:7')
-  assert.equal(answerAddress('10.0.0.1:7', '::ffff:10.0.0.1', known), '10.0.0.1:7')
-  assert.equal(answerAddress('[::1]:7', '::1', known), '[::1]:7')
-  assert.equal(answerAddress('member.example:7', '10.0.0.1', known), 'member.example:7')
-  assert.equal(answerAddress('victim.example:7', '10.0.0.1', known), '10.0.0.1:7')
-  assert.equal(answerAddress('10.9.9.9:7', '10.0.0.1', known), '10.0.0.1:7')
+  assert.equal(replyAddress('10.0.0.1:7', '10.0.0.1', known), '10.0.0.1:7')
+  assert.equal(replyAddress('10.0.0.1:7', '::ffff:10.0.0.1', known), '10.0.0.1:7')
+  assert.equal(replyAddress('[::1]:7', '::1', known), '[::1]:7')
+  assert.equal(replyAddress('member.example:7', '10.0.0.1', known), 'member.example:7')
+  assert.equal(replyAddress('victim.example:7', '10.0.0.1', known), '10.0.0.1:7')
+  assert.equal(replyAddress('10.9.9.9:7', '10.0.0.1', known), '10.0.0.1:7')
 })
 
 test('frames round-trip at every chunk boundary', () => {
@@ -157,11 +157,11 @@ test('frames round-trip at every chunk boundary', () => {
   const stream = Buffer.concat(frames.map(framed))
   for (const cut of [1, 2, 3, 5, 7, 1000, 65_536, stream.length]) {
     const reader = new FrameReader(100_000)
-    const heard: Buffer[] = []
+    const received: Buffer[] = []
     for (let at = 0; at < stream.length; at += cut)
-      assert.ok(reader.onBytes(stream.subarray(at, at + cut), (frame) => heard.push(Buffer.from(frame)) > 0))
-    assert.deepEqual(heard, frames)
-    assert.equal(reader.hasHalfFrame, false)
+      assert.ok(reader.onBytes(stream.subarray(at, at + cut), (frame) => received.push(Buffer.from(frame)) > 0))
+    assert.deepEqual(received, frames)
+    assert.equal(reader.hasPartialFrame, false)
     assert.equal(reader.heldBytes, 0)
   }
 })
@@ -193,7 +193,7 @@ test('memory is allocated as bytes arrive, not from the declared length', () => 
   head.writeUInt32BE(16_000_000)
   reader.onBytes(head, () => true)
   assert.equal(reader.heldBytes, 0)
-  assert.ok(reader.hasHalfFrame)
+  assert.ok(reader.hasPartialFrame)
   for (let sent = 0; sent < 1_000_000; sent += 1000) {
     reader.onBytes(Buffer.alloc(1000), () => true)
     assert.ok(reader.heldBytes <= Math.max(4096, 2 * (sent + 1000)))

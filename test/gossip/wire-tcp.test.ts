@@ -80,7 +80,7 @@ async function closed(socket: net.Socket): Promise<void> {
 }
 
 /** Polls a condition for which no event is emitted. */
-async function becomes(isTrue: () => boolean): Promise<void> {
+async function pollUntil(isTrue: () => boolean): Promise<void> {
   while (!isTrue()) await new Promise((resolve) => setImmediate(resolve))
 }
 
@@ -188,7 +188,7 @@ test('an unsendable message is refused and reported', async (t) => {
 })
 
 /** A peer that accepts and never reads. */
-async function deafPeer(t: TestContext): Promise<string> {
+async function nonReadingPeer(t: TestContext): Promise<string> {
   const sockets: net.Socket[] = []
   const server = net.createServer({ pauseOnConnect: true }, (socket) => {
     socket.on('error', () => undefined)
@@ -204,7 +204,7 @@ async function deafPeer(t: TestContext): Promise<string> {
 }
 
 test('the queue for a peer that does not read is bounded by count and by bytes', async (t) => {
-  const deaf = await deafPeer(t)
+  const deaf = await nonReadingPeer(t)
   const a = await Opened.open(t, { queueCountMax: 5 })
   for (let count = 0; count < 20; count++) a.tcp.sendStream(deaf, Uint8Array.of(count))
   assert.equal(a.tcp.counters.framesRefused, 15)
@@ -215,7 +215,7 @@ test('the queue for a peer that does not read is bounded by count and by bytes',
 })
 
 test('a send fails if the peer does not read it in time', async (t) => {
-  const deaf = await deafPeer(t)
+  const deaf = await nonReadingPeer(t)
   const a = await Opened.open(t, { deliveryMs: 40 })
   a.tcp.sendStream(deaf, new Uint8Array(12_000_000))
   await a.until(() => a.failed.length === 1)
@@ -226,7 +226,7 @@ test('idle connections are closed and removed by the dialing side', async (t) =>
   const [a, b] = [await Opened.open(t, { outboundIdleMs: 30 }), await Opened.open(t)]
   a.tcp.sendStream(b.address, Uint8Array.of(1))
   await b.until(() => b.heard.length === 1)
-  await becomes(() => a.tcp.outboundCount === 0 && b.tcp.inboundCount === 0)
+  await pollUntil(() => a.tcp.outboundCount === 0 && b.tcp.inboundCount === 0)
   assert.deepEqual(a.failed, [])
   assert.equal(b.tcp.counters.closedIdle, 0)
   a.tcp.sendStream(b.address, Uint8Array.of(2))
@@ -239,12 +239,12 @@ test('a full peer table evicts the longest-idle peer, or refuses the new one if 
   for (const peer of peers) {
     a.tcp.sendStream(peer.address, Uint8Array.of(1))
     await peer.until(() => peer.heard.length === 1)
-    await becomes(() => a.tcp.counters.framesSent === peers.indexOf(peer) + 1)
+    await pollUntil(() => a.tcp.counters.framesSent === peers.indexOf(peer) + 1)
   }
   assert.equal(a.tcp.outboundCount, 2)
-  await becomes(() => peers[0]!.tcp.inboundCount === 0)
+  await pollUntil(() => peers[0]!.tcp.inboundCount === 0)
   const b = await Opened.open(t, { outboundCountMax: 1 })
-  b.tcp.sendStream(await deafPeer(t), new Uint8Array(12_000_000))
+  b.tcp.sendStream(await nonReadingPeer(t), new Uint8Array(12_000_000))
   b.tcp.sendStream(peers[0]!.address, Uint8Array.of(1))
   assert.equal(b.tcp.counters.framesRefused, 1)
 })
@@ -279,7 +279,7 @@ test('a connection that does not start with a hello for this mesh is closed imme
   }
   assert.equal(server.tcp.counters.closedBadHello, openings.length)
   assert.deepEqual(server.heard, [])
-  assert.equal(server.tcp.halfFramesBytes, 0)
+  assert.equal(server.tcp.partialFrameBytes, 0)
   await stillWorks(t, server)
 })
 
@@ -305,7 +305,7 @@ test('an oversized length closes the connection before any buffer is allocated',
     await closed(socket)
   }
   assert.equal(server.tcp.counters.closedBadFrame, 3)
-  assert.equal(server.tcp.halfFramesBytes, 0)
+  assert.equal(server.tcp.partialFrameBytes, 0)
   await stillWorks(t, server)
 })
 
@@ -317,7 +317,7 @@ test('a partial frame times out even if bytes keep trickling in', async (t) => {
   await closed(socket)
   clearInterval(trickle)
   assert.equal(server.tcp.counters.closedSlowFrame, 1)
-  await becomes(() => server.tcp.halfFramesBytes === 0)
+  await pollUntil(() => server.tcp.partialFrameBytes === 0)
   await stillWorks(t, server)
 })
 
@@ -326,10 +326,10 @@ test('partial frame memory is bounded across all connections', async (t) => {
   const half = Buffer.concat([HELLO, framed(Buffer.alloc(100_000)).subarray(0, 90_000)])
   const sockets = await Promise.all([1, 2, 3, 4, 5].map(() => dial(t, server)))
   for (const socket of sockets) socket.write(half)
-  await becomes(
+  await pollUntil(
     () => server.tcp.counters.bytesReceived >= half.length && server.tcp.counters.closedHalfFrames >= 3,
   )
-  assert.ok(server.tcp.halfFramesBytes <= 250_000)
+  assert.ok(server.tcp.partialFrameBytes <= 250_000)
   await stillWorks(t, server)
 })
 
@@ -340,7 +340,7 @@ test('connections are limited globally and per host, and closing one frees capac
   await closed(await dial(t, perHost))
   assert.equal(perHost.tcp.counters.refusedHost, 1)
   for (const socket of sockets) socket.destroy()
-  await becomes(() => perHost.tcp.inboundCount === 0)
+  await pollUntil(() => perHost.tcp.inboundCount === 0)
   await stillWorks(t, perHost)
 
   const all = await Opened.open(t, { inboundCountMax: 3 })
@@ -406,6 +406,6 @@ test('withstands many concurrent hostile connections', async (t) => {
   )
   await stillWorks(t, server)
   await Promise.all(hostile.map(closed))
-  await becomes(() => server.tcp.halfFramesBytes === 0)
+  await pollUntil(() => server.tcp.partialFrameBytes === 0)
   assert.equal(server.heard.length, 1)
 })

@@ -7,7 +7,7 @@ import type { Message, Sender } from '../../gossip/messages.ts'
 import { Keyring } from '../../gossip/wire/keyring.ts'
 import { WireMessenger } from '../../gossip/wire/messenger.ts'
 import { openUdp, type UdpAdapter, type UdpOptions } from '../../gossip/wire/udp.ts'
-import { codec, Desk, droppedCount, keyOf, NOTE, QUERY } from './wire-desk.ts'
+import { codec, WireHarness, droppedCount, keyOf, NOTE, QUERY } from './wire-desk.ts'
 
 const LOOPBACK = '127.0.0.1'
 
@@ -20,29 +20,29 @@ interface Opened {
 }
 
 async function open(t: TestContext, options: Partial<UdpOptions> = {}): Promise<Opened> {
-  const heard: { from: string; bytes: Uint8Array }[] = []
+  const received: { from: string; bytes: Uint8Array }[] = []
   let wake = () => {}
   const udp = await openUdp({
     host: LOOPBACK,
     port: 0,
     onDatagram: (from, bytes) => {
-      heard.push({ from, bytes: new Uint8Array(bytes) })
+      received.push({ from, bytes: new Uint8Array(bytes) })
       wake()
     },
     ...options,
   })
   t.after(() => udp.close())
-  const hasHeard = async (count: number) => {
-    while (heard.length < count) await new Promise<void>((resolve) => (wake = resolve))
+  const hasReceived = async (count: number) => {
+    while (received.length < count) await new Promise<void>((resolve) => (wake = resolve))
   }
-  return { udp, address: `${LOOPBACK}:${udp.port}`, heard, hasHeard }
+  return { udp, address: `${LOOPBACK}:${udp.port}`, heard: received, hasHeard: hasReceived }
 }
 
 /** A messenger on a real socket; it answers every request, without a limit for known members. */
 async function openMessenger(t: TestContext, id: string, keys: readonly Uint8Array[], known?: string) {
-  const keyring = new Keyring({ onKeyWorn: () => undefined })
+  const keyring = new Keyring({ onKeyExhausted: () => undefined })
   for (const key of keys) keyring.install(key)
-  const heard: { sender: Sender; message: Message }[] = []
+  const received: { sender: Sender; message: Message }[] = []
   let wake = () => {}
   const opened = await open(t, {
     onTurn: () => messenger.onTurn(),
@@ -64,7 +64,7 @@ async function openMessenger(t: TestContext, id: string, keys: readonly Uint8Arr
     keyring,
     {
       receive: (sender, message) => {
-        heard.push({ sender, message })
+        received.push({ sender, message })
         if (message[0] === QUERY) messenger.send(sender.address, [NOTE, 'answer', message[1]])
         wake()
       },
@@ -72,8 +72,8 @@ async function openMessenger(t: TestContext, id: string, keys: readonly Uint8Arr
       isKnownAddress: (address) => address === known,
     },
   )
-  const nextHeard = () => new Promise<void>((resolve) => (wake = resolve))
-  return { ...opened, messenger, messages: heard, nextHeard }
+  const nextReceived = () => new Promise<void>((resolve) => (wake = resolve))
+  return { ...opened, messenger, messages: received, nextHeard: nextReceived }
 }
 
 test('a datagram arrives with the address of its sender', async (t) => {
@@ -232,8 +232,8 @@ for (const keys of [[], [keyOf(1)]]) {
   test(`a node ${mode} keys survives 20,000 bad datagrams per second and still replies to a valid one`, async (t) => {
     const server = await openMessenger(t, 'server', keys)
     const client = await openMessenger(t, 'client', keys, server.address)
-    const good = new Desk('client', { keys }).packetOf([QUERY, 1, 'server']).bytes
-    const foreign = new Desk('client', { keys: [keyOf(9)] }).packetOf([QUERY, 1, 'server']).bytes
+    const good = new WireHarness('client', { keys }).packetOf([QUERY, 1, 'server']).bytes
+    const foreign = new WireHarness('client', { keys: [keyOf(9)] }).packetOf([QUERY, 1, 'server']).bytes
     const packets = [
       foreign,
       good.slice(0, 20),

@@ -11,15 +11,15 @@ import { Redis } from '@upstash/redis'
 import fc from 'fast-check'
 import { Unpackr } from 'msgpackr'
 import { unguarded } from '../../src/assertion.ts'
-import { AT_ONCE_BYTES_MAX, Compression, IN_THREADS_MAX } from '../../src/http/compression.ts'
+import { SYNC_BYTES_MAX, Compression, ASYNC_JOBS_MAX } from '../../src/http/compression.ts'
 import { MessagePackWriter } from '../../src/http/protocol/message-pack.ts'
-import type { HttpAnswer, HttpHead } from '../../src/http/route.ts'
-import { HttpStage, withStage } from './http-stage.ts'
+import type { HttpResponse, HttpHead } from '../../src/http/route.ts'
+import { HttpHarness, withHarness } from './http-stage.ts'
 
-const stage = await HttpStage.open()
+const harness = await HttpHarness.open()
 after(async () => {
-  await stage.close()
-  assert.deepEqual(stage.errors, [])
+  await harness.close()
+  assert.deepEqual(harness.errors, [])
 })
 const PACKED = { accept: 'application/msgpack' }
 const GZIP = { 'accept-encoding': 'gzip' }
@@ -27,7 +27,7 @@ const unpackr = new Unpackr({ useRecords: false, int64AsType: 'auto' as never })
 const textOf = (length: number): string => 'the quick brown fox '.repeat(length / 20)
 
 /** Unlike fetch, it adds no header and decodes nothing. */
-async function send(path: string, headers = {}, sent?: unknown, { url } = stage) {
+async function send(path: string, headers = {}, sent?: unknown, { url } = harness) {
   const outgoing = request(url + path, { method: sent === undefined ? 'GET' : 'POST', headers })
   outgoing.end(sent instanceof Buffer ? sent : JSON.stringify(sent))
   const [response] = (await once(outgoing, 'response')) as [IncomingMessage]
@@ -51,7 +51,7 @@ test('short and long responses round-trip through br and gzip', async () => {
       assert.deepEqual([coding, headers.vary], [name, 'accept, accept-encoding'])
       assert.ok(body.length < length / 10 && decode(body).equals(plain.body))
     }
-    assert.equal(await new Redis({ url: stage.url, token: 'local' }).get('k'), textOf(length))
+    assert.equal(await new Redis({ url: harness.url, token: 'local' }).get('k'), textOf(length))
   }
   assert.equal((await send('/metrics', GZIP)).coding, 'gzip')
 })
@@ -77,7 +77,7 @@ test('small responses, random bytes and event streams are sent uncompressed', as
   assert.equal((await send('/get/k', GZIP)).coding, undefined)
   await send('/set/k', {}, randomBytes(100_000))
   assert.equal((await send('/get/k', { ...GZIP, ...PACKED })).coding, undefined)
-  const client = await stage.connect(
+  const client = await harness.connect(
     'GET /subscribe/news HTTP/1.1\r\nhost: localhost\r\naccept-encoding: gzip\r\n\r\n',
   )
   await client.until(/subscribe,news/)
@@ -92,7 +92,7 @@ test('the replies to several commands are compressed together only with http-com
     all: ['gzip', 'gzip', 'gzip'],
     no: [undefined, undefined, undefined],
   }))
-    await withStage(mode === 'default' ? {} : { 'http-compression': mode }, {}, async (own) => {
+    await withHarness(mode === 'default' ? {} : { 'http-compression': mode }, {}, async (own) => {
       const echo = ['ECHO', textOf(5000)]
       const responses = [
         await send('/pipeline', GZIP, [echo], own),
@@ -108,32 +108,32 @@ test('the replies to several commands are compressed together only with http-com
 })
 
 test('long responses are compressed off the event loop, with bounded concurrency and no queueing', async () => {
-  const compression = new Compression(stage.node.state.config, unguarded)
+  const compression = new Compression(harness.node.state.config, unguarded)
   const head = { method: 'GET', headers: new Map(Object.entries(GZIP)) } as unknown as HttpHead
-  const sent: HttpAnswer[] = []
+  const sent: HttpResponse[] = []
   const compress = (body: Buffer) =>
     new Promise((resolve) =>
       compression.compress({ status: 200, body }, head, (one) => resolve(sent.push(one))),
     )
   const codings = () => sent.splice(0).map(({ headers }) => headers!['content-encoding'])
   for (let round = 0; round < 2; round++) {
-    const long = Buffer.alloc(AT_ONCE_BYTES_MAX + 1, 'a')
-    const all = Array.from({ length: IN_THREADS_MAX + 1 }, () => compress(long))
+    const long = Buffer.alloc(SYNC_BYTES_MAX + 1, 'a')
+    const all = Array.from({ length: ASYNC_JOBS_MAX + 1 }, () => compress(long))
     void compress(long.subarray(1))
     assert.deepEqual(codings(), [undefined, 'gzip'])
     long.fill('b')
     await Promise.all(all)
     assert.equal(gunzipSync(sent[0]!.body!).includes('b'), false, 'the caller may reuse its buffer')
-    assert.deepEqual(codings(), Array(IN_THREADS_MAX).fill('gzip'))
+    assert.deepEqual(codings(), Array(ASYNC_JOBS_MAX).fill('gzip'))
   }
 })
 
 test('a response stays in order while being compressed, even if the client has half-closed', async () => {
   await send('/', {}, ['SET', 'k', textOf(1_000_000)])
   const get = (path: string) => `GET ${path} HTTP/1.1\r\nhost: localhost\r\naccept-encoding: gzip\r\n\r\n`
-  const gone = await stage.connect(get('/get/k'))
+  const gone = await harness.connect(get('/get/k'))
   gone.socket.resetAndDestroy()
-  const client = await stage.connect(get('/get/k'), get('/echo/last'))
+  const client = await harness.connect(get('/get/k'), get('/echo/last'))
   client.socket.end()
   assert.match(await client.closed, /^HTTP\/1\.1 200 .*content-encoding: gzip.*\{"result":"last"\}\n$/s)
 })

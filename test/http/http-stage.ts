@@ -13,7 +13,7 @@ import { systemPorts } from '../../src/process/system.ts'
 import { TimerGroup } from '../../src/scheduling/timers.ts'
 import { eventually } from '../support/eventually.ts'
 
-export interface Answer {
+export interface JsonResponse {
   readonly status: number
   readonly json: Record<string, unknown>
   readonly headers: Headers
@@ -36,7 +36,7 @@ class RawClient {
   }
 }
 
-export class HttpStage {
+export class HttpHarness {
   readonly node: Node
   readonly errors: unknown[] = []
   http!: RunningHttp
@@ -56,16 +56,16 @@ export class HttpStage {
   static async open(
     settings: Readonly<Record<string, string>> = {},
     limits: Partial<HttpLimits> = {},
-  ): Promise<HttpStage> {
-    const stage = new HttpStage({ 'http-items': 'yes', ...settings })
-    stage.http = await openHttp(stage.node, undefined, {
+  ): Promise<HttpHarness> {
+    const harness = new HttpHarness({ 'http-items': 'yes', ...settings })
+    harness.http = await openHttp(harness.node, undefined, {
       hosts: ['127.0.0.1'],
       port: 0,
       limits,
       timers: new TimerGroup(),
-      onError: (error) => void stage.errors.push(error),
+      onError: (error) => void harness.errors.push(error),
     })
-    return stage
+    return harness
   }
 
   get url(): string {
@@ -77,7 +77,7 @@ export class HttpStage {
     path: string,
     json?: unknown,
     headers: Record<string, string> = {},
-  ): Promise<Answer> {
+  ): Promise<JsonResponse> {
     const body = json === undefined ? null : typeof json === 'string' ? json : JSON.stringify(json)
     const type = json === undefined ? {} : { 'content-type': 'application/json' }
     const response = await fetch(`${this.url}${path}`, { method, body, headers: { ...type, ...headers } })
@@ -103,15 +103,15 @@ export class HttpStage {
   }
 }
 
-export async function withStage(
+export async function withHarness(
   settings: Readonly<Record<string, string>>,
   limits: Partial<HttpLimits>,
-  run: (stage: HttpStage) => Promise<void>,
+  run: (harness: HttpHarness) => Promise<void>,
 ): Promise<void> {
-  const stage = await HttpStage.open(settings, limits)
+  const harness = await HttpHarness.open(settings, limits)
   try {
-    await run(stage)
+    await run(harness)
   } finally {
-    await stage.close()
+    await harness.close()
   }
 }

@@ -10,7 +10,7 @@ import fc from 'fast-check'
 import { HttpConnection, type HttpConnectionContext } from '../../src/http/protocol/http-connection.ts'
 import { defaultHttpLimits } from '../../src/http/protocol/limits.ts'
 import { eventually } from '../support/eventually.ts'
-import { withStage } from './http-stage.ts'
+import { withHarness } from './http-stage.ts'
 
 const get = (path: string): string =>
   `GET ${path} HTTP/1.1\r\nhost: localhost\r\nauthorization: Bearer\r\n\r\n`
@@ -37,7 +37,7 @@ function parse(stream: string, size = stream.length): { bodies: string[]; output
     },
     ...{
       onOutputFull: assert.fail,
-      compress: (answer, _head, send) => send(answer),
+      compress: (reply, _head, send) => send(reply),
       onBodiesFull() {},
       onError: assert.ifError,
       soon: (run) => later.push(run),
@@ -47,7 +47,7 @@ function parse(stream: string, size = stream.length): { bodies: string[]; output
     result.output += bytes
     return 0
   }
-  const outlet = {
+  const sink = {
     remote: '',
     local: '',
     write,
@@ -58,7 +58,7 @@ function parse(stream: string, size = stream.length): { bodies: string[]; output
   }
   const connection = new HttpConnection(
     context,
-    outlet,
+    sink,
     { remoteAddress: '', isFromThisMachine: true, certificateName: '', lacksCertificate: false },
     {
       route: () => (body, respond) => {
@@ -171,20 +171,20 @@ test('in a corrupted stream, every served request has the same body as with the 
 })
 
 test('pipelined requests get responses in order, even after the client half-closes', () =>
-  withStage({}, {}, async (stage) => {
-    const client = await stage.connect(get('/incr/n').repeat(2000))
+  withHarness({}, {}, async (harness) => {
+    const client = await harness.connect(get('/incr/n').repeat(2000))
     client.socket.end()
     assert.deepEqual(
       (await client.closed).match(/(?<="result":)\d+/g)!.map(Number),
       Array.from({ length: 2000 }, (_, i) => i + 1),
     )
-    await eventually('the session ends', () => stage.node.state.clients.count === 0)
+    await eventually('the session ends', () => harness.node.state.clients.count === 0)
   }))
 
 test('HTTP/1.0 and Expect: 100-continue work, and an idle connection is closed', () =>
-  withStage({}, { idleMs: 1 }, async (stage) => {
-    assert.match(await stage.raw('GET /healthz HTTP/1.0\r\n\r\n'), /^HTTP\/1\.1 200 .*connection: close/s)
-    const client = await stage.connect(
+  withHarness({}, { idleMs: 1 }, async (harness) => {
+    assert.match(await harness.raw('GET /healthz HTTP/1.0\r\n\r\n'), /^HTTP\/1\.1 200 .*connection: close/s)
+    const client = await harness.connect(
       'PUT /echo HTTP/1.1\r\nhost: localhost\r\nexpect: 100-continue\r\ncontent-length: 2\r\n\r\n',
     )
     await client.until(/100 Continue/)
@@ -193,22 +193,22 @@ test('HTTP/1.0 and Expect: 100-continue work, and an idle connection is closed',
   }))
 
 test('maxclients limits the HTTP connections with a token, and health checks still pass', () =>
-  withStage({ maxclients: '1' }, {}, async (stage) => {
-    const first = await stage.connect(get('/ping'))
+  withHarness({ maxclients: '1' }, {}, async (harness) => {
+    const first = await harness.connect(get('/ping'))
     await first.until(/PONG/)
-    assert.equal((await stage.request('GET', '/ping')).status, 503)
-    assert.equal((await stage.request('GET', '/healthz')).status, 200)
+    assert.equal((await harness.request('GET', '/ping')).status, 503)
+    assert.equal((await harness.request('GET', '/healthz')).status, 200)
     first.socket.destroy()
-    await eventually('there is room', async () => (await stage.request('GET', '/ping')).status === 200)
+    await eventually('there is room', async () => (await harness.request('GET', '/ping')).status === 200)
   }))
 
 for (const limits of [{ unreadMs: 1 }, { unreadMs: 1e9, unreadBytesMax: 2 ** 20 }]) {
   test(`a client that does not read its responses is disconnected by ${Object.keys(limits).at(-1)}`, () =>
-    withStage({}, limits, async (stage) => {
-      const client = await stage.connect(get('/setrange/k/1000000/x'))
+    withHarness({}, limits, async (harness) => {
+      const client = await harness.connect(get('/setrange/k/1000000/x'))
       await client.until(/1000001/)
       client.socket.pause().write(get('/get/k').repeat(100))
-      await eventually('the session ends', () => stage.node.state.clients.count === 0)
+      await eventually('the session ends', () => harness.node.state.clients.count === 0)
       client.socket.destroy()
     }))
 }

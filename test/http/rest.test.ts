@@ -3,12 +3,12 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import fc from 'fast-check'
 import { WRITE } from '../../src/commands/command.ts'
-import { needOf } from '../../src/http/rest/command-batch.ts'
-import { COMMANDS_MAX, WORDS_MAX } from '../../src/http/rest/endpoints.ts'
+import { requiredAccess } from '../../src/http/rest/command-batch.ts'
+import { COMMANDS_MAX, ARGS_MAX } from '../../src/http/rest/endpoints.ts'
 import { ReplyCollector } from '../../src/http/rest/reply-collector.ts'
 import { REPLIES_BYTES_MAX } from '../../src/http/rest/rest-session.ts'
 import { eventually } from '../support/eventually.ts'
-import { type HttpStage, withStage } from './http-stage.ts'
+import { type HttpHarness, withHarness } from './http-stage.ts'
 
 const TOKENS = {
   'http-read-token': 'r'.repeat(16),
@@ -19,14 +19,14 @@ const [READER, WRITER, ADMIN] = Object.values(TOKENS).map((token) => ({ authoriz
 
 /** The status and the body. Every REST response must have a sync token. */
 async function rest(
-  stage: HttpStage,
+  harness: HttpHarness,
   path: string,
   json?: unknown,
   headers: Record<string, string> = {},
 ): Promise<string> {
   const body = typeof json === 'string' || json instanceof Buffer ? json : JSON.stringify(json)
   const response = await fetch(
-    stage.url + path,
+    harness.url + path,
     // A GET without an Authorization header may only read.
     json === undefined
       ? { headers: { ...(path.includes('_token=') ? {} : { authorization: 'Bearer' }), ...headers } }
@@ -36,8 +36,8 @@ async function rest(
   return `${response.status} ${(await response.text()).trimEnd()}`
 }
 
-async function listen(stage: HttpStage, path: string) {
-  const client = await stage.connect(
+async function listen(harness: HttpHarness, path: string) {
+  const client = await harness.connect(
     `POST ${path} HTTP/1.1\r\nhost: localhost\r\ncontent-length: 2\r\n\r\n[]`,
   )
   await client.until(/\n\n$/)
@@ -46,63 +46,63 @@ async function listen(stage: HttpStage, path: string) {
 }
 
 test('a command can be a path, a path with a body and a query, or a JSON array', () =>
-  withStage({}, {}, async (stage) => {
-    assert.equal(await rest(stage, '/set/a%2Fb+/gr%C3%BC%C3%9F/EX/100'), '200 {"result":"OK"}')
-    assert.equal(await rest(stage, '/', ['GET', 'a/b+']), '200 {"result":"grüß"}')
-    assert.equal(await rest(stage, '/SET/k?PXAT=9000000000000&NX&_token=x', '[]'), '200 {"result":"OK"}')
-    assert.equal(await rest(stage, '/pexpiretime/k/'), '200 {"result":9000000000000}')
-    assert.equal(await rest(stage, '/mget/k/none'), '200 {"result":["[]",null]}')
-    assert.deepEqual((await stage.request('PUT', '/append/k', 'x')).json, { result: 3 })
-    assert.equal((await stage.request('HEAD', '/get/k')).status, 200)
-    assert.equal((await stage.request('DELETE', '/del/k')).status, 405)
-    assert.equal(await rest(stage, '/get'), `400 {"error":"ERR wrong number of arguments for 'get' command"}`)
-    assert.match(await rest(stage, '/ft.search/k'), /^400 .*ERR unknown command 'ft.search'/)
-    assert.match(await rest(stage, '/get/%zz'), /^400 .*percent-encoding/)
+  withHarness({}, {}, async (harness) => {
+    assert.equal(await rest(harness, '/set/a%2Fb+/gr%C3%BC%C3%9F/EX/100'), '200 {"result":"OK"}')
+    assert.equal(await rest(harness, '/', ['GET', 'a/b+']), '200 {"result":"grüß"}')
+    assert.equal(await rest(harness, '/SET/k?PXAT=9000000000000&NX&_token=x', '[]'), '200 {"result":"OK"}')
+    assert.equal(await rest(harness, '/pexpiretime/k/'), '200 {"result":9000000000000}')
+    assert.equal(await rest(harness, '/mget/k/none'), '200 {"result":["[]",null]}')
+    assert.deepEqual((await harness.request('PUT', '/append/k', 'x')).json, { result: 3 })
+    assert.equal((await harness.request('HEAD', '/get/k')).status, 200)
+    assert.equal((await harness.request('DELETE', '/del/k')).status, 405)
+    assert.equal(await rest(harness, '/get'), `400 {"error":"ERR wrong number of arguments for 'get' command"}`)
+    assert.match(await rest(harness, '/ft.search/k'), /^400 .*ERR unknown command 'ft.search'/)
+    assert.match(await rest(harness, '/get/%zz'), /^400 .*percent-encoding/)
   }))
 
 test('the path /post is treated as an unknown command, not as an attack', () =>
-  withStage({}, {}, async (stage) => {
-    assert.match(await rest(stage, '/post/1'), /^400 .*ERR unknown command 'post'/)
-    assert.deepEqual(stage.errors, [])
+  withHarness({}, {}, async (harness) => {
+    assert.match(await rest(harness, '/post/1'), /^400 .*ERR unknown command 'post'/)
+    assert.deepEqual(harness.errors, [])
   }))
 
 test('fixed routes win over REST paths', () =>
-  withStage({}, {}, async (stage) => {
-    assert.deepEqual((await stage.request('GET', '/healthz')).json, { status: 'ok' })
-    assert.equal((await stage.request('POST', '/healthz')).status, 405)
-    assert.equal(await rest(stage, '/cluster/keyslot/foo'), '200 {"result":12182}')
+  withHarness({}, {}, async (harness) => {
+    assert.deepEqual((await harness.request('GET', '/healthz')).json, { status: 'ok' })
+    assert.equal((await harness.request('POST', '/healthz')).status, 405)
+    assert.equal(await rest(harness, '/cluster/keyslot/foo'), '200 {"result":12182}')
   }))
 
 test('integers keep all 64 bits in both directions', () =>
-  withStage({}, {}, async (stage) => {
+  withHarness({}, {}, async (harness) => {
     assert.equal(
-      await rest(stage, '/', ' [ "incrby" ,"n",\n9007199254740993 ] '),
+      await rest(harness, '/', ' [ "incrby" ,"n",\n9007199254740993 ] '),
       '200 {"result":9007199254740993}',
     )
   }))
 
 test('any JSON string, number or boolean arrives as its text', () =>
-  withStage({}, {}, async (stage) => {
+  withHarness({}, {}, async (harness) => {
     const word = fc.oneof(
       fc.string({ unit: 'binary' }),
       fc.string({ unit: 'binary-ascii' }),
       fc.double({ noNaN: true, noDefaultInfinity: true }),
       fc.boolean(),
     )
-    const words = fc.sample(word, { numRuns: 3000, seed: 1 })
-    const { json } = await stage.request(
+    const args = fc.sample(word, { numRuns: 3000, seed: 1 })
+    const { json } = await harness.request(
       'POST',
       '/pipeline',
-      words.map((each) => ['echo', each]),
+      args.map((each) => ['echo', each]),
     )
     assert.deepEqual(
       json,
-      words.map((each) => ({ result: String(each) })),
+      args.map((each) => ({ result: String(each) })),
     )
   }))
 
 test('no command runs if any part of the body is malformed', () =>
-  withStage({}, {}, async (stage) => {
+  withHarness({}, {}, async (harness) => {
     const valid = '[["set","k","v"],["echo","a\\"b"],["echo",1.5]]'
     const cut = [...valid].map((_, length) => valid.slice(0, length))
     const wrong = [
@@ -119,13 +119,13 @@ test('no command runs if any part of the body is malformed', () =>
       '',
     ]
     for (const body of [...cut, ...wrong.map((command) => `[["set","k","v"],${command}]`), '[]', '{}'])
-      assert.match(await rest(stage, '/pipeline', body), /^400 {"error":"ERR /, body)
-    assert.equal(await rest(stage, '/dbsize'), '200 {"result":0}')
+      assert.match(await rest(harness, '/pipeline', body), /^400 {"error":"ERR /, body)
+    assert.equal(await rest(harness, '/dbsize'), '200 {"result":0}')
   }))
 
 test('each command of a pipeline has its own result or error', () =>
-  withStage({}, {}, async (stage) => {
-    const { json, status } = await stage.request('POST', '/pipeline', [
+  withHarness({}, {}, async (harness) => {
+    const { json, status } = await harness.request('POST', '/pipeline', [
       ['multi'],
       ['set', 'k', 'v'],
       ['select', 1],
@@ -145,14 +145,14 @@ test('each command of a pipeline has its own result or error', () =>
   }))
 
 test('a transaction gives all its results, or is discarded as a whole', () =>
-  withStage({}, {}, async (stage) => {
+  withHarness({}, {}, async (harness) => {
     for (const wrong of ['nothing', 'get', 'exec', 'discard'])
       assert.match(
-        await rest(stage, '/multi-exec', [['incr', 'n'], [wrong]]),
+        await rest(harness, '/multi-exec', [['incr', 'n'], [wrong]]),
         new RegExp(`^400 {"error":"ERR .*'${wrong}'`),
       )
     assert.match(
-      await rest(stage, '/multi-exec', [
+      await rest(harness, '/multi-exec', [
         ['incr', 'n'],
         ['lpop', 'n'],
         ['mget', 'n'],
@@ -162,25 +162,25 @@ test('a transaction gives all its results, or is discarded as a whole', () =>
   }))
 
 test('with base64, only a top-level OK status is left unencoded', () =>
-  withStage({}, {}, async (stage) => {
+  withHarness({}, {}, async (harness) => {
     const base64 = { 'upstash-encoding': 'base64' }
-    assert.equal(await rest(stage, '/set/k', Buffer.from([255, 0]), base64), '200 {"result":"OK"}')
-    assert.equal(await rest(stage, '/get/k'), '200 {"result":"\ufffd\\u0000"}')
+    assert.equal(await rest(harness, '/set/k', Buffer.from([255, 0]), base64), '200 {"result":"OK"}')
+    assert.equal(await rest(harness, '/get/k'), '200 {"result":"\ufffd\\u0000"}')
     const commands = [['get', 'k'], ['set', 'o', 1], ['ping'], ['eval', "return {{ok='OK'},{7,'OK'}}", 0]]
     for (const path of ['/pipeline', '/multi-exec']) {
       assert.equal(
-        await rest(stage, path, commands, base64),
+        await rest(harness, path, commands, base64),
         '200 [{"result":"/wA="},{"result":"OK"},{"result":"UE9ORw=="},{"result":["T0s=",[7,"T0s="]]}]',
       )
     }
   }))
 
 test('the resp2 format returns raw replies', () =>
-  withStage({}, {}, async (stage) => {
+  withHarness({}, {}, async (harness) => {
     const resp2 = { 'upstash-response-format': 'resp2' }
     assert.equal(
       await rest(
-        stage,
+        harness,
         '/pipeline',
         [
           ['set', 'k', 'v'],
@@ -190,14 +190,14 @@ test('the resp2 format returns raw replies', () =>
       ),
       '200 +OK\r\n$1\r\nv',
     )
-    assert.match(await rest(stage, '/incr/k', undefined, resp2), /^400 -ERR value/)
-    assert.match(await rest(stage, '/multi-exec', [['ping']], resp2), /^400 {"error"/)
+    assert.match(await rest(harness, '/incr/k', undefined, resp2), /^400 -ERR value/)
+    assert.match(await rest(harness, '/multi-exec', [['ping']], resp2), /^400 {"error"/)
     for (const wrong of [
       { 'upstash-encoding': 'base64' },
       { 'upstash-response-format': 'xml' },
       { 'read-consistency': 'two' },
     ])
-      assert.match(await rest(stage, '/ping', undefined, { ...resp2, ...wrong }), /^400 {"error"/)
+      assert.match(await rest(harness, '/ping', undefined, { ...resp2, ...wrong }), /^400 {"error"/)
   }))
 
 test('detects the end of a reply at every chunk boundary', () => {
@@ -215,12 +215,12 @@ test('detects the end of a reply at every chunk boundary', () => {
 })
 
 test('each token allows its own commands', () =>
-  withStage({ ...TOKENS, requirepass: 'password' }, {}, async (stage) => {
+  withHarness({ ...TOKENS, requirepass: 'password' }, {}, async (harness) => {
     const allowed = async (path: string): Promise<string> => {
-      const answers = await Promise.all(
-        [READER, WRITER, ADMIN].map((token) => rest(stage, path, undefined, token)),
+      const replies = await Promise.all(
+        [READER, WRITER, ADMIN].map((token) => rest(harness, path, undefined, token)),
       )
-      return answers.map((answer) => (answer.includes('NOPERM') ? 'no' : answer.slice(0, 3))).join(' ')
+      return replies.map((reply) => (reply.includes('NOPERM') ? 'no' : reply.slice(0, 3))).join(' ')
     }
     for (const path of ['/get/k', '/ping', '/object/encoding/k'])
       assert.equal(await allowed(path), '200 200 200', path)
@@ -237,10 +237,10 @@ test('each token allows its own commands', () =>
     for (const path of ['/config/GET/port', '/client/list', '/slowlog/get'])
       assert.equal(await allowed(path), 'no no 200', path)
     for (const path of ['/monitor', '/psubscribe/*'])
-      assert.match(await rest(stage, path, [], READER), /^400 .*NOPERM/)
+      assert.match(await rest(harness, path, [], READER), /^400 .*NOPERM/)
     assert.match(
       await rest(
-        stage,
+        harness,
         '/multi-exec',
         [
           ['get', 'k'],
@@ -250,23 +250,23 @@ test('each token allows its own commands', () =>
       ),
       /^400 .*NOPERM/,
     )
-    assert.match(await rest(stage, '/ping'), /^401 /)
-    assert.equal(await rest(stage, `/set/k/v?_token=${TOKENS['http-token']}`), '200 {"result":"OK"}')
-    assert.equal((await fetch(`${stage.url}/metrics`, { headers: READER! })).status, 200)
-    assert.equal((await stage.request('DELETE', '/internal/del?key=k', undefined, READER)).status, 403)
-    await rest(stage, `/config/set/http-token/${'n'.repeat(16)}`, undefined, ADMIN)
-    assert.match(await rest(stage, '/ping', undefined, WRITER), /^401 /)
+    assert.match(await rest(harness, '/ping'), /^401 /)
+    assert.equal(await rest(harness, `/set/k/v?_token=${TOKENS['http-token']}`), '200 {"result":"OK"}')
+    assert.equal((await fetch(`${harness.url}/metrics`, { headers: READER! })).status, 200)
+    assert.equal((await harness.request('DELETE', '/internal/del?key=k', undefined, READER)).status, 403)
+    await rest(harness, `/config/set/http-token/${'n'.repeat(16)}`, undefined, ADMIN)
+    assert.match(await rest(harness, '/ping', undefined, WRITER), /^401 /)
   }))
 
 test('the read-only token allows no command that writes, and a script runs no command that needs the admin token', () =>
-  withStage(TOKENS, {}, async (stage) => {
-    for (const row of stage.node.table.byNumber) {
-      if ((row.flags & WRITE) !== 0) assert.notEqual(needOf(row), 'read', row.fullName)
-      if (needOf(row) !== 'admin') continue
-      const words = row.fullName.split('|')
-      while (words.length < Math.abs(row.arity)) words.push('1')
+  withHarness(TOKENS, {}, async (harness) => {
+    for (const row of harness.node.table.byNumber) {
+      if ((row.flags & WRITE) !== 0) assert.notEqual(requiredAccess(row), 'read', row.fullName)
+      if (requiredAccess(row) !== 'admin') continue
+      const args = row.fullName.split('|')
+      while (args.length < Math.abs(row.arity)) args.push('1')
       assert.match(
-        await rest(stage, '/', ['eval', 'return redis.call(unpack(ARGV))', 0, ...words], WRITER),
+        await rest(harness, '/', ['eval', 'return redis.call(unpack(ARGV))', 0, ...args], WRITER),
         /not allowed from script/,
         row.fullName,
       )
@@ -274,46 +274,46 @@ test('the read-only token allows no command that writes, and a script runs no co
   }))
 
 test("without tokens, a browser can write only from the node's own page, and clients of a local proxy cannot write", () =>
-  withStage({}, {}, async (stage) => {
-    const set = (headers: Record<string, string>) => rest(stage, '/', ['SET', 'k', 'v'], headers)
-    const strangers = [
+  withHarness({}, {}, async (harness) => {
+    const set = (headers: Record<string, string>) => rest(harness, '/', ['SET', 'k', 'v'], headers)
+    const unknownPeers = [
       { 'sec-fetch-site': 'same-site' },
       { origin: 'null' },
       { 'x-forwarded-for': '192.0.2.1' },
     ]
-    const browsers = [{ 'user-agent': 'Mozilla/5.0' }, { 'sec-fetch-site': 'none' }, { origin: stage.url }]
-    for (const headers of [...strangers, ...browsers])
+    const browsers = [{ 'user-agent': 'Mozilla/5.0' }, { 'sec-fetch-site': 'none' }, { origin: harness.url }]
+    for (const headers of [...unknownPeers, ...browsers])
       for (const more of [{}, { authorization: `Basic ${btoa('name')}` }])
         assert.match(await set({ ...headers, ...more }), /^40[03] /)
-    for (const headers of strangers) assert.match(await set({ ...headers, authorization: 'Bearer' }), /^403 /)
-    assert.equal(await rest(stage, '/get/k', undefined, { origin: stage.url }), '200 {"result":null}')
-    assert.equal(await set({ origin: stage.url, authorization: 'Bearer' }), '200 {"result":"OK"}')
+    for (const headers of unknownPeers) assert.match(await set({ ...headers, authorization: 'Bearer' }), /^403 /)
+    assert.equal(await rest(harness, '/get/k', undefined, { origin: harness.url }), '200 {"result":null}')
+    assert.equal(await set({ origin: harness.url, authorization: 'Bearer' }), '200 {"result":"OK"}')
   }))
 
 test('a request may choose its database, and send its arguments in base64', () =>
-  withStage({}, {}, async (stage) => {
+  withHarness({}, {}, async (harness) => {
     const [third, base64] = [{ database: '3' }, { 'argument-encoding': 'base64' }]
-    const encoded = (...words: string[]) => words.map((word) => btoa(word))
-    await rest(stage, '/', encoded('SET', 'k', '\xff\0'), { ...third, ...base64 })
-    assert.equal(await rest(stage, '/get/k'), '200 {"result":null}')
-    const read = await rest(stage, '/get/k', undefined, { ...third, 'upstash-encoding': 'base64' })
+    const encoded = (...args: string[]) => args.map((word) => btoa(word))
+    await rest(harness, '/', encoded('SET', 'k', '\xff\0'), { ...third, ...base64 })
+    assert.equal(await rest(harness, '/get/k'), '200 {"result":null}')
+    const read = await rest(harness, '/get/k', undefined, { ...third, 'upstash-encoding': 'base64' })
     assert.equal(read, '200 {"result":"/wA="}')
     for (const headers of [{ database: '16' }, { database: '-1' }, { 'argument-encoding': 'hex' }, base64])
-      assert.match(await rest(stage, '/', ['GET', 'k'], headers), /^400 /)
-    await rest(stage, '/', ['ACL', 'SETUSER', 'ada', 'on', '>secret', '~*', '+get'])
+      assert.match(await rest(harness, '/', ['GET', 'k'], headers), /^400 /)
+    await rest(harness, '/', ['ACL', 'SETUSER', 'ada', 'on', '>secret', '~*', '+get'])
     const ada = { authorization: 'Bearer ada:secret' }
-    assert.match(await rest(stage, '/', ['GET', 'k'], { ...ada, ...third }), /^400 .*NOPERM/)
+    assert.match(await rest(harness, '/', ['GET', 'k'], { ...ada, ...third }), /^400 .*NOPERM/)
   }))
 
 test('SUBSCRIBE, PSUBSCRIBE and MONITOR are event streams with one line for each message', () =>
-  withStage({}, { heartbeatMs: 1 }, async (stage) => {
+  withHarness({}, { heartbeatMs: 1 }, async (harness) => {
     const clients = [
-      await listen(stage, '/subscribe/chat/news'),
-      await listen(stage, '/psubscribe/ch*'),
-      await listen(stage, '/monitor'),
+      await listen(harness, '/subscribe/chat/news'),
+      await listen(harness, '/psubscribe/ch*'),
+      await listen(harness, '/monitor'),
     ]
     for (const message of ['a,b', 'x\ndata: y', '{\r\n"n":1}', 'last'])
-      await rest(stage, '/publish/chat', message)
+      await rest(harness, '/publish/chat', message)
     for (const client of clients) await client.until(/last.*\n:\n/s)
     const [channel, pattern, monitor] = clients.map(({ received }) => received.match(/(?<=^data: ).*/gm)!)
     assert.deepEqual(channel, [
@@ -329,56 +329,56 @@ test('SUBSCRIBE, PSUBSCRIBE and MONITOR are event streams with one line for each
     for (const { socket } of clients) socket.destroy()
     await eventually(
       'the subscriptions end',
-      async () => (await rest(stage, '/publish/chat/x')) === '200 {"result":0}',
+      async () => (await rest(harness, '/publish/chat/x')) === '200 {"result":0}',
     )
-    await eventually('the monitor ends', () => stage.node.state.monitors.count === 0)
-    assert.match(await rest(stage, '/subscribe', []), /^400 .*wrong number/)
+    await eventually('the monitor ends', () => harness.node.state.monitors.count === 0)
+    assert.match(await rest(harness, '/subscribe', []), /^400 .*wrong number/)
   }))
 
 test('an event stream ends if its client does not read, or if a message is too large', () =>
-  withStage({}, { streamBytesMax: 2 ** 22 }, async (stage) => {
-    const [slow, other] = [await listen(stage, '/subscribe/slow'), await listen(stage, '/subscribe/other')]
+  withHarness({}, { streamBytesMax: 2 ** 22 }, async (harness) => {
+    const [slow, other] = [await listen(harness, '/subscribe/slow'), await listen(harness, '/subscribe/other')]
     slow.socket.pause()
     const message = 'x'.repeat(2 ** 20)
     await eventually(
       'the stream ends',
-      async () => (await rest(stage, '/publish/slow', message)) === '200 {"result":0}',
+      async () => (await rest(harness, '/publish/slow', message)) === '200 {"result":0}',
     )
     slow.socket.destroy()
-    await rest(stage, '/publish/other', message.repeat(16))
+    await rest(harness, '/publish/other', message.repeat(16))
     assert.match(await other.closed, /event: error\ndata: .*too large/)
   }))
 
 test('a blocking command waits, and pops nothing after its client disconnects', () =>
-  withStage({}, {}, async (stage) => {
+  withHarness({}, {}, async (harness) => {
     const blocked = (count: number) =>
-      eventually(`${count} blocked`, () => stage.node.state.clients.figures().blocked === count)
-    const leaver = await stage.connect('POST /blpop/list/0 HTTP/1.1\r\nhost: localhost\r\n\r\n')
+      eventually(`${count} blocked`, () => harness.node.state.clients.stats().blocked === count)
+    const leaver = await harness.connect('POST /blpop/list/0 HTTP/1.1\r\nhost: localhost\r\n\r\n')
     await blocked(1)
-    const waiting = rest(stage, '/blpop/list/0')
+    const waiting = rest(harness, '/blpop/list/0')
     await blocked(2)
     leaver.socket.destroy()
     await blocked(1)
-    await rest(stage, '/rpush/list/a')
+    await rest(harness, '/rpush/list/a')
     assert.equal(await waiting, '200 {"result":["list","a"]}')
-    const killed = rest(stage, '/blpop/list/0')
+    const killed = rest(harness, '/blpop/list/0')
     await blocked(1)
-    await rest(stage, '/client/kill/type/normal')
+    await rest(harness, '/client/kill/type/normal')
     assert.match(await killed, /^400 {"error":"TIMEOUT /)
   }))
 
 test('the commands, the arguments and the replies of a request are limited', () =>
-  withStage({}, {}, async (stage) => {
+  withHarness({}, {}, async (harness) => {
     const commands = Array(COMMANDS_MAX).fill(['incr', 'n'])
-    assert.match(await rest(stage, '/pipeline', [...commands, ['ping']]), /^400 .*at most \d+ commands/)
-    assert.ok((await rest(stage, '/pipeline', commands)).endsWith(`{"result":${COMMANDS_MAX}}]`))
-    assert.match(await rest(stage, '/', ['del', ...Array(WORDS_MAX).fill(1)]), /^400 .*at most \d+ arguments/)
+    assert.match(await rest(harness, '/pipeline', [...commands, ['ping']]), /^400 .*at most \d+ commands/)
+    assert.ok((await rest(harness, '/pipeline', commands)).endsWith(`{"result":${COMMANDS_MAX}}]`))
+    assert.match(await rest(harness, '/', ['del', ...Array(ARGS_MAX).fill(1)]), /^400 .*at most \d+ arguments/)
     const value = 'x'.repeat(REPLIES_BYTES_MAX / 8)
-    await rest(stage, '/set/long', value)
+    await rest(harness, '/set/long', value)
     assert.match(
-      await rest(stage, '/pipeline', Array(5000).fill(['get', 'long'])),
+      await rest(harness, '/pipeline', Array(5000).fill(['get', 'long'])),
       /^400 .*max response size/,
     )
-    assert.ok((await rest(stage, '/get/long')) === `200 {"result":"${value}"}`)
-    assert.deepEqual(stage.errors, [])
+    assert.ok((await rest(harness, '/get/long')) === `200 {"result":"${value}"}`)
+    assert.deepEqual(harness.errors, [])
   }))

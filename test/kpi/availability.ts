@@ -9,10 +9,10 @@
 import { Namespaces } from '../namespaces/namespaces.ts'
 import { gapAfter } from '../process/availability-gap.ts'
 import { Ledger } from '../soak/ledger.ts'
-import { pause, Workload, wantedOf } from '../soak/workload.ts'
+import { pause, Workload, plannedCount } from '../soak/workload.ts'
 import { type MeshMember, MeshProcesses, PLACEMENT_FLAGS, PLACEMENTS } from '../support/mesh-processes.ts'
 import { Prng } from '../support/prng.ts'
-import type { Finding, Row, Task } from './row.ts'
+import type { KpiResult, Kpi, Task } from './row.ts'
 
 const [RUNS, RUNS_QUICK] = [5, 1]
 const KILL_GAP_MS = 1000
@@ -20,24 +20,24 @@ const FREEZE_GAP_MS = 3000
 const NODES = 3
 const KEYS = 5000
 const RATE = 2000
-const [LAST_MS, LAST_MS_QUICK] = [30_000, 5000]
-const FAILED_SHARE = 0.01
+const [DURATION_MS, DURATION_MS_QUICK] = [30_000, 5000]
+const FAILURE_RATE_MAX = 0.01
 const NETWORK_FLAGS = ['--protected-mode', 'no', '--mesh-secret', 'of the rows of the KPI']
 
-async function gaps(
-  { isQuick, placement, say }: Task,
+async function measureGaps(
+  { isQuick, placement, log }: Task,
   gapMsMax: number,
-  accident: (victim: MeshMember) => void | Promise<void>,
-): Promise<Finding> {
+  injectFault: (victim: MeshMember) => void | Promise<void>,
+): Promise<KpiResult> {
   const gapsMs: number[] = []
   let failedMax = 0
   for (let run = 0; run < (isQuick ? RUNS_QUICK : RUNS); run++) {
     const mesh = await MeshProcesses.start(NODES, PLACEMENT_FLAGS[placement])
     try {
-      const { failedShare, gapMs, story } = await gapAfter(mesh, accident)
+      const { failureRate: failedShare, gapMs, summary } = await gapAfter(mesh, injectFault)
       gapsMs.push(gapMs)
       failedMax = Math.max(failedMax, failedShare)
-      say(`${gapMs.toFixed(0)} ms: ${story}`)
+      log(`${gapMs.toFixed(0)} ms: ${summary}`)
     } finally {
       await mesh.kill()
     }
@@ -52,17 +52,17 @@ async function gaps(
 }
 
 /** Measures the fraction of operations that fail once the fault starts, across all reachable nodes. */
-async function failing(
+async function measureFailureRate(
   { isQuick, seed }: Task,
   mesh: MeshProcesses,
-  accident: () => void | Promise<void>,
-): Promise<Finding> {
+  injectFault: () => void | Promise<void>,
+): Promise<KpiResult> {
   const ledger = new Ledger(new Prng(seed), KEYS)
   const workload = new Workload(ledger, mesh.members, RATE)
   try {
     workload.start()
-    await accident()
-    await pause(isQuick ? LAST_MS_QUICK : LAST_MS)
+    await injectFault()
+    await pause(isQuick ? DURATION_MS_QUICK : DURATION_MS)
     await workload.stop()
     const { violations, doneCount, failedShare } = ledger
     const { sending } = workload
@@ -70,9 +70,9 @@ async function failing(
       values: {
         'failed, %': failedShare * 100,
         operations: doneCount,
-        unsent: wantedOf(sending) - sending.sent,
+        unsent: plannedCount(sending) - sending.sent,
       },
-      holds: failedShare < FAILED_SHARE && violations.length === 0,
+      holds: failedShare < FAILURE_RATE_MAX && violations.length === 0,
       ...(violations.length === 0 ? {} : { note: violations[0]! }),
     }
   } finally {
@@ -80,23 +80,23 @@ async function failing(
   }
 }
 
-async function withOneDown(task: Task): Promise<Finding> {
+async function withOneDown(task: Task): Promise<KpiResult> {
   const mesh = await MeshProcesses.start(NODES, PLACEMENT_FLAGS[task.placement])
   try {
     const [primary] = await mesh.primaryAndReplicas()
-    return await failing(task, mesh, () => primary.kill())
+    return await measureFailureRate(task, mesh, () => primary.kill())
   } finally {
     await mesh.kill()
   }
 }
 
-async function withLoss(task: Task): Promise<Finding> {
+async function withLoss(task: Task): Promise<KpiResult> {
   const network = new Namespaces(NODES)
   try {
     const flags = [...NETWORK_FLAGS, ...PLACEMENT_FLAGS[task.placement]]
     const mesh = await MeshProcesses.start(NODES, flags, [], {}, (index) => network.place(index))
     try {
-      return await failing(task, mesh, () => network.lose(0.1))
+      return await measureFailureRate(task, mesh, () => network.dropPackets(0.1))
     } finally {
       await mesh.kill()
     }
@@ -105,20 +105,20 @@ async function withLoss(task: Task): Promise<Finding> {
   }
 }
 
-export const rows: readonly Row[] = [
+export const rows: readonly Kpi[] = [
   {
     name: 'gap-kill',
     question: 'How long keys of a node cannot be written after kill -9',
     target: '< 1 s',
     placements: PLACEMENTS,
-    measure: (task) => gaps(task, KILL_GAP_MS, (victim) => victim.kill()),
+    measure: (task) => measureGaps(task, KILL_GAP_MS, (victim) => victim.kill()),
   },
   {
     name: 'gap-freeze',
     question: 'How long keys of a node cannot be written after SIGSTOP',
     target: '< 3 s',
     placements: PLACEMENTS,
-    measure: (task) => gaps(task, FREEZE_GAP_MS, (victim) => victim.freeze()),
+    measure: (task) => measureGaps(task, FREEZE_GAP_MS, (victim) => victim.freeze()),
   },
   {
     name: 'one-down',

@@ -10,17 +10,17 @@ import { countError, type Errors } from '../bench/errors.ts'
 import { RespSocket } from '../support/resp-socket.ts'
 
 const INTERVAL_MS = 5
-const ANSWER_MS = 60_000
-const REOPEN_MS = 100
+const REPLY_TIMEOUT_MS = 60_000
+const RECONNECT_DELAY_MS = 100
 const TICK_MS = 2
 const KEYS = 100
 
 export class Bystanders {
   readonly #errors: Errors
-  readonly #waitsMs: number[] = []
-  #isOver = false
+  readonly #latenciesMs: number[] = []
+  #isStopped = false
   /** The total time for which this process was stalled. */
-  #stoodMs = 0
+  #stalledMs = 0
   #tickedMs = performance.now()
   readonly #ticker = setInterval(() => this.#tick(), TICK_MS)
   readonly #running: Promise<unknown>
@@ -32,33 +32,33 @@ export class Bystanders {
 
   /** Stops the clients and returns their latencies in ascending order. */
   async end(): Promise<readonly number[]> {
-    this.#isOver = true
+    this.#isStopped = true
     await this.#running
     clearInterval(this.#ticker)
-    return this.#waitsMs.sort((a, b) => a - b)
+    return this.#latenciesMs.sort((a, b) => a - b)
   }
 
   #tick(): void {
     const nowMs = performance.now()
-    this.#stoodMs += Math.max(0, nowMs - this.#tickedMs - 2 * TICK_MS)
+    this.#stalledMs += Math.max(0, nowMs - this.#tickedMs - 2 * TICK_MS)
     this.#tickedMs = nowMs
   }
 
   /** The current time, minus the stalls of this process. */
   #nowMs(): number {
     this.#tick()
-    return this.#tickedMs - this.#stoodMs
+    return this.#tickedMs - this.#stalledMs
   }
 
   async #run(port: number, number: number): Promise<void> {
     let socket: RespSocket | undefined
-    for (let turn = 0; !this.#isOver; turn++) {
+    for (let iteration = 0; !this.#isStopped; iteration++) {
       const startMs = this.#nowMs()
       socket ??= await RespSocket.connect(port).catch(() => undefined)
-      const key = `small:${number}:${turn % KEYS}`
-      socket?.command(...(turn % 2 === 0 ? ['SET', key, 'x'] : ['GET', key]))
-      const reply = await socket?.next(ANSWER_MS)
-      this.#waitsMs.push(this.#nowMs() - startMs)
+      const key = `small:${number}:${iteration % KEYS}`
+      socket?.command(...(iteration % 2 === 0 ? ['SET', key, 'x'] : ['GET', key]))
+      const reply = await socket?.next(REPLY_TIMEOUT_MS)
+      this.#latenciesMs.push(this.#nowMs() - startMs)
       const hasFailed = reply === undefined || ['closed', 'silence', 'error'].includes(reply.type)
       if (hasFailed)
         countError(this.#errors, `small requests: ${reply?.value || reply?.type || 'not let in'}`)
@@ -66,7 +66,7 @@ export class Bystanders {
         socket!.destroy()
         socket = undefined
       }
-      await pause(socket === undefined ? REOPEN_MS : INTERVAL_MS)
+      await pause(socket === undefined ? RECONNECT_DELAY_MS : INTERVAL_MS)
     }
     socket?.destroy()
   }

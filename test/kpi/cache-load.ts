@@ -3,11 +3,11 @@
  * any nil reply is wrong unless the mesh is evicting.
  */
 import { SLOT_COUNT } from '../../src/store/index/hash-slot.ts'
-import { figuresOf, type MeshMember, type MeshProcesses } from '../support/mesh-processes.ts'
+import { parseStats, type MeshMember, type MeshProcesses } from '../support/mesh-processes.ts'
 import type { Prng } from '../support/prng.ts'
 
 export const VALUE_BYTES = 100
-const READ_SHARE = 0.7
+const READ_FRACTION = 0.7
 
 export function keyCountOf(isQuick: boolean): number {
   return isQuick ? 50_000 : 1_000_000
@@ -22,7 +22,7 @@ export class CacheClient {
   readonly #entry: MeshMember
   readonly #random: Prng
   readonly #keys: number
-  #isOver = false
+  #isStopped = false
   #running: Promise<void> = Promise.resolve()
 
   constructor(entry: MeshMember, random: Prng, keys: number) {
@@ -37,7 +37,7 @@ export class CacheClient {
 
   /** Waits for one more success. */
   async stop(): Promise<void> {
-    this.#isOver = true
+    this.#isStopped = true
     await this.#running
   }
 
@@ -46,7 +46,7 @@ export class CacheClient {
     let socket = await this.#entry.connect()
     for (let sinceMs = performance.now(); ; ) {
       const key = `key:${String(this.#random.below(this.#keys)).padStart(12, '0')}`
-      const isRead = this.#random.chance(READ_SHARE)
+      const isRead = this.#random.chance(READ_FRACTION)
       const reply = await (isRead ? socket.call('GET', key) : socket.call('SET', key, value))
       if (reply.type === 'closed') socket = await this.#entry.connect()
       if (reply.type === 'error' || reply.type === 'closed' || reply.type === 'silence') {
@@ -55,26 +55,26 @@ export class CacheClient {
       }
       this.latenciesMs.push(-sinceMs + (sinceMs = performance.now()))
       if (isRead && reply.type === 'nil') this.wrongNils++
-      if (this.#isOver) return socket.destroy()
+      if (this.#isStopped) return socket.destroy()
     }
   }
 }
 
-export async function figures(member: MeshMember, ...words: string[]): Promise<ReadonlyMap<string, string>> {
+export async function meshStats(member: MeshMember, ...args: string[]): Promise<ReadonlyMap<string, string>> {
   const socket = await member.connect()
-  const reply = figuresOf(await socket.call('MESH', ...words))
+  const reply = parseStats(await socket.call('MESH', ...args))
   socket.destroy()
   return reply
 }
 
-export async function figureOfAll(mesh: MeshProcesses, name: string): Promise<number[]> {
-  const all = await Promise.all(mesh.running.map((member) => figures(member, 'INFO')))
-  return all.map((one) => Number(one.get(name)))
+export async function statPerNode(mesh: MeshProcesses, name: string): Promise<number[]> {
+  const all = await Promise.all(mesh.running.map((member) => meshStats(member, 'INFO')))
+  return all.map((stats) => Number(stats.get(name)))
 }
 
 /** The largest deviation of a node from an equal share of primary slots, in percent. */
 export async function imbalanceOf(mesh: MeshProcesses): Promise<number> {
-  const slotCounts = await figureOfAll(mesh, 'mesh_slots_acting')
+  const slotCounts = await statPerNode(mesh, 'mesh_slots_acting')
   const share = SLOT_COUNT / slotCounts.length
   return (Math.max(...slotCounts.map((count) => Math.abs(count - share))) / share) * 100
 }

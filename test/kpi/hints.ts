@@ -9,17 +9,17 @@
  */
 import { type MeshMember, MeshProcesses, PLACEMENT_FLAGS, PLACEMENTS } from '../support/mesh-processes.ts'
 import { type Reply, show } from '../support/reply.ts'
-import type { Finding, Row, Task } from './row.ts'
+import type { KpiResult, Kpi, Task } from './row.ts'
 
-const [AWAY_MS, AWAY_MS_QUICK] = [300_000, 15_000]
+const [OUTAGE_MS, OUTAGE_MS_QUICK] = [300_000, 15_000]
 const RATE = 2000
-const TURN_MS = 20
+const BATCH_INTERVAL_MS = 20
 const VALUE = 'x'.repeat(100)
 const DRAIN_MS_MAX = 30_000
 const GIVE_UP_MS = 180_000
-const LOOK_MS = 100
+const POLL_INTERVAL_MS = 100
 /** The first writes are buffered in the frozen node's socket and may not need hints. */
-const HINTED_SHARE_MIN = 0.9
+const HINTED_FRACTION_MIN = 0.9
 const CHECKED_EVERY = 1000
 
 function pause(ms: number): Promise<void> {
@@ -42,7 +42,7 @@ async function write(member: MeshMember, forMs: number): Promise<number> {
       left = left.filter((_, i) => replies[i]?.value !== 'OK')
     }
     written += wanted
-    await pause(TURN_MS)
+    await pause(BATCH_INTERVAL_MS)
   }
   client.destroy()
   return written
@@ -61,7 +61,7 @@ async function hintsAt(member: MeshMember): Promise<number> {
 }
 
 /** How many of the sampled keys are missing in the local copy of this node. */
-async function lacking(member: MeshMember, written: number): Promise<number> {
+async function countMissing(member: MeshMember, written: number): Promise<number> {
   const client = await member.connect()
   await client.call('READONLY')
   let count = 0
@@ -72,49 +72,49 @@ async function lacking(member: MeshMember, written: number): Promise<number> {
   return count
 }
 
-async function measure({ isQuick, placement, say }: Task): Promise<Finding> {
+async function measure({ isQuick, placement, log }: Task): Promise<KpiResult> {
   const mesh = await MeshProcesses.start(3, [
     ...PLACEMENT_FLAGS[placement],
     '--evict-timeout',
-    `${2 * AWAY_MS}`,
+    `${2 * OUTAGE_MS}`,
   ])
   try {
     const [victim, first, third] = await mesh.primaryAndReplicas()
     victim.freeze()
-    const written = await write(first, isQuick ? AWAY_MS_QUICK : AWAY_MS)
+    const written = await write(first, isQuick ? OUTAGE_MS_QUICK : OUTAGE_MS)
     const hinted = (await hintsAt(first)) + (await hintsAt(third))
-    say(`${written} keys written while it was away, ${hinted} hints kept`)
+    log(`${written} keys written while it was away, ${hinted} hints kept`)
     victim.thaw()
     const backMs = performance.now()
     const sinceMs = (): number => performance.now() - backMs
     let left = Number.POSITIVE_INFINITY
     while (left > 0 && sinceMs() < GIVE_UP_MS) {
-      await pause(LOOK_MS)
+      await pause(POLL_INTERVAL_MS)
       left = (await hintsAt(first)) + (await hintsAt(third))
     }
     const drainedMs = sinceMs()
     await mesh.formed(3, GIVE_UP_MS)
-    const lacks = await lacking(victim, written)
-    const wholeMs = sinceMs()
-    say(
-      `hints gone after ${drainedMs.toFixed(0)} ms, all whole after ${wholeMs.toFixed(0)} ms, ${lacks} keys lacking`,
+    const missing = await countMissing(victim, written)
+    const recoveredMs = sinceMs()
+    log(
+      `hints gone after ${drainedMs.toFixed(0)} ms, all whole after ${recoveredMs.toFixed(0)} ms, ${missing} keys lacking`,
     )
     return {
       values: {
-        'whole, s': wholeMs / 1000,
+        'whole, s': recoveredMs / 1000,
         'hints gone, s': drainedMs / 1000,
         written,
         hinted,
-        lacking: lacks,
+        lacking: missing,
       },
-      holds: hinted >= written * HINTED_SHARE_MIN && lacks === 0 && left === 0 && wholeMs < DRAIN_MS_MAX,
+      holds: hinted >= written * HINTED_FRACTION_MIN && missing === 0 && left === 0 && recoveredMs < DRAIN_MS_MAX,
     }
   } finally {
     await mesh.kill()
   }
 }
 
-export const rows: readonly Row[] = [
+export const rows: readonly Kpi[] = [
   {
     name: 'hint-drain',
     question:

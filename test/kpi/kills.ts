@@ -7,15 +7,15 @@ import { Ledger } from '../soak/ledger.ts'
 import { pause, Workload } from '../soak/workload.ts'
 import { MeshProcesses, PLACEMENT_FLAGS, PLACEMENTS } from '../support/mesh-processes.ts'
 import { Prng } from '../support/prng.ts'
-import type { Finding, Row, Task } from './row.ts'
+import type { KpiResult, Kpi, Task } from './row.ts'
 
 const [KILLS, KILLS_QUICK] = [20, 3]
 const PACE_MS = 5000
 const KEYS = 10_000
 const RATE = 5000
-const WHOLE_MS = 60_000
+const RECOVERY_TIMEOUT_MS = 60_000
 
-async function measure({ isQuick, placement, say, seed }: Task): Promise<Finding> {
+async function measure({ isQuick, placement, log, seed }: Task): Promise<KpiResult> {
   const kills = isQuick ? KILLS_QUICK : KILLS
   const mesh = await MeshProcesses.start(3, PLACEMENT_FLAGS[placement])
   const ledger = new Ledger(new Prng(seed), KEYS)
@@ -29,17 +29,17 @@ async function measure({ isQuick, placement, say, seed }: Task): Promise<Finding
       const victim = placement === 'spread' ? mesh.at(kill % 3) : (await mesh.primaryAndReplicas())[0]
       await victim.kill()
       await mesh.restart(victim)
-      await mesh.formed(3, WHOLE_MS)
-      const wholeMs = performance.now() - startMs
-      longestMs = Math.max(longestMs, wholeMs)
-      say(
-        `${victim.name} killed, all whole after ${wholeMs.toFixed(0)} ms, ${ledger.doneCount} operations done`,
+      await mesh.formed(3, RECOVERY_TIMEOUT_MS)
+      const recoveredMs = performance.now() - startMs
+      longestMs = Math.max(longestMs, recoveredMs)
+      log(
+        `${victim.name} killed, all whole after ${recoveredMs.toFixed(0)} ms, ${ledger.doneCount} operations done`,
       )
-      await pause(PACE_MS - wholeMs)
+      await pause(PACE_MS - recoveredMs)
     }
     await workload.stop()
     const unread = await workload.readAll()
-    for (const violation of ledger.violations) say(violation)
+    for (const violation of ledger.violations) log(violation)
     const { doneCount, failedShare, lostCount, resurrectedCount } = ledger
     return {
       values: {
@@ -59,7 +59,7 @@ async function measure({ isQuick, placement, say, seed }: Task): Promise<Finding
   }
 }
 
-export const rows: readonly Row[] = [
+export const rows: readonly Kpi[] = [
   {
     name: 'kills',
     question: 'Acknowledged QUORUM writes lost, deletes undone: 20 kills 5 s apart under 5,000 operations/s',

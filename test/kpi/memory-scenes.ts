@@ -9,21 +9,21 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import { Prng } from '../support/prng.ts'
 import { RespSocket } from '../support/resp-socket.ts'
-import { type Scene, type Stage, sendAll } from './collapse-scenes.ts'
+import { type Scenario, type Harness, sendAll } from './collapse-scenes.ts'
 
 const MEGABYTE = 2 ** 20
 const FILL_BYTES = 150 * MEGABYTE
 const CYCLES = 3
 /** The RSS that a process may have in addition to twice its data. */
-const REST_BYTES = 130 * MEGABYTE
+const OVERHEAD_BYTES = 130 * MEGABYTE
 const WAIT_MS = 60_000
-const LOOK_MS = 1000
+const POLL_INTERVAL_MS = 1000
 /** At least this many bytes of one kind are written before the next kind follows. */
-const TURN_BYTES_MIN = 6_000_000
+const RUN_BYTES_MIN = 6_000_000
 /** The approximate amount of data in one pipeline. */
-const PORTION_BYTES = 300_000
+const BATCH_BYTES = 300_000
 const ELEMENTS = 100_000
-const ELEMENTS_EACH = 100
+const ELEMENTS_PER_REQUEST = 100
 
 type Request = readonly string[]
 
@@ -42,8 +42,8 @@ function collection(command: string, element: (i: number) => readonly string[]):
   return {
     bytes: ELEMENTS * 60,
     requests: (key) =>
-      Array.from({ length: ELEMENTS / ELEMENTS_EACH }, (_, from) => {
-        const elements = Array.from({ length: ELEMENTS_EACH }, (_, i) => element(from * ELEMENTS_EACH + i))
+      Array.from({ length: ELEMENTS / ELEMENTS_PER_REQUEST }, (_, from) => {
+        const elements = Array.from({ length: ELEMENTS_PER_REQUEST }, (_, i) => element(from * ELEMENTS_PER_REQUEST + i))
         return [command, key, ...elements.flat()]
       }),
   }
@@ -61,25 +61,25 @@ const MIXED = [
 ]
 
 /** Writes about `bytes` bytes, alternating between the kinds in equal shares. Returns the keys. */
-async function fill(stage: Stage, kinds: readonly Kind[], bytes: number, cycle: number): Promise<string[]> {
+async function fill(harness: Harness, kinds: readonly Kind[], bytes: number, cycle: number): Promise<string[]> {
   const keys: string[] = []
-  const turnBytes = Math.max(TURN_BYTES_MIN, ...kinds.map((kind) => kind.bytes))
-  for (let written = 0; written < bytes; written += turnBytes * kinds.length) {
+  const runBytes = Math.max(RUN_BYTES_MIN, ...kinds.map((kind) => kind.bytes))
+  for (let written = 0; written < bytes; written += runBytes * kinds.length) {
     for (const kind of kinds) {
       const requests: Request[] = []
-      for (let turn = 0; turn < turnBytes; turn += kind.bytes) {
+      for (let queuedBytes = 0; queuedBytes < runBytes; queuedBytes += kind.bytes) {
         const key = `c${cycle}:${keys.length}`
         keys.push(key)
         requests.push(...kind.requests(key))
       }
-      const depth = Math.ceil((PORTION_BYTES * requests.length) / turnBytes)
-      await sendAll(stage, stage.ports[0], requests.length, depth, (i) => requests[i]!)
+      const depth = Math.ceil((BATCH_BYTES * requests.length) / runBytes)
+      await sendAll(harness, harness.ports[0], requests.length, depth, (i) => requests[i]!)
     }
   }
   return keys
 }
 
-async function allocatedBytes({ ports }: Stage): Promise<number> {
+async function allocatedBytes({ ports }: Harness): Promise<number> {
   const all = await Promise.all(
     ports.map(async (port) => {
       const socket = await RespSocket.connect(port)
@@ -92,39 +92,39 @@ async function allocatedBytes({ ports }: Stage): Promise<number> {
 }
 
 /** Waits up to a minute for the RSS to fall to the limit. Returns the RSS, and whether the limit is met. */
-async function settle(stage: Stage): Promise<readonly [residentBytes: number, isLittle: boolean]> {
+async function settle(harness: Harness): Promise<readonly [residentBytes: number, isWithinLimit: boolean]> {
   const endMs = performance.now() + WAIT_MS
   for (;;) {
-    const resident = stage.residentBytes()
-    const isLittle = resident <= 2 * (await allocatedBytes(stage)) + REST_BYTES
-    if (isLittle || performance.now() > endMs) return [resident, isLittle]
-    await pause(LOOK_MS)
+    const resident = harness.residentBytes()
+    const isWithinLimit = resident <= 2 * (await allocatedBytes(harness)) + OVERHEAD_BYTES
+    if (isWithinLimit || performance.now() > endMs) return [resident, isWithinLimit]
+    await pause(POLL_INTERVAL_MS)
   }
 }
 
-function cycles(name: string, kinds: readonly Kind[], shareKept: number): Scene {
+function cycles(name: string, kinds: readonly Kind[], keptFraction: number): Scenario {
   return {
     name,
-    async play(stage) {
+    async run(harness) {
       const random = new Prng(1)
       let keys: string[] = []
       const held: number[] = []
       for (let cycle = 0; cycle < CYCLES; cycle++) {
-        keys = keys.concat(await fill(stage, kinds, FILL_BYTES * stage.share, cycle))
-        const gone = keys.filter(() => !random.chance(shareKept))
+        keys = keys.concat(await fill(harness, kinds, FILL_BYTES * harness.scale, cycle))
+        const gone = keys.filter(() => !random.chance(keptFraction))
         const isGone = new Set(gone)
-        await sendAll(stage, stage.ports[0], gone.length, 1000, (i) => ['DEL', gone[i]!])
+        await sendAll(harness, harness.ports[0], gone.length, 1000, (i) => ['DEL', gone[i]!])
         keys = keys.filter((key) => !isGone.has(key))
-        const [resident, isLittle] = await settle(stage)
+        const [resident, isWithinLimit] = await settle(harness)
         held.push(Math.round(resident / MEGABYTE))
-        if (!isLittle) stage.fail('memory does not come back')
+        if (!isWithinLimit) harness.fail('memory does not come back')
       }
-      stage.note(`holds ${held.join(', ')} MB`)
+      harness.note(`holds ${held.join(', ')} MB`)
     },
   }
 }
 
-export const MEMORY_SCENES: readonly Scene[] = [
+export const MEMORY_SCENARIOS: readonly Scenario[] = [
   cycles('memory-of-small-keys', SMALL, 0),
   cycles('memory-of-mixed-sizes', MIXED, 0),
   cycles('memory-of-nine-in-ten', MIXED, 0.1),

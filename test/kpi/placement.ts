@@ -8,13 +8,13 @@ import { pause } from '../soak/workload.ts'
 import { eventually } from '../support/eventually.ts'
 import { type MeshMember, MeshProcesses } from '../support/mesh-processes.ts'
 import { Prng } from '../support/prng.ts'
-import { CacheClient, figureOfAll, figures, imbalanceOf, keyCountOf, VALUE_BYTES } from './cache-load.ts'
-import type { Finding, Row, Task } from './row.ts'
+import { CacheClient, statPerNode, meshStats, imbalanceOf, keyCountOf, VALUE_BYTES } from './cache-load.ts'
+import type { KpiResult, Kpi, Task } from './row.ts'
 
-const CLIENTS_EACH = 2
+const CLIENTS_PER_NODE = 2
 const WARM_UP_MS = 1000
 const MOVE_MS = 300_000
-const LOOK_MS = 500
+const POLL_INTERVAL_MS = 500
 const [FAILOVER_MS, LAGGING_MS, GROWTH_MS, HOLDER_MS] = [300, 1500, 1000, 110]
 const FROZEN_MS = 1000
 
@@ -34,7 +34,7 @@ class Cache {
   /** Returns the longest wait, in ms, of clients connected to these nodes while `change` runs. */
   async waitDuring(entries: readonly MeshMember[], change: () => Promise<unknown>): Promise<number> {
     const clients = entries
-      .flatMap((entry) => Array.from({ length: CLIENTS_EACH }, () => entry))
+      .flatMap((entry) => Array.from({ length: CLIENTS_PER_NODE }, () => entry))
       .map((entry) => new CacheClient(entry, new Prng(this.#seed++), keyCountOf(this.task.isQuick)))
     for (const client of clients) client.start()
     await pause(WARM_UP_MS)
@@ -42,7 +42,7 @@ class Cache {
     await change()
     await Promise.all(clients.map((client) => client.stop()))
     for (const { errors, wrongNils } of clients) {
-      for (const error of new Set(errors)) this.task.say(error)
+      for (const error of new Set(errors)) this.task.log(error)
       this.failed += errors.length
       this.wrongNils += wrongNils
     }
@@ -53,8 +53,8 @@ class Cache {
   async settled(): Promise<void> {
     const { mesh } = this
     const isDone = async (): Promise<boolean> => {
-      await pause(LOOK_MS)
-      const views = await Promise.all(mesh.running.map((member) => figures(member, 'INFO')))
+      await pause(POLL_INTERVAL_MS)
+      const views = await Promise.all(mesh.running.map((member) => meshStats(member, 'INFO')))
       return views.every(
         (view) =>
           view.get('mesh_nodes') === String(views.length) &&
@@ -88,24 +88,24 @@ async function leave({ server }: MeshMember): Promise<void> {
   await server.waitForExit()
 }
 
-async function growth(cache: Cache): Promise<Finding> {
+async function growth(cache: Cache): Promise<KpiResult> {
   const { mesh } = cache
   const first = [...mesh.members]
   const growMs = await cache.waitDuring(first, async () => {
     await Promise.all([mesh.add(), mesh.add()])
-    const hasSpread = async (): Promise<boolean> => {
-      await pause(LOOK_MS)
-      return (await figures(mesh.at(4), 'PLACEMENT')).get('state') === 'spread'
+    const isSharded = async (): Promise<boolean> => {
+      await pause(POLL_INTERVAL_MS)
+      return (await meshStats(mesh.at(4), 'PLACEMENT')).get('state') === 'spread'
     }
-    await eventually('the mesh has spread', hasSpread, MOVE_MS)
+    await eventually('the mesh has spread', isSharded, MOVE_MS)
     await cache.settled()
   })
-  const ofFive = await imbalanceOf(mesh)
+  const fiveNodeImbalance = await imbalanceOf(mesh)
   const shrinkMs = await cache.waitDuring(first, async () => {
     for (const member of mesh.members.slice(first.length)) await leave(member)
     await cache.settled()
   })
-  const imbalance = Math.max(ofFive, await imbalanceOf(mesh))
+  const imbalance = Math.max(fiveNodeImbalance, await imbalanceOf(mesh))
   const { failed, wrongNils } = cache
   return {
     values: {
@@ -119,23 +119,23 @@ async function growth(cache: Cache): Promise<Finding> {
   }
 }
 
-async function failovers(cache: Cache): Promise<Finding> {
+async function failovers(cache: Cache): Promise<KpiResult> {
   const { mesh, task } = cache
-  const comeBack = async (member: MeshMember): Promise<void> => {
+  const rejoin = async (member: MeshMember): Promise<void> => {
     await mesh.restart(member)
     await cache.settled()
   }
   let rollingMs = 0
   for (const member of await mesh.byRank()) {
     const others = mesh.members.filter((other) => other !== member)
-    const waitMs = await cache.waitDuring(others, () => leave(member).then(() => comeBack(member)))
-    task.say(`the restart of ${member.name}: ${waitMs.toFixed(0)} ms`)
+    const waitMs = await cache.waitDuring(others, () => leave(member).then(() => rejoin(member)))
+    task.log(`the restart of ${member.name}: ${waitMs.toFixed(0)} ms`)
     rollingMs = Math.max(rollingMs, waitMs)
   }
   const { failed } = cache
   const [primary, ...replicas] = await mesh.byRank()
   const killMs = await cache.waitDuring(replicas, () => primary!.kill().then(() => pause(WARM_UP_MS)))
-  await comeBack(primary!)
+  await rejoin(primary!)
   const laggingMs = await waitForLagging(cache)
   const { wrongNils } = cache
   return {
@@ -154,7 +154,7 @@ async function failovers(cache: Cache): Promise<Finding> {
 async function waitForLagging(cache: Cache): Promise<number> {
   const [primary, successor, third] = (await cache.mesh.byRank()) as [MeshMember, MeshMember, MeshMember]
   const pulled = async (): Promise<number> =>
-    Number((await figures(successor, 'INFO')).get('mesh_rebalance_keys_in'))
+    Number((await meshStats(successor, 'INFO')).get('mesh_rebalance_keys_in'))
   const before = await pulled()
   const waitMs = await cache.waitDuring([third], async () => {
     successor.freeze()
@@ -163,11 +163,11 @@ async function waitForLagging(cache: Cache): Promise<number> {
     successor.thaw()
     await pause(WARM_UP_MS)
   })
-  cache.task.say(`the successor has fetched ${(await pulled()) - before} keys`)
+  cache.task.log(`the successor has fetched ${(await pulled()) - before} keys`)
   return waitMs
 }
 
-async function secondNode(cache: Cache): Promise<Finding> {
+async function secondNode(cache: Cache): Promise<KpiResult> {
   const { mesh } = cache
   const waitMs = await cache.waitDuring([mesh.at(0)], () => mesh.add().then(() => cache.settled()))
   const { failed, wrongNils } = cache
@@ -178,10 +178,10 @@ async function secondNode(cache: Cache): Promise<Finding> {
 }
 
 /** The primary evicts while clients on all nodes rewrite evicted keys and another client adds new keys. */
-async function full(cache: Cache): Promise<Finding> {
+async function full(cache: Cache): Promise<KpiResult> {
   const { mesh, task } = cache
   const recovered = async (): Promise<number> =>
-    (await figureOfAll(mesh, 'mesh_slots_recovered')).reduce((sum, count) => sum + count)
+    (await statPerNode(mesh, 'mesh_slots_recovered')).reduce((sum, count) => sum + count)
   const keyCount = keyCountOf(task.isQuick)
   const before = await recovered()
   const waitMs = await cache.waitDuring(mesh.members, () =>
@@ -199,7 +199,7 @@ async function full(cache: Cache): Promise<Finding> {
  * Clients read from both replicas while one writes to the primary. The replicas are frozen in turn, too briefly to be
  * declared dead.
  */
-async function frozenHolder(task: Task): Promise<Finding> {
+async function frozenLeaseHolder(task: Task): Promise<KpiResult> {
   const mesh = await MeshProcesses.start(3)
   const [primary, ...replicas] = (await mesh.byRank()) as [MeshMember, ...MeshMember[]]
   const writer = await primary.connect()
@@ -208,7 +208,7 @@ async function frozenHolder(task: Task): Promise<Finding> {
     while (!reader.isClosed) await reader.call('GET', 'read')
   })
   const hasLeases = async (): Promise<boolean> =>
-    (await figures(primary, 'INFO')).get('mesh_leases_granted') === '2'
+    (await meshStats(primary, 'INFO')).get('mesh_leases_granted') === '2'
   const [longestMs, delayed]: [number[], number[]] = [[], []]
   try {
     await pause(WARM_UP_MS)
@@ -236,7 +236,7 @@ async function frozenHolder(task: Task): Promise<Finding> {
   }
 }
 
-export const rows: readonly Row[] = [
+export const rows: readonly Kpi[] = [
   {
     name: 'growth',
     question: 'A cache of 1 M keys under load grows from 3 nodes to 5 and back, without an order',
@@ -264,7 +264,7 @@ export const rows: readonly Row[] = [
     question: 'The longest wait of a write when a replica with a lease freezes, and how many writes wait',
     target: '<= 110 ms, once',
     placements: ['together'],
-    measure: frozenHolder,
+    measure: frozenLeaseHolder,
   },
   {
     name: 'full-mesh',

@@ -11,18 +11,18 @@ import { loadKeys } from '../bench/load.ts'
 import { pause } from '../soak/workload.ts'
 import { MeshProcesses, SPREAD_FLAGS } from '../support/mesh-processes.ts'
 import { Prng } from '../support/prng.ts'
-import { CacheClient, figureOfAll, figures, imbalanceOf, keyCountOf, VALUE_BYTES } from './cache-load.ts'
+import { CacheClient, statPerNode, meshStats, imbalanceOf, keyCountOf, VALUE_BYTES } from './cache-load.ts'
 import type { Task } from './row.ts'
 
 const CLIENTS = 6
-const [WARM_UP_MS, CALM_MS] = [1000, 5000]
+const [WARM_UP_MS, BASELINE_MS] = [1000, 5000]
 const JOIN_MS = 180_000
-const LOOK_MS = 100
+const POLL_INTERVAL_MS = 100
 const COPIES = 3
 const [SPEED_MIN, P99_RATIO_MAX] = [200_000, 3]
 
 /** The throughput and latency of the clients during one period. */
-interface Answers {
+interface ClientStats {
   readonly perSecond: number
   readonly p99Ms: number
   readonly longestMs: number
@@ -31,8 +31,8 @@ interface Answers {
 interface Join {
   readonly failed: number
   readonly wrongNils: number
-  readonly before: Answers
-  readonly during: Answers
+  readonly before: ClientStats
+  readonly during: ClientStats
   readonly keysPerSecond: number
   /** The largest deviation of a node from an equal share of primary slots, in percent. */
   readonly imbalance: number
@@ -41,10 +41,10 @@ interface Join {
 }
 
 /** Measures the clients until `done` resolves. */
-async function answersDuring(clients: readonly CacheClient[], goingOn: Promise<unknown>): Promise<Answers> {
+async function measureClients(clients: readonly CacheClient[], done: Promise<unknown>): Promise<ClientStats> {
   for (const client of clients) client.latenciesMs = []
   const startMs = performance.now()
-  await goingOn
+  await done
   const all = clients.flatMap(({ latenciesMs }) => latenciesMs).sort((a, b) => a - b)
   return {
     perSecond: (all.length / (performance.now() - startMs)) * 1000,
@@ -53,42 +53,42 @@ async function answersDuring(clients: readonly CacheClient[], goingOn: Promise<u
   }
 }
 
-async function joined(mesh: MeshProcesses): Promise<ReadonlyMap<string, string>> {
-  const newcomer = await mesh.add()
+async function joinNode(mesh: MeshProcesses): Promise<ReadonlyMap<string, string>> {
+  const newNode = await mesh.add()
   const deadline = performance.now() + JOIN_MS
   for (;;) {
-    const status = await figures(newcomer, 'REBALANCE', 'STATUS')
+    const status = await meshStats(newNode, 'REBALANCE', 'STATUS')
     const planned = Number(status.get('slots-planned'))
     if (planned > 0 && Number(status.get('slots-done')) === planned) {
       await mesh.formed(4)
       return status
     }
     if (performance.now() > deadline) throw new Error(`no join: ${[...status].join(' ')}`)
-    await pause(LOOK_MS)
+    await pause(POLL_INTERVAL_MS)
   }
 }
 
-async function measureJoin({ isQuick, say, seed }: Task, clientCount: number): Promise<Join> {
+async function measureJoin({ isQuick, log, seed }: Task, clientCount: number): Promise<Join> {
   const keys = keyCountOf(isQuick)
   const mesh = await MeshProcesses.start(3, SPREAD_FLAGS)
   const clients: CacheClient[] = []
   try {
-    say(`${keys} keys in ${(await loadKeys(mesh.at(0).port, keys, VALUE_BYTES)).toFixed(1)} s`)
+    log(`${keys} keys in ${(await loadKeys(mesh.at(0).port, keys, VALUE_BYTES)).toFixed(1)} s`)
     for (let i = 0; i < clientCount; i++)
       clients.push(new CacheClient(mesh.at(i % 3), new Prng(seed + i), keys))
     for (const client of clients) client.start()
     await pause(WARM_UP_MS)
     // Wait even without clients: for a few seconds, the nodes still throttle in favor of the client that loaded the
     // keys.
-    const before = await answersDuring(clients, pause(CALM_MS))
-    const gainedBefore = await figureOfAll(mesh, 'mesh_rebalance_places_gained')
-    const joining = joined(mesh)
-    const during = await answersDuring(clients, joining)
+    const before = await measureClients(clients, pause(BASELINE_MS))
+    const gainedBefore = await statPerNode(mesh, 'mesh_rebalance_places_gained')
+    const joining = joinNode(mesh)
+    const during = await measureClients(clients, joining)
     const status = await joining
-    const gained = await figureOfAll(mesh, 'mesh_rebalance_places_gained')
+    const gained = await statPerNode(mesh, 'mesh_rebalance_places_gained')
     const moved = gained.reduce((sum, count, i) => sum + count - (gainedBefore[i] ?? 0), 0)
     for (const client of clients) await client.stop()
-    for (const { errors } of clients) for (const error of errors) say(error)
+    for (const { errors } of clients) for (const error of errors) log(error)
     return {
       failed: clients.reduce((sum, { errors }) => sum + errors.length, 0),
       wrongNils: clients.reduce((sum, { wrongNils }) => sum + wrongNils, 0),
@@ -104,13 +104,13 @@ async function measureJoin({ isQuick, say, seed }: Task, clientCount: number): P
 }
 
 /** Caches the last join, so KPIs with the same seed and size share one measurement. */
-let known: { readonly seed: number; readonly isQuick: boolean; readonly join: Promise<Join> } | undefined
+let cached: { readonly seed: number; readonly isQuick: boolean; readonly join: Promise<Join> } | undefined
 
 function joinOf(task: Task): Promise<Join> {
   const { isQuick, seed } = task
-  if (known?.seed !== seed || known.isQuick !== isQuick)
-    known = { seed, isQuick, join: measureJoin(task, CLIENTS) }
-  return known.join
+  if (cached?.seed !== seed || cached.isQuick !== isQuick)
+    cached = { seed, isQuick, join: measureJoin(task, CLIENTS) }
+  return cached.join
 }
 
 export const rows = [
@@ -139,16 +139,16 @@ export const rows = [
     placements: ['spread'],
     async measure(task: Task) {
       const { before, during, keysPerSecond } = await joinOf(task)
-      const alone = await measureJoin(task, 0)
+      const idle = await measureJoin(task, 0)
       const ratio = during.p99Ms / before.p99Ms
       return {
         values: {
-          'alone, keys/s': Math.round(alone.keysPerSecond),
+          'alone, keys/s': Math.round(idle.keysPerSecond),
           'beside clients, keys/s': Math.round(keysPerSecond),
           'p99 before, ms': before.p99Ms,
           'p99 ratio': ratio,
         },
-        holds: alone.keysPerSecond >= SPEED_MIN && ratio < P99_RATIO_MAX,
+        holds: idle.keysPerSecond >= SPEED_MIN && ratio < P99_RATIO_MAX,
       }
     },
   },

@@ -8,7 +8,7 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import { loadKeys } from '../bench/load.ts'
 import {
-  figuresOf,
+  parseStats,
   type MeshMember,
   type MeshProcesses,
   SPREAD_FLAGS,
@@ -16,7 +16,7 @@ import {
 } from '../support/mesh-processes.ts'
 import { show } from '../support/reply.ts'
 import type { RespSocket } from '../support/resp-socket.ts'
-import type { Finding, Row, Task } from './row.ts'
+import type { KpiResult, Kpi, Task } from './row.ts'
 
 const KEYS = 1_000_000
 const KEYS_QUICK = 50_000
@@ -30,13 +30,13 @@ const CLEAN_CYCLES = 100
 const CYCLE_MS = 250
 const FLAGS = ['--enable-debug-command', 'local', '--repair-interval', '0']
 const DEADLINE_MS = 120_000
-const LOOK_MS = 10
+const POLL_INTERVAL_MS = 10
 
 type Counters = Readonly<Record<'cycles' | 'clean' | 'pulled' | 'pushed' | 'listed' | 'bytes', number>>
 
 async function countersOf(client: RespSocket): Promise<Counters> {
-  const figures = figuresOf(await client.call('MESH', 'INFO'))
-  const read = (name: string): number => Number(figures.get(`mesh_repair_${name}`))
+  const stats = parseStats(await client.call('MESH', 'INFO'))
+  const read = (name: string): number => Number(stats.get(`mesh_repair_${name}`))
   return {
     cycles: read('cycles'),
     clean: read('cycles_clean'),
@@ -48,7 +48,7 @@ async function countersOf(client: RespSocket): Promise<Counters> {
 }
 
 /** Runs one repair cycle and returns the counters once it completes. */
-async function compared(client: RespSocket): Promise<Counters> {
+async function runCycle(client: RespSocket): Promise<Counters> {
   const { cycles } = await countersOf(client)
   await client.call('MESH', 'REPAIR')
   const deadline = Date.now() + DEADLINE_MS
@@ -56,14 +56,14 @@ async function compared(client: RespSocket): Promise<Counters> {
     const now = await countersOf(client)
     if (now.cycles > cycles) return now
     if (Date.now() > deadline) throw new Error('a comparison never ends')
-    await pause(LOOK_MS)
+    await pause(POLL_INTERVAL_MS)
   }
 }
 
 /** Runs repair cycles until a cycle finds no difference. */
 async function untilClean(client: RespSocket): Promise<Counters> {
   for (let before = await countersOf(client); ; ) {
-    const now = await compared(client)
+    const now = await runCycle(client)
     if (now.clean > before.clean) return now
     before = now
   }
@@ -90,23 +90,23 @@ async function cpuMs(mesh: MeshProcesses): Promise<number> {
 
 /** Calls `run` with two in-sync nodes and a client connected to the first. */
 async function withEqualOwners(
-  { isQuick, say }: Task,
-  run: (mesh: MeshProcesses, client: RespSocket, keys: number) => Promise<Finding>,
-): Promise<Finding> {
+  { isQuick, log }: Task,
+  run: (mesh: MeshProcesses, client: RespSocket, keys: number) => Promise<KpiResult>,
+): Promise<KpiResult> {
   const keys = isQuick ? KEYS_QUICK : KEYS
-  const found: Finding[] = []
+  const results: KpiResult[] = []
   await withMesh(2, [...SPREAD_FLAGS, ...FLAGS], async (mesh) => {
     await loadKeys(mesh.at(0).port, keys, VALUE_BYTES)
     const client = await mesh.at(0).connect()
     await untilClean(client)
-    say(`${String((await client.call('DBSIZE')).value)} keys at both`)
-    found.push(await run(mesh, client, keys))
+    log(`${String((await client.call('DBSIZE')).value)} keys at both`)
+    results.push(await run(mesh, client, keys))
     client.destroy()
   })
-  return found[0]!
+  return results[0]!
 }
 
-function diverged(task: Task): Promise<Finding> {
+function diverged(task: Task): Promise<KpiResult> {
   return withEqualOwners(task, async (mesh, client, keys) => {
     const before = await countersOf(client)
     const loser = await mesh.at(1).connect()
@@ -132,15 +132,15 @@ function diverged(task: Task): Promise<Finding> {
   })
 }
 
-function clean(task: Task): Promise<Finding> {
+function clean(task: Task): Promise<KpiResult> {
   return withEqualOwners(task, async (mesh, client, keys) => {
     const before = await countersOf(client)
     // MESH INFO costs more than a cycle, so do not poll during the measurement. The baseline is an equal period without
     // cycles.
-    const meanMsOf = async (...words: string[]): Promise<number> => {
+    const meanMsOf = async (...args: string[]): Promise<number> => {
       const startMs = await cpuMs(mesh)
       for (let cycle = 0; cycle < CLEAN_CYCLES; cycle++) {
-        await client.call(...words)
+        await client.call(...args)
         await pause(CYCLE_MS)
       }
       return ((await cpuMs(mesh)) - startMs) / CLEAN_CYCLES
@@ -157,7 +157,7 @@ function clean(task: Task): Promise<Finding> {
   })
 }
 
-export const rows: readonly Row[] = [
+export const rows: readonly Kpi[] = [
   {
     name: 'repair-diverged',
     question: '1 % of 1 M keys diverged by hand: time to equal digests; keys transferred against diverged',

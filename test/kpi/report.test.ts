@@ -5,12 +5,12 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import test from 'node:test'
 import { definitionOf, definitionsOn, lineOf, pageWith } from './report.ts'
-import type { Finding, Row } from './row.ts'
-import { allRows } from './table.ts'
+import type { KpiResult, Kpi } from './row.ts'
+import { allKpis } from './table.ts'
 
 const EMPTY = 'before\n<!-- kpi -->\n<!-- /kpi -->\nafter\n'
 
-function row(name: string, placements: Row['placements'] = ['together', 'spread']): Row {
+function row(name: string, placements: Kpi['placements'] = ['together', 'spread']): Kpi {
   return {
     name,
     question: `How is ${name}?`,
@@ -20,7 +20,7 @@ function row(name: string, placements: Row['placements'] = ['together', 'spread'
   }
 }
 
-function found(value: number, holds = true): Finding {
+function found(value: number, holds = true): KpiResult {
   return { values: { 'wait, s': value }, holds }
 }
 
@@ -29,7 +29,7 @@ test('the report keeps results for KPIs and placements that were not remeasured'
   const once = pageWith(
     EMPTY,
     [first, second],
-    [{ row: first, placement: 'spread', finding: found(1.234), seconds: 1 }],
+    [{ row: first, placement: 'spread', result: found(1.234), seconds: 1 }],
   )
   assert.match(once, /^before\n/)
   assert.match(once, /\| target \| together \| spread \|\n/)
@@ -38,22 +38,22 @@ test('the report keeps results for KPIs and placements that were not remeasured'
   const twice = pageWith(
     once,
     [first, second],
-    [{ row: first, placement: 'together', finding: found(5, false), seconds: 1 }],
+    [{ row: first, placement: 'together', result: found(5, false), seconds: 1 }],
   )
   assert.match(twice, /\| < 2 \| \*\*Missed\.\*\* wait: 5 s \| wait: 1\.23 s \|\n/)
   assert.match(twice, /after\n$/)
 })
 
 test('a line has the placement, the result, the target, and whether it is met', () => {
-  const finding: Finding = { values: { lost: 0, kills: 20 }, holds: true, note: 'seed 1' }
+  const finding: KpiResult = { values: { lost: 0, kills: 20 }, holds: true, note: 'seed 1' }
   assert.equal(
-    lineOf({ row: row('kills'), placement: 'spread', finding, seconds: 9.6 }),
+    lineOf({ row: row('kills'), placement: 'spread', result: finding, seconds: 9.6 }),
     'holds  kills (spread): lost: 0; kills: 20; target < 2; 10 s (seed 1)',
   )
 })
 
 test('docs/inside/figures.md lists every KPI with its question and target', async () => {
-  const rows = await allRows()
+  const rows = await allKpis()
   assert.equal(new Set(rows.map(({ name }) => name)).size, rows.length, 'names are unique')
   const page = readFileSync(new URL('../../docs/inside/figures.md', import.meta.url), 'utf8')
   assert.deepEqual(definitionsOn(page), rows.map(definitionOf), 'npm run kpi -- --list --write')

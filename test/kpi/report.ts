@@ -5,12 +5,12 @@
  * between the kpi markers is generated; do not edit it by hand.
  */
 import { PLACEMENTS, type Placement } from '../support/mesh-processes.ts'
-import type { Finding, Row } from './row.ts'
+import type { KpiResult, Kpi } from './row.ts'
 
 export interface Measured {
-  readonly row: Row
+  readonly row: Kpi
   readonly placement: Placement
-  readonly finding: Finding
+  readonly result: KpiResult
   readonly seconds: number
 }
 
@@ -18,27 +18,27 @@ const [BEGIN, END] = ['<!-- kpi -->', '<!-- /kpi -->']
 const NOT_YET = 'not measured yet'
 const NOT_APPLICABLE = '-'
 
-export function lineOf({ finding, placement, row, seconds }: Measured): string {
-  const outcome = finding.holds ? 'holds' : 'FAILS'
-  const note = finding.note === undefined ? '' : ` (${finding.note})`
-  return `${outcome}  ${row.name} (${placement}): ${foundText(finding)}; target ${row.target}; ${seconds.toFixed(0)} s${note}`
+export function lineOf({ result, placement, row, seconds }: Measured): string {
+  const outcome = result.holds ? 'holds' : 'FAILS'
+  const note = result.note === undefined ? '' : ` (${result.note})`
+  return `${outcome}  ${row.name} (${placement}): ${formatValues(result)}; target ${row.target}; ${seconds.toFixed(0)} s${note}`
 }
 
-export function recordOf({ finding, placement, row, seconds }: Measured): object {
-  return { name: row.name, placement, target: row.target, ...finding, seconds: Math.round(seconds) }
+export function recordOf({ result, placement, row, seconds }: Measured): object {
+  return { name: row.name, placement, target: row.target, ...result, seconds: Math.round(seconds) }
 }
 
 export function tableOf(measured: readonly Measured[]): string {
   const rows = [...new Set(measured.map(({ row }) => row))]
-  return [...HEAD, ...rows.map((row) => lineOfTable(row, measured, []))].join('\n')
+  return [...HEADER, ...rows.map((row) => tableLine(row, measured, []))].join('\n')
 }
 
 /** Returns the page with the new results. Rows that were not measured keep their earlier results. */
-export function pageWith(page: string, rows: readonly Row[], measured: readonly Measured[]): string {
+export function pageWith(page: string, rows: readonly Kpi[], measured: readonly Measured[]): string {
   const [before, inside, after] = partsOf(page)
-  const old = new Map(inside.split('\n').map((line) => [nameIn(line), foundIn(line)]))
-  const lines = rows.map((row) => lineOfTable(row, measured, old.get(row.name) ?? []))
-  return `${before}${BEGIN}\n${[...HEAD, ...lines].join('\n')}\n${END}${after}`
+  const old = new Map(inside.split('\n').map((line) => [nameIn(line), resultCells(line)]))
+  const lines = rows.map((row) => tableLine(row, measured, old.get(row.name) ?? []))
+  return `${before}${BEGIN}\n${[...HEADER, ...lines].join('\n')}\n${END}${after}`
 }
 
 /** The name, question and target of each row on the page, without the results. */
@@ -47,28 +47,28 @@ export function definitionsOn(page: string): string[] {
   return lines.filter((line) => nameIn(line) !== '').map((line) => cellsOf(line).slice(0, 3).join(' | '))
 }
 
-export function definitionOf(row: Row): string {
+export function definitionOf(row: Kpi): string {
   return [`\`${row.name}\``, row.question, row.target].join(' | ')
 }
 
-const HEAD = [`| row | what | target | ${PLACEMENTS.join(' | ')} |`, '|---|---|---|---|---|']
+const HEADER = [`| row | what | target | ${PLACEMENTS.join(' | ')} |`, '|---|---|---|---|---|']
 
 /** `earlier` holds the row's existing cells, one per placement. */
-function lineOfTable(row: Row, measured: readonly Measured[], earlier: readonly string[]): string {
+function tableLine(row: Kpi, measured: readonly Measured[], earlier: readonly string[]): string {
   const cells = PLACEMENTS.map((placement, at) => {
     if (!row.placements.includes(placement)) return NOT_APPLICABLE
     const latest = measured.find((one) => one.row.name === row.name && one.placement === placement)
-    return latest === undefined ? (earlier[at] ?? NOT_YET) : cellOf(latest.finding)
+    return latest === undefined ? (earlier[at] ?? NOT_YET) : cellOf(latest.result)
   })
   return `| ${definitionOf(row)} | ${cells.join(' | ')} |`
 }
 
-function cellOf(finding: Finding): string {
-  const note = finding.note === undefined ? '' : ` (${finding.note})`
-  return `${finding.holds ? '' : '**Missed.** '}${foundText(finding)}${note}`
+function cellOf(result: KpiResult): string {
+  const note = result.note === undefined ? '' : ` (${result.note})`
+  return `${result.holds ? '' : '**Missed.** '}${formatValues(result)}${note}`
 }
 
-function foundText({ values }: Finding): string {
+function formatValues({ values }: KpiResult): string {
   const parts = Object.entries(values).map(([label, value]) => {
     const [name, ...unit] = label.split(', ')
     return [`${name}:`, numberText(value), ...unit].join(' ')
@@ -96,6 +96,6 @@ function nameIn(line: string): string {
   return /^\| `([a-z0-9-]+)` \|/.exec(line)?.[1] ?? ''
 }
 
-function foundIn(line: string): string[] {
+function resultCells(line: string): string[] {
   return cellsOf(line).slice(3)
 }

@@ -14,17 +14,17 @@ export interface Task {
   readonly isQuick: boolean
   readonly seed: number
   /** Prints a progress line. */
-  say(line: string): void
+  log(line: string): void
 }
 
-export interface Finding {
+export interface KpiResult {
   /** Listed in display order. A key may include a unit after a comma: `longest wait, ms`. */
   readonly values: Readonly<Record<string, number>>
   readonly holds: boolean
   readonly note?: string
 }
 
-export interface Row {
+export interface Kpi {
   /** The name for `--only`: kebab-case, unique. */
   readonly name: string
   readonly question: string
@@ -32,5 +32,5 @@ export interface Row {
   readonly target: string
   /** Supported placements. The first is used unless `--placement` is given. */
   readonly placements: readonly Placement[]
-  measure(task: Task): Promise<Finding>
+  measure(task: Task): Promise<KpiResult>
 }

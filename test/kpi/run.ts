@@ -13,8 +13,8 @@ import { cpus } from 'node:os'
 import { parseArgs } from 'node:util'
 import { PLACEMENTS, type Placement } from '../support/mesh-processes.ts'
 import { lineOf, type Measured, pageWith, recordOf, tableOf } from './report.ts'
-import type { Finding, Row } from './row.ts'
-import { allRows } from './table.ts'
+import type { KpiResult, Kpi } from './row.ts'
+import { allKpis } from './table.ts'
 
 const PAGE = new URL('../../docs/inside/figures.md', import.meta.url)
 
@@ -31,12 +31,12 @@ const { values: flags } = parseArgs({
 })
 process.env.HYPERCACHE_NODE ??= 'dist'
 
-const rows = await allRows()
+const rows = await allKpis()
 const namesIn = (list: string): string[] => list.split(',').filter((name) => name !== '')
 const [only, except] = [namesIn(flags.only), namesIn(flags.except)]
-const strangers = [...only, ...except].filter((name) => rows.every((row) => row.name !== name))
-if (strangers.length > 0) {
-  console.error(`no row ${strangers.join(', ')}; there are ${rows.map(({ name }) => name).join(', ')}`)
+const unknownNames = [...only, ...except].filter((name) => rows.every((row) => row.name !== name))
+if (unknownNames.length > 0) {
+  console.error(`no row ${unknownNames.join(', ')}; there are ${rows.map(({ name }) => name).join(', ')}`)
   process.exit(2)
 }
 
@@ -45,40 +45,40 @@ if (flags.placement !== undefined && ![...PLACEMENTS, 'both'].includes(flags.pla
   process.exit(2)
 }
 
-function placementsOf({ placements }: Row): readonly Placement[] {
+function placementsOf({ placements }: Kpi): readonly Placement[] {
   if (flags.placement === undefined) return placements.slice(0, 1)
   return placements.filter((placement) => flags.placement === 'both' || flags.placement === placement)
 }
 
-async function measured(row: Row, placement: Placement): Promise<Measured> {
+async function measureOne(row: Kpi, placement: Placement): Promise<Measured> {
   const startMs = performance.now()
-  const say = (line: string): void => console.error(`  ${row.name} (${placement}): ${line}`)
-  const finding = await row
-    .measure({ isQuick: flags.quick, placement, seed: Number(flags.seed), say })
-    .catch((error: Error): Finding => {
+  const log = (line: string): void => console.error(`  ${row.name} (${placement}): ${line}`)
+  const result = await row
+    .measure({ isQuick: flags.quick, placement, seed: Number(flags.seed), log })
+    .catch((error: Error): KpiResult => {
       console.error(error)
       return { values: {}, holds: false, note: `it broke: ${error.message.split('\n', 1)[0]}` }
     })
-  return { row, placement, finding, seconds: (performance.now() - startMs) / 1000 }
+  return { row, placement, result, seconds: (performance.now() - startMs) / 1000 }
 }
 
-async function measuredOf(wanted: readonly Row[]): Promise<readonly Measured[]> {
+async function measureAll(wanted: readonly Kpi[]): Promise<readonly Measured[]> {
   const done: Measured[] = []
   for (const row of wanted) {
     if (placementsOf(row).length === 0)
       console.log(`skipped  ${row.name}: it cannot measure ${flags.placement}`)
     for (const placement of placementsOf(row)) {
-      done.push(await measured(row, placement))
+      done.push(await measureOne(row, placement))
       console.log(lineOf(done.at(-1)!))
     }
   }
   return done
 }
 
-const isWanted = ({ name }: Row): boolean =>
+const isWanted = ({ name }: Kpi): boolean =>
   (only.length === 0 || only.includes(name)) && !except.includes(name)
 const wanted = flags.list ? [] : rows.filter(isWanted)
-const done = await measuredOf(wanted)
+const done = await measureAll(wanted)
 if (flags.list) for (const { name, question, target } of rows) console.log(`${name}: ${question} (${target})`)
 else {
   console.log(`\n${tableOf(done)}\n`)
@@ -87,4 +87,4 @@ else {
 }
 if (flags.write && !flags.quick) writeFileSync(PAGE, pageWith(readFileSync(PAGE, 'utf8'), rows, done))
 // Exit explicitly: a failed KPI may have leaked sockets or timers that keep the process alive.
-process.exit(done.every(({ finding }) => finding.holds) ? 0 : 1)
+process.exit(done.every(({ result }) => result.holds) ? 0 : 1)

@@ -5,28 +5,28 @@
  * a lost write, an undone delete, or a history with no valid ordering.
  */
 import { type RunOptions, type RunReport, runData } from '../simulation/data.ts'
-import { LASTING, type TroubleKind } from '../simulation/troubles.ts'
+import { SLOW_PACING, type FaultKind } from '../simulation/troubles.ts'
 import { PLACEMENTS } from '../support/mesh-processes.ts'
-import type { Finding, Row, Task } from './row.ts'
+import type { KpiResult, Kpi, Task } from './row.ts'
 
 const PARTITIONS = 200
 const PARTITIONS_QUICK = 10
 /** Matches a line of the simulator's log that reports the start of a partition. */
-const BEGINNING = /^\d+ (?:split|cut|bridge|flapping) /
-const SHAPES: readonly TroubleKind[] = ['split', 'alone', 'one-way', 'bridge', 'flapping']
+const PARTITION_START = /^\d+ (?:split|cut|bridge|flapping) /
+const SHAPES: readonly FaultKind[] = ['split', 'alone', 'one-way', 'bridge', 'flapping']
 
 function partitionsIn(run: RunReport): number {
-  return run.troubles.filter((line) => BEGINNING.test(line)).length
+  return run.faults.filter((line) => PARTITION_START.test(line)).length
 }
 
 const LASTING_CHAOS_MS = 60_000
 const [LASTING_PARTITIONS, LASTING_PARTITIONS_QUICK] = [40, 4]
 
 async function measure(
-  { placement, say, seed }: Task,
+  { placement, log, seed }: Task,
   goal: number,
   options: Partial<RunOptions>,
-): Promise<Finding> {
+): Promise<KpiResult> {
   let [partitions, operations, runs] = [0, 0, 0]
   const failed: number[] = []
   while (partitions < goal) {
@@ -34,8 +34,8 @@ async function measure(
     partitions += partitionsIn(run)
     operations += run.operations
     if (run.violations.length > 0) failed.push(run.seed)
-    for (const violation of run.violations) say(`seed ${run.seed}: ${violation}`)
-    say(`${partitions} partitions in ${runs} runs, ${operations} operations, ${failed.length} runs failed`)
+    for (const violation of run.violations) log(`seed ${run.seed}: ${violation}`)
+    log(`${partitions} partitions in ${runs} runs, ${operations} operations, ${failed.length} runs failed`)
   }
   return {
     values: { 'runs with a broken promise': failed.length, runs, partitions, operations },
@@ -44,13 +44,13 @@ async function measure(
   }
 }
 
-function lasting(task: Task, size: number, replicationFactor: number): Promise<Finding> {
+function measureLongPartitions(task: Task, size: number, replicationFactor: number): Promise<KpiResult> {
   const goal = task.isQuick ? LASTING_PARTITIONS_QUICK : LASTING_PARTITIONS
-  const trouble = { kinds: ['split'] as const, pace: LASTING, chaosMs: LASTING_CHAOS_MS }
-  return measure(task, goal, { size, replicationFactor, ...trouble })
+  const faults = { kinds: ['split'] as const, pace: SLOW_PACING, chaosMs: LASTING_CHAOS_MS }
+  return measure(task, goal, { size, replicationFactor, ...faults })
 }
 
-export const rows: readonly Row[] = [
+export const rows: readonly Kpi[] = [
   {
     name: 'partitions',
     question: 'Acknowledged QUORUM writes lost, deletes undone: 200 partitions of random shape in simulation',
@@ -63,13 +63,13 @@ export const rows: readonly Row[] = [
     question: 'The same: 40 splits of five nodes that last until the smaller side is given up, five copies',
     target: '0',
     placements: PLACEMENTS,
-    measure: (task) => lasting(task, 5, 5),
+    measure: (task) => measureLongPartitions(task, 5, 5),
   },
   {
     name: 'lasting-splits-three-copies',
     question: 'The same with three copies, where both others of a copy may be given up at once',
     target: '0',
     placements: PLACEMENTS,
-    measure: (task) => lasting(task, 5, 3),
+    measure: (task) => measureLongPartitions(task, 5, 3),
   },
 ]

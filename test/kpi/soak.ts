@@ -1,25 +1,25 @@
 /**
  * Soak KPI: runs a mesh for half an hour under load and faults.
  */
-import { holds, lineOf } from '../soak/report.ts'
+import { hasPassed, formatReport } from '../soak/report.ts'
 import { soak } from '../soak/soak.ts'
 import { PLACEMENTS } from '../support/mesh-processes.ts'
-import type { Finding, Row, Task } from './row.ts'
+import type { KpiResult, Kpi, Task } from './row.ts'
 
 const RATE = 5000
 
-async function measure({ isQuick, placement, say, seed }: Task): Promise<Finding> {
+async function measure({ isQuick, placement, log, seed }: Task): Promise<KpiResult> {
   const report = await soak({
     minutes: isQuick ? 1 : 30,
     ratePerSecond: RATE,
     seed,
     placement,
-    say,
+    log,
     hasTls: true,
     hasDisks: true,
   })
-  for (const violation of report.violations) say(violation)
-  say(lineOf(report))
+  for (const violation of report.violations) log(violation)
+  log(formatReport(report))
   return {
     values: {
       'growth, MB/h': report.slopeMegabytesPerHour,
@@ -35,12 +35,12 @@ async function measure({ isQuick, placement, say, seed }: Task): Promise<Finding
       unread: report.unread,
       faults: Object.values(report.faults).reduce((sum, one) => sum + one, 0),
     },
-    holds: holds(report),
+    holds: hasPassed(report),
     note: `${report.minutes} minutes, seed ${report.seed}`,
   }
 }
 
-export const rows: readonly Row[] = [
+export const rows: readonly Kpi[] = [
   {
     name: 'soak',
     question:

@@ -4,7 +4,7 @@
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { freshStart } from '../process/fresh-meshes.ts'
-import type { Finding, Row, Task } from './row.ts'
+import type { KpiResult, Kpi, Task } from './row.ts'
 
 const [STARTS, STARTS_QUICK] = [20, 2]
 const SPINNING = 2
@@ -13,7 +13,7 @@ function spin(): ChildProcess {
   return spawn(process.execPath, ['-e', 'for (;;);'], { stdio: 'ignore' })
 }
 
-async function measure({ isQuick, say }: Task): Promise<Finding> {
+async function measure({ isQuick, log }: Task): Promise<KpiResult> {
   const starts = isQuick ? STARTS_QUICK : STARTS
   const readyMs = { quiet: 0, busy: 0 }
   let [failed, failedBefore, writes] = [0, 0, 0]
@@ -21,15 +21,15 @@ async function measure({ isQuick, say }: Task): Promise<Finding> {
     const isBusy = start % 2 === 1
     const spinning = isBusy ? Array.from({ length: SPINNING }, spin) : []
     try {
-      const found = await freshStart(3, (buses) => [...buses.slice(start % 3), ...buses.slice(0, start % 3)])
-      const latestMs = Math.max(...found.readyMs)
+      const result = await freshStart(3, (buses) => [...buses.slice(start % 3), ...buses.slice(0, start % 3)])
+      const latestMs = Math.max(...result.readyMs)
       const kind = isBusy ? 'busy' : 'quiet'
       readyMs[kind] = Math.max(readyMs[kind], latestMs)
-      failed += found.failures.length
-      failedBefore += found.earlyFailures.length
-      writes += found.writes
-      say(`${kind}: ready after ${latestMs.toFixed(0)} ms, ${found.writes} writes`)
-      for (const line of [...found.earlyFailures, ...found.failures].slice(0, 5)) say(line)
+      failed += result.failures.length
+      failedBefore += result.earlyFailures.length
+      writes += result.writes
+      log(`${kind}: ready after ${latestMs.toFixed(0)} ms, ${result.writes} writes`)
+      for (const line of [...result.earlyFailures, ...result.failures].slice(0, 5)) log(line)
     } finally {
       for (const child of spinning) child.kill('SIGKILL')
     }
@@ -39,7 +39,7 @@ async function measure({ isQuick, say }: Task): Promise<Finding> {
   return { values: { ...values, ...slowest }, holds: failed === 0 }
 }
 
-export const rows: readonly Row[] = [
+export const rows: readonly Kpi[] = [
   {
     name: 'starts',
     question: 'Three nodes started at the same moment: writes refused or left open after the first "ready"',

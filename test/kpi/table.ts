@@ -2,16 +2,16 @@
  * Collects the KPIs from every file in this directory that exports `rows`.
  */
 import { readdirSync } from 'node:fs'
-import type { Row } from './row.ts'
+import type { Kpi } from './row.ts'
 
-const NOT_ROWS = ['row.ts', 'report.ts', 'table.ts', 'run.ts']
+const NON_KPI_FILES = ['row.ts', 'report.ts', 'table.ts', 'run.ts']
 
-export async function allRows(): Promise<readonly Row[]> {
+export async function allKpis(): Promise<readonly Kpi[]> {
   const here = new URL('./', import.meta.url)
-  const files = readdirSync(here).filter((name) => /^[a-z0-9-]+\.ts$/.test(name) && !NOT_ROWS.includes(name))
-  const rows: Row[] = []
+  const files = readdirSync(here).filter((name) => /^[a-z0-9-]+\.ts$/.test(name) && !NON_KPI_FILES.includes(name))
+  const rows: Kpi[] = []
   for (const file of files.sort()) {
-    const found = (await import(new URL(file, here).href)) as { rows?: readonly Row[] }
+    const found = (await import(new URL(file, here).href)) as { rows?: readonly Kpi[] }
     rows.push(...(found.rows ?? []))
   }
   return rows

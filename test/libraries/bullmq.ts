@@ -8,7 +8,7 @@ import type * as BullMQ from 'bullmq'
 import { primariesOf } from '../process/primaries.ts'
 import { type MeshProcesses, until } from '../support/mesh-processes.ts'
 import type { Reply } from '../support/reply.ts'
-import { type Address, addressOf, type Library, load, range, Site, waitUntil } from './flow.ts'
+import { type Address, addressOf, type Library, load, range, FlowFixture, waitUntil } from './flow.ts'
 
 const HOUR_MS = 3_600_000
 
@@ -22,33 +22,33 @@ const STUCK_WORKER = `
 
 /** A queue and its associated BullMQ objects. */
 class Application {
-  readonly site: Site
+  readonly fixture: FlowFixture
   readonly dependency: string
   readonly queue: BullMQ.Queue
   readonly #bullmq: typeof BullMQ
 
-  constructor(dependency: string, site: Site, name = site.name) {
-    this.site = site
+  constructor(dependency: string, fixture: FlowFixture, name = fixture.name) {
+    this.fixture = fixture
     this.dependency = dependency
     this.#bullmq = load(dependency)
-    this.queue = site.watch(new this.#bullmq.Queue(name, { connection: site.entry }), (one) => one.close())
+    this.queue = fixture.watch(new this.#bullmq.Queue(name, { connection: fixture.entry }), (instance) => instance.close())
   }
 
   work(run: (job: BullMQ.Job) => unknown, options: Partial<BullMQ.WorkerOptions> = {}): BullMQ.Worker {
-    const all = { connection: this.site.other, ...options }
+    const all = { connection: this.fixture.other, ...options }
     const worker = new this.#bullmq.Worker(this.queue.name, async (job) => run(job), all)
-    return this.site.watch(worker, (one) => one.close())
+    return this.fixture.watch(worker, (instance) => instance.close())
   }
 
   events(): BullMQ.QueueEvents {
     // Read from the first event, since a job may be added before the reader connects.
-    const options = { connection: this.site.entry, lastEventId: '0' }
-    return this.site.watch(new this.#bullmq.QueueEvents(this.queue.name, options), (one) => one.close())
+    const options = { connection: this.fixture.entry, lastEventId: '0' }
+    return this.fixture.watch(new this.#bullmq.QueueEvents(this.queue.name, options), (instance) => instance.close())
   }
 
   flowProducer(): BullMQ.FlowProducer {
-    return this.site.watch(new this.#bullmq.FlowProducer({ connection: this.site.entry }), (one) =>
-      one.close(),
+    return this.fixture.watch(new this.#bullmq.FlowProducer({ connection: this.fixture.entry }), (instance) =>
+      instance.close(),
     )
   }
 
@@ -67,7 +67,7 @@ class Application {
     const argv = ['-e', STUCK_WORKER, load.resolve(this.dependency), this.queue.name, JSON.stringify(address)]
     const child = spawn(process.execPath, argv, { stdio: ['pipe', 'pipe', 'inherit'] })
     const kill = () => child.kill('SIGKILL')
-    this.site.defer(kill)
+    this.fixture.defer(kill)
     await once(child.stdout, 'data')
     return kill
   }
@@ -80,7 +80,7 @@ async function addAndProcess(app: Application): Promise<void> {
     return { square: data.n ** 2, text: 'grüße 🎉' }
   }
   app.work(square, { concurrency: 5 })
-  app.work(square, { connection: app.site.entry })
+  app.work(square, { connection: app.fixture.entry })
   await app.addNumbers(30)
   await app.queue.add('number', { n: 30 })
   for (const { data, returnvalue } of await app.completed(31)) {
@@ -153,8 +153,8 @@ async function parentAndChildren(parents: Application, childQueue = parents): Pr
     .add({ name: 'parent', queueName: parents.queue.name, children })
   assert.equal(await job.getState(), 'waiting-children')
   for (const app of new Set([parents, childQueue])) {
-    app.work(async (one) =>
-      one.name === 'child' ? one.data.n * 10 : Object.values(await one.getChildrenValues()),
+    app.work(async (instance) =>
+      instance.name === 'child' ? instance.data.n * 10 : Object.values(await instance.getChildrenValues()),
     )
   }
   assert.deepEqual((await job.waitUntilFinished(parents.events())).sort(), [10, 20, 30])
@@ -164,7 +164,7 @@ async function rateLimit(app: Application): Promise<void> {
   await app.addNumbers(6)
   const starts: number[] = []
   const beganMs = Date.now()
-  for (const connection of [app.site.entry, app.site.other]) {
+  for (const connection of [app.fixture.entry, app.fixture.other]) {
     app.work(() => starts.push(Date.now() - beganMs), { connection, limiter: { max: 2, duration: 500 } })
   }
   await app.completed(6)
@@ -172,10 +172,10 @@ async function rateLimit(app: Application): Promise<void> {
 }
 
 async function events(app: Application): Promise<void> {
-  const heard: string[] = []
+  const received: string[] = []
   const reader = app.events()
   const names = ['added', 'waiting', 'active', 'progress', 'completed'] as const
-  for (const name of names) reader.on(name, () => heard.push(name))
+  for (const name of names) reader.on(name, () => received.push(name))
   app.work(async (job) => {
     await job.updateProgress({ percent: 50 })
     await job.log('half done')
@@ -183,16 +183,16 @@ async function events(app: Application): Promise<void> {
   })
   const job = await app.queue.add('job', {})
   assert.equal(await job.waitUntilFinished(reader), 'result')
-  await waitUntil('the last event', () => heard.includes('completed'))
-  assert.deepEqual(heard, names)
+  await waitUntil('the last event', () => received.includes('completed'))
+  assert.deepEqual(received, names)
   assert.deepEqual(await app.queue.getJobLogs(job.id!), { logs: ['half done'], count: 1 })
   assert.deepEqual((await app.queue.getJob(job.id!))!.progress, { percent: 50 })
 }
 
 async function administration(app: Application): Promise<void> {
-  const { queue, site } = app
+  const { queue, fixture } = app
   await queue.pause()
-  const worker = app.work(() => {}, { connection: site.other })
+  const worker = app.work(() => {}, { connection: fixture.other })
   const [first] = await app.addNumbers(4)
   await waitUntil('the worker is listed', async () => (await queue.getWorkers()).length === 1)
   await first!.remove()
@@ -205,7 +205,7 @@ async function administration(app: Application): Promise<void> {
   await queue.drain()
   assert.equal(await queue.count(), 0)
   await queue.obliterate()
-  assert.deepEqual(await site.ioredis().keys(`bull:${queue.name}:[0-9]*`), [])
+  assert.deepEqual(await fixture.ioredis().keys(`bull:${queue.name}:[0-9]*`), [])
   assert.equal(await queue.getCompletedCount(), 0)
 }
 
@@ -222,7 +222,7 @@ async function stalled(app: Application, address: Address, cutOff: (killWorker: 
 }
 
 /** Kills the queue's primary, which is also the only node the first worker knows. */
-async function stalledByNode(dependency: string, { name }: Site, mesh: MeshProcesses): Promise<void> {
+async function stalledByNode(dependency: string, { name }: FlowFixture, mesh: MeshProcesses): Promise<void> {
   const keys = [`bull:${name}:wait`]
   const [primary] = await primariesOf(mesh.at(0), keys)
   const victim = mesh.members.find((member) => member.name === primary)!
@@ -235,8 +235,8 @@ async function stalledByNode(dependency: string, { name }: Site, mesh: MeshProce
     }
   }
   try {
-    await new Site(name, entry!, other!).run((site) =>
-      stalled(new Application(dependency, site), addressOf(victim), failOver),
+    await new FlowFixture(name, entry!, other!).run((fixture) =>
+      stalled(new Application(dependency, fixture), addressOf(victim), failOver),
     )
   } finally {
     if (!victim.isRunning) await mesh.restart(victim)
@@ -250,8 +250,8 @@ async function stalledByNode(dependency: string, { name }: Site, mesh: MeshProce
 }
 
 export function bullmq(dependency: string): Library {
-  const flow = (run: (app: Application) => Promise<void>) => (site: Site) =>
-    run(new Application(dependency, site))
+  const flow = (run: (app: Application) => Promise<void>) => (fixture: FlowFixture) =>
+    run(new Application(dependency, fixture))
   return {
     title: 'BullMQ',
     dependency,
@@ -266,15 +266,15 @@ export function bullmq(dependency: string): Library {
       'rate limit': flow(rateLimit),
       'events, progress and logs': flow(events),
       'pause, list workers, clean, drain and obliterate': flow(administration),
-      'stalled job after the kill of a worker': flow((app) => stalled(app, app.site.entry, (kill) => kill())),
+      'stalled job after the kill of a worker': flow((app) => stalled(app, app.fixture.entry, (kill) => kill())),
     },
     crossSlotFlows: {
       'parent and children in different queues': flow((app) =>
-        parentAndChildren(app, new Application(dependency, app.site, `${app.site.name}-children`)),
+        parentAndChildren(app, new Application(dependency, app.fixture, `${app.fixture.name}-children`)),
       ),
     },
     meshFlows: {
-      'stalled job after the kill of a node': (site, mesh) => stalledByNode(dependency, site, mesh),
+      'stalled job after the kill of a node': (fixture, mesh) => stalledByNode(dependency, fixture, mesh),
     },
   }
 }

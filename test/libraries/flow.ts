@@ -25,17 +25,17 @@ export interface Library {
   /** Flows that use unrelated keys in one script or transaction: `placement spread` refuses them. */
   readonly crossSlotFlows?: Readonly<Record<string, Flow>>
   /** Flows that need a mesh. Nothing else runs at the same time, so they may kill and restart a node. */
-  readonly meshFlows?: Readonly<Record<string, (site: Site, mesh: MeshProcesses) => Promise<void>>>
+  readonly meshFlows?: Readonly<Record<string, (fixture: FlowFixture, mesh: MeshProcesses) => Promise<void>>>
 }
 
-export type Flow = (site: Site) => Promise<void>
+export type Flow = (fixture: FlowFixture) => Promise<void>
 
 interface ErrorSource {
   on(event: 'error', listener: (error: Error) => void): unknown
 }
 
 /** State for one run of a flow: the addresses to connect to and the resources to close afterwards. */
-export class Site {
+export class FlowFixture {
   /** A name for a queue, lock or key that no other run uses. */
   readonly name: string
   readonly entry: Address
@@ -91,8 +91,8 @@ export function addressOf({ host, port }: Address): Address {
   return { host, port }
 }
 
-export function waitUntil(what: string, claim: () => boolean | Promise<boolean>): Promise<void> {
-  return eventually(what, claim, FLOW_DEADLINE_MS / 2)
+export function waitUntil(what: string, condition: () => boolean | Promise<boolean>): Promise<void> {
+  return eventually(what, condition, FLOW_DEADLINE_MS / 2)
 }
 
 export function range(count: number): number[] {

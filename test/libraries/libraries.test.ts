@@ -10,7 +10,7 @@ import { inspect } from 'node:util'
 import { withMesh } from '../support/mesh-processes.ts'
 import { startSubject } from '../support/our-node.ts'
 import { sized } from '../support/thorough.ts'
-import { type Address, FLOW_DEADLINE_MS, type Flow, type Library, load, Site } from './flow.ts'
+import { type Address, FLOW_DEADLINE_MS, type Flow, type Library, load, FlowFixture } from './flow.ts'
 import { LIBRARIES, Outcomes, type Setup, versionOf } from './libraries.ts'
 
 const PAGE = new URL('../../docs/use/libraries.md', import.meta.url)
@@ -35,7 +35,7 @@ interface Round {
 async function runFlow({ context, setup, entry, other }: Round, library: Library, name: string, flow: Flow) {
   const title = `${library.title} ${versionOf(library)}: ${name} (${setup}, at ${entry.name})`
   if (!WANTED.test(title)) return
-  const site = new Site(`app${runCount++}`, entry, other)
+  const site = new FlowFixture(`app${runCount++}`, entry, other)
   const isRefused = setup === 'spread' && library.crossSlotFlows?.[name] !== undefined
   let hasPassed = false
   await context.test(

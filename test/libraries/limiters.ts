@@ -5,15 +5,15 @@ import assert from 'node:assert/strict'
 import Bottleneck from 'bottleneck'
 import { RateLimiterRedis, RateLimiterRes } from 'rate-limiter-flexible'
 import { createClient } from 'redis'
-import { type Library, range, type Site, waitUntil } from './flow.ts'
+import { type Library, range, type FlowFixture, waitUntil } from './flow.ts'
 
-async function bottlenecks(site: Site, options: Bottleneck.ConstructorOptions): Promise<Bottleneck[]> {
-  const limiters = [site.entry, site.other].map((clientOptions) =>
-    site.watch(new Bottleneck({ ...options, datastore: 'ioredis', clientOptions }), (one) =>
-      one.disconnect(),
+async function bottlenecks(fixture: FlowFixture, options: Bottleneck.ConstructorOptions): Promise<Bottleneck[]> {
+  const limiters = [fixture.entry, fixture.other].map((clientOptions) =>
+    fixture.watch(new Bottleneck({ ...options, datastore: 'ioredis', clientOptions }), (instance) =>
+      instance.disconnect(),
     ),
   )
-  await Promise.all(limiters.map((one) => one.ready()))
+  await Promise.all(limiters.map((instance) => instance.ready()))
   return limiters
 }
 
@@ -24,8 +24,8 @@ export const bottleneck: Library = {
   // Redis 7 too).
   runsAlone: true,
   flows: {
-    async maxConcurrent(site) {
-      const limiters = await bottlenecks(site, { id: site.name, maxConcurrent: 2 })
+    async maxConcurrent(fixture) {
+      const limiters = await bottlenecks(fixture, { id: fixture.name, maxConcurrent: 2 })
       const running: (() => void)[] = []
       const jobs = range(6).map((i) =>
         limiters[i % 2]!.schedule(() => new Promise<void>((end) => running.push(end))),
@@ -40,14 +40,14 @@ export const bottleneck: Library = {
       await Promise.all(jobs)
       assert.equal(await limiters[1]!.done(), 6)
     },
-    async 'minTime, without an id'(site) {
-      const limiters = await bottlenecks(site, { minTime: 200 })
+    async 'minTime, without an id'(fixture) {
+      const limiters = await bottlenecks(fixture, { minTime: 200 })
       const beganMs = Date.now()
       const starts = await Promise.all(range(4).map((i) => limiters[i % 2]!.schedule(async () => Date.now())))
       assert.ok(Math.max(...starts) - beganMs >= 590)
     },
-    async reservoir(site) {
-      const [first, second] = await bottlenecks(site, { id: `my_api_${site.name}`, reservoir: 3 })
+    async reservoir(fixture) {
+      const [first, second] = await bottlenecks(fixture, { id: `my_api_${fixture.name}`, reservoir: 3 })
       await first!.schedule({ weight: 3 }, async () => {})
       assert.equal(await second!.check(), false)
       const waiting = second!.schedule(async () => 'done')
@@ -55,9 +55,9 @@ export const bottleneck: Library = {
       assert.equal(await waiting, 'done')
       assert.equal(await first!.currentReservoir(), 4)
     },
-    async groups(site) {
-      const options = { id: site.name, datastore: 'ioredis', clientOptions: site.entry, reservoir: 2 }
-      const group = site.watch(new Bottleneck.Group(options), (one) => one.disconnect())
+    async groups(fixture) {
+      const options = { id: fixture.name, datastore: 'ioredis', clientOptions: fixture.entry, reservoir: 2 }
+      const group = fixture.watch(new Bottleneck.Group(options), (instance) => instance.disconnect())
       const keys = ['10.0.0.1', '::1', 'user:7']
       for (const key of keys) {
         await group.key(key).schedule(async () => {})
@@ -85,29 +85,29 @@ export const rateLimiterFlexible: Library = {
   title: 'rate-limiter-flexible',
   dependency: 'rate-limiter-flexible',
   flows: {
-    'consume with ioredis'(site) {
-      const clients = [site.ioredis(), site.ioredis(site.other)]
+    'consume with ioredis'(fixture) {
+      const clients = [fixture.ioredis(), fixture.ioredis(fixture.other)]
       return consumeTooMuch(
-        site.name,
+        fixture.name,
         clients.map((storeClient) => new RateLimiterRedis({ ...LIMIT, storeClient })),
       )
     },
-    async 'consume with node-redis'(site) {
-      const limiters = [site.entry, site.other].map(async (socket) => {
-        const storeClient = await site.watch(createClient({ socket }), (one) => one.destroy()).connect()
+    async 'consume with node-redis'(fixture) {
+      const limiters = [fixture.entry, fixture.other].map(async (socket) => {
+        const storeClient = await fixture.watch(createClient({ socket }), (instance) => instance.destroy()).connect()
         return new RateLimiterRedis({ ...LIMIT, storeClient, useRedisPackage: true })
       })
-      await consumeTooMuch(site.name, await Promise.all(limiters))
+      await consumeTooMuch(fixture.name, await Promise.all(limiters))
     },
-    async 'penalty, reward, block and delete'(site) {
-      const limiter = new RateLimiterRedis({ ...LIMIT, storeClient: site.ioredis() })
-      await limiter.penalty(site.name, 5)
-      await limiter.reward(site.name, 2)
-      assert.equal((await limiter.get(site.name))?.consumedPoints, 3)
-      await limiter.block(site.name, 600)
-      await assert.rejects(limiter.consume(site.name), (reason) => reason instanceof RateLimiterRes)
-      assert.equal(await limiter.delete(site.name), true)
-      assert.equal(await limiter.get(site.name), null)
+    async 'penalty, reward, block and delete'(fixture) {
+      const limiter = new RateLimiterRedis({ ...LIMIT, storeClient: fixture.ioredis() })
+      await limiter.penalty(fixture.name, 5)
+      await limiter.reward(fixture.name, 2)
+      assert.equal((await limiter.get(fixture.name))?.consumedPoints, 3)
+      await limiter.block(fixture.name, 600)
+      await assert.rejects(limiter.consume(fixture.name), (reason) => reason instanceof RateLimiterRes)
+      assert.equal(await limiter.delete(fixture.name), true)
+      assert.equal(await limiter.get(fixture.name), null)
     },
   },
 }

@@ -10,26 +10,26 @@ import { createAdapter } from '@socket.io/redis-streams-adapter'
 import { Cluster, type Redis } from 'ioredis'
 import { Server, type ServerOptions } from 'socket.io'
 import { io } from 'socket.io-client'
-import { type Library, range, type Site, waitUntil } from './flow.ts'
+import { type Library, range, type FlowFixture, waitUntil } from './flow.ts'
 
 /**
  * The adapter closes its duplicated client only after a blocking read returns, which may be after the node has shut
  * down.
  */
-function closeCopiesOf(site: Site, redis: Redis | Cluster): void {
+function closeCopiesOf(fixture: FlowFixture, redis: Redis | Cluster): void {
   const duplicate: () => Redis | Cluster = redis.duplicate.bind(redis)
-  Object.assign(redis, { duplicate: () => site.watch(duplicate(), (copy) => copy.disconnect()) })
+  Object.assign(redis, { duplicate: () => fixture.watch(duplicate(), (copy) => copy.disconnect()) })
 }
 
-async function serverWithClient(site: Site, redis: Redis | Cluster, options: Partial<ServerOptions>) {
+async function serverWithClient(fixture: FlowFixture, redis: Redis | Cluster, options: Partial<ServerOptions>) {
   const http = createServer().listen(0, '127.0.0.1')
   await once(http, 'listening')
-  closeCopiesOf(site, redis)
+  closeCopiesOf(fixture, redis)
   const server = new Server(http, { ...options, adapter: createAdapter(redis) })
-  const namespace = server.of(`/${site.name}`)
-  const url = `http://127.0.0.1:${(http.address() as AddressInfo).port}/${site.name}`
+  const namespace = server.of(`/${fixture.name}`)
+  const url = `http://127.0.0.1:${(http.address() as AddressInfo).port}/${fixture.name}`
   const client = io(url, { transports: ['websocket'], reconnection: false })
-  site.defer(async () => {
+  fixture.defer(async () => {
     client.close()
     await server.close()
     // The adapter does not wait for its last writes.
@@ -41,9 +41,9 @@ async function serverWithClient(site: Site, redis: Redis | Cluster, options: Par
   return { namespace, client, news }
 }
 
-async function twoServers(site: Site, clients: (Redis | Cluster)[], options: Partial<ServerOptions> = {}) {
-  const near = await serverWithClient(site, clients[0]!, options)
-  const far = await serverWithClient(site, clients[1]!, options)
+async function twoServers(fixture: FlowFixture, clients: (Redis | Cluster)[], options: Partial<ServerOptions> = {}) {
+  const near = await serverWithClient(fixture, clients[0]!, options)
+  const far = await serverWithClient(fixture, clients[1]!, options)
   // The adapter does not signal when it starts reading the stream.
   let isReading = false
   far.client.on('probe', () => (isReading = true))
@@ -52,12 +52,12 @@ async function twoServers(site: Site, clients: (Redis | Cluster)[], options: Par
 }
 
 /** The adapter counts servers with PUBSUB NUMSUB and waits for that many replies. */
-async function queryAllServers(site: Site, clients: (Redis | Cluster)[]): Promise<void> {
-  const { near, far } = await twoServers(site, clients)
+async function queryAllServers(fixture: FlowFixture, clients: (Redis | Cluster)[]): Promise<void> {
+  const { near, far } = await twoServers(fixture, clients)
   await waitUntil('two servers are counted', async () => (await near.namespace.adapter.serverCount()) === 2)
   const ids = [near.client.id, far.client.id].sort()
   assert.deepEqual((await near.namespace.fetchSockets()).map(({ id }) => id).sort(), ids)
-  for (const { client } of [near, far]) client.on('who', (answer) => answer(client.id))
+  for (const { client } of [near, far]) client.on('who', (ack) => ack(client.id))
   assert.deepEqual((await near.namespace.timeout(5000).emitWithAck('who')).sort(), ids)
 }
 
@@ -65,8 +65,8 @@ export const socketIo: Library = {
   title: 'socket.io streams adapter',
   dependency: '@socket.io/redis-streams-adapter',
   flows: {
-    async 'broadcast, rooms and binary data'(site) {
-      const { near, far } = await twoServers(site, [site.ioredis(), site.ioredis(site.other)])
+    async 'broadcast, rooms and binary data'(fixture) {
+      const { near, far } = await twoServers(fixture, [fixture.ioredis(), fixture.ioredis(fixture.other)])
       const binary = Buffer.from([0, 255, 13, 10])
       near.namespace.in(far.client.id!).socketsJoin('room')
       near.namespace.to('room').emit('news', binary)
@@ -75,9 +75,9 @@ export const socketIo: Library = {
       assert.deepEqual(far.news, [binary, ...range(50)])
       assert.deepEqual(near.news, range(50))
     },
-    async 'connection state recovery'(site) {
-      const clients = [site.ioredis(), site.ioredis(site.other)]
-      const { near, far } = await twoServers(site, clients, { connectionStateRecovery: {} })
+    async 'connection state recovery'(fixture) {
+      const clients = [fixture.ioredis(), fixture.ioredis(fixture.other)]
+      const { near, far } = await twoServers(fixture, clients, { connectionStateRecovery: {} })
       far.client.io.engine.close()
       await waitUntil('the client is gone', () => far.namespace.sockets.size === 0)
       near.namespace.emit('news', 'missed')
@@ -86,13 +86,13 @@ export const socketIo: Library = {
       await waitUntil('the missed news', () => far.news.includes('missed'))
       assert.equal(far.client.recovered, true)
     },
-    'fetchSockets and acknowledgements, servers at any nodes': (site) =>
-      queryAllServers(site, [site.ioredis(), site.ioredis(site.other)]),
+    'fetchSockets and acknowledgements, servers at any nodes': (fixture) =>
+      queryAllServers(fixture, [fixture.ioredis(), fixture.ioredis(fixture.other)]),
   },
   meshFlows: {
-    async 'fetchSockets and acknowledgements, cluster-aware clients with the scope node'(site) {
-      const clients = [site.entry, site.other].map((seed) =>
-        site.watch(new Cluster([seed]), (one) => one.disconnect()),
+    async 'fetchSockets and acknowledgements, cluster-aware clients with the scope node'(fixture) {
+      const clients = [fixture.entry, fixture.other].map((seed) =>
+        fixture.watch(new Cluster([seed]), (instance) => instance.disconnect()),
       )
       // The adapter sums the counts from all nodes, so each must report only its own. `command-scope node` would set
       // this for all connections.
@@ -100,7 +100,7 @@ export const socketIo: Library = {
         await waitUntil('the client knows the nodes', () => cluster.status === 'ready')
         await Promise.all(cluster.nodes().map((node) => node.call('MESH', 'SCOPE', 'NODE')))
       }
-      await queryAllServers(site, clients)
+      await queryAllServers(fixture, clients)
     },
   },
 }

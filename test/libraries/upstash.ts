@@ -69,22 +69,22 @@ export function upstashRedis(dependency: string): Library {
       const script = redis.createScript(`return {redis.call('SET', KEYS[1], ARGV[1]), '${name}'}`)
       assert.deepEqual(await script.exec([name], ['x']), ['OK', name])
     },
-    'subscribe and psubscribe': async (site) => {
-      const channel = `${site.name}:chat`
-      const listener = connect(site.other, dependency)
-      const [plain, pattern] = [listener.subscribe(channel), listener.psubscribe(`${site.name}:*`)]
-      const got: unknown[][] = [[], []]
-      plain.on('message', ({ message }) => got[0]!.push(message))
-      pattern.on('pmessage', ({ message }) => got[1]!.push(message))
-      for (const subscriber of [plain, pattern]) site.watch(subscriber, () => subscriber.unsubscribe())
+    'subscribe and psubscribe': async (fixture) => {
+      const channel = `${fixture.name}:chat`
+      const listener = connect(fixture.other, dependency)
+      const [plain, pattern] = [listener.subscribe(channel), listener.psubscribe(`${fixture.name}:*`)]
+      const received: unknown[][] = [[], []]
+      plain.on('message', ({ message }) => received[0]!.push(message))
+      pattern.on('pmessage', ({ message }) => received[1]!.push(message))
+      for (const subscriber of [plain, pattern]) fixture.watch(subscriber, () => subscriber.unsubscribe())
       await Promise.all([
         new Promise((done) => plain.on('subscribe', done)),
         new Promise((done) => pattern.on('psubscribe', done)),
       ])
       const messages = [{ a: 1, b: 2 }, 'two\nlines']
-      for (const message of messages) await connect(site.entry, dependency).publish(channel, message)
-      await waitUntil('the messages arrive', () => got.flat().length === 4)
-      assert.deepEqual(got, [messages, messages])
+      for (const message of messages) await connect(fixture.entry, dependency).publish(channel, message)
+      await waitUntil('the messages arrive', () => received.flat().length === 4)
+      assert.deepEqual(received, [messages, messages])
     },
   }
   const unrelated: Flow = async ({ entry, name }) => {

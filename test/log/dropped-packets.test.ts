@@ -2,13 +2,13 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { freshCounters } from '../../gossip/wire/wire-ports.ts'
+import { newMessengerCounters } from '../../gossip/wire/wire-ports.ts'
 import { DroppedPackets } from '../../src/log/dropped-packets.ts'
 
 test('dropped packets are logged once a minute by reason, and routine drops are not', () => {
   const lines: string[] = []
-  const dropped = new DroppedPackets({ report: (_level, _event, sentence) => lines.push(sentence) })
-  const counts = { ...freshCounters().dropped, stranger: 0 }
+  const dropped = new DroppedPackets({ report: (_level, _event, message) => lines.push(message) })
+  const counts = { ...newMessengerCounters().dropped, stranger: 0 }
   const pass = (fromMs: number, toMs: number): void => {
     for (let nowMs = fromMs; nowMs < toMs; nowMs += 50) dropped.onTick(() => counts, nowMs)
   }

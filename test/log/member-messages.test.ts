@@ -5,7 +5,7 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { FORMER_MAX, MemberMessages } from '../../src/log/member-messages.ts'
+import { FORMER_MEMBERS_MAX, MemberMessages } from '../../src/log/member-messages.ts'
 import type { MemberState, MemberView, SeenNode } from '../../src/log/member-sentences.ts'
 
 const STEP_MS = 250
@@ -22,7 +22,7 @@ class World {
   nowMs = 1_000_000
   readonly #lines: string[] = []
   readonly story = new MemberMessages({
-    report: (level, _event, sentence) => this.#lines.push(`${level}: ${sentence}`),
+    report: (level, _event, message) => this.#lines.push(`${level}: ${message}`),
   })
 
   constructor(...names: readonly string[]) {
@@ -49,8 +49,8 @@ class World {
 
   pass(ms: number): void {
     const endMs = this.nowMs + ms
-    for (; this.nowMs < endMs; this.nowMs += STEP_MS) this.story.look(this.#sight, this.nowMs)
-    this.story.look(this.#sight, this.nowMs)
+    for (; this.nowMs < endMs; this.nowMs += STEP_MS) this.story.poll(this.#sight, this.nowMs)
+    this.story.poll(this.#sight, this.nowMs)
   }
 
   /** The messages since the last call. */
@@ -257,14 +257,14 @@ test('short interruptions are not logged', () => {
 
 test('beyond a limit, nodes that never return are no longer tracked', () => {
   const world = new World('node-2')
-  for (let i = 0; i < FORMER_MAX + 50; i += 50) {
+  for (let i = 0; i < FORMER_MEMBERS_MAX + 50; i += 50) {
     const names = Array.from({ length: 50 }, (_, k) => `guest-${i + k}`)
     world.set('ready', ...names)
     world.pass(2000)
     for (const name of names) world.remove(name, '')
     world.pass(2000)
   }
-  assert.ok(world.story.nodesCount <= FORMER_MAX)
+  assert.ok(world.story.nodesCount <= FORMER_MEMBERS_MAX)
 })
 
 test('the node keeps polling while keys are unavailable, because no event signals their recovery', () => {

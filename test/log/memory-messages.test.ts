@@ -7,11 +7,11 @@ import { MemoryMessages } from '../../src/log/memory-messages.ts'
 test('memory exhaustion and recovery are each logged once, and short spikes are not logged', () => {
   const lines: string[] = []
   const story = new MemoryMessages({
-    report: (level, _event, sentence) => lines.push(`${level}: ${sentence}`),
+    report: (level, _event, message) => lines.push(`${level}: ${message}`),
   })
   const settings = { maxmemoryBytes: 100 * 2 ** 20, policy: 'noeviction' }
   const pass = (isFull: boolean, fromMs: number, toMs: number): void => {
-    for (let nowMs = fromMs; nowMs < toMs; nowMs += 100) story.look(isFull, settings, nowMs)
+    for (let nowMs = fromMs; nowMs < toMs; nowMs += 100) story.poll(isFull, settings, nowMs)
   }
   pass(false, 0, 5000)
   pass(true, 5000, 6000)
@@ -30,9 +30,9 @@ test('memory exhaustion and recovery are each logged once, and short spikes are 
 test('at 80% usage, a node without eviction warns once and suggests allkeys-lru', () => {
   const warnings = (maxmemoryBytes: number, policy: string): string[] => {
     const lines: string[] = []
-    const messages = new MemoryMessages({ report: (_level, _event, sentence) => lines.push(sentence) })
+    const messages = new MemoryMessages({ report: (_level, _event, message) => lines.push(message) })
     for (const used of [10, 79, 80, 85, 75, 81, 69, 90])
-      messages.lookAtUsage(used, { maxmemoryBytes, policy })
+      messages.checkUsage(used, { maxmemoryBytes, policy })
     return lines.map((line) => line.replace(/^memory is (\d+) % full.*allkeys-lru.*/, '$1'))
   }
   assert.deepEqual(warnings(100, 'noeviction'), ['80', '90'])

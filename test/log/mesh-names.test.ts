@@ -15,7 +15,7 @@ function idOf(number: number): string {
   return number.toString(16).padStart(40, '0')
 }
 
-function stage(): { readonly names: NodeNames; readonly peerStatuses: PeerStatuses } {
+function harness(): { readonly names: NodeNames; readonly peerStatuses: PeerStatuses } {
   const peerStatuses = new PeerStatuses(
     SELF,
     () => true,
@@ -40,15 +40,15 @@ function recordOf(id: string, name: string): MemberRecord {
 }
 
 test('a node without a name is shown by its client address', () => {
-  const { peerStatuses, names } = stage()
+  const { peerStatuses, names } = harness()
   peerStatuses.onGossip(recordOf(idOf(1), 'node-1'), true)
   peerStatuses.onGossip(recordOf(idOf(2), ''), true)
   assert.equal(names.of(SELF), '10.0.0.1:6379')
-  assert.equal(names.in(`${idOf(1)} and ${idOf(2)}`), 'node-1 and 10.0.0.2:6379')
+  assert.equal(names.replaceIds(`${idOf(1)} and ${idOf(2)}`), 'node-1 and 10.0.0.2:6379')
 })
 
 test('names of removed nodes are remembered, up to a limit', () => {
-  const { peerStatuses, names } = stage()
+  const { peerStatuses, names } = harness()
   for (let number = 0; number < NAMES_MAX + 10; number++) {
     peerStatuses.onGossip(recordOf(idOf(number), `node-${number}`), true)
     names.learn(idOf(number))

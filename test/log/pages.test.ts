@@ -10,22 +10,22 @@ import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
 import test from 'node:test'
 import { Config } from '../../src/config/index.ts'
-import { splitSentence } from '../../src/config/split-brain.ts'
+import { describeSplitBrainStrategy } from '../../src/config/split-brain.ts'
 import type { MemberView, SeenNode } from '../../src/log/member-sentences.ts'
-import * as sentences from '../../src/log/member-sentences.ts'
+import * as messages from '../../src/log/member-sentences.ts'
 import { MemoryMessages } from '../../src/log/memory-messages.ts'
 import { NO_SEED } from '../../src/mesh/adapters.ts'
 import { type MismatchReport, mismatchText } from '../../src/mesh/management/scrub-reports.ts'
-import { seekingText, twoMeshes, waitingFor } from '../../src/mesh/management/verdict.ts'
+import { discoveryText, twoMeshes, waitingFor } from '../../src/mesh/management/verdict.ts'
 import { NOT_SERVING } from '../../src/mesh/readiness.ts'
 import * as refusals from '../../src/routing/forwarding/refusals.ts'
-import { NO_SECRET, refusalText, refusedHereText, turnedAwayText } from '../../src/transport/link-log.ts'
+import { NO_SECRET, refusalText, refusedByPeerText, joinRefusedText } from '../../src/transport/link-log.ts'
 import { PROTOCOL } from '../../src/transport/verbs.ts'
 import { filesBelow, ROOT, readText } from '../tidy/source.ts'
 
 const PAGES = filesBelow('docs/run', '.md')
 const QUOTING = /^(```\w+ not-run (?:log|reply) )([\w -]+)\n([\s\S]*?)^```$/gm
-const STRANGER = '10.0.0.4'
+const UNKNOWN_PEER = '10.0.0.4'
 
 /** A mesh in which `gone` of `count` nodes are unresponsive. */
 function lost(count: number, gone: number, lostShare: number): MemberView {
@@ -38,24 +38,24 @@ function lost(count: number, gone: number, lostShare: number): MemberView {
 /** Returns the lines logged when memory is nearly full, full, and available again. */
 function memoryLines(): string[] {
   const lines: string[] = []
-  const messages = new MemoryMessages({ report: (_level, _event, sentence) => lines.push(sentence) })
+  const messages = new MemoryMessages({ report: (_level, _event, message) => lines.push(message) })
   const settings = { maxmemoryBytes: 100 * 1_048_576, policy: 'noeviction' }
-  messages.lookAtUsage(80 * 1_048_576, settings)
+  messages.checkUsage(80 * 1_048_576, settings)
   for (const [isFull, seconds] of [
     [true, 0],
     [true, 3],
     [false, 20],
     [false, 23],
   ] as const)
-    messages.look(isFull, settings, seconds * 1000)
+    messages.poll(isFull, settings, seconds * 1000)
   return lines
 }
 
 const others = ['node-1', 'node-2']
-const noQuorum = sentences.lostQuorum(lost(3, 2, 1))
+const noQuorum = messages.lostQuorum(lost(3, 2, 1))
 const [memoryNearlyFull, memoryFull, memoryFree] = memoryLines()
-const said = ({ advice, text }: { advice: string; text: string }): string => `${text} ${advice}`.trimEnd()
-const turnedAway = (why: string): string => turnedAwayText(STRANGER, why)
+const output = ({ advice, text }: { advice: string; text: string }): string => `${text} ${advice}`.trimEnd()
+const turnedAway = (why: string): string => joinRefusedText(UNKNOWN_PEER, why)
 const mismatch = (result: MismatchReport['result'], ...nodes: string[]): string =>
   `scrub: ${mismatchText({ key: 'balance', database: 0, result, nodes, savedAs: '', refusal: '' })}`
 
@@ -63,32 +63,32 @@ const SITUATIONS: Readonly<Record<string, string>> = {
   'replica-replaced': mismatch('replica-replaced', 'node-2'),
   'primary-outvoted': mismatch('primary-outvoted', 'node-1'),
   'no-majority': mismatch('no-majority', 'node-1', 'node-2'),
-  away: sentences.away(['node-3'], sentences.failingOverTo(others)),
-  'no-quorum': sentences.away(['node-2', 'node-3'], noQuorum),
-  'smaller-side': sentences.away(others, noQuorum),
-  'two-of-five': sentences.away(['node-4', 'node-5'], sentences.lostQuorum(lost(5, 2, 0.3))),
-  'quorum-back': sentences.quorumBack(5500),
-  removed: sentences.removed(['node-3'], 'node-1', 12_000, 2),
-  'removed-here': sentences.removedHere(),
-  'back-here': sentences.backHere(others, 11_000, { keys: 1, ms: 500 }),
-  left: sentences.left(['node-2'], 2),
-  suspected: sentences.suspected(['node-3']),
-  busy: sentences.stoodStill(3100, true),
-  paused: sentences.stoodStill(2400, false),
+  away: messages.unreachable(['node-3'], messages.failingOverTo(others)),
+  'no-quorum': messages.unreachable(['node-2', 'node-3'], noQuorum),
+  'smaller-side': messages.unreachable(others, noQuorum),
+  'two-of-five': messages.unreachable(['node-4', 'node-5'], messages.lostQuorum(lost(5, 2, 0.3))),
+  'quorum-back': messages.quorumRestored(5500),
+  removed: messages.removed(['node-3'], 'node-1', 12_000, 2),
+  'removed-here': messages.selfRemoved(),
+  'back-here': messages.selfRejoined(others, 11_000, { keys: 1, ms: 500 }),
+  left: messages.left(['node-2'], 2),
+  suspected: messages.suspected(['node-3']),
+  busy: messages.stalled(3100, true),
+  paused: messages.stalled(2400, false),
   'memory-nearly-full': memoryNearlyFull!,
   'memory-full': memoryFull!,
   'memory-free': memoryFree!,
-  split: splitSentence(new Config()),
-  'no-mesh': said(seekingText({ count: 0, seeds: ['10.0.0.2:16379', '10.0.0.3:16379'] }, NOT_SERVING)),
-  'all-seeds': said(seekingText({ count: 0, seeds: ['10.0.0.3:16379'], needsAllSeeds: true }, NOT_SERVING)),
-  'too-few': said(seekingText({ count: 1, seeds: [] }, NOT_SERVING)),
-  'not-let-in': said(seekingText({ count: 0, seeds: [] }, NOT_SERVING)),
-  waiting: said(waitingFor([{ id: '', name: 'node-3' }], NOT_SERVING)),
-  'two-meshes': said(
+  split: describeSplitBrainStrategy(new Config()),
+  'no-mesh': output(discoveryText({ count: 0, seeds: ['10.0.0.2:16379', '10.0.0.3:16379'] }, NOT_SERVING)),
+  'all-seeds': output(discoveryText({ count: 0, seeds: ['10.0.0.3:16379'], needsAllSeeds: true }, NOT_SERVING)),
+  'too-few': output(discoveryText({ count: 1, seeds: [] }, NOT_SERVING)),
+  'not-let-in': output(discoveryText({ count: 0, seeds: [] }, NOT_SERVING)),
+  waiting: output(waitingFor([{ id: '', name: 'node-3' }], NOT_SERVING)),
+  'two-meshes': output(
     twoMeshes('0d65e3f2a41c07', { meshId: '0d65e4a0b3e911', addresses: ['10.0.0.1:16379'] }),
   ),
   'no-seed': NO_SEED,
-  'other-secret': `10.0.0.1:16379 has refused this node: ${refusedHereText('secret')}`,
+  'other-secret': `10.0.0.1:16379 has refused this node: ${refusedByPeerText('secret')}`,
   'no-secret': turnedAway(NO_SECRET),
   'other-mesh': turnedAway(refusalText('cluster', PROTOCOL)),
   'same-name': turnedAway(refusalText('identity', PROTOCOL)),

@@ -8,7 +8,7 @@ import test from 'node:test'
 import { DataMesh } from '../simulation/data-mesh.ts'
 
 const NOTICE = 30
-const CALM_MS = 60_000
+const STABLE_MS = 60_000
 
 class Night {
   readonly #lines = new Map<string, string[]>()
@@ -17,8 +17,8 @@ class Night {
   constructor(size: number) {
     const onLine = (node: string, line: string): void => {
       const { level, msg } = JSON.parse(line) as { level: number; msg: string }
-      const sentence = msg.replace(/\b[\d.]+ (?:s|min)\b/g, '_ s')
-      if (level >= NOTICE) this.#lines.set(node, [...(this.#lines.get(node) ?? []), sentence])
+      const message = msg.replace(/\b[\d.]+ (?:s|min)\b/g, '_ s')
+      if (level >= NOTICE) this.#lines.set(node, [...(this.#lines.get(node) ?? []), message])
     }
     this.mesh = new DataMesh({ seed: 1, size, replicationFactor: 3, areDatagramsBlocked: false, onLine })
     this.calm()
@@ -30,7 +30,7 @@ class Night {
 
   /** Runs until the mesh has settled, and for a while longer. */
   calm(): void {
-    assert.ok(this.mesh.world.runUntil(() => this.mesh.isCalm, CALM_MS, 250))
+    assert.ok(this.mesh.world.runUntil(() => this.mesh.isStable, STABLE_MS, 250))
     this.pass(5000)
   }
 
@@ -57,7 +57,7 @@ test('a starting mesh logs its nodes, and nothing more afterwards', () => {
       line,
       /^discovering the nodes|^this node has (?:bootstrapped|joined n)|joined the mesh: \d nodes$/,
     )
-  night.pass(10 * CALM_MS)
+  night.pass(10 * STABLE_MS)
   assert.deepEqual(night.read(), {})
 })
 
@@ -79,7 +79,7 @@ test('a killed, partitioned or frozen node, or a lost majority, produces at most
     world.cut(addresses[0]!, other)
     world.cut(other, addresses[0]!)
   }
-  night.pass(CALM_MS)
+  night.pass(STABLE_MS)
   world.heal()
   night.calm()
   const cutOff = [
@@ -121,7 +121,7 @@ test('losing a third of a larger mesh produces only a few lines', () => {
   const night = new Night(12)
   night.read()
   for (let number = 0; number < 4; number++) night.mesh.crash(number, false)
-  night.pass(CALM_MS)
+  night.pass(STABLE_MS)
   const logged = night.read()
   assert.equal(Object.keys(logged).length, 8)
   for (const lines of Object.values(logged)) assert.ok(lines.length <= 4, lines.join('\n'))

@@ -75,7 +75,7 @@ const ALLOCATIONS = lines`
  * V8 concatenates lazily and allocates a string only when it is read, so create the values first and then read them
  * all.
  */
-const keeping = (value: string) =>
+const retainingScript = (value: string) =>
   `local list, kept = {s:byte(1, 7000)}, {} for i = 1, 1e9 do kept[i] = ${value} ` +
   "if i == 300 and type(kept[1]) == 'string' then for _, text in ipairs(kept) do text:byte(9) end end end"
 
@@ -108,7 +108,7 @@ const GROWTH = lines`
   local t = {} for i = 1, 400 do t[i] = s end redis.call('del', unpack(t))
 `
 
-export const MEMORY_BOMBS = [...GROWTH, ...ALLOCATIONS.map(keeping)].map(
+export const MEMORY_BOMBS = [...GROWTH, ...ALLOCATIONS.map(retainingScript)].map(
   (bomb) => `local s = ('x'):rep(2 ^ 20); ${bomb}`,
 )
 
@@ -129,22 +129,22 @@ export const RECURSIONS = lines`
   cjson.encode_max_depth(1e9) local t = {} t[1] = t cjson.encode(t)
 `
 
-const filling = (piece: string) => piece.repeat(1e7 / piece.length)
+const repeatTo10Mb = (chunk: string) => chunk.repeat(1e7 / chunk.length)
 
 /** 10 MB scripts, and long chains that stay within the token limit. Each returns 1 if it compiles. */
 export const HUGE_SOURCES: Record<string, () => string> = {
-  comment: () => `--${filling('x')}\nreturn 1`,
-  'line breaks': () => `${filling('\n')}return 1`,
-  'string of escapes': () => `local s = '${filling('\\0')}' return 1`,
-  'string of quotes': () => `local s = '${filling('"')}' return 1`,
-  'long string of returns': () => `local s = [[${filling('\r')}]] return 1`,
-  'long bracket': () => `local s = [${'='.repeat(1e5)}[${filling(`]${'='.repeat(99_999)}`)}`,
-  name: () => `if false then ${filling('x')}() end return 1`,
-  numeral: () => `return ${filling('0')}1`,
-  'bad numeral': () => `return ${filling('1')}x`,
-  statements: () => `local a = 1 ${filling('a = a * a ')}return a`,
-  constructor: () => `local t = {${filling('1,')}} return 1`,
-  parentheses: () => `return ${filling('(')}`,
+  comment: () => `--${repeatTo10Mb('x')}\nreturn 1`,
+  'line breaks': () => `${repeatTo10Mb('\n')}return 1`,
+  'string of escapes': () => `local s = '${repeatTo10Mb('\\0')}' return 1`,
+  'string of quotes': () => `local s = '${repeatTo10Mb('"')}' return 1`,
+  'long string of returns': () => `local s = [[${repeatTo10Mb('\r')}]] return 1`,
+  'long bracket': () => `local s = [${'='.repeat(1e5)}[${repeatTo10Mb(`]${'='.repeat(99_999)}`)}`,
+  name: () => `if false then ${repeatTo10Mb('x')}() end return 1`,
+  numeral: () => `return ${repeatTo10Mb('0')}1`,
+  'bad numeral': () => `return ${repeatTo10Mb('1')}x`,
+  statements: () => `local a = 1 ${repeatTo10Mb('a = a * a ')}return a`,
+  constructor: () => `local t = {${repeatTo10Mb('1,')}} return 1`,
+  parentheses: () => `return ${repeatTo10Mb('(')}`,
   products: () => `local a = #{1} a = a return a${'*a'.repeat(120_000)}`,
   fields: () => `local a = {1} a.a = a return a${'.a'.repeat(120_000)}[1]`,
   calls: () => `local function f() return f end f${'()'.repeat(120_000)} return 1`,

@@ -5,15 +5,15 @@
 import { luaString, SHOW } from '../support/lua-text.ts'
 import type { Prng } from '../support/prng.ts'
 
-const words = (text: string) => text.split(' ')
+const tokens = (text: string) => text.split(' ')
 
-const PATTERN = words(
+const PATTERN = tokens(
   'a b . %a %d %s %W [ab] [^a] [a-c%d] * + - ? ( ) () (.) (a*) (%w+) ^ $ %1 %b() %f[%w] % [ ] %. \0',
 )
 const SUBJECT = [...'aaabbc12 .()-]^\0\xe9']
-const NUMERAL = [...words('0 1 9 12 . e E - + 0x f p inf nan \0'), ' ']
+const NUMERAL = [...tokens('0 1 9 12 . e E - + 0x f p inf nan \0'), ' ']
 const JSON_TEXT = [
-  ...words(
+  ...tokens(
     '[ ] { } , : " "a" "a": [1, {"k": 1 -2.5 0 1e3 e . - + 0x true null nan Inf \\ \\n \\u00e9 \\ud83d \\ude00 \0',
   ),
   ' ',
@@ -21,18 +21,18 @@ const JSON_TEXT = [
 const PACKED = [
   ...'\0\x01\x02a\x7f\x80\x81\x91\x92\xa1\xc0\xc1\xc2\xca\xcc\xcd\xce\xd0\xd1\xd2\xd3\xd9\xda\xdc\xde\xff',
 ]
-const LAYOUT = words('< > ! !2 b B h H i I l L T i1 I3 i7 f d x c c2 c0 s')
+const LAYOUT = tokens('< > ! !2 b B h H i I l L T i1 I3 i7 f d x c c2 c0 s')
 const TOKEN = [
-  ...words(
+  ...tokens(
     `a b 1 0x 1.e 's' " [[ ]] [= -- --[[ \\ \n \r ( ) { } [ ] = == , ; . .. ... : - # ~ ^ not and nil`,
   ),
-  ...words('local function end if then else elseif for in do while repeat until return break'),
+  ...tokens('local function end if then else elseif for in do while repeat until return break'),
   'a =',
   'f(',
   'local a',
   'for a in b do',
 ]
-const VALUE = words(
+const VALUE = tokens(
   `nil true 1 2 3 -1 -2 1.5 300 '' 'a' '2' 'abc' '%' {} {1,2,3} {'b','a'} {a=1} type cjson.null`,
 )
 const FUNCTIONS = Object.entries({
@@ -44,14 +44,14 @@ const FUNCTIONS = Object.entries({
   cjson: 'decode encode',
   cmsgpack: 'pack unpack unpack_one unpack_limit',
   struct: 'pack size unpack',
-}).flatMap(([library, names]) => words(names).map((name) => `${library}.${name}`))
+}).flatMap(([library, names]) => tokens(names).map((name) => `${library}.${name}`))
 
 const CALLS_PER_SCRIPT = 12
 
 export function randomCalls(prng: Prng): string {
-  const some = (choices: string[], most: number) =>
-    Array.from({ length: prng.between(0, most) }, () => prng.pick(choices))
-  const text = (pieces: string[], most: number) => luaString(some(pieces, most).join(''))
+  const some = (choices: string[], max: number) =>
+    Array.from({ length: prng.between(0, max) }, () => prng.pick(choices))
+  const text = (fragments: string[], max: number) => luaString(some(fragments, max).join(''))
   const search = () => `${text(SUBJECT, 10)}, ${text(PATTERN, 5)}`
   const sign = () => prng.pick([1, -1])
   const integer = () => sign() * (2 ** prng.between(1, 62) + prng.between(-1, 1))
@@ -77,7 +77,7 @@ export function randomCalls(prng: Prng): string {
     wrongCall,
     () => `string.${prng.pick(['find', 'match'])}(${search()}, ${prng.between(-3, 3)})`,
     () =>
-      `string.gsub(${search()}, ${prng.pick([text(words('x %0 %1 %2 %% %'), 3), 'show', '{a = 1, b = false}'])})`,
+      `string.gsub(${search()}, ${prng.pick([text(tokens('x %0 %1 %2 %% %'), 3), 'show', '{a = 1, b = false}'])})`,
     () => `(function(f) return {f()}, {f()}, {f()} end)(string.gmatch(${search()}))`,
     () => `string.format('${conversion('eEfgGs')} ${conversion('dioxXu')}', ${number()}, ${integer()})`,
     () =>

@@ -13,7 +13,7 @@ import {
 } from '../../src/lua/runtime/values.ts'
 import { luaString } from '../support/lua-text.ts'
 import { Prng } from '../support/prng.ts'
-import { freshSeeds, seeded } from '../support/seeded.ts'
+import { randomSeeds, seeded } from '../support/seeded.ts'
 import { textOf } from './engine-alone.ts'
 import { randomProgram } from './random-programs.ts'
 
@@ -38,7 +38,7 @@ function hostileText(prng: Prng): string {
   return Array.from({ length: prng.between(1, 6) }, () => prng.pick(BREAKOUTS)).join('')
 }
 
-seeded('generated code has only the identifiers that the generator made', freshSeeds(300), (seed) => {
+seeded('generated code has only the identifiers that the generator made', randomSeeds(300), (seed) => {
   const prng = new Prng(seed)
   const source = randomProgram(prng)
     .replace(/\b(?:[nstrofa][0-3]|method|y)\b/g, (name) =>
@@ -55,7 +55,7 @@ seeded('generated code has only the identifiers that the generator made', freshS
 
 seeded(
   'script text cannot inject code through strings, keys, errors or chunk names',
-  freshSeeds(200),
+  randomSeeds(200),
   (seed) => {
     const text = hostileText(new Prng(seed))
     const literal = luaString(text)
@@ -100,7 +100,7 @@ test('every table that a script finds in the globals is read-only', () => {
 
 seeded(
   'library functions return and raise only Lua values, whatever their arguments are',
-  freshSeeds(60),
+  randomSeeds(60),
   (seed) => {
     const prng = new Prng(seed)
     const functions = reachableFromGlobals().filter(

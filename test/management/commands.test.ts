@@ -29,7 +29,7 @@ import {
   hypercache,
   NO_EVICTION,
   overviewWhen,
-  PATIENCE_MS,
+  TIMEOUT_MS,
   secondMesh,
   send,
   settled,
@@ -138,8 +138,8 @@ test('drain shows progress, and fails if the handover times out', async () => {
 test('drain fails if the node dies during handover, and events do not report a graceful leave', async () => {
   await using mesh = await startMesh({ placement: 'spread', replicationFactor: 1, deadTimeout: 2000 })
   const [a, b] = mesh.nodes
-  const eventWith = async (words: RegExp): Promise<string> => {
-    const find = ({ events }: Overview) => events.find(({ text }) => words.test(text))?.text
+  const eventWith = async (args: RegExp): Promise<string> => {
+    const find = ({ events }: Overview) => events.find(({ text }) => args.test(text))?.text
     return find(await overviewWhen(a, (overview) => find(overview) !== undefined))!
   }
   await fill(a, 2000)
@@ -160,7 +160,7 @@ test('status and doctor name the node the mesh is waiting for, and forget procee
   await using mesh = await startMesh()
   const [a, b, c] = mesh.nodes
   const keys = await fill(a, 100)
-  await overviewWhen(a, ({ nodes }) => nodes.every(({ figures }) => figures?.keys === keys.length))
+  await overviewWhen(a, ({ nodes }) => nodes.every(({ figures: stats }) => stats?.keys === keys.length))
   assert.match(
     (await hypercache(a, 'forget node-2')).err,
     /node-2 is still responding: stop it with hypercache drain/,
@@ -184,16 +184,16 @@ test('status and doctor give the command that dissolves one of two meshes, and i
   await using mesh = await startMesh()
   const [a] = mesh.nodes
   const keys = await fill(a, 100)
-  await using stranger = await secondMesh(mesh)
+  await using unknownPeer = await secondMesh(mesh)
   for (const line of ['status', 'doctor']) {
     const { code, out } = await hypercache(a, line)
     assert.match(out, /Two meshes were bootstrapped[\s\S]*hypercache dissolve [0-9a-f]{14}/, line)
     assert.equal(code, 1, line)
   }
   assert.equal((await hypercache(a, 'dissolve 123')).code, 1)
-  const { meshId } = await get(stranger, '/cluster/overview')
-  assert.match((await hypercache(stranger, `dissolve ${meshId}`)).out, /^There is one mesh/)
-  assert.deepEqual(await send(stranger, ['EXISTS', ...keys], ['EXISTS', 'strange:0']), ['100', '0'])
+  const { meshId } = await get(unknownPeer, '/cluster/overview')
+  assert.match((await hypercache(unknownPeer, `dissolve ${meshId}`)).out, /^There is one mesh/)
+  assert.deepEqual(await send(unknownPeer, ['EXISTS', ...keys], ['EXISTS', 'strange:0']), ['100', '0'])
 })
 
 test('a repair is not complete at a node that has not joined its mesh', async (context) => {
@@ -211,10 +211,10 @@ test('a repair is not complete at a node that has not joined its mesh', async (c
 test('ping finds the address to which the node is bound, and fails if the node refuses it', async () => {
   await using node = await startNode({ mesh: false, bind: '127.0.0.2', requirepass: 'a-long-password' })
   // A flag value of `help` does not trigger the help output.
-  const words = ['ping', '--bind', '127.0.0.2', '--port', `${node.port}`, '--id', 'help']
+  const args = ['ping', '--bind', '127.0.0.2', '--port', `${node.port}`, '--id', 'help']
   const [refused, accepted] = [
-    new Launched(words),
-    new Launched([...words, '--requirepass', 'a-long-password']),
+    new Launched(args),
+    new Launched([...args, '--requirepass', 'a-long-password']),
   ]
   assert.deepEqual([await accepted.exited, accepted.stdout], [0, 'PONG\n'])
   assert.deepEqual([await refused.exited, refused.stdout], [1, ''])
@@ -262,11 +262,11 @@ test('status --watch --json prints one line per poll, and keeps running after th
       .split('\n')
       .slice(0, -1)
       .map((line) => JSON.parse(line))
-  await eventually('an overview', () => lines()[0]?.nodes?.length === 1, PATIENCE_MS)
+  await eventually('an overview', () => lines()[0]?.nodes?.length === 1, TIMEOUT_MS)
   await node.kill()
-  await eventually('a failure', () => lines().at(-1).code === 'NO_ANSWER', PATIENCE_MS)
+  await eventually('a failure', () => lines().at(-1).code === 'NO_ANSWER', TIMEOUT_MS)
   assert.equal(await new Launched(['status', '--url', node.httpUrl]).exited, 3)
-  assert.ok(!watch.isOver)
+  assert.ok(!watch.hasExited)
 })
 
 test('every documented command exists, and the CLI reference lists every command and flag', () => {

@@ -5,18 +5,18 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { RecentLatency } from '../../src/mesh/management/agent.ts'
-import { checkUp, diagnose } from '../../src/mesh/management/diagnosis.ts'
+import { collectDiagnostics, diagnose } from '../../src/mesh/management/diagnosis.ts'
 import { OverviewFeed } from '../../src/mesh/management/overview-feed.ts'
 import type { Overview } from '../../src/mesh/management/reports.ts'
 import { LatencyBuckets } from '../../src/session/latency-buckets.ts'
 import { verbs } from '../../src/transport/verbs.ts'
 import { DataMesh } from '../simulation/data-mesh.ts'
 
-function stage() {
+function harness() {
   const mesh = new DataMesh({ seed: 1, size: 3, replicationFactor: 3, areDatagramsBlocked: false })
   const { up, world } = mesh
   assert.ok(
-    world.runUntil(() => mesh.isCalm && up.every(({ node }) => node.state.idleMode.isOn), 120_000, 250),
+    world.runUntil(() => mesh.isStable && up.every(({ node }) => node.state.idleMode.isOn), 120_000, 250),
   )
   const { management, pool } = up[0]!.mesh
   const within = <Value>(limitMs: number, begin: (done: (value: Value) => void) => void): Value => {
@@ -33,7 +33,7 @@ function stage() {
     within<Overview>(limitMs, (done) => feed.next(done)).nodes.map(({ state }) => state)
   const findings = () =>
     within<string>(5000, (done) =>
-      checkUp(management, (checkup) =>
+      collectDiagnostics(management, (checkup) =>
         feed.next((overview) => done(JSON.stringify(diagnose(checkup, overview)))),
       ),
     )
@@ -41,7 +41,7 @@ function stage() {
 }
 
 test('1000 watchers share one collection per second, which leaves nodes idle and stops with the last watcher', (context) => {
-  const { feed, management, peer, world } = stage()
+  const { feed, management, peer, world } = harness()
   const { mock } = context.mock.method(management, 'requestAll')
   let received = 0
   const stops = Array.from({ length: 1000 }, () => feed.watch(() => received++))
@@ -55,7 +55,7 @@ test('1000 watchers share one collection per second, which leaves nodes idle and
 })
 
 test('a frozen node delays one overview by a second, and the next ones not at all', () => {
-  const { peer, states, world } = stage()
+  const { peer, states, world } = harness()
   world.pause(peer.address)
   assert.deepEqual(states(1100), ['serving', 'serving', 'slow'])
   assert.notEqual(states(200)[2], 'serving')
@@ -65,7 +65,7 @@ test('a frozen node delays one overview by a second, and the next ones not at al
 })
 
 test('a peer refuses unknown and malformed requests', () => {
-  const { peer, pool, within } = stage()
+  const { peer, pool, within } = harness()
   for (const [name, body] of [
     ['constructor', '{}'],
     ['drain', '{'],
@@ -82,7 +82,7 @@ test('a peer refuses unknown and malformed requests', () => {
 })
 
 test('a node whose build lacks management support counts as serving, and doctor reports it', (context) => {
-  const { findings, peer, states } = stage()
+  const { findings, peer, states } = harness()
   const table = peer.mesh.pool.context.verbs
   const handlerOf = table.handlerOf.bind(table)
   context.mock.method(table, 'handlerOf', (number: number) =>
@@ -90,7 +90,7 @@ test('a node whose build lacks management support counts as serving, and doctor 
   )
   assert.deepEqual(states(200), ['serving', 'serving', 'serving'])
   assert.match(findings(), new RegExp(`cannot be examined on ${peer.name}`))
-  assert.deepEqual(peer.mesh.udpProbes.heardSince(Number.NEGATIVE_INFINITY), [])
+  assert.deepEqual(peer.mesh.udpProbes.seenSince(Number.NEGATIVE_INFINITY), [])
 })
 
 test('latency covers the last few seconds, even after a stats reset', () => {

@@ -69,14 +69,14 @@ test('every documented operation responds as described', async () => {
     ['LPOP', 'k'],
     ['GET', 'k'],
   ]
-  await using stranger = await secondMesh(mesh)
-  await callApi(node, 'POST /cluster/dissolve', { mesh: (await get(stranger, '/cluster/overview')).meshId })
+  await using unknownPeer = await secondMesh(mesh)
+  await callApi(node, 'POST /cluster/dissolve', { mesh: (await get(unknownPeer, '/cluster/overview')).meshId })
   await settled(node, 4)
-  await stranger.kill()
+  await unknownPeer.kill()
   await overviewWhen(node, ({ nodes }) =>
     nodes.some(({ state }) => state === 'unreachable' || state === 'lost'),
   )
-  await callApi(node, 'POST /cluster/forget', { node: stranger.name })
+  await callApi(node, 'POST /cluster/forget', { node: unknownPeer.name })
   await settled(node, 3)
   const bodies = {
     '/': ['SET', 'k', 'v'],

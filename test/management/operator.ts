@@ -16,7 +16,7 @@ import { RespSocket } from '../support/resp-socket.ts'
 export type Checked = any
 type Target = Pick<EmbeddedNode, 'httpUrl'>
 
-export const PATIENCE_MS = 60_000
+export const TIMEOUT_MS = 60_000
 /** A dead node stays a member for the rest of a test. */
 export const NO_EVICTION = { evictTimeout: 600_000 }
 export const ajv = new Ajv2020()
@@ -25,9 +25,9 @@ export const succeeded = new Set<string>()
 let document: Checked
 
 export async function documentOf({ httpUrl }: Target): Promise<Checked> {
-  const close = (_name: string, value: Checked): unknown =>
+  const forbidExtraProperties = (_name: string, value: Checked): unknown =>
     value?.properties ? { additionalProperties: false, ...value } : value
-  document ??= JSON.parse(await (await fetch(`${httpUrl}/openapi.json`)).text(), close)
+  document ??= JSON.parse(await (await fetch(`${httpUrl}/openapi.json`)).text(), forbidExtraProperties)
   return document
 }
 
@@ -54,15 +54,15 @@ export async function callApi(
   const type = response.headers.get('content-type')!.split(';')[0]!
   const text = type === 'text/event-stream' ? (await eventsOf(response, 1))[0]! : await response.text()
   const body = type === 'application/json' ? JSON.parse(text) : text
-  const fits = (schema: object | undefined, value: unknown): void =>
+  const assertValid = (schema: object | undefined, value: unknown): void =>
     assert.ok(
       ajv.validate(schema ?? false, value),
       `${request}: ${status} ${type} ${ajv.errorsText()}: ${text.slice(0, 500)}`,
     )
   const { content = {} } = responses[status] ?? (ok ? {} : components.responses.Refusal)
-  fits((content[type] ?? content['*/*'])?.schema, body)
+  assertValid((content[type] ?? content['*/*'])?.schema, body)
   if (!ok) return { status, body }
-  if (json !== undefined) fits(requestBody.content['application/json'].schema, json)
+  if (json !== undefined) assertValid(requestBody.content['application/json'].schema, json)
   for (const name of url.searchParams.keys())
     assert.ok(
       parameters.some((one: Checked) => one.name === name),
@@ -94,15 +94,15 @@ export async function eventsOf(response: Response, count: number): Promise<strin
 
 /** Polls `query` until its result satisfies `isWanted`. */
 export async function until<Value>(
-  question: () => Promise<Value>,
+  query: () => Promise<Value>,
   isWanted: (value: Value) => boolean,
 ): Promise<Value> {
   let value!: Value
-  const look = async (): Promise<boolean> => {
-    value = await question()
+  const poll = async (): Promise<boolean> => {
+    value = await query()
     return isWanted(value)
   }
-  await eventually(String(isWanted), look, PATIENCE_MS).catch((error) =>
+  await eventually(String(isWanted), poll, TIMEOUT_MS).catch((error) =>
     assert.fail(`${error}\n${JSON.stringify(value)}`),
   )
   return value
@@ -163,26 +163,26 @@ export async function fill(
  * mesh, which must have keys, have detected each other.
  */
 export async function secondMesh({ name, nodes: [first] }: EmbeddedMesh): Promise<EmbeddedNode> {
-  const stranger = await startNode({ mesh: true, meshName: name, id: 'stranger' })
-  await fill(stranger, 1, 'strange:')
+  const foreignNode = await startNode({ mesh: true, meshName: name, id: 'stranger' })
+  await fill(foreignNode, 1, 'strange:')
   await send(first, [
     'CLUSTER',
     'MEET',
-    stranger.host,
-    `${stranger.port}`,
-    stranger.busAddress.split(':')[1]!,
+    foreignNode.host,
+    `${foreignNode.port}`,
+    foreignNode.busAddress.split(':')[1]!,
   ])
-  for (const node of [first, stranger]) await overviewWhen(node, ({ otherMesh }) => otherMesh !== null)
-  return stranger
+  for (const node of [first, foreignNode]) await overviewWhen(node, ({ otherMesh }) => otherMesh !== null)
+  return foreignNode
 }
 
 /** Runs a command in this process. `line` is split at spaces. */
 export async function hypercache(node: Target | undefined, line: string, environment = {}) {
-  const [name, ...words] = line.split(' ')
+  const [name, ...args] = line.split(' ')
   const port = node === undefined ? [] : ['--http-port', new URL(node.httpUrl).port]
   const printed = { out: '', err: '' }
   const into = (stream: 'out' | 'err') => ({ write: (text: string) => (printed[stream] += text) })
   const terminal = { environment, readFile, out: into('out'), err: into('err') }
-  const code = await runOperatorCommand(name as OperatorCommand, [...port, ...words], terminal)
+  const code = await runOperatorCommand(name as OperatorCommand, [...port, ...args], terminal)
   return { code, ...printed }
 }

@@ -47,13 +47,13 @@ test('one node reports for a whole mesh', async (context) => {
     const total = (numbers: number[]): number => numbers.reduce((sum, number) => sum + number)
     const { keys, nodes } = await overviewWhen(
       a,
-      (one) => total(one.nodes.map(({ figures }) => figures?.keys ?? 0)) === 900,
+      (one) => total(one.nodes.map(({ figures: stats }) => stats?.keys ?? 0)) === 900,
     )
     assert.equal(keys, 300)
     assert.equal(total(nodes.map(({ slotsServed }) => slotsServed)), 16384)
     assert.equal(total(nodes.map(({ slotsOwned }) => slotsOwned)), 3 * 16384)
     assert.deepEqual(
-      nodes.map(({ figures }) => figures!.latency !== null),
+      nodes.map(({ figures: stats }) => stats!.latency !== null),
       [false, true, false, false],
     )
     assert.equal(nodes[3]!.figures!.maxBytes, 64 * 2 ** 20)
@@ -155,9 +155,9 @@ test('a node joins, rebalancing is paused and resumed, and of two nodes only one
   assert.equal((await send(b, ['CONFIG', 'GET', 'rebalance-rate']))[0][1].value, '123456789')
   assert.match((await callApi(a, 'POST /cluster/leave', { node: 'a' })).body.error, /rebalancing is paused/)
   await callApi(a, 'POST /cluster/rebalance')
-  const answers = await Promise.all(['a', 'b'].map((node) => callApi(a, 'POST /cluster/leave', { node })))
-  assert.deepEqual(answers.map(({ status }) => status).sort(), [202, 409])
-  const [gone, staying] = answers[0]!.status === 202 ? [a, b] : [b, a]
+  const replies = await Promise.all(['a', 'b'].map((node) => callApi(a, 'POST /cluster/leave', { node })))
+  assert.deepEqual(replies.map(({ status }) => status).sort(), [202, 409])
+  const [gone, staying] = replies[0]!.status === 202 ? [a, b] : [b, a]
   await settled(staying, 1)
   await overviewWhen(staying, ({ keys }) => keys === 100)
   await overviewWhen(gone, ({ nodes }) => nodes.find(({ isSelf }) => isSelf)!.state === 'left')
@@ -197,9 +197,9 @@ test('invalid requests get a clear error and change nothing', async () => {
     ['POST /cluster/join', { address: 'host:1' }, 409, /--mesh no/],
   ]
   for (const [request, json, status, error] of cases) {
-    const answer = await callApi(node, request, json)
-    assert.equal(answer.status, status, request)
-    assert.match(answer.body.error, error)
+    const reply = await callApi(node, request, json)
+    assert.equal(reply.status, status, request)
+    assert.match(reply.body.error, error)
   }
   const foreign = await callApi(
     node,

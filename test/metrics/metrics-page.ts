@@ -69,8 +69,8 @@ ${tableOf(meshMetrics)}
 `
 }
 
-function tableOf(rows: readonly Metric[]): string {
-  const lines = rows.map(({ help, kind, name }) => `| \`${name}\` | ${kind} | ${help} |`)
+function tableOf(metrics: readonly Metric[]): string {
+  const lines = metrics.map(({ help, kind, name }) => `| \`${name}\` | ${kind} | ${help} |`)
   return ['| Name | Kind | What it says |', '|---|---|---|', ...lines].join('\n')
 }
 

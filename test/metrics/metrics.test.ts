@@ -8,8 +8,8 @@ import { Registry } from 'prom-client'
 import { meshMetrics } from '../../src/metrics/mesh-metrics.ts'
 import { METRIC_PREFIX } from '../../src/metrics/metric.ts'
 import { diskMetrics, nodeMetrics } from '../../src/metrics/node-metrics.ts'
-import { withStage } from '../http/http-stage.ts'
-import { figuresOf, MeshProcesses } from '../support/mesh-processes.ts'
+import { withHarness } from '../http/http-stage.ts'
+import { parseStats, MeshProcesses } from '../support/mesh-processes.ts'
 import { metricsPage } from './metrics-page.ts'
 
 const PAGE = new URL('../../docs/run/monitoring.md', import.meta.url)
@@ -31,38 +31,38 @@ test('metric names are unique and follow Prometheus conventions', () => {
 })
 
 test('a scrape returns the requests of clients by command, and does not reset counters', () =>
-  withStage({}, {}, async (stage) => {
-    for (let i = 0; i < 3; i++) await stage.request('POST', '/internal/set', { key: 'k', value: 'v' })
-    await stage.request('GET', '/internal/get?key=none')
-    const samples = await samplesOf(`${stage.url}/metrics`)
+  withHarness({}, {}, async (harness) => {
+    for (let i = 0; i < 3; i++) await harness.request('POST', '/internal/set', { key: 'k', value: 'v' })
+    await harness.request('GET', '/internal/get?key=none')
+    const samples = await samplesOf(`${harness.url}/metrics`)
     assert.equal(samples.get('keys{database="0"}'), 1)
     assert.equal(samples.get('command_duration_seconds_count{command="set"}'), 3)
     assert.equal(samples.get('command_duration_seconds_bucket{command="set",le="+Inf"}'), 3)
     assert.ok(samples.get('memory_bytes{kind="used"}')! > 0)
-    await stage.request('POST', '/internal/set', { key: 'k', value: 'v' })
-    const again = await samplesOf(`${stage.url}/metrics`)
+    await harness.request('POST', '/internal/set', { key: 'k', value: 'v' })
+    const again = await samplesOf(`${harness.url}/metrics`)
     assert.equal(again.get('command_duration_seconds_count{command="set"}'), 4)
   }))
 
 test('metrics need the same permission as keys: the password, or a client on this machine', async () => {
-  await withStage({ requirepass: 'secret' }, {}, async (stage) => {
-    const answer = await fetch(`${stage.url}/metrics`)
-    assert.equal(answer.status, 401)
+  await withHarness({ requirepass: 'secret' }, {}, async (harness) => {
+    const reply = await fetch(`${harness.url}/metrics`)
+    assert.equal(reply.status, 401)
     const headers = { authorization: 'Bearer secret' }
-    const { status } = await fetch(`${stage.url}/metrics`, { headers })
+    const { status } = await fetch(`${harness.url}/metrics`, { headers })
     assert.equal(status, 200)
   })
-  await withStage({}, {}, async (stage) => {
-    const page = await fetch(`${stage.url}/metrics`, { headers: { origin: 'https://example.org' } })
+  await withHarness({}, {}, async (harness) => {
+    const page = await fetch(`${harness.url}/metrics`, { headers: { origin: 'https://example.org' } })
     assert.equal(page.status, 403)
   })
 })
 
 test('a node has fewer than two thousand series even after every command was called', () =>
-  withStage({}, {}, async (stage) => {
-    const { statistics } = stage.node.state
-    for (const { number } of stage.node.table.byNumber) statistics.add(number, 1, 100)
-    const samples = await samplesOf(`${stage.url}/metrics`)
+  withHarness({}, {}, async (harness) => {
+    const { statistics } = harness.node.state
+    for (const { number } of harness.node.table.byNumber) statistics.add(number, 1, 100)
+    const samples = await samplesOf(`${harness.url}/metrics`)
     assert.ok(samples.size < SERIES_MAX, `${samples.size} series`)
   }))
 
@@ -70,7 +70,7 @@ test('every mesh metric has a sample that matches MESH INFO', async () => {
   const mesh = await MeshProcesses.start(3)
   try {
     const client = await mesh.at(0).connect()
-    const figures = figuresOf(await client.call('MESH', 'INFO'))
+    const stats = parseStats(await client.call('MESH', 'INFO'))
     client.destroy()
     const samples = await samplesOf(`http://127.0.0.1:${mesh.at(0).port + 2000}/metrics`)
     const sampled = new Set([...samples.keys()].map((series) => series.split('{')[0]))
@@ -78,7 +78,7 @@ test('every mesh metric has a sample that matches MESH INFO', async () => {
     // No owner is down, so there are no hints.
     assert.deepEqual(withoutSample, ['hints', 'hint_bytes'])
     assert.equal(samples.get('nodes{state="known"}'), 3)
-    assert.equal(samples.get('replication_factor'), Number(figures.get('mesh_replication_factor')))
+    assert.equal(samples.get('replication_factor'), Number(stats.get('mesh_replication_factor')))
   } finally {
     await mesh.kill()
   }

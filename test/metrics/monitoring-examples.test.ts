@@ -29,10 +29,10 @@ const dashboard: {
 const queries = dashboard.panels.flatMap(({ targets }) => targets ?? [])
 /** Prometheus adds these labels. */
 const TARGET = 'job="hypercache",instance="node"'
-const series = [`up{${TARGET}}`, ...(await scrapeAfterTrouble())]
+const series = [`up{${TARGET}}`, ...(await scrapeAfterFaults())]
 
 /** An error's series exists only after that error has occurred. */
-async function scrapeAfterTrouble(): Promise<string[]> {
+async function scrapeAfterFaults(): Promise<string[]> {
   // The first node must be the primary. A request for a key of the killed node would wait, and then get another error.
   const { ca, cert, key } = new CertificateFiles(new Authority())
   const tls = { tlsPort: 0, tlsCertFile: cert, tlsKeyFile: key, tlsCaCertFile: ca }
@@ -81,8 +81,8 @@ function hasLabel(among: readonly string[], label: string, pattern: string): boo
   return among.some((one) => new RegExp(`[{,]${label}="${pattern}"`).test(one))
 }
 
-function promtool(...words: string[]): void {
-  const { status, stderr, stdout } = spawnSync('promtool', words, { cwd: join(ROOT, 'examples/monitoring') })
+function promtool(...args: string[]): void {
+  const { status, stderr, stdout } = spawnSync('promtool', args, { cwd: join(ROOT, 'examples/monitoring') })
   assert.equal(status, 0, `${stdout}${stderr}`)
 }
 

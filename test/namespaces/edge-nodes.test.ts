@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import test, { type TestContext } from 'node:test'
 import { preferCurrentBuild } from '../process/current-build.ts'
 import { pause } from '../soak/workload.ts'
-import { BROKER_FLAGS, figuresOf, type MeshMember, MeshProcesses, until } from '../support/mesh-processes.ts'
+import { BROKER_FLAGS, parseStats, type MeshMember, MeshProcesses, until } from '../support/mesh-processes.ts'
 import { show } from '../support/reply.ts'
 import type { RespSocket } from '../support/resp-socket.ts'
 import { type Namespaces, namespacesFor } from './namespaces.ts'
@@ -26,9 +26,9 @@ async function timed(context: TestContext, what: string, client: RespSocket, lin
   return reply
 }
 
-async function untilFigure(mesh: MeshProcesses, name: string, value: number): Promise<void> {
+async function untilStat(mesh: MeshProcesses, name: string, value: number): Promise<void> {
   for (const member of mesh.members.slice(0, DATA))
-    await until(member, ['MESH', 'INFO'], (reply) => figuresOf(reply).get(name) === String(value))
+    await until(member, ['MESH', 'INFO'], (reply) => parseStats(reply).get(name) === String(value))
 }
 
 test('edge nodes behind NAT, without UDP', { timeout: 300_000 }, async (context) => {
@@ -46,7 +46,7 @@ test('edge nodes behind NAT, without UDP', { timeout: 300_000 }, async (context)
         const client = await (await mesh.add(EDGE_FLAGS, 'edge')).connect()
         assert.equal(await timed(own, 'first write after the first PONG', client, 'INCR joined'), `:${i}`)
       }
-      await untilFigure(mesh, 'mesh_edge_nodes', EDGES)
+      await untilStat(mesh, 'mesh_edge_nodes', EDGES)
     })
     await context.test('edge nodes serve keys, scans, transactions, scripts, blocking commands and pub/sub', () =>
       serve(mesh.at(DATA), mesh.at(DATA + 1)),
@@ -71,8 +71,8 @@ test('edge nodes behind NAT, without UDP', { timeout: 300_000 }, async (context)
         network.dropMappings(at)
         await mesh.at(at).kill()
       }
-      await untilFigure(mesh, 'mesh_edge_nodes', 0)
-      await untilFigure(mesh, 'mesh_members_removed', 0)
+      await untilStat(mesh, 'mesh_edge_nodes', 0)
+      await untilStat(mesh, 'mesh_members_removed', 0)
     })
   } finally {
     await started?.kill()
@@ -97,7 +97,7 @@ async function serve(one: MeshMember, other: MeshMember): Promise<void> {
   } while (cursor !== '0')
   assert.deepEqual(keys.sort(), ['a', 'b', 'd'])
   const popped = call(listener, 'BLPOP jobs 0')
-  await until(other, ['MESH', 'INFO'], (reply) => figuresOf(reply).get('mesh_waits_elsewhere') === '1')
+  await until(other, ['MESH', 'INFO'], (reply) => parseStats(reply).get('mesh_waits_elsewhere') === '1')
   await call(client, 'RPUSH jobs one')
   assert.match(await popped, /"one"/)
   await call(listener, 'SUBSCRIBE news')
@@ -118,7 +118,7 @@ async function freeze(context: TestContext, mesh: MeshProcesses, network: Namesp
     gone.end()
   }
   assert.equal(await timed(context, 'FLUSHALL at a data node', atData, 'FLUSHALL'), '+OK')
-  await untilFigure(mesh, 'mesh_edge_nodes', 0)
+  await untilStat(mesh, 'mesh_edge_nodes', 0)
   await pause(Number(process.env.FROZEN_S ?? 3) * 1000)
   assert.equal(await call(atData, 'SET k later'), '+OK')
   for (const [at, edge] of edges.entries()) {

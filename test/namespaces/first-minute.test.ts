@@ -8,7 +8,7 @@ import { copyFileSync, mkdtempSync, readFileSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import test from 'node:test'
 import { browserFor, lookUp, openPage } from '../support/browser.ts'
-import type { Place } from '../support/mesh-processes.ts'
+import type { NodeLocation } from '../support/mesh-processes.ts'
 import { pack } from '../support/packed.ts'
 import { hasRealRedis } from '../support/real-redis.ts'
 import { namespacesFor } from './namespaces.ts'
@@ -42,18 +42,18 @@ test('it takes under a minute from running the tarball with npx to reading a val
       reader,
     )
   const packed = pack()
-  const folder = mkdtempSync(join(dirname(packed.tarball), 'empty-'))
-  copyFileSync(packed.tarball, join(folder, basename(packed.tarball)))
+  const directory = mkdtempSync(join(dirname(packed.tarball), 'empty-'))
+  copyFileSync(packed.tarball, join(directory, basename(packed.tarball)))
   const offline = [
     'npm_config_offline=true',
     'npm_config_ignore_scripts=true',
     `npm_config_cache=${packed.env.npm_config_cache}`,
   ]
-  const place: Place = {
+  const place: NodeLocation = {
     ...machine,
     launch: (command, argv) => machine.launch('env', [...offline, command, ...argv]),
   }
-  const runner = new PageRunner(folder, place, [])
+  const runner = new PageRunner(directory, place, [])
   try {
     const startedMs = performance.now()
     await runner.runBlocks(blocks.map((block) => ({ ...block, notes: [] })))

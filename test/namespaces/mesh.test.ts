@@ -48,7 +48,7 @@ async function refusesAll(member: MeshMember, keys: readonly string[]): Promise<
   client.destroy()
 }
 
-class Scene {
+class Scenario {
   readonly mesh: MeshProcesses
   readonly network: Namespaces
   readonly workload: Workload
@@ -61,10 +61,10 @@ class Scene {
   }
 
   /** Injects and heals a fault, then checks that the mesh has re-formed and every node serves every acknowledged write. */
-  async trouble(begin: () => void, whileItLasts: () => Promise<void>): Promise<void> {
+  async withFault(begin: () => void, duringFault: () => Promise<void>): Promise<void> {
     this.workload.start()
     begin()
-    await whileItLasts()
+    await duringFault()
     this.network.heal()
     await this.mesh.formed(NODES, WHOLE_MS)
     await this.workload.stop()
@@ -81,24 +81,24 @@ test('five nodes in separate network namespaces', { timeout: 300_000 }, async (c
   preferCurrentBuild()
   const network = namespacesFor(context, NODES)
   if (network === undefined) return
-  let scene: Scene | undefined
+  let scenario: Scenario | undefined
   try {
     const mesh = await MeshProcesses.start(NODES, FLAGS, [], {}, (index) => network.place(index))
-    scene = new Scene(mesh, network)
-    await troubles(context, scene)
+    scenario = new Scenario(mesh, network)
+    await faults(context, scenario)
   } finally {
-    scene?.workload.end()
-    await scene?.mesh.kill()
+    scenario?.workload.end()
+    await scenario?.mesh.kill()
     network.remove()
   }
 })
 
-async function troubles(context: TestContext, scene: Scene): Promise<void> {
-  const { mesh, network, workload } = scene
+async function faults(context: TestContext, scenario: Scenario): Promise<void> {
+  const { mesh, network, workload } = scenario
 
   await context.test('10% packet loss evicts no node and fails under 2% of requests', async () => {
-    await scene.trouble(
-      () => network.lose(0.1),
+    await scenario.withFault(
+      () => network.dropPackets(0.1),
       () => pause(LOSS_MS),
     )
     for (const member of mesh.members) {
@@ -112,15 +112,15 @@ async function troubles(context: TestContext, scene: Scene): Promise<void> {
   })
 
   await context.test('a one-way link failure loses no writes', () =>
-    scene.trouble(
-      () => network.deafen(0, 1),
+    scenario.withFault(
+      () => network.cutOneWay(0, 1),
       () => pause(CUT_MS),
     ),
   )
 
   await context.test('the minority side of a partition refuses requests, and no writes are lost', () =>
-    scene.trouble(
-      () => network.part([0, 1, 2], [3, 4]),
+    scenario.withFault(
+      () => network.partition([0, 1, 2], [3, 4]),
       async () => {
         const keys = Array.from({ length: 200 }, (_, i) => `minority:${i}`)
         await Promise.all([mesh.at(3), mesh.at(4)].map((member) => refusesAll(member, keys)))
@@ -129,8 +129,8 @@ async function troubles(context: TestContext, scene: Scene): Promise<void> {
   )
 
   await context.test('a partition bridged by a single node loses no writes', () =>
-    scene.trouble(
-      () => network.part([0, 1], [3, 4]),
+    scenario.withFault(
+      () => network.partition([0, 1], [3, 4]),
       () => pause(CUT_MS),
     ),
   )

@@ -8,7 +8,7 @@
 import { execFileSync } from 'node:child_process'
 import { networkInterfaces } from 'node:os'
 import type { TestContext } from 'node:test'
-import type { Place } from '../support/mesh-processes.ts'
+import type { NodeLocation } from '../support/mesh-processes.ts'
 
 /** Addresses reserved for network tests (RFC 2544). This machine has them only while such a test runs. */
 export const TEST_NETWORKS = '198.18.'
@@ -18,13 +18,13 @@ const PREFIX_BITS = 24
 const [GATEWAY, PRIVATE_HOST] = ['10.99.0.1', '10.99.0.2']
 const PREROUTING = ['iptables', '-t', 'nat', '-A', 'PREROUTING']
 
-function run(command: string, ...words: readonly string[]): string {
-  return execFileSync(command, words, { encoding: 'utf8', stdio: ['ignore', 'pipe', 'pipe'] })
+function run(command: string, ...args: readonly string[]): string {
+  return execFileSync(command, args, { encoding: 'utf8', stdio: ['ignore', 'pipe', 'pipe'] })
 }
 
-function attempt(command: string, ...words: readonly string[]): void {
+function attempt(command: string, ...args: readonly string[]): void {
   try {
-    run(command, ...words)
+    run(command, ...args)
   } catch {
     // It may never have existed.
   }
@@ -56,7 +56,7 @@ export class Namespaces {
     this.#prefix = `hc${process.pid.toString(36)}`
     this.#subnet = unusedSubnet()
     try {
-      this.#make()
+      this.#create()
     } catch (error) {
       this.remove()
       throw error
@@ -64,7 +64,7 @@ export class Namespaces {
   }
 
   /** Where node `index` of a mesh runs. */
-  place(index: number): Place {
+  place(index: number): NodeLocation {
     const inside = ['netns', 'exec', this.#name(index)]
     return {
       host: this.#address(index),
@@ -73,55 +73,55 @@ export class Namespaces {
   }
 
   /** Drops this fraction of the packets that each node receives from other nodes. */
-  lose(share: number): void {
+  dropPackets(fraction: number): void {
     for (let index = 0; index < this.#count; index++) {
-      const chance = ['-m', 'statistic', '--mode', 'random', '--probability', String(share)]
+      const chance = ['-m', 'statistic', '--mode', 'random', '--probability', String(fraction)]
       this.#drop(index, '!', '-s', this.observer, ...chance)
     }
   }
 
   /** Drops packets from node `from` to node `to`. */
-  deafen(to: number, from: number): void {
+  cutOneWay(to: number, from: number): void {
     this.#drop(to, '-s', this.#address(from))
   }
 
   /** Drops packets between two nodes in both directions. */
   cut(a: number, b: number): void {
-    this.deafen(a, b)
-    this.deafen(b, a)
+    this.cutOneWay(a, b)
+    this.cutOneWay(b, a)
   }
 
   /** Drops all packets between the two sides. */
-  part(one: readonly number[], other: readonly number[]): void {
+  partition(one: readonly number[], other: readonly number[]): void {
     for (const a of one) for (const b of other) this.cut(a, b)
   }
 
   /** Machine `index` forwards these ports to other machines, as a host does for its containers. */
   mapPorts(index: number, ports: readonly (readonly [port: number, to: number, toPort: number])[]): void {
-    this.#in(index, 'sysctl', '-qw', 'net.ipv4.ip_forward=1')
+    this.#runIn(index, 'sysctl', '-qw', 'net.ipv4.ip_forward=1')
     for (const [port, to, toPort] of ports) {
       const target = ['-j', 'DNAT', '--to-destination', `${this.#address(to)}:${toPort}`]
-      this.#in(index, ...PREROUTING, '-p', 'tcp', '--dport', String(port), ...target)
+      this.#runIn(index, ...PREROUTING, '-p', 'tcp', '--dport', String(port), ...target)
     }
-    this.#in(index, 'iptables', '-t', 'nat', '-A', 'POSTROUTING', '-j', 'MASQUERADE')
+    this.#runIn(index, 'iptables', '-t', 'nat', '-A', 'POSTROUTING', '-j', 'MASQUERADE')
   }
 
   /**
    * Turns machine `index` into a NAT router that passes only outgoing TCP and the test's connections. Returns the host
    * behind it.
    */
-  behindNat(index: number): Place {
+  behindNat(index: number): NodeLocation {
     const inner = `${this.#name(index)}p`
     run('ip', 'netns', 'add', inner)
     this.#private.push(inner)
-    this.#in(index, 'ip', 'link', 'add', 'lan', 'type', 'veth', 'peer', 'name', 'eth0', 'netns', inner)
-    this.#raise(['-n', this.#name(index)], 'lan', GATEWAY)
-    this.#raise(['-n', inner], 'eth0', PRIVATE_HOST)
+    this.#runIn(index, 'ip', 'link', 'add', 'lan', 'type', 'veth', 'peer', 'name', 'eth0', 'netns', inner)
+    this.#bringUp(['-n', this.#name(index)], 'lan', GATEWAY)
+    this.#bringUp(['-n', inner], 'eth0', PRIVATE_HOST)
     run('ip', '-n', inner, 'link', 'set', 'lo', 'up')
     run('ip', '-n', inner, 'route', 'add', 'default', 'via', GATEWAY)
     this.mapPorts(index, [])
-    this.#in(index, ...PREROUTING, '-s', this.observer, '-j', 'DNAT', '--to-destination', PRIVATE_HOST)
-    this.#in(index, 'iptables', '-A', 'FORWARD', '-p', 'udp', '-j', 'DROP')
+    this.#runIn(index, ...PREROUTING, '-s', this.observer, '-j', 'DNAT', '--to-destination', PRIVATE_HOST)
+    this.#runIn(index, 'iptables', '-A', 'FORWARD', '-p', 'udp', '-j', 'DROP')
     return {
       host: this.#address(index),
       bind: PRIVATE_HOST,
@@ -139,7 +139,7 @@ export class Namespaces {
     const ports = [...lines.matchAll(new RegExp(`${PRIVATE_HOST}:(\\d+)`, 'g'))].map(([, port]) => port!)
     for (const port of ports) {
       for (const end of ['--sport', '--dport'])
-        this.#in(index, 'iptables', '-A', 'FORWARD', '-p', 'tcp', end, port, '-j', 'DROP')
+        this.#runIn(index, 'iptables', '-A', 'FORWARD', '-p', 'tcp', end, port, '-j', 'DROP')
     }
     return ports.length
   }
@@ -151,7 +151,7 @@ export class Namespaces {
 
   /** Ends all packet loss and cuts. */
   heal(): void {
-    for (let index = 0; index < this.#count; index++) this.#in(index, 'iptables', '-F', 'INPUT')
+    for (let index = 0; index < this.#count; index++) this.#runIn(index, 'iptables', '-F', 'INPUT')
   }
 
   remove(): void {
@@ -177,40 +177,40 @@ export class Namespaces {
     return `${this.#subnet}.${index + 1}`
   }
 
-  #in(index: number, ...words: readonly string[]): void {
-    run('ip', 'netns', 'exec', this.#name(index), ...words)
+  #runIn(index: number, ...args: readonly string[]): void {
+    run('ip', 'netns', 'exec', this.#name(index), ...args)
   }
 
   #drop(index: number, ...match: readonly string[]): void {
-    this.#in(index, 'iptables', '-A', 'INPUT', ...match, '-j', 'DROP')
+    this.#runIn(index, 'iptables', '-A', 'INPUT', ...match, '-j', 'DROP')
   }
 
-  #make(): void {
+  #create(): void {
     run('ip', 'netns', 'add', this.#switch)
     run('ip', '-n', this.#switch, 'link', 'add', 'br0', 'type', 'bridge')
     run('ip', '-n', this.#switch, 'link', 'set', 'br0', 'up')
     for (let index = 0; index < this.#count; index++) {
       const name = this.#name(index)
       run('ip', 'netns', 'add', name)
-      this.#plug(`${name}s`, ['netns', name])
-      this.#raise(['-n', name], 'eth0', this.#address(index))
+      this.#attachToBridge(`${name}s`, ['netns', name])
+      this.#bringUp(['-n', name], 'eth0', this.#address(index))
       run('ip', '-n', name, 'link', 'set', 'lo', 'up')
       // Fail early if the iptables filter table is unavailable.
-      this.#in(index, 'iptables', '-F', 'INPUT')
+      this.#runIn(index, 'iptables', '-F', 'INPUT')
     }
-    this.#plug(`${this.#prefix}s`, [])
-    this.#raise([], `${this.#prefix}o`, this.observer)
+    this.#attachToBridge(`${this.#prefix}s`, [])
+    this.#bringUp([], `${this.#prefix}o`, this.observer)
   }
 
   /** Creates a veth pair from the bridge to `eth0` in the given namespace, or to an interface on the host. */
-  #plug(bridgeEnd: string, inside: readonly string[]): void {
+  #attachToBridge(bridgeEnd: string, inside: readonly string[]): void {
     const farEnd = inside.length === 0 ? `${this.#prefix}o` : 'eth0'
     const far = ['peer', 'name', farEnd, ...inside]
     run('ip', 'link', 'add', bridgeEnd, 'netns', this.#switch, 'type', 'veth', ...far)
     run('ip', '-n', this.#switch, 'link', 'set', bridgeEnd, 'master', 'br0', 'up')
   }
 
-  #raise(where: readonly string[], name: string, address: string): void {
+  #bringUp(where: readonly string[], name: string, address: string): void {
     run('ip', ...where, 'addr', 'add', `${address}/${PREFIX_BITS}`, 'dev', name)
     run('ip', ...where, 'link', 'set', name, 'up')
   }
@@ -221,8 +221,8 @@ export function namespacesFor(context: TestContext, count: number): Namespaces |
   try {
     return new Namespaces(count)
   } catch (error) {
-    const why = (error as Error).message.trim().split('\n').at(-1)
-    context.skip(`SKIPPED: no network namespaces here (root, iproute2 and iptables are needed): ${why}`)
+    const reason = (error as Error).message.trim().split('\n').at(-1)
+    context.skip(`SKIPPED: no network namespaces here (root, iproute2 and iptables are needed): ${reason}`)
     return undefined
   }
 }

@@ -20,7 +20,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { eventually } from '../support/eventually.ts'
-import type { Place } from '../support/mesh-processes.ts'
+import type { NodeLocation } from '../support/mesh-processes.ts'
 
 export const ROOT = fileURLToPath(new URL('../../', import.meta.url))
 const COPIED = [
@@ -34,23 +34,23 @@ const COPIED = [
 ]
 const DEADLINE_MS = 120_000
 /** Each attempt spawns a process, so back off exponentially. */
-const AGAIN_MS_MIN = 250
-const AGAIN_MS_MAX = 2000
+const RETRY_DELAY_MS_MIN = 250
+const RETRY_DELAY_MS_MAX = 2000
 const PROGRAMS: Readonly<Record<string, string>> = {
   ts: 'node --import tsx program.ts',
   js: 'node program.mjs',
 }
 
 /** Packages are already installed, and benchmarks take minutes. */
-const PASSED_OVER = /^npm (?:ci|run (?:bench|kpi|soak|sim))\b/
+const SKIPPED = /^npm (?:ci|run (?:bench|kpi|soak|sim))\b/
 const NODE_READY = /ready to accept connections/
 /** Long-running commands, and the output that signals that the next command can start. */
-const LASTING: readonly (readonly [command: RegExp, ready: RegExp])[] = [
+const LONG_RUNNING: readonly (readonly [command: RegExp, ready: RegExp])[] = [
   [/^npm start\b|^npx .*\.tgz$|main\.js mesh\b/, /the mesh is ready: \d+ nodes/],
   [/\bmain\.js start\b/, NODE_READY],
   [/^redis-cli .*\bp?subscribe\b/i, /subscribe/],
 ]
-const CHANGES_BY_ITSELF = /\b(?:mesh|cluster|info|dbsize|get|set|readyz|status|explain|doctor)\b/i
+const RETRYABLE = /\b(?:mesh|cluster|info|dbsize|get|set|readyz|status|explain|doctor)\b/i
 
 /** Allowed reasons for skipping a block, keyed by the tag used on the page. */
 export const REASONS: Readonly<Record<string, string>> = {
@@ -97,15 +97,15 @@ class Terminal {
   readonly exited: Promise<number | null>
   readonly #child: ChildProcess
 
-  constructor(place: Place, directory: string, command: string) {
+  constructor(host: NodeLocation, directory: string, command: string) {
     this.command = command
-    const [program, argv] = place.launch('sh', [
+    const [program, argv] = host.launch('sh', [
       '-c',
       command.replace(/^hypercache /, 'node dist/src/main.js '),
     ])
     const inherited = Object.entries(process.env).filter(([name]) => !/^(?:HYPERCACHE|npm)_/.test(name))
     // The machines share a working directory, so give each its own data directory.
-    inherited.push(['HYPERCACHE_APPENDDIRNAME', place.host])
+    inherited.push(['HYPERCACHE_APPENDDIRNAME', host.host])
     // Makes redis-cli format its output as it would on a terminal.
     const env = { ...Object.fromEntries(inherited), FAKETTY: '1' }
     // Use a separate process group, so Ctrl-C reaches every process, as in a real terminal.
@@ -115,13 +115,13 @@ class Terminal {
       detached: true,
       stdio: ['ignore', 'pipe', 'pipe'],
     })
-    this.#child.stdout!.on('data', (chunk) => this.#hear(chunk))
-    this.#child.stderr!.on('data', (chunk) => this.#hear(chunk))
+    this.#child.stdout!.on('data', (chunk) => this.#onOutput(chunk))
+    this.#child.stderr!.on('data', (chunk) => this.#onOutput(chunk))
     this.exited = new Promise((resolve) => this.#child.once('close', resolve))
   }
 
   /** Strips carriage returns, since INFO and similar commands end lines with CRLF. */
-  #hear(chunk: Buffer): void {
+  #onOutput(chunk: Buffer): void {
     this.output += chunk.toString('utf8').replaceAll('\r', '')
   }
 
@@ -144,14 +144,14 @@ class Terminal {
 export class PageRunner {
   commandsRun = 0
   readonly #directory: string
-  readonly #own: Place
-  readonly #machines: readonly Place[]
-  readonly #lasting: Terminal[] = []
+  readonly #defaultMachine: NodeLocation
+  readonly #machines: readonly NodeLocation[]
+  readonly #longRunning: Terminal[] = []
 
   /** `machines` stand in for 10.0.0.1, 10.0.0.2, etc. on the pages. Everything else runs on `defaultMachine`. */
-  constructor(directory: string, own: Place, machines: readonly Place[]) {
+  constructor(directory: string, defaultMachine: NodeLocation, machines: readonly NodeLocation[]) {
     this.#directory = directory
-    this.#own = own
+    this.#defaultMachine = defaultMachine
     this.#machines = machines
   }
 
@@ -168,11 +168,11 @@ export class PageRunner {
           await Promise.all(this.#machines.map((machine) => this.#runCommand(machine, line)))
         continue
       }
-      const place = this.#placeOf(block)
+      const host = this.#machineOf(block)
       if (block.language === 'conf') this.#write(text)
-      else if (block.language in PROGRAMS) await this.#runProgram(place, PROGRAMS[block.language]!, text)
-      else if (block.language === 'sh') await this.#runLines(place, commandsOf(text))
-      else if (block.language === 'console') await this.#converse(place, text)
+      else if (block.language in PROGRAMS) await this.#runProgram(host, PROGRAMS[block.language]!, text)
+      else if (block.language === 'sh') await this.#runLines(host, commandsOf(text))
+      else if (block.language === 'console') await this.#runConsoleBlock(host, text)
       else assert.fail(`nobody can run a block of '${block.language}'`)
     }
   }
@@ -181,12 +181,12 @@ export class PageRunner {
    * Nodes on adjacent lines start concurrently in separate terminals, because none becomes ready until a majority of
    * its seeds is running.
    */
-  async #runLines(place: Place, lines: readonly string[]): Promise<void> {
+  async #runLines(host: NodeLocation, lines: readonly string[]): Promise<void> {
     const starting: Promise<void>[] = []
     for (const line of lines) {
       const isNode = /main\.js start .*--seeds/.test(line)
       if (!isNode) await Promise.all(starting.splice(0))
-      const done = this.#runCommand(place, line)
+      const done = this.#runCommand(host, line)
       if (isNode) starting.push(done)
       else await done
     }
@@ -195,19 +195,19 @@ export class PageRunner {
 
   /** Starts three nodes for pages that do not start their own. */
   start(): Promise<void> {
-    return this.#runCommand(this.#own, 'npm start -- --enable-debug-command local')
+    return this.#runCommand(this.#defaultMachine, 'npm start -- --enable-debug-command local')
   }
 
   async end(): Promise<void> {
-    await Promise.all(this.#lasting.map((terminal) => terminal.interrupt()))
-    this.#lasting.length = 0
+    await Promise.all(this.#longRunning.map((terminal) => terminal.interrupt()))
+    this.#longRunning.length = 0
   }
 
-  #placeOf({ notes }: Block): Place {
-    if (notes.length === 0) return this.#own
-    const place = this.#machines[Number(/^10\.0\.0\.(\d)$/.exec(notes[0]!)?.[1]) - 1]
-    assert.ok(place !== undefined, `which machine is ${notes[0]}?`)
-    return place
+  #machineOf({ notes }: Block): NodeLocation {
+    if (notes.length === 0) return this.#defaultMachine
+    const host = this.#machines[Number(/^10\.0\.0\.(\d)$/.exec(notes[0]!)?.[1]) - 1]
+    assert.ok(host !== undefined, `which machine is ${notes[0]}?`)
+    return host
   }
 
   #withAddresses(text: string): string {
@@ -222,20 +222,20 @@ export class PageRunner {
     writeFileSync(join(this.#directory, file), text)
   }
 
-  async #runProgram(place: Place, command: string, text: string): Promise<void> {
+  async #runProgram(host: NodeLocation, command: string, text: string): Promise<void> {
     const expected = [...text.matchAll(/^\s*console\.log\(.*\/\/ (.+)$/gm)].map(([, printed]) => printed!)
     writeFileSync(join(this.#directory, command.split(' ').at(-1)!), text)
-    const program = new Terminal(place, this.#directory, command)
+    const program = new Terminal(host, this.#directory, command)
     assert.equal(await program.exited, 0, `${text}\n${program.output}`)
     assert.deepEqual(program.output.trimEnd().split('\n').filter(Boolean), expected, text)
     this.commandsRun++
   }
 
-  async #converse(place: Place, text: string): Promise<void> {
+  async #runConsoleBlock(host: NodeLocation, text: string): Promise<void> {
     for (const part of text.split(/^\$ /m).filter((one) => one.trim() !== '')) {
       const end = part.indexOf('\n')
       await this.#runCommand(
-        place,
+        host,
         part.slice(0, end).replace(/\s+#\s.*$/, ''),
         part.slice(end + 1).trimEnd(),
       )
@@ -243,28 +243,28 @@ export class PageRunner {
   }
 
   /** `output` is the expected output, or undefined if the page does not show it. */
-  async #runCommand(place: Place, command: string, output?: string): Promise<void> {
-    if (PASSED_OVER.test(command)) return
+  async #runCommand(host: NodeLocation, command: string, output?: string): Promise<void> {
+    if (SKIPPED.test(command)) return
     this.commandsRun++
-    const ready = LASTING.find(([pattern]) => pattern.test(command))?.[1]
-    if (ready !== undefined) return this.#begin(place, command, ready)
+    const ready = LONG_RUNNING.find(([pattern]) => pattern.test(command))?.[1]
+    if (ready !== undefined) return this.#startInBackground(host, command, ready)
     const deadline = Date.now() + DEADLINE_MS / 2
-    for (let againMs = AGAIN_MS_MIN; ; againMs = Math.min(AGAIN_MS_MAX, 2 * againMs)) {
-      const terminal = new Terminal(place, this.#directory, command)
+    for (let retryDelayMs = RETRY_DELAY_MS_MIN; ; retryDelayMs = Math.min(RETRY_DELAY_MS_MAX, 2 * retryDelayMs)) {
+      const terminal = new Terminal(host, this.#directory, command)
       const code = await terminal.exited
-      const isAsShown = output === undefined || patternOf(output).test(`${terminal.output.trimEnd()}\n`)
-      if (code === 0 && isAsShown) return
-      if (!CHANGES_BY_ITSELF.test(command) || Date.now() > deadline)
+      const matchesPage = output === undefined || patternOf(output).test(`${terminal.output.trimEnd()}\n`)
+      if (code === 0 && matchesPage) return
+      if (!RETRYABLE.test(command) || Date.now() > deadline)
         assert.fail(
           `${command}\n--- ended with ${code}:\n${terminal.output}\n--- the page says:\n${output ?? ''}`,
         )
-      await new Promise((resolve) => setTimeout(resolve, againMs))
+      await new Promise((resolve) => setTimeout(resolve, retryDelayMs))
     }
   }
 
-  async #begin(place: Place, command: string, ready: RegExp): Promise<void> {
-    const terminal = new Terminal(place, this.#directory, command)
-    this.#lasting.push(terminal)
+  async #startInBackground(host: NodeLocation, command: string, ready: RegExp): Promise<void> {
+    const terminal = new Terminal(host, this.#directory, command)
+    this.#longRunning.push(terminal)
     await eventually(`${command} is ready`, () => ready.test(terminal.output), DEADLINE_MS).catch((error) => {
       throw new Error(`${error}\n${terminal.output}`)
     })

@@ -4,7 +4,7 @@
  * HYPERCACHE_PAGES=trouble/slow,nodes selects pages.
  */
 import type { TestContext } from 'node:test'
-import type { Place } from '../support/mesh-processes.ts'
+import type { NodeLocation } from '../support/mesh-processes.ts'
 import { hasRealRedis } from '../support/real-redis.ts'
 import { filesBelow, readText } from '../tidy/source.ts'
 import { namespacesFor } from './namespaces.ts'
@@ -29,25 +29,25 @@ export async function runPages(context: TestContext, files: readonly string[]): 
   if (!hasRealRedis()) return context.skip('SKIPPED: redis-cli is not installed')
   const network = namespacesFor(context, MACHINES + 2)
   if (network === undefined) return
-  const places: Place[] = Array.from({ length: MACHINES + 2 }, (_, index) => network.place(index))
+  const machines: NodeLocation[] = Array.from({ length: MACHINES + 2 }, (_, index) => network.place(index))
   const directory = copyOfTree()
-  const shared = new PageRunner(directory, places[MACHINES]!, [])
+  const shared = new PageRunner(directory, machines[MACHINES]!, [])
   try {
     const pages = files.filter((file) => WANTED.some((name) => file.includes(name)))
     let hasShared = false
     for (const file of pages) {
-      const isAlone = START.test(readText(file))
+      const startsOwnNodes = START.test(readText(file))
       await context.test(file, async () => {
-        if (!isAlone && !hasShared) await shared.start()
-        hasShared ||= !isAlone
-        const runner = isAlone
-          ? new PageRunner(directory, places[MACHINES + 1]!, places.slice(0, MACHINES))
+        if (!startsOwnNodes && !hasShared) await shared.start()
+        hasShared ||= !startsOwnNodes
+        const runner = startsOwnNodes
+          ? new PageRunner(directory, machines[MACHINES + 1]!, machines.slice(0, MACHINES))
           : shared
         try {
           await runner.run(file)
         } finally {
-          if (isAlone || FAULT.test(readText(file))) {
-            hasShared &&= isAlone
+          if (startsOwnNodes || FAULT.test(readText(file))) {
+            hasShared &&= startsOwnNodes
             await runner.end()
           }
         }

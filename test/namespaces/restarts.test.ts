@@ -114,7 +114,7 @@ test(
       context,
       () => ALL,
       async (machines, value) => {
-        machines.network.part([0], [1, 2])
+        machines.network.partition([0], [1, 2])
         await machines.nodes[0]!.kill()
         await machines.start(0)
         const node = machines.nodes[0]!

@@ -6,8 +6,8 @@ import { BackgroundSteps, dueMs } from '../../src/scheduling/background-steps.ts
 function wakes(steps: BackgroundSteps, clock: { nowMs: number }, forMs: number): number {
   const endMs = clock.nowMs + forMs
   let count = 0
-  while (clock.nowMs + steps.restMs() < endMs) {
-    clock.nowMs += steps.restMs()
+  while (clock.nowMs + steps.nextDelayMs() < endMs) {
+    clock.nowMs += steps.nextDelayMs()
     steps.run()
     count++
   }
@@ -48,7 +48,7 @@ test('a step that overruns its interval still pauses before the next run', () =>
   )
   clock.nowMs = 10
   steps.run()
-  assert.equal(steps.restMs(), 10)
+  assert.equal(steps.nextDelayMs(), 10)
 })
 
 test('a step is due at multiples of its interval, never immediately', () => {

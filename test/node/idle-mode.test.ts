@@ -9,15 +9,15 @@ test('idle mode begins after two seconds without requests and ends with the firs
   let endsCount = 0
   rest.onEnd(() => endsCount++)
   for (let nowMs = 5000; nowMs < 7000; nowMs += 100) {
-    rest.look(true, nowMs)
+    rest.update(true, nowMs)
     assert.equal(rest.isOn, false)
   }
-  rest.look(true, 7000)
+  rest.update(true, 7000)
   assert.equal(rest.isOn, true)
   rest.end()
   rest.end()
   assert.deepEqual([rest.isOn, endsCount], [false, 1])
-  rest.look(true, 7100)
+  rest.update(true, 7100)
   assert.equal(rest.isOn, false, 'the two seconds begin anew')
 })
 
@@ -25,11 +25,11 @@ test('due background steps or mesh activity prevent and end idle mode', () => {
   const rest = new IdleMode()
   let hasWork = true
   rest.mayBegin = () => !hasWork
-  for (let nowMs = 0; nowMs <= 5000; nowMs += 100) rest.look(true, nowMs)
+  for (let nowMs = 0; nowMs <= 5000; nowMs += 100) rest.update(true, nowMs)
   assert.equal(rest.isOn, false)
   hasWork = false
-  rest.look(true, 5100)
+  rest.update(true, 5100)
   assert.equal(rest.isOn, true)
-  rest.look(false, 5200)
+  rest.update(false, 5200)
   assert.equal(rest.isOn, false)
 })

@@ -2,13 +2,13 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { LineOutlet, lostLinesText, QUEUED_BYTES_MAX } from '../../src/log/line-outlet.ts'
+import { LineSink, lostLinesText, QUEUED_BYTES_MAX } from '../../src/log/line-outlet.ts'
 
 class Output {
   text = ''
   room = Number.POSITIVE_INFINITY
   stuckCount = 0
-  readonly outlet: LineOutlet = new LineOutlet({
+  readonly outlet: LineSink = new LineSink({
     write: (bytes, start) => {
       const taken = Math.min(this.room, bytes.length - start)
       this.room -= taken

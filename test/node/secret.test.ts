@@ -22,7 +22,7 @@ function configOf(values: Readonly<Record<string, string>>): Config {
 test('the key is derived from mesh-secret regardless of the password, and allows remote nodes', () => {
   const made = meshSecret(configOf({ 'mesh-secret': SECRET, requirepass: 'x' }))
   assert.deepEqual(
-    [made.keys.all, made.isForOtherMachines],
+    [made.keys.all, made.allowsRemotePeers],
     [meshSecret(configOf({ 'mesh-secret': SECRET })).keys.all, true],
   )
   assert.equal(passwordNotice(configOf({ 'mesh-secret': SECRET })), undefined)
@@ -30,7 +30,7 @@ test('the key is derived from mesh-secret regardless of the password, and allows
 
 test('without mesh-secret, the secret is derived from the password and allows only local nodes', () => {
   const made = meshSecret(configOf({ requirepass: 'hunter2' }))
-  assert.equal(made.isForOtherMachines, false)
+  assert.equal(made.allowsRemotePeers, false)
   assert.deepEqual(meshSecret(configOf({ requirepass: 'hunter2' })).keys.all, made.keys.all)
   for (const other of [{ requirepass: 'hunter3' }, { requirepass: 'hunter2', 'mesh-name': 'other' }])
     assert.notEqual(meshSecret(configOf(other)).keys.first!.id, made.keys.first!.id)
@@ -42,7 +42,7 @@ test('without mesh-secret, the secret is derived from the password and allows on
 
 test('without a secret or password, peers are unauthenticated, and setting a password later logs a warning', () => {
   const made = meshSecret(configOf({}))
-  assert.deepEqual([made.keys.all, made.isForOtherMachines], [[], false])
+  assert.deepEqual([made.keys.all, made.allowsRemotePeers], [[], false])
   assert.match(passwordNotice(configOf({}))!, /not the bus port/)
 })
 

@@ -17,17 +17,17 @@ import { systemPorts } from '../../src/process/system.ts'
 
 const { readFile, writeFile } = systemPorts(() => {})
 
-function within(run: (folder: string, path: string) => void): void {
-  const folder = mkdtempSync(join(tmpdir(), 'hypercache-system-'))
+function within(run: (directory: string, path: string) => void): void {
+  const directory = mkdtempSync(join(tmpdir(), 'hypercache-system-'))
   try {
-    run(folder, join(folder, 'cache.conf'))
+    run(directory, join(directory, 'cache.conf'))
   } finally {
-    rmSync(folder, { recursive: true })
+    rmSync(directory, { recursive: true })
   }
 }
 
 test('a replaced file keeps its permissions and every byte', () =>
-  within((folder, path) => {
+  within((directory, path) => {
     for (const mode of [0o600, 0o640, 0o644]) {
       writeFileSync(path, 'requirepass "gr\u00fc\u00dfe"\n')
       chmodSync(path, mode)
@@ -35,12 +35,12 @@ test('a replaced file keeps its permissions and every byte', () =>
       assert.equal(statSync(path).mode & 0o777, mode)
       assert.equal(readFileSync(path, 'utf8'), 'requirepass "gr\u00fc\u00dfe"\nhz 20\n')
     }
-    assert.deepEqual(readdirSync(folder), ['cache.conf'])
+    assert.deepEqual(readdirSync(directory), ['cache.conf'])
   }))
 
 test('a symbolic link at the temporary name is not followed', () =>
-  within((folder, path) => {
-    const other = join(folder, 'other')
+  within((directory, path) => {
+    const other = join(directory, 'other')
     writeFileSync(path, 'old')
     writeFileSync(other, 'of somebody else')
     symlinkSync(other, `${path}.new`)
@@ -50,7 +50,7 @@ test('a symbolic link at the temporary name is not followed', () =>
   }))
 
 test('a missing file is not created', () =>
-  within((folder, path) => {
+  within((directory, path) => {
     assert.throws(() => writeFile(path, 'x'), /ENOENT/)
-    assert.deepEqual(readdirSync(folder), [])
+    assert.deepEqual(readdirSync(directory), [])
   }))

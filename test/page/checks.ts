@@ -31,7 +31,7 @@ export async function tabTo(page: Page, name: string): Promise<void> {
 }
 
 /** Checks labels, roles and contrast with axe-core, and that nothing overflows the viewport horizontally. */
-export async function isAccessible(page: Page): Promise<void> {
+export async function assertAccessible(page: Page): Promise<void> {
   if (await page.evaluate('!window.axe')) await page.evaluate(axe.source)
   const violations = await page.evaluate<axe.Result[]>(
     'axe.run({ preload: false }).then((all) => all.violations)',
@@ -43,7 +43,7 @@ export async function isAccessible(page: Page): Promise<void> {
   assert.equal(await page.evaluate('document.documentElement.scrollWidth'), page.viewportSize()!.width)
 }
 
-export async function picture(page: Page, name: string, fullPage = false): Promise<void> {
+export async function screenshot(page: Page, name: string, fullPage = false): Promise<void> {
   if (!process.env.UPDATE_DOCS) return
   await page.evaluate('scrollTo(0, 0)')
   await page.screenshot({ path: `${ROOT}docs/run/pictures/${name}.png`, fullPage, caret: 'initial' })

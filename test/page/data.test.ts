@@ -8,7 +8,7 @@ import { startMesh } from '../../src/index.ts'
 import { browserFor, lookUp, openPage, openView, shownKey, signIn } from '../support/browser.ts'
 import { show } from '../support/reply.ts'
 import { RespSocket } from '../support/resp-socket.ts'
-import { DESKTOP, isAccessible, PHONE, picture, shows } from './checks.ts'
+import { DESKTOP, assertAccessible, PHONE, screenshot, shows } from './checks.ts'
 
 const PASSWORD = 'the-password-of-the-admin'
 const READ_TOKEN = 'a-token-that-only-reads'
@@ -56,7 +56,7 @@ test('web UI data views', { timeout: 600_000 }, async (context) => {
   const roles = await Promise.all(clients.map(async (one) => show(await one.call('ROLE'))))
   const { httpUrl } = mesh.nodes[roles.findIndex((role) => !role.includes('master'))] ?? mesh.nodes[2]!
   const client = clients[0]!
-  const call = async (...words: (string | Buffer)[]): Promise<string> => show(await client.call(...words))
+  const call = async (...args: (string | Buffer)[]): Promise<string> => show(await client.call(...args))
   for (let i = 0; i < 500; i++) client.command('SET', `session:${i}`, 'x'.repeat(200), 'EX', '3600')
   for (let i = 0; i < 6; i++) client.command('HSET', `user:${i}`, 'name', 'Ada Lovelace', 'plan', 'pro')
   for (let i = 1; i <= 30; i++) client.command('XADD', 'orders', `${i}-1`, 'item', `${i}`)
@@ -82,8 +82,8 @@ test('web UI data views', { timeout: 600_000 }, async (context) => {
     await search(page, '[ouv]*', /^8 keys\.$/)
     await press(page, 'user:1')
     assert.equal((await shownKey(page)).value, 'name | Ada Lovelace\nplan | pro')
-    await isAccessible(page)
-    await picture(page, 'page-keys')
+    await assertAccessible(page)
+    await screenshot(page, 'page-keys')
     assert.match((await lookUp(page, 'orders')).text, /30-1.*billing\s+1\s+4\s+26/s)
     await press(page, 'Next')
     assert.match((await shownKey(page)).value!, /^5-1 \| item: 5\n.*1-1 \| item: 1$/s)
@@ -124,7 +124,7 @@ test('web UI data views', { timeout: 600_000 }, async (context) => {
     await call('SET', 'k', 'theirs')
     await page.click('#edit-confirm')
     await shows(page, '#edit-error', 'the key was modified concurrently')
-    await isAccessible(page)
+    await assertAccessible(page)
     await keyboard.press('Escape')
     assert.match(await call('GETDEL', 'k'), /theirs/)
   })
@@ -140,7 +140,7 @@ test('web UI data views', { timeout: 600_000 }, async (context) => {
     await search(page, 'long:*', /^1 key\.$/)
     await page.click('#key-list button')
     assert.match((await shownKey(page)).text, /the name has 100,005 bytes/)
-    await isAccessible(page)
+    await assertAccessible(page)
     await change(page, 'Delete key')
     assert.equal(await call('EXISTS', LONG), ':0')
     await shows(page, '#scanned', '0 keys.')
@@ -161,14 +161,14 @@ test('web UI data views', { timeout: 600_000 }, async (context) => {
     await shows(page, '#largest tbody tr:first-child', 'visitors:todayset')
     await shows(page, '#prefixes', 'session:*500')
     await shows(page, '#streams', 'orders30billing1426')
-    await isAccessible(page)
-    await picture(page, 'page-top', true)
+    await assertAccessible(page)
+    await screenshot(page, 'page-top', true)
     await page.click('#hot button')
     await shows(page, '#found', '20,000 members')
     await openView(page, 'Slow log')
     await shows(page, '#slow', 'SORT visitors:today ALPHA')
-    await isAccessible(page)
-    await picture(page, 'page-slow-log')
+    await assertAccessible(page)
+    await screenshot(page, 'page-slow-log')
   })
 
   await context.test(
@@ -188,8 +188,8 @@ test('web UI data views', { timeout: 600_000 }, async (context) => {
       await keyboard.press('Tab')
       assert.equal(await page.inputValue('#line'), 'HGETALL ')
       await shows(page, '#hint', 'HGETALL key')
-      await isAccessible(page)
-      await picture(page, 'page-console')
+      await assertAccessible(page)
+      await screenshot(page, 'page-console')
       await page.fill('#line', 'flushall')
       await keyboard.press('Enter')
       await press(page, 'Cancel')
@@ -202,7 +202,7 @@ test('web UI data views', { timeout: 600_000 }, async (context) => {
     await page.emulateMedia({ colorScheme: 'dark' })
     for (const view of VIEWS) {
       await openView(page, view)
-      await isAccessible(page)
+      await assertAccessible(page)
     }
     assert.deepEqual(await page.pageErrors(), [])
   })
@@ -217,14 +217,14 @@ test('web UI data views', { timeout: 600_000 }, async (context) => {
     assert.match((await lookUp(tab, 'user:1')).value!, /Lovelace/)
     await submit(tab, 'Delete key')
     await shows(tab, '#edit-error', 'NOPERM')
-    await picture(tab, 'page-refused')
+    await screenshot(tab, 'page-refused')
     await tab.keyboard.press('Escape')
     for (const view of ['Top', 'Slow log']) {
       await openView(tab, view)
       await shows(tab, '#view-error', /permission/)
       assert.doesNotMatch(await tab.innerText('main'), /visitors/)
     }
-    await isAccessible(tab)
+    await assertAccessible(tab)
     assert.equal(await call('EXISTS', 'user:1'), ':1')
   })
 

@@ -7,7 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { HTTP_OFFSET } from '../../src/config/ports.ts'
 import { browserFor, lookUp, openPage, openView, signIn } from '../support/browser.ts'
 import { type MeshMember, MeshProcesses, SPREAD_FLAGS } from '../support/mesh-processes.ts'
-import { DESKTOP, focused, isAccessible, PHONE, picture, rowOf, shows, tabTo } from './checks.ts'
+import { DESKTOP, focused, assertAccessible, PHONE, screenshot, rowOf, shows, tabTo } from './checks.ts'
 
 const READ_TOKEN = 'a-token-that-only-reads'
 const ADMIN_TOKEN = 'the-token-of-the-admin'
@@ -41,7 +41,7 @@ test('web UI on a mesh', { timeout: 600_000 }, async (context) => {
       await signIn(page, 'wrong €')
       await shows(page, '#sign-in-error', 'does not accept')
       assert.doesNotMatch(await page.content(), /node-1/)
-      await isAccessible(page)
+      await assertAccessible(page)
       await signIn(page, READ_TOKEN)
       await shows(page, '#connection', 'Live from node-1')
       await page.reload()
@@ -53,9 +53,9 @@ test('web UI on a mesh', { timeout: 600_000 }, async (context) => {
     'shows the state, share, memory, operations and latency of each node, and the owners of a key',
     async ({ signal }) => {
       for (const member of mesh.members) void use(member, signal)
-      const figures =
+      const stats =
         /serving.*3\d\d keys3\d % of slots\s+1,000 keys100 % of slots.*% of 256 MB\s+[1-9][\d,]* \/ s.*p99 [\d.,]+ ms/s
-      for (const { name } of mesh.members) await shows(page, rowOf(name), figures)
+      for (const { name } of mesh.members) await shows(page, rowOf(name), stats)
       await shows(page, '#totals', /100\.0 %.*per second.*\d ms.*1,000.*of 768 MB/s)
       const { text, value } = await lookUp(page, 'user:42')
       assert.equal(value, USER)
@@ -67,9 +67,9 @@ test('web UI on a mesh', { timeout: 600_000 }, async (context) => {
       await shows(page, '#span', 'The charts show the last')
       await page.reload()
       await shows(page, '#span', 'The charts show the last')
-      await isAccessible(page)
+      await assertAccessible(page)
       if (process.env.UPDATE_DOCS) await sleep(60_000)
-      await picture(page, 'page', true)
+      await screenshot(page, 'page', true)
     },
   )
 
@@ -82,9 +82,9 @@ test('web UI on a mesh', { timeout: 600_000 }, async (context) => {
     await shows(page, '#summary', 'node-2 is unreachable')
     await shows(page, rowOf('node-1'), /[45]\d\d keys(?:49|50|51) % of slots/)
     await shows(page, '#totals', '1,000')
-    await picture(page, 'page-phone')
+    await screenshot(page, 'page-phone')
     await shows(page, '#events', /node-2 (?:does not respond|is unreachable)/)
-    await isAccessible(page)
+    await assertAccessible(page)
     await mesh.restart(mesh.at(1))
     await shows(page, '#summary', '3 nodes, all keys are served')
     assert.equal(await focused(page), 'Drain node-3')
@@ -97,13 +97,13 @@ test('web UI on a mesh', { timeout: 600_000 }, async (context) => {
       await page.emulateMedia({ colorScheme: 'light' })
       await keyboard.press('Enter')
       assert.equal(await focused(page), 'drain-cancel')
-      await picture(page, 'page-drain')
+      await screenshot(page, 'page-drain')
       await keyboard.press('Enter')
       assert.equal(await focused(page), 'Drain node-3')
       assert.ok(!requested.some((url) => url.endsWith('/cluster/drain')))
       for (const key of ['Enter', 'Tab', 'Enter']) await keyboard.press(key)
       await shows(page, '#drain-error', 'needs the admin token')
-      await isAccessible(page)
+      await assertAccessible(page)
       assert.ok(mesh.at(2).isRunning)
       await keyboard.insertText(ADMIN_TOKEN)
       await keyboard.press('Enter')
@@ -164,8 +164,8 @@ test('each view says what is wrong when two of three nodes are gone', {
         .then(() => page.keyboard.press('Enter'))
     await shows(page, '#summary', /node-1 and node-2/)
     await shows(page, selector, text)
-    await isAccessible(page)
-    await picture(page, `page-down-${view.toLowerCase().replace(' ', '-')}`)
+    await assertAccessible(page)
+    await screenshot(page, `page-down-${view.toLowerCase().replace(' ', '-')}`)
   }
   await check('Overview', rowOf('node-1'), /unreachable/)
   await check('Keys', '#found', /CLUSTERDOWN/, ['Key or pattern', 'user:42'])

@@ -11,7 +11,7 @@ import { browserFor, lookUp, openPage, openView } from '../support/browser.ts'
 import { eventually } from '../support/eventually.ts'
 import { show } from '../support/reply.ts'
 import { RespSocket } from '../support/resp-socket.ts'
-import { isAccessible, PHONE, shows } from './checks.ts'
+import { assertAccessible, PHONE, shows } from './checks.ts'
 
 const MARKUP = `"><img id=injected src=x onerror=alert(1)>`
 const NUMBERS = Array.from({ length: 100 }, (_, i) => `${i}`)
@@ -110,7 +110,7 @@ test('web UI on a node without tokens', { timeout: 600_000 }, async (context) =>
       await page.reload()
       for (const part of ['#summary', '#nodes', '#events', '#lost']) await shows(page, part, MARKUP)
       assert.equal(await page.locator('#injected').count(), 0)
-      await isAccessible(page)
+      await assertAccessible(page)
       assert.deepEqual(await page.pageErrors(), [])
       await assert.rejects(page.evaluate(`document.body.innerHTML = '<b>'`), /TrustedHTML/)
       await page.close()

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { KnownPlacements } from '../../src/placement/known-placements.ts'
+import { PlacementCache } from '../../src/placement/known-placements.ts'
 import { placementOf } from '../../src/placement/ring.ts'
 
 const OPTIONS = { replicationFactor: 3 }
@@ -10,7 +10,7 @@ function members(...ids: string[]): { id: string; weight: number; zone: string; 
 }
 
 test('a cached placement is reused when an earlier member set recurs', () => {
-  const known = new KnownPlacements()
+  const known = new PlacementCache()
   const all = known.of(members('a', 'b', 'c'), OPTIONS)
   const two = known.of(members('a', 'b'), OPTIONS)
   assert.equal(known.of(members('a', 'b', 'c'), OPTIONS), all)
@@ -19,7 +19,7 @@ test('a cached placement is reused when an earlier member set recurs', () => {
 })
 
 test('any difference in members or options yields a different placement', () => {
-  const known = new KnownPlacements()
+  const known = new PlacementCache()
   const placements = [
     known.of(members('a', 'b', 'c'), OPTIONS),
     known.of(members('a', 'b', 'c'), { replicationFactor: 2 }),
@@ -31,7 +31,7 @@ test('any difference in members or options yields a different placement', () => 
 })
 
 test("a ring is reused in a later epoch, with that epoch's fingerprint", () => {
-  const known = new KnownPlacements()
+  const known = new PlacementCache()
   const all = members('a', 'b', 'c', 'd')
   const before = known.of(all, OPTIONS)
   const after = known.of(all, { ...OPTIONS, epoch: 2 })
@@ -40,7 +40,7 @@ test("a ring is reused in a later epoch, with that epoch's fingerprint", () => {
 })
 
 test('the placement cache is bounded', () => {
-  const known = new KnownPlacements()
+  const known = new PlacementCache()
   const first = known.of(members('a'), OPTIONS)
   for (let i = 0; i < 16; i++) known.of(members(`m${i}`), OPTIONS)
   assert.notEqual(known.of(members('a'), OPTIONS), first)

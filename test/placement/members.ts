@@ -34,9 +34,9 @@ export function countsOf(placement: Placement): { primaries: Float64Array; copie
 }
 
 /** Asserts that each count is within a relative `tolerance` of its expected share, or within one slot of it. */
-export function expectNear(counts: Float64Array, shares: Float64Array, part: number, what: string): void {
+export function expectNear(counts: Float64Array, shares: Float64Array, tolerance: number, what: string): void {
   for (const [member, share] of shares.entries()) {
-    const off = Math.abs(counts[member]! - share)
-    assert.ok(off <= Math.max(1, share * part), `${what} of ${member}: ${counts[member]}, share ${share}`)
+    const deviation = Math.abs(counts[member]! - share)
+    assert.ok(deviation <= Math.max(1, share * tolerance), `${what} of ${member}: ${counts[member]}, share ${share}`)
   }
 }

@@ -23,8 +23,8 @@ test('equal placements have nothing to move', () => {
   const placement = placed(['a', 'b'], [0, 1])
   assert.deepEqual(planOf(placement, placement), {
     ranges: [],
-    placesGained: 0,
-    placesLost: 0,
+    copiesGained: 0,
+    copiesLost: 0,
     primariesChanged: 0,
   })
 })
@@ -44,8 +44,8 @@ test('a single replica can move, with the previous owners as sources in rank ord
         hasNewPrimary: false,
       },
     ],
-    placesGained: 2,
-    placesLost: 2,
+    copiesGained: 2,
+    copiesLost: 2,
     primariesChanged: 0,
   })
 })
@@ -65,7 +65,7 @@ test('a change of rank moves no copy, but is in the plan', () => {
       hasNewPrimary: true,
     },
   ])
-  assert.equal(plan.placesGained, 0)
+  assert.equal(plan.copiesGained, 0)
   assert.equal(plan.primariesChanged, 1)
 })
 
@@ -81,7 +81,7 @@ test('from an empty placement all slots are gained without a source, to an empty
   assert.deepEqual(planOf(empty, full).ranges, [
     { start: 0, end: LAST, before: [], after: ['b', 'a'], gained: ['b', 'a'], lost: [], hasNewPrimary: true },
   ])
-  assert.equal(planOf(full, empty).placesLost, SLOT_COUNT * 2)
+  assert.equal(planOf(full, empty).copiesLost, SLOT_COUNT * 2)
   assert.deepEqual(planOf(empty, empty).ranges, [])
 })
 
@@ -92,8 +92,8 @@ test('a second member gains a copy of every slot and becomes primary of half of 
     { replicationFactor: 3 },
   )
   const plan = planOf(one, two)
-  assert.equal(plan.placesGained, SLOT_COUNT)
-  assert.equal(plan.placesLost, 0)
+  assert.equal(plan.copiesGained, SLOT_COUNT)
+  assert.equal(plan.copiesLost, 0)
   assert.ok(Math.abs(plan.primariesChanged - SLOT_COUNT / 2) <= SLOT_COUNT / 100)
 })
 

@@ -50,8 +50,8 @@ function movedByJoin(members: readonly PlacementMember[], replicationFactor: num
   const minimum = (SLOT_COUNT * after.copies) / members.length
   const joining = planOf(before, after)
   const leaving = planOf(after, before)
-  assert.equal(leaving.placesLost, joining.placesGained)
-  return Math.max(joining.placesGained, leaving.placesGained) / minimum
+  assert.equal(leaving.copiesLost, joining.copiesGained)
+  return Math.max(joining.copiesGained, leaving.copiesGained) / minimum
 }
 
 test('with 3 copies a join or a leave moves at most 1.15 times the minimum of copies, up to 51 members', () => {
@@ -100,7 +100,7 @@ test('with three zones that grow in turn a join moves at most 1.15 times the min
     const before = membersOf(count, count, { zones: 3 })
     const after = membersOf(count + 3, count, { zones: 3 })
     const options = THREE
-    const moved = planOf(placementOf(before, options), placementOf(after, options)).placesGained
+    const moved = planOf(placementOf(before, options), placementOf(after, options)).copiesGained
     const minimum = (SLOT_COUNT * 3 * 3) / (count + 3)
     assert.ok(moved <= minimum * limit, `${count}: ${moved / minimum}`)
   }
@@ -111,8 +111,8 @@ test('at three or more copies, lowering the replication factor gives almost no s
     const withCopies = (replicationFactor: number) =>
       placementOf(membersOf(count, count), { replicationFactor })
     for (let factor = 3; factor < REPLICATION_MAX; factor++) {
-      const { placesGained } = planOf(withCopies(factor + 1), withCopies(factor))
-      assert.ok(placesGained <= SLOT_COUNT / 100, `${factor} copies, ${count} members: ${placesGained}`)
+      const { copiesGained: copiesGained } = planOf(withCopies(factor + 1), withCopies(factor))
+      assert.ok(copiesGained <= SLOT_COUNT / 100, `${factor} copies, ${count} members: ${copiesGained}`)
     }
   }
 })

@@ -52,7 +52,7 @@ test('every slot has the same owners as with short ranges, so changing the rule 
   ] as const) {
     const members = membersOf(count, count, { zones, weights: [1, 2] })
     const plan = planOf(placementOf(members, { replicationFactor: factor }), placed(members, factor))
-    assert.deepEqual([plan.placesGained, plan.placesLost], [0, 0])
+    assert.deepEqual([plan.copiesGained, plan.copiesLost], [0, 0])
   }
 })
 

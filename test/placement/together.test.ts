@@ -11,7 +11,7 @@ type Traits = Readonly<Record<string, Partial<PlacementMember>>>
 /** `ids`: one letter for each member, the oldest first. */
 function placed(ids: string, traits: Traits = {}, keyGroups: string[] = []) {
   const members = [...ids].map((id) => ({ id, weight: 1, priority: 100, zone: '', dc: '', ...traits[id] }))
-  return placementOf(members, { replicationFactor: 3, isTogether: true, keyGroups })
+  return placementOf(members, { replicationFactor: 3, isSinglePrimary: true, keyGroups })
 }
 
 /** Returns the owners as one token per slot range. */

@@ -14,7 +14,7 @@ import { startOurNode } from '../support/our-node.ts'
 import { hasRealRedis, startRealRedis } from '../support/real-redis.ts'
 import { show } from '../support/reply.ts'
 import { RespSocket } from '../support/resp-socket.ts'
-import { attended, clientList, figure } from './attended.ts'
+import { withMonitoredNode, clientList, infoNumber } from './attended.ts'
 import { Launched } from './launched.ts'
 
 /** Sends its third argument to host and port, and prints the reply. */
@@ -30,7 +30,7 @@ async function refusesStrangers(near: RespSocket, port: number, outside: Namespa
   }
   const refusal = request(port, '')
   assert.match(refusal, /^-DENIED Redis is running in protected mode/)
-  assert.equal(await figure(near, 'rejected_connections'), 1)
+  assert.equal(await infoNumber(near, 'rejected_connections'), 1)
   if (hasRealRedis()) {
     const real = await startRealRedis(['--bind', '0.0.0.0'])
     const theirs = request(real.port, '')
@@ -111,15 +111,15 @@ test("a missing password gets Redis' errors", async (context) => {
   if (!hasRealRedis()) return context.skip()
   const real = await startRealRedis(['--requirepass', 'secret'])
   try {
-    await attended({ password: 'secret' }, async ({ server }) => {
+    await withMonitoredNode({ password: 'secret' }, async ({ server }) => {
       const [ours, theirs] = [await server.connect(), await real.connect()]
       for (const step of STEPS) {
         assert.equal(show(await ours.call(...step)), show(await theirs.call(...step)), step.join(' '))
       }
       const [mine, other] = [await server.connect(), await real.connect()]
       const hello = ['HELLO', '3', 'AUTH', 'default', 'secret', 'SETNAME', 'me']
-      const [answer, expected] = [await mine.call(...hello), await other.call(...hello)]
-      assert.equal(answer.type, expected.type)
+      const [reply, expected] = [await mine.call(...hello), await other.call(...hello)]
+      assert.equal(reply.type, expected.type)
       assert.equal(show(await mine.call('CLIENT', 'GETNAME')), '"me"')
       for (const client of [ours, theirs, mine, other]) client.destroy()
     })
@@ -129,7 +129,7 @@ test("a missing password gets Redis' errors", async (context) => {
 })
 
 test('a password appears neither in the log nor in the slow log', async () => {
-  await attended({ password: 'secret-word' }, async ({ server, witness }) => {
+  await withMonitoredNode({ password: 'secret-word' }, async ({ server, witness }) => {
     await witness.call('CONFIG', 'SET', 'slowlog-log-slower-than', '0', 'requirepass', 'another-secret-word')
     await witness.call('AUTH', 'another-secret-word')
     await witness.call('HELLO', '2', 'AUTH', 'default', 'another-secret-word')
@@ -140,14 +140,14 @@ test('a password appears neither in the log nor in the slow log', async () => {
 })
 
 test("a client beyond maxclients gets Redis's error, and a disconnect frees capacity", async () => {
-  await attended({ flags: ['--maxclients', '10'] }, async ({ server, witness }) => {
+  await withMonitoredNode({ flags: ['--maxclients', '10'] }, async ({ server, witness }) => {
     const guests = await Promise.all(Array.from({ length: 9 }, () => server.connect()))
     await Promise.all(guests.map((guest) => guest.call('PING')))
     const late = await server.connect()
     assert.equal(show(await late.next()), '-ERR max number of clients reached')
     assert.ok(await late.closed())
-    assert.equal(await figure(witness, 'rejected_connections'), 1)
-    assert.equal(await figure(witness, 'connected_clients'), 10)
+    assert.equal(await infoNumber(witness, 'rejected_connections'), 1)
+    assert.equal(await infoNumber(witness, 'connected_clients'), 10)
     guests.pop()!.destroy()
     await eventually('one left', async () => (await clientList(witness)).length === 9)
     const guest = await server.connect()
@@ -165,7 +165,7 @@ test('every client beyond the limit is refused, and the node keeps accepting oth
     const witness = await server.connect()
     const crowd = await Promise.all(Array.from({ length: 300 }, () => server.connect()))
     await eventually('the rest is refused', () => crowd.filter((one) => one.isClosed).length === 300 - 49)
-    assert.equal(await figure(witness, 'rejected_connections'), 300 - 49)
+    assert.equal(await infoNumber(witness, 'rejected_connections'), 300 - 49)
     for (const one of crowd) one.destroy()
     await eventually('they are gone', async () => (await clientList(witness)).length === 1)
     assert.equal(show(await (await server.connect()).call('PING')), '+PONG')

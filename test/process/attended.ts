@@ -15,39 +15,39 @@ preferCurrentBuild()
 
 export const MEBIBYTE = 1024 * 1024
 
-export interface Attended {
+export interface MonitoredNode {
   readonly server: ChildServer
   /** A client that connected and authenticated before the attack. */
   readonly witness: RespSocket
 }
 
-interface Attention {
+interface MonitorOptions {
   readonly flags?: readonly string[]
   readonly password?: string
 }
 
 /** Starts a node, runs the test, checks that the node is healthy, and kills it. */
-export async function attended(attention: Attention, run: (node: Attended) => Promise<void>): Promise<void> {
-  const { flags = [], password = '' } = attention
+export async function withMonitoredNode(options: MonitorOptions, run: (node: MonitoredNode) => Promise<void>): Promise<void> {
+  const { flags = [], password = '' } = options
   const server = await startSubject(password === '' ? flags : [...flags, '--requirepass', password])
   try {
     const witness = await server.connect()
     if (password !== '') assert.equal((await witness.call('AUTH', password)).value, 'OK')
     await run({ server, witness })
-    await serves(server, witness, password)
+    await assertHealthy(server, witness, password)
   } finally {
     await server.kill()
   }
 }
 
-async function serves(server: ChildServer, witness: RespSocket, password: string): Promise<void> {
+async function assertHealthy(server: ChildServer, witness: RespSocket, password: string): Promise<void> {
   assert.ok(!server.hasExited, `the node ended:\n${server.output}`)
   assert.equal(show(await witness.call('PING')), '+PONG', 'the old client is served')
-  const newcomer = await server.connect()
-  if (password !== '') await newcomer.call('AUTH', password)
-  assert.equal(show(await newcomer.call('SET', 'newcomer', 'here')), '+OK', 'a new client is served')
-  assert.equal(show(await newcomer.call('GET', 'newcomer')), '"here"', 'a new client is served rightly')
-  newcomer.destroy()
+  const newClient = await server.connect()
+  if (password !== '') await newClient.call('AUTH', password)
+  assert.equal(show(await newClient.call('SET', 'newcomer', 'here')), '+OK', 'a new client is served')
+  assert.equal(show(await newClient.call('GET', 'newcomer')), '"here"', 'a new client is served rightly')
+  newClient.destroy()
   assert.doesNotMatch(
     server.output,
     /unhandled|uncaught|unexpected error|because of a bug/i,
@@ -56,7 +56,7 @@ async function serves(server: ChildServer, witness: RespSocket, password: string
 }
 
 /** Reads a numeric INFO field. */
-export async function figure(client: RespSocket, name: string): Promise<number> {
+export async function infoNumber(client: RespSocket, name: string): Promise<number> {
   const text = String((await client.call('INFO', 'everything')).value)
   const found = new RegExp(`^${name}:(.*)\\r?$`, 'm').exec(text)
   assert.ok(found !== null, `INFO has no ${name}`)
@@ -76,9 +76,9 @@ export async function pipeline(
   count: number,
   request: (index: number) => Argument[],
 ): Promise<void> {
-  const portion = 2000
-  for (let from = 0; from < count; from += portion) {
-    const to = Math.min(count, from + portion)
+  const batchSize = 2000
+  for (let from = 0; from < count; from += batchSize) {
+    const to = Math.min(count, from + batchSize)
     for (let index = from; index < to; index++) client.command(...request(index))
     const replies = await client.take(to - from)
     const refused = replies.find((reply) => reply.type === 'error')

@@ -6,8 +6,8 @@
  */
 import assert from 'node:assert/strict'
 import type { MeshMember, MeshProcesses } from '../support/mesh-processes.ts'
-import { Counting } from './mesh-counting.ts'
-import { keysActedForBy } from './primaries.ts'
+import { CounterClients } from './mesh-counting.ts'
+import { keysWithPrimary } from './primaries.ts'
 
 const COUNTERS = 60
 /** Increments on each key, before and after the failure. */
@@ -15,25 +15,25 @@ const SUCCESSES = 20
 
 export interface Gap {
   readonly gapMs: number
-  readonly failedShare: number
-  readonly story: string
+  readonly failureRate: number
+  readonly summary: string
 }
 
 /** Fails the first counter's primary and verifies that every acknowledged increment survives. */
 export async function gapAfter(
   mesh: MeshProcesses,
-  accident: (victim: MeshMember) => void | Promise<void>,
+  injectFault: (victim: MeshMember) => void | Promise<void>,
 ): Promise<Gap> {
   const [victim, target] = await mesh.primaryAndReplicas('counter:0')
-  const counting = new Counting(target, COUNTERS, 1)
-  await counting.progress(SUCCESSES)
-  const its = await keysActedForBy(victim, counting.keys, target)
-  assert.ok(its.length > 0, 'some counters live with the victim')
+  const clients = new CounterClients(target, COUNTERS, 1)
+  await clients.progress(SUCCESSES)
+  const victimKeys = await keysWithPrimary(victim, clients.keys, target)
+  assert.ok(victimKeys.length > 0, 'some counters live with the victim')
   const sinceMs = performance.now()
-  await accident(victim)
-  await counting.progress(SUCCESSES)
-  await counting.stop()
-  await counting.assertAllCounted(target)
-  const { failedShare } = counting
-  return { gapMs: counting.longestGapMs(sinceMs, its), failedShare, story: counting.describe() }
+  await injectFault(victim)
+  await clients.progress(SUCCESSES)
+  await clients.stop()
+  await clients.assertAllCounted(target)
+  const { failureRate } = clients
+  return { gapMs: clients.longestGapMs(sinceMs, victimKeys), failureRate, summary: clients.describe() }
 }

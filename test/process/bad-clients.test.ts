@@ -12,7 +12,7 @@ import { fileURLToPath } from 'node:url'
 import { eventually } from '../support/eventually.ts'
 import { encodeRequest, show } from '../support/reply.ts'
 import type { RespSocket } from '../support/resp-socket.ts'
-import { attended, clientList, figure, grownBy, MEBIBYTE } from './attended.ts'
+import { withMonitoredNode, clientList, infoNumber, grownBy, MEBIBYTE } from './attended.ts'
 
 const CROWD = 200
 const CROWD_MS = 2000
@@ -36,7 +36,7 @@ async function underFlood(port: number, connections: number, run: () => Promise<
 test('a flood by unauthenticated clients that never read costs little, and other clients are served', {
   timeout: 60_000,
 }, async () => {
-  await attended({ password: 'secret' }, async ({ server, witness }) => {
+  await withMonitoredNode({ password: 'secret' }, async ({ server, witness }) => {
     const before = server.residentBytes
     await underFlood(server.port, CROWD, async () => {
       await eventually('they came', async () => (await clientList(witness)).length === CROWD + 1)
@@ -56,14 +56,14 @@ test('a flood by unauthenticated clients that never read costs little, and other
 test('an unauthenticated client that never reads is disconnected and counted', {
   timeout: 60_000,
 }, async () => {
-  await attended({ password: 'secret' }, async ({ server, witness }) => {
+  await withMonitoredNode({ password: 'secret' }, async ({ server, witness }) => {
     const before = server.residentBytes
     await underFlood(server.port, FEW, async () => {
       await eventually(
         'all are cut off',
         async () => {
           assert.ok(grownBy(server, before) < 64 * MEBIBYTE, `grown by ${grownBy(server, before)}`)
-          return (await figure(witness, 'client_output_buffer_limit_disconnections')) === FEW
+          return (await infoNumber(witness, 'client_output_buffer_limit_disconnections')) === FEW
         },
         30_000,
       )
@@ -73,15 +73,15 @@ test('an unauthenticated client that never reads is disconnected and counted', {
 })
 
 test('unauthenticated clients cannot send long or many arguments', async () => {
-  await attended({ password: 'secret' }, async ({ server }) => {
-    for (const [bytes, answer] of [
+  await withMonitoredNode({ password: 'secret' }, async ({ server }) => {
+    for (const [bytes, reply] of [
       ['*11\r\n', '-ERR Protocol error: unauthenticated multibulk length'],
       ['*2\r\n$16385\r\n', '-ERR Protocol error: unauthenticated bulk length'],
     ] as const) {
-      const stranger = await server.connect()
-      stranger.send(Buffer.from(bytes))
-      assert.equal(show(await stranger.next()), answer)
-      assert.ok(await stranger.closed())
+      const unknownPeer = await server.connect()
+      unknownPeer.send(Buffer.from(bytes))
+      assert.equal(show(await unknownPeer.next()), reply)
+      assert.ok(await unknownPeer.closed())
     }
   })
 })
@@ -99,7 +99,7 @@ async function greed(count: number, connect: () => Promise<RespSocket>): Promise
 test('clients that request gigabytes and never read use no more memory than the limits allow', {
   timeout: 60_000,
 }, async () => {
-  await attended({}, async ({ server, witness }) => {
+  await withMonitoredNode({}, async ({ server, witness }) => {
     await witness.call('SET', 'big', 'x'.repeat(MEBIBYTE))
     const before = server.residentBytes
     const clients = await greed(GREEDY_CLIENTS, () => server.connect())
@@ -121,11 +121,11 @@ test('clients that request gigabytes and never read use no more memory than the 
       '+OK',
     )
     await eventually('they are gone', async () => (await clientList(witness)).length === 1)
-    assert.equal(await figure(witness, 'client_output_buffer_limit_disconnections'), GREEDY_CLIENTS)
+    assert.equal(await infoNumber(witness, 'client_output_buffer_limit_disconnections'), GREEDY_CLIENTS)
 
     const late = await greed(GREEDY_CLIENTS, () => server.connect())
     const cutOff = 'client_output_buffer_limit_disconnections'
-    await eventually('these too', async () => (await figure(witness, cutOff)) === 2 * GREEDY_CLIENTS)
+    await eventually('these too', async () => (await infoNumber(witness, cutOff)) === 2 * GREEDY_CLIENTS)
     for (const client of [...clients, ...late]) client.destroy()
   })
 })
@@ -133,7 +133,7 @@ test('clients that request gigabytes and never read use no more memory than the 
 test('a subscriber that never reads is disconnected at the limit for subscribers', {
   timeout: 60_000,
 }, async () => {
-  await attended(
+  await withMonitoredNode(
     { flags: ['--client-output-buffer-limit', 'pubsub 2mb 1mb 1'] },
     async ({ server, witness }) => {
       const deaf = await server.connect()
@@ -147,7 +147,7 @@ test('a subscriber that never reads is disconnected at the limit for subscribers
         sent += message.length
       )
         assert.ok(sent < 64 * MEBIBYTE, 'the subscriber is still connected')
-      assert.equal(await figure(witness, 'client_output_buffer_limit_disconnections'), 1)
+      assert.equal(await infoNumber(witness, 'client_output_buffer_limit_disconnections'), 1)
       deaf.destroy()
     },
   )
@@ -155,7 +155,7 @@ test('a subscriber that never reads is disconnected at the limit for subscribers
 
 for (const limit of ['10mb', '10%'])
   test(`maxmemory-clients ${limit} closes the largest client that may be evicted`, () =>
-    attended({}, async ({ server, witness }) => {
+    withMonitoredNode({}, async ({ server, witness }) => {
       const queueing = async (megabytes: number, noEvict: string): Promise<RespSocket> => {
         const client = await server.connect()
         await client.call('CLIENT', 'NO-EVICT', noEvict)
@@ -165,18 +165,18 @@ for (const limit of ['10mb', '10%'])
       }
       const clients = [await queueing(1, 'off'), await queueing(6, 'on'), await queueing(5, 'off')]
       await witness.call('CONFIG', 'SET', 'maxmemory', '100mb', 'maxmemory-clients', limit)
-      await eventually('a client is evicted', async () => (await figure(witness, 'evicted_clients')) > 0)
+      await eventually('a client is evicted', async () => (await infoNumber(witness, 'evicted_clients')) > 0)
       const replies = await Promise.all(clients.map((client) => client.call('DISCARD')))
       assert.deepEqual(
         replies.map(({ value }) => value === 'OK'),
         [true, true, false],
       )
-      assert.equal(await figure(witness, 'evicted_clients'), 1)
+      assert.equal(await infoNumber(witness, 'evicted_clients'), 1)
       for (const client of clients) client.destroy()
     }))
 
 test('a slow reader gets every byte, and no other client waits for it', { timeout: 60_000 }, async () => {
-  await attended({}, async ({ server, witness }) => {
+  await withMonitoredNode({}, async ({ server, witness }) => {
     const value = Buffer.alloc(MEBIBYTE, 'slow')
     await witness.call('SET', 'big', value)
     const slow = await server.connect()

@@ -8,7 +8,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { show } from '../support/reply.ts'
-import { attended, figure, MEBIBYTE, pipeline } from './attended.ts'
+import { withMonitoredNode, infoNumber, MEBIBYTE, pipeline } from './attended.ts'
 
 const STARS = 10_000
 const PATTERNS = 1000
@@ -32,7 +32,7 @@ const SLOW_PATTERNS: readonly (readonly [pattern: string, matches: boolean])[] =
 test('matching a 10,000-star pattern against a 1 MB name terminates', {
   timeout: 60_000,
 }, async () => {
-  await attended({}, async ({ server, witness }) => {
+  await withMonitoredNode({}, async ({ server, witness }) => {
     const name = `${'a'.repeat(MEBIBYTE - 1)}b`
     await witness.call('SET', name, 'v')
     await witness.call('HSET', 'hash', name, 'v')
@@ -58,10 +58,10 @@ test('matching a 10,000-star pattern against a 1 MB name terminates', {
 })
 
 test('a thousand pattern subscriptions get each message once per match', { timeout: 60_000 }, async () => {
-  await attended({}, async ({ server, witness }) => {
+  await withMonitoredNode({}, async ({ server, witness }) => {
     const listener = await server.connect()
     await pipeline(listener, PATTERNS, (index) => ['PSUBSCRIBE', `${'*a'.repeat(20)}*${index}`])
-    assert.equal(await figure(witness, 'pubsub_patterns'), PATTERNS)
+    assert.equal(await infoNumber(witness, 'pubsub_patterns'), PATTERNS)
     const channel = `${'a'.repeat(2000)}-7`
     assert.equal((await witness.call('PUBLISH', channel, 'hello')).value, '1')
     assert.equal(
@@ -80,17 +80,17 @@ test('a thousand pattern subscriptions get each message once per match', { timeo
 })
 
 test('keys that look like array indexes cost no more than others', { timeout: 60_000 }, async () => {
-  await attended({}, async ({ witness }) => {
+  await withMonitoredNode({}, async ({ witness }) => {
     const stride = 2 ** 12
-    await pipeline(witness, KEYS / KEYS_PER_REQUEST, (portion) => {
-      const first = portion * KEYS_PER_REQUEST
+    await pipeline(witness, KEYS / KEYS_PER_REQUEST, (batch) => {
+      const first = batch * KEYS_PER_REQUEST
       const keys = Array.from({ length: KEYS_PER_REQUEST }, (_, index) => String((first + index) * stride))
       return ['MSET', ...keys.flatMap((key) => [key, key])]
     })
     assert.equal((await witness.call('DBSIZE')).value, String(KEYS))
     for (const command of ['SADD', 'HSET', 'ZADD']) {
-      await pipeline(witness, KEYS / KEYS_PER_REQUEST, (portion) => {
-        const first = portion * KEYS_PER_REQUEST
+      await pipeline(witness, KEYS / KEYS_PER_REQUEST, (batch) => {
+        const first = batch * KEYS_PER_REQUEST
         const names = Array.from({ length: KEYS_PER_REQUEST }, (_, index) => String((first + index) * stride))
         if (command === 'SADD') return [command, command, 'word', ...names]
         return [command, command, ...names.flatMap((name) => [name, name])]

@@ -12,7 +12,7 @@ import { Prng, seedOf, seedOfRun } from '../support/prng.ts'
 import { hasRealRedis, startRealRedis } from '../support/real-redis.ts'
 import { encodeRequest, type Reply, show } from '../support/reply.ts'
 import type { RespSocket } from '../support/resp-socket.ts'
-import { attended, clientList, figure, grownBy, MEBIBYTE } from './attended.ts'
+import { withMonitoredNode, clientList, infoNumber, grownBy, MEBIBYTE } from './attended.ts'
 
 const INPUTS = Number(process.env.INPUTS ?? 50_000)
 const THROWERS = 4
@@ -60,13 +60,13 @@ function shorten(lie: Lie): string {
 }
 
 test('a bogus length header is refused, ignored or left pending, at almost no cost', async () => {
-  await attended({}, async ({ server, witness }) => {
-    const errorsBefore = await figure(witness, 'total_error_replies')
+  await withMonitoredNode({}, async ({ server, witness }) => {
+    const errorsBefore = await infoNumber(witness, 'total_error_replies')
     const before = server.residentBytes
     for (const lie of LIES) assert.equal(await fateOf(server, lie), lie.fate, shorten(lie))
     assert.ok(grownBy(server, before) < 48 * MEBIBYTE, `grown by ${grownBy(server, before)}`)
     const refused = LIES.filter((lie) => lie.fate === 'refused').length
-    assert.ok((await figure(witness, 'total_error_replies')) - errorsBefore >= refused, 'INFO counts them')
+    assert.ok((await infoNumber(witness, 'total_error_replies')) - errorsBefore >= refused, 'INFO counts them')
   })
 })
 
@@ -85,7 +85,7 @@ test('bogus length headers get the same errors as in Redis', async (context) => 
   if (!hasRealRedis()) return context.skip()
   const real = await startRealRedis()
   try {
-    await attended({}, async ({ server }) => {
+    await withMonitoredNode({}, async ({ server }) => {
       for (const lie of LIES) {
         if (lie.fate !== 'refused' || lie.isOurOwnLimit) continue
         const [ours, theirs] = [await answersTo(server, lie), await answersTo(real, lie)]
@@ -110,7 +110,7 @@ async function answersTo(server: ChildServer, lie: Lie): Promise<Reply[]> {
 }
 
 test('200 connections with bogus headers use under 1 MB each and do not affect others', async () => {
-  await attended({}, async ({ server, witness }) => {
+  await withMonitoredNode({}, async ({ server, witness }) => {
     const before = server.residentBytes
     for (const lie of LIES) {
       const crowd = await Promise.all(Array.from({ length: CROWD }, () => server.connect()))
@@ -141,23 +141,23 @@ async function assertSmall(witness: RespSocket): Promise<void> {
 
 test('the node survives random, corrupted and truncated requests', async () => {
   const seed = seedOfRun()
-  await attended({}, async ({ server, witness }) => {
+  await withMonitoredNode({}, async ({ server, witness }) => {
     const throwers = [...Array(THROWERS).keys()]
     await Promise.all(throwers.map((index) => throwGarbage(server, seedOf(seed, -1 - index), 500)))
     const before = server.residentBytes
     const [errorsBefore, metBefore] = [
-      await figure(witness, 'total_error_replies'),
-      await figure(witness, 'total_connections_received'),
+      await infoNumber(witness, 'total_error_replies'),
+      await infoNumber(witness, 'total_connections_received'),
     ]
     const sockets = await Promise.all(
       throwers.map((index) => throwGarbage(server, seedOf(seed, index), INPUTS / THROWERS)),
     )
     const used = sockets.reduce((sum, count) => sum + count, 0)
     assert.ok(
-      (await figure(witness, 'total_error_replies')) > errorsBefore,
+      (await infoNumber(witness, 'total_error_replies')) > errorsBefore,
       `SEED=${seed}: errors are counted`,
     )
-    assert.equal(await figure(witness, 'total_connections_received'), metBefore + used, `SEED=${seed}`)
+    assert.equal(await infoNumber(witness, 'total_connections_received'), metBefore + used, `SEED=${seed}`)
     assert.ok(grownBy(server, before) < 64 * MEBIBYTE, `SEED=${seed}: grown by ${grownBy(server, before)}`)
   })
 })
@@ -192,7 +192,7 @@ const CONVERSATION: readonly (readonly string[])[] = [
 ]
 
 test('requests split at every byte get the same replies as unsplit ones', async () => {
-  await attended({}, async ({ server }) => {
+  await withMonitoredNode({}, async ({ server }) => {
     const client = await server.connect()
     const inline = Buffer.from('SET "spl\\x69t" \'v\'\r\nGET split\r\n')
     const whole = Buffer.concat([...CONVERSATION.map((argv) => encodeRequest(argv)), inline])
@@ -202,14 +202,14 @@ test('requests split at every byte get the same replies as unsplit ones', async 
     assert.equal(expected.length, count)
     for (let at = 1; at < whole.length; at++) {
       client.send(whole.subarray(0, at))
-      await arrival(client)
+      await flushPacket(client)
       client.send(whole.subarray(at))
       const replies = (await client.take(count)).map((reply) => show(reply))
       assert.deepEqual(replies, expected, `cut at ${at}`)
     }
     for (const byte of whole) {
       client.send(Buffer.from([byte]))
-      await arrival(client)
+      await flushPacket(client)
     }
     assert.deepEqual(
       (await client.take(count)).map((reply) => show(reply)),
@@ -220,7 +220,7 @@ test('requests split at every byte get the same replies as unsplit ones', async 
 })
 
 /** Ensures that the bytes written so far are sent as a separate packet. */
-async function arrival(client: RespSocket): Promise<void> {
+async function flushPacket(client: RespSocket): Promise<void> {
   assert.ok(!client.isClosed)
   await new Promise((resolve) => setImmediate(resolve))
 }

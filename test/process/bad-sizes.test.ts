@@ -10,7 +10,7 @@ import test from 'node:test'
 import { hasRealRedis, startRealRedis } from '../support/real-redis.ts'
 import { type Argument, type Reply, show, showCommand } from '../support/reply.ts'
 import type { RespSocket } from '../support/resp-socket.ts'
-import { attended, grownBy, MEBIBYTE, pipeline } from './attended.ts'
+import { withMonitoredNode, grownBy, MEBIBYTE, pipeline } from './attended.ts'
 import { HeavyClient } from './heavy-client.ts'
 
 const MANY = 200_000
@@ -24,8 +24,8 @@ async function fill(
   key: string,
   member: (index: number) => Argument[],
 ): Promise<void> {
-  await pipeline(client, MANY / MEMBERS_PER_REQUEST, (portion) => {
-    const first = portion * MEMBERS_PER_REQUEST
+  await pipeline(client, MANY / MEMBERS_PER_REQUEST, (batch) => {
+    const first = batch * MEMBERS_PER_REQUEST
     return [
       command,
       key,
@@ -35,10 +35,10 @@ async function fill(
 }
 
 /** Sends an expensive request and a concurrent PING on another connection. Returns the expensive request's reply. */
-async function besidesPing(heavy: HeavyClient, other: RespSocket, argv: readonly Argument[]): Promise<Reply> {
-  const answer = heavy.callWith(argv)
+async function withConcurrentPing(heavy: HeavyClient, other: RespSocket, argv: readonly Argument[]): Promise<Reply> {
+  const reply = heavy.callWith(argv)
   assert.equal(show(await other.call('PING')), '+PONG', `meanwhile: ${showCommand(argv.slice(0, 5))}`)
-  return answer
+  return reply
 }
 
 function lengthOf(reply: Reply): number {
@@ -49,21 +49,21 @@ function lengthOf(reply: Reply): number {
 test('replies with hundreds of thousands of elements are complete, and other clients are served meanwhile', {
   timeout: 120_000,
 }, async () => {
-  await attended({}, async ({ server, witness }) => {
+  await withMonitoredNode({}, async ({ server, witness }) => {
     const heavy = await HeavyClient.connect(server.port)
-    await pipeline(witness, MANY / MEMBERS_PER_REQUEST, (portion) => {
-      const first = portion * MEMBERS_PER_REQUEST
+    await pipeline(witness, MANY / MEMBERS_PER_REQUEST, (batch) => {
+      const first = batch * MEMBERS_PER_REQUEST
       const pairs = Array.from({ length: MEMBERS_PER_REQUEST }, (_, index) => [
         `key:${first + index}`,
         'v',
       ]).flat()
       return ['MSET', ...pairs]
     })
-    assert.equal(lengthOf(await besidesPing(heavy, witness, ['KEYS', '*'])), MANY)
+    assert.equal(lengthOf(await withConcurrentPing(heavy, witness, ['KEYS', '*'])), MANY)
     const keys = Array.from({ length: WIDE }, (_, index) => `key:${index}`)
-    assert.equal(lengthOf(await besidesPing(heavy, witness, ['MGET', ...keys])), WIDE)
-    assert.equal((await besidesPing(heavy, witness, ['DEL', ...keys])).value, String(WIDE))
-    assert.equal((await besidesPing(heavy, witness, ['FLUSHALL'])).value, 'OK')
+    assert.equal(lengthOf(await withConcurrentPing(heavy, witness, ['MGET', ...keys])), WIDE)
+    assert.equal((await withConcurrentPing(heavy, witness, ['DEL', ...keys])).value, String(WIDE))
+    assert.equal((await withConcurrentPing(heavy, witness, ['FLUSHALL'])).value, 'OK')
     assert.equal((await witness.call('DBSIZE')).value, '0')
     heavy.destroy()
   })
@@ -72,36 +72,36 @@ test('replies with hundreds of thousands of elements are complete, and other cli
 test('collections with hundreds of thousands of members are created, sorted and removed', {
   timeout: 120_000,
 }, async () => {
-  await attended({}, async ({ server, witness }) => {
+  await withMonitoredNode({}, async ({ server, witness }) => {
     const heavy = await HeavyClient.connect(server.port)
     const count = String(MANY)
     await fill(witness, 'HSET', 'hash', (index) => [`field:${index}`, 'value'])
     await fill(witness, 'SADD', 'set', (index) => [`member:${index}`])
     await fill(witness, 'RPUSH', 'list', (index) => [String((index * 7919) % MANY)])
     await fill(witness, 'ZADD', 'sorted', (index) => [String(index), `member:${index}`])
-    assert.equal(lengthOf(await besidesPing(heavy, witness, ['HGETALL', 'hash'])), 2 * MANY)
-    assert.equal(lengthOf(await besidesPing(heavy, witness, ['SMEMBERS', 'set'])), MANY)
-    assert.equal(lengthOf(await besidesPing(heavy, witness, ['LRANGE', 'list', '0', '-1'])), MANY)
+    assert.equal(lengthOf(await withConcurrentPing(heavy, witness, ['HGETALL', 'hash'])), 2 * MANY)
+    assert.equal(lengthOf(await withConcurrentPing(heavy, witness, ['SMEMBERS', 'set'])), MANY)
+    assert.equal(lengthOf(await withConcurrentPing(heavy, witness, ['LRANGE', 'list', '0', '-1'])), MANY)
     assert.equal(
-      lengthOf(await besidesPing(heavy, witness, ['ZRANGE', 'sorted', '0', '-1', 'WITHSCORES'])),
+      lengthOf(await withConcurrentPing(heavy, witness, ['ZRANGE', 'sorted', '0', '-1', 'WITHSCORES'])),
       2 * MANY,
     )
-    const sorted = await besidesPing(heavy, witness, ['SORT', 'list'])
+    const sorted = await withConcurrentPing(heavy, witness, ['SORT', 'list'])
     assert.ok(
       lengthOf(sorted) === MANY &&
         (sorted.value as readonly Reply[]).every((one, at) => one.value === String(at)),
     )
-    assert.equal((await besidesPing(heavy, witness, ['SUNIONSTORE', 'union', 'set', 'sorted'])).type, 'error')
-    assert.equal((await besidesPing(heavy, witness, ['SUNIONSTORE', 'union', 'set', 'set'])).value, count)
+    assert.equal((await withConcurrentPing(heavy, witness, ['SUNIONSTORE', 'union', 'set', 'sorted'])).type, 'error')
+    assert.equal((await withConcurrentPing(heavy, witness, ['SUNIONSTORE', 'union', 'set', 'set'])).value, count)
     assert.equal(
-      (await besidesPing(heavy, witness, ['ZUNIONSTORE', 'zunion', '2', 'sorted', 'set'])).value,
+      (await withConcurrentPing(heavy, witness, ['ZUNIONSTORE', 'zunion', '2', 'sorted', 'set'])).value,
       count,
     )
-    assert.equal((await besidesPing(heavy, witness, ['LREM', 'list', '0', '5'])).value, '1')
-    assert.equal((await besidesPing(heavy, witness, ['ZREMRANGEBYRANK', 'zunion', '0', '-1'])).value, count)
-    assert.equal((await besidesPing(heavy, witness, ['SPOP', 'union', '150000'])).type, 'array')
+    assert.equal((await withConcurrentPing(heavy, witness, ['LREM', 'list', '0', '5'])).value, '1')
+    assert.equal((await withConcurrentPing(heavy, witness, ['ZREMRANGEBYRANK', 'zunion', '0', '-1'])).value, count)
+    assert.equal((await withConcurrentPing(heavy, witness, ['SPOP', 'union', '150000'])).type, 'array')
     for (const key of ['hash', 'set', 'list', 'sorted', 'union']) {
-      assert.equal((await besidesPing(heavy, witness, ['DEL', key])).value, '1', key)
+      assert.equal((await withConcurrentPing(heavy, witness, ['DEL', key])).value, '1', key)
     }
     heavy.destroy()
   })
@@ -237,7 +237,7 @@ const SET_UP: readonly string[] = [
 ]
 
 /** Requests that are skipped because they would block forever or return gigabytes on both servers. */
-const UNASKABLE = [
+const SKIPPED_REQUESTS = [
   ...['BLPOP nope 1e308', 'BLPOP nope .5', 'BLPOP nope 1.e5', 'BLPOP nope 0x1p3', 'BLPOP nope 1e-400'],
   ...[
     'HRANDFIELD h -9223372036854775807 WITHVALUES',
@@ -252,7 +252,7 @@ function requests(templates: readonly string[], numbers: readonly string[]): str
       template.split(' ').map((word) => (word === 'N' || word === '(N' ? word.replace('N', number) : word)),
     ),
   )
-  return found.filter((argv) => !UNASKABLE.includes(argv.join(' ')))
+  return found.filter((argv) => !SKIPPED_REQUESTS.includes(argv.join(' ')))
 }
 
 /** Sends each request on newly created keys; returns its reply. */
@@ -282,7 +282,7 @@ test('numbers at and beyond every limit get the same replies as in Redis', {
   if (!hasRealRedis()) return context.skip()
   const real = await startRealRedis()
   try {
-    await attended({}, async ({ server }) => {
+    await withMonitoredNode({}, async ({ server }) => {
       const before = server.residentBytes
       const [mine, theirs] = [await server.connect(), await real.connect()]
       const argvs = [...requests(WITH_INTEGER, INTEGERS), ...requests(WITH_FLOAT, FLOATS)]
@@ -300,7 +300,7 @@ test('numbers at and beyond every limit get the same replies as in Redis', {
 })
 
 test('a string cannot grow beyond the maximum argument length', async () => {
-  await attended({ flags: ['--proto-max-bulk-len', '1mb'] }, async ({ server, witness }) => {
+  await withMonitoredNode({ flags: ['--proto-max-bulk-len', '1mb'] }, async ({ server, witness }) => {
     const refused = '-ERR string exceeds maximum allowed size (proto-max-bulk-len)'
     assert.equal(show(await witness.call('SETRANGE', 'key', String(MEBIBYTE), 'x')), refused)
     assert.equal((await witness.call('SETRANGE', 'key', String(MEBIBYTE - 1), 'x')).value, String(MEBIBYTE))

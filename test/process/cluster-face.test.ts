@@ -11,15 +11,15 @@ import { createCluster as createCluster6 } from 'redis'
 import { createCluster as createCluster5 } from 'redis5'
 import { eventually } from '../support/eventually.ts'
 import { hasRealRedis, startRealCluster } from '../support/real-redis.ts'
-import { attended, figure } from './attended.ts'
+import { withMonitoredNode, infoNumber } from './attended.ts'
 import { cli, run } from './redis-tool.ts'
-import { LAST_OF_FIRST, type Primary, withTwoPrimaries } from './two-primaries.ts'
+import { FIRST_NODE_LAST_SLOT, type Primary, withTwoPrimaries } from './two-primaries.ts'
 
 const KEYS = Array.from({ length: 200 }, (_, index) => `key:${index}`)
 
 test('redis-cli --cluster check and info report no problem', { timeout: 60_000 }, async (context) => {
   if (!hasRealRedis()) return context.skip()
-  await attended({}, async ({ server, witness }) => {
+  await withMonitoredNode({}, async ({ server, witness }) => {
     await witness.call('SET', 'key', 'value')
     const there = `127.0.0.1:${server.port}`
     const check = await cli(server, ['--cluster', 'check', there])
@@ -38,7 +38,7 @@ test('redis-cli --cluster check and info report no problem', { timeout: 60_000 }
 
 test('redis-cli --cluster cannot assign slots', { timeout: 60_000 }, async (context) => {
   if (!hasRealRedis()) return context.skip()
-  await attended({}, async ({ server, witness }) => {
+  await withMonitoredNode({}, async ({ server, witness }) => {
     assert.match((await cli(server, ['CLUSTER', 'ADDSLOTS', '1'])).out, /slots are assigned by the hash ring/)
     assert.equal(
       (await cli(server, ['--cluster', 'fix', `127.0.0.1:${server.port}`])).code,
@@ -53,7 +53,7 @@ test('redis-cli -c reads and writes, with databases and keys of many slots', {
   timeout: 60_000,
 }, async (context) => {
   if (!hasRealRedis()) return context.skip()
-  await attended({}, async ({ server }) => {
+  await withMonitoredNode({}, async ({ server }) => {
     const typed = [
       'SET a 1',
       'SET b 2',
@@ -74,7 +74,7 @@ test('redis-benchmark --cluster refuses a cluster of one node, as it does with R
   if (!hasRealRedis()) return context.skip()
   const real = await startRealCluster()
   try {
-    await attended({}, async ({ server }) => {
+    await withMonitoredNode({}, async ({ server }) => {
       for (const { port } of [real, server]) {
         const outcome = await run('redis-benchmark', port, ['--cluster', '-t', 'set', '-n', '10'])
         assert.deepEqual([outcome.code, outcome.errors.trim()], [1, 'Invalid cluster: 1 node(s).'])
@@ -94,7 +94,7 @@ test('redis-benchmark --cluster sends each key to its primary', { timeout: 60_00
     assert.match(outcome.out, /^"SET","\d/m)
     assert.match(outcome.out, /^"GET","\d/m)
     assert.doesNotMatch(outcome.out + outcome.errors, /error|moved/i)
-    assertAtHome(primaries)
+    assertKeysOnPrimaries(primaries)
   })
 })
 
@@ -110,12 +110,12 @@ test('redis-cli --cluster check passes with multiple primaries', { timeout: 60_0
 })
 
 /** Both nodes have keys, and each has only keys of its own slots. */
-function assertAtHome(primaries: readonly Primary[]): void {
+function assertKeysOnPrimaries(primaries: readonly Primary[]): void {
   for (const [i, { node }] of primaries.entries()) {
     let [ours, strange] = [0, 0]
     for (let slot = 0; slot < 16384; slot++) {
       const count = node.space.index.countOf(slot)
-      if (slot <= LAST_OF_FIRST === (i === 0)) ours += count
+      if (slot <= FIRST_NODE_LAST_SLOT === (i === 0)) ours += count
       else strange += count
     }
     assert.ok(ours > 0 && strange === 0, `node ${i}: ${ours} of its own, ${strange} of others`)
@@ -196,14 +196,14 @@ async function usesCluster(edition: Edition, port: number, primaryCount: number)
 }
 
 test('cluster-mode clients discover a one-node cluster', { timeout: 60_000 }, async (context) => {
-  await attended({}, async ({ server, witness }) => {
+  await withMonitoredNode({}, async ({ server, witness }) => {
     for (const edition of EDITIONS) {
       await context.test(edition.name, { timeout: 20_000 }, async () => {
         await witness.call('FLUSHALL')
         await usesCluster(edition, server.port, 1)
       })
     }
-    await eventually('all are gone', async () => (await figure(witness, 'connected_clients')) === 1)
+    await eventually('all are gone', async () => (await infoNumber(witness, 'connected_clients')) === 1)
   })
 })
 
@@ -212,15 +212,15 @@ test('clients in cluster mode go to the primary of each key', { timeout: 60_000 
     await context.test(edition.name, { timeout: 20_000 }, async () => {
       await withTwoPrimaries(async (primaries) => {
         await usesCluster(edition, primaries[1]!.port, 2)
-        assertAtHome(primaries)
+        assertKeysOnPrimaries(primaries)
       })
     })
   }
 })
 
 test('a plain client sees no cluster, and may use databases and any keys', { timeout: 60_000 }, async () => {
-  await attended({}, async ({ witness }) => {
-    assert.equal(await figure(witness, 'cluster_enabled'), 0)
+  await withMonitoredNode({}, async ({ witness }) => {
+    assert.equal(await infoNumber(witness, 'cluster_enabled'), 0)
     assert.equal((await witness.call('SELECT', '5')).value, 'OK')
     assert.equal((await witness.call('MSET', 'a', '1', 'b', '2')).value, 'OK')
     assert.equal((await witness.call('DBSIZE')).value, '2')

@@ -20,9 +20,9 @@ import { type Reply, show } from '../support/reply.ts'
 import { RespSocket } from '../support/resp-socket.ts'
 
 function folderOf(context: TestContext): string {
-  const folder = mkdtempSync(join(tmpdir(), 'hypercache-disk-'))
-  context.after(() => rmSync(folder, { recursive: true, force: true }))
-  return folder
+  const directory = mkdtempSync(join(tmpdir(), 'hypercache-disk-'))
+  context.after(() => rmSync(directory, { recursive: true, force: true }))
+  return directory
 }
 
 async function start(context: TestContext, dir: string, ...flags: string[]): Promise<ChildServer> {
@@ -147,20 +147,20 @@ for (const flags of [[], ['--appendonly', 'yes']])
   })
 
 test('supports a non-ASCII data directory name', async (context) => {
-  const folder = folderOf(context)
-  await start(context, join(folder, 'données'), '--appenddirname', '日誌')
-  assert.deepEqual(readdirSync(folder), ['données'])
-  assert.deepEqual(readdirSync(join(folder, 'données')), ['日誌'])
+  const directory = folderOf(context)
+  await start(context, join(directory, 'données'), '--appenddirname', '日誌')
+  assert.deepEqual(readdirSync(directory), ['données'])
+  assert.deepEqual(readdirSync(join(directory, 'données')), ['日誌'])
   const argv = ['--dir', 'données']
   const { nodes } = planLocalMesh(argv, loadConfig({ argv, environment: {}, readFile: () => '' }), false)
   assert.ok(nodes[0]!.argv.includes('données/node-1'), nodes[0]!.argv.join(' '))
 })
 
 test('supports non-ASCII configuration and password files', async (context) => {
-  const folder = folderOf(context)
+  const directory = folderOf(context)
   const write = (name: string, text: string): string => {
-    writeFileSync(join(folder, name), text)
-    return join(folder, name)
+    writeFileSync(join(directory, name), text)
+    return join(directory, name)
   }
   const users = write('accès', 'user app on >secret')
   const included = write('é.conf', `aclfile ${users}\nrequirepass-file ${write('clé', 'sésame')}`)

@@ -10,7 +10,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test, { type TestContext } from 'node:test'
 import { hexIdOf } from '../../src/session/hex-id.ts'
-import { BusRelay, type Meddler } from '../support/bus-relay.ts'
+import { BusRelay, type Interceptor } from '../support/bus-relay.ts'
 import { Authority, CertificateFiles } from '../support/certificates.ts'
 import { eventually } from '../support/eventually.ts'
 import { type MeshMember, MeshProcesses } from '../support/mesh-processes.ts'
@@ -21,10 +21,10 @@ import { sized } from '../support/thorough.ts'
 
 const [OLD, NEW] = ['the old secret of this test', 'the new secret of this test']
 
-async function relayed(context: TestContext, flags: readonly string[], newMeddler: () => Meddler) {
+async function relayed(context: TestContext, flags: readonly string[], newMeddler: () => Interceptor) {
   const relay = await BusRelay.open(3, newMeddler)
   context.after(() => relay.close())
-  const mesh = await MeshProcesses.start(3, flags, [], {}, relay.placeOf)
+  const mesh = await MeshProcesses.start(3, flags, [], {}, relay.locationOf)
   context.after(() => mesh.kill())
   return mesh
 }
@@ -63,8 +63,8 @@ async function wordsCaptured(context: TestContext, flags: readonly string[]): Pr
   await client.call('DEBUG', 'SLEEP', '0.8')
   client.destroy()
   assert.equal(kinds.size, 2)
-  const words = ['telltale-key', 'telltale-value', 'telltale-mesh', 'node-1', hexIdOf('node-1'), 'probe from']
-  return words.filter((word) => paths.some((path) => Buffer.concat(path).includes(word)))
+  const args = ['telltale-key', 'telltale-value', 'telltale-mesh', 'node-1', hexIdOf('node-1'), 'probe from']
+  return args.filter((word) => paths.some((path) => Buffer.concat(path).includes(word)))
 }
 
 test('without a secret, captured bus traffic exposes keys, values and names', async (context) => {
@@ -81,7 +81,7 @@ test('with tls-cluster, captured bus traffic exposes no keys, values or names', 
 })
 
 /** Flips a bit, drops or repeats some bytes, or holds the chunk back until the next one has passed. */
-function meddler(isDue: (kind: 'tcp' | 'udp') => boolean): Meddler {
+function meddler(isDue: (kind: 'tcp' | 'udp') => boolean): Interceptor {
   let held: Buffer[] = []
   return (bytes, kind) => {
     const late = held
@@ -168,9 +168,9 @@ test('a relay that flips, drops, repeats and swaps bytes corrupts no value and c
 })
 
 test('rotating the mesh secret and an edge key at 5,000 operations per second fails no operation', async (context) => {
-  const folder = mkdtempSync(join(tmpdir(), 'hypercache-secret-'))
-  context.after(() => rmSync(folder, { recursive: true }))
-  const files = [0, 1, 2, 3].map((at) => join(folder, `secret-${at}`))
+  const directory = mkdtempSync(join(tmpdir(), 'hypercache-secret-'))
+  context.after(() => rmSync(directory, { recursive: true }))
+  const files = [0, 1, 2, 3].map((at) => join(directory, `secret-${at}`))
   for (const file of files) writeFileSync(file, `${OLD}\n`)
   const edgeKey = () =>
     execFileSync(process.execPath, [

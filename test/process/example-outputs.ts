@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 
 /** test/embedding/package.test.ts runs these against the installed package. examples.test.ts runs the rest from source. */
-export const PART_EXAMPLES = [
+export const PACKAGE_EXAMPLES = [
   'own-authenticator.ts',
   'own-codec.ts',
   'own-transport.ts',

@@ -8,7 +8,7 @@ import test from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { freePorts } from '../support/child-server.ts'
 import { eventually } from '../support/eventually.ts'
-import { assertOutput, OUTPUTS, PART_EXAMPLES } from './example-outputs.ts'
+import { assertOutput, OUTPUTS, PACKAGE_EXAMPLES } from './example-outputs.ts'
 import { Launched } from './launched.ts'
 
 const ROOT = fileURLToPath(new URL('../../', import.meta.url))
@@ -61,7 +61,7 @@ test('each example prints its documented output and exits on its own', { timeout
   const mesh = new Launched(['mesh', '--port', String(port), '--bind', '127.0.0.1'])
   try {
     await eventually('the mesh is ready', () => /the mesh is ready: 3 nodes/.test(mesh.stdout), START_MS)
-    for (const name of Object.keys(OUTPUTS).filter((one) => !PART_EXAMPLES.includes(one))) {
+    for (const name of Object.keys(OUTPUTS).filter((one) => !PACKAGE_EXAMPLES.includes(one))) {
       await context.test(name, () => printsWhatItPromises(name, port))
     }
     assert.match(mesh.stderr, /node-\d stopped unexpectedly \(SIGKILL\)/, 'lose-a-node.ts has killed a node')

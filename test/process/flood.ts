@@ -16,13 +16,13 @@ const junk = Buffer.concat(
 
 for (let index = 0; index < connections!; index++) {
   const socket = net.connect({ port: port!, host: '127.0.0.1' })
-  const pour = (): void => {
+  const writeUntilFull = (): void => {
     while (socket.writable && socket.write(junk)) {}
   }
   socket.pause()
   socket.on('error', () => {})
-  socket.on('connect', pour)
-  socket.on('drain', pour)
+  socket.on('connect', writeUntilFull)
+  socket.on('drain', writeUntilFull)
 }
 
 // A closed socket is not replaced; the process runs until it is killed.

@@ -11,9 +11,9 @@ import { nodeCommand } from '../support/our-node.ts'
 import { show } from '../support/reply.ts'
 import { RespSocket } from '../support/resp-socket.ts'
 
-const CLIENTS_EACH = 4
+const CLIENTS_PER_NODE = 4
 /** How long the writes continue after the last node was ready. */
-const AFTERWARDS_MS = 2000
+const POST_READY_MS = 2000
 const DEADLINE_MS = 60_000
 const RETRY_MS = 10
 const READY = /ready to accept connections/
@@ -42,14 +42,14 @@ export async function freshStart(
   const startMs = performance.now()
   const nodes = ports.map((port, i) => new FreshNode(port, seedsOf(buses, i), flags, startMs))
   const tally = new Tally(startMs)
-  const clients = nodes.flatMap((node) => Array.from({ length: CLIENTS_EACH }, () => tally.write(node)))
+  const clients = nodes.flatMap((node) => Array.from({ length: CLIENTS_PER_NODE }, () => tally.write(node)))
   try {
     await Promise.all(nodes.map((node) => node.ready))
-    await new Promise((resolve) => setTimeout(resolve, AFTERWARDS_MS))
-    tally.isOver = true
+    await new Promise((resolve) => setTimeout(resolve, POST_READY_MS))
+    tally.isStopped = true
     await Promise.all(clients)
   } finally {
-    tally.isOver = true
+    tally.isStopped = true
     for (const node of nodes) node.kill()
   }
   const readyMs = nodes.map((node) => node.readyMs)
@@ -70,7 +70,7 @@ class FreshNode {
 
   constructor(port: number, seeds: readonly string[], flags: readonly string[], startMs: number) {
     this.port = port
-    const words = [
+    const args = [
       'start',
       '--port',
       String(port),
@@ -80,19 +80,19 @@ class FreshNode {
       seeds.join(','),
       ...flags,
     ]
-    this.#child = spawn(process.execPath, [...nodeCommand(), ...words], { stdio: ['ignore', 'pipe', 'pipe'] })
+    this.#child = spawn(process.execPath, [...nodeCommand(), ...args], { stdio: ['ignore', 'pipe', 'pipe'] })
     this.ready = new Promise((resolve, reject) => {
-      const fail = (why: string): void => reject(new Error(`${why}:\n${this.output}`))
+      const fail = (reason: string): void => reject(new Error(`${reason}:\n${this.output}`))
       const timer = setTimeout(() => fail(`node ${port} is not ready after ${DEADLINE_MS} ms`), DEADLINE_MS)
-      const hear = (chunk: Buffer): void => {
+      const onOutput = (chunk: Buffer): void => {
         this.output += chunk.toString('latin1')
         if (this.readyMs !== Number.POSITIVE_INFINITY || !READY.test(this.output)) return
         this.readyMs = performance.now() - startMs
         clearTimeout(timer)
         resolve()
       }
-      this.#child.stdout!.on('data', hear)
-      this.#child.stderr!.on('data', hear)
+      this.#child.stdout!.on('data', onOutput)
+      this.#child.stderr!.on('data', onOutput)
       this.#child.once('exit', (code) => fail(`node ${port} ended with ${code}`))
     })
     this.ready.catch(() => {})
@@ -105,7 +105,7 @@ class FreshNode {
 }
 
 class Tally {
-  isOver = false
+  isStopped = false
   writes = 0
   longestWaitMs = 0
   readonly failures: { readonly sentMs: number; readonly text: string }[] = []
@@ -118,7 +118,7 @@ class Tally {
   /** Writes sequentially to keys across all slots. */
   async write(node: FreshNode): Promise<void> {
     let socket: RespSocket | undefined
-    while (!this.isOver) {
+    while (!this.isStopped) {
       socket ??= await RespSocket.connect(node.port).catch(() => undefined)
       if (socket === undefined) {
         await new Promise((resolve) => setTimeout(resolve, RETRY_MS))

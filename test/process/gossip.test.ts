@@ -21,7 +21,7 @@ async function areAllUp(members: readonly GossipProcess[]): Promise<void> {
 }
 
 function hasUp(one: GossipProcess, id: string, birth: number): Promise<unknown> {
-  return one.hears(
+  return one.waitFor(
     (event) => event.type === 'member_up' && event.id === id && event.birth === birth,
     `that ${id} is up`,
   )
@@ -31,20 +31,20 @@ function hasUp(one: GossipProcess, id: string, birth: number): Promise<unknown> 
 async function pausesAndReturns(paused: GossipProcess, others: readonly GossipProcess[]): Promise<void> {
   const from = marks([paused, ...others])
   paused.signal('SIGSTOP')
-  await Promise.any(others.map((one) => one.hearsOf('peer_suspect', paused.id, from.get(one))))
+  await Promise.any(others.map((one) => one.waitForEvent('peer_suspect', paused.id, from.get(one))))
   paused.signal('SIGCONT')
   const doubters = others.filter((one) =>
     one.events.slice(from.get(one)).some((event) => event.type === 'peer_suspect' && event.id === paused.id),
   )
   assert.ok(doubters.length > 0, 'nobody has noticed')
-  await Promise.all(doubters.map((one) => one.hearsOf('peer_alive', paused.id, from.get(one))))
+  await Promise.all(doubters.map((one) => one.waitForEvent('peer_alive', paused.id, from.get(one))))
 }
 
 async function diesForAll(lost: GossipProcess, others: readonly GossipProcess[]): Promise<void> {
   const from = marks(others)
   lost.signal('SIGKILL')
   await lost.exited
-  await Promise.all(others.map((one) => one.hearsOf('peer_evicted', lost.id, from.get(one))))
+  await Promise.all(others.map((one) => one.waitForEvent('peer_evicted', lost.id, from.get(one))))
   for (const one of others) {
     const story = one.events.slice(from.get(one)).filter((event) => event.id === lost.id)
     const types = story.map((event) => event.type).filter((type) => DEATH.includes(type))
@@ -68,7 +68,7 @@ async function leavesForAll(leaver: GossipProcess, others: readonly GossipProces
   assert.equal(await leaver.exited, 0)
   assert.equal(leaver.events.at(-1)!.type, 'self_left')
   for (const one of others) {
-    await one.hearsOf('peer_evicted', leaver.id, from.get(one))
+    await one.waitForEvent('peer_evicted', leaver.id, from.get(one))
     const isDoubted = one.events.slice(from.get(one)).some(({ type }) => type === 'peer_suspect')
     assert.equal(isDoubted, false, `${one.id} has doubted one that left`)
   }
@@ -77,7 +77,7 @@ async function leavesForAll(leaver: GossipProcess, others: readonly GossipProces
 test('five processes form a mesh through one seed, tolerate a pause, evict a killed member, and let it rejoin', {
   timeout: 120_000,
 }, async (t) => {
-  t.after(() => GossipProcess.endAll())
+  t.after(() => GossipProcess.killAll())
   const ada = await GossipProcess.start('ada', [])
   const begin = (id: string) => GossipProcess.start(id, [ada.address])
   const [bob, cy, dee, eve] = await Promise.all([begin('bob'), begin('cy'), begin('dee'), begin('eve')])
@@ -94,7 +94,7 @@ test('five processes form a mesh through one seed, tolerate a pause, evict a kil
   for (const one of [ada, bob, cy, dee]) {
     const isNewLife = (event: MemberEvent): boolean =>
       event.type === 'peer_joined' && event.birth === back.birth
-    await one.hears(isNewLife, 'that eve lives again')
+    await one.waitFor(isNewLife, 'that eve lives again')
   }
   areUntouched([ada, bob, cy, dee, back], 'eve', back)
 

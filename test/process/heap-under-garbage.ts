@@ -8,7 +8,7 @@ import v8 from 'node:v8'
 import vm from 'node:vm'
 import { limitHeapGrowth } from '../../src/tuning/heap.ts'
 
-const [ALIVE, ROUNDS, ROUND_OBJECTS, LIFE_ROUNDS] = [500_000, 1500, 2000, 100]
+const [ALIVE, ROUNDS, ROUND_OBJECTS, LIFETIME_ROUNDS] = [500_000, 1500, 2000, 100]
 
 function objects(count: number): object[] {
   return Array.from({ length: count }, (_, i) => ({ i, list: [i] }))
@@ -20,9 +20,9 @@ const alive = objects(ALIVE)
 vm.runInNewContext('gc')()
 const aliveBytes = process.memoryUsage().heapUsed
 const young: object[][] = []
-let mostBytes = 0
+let peakBytes = 0
 for (let round = 0; round < ROUNDS; round++) {
-  young[round % LIFE_ROUNDS] = objects(ROUND_OBJECTS)
-  mostBytes = Math.max(mostBytes, process.memoryUsage().heapUsed)
+  young[round % LIFETIME_ROUNDS] = objects(ROUND_OBJECTS)
+  peakBytes = Math.max(peakBytes, process.memoryUsage().heapUsed)
 }
-console.log(alive.length === ALIVE ? mostBytes / aliveBytes : Number.NaN)
+console.log(alive.length === ALIVE ? peakBytes / aliveBytes : Number.NaN)

@@ -43,7 +43,7 @@ test('MEMORY PURGE shrinks the heap to its live data', async () => {
   const node = await startOurNode()
   try {
     const client = await node.connect()
-    const figure = async (name: string): Promise<number> => {
+    const stat = async (name: string): Promise<number> => {
       const { value } = await client.call('INFO', 'memory')
       return Number(new RegExp(`^${name}:(\\d+)`, 'm').exec(String(value))?.[1])
     }
@@ -51,12 +51,12 @@ test('MEMORY PURGE shrinks the heap to its live data', async () => {
     const channels = Array.from({ length: CHANNELS }, (_, i) => `channel:${i}`)
     listener.command('SUBSCRIBE', ...channels)
     for (let i = 0; i < CHANNELS; i++) await listener.next()
-    const [used, total] = [await figure('mem_heap_used'), await figure('mem_heap_total')]
+    const [used, total] = [await stat('mem_heap_used'), await stat('mem_heap_total')]
     listener.command('UNSUBSCRIBE')
     for (let i = 0; i < CHANNELS; i++) await listener.next()
     for (let i = 0; i < 2; i++) assert.equal((await client.call('MEMORY', 'PURGE')).value, 'OK')
-    assert.ok((await figure('mem_heap_used')) < used, 'used')
-    assert.ok((await figure('mem_heap_total')) < total, 'total')
+    assert.ok((await stat('mem_heap_used')) < used, 'used')
+    assert.ok((await stat('mem_heap_total')) < total, 'total')
     client.destroy()
     listener.destroy()
   } finally {

@@ -8,7 +8,7 @@ import { Redis as Redis6, type RedisOptions } from 'ioredis'
 import { Redis as Redis5 } from 'ioredis5'
 import { eventually } from '../support/eventually.ts'
 import { startOurNode } from '../support/our-node.ts'
-import { attended } from './attended.ts'
+import { withMonitoredNode } from './attended.ts'
 import { Launched } from './launched.ts'
 
 type Client = Redis6
@@ -65,7 +65,7 @@ async function pipelinesAndTransactions(client: Client, other: Client): Promise<
   pipeline.lpush('text', 'wrong')
   const results = (await pipeline.exec())!
   assert.ok(
-    results.length === 1001 && results.slice(0, 1000).every(([error, answer]) => !error && answer === 'OK'),
+    results.length === 1001 && results.slice(0, 1000).every(([error, reply]) => !error && reply === 'OK'),
   )
   assert.match(String(results[1000]![0]), /WRONGTYPE/)
   assert.deepEqual(await client.multi().incr('count').get('count').exec(), [
@@ -82,27 +82,27 @@ async function pipelinesAndTransactions(client: Client, other: Client): Promise<
 
 async function scans(client: Client): Promise<void> {
   const keys = new Set<string>()
-  for await (const portion of client.scanStream({ match: 'many:*', count: 100 })) {
-    for (const key of portion as string[]) keys.add(key)
+  for await (const batch of client.scanStream({ match: 'many:*', count: 100 })) {
+    for (const key of batch as string[]) keys.add(key)
   }
   assert.equal(keys.size, 1000)
   const fields: string[] = []
-  for await (const portion of client.hscanStream('hash')) fields.push(...(portion as string[]))
+  for await (const batch of client.hscanStream('hash')) fields.push(...(batch as string[]))
   assert.deepEqual(fields.sort(), ['2', 'field', 'other', 'value'])
 }
 
 async function messages(client: Client, listener: Client): Promise<void> {
-  const heard: string[] = []
-  listener.on('message', (channel, message) => heard.push(`${channel}=${message}`))
-  listener.on('pmessage', (pattern, channel, message) => heard.push(`${pattern}:${channel}=${message}`))
-  listener.on('smessage', (channel: string, message: string) => heard.push(`shard:${channel}=${message}`))
+  const received: string[] = []
+  listener.on('message', (channel, message) => received.push(`${channel}=${message}`))
+  listener.on('pmessage', (pattern, channel, message) => received.push(`${pattern}:${channel}=${message}`))
+  listener.on('smessage', (channel: string, message: string) => received.push(`shard:${channel}=${message}`))
   assert.equal(await listener.subscribe('news', 'other'), 2)
   await listener.psubscribe('n*')
   await listener.ssubscribe('shard')
   assert.equal(await client.publish('news', 'hello'), 2)
   assert.equal(await client.spublish('shard', 'there'), 1)
-  await eventually('all are heard', () => heard.length === 3)
-  assert.deepEqual(heard.sort(), ['n*:news=hello', 'news=hello', 'shard:shard=there'])
+  await eventually('all are heard', () => received.length === 3)
+  assert.deepEqual(received.sort(), ['n*:news=hello', 'news=hello', 'shard:shard=there'])
   await listener.unsubscribe('news', 'other')
   await listener.sunsubscribe('shard')
   await listener.punsubscribe()
@@ -119,7 +119,7 @@ async function waiting(client: Client, other: Client): Promise<void> {
 }
 
 test('values, pipelines, transactions, scans, blocking commands and pub/sub', { timeout: 60_000 }, async (context) => {
-  await attended({}, async ({ server, witness }) => {
+  await withMonitoredNode({}, async ({ server, witness }) => {
     for (const { name, open } of EDITIONS) {
       await context.test(name, { timeout: 20_000 }, async () => {
         await witness.call('FLUSHALL')
@@ -137,7 +137,7 @@ test('values, pipelines, transactions, scans, blocking commands and pub/sub', { 
 })
 
 test('a client with a password, a name and another database', { timeout: 60_000 }, async (context) => {
-  await attended({ password: 'secret' }, async ({ server }) => {
+  await withMonitoredNode({ password: 'secret' }, async ({ server }) => {
     for (const { name, open } of EDITIONS) {
       await context.test(name, { timeout: 20_000 }, async () => {
         const client = open(server.port, { password: 'secret', db: 3, connectionName: 'tester' })
@@ -148,9 +148,9 @@ test('a client with a password, a name and another database', { timeout: 60_000 
           maxRetriesPerRequest: 0,
           enableReadyCheck: false,
         }
-        const stranger = open(server.port, lonely)
-        await assert.rejects(stranger.get('key'), /NOAUTH/)
-        stranger.disconnect()
+        const unknownPeer = open(server.port, lonely)
+        await assert.rejects(unknownPeer.get('key'), /NOAUTH/)
+        unknownPeer.disconnect()
         client.disconnect()
       })
     }

@@ -19,7 +19,7 @@ export class Launched {
   stderr = ''
   readonly exited: Promise<number | null>
   readonly #child: ChildProcess
-  #isOver = false
+  #hasExited = false
 
   constructor(argv: readonly string[], environment: Readonly<Record<string, string>> = {}) {
     const inherited = Object.entries(process.env).filter(([name]) => !/^HYPERCACHE_/.test(name))
@@ -36,21 +36,21 @@ export class Launched {
     this.exited = new Promise((resolve) => {
       child.once('close', (code) => {
         running.delete(child)
-        this.#isOver = true
+        this.#hasExited = true
         resolve(code)
       })
     })
   }
 
-  get isOver(): boolean {
-    return this.#isOver
+  get hasExited(): boolean {
+    return this.#hasExited
   }
 
   /** Retries until the server accepts a connection. */
   async connect(port: number, host = '127.0.0.1'): Promise<RespSocket> {
     let socket: RespSocket | undefined
     await eventually(`somebody listens on ${port}`, async () => {
-      if (this.#isOver) throw new Error(`it ended: ${this.stderr}${this.stdout}`)
+      if (this.#hasExited) throw new Error(`it ended: ${this.stderr}${this.stdout}`)
       socket = await RespSocket.connect(port, host).catch(() => undefined)
       return socket !== undefined
     })

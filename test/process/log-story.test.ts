@@ -15,15 +15,15 @@ const SAME_SECRET =
   'Give all nodes the same --mesh-secret (on one machine, and without one, the same --requirepass), --mesh-name and --tls-cluster.'
 
 /** Returns the node's log messages, without times. */
-function story({ server }: MeshMember): string[] {
+function logMessages({ server }: MeshMember): string[] {
   const lines = server.output.split('\n').filter((line) => line.startsWith('{') && line.endsWith('}'))
   return lines.map((line) => String(JSON.parse(line).msg).replace(/\b[\d.]+ (?:s|min)\b/g, '_ s'))
 }
 
-async function logs(member: MeshMember, sentence: string): Promise<void> {
+async function logs(member: MeshMember, message: string): Promise<void> {
   await eventually(
-    `${member.name} tells: ${sentence}`,
-    () => story(member).some((line) => line.startsWith(sentence)),
+    `${member.name} tells: ${message}`,
+    () => logMessages(member).some((line) => line.startsWith(message)),
     LOGGED_MS,
   )
 }
@@ -42,7 +42,7 @@ test('for a killed node, a frozen node and a lost majority the log names nodes a
     await mesh.formed(3, 60_000)
     await eventually(
       'its return is told',
-      () => story(third).some((line) => line.startsWith(`${first.name} is back after _ s`)),
+      () => logMessages(third).some((line) => line.startsWith(`${first.name} is back after _ s`)),
       LOGGED_MS,
     )
 
@@ -58,13 +58,13 @@ test('for a killed node, a frozen node and a lost majority the log names nodes a
     await eventually(
       'the lost majority is told',
       () => {
-        return story(first).some((line) =>
+        return logMessages(first).some((line) =>
           /2 of 3 nodes are gone, no reads or writes until one returns$/.test(line),
         )
       },
       LOGGED_MS,
     )
-    assert.doesNotMatch(story(first).join('\n'), /[0-9a-f]{40}/)
+    assert.doesNotMatch(logMessages(first).join('\n'), /[0-9a-f]{40}/)
   })
 })
 
@@ -83,13 +83,13 @@ test('both nodes log why a peer with a different secret, or a remote peer withou
   }
   try {
     const open = await start(0, [])
-    const stranger = await start(1, [open.bus])
+    const unknownPeer = await start(1, [open.bus])
     await logs(
       open,
-      `${stranger.host} tried to join and was refused: this node has no mesh-secret. Give all nodes the same --mesh-secret.`,
+      `${unknownPeer.host} tried to join and was refused: this node has no mesh-secret. Give all nodes the same --mesh-secret.`,
     )
     const why = `its mesh-secret differs from that of this node, or one of them has none. ${SAME_SECRET}`
-    await logs(stranger, `${open.bus} has refused this node: ${why}`)
+    await logs(unknownPeer, `${open.bus} has refused this node: ${why}`)
 
     const closed = await start(2, [], '--mesh-secret', 'the secret of this test')
     const mistaken = await start(3, [closed.bus], '--mesh-secret', 'another one, by mistake')

@@ -6,7 +6,7 @@ import test, { after, before, beforeEach } from 'node:test'
 import type { ChildServer } from '../support/child-server.ts'
 import { startOurNode } from '../support/our-node.ts'
 import type { RespSocket } from '../support/resp-socket.ts'
-import { ENDLESS, PATIENCE, plain, text, untilBusy, untilBusyReplies } from './long-scripts.ts'
+import { ENDLESS, TEST_TIMEOUT, plain, text, untilBusy, untilBusyReplies } from './long-scripts.ts'
 
 let server: ChildServer
 let runner: RespSocket
@@ -40,7 +40,7 @@ const ENDLESS_SCRIPTS = {
 }
 
 for (const [name, script] of Object.entries(ENDLESS_SCRIPTS)) {
-  test(`SCRIPT KILL from a new connection aborts ${name}`, PATIENCE, async () => {
+  test(`SCRIPT KILL from a new connection aborts ${name}`, TEST_TIMEOUT, async () => {
     const digest = await text(other, 'DEBUG', 'DIGEST')
     runner.command('EVAL', script, '0')
     runner.command('ECHO', 'behind')
@@ -80,18 +80,18 @@ const BOMBS: Readonly<Record<string, readonly [script: string, error: RegExp]>> 
 }
 
 for (const [name, [script, error]] of Object.entries(BOMBS)) {
-  test(`${name} ends in an error and changes nothing`, PATIENCE, async () => {
+  test(`${name} ends in an error and changes nothing`, TEST_TIMEOUT, async () => {
     const digest = await text(runner, 'DEBUG', 'DIGEST')
     assert.match(await text(runner, 'EVAL', script, '0'), error)
     assert.equal(await text(runner, 'DEBUG', 'DIGEST'), digest)
   })
 }
 
-test('a script of 10 MB runs', PATIENCE, async () => {
+test('a script of 10 MB runs', TEST_TIMEOUT, async () => {
   assert.equal(await text(runner, 'EVAL', `return #'${'x'.repeat(1e7)}'`, '0'), '10000000')
 })
 
-test('a script that has written cannot be killed, and none of its commands runs twice', PATIENCE, async () => {
+test('a script that has written cannot be killed, and none of its commands runs twice', TEST_TIMEOUT, async () => {
   const script = `
     local random = math.random(1e9)
     redis.call('rpush', 'log', random) redis.call('set', 'short', 'lives', 'px', 1)
@@ -107,7 +107,7 @@ test('a script that has written cannot be killed, and none of its commands runs 
 
 test(
   'a transaction continues after its long scripts, and blocked clients wait until it completes',
-  PATIENCE,
+  TEST_TIMEOUT,
   async () => {
     const blocked = await server.connect()
     blocked.command('BLPOP', 'queue', '0')
@@ -133,7 +133,7 @@ test(
   },
 )
 
-test('a transaction sent during a busy script is discarded', PATIENCE, async () => {
+test('a transaction sent during a busy script is discarded', TEST_TIMEOUT, async () => {
   runner.command('EVAL', ENDLESS, '0')
   await untilBusy(other)
   assert.equal(await text(other, 'MULTI'), 'OK')
@@ -143,7 +143,7 @@ test('a transaction sent during a busy script is discarded', PATIENCE, async () 
   await runner.next()
 })
 
-test('a script runs to completion after its client disconnects', PATIENCE, async () => {
+test('a script runs to completion after its client disconnects', TEST_TIMEOUT, async () => {
   const leaving = await server.connect()
   leaving.command('EVAL', `redis.call('incr', 'left') ${untilBusyReplies(3)} redis.call('incr', 'left')`, '0')
   await untilBusy(other)
@@ -152,7 +152,7 @@ test('a script runs to completion after its client disconnects', PATIENCE, async
   assert.equal(await text(other, 'GET', 'left'), '2')
 })
 
-test('FUNCTION STATS describes a long function, and FUNCTION KILL ends it', PATIENCE, async () => {
+test('FUNCTION STATS describes a long function, and FUNCTION KILL ends it', TEST_TIMEOUT, async () => {
   await runner.call(
     'FUNCTION',
     'LOAD',
@@ -169,7 +169,7 @@ test('FUNCTION STATS describes a long function, and FUNCTION KILL ends it', PATI
   assert.match(String((await runner.next()).value), /killed by user.* spin, on @user_function:2/)
 })
 
-test('a long function whose commands depend on library state ends in an error', PATIENCE, async () => {
+test('a long function whose commands depend on library state ends in an error', TEST_TIMEOUT, async () => {
   const body = `n = n + 1 redis.call('get', 'key' .. n) if n > 1 then ${ENDLESS} end`
   await runner.call(
     'FUNCTION',
@@ -180,7 +180,7 @@ test('a long function whose commands depend on library state ends in an error', 
   assert.match(await text(runner, 'FCALL', 'count', '0'), /called different commands when it was rerun/)
 })
 
-test("below the busy threshold, other clients wait and never see a script's partial writes", PATIENCE, async () => {
+test("below the busy threshold, other clients wait and never see a script's partial writes", TEST_TIMEOUT, async () => {
   await runner.call('CONFIG', 'SET', 'lua-time-limit', '0')
   await runner.call('SET', 'sum', '0')
   // More replies than the journal holds: the script moves to the thread, however fast the machine is.
@@ -191,7 +191,7 @@ test("below the busy threshold, other clients wait and never see a script's part
   await runner.call('CONFIG', 'SET', 'lua-time-limit', '10')
 })
 
-test('SHUTDOWN NOSAVE stops a node whose script cannot be killed', PATIENCE, async () => {
+test('SHUTDOWN NOSAVE stops a node whose script cannot be killed', TEST_TIMEOUT, async () => {
   runner.command('EVAL', `redis.call('set', 'k', 'v') ${ENDLESS}`, '0')
   await untilBusy(other)
   other.command('SHUTDOWN', 'NOSAVE')

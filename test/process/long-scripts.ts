@@ -7,7 +7,7 @@ import type { RespSocket } from '../support/resp-socket.ts'
 
 export const ENDLESS = 'while true do end'
 /** A test that hits this timeout has found a bug. */
-export const PATIENCE = { timeout: 120_000 }
+export const TEST_TIMEOUT = { timeout: 120_000 }
 
 /**
  * Returns a script that runs until `count` requests have received -BUSY since CONFIG RESETSTAT, so the test, rather

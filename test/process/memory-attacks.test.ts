@@ -41,7 +41,7 @@ async function attackTarget(small: SmallMesh, target: attacks.Target): Promise<v
       await create()
     return reply
   }
-  for (const row of attacks.attackedRows().filter((one) => attacks.isAttackedWith(one, target))) {
+  for (const row of attacks.attackedCommands().filter((one) => attacks.isAttackedWith(one, target))) {
     let isRepeated = false
     for (const request of attacks.attacksOn(row, target, SIZES)) {
       const reply = await attack([request])

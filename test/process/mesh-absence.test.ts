@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { eventually } from '../support/eventually.ts'
-import { figuresOf, withMesh } from '../support/mesh-processes.ts'
+import { parseStats, withMesh } from '../support/mesh-processes.ts'
 import type { RespSocket } from '../support/resp-socket.ts'
 
 /** By then a node is removed with the default evict-timeout. */
@@ -15,8 +15,8 @@ const REPLAYED_MS_MAX = 120_000
 const KEYS = 5000
 
 async function infoOf(client: RespSocket): Promise<(name: string) => number> {
-  const figures = figuresOf(await client.call('MESH', 'INFO'))
-  return (name) => Number(figures.get(`mesh_${name}`))
+  const stats = parseStats(await client.call('MESH', 'INFO'))
+  return (name) => Number(stats.get(`mesh_${name}`))
 }
 
 async function writeAll(client: RespSocket): Promise<void> {

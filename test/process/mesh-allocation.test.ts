@@ -20,7 +20,7 @@ const [ROUNDS_MIN, ROUNDS_MAX] = [5, 100]
 const VALUE = 'v'.repeat(100)
 
 /** Timestamps and versions are not Smis. They are boxed when passed to a function that V8 has not inlined. */
-const COMMANDS: readonly (readonly [words: readonly string[], numbers: number])[] = [
+const COMMANDS: readonly (readonly [args: readonly string[], numbers: number])[] = [
   [['SET', VALUE], 1],
   [['GET'], 0],
   [['SET', VALUE, 'EX', '3600'], 3],

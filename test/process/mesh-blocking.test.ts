@@ -24,7 +24,7 @@ import type { RespSocket } from '../support/resp-socket.ts'
 const PATIENT_MS = 30_000
 
 /** A new key whose primary is `actor`. */
-async function keyActedForBy(actor: MeshMember, prefix: string): Promise<string> {
+async function keyWithPrimary(actor: MeshMember, prefix: string): Promise<string> {
   const client = await actor.connect()
   try {
     for (let i = 0; ; i++) {
@@ -60,7 +60,7 @@ async function push(member: MeshMember, key: string, ...values: string[]): Promi
 
 async function threeNodesTakePart({ members }: MeshProcesses): Promise<void> {
   const [entry, actor, pusher] = members as [MeshMember, MeshMember, MeshMember]
-  const key = await keyActedForBy(actor, 'list')
+  const key = await keyWithPrimary(actor, 'list')
   const waiting = await begin(entry, key, 'BLPOP', key, '0')
   await push(pusher, key, 'one', 'two')
   assert.equal(show(await waiting.next()), `["${key}", "one"]`)
@@ -78,7 +78,7 @@ async function threeNodesTakePart({ members }: MeshProcesses): Promise<void> {
 
 async function timesEnd({ members }: MeshProcesses): Promise<void> {
   const [entry, actor, pusher] = members as [MeshMember, MeshMember, MeshMember]
-  const key = await keyActedForBy(actor, 'late')
+  const key = await keyWithPrimary(actor, 'late')
   const [client, other] = [await entry.connect(), await entry.connect()]
   const startMs = performance.now()
   assert.equal(show(await client.call('BLPOP', key, '0.5')), '(nil-array)')
@@ -103,7 +103,7 @@ async function timesEnd({ members }: MeshProcesses): Promise<void> {
 
 async function clientsOfAllKindsWait({ members }: MeshProcesses): Promise<void> {
   const [entry, actor, pusher] = members as [MeshMember, MeshMember, MeshMember]
-  const key = await keyActedForBy(actor, 'clients')
+  const key = await keyWithPrimary(actor, 'clients')
   const [ioredis, behind] = Array.from(
     { length: 2 },
     () => new Redis({ port: entry.port, host: '127.0.0.1' }),
@@ -145,7 +145,7 @@ test('clients blocked on keys of a killed primary are served by the next one', {
 }, async () => {
   await withMesh(3, [], async (mesh) => {
     const [actor, entry, pusher] = await mesh.primaryAndReplicas()
-    const key = await keyActedForBy(actor, 'orphan')
+    const key = await keyWithPrimary(actor, 'orphan')
     const clients = [
       await begin(entry, key, 'BLPOP', key, '0'),
       await begin(pusher, key, 'BLMOVE', key, `{${key}}moved`, 'LEFT', 'LEFT', '60'),
@@ -211,7 +211,7 @@ test('clients blocked on a frozen primary are disconnected, and it pops nothing 
 }, async () => {
   await withMesh(3, [], async (mesh) => {
     const [actor, entry, pusher] = await mesh.primaryAndReplicas()
-    const key = await keyActedForBy(actor, 'asleep')
+    const key = await keyWithPrimary(actor, 'asleep')
     const waiting = await begin(entry, key, 'BLPOP', key, '0')
     const brief = await begin(entry, key, 'BLPOP', `{${key}}none`, '1')
     actor.freeze()

@@ -9,9 +9,9 @@ import { show } from '../support/reply.ts'
 
 const KEYS = Array.from({ length: 60 }, (_, i) => `chaos:${i}`)
 
-async function order(member: MeshMember, ...words: string[]): Promise<void> {
+async function order(member: MeshMember, ...args: string[]): Promise<void> {
   const client = await member.connect()
-  assert.equal(show(await client.call('MESH', 'CHAOS', ...words)), '+OK')
+  assert.equal(show(await client.call('MESH', 'CHAOS', ...args)), '+OK')
   client.destroy()
 }
 

@@ -38,11 +38,11 @@ async function joinAndLeave(mesh: MeshProcesses, clients: SteadyClients): Promis
 
 async function restartAll(mesh: MeshProcesses, clients: SteadyClients): Promise<void> {
   for (const member of mesh.members) {
-    await clients.spare(member)
+    await clients.detach(member)
     await stopped(member)
     await mesh.restart(member)
     await mesh.formed(3, FORMED_MS)
-    await clients.request(member)
+    await clients.attach(member)
     clients.report(`${member.name} has restarted`)
   }
 }
@@ -56,7 +56,7 @@ for (const placement of PLACEMENTS)
       await withMesh(3, PLACEMENT_FLAGS[placement], async (mesh) => {
         const clients = new SteadyClients(3)
         await clients.fill(mesh.at(0))
-        for (const member of mesh.members) await clients.request(member)
+        for (const member of mesh.members) await clients.attach(member)
         for (let round = 0; round < ROUNDS; round++) {
           await joinAndLeave(mesh, clients)
           await restartAll(mesh, clients)

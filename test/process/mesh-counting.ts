@@ -9,11 +9,11 @@ import assert from 'node:assert/strict'
 import { Redis } from 'ioredis'
 import type { MeshMember } from '../support/mesh-processes.ts'
 
-const ANSWER_MS = 15_000
+const COMMAND_TIMEOUT_MS = 15_000
 /** Errors that guarantee the write had no effect. */
-const CLEAR_NO = /^(NOREPLICAS|CLUSTERDOWN|TRYAGAIN)/
+const DEFINITE_FAILURE = /^(NOREPLICAS|CLUSTERDOWN|TRYAGAIN)/
 
-export class Counting {
+export class CounterClients {
   readonly keys: readonly string[]
   successCount = 0
   failureCount = 0
@@ -33,7 +33,7 @@ export class Counting {
     this.#acknowledged = this.keys.map(() => 0)
     this.#uncertain = this.keys.map(() => 0)
     this.#successMs = this.keys.map(() => [])
-    this.#client = new Redis({ port: member.port, host: '127.0.0.1', commandTimeout: ANSWER_MS })
+    this.#client = new Redis({ port: member.port, host: '127.0.0.1', commandTimeout: COMMAND_TIMEOUT_MS })
     this.#client.on('error', () => {})
     this.#client.on('close', () => {
       for (const index of this.#inFlight) this.#uncertain[index]!++
@@ -53,7 +53,7 @@ export class Counting {
         const { message } = error as Error
         this.failureCount++
         this.failures.set(message, (this.failures.get(message) ?? 0) + 1)
-        if (!CLEAR_NO.test(message)) this.#uncertain[index]!++
+        if (!DEFINITE_FAILURE.test(message)) this.#uncertain[index]!++
       }
       this.#inFlight.delete(index)
       await new Promise((resolve) => setTimeout(resolve, pauseMs))
@@ -102,7 +102,7 @@ export class Counting {
     return Math.max(...gaps)
   }
 
-  get failedShare(): number {
+  get failureRate(): number {
     return this.failureCount / (this.failureCount + this.successCount)
   }
 

@@ -8,7 +8,7 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { eventually } from '../support/eventually.ts'
 import {
-  figuresOf,
+  parseStats,
   type MeshMember,
   MeshProcesses,
   PLACEMENT_FLAGS,
@@ -19,9 +19,9 @@ import {
 } from '../support/mesh-processes.ts'
 import { show } from '../support/reply.ts'
 import type { RespSocket } from '../support/resp-socket.ts'
-import { figure } from './attended.ts'
-import { Counting } from './mesh-counting.ts'
-import { keysActedForBy } from './primaries.ts'
+import { infoNumber } from './attended.ts'
+import { CounterClients } from './mesh-counting.ts'
+import { keysWithPrimary } from './primaries.ts'
 
 const COUNTERS = 60
 /** About 1000 increments per second. Without a pause, the load would saturate the CPU. */
@@ -65,15 +65,15 @@ for (const placement of PLACEMENTS)
   }, async () => {
     await withMesh(3, PLACEMENT_FLAGS[placement], async (mesh) => {
       const [victim, first, third] = await mesh.primaryAndReplicas()
-      const counting = new Counting(first, COUNTERS, PAUSE_MS)
+      const counting = new CounterClients(first, COUNTERS, PAUSE_MS)
       await counting.progress(5)
-      const orphans = await keysActedForBy(victim, counting.keys, first)
+      const orphans = await keysWithPrimary(victim, counting.keys, first)
       assert.ok(orphans.length > 0, 'some counters live with the victim')
       const killedMs = performance.now()
       await victim.kill()
       await counting.progress(50)
       await counting.stop()
-      assert.ok(counting.failedShare < FAILED_SHARE_MAX, counting.describe())
+      assert.ok(counting.failureRate < FAILED_SHARE_MAX, counting.describe())
       // The length of the gap depends on the machine. simulation/fencing.test.ts bounds it, and the KPI gap-kill measures it.
       assert.ok(Number.isFinite(counting.firstSuccessAfterMs(killedMs, orphans)), counting.describe())
       for (const member of [first, third]) await counting.assertAllCounted(member)
@@ -88,7 +88,7 @@ test('a node that restarts empty never returns a wrong nil or a wrong value', {
     const client = await first.connect()
     await fill(client, 'key')
     await victim.kill()
-    const counting = new Counting(first, COUNTERS, PAUSE_MS)
+    const counting = new CounterClients(first, COUNTERS, PAUSE_MS)
     await counting.progress(5)
     const isBack = mesh.restart(victim)
     await isBack
@@ -106,7 +106,7 @@ test('a node that restarts empty never returns a wrong nil or a wrong value', {
     await assertValues(reader)
     await counting.progress(5)
     await counting.stop()
-    assert.ok(counting.failedShare < FAILED_SHARE_MAX, counting.describe())
+    assert.ok(counting.failureRate < FAILED_SHARE_MAX, counting.describe())
     for (const member of mesh.members) await counting.assertAllCounted(member)
   })
 })
@@ -119,7 +119,7 @@ test('a node that was frozen brings back neither deleted keys nor old values', {
     const keys = Array.from({ length: 300 }, (_, i) => `key:${i}`)
     const client = await first.connect()
     await write(client, keys.length, (i) => ['SET', keys[i]!, 'old'])
-    const its = await keysActedForBy(victim, keys, first)
+    const its = await keysWithPrimary(victim, keys, first)
     const probe = `{${its[0]}}probe`
     const waiting = await victim.connect()
     victim.freeze()
@@ -192,13 +192,13 @@ test('after SIGTERM a node leaves and exits with 0, and the others continue', {
     const [leaver, first] = await mesh.primaryAndReplicas()
     const client = await first.connect()
     await fill(client, 'key')
-    const counting = new Counting(first, COUNTERS, PAUSE_MS)
+    const counting = new CounterClients(first, COUNTERS, PAUSE_MS)
     await counting.progress(5)
     assert.equal(await leaver.server.stop(), 0)
     await mesh.formed(2)
     await counting.progress(20)
     await counting.stop()
-    assert.ok(counting.failedShare < FAILED_SHARE_MAX, counting.describe())
+    assert.ok(counting.failureRate < FAILED_SHARE_MAX, counting.describe())
     for (const member of mesh.running) await counting.assertAllCounted(member)
     await assertValues(client)
   })
@@ -209,17 +209,17 @@ test('a fourth node joins under load and serves', { timeout: 120_000 }, async ()
     const first = mesh.at(0)
     const client = await first.connect()
     await fill(client, 'key')
-    const counting = new Counting(first, COUNTERS, PAUSE_MS)
+    const counting = new CounterClients(first, COUNTERS, PAUSE_MS)
     await counting.progress(5)
     const newcomer = await mesh.add()
     await mesh.formed(4)
     await counting.progress(20)
     await counting.stop()
-    assert.ok(counting.failedShare < FAILED_SHARE_MAX, counting.describe())
+    assert.ok(counting.failureRate < FAILED_SHARE_MAX, counting.describe())
     for (const member of mesh.members) await counting.assertAllCounted(member)
     const reader = await newcomer.connect()
     await assertValues(reader)
-    assert.ok((await figure(reader, 'mesh_slots_acting')) > 0, 'the node is the primary of some slots')
+    assert.ok((await infoNumber(reader, 'mesh_slots_acting')) > 0, 'the node is the primary of some slots')
     await write(reader, KEY_COUNT, (i) => ['SET', `key:${i}`, 'anew'])
     await assertValues(client, () => 'anew')
   })
@@ -251,7 +251,7 @@ test('the node with the lowest replica-priority is the primary of all keys, and 
       until(
         mesh.at(index),
         ['MESH', 'INFO'],
-        (reply) => figuresOf(reply).get('mesh_slots_acting') === '16384',
+        (reply) => parseStats(reply).get('mesh_slots_acting') === '16384',
       )
     await actsForAll(0)
     const client = await mesh.at(2).connect()

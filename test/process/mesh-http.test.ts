@@ -94,14 +94,14 @@ async function copiesAreTakenByVersion(mesh: MeshProcesses, callers: readonly Ca
 }
 
 /** Malformed requests, and requests that are not allowed. */
-async function strangersDoNoHarm(member: MeshMember): Promise<void> {
+async function assertBadRequestsAreHarmless(member: MeshMember): Promise<void> {
   const say = (bytes: string): Promise<string> =>
     new Promise((resolve) => {
       const socket = net.connect(member.port + 2000, '127.0.0.1', () => socket.end(bytes, 'latin1'))
-      let answer = ''
-      socket.on('data', (chunk) => (answer += chunk.toString('latin1')))
+      let reply = ''
+      socket.on('data', (chunk) => (reply += chunk.toString('latin1')))
       socket.on('error', () => {})
-      socket.on('close', () => resolve(answer))
+      socket.on('close', () => resolve(reply))
     })
   assert.match(await say('\0\xff'.repeat(500)), /^HTTP\/1\.1 400 /)
   assert.match(
@@ -141,7 +141,7 @@ test('keys can be read and written as JSON at any node of a mesh', { timeout: 24
     const callers = mesh.members.map((member) => new Caller(member))
     await anyNodeAnswersAtEveryLevel(callers)
     await copiesAreTakenByVersion(mesh, callers)
-    await strangersDoNoHarm(mesh.at(0))
+    await assertBadRequestsAreHarmless(mesh.at(0))
     await aDeadNodeIsMissedByNobody(mesh, callers)
     for (const caller of callers) caller.close()
   }),

@@ -7,7 +7,7 @@ import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import test from 'node:test'
 import { eventually } from '../support/eventually.ts'
-import { figuresOf, withMesh } from '../support/mesh-processes.ts'
+import { parseStats, withMesh } from '../support/mesh-processes.ts'
 
 const REMOVED_MS_MAX = 60_000
 const LEASE = '7'
@@ -40,7 +40,7 @@ test('with lease-majority a killed node is removed as soon as the lease is held,
       await mesh.at(2).kill()
       await eventually(
         'the killed node is removed',
-        async () => figuresOf(await client.call('MESH', 'INFO')).get('mesh_nodes') === '2',
+        async () => parseStats(await client.call('MESH', 'INFO')).get('mesh_nodes') === '2',
         REMOVED_MS_MAX,
       )
       assert.deepEqual(requests.slice(0, 2), ['/v3/lease/grant', '/v3/kv/txn'])

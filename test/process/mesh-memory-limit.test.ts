@@ -15,7 +15,7 @@ const MB = 2 ** 20
 const OPTIONS = { timeout: 180_000 }
 
 /** Runs the scenario with the owners of key `k` (primary first), while one client per node writes and reads. */
-function withSmallNodes(t: TestContext, scene: (owners: MeshMember[]) => Promise<void>): Promise<void> {
+function withSmallNodes(t: TestContext, scenario: (owners: MeshMember[]) => Promise<void>): Promise<void> {
   return withMesh(3, ['--maxmemory', '128mb'], async (mesh) => {
     const watcher = new MemoryWatcher(mesh, 512 * MB)
     const clients = await Promise.all(mesh.members.map((member) => member.connect()))
@@ -30,7 +30,7 @@ function withSmallNodes(t: TestContext, scene: (owners: MeshMember[]) => Promise
       }
     })
     try {
-      await scene(owners)
+      await scenario(owners)
     } finally {
       isOver = true
       await Promise.all(others)

@@ -7,7 +7,7 @@ import test from 'node:test'
 import { Cluster, Redis } from 'ioredis'
 import { createClient, createCluster } from 'redis'
 import { eventually } from '../support/eventually.ts'
-import { figuresOf, type MeshProcesses, SPREAD_FLAGS, until, withMesh } from '../support/mesh-processes.ts'
+import { parseStats, type MeshProcesses, SPREAD_FLAGS, until, withMesh } from '../support/mesh-processes.ts'
 import { hasRealRedis } from '../support/real-redis.ts'
 import { type Reply, show } from '../support/reply.ts'
 import type { RespSocket } from '../support/resp-socket.ts'
@@ -48,12 +48,12 @@ async function everyListenerHearsEveryPublisher(mesh: MeshProcesses): Promise<vo
     assert.deepEqual([...counts], [':6'], 'the listeners of all nodes')
   }
   for (const listener of listeners) {
-    const heard = (await listener.take(2 * publishers.length * MESSAGES)).map(wordsOf)
+    const received = (await listener.take(2 * publishers.length * MESSAGES)).map(wordsOf)
     for (const by of publishers.keys()) {
       for (const kind of ['message', 'pmessage']) {
-        const words = heard.filter((one) => one[0] === kind && one.at(-2) === `news:${by}`)
+        const args = received.filter((one) => one[0] === kind && one.at(-2) === `news:${by}`)
         assert.equal(
-          words.map((one) => one.at(-1)).join(' '),
+          args.map((one) => one.at(-1)).join(' '),
           MESSAGE_WORDS.join(' '),
           `${kind} of ${by}: all, in order`,
         )
@@ -87,10 +87,10 @@ async function shardChannelsWorkFromAnyNode(mesh: MeshProcesses): Promise<void> 
     assert.equal(show(await publisher.call('PUBLISH', SHARD_CHANNELS[0]!, 'plain')), ':0')
   }
   for (const listener of listeners) {
-    const heard = (await listener.take(SHARD_CHANNELS.length * 3)).map(wordsOf)
+    const received = (await listener.take(SHARD_CHANNELS.length * 3)).map(wordsOf)
     for (const channel of SHARD_CHANNELS) {
       assert.deepEqual(
-        heard.filter((one) => one[1] === channel).map((one) => `${one[0]} ${one[2]}`),
+        received.filter((one) => one[1] === channel).map((one) => `${one[0]} ${one[2]}`),
         ['smessage by 0', 'smessage by 1', 'smessage by 2'],
       )
     }
@@ -112,12 +112,12 @@ async function ioredisHears(mesh: MeshProcesses): Promise<void> {
   const plain = mesh.members.map(({ port }) => new Redis({ host: HOST, port, protocol: 2 }))
   const cluster = new Cluster([{ host: HOST, port: mesh.at(0).port }], { shardedSubscribers: true })
   cluster.on('error', () => {})
-  const heard: string[] = []
+  const received: string[] = []
   try {
-    plain[1]!.on('message', (channel, message) => heard.push(`plain ${channel} ${message}`))
-    plain[1]!.on('pmessage', (_pattern, channel, message) => heard.push(`pattern ${channel} ${message}`))
-    cluster.on('message', (channel, message) => heard.push(`cluster ${channel} ${message}`))
-    cluster.on('smessage', (channel, message) => heard.push(`shard ${channel} ${message}`))
+    plain[1]!.on('message', (channel, message) => received.push(`plain ${channel} ${message}`))
+    plain[1]!.on('pmessage', (_pattern, channel, message) => received.push(`pattern ${channel} ${message}`))
+    cluster.on('message', (channel, message) => received.push(`cluster ${channel} ${message}`))
+    cluster.on('smessage', (channel, message) => received.push(`shard ${channel} ${message}`))
     await plain[1]!.subscribe('io')
     await plain[1]!.psubscribe('i?')
     await cluster.subscribe('io')
@@ -127,9 +127,9 @@ async function ioredisHears(mesh: MeshProcesses): Promise<void> {
     await cluster.publish('io', '2')
     assert.equal(await cluster.spublish('io:a', '3'), 1)
     assert.equal(await plain[0]!.spublish('io:b', '4'), 1)
-    await eventually('all is heard', () => heard.length >= 8)
+    await eventually('all is heard', () => received.length >= 8)
     const expected = ['plain', 'pattern', 'cluster'].flatMap((who) => [`${who} io 1`, `${who} io 2`])
-    assert.deepEqual(heard.sort(), [...expected, 'shard io:a 3', 'shard io:b 4'].sort())
+    assert.deepEqual(received.sort(), [...expected, 'shard io:a 3', 'shard io:b 4'].sort())
   } finally {
     for (const client of [...plain, cluster]) client.disconnect()
   }
@@ -143,14 +143,14 @@ async function nodeRedisHears(mesh: MeshProcesses): Promise<void> {
   const clients = [cluster, listener, publisher]
   for (const client of clients) client.on('error', () => {})
   await Promise.all(clients.map((client) => client.connect()))
-  const heard: string[] = []
+  const received: string[] = []
   try {
-    await listener.subscribe('node', (message, channel) => heard.push(`plain ${channel} ${message}`))
-    await listener.pSubscribe('no*', (message, channel) => heard.push(`pattern ${channel} ${message}`))
-    await listener.sSubscribe('node:a', (message) => heard.push(`plain shard a ${message}`))
-    await cluster.subscribe('node', (message, channel) => heard.push(`cluster ${channel} ${message}`))
+    await listener.subscribe('node', (message, channel) => received.push(`plain ${channel} ${message}`))
+    await listener.pSubscribe('no*', (message, channel) => received.push(`pattern ${channel} ${message}`))
+    await listener.sSubscribe('node:a', (message) => received.push(`plain shard a ${message}`))
+    await cluster.subscribe('node', (message, channel) => received.push(`cluster ${channel} ${message}`))
     for (const name of ['a', 'b', 'c']) {
-      await cluster.sSubscribe(`node:${name}`, (message) => heard.push(`shard ${name} ${message}`))
+      await cluster.sSubscribe(`node:${name}`, (message) => received.push(`shard ${name} ${message}`))
     }
     await publisher.publish('node', '1')
     await cluster.publish('node', '2')
@@ -158,11 +158,11 @@ async function nodeRedisHears(mesh: MeshProcesses): Promise<void> {
     for (const name of ['a', 'b', 'c']) counts.push(await cluster.sPublish(`node:${name}`, '3'))
     assert.deepEqual(counts, [2, 1, 1])
     assert.equal(await publisher.sPublish('node:a', '4'), 2)
-    await eventually('all is heard', () => heard.length >= 12)
+    await eventually('all is heard', () => received.length >= 12)
     const expected = ['plain', 'pattern', 'cluster'].flatMap((who) => [`${who} node 1`, `${who} node 2`])
     const shards = ['a 3', 'b 3', 'c 3', 'a 4'].map((what) => `shard ${what}`)
     const own = ['plain shard a 3', 'plain shard a 4']
-    assert.deepEqual(heard.sort(), [...expected, ...shards, ...own].sort())
+    assert.deepEqual(received.sort(), [...expected, ...shards, ...own].sort())
   } finally {
     for (const client of clients) client.destroy()
   }
@@ -176,11 +176,11 @@ async function redisCliHears(mesh: MeshProcesses): Promise<void> {
   ]
   for (const [argv, publish] of rows) {
     const listening = run('redis-cli', mesh.at(2).port, argv, '', (out) => out.includes('over there'))
-    let isHeard = false
-    void listening.then(() => (isHeard = true))
+    let isReceived = false
+    void listening.then(() => (isReceived = true))
     await eventually('it is heard', async () => {
       await publisher.call(publish, 'cli', 'over there')
-      return isHeard
+      return isReceived
     })
     assert.match((await listening).out, /message\ncli\nover there\n/)
   }
@@ -190,10 +190,10 @@ async function redisCliHears(mesh: MeshProcesses): Promise<void> {
 async function messagesAreCounted(mesh: MeshProcesses): Promise<void> {
   for (const member of mesh.members) {
     const client = await member.connect()
-    const figures = figuresOf(await client.call('MESH', 'INFO'))
-    assert.equal(figures.get('mesh_messages_dropped'), '0')
+    const stats = parseStats(await client.call('MESH', 'INFO'))
+    assert.equal(stats.get('mesh_messages_dropped'), '0')
     for (const name of ['mesh_messages_sent', 'mesh_messages_received']) {
-      assert.ok(Number(figures.get(name)) >= MESSAGES, name)
+      assert.ok(Number(stats.get(name)) >= MESSAGES, name)
     }
     assert.match(
       String((await client.call('CLUSTER', 'INFO')).value),
@@ -277,14 +277,14 @@ test('with --redirect moved clients find shard channels by following -MOVED', {
   await withMesh(2, [...SPREAD_FLAGS, '--redirect', 'moved'], async (mesh) => {
     await until(mesh.at(0), ['CLUSTER', 'INFO'], ({ value }) => /cluster_state:ok/.test(String(value)))
     const client = await mesh.at(0).connect()
-    const answers = new Map<string, string>()
+    const replies = new Map<string, string>()
     for (const channel of SHARD_CHANNELS) {
-      answers.set(channel, show(await client.call('SPUBLISH', channel, 'x')))
+      replies.set(channel, show(await client.call('SPUBLISH', channel, 'x')))
     }
-    const moved = [...answers.values()].filter((answer) => answer.startsWith('-MOVED '))
-    assert.ok(moved.length > 0 && moved.length < SHARD_CHANNELS.length, [...answers].join('\n'))
-    assert.ok(moved.every((answer) => answer.endsWith(`127.0.0.1:${mesh.at(1).port}`)))
-    const far = [...answers].find(([, answer]) => answer.startsWith('-MOVED '))![0]
+    const moved = [...replies.values()].filter((reply) => reply.startsWith('-MOVED '))
+    assert.ok(moved.length > 0 && moved.length < SHARD_CHANNELS.length, [...replies].join('\n'))
+    assert.ok(moved.every((reply) => reply.endsWith(`127.0.0.1:${mesh.at(1).port}`)))
+    const far = [...replies].find(([, reply]) => reply.startsWith('-MOVED '))![0]
     assert.match(show(await client.call('SSUBSCRIBE', far)), /^-MOVED /)
     client.destroy()
     await nodeRedisFollows(mesh)
@@ -295,15 +295,15 @@ async function nodeRedisFollows(mesh: MeshProcesses): Promise<void> {
   const cluster = createCluster({ rootNodes: [{ socket: { host: HOST, port: mesh.at(0).port } }] })
   cluster.on('error', () => {})
   await cluster.connect()
-  const heard: string[] = []
+  const received: string[] = []
   try {
     for (const channel of SHARD_CHANNELS) {
-      await cluster.sSubscribe(channel, (message) => heard.push(`${channel} ${message}`))
+      await cluster.sSubscribe(channel, (message) => received.push(`${channel} ${message}`))
     }
     for (const channel of SHARD_CHANNELS) assert.equal(await cluster.sPublish(channel, 'x'), 1)
-    await eventually('all is heard', () => heard.length >= SHARD_CHANNELS.length)
+    await eventually('all is heard', () => received.length >= SHARD_CHANNELS.length)
     assert.deepEqual(
-      heard.sort(),
+      received.sort(),
       SHARD_CHANNELS.map((channel) => `${channel} x`),
     )
   } finally {

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import {
-  figuresOf,
+  parseStats,
   type MeshMember,
   type MeshProcesses,
   SPREAD_FLAGS,
@@ -15,15 +15,15 @@ import {
 import type { RespSocket } from '../support/resp-socket.ts'
 
 const KEYS = 3000
-const PORTION = 200
+const BATCH_SIZE = 200
 /** Without a pause, the clients would saturate the CPU. */
 const PAUSE_MS = 5
 
 async function fill(member: MeshMember): Promise<void> {
   const client = await member.connect()
-  for (let from = 0; from < KEYS; from += PORTION) {
-    for (let i = from; i < from + PORTION; i++) client.command('SET', `key:${i}`, `value:${i}`)
-    for (const reply of await client.take(PORTION)) assert.equal(reply.value, 'OK')
+  for (let from = 0; from < KEYS; from += BATCH_SIZE) {
+    for (let i = from; i < from + BATCH_SIZE; i++) client.command('SET', `key:${i}`, `value:${i}`)
+    for (const reply of await client.take(BATCH_SIZE)) assert.equal(reply.value, 'OK')
   }
   client.destroy()
 }
@@ -32,9 +32,9 @@ async function fill(member: MeshMember): Promise<void> {
 async function missingAt(member: MeshMember): Promise<string[]> {
   const client = await member.connect()
   const missing: string[] = []
-  for (let from = 0; from < KEYS; from += PORTION) {
-    for (let i = from; i < from + PORTION; i++) client.command('GET', `key:${i}`)
-    const replies = await client.take(PORTION)
+  for (let from = 0; from < KEYS; from += BATCH_SIZE) {
+    for (let i = from; i < from + BATCH_SIZE; i++) client.command('GET', `key:${i}`)
+    const replies = await client.take(BATCH_SIZE)
     replies.forEach(({ value }, at) => {
       if (!String(value).startsWith(`value:${from + at}`)) missing.push(`key:${from + at} is ${value}`)
     })
@@ -90,7 +90,7 @@ async function underLoad(
 }
 
 async function handedOver(member: MeshMember): Promise<void> {
-  await until(member, ['MESH', 'INFO'], (reply) => figuresOf(reply).get('mesh_slots_handing_over') === '0')
+  await until(member, ['MESH', 'INFO'], (reply) => parseStats(reply).get('mesh_slots_handing_over') === '0')
 }
 
 /** Stops the node with SIGTERM and waits for its exit. */
@@ -100,7 +100,7 @@ async function leave(member: MeshMember): Promise<void> {
 }
 
 /** On a busy machine a write during a change of primary may have an unknown outcome; none is refused. */
-const OPEN = /^SET .*TIMEOUT/
+const UNKNOWN_OUTCOME_ERROR = /^SET .*TIMEOUT/
 
 test('a fourth node joins under load: no request is refused, no key is missing, and former owners drop their copies', async () => {
   await withMesh(3, SPREAD_FLAGS, async (mesh) => {
@@ -114,19 +114,19 @@ test('a fourth node joins under load: no request is refused, no key is missing, 
         fourth = await mesh.add()
         await mesh.formed(4)
       },
-      OPEN,
+      UNKNOWN_OUTCOME_ERROR,
     )
     const status = ['MESH', 'REBALANCE', 'STATUS']
     await until(fourth!, status, (reply) => {
-      const figures = figuresOf(reply)
-      return figures.get('state') === 'idle' && figures.get('slots-planned') === figures.get('slots-done')
+      const stats = parseStats(reply)
+      return stats.get('state') === 'idle' && stats.get('slots-planned') === stats.get('slots-done')
     })
     let dropped = 0
     for (const member of first) {
       await handedOver(member)
-      await until(member, ['MESH', 'SLOTS'], (reply) => figuresOf(reply).get('handing-over') === '0')
+      await until(member, ['MESH', 'SLOTS'], (reply) => parseStats(reply).get('handing-over') === '0')
       const client = await member.connect()
-      dropped += Number(figuresOf(await client.call('MESH', 'INFO')).get('mesh_keys_dropped'))
+      dropped += Number(parseStats(await client.call('MESH', 'INFO')).get('mesh_keys_dropped'))
       client.destroy()
     }
     // A quarter of all copies was moved.
@@ -149,7 +149,7 @@ test('with two copies, three of five nodes leave one after the other under load,
       }
     }
     // With two copies both are needed for a quorum: a write may have an unknown outcome if an owner leaves meanwhile.
-    await underLoad(mesh, staying, leaveAll, OPEN)
+    await underLoad(mesh, staying, leaveAll, UNKNOWN_OUTCOME_ERROR)
   })
 })
 

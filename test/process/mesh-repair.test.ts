@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { eventually } from '../support/eventually.ts'
-import { figuresOf, type MeshProcesses, withMesh } from '../support/mesh-processes.ts'
+import { parseStats, type MeshProcesses, withMesh } from '../support/mesh-processes.ts'
 import { show } from '../support/reply.ts'
 
 const KEYS = 20_000
@@ -23,11 +23,11 @@ async function digests(mesh: MeshProcesses): Promise<Set<string>> {
   return new Set(await Promise.all(all))
 }
 
-async function isCalm(mesh: MeshProcesses): Promise<boolean> {
+async function isStable(mesh: MeshProcesses): Promise<boolean> {
   for (const member of mesh.members) {
     const client = await member.connect()
-    const status = figuresOf(await client.call('MESH', 'REBALANCE', 'STATUS'))
-    const info = figuresOf(await client.call('MESH', 'INFO'))
+    const status = parseStats(await client.call('MESH', 'REBALANCE', 'STATUS'))
+    const info = parseStats(await client.call('MESH', 'INFO'))
     client.destroy()
     if (status.get('state') !== 'idle' || info.get('mesh_slots_handing_over') !== '0') return false
   }
@@ -39,13 +39,13 @@ async function transferred(mesh: MeshProcesses): Promise<{ repaired: number; arr
   const sums = { repaired: 0, arrived: 0 }
   for (const member of mesh.members) {
     const client = await member.connect()
-    const figures = figuresOf(await client.call('MESH', 'INFO'))
-    const pushed = Number(figures.get('mesh_repair_keys_pushed'))
-    sums.repaired += Number(figures.get('mesh_repair_keys_pulled')) + pushed
+    const stats = parseStats(await client.call('MESH', 'INFO'))
+    const pushed = Number(stats.get('mesh_repair_keys_pushed'))
+    sums.repaired += Number(stats.get('mesh_repair_keys_pulled')) + pushed
     // Counts all pulls, including repair pulls, and pushes from a primary that reclaims a slot, which can happen on a
     // busy machine.
-    sums.arrived += Number(figures.get('mesh_rebalance_keys_in')) + pushed
-    sums.arrived += Number(figures.get('mesh_rebalance_keys_pushed'))
+    sums.arrived += Number(stats.get('mesh_rebalance_keys_in')) + pushed
+    sums.arrived += Number(stats.get('mesh_rebalance_keys_pushed'))
     client.destroy()
   }
   return sums
@@ -65,7 +65,7 @@ test(
         await client.take(PIPELINE)
       }
       // Slots that are still migrating would restore the lost keys in another way.
-      await eventually('all owners hold the same, and nothing moves', () => isCalm(mesh), WHOLE_MS)
+      await eventually('all owners hold the same, and nothing moves', () => isStable(mesh), WHOLE_MS)
       const before = await transferred(mesh)
       const loser = await replica.connect()
       const lost = Number((await loser.call('DEBUG', 'LOSE', String(LOST_PERCENT))).value)

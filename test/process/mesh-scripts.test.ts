@@ -8,7 +8,7 @@ import { HTTP_OFFSET } from '../../src/config/ports.ts'
 import { shaOf } from '../../src/scripting/script-cache.ts'
 import { type MeshProcesses, SPREAD_FLAGS, until, withMesh } from '../support/mesh-processes.ts'
 import type { RespSocket } from '../support/resp-socket.ts'
-import { ENDLESS, PATIENCE, plain, text, untilBusy, untilBusyReplies } from './long-scripts.ts'
+import { ENDLESS, TEST_TIMEOUT, plain, text, untilBusy, untilBusyReplies } from './long-scripts.ts'
 import { primariesOf } from './primaries.ts'
 
 const INCR = "return redis.call('incr', KEYS[1])"
@@ -18,7 +18,7 @@ const library = (name: string, result: string): string =>
 type Three<T> = [T, T, T]
 
 /** Returns a client for each node, and for each node a hash tag for which it is the primary. */
-async function meet(mesh: MeshProcesses): Promise<{ clients: Three<RespSocket>; tags: Three<string> }> {
+async function connectWithTags(mesh: MeshProcesses): Promise<{ clients: Three<RespSocket>; tags: Three<string> }> {
   const candidates = Array.from({ length: 60 }, (_, i) => `{${i}}`)
   const primaries = await primariesOf(mesh.at(0), candidates)
   const clients = (await Promise.all(mesh.members.map((member) => member.connect()))) as Three<RespSocket>
@@ -28,9 +28,9 @@ async function meet(mesh: MeshProcesses): Promise<{ clients: Three<RespSocket>; 
   }
 }
 
-test('scripts and functions reach all nodes, including one that was down or joins later', PATIENCE, () =>
+test('scripts and functions reach all nodes, including one that was down or joins later', TEST_TIMEOUT, () =>
   withMesh(3, SPREAD_FLAGS, async (mesh) => {
-    const { clients, tags } = await meet(mesh)
+    const { clients, tags } = await connectWithTags(mesh)
     const [a, b] = clients
     await a.call('SCRIPT', 'LOAD', INCR)
     for (const name of ['kept', 'gone'])
@@ -72,9 +72,9 @@ test('scripts and functions reach all nodes, including one that was down or join
   }),
 )
 
-test('a long script can be killed from any node, and no owner exposes its partial writes', PATIENCE, () =>
+test('a long script can be killed from any node, and no owner exposes its partial writes', TEST_TIMEOUT, () =>
   withMesh(3, [...SPREAD_FLAGS, '--lua-time-limit', '10'], async (mesh) => {
-    const { clients, tags } = await meet(mesh)
+    const { clients, tags } = await connectWithTags(mesh)
     const [a, primary, c] = clients
     const [x, y] = [`${tags[1]}x`, `${tags[1]}y`]
     a.command('EVAL', ENDLESS, '1', x)
@@ -117,10 +117,10 @@ test('a long script can be killed from any node, and no owner exposes its partia
 
 test(
   'after busy-timeout, a read-only script is killed, and a runaway write script is rolled back and refused',
-  PATIENCE,
+  TEST_TIMEOUT,
   () =>
     withMesh(3, [...SPREAD_FLAGS, '--lua-time-limit', '10', '--busy-timeout', '2'], async (mesh) => {
-      const { clients, tags } = await meet(mesh)
+      const { clients, tags } = await connectWithTags(mesh)
       const [a, primary] = clients
       const key = tags[1]
       await a.call('SET', key, 'before')

@@ -178,12 +178,12 @@ test('nodes with the same secret form a mesh, and a node with a different or mis
 }, async () => {
   await withMesh(2, ['--mesh-secret', SECRET], async (mesh) => {
     for (const flags of [['--mesh-secret', 'the wrong one of two'], []]) {
-      const stranger = new Launched(['start', ...(await outsider(mesh, flags))], { HYPERCACHE_MESH: 'yes' })
+      const unknownPeer = new Launched(['start', ...(await outsider(mesh, flags))], { HYPERCACHE_MESH: 'yes' })
       await eventually('somebody says why', () => {
-        return /secret/.test(stranger.stdout + mesh.members.map(({ server }) => server.output).join(''))
+        return /secret/.test(unknownPeer.stdout + mesh.members.map(({ server }) => server.output).join(''))
       })
       await until(mesh.at(0), ['CLUSTER', 'INFO'], ({ value }) => knownNodes(String(value)) === 2)
-      await stranger.kill()
+      await unknownPeer.kill()
     }
     const client = await mesh.at(1).connect()
     assert.equal(show(await client.call('SET', 'k', 'v')), '+OK')

@@ -8,7 +8,7 @@ import { createClient as createClient6, RESP_TYPES, WatchError } from 'redis'
 import { createClient as createClient5, RESP_TYPES as RESP_TYPES_5, WatchError as WatchError5 } from 'redis5'
 import { eventually } from '../support/eventually.ts'
 import { startOurNode } from '../support/our-node.ts'
-import { attended } from './attended.ts'
+import { withMonitoredNode } from './attended.ts'
 import { Launched } from './launched.ts'
 
 type Client = ReturnType<typeof createClient6>
@@ -82,10 +82,10 @@ async function pipelinesAndTransactions(
   other: Client,
   watchError: Edition['watchError'],
 ): Promise<void> {
-  const answers = await Promise.all(
+  const replies = await Promise.all(
     Array.from({ length: 1000 }, (_, index) => client.set(`many:${index}`, String(index))),
   )
-  assert.ok(answers.every((answer) => answer === 'OK'))
+  assert.ok(replies.every((reply) => reply === 'OK'))
   assert.deepEqual(await client.multi().incr('count').get('count').exec(), [1, '1'])
   await client.watch('count')
   await other.set('count', 'changed')
@@ -97,26 +97,26 @@ async function pipelinesAndTransactions(
 
 async function scans(client: Client): Promise<void> {
   const keys = new Set<string>()
-  for await (const portion of client.scanIterator({ MATCH: 'many:*', COUNT: 100 })) {
-    for (const key of portion) keys.add(key)
+  for await (const batch of client.scanIterator({ MATCH: 'many:*', COUNT: 100 })) {
+    for (const key of batch) keys.add(key)
   }
   assert.equal(keys.size, 1000)
   const fields: string[] = []
-  for await (const portion of client.hScanIterator('hash'))
-    for (const { field } of portion) fields.push(String(field))
+  for await (const batch of client.hScanIterator('hash'))
+    for (const { field } of batch) fields.push(String(field))
   assert.deepEqual(fields.sort(), ['field', 'other'])
 }
 
 async function messages(client: Client, listener: Client): Promise<void> {
-  const heard: string[] = []
-  const hear = (message: string, channel: string): void => void heard.push(`${channel}=${message}`)
+  const received: string[] = []
+  const hear = (message: string, channel: string): void => void received.push(`${channel}=${message}`)
   await listener.subscribe(['news', 'other'], hear)
   await listener.pSubscribe('n*', hear)
   await listener.sSubscribe('shard', hear)
   assert.equal(await client.publish('news', 'hello'), 2)
   assert.equal(await client.sPublish('shard', 'there'), 1)
-  await eventually('all are heard', () => heard.length === 3)
-  assert.deepEqual(heard.sort(), ['news=hello', 'news=hello', 'shard=there'])
+  await eventually('all are heard', () => received.length === 3)
+  assert.deepEqual(received.sort(), ['news=hello', 'news=hello', 'shard=there'])
   await listener.unsubscribe(['news', 'other'])
   await listener.pUnsubscribe('n*')
   await listener.sUnsubscribe('shard')
@@ -133,7 +133,7 @@ async function waiting(client: Client, other: Client): Promise<void> {
 }
 
 test('values, pipelines, transactions, scans, blocking commands and pub/sub', { timeout: 60_000 }, async (context) => {
-  await attended({}, async ({ server, witness }) => {
+  await withMonitoredNode({}, async ({ server, witness }) => {
     for (const { name, bulk, watchError, open } of EDITIONS) {
       await context.test(name, { timeout: 20_000 }, async () => {
         await witness.call('FLUSHALL')
@@ -151,23 +151,23 @@ test('values, pipelines, transactions, scans, blocking commands and pub/sub', { 
 })
 
 test('messages that a client sends to itself do not break its transactions', { timeout: 60_000 }, () =>
-  attended({}, async ({ server }) => {
+  withMonitoredNode({}, async ({ server }) => {
     for (const { name, open } of EDITIONS.filter((edition) => edition.name.endsWith('RESP3'))) {
       const client = await open(server.port)
-      const heard: string[] = []
-      await client.subscribe('own', (message) => heard.push(message))
+      const received: string[] = []
+      await client.subscribe('own', (message) => received.push(message))
       const long = 'x'.repeat(100_000)
       const replies = await client.multi().publish('own', 'a').set('key', name).publish('own', long).exec()
       assert.deepEqual(replies, [1, 'OK', 1])
       assert.equal(await client.get('key'), name)
-      assert.deepEqual(heard, ['a', long])
+      assert.deepEqual(received, ['a', long])
       client.destroy()
     }
   }),
 )
 
 test('a client with a password, a name and another database', { timeout: 60_000 }, async (context) => {
-  await attended({ password: 'secret' }, async ({ server }) => {
+  await withMonitoredNode({ password: 'secret' }, async ({ server }) => {
     for (const { name, open } of EDITIONS) {
       await context.test(name, { timeout: 20_000 }, async () => {
         const client = await open(server.port, { password: 'secret', database: 3, name: 'tester' })

@@ -26,8 +26,8 @@ test('npm start compiles when a file is added, changed or deleted, but not when 
   const directory = mkdtempSync(join(tmpdir(), 'hypercache-start-'))
   const at = (name: string): string => join(directory, name)
   const hasCompiled = (): boolean => {
-    const words = ['src/packaging/start.mjs', '--version']
-    const { output, status, stdout } = spawnSync(process.execPath, words, {
+    const args = ['src/packaging/start.mjs', '--version']
+    const { output, status, stdout } = spawnSync(process.execPath, args, {
       cwd: directory,
       encoding: 'utf8',
     })

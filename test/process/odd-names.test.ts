@@ -9,7 +9,7 @@ import test from 'node:test'
 import { eventually } from '../support/eventually.ts'
 import { type Reply, show } from '../support/reply.ts'
 import type { RespSocket } from '../support/resp-socket.ts'
-import { attended, figure, MEBIBYTE } from './attended.ts'
+import { withMonitoredNode, infoNumber, MEBIBYTE } from './attended.ts'
 
 const ALL_BYTES = Buffer.from([...Array(256).keys()]).toString('latin1')
 
@@ -200,16 +200,16 @@ function shorten(name: string): string {
 
 for (const protocol of ['2', '3']) {
   test(`unusual names are returned unchanged, RESP${protocol}`, { timeout: 60_000 }, async () => {
-    await attended({}, async ({ server }) => {
+    await withMonitoredNode({}, async ({ server }) => {
       const client = await server.connect()
       await client.call('HELLO', protocol)
       for (const name of protocol === '2' ? NAMES : NAMES.filter((one) => one.length < MEBIBYTE)) {
         for (const [way, make] of Object.entries(WAYS)) {
-          const { argvs, answer } = make(name)
+          const { argvs, answer: reply } = make(name)
           client.command('FLUSHALL')
           for (const argv of argvs) client.command(...argv)
           const replies = await client.take(argvs.length + 1)
-          if (!isSame(plain(replies.at(-1)), answer))
+          if (!isSame(plain(replies.at(-1)), reply))
             assert.fail(`${shorten(name)} as ${way}: ${show(replies.at(-1))}`)
         }
       }
@@ -219,7 +219,7 @@ for (const protocol of ['2', '3']) {
 }
 
 test('unusual channels and messages arrive unchanged', async () => {
-  await attended({}, async ({ server, witness }) => {
+  await withMonitoredNode({}, async ({ server, witness }) => {
     const listener = await server.connect()
     for (const name of NAMES) {
       await listener.call('SUBSCRIBE', name)
@@ -228,18 +228,18 @@ test('unusual channels and messages arrive unchanged', async () => {
       await listener.call('UNSUBSCRIBE', name)
     }
     listener.destroy()
-    await eventually('nobody listens', async () => (await figure(witness, 'pubsub_channels')) === 0)
+    await eventually('nobody listens', async () => (await infoNumber(witness, 'pubsub_channels')) === 0)
   })
 })
 
 test('client names are accepted or refused as in Redis, and never break CLIENT LIST', async () => {
-  await attended({}, async ({ server }) => {
+  await withMonitoredNode({}, async ({ server }) => {
     const client = await server.connect()
     for (const name of NAMES) {
       const isNameable = /^[!-~]*$/.test(name)
-      const answer = await client.call('CLIENT', 'SETNAME', name)
+      const reply = await client.call('CLIENT', 'SETNAME', name)
       const refusal = '-ERR Client names cannot contain spaces, newlines or special characters.'
-      assert.equal(show(answer), isNameable ? '+OK' : refusal, shorten(name))
+      assert.equal(show(reply), isNameable ? '+OK' : refusal, shorten(name))
       if (isNameable) assert.equal((await client.call('CLIENT', 'GETNAME')).value, name, shorten(name))
       await assertListed(client)
     }

@@ -8,7 +8,7 @@ import { type MeshMember, MeshProcesses } from '../support/mesh-processes.ts'
 import { encodeRequest } from '../support/reply.ts'
 import type { RespSocket } from '../support/resp-socket.ts'
 import { sized } from '../support/thorough.ts'
-import { ENDLESS, PATIENCE, text, untilBusy } from './long-scripts.ts'
+import { ENDLESS, TEST_TIMEOUT, text, untilBusy } from './long-scripts.ts'
 import { primariesOf } from './primaries.ts'
 
 const ROUNDS = sized(1500, 100_000)
@@ -53,7 +53,7 @@ test('a worker that pops a job finds the keys that the same pipeline wrote befor
     for (let round = 0; round < ROUNDS / entries.length; round++) {
       worker.command('BRPOP', name, '0')
       const requests = [...keys.map((key) => ['SET', key, `${round}`]), ['LPUSH', name, keys.at(-1)!]]
-      writer.send(Buffer.concat(requests.map((words) => encodeRequest(words))))
+      writer.send(Buffer.concat(requests.map((args) => encodeRequest(args))))
       assert.equal((await worker.next()).type, 'array')
       if ((await text(worker, 'GET', keys.at(-1)!)) !== `${round}`) count++
       await writer.take(requests.length)
@@ -82,7 +82,7 @@ test('a subscriber finds the key that the same pipeline wrote before it publishe
 
 test(
   'clients of every node get -BUSY while the primary runs a long script, and can kill it',
-  PATIENCE,
+  TEST_TIMEOUT,
   async () => {
     const caller = await entries[0]!.connect()
     const direct = await mesh.members.find((member) => !entries.includes(member))!.connect()

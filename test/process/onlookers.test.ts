@@ -32,13 +32,13 @@ function without(command: string, ...argv: string[]): { skip: string | false } {
   return { skip: spawnSync(command, argv).status !== 0 && `${[command, ...argv].join(' ')} fails` }
 }
 
-async function seesOneRedis(t: TestContext, { host, port }: MeshMember, folder: string): Promise<void> {
+async function seesOneRedis(t: TestContext, { host, port }: MeshMember, directory: string): Promise<void> {
   const client = new Redis({ host, port, db: 1 })
   t.after(() => client.disconnect())
   await client.mset('k:1', 1, 'k:2', 2, 'k:3', 3)
   const webPort = await freePort()
   const flags = `--redis-host ${host} --redis-port ${port} --redis-db 1 --address ${host} --port ${webPort} --nosave`
-  const child = spawn('redis-commander', flags.split(' '), { cwd: folder })
+  const child = spawn('redis-commander', flags.split(' '), { cwd: directory })
   t.after(() => child.kill('SIGKILL'))
   let output = ''
   child.stdout.on('data', (chunk) => (output += chunk))
@@ -60,11 +60,11 @@ async function seesOneRedis(t: TestContext, { host, port }: MeshMember, folder: 
 }
 
 test('plain clients and cluster clients work with one default mesh', { timeout: 180_000 }, async (t) => {
-  const folder = mkdtempSync(path.join(tmpdir(), 'onlookers-'))
-  t.after(() => rmSync(folder, { recursive: true }))
+  const directory = mkdtempSync(path.join(tmpdir(), 'onlookers-'))
+  t.after(() => rmSync(directory, { recursive: true }))
   const httpPorts = [await freePort(), await freePort(), await freePort()]
   const ownFlags = httpPorts.map((httpPort) => {
-    const file = path.join(folder, `${httpPort}.conf`)
+    const file = path.join(directory, `${httpPort}.conf`)
     writeFileSync(file, '')
     return ['--config', file, '--http-port', String(httpPort)]
   })
@@ -98,7 +98,7 @@ test('plain clients and cluster clients work with one default mesh', { timeout: 
   await t.test(
     'redis-commander lists each key once, in the chosen database',
     without('which', 'redis-commander'),
-    (t) => seesOneRedis(t, replica, folder),
+    (t) => seesOneRedis(t, replica, directory),
   )
   await t.test('/primaryz returns 200 on every node in sharded mode', async () => {
     const admin = await replica.connect()
@@ -110,8 +110,8 @@ test('plain clients and cluster clients work with one default mesh', { timeout: 
     const admin = await replica.connect()
     t.after(() => admin.destroy())
     await eventually('it writes', async () => (await admin.call('SET', 'kept', 'yes')).value === 'OK')
-    for (const words of ['CONFIG SET requirepass new-password', 'CONFIG REWRITE'])
-      assert.equal((await admin.call(...words.split(' '))).value, 'OK')
+    for (const args of ['CONFIG SET requirepass new-password', 'CONFIG REWRITE'])
+      assert.equal((await admin.call(...args.split(' '))).value, 'OK')
     await replica.kill()
     await replica.start([primary.bus])
     const client = await replica.connect()

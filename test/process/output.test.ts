@@ -98,8 +98,8 @@ for (const [name, open] of Object.entries(OUTPUTS)) {
 /** Writes 5,000 lines of 100 bytes at once, then reports that it is done. */
 const PROGRAM = `
   import { lostLinesText } from './src/log/line-outlet.ts'
-  import { standardOutlet } from './src/process/standard-output.ts'
-  const outlet = standardOutlet('stdout', (count) => outlet.write(lostLinesText(count)))
+  import { standardSink } from './src/process/standard-output.ts'
+  const outlet = standardSink('stdout', (count) => outlet.write(lostLinesText(count)))
   for (let i = 0; i < 5000; i++) outlet.write(String(i).padStart(99, '.'))
   process.stderr.write('written')
   setTimeout(() => {}, 60_000)
@@ -111,8 +111,8 @@ test('a late reader of the output sees how many lines are missing, and where', a
   const program = spawn(process.execPath, argv, { stdio: ['ignore', writer, 'pipe'] })
   closeSync(writer)
   context.after(() => program.kill('SIGKILL'))
-  const [said] = await once(program.stderr!, 'data')
-  assert.equal(String(said), 'written')
+  const [output] = await once(program.stderr!, 'data')
+  assert.equal(String(output), 'written')
   const reader = spawn('cat', [path], { stdio: ['ignore', 'pipe', 'inherit'] })
   context.after(() => reader.kill('SIGKILL'))
   let text = ''

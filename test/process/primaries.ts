@@ -17,7 +17,7 @@ export async function primariesOf(member: MeshMember, keys: readonly string[]): 
   return names
 }
 
-export async function keysActedForBy(
+export async function keysWithPrimary(
   member: MeshMember,
   keys: readonly string[],
   requester: MeshMember,

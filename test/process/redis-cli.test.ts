@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { hasRealRedis, startRealRedis } from '../support/real-redis.ts'
 import { encodeRequest } from '../support/reply.ts'
-import { attended, pipeline } from './attended.ts'
+import { withMonitoredNode, pipeline } from './attended.ts'
 import { cli } from './redis-tool.ts'
 
 const MASS = 10_000
@@ -73,7 +73,7 @@ test('redis-cli prints the same as with Redis', { timeout: 60_000 }, async (cont
   if (!hasRealRedis()) return context.skip()
   const real = await startRealRedis()
   try {
-    await attended({}, async ({ server }) => {
+    await withMonitoredNode({}, async ({ server }) => {
       for (const argv of ONE_SHOT) {
         const [ours, theirs] = [await cli(server, argv), await cli(real, argv)]
         assert.deepEqual(ours, theirs, argv.join(' '))
@@ -91,7 +91,7 @@ test('redis-cli prints the same as with Redis', { timeout: 60_000 }, async (cont
 
 test('redis-cli can scan, monitor and fill a node', { timeout: 60_000 }, async (context) => {
   if (!hasRealRedis()) return context.skip()
-  await attended({}, async ({ server, witness }) => {
+  await withMonitoredNode({}, async ({ server, witness }) => {
     const mass = Buffer.concat(
       Array.from({ length: MASS }, (_, index) => encodeRequest(['SET', `mass:${index}`, 'v'])),
     )
@@ -116,7 +116,7 @@ test('redis-cli can scan, monitor and fill a node', { timeout: 60_000 }, async (
 
 test("redis-cli gets the documentation of the node's commands", { timeout: 60_000 }, async (context) => {
   if (!hasRealRedis()) return context.skip()
-  await attended({}, async ({ server }) => {
+  await withMonitoredNode({}, async ({ server }) => {
     const docs = JSON.parse((await cli(server, ['--json', 'COMMAND', 'DOCS', 'SET', 'LPUSH', 'CLIENT'])).out)
     assert.deepEqual(Object.keys(docs).sort(), ['client', 'lpush', 'set'])
     assert.equal(docs.set.group, 'string')

@@ -19,14 +19,14 @@ export function run(
   port: number,
   argv: readonly string[],
   input: string | Buffer = '',
-  enough?: (out: string) => boolean,
+  shouldStop?: (out: string) => boolean,
 ): Promise<Outcome> {
   return new Promise((resolve, reject) => {
     const child = spawn(tool, ['-p', String(port), ...argv], { timeout: DEADLINE_MS })
     let [out, errors] = ['', '']
     child.stdout.setEncoding('latin1').on('data', (text: string) => {
       out += text
-      if (enough?.(out)) child.kill('SIGTERM')
+      if (shouldStop?.(out)) child.kill('SIGTERM')
     })
     child.stderr.setEncoding('latin1').on('data', (text: string) => (errors += text))
     child.once('error', reject)

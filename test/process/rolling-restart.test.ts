@@ -17,7 +17,7 @@ import { eventually } from '../support/eventually.ts'
 import { compileCommit, lastReleaseCommit, peerProtocolOf } from '../support/last-release.ts'
 import {
   MeshProcesses,
-  type Place,
+  type NodeLocation,
   SPREAD_FLAGS,
   until as untilReply,
   withMesh,
@@ -99,10 +99,10 @@ async function sendKept(mesh: MeshProcesses, column: 0 | 1): Promise<unknown[]> 
 }
 
 function hasPlainToken(dir: string): boolean {
-  const folder = join(dir, 'appendonlydir')
-  const names = readdirSync(folder).filter(isDataFile)
+  const directory = join(dir, 'appendonlydir')
+  const names = readdirSync(directory).filter(isDataFile)
   try {
-    return names.some((name) => readFileSync(join(folder, name)).includes(TOKEN))
+    return names.some((name) => readFileSync(join(directory, name)).includes(TOKEN))
   } catch (error) {
     // A snapshot has just removed one of the files.
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return true
@@ -136,13 +136,13 @@ async function assertOldPeerIsRefused(mesh: MeshProcesses, dir: string, oldProto
  * start, followed by a rolling restart of this build.
  */
 test('a persistent mesh is upgraded from the last release', { timeout: 400_000 }, async (context) => {
-  const folder = mkdtempSync(join(tmpdir(), 'hypercache-upgrade-'))
+  const directory = mkdtempSync(join(tmpdir(), 'hypercache-upgrade-'))
   const commit = lastReleaseCommit()
   const oldProtocol = peerProtocolOf(commit)
   context.diagnostic(`the upgrade begins at ${commit}, with peer protocol ${oldProtocol}`)
-  const oldProgram = compileCommit(commit, join(folder, 'release'))
+  const oldProgram = compileCommit(commit, join(directory, 'release'))
   let startsOldProgram = true
-  const place: Place = {
+  const place: NodeLocation = {
     host: '127.0.0.1',
     launch: (command, argv) => [
       command,
@@ -150,9 +150,9 @@ test('a persistent mesh is upgraded from the last release', { timeout: 400_000 }
     ],
   }
   const flags = ['--appendonly', 'yes', '--mesh-secret', 'the secret of this upgrade']
-  const disks = ['1', '2', '3'].map((name) => ['--dir', join(folder, name)])
+  const disks = ['1', '2', '3'].map((name) => ['--dir', join(directory, name)])
   const mesh = await MeshProcesses.start(3, flags, disks, {}, () => place)
-  context.after(() => mesh.kill().then(() => rmSync(folder, { recursive: true })))
+  context.after(() => mesh.kill().then(() => rmSync(directory, { recursive: true })))
   await sendKept(mesh, 0)
   const kept = await sendKept(mesh, 1)
   // The new build must read both a snapshot and a log.
@@ -177,7 +177,7 @@ test('a persistent mesh is upgraded from the last release', { timeout: 400_000 }
 
   await underLoad(mesh, () => restartAll(mesh))
   startsOldProgram = true
-  await assertOldPeerIsRefused(mesh, join(folder, '4'), oldProtocol)
+  await assertOldPeerIsRefused(mesh, join(directory, '4'), oldProtocol)
   assert.deepEqual(await sendKept(mesh, 1), kept)
 })
 

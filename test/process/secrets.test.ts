@@ -37,10 +37,10 @@ test('without a mesh-secret only nodes that were started with the same password 
     await eventually('the first node serves', async () => {
       return show(await client.call('SET', 'private', 's3cret')) === '+OK'
     })
-    const stranger = startAt(port + 1, seeds)
-    others.push(stranger)
-    await eventually('both say why', () => WHY.test(stranger.stdout) && WHO.test(owner.stdout))
-    const outside = await stranger.connect(port + 1)
+    const unknownPeer = startAt(port + 1, seeds)
+    others.push(unknownPeer)
+    await eventually('both say why', () => WHY.test(unknownPeer.stdout) && WHO.test(owner.stdout))
+    const outside = await unknownPeer.connect(port + 1)
     assert.notEqual(show(await outside.call('GET', 'private')), '"s3cret"')
     assert.ok(await infoSays(client, /cluster_known_nodes:1\r/))
 

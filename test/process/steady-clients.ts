@@ -9,10 +9,10 @@ import type { MeshMember } from '../support/mesh-processes.ts'
 import type { RespSocket } from '../support/resp-socket.ts'
 
 const KEYS = 2000
-const PORTION = 200
+const BATCH_SIZE = 200
 const VIOLATIONS_MAX = 200
 /** Delay between a client's requests, so the nodes are loaded but not saturated. */
-const BREATH_MS = 2
+const THINK_TIME_MS = 2
 
 interface Worker {
   isOver: boolean
@@ -25,31 +25,31 @@ export class SteadyClients {
   wrongCount = 0
   longestMs = 0
   readonly violations: string[] = []
-  readonly #clientsEach: number
+  readonly #clientsPerNode: number
   readonly #workers = new Map<MeshMember, Worker[]>()
   readonly #sums: number[] = []
 
-  constructor(clientsEach: number) {
-    this.#clientsEach = clientsEach
+  constructor(clientsPerNode: number) {
+    this.#clientsPerNode = clientsPerNode
   }
 
   async fill(member: MeshMember): Promise<void> {
     const client = await member.connect()
-    for (let from = 0; from < KEYS; from += PORTION) {
-      for (let i = from; i < from + PORTION; i++) client.command('SET', `key:${i}`, `value:${i}`)
-      for (const { value } of await client.take(PORTION)) if (value !== 'OK') throw new Error(String(value))
+    for (let from = 0; from < KEYS; from += BATCH_SIZE) {
+      for (let i = from; i < from + BATCH_SIZE; i++) client.command('SET', `key:${i}`, `value:${i}`)
+      for (const { value } of await client.take(BATCH_SIZE)) if (value !== 'OK') throw new Error(String(value))
     }
     client.destroy()
   }
 
-  async request(member: MeshMember): Promise<void> {
-    const clients = await Promise.all(Array.from({ length: this.#clientsEach }, () => member.connect()))
+  async attach(member: MeshMember): Promise<void> {
+    const clients = await Promise.all(Array.from({ length: this.#clientsPerNode }, () => member.connect()))
     const workers = clients.map((client) => this.#begin(member, client))
     this.#workers.set(member, workers)
   }
 
   /** Called before a node stops, so that its clients disconnect cleanly. */
-  async spare(member: MeshMember): Promise<void> {
+  async detach(member: MeshMember): Promise<void> {
     const workers = this.#workers.get(member) ?? []
     this.#workers.delete(member)
     for (const worker of workers) worker.isOver = true
@@ -57,14 +57,14 @@ export class SteadyClients {
   }
 
   async stop(): Promise<void> {
-    for (const member of [...this.#workers.keys()]) await this.spare(member)
+    for (const member of [...this.#workers.keys()]) await this.detach(member)
   }
 
   /** Logs the cumulative counts and the maximum latency since the last report. */
-  report(happened: string): void {
+  report(event: string): void {
     const { doneCount, errorCount, wrongCount } = this
     const counts = `${doneCount} requests, ${errorCount} errors, ${wrongCount} wrong answers so far`
-    console.log(`${happened}: ${counts}, the longest took ${Math.round(this.longestMs)} ms`)
+    console.log(`${event}: ${counts}, the longest took ${Math.round(this.longestMs)} ms`)
     this.longestMs = 0
   }
 
@@ -87,7 +87,7 @@ export class SteadyClients {
       const kind = round % 4
       const argv =
         kind === 0 ? ['SET', `key:${i}`, `value:${i}`] : kind === 1 ? ['INCR', counter] : ['GET', `key:${i}`]
-      await new Promise((resolve) => setTimeout(resolve, BREATH_MS))
+      await new Promise((resolve) => setTimeout(resolve, THINK_TIME_MS))
       const sinceMs = performance.now()
       const { type, value } = await client.call(...(argv as [string, ...string[]]))
       const tookMs = performance.now() - sinceMs
@@ -115,10 +115,10 @@ export class SteadyClients {
     client.destroy()
   }
 
-  #addViolation(name: string, argv: readonly string[], answer: string, tookMs: number): void {
+  #addViolation(name: string, argv: readonly string[], reply: string, tookMs: number): void {
     if (this.violations.length >= VIOLATIONS_MAX) return
     this.violations.push(
-      `${new Date().toISOString().slice(14, 23)} ${name} ${argv.join(' ')}: ${answer} (${Math.round(tookMs)} ms)`,
+      `${new Date().toISOString().slice(14, 23)} ${name} ${argv.join(' ')}: ${reply} (${Math.round(tookMs)} ms)`,
     )
   }
 }

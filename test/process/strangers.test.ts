@@ -13,7 +13,7 @@ const AGAIN_MS = 50
 const FLAGS = ['--mesh-secret', 'of the strangers test']
 
 /** Keeps a fixed number of connections open to each port, reopening any that are closed. */
-class Siege {
+class ConnectionFlood {
   #isOver = false
   readonly #besiegers: readonly Promise<void>[]
 
@@ -46,7 +46,7 @@ test('a killed node can rejoin while silent connections fill every bus port', {
       const visitors = Array.from({ length: 100 }, () => RespSocket.connect(mesh.at(0).busPort))
       for (const visitor of await Promise.all(visitors)) visitor.destroy()
     }
-    const siege = new Siege(mesh.running)
+    const siege = new ConnectionFlood(mesh.running)
     try {
       await victim.kill()
       await mesh.restart(victim)

@@ -102,8 +102,8 @@ test('-MOVED gives the TLS or plaintext port to match the client, and redis-cli 
   await send(entry, ['CONFIG', 'SET', 'redirect', 'moved'])
   t.after(() => send(entry, ['CONFIG', 'SET', 'redirect', 'never']))
   const files = ['--tls', '--cacert', clientFiles.ca, '--cert', clientFiles.cert, '--key', clientFiles.key]
-  const cli = async (port: number, ...words: string[]) =>
-    (await run('redis-cli', port, [...words, 'INCR', 'cli'])).out
+  const cli = async (port: number, ...args: string[]) =>
+    (await run('redis-cli', port, [...args, 'INCR', 'cli'])).out
   assert.match(await cli(entry.tlsPort, ...files), new RegExp(`MOVED \\d+ 127.0.0.1:${primary.tlsPort}\\b`))
   assert.match(await cli(entry.port), new RegExp(`MOVED \\d+ 127.0.0.1:${primary.port}\\b`))
   assert.equal(await cli(entry.tlsPort, '-c', ...files), '1\n')

@@ -12,11 +12,11 @@ import { systemPorts } from '../../src/process/system.ts'
 import type { MeshNode } from '../../src/session/mesh-interface.ts'
 import { idOf, member, meshOf } from '../commands/mesh-double.ts'
 
-export const LAST_OF_FIRST = 8000
+export const FIRST_NODE_LAST_SLOT = 8000
 const LETTERS = ['a', 'b'] as const
 const RANGES = [
-  { first: 0, last: LAST_OF_FIRST, owners: [0] },
-  { first: LAST_OF_FIRST + 1, last: 16383, owners: [1] },
+  { first: 0, last: FIRST_NODE_LAST_SLOT, owners: [0] },
+  { first: FIRST_NODE_LAST_SLOT + 1, last: 16383, owners: [1] },
 ]
 
 export interface Primary {
@@ -64,6 +64,6 @@ function listen(node: Node): Promise<RunningServer> {
     limits: node.serverLimits,
     stats: node.state.connectionStats,
     clock: { nowMs: () => Date.now() },
-    onConnection: (connection) => node.converse(connection),
+    onConnection: (connection) => node.acceptClient(connection),
   })
 }

@@ -12,7 +12,7 @@ import { eventually } from '../support/eventually.ts'
 import { startOurNode } from '../support/our-node.ts'
 import { hasRealRedis } from '../support/real-redis.ts'
 import { show } from '../support/reply.ts'
-import { attended, clientList, figure, MEBIBYTE } from './attended.ts'
+import { withMonitoredNode, clientList, infoNumber, MEBIBYTE } from './attended.ts'
 import { run } from './redis-tool.ts'
 
 const PATIENCE_MS = 20_000
@@ -27,7 +27,7 @@ const BENCHMARK_COUNT = 20
 
 describe('slow cases, run concurrently', { concurrency: true, timeout: 60_000 }, () => {
   test('an unauthenticated client without a complete request is closed in time and counted', async () => {
-    await attended({ password: 'secret' }, async ({ server, witness }) => {
+    await withMonitoredNode({ password: 'secret' }, async ({ server, witness }) => {
       const [silent, dripping, known] = [
         await server.connect(),
         await server.connect(),
@@ -40,14 +40,14 @@ describe('slow cases, run concurrently', { concurrency: true, timeout: 60_000 },
       assert.ok((await silent.closed(PATIENCE_MS)) && (await dripping.closed(PATIENCE_MS)), 'closed')
       clearInterval(drip)
       assert.ok(Date.now() - started > 5000, 'but not at once')
-      assert.equal(await figure(witness, 'slow_request_disconnections'), 2)
+      assert.equal(await infoNumber(witness, 'slow_request_disconnections'), 2)
       assert.equal(show(await known.call('PING')), '+PONG', 'an authenticated client may be silent')
       known.destroy()
     })
   })
 
   test('timeout closes idle clients, but not subscribers or blocked clients', async () => {
-    await attended({}, async ({ server, witness }) => {
+    await withMonitoredNode({}, async ({ server, witness }) => {
       const [idle, listening, waiting] = [
         await server.connect(),
         await server.connect(),
@@ -62,7 +62,7 @@ describe('slow cases, run concurrently', { concurrency: true, timeout: 60_000 },
         return idle.isClosed
       })
       await witness.call('CONFIG', 'SET', 'timeout', '0')
-      assert.equal(await figure(witness, 'idle_disconnections'), 1)
+      assert.equal(await infoNumber(witness, 'idle_disconnections'), 1)
       assert.equal((await clientList(witness)).length, 3)
       assert.equal(show(await witness.call('RPUSH', 'queue', 'job')), ':1')
       assert.equal(show(await waiting.next()), '["queue", "job"]')
@@ -85,7 +85,7 @@ describe('slow cases, run concurrently', { concurrency: true, timeout: 60_000 },
 
   test('redis-cli --stat prints a line a second', async (context) => {
     if (!hasRealRedis()) return context.skip()
-    await attended({}, async ({ server }) => {
+    await withMonitoredNode({}, async ({ server }) => {
       const twoLines = (out: string) => (out.match(STAT_LINE)?.length ?? 0) >= 2
       assert.ok(twoLines((await run('redis-cli', server.port, ['--stat', '-i', '0.02'], '', twoLines)).out))
     })
@@ -93,7 +93,7 @@ describe('slow cases, run concurrently', { concurrency: true, timeout: 60_000 },
 
   test('redis-cli --latency measures round trips', async (context) => {
     if (!hasRealRedis()) return context.skip()
-    await attended({}, async ({ server }) => {
+    await withMonitoredNode({}, async ({ server }) => {
       const { out } = await run('redis-cli', server.port, ['--raw', '--latency', '-i', '1'])
       assert.match(out, /^\d+ \d+ \d+\.\d+ \d+/)
     })
@@ -101,7 +101,7 @@ describe('slow cases, run concurrently', { concurrency: true, timeout: 60_000 },
 
   test('redis-benchmark runs its whole list without an error', async (context) => {
     if (!hasRealRedis()) return context.skip()
-    await attended({}, async ({ server, witness }) => {
+    await withMonitoredNode({}, async ({ server, witness }) => {
       const runs = BENCHMARKS.map((argv) =>
         run('redis-benchmark', server.port, ['-n', '2000', '-q', ...argv]),
       )

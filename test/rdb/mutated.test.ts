@@ -1,6 +1,6 @@
 /*
  * Fuzzes DUMP payloads and RDB files. Each corrupted input must be rejected with an error or yield a readable value.
- * The files contain the `oddKeys` set (test/transfer/servers.ts) as saved by real servers. SEED=... reproduces a run,
+ * The files contain the `edgeCaseKeys` set (test/transfer/servers.ts) as saved by real servers. SEED=... reproduces a run,
  * and --thorough runs 100,000 of each.
  */
 import assert from 'node:assert/strict'
@@ -18,14 +18,14 @@ import { type DumpedKey, RdbFileReader, RdbFileWriter } from '../../src/rdb/rdb-
 import { RDB } from '../../src/rdb/rdb-types.ts'
 import { digestOf } from '../../src/rdb/value-digest.ts'
 import { ByteWriter } from '../../src/store/byte-writer.ts'
-import { NodeStage } from '../commands/node-stage.ts'
+import { NodeHarness } from '../commands/node-stage.ts'
 import { Prng, seedOfRun } from '../support/prng.ts'
 import { sized } from '../support/thorough.ts'
 
-const FOLDER = new URL('files/', import.meta.url)
+const DIRECTORY = new URL('files/', import.meta.url)
 const BYTES_MAX = 2 ** 24
 const EDGES = [0, 1, 0x3f, 0x40, 0x7f, 0x80, 0x81, 0xc0, 0xc3, 0xf0, 0xf4, 0xfe, 0xff]
-const files = readdirSync(FOLDER).map((name) => readFileSync(new URL(name, FOLDER)))
+const files = readdirSync(DIRECTORY).map((name) => readFileSync(new URL(name, DIRECTORY)))
 const keys = files.flatMap((file) => keysIn(file) as DumpedKey[])
 const short = keys.filter(({ payload }) => payload.length < 1000 && payload[0] !== RDB.string)
 
@@ -67,22 +67,22 @@ function payloadOf(body: Buffer | string, version = 9): Buffer {
   return out.copy()
 }
 
-function restore(stage: NodeStage, payload: Buffer): string {
-  return stage.say('RESTORE', 'k', '0', payload.toString('latin1'), 'REPLACE')
+function restore(harness: NodeHarness, payload: Buffer): string {
+  return harness.run('RESTORE', 'k', '0', payload.toString('latin1'), 'REPLACE')
 }
 
-function dump(stage: NodeStage): Buffer {
-  const reply = stage.say('DUMP', 'k')
+function dump(harness: NodeHarness): Buffer {
+  const reply = harness.run('DUMP', 'k')
   return Buffer.from(reply.slice(reply.indexOf('\n') + 1, -2), 'latin1')
 }
 
 test('values from a real server keep their digest through the store, and different values have different digests', () => {
-  const stage = new NodeStage()
+  const harness = new NodeHarness()
   const names = new Map<string, string>()
   for (const { name, payload } of keys) {
-    assert.equal(restore(stage, payload), '+OK\r\n')
+    assert.equal(restore(harness, payload), '+OK\r\n')
     const digest = digestOf(payload, 0)!
-    assert.equal(digestOf(dump(stage), 0), digest, String(name))
+    assert.equal(digestOf(dump(harness), 0), digest, String(name))
     assert.equal(names.get(digest) ?? String(name), String(name))
     names.set(digest, String(name))
   }
@@ -97,11 +97,11 @@ test('a reader that does not check the values finds the same keys', () => {
 })
 
 test('reads pre-Redis 3.2 types', () => {
-  const stage = new NodeStage()
-  restore(stage, payloadOf('\x09\x09\x01\x01f\x01\x02v..\xff'))
-  assert.equal(stage.say('HGET', 'k', 'f'), '$1\r\nv\r\n')
-  restore(stage, payloadOf('\x03\x02\x01a\x031.5\x01b\xff'))
-  assert.equal(stage.say('ZMSCORE', 'k', 'a', 'b'), '*2\r\n$3\r\n1.5\r\n$4\r\n-inf\r\n')
+  const harness = new NodeHarness()
+  restore(harness, payloadOf('\x09\x09\x01\x01f\x01\x02v..\xff'))
+  assert.equal(harness.run('HGET', 'k', 'f'), '$1\r\nv\r\n')
+  restore(harness, payloadOf('\x03\x02\x01a\x031.5\x01b\xff'))
+  assert.equal(harness.run('ZMSCORE', 'k', 'a', 'b'), '*2\r\n$3\r\n1.5\r\n$4\r\n-inf\r\n')
 })
 
 const COLLECTIONS = [
@@ -128,28 +128,28 @@ function* collections(): Iterable<[name: string, number: string][]> {
 
 for (const { add, read, type } of COLLECTIONS)
   test(`a restored collection matches one built with ${add}`, () => {
-    const stage = new NodeStage()
+    const harness = new NodeHarness()
     const state = (): string[] => {
-      const lines = stage.say(...read.split(' ')).split('\n')
-      return [stage.say('OBJECT', 'ENCODING', 'k'), ...(add === 'HSET' ? lines.sort() : lines)]
+      const lines = harness.run(...read.split(' ')).split('\n')
+      return [harness.run('OBJECT', 'ENCODING', 'k'), ...(add === 'HSET' ? lines.sort() : lines)]
     }
     for (const pairs of collections()) {
       const elements = pairs.map((pair) => (add === 'HSET' || add === 'ZADD' ? pair : [pair[0]]))
-      stage.say('DEL', 'k')
-      stage.say(add, 'k', ...elements.flatMap((words) => (add === 'ZADD' ? words.toReversed() : words)))
+      harness.run('DEL', 'k')
+      harness.run(add, 'k', ...elements.flatMap((args) => (add === 'ZADD' ? args.toReversed() : args)))
       const built = state()
       const body = new ByteWriter()
       body.u8(type)
       writeLength(body, elements.length)
       for (const word of elements.flat()) writeString(body, Buffer.from(word))
       const isRefused = add === 'ZADD' && new Map(pairs).size < pairs.length
-      assert.equal(restore(stage, payloadOf(body.copy())), isRefused ? '-ERR Bad data format\r\n' : '+OK\r\n')
+      assert.equal(restore(harness, payloadOf(body.copy())), isRefused ? '-ERR Bad data format\r\n' : '+OK\r\n')
       assert.deepEqual(state(), built)
     }
   })
 
 test('a corrupted payload with a valid checksum is either rejected without changes or stored completely', () => {
-  const [seed, stage] = [seedOfRun(), new NodeStage({ maxmemory: String(BYTES_MAX) })]
+  const [seed, harness] = [seedOfRun(), new NodeHarness({ maxmemory: String(BYTES_MAX) })]
   const random = new Prng(seed)
   const count = sized(10_000, 100_000)
   let storedCount = 0
@@ -160,25 +160,25 @@ test('a corrupted payload with a valid checksum is either rejected without chang
       payload.readUInt16LE(payload.length - FOOTER_BYTES),
     )
     const place = `SEED=${seed}, payload ${i}`
-    stage.say('SET', 'k', 'old')
-    const reply = restore(stage, damaged)
+    harness.run('SET', 'k', 'old')
+    const reply = restore(harness, damaged)
     if (reply === '+OK\r\n') {
       storedCount++
-      stage.say('XINFO', 'STREAM', 'k', 'FULL')
-      const own = dump(stage)
+      harness.run('XINFO', 'STREAM', 'k', 'FULL')
+      const own = dump(harness)
       // A hash whose fields have all expired is gone.
-      if (own.length > 0) assert.equal(restore(stage, own), '+OK\r\n', place)
+      if (own.length > 0) assert.equal(restore(harness, own), '+OK\r\n', place)
     } else
       assert.deepEqual(
-        [reply.slice(0, 4).replace('OOM', 'ERR'), stage.say('GET', 'k')],
+        [reply.slice(0, 4).replace('OOM', 'ERR'), harness.run('GET', 'k')],
         ['-ERR', '$3\r\nold\r\n'],
         place,
       )
   }
   assert.ok(storedCount > count / 20 && storedCount < count / 2, `${storedCount} were stored`)
-  stage.say('DEL', 'k')
-  while (stage.node.space.entries.large.lazyFree.step());
-  assert.equal(stage.node.space.arena.usedBytes, 0, 'a refused value leaves no memory behind')
+  harness.run('DEL', 'k')
+  while (harness.node.space.entries.large.lazyFree.step());
+  assert.equal(harness.node.space.arena.usedBytes, 0, 'a refused value leaves no memory behind')
 })
 
 test('a corrupted file is rejected or yields the original keys', () => {
@@ -203,27 +203,27 @@ test('a corrupted version field does not disable checksum verification', () => {
 })
 
 test('a small payload cannot trigger a large allocation', () => {
-  const stage = new NodeStage({ maxmemory: String(BYTES_MAX) })
+  const harness = new NodeHarness({ maxmemory: String(BYTES_MAX) })
   const withLengths = (type: number, head: string, lengths: readonly number[], tail: string): Buffer => {
     const out = new ByteWriter()
     for (const length of lengths) writeLength(out, length)
     return payloadOf(`${String.fromCharCode(type)}${head}${out.copy().toString('latin1')}${tail}`)
   }
   for (const type of Object.values(RDB))
-    assert.match(restore(stage, withLengths(type, '', [2 ** 40, 2 ** 40], 'x')), /^-/)
-  assert.match(restore(stage, withLengths(RDB.string, '\xc3', [2, 2 ** 23], '\0x')), /^-ERR Bad data/)
+    assert.match(restore(harness, withLengths(type, '', [2 ** 40, 2 ** 40], 'x')), /^-/)
+  assert.match(restore(harness, withLengths(RDB.string, '\xc3', [2, 2 ** 23], '\0x')), /^-ERR Bad data/)
   const zeros = `\0\0${'\xe0\xff\0'.repeat(70_000)}`
   assert.match(
-    restore(stage, withLengths(RDB.string, '\xc3', [zeros.length, 1 + 264 * 70_000], zeros)),
+    restore(harness, withLengths(RDB.string, '\xc3', [zeros.length, 1 + 264 * 70_000], zeros)),
     /^-OOM/,
   )
 })
 
 test('a DUMP aborted by the reply limit leaves no state that affects the next RESTORE', () => {
-  const stage = new NodeStage()
-  stage.say('CONFIG', 'SET', 'proto-max-reply-len', '1mb')
-  stage.say('SETRANGE', 'long', '3000000', 'x')
-  assert.match(stage.say('DUMP', 'long'), /^-ERR the reply would be longer/)
-  assert.equal(restore(stage, payloadOf('\x00\x05value')), '+OK\r\n')
-  assert.equal(stage.say('GET', 'k'), '$5\r\nvalue\r\n')
+  const harness = new NodeHarness()
+  harness.run('CONFIG', 'SET', 'proto-max-reply-len', '1mb')
+  harness.run('SETRANGE', 'long', '3000000', 'x')
+  assert.match(harness.run('DUMP', 'long'), /^-ERR the reply would be longer/)
+  assert.equal(restore(harness, payloadOf('\x00\x05value')), '+OK\r\n')
+  assert.equal(harness.run('GET', 'k'), '$5\r\nvalue\r\n')
 })

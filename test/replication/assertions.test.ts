@@ -4,17 +4,17 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { AssertionFailure } from '../../src/assertion.ts'
-import { writeHead } from '../../src/replication/anti-entropy/merkle-replies.ts'
+import { writeHeader } from '../../src/replication/anti-entropy/merkle-replies.ts'
 import { ReplicaTails } from '../../src/replication/atomic/replica-tails.ts'
-import type { TailParts } from '../../src/replication/atomic/tail-parts.ts'
-import { TailRecovery, type TailRecoveryParts } from '../../src/replication/atomic/tail-recovery.ts'
+import type { TailDeps } from '../../src/replication/atomic/tail-parts.ts'
+import { TailRecovery, type TailRecoveryDeps } from '../../src/replication/atomic/tail-recovery.ts'
 import type { TailSnapshots } from '../../src/replication/atomic/tail-snapshots.ts'
 import { Tails } from '../../src/replication/atomic/tails.ts'
 import { DigestQuery } from '../../src/replication/owner-queries/digest-query.ts'
 import { writeQuery } from '../../src/replication/owner-queries/digest-query-codec.ts'
 import { queryVersions } from '../../src/replication/owner-queries/key-versions.ts'
-import { STANDS_AS_ENTRY } from '../../src/replication/owner-queries/owner-replies.ts'
-import { writeMarks } from '../../src/replication/owner-queries/slot-summary.ts'
+import { KEY_STATE_ENTRY } from '../../src/replication/owner-queries/owner-replies.ts'
+import { writeFlushMarks } from '../../src/replication/owner-queries/slot-summary.ts'
 import { Claims, TERM_MAX } from '../../src/replication/ownership/claims.ts'
 import { RECOVERING } from '../../src/replication/ownership/slot-roles.ts'
 import type { PeerPort } from '../../src/replication/peer-port.ts'
@@ -22,11 +22,11 @@ import { PendingSlots } from '../../src/replication/rebalance/pending-slots.ts'
 import { SlotPull } from '../../src/replication/rebalance/slot-pull.ts'
 import { ByteWriter } from '../../src/store/byte-writer.ts'
 import { SLOT_COUNT } from '../../src/store/index/hash-slot.ts'
-import { Answer, Arrival, type Callback, type Correspondent } from '../../src/transport/link-ports.ts'
+import { PeerReply, IncomingFrame, type Callback, type PeerChannel } from '../../src/transport/link-ports.ts'
 import { Verbs } from '../../src/transport/verb-handlers.ts'
-import { type VerbRow, verbs } from '../../src/transport/verbs.ts'
-import { three } from './owners-scenes.ts'
-import { OwnersWorld, slotOfKey, tableOf, type WorldNode } from './owners-world.ts'
+import { type VerbSpec, verbs } from '../../src/transport/verbs.ts'
+import { threeOwners } from './owners-scenes.ts'
+import { OwnersSimulation, slotOfKey, tableOf, type SimulatedOwner } from './owners-world.ts'
 
 const NOTHING = Buffer.alloc(0)
 const TAIL_EVENTS = { onNewTerm() {}, onRolledBack() {} }
@@ -42,29 +42,29 @@ function bytesOf(fill: (out: ByteWriter) => void): Buffer {
 }
 
 /** Sends one request to the third node, and returns the reason of its refusal or `answer`. */
-function request(from: WorldNode, verb: VerbRow, fields: readonly unknown[], body: Buffer): string {
+function request(from: SimulatedOwner, verb: VerbSpec, fields: readonly unknown[], body: Buffer): string {
   let result = ''
   from.request('n2', verb, fields, body, 200, (outcome) => {
     result = outcome.kind === 'failed' ? outcome.detail : outcome.kind
   })
-  from.world.run(10)
+  from.simulation.run(10)
   return result
 }
 
 /** Fake peers whose replies are supplied by the test. */
 function heldRequests(): { peers: PeerPort; callbacks: Callback[] } {
   const callbacks: Callback[] = []
-  return { callbacks, peers: { request: (...words) => void callbacks.push(words[5]) } }
+  return { callbacks, peers: { request: (...args) => void callbacks.push(args[5]) } }
 }
 
-function replyOf(fields: readonly unknown[], body: Buffer): Answer {
-  const reply = new Answer()
+function replyOf(fields: readonly unknown[], body: Buffer): PeerReply {
+  const reply = new PeerReply()
   reply.set(1, fields, body, 0, body.length)
   return reply
 }
 
-function loneNode(): WorldNode {
-  return new OwnersWorld(1).nodes[0]!
+function loneNode(): SimulatedOwner {
+  return new OwnersSimulation(1).nodes[0]!
 }
 
 test('a term is promised once, only increases, and does not overflow', () => {
@@ -78,14 +78,14 @@ test('a term is promised once, only increases, and does not overflow', () => {
 })
 
 test('a slot is not served again under an earlier term', () => {
-  const { world, nodes, key } = three()
+  const { simulation: world, nodes, key } = threeOwners()
   nodes[0].space.terms[slotOfKey(key)] = 1000
   nodes[0].roles.demote(slotOfKey(key))
   fails(() => world.run(1000), 'Each recovery raises the term.')
 })
 
 test('recovery and reads fail if their quorum is not a majority', () => {
-  const { world, nodes, key } = three()
+  const { simulation: world, nodes, key } = threeOwners()
   const [first, second] = nodes
   for (const { roles } of [first, second]) Object.assign(roles.groups[0]!, { acksForQuorum: 0 })
   first.read(key)
@@ -96,7 +96,7 @@ test('recovery and reads fail if their quorum is not a majority', () => {
 })
 
 test('a replica does not begin to serve, and a primary does not serve without a term', () => {
-  const { nodes, key } = three()
+  const { nodes, key } = threeOwners()
   const slot = slotOfKey(key)
   nodes[1].roles.roles[slot] = RECOVERING
   fails(() => nodes[1].roles.noteRecovered(slot), 'Only the primary serves a slot.')
@@ -105,11 +105,11 @@ test('a replica does not begin to serve, and a primary does not serve without a 
 })
 
 test('a node does not drop a slot that it has regained', () => {
-  const world = OwnersWorld.noteRecovered(3)
+  const world = OwnersSimulation.recovered(3)
   const third = world.nodes[2]!
   const ownsAll = world.table
   // Each step drops one slot.
-  third.lookUs = 1000
+  third.clockStepUs = 1000
   world.replace(tableOf(world.nodes.slice(0, 2), 2))
   for (let ms = 0; ms < 5000 && third.migrating.droppingCount === 0; ms++) world.run(1)
   // The caller omits `onOwners`.
@@ -119,18 +119,18 @@ test('a node does not drop a slot that it has regained', () => {
 
 test('a pending slot skips no phase', () => {
   const pending = new PendingSlots()
-  const query = new DigestQuery(loneNode().exchange, { onAnswer() {}, onEnd() {} }, 1)
-  fails(() => pending.restUntil(7, 0), 'Only a pending slot pauses.')
+  const query = new DigestQuery(loneNode().exchange, { onReply() {}, onEnd() {} }, 1)
+  fails(() => pending.delayUntil(7, 0), 'Only a pending slot pauses.')
   fails(() => pending.markQueried(7, query, 0), 'Only a due slot is queried.')
   pending.begin(7, true, '', 1)
   fails(() => pending.exchange(7), 'A pull or push requires enough replies.')
-  fails(() => pending.restUntil(7, Number.NaN), 'A pause must be finite.')
+  fails(() => pending.delayUntil(7, Number.NaN), 'A pause must be finite.')
   fails(() => pending.begin(SLOT_COUNT, true, '', 1), 'A pending slot is a hash slot.')
 })
 
 test('a digest query starts once, and takes one result for each request', () => {
   const { callbacks, peers } = heldRequests()
-  const query = new DigestQuery({ ...loneNode().exchange, peers }, { onAnswer() {}, onEnd() {} }, 1)
+  const query = new DigestQuery({ ...loneNode().exchange, peers }, { onReply() {}, onEnd() {} }, 1)
   query.add(7, 0, ['a'])
   fails(() => query.add(8, 0, ['a']), 'A slot joins only')
   query.start(1)
@@ -161,13 +161,13 @@ test('peers cannot raise a term so far that the next local claim overflows', () 
 })
 
 test('a claim under an impossible term is not granted', () => {
-  const { world, nodes, key } = three()
+  const { simulation: world, nodes, key } = threeOwners()
   const [first, , third] = nodes
   const slot = slotOfKey(key)
   const promised = third.claims.termOf(slot)
   const terms = [0xffffffff, 2 ** 25, promised + 1].map((term) => {
     const body = bytesOf((out) => {
-      writeMarks(first.space, out)
+      writeFlushMarks(first.space, out)
       writeQuery([slot], [term], [0], out)
     })
     assert.equal(request(first, verbs.digests, [world.fingerprint], body), 'answer')
@@ -177,14 +177,14 @@ test('a claim under an impossible term is not granted', () => {
 })
 
 test('requests are refused if they name too many slots or tree nodes, or an impossible cursor', () => {
-  const { world, nodes } = three()
+  const { simulation: world, nodes } = threeOwners()
   const [first] = nodes
   const runs = bytesOf((out) => {
-    writeMarks(first.space, out)
+    writeFlushMarks(first.space, out)
     for (const word of Array(4).fill([0, SLOT_COUNT]).flat()) out.u16(word)
   })
   assert.equal(request(first, verbs.digests, [world.fingerprint], runs), 'not a list of slots')
-  const roots = Buffer.concat([bytesOf((out) => writeHead(first.space, out)), Buffer.alloc(4)])
+  const roots = Buffer.concat([bytesOf((out) => writeHeader(first.space, out)), Buffer.alloc(4)])
   assert.equal(request(first, verbs.tree, [world.fingerprint, 0], roots), 'invalid tree nodes')
   assert.equal(request(first, verbs.versions, [0, 2 ** 33], NOTHING), 'no such cursor')
   assert.equal(request(first, verbs.stream, [2 ** 33, 0, false], Buffer.alloc(2)), 'no such cursor')
@@ -193,7 +193,7 @@ test('requests are refused if they name too many slots or tree nodes, or an impo
 })
 
 test('a vote for a slot that does not exist promises no other slot', () => {
-  const [first, , third] = three().nodes
+  const [first, , third] = threeOwners().nodes
   const promised = third.claims.termOf(0)
   const body = bytesOf((out) => {
     out.u16(SLOT_COUNT)
@@ -223,7 +223,7 @@ test('a non-integer version is treated as no reply', () => {
   )
   const body = bytesOf((out) => {
     for (const version of [Number.NaN, 8]) {
-      out.u8(STANDS_AS_ENTRY)
+      out.u8(KEY_STATE_ENTRY)
       out.f64(version)
       out.u32(1)
     }
@@ -233,7 +233,7 @@ test('a non-integer version is treated as no reply', () => {
 })
 
 test('in single-primary mode, a batch whose mark names a single slot is not applied', () => {
-  const { claims, replica, roles, space, world } = OwnersWorld.noteRecovered(1).nodes[0]!
+  const { claims, replica, roles, space, simulation: world } = OwnersSimulation.recovered(1).nodes[0]!
   const tails = new Tails(space, true, TAIL_EVENTS)
   const applied = [0, 7].map((slot) => {
     let isApplied = false
@@ -249,7 +249,7 @@ test('in single-primary mode, a batch whose mark names a single slot is not appl
       tails,
       writes: { apply, admittedTermOf: () => 0 },
     }
-    const incoming = new ReplicaTails(parts as unknown as TailParts, {} as TailSnapshots)
+    const incoming = new ReplicaTails(parts as unknown as TailDeps, {} as TailSnapshots)
     const marks = [{ slot, term: 9, committed: 1, previous: 0, last: 1 }]
     const batch = { sender: 'a', number: 1, previous: 0, floor: 0, bytes: NOTHING }
     incoming.onBatch({ ...batch, start: 0, end: 0, isAwaited: true }, marks)
@@ -263,14 +263,14 @@ test('a request for more tails than there are slots is refused', () => {
   const tails = new Tails(space, false, TAIL_EVENTS)
   const handlers = new Verbs()
   const parts = { handlers, space, tails, primary: { update() {} }, snapshots: { write: () => true } }
-  new TailRecovery(parts as unknown as TailRecoveryParts)
+  new TailRecovery(parts as unknown as TailRecoveryDeps)
   const results: string[] = []
-  const from = { answer: () => results.push('answer'), fail: () => results.push('failed') }
+  const from = { reply: () => results.push('answer'), fail: () => results.push('failed') }
   for (const count of [SLOT_COUNT, SLOT_COUNT + 1]) {
-    const arrival = new Arrival()
+    const arrival = new IncomingFrame()
     const body = Buffer.alloc(11 * count)
     arrival.set(1, [], body, 0, body.length)
-    handlers.handlerOf(verbs.collectTails.number)!(from as unknown as Correspondent, arrival)
+    handlers.handlerOf(verbs.collectTails.number)!(from as unknown as PeerChannel, arrival)
   }
   assert.deepEqual(results, ['answer', 'failed'])
 })

@@ -13,7 +13,7 @@ interface Sent extends EffectFrame {
 }
 
 /** Node `a` with groups of peers; slot n belongs to group n. */
-function house(groups: readonly (readonly string[])[]) {
+function createFixture(groups: readonly (readonly string[])[]) {
   const sent: Sent[] = []
   const missed: [peerId: string, text: string][] = []
   const refused: string[] = []
@@ -36,7 +36,7 @@ function house(groups: readonly (readonly string[])[]) {
     },
     onLost: (bytes, length) => void lost.push(bytes.toString('latin1', 0, length)),
     wake() {},
-    hurry: () => void hurried.push(sent.length),
+    expedite: () => void hurried.push(sent.length),
   }
   const batches = new Batches(ports)
   const groupOf = Uint16Array.from({ length: 16384 }, (_, slot) => Math.min(slot, groups.length - 1))
@@ -73,7 +73,7 @@ const refusal = (batch: number) => ({
 })
 
 test('writes to one group are sent as one frame per replica at the end of the event loop iteration', () => {
-  const { batches, sent, write } = house([['b', 'c']])
+  const { batches, sent, write } = createFixture([['b', 'c']])
   write(0, 'one ')
   write(0, 'two')
   assert.equal(sent.length, 0)
@@ -85,7 +85,7 @@ test('writes to one group are sent as one frame per replica at the end of the ev
 })
 
 test('with three owners, one ack satisfies QUORUM and two satisfy ALL', () => {
-  const { batches, write, ack } = house([['b', 'c']])
+  const { batches, write, ack } = createFixture([['b', 'c']])
   const quorum = write(0, 'x')
   const all = write(0, 'y', true)
   quorum.barrier.seal()
@@ -100,7 +100,7 @@ test('with three owners, one ack satisfies QUORUM and two satisfy ALL', () => {
 })
 
 test('a barrier over two groups waits for both, and is never released before it is sealed', () => {
-  const { batches, write, ack } = house([['b'], ['c']])
+  const { batches, write, ack } = createFixture([['b'], ['c']])
   const { barrier, outcome } = write(0, 'x')
   batches.writerFor(1).u8(1)
   batches.joinTouched(barrier)
@@ -113,7 +113,7 @@ test('a barrier over two groups waits for both, and is never released before it 
 })
 
 test('a replica may delay acks for writes that no reply is waiting on', () => {
-  const { batches, sent, write } = house([['b', 'c']])
+  const { batches, sent, write } = createFixture([['b', 'c']])
   const notify = (): void => {
     batches.flush()
     assert.deepEqual(
@@ -131,7 +131,7 @@ test('a replica may delay acks for writes that no reply is waiting on', () => {
 })
 
 test('immediate acks are requested only from enough replicas for a quorum, preferring the most up to date', () => {
-  const { ack, batches, sent, write } = house([['b', 'c', 'd', 'e']])
+  const { ack, batches, sent, write } = createFixture([['b', 'c', 'd', 'e']])
   const hurried = (wantsAll = false): string => {
     write(0, 'text', wantsAll)
     batches.flush()
@@ -151,9 +151,9 @@ test('immediate acks are requested only from enough replicas for a quorum, prefe
 })
 
 test('frames are sent immediately after an urgent flush, and coalesced again after the next flush', () => {
-  const { batches, hurried, write } = house([['a', 'b']])
+  const { batches, hurried, write } = createFixture([['a', 'b']])
   write(0, 'x')
-  batches.hurry()
+  batches.expedite()
   assert.deepEqual(hurried, [])
   batches.flush()
   write(0, 'y')
@@ -162,7 +162,7 @@ test('frames are sent immediately after an urgent flush, and coalesced again aft
 })
 
 test('the copies of the primary and one replica are a quorum of three owners, but not of five', () => {
-  const { batches, write } = house([
+  const { batches, write } = createFixture([
     ['b', 'c'],
     ['c', 'd'],
     ['b', 'c', 'd', 'e'],
@@ -182,7 +182,7 @@ test('the copies of the primary and one replica are a quorum of three owners, bu
 })
 
 test('acknowledgements are cumulative', () => {
-  const { batches, write, ack } = house([['b', 'c']])
+  const { batches, write, ack } = createFixture([['b', 'c']])
   const writes = Array.from({ length: 5 }, (_, i) => {
     const one = write(0, `${i}`)
     one.barrier.seal()
@@ -197,7 +197,7 @@ test('acknowledgements are cumulative', () => {
 })
 
 test('a barrier fails as soon as the outstanding acks cannot reach a quorum', () => {
-  const { batches, write, ack, refused } = house([['b', 'c', 'd', 'e']])
+  const { batches, write, ack, refused } = createFixture([['b', 'c', 'd', 'e']])
   const { barrier, outcome } = write(0, 'x')
   barrier.seal()
   batches.flush()
@@ -210,7 +210,7 @@ test('a barrier fails as soon as the outstanding acks cannot reach a quorum', ()
 })
 
 test('a write flushed away on a replica counts as acked if this node is about to flush, and otherwise has an unknown outcome', () => {
-  const { batches, later, refused, write, ack } = house([['b']])
+  const { batches, later, refused, write, ack } = createFixture([['b']])
   const writeOne = (number: number) => {
     const { barrier, outcome } = write(0, 'x')
     barrier.seal()
@@ -227,7 +227,7 @@ test('a write flushed away on a replica counts as acked if this node is about to
 })
 
 test('a repeated refusal counts once', () => {
-  const { batches, write, ack, refused } = house([['b', 'c']])
+  const { batches, write, ack, refused } = createFixture([['b', 'c']])
   const first = write(0, 'x')
   first.barrier.seal()
   batches.flush()
@@ -242,7 +242,7 @@ test('a repeated refusal counts once', () => {
 })
 
 test('a batch with effects deferred on the replica is acked only once they are applied', () => {
-  const { batches, write, ack } = house([['b', 'c']])
+  const { batches, write, ack } = createFixture([['b', 'c']])
   const { barrier, outcome } = write(0, 'x')
   barrier.seal()
   batches.flush()
@@ -253,7 +253,7 @@ test('a batch with effects deferred on the replica is acked only once they are a
 })
 
 test('writes that were lost, unsent, or unacked when the link closed become hints for that replica', () => {
-  const { batches, write, ack, missed, away } = house([['b', 'c']])
+  const { batches, write, ack, missed, away } = createFixture([['b', 'c']])
   away.add('c')
   write(0, 'one')
   batches.flush()
@@ -270,7 +270,7 @@ test('writes that were lost, unsent, or unacked when the link closed become hint
 })
 
 test('each frame references the previous frame and the oldest unacked one, and a new link resets the sequence', () => {
-  const { batches, sent, write, ack } = house([['b'], ['b', 'c']])
+  const { batches, sent, write, ack } = createFixture([['b'], ['b', 'c']])
   const round = (slot: number) => {
     write(slot, 'x')
     batches.flush()
@@ -304,7 +304,7 @@ test('each frame references the previous frame and the oldest unacked one, and a
 })
 
 test('a client that waits too long for a quorum gets -TIMEOUT: the outcome is unknown', () => {
-  const { batches, write, later } = house([['b', 'c']])
+  const { batches, write, later } = createFixture([['b', 'c']])
   const { barrier, outcome } = write(0, 'x')
   barrier.seal()
   batches.flush()
@@ -316,7 +316,7 @@ test('a client that waits too long for a quorum gets -TIMEOUT: the outcome is un
 })
 
 test('a long frame gets a longer deadline, which does not delay the timeouts of other clients', () => {
-  const { batches, write, later } = house([
+  const { batches, write, later } = createFixture([
     ['b', 'c'],
     ['d', 'e'],
   ])
@@ -333,7 +333,7 @@ test('a long frame gets a longer deadline, which does not delay the timeouts of 
 })
 
 test('a frame larger than the unacked byte limit is sent once the preceding frames are within the limit', () => {
-  const { batches, missed, sent, write } = house([['b', 'c']])
+  const { batches, missed, sent, write } = createFixture([['b', 'c']])
   batches.limits = { confirmMs: 1000, unconfirmedBytesMax: 10 }
   for (const text of ['12345', 'longer than ten', 'next']) {
     write(0, text)
@@ -347,7 +347,7 @@ test('a frame larger than the unacked byte limit is sent once the preceding fram
 })
 
 test('a replica that acks nothing gets hints instead of more data', () => {
-  const { batches, write, missed } = house([['b', 'c']])
+  const { batches, write, missed } = createFixture([['b', 'c']])
   batches.limits = { confirmMs: 1000, unconfirmedBytesMax: 10 }
   for (let i = 0; i < 3; i++) {
     write(0, '12345')
@@ -358,7 +358,7 @@ test('a replica that acks nothing gets hints instead of more data', () => {
 })
 
 test('a single owner commits immediately', () => {
-  const { batches, write } = house([[]])
+  const { batches, write } = createFixture([[]])
   const { barrier, outcome } = write(0, 'x')
   barrier.seal()
   batches.flush()
@@ -366,7 +366,7 @@ test('a single owner commits immediately', () => {
 })
 
 test('a write that waits for a full entry at the replica counts against the limit until it is applied', () => {
-  const { batches, sent, missed, write, ack } = house([['b', 'c']])
+  const { batches, sent, missed, write, ack } = createFixture([['b', 'c']])
   batches.limits = { confirmMs: 1000, unconfirmedBytesMax: 10 }
   write(0, 'eight!!!')
   batches.flush()
@@ -383,7 +383,7 @@ test('a write that waits for a full entry at the replica counts against the limi
 })
 
 test('an empty frame reveals the loss of the last batch, and a slow replica gets only a few of these', () => {
-  const { ack, batches, later, missed, sent, write } = house([['b', 'c']])
+  const { ack, batches, later, missed, sent, write } = createFixture([['b', 'c']])
   const { barrier, outcome } = write(0, 'x')
   barrier.seal()
   batches.flush()
@@ -405,7 +405,7 @@ test('an empty frame reveals the loss of the last batch, and a slow replica gets
 })
 
 test('a reminder frame never overtakes an open batch, which its ack would wrongly cover', () => {
-  const { batches, later, sent, write } = house([['b']])
+  const { batches, later, sent, write } = createFixture([['b']])
   write(0, 'x').barrier.seal()
   batches.flush()
   write(0, 'y').barrier.seal()
@@ -419,7 +419,7 @@ test('a reminder frame never overtakes an open batch, which its ack would wrongl
 })
 
 test('an ALL barrier fails immediately if it joins a batch that an owner has refused', () => {
-  const { ack, batches, write } = house([['b', 'c']])
+  const { ack, batches, write } = createFixture([['b', 'c']])
   write(0, 'x').barrier.seal()
   batches.flush()
   ack('b', 1, { refusals: [refusal(1)] })
@@ -437,7 +437,7 @@ test('an ALL barrier fails immediately if it joins a batch that an owner has ref
 test('alternating bursts of small batches and single large batches need only one large buffer', () => {
   // Test files share a process, and therefore the pool.
   emptyLargePool()
-  const { ack, batches, sent, write } = house([['b']])
+  const { ack, batches, sent, write } = createFixture([['b']])
   const long = 'x'.repeat(40_000)
   const buffers = new Set<Buffer>()
   for (let peak = 20; peak > 1; peak--) {

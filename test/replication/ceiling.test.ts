@@ -10,22 +10,22 @@ import {
 } from '../../src/replication/writes/acknowledgement-codec.ts'
 import { ByteWriter } from '../../src/store/byte-writer.ts'
 import { dump } from '../commands/effect-pair.ts'
-import { type Owner, Stage } from './replica-stage.ts'
+import { type Owner, ReplicaHarness } from './replica-stage.ts'
 
-function fullOwner(): { stage: Stage; primary: Owner; replica: Owner } {
-  const stage = new Stage(2)
-  const [primary, replica] = stage.owners as [Owner, Owner]
+function fullOwner(): { stage: ReplicaHarness; primary: Owner; replica: Owner } {
+  const harness = new ReplicaHarness(2)
+  const [primary, replica] = harness.owners as [Owner, Owner]
   for (const [i, request] of ['SET k v', 'RPUSH l a b', 'SET x 1'].entries())
-    replica.take({ number: i + 1, previous: i, bytes: primary.effectsOf(request) })
+    replica.applyEffects({ number: i + 1, previous: i, bytes: primary.effectsOf(request) })
   replica.isFull = true
-  return { stage, primary, replica }
+  return { stage: harness, primary, replica }
 }
 
 test('a replica without free memory refuses effects that need memory, and counts them', () => {
   const { primary, replica } = fullOwner()
   const before = dump(replica.space)
   for (const [i, request] of ['SET new v', 'APPEND k w', 'RPUSH l c'].entries()) {
-    const { applied, refusals } = replica.take({
+    const { applied, refusals } = replica.applyEffects({
       number: 4 + i,
       previous: 3 + i,
       bytes: primary.effectsOf(request),
@@ -40,25 +40,25 @@ test('a replica without free memory refuses effects that need memory, and counts
 test('a full replica still accepts removals, expiries and effects that make values shorter', () => {
   const { primary, replica } = fullOwner()
   for (const [i, request] of ['LPOP l', 'PEXPIRE k 100000', 'DEL x'].entries()) {
-    const { applied } = replica.take({ number: 4 + i, previous: 3 + i, bytes: primary.effectsOf(request) })
+    const { applied } = replica.applyEffects({ number: 4 + i, previous: 3 + i, bytes: primary.effectsOf(request) })
     assert.equal(applied, 1, request)
   }
   assert.deepEqual(dump(replica.space), dump(primary.space))
 })
 
 test('a full replica still accepts repairs: full entries, and then effects that build on them', () => {
-  const { primary, replica, stage } = fullOwner()
+  const { primary, replica, stage: harness } = fullOwner()
   const missed = primary.effectsOf('SET k w')
-  replica.take({ number: 4, previous: 3, bytes: missed })
-  replica.replica.onTransfer(primary.entryOf('k'), stage.nowMs)
+  replica.applyEffects({ number: 4, previous: 3, bytes: missed })
+  replica.replica.onTransfer(primary.entryOf('k'), harness.nowMs)
   replica.isFull = false
-  replica.take({ number: 5, previous: 4, bytes: primary.effectsOf('APPEND k x') })
+  replica.applyEffects({ number: 5, previous: 4, bytes: primary.effectsOf('APPEND k x') })
   assert.deepEqual(dump(replica.space), dump(primary.space))
 })
 
 test('a full replica reports the reason to the sender', () => {
   const { primary, replica } = fullOwner()
-  replica.take({ number: 4, previous: 3, bytes: primary.effectsOf('SET new v') })
+  replica.applyEffects({ number: 4, previous: 3, bytes: primary.effectsOf('SET new v') })
   const out = new ByteWriter()
   const acknowledgement = replica.replica.acknowledgementFor('owner-0')
   encodeExceptions(acknowledgement, out)

@@ -3,7 +3,7 @@ import test from 'node:test'
 import { supersedes } from '../../src/store/conflict-rule.ts'
 import { dump } from '../commands/effect-pair.ts'
 import { Prng, seedOf, seedOfRun } from '../support/prng.ts'
-import { type Owner, Stage } from './replica-stage.ts'
+import { type Owner, ReplicaHarness } from './replica-stage.ts'
 
 const KEYS = ['a', 'b', 'c', 'd', 'e', 'f', 'l', 's']
 const STEPS = 250
@@ -47,7 +47,7 @@ interface Latest {
  * One run: writes at any owner; effects arrive in any order, twice or not at all; then all owners pull newer entries.
  */
 class Run {
-  readonly stage: Stage
+  readonly stage: ReplicaHarness
   readonly random: Prng
   readonly latest = new Map<string, Latest>()
   readonly acknowledged: string[] = []
@@ -55,7 +55,7 @@ class Run {
   #number = 0
 
   constructor(count: number, seed: number) {
-    this.stage = new Stage(count, seed)
+    this.stage = new ReplicaHarness(count, seed)
     this.random = new Prng(seed)
     // Effects are lost in this test, so another owner may have an older value of an expired key.
     for (const { tombstones } of this.stage.owners) tombstones.keepsExpired = true
@@ -83,7 +83,7 @@ class Run {
   /** Records the latest write to each key, which all owners must eventually have. */
   note(owner: Owner): void {
     for (const key of KEYS) {
-      const { here, version, term } = owner.look(key)
+      const { presence: here, version, term } = owner.lookup(key)
       const before = this.latest.get(key) ?? { version: 0, term: 0, isEntry: false }
       const isSameAndOver = version === before.version && term === before.term && here === 'tombstone'
       if (supersedes(version, term, before.version, before.term) || isSameAndOver)
@@ -97,7 +97,7 @@ class Run {
     while (this.#sent.length > 0 && (isAll || random.chance(0.7))) {
       const at = random.chance(0.6) ? 0 : random.below(this.#sent.length)
       const [{ to, sender, number, bytes }] = this.#sent.splice(at, 1) as [Sent]
-      to.take({ sender: sender.id, number, previous: number - 1, bytes })
+      to.applyEffects({ sender: sender.id, number, previous: number - 1, bytes })
     }
     for (const owner of this.stage.owners) {
       while (owner.requests.length > 0 && (isAll || random.chance(0.5))) {
@@ -127,7 +127,7 @@ class Run {
       assert.deepEqual(owner.space.digest.sums, owners[0]!.space.digest.sums, why)
       assert.deepEqual([owner.replica.pulls.size, owner.replica.pulls.waitCount], [0, 0])
       for (const [key, latest] of this.latest) {
-        const { here, version, term } = owner.look(key)
+        const { presence: here, version, term } = owner.lookup(key)
         assert.deepEqual([version, term], [latest.version, latest.term], `${key} ${owner.id}\n${why}`)
         if (!latest.isEntry) assert.notEqual(here, 'entry', `${key} came back\n${why}`)
       }
@@ -159,19 +159,19 @@ for (const count of [2, 3]) {
     const seed = seedOfRun()
     for (let round = 0; round < RUNS; round++) {
       const run = new Run(count, seedOf(seed, round))
-      const { random, stage } = run
+      const { random, stage: harness } = run
       try {
         for (let step = 0; step < STEPS; step++) {
-          stage.nowMs += random.below(2)
-          if (random.chance(0.05)) random.pick(stage.owners).skewMs = random.between(-30_000, 30_000)
+          harness.nowMs += random.below(2)
+          if (random.chance(0.05)) random.pick(harness.owners).skewMs = random.between(-30_000, 30_000)
           run.write(random.pick(COMPLETE))
           run.deliver(false)
         }
         run.deliver(true)
-        for (const owner of stage.owners) owner.skewMs = 0
+        for (const owner of harness.owners) owner.skewMs = 0
         run.heal()
         run.check()
-        for (const { replica } of stage.owners) assert.equal(replica.counters.refused.skewed, 0)
+        for (const { replica } of harness.owners) assert.equal(replica.counters.refused.skewed, 0)
       } catch (error) {
         throw new Error(`SEED=${seed} round ${round}: ${String(error)}`)
       }

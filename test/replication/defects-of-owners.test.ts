@@ -10,10 +10,10 @@ import { hashSecret, SLOT_COUNT } from '../../src/store/index/hash-slot.ts'
 import { Keyspace } from '../../src/store/keyspace.ts'
 import { Tombstones } from '../../src/store/tombstones.ts'
 import { Prng } from '../support/prng.ts'
-import { keyOf, OwnersWorld, slotOfKey, type WorldNode } from './owners-world.ts'
+import { keyOf, OwnersSimulation, slotOfKey, type SimulatedOwner } from './owners-world.ts'
 
 /** Writes a key and waits for all its owners to acknowledge. */
-function writeEverywhere(world: OwnersWorld, by: WorldNode, key: string): void {
+function writeEverywhere(world: OwnersSimulation, by: SimulatedOwner, key: string): void {
   by.space.terms.fill(9)
   const bytes = by.effectsOf(`SET ${key} v`)
   const slot = slotOfKey(key)
@@ -28,8 +28,8 @@ function writeEverywhere(world: OwnersWorld, by: WorldNode, key: string): void {
 }
 
 test('bug 3: owners compare only shared slots, and keys a peer never owned count as neither missing nor deleted', () => {
-  const world = OwnersWorld.noteRecovered(4, 2)
-  const [first, second] = world.nodes as [WorldNode, WorldNode]
+  const world = OwnersSimulation.recovered(4, 2)
+  const [first, second] = world.nodes as [SimulatedOwner, SimulatedOwner]
   const shared = keyOf(world, 0)
   // This owner has copies of the slots whose first owner is the last node, and the next one has none.
   const foreign = keyOf(world, 3)
@@ -58,7 +58,7 @@ test('bug 3: owners compare only shared slots, and keys a peer never owned count
   assert.deepEqual(removed, [foreign], 'by the defective rule a confirmed key would go')
 })
 
-function digestsOf({ space }: WorldNode, isCounted: (slot: number) => boolean): string[] {
+function digestsOf({ space }: SimulatedOwner, isCounted: (slot: number) => boolean): string[] {
   const all = new SlotSummary()
   const empty = new SlotSummary()
   empty.measure(new Keyspace(space.secret), 0)
@@ -144,7 +144,7 @@ test('bug 7: a node considered dead is no longer primary, but stays an owner unt
   const belief = {
     mayBePrimary: (id: string) => !dead.has(id),
     mayHold: (id: string) => !dead.has(id),
-    heardMs: () => 0,
+    lastSeenMs: () => 0,
   }
   const recovering: number[] = []
   const events = { onRecovering: (slots: readonly number[]) => void recovering.push(...slots), onLost() {} }
@@ -164,14 +164,14 @@ test('bug 7: a node considered dead is no longer primary, but stays an owner unt
 })
 
 test('bug 10: a quorum read of a missing key returns nil, not a quorum error', () => {
-  const world = OwnersWorld.noteRecovered(3)
-  const [first] = world.nodes as [WorldNode]
+  const world = OwnersSimulation.recovered(3)
+  const [first] = world.nodes as [SimulatedOwner]
   const key = Buffer.from(keyOf(world, 0))
   const outcomes = first.read(key.toString())
   world.run(50)
   assert.deepEqual(outcomes, ['confirmed'])
   // The original bug: a miss does not count as a reply, so a read of a missing key never reaches quorum.
-  const answers = world.nodes.map((node) => node.get(key.toString()))
-  const acknowledged = answers.filter((value) => value !== '').length
+  const replies = world.nodes.map((node) => node.get(key.toString()))
+  const acknowledged = replies.filter((value) => value !== '').length
   assert.ok(acknowledged < Math.floor(world.nodes.length / 2) + 1)
 })

@@ -4,10 +4,10 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { decide, type Here, type Incoming } from '../../src/store/conflict-rule.ts'
-import { type Owner, Stage, slotOfKey } from './replica-stage.ts'
+import { decide, type LocalState, type Incoming } from '../../src/store/conflict-rule.ts'
+import { type Owner, ReplicaHarness, slotOfKey } from './replica-stage.ts'
 
-type Rule = (incoming: Incoming, version: number, here: Here, hereVersion: number) => boolean
+type Rule = (incoming: Incoming, version: number, here: LocalState, hereVersion: number) => boolean
 
 interface Write {
   incoming: 'put' | 'remove'
@@ -19,8 +19,8 @@ const OURS: Rule = (incoming, version, here, hereVersion) =>
   decide(incoming, 0, 0, version, 1, here, hereVersion, hereVersion === 0 ? 0 : 1) === 'apply'
 
 /** Returns the final state of a single-key replica that applies `rule`. `keepsRemovals` models tombstones. */
-function endOf(writes: readonly Write[], rule: Rule, keepsRemovals: boolean): string {
-  let here: Here = 'nothing'
+function finalState(writes: readonly Write[], rule: Rule, keepsRemovals: boolean): string {
+  let here: LocalState = 'nothing'
   let version = 0
   let value = ''
   for (const write of writes) {
@@ -39,27 +39,27 @@ const remove = (version: number): Write => ({ incoming: 'remove', value: '', ver
 test('bug 1: a hint, repair or handoff older than the local entry changes nothing', () => {
   const storesWhateverArrives: Rule = () => true
   const history = [put('new', 20), put('hinted long ago', 10)]
-  assert.equal(endOf(history, OURS, true), 'new')
-  assert.equal(endOf(history, storesWhateverArrives, true), 'hinted long ago')
-  const { owners, nowMs } = new Stage(2)
+  assert.equal(finalState(history, OURS, true), 'new')
+  assert.equal(finalState(history, storesWhateverArrives, true), 'hinted long ago')
+  const { owners, nowMs } = new ReplicaHarness(2)
   const [primary, replica] = owners as [Owner, Owner]
   primary.effectsOf('SET k hinted')
   const hint = primary.entryOf('k')
-  replica.take({ bytes: primary.effectsOf('SET k new') })
+  replica.applyEffects({ bytes: primary.effectsOf('SET k new') })
   replica.replica.onTransfer(hint, nowMs)
   assert.equal(replica.run('GET k'), '$3\r\nnew\r\n')
 })
 
 test('bug 1: a SET replayed after a later DEL does not resurrect the key', () => {
   const history = [put('v', 10), remove(20), put('v', 10)]
-  assert.equal(endOf(history, OURS, true), '')
-  assert.equal(endOf(history, OURS, false), 'v', 'without tombstones it would')
-  const { owners, nowMs } = new Stage(2)
+  assert.equal(finalState(history, OURS, true), '')
+  assert.equal(finalState(history, OURS, false), 'v', 'without tombstones it would')
+  const { owners, nowMs } = new ReplicaHarness(2)
   const [primary, replica] = owners as [Owner, Owner]
   const set = primary.effectsOf('SET k v')
   const hint = primary.entryOf('k')
-  replica.take({ bytes: set })
-  replica.take({ number: 2, previous: 1, bytes: primary.effectsOf('DEL k') })
+  replica.applyEffects({ bytes: set })
+  replica.applyEffects({ number: 2, previous: 1, bytes: primary.effectsOf('DEL k') })
   replica.replica.onTransfer(hint, nowMs)
   assert.equal(replica.run('EXISTS k'), ':0\r\n')
   replica.space.tombstones = null
@@ -68,50 +68,50 @@ test('bug 1: a SET replayed after a later DEL does not resurrect the key', () =>
 })
 
 test('bug 2: a new primary issues versions above any it has seen, even if its clock is behind', () => {
-  for (const hasDefect of [false, true]) {
-    const stage = new Stage(3)
-    const [old, young, third] = stage.owners as [Owner, Owner, Owner]
+  for (const hasBug of [false, true]) {
+    const harness = new ReplicaHarness(3)
+    const [old, young, third] = harness.owners as [Owner, Owner, Owner]
     young.skewMs = -60_000
-    for (const { space } of stage.owners) space.terms.fill(1)
+    for (const { space } of harness.owners) space.terms.fill(1)
     for (const request of ['SET k first', 'SET gone v', 'DEL gone']) {
       const bytes = old.effectsOf(request)
       for (const replica of [young, third])
-        replica.take({ number: old.space.changes, previous: old.space.changes - 1, bytes })
+        replica.applyEffects({ number: old.space.changes, previous: old.space.changes - 1, bytes })
     }
     // The bug: the version counter is per process and ignores the versions it receives.
-    if (hasDefect) young.space.hlc.last = 0
+    if (hasBug) young.space.hlc.last = 0
     const bytes = young.effectsOf('SET gone back')
-    third.take({ sender: 'owner-1', bytes })
-    assert.equal(third.run('EXISTS gone'), hasDefect ? ':0\r\n' : ':1\r\n')
+    third.applyEffects({ sender: 'owner-1', bytes })
+    assert.equal(third.run('EXISTS gone'), hasBug ? ':0\r\n' : ':1\r\n')
   }
 })
 
 test('bug 4: a delete carries its version, so an unreachable replica can apply it later', () => {
-  const { owners, nowMs } = new Stage(3)
+  const { owners, nowMs } = new ReplicaHarness(3)
   const [primary, replica, away] = owners as [Owner, Owner, Owner]
   const set = primary.effectsOf('SET k v')
-  for (const owner of [replica, away]) owner.take({ bytes: set })
-  replica.take({ number: 2, previous: 1, bytes: primary.effectsOf('DEL k') })
-  const { version, term } = primary.look('k')
-  assert.deepEqual([replica.look('k').version, replica.look('k').term], [version, term])
+  for (const owner of [replica, away]) owner.applyEffects({ bytes: set })
+  replica.applyEffects({ number: 2, previous: 1, bytes: primary.effectsOf('DEL k') })
+  const { version, term } = primary.lookup('k')
+  assert.deepEqual([replica.lookup('k').version, replica.lookup('k').term], [version, term])
   // A hint stores only the key, so the returning owner gets the current tombstone.
   assert.equal(away.replica.onTransfer(primary.entryOf('k'), nowMs).applied, 1)
-  assert.deepEqual([away.look('k').here, away.look('k').version], ['tombstone', version])
+  assert.deepEqual([away.lookup('k').presence, away.lookup('k').version], ['tombstone', version])
   // The bug: each replica assigns its own version to a delete, one above its local entry, so the deleted value can win
   // again.
   const invented = [put('v', 10), remove(11)]
   const rewritten = [put('v', 10), put('written again before the removal', 12)]
   assert.notEqual(
-    endOf([...invented, ...rewritten], OURS, true),
-    endOf([remove(20), ...rewritten], OURS, true),
+    finalState([...invented, ...rewritten], OURS, true),
+    finalState([remove(20), ...rewritten], OURS, true),
   )
 })
 
 test('bug 4: a replica that never had the key still records the delete', () => {
-  const { owners, nowMs } = new Stage(3)
+  const { owners, nowMs } = new ReplicaHarness(3)
   const [primary, replica, late] = owners as [Owner, Owner, Owner]
-  late.take({ bytes: primary.effectsOf('SET k v') })
-  replica.take({ bytes: primary.effectsOf('DEL k') })
+  late.applyEffects({ bytes: primary.effectsOf('SET k v') })
+  replica.applyEffects({ bytes: primary.effectsOf('DEL k') })
   // Repair from the replica that missed the removal.
   replica.replica.onTransfer(late.entryOf('k'), nowMs)
   assert.equal(replica.run('EXISTS k'), ':0\r\n')
@@ -120,13 +120,13 @@ test('bug 4: a replica that never had the key still records the delete', () => {
 })
 
 test('bug 8: an acknowledgment reports whether each effect is applied, refused or pending', () => {
-  const { owners } = new Stage(2)
+  const { owners } = new ReplicaHarness(2)
   const [primary, replica] = owners as [Owner, Owner]
   primary.effectsOf('RPUSH l a')
   const requests = ['SET k v', 'RPUSH l b', 'SET outranked v', 'SET last v']
   const bytes = Buffer.concat(requests.map((request) => primary.effectsOf(request)))
   const outranked = slotOfKey('outranked')
-  const result = replica.take({ number: 5, bytes }, (slot) => slot !== outranked)
+  const result = replica.applyEffects({ number: 5, bytes }, (slot) => slot !== outranked)
   assert.deepEqual([result.applied, result.waiting, result.refusals.length], [2, 1, 1])
   const ack = replica.replica.acknowledgementFor('owner-0')
   assert.deepEqual([ack.upTo, ack.waiting, ack.refusals[0]!.index], [5, [5], 2])

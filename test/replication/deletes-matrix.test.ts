@@ -11,7 +11,7 @@ import test from 'node:test'
 import { writeRemoval, writeStringEntry } from '../../src/replication/writes/entry-transfer.ts'
 import { ByteWriter } from '../../src/store/byte-writer.ts'
 import { Hlc } from '../../src/store/hybrid-logical-clock.ts'
-import { OwnersWorld, slotOfKey, type WorldNode } from './owners-world.ts'
+import { OwnersSimulation, slotOfKey, type SimulatedOwner } from './owners-world.ts'
 
 type End = 'removed' | 'rewritten' | 'expired'
 /** What an owner knows about the key; `collected`: it had the tombstone and has purged it. */
@@ -68,7 +68,7 @@ function describe({ end, hint, isSeen, key, states }: Combination, repair: Repai
 }
 
 class Matrix {
-  readonly world = OwnersWorld.noteRecovered(3)
+  readonly world = OwnersSimulation.recovered(3)
   readonly #isCollecting: boolean
   readonly #hlc = new Hlc()
   readonly #bytes = new Map<string, Bytes>()
@@ -85,7 +85,7 @@ class Matrix {
     this.world.run(4000)
     // As old as all tombstones that have been purged by now.
     if (this.#isCollecting) for (const { tombstones } of this.world.nodes) tombstones.notePurged(made)
-    for (const { isSeen, key } of all) if (isSeen) for (const node of this.world.nodes) node.look(key)
+    for (const { isSeen, key } of all) if (isSeen) for (const node of this.world.nodes) node.lookup(key)
     this.#hint(all, 'before')
     this.#repair(repair)
     this.#hint(all, 'after')
@@ -141,8 +141,8 @@ function removal(key: string, version: number, term: number): Buffer {
   return out.copy()
 }
 
-function valueAt(node: WorldNode, key: string): string {
-  const { here, ref } = node.look(key)
+function valueAt(node: SimulatedOwner, key: string): string {
+  const { presence: here, ref } = node.lookup(key)
   if (here !== 'entry') return ''
   const { entries } = node.space
   const start = entries.valueStart(ref)

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import {
-  AnswerWriter,
+  DigestReplyWriter,
   DigestReply,
   QueryReader,
   writeQuery,
@@ -38,7 +38,7 @@ test('digest queries and replies round-trip for any set of slots', () => {
     writeQuery(slots, terms, places, question)
     const reader = new QueryReader(readerOf(question))
     const out = new ByteWriter()
-    const answer = new AnswerWriter(out)
+    const reply = new DigestReplyWriter(out)
     const reported: [number, number, SlotSummary][] = []
     for (const place of places) {
       assert.equal(reader.next(), true)
@@ -50,16 +50,16 @@ test('digest queries and replies round-trip for any set of slots', () => {
       const flags = prng.chance(0.9) ? OWNED | COMPLETE : OWNED | GRANTED
       const term = prng.chance(0.9) ? 3 : prng.below(1000)
       reported.push([isEmpty ? flags | EMPTY : flags, term, summary])
-      answer.add(flags, term, summary, 0)
+      reply.add(flags, term, summary, 0)
     }
-    answer.end()
+    reply.end()
     assert.deepEqual([reader.next(), reader.isBroken], [false, false])
-    const heard = new DigestReply('b', slots.length)
-    assert.equal(heard.read(readerOf(out), places), true, `seed ${seed}`)
+    const received = new DigestReply('b', slots.length)
+    assert.equal(received.read(readerOf(out), places), true, `seed ${seed}`)
     for (const [at, place] of places.entries()) {
       const [flags, term, summary] = reported[at]!
-      assert.deepEqual([heard.flags[place], heard.promisedTerms[place]], [flags, term])
-      assert.equal(heard.isEqual(place, summary), true)
+      assert.deepEqual([received.flags[place], received.promisedTerms[place]], [flags, term])
+      assert.equal(received.isEqual(place, summary), true)
     }
   }
 })
@@ -70,9 +70,9 @@ test('any number of adjacent empty slots is encoded as a single run', () => {
   writeQuery(slots, new Uint32Array(16_384), slots, question)
   assert.equal(question.length, 4)
   const out = new ByteWriter()
-  const answer = new AnswerWriter(out)
-  for (const _ of slots) answer.add(OWNED, 0, new SlotSummary(), 0)
-  answer.end()
+  const reply = new DigestReplyWriter(out)
+  for (const _ of slots) reply.add(OWNED, 0, new SlotSummary(), 0)
+  reply.end()
   assert.equal(out.length, 23)
 })
 
@@ -82,12 +82,12 @@ test('malformed queries and replies are detected', () => {
   out.u16(2)
   const reader = new QueryReader(readerOf(out))
   assert.deepEqual([reader.next(), reader.isBroken], [false, true])
-  const answer = new ByteWriter()
-  const writer = new AnswerWriter(answer)
+  const reply = new ByteWriter()
+  const writer = new DigestReplyWriter(reply)
   for (let i = 0; i < 3; i++) writer.add(OWNED, 0, summaryOf(1, 2, 3), 0)
   writer.end()
-  assert.equal(new DigestReply('b', 4).read(readerOf(answer), [0, 1]), false)
-  assert.equal(new DigestReply('b', 4).read(readerOf(answer), [0, 1, 2, 3]), false)
-  const cut = new ByteReader(answer.bytes, 0, answer.length - 1)
+  assert.equal(new DigestReply('b', 4).read(readerOf(reply), [0, 1]), false)
+  assert.equal(new DigestReply('b', 4).read(readerOf(reply), [0, 1, 2, 3]), false)
+  const cut = new ByteReader(reply.bytes, 0, reply.length - 1)
   assert.equal(new DigestReply('b', 4).read(cut, [0, 1, 2]), false)
 })

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { DigestQuery } from '../../src/replication/owner-queries/digest-query.ts'
-import type { ExchangeParts } from '../../src/replication/owner-queries/key-pull.ts'
+import type { ExchangeDeps } from '../../src/replication/owner-queries/key-pull.ts'
 import type { Callback } from '../../src/transport/link-ports.ts'
 
 const DEADLINE_MS = 1000
@@ -34,9 +34,9 @@ function queryOf(...ids: string[]) {
     space: { tombstones: null },
     peers,
     deadlineMs: () => DEADLINE_MS,
-  } as unknown as ExchangeParts
+  } as unknown as ExchangeDeps
   const events = {
-    onAnswer() {},
+    onReply() {},
     onEnd: (_query: DigestQuery, isComplete: boolean) => ended.push(isComplete),
   }
   const query = new DigestQuery(parts, events, 1)
@@ -68,7 +68,7 @@ test('a refused query is retried with exponential backoff until its deadline', (
 test('a digest query ends when all owners have refused, without further requests', () => {
   const { requests, ended, query } = queryOf('a', 'b')
   for (const { callback } of requests.splice(0)) callback(REFUSED)
-  assert.deepEqual([ended, query.isOver], [[false], true])
+  assert.deepEqual([ended, query.isFinished], [[false], true])
   query.retry(500)
   assert.deepEqual(requests, [])
 })

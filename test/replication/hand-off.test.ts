@@ -4,10 +4,10 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { NO_MEMBER, type OwnersTable } from '../../src/replication/ownership/owners-table.ts'
 import { dump } from '../commands/effect-pair.ts'
-import { keyOf, OwnersWorld, slotOfKey, tableOf, type WorldNode } from './owners-world.ts'
+import { keyOf, OwnersSimulation, slotOfKey, tableOf, type SimulatedOwner } from './owners-world.ts'
 
 /** Copies the table `from`, assigning the slots of `keys` to `owners` (node indexes). */
-function moved(world: OwnersWorld, keys: readonly string[], owners: readonly number[]): OwnersTable {
+function moved(world: OwnersSimulation, keys: readonly string[], owners: readonly number[]): OwnersTable {
   const { copies, members, owners: before } = world.table
   const after = Uint16Array.from(before)
   for (const key of keys) {
@@ -17,13 +17,13 @@ function moved(world: OwnersWorld, keys: readonly string[], owners: readonly num
   return { members, copies, owners: after }
 }
 
-function write(by: WorldNode, request: string, ...reached: WorldNode[]): void {
+function write(by: SimulatedOwner, request: string, ...reached: SimulatedOwner[]): void {
   const bytes = by.effectsOf(request)
-  for (const node of reached) assert.deepEqual(node.take(by.id, bytes).refusals, [], request)
+  for (const node of reached) assert.deepEqual(node.applyEffects(by.id, bytes).refusals, [], request)
 }
 
 /** Keys of different slots whose first owner is the first node. */
-function keysOf(world: OwnersWorld, count: number): string[] {
+function keysOf(world: OwnersSimulation, count: number): string[] {
   const keys = new Map<number, string>()
   for (let i = 0; keys.size < count; i++) {
     const key = keyOf(world, 0, i)
@@ -32,13 +32,13 @@ function keysOf(world: OwnersWorld, count: number): string[] {
   return [...keys.values()]
 }
 
-function countIn(node: WorldNode, keys: readonly string[]): number {
+function countIn(node: SimulatedOwner, keys: readonly string[]): number {
   return keys.filter((key) => node.space.index.countOf(slotOfKey(key)) > 0).length
 }
 
 test('newly assigned slots are streamed many per frame, with their tombstones and without a version list', () => {
-  const world = OwnersWorld.noteRecovered(4, 2)
-  const [first, second, third] = world.nodes as [WorldNode, WorldNode, WorldNode]
+  const world = OwnersSimulation.recovered(4, 2)
+  const [first, second, third] = world.nodes as [SimulatedOwner, SimulatedOwner, SimulatedOwner]
   const keys = keysOf(world, 300)
   for (const key of keys) {
     for (const part of ['a', 'b', 'c']) write(first, `SET {${key}}${part} ${part}`, second)
@@ -51,13 +51,13 @@ test('newly assigned slots are streamed many per frame, with their tombstones an
   for (const key of keys) {
     assert.equal(third.recovery.isComplete(slotOfKey(key)), true)
     assert.deepEqual([third.get(`{${key}}a`), third.get(`{${key}}b`)], ['a', 'b'])
-    assert.equal(third.look(`{${key}}c`).here, 'tombstone')
+    assert.equal(third.lookup(`{${key}}c`).presence, 'tombstone')
   }
 })
 
 test('a new owner learns which keys have expired, even in a slot without entries', () => {
-  const world = OwnersWorld.noteRecovered(4, 2)
-  const [first, second, third, fourth] = world.nodes as [WorldNode, WorldNode, WorldNode, WorldNode]
+  const world = OwnersSimulation.recovered(4, 2)
+  const [first, second, third, fourth] = world.nodes as [SimulatedOwner, SimulatedOwner, SimulatedOwner, SimulatedOwner]
   for (const { tombstones } of world.nodes) tombstones.keepsExpired = true
   const [key] = keysOf(world, 1) as [string]
   write(first, `SET ${key} old`, second)
@@ -69,18 +69,18 @@ test('a new owner learns which keys have expired, even in a slot without entries
   world.run(400)
   // A former owner of the slot missed the last write, and sends what it has.
   for (const owner of [third, fourth]) {
-    owner.take(first.id, old)
+    owner.applyEffects(first.id, old)
     assert.equal(owner.get(key), '')
   }
 })
 
 test('an owner that receives the new placement late is queried again while another owner is unresponsive', () => {
-  const world = OwnersWorld.noteRecovered(4, 3)
-  const [first, second, third, fourth] = world.nodes as [WorldNode, WorldNode, WorldNode, WorldNode]
+  const world = OwnersSimulation.recovered(4, 3)
+  const [first, second, third, fourth] = world.nodes as [SimulatedOwner, SimulatedOwner, SimulatedOwner, SimulatedOwner]
   const keys = keysOf(world, 100)
   for (const key of keys) write(first, `SET ${key} v`, second, third)
   for (const { recovery } of world.nodes) recovery.limits.queriedMax = 16_384
-  world.latenessMs.set('n3', 1000)
+  world.extraDelayMs.set('n3', 1000)
   world.unaware.add('n1')
   world.replace(moved(world, keys, [0, 1, 3]))
   world.run(70)
@@ -98,12 +98,12 @@ test('an owner that receives the new placement late is queried again while anoth
 })
 
 test('a slot with waiting requests is pushed to its new owner immediately, without another digest query', () => {
-  const world = OwnersWorld.noteRecovered(4, 3)
-  const [first, second, third, fourth] = world.nodes as [WorldNode, WorldNode, WorldNode, WorldNode]
+  const world = OwnersSimulation.recovered(4, 3)
+  const [first, second, third, fourth] = world.nodes as [SimulatedOwner, SimulatedOwner, SimulatedOwner, SimulatedOwner]
   const keys = keysOf(world, 20)
   for (const key of keys) write(first, `SET ${key} v`, second, third)
   // The second node, which remains an owner, does not reply for now.
-  world.latenessMs.set('n1', 1000)
+  world.extraDelayMs.set('n1', 1000)
   fourth.importing.limits = { ...fourth.importing.limits, streamsMax: 0, comparisonsMax: 0 }
   first.waiting.add(slotOfKey(keys[0]!))
   world.replace(moved(world, keys, [0, 3, 1]))
@@ -117,17 +117,17 @@ test('a slot with waiting requests is pushed to its new owner immediately, witho
 
 test('a slot that a new owner fetches is not pushed to it as well while other holders may still reply', () => {
   for (const isRefused of [false, true]) {
-    const world = OwnersWorld.noteRecovered(4, 3)
-    const [first, second, third, fourth] = world.nodes as [WorldNode, WorldNode, WorldNode, WorldNode]
+    const world = OwnersSimulation.recovered(4, 3)
+    const [first, second, third, fourth] = world.nodes as [SimulatedOwner, SimulatedOwner, SimulatedOwner, SimulatedOwner]
     const keys = keysOf(world, 100)
     for (const key of keys) write(first, `SET ${key} v`, second, third)
     // The second node, which remains an owner, replies last: it is slow, or refuses a few times.
-    world.latenessMs.set('n1', 20)
+    world.extraDelayMs.set('n1', 20)
     if (isRefused) world.cut(0, 1)
     fourth.importing.limits = { ...fourth.importing.limits, streamsMax: 0, comparisonsMax: 0 }
     world.replace(moved(world, keys, [0, 3, 1]))
     world.run(isRefused ? 60 : 200)
-    world.mend()
+    world.heal()
     world.run(400)
     assert.deepEqual(
       keys.filter((key) => !first.serves(key)),
@@ -139,8 +139,8 @@ test('a slot that a new owner fetches is not pushed to it as well while other ho
 })
 
 test('a former owner pushes a whole slot to its new owner if no other node has it', () => {
-  const world = OwnersWorld.noteRecovered(4, 3)
-  const [first, second, third, fourth] = world.nodes as [WorldNode, WorldNode, WorldNode, WorldNode]
+  const world = OwnersSimulation.recovered(4, 3)
+  const [first, second, third, fourth] = world.nodes as [SimulatedOwner, SimulatedOwner, SimulatedOwner, SimulatedOwner]
   const keys = keysOf(world, 20)
   for (const key of keys) write(first, `SET ${key} v`, second, third)
   world.cut(0, 1)
@@ -155,8 +155,8 @@ test('a former owner pushes a whole slot to its new owner if no other node has i
 })
 
 test('a slot larger than a frame arrives completely, and a slot that is already mostly filled is compared instead', () => {
-  const world = OwnersWorld.noteRecovered(4, 2)
-  const [first, second, third, fourth] = world.nodes as [WorldNode, WorldNode, WorldNode, WorldNode]
+  const world = OwnersSimulation.recovered(4, 2)
+  const [first, second, third, fourth] = world.nodes as [SimulatedOwner, SimulatedOwner, SimulatedOwner, SimulatedOwner]
   const [key] = keysOf(world, 1) as [string]
   for (let i = 0; i < 3000; i++) write(first, `SET {${key}}${i} ${'x'.repeat(200)}`, second)
   world.replace(moved(world, [key], [1, 2]))
@@ -178,12 +178,12 @@ test('a slot larger than a frame arrives completely, and a slot that is already 
 })
 
 test('a newly assigned slot includes writes that only the former owners had acknowledged', () => {
-  const world = OwnersWorld.noteRecovered(6, 3)
-  const [first, second, third, fourth, fifth] = world.nodes as WorldNode[]
+  const world = OwnersSimulation.recovered(6, 3)
+  const [first, second, third, fourth, fifth] = world.nodes as SimulatedOwner[]
   const [key] = keysOf(world, 1) as [string]
   // This write is on a quorum of the current owners, none of which remains an owner. The first node missed it.
   write(first!, `SET ${key} confirmed`, second!, third!)
-  first!.space.vanish(first!.look(key).ref, 'moved')
+  first!.space.removeUnstamped(first!.lookup(key).ref, 'moved')
   world.replace(moved(world, [key], [0, 3, 4]))
   world.run(600)
   assert.equal(first!.serves(key), true)
@@ -191,8 +191,8 @@ test('a newly assigned slot includes writes that only the former owners had ackn
 })
 
 test('when an owner dies during a hand-off, the former owners supply its writes', () => {
-  const world = OwnersWorld.noteRecovered(4, 3)
-  const [first, second, third, fourth] = world.nodes as [WorldNode, WorldNode, WorldNode, WorldNode]
+  const world = OwnersSimulation.recovered(4, 3)
+  const [first, second, third, fourth] = world.nodes as [SimulatedOwner, SimulatedOwner, SimulatedOwner, SimulatedOwner]
   const [key] = keysOf(world, 1) as [string]
   // The second node has missed the write: only the first, which dies, and the third, which loses the slot, have it.
   write(first, `SET ${key} confirmed`, third)
@@ -205,12 +205,12 @@ test('when an owner dies during a hand-off, the former owners supply its writes'
 })
 
 test('remaining owners acknowledge writes from a former primary until they have sent their state to the new owners', () => {
-  const world = OwnersWorld.noteRecovered(4, 3)
-  const [first, second, third] = world.nodes as [WorldNode, WorldNode, WorldNode]
+  const world = OwnersSimulation.recovered(4, 3)
+  const [first, second, third] = world.nodes as [SimulatedOwner, SimulatedOwner, SimulatedOwner]
   const [key] = keysOf(world, 1) as [string]
   write(first, `SET ${key} old`, second, third)
-  const reasonsAt = (node: WorldNode, bytes: Buffer): string[] =>
-    node.take('n0', bytes).refusals.map(({ reason }) => reason)
+  const reasonsAt = (node: SimulatedOwner, bytes: Buffer): string[] =>
+    node.applyEffects('n0', bytes).refusals.map(({ reason }) => reason)
   const early = first.effectsOf(`SET ${key} early`)
   world.replace(moved(world, [key], [1, 2, 3]))
   for (const node of [second, third]) assert.deepEqual(reasonsAt(node, early), [])
@@ -221,8 +221,8 @@ test('remaining owners acknowledge writes from a former primary until they have 
 })
 
 test('a migrating slot is dropped and its memory freed once every new owner has it', () => {
-  const world = OwnersWorld.noteRecovered(4, 2)
-  const [first, second, third] = world.nodes as [WorldNode, WorldNode, WorldNode]
+  const world = OwnersSimulation.recovered(4, 2)
+  const [first, second, third] = world.nodes as [SimulatedOwner, SimulatedOwner, SimulatedOwner]
   const keys = keysOf(world, 100)
   for (const key of keys) write(first, `SET ${key} ${'x'.repeat(1000)}`, second)
   write(first, `DEL ${keys[0]}`, second)
@@ -233,12 +233,12 @@ test('a migrating slot is dropped and its memory freed once every new owner has 
   world.run(3000)
   assert.equal(countIn(first, keys), 99, 'one of the new owners knows nothing yet')
   assert.equal(first.migrating.pendingCount, 100)
-  world.mend()
+  world.heal()
   world.run(6000)
   assert.deepEqual([countIn(first, keys), countIn(second, keys), countIn(third, keys)], [0, 99, 99])
   assert.equal(first.migrating.pendingCount + first.migrating.droppingCount, 0)
   assert.equal(first.migrating.counters.keysDropped, 99)
-  assert.equal(first.look(keys[0]!).here, 'nothing', 'nor is it remembered as removed')
+  assert.equal(first.lookup(keys[0]!).presence, 'nothing', 'nor is it remembered as removed')
   assert.equal(before - first.space.usedBytes() > 99_000, true)
   assert.equal(first.migrating.isHeld(slotOfKey(keys[1]!)), false)
 })
@@ -247,9 +247,9 @@ test('a migrating slot is dropped and its memory freed once every new owner has 
  * Moves 100 keys from the first node to the second, which already has them, and to the third, which also has other
  * slots to import.
  */
-function lostToNewcomer(): { world: OwnersWorld; first: WorldNode; third: WorldNode; keys: string[] } {
-  const world = OwnersWorld.noteRecovered(4, 2)
-  const [first, second, third] = world.nodes as [WorldNode, WorldNode, WorldNode]
+function lostToNewcomer(): { world: OwnersSimulation; first: SimulatedOwner; third: SimulatedOwner; keys: string[] } {
+  const world = OwnersSimulation.recovered(4, 2)
+  const [first, second, third] = world.nodes as [SimulatedOwner, SimulatedOwner, SimulatedOwner]
   const keys = keysOf(world, 100)
   for (const key of keys) write(first, `SET ${key} v`, second)
   third.isReady = false
@@ -269,8 +269,8 @@ test('a new owner is polled about a migrating slot rarely while it recovers, and
 })
 
 test('a leaving node without slots polls new owners as often as other nodes do', () => {
-  const world = OwnersWorld.noteRecovered(3, 1)
-  const [first, second] = world.nodes as [WorldNode, WorldNode]
+  const world = OwnersSimulation.recovered(3, 1)
+  const [first, second] = world.nodes as [SimulatedOwner, SimulatedOwner]
   const keys = keysOf(world, 20)
   for (const key of keys) write(first, `SET ${key} v`)
   second.isReady = false
@@ -288,8 +288,8 @@ test('a new owner that never recovers all its slots does not block the former ow
 })
 
 test('small and large slots are dropped completely, and clients that watch their keys are notified', () => {
-  const world = OwnersWorld.noteRecovered(4, 2)
-  const [first, second] = world.nodes as [WorldNode, WorldNode]
+  const world = OwnersSimulation.recovered(4, 2)
+  const [first, second] = world.nodes as [SimulatedOwner, SimulatedOwner]
   const [small, large] = keysOf(world, 2) as [string, string]
   for (let i = 0; i < 100; i++) write(first, `SET {${small}}${i} v`, second)
   for (let i = 0; i < 400; i++) write(first, `SET {${large}}${i} v`, second)
@@ -307,12 +307,12 @@ test('small and large slots are dropped completely, and clients that watch their
 })
 
 test('dropping many small slots delays requests only briefly', () => {
-  const world = OwnersWorld.noteRecovered(4, 2)
-  const [first, second] = world.nodes as [WorldNode, WorldNode]
+  const world = OwnersSimulation.recovered(4, 2)
+  const [first, second] = world.nodes as [SimulatedOwner, SimulatedOwner]
   const keys = keysOf(world, 100)
   for (const key of keys) write(first, `SET ${key} v`, second)
   const { limits } = first.migrating
-  first.lookUs = limits.dropBudgetUs / 4
+  first.clockStepUs = limits.dropBudgetUs / 4
   world.replace(moved(world, keys, [1, 2]))
   let most = 0
   for (let left = 100, rounds = 0; left > 0 && rounds < 6000; rounds++) {
@@ -326,8 +326,8 @@ test('dropping many small slots delays requests only briefly', () => {
 })
 
 test('entries that a new owner lacks are sent to it before the slot is dropped, however late they arrived', () => {
-  const world = OwnersWorld.noteRecovered(4, 2)
-  const [first, second, third] = world.nodes as [WorldNode, WorldNode, WorldNode]
+  const world = OwnersSimulation.recovered(4, 2)
+  const [first, second, third] = world.nodes as [SimulatedOwner, SimulatedOwner, SimulatedOwner]
   const [key] = keysOf(world, 1) as [string]
   world.replace(moved(world, [key], [1, 2]))
   world.run(600)
@@ -336,7 +336,7 @@ test('entries that a new owner lacks are sent to it before the slot is dropped, 
   third.run(`SET ${stray} v`)
   third.transfers.send('n0', [{ database: 0, key: Buffer.from(stray) }], () => {})
   world.run(3)
-  third.space.vanish(third.look(stray).ref, 'moved')
+  third.space.removeUnstamped(third.lookup(stray).ref, 'moved')
   assert.deepEqual([first.has(stray), second.has(stray), third.has(stray)], [true, false, false])
   world.run(10_000)
   assert.deepEqual([second.get(stray), third.get(stray)], ['v', 'v'])
@@ -344,8 +344,8 @@ test('entries that a new owner lacks are sent to it before the slot is dropped, 
 })
 
 test('a dead owner does not delay the drop of a slot that a quorum has completely', () => {
-  const world = OwnersWorld.noteRecovered(5, 3)
-  const [first, second, third] = world.nodes as [WorldNode, WorldNode, WorldNode]
+  const world = OwnersSimulation.recovered(5, 3)
+  const [first, second, third] = world.nodes as [SimulatedOwner, SimulatedOwner, SimulatedOwner]
   const keys = keysOf(world, 20)
   for (const key of keys) write(first, `SET ${key} v`, second, third)
   world.kill(2)
@@ -357,8 +357,8 @@ test('a dead owner does not delay the drop of a slot that a quorum has completel
 })
 
 test('no slot is dropped while too few of its new owners have it', () => {
-  const world = OwnersWorld.noteRecovered(5, 3)
-  const [first, second, third] = world.nodes as [WorldNode, WorldNode, WorldNode]
+  const world = OwnersSimulation.recovered(5, 3)
+  const [first, second, third] = world.nodes as [SimulatedOwner, SimulatedOwner, SimulatedOwner]
   const keys = keysOf(world, 20)
   for (const key of keys) write(first, `SET ${key} v`, second, third)
   world.kill(2)
@@ -369,8 +369,8 @@ test('no slot is dropped while too few of its new owners have it', () => {
 })
 
 test('a slot that is reassigned to its former owner before the drop is kept', () => {
-  const world = OwnersWorld.noteRecovered(4, 2)
-  const [first, second] = world.nodes as [WorldNode, WorldNode]
+  const world = OwnersSimulation.recovered(4, 2)
+  const [first, second] = world.nodes as [SimulatedOwner, SimulatedOwner]
   const keys = keysOf(world, 20)
   for (const key of keys) write(first, `SET ${key} v`, second)
   const before = world.table
@@ -383,8 +383,8 @@ test('a slot that is reassigned to its former owner before the drop is kept', ()
 })
 
 test('imports respect the rate limit, except for slots with waiting requests', () => {
-  const world = OwnersWorld.noteRecovered(4, 2)
-  const [first, second, third] = world.nodes as [WorldNode, WorldNode, WorldNode]
+  const world = OwnersSimulation.recovered(4, 2)
+  const [first, second, third] = world.nodes as [SimulatedOwner, SimulatedOwner, SimulatedOwner]
   const keys = keysOf(world, 400)
   for (const key of keys) write(first, `SET ${key} ${'x'.repeat(5000)}`, second)
   third.importing.throttle.bytesPerSecond = 500_000
@@ -404,8 +404,8 @@ test('imports respect the rate limit, except for slots with waiting requests', (
 })
 
 test('when a source dies, its slots are fetched from another owner, and no slot is fetched twice', () => {
-  const world = OwnersWorld.noteRecovered(5, 3)
-  const [first, second, third, fourth] = world.nodes as [WorldNode, WorldNode, WorldNode, WorldNode]
+  const world = OwnersSimulation.recovered(5, 3)
+  const [first, second, third, fourth] = world.nodes as [SimulatedOwner, SimulatedOwner, SimulatedOwner, SimulatedOwner]
   const keys = keysOf(world, 300)
   for (const key of keys) write(first, `SET ${key} ${'x'.repeat(2000)}`, second, third)
   fourth.importing.limits = { ...fourth.importing.limits, streamsMax: 1, slotsPerStream: 16 }
@@ -422,8 +422,8 @@ test('when a source dies, its slots are fetched from another owner, and no slot 
 })
 
 test('with one copy, the new owner has all keys before it serves, and the former owner has none afterwards', () => {
-  const world = OwnersWorld.noteRecovered(2, 1)
-  const [first, second] = world.nodes as [WorldNode, WorldNode]
+  const world = OwnersSimulation.recovered(2, 1)
+  const [first, second] = world.nodes as [SimulatedOwner, SimulatedOwner]
   const keys = keysOf(world, 200)
   for (const key of keys) write(first, `SET ${key} v`)
   world.replace(moved(world, keys, [1]))
@@ -438,15 +438,15 @@ test('with one copy, the new owner has all keys before it serves, and the former
 
 test('despite message loss, a joining node ends up with all its slots and the other nodes keep only their own', () => {
   for (let seed = 1; seed <= 3; seed++) {
-    const world = new OwnersWorld(4, 3, seed)
+    const world = new OwnersSimulation(4, 3, seed)
     world.run(300)
     const keys = keysOf(world, 200)
-    const [first, second, third, fourth] = world.nodes as [WorldNode, WorldNode, WorldNode, WorldNode]
+    const [first, second, third, fourth] = world.nodes as [SimulatedOwner, SimulatedOwner, SimulatedOwner, SimulatedOwner]
     for (const key of keys) write(first, `SET ${key} v`, second, third)
-    world.lossShare = 0.1
+    world.lossRate = 0.1
     world.replace(moved(world, keys, [3, 0, 1]))
     world.run(20_000)
-    world.lossShare = 0
+    world.lossRate = 0
     world.run(10_000)
     assert.deepEqual(
       [countIn(first, keys), countIn(second, keys), countIn(third, keys), countIn(fourth, keys)],
@@ -461,8 +461,8 @@ test('despite message loss, a joining node ends up with all its slots and the ot
 })
 
 test('an evicted node does not count toward the recovery quorum for writes committed without it', () => {
-  const world = OwnersWorld.noteRecovered(3)
-  const { migrating } = world.nodes[1] as WorldNode
+  const world = OwnersSimulation.recovered(3)
+  const { migrating } = world.nodes[1] as SimulatedOwner
   const key = keyOf(world, 0)
   const slot = slotOfKey(key)
   world.replace(moved(world, [key], [0, 2]))
@@ -472,8 +472,8 @@ test('an evicted node does not count toward the recovery quorum for writes commi
 })
 
 test('until all old primaries have yielded, only slots with waiting requests are queried', () => {
-  const world = OwnersWorld.noteRecovered(4, 2)
-  const [first] = world.nodes as [WorldNode]
+  const world = OwnersSimulation.recovered(4, 2)
+  const [first] = world.nodes as [SimulatedOwner]
   const takenOver = first.recovery.onTakenOver.bind(first.recovery)
   const late: number[] = []
   first.recovery.onTakenOver = (slots) => {
@@ -492,7 +492,7 @@ test('until all old primaries have yielded, only slots with waiting requests are
 })
 
 test('a leaving node with clients queries the new owners a few slots at a time, and pauses while they import', () => {
-  const world = OwnersWorld.noteRecovered(4, 2)
+  const world = OwnersSimulation.recovered(4, 2)
   const leaving = world.nodes[3]!
   leaving.isServing = true
   const { queriesMax } = leaving.recovery.limits
@@ -509,8 +509,8 @@ test('a leaving node with clients queries the new owners a few slots at a time, 
 })
 
 test('a node that loses all slots at once keeps each of them until the new owners have it', () => {
-  const world = OwnersWorld.noteRecovered(3, 3)
-  const [first, second, third] = world.nodes as [WorldNode, WorldNode, WorldNode]
+  const world = OwnersSimulation.recovered(3, 3)
+  const [first, second, third] = world.nodes as [SimulatedOwner, SimulatedOwner, SimulatedOwner]
   const keys = keysOf(world, 20)
   for (const key of keys) write(first, `SET ${key} v`, second)
   world.replace(tableOf([third], 1))

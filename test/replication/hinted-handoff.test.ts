@@ -5,17 +5,17 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { HINT_OVERHEAD_BYTES } from '../../src/replication/writes/hinted-handoff.ts'
 import { dump } from '../commands/effect-pair.ts'
-import { OwnersWorld, type WorldNode } from './owners-world.ts'
+import { OwnersSimulation, type SimulatedOwner } from './owners-world.ts'
 
 /** A write that does not reach the second node. */
-function miss(by: WorldNode, request: string, ...peers: string[]): void {
+function miss(by: SimulatedOwner, request: string, ...peers: string[]): void {
   const bytes = by.effectsOf(request)
   for (const peer of peers.length > 0 ? peers : ['n1']) by.hints.remember(peer, bytes, bytes.length)
 }
 
-function pair(): { world: OwnersWorld; first: WorldNode; second: WorldNode } {
-  const world = OwnersWorld.noteRecovered(2)
-  const [first, second] = world.nodes as [WorldNode, WorldNode]
+function pair(): { world: OwnersSimulation; first: SimulatedOwner; second: SimulatedOwner } {
+  const world = OwnersSimulation.recovered(2)
+  const [first, second] = world.nodes as [SimulatedOwner, SimulatedOwner]
   return { world, first, second }
 }
 
@@ -41,13 +41,13 @@ test('a returning owner receives each missed key once, with its current value', 
 test('a delete is handed off as a tombstone and never resurrects an older value', () => {
   const { world, first, second } = pair()
   const bytes = first.effectsOf('SET k old')
-  second.take('n0', bytes)
+  second.applyEffects('n0', bytes)
   miss(first, 'SET k older-than-the-removal')
   miss(first, 'DEL k')
   first.hints.onPeerUp('n1')
   world.run(100)
-  assert.equal(second.look('k').here, 'tombstone')
-  assert.deepEqual([first.look('k').version], [second.look('k').version])
+  assert.equal(second.lookup('k').presence, 'tombstone')
+  assert.deepEqual([first.lookup('k').version], [second.lookup('k').version])
 })
 
 test("a hint older than the owner's entry changes nothing there", () => {
@@ -95,8 +95,8 @@ test('hints over the per-owner limits are dropped and counted, and a repair repl
 
 test('hints over the global limits are also dropped', () => {
   for (const limit of [{ countMax: 6 }, { bytesMax: 6 * (3 + HINT_OVERHEAD_BYTES) }]) {
-    const world = OwnersWorld.noteRecovered(3)
-    const [first, second, third] = world.nodes as [WorldNode, WorldNode, WorldNode]
+    const world = OwnersSimulation.recovered(3)
+    const [first, second, third] = world.nodes as [SimulatedOwner, SimulatedOwner, SimulatedOwner]
     Object.assign(first.hints.limits, limit)
     for (let i = 10; i < 20; i++) miss(first, `SET ${i} v`, 'n1', 'n2')
     assert.deepEqual([first.hints.count, first.hints.counters.hintedDropped], [6, 14])
@@ -137,7 +137,7 @@ test('hints that could not be delivered are kept and sent again', () => {
   world.run(6000)
   assert.deepEqual([first.hints.count, first.hints.counters.hintedReplayed], [10, 0])
   first.hints.onPeerDown('n1')
-  world.mend()
+  world.heal()
   world.run(6000)
   assert.equal(second.has('k1'), false)
   first.hints.onPeerUp('n1')
@@ -148,7 +148,7 @@ test('hints that could not be delivered are kept and sent again', () => {
 
 test('hints are sent in batches, within the rate limit', () => {
   const { world, first, second } = pair()
-  Object.assign(first.hints.limits, { portionKeys: 10, keysPerTick: 30 })
+  Object.assign(first.hints.limits, { batchKeys: 10, keysPerTick: 30 })
   world.run(20)
   for (let i = 0; i < 200; i++) miss(first, `SET k${i} v`)
   first.hints.onPeerUp('n1')
@@ -164,7 +164,7 @@ test('hints are sent in batches, within the rate limit', () => {
 
 test('hints for large values respect the byte rate limit', () => {
   const { world, first, second } = pair()
-  Object.assign(first.hints.limits, { portionKeys: 4, bytesPerTick: 200_000 })
+  Object.assign(first.hints.limits, { batchKeys: 4, bytesPerTick: 200_000 })
   first.transfers.limits.frameBytes = 50_000
   world.run(20)
   for (let i = 0; i < 40; i++) miss(first, `SET k${i} ${'x'.repeat(30_000)}`)
@@ -193,7 +193,7 @@ test('the hint for a key that has expired meanwhile is not sent', () => {
   world.run(100)
   first.hints.onPeerUp('n1')
   world.run(100)
-  assert.deepEqual([first.hints.count, second.look('k').here], [0, 'nothing'])
+  assert.deepEqual([first.hints.count, second.lookup('k').presence], [0, 'nothing'])
   assert.equal(second.transfers.counters.framesIn, 0)
 })
 
@@ -221,7 +221,7 @@ test('a failed repair is requested again', () => {
   first.hints.onPeerUp('n1')
   world.run(1000)
   assert.equal(second.has('k'), false)
-  world.mend()
+  world.heal()
   world.run(1000)
   assert.equal(second.has('k'), true)
   assert.equal(first.hints.needsRepair('n1'), false)

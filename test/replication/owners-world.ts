@@ -10,7 +10,7 @@ import { Config } from '../../src/config/index.ts'
 import { Log } from '../../src/log/log.ts'
 import { MeshAntiEntropy } from '../../src/mesh/anti-entropy.ts'
 import { Node } from '../../src/node/node.ts'
-import type { ExchangeParts, OwnerParts } from '../../src/replication/owner-queries/key-pull.ts'
+import type { ExchangeDeps, OwnerDeps } from '../../src/replication/owner-queries/key-pull.ts'
 import { OwnerReplies } from '../../src/replication/owner-queries/owner-replies.ts'
 import { Claims } from '../../src/replication/ownership/claims.ts'
 import { CompleteSlots } from '../../src/replication/ownership/complete-slots.ts'
@@ -35,17 +35,17 @@ import { type ApplyResult, Replica } from '../../src/replication/writes/replica.
 import { Barrier } from '../../src/replication/writes/reply-barrier.ts'
 import { Transfers } from '../../src/replication/writes/transfers.ts'
 import type { NodePorts } from '../../src/session/node-state.ts'
-import { ownSession } from '../../src/session/own-session.ts'
+import { createInternalSession } from '../../src/session/own-session.ts'
 import { ByteWriter } from '../../src/store/byte-writer.ts'
 import { slotOf } from '../../src/store/index/hash-slot.ts'
 import { KeyState } from '../../src/store/key-state.ts'
 import type { Keyspace } from '../../src/store/keyspace.ts'
 import { Tombstones } from '../../src/store/tombstones.ts'
-import { Answer, Arrival, type Callback, type Correspondent } from '../../src/transport/link-ports.ts'
+import { PeerReply, IncomingFrame, type Callback, type PeerChannel } from '../../src/transport/link-ports.ts'
 import { Verbs } from '../../src/transport/verb-handlers.ts'
-import { type VerbRow, verbs } from '../../src/transport/verbs.ts'
+import { type VerbSpec, verbs } from '../../src/transport/verbs.ts'
 import { NO_LEASES } from '../support/no-leases.ts'
-import { ownersInTurn } from '../support/owners-in-turn.ts'
+import { roundRobinOwners } from '../support/owners-in-turn.ts'
 import { Prng } from '../support/prng.ts'
 import { Clock } from '../transport/mesh-world.ts'
 
@@ -57,13 +57,13 @@ export function slotOfKey(key: string): number {
 }
 
 /** Returns a key whose first owner is node number `first`. */
-export function keyOf(world: OwnersWorld, first: number, from = 0): string {
-  for (let i = from; ; i++) if (world.firstOwner(slotOfKey(`k${i}`)) === first) return `k${i}`
+export function keyOf(simulation: OwnersSimulation, first: number, from = 0): string {
+  for (let i = from; ; i++) if (simulation.firstOwner(slotOfKey(`k${i}`)) === first) return `k${i}`
 }
 
-export class WorldNode implements PeerPort {
+export class SimulatedOwner implements PeerPort {
   readonly id: string
-  readonly world: OwnersWorld
+  readonly simulation: OwnersSimulation
   /** True if background work would delay clients. */
   isServing = false
   readonly verbs = new Verbs()
@@ -81,26 +81,26 @@ export class WorldNode implements PeerPort {
   readonly contents: SlotStreamSource
   readonly migrating: MigratingSlots
   readonly recovery: SlotRecovery
-  readonly exchange: ExchangeParts
-  readonly parts: OwnerParts
+  readonly exchange: ExchangeDeps
+  readonly deps: OwnerDeps
   readonly hints: Hints
   readonly readIndex: ReadIndex
-  readonly answers: OwnerReplies
+  readonly replies: OwnerReplies
   readonly repair: MeshAntiEntropy
   /** If 0, repair runs only when the test requests it. */
   repairIntervalMs = 0
   /** The offset of this node's wall clock. */
   skewMs = 0
   /** How far the clock advances on each read while migrating slots are dropped, and the number of reads so far. */
-  lookUs = 0
-  looks = 0
-  readonly session = ownSession()
+  clockStepUs = 0
+  clockReads = 0
+  readonly session = createInternalSession()
   readonly keyState: KeyState
   isReady = false
   /** Only a member can announce that it is ready. */
   isMember = true
   /** The nodes that this node considers dead. */
-  readonly buried = new Set<string>()
+  readonly presumedDead = new Set<string>()
   readonly waiting = new Set<number>()
   readonly recoveredSlots: number[] = []
   /** Slots for which this node reports pending pulls (effects waiting for full entries). */
@@ -109,18 +109,18 @@ export class WorldNode implements PeerPort {
   readonly requests: { to: string; verb: string; bytes: number }[] = []
   hasWoken = false
 
-  constructor(world: OwnersWorld, number: number, seed: number) {
-    this.world = world
+  constructor(simulation: OwnersSimulation, number: number, seed: number) {
+    this.simulation = simulation
     this.id = `n${number}`
     const random = new Prng(seed)
     const ports = {
       wallMs: () => this.wallMs(),
-      monotonicUs: () => world.clock.nowMs * 1000,
+      monotonicUs: () => simulation.clock.nowMs * 1000,
       random32: () => random.bits(),
       secret32: () => random.bits(),
       every: () => {},
     }
-    const log = new Log({ sink: () => {}, nowMs: () => world.clock.nowMs })
+    const log = new Log({ sink: () => {}, nowMs: () => simulation.clock.nowMs })
     this.node = new Node(new Config(), log, ports as unknown as NodePorts, '0'.repeat(40))
     this.space = this.node.space
     this.node.effects.isOn = true
@@ -135,8 +135,8 @@ export class WorldNode implements PeerPort {
       isComplete: (slot) => this.recovery.isComplete(slot),
     })
     const wallMs = () => this.wallMs()
-    const monotonicMs = () => world.clock.nowMs
-    const after = (delayMs: number, run: () => void) => world.clock.after(delayMs, run)
+    const monotonicMs = () => simulation.clock.nowMs
+    const after = (delayMs: number, run: () => void) => simulation.clock.after(delayMs, run)
     const clock = { monotonicMs, pausableMs: monotonicMs, wallMs, after }
     const { claims, past, replica, roles, space } = this
     const context = {
@@ -151,37 +151,37 @@ export class WorldNode implements PeerPort {
       past,
       roles,
       space,
-      fingerprint: () => world.fingerprint - (world.unaware.has(this.id) ? 1 : 0),
-      mayAnswer: (peerId: string) => !this.buried.has(peerId) && world.isAlive(peerId),
+      fingerprint: () => simulation.fingerprint - (simulation.unaware.has(this.id) ? 1 : 0),
+      isPeerAlive: (peerId: string) => !this.presumedDead.has(peerId) && simulation.isAlive(peerId),
       isServing: () => this.isServing,
       wake: () => this.#wake(),
       admitEffects: (slot: number, senderId: string, term: number) =>
         claims.promiseIfCurrent(slot, senderId, term),
       noteTerm: (slot: number, term: number) => this.#noteTerm(slot, term),
-      onOutclaimed: (slots: readonly number[]) => this.recovery.onOutclaimed(slots),
+      onPreempted: (slots: readonly number[]) => this.recovery.onPreempted(slots),
     }
     this.transfers = new Transfers(context, replica)
     const counters = { pages: 0, keysPulled: 0, keysPushed: 0, bytesPulled: 0 }
     const exchange = { space, replica, peers: this, wallMs, deadlineMs: () => 200, counters }
     this.exchange = exchange
     const { transfers } = this
-    const parts = { ...context, replica, transfers, exchange }
-    this.parts = parts
-    this.stalePrimaries = new StalePrimaryNotices({ ...parts, fingerprint: () => world.fingerprint })
-    this.repairs = new PushQueue(parts)
-    this.contents = new SlotStreamSource(parts)
+    const deps = { ...context, replica, transfers, exchange }
+    this.deps = deps
+    this.stalePrimaries = new StalePrimaryNotices({ ...deps, fingerprint: () => simulation.fingerprint })
+    this.repairs = new PushQueue(deps)
+    this.contents = new SlotStreamSource(deps)
     this.importing = new ImportingSlots(exchange, { monotonicMs, after, waitingSlots: () => this.waiting })
-    const slowClock = { ...clock, monotonicMs: () => monotonicMs() + (this.lookUs * this.looks++) / 1000 }
-    this.migrating = new MigratingSlots({ ...parts, clock: slowClock })
+    const slowClock = { ...clock, monotonicMs: () => monotonicMs() + (this.clockStepUs * this.clockReads++) / 1000 }
+    this.migrating = new MigratingSlots({ ...deps, clock: slowClock })
     const takenOver: number[] = []
     this.recovery = new SlotRecovery({
-      ...parts,
+      ...deps,
       repairs: this.repairs,
       importing: this.importing,
-      mayAnswer: (peerId) => !this.buried.has(peerId),
-      isMember: (peerId) => !this.buried.has(peerId),
+      isPeerAlive: (peerId) => !this.presumedDead.has(peerId),
+      isMember: (peerId) => !this.presumedDead.has(peerId),
       takeOver: (start, end) => {
-        if (takenOver.length === 0) world.clock.after(0, () => this.recovery.onTakenOver(takenOver.splice(0)))
+        if (takenOver.length === 0) simulation.clock.after(0, () => this.recovery.onTakenOver(takenOver.splice(0)))
         for (let slot = start; slot < end; slot++) takenOver.push(slot)
       },
       waitingSlots: () => this.waiting,
@@ -190,30 +190,30 @@ export class WorldNode implements PeerPort {
         this.recoveredSlots.push(...slots)
       },
       onAllComplete: () => {
-        if (this.isMember) world.clock.after(1, () => world.announce(this))
+        if (this.isMember) simulation.clock.after(1, () => simulation.announce(this))
         return this.isMember
       },
     })
     this.hints = new Hints(transfers, {
-      ...parts,
+      ...deps,
       repair: (peerId, done) => this.repair.antiEntropy.repairPeer(peerId, done),
     })
     this.readIndex = new ReadIndex({
       orphans: { mayExist: false },
-      ...parts,
+      ...deps,
       // The test delivers effects, so none are in flight.
-      batches: { hasTouched: false, forgetTouched() {}, joinWaiting() {}, touchUnconfirmed() {} },
+      batches: { hasTouched: false, forgetTouched() {}, joinWaiting() {}, touchUncommitted() {} },
       readRepair: { compare() {} },
       resolvePossiblyDeleted: (key, done) => this.repair.zombieCheck.resolve([key], done),
     })
-    this.answers = new OwnerReplies({
-      ...parts,
+    this.replies = new OwnerReplies({
+      ...deps,
       leases: NO_LEASES,
       migrating: this.migrating,
       hasPulls: (slot) => this.pulling.has(slot),
     })
     this.repair = new MeshAntiEntropy({
-      ...parts,
+      ...deps,
       recovery: this.recovery,
       intervalMs: () => this.repairIntervalMs,
       isAnyBehind: () => false,
@@ -222,7 +222,7 @@ export class WorldNode implements PeerPort {
   }
 
   wallMs(): number {
-    return WALL_MS + this.world.clock.nowMs + this.skewMs
+    return WALL_MS + this.simulation.clock.nowMs + this.skewMs
   }
 
   get counters() {
@@ -230,29 +230,29 @@ export class WorldNode implements PeerPort {
   }
 
   #makeRoles(): SlotRoles {
-    const belief = {
-      mayBePrimary: (id: string) => !this.buried.has(id) && this.world.isReady(id),
-      mayHold: (id: string) => !this.buried.has(id) && this.world.isAlive(id),
-      heardMs: () => this.world.clock.nowMs,
+    const liveness = {
+      mayBePrimary: (id: string) => !this.presumedDead.has(id) && this.simulation.isReady(id),
+      mayHold: (id: string) => !this.presumedDead.has(id) && this.simulation.isAlive(id),
+      lastSeenMs: () => this.simulation.clock.nowMs,
     }
     const events = {
       onRecovering: (slots: readonly number[]) => this.recovery.onRecovering(slots),
       onLost: (slots: readonly number[]) => this.recovery.onLost(slots),
     }
-    return new SlotRoles(this.id, belief, events, () => 1000)
+    return new SlotRoles(this.id, liveness, events, () => 1000)
   }
 
   #noteTerm(slot: number, term: number): boolean {
     if (!this.claims.isPossible(slot, term)) return false
-    const isNews = this.claims.learn(slot, term)
-    if (isNews && this.roles.roles[slot] === SERVING) this.recovery.onOutclaimed([slot])
+    const isNewTerm = this.claims.learn(slot, term)
+    if (isNewTerm && this.roles.roles[slot] === SERVING) this.recovery.onPreempted([slot])
     return true
   }
 
   #wake(): void {
     if (this.hasWoken) return
     this.hasWoken = true
-    this.world.clock.after(0, () => {
+    this.simulation.clock.after(0, () => {
       this.hasWoken = false
       this.readIndex.flush()
     })
@@ -270,7 +270,7 @@ export class WorldNode implements PeerPort {
 
   request(
     peerId: string,
-    verb: VerbRow,
+    verb: VerbSpec,
     fields: readonly unknown[],
     body: Buffer,
     deadlineMs: number,
@@ -280,8 +280,8 @@ export class WorldNode implements PeerPort {
   ): void {
     this.requests.push({ to: peerId, verb: verb.name, bytes: end - start })
     if (!areFields(verb.fields, fields)) throw new Error(`this is no ${verb.name}`)
-    const own = Buffer.from(body.subarray(start, end))
-    this.world.carry(this, peerId, verb, fields, own, deadlineMs, callback)
+    const copy = Buffer.from(body.subarray(start, end))
+    this.simulation.sendRequest(this, peerId, verb, fields, copy, deadlineMs, callback)
   }
 
   run(request: string): string {
@@ -303,14 +303,14 @@ export class WorldNode implements PeerPort {
   }
 
   /** Applies effects as if another node had sent them. */
-  take(sender: string, bytes: Buffer): ApplyResult {
+  applyEffects(sender: string, bytes: Buffer): ApplyResult {
     const admit = (slot: number, term: number) => {
       const isOurs = this.roles.roles[slot] === SERVING
       const isAccepted = this.roles.owns(slot) && this.claims.promiseIfCurrent(slot, sender, term)
-      if (isAccepted && isOurs) this.recovery.onOutclaimed([slot])
+      if (isAccepted && isOurs) this.recovery.onPreempted([slot])
       return isAccepted
     }
-    const number = ++this.world.batches
+    const number = ++this.simulation.batches
     return this.replica.onEffects(
       { sender, number, previous: 0, floor: 0, bytes, start: 0, end: bytes.length },
       admit,
@@ -332,10 +332,10 @@ export class WorldNode implements PeerPort {
     return outcomes
   }
 
-  look(key: string): KeyState {
+  lookup(key: string): KeyState {
     this.space.nowMs = this.wallMs()
     const bytes = Buffer.from(key, 'latin1')
-    this.keyState.look(0, bytes, 0, bytes.length)
+    this.keyState.load(0, bytes, 0, bytes.length)
     return this.keyState
   }
 
@@ -344,7 +344,7 @@ export class WorldNode implements PeerPort {
   }
 
   has(key: string): boolean {
-    return this.look(key).here === 'entry'
+    return this.lookup(key).presence === 'entry'
   }
 
   serves(key: string): boolean {
@@ -362,24 +362,24 @@ export class WorldNode implements PeerPort {
   }
 }
 
-export class OwnersWorld {
+export class OwnersSimulation {
   readonly clock = new Clock()
-  readonly nodes: WorldNode[] = []
+  readonly nodes: SimulatedOwner[] = []
   readonly random: Prng
   table: OwnersTable
   fingerprint = 1
   batches = 0
-  lossShare = 0
+  lossRate = 0
   latencyMs = 1
   /** Extra delay for messages sent by these nodes. */
-  readonly latenessMs = new Map<string, number>()
+  readonly extraDelayMs = new Map<string, number>()
   /** These nodes do not know the new owners yet, and refuse queries about slots. */
   readonly unaware = new Set<string>()
   /** Nodes that act as if they were still importing other slots, and so do not announce readiness. */
   readonly busy = new Set<string>()
   readonly #dead = new Set<string>()
   readonly #cut = new Set<string>()
-  #lives = 0
+  #generation = 0
 
   constructor(count: number, copies = Math.min(3, count), seed = 1) {
     this.random = new Prng(seed)
@@ -390,15 +390,15 @@ export class OwnersWorld {
   }
 
   /** Creates a simulation whose nodes are connected and have recovered all slots. */
-  static noteRecovered(count: number, copies = Math.min(3, count)): OwnersWorld {
-    const world = new OwnersWorld(count, copies)
-    world.run(200)
-    for (const node of world.nodes) {
+  static recovered(count: number, copies = Math.min(3, count)): OwnersSimulation {
+    const simulation = new OwnersSimulation(count, copies)
+    simulation.run(200)
+    for (const node of simulation.nodes) {
       if (!node.isReady || node.recovery.pendingCount > 0) throw new Error(`${node.id} has not settled`)
       node.requests.length = 0
       node.recoveredSlots.length = 0
     }
-    return world
+    return simulation
   }
 
   run(ms: number): void {
@@ -417,7 +417,7 @@ export class OwnersWorld {
     return this.table.owners[slot * this.table.copies]!
   }
 
-  announce(node: WorldNode): void {
+  announce(node: SimulatedOwner): void {
     if (!this.isAlive(node.id) || !this.nodes.includes(node) || this.busy.has(node.id)) return
     node.isReady = true
     this.refresh(false)
@@ -444,7 +444,7 @@ export class OwnersWorld {
   }
 
   /** Adds a node that owns nothing yet. */
-  add(): WorldNode {
+  add(): SimulatedOwner {
     const node = this.#make(this.nodes.length)
     this.nodes.push(node)
     this.refresh(false)
@@ -452,7 +452,7 @@ export class OwnersWorld {
   }
 
   /** Restarts a dead node with no data. */
-  restart(number: number): WorldNode {
+  restart(number: number): SimulatedOwner {
     const node = this.#make(number)
     this.nodes[number] = node
     this.#dead.delete(node.id)
@@ -471,33 +471,33 @@ export class OwnersWorld {
     this.#cut.add(`n${a} n${b}`).add(`n${b} n${a}`)
   }
 
-  mend(): void {
+  heal(): void {
     this.#cut.clear()
   }
 
-  carry(
-    from: WorldNode,
+  sendRequest(
+    from: SimulatedOwner,
     to: string,
-    verb: VerbRow,
+    verb: VerbSpec,
     fields: readonly unknown[],
     body: Buffer,
     deadlineMs: number,
     callback: Callback,
   ): void {
-    let isOpen = true
+    let isPending = true
     const fail = (reason: 'deadline' | 'closed' | 'refused', detail = '') => {
-      if (!isOpen) return
-      isOpen = false
-      if (this.isThere(from)) callback({ kind: 'failed', reason, detail })
+      if (!isPending) return
+      isPending = false
+      if (this.isRunning(from)) callback({ kind: 'failed', reason, detail })
     }
     if (this.#dead.has(to)) return this.clock.after(0, () => fail('closed'))
     this.clock.after(deadlineMs, () => fail('deadline'))
     const arrive = () => {
       const node = this.nodes.find(({ id }) => id === to)
-      if (node === undefined || !this.isThere(node)) return
+      if (node === undefined || !this.isRunning(node)) return
       const peer = {
         id: from.id,
-        birth: 1,
+        generation: 1,
         address: '',
         linkSerial: 0,
         isEdge: false,
@@ -510,40 +510,40 @@ export class OwnersWorld {
         request: () => {},
         fail: (_correlation: number, detail: string) =>
           this.#later(to, from.id, () => fail('refused', detail)),
-        answer: (_correlation: number, words: readonly unknown[], bytes = body, start = 0, end = 0) => {
-          const own = Buffer.from(bytes.subarray(start, end))
-          if (!areFields(verb.answer!.fields, words)) throw new Error(`this does not answer ${verb.name}`)
+        reply: (_correlation: number, replyFields: readonly unknown[], bytes = body, start = 0, end = 0) => {
+          const copy = Buffer.from(bytes.subarray(start, end))
+          if (!areFields(verb.reply!.fields, replyFields)) throw new Error(`this does not answer ${verb.name}`)
           this.#later(to, from.id, () => {
-            if (!isOpen || !this.isThere(from)) return
-            isOpen = false
-            const answer = new Answer()
-            answer.set(1, words, own, 0, own.length)
-            callback(answer)
+            if (!isPending || !this.isRunning(from)) return
+            isPending = false
+            const reply = new PeerReply()
+            reply.set(1, replyFields, copy, 0, copy.length)
+            callback(reply)
           })
         },
       }
-      const arrival = new Arrival()
+      const arrival = new IncomingFrame()
       arrival.set(1, fields, body, 0, body.length)
-      node.verbs.handlerOf(verb.number)!(correspondent as unknown as Correspondent, arrival)
+      node.verbs.handlerOf(verb.number)!(correspondent as unknown as PeerChannel, arrival)
     }
     this.#later(from.id, to, arrive)
   }
 
-  carryEffects(from: WorldNode, to: WorldNode, bytes: Buffer): void {
-    this.#later(from.id, to.id, () => void to.take(from.id, bytes))
+  sendEffects(from: SimulatedOwner, to: SimulatedOwner, bytes: Buffer): void {
+    this.#later(from.id, to.id, () => void to.applyEffects(from.id, bytes))
   }
 
-  isThere(node: WorldNode): boolean {
+  isRunning(node: SimulatedOwner): boolean {
     return this.isAlive(node.id) && this.nodes.includes(node)
   }
 
   #later(from: string, to: string, run: () => void): void {
-    if (this.#cut.has(`${from} ${to}`) || this.random.chance(this.lossShare)) return
-    this.clock.after(this.latencyMs + (this.latenessMs.get(from) ?? 0), run)
+    if (this.#cut.has(`${from} ${to}`) || this.random.chance(this.lossRate)) return
+    this.clock.after(this.latencyMs + (this.extraDelayMs.get(from) ?? 0), run)
   }
 
-  #make(number: number): WorldNode {
-    return new WorldNode(this, number, 1000 * ++this.#lives + number)
+  #make(number: number): SimulatedOwner {
+    return new SimulatedOwner(this, number, 1000 * ++this.#generation + number)
   }
 
   #tick(): void {
@@ -561,8 +561,8 @@ export class OwnersWorld {
   }
 }
 
-export function tableOf(nodes: readonly WorldNode[], copies: number): OwnersTable {
-  return ownersInTurn(
+export function tableOf(nodes: readonly SimulatedOwner[], copies: number): OwnersTable {
+  return roundRobinOwners(
     nodes.map(({ id }) => id),
     copies,
   )

@@ -5,18 +5,18 @@ import test from 'node:test'
 import { Pacing } from '../../src/replication/rebalance/importing-slots.ts'
 
 /** The pause after `count` replies that each took `tookMs`. */
-function restsOf(pace: Pacing, tookMs: number, count: number, isServing = true): number[] {
-  return Array.from({ length: count }, () => pace.onAnswer(tookMs, 1000, isServing))
+function pauseAfter(pace: Pacing, tookMs: number, count: number, isServing = true): number[] {
+  return Array.from({ length: count }, () => pace.onReply(tookMs, 1000, isServing))
 }
 
 test('at minimum reply latency, the next request is sent immediately', () => {
-  assert.deepEqual(new Set(restsOf(new Pacing(), 2, 100)), new Set([0]))
+  assert.deepEqual(new Set(pauseAfter(new Pacing(), 2, 100)), new Set([0]))
 })
 
 test('streams back off progressively while client load slows replies, but never stop', () => {
   const pace = new Pacing()
-  restsOf(pace, 1, 10)
-  const rests = restsOf(pace, 20, 40)
+  pauseAfter(pace, 1, 10)
+  const rests = pauseAfter(pace, 20, 40)
   for (let at = 8; at < 20; at++) assert.ok(rests[at]! > rests[at - 1]!, `rest ${at}`)
   assert.ok(rests.at(-1)! < 1000, `${rests.at(-1)}`)
   assert.ok(pace.share > 0)
@@ -24,31 +24,31 @@ test('streams back off progressively while client load slows replies, but never 
 
 test('once replies are fast again the pauses end', () => {
   const pace = new Pacing()
-  restsOf(pace, 1, 10)
-  restsOf(pace, 20, 40)
-  assert.equal(restsOf(pace, 1, 60).at(-1), 0)
+  pauseAfter(pace, 1, 10)
+  pauseAfter(pace, 20, 40)
+  assert.equal(pauseAfter(pace, 1, 60).at(-1), 0)
 })
 
 test('a source without clients is never throttled, however slow its replies are', () => {
   const pace = new Pacing()
-  restsOf(pace, 1, 10)
-  assert.deepEqual(new Set(restsOf(pace, 50, 40, false)), new Set([0]))
+  pauseAfter(pace, 1, 10)
+  assert.deepEqual(new Set(pauseAfter(pace, 50, 40, false)), new Set([0]))
 })
 
 test('a permanently slower network is not mistaken for client load forever', () => {
   const pace = new Pacing()
-  restsOf(pace, 1, 10)
-  assert.equal(restsOf(pace, 30, 4000).at(-1), 0)
+  pauseAfter(pace, 1, 10)
+  assert.equal(pauseAfter(pace, 30, 4000).at(-1), 0)
 })
 
 test('a reply with a large value is not mistaken for client load', () => {
   const pace = new Pacing()
-  restsOf(pace, 1, 10)
-  assert.equal(pace.onAnswer(3000, 72 * 2 ** 20, true), 0)
+  pauseAfter(pace, 1, 10)
+  assert.equal(pace.onReply(3000, 72 * 2 ** 20, true), 0)
 })
 
 test('an overloaded node is retried within a second', () => {
   const pace = new Pacing()
-  restsOf(pace, 1, 10)
-  assert.equal(restsOf(pace, 5000, 40).at(-1), 1000)
+  pauseAfter(pace, 1, 10)
+  assert.equal(pauseAfter(pace, 5000, 40).at(-1), 1000)
 })

@@ -4,11 +4,11 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import type { OwnersTable } from '../../src/replication/ownership/owners-table.ts'
 import {
-  HEARD,
-  HEARD_COMPLETE,
-  HEARD_RECOVERED,
+  REPLIED,
+  REPLIED_COMPLETE,
+  REPLIED_RECOVERED,
   PastOwners,
-  UNHEARD,
+  NO_REPLY,
 } from '../../src/replication/ownership/past-owners.ts'
 import { SLOT_COUNT } from '../../src/store/index/hash-slot.ts'
 
@@ -22,8 +22,8 @@ function table(...members: string[]): OwnersTable {
 
 const NO_TABLE = table()
 
-function words(heard: Record<string, number>): (id: string) => number {
-  return (id) => heard[id] ?? UNHEARD
+function replies(received: Record<string, number>): (id: string) => number {
+  return (id) => received[id] ?? NO_REPLY
 }
 
 test('a slot needs no former owners after a fresh start, or if it keeps all its owners', () => {
@@ -32,24 +32,24 @@ test('a slot needs no former owners after a fresh start, or if it keeps all its 
   assert.equal(past.areNeeded(SLOT), false)
   past.onOwners(table('a', 'b', 'c'), table('d', 'c', 'b', 'a'))
   assert.equal(past.areNeeded(SLOT), false)
-  assert.equal(past.haveReplied(SLOT, words({}), 'c'), true)
+  assert.equal(past.haveReplied(SLOT, replies({}), 'c'), true)
 })
 
 test('when two of three owners are gone, one with its data or both without must reply', () => {
   const past = new PastOwners()
   past.onOwners(table('a', 'b', 'c'), table('c', 'd', 'e'))
   assert.deepEqual(past.of(SLOT), ['a', 'b', 'c'])
-  assert.equal(past.haveReplied(SLOT, words({ c: HEARD_COMPLETE, d: HEARD, e: HEARD }), 'c'), false)
-  assert.equal(past.haveReplied(SLOT, words({ c: HEARD_COMPLETE, a: HEARD }), 'c'), false)
-  assert.equal(past.haveReplied(SLOT, words({ c: HEARD_COMPLETE, a: HEARD_COMPLETE }), 'c'), true)
-  assert.equal(past.haveReplied(SLOT, words({ a: HEARD, b: HEARD, c: HEARD }), 'c'), true)
+  assert.equal(past.haveReplied(SLOT, replies({ c: REPLIED_COMPLETE, d: REPLIED, e: REPLIED }), 'c'), false)
+  assert.equal(past.haveReplied(SLOT, replies({ c: REPLIED_COMPLETE, a: REPLIED }), 'c'), false)
+  assert.equal(past.haveReplied(SLOT, replies({ c: REPLIED_COMPLETE, a: REPLIED_COMPLETE }), 'c'), true)
+  assert.equal(past.haveReplied(SLOT, replies({ a: REPLIED, b: REPLIED, c: REPLIED }), 'c'), true)
 })
 
 test('when one of three owners is gone, the other two are enough', () => {
   const past = new PastOwners()
   past.onOwners(table('a', 'b', 'c'), table('b', 'c', 'd'))
-  assert.equal(past.haveReplied(SLOT, words({ b: HEARD_COMPLETE, c: HEARD_COMPLETE }), 'b'), true)
-  assert.equal(past.haveReplied(SLOT, words({ b: HEARD_COMPLETE, c: HEARD, d: HEARD }), 'b'), false)
+  assert.equal(past.haveReplied(SLOT, replies({ b: REPLIED_COMPLETE, c: REPLIED_COMPLETE }), 'b'), true)
+  assert.equal(past.haveReplied(SLOT, replies({ b: REPLIED_COMPLETE, c: REPLIED, d: REPLIED }), 'b'), false)
 })
 
 test('former owners remain required until the slot has recovered, even if ownership changes again', () => {
@@ -72,24 +72,24 @@ test('owners that may have served must reply as well as the owners before them, 
   assert.equal(past.wereNeeded(SLOT), false)
   past.onOwners(second, third)
   assert.equal(past.wereNeeded(SLOT), true)
-  const before = { a: HEARD_RECOVERED, b: HEARD_COMPLETE }
-  assert.equal(past.haveReplied(SLOT, words(before), 'd'), false)
-  assert.equal(past.haveReplied(SLOT, words({ d: HEARD_COMPLETE, e: HEARD_COMPLETE }), 'd'), false)
-  assert.equal(past.haveReplied(SLOT, words({ d: HEARD_COMPLETE, e: HEARD_COMPLETE, ...before }), 'd'), true)
-  assert.equal(past.haveReplied(SLOT, words({ d: HEARD_RECOVERED, e: HEARD_COMPLETE }), 'd'), true)
-  assert.equal(past.haveReplied(SLOT, words({ d: HEARD_RECOVERED }), 'd'), false)
+  const before = { a: REPLIED_RECOVERED, b: REPLIED_COMPLETE }
+  assert.equal(past.haveReplied(SLOT, replies(before), 'd'), false)
+  assert.equal(past.haveReplied(SLOT, replies({ d: REPLIED_COMPLETE, e: REPLIED_COMPLETE }), 'd'), false)
+  assert.equal(past.haveReplied(SLOT, replies({ d: REPLIED_COMPLETE, e: REPLIED_COMPLETE, ...before }), 'd'), true)
+  assert.equal(past.haveReplied(SLOT, replies({ d: REPLIED_RECOVERED, e: REPLIED_COMPLETE }), 'd'), true)
+  assert.equal(past.haveReplied(SLOT, replies({ d: REPLIED_RECOVERED }), 'd'), false)
 })
 
 test('a node that was not among the first known owners needs all of them, unless one reports that there were none before', () => {
   const past = new PastOwners()
   past.onOwners(table('b', 'c'), table('a'))
-  const isHeard = (heard: Record<string, number>, selfId = 'a'): boolean =>
-    past.haveReplied(SLOT, words(heard), selfId)
-  assert.equal(isHeard({ a: HEARD, c: HEARD_COMPLETE }), false, 'c may have waited for b and others')
-  assert.equal(isHeard({ a: HEARD, c: HEARD_RECOVERED }), true)
-  assert.equal(isHeard({ a: HEARD, b: HEARD_COMPLETE, c: HEARD_COMPLETE }), true)
-  assert.equal(isHeard({ c: HEARD_COMPLETE }, 'c'), true, 'it was there')
-  assert.equal(isHeard({ b: HEARD_COMPLETE, c: HEARD }, 'c'), true)
+  const isReceived = (received: Record<string, number>, selfId = 'a'): boolean =>
+    past.haveReplied(SLOT, replies(received), selfId)
+  assert.equal(isReceived({ a: REPLIED, c: REPLIED_COMPLETE }), false, 'c may have waited for b and others')
+  assert.equal(isReceived({ a: REPLIED, c: REPLIED_RECOVERED }), true)
+  assert.equal(isReceived({ a: REPLIED, b: REPLIED_COMPLETE, c: REPLIED_COMPLETE }), true)
+  assert.equal(isReceived({ c: REPLIED_COMPLETE }, 'c'), true, 'it was there')
+  assert.equal(isReceived({ b: REPLIED_COMPLETE, c: REPLIED }, 'c'), true)
 })
 
 test('a placement without owners, or with the same owners, adds no former owners', () => {
@@ -103,14 +103,14 @@ test('a placement without owners, or with the same owners, adds no former owners
 test('former owners no longer count once an owner has lost writes it acknowledged after the change', () => {
   const past = new PastOwners()
   const [first, second] = [table('b', 'd'), table('b', 'c', 'd')]
-  past.onBirth('b', 100)
+  past.onGeneration('b', 100)
   assert.deepEqual(past.beforeChange(SLOT), [], 'this node has seen no change')
   past.onOwners(first, second)
-  past.onBirth('b', 100)
-  past.onBirth('c', 100)
-  past.onBirth('b', 90)
+  past.onGeneration('b', 100)
+  past.onGeneration('c', 100)
+  past.onGeneration('b', 90)
   assert.deepEqual(past.beforeChange(SLOT), ['b', 'd'], 'nobody has begun anew')
-  past.onBirth('b', 200)
+  past.onGeneration('b', 200)
   assert.deepEqual(past.beforeChange(SLOT), [])
   past.onOwners(second, first)
   assert.deepEqual(past.beforeChange(SLOT), ['b', 'c', 'd'])
@@ -129,9 +129,9 @@ test('recovery does not wait for a node that left cleanly or was marked as lost'
   past.onOwners(table('a', 'b', 'c'), table('c', 'd', 'e'))
   assert.equal(past.markDataLost('d'), false)
   assert.equal(past.markDataLost('a'), true)
-  assert.equal(past.haveReplied(SLOT, words({ c: HEARD_COMPLETE }), 'c'), false)
+  assert.equal(past.haveReplied(SLOT, replies({ c: REPLIED_COMPLETE }), 'c'), false)
   assert.equal(past.markDataLost('b'), true)
-  assert.equal(past.haveReplied(SLOT, words({ c: HEARD_COMPLETE }), 'c'), true)
+  assert.equal(past.haveReplied(SLOT, replies({ c: REPLIED_COMPLETE }), 'c'), true)
 })
 
 test('recovery does not wait for a node that was marked as lost while it owned slots, until it is back', () => {
@@ -139,12 +139,12 @@ test('recovery does not wait for a node that was marked as lost while it owned s
   const [first, second] = [table('a', 'b'), table('b', 'c')]
   past.markDataLost('a')
   past.onOwners(first, second)
-  assert.equal(past.haveReplied(SLOT, words({ b: HEARD }), 'b'), true)
+  assert.equal(past.haveReplied(SLOT, replies({ b: REPLIED }), 'b'), true)
   past.forgetSlot(SLOT)
   past.onOwners(second, first)
   past.forgetSlot(SLOT)
   past.onOwners(first, second)
-  assert.equal(past.haveReplied(SLOT, words({ b: HEARD }), 'b'), false)
+  assert.equal(past.haveReplied(SLOT, replies({ b: REPLIED }), 'b'), false)
 })
 
 test('only the latest 32 ownership changes are kept', () => {
@@ -171,17 +171,17 @@ test('slots are equivalent only if they require the same former owners for each 
   first.owners.set([1, 0, 2], 3 * SLOT)
   past.onOwners(first, second)
   const [before, neighbour, beyond] = [SLOT - 1, SLOT + 1, SLOT + 2]
-  assert.equal(past.areAlike(before, SLOT), false)
-  assert.equal(past.areAlike(before, neighbour), true)
+  assert.equal(past.areUniform(before, SLOT), false)
+  assert.equal(past.areUniform(before, neighbour), true)
   past.forgetSlot(beyond)
-  assert.equal(past.areAlike(neighbour, beyond), false)
+  assert.equal(past.areUniform(neighbour, beyond), false)
   past.onOwners(second, third)
-  assert.equal(past.areAlike(before, SLOT), false, 'they owe the same to the second owners, not to the first')
-  assert.equal(past.areAlike(before, neighbour), true)
-  assert.equal(past.areAlike(neighbour, beyond), false)
+  assert.equal(past.areUniform(before, SLOT), false, 'they owe the same to the second owners, not to the first')
+  assert.equal(past.areUniform(before, neighbour), true)
+  assert.equal(past.areUniform(neighbour, beyond), false)
   past.forgetSlot(before)
   past.forgetSlot(SLOT)
-  assert.equal(past.areAlike(before, SLOT), true, 'neither owes anything')
+  assert.equal(past.areUniform(before, SLOT), true, 'neither owes anything')
 })
 
 test('adjacent slots share one list of former owners only if they need the same ones', () => {
@@ -205,7 +205,7 @@ test('a restarted node waits for the former owner that may have newer data', () 
   const past = new PastOwners()
   past.onOwners(NO_TABLE, table('given up', 'silent'))
   past.onOwners(table('given up', 'silent'), table('anew'))
-  assert.equal(past.haveReplied(SLOT, words({ 'given up': HEARD_COMPLETE }), 'anew'), false)
+  assert.equal(past.haveReplied(SLOT, replies({ 'given up': REPLIED_COMPLETE }), 'anew'), false)
   // The old result: with it, simulation seed 10858 (1,024 slots) lost an acknowledged write.
-  assert.equal(past.haveReplied(SLOT, words({ 'given up': HEARD_RECOVERED }), 'anew'), true)
+  assert.equal(past.haveReplied(SLOT, replies({ 'given up': REPLIED_RECOVERED }), 'anew'), true)
 })

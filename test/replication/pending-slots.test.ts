@@ -18,7 +18,7 @@ test('the next slot of a phase is found from any position, whatever slots were a
   for (let round = 0; round < 5000; round++) {
     const slot = random.chance(0.5) ? random.below(64) : random.below(SLOT_COUNT)
     if (random.chance(0.3)) pending.drop(slot)
-    else pending.turnTo(slot, random.pick([DUE, QUERIED, READY, EXCHANGING]))
+    else pending.setPhase(slot, random.pick([DUE, QUERIED, READY, EXCHANGING]))
     const phase = random.pick([DUE, QUERIED, READY, EXCHANGING])
     const from = random.chance(0.5) ? 0 : random.below(SLOT_COUNT)
     assert.equal(pending.next(phase, from), pending.phases.indexOf(phase, from), `round ${round}`)

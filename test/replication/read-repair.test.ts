@@ -3,18 +3,18 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { ReadRepair } from '../../src/replication/reads/read-repair.ts'
-import { type Three, three, write } from './owners-scenes.ts'
-import type { OwnersWorld } from './owners-world.ts'
+import { type ThreeNodes, threeOwners, write } from './owners-scenes.ts'
+import type { OwnersSimulation } from './owners-world.ts'
 
-function scene(): {
-  world: OwnersWorld
-  nodes: Three
+function scenario(): {
+  world: OwnersSimulation
+  nodes: ThreeNodes
   key: string
   repair: ReadRepair
   read(...keys: string[]): void
 } {
-  const { key, nodes, world } = three()
-  const repair = new ReadRepair(nodes[0].parts)
+  const { key, nodes, simulation: world } = threeOwners()
+  const repair = new ReadRepair(nodes[0].deps)
   const read = (...keys: string[]): void => {
     for (const one of keys) repair.compare({ database: 0, key: Buffer.from(one) }, ['n1', 'n2'])
     repair.flush()
@@ -24,7 +24,7 @@ function scene(): {
 }
 
 test('owners that lack an entry or have an older one get it', () => {
-  const { key, nodes, read, repair } = scene()
+  const { key, nodes, read, repair } = scenario()
   const [first, second, third] = nodes
   write(first, `SET ${key} old`, second)
   write(first, `SET ${key} new`)
@@ -36,18 +36,18 @@ test('owners that lack an entry or have an older one get it', () => {
 })
 
 test('a tombstone is sent only to owners that still have the key', () => {
-  const { key, nodes, read, repair } = scene()
+  const { key, nodes, read, repair } = scenario()
   const [first, second, third] = nodes
   write(first, `SET ${key} v`, second)
   write(first, `DEL ${key}`)
   read(key)
   assert.equal(second.has(key), false)
-  assert.equal(third.look(key).here, 'nothing')
+  assert.equal(third.lookup(key).presence, 'nothing')
   assert.equal(repair.counters.repaired, 1)
 })
 
 test('each owner gets one frame of queries, however many keys were read', () => {
-  const { key, nodes, read } = scene()
+  const { key, nodes, read } = scenario()
   const [first] = nodes
   first.requests.length = 0
   read(key, `${key}1`, `${key}2`)
@@ -55,7 +55,7 @@ test('each owner gets one frame of queries, however many keys were read', () => 
 })
 
 test('keys above the limit are repaired at the next read', () => {
-  const { key, nodes, read, repair } = scene()
+  const { key, nodes, read, repair } = scenario()
   const [first, second] = nodes
   write(first, `SET ${key} v`)
   repair.limits.keysMax = 1

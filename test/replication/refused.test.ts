@@ -8,19 +8,19 @@ import { MeshReplication } from '../../src/mesh/replication.ts'
 import type { RefusalReason } from '../../src/replication/writes/received-batches.ts'
 import type { Pool } from '../../src/transport/pool.ts'
 import { Verbs } from '../../src/transport/verb-handlers.ts'
-import { OwnersWorld, slotOfKey } from './owners-world.ts'
+import { OwnersSimulation, slotOfKey } from './owners-world.ts'
 
 function healingOf(): MeshReplication {
-  const [first] = OwnersWorld.noteRecovered(2).nodes
+  const [first] = OwnersSimulation.recovered(2).nodes
   return new MeshReplication({
-    ...first!.parts,
+    ...first!.deps,
     handlers: new Verbs(),
     pool: {} as Pool,
     replay: first!.node.replay,
     eviction: first!.node.eviction,
     isAnyMissing: () => false,
     isWritten: () => true,
-    isAnyAway: () => false,
+    isAnyUnreachable: () => false,
     onReady: () => {},
     waitingSlots: () => [],
     onEpoch: () => {},

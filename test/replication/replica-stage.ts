@@ -15,7 +15,7 @@ import {
 } from '../../src/replication/writes/entry-transfer.ts'
 import { type ApplyResult, type EffectBatch, Replica } from '../../src/replication/writes/replica.ts'
 import type { NodePorts } from '../../src/session/node-state.ts'
-import { ownSession } from '../../src/session/own-session.ts'
+import { createInternalSession } from '../../src/session/own-session.ts'
 import { ByteReader, ByteWriter } from '../../src/store/byte-writer.ts'
 import { SLOT_COUNT, slotOf } from '../../src/store/index/hash-slot.ts'
 import { KeyState } from '../../src/store/key-state.ts'
@@ -23,7 +23,7 @@ import type { Keyspace } from '../../src/store/keyspace.ts'
 import { Tombstones } from '../../src/store/tombstones.ts'
 import { Prng } from '../support/prng.ts'
 
-export const ANYWHERE = (_slot: number): boolean => true
+export const ANY_SLOT = (_slot: number): boolean => true
 
 export interface PullRequest {
   owner: string
@@ -39,7 +39,7 @@ export class Owner {
   readonly tombstones: Tombstones
   readonly replica: Replica
   readonly keyState: KeyState
-  readonly session = ownSession()
+  readonly session = createInternalSession()
   /** Pulls without a reply yet. */
   requests: PullRequest[] = []
   /** Senders that got a new acknowledgement. */
@@ -49,21 +49,21 @@ export class Owner {
   isFull = false
   /** Whether the owner knows which terms it has promised. */
   isInformed = true
-  readonly #stage: Stage
+  readonly #harness: ReplicaHarness
   promisedTerm = 0
 
-  constructor(stage: Stage, number: number, seed: number) {
-    this.#stage = stage
+  constructor(harness: ReplicaHarness, number: number, seed: number) {
+    this.#harness = harness
     this.id = `owner-${number}`
     const random = new Prng(seed)
     const ports = {
       wallMs: () => this.nowMs,
-      monotonicUs: () => stage.nowMs * 1000,
+      monotonicUs: () => harness.nowMs * 1000,
       random32: () => random.bits(),
       secret32: () => random.bits(),
       every: () => {},
     }
-    const log = new Log({ sink: () => {}, nowMs: () => stage.nowMs })
+    const log = new Log({ sink: () => {}, nowMs: () => harness.nowMs })
     this.node = new Node(new Config(), log, ports as unknown as NodePorts, '0'.repeat(40))
     this.space = this.node.space
     this.space.terms.fill(number + 1)
@@ -82,7 +82,7 @@ export class Owner {
   }
 
   get nowMs(): number {
-    return this.#stage.nowMs + this.skewMs
+    return this.#harness.nowMs + this.skewMs
   }
 
   /** Runs a request as the primary; returns the raw reply. */
@@ -104,7 +104,7 @@ export class Owner {
     return bytes
   }
 
-  take(batch: Partial<EffectBatch> & { bytes: Buffer }, mayBePrimary = ANYWHERE): ApplyResult {
+  applyEffects(batch: Partial<EffectBatch> & { bytes: Buffer }, mayBePrimary = ANY_SLOT): ApplyResult {
     return this.replica.onEffects(
       { sender: 'owner-0', number: 1, previous: 0, floor: 0, start: 0, end: batch.bytes.length, ...batch },
       mayBePrimary,
@@ -112,10 +112,10 @@ export class Owner {
     )
   }
 
-  look(key: string): KeyState {
+  lookup(key: string): KeyState {
     this.space.nowMs = this.nowMs
     const bytes = Buffer.from(key, 'latin1')
-    this.keyState.look(0, bytes, 0, bytes.length)
+    this.keyState.load(0, bytes, 0, bytes.length)
     return this.keyState
   }
 
@@ -123,7 +123,7 @@ export class Owner {
   entryOf(key: string): Buffer {
     const out = new ByteWriter()
     const bytes = Buffer.from(key, 'latin1')
-    writeKeyState(this.space, this.look(key), 0, bytes, 0, bytes.length, out)
+    writeKeyState(this.space, this.lookup(key), 0, bytes, 0, bytes.length, out)
     return out.copy()
   }
 
@@ -150,7 +150,7 @@ export class Owner {
     const versions = new VersionList(new ByteReader(list.copy(), 0, list.length))
     const wanted: string[] = []
     while (versions.next())
-      if (versions.isNewerThanHere(this.keyState))
+      if (versions.isNewerThanLocal(this.keyState))
         wanted.push(versions.bytes.toString('latin1', versions.start, versions.end))
     if (versions.isBroken) throw new Error('a list of versions is broken')
     for (const key of wanted) this.replica.onTransfer(other.entryOf(key), this.nowMs)
@@ -165,13 +165,13 @@ export class Owner {
       this.space.index.each(slot, (_hash, ref) => refs.push(ref))
       for (const ref of refs) {
         const expiryMs = this.space.entries.expiryOf(ref)
-        if (expiryMs !== 0 && expiryMs <= this.nowMs) this.space.vanish(ref, 'expired')
+        if (expiryMs !== 0 && expiryMs <= this.nowMs) this.space.removeUnstamped(ref, 'expired')
       }
     }
   }
 }
 
-export class Stage {
+export class ReplicaHarness {
   nowMs = 1_800_000_000_000
   readonly owners: Owner[]
 

@@ -3,23 +3,23 @@ import test from 'node:test'
 import { isPossibleVersion } from '../../src/store/hybrid-logical-clock.ts'
 import { dump } from '../commands/effect-pair.ts'
 import { Prng } from '../support/prng.ts'
-import { type Owner, removalOf, Stage, slotOfKey } from './replica-stage.ts'
+import { type Owner, removalOf, ReplicaHarness, slotOfKey } from './replica-stage.ts'
 
 const NOWHERE = (): boolean => false
 
 /** A primary, and a replica that has missed the first write to the list. */
-function behind(): { stage: Stage; primary: Owner; replica: Owner } {
-  const stage = new Stage(2)
-  const [primary, replica] = stage.owners as [Owner, Owner]
+function behind(): { stage: ReplicaHarness; primary: Owner; replica: Owner } {
+  const harness = new ReplicaHarness(2)
+  const [primary, replica] = harness.owners as [Owner, Owner]
   primary.effectsOf('RPUSH l a')
-  return { stage, primary, replica }
+  return { stage: harness, primary, replica }
 }
 
 test('effects of the primary are applied, and acknowledged up to their batch', () => {
-  const { owners } = new Stage(2)
+  const { owners } = new ReplicaHarness(2)
   const [primary, replica] = owners as [Owner, Owner]
-  const first = replica.take({ number: 4, bytes: primary.effectsOf('SET k v') })
-  const second = replica.take({ number: 9, previous: 4, bytes: primary.effectsOf('APPEND k w') })
+  const first = replica.applyEffects({ number: 4, bytes: primary.effectsOf('SET k v') })
+  const second = replica.applyEffects({ number: 9, previous: 4, bytes: primary.effectsOf('APPEND k w') })
   assert.deepEqual([first.applied, second.applied], [1, 1])
   assert.deepEqual(dump(replica.space), dump(primary.space))
   assert.deepEqual(replica.replica.acknowledgementFor('owner-0'), {
@@ -33,10 +33,10 @@ test('effects of the primary are applied, and acknowledged up to their batch', (
 
 test('a gap fetches the full entry once, and its batch waits for it', () => {
   const { primary, replica } = behind()
-  const result = replica.take({ number: 1, bytes: primary.effectsOf('RPUSH l b') })
+  const result = replica.applyEffects({ number: 1, bytes: primary.effectsOf('RPUSH l b') })
   assert.deepEqual([result.applied, result.waiting, result.refusals], [0, 1, []])
-  replica.take({ number: 2, previous: 1, bytes: primary.effectsOf('RPUSH l c') })
-  replica.take({ number: 3, previous: 2, bytes: primary.effectsOf('SET other v') })
+  replica.applyEffects({ number: 2, previous: 1, bytes: primary.effectsOf('RPUSH l c') })
+  replica.applyEffects({ number: 3, previous: 2, bytes: primary.effectsOf('SET other v') })
   assert.equal(replica.requests.length, 1)
   assert.deepEqual([replica.requests[0]!.owner, replica.requests[0]!.slot], ['owner-0', slotOfKey('l')])
   const before = replica.replica.acknowledgementFor('owner-0')
@@ -53,25 +53,25 @@ test('a batch is acknowledged once it has arrived and no effect up to it is pend
   const { primary, replica } = behind()
   const has = (batch: number): boolean => replica.replica.hasApplied('owner-0', batch)
   assert.equal(has(1), false, 'nothing has come')
-  replica.take({ number: 1, bytes: primary.effectsOf('RPUSH l b') })
+  replica.applyEffects({ number: 1, bytes: primary.effectsOf('RPUSH l b') })
   assert.equal(has(1), false, 'it waits for the whole entry')
   replica.onPulled(primary.entryOf('l'))
   assert.deepEqual([has(1), has(2)], [true, false])
-  replica.take({ number: 2, previous: 1, bytes: primary.effectsOf('SET k v') }, NOWHERE)
+  replica.applyEffects({ number: 2, previous: 1, bytes: primary.effectsOf('SET k v') }, NOWHERE)
   assert.equal(has(2), false, 'it was refused')
-  replica.take({ number: 3, previous: 2, floor: 3, bytes: primary.effectsOf('SET k w') })
+  replica.applyEffects({ number: 3, previous: 2, floor: 3, bytes: primary.effectsOf('SET k w') })
   assert.equal(has(3), true)
-  replica.take({ number: 5, previous: 4, floor: 3, bytes: primary.effectsOf('SET k x') })
+  replica.applyEffects({ number: 5, previous: 4, floor: 3, bytes: primary.effectsOf('SET k x') })
   assert.equal(has(5), false, 'one between was lost')
 })
 
 test('a fetched entry older than waiting effects fills the part it covers, and the rest is fetched again', () => {
   const { primary, replica } = behind()
-  replica.take({ number: 1, bytes: primary.effectsOf('RPUSH l b') })
-  const answer = primary.entryOf('l')
+  replica.applyEffects({ number: 1, bytes: primary.effectsOf('RPUSH l b') })
+  const reply = primary.entryOf('l')
   // This effect overtakes the reply.
-  replica.take({ number: 2, previous: 1, bytes: primary.effectsOf('RPUSH l c') })
-  replica.onPulled(answer)
+  replica.applyEffects({ number: 2, previous: 1, bytes: primary.effectsOf('RPUSH l c') })
+  replica.onPulled(reply)
   assert.deepEqual(replica.replica.acknowledgementFor('owner-0').waiting, [2])
   assert.equal(replica.requests.length, 1)
   replica.onPulled(primary.entryOf('l'))
@@ -81,12 +81,12 @@ test('a fetched entry older than waiting effects fills the part it covers, and t
 
 test('a pull that fails or always returns an older entry ends as a refused gap, never as an acknowledgement', () => {
   const { primary, replica } = behind()
-  replica.take({ number: 1, bytes: primary.effectsOf('RPUSH l b') })
+  replica.applyEffects({ number: 1, bytes: primary.effectsOf('RPUSH l b') })
   replica.onPulled(null)
   const old = primary.entryOf('l')
-  replica.take({ number: 2, previous: 1, bytes: primary.effectsOf('RPUSH other a') })
+  replica.applyEffects({ number: 2, previous: 1, bytes: primary.effectsOf('RPUSH other a') })
   primary.effectsOf('RPUSH l x')
-  replica.take({ number: 3, previous: 2, bytes: primary.effectsOf('RPUSH l c') })
+  replica.applyEffects({ number: 3, previous: 2, bytes: primary.effectsOf('RPUSH l c') })
   let tries = 0
   for (; replica.requests.length > 0; tries++) replica.onPulled(old)
   assert.equal(tries, replica.replica.pulls.limits.attemptsMax)
@@ -104,45 +104,45 @@ test('a pull that fails or always returns an older entry ends as a refused gap, 
 
 test('a full entry that arrives by another path also closes the gap', () => {
   const { primary, replica } = behind()
-  replica.take({ number: 1, bytes: primary.effectsOf('RPUSH l b') })
-  replica.take({ number: 2, previous: 1, bytes: primary.effectsOf('SET l now-a-string') })
+  replica.applyEffects({ number: 1, bytes: primary.effectsOf('RPUSH l b') })
+  replica.applyEffects({ number: 2, previous: 1, bytes: primary.effectsOf('SET l now-a-string') })
   assert.deepEqual(replica.replica.acknowledgementFor('owner-0').waiting, [])
   replica.onPulled(primary.entryOf('l'))
   assert.deepEqual(dump(replica.space), dump(primary.space))
   const again = behind()
-  again.replica.take({ number: 1, bytes: again.primary.effectsOf('RPUSH l b') })
+  again.replica.applyEffects({ number: 1, bytes: again.primary.effectsOf('RPUSH l b') })
   again.replica.replica.onTransfer(again.primary.entryOf('l'), again.stage.nowMs)
   assert.deepEqual(again.replica.acknowledged, ['owner-0'])
   assert.deepEqual(again.replica.replica.acknowledgementFor('owner-0').waiting, [])
 })
 
 test('if a key has expired on the primary, the replica drops its older value too', () => {
-  const { stage, primary, replica } = behind()
-  replica.replica.onTransfer(primary.entryOf('l'), stage.nowMs)
+  const { stage: harness, primary, replica } = behind()
+  replica.replica.onTransfer(primary.entryOf('l'), harness.nowMs)
   primary.effectsOf('RPUSH l missed')
   const bytes = primary.effectsOf('RPUSH l b')
   primary.effectsOf('PEXPIRE l 5')
-  replica.take({ number: 1, bytes })
-  stage.nowMs += 5
+  replica.applyEffects({ number: 1, bytes })
+  harness.nowMs += 5
   assert.equal(primary.entryOf('l').length, 0)
   replica.onPulled(primary.entryOf('l'))
-  assert.equal(replica.look('l').here, 'tombstone')
+  assert.equal(replica.lookup('l').presence, 'tombstone')
   assert.deepEqual(replica.replica.acknowledgementFor('owner-0').waiting, [])
 })
 
 test('an expiry is recorded with or without an older local value, and purged when the primary purges it', () => {
-  const stage = new Stage(3)
-  const [notifier, holder, newcomer] = stage.owners as [Owner, Owner, Owner]
-  for (const { tombstones } of stage.owners) tombstones.keepsExpired = true
-  holder.take({ bytes: notifier.effectsOf('SET k old') })
+  const harness = new ReplicaHarness(3)
+  const [notifier, holder, newcomer] = harness.owners as [Owner, Owner, Owner]
+  for (const { tombstones } of harness.owners) tombstones.keepsExpired = true
+  holder.applyEffects({ bytes: notifier.effectsOf('SET k old') })
   notifier.run('SET k new PX 1000')
-  stage.nowMs += 2000
+  harness.nowMs += 2000
   const end = notifier.entryOf('k')
-  stage.nowMs += 40_000
+  harness.nowMs += 40_000
   for (const owner of [holder, newcomer]) {
     assert.equal(owner.replica.onTransfer(end, owner.nowMs).applied, 1)
-    assert.equal(owner.look('k').here, 'tombstone')
-    assert.equal(owner.look('k').version, notifier.look('k').version)
+    assert.equal(owner.lookup('k').presence, 'tombstone')
+    assert.equal(owner.lookup('k').version, notifier.lookup('k').version)
     assert.equal(
       owner.tombstones.collect(owner.nowMs, 4 * 3_600_000, 1e6, () => true),
       1,
@@ -151,13 +151,13 @@ test('an expiry is recorded with or without an older local value, and purged whe
 })
 
 test('after a primary change, the new primary is queried if the former one does not reply', () => {
-  const stage = new Stage(3)
-  const [old, young, replica] = stage.owners as [Owner, Owner, Owner]
+  const harness = new ReplicaHarness(3)
+  const [old, young, replica] = harness.owners as [Owner, Owner, Owner]
   old.effectsOf('RPUSH l a')
-  young.replica.onTransfer(old.entryOf('l'), stage.nowMs)
-  replica.take({ bytes: old.effectsOf('RPUSH l b') })
-  young.replica.onTransfer(old.entryOf('l'), stage.nowMs)
-  replica.take({ sender: 'owner-1', bytes: young.effectsOf('RPUSH l c') })
+  young.replica.onTransfer(old.entryOf('l'), harness.nowMs)
+  replica.applyEffects({ bytes: old.effectsOf('RPUSH l b') })
+  young.replica.onTransfer(old.entryOf('l'), harness.nowMs)
+  replica.applyEffects({ sender: 'owner-1', bytes: young.effectsOf('RPUSH l c') })
   assert.deepEqual(
     replica.requests.map(({ owner }) => owner),
     ['owner-0'],
@@ -173,20 +173,20 @@ test('after a primary change, the new primary is queried if the former one does 
 })
 
 test('effects of a node that is not the primary of a slot are refused for that slot only', () => {
-  const { owners } = new Stage(2)
+  const { owners } = new ReplicaHarness(2)
   const [primary, replica] = owners as [Owner, Owner]
   const bytes = primary.effectsOf('MSET a 1 b 2')
-  const result = replica.take({ bytes }, (slot) => slot === slotOfKey('b'))
+  const result = replica.applyEffects({ bytes }, (slot) => slot === slotOfKey('b'))
   assert.equal(result.applied, 1)
   assert.deepEqual(
     result.refusals.map(({ index, slot, key, reason }) => [index, slot, key.toString(), reason]),
     [[0, slotOfKey('a'), 'a', 'outranked']],
   )
-  assert.deepEqual([replica.look('a').here, replica.look('b').here], ['nothing', 'entry'])
+  assert.deepEqual([replica.lookup('a').presence, replica.lookup('b').presence], ['nothing', 'entry'])
 })
 
 test('an effect older than the local entry or tombstone is refused as behind', () => {
-  const { owners } = new Stage(3)
+  const { owners } = new ReplicaHarness(3)
   const [primary, other, replica] = owners as [Owner, Owner, Owner]
   const old = [
     primary.effectsOf('SET k old'),
@@ -194,10 +194,10 @@ test('an effect older than the local entry or tombstone is refused as behind', (
     primary.effectsOf('SET gone v'),
   ]
   other.space.hlc.observe(primary.space.hlc.last)
-  replica.take({ sender: 'owner-1', bytes: other.effectsOf('SET k new') })
+  replica.applyEffects({ sender: 'owner-1', bytes: other.effectsOf('SET k new') })
   other.effectsOf('SET gone x')
-  replica.take({ sender: 'owner-1', number: 2, previous: 1, bytes: other.effectsOf('DEL gone') })
-  const result = replica.take({ bytes: Buffer.concat(old) })
+  replica.applyEffects({ sender: 'owner-1', number: 2, previous: 1, bytes: other.effectsOf('DEL gone') })
+  const result = replica.applyEffects({ bytes: Buffer.concat(old) })
   assert.deepEqual(
     result.refusals.map(({ reason, key }) => `${reason} ${key.toString()}`),
     ['ahead k', 'ahead k', 'ahead gone'],
@@ -207,10 +207,10 @@ test('an effect older than the local entry or tombstone is refused as behind', (
 })
 
 test('a malformed effect is refused with all effects after it, and does no harm', () => {
-  const { owners } = new Stage(2)
+  const { owners } = new ReplicaHarness(2)
   const [primary, replica] = owners as [Owner, Owner]
   const good = primary.effectsOf('SET k v')
-  const result = replica.take({ bytes: Buffer.concat([good, Buffer.from([9, 9, 9]), good]) })
+  const result = replica.applyEffects({ bytes: Buffer.concat([good, Buffer.from([9, 9, 9]), good]) })
   assert.equal(result.applied, 1)
   assert.deepEqual(
     result.refusals.map(({ index, slot, reason }) => [index, slot, reason]),
@@ -221,7 +221,7 @@ test('a malformed effect is refused with all effects after it, and does no harm'
   for (let round = 0; round < 500; round++) {
     const changed = Buffer.from(bytes)
     changed[random.below(changed.length)]! ^= 1 << random.below(8)
-    replica.take({ number: round + 2, previous: round + 1, bytes: changed })
+    replica.applyEffects({ number: round + 2, previous: round + 1, bytes: changed })
     replica.replica.onTransfer(changed.subarray(0, random.below(changed.length)), primary.nowMs)
     while (replica.requests.length > 0) replica.onPulled(random.bytes(random.below(60)))
   }
@@ -230,8 +230,8 @@ test('a malformed effect is refused with all effects after it, and does no harm'
 })
 
 test('effects with a base version are never mistaken for full entries', () => {
-  const { stage, primary, replica } = behind()
-  const { refusals } = replica.replica.onTransfer(primary.effectsOf('RPUSH l b'), stage.nowMs)
+  const { stage: harness, primary, replica } = behind()
+  const { refusals } = replica.replica.onTransfer(primary.effectsOf('RPUSH l b'), harness.nowMs)
   assert.deepEqual(
     refusals.map(({ reason }) => reason),
     ['broken'],
@@ -239,71 +239,71 @@ test('effects with a base version are never mistaken for full entries', () => {
 })
 
 test('a version is accepted regardless of the replica clock, unless no clock could have produced it', () => {
-  const stage = new Stage(2)
-  const [primary, replica] = stage.owners as [Owner, Owner]
+  const harness = new ReplicaHarness(2)
+  const [primary, replica] = harness.owners as [Owner, Owner]
   const impossible = Number.MAX_SAFE_INTEGER
-  const result = replica.take({ bytes: removalOf('k', impossible, 1) })
+  const result = replica.applyEffects({ bytes: removalOf('k', impossible, 1) })
   assert.deepEqual(
     result.refusals.map(({ reason }) => reason),
     ['skewed'],
   )
-  assert.ok(!replica.replica.onFlush(-1, impossible, stage.nowMs))
-  assert.deepEqual([replica.space.hlc.last, replica.look('k').here], [0, 'nothing'])
+  assert.ok(!replica.replica.onFlush(-1, impossible, harness.nowMs))
+  assert.deepEqual([replica.space.hlc.last, replica.lookup('k').presence], [0, 'nothing'])
   primary.skewMs = 200 * 365 * 86_400_000
-  assert.equal(replica.take({ number: 2, bytes: primary.effectsOf('SET k v') }).applied, 1)
-  assert.ok(replica.replica.onFlush(-1, primary.space.hlc.last, stage.nowMs))
+  assert.equal(replica.applyEffects({ number: 2, bytes: primary.effectsOf('SET k v') }).applied, 1)
+  assert.ok(replica.replica.onFlush(-1, primary.space.hlc.last, harness.nowMs))
 })
 
 test('missing batches are reported as lost until the sender no longer waits for them', () => {
-  const { owners } = new Stage(2)
+  const { owners } = new ReplicaHarness(2)
   const [primary, replica] = owners as [Owner, Owner]
-  replica.take({ number: 2, bytes: primary.effectsOf('SET a 1') })
+  replica.applyEffects({ number: 2, bytes: primary.effectsOf('SET a 1') })
   primary.effectsOf('SET b 1')
   primary.effectsOf('SET c 1')
-  replica.take({ number: 9, previous: 7, bytes: primary.effectsOf('SET d 1') })
+  replica.applyEffects({ number: 9, previous: 7, bytes: primary.effectsOf('SET d 1') })
   const { upTo, lost } = replica.replica.acknowledgementFor('owner-0')
   assert.deepEqual([upTo, lost], [9, [{ after: 2, upTo: 7 }]])
-  replica.take({ number: 12, previous: 9, bytes: primary.effectsOf('SET e 1') })
+  replica.applyEffects({ number: 12, previous: 9, bytes: primary.effectsOf('SET e 1') })
   assert.equal(replica.replica.acknowledgementFor('owner-0').lost.length, 1)
-  replica.take({ number: 15, previous: 12, floor: 8, bytes: primary.effectsOf('SET f 1') })
+  replica.applyEffects({ number: 15, previous: 12, floor: 8, bytes: primary.effectsOf('SET f 1') })
   assert.deepEqual(replica.replica.acknowledgementFor('owner-0').lost, [])
   // A new link starts a new sequence: the sender knows which batches it sent over the old one.
-  replica.take({ number: 30, previous: 0, bytes: primary.effectsOf('SET g 1') })
+  replica.applyEffects({ number: 30, previous: 0, bytes: primary.effectsOf('SET g 1') })
   assert.deepEqual(replica.replica.acknowledgementFor('owner-0').lost, [])
   assert.equal(replica.replica.counters.lostBatches, 1)
 })
 
 test('a duplicate batch changes nothing and is never acknowledged beyond what was applied', () => {
-  const { owners } = new Stage(2)
+  const { owners } = new ReplicaHarness(2)
   const [primary, replica] = owners as [Owner, Owner]
   const first = Buffer.concat([primary.effectsOf('SET k v'), primary.effectsOf('RPUSH l a')])
   const second = primary.effectsOf('RPUSH l b')
-  for (let i = 0; i < 2; i++) assert.equal(replica.take({ number: 1, bytes: first }).applied, 2)
-  replica.take({ number: 2, previous: 1, bytes: second })
+  for (let i = 0; i < 2; i++) assert.equal(replica.applyEffects({ number: 1, bytes: first }).applied, 2)
+  replica.applyEffects({ number: 2, previous: 1, bytes: second })
   const before = dump(replica.space)
   // The local entry builds on the effect, so the primary is not told that it was deposed.
-  assert.deepEqual(replica.take({ number: 1, previous: 0, bytes: first }).refusals, [])
+  assert.deepEqual(replica.applyEffects({ number: 1, previous: 0, bytes: first }).refusals, [])
   assert.deepEqual(dump(replica.space), before)
 })
 
 test('an effect overtaken by a repair is acknowledged, because the local entry includes it', () => {
-  const { owners, nowMs } = new Stage(2)
+  const { owners, nowMs } = new ReplicaHarness(2)
   const [primary, replica] = owners as [Owner, Owner]
   const effects = ['SADD s a', 'SADD s b', 'DEL s'].map((request) => primary.effectsOf(request))
   replica.replica.onTransfer(primary.entryOf('s'), nowMs)
   for (const [at, bytes] of effects.entries())
-    assert.deepEqual(replica.take({ number: at + 1, previous: at, bytes }).refusals, [])
-  assert.equal(replica.look('s').here, 'tombstone')
+    assert.deepEqual(replica.applyEffects({ number: at + 1, previous: at, bytes }).refusals, [])
+  assert.equal(replica.lookup('s').presence, 'tombstone')
 })
 
 test('a restarted owner acknowledges nothing until it has recovered its promises', () => {
   for (const promisedTerm of [0, 9]) {
-    const { owners } = new Stage(2)
+    const { owners } = new ReplicaHarness(2)
     const [primary, replica] = owners as [Owner, Owner]
     replica.isInformed = false
     const bytes = primary.effectsOf('SET k v')
-    replica.take({ number: 1, bytes })
-    replica.take({ number: 2, previous: 1, bytes: primary.effectsOf('SET k w') })
+    replica.applyEffects({ number: 1, bytes })
+    replica.applyEffects({ number: 2, previous: 1, bytes: primary.effectsOf('SET k w') })
     assert.equal(replica.run('GET k'), '$1\r\nw\r\n', 'it holds the effects')
     assert.equal(replica.replica.acknowledgementFor('owner-0').upTo, 0)
     replica.replica.onInformed(slotOfKey('k'), promisedTerm)
@@ -313,7 +313,7 @@ test('a restarted owner acknowledges nothing until it has recovered its promises
 })
 
 test('above its limits the replica refuses effects, or reports whole batches as lost', () => {
-  const { owners } = new Stage(2)
+  const { owners } = new ReplicaHarness(2)
   const [primary, replica] = owners as [Owner, Owner]
   const { pulls, limits } = replica.replica
   pulls.limits.pullsMax = 2
@@ -323,7 +323,7 @@ test('above its limits the replica refuses effects, or reports whole batches as 
   let number = 0
   const push = (key: string): string[] => {
     const bytes = primary.effectsOf(`RPUSH ${key} y`)
-    const { refusals } = replica.take({ number: number + 1, previous: number, bytes })
+    const { refusals } = replica.applyEffects({ number: number + 1, previous: number, bytes })
     number++
     return refusals.map(({ reason }) => reason)
   }
@@ -338,7 +338,7 @@ test('above its limits the replica refuses effects, or reports whole batches as 
 })
 
 test('acknowledgment exceptions over the limit are merged into larger ranges, never omitted', () => {
-  const { owners } = new Stage(2)
+  const { owners } = new ReplicaHarness(2)
   const [primary, replica] = owners as [Owner, Owner]
   replica.replica.limits.exceptionsMax = 3
   const bytes = primary.effectsOf('SET k v')
@@ -347,7 +347,7 @@ test('acknowledgment exceptions over the limit are merged into larger ranges, ne
   for (let number = 1; number <= 200; number++) {
     const isRefused = random.chance(0.3)
     if (isRefused) refused.push(number)
-    replica.take({ number, previous: number - 1, bytes }, () => !isRefused)
+    replica.applyEffects({ number, previous: number - 1, bytes }, () => !isRefused)
   }
   const { upTo, refusals, lost } = replica.replica.acknowledgementFor('owner-0')
   assert.equal(upTo, 200)
@@ -361,38 +361,38 @@ test('acknowledgment exceptions over the limit are merged into larger ranges, ne
 })
 
 test('a flush reported by another node removes what it covers and keeps newer entries', () => {
-  const stage = new Stage(2)
-  const [primary, replica] = stage.owners as [Owner, Owner]
+  const harness = new ReplicaHarness(2)
+  const [primary, replica] = harness.owners as [Owner, Owner]
   const put = primary.effectsOf('SET old v')
-  replica.take({ bytes: put })
+  replica.applyEffects({ bytes: put })
   primary.run('FLUSHALL')
   const version = primary.tombstones.flushVersion[0]!
-  stage.nowMs += 10
+  harness.nowMs += 10
   replica.run('SET new v')
-  assert.ok(replica.replica.onFlush(-1, version, stage.nowMs))
+  assert.ok(replica.replica.onFlush(-1, version, harness.nowMs))
   assert.deepEqual([replica.run('EXISTS old'), replica.run('EXISTS new')], [':0\r\n', ':1\r\n'])
   assert.equal(replica.tombstones.count, 0)
   // Entries covered by the flush stay removed, even if another owner still has them.
-  assert.equal(replica.take({ number: 2, bytes: put }).refusals[0]!.reason, 'flushed')
+  assert.equal(replica.applyEffects({ number: 2, bytes: put }).refusals[0]!.reason, 'flushed')
   primary.run('SET k v')
   replica.run('FLUSHALL')
-  assert.ok(primary.replica.onFlush(-1, replica.tombstones.flushVersion[0]!, stage.nowMs))
+  assert.ok(primary.replica.onFlush(-1, replica.tombstones.flushVersion[0]!, harness.nowMs))
   assert.equal(primary.run('DBSIZE'), ':0\r\n')
   primary.run('SET k v')
   assert.ok(primary.space.newVersion > replica.tombstones.flushVersion[0]!)
 })
 
 test('a replayed effect wakes no blocked client, but touches watched keys', () => {
-  const { owners } = new Stage(2)
+  const { owners } = new ReplicaHarness(2)
   const [primary, replica] = owners as [Owner, Owner]
   replica.run('WATCH l')
-  replica.space.attention++
+  replica.space.watcherCount++
   let isWoken = false
   const { observer } = replica.space
   observer!.onChanged = () => {
     isWoken = true
   }
-  replica.take({ bytes: primary.effectsOf('RPUSH l a') })
+  replica.applyEffects({ bytes: primary.effectsOf('RPUSH l a') })
   assert.ok(!isWoken)
   assert.equal(replica.space.observer, observer)
   replica.run('MULTI')
@@ -401,11 +401,11 @@ test('a replayed effect wakes no blocked client, but touches watched keys', () =
 })
 
 test('a collection can be replaced whatever the names of adjacent keys are', () => {
-  const { stage, primary, replica } = behind()
-  replica.replica.onTransfer(primary.entryOf('l'), stage.nowMs)
+  const { stage: harness, primary, replica } = behind()
+  replica.replica.onTransfer(primary.entryOf('l'), harness.nowMs)
   replica.run('SET l\0staging v')
   primary.effectsOf('RPUSH l b')
-  assert.equal(replica.replica.onTransfer(primary.entryOf('l'), stage.nowMs).applied, 1)
+  assert.equal(replica.replica.onTransfer(primary.entryOf('l'), harness.nowMs).applied, 1)
   assert.equal(replica.run('LLEN l'), ':2\r\n')
   assert.equal(replica.run('DBSIZE'), ':2\r\n')
   assert.equal(replica.tombstones.count, 0)
@@ -413,7 +413,7 @@ test('a collection can be replaced whatever the names of adjacent keys are', () 
 
 test('a removed sender gets no acknowledgments', () => {
   const { primary, replica } = behind()
-  replica.take({ number: 7, bytes: primary.effectsOf('RPUSH l b') }, NOWHERE)
+  replica.applyEffects({ number: 7, bytes: primary.effectsOf('RPUSH l b') }, NOWHERE)
   replica.replica.forget('owner-0')
   assert.deepEqual(replica.replica.acknowledgementFor('owner-0'), {
     upTo: 0,

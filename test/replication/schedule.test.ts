@@ -4,32 +4,32 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { OwnersWorld, slotOfKey, tableOf, type WorldNode } from './owners-world.ts'
+import { OwnersSimulation, slotOfKey, tableOf, type SimulatedOwner } from './owners-world.ts'
 
-const CALM_MS = 10_000
+const STABLE_MS = 10_000
 
 /** Removes the key from this node without leaving a tombstone. */
-function lose(node: WorldNode, key: string): void {
-  const { ref } = node.look(key)
+function lose(node: SimulatedOwner, key: string): void {
+  const { ref } = node.lookup(key)
   assert.notEqual(ref, 0, `${node.id} has ${key}`)
-  node.space.vanish(ref, 'moved')
+  node.space.removeUnstamped(ref, 'moved')
 }
 
 /** Writes at the primary of the key, and sends the effects to all other owners except those left out. */
-function write(world: OwnersWorld, request: string, leftOut: readonly WorldNode[] = []): void {
+function write(world: OwnersSimulation, request: string, leftOut: readonly SimulatedOwner[] = []): void {
   const slot = slotOfKey(request.split(' ')[1]!)
   const primary = world.nodes[world.firstOwner(slot)]!
   const bytes = primary.effectsOf(request)
   for (const node of world.nodes)
-    if (node !== primary && node.roles.owns(slot) && !leftOut.includes(node)) node.take(primary.id, bytes)
+    if (node !== primary && node.roles.owns(slot) && !leftOut.includes(node)) node.applyEffects(primary.id, bytes)
 }
 
-function repairAll(world: OwnersWorld, ms = 2000): void {
+function repairAll(world: OwnersSimulation, ms = 2000): void {
   for (const node of world.nodes) node.repair.antiEntropy.enqueue(-1)
   world.run(ms)
 }
 
-function repaired(world: OwnersWorld): { pulled: number; pushed: number; bytes: number } {
+function repaired(world: OwnersSimulation): { pulled: number; pushed: number; bytes: number } {
   const sum = { pulled: 0, pushed: 0, bytes: 0 }
   for (const { repair } of world.nodes) {
     sum.pulled += repair.antiEntropy.counters.keysPulled
@@ -39,8 +39,8 @@ function repaired(world: OwnersWorld): { pulled: number; pushed: number; bytes: 
   return sum
 }
 
-function areEqual(world: OwnersWorld): boolean {
-  const [first, ...others] = world.nodes as [WorldNode, ...WorldNode[]]
+function areEqual(world: OwnersSimulation): boolean {
+  const [first, ...others] = world.nodes as [SimulatedOwner, ...SimulatedOwner[]]
   return others.every(({ space, tombstones }) => {
     return (
       space.digest.sums.every((sum, at) => sum === first.space.digest.sums[at]) &&
@@ -50,10 +50,10 @@ function areEqual(world: OwnersWorld): boolean {
 }
 
 test('two in-sync owners compare Merkle roots in less than a kilobyte', () => {
-  const world = OwnersWorld.noteRecovered(2)
+  const world = OwnersSimulation.recovered(2)
   for (let i = 0; i < 500; i++) write(world, `SET k${i} v`)
   write(world, 'DEL k7')
-  const [first] = world.nodes as [WorldNode, WorldNode]
+  const [first] = world.nodes as [SimulatedOwner, SimulatedOwner]
   assert.equal(first.repair.antiEntropy.enqueue(-1), 1)
   world.run(200)
   const { counters } = first.repair.antiEntropy
@@ -63,15 +63,15 @@ test('two in-sync owners compare Merkle roots in less than a kilobyte', () => {
 })
 
 test('both owners get the entries and tombstones in which they differ, and nothing else is sent', () => {
-  const world = OwnersWorld.noteRecovered(2)
-  const [first, second] = world.nodes as [WorldNode, WorldNode]
+  const world = OwnersSimulation.recovered(2)
+  const [first, second] = world.nodes as [SimulatedOwner, SimulatedOwner]
   for (let i = 0; i < 3000; i++) write(world, `SET k${i} v${i}`)
-  world.run(CALM_MS)
+  world.run(STABLE_MS)
   for (let i = 0; i < 30; i++) lose(first, `k${i}`)
   for (let i = 30; i < 60; i++) lose(second, `k${i}`)
   for (let i = 60; i < 90; i++) write(world, `SET k${i} new`, [first, second])
   for (let i = 90; i < 120; i++) write(world, `DEL k${i}`, [first, second])
-  world.run(CALM_MS)
+  world.run(STABLE_MS)
   first.repair.antiEntropy.enqueue(-1)
   world.run(2000)
   assert.ok(areEqual(world))
@@ -81,7 +81,7 @@ test('both owners get the entries and tombstones in which they differ, and nothi
     for (const i of [0, 59]) assert.equal(node.get(`k${i}`), `v${i}`)
     assert.equal(node.get('k60'), 'new')
     assert.equal(node.has('k119'), false)
-    assert.equal(node.look('k119').here, 'tombstone')
+    assert.equal(node.lookup('k119').presence, 'tombstone')
   }
   first.repair.antiEntropy.enqueue(-1)
   world.run(2000)
@@ -89,11 +89,11 @@ test('both owners get the entries and tombstones in which they differ, and nothi
 })
 
 test('one differing key of many in a slot is found without listing the others', () => {
-  const world = OwnersWorld.noteRecovered(2)
-  const [first, second] = world.nodes as [WorldNode, WorldNode]
+  const world = OwnersSimulation.recovered(2)
+  const [first, second] = world.nodes as [SimulatedOwner, SimulatedOwner]
   const requests = Array.from({ length: 5000 }, (_, i) => `SET {one}${i} v`)
   for (const request of requests) write(world, request)
-  world.run(CALM_MS)
+  world.run(STABLE_MS)
   lose(second, '{one}4711')
   first.repair.antiEntropy.enqueue(-1)
   world.run(2000)
@@ -105,9 +105,9 @@ test('one differing key of many in a slot is found without listing the others', 
 })
 
 test('bug 3: with more nodes than copies, only shared slots are compared and keys a peer does not own are kept', () => {
-  const world = OwnersWorld.noteRecovered(5, 2)
+  const world = OwnersSimulation.recovered(5, 2)
   for (let i = 0; i < 1000; i++) write(world, `SET k${i} v`)
-  world.run(CALM_MS)
+  world.run(STABLE_MS)
   repairAll(world)
   const { pulled, pushed } = repaired(world)
   assert.equal(pulled + pushed, 0)
@@ -117,7 +117,7 @@ test('bug 3: with more nodes than copies, only shared slots are compared and key
     assert.equal(tombstones.count, 0)
   }
   // Merkle trees over all keys of a node would differ: the predecessor compared these.
-  const [first, second] = world.nodes as [WorldNode, WorldNode]
+  const [first, second] = world.nodes as [SimulatedOwner, SimulatedOwner]
   assert.ok(first.space.digest.sums.some((sum, at) => sum !== second.space.digest.sums[at]))
   // A key that the peer lacks is sent to it, not removed here.
   const key = Array.from({ length: 1000 }, (_, i) => `k${i}`).find(
@@ -129,14 +129,14 @@ test('bug 3: with more nodes than copies, only shared slots are compared and key
 })
 
 test('keys that have expired or are about to do not count as differences', () => {
-  const world = OwnersWorld.noteRecovered(2)
-  const [first, second] = world.nodes as [WorldNode, WorldNode]
+  const world = OwnersSimulation.recovered(2)
+  const [first, second] = world.nodes as [SimulatedOwner, SimulatedOwner]
   second.skewMs = 1500
-  for (let i = 0; i < 200; i++) write(world, `SET k${i} v PX ${CALM_MS + 10 * i}`)
-  for (let ms = 0; ms < 2 * CALM_MS; ms += 500) {
+  for (let i = 0; i < 200; i++) write(world, `SET k${i} v PX ${STABLE_MS + 10 * i}`)
+  for (let ms = 0; ms < 2 * STABLE_MS; ms += 500) {
     repairAll(world, 500)
     // Each owner samples different keys, so each has expired a different subset.
-    for (let i = 0; i < 200; i++) (i % 2 === 0 ? first : second).look(`k${i}`)
+    for (let i = 0; i < 200; i++) (i % 2 === 0 ? first : second).lookup(`k${i}`)
   }
   const { pulled, pushed } = repaired(world)
   assert.equal(pulled + pushed, 0)
@@ -144,35 +144,35 @@ test('keys that have expired or are about to do not count as differences', () =>
 })
 
 test('an expired value that had replaced one without expiry stays removed', () => {
-  const world = OwnersWorld.noteRecovered(2)
-  const [first, second] = world.nodes as [WorldNode, WorldNode]
+  const world = OwnersSimulation.recovered(2)
+  const [first, second] = world.nodes as [SimulatedOwner, SimulatedOwner]
   first.tombstones.keepsExpired = true
   second.tombstones.keepsExpired = true
   write(world, 'SET k for-ever')
   write(world, 'SET k short PX 3000', [first, second])
-  world.run(CALM_MS)
+  world.run(STABLE_MS)
   repairAll(world)
   assert.deepEqual([first.has('k'), second.has('k')], [false, false])
 })
 
 test('an evicted key is not brought back by an owner that still has it', () => {
-  const world = OwnersWorld.noteRecovered(2)
-  const [first, second] = world.nodes as [WorldNode, WorldNode]
+  const world = OwnersSimulation.recovered(2)
+  const [first, second] = world.nodes as [SimulatedOwner, SimulatedOwner]
   for (let i = 0; i < 50; i++) write(world, `SET k${i} v`)
-  world.run(CALM_MS)
+  world.run(STABLE_MS)
   const key = Array.from({ length: 50 }, (_, i) => `k${i}`).find((one) => first.serves(one))!
   first.space.nowMs = first.wallMs()
-  first.space.evict(first.look(key).ref)
-  world.run(CALM_MS)
+  first.space.evict(first.lookup(key).ref)
+  world.run(STABLE_MS)
   repairAll(world)
   assert.deepEqual([first.has(key), second.has(key)], [false, false])
 })
 
 test('recent versions are not compared, because their effects are still in flight', () => {
-  const world = OwnersWorld.noteRecovered(2)
-  const [first, second] = world.nodes as [WorldNode, WorldNode]
+  const world = OwnersSimulation.recovered(2)
+  const [first, second] = world.nodes as [SimulatedOwner, SimulatedOwner]
   for (let i = 0; i < 100; i++) write(world, `SET k${i} v`)
-  world.run(CALM_MS)
+  world.run(STABLE_MS)
   for (let i = 0; i < 100; i++) write(world, `SET k${i} w`, [first, second])
   first.repair.antiEntropy.enqueue(-1)
   world.run(500)
@@ -187,8 +187,8 @@ test('recent versions are not compared, because their effects are still in fligh
 })
 
 test('a difference is repaired within the interval, even after an hour without any', () => {
-  const world = OwnersWorld.noteRecovered(3)
-  const [first, , third] = world.nodes as [WorldNode, WorldNode, WorldNode]
+  const world = OwnersSimulation.recovered(3)
+  const [first, , third] = world.nodes as [SimulatedOwner, SimulatedOwner, SimulatedOwner]
   for (let i = 0; i < 10_000; i++) write(world, `SET k${i} v`)
   const intervalMs = 30_000
   for (const node of world.nodes) node.repairIntervalMs = intervalMs
@@ -205,8 +205,8 @@ test('a difference is repaired within the interval, even after an hour without a
 })
 
 test('a placement change triggers an early comparison', () => {
-  const world = OwnersWorld.noteRecovered(2)
-  const [first] = world.nodes as [WorldNode, WorldNode]
+  const world = OwnersSimulation.recovered(2)
+  const [first] = world.nodes as [SimulatedOwner, SimulatedOwner]
   first.repairIntervalMs = 60_000
   world.run(35_000)
   const rowOf = () => first.repair.antiEntropy.rows()[0]!
@@ -216,8 +216,8 @@ test('a placement change triggers an early comparison', () => {
 })
 
 test('a difference or failure triggers an early comparison, then comparisons back off to the interval', () => {
-  const world = OwnersWorld.noteRecovered(2)
-  const [first, second] = world.nodes as [WorldNode, WorldNode]
+  const world = OwnersSimulation.recovered(2)
+  const [first, second] = world.nodes as [SimulatedOwner, SimulatedOwner]
   const { antiEntropy } = first.repair
   const nextPauses = (count: number): number[] =>
     Array.from({ length: count }, () => {
@@ -241,10 +241,10 @@ test('a difference or failure triggers an early comparison, then comparisons bac
 })
 
 test('a repair of one slot leaves the others alone', () => {
-  const world = OwnersWorld.noteRecovered(3)
+  const world = OwnersSimulation.recovered(3)
   for (let i = 0; i < 100; i++) write(world, `SET k${i} v`)
-  world.run(CALM_MS)
-  const [first, second] = world.nodes as [WorldNode, WorldNode]
+  world.run(STABLE_MS)
+  const [first, second] = world.nodes as [SimulatedOwner, SimulatedOwner]
   lose(second, 'k1')
   lose(second, 'k2')
   assert.equal(first.repair.antiEntropy.enqueue(slotOfKey('k1')), 2)
@@ -254,16 +254,16 @@ test('a repair of one slot leaves the others alone', () => {
 })
 
 test('comparison with an unresponsive or recovering owner is postponed', () => {
-  const world = OwnersWorld.noteRecovered(2)
-  const [first, second] = world.nodes as [WorldNode, WorldNode]
+  const world = OwnersSimulation.recovered(2)
+  const [first, second] = world.nodes as [SimulatedOwner, SimulatedOwner]
   for (let i = 0; i < 100; i++) write(world, `SET k${i} v`)
-  world.run(CALM_MS)
+  world.run(STABLE_MS)
   lose(second, 'k1')
   world.cut(0, 1)
   first.repair.antiEntropy.enqueue(-1)
   world.run(31_000)
   assert.deepEqual([first.repair.antiEntropy.counters.failed, second.has('k1')], [1, false])
-  world.mend()
+  world.heal()
   second.recovery.forgetAll()
   assert.ok(second.recovery.missingCount > 0)
   first.repair.antiEntropy.enqueue(-1)
@@ -272,11 +272,11 @@ test('comparison with an unresponsive or recovering owner is postponed', () => {
 })
 
 test('a large comparison is spread over event loop iterations and yields to clients while the loop lags', () => {
-  const world = OwnersWorld.noteRecovered(2)
-  const [first, second] = world.nodes as [WorldNode, WorldNode]
+  const world = OwnersSimulation.recovered(2)
+  const [first, second] = world.nodes as [SimulatedOwner, SimulatedOwner]
   const value = 'x'.repeat(2000)
   for (let i = 0; i < 2000; i++) write(world, `SET k${i} ${value}`)
-  world.run(CALM_MS)
+  world.run(STABLE_MS)
   for (let i = 0; i < 2000; i++) lose(second, `k${i}`)
   first.repair.antiEntropy.limits.bytesPerTick = 64 * 1024
   first.repair.antiEntropy.enqueue(-1)

@@ -8,12 +8,12 @@ import { READ_AUTHORITATIVE, READ_ENTRIES, writeKeyName } from '../../src/replic
 import { ByteReader, ByteWriter } from '../../src/store/byte-writer.ts'
 import { verbs } from '../../src/transport/verbs.ts'
 import { dump } from '../commands/effect-pair.ts'
-import { type Three, three, write } from './owners-scenes.ts'
-import { keyOf, OwnersWorld, slotOfKey, tableOf } from './owners-world.ts'
+import { type ThreeNodes, threeOwners, write } from './owners-scenes.ts'
+import { keyOf, OwnersSimulation, slotOfKey, tableOf } from './owners-world.ts'
 
 test('empty nodes that start together recover every slot and become ready, a single node without any query', () => {
   for (const count of [1, 2, 3, 4]) {
-    const world = new OwnersWorld(count)
+    const world = new OwnersSimulation(count)
     world.run(200)
     let served = 0
     for (const node of world.nodes) {
@@ -27,7 +27,7 @@ test('empty nodes that start together recover every slot and become ready, a sin
 })
 
 test('a new primary has every write it missed before it serves the slot', () => {
-  const { world, nodes, key } = three()
+  const { simulation: world, nodes, key } = threeOwners()
   const [first, second, third] = nodes
   write(first, `SET ${key} confirmed`, third)
   world.kill(0)
@@ -40,7 +40,7 @@ test('a new primary has every write it missed before it serves the slot', () => 
 })
 
 test('a new primary learns of a removal it missed, even if the entries of the slot are the same', () => {
-  const { world, nodes, key } = three()
+  const { simulation: world, nodes, key } = threeOwners()
   const [first, second, third] = nodes
   write(first, `SET ${key} old`, second, third)
   const other = keyOf(world, 0, 1000)
@@ -49,11 +49,11 @@ test('a new primary learns of a removal it missed, even if the entries of the sl
   world.kill(0)
   world.run(50)
   assert.equal(second.serves(key), true)
-  assert.deepEqual([second.look(key).here, second.look(other).here], ['tombstone', 'tombstone'])
+  assert.deepEqual([second.lookup(key).presence, second.lookup(other).presence], ['tombstone', 'tombstone'])
 })
 
 test('a new primary learns of an expiry it missed before it serves, even if no other owner has the key any more', () => {
-  const { world, nodes, key } = three()
+  const { simulation: world, nodes, key } = threeOwners()
   const [first, second, third] = nodes
   for (const { tombstones } of nodes) tombstones.keepsExpired = true
   write(first, `SET ${key} old`, second, third)
@@ -67,7 +67,7 @@ test('a new primary learns of an expiry it missed before it serves, even if no o
 })
 
 test('a new primary applies a flush it missed before it serves the slot', () => {
-  const { world, nodes, key } = three()
+  const { simulation: world, nodes, key } = threeOwners()
   const [first, second, third] = nodes
   write(first, `SET ${key} old`, second, third)
   first.run('FLUSHALL')
@@ -80,7 +80,7 @@ test('a new primary applies a flush it missed before it serves the slot', () => 
 })
 
 test('an empty slot recovers with one query and without a list of versions', () => {
-  const { world, nodes, key } = three()
+  const { simulation: world, nodes, key } = threeOwners()
   world.kill(0)
   world.run(10)
   const [, second] = nodes
@@ -89,7 +89,7 @@ test('an empty slot recovers with one query and without a list of versions', () 
 })
 
 test('no slot recovers without a quorum, and all do as soon as there is one', () => {
-  const { world, nodes, key } = three()
+  const { simulation: world, nodes, key } = threeOwners()
   const [, second, third] = nodes
   write(second, `SET ${key} newer`)
   world.kill(0)
@@ -98,7 +98,7 @@ test('no slot recovers without a quorum, and all do as soon as there is one', ()
   assert.equal(second.serves(key), false)
   assert.deepEqual(second.recoveredSlots, [])
   assert.equal(second.counters.retries > 0, true)
-  world.mend()
+  world.heal()
   world.run(1000)
   assert.equal(second.serves(key), true)
   assert.equal(second.recovery.pendingCount, 0)
@@ -106,7 +106,7 @@ test('no slot recovers without a quorum, and all do as soon as there is one', ()
 })
 
 test('a restarted node has all its entries again before it becomes ready and serves', () => {
-  const { world, nodes } = three()
+  const { simulation: world, nodes } = threeOwners()
   const [first, second, third] = nodes
   for (let i = 0; i < 300; i++) {
     const key = keyOf(world, 0, i * 3)
@@ -127,7 +127,7 @@ test('a restarted node has all its entries again before it becomes ready and ser
 })
 
 test('a restarted node needs both other owners, because either may hold a write it had acknowledged', () => {
-  const { world, nodes, key } = three()
+  const { simulation: world, nodes, key } = threeOwners()
   const [first, , third] = nodes
   write(first, `SET ${key} confirmed`, third)
   world.kill(0)
@@ -136,21 +136,21 @@ test('a restarted node needs both other owners, because either may hold a write 
   world.run(2000)
   assert.equal(again.isReady, false)
   assert.equal(again.recovery.missingCount, 16384)
-  world.mend()
+  world.heal()
   world.run(1000)
   assert.equal(again.isReady, true)
   assert.equal(again.get(key), 'confirmed')
 })
 
 test('the reply of an owner without data for a slot does not count', () => {
-  const { world, nodes, key } = three()
+  const { simulation: world, nodes, key } = threeOwners()
   const [first, , third] = nodes
   write(first, `SET ${key} confirmed`, third)
   world.kill(1)
   world.cut(1, 2)
   world.cut(0, 1)
   const again = world.restart(1)
-  world.mend()
+  world.heal()
   world.cut(1, 2)
   world.cut(0, 2)
   // The second node is up but has no data, and only the first can reach it.
@@ -158,16 +158,16 @@ test('the reply of an owner without data for a slot does not count', () => {
   world.run(1000)
   assert.equal(again.recovery.isComplete(slotOfKey(key)), false)
   assert.equal(first.serves(key), false)
-  world.mend()
+  world.heal()
   world.run(1000)
   assert.equal(first.serves(key), true)
   assert.equal(again.get(key), 'confirmed')
 })
 
 test('a new owner fetches the slot first, and keeps the effects that arrive meanwhile', () => {
-  const world = OwnersWorld.noteRecovered(4, 2)
+  const world = OwnersSimulation.recovered(4, 2)
   const key = keyOf(world, 0)
-  const [first, second, third] = world.nodes as Three
+  const [first, second, third] = world.nodes as ThreeNodes
   write(first, `SET ${key} v`, second)
   const table = tableOf(world.nodes, 2)
   const slot = slotOfKey(key)
@@ -188,7 +188,7 @@ test('a new owner fetches the slot first, and keeps the effects that arrive mean
 })
 
 test("nodes with different placements refuse each other's queries", () => {
-  const { world, nodes, key } = three()
+  const { simulation: world, nodes, key } = threeOwners()
   const [, second] = nodes
   const own = world.fingerprint
   const request = second.request.bind(second)
@@ -203,38 +203,38 @@ test("nodes with different placements refuse each other's queries", () => {
 })
 
 test('an owner that has granted a claim refuses effects from other nodes, so they cannot commit a write', () => {
-  const { world, nodes, key } = three()
+  const { simulation: world, nodes, key } = threeOwners()
   const [first, second, third] = nodes
   // The first node is only slow, but the others consider it dead.
-  second.buried.add('n0')
-  third.buried.add('n0')
+  second.presumedDead.add('n0')
+  third.presumedDead.add('n0')
   world.refresh(false)
   world.run(50)
   assert.equal(second.serves(key), true)
   assert.equal(third.claims.holderOf(slotOfKey(key)), 'n1')
   const bytes = first.effectsOf(`SET ${key} late`)
   assert.deepEqual(
-    [second, third].map((node) => node.take('n0', bytes).refusals.map(({ reason }) => reason)),
+    [second, third].map((node) => node.applyEffects('n0', bytes).refusals.map(({ reason }) => reason)),
     [['outranked'], ['outranked']],
   )
   write(second, `SET ${key} v`, third)
 })
 
 test('a deposed primary stops serving, and has all committed writes before it serves again', () => {
-  const { world, nodes, key } = three()
+  const { simulation: world, nodes, key } = threeOwners()
   const [first, second, third] = nodes
   const slot = slotOfKey(key)
-  second.buried.add('n0')
+  second.presumedDead.add('n0')
   world.refresh(false)
   world.run(10)
   assert.equal(second.serves(key), false, 'the third still believes in the first')
-  third.buried.add('n0')
+  third.presumedDead.add('n0')
   world.refresh(false)
   world.run(600)
   assert.equal(second.serves(key), true)
   write(second, `SET ${key} confirmed`, third)
-  second.buried.clear()
-  third.buried.clear()
+  second.presumedDead.clear()
+  third.presumedDead.clear()
   world.refresh(false)
   // A refusal has shown the first node that it is behind.
   first.roles.demote(slot)
@@ -245,20 +245,20 @@ test('a deposed primary stops serving, and has all committed writes before it se
 })
 
 /** The other nodes consider the first dead and the second takes over as primary. The first is unaware of this. */
-function contested(): { world: OwnersWorld; nodes: Three; key: string } {
-  const all = three()
+function contested(): { simulation: OwnersSimulation; nodes: ThreeNodes; key: string } {
+  const all = threeOwners()
   const [, second, third] = all.nodes
-  second.buried.add('n0')
-  third.buried.add('n0')
-  all.world.refresh(false)
-  all.world.run(600)
+  second.presumedDead.add('n0')
+  third.presumedDead.add('n0')
+  all.simulation.refresh(false)
+  all.simulation.run(600)
   assert.equal(second.serves(all.key), true)
   return all
 }
 
 // Guards src/store/conflict-rule.ts: the higher term wins, whichever version is later.
 test('an uncommitted write from a deposed primary loses to an earlier committed write from its successor', () => {
-  const { world, nodes, key } = three()
+  const { simulation: world, nodes, key } = threeOwners()
   const [first, second, third] = nodes
   world.kill(0)
   world.run(600)
@@ -266,7 +266,7 @@ test('an uncommitted write from a deposed primary loses to an earlier committed 
   world.run(100)
   // The first was only cut off, and does not know that it is deposed.
   write(first, `INCRBY ${key} 1`)
-  assert.ok(first.look(key).version > second.look(key).version)
+  assert.ok(first.lookup(key).version > second.lookup(key).version)
   world.revive(0)
   first.roles.demote(slotOfKey(key))
   world.run(600)
@@ -275,16 +275,16 @@ test('an uncommitted write from a deposed primary loses to an earlier committed 
 })
 
 test('a primary that grants a claim stops serving the slot', () => {
-  const { world, nodes, key } = contested()
+  const { simulation: world, nodes, key } = contested()
   const [first, second] = nodes
   first.roles.demote(slotOfKey(key))
   world.run(50)
   assert.deepEqual([first.serves(key), second.serves(key)], [true, false])
-  assert.equal(second.answers.counters.outclaimed, 1)
+  assert.equal(second.replies.counters.outclaimed, 1)
 })
 
 test('two nodes that both believe they are primary claim alternately, with pauses', () => {
-  const { world, nodes, key } = contested()
+  const { simulation: world, nodes, key } = contested()
   const [first, second] = nodes
   const slot = slotOfKey(key)
   let turns = 0
@@ -296,16 +296,16 @@ test('two nodes that both believe they are primary claim alternately, with pause
     if (before !== second.serves(key)) turns++
   }
   assert.equal(turns > 2 && turns <= 22, true, `${turns}`)
-  assert.equal(second.answers.counters.outclaimed <= 11, true)
-  second.buried.clear()
-  nodes[2].buried.clear()
+  assert.equal(second.replies.counters.outclaimed <= 11, true)
+  second.presumedDead.clear()
+  nodes[2].presumedDead.clear()
   world.refresh(false)
   world.run(600)
   assert.deepEqual([first.serves(key), second.serves(key)], [true, false])
 })
 
 test('a claim is granted only when no effect in its slot waits for a full entry', () => {
-  const { world, nodes, key } = three()
+  const { simulation: world, nodes, key } = threeOwners()
   const [, second, third] = nodes
   third.pulling.add(slotOfKey(key))
   world.kill(0)
@@ -318,7 +318,7 @@ test('a claim is granted only when no effect in its slot waits for a full entry'
 })
 
 test('slots with waiting requests recover first', () => {
-  const { world, nodes, key } = three()
+  const { simulation: world, nodes, key } = threeOwners()
   const [first, second, third] = nodes
   for (let i = 0; i < 200; i++) write(first, `SET ${keyOf(world, 0, i * 3)} v`, third)
   write(first, `SET ${key} v`, third)
@@ -340,7 +340,7 @@ function slotsQueried(body: Buffer): number {
 }
 
 test('recovery never exceeds its limits of parallel transfers', () => {
-  const { world, nodes } = three()
+  const { simulation: world, nodes } = threeOwners()
   const [first, second, third] = nodes
   for (let i = 0; i < 400; i++) write(first, `SET ${keyOf(world, 0, i * 3)} v`, third)
   Object.assign(second.recovery.limits, { queriesMax: 2, slotsPerQuery: 100, pullsMax: 3 })
@@ -376,7 +376,7 @@ test('recovery never exceeds its limits of parallel transfers', () => {
 })
 
 test('a slot with many pages and large values is transferred in full', () => {
-  const { world, nodes, key } = three()
+  const { simulation: world, nodes, key } = threeOwners()
   const [first, second, third] = nodes
   // A slot that already has local data is compared page by page.
   write(first, `SET {${key}}known v`, second, third)
@@ -393,16 +393,16 @@ test('a slot with many pages and large values is transferred in full', () => {
 
 test('despite message loss, all owners eventually recover and converge', () => {
   for (let seed = 1; seed <= 3; seed++) {
-    const world = new OwnersWorld(3, 3, seed)
-    world.lossShare = 0.1
+    const world = new OwnersSimulation(3, 3, seed)
+    world.lossRate = 0.1
     world.run(5000)
-    const [first, second, third] = world.nodes as Three
+    const [first, second, third] = world.nodes as ThreeNodes
     let confirmed = 0
     assert.deepEqual([first.isReady, second.isReady, third.isReady], [true, true, true], `seed ${seed}`)
     for (let i = 0; i < 100; i++) {
       const key = keyOf(world, 0, i * 7)
       if (!first.serves(key)) continue
-      const [refusal] = (i % 2 === 0 ? second : third).take('n0', first.effectsOf(`SET ${key} ${i}`)).refusals
+      const [refusal] = (i % 2 === 0 ? second : third).applyEffects('n0', first.effectsOf(`SET ${key} ${i}`)).refusals
       if (refusal === undefined) confirmed++
       else first.roles.demote(refusal.slot)
     }
@@ -419,7 +419,7 @@ test('despite message loss, all owners eventually recover and converge', () => {
       assert.deepEqual([serving.length, serving[0]!.get(key)], [1, again.get(key)], `seed ${seed} ${key}`)
       assert.equal(again.has(key), second.has(key) || third.has(key))
     }
-    world.lossShare = 0
+    world.lossRate = 0
     let repaired = 0
     for (const peer of ['n1', 'n2'])
       again.repair.antiEntropy.repairPeer(peer, (isDone) => void (repaired += isDone ? 1 : 0))
@@ -433,7 +433,7 @@ test('despite message loss, all owners eventually recover and converge', () => {
 })
 
 test('repair of an unreachable owner reports failure, and the next repair delivers everything, including the latest write', () => {
-  const { world, nodes, key } = three()
+  const { simulation: world, nodes, key } = threeOwners()
   const [first, , third] = nodes
   write(first, `SET ${key} v`)
   const outcomes: boolean[] = []
@@ -442,7 +442,7 @@ test('repair of an unreachable owner reports failure, and the next repair delive
   repair()
   world.run(500)
   assert.deepEqual(outcomes, [false])
-  world.mend()
+  world.heal()
   write(first, `SET ${key} latest`)
   repair()
   world.run(500)
@@ -451,21 +451,21 @@ test('repair of an unreachable owner reports failure, and the next repair delive
 })
 
 test('the push queue is bounded, and a rejected push succeeds when retried', () => {
-  const { world, nodes } = three()
+  const { simulation: world, nodes } = threeOwners()
   const [first, , third] = nodes
   const keys = Array.from({ length: 60 }, (_, i) => keyOf(world, 0, i * 5))
   for (const key of keys) write(first, `SET ${key} v`)
-  first.repairs.limits = { bringsMax: 1, pushesMax: 2, queuedMax: 10 }
+  first.repairs.limits = { awaitedMax: 1, pushesMax: 2, queuedMax: 10 }
   const offerAll = (): void => {
     for (const key of keys) first.repairs.offer('n2', slotOfKey(key))
   }
   offerAll()
   for (let at = 0; at < 100; at++) {
     world.run(1)
-    assert.equal(first.repairs.underWayCount <= 2 && first.repairs.queuedCount <= 10, true)
+    assert.equal(first.repairs.inFlightCount <= 2 && first.repairs.queuedCount <= 10, true)
   }
   assert.equal(first.repairs.counters.pushesDropped > 0, true)
-  assert.equal(first.repairs.underWayCount + first.repairs.queuedCount, 0)
+  assert.equal(first.repairs.inFlightCount + first.repairs.queuedCount, 0)
   assert.notDeepEqual(dump(third.space), dump(first.space))
   first.repairs.limits.queuedMax = 60
   offerAll()
@@ -474,7 +474,7 @@ test('the push queue is bounded, and a rejected push succeeds when retried', () 
 })
 
 test('a node that was evicted from the mesh recovers all its slots again', () => {
-  const { world, nodes, key } = three()
+  const { simulation: world, nodes, key } = threeOwners()
   const [first, second, third] = nodes
   first.isReady = false
   world.refresh(false)
@@ -488,8 +488,8 @@ test('a node that was evicted from the mesh recovers all its slots again', () =>
 })
 
 test('a node is not ready before it owns anything', () => {
-  const world = OwnersWorld.noteRecovered(3, 2)
-  const [, , third] = world.nodes as Three
+  const world = OwnersSimulation.recovered(3, 2)
+  const [, , third] = world.nodes as ThreeNodes
   third.isReady = false
   world.replace(tableOf(world.nodes.slice(0, 2), 2))
   world.run(100)
@@ -501,7 +501,7 @@ test('a node is not ready before it owns anything', () => {
 })
 
 test('a node that recovers before it joins announces readiness once it is a member', () => {
-  const { world, nodes } = three()
+  const { simulation: world, nodes } = threeOwners()
   Object.assign(nodes[0], { isReady: false, isMember: false })
   nodes[0].recovery.forgetAll()
   world.run(300)
@@ -511,7 +511,7 @@ test('a node that recovers before it joins announces readiness once it is a memb
 })
 
 test('malformed requests are refused without effect', () => {
-  const { world, nodes, key } = three()
+  const { simulation: world, nodes, key } = threeOwners()
   const [first, second] = nodes
   write(first, `SET ${key} v`, second)
   const before = dump(second.space)
@@ -532,7 +532,7 @@ test('malformed requests are refused without effect', () => {
 })
 
 test('only a recovered owner serves an authoritative read', () => {
-  const { world, nodes, key } = three()
+  const { simulation: world, nodes, key } = threeOwners()
   const [first] = nodes
   const body = new ByteWriter()
   writeKeyName({ database: 0, key: Buffer.from(key) }, body)
@@ -551,7 +551,7 @@ test('only a recovered owner serves an authoritative read', () => {
 })
 
 test('a primary that receives an entry of a higher term claims the slot again before it writes', () => {
-  const { world, nodes, key } = three()
+  const { simulation: world, nodes, key } = threeOwners()
   const [first, second, third] = nodes
   const slot = slotOfKey(key)
   const term = first.space.terms[slot]!
@@ -567,7 +567,7 @@ test('a primary that receives an entry of a higher term claims the slot again be
 })
 
 test('a claim below a promised term is retried with a higher term, and all owners then accept the effects', () => {
-  const { world, nodes, key } = three()
+  const { simulation: world, nodes, key } = threeOwners()
   const slot = slotOfKey(key)
   world.run(10)
   nodes[2].claims.promise(slot, 'n2', 23)
@@ -579,18 +579,18 @@ test('a claim below a promised term is retried with a higher term, and all owner
 })
 
 test('a node that imports a slot learns that a key has expired, even if another owner has an older value without expiry', () => {
-  const world = OwnersWorld.noteRecovered(3)
-  const [first, second, third] = world.nodes as Three
+  const world = OwnersSimulation.recovered(3)
+  const [first, second, third] = world.nodes as ThreeNodes
   const key = keyOf(world, 0)
   for (const { tombstones } of world.nodes) tombstones.keepsExpired = true
   const old = first.effectsOf(`SET ${key} old`)
-  for (const node of [second, third]) node.take(first.id, old)
+  for (const node of [second, third]) node.applyEffects(first.id, old)
   first.effectsOf(`SET ${key} new PX 5`)
   world.run(20)
   assert.deepEqual([first.has(key), second.get(key)], [false, 'old'])
   world.kill(2)
   // The first node replies first. By then, neither it nor the importing node has an entry for the key.
-  world.latenessMs.set(second.id, 10)
+  world.extraDelayMs.set(second.id, 10)
   const again = world.restart(2)
   world.run(500)
   assert.deepEqual([again.recovery.isComplete(slotOfKey(key)), again.has(key)], [true, false])

@@ -5,19 +5,19 @@ import test from 'node:test'
 import { NO_MEMBER } from '../../src/replication/ownership/owners-table.ts'
 import {
   ELSEWHERE,
-  NOBODY,
+  NO_PRIMARY,
   RECOVERING,
   SERVING,
   SlotRoles,
 } from '../../src/replication/ownership/slot-roles.ts'
-import { ownersInTurn } from '../support/owners-in-turn.ts'
+import { roundRobinOwners } from '../support/owners-in-turn.ts'
 
 const SLOTS = 16384
 
 function house(self: string, members = ['a', 'b', 'c']) {
   const unable = new Set<string>()
   const gone = new Set<string>()
-  const heardMs = new Map<string, number>()
+  const lastSeenMs = new Map<string, number>()
   const recovering: number[] = []
   const lost: number[] = []
   const roles = new SlotRoles(
@@ -25,18 +25,18 @@ function house(self: string, members = ['a', 'b', 'c']) {
     {
       mayBePrimary: (id) => !unable.has(id) && !gone.has(id),
       mayHold: (id) => !gone.has(id),
-      heardMs: (id) => heardMs.get(id) ?? 0,
+      lastSeenMs: (id) => lastSeenMs.get(id) ?? 0,
     },
     { onRecovering: (slots) => void recovering.push(...slots), onLost: (slots) => void lost.push(...slots) },
     () => 3000,
   )
-  const table = ownersInTurn(members)
+  const table = roundRobinOwners(members)
   const update = (nowMs = 0) => {
     recovering.length = 0
     lost.length = 0
     roles.update(table, nowMs)
   }
-  return { roles, unable, gone, heardMs, recovering, lost, update, table }
+  return { roles, unable, gone, lastSeenMs, recovering, lost, update, table }
 }
 
 test('the first ready owner is the primary, and starts in recovery', () => {
@@ -69,7 +69,7 @@ test('a slot without a ready owner has no primary', () => {
   const { roles, unable, update } = house('a')
   for (const id of ['a', 'b', 'c']) unable.add(id)
   update()
-  assert.equal(roles.roles[0], NOBODY)
+  assert.equal(roles.roles[0], NO_PRIMARY)
   assert.equal(roles.primaries[0], NO_MEMBER)
 })
 
@@ -86,45 +86,45 @@ test('effects are accepted only from the primary, as this node sees it', () => {
 })
 
 test('a primary detects that it cannot reach a quorum before it serves', () => {
-  const { roles, heardMs, update } = house('a')
-  heardMs.set('b', 1000)
+  const { roles, lastSeenMs, update } = house('a')
+  lastSeenMs.set('b', 1000)
   update(1000)
-  assert.equal(roles.hasLapses, false)
-  roles.look(3900)
-  assert.equal(roles.hasLapses, false)
-  roles.look(4100)
-  assert.equal(roles.hasLapses, true)
-  assert.ok(roles.isLapsed(0))
-  heardMs.set('c', 4150)
-  roles.look(4300)
-  assert.equal(roles.hasLapses, false)
+  assert.equal(roles.hasQuorumLoss, false)
+  roles.checkQuorums(3900)
+  assert.equal(roles.hasQuorumLoss, false)
+  roles.checkQuorums(4100)
+  assert.equal(roles.hasQuorumLoss, true)
+  assert.ok(roles.isQuorumLost(0))
+  lastSeenMs.set('c', 4150)
+  roles.checkQuorums(4300)
+  assert.equal(roles.hasQuorumLoss, false)
 })
 
 test('a primary that had lost its quorum recovers its slots again before it serves them', () => {
-  const { roles, heardMs, recovering, update } = house('a')
-  heardMs.set('b', 1000)
+  const { roles, lastSeenMs, recovering, update } = house('a')
+  lastSeenMs.set('b', 1000)
   update(1000)
   for (const slot of recovering.splice(0)) roles.noteRecovered(slot)
-  roles.look(4100)
+  roles.checkQuorums(4100)
   assert.equal(
     roles.roles[0],
     SERVING,
     'while it lapses, its copy may be read by clients that allow stale reads',
   )
-  heardMs.set('c', 5000)
-  roles.look(5000)
+  lastSeenMs.set('c', 5000)
+  roles.checkQuorums(5000)
   assert.equal(roles.roles[0], RECOVERING)
   assert.equal(recovering.length, Math.ceil(SLOTS / 3))
-  assert.equal(roles.hasLapses, false)
+  assert.equal(roles.hasQuorumLoss, false)
 })
 
 test('an owner that is not ready stores effects, and so counts for a write quorum', () => {
-  const { roles, unable, heardMs, update } = house('a')
+  const { roles, unable, lastSeenMs, update } = house('a')
   unable.add('b')
   unable.add('c')
-  heardMs.set('b', 10)
+  lastSeenMs.set('b', 10)
   update(10)
-  assert.equal(roles.hasLapses, false)
+  assert.equal(roles.hasQuorumLoss, false)
   assert.ok(roles.hasAll(0))
 })
 

@@ -2,11 +2,11 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { three, write } from './owners-scenes.ts'
-import type { OwnersWorld, WorldNode } from './owners-world.ts'
+import { threeOwners, write } from './owners-scenes.ts'
+import type { OwnersSimulation, SimulatedOwner } from './owners-world.ts'
 
 /** The other owners push nothing, so every key of the restarted node comes from its own recovery. */
-function restartThird(world: OwnersWorld): WorldNode {
+function restartThird(world: OwnersSimulation): SimulatedOwner {
   for (const { repairs } of world.nodes) repairs.offer = () => {}
   world.kill(2)
   const node = world.restart(2)
@@ -16,14 +16,14 @@ function restartThird(world: OwnersWorld): WorldNode {
 }
 
 test('a slot stream carries a value that is longer than an ordinary frame', () => {
-  const { world, nodes, key } = three()
+  const { simulation: world, nodes, key } = threeOwners()
   const offset = 65 * 2 ** 20
   write(nodes[0], `SETRANGE ${key} ${offset} end`, nodes[1])
   assert.equal(restartThird(world).run(`GETRANGE ${key} ${offset} -1`), '$3\r\nend\r\n')
 })
 
 test('a frame of a slot stream ends with the value that fills it, and each value is sent once', () => {
-  const { world, nodes, key } = three()
+  const { simulation: world, nodes, key } = threeOwners()
   const [first, second] = nodes
   const count = 50
   for (let i = 0; i < count; i++) {
@@ -39,15 +39,15 @@ test('a frame of a slot stream ends with the value that fills it, and each value
 })
 
 test('a slot stream counts an entry too large for any frame and sends the rest', () => {
-  const { world, nodes, key } = three()
+  const { simulation: world, nodes, key } = threeOwners()
   const [first, second] = nodes
-  for (const { answers, contents } of nodes)
-    contents.limits.entryBytesMax = answers.limits.entryBytesMax = 1000
+  for (const { replies: replies, contents } of nodes)
+    contents.limits.entryBytesMax = replies.limits.entryBytesMax = 1000
   write(first, `SETRANGE {${key}}:long 2000 end`, second)
   write(first, `SET ${key} v`, second)
   const third = restartThird(world)
   assert.deepEqual([third.has(`{${key}}:long`), third.has(key)], [false, true])
   assert.equal(first.contents.counters.oversized + second.contents.counters.oversized, 1)
   // The restarted node then compares versions with the other owner, and that pull fails too.
-  assert.equal(first.answers.counters.oversized + second.answers.counters.oversized, 1)
+  assert.equal(first.replies.counters.oversized + second.replies.counters.oversized, 1)
 })

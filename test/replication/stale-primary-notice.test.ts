@@ -4,8 +4,8 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { CLAIMS_FIRST_MS } from '../../src/replication/ownership/failover-timing.ts'
 import { verbs } from '../../src/transport/verbs.ts'
-import { type Three, three } from './owners-scenes.ts'
-import { keyOf, OwnersWorld, slotOfKey } from './owners-world.ts'
+import { type ThreeNodes, threeOwners } from './owners-scenes.ts'
+import { keyOf, OwnersSimulation, slotOfKey } from './owners-world.ts'
 
 const SIDES: readonly (readonly [number, number])[] = [
   [0, 3],
@@ -18,28 +18,28 @@ const SIDES: readonly (readonly [number, number])[] = [
  * Two sides that are connected only through the third node, until each has claimed slots of the other; then the
  * network heals.
  */
-function afterBridge(): OwnersWorld {
-  const world = OwnersWorld.noteRecovered(5, 5)
+function afterBridge(): OwnersSimulation {
+  const world = OwnersSimulation.recovered(5, 5)
   for (const { recovery } of world.nodes) recovery.limits.queriedMax = 16_384
   addTombstone(world)
   world.run(1000)
-  for (const node of world.nodes) node.buried.clear()
-  world.mend()
+  for (const node of world.nodes) node.presumedDead.clear()
+  world.heal()
   world.refresh(false)
   return world
 }
 
-function addTombstone(world: OwnersWorld): void {
+function addTombstone(world: OwnersSimulation): void {
   for (const [a, b] of SIDES) {
     world.cut(a, b)
-    world.nodes[a]!.buried.add(`n${b}`)
-    world.nodes[b]!.buried.add(`n${a}`)
+    world.nodes[a]!.presumedDead.add(`n${b}`)
+    world.nodes[b]!.presumedDead.add(`n${a}`)
   }
   world.refresh(false)
 }
 
 /** Counts the slots that an owner has promised to a node other than the primary, under a higher term than the primary's. */
-function overtakenCount({ nodes, table }: OwnersWorld): number {
+function overtakenCount({ nodes, table }: OwnersSimulation): number {
   let count = 0
   for (let slot = 0; slot < 16384; slot++) {
     const primary = nodes[table.owners[slot * table.copies]!]!
@@ -74,8 +74,8 @@ test('a stale primary is notified of a few slots at a time, so that it keeps ser
 })
 
 test('a notice that could not be delivered is sent again, and a delivered one is not', () => {
-  const world = OwnersWorld.noteRecovered(3)
-  const [first, , third] = world.nodes as Three
+  const world = OwnersSimulation.recovered(3)
+  const [first, , third] = world.nodes as ThreeNodes
   const slot = slotOfKey(keyOf(world, 0))
   world.cut(0, 2)
   third.claims.promise(slot, third.id, 7)
@@ -83,7 +83,7 @@ test('a notice that could not be delivered is sent again, and a delivered one is
   world.run(2000)
   assert.ok(first.claims.termOf(slot) < 7)
   assert.ok(third.countRequests('stale-primaries') > 0)
-  world.mend()
+  world.heal()
   world.run(2000)
   assert.deepEqual([first.claims.termOf(slot), third.claims.termOf(slot)], [8, 8])
   assert.deepEqual([third.claims.holderOf(slot), first.serves(keyOf(world, 0))], [first.id, true])
@@ -99,7 +99,7 @@ test('a notice that could not be delivered is sent again, and a delivered one is
 })
 
 test('no notice is sent while promises match the primaries', () => {
-  const { world, nodes } = three()
+  const { simulation: world, nodes } = threeOwners()
   world.kill(0)
   world.run(1000)
   world.revive(0)
@@ -111,7 +111,7 @@ test('no notice is sent while promises match the primaries', () => {
 })
 
 test('notices with a different placement, malformed terms or impossible terms are ignored', () => {
-  const { nodes, world, key } = three()
+  const { nodes, simulation: world, key } = threeOwners()
   const [first, second] = nodes
   const slot = slotOfKey(key)
   const term = first.claims.termOf(slot)
@@ -134,7 +134,7 @@ test('notices with a different placement, malformed terms or impossible terms ar
 })
 
 test('an owner notifies the primary when it ends a promise to a former owner long after the ownership change', () => {
-  const { nodes, world, key } = three()
+  const { nodes, simulation: world, key } = threeOwners()
   const [first, , third] = nodes
   const slot = slotOfKey(key)
   world.run(1000)

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Tail } from '../../src/replication/atomic/tail.ts'
 import { Tails } from '../../src/replication/atomic/tails.ts'
-import { OwnersWorld } from './owners-world.ts'
+import { OwnersSimulation } from './owners-world.ts'
 
 test('a batch counts as old only if it is still uncommitted at the second check', () => {
   const tail = new Tail(0, 1, 0)
@@ -23,7 +23,7 @@ test('a batch counts as old only if it is still uncommitted at the second check'
 })
 
 test('a node frees an uncommitted batch at the second check, not the first', () => {
-  const { space } = OwnersWorld.noteRecovered(1).nodes[0]!
+  const { space } = OwnersSimulation.recovered(1).nodes[0]!
   const tails = new Tails(space, true, { onNewTerm() {}, onRolledBack() {} })
   const tail = tails.open(0, 1, 0)
   tails.add(tail, { bytes: Buffer.alloc(0), starts: [], last: 1 })

@@ -2,15 +2,15 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { three, write } from './owners-scenes.ts'
-import { keyOf, OwnersWorld, slotOfKey, tableOf } from './owners-world.ts'
+import { threeOwners, write } from './owners-scenes.ts'
+import { keyOf, OwnersSimulation, slotOfKey, tableOf } from './owners-world.ts'
 
 /**
  * Two of three owners committed a write and then failed. Neither the third owner nor a node that joined later has the
  * write.
  */
-function confirmedByTwoThatAreGone() {
-  const { world, nodes, key } = three()
+function committedByTwoFailedOwners() {
+  const { simulation: world, nodes, key } = threeOwners()
   const [first, second, third] = nodes
   write(first, `SET ${key} confirmed`, second)
   const fourth = world.add()
@@ -20,7 +20,7 @@ function confirmedByTwoThatAreGone() {
 }
 
 test('a new primary copies uncommitted writes to a quorum before it serves', () => {
-  const { world, nodes, key } = three()
+  const { simulation: world, nodes, key } = threeOwners()
   const [first, second, third] = nodes
   write(first, `SET ${key} unconfirmed`, second)
   world.kill(0)
@@ -30,7 +30,7 @@ test('a new primary copies uncommitted writes to a quorum before it serves', () 
 })
 
 test('when only one former owner remains, the new owners wait for replies from the others', () => {
-  const world = OwnersWorld.noteRecovered(5, 3)
+  const world = OwnersSimulation.recovered(5, 3)
   const key = keyOf(world, 0)
   const slot = slotOfKey(key)
   const owners = [...world.table.owners.subarray(slot * 3, slot * 3 + 3)]
@@ -52,7 +52,7 @@ test('when only one former owner remains, the new owners wait for replies from t
 })
 
 test('an owner that still waits for former owners does not count towards the recovery quorum of another one', () => {
-  const { world, key, third, fourth } = confirmedByTwoThatAreGone()
+  const { world, key, third, fourth } = committedByTwoFailedOwners()
   // Only the third node remains. Then a new node joins that has no former owners to wait for.
   world.replace(tableOf([third], 1))
   world.run(500)
@@ -67,7 +67,7 @@ test('an owner that still waits for former owners does not count towards the rec
 })
 
 test('a former primary may never have served, so the owners before it must reply as well', () => {
-  const { world, nodes, key } = three()
+  const { simulation: world, nodes, key } = threeOwners()
   const [first, second, third] = nodes
   write(first, `SET ${key} confirmed`, second)
   const newcomers = [world.add(), world.add()]
@@ -89,7 +89,7 @@ test('a former primary may never have served, so the owners before it must reply
 })
 
 test('a node that is no longer primary keeps querying the former owners, because other owners wait for it', () => {
-  const { world, key, third, fourth } = confirmedByTwoThatAreGone()
+  const { world, key, third, fourth } = committedByTwoFailedOwners()
   world.replace(tableOf([fourth, third], 2))
   world.run(500)
   assert.equal(third.past.areNeeded(slotOfKey(key)), true)
@@ -104,7 +104,7 @@ test('a node that is no longer primary keeps querying the former owners, because
 })
 
 test('recovery continues without former owners whose data was marked as lost', () => {
-  const world = OwnersWorld.noteRecovered(5, 3)
+  const world = OwnersSimulation.recovered(5, 3)
   const key = keyOf(world, 0)
   const slot = slotOfKey(key)
   const owners = [...world.table.owners.subarray(slot * 3, slot * 3 + 3)]
@@ -122,7 +122,7 @@ test('recovery continues without former owners whose data was marked as lost', (
 })
 
 test("an empty node that bootstraps a new mesh does not count as an owner of the old mesh's data", () => {
-  const { world, key } = three()
+  const { simulation: world, key } = threeOwners()
   const again = world.restart(0)
   world.run(1)
   for (const number of [1, 2]) world.kill(number)
@@ -134,7 +134,7 @@ test("an empty node that bootstraps a new mesh does not count as an owner of the
 for (const isPurged of [false, true]) {
   const proof = isPurged ? 'a purge mark' : 'a tombstone'
   test(`former owners that have only ${proof} of an expired key keep it until the new owner has dropped the older value`, () => {
-    const { world, nodes, key } = three()
+    const { simulation: world, nodes, key } = threeOwners()
     const [first, second, third] = nodes
     write(first, `SET ${key} old`, second, third)
     write(first, `SET ${key} new PX 10`, second)

@@ -13,23 +13,23 @@ import { EffectReader } from '../../src/replication/writes/effect-reader.ts'
 import { ReceivedBatches } from '../../src/replication/writes/received-batches.ts'
 import { Barrier } from '../../src/replication/writes/reply-barrier.ts'
 import { ByteWriter } from '../../src/store/byte-writer.ts'
-import { keyOf, MeshStage } from '../routing/mesh-stage.ts'
-import { type Owner, Stage, slotOfKey } from './replica-stage.ts'
+import { keyOf, MeshHarness } from '../routing/mesh-stage.ts'
+import { type Owner, ReplicaHarness, slotOfKey } from './replica-stage.ts'
 
 test('an effect below the promised term is refused, and fails an assertion only if the check is skipped', () => {
-  const [primary, other] = new Stage(2).owners as [Owner, Owner]
+  const [primary, other] = new ReplicaHarness(2).owners as [Owner, Owner]
   const bytes = primary.effectsOf('SET key value')
   other.promisedTerm = 2
-  assert.equal(other.take({ bytes }, () => false).refusals[0]?.reason, 'outranked')
-  assert.throws(() => other.take({ bytes }, () => true), /No effect below a promise/)
-  assert.equal(other.look('key').here, 'nothing')
+  assert.equal(other.applyEffects({ bytes }, () => false).refusals[0]?.reason, 'outranked')
+  assert.throws(() => other.applyEffects({ bytes }, () => true), /No effect below a promise/)
+  assert.equal(other.lookup('key').presence, 'nothing')
 })
 
 test('a router that lets a write run in a recovering slot fails an assertion', () => {
-  const stage = new MeshStage(3)
-  const primary = stage.nodes[0]!
+  const harness = new MeshHarness(3)
+  const primary = harness.nodes[0]!
   const key = keyOf(0, 'key')
-  stage.isRecoveryHeld = true
+  harness.isRecoveryHeld = true
   primary.roles.demote(slotOfKey(key))
   primary.router.route = () => true
   assert.throws(() => primary.client().send(`SET ${key} value`), /only in slots that it serves/)
@@ -46,7 +46,7 @@ test('a barrier completes only once', () => {
 test('a peer counts once per batch, and a minority commits nothing', () => {
   const batchOf = (...peerIds: string[]) => new Batch(1, new ByteWriter(), { peerIds, acksForQuorum: 1 })
   const batch = batchOf('b')
-  batch.onNay()
+  batch.onNack()
   assert.throws(() => batch.onAck(), /A peer must be counted only once/)
   assert.throws(() => batchOf('b', 'c', 'd').onAck(), /only when enough owners hold it/)
 })

@@ -17,7 +17,7 @@ test('each request of a pipeline counts against the limit of requests in flight'
 
 test('strings, numbers and buffers of any size are sent with their byte length', () => {
   const texts = ['', 'SET', '12345678é', '日本語', 'x'.repeat(24), 'x'.repeat(25), `${'x'.repeat(99)}é`]
-  const words = [...texts, ...texts.map((text) => Buffer.from(text)), 0, -1.5, 2 ** 53]
-  const bulks = words.map((word) => `$${Buffer.byteLength(String(word))}\r\n${word}\r\n`)
-  assert.equal(String(encodeRequests([words, words])), `*${words.length}\r\n${bulks.join('')}`.repeat(2))
+  const args = [...texts, ...texts.map((text) => Buffer.from(text)), 0, -1.5, 2 ** 53]
+  const bulks = args.map((word) => `$${Buffer.byteLength(String(word))}\r\n${word}\r\n`)
+  assert.equal(String(encodeRequests([args, args])), `*${args.length}\r\n${bulks.join('')}`.repeat(2))
 })

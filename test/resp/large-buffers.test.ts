@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { afterEach, test } from 'node:test'
-import { dropIdleLarge, giveLarge, keptBytesMax, keptCountMax, takeLarge } from '../../resp/index.ts'
+import { dropIdleLarge, releaseLarge, pooledBytesMax, pooledCountMax, takeLarge } from '../../resp/index.ts'
 
 const MIB = 1024 * 1024
 
@@ -13,15 +13,15 @@ afterEach(() => {
 
 test('a released buffer is reused for the next large value, one at a time', () => {
   const first = takeLarge(MIB - 5)
-  giveLarge(first)
-  giveLarge(first)
+  releaseLarge(first)
+  releaseLarge(first)
   assert.equal(takeLarge(MIB / 2), first)
   assert.notEqual(takeLarge(MIB / 2), first)
 })
 
 test('the smallest buffer that fits is used, unless it is far too large', () => {
   const sizes = [64 * MIB, 9 * MIB, 16 * MIB]
-  for (const size of sizes) giveLarge(Buffer.allocUnsafeSlow(size))
+  for (const size of sizes) releaseLarge(Buffer.allocUnsafeSlow(size))
   assert.equal(takeLarge(8 * MIB).length, 9 * MIB)
   assert.equal(takeLarge(8 * MIB).length, 16 * MIB)
   assert.equal(takeLarge(8 * MIB).length, 8 * MIB)
@@ -35,26 +35,26 @@ test('an unusually large value gets a buffer that is only slightly larger', () =
 })
 
 test('the pool has a byte limit and does not retain small buffers', () => {
-  giveLarge(Buffer.allocUnsafeSlow(1000))
+  releaseLarge(Buffer.allocUnsafeSlow(1000))
   assert.equal(dropIdleLarge(), 0)
-  const given: Buffer[] = Array.from({ length: 5 }, () => Buffer.allocUnsafeSlow(keptBytesMax / 4))
-  for (const buffer of given) giveLarge(buffer)
-  assert.equal(dropIdleLarge(), keptBytesMax)
-  const again = given.map(() => takeLarge(keptBytesMax / 4))
+  const given: Buffer[] = Array.from({ length: 5 }, () => Buffer.allocUnsafeSlow(pooledBytesMax / 4))
+  for (const buffer of given) releaseLarge(buffer)
+  assert.equal(dropIdleLarge(), pooledBytesMax)
+  const again = given.map(() => takeLarge(pooledBytesMax / 4))
   assert.equal(again.filter((buffer) => given.includes(buffer)).length, 4)
 })
 
 test('the pool has a limit on the number of buffers', () => {
   const bytes = 64 * 1024
-  for (let i = 0; i <= keptCountMax; i++) giveLarge(Buffer.allocUnsafeSlow(bytes))
-  assert.equal(dropIdleLarge(), keptCountMax * bytes)
+  for (let i = 0; i <= pooledCountMax; i++) releaseLarge(Buffer.allocUnsafeSlow(bytes))
+  assert.equal(dropIdleLarge(), pooledCountMax * bytes)
 })
 
 test('a buffer that was not used between two checks is freed', () => {
   const used = Buffer.allocUnsafeSlow(MIB)
-  giveLarge(used)
-  giveLarge(Buffer.allocUnsafeSlow(8 * MIB))
+  releaseLarge(used)
+  releaseLarge(Buffer.allocUnsafeSlow(8 * MIB))
   assert.equal(dropIdleLarge(), 9 * MIB)
-  giveLarge(takeLarge(MIB))
+  releaseLarge(takeLarge(MIB))
   assert.equal(dropIdleLarge(), MIB)
 })

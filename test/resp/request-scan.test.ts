@@ -15,8 +15,8 @@ function keysSeen(text: string): string[] {
   )
 }
 
-const request = (...words: string[]) =>
-  `*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join('')}`
+const request = (...args: string[]) =>
+  `*${args.length}\r\n${args.map((word) => `$${word.length}\r\n${word}\r\n`).join('')}`
 
 test('the first key of each complete request is found, whatever follows it', () => {
   const text =

@@ -56,15 +56,15 @@ async function listen(change: Partial<ServerOptions> = {}) {
 }
 
 /** Returns everything the other side sends until it closes the connection. */
-function conversation(port: number, text: string): Promise<string> {
+function handler(port: number, text: string): Promise<string> {
   return new Promise((resolve) => {
     const socket = net.connect(port, '127.0.0.1', () => socket.write(text, 'latin1'))
-    let heard = ''
+    let received = ''
     socket.on('data', (chunk) => {
-      heard += chunk.toString('latin1')
+      received += chunk.toString('latin1')
     })
     socket.on('error', () => {})
-    socket.on('close', () => resolve(heard))
+    socket.on('close', () => resolve(received))
   })
 }
 
@@ -127,15 +127,15 @@ test('clients without the password cannot keep authenticated clients out', async
   limits.clientsMax = 3
   const owner = await connect(address)
   await owner.call('AUTH')
-  const strangers = [conversation(address.port, 'PING\r\n'), conversation(address.port, 'PING\r\n')]
+  const unknownPeers = [handler(address.port, 'PING\r\n'), handler(address.port, 'PING\r\n')]
   while (server.connections.size < 3) await owner.call('PING')
   for (let comers = 0; comers < 2; comers++) {
     const comer = await connect(address)
     assert.equal(String(await comer.call('AUTH')), 'OK')
   }
-  assert.deepEqual(await Promise.all(strangers), new Array(2).fill('-NOAUTH Authentication required.\r\n'))
+  assert.deepEqual(await Promise.all(unknownPeers), new Array(2).fill('-NOAUTH Authentication required.\r\n'))
   assert.equal(stats.slowRequestDisconnections, 2)
-  assert.equal(await conversation(address.port, 'AUTH\r\n'), '-ERR max number of clients reached\r\n')
+  assert.equal(await handler(address.port, 'AUTH\r\n'), '-ERR max number of clients reached\r\n')
   assert.equal(String(await owner.call('PING')), 'OK')
   await server.close(0)
 })
@@ -145,7 +145,7 @@ test('a client above the limit gets an error, and one after a disconnect is acce
   limits.clientsMax = 1
   const first = await connect(address)
   await first.call('PING')
-  assert.equal(await conversation(address.port, 'PING\r\n'), '-ERR max number of clients reached\r\n')
+  assert.equal(await handler(address.port, 'PING\r\n'), '-ERR max number of clients reached\r\n')
   assert.equal(stats.connectionsRejected, 1)
   limits.clientsMax = 2
   const second = await connect(address)
@@ -157,14 +157,14 @@ test('a client above the limit gets an error, and one after a disconnect is acce
 
 test('the server can refuse an address', async () => {
   const { server, port } = await listen({ accept: (address) => `DENIED ${address}` })
-  assert.equal(await conversation(port, ''), '-DENIED 127.0.0.1\r\n')
+  assert.equal(await handler(port, ''), '-DENIED 127.0.0.1\r\n')
   await server.close()
 })
 
 test('a thrown error closes one connection, is counted, and affects no other', async () => {
   const { server, stats, errors, ...address } = await listen()
   const bystander = await connect(address)
-  assert.equal(await conversation(address.port, 'PING\r\nTHROW\r\n'), '+PONG\r\n-ERR internal error\r\n')
+  assert.equal(await handler(address.port, 'PING\r\nTHROW\r\n'), '+PONG\r\n-ERR internal error\r\n')
   assert.equal(stats.internalErrors, 1)
   assert.equal(errors.length, 1)
   assert.deepEqual(await bystander.call('PING'), Buffer.from('PONG'))
@@ -178,7 +178,7 @@ test('a connection whose session cannot be created affects no other', async () =
       throw new Error('on purpose')
     },
   })
-  assert.equal(await conversation(port, ''), '')
+  assert.equal(await handler(port, ''), '')
   assert.equal(errors.length, 1)
   await server.close()
 })
@@ -186,7 +186,7 @@ test('a connection whose session cannot be created affects no other', async () =
 test('a client gets a protocol error even if it is still sending', async () => {
   const { server, port } = await listen()
   assert.equal(
-    await conversation(port, 'x'.repeat(1 << 20)),
+    await handler(port, 'x'.repeat(1 << 20)),
     '-ERR Protocol error: too big inline request\r\n',
   )
   await server.close()
@@ -194,7 +194,7 @@ test('a client gets a protocol error even if it is still sending', async () => {
 
 test('a client that sends and half-closes gets every reply', async () => {
   const { server, port } = await listen()
-  const heard = await new Promise<string>((resolve) => {
+  const received = await new Promise<string>((resolve) => {
     const socket = net.connect({ port, host: '127.0.0.1', allowHalfOpen: true }, () => {
       socket.end(`${'PING\r\n'.repeat(5000)}LATER\r\n`)
     })
@@ -204,7 +204,7 @@ test('a client that sends and half-closes gets every reply', async () => {
     })
     socket.on('end', () => resolve(text))
   })
-  assert.equal(heard, `${'+PONG\r\n'.repeat(5000)}+later\r\n`)
+  assert.equal(received, `${'+PONG\r\n'.repeat(5000)}+later\r\n`)
   await server.close()
 })
 
@@ -213,7 +213,7 @@ test('a client that half-closes gets the whole reply, even if it reads late', as
   // The kernel buffers the first reply immediately, although the client has stopped reading. The second stays queued in
   // the server.
   for (const length of [100_000, 20_000_000]) {
-    const heard = await new Promise<number>((resolve, reject) => {
+    const received = await new Promise<number>((resolve, reject) => {
       const socket = net.connect({ port, host: '127.0.0.1', allowHalfOpen: true }, () => {
         socket.end(`BIG ${length}\r\n`)
       })
@@ -227,7 +227,7 @@ test('a client that half-closes gets the whole reply, even if it reads late', as
       }
       readAfterReplies()
     })
-    assert.equal(heard, `$${length}\r\n\r\n`.length + length)
+    assert.equal(received, `$${length}\r\n\r\n`.length + length)
   }
   await server.close()
 })

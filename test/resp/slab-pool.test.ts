@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { ReplyWriter } from '../../resp/reply-writer.ts'
-import { SlabPool, slabsForClients, takesPerLook } from '../../resp/slab-pool.ts'
+import { SlabPool, slabsForClients, takesPerTrim } from '../../resp/slab-pool.ts'
 
 const CROWD = 40
 
@@ -15,7 +15,7 @@ function crowd(pool: SlabPool, count: number): void {
 }
 
 function look(pool: SlabPool, atOnce: number): void {
-  for (let taken = 0; taken < takesPerLook; taken += atOnce) crowd(pool, atOnce)
+  for (let taken = 0; taken < takesPerTrim; taken += atOnce) crowd(pool, atOnce)
 }
 
 test('slabs allocated during a peak are freed gradually', () => {

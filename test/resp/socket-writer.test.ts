@@ -19,7 +19,7 @@ async function dial(context: TestContext, io: SocketIo) {
 
 for (const [name, io] of Object.entries({ standard: standardSocketIo, tuned: tunedSocketIo })) {
 test(`${name} I/O: writes stay ordered while connecting, under backpressure and before end()`, async (context) => {
-  const { accepted, events, socket, writer } = await dial(context, io)
+  const { accepted, events, writer } = await dial(context, io)
   const sent: Buffer[] = []
   const write = (): void => {
     const bytes = Buffer.alloc(10_001, `${sent.length},`)

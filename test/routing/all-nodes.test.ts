@@ -4,24 +4,24 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { MeshStage } from './mesh-stage.ts'
-import type { StageClient } from './stage-client.ts'
+import { MeshHarness } from './mesh-stage.ts'
+import type { HarnessClient } from './stage-client.ts'
 
 const COUNT = 300
 
-function filled(copies = 3): { stage: MeshStage; names: string[] } {
-  const stage = new MeshStage(3, copies)
-  const client = stage.nodes[0]!.client()
+function filled(copies = 3): { stage: MeshHarness; names: string[] } {
+  const harness = new MeshHarness(3, copies)
+  const client = harness.nodes[0]!.client()
   const names = Array.from({ length: COUNT }, (_, i) => `name:${i}`)
   client.request(...names.map((name) => `SET ${name} x`))
-  return { stage, names: names.sort() }
+  return { stage: harness, names: names.sort() }
 }
 
 function bulksOf(reply: string): string[] {
   return [...reply.matchAll(/\$\d+\r\n(.*?)\r\n/g)].map(([, text]) => text!)
 }
 
-function scan(client: StageClient, ...options: string[]): { names: string[]; calls: number } {
+function scan(client: HarnessClient, ...options: string[]): { names: string[]; calls: number } {
   const names: string[] = []
   let cursor = '0'
   let calls = 0
@@ -36,21 +36,21 @@ function scan(client: StageClient, ...options: string[]): { names: string[]; cal
 
 test('DBSIZE counts every key once, on any node and with any number of copies', () => {
   for (const copies of [1, 2, 3]) {
-    const { stage } = filled(copies)
-    for (const node of stage.nodes) assert.equal(node.client().request('DBSIZE'), `:${COUNT}\r\n`)
+    const { stage: harness } = filled(copies)
+    for (const node of harness.nodes) assert.equal(node.client().request('DBSIZE'), `:${COUNT}\r\n`)
   }
 })
 
 test('each database counts only its own keys', () => {
-  const { stage } = filled()
-  const client = stage.nodes[1]!.client()
+  const { stage: harness } = filled()
+  const client = harness.nodes[1]!.client()
   client.request('SELECT 3', 'SET a 1', 'SET b 1')
   assert.equal(client.request('DBSIZE', 'SELECT 0', 'DBSIZE'), `:2\r\n+OK\r\n:${COUNT}\r\n`)
 })
 
 test('KEYS returns the keys of all nodes', () => {
-  const { names, stage } = filled()
-  const client = stage.nodes[2]!.client()
+  const { names, stage: harness } = filled()
+  const client = harness.nodes[2]!.client()
   assert.deepEqual(bulksOf(client.request('KEYS *')).sort(), names)
   assert.deepEqual(
     bulksOf(client.request('KEYS name:1?')).sort(),
@@ -60,16 +60,16 @@ test('KEYS returns the keys of all nodes', () => {
 })
 
 test('SCAN visits all nodes and returns every key exactly once', () => {
-  const { names, stage } = filled(2)
-  for (const node of stage.nodes) {
+  const { names, stage: harness } = filled(2)
+  for (const node of harness.nodes) {
     const walk = scan(node.client(), 'COUNT', '50')
     assert.deepEqual(walk.names.sort(), names)
   }
 })
 
 test('a SCAN can continue at another node at any time', () => {
-  const { names, stage } = filled()
-  const clients = stage.nodes.map((node) => node.client())
+  const { names, stage: harness } = filled()
+  const clients = harness.nodes.map((node) => node.client())
   const found: string[] = []
   let cursor = '0'
   let calls = 0
@@ -82,8 +82,8 @@ test('a SCAN can continue at another node at any time', () => {
 })
 
 test('a SCAN of a nearly empty mesh takes far fewer calls than there are slot ranges', () => {
-  const stage = new MeshStage(3)
-  const client = stage.nodes[0]!.client()
+  const harness = new MeshHarness(3)
+  const client = harness.nodes[0]!.client()
   client.request('SET only 1')
   const { calls, names } = scan(client)
   assert.deepEqual(names, ['only'])
@@ -91,25 +91,25 @@ test('a SCAN of a nearly empty mesh takes far fewer calls than there are slot ra
 })
 
 test('COUNT limits the work of a SCAN that finds nothing', () => {
-  const client = new MeshStage(3).nodes[0]!.client()
+  const client = new MeshHarness(3).nodes[0]!.client()
   client.request(...Array.from({ length: COUNT }, (_, i) => `SET {one}${i} x`))
   const callsWith = (count: number): number => scan(client, 'MATCH', '*missing', 'COUNT', `${count}`).calls
   assert.ok(callsWith(10) - callsWith(COUNT) >= COUNT / 20)
 })
 
 test('an invalid cursor is refused, and one beyond the last slot ends the SCAN', () => {
-  const { stage } = filled()
-  const client = stage.nodes[0]!.client()
+  const { stage: harness } = filled()
+  const client = harness.nodes[0]!.client()
   assert.equal(client.request('SCAN nonsense'), '-ERR invalid cursor\r\n')
   assert.equal(client.request('SCAN 18446744073709551615'), '*2\r\n$1\r\n0\r\n*0\r\n')
   assert.equal(client.request('SCAN 0 COUNT nonsense'), '-ERR value is not an integer or out of range\r\n')
 })
 
 test('a SCAN continues when a node ahead of it is gone', () => {
-  const { names, stage } = filled()
-  const client = stage.nodes[0]!.client()
+  const { names, stage: harness } = filled()
+  const client = harness.nodes[0]!.client()
   const [cursor, ...found] = bulksOf(client.request('SCAN 0 COUNT 100'))
-  stage.kill(1)
+  harness.kill(1)
   let next = cursor!
   while (next !== '0') {
     const [after, ...some] = bulksOf(client.request(`SCAN ${next}`))
@@ -120,42 +120,42 @@ test('a SCAN continues when a node ahead of it is gone', () => {
 })
 
 test('RANDOMKEY can return a key from any node, and returns nil when there are no keys', () => {
-  const { stage } = filled()
-  const client = stage.nodes[0]!.client()
+  const { stage: harness } = filled()
+  const client = harness.nodes[0]!.client()
   const drawn = new Set<string>()
   for (let i = 0; i < 120; i++) drawn.add(bulksOf(client.request('RANDOMKEY'))[0]!)
   assert.ok(drawn.size > 60)
-  const empty = stage.nodes[0]!.client()
+  const empty = harness.nodes[0]!.client()
   assert.equal(empty.request('SELECT 9', 'RANDOMKEY'), '+OK\r\n$-1\r\n')
   empty.request('HELLO 3')
   assert.equal(empty.request('RANDOMKEY'), '_\r\n')
 })
 
 test('DBSIZE waits for a node that is recovering, instead of omitting its keys', () => {
-  const { stage } = filled()
-  stage.isRecoveryHeld = true
-  stage.kill(1)
-  const client = stage.nodes[0]!.client()
+  const { stage: harness } = filled()
+  harness.isRecoveryHeld = true
+  harness.kill(1)
+  const client = harness.nodes[0]!.client()
   client.send('DBSIZE')
-  stage.settle(() => true)
+  harness.settle(() => true)
   assert.equal(client.read(), '')
-  for (const number of [0, 2]) stage.nodes[number]!.recoverSlots(Array.from({ length: 16384 }, (_, at) => at))
-  stage.settle(() => client.hasReply)
+  for (const number of [0, 2]) harness.nodes[number]!.recoverSlots(Array.from({ length: 16384 }, (_, at) => at))
+  harness.settle(() => client.hasReply)
   assert.equal(client.read(), `:${COUNT}\r\n`)
 })
 
 test('DBSIZE starts again when a node fails in the middle of it', () => {
-  const { stage } = filled()
-  const client = stage.nodes[0]!.client()
+  const { stage: harness } = filled()
+  const client = harness.nodes[0]!.client()
   client.send('DBSIZE', 'KEYS name:1')
-  stage.kill(2)
-  stage.settle(() => client.hasReply)
+  harness.kill(2)
+  harness.settle(() => client.hasReply)
   assert.equal(client.read(), `:${COUNT}\r\n*1\r\n$6\r\nname:1\r\n`)
 })
 
 test('DBSIZE is refused while some slots have no primary', () => {
-  const { stage } = filled(1)
-  stage.kill(1)
-  const client = stage.nodes[0]!.client()
+  const { stage: harness } = filled(1)
+  harness.kill(1)
+  const client = harness.nodes[0]!.client()
   assert.match(client.request('DBSIZE'), /^-CLUSTERDOWN /)
 })

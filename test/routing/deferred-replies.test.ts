@@ -3,30 +3,30 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { keyOf, MeshStage, type StageNode } from './mesh-stage.ts'
-import type { StageClient } from './stage-client.ts'
+import { keyOf, MeshHarness, type HarnessNode } from './mesh-stage.ts'
+import type { HarnessClient } from './stage-client.ts'
 
 const LONG = 'x'.repeat(1000)
 
 const [BIG, SMALL] = [keyOf(1, 'big', 2), keyOf(1, 'small', 2)]
 
 /** Two nodes. Clients of the first request keys on the second, which sends replies in small chunks. */
-function stage(): { mesh: MeshStage; near: StageNode; far: StageNode } {
-  const mesh = new MeshStage(2)
-  const [near, far] = mesh.nodes as [StageNode, StageNode]
+function setup(): { mesh: MeshHarness; near: HarnessNode; far: HarnessNode } {
+  const mesh = new MeshHarness(2)
+  const [near, far] = mesh.nodes as [HarnessNode, HarnessNode]
   far.backlog.limits = {
     replyBytes: 1500,
-    answerBytes: 2500,
+    replyFrameBytes: 2500,
     longBytes: 500,
     runMs: 20,
     queuedBytes: 1e6,
     heldBytes: 1e6,
-    restMs: 300_000,
+    idleTimeoutMs: 300_000,
   }
   near.forwards.fetcher.limits = {
     totalBytes: 1400,
-    pieceBytesMin: 700,
-    pieceBytesMax: 1400,
+    chunkBytesMin: 700,
+    chunkBytesMax: 1400,
     pendingMax: 2,
     unsentBytes: 1000,
     waitingBytes: 2000,
@@ -35,13 +35,13 @@ function stage(): { mesh: MeshStage; near: StageNode; far: StageNode } {
   return { mesh, near, far }
 }
 
-function requireNothingLeft(near: StageNode, far: StageNode): void {
+function requireNothingLeft(near: HarnessNode, far: HarnessNode): void {
   assert.deepEqual([far.backlog.count, far.backlog.heldBytes], [0, 0])
   assert.deepEqual([near.forwards.count, near.forwards.bytes, near.forwards.fetcher.count], [0, 0, 0])
 }
 
 test('many large replies arrive intact and in order, interleaved with small ones', () => {
-  const { far, near } = stage()
+  const { far, near } = setup()
   const client = near.client()
   client.request(`SET ${BIG} ${LONG}`, `SET ${SMALL} 0`)
   const rounds = Array.from({ length: 20 }, (_, i) => i + 1)
@@ -53,7 +53,7 @@ test('many large replies arrive intact and in order, interleaved with small ones
 })
 
 test("a client does not wait for other clients' large replies in the same frame", () => {
-  const { far, near } = stage()
+  const { far, near } = setup()
   const [greedy, modest] = [near.client(), near.client()]
   greedy.request(`SET ${BIG} ${LONG}`)
   greedy.unsentBytes = 5000
@@ -66,7 +66,7 @@ test("a client does not wait for other clients' large replies in the same frame"
 })
 
 test('a large reply is fetched in several chunks', () => {
-  const { far, near } = stage()
+  const { far, near } = setup()
   const client = near.client()
   const value = 'abcdefg'.repeat(2000)
   client.request(`SET ${BIG} ${value}`)
@@ -76,14 +76,14 @@ test('a large reply is fetched in several chunks', () => {
 })
 
 test('after a client has disconnected, its deferred reads do not run and its writes do', () => {
-  const { far, mesh, near } = stage()
+  const { far, mesh, near } = setup()
   const client = near.client()
   client.request(`SET ${BIG} ${LONG}`, `SET ${SMALL} 0`)
   client.unsentBytes = 5000
   client.send(...Array.from({ length: 30 }, () => [`GET ${BIG}`, `INCR ${SMALL}`]).flat())
   const other = near.client()
   assert.equal(other.request(`GET ${SMALL}`), '$1\r\n1\r\n')
-  client.leave()
+  client.disconnect()
   mesh.settle()
   assert.equal(other.request(`GET ${SMALL}`), '$2\r\n30\r\n')
   assert.ok(far.backlog.counters.cancelled > 20)
@@ -91,16 +91,16 @@ test('after a client has disconnected, its deferred reads do not run and its wri
 })
 
 test('deferred requests are kept for five minutes: then writes run, and reads run only if they are still fetched', () => {
-  const { far, mesh, near } = stage()
+  const { far, mesh, near } = setup()
   const [client, other] = [near.client(), near.client()]
   client.request(`SET ${BIG} ${LONG}`, `SET ${SMALL} 0`)
   client.unsentBytes = 5000
   client.send(...Array.from({ length: 30 }, () => [`GET ${BIG}`, `INCR ${SMALL}`]).flat())
   other.request('PING')
   const nowMs = far.backlog.clock.monotonicMs()
-  far.backlog.onTick(nowMs + far.backlog.limits.restMs - 1)
+  far.backlog.onTick(nowMs + far.backlog.limits.idleTimeoutMs - 1)
   assert.ok(far.backlog.count > 0)
-  far.backlog.onTick(nowMs + far.backlog.limits.restMs)
+  far.backlog.onTick(nowMs + far.backlog.limits.idleTimeoutMs)
   mesh.settle()
   assert.deepEqual([far.backlog.count, far.backlog.heldBytes], [0, 0])
   assert.equal(other.request(`GET ${SMALL}`), '$2\r\n30\r\n')
@@ -112,7 +112,7 @@ test('deferred requests are kept for five minutes: then writes run, and reads ru
 })
 
 test('when a node with deferred replies fails, reads are retried and the outcome of writes is unknown', () => {
-  const { far, near } = stage()
+  const { far, near } = setup()
   const client = near.client()
   client.request(`SET ${BIG} ${LONG}`, `SET ${SMALL} 0`)
   client.unsentBytes = 5000
@@ -126,7 +126,7 @@ test('when a node with deferred replies fails, reads are retried and the outcome
 })
 
 test('backpressure applies to a client that forwards heavily, and to other clients once capacity runs out', () => {
-  const { far, mesh, near } = stage()
+  const { far, mesh, near } = setup()
   near.forwards.flow.limits = { totalBytes: 4000, clientBytes: 2500, startBytes: 2500, longBytes: 500 }
   const [greedy, other] = [near.client(), near.client()]
   greedy.send(...new Array<string>(10).fill(`APPEND ${BIG} ${LONG}`))
@@ -141,8 +141,8 @@ test('backpressure applies to a client that forwards heavily, and to other clien
 })
 
 test('when the reply backlog is full, reads are rerun when their replies are fetched', () => {
-  const { far, mesh, near } = stage()
-  far.backlog.limits = { ...far.backlog.limits, replyBytes: 500, answerBytes: 500, heldBytes: 5000 }
+  const { far, mesh, near } = setup()
+  far.backlog.limits = { ...far.backlog.limits, replyBytes: 500, replyFrameBytes: 500, heldBytes: 5000 }
   near.client().request(`SET ${BIG} ${LONG}`)
   const clients = Array.from({ length: 30 }, () => near.client())
   for (const client of clients) {
@@ -161,7 +161,7 @@ test('when the reply backlog is full, reads are rerun when their replies are fet
 const HUGE = 'y'.repeat(10_000)
 
 /** Thirty clients request the same value concurrently, and do not read the reply until the test allows it. */
-function crowd(near: StageNode): StageClient[] {
+function stalledClients(near: HarnessNode): HarnessClient[] {
   near.client().request(`SET ${BIG} ${HUGE}`, `SET ${SMALL} 0`)
   const clients = Array.from({ length: 30 }, () => near.client())
   for (const client of clients) {
@@ -176,27 +176,27 @@ function crowd(near: StageNode): StageClient[] {
 }
 
 test('a primary builds only a few of the large replies that many clients fetch concurrently', () => {
-  const { far, mesh, near } = stage()
+  const { far, mesh, near } = setup()
   far.backlog.limits.heldBytes = 25_000
-  const clients = crowd(near)
+  const clients = stalledClients(near)
   let bytesMax = 0
   const hold = far.backlog.hold.bind(far.backlog)
-  far.backlog.hold = (...words) => {
-    hold(...words)
+  far.backlog.hold = (...args) => {
+    hold(...args)
     bytesMax = Math.max(bytesMax, far.backlog.heldBytes)
   }
   mesh.settle(() => clients.every(({ hasReply }) => hasReply))
   assert.ok(bytesMax <= 60_000, `${bytesMax}`)
   for (const client of clients) assert.ok(client.read() === `$10000\r\n${HUGE}\r\n`)
   requireNothingLeft(near, far)
-  assert.deepEqual([far.backlog.runningBytes, near.forwards.fetcher.room.reservedBytes], [0, 0])
+  assert.deepEqual([far.backlog.runningBytes, near.forwards.fetcher.budget.reservedBytes], [0, 0])
 })
 
 test('replies awaiting votes from other owners also count toward the limit', () => {
-  const { far, mesh, near } = stage()
+  const { far, mesh, near } = setup()
   far.backlog.limits.heldBytes = 25_000
   near.client().request(`SET ${BIG} ${HUGE}`)
-  far.deafTo.add(near.id)
+  far.dropsFramesTo.add(near.id)
   for (let i = 0; i < 30; i++) {
     const client = near.client()
     client.session.readLevel = 'quorum'
@@ -207,10 +207,10 @@ test('replies awaiting votes from other owners also count toward the limit', () 
 })
 
 test('large replies wait for buffer space at the coordinator, and small ones do not', () => {
-  const { far, mesh, near } = stage()
+  const { far, mesh, near } = setup()
   near.forwards.fetcher.limits.heldBytes = 25_000
-  const clients = crowd(near)
-  const served = (): StageClient[] => clients.filter(({ hasReply }) => hasReply)
+  const clients = stalledClients(near)
+  const served = (): HarnessClient[] => clients.filter(({ hasReply }) => hasReply)
   const untilMs = mesh.nowMs + 100
   mesh.settle(() => mesh.nowMs > untilMs)
   assert.deepEqual([served().length, clients[2]!.hasReply], [3, true])
@@ -226,9 +226,9 @@ test('large replies wait for buffer space at the coordinator, and small ones do 
 })
 
 test('a client that reads nothing for ten seconds while others need its buffer space is closed, but a slow one is not', () => {
-  const { mesh, near } = stage()
+  const { mesh, near } = setup()
   near.forwards.fetcher.limits.heldBytes = 15_000
-  const [stuck, slow, next] = crowd(near) as [StageClient, StageClient, StageClient]
+  const [stuck, slow, next] = stalledClients(near) as [HarnessClient, HarnessClient, HarnessClient]
   const startMs = mesh.nowMs
   mesh.settle(() => {
     if (slow.hasReply) slow.unsentBytes = 10_000 - Math.floor((mesh.nowMs - startMs) / 1000)
@@ -242,7 +242,7 @@ test('a client that reads nothing for ten seconds while others need its buffer s
 })
 
 test('a large reply to a write reaches its client even if its frame is released before the write commits', () => {
-  const { far, near } = stage()
+  const { far, near } = setup()
   const client = near.client()
   client.request(`SET ${BIG} ${HUGE}`)
   assert.equal(client.request(`GETDEL ${BIG}`).slice(0, 10), '$10000\r\nyy')

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { slotOf } from '../../src/store/index/hash-slot.ts'
-import { MeshStage, type StageNode } from './mesh-stage.ts'
+import { MeshHarness, type HarnessNode } from './mesh-stage.ts'
 
 const VALUE = 'v'.repeat(500)
 const OK = '+OK\r\n'
@@ -19,40 +19,40 @@ function tagOf(node: number): string {
   }
 }
 
-function limit(node: StageNode, policy: string, bytes: number): void {
+function limit(node: HarnessNode, policy: string, bytes: number): void {
   const { settings } = node.node.eviction
   settings.policy = policy
   settings.maxmemoryBytes = node.node.space.usedBytes() + bytes
 }
 
-function countOf(stage: MeshStage, tag: string): number {
-  const keys = stage.nodes[0]!.client().request(`KEYS ${tag}*`)
+function countOf(harness: MeshHarness, tag: string): number {
+  const keys = harness.nodes[0]!.client().request(`KEYS ${tag}*`)
   return Number(/^\*(\d+)/.exec(keys)![1])
 }
 
 test('a node that is full of replica keys refuses no writes, and keeps the keys of its own slots', () => {
-  const stage = new MeshStage(3)
+  const harness = new MeshHarness(3)
   const [tenant, other] = [tagOf(0), tagOf(1)]
-  for (const node of stage.nodes) limit(node, 'allkeys-lru', 1_000_000)
-  const [first, second] = [stage.nodes[0]!.client(), stage.nodes[1]!.client()]
+  for (const node of harness.nodes) limit(node, 'allkeys-lru', 1_000_000)
+  const [first, second] = [harness.nodes[0]!.client(), harness.nodes[1]!.client()]
   for (let i = 0; i < 3000; i++) assert.equal(first.request(`SET ${tenant}:${i} ${VALUE}`), OK)
   for (let i = 0; i < 300; i++) assert.equal(second.request(`SET ${other}:${i} ${VALUE}`), OK)
-  stage.settle()
-  for (const { node } of stage.nodes) assert.ok(!node.eviction.isOverLimit(), `${node.space.usedBytes()}`)
-  const [tenants, others] = [countOf(stage, tenant), countOf(stage, other)]
+  harness.settle()
+  for (const { node } of harness.nodes) assert.ok(!node.eviction.isOverLimit(), `${node.space.usedBytes()}`)
+  const [tenants, others] = [countOf(harness, tenant), countOf(harness, other)]
   assert.ok(others > 200, `${others} of 300 are left`)
   assert.ok(tenants > 1000, `${tenants} of 3000 are left`)
 })
 
 test('a full node requests the eviction of no more memory than it needs', () => {
-  const stage = new MeshStage(3)
-  const client = stage.nodes[0]!.client()
+  const harness = new MeshHarness(3)
+  const client = harness.nodes[0]!.client()
   const tags = [0, 1, 2].map(tagOf)
   for (let i = 0; i < 3000; i++) client.request(`SET ${tags[i % 3]}:${i} ${VALUE}`)
-  for (const node of stage.nodes) limit(node, 'allkeys-random', -1_000_000)
-  for (const { node } of stage.nodes) node.eviction.makeRoom(4096)
-  stage.settle()
-  for (const { node } of stage.nodes) {
+  for (const node of harness.nodes) limit(node, 'allkeys-random', -1_000_000)
+  for (const { node } of harness.nodes) node.eviction.reclaimMemory(4096)
+  harness.settle()
+  for (const { node } of harness.nodes) {
     const { settings } = node.eviction
     const usedBytes = node.space.usedBytes()
     assert.ok(
@@ -63,26 +63,26 @@ test('a full node requests the eviction of no more memory than it needs', () => 
 })
 
 test('with noeviction, a write is refused as soon as one owner is full and succeeds once memory is freed', () => {
-  const stage = new MeshStage(3)
+  const harness = new MeshHarness(3)
   const tag = tagOf(0)
-  for (const node of stage.nodes) limit(node, 'noeviction', node.id === 'node-2' ? 20_000 : 10_000_000)
-  const client = stage.nodes[0]!.client()
+  for (const node of harness.nodes) limit(node, 'noeviction', node.id === 'node-2' ? 20_000 : 10_000_000)
+  const client = harness.nodes[0]!.client()
   let stored = 0
   while (stored < 1000 && client.request(`SET ${tag}:${stored} ${VALUE}`) === OK) stored++
   assert.ok(stored > 10 && stored < 100, `${stored}`)
   assert.match(client.request(`SET ${tag} v`), OUT_OF_MEMORY)
-  assert.match(stage.nodes[1]!.client().request(`SET ${tag} v`), OUT_OF_MEMORY)
+  assert.match(harness.nodes[1]!.client().request(`SET ${tag} v`), OUT_OF_MEMORY)
   assert.match(client.request(`GET ${tag}:1`), /^\$500/)
   for (let i = 0; i < 10; i++) client.request(`DEL ${tag}:${i}`)
   assert.equal(client.request(`SET ${tag} v`), OK)
 })
 
 test('a full node evicts keys of its own slots if the other primary is unreachable', () => {
-  const stage = new MeshStage(3)
+  const harness = new MeshHarness(3)
   const [tenant, own] = [tagOf(0), tagOf(1)]
-  const client = stage.nodes[1]!.client()
+  const client = harness.nodes[1]!.client()
   for (let i = 0; i < 100; i++) client.request(`SET ${tenant}:${i} ${VALUE}`, `SET ${own}:${i} ${VALUE}`)
-  stage.nodes[1]!.deafTo.add('node-0')
-  limit(stage.nodes[1]!, 'allkeys-lru', -10_000)
+  harness.nodes[1]!.dropsFramesTo.add('node-0')
+  limit(harness.nodes[1]!, 'allkeys-lru', -10_000)
   for (let i = 100; i < 300; i++) assert.equal(client.request(`SET ${own}:${i} ${VALUE}`), OK)
 })

@@ -4,16 +4,16 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { FlowControl } from '../../src/routing/forwarding/flow-control.ts'
-import { ownSession } from '../../src/session/own-session.ts'
+import { createInternalSession } from '../../src/session/own-session.ts'
 
 const KB = 1024
 
 /** A client that always has more to send, 32 KB at a time; each request takes `costMs` at the node that runs it. */
-function stage() {
+function setup() {
   let nowMs = 0
   let isHeld = false
   const connection = {
-    ...ownSession().connection,
+    ...createInternalSession().connection,
     hold: () => void (isHeld = true),
     release: () => void (isHeld = false),
   }
@@ -38,19 +38,19 @@ function stage() {
 }
 
 test('a client with cheap requests may have up to 1 MB of them in flight', () => {
-  const { send } = stage()
+  const { send } = setup()
   send(1000, 0.1)
   assert.ok(send(1000, 0.1) > 1000 * KB)
 })
 
 test('a client with expensive requests may have only a few in flight, so that other clients do not wait for them', () => {
-  const { send } = stage()
+  const { send } = setup()
   send(100, 6)
   assert.equal(send(100, 6), 160 * KB)
 })
 
 test('an idle client restarts with a small window, because the current cost of its requests is unknown', () => {
-  const { rest, send } = stage()
+  const { rest, send } = setup()
   send(1000, 0.1)
   rest(2000)
   assert.ok(send(20, 6) <= 288 * KB)

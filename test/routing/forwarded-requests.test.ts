@@ -8,7 +8,7 @@ import { requestBody } from '../../src/routing/forwarding/forward-codec.ts'
 import { Forwarded, type ForwardedHost } from '../../src/routing/forwarding/forwarded-requests.ts'
 import { keepArgs } from '../../src/session/kept-args.ts'
 import { TRUSTED } from '../../src/users/user.ts'
-import { buffersMade } from '../support/made-buffers.ts'
+import { recordAllocations } from '../support/made-buffers.ts'
 import { NO_LEASES } from '../support/no-leases.ts'
 
 test('a frame reuses the buffers of the previous one', () => {
@@ -22,19 +22,19 @@ test('a frame reuses the buffers of the previous one', () => {
     onTurnEnd: () => {},
   }
   const body = requestBody(0, 0, Buffer.from('*1\r\n$4\r\nPING\r\n'))
-  const answers: string[] = []
+  const replies: string[] = []
   const serve = (): void => {
     const respond = (bytes: Buffer | undefined, length: number): void => {
-      answers.push(bytes!.toString('latin1', 8, length))
+      replies.push(bytes!.toString('latin1', 8, length))
     }
     new Forwarded(host, 0, respond).begin('p', body).run()
   }
   serve()
-  const made = buffersMade(() => {
+  const made = recordAllocations(() => {
     for (let i = 0; i < 100; i++) serve()
   })
   assert.deepEqual(made, [])
-  assert.deepEqual(answers, new Array(101).fill('+OK\r\n'))
+  assert.deepEqual(replies, new Array(101).fill('+OK\r\n'))
 })
 
 test('bytes after the last request of a frame are not mistaken for the start of the next', () => {

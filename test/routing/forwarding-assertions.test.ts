@@ -12,8 +12,8 @@ import { Parking } from '../../src/routing/forwarding/parking.ts'
 import { MALFORMED } from '../../src/routing/forwarding/refusals.ts'
 import { RequestWriter } from '../../src/routing/forwarding/request-writer.ts'
 import { SplitRequest } from '../../src/routing/forwarding/split-request.ts'
-import type { SubRequestParts } from '../../src/routing/forwarding/sub-request-sender.ts'
-import { ownSession } from '../../src/session/own-session.ts'
+import type { SubRequestDeps } from '../../src/routing/forwarding/sub-request-sender.ts'
+import { createInternalSession } from '../../src/session/own-session.ts'
 import { ReplyPlaceholder } from '../../src/session/reply-placeholder.ts'
 
 const OK = Buffer.from('+OK\r\n')
@@ -27,7 +27,7 @@ function splitWith(reply: string): SplitRequest {
     roles: { primaries: [0], table: { members: ['p'] } },
     sender: { send: () => true },
     writer: new RequestWriter(),
-  } as unknown as SubRequestParts
+  } as unknown as SubRequestDeps
   const nature = { name: 'mget', step: 1, isWrite: false, database: 0, clientFlags: 0 }
   const request = new SplitRequest(parts, nature, Args.from('MGET', 'a', 'b'), ignore)
   request.fillReply(0, Buffer.from(reply))
@@ -35,11 +35,11 @@ function splitWith(reply: string): SplitRequest {
 }
 
 test('a second reply, outcome or parked request fails an assertion', () => {
-  const place = new ReplyPlaceholder(ownSession())
+  const place = new ReplyPlaceholder(createInternalSession())
   const early = new EarlyReplies(1000)
   const number = early.open()
   const parking = new Parking(ignore, ignore, nowMs)
-  const session = ownSession()
+  const session = createInternalSession()
   const flow = new FlowControl(() => undefined, nowMs)
   flow.add(1, 8192)
   for (const call of [

@@ -8,12 +8,12 @@ import { RefusedClients } from '../../src/routing/forwarding/client-order.ts'
 import { Frame, newItem } from '../../src/routing/forwarding/forward-frame.ts'
 import type { ForwardOutcome } from '../../src/routing/forwarding/reply-fetcher.ts'
 import { type ForwardPorts, Forwards } from '../../src/routing/forwarding.ts'
-import { buffersMade } from '../support/made-buffers.ts'
+import { recordAllocations } from '../support/made-buffers.ts'
 import { NO_FENCING } from '../support/no-fencing.ts'
 
-const SHED: ForwardOutcome = { kind: 'failed', hasRunMaybe: false, isOverloaded: true }
+const SHED: ForwardOutcome = { kind: 'failed', mayHaveRun: false, isOverloaded: true }
 
-function stage(ports: Partial<ForwardPorts> = {}) {
+function harness(ports: Partial<ForwardPorts> = {}) {
   const requests: {
     peerId: string
     previous: number
@@ -43,13 +43,13 @@ function stage(ports: Partial<ForwardPorts> = {}) {
     },
     wake: () => {},
     withScript: () => undefined,
-    onRoom: () => void rooms.push(forwards.count),
+    onCapacity: () => void rooms.push(forwards.count),
     ...ports,
   })
-  const taker = { fillReply: (_place: number, reply: Buffer) => void replies.push(reply.toString('latin1')) }
+  const receiver = { fillReply: (_place: number, reply: Buffer) => void replies.push(reply.toString('latin1')) }
   const send = (words: string, isWrite = true): void => {
     const args = Args.from(...words.split(' '))
-    forwards.forward('p', args, newItem({ taker, slot: 1, isPlain: true, isWrite, clientFlags: 1 << 7 }))
+    forwards.forward('p', args, newItem({ receiver, slot: 1, isPlain: true, isWrite, clientFlags: 1 << 7 }))
   }
   const wait = (): number => {
     let longestMs = 0
@@ -63,35 +63,35 @@ function stage(ports: Partial<ForwardPorts> = {}) {
 }
 
 test('forwarded requests count against the limit until their replies arrive', () => {
-  const { requests, forwards, send } = stage()
+  const { requests, forwards, send } = harness()
   forwards.limits.countMax = 2
-  assert.equal(forwards.hasRoom(1), true)
+  assert.equal(forwards.hasCapacity(1), true)
   send('SET a 1')
   send('SET b 2')
-  assert.deepEqual([forwards.count, forwards.hasRoom(1), forwards.counters.delayed], [2, false, 1])
+  assert.deepEqual([forwards.count, forwards.hasCapacity(1), forwards.counters.delayed], [2, false, 1])
   forwards.flush()
-  requests[0]!.callback({ kind: 'failed', hasRunMaybe: true, isOverloaded: false })
-  assert.deepEqual([forwards.count, forwards.bytes, forwards.hasRoom(1)], [0, 0, true])
+  requests[0]!.callback({ kind: 'failed', mayHaveRun: true, isOverloaded: false })
+  assert.deepEqual([forwards.count, forwards.bytes, forwards.hasCapacity(1)], [0, 0, true])
 })
 
 test('the bytes of forwarded requests are also counted, including while they await a retry', () => {
-  const { requests, forwards, send, wait } = stage()
+  const { requests, forwards, send, wait } = harness()
   forwards.limits.bytesMax = 100
   send(`SET a ${'x'.repeat(100)}`)
-  assert.equal(forwards.hasRoom(1), false)
+  assert.equal(forwards.hasCapacity(1), false)
   const { bytes } = forwards
   forwards.flush()
-  requests[0]!.callback({ kind: 'failed', hasRunMaybe: false, isOverloaded: false })
+  requests[0]!.callback({ kind: 'failed', mayHaveRun: false, isOverloaded: false })
   assert.deepEqual([forwards.count, forwards.bytes], [1, bytes])
   wait()
   assert.deepEqual([forwards.count, forwards.bytes], [1, bytes])
   forwards.flush()
-  requests[1]!.callback({ kind: 'failed', hasRunMaybe: true, isOverloaded: false })
+  requests[1]!.callback({ kind: 'failed', mayHaveRun: true, isOverloaded: false })
   assert.deepEqual([forwards.count, forwards.bytes], [0, 0])
 })
 
 test('a batch of requests too large for one frame is sent in several, in order', () => {
-  const { requests, forwards, send } = stage()
+  const { requests, forwards, send } = harness()
   forwards.limits.frameBytes = 200
   for (let i = 0; i < 5; i++) send(`SET key:${i} ${'x'.repeat(60)}`)
   forwards.flush()
@@ -101,7 +101,7 @@ test('a batch of requests too large for one frame is sent in several, in order',
 
 test('a request to an overloaded node is retried twice, and then the client gets -TRYAGAIN', () => {
   for (const isWrite of [true, false]) {
-    const { requests, forwards, replies, send, wait } = stage()
+    const { requests, forwards, replies, send, wait } = harness()
     send('GET a', isWrite)
     for (let attempt = 0; attempt < 3; attempt++) {
       forwards.flush()
@@ -117,10 +117,10 @@ test('a request to an overloaded node is retried twice, and then the client gets
 })
 
 test('a frame refused for lack of capacity does not block the next one', () => {
-  const { requests, forwards, send } = stage()
+  const { requests, forwards, send } = harness()
   send('SET a 1')
   forwards.flush()
-  requests[0]!.callback({ kind: 'failed', hasRunMaybe: true, isOverloaded: false })
+  requests[0]!.callback({ kind: 'failed', mayHaveRun: true, isOverloaded: false })
   send('SET a 2')
   forwards.flush()
   requests[1]!.callback(SHED)
@@ -134,7 +134,7 @@ test('a frame refused for lack of capacity does not block the next one', () => {
 
 test('frames sent after a refused frame do not overtake its requests', () => {
   for (const hasLeft of [true, false]) {
-    const { requests, forwards, send, wait } = stage()
+    const { requests, forwards, send, wait } = harness()
     send('SET a v1')
     forwards.flush()
     send('SET a v2')
@@ -143,7 +143,7 @@ test('frames sent after a refused frame do not overtake its requests', () => {
     forwards.flush()
     assert.equal(requests[1]!.previous, 1, 'the peer must not run it')
     wait()
-    requests[1]!.callback({ kind: 'out-of-order', lastTaken: 0 })
+    requests[1]!.callback({ kind: 'out-of-order', lastAccepted: 0 })
     wait()
     forwards.flush()
     assert.deepEqual(
@@ -157,7 +157,7 @@ test('frames sent after a refused frame do not overtake its requests', () => {
 })
 
 test('a refused request waits for earlier ones, but skips its retry delay once the slot has a new primary', () => {
-  const { due, primary, requests, forwards, send } = stage()
+  const { due, primary, requests, forwards, send } = harness()
   const look = (): void => {
     due
       .splice(
@@ -181,7 +181,7 @@ test('a refused request waits for earlier ones, but skips its retry delay once t
 })
 
 test('after refusing a request, a node refuses later ones from the same client until one is retried', () => {
-  const roles = { isTogether: false, counters: { primariesGained: 0 } }
+  const roles = { isSinglePrimary: false, counters: { primariesGained: 0 } }
   let nowMs = 0
   const refused = new RefusedClients(roles as SlotRoles, () => nowMs)
   refused.limits.countMax = 2
@@ -204,7 +204,7 @@ test('after refusing a request, a node refuses later ones from the same client u
 })
 
 test('the memory of completed requests is reused', () => {
-  const { requests, forwards, replies, send } = stage()
+  const { requests, forwards, replies, send } = harness()
   const bytes = Buffer.from([1, 0, 0, 0, 4, 0, 0, 0, ...Buffer.from(':12\r')])
   const sendAndAnswer = (): void => {
     send('INCR a')
@@ -212,7 +212,7 @@ test('the memory of completed requests is reused', () => {
     requests.shift()!.callback({ kind: 'answer', bytes, start: 0, end: bytes.length })
   }
   sendAndAnswer()
-  const made = buffersMade(() => {
+  const made = recordAllocations(() => {
     for (let i = 0; i < 100; i++) sendAndAnswer()
   })
   assert.deepEqual([made, replies.length], [[], 101])
@@ -223,7 +223,7 @@ test('an in-doubt write that no node has seen is retried on at most one other no
     ['q', ['p', 'q']],
     ['p', ['p']],
   ] as const) {
-    const { forwards, primary, replies, requests, send, wait } = stage({
+    const { forwards, primary, replies, requests, send, wait } = harness({
       mayRepeat: () => true,
       inDoubt: { isDeciding: () => false, decide: (_id, done) => done(0) },
     })
@@ -231,7 +231,7 @@ test('an in-doubt write that no node has seen is retried on at most one other no
     primary.id = nextId
     for (let at = 0; at < 3; at++) {
       forwards.flush()
-      requests[at]?.callback({ kind: 'failed', hasRunMaybe: true, isOverloaded: false })
+      requests[at]?.callback({ kind: 'failed', mayHaveRun: true, isOverloaded: false })
       wait()
       primary.id = 'r'
     }
@@ -257,12 +257,12 @@ test('a finished frame releases its large buffer for the next large frame and ke
 })
 
 test('a read is retried on the next primary only if it is small, because a large one may have crashed the first', () => {
-  const { forwards, primary, replies, requests, send, wait } = stage()
+  const { forwards, primary, replies, requests, send, wait } = harness()
   send('GET short', false)
   send(`GET ${'x'.repeat(2 ** 20)}`, false)
   forwards.flush()
   primary.id = 'next'
-  requests[0]!.callback({ kind: 'failed', hasRunMaybe: true, isOverloaded: false })
+  requests[0]!.callback({ kind: 'failed', mayHaveRun: true, isOverloaded: false })
   wait()
   forwards.flush()
   assert.match(replies.join(), /^-TIMEOUT .* it is not retried on another node\r\n$/)

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Args } from '../../resp/index.ts'
-import { frameNumberOf, rawsAt } from '../../src/routing/forwarding/forward-codec.ts'
+import { frameNumberOf, rawRequestsOffset } from '../../src/routing/forwarding/forward-codec.ts'
 import { NO_TRIES, newItem } from '../../src/routing/forwarding/forward-frame.ts'
 import { FrameOrder } from '../../src/routing/forwarding/frame-order.ts'
 import { Forwards } from '../../src/routing/forwarding.ts'
@@ -27,19 +27,19 @@ function lossyPair(lossShare: number, seed: number) {
       const own = Buffer.from(body.subarray(0, length))
       if (isBreaking) {
         isBreaking = false
-        return clock.after(1, () => callback({ kind: 'failed', hasRunMaybe: true, isOverloaded: false }))
+        return clock.after(1, () => callback({ kind: 'failed', mayHaveRun: true, isOverloaded: false }))
       }
       if (rng() < lossShare)
-        return clock.after(2, () => callback({ kind: 'failed', hasRunMaybe: false, isOverloaded: true }))
+        return clock.after(2, () => callback({ kind: 'failed', mayHaveRun: false, isOverloaded: true }))
       clock.after(1, () => {
-        if (order.takes('a', BIRTH, previous, frameNumberOf(own))) {
-          const numbers = [...own.toString('latin1', rawsAt(own)).matchAll(/k\r\n\$\d+\r\n(\d+)/g)]
+        if (order.tryAccept('a', BIRTH, previous, frameNumberOf(own))) {
+          const numbers = [...own.toString('latin1', rawRequestsOffset(own)).matchAll(/k\r\n\$\d+\r\n(\d+)/g)]
           ran.push(...numbers.map((match) => Number(match[1])))
           const bytes = repliesTo(numbers.length)
           clock.after(1, () => callback({ kind: 'answer', bytes, start: 0, end: bytes.length }))
         } else {
           const lastTaken = order.lastOf('a', BIRTH)
-          clock.after(1, () => callback({ kind: 'out-of-order', lastTaken }))
+          clock.after(1, () => callback({ kind: 'out-of-order', lastAccepted: lastTaken }))
         }
       })
     },
@@ -53,9 +53,9 @@ function lossyPair(lossShare: number, seed: number) {
     },
     wake: () => {},
     withScript: () => undefined,
-    onRoom: () => {},
+    onCapacity: () => {},
   })
-  const taker = { fillReply: (_place: number, reply: Buffer) => void replies.push(reply.toString('latin1')) }
+  const receiver = { fillReply: (_place: number, reply: Buffer) => void replies.push(reply.toString('latin1')) }
   const send = (number: number): void => {
     const fields = {
       slot: 1,
@@ -66,7 +66,7 @@ function lossyPair(lossShare: number, seed: number) {
       origin: null,
       request: 0,
     }
-    const item = newItem({ taker, ...fields })
+    const item = newItem({ receiver, ...fields })
     forwards.forward('b', Args.from('SET', 'k', String(number)), item)
   }
   const breakNext = (): void => void (isBreaking = true)
@@ -116,18 +116,18 @@ test('after a link fails with a frame in flight, later frames run once and in or
 
 test('a frame of a closed link does not run after a later frame has arrived', () => {
   const order = new FrameOrder(() => true)
-  assert.ok(order.takes('a', BIRTH, 0, 1))
-  assert.ok(order.takes('a', BIRTH, 1, 3))
-  assert.ok(!order.takes('a', BIRTH, 1, 2))
+  assert.ok(order.tryAccept('a', BIRTH, 0, 1))
+  assert.ok(order.tryAccept('a', BIRTH, 1, 3))
+  assert.ok(!order.tryAccept('a', BIRTH, 1, 2))
   assert.equal(order.lastOf('a', BIRTH), 3)
-  assert.ok(order.takes('a', BIRTH + 1, 0, 1), 'a new life begins anew')
-  assert.ok(!order.takes('a', BIRTH, 3, 4), 'and ends the one before')
+  assert.ok(order.tryAccept('a', BIRTH + 1, 0, 1), 'a new life begins anew')
+  assert.ok(!order.tryAccept('a', BIRTH, 3, 4), 'and ends the one before')
 })
 
 test('over the limit of tracked peers, the first disconnected one is evicted', () => {
   const order = new FrameOrder((peerId) => peerId === 'a')
   order.limits.peersMax = 2
-  for (const id of ['a', 'b', 'c']) order.takes(id, BIRTH, 0, 7)
+  for (const id of ['a', 'b', 'c']) order.tryAccept(id, BIRTH, 0, 7)
   assert.deepEqual(
     ['a', 'b', 'c'].map((id) => order.lastOf(id, BIRTH)),
     [7, 0, 7],
@@ -137,10 +137,10 @@ test('over the limit of tracked peers, the first disconnected one is evicted', (
 test('requests of a restarted node are accepted even if its clock was set back', () => {
   const order = new FrameOrder(() => true)
   const [before, after] = [2000, 1000]
-  assert.ok(order.takes('a', before, 0, 1))
-  assert.ok(order.takes('a', before, 1, 2))
-  assert.ok(!order.takes('a', after, 1, 2), 'a frame before it is missing')
+  assert.ok(order.tryAccept('a', before, 0, 1))
+  assert.ok(order.tryAccept('a', before, 1, 2))
+  assert.ok(!order.tryAccept('a', after, 1, 2), 'a frame before it is missing')
   assert.equal(order.lastOf('a', after), 0)
-  assert.ok(order.takes('a', after, 0, 3))
-  assert.ok(order.takes('a', after, 3, 4))
+  assert.ok(order.tryAccept('a', after, 0, 3))
+  assert.ok(order.tryAccept('a', after, 3, 4))
 })

@@ -3,24 +3,24 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { InDoubtFrames, type InDoubtParts } from '../../src/routing/forwarding/in-doubt-frames.ts'
+import { InDoubtFrames, type InDoubtDeps } from '../../src/routing/forwarding/in-doubt-frames.ts'
 import { Verbs } from '../../src/transport/verb-handlers.ts'
-import { type VerbRow, verbs } from '../../src/transport/verbs.ts'
+import { type VerbSpec, verbs } from '../../src/transport/verbs.ts'
 
 const PRIMARY = { id: 'primary', birth: 5 }
 
-function stage() {
+function harness() {
   const handlers = new Verbs()
   const links: { id: string }[] = []
   const frames = new InDoubtFrames({
     handlers,
     pool: { linkCountTo: () => links.length },
-  } as unknown as InDoubtParts)
-  const receive = (peer: object, { number }: VerbRow, fields: unknown[], body = ''): unknown => {
+  } as unknown as InDoubtDeps)
+  const receive = (peer: object, { number }: VerbSpec, fields: unknown[], body = ''): unknown => {
     let reply: unknown
     const answer = (_correlation: number, [last]: unknown[]): void => void (reply = last)
     const arrival = { fields, bytes: Buffer.from(body), start: 0, end: body.length }
-    handlers.handlerOf(number)!({ peer, answer, fail: () => (reply = 'later') } as never, arrival as never)
+    handlers.handlerOf(number)!({ peer, reply: answer, fail: () => (reply = 'later') } as never, arrival as never)
     return reply
   }
   return {
@@ -34,7 +34,7 @@ function stage() {
 }
 
 test('a node reports the last frame only once no more messages can arrive from that process', () => {
-  const { frames, lastTaken, links, taken } = stage()
+  const { frames, lastTaken, links, taken } = harness()
   taken('c', 8)
   taken('c', 7)
   assert.equal(lastTaken('c'), 'later')
@@ -49,14 +49,14 @@ test('a node reports the last frame only once no more messages can arrive from t
 })
 
 test('a node reports nothing for a different generation of the primary or the coordinator', () => {
-  const { frames, lastTaken, taken } = stage()
+  const { frames, lastTaken, taken } = harness()
   taken('c', 8)
   frames.onRefused(PRIMARY.id)
   assert.deepEqual([lastTaken('c', 2), lastTaken('c', 1, { ...PRIMARY, birth: 6 })], [0, 0])
 })
 
 test('a node tracks frames for 1024 coordinators, and ignores frames reported by an edge node', () => {
-  const { frames, lastTaken, taken } = stage()
+  const { frames, lastTaken, taken } = harness()
   for (let i = 0; i <= 1024; i++) taken(`c${i}`, 1)
   taken('c0', 2)
   taken('c0', 3, { ...PRIMARY, isEdge: true })

@@ -4,15 +4,15 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Args } from '../../resp/index.ts'
-import { carriedBytesMax } from '../../src/transport/frame.ts'
-import { keyOf, MeshStage } from './mesh-stage.ts'
+import { payloadBytesMax } from '../../src/transport/frame.ts'
+import { keyOf, MeshHarness } from './mesh-stage.ts'
 
 const [A, B] = [0, 1].map((number) => keyOf(number, 'key')) as [string, string]
 const VALUE = 'x'.repeat(6 * 1024 * 1024)
 
 test('a large batch of requests to one node is sent in several frames, in order', () => {
-  const stage = new MeshStage(3)
-  const node = stage.nodes[0]!
+  const harness = new MeshHarness(3)
+  const node = harness.nodes[0]!
   node.forwards.flow.limits = { totalBytes: 1e9, clientBytes: 1e9, startBytes: 1e9, longBytes: 4096 }
   const client = node.client()
   const replies = client.request(
@@ -26,11 +26,11 @@ test('a large batch of requests to one node is sent in several frames, in order'
 })
 
 test('a request too long for a frame is refused without effect, whichever node its key is on', () => {
-  const stage = new MeshStage(3)
-  const node = stage.nodes[0]!
+  const harness = new MeshHarness(3)
+  const node = harness.nodes[0]!
   for (const key of [A, B]) {
     const args = Args.from('SET', key, 'v')
-    args.requestEnd = args.requestStart + carriedBytesMax + 1
+    args.requestEnd = args.requestStart + payloadBytesMax + 1
     const { session } = node.client()
     node.turn(session, args)
     const { bytes, length } = session.writer
@@ -40,21 +40,21 @@ test('a request too long for a frame is refused without effect, whichever node i
 })
 
 test('in a mesh a string cannot grow beyond what fits into a frame', () => {
-  const stage = new MeshStage(3)
-  const client = stage.nodes[0]!.client()
+  const harness = new MeshHarness(3)
+  const client = harness.nodes[0]!.client()
   client.request('CONFIG SET proto-max-bulk-len 2gb')
   assert.match(
-    client.request(`SETRANGE ${A} ${carriedBytesMax} x`),
+    client.request(`SETRANGE ${A} ${payloadBytesMax} x`),
     /^-ERR string exceeds maximum allowed size/,
   )
   assert.equal(client.request(`EXISTS ${A}`), ':0\r\n')
 })
 
 test('a read command is stopped when its reply grows too long, on any node; a pop is not', () => {
-  const stage = new MeshStage(3)
-  for (const node of stage.nodes) node.settings.replyBytesMax = 2 ** 20
-  const client = stage.nodes[0]!.client()
-  for (const node of stage.nodes) node.client().request('CONFIG SET proto-max-reply-len 1mb')
+  const harness = new MeshHarness(3)
+  for (const node of harness.nodes) node.settings.replyBytesMax = 2 ** 20
+  const client = harness.nodes[0]!.client()
+  for (const node of harness.nodes) node.client().request('CONFIG SET proto-max-reply-len 1mb')
   const long = 'y'.repeat(300_000)
   const keys = Array.from({ length: 9 }, (_, i) => keyOf(i % 3, `long${i}`))
   for (const key of keys) client.request(`SET ${key} ${long}`)
@@ -69,9 +69,9 @@ test('a read command is stopped when its reply grows too long, on any node; a po
 })
 
 test('writes of a forwarded pipeline are refused once the earlier ones have used up the budget', () => {
-  const stage = new MeshStage(3)
-  for (const node of stage.nodes) node.client().request('CONFIG SET request-memory-limit 1mb')
-  const client = stage.nodes[0]!.client()
+  const harness = new MeshHarness(3)
+  for (const node of harness.nodes) node.client().request('CONFIG SET request-memory-limit 1mb')
+  const client = harness.nodes[0]!.client()
   client.request(`SETRANGE ${B} 399999 x`)
   const copy = `BITOP NOT ${B} ${B}`
   const replies = client.request(copy, copy, copy, copy, `STRLEN ${B}`)

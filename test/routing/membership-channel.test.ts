@@ -16,12 +16,12 @@ const meta = encodeNodeMeta({ clientPort: 1, httpPort: 2, isReady: true, host: '
 const record = { id: PEER, birth: 7, incarnation: 0, address: 'h:1', roles: [], meta }
 const member = { id: PEER, birth: 7, address: 'h:1', roles: [], status: 'up' as const, upNumber: 2 }
 
-class Stage {
+class Harness {
   nowMs = 1000
   isListening = true
   readonly reported: (readonly [channel: string, message: MembershipMessage])[] = []
   readonly events = new EventBus<GossipEvent>()
-  readonly peers: { id: string; heardMs: number }[] = []
+  readonly peers: { id: string; lastSeenMs: number }[] = []
   readonly channel: MeshChannel
   readonly #channels = new Channels()
 
@@ -35,7 +35,7 @@ class Stage {
     const membership = {
       events: this.events,
       heartbeats: { isRunning: true, peers: () => this.peers.values() as IterableIterator<MonitorPeer> },
-      life: {
+      generation: {
         swim: { get: (id: string) => (id === PEER ? { record, liveness: 'suspect' } : undefined) },
         agreement: { state: { members: new Map([[PEER, member]]) } },
       },
@@ -63,9 +63,9 @@ class Stage {
 }
 
 test('an event is published on the channel of its member, with its liveness and its agreed status', () => {
-  const stage = new Stage()
-  stage.events.emit({ type: 'peer_suspect', id: PEER, record })
-  assert.deepEqual(stage.reported, [
+  const harness = new Harness()
+  harness.events.emit({ type: 'peer_suspect', id: PEER, record })
+  assert.deepEqual(harness.reported, [
     [
       `__system.membership.mesh.${PEER}`,
       {
@@ -82,15 +82,15 @@ test('an event is published on the channel of its member, with its liveness and 
 })
 
 test('changes of status, of the leader and of this node are published, and internal events are not', () => {
-  const stage = new Stage()
-  stage.events.emit({ type: 'member_downed', member: { ...member, status: 'down' } })
-  stage.events.emit({ type: 'member_removed', member: { ...member, status: 'down' }, previous: 'down' })
-  stage.events.emit({ type: 'leader_changed', from: SELF, to: PEER })
-  stage.events.emit({ type: 'self_downed' })
-  stage.events.emit({ type: 'convergence', isConverged: true })
-  stage.events.emit({ type: 'peer_evicted', id: PEER })
+  const harness = new Harness()
+  harness.events.emit({ type: 'member_downed', member: { ...member, status: 'down' } })
+  harness.events.emit({ type: 'member_removed', member: { ...member, status: 'down' }, previous: 'down' })
+  harness.events.emit({ type: 'leader_changed', from: SELF, to: PEER })
+  harness.events.emit({ type: 'self_downed' })
+  harness.events.emit({ type: 'convergence', isConverged: true })
+  harness.events.emit({ type: 'peer_evicted', id: PEER })
   assert.deepEqual(
-    stage.reported.map(([, { event, node, status }]) => [event, node, status]),
+    harness.reported.map(([, { event, node, status }]) => [event, node, status]),
     [
       ['member_downed', PEER, 'down'],
       ['member_removed', PEER, 'removed'],
@@ -99,25 +99,25 @@ test('changes of status, of the leader and of this node are published, and inter
       ['peer_evicted', PEER, 'up'],
     ],
   )
-  assert.equal(stage.reported.at(-1)![1].liveness, 'evicted')
+  assert.equal(harness.reported.at(-1)![1].liveness, 'evicted')
 })
 
 test('the channel reports heartbeats once a second, and nothing for an unresponsive member', () => {
-  const stage = new Stage()
-  stage.peers.push({ id: PEER, heardMs: 0 }, { id: 'silent', heardMs: 0 })
+  const harness = new Harness()
+  harness.peers.push({ id: PEER, lastSeenMs: 0 }, { id: 'silent', lastSeenMs: 0 })
   for (let i = 0; i < 100; i++) {
-    stage.peers[0]!.heardMs = stage.nowMs
-    stage.pass(TICK_MS)
+    harness.peers[0]!.lastSeenMs = harness.nowMs
+    harness.pass(TICK_MS)
   }
-  assert.equal(stage.heartbeatsOf(SELF), 5)
-  assert.equal(stage.heartbeatsOf(PEER), 4, 'the first look only learns when it was heard')
-  assert.equal(stage.heartbeatsOf('silent'), 0)
+  assert.equal(harness.heartbeatsOf(SELF), 5)
+  assert.equal(harness.heartbeatsOf(PEER), 4, 'the first look only learns when it was heard')
+  assert.equal(harness.heartbeatsOf('silent'), 0)
 })
 
 test('nothing is published without subscribers', () => {
-  const stage = new Stage()
-  stage.isListening = false
-  stage.pass(3000)
-  stage.events.emit({ type: 'peer_dead', id: PEER, record })
-  assert.deepEqual(stage.reported, [])
+  const harness = new Harness()
+  harness.isListening = false
+  harness.pass(3000)
+  harness.events.emit({ type: 'peer_dead', id: PEER, record })
+  assert.deepEqual(harness.reported, [])
 })

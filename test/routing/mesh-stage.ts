@@ -18,9 +18,9 @@ import { SERVING, SlotRoles } from '../../src/replication/ownership/slot-roles.t
 import type { KeyName } from '../../src/replication/peer-port.ts'
 import { ReadIndex } from '../../src/replication/reads/read-index.ts'
 import { Batches } from '../../src/replication/writes/batches.ts'
-import { writeLiving } from '../../src/replication/writes/entry-transfer.ts'
+import { writeLiveEntry } from '../../src/replication/writes/entry-transfer.ts'
 import { Replica } from '../../src/replication/writes/replica.ts'
-import { UnconfirmedWrites } from '../../src/replication/writes/unconfirmed-writes.ts'
+import { UncommittedWrites } from '../../src/replication/writes/unconfirmed-writes.ts'
 import { BlockingRequests } from '../../src/routing/blocking/blocking-requests.ts'
 import { frameNumberOf } from '../../src/routing/forwarding/forward-codec.ts'
 import { withScript } from '../../src/routing/forwarding/forward-protocol.ts'
@@ -29,7 +29,7 @@ import {
   type ForwardedHost,
   type RespondForwarded,
 } from '../../src/routing/forwarding/forwarded-requests.ts'
-import { expiryOf, Parking } from '../../src/routing/forwarding/parking.ts'
+import { timeoutErrorFor, Parking } from '../../src/routing/forwarding/parking.ts'
 import { ReplyBacklog } from '../../src/routing/forwarding/reply-backlog.ts'
 import type { ForwardOutcome } from '../../src/routing/forwarding/reply-fetcher.ts'
 import type { RouterSettings } from '../../src/routing/forwarding/router-settings.ts'
@@ -47,24 +47,24 @@ import { ByteWriter } from '../../src/store/byte-writer.ts'
 import { slotOf } from '../../src/store/index/hash-slot.ts'
 import { Tombstones } from '../../src/store/tombstones.ts'
 import { LinkFencing } from '../../src/transport/link-fencing.ts'
-import { Answer, Arrival, type Callback, type Correspondent } from '../../src/transport/link-ports.ts'
+import { PeerReply, IncomingFrame, type Callback, type PeerChannel } from '../../src/transport/link-ports.ts'
 import { Verbs } from '../../src/transport/verb-handlers.ts'
-import type { VerbRow } from '../../src/transport/verbs.ts'
+import type { VerbSpec } from '../../src/transport/verbs.ts'
 import { TRUSTED } from '../../src/users/user.ts'
 import { NO_FENCING } from '../support/no-fencing.ts'
 import { NO_LEASES } from '../support/no-leases.ts'
-import { ownersInTurn } from '../support/owners-in-turn.ts'
+import { roundRobinOwners } from '../support/owners-in-turn.ts'
 import { Prng } from '../support/prng.ts'
-import { StageClient } from './stage-client.ts'
+import { HarnessClient } from './stage-client.ts'
 
-const PATIENCE_MS = 30_000
+const SETTLE_TIMEOUT_MS = 30_000
 
-export class MeshStage {
+export class MeshHarness {
   nowMs = 1_750_000_000_000
   readonly count: number
   /** The number of publish frames that nodes have sent. */
   messageFrames = 0
-  readonly nodes: StageNode[] = []
+  readonly nodes: HarnessNode[] = []
   readonly alive = new Set<string>()
   /** Slots with a new primary stay in recovery until the test releases them. */
   isRecoveryHeld = false
@@ -76,8 +76,8 @@ export class MeshStage {
     this.count = count
     const ids = Array.from({ length: count }, (_, i) => `node-${i}`)
     for (const id of ids) this.alive.add(id)
-    this.table = ownersInTurn(ids, copies)
-    for (const [i, id] of ids.entries()) this.nodes.push(new StageNode(this, id, i + 1))
+    this.table = roundRobinOwners(ids, copies)
+    for (const [i, id] of ids.entries()) this.nodes.push(new HarnessNode(this, id, i + 1))
     for (const node of this.nodes) for (const id of ids) if (id !== node.id) node.counts.onLinkUp(id, false)
     for (const node of this.nodes) for (const id of ids) if (id !== node.id) node.eviction.onLinkUp(id)
     this.update()
@@ -96,15 +96,15 @@ export class MeshStage {
   }
 
   /** Closes the link between two nodes and opens a new one. */
-  relink(one: number, other: number): void {
-    const [first, second] = [this.nodes[one]!, this.nodes[other]!]
+  relink(firstIndex: number, secondIndex: number): void {
+    const [first, second] = [this.nodes[firstIndex]!, this.nodes[secondIndex]!]
     first.waits.onLinkDown(second.id)
     second.waits.onLinkDown(first.id)
     first.waits.onLinkUp(second.id, 0)
     second.waits.onLinkUp(first.id, 0)
   }
 
-  node(id: string): StageNode {
+  node(id: string): HarnessNode {
     return this.nodes.find((node) => node.id === id)!
   }
 
@@ -119,17 +119,17 @@ export class MeshStage {
 
   /** Delivers all queued frames and advances time until `isDone` returns true or the timeout expires. */
   settle(isDone: () => boolean = () => false): void {
-    const endMs = this.nowMs + PATIENCE_MS
+    const endMs = this.nowMs + SETTLE_TIMEOUT_MS
     for (;;) {
       for (const node of this.nodes) node.flush()
       const next = this.#queue.shift()
       if (next !== undefined) next()
       else if (isDone() || this.nowMs >= endMs) return
-      else this.#passTime(isDone)
+      else this.#advanceTime(isDone)
     }
   }
 
-  #passTime(isDone: () => boolean): void {
+  #advanceTime(isDone: () => boolean): void {
     const next = this.#timers.shift()
     this.nowMs = Math.max(this.nowMs, Math.min(next?.atMs ?? Number.POSITIVE_INFINITY, this.nowMs + 100))
     if (next !== undefined && next.atMs <= this.nowMs) next.run()
@@ -139,7 +139,7 @@ export class MeshStage {
   }
 }
 
-export class StageNode {
+export class HarnessNode {
   readonly id: string
   readonly node: Node
   readonly roles: SlotRoles
@@ -148,9 +148,9 @@ export class StageNode {
   readonly eviction: MeshEviction
   readonly clock: Clock
   readonly backlog: ReplyBacklog
-  readonly clients: (StageClient | undefined)[] = []
+  readonly clients: (HarnessClient | undefined)[] = []
   readonly readIndex: ReadIndex
-  readonly unconfirmed: UnconfirmedWrites
+  readonly uncommitted: UncommittedWrites
   readonly forwards: Forwards
   readonly relay: PubsubRelay
   readonly counts: SubscriberCounts
@@ -166,35 +166,35 @@ export class StageNode {
     clientAddressOf: (id) => `${id}:6379`,
   }
   /** Simulates a background thread that sends busy notices while the node is paused. */
-  isSpokenFor = false
+  sendsBusyNotices = false
   /** The offset of this node's wall clock. */
   skewMs = 0
   /** Frames sent to these nodes are dropped, so requests to them time out. */
-  readonly deafTo = new Set<string>()
+  readonly dropsFramesTo = new Set<string>()
   /** Effect frames sent to these nodes are dropped; other frames still arrive. */
-  readonly losesEffectsTo = new Set<string>()
+  readonly dropsEffectsTo = new Set<string>()
   /** Maps a slot to the term this node has promised to a node other than the primary. */
   readonly promised = new Map<number, number>()
   /** Slots for which this node does not know which terms it has promised. */
   readonly uninformed = new Set<number>()
   /** Pending checks for keys that may have been deleted hours ago. */
-  readonly late: { name: KeyName; done: (isAlive: boolean) => void }[] = []
-  readonly #stage: MeshStage
-  readonly #bound = new Verbs()
+  readonly zombieChecks: { name: KeyName; done: (isAlive: boolean) => void }[] = []
+  readonly #harness: MeshHarness
+  readonly #handlers = new Verbs()
   readonly #host: ForwardedHost
   readonly #internal: InternalCommands
 
-  constructor(stage: MeshStage, id: string, seed: number) {
-    this.#stage = stage
+  constructor(harness: MeshHarness, id: string, seed: number) {
+    this.#harness = harness
     this.id = id
     const random = new Prng(seed)
     const wallMs = (): number => this.wallMs()
-    const monotonicMs = (): number => stage.nowMs
-    this.clock = { monotonicMs, wallMs, after: (delayMs, run) => stage.after(delayMs, run) }
+    const monotonicMs = (): number => harness.nowMs
+    this.clock = { monotonicMs, wallMs, after: (delayMs, run) => harness.after(delayMs, run) }
     const { clock } = this
     const ports = {
       wallMs,
-      monotonicUs: () => stage.nowMs * 1000,
+      monotonicUs: () => harness.nowMs * 1000,
       readProcess: () => ({ externalBytes: 0 }),
       random32: () => random.bits(),
       secret32: () => random.bits(),
@@ -212,12 +212,12 @@ export class StageNode {
     effects.route = this.batches
     this.replica = new Replica(space, this.node.replay, {
       pull: (owner, _slot, database, key) => {
-        stage.deliver(() =>
-          this.replica.onPulled(database, key, stage.node(owner).entryOf(database, key), this.wallMs()),
+        harness.deliver(() =>
+          this.replica.onPulled(database, key, harness.node(owner).entryOf(database, key), this.wallMs()),
         )
       },
       noteTerm: () => true,
-      acknowledge: (sender) => this.#acknowledge(stage.node(sender)),
+      acknowledge: (sender) => this.#acknowledge(harness.node(sender)),
     })
     const context: MeshContext = {
       selfId: id,
@@ -226,17 +226,17 @@ export class StageNode {
       effects,
       roles: this.roles,
       peers: { request: (...words) => this.#request(...words) },
-      handlers: this.#bound,
+      handlers: this.#handlers,
       clock: { ...clock, pausableMs: monotonicMs },
       fingerprint: () => 0,
-      mayAnswer: (peer) => stage.alive.has(peer),
+      isPeerAlive: (peer) => harness.alive.has(peer),
       isServing: () => false,
       wake: () => {},
     }
     this.eviction = new MeshEviction(this.node.eviction, context)
-    this.node.eviction.elsewhere = this.eviction
+    this.node.eviction.remote = this.eviction
     this.readIndex = this.#makeReadIndex(context)
-    this.unconfirmed = new UnconfirmedWrites({ ...context, batches: this.batches })
+    this.uncommitted = new UncommittedWrites({ ...context, batches: this.batches })
     this.forwards = new Forwards({
       request: (peer, _previous, body, length, callback) => this.#forward(peer, body, length, callback),
       fences: NO_FENCING,
@@ -247,24 +247,24 @@ export class StageNode {
       clock,
       wake: () => {},
       withScript: (request) => withScript(state.scripting.cache, request),
-      onRoom: () => this.router.onRoom(),
+      onCapacity: () => this.router.onCapacity(),
     })
     this.parking = new Parking(
       (session, args) => this.#resume(session, args),
-      (session, slot, refusal = expiryOf(slot)) => session.writer.error(refusal),
+      (session, slot, refusal = timeoutErrorFor(slot)) => session.writer.error(refusal),
       monotonicMs,
     )
     this.#host = this.#makeHost()
     this.backlog = new ReplyBacklog({
       clock,
-      queuedBytesTo: ({ id }) => (stage.alive.has(id) ? 0 : undefined),
+      queuedBytesTo: ({ id }) => (harness.alive.has(id) ? 0 : undefined),
       run: (peer, body, flow, _permit, done) => {
         new Forwarded(this.#host, this.wallMs(), done).begin(peer, body, 0, body.length, flow).run()
       },
       give: (buffer) => this.#host.slabs.give(buffer),
     })
     const { batches, eviction, forwards, parking, readIndex, replica, roles, settings } = this
-    const parts = {
+    const deps = {
       ...context,
       batches,
       forwards,
@@ -280,17 +280,17 @@ export class StageNode {
       leases: new GrantedLeases({ ...context, batches, mayBeReplaced: () => false }),
       host: this.#host,
       run: (session: Session, args: Args) => this.#resume(session, args),
-      reachablePeers: () => [...stage.alive].filter((peer) => peer !== id),
+      reachablePeers: () => [...harness.alive].filter((peer) => peer !== id),
       onDatabasesSwapped: () => {},
       soon: (run: () => void) => void context.clock.after(0, run),
     }
-    this.#internal = new InternalCommands(parts)
-    this.scatterGather = new ScatterGather(parts, this.#internal)
-    this.waits = new BlockingRequests(parts, { lastMs: () => 0, intervalMs: () => 1000 })
+    this.#internal = new InternalCommands(deps)
+    this.scatterGather = new ScatterGather(deps, this.#internal)
+    this.waits = new BlockingRequests(deps, { lastMs: () => 0, intervalMs: () => 1000 })
     const { scatterGather, waits } = this
-    const lease = new ReadLease({ ...parts, wasSpokenFor: () => this.isSpokenFor, onThaw() {} })
+    const lease = new ReadLease({ ...deps, wasReportedBusy: () => this.sendsBusyNotices, onProcessResumed() {} })
     this.router = new Router({
-      ...parts,
+      ...deps,
       claims: { termOf: (slot) => space.terms[slot]! },
       eviction,
       evictionSettings: this.node.eviction.settings,
@@ -301,23 +301,23 @@ export class StageNode {
     })
     this.relay = this.#makeRelay()
     this.counts = new SubscriberCounts({ ...context, after: clock.after, relayId: () => undefined })
-    state.relay = stage.count === 1 ? null : this.relay
+    state.relay = harness.count === 1 ? null : this.relay
     state.router = this.router
     state.servedSlots = roles.roles
   }
 
   get isAlive(): boolean {
-    return this.#stage.alive.has(this.id)
+    return this.#harness.alive.has(this.id)
   }
 
-  client(): StageClient {
-    return new StageClient(this.#stage, this)
+  client(): HarnessClient {
+    return new HarnessClient(this.#harness, this)
   }
 
   update(): void {
-    const isAdopted = this.#stage.table !== this.roles.table
-    this.roles.update(this.#stage.table, this.#stage.nowMs)
-    if (isAdopted) this.batches.onGroups(this.roles.groups, this.roles.groupOf)
+    const isNewTable = this.#harness.table !== this.roles.table
+    this.roles.update(this.#harness.table, this.#harness.nowMs)
+    if (isNewTable) this.batches.onGroups(this.roles.groups, this.roles.groupOf)
   }
 
   flush(): void {
@@ -334,19 +334,19 @@ export class StageNode {
     return {
       ...NO_FENCING,
       whenReachedOrReplaced: (peerId, _expiresMs, _slots, callback) => {
-        const isAlive = this.#stage.alive.has(peerId)
+        const isAlive = this.#harness.alive.has(peerId)
         if (!isAlive) this.waits.undelivered.onRefused(peerId)
-        this.#stage.deliver(() => callback(isAlive ? 'byLink' : 'byTerm'))
+        this.#harness.deliver(() => callback(isAlive ? 'byLink' : 'byTerm'))
       },
     }
   }
 
   tick(): void {
-    this.batches.onTick(this.#stage.nowMs)
-    this.readIndex.onTick(this.#stage.nowMs)
-    this.unconfirmed.onTick(this.#stage.nowMs)
+    this.batches.onTick(this.#harness.nowMs)
+    this.readIndex.onTick(this.#harness.nowMs)
+    this.uncommitted.onTick(this.#harness.nowMs)
     this.parking.onTick()
-    this.waits.remote.onTick(this.#stage.nowMs)
+    this.waits.remote.onTick(this.#harness.nowMs)
   }
 
   turn(session: Session, args: Args): void {
@@ -369,14 +369,14 @@ export class StageNode {
   }
 
   wallMs(): number {
-    return this.#stage.nowMs + this.skewMs
+    return this.#harness.nowMs + this.skewMs
   }
 
   entryOf(database: number, key: Buffer): Buffer {
     const { space } = this.node
     const out = new ByteWriter()
     const ref = space.peek(database, key, 0, key.length)
-    if (ref !== 0) writeLiving(space, ref, out)
+    if (ref !== 0) writeLiveEntry(space, ref, out)
     return out.copy()
   }
 
@@ -395,23 +395,23 @@ export class StageNode {
       admitEffects: (slot, primary, term) =>
         roles.acceptsFrom(slot, primary) && (promised.get(slot) ?? 0) <= term,
       noteTerm: (slot, term) => void promised.set(slot, term),
-      resolvePossiblyDeleted: (name, done) => void this.late.push({ name, done }),
+      resolvePossiblyDeleted: (name, done) => void this.zombieChecks.push({ name, done }),
     })
   }
 
   #makeRoles(): SlotRoles {
-    const stage = this.#stage
-    const belief = {
-      mayBePrimary: (peer: string) => stage.alive.has(peer),
-      mayHold: (peer: string) => stage.alive.has(peer),
-      heardMs: () => stage.nowMs,
+    const harness = this.#harness
+    const liveness = {
+      mayBePrimary: (peer: string) => harness.alive.has(peer),
+      mayHold: (peer: string) => harness.alive.has(peer),
+      lastSeenMs: () => harness.nowMs,
     }
     return new SlotRoles(
       this.id,
-      belief,
+      liveness,
       {
         onRecovering: (slots) => {
-          if (!stage.isRecoveryHeld) for (const slot of slots) this.roles.noteRecovered(slot)
+          if (!harness.isRecoveryHeld) for (const slot of slots) this.roles.noteRecovered(slot)
           this.waits?.onSlots(slots)
         },
         onLost: (slots) => {
@@ -437,7 +437,7 @@ export class StageNode {
       },
       onTurnEnd: () => {
         executor.endTurn()
-        space.ahead.forget()
+        space.lookAhead.forget()
       },
     }
   }
@@ -451,22 +451,22 @@ export class StageNode {
 
   /** Serves a forwarded or previously parked request. */
   serve(session: Session, args: Args): void {
-    if (!this.#internal.takes(session, args)) this.node.dispatch.onRequest(session, args)
+    if (!this.#internal.tryHandle(session, args)) this.node.dispatch.onRequest(session, args)
   }
 
   #makeRelay(): PubsubRelay {
-    const stage = this.#stage
+    const harness = this.#harness
     return new PubsubRelay(this.node.state, {
       leases: NO_LEASES,
-      hear: (peer, callback) => {
-        if (!this.deafTo.has(peer)) stage.deliver(() => callback('heard'))
+      requestAck: (peer, callback) => {
+        if (!this.dropsFramesTo.has(peer)) harness.deliver(() => callback('heard'))
       },
-      peers: () => [...stage.alive].filter((peer) => peer !== this.id),
+      peers: () => [...harness.alive].filter((peer) => peer !== this.id),
       send: (peer, { bytes: body, count, length }) => {
-        if (this.deafTo.has(peer)) return false
-        const own = Buffer.from(body.subarray(0, length))
-        stage.messageFrames++
-        stage.deliver(() => stage.node(peer).relay.onMessages(count, own, 0, length))
+        if (this.dropsFramesTo.has(peer)) return false
+        const copy = Buffer.from(body.subarray(0, length))
+        harness.messageFrames++
+        harness.deliver(() => harness.node(peer).relay.onMessages(count, copy, 0, length))
         return true
       },
       wake: () => {},
@@ -479,10 +479,10 @@ export class StageNode {
       sendEffects: (peer, frame) => {
         const { floor, length, number, previous } = frame
         const bytes = Buffer.from(frame.bytes.subarray(0, length))
-        if (!this.#stage.alive.has(peer)) return false
-        if (!this.deafTo.has(peer) && !this.losesEffectsTo.has(peer)) {
-          this.#stage.deliver(() =>
-            this.#stage.node(peer).onEffects(this, { number, previous, floor, bytes }),
+        if (!this.#harness.alive.has(peer)) return false
+        if (!this.dropsFramesTo.has(peer) && !this.dropsEffectsTo.has(peer)) {
+          this.#harness.deliver(() =>
+            this.#harness.node(peer).onEffects(this, { number, previous, floor, bytes }),
           )
         }
         return true
@@ -490,15 +490,15 @@ export class StageNode {
       onRefused: (_peer, refusal) => {
         if (refusal.slot >= 0) this.roles.demote(refusal.slot)
       },
-      ...{ hurry() {}, onMissed() {} },
+      ...{ expedite() {}, onMissed() {} },
       onLost: (bytes, length) => this.readIndex.onLost(bytes, length),
-      onUnconfirmed: (...words) => this.unconfirmed.open(...words),
+      onUnconfirmed: (...words) => this.uncommitted.open(...words),
       wake: () => {},
     })
   }
 
   onEffects(
-    from: StageNode,
+    from: HarnessNode,
     batch: { number: number; previous: number; floor: number; bytes: Buffer },
   ): void {
     if (!this.isAlive) return
@@ -506,29 +506,29 @@ export class StageNode {
     this.replica.onEffects(
       { sender: from.id, ...batch, start: 0, end: batch.bytes.length },
       mayBePrimary,
-      this.#stage.nowMs + this.skewMs,
+      this.#harness.nowMs + this.skewMs,
     )
     this.#acknowledge(from)
   }
 
-  #acknowledge(sender: StageNode): void {
+  #acknowledge(sender: HarnessNode): void {
     const acknowledgement = this.replica.acknowledgementFor(sender.id)
-    this.#stage.deliver(() => sender.batches.onAcknowledged(this.id, acknowledgement))
+    this.#harness.deliver(() => sender.batches.onAcknowledged(this.id, acknowledgement))
   }
 
   #forward(peer: string, body: Buffer, length: number, callback: (outcome: ForwardOutcome) => void): void {
-    const own = Buffer.from(body.subarray(0, length))
-    if (!this.#stage.alive.has(peer)) {
-      this.#stage.deliver(() => callback({ kind: 'failed', hasRunMaybe: false, isOverloaded: false }))
-    } else if (this.deafTo.has(peer)) {
-      this.#stage.after(4000, () => callback({ kind: 'failed', hasRunMaybe: true, isOverloaded: false }))
-    } else this.#stage.deliver(() => this.#stage.node(peer).#serve(this.id, own, callback))
+    const copy = Buffer.from(body.subarray(0, length))
+    if (!this.#harness.alive.has(peer)) {
+      this.#harness.deliver(() => callback({ kind: 'failed', mayHaveRun: false, isOverloaded: false }))
+    } else if (this.dropsFramesTo.has(peer)) {
+      this.#harness.after(4000, () => callback({ kind: 'failed', mayHaveRun: true, isOverloaded: false }))
+    } else this.#harness.deliver(() => this.#harness.node(peer).#serve(this.id, copy, callback))
   }
 
   #serve(from: string, body: Buffer, callback: (outcome: ForwardOutcome) => void): void {
-    const nowMs = this.#stage.nowMs + this.skewMs
-    const flow = this.backlog.flowOf({ id: from, birth: 0 }, frameNumberOf(body))
-    const respond: RespondForwarded = (reply, length) => this.#answer(callback, reply, length)
+    const nowMs = this.#harness.nowMs + this.skewMs
+    const flow = this.backlog.flowOf({ id: from, generation: 0 }, frameNumberOf(body))
+    const respond: RespondForwarded = (reply, length) => this.#respond(callback, reply, length)
     new Forwarded(this.#host, nowMs, respond).begin(from, body, 0, body.length, flow).run()
     // A real link reuses its read buffer. Overwrite it to catch code that keeps a reference.
     body.fill(0xff)
@@ -541,30 +541,30 @@ export class StageNode {
     lengthMax: number,
     callback: (outcome: ForwardOutcome) => void,
   ): void {
-    this.#stage.deliver(() => {
-      const { backlog } = this.#stage.node(peer)
+    this.#harness.deliver(() => {
+      const { backlog } = this.#harness.node(peer)
       backlog.serve(
         this.id,
         client,
         bytes,
         lengthMax,
         { permit: LOCAL_PERMIT, abandonedFrame: 0 },
-        (body, length) => this.#answer(callback, body, length),
+        (body, length) => this.#respond(callback, body, length),
       )
     })
   }
 
-  #answer(callback: (outcome: ForwardOutcome) => void, body: Buffer | undefined, length: number): void {
+  #respond(callback: (outcome: ForwardOutcome) => void, body: Buffer | undefined, length: number): void {
     const bytes = body === undefined ? undefined : Buffer.from(body.subarray(0, length))
-    this.#stage.deliver(() => {
-      if (bytes === undefined) callback({ kind: 'failed', hasRunMaybe: false, isOverloaded: false })
+    this.#harness.deliver(() => {
+      if (bytes === undefined) callback({ kind: 'failed', mayHaveRun: false, isOverloaded: false })
       else callback({ kind: 'answer', bytes, start: 0, end: bytes.length })
     })
   }
 
   #request(
     peer: string,
-    verb: VerbRow,
+    verb: VerbSpec,
     fields: readonly unknown[],
     body: Buffer,
     deadlineMs: number,
@@ -572,26 +572,26 @@ export class StageNode {
     start = 0,
     end = body.length,
   ): void {
-    const own = Buffer.from(body.subarray(start, end))
+    const copy = Buffer.from(body.subarray(start, end))
     const fail = (reason: 'deadline' | 'closed'): void => callback({ kind: 'failed', reason, detail: '' })
-    if (!this.#stage.alive.has(peer)) return this.#stage.deliver(() => fail('closed'))
-    if (this.deafTo.has(peer)) return this.#stage.after(deadlineMs, () => fail('deadline'))
-    this.#stage.deliver(() => {
-      const arrival = new Arrival()
-      arrival.set(1, fields, own, 0, own.length)
+    if (!this.#harness.alive.has(peer)) return this.#harness.deliver(() => fail('closed'))
+    if (this.dropsFramesTo.has(peer)) return this.#harness.after(deadlineMs, () => fail('deadline'))
+    this.#harness.deliver(() => {
+      const arrival = new IncomingFrame()
+      arrival.set(1, fields, copy, 0, copy.length)
       const from = {
         peer: { id: this.id },
         fencing: new LinkFencing(),
-        answer: (_correlation: number, words: readonly unknown[], bytes?: Buffer, at = 0, to = 0) => {
-          const answer = new Answer()
+        reply: (_correlation: number, words: readonly unknown[], bytes?: Buffer, at = 0, to = 0) => {
+          const reply = new PeerReply()
           const body = Buffer.from(bytes?.subarray(at, to) ?? [])
-          answer.set(1, words, body, 0, body.length)
-          this.#stage.deliver(() => callback(answer))
+          reply.set(1, words, body, 0, body.length)
+          this.#harness.deliver(() => callback(reply))
         },
-        fail: () => this.#stage.deliver(() => fail('closed')),
+        fail: () => this.#harness.deliver(() => fail('closed')),
         flush() {},
       }
-      this.#stage.node(peer).#bound.handlerOf(verb.number)!(from as unknown as Correspondent, arrival)
+      this.#harness.node(peer).#handlers.handlerOf(verb.number)!(from as unknown as PeerChannel, arrival)
     })
   }
 }

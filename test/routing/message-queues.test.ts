@@ -5,11 +5,11 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Args } from '../../resp/index.ts'
-import type { Hearing } from '../../src/routing/pubsub/message-queues.ts'
+import type { DeliveryStatus } from '../../src/routing/pubsub/message-queues.ts'
 import { PubsubRelay } from '../../src/routing/pubsub/pubsub-relay.ts'
 import { Channels } from '../../src/session/channels.ts'
 import { Monitors } from '../../src/session/monitors.ts'
-import { ownSession } from '../../src/session/own-session.ts'
+import { createInternalSession } from '../../src/session/own-session.ts'
 import type { Session } from '../../src/session/session.ts'
 import { NO_LEASES } from '../support/no-leases.ts'
 
@@ -18,7 +18,7 @@ const WINDOW = 10
 const PATIENCE_MS = 1000
 
 /** A publisher and its peers. The test controls message delivery. */
-class Stage {
+class Harness {
   nowMs = 0
   readonly peers = new Set(['b', 'c'])
   /** How many messages each node has received. */
@@ -26,7 +26,7 @@ class Stage {
   /** The links to these nodes accept no output. */
   readonly unreachable = new Set<string>()
   readonly relay: PubsubRelay
-  readonly #questions: { peerId: string; callback: (hearing: Hearing) => void }[] = []
+  readonly #questions: { peerId: string; callback: (hearing: DeliveryStatus) => void }[] = []
 
   constructor() {
     const take = (peerId: string, { count }: { count: number }): boolean => {
@@ -39,7 +39,7 @@ class Stage {
       {
         peers: () => this.peers,
         send: take,
-        hear: (peerId, callback) => void this.#questions.push({ peerId, callback }),
+        requestAck: (peerId, callback) => void this.#questions.push({ peerId, callback }),
         wake() {},
         leases: NO_LEASES,
       },
@@ -50,7 +50,7 @@ class Stage {
   }
 
   /** Replies to all requests that a node has received, including those that arrive meanwhile. */
-  answer(peerId: string, hearing: Hearing): void {
+  answer(peerId: string, hearing: DeliveryStatus): void {
     for (let at = 0; at < this.#questions.length; at++) {
       if (this.#questions[at]!.peerId !== peerId) continue
       this.#questions.splice(at--, 1)[0]!.callback(hearing)
@@ -69,7 +69,7 @@ class Publisher {
   #holds = 0
 
   constructor() {
-    const session = ownSession()
+    const session = createInternalSession()
     const connection = {
       ...session.connection,
       hold: () => void this.#holds++,
@@ -83,7 +83,7 @@ class Publisher {
   }
 
   /** Publishes until the client has to wait, but at most this many messages. */
-  publish({ relay }: Stage, count: number): void {
+  publish({ relay }: Harness, count: number): void {
     for (let left = count; left > 0 && !this.isHeld; left--) {
       relay.publish(this.session, Args.from('PUBLISH', 'c', MESSAGE))
       this.published++
@@ -93,106 +93,106 @@ class Publisher {
 }
 
 test('a client that publishes faster than messages can be sent waits, and every message arrives', () => {
-  const stage = new Stage()
+  const harness = new Harness()
   const publisher = new Publisher()
   for (let round = 0; round < 20; round++) {
-    publisher.publish(stage, 1000)
+    publisher.publish(harness, 1000)
     assert.ok(publisher.isHeld)
-    assert.ok(stage.relay.queues.queuedBytes <= 4 * MESSAGE.length, 'hardly more waits than the link takes')
-    stage.answer('b', 'heard')
+    assert.ok(harness.relay.queues.queuedBytes <= 4 * MESSAGE.length, 'hardly more waits than the link takes')
+    harness.answer('b', 'heard')
     assert.ok(publisher.isHeld, 'the other one has yet to hear')
-    stage.answer('c', 'heard')
+    harness.answer('c', 'heard')
     assert.ok(!publisher.isHeld)
   }
   assert.ok(publisher.published >= 20 * WINDOW)
-  assert.deepEqual(stage.arrived, { b: publisher.published, c: publisher.published })
-  assert.equal(stage.relay.counters.dropped, 0)
+  assert.deepEqual(harness.arrived, { b: publisher.published, c: publisher.published })
+  assert.equal(harness.relay.counters.dropped, 0)
 })
 
 test('each of many publishers may have one extra message in flight, and resumes when the queue drains', () => {
-  const stage = new Stage()
+  const harness = new Harness()
   const publishers = Array.from({ length: 100 }, () => new Publisher())
-  for (const publisher of publishers) publisher.publish(stage, 1)
+  for (const publisher of publishers) publisher.publish(harness, 1)
   const held = publishers.filter(({ isHeld }) => isHeld).length
   assert.ok(held >= publishers.length - WINDOW - 4)
-  assert.equal(stage.arrived.b! * MESSAGE.length + stage.relay.queues.queuedBytes > 99 * MESSAGE.length, true)
-  for (const peerId of ['b', 'c']) stage.answer(peerId, 'heard')
-  assert.deepEqual(stage.arrived, { b: 100, c: 100 })
+  assert.equal(harness.arrived.b! * MESSAGE.length + harness.relay.queues.queuedBytes > 99 * MESSAGE.length, true)
+  for (const peerId of ['b', 'c']) harness.answer(peerId, 'heard')
+  assert.deepEqual(harness.arrived, { b: 100, c: 100 })
   assert.ok(publishers.every(({ isHeld }) => !isHeld))
 })
 
 test('a hung node delays publishers once, briefly, and not again until it replies', () => {
-  const stage = new Stage()
+  const harness = new Harness()
   const publisher = new Publisher()
-  publisher.publish(stage, 1000)
-  stage.answer('b', 'heard')
-  stage.tick(PATIENCE_MS)
+  publisher.publish(harness, 1000)
+  harness.answer('b', 'heard')
+  harness.tick(PATIENCE_MS)
   assert.ok(publisher.isHeld)
-  stage.tick(1)
+  harness.tick(1)
   assert.ok(!publisher.isHeld)
   for (let round = 0; round < 10; round++) {
-    publisher.publish(stage, WINDOW / 2)
-    stage.answer('b', 'heard')
+    publisher.publish(harness, WINDOW / 2)
+    harness.answer('b', 'heard')
     assert.ok(!publisher.isHeld)
   }
-  assert.equal(stage.arrived.c, publisher.published, 'its link has taken all of it')
-  stage.answer('c', 'heard')
-  publisher.publish(stage, 1000)
+  assert.equal(harness.arrived.c, publisher.published, 'its link has taken all of it')
+  harness.answer('c', 'heard')
+  publisher.publish(harness, 1000)
   assert.ok(publisher.isHeld, 'it is waited for again')
 })
 
 test('a node that is unreachable or gone loses messages and delays no publisher', () => {
   for (const end of ['cut off', 'gone']) {
-    const stage = new Stage()
+    const harness = new Harness()
     const publisher = new Publisher()
-    publisher.publish(stage, 1000)
-    stage.answer('b', 'heard')
+    publisher.publish(harness, 1000)
+    harness.answer('b', 'heard')
     if (end === 'gone') {
-      stage.peers.delete('c')
-      stage.tick(1)
+      harness.peers.delete('c')
+      harness.tick(1)
     } else {
-      stage.unreachable.add('c')
-      stage.answer('c', 'gone')
+      harness.unreachable.add('c')
+      harness.answer('c', 'gone')
     }
     assert.ok(!publisher.isHeld, end)
-    publisher.publish(stage, WINDOW / 2)
-    assert.equal(stage.arrived.b, publisher.published)
-    assert.ok(stage.arrived.c! < publisher.published)
+    publisher.publish(harness, WINDOW / 2)
+    assert.equal(harness.arrived.b, publisher.published)
+    assert.ok(harness.arrived.c! < publisher.published)
   }
 })
 
 test('a request is resent if the link was full', () => {
-  const stage = new Stage()
+  const harness = new Harness()
   const publisher = new Publisher()
-  publisher.publish(stage, 1000)
-  stage.answer('b', 'heard')
-  stage.answer('c', 'later')
+  publisher.publish(harness, 1000)
+  harness.answer('b', 'heard')
+  harness.answer('c', 'later')
   assert.ok(publisher.isHeld)
-  stage.tick(1)
-  stage.answer('c', 'heard')
+  harness.tick(1)
+  harness.answer('c', 'heard')
   assert.ok(!publisher.isHeld)
-  assert.equal(stage.arrived.c, publisher.published)
+  assert.equal(harness.arrived.c, publisher.published)
 })
 
 test('messages to shard channels count against the same limit', () => {
-  const stage = new Stage()
+  const harness = new Harness()
   const publisher = new Publisher()
   for (let i = 0; i < 1000 && !publisher.isHeld; i++)
-    stage.relay.publishToShard(publisher.session, Args.from('SPUBLISH', 'c', MESSAGE))
+    harness.relay.publishToShard(publisher.session, Args.from('SPUBLISH', 'c', MESSAGE))
   assert.ok(publisher.isHeld)
-  for (const peerId of ['b', 'c']) stage.answer(peerId, 'heard')
+  for (const peerId of ['b', 'c']) harness.answer(peerId, 'heard')
   assert.ok(!publisher.isHeld)
-  assert.equal(stage.relay.counters.dropped, 0)
+  assert.equal(harness.relay.counters.dropped, 0)
 })
 
 test('the queue for one node is limited, and further messages are dropped', () => {
-  const stage = new Stage()
-  stage.relay.queues.limits.queueBytes = 5 * MESSAGE.length
-  for (let i = 0; i < 100; i++) new Publisher().publish(stage, 1)
-  const { queuedBytes } = stage.relay.queues
+  const harness = new Harness()
+  harness.relay.queues.limits.queueBytes = 5 * MESSAGE.length
+  for (let i = 0; i < 100; i++) new Publisher().publish(harness, 1)
+  const { queuedBytes } = harness.relay.queues
   assert.ok(queuedBytes > 4 * MESSAGE.length && queuedBytes <= 5 * MESSAGE.length)
-  for (const peerId of ['b', 'c']) stage.answer(peerId, 'heard')
-  const { dropped } = stage.relay.counters
+  for (const peerId of ['b', 'c']) harness.answer(peerId, 'heard')
+  const { dropped } = harness.relay.counters
   assert.ok(dropped > 0)
-  assert.equal(stage.arrived.b! + stage.arrived.c!, 200 - dropped)
+  assert.equal(harness.arrived.b! + harness.arrived.c!, 200 - dropped)
 })

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { keyOf, MeshStage } from './mesh-stage.ts'
+import { keyOf, MeshHarness } from './mesh-stage.ts'
 
 const LIST = keyOf(1, 'list')
 const TEXT = keyOf(1, 'text')
@@ -11,13 +11,13 @@ const OTHER = `{${LIST}}other`
 const DEAF_MS = 5000
 
 /** The primary of the keys does not reply at first. */
-function requestUnheard(...requests: string[]): string {
-  const stage = new MeshStage(3)
-  const node = stage.nodes[0]!
+function requestWithUnresponsivePrimary(...requests: string[]): string {
+  const harness = new MeshHarness(3)
+  const node = harness.nodes[0]!
   const client = node.client()
   client.request(`RPUSH ${LIST} 2 1`, `SET ${TEXT} a`)
-  node.deafTo.add('node-1')
-  stage.after(DEAF_MS, () => node.deafTo.clear())
+  node.dropsFramesTo.add('node-1')
+  harness.after(DEAF_MS, () => node.dropsFramesTo.clear())
   return client.request(...requests)
 }
 
@@ -28,9 +28,9 @@ for (const [request, reply] of [
   [`BITFIELD ${TEXT} GET u8 0 GET u4 0`, '*2\r\n:97\r\n:6\r\n'],
 ] as const) {
   test(`read-only ${request.split(' ')[0]} is retried if no reply arrives: ${request}`, () => {
-    assert.equal(requestUnheard(request), reply)
+    assert.equal(requestWithUnresponsivePrimary(request), reply)
     assert.match(
-      requestUnheard('MULTI', request, 'EXEC'),
+      requestWithUnresponsivePrimary('MULTI', request, 'EXEC'),
       new RegExp(`QUEUED\r\n\\*1\r\n${reply.replaceAll(/[$*]/g, '\\$&')}$`),
     )
   })
@@ -42,7 +42,7 @@ test('the same commands are not retried if they write', () => {
     `GETEX ${TEXT} PERSIST`,
     `BITFIELD ${TEXT} GET u8 0 OVERFLOW SAT INCRBY u8 0 1`,
   ]) {
-    assert.match(requestUnheard(request), /^-TIMEOUT .* the write may or may not have been run\r\n$/, request)
-    assert.match(requestUnheard('MULTI', request, 'EXEC'), /-TIMEOUT [^\r]*\r\n$/, request)
+    assert.match(requestWithUnresponsivePrimary(request), /^-TIMEOUT .* the write may or may not have been run\r\n$/, request)
+    assert.match(requestWithUnresponsivePrimary('MULTI', request, 'EXEC'), /-TIMEOUT [^\r]*\r\n$/, request)
   }
 })

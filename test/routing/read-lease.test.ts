@@ -6,38 +6,38 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { RECOVERING, SERVING } from '../../src/replication/ownership/slot-roles.ts'
 import { slotOf } from '../../src/store/index/hash-slot.ts'
-import { MeshStage, type StageNode } from './mesh-stage.ts'
-import type { StageClient } from './stage-client.ts'
+import { MeshHarness, type HarnessNode } from './mesh-stage.ts'
+import type { HarnessClient } from './stage-client.ts'
 
 const KEY = 'key'
 const SLOT = slotOf(Buffer.from(KEY), 0, KEY.length)
 const PAUSE_MS = 6000
 
-interface Scene {
-  readonly stage: MeshStage
-  readonly primary: StageNode
-  readonly others: readonly StageNode[]
+interface Scenario {
+  readonly stage: MeshHarness
+  readonly primary: HarnessNode
+  readonly others: readonly HarnessNode[]
   /** Reads at ONE. */
-  readonly client: StageClient
+  readonly client: HarnessClient
 }
 
-function scene(isSpokenFor: boolean): Scene {
-  const stage = new MeshStage(3)
-  const primary = stage.nodes.find(({ id }) => id === stage.nodes[0]!.roles.primaryId(SLOT))!
+function scenario(isSpokenFor: boolean): Scenario {
+  const harness = new MeshHarness(3)
+  const primary = harness.nodes.find(({ id }) => id === harness.nodes[0]!.roles.primaryId(SLOT))!
   const client = primary.client()
   client.session.readLevel = 'one'
   client.request(`SET ${KEY} old`)
-  primary.isSpokenFor = isSpokenFor
-  return { stage, primary, others: stage.nodes.filter((node) => node !== primary), client }
+  primary.sendsBusyNotices = isSpokenFor
+  return { stage: harness, primary, others: harness.nodes.filter((node) => node !== primary), client }
 }
 
 test('after a long stall, a primary serves reads once the other owners have voted for it', () => {
-  const { client, primary, stage } = scene(true)
-  stage.nowMs += PAUSE_MS
+  const { client, primary, stage: harness } = scenario(true)
+  harness.nowMs += PAUSE_MS
   client.send(`GET ${KEY}`)
   assert.equal(primary.roles.roles[SLOT], SERVING)
   assert.equal(client.read(), '', 'not before they have')
-  stage.settle(() => client.hasReply)
+  harness.settle(() => client.hasReply)
   assert.equal(client.read(), '$3\r\nold\r\n')
   const { rounds } = primary.readIndex.counters
   assert.equal(client.request(`GET ${KEY}`), '$3\r\nold\r\n')
@@ -45,33 +45,33 @@ test('after a long stall, a primary serves reads once the other owners have vote
 })
 
 test('a primary that was replaced during a stall recovers the slot before it serves reads', () => {
-  const { client, others, primary, stage } = scene(true)
-  stage.isRecoveryHeld = true
+  const { client, others, primary, stage: harness } = scenario(true)
+  harness.isRecoveryHeld = true
   for (const owner of others) owner.promised.set(SLOT, 99)
-  stage.nowMs += PAUSE_MS
+  harness.nowMs += PAUSE_MS
   client.send(`GET ${KEY}`)
-  stage.settle(() => client.hasReply)
+  harness.settle(() => client.hasReply)
   assert.doesNotMatch(client.read(), /old/)
   assert.equal(primary.roles.roles[SLOT], RECOVERING)
 })
 
 test('a primary whose process was paused recovers its slots before it serves reads', () => {
-  const { client, primary, stage } = scene(false)
-  stage.isRecoveryHeld = true
-  stage.nowMs += PAUSE_MS
+  const { client, primary, stage: harness } = scenario(false)
+  harness.isRecoveryHeld = true
+  harness.nowMs += PAUSE_MS
   client.send(`GET ${KEY}`)
   assert.equal(primary.roles.roles[SLOT], RECOVERING)
   assert.equal(client.read(), '')
 })
 
 test('a primary that is paused while requesting votes needs none after its recovery', () => {
-  const { client, primary, stage } = scene(true)
-  stage.nowMs += PAUSE_MS
+  const { client, primary, stage: harness } = scenario(true)
+  harness.nowMs += PAUSE_MS
   client.send('PING')
-  primary.isSpokenFor = false
-  stage.nowMs += PAUSE_MS
+  primary.sendsBusyNotices = false
+  harness.nowMs += PAUSE_MS
   client.send('PING')
-  stage.settle(() => primary.roles.roles[SLOT] === SERVING)
+  harness.settle(() => primary.roles.roles[SLOT] === SERVING)
   client.read()
   assert.equal(client.request(`GET ${KEY}`), '$3\r\nold\r\n')
   const { replies } = primary.readIndex.counters
@@ -80,14 +80,14 @@ test('a primary that is paused while requesting votes needs none after its recov
 })
 
 test('after a long stall, a replica serves a READONLY client without votes', () => {
-  const { others, stage } = scene(true)
+  const { others, stage: harness } = scenario(true)
   const replica = others[0]!
   const client = replica.client()
   client.session.readLevel = 'one'
   client.session.isReadonly = true
-  stage.settle()
-  replica.isSpokenFor = true
-  stage.nowMs += PAUSE_MS
+  harness.settle()
+  replica.sendsBusyNotices = true
+  harness.nowMs += PAUSE_MS
   client.send(`GET ${KEY}`)
   assert.equal(client.read(), '$3\r\nold\r\n')
 })

@@ -7,12 +7,12 @@ import { type ForwardOutcome, ReplyFetcher } from '../../src/routing/forwarding/
 import { ByteWriter } from '../../src/store/byte-writer.ts'
 
 const CLIENT = 7
-const FAILED: ForwardOutcome = { kind: 'failed', hasRunMaybe: true, isOverloaded: false }
+const FAILED: ForwardOutcome = { kind: 'failed', mayHaveRun: true, isOverloaded: false }
 
 type Piece = readonly [place: number, length: number, offset: number, text: string]
 
 /** One frame with two requests; the test acts as the primary. */
-function stage() {
+function setup() {
   const frame = new Frame()
   frame.items.push({ order: 1 } as ForwardItem, { order: 2 } as ForwardItem)
   const requests: ((outcome: ForwardOutcome) => void)[] = []
@@ -41,13 +41,13 @@ function stage() {
   }
   const add = (place: number): void => {
     fetcher.add('p', CLIENT, frame, frame.items[place]!)
-    fetcher.go()
+    fetcher.sendFetches()
   }
   return { add, answer, requests, fetcher, lostWith, replies }
 }
 
 test('a partly received reply is fetched to its end, even if its frame has no reply yet', () => {
-  const { add, answer, requests, replies } = stage()
+  const { add, answer, requests, replies } = setup()
   add(1)
   // The first reply arrives before this node knows that it was deferred.
   answer([1, 3, 0, 'abc'], [0, 6, 0, 'def'])
@@ -56,7 +56,7 @@ test('a partly received reply is fetched to its end, even if its frame has no re
 })
 
 test('the rest of an abandoned reply is not mistaken for part of the next one', () => {
-  const { add, answer, requests, replies } = stage()
+  const { add, answer, requests, replies } = setup()
   add(0)
   answer([0, 6, 0, 'abc'])
   requests.shift()!(FAILED)
@@ -66,11 +66,11 @@ test('the rest of an abandoned reply is not mistaken for part of the next one', 
 })
 
 test('a refused fetch is sent again, and a deferred request is never mistaken for one that did not run', () => {
-  const lost: ForwardOutcome = { kind: 'failed', hasRunMaybe: false, isOverloaded: false }
-  const { add, answer, requests, lostWith, replies } = stage()
+  const lost: ForwardOutcome = { kind: 'failed', mayHaveRun: false, isOverloaded: false }
+  const { add, answer, requests, lostWith, replies } = setup()
   add(0)
   requests.shift()!(lost)
-  requests.shift()!({ kind: 'failed', hasRunMaybe: false, isOverloaded: true })
+  requests.shift()!({ kind: 'failed', mayHaveRun: false, isOverloaded: true })
   answer([0, 3, 0, 'abc'])
   assert.deepEqual(replies, ['1: abc'])
   add(1)
@@ -85,14 +85,14 @@ test('a malformed chunk ends the fetch, and the outcome of its request is unknow
     body.sizedText('abc')
     return { kind: 'answer', bytes: body.copy().subarray(0, end), start: 0, end }
   }
-  const cases: ((one: ReturnType<typeof stage>) => void)[] = [
+  const cases: ((one: ReturnType<typeof setup>) => void)[] = [
     ({ requests }) => requests.shift()!(cut(10)),
     ({ requests }) => requests.shift()!(cut(22)),
     ({ answer }) => answer([0, 2, 0, 'abc']),
     ({ answer }) => answer([0, 4, 0, 'ab'], [0, 6, 2, 'cdef']),
   ]
   for (const send of cases) {
-    const one = stage()
+    const one = setup()
     one.add(0)
     send(one)
     assert.deepEqual([one.replies, one.lostWith, one.requests.length], [['1: lost'], [FAILED], 0])

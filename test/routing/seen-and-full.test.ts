@@ -4,56 +4,56 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { keyOf, MeshStage } from './mesh-stage.ts'
+import { keyOf, MeshHarness } from './mesh-stage.ts'
 
 const [A, B, C] = [0, 1, 2].map((number) => keyOf(number, 'key')) as [string, string, string]
 const FULL = /^-OOM command not allowed/
 
 /** Starts MONITOR on this node. The returned function yields the lines received, without timestamp and address. */
-function watching(stage: MeshStage, number: number): () => string[] {
-  const monitor = stage.nodes[number]!.client()
+function startMonitor(harness: MeshHarness, number: number): () => string[] {
+  const monitor = harness.nodes[number]!.client()
   assert.equal(monitor.request('MONITOR'), '+OK\r\n')
   return () => [...monitor.read().matchAll(/\] (.*)\r\n/g)].map((line) => line[1]!.replaceAll('"', ''))
 }
 
 test('MONITOR shows each request once, at every node, wherever it runs', () => {
-  const stage = new MeshStage(3)
-  const shown = stage.nodes.map((_, number) => watching(stage, number))
+  const harness = new MeshHarness(3)
+  const shown = harness.nodes.map((_, number) => startMonitor(harness, number))
   const requests = [
     ...[`SET ${A} 1`, `SET ${B} 2`, `MGET ${A} ${B} ${C}`, `SUNION ${C} none:1`, `RENAME ${A} ${C}`],
     ...['DBSIZE', `RPUSH ${A} x`, `BLPOP ${A} 0`, `RPUSH ${B} y`, `BLPOP ${B} 0`, 'FLUSHALL'],
   ]
-  stage.nodes[0]!.client().request(...requests)
+  harness.nodes[0]!.client().request(...requests)
   assert.deepEqual(shown[0]!(), requests)
   assert.deepEqual(shown[1]!(), requests)
   assert.deepEqual(shown[2]!(), requests)
 })
 
 test('MONITOR shows a forwarded transaction: the queued commands, then EXEC', () => {
-  const stage = new MeshStage(3)
-  const shown = watching(stage, 0)
-  stage.nodes[0]!.client().request(`WATCH ${B}`, 'MULTI', `SET ${B} 1`, `INCR ${B}`, 'EXEC')
+  const harness = new MeshHarness(3)
+  const shown = startMonitor(harness, 0)
+  harness.nodes[0]!.client().request(`WATCH ${B}`, 'MULTI', `SET ${B} 1`, `INCR ${B}`, 'EXEC')
   assert.deepEqual(shown(), [`WATCH ${B}`, 'MULTI', `SET ${B} 1`, `INCR ${B}`, 'EXEC'])
 })
 
 test('MONITOR shows no refused requests, and parked requests only once', () => {
-  const stage = new MeshStage(3)
-  stage.isRecoveryHeld = true
-  const shown = watching(stage, 1)
-  const client = stage.nodes[1]!.client()
+  const harness = new MeshHarness(3)
+  harness.isRecoveryHeld = true
+  const shown = startMonitor(harness, 1)
+  const client = harness.nodes[1]!.client()
   client.request(`BLPOP ${A} ${B} 0`)
-  stage.kill(0)
+  harness.kill(0)
   client.send(`GET ${A}`)
   assert.deepEqual(shown(), [], 'it waits')
-  const primaries = stage.nodes[1]!.roles.primaries
-  stage.nodes[1]!.recoverSlots([...primaries.keys()])
+  const primaries = harness.nodes[1]!.roles.primaries
+  harness.nodes[1]!.recoverSlots([...primaries.keys()])
   client.request('DBSIZE')
   assert.deepEqual(shown(), [`GET ${A}`, 'DBSIZE'])
 })
 
 test('a full node forwards writes for other nodes, and refuses those for its own keys', () => {
-  const stage = new MeshStage(3, 1)
-  const client = stage.nodes[0]!.client()
+  const harness = new MeshHarness(3, 1)
+  const client = harness.nodes[0]!.client()
   client.request(
     `SADD ${A} 1`,
     `SADD ${B} 2`,
@@ -69,9 +69,9 @@ test('a full node forwards writes for other nodes, and refuses those for its own
 })
 
 test('a full primary refuses forwarded writes', () => {
-  const stage = new MeshStage(3, 1)
-  stage.nodes[1]!.client().request('CONFIG SET maxmemory-policy noeviction', 'CONFIG SET maxmemory 1')
-  const client = stage.nodes[0]!.client()
+  const harness = new MeshHarness(3, 1)
+  harness.nodes[1]!.client().request('CONFIG SET maxmemory-policy noeviction', 'CONFIG SET maxmemory 1')
+  const client = harness.nodes[0]!.client()
   assert.match(client.request(`SET ${B} v`), FULL)
   assert.match(
     client.request(`SUNIONSTORE ${B} ${A} ${C}`, `SADD ${A} 1`),

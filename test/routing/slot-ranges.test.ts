@@ -18,7 +18,7 @@ function halves(): OwnersTable {
 
 function house() {
   const gone = new Set<string>()
-  const belief = { mayBePrimary: (id: string) => !gone.has(id), mayHold: () => true, heardMs: () => 0 }
+  const belief = { mayBePrimary: (id: string) => !gone.has(id), mayHold: () => true, lastSeenMs: () => 0 }
   const roles = new SlotRoles('a', belief, { onRecovering() {}, onLost() {} }, () => 3000)
   const table = halves()
   roles.update(table, 0)

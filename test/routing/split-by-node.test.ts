@@ -1,41 +1,41 @@
 /* Requests over keys of several nodes: split, run at the primaries, and merged into one reply. */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { keyOf, MeshStage } from './mesh-stage.ts'
+import { keyOf, MeshHarness } from './mesh-stage.ts'
 
 const [A, B, C] = [0, 1, 2].map((number) => keyOf(number, 'key'))
 
 test('values of several nodes are returned in the requested order', () => {
-  const stage = new MeshStage(3)
-  const client = stage.nodes[0]!.client()
+  const harness = new MeshHarness(3)
+  const client = harness.nodes[0]!.client()
   assert.equal(client.request(`MSET ${A} a ${B} b ${C} c`), '+OK\r\n')
   assert.equal(
     client.request(`MGET ${C} nothing ${A} ${B} ${C}`),
     '*5\r\n$1\r\nc\r\n$-1\r\n$1\r\na\r\n$1\r\nb\r\n$1\r\nc\r\n',
   )
-  for (const node of stage.nodes) assert.equal(node.keyCount, 3, 'every owner holds every key')
+  for (const node of harness.nodes) assert.equal(node.keyCount, 3, 'every owner holds every key')
 })
 
 test('a RESP3 client gets RESP3 nulls from every node', () => {
-  const stage = new MeshStage(3)
-  const client = stage.nodes[1]!.client()
+  const harness = new MeshHarness(3)
+  const client = harness.nodes[1]!.client()
   client.request('HELLO 3')
   assert.equal(client.request(`MGET ${A} ${B} ${C}`), '*3\r\n_\r\n_\r\n_\r\n')
 })
 
 test('counts of several nodes add up', () => {
-  const stage = new MeshStage(3)
-  const client = stage.nodes[2]!.client()
+  const harness = new MeshHarness(3)
+  const client = harness.nodes[2]!.client()
   client.request(`MSET ${A} 1 ${B} 2 ${C} 3`)
   assert.equal(client.request(`EXISTS ${A} ${B} ${C} ${A} none`), ':4\r\n')
   assert.equal(client.request(`TOUCH ${A} ${B} none`), ':2\r\n')
   assert.equal(client.request(`DEL ${A} ${B}`, `UNLINK ${C} ${A}`), ':2\r\n:1\r\n')
-  for (const node of stage.nodes) assert.equal(node.keyCount, 0)
+  for (const node of harness.nodes) assert.equal(node.keyCount, 0)
 })
 
 test('a request is not overtaken by later requests from the same client', () => {
-  const stage = new MeshStage(3)
-  const client = stage.nodes[0]!.client()
+  const harness = new MeshHarness(3)
+  const client = harness.nodes[0]!.client()
   client.request(`MSET ${A} 1 ${B} 1 ${C} 1`)
   const replies = client.request(
     `MGET ${A} ${B} ${C}`,
@@ -51,25 +51,25 @@ test('a request is not overtaken by later requests from the same client', () => 
 })
 
 test('a parked part makes the client wait, and no later request overtakes it', () => {
-  const stage = new MeshStage(3)
-  stage.isRecoveryHeld = true
-  const node = stage.nodes[0]!
+  const harness = new MeshHarness(3)
+  harness.isRecoveryHeld = true
+  const node = harness.nodes[0]!
   const slot = [...node.roles.roles.keys()].find((at) => at % 3 === 0)!
   const client = node.client()
   client.request(`MSET ${A} 1 ${B} 1`)
   for (let at = slot; at < 16384; at += 3) node.roles.demote(at)
   client.send(`MGET ${A} ${B}`, `SET ${B} 2`)
   assert.equal(client.read(), '')
-  stage.settle(() => true)
+  harness.settle(() => true)
   assert.equal(client.hasReply, false)
   node.recoverSlots(Array.from({ length: 16384 }, (_, at) => at))
-  stage.settle(() => client.hasReply)
+  harness.settle(() => client.hasReply)
   assert.equal(client.read(), '*2\r\n$1\r\n1\r\n$1\r\n1\r\n+OK\r\n')
 })
 
 test('keys on several nodes are refused for a command that needs atomic access to them', () => {
-  const stage = new MeshStage(3)
-  const client = stage.nodes[0]!.client()
+  const harness = new MeshHarness(3)
+  const client = harness.nodes[0]!.client()
   const refused = new RegExp(
     `^-CROSSSLOT Keys in request don't hash to the same slot \\('${A}' and '(${B}|${C})'`,
   )
@@ -79,26 +79,26 @@ test('keys on several nodes are refused for a command that needs atomic access t
 })
 
 test("an incomplete key-value pair gets Redis' error, and nothing is written", () => {
-  const stage = new MeshStage(3)
-  const client = stage.nodes[0]!.client()
+  const harness = new MeshHarness(3)
+  const client = harness.nodes[0]!.client()
   assert.equal(client.request(`MSET ${A} 1 ${B}`), "-ERR wrong number of arguments for 'mset' command\r\n")
-  for (const node of stage.nodes) assert.equal(node.keyCount, 0)
+  for (const node of harness.nodes) assert.equal(node.keyCount, 0)
 })
 
 test('a request follows slots that change their primary', () => {
-  const stage = new MeshStage(3)
-  const client = stage.nodes[0]!.client()
+  const harness = new MeshHarness(3)
+  const client = harness.nodes[0]!.client()
   client.request(`MSET ${A} a ${B} b ${C} c`)
   client.send(`MGET ${A} ${B} ${C}`)
-  stage.kill(1)
-  stage.settle(() => client.hasReply)
+  harness.kill(1)
+  harness.settle(() => client.hasReply)
   assert.equal(client.read(), '*3\r\n$1\r\na\r\n$1\r\nb\r\n$1\r\nc\r\n')
 })
 
 test('a write without a reply is reported as unknown', () => {
-  const stage = new MeshStage(3)
-  const client = stage.nodes[0]!.client()
-  stage.nodes[0]!.deafTo.add('node-1')
+  const harness = new MeshHarness(3)
+  const client = harness.nodes[0]!.client()
+  harness.nodes[0]!.dropsFramesTo.add('node-1')
   assert.match(
     client.request(`MSET ${A} a ${B} b`),
     /^-TIMEOUT .*\(other parts of the request were run\)\r\n$/,
@@ -106,18 +106,18 @@ test('a write without a reply is reported as unknown', () => {
 })
 
 test('with too few owners a request over several nodes is refused', () => {
-  const stage = new MeshStage(3)
-  stage.kill(1)
-  stage.kill(2)
-  const client = stage.nodes[0]!.client()
-  stage.nowMs += 1000
+  const harness = new MeshHarness(3)
+  harness.kill(1)
+  harness.kill(2)
+  const client = harness.nodes[0]!.client()
+  harness.nowMs += 1000
   assert.match(client.request(`MSET ${A} a ${B} b`), /^-NOREPLICAS /)
   assert.match(client.request(`MGET ${A} ${B}`), /^-CLUSTERDOWN /)
 })
 
 test('with CLIENT REPLY OFF the client gets no replies', () => {
-  const stage = new MeshStage(3)
-  const client = stage.nodes[0]!.client()
+  const harness = new MeshHarness(3)
+  const client = harness.nodes[0]!.client()
   client.request('CLIENT REPLY OFF')
   assert.equal(client.request(`MSET ${A} a ${B} b`, `MGET ${A} ${B}`, 'DBSIZE'), '')
   assert.equal(client.request('CLIENT REPLY ON', `EXISTS ${A} ${B}`), '+OK\r\n:2\r\n')

@@ -4,10 +4,10 @@
 import { Args, ReplyWriter, SlabPool } from '../../resp/index.ts'
 import { PendingReplies } from '../../resp/pending-replies.ts'
 import { Session, type SessionConnection } from '../../src/session/session.ts'
-import type { MeshStage, StageNode } from './mesh-stage.ts'
+import type { MeshHarness, HarnessNode } from './mesh-stage.ts'
 
 /** Delivers replies in request order, and queues requests while the client is blocked. */
-export class StageClient implements SessionConnection {
+export class HarnessClient implements SessionConnection {
   readonly session: Session
   unsentBytes = 0
   readonly pendingBytes = 0
@@ -17,22 +17,22 @@ export class StageClient implements SessionConnection {
   readonly remoteAddress = '127.0.0.1:1'
   readonly localAddress = '127.0.0.1:2'
   readonly descriptor = 8
-  readonly isAnswering = false
-  readonly #stage: MeshStage
-  readonly #node: StageNode
+  readonly isReplying = false
+  readonly #harness: MeshHarness
+  readonly #node: HarnessNode
   readonly #pending: PendingReplies
   readonly #requests: Args[] = []
   #isBlocked = false
   #holdsCount = 0
   #isRunning = false
 
-  constructor(stage: MeshStage, node: StageNode) {
-    this.#stage = stage
+  constructor(harness: MeshHarness, node: HarnessNode) {
+    this.#harness = harness
     this.#node = node
     const slabs = new SlabPool()
     const writer = new ReplyWriter(slabs)
     this.#pending = new PendingReplies(writer, slabs)
-    this.session = new Session(node.clients.push(this), writer, this, stage.nowMs)
+    this.session = new Session(node.clients.push(this), writer, this, harness.nowMs)
     this.session.isAuthenticated = true
   }
 
@@ -45,11 +45,11 @@ export class StageClient implements SessionConnection {
   /** Sends commands, waits for all replies and returns them as raw RESP. */
   request(...lines: string[]): string {
     this.send(...lines)
-    this.#stage.settle(() => this.hasReply)
+    this.#harness.settle(() => this.hasReply)
     return this.read()
   }
 
-  leave(): void {
+  disconnect(): void {
     const { clients, router } = this.#node
     clients[clients.indexOf(this)] = undefined
     router.forget(this.session)
@@ -75,42 +75,42 @@ export class StageClient implements SessionConnection {
   }
   unblock(): void {
     this.#isBlocked = false
-    this.#stage.deliver(() => this.#pump())
+    this.#harness.deliver(() => this.#pump())
   }
   hold(): void {
     this.#holdsCount++
   }
   release(): void {
     this.#holdsCount--
-    this.#stage.deliver(() => this.#pump())
+    this.#harness.deliver(() => this.#pump())
   }
   markDirty(): void {}
   reserveReply(length?: number): number {
     return length === undefined ? this.#pending.open() : this.#pending.open(length)
   }
-  distanceFrom(place: number, length: number): number {
-    return this.#pending.distanceFrom(place, length)
+  distanceFrom(placeholder: number, length: number): number {
+    return this.#pending.distanceFrom(placeholder, length)
   }
-  fillSpan(place: number, bytes: Buffer, start: number, end: number): void {
-    this.fillReply(place, bytes.subarray(start, end))
+  fillSpan(placeholder: number, bytes: Buffer, start: number, end: number): void {
+    this.fillReply(placeholder, bytes.subarray(start, end))
   }
-  fillReply(place: number, reply: Buffer): void {
-    this.#pending.fill(place, reply)
+  fillReply(placeholder: number, reply: Buffer): void {
+    this.#pending.fill(placeholder, reply)
   }
-  fillPieces(place: number, pieces: readonly Buffer[]): void {
-    this.#pending.fillPieces(place, pieces)
+  fillChunks(placeholder: number, chunks: readonly Buffer[]): void {
+    this.#pending.fillChunks(placeholder, chunks)
   }
   sendShared(output: Buffer): void {
     this.#pending.fill(this.#pending.open(), output)
   }
-  replaceReplies(place: number, distances: readonly number[], replies: readonly Buffer[]): void {
-    this.#pending.replace(place, distances, replies)
+  replaceReplies(placeholder: number, distances: readonly number[], replies: readonly Buffer[]): void {
+    this.#pending.replace(placeholder, distances, replies)
   }
   closeAfterFlush(): void {}
   destroy(): void {
-    this.leave()
+    this.disconnect()
   }
-  listens(): void {}
+  setListening(): void {}
 
   #hasPending(): boolean {
     this.#pending.release()

@@ -5,9 +5,9 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Args } from '../../resp/index.ts'
 import { Parking } from '../../src/routing/forwarding/parking.ts'
-import { ownSession } from '../../src/session/own-session.ts'
+import { createInternalSession } from '../../src/session/own-session.ts'
 import { ReplyPlaceholder } from '../../src/session/reply-placeholder.ts'
-import { keyOf, MeshStage } from './mesh-stage.ts'
+import { keyOf, MeshHarness } from './mesh-stage.ts'
 
 const [A, B, C] = [0, 1, 2].map((number) => keyOf(number, 'key'))
 const B2 = `{${B}}other`
@@ -18,8 +18,8 @@ const aborted = (other: string): string =>
   `-${cross(other)}-EXECABORT Transaction discarded because of: ${cross(other)}`
 
 test('a transaction runs at the primary of its keys, and returns one reply', () => {
-  const stage = new MeshStage(3)
-  for (const node of stage.nodes) {
+  const harness = new MeshHarness(3)
+  for (const node of harness.nodes) {
     const client = node.client()
     client.request(`DEL ${B} ${B2}`)
     assert.equal(
@@ -32,8 +32,8 @@ test('a transaction runs at the primary of its keys, and returns one reply', () 
 })
 
 test('keys of several nodes are refused when they are queued, and EXEC discards the transaction', () => {
-  const stage = new MeshStage(3)
-  const client = stage.nodes[0]!.client()
+  const harness = new MeshHarness(3)
+  const client = harness.nodes[0]!.client()
   assert.equal(
     client.request('MULTI', `SET ${A} 1`, `SET ${B} 1`, 'EXEC', `EXISTS ${A}`),
     `+OK\r\n+QUEUED\r\n${aborted(B!)}:0\r\n`,
@@ -42,8 +42,8 @@ test('keys of several nodes are refused when they are queued, and EXEC discards 
 })
 
 test('a node that is the primary of all slots accepts any keys', () => {
-  const stage = new MeshStage(1)
-  const client = stage.nodes[0]!.client()
+  const harness = new MeshHarness(1)
+  const client = harness.nodes[0]!.client()
   assert.equal(
     client.request('MULTI', `SET ${A} 1`, `SET ${B} 1`, 'DBSIZE', 'EXEC'),
     '+OK\r\n+QUEUED\r\n+QUEUED\r\n+QUEUED\r\n*3\r\n+OK\r\n+OK\r\n:2\r\n',
@@ -51,20 +51,20 @@ test('a node that is the primary of all slots accepts any keys', () => {
 })
 
 test('a command over all nodes cannot be part of a transaction', () => {
-  const stage = new MeshStage(3)
-  const client = stage.nodes[0]!.client()
+  const harness = new MeshHarness(3)
+  const client = harness.nodes[0]!.client()
   assert.match(client.request('MULTI', 'FLUSHALL', 'EXEC'), /^\+OK\r\n-CROSSSLOT .*\r\n-EXECABORT .*\r\n$/)
 })
 
 test("a transaction without keys runs at the client's node", () => {
-  const stage = new MeshStage(3)
-  const client = stage.nodes[0]!.client()
+  const harness = new MeshHarness(3)
+  const client = harness.nodes[0]!.client()
   assert.equal(client.request('MULTI', 'PING', 'EXEC'), '+OK\r\n+QUEUED\r\n*1\r\n+PONG\r\n')
 })
 
 test('a transaction can use many keys with the same hash tag', () => {
-  const stage = new MeshStage(3)
-  const client = stage.nodes[2]!.client()
+  const harness = new MeshHarness(3)
+  const client = harness.nodes[2]!.client()
   assert.equal(
     client.request(
       `WATCH {${B}}x`,
@@ -84,11 +84,11 @@ for (const [title, change] of [
   ['given a time to live', `EXPIRE ${B} 100`],
 ] as const) {
   test(`a watched key of another node that is ${title} meanwhile fails the transaction`, () => {
-    const stage = new MeshStage(3)
-    const client = stage.nodes[0]!.client()
+    const harness = new MeshHarness(3)
+    const client = harness.nodes[0]!.client()
     client.request(`SET ${B} 1`)
     assert.equal(client.request(`WATCH ${B}`), '+OK\r\n')
-    stage.nodes[2]!.client().request(change)
+    harness.nodes[2]!.client().request(change)
     assert.equal(
       client.request('MULTI', `SET ${B2} 9`, 'EXEC', `EXISTS ${B2}`),
       '+OK\r\n+QUEUED\r\n*-1\r\n:0\r\n',
@@ -99,33 +99,33 @@ for (const [title, change] of [
 }
 
 test('an aborted EXEC returns null to RESP3 clients', () => {
-  const stage = new MeshStage(3)
-  const client = stage.nodes[0]!.client()
+  const harness = new MeshHarness(3)
+  const client = harness.nodes[0]!.client()
   client.request('HELLO 3', `WATCH ${B}`)
-  stage.nodes[1]!.client().request(`SET ${B} 2`)
+  harness.nodes[1]!.client().request(`SET ${B} 2`)
   assert.equal(client.request('MULTI', `SET ${B} 9`, 'EXEC'), '+OK\r\n+QUEUED\r\n_\r\n')
 })
 
 test('creating and removing a watched key fails the transaction', () => {
-  const stage = new MeshStage(3)
-  const client = stage.nodes[0]!.client()
+  const harness = new MeshHarness(3)
+  const client = harness.nodes[0]!.client()
   client.request(`WATCH ${B}`)
-  stage.nodes[2]!.client().request(`SET ${B} 1`, `DEL ${B}`)
+  harness.nodes[2]!.client().request(`SET ${B} 1`, `DEL ${B}`)
   assert.equal(client.request('MULTI', `SET ${B} 9`, 'EXEC'), '+OK\r\n+QUEUED\r\n*-1\r\n')
 })
 
 test('a transaction runs if its watched keys are unchanged', () => {
-  const stage = new MeshStage(3)
-  const client = stage.nodes[0]!.client()
+  const harness = new MeshHarness(3)
+  const client = harness.nodes[0]!.client()
   client.request(`SET ${B} 1`)
   const lines = [`WATCH ${B} ${B2}`, `GET ${B}`, 'MULTI', `SET ${B} 2`, 'EXEC', `GET ${B}`]
   assert.equal(client.request(...lines), '+OK\r\n$1\r\n1\r\n+OK\r\n+QUEUED\r\n*1\r\n+OK\r\n$1\r\n2\r\n')
 })
 
 test('UNWATCH and DISCARD also end the watches at other nodes', () => {
-  const stage = new MeshStage(3)
-  const client = stage.nodes[0]!.client()
-  const other = stage.nodes[1]!.client()
+  const harness = new MeshHarness(3)
+  const client = harness.nodes[0]!.client()
+  const other = harness.nodes[1]!.client()
   client.request(`WATCH ${B}`, 'UNWATCH')
   other.request(`SET ${B} 2`)
   assert.equal(client.request('MULTI', `GET ${B}`, 'EXEC'), '+OK\r\n+QUEUED\r\n*1\r\n$1\r\n2\r\n')
@@ -135,8 +135,8 @@ test('UNWATCH and DISCARD also end the watches at other nodes', () => {
 })
 
 test('EXEC is refused if the watched keys are on several nodes', () => {
-  const stage = new MeshStage(3)
-  const client = stage.nodes[0]!.client()
+  const harness = new MeshHarness(3)
+  const client = harness.nodes[0]!.client()
   assert.equal(
     client.request(`WATCH ${A} ${B}`, 'MULTI', `SET ${A} 1`, 'EXEC', `EXISTS ${A}`),
     `+OK\r\n+OK\r\n+QUEUED\r\n-${cross(B!)}:0\r\n`,
@@ -144,10 +144,10 @@ test('EXEC is refused if the watched keys are on several nodes', () => {
 })
 
 test('WATCH detects changes to both local and remote keys', () => {
-  const stage = new MeshStage(3)
-  const client = stage.nodes[0]!.client()
+  const harness = new MeshHarness(3)
+  const client = harness.nodes[0]!.client()
   client.request(`WATCH ${A}`)
-  stage.nodes[1]!.client().request(`SET ${A} 2`)
+  harness.nodes[1]!.client().request(`SET ${A} 2`)
   assert.equal(client.request('MULTI', `SET ${A} 9`, 'EXEC'), '+OK\r\n+QUEUED\r\n*-1\r\n')
   assert.equal(
     client.request('MULTI', `WATCH ${B}`, 'DISCARD'),
@@ -156,8 +156,8 @@ test('WATCH detects changes to both local and remote keys', () => {
 })
 
 test('SELECT in a forwarded transaction also changes the database of the client', () => {
-  const stage = new MeshStage(3)
-  const client = stage.nodes[0]!.client()
+  const harness = new MeshHarness(3)
+  const client = harness.nodes[0]!.client()
   assert.equal(
     client.request(
       'MULTI',
@@ -174,67 +174,67 @@ test('SELECT in a forwarded transaction also changes the database of the client'
 })
 
 test('a request that runs on the coordinator uses the database selected at its position in the queue', () => {
-  const client = new MeshStage(3).nodes[0]!.client()
+  const client = new MeshHarness(3).nodes[0]!.client()
   const queue = [`GET ${B}`, 'CLIENT INFO', 'SELECT 2', 'SELECT 99', 'CLIENT INFO']
   assert.deepEqual(client.request('MULTI', ...queue, 'EXEC').match(/db=\d+/g), ['db=0', 'db=2'])
 })
 
 test('READONLY and READWRITE in a forwarded transaction change the session of the client', () => {
-  const client = new MeshStage(3).nodes[0]!.client()
+  const client = new MeshHarness(3).nodes[0]!.client()
   assert.match(client.request('MULTI', `SET ${B} 1`, 'READONLY', 'EXEC', 'CLIENT INFO'), / flags=r /)
   assert.match(client.request('MULTI', `SET ${B} 1`, 'READWRITE', 'EXEC', 'CLIENT INFO'), / flags=N /)
 })
 
 test('a transaction follows its slots to their new primary', () => {
-  const stage = new MeshStage(3)
-  const client = stage.nodes[0]!.client()
+  const harness = new MeshHarness(3)
+  const client = harness.nodes[0]!.client()
   client.request(`SET ${B} 1`)
   client.send('MULTI', `INCR ${B}`, 'EXEC')
-  stage.kill(1)
-  stage.settle(() => client.hasReply)
+  harness.kill(1)
+  harness.settle(() => client.hasReply)
   assert.equal(client.read(), '+OK\r\n+QUEUED\r\n*1\r\n:2\r\n')
 })
 
 test('a transaction waits until its slot has recovered', () => {
-  const stage = new MeshStage(3)
-  const client = stage.nodes[0]!.client()
+  const harness = new MeshHarness(3)
+  const client = harness.nodes[0]!.client()
   client.request(`WATCH ${B}`)
-  stage.isRecoveryHeld = true
+  harness.isRecoveryHeld = true
   const all = Array.from({ length: 16384 }, (_, at) => at)
-  for (const slot of all) stage.nodes[1]!.roles.demote(slot)
+  for (const slot of all) harness.nodes[1]!.roles.demote(slot)
   client.send('MULTI', `INCR ${B}`, `INCR ${B}`, 'EXEC')
-  stage.settle(() => true)
+  harness.settle(() => true)
   assert.equal(client.hasReply, false)
-  stage.nodes[1]!.recoverSlots(all)
-  stage.settle(() => client.hasReply)
+  harness.nodes[1]!.recoverSlots(all)
+  harness.settle(() => client.hasReply)
   assert.equal(client.read(), '+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n:1\r\n:2\r\n')
 })
 
 test('with too few owners EXEC is refused and nothing has run', () => {
-  const stage = new MeshStage(3)
-  const client = stage.nodes[0]!.client()
+  const harness = new MeshHarness(3)
+  const client = harness.nodes[0]!.client()
   client.request('MULTI', `SET ${A} 1`)
-  stage.kill(1)
-  stage.kill(2)
-  stage.nowMs += 1000
+  harness.kill(1)
+  harness.kill(2)
+  harness.nowMs += 1000
   assert.match(client.request('EXEC'), /^-EXECABORT Transaction discarded because of: NOREPLICAS /)
-  assert.equal(stage.nodes[0]!.keyCount, 0)
+  assert.equal(harness.nodes[0]!.keyCount, 0)
 })
 
 test('clients cannot use the internal commands between nodes', () => {
-  const stage = new MeshStage(3)
-  assert.match(stage.nodes[0]!.client().request(`MESH-VERSIONS ${A}`), /^-ERR unknown command/)
+  const harness = new MeshHarness(3)
+  assert.match(harness.nodes[0]!.client().request(`MESH-VERSIONS ${A}`), /^-ERR unknown command/)
 })
 
 test('cluster clients get -MOVED when they queue a command', () => {
-  const stage = new MeshStage(3)
-  stage.nodes[0]!.settings.redirects = true
-  const client = stage.nodes[0]!.client()
+  const harness = new MeshHarness(3)
+  harness.nodes[0]!.settings.redirects = true
+  const client = harness.nodes[0]!.client()
   assert.match(client.request('MULTI', `SET ${B} 1`, 'EXEC'), /^\+OK\r\n-MOVED \d+ node-1:6379\r\n-EXECABORT/)
 })
 
 test('a transaction that is routed again does not release a later request that is parked', () => {
-  const session = ownSession()
+  const session = createInternalSession()
   const transaction = new ReplyPlaceholder(session)
   session.requestCount++
   new Parking(
@@ -249,17 +249,17 @@ test('a transaction that is routed again does not release a later request that i
 
 for (const mode of ['ALL', 'WRITE']) {
   test(`CLIENT PAUSE ${mode} at the primary holds a forwarded transaction as a whole, with its watches`, () => {
-    const stage = new MeshStage(3)
-    const [entry, primary] = stage.nodes
+    const harness = new MeshHarness(3)
+    const [entry, primary] = harness.nodes
     const [operator, writer] = [primary!.client(), primary!.client()]
-    const [plain, watching] = [entry!.client(), stage.nodes[2]!.client()]
+    const [plain, watching] = [entry!.client(), harness.nodes[2]!.client()]
     const watched = `{${B}}watched`
     assert.equal(watching.request(`WATCH ${watched}`), '+OK\r\n')
     assert.equal(operator.request(`CLIENT PAUSE 60000 ${mode}`), '+OK\r\n')
     writer.send(`SET ${watched} changed`)
     plain.send('MULTI', `SET ${B} 1`, `SET ${B2} 2`, 'EXEC')
     watching.send('MULTI', `SET ${watched} stale`, 'EXEC')
-    stage.settle(() => true)
+    harness.settle(() => true)
     assert.deepEqual([plain.read(), watching.read()], ['+OK\r\n+QUEUED\r\n+QUEUED\r\n', '+OK\r\n+QUEUED\r\n'])
     operator.request('CLIENT UNPAUSE')
     assert.deepEqual([plain.request(), watching.request()], ['*2\r\n+OK\r\n+OK\r\n', '*-1\r\n'])

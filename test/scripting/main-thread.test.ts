@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { MessageChannel } from 'node:worker_threads'
 import { CHANNEL_BYTES, MAIN, ScriptChannel, WORKER } from '../../src/process/script-thread/channel.ts'
-import { NodeStage } from '../commands/node-stage.ts'
+import { NodeHarness } from '../commands/node-stage.ts'
 
 const CALLS = "while true do redis.call('incr', 'n') end"
 const US_PER_CALL = 20
@@ -14,15 +14,15 @@ const US_PER_READING = 20
 
 /** Rounded down to 50 ms. */
 function msUntilMove(script: string, settings = {}, hasTooManyEffects = false): number {
-  const stage = new NodeStage(settings)
-  const { ports, scripting, statistics } = stage.node.state
+  const harness = new NodeHarness(settings)
+  const { ports, scripting, statistics } = harness.node.state
   let readings = 0
   const monotonicUs = (): number => US_PER_CALL * statistics.commandsProcessed + US_PER_READING * ++readings
   Object.assign(ports, { monotonicUs })
   Object.assign(ports.lua, { thread: { start() {} } })
   Object.assign(scripting, { peers: { rollback: { hasTooManyEffects } } })
-  stage.session.maySuspend = true
-  stage.say('EVAL', script, '0')
+  harness.session.maySuspend = true
+  harness.run('EVAL', script, '0')
   return Math.floor(scripting.long!.elapsedMs / 50) * 50
 }
 

@@ -7,10 +7,10 @@ import { loadConfig } from '../../src/config/index.ts'
 import { meshSettings } from '../../src/mesh/settings.ts'
 import { decodeNodeMeta, encodeNodeMeta } from '../../src/routing/peer-status.ts'
 import { ALL_IPV4, ALL_IPV6, hostOf, listensOnAllOf } from '../../src/session/announced-address.ts'
-import { World } from './conversation.ts'
+import { SessionHarness } from './conversation.ts'
 
 function announcedTo(localAddress: string, host: string, listensOnAll: number): string {
-  const client = new World().client()
+  const client = new SessionHarness().client()
   client.connection.localAddress = localAddress
   return hostOf({ host, listensOnAll }, client.session)
 }
@@ -48,8 +48,8 @@ test('cluster-announce-ip and its ports take precedence over advertise for clien
     tlsPort: 0,
     listensOnAll: ALL_IPV4,
   })
-  const words = ['--cluster-announce-ip', '192.0.2.1', '--cluster-announce-port', '7001']
-  const mapped = settingsOf(...words, '--cluster-announce-bus-port', '17001')
+  const args = ['--cluster-announce-ip', '192.0.2.1', '--cluster-announce-port', '7001']
+  const mapped = settingsOf(...args, '--cluster-announce-bus-port', '17001')
   assert.deepEqual([mapped.host, mapped.busPort, mapped.announcedBusPort], ['192.0.2.1', 17000, 17001])
   assert.deepEqual(mapped.client, {
     host: '192.0.2.1',
@@ -58,7 +58,7 @@ test('cluster-announce-ip and its ports take precedence over advertise for clien
     tlsPort: 0,
     listensOnAll: 0,
   })
-  const both = settingsOf(...words, '--advertise', 'node-1', '--cluster-announce-hostname', 'a.example')
+  const both = settingsOf(...args, '--advertise', 'node-1', '--cluster-announce-hostname', 'a.example')
   assert.equal(both.host, 'node-1')
   assert.deepEqual(both.client, {
     host: '192.0.2.1',

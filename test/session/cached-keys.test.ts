@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { NearCache } from '../../src/client/near-cache.ts'
 import { collectGarbage, readHeap } from '../../src/lua/runtime/v8.ts'
-import { World } from './conversation.ts'
+import { SessionHarness } from './conversation.ts'
 
 const KEYS = ['a', 'b', 'c', 'd']
 const USES = 300_000
@@ -21,7 +21,7 @@ function assertKeepsNothing(use: () => void): void {
 }
 
 test('the table of tracked keys does not grow while keys are read and invalidated', () => {
-  const world = new World()
+  const world = new SessionHarness()
   const [{ tracking }, { session }] = [world.node, world.client()]
   tracking.keysMax = 3
   for (const key of KEYS) tracking.onRead(session, key)

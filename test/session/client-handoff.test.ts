@@ -5,17 +5,17 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import type { MeshNode } from '../../src/session/mesh-interface.ts'
 import { member, meshOf } from '../commands/mesh-double.ts'
-import { type Client, World } from './conversation.ts'
+import { type Client, SessionHarness } from './conversation.ts'
 
 const ENABLE = 'CLIENT MAINT_NOTIFICATIONS ON MOVING-ENDPOINT-TYPE'
 
-function meshWorld(...others: readonly MeshNode[]): World {
-  const world = new World()
+function meshWorld(...others: readonly MeshNode[]): SessionHarness {
+  const world = new SessionHarness()
   world.node.mesh = meshOf([member('a'), ...others], [])
   return world
 }
 
-function modern(world: World): Client {
+function modern(world: SessionHarness): Client {
   const client = world.client()
   client.request('HELLO 3')
   return client
@@ -76,7 +76,7 @@ test('a client that requests host names gets one, and a client that requests no 
 })
 
 test('nodes in the same data center are preferred', () => {
-  const world = new World()
+  const world = new SessionHarness()
   const [far, near] = [member('b', { roles: ['dc-east'] }), member('c', { roles: ['dc-west'] })]
   world.node.mesh = meshOf([member('a', { roles: ['dc-west'] }), far, near], [])
   const clients = [modern(world), modern(world)]
@@ -103,26 +103,26 @@ test('the node waits until these clients have left or are idle, but at most thre
 
 test('a client that opts in while the node leaves is notified immediately; one that subscribed, opted out or sent RESET is not', () => {
   const world = meshWorld(member('b'))
-  const [listener, calm, fresh] = [modern(world), modern(world), modern(world)]
-  for (const client of [listener, calm, fresh]) client.request(`${ENABLE} internal-ip`)
+  const [listener, stable, fresh] = [modern(world), modern(world), modern(world)]
+  for (const client of [listener, stable, fresh]) client.request(`${ENABLE} internal-ip`)
   listener.request('SUBSCRIBE news')
-  assert.equal(calm.request('CLIENT MAINT_NOTIFICATIONS OFF'), '+OK')
+  assert.equal(stable.request('CLIENT MAINT_NOTIFICATIONS OFF'), '+OK')
   fresh.request('RESET')
   assert.equal(world.node.handoff.begin(), 0)
-  assert.equal(listener.read() + calm.read() + fresh.read(), '')
+  assert.equal(listener.read() + stable.read() + fresh.read(), '')
   const late = modern(world)
   assert.match(late.request(`${ENABLE} internal-ip`), /^\+OK >4 \$6 MOVING :1 :3 \$13 10\.0\.0\.2:7000$/)
 })
 
 test('an invalid endpoint type is refused', () => {
   const client = modern(meshWorld())
-  for (const words of [
+  for (const args of [
     'PERHAPS',
     'ON MOVING-ENDPOINT-TYPE',
     'ON MOVING-ENDPOINT-TYPE planet',
     'ON MOVING-ENDPOINT-TYPE constructor',
     'ON x none',
   ]) {
-    assert.equal(client.request(`CLIENT MAINT_NOTIFICATIONS ${words}`), '-ERR syntax error')
+    assert.equal(client.request(`CLIENT MAINT_NOTIFICATIONS ${args}`), '-ERR syntax error')
   }
 })

@@ -3,12 +3,12 @@ import test from 'node:test'
 import { Args } from '../../resp/index.ts'
 import { escapeBytes, monitorLine } from '../../src/session/monitors.ts'
 import { isSecretArgument } from '../../src/session/secret-arguments.ts'
-import { World } from './conversation.ts'
+import { SessionHarness } from './conversation.ts'
 
 const WRONG_PASSWORD = '-WRONGPASS invalid username-password pair or user is disabled.'
 
 test('HELLO selects the protocol, authenticates and sets the name in one step', () => {
-  const world = new World()
+  const world = new SessionHarness()
   world.setPassword('sesame')
   const client = world.client()
   assert.match(
@@ -27,7 +27,7 @@ test('HELLO selects the protocol, authenticates and sets the name in one step', 
 })
 
 test('HELLO refuses the same requests as Redis, and then changes nothing', () => {
-  const client = new World().client()
+  const client = new SessionHarness().client()
   assert.equal(client.request('HELLO x'), '-ERR Protocol version is not an integer or out of range')
   assert.equal(client.request('HELLO 4'), '-NOPROTO unsupported protocol version')
   assert.equal(client.request('HELLO 3 AUTH default'), "-ERR Syntax error in HELLO option 'AUTH'")
@@ -38,7 +38,7 @@ test('HELLO refuses the same requests as Redis, and then changes nothing', () =>
 })
 
 test('AUTH accepts the default user and its password', () => {
-  const world = new World()
+  const world = new SessionHarness()
   const client = world.client()
   assert.match(client.request('AUTH x'), /^-ERR AUTH <password> called without any password configured/)
   assert.equal(client.request('AUTH default x'), '+OK')
@@ -52,7 +52,7 @@ test('AUTH accepts the default user and its password', () => {
 })
 
 test('SELECT accepts existing databases only', () => {
-  const client = new World().client()
+  const client = new SessionHarness().client()
   assert.equal(client.request('SELECT 15'), '+OK')
   assert.equal(client.request('SELECT 16'), '-ERR DB index is out of range')
   assert.equal(client.request('SELECT -1'), '-ERR DB index is out of range')
@@ -62,7 +62,7 @@ test('SELECT accepts existing databases only', () => {
 })
 
 test('QUIT replies and closes the connection; PING and ECHO reply', () => {
-  const client = new World().client()
+  const client = new SessionHarness().client()
   assert.equal(client.request('PING'), '+PONG')
   assert.equal(client.request('PING a'), '$1 a')
   assert.equal(client.request('PING a b'), "-ERR wrong number of arguments for 'ping' command")
@@ -72,7 +72,7 @@ test('QUIT replies and closes the connection; PING and ECHO reply', () => {
 })
 
 test('RESET resets everything except NO-EVICT', () => {
-  const world = new World()
+  const world = new SessionHarness()
   const client = world.client()
   client.requestAll(
     'CLIENT NO-EVICT on',
@@ -88,7 +88,7 @@ test('RESET resets everything except NO-EVICT', () => {
 })
 
 test('CLIENT INFO has the fields of Redis 7.0 in their order', () => {
-  const world = new World()
+  const world = new SessionHarness()
   const client = world.client()
   world.nowMs += 5000
   const fields = client
@@ -115,10 +115,10 @@ test('CLIENT INFO has the fields of Redis 7.0 in their order', () => {
 })
 
 test('CLIENT LIST filters by type and by id', () => {
-  const world = new World()
+  const world = new SessionHarness()
   const [client, listener] = [world.client(), world.client()]
   listener.request('SUBSCRIBE x')
-  const ids = (answer: string) => [...answer.matchAll(/(?<![a-z])id=(\d+)/g)].map((match) => match[1])
+  const ids = (reply: string) => [...reply.matchAll(/(?<![a-z])id=(\d+)/g)].map((match) => match[1])
   assert.deepEqual(ids(client.request('CLIENT LIST')), ['1', '2'])
   assert.deepEqual(ids(client.request('CLIENT LIST TYPE pubsub')), ['2'])
   assert.deepEqual(ids(client.request('CLIENT LIST TYPE normal')), ['1'])
@@ -131,7 +131,7 @@ test('CLIENT LIST filters by type and by id', () => {
 })
 
 test('CLIENT KILL closes connections by address or filter, and removes them from the list immediately', () => {
-  const world = new World()
+  const world = new SessionHarness()
   const [client, a, b] = [world.client(), world.client(), world.client()]
   a.requestAll('SUBSCRIBE x', 'SSUBSCRIBE y')
   b.request('WATCH k')
@@ -149,7 +149,7 @@ test('CLIENT KILL closes connections by address or filter, and removes them from
 })
 
 test('CLIENT KILL refuses unknown filters', () => {
-  const client = new World().client()
+  const client = new SessionHarness().client()
   for (const id of ['0', '-5', 'x', '999999999999999999999']) {
     assert.equal(client.request(`CLIENT KILL ID ${id}`), '-ERR client-id should be greater than 0')
   }
@@ -161,7 +161,7 @@ test('CLIENT KILL refuses unknown filters', () => {
 })
 
 test('client names are printable and without spaces', () => {
-  const client = new World().client()
+  const client = new SessionHarness().client()
   assert.equal(client.request('CLIENT GETNAME'), '$-1')
   assert.equal(client.request('CLIENT SETNAME ~!'), '+OK')
   assert.equal(client.request('CLIENT GETNAME'), '$2 ~!')
@@ -177,7 +177,7 @@ test('client names are printable and without spaces', () => {
 })
 
 test('CLIENT REPLY suppresses the next reply, or all of them', () => {
-  const client = new World().client()
+  const client = new SessionHarness().client()
   assert.equal(client.request('CLIENT REPLY SKIP'), '')
   assert.equal(client.request('CLIENT REPLY SKIP'), '')
   assert.equal(client.request('PING'), '')
@@ -191,7 +191,7 @@ test('CLIENT REPLY suppresses the next reply, or all of them', () => {
 })
 
 test('CLIENT PAUSE suspends writes or all requests until its end; a second pause never shortens it', () => {
-  const world = new World()
+  const world = new SessionHarness()
   const [client, writer] = [world.client(), world.client()]
   assert.equal(client.request('CLIENT PAUSE 1000 WRITE'), '+OK')
   client.request('CLIENT PAUSE 10 WRITE')
@@ -220,7 +220,7 @@ test('CLIENT PAUSE suspends writes or all requests until its end; a second pause
 })
 
 test('CLIENT UNBLOCK returns whether the client was blocked', () => {
-  const client = new World().client()
+  const client = new SessionHarness().client()
   assert.equal(client.request('CLIENT UNBLOCK 1'), ':0')
   assert.equal(client.request('CLIENT UNBLOCK 77 ERROR'), ':0')
   assert.equal(client.request('CLIENT UNBLOCK x'), '-ERR value is not an integer or out of range')
@@ -231,7 +231,7 @@ test('CLIENT UNBLOCK returns whether the client was blocked', () => {
 })
 
 test('MONITOR shows requests with escaped bytes and without passwords', () => {
-  const world = new World()
+  const world = new SessionHarness()
   const [monitor, client] = [world.client(), world.client()]
   assert.equal(monitor.request('MONITOR'), '+OK')
   assert.equal(monitor.request('MONITOR'), '')

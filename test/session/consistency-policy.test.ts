@@ -5,16 +5,16 @@ import { Args } from '../../resp/index.ts'
 import { Config, type PolicyRule, policyRules } from '../../src/config/index.ts'
 import { stricter } from '../../src/session/consistency-level.ts'
 import { ConsistencyPolicy } from '../../src/session/consistency-policy.ts'
-import { ownSession } from '../../src/session/own-session.ts'
+import { createInternalSession } from '../../src/session/own-session.ts'
 
 function rulesOf(text: string): PolicyRule[] {
   const config = new Config()
   assert.equal(config.set('consistency-policy', text), undefined, text)
-  return policyRules(config.words('consistency-policy'))
+  return policyRules(config.list('consistency-policy'))
 }
 
 function levelsOf(text: string, ...keys: string[]): string {
-  const session = ownSession()
+  const session = createInternalSession()
   const policy = new ConsistencyPolicy(rulesOf(text), 'one', 'quorum')
   policy.use(
     session,
@@ -48,7 +48,7 @@ test('patterns and keys are bytes', () => {
 })
 
 test('levels set by the connection take precedence', () => {
-  const session = ownSession()
+  const session = createInternalSession()
   session.hasOwnLevels = true
   session.readLevel = 'quorum'
   new ConsistencyPolicy(rulesOf('* READ all'), 'one', 'quorum').use(session, Args.from('GET', 'k'), [1])
@@ -68,8 +68,8 @@ test('the directive is returned in its canonical form, and survives CONFIG REWRI
   assert.equal(line, `consistency-policy ${text}`)
   assert.equal(other.set('consistency-policy', line.slice('consistency-policy '.length)), undefined)
   assert.deepEqual(
-    policyRules(other.words('consistency-policy')),
-    policyRules(config.words('consistency-policy')),
+    policyRules(other.list('consistency-policy')),
+    policyRules(config.list('consistency-policy')),
   )
 })
 
@@ -79,5 +79,5 @@ test('a policy with an invalid rule is refused completely', () => {
   const wrong = ['a', 'a READ', 'a READ two', 'a READ all READ one', 'a READ all,', 'a KEEP all', ',']
   for (const text of [...wrong, Array.from({ length: 65 }, () => 'a READ all').join()])
     assert.match(config.set('consistency-policy', text) ?? '', /each rule must be|at most 64 rules/, text)
-  assert.equal(config.words('consistency-policy').length, 1)
+  assert.equal(config.list('consistency-policy').length, 1)
 })

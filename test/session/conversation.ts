@@ -7,7 +7,7 @@
 import { Args, ReplyWriter, SlabPool } from '../../resp/index.ts'
 import { commandNamesOf } from '../../src/commands/acl/permissions.ts'
 import { Call } from '../../src/commands/call.ts'
-import type { CommandRow } from '../../src/commands/command-row.ts'
+import type { CommandSpec } from '../../src/commands/command-row.ts'
 import { CommandTable } from '../../src/commands/command-table.ts'
 import { clientCommands } from '../../src/commands/connection/client.ts'
 import { connectionCommands } from '../../src/commands/connection/connection.ts'
@@ -26,7 +26,7 @@ import { HotKeys } from '../../src/session/hot-keys.ts'
 import { publishKeyspaceEvent } from '../../src/session/keyspace-events.ts'
 import { Monitors } from '../../src/session/monitors.ts'
 import type { NodeState } from '../../src/session/node-state.ts'
-import { ownSession } from '../../src/session/own-session.ts'
+import { createInternalSession } from '../../src/session/own-session.ts'
 import { Session, type SessionConnection } from '../../src/session/session.ts'
 import { Statistics } from '../../src/session/statistics.ts'
 import { Tracking } from '../../src/session/tracking.ts'
@@ -42,7 +42,7 @@ export class FakeConnection implements SessionConnection {
   isBlocked = false
   isListening = false
   isClosing = false
-  isAnswering = false
+  isReplying = false
   destroyedBy = ''
   dirtyCount = 0
   holdsCount = 0
@@ -79,12 +79,12 @@ export class FakeConnection implements SessionConnection {
   reserveReply(): number {
     return 0
   }
-  distanceFrom(_place: number, length: number): number {
+  distanceFrom(_placeholder: number, length: number): number {
     return length
   }
   fillReply(): void {}
   fillSpan(): void {}
-  fillPieces(): void {}
+  fillChunks(): void {}
   sendShared(output: Buffer): void {
     this.shared.push(output)
   }
@@ -95,7 +95,7 @@ export class FakeConnection implements SessionConnection {
   destroy(reason: string): void {
     this.destroyedBy = reason
   }
-  listens(isListening: boolean): void {
+  setListening(isListening: boolean): void {
     this.isListening = isListening
   }
 }
@@ -104,18 +104,18 @@ export class FakeConnection implements SessionConnection {
 export class Client {
   readonly session: Session
   readonly connection: FakeConnection
-  readonly #world: World
+  readonly #harness: SessionHarness
 
-  constructor(world: World, id: number) {
-    this.#world = world
+  constructor(harness: SessionHarness, id: number) {
+    this.#harness = harness
     this.connection = new FakeConnection(id)
-    this.session = new Session(id, new ReplyWriter(new SlabPool(0)), this.connection, world.nowMs)
+    this.session = new Session(id, new ReplyWriter(new SlabPool(0)), this.connection, harness.nowMs)
   }
 
   /** Sends a request, given as a space-separated line or as separate arguments. Returns the client's unread output. */
-  request(line: string | Buffer, ...words: (string | Buffer)[]): string {
-    const parts = words.length === 0 && typeof line === 'string' ? line.split(' ') : [line, ...words]
-    this.#world.request(this.session, Args.from(...parts))
+  request(line: string | Buffer, ...args: (string | Buffer)[]): string {
+    const parts = args.length === 0 && typeof line === 'string' ? line.split(' ') : [line, ...args]
+    this.#harness.request(this.session, Args.from(...parts))
     return this.read()
   }
 
@@ -134,7 +134,7 @@ export class Client {
   }
 }
 
-export class World {
+export class SessionHarness {
   nowMs = 1_700_000_000_123
   readonly settings: Record<string, string | number> = {
     requirepass: '',
@@ -161,11 +161,11 @@ export class World {
     ])
     this.node = this.#buildNode(table)
     const effects = new EffectLog(space)
-    const call = new Call(this.node, space, effects, ownSession(), table.rows[0]!, table)
+    const call = new Call(this.node, space, effects, createInternalSession(), table.specs[0]!, table)
     this.#executor = new Executor(this.node, call)
-    const eviction = { isOverLimit: () => false, makeRoom: () => true } as unknown as Eviction
+    const eviction = { isOverLimit: () => false, reclaimMemory: () => true } as unknown as Eviction
     this.dispatch = new Dispatch(this.node, table, this.#executor, eviction)
-    this.node.runRow = (session, row, args) => this.#executor.executeQueued(session, row as CommandRow, args)
+    this.node.runNested = (session, row, args) => this.#executor.executeQueued(session, row as CommandSpec, args)
     const { watches } = this.node
     space.observer = {
       onCreated: null,
@@ -199,8 +199,8 @@ export class World {
     this.#executor.endTurn()
   }
 
-  notifies(letters: string): void {
-    this.node.notifyFlags = parseKeyspaceEvents(letters)
+  setNotifyFlags(flags: string): void {
+    this.node.notifyFlags = parseKeyspaceEvents(flags)
   }
 
   #buildNode(table: CommandTable): NodeState {
@@ -227,7 +227,7 @@ export class World {
       tracking: new Tracking(space, clients, channels),
       replicasMin: 0,
       scripting: { long: null },
-      slowLog: { consider() {} },
+      slowLog: { recordIfSlow() {} },
       latency: { sample() {} },
       hotKeys: new HotKeys(() => 0),
       statistics: new Statistics(table.byNumber.length),
@@ -238,7 +238,7 @@ export class World {
       servedSlots: null,
       pausedUntilMs: 0,
       pausesWritesOnly: false,
-      runRow() {},
+      runNested() {},
       notifyKeyspace(
         eventClass: number,
         event: string,

@@ -8,7 +8,7 @@ import { Pressure } from '../../src/scheduling/pressure.ts'
 const CYCLE_MS = 100
 
 /** Runs cycles that each begin this many milliseconds late. */
-function late(pressure: Pressure, ...lagsMs: number[]): void {
+function runLaggingCycles(pressure: Pressure, ...lagsMs: number[]): void {
   let nowMs = 5000
   for (const lagMs of lagsMs) {
     pressure.expectCycle(nowMs + CYCLE_MS)
@@ -21,14 +21,14 @@ test('background work gets its full budget from the first cycle on if the event 
   const pressure = new Pressure()
   pressure.onCycle(123_456)
   assert.equal(pressure.of(1000), 1000)
-  late(pressure, 0, 1, 4)
+  runLaggingCycles(pressure, 0, 1, 4)
   assert.deepEqual([pressure.of(1000), pressure.isHigh, pressure.counters.lateCycles], [1000, false, 0])
 })
 
 test('the background budget shrinks as event loop lag grows, but never to zero', () => {
   const pressure = new Pressure()
   const shares = [6, 10, 50, 90, 9000].map((lagMs) => {
-    late(pressure, lagMs)
+    runLaggingCycles(pressure, lagMs)
     return pressure.of(1000)
   })
   assert.deepEqual(shares, [833, 500, 100, 62, 62])
@@ -38,22 +38,22 @@ test('the background budget shrinks as event loop lag grows, but never to zero',
 
 test('after a pause of an hour background work is reduced for about a second, not for an hour', () => {
   const pressure = new Pressure()
-  late(pressure, 3_600_000)
+  runLaggingCycles(pressure, 3_600_000)
   assert.equal(pressure.isHigh, true)
-  late(pressure, ...new Array<number>(8).fill(0))
+  runLaggingCycles(pressure, ...new Array<number>(8).fill(0))
   assert.equal(pressure.isHigh, false)
   assert.equal(pressure.of(1000), 1000)
 })
 
 test('the duration of a cycle does not count as lag, and listeners get each lag unchanged', () => {
   const pressure = new Pressure()
-  const heard: number[] = []
-  pressure.onLag = (lagMs) => heard.push(lagMs)
+  const received: number[] = []
+  pressure.onLag = (lagMs) => received.push(lagMs)
   pressure.onCycle(1000)
   // The cycle took 40 ms, and requested the next one after that.
   pressure.expectCycle(1000 + 40 + CYCLE_MS)
   pressure.onCycle(1140)
   pressure.expectCycle(1240)
   pressure.onCycle(3740)
-  assert.deepEqual(heard, [0, 0, 2500])
+  assert.deepEqual(received, [0, 0, 2500])
 })

@@ -6,10 +6,10 @@ import {
   SUBSCRIPTIONS_MAX,
   WAIT_MS_MAX,
 } from '../../src/session/channels.ts'
-import { World } from './conversation.ts'
+import { SessionHarness } from './conversation.ts'
 
 test('a message reaches the channel and every matching pattern, and PUBLISH returns how many', () => {
-  const world = new World()
+  const world = new SessionHarness()
   const [listener, publisher] = [world.client(), world.client()]
   listener.requestAll('SUBSCRIBE news', 'PSUBSCRIBE n* n?ws x*')
   assert.equal(publisher.request('PUBLISH news hi'), ':3')
@@ -22,7 +22,7 @@ test('a message reaches the channel and every matching pattern, and PUBLISH retu
 })
 
 test('messages published by the node itself reach only subscriptions that name its channels, not the pattern *', () => {
-  const world = new World()
+  const world = new SessionHarness()
   const [named, chosen, any] = [world.client(), world.client(), world.client()]
   named.request('SUBSCRIBE __system.a')
   chosen.request('PSUBSCRIBE __system.*')
@@ -35,7 +35,7 @@ test('messages published by the node itself reach only subscriptions that name i
 })
 
 test('RESP3 subscribers get pushes and can run any command; a client gets its own message before the reply to PUBLISH', () => {
-  const world = new World()
+  const world = new SessionHarness()
   const client = world.client()
   client.request('HELLO 3')
   assert.equal(client.request('SUBSCRIBE c'), '>3 $9 subscribe $1 c :1')
@@ -44,7 +44,7 @@ test('RESP3 subscribers get pushes and can run any command; a client gets its ow
 })
 
 test('a subscribed RESP2 client can only (un)subscribe, PING, QUIT and RESET', () => {
-  const world = new World()
+  const world = new SessionHarness()
   const client = world.client()
   assert.equal(
     client.request('SUBSCRIBE a b a'),
@@ -59,7 +59,7 @@ test('a subscribed RESP2 client can only (un)subscribe, PING, QUIT and RESET', (
 })
 
 test('shard channels are separate from channels', () => {
-  const world = new World()
+  const world = new SessionHarness()
   const [listener, publisher] = [world.client(), world.client()]
   listener.request('SUBSCRIBE x')
   assert.equal(listener.request('SSUBSCRIBE s t'), '*3 $10 ssubscribe $1 s :1 *3 $10 ssubscribe $1 t :2')
@@ -72,7 +72,7 @@ test('shard channels are separate from channels', () => {
 })
 
 test('PUBSUB returns channels, subscribers and patterns', () => {
-  const world = new World()
+  const world = new SessionHarness()
   const [a, b] = [world.client(), world.client()]
   a.requestAll('SUBSCRIBE c d', 'PSUBSCRIBE p*')
   a.session.writer.reset(false)
@@ -89,7 +89,7 @@ test('PUBSUB returns channels, subscribers and patterns', () => {
 })
 
 test('channel names and messages can contain any bytes', () => {
-  const world = new World()
+  const world = new SessionHarness()
   const [listener, publisher] = [world.client(), world.client()]
   const name = Buffer.from(Array.from({ length: 256 }, (_, byte) => byte))
   listener.request('SUBSCRIBE', name, '__proto__')
@@ -100,7 +100,7 @@ test('channel names and messages can contain any bytes', () => {
 })
 
 test('a disconnected client gets no messages, and its subscriptions are removed', () => {
-  const world = new World()
+  const world = new SessionHarness()
   const client = world.client()
   client.requestAll('SUBSCRIBE a', 'PSUBSCRIBE b*', 'SSUBSCRIBE c')
   assert.ok(client.connection.isListening)
@@ -112,7 +112,7 @@ test('a disconnected client gets no messages, and its subscriptions are removed'
 })
 
 test('the subscriptions of one client are limited', () => {
-  const world = new World()
+  const world = new SessionHarness()
   const { session } = world.client()
   const { channels } = world.node
   channels.subscribe(session, 'channel', 'x'.repeat(1000))
@@ -123,25 +123,25 @@ test('the subscriptions of one client are limited', () => {
 })
 
 test('keyspace events are published on two channels, one per key and one per event, with the logical database', () => {
-  const world = new World()
+  const world = new SessionHarness()
   const [listener, writer] = [world.client(), world.client()]
   listener.request('PSUBSCRIBE __*')
-  world.notifies('KEA')
+  world.setNotifyFlags('KEA')
   writer.requestAll('SELECT 1', 'SET q 1')
   assert.equal(
     listener.read(),
     '*4 $8 pmessage $3 __* $16 __keyspace@1__:q $3 set *4 $8 pmessage $3 __* $18 __keyevent@1__:set $1 q',
   )
-  world.notifies('E$')
+  world.setNotifyFlags('E$')
   writer.request('SET q 2')
   assert.equal(listener.read(), '*4 $8 pmessage $3 __* $18 __keyevent@1__:set $1 q')
-  world.notifies('Kl')
+  world.setNotifyFlags('Kl')
   writer.request('SET q 3')
   assert.equal(listener.read(), '')
 })
 
 test('a long message is encoded once for each protocol, for channels and patterns', () => {
-  const world = new World()
+  const world = new SessionHarness()
   const [first, second, newer] = [world.client(), world.client(), world.client()]
   newer.request('HELLO 3')
   for (const client of [first, second, newer]) client.requestAll('SUBSCRIBE c', 'PSUBSCRIBE c*')
@@ -159,7 +159,7 @@ test('a long message is encoded once for each protocol, for channels and pattern
 })
 
 test('a publisher of long messages waits for a slow subscriber, but at most a second', () => {
-  const world = new World()
+  const world = new SessionHarness()
   const [listener, publisher] = [world.client(), world.client()]
   const { slow } = world.node.channels
   const publish = () => publisher.request('PUBLISH', 'c', 'x'.repeat(100_000))

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Args } from '../../resp/index.ts'
-import { ownSession } from '../../src/session/own-session.ts'
+import { createInternalSession } from '../../src/session/own-session.ts'
 import { SlowLog } from '../../src/session/slow-log.ts'
 
-const session = ownSession()
+const session = createInternalSession()
 const NOW_MS = 1_700_000_000_500
 
 function logOf(thresholdUs: number, entriesMax = 128): SlowLog {
@@ -16,20 +16,20 @@ function logOf(thresholdUs: number, entriesMax = 128): SlowLog {
 
 test('only requests that reach the threshold are logged, and none if it is negative', () => {
   const log = logOf(100)
-  log.consider(99.9, session, Args.from('GET', 'k'), NOW_MS)
+  log.recordIfSlow(99.9, session, Args.from('GET', 'k'), NOW_MS)
   assert.equal(log.length, 0)
-  log.consider(100, session, Args.from('GET', 'k'), NOW_MS)
+  log.recordIfSlow(100, session, Args.from('GET', 'k'), NOW_MS)
   assert.equal(log.length, 1)
   log.thresholdUs = -1
-  log.consider(1e9, session, Args.from('GET', 'k'), NOW_MS)
+  log.recordIfSlow(1e9, session, Args.from('GET', 'k'), NOW_MS)
   assert.equal(log.length, 1)
 })
 
 test('the newest entries come first, the oldest are dropped, and ids continue after a reset', () => {
   const log = logOf(0, 3)
-  for (let i = 0; i < 5; i++) log.consider(10.7, session, Args.from('GET', `k${i}`), NOW_MS)
+  for (let i = 0; i < 5; i++) log.recordIfSlow(10.7, session, Args.from('GET', `k${i}`), NOW_MS)
   assert.deepEqual(
-    log.latest(2).map(({ id, words }) => [id, words[1]]),
+    log.latest(2).map(({ id, words: args }) => [id, args[1]]),
     [
       [4, 'k4'],
       [3, 'k3'],
@@ -40,21 +40,21 @@ test('the newest entries come first, the oldest are dropped, and ids continue af
   assert.equal(log.latest(1)[0]!.elapsedUs, 10)
   log.reset()
   assert.deepEqual(log.latest(10), [])
-  log.consider(1, session, Args.from('PING'), NOW_MS)
+  log.recordIfSlow(1, session, Args.from('PING'), NOW_MS)
   assert.equal(log.latest(10)[0]!.id, 5)
 })
 
 test('a log with length 0 keeps no entries', () => {
   const log = logOf(0, 0)
-  log.consider(5, session, Args.from('PING'), NOW_MS)
+  log.recordIfSlow(5, session, Args.from('PING'), NOW_MS)
   assert.equal(log.length, 0)
 })
 
 test('a smaller limit applies with the next entry', () => {
   const log = logOf(0, 10)
-  for (let i = 0; i < 10; i++) log.consider(1, session, Args.from('PING'), NOW_MS)
+  for (let i = 0; i < 10; i++) log.recordIfSlow(1, session, Args.from('PING'), NOW_MS)
   log.entriesMax = 2
-  log.consider(1, session, Args.from('PING'), NOW_MS)
+  log.recordIfSlow(1, session, Args.from('PING'), NOW_MS)
   assert.deepEqual(
     log.latest(10).map(({ id }) => id),
     [10, 9],
@@ -63,13 +63,13 @@ test('a smaller limit applies with the next entry', () => {
 
 test('long requests are shortened: only 31 arguments and 128 bytes of each are kept, and the rest is counted', () => {
   const log = logOf(0)
-  log.consider(1, session, Args.from('MSET', ...Array.from({ length: 40 }, (_, i) => `w${i}`)), NOW_MS)
-  const words = log.latest(1)[0]!.words
-  assert.equal(words.length, 32)
-  assert.equal(words[31], '... (10 more arguments)')
-  log.consider(1, session, Args.from('SET', 'k', 'x'.repeat(300)), NOW_MS)
+  log.recordIfSlow(1, session, Args.from('MSET', ...Array.from({ length: 40 }, (_, i) => `w${i}`)), NOW_MS)
+  const args = log.latest(1)[0]!.words
+  assert.equal(args.length, 32)
+  assert.equal(args[31], '... (10 more arguments)')
+  log.recordIfSlow(1, session, Args.from('SET', 'k', 'x'.repeat(300)), NOW_MS)
   assert.equal(log.latest(1)[0]!.words[2], `${'x'.repeat(128)}... (172 more bytes)`)
-  log.consider(1, session, Args.from('MSET', ...Array.from({ length: 31 }, (_, i) => `w${i}`)), NOW_MS)
+  log.recordIfSlow(1, session, Args.from('MSET', ...Array.from({ length: 31 }, (_, i) => `w${i}`)), NOW_MS)
   assert.equal(log.latest(1)[0]!.words[31], 'w30')
 })
 
@@ -83,9 +83,9 @@ test('the slow log never contains passwords', () => {
     ['config', 'set', 'hz', '10', 'mesh-secret', 'hush'],
   ]
   for (const request of requests) {
-    log.consider(1, session, Args.from(...request), NOW_MS)
-    const words = log.latest(1)[0]!.words.join(' ')
-    assert.ok(!words.includes('hush') && words.includes('(redacted)'), words)
+    log.recordIfSlow(1, session, Args.from(...request), NOW_MS)
+    const args = log.latest(1)[0]!.words.join(' ')
+    assert.ok(!args.includes('hush') && args.includes('(redacted)'), args)
   }
 })
 

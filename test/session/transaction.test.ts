@@ -2,10 +2,10 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Args } from '../../resp/index.ts'
 import { Transaction } from '../../src/session/transaction.ts'
-import { World } from './conversation.ts'
+import { SessionHarness } from './conversation.ts'
 
 test('queued requests run at EXEC, each with its own reply', () => {
-  const client = new World().client()
+  const client = new SessionHarness().client()
   assert.equal(client.request('MULTI'), '+OK')
   assert.equal(client.request('SET a b'), '+QUEUED')
   client.requestAll('INCR a', 'GET a', 'SELECT 3', 'CLIENT SETNAME bob', 'ECHO hi')
@@ -19,7 +19,7 @@ test('queued requests run at EXEC, each with its own reply', () => {
 })
 
 test('a request that cannot be queued makes EXEC fail; nested MULTI and WATCH do not', () => {
-  const client = new World().client()
+  const client = new SessionHarness().client()
   client.request('MULTI')
   assert.equal(client.request('MULTI'), '-ERR MULTI calls can not be nested')
   assert.equal(client.request('WATCH a'), '-ERR WATCH inside MULTI is not allowed')
@@ -30,7 +30,7 @@ test('a request that cannot be queued makes EXEC fail; nested MULTI and WATCH do
 })
 
 test('DISCARD drops the queue and the watches', () => {
-  const world = new World()
+  const world = new SessionHarness()
   const [client, other] = [world.client(), world.client()]
   assert.equal(client.request('DISCARD'), '-ERR DISCARD without MULTI')
   client.requestAll('WATCH k', 'MULTI', 'SET a 1')
@@ -42,7 +42,7 @@ test('DISCARD drops the queue and the watches', () => {
 })
 
 test('EXEC returns nil if and only if a watched key was changed, by any client', () => {
-  const world = new World()
+  const world = new SessionHarness()
   const [client, other] = [world.client(), world.client()]
   client.requestAll('SET k 1', 'WATCH k')
   other.request('SET j 1')
@@ -62,7 +62,7 @@ test('EXEC returns nil if and only if a watched key was changed, by any client',
 })
 
 test('a watched key that expires counts as changed; one that had expired before does not', () => {
-  const world = new World()
+  const world = new SessionHarness()
   const client = world.client()
   client.requestAll('SET k v PX 50', 'WATCH k')
   world.nowMs += 100
@@ -75,7 +75,7 @@ test('a watched key that expires counts as changed; one that had expired before 
 })
 
 test('watches belong to the logical database: SWAPDB changes keys that exist in either database', () => {
-  const world = new World()
+  const world = new SessionHarness()
   const client = world.client()
   client.request('WATCH k')
   world.space.swapDatabases(0, 1)
@@ -92,7 +92,7 @@ test('watches belong to the logical database: SWAPDB changes keys that exist in 
 })
 
 test('flushing a database changes the watched keys that exist in it', () => {
-  const world = new World()
+  const world = new SessionHarness()
   const client = world.client()
   const { watches } = world.node
   client.request('WATCH k')
@@ -112,21 +112,21 @@ test('flushing a database changes the watched keys that exist in it', () => {
 })
 
 test('RESET inside MULTI drops the transaction', () => {
-  const client = new World().client()
+  const client = new SessionHarness().client()
   client.request('MULTI')
   assert.equal(client.request('RESET'), '+RESET')
   assert.equal(client.request('EXEC'), '-ERR EXEC without MULTI')
 })
 
 test('a client that kills itself in a transaction gets no further replies', () => {
-  const client = new World().client()
+  const client = new SessionHarness().client()
   client.requestAll('MULTI', 'SET a 1', 'CLIENT KILL TYPE normal SKIPME no', 'SET a 2', 'PING')
   assert.equal(client.request('EXEC'), '*4 +OK :1')
   assert.ok(client.connection.isClosing)
 })
 
 test('messages and subscriptions inside a transaction keep the order of its replies', () => {
-  const client = new World().client()
+  const client = new SessionHarness().client()
   client.requestAll('MULTI', 'SUBSCRIBE z', 'SSUBSCRIBE y', 'MONITOR', 'PING')
   assert.equal(
     client.request('EXEC'),
@@ -141,7 +141,7 @@ test('the queue keeps requests with any bytes unchanged while it grows', () => {
   for (let i = 0; i < 300; i++) {
     const args = Args.from('SET', Buffer.from([i & 255, 0, 13, 10]), 'x'.repeat(i))
     sent.push(args)
-    assert.equal(transaction.queue({ flags: i === 200 ? 1 : 2, number: 0, travels: true }, args), undefined)
+    assert.equal(transaction.queue({ flags: i === 200 ? 1 : 2, number: 0, isForwardable: true }, args), undefined)
   }
   assert.ok(transaction.hasWrites)
   for (const args of sent) {
@@ -155,13 +155,13 @@ test('the queue keeps requests with any bytes unchanged while it grows', () => {
 })
 
 test('a transaction above the size limit is refused, with an error at EXEC', () => {
-  const world = new World()
+  const world = new SessionHarness()
   const client = world.client()
   client.request('MULTI')
   client.request('SET', 'k', 'x'.repeat(1 << 20))
   assert.match(client.request('EXEC'), /^-EXECABORT/)
   const transaction = new Transaction(10000, 1)
   let count = 0
-  while (transaction.queue({ flags: 0, number: 0, travels: true }, Args.from('PING')) === undefined) count++
+  while (transaction.queue({ flags: 0, number: 0, isForwardable: true }, Args.from('PING')) === undefined) count++
   assert.ok(count > 10 && transaction.queuedBytes <= 10000)
 })

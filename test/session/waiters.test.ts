@@ -4,10 +4,10 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { ListRows } from '../commands/list-rows.ts'
+import { ListHarness } from '../commands/list-rows.ts'
 
 test('a blocked client waits until its timeout, or forever if it has none', () => {
-  const rows = new ListRows()
+  const rows = new ListHarness()
   const startMs = rows.space.nowMs
   rows.run('c2> BLPOP l 0.25')
   rows.run('c3> BLMOVE l m LEFT LEFT 1')
@@ -27,7 +27,7 @@ test('a blocked client waits until its timeout, or forever if it has none', () =
 })
 
 test('a client that is woken without getting an element keeps its deadline', () => {
-  const rows = new ListRows()
+  const rows = new ListHarness()
   const startMs = rows.space.nowMs
   rows.run('c2> BLPOP k 1')
   rows.run('c3> BLPOP k 1')
@@ -39,7 +39,7 @@ test('a client that is woken without getting an element keeps its deadline', () 
 })
 
 test('CLIENT UNBLOCK ends a wait like a timeout or with an error', () => {
-  const rows = new ListRows()
+  const rows = new ListHarness()
   rows.run('c2> BLPOP l 0')
   rows.run('c3> BLPOP l 0')
   assert.equal(rows.waiters.unblock(rows.client('c2'), false), true)
@@ -51,7 +51,7 @@ test('CLIENT UNBLOCK ends a wait like a timeout or with an error', () => {
 })
 
 test('a disconnected client is not served', () => {
-  const rows = new ListRows()
+  const rows = new ListHarness()
   rows.run('c2> BLPOP l m l 0')
   rows.run('c3> BLPOP l 0')
   assert.equal(rows.waiters.keyCount, 2)
@@ -63,7 +63,7 @@ test('a disconnected client is not served', () => {
 })
 
 test('changes of other types and of other keys wake no client', () => {
-  const rows = new ListRows()
+  const rows = new ListHarness()
   rows.run('c2> BLPOP l 0')
   rows.execute('c1', 'SET', 'l', 'x')
   rows.execute('c1', 'RPUSH', 'other', 'x')
@@ -71,7 +71,7 @@ test('changes of other types and of other keys wake no client', () => {
 })
 
 test('after SWAPDB blocked clients check the keys of their new database', () => {
-  const rows = new ListRows()
+  const rows = new ListHarness()
   rows.run('c2> BLPOP l 0')
   const seen: number[] = []
   rows.waiters.onDatabasesSwapped(0, 3)
@@ -88,12 +88,12 @@ test('after SWAPDB blocked clients check the keys of their new database', () => 
 })
 
 test('clients blocked on moved keys are handed over without a reply, in order and with their deadlines', () => {
-  const rows = new ListRows()
+  const rows = new ListHarness()
   const startMs = rows.space.nowMs
   rows.run('c2> BLPOP here 0')
   rows.run('c3> BLPOP gone 2')
   rows.run('c4> BLMOVE here gone LEFT LEFT 0')
-  const taken = rows.waiters.takeOut((_row, args) => args.text(1) === 'gone' || args.text(2) === 'gone')
+  const taken = rows.waiters.detach((_row, args) => args.text(1) === 'gone' || args.text(2) === 'gone')
   assert.deepEqual(
     taken.map(({ session, deadlineMs }) => [session, deadlineMs]),
     [
@@ -108,7 +108,7 @@ test('clients blocked on moved keys are handed over without a reply, in order an
 })
 
 test('thousands of clients on one key are served in their order', () => {
-  const rows = new ListRows()
+  const rows = new ListHarness()
   for (let i = 0; i < 3000; i++) rows.send(`client ${i}`, 'BLPOP', 'l', '0')
   for (let i = 0; i < 3000; i++) {
     rows.send('c1', 'RPUSH', 'l', String(i))

@@ -46,7 +46,7 @@ function absence(seed: number, goAway: (mesh: DataMesh, address: string) => () =
     directivesOf: () => ({ 'evict-timeout': '600000' }),
   })
   assert.ok(
-    mesh.world.runUntil(() => mesh.isCalm, 60_000, 250),
+    mesh.world.runUntil(() => mesh.isStable, 60_000, 250),
     mesh.describe(),
   )
   const comeBack = goAway(mesh, mesh.addresses[2]!)
@@ -58,7 +58,7 @@ function absence(seed: number, goAway: (mesh: DataMesh, address: string) => () =
   mesh.world.runUntil(() => clients.every(({ isDone }) => isDone), 10_000)
   const failed = history.filter(({ outcome }) => outcome !== 'done')
   assert.deepEqual(failed, [], 'two of three owners are a quorum')
-  const missed = new Set(history.filter(({ words }) => words[0] === 'SET').map(({ key }) => key)).size
+  const missed = new Set(history.filter(({ args: args }) => args[0] === 'SET').map(({ key }) => key)).size
   assert.ok(sumOf(mesh, ({ count }) => count) >= missed, `hints for all of ${missed} keys`)
 
   comeBack()
@@ -66,7 +66,7 @@ function absence(seed: number, goAway: (mesh: DataMesh, address: string) => () =
     sumOf(mesh, ({ count }) => count) === 0 && mesh.slotsThatDiffer().length === 0
   assert.ok(mesh.world.runUntil(areDelivered, HINTS_SENT_MS_MAX, 250), mesh.describe())
   assert.ok(
-    mesh.world.runUntil(() => mesh.isCalm, 60_000, 250),
+    mesh.world.runUntil(() => mesh.isStable, 60_000, 250),
     mesh.describe(),
   )
   const queued = sumOf(mesh, ({ counters }) => counters.hintedQueued)
@@ -99,12 +99,12 @@ test('a killed node that restarts empty joins immediately, regardless of evict-t
     directivesOf: () => ({ 'evict-timeout': '600000' }),
   })
   assert.ok(
-    mesh.world.runUntil(() => mesh.isCalm, 60_000, 250),
+    mesh.world.runUntil(() => mesh.isStable, 60_000, 250),
     mesh.describe(),
   )
   mesh.crash(2, false)
   mesh.world.runFor(60_000)
-  const { members } = mesh.nodes[0]!.mesh.membership.life.agreement.state
+  const { members } = mesh.nodes[0]!.mesh.membership.generation.agreement.state
   assert.deepEqual(
     [...members.values()].map(({ status }) => status),
     ['up', 'up', 'up'],
@@ -112,7 +112,7 @@ test('a killed node that restarts empty joins immediately, regardless of evict-t
   )
   mesh.start(2)
   assert.ok(
-    mesh.world.runUntil(() => mesh.isCalm, 20_000, 250),
+    mesh.world.runUntil(() => mesh.isStable, 20_000, 250),
     mesh.describe(),
   )
 })

@@ -12,10 +12,10 @@ import type { Operation } from './history.ts'
 
 const LATENCY_MS = 25
 
-function calmMesh(): DataMesh {
+function stableMesh(): DataMesh {
   const mesh = new DataMesh({ seed: 1, size: 3, replicationFactor: 3, areDatagramsBlocked: false })
   assert.ok(
-    mesh.world.runUntil(() => mesh.isCalm, 60_000, 250),
+    mesh.world.runUntil(() => mesh.isStable, 60_000, 250),
     mesh.describe(),
   )
   return mesh
@@ -37,15 +37,15 @@ function request(mesh: DataMesh, command: 'GET' | 'SET' | 'DEL', forMs: number):
   mesh.world.runFor(forMs)
   client.isStopped = true
   assert.ok(mesh.world.runUntil(() => client.isDone, 20_000))
-  assert.deepEqual(client.defects, [])
+  assert.deepEqual(client.errors, [])
   assert.ok(history.length > 10)
   return history
 }
 
 function waitedFor(mesh: DataMesh, command: string) {
-  const { answers } = mesh.nodes[2]!.node.state.statistics
+  const { responseTimes: replies } = mesh.nodes[2]!.node.state.statistics
   const kind = TIMED_COMMANDS.indexOf(command.toLowerCase())
-  const { buckets } = answers
+  const { buckets } = replies
   return {
     count: buckets.counts[kind]!,
     medianMs: buckets.percentileUs(kind, 0.5) / 1000,
@@ -55,7 +55,7 @@ function waitedFor(mesh: DataMesh, command: string) {
 
 for (const command of ['GET', 'SET', 'DEL'] as const) {
   test(`every ${command} is timed, including the wait for other nodes`, () => {
-    const mesh = calmMesh()
+    const mesh = stableMesh()
     mesh.world.setLinks({ latencyMsMin: LATENCY_MS, latencyMsMax: LATENCY_MS + 1 })
     const operations = request(mesh, command, 5000)
     const { count, longestMs } = waitedFor(mesh, command)
@@ -68,7 +68,7 @@ for (const command of ['GET', 'SET', 'DEL'] as const) {
 }
 
 test('the time of a request includes its wait for a new primary', () => {
-  const mesh = calmMesh()
+  const mesh = stableMesh()
   assert.ok(isPrimary(mesh, 0, 'k1'))
   mesh.world.partition([mesh.addresses[0]!])
   const operations = request(mesh, 'GET', 8000)

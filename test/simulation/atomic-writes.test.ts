@@ -8,7 +8,7 @@ import { SERVING } from '../../src/replication/ownership/slot-roles.ts'
 import { writeKeyState } from '../../src/replication/writes/entry-transfer.ts'
 import { ByteWriter } from '../../src/store/byte-writer.ts'
 import { KeyState } from '../../src/store/key-state.ts'
-import type { Arrival } from '../../src/transport/link-ports.ts'
+import type { IncomingFrame } from '../../src/transport/link-ports.ts'
 import { Verbs } from '../../src/transport/verb-handlers.ts'
 import { verbs } from '../../src/transport/verbs.ts'
 import { Prng } from '../support/prng.ts'
@@ -20,27 +20,27 @@ import type { DataNode } from './data-node.ts'
 import type { Operation } from './history.ts'
 import type { Request } from './workload.ts'
 
-class Scene {
+class Scenario {
   readonly mesh: DataMesh
   readonly bank: Bank
   readonly accounts: Accounts
   readonly history: Operation[] = []
   readonly slot: number
   /** Decides whether to drop a frame that a node is about to handle. */
-  isDropped: (verb: number, arrival: Arrival) => boolean = () => false
+  isDropped: (verb: number, arrival: IncomingFrame) => boolean = () => false
   readonly #random = new Prng(1)
 
-  constructor(t: TestContext, isTogether = false) {
+  constructor(t: TestContext, isSinglePrimary = false) {
     const { handlerOf } = Verbs.prototype
-    const isDropped = (verb: number, arrival: Arrival): boolean => this.isDropped(verb, arrival)
+    const isDropped = (verb: number, arrival: IncomingFrame): boolean => this.isDropped(verb, arrival)
     Verbs.prototype.handlerOf = function (this: Verbs, verb) {
       const handler = handlerOf.call(this, verb)
-      return handler && ((...words) => (isDropped(verb, words[1]) ? undefined : handler(...words)))
+      return handler && ((...args) => (isDropped(verb, args[1]) ? undefined : handler(...args)))
     }
     t.after(() => Object.assign(Verbs.prototype, { handlerOf }))
-    this.bank = new Bank({ isTogether, hasSmallFrames: true })
+    this.bank = new Bank({ isSinglePrimary: isSinglePrimary, hasSmallFrames: true })
     this.accounts = this.bank.branches[1]!
-    const directivesOf = () => ({ ...this.bank.directives, placement: isTogether ? 'auto' : 'spread' })
+    const directivesOf = () => ({ ...this.bank.directives, placement: isSinglePrimary ? 'auto' : 'spread' })
     this.mesh = new DataMesh({
       seed: 1,
       size: 3,
@@ -48,7 +48,7 @@ class Scene {
       areDatagramsBlocked: false,
       directivesOf,
     })
-    this.until(() => this.mesh.isCalm)
+    this.until(() => this.mesh.isStable)
     const key = Buffer.from(this.accounts.keys[0]!)
     this.slot = this.mesh.up[0]!.node.space.groups.slotOf(key, 0, key.length)
     this.request(this.primary, this.bank.firstRequests, 500)
@@ -105,135 +105,135 @@ class Scene {
     this.until(() => next() !== undefined)
     assert.equal(this.transfer(next()!, 's0', 's3', 200).outcome, 'done')
     mesh.world.heal()
-    this.until(() => mesh.isCalm && mesh.slotsThatDiffer().length === 0)
+    this.until(() => mesh.isStable && mesh.slotsThatDiffer().length === 0)
     this.request(old, [this.accounts.audit], 500)
     assert.deepEqual(mesh.faults, [])
-    return this.bank.watches[1]!.violation ?? violationIn(this.history)
+    return this.bank.monitors[1]!.violation ?? violationIn(this.history)
   }
 }
 
-function transferWhileCutOff(scene: Scene): string | undefined {
-  const { primary } = scene
-  scene.mesh.world.partition([primary.address])
-  scene.transfer(primary, 's0', 's1')
-  return scene.failOver(primary)
+function transferWhileCutOff(scenario: Scenario): string | undefined {
+  const { primary } = scenario
+  scenario.mesh.world.partition([primary.address])
+  scenario.transfer(primary, 's0', 's1')
+  return scenario.failOver(primary)
 }
 
 for (const placement of ['spread', 'together']) {
-  const isTogether = placement === 'together'
+  const isSinglePrimary = placement === 'together'
 
   test(`no owner exposes a partial transfer, at whichever frame the primary's links are cut: ${placement}`, (t) => {
-    const scene = new Scene(t, isTogether)
+    const scenario = new Scenario(t, isSinglePrimary)
     let framesBeforeCut = 0
     for (let wasCut = true; wasCut; framesBeforeCut++) {
-      const { primary } = scene
+      const { primary } = scenario
       // After a lost batch the frames include those of repair.
-      scene.loseTransfer('s0', 's1')
+      scenario.loseTransfer('s0', 's1')
       let left = framesBeforeCut
-      scene.isDropped = (verb) => {
-        if (verb !== verbs.gossip.number && left-- === 0) scene.mesh.world.partition([primary.address])
+      scenario.isDropped = (verb) => {
+        if (verb !== verbs.gossip.number && left-- === 0) scenario.mesh.world.partition([primary.address])
         return left < 0
       }
-      scene.transfer(primary, 's1', 's2', 50)
+      scenario.transfer(primary, 's1', 's2', 50)
       wasCut = left < 0
-      scene.mesh.world.partition([primary.address])
-      scene.isDropped = () => false
-      assert.equal(scene.failOver(primary), undefined, `cut after ${framesBeforeCut} frames`)
+      scenario.mesh.world.partition([primary.address])
+      scenario.isDropped = () => false
+      assert.equal(scenario.failOver(primary), undefined, `cut after ${framesBeforeCut} frames`)
     }
     assert.ok(framesBeforeCut > 10, `${framesBeforeCut} frames`)
-    assert.ok(scene.mesh.up.some(({ mesh }) => mesh.atomic.tails.counters.adopted > 0))
+    assert.ok(scenario.mesh.up.some(({ mesh }) => mesh.atomic.tails.counters.adopted > 0))
   })
 
   test(`a deposed primary rolls back a transfer that its successor never received: ${placement}`, (t) => {
-    const scene = new Scene(t, isTogether)
-    const { tails } = scene.primary.mesh.atomic
-    assert.equal(transferWhileCutOff(scene), undefined)
+    const scenario = new Scenario(t, isSinglePrimary)
+    const { tails } = scenario.primary.mesh.atomic
+    assert.equal(transferWhileCutOff(scenario), undefined)
     assert.equal(tails.counters.rolledBack, 1)
-    for (const { mesh } of scene.mesh.up) assert.equal(mesh.atomic.tails.keyCount, 0)
+    for (const { mesh } of scenario.mesh.up) assert.equal(mesh.atomic.tails.keyCount, 0)
   })
 }
 
 test('over the uncommitted key limit a partial transfer can persist, and both bank checks detect it', (t) => {
-  const scene = new Scene(t)
-  const { tails } = scene.primary.mesh.atomic
+  const scenario = new Scenario(t)
+  const { tails } = scenario.primary.mesh.atomic
   tails.limits.keysMax = 2
-  assert.match(transferWhileCutOff(scene) ?? '', /shows half/)
-  assert.match(violationIn(scene.history) ?? '', /a reader sees that s0 \+ s1/)
+  assert.match(transferWhileCutOff(scenario) ?? '', /shows half/)
+  assert.match(violationIn(scenario.history) ?? '', /a reader sees that s0 \+ s1/)
   assert.deepEqual([tails.counters.givenUp, tails.keyCount], [1, 0])
 })
 
 test('the bank checker detects a lost acknowledged transfer and an applied refused one', (t) => {
-  const scene = new Scene(t)
-  const { accounts, primary } = scene
-  const [before] = scene.request(primary, [accounts.audit])
-  const transfer = scene.transfer(primary, 'h0', 't0')
-  const [after] = scene.request(primary, [accounts.audit])
+  const scenario = new Scenario(t)
+  const { accounts, primary } = scenario
+  const [before] = scenario.request(primary, [accounts.audit])
+  const transfer = scenario.transfer(primary, 'h0', 't0')
+  const [after] = scenario.request(primary, [accounts.audit])
   assert.equal(violationIn([before!, transfer, after!]), undefined)
   assert.match(violationIn([transfer, { ...after!, reply: before!.reply }])!, /is lost/)
   assert.match(violationIn([{ ...transfer, outcome: 'failed' }, after!])!, /was refused, and made/)
 })
 
 test('writes still commit when a tail is too large for a frame or too many batches are pending', (t) => {
-  const scene = new Scene(t)
-  const { primary, replicas } = scene
+  const scenario = new Scenario(t)
+  const { primary, replicas } = scenario
   const { tails } = primary.mesh.atomic
   for (const { mesh } of replicas) mesh.atomic.incoming.limits.waitingBytesMax = 200
   tails.limits.bytesMax = 10
-  scene.loseTransfer('s0', 's1')
-  scene.isDropped = (verb) => verb === verbs.tails.number
-  for (let count = 0; count < 4; count++) scene.transfer(primary, 's1', 's2')
-  scene.isDropped = () => false
-  scene.until(() => scene.history.every(({ outcome }) => outcome === 'done'))
+  scenario.loseTransfer('s0', 's1')
+  scenario.isDropped = (verb) => verb === verbs.tails.number
+  for (let count = 0; count < 4; count++) scenario.transfer(primary, 's1', 's2')
+  scenario.isDropped = () => false
+  scenario.until(() => scenario.history.every(({ outcome }) => outcome === 'done'))
   assert.ok(tails.counters.givenUp > 0)
   assert.ok(replicas.some(({ mesh }) => mesh.atomic.incoming.counters.lost > 0))
 })
 
 test('a replica reads several keys for a READONLY client only while its copy is consistent', (t) => {
-  const scene = new Scene(t)
-  const replica = scene.replicas[0]!
+  const scenario = new Scenario(t)
+  const replica = scenario.replicas[0]!
   const isForwarded = (request: Request): boolean => {
     const { counters } = replica.mesh.forwards
     const { forwarded } = counters
-    assert.equal(scene.request(replica, [request], 100, true)[0]!.outcome, 'done')
+    assert.equal(scenario.request(replica, [request], 100, true)[0]!.outcome, 'done')
     return counters.forwarded > forwarded
   }
-  const read = ['MGET', ...scene.accounts.keys.slice(0, 4)]
+  const read = ['MGET', ...scenario.accounts.keys.slice(0, 4)]
   assert.deepEqual([['GET', read[1]!], read, read].map(isForwarded), [false, true, false])
-  scene.transfer(scene.primary, 's0', 's1')
+  scenario.transfer(scenario.primary, 's0', 's1')
   assert.equal(isForwarded(read), false)
-  assert.ok(scene.bank.watches[1]!.checks.replica > 0)
-  scene.loseTransfer('s0', 's1')
-  scene.transfer(scene.primary, 's1', 's2', 500)
+  assert.ok(scenario.bank.monitors[1]!.checks.replica > 0)
+  scenario.loseTransfer('s0', 's1')
+  scenario.transfer(scenario.primary, 's1', 's2', 500)
   assert.deepEqual([read, read].map(isForwarded), [true, false])
 })
 
 test('a READONLY read that needs votes changes no version at the replica', (t) => {
-  const scene = new Scene(t)
-  scene.transfer(scene.primary, 's0', 's1')
+  const scenario = new Scenario(t)
+  scenario.transfer(scenario.primary, 's0', 's1')
   const requests = [
     ['MESH', 'CONSISTENCY', 'READ', 'quorum'],
-    ['GET', scene.accounts.keys[0]!],
+    ['GET', scenario.accounts.keys[0]!],
   ]
-  const replica = scene.replicas[0]!
+  const replica = scenario.replicas[0]!
   const { count } = replica.node.effects
-  assert.equal(scene.request(replica, requests, 100, true)[1]!.outcome, 'done')
-  assert.deepEqual([replica.node.effects.count, scene.mesh.slotsThatDiffer()], [count, []])
+  assert.equal(scenario.request(replica, requests, 100, true)[1]!.outcome, 'done')
+  assert.deepEqual([replica.node.effects.count, scenario.mesh.slotsThatDiffer()], [count, []])
 })
 
 /** The body of a batch has marks if it is longer than its effects. */
-function isMarkedBatch(verb: number, { end, fields, start }: Arrival): boolean {
+function isMarkedBatch(verb: number, { end, fields, start }: IncomingFrame): boolean {
   return verb === verbs.effects.number && end - start > (fields[4] as number)
 }
 
 test('single-key writes open no tail, and no batch waits in a healthy mesh', (t) => {
-  const scene = new Scene(t)
+  const scenario = new Scenario(t)
   let marked = 0
-  scene.isDropped = (verb, arrival) => {
+  scenario.isDropped = (verb, arrival) => {
     if (isMarkedBatch(verb, arrival)) marked++
     return false
   }
-  scene.request(
-    scene.primary,
+  scenario.request(
+    scenario.primary,
     [transactionOf(['INCR {a}1', 'PEXPIRE {a}1 5']), ['SET', '{a}2', 'x'.repeat(50_000)]],
     100,
   )
@@ -246,24 +246,24 @@ test('single-key writes open no tail, and no batch waits in a healthy mesh', (t)
     'SADD {a}1 x',
     'EXPIRE {a}4 9',
   ]
-  scene.request(scene.primary, [transactionOf(commands)], 500)
+  scenario.request(scenario.primary, [transactionOf(commands)], 500)
   assert.equal(marked, 2)
-  for (const { mesh } of scene.mesh.up)
+  for (const { mesh } of scenario.mesh.up)
     assert.deepEqual([mesh.atomic.incoming.counters.waited, mesh.atomic.tails.byScope.size], [0, 0])
 })
 
 test('an EXEC that times out waiting for slot recovery ends its transaction', (t) => {
-  const scene = new Scene(t)
-  const { accounts, primary } = scene
-  scene.isDropped = (verb) => verb === verbs.digests.number
-  primary.mesh.roles.demote(scene.slot)
-  const [exec, ping] = scene.request(primary, [accounts.opening, ['PING']], 4000)
+  const scenario = new Scenario(t)
+  const { accounts, primary } = scenario
+  scenario.isDropped = (verb) => verb === verbs.digests.number
+  primary.mesh.roles.demote(scenario.slot)
+  const [exec, ping] = scenario.request(primary, [accounts.opening, ['PING']], 4000)
   assert.deepEqual([exec!.outcome, ping!.reply!.value], ['failed', 'PONG'])
 })
 
 test('malformed frames about tails change nothing', (t) => {
-  const scene = new Scene(t)
-  const { primary, replicas } = scene
+  const scenario = new Scenario(t)
+  const { primary, replicas } = scenario
   const { id } = primary.mesh.settings
   const { pool } = replicas[0]!.mesh
   const outcomes = new Set<string>()
@@ -274,41 +274,41 @@ test('malformed frames about tails change nothing', (t) => {
     pool.request(id, verbs.tails, [true], body, 1000, ({ kind }) => outcomes.add(kind))
     pool.request(id, verbs.collectTails, [], body, 1000, ({ kind }) => outcomes.add(kind))
   }
-  assert.equal(scene.transfer(primary, 's0', 's1', 500).outcome, 'done')
-  assert.deepEqual([[...outcomes], scene.mesh.faults, scene.mesh.slotsThatDiffer()], [['failed'], [], []])
+  assert.equal(scenario.transfer(primary, 's0', 's1', 500).outcome, 'done')
+  assert.deepEqual([[...outcomes], scenario.mesh.faults, scenario.mesh.slotsThatDiffer()], [['failed'], [], []])
 })
 
 test('an importing replica accepts a tail even after a later claim, because the claimant may be waiting for its copy', (t) => {
-  const scene = new Scene(t)
-  const { primary, slot } = scene
-  const { atomic, replication } = scene.replicas[0]!.mesh
+  const scenario = new Scenario(t)
+  const { primary, slot } = scenario
+  const { atomic, replication } = scenario.replicas[0]!.mesh
   // This scenario has no claimant, so the primary must not see the higher term.
-  scene.isDropped = (verb, arrival) => isMarkedBatch(verb, arrival) || verb === verbs.stalePrimaries.number
-  scene.transfer(primary, 's0', 's1', 20)
+  scenario.isDropped = (verb, arrival) => isMarkedBatch(verb, arrival) || verb === verbs.stalePrimaries.number
+  scenario.transfer(primary, 's0', 's1', 20)
   replication.claims.learn(slot, replication.claims.termOf(slot) + 1)
   replication.recovery.forgetAll()
-  scene.until(() => replication.recovery.missingCount === 0)
+  scenario.until(() => replication.recovery.missingCount === 0)
   assert.ok(primary.mesh.atomic.tails.byScope.has(slot))
   assert.deepEqual([atomic.hasLate(slot), replication.recovery.missingCount], [true, 0])
-  scene.isDropped = () => false
-  scene.until(() => scene.mesh.isCalm && scene.mesh.slotsThatDiffer().length === 0)
-  assert.deepEqual([atomic.tails.counters.rolledBack, scene.bank.watches[1]!.violation], [0, undefined])
+  scenario.isDropped = () => false
+  scenario.until(() => scenario.mesh.isStable && scenario.mesh.slotsThatDiffer().length === 0)
+  assert.deepEqual([atomic.tails.counters.rolledBack, scenario.bank.monitors[1]!.violation], [0, undefined])
 })
 
 /** The primary is cut off with an open tail, and its successor has recovered the slot. Then the third owner imports the tail. */
-function importLateTail(scene: Scene): { old: DataNode; claimant: DataNode; importer: DataNode } {
-  const { accounts, mesh, primary: old, replicas, slot } = scene
-  assert.equal(scene.transfer(old, 's0', 's3', 500).outcome, 'done')
+function importLateTail(scenario: Scenario): { old: DataNode; claimant: DataNode; importer: DataNode } {
+  const { accounts, mesh, primary: old, replicas, slot } = scenario
+  assert.equal(scenario.transfer(old, 's0', 's3', 500).outcome, 'done')
   mesh.world.partition([old.address])
-  scene.transfer(old, 's0', 's1')
+  scenario.transfer(old, 's0', 's1')
   const serving = () => replicas.find((node) => node.mesh.roles.roles[slot] === SERVING)
-  scene.until(() => serving() !== undefined)
+  scenario.until(() => serving() !== undefined)
   const claimant = serving()!
   const importer = replicas.find((node) => node !== claimant)!
   const key = Buffer.from(accounts.keys[0]!)
   const keyState = new KeyState(old.node.space)
   const frame = new ByteWriter()
-  keyState.look(0, key, 0, key.length)
+  keyState.load(0, key, 0, key.length)
   writeKeyState(old.node.space, keyState, 0, key, 0, key.length, frame)
   old.mesh.atomic.attach(frame)
   // Simulates a new owner that queried the others before the claimant started serving.
@@ -321,17 +321,17 @@ function importLateTail(scene: Scene): { old: DataNode; claimant: DataNode; impo
 
 for (const placement of ['spread', 'together']) {
   test(`a tail that arrives after a claim loses no committed value, even if the claimant dies: ${placement}`, (t) => {
-    const scene = new Scene(t, placement === 'together')
-    const { accounts, mesh } = scene
-    const { claimant, importer } = importLateTail(scene)
+    const scenario = new Scenario(t, placement === 'together')
+    const { accounts, mesh } = scenario
+    const { claimant, importer } = importLateTail(scenario)
     // The importer learns of the new term, and can fetch nothing before the claimant dies.
-    scene.isDropped = (verb) => verb === verbs.read.number
-    assert.equal(scene.transfer(claimant, 's2', 's3', 100).outcome, 'done')
+    scenario.isDropped = (verb) => verb === verbs.read.number
+    assert.equal(scenario.transfer(claimant, 's2', 's3', 100).outcome, 'done')
     mesh.crash(mesh.nodes.indexOf(claimant), true)
-    scene.isDropped = () => false
+    scenario.isDropped = () => false
     mesh.world.heal()
-    scene.until(() => scene.request(importer, [accounts.audit], 500)[0]!.outcome === 'done')
-    assert.deepEqual([violationIn(scene.history), mesh.faults], [undefined, []])
+    scenario.until(() => scenario.request(importer, [accounts.audit], 500)[0]!.outcome === 'done')
+    assert.deepEqual([violationIn(scenario.history), mesh.faults], [undefined, []])
   })
 }
 
@@ -340,9 +340,9 @@ for (const isClaimantLost of [true, false]) {
     ? 'is adopted by the next claimant'
     : 'ends by itself when a later primary serves'
   test(`a late tail ${end}`, (t) => {
-    const scene = new Scene(t)
-    const { mesh, slot } = scene
-    const { claimant, importer, old } = importLateTail(scene)
+    const scenario = new Scenario(t)
+    const { mesh, slot } = scenario
+    const { claimant, importer, old } = importLateTail(scenario)
     assert.ok(importer.mesh.atomic.hasLate(slot))
     if (isClaimantLost) {
       // Only the late tail is left of the transfer.
@@ -353,9 +353,9 @@ for (const isClaimantLost of [true, false]) {
       mesh.crash(mesh.nodes.indexOf(claimant), true)
       mesh.world.heal()
     }
-    scene.until(() => !importer.mesh.atomic.hasLate(slot))
-    scene.until(() => scene.request(importer, [scene.accounts.audit], 500)[0]!.outcome === 'done')
-    assert.deepEqual([violationIn(scene.history), mesh.faults], [undefined, []])
+    scenario.until(() => !importer.mesh.atomic.hasLate(slot))
+    scenario.until(() => scenario.request(importer, [scenario.accounts.audit], 500)[0]!.outcome === 'done')
+    assert.deepEqual([violationIn(scenario.history), mesh.faults], [undefined, []])
     const adopted = mesh.up.reduce((sum, node) => sum + node.mesh.atomic.tails.counters.adopted, 0)
     assert.equal(adopted > 0, isClaimantLost)
   })

@@ -7,7 +7,7 @@ import { AssertionFailure } from '../../src/assertion.ts'
 import type { Call } from '../../src/commands/call.ts'
 import { slotOf } from '../../src/store/index/hash-slot.ts'
 import { DataMesh } from './data-mesh.ts'
-import { keyAt, repeat, replyOf, runUntil, runUntilCalm, SPREAD, send, threeNodes } from './data-scenes.ts'
+import { keyAt, repeat, replyOf, runUntil, runUntilStable, SPREAD, send, threeNodes } from './data-scenes.ts'
 
 /** Until the test ends, the command calls `run` first. All nodes of a process share their commands. */
 function before(t: TestContext, mesh: DataMesh, name: string, run: (call: Call) => void): void {
@@ -61,9 +61,9 @@ test('an exception after waiting for a slot, a pause or an element fails only th
   const route = routing.router.route.bind(routing.router)
   const routed = t.mock.method(routing.router, 'route')
   // The first request is the client's handshake.
-  routed.mock.mockImplementationOnce((...words) => {
+  routed.mock.mockImplementationOnce((...args) => {
     roles.demote(slotOf(Buffer.from(key), 0, key.length))
-    return route(...words)
+    return route(...args)
   }, 1)
   assert.deepEqual([send(mesh, 1, `STRLEN ${key}`), routed.mock.callCount()], ['-ERR', 3])
   send(mesh, 1, 'CLIENT PAUSE 200')
@@ -91,7 +91,7 @@ test('a failed assertion in a forwarded command still stops the node', (t) => {
  * Kills each node that runs the command on key `k` before it can reply. Returns the reply and the number of nodes
  * killed.
  */
-function sendDeadly(t: TestContext, mesh: DataMesh, request: string, deathsMax = Infinity): [string, number] {
+function sendPoisonRequest(t: TestContext, mesh: DataMesh, request: string, deathsMax = Infinity): [string, number] {
   const owners = mesh.up[0]!.mesh.roles.ownersOf(slotOf(Buffer.from('k'), 0, 1))
   const coordinator = mesh.nodes.findIndex((node) => node!.mesh.settings.id === owners.at(-1))
   let deaths = 0
@@ -112,23 +112,23 @@ function sendDeadly(t: TestContext, mesh: DataMesh, request: string, deathsMax =
 test('a plain read survives the crash of its primary', (t) => {
   const mesh = threeNodes()
   send(mesh, 0, 'SET k v')
-  assert.deepEqual(sendDeadly(t, mesh, 'GET k', 1), ['v', 1])
+  assert.deepEqual(sendPoisonRequest(t, mesh, 'GET k', 1), ['v', 1])
 })
 
 for (const request of ['EVAL_RO return(1) 1 k', 'SORT_RO k', 'SUNION k {k}2'])
   test(`a potentially expensive read does not crash a second node: ${request}`, (t) => {
-    assert.deepEqual(sendDeadly(t, threeNodes(), request), ['-TIMEOUT', 1])
+    assert.deepEqual(sendPoisonRequest(t, threeNodes(), request), ['-TIMEOUT', 1])
   })
 
 test('a read that has failed over gets no large reply, even as part of a split request', (t) => {
   const mesh = threeNodes(SPREAD)
   send(mesh, 0, 'SETRANGE k 1000000 v')
   const other = [0, 1, 2].map((number) => keyAt(mesh, number)).join(' ')
-  assert.deepEqual(sendDeadly(t, mesh, `MGET ${other}${' k'.repeat(140)}`, 1), ['-TIMEOUT', 1])
+  assert.deepEqual(sendPoisonRequest(t, mesh, `MGET ${other}${' k'.repeat(140)}`, 1), ['-TIMEOUT', 1])
 })
 
 test('no read is sent to a third primary', (t) => {
   const mesh = new DataMesh({ seed: 1, size: 5, replicationFactor: 5, areDatagramsBlocked: false })
-  runUntilCalm(mesh)
-  assert.deepEqual(sendDeadly(t, mesh, 'GET k'), ['-TIMEOUT', 2])
+  runUntilStable(mesh)
+  assert.deepEqual(sendPoisonRequest(t, mesh, 'GET k'), ['-TIMEOUT', 2])
 })

@@ -58,19 +58,19 @@ const SCRIPT_CALLS: readonly Request[] = [
   ['FCALL', 'transfer'],
 ]
 
-export type Draw = () => number
+export type RandomFn = () => number
 
-export function pick<Item>(items: readonly Item[], draw: Draw): Item {
-  return items[Math.floor(draw() * items.length)]!
+export function pick<Item>(items: readonly Item[], random: RandomFn): Item {
+  return items[Math.floor(random() * items.length)]!
 }
 
-function pickTwo(accounts: readonly string[], draw: Draw): [string, string] {
-  const first = pick(accounts, draw)
+function pickTwo(accounts: readonly string[], random: RandomFn): [string, string] {
+  const first = pick(accounts, random)
   return [
     first,
     pick(
       accounts.filter((account) => account !== first),
-      draw,
+      random,
     ),
   ]
 }
@@ -101,35 +101,35 @@ export class Accounts {
     this.opening = transactionOf([`RPUSH ${prefix}l0${' coin'.repeat(COINS)}`, `SET ${prefix}p0 1`])
   }
 
-  read(draw: Draw): Request {
-    const kind = draw()
+  read(random: RandomFn): Request {
+    const kind = random()
     if (kind < 0.4) return ['MGET', ...this.keys.slice(0, STRINGS.length + PURSES.length)]
     if (kind < 0.7) return ['EVAL_RO', READ, '1', this.keys[0]!, ...this.reads]
     return kind < 0.9 ? transactionOf(this.reads) : this.audit
   }
 
-  write(draw: Draw): Request {
-    const kind = draw()
+  write(random: RandomFn): Request {
+    const kind = random()
     const twoKeysOf = (accounts: readonly string[]) =>
-      pickTwo(accounts, draw).map((name) => this.prefix + name)
+      pickTwo(accounts, random).map((name) => this.prefix + name)
     if (kind < 0.15) return ['LMOVE', ...twoKeysOf(LISTS), 'LEFT', 'RIGHT']
     if (kind < 0.25) return transactionOf([`RENAME ${twoKeysOf(PURSES).join(' ')}`])
     // A single-key write that depends on an earlier transfer, so it must not survive a rollback of that transfer.
-    if (kind < 0.35) return ['INCRBY', this.prefix + pick(STRINGS, draw), '0']
-    return this.transfer(...pickTwo(pick([STRINGS, MIXED], draw), draw), draw)
+    if (kind < 0.35) return ['INCRBY', this.prefix + pick(STRINGS, random), '0']
+    return this.transfer(...pickTwo(pick([STRINGS, MIXED], random), random), random)
   }
 
-  transfer(from: string, to: string, draw: Draw): Request {
+  transfer(from: string, to: string, random: RandomFn): Request {
     const { prefix } = this
-    const amount = pick([1, 2, 3], draw)
-    const ledger = prefix + pick(LEDGERS, draw)
+    const amount = pick([1, 2, 3], random)
+    const ledger = prefix + pick(LEDGERS, random)
     const line = [++this.#transfers, from, to, amount].join('/')
-    if (draw() < 0.5)
-      return [...pick(SCRIPT_CALLS, draw), '3', prefix + from, prefix + to, ledger, String(amount), line]
+    if (random() < 0.5)
+      return [...pick(SCRIPT_CALLS, random), '3', prefix + from, prefix + to, ledger, String(amount), line]
     const add = (account: string, change: number): string =>
       account[0] === 'h' ? `HINCRBY ${prefix}${account} f ${change}` : `INCRBY ${prefix}${account} ${change}`
-    const note = ledger.endsWith('x0') ? `XADD ${ledger} * line` : `RPUSH ${ledger}`
-    return transactionOf([add(from, -amount), add(to, amount), `${note} ${line}`])
+    const appendCommand = ledger.endsWith('x0') ? `XADD ${ledger} * line` : `RPUSH ${ledger}`
+    return transactionOf([add(from, -amount), add(to, amount), `${appendCommand} ${line}`])
   }
 }
 
@@ -149,15 +149,15 @@ function lastTextOf({ value }: Reply): string {
 }
 
 /** Checks the replies to one read. Returns a description of the first violated invariant, if any. */
-export function defectIn(replies: readonly Reply[]): string | undefined {
+export function checkBalances(replies: readonly Reply[]): string | undefined {
   const balances = new Map(
     replies.slice(0, ACCOUNTS.length).map(({ value }, at) => [ACCOUNTS[at]!, Number(value)]),
   )
   for (const [accounts, sum] of SUMS) {
     if (!balances.has(accounts[0]!)) break
-    const shown = accounts.map((account) => balances.get(account)!)
-    if (shown.reduce((a, b) => a + b) !== sum)
-      return `${accounts.join(' + ')} is ${shown.join(' + ')}, not ${sum}`
+    const actual = accounts.map((account) => balances.get(account)!)
+    if (actual.reduce((a, b) => a + b) !== sum)
+      return `${accounts.join(' + ')} is ${actual.join(' + ')}, not ${sum}`
   }
   const ledger = ledgerIn(replies)
   if (ledger === undefined) return undefined

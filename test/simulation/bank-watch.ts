@@ -6,22 +6,22 @@ import { Args } from '../../resp/index.ts'
 import { Call } from '../../src/commands/call.ts'
 import { commandTableOf } from '../../src/commands/command-table.ts'
 import { SERVING } from '../../src/replication/ownership/slot-roles.ts'
-import { ownSession } from '../../src/session/own-session.ts'
+import { createInternalSession } from '../../src/session/own-session.ts'
 import { type Reply, ReplyParser } from '../support/reply.ts'
-import { type Accounts, defectIn } from './bank-accounts.ts'
+import { type Accounts, checkBalances } from './bank-accounts.ts'
 import type { DataMesh } from './data-mesh.ts'
 import type { DataNode } from './data-node.ts'
 
-const session = ownSession()
+const session = createInternalSession()
 
 /** Runs read commands directly on a node's store, bypassing the router. */
 export function readStore({ node }: DataNode, commands: readonly Args[]): Reply[] {
   const table = commandTableOf(node.executor.call)
-  const call = new Call(node.state, node.space, node.effects, session, table.rows[0]!, table)
+  const call = new Call(node.state, node.space, node.effects, session, table.specs[0]!, table)
   for (const args of commands) {
     call.args = args
-    call.row = table.find(args)!
-    call.row.handler(call)
+    call.spec = table.find(args)!
+    call.spec.handler(call)
   }
   const parser = new ReplyParser()
   parser.feed(Buffer.from(session.writer.detach()))
@@ -29,7 +29,7 @@ export function readStore({ node }: DataNode, commands: readonly Args[]): Reply[
   return commands.map(() => parser.next()!)
 }
 
-export class BankWatch {
+export class BankMonitor {
   /** The first invariant violation that a client could have observed. */
   violation: string | undefined
   readonly checks = { primary: 0, replica: 0 }
@@ -61,8 +61,8 @@ export class BankWatch {
     if (role === 'replica' && !this.#slots.every((slot) => node.mesh.atomic.copies.has(slot))) return
     this.#checked.set(node, digest)
     this.checks[role]++
-    const defect = defectIn(readStore(node, this.#reads))
-    if (defect === undefined) return
-    this.violation ??= `at ${this.#mesh.world.nowMs.toFixed(1)} the ${role} ${node.name} shows half in ${this.#prefix} ${defect}`
+    const problem = checkBalances(readStore(node, this.#reads))
+    if (problem === undefined) return
+    this.violation ??= `at ${this.#mesh.world.nowMs.toFixed(1)} the ${role} ${node.name} shows half in ${this.#prefix} ${problem}`
   }
 }

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { firstSeeds, seeded } from '../support/seeded.ts'
 import { sized } from '../support/thorough.ts'
 import { runBank } from './bank.ts'
-import { story } from './data-report.ts'
+import { formatFailure } from './data-report.ts'
 
 const SEEDS = firstSeeds(sized(2, 12))
 
@@ -12,7 +12,7 @@ seeded(
   SEEDS,
   (seed) => {
     const report = runBank({ seed })
-    if (report.violations.length > 0) assert.fail(story(report))
+    if (report.violations.length > 0) assert.fail(formatFailure(report))
     assert.ok(report.done > 50, `${report.done} operations`)
   },
 )

@@ -7,24 +7,24 @@
  */
 import type { Reply } from '../support/reply.ts'
 import { SimulatedRandom } from '../support/simulated-random.ts'
-import { Accounts, type Draw, defectIn, LOAD_SCRIPTS, ledgerIn, ledgerLineOf, pick } from './bank-accounts.ts'
-import { BankWatch } from './bank-watch.ts'
+import { Accounts, type RandomFn, checkBalances, LOAD_SCRIPTS, ledgerIn, ledgerLineOf, pick } from './bank-accounts.ts'
+import { BankMonitor } from './bank-watch.ts'
 import { type RunOptions, type RunReport, runData } from './data.ts'
 import { transactionOf } from './data-client.ts'
 import type { DataMesh } from './data-mesh.ts'
 import type { DataNode } from './data-node.ts'
-import { lineOf, type Operation } from './history.ts'
+import { formatOperation, type Operation } from './history.ts'
 import { drawPlacement } from './run-configuration.ts'
-import { CHANGES, HELD_UP, LOST_FRAMES, TROUBLES, withSwitches } from './troubles.ts'
+import { MEMBERSHIP_FAULTS, BUSY_FAULTS, LINK_STALL_FAULTS, DEFAULT_FAULTS, withSwitches } from './troubles.ts'
 import type { Request, Workload } from './workload.ts'
 
 const SETUP_SALT = -11
 const SMALL_FRAMES_SHARE = 0.5
 /** `undefined` selects a random subset of the default faults. */
-const MIXES = [undefined, undefined, CHANGES, HELD_UP, LOST_FRAMES]
+const FAULT_MIXES = [undefined, undefined, MEMBERSHIP_FAULTS, BUSY_FAULTS, LINK_STALL_FAULTS]
 
 export interface BankOptions {
-  readonly isTogether: boolean
+  readonly isSinglePrimary: boolean
   /** Switch placement during the run. One branch spans several slots, so it is unavailable in sharded mode. */
   readonly switches?: boolean
   /** Makes repair send one key per frame, as it does for large values. */
@@ -33,10 +33,10 @@ export interface BankOptions {
 
 export function runBank(options: RunOptions): RunReport {
   const rng = new SimulatedRandom(options.seed, SETUP_SALT)
-  const kinds = pick(MIXES, () => rng.random())
+  const kinds = pick(FAULT_MIXES, () => rng.random())
   const placement = options.placement ?? drawPlacement(options.seed)
   const bank = new Bank({
-    isTogether: placement !== 'spread',
+    isSinglePrimary: placement !== 'spread',
     hasSmallFrames: rng.chance(SMALL_FRAMES_SHARE),
   })
   return runData({ ...(kinds && { kinds }), ...options, placement }, bank)
@@ -44,8 +44,8 @@ export function runBank(options: RunOptions): RunReport {
 
 export function runSwitchingBank(options: RunOptions): RunReport {
   const rng = new SimulatedRandom(options.seed, SETUP_SALT)
-  const kinds = withSwitches(pick(MIXES, () => rng.random()) ?? TROUBLES)
-  const bank = new Bank({ isTogether: true, switches: true, hasSmallFrames: rng.chance(SMALL_FRAMES_SHARE) })
+  const kinds = withSwitches(pick(FAULT_MIXES, () => rng.random()) ?? DEFAULT_FAULTS)
+  const bank = new Bank({ isSinglePrimary: true, switches: true, hasSmallFrames: rng.chance(SMALL_FRAMES_SHARE) })
   // The first requests open accounts in several slots.
   if (options.placement === 'spread')
     throw new Error('The switches simulation cannot begin with --placement spread')
@@ -58,27 +58,27 @@ export class Bank implements Workload {
   readonly firstRequests: readonly Request[]
   readonly lastRequests: readonly Request[]
   readonly branches: readonly Accounts[]
-  watches: readonly BankWatch[] = []
+  monitors: readonly BankMonitor[] = []
   readonly #options: BankOptions
 
   constructor(options: BankOptions) {
-    const { isTogether, switches } = options
+    const { isSinglePrimary, switches } = options
     this.#options = options
-    this.directives = switches || !isTogether ? { 'key-groups': 'bank:*' } : {}
-    this.branches = ['bank:north:', isTogether ? 'south:' : '{south}:'].map((prefix) => new Accounts(prefix))
+    this.directives = switches || !isSinglePrimary ? { 'key-groups': 'bank:*' } : {}
+    this.branches = ['bank:north:', isSinglePrimary ? 'south:' : '{south}:'].map((prefix) => new Accounts(prefix))
     this.firstRequests = [...LOAD_SCRIPTS, ...this.branches.map(({ opening }) => opening)]
     this.lastRequests = this.branches.map(({ audit }) => audit)
     // In sharded mode a cross-slot command would run non-atomically. Wrap it in a transaction, which is refused
     // instead.
-    const whole = (request: Request): Request =>
+    const asAtomic = (request: Request): Request =>
       !switches || !request[1]!.startsWith('south:')
         ? request
         : transactionOf(
             request[0] === 'MGET' ? request.slice(1).map((key) => `GET ${key}`) : [request.join(' ')],
           )
-    const read = (draw: Draw): Request => whole(pick(this.branches, draw).read(draw))
-    const next = (draw: Draw): Request =>
-      draw() < 0.8 ? whole(pick(this.branches, draw).write(draw)) : read(draw)
+    const read = (random: RandomFn): Request => asAtomic(pick(this.branches, random).read(random))
+    const next = (random: RandomFn): Request =>
+      random() < 0.8 ? asAtomic(pick(this.branches, random).write(random)) : read(random)
     this.clients = [
       ...(['quorum', 'one', 'one'] as const).map((readLevel) => ({ readLevel, next })),
       // READONLY must not weaken or break reads at a higher level.
@@ -88,9 +88,9 @@ export class Bank implements Workload {
   }
 
   watch(mesh: DataMesh): void {
-    this.watches = this.branches.map((accounts) => new BankWatch(mesh, accounts))
+    this.monitors = this.branches.map((accounts) => new BankMonitor(mesh, accounts))
     mesh.world.afterStep = () => {
-      for (const watch of this.watches) watch.check()
+      for (const monitor of this.monitors) monitor.check()
     }
     if (!this.#options.hasSmallFrames) return
     mesh.onStart = shrinkFrames
@@ -101,25 +101,25 @@ export class Bank implements Workload {
    * The final audit needs single-primary mode. A switch requested on a partitioned node may take effect late, so keep
    * retrying.
    */
-  onTroublesOver(mesh: DataMesh): void {
+  onFaultsHealed(mesh: DataMesh): void {
     if (!this.#options.switches) return
-    for (const { placing } of mesh.up.map((node) => node.mesh))
-      if (placing.status.mode !== 'together') placing.order('together')
-    mesh.world.at(mesh.world.nowMs + 200, () => this.onTroublesOver(mesh))
+    for (const { placementController: placing } of mesh.up.map((node) => node.mesh))
+      if (placing.status.mode !== 'together') placing.setMode('together')
+    mesh.world.at(mesh.world.nowMs + 200, () => this.onFaultsHealed(mesh))
   }
 
-  judge(history: readonly Operation[]): ReturnType<Workload['judge']> {
-    const ofClients = this.branches.map(({ prefix }) =>
-      violationIn(history.filter(({ words }) => words.some((word) => word.includes(prefix)))),
+  check(history: readonly Operation[]): ReturnType<Workload['check']> {
+    const clientViolations = this.branches.map(({ prefix }) =>
+      violationIn(history.filter(({ args }) => args.some((arg) => arg.includes(prefix)))),
     )
-    const all = [...this.watches.map(({ violation }) => violation), ...ofClients]
+    const all = [...this.monitors.map(({ violation }) => violation), ...clientViolations]
     return { violations: all.filter((violation) => violation !== undefined), undecided: [] }
   }
 }
 
 function shrinkFrames({ mesh: { replication } }: DataNode): void {
   replication.transfers.limits.frameBytes = 1
-  replication.answers.limits.entriesBytes = 1
+  replication.ownerReplies.limits.entriesBytes = 1
   replication.contents.limits.frameBytes = 1
 }
 
@@ -129,22 +129,22 @@ export function violationIn(history: readonly Operation[]): string | undefined {
   const knownMs = new Map<string, number>()
   const refused = new Set<string>()
   for (const operation of history) {
-    const { isOrdered, isWrite, invokedMs, outcome, reply, returnedMs, words } = operation
-    const made = ledgerLineOf(words)
-    if (made !== undefined && outcome === 'failed') refused.add(made)
-    else if (made !== undefined) knownMs.set(made, Math.min(returnedMs, knownMs.get(made) ?? returnedMs))
+    const { isOrdered, isWrite, invokedMs, outcome, reply, returnedMs, args } = operation
+    const transfer = ledgerLineOf(args)
+    if (transfer !== undefined && outcome === 'failed') refused.add(transfer)
+    else if (transfer !== undefined) knownMs.set(transfer, Math.min(returnedMs, knownMs.get(transfer) ?? returnedMs))
     if (isWrite || outcome !== 'done') continue
-    if (reply!.type !== 'array') return `a reader gets no balances: ${lineOf(operation)}`
-    const defect = defectIn(reply!.value as Reply[])
-    if (defect !== undefined) return `a reader sees that ${defect}: ${lineOf(operation)}`
+    if (reply!.type !== 'array') return `a reader gets no balances: ${formatOperation(operation)}`
+    const problem = checkBalances(reply!.value as Reply[])
+    if (problem !== undefined) return `a reader sees that ${problem}: ${formatOperation(operation)}`
     const ledger = ledgerIn(reply!.value as Reply[])
     if (ledger === undefined || !isOrdered) continue
     const listed = new Set(ledger)
     for (const [line, sinceMs] of knownMs)
       if (sinceMs < invokedMs && !listed.has(line))
-        return `transfer ${line} of ${sinceMs} is lost: ${lineOf(operation)}`
+        return `transfer ${line} of ${sinceMs} is lost: ${formatOperation(operation)}`
     for (const line of ledger) {
-      if (refused.has(line)) return `transfer ${line} was refused, and made: ${lineOf(operation)}`
+      if (refused.has(line)) return `transfer ${line} was refused, and made: ${formatOperation(operation)}`
       knownMs.set(line, Math.min(returnedMs, knownMs.get(line) ?? returnedMs))
     }
   }

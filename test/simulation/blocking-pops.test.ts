@@ -4,24 +4,24 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { connect, sceneOf } from './client-scene.ts'
-import { keyAt, runUntil, runUntilCalm } from './data-scenes.ts'
+import { connect, createClientFixture } from './client-scene.ts'
+import { keyAt, runUntil, runUntilStable } from './data-scenes.ts'
 import { EdgeNodes } from './edge-nodes.ts'
 
 /** A producer at the primary of `key`, and a worker at another node. */
 function setUp(placement: string, coordinator: 'first replica' | 'second replica' | 'edge node') {
-  const scene = sceneOf(() => ({ placement }))
-  const { mesh } = scene
-  const primary = placement === 'spread' ? 0 : scene.primary
+  const scenario = createClientFixture(() => ({ placement }))
+  const { mesh } = scenario
+  const primary = placement === 'spread' ? 0 : scenario.primary
   const edges = new EdgeNodes(mesh, coordinator === 'edge node' ? 1 : 0)
-  runUntil(mesh, 'the edge nodes are ready', () => edges.areCalm)
+  runUntil(mesh, 'the edge nodes are ready', () => edges.areStable)
   const node = edges.nodes[0] ?? mesh.nodes[(primary + (coordinator === 'first replica' ? 1 : 2)) % 3]!
   const [from, to] = [node.address, mesh.addresses[primary]!]
   return {
     mesh,
     primary,
     key: keyAt(mesh, primary),
-    producer: scene.at(primary),
+    producer: scenario.at(primary),
     worker: connect(mesh, node),
     undelivered: mesh.nodes[primary]!.mesh.routing.waits.undelivered,
     cut(): void {
@@ -54,7 +54,7 @@ for (const placement of ['auto', 'spread']) {
         mesh.world.runFor(7000)
         heal()
         assert.equal(worker.take(), reply)
-        runUntilCalm(mesh)
+        runUntilStable(mesh)
         assert.equal(producer.call(`LLEN ${key}`), ':0')
       }
     })
@@ -69,7 +69,7 @@ for (const placement of ['auto', 'spread']) {
         reset(step % 2 === 0)
         assert.deepEqual([producer.take(), worker.take()], [':1', `["${key}", "${step}"]`])
         mesh.world.runFor(1000)
-        runUntilCalm(mesh)
+        runUntilStable(mesh)
         assert.equal(producer.call(`LLEN ${key}`), ':0')
       }
     })

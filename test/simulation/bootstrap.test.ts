@@ -4,13 +4,13 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { FORGOTTEN_MAX, ForgottenNodes, type ForgottenNodesParts } from '../../src/mesh/forgotten-nodes.ts'
+import { FORGOTTEN_MAX, ForgottenNodes, type ForgottenNodesDeps } from '../../src/mesh/forgotten-nodes.ts'
 import { dissolveProgress } from '../../src/process/operator/long-work.ts'
 import { connect, type Directives } from './client-scene.ts'
 import { DataMesh } from './data-mesh.ts'
-import { runUntil, runUntilCalm } from './data-scenes.ts'
+import { runUntil, runUntilStable } from './data-scenes.ts'
 import { deploymentNamed } from './deployments.ts'
-import { DiskScene } from './disk-scene.ts'
+import { DiskFixture } from './disk-scene.ts'
 import { status, warningsOf } from './operator.ts'
 
 const SHAPE = {
@@ -21,17 +21,17 @@ const SHAPE = {
 }
 
 /** All three nodes lose power, and the first two start with empty disks and these directives. */
-function startTwoEmpty(later: Directives): DiskScene {
+function startTwoEmpty(later: Directives): DiskFixture {
   const directives: Directives = {}
-  const scene = new DiskScene({ directives })
-  scene.call('SET lock A', 'WAIT 2 0')
-  scene.runFor(2000)
-  scene.losePower()
-  for (const number of [0, 1]) scene.mesh.disks[number]!.image = new Map()
+  const scenario = new DiskFixture({ directives })
+  scenario.call('SET lock A', 'WAIT 2 0')
+  scenario.runFor(2000)
+  scenario.losePower()
+  for (const number of [0, 1]) scenario.mesh.disks[number]!.image = new Map()
   Object.assign(directives, later)
-  scene.start([0, 1])
-  scene.runFor(30_000)
-  return scene
+  scenario.start([0, 1])
+  scenario.runFor(30_000)
+  return scenario
 }
 
 function forgetAwaited(mesh: DataMesh, number: number): void {
@@ -40,39 +40,39 @@ function forgetAwaited(mesh: DataMesh, number: number): void {
 }
 
 test('two of three nodes with empty disks do not bootstrap a mesh, and report the missing seed', () => {
-  const scene = startTwoEmpty({})
-  assert.match(scene.at(0).call('SET lock B NX'), /^-/)
-  assert.match(status(scene.mesh, 0).summary, /is waiting for the seeds 10\.0\.0\.3:16379/)
-  assert.match(scene.lines.join('\n'), /seeds 10\.0\.0\.3:16379\. .*a new mesh needs all seeds/)
-  scene.start([2])
-  scene.runFor(10_000)
-  forgetAwaited(scene.mesh, 2)
-  runUntilCalm(scene.mesh)
-  assert.equal(scene.at(0).call('GET lock'), '"A"')
+  const scenario = startTwoEmpty({})
+  assert.match(scenario.at(0).call('SET lock B NX'), /^-/)
+  assert.match(status(scenario.mesh, 0).summary, /is waiting for the seeds 10\.0\.0\.3:16379/)
+  assert.match(scenario.lines.join('\n'), /seeds 10\.0\.0\.3:16379\. .*a new mesh needs all seeds/)
+  scenario.start([2])
+  scenario.runFor(10_000)
+  forgetAwaited(scenario.mesh, 2)
+  runUntilStable(scenario.mesh)
+  assert.equal(scenario.at(0).call('GET lock'), '"A"')
 })
 
 test('a second mesh stops when a disk lists its nodes, and dissolve reports the remaining operator decision', () => {
-  const scene = startTwoEmpty({ 'bootstrap-expect': '2' })
-  const { mesh } = scene
-  assert.equal(scene.at(0).call('SET lock B NX'), '+OK')
+  const scenario = startTwoEmpty({ 'bootstrap-expect': '2' })
+  const { mesh } = scenario
+  assert.equal(scenario.at(0).call('SET lock B NX'), '+OK')
   const { meshId } = status(mesh, 0)
-  scene.runFor(2000)
-  scene.start([2])
-  scene.runFor(10_000)
+  scenario.runFor(2000)
+  scenario.start([2])
+  scenario.runFor(10_000)
   for (const number of [0, 1])
-    assert.match(scene.at(number).call('SET lock C'), /^-CLUSTERDOWN .*second mesh/)
+    assert.match(scenario.at(number).call('SET lock C'), /^-CLUSTERDOWN .*second mesh/)
   assert.match(String(dissolveProgress(status(mesh, 2), meshId)), /have yet to leave/)
   const { management } = mesh.nodes[2]!.mesh
   management.request(mesh.nodes[2]!.mesh.settings.id, 'dissolve', { meshId }, () => {})
-  scene.runFor(10_000)
-  for (const number of scene.numbers) {
+  scenario.runFor(10_000)
+  for (const number of scenario.numbers) {
     const result = dissolveProgress(status(mesh, number), meshId)
     assert.ok(typeof result !== 'string' && !result.isOk, JSON.stringify(result))
     assert.match(result.text, /hypercache forget n0; hypercache forget n1/)
   }
   forgetAwaited(mesh, 2)
-  runUntilCalm(mesh)
-  assert.equal(scene.at(0).call('GET lock'), '"A"')
+  runUntilStable(mesh)
+  assert.equal(scenario.at(0).call('GET lock'), '"A"')
 })
 
 for (const name of ['readme', 'systemd', 'compose', 'kubernetes', 'fly', 'render'] as const) {
@@ -83,7 +83,7 @@ for (const name of ['readme', 'systemd', 'compose', 'kubernetes', 'fly', 'render
     mesh.world.runFor(20_000)
     assert.ok(mesh.up.every((node) => !node.mesh.members.isUp))
     mesh.start(2)
-    runUntilCalm(mesh)
+    runUntilStable(mesh)
   })
 }
 
@@ -91,7 +91,7 @@ test('a forgotten node that was only cut off is reported when it returns, and on
   const lines: string[] = []
   const onLine = (_name: string, line: string) => void lines.push(line)
   const mesh = new DataMesh({ ...SHAPE, directivesOf: () => ({ placement: 'auto' }), onLine })
-  runUntilCalm(mesh)
+  runUntilStable(mesh)
   const setAt = (number: number): string => connect(mesh, mesh.nodes[number]!).call(`SET key ${number}`)
   setAt(0)
   mesh.isolate(mesh.addresses[2]!, true)
@@ -104,7 +104,7 @@ test('a forgotten node that was only cut off is reported when it returns, and on
   // A clock step must not make the node that kept running look restarted.
   mesh.world.setSkew(mesh.addresses[0]!, { offsetMs: -3_600_000, driftPpm: 0 })
   mesh.isolate(mesh.addresses[2]!, false)
-  runUntil(mesh, 'the sides have merged', () => mesh.isCalm && mesh.areLinked)
+  runUntil(mesh, 'the sides have merged', () => mesh.isStable && mesh.isFullyConnected)
   mesh.world.runFor(1000)
   const RETURN = /n\d(?= was still running when it was forgotten)/g
   assert.deepEqual(lines.join().match(RETURN), ['n0'])
@@ -118,7 +118,7 @@ test('only the most recently forgotten nodes are tracked', () => {
     clock: { monotonicMs: () => 0 },
     readiness: { awaited: ids.map((id) => ({ id, name: id })) },
     pool: { isUp: (id: string) => void watched.push(id) },
-  } as unknown as ForgottenNodesParts)
+  } as unknown as ForgottenNodesDeps)
   for (const id of ids) forgotten.onForget(id)
   forgotten.onTick()
   assert.deepEqual(watched, ids.slice(1))

@@ -11,9 +11,9 @@ import type { Operation } from './history.ts'
 /** Describes a violated guarantee, or is undefined if the guarantee held. */
 export type Violation = string | undefined
 
-function amountOf({ words }: Operation): number {
-  if (words[0] === 'INCR') return 1
-  return words[0] === 'INCRBY' ? Number(words[2]) : 0
+function amountOf({ args }: Operation): number {
+  if (args[0] === 'INCR') return 1
+  return args[0] === 'INCRBY' ? Number(args[2]) : 0
 }
 
 function numberOf(reply: Reply | undefined): number {
@@ -25,21 +25,21 @@ export function counterBounds(history: readonly Operation[]): Violation {
   for (const seen of history) {
     if (seen.outcome !== 'done' || !seen.isOrdered) continue
     const value = numberOf(seen.reply)
-    let least = amountOf(seen)
-    let most = amountOf(seen)
+    let min = amountOf(seen)
+    let max = amountOf(seen)
     for (const other of history) {
       if (other === seen || other.outcome === 'failed') continue
-      if (other.outcome === 'done' && other.returnedMs < seen.invokedMs) least += amountOf(other)
-      if (other.invokedMs <= seen.returnedMs) most += amountOf(other)
+      if (other.outcome === 'done' && other.returnedMs < seen.invokedMs) min += amountOf(other)
+      if (other.invokedMs <= seen.returnedMs) max += amountOf(other)
     }
-    if (value < least) return `${value} although ${least} had been confirmed`
-    if (value > most) return `${value} although no more than ${most} was ever added`
+    if (value < min) return `${value} although ${min} had been confirmed`
+    if (value > max) return `${value} although no more than ${max} was ever added`
   }
   return undefined
 }
 
 /** A later read never returns less than an earlier one. Assumes positive amounts. */
-export function counterNeverFalls(history: readonly Operation[]): Violation {
+export function counterIsMonotonic(history: readonly Operation[]): Violation {
   const seen = history.filter(({ isOrdered, outcome }) => isOrdered && outcome === 'done')
   for (const before of seen) {
     for (const after of seen) {
@@ -54,20 +54,20 @@ export function counterNeverFalls(history: readonly Operation[]): Violation {
 /** After an acknowledged SADD a member is present unless an SREM may have followed, and vice versa. */
 export function setKeepsMembers(history: readonly Operation[]): Violation {
   for (const read of history) {
-    if (read.outcome !== 'done' || !read.isOrdered || read.words[0] !== 'SMEMBERS') continue
+    if (read.outcome !== 'done' || !read.isOrdered || read.args[0] !== 'SMEMBERS') continue
     const members = new Set((read.reply!.value as readonly Reply[]).map(({ value }) => value as string))
     for (const [name, undo] of [
       ['SADD', 'SREM'],
       ['SREM', 'SADD'],
     ] as const) {
-      const violation = missing(history, read, members, name, undo)
+      const violation = findLostUpdate(history, read, members, name, undo)
       if (violation !== undefined) return violation
     }
   }
   return undefined
 }
 
-function missing(
+function findLostUpdate(
   history: readonly Operation[],
   read: Operation,
   members: ReadonlySet<string>,
@@ -75,13 +75,13 @@ function missing(
   undo: 'SADD' | 'SREM',
 ): Violation {
   for (const change of history) {
-    const member = change.words[2]!
-    const isKnown = change.words[0] === name && change.outcome === 'done'
+    const member = change.args[2]!
+    const isKnown = change.args[0] === name && change.outcome === 'done'
     if (!isKnown || change.returnedMs >= read.invokedMs || members.has(member) === (name === 'SADD')) continue
     const isUndone = history.some(
-      ({ invokedMs, outcome, returnedMs, words }) =>
-        words[0] === undo &&
-        words[2] === member &&
+      ({ invokedMs, outcome, returnedMs, args }) =>
+        args[0] === undo &&
+        args[2] === member &&
         outcome !== 'failed' &&
         returnedMs >= change.invokedMs &&
         invokedMs <= read.returnedMs,
@@ -98,19 +98,19 @@ function missing(
  */
 function writeEndsOf(history: readonly Operation[]): Map<string, number> {
   const endsMs = new Map<string, number>()
-  for (const { fencedMs, outcome, returnedMs, words } of history) {
-    if (words[0] !== 'SET' || outcome === 'failed') continue
-    endsMs.set(words[2]!, Math.max(endsMs.get(words[2]!) ?? 0, fencedMs ?? returnedMs))
+  for (const { fencedMs, outcome, returnedMs, args } of history) {
+    if (args[0] !== 'SET' || outcome === 'failed') continue
+    endsMs.set(args[2]!, Math.max(endsMs.get(args[2]!) ?? 0, fencedMs ?? returnedMs))
   }
   return endsMs
 }
 
 /** A value is never read after a completed DEL that began after the value was written. */
-export function nothingComesBack(history: readonly Operation[]): Violation {
-  const removals = history.filter(({ outcome, words }) => words[0] === 'DEL' && outcome === 'done')
+export function noResurrection(history: readonly Operation[]): Violation {
+  const removals = history.filter(({ outcome, args }) => args[0] === 'DEL' && outcome === 'done')
   const endsMs = writeEndsOf(history)
   for (const read of history) {
-    if (read.outcome !== 'done' || !read.isOrdered || read.words[0] !== 'GET') continue
+    if (read.outcome !== 'done' || !read.isOrdered || read.args[0] !== 'GET') continue
     const value = read.reply!.value as string
     const endMs = endsMs.get(value) ?? Number.POSITIVE_INFINITY
     const removal = removals.find(
@@ -123,19 +123,19 @@ export function nothingComesBack(history: readonly Operation[]): Violation {
 
 /** No read misses a write that was acknowledged before the read began. Assumes unique values and no deletes. */
 export function readsAreCurrent(history: readonly Operation[]): Violation {
-  const writes = history.filter(({ outcome, words }) => words[0] === 'SET' && outcome === 'done')
+  const writes = history.filter(({ outcome, args }) => args[0] === 'SET' && outcome === 'done')
   const endsMs = writeEndsOf(history)
   for (const read of history) {
-    if (read.outcome !== 'done' || !read.isOrdered || read.words[0] !== 'GET') continue
+    if (read.outcome !== 'done' || !read.isOrdered || read.args[0] !== 'GET') continue
     const { type, value } = read.reply!
-    const isNothing = type === 'nil' || type === 'null'
-    const endMs = isNothing
+    const isNil = type === 'nil' || type === 'null'
+    const endMs = isNil
       ? Number.NEGATIVE_INFINITY
       : (endsMs.get(value as string) ?? Number.POSITIVE_INFINITY)
     const missed = writes.find(
       ({ invokedMs, returnedMs }) => invokedMs > endMs && returnedMs < read.invokedMs,
     )
-    if (missed !== undefined) return `${missed.words[2]} is missed at ${read.invokedMs.toFixed(1)}`
+    if (missed !== undefined) return `${missed.args[2]} is missed at ${read.invokedMs.toFixed(1)}`
   }
   return undefined
 }
@@ -143,10 +143,10 @@ export function readsAreCurrent(history: readonly Operation[]): Violation {
 /** The checks for each key type, indexed by the first letter of the key. */
 export const BOUNDS: Readonly<Record<string, readonly ((history: readonly Operation[]) => Violation)[]>> = {
   r: [readsAreCurrent],
-  d: [nothingComesBack],
-  m: [nothingComesBack],
+  d: [noResurrection],
+  m: [noResurrection],
   t: [],
-  c: [counterBounds, counterNeverFalls],
+  c: [counterBounds, counterIsMonotonic],
   s: [setKeepsMembers],
   l: [],
   f: [],

@@ -4,17 +4,17 @@ import assert from 'node:assert/strict'
 import { firstSeeds, seeded } from '../support/seeded.ts'
 import { sized } from '../support/thorough.ts'
 import { runData } from './data.ts'
-import { story } from './data-report.ts'
-import { HELD_UP, type TroubleKind } from './troubles.ts'
+import { formatFailure } from './data-report.ts'
+import { BUSY_FAULTS, type FaultKind } from './troubles.ts'
 
 const SEEDS = firstSeeds(sized(2, 20))
 
-function runWith(kinds: readonly TroubleKind[]): (seed: number) => void {
+function runWith(kinds: readonly FaultKind[]): (seed: number) => void {
   return (seed) => {
     const report = runData({ seed, kinds })
-    if (report.violations.length > 0) assert.fail(story(report))
+    if (report.violations.length > 0) assert.fail(formatFailure(report))
   }
 }
 
 seeded('all guarantees hold while nodes are busy for seconds', SEEDS, runWith(['busy']))
-seeded('all guarantees hold with busy nodes, crashes and link failures combined', SEEDS, runWith(HELD_UP))
+seeded('all guarantees hold with busy nodes, crashes and link failures combined', SEEDS, runWith(BUSY_FAULTS))

@@ -3,17 +3,17 @@
 import assert from 'node:assert/strict'
 import { seeded } from '../support/seeded.ts'
 import { runData } from './data.ts'
-import { story } from './data-report.ts'
-import { CHANGES, type TroubleKind } from './troubles.ts'
+import { formatFailure } from './data-report.ts'
+import { MEMBERSHIP_FAULTS, type FaultKind } from './troubles.ts'
 
 const CHAOS_MS = 30_000
 
-function runWith(kinds: readonly TroubleKind[]): (seed: number) => void {
+function runWith(kinds: readonly FaultKind[]): (seed: number) => void {
   return (seed) => {
     const report = runData({ seed, chaosMs: CHAOS_MS, kinds })
-    if (report.violations.length > 0) assert.fail(story(report))
+    if (report.violations.length > 0) assert.fail(formatFailure(report))
   }
 }
 
 seeded('all guarantees hold while nodes join and leave', [1, 2, 3], runWith(['join', 'leave']))
-seeded('all guarantees hold with membership changes, crashes and link failures combined', [1, 2, 3, 4], runWith(CHANGES))
+seeded('all guarantees hold with membership changes, crashes and link failures combined', [1, 2, 3, 4], runWith(MEMBERSHIP_FAULTS))

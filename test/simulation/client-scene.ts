@@ -5,11 +5,11 @@ import { SERVING } from '../../src/replication/ownership/slot-roles.ts'
 import { encodeRequest, ReplyParser, show } from '../support/reply.ts'
 import { DataMesh } from './data-mesh.ts'
 import { CLIENTS_PORT, type DataNode } from './data-node.ts'
-import { runUntil, runUntilCalm } from './data-scenes.ts'
+import { runUntil, runUntilStable } from './data-scenes.ts'
 
 export type Directives = Record<string, string>
 
-export function sceneOf(
+export function createClientFixture(
   directivesOf: (number: number) => Directives = () => ({}),
   size = 3,
   replicationFactor = 3,
@@ -18,7 +18,7 @@ export function sceneOf(
     ...{ seed: Number(process.env.SEED ?? 1), size, replicationFactor, areDatagramsBlocked: false },
     directivesOf: (number) => ({ placement: 'auto', ...directivesOf(number) }),
   })
-  runUntilCalm(mesh)
+  runUntilStable(mesh)
   const primary = mesh.nodes.findIndex((node) => node!.mesh.roles.roles[0] === SERVING)
   const [replica, other] = [(primary + 1) % size, (primary + 2) % size]
   const at = (number: number) => connect(mesh, mesh.nodes[number]!)
@@ -30,7 +30,7 @@ export function connect(mesh: DataMesh, { address }: DataNode) {
   const parser = new ReplyParser()
   const replies: string[] = []
   const state = { isClosed: false }
-  const wire = mesh.wires.wiresOf(mesh.world.lifeAt('client'), CLIENTS_PORT, true).dial(address, {
+  const wire = mesh.wires.wiresOf(mesh.world.processAt('client'), CLIENTS_PORT, true).dial(address, {
     ...{ onOpen() {}, onDrain() {} },
     onClosed: () => void (state.isClosed = true),
     onBytes(chunk) {
@@ -40,14 +40,14 @@ export function connect(mesh: DataMesh, { address }: DataNode) {
     },
   })
   mesh.world.runFor(5)
-  const send = (words: string | string[]): void =>
-    void wire.write(encodeRequest(typeof words === 'string' ? words.split(' ') : words))
+  const send = (args: string | string[]): void =>
+    void wire.write(encodeRequest(typeof args === 'string' ? args.split(' ') : args))
   const take = (): string => {
     runUntil(mesh, 'a reply', () => replies.length > 0, 1)
     return replies.shift()!
   }
-  const call = (words: string | string[]): string => {
-    send(words)
+  const call = (args: string | string[]): string => {
+    send(args)
     return take()
   }
   return {

@@ -7,7 +7,7 @@ import test from 'node:test'
 import { membersOf, overviewOf } from '../../src/mesh/management/overview.ts'
 import { connect } from './client-scene.ts'
 import { DataMesh } from './data-mesh.ts'
-import { isPrimary, ownerCountAt, runUntil, runUntilCalm, send } from './data-scenes.ts'
+import { isPrimary, ownerCountAt, runUntil, runUntilStable, send } from './data-scenes.ts'
 
 const HOUR_MS = 3_600_000
 const YEAR_MS = 365 * 24 * HOUR_MS
@@ -23,7 +23,7 @@ function meshOf(directives: Readonly<Record<string, string>> = {}, lines: string
     directivesOf: () => ({ placement: 'auto', ...directives }),
     onLine: (node, line) => lines.push(`${node} ${line}`),
   })
-  runUntilCalm(mesh)
+  runUntilStable(mesh)
   return mesh
 }
 
@@ -40,7 +40,7 @@ function ownersOf(mesh: DataMesh, key: string): [number, number, number] {
 function restart(mesh: DataMesh, numbers: readonly number[]): void {
   for (const number of numbers) mesh.crash(number, false)
   for (const number of numbers) mesh.start(number)
-  runUntilCalm(mesh)
+  runUntilStable(mesh)
 }
 
 function assertWritable(mesh: DataMesh): void {
@@ -94,11 +94,11 @@ test('a node that started two hours ahead rejoins after a clock correction and a
   mesh.start(2)
   mesh.world.runFor(9000)
   setClocks(mesh, [2], 0)
-  runUntilCalm(mesh)
+  runUntilStable(mesh)
   mesh.crash(2, false)
   mesh.start(2)
   assert.ok(
-    mesh.world.runUntil(() => mesh.isCalm, 10_000, 250),
+    mesh.world.runUntil(() => mesh.isStable, 10_000, 250),
     mesh.describe(),
   )
   assertWritable(mesh)
@@ -111,7 +111,7 @@ test('a node that the mesh has removed joins again with a clock that is a year b
   mesh.world.runFor(10_000)
   setClocks(mesh, [2], -YEAR_MS)
   mesh.start(2)
-  runUntilCalm(mesh)
+  runUntilStable(mesh)
   assertWritable(mesh)
 })
 
@@ -147,7 +147,7 @@ test('a replica whose clock is a year ahead removes no key and no field', () => 
     mesh.nodes[primary]!.mesh.roles.recoverAll()
     mesh.world.runFor(2000)
     mesh.start(other)
-    runUntilCalm(mesh)
+    runUntilStable(mesh)
     assertKept()
   }
 })
@@ -164,7 +164,7 @@ test('a primary that was replaced during a freeze removes no key when it wakes w
   mesh.world.runFor(1000)
   setClocks(mesh, [primary], 0)
   mesh.world.heal()
-  runUntilCalm(mesh)
+  runUntilStable(mesh)
   assert.equal(send(mesh, replica, 'GET key'), 'v')
 })
 
@@ -229,7 +229,7 @@ test('clock skew shows in the log, the health status and the metric, and clears 
     runUntil(mesh, 'the overview', () => result !== undefined)
     return result!
   }
-  for (const [offsetMs, words] of [
+  for (const [offsetMs, args] of [
     [HOUR_MS, '60 min ahead of'],
     [-HOUR_MS, '60 min behind'],
   ] as const) {
@@ -238,11 +238,11 @@ test('clock skew shows in the log, the health status and the metric, and clears 
     mesh.world.runFor(3000)
     const { state, summary } = overview()
     assert.equal(state, 'degraded')
-    assert.equal(summary, `3 nodes, all keys are served. The clock of n2 is ${words} the other nodes.`)
+    assert.equal(summary, `3 nodes, all keys are served. The clock of n2 is ${args} the other nodes.`)
     assert.match(lines.join(''), /n2 .*the wall clock of this node has stepped/)
-    assert.match(lines.join(''), new RegExp(`n2 .*the clock of this node is ${words} the other nodes`))
-    const figures = mesh.up.map(({ node }) => node.state.mesh.figures())
-    const skews = figures.map((rows) => rows.find(([name]) => name === 'mesh_clock_skew_seconds')![1])
+    assert.match(lines.join(''), new RegExp(`n2 .*the clock of this node is ${args} the other nodes`))
+    const stats = mesh.up.map(({ node }) => node.state.mesh.stats())
+    const skews = stats.map((rows) => rows.find(([name]) => name === 'mesh_clock_skew_seconds')![1])
     assert.deepEqual(
       skews.map((seconds) => Math.round(Number(seconds)) + 0),
       [0, 0, offsetMs / 1000],

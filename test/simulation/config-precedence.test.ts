@@ -3,31 +3,31 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { belongsToMesh, type Directive } from '../../src/config/directive.ts'
+import { isReplicatedDirective, type Directive } from '../../src/config/directive.ts'
 import { directives as ROWS } from '../../src/config/directives.ts'
 import { FORMER_RECORDS_MAX } from '../../src/mesh/directives.ts'
 import { StoredSecrets } from '../../src/mesh/stored-secrets.ts'
 import { meshKeyOf } from '../../src/transport/mesh-keys.ts'
 import { connect, type Directives } from './client-scene.ts'
-import { runUntil, runUntilCalm } from './data-scenes.ts'
-import { DiskScene } from './disk-scene.ts'
+import { runUntil, runUntilStable } from './data-scenes.ts'
+import { DiskFixture } from './disk-scene.ts'
 import { EdgeNodes } from './edge-nodes.ts'
 import { warningsOf } from './operator.ts'
 
 const MESH_SECRET = { 'mesh-secret': 'a secret of the whole mesh' }
 
-function valuesOf({ mesh }: DiskScene, name: string): string {
+function valuesOf({ mesh }: DiskFixture, name: string): string {
   return mesh.up.map(({ node }) => node.state.config.get([name])[1]).join(' ')
 }
 
-function restartOne(scene: DiskScene, number: number): void {
-  scene.mesh.crash(number, false)
-  scene.mesh.start(number)
-  runUntilCalm(scene.mesh)
-  scene.runFor(500)
+function restartOne(scenario: DiskFixture, number: number): void {
+  scenario.mesh.crash(number, false)
+  scenario.mesh.start(number)
+  runUntilStable(scenario.mesh)
+  scenario.runFor(500)
 }
 
-function isOnAnyDisk({ mesh }: DiskScene, text: string): boolean {
+function isOnAnyDisk({ mesh }: DiskFixture, text: string): boolean {
   return mesh.disks.some(({ image }) =>
     [...image.values()].some((bytes) => Buffer.from(bytes).includes(text)),
   )
@@ -41,143 +41,143 @@ for (const appendonly of ['yes', 'no']) {
       'lfu-log-factor': '3',
       'lfu-decay-time': '2',
     }
-    const scene = new DiskScene({ directives })
-    scene.call('CONFIG SET timeout 200 lfu-log-factor 4 lfu-decay-time 5')
-    restartOne(scene, 0)
-    assert.equal(valuesOf(scene, 'timeout'), '200 200 200')
+    const scenario = new DiskFixture({ directives })
+    scenario.call('CONFIG SET timeout 200 lfu-log-factor 4 lfu-decay-time 5')
+    restartOne(scenario, 0)
+    assert.equal(valuesOf(scenario, 'timeout'), '200 200 200')
 
     directives.timeout = '300'
     delete directives['lfu-log-factor']
-    restartOne(scene, 0)
-    assert.equal(valuesOf(scene, 'timeout'), '300 200 200')
-    for (const number of [1, 2, 0]) restartOne(scene, number)
-    scene.mesh.grow()
-    runUntilCalm(scene.mesh)
-    assert.equal(valuesOf(scene, 'timeout'), '300 300 300 300')
-    assert.equal(valuesOf(scene, 'lfu-log-factor'), '10 10 10 10')
-    assert.equal(valuesOf(scene, 'lfu-decay-time'), '5 5 5 5')
+    restartOne(scenario, 0)
+    assert.equal(valuesOf(scenario, 'timeout'), '300 200 200')
+    for (const number of [1, 2, 0]) restartOne(scenario, number)
+    scenario.mesh.addNode()
+    runUntilStable(scenario.mesh)
+    assert.equal(valuesOf(scenario, 'timeout'), '300 300 300 300')
+    assert.equal(valuesOf(scenario, 'lfu-log-factor'), '10 10 10 10')
+    assert.equal(valuesOf(scenario, 'lfu-decay-time'), '5 5 5 5')
 
     // A rollback is a change too.
     directives.timeout = '100'
-    restartOne(scene, 1)
-    assert.equal(valuesOf(scene, 'timeout'), '300 100 300 300')
-    scene.call('CONFIG SET timeout 400')
-    restartOne(scene, 1)
-    assert.equal(valuesOf(scene, 'timeout'), '400 400 400 400')
+    restartOne(scenario, 1)
+    assert.equal(valuesOf(scenario, 'timeout'), '300 100 300 300')
+    scenario.call('CONFIG SET timeout 400')
+    restartOne(scenario, 1)
+    assert.equal(valuesOf(scenario, 'timeout'), '400 400 400 400')
   })
 }
 
 test('nodes that got the new configuration before any other node follow when one restarts with it', () => {
   const directives: Directives = { timeout: '100' }
-  const scene = new DiskScene({ directives })
-  scene.call('CONFIG SET timeout 200')
+  const scenario = new DiskFixture({ directives })
+  scenario.call('CONFIG SET timeout 200')
   directives.timeout = '300'
-  scene.mesh.grow()
-  runUntilCalm(scene.mesh)
-  const edges = new EdgeNodes(scene.mesh, 1)
-  runUntil(scene.mesh, 'the edge node serves', () => edges.areCalm)
-  assert.equal(valuesOf(scene, 'timeout'), '200 200 200 200')
-  restartOne(scene, 0)
-  scene.runFor(5000)
-  assert.equal(valuesOf(scene, 'timeout'), '300 200 200 300')
-  assert.equal(connect(scene.mesh, edges.nodes[0]!).call('CONFIG GET timeout'), '["timeout", "300"]')
+  scenario.mesh.addNode()
+  runUntilStable(scenario.mesh)
+  const edges = new EdgeNodes(scenario.mesh, 1)
+  runUntil(scenario.mesh, 'the edge node serves', () => edges.areStable)
+  assert.equal(valuesOf(scenario, 'timeout'), '200 200 200 200')
+  restartOne(scenario, 0)
+  scenario.runFor(5000)
+  assert.equal(valuesOf(scenario, 'timeout'), '300 200 200 300')
+  assert.equal(connect(scenario.mesh, edges.nodes[0]!).call('CONFIG GET timeout'), '["timeout", "300"]')
 })
 
 test('a CONFIG SET survives when another node is reconfigured to the value that this node had before it', () => {
   const directives: Directives = { timeout: '100' }
-  const scene = new DiskScene({ directives })
+  const scenario = new DiskFixture({ directives })
   directives.timeout = '300'
-  for (const number of [1, 2]) restartOne(scene, number)
-  scene.call('CONFIG SET timeout 200')
-  restartOne(scene, 1)
-  restartOne(scene, 0)
-  assert.equal(valuesOf(scene, 'timeout'), '300 200 200')
+  for (const number of [1, 2]) restartOne(scenario, number)
+  scenario.call('CONFIG SET timeout 200')
+  restartOne(scenario, 1)
+  restartOne(scenario, 0)
+  assert.equal(valuesOf(scenario, 'timeout'), '300 200 200')
 })
 
 test('doctor warns of an overridden password, and restarting all nodes with a new one revokes the old one', () => {
   for (const rules of [[], ['ACL SETUSER default -flushall']]) {
     const directives: Directives = { ...MESH_SECRET, requirepass: 'the-first-password' }
-    const scene = new DiskScene({ directives })
-    scene.call('AUTH the-first-password', ...rules, 'CONFIG SET requirepass the-leaked-password timeout 50')
-    scene.restart()
-    assert.equal(scene.at(0).call('AUTH the-leaked-password'), '+OK')
-    assert.deepEqual(warningsOf(scene.mesh, 0), [
+    const scenario = new DiskFixture({ directives })
+    scenario.call('AUTH the-first-password', ...rules, 'CONFIG SET requirepass the-leaked-password timeout 50')
+    scenario.restart()
+    assert.equal(scenario.at(0).call('AUTH the-leaked-password'), '+OK')
+    assert.deepEqual(warningsOf(scenario.mesh, 0), [
       'CONFIG SET overrides the requirepass in the configuration of n0, n1 and n2, even after a restart.',
     ])
     directives.requirepass = 'the-rotated-password'
-    scene.restart()
-    scene.runFor(1000)
-    for (const number of scene.numbers) {
-      assert.match(scene.at(number).call('AUTH the-leaked-password'), /^-WRONGPASS/)
-      assert.equal(scene.at(number).call('AUTH the-rotated-password'), '+OK')
+    scenario.restart()
+    scenario.runFor(1000)
+    for (const number of scenario.numbers) {
+      assert.match(scenario.at(number).call('AUTH the-leaked-password'), /^-WRONGPASS/)
+      assert.equal(scenario.at(number).call('AUTH the-rotated-password'), '+OK')
     }
-    assert.deepEqual(warningsOf(scene.mesh, 0), [])
-    assert.equal(isOnAnyDisk(scene, '-password'), false)
+    assert.deepEqual(warningsOf(scenario.mesh, 0), [])
+    assert.equal(isOnAnyDisk(scenario, '-password'), false)
   }
 })
 
 test('no secret directive reaches a disk in plain text, and the values survive a rotation of the mesh-secret', () => {
-  const rows = (ROWS as readonly Directive[]).filter((row) => row.isSecret && belongsToMesh(row))
-  const scene = new DiskScene({ directives: { ...MESH_SECRET, 'http-token': 'configured-top-secret' } })
+  const rows = (ROWS as readonly Directive[]).filter((row) => row.isSecret && isReplicatedDirective(row))
+  const scenario = new DiskFixture({ directives: { ...MESH_SECRET, 'http-token': 'configured-top-secret' } })
   assert.deepEqual(
-    scene.call(['CONFIG', 'SET', ...rows.flatMap(({ name }) => [name, `top-secret-${name}`])]),
+    scenario.call(['CONFIG', 'SET', ...rows.flatMap(({ name }) => [name, `top-secret-${name}`])]),
     ['+OK'],
   )
-  assert.equal(isOnAnyDisk(scene, 'http-token'), true)
-  assert.equal(isOnAnyDisk(scene, 'top-secret'), false)
+  assert.equal(isOnAnyDisk(scenario, 'http-token'), true)
+  assert.equal(isOnAnyDisk(scenario, 'top-secret'), false)
 
   const newKey = meshKeyOf(Buffer.alloc(32, 7))
-  const allKeys = scene.mesh.up.map(({ mesh }) => mesh.settings.keys)
+  const allKeys = scenario.mesh.up.map(({ mesh }) => mesh.settings.keys)
   const oldKey = allKeys[0]!.first!
   for (const step of [[oldKey, newKey], [newKey, oldKey], [newKey]]) {
     for (const keys of allKeys) keys.replace(step)
-    scene.runFor(2000)
+    scenario.runFor(2000)
   }
-  scene.mesh.onStart = ({ mesh }) => mesh.settings.keys.replace([newKey])
-  scene.restart()
+  scenario.mesh.onStart = ({ mesh }) => mesh.settings.keys.replace([newKey])
+  scenario.restart()
   for (const row of rows)
-    assert.equal(scene.mesh.up[0]!.node.state.config.requested(row), `top-secret-${row.name}`)
-  assert.equal(isOnAnyDisk(scene, 'top-secret'), false)
+    assert.equal(scenario.mesh.up[0]!.node.state.config.requested(row), `top-secret-${row.name}`)
+  assert.equal(isOnAnyDisk(scenario, 'top-secret'), false)
 })
 
 test('a mesh without an encryption key does not store a secret, and reports that', () => {
-  const scene = new DiskScene()
-  scene.call('CONFIG SET http-token a-top-secret-token timeout 50')
-  assert.equal(isOnAnyDisk(scene, 'top-secret'), false)
+  const scenario = new DiskFixture()
+  scenario.call('CONFIG SET http-token a-top-secret-token timeout 50')
+  assert.equal(isOnAnyDisk(scenario, 'top-secret'), false)
   assert.match(
-    String(warningsOf(scene.mesh, 0)),
+    String(warningsOf(scenario.mesh, 0)),
     /^A restart of all nodes would undo the change of http-token[^,]*, n1 and n2[^,]*$/,
   )
-  scene.restart()
-  assert.deepEqual(scene.mesh.up[0]!.node.state.config.get(['http-token']), ['http-token', ''])
-  assert.equal(valuesOf(scene, 'timeout'), '50 50 50')
-  assert.match(scene.lines.join(), /a secret set by CONFIG SET cannot be restored/)
+  scenario.restart()
+  assert.deepEqual(scenario.mesh.up[0]!.node.state.config.get(['http-token']), ['http-token', ''])
+  assert.equal(valuesOf(scenario, 'timeout'), '50 50 50')
+  assert.match(scenario.lines.join(), /a secret set by CONFIG SET cannot be restored/)
 })
 
 test('plaintext secrets in 0.1.0 files load, and a snapshot removes them', (t) => {
-  const scene = new DiskScene({ directives: { ...MESH_SECRET, requirepass: 'configured' } })
+  const scenario = new DiskFixture({ directives: { ...MESH_SECRET, requirepass: 'configured' } })
   // As 0.1.0 wrote it: the value in plain text, and no records.
   const encode = t.mock.method(StoredSecrets.prototype, 'encode', (entry: unknown) => entry)
-  for (const { mesh } of scene.mesh.up)
+  for (const { mesh } of scenario.mesh.up)
     mesh.directives.catalog.merge({ name: 'requirepass', source: 'top-secret', version: 5 })
-  scene.runFor(1000)
-  scene.losePower()
+  scenario.runFor(1000)
+  scenario.losePower()
   encode.mock.restore()
-  assert.equal(isOnAnyDisk(scene, 'top-secret'), true)
-  scene.restart()
-  scene.runFor(2000)
-  assert.equal(isOnAnyDisk(scene, 'top-secret'), false)
-  scene.restart()
-  assert.equal(scene.at(0).call('AUTH top-secret'), '+OK')
-  assert.match(String(warningsOf(scene.mesh, 0)), /CONFIG SET overrides the requirepass/)
+  assert.equal(isOnAnyDisk(scenario, 'top-secret'), true)
+  scenario.restart()
+  scenario.runFor(2000)
+  assert.equal(isOnAnyDisk(scenario, 'top-secret'), false)
+  scenario.restart()
+  assert.equal(scenario.at(0).call('AUTH top-secret'), '+OK')
+  assert.match(String(warningsOf(scenario.mesh, 0)), /CONFIG SET overrides the requirepass/)
 })
 
 test('the records of nodes that are no longer members are limited', () => {
-  const scene = new DiskScene()
-  const { catalog } = scene.mesh.nodes[scene.primary]!.mesh.directives
+  const scenario = new DiskFixture()
+  const { catalog } = scenario.mesh.nodes[scenario.primary]!.mesh.directives
   for (let version = 1; version <= 2 * FORMER_RECORDS_MAX; version++)
     catalog.merge({ name: `timeout gone${version}`, source: '1 unset unset follows', version })
-  scene.call('CONFIG SET timeout 50')
+  scenario.call('CONFIG SET timeout 50')
   const kept = catalog.changedSince(0).filter(({ name, source }) => name.includes('gone') && source !== null)
   assert.equal(kept.length, FORMER_RECORDS_MAX)
 })

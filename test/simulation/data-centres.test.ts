@@ -13,7 +13,7 @@ test('a node sends three heartbeats within its data center for each one to a rem
     directivesOf: (number) => ({ roles: number === 2 ? 'dc-west' : 'dc-east' }),
   })
   assert.ok(
-    mesh.world.runUntil(() => mesh.isCalm, 60_000, 250),
+    mesh.world.runUntil(() => mesh.isStable, 60_000, 250),
     mesh.describe(),
   )
   const counted = (): number[] => mesh.up.map((node) => node.mesh.membership.heartbeats!.counters.peersBeaten)
@@ -23,8 +23,8 @@ test('a node sends three heartbeats within its data center for each one to a rem
   assert.ok(Math.abs(east! - 80) <= 1, `60 to its neighbour and 20 to the west a minute, not ${east}`)
   assert.ok(Math.abs(west! - 40) <= 1, `20 to each in the east a minute, not ${west}`)
   for (const { mesh: node } of mesh.up) {
-    const { heartbeats, life } = node.membership
+    const { heartbeats, generation } = node.membership
     assert.equal(heartbeats!.counters.heartbeatsMissed, 0)
-    assert.deepEqual([node.members.counters.suspected, life.swim.counters.suspicions], [0, 0])
+    assert.deepEqual([node.members.counters.suspected, generation.swim.counters.suspicions], [0, 0])
   }
 })

@@ -10,7 +10,7 @@ import { encodeRequest, type Reply, ReplyParser } from '../support/reply.ts'
 import type { SimulatedWires } from '../support/simulated-wires.ts'
 import type { SimulatedWorld } from '../support/simulated-world.ts'
 import { CLIENTS_PORT } from './data-node.ts'
-import { conclude, type Operation } from './history.ts'
+import { recordReply, type Operation } from './history.ts'
 
 export interface ClientOptions {
   readonly name: string
@@ -30,7 +30,7 @@ export interface ClientOptions {
   /** Pipeline depth. The default is usually one request, occasionally a few. */
   readonly pipeline?: number
   /** Returns the next command and its arguments, with the key at index 1. For transactions see `transactionOf`. */
-  next(draw: () => number): readonly string[]
+  next(random: () => number): readonly string[]
 }
 
 const READS: ReadonlySet<string> = new Set([
@@ -45,10 +45,10 @@ const READS: ReadonlySet<string> = new Set([
   'MULTI',
   'EXEC',
 ])
-const PATIENCE_MS = 8000
+const REQUEST_TIMEOUT_MS = 8000
 /** ioredis waits until TCP keepalive ends the connection. */
 const TIMEOUTS_MS = { ioredis: 30_000, 'redis-py': 3000 }
-const CONNECT_MS = 1500
+const CONNECT_TIMEOUT_MS = 1500
 const RECONNECT_MS = 60
 const PIPELINE_SHARE = 0.15
 const PIPELINE_MAX = 4
@@ -58,47 +58,47 @@ export function transactionOf(commands: readonly string[]): string[] {
   return ['MULTI', ...commands, 'EXEC']
 }
 
-function commandsOf(words: readonly string[]): readonly (readonly string[])[] {
-  return words[0] === 'MULTI' ? words.map((command) => command.split(' ')) : [words]
+function commandsOf(args: readonly string[]): readonly (readonly string[])[] {
+  return args[0] === 'MULTI' ? args.map((command) => command.split(' ')) : [args]
 }
 
 export class DataClient {
   readonly name: string
   readonly history: Operation[]
-  readonly defects: unknown[] = []
+  readonly errors: unknown[] = []
   isStopped = false
   readonly #world: SimulatedWorld
   readonly #options: ClientOptions
-  readonly #life
+  readonly #process
   readonly #wires
   #wire: Wire | undefined
   #parser = new ReplyParser()
   #address = ''
-  #isGreeted = false
-  #waiting: Operation[] = []
+  #isHandshakeDone = false
+  #pending: Operation[] = []
   #toResend: (readonly string[])[] = []
   /** For each outstanding reply, whether it is the last one of its request. */
-  #areLast: boolean[] = []
-  #serial = 0
+  #isFinalReply: boolean[] = []
+  #connectionId = 0
 
   constructor(world: SimulatedWorld, wires: SimulatedWires, history: Operation[], options: ClientOptions) {
     this.#world = world
     this.#options = options
     this.name = options.name
     this.history = history
-    this.#life = world.lifeAt(options.name)
-    this.#wires = wires.wiresOf(this.#life, CLIENTS_PORT, true)
+    this.#process = world.processAt(options.name)
+    this.#wires = wires.wiresOf(this.#process, CLIENTS_PORT, true)
     this.#after(this.#thinkMs(), () => this.#connect())
   }
 
   /** True once the client has stopped and every request has completed or been abandoned. */
   get isDone(): boolean {
-    return this.isStopped && this.#waiting.length === 0
+    return this.isStopped && this.#pending.length === 0
   }
 
   #thinkMs(): number {
     const { thinkMsMax, thinkMsMin } = this.#options
-    return this.#life.rng.between(thinkMsMin, thinkMsMax)
+    return this.#process.rng.between(thinkMsMin, thinkMsMax)
   }
 
   #after(delayMs: number, run: () => void): void {
@@ -108,14 +108,14 @@ export class DataClient {
   #connect(): void {
     if (this.isStopped) return
     const { addresses } = this.#options
-    const serial = ++this.#serial
-    this.#address = addresses[this.#life.rng.below(addresses.length)]!
+    const connectionId = ++this.#connectionId
+    this.#address = addresses[this.#process.rng.below(addresses.length)]!
     this.#parser = new ReplyParser()
-    this.#isGreeted = false
-    const isCurrent = (): boolean => serial === this.#serial
+    this.#isHandshakeDone = false
+    const isCurrent = (): boolean => connectionId === this.#connectionId
     this.#wire = this.#wires.dial(this.#address, {
       onOpen: () => {
-        if (isCurrent()) this.#greet()
+        if (isCurrent()) this.#sendHandshake()
       },
       onBytes: (chunk) => {
         if (isCurrent()) this.#onBytes(Buffer.from(chunk))
@@ -124,58 +124,58 @@ export class DataClient {
       onClosed: (end) => {
         if (!isCurrent()) return
         // A crashed process resets its connections, so only an orderly close fences the pending writes.
-        if (end === 'closed') for (const operation of this.#waiting) operation.fencedMs = this.#world.nowMs
-        this.#giveUp()
+        if (end === 'closed') for (const operation of this.#pending) operation.fencedMs = this.#world.nowMs
+        this.#reconnect()
       },
     })
-    this.#after(CONNECT_MS, () => {
-      if (isCurrent() && !this.#isGreeted) this.#giveUp()
+    this.#after(CONNECT_TIMEOUT_MS, () => {
+      if (isCurrent() && !this.#isHandshakeDone) this.#reconnect()
     })
   }
 
-  #greet(): void {
-    const words = ['MESH', 'CONSISTENCY', 'READ', this.#options.readLevel, 'WRITE', 'quorum']
-    this.#areLast = []
-    this.#wire!.write(this.#encode(this.#options.isReadonly === true ? [['READONLY'], words] : [words]))
+  #sendHandshake(): void {
+    const args = ['MESH', 'CONSISTENCY', 'READ', this.#options.readLevel, 'WRITE', 'quorum']
+    this.#isFinalReply = []
+    this.#wire!.write(this.#encode(this.#options.isReadonly === true ? [['READONLY'], args] : [args]))
   }
 
   #encode(commands: readonly (readonly string[])[]): Buffer {
-    this.#areLast.push(...commands.map((_, at) => at === commands.length - 1))
-    return Buffer.concat(commands.map((words) => encodeRequest(words)))
+    this.#isFinalReply.push(...commands.map((_, at) => at === commands.length - 1))
+    return Buffer.concat(commands.map((args) => encodeRequest(args)))
   }
 
   /** Drops the connection and schedules a new one. Pending requests keep an unknown outcome. */
-  #giveUp(): void {
-    this.#serial++
+  #reconnect(): void {
+    this.#connectionId++
     this.#wire?.close()
     this.#wire = undefined
     if (this.#options.resendsLike !== undefined)
-      this.#toResend.push(...this.#waiting.map(({ words }) => words))
-    this.#waiting = []
+      this.#toResend.push(...this.#pending.map(({ args }) => args))
+    this.#pending = []
     this.#after(RECONNECT_MS, () => this.#connect())
   }
 
   #onBytes(chunk: Buffer): void {
     this.#parser.feed(chunk)
     for (let reply = this.#nextReply(); reply !== undefined; reply = this.#nextReply()) {
-      if (this.#areLast.shift() === false) continue
-      if (!this.#isGreeted) {
+      if (this.#isFinalReply.shift() === false) continue
+      if (!this.#isHandshakeDone) {
         // A node that has restarted from its disk refuses all clients while it waits for the other nodes.
-        if (reply.type === 'error' && String(reply.value).startsWith('LOADING ')) return this.#giveUp()
-        this.#isGreeted = true
-        if (reply.type === 'error') this.defects.push(new Error(`greeted with ${reply.value as string}`))
+        if (reply.type === 'error' && String(reply.value).startsWith('LOADING ')) return this.#reconnect()
+        this.#isHandshakeDone = true
+        if (reply.type === 'error') this.errors.push(new Error(`greeted with ${reply.value as string}`))
         this.#after(this.#thinkMs(), () => this.#request())
         continue
       }
-      const operation = this.#waiting.shift()
+      const operation = this.#pending.shift()
       try {
         if (operation === undefined) throw new Error('a reply to nothing')
-        conclude(operation, reply, this.#world.nowMs)
+        recordReply(operation, reply, this.#world.nowMs)
       } catch (error) {
-        this.defects.push(error)
+        this.errors.push(error)
       }
-      if (this.#waiting.length === 0 && this.#options.reconnects) return this.#giveUp()
-      if (this.#waiting.length === 0) this.#after(this.#thinkMs(), () => this.#request())
+      if (this.#pending.length === 0 && this.#options.reconnects) return this.#reconnect()
+      if (this.#pending.length === 0) this.#after(this.#thinkMs(), () => this.#request())
     }
   }
 
@@ -183,38 +183,38 @@ export class DataClient {
     try {
       return this.#parser.next()
     } catch (error) {
-      this.defects.push(error)
-      this.#giveUp()
+      this.errors.push(error)
+      this.#reconnect()
       return undefined
     }
   }
 
   #request(): void {
     // Requests left over from a closed connection are sent on the next one, once its consistency levels are set.
-    if (this.isStopped || !this.#isGreeted || this.#wire === undefined || this.#waiting.length > 0) return
+    if (this.isStopped || !this.#isHandshakeDone || this.#wire === undefined || this.#pending.length > 0) return
     const { resendsLike } = this.#options
     const batch = this.#toResend.length > 0 ? this.#toResend.splice(0) : this.#nextRequests()
-    const requests = batch.map((words) => this.#begin(words))
-    const serial = this.#serial
-    const last = this.#waiting.at(-1)!
+    const requests = batch.map((args) => this.#begin(args))
+    const connectionId = this.#connectionId
+    const last = this.#pending.at(-1)!
     this.#wire.write(Buffer.concat(requests))
-    this.#after(resendsLike === undefined ? PATIENCE_MS : TIMEOUTS_MS[resendsLike], () => {
-      if (serial === this.#serial && this.#waiting.includes(last)) this.#giveUp()
+    this.#after(resendsLike === undefined ? REQUEST_TIMEOUT_MS : TIMEOUTS_MS[resendsLike], () => {
+      if (connectionId === this.#connectionId && this.#pending.includes(last)) this.#reconnect()
     })
   }
 
   #nextRequests(): (readonly string[])[] {
-    const { rng } = this.#life
+    const { rng } = this.#process
     const count = this.#options.pipeline ?? (rng.chance(PIPELINE_SHARE) ? 1 + rng.below(PIPELINE_MAX) : 1)
     return Array.from({ length: count }, () => this.#options.next(() => rng.random()))
   }
 
-  #begin(words: readonly string[]): Buffer {
-    const isWrite = commandsOf(words).some(([name]) => !READS.has(name!))
+  #begin(args: readonly string[]): Buffer {
+    const isWrite = commandsOf(args).some(([name]) => !READS.has(name!))
     const operation: Operation = {
       client: this.name,
-      words,
-      key: words[1]!,
+      args,
+      key: args[1]!,
       isWrite,
       isOrdered: isWrite || this.#options.readLevel !== 'one',
       invokedMs: this.#world.nowMs,
@@ -224,7 +224,7 @@ export class DataClient {
       node: this.#address,
     }
     this.history.push(operation)
-    this.#waiting.push(operation)
-    return this.#encode(commandsOf(words))
+    this.#pending.push(operation)
+    return this.#encode(commandsOf(args))
   }
 }

@@ -20,7 +20,7 @@ import type { Deployment } from './deployments.ts'
 import { keysWithDifferentValues } from './value-oracle.ts'
 
 /** How often to check whether a leaving node has stopped. */
-const LOOK_MS = 250
+const POLL_INTERVAL_MS = 250
 const SHUTDOWN_MS = 20_000
 const DISK_SALT = -14
 
@@ -68,7 +68,7 @@ export class DataMesh {
   readonly #leaving = new Set<number>()
   readonly #departed = new Set<number>()
   /** IDs of departed nodes that were partitioned or timed out before handing over their slots. */
-  readonly #abandoning: string[] = []
+  readonly #leftWithoutHandover: string[] = []
   readonly #isolated = new Set<string>()
   #movesCount = 0
   /** An external lease service that is always reachable. */
@@ -142,9 +142,9 @@ export class DataMesh {
 
   #connect(a: string, b: string): void {
     if (a === b) return
-    const act = this.#isolated.has(a) || this.#isolated.has(b) ? 'cut' : 'mend'
-    this.world[act](a, b)
-    this.world[act](b, a)
+    const action = this.#isolated.has(a) || this.#isolated.has(b) ? 'cut' : 'mend'
+    this.world[action](a, b)
+    this.world[action](b, a)
   }
 
   start(number: number, address = this.addresses[number]!): void {
@@ -174,8 +174,8 @@ export class DataMesh {
         ? undefined
         : (seedsOf?.(number) ??
           this.addresses.slice(0, this.options.hasSameSeeds ? size : Math.max(size, number + 1))),
-      resolve: (word) => {
-        const listed = this.nodes.filter((node, other) => node && deployment!.namesOf(other).includes(word))
+      resolve: (hostname) => {
+        const listed = this.nodes.filter((node, other) => node && deployment!.namesOf(other).includes(hostname))
         return listed.map((node) => splitAddress(node!.address).host)
       },
       onLine: onLine && ((line) => onLine(name, line)),
@@ -193,40 +193,40 @@ export class DataMesh {
   }
 
   /** Adds a new node; returns its number. */
-  grow(): number {
+  addNode(): number {
     const number = this.addresses.push(`${hostOf(this.addresses.length)}:${BUS_PORT}`) - 1
     this.start(number)
     return number
   }
 
   /** Removes the node permanently. It hands over its slots first, unless the timeout expires. */
-  leave(number: number, patienceMs: number): void {
+  leave(number: number, timeoutMs: number): void {
     const { members, settings } = this.nodes[number]!.mesh
-    const onGone = (): void => {
+    const onExit = (): void => {
       this.#departed.add(number)
       const { leftMs, state } = members.decommission
-      if (state !== 'gone' || leftMs === 0) this.#abandoning.push(settings.id)
+      if (state !== 'gone' || leftMs === 0) this.#leftWithoutHandover.push(settings.id)
     }
-    this.terminate(number, onGone, patienceMs)
+    this.terminate(number, onExit, timeoutMs)
   }
 
   /** Simulates SIGTERM. `onExit` is called once the process has exited on its own. */
-  terminate(number: number, onGone: () => void, patienceMs = SHUTDOWN_MS): void {
+  terminate(number: number, onExit: () => void, timeoutMs = SHUTDOWN_MS): void {
     const node = this.nodes[number]!
     this.#leaving.add(number)
-    node.mesh.members.decommission.begin(patienceMs)
-    const look = (): void => {
+    node.mesh.members.decommission.begin(timeoutMs)
+    const poll = (): void => {
       if (this.nodes[number] !== node) return
-      if (node.mesh.membership.isRunning) return this.world.at(this.world.nowMs + LOOK_MS, look)
+      if (node.mesh.membership.isRunning) return this.world.at(this.world.nowMs + POLL_INTERVAL_MS, poll)
       this.crash(number, false)
-      onGone()
+      onExit()
     }
-    look()
+    poll()
   }
 
   /** Simulates an operator running CLUSTER FORGET for every node that left permanently without a handover. */
-  forgetAbandoning(): void {
-    for (const id of this.#abandoning) for (const { node } of this.up) node.state.mesh.forget(id)
+  forgetUncleanDepartures(): void {
+    for (const id of this.#leftWithoutHandover) for (const { node } of this.up) node.state.mesh.forget(id)
   }
 
   crash(number: number, isPowerLost: boolean): void {
@@ -235,7 +235,7 @@ export class DataMesh {
     this.#leaving.delete(number)
     this.#faults.push(...node.faults)
     const address = this.addresses[number]!
-    this.wires.onCrash(this.world.lifeAt(address), isPowerLost)
+    this.wires.onCrash(this.world.processAt(address), isPowerLost)
     this.world.crash(address)
     if (isPowerLost) this.powerLossesMs.push(this.world.nowMs)
     if (isPowerLost) this.disks[number]!.losePower()
@@ -247,7 +247,7 @@ export class DataMesh {
   }
 
   /** Whether the node is running and not leaving. */
-  stays(number: number): boolean {
+  isActive(number: number): boolean {
     return this.isUp(number) && !this.#leaving.has(number)
   }
 
@@ -256,11 +256,11 @@ export class DataMesh {
   }
 
   /** Number of nodes that are down, leaving, or still recovering data that they lost or cannot trust. */
-  get forgetfulCount(): number {
+  get unrecoveredCount(): number {
     let count = 0
     for (const [number, node] of this.nodes.entries()) {
       if (this.#departed.has(number)) continue
-      if (node === undefined || this.#leaving.has(number) || !hasMemory(node)) count++
+      if (node === undefined || this.#leaving.has(number) || !isRecovered(node)) count++
     }
     return count
   }
@@ -269,33 +269,33 @@ export class DataMesh {
    * True if all nodes are ready and agree on owners and primaries, and every primary serves under a term that no
    * owner will refuse.
    */
-  get isCalm(): boolean {
+  get isStable(): boolean {
     const { up } = this
     if (up.length !== this.size) return false
     const [first] = up
     for (const { mesh } of up) {
-      const { replicationFactor, wantedFactor } = mesh.members
-      const ownerCount = mesh.roles.isTogether ? Math.min(replicationFactor, up.length) : up.length
-      const { mode, phase } = mesh.placing.status
+      const { replicationFactor, targetFactor: wantedFactor } = mesh.members
+      const ownerCount = mesh.roles.isSinglePrimary ? Math.min(replicationFactor, up.length) : up.length
+      const { mode, phase } = mesh.placementController.status
       const isSwitching = mesh.replication.placementSwitch.isSealed || (mode !== 'auto' && mode !== phase)
       if (replicationFactor !== wantedFactor || isSwitching) return false
-      if (!mesh.isReady || mesh.roles.hasLapses || mesh.placement.members.length !== ownerCount) return false
+      if (!mesh.isReady || mesh.roles.hasQuorumLoss || mesh.placement.members.length !== ownerCount) return false
       if (mesh.placement.fingerprint !== first!.mesh.placement.fingerprint) return false
       if (mesh.placement !== mesh.roles.table || mesh.replication.recovery.pendingCount > 0) return false
     }
     // Identical placements assign the same member numbers.
     const { primaries } = first!.mesh.roles
     const areServed = up.every(({ mesh }) =>
-      servesAs(mesh.roles, primaries, mesh.placement.numberOf(mesh.settings.id)),
+      hasExpectedRoles(mesh.roles, primaries, mesh.placement.numberOf(mesh.settings.id)),
     )
-    return areServed && this.overtakenCount === 0
+    return areServed && this.staleTermCount === 0
   }
 
   /**
    * Whether all links are up. A stable mesh may still have a link waiting to reconnect, and then refuses requests at
    * ALL.
    */
-  get areLinked(): boolean {
+  get isFullyConnected(): boolean {
     const { up } = this
     return up.every(({ mesh }) => up.every((other) => mesh.peerStatuses.mayHold(other.mesh.settings.id)))
   }
@@ -304,7 +304,7 @@ export class DataMesh {
    * Number of slots for which an owner has promised a higher term than the primary's, forcing the primary to claim them
    * again.
    */
-  get overtakenCount(): number {
+  get staleTermCount(): number {
     const { up } = this
     let count = 0
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
@@ -338,14 +338,14 @@ export class DataMesh {
   }
 
   /** Names two nodes that are both up although each has removed the other, if such a pair exists. */
-  get rivals(): string | undefined {
+  get splitBrainPair(): string | undefined {
     const members = this.up
       .map(({ mesh }) => mesh.membership)
-      .filter(({ life }) => life.agreement.status === 'up')
+      .filter(({ generation }) => generation.agreement.status === 'up')
     for (const a of members) {
       for (const b of members) {
-        const areBoth = a.self.id < b.self.id && hasBuried(a, b) && hasBuried(b, a)
-        if (areBoth) return `${a.self.id} and ${b.self.id}`
+        const isMutual = a.self.id < b.self.id && hasRemoved(a, b) && hasRemoved(b, a)
+        if (isMutual) return `${a.self.id} and ${b.self.id}`
       }
     }
     return undefined
@@ -353,27 +353,27 @@ export class DataMesh {
 
   /** Returns a human-readable summary of each node's state. */
   describe(): string {
-    const words = this.nodes.map((node, number) => {
+    const summaries = this.nodes.map((node, number) => {
       if (node === undefined) return `${nameOf(number)} down`
       const { replication, isReady, placement, roles } = node.mesh
       const counts = [0, 0, 0, 0]
       for (const role of roles.roles) counts[role]!++
       const { missingCount, pendingCount } = replication.recovery
       const state = `${isReady ? 'ready' : 'not ready'} of ${placement.members.length}`
-      return `${nameOf(number)} ${state} serves ${counts[1]} unsettled ${counts[2]} nobody ${counts[3]} missing ${missingCount} pending ${pendingCount}${roles.hasLapses ? ' lapsed' : ''}`
+      return `${nameOf(number)} ${state} serves ${counts[1]} unsettled ${counts[2]} nobody ${counts[3]} missing ${missingCount} pending ${pendingCount}${roles.hasQuorumLoss ? ' lapsed' : ''}`
     })
-    return `${words.join('; ')}; promised away ${this.up.length === 0 ? 0 : this.overtakenCount}`
+    return `${summaries.join('; ')}; promised away ${this.up.length === 0 ? 0 : this.staleTermCount}`
   }
 }
 
 type Member = DataNode['mesh']['membership']
 
-function hasBuried(a: Member, b: Member): boolean {
-  return (a.life.agreement.state.removals.get(b.self.id)?.birth ?? -1) >= b.self.birth
+function hasRemoved(a: Member, b: Member): boolean {
+  return (a.generation.agreement.state.removals.get(b.self.id)?.birth ?? -1) >= b.self.birth
 }
 
 /** Whether the node sees the `expected` primaries and serves every slot it is the primary of. */
-function servesAs({ primaries, roles }: SlotRoles, expected: Uint16Array, self: number): boolean {
+function hasExpectedRoles({ primaries, roles }: SlotRoles, expected: Uint16Array, self: number): boolean {
   for (let slot = 0; slot < SLOT_COUNT; slot++) {
     const number = primaries[slot]!
     if (number !== expected[slot] || roles[slot] !== (number === self ? SERVING : ELSEWHERE)) return false
@@ -381,7 +381,7 @@ function servesAs({ primaries, roles }: SlotRoles, expected: Uint16Array, self: 
   return true
 }
 
-function hasMemory({ mesh }: DataNode): boolean {
+function isRecovered({ mesh }: DataNode): boolean {
   return mesh.isReady && mesh.replication.recovery.missingCount === 0
 }
 

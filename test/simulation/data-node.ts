@@ -8,7 +8,7 @@
 
 import zlib from 'node:zlib'
 import type { Address, GossipPorts, LeasePort } from '../../gossip/index.ts'
-import { Args, Connection, type Outlet, RequestScan, SlabPool, TurnQueue } from '../../resp/index.ts'
+import { Args, Connection, type Sink, RequestScan, SlabPool, TurnQueue } from '../../resp/index.ts'
 import { type Config, loadConfig } from '../../src/config/index.ts'
 import { Disk } from '../../src/disk/disk.ts'
 import { DiskFailure } from '../../src/disk/folder.ts'
@@ -66,7 +66,7 @@ export class DataNode {
   readonly address: Address
   readonly node: Node
   readonly mesh: MeshNode
-  readonly widenFlow: (() => void) | undefined
+  readonly restoreChunkSize: (() => void) | undefined
   /** Link fault injection, as controlled by MESH CHAOS. */
   readonly chaos: Faults
   readonly connections = new Set<Connection>()
@@ -78,9 +78,9 @@ export class DataNode {
   readonly #slabs = new SlabPool()
   readonly #args = new Args()
   readonly #scan = new RequestScan()
-  #connectionLast = 0
+  #lastConnectionId = 0
   /** How long the background thread has been sending busy notices since the event loop last ran. */
-  #spokenMs = 0
+  #busyNoticeMs = 0
   /** The content of the busy notices. */
   #plan: BusyPlan = { peers: [], birth: 0, limitMs: 0 }
 
@@ -90,7 +90,7 @@ export class DataNode {
     this.name = name
     this.address = `${host}:${BUS_PORT}`
     const ports = world.portsFor(this.address)
-    const life = world.lifeAt(this.address)
+    const proc = world.processAt(this.address)
     this.#ports = ports
     this.#onDiskFailure = options.onDiskFailure
     this.chaos = new Faults({
@@ -100,7 +100,7 @@ export class DataNode {
     })
     this.#turns = new TurnQueue(
       () => ports.after(0, () => this.#onImmediate()),
-      () => ports.after(1, () => this.#guard(() => this.#turns.onMoment())),
+      () => ports.after(1, () => this.#guard(() => this.#turns.onCorkTimeout())),
     )
     const config = configOf({
       'replication-factor': String(options.replicationFactor),
@@ -130,22 +130,22 @@ export class DataNode {
       random: () => ports.random(),
       randomBytes: (count) => ports.randomBytes(count),
       sendDatagram: (to, bytes) => ports.sendDatagram(to, bytes),
-      wires: this.chaos.wrap(wires.wiresOf(life, PEERS_PORT)),
+      wires: this.chaos.wrap(wires.wiresOf(proc, PEERS_PORT)),
       lease: options.lease,
       zlib,
       disk,
-      speaker: {
+      busyNotifier: {
         beat: () => {
-          this.#spokenMs = 0
+          this.#busyNoticeMs = 0
         },
-        awakeMs: () => this.#spokenMs,
+        awakeMs: () => this.#busyNoticeMs,
         notifies: () => true,
         configure: (plan) => {
           this.#plan = plan
         },
       },
     })
-    if (options.isFlowTight === true) this.widenFlow = tightenFlow(this.mesh)
+    if (options.isFlowTight === true) this.restoreChunkSize = tightenFlow(this.mesh)
     this.node.state.mesh = new MeshStatus(this.mesh)
     world.attach(this.address, {
       onDatagram: (from, bytes) => {
@@ -156,14 +156,14 @@ export class DataNode {
       onStreamFailed() {},
     })
     const accept = this.chaos.wrapAccept((wire, remote) => this.mesh.pool.accept(wire, remote))
-    if (!settings.isEdge) wires.listen(life, PEERS_PORT, accept)
-    wires.listen(life, CLIENTS_PORT, (wire, remote) => this.#meet(wire, remote))
+    if (!settings.isEdge) wires.listen(proc, PEERS_PORT, accept)
+    wires.listen(proc, CLIENTS_PORT, (wire, remote) => this.#acceptClient(wire, remote))
     this.#start(options)
   }
 
   #start({ onNode, resolve, seeds }: DataNodeOptions): void {
     const start = (): void =>
-      seeds ? this.mesh.start(seeds) : this.#startWithNames(this.node.state.config.words('seeds'), resolve!)
+      seeds ? this.mesh.start(seeds) : this.#startWithNames(this.node.state.config.list('seeds'), resolve!)
     onNode?.(this)
     if (this.mesh.disk === undefined) start()
     else this.#guard(() => this.mesh.disk!.load(start))
@@ -175,7 +175,7 @@ export class DataNode {
     const after = (delayMs: number, run: () => void): void =>
       this.#ports.after(delayMs, () => this.#guard(run))
     const soon = (run: () => void): void => after(0, run)
-    const disk = new Disk(this.node, { folder: device.folder(after), after, soon, monotonicMs, wallMs })
+    const disk = new Disk(this.node, { directory: device.directory(after), after, soon, monotonicMs, wallMs })
     const limits = {
       stepBytes: 100,
       syncBytes: 100,
@@ -195,21 +195,21 @@ export class DataNode {
   }
 
   /** Resolves the seed hostnames and starts the node, mirroring mesh/adapters.ts. */
-  #startWithNames(words: readonly string[], resolve: (name: string) => readonly string[]): void {
+  #startWithNames(seedNames: readonly string[], resolve: (name: string) => readonly string[]): void {
     const { membership } = this.mesh
     const after = (delayMs: number, run: () => void): void =>
       this.#ports.after(delayMs, () => this.#guard(run))
-    const names = new SeedNames(words, BUS_PORT, {
+    const names = new SeedNames(seedNames, BUS_PORT, {
       monotonicMs: () => this.#ports.monotonicMs(),
       after,
       resolve: (name, callback) => after(LOOKUP_MS, () => callback(resolve(name))),
-      onTrouble() {},
-      onRelief() {},
+      onResolveFailed() {},
+      onResolveRecovered() {},
     })
     names.lookUp(() => {
       this.mesh.start(names.addresses)
-      names.follow(
-        () => membership.life.swim.aliveCount,
+      names.watch(
+        () => membership.generation.swim.aliveCount,
         (addresses) => membership.useSeeds(addresses),
         () => membership.areSeedsMissed,
       )
@@ -217,11 +217,11 @@ export class DataNode {
   }
 
   /** Sends the busy notices that busy-thread.ts would send once the event loop has been blocked for `busyMs`. */
-  sayBusy(busyMs: number): void {
+  sendBusyNotices(busyMs: number): void {
     const { birth, limitMs, peers } = this.#plan
-    this.#spokenMs = busyMs
+    this.#busyNoticeMs = busyMs
     if (busyMs > limitMs) return
-    const notice = encodeBusyNotice({ id: this.mesh.settings.id, birth, sentMs: this.#ports.monotonicMs() })
+    const notice = encodeBusyNotice({ id: this.mesh.settings.id, generation: birth, sentMs: this.#ports.monotonicMs() })
     for (const { address, key } of peers) {
       const bytes = key && sealDatagram(notice, key, this.#ports.randomBytes(SALT_BYTES), CIPHERS)
       this.#ports.sendDatagram(address, bytes ?? notice)
@@ -229,7 +229,7 @@ export class DataNode {
   }
 
   /** Serves a client connection, mirroring server.ts. */
-  #meet(wire: Wire, remote: string): WireEvents {
+  #acceptClient(wire: Wire, remote: string): WireEvents {
     const { node } = this
     const nowMs = (): number => this.#ports.wallMs()
     const context = {
@@ -241,9 +241,9 @@ export class DataNode {
       turns: this.#turns,
       clock: { nowMs },
     }
-    const outlet = outletOf(wire, this.hasLocalClients ? '127.0.0.1:1' : remote)
-    const connection = new Connection(++this.#connectionLast, context, outlet, nowMs(), (fresh) =>
-      node.converse(fresh),
+    const sink = sinkOf(wire, this.hasLocalClients ? '127.0.0.1:1' : remote)
+    const connection = new Connection(++this.#lastConnectionId, context, sink, nowMs(), (created) =>
+      node.acceptClient(created),
     )
     this.connections.add(connection)
     return {
@@ -283,16 +283,16 @@ function configOf(directives: Readonly<Record<string, string>>): Config {
 
 /** Shrinks the flow-control limits. Returns a function that restores the normal chunk size for large replies. */
 function tightenFlow({ forwards, routing }: MeshNode): () => void {
-  const { pieceBytesMax, pieceBytesMin, totalBytes } = forwards.fetcher.limits
-  const replies = { replyBytes: 8, answerBytes: 16, longBytes: 4 }
-  routing.requests.backlog.limits = { ...replies, runMs: 20, queuedBytes: 1e6, heldBytes: 64, restMs: 5000 }
-  const pieces = { totalBytes: 64, pieceBytesMin: 8, pieceBytesMax: 16, pendingMax: 2 }
-  forwards.fetcher.limits = { ...pieces, unsentBytes: 64, waitingBytes: 64, heldBytes: 64 }
+  const { chunkBytesMax: pieceBytesMax, chunkBytesMin: pieceBytesMin, totalBytes } = forwards.fetcher.limits
+  const replies = { replyBytes: 8, replyFrameBytes: 16, longBytes: 4 }
+  routing.requests.backlog.limits = { ...replies, runMs: 20, queuedBytes: 1e6, heldBytes: 64, idleTimeoutMs: 5000 }
+  const chunks = { totalBytes: 64, chunkBytesMin: 8, chunkBytesMax: 16, pendingMax: 2 }
+  forwards.fetcher.limits = { ...chunks, unsentBytes: 64, waitingBytes: 64, heldBytes: 64 }
   forwards.flow.limits = { totalBytes: 2000, clientBytes: 500, startBytes: 500, longBytes: 40 }
-  return () => Object.assign(forwards.fetcher.limits, { pieceBytesMax, pieceBytesMin, totalBytes })
+  return () => Object.assign(forwards.fetcher.limits, { chunkBytesMax: pieceBytesMax, chunkBytesMin: pieceBytesMin, totalBytes })
 }
 
-function outletOf(wire: Wire, remote: string): Outlet {
+function sinkOf(wire: Wire, remote: string): Sink {
   return {
     remote,
     local: '',
@@ -314,19 +314,19 @@ function nodePortsOf(ports: GossipPorts): NodePorts {
     random32: () => Math.floor(ports.random() * 0x100000000) | 0,
     secret32: () => Math.floor(ports.random() * 0x100000000) | 0,
     every(intervalMs, run) {
-      let awaited = 0
-      const expect = (): void => {
-        const number = ++awaited
+      let latestTimer = 0
+      const schedule = (): void => {
+        const number = ++latestTimer
         ports.after(intervalMs(), () => {
-          if (number !== awaited) return
+          if (number !== latestTimer) return
           run()
-          expect()
+          schedule()
         })
       }
-      expect()
-      return expect
+      schedule()
+      return schedule
     },
-    readProcess: () => NO_FIGURES,
+    readProcess: () => EMPTY_PROCESS_STATS,
     readFile: () => '',
     writeFile() {},
     sleepMs() {},
@@ -336,7 +336,7 @@ function nodePortsOf(ports: GossipPorts): NodePorts {
   }
 }
 
-const NO_FIGURES = {
+const EMPTY_PROCESS_STATS = {
   pid: 1,
   residentBytes: 0,
   heapUsedBytes: 0,

@@ -3,13 +3,13 @@
  * debug it: the seed, the injected faults and the history of each affected key.
  */
 import type { RunReport } from './data.ts'
-import { lineOf } from './history.ts'
+import { formatOperation } from './history.ts'
 
-export const HEAD =
-  'seed      nodes/copies  placement  disk  operations (failed, open)  calm after  equal after  virtual s  happenings  verdict'
+export const TABLE_HEADER =
+  'seed      nodes/copies  placement  disk  operations (failed, open)  calm after  equal after  virtual s  eventCount  verdict'
 
-export function lineOfRun(run: RunReport): string {
-  const { calmMs, equalMs, failed, happenings, open, operations, undecided, virtualMs } = run
+export function formatRun(run: RunReport): string {
+  const { stableMs, equalMs, failed, eventCount, open, operations, undecided, virtualMs } = run
   const outcome = run.violations.length > 0 ? 'FAILED' : 'kept'
   return [
     String(run.seed).padEnd(9),
@@ -17,27 +17,27 @@ export function lineOfRun(run: RunReport): string {
     run.placement.padEnd(10),
     (run.isPersistent ? 'yes' : 'no').padEnd(5),
     `${operations} (${failed}, ${open})`.padEnd(26),
-    secondsOf(calmMs).padEnd(11),
+    secondsOf(stableMs).padEnd(11),
     secondsOf(equalMs).padEnd(12),
     secondsOf(virtualMs).padEnd(10),
-    String(happenings).padEnd(11),
+    String(eventCount).padEnd(11),
     undecided.length === 0 ? outcome : `${outcome}, not decided for ${undecided.join(' ')}`,
   ].join(' ')
 }
 
 /** Lists the violations, the injected faults and the full history of the affected keys. */
-export function story(run: RunReport): string {
+export function formatFailure(run: RunReport): string {
   const keys = new Set(run.violations.map((violation) => violation.split(':', 1)[0]!))
   const title = `seed ${run.seed}, placement ${run.placement}, appendonly ${run.isPersistent ? 'yes' : 'no'}`
-  const parts = [title, ...run.violations, '', 'troubles', ...run.troubles]
+  const parts = [title, ...run.violations, '', 'troubles', ...run.faults]
   for (const key of keys) {
     const history = run.history.filter((operation) => operation.key === key)
-    if (history.length > 0) parts.push('', `history of ${key}`, ...history.map(lineOf))
+    if (history.length > 0) parts.push('', `history of ${key}`, ...history.map(formatOperation))
   }
   return parts.join('\n')
 }
 
-export function recordOf(run: RunReport): string {
+export function runToJson(run: RunReport): string {
   return JSON.stringify({ ...run, history: undefined })
 }
 
@@ -91,7 +91,7 @@ export function mergedSummary(parts: readonly Summary[]): Summary {
 }
 
 /** Formats a summary as one human-readable line. */
-export function sentenceOf(summary: Summary, first: number): string {
+export function formatSummary(summary: Summary, first: number): string {
   const { failedSeeds, failedShare, openShare, operations, persistentRuns, runs, spreadRuns } = summary
   const outcome = failedSeeds.length === 0 ? 'all promises kept' : `FAILED: ${failedSeeds.join(' ')}`
   const shares = `${(failedShare * 100).toFixed(1)} % refused, ${(openShare * 100).toFixed(1)} % left open`

@@ -14,15 +14,15 @@ const STEP_MS = 100
 /** For tests that need several primaries, or slots that move when a node joins. */
 export const SPREAD = { placement: 'spread' }
 
-export function runUntil(mesh: DataMesh, what: string, isSo: () => boolean, everyMs = STEP_MS): void {
-  if (!mesh.world.runUntil(isSo, LIMIT_MS, everyMs))
+export function runUntil(mesh: DataMesh, what: string, condition: () => boolean, everyMs = STEP_MS): void {
+  if (!mesh.world.runUntil(condition, LIMIT_MS, everyMs))
     assert.fail(`not within ${LIMIT_MS / 1000} s: ${what}; ${mesh.describe()}`)
   // Tests poll for replies at short intervals, which is too often to compare all values each time.
   assert.deepEqual(everyMs < STEP_MS ? mesh.reportedFaults : mesh.faults, [])
 }
 
-export function runUntilCalm(mesh: DataMesh): void {
-  runUntil(mesh, 'the mesh is calm', () => mesh.isCalm, 250)
+export function runUntilStable(mesh: DataMesh): void {
+  runUntil(mesh, 'the mesh is calm', () => mesh.isStable, 250)
 }
 
 /** Creates a stable three-node mesh in which every node has a copy of every key. */
@@ -34,7 +34,7 @@ export function threeNodes(directives: Readonly<Record<string, string>> = {}): D
     areDatagramsBlocked: false,
     directivesOf: () => directives,
   })
-  runUntilCalm(mesh)
+  runUntilStable(mesh)
   return mesh
 }
 
@@ -46,7 +46,7 @@ export function isPrimary(mesh: DataMesh, number: number, key: string): boolean 
 
 /** A key whose primary is this node. */
 export function keyAt(mesh: DataMesh, number: number): string {
-  const isReplicaOfAll = mesh.nodes[number]!.mesh.roles.isTogether && !isPrimary(mesh, number, 'k0')
+  const isReplicaOfAll = mesh.nodes[number]!.mesh.roles.isSinglePrimary && !isPrimary(mesh, number, 'k0')
   assert.ok(!isReplicaOfAll, `node ${number} is the primary of no key: this test needs placement spread`)
   for (let i = 0; ; i++) if (isPrimary(mesh, number, `k${i}`)) return `k${i}`
 }

@@ -8,13 +8,13 @@ import test from 'node:test'
 import { firstSeeds, seeded } from '../support/seeded.ts'
 import { sized } from '../support/thorough.ts'
 import { runData } from './data.ts'
-import { story } from './data-report.ts'
+import { formatFailure } from './data-report.ts'
 
 const SEEDS_FIXED = firstSeeds(sized(5, 200))
 
 function run(seed: number): void {
   const report = runData({ seed })
-  if (report.violations.length > 0) assert.fail(story(report))
+  if (report.violations.length > 0) assert.fail(formatFailure(report))
 }
 
 test('the same seed reproduces the same run', () => {

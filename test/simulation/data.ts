@@ -11,14 +11,14 @@ import { type ClientOptions, DataClient } from './data-client.ts'
 import { DataMesh } from './data-mesh.ts'
 import type { DataNode } from './data-node.ts'
 import type { Deployment } from './deployments.ts'
-import { switchOff } from './disk-rules.ts'
+import { disableRule } from './disk-rules.ts'
 import { EdgeNodes } from './edge-nodes.ts'
-import { lineOf, type Operation } from './history.ts'
+import { formatOperation, type Operation } from './history.ts'
 import { Operator } from './operator.ts'
 import { drawPersistence, drawPlacement, type PlacementMode } from './run-configuration.ts'
-import { type Scenario, Scripted } from './scenarios.ts'
+import { type Scenario, ScriptedFaults } from './scenarios.ts'
 import { directivesFor, type SimulatedStrategyName } from './strategies.ts'
-import { type Pacing, RESTLESS, TROUBLES, type TroubleKind, Troubles } from './troubles.ts'
+import { type Pacing, FAST_PACING, DEFAULT_FAULTS, type FaultKind, RandomFaults } from './troubles.ts'
 import { type Request, SingleKeys, type Workload } from './workload.ts'
 
 export interface RunOptions {
@@ -26,7 +26,7 @@ export interface RunOptions {
   readonly size?: number
   readonly replicationFactor?: number
   readonly chaosMs?: number
-  readonly kinds?: readonly TroubleKind[]
+  readonly kinds?: readonly FaultKind[]
   readonly pace?: Pacing
   /** Runs a fixed scenario instead of random faults. */
   readonly scenario?: Scenario
@@ -49,14 +49,14 @@ export interface RunOptions {
   /** Joining nodes use the same seeds as the initial nodes, as docs/run/nodes.md instructs. */
   readonly hasSameSeeds?: boolean
   /** Replaces the default random fault injector. */
-  readonly troublesOf?: (mesh: DataMesh, addClient: AddClient) => Faults
+  readonly createInjector?: (mesh: DataMesh, addClient: AddClient) => FaultInjector
   /** Name of a rule to disable (disk-rules.ts, clock-rules.ts). */
   readonly without?: string | undefined
 }
 
 export type AddClient = (options: Omit<ClientOptions, 'name'>) => DataClient
 
-interface Faults {
+interface FaultInjector {
   /** If defined, the fault phase lasts until this becomes false, and `chaosMs` is ignored. */
   readonly isBusy?: boolean
   readonly log: readonly string[]
@@ -73,10 +73,10 @@ export interface RunReport {
   readonly done: number
   readonly failed: number
   readonly open: number
-  readonly calmMs: number
+  readonly stableMs: number
   readonly equalMs: number
   readonly virtualMs: number
-  readonly happenings: number
+  readonly eventCount: number
   /** Member removals observed, summed over all nodes. */
   readonly removals: number
   /** Reads served under a replica lease, summed over the nodes still running at the end. */
@@ -85,22 +85,22 @@ export interface RunReport {
   readonly trace: number
   /** One message per violated guarantee. */
   readonly violations: readonly string[]
-  readonly troubles: readonly string[]
+  readonly faults: readonly string[]
   readonly history: readonly Operation[]
 }
 
 const SETUP_SALT = -10
-const FORM_MS = 60_000
+const FORM_TIMEOUT_MS = 60_000
 const CHAOS_MS = 20_000
-const AFTER_MS = 3000
-const CALM_MS = 120_000
-const SCRUB_MS = 60_000
-const EQUAL_MS = 30_000
+const STABLE_PERIOD_MS = 3000
+const STABILIZE_TIMEOUT_MS = 120_000
+const SCRUB_TIMEOUT_MS = 60_000
+const CONVERGE_TIMEOUT_MS = 30_000
 const STEP_MS = 250
 /** Fraction of runs in which the network drops all datagrams. */
 const BLOCKED_SHARE = 0.2
 /** Every Nth seed sets a mesh secret, which also enables gossip replay protection. */
-const SEALED_EVERY = 7
+const SECRET_EVERY = 7
 
 export function runData(options: RunOptions, workload: Workload = new SingleKeys()): RunReport {
   return new DataRun(options, workload).run()
@@ -116,10 +116,10 @@ class DataRun {
   readonly #clients: DataClient[] = []
   readonly #violations: string[] = []
   readonly #undecided: string[] = []
-  #troubles: Faults | undefined
+  #injector: FaultInjector | undefined
   readonly #workload: Workload
-  #calmMs = Number.NaN
-  #equalMs = Number.NaN
+  #stabilizeMs = Number.NaN
+  #convergeMs = Number.NaN
 
   constructor(options: RunOptions, workload: Workload) {
     this.#workload = workload
@@ -132,40 +132,40 @@ class DataRun {
     const areDatagramsBlocked = rng.chance(BLOCKED_SHARE) && options.scenario === undefined
     const { deployment, onLine, seed, strategy } = options
     const directives = strategy && directivesFor(strategy, size)
-    const isSealed = seed % SEALED_EVERY === 0 && deployment === undefined && !options.edgeCount
+    const hasSecret = seed % SECRET_EVERY === 0 && deployment === undefined && !options.edgeCount
     const directivesOf = () => ({
       // Runs are short, and the scrub must run during the faults. A false alarm counts as a violation.
       'scrub-interval': '1',
       ...directives,
-      ...(isSealed && { 'mesh-secret': 'a secret that seals the gossip' }),
+      ...(hasSecret && { 'mesh-secret': 'a secret that seals the gossip' }),
       placement: this.#placement,
       appendonly: this.#isPersistent ? 'yes' : 'no',
       ...options.directives,
       ...workload.directives,
     })
-    const shape = {
+    const meshOptions = {
       seed,
       size,
       replicationFactor,
       clockRateSpread: options.clockRateSpread,
-      onNode: options.without === undefined ? options.onNode : switchOff(options.without),
+      onNode: options.without === undefined ? options.onNode : disableRule(options.without),
       hasSameSeeds: options.hasSameSeeds,
     }
-    this.mesh = new DataMesh({ ...shape, areDatagramsBlocked, deployment, onLine, directivesOf })
+    this.mesh = new DataMesh({ ...meshOptions, areDatagramsBlocked, deployment, onLine, directivesOf })
     this.#edges = new EdgeNodes(this.mesh, options.edgeCount ?? 0)
   }
 
   run(): RunReport {
     try {
-      if (this.#awaits('the mesh forms', FORM_MS, () => this.mesh.isCalm)) this.#chaos()
+      if (this.#waitFor('the mesh forms', FORM_TIMEOUT_MS, () => this.mesh.isStable)) this.#chaos()
     } catch (error) {
       // Record it as a violation, so that the report names the seed and the remaining seeds still run.
       this.#addViolation(`the run threw ${describe(error)}`)
     }
     for (const fault of [...this.mesh.faults, ...this.#edges.faults])
       this.#addViolation(`a fault of a node: ${describe(fault)}`)
-    for (const { defects, name } of this.#clients) {
-      for (const defect of defects) this.#addViolation(`${name}: ${describe(defect)}`)
+    for (const { errors, name } of this.#clients) {
+      for (const clientError of errors) this.#addViolation(`${name}: ${describe(clientError)}`)
     }
     return this.#report()
   }
@@ -178,8 +178,8 @@ class DataRun {
     this.#violations.push(text)
   }
 
-  #awaits(what: string, limitMs: number, isSo: () => boolean): boolean {
-    if (this.#world.runUntil(isSo, limitMs, STEP_MS)) return true
+  #waitFor(what: string, limitMs: number, condition: () => boolean): boolean {
+    if (this.#world.runUntil(condition, limitMs, STEP_MS)) return true
     this.#addViolation(`not within ${limitMs / 1000} s: ${what}: ${this.mesh.describe()}`)
     return false
   }
@@ -191,78 +191,78 @@ class DataRun {
       this.#edges.nodes.map(({ address }) => address),
     )
     this.#addClients()
-    const troubles = this.#makeTroubles()
-    this.#troubles = troubles
+    const injector = this.#createInjector()
+    this.#injector = injector
     let endMs = this.#world.nowMs + (this.#options.chaosMs ?? CHAOS_MS)
     while (this.#world.nowMs < endMs) {
       this.#world.runFor(Math.min(STEP_MS, endMs - this.#world.nowMs))
-      this.#edges.trouble()
-      const { rivals } = this.mesh
-      if (rivals !== undefined) this.#addViolation(`${rivals} have buried each other and both go on`)
-      if (troubles.isBusy !== undefined) endMs = this.#world.nowMs + (troubles.isBusy ? STEP_MS : 0)
-      if (this.#world.nowMs < endMs || !(troubles instanceof Operator)) continue
-      endMs = troubles.stopActing()
+      this.#edges.maybeInjectFault()
+      const { splitBrainPair } = this.mesh
+      if (splitBrainPair !== undefined) this.#addViolation(`${splitBrainPair} have buried each other and both go on`)
+      if (injector.isBusy !== undefined) endMs = this.#world.nowMs + (injector.isBusy ? STEP_MS : 0)
+      if (this.#world.nowMs < endMs || !(injector instanceof Operator)) continue
+      endMs = injector.stopActing()
     }
-    troubles.end()
-    this.#workload.onTroublesOver?.(this.mesh)
+    injector.end()
+    this.#workload.onFaultsHealed?.(this.mesh)
     this.#edges.thaw()
     this.#heal()
-    this.#judge()
+    this.#checkHistory()
   }
 
-  #makeTroubles(): Faults {
-    const { deployment, kinds, pace, scenario, troublesOf } = this.#options
-    if (troublesOf !== undefined) return troublesOf(this.mesh, this.#addClient)
-    if (scenario !== undefined) return new Scripted(this.mesh, scenario)
-    if (deployment === undefined) return new Troubles(this.mesh, kinds ?? this.#kinds(), pace ?? RESTLESS)
+  #createInjector(): FaultInjector {
+    const { deployment, kinds, pace, scenario, createInjector } = this.#options
+    if (createInjector !== undefined) return createInjector(this.mesh, this.#addClient)
+    if (scenario !== undefined) return new ScriptedFaults(this.mesh, scenario)
+    if (deployment === undefined) return new RandomFaults(this.mesh, kinds ?? this.#kinds(), pace ?? FAST_PACING)
     return new Operator(this.mesh)
   }
 
   /** Picks a random subset of the fault kinds, since each mix exercises different code paths. */
-  #kinds(): readonly TroubleKind[] {
+  #kinds(): readonly FaultKind[] {
     const { rng } = this.#world
-    const some = TROUBLES.filter(() => rng.chance(0.5))
-    return some.length === 0 ? TROUBLES : some
+    const subset = DEFAULT_FAULTS.filter(() => rng.chance(0.5))
+    return subset.length === 0 ? DEFAULT_FAULTS : subset
   }
 
   #heal(): void {
     const healedMs = this.#world.nowMs
-    let calmSinceMs = Number.NaN
+    let stableSinceMs = Number.NaN
     // Slots may wait for a node that will never return, until an operator runs CLUSTER FORGET
     // (docs/run/trouble/clusterdown.md).
-    this.#world.at(healedMs + CALM_MS / 2, () => {
-      if (!this.mesh.isCalm) this.mesh.forgetAbandoning()
+    this.#world.at(healedMs + STABILIZE_TIMEOUT_MS / 2, () => {
+      if (!this.mesh.isStable) this.mesh.forgetUncleanDepartures()
     })
-    const isCalm = this.#awaits('calm after the troubles', CALM_MS, () => {
+    const isStable = this.#waitFor('calm after the troubles', STABILIZE_TIMEOUT_MS, () => {
       // Membership decisions may still be in flight, so the mesh must stay stable for a while.
-      if (!this.mesh.isCalm || !this.mesh.areLinked || !this.#edges.areCalm) calmSinceMs = Number.NaN
-      else if (Number.isNaN(calmSinceMs)) calmSinceMs = this.#world.nowMs
-      return this.#world.nowMs - calmSinceMs >= AFTER_MS
+      if (!this.mesh.isStable || !this.mesh.isFullyConnected || !this.#edges.areStable) stableSinceMs = Number.NaN
+      else if (Number.isNaN(stableSinceMs)) stableSinceMs = this.#world.nowMs
+      return this.#world.nowMs - stableSinceMs >= STABLE_PERIOD_MS
     })
-    this.#calmMs = calmSinceMs - healedMs
-    const silentFromMs = this.#world.nowMs
+    this.#stabilizeMs = stableSinceMs - healedMs
+    const stoppedAtMs = this.#world.nowMs
     for (const client of this.#clients) client.isStopped = true
     this.#world.runUntil(() => this.#clients.every(({ isDone }) => isDone), 10_000, STEP_MS)
-    if (!isCalm) return
-    const late = this.#history.filter(({ invokedMs }) => invokedMs > silentFromMs - AFTER_MS / 2)
+    if (!isStable) return
+    const late = this.#history.filter(({ invokedMs }) => invokedMs > stoppedAtMs - STABLE_PERIOD_MS / 2)
     for (const operation of late) {
       if (operation.outcome !== 'done')
-        this.#addViolation(`not done though all is calm: ${lineOf(operation)}`)
+        this.#addViolation(`not done though all is calm: ${formatOperation(operation)}`)
     }
     const startMs = this.#world.nowMs
     const isEqual = (): boolean => this.mesh.slotsThatDiffer(!this.#workload.purgesTombstones).length === 0
-    if (!this.#world.runUntil(isEqual, EQUAL_MS, 1000)) {
+    if (!this.#world.runUntil(isEqual, CONVERGE_TIMEOUT_MS, 1000)) {
       const slots = this.mesh.slotsThatDiffer(!this.#workload.purgesTombstones)
       this.#addViolation(
-        `after ${EQUAL_MS / 1000} s owners still differ in slots ${slots.slice(0, 10).join(' ')}`,
+        `after ${CONVERGE_TIMEOUT_MS / 1000} s owners still differ in slots ${slots.slice(0, 10).join(' ')}`,
       )
     }
-    this.#equalMs = this.#world.nowMs - startMs
+    this.#convergeMs = this.#world.nowMs - startMs
     const nodes = [...this.mesh.up, ...this.#edges.nodes]
     // Fetched one at a time in 16-byte chunks, the audit replies for seven nodes would exceed the client timeout.
-    for (const node of nodes) node.widenFlow?.()
+    for (const node of nodes) node.restoreChunkSize?.()
     this.#requestAt(nodes, 'reader', this.#workload.lastRequests)
-    this.#awaits('a whole pass of the scrub at each node', SCRUB_MS, this.#scrubPassesFromNow())
+    this.#waitFor('a whole pass of the scrub at each node', SCRUB_TIMEOUT_MS, this.#scrubPassesFromNow())
   }
 
   /** The current scrub pass may have begun during the faults, so wait for the following one too. */
@@ -303,8 +303,8 @@ class DataRun {
 
   #addClients(): void {
     const { addresses, wires } = this.mesh
-    for (const [number, habits] of this.#workload.clients.entries()) {
-      const options = { name: `c${number}`, addresses, thinkMsMin: 5, thinkMsMax: 250, ...habits }
+    for (const [number, overrides] of this.#workload.clients.entries()) {
+      const options = { name: `c${number}`, addresses, thinkMsMin: 5, thinkMsMax: 250, ...overrides }
       this.#clients.push(new DataClient(this.#world, wires, this.#history, options))
       if (this.#edges.nodes.length === 0) continue
       const atEdge = { name: `edge-c${number}`, addresses: this.#edges.nodes.map(({ address }) => address) }
@@ -312,11 +312,11 @@ class DataRun {
     }
   }
 
-  #judge(): void {
-    const operator = this.#troubles instanceof Operator ? this.#troubles : undefined
+  #checkHistory(): void {
+    const operator = this.#injector instanceof Operator ? this.#injector : undefined
     this.#violations.push(...(operator?.violations ?? []))
-    if (operator?.exception !== undefined) return void this.#undecided.push(operator.exception)
-    const { violations, undecided } = this.#workload.judge(this.#history)
+    if (operator?.allowedLossReason !== undefined) return void this.#undecided.push(operator.allowedLossReason)
+    const { violations, undecided } = this.#workload.check(this.#history)
     this.#violations.push(...violations)
     this.#undecided.push(...undecided)
   }
@@ -335,16 +335,16 @@ class DataRun {
       done: count('done'),
       failed: count('failed'),
       open: count('open'),
-      calmMs: this.#calmMs,
-      equalMs: this.#equalMs,
+      stableMs: this.#stabilizeMs,
+      equalMs: this.#convergeMs,
       virtualMs: this.#world.nowMs,
-      happenings: this.#world.happeningsCount,
+      eventCount: this.#world.eventCount,
       removals: this.mesh.up.reduce((sum, { mesh }) => sum + mesh.members.counters.removed, 0),
       leaseReads: this.mesh.up.reduce((sum, { mesh }) => sum + mesh.routing.router.leaseReads.count, 0),
       undecided: this.#undecided,
       trace: this.#world.traceHash,
       violations: this.#violations,
-      troubles: [...(areDatagramsBlocked ? ['0 datagrams are blocked'] : []), ...(this.#troubles?.log ?? [])],
+      faults: [...(areDatagramsBlocked ? ['0 datagrams are blocked'] : []), ...(this.#injector?.log ?? [])],
       history: this.#history,
     }
   }

@@ -11,12 +11,12 @@ import {
   keyAt,
   ownerCountAt,
   runUntil,
-  runUntilCalm,
+  runUntilStable,
   SPREAD,
   send,
   threeNodes,
 } from './data-scenes.ts'
-import { SHORT_AGES, STAYS_MEMBER } from './forgetting.ts'
+import { SHORT_RETENTION, LONG_EVICT_TIMEOUT } from './forgetting.ts'
 
 function setOld(mesh: DataMesh, ...keys: readonly string[]): void {
   for (const key of keys) assert.equal(send(mesh, 0, `SET ${key} 100`), 'OK')
@@ -37,7 +37,7 @@ function runUntilPurged(mesh: DataMesh, ...numbers: readonly number[]): void {
 }
 
 /** Deletes the key while no node has capacity for its tombstone. */
-function deleteWithoutRoom(mesh: DataMesh, key: string): void {
+function deleteAtTombstoneLimit(mesh: DataMesh, key: string): void {
   for (const { mesh: node } of mesh.up) node.tombstones.limits.countMax = 0
   assert.equal(send(mesh, 0, `DEL ${key}`), '1')
   mesh.world.runFor(1000)
@@ -57,7 +57,7 @@ function assertGone(mesh: DataMesh, number: number, key: string): void {
 }
 
 test('a frozen node that returns after tombstones are purged resurrects no deleted key and keeps the live ones', () => {
-  const mesh = threeNodes({ ...SPREAD, ...SHORT_AGES })
+  const mesh = threeNodes({ ...SPREAD, ...SHORT_RETENTION })
   const key = keyAt(mesh, 2)
   setOld(mesh, key, `{${key}}kept`)
   mesh.world.pause(mesh.addresses[2]!)
@@ -66,12 +66,12 @@ test('a frozen node that returns after tombstones are purged resurrects no delet
   runUntilPurged(mesh, 0, 1)
   delayHandover(mesh)
   mesh.world.resume(mesh.addresses[2]!)
-  runUntil(mesh, 'node 2 is back', () => ownerCountAt(mesh, 0) === 3 && mesh.isCalm, 10)
+  runUntil(mesh, 'node 2 is back', () => ownerCountAt(mesh, 0) === 3 && mesh.isStable, 10)
   assertGone(mesh, 2, key)
   assert.equal(send(mesh, 2, `GET {${key}}kept`), '100')
 })
 
-for (const [state, directives] of Object.entries({ removed: {}, 'still a member': STAYS_MEMBER })) {
+for (const [state, directives] of Object.entries({ removed: {}, 'still a member': LONG_EVICT_TIMEOUT })) {
   test(`tombstones dropped at the limit resurrect no key from an owner that is ${state}`, () => {
     // Anti-entropy would find the key as well, but mostly too late.
     const mesh = threeNodes({ ...SPREAD, ...directives, repair: 'no' })
@@ -80,10 +80,10 @@ for (const [state, directives] of Object.entries({ removed: {}, 'still a member'
     mesh.world.partition([mesh.addresses[2]!])
     runUntil(mesh, 'another primary', () => isPrimary(mesh, 0, key) || isPrimary(mesh, 1, key))
     if (state === 'removed') runUntilRemoved(mesh)
-    deleteWithoutRoom(mesh, key)
+    deleteAtTombstoneLimit(mesh, key)
     delayHandover(mesh)
     mesh.world.heal()
-    runUntil(mesh, 'node 2 is back', () => mesh.isCalm, 10)
+    runUntil(mesh, 'node 2 is back', () => mesh.isStable, 10)
     assertGone(mesh, 2, key)
   })
 }
@@ -96,22 +96,22 @@ function swapAbsentNodes(mesh: DataMesh, key: string): void {
 }
 
 test('a replica that had no capacity for a tombstone still honors the delete when its primary is lost', () => {
-  const mesh = threeNodes(STAYS_MEMBER)
+  const mesh = threeNodes(LONG_EVICT_TIMEOUT)
   const key = keyAt(mesh, 0)
   setOld(mesh, key)
   mesh.world.partition([mesh.addresses[2]!])
-  deleteWithoutRoom(mesh, key)
+  deleteAtTombstoneLimit(mesh, key)
   swapAbsentNodes(mesh, key)
   assertGone(mesh, 1, key)
 })
 
 test('a replica that missed a committed write does not treat it as deleted, whichever tombstones it drops', () => {
-  const mesh = threeNodes({ ...STAYS_MEMBER, repair: 'no' })
+  const mesh = threeNodes({ ...LONG_EVICT_TIMEOUT, repair: 'no' })
   const key = keyAt(mesh, 0)
   setOld(mesh, key, `{${key}}deleted`)
   const { space } = mesh.nodes[1]!.node
-  space.vanish(space.peek(0, Buffer.from(key), 0, key.length), 'moved')
-  deleteWithoutRoom(mesh, `{${key}}deleted`)
+  space.removeUnstamped(space.peek(0, Buffer.from(key), 0, key.length), 'moved')
+  deleteAtTombstoneLimit(mesh, `{${key}}deleted`)
   assert.deepEqual(mesh.slotsThatDiffer(), [slotOf(Buffer.from(key), 0, key.length)])
   swapAbsentNodes(mesh, key)
   assert.equal(send(mesh, 1, `INCR ${key}`), '101')
@@ -123,7 +123,7 @@ test('a value overwritten by one that expired is not resurrected, even if every 
   setOld(mesh, key)
   mesh.world.partition([mesh.addresses[2]!])
   runUntilRemoved(mesh)
-  mesh.grow()
+  mesh.addNode()
   const others = [0, 1, 3].map((number) => () => mesh.nodes[number]!.mesh)
   const areWhole = (): boolean =>
     others.every(
@@ -140,28 +140,28 @@ test('a value overwritten by one that expired is not resurrected, even if every 
     if (!isPurged) runUntilPurged(mesh, 0, 1, 3)
   }
   mesh.world.heal()
-  runUntilCalm(mesh)
+  runUntilStable(mesh)
   runUntil(mesh, 'all owners are equal', () => mesh.slotsThatDiffer().length === 0)
   assertGone(mesh, 2, key)
 })
 
 test('a returning node hands off no deleted or expired key with the slots it no longer owns', () => {
   const shape = { seed: 1, size: 4, replicationFactor: 3, areDatagramsBlocked: false }
-  const mesh = new DataMesh({ ...shape, directivesOf: () => ({ ...SPREAD, ...SHORT_AGES }) })
-  runUntilCalm(mesh)
+  const mesh = new DataMesh({ ...shape, directivesOf: () => ({ ...SPREAD, ...SHORT_RETENTION }) })
+  runUntilStable(mesh)
   const away = mesh.nodes[3]!
   const isOwned = (key: string): boolean => away.mesh.roles.owns(slotOf(Buffer.from(key), 0, key.length))
   const keys = Array.from({ length: 60 }, (_, at) => `k${at}`).filter(isOwned)
   setOld(mesh, ...keys)
   mesh.world.partition([away.address])
   runUntilRemoved(mesh)
-  mesh.grow()
-  mesh.grow()
+  mesh.addNode()
+  mesh.addNode()
   for (const key of keys) assert.equal(send(mesh, 0, `SET ${key} new PX 1000`), 'OK')
   mesh.world.runFor(2000)
   runUntilPurged(mesh, 0, 1, 2, 4, 5)
   mesh.world.heal()
-  runUntilCalm(mesh)
+  runUntilStable(mesh)
   const { migrating } = away.mesh.replication
   runUntil(mesh, 'the slots are handed over', () => migrating.pendingCount + migrating.droppingCount === 0)
   assert.ok(!keys.every(isOwned))

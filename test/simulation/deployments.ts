@@ -17,27 +17,27 @@ export interface Deployment {
 /** Simulated nodes use the addresses from three-machines.md, starting at 10.0.0.1. */
 const FIRST_NODE = '10.0.0.1:16379'
 
-function found(file: string, pattern: RegExp): string {
+function extract(file: string, pattern: RegExp): string {
   const text = pattern.exec(readText(file))?.[1]
   assert.ok(text !== undefined, `${file} has nothing that matches ${pattern}`)
   return text
 }
 
 const THREE_MACHINES = {
-  seeds: found('docs/run/three-machines.md', /^seeds (.+)$/m),
+  seeds: extract('docs/run/three-machines.md', /^seeds (.+)$/m),
   'mesh-secret': 'as in the file that the page names',
 }
-const SYSTEMD = found('docs/run/deploy.md', /hypercache\.conf\nseeds (.+)$/m)
-const COMPOSE = found('examples/deploy/compose.yaml', /HYPERCACHE_SEEDS: (.+)$/m)
-const KUBERNETES = found(
+const SYSTEMD = extract('docs/run/deploy.md', /hypercache\.conf\nseeds (.+)$/m)
+const COMPOSE = extract('examples/deploy/compose.yaml', /HYPERCACHE_SEEDS: (.+)$/m)
+const KUBERNETES = extract(
   'examples/deploy/chart/templates/stateful-set.yaml',
   /HYPERCACHE_SEEDS\s+value: (.+)$/m,
 ).replaceAll('{{ $name }}', 'hypercache')
 const FLY = {
-  seeds: found('examples/deploy/fly.toml', /--seeds (\S+)"/).replace('$FLY_APP_NAME', 'my-cache'),
-  'bootstrap-expect': found('examples/deploy/fly.toml', /HYPERCACHE_BOOTSTRAP_EXPECT = "(\d+)"/),
+  seeds: extract('examples/deploy/fly.toml', /--seeds (\S+)"/).replace('$FLY_APP_NAME', 'my-cache'),
+  'bootstrap-expect': extract('examples/deploy/fly.toml', /HYPERCACHE_BOOTSTRAP_EXPECT = "(\d+)"/),
 }
-const RENDER = found('docs/run/deploy.md', /`HYPERCACHE_SEEDS=(dns:[^`]+)`/)
+const RENDER = extract('docs/run/deploy.md', /`HYPERCACHE_SEEDS=(dns:[^`]+)`/)
 
 const cache = (number: number): string => `cache-${number + 1}`
 

@@ -10,14 +10,14 @@ import { SERVING } from '../../src/replication/ownership/slot-roles.ts'
 import { Catalog } from '../../src/scripting/catalog.ts'
 import { Verbs } from '../../src/transport/verb-handlers.ts'
 import { verbs } from '../../src/transport/verbs.ts'
-import { connect, type Directives, sceneOf } from './client-scene.ts'
+import { connect, type Directives, createClientFixture } from './client-scene.ts'
 import { DataMesh } from './data-mesh.ts'
-import { runUntil, runUntilCalm } from './data-scenes.ts'
+import { runUntil, runUntilStable } from './data-scenes.ts'
 import { EdgeNodes } from './edge-nodes.ts'
 import { status, warningsOf } from './operator.ts'
 
 test('when CONFIG SET replies, mesh-wide directives are set on all nodes and node-local ones on only one', () => {
-  const { at, primary, replica, valuesOf } = sceneOf()
+  const { at, primary, replica, valuesOf } = createClientFixture()
   const client = at(replica)
   const pairs = 'maxmemory 1gb maxmemory-policy allkeys-lfu hash-max-ziplist-entries 1 lua-time-limit 70'
   assert.equal(client.call(`CONFIG SET ${pairs} notify-keyspace-events Ex spread-after 9 hz 20`), '+OK')
@@ -31,9 +31,9 @@ test('when CONFIG SET replies, mesh-wide directives are set on all nodes and nod
   assert.equal(client.call('OBJECT ENCODING h'), '"hashtable"')
   assert.match(client.call('CONFIG SET maxmemory 2gb timeout never'), /^-ERR CONFIG SET failed.*'timeout'/)
   assert.deepEqual(new Set(valuesOf('maxmemory')), new Set(['1073741824']))
-  for (const words of ['appendonly yes', ['save', '60 1']])
+  for (const args of ['appendonly yes', ['save', '60 1']])
     assert.match(
-      client.call(['CONFIG', 'SET', ...(typeof words === 'string' ? words.split(' ') : words)]),
+      client.call(['CONFIG', 'SET', ...(typeof args === 'string' ? args.split(' ') : args)]),
       /^-ERR .*(?:it can only be set at startup|snapshot-only persistence is not supported)/,
     )
   assert.equal(client.call(['CONFIG', 'SET', 'save', '', 'appendonly', 'no', 'appendfsync', 'no']), '+OK')
@@ -44,7 +44,7 @@ test('when CONFIG SET replies, mesh-wide directives are set on all nodes and nod
 })
 
 test('nodes that join, restart or return adopt the mesh-wide value over their config file, up to their own cap', () => {
-  const { at, mesh, other, replica, valuesOf } = sceneOf((number) => ({
+  const { at, mesh, other, replica, valuesOf } = createClientFixture((number) => ({
     'maxmemory-policy': 'volatile-ttl',
     ...(number === 3 && { 'memory-cap': '1mb' }),
   }))
@@ -53,17 +53,17 @@ test('nodes that join, restart or return adopt the mesh-wide value over their co
   assert.equal(valuesOf('maxmemory-policy')[other], 'volatile-ttl')
   mesh.isolate(mesh.addresses[other]!, false)
   runUntil(mesh, 'it has returned', () => valuesOf('maxmemory-policy')[other] === 'allkeys-lru')
-  runUntilCalm(mesh)
+  runUntilStable(mesh)
   mesh.crash(replica, false)
   mesh.start(replica)
-  mesh.grow()
-  runUntilCalm(mesh)
+  mesh.addNode()
+  runUntilStable(mesh)
   assert.deepEqual(new Set(valuesOf('maxmemory-policy')), new Set(['allkeys-lru']))
   assert.deepEqual(valuesOf('maxmemory').map(Number), [2 ** 30, 2 ** 30, 2 ** 30, 2 ** 20])
   assert.equal(at(3).call('CONFIG SET maxmemory 2gb'), '+OK')
   assert.deepEqual(valuesOf('maxmemory').map(Number), [2 ** 31, 2 ** 31, 2 ** 31, 2 ** 20])
   const edges = new EdgeNodes(mesh, 1)
-  runUntil(mesh, 'the edge node serves', () => edges.areCalm)
+  runUntil(mesh, 'the edge node serves', () => edges.areStable)
   const edge = connect(mesh, edges.nodes[0]!)
   assert.equal(edge.call('CONFIG GET maxmemory-policy'), '["maxmemory-policy", "allkeys-lru"]')
   assert.equal(edge.call('CONFIG SET timeout 50'), '+OK')
@@ -73,7 +73,7 @@ test('nodes that join, restart or return adopt the mesh-wide value over their co
 })
 
 test('without a majority the outcome is unknown at first, and later nothing is changed', () => {
-  const { at, mesh, replica, valuesOf } = sceneOf()
+  const { at, mesh, replica, valuesOf } = createClientFixture()
   const client = at(replica)
   mesh.isolate(mesh.addresses[replica]!, true)
   assert.match(client.call('CONFIG SET timeout 500'), /^-TIMEOUT CONFIG SET has changed this node/)
@@ -97,7 +97,7 @@ test('CONFIG SET on a newly started single node waits until it has bootstrapped 
 })
 
 test('concurrent changes on two nodes converge, and conflicting timeouts crash no node', () => {
-  const { at, mesh, other, replica, valuesOf } = sceneOf()
+  const { at, mesh, other, replica, valuesOf } = createClientFixture()
   const [first, second] = [at(replica), at(other)]
   first.send('CONFIG SET timeout 100 suspect-timeout 4000')
   second.send('CONFIG SET timeout 200 dead-timeout 3000')
@@ -109,7 +109,7 @@ test('concurrent changes on two nodes converge, and conflicting timeouts crash n
 })
 
 test('membership timing changes take effect without a restart', () => {
-  const { at, mesh, other, primary, replica } = sceneOf()
+  const { at, mesh, other, primary, replica } = createClientFixture()
   const { members, membership } = mesh.nodes[primary]!.mesh
   const client = at(replica)
   assert.equal(
@@ -129,13 +129,13 @@ test('membership timing changes take effect without a restart', () => {
 
 /** The last node is alone in its data center. */
 const inTwoDataCentres = (directives: Directives = {}) =>
-  sceneOf((number) => ({ roles: number < 2 ? 'dc-a' : 'dc-b', ...directives }))
+  createClientFixture((number) => ({ roles: number < 2 ? 'dc-a' : 'dc-b', ...directives }))
 
 test('heartbeats, probes and the acceptable pause between data centers follow CONFIG SET', () => {
   const { at, mesh } = inTwoDataCentres()
-  const { heartbeats, life } = mesh.nodes[2]!.mesh.membership
+  const { heartbeats, generation } = mesh.nodes[2]!.mesh.membership
   const inAMinute = (): number[] => {
-    const read = () => [heartbeats!.counters.peersBeaten, life.swim.counters.acks]
+    const read = () => [heartbeats!.counters.peersBeaten, generation.swim.counters.acks]
     const before = read()
     mesh.world.runFor(60_000)
     return read().map((count, i) => count - before[i]!)
@@ -162,13 +162,13 @@ test('cross-dc-connections and cross-dc-gossip-percent set how many nodes monito
       'cross-dc-connections': `${number}`,
       'cross-dc-gossip-percent': `${number}`,
     })
-    const [near, , far] = mesh.nodes.map((node) => node!.mesh.membership.life.agreement)
+    const [near, , far] = mesh.nodes.map((node) => node!.mesh.membership.generation.agreement)
     const onMessage = t.mock.method(far!, 'onMessage')
     mesh.world.runFor(60_000)
-    const heard = onMessage.mock.callCount()
+    const received = onMessage.mock.callCount()
     mesh.crash(2, true)
     mesh.world.runFor(60_000)
-    return { heard, observers: near!.state.reachability.length }
+    return { heard: received, observers: near!.state.reachability.length }
   })
   assert.deepEqual([few!.observers, many!.observers], [1, 2])
   assert.ok(few!.heard * 2 < many!.heard, `${few!.heard} and ${many!.heard}`)
@@ -176,7 +176,7 @@ test('cross-dc-connections and cross-dc-gossip-percent set how many nodes monito
 
 test('a new password applies on all nodes, and a node can join with its old or its rewritten config file', () => {
   let files: Record<number, Directives> = {}
-  const { at, mesh, other, primary, replica } = sceneOf((number) => files[number] ?? { requirepass: 'old' })
+  const { at, mesh, other, primary, replica } = createClientFixture((number) => files[number] ?? { requirepass: 'old' })
   const client = at(replica)
   client.call('AUTH old')
   assert.equal(client.call('CONFIG SET requirepass new'), '+OK')
@@ -189,20 +189,20 @@ test('a new password applies on all nodes, and a node can join with its old or i
   const early = at(other)
   assert.match(early.call('AUTH old'), /^-LOADING/)
   mesh.isolate(mesh.addresses[other]!, false)
-  runUntilCalm(mesh)
+  runUntilStable(mesh)
   assert.match(early.call('AUTH old'), /^-WRONGPASS/)
   assert.equal(at(other).call('AUTH new'), '+OK')
 
   files = { [other]: { requirepass: 'new', 'mesh-password': 'old' } }
   mesh.crash(other, false)
   mesh.start(other)
-  runUntilCalm(mesh)
+  runUntilStable(mesh)
   const late = at(other)
   assert.deepEqual([late.call('AUTH new'), late.call('GET a')], ['+OK', '"1"'])
 })
 
 test('doctor reports each value that a full restart would revert, and a full restart reverts it', () => {
-  const { at, mesh, replica, valuesOf } = sceneOf((number) => (number === 0 ? { timeout: '500' } : {}))
+  const { at, mesh, replica, valuesOf } = createClientFixture((number) => (number === 0 ? { timeout: '500' } : {}))
   assert.deepEqual(warningsOf(mesh, replica), [])
   at(replica).call('CONFIG SET timeout 500 maxmemory-policy allkeys-lru maxmemory-samples 5')
   assert.deepEqual(warningsOf(mesh, replica).sort(), [
@@ -211,12 +211,12 @@ test('doctor reports each value that a full restart would revert, and a full res
   ])
   for (const number of [0, 1, 2]) mesh.crash(number, false)
   for (const number of [0, 1, 2]) mesh.start(number)
-  runUntilCalm(mesh)
+  runUntilStable(mesh)
   assert.deepEqual(valuesOf('timeout'), ['500', '0', '0'])
 })
 
 test('with a disk, doctor reports neither users nor mesh-wide values, because they survive a restart', () => {
-  const { at, mesh, replica } = sceneOf(() => ({ appendonly: 'yes' }))
+  const { at, mesh, replica } = createClientFixture(() => ({ appendonly: 'yes' }))
   for (const request of ['CONFIG SET timeout 500 hz 20', 'ACL SETUSER ada on >secret'])
     assert.equal(at(replica).call(request), '+OK')
   const warnings = ['settings', 'secrets'].flatMap((check) => warningsOf(mesh, replica, check))
@@ -235,7 +235,7 @@ test('an empty mesh that joins another discards its own values', () => {
   assert.deepEqual([first!.call('CONFIG SET lfu-log-factor 3'), first!.call('SET a 1')], ['+OK', '+OK'])
   assert.equal(second!.call('CONFIG SET lfu-log-factor 4 timeout 500'), '+OK')
   assert.equal(second!.call('CLUSTER MEET 10.0.0.1 6379'), '+OK')
-  runUntilCalm(mesh)
+  runUntilStable(mesh)
   for (const { node } of mesh.up)
     assert.deepEqual(node.state.config.get(['timeout', 'lfu-log-factor']), [
       'timeout',
@@ -246,7 +246,7 @@ test('an empty mesh that joins another discards its own values', () => {
 })
 
 test('a peer can set only mesh-wide directives, and only to valid values', () => {
-  const { mesh, primary, replica } = sceneOf()
+  const { mesh, primary, replica } = createClientFixture()
   const { pool } = mesh.nodes[replica]!.mesh
   const ports = { peers: pool, handlers: new Verbs(), verb: verbs.directives, isValid: () => true }
   const sync = new CatalogSync(new Catalog({ onChanged() {} }), ports)
@@ -274,7 +274,7 @@ test('a replica looks like a standalone Redis unless cluster-enabled is set', ()
     ['no', 'standalone', 0],
     ['yes', 'cluster', 1],
   ] as const) {
-    const { at, replica } = sceneOf(() => ({ 'cluster-enabled': enabled }))
+    const { at, replica } = createClientFixture(() => ({ 'cluster-enabled': enabled }))
     const client = at(replica)
     assert.match(client.call('INFO server replication'), new RegExp(`redis_mode:${mode}.*role:master`, 's'))
     assert.match(client.call('HELLO'), new RegExp(`"mode", "${mode}", "role", "master"`))
@@ -297,8 +297,8 @@ test('a replica looks like a standalone Redis unless cluster-enabled is set', ()
 })
 
 test('SENTINEL MASTERS lists the primary under each name, and a new primary is published once', () => {
-  const { at, mesh, other, primary, replica } = sceneOf()
-  const [client, listener, stranger] = [at(replica), at(replica), at(replica)]
+  const { at, mesh, other, primary, replica } = createClientFixture()
+  const [client, listener, unknownPeer] = [at(replica), at(replica), at(replica)]
   assert.match(
     client.call('SENTINEL MASTERS'),
     new RegExp(`^\\[\\["name", "mymaster", "ip", "10.0.0.${primary + 1}"`),
@@ -308,14 +308,14 @@ test('SENTINEL MASTERS lists the primary under each name, and a new primary is p
   client.call('CONFIG SET sentinel-master-names jobs,cache')
   assert.match(client.call('SENTINEL MASTERS'), /"name", "jobs".*"name", "cache"/)
   listener.call('SUBSCRIBE +switch-master')
-  stranger.call('PSUBSCRIBE *')
+  unknownPeer.call('PSUBSCRIBE *')
   mesh.isolate(mesh.addresses[replica]!, true)
   mesh.world.runFor(8000)
   mesh.isolate(mesh.addresses[replica]!, false)
   runUntil(
     mesh,
     'all agree again',
-    () => mesh.isCalm && mesh.up.every((node) => node.mesh.membership.life.isRecovered),
+    () => mesh.isStable && mesh.up.every((node) => node.mesh.membership.generation.isRecovered),
   )
   assert.deepEqual(listener.replies, [])
   mesh.crash(primary, false)
@@ -326,5 +326,5 @@ test('SENTINEL MASTERS lists the primary under each name, and a new primary is p
     listener.replies,
     ['jobs', 'cache'].map((name) => `["message", "+switch-master", "${name} ${change}"]`),
   )
-  assert.deepEqual(stranger.replies, [])
+  assert.deepEqual(unknownPeer.replies, [])
 })

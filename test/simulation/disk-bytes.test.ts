@@ -8,32 +8,32 @@ import test from 'node:test'
 import { MANIFEST_NAMES } from '../../src/disk/manifest.ts'
 import { AUDIT, damagedLogsOf, REFUSAL, STEPS } from '../support/damaged-logs.ts'
 import { withFlippedBit } from '../support/simulated-disk.ts'
-import { runUntil, runUntilCalm } from './data-scenes.ts'
-import { DiskScene } from './disk-scene.ts'
+import { runUntil, runUntilStable } from './data-scenes.ts'
+import { DiskFixture } from './disk-scene.ts'
 
 /** Runs the steps, then cuts power to all nodes. Returns the initial state and the state after each step. */
-function write(scene: DiskScene): string[] {
-  const states = [[], ...STEPS].map((step) => scene.call(...step, AUDIT).at(-1)!)
-  scene.runFor(2000)
-  scene.losePower()
+function write(scenario: DiskFixture): string[] {
+  const states = [[], ...STEPS].map((step) => scenario.call(...step, AUDIT).at(-1)!)
+  scenario.runFor(2000)
+  scenario.losePower()
   return states
 }
 
 test('a standalone node refuses a truncated or corrupt log with an error message, or serves a prefix of complete records', (context) => {
-  const scene = new DiskScene({ size: 1 })
-  const { mesh } = scene
-  const states = write(scene)
+  const scenario = new DiskFixture({ size: 1 })
+  const { mesh } = scenario
+  const states = write(scenario)
   const outcomes: string[] = []
   for (const [what, image] of damagedLogsOf(mesh.disks[0]!.image)) {
     mesh.disks[0]!.image = image
-    scene.start()
-    runUntil(mesh, what, () => scene.failures.length > 0 || mesh.isCalm, 50)
-    const outcome = scene.failures.pop() ?? scene.call(AUDIT)[0]!
+    scenario.start()
+    runUntil(mesh, what, () => scenario.failures.length > 0 || mesh.isStable, 50)
+    const outcome = scenario.failures.pop() ?? scenario.call(AUDIT)[0]!
     if (!states.includes(outcome)) assert.match(outcome, new RegExp(`^${REFUSAL.source}`), what)
     // A later record marks this one as synced, so a bit flip cannot silently lose a write.
     else if (what.startsWith('flipped')) assert.equal(outcome, states.at(-1), what)
     outcomes.push(outcome)
-    scene.losePower()
+    scenario.losePower()
   }
   for (const state of states) assert.ok(outcomes.includes(state), state)
   context.diagnostic(
@@ -42,39 +42,39 @@ test('a standalone node refuses a truncated or corrupt log with an error message
 })
 
 test("a three-node mesh loses nothing when its primary's log is truncated or corrupt", (context) => {
-  const scene = new DiskScene()
-  const { mesh, primary } = scene
+  const scenario = new DiskFixture()
+  const { mesh, primary } = scenario
   // This replica has none of the writes, so only one intact copy remains.
-  scene.losePower([scene.replicas[0]!])
-  const last = write(scene).at(-1)
+  scenario.losePower([scenario.replicas[0]!])
+  const last = write(scenario).at(-1)
   const images = mesh.disks.map(({ image }) => image)
   let count = 0
   for (const [what, image] of damagedLogsOf(images[primary]!)) {
-    for (const number of scene.numbers)
+    for (const number of scenario.numbers)
       mesh.disks[number]!.image = number === primary ? image : images[number]!
-    scene.start()
-    runUntilCalm(mesh)
-    assert.deepEqual([scene.call(AUDIT)[0], scene.failures], [last, []], what)
-    scene.losePower()
+    scenario.start()
+    runUntilStable(mesh)
+    assert.deepEqual([scenario.call(AUDIT)[0], scenario.failures], [last, []], what)
+    scenario.losePower()
     count++
   }
   context.diagnostic(`${count} logs`)
 })
 
 test('a node refuses a directory with both manifests corrupt, and resyncs once the directory is moved away', () => {
-  const scene = new DiskScene()
-  const { mesh, primary } = scene
-  const last = write(scene).at(-1)
+  const scenario = new DiskFixture()
+  const { mesh, primary } = scenario
+  const last = write(scenario).at(-1)
   const disk = mesh.disks[primary]!
   for (const name of MANIFEST_NAMES) disk.image = withFlippedBit(disk.image, name, 40, 0)
   const { image } = disk
-  scene.start()
-  runUntil(mesh, 'the node refuses', () => scene.failures.length > 0, 50)
-  assert.match(scene.failures.pop()!, /^both copies of the manifest .*move the directory away/)
+  scenario.start()
+  runUntil(mesh, 'the node refuses', () => scenario.failures.length > 0, 50)
+  assert.match(scenario.failures.pop()!, /^both copies of the manifest .*move the directory away/)
   assert.deepEqual(disk.image, image)
-  scene.losePower()
+  scenario.losePower()
   disk.image = new Map()
-  scene.start()
-  runUntilCalm(mesh)
-  assert.deepEqual([scene.call(AUDIT)[0], scene.failures], [last, []])
+  scenario.start()
+  runUntilStable(mesh)
+  assert.deepEqual([scenario.call(AUDIT)[0], scenario.failures], [last, []])
 })

@@ -11,7 +11,7 @@ import { FENCING_RULES } from './fencing-rules.ts'
 const logOf = ({ mesh }: DataNode) => mesh.disk!.disk.log
 
 function withoutSection({ mesh }: DataNode, name: Section['name']): void {
-  const section = mesh.disk!.disk.sections.find((one) => one.name === name)!
+  const section = mesh.disk!.disk.sections.find((candidate) => candidate.name === name)!
   section.read = (input) => void input.skip(input.end - input.position)
 }
 
@@ -30,14 +30,14 @@ export const DISK_RULES = {
     const { batches } = node.mesh
     const flush = batches.flush.bind(batches)
     batches.flush = () => {
-      const real = log.confirmed
-      log.confirmed = Number.POSITIVE_INFINITY
+      const real = log.committed
+      log.committed = Number.POSITIVE_INFINITY
       flush()
-      log.confirmed = real
+      log.committed = real
     }
   },
   'frames-wait'({ mesh }) {
-    mesh.disk!.ticketFor = () => 0
+    mesh.disk!.lsnFor = () => 0
   },
   'no-early-replies'(node) {
     const { batches } = node.mesh
@@ -51,9 +51,9 @@ export const DISK_RULES = {
   },
   'in-doubt-stays-open'({ mesh }) {
     const { context } = mesh.pool
-    context.noteTaken = (...words) => {
+    context.recordAcceptedFrame = (...args) => {
       context.gate = null
-      LinkContext.prototype.noteTaken.apply(context, words)
+      LinkContext.prototype.recordAcceptedFrame.apply(context, args)
       context.gate = mesh.disk!
     }
   },
@@ -66,13 +66,13 @@ export const DISK_RULES = {
     logOf(node).onForgotten = () => {}
   },
   'taken-values-are-logged'(node) {
-    logOf(node).onTaken = () => {}
+    logOf(node).onValueMoved = () => {}
   },
   'members-are-synced-first'(node) {
     logOf(node).hold = () => () => {}
   },
   'all-holders-are-present'({ mesh }) {
-    Object.defineProperty(mesh.rollCall, 'awaited', { value: [] })
+    Object.defineProperty(mesh.coldStart, 'awaited', { value: [] })
     mesh.replication.past.addEarliest = () => {}
   },
   'all-holders-are-heard'({ mesh }) {
@@ -86,7 +86,7 @@ export const DISK_RULES = {
 } satisfies Record<string, (node: DataNode) => void>
 
 /** Returns the mutation for a rule from this file, clock-rules.ts or fencing-rules.ts. */
-export function switchOff(rule: string): (node: DataNode) => void {
+export function disableRule(rule: string): (node: DataNode) => void {
   const rules: Readonly<Record<string, (node: DataNode) => void>> = {
     ...DISK_RULES,
     ...CLOCK_RULES,

@@ -5,21 +5,21 @@ import { SERVING } from '../../src/replication/ownership/slot-roles.ts'
 import { connect, type Directives } from './client-scene.ts'
 import { DataMesh } from './data-mesh.ts'
 import type { DataNode } from './data-node.ts'
-import { runUntil, runUntilCalm } from './data-scenes.ts'
+import { runUntil, runUntilStable } from './data-scenes.ts'
 
-export interface DiskSceneOptions {
+export interface DiskFixtureOptions {
   readonly size?: number
   readonly directives?: Directives
   readonly onNode?: ((node: DataNode) => void) | undefined
 }
 
-export class DiskScene {
+export class DiskFixture {
   readonly mesh: DataMesh
   readonly lines: string[] = []
   /** Error messages of nodes that exited or refused to start. */
   readonly failures: string[] = []
 
-  constructor({ directives, onNode, size = 3 }: DiskSceneOptions = {}) {
+  constructor({ directives, onNode, size = 3 }: DiskFixtureOptions = {}) {
     this.mesh = new DataMesh({
       ...{ seed: Number(process.env.SEED ?? 1), size, replicationFactor: 3, areDatagramsBlocked: false },
       directivesOf: () => ({ placement: 'auto', appendonly: 'yes', ...directives }),
@@ -27,7 +27,7 @@ export class DiskScene {
       onNode,
     })
     this.mesh.onDiskFailure = (_number, message) => this.failures.push(message)
-    runUntilCalm(this.mesh)
+    runUntilStable(this.mesh)
   }
 
   get numbers(): number[] {
@@ -78,6 +78,6 @@ export class DiskScene {
   restart(): void {
     this.losePower()
     this.start()
-    runUntilCalm(this.mesh)
+    runUntilStable(this.mesh)
   }
 }

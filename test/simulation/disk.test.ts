@@ -9,8 +9,8 @@ import { DiskFailure } from '../../src/disk/folder.ts'
 import { MANIFEST_NAMES } from '../../src/disk/manifest.ts'
 import { hashBytes } from '../../src/store/xxhash.ts'
 import { withFlippedBit } from '../support/simulated-disk.ts'
-import { runUntil, runUntilCalm } from './data-scenes.ts'
-import { DiskScene } from './disk-scene.ts'
+import { runUntil, runUntilStable } from './data-scenes.ts'
+import { DiskFixture } from './disk-scene.ts'
 
 const LIBRARY = "#!lua name=mine\nredis.register_function('seven', function() return 7 end)"
 const WRITES = [
@@ -42,75 +42,75 @@ const isError = (reply: string): boolean => reply.startsWith('-')
 for (const size of [1, 3])
   for (const savedAfter of [undefined, 10, WRITES.length])
     test(`a mesh of ${size} restores keys, settings, users, scripts and functions (writes in the snapshot: ${savedAfter ?? 'none'})`, () => {
-      const scene = new DiskScene({ size })
-      const replies = scene.call(...WRITES.slice(0, savedAfter))
-      if (savedAfter !== undefined) for (const number of scene.numbers) scene.save(number)
-      replies.push(...scene.call(...WRITES.slice(savedAfter ?? WRITES.length)))
-      const before = scene.call(...READS)
+      const scenario = new DiskFixture({ size })
+      const replies = scenario.call(...WRITES.slice(0, savedAfter))
+      if (savedAfter !== undefined) for (const number of scenario.numbers) scenario.save(number)
+      replies.push(...scenario.call(...WRITES.slice(savedAfter ?? WRITES.length)))
+      const before = scenario.call(...READS)
       assert.deepEqual([...replies, ...before].filter(isError), [])
-      const identityOf = () => [scene.mesh.nodes[0]!.mesh.membership.identity.meshId, scene.primary]
+      const identityOf = () => [scenario.mesh.nodes[0]!.mesh.membership.identity.meshId, scenario.primary]
       const identity = identityOf()
       for (let count = 0; count < 2; count++) {
-        scene.restart()
-        assert.deepEqual(scene.call(...READS), before)
+        scenario.restart()
+        assert.deepEqual(scenario.call(...READS), before)
         assert.deepEqual(identityOf(), identity)
       }
     })
 
 test('a sharded mesh restarts in sharded mode', () => {
-  const scene = new DiskScene()
-  assert.deepEqual(scene.call('SET a 1', 'MESH PLACEMENT spread').filter(isError), [])
+  const scenario = new DiskFixture()
+  assert.deepEqual(scenario.call('SET a 1', 'MESH PLACEMENT spread').filter(isError), [])
   runUntil(
-    scene.mesh,
+    scenario.mesh,
     'the mesh is spread',
-    () => scene.mesh.isCalm && !scene.mesh.up[0]!.mesh.roles.isTogether,
+    () => scenario.mesh.isStable && !scenario.mesh.up[0]!.mesh.roles.isSinglePrimary,
   )
-  scene.restart()
-  assert.ok(scene.mesh.up.every(({ mesh }) => !mesh.roles.isTogether))
-  assert.equal(scene.at(1).call('GET a'), '"1"')
+  scenario.restart()
+  assert.ok(scenario.mesh.up.every(({ mesh }) => !mesh.roles.isSinglePrimary))
+  assert.equal(scenario.at(1).call('GET a'), '"1"')
 })
 
 test('persistence can be enabled node by node in a running mesh', () => {
   const directives = { appendonly: 'no' }
-  const scene = new DiskScene({ directives })
-  scene.call('SET a 1')
+  const scenario = new DiskFixture({ directives })
+  scenario.call('SET a 1')
   directives.appendonly = 'yes'
-  for (const number of scene.numbers) {
-    scene.mesh.crash(number, false)
-    scene.start([number])
-    runUntilCalm(scene.mesh)
-    scene.call('INCR a')
+  for (const number of scenario.numbers) {
+    scenario.mesh.crash(number, false)
+    scenario.start([number])
+    runUntilStable(scenario.mesh)
+    scenario.call('INCR a')
   }
-  scene.restart()
-  assert.deepEqual(scene.call('GET a'), ['"4"'])
+  scenario.restart()
+  assert.deepEqual(scenario.call('GET a'), ['"4"'])
 })
 
 test('a node that restarts fetches only what it has missed', () => {
-  const scene = new DiskScene()
+  const scenario = new DiskFixture()
   const value = 'v'.repeat(5000)
-  scene.call(...Array.from({ length: 200 }, (_, at) => `SET old${at} ${value}`), 'WAIT 2 0')
-  const away = scene.replicas[0]!
-  scene.losePower([away])
-  scene.call('SET new 1', 'DEL old0')
-  scene.start([away])
-  runUntilCalm(scene.mesh)
-  scene.runFor(30_000)
-  assert.equal(scene.mesh.nodes[away]!.node.space.keyCount[0], 200)
-  const { writtenBytes } = scene.diskOf(away).figures
+  scenario.call(...Array.from({ length: 200 }, (_, at) => `SET old${at} ${value}`), 'WAIT 2 0')
+  const away = scenario.replicas[0]!
+  scenario.losePower([away])
+  scenario.call('SET new 1', 'DEL old0')
+  scenario.start([away])
+  runUntilStable(scenario.mesh)
+  scenario.runFor(30_000)
+  assert.equal(scenario.mesh.nodes[away]!.node.space.keyCount[0], 200)
+  const { writtenBytes } = scenario.diskOf(away).stats
   assert.ok(writtenBytes < 4 * value.length, `${writtenBytes} bytes went into its log`)
 })
 
 test('a primary that has to claim again does not send its long tail once for each slot', () => {
-  const scene = new DiskScene()
-  const { mesh, primary } = scene
+  const scenario = new DiskFixture()
+  const { mesh, primary } = scenario
   const pairs = Array.from({ length: 900 }, (_, at) => [`k${at}`, 'v'.repeat(200)]).flat()
-  const client = scene.at(primary)
+  const client = scenario.at(primary)
   mesh.isolate(mesh.addresses[primary]!, true)
   client.send(['MSET', ...pairs])
-  scene.runFor(50)
-  scene.losePower()
+  scenario.runFor(50)
+  scenario.losePower()
   mesh.isolate(mesh.addresses[primary]!, false)
-  scene.start()
+  scenario.start()
   const node = mesh.nodes[primary]!.mesh
   const { atomic, recovery } = node.replication
   const flush = node.flush.bind(node)
@@ -123,318 +123,318 @@ test('a primary that has to claim again does not send its long tail once for eac
     }
     flush()
   }
-  runUntilCalm(mesh)
-  assert.deepEqual([atomic.tails.counters.adopted, scene.call('DBSIZE')], [2, [':900']])
+  runUntilStable(mesh)
+  assert.deepEqual([atomic.tails.counters.adopted, scenario.call('DBSIZE')], [2, [':900']])
   const copies = node.pool.context.counters.bytesOut / pairs.join('').length
   assert.ok(copies < 50, `the tail was sent ${copies} times`)
 })
 
 test('a claimant does not pull the long tail of another owner once for each slot', () => {
-  const scene = new DiskScene({ directives: { appendonly: 'no' } })
-  const { mesh, primary, replicas } = scene
+  const scenario = new DiskFixture({ directives: { appendonly: 'no' } })
+  const { mesh, primary, replicas } = scenario
   const [claimant, holder] = replicas as [number, number]
   const pairs = Array.from({ length: 900 }, (_, at) => [`k${at}`, 'v'.repeat(200)]).flat()
-  scene.call('SET a 1')
+  scenario.call('SET a 1')
   mesh.isolate(mesh.addresses[claimant]!, true)
-  scene.at(primary).send(['MSET', ...pairs])
+  scenario.at(primary).send(['MSET', ...pairs])
   const { tails } = mesh.nodes[holder]!.mesh.replication.atomic
   runUntil(mesh, 'one replica has the tail', () => tails.has(0), 0.05)
-  scene.losePower([primary])
+  scenario.losePower([primary])
   mesh.isolate(mesh.addresses[claimant]!, false)
-  runUntil(mesh, 'the other replica serves', () => scene.primary === claimant)
-  assert.deepEqual(scene.call('DBSIZE'), [':901'])
+  runUntil(mesh, 'the other replica serves', () => scenario.primary === claimant)
+  assert.deepEqual(scenario.call('DBSIZE'), [':901'])
   const { exchange } = mesh.nodes[claimant]!.mesh.replication
   const copies = exchange.counters.bytesPulled / pairs.join('').length
   assert.ok(copies < 5, `the tail was pulled ${copies} times`)
 })
 
 test('while the mesh waits for a machine, errors name it, and forget proceeds without it', () => {
-  const scene = new DiskScene()
-  scene.call('SET a 1', 'WAIT 2 0')
-  const { id, name } = scene.mesh.nodes[2]!.mesh.settings
-  scene.losePower()
-  scene.start([0, 1])
-  scene.runFor(120_000)
-  assert.match(scene.at(0).call('GET a'), new RegExp(`LOADING the mesh is waiting for the data of ${name}:`))
-  assert.match(scene.at(1).call('SET a 2'), /LOADING/)
-  for (const { node } of scene.mesh.up) node.state.mesh.forget(id)
-  runUntil(scene.mesh, 'both are ready', () => scene.mesh.up.every(({ mesh }) => mesh.isReady))
-  assert.match(scene.at(0).call('INCR a'), /2/)
+  const scenario = new DiskFixture()
+  scenario.call('SET a 1', 'WAIT 2 0')
+  const { id, name } = scenario.mesh.nodes[2]!.mesh.settings
+  scenario.losePower()
+  scenario.start([0, 1])
+  scenario.runFor(120_000)
+  assert.match(scenario.at(0).call('GET a'), new RegExp(`LOADING the mesh is waiting for the data of ${name}:`))
+  assert.match(scenario.at(1).call('SET a 2'), /LOADING/)
+  for (const { node } of scenario.mesh.up) node.state.mesh.forget(id)
+  runUntil(scenario.mesh, 'both are ready', () => scenario.mesh.up.every(({ mesh }) => mesh.isReady))
+  assert.match(scenario.at(0).call('INCR a'), /2/)
 })
 
 test('during cold-start recovery, a client with a password immediately sees which machine is missing', () => {
-  const scene = new DiskScene({ directives: { requirepass: 'secret' } })
-  scene.call('AUTH secret', 'ACL SETUSER shop on >basket', 'SET a 1')
-  const { name } = scene.mesh.nodes[2]!.mesh.settings
-  scene.losePower()
-  scene.start([0, 1])
-  scene.runFor(10_000)
-  const startMs = scene.mesh.world.nowMs
+  const scenario = new DiskFixture({ directives: { requirepass: 'secret' } })
+  scenario.call('AUTH secret', 'ACL SETUSER shop on >basket', 'SET a 1')
+  const { name } = scenario.mesh.nodes[2]!.mesh.settings
+  scenario.losePower()
+  scenario.start([0, 1])
+  scenario.runFor(10_000)
+  const startMs = scenario.mesh.world.nowMs
   for (const login of ['AUTH secret', 'AUTH shop basket', 'HELLO 3 AUTH default secret'])
     assert.match(
-      scene.at(0).call(login),
+      scenario.at(0).call(login),
       new RegExp(`^-LOADING the mesh is waiting for the data of ${name}:`),
     )
   for (const request of ['AUTH wrong', 'GET a'])
-    assert.match(scene.at(0).call(request), /^-LOADING the mesh is waiting for nodes that hold its data/)
-  assert.ok(scene.mesh.world.nowMs - startMs < 1000)
+    assert.match(scenario.at(0).call(request), /^-LOADING the mesh is waiting for nodes that hold its data/)
+  assert.ok(scenario.mesh.world.nowMs - startMs < 1000)
 })
 
 test('during cold-start recovery, a node with an empty disk also reports the missing machine immediately', () => {
-  const scene = new DiskScene({ directives: { requirepass: 'secret' } })
-  scene.call('AUTH secret', 'SET a 1')
-  scene.losePower()
-  scene.mesh.disks[0]!.image = new Map()
-  scene.start([0, 1])
-  scene.runFor(10_000)
-  const startMs = scene.mesh.world.nowMs
-  assert.match(scene.at(0).call('AUTH secret'), /^-LOADING the mesh is waiting for the data of n2:/)
-  assert.match(scene.at(0).call('AUTH wrong'), /^-LOADING the mesh is waiting for nodes that hold its data/)
-  assert.ok(scene.mesh.world.nowMs - startMs < 1000)
-  scene.start([2])
-  runUntilCalm(scene.mesh)
-  assert.deepEqual(['AUTH secret', 'GET a'].map(scene.at(0).call), ['+OK', '"1"'])
+  const scenario = new DiskFixture({ directives: { requirepass: 'secret' } })
+  scenario.call('AUTH secret', 'SET a 1')
+  scenario.losePower()
+  scenario.mesh.disks[0]!.image = new Map()
+  scenario.start([0, 1])
+  scenario.runFor(10_000)
+  const startMs = scenario.mesh.world.nowMs
+  assert.match(scenario.at(0).call('AUTH secret'), /^-LOADING the mesh is waiting for the data of n2:/)
+  assert.match(scenario.at(0).call('AUTH wrong'), /^-LOADING the mesh is waiting for nodes that hold its data/)
+  assert.ok(scenario.mesh.world.nowMs - startMs < 1000)
+  scenario.start([2])
+  runUntilStable(scenario.mesh)
+  assert.deepEqual(['AUTH secret', 'GET a'].map(scenario.at(0).call), ['+OK', '"1"'])
 })
 
 test('with two of three disks empty, the mesh waits for the operator', () => {
-  const scene = new DiskScene()
-  scene.call('SET a 1', 'WAIT 2 0')
-  scene.runFor(2000)
-  const ids = [0, 1].map((number) => scene.mesh.nodes[number]!.mesh.settings.id)
-  scene.losePower()
-  for (const number of [0, 1]) scene.mesh.disks[number]!.image = new Map()
-  scene.start()
-  scene.runFor(60_000)
-  assert.match(scene.at(2).call('GET a'), /LOADING the mesh is waiting for the data of .* and /)
-  for (const id of ids) scene.mesh.nodes[2]!.node.state.mesh.forget(id)
-  runUntilCalm(scene.mesh)
-  assert.match(scene.at(0).call('INCR a'), /2/)
+  const scenario = new DiskFixture()
+  scenario.call('SET a 1', 'WAIT 2 0')
+  scenario.runFor(2000)
+  const ids = [0, 1].map((number) => scenario.mesh.nodes[number]!.mesh.settings.id)
+  scenario.losePower()
+  for (const number of [0, 1]) scenario.mesh.disks[number]!.image = new Map()
+  scenario.start()
+  scenario.runFor(60_000)
+  assert.match(scenario.at(2).call('GET a'), /LOADING the mesh is waiting for the data of .* and /)
+  for (const id of ids) scenario.mesh.nodes[2]!.node.state.mesh.forget(id)
+  runUntilStable(scenario.mesh)
+  assert.match(scenario.at(0).call('INCR a'), /2/)
 })
 
 test('the disk of another node is refused', () => {
-  const scene = new DiskScene()
-  scene.losePower([1])
-  scene.mesh.disks[1]!.image = scene.mesh.disks[0]!.image
-  scene.start([1])
-  scene.runFor(5000)
-  assert.match(scene.failures.join(), /belong to the node .*: give each node its own/)
-  assert.match(scene.at(0).call('SET a 1'), /OK/)
+  const scenario = new DiskFixture()
+  scenario.losePower([1])
+  scenario.mesh.disks[1]!.image = scenario.mesh.disks[0]!.image
+  scenario.start([1])
+  scenario.runFor(5000)
+  assert.match(scenario.failures.join(), /belong to the node .*: give each node its own/)
+  assert.match(scenario.at(0).call('SET a 1'), /OK/)
 })
 
 test('a disk from another mesh adds none of its keys to a running mesh', () => {
-  const other = new DiskScene({ size: 4 })
+  const other = new DiskFixture({ size: 4 })
   other.call('SET foreign 1', 'WAIT 2 0')
-  const scene = new DiskScene()
-  scene.call('SET own 1')
-  scene.losePower([1])
-  scene.mesh.disks[1]!.image = other.mesh.disks[1]!.image
-  scene.start([1])
-  scene.runFor(90_000)
-  assert.deepEqual(scene.mesh.faults, [])
-  assert.deepEqual(scene.call('EXISTS own', 'EXISTS foreign'), [':1', ':0'])
+  const scenario = new DiskFixture()
+  scenario.call('SET own 1')
+  scenario.losePower([1])
+  scenario.mesh.disks[1]!.image = other.mesh.disks[1]!.image
+  scenario.start([1])
+  scenario.runFor(90_000)
+  assert.deepEqual(scenario.mesh.faults, [])
+  assert.deepEqual(scenario.call('EXISTS own', 'EXISTS foreign'), [':1', ':0'])
 })
 
 test('corrupt files are quarantined, and the node resyncs from its peers', () => {
-  const scene = new DiskScene()
-  scene.call('SET a first', 'SET b second', 'WAIT 2 0')
-  scene.runFor(2000)
-  scene.losePower([1])
-  const disk = scene.mesh.disks[1]!
+  const scenario = new DiskFixture()
+  scenario.call('SET a first', 'SET b second', 'WAIT 2 0')
+  scenario.runFor(2000)
+  scenario.losePower([1])
+  const disk = scenario.mesh.disks[1]!
   disk.image = withFlippedBit(disk.image, 'log.1', disk.image.get('log.1')!.indexOf('first'))
-  scene.start([1])
-  runUntilCalm(scene.mesh)
-  assert.deepEqual(scene.diskOf(1).figures.damagedFiles(), ['damaged.log.1'])
-  assert.ok(scene.lines.some((line) => /log.1 is corrupt at byte \d+: the files are quarantined/.test(line)))
-  runUntil(scene.mesh, 'it has both keys', () => scene.mesh.nodes[1]!.node.space.keyCount[0] === 2)
+  scenario.start([1])
+  runUntilStable(scenario.mesh)
+  assert.deepEqual(scenario.diskOf(1).stats.damagedFiles(), ['damaged.log.1'])
+  assert.ok(scenario.lines.some((line) => /log.1 is corrupt at byte \d+: the files are quarantined/.test(line)))
+  runUntil(scenario.mesh, 'it has both keys', () => scenario.mesh.nodes[1]!.node.space.keyCount[0] === 2)
 })
 
 test('while a node loads, requests get LOADING with the progress', () => {
-  const scene = new DiskScene({ size: 1 })
-  scene.call('SET a 1')
-  scene.losePower()
-  scene.mesh.disks[0]!.hangsAt = /^log/
-  scene.start()
-  assert.match(scene.at(0).call('GET a'), /^-LOADING .*\(\d+ %\)/)
+  const scenario = new DiskFixture({ size: 1 })
+  scenario.call('SET a 1')
+  scenario.losePower()
+  scenario.mesh.disks[0]!.hangsAt = /^log/
+  scenario.start()
+  assert.match(scenario.at(0).call('GET a'), /^-LOADING .*\(\d+ %\)/)
 })
 
 test('after a slow load, a node does not suggest forgetting nodes it has not queried yet', () => {
-  const scene = new DiskScene()
-  const disk = scene.mesh.disks[2]!
-  scene.call('SET a 1', 'WAIT 2 0')
-  scene.losePower([2])
+  const scenario = new DiskFixture()
+  const disk = scenario.mesh.disks[2]!
+  scenario.call('SET a 1', 'WAIT 2 0')
+  scenario.losePower([2])
   // Loading lasts until there is disk space for the manifest.
   disk.image = new Map(disk.image).set('manifest.1', Buffer.alloc(0))
   disk.capacityBytes = disk.usedBytes
-  scene.start([2])
-  scene.runFor(6000)
-  assert.ok(scene.diskOf(2).isLoading)
+  scenario.start([2])
+  scenario.runFor(6000)
+  assert.ok(scenario.diskOf(2).isLoading)
   disk.capacityBytes = 2 ** 40
-  runUntilCalm(scene.mesh)
-  assert.doesNotMatch(scene.lines.join('\n'), /this node is not serving/)
+  runUntilStable(scenario.mesh)
+  assert.doesNotMatch(scenario.lines.join('\n'), /this node is not serving/)
 })
 
 test('a node that starts with a full disk waits for free space', () => {
-  const scene = new DiskScene({ size: 1 })
-  const disk = scene.mesh.disks[0]!
-  scene.call('SET a 1')
-  scene.losePower()
+  const scenario = new DiskFixture({ size: 1 })
+  const disk = scenario.mesh.disks[0]!
+  scenario.call('SET a 1')
+  scenario.losePower()
   disk.image = new Map(disk.image).set('manifest.1', Buffer.alloc(0))
   disk.capacityBytes = disk.usedBytes
-  scene.start()
-  scene.runFor(5000)
-  assert.ok(scene.diskOf(0).isLoading && scene.lines.some((line) => line.includes('the disk is nearly full')))
+  scenario.start()
+  scenario.runFor(5000)
+  assert.ok(scenario.diskOf(0).isLoading && scenario.lines.some((line) => line.includes('the disk is nearly full')))
   disk.capacityBytes = 2 ** 40
-  runUntilCalm(scene.mesh)
-  assert.deepEqual(scene.call('GET a'), ['"1"'])
+  runUntilStable(scenario.mesh)
+  assert.deepEqual(scenario.call('GET a'), ['"1"'])
 })
 
 test('a failed sync terminates the node, and the others continue', () => {
-  const scene = new DiskScene()
-  const { primary, replicas } = scene
-  scene.mesh.disks[primary]!.failure = new DiskFailure('cannot sync')
-  const client = scene.at(primary)
+  const scenario = new DiskFixture()
+  const { primary, replicas } = scenario
+  scenario.mesh.disks[primary]!.failure = new DiskFailure('cannot sync')
+  const client = scenario.at(primary)
   client.send('SET a 1')
-  scene.runFor(1000)
-  assert.deepEqual([client.replies, client.state.isClosed, scene.failures], [[], true, ['cannot sync']])
-  assert.match(scene.at(replicas[0]!).call('SET a 2'), /OK/)
+  scenario.runFor(1000)
+  assert.deepEqual([client.replies, client.state.isClosed, scenario.failures], [[], true, ['cannot sync']])
+  assert.match(scenario.at(replicas[0]!).call('SET a 2'), /OK/)
 })
 
 test('a node whose disk hangs exits, so that the others take over', () => {
-  const scene = new DiskScene()
-  const { primary, replicas } = scene
-  scene.mesh.disks[primary]!.syncMsMax = 10 ** 7
-  scene.at(primary).send('SET a 1')
-  runUntil(scene.mesh, 'the node has ended', () => scene.failures.length === 1)
-  assert.match(scene.at(replicas[0]!).call('SET a 2'), /OK/)
+  const scenario = new DiskFixture()
+  const { primary, replicas } = scenario
+  scenario.mesh.disks[primary]!.syncMsMax = 10 ** 7
+  scenario.at(primary).send('SET a 1')
+  runUntil(scenario.mesh, 'the node has ended', () => scenario.failures.length === 1)
+  assert.match(scenario.at(replicas[0]!).call('SET a 2'), /OK/)
 })
 
 for (const where of ['primary', 'replica'])
   test(`when the disk fills at the ${where}, writes that add data are refused early, and recovery is automatic`, () => {
-    const scene = new DiskScene()
-    const number = where === 'primary' ? scene.primary : scene.replicas[0]!
-    const disk = scene.mesh.disks[number]!
+    const scenario = new DiskFixture()
+    const number = where === 'primary' ? scenario.primary : scenario.replicas[0]!
+    const disk = scenario.mesh.disks[number]!
     disk.capacityBytes = disk.usedBytes + 400_000
-    const client = scene.at(scene.primary)
+    const client = scenario.at(scenario.primary)
     let [count, reply] = [0, 'OK']
-    for (; reply.includes('OK') && count < 200; scene.runFor(600))
+    for (; reply.includes('OK') && count < 200; scenario.runFor(600))
       reply = client.call(`SET k${count++} ${'v'.repeat(5000)}`)
     assert.match(reply, /disk/)
-    assert.ok(count > 10 && !scene.diskOf(number).log.isStuck, `${count} writes`)
+    assert.ok(count > 10 && !scenario.diskOf(number).log.isStuck, `${count} writes`)
     assert.match(client.call('STRLEN k0'), /5000/)
     for (let at = 1; at < count; at++) assert.ok(!isError(client.call(`DEL k${at}`)))
-    runUntil(scene.mesh, 'there is room again', () => client.call('SET k1 v').includes('OK'), 1000)
-    scene.restart()
-    assert.match(scene.call('DBSIZE')[0]!, /\b2$/)
+    runUntil(scenario.mesh, 'there is room again', () => client.call('SET k1 v').includes('OK'), 1000)
+    scenario.restart()
+    assert.match(scenario.call('DBSIZE')[0]!, /\b2$/)
   })
 
 test('writes are refused while too many changes wait for the disk', () => {
-  const scene = new DiskScene({ size: 1 })
-  scene.diskOf(0).limits.backlogBytesMax = 10_000
+  const scenario = new DiskFixture({ size: 1 })
+  scenario.diskOf(0).limits.backlogBytesMax = 10_000
   const script = "for i = 1, 100 do redis.call('SET', 'k', string.rep('v', 1000 + i)) end"
-  assert.match(scene.call(['EVAL', script, '0'])[0]!, /Too many changes are waiting for the disk/)
-  assert.match(scene.call('SET k 1')[0]!, /OK/)
+  assert.match(scenario.call(['EVAL', script, '0'])[0]!, /Too many changes are waiting for the disk/)
+  assert.match(scenario.call('SET k 1')[0]!, /OK/)
 })
 
 test('with everysec a reply does not wait for the sync, unless the disk is a second behind', () => {
-  const scene = new DiskScene({ size: 1, directives: { appendfsync: 'everysec' } })
-  const { world } = scene.mesh
-  scene.mesh.disks[0]!.syncMsMax = 30_000
-  const client = scene.at(0)
+  const scenario = new DiskFixture({ size: 1, directives: { appendfsync: 'everysec' } })
+  const { world } = scenario.mesh
+  scenario.mesh.disks[0]!.syncMsMax = 30_000
+  const client = scenario.at(0)
   const msOf = (request: string): number => {
     const startedMs = world.nowMs
     client.call(request)
     return world.nowMs - startedMs
   }
   assert.ok(msOf('SET a 1') < 100)
-  scene.runFor(1100)
+  scenario.runFor(1100)
   assert.ok(msOf('SET a 2') > 1500)
-  assert.ok(scene.diskOf(0).figures.delays > 0)
+  assert.ok(scenario.diskOf(0).stats.delays > 0)
 })
 
 test('with everysec a write survives once WAITAOF has counted it', () => {
-  const scene = new DiskScene({ directives: { appendfsync: 'everysec' } })
-  for (const disk of scene.mesh.disks) disk.syncMsMax = 200
+  const scenario = new DiskFixture({ directives: { appendfsync: 'everysec' } })
+  for (const disk of scenario.mesh.disks) disk.syncMsMax = 200
   for (let count = 1; count <= 5; count++) {
-    const [, counts] = scene.call('INCR a', 'WAITAOF 1 2 0')
+    const [, counts] = scenario.call('INCR a', 'WAITAOF 1 2 0')
     assert.match(counts!, /1\D+2/)
-    scene.restart()
-    assert.match(scene.call('GET a')[0]!, new RegExp(`${count}`))
+    scenario.restart()
+    assert.match(scenario.call('GET a')[0]!, new RegExp(`${count}`))
   }
 })
 
 test('a long log causes a snapshot, and the files stay small', () => {
-  const scene = new DiskScene({ size: 1, directives: { 'auto-aof-rewrite-min-size': '10000' } })
+  const scenario = new DiskFixture({ size: 1, directives: { 'auto-aof-rewrite-min-size': '10000' } })
   for (let round = 0; round < 10; round++) {
-    scene.call(...Array.from({ length: 20 }, (_, at) => `SET k ${`${at}`.repeat(1000)}`))
-    scene.runFor(1000)
+    scenario.call(...Array.from({ length: 20 }, (_, at) => `SET k ${`${at}`.repeat(1000)}`))
+    scenario.runFor(1000)
   }
-  assert.ok(scene.mesh.disks[0]!.usedBytes < 30_000, `${scene.mesh.disks[0]!.usedBytes}`)
+  assert.ok(scenario.mesh.disks[0]!.usedBytes < 30_000, `${scenario.mesh.disks[0]!.usedBytes}`)
 })
 
 test('a value over the current limits is loaded, and snapshots wait until it is deleted', () => {
-  const scene = new DiskScene({ size: 1, directives: { 'auto-aof-rewrite-percentage': '0' } })
+  const scenario = new DiskFixture({ size: 1, directives: { 'auto-aof-rewrite-percentage': '0' } })
   const length = 40 * 2 ** 20
-  scene.call(`SETRANGE large ${length - 1} x`, 'CONFIG SET maxmemory 4mb')
-  scene.restart()
-  scene.call('CONFIG SET auto-aof-rewrite-min-size 1 auto-aof-rewrite-percentage 100')
+  scenario.call(`SETRANGE large ${length - 1} x`, 'CONFIG SET maxmemory 4mb')
+  scenario.restart()
+  scenario.call('CONFIG SET auto-aof-rewrite-min-size 1 auto-aof-rewrite-percentage 100')
   const countSaves = (): number => {
-    scene.runFor(3000)
-    return scene.mesh.nodes[0]!.node.state.disk!.figures.saves
+    scenario.runFor(3000)
+    return scenario.mesh.nodes[0]!.node.state.disk!.stats.saves
   }
   assert.equal(countSaves(), 0)
-  assert.match(scene.call('STRLEN large')[0]!, new RegExp(String(length)))
-  assert.match(scene.call('GET large')[0]!, /^-ERR the reply would be longer/)
-  scene.call('DEL large')
+  assert.match(scenario.call('STRLEN large')[0]!, new RegExp(String(length)))
+  assert.match(scenario.call('GET large')[0]!, /^-ERR the reply would be longer/)
+  scenario.call('DEL large')
   assert.ok(countSaves() > 0)
 })
 
 /** Sets all clocks a day ahead for three seconds. */
-function expireEarly(scene: DiskScene): void {
-  const { addresses, world } = scene.mesh
+function expireEarly(scenario: DiskFixture): void {
+  const { addresses, world } = scenario.mesh
   for (const offsetMs of [86_400_000, 0]) {
     for (const address of addresses) world.setSkew(address, { offsetMs, driftPpm: 0 })
-    scene.runFor(3000)
+    scenario.runFor(3000)
   }
 }
 
 for (const size of [1, 3]) {
   test(`a key that expired early stays gone after a restart with the right clock, in a mesh of ${size}`, () => {
-    const scene = new DiskScene({ size })
-    scene.call('SET saved 1 EX 3600')
-    for (const number of scene.numbers) scene.save(number)
-    scene.call('SET logged 1 EX 3600', 'SET renewed 1 PX 20')
-    scene.runFor(20)
+    const scenario = new DiskFixture({ size })
+    scenario.call('SET saved 1 EX 3600')
+    for (const number of scenario.numbers) scenario.save(number)
+    scenario.call('SET logged 1 EX 3600', 'SET renewed 1 PX 20')
+    scenario.runFor(20)
     // The expiry of the first value is logged after the second value.
-    scene.call('APPEND renewed 2')
-    expireEarly(scene)
-    assert.deepEqual(scene.call('KEYS *'), ['["renewed"]'])
-    scene.restart()
-    assert.deepEqual(scene.call('KEYS *', 'GET renewed'), ['["renewed"]', '"2"'])
+    scenario.call('APPEND renewed 2')
+    expireEarly(scenario)
+    assert.deepEqual(scenario.call('KEYS *'), ['["renewed"]'])
+    scenario.restart()
+    assert.deepEqual(scenario.call('KEYS *', 'GET renewed'), ['["renewed"]', '"2"'])
   })
 }
 
 test('expiries beyond their limit are not logged', () => {
-  const scene = new DiskScene({ size: 1 })
-  scene.diskOf(0).limits.expiriesBytesMax = 10
-  scene.call('SET a 1 EX 3600', 'SET b 1 EX 3600')
-  expireEarly(scene)
-  scene.restart()
-  assert.match(scene.call('DBSIZE')[0]!, /^\D*1$/)
+  const scenario = new DiskFixture({ size: 1 })
+  scenario.diskOf(0).limits.expiriesBytesMax = 10
+  scenario.call('SET a 1 EX 3600', 'SET b 1 EX 3600')
+  expireEarly(scenario)
+  scenario.restart()
+  assert.match(scenario.call('DBSIZE')[0]!, /^\D*1$/)
 })
 
 test('startup upgrades a format 1 directory, so that 0.1.0 refuses it instead of misreading it', () => {
-  const scene = new DiskScene({ size: 1 })
-  const disk = scene.mesh.disks[0]!
-  scene.call('SET a 1')
-  scene.runFor(1000)
-  scene.losePower()
+  const scenario = new DiskFixture({ size: 1 })
+  const disk = scenario.mesh.disks[0]!
+  scenario.call('SET a 1')
+  scenario.runFor(1000)
+  scenario.losePower()
   for (const name of MANIFEST_NAMES) {
     const json = String(disk.image.get(name)).split('\n')[1]!
     const manifest = `hypercache 1 ${hashBytes(Buffer.from(json), 1)}\n${json}\n`
     disk.image = new Map(disk.image).set(name, Buffer.from(manifest))
   }
-  scene.start()
-  runUntilCalm(scene.mesh)
-  assert.deepEqual(scene.call('GET a'), ['"1"'])
+  scenario.start()
+  runUntilStable(scenario.mesh)
+  assert.deepEqual(scenario.call('GET a'), ['"1"'])
   for (const name of MANIFEST_NAMES) assert.match(String(disk.image.get(name)), /^hypercache 2 /)
 })

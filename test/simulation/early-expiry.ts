@@ -5,12 +5,12 @@
  */
 import { slotOf } from '../../src/store/index/hash-slot.ts'
 import type { DataMesh } from './data-mesh.ts'
-import { lineOf, type Operation } from './history.ts'
+import { formatOperation, type Operation } from './history.ts'
 
 export const LONG_TTL_MS = 1_800_000
 const SAMPLE_MS = 20
 /** A partitioned replica keeps using its primary's last clock report until the link times out. */
-const REPORT_LIFE_MS = 5000
+const REPORT_TTL_MS = 5000
 
 interface Sample {
   readonly atMs: number
@@ -30,7 +30,7 @@ export class EarlyExpiry {
       const slot = slotOf(Buffer.from(key), 0, key.length)
       for (const { mesh: node } of mesh.up) {
         // Include nodes that are still recovering the slot: they may start and stop serving it between two samples.
-        const isPrimary = node.roles.primaryId(slot) === node.settings.id && !node.roles.isLapsed(slot)
+        const isPrimary = node.roles.primaryId(slot) === node.settings.id && !node.roles.isQuorumLost(slot)
         if (isPrimary) samples.push({ atMs: mesh.world.nowMs, wallMs: node.clock.wallMs() })
       }
     }
@@ -39,20 +39,20 @@ export class EarlyExpiry {
 
   violationsIn(history: readonly Operation[]): string[] {
     return [...this.#samples].flatMap(([key, samples]) => {
-      const confirmed = history.filter((operation) => operation.key === key && operation.outcome === 'done')
-      const miss = confirmed.find((read) => {
+      const acknowledged = history.filter((operation) => operation.key === key && operation.outcome === 'done')
+      const miss = acknowledged.find((read) => {
         if (read.isWrite || !read.isOrdered || !['nil', 'null'].includes(read.reply!.type)) return false
-        const write = confirmed.findLast(({ isWrite, returnedMs }) => isWrite && returnedMs < read.invokedMs)
+        const write = acknowledged.findLast(({ isWrite, returnedMs }) => isWrite && returnedMs < read.invokedMs)
         if (write === undefined) return false
-        return coveredMs(samples, write.invokedMs - REPORT_LIFE_MS, read.returnedMs + SAMPLE_MS) < LONG_TTL_MS
+        return clockSpanMs(samples, write.invokedMs - REPORT_TTL_MS, read.returnedMs + SAMPLE_MS) < LONG_TTL_MS
       })
-      return miss === undefined ? [] : `${key}: expired by no clock of a primary: ${lineOf(miss)}`
+      return miss === undefined ? [] : `${key}: expired by no clock of a primary: ${formatOperation(miss)}`
     })
   }
 }
 
 /** Returns the difference between the highest and lowest wall-clock time sampled in the interval. */
-function coveredMs(samples: readonly Sample[], fromMs: number, untilMs: number): number {
+function clockSpanMs(samples: readonly Sample[], fromMs: number, untilMs: number): number {
   let [earliestMs, latestMs] = [Number.POSITIVE_INFINITY, Number.NEGATIVE_INFINITY]
   for (const { atMs, wallMs } of samples) {
     if (atMs < fromMs || atMs > untilMs) continue

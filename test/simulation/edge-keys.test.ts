@@ -6,33 +6,33 @@ import test from 'node:test'
 import { Args } from '../../resp/index.ts'
 import { LOCAL_PERMIT } from '../../src/routing/forwarding/write-permit.ts'
 import { verbs } from '../../src/transport/verbs.ts'
-import { connect, type Directives, sceneOf } from './client-scene.ts'
-import { runUntil, runUntilCalm } from './data-scenes.ts'
+import { connect, type Directives, createClientFixture } from './client-scene.ts'
+import { runUntil, runUntilStable } from './data-scenes.ts'
 import { EdgeNodes } from './edge-nodes.ts'
 
 const MB = 2 ** 20
 
 /** Three data nodes with the users `shop` and `bank`. The edge nodes get the key of `shop`. */
-function shopScene(directives: Directives = {}) {
-  const scene = sceneOf(() => ({ 'mesh-secret': 'a secret of the simulated mesh', ...directives }))
-  const { mesh } = scene
-  const admin = scene.at(scene.replica)
+function shopScenario(directives: Directives = {}) {
+  const scenario = createClientFixture(() => ({ 'mesh-secret': 'a secret of the simulated mesh', ...directives }))
+  const { mesh } = scenario
+  const admin = scenario.at(scenario.replica)
   admin.call('ACL SETUSER shop on >of-the-shop ~shop:* +@all -@dangerous')
   admin.call('ACL SETUSER bank on >of-the-bank ~* +@all -@dangerous')
   const edges = new EdgeNodes(mesh, 0, 'shop')
-  const untilLinked = () => runUntil(mesh, 'the edge node serves', () => edges.areCalm)
+  const untilLinked = () => runUntil(mesh, 'the edge node serves', () => edges.areStable)
   const startEdge = () => {
     const edge = edges.start(0)
     untilLinked()
     return edge
   }
   const linkCounts = () => mesh.up.map((node) => node.mesh.edgeLinks.count)
-  return { ...scene, admin, edges, linkCounts, startEdge, untilLinked }
+  return { ...scenario, admin, edges, linkCounts, startEdge, untilLinked }
 }
 
 test("revoking a user closes its edge key's links, and a new link is refused without leaking anything", () => {
   for (const revoke of ['ACL DELUSER shop', 'ACL SETUSER shop off']) {
-    const { admin, edges, linkCounts, mesh, startEdge, untilLinked } = shopScene()
+    const { admin, edges, linkCounts, mesh, startEdge, untilLinked } = shopScenario()
     admin.call(['SCRIPT', 'LOAD', 'return 1'])
     startEdge()
     admin.call(revoke)
@@ -55,7 +55,7 @@ test("revoking a user closes its edge key's links, and a new link is refused wit
 })
 
 test('a node that restarts with an old file accepts no edge key until it has received the users', () => {
-  const { admin, edges, mesh, other } = shopScene({ user: 'shop on >old ~* +@all -@dangerous' })
+  const { admin, edges, mesh, other } = shopScenario({ user: 'shop on >old ~* +@all -@dangerous' })
   admin.call('ACL DELUSER shop')
   mesh.crash(other, false)
   for (const address of mesh.addresses)
@@ -70,7 +70,7 @@ test('a node that restarts with an old file accepts no edge key until it has rec
 
 for (const placement of ['auto', 'spread']) {
   test(`a rolling restart causes no error for the clients of a node with an edge key (placement ${placement})`, () => {
-    const { mesh, startEdge } = shopScene({ placement })
+    const { mesh, startEdge } = shopScenario({ placement })
     const client = connect(mesh, startEdge())
     let count = 0
     const writeUntil = (what: string, isDone: () => boolean) => {
@@ -86,7 +86,7 @@ for (const placement of ['auto', 'spread']) {
       writeUntil('the node has stopped', () => isGone)
       mesh.start(number)
       const untilMs = mesh.world.nowMs + 3000
-      writeUntil('the node has been back for a while', () => mesh.world.nowMs > untilMs && mesh.isCalm)
+      writeUntil('the node has been back for a while', () => mesh.world.nowMs > untilMs && mesh.isStable)
     }
     runUntil(mesh, 'all replies', () => client.replies.length === count)
     assert.deepEqual(
@@ -97,7 +97,7 @@ for (const placement of ['auto', 'spread']) {
 }
 
 test('a node with an edge key gets the password hashes of its own user only', () => {
-  const { admin, mesh, startEdge } = shopScene({ user: 'filed on >of-the-file +ping' })
+  const { admin, mesh, startEdge } = shopScenario({ user: 'filed on >of-the-file +ping' })
   const edge = startEdge()
   admin.call('ACL SETUSER later on >of-later +ping')
   admin.call('ACL SETUSER open on nopass +ping')
@@ -114,7 +114,7 @@ test('a node with an edge key gets the password hashes of its own user only', ()
 })
 
 test('MONITOR shows what data nodes ran for an edge key, but no lines supplied by the edge node', () => {
-  const { at, mesh, other, startEdge } = shopScene()
+  const { at, mesh, other, startEdge } = shopScenario()
   const edge = startEdge()
   const monitor = at(other)
   monitor.call('MONITOR')
@@ -132,7 +132,7 @@ test('MONITOR shows what data nodes ran for an edge key, but no lines supplied b
 
 test('the requests and frames of an edge node have the length limits of the data nodes', () => {
   const limits = { 'proto-max-bulk-len': '1mb', 'client-query-buffer-limit': '2mb' }
-  const { admin, mesh, primary, startEdge } = shopScene(limits)
+  const { admin, mesh, primary, startEdge } = shopScenario(limits)
   const edge = startEdge()
   Object.assign(edge.node.serverLimits.parser, { bulkBytesMax: 512 * MB, queryBytesMax: 512 * MB })
   const client = connect(mesh, edge)
@@ -152,14 +152,14 @@ test('the requests and frames of an edge node have the length limits of the data
 })
 
 test('an edge node sends its scripts in short frames, so that they never exceed that limit together', (context) => {
-  const { edges, mesh, startEdge } = shopScene()
+  const { edges, mesh, startEdge } = shopScenario()
   const edge = startEdge()
   const client = connect(mesh, edge)
   for (const number of [1, 2, 3]) client.call(['SCRIPT', 'LOAD', `return ${number} --${'x'.repeat(600_000)}`])
   const request = context.mock.method(edge.mesh.pool, 'request')
   edge.mesh.pool.closeLinks()
   mesh.world.runFor(1000)
-  assert.ok(edges.areCalm)
+  assert.ok(edges.areStable)
   const lengths = request.mock.calls.flatMap(({ arguments: [, verb, , body] }) =>
     verb === verbs.scripts && body.length > 0 ? body.length : [],
   )
@@ -167,17 +167,17 @@ test('an edge node sends its scripts in short frames, so that they never exceed 
 })
 
 test('a request that outlives the link of its edge node does not run as a trusted one', () => {
-  const { admin, mesh, primary, startEdge } = shopScene()
+  const { admin, mesh, primary, startEdge } = shopScenario()
   const edge = startEdge()
   const { id } = edge.mesh.settings
   const { pool, routing } = mesh.nodes[primary]!.mesh
   mesh.world.pause(edge.address)
   mesh.world.runFor(10_000)
-  runUntilCalm(mesh)
+  runUntilStable(mesh)
   assert.equal(pool.edgeUserOf(id), undefined)
   admin.call('RPUSH bank:jobs one')
   routing.waits.served.begin(
-    { id, birth: 0 },
+    { id, generation: 0 },
     1,
     0,
     0,
@@ -190,7 +190,7 @@ test('a request that outlives the link of its edge node does not run as a truste
 })
 
 test('incomplete frames from all edge nodes share one limit', () => {
-  const { edges, mesh, primary, untilLinked } = shopScene({ maxmemory: '128mb' })
+  const { edges, mesh, primary, untilLinked } = shopScenario({ maxmemory: '128mb' })
   const ids = [0, 1, 2].map((number) => edges.start(number).mesh.settings.id)
   untilLinked()
   const { pool } = mesh.nodes[primary]!.mesh

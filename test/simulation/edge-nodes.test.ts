@@ -10,17 +10,17 @@ import { seeded } from '../support/seeded.ts'
 import { runData } from './data.ts'
 import { DataMesh } from './data-mesh.ts'
 import { CLIENTS_PORT, type DataNode } from './data-node.ts'
-import { story } from './data-report.ts'
+import { formatFailure } from './data-report.ts'
 import { SPREAD } from './data-scenes.ts'
 import { EdgeNodes } from './edge-nodes.ts'
-import { CHANGES, HELD_UP, LOST_FRAMES } from './troubles.ts'
+import { MEMBERSHIP_FAULTS, BUSY_FAULTS, LINK_STALL_FAULTS } from './troubles.ts'
 
 /** A few round trips, and less than any timeout. */
-const AT_ONCE_MS = 50
+const IMMEDIATE_MS = 50
 const KEYS = Array.from({ length: 12 }, (_, at) => `key:${at}`)
 const LIBRARY = "#!lua name=lib\nredis.register_function('seven', function() return 7 end)"
 
-function sceneOf(edgeCount: number, size = 3, directives: Readonly<Record<string, string>> = {}) {
+function createScenario(edgeCount: number, size = 3, directives: Readonly<Record<string, string>> = {}) {
   const lines: string[] = []
   const onLine = (node: string, line: string): void => void lines.push(`${node} ${line}`)
   const mesh = new DataMesh({
@@ -41,7 +41,7 @@ function sceneOf(edgeCount: number, size = 3, directives: Readonly<Record<string
   const connect = ({ address }: DataNode) => {
     const parser = new ReplyParser()
     const replies: string[] = []
-    const wire = mesh.wires.wiresOf(world.lifeAt('client'), CLIENTS_PORT, true).dial(address, {
+    const wire = mesh.wires.wiresOf(world.processAt('client'), CLIENTS_PORT, true).dial(address, {
       ...{ onOpen() {}, onDrain() {}, onClosed() {} },
       onBytes(chunk) {
         parser.feed(Buffer.from(chunk))
@@ -50,21 +50,21 @@ function sceneOf(edgeCount: number, size = 3, directives: Readonly<Record<string
       },
     })
     world.runFor(5)
-    const send = (words: string | string[]) =>
-      wire.write(encodeRequest(typeof words === 'string' ? words.split(' ') : words))
-    const take = (limitMs = AT_ONCE_MS): string => {
+    const send = (args: string | string[]) =>
+      wire.write(encodeRequest(typeof args === 'string' ? args.split(' ') : args))
+    const take = (limitMs = IMMEDIATE_MS): string => {
       until(() => replies.length > 0, limitMs)
       return replies.shift()!
     }
-    const call = (words: string | string[], limitMs?: number): string => {
-      send(words)
+    const call = (args: string | string[], limitMs?: number): string => {
+      send(args)
       return take(limitMs)
     }
     return { replies, send, take, call, close: () => wire.close() }
   }
-  until(() => mesh.isCalm && edges.areCalm)
+  until(() => mesh.isStable && edges.areStable)
   const edge = edges.nodes[0]!
-  const dropMappings = (): void => mesh.wires.dropMappings(world.lifeAt(edge.address))
+  const dropMappings = (): void => mesh.wires.dropMappings(world.processAt(edge.address))
   const keyOf = (number: number): string =>
     KEYS.find((key) => {
       const slot = edge.node.space.groups.slotOf(Buffer.from(key), 0, key.length)
@@ -75,16 +75,16 @@ function sceneOf(edgeCount: number, size = 3, directives: Readonly<Record<string
 }
 
 seeded('histories through edge nodes satisfy all guarantees under all faults', [1, 2, 3, 4, 5, 6], (seed) => {
-  const kinds = [CHANGES, HELD_UP, LOST_FRAMES][seed % 3]!
+  const kinds = [MEMBERSHIP_FAULTS, BUSY_FAULTS, LINK_STALL_FAULTS][seed % 3]!
   const report = runData({ seed, kinds, edgeCount: 4 })
-  if (report.violations.length > 0) assert.fail(story(report))
+  if (report.violations.length > 0) assert.fail(formatFailure(report))
   assert.ok(report.history.some(({ client, outcome }) => client.startsWith('edge') && outcome === 'done'))
 })
 
 test('no command of a data node waits for frozen edge nodes', () => {
-  const { atData, edges } = sceneOf(4)
+  const { atData, edges } = createScenario(4)
   edges.freeze()
-  for (const words of [
+  for (const args of [
     'FLUSHALL',
     'SWAPDB 0 1',
     'SCRIPT LOAD return',
@@ -93,20 +93,20 @@ test('no command of a data node waits for frozen edge nodes', () => {
     'SPUBLISH a b',
     'DBSIZE',
   ])
-    assert.doesNotMatch(atData.call(words), /^-/)
+    assert.doesNotMatch(atData.call(args), /^-/)
   for (let i = 0; i < 20; i++) assert.equal(atData.call(['PUBLISH', 'a', 'x'.repeat(200_000)]), ':0')
 })
 
 test('data nodes join, fail over and are removed while more edge nodes than data nodes are frozen', () => {
-  const { atData, atEdge, edges, mesh, until, world } = sceneOf(5)
+  const { atData, atEdge, edges, mesh, until, world } = createScenario(5)
   edges.freeze()
-  mesh.grow()
-  until(() => mesh.isCalm, 6000)
+  mesh.addNode()
+  until(() => mesh.isStable, 6000)
   world.runFor(60_000)
   for (const node of mesh.up)
     assert.deepEqual(node.mesh.members.counters, { suspected: 0, dead: 0, removed: 0 })
   mesh.crash(1, false)
-  world.runFor(AT_ONCE_MS)
+  world.runFor(IMMEDIATE_MS)
   for (const key of KEYS) assert.equal(atData.call(`SET ${key} new`, 1000), '+OK')
   until(() => mesh.up.every((node) => node.mesh.members.agreed.size === 3), 25_000)
   edges.thaw()
@@ -114,20 +114,20 @@ test('data nodes join, fail over and are removed while more edge nodes than data
 })
 
 test('edge nodes do not count toward the majority in a partition', () => {
-  const { atEdge, connect, edges, mesh, until, world } = sceneOf(4)
+  const { atEdge, connect, edges, mesh, until, world } = createScenario(4)
   const [first, ...others] = mesh.addresses
   world.partition([first!, ...edges.nodes.map(({ address }) => address)], others)
   world.runFor(40_000)
   assert.equal(connect(mesh.up[1]!).call('SET k majority'), '+OK')
   assert.match(atEdge.call('SET k minority', 5000), /^-(?:CLUSTERDOWN|NOREPLICAS)/)
   world.heal()
-  until(() => mesh.isCalm && edges.areCalm)
+  until(() => mesh.isStable && edges.areStable)
   assert.equal(atEdge.call('GET k'), '"majority"')
 })
 
 test('an edge node that reaches both sides of a partition follows the majority', () => {
   for (const alone of [0, 1, 2]) {
-    const { atEdge, mesh, world } = sceneOf(1)
+    const { atEdge, mesh, world } = createScenario(1)
     for (const other of mesh.addresses) {
       world.cut(mesh.addresses[alone]!, other)
       world.cut(other, mesh.addresses[alone]!)
@@ -140,17 +140,17 @@ test('an edge node that reaches both sides of a partition follows the majority',
 })
 
 test('an edge node that cannot reach a data node refuses its keys, but causes no node to be suspected', () => {
-  const { atEdge, edge, keyOf, mesh, world } = sceneOf(1, 3, SPREAD)
+  const { atEdge, edge, keyOf, mesh, world } = createScenario(1, 3, SPREAD)
   const [lost, kept] = [keyOf(0), keyOf(1)]
   world.cut(edge.address, mesh.addresses[0]!)
   world.runFor(60_000)
-  for (const words of [`SET ${lost} v`, 'DBSIZE']) assert.match(atEdge.call(words), /^-CLUSTERDOWN/)
+  for (const args of [`SET ${lost} v`, 'DBSIZE']) assert.match(atEdge.call(args), /^-CLUSTERDOWN/)
   assert.equal(atEdge.call(`SET ${kept} v`), '+OK')
   for (const node of mesh.up) assert.equal(node.mesh.members.counters.suspected, 0)
 })
 
 test('the first requests after a thaw succeed and see the latest writes', () => {
-  const { atData, atEdge, dropMappings, edges, lines, world } = sceneOf(1)
+  const { atData, atEdge, dropMappings, edges, lines, world } = createScenario(1)
   atEdge.call('MESH CONSISTENCY READ quorum')
   let count = 0
   for (const frozenMs of [1600, 4000, 120_000]) {
@@ -171,14 +171,14 @@ test('the first requests after a thaw succeed and see the latest writes', () => 
 })
 
 test('a freeze visible only on the wall clock is also detected', () => {
-  const { atEdge, dropMappings, edge, world } = sceneOf(1)
+  const { atEdge, dropMappings, edge, world } = createScenario(1)
   dropMappings()
   world.stepWallClock(edge.address, 60_000)
   assert.equal(atEdge.call('INCR n', 100), ':1')
 })
 
 test('a thawed node runs neither the write of a client that has gone nor a flush from before the freeze', () => {
-  const { atData, atEdge, connect, edge, edges, world } = sceneOf(1)
+  const { atData, atEdge, connect, edge, edges, world } = createScenario(1)
   const gone = connect(edge)
   atEdge.send('FLUSHALL')
   while (![...edge.node.state.clients.all()].some(({ isBlocked }) => isBlocked)) world.step()
@@ -195,7 +195,7 @@ test('a thawed node runs neither the write of a client that has gone nor a flush
 
 test('after NAT mappings are lost, a read is delayed and a write is not sent twice', () => {
   // In single-primary mode, the connection is closed instead of replying -TIMEOUT.
-  const { atEdge, dropMappings } = sceneOf(1, 3, SPREAD)
+  const { atEdge, dropMappings } = createScenario(1, 3, SPREAD)
   atEdge.call('INCR n')
   dropMappings()
   atEdge.send('INCR n')
@@ -205,13 +205,13 @@ test('after NAT mappings are lost, a read is delayed and a write is not sent twi
 })
 
 test('a blocked client of a frozen node leaves the wait queue and rejoins it after the thaw', () => {
-  const { atData, atEdge, edges, world } = sceneOf(1)
+  const { atData, atEdge, edges, world } = createScenario(1)
   for (const [pushMs, length] of [
     [0, ':0'],
     [5000, ':1'],
   ] as const) {
     atEdge.send('BLPOP jobs 0')
-    world.runFor(AT_ONCE_MS)
+    world.runFor(IMMEDIATE_MS)
     edges.freeze()
     world.runFor(pushMs)
     atData.call('RPUSH jobs one')
@@ -228,12 +228,12 @@ test('messages reach the subscribers at all edge nodes and data nodes once and i
     [3, ''],
     [3, 'S'],
   ] as const) {
-    const { atData, atEdge, connect, edges, mesh, world } = sceneOf(2, size)
+    const { atData, atEdge, connect, edges, mesh, world } = createScenario(2, size)
     const subscribers = [...mesh.up, ...edges.nodes].map(connect)
     for (const subscriber of subscribers) subscriber.call(`${s}SUBSCRIBE news`)
     for (const publisher of [atData, atEdge]) {
       for (const key of KEYS) publisher.call(`${s}PUBLISH news ${key}`)
-      world.runFor(AT_ONCE_MS)
+      world.runFor(IMMEDIATE_MS)
       for (const { replies } of subscribers)
         assert.deepEqual(
           replies
@@ -247,7 +247,7 @@ test('messages reach the subscribers at all edge nodes and data nodes once and i
 })
 
 test('messages for a frozen edge node are dropped at a limit, and other edge nodes get them', () => {
-  const { atData, connect, edge, edges, mesh, until, world } = sceneOf(2, 1)
+  const { atData, connect, edge, edges, mesh, until, world } = createScenario(2, 1)
   const { edgeLinks, pool, pubsub } = mesh.up[0]!.mesh
   edgeLinks.limits.messageBytes = 2_000_000
   const subscriber = connect(edges.nodes[1]!)
@@ -260,24 +260,24 @@ test('messages for a frozen edge node are dropped at a limit, and other edge nod
 })
 
 test('a thawed node has the functions and the order of databases that it has missed', () => {
-  const { atData, atEdge, edges, world } = sceneOf(1)
+  const { atData, atEdge, edges, world } = createScenario(1)
   edges.freeze()
   world.runFor(10_000)
-  for (const words of [['FUNCTION', 'LOAD', LIBRARY], 'SET k kept', 'SWAPDB 0 1', 'SET k flushed'])
-    atData.call(words)
+  for (const args of [['FUNCTION', 'LOAD', LIBRARY], 'SET k kept', 'SWAPDB 0 1', 'SET k flushed'])
+    atData.call(args)
   edges.thaw()
   assert.match(atEdge.call('FUNCTION LIST', 100), /seven/)
-  const replies = ['FCALL seven 0', 'FLUSHDB', 'EXISTS k', 'SELECT 1', 'GET k'].map((words) =>
-    atEdge.call(words),
+  const replies = ['FCALL seven 0', 'FLUSHDB', 'EXISTS k', 'SELECT 1', 'GET k'].map((args) =>
+    atEdge.call(args),
   )
   assert.deepEqual(replies, [':7', '+OK', ':0', '+OK', '"kept"'])
 })
 
 test('commands over several nodes find their keys after SWAPDB, and after a restart of all data nodes', () => {
-  const { atData, atEdge, edges, keyOf, mesh, until } = sceneOf(1, 3, SPREAD)
+  const { atData, atEdge, edges, keyOf, mesh, until } = createScenario(1, 3, SPREAD)
   const rename = () =>
-    [`SET ${keyOf(1)} v`, `RENAME ${keyOf(1)} ${keyOf(2)}`, `GETDEL ${keyOf(2)}`].map((words) =>
-      atEdge.call(words),
+    [`SET ${keyOf(1)} v`, `RENAME ${keyOf(1)} ${keyOf(2)}`, `GETDEL ${keyOf(2)}`].map((args) =>
+      atEdge.call(args),
     )
   atData.call('SWAPDB 0 1')
   assert.deepEqual(rename(), ['+OK', '+OK', '"v"'])
@@ -285,25 +285,25 @@ test('commands over several nodes find their keys after SWAPDB, and after a rest
   for (const number of [0, 1, 2]) mesh.start(number)
   // Only a node that is in its own seed list bootstraps a mesh.
   for (const node of mesh.up) node.mesh.membership.useSeeds(mesh.addresses)
-  until(() => mesh.isCalm && edges.areCalm)
+  until(() => mesh.isStable && edges.areStable)
   assert.deepEqual(rename(), ['+OK', '+OK', '"v"'])
 })
 
 test('clients of an edge node wait for a busy primary without an error', () => {
-  const { atEdge, keyOf, mesh, world } = sceneOf(1, 3, SPREAD)
+  const { atEdge, keyOf, mesh, world } = createScenario(1, 3, SPREAD)
   const busy = mesh.up[0]!
   world.pause(busy.address)
   atEdge.send(`INCR ${keyOf(0)}`)
   for (let ms = 200; ms <= 6000; ms += 200) {
     world.runFor(200)
-    busy.sayBusy(ms)
+    busy.sendBusyNotices(ms)
   }
   world.resume(busy.address)
   assert.equal(atEdge.take(500), ':1')
 })
 
 test('an edge node finds the mesh again when its only seed is gone', () => {
-  const { connect, edges, mesh, world } = sceneOf(1)
+  const { connect, edges, mesh, world } = createScenario(1)
   const client = connect(edges.start(0, mesh.addresses.slice(0, 1)))
   assert.equal(client.call('SET k v'), '+OK')
   world.partition([edges.nodes[0]!.address], mesh.addresses)
@@ -316,11 +316,11 @@ test('an edge node finds the mesh again when its only seed is gone', () => {
 })
 
 test('edge nodes that vanish leave no links, waits or membership changes, and few log lines', () => {
-  const { connect, edges, lines, mesh, world } = sceneOf(1)
+  const { connect, edges, lines, mesh, world } = createScenario(1)
   world.runFor(5000)
   const state = () =>
     mesh.up.map(({ mesh: { edgeLinks, membership, pool, replication, routing } }) => [
-      ...[edgeLinks.count, pool.linksCount, pool.strangersCount, routing.waits.served.count],
+      ...[edgeLinks.count, pool.linksCount, pool.nonMembersCount, routing.waits.served.count],
       ...[membership.snapshot(), replication.hints.rows()],
     ])
   const before = state()
@@ -341,18 +341,18 @@ test('edge nodes that vanish leave no links, waits or membership changes, and fe
 })
 
 test('edge nodes beyond the limit are refused, and data nodes still join', () => {
-  const { edges, mesh, until } = sceneOf(2)
-  for (const node of mesh.up) Object.assign(node.mesh.pool.limits, { edgesCountMax: 2, strangersCountMax: 2 })
+  const { edges, mesh, until } = createScenario(2)
+  for (const node of mesh.up) Object.assign(node.mesh.pool.limits, { edgesCountMax: 2, nonMembersCountMax: 2 })
   const surplus = edges.start(2, [...mesh.addresses])
-  mesh.grow()
-  until(() => mesh.isCalm)
+  mesh.addNode()
+  until(() => mesh.isStable)
   assert.equal(surplus.mesh.edge!.linkedCount, 0)
   assert.ok(mesh.up[0]!.mesh.pool.counters.edgesRefused > 0)
 })
 
 test('a malformed member list is refused', () => {
   const rules = { ringSize: 0, replicationFactor: 3, epoch: 0, placementMode: 'auto' }
-  const sound = encodeMembers(sceneOf(1).mesh.up[0]!.mesh.members.listed())
+  const sound = encodeMembers(createScenario(1).mesh.up[0]!.mesh.members.listMembers())
   assert.equal(decodeMemberList(rules, sound)?.servingCount, 3)
   assert.equal(decodeMemberList({ ...rules, replicationFactor: 0 }, sound), undefined)
   const [member] = JSON.parse(sound.toString())

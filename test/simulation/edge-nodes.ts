@@ -7,7 +7,7 @@ import type { DataMesh } from './data-mesh.ts'
 import { DataNode } from './data-node.ts'
 
 /** Probability that a call to `maybeInjectFault` injects one. */
-const TROUBLE_SHARE = 0.2
+const FAULT_PROBABILITY = 0.2
 
 export class EdgeNodes {
   readonly nodes: DataNode[] = []
@@ -27,7 +27,7 @@ export class EdgeNodes {
   }
 
   /** True if every edge node is connected to all data nodes and has their placement. */
-  get areCalm(): boolean {
+  get areStable(): boolean {
     const { up } = this.#mesh
     return this.nodes.every(({ mesh: { edge, placement, readiness } }) => {
       const isLinked = edge!.linkedCount === up.length && !edge!.isLinking
@@ -41,11 +41,11 @@ export class EdgeNodes {
    */
   start(number: number, seeds: readonly string[] = this.#mesh.addresses, user = this.#user): DataNode {
     const { options, wires, world } = this.#mesh
-    const former = this.nodes[number]
-    if (former !== undefined) {
-      wires.dropMappings(world.lifeAt(former.address))
-      wires.onCrash(world.lifeAt(former.address), false)
-      world.crash(former.address)
+    const previous = this.nodes[number]
+    if (previous !== undefined) {
+      wires.dropMappings(world.processAt(previous.address))
+      wires.onCrash(world.processAt(previous.address), false)
+      world.crash(previous.address)
     }
     const name = `edge${this.#faults.length}`
     const node = new DataNode(world, wires, {
@@ -78,10 +78,10 @@ export class EdgeNodes {
     for (const { address } of this.nodes) this.#mesh.world.resume(address)
   }
 
-  trouble(): void {
+  maybeInjectFault(): void {
     const { addresses, wires, world } = this.#mesh
     const { rng } = world
-    if (this.nodes.length === 0 || !rng.chance(TROUBLE_SHARE)) return
+    if (this.nodes.length === 0 || !rng.chance(FAULT_PROBABILITY)) return
     const number = rng.below(this.nodes.length)
     const { address } = this.nodes[number]!
     const endMs = world.nowMs + rng.between(100, 12_000)
@@ -98,7 +98,7 @@ export class EdgeNodes {
       freeze,
       freeze,
       cut,
-      () => wires.dropMappings(world.lifeAt(address)),
+      () => wires.dropMappings(world.processAt(address)),
       () => this.start(number),
     ]
     faults[rng.below(faults.length)]!()

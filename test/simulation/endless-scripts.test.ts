@@ -12,7 +12,7 @@ import { verbs } from '../../src/transport/verbs.ts'
 import { DataClient, transactionOf } from './data-client.ts'
 import type { DataMesh } from './data-mesh.ts'
 import type { DataNode } from './data-node.ts'
-import { keyAt, repeat, runUntil, runUntilCalm, send, threeNodes } from './data-scenes.ts'
+import { keyAt, repeat, runUntil, runUntilStable, send, threeNodes } from './data-scenes.ts'
 
 /** Requests are split at spaces, so the scripts have tabs. */
 const LOOP = 'while\ttrue\tdo\tend'
@@ -20,7 +20,7 @@ const WRITER = `redis.call('rpush',KEYS[1],'half')redis.call('set',KEYS[1]..'new
 const ROLLED_BACK = /^ERR Script killed.*Nothing was written/
 const REFUSED = /^ERR Script refused/
 
-class Scene {
+class Scenario {
   readonly mesh: DataMesh
   /** A list whose primary is node 0. */
   readonly key: string
@@ -139,7 +139,7 @@ class Scene {
   assertRolledBack(length: number): void {
     const { key, mesh } = this
     runUntil(mesh, 'the script has ended', () => !this.isScriptRunning)
-    runUntilCalm(mesh)
+    runUntilStable(mesh)
     const replies = this.say(2, `LLEN ${key}`, `EXISTS ${key}old`, `EXISTS ${key}new`)
     assert.deepEqual(replies, [String(length), '1', '0'])
     const keepsTombstones = mesh.up.every(({ node }) => node.space.tombstones!.limits.countMax > 0)
@@ -149,187 +149,187 @@ class Scene {
 
 for (const options of [{}, { placement: 'together' }, { hasThread: false }]) {
   test(`a runaway script is rolled back, and every node refuses it: ${JSON.stringify(options)}`, () => {
-    const scene = new Scene(options)
-    const [reply, length] = scene.say(1, `EVAL ${WRITER} 1 ${scene.key}`, `LLEN ${scene.key}`)
+    const scenario = new Scenario(options)
+    const [reply, length] = scenario.say(1, `EVAL ${WRITER} 1 ${scenario.key}`, `LLEN ${scenario.key}`)
     assert.match(reply!, ROLLED_BACK)
     assert.equal(length, '1')
-    scene.assertRolledBack(1)
+    scenario.assertRolledBack(1)
     for (const number of [0, 1, 2]) {
-      const key = options.placement === undefined ? keyAt(scene.mesh, number) : 'any'
-      assert.match(scene.say(1, `EVALSHA ${shaOf(WRITER)} 1 ${key}`)[0]!, REFUSED)
+      const key = options.placement === undefined ? keyAt(scenario.mesh, number) : 'any'
+      assert.match(scenario.say(1, `EVALSHA ${shaOf(WRITER)} 1 ${key}`)[0]!, REFUSED)
     }
   })
 }
 
 test('keys discarded by a rollback do not count as deleted, even if a later tombstone was purged', () => {
-  const scene = new Scene()
-  const { key, mesh } = scene
+  const scenario = new Scenario()
+  const { key, mesh } = scenario
   const { tombstones } = mesh.nodes[0]!.node.space
   tombstones!.limits.countMax = 0
-  assert.deepEqual(scene.say(0, `SET ${key}gone 1`, `DEL ${key}gone`), ['OK', '1'])
+  assert.deepEqual(scenario.say(0, `SET ${key}gone 1`, `DEL ${key}gone`), ['OK', '1'])
   runUntil(mesh, 'the slot has a purge mark', () => tombstones!.purgeMarks.versions.some(Boolean), 1000)
-  assert.match(scene.say(1, `EVAL ${WRITER} 1 ${key}`)[0]!, ROLLED_BACK)
-  scene.assertRolledBack(1)
+  assert.match(scenario.say(1, `EVAL ${WRITER} 1 ${key}`)[0]!, ROLLED_BACK)
+  scenario.assertRolledBack(1)
 })
 
 test('a restarted node also refuses the function, until its library changes or the ban expires', () => {
-  const scene = new Scene()
-  const { key, mesh } = scene
+  const scenario = new Scenario()
+  const { key, mesh } = scenario
   const load = (code: string): string[] =>
-    scene.say(0, [
+    scenario.say(0, [
       'FUNCTION',
       'LOAD',
       'REPLACE',
       `#!lua name=l\nredis.register_function('f', function(KEYS) ${code} end)`,
     ])
   load(WRITER)
-  assert.match(scene.say(2, `FCALL f 1 ${key}`)[0]!, ROLLED_BACK)
-  scene.assertRolledBack(1)
+  assert.match(scenario.say(2, `FCALL f 1 ${key}`)[0]!, ROLLED_BACK)
+  scenario.assertRolledBack(1)
   mesh.crash(1, false)
   mesh.start(1)
-  runUntilCalm(mesh)
-  assert.match(scene.say(1, `FCALL f 1 ${keyAt(mesh, 1)}`)[0]!, REFUSED)
+  runUntilStable(mesh)
+  assert.match(scenario.say(1, `FCALL f 1 ${keyAt(mesh, 1)}`)[0]!, REFUSED)
   load('return 7')
-  assert.deepEqual(scene.say(1, `FCALL f 1 ${key}`), ['7'])
+  assert.deepEqual(scenario.say(1, `FCALL f 1 ${key}`), ['7'])
   load(WRITER)
-  scene.aheadUs += REFUSED_MS * 1000
-  assert.match(scene.say(2, `FCALL f 1 ${key}`)[0]!, ROLLED_BACK)
+  scenario.aheadUs += REFUSED_MS * 1000
+  assert.match(scenario.say(2, `FCALL f 1 ${key}`)[0]!, ROLLED_BACK)
 })
 
 for (const hasThread of [true, false]) {
   test(`a transaction is rolled back with its script, ${hasThread ? 'in' : 'without'} a thread`, () => {
-    const scene = new Scene({ hasThread })
-    const { key } = scene
+    const scenario = new Scenario({ hasThread })
+    const { key } = scenario
     const transaction = transactionOf([`RPUSH ${key} first`, `EVAL ${WRITER} 1 ${key}`, `RPUSH ${key} last`])
-    assert.match(scene.say(1, transaction)[0]!, /^EXECABORT .*Nothing was written/)
-    scene.assertRolledBack(1)
+    assert.match(scenario.say(1, transaction)[0]!, /^EXECABORT .*Nothing was written/)
+    scenario.assertRolledBack(1)
   })
 }
 
 test('earlier writes in the same event loop iteration survive, and a discarded copy does not count toward their quorum', () => {
-  const scene = new Scene()
-  const { key } = scene
+  const scenario = new Scenario()
+  const { key } = scenario
   const earlier = transactionOf([`RPUSH ${key} b`, `SET ${key}other 1`])
-  const [unknown, reply] = scene.say(0, earlier, `EVAL ${WRITER} 1 ${key}`)
+  const [unknown, reply] = scenario.say(0, earlier, `EVAL ${WRITER} 1 ${key}`)
   assert.match(unknown!, /^TIMEOUT /)
   assert.match(reply!, ROLLED_BACK)
-  scene.assertRolledBack(2)
-  assert.equal(send(scene.mesh, 1, `GET ${key}other`), '1')
+  scenario.assertRolledBack(2)
+  assert.equal(send(scenario.mesh, 1, `GET ${key}other`), '1')
 })
 
 test('a blocked reader does not treat a stream discarded by a rollback as deleted', () => {
-  const scene = new Scene()
-  const stream = `${scene.key}stream`
-  scene.say(0, `XGROUP CREATE ${stream} group $ MKSTREAM`)
-  const reader = scene.begin(0, `XREADGROUP GROUP group reader BLOCK 4000 STREAMS ${stream} >`)
-  scene.mesh.world.runFor(100)
-  assert.match(scene.say(0, `EVAL redis.call('xadd',KEYS[1],'*','a',1)${LOOP} 1 ${stream}`)[0]!, ROLLED_BACK)
-  scene.repliesOf(reader)
+  const scenario = new Scenario()
+  const stream = `${scenario.key}stream`
+  scenario.say(0, `XGROUP CREATE ${stream} group $ MKSTREAM`)
+  const reader = scenario.begin(0, `XREADGROUP GROUP group reader BLOCK 4000 STREAMS ${stream} >`)
+  scenario.mesh.world.runFor(100)
+  assert.match(scenario.say(0, `EVAL redis.call('xadd',KEYS[1],'*','a',1)${LOOP} 1 ${stream}`)[0]!, ROLLED_BACK)
+  scenario.repliesOf(reader)
   assert.equal(reader.history[0]!.reply?.type, 'nil-array')
 })
 
 test('concurrent scripts on all nodes are rolled back, because a paused owner still replies', () => {
-  const scene = new Scene()
-  const keys = [scene.key, ...[1, 2].map((number) => `{${keyAt(scene.mesh, number)}}`)]
-  for (const { mesh } of scene.mesh.up) mesh.scripts.rollback.areOwnersUpToDate = () => false
-  const clients = keys.map((key, number) => scene.begin(number, `EVAL ${WRITER} 1 ${key}`))
-  for (const client of clients) assert.match(scene.repliesOf(client)[0]!, ROLLED_BACK)
-  scene.assertRolledBack(1)
+  const scenario = new Scenario()
+  const keys = [scenario.key, ...[1, 2].map((number) => `{${keyAt(scenario.mesh, number)}}`)]
+  for (const { mesh } of scenario.mesh.up) mesh.scripts.rollback.areOwnersUpToDate = () => false
+  const clients = keys.map((key, number) => scenario.begin(number, `EVAL ${WRITER} 1 ${key}`))
+  for (const client of clients) assert.match(scenario.repliesOf(client)[0]!, ROLLED_BACK)
+  scenario.assertRolledBack(1)
 })
 
 test('a replica that lags does not make the primary serve an old value', () => {
-  const scene = new Scene()
-  const { key, mesh } = scene
-  scene.letReplicaLag()
-  const client = scene.begin(0, `EVAL ${WRITER} 1 ${key}`)
-  runUntil(mesh, 'the script runs', () => scene.isScriptRunning, 1)
-  runUntil(mesh, 'the script has ended', () => !scene.isScriptRunning, 1)
+  const scenario = new Scenario()
+  const { key, mesh } = scenario
+  scenario.letReplicaLag()
+  const client = scenario.begin(0, `EVAL ${WRITER} 1 ${key}`)
+  runUntil(mesh, 'the script runs', () => scenario.isScriptRunning, 1)
+  runUntil(mesh, 'the script has ended', () => !scenario.isScriptRunning, 1)
   // The only other copy of the write is currently unreachable.
   mesh.world.pause(mesh.addresses[2]!)
-  assert.match(scene.repliesOf(client)[0]!, ROLLED_BACK)
+  assert.match(scenario.repliesOf(client)[0]!, ROLLED_BACK)
   assert.match(send(mesh, 0, `LLEN ${key}`), /^-/)
   mesh.world.resume(mesh.addresses[2]!)
-  scene.assertRolledBack(2)
+  scenario.assertRolledBack(2)
 })
 
 test('the last copy of a committed write is not discarded', () => {
-  const scene = new Scene()
-  const { key, mesh } = scene
-  scene.letReplicaLag()
-  scene.begin(0, `EVAL ${WRITER} 1 ${key}`)
-  runUntil(mesh, 'the script runs', () => scene.isScriptRunning, 1)
+  const scenario = new Scenario()
+  const { key, mesh } = scenario
+  scenario.letReplicaLag()
+  scenario.begin(0, `EVAL ${WRITER} 1 ${key}`)
+  runUntil(mesh, 'the script runs', () => scenario.isScriptRunning, 1)
   mesh.crash(2, true)
   mesh.world.runFor(15_000)
-  assert.ok(scene.isScriptRunning)
+  assert.ok(scenario.isScriptRunning)
   assert.equal(mesh.nodes[0]!.mesh.readiness.isReady, false)
-  scene.isEnding = true
+  scenario.isEnding = true
   mesh.start(2)
-  runUntilCalm(mesh)
+  runUntilStable(mesh)
   assert.equal(send(mesh, 1, `LINDEX ${key} 1`), 'b')
 })
 
 test('while an owner is down the script is rolled back, and only its slot waits for that owner', () => {
-  const scene = new Scene()
-  const { key, mesh } = scene
+  const scenario = new Scenario()
+  const { key, mesh } = scenario
   const other = keyAt(mesh, 1)
   mesh.crash(2, false)
   mesh.world.runFor(3000)
-  assert.match(scene.say(1, `EVAL ${WRITER} 1 ${key}`)[0]!, ROLLED_BACK)
+  assert.match(scenario.say(1, `EVAL ${WRITER} 1 ${key}`)[0]!, ROLLED_BACK)
   assert.equal(send(mesh, 0, `SET ${other} 1`), 'OK')
   mesh.start(2)
-  scene.assertRolledBack(1)
+  scenario.assertRolledBack(1)
 })
 
 test('a script whose effects fill the memory is rolled back before busy-timeout', () => {
-  const scene = new Scene()
-  const { config } = scene.mesh.nodes[0]!.node.state
+  const scenario = new Scenario()
+  const { config } = scenario.mesh.nodes[0]!.node.state
   config.set('busy-timeout', '600')
   config.set('maxmemory', '100mb')
   config.set('request-memory-limit', '0')
   config.set('proto-max-bulk-len', '16mb')
   const script = `local\tv=('x'):rep(2^24)for\ti=1,5\tdo\tredis.call('set',KEYS[1],v)end\t${LOOP}`
-  scene.stepUs = 500
-  assert.match(scene.say(0, `EVAL ${script} 1 ${scene.key}`)[0]!, ROLLED_BACK)
-  scene.assertRolledBack(1)
+  scenario.stepUs = 500
+  assert.match(scenario.say(0, `EVAL ${script} 1 ${scenario.key}`)[0]!, ROLLED_BACK)
+  scenario.assertRolledBack(1)
 })
 
 test('a script that keeps writing moves to the thread after 0.8 s, and is rolled back', () => {
-  const scene = new Scene()
-  scene.stepUs = 40
+  const scenario = new Scenario()
+  scenario.stepUs = 40
   const script = WRITER.replace(LOOP, "while\ttrue\tdo\tredis.call('incr',KEYS[1]..'new')end")
-  const client = scene.begin(0, `EVAL ${script} 1 ${scene.key}`)
-  runUntil(scene.mesh, 'the script has moved', () => scene.isScriptRunning, 10)
-  assert.equal(Math.floor(scene.aheadUs / 100_000), 8)
-  assert.match(scene.repliesOf(client)[0]!, ROLLED_BACK)
-  scene.assertRolledBack(1)
+  const client = scenario.begin(0, `EVAL ${script} 1 ${scenario.key}`)
+  runUntil(scenario.mesh, 'the script has moved', () => scenario.isScriptRunning, 10)
+  assert.equal(Math.floor(scenario.aheadUs / 100_000), 8)
+  assert.match(scenario.repliesOf(client)[0]!, ROLLED_BACK)
+  scenario.assertRolledBack(1)
 })
 
 test('with too many keys to query, the script is rolled back if all owners are up to date', () => {
-  const scene = new Scene()
-  scene.mesh.nodes[0]!.mesh.scripts.rollback.limits.keysMax = 2
-  const client = scene.begin(0, `EVAL ${WRITER} 1 ${scene.key}`)
-  scene.mesh.world.runFor(2000)
-  assert.ok(scene.isScriptRunning)
-  assert.match(scene.repliesOf(client)[0]!, ROLLED_BACK)
-  scene.assertRolledBack(1)
+  const scenario = new Scenario()
+  scenario.mesh.nodes[0]!.mesh.scripts.rollback.limits.keysMax = 2
+  const client = scenario.begin(0, `EVAL ${WRITER} 1 ${scenario.key}`)
+  scenario.mesh.world.runFor(2000)
+  assert.ok(scenario.isScriptRunning)
+  assert.match(scenario.repliesOf(client)[0]!, ROLLED_BACK)
+  scenario.assertRolledBack(1)
 })
 
 test("other clients' transfers stay atomic, and no acknowledged transfer is lost", () => {
-  const scene = new Scene()
-  const { key, mesh } = scene
+  const scenario = new Scenario()
+  const { key, mesh } = scenario
   const transfer = `EVAL redis.call('decr',KEYS[1])return(redis.call('incr',KEYS[2])) 2 ${key}a ${key}b`
   let confirmedCount = 0
   for (let round = 0; round < 4; round++) {
     const clients = [0, 0, 1, 1, 2, 2].map((number) => repeat(mesh, number, transfer, 20))
     const script = `redis.call('incrby',KEYS[1],1000)${LOOP}--${round}`
-    assert.match(scene.say(round % 3, `EVAL ${script} 1 ${key}a`)[0]!, ROLLED_BACK)
+    assert.match(scenario.say(round % 3, `EVAL ${script} 1 ${key}a`)[0]!, ROLLED_BACK)
     for (const client of clients)
-      confirmedCount += scene.repliesOf(client).filter((reply) => /^\d+$/.test(reply)).length
+      confirmedCount += scenario.repliesOf(client).filter((reply) => /^\d+$/.test(reply)).length
   }
-  const [a, b] = scene.say(1, `GET ${key}a`, `GET ${key}b`).map(Number)
+  const [a, b] = scenario.say(1, `GET ${key}a`, `GET ${key}b`).map(Number)
   assert.equal(a, -b!)
   assert.ok(confirmedCount > 0 && b! >= confirmedCount, `${b} of ${confirmedCount}`)
-  scene.assertRolledBack(1)
+  scenario.assertRolledBack(1)
 })
 
 for (const [where, number] of [
@@ -337,25 +337,25 @@ for (const [where, number] of [
   ['a replica', 2],
 ] as const) {
   test(`scripts that have waited for a failover move to the thread, and keep their order: at ${where}`, () => {
-    const scene = new Scene({ placement: 'together' })
-    const { key, mesh } = scene
-    scene.isEnding = true
-    const resume = scene.stallFailover()
+    const scenario = new Scenario({ placement: 'together' })
+    const { key, mesh } = scenario
+    scenario.isEnding = true
+    const resume = scenario.stallFailover()
     const push = (value: number): string => `RPUSH ${key} ${value}`
     const script = `EVAL ${LOOP} 1 ${key}`
     // Each client has a frame of its own.
     const clients = [[script, push(1), script, push(2)], ['MULTI', script, push(3), 'EXEC'], [push(4)]].map(
       (requests) => {
-        const client = scene.begin(number, ...requests)
+        const client = scenario.begin(number, ...requests)
         mesh.world.runFor(30)
         return client
       },
     )
     assert.equal(mesh.nodes[1]!.mesh.routing.parking.count, 3)
     resume()
-    const [first] = clients.map((client) => scene.repliesOf(client))
-    assert.deepEqual([first![0], first![2], scene.moveCount], ['ended', 'ended', 3])
-    const values = scene.say(2, ...[1, 2, 3, 4].map((at) => `LINDEX ${key} ${at}`))
+    const [first] = clients.map((client) => scenario.repliesOf(client))
+    assert.deepEqual([first![0], first![2], scenario.moveCount], ['ended', 'ended', 3])
+    const values = scenario.say(2, ...[1, 2, 3, 4].map((at) => `LINDEX ${key} ${at}`))
     // The next frame may hold the next requests of the same client, so frames never overtake each other.
     assert.deepEqual(number === 2 ? values : values.sort(), ['1', '2', '3', '4'])
   })
@@ -363,11 +363,11 @@ for (const [where, number] of [
 
 for (const placement of ['together', 'spread'])
   test(`a transaction or script that exceeds request-memory-limit is rolled back (${placement})`, () => {
-    const scene = new Scene({ placement })
-    const { key } = scene
-    scene.stepUs = 0
-    assert.deepEqual(scene.say(1, 'CONFIG SET request-memory-limit 1mb'), ['OK'])
-    scene.mesh.world.runFor(100)
+    const scenario = new Scenario({ placement })
+    const { key } = scenario
+    scenario.stepUs = 0
+    assert.deepEqual(scenario.say(1, 'CONFIG SET request-memory-limit 1mb'), ['OK'])
+    scenario.mesh.world.runFor(100)
     const writes = [
       `RPUSH ${key} half`,
       `DEL ${key}old`,
@@ -375,26 +375,26 @@ for (const placement of ['together', 'spread'])
     ]
     const script = writes.map((write) => `redis.call('${write.replaceAll(' ', "','")}')`).join('')
     for (const requests of [['MULTI', ...writes, 'EXEC'], [`EVAL ${script} 1 ${key}`]]) {
-      assert.match(scene.say(1, ...requests).at(-1)!, /request-memory-limit allows\. Nothing was written/)
+      assert.match(scenario.say(1, ...requests).at(-1)!, /request-memory-limit allows\. Nothing was written/)
       const reads = [`LLEN ${key}`, `GET ${key}old`, `EXISTS ${key}1 ${key}2 ${key}3`]
-      assert.deepEqual(scene.say(2, ...reads), ['1', '1', '0'])
-      runUntilCalm(scene.mesh)
+      assert.deepEqual(scenario.say(2, ...reads), ['1', '1', '0'])
+      runUntilStable(scenario.mesh)
     }
   })
 
 test('a transaction over its budget is reported as discarded only if all its changes were undone', () => {
-  const scene = new Scene({ placement: 'together' })
-  const { key } = scene
-  scene.stepUs = 0
-  scene.say(1, 'CONFIG SET request-memory-limit 1mb')
-  scene.mesh.world.runFor(100)
+  const scenario = new Scenario({ placement: 'together' })
+  const { key } = scenario
+  scenario.stepUs = 0
+  scenario.say(1, 'CONFIG SET request-memory-limit 1mb')
+  scenario.mesh.world.runFor(100)
   const writes = [1, 2, 3, 4].map((n) => `SETRANGE ${key}${n} 400000 x`)
-  const execWith = (first: string): string => scene.say(1, 'MULTI', first, ...writes, 'EXEC').at(-1)!
+  const execWith = (first: string): string => scenario.say(1, 'MULTI', first, ...writes, 'EXEC').at(-1)!
   for (const first of ['FLUSHALL', 'SWAPDB 0 1', `RENAME ${key}old ${key}new`]) {
     assert.match(execWith(first), /Nothing was written/, first)
-    assert.deepEqual(scene.say(2, `GET ${key}old`, `EXISTS ${key}1 ${key}new`), ['1', '0'], first)
-    runUntilCalm(scene.mesh)
+    assert.deepEqual(scenario.say(2, `GET ${key}old`, `EXISTS ${key}1 ${key}new`), ['1', '0'], first)
+    runUntilStable(scenario.mesh)
   }
   assert.doesNotMatch(execWith('FUNCTION FLUSH'), /EXECABORT/)
-  assert.deepEqual(scene.say(2, `EXISTS ${key}1`, `EXISTS ${key}4`), ['1', '0'])
+  assert.deepEqual(scenario.say(2, `EXISTS ${key}1`, `EXISTS ${key}4`), ['1', '0'])
 })

@@ -10,7 +10,7 @@ import {
   ownerCountAt,
   repeat,
   runUntil,
-  runUntilCalm,
+  runUntilStable,
   SPREAD,
   send,
   threeNodes,
@@ -38,7 +38,7 @@ test('a briefly partitioned owner does not resurrect the previous value of an ex
   mesh.crash(0, true)
   mesh.world.heal()
   mesh.start(0)
-  runUntilCalm(mesh)
+  runUntilStable(mesh)
   assert.equal(send(mesh, 2, `GET ${key}`), 'nil')
 })
 
@@ -51,15 +51,15 @@ test('a node removed from the mesh does not resurrect the previous value of an e
   assert.equal(send(mesh, 0, `SET ${key} new PX 50`), 'OK')
   mesh.world.runFor(ABSENCE_MS)
   mesh.world.heal()
-  runUntilCalm(mesh)
+  runUntilStable(mesh)
   assert.equal(send(mesh, 2, `GET ${key}`), 'nil')
 })
 
 function hasTombstone(mesh: DataMesh, number: number, key: string): boolean {
-  return mesh.nodes[number]!.node.space.tombstones!.look(0, Buffer.from(key), 0, key.length)
+  return mesh.nodes[number]!.node.space.tombstones!.lookup(0, Buffer.from(key), 0, key.length)
 }
 
-// Guards src/replication/owner-queries/digest-query-codec.ts, `hasNews`. Without these tombstones, a rolling restart
+// Guards src/replication/owner-queries/digest-query-codec.ts, `hasDataToPull`. Without these tombstones, a rolling restart
 // would leave nothing that refutes the older value of a node that is away.
 test('a restarted node fetches the tombstones of expired keys, even for slots whose entries already match', () => {
   const mesh = threeNodes()
@@ -70,7 +70,7 @@ test('a restarted node fetches the tombstones of expired keys, even for slots wh
   const writers = tags.map((tag) => repeat(mesh, 0, `SET ${tag}hot 1`))
   mesh.crash(2, false)
   mesh.start(2)
-  runUntilCalm(mesh)
+  runUntilStable(mesh)
   for (const writer of writers) writer.isStopped = true
   assert.deepEqual(
     tags.filter((tag) => !hasTombstone(mesh, 2, `${tag}expired`)),
@@ -86,6 +86,6 @@ test('a node that restarts learns of an expiry that no owner has acted on yet', 
   mesh.world.runFor(100)
   mesh.crash(2, false)
   mesh.start(2)
-  runUntilCalm(mesh)
+  runUntilStable(mesh)
   assert.equal(hasTombstone(mesh, 2, 'key'), true)
 })

@@ -5,15 +5,15 @@ import { STALL_MS } from '../../src/node/snapshot-export.ts'
 import { FOOTER_BYTES } from '../../src/rdb/rdb-bytes.ts'
 import { firstSeeds, seeded } from '../support/seeded.ts'
 import { sized } from '../support/thorough.ts'
-import { sceneOf } from './client-scene.ts'
+import { createClientFixture } from './client-scene.ts'
 import { runData } from './data.ts'
 import type { DataMesh } from './data-mesh.ts'
 import type { DataNode } from './data-node.ts'
-import { story } from './data-report.ts'
-import { runUntil, runUntilCalm } from './data-scenes.ts'
+import { formatFailure } from './data-report.ts'
+import { runUntil, runUntilStable } from './data-scenes.ts'
 import { EdgeNodes } from './edge-nodes.ts'
 import { ExportedBank, SimulatedExport } from './exports.ts'
-import { CHANGES, HELD_UP, LOST_FRAMES, TROUBLES, withSwitches } from './troubles.ts'
+import { MEMBERSHIP_FAULTS, BUSY_FAULTS, LINK_STALL_FAULTS, DEFAULT_FAULTS, withSwitches } from './troubles.ts'
 
 const KEYS = Array.from({ length: 30 }, (_, at) => `key:${at}`)
 const setAll = (value: string): string[] => ['MSET', ...KEYS.flatMap((key) => [key, value])]
@@ -22,11 +22,11 @@ seeded(
   'under every fault an export has the exact sums, every acknowledged transfer, and none that is rolled back',
   firstSeeds(sized(3, 60)),
   (seed) => {
-    const [isTogether, switches] = [seed % 3 !== 0, seed % 3 === 2]
-    const bank = new ExportedBank({ isTogether, switches, hasSmallFrames: false })
-    const kinds = [TROUBLES, CHANGES, HELD_UP, LOST_FRAMES][seed % 4]!
+    const [isSinglePrimary, switches] = [seed % 3 !== 0, seed % 3 === 2]
+    const bank = new ExportedBank({ isSinglePrimary: isSinglePrimary, switches, hasSmallFrames: false })
+    const kinds = [DEFAULT_FAULTS, MEMBERSHIP_FAULTS, BUSY_FAULTS, LINK_STALL_FAULTS][seed % 4]!
     const report = runData({ seed, kinds: switches ? withSwitches(kinds) : kinds }, bank)
-    if (report.violations.length > 0) assert.fail(story(report))
+    if (report.violations.length > 0) assert.fail(formatFailure(report))
     assert.ok(bank.completedCount > 0)
   },
 )
@@ -52,9 +52,9 @@ function stalledExport(mesh: DataMesh, node: DataNode): SimulatedExport {
 const openCount = (mesh: DataMesh): number => mesh.up.reduce((sum, { node }) => sum + node.snapshots.count, 0)
 
 test('the primary, a replica, a standby and an edge node export at the same time', () => {
-  const { at, mesh, primary } = sceneOf(() => ({ placement: 'together' }), 4)
+  const { at, mesh, primary } = createClientFixture(() => ({ placement: 'together' }), 4)
   const edges = new EdgeNodes(mesh, 1)
-  runUntil(mesh, 'the edge node serves', () => edges.areCalm)
+  runUntil(mesh, 'the edge node serves', () => edges.areStable)
   const client = at(primary)
   client.call(setAll('old'))
   const jobs = [edges.nodes[0]!, ...mesh.up].map((node) => stalledExport(mesh, node))
@@ -69,20 +69,20 @@ test('the primary, a replica, a standby and an edge node export at the same time
 })
 
 test('an export survives a switch to sharded mode that moves its slots away, and a later export is per slot', () => {
-  const { at, mesh, primary, replica } = sceneOf(() => ({ placement: 'together' }), 4, 2)
+  const { at, mesh, primary, replica } = createClientFixture(() => ({ placement: 'together' }), 4, 2)
   at(primary).call(setAll('old'))
   const job = stalledExport(mesh, mesh.nodes[replica]!)
   const { mesh: source, node } = mesh.nodes[primary]!
-  source.placing.order('spread')
+  source.placementController.setMode('spread')
   runUntil(mesh, 'the primary has dropped keys', () => node.space.totalKeyCount() < KEYS.length)
-  runUntilCalm(mesh)
+  runUntilStable(mesh)
   at(replica).call(setAll('new'))
   assert.equal(outcomeOf(mesh, job), 'all-keys: 30 keys, old')
   assert.equal(outcomeOf(mesh, new SimulatedExport(mesh.nodes[replica]!)), 'per-slot: 30 keys, new')
 })
 
 test('an export fails if its primary dies, and the next one waits for the failover', () => {
-  const { at, mesh, primary, replica } = sceneOf()
+  const { at, mesh, primary, replica } = createClientFixture()
   at(primary).call(setAll('old'))
   const job = stalledExport(mesh, mesh.nodes[replica]!)
   mesh.crash(primary, true)
@@ -92,7 +92,7 @@ test('an export fails if its primary dies, and the next one waits for the failov
 })
 
 test('a partitioned primary exports neither stale values nor its uncommitted writes', () => {
-  const { at, mesh, primary } = sceneOf()
+  const { at, mesh, primary } = createClientFixture()
   const client = at(primary)
   client.call(setAll('old'))
   mesh.isolate(mesh.addresses[primary]!, true)
@@ -103,7 +103,7 @@ test('a partitioned primary exports neither stale values nor its uncommitted wri
 })
 
 test('the primary drops the snapshot of a client that has vanished or stalls, or whose node has died', () => {
-  const { mesh, replica } = sceneOf()
+  const { mesh, replica } = createClientFixture()
   const vanished = stalledExport(mesh, mesh.nodes[replica]!)
   vanished.isConnected = false
   mesh.world.runFor(100)
@@ -118,19 +118,19 @@ test('the primary drops the snapshot of a client that has vanished or stalls, or
 })
 
 test('the user of an edge key needs SYNC and all keys to export', () => {
-  const { at, mesh, primary } = sceneOf(() => ({ 'mesh-secret': 'a secret of the simulated mesh' }))
+  const { at, mesh, primary } = createClientFixture(() => ({ 'mesh-secret': 'a secret of the simulated mesh' }))
   const admin = at(primary)
   admin.call(setAll('old'))
   admin.call('ACL SETUSER lambda on')
   const edges = new EdgeNodes(mesh, 1, 'lambda')
-  runUntil(mesh, 'the edge node serves', () => edges.areCalm)
+  runUntil(mesh, 'the edge node serves', () => edges.areStable)
   for (const [rules, outcome] of [
     ['+@all -sync ~*', /^NOPERM/],
     ['+@all ~key:*', /^NOPERM/],
     ['+sync ~*', /^all-keys: 30 keys/],
   ] as const) {
     admin.call(`ACL SETUSER lambda reset on ${rules}`)
-    runUntil(mesh, 'the edge node serves', () => edges.areCalm)
+    runUntil(mesh, 'the edge node serves', () => edges.areStable)
     assert.match(outcomeOf(mesh, new SimulatedExport(edges.nodes[0]!)), outcome)
   }
 })

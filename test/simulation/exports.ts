@@ -1,11 +1,11 @@
 /* Exports in a simulated mesh, and a bank workload whose exports are audited like any other read. */
 import { QUEUED_BYTES_MAX, SnapshotExport } from '../../src/node/snapshot-export.ts'
-import { NodeStage } from '../commands/node-stage.ts'
+import { NodeHarness } from '../commands/node-stage.ts'
 import { type LoadedFile, loadFile } from '../rdb/loaded-file.ts'
 import { type Reply, ReplyParser } from '../support/reply.ts'
 import { SimulatedRandom } from '../support/simulated-random.ts'
 import { Bank } from './bank.ts'
-import { type Accounts, defectIn, ledgerIn, ledgerLineOf, pick } from './bank-accounts.ts'
+import { type Accounts, checkBalances, ledgerIn, ledgerLineOf, pick } from './bank-accounts.ts'
 import type { DataMesh } from './data-mesh.ts'
 import type { DataNode } from './data-node.ts'
 import type { Operation } from './history.ts'
@@ -37,7 +37,7 @@ export class SimulatedExport {
 /** Starts an export at a random node about twice a second while the faults last. Most clients stall for a while. */
 export class ExportedBank extends Bank {
   readonly #exports: { readonly startMs: number; readonly job: SimulatedExport }[] = []
-  readonly #restored = new NodeStage()
+  readonly #restored = new NodeHarness()
   #isOver = false
 
   get completedCount(): number {
@@ -62,13 +62,13 @@ export class ExportedBank extends Bank {
     start()
   }
 
-  override onTroublesOver(mesh: DataMesh): void {
+  override onFaultsHealed(mesh: DataMesh): void {
     this.#isOver = true
-    super.onTroublesOver(mesh)
+    super.onFaultsHealed(mesh)
   }
 
-  override judge(history: readonly Operation[]): ReturnType<Workload['judge']> {
-    const violations = [...super.judge(history).violations]
+  override check(history: readonly Operation[]): ReturnType<Workload['check']> {
+    const violations = [...super.check(history).violations]
     for (const { job, startMs } of this.#exports) {
       if (typeof job.result === 'string' && job.result.includes('bug')) violations.push(job.result)
       if (typeof job.result !== 'object') continue
@@ -85,31 +85,31 @@ export class ExportedBank extends Bank {
   }
 
   #restore({ keys }: LoadedFile): void {
-    this.#restored.say('FLUSHALL')
+    this.#restored.run('FLUSHALL')
     for (const { name, payload } of keys.values())
-      this.#restored.say('RESTORE', name.toString('latin1'), '0', payload.toString('latin1'))
+      this.#restored.run('RESTORE', name.toString('latin1'), '0', payload.toString('latin1'))
   }
 
   #audit({ prefix, reads }: Accounts, history: readonly Operation[], startMs: number): string | undefined {
     const ledgers = [`LRANGE ${prefix}g0 0 -1`, `LRANGE ${prefix}g1 0 -1`, `XRANGE ${prefix}x0 - +`]
     const replies = [...reads, ...ledgers].map((line) => {
       const parser = new ReplyParser()
-      parser.feed(Buffer.from(this.#restored.say(...line.split(' ')), 'latin1'))
+      parser.feed(Buffer.from(this.#restored.run(...line.split(' ')), 'latin1'))
       return parser.next()!
     })
-    const defect = defectIn(replies)
-    if (defect !== undefined) return defect
+    const problem = checkBalances(replies)
+    if (problem !== undefined) return problem
     const exported = new Set(ledgerIn(replies))
-    const operations = history.filter(({ words }) => words.some((word) => word.includes(prefix)))
-    for (const { outcome, returnedMs, words } of operations) {
-      const line = ledgerLineOf(words)
+    const operations = history.filter(({ args }) => args.some((arg) => arg.includes(prefix)))
+    for (const { outcome, returnedMs, args } of operations) {
+      const line = ledgerLineOf(args)
       if (line !== undefined && outcome === 'done' && returnedMs < startMs && !exported.has(line))
         return `lacks the acknowledged transfer ${line}`
     }
     const lastAudit = operations.at(-1)!
     if (lastAudit.outcome !== 'done') return undefined
-    const lasting = new Set(ledgerIn(lastAudit.reply!.value as Reply[]))
-    const undone = [...exported].find((line) => !lasting.has(line))
-    return undone && `has the transfer ${undone}, which was rolled back`
+    const surviving = new Set(ledgerIn(lastAudit.reply!.value as Reply[]))
+    const rolledBack = [...exported].find((line) => !surviving.has(line))
+    return rolledBack && `has the transfer ${rolledBack}, which was rolled back`
   }
 }

@@ -5,10 +5,10 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { PERMIT_WINDOW_MS } from '../../src/routing/forwarding/fencing.ts'
 import { encodeRequest } from '../support/reply.ts'
-import { connect, type Directives, sceneOf } from './client-scene.ts'
+import { connect, type Directives, createClientFixture } from './client-scene.ts'
 import { runData } from './data.ts'
 import type { DataMesh } from './data-mesh.ts'
-import { isPrimary, keyAt, runUntil, runUntilCalm } from './data-scenes.ts'
+import { isPrimary, keyAt, runUntil, runUntilStable } from './data-scenes.ts'
 import { EdgeNodes } from './edge-nodes.ts'
 import { FENCING_RULES } from './fencing-rules.ts'
 
@@ -23,17 +23,17 @@ const CONFIGURATIONS: Readonly<Record<string, Directives>> = {
 
 /** Creates a stable three-node mesh and a key served by the node `primary`. */
 function setUp(directives: Directives = {}, without?: Rule) {
-  const scene = sceneOf(() => directives)
-  const { mesh } = scene
-  const primary = directives.placement === 'spread' ? 0 : scene.primary
+  const scenario = createClientFixture(() => directives)
+  const { mesh } = scenario
+  const primary = directives.placement === 'spread' ? 0 : scenario.primary
   const [replica, other] = [(primary + 1) % 3, (primary + 2) % 3]
   if (without !== undefined) for (const node of mesh.up) FENCING_RULES[without](node)
-  return { ...scene, primary, replica, other, key: keyAt(mesh, primary) }
+  return { ...scenario, primary, replica, other, key: keyAt(mesh, primary) }
 }
 
 function startEdge(mesh: DataMesh, without?: Rule) {
   const edges = new EdgeNodes(mesh, 1)
-  runUntil(mesh, 'the edge node is ready', () => edges.areCalm)
+  runUntil(mesh, 'the edge node is ready', () => edges.areStable)
   if (without !== undefined) FENCING_RULES[without](edges.nodes[0]!)
   return edges.nodes[0]!
 }
@@ -49,7 +49,7 @@ function awaitUnknownOutcome(mesh: DataMesh, client: Client): number {
 /** Long enough for every retransmission, and for the repair of all copies. */
 function settle(mesh: DataMesh): void {
   mesh.world.runFor(5000)
-  runUntilCalm(mesh)
+  runUntilStable(mesh)
   runUntil(mesh, 'the copies are equal', () => mesh.slotsThatDiffer().length === 0, 1000)
 }
 
@@ -63,7 +63,7 @@ function keepBusy(mesh: DataMesh, number: number, durationMs: number): void {
   mesh.world.pause(mesh.addresses[number]!)
   for (let busyMs = 200; busyMs <= durationMs; busyMs += 200) {
     mesh.world.runFor(200)
-    mesh.nodes[number]!.sayBusy(busyMs)
+    mesh.nodes[number]!.sendBusyNotices(busyMs)
   }
   mesh.world.resume(mesh.addresses[number]!)
 }
@@ -182,9 +182,9 @@ test('a new term fences a delayed write, even if the monotonic clock of the prim
     client.send(`SET ${key} old`)
     awaitUnknownOutcome(mesh, client)
     at(replica).call(`SET ${key} new`)
-    mesh.world.lifeAt(address).suspendedMs += mesh.world.nowMs - suspendedAtMs
+    mesh.world.processAt(address).suspendedMs += mesh.world.nowMs - suspendedAtMs
     mesh.world.resume(address)
-    runUntil(mesh, 'the primary serves again', () => mesh.isCalm, 10)
+    runUntil(mesh, 'the primary serves again', () => mesh.isStable, 10)
     mesh.wires.setRejecting(edge.address, address, true)
     mesh.world.mend(edge.address, address)
     settle(mesh)
@@ -265,10 +265,10 @@ test('after a pause, a data node drops the unread writes of clients that have hu
     ['primary', false],
     ['replica', true],
   ] as const) {
-    const scene = setUp()
-    const { at, key, mesh, other } = scene
-    const address = mesh.addresses[scene[role]]!
-    const [leaving, staying] = [at(scene[role]), at(scene[role])]
+    const scenario = setUp()
+    const { at, key, mesh, other } = scenario
+    const address = mesh.addresses[scenario[role]]!
+    const [leaving, staying] = [at(scenario[role]), at(scenario[role])]
     mesh.world.pause(address)
     leaving.send(`SET ${key} old`)
     staying.send('SET kept 1')
@@ -276,7 +276,7 @@ test('after a pause, a data node drops the unread writes of clients that have hu
     mesh.world.runFor(1600)
     leaving.close()
     mesh.world.runFor(10)
-    if (isClockStopped) mesh.world.lifeAt(address).suspendedMs += 1610
+    if (isClockStopped) mesh.world.processAt(address).suspendedMs += 1610
     mesh.world.resume(address)
     assert.equal(staying.take(), '+OK')
     settle(mesh)
@@ -323,7 +323,7 @@ test('a delivered element is not put back when a firewall refuses connections bu
   mesh.world.cut(from, to)
   producer.call(`RPUSH ${key} job`)
   assert.equal(worker.take(), `["${key}", "job"]`)
-  mesh.wires.dropUnsent(mesh.world.lifeAt(from))
+  mesh.wires.dropUnsent(mesh.world.processAt(from))
   mesh.wires.setRejecting(from, to, true)
   mesh.wires.resetConnections(from, to, true)
   mesh.world.mend(from, to)

@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { digestOfAll } from '../../src/commands/server/debug.ts'
-import { sceneOf } from './client-scene.ts'
-import { runUntilCalm } from './data-scenes.ts'
+import { createClientFixture } from './client-scene.ts'
+import { runUntilStable } from './data-scenes.ts'
 
 test('a field expires on all nodes without a command, and a replica never returns it once expired', () => {
-  const { at, mesh, replica } = sceneOf()
+  const { at, mesh, replica } = createClientFixture()
   const client = at(replica)
   client.call('HSET h stays 1')
   client.call('HSETEX h PX 1000 FIELDS 1 ends 5')
@@ -23,7 +23,7 @@ test('a field expires on all nodes without a command, and a replica never return
 })
 
 test('fields keep their expiry through a failover, and a node that starts empty gets all new types', () => {
-  const { at, mesh, primary, replica } = sceneOf()
+  const { at, mesh, primary, replica } = createClientFixture()
   const client = at(replica)
   for (const line of [
     'HSET h stays 1',
@@ -38,14 +38,14 @@ test('fields keep their expiry through a failover, and a node that starts empty 
   mesh.crash(primary, false)
   mesh.world.runFor(20_000)
   mesh.start(primary)
-  runUntilCalm(mesh)
+  runUntilStable(mesh)
   assert.match(at(primary).call('HTTL h FIELDS 3 stays soon late'), /^\[:-1, :-2, :5\d\d\]$/)
   assert.equal(at(primary).call('JSON.GET j'), '"[1,2]"')
   assert.equal(new Set(mesh.up.map(({ node }) => digestOfAll(node.space))).size, 1)
 })
 
 test('min-replicas-to-write refuses writes while a replica is missing', () => {
-  const { at, mesh, other, replica } = sceneOf(() => ({ 'min-replicas-to-write': '2' }))
+  const { at, mesh, other, replica } = createClientFixture(() => ({ 'min-replicas-to-write': '2' }))
   const client = at(replica)
   assert.equal(client.call('SET k 1'), '+OK')
   mesh.crash(other, false)
@@ -53,6 +53,6 @@ test('min-replicas-to-write refuses writes while a replica is missing', () => {
   assert.match(client.call('SET k 2'), /^-NOREPLICAS /)
   assert.equal(client.call('GET k'), '"1"')
   mesh.start(other)
-  runUntilCalm(mesh)
+  runUntilStable(mesh)
   assert.equal(client.call('SET k 3'), '+OK')
 })

@@ -17,8 +17,8 @@ function shuffled(prng: Prng, numbers: readonly number[]): number[] {
 }
 
 /** Counts the meshes that were bootstrapped. Only the first member of a mesh assigns up-number 1. */
-function foundings(mesh: SimulatedMesh): number {
-  const births = mesh.heardOf('member_up').flatMap(({ event }) => {
+function bootstrapCount(mesh: SimulatedMesh): number {
+  const births = mesh.eventsOf('member_up').flatMap(({ event }) => {
     return 'member' in event && event.member.upNumber === 1
       ? [`${event.member.id} ${event.member.birth}`]
       : []
@@ -36,10 +36,10 @@ test('seed nodes that start within half a second form exactly one mesh within tw
       startsPerSecond: 10,
       seedsOf: (index) => orders[index]!,
     })
-    assert.ok(mesh.formWhole(2000), `seed ${seed}: no mesh after two seconds`)
+    assert.ok(mesh.form(2000), `seed ${seed}: no mesh after two seconds`)
     mesh.world.runFor(10_000)
-    assert.ok(mesh.isWhole, `seed ${seed}`)
-    assert.equal(foundings(mesh), 1, `seed ${seed}`)
+    assert.ok(mesh.isConverged, `seed ${seed}`)
+    assert.equal(bootstrapCount(mesh), 1, `seed ${seed}`)
   }
 })
 
@@ -48,12 +48,12 @@ test('if the first seed node is down, the others form one mesh and it joins late
     const mesh = new SimulatedMesh({ seed, size: SIZE, seedsOf: () => EACH.map(addressOf) })
     mesh.world.runFor(5)
     mesh.crash(0)
-    assert.ok(mesh.formWhole(8000), `seed ${seed}: no mesh without the first seed`)
+    assert.ok(mesh.form(8000), `seed ${seed}: no mesh without the first seed`)
     mesh.start(0)
-    assert.ok(mesh.formWhole(8000), `seed ${seed}: the first seed does not join`)
+    assert.ok(mesh.form(8000), `seed ${seed}: the first seed does not join`)
     mesh.world.runFor(10_000)
-    assert.ok(mesh.isWhole, `seed ${seed}`)
-    assert.equal(foundings(mesh), 1, `seed ${seed}`)
+    assert.ok(mesh.isConverged, `seed ${seed}`)
+    assert.equal(bootstrapCount(mesh), 1, `seed ${seed}`)
   }
 })
 
@@ -66,14 +66,14 @@ test('restarted seed nodes rejoin a running mesh, even if all of them restart si
       seedsOf: () => seeds,
       membership: { heartbeats: {} },
     })
-    assert.ok(mesh.formWhole(), `seed ${seed}`)
+    assert.ok(mesh.form(), `seed ${seed}`)
     mesh.crash(0)
     mesh.start(0)
     mesh.world.runFor(5000)
-    assert.ok(mesh.formWhole(), `seed ${seed}: one seed`)
+    assert.ok(mesh.form(), `seed ${seed}: one seed`)
     for (const index of [0, 1, 2]) mesh.crash(index)
     for (const index of [0, 1, 2]) mesh.start(index)
-    assert.ok(mesh.formWhole(), `seed ${seed}: all seeds`)
-    assert.equal(foundings(mesh), 1, `seed ${seed}`)
+    assert.ok(mesh.form(), `seed ${seed}: all seeds`)
+    assert.equal(bootstrapCount(mesh), 1, `seed ${seed}`)
   }
 })

@@ -7,8 +7,8 @@ import test from 'node:test'
 import type { ReplyType } from '../support/reply.ts'
 import { firstSeeds, seeded } from '../support/seeded.ts'
 import { sized } from '../support/thorough.ts'
-import { judgeFlushes, runFlushes } from './flushes.ts'
-import { conclude, type Operation } from './history.ts'
+import { checkFlushes, runFlushes } from './flushes.ts'
+import { recordReply, type Operation } from './history.ts'
 
 const SEEDS = firstSeeds(sized(2, 10))
 
@@ -22,12 +22,12 @@ seeded('writers get no error and do not wait while databases are flushed', SEEDS
 seeded("flushes do not disturb writers when one node's clock is ahead", SEEDS, run(30))
 seeded("flushes do not disturb writers when one node's clock is seconds behind", SEEDS, run(-3000))
 
-function operation(atMs: number, words: readonly string[], type: ReplyType, value = ''): Operation {
+function operation(atMs: number, args: readonly string[], type: ReplyType, value = ''): Operation {
   const base: Operation = {
-    ...{ client: 'c', node: 'n', words, key: words[1]!, isWrite: true, isOrdered: true },
+    ...{ client: 'c', node: 'n', args: args, key: args[1]!, isWrite: true, isOrdered: true },
     ...{ invokedMs: atMs, returnedMs: Number.POSITIVE_INFINITY, outcome: 'open', reply: undefined },
   }
-  conclude(base, { type, value }, atMs + 1)
+  recordReply(base, { type, value }, atMs + 1)
   return base
 }
 
@@ -47,6 +47,6 @@ test('the checker detects a key that survived a flush, a lost key, and a counter
     [lost, /^lost: /],
     [remembered, /^too much: /],
   ] as const)
-    assert.match(judgeFlushes(history).join(), violation)
-  assert.deepEqual(judgeFlushes([SET, FLUSH, operation(20, ['GET', 'k'], 'nil')]), [])
+    assert.match(checkFlushes(history).join(), violation)
+  assert.deepEqual(checkFlushes([SET, FLUSH, operation(20, ['GET', 'k'], 'nil')]), [])
 })

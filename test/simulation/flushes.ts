@@ -6,10 +6,10 @@
  * Each key is written once and read soon afterward. Only a flush can remove the key in between, and a flush in between
  * must remove it. A shared counter detects increments that survive a flush.
  */
-import { LAN_HABITS } from '../support/simulated-network.ts'
+import { LAN_PROFILE } from '../support/simulated-network.ts'
 import { DataClient } from './data-client.ts'
 import { DataMesh } from './data-mesh.ts'
-import { lineOf, type Operation } from './history.ts'
+import { formatOperation, type Operation } from './history.ts'
 import { drawPlacement } from './run-configuration.ts'
 
 const SIZE = 3
@@ -18,16 +18,16 @@ const LIMIT_MS = 60_000
 const FLUSHES = 20
 const PAUSE_MS_MAX = 60
 /** A key is read at most this many iterations after it was written. */
-const EARLIER_MAX = 8
+const READ_LAG_MAX = 8
 /**
  * Network hops per request: client to coordinator to primary to replicas and back, plus waiting for a replication round
  * that is already in flight.
  */
-const WAYS_MAX = 10
+const HOPS_MAX = 10
 /** Time for in-flight peer messages to drain after all clients have their replies. */
 const QUIET_MS = 1000
 
-type Words = readonly string[]
+type Command = readonly string[]
 
 /** Returns the violations. `offsetMs` is the clock skew applied to one node. */
 export function runFlushes(seed: number, offsetMs: number): readonly string[] {
@@ -41,32 +41,32 @@ export function runFlushes(seed: number, offsetMs: number): readonly string[] {
   const { addresses, wires, world } = mesh
   const history: Operation[] = []
   const violations: string[] = []
-  const until = (what: string, isSo: () => boolean): void => {
-    if (!world.runUntil(isSo, LIMIT_MS, 1)) violations.push(`not within ${LIMIT_MS / 1000} s: ${what}`)
+  const until = (what: string, condition: () => boolean): void => {
+    if (!world.runUntil(condition, LIMIT_MS, 1)) violations.push(`not within ${LIMIT_MS / 1000} s: ${what}`)
   }
-  const addClient = (name: string, node: number, thinkMsMax: number, next: (turn: number) => Words) => {
-    let turn = 0
+  const addClient = (name: string, node: number, thinkMsMax: number, next: (iteration: number) => Command) => {
+    let iteration = 0
     return new DataClient(world, wires, history, {
       ...{ name, readLevel: 'quorum', thinkMsMin: 0, thinkMsMax, pipeline: 1 },
       addresses: [addresses[node % SIZE]!],
-      next: () => next(turn++),
+      next: () => next(iteration++),
     })
   }
   world.setSkew(addresses[0]!, { offsetMs })
-  until('the mesh is calm', () => mesh.isCalm)
+  until('the mesh is calm', () => mesh.isStable)
   const writers = Array.from({ length: WRITERS }, (_, writer) =>
-    addClient(`w${writer}`, writer, 1, (turn) => {
-      const number = Math.floor(turn / 3)
-      const earlier = number - (number % EARLIER_MAX)
+    addClient(`w${writer}`, writer, 1, (iteration) => {
+      const number = Math.floor(iteration / 3)
+      const earlier = number - (number % READ_LAG_MAX)
       return [
         ['SET', `${writer}:${number}`, 'x'],
         ['GET', `${writer}:${earlier}`],
         ['INCR', 'counter'],
-      ][turn % 3]!
+      ][iteration % 3]!
     }),
   )
-  const flusher: DataClient = addClient('flusher', seed, PAUSE_MS_MAX, (turn) => {
-    if (turn + 1 >= FLUSHES) flusher.isStopped = true
+  const flusher: DataClient = addClient('flusher', seed, PAUSE_MS_MAX, (iteration) => {
+    if (iteration + 1 >= FLUSHES) flusher.isStopped = true
     return ['FLUSHALL', 'SYNC']
   })
   until('all flushes are done', () => flusher.isDone)
@@ -76,38 +76,38 @@ export function runFlushes(seed: number, offsetMs: number): readonly string[] {
   world.runFor(QUIET_MS)
   const differing = mesh.slotsThatDiffer()
   if (differing.length > 0) violations.push(`the owners of ${differing.length} slots do not hold the same`)
-  const defects = [...mesh.faults, ...[flusher, ...writers].flatMap((client) => client.defects)]
-  return [...violations, ...defects.map(String), ...judgeFlushes(history)]
+  const errors = [...mesh.faults, ...[flusher, ...writers].flatMap((client) => client.errors)]
+  return [...violations, ...errors.map(String), ...checkFlushes(history)]
 }
 
 /** Returns the violations found in the history. */
-export function judgeFlushes(history: readonly Operation[]): readonly string[] {
-  const flushes = history.filter(({ words }) => words[0] === 'FLUSHALL')
+export function checkFlushes(history: readonly Operation[]): readonly string[] {
+  const flushes = history.filter(({ args }) => args[0] === 'FLUSHALL')
   const flushedBetween = (afterMs: number, beforeMs: number): Operation | undefined =>
     flushes.find(({ invokedMs, returnedMs }) => invokedMs > afterMs && returnedMs < beforeMs)
   const violations: string[] = []
   const written = new Map<string, Operation>()
-  const counted: Operation[] = []
+  const increments: Operation[] = []
   for (const operation of history) {
-    const { invokedMs, key, outcome, reply, returnedMs, words } = operation
-    const violate = (what: string): void => void violations.push(`${what}: ${lineOf(operation)}`)
+    const { invokedMs, key, outcome, reply, returnedMs, args } = operation
+    const violate = (what: string): void => void violations.push(`${what}: ${formatOperation(operation)}`)
     if (outcome !== 'done') violate('no good answer')
-    else if (returnedMs - invokedMs > WAYS_MAX * LAN_HABITS.latencyMsMax) violate('late')
-    if (words[0] === 'SET') written.set(key, operation)
-    if (words[0] === 'INCR') counted.push(operation)
-    if (words[0] !== 'GET' || outcome !== 'done') continue
+    else if (returnedMs - invokedMs > HOPS_MAX * LAN_PROFILE.latencyMsMax) violate('late')
+    if (args[0] === 'SET') written.set(key, operation)
+    if (args[0] === 'INCR') increments.push(operation)
+    if (args[0] !== 'GET' || outcome !== 'done') continue
     const set = written.get(key)!
     const mayBeGone = flushes.some(
       (flush) => flush.returnedMs > set.invokedMs && flush.invokedMs < returnedMs,
     )
-    const isThere = reply!.type !== 'nil'
-    if (!isThere && !mayBeGone) violate('lost')
-    if (isThere && flushedBetween(set.returnedMs, invokedMs)) violate('older than a flush')
+    const exists = reply!.type !== 'nil'
+    if (!exists && !mayBeGone) violate('lost')
+    if (exists && flushedBetween(set.returnedMs, invokedMs)) violate('older than a flush')
   }
-  for (const operation of counted) {
+  for (const operation of increments) {
     // The sum must exclude increments acknowledged before a flush that completed before this operation began.
-    const since = counted.filter((other) => !flushedBetween(other.returnedMs, operation.invokedMs))
-    if (Number(operation.reply?.value) > since.length) violations.push(`too much: ${lineOf(operation)}`)
+    const since = increments.filter((other) => !flushedBetween(other.returnedMs, operation.invokedMs))
+    if (Number(operation.reply?.value) > since.length) violations.push(`too much: ${formatOperation(operation)}`)
   }
   return violations
 }

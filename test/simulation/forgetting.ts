@@ -11,63 +11,63 @@ import { readOf } from './models.ts'
 import type { Pacing } from './troubles.ts'
 import { type Request, SingleKeys, type Workload } from './workload.ts'
 
-export const SHORT_AGES = { 'tombstones-min-age': '60', 'hints-max-age': '30', 'repair-interval': '10' }
-export const STAYS_MEMBER = { 'evict-timeout': '600000' }
+export const SHORT_RETENTION = { 'tombstones-min-age': '60', 'hints-max-age': '30', 'repair-interval': '10' }
+export const LONG_EVICT_TIMEOUT = { 'evict-timeout': '600000' }
 
 const SETUP_SALT = -12
 const CHAOS_MS = 240_000
-const ABSENCES: Pacing = { gapMsMax: 60_000, lastMsMin: 5000, lastMsMax: 200_000, pauseMsMax: 200_000 }
+const ABSENCES: Pacing = { gapMsMax: 60_000, durationMsMin: 5000, durationMsMax: 200_000, pauseMsMax: 200_000 }
 const FEW_TOMBSTONES = 16
 
 export function runForgetting(options: RunOptions): RunReport {
-  return runData({ pace: ABSENCES, ...options, chaosMs: CHAOS_MS }, new EndingKeys(options.seed, 200, 3))
+  return runData({ pace: ABSENCES, ...options, chaosMs: CHAOS_MS }, new DeletedKeys(options.seed, 200, 3))
 }
 
 /** Workload for operator runs: the default hot keys, plus keys that stay untouched after deletion. */
-export function hotAndEndingKeys(seed: number): Workload {
-  const [hot, ending] = [new SingleKeys(), new EndingKeys(seed, 40, 1)]
+export function hotAndDeletedKeys(seed: number): Workload {
+  const [hot, deleted] = [new SingleKeys(), new DeletedKeys(seed, 40, 1)]
   return {
-    ...ending,
-    directives: SHORT_AGES,
-    clients: [{ ...hot.clients[0]!, reconnects: true }, ...hot.clients.slice(1), ...ending.clients],
-    lastRequests: [...hot.lastRequests, ...ending.lastRequests],
+    ...deleted,
+    directives: SHORT_RETENTION,
+    clients: [{ ...hot.clients[0]!, reconnects: true }, ...hot.clients.slice(1), ...deleted.clients],
+    lastRequests: [...hot.lastRequests, ...deleted.lastRequests],
   }
 }
 
-class EndingKeys implements Workload {
+class DeletedKeys implements Workload {
   readonly directives: Workload['directives']
   readonly clients: Workload['clients']
   readonly firstRequests: readonly Request[]
   readonly lastRequests: readonly Request[]
   readonly purgesTombstones = true
-  readonly judge = checkHistory
+  readonly check = checkHistory
   readonly #keys: readonly string[]
-  readonly #hasLittleRoom: boolean
+  readonly #capsTombstones: boolean
   #values = 0
 
   constructor(seed: number, keyCount: number, clientCount: number) {
     const rng = new SimulatedRandom(seed, SETUP_SALT)
-    this.#hasLittleRoom = rng.chance(0.5)
-    this.directives = rng.chance(0.3) ? { ...SHORT_AGES, ...STAYS_MEMBER } : SHORT_AGES
+    this.#capsTombstones = rng.chance(0.5)
+    this.directives = rng.chance(0.3) ? { ...SHORT_RETENTION, ...LONG_EVICT_TIMEOUT } : SHORT_RETENTION
     this.#keys = Array.from({ length: keyCount }, (_, at) => `${at % 2 === 0 ? 'd' : 'm'}-${at}`)
     this.firstRequests = this.#keys.map((key) => ['SET', key, 'first'])
     this.lastRequests = this.#keys.map(readOf)
     this.clients = Array.from({ length: clientCount }, () => ({
       readLevel: 'quorum',
       thinkMsMax: 1500,
-      next: (draw) => this.#request(draw),
+      next: (random) => this.#request(random),
     }))
   }
 
   readonly watch = (mesh: DataMesh): void => {
-    if (!this.#hasLittleRoom) return
-    mesh.onStart = shrinkRoom
-    mesh.up.forEach(shrinkRoom)
+    if (!this.#capsTombstones) return
+    mesh.onStart = capTombstones
+    mesh.up.forEach(capTombstones)
   }
 
-  #request(draw: () => number): Request {
-    const key = this.#keys[Math.floor(draw() * this.#keys.length)]!
-    const kind = draw()
+  #request(random: () => number): Request {
+    const key = this.#keys[Math.floor(random() * this.#keys.length)]!
+    const kind = random()
     if (kind < 0.5) return readOf(key)
     const write = ['SET', key, `v${++this.#values}`]
     if (kind < 0.75) return write
@@ -75,6 +75,6 @@ class EndingKeys implements Workload {
   }
 }
 
-function shrinkRoom({ mesh }: DataNode): void {
+function capTombstones({ mesh }: DataNode): void {
   mesh.tombstones.limits.countMax = FEW_TOMBSTONES
 }

@@ -15,7 +15,7 @@ import { Bank } from './bank.ts'
 import { DataClient } from './data-client.ts'
 import { DataMesh } from './data-mesh.ts'
 import { drawPlacement } from './run-configuration.ts'
-import { RESTLESS, Troubles } from './troubles.ts'
+import { FAST_PACING, RandomFaults } from './troubles.ts'
 import { SingleKeys } from './workload.ts'
 
 const FUZZ_MS = 10_000
@@ -47,7 +47,7 @@ function changedBody(body: Buffer, random: Prng): Buffer {
 }
 
 /** Keeps the verb and correlation ID, so that the frame passes link-level validation. */
-function changedFrame(frame: Buffer, random: Prng): Buffer {
+function mutateFrame(frame: Buffer, random: Prng): Buffer {
   const bodyAt = headerLengthBytes + frame.readUInt16BE(0)
   const [verb, correlation, ...fields] = headerIn(frame, headerLengthBytes, bodyAt)!
   let body: Buffer = Buffer.from(frame.subarray(bodyAt))
@@ -63,28 +63,28 @@ function changedFrame(frame: Buffer, random: Prng): Buffer {
 function fuzz(seed: number): void {
   const random = new Prng(seed)
   const placement = drawPlacement(seed)
-  const bank = new Bank({ isTogether: placement !== 'spread', hasSmallFrames: false })
+  const bank = new Bank({ isSinglePrimary: placement !== 'spread', hasSmallFrames: false })
   const shape = { seed, size: 3 + (seed % 2), replicationFactor: 3, areDatagramsBlocked: false }
   const mesh = new DataMesh({ ...shape, directivesOf: () => ({ ...bank.directives, placement }) })
   const { addresses, wires, world } = mesh
-  assert.ok(world.runUntil(() => mesh.isCalm, 60_000, 250))
+  assert.ok(world.runUntil(() => mesh.isStable, 60_000, 250))
   const first = [...bank.firstRequests]
   const other = { readLevel: 'all', next: () => first.shift() ?? random.pick(COMMANDS) } as const
-  for (const [number, habits] of [other, other, ...bank.clients, ...new SingleKeys().clients].entries())
+  for (const [number, profile] of [other, other, ...bank.clients, ...new SingleKeys().clients].entries())
     new DataClient(world, wires, [], {
       name: `c${number}`,
       addresses,
       thinkMsMin: 5,
       thinkMsMax: 100,
-      ...habits,
+      ...profile,
     })
-  new Troubles(mesh, ['kill', 'alone', 'join', 'leave'], RESTLESS)
+  new RandomFaults(mesh, ['kill', 'alone', 'join', 'leave'], FAST_PACING)
   let changedCount = 0
   const { onFrame } = Link.prototype
   Link.prototype.onFrame = function (this: Link, bytes, start, end) {
     if (!this.isUp || !random.chance(CHANGED_SHARE)) return onFrame.call(this, bytes, start, end)
     changedCount++
-    const frame = changedFrame(bytes.subarray(start, end), random)
+    const frame = mutateFrame(bytes.subarray(start, end), random)
     return onFrame.call(this, frame, 0, frame.length)
   }
   try {

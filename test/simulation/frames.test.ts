@@ -4,15 +4,15 @@ import assert from 'node:assert/strict'
 import { firstSeeds, seeded } from '../support/seeded.ts'
 import { sized } from '../support/thorough.ts'
 import { runData } from './data.ts'
-import { story } from './data-report.ts'
-import { LOST_FRAMES, type TroubleKind } from './troubles.ts'
+import { formatFailure } from './data-report.ts'
+import { LINK_STALL_FAULTS, type FaultKind } from './troubles.ts'
 
 const SEEDS = firstSeeds(sized(2, 20))
 
-function runWith(kinds: readonly TroubleKind[]): (seed: number) => void {
+function runWith(kinds: readonly FaultKind[]): (seed: number) => void {
   return (seed) => {
     const report = runData({ seed, kinds })
-    if (report.violations.length > 0) assert.fail(story(report))
+    if (report.violations.length > 0) assert.fail(formatFailure(report))
     if (kinds.length === 1) {
       const { failed, open, operations } = report
       assert.ok(failed + open <= operations / 50, `${failed} refused, ${open} left open of ${operations}`)
@@ -21,4 +21,4 @@ function runWith(kinds: readonly TroubleKind[]): (seed: number) => void {
 }
 
 seeded('all guarantees hold while links stall, and almost no requests fail', SEEDS, runWith(['frames']))
-seeded('all guarantees hold with stalls, crashes and link failures combined', SEEDS, runWith(LOST_FRAMES))
+seeded('all guarantees hold with stalls, crashes and link failures combined', SEEDS, runWith(LINK_STALL_FAULTS))

@@ -35,7 +35,7 @@ function failedAfterSplit(
   })
   const { addresses, wires, world } = mesh
   assert.ok(
-    world.runUntil(() => mesh.isCalm, 60_000, 100),
+    world.runUntil(() => mesh.isStable, 60_000, 100),
     mesh.describe(),
   )
   const history: Operation[] = []
@@ -46,12 +46,12 @@ function failedAfterSplit(
       turn++ % 2 ? 'INCR' : 'GET',
       `c${Math.floor(draw() * KEYS)}`,
     ]
-    const habits = { readLevel: 'quorum' as const, thinkMsMin: 0, thinkMsMax: 20 }
+    const profile = { readLevel: 'quorum' as const, thinkMsMin: 0, thinkMsMax: 20 }
     return new DataClient(world, wires, history, {
       name: `c${number}`,
       addresses: [address],
       next,
-      ...habits,
+      ...profile,
     })
   })
   world.partition(addresses.slice(0, 2))

@@ -13,7 +13,7 @@ export type Outcome = 'done' | 'failed' | 'open'
 
 export interface Operation {
   readonly client: string
-  readonly words: readonly string[]
+  readonly args: readonly string[]
   readonly key: string
   readonly isWrite: boolean
   /** True for writes and for reads at QUORUM or above, which must be linearizable. Other reads may be stale. */
@@ -43,19 +43,19 @@ const REFUSALS = [
 const OTHER_SLOT = /^ERR Script attempted to access keys that do not hash to the same slot/
 
 /** Records the reply. Throws on an error that is neither a refusal nor an unknown outcome, since that indicates a bug. */
-export function conclude(operation: Operation, reply: Reply, nowMs: number): void {
+export function recordReply(operation: Operation, reply: Reply, nowMs: number): void {
   operation.reply = reply
   operation.returnedMs = nowMs
   operation.outcome = 'done'
   if (reply.type !== 'error') return
-  const [word] = (reply.value as string).replace(/^EXECABORT .*? because of: /, '').split(' ', 1)
-  if (word === 'TIMEOUT') {
+  const [errorCode] = (reply.value as string).replace(/^EXECABORT .*? because of: /, '').split(' ', 1)
+  if (errorCode === 'TIMEOUT') {
     operation.outcome = 'open'
     operation.returnedMs = Number.POSITIVE_INFINITY
     operation.fencedMs = nowMs
-  } else if (REFUSALS.includes(word!) || (!operation.isWrite && OTHER_SLOT.test(reply.value as string)))
+  } else if (REFUSALS.includes(errorCode!) || (!operation.isWrite && OTHER_SLOT.test(reply.value as string)))
     operation.outcome = 'failed'
-  else throw new Error(`${operation.words.join(' ')} was answered with ${reply.value as string}`)
+  else throw new Error(`${operation.args.join(' ')} was answered with ${reply.value as string}`)
 }
 
 export function byKey(history: readonly Operation[]): Map<string, Operation[]> {
@@ -69,11 +69,11 @@ export function byKey(history: readonly Operation[]): Map<string, Operation[]> {
 }
 
 /** Formats the operation as one human-readable line. */
-export function lineOf(operation: Operation): string {
-  const { client, invokedMs, node, outcome, reply, returnedMs, words } = operation
+export function formatOperation(operation: Operation): string {
+  const { client, invokedMs, node, outcome, reply, returnedMs, args } = operation
   const end = Number.isFinite(returnedMs) ? returnedMs.toFixed(1) : 'open'
   const level = operation.isOrdered ? '' : ' (one)'
-  const answer = outcome === 'open' && reply === undefined ? 'no reply' : show(reply, 120)
+  const replyText = outcome === 'open' && reply === undefined ? 'no reply' : show(reply, 120)
   const fence = operation.fencedMs === undefined ? '' : ` (fenced at ${operation.fencedMs.toFixed(1)})`
-  return `${invokedMs.toFixed(1).padStart(9)} ..${end.padStart(9)} ${client} @${node} ${words.join(' ')}${level} -> ${answer}${fence}`
+  return `${invokedMs.toFixed(1).padStart(9)} ..${end.padStart(9)} ${client} @${node} ${args.join(' ')}${level} -> ${replyText}${fence}`
 }

@@ -6,35 +6,35 @@
  * three-node mesh.
  */
 
-export interface Turn {
+export interface Iteration {
   readonly number: number
   /** Unique across all clients and iterations. */
   readonly tag: string
-  draw(): number
+  random(): number
 }
 
-export interface HotLoad {
+export interface HotKeyWorkload {
   readonly key: string
   /** Setup requests, run once in order before the workload starts. */
   before?(key: string): readonly (readonly string[])[]
-  next(key: string, turn: Turn): readonly string[]
+  next(key: string, iteration: Iteration): readonly string[]
 }
 
 /** An expiry longer than any run. */
 const LEASE_MS = '600000'
 const LARGE_BYTES = 100_000
-const KNOWN = Array.from({ length: 8 }, (_, at) => `m${at}`)
+const EXISTING_MEMBERS = Array.from({ length: 8 }, (_, at) => `m${at}`)
 
-function known({ draw }: Turn): string {
-  return KNOWN[Math.floor(draw() * KNOWN.length)]!
+function existingMember({ random }: Iteration): string {
+  return EXISTING_MEMBERS[Math.floor(random() * EXISTING_MEMBERS.length)]!
 }
 
 /** Returns an existing member half of the time, otherwise a new one. */
-function member(turn: Turn): string {
-  return turn.draw() < 0.5 ? known(turn) : turn.tag
+function member(iteration: Iteration): string {
+  return iteration.random() < 0.5 ? existingMember(iteration) : iteration.tag
 }
 
-export const HOT_LOADS: Readonly<Record<string, HotLoad>> = {
+export const HOT_KEY_WORKLOADS: Readonly<Record<string, HotKeyWorkload>> = {
   // Baseline for the other workloads: no reads and no no-op writes.
   'INCR alone': {
     key: 'c8',
@@ -50,19 +50,19 @@ export const HOT_LOADS: Readonly<Record<string, HotLoad>> = {
   },
   'a lock, SET NX PX and DEL': {
     key: 'd1',
-    next: (key, { draw, tag }) => (draw() < 0.5 ? ['SET', key, tag, 'NX', 'PX', LEASE_MS] : ['DEL', key]),
+    next: (key, { random, tag }) => (random() < 0.5 ? ['SET', key, tag, 'NX', 'PX', LEASE_MS] : ['DEL', key]),
   },
   'a set, SADD of members half of which are known and SREM of unknown ones': {
     key: 's1',
-    before: (key) => KNOWN.map((one) => ['SADD', key, one]),
-    next: (key, turn) =>
-      turn.number % 4 === 3 ? ['SREM', key, `no ${turn.tag}`] : ['SADD', key, member(turn)],
+    before: (key) => EXISTING_MEMBERS.map((name) => ['SADD', key, name]),
+    next: (key, iteration) =>
+      iteration.number % 4 === 3 ? ['SREM', key, `no ${iteration.tag}`] : ['SADD', key, member(iteration)],
   },
   'a hash, HSETNX and HGET': {
     key: 'f',
-    before: (key) => KNOWN.map((one) => ['HSETNX', key, one, 'first']),
-    next: (key, turn) =>
-      turn.number % 2 === 0 ? ['HSETNX', key, member(turn), turn.tag] : ['HGET', key, known(turn)],
+    before: (key) => EXISTING_MEMBERS.map((name) => ['HSETNX', key, name, 'first']),
+    next: (key, iteration) =>
+      iteration.number % 2 === 0 ? ['HSETNX', key, member(iteration), iteration.tag] : ['HGET', key, existingMember(iteration)],
   },
   'a value of 100 KB, PEXPIRE and SET NX that finds it': {
     key: 'x',

@@ -14,7 +14,7 @@ const SLOT_STEP = 64
 
 function restingMesh(seed: number): DataMesh {
   const mesh = new DataMesh({ seed, size: SIZE, replicationFactor: 3, areDatagramsBlocked: false })
-  const areAtRest = (): boolean => mesh.isCalm && mesh.up.every(({ node }) => node.state.idleMode.isOn)
+  const areAtRest = (): boolean => mesh.isStable && mesh.up.every(({ node }) => node.state.idleMode.isOn)
   assert.ok(
     mesh.world.runUntil(() => areAtRest(), 120_000, 250),
     mesh.describe(),
@@ -24,26 +24,26 @@ function restingMesh(seed: number): DataMesh {
 
 test('an idle node sends little more than heartbeats', () => {
   const { world } = restingMesh(1)
-  const before = world.happeningsCount
+  const before = world.eventCount
   world.runFor(60_000)
-  const perSecond = (world.happeningsCount - before) / 60 / SIZE
-  assert.ok(perSecond < 25, `${perSecond} happenings a second and node`)
+  const perSecond = (world.eventCount - before) / 60 / SIZE
+  assert.ok(perSecond < 25, `${perSecond} eventCount a second and node`)
 })
 
-for (const [words, atLeastMs, atMostMs] of [
+for (const [args, atLeastMs, atMostMs] of [
   [['GET', 'key'], 0, 50],
   [['SET', 'key', 'value'], 0, 100],
   [['BLPOP', 'queue', '0.3'], 300, 500],
 ] as const) {
-  test(`${words[0]} is no slower on an idle node than on an active one`, () => {
+  test(`${args[0]} is no slower on an idle node than on an active one`, () => {
     const mesh = restingMesh(2)
     const history: Operation[] = []
     const client = new DataClient(mesh.world, mesh.wires, history, {
-      name: `asks-${words[0]}`,
+      name: `asks-${args[0]}`,
       addresses: [mesh.addresses[0]!],
       // Long enough for the node to be idle again before the next request.
       ...{ readLevel: 'one', pipeline: 1, thinkMsMin: 7000, thinkMsMax: 8000 },
-      next: () => words,
+      next: () => args,
     })
     mesh.world.runFor(60_000)
     client.isStopped = true
@@ -58,8 +58,8 @@ for (const [words, atLeastMs, atMostMs] of [
 
 /** The state that the first request of a turn finds. */
 function serves({ mesh }: DataNode, slot: number): boolean {
-  mesh.roles.look(mesh.clock.monotonicMs())
-  return mesh.roles.roles[slot] === SERVING && !mesh.roles.isLapsed(slot)
+  mesh.roles.checkQuorums(mesh.clock.monotonicMs())
+  return mesh.roles.roles[slot] === SERVING && !mesh.roles.isQuorumLost(slot)
 }
 
 test('an idle node that is cut off stops serving before another node serves its slots', () => {

@@ -9,9 +9,9 @@ import { DataMesh, type DataMeshOptions } from './data-mesh.ts'
 
 const PRESET_GROUPS = PRESETS.join(' ')
 
-function awaitCalm(mesh: DataMesh): DataMesh {
+function awaitStable(mesh: DataMesh): DataMesh {
   assert.ok(
-    mesh.world.runUntil(() => mesh.isCalm, 120_000, 250),
+    mesh.world.runUntil(() => mesh.isStable, 120_000, 250),
     mesh.describe(),
   )
   assert.deepEqual(mesh.faults, [])
@@ -19,7 +19,7 @@ function awaitCalm(mesh: DataMesh): DataMesh {
 }
 
 function formed(options: Partial<DataMeshOptions>): DataMesh {
-  return awaitCalm(
+  return awaitStable(
     new DataMesh({ seed: 1, size: 3, replicationFactor: 3, areDatagramsBlocked: false, ...options }),
   )
 }
@@ -42,7 +42,7 @@ test('a node that restarts with different key-groups cannot join, and logs both 
   restart({ 'key-groups': 'cart:*' })
   mesh.world.runFor(90_000)
   assert.deepEqual(
-    mesh.up.map((node) => node.mesh.membership.life.agreement.state.members.size),
+    mesh.up.map((node) => node.mesh.membership.generation.agreement.state.members.size),
     [2, 2, 0],
   )
   const both = `That node has the key groups '${PRESET_GROUPS}'; this node has the key groups 'cart:*'`
@@ -51,7 +51,7 @@ test('a node that restarts with different key-groups cannot join, and logs both 
     lines.slice(0, 80).join('\n'),
   )
   restart({})
-  awaitCalm(mesh)
+  awaitStable(mesh)
 })
 
 test('in single-primary mode a join moves nothing, a standby replaces an owner, and a returning node ranks last', () => {
@@ -62,15 +62,15 @@ test('in single-primary mode a join moves nothing, a standby replaces an owner, 
     )
   const [first, second, third] = owners()
   const { placement } = mesh.up[0]!.mesh
-  const standby = mesh.grow()
-  assert.equal(awaitCalm(mesh).up[0]!.mesh.placement, placement)
+  const standby = mesh.addNode()
+  assert.equal(awaitStable(mesh).up[0]!.mesh.placement, placement)
   assert.ok(mesh.nodes[standby]!.mesh.readiness.isReady)
   mesh.crash(first!, false)
   mesh.start(first!)
-  awaitCalm(mesh)
+  awaitStable(mesh)
   assert.deepEqual(owners(), [second, third, standby])
   mesh.leave(second!, 30_000)
   assert.ok(mesh.world.runUntil(() => mesh.size === 3, 60_000, 250))
-  awaitCalm(mesh)
+  awaitStable(mesh)
   assert.deepEqual(owners(), [third, standby, first])
 })

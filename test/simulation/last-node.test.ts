@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { statusText } from '../../src/process/operator/views.ts'
 import type { DataMesh } from './data-mesh.ts'
-import { ownerCountAt, runUntil, runUntilCalm, send, threeNodes } from './data-scenes.ts'
+import { ownerCountAt, runUntil, runUntilStable, send, threeNodes } from './data-scenes.ts'
 import { status } from './operator.ts'
 
 function loneNode(placement: string): DataMesh {
@@ -27,14 +27,14 @@ for (const placement of ['together', 'spread']) {
     mesh.crash(0, false)
     for (const number of [1, 2]) mesh.world.resume(mesh.addresses[number]!)
     mesh.start(0)
-    runUntilCalm(mesh)
+    runUntilStable(mesh)
     assert.equal(send(mesh, 0, 'GET k'), 'confirmed')
   })
 }
 
 test('the last node serves again when a new node joins it', () => {
   const mesh = loneNode('together')
-  const number = mesh.grow()
+  const number = mesh.addNode()
   runUntil(mesh, 'the new node is ready', () => mesh.nodes[number]!.mesh.readiness.isReady)
   assert.equal(send(mesh, number, 'APPEND k !'), '10')
 })

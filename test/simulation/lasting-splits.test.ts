@@ -6,17 +6,17 @@
 import assert from 'node:assert/strict'
 import { seeded } from '../support/seeded.ts'
 import { runData } from './data.ts'
-import { story } from './data-report.ts'
-import { LASTING } from './troubles.ts'
+import { formatFailure } from './data-report.ts'
+import { SLOW_PACING } from './troubles.ts'
 
 const CHAOS_MS = 60_000
 
 const SEEDS = [3]
 
 function run(seed: number): void {
-  const trouble = { kinds: ['split'] as const, pace: LASTING, chaosMs: CHAOS_MS }
-  const report = runData({ seed, size: 5, replicationFactor: 3, ...trouble })
-  if (report.violations.length > 0) assert.fail(story(report))
+  const fault = { kinds: ['split'] as const, pace: SLOW_PACING, chaosMs: CHAOS_MS }
+  const report = runData({ seed, size: 5, replicationFactor: 3, ...fault })
+  if (report.violations.length > 0) assert.fail(formatFailure(report))
 }
 
 seeded('with three copies on five nodes, all guarantees hold whichever nodes are evicted', SEEDS, run)

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { LEASE_MS } from '../../src/replication/ownership/failover-timing.ts'
 import { encodeRequest } from '../support/reply.ts'
-import { type Directives, sceneOf } from './client-scene.ts'
+import { type Directives, createClientFixture } from './client-scene.ts'
 import { isPrimary, keyAt, runUntil, SPREAD, threeNodes } from './data-scenes.ts'
 import { grantEagerly, runLeases } from './leases.ts'
 
@@ -14,8 +14,8 @@ const SLOW_MS = 18
 const OLD = '"old"'
 const NEW = '"new"'
 
-function sceneWith(directives: Directives = {}, size = 3, replicationFactor = 3) {
-  const { at, mesh, other: C, primary: P, replica: A } = sceneOf(() => directives, size, replicationFactor)
+function scenarioWith(directives: Directives = {}, size = 3, replicationFactor = 3) {
+  const { at, mesh, other: C, primary: P, replica: A } = createClientFixture(() => directives, size, replicationFactor)
   const { addresses, world } = mesh
   const nodeOf = (number: number) => mesh.nodes[number]!.mesh
   const every = (intervalMs: number, run: () => void): void => {
@@ -64,17 +64,17 @@ function sceneWith(directives: Directives = {}, size = 3, replicationFactor = 3)
 
 /** Creates a mesh in which key `k` has the value `old`, and A and C serve it under a lease. */
 function leased(directives: Directives = {}, size = 3, replicationFactor = 3) {
-  const scene = sceneWith(directives, size, replicationFactor)
-  const { A, at, awaitLocal, C, keepReading, mesh, P } = scene
+  const scenario = scenarioWith(directives, size, replicationFactor)
+  const { A, at, awaitLocal, C, keepReading, mesh, P } = scenario
   mesh.up.forEach(grantEagerly)
   at(P).call('SET k old')
   for (const number of [A, C]) keepReading(number)
   for (const number of [A, C]) awaitLocal(number)
-  return scene
+  return scenario
 }
 
 const pipelineOf = (requests: readonly (string | string[])[]): Buffer =>
-  Buffer.concat(requests.map((words) => encodeRequest(typeof words === 'string' ? words.split(' ') : words)))
+  Buffer.concat(requests.map((args) => encodeRequest(typeof args === 'string' ? args.split(' ') : args)))
 
 test('1: an acknowledged write reaches the third copy before that copy serves a read', () => {
   const { A, at, awaitLocal, C, P, slow } = leased()
@@ -221,7 +221,7 @@ test('9: an unexpired lease allows no read of a slot that has moved to another p
   const [writer, reader] = [at(A), at(C)]
   keepReading(C, stays)
   slow(A, C, 30)
-  nodeOf(P).placing.order('spread')
+  nodeOf(P).placementController.setMode('spread')
   for (const endMs = world.nowMs + 4000; world.nowMs < endMs; world.runFor(10)) {
     const count = writer.call(`INCR ${moves}`).slice(1)
     assert.equal(reader.call(`GET ${moves}`), `"${count}"`)
@@ -290,7 +290,7 @@ test('12: a key does not expire on the holder while PERSIST is in flight', () =>
 })
 
 test('12: a replica also serves a slot whose keys expire constantly', () => {
-  const { A, at, awaitLocal, every, keepReading, mesh, P, timeOf, world } = sceneWith()
+  const { A, at, awaitLocal, every, keepReading, mesh, P, timeOf, world } = scenarioWith()
   mesh.up.forEach(grantEagerly)
   const writer = at(P)
   writer.call('SET {t}stays 1')
@@ -324,7 +324,7 @@ test('14: eviction on the primary accounts for reads on replicas', () => {
 })
 
 test('15: a holder that stays slow delays only a few writes', () => {
-  const { A, at, awaitLocal, C, keepReading, nodeOf, P, slow, timeOf, world } = sceneWith()
+  const { A, at, awaitLocal, C, keepReading, nodeOf, P, slow, timeOf, world } = scenarioWith()
   nodeOf(P).replication.leases.limits.readsPerWriteMin = 0
   for (const number of [A, C]) keepReading(number)
   awaitLocal(C)
@@ -340,7 +340,7 @@ test('15: a holder that stays slow delays only a few writes', () => {
 })
 
 test('a lease is granted only while it saves more than it costs', () => {
-  const { A, at, awaitLocal, C, every, keepReading, nodeOf, P, world } = sceneWith()
+  const { A, at, awaitLocal, C, every, keepReading, nodeOf, P, world } = scenarioWith()
   const { leases } = nodeOf(P).replication
   world.runFor(1000)
   assert.equal(leases.count, 0)
@@ -360,7 +360,7 @@ test('replica-leases controls whether replicas serve reads: by default only in s
     [{ placement: 'spread', 'replica-leases': 'yes' }, true],
   ]
   for (const [directives, isExpected] of cases) {
-    const { keepReading, mesh, world } = sceneWith(directives)
+    const { keepReading, mesh, world } = scenarioWith(directives)
     for (const number of [0, 1, 2]) keepReading(number)
     world.runFor(1000)
     const counts = mesh.up.map((node) => node.mesh.routing.router.leaseReads.count)

@@ -14,16 +14,16 @@ import { checkHistory } from './check-history.ts'
 import { type RunOptions, type RunReport, runData } from './data.ts'
 import type { DataMesh } from './data-mesh.ts'
 import type { DataNode } from './data-node.ts'
-import { byKey, lineOf, type Operation } from './history.ts'
+import { byKey, formatOperation, type Operation } from './history.ts'
 import { readOf } from './models.ts'
-import { CHANGES, type Pacing, type TroubleKind } from './troubles.ts'
+import { MEMBERSHIP_FAULTS, type Pacing, type FaultKind } from './troubles.ts'
 import type { Request, Workload } from './workload.ts'
 
 const SETUP_SALT = -13
 const CHAOS_MS = 8000
 /** Leases are short, so faults must be short too in order to begin and end within one. */
-const BRIEF: Pacing = { gapMsMax: 1200, lastMsMin: 20, lastMsMax: 4000, pauseMsMax: 3000 }
-const KINDS: readonly TroubleKind[] = [...CHANGES, 'busy', 'frames', 'switch']
+const BRIEF: Pacing = { gapMsMax: 1200, durationMsMin: 20, durationMsMax: 4000, pauseMsMax: 3000 }
+const KINDS: readonly FaultKind[] = [...MEMBERSHIP_FAULTS, 'busy', 'frames', 'switch']
 /** The clock rate difference that held-leases.ts tolerates. */
 const CLOCK_RATE_SPREAD = 0.02
 const KEYS = ['r1', 'd1', 'm1', 'c1', 'c2']
@@ -33,9 +33,9 @@ const FAILOVER_MS = 3000
 export function runLeases(options: RunOptions): RunReport {
   const rng = new SimulatedRandom(options.seed, SETUP_SALT)
   const kinds = KINDS.filter(() => rng.chance(0.5))
-  const shape = { chaosMs: CHAOS_MS, clockRateSpread: CLOCK_RATE_SPREAD }
-  const troubles = { pace: BRIEF, kinds: kinds.length === 0 ? KINDS : kinds }
-  return runData({ ...troubles, ...options, ...shape }, new MostlyReads(rng.chance(0.8)))
+  const overrides = { chaosMs: CHAOS_MS, clockRateSpread: CLOCK_RATE_SPREAD }
+  const faults = { pace: BRIEF, kinds: kinds.length === 0 ? KINDS : kinds }
+  return runData({ ...faults, ...options, ...overrides }, new MostlyReads(rng.chance(0.8)))
 }
 
 class MostlyReads implements Workload {
@@ -44,7 +44,7 @@ class MostlyReads implements Workload {
   readonly firstRequests = []
   readonly lastRequests = KEYS.map(readOf)
   /** Timestamps (whole milliseconds) at which a deposed primary was still serving a key. */
-  readonly #replacedMs = new Set<number>()
+  readonly #stalePrimaryMs = new Set<number>()
   /** Times at which the primary or term of a key changed. */
   readonly #changesMs: number[] = []
   readonly #isEager: boolean
@@ -56,7 +56,7 @@ class MostlyReads implements Workload {
     this.clients = [0, 0, 0, 0.1, 0.1, 0.5].map((writeShare) => ({
       readLevel: 'one',
       thinkMsMax: 40,
-      next: (draw) => this.#request(draw, writeShare),
+      next: (random) => this.#request(random, writeShare),
     }))
   }
 
@@ -77,7 +77,7 @@ class MostlyReads implements Workload {
           const term = node.node.space.terms[slot]!
           state += term * (number + 1)
           if (term >= lastTerms[at]!) lastTerms[at] = term
-          else if (!mesh.isPaused(number)) this.#replacedMs.add(Math.floor(nowMs))
+          else if (!mesh.isPaused(number)) this.#stalePrimaryMs.add(Math.floor(nowMs))
         }
       }
       if (seen !== 0 && state !== seen) this.#changesMs.push(nowMs)
@@ -85,24 +85,24 @@ class MostlyReads implements Workload {
     }
   }
 
-  judge(history: readonly Operation[]): ReturnType<Workload['judge']> {
+  check(history: readonly Operation[]): ReturnType<Workload['check']> {
     const { undecided, violations } = checkHistory(history)
     const found: (string | undefined)[] = []
-    const replacedMs = [...this.#replacedMs]
-    const mayBeOld = ({ invokedMs, isWrite, returnedMs }: Operation): boolean =>
-      !isWrite && replacedMs.some((ms) => ms + 1 >= invokedMs && ms <= returnedMs)
-    const current = history.filter((operation) => !mayBeOld(operation))
+    const stalePrimaryMs = [...this.#stalePrimaryMs]
+    const mayBeStale = ({ invokedMs, isWrite, returnedMs }: Operation): boolean =>
+      !isWrite && stalePrimaryMs.some((ms) => ms + 1 >= invokedMs && ms <= returnedMs)
+    const current = history.filter((operation) => !mayBeStale(operation))
     for (const [key, operations] of byKey(current.map((operation) => ({ ...operation, isOrdered: true })))) {
       // The first check of each key type considers acknowledged writes only.
       const missed = BOUNDS[key[0]!]![0]!(operations)
       found.push(missed && `${key}: at level ONE, ${missed}`)
-      if (key[0] === 'c') found.push(this.#goesBack(operations))
+      if (key[0] === 'c') found.push(this.#checkMonotonicReads(operations))
     }
     return { undecided, violations: [...violations, ...found.filter((text) => text !== undefined)] }
   }
 
   /** Checks that reads are monotonic. A counter's value shows which of two replies is newer. */
-  #goesBack(operations: readonly Operation[]): string | undefined {
+  #checkMonotonicReads(operations: readonly Operation[]): string | undefined {
     const done = operations.filter(({ outcome }) => outcome === 'done')
     const values = done.map(({ reply }) => (reply!.type === 'nil' ? 0 : Number(reply!.value)))
     for (const [second, after] of done.entries()) {
@@ -113,19 +113,19 @@ class MostlyReads implements Workload {
         if (!isSamePipeline && before.returnedMs >= after.invokedMs) continue
         const isNear = (ms: number): boolean => ms > before.invokedMs - FAILOVER_MS && ms < after.returnedMs
         if (!this.#changesMs.some(isNear))
-          return `${after.key}: a read goes back: ${lineOf(after)} after ${lineOf(before)}`
+          return `${after.key}: a read goes back: ${formatOperation(after)} after ${formatOperation(before)}`
       }
     }
     return undefined
   }
 
-  #request(draw: () => number, writeShare: number): Request {
-    const key = KEYS[Math.floor(draw() * KEYS.length)]!
-    if (draw() >= writeShare) return readOf(key)
+  #request(random: () => number, writeShare: number): Request {
+    const key = KEYS[Math.floor(random() * KEYS.length)]!
+    if (random() >= writeShare) return readOf(key)
     if (key[0] === 'c') return ['INCR', key]
-    if (key[0] !== 'r' && draw() < 0.3) return ['DEL', key]
+    if (key[0] !== 'r' && random() < 0.3) return ['DEL', key]
     const write = ['SET', key, `v${++this.#values}`]
-    return key[0] === 'm' ? [...write, 'PX', String(20 + Math.floor(draw() * 1000))] : write
+    return key[0] === 'm' ? [...write, 'PX', String(20 + Math.floor(random() * 1000))] : write
   }
 }
 

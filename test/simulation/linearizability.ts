@@ -18,12 +18,12 @@ export interface Model {
    */
   step(state: string, operation: Operation): string | undefined
   /** Whether an operation with an unknown outcome can be omitted, because its effect would be invisible. */
-  isIdle?(operation: Operation, all: readonly Operation[]): boolean
+  isUnobservable?(operation: Operation, all: readonly Operation[]): boolean
 }
 
 export type Result = 'linearizable' | 'impossible' | 'undecided'
 
-export interface Judgement {
+export interface SearchResult {
   readonly result: Result
   readonly steps: number
   /** The operation that could not be placed: the earliest to return among those missing from the longest order found. */
@@ -42,38 +42,38 @@ interface Frame {
   readonly taken: number
 }
 
-export function judge(model: Model, operations: readonly Operation[], stepsMax = STEPS_MAX): Judgement {
+export function checkLinearizability(model: Model, operations: readonly Operation[], stepsMax = STEPS_MAX): SearchResult {
   return new Search(model, operations).run(stepsMax)
 }
 
 class Search {
   readonly #model: Model
   readonly #all: readonly Operation[]
-  readonly #isDone: Uint8Array
+  readonly #isPlaced: Uint8Array
   readonly #kinds: readonly string[]
-  readonly #tried = new Set<string>()
-  #closedLeft: number
+  readonly #visited = new Set<string>()
+  #completedLeft: number
   #fewestLeft: number
   #stuckAt: Operation | undefined
 
   constructor(model: Model, operations: readonly Operation[]) {
     this.#model = model
     const relevant = operations.filter(({ outcome }) => outcome !== 'failed')
-    const isKept = (one: Operation): boolean => one.outcome === 'done' || (one.isWrite && !isIdle(one))
-    const isIdle = (one: Operation): boolean => model.isIdle?.(one, relevant) ?? false
+    const isKept = (operation: Operation): boolean => operation.outcome === 'done' || (operation.isWrite && !isUnobservable(operation))
+    const isUnobservable = (operation: Operation): boolean => model.isUnobservable?.(operation, relevant) ?? false
     this.#all = relevant.filter(isKept).sort((a, b) => a.invokedMs - b.invokedMs)
-    this.#isDone = new Uint8Array(this.#all.length)
-    this.#kinds = this.#all.map(({ outcome, words }) => (outcome === 'open' ? words.join(' ') : ''))
-    this.#closedLeft = this.#all.filter(({ outcome }) => outcome === 'done').length
-    this.#fewestLeft = this.#closedLeft + 1
+    this.#isPlaced = new Uint8Array(this.#all.length)
+    this.#kinds = this.#all.map(({ outcome, args }) => (outcome === 'open' ? args.join(' ') : ''))
+    this.#completedLeft = this.#all.filter(({ outcome }) => outcome === 'done').length
+    this.#fewestLeft = this.#completedLeft + 1
   }
 
-  run(stepsMax: number): Judgement {
+  run(stepsMax: number): SearchResult {
     let steps = 0
     const stack: Frame[] = [this.#frame(this.#model.initial, -1)]
     while (stack.length > 0) {
       const top = stack.at(-1)!
-      if (this.#closedLeft === 0) return { result: 'linearizable', steps, stuckAt: undefined }
+      if (this.#completedLeft === 0) return { result: 'linearizable', steps, stuckAt: undefined }
       if (steps++ > stepsMax) return { result: 'undecided', steps, stuckAt: this.#stuckAt }
       if (top.next === top.choices.length) {
         stack.pop()
@@ -91,19 +91,19 @@ class Search {
   }
 
   #do(at: number): void {
-    this.#isDone[at] = 1
-    if (this.#all[at]!.outcome === 'done') this.#closedLeft--
+    this.#isPlaced[at] = 1
+    if (this.#all[at]!.outcome === 'done') this.#completedLeft--
   }
 
   #undo(at: number): void {
-    this.#isDone[at] = 0
-    if (this.#all[at]!.outcome === 'done') this.#closedLeft++
+    this.#isPlaced[at] = 0
+    if (this.#all[at]!.outcome === 'done') this.#completedLeft++
   }
 
   #isNew(state: string): boolean {
-    const name = `${Buffer.from(this.#isDone).toString('latin1')}${state}`
-    if (this.#tried.has(name)) return false
-    this.#tried.add(name)
+    const name = `${Buffer.from(this.#isPlaced).toString('latin1')}${state}`
+    if (this.#visited.has(name)) return false
+    this.#visited.add(name)
     return true
   }
 
@@ -112,38 +112,38 @@ class Search {
     let firstEndMs = Number.POSITIVE_INFINITY
     let first: Operation | undefined
     for (const [at, { returnedMs }] of this.#all.entries()) {
-      if (this.#isDone[at] === 1 || returnedMs >= firstEndMs) continue
+      if (this.#isPlaced[at] === 1 || returnedMs >= firstEndMs) continue
       firstEndMs = returnedMs
       first = this.#all[at]
     }
-    if (this.#closedLeft < this.#fewestLeft) {
-      this.#fewestLeft = this.#closedLeft
+    if (this.#completedLeft < this.#fewestLeft) {
+      this.#fewestLeft = this.#completedLeft
       this.#stuckAt = first
     }
     const lastWriteMs = this.#lastWriteMs()
-    const closed: number[] = []
-    const open = new Map<string, number>()
+    const completed: number[] = []
+    const indeterminate = new Map<string, number>()
     let firstFenceMs = Number.POSITIVE_INFINITY
     for (const [at, { invokedMs, outcome }] of this.#all.entries()) {
       if (invokedMs > firstEndMs) break
-      if (this.#isDone[at] === 1) continue
-      if (outcome === 'done') closed.push(at)
+      if (this.#isPlaced[at] === 1) continue
+      if (outcome === 'done') completed.push(at)
       else if (this.#fencedMs(at) >= lastWriteMs) {
-        const equal = open.get(this.#kinds[at]!)
-        if (equal === undefined || this.#fencedMs(at) < this.#fencedMs(equal)) open.set(this.#kinds[at]!, at)
+        const equal = indeterminate.get(this.#kinds[at]!)
+        if (equal === undefined || this.#fencedMs(at) < this.#fencedMs(equal)) indeterminate.set(this.#kinds[at]!, at)
         firstFenceMs = Math.min(firstFenceMs, this.#fencedMs(at))
       }
     }
-    closed.sort((a, b) => this.#all[a]!.returnedMs - this.#all[b]!.returnedMs)
+    completed.sort((a, b) => this.#all[a]!.returnedMs - this.#all[b]!.returnedMs)
     // An operation that is valid now and changes nothing can be placed without branching, because any valid order that
     // has it later stays valid. The exceptions are blind writes and writes that would exclude a fenced operation.
-    const idle = closed.find((at) => {
+    const noOp = completed.find((at) => {
       const operation = this.#all[at]!
-      if (BLIND_WRITES.has(operation.words[0]!)) return false
+      if (BLIND_WRITES.has(operation.args[0]!)) return false
       const excludesAnother = operation.isWrite && operation.invokedMs > firstFenceMs
       return !excludesAnother && this.#model.step(state, operation) === state
     })
-    const choices = idle === undefined ? [...closed, ...open.values()] : [idle]
+    const choices = noOp === undefined ? [...completed, ...indeterminate.values()] : [noOp]
     return { choices, state, next: 0, taken }
   }
 
@@ -154,7 +154,7 @@ class Search {
   /** Invocation time of the latest acknowledged write placed so far. */
   #lastWriteMs(): number {
     const isPlacedWrite = ({ isWrite, outcome }: Operation, at: number): boolean =>
-      isWrite && outcome === 'done' && this.#isDone[at] === 1
+      isWrite && outcome === 'done' && this.#isPlaced[at] === 1
     return this.#all.findLast(isPlacedWrite)?.invokedMs ?? Number.NEGATIVE_INFINITY
   }
 }

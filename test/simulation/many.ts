@@ -11,31 +11,31 @@ import { spawn } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 import { ALL_SLOTS, bundleSources } from '../support/source-bundle.ts'
-import { mergedSummary, type Summary, sentenceOf } from './data-report.ts'
+import { mergedSummary, type Summary, formatSummary } from './data-report.ts'
 
 /** Batches are large because JIT warm-up makes the first 200 seeds of a process take twice as long. */
-const PORTION_MAX = 2500
+const BATCH_SIZE_MAX = 2500
 /** All cores are busy running seeds, so GC threads would only add overhead. */
 const FLAGS = ['--single-threaded-gc', '--min-semi-space-size=64']
 
 /** Runs a child process. Returns its stdout if `captureOutput` is set; otherwise stdout is inherited. */
-function run(file: string, args: readonly string[], isHeard: boolean): Promise<string> {
+function run(file: string, args: readonly string[], captureOutput: boolean): Promise<string> {
   const child = spawn(process.execPath, [...FLAGS, file, ...args], {
-    stdio: ['ignore', isHeard ? 'pipe' : 'inherit', 'inherit'],
+    stdio: ['ignore', captureOutput ? 'pipe' : 'inherit', 'inherit'],
   })
-  let said = ''
-  child.stdout?.setEncoding('utf8').on('data', (text: string) => (said += text))
+  let output = ''
+  child.stdout?.setEncoding('utf8').on('data', (text: string) => (output += text))
   return new Promise((resolve, reject) => {
     child.once('error', reject)
     child.once('close', (code) => {
       if (code !== 0) process.exitCode = 1
-      resolve(said)
+      resolve(output)
     })
   })
 }
 
 /** The output of each batch ends with two summary lines: human-readable text, then JSON. */
-async function share(
+async function runInWorkers(
   file: string,
   args: readonly string[],
   first: number,
@@ -43,17 +43,17 @@ async function share(
   workers: number,
 ): Promise<void> {
   const summaries: Summary[] = []
-  const portion = Math.min(PORTION_MAX, Math.ceil(count / workers))
+  const batchSize = Math.min(BATCH_SIZE_MAX, Math.ceil(count / workers))
   let next = first
   const work = async (): Promise<void> => {
     while (next < first + count) {
       const from = next
-      next = Math.min(from + portion, first + count)
+      next = Math.min(from + batchSize, first + count)
       // For a repeated option, the last value wins.
-      const said = await run(file, [...args, '--from', `${from}`, '--seeds', `${next - from}`], true)
-      const lines = said.trimEnd().split('\n')
+      const output = await run(file, [...args, '--from', `${from}`, '--seeds', `${next - from}`], true)
+      const lines = output.trimEnd().split('\n')
       const summary = lines.pop()!
-      if (!summary.startsWith('{"runs"')) throw new Error(`seeds ${from} to ${next - 1} ended early: ${said}`)
+      if (!summary.startsWith('{"runs"')) throw new Error(`seeds ${from} to ${next - 1} ended early: ${output}`)
       summaries.push(JSON.parse(summary) as Summary)
       lines.pop()
       if (lines.length > 1) process.stdout.write(`${lines.slice(1).join('\n')}\n`)
@@ -61,7 +61,7 @@ async function share(
   }
   await Promise.all(Array.from({ length: workers }, work))
   const all = mergedSummary(summaries)
-  process.stdout.write(`${sentenceOf(all, first)}\n${JSON.stringify(all)}\n`)
+  process.stdout.write(`${formatSummary(all, first)}\n${JSON.stringify(all)}\n`)
   const options = args.join(' ').replace(/ --(?:from|seeds|workers) \S+| --brief/g, '')
   for (const seed of all.failedSeeds.length > 0 ? all.failedSeeds : [first])
     process.stdout.write(`Repeat seed ${seed}: npm run sim -- ${options} --from ${seed} --seeds 1\n`)
@@ -79,8 +79,8 @@ const { values } = parseArgs({
   },
 })
 if (!(Number(values.seeds) >= 1)) throw new Error('No seed would run. Set --seeds to 1 or more.')
-const folder = `dist/simulation/${values.slots}`
-await bundleSources(['test/simulation/run.ts'], folder, Number(values.slots))
-const file = fileURLToPath(new URL(`../../${folder}/run.mjs`, import.meta.url))
+const directory = `dist/simulation/${values.slots}`
+await bundleSources(['test/simulation/run.ts'], directory, Number(values.slots))
+const file = fileURLToPath(new URL(`../../${directory}/run.mjs`, import.meta.url))
 if (values.workers === undefined) await run(file, argv, false)
-else await share(file, argv, Number(values.from), Number(values.seeds), Number(values.workers))
+else await runInWorkers(file, argv, Number(values.from), Number(values.seeds), Number(values.workers))

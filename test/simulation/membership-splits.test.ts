@@ -8,14 +8,14 @@ import { MemoryLease } from '../support/memory-lease.ts'
 import { seeded } from '../support/seeded.ts'
 import {
   addressOf,
-  awaitThat,
-  awaitWhole,
-  birthsOf,
+  awaitCondition,
+  awaitConverged,
+  generationsOf,
   count,
-  formed,
-  grown,
+  formMesh,
+  preformedMesh,
   idOf,
-  isWholeSide,
+  isSideConverged,
   SimulatedMesh,
 } from './scenes.ts'
 
@@ -23,32 +23,32 @@ import {
  * Partitions the mesh for a minute. Exactly the survivors must stay members, and the others must rejoin with new
  * generations.
  */
-function checkSplit(
+function checkPartition(
   mesh: SimulatedMesh,
   survivors: readonly number[],
   ...sides: readonly (readonly number[])[]
 ): void {
   const all = sides.flat()
   const given = all.filter((index) => !survivors.includes(index))
-  const [births, givenBirths] = [birthsOf(mesh, survivors), birthsOf(mesh, given)]
+  const [births, givenBirths] = [generationsOf(mesh, survivors), generationsOf(mesh, given)]
   mesh.partition(...sides)
   mesh.world.runFor(60_000)
   if (survivors.length > 0)
-    assert.ok(isWholeSide(mesh, survivors), `${survivors} are not whole by themselves`)
+    assert.ok(isSideConverged(mesh, survivors), `${survivors} are not whole by themselves`)
   for (const index of given) {
-    assert.equal(mesh.at(index).life.agreement.isMember, false, `${idOf(index)} has not given up`)
+    assert.equal(mesh.at(index).generation.agreement.isMember, false, `${idOf(index)} has not given up`)
   }
   mesh.world.heal()
-  awaitWhole(mesh, mesh.awake.length, 120_000)
-  assert.deepEqual(birthsOf(mesh, survivors), births, 'a survivor was reborn')
-  for (const [at, birth] of birthsOf(mesh, given).entries()) {
+  awaitConverged(mesh, mesh.running.length, 120_000)
+  assert.deepEqual(generationsOf(mesh, survivors), births, 'a survivor was reborn')
+  for (const [at, birth] of generationsOf(mesh, given).entries()) {
     assert.ok(birth > givenBirths[at]!, `${idOf(given[at]!)} came back as what it was`)
   }
 }
 
 /** Enables heartbeats, as real nodes do, so that all members detect a partitioned member at the same time. */
-const beating = (seed: number, size: number, splitBrain = PEKKO_DEFAULTS): SimulatedMesh => {
-  return grown(seed, size, { membership: { heartbeats: {}, splitBrain } })
+const meshWithHeartbeats = (seed: number, size: number, splitBrain = PEKKO_DEFAULTS): SimulatedMesh => {
+  return preformedMesh(seed, size, { membership: { heartbeats: {}, splitBrain } })
 }
 
 const settings = (changes: Partial<SplitBrainSettings>): SplitBrainSettings => ({
@@ -62,26 +62,26 @@ seeded(
   // that unstable.
   [1, 2, 12, 18],
   (seed) => {
-    checkSplit(beating(seed, 5), [2, 3, 4], [0, 1], [2, 3, 4])
-    checkSplit(beating(seed, 5), [0, 1, 2], [0, 1, 2], [3, 4])
+    checkPartition(meshWithHeartbeats(seed, 5), [2, 3, 4], [0, 1], [2, 3, 4])
+    checkPartition(meshWithHeartbeats(seed, 5), [0, 1, 2], [0, 1, 2], [3, 4])
   },
 )
 
 seeded('keep-majority: in an even partition, the side with the lowest address survives', [1, 2], (seed) => {
-  checkSplit(beating(seed, 4), [0, 3], [1, 2], [0, 3])
+  checkPartition(meshWithHeartbeats(seed, 4), [0, 3], [1, 2], [0, 3])
 })
 
 seeded(
   'keep-majority: three sides without a majority all down themselves, then form one mesh',
   [1],
   (seed) => {
-    checkSplit(beating(seed, 6), [], [0, 1], [2, 3], [4, 5])
+    checkPartition(meshWithHeartbeats(seed, 6), [], [0, 1], [2, 3], [4, 5])
   },
 )
 
 seeded('keep-oldest: the side with the oldest member survives, even if it is smaller', [1], (seed) => {
-  const mesh = beating(seed, 5, settings({ strategy: 'keep-oldest' }))
-  checkSplit(mesh, [0, 1], [0, 1], [2, 3, 4])
+  const mesh = meshWithHeartbeats(seed, 5, settings({ strategy: 'keep-oldest' }))
+  checkPartition(mesh, [0, 1], [0, 1], [2, 3, 4])
 })
 
 seeded(
@@ -89,14 +89,14 @@ seeded(
   [1],
   (seed) => {
     const splitBrain = settings({ strategy: 'static-quorum', quorumSize: 3 })
-    checkSplit(beating(seed, 5, splitBrain), [1, 3, 4], [0, 2], [1, 3, 4])
-    checkSplit(beating(seed, 5, splitBrain), [], [0, 1], [2, 3], [4])
+    checkPartition(meshWithHeartbeats(seed, 5, splitBrain), [1, 3, 4], [0, 2], [1, 3, 4])
+    checkPartition(meshWithHeartbeats(seed, 5, splitBrain), [], [0, 1], [2, 3], [4])
   },
 )
 
 seeded('down-all: all members down themselves and bootstrap a new mesh', [1], (seed) => {
-  const mesh = beating(seed, 4, settings({ strategy: 'down-all' }))
-  checkSplit(mesh, [], [0, 1], [2, 3])
+  const mesh = meshWithHeartbeats(seed, 4, settings({ strategy: 'down-all' }))
+  checkPartition(mesh, [], [0, 1], [2, 3])
 })
 
 seeded('lease-majority: exactly one side of an even partition gets the lease', [1, 2], (seed) => {
@@ -106,15 +106,15 @@ seeded('lease-majority: exactly one side of an even partition gets the lease', [
     splitBrain,
     // One lease service for all members, outside the mesh, equally far from both sides.
     lease: {
-      acquire: (...words: Parameters<MemoryLease['acquire']>) => register!.acquire(...words),
-      renew: (...words: Parameters<MemoryLease['renew']>) => register!.renew(...words),
+      acquire: (...args: Parameters<MemoryLease['acquire']>) => register!.acquire(...args),
+      renew: (...args: Parameters<MemoryLease['renew']>) => register!.renew(...args),
       release: (epoch: number) => register!.release(epoch),
     },
   })
   const mesh = new SimulatedMesh({
     seed,
     size: 4,
-    isGrown: true,
+    isPreformed: true,
     membershipOf,
     seedsOf: () => [addressOf(0)],
   })
@@ -122,23 +122,23 @@ seeded('lease-majority: exactly one side of an even partition gets the lease', [
   mesh.world.runFor(5000)
   mesh.partition([0, 1], [2, 3])
   mesh.world.runFor(60_000)
-  const survivors = [0, 2].filter((index) => mesh.at(index).life.agreement.isMember)
+  const survivors = [0, 2].filter((index) => mesh.at(index).generation.agreement.isMember)
   assert.equal(survivors.length, 1, `${survivors.length} sides have survived`)
-  assert.ok(isWholeSide(mesh, [survivors[0]!, survivors[0]! + 1]))
+  assert.ok(isSideConverged(mesh, [survivors[0]!, survivors[0]! + 1]))
   assert.ok(register.currentHolder()?.startsWith(idOf(survivors[0]!).slice(0, 4)))
   mesh.world.heal()
-  awaitWhole(mesh, mesh.awake.length, 120_000)
+  awaitConverged(mesh, mesh.running.length, 120_000)
 })
 
 seeded('a partition that heals before the deadline downs no member', [1, 2], (seed) => {
-  const mesh = grown(seed, 10)
-  const births = birthsOf(mesh, [0, 3, 5, 9])
+  const mesh = preformedMesh(seed, 10)
+  const births = generationsOf(mesh, [0, 3, 5, 9])
   mesh.partition([0, 1, 2, 3], [4, 5, 6, 7, 8, 9])
   mesh.world.runFor(10_000)
   assert.ok(count(mesh, 'peer_dead') > 0)
   mesh.world.heal()
-  awaitThat(mesh, 'all are in reach again', () => mesh.isWhole && count(mesh, 'member_reachable') > 0)
-  assert.deepEqual(birthsOf(mesh, [0, 3, 5, 9]), births)
+  awaitCondition(mesh, 'all are in reach again', () => mesh.isConverged && count(mesh, 'member_reachable') > 0)
+  assert.deepEqual(generationsOf(mesh, [0, 3, 5, 9]), births)
   assert.equal(count(mesh, 'member_downed', 'self_reborn'), 0)
 })
 
@@ -146,47 +146,47 @@ seeded(
   'indirect probes keep two members alive when the link between them fails in one or both directions',
   [1, 2],
   (seed) => {
-    const mesh = grown(seed, 6)
+    const mesh = preformedMesh(seed, 6)
     mesh.cut(0, 1)
     mesh.world.cut(addressOf(2), addressOf(3))
     mesh.world.runFor(120_000)
     assert.equal(count(mesh, 'peer_dead', 'member_unreachable', 'member_downed'), 0)
-    assert.equal(mesh.isWhole, true)
-    assert.equal(mesh.at(0).life.swim.counters.probesSavedByRelay > 0, true)
+    assert.equal(mesh.isConverged, true)
+    assert.equal(mesh.at(0).generation.swim.counters.probesSavedByRelay > 0, true)
   },
 )
 
 seeded('a member reachable from only one peer gets at most two members downed, never the whole mesh', [1, 2, 3], (seed) => {
-  const mesh = grown(seed, 6)
-  const births = birthsOf(mesh, [0, 1, 2, 3, 4, 5])
+  const mesh = preformedMesh(seed, 6)
+  const births = generationsOf(mesh, [0, 1, 2, 3, 4, 5])
   for (const index of [0, 1, 2, 3]) mesh.cut(index, 5)
   mesh.world.runFor(60_000)
   mesh.world.heal()
-  awaitWhole(mesh, 6)
-  const reborn = birthsOf(mesh, [0, 1, 2, 3, 4, 5]).filter((birth, index) => birth !== births[index])
+  awaitConverged(mesh, 6)
+  const rejoined = generationsOf(mesh, [0, 1, 2, 3, 4, 5]).filter((birth, index) => birth !== births[index])
   // The resolver's rule for indirectly connected members downs those that report each other.
-  assert.equal(reborn.length <= 2, true, `${reborn.length} were given up`)
+  assert.equal(rejoined.length <= 2, true, `${rejoined.length} were given up`)
 })
 
 seeded(
   'a node that was removed without notice, and has removed others itself, learns of its removal and joins again',
   [1, 2, 3],
   (seed) => {
-    const mesh = grown(seed, 4, { membership: { splitBrain: settings({ strategy: 'none' }) } })
+    const mesh = preformedMesh(seed, 4, { membership: { splitBrain: settings({ strategy: 'none' }) } })
     mesh.partition([0, 1, 2], [3])
     const isSilent = (by: number, of: number): boolean =>
-      mesh.at(by).life.swim.get(idOf(of))?.liveness === 'dead'
-    awaitThat(mesh, 'both sides know', () =>
+      mesh.at(by).generation.swim.get(idOf(of))?.liveness === 'dead'
+    awaitCondition(mesh, 'both sides know', () =>
       [0, 1, 2].every((each) => isSilent(3, each) && isSilent(each, 3)),
     )
     // As operators would do on both sides of a partition.
-    mesh.at(0).life.agreement.down([idOf(3)])
-    mesh.at(3).life.agreement.down([idOf(1), idOf(2)])
+    mesh.at(0).generation.agreement.down([idOf(3)])
+    mesh.at(3).generation.agreement.down([idOf(1), idOf(2)])
     const hasRemoved = (by: number, of: number): boolean =>
-      !mesh.at(by).life.agreement.state.members.has(idOf(of))
-    awaitThat(mesh, 'it is removed', () => [0, 1, 2].every((each) => hasRemoved(each, 3)))
+      !mesh.at(by).generation.agreement.state.members.has(idOf(of))
+    awaitCondition(mesh, 'it is removed', () => [0, 1, 2].every((each) => hasRemoved(each, 3)))
     mesh.world.heal()
-    awaitWhole(mesh, 4, 120_000)
+    awaitConverged(mesh, 4, 120_000)
   },
 )
 
@@ -194,9 +194,9 @@ seeded('when two meshes without data meet, one joins the other', [1, 2, 3], (see
   const seedsOf = (index: number) => [addressOf(index < 3 ? 0 : 3)]
   const mesh = new SimulatedMesh({ seed, size: 6, seedsOf })
   mesh.world.runFor(20_000)
-  assert.ok(isWholeSide(mesh, [0, 1, 2]) && isWholeSide(mesh, [3, 4, 5]))
+  assert.ok(isSideConverged(mesh, [0, 1, 2]) && isSideConverged(mesh, [3, 4, 5]))
   mesh.at(1).meet(addressOf(4))
-  awaitWhole(mesh, mesh.awake.length, 120_000)
+  awaitConverged(mesh, mesh.running.length, 120_000)
   mesh.world.runFor(10_000)
   const { members } = mesh.at(0).snapshot()
   assert.equal(new Set(members.map((member) => member.upNumber)).size, 6, 'up-numbers are not distinct')
@@ -207,25 +207,25 @@ seeded(
   'a member reachable by streams but not datagrams stays in the mesh, and is flagged and counted',
   [1, 2],
   (seed) => {
-    const mesh = grown(seed, 5)
+    const mesh = preformedMesh(seed, 5)
     for (const index of [0, 1, 2, 3]) {
       mesh.world.setLink(addressOf(index), addressOf(4), { areDatagramsBlocked: true })
     }
     mesh.world.runFor(120_000)
     assert.equal(count(mesh, 'peer_dead', 'member_unreachable', 'member_downed'), 0)
-    assert.equal(mesh.isWhole, true)
-    const marked = mesh.heardOf('udp_blocked', idOf(4)).map((each) => each.by)
+    assert.equal(mesh.isConverged, true)
+    const marked = mesh.eventsOf('udp_blocked', idOf(4)).map((each) => each.by)
     assert.deepEqual([...new Set(marked)].sort(), [0, 1, 2, 3].map(idOf))
-    assert.equal(mesh.at(0).life.swim.counters.probesSavedByStream >= 3, true)
+    assert.equal(mesh.at(0).generation.swim.counters.probesSavedByStream >= 3, true)
     // Gossip still reaches it, over streams.
     mesh.crash(3)
-    awaitWhole(mesh, 4, 60_000)
+    awaitConverged(mesh, 4, 60_000)
     for (const index of [0, 1, 2]) {
       mesh.world.setLink(addressOf(index), addressOf(4), { areDatagramsBlocked: false })
     }
     const isLifted = (): boolean =>
-      new Set(mesh.heardOf('udp_restored', idOf(4)).map(({ by }) => by)).size === 3
-    awaitThat(mesh, 'the mark is lifted', isLifted, 120_000)
+      new Set(mesh.eventsOf('udp_restored', idOf(4)).map(({ by }) => by)).size === 3
+    awaitCondition(mesh, 'the mark is lifted', isLifted, 120_000)
   },
 )
 
@@ -233,26 +233,26 @@ seeded(
   'a mesh without any datagrams forms, removes dead members, and admits removed or restarted nodes again',
   [1, 2, 3, 4, 5, 6],
   (seed) => {
-    const mesh = formed(seed, 3, { links: { areDatagramsBlocked: true } })
+    const mesh = formMesh(seed, 3, { links: { areDatagramsBlocked: true } })
     mesh.world.runFor(20_000)
     mesh.crash(1)
     mesh.world.runFor(5000)
     mesh.start(1, [addressOf(0), addressOf(2)])
-    awaitWhole(mesh, 3, 30_000)
+    awaitConverged(mesh, 3, 30_000)
     mesh.pause(1)
     mesh.world.runFor(40_000)
-    assert.equal(mesh.at(0).life.agreement.state.members.size, 2)
+    assert.equal(mesh.at(0).generation.agreement.state.members.size, 2)
     mesh.resume(1)
-    awaitWhole(mesh, 3, 30_000)
+    awaitConverged(mesh, 3, 30_000)
     mesh.partition([0], [1, 2])
     mesh.world.runFor(40_000)
     mesh.world.heal()
-    awaitWhole(mesh, 3, 60_000)
+    awaitConverged(mesh, 3, 60_000)
   },
 )
 
 seeded('an updated member stays flagged while no datagram reaches it', [1, 2], (seed) => {
-  const mesh = grown(seed, 3)
+  const mesh = preformedMesh(seed, 3)
   for (const index of [0, 1]) {
     mesh.world.setLink(addressOf(index), addressOf(2), { areDatagramsBlocked: true })
   }
@@ -280,7 +280,7 @@ seeded('no member is declared dead at 10% packet loss or evicted at 30%', [1, 2,
     [5, 0.3],
     [20, 0.3],
   ] as const) {
-    const mesh = grown(seed, size, { links: { lossRate } })
+    const mesh = preformedMesh(seed, size, { links: { lossRate } })
     mesh.world.runFor(180_000)
     const dead = lossRate < 0.2 ? count(mesh, 'peer_dead') : 0
     assert.deepEqual(
@@ -289,7 +289,7 @@ seeded('no member is declared dead at 10% packet loss or evicted at 30%', [1, 2,
       `${size} members, ${lossRate * 100} % loss`,
     )
     mesh.world.setLinks({ lossRate: 0 })
-    awaitWhole(mesh, mesh.awake.length, 30_000)
+    awaitConverged(mesh, mesh.running.length, 30_000)
   }
 })
 
@@ -298,27 +298,27 @@ seeded(
   [1, 2],
   (seed) => {
     const links = { lossRate: 0.2, duplicateRate: 0.1, latencyMsMin: 1, latencyMsMax: 80 }
-    const mesh = formed(seed, 10, { links, startsPerSecond: 10 })
+    const mesh = formMesh(seed, 10, { links, startsPerSecond: 10 })
     mesh.crash(4)
-    awaitWhole(mesh, 9, 120_000)
+    awaitConverged(mesh, 9, 120_000)
     mesh.start(4)
-    awaitWhole(mesh, 10, 120_000)
+    awaitConverged(mesh, 10, 120_000)
     assert.equal(count(mesh, 'self_reborn'), 0)
   },
 )
 
 seeded('corrupted, duplicated and delayed encrypted packets change nothing', [1], (seed) => {
   const links = { corruptRate: 0.2, duplicateRate: 0.2, latencyMsMax: 100 }
-  const mesh = grown(seed, 6, { links, membership: { keys: [new Uint8Array(32).fill(7)] } })
+  const mesh = preformedMesh(seed, 6, { links, membership: { keys: [new Uint8Array(32).fill(7)] } })
   mesh.world.runFor(120_000)
   assert.equal(count(mesh, 'peer_dead', 'member_downed', 'peer_updated', 'id_conflict'), 0)
-  assert.equal(mesh.isWhole, true)
+  assert.equal(mesh.isConverged, true)
   const { dropped } = mesh.at(0).messenger.counters
   assert.ok(dropped.sealed > 0 && dropped.replayed > 0, JSON.stringify(dropped))
 })
 
 seeded('the mesh stays intact when links are clogged one by one and cleared in a different order', [1, 2, 3], (seed) => {
-  const mesh = grown(seed, 7)
+  const mesh = preformedMesh(seed, 7)
   const { rng } = mesh.world
   const order = Array.from({ length: 7 }, (_, index) => [rng.random(), index] as const).sort()
   for (const [, index] of order) {
@@ -333,5 +333,5 @@ seeded('the mesh stays intact when links are clogged one by one and cleared in a
     mesh.world.runFor(2000)
   }
   mesh.world.heal()
-  awaitWhole(mesh, 7, 120_000)
+  awaitConverged(mesh, 7, 120_000)
 })

@@ -5,10 +5,10 @@
  */
 import assert from 'node:assert/strict'
 import type { Membership } from '../../gossip/index.ts'
-import { freshSeeds, seeded } from '../support/seeded.ts'
-import { addressOf, awaitWhole, idOf, SimulatedMesh } from './scenes.ts'
+import { randomSeeds, seeded } from '../support/seeded.ts'
+import { addressOf, awaitConverged, idOf, SimulatedMesh } from './scenes.ts'
 
-const TROUBLES = 12
+const FAULTS = 12
 const SEEDS_FIXED = [1, 2, 3, 4]
 /** SWARM=500 runs more seeds. */
 const SEEDS_FRESH = Number(process.env.SWARM ?? 6)
@@ -70,7 +70,7 @@ class Swarm {
 
   /** Two members that both continue although each considers the other dead. */
   rivals(): string | undefined {
-    const members = this.mesh.awake.filter((one) => one.life.agreement.status === 'up')
+    const members = this.mesh.running.filter((one) => one.generation.agreement.status === 'up')
     for (const a of members) {
       for (const b of members) {
         if (a.self.id < b.self.id && hasBuried(a, b) && hasBuried(b, a))
@@ -82,7 +82,7 @@ class Swarm {
 }
 
 function hasBuried(a: Membership, b: Membership): boolean {
-  return (a.life.agreement.state.removals.get(b.self.id)?.birth ?? -1) >= b.self.birth
+  return (a.generation.agreement.state.removals.get(b.self.id)?.birth ?? -1) >= b.self.birth
 }
 
 function run(seed: number): void {
@@ -91,7 +91,7 @@ function run(seed: number): void {
   const { mesh } = swarm
   mesh.isRecording = false
   mesh.world.runFor(15_000)
-  for (let count = 0; count < TROUBLES; count++) {
+  for (let count = 0; count < FAULTS; count++) {
     swarm.trouble()
     for (let second = mesh.world.rng.below(25); second >= 0; second--) {
       mesh.world.runFor(1000)
@@ -100,7 +100,7 @@ function run(seed: number): void {
   }
   swarm.end()
   try {
-    awaitWhole(mesh, size, 240_000)
+    awaitConverged(mesh, size, 240_000)
   } catch (error) {
     throw new Error(`${(error as Error).message} after ${swarm.log.join(', ')}`)
   }
@@ -108,4 +108,4 @@ function run(seed: number): void {
 }
 
 seeded('members converge to one mesh after all faults', SEEDS_FIXED, run)
-seeded('members converge to one mesh with new random seeds', freshSeeds(SEEDS_FRESH), run)
+seeded('members converge to one mesh with new random seeds', randomSeeds(SEEDS_FRESH), run)

@@ -14,7 +14,7 @@ const STEADY_FROM_MS = 30_000
 const STEADY_FOR_MS = 180_000
 const LIMIT_MS = 300_000
 
-export interface SizeFigures {
+export interface SizeStats {
   readonly size: number
   readonly seed: number
   /** Time from a crash until all members consider the node dead, and until all have removed it. */
@@ -32,8 +32,8 @@ export interface SizeFigures {
   readonly heapMegabytes: number
 }
 
-export function measureSize(size: number, seed: number): SizeFigures {
-  const mesh = new SimulatedMesh({ seed, size, isGrown: true, pool: new MembersPool() })
+export function measureSize(size: number, seed: number): SizeStats {
+  const mesh = new SimulatedMesh({ seed, size, isPreformed: true, pool: new MembersPool() })
   mesh.isRecording = false
   mesh.world.runFor(STEADY_FROM_MS)
   const before = sentBy(mesh, size)
@@ -43,17 +43,17 @@ export function measureSize(size: number, seed: number): SizeFigures {
   const after = sentBy(mesh, size)
   const perSecond = (name: keyof Sent): number => (after[name] - before[name]) / size / (STEADY_FOR_MS / 1000)
   const id = idOf(size - 1)
-  const lives = (one: Membership): boolean => one.life.swim.get(id)?.liveness === 'alive'
-  const unconfirmed = (one: Membership): boolean =>
-    lives(one) || one.life.swim.get(id)?.liveness === 'suspect'
+  const seesAlive = (member: Membership): boolean => member.generation.swim.get(id)?.liveness === 'alive'
+  const seesAliveOrSuspect = (member: Membership): boolean =>
+    seesAlive(member) || member.generation.swim.get(id)?.liveness === 'suspect'
   mesh.crash(size - 1)
-  const others = mesh.awake
-  const crashKnownMs = timeUntil(mesh, 0, () => !others.some(unconfirmed))
-  const crashRemovedMs = timeUntil(mesh, crashKnownMs, () => mesh.isWholeAmong(others))
+  const others = mesh.running
+  const crashKnownMs = timeUntil(mesh, 0, () => !others.some(seesAliveOrSuspect))
+  const crashRemovedMs = timeUntil(mesh, crashKnownMs, () => mesh.isConvergedAmong(others))
   mesh.start(size - 1)
-  const everyone = mesh.awake
-  const joinKnownMs = timeUntil(mesh, 0, () => everyone.every(lives))
-  const joinUpMs = timeUntil(mesh, joinKnownMs, () => mesh.isWholeAmong(everyone))
+  const everyone = mesh.running
+  const joinKnownMs = timeUntil(mesh, 0, () => everyone.every(seesAlive))
+  const joinUpMs = timeUntil(mesh, joinKnownMs, () => mesh.isConvergedAmong(everyone))
   return {
     size,
     seed,
@@ -70,10 +70,10 @@ export function measureSize(size: number, seed: number): SizeFigures {
 }
 
 /** Returns `countedMs` plus the time until the condition holds, or Infinity if that takes over five minutes. */
-function timeUntil(mesh: SimulatedMesh, countedMs: number, isSo: () => boolean): number {
+function timeUntil(mesh: SimulatedMesh, countedMs: number, condition: () => boolean): number {
   const startMs = mesh.world.nowMs
-  const hasCome = mesh.world.runUntil(isSo, LIMIT_MS, STEP_MS)
-  return hasCome ? countedMs + mesh.world.nowMs - startMs : Number.POSITIVE_INFINITY
+  const isMet = mesh.world.runUntil(condition, LIMIT_MS, STEP_MS)
+  return isMet ? countedMs + mesh.world.nowMs - startMs : Number.POSITIVE_INFINITY
 }
 
 interface Sent {
@@ -93,7 +93,7 @@ function sentBy(mesh: SimulatedMesh, size: number): Sent {
   return sent
 }
 
-export interface TroubleFigures {
+export interface FaultStats {
   readonly seed: number
   /** Probes without a reply, and the suspicions they caused. */
   readonly probesFailed: number
@@ -108,40 +108,40 @@ export interface TroubleFigures {
 }
 
 /** Runs a mesh with datagram loss on every link. */
-export function measureLoss(size: number, lossRate: number, minutes: number, seed: number): TroubleFigures {
-  const mesh = new SimulatedMesh({ seed, size, isGrown: true, links: { lossRate }, pool: new MembersPool() })
+export function measureLoss(size: number, lossRate: number, minutes: number, seed: number): FaultStats {
+  const mesh = new SimulatedMesh({ seed, size, isPreformed: true, links: { lossRate }, pool: new MembersPool() })
   mesh.world.runFor(minutes * 60_000)
-  return troubleOf(mesh, seed)
+  return faultStatsOf(mesh, seed)
 }
 
 /** Runs a mesh in which one process is paused for `pauseMs`. */
-export function measurePause(size: number, pauseMs: number, seed: number): TroubleFigures {
-  const mesh = new SimulatedMesh({ seed, size, isGrown: true, pool: new MembersPool() })
+export function measurePause(size: number, pauseMs: number, seed: number): FaultStats {
+  const mesh = new SimulatedMesh({ seed, size, isPreformed: true, pool: new MembersPool() })
   const index = 1 + mesh.world.rng.below(size - 1)
   mesh.world.runFor(20_000 + mesh.world.rng.below(1000))
   mesh.pause(index)
   mesh.world.runFor(pauseMs)
   mesh.resume(index)
   mesh.world.runFor(90_000)
-  return troubleOf(mesh, seed)
+  return faultStatsOf(mesh, seed)
 }
 
-function troubleOf(mesh: SimulatedMesh, seed: number): TroubleFigures {
-  const figures = { seed, probesFailed: 0, suspicions: 0, refutations: 0, falseDeaths: 0, falseEvictions: 0 }
-  for (const one of mesh.members.values()) {
-    const { counters } = one.life.swim
-    figures.probesFailed += counters.probesFailed
-    figures.suspicions += counters.suspicions
-    figures.refutations += counters.refutations
+function faultStatsOf(mesh: SimulatedMesh, seed: number): FaultStats {
+  const stats = { seed, probesFailed: 0, suspicions: 0, refutations: 0, falseDeaths: 0, falseEvictions: 0 }
+  for (const member of mesh.members.values()) {
+    const { counters } = member.generation.swim
+    stats.probesFailed += counters.probesFailed
+    stats.suspicions += counters.suspicions
+    stats.refutations += counters.refutations
   }
   const suspectedAtMs = new Map<string, number>()
   let suspicionMsMax = 0
-  for (const { atMs, by, event } of mesh.heard) {
-    if (event.type === 'peer_dead') figures.falseDeaths++
-    if (event.type === 'member_downed' || event.type === 'peer_evicted') figures.falseEvictions++
+  for (const { atMs, by, event } of mesh.events) {
+    if (event.type === 'peer_dead') stats.falseDeaths++
+    if (event.type === 'member_downed' || event.type === 'peer_evicted') stats.falseEvictions++
     if (event.type === 'peer_suspect') suspectedAtMs.set(`${by} ${event.id}`, atMs)
     if (event.type !== 'peer_alive' && event.type !== 'peer_dead') continue
     suspicionMsMax = Math.max(suspicionMsMax, atMs - (suspectedAtMs.get(`${by} ${event.id}`) ?? atMs))
   }
-  return { ...figures, suspicionMsMax }
+  return { ...stats, suspicionMsMax }
 }

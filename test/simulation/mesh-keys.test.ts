@@ -9,25 +9,25 @@ import { verbs } from '../../src/transport/verbs.ts'
 import { encodeRequest, ReplyParser, show } from '../support/reply.ts'
 import type { DataMesh } from './data-mesh.ts'
 import { CLIENTS_PORT, type DataNode } from './data-node.ts'
-import { keyAt, runUntil, runUntilCalm, SPREAD, threeNodes } from './data-scenes.ts'
+import { keyAt, runUntil, runUntilStable, SPREAD, threeNodes } from './data-scenes.ts'
 import { EdgeNodes } from './edge-nodes.ts'
 
 const SECRET = { 'mesh-secret': 'of the simulated mesh' }
 const LIBRARY = "#!lua name=lib\nredis.register_function('seven', function() return 7 end)"
 
 /** Sends one request on a new connection. */
-function call(mesh: DataMesh, { address }: DataNode, ...words: string[]): string {
+function call(mesh: DataMesh, { address }: DataNode, ...args: string[]): string {
   const parser = new ReplyParser()
   let reply: ReturnType<ReplyParser['next']>
-  const wire = mesh.wires.wiresOf(mesh.world.lifeAt('client'), CLIENTS_PORT, true).dial(address, {
+  const wire = mesh.wires.wiresOf(mesh.world.processAt('client'), CLIENTS_PORT, true).dial(address, {
     ...{ onDrain() {}, onClosed() {} },
-    onOpen: () => wire.write(encodeRequest(words)),
+    onOpen: () => wire.write(encodeRequest(args)),
     onBytes(chunk) {
       parser.feed(Buffer.from(chunk))
       reply ??= parser.next()
     },
   })
-  runUntil(mesh, `a reply to ${words[0]}`, () => reply !== undefined, 1)
+  runUntil(mesh, `a reply to ${args[0]}`, () => reply !== undefined, 1)
   wire.close()
   return reply!.type === 'error' ? show(reply!, 200) : String(reply!.value)
 }
@@ -35,13 +35,13 @@ function call(mesh: DataMesh, { address }: DataNode, ...words: string[]): string
 function withEdge() {
   const mesh = threeNodes(SECRET)
   const edges = new EdgeNodes(mesh, 1, 'default')
-  runUntil(mesh, 'the edge node is linked', () => edges.areCalm)
+  runUntil(mesh, 'the edge node is linked', () => edges.areStable)
   return { mesh, data: mesh.up[0]!, edge: edges.nodes[0]! }
 }
 
 test('a node with an edge key serves commands, changes no setting, and gets no secret directive', () => {
   const { data, edge, mesh } = withEdge()
-  for (const words of [
+  for (const args of [
     'SET k v',
     'RPUSH l a',
     'BLPOP l 1',
@@ -54,7 +54,7 @@ test('a node with an edge key serves commands, changes no setting, and gets no s
     'SWAPDB 0 1',
     'FLUSHALL',
   ])
-    assert.doesNotMatch(call(mesh, edge, ...words.split(' ')), /^-/, words)
+    assert.doesNotMatch(call(mesh, edge, ...args.split(' ')), /^-/, args)
   assert.deepEqual(
     [call(mesh, edge, 'FUNCTION', 'LOAD', LIBRARY), call(mesh, data, 'FCALL', 'seven', '0')],
     ['lib', '7'],
@@ -75,7 +75,7 @@ test('a node with an edge key serves commands, changes no setting, and gets no s
 
 test('busy notices reach a node with an edge key', () => {
   const { data, edge, mesh } = withEdge()
-  data.sayBusy(300)
+  data.sendBusyNotices(300)
   mesh.world.runFor(50)
   assert.ok(edge.mesh.busy.isBusy(data.mesh.settings.id))
 })
@@ -105,14 +105,14 @@ test('with tls-cluster, datagram keys are exchanged over links, even after a res
   mesh.crash(2, false)
   mesh.world.runFor(1000)
   mesh.start(2)
-  runUntilCalm(mesh)
+  runUntilStable(mesh)
   const [first, , restarted] = mesh.up
-  first!.sayBusy(300)
+  first!.sendBusyNotices(300)
   mesh.world.runFor(50)
   assert.ok(restarted!.mesh.busy.isBusy(first!.mesh.settings.id))
   restarted!.mesh.onDatagram(first!.address, Buffer.from(`probe from ${first!.mesh.settings.id}`))
   assert.deepEqual(
-    [restarted!.mesh.udpProbes.heardSince(-Infinity), restarted!.mesh.eventLog.dropCounts.plain],
+    [restarted!.mesh.udpProbes.seenSince(-Infinity), restarted!.mesh.eventLog.dropCounts.plain],
     [[], 1],
   )
 })
@@ -146,7 +146,7 @@ test('a link compresses each large value separately in requests, replies, effect
   const restart = (): void => {
     mesh.crash(2, false)
     mesh.start(2)
-    runUntilCalm(mesh)
+    runUntilStable(mesh)
   }
   assert.ok(countOf(restart) >= 2)
   assert.deepEqual([new Set(units), mesh.slotsThatDiffer()], [new Set(values), []])

@@ -20,71 +20,71 @@ function resultOf(reply: Reply | undefined): string | undefined {
   return members.sort().join(',')
 }
 
-function fits(operation: Operation, expected: string): boolean {
+function replyMatches(operation: Operation, expected: string): boolean {
   return operation.outcome === 'open' || resultOf(operation.reply) === expected
 }
 
-function removed(state: string, operation: Operation): string | undefined {
-  return fits(operation, state === NONE ? '0' : '1') ? NONE : undefined
+function applyDelete(state: string, operation: Operation): string | undefined {
+  return replyMatches(operation, state === NONE ? '0' : '1') ? NONE : undefined
 }
 
 /** Models SET (with or without NX), GET and DEL. Values are unique and do not expire. */
 export const register: Model = {
   initial: NONE,
   step(state, operation) {
-    const [name, , value, condition] = operation.words
+    const [name, , value, condition] = operation.args
     if (name === 'SET' && condition === 'NX') {
-      if (!fits(operation, state === NONE ? 'OK' : NONE)) return undefined
+      if (!replyMatches(operation, state === NONE ? 'OK' : NONE)) return undefined
       return state === NONE ? value! : state
     }
     if (name === 'SET') return value!
-    if (name === 'GET') return fits(operation, state) ? state : undefined
-    return removed(state, operation)
+    if (name === 'GET') return replyMatches(operation, state) ? state : undefined
+    return applyDelete(state, operation)
   },
   // If a value is never read, "not written" and "overwritten" are indistinguishable. That does not hold with DEL, whose
   // reply reveals whether the key existed.
-  isIdle(operation, all) {
-    if (operation.words[0] !== 'SET' || all.some(({ words }) => words[0] === 'DEL')) return false
-    return !all.some(({ reply, words }) => words[0] === 'GET' && resultOf(reply) === operation.words[2])
+  isUnobservable(operation, all) {
+    if (operation.args[0] !== 'SET' || all.some(({ args }) => args[0] === 'DEL')) return false
+    return !all.some(({ reply, args }) => args[0] === 'GET' && resultOf(reply) === operation.args[2])
   },
 }
 
 /** Models SET with PX, GET and DEL. Because clocks differ, a value may expire at any time, but it never reappears. */
-export const mortal: Model = {
+export const expiringRegister: Model = {
   initial: NONE,
   step(state, operation) {
-    const [name, , value] = operation.words
+    const [name, , value] = operation.args
     if (name === 'SET') return value!
-    if (name === 'GET') return fits(operation, state) ? state : fits(operation, NONE) ? NONE : undefined
-    return fits(operation, '0') || (state !== NONE && fits(operation, '1')) ? NONE : undefined
+    if (name === 'GET') return replyMatches(operation, state) ? state : replyMatches(operation, NONE) ? NONE : undefined
+    return replyMatches(operation, '0') || (state !== NONE && replyMatches(operation, '1')) ? NONE : undefined
   },
 }
 
 export const counter: Model = {
   initial: NONE,
   step(state, operation) {
-    const [name, , amount] = operation.words
-    if (name === 'GET') return fits(operation, state) ? state : undefined
-    if (name === 'DEL') return removed(state, operation)
+    const [name, , amount] = operation.args
+    if (name === 'GET') return replyMatches(operation, state) ? state : undefined
+    if (name === 'DEL') return applyDelete(state, operation)
     const sum = String(Number(state) + (name === 'INCR' ? 1 : Number(amount)))
-    return fits(operation, sum) ? sum : undefined
+    return replyMatches(operation, sum) ? sum : undefined
   },
 }
 
 export const set: Model = {
   initial: NONE,
   step(state, operation) {
-    const [name, , member] = operation.words
-    if (name === 'SMEMBERS') return fits(operation, state) ? state : undefined
-    if (name === 'DEL') return removed(state, operation)
+    const [name, , member] = operation.args
+    if (name === 'SMEMBERS') return replyMatches(operation, state) ? state : undefined
+    if (name === 'DEL') return applyDelete(state, operation)
     const members = state === NONE ? [] : state.split(',')
-    const isIn = members.includes(member!)
+    const isMember = members.includes(member!)
     if (name === 'SADD') {
-      if (!fits(operation, isIn ? '0' : '1')) return undefined
-      return isIn ? state : [...members, member].sort().join(',')
+      if (!replyMatches(operation, isMember ? '0' : '1')) return undefined
+      return isMember ? state : [...members, member].sort().join(',')
     }
-    if (!fits(operation, isIn ? '1' : '0')) return undefined
-    return members.filter((one) => one !== member).join(',')
+    if (!replyMatches(operation, isMember ? '1' : '0')) return undefined
+    return members.filter((other) => other !== member).join(',')
   },
 }
 
@@ -92,57 +92,57 @@ export const set: Model = {
 export const list: Model = {
   initial: NONE,
   step(state, operation) {
-    const [name, , value] = operation.words
+    const [name, , value] = operation.args
     const items = state === NONE ? [] : state.split(',')
     if (name === 'LRANGE') {
-      const isSame = operation.outcome === 'open' || listed(operation.reply) === state
+      const isSame = operation.outcome === 'open' || joinItems(operation.reply) === state
       return isSame ? state : undefined
     }
-    if (name === 'DEL') return removed(state, operation)
+    if (name === 'DEL') return applyDelete(state, operation)
     if (name === 'RPUSH') {
-      return fits(operation, String(items.length + 1)) ? [...items, value].join(',') : undefined
+      return replyMatches(operation, String(items.length + 1)) ? [...items, value].join(',') : undefined
     }
-    return fits(operation, items[0] ?? NONE) ? items.slice(1).join(',') : undefined
+    return replyMatches(operation, items[0] ?? NONE) ? items.slice(1).join(',') : undefined
   },
 }
 
-function listed(reply: Reply | undefined): string {
+function joinItems(reply: Reply | undefined): string {
   return reply === undefined || typeof reply.value === 'string'
     ? NONE
     : reply.value.map(({ value }) => value as string).join(',')
 }
 
 /** Models HSETNX and HGET. */
-export const firsts: Model = {
+export const writeOnceHash: Model = {
   initial: NONE,
   step(state, operation) {
-    const [name, , field, value] = operation.words
+    const [name, , field, value] = operation.args
     const start = `,${field}=`
     const at = `,${state}`.indexOf(start)
     if (name === 'HSETNX') {
-      if (!fits(operation, at < 0 ? '1' : '0')) return undefined
+      if (!replyMatches(operation, at < 0 ? '1' : '0')) return undefined
       return at < 0 ? `${state},${field}=${value}`.replace(/^,/, '') : state
     }
     const known = at < 0 ? NONE : state.slice(at + start.length - 1).split(',', 1)[0]!
-    return fits(operation, known) ? state : undefined
+    return replyMatches(operation, known) ? state : undefined
   },
 }
 
 /** Models a map: HSET, HDEL and HGETALL, or ZADD, ZREM and ZRANGE WITHSCORES. */
-function named(put: string, drop: string): Model {
+function mapModel(put: string, drop: string): Model {
   return {
     initial: NONE,
     step(state, operation) {
-      const [verb, , first, second] = operation.words
-      if (verb === 'DEL') return removed(state, operation)
-      if (verb !== put && verb !== drop) {
+      const [command, , first, second] = operation.args
+      if (command === 'DEL') return applyDelete(state, operation)
+      if (command !== put && command !== drop) {
         return operation.outcome === 'open' || pairsIn(operation.reply) === state ? state : undefined
       }
-      const [name, value] = put === 'ZADD' && verb === put ? [second, first] : [first, second]
+      const [name, value] = put === 'ZADD' && command === put ? [second, first] : [first, second]
       const others = state.split(',').filter((pair) => pair !== NONE && !pair.startsWith(`${name}=`))
       const isNew = others.length === (state === NONE ? 0 : state.split(',').length)
-      if (!fits(operation, isNew === (verb === put) ? '1' : '0')) return undefined
-      return (verb === put ? [...others, `${name}=${value}`] : others).sort().join(',')
+      if (!replyMatches(operation, isNew === (command === put) ? '1' : '0')) return undefined
+      return (command === put ? [...others, `${name}=${value}`] : others).sort().join(',')
     },
   }
 }
@@ -172,19 +172,19 @@ export function readOf(key: string): readonly string[] {
   }
 }
 
-export const KINDS: Readonly<Record<string, Model>> = {
+export const MODELS: Readonly<Record<string, Model>> = {
   r: register,
   d: register,
-  m: mortal,
-  t: mortal,
+  m: expiringRegister,
+  t: expiringRegister,
   c: counter,
   s: set,
   l: list,
-  f: firsts,
-  h: named('HSET', 'HDEL'),
-  z: named('ZADD', 'ZREM'),
+  f: writeOnceHash,
+  h: mapModel('HSET', 'HDEL'),
+  z: mapModel('ZADD', 'ZREM'),
 }
 
 export function modelOf(key: string): Model {
-  return KINDS[key[0]!]!
+  return MODELS[key[0]!]!
 }

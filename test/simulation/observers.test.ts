@@ -9,13 +9,13 @@ import { verbs } from '../../src/transport/verbs.ts'
 import { encodeRequest, type Reply, ReplyParser, show } from '../support/reply.ts'
 import { DataMesh } from './data-mesh.ts'
 import { CLIENTS_PORT, type DataNode } from './data-node.ts'
-import { isPrimary, runUntil, runUntilCalm } from './data-scenes.ts'
+import { isPrimary, runUntil, runUntilStable } from './data-scenes.ts'
 import { EdgeNodes } from './edge-nodes.ts'
 
 /** Some round trips, and less than any timeout. */
-const AT_ONCE_MS = 100
+const IMMEDIATE_MS = 100
 
-class Scene {
+class Scenario {
   readonly mesh: DataMesh
   readonly edges: EdgeNodes
   /** The primary of key `k`. */
@@ -35,7 +35,7 @@ class Scene {
     const mesh = new DataMesh({ ...shape, directivesOf: () => ({ placement, ...directives }) })
     this.mesh = mesh
     this.edges = new EdgeNodes(mesh, 2)
-    runUntil(mesh, 'all nodes are calm', () => mesh.isCalm && this.edges.areCalm, 250)
+    runUntil(mesh, 'all nodes are calm', () => mesh.isStable && this.edges.areStable, 250)
     mesh.world.runFor(1000)
     this.nodes = [...mesh.up, ...this.edges.nodes]
     this.primary = mesh.up.find((_, number) => isPrimary(mesh, number, 'k'))!
@@ -54,13 +54,13 @@ class Scene {
     return this.nodes.map((node) => this.connect(node, ...requests))
   }
 
-  until(isSo: () => boolean, limitMs = AT_ONCE_MS): void {
+  until(isSo: () => boolean, limitMs = IMMEDIATE_MS): void {
     const isDone = this.mesh.world.runUntil(isSo, limitMs, limitMs > 5000 ? 50 : 0.1)
     assert.deepEqual([...this.mesh.faults, ...this.edges.faults], [])
     assert.ok(isDone, `not within ${limitMs} ms: ${isSo}`)
   }
 
-  pass(ms = AT_ONCE_MS): void {
+  pass(ms = IMMEDIATE_MS): void {
     this.mesh.world.runFor(ms)
   }
 
@@ -72,15 +72,15 @@ class Scene {
 class Client {
   readonly replies: Reply[] = []
   isClosed = false
-  readonly #scene: Scene
+  readonly #scenario: Scenario
   readonly #wire
 
-  constructor(scene: Scene, { address }: DataNode, name: string) {
-    const { wires, world } = scene.mesh
+  constructor(scenario: Scenario, { address }: DataNode, name: string) {
+    const { wires, world } = scenario.mesh
     const parser = new ReplyParser()
     let isOpen = false
-    this.#scene = scene
-    this.#wire = wires.wiresOf(world.lifeAt(name), CLIENTS_PORT, true).dial(address, {
+    this.#scenario = scenario
+    this.#wire = wires.wiresOf(world.processAt(name), CLIENTS_PORT, true).dial(address, {
       onOpen: () => void (isOpen = true),
       onDrain() {},
       onClosed: () => void (this.isClosed = true),
@@ -89,17 +89,17 @@ class Client {
         for (let reply = parser.next(); reply !== undefined; reply = parser.next()) this.replies.push(reply)
       },
     })
-    scene.until(() => isOpen)
+    scenario.until(() => isOpen)
   }
 
   /** Sends one pipeline. A `~` stands for a space within an argument. */
   send(...requests: string[]): void {
-    const words = requests.map((request) => request.split(' ').map((word) => word.replaceAll('~', ' ')))
-    this.#wire.write(Buffer.concat(words.map(encodeRequest)))
+    const args = requests.map((request) => request.split(' ').map((word) => word.replaceAll('~', ' ')))
+    this.#wire.write(Buffer.concat(args.map(encodeRequest)))
   }
 
   take(limitMs?: number): Reply {
-    this.#scene.until(() => this.replies.length > 0, limitMs)
+    this.#scenario.until(() => this.replies.length > 0, limitMs)
     return this.replies.shift()!
   }
 
@@ -136,106 +136,106 @@ const namesIn = (list: string): string[] =>
   [...list.matchAll(/ name=(\S+)/g)].map((match) => match[1]!).sort()
 
 /** One mesh for the tests that leave it as they found it. */
-const scenes = new Map<string, Scene>()
+const scenarios = new Map<string, Scenario>()
 
-function withEitherPlacement(title: string, run: (scene: Scene) => void): void {
+function withEitherPlacement(title: string, run: (scenario: Scenario) => void): void {
   for (const placement of ['together', 'spread']) {
     test(`${title} (${placement})`, () => {
-      const scene = scenes.get(placement) ?? new Scene(placement)
-      scenes.delete(placement)
-      run(scene)
-      const last = scene.connect(
-        scene.replica,
+      const scenario = scenarios.get(placement) ?? new Scenario(placement)
+      scenarios.delete(placement)
+      run(scenario)
+      const last = scenario.connect(
+        scenario.replica,
         'FLUSHALL',
         'CLIENT KILL TYPE pubsub',
         'CLIENT KILL TYPE normal',
       )
       last.close()
-      scene.pass()
-      scenes.set(placement, scene)
+      scenario.pass()
+      scenarios.set(placement, scenario)
     })
   }
 }
 
-function configure(scene: Scene, name: string, value: string): void {
-  for (const client of scene.atEach()) {
+function configure(scenario: Scenario, name: string, value: string): void {
+  for (const client of scenario.atEach()) {
     assert.equal(client.call(`CONFIG SET ${name} ${value}`), '+OK')
     client.close()
   }
 }
 
-withEitherPlacement('keyspace events reach every subscriber once, also those of expired keys', (scene) => {
-  configure(scene, 'notify-keyspace-events', 'KEAn')
-  const writer = scene.connect(scene.replica)
-  const byKey = scene.atEach('SUBSCRIBE __keyspace@0__:k')
-  const byEvent = scene.atEach('PSUBSCRIBE __keyevent@*:expired')
+withEitherPlacement('keyspace events reach every subscriber once, also those of expired keys', (scenario) => {
+  configure(scenario, 'notify-keyspace-events', 'KEAn')
+  const writer = scenario.connect(scenario.replica)
+  const byKey = scenario.atEach('SUBSCRIBE __keyspace@0__:k')
+  const byEvent = scenario.atEach('PSUBSCRIBE __keyevent@*:expired')
   const keys = [...'abcdefgh', 'k']
-  scene.pass()
+  scenario.pass()
   for (const key of keys) writer.call(`SET ${key} v PX 500`)
-  scene.pass(3000)
+  scenario.pass(3000)
   for (const client of byKey) assert.deepEqual(client.messages(), ['new', 'set', 'expire', 'expired'])
   for (const client of byEvent) assert.deepEqual(client.messages().sort(), keys)
 })
 
 withEitherPlacement(
   'an event is relayed from the reply of SUBSCRIBE on, and only while it has a subscriber',
-  (scene) => {
-    configure(scene, 'notify-keyspace-events', 'KEA')
-    const [writer, listener] = [scene.connect(scene.primary), scene.connect(scene.replica, 'SUBSCRIBE other')]
-    const before = scene.relayedCount
+  (scenario) => {
+    configure(scenario, 'notify-keyspace-events', 'KEA')
+    const [writer, listener] = [scenario.connect(scenario.primary), scenario.connect(scenario.replica, 'SUBSCRIBE other')]
+    const before = scenario.relayedCount
     writer.call('SET k unheard')
-    const [from, to] = [scene.replica.address, scene.primary.address]
-    scene.mesh.world.setLink(from, to, { latencyMsMin: 40, latencyMsMax: 40 })
+    const [from, to] = [scenario.replica.address, scenario.primary.address]
+    scenario.mesh.world.setLink(from, to, { latencyMsMin: 40, latencyMsMax: 40 })
     listener.call('SUBSCRIBE __keyevent@0__:set')
-    assert.equal(scene.relayedCount, before)
+    assert.equal(scenario.relayedCount, before)
     writer.call('SET k heard')
-    scene.pass()
-    scene.mesh.world.clearLink(from, to)
+    scenario.pass()
+    scenario.mesh.world.clearLink(from, to)
     assert.deepEqual(listener.messages(), ['k'])
     listener.call('UNSUBSCRIBE __keyevent@0__:set')
-    const after = scene.relayedCount
+    const after = scenario.relayedCount
     writer.call('SET k unheard')
-    scene.pass()
-    assert.equal(scene.relayedCount, after)
+    scenario.pass()
+    assert.equal(scenario.relayedCount, after)
   },
 )
 
 test('each evicted key is announced once to every subscriber', () => {
-  const scene = new Scene('together', {
+  const scenario = new Scenario('together', {
     'notify-keyspace-events': 'Ee',
     'maxmemory-policy': 'allkeys-random',
   })
-  const listeners = scene.atEach('SUBSCRIBE __keyevent@0__:evicted')
-  const writer = scene.connect(scene.replica)
+  const listeners = scenario.atEach('SUBSCRIBE __keyevent@0__:evicted')
+  const writer = scenario.connect(scenario.replica)
   const keys = [...'abcdefgh']
   for (const key of keys) writer.call(`SET ${key} v`)
-  for (const { node } of scene.mesh.up) node.eviction.settings.maxmemoryBytes = 1
-  scene.pass(3000)
+  for (const { node } of scenario.mesh.up) node.eviction.settings.maxmemoryBytes = 1
+  scenario.pass(3000)
   for (const listener of listeners) assert.deepEqual(listener.messages().sort(), keys)
 })
 
 test('a primary that thaws does not announce again what its successor has announced', () => {
-  const scene = new Scene('together', { 'notify-keyspace-events': 'Ex' })
-  const listeners = [scene.replica, scene.primary].map((node) =>
-    scene.connect(node, 'SUBSCRIBE __keyevent@0__:expired'),
+  const scenario = new Scenario('together', { 'notify-keyspace-events': 'Ex' })
+  const listeners = [scenario.replica, scenario.primary].map((node) =>
+    scenario.connect(node, 'SUBSCRIBE __keyevent@0__:expired'),
   )
-  scene.connect(scene.replica, 'SET k v PX 3500')
-  scene.mesh.world.pause(scene.primary.address)
-  scene.until(() => listeners[0]!.replies.length > 0, 6000)
+  scenario.connect(scenario.replica, 'SET k v PX 3500')
+  scenario.mesh.world.pause(scenario.primary.address)
+  scenario.until(() => listeners[0]!.replies.length > 0, 6000)
   // Any timer may be the first to fire after a freeze.
-  scene.primary.node.onCycle()
-  scene.mesh.world.resume(scene.primary.address)
-  scene.pass(5000)
+  scenario.primary.node.onCycle()
+  scenario.mesh.world.resume(scenario.primary.address)
+  scenario.pass(5000)
   assert.deepEqual(listeners[0]!.messages(), ['k'])
   assert.ok(listeners[1]!.messages().length <= 1)
 })
 
-withEitherPlacement('PUBSUB, PUBLISH and SPUBLISH count the subscribers of all nodes', (scene) => {
-  const listeners = scene.atEach('SUBSCRIBE news', 'PSUBSCRIBE n*', 'SSUBSCRIBE shard')
+withEitherPlacement('PUBSUB, PUBLISH and SPUBLISH count the subscribers of all nodes', (scenario) => {
+  const listeners = scenario.atEach('SUBSCRIBE news', 'PSUBSCRIBE n*', 'SSUBSCRIBE shard')
   listeners[5]!.call('SUBSCRIBE far')
   listeners[5]!.call('PSUBSCRIBE f*')
-  scene.pass()
-  for (const client of scene.atEach()) {
+  scenario.pass()
+  for (const client of scenario.atEach()) {
     assert.equal(client.call('PUBSUB NUMSUB news far none'), '["news", :6, "far", :1, "none", :0]')
     assert.equal(client.call('PUBSUB NUMPAT'), ':2')
     assert.deepEqual(
@@ -250,73 +250,73 @@ withEitherPlacement('PUBSUB, PUBLISH and SPUBLISH count the subscribers of all n
     assert.equal(client.call('PUBLISH news a'), ':12')
     assert.equal(client.call('SPUBLISH shard b'), ':6')
   }
-  scene.pass()
+  scenario.pass()
   for (const listener of listeners) assert.equal(listener.messages().length, 18)
-  const client = scene.connect(scene.replica, 'MULTI', 'SET {shard} v', 'PUBLISH news c', 'SPUBLISH shard d')
+  const client = scenario.connect(scenario.replica, 'MULTI', 'SET {shard} v', 'PUBLISH news c', 'SPUBLISH shard d')
   assert.equal(client.call('EXEC'), '[+OK, :12, :6]')
   assert.equal(client.call("EVAL return~redis.call('pubsub','numsub','news') 1 k"), '["news", :6]')
   for (const listener of listeners) listener.close()
-  scene.pass()
+  scenario.pass()
   assert.equal(client.call('PUBLISH news e'), ':0')
   assert.deepEqual(
-    scene.nodes.map(({ mesh }) => mesh.observers.counts.bytes),
+    scenario.nodes.map(({ mesh }) => mesh.observers.counts.bytes),
     [0, 0, 0, 0, 0, 0],
   )
 })
 
 test("subscribers are counted until their node dies, and a restarted node receives its peers' counts", () => {
-  const scene = new Scene('together')
-  const { mesh } = scene
-  scene.atEach('SUBSCRIBE news')
+  const scenario = new Scenario('together')
+  const { mesh } = scenario
+  scenario.atEach('SUBSCRIBE news')
   // This node also passes on the counts of the first edge node.
   const number = mesh.up.findIndex(
-    (node) => node.mesh.settings.id === scene.edges.nodes[0]!.mesh.edge!.relayId,
+    (node) => node.mesh.settings.id === scenario.edges.nodes[0]!.mesh.edge!.relayId,
   )
   mesh.crash(number, false)
-  scene.pass(3000)
-  const count = (node: DataNode): string => scene.connect(node).call('PUBSUB NUMSUB news')
-  for (const node of [...mesh.up, ...scene.edges.nodes]) assert.equal(count(node), '["news", :5]')
+  scenario.pass(3000)
+  const count = (node: DataNode): string => scenario.connect(node).call('PUBSUB NUMSUB news')
+  for (const node of [...mesh.up, ...scenario.edges.nodes]) assert.equal(count(node), '["news", :5]')
   mesh.start(number)
-  runUntilCalm(mesh)
-  for (const node of [...mesh.up, ...scene.edges.nodes]) assert.equal(count(node), '["news", :5]')
+  runUntilStable(mesh)
+  for (const node of [...mesh.up, ...scenario.edges.nodes]) assert.equal(count(node), '["news", :5]')
 })
 
 test('counts are sent again after a lost frame', (t) => {
-  const scene = new Scene('together')
-  const { pool } = scene.replica.mesh
+  const scenario = new Scenario('together')
+  const { pool } = scenario.replica.mesh
   const request = pool.request.bind(pool)
-  const lossy = t.mock.method(pool, 'request', (...words: Parameters<typeof request>) => {
-    if (words[1] !== verbs.subscribers) request(...words)
-    else pool.context.fail(words[5], 'overload', 'the test has dropped it')
+  const lossy = t.mock.method(pool, 'request', (...args: Parameters<typeof request>) => {
+    if (args[1] !== verbs.subscribers) request(...args)
+    else pool.context.fail(args[5], 'overload', 'the test has dropped it')
   })
-  scene.connect(scene.replica, 'SUBSCRIBE news')
-  const client = scene.connect(scene.primary)
+  scenario.connect(scenario.replica, 'SUBSCRIBE news')
+  const client = scenario.connect(scenario.primary)
   assert.equal(client.call('PUBSUB NUMSUB news'), '["news", :0]')
   lossy.mock.restore()
-  scene.pass(1500)
+  scenario.pass(1500)
   assert.equal(client.call('PUBSUB NUMSUB news'), '["news", :1]')
 })
 
 test('the counts of other nodes are limited, and keyspace events still reach their subscribers', () => {
-  const scene = new Scene('together', { 'notify-keyspace-events': 'KA' })
-  const { counts } = scene.primary.mesh.observers
+  const scenario = new Scenario('together', { 'notify-keyspace-events': 'KA' })
+  const { counts } = scenario.primary.mesh.observers
   counts.limits.bytesMax = 200
-  const listener = scene.connect(scene.replica, 'SUBSCRIBE first', 'SUBSCRIBE __keyspace@0__:k')
-  const client = scene.connect(scene.primary, 'SET k v')
+  const listener = scenario.connect(scenario.replica, 'SUBSCRIBE first', 'SUBSCRIBE __keyspace@0__:k')
+  const client = scenario.connect(scenario.primary, 'SET k v')
   assert.equal(client.call('PUBSUB CHANNELS'), '["first"]')
   assert.equal(counts.refusedCount, 1)
-  scene.pass()
+  scenario.pass()
   assert.deepEqual(listener.messages(), ['set'])
 })
 
-withEitherPlacement('CLIENT LIST has the clients of all nodes, each with an id of its own', (scene) => {
-  const clients = scene.atEach()
+withEitherPlacement('CLIENT LIST has the clients of all nodes, each with an id of its own', (scenario) => {
+  const clients = scenario.atEach()
   const names = clients.map((_, at) => `worker-${at}`)
   for (const [at, client] of clients.entries()) client.call(`CLIENT SETNAME ${names[at]}`)
   const ids = clients.map((client) => client.text('CLIENT ID'))
   assert.equal(new Set(ids).size, ids.length)
   for (const client of clients) assert.deepEqual(namesIn(client.text('CLIENT LIST')), names)
-  const client = scene.connect(scene.replica, 'HELLO 3')
+  const client = scenario.connect(scenario.replica, 'HELLO 3')
   assert.match(client.text('CLIENT LIST'), /^txt:(id=\d+ [^\n]*\n){7}$/)
   assert.deepEqual(namesIn(client.text(`CLIENT LIST ID ${ids[0]} ${ids[5]}`)), [names[0], names[5]])
   clients[4]!.call('SUBSCRIBE news')
@@ -326,40 +326,40 @@ withEitherPlacement('CLIENT LIST has the clients of all nodes, each with an id o
   assert.deepEqual(replies, ['PONG', 'txt:', "ERR Unknown client type 'x'", 'last'])
 })
 
-withEitherPlacement('CLIENT KILL and CLIENT UNBLOCK find their clients at any node', (scene) => {
-  const operator = scene.connect(scene.replica)
-  for (const client of scene.atEach()) {
+withEitherPlacement('CLIENT KILL and CLIENT UNBLOCK find their clients at any node', (scenario) => {
+  const operator = scenario.connect(scenario.replica)
+  for (const client of scenario.atEach()) {
     const id = client.text('CLIENT ID')
     client.send('BLPOP k 0')
-    scene.pass()
+    scenario.pass()
     assert.equal(operator.call(`CLIENT UNBLOCK ${id} ERROR`), ':1')
     assert.match(show(client.take()), /^-UNBLOCKED/)
     assert.equal(operator.call(`CLIENT KILL ID ${id}`), ':1')
-    scene.until(() => client.isClosed)
+    scenario.until(() => client.isClosed)
   }
-  const far = scene.connect(scene.primary)
+  const far = scenario.connect(scenario.primary)
   const address = /addr=(\S+)/.exec(far.text('CLIENT INFO'))![1]
   assert.equal(operator.call(`CLIENT KILL ${address}`), '+OK')
-  scene.until(() => far.isClosed)
+  scenario.until(() => far.isClosed)
   assert.equal(operator.call(`CLIENT KILL ${address}`), '-ERR No such client')
-  const all = [operator, ...scene.atEach('PING')]
+  const all = [operator, ...scenario.atEach('PING')]
   assert.equal(operator.call('CLIENT KILL TYPE normal SKIPME no'), ':7')
-  scene.until(() => all.every(({ isClosed }) => isClosed))
+  scenario.until(() => all.every(({ isClosed }) => isClosed))
 })
 
 withEitherPlacement(
   'CLIENT PAUSE holds the clients of all nodes without an error, and UNPAUSE frees them',
-  (scene) => {
-    const [operator, clients] = [scene.connect(scene.replica), scene.atEach()]
-    const [from, to] = [scene.edges.nodes[0]!.address, scene.primary.address]
-    scene.mesh.world.setLink(from, to, { latencyMsMin: 40, latencyMsMax: 40 })
+  (scenario) => {
+    const [operator, clients] = [scenario.connect(scenario.replica), scenario.atEach()]
+    const [from, to] = [scenario.edges.nodes[0]!.address, scenario.primary.address]
+    scenario.mesh.world.setLink(from, to, { latencyMsMin: 40, latencyMsMax: 40 })
     clients[4]!.send('SET k 0')
-    scene.pass(10)
+    scenario.pass(10)
     assert.equal(operator.call('CLIENT PAUSE 60000 WRITE'), '+OK')
     assert.equal(show(clients[4]!.take(200)), '+OK', 'a write that was under way')
-    scene.mesh.world.clearLink(from, to)
+    scenario.mesh.world.clearLink(from, to)
     for (const client of clients) client.send('GET k', 'INCR k')
-    scene.pass(6000)
+    scenario.pass(6000)
     for (const client of clients)
       assert.deepEqual(
         client.replies.splice(0).map((one) => show(one)),
@@ -376,7 +376,7 @@ withEitherPlacement(
     ])
     operator.call('CLIENT PAUSE 1000')
     for (const client of clients) client.send('PING')
-    scene.pass(900)
+    scenario.pass(900)
     assert.ok(clients.every(({ replies }) => replies.length === 0))
     for (const client of clients) assert.equal(show(client.take(500)), '+PONG')
   },
@@ -384,17 +384,17 @@ withEitherPlacement(
 
 withEitherPlacement(
   'SLOWLOG has the entries of all nodes, newest first, with the address of each client',
-  (scene) => {
-    const clients = scene.atEach()
-    const operator = scene.connect(scene.replica, 'CLIENT SETNAME operator')
+  (scenario) => {
+    const clients = scenario.atEach()
+    const operator = scenario.connect(scenario.replica, 'CLIENT SETNAME operator')
     const address = /addr=(\S+)/.exec(operator.text('CLIENT INFO'))![1]
-    for (const { node } of scene.nodes) node.state.slowLog.thresholdUs = 0
+    for (const { node } of scenario.nodes) node.state.slowLog.thresholdUs = 0
     for (const [at, client] of clients.entries()) {
       client.call(`ECHO ${at}`)
-      scene.pass(5)
+      scenario.pass(5)
     }
     operator.call('SET k v')
-    for (const { node } of scene.nodes) node.state.slowLog.thresholdUs = -1
+    for (const { node } of scenario.nodes) node.state.slowLog.thresholdUs = -1
     const entries = elementsOf(operator.ask('SLOWLOG GET -1')).map(elementsOf)
     const echoes = [5, 4, 3, 2, 1, 0].map((at) => `["ECHO", "${at}"]`)
     assert.deepEqual(
@@ -410,20 +410,20 @@ withEitherPlacement(
   },
 )
 
-withEitherPlacement('SLOWLOG names the client of requests that have only just run', (scene) => {
-  const client = scene.connect(scene.replica)
+withEitherPlacement('SLOWLOG names the client of requests that have only just run', (scenario) => {
+  const client = scenario.connect(scenario.replica)
   const address = /addr=(\S+)/.exec(client.text('CLIENT INFO'))![1]
-  const { slowLog } = scene.primary.node.state
-  for (const operator of scene.atEach()) {
+  const { slowLog } = scenario.primary.node.state
+  for (const operator of scenario.atEach()) {
     // Query at many points in time: before the requests run, before their client is known, and afterwards.
     for (let delayMs = 0; delayMs < 3; delayMs += 0.25) {
       slowLog.thresholdUs = 0
       client.send(...Array<string>(200).fill('SET k v'))
-      scene.pass(delayMs)
+      scenario.pass(delayMs)
       const entries = elementsOf(operator.ask('SLOWLOG GET -1')).map(elementsOf)
       for (const entry of entries)
         if (show(entry[3]).includes('"SET"')) assert.equal(entry[4]!.value, address)
-      scene.pass()
+      scenario.pass()
       assert.equal(slowLog.length, 128)
       slowLog.reset()
     }
@@ -432,104 +432,104 @@ withEitherPlacement('SLOWLOG names the client of requests that have only just ru
 })
 
 test('SLOWLOG does not report a node as the client when the coordinator is unresponsive', () => {
-  const scene = new Scene('together')
-  const { slowLog } = scene.primary.node.state
-  const operator = scene.connect(
-    scene.nodes.find((node) => node !== scene.primary && node !== scene.replica)!,
+  const scenario = new Scenario('together')
+  const { slowLog } = scenario.primary.node.state
+  const operator = scenario.connect(
+    scenario.nodes.find((node) => node !== scenario.primary && node !== scenario.replica)!,
   )
   slowLog.thresholdUs = 0
-  scene.connect(scene.replica).send('SET k v')
-  scene.until(() => slowLog.length === 1)
-  scene.mesh.world.pause(scene.replica.address)
+  scenario.connect(scenario.replica).send('SET k v')
+  scenario.until(() => slowLog.length === 1)
+  scenario.mesh.world.pause(scenario.replica.address)
   operator.send('SLOWLOG GET')
-  scene.until(() => operator.replies.length === 1, 2000)
+  scenario.until(() => operator.replies.length === 1, 2000)
   assert.match(show(operator.replies[0]), /"SET", "k", "v"\], "\?:0"/)
 })
 
 withEitherPlacement(
   'MONITOR shows every command of the mesh once, and nothing is relayed without it',
-  (scene) => {
-    const clients = scene.atEach()
-    const monitors = scene.atEach('MONITOR')
-    scene.pass()
+  (scenario) => {
+    const clients = scenario.atEach()
+    const monitors = scenario.atEach('MONITOR')
+    scenario.pass()
     const requests = ['SET k v', 'MGET a b c k', 'PING', 'PUBLISH news x', 'MULTI', 'DEL k', 'EXEC']
     const script = "return~redis.call('get',KEYS[1])"
     for (const client of clients) {
       for (const request of [...requests, `EVAL ${script} 1 k`]) {
         client.call(request)
-        scene.pass(10)
+        scenario.pass(10)
       }
       const expected = [...requests, `EVAL ${script.replace('~', ' ')} 1 k`, 'get k']
       for (const [at, monitor] of monitors.entries()) {
         // Between edge nodes a line takes two hops, so those of the script may overtake it.
         const inOrder = (lines: string[]): string[] =>
-          scene.nodes[at] === scene.primary ? lines : [...lines].sort()
+          scenario.nodes[at] === scenario.primary ? lines : [...lines].sort()
         assert.deepEqual(inOrder(monitor.lines()), inOrder(expected))
       }
     }
     for (const monitor of monitors) monitor.close()
-    scene.pass()
-    const before = scene.relayedCount
+    scenario.pass()
+    const before = scenario.relayedCount
     for (const client of clients) client.call('SET k v')
-    assert.equal(scene.relayedCount, before)
+    assert.equal(scenario.relayedCount, before)
   },
 )
 
-withEitherPlacement('after MESH SCOPE NODE a client observes and administers only its own node', (scene) => {
-  configure(scene, 'notify-keyspace-events', 'KA')
-  const { primary, replica } = scene
-  const far = scene.connect(primary, 'CLIENT SETNAME far')
-  const farListener = scene.connect(primary, 'SUBSCRIBE news', 'PSUBSCRIBE n*')
-  const client = scene.connect(replica, 'CLIENT SETNAME near', 'MESH SCOPE NODE')
+withEitherPlacement('after MESH SCOPE NODE a client observes and administers only its own node', (scenario) => {
+  configure(scenario, 'notify-keyspace-events', 'KA')
+  const { primary, replica } = scenario
+  const far = scenario.connect(primary, 'CLIENT SETNAME far')
+  const farListener = scenario.connect(primary, 'SUBSCRIBE news', 'PSUBSCRIBE n*')
+  const client = scenario.connect(replica, 'CLIENT SETNAME near', 'MESH SCOPE NODE')
   assert.equal(client.call('MESH SCOPE'), '"node"')
   assert.equal(client.call('MESH SCOPE ALL'), '-ERR syntax error')
-  const pubsub = ['NUMSUB news', 'NUMPAT', 'CHANNELS'].map((words) => client.call(`PUBSUB ${words}`))
+  const pubsub = ['NUMSUB news', 'NUMPAT', 'CHANNELS'].map((args) => client.call(`PUBSUB ${args}`))
   assert.deepEqual(pubsub, ['["news", :0]', ':0', '[]'])
   assert.deepEqual(namesIn(client.text('CLIENT LIST')), ['near'])
   assert.equal(client.call('CLIENT KILL TYPE pubsub'), ':0')
   const observers = ['MONITOR', 'SUBSCRIBE __keyspace@0__:k'].map((one) =>
-    scene.connect(replica, 'MESH SCOPE NODE', one),
+    scenario.connect(replica, 'MESH SCOPE NODE', one),
   )
   client.call('CLIENT PAUSE 60000')
   primary.node.state.slowLog.thresholdUs = 0
-  scene.pass()
+  scenario.pass()
   observers[0]!.replies.length = 0
   assert.equal(far.call('SET k v'), '+OK')
   primary.node.state.slowLog.thresholdUs = -1
-  scene.pass()
+  scenario.pass()
   assert.deepEqual([...observers.map(({ replies }) => replies.length), farListener.isClosed], [0, 0, false])
   client.call('CLIENT UNPAUSE')
   assert.equal(client.call('SLOWLOG LEN'), ':0')
   client.call('RESET')
   assert.equal(client.call('SLOWLOG LEN'), ':1')
-  configure(scene, 'command-scope', 'node')
-  assert.equal(scene.connect(replica).call('PUBSUB NUMPAT'), ':0')
-  configure(scene, 'command-scope', 'mesh')
+  configure(scenario, 'command-scope', 'node')
+  assert.equal(scenario.connect(replica).call('PUBSUB NUMPAT'), ':0')
+  configure(scenario, 'command-scope', 'mesh')
 })
 
 withEitherPlacement(
   'inside MULTI, CLIENT KILL acts on all nodes, and its reply is that of this node',
-  (scene) => {
-    const listeners = scene.atEach('SUBSCRIBE news')
-    const client = scene.connect(scene.replica, 'MULTI', 'PUBSUB NUMSUB news', 'CLIENT KILL TYPE pubsub')
+  (scenario) => {
+    const listeners = scenario.atEach('SUBSCRIBE news')
+    const client = scenario.connect(scenario.replica, 'MULTI', 'PUBSUB NUMSUB news', 'CLIENT KILL TYPE pubsub')
     assert.equal(client.call('EXEC'), '[["news", :6], :1]')
-    scene.until(() => listeners.every(({ isClosed }) => isClosed))
+    scenario.until(() => listeners.every(({ isClosed }) => isClosed))
   },
 )
 
 withEitherPlacement(
   'commandstats, errorstats and LATENCY count a request at the node of its client',
-  (scene) => {
-    configure(scene, 'latency-monitor-threshold', '20')
-    const observers = scene.atEach('CONFIG RESETSTAT', 'LATENCY RESET')
-    const client = scene.connect(scene.replica, 'SET k v', 'INCR k', 'MGET a b c k', 'BLPOP {k}q 0.01')
+  (scenario) => {
+    configure(scenario, 'latency-monitor-threshold', '20')
+    const observers = scenario.atEach('CONFIG RESETSTAT', 'LATENCY RESET')
+    const client = scenario.connect(scenario.replica, 'SET k v', 'INCR k', 'MGET a b c k', 'BLPOP {k}q 0.01')
     const requests = ['MULTI', 'APPEND k v', 'LPOP k', 'EXEC', ...Array<string>(50).fill('STRLEN k')]
     client.send(...requests)
-    scene.until(() => client.replies.length === requests.length)
-    const [from, to] = [scene.replica.address, scene.primary.address]
-    scene.mesh.world.setLink(from, to, { latencyMsMin: 40, latencyMsMax: 40 })
-    scene.connect(scene.replica, 'TYPE k')
-    scene.mesh.world.clearLink(from, to)
+    scenario.until(() => client.replies.length === requests.length)
+    const [from, to] = [scenario.replica.address, scenario.primary.address]
+    scenario.mesh.world.setLink(from, to, { latencyMsMin: 40, latencyMsMax: 40 })
+    scenario.connect(scenario.replica, 'TYPE k')
+    scenario.mesh.world.clearLink(from, to)
     for (const [at, observer] of observers.entries()) {
       const info = observer.text('INFO commandstats errorstats')
       const lines = [...info.matchAll(/cmdstat_(\w+):calls=(\d+).*failed_calls=(\d+)|errorstat_(.*)\r/g)]
@@ -537,7 +537,7 @@ withEitherPlacement(
         .map(([, name, calls, failed, error]) => error ?? `${name} ${calls} ${failed}`)
         .sort()
       const [histogram, latest] = [observer.call('LATENCY HISTOGRAM strlen'), observer.call('LATENCY LATEST')]
-      if (scene.nodes[at] !== scene.replica) {
+      if (scenario.nodes[at] !== scenario.replica) {
         assert.deepEqual([counts, histogram, latest], [[], '[]', '[]'])
         continue
       }
@@ -562,36 +562,36 @@ withEitherPlacement(
 )
 
 test('a frozen node delays one command by at most a second, and never delays counts', () => {
-  const scene = new Scene('together')
-  const standby = scene.mesh.up.find(({ mesh }) => !mesh.roles.owns(0))!
-  scene.atEach('CLIENT SETNAME listener', 'SUBSCRIBE news')
-  const client = scene.connect(scene.replica)
-  scene.pass()
-  scene.mesh.world.pause(standby.address)
-  scene.edges.freeze()
+  const scenario = new Scenario('together')
+  const standby = scenario.mesh.up.find(({ mesh }) => !mesh.roles.owns(0))!
+  scenario.atEach('CLIENT SETNAME listener', 'SUBSCRIBE news')
+  const client = scenario.connect(scenario.replica)
+  scenario.pass()
+  scenario.mesh.world.pause(standby.address)
+  scenario.edges.freeze()
   assert.equal(client.call('PUBLISH news x'), ':6')
   assert.equal(client.call('SPUBLISH news x'), ':0')
-  const listener = scene.connect(scene.replica)
+  const listener = scenario.connect(scenario.replica)
   listener.send('SUBSCRIBE late')
   assert.equal(namesIn(client.text('CLIENT LIST', 1100)).length, 3)
   assert.equal(listener.replies.splice(0).length, 1)
   assert.equal(client.call('SLOWLOG LEN'), ':0')
   assert.equal(listener.call('SUBSCRIBE later'), '["subscribe", "later", :2]')
-  scene.mesh.world.resume(standby.address)
-  scene.edges.thaw()
-  scene.pass(3000)
+  scenario.mesh.world.resume(standby.address)
+  scenario.edges.thaw()
+  scenario.pass(3000)
   assert.equal(namesIn(client.text('CLIENT LIST')).length, 6)
-  assert.equal(scene.connect(standby).call('PUBSUB NUMSUB later'), '["later", :1]')
+  assert.equal(scenario.connect(standby).call('PUBSUB NUMSUB later'), '["later", :1]')
 })
 
 test('a peer cannot run other commands through the verb for CLIENT and SLOWLOG queries', () => {
-  const scene = new Scene('together')
-  const { pool } = scene.replica.mesh
+  const scenario = new Scenario('together')
+  const { pool } = scenario.replica.mesh
   const outcomes: string[] = []
   const requests = ['SLOWLOG LEN', 'CONFIG SET maxmemory 1', 'CLIENT KILL', 'CLIENT SETNAME x', 'SHUTDOWN']
   for (const body of [...requests.map((one) => encodeRequest(one.split(' '))), Buffer.from('*2\r\n$x')]) {
     pool.request(
-      scene.primary.mesh.settings.id,
+      scenario.primary.mesh.settings.id,
       verbs.nodeCommand,
       [false, false],
       body,
@@ -601,6 +601,6 @@ test('a peer cannot run other commands through the verb for CLIENT and SLOWLOG q
       },
     )
   }
-  scene.until(() => outcomes.length === 6, 2000)
+  scenario.until(() => outcomes.length === 6, 2000)
   assert.deepEqual(outcomes, ['answer', ...Array<string>(5).fill('failed')])
 })

@@ -7,10 +7,10 @@ import test from 'node:test'
 import { SERVING } from '../../src/replication/ownership/slot-roles.ts'
 import type { Wire } from '../../src/transport/wires.ts'
 import { encodeRequest, type Reply, ReplyParser, show } from '../support/reply.ts'
-import { sceneOf } from './client-scene.ts'
+import { createClientFixture } from './client-scene.ts'
 import { DataMesh } from './data-mesh.ts'
 import { CLIENTS_PORT, type DataNode } from './data-node.ts'
-import { runUntil, runUntilCalm } from './data-scenes.ts'
+import { runUntil, runUntilStable } from './data-scenes.ts'
 
 let clientCount = 0
 
@@ -26,7 +26,7 @@ class Client {
     const parser = new ReplyParser()
     let isOpen = false
     this.#mesh = mesh
-    const wires = mesh.wires.wiresOf(mesh.world.lifeAt(`client-${++clientCount}`), CLIENTS_PORT, true)
+    const wires = mesh.wires.wiresOf(mesh.world.processAt(`client-${++clientCount}`), CLIENTS_PORT, true)
     this.#wire = wires.dial(mesh.addresses[number]!, {
       onOpen: () => void (isOpen = true),
       onBytes: (chunk) => {
@@ -43,8 +43,8 @@ class Client {
   }
 
   send(...requests: (string | string[])[]): void {
-    const words = requests.map((request) => (typeof request === 'string' ? request.split(' ') : request))
-    this.#wire.write(Buffer.concat(words.map((one) => encodeRequest(one))))
+    const args = requests.map((request) => (typeof request === 'string' ? request.split(' ') : request))
+    this.#wire.write(Buffer.concat(args.map((one) => encodeRequest(one))))
   }
 
   /** Returns the next `count` replies, or fewer if the connection is closed. */
@@ -68,7 +68,7 @@ function fourNodes(seed = Number(process.env.SEED ?? 1)) {
     ...{ seed, size: 4, replicationFactor: 3, areDatagramsBlocked: false },
     directivesOf: () => ({ placement: 'auto', 'spread-after': '3600' }),
   })
-  runUntilCalm(mesh)
+  runUntilStable(mesh)
   return rolesIn(mesh)
 }
 
@@ -79,7 +79,7 @@ function rolesIn(mesh: DataMesh) {
   return { mesh, primary: at(0), successor: at(1), replica: at(2), standby: at(-1) }
 }
 
-type Scene = ReturnType<typeof fourNodes>
+type Scenario = ReturnType<typeof fourNodes>
 
 /** Pushes increasing numbers onto a list, some in a transaction. Reconnects when needed and never retries. */
 class Pusher {
@@ -139,7 +139,7 @@ class Pusher {
 }
 
 /** A client of each node but the primary pushes until 300 ms after `isOver`. None may get an error. */
-function pushAround({ mesh, replica, standby, successor }: Scene, change: () => void, isOver: () => boolean) {
+function pushAround({ mesh, replica, standby, successor }: Scenario, change: () => void, isOver: () => boolean) {
   const { world } = mesh
   const pushers = [successor, replica, standby].map((number) => new Pusher(mesh, number))
   const pushFor = (ms: number): void => {
@@ -169,10 +169,10 @@ function isServing(mesh: DataMesh, number: number): boolean {
 
 test('pipelines keep their order, and wait less than 300 ms, when the primary is killed', () => {
   // The number of unknown outcomes depends on what is in flight at the kill, and so on the seed.
-  const scene = fourNodes(2)
-  const { mesh, primary, successor } = scene
+  const scenario = fourNodes(2)
+  const { mesh, primary, successor } = scenario
   const kill = (): void => mesh.crash(primary, false)
-  const { closedCount, longestMs } = pushAround(scene, kill, () => isServing(mesh, successor))
+  const { closedCount, longestMs } = pushAround(scenario, kill, () => isServing(mesh, successor))
   assert.ok(longestMs < 300, `${longestMs} ms`)
   assert.equal(closedCount, 1, 'an open outcome closes the connection; two clients have only repeated writes')
 })
@@ -181,7 +181,7 @@ test('pipelines keep their order, and wait less than 300 ms, when the primary is
  * Connects a client to each non-primary node and writes through it, so the primary has announced a write from each to
  * all nodes.
  */
-function clientsOfOthers({ mesh, replica, standby, successor }: Scene): Client[] {
+function clientsOfOthers({ mesh, replica, standby, successor }: Scenario): Client[] {
   const clients = [successor, replica, standby].map((number) => new Client(mesh, number))
   for (const client of clients) client.say('SET known 1')
   mesh.world.runFor(1000)
@@ -197,12 +197,12 @@ function killAround(mesh: DataMesh, number: number, send: () => void): void {
 }
 
 test('writes that a killed primary never read run once on its successor, in order', () => {
-  const scene = fourNodes()
-  const clients = clientsOfOthers(scene)
-  killAround(scene.mesh, scene.primary, () => {
+  const scenario = fourNodes()
+  const clients = clientsOfOthers(scenario)
+  killAround(scenario.mesh, scenario.primary, () => {
     for (const [i, client] of clients.entries()) {
       client.send(`INCR n${i}`, `GET n${i}`)
-      scene.mesh.world.runFor(1)
+      scenario.mesh.world.runFor(1)
       client.send('MULTI', `INCR n${i}`, `RPUSH l${i} x`, 'EXEC')
     }
   })
@@ -211,15 +211,15 @@ test('writes that a killed primary never read run once on its successor, in orde
 })
 
 test('a write is not retried if only another replica knows that the killed primary ran it', () => {
-  const scene = fourNodes()
-  const { mesh, primary, replica } = scene
-  const [other, client] = clientsOfOthers(scene) as [Client, Client]
+  const scenario = fourNodes()
+  const { mesh, primary, replica } = scenario
+  const [other, client] = clientsOfOthers(scenario) as [Client, Client]
   const [from, to] = [mesh.addresses[primary]!, mesh.addresses[replica]!]
   mesh.world.cut(from, to)
   client.send('INCR n')
   mesh.world.runFor(20)
   // Otherwise a retransmission may still deliver the reply.
-  mesh.wires.dropUnsent(mesh.world.lifeAt(from))
+  mesh.wires.dropUnsent(mesh.world.processAt(from))
   mesh.world.mend(from, to)
   mesh.crash(primary, false)
   assert.deepEqual([client.take(1), other.say('GET n')], [[], ['"1"']])
@@ -228,28 +228,28 @@ test('a write is not retried if only another replica knows that the killed prima
 test('scripts, messages and large writes are not retried, nor are the writes that follow them', () => {
   const long = ['SET', 'long', 'x'.repeat(2 ** 20)]
   for (const first of [['EVAL', 'return redis.call("incr", "n")', '0'], 'PUBLISH channel m', long]) {
-    const scene = fourNodes()
-    const [other, client] = clientsOfOthers(scene) as [Client, Client]
-    killAround(scene.mesh, scene.primary, () => client.send(first, 'INCR n'))
+    const scenario = fourNodes()
+    const [other, client] = clientsOfOthers(scenario) as [Client, Client]
+    killAround(scenario.mesh, scenario.primary, () => client.send(first, 'INCR n'))
     assert.deepEqual(client.take(2), [])
-    scene.mesh.world.runFor(1000)
+    scenario.mesh.world.runFor(1000)
     assert.deepEqual(other.say('EXISTS n long'), [':0'])
   }
 })
 
 test('a write is not retried while a member cannot report what it received from the killed primary', () => {
-  const scene = fourNodes()
-  const [, client] = clientsOfOthers(scene) as [Client, Client]
-  freeze(scene.mesh, scene.standby, 1000)
-  killAround(scene.mesh, scene.primary, () => client.send('INCR n'))
+  const scenario = fourNodes()
+  const [, client] = clientsOfOthers(scenario) as [Client, Client]
+  freeze(scenario.mesh, scenario.standby, 1000)
+  killAround(scenario.mesh, scenario.primary, () => client.send('INCR n'))
   assert.deepEqual(client.take(1), [])
 })
 
 test('pipelines keep their order when the primary hands over and leaves', () => {
-  const scene = fourNodes()
-  const { mesh, primary } = scene
+  const scenario = fourNodes()
+  const { mesh, primary } = scenario
   const leave = (): void => mesh.terminate(primary, () => {})
-  const { closedCount } = pushAround(scene, leave, () =>
+  const { closedCount } = pushAround(scenario, leave, () =>
     mesh.up.some((node) => isServing(mesh, mesh.nodes.indexOf(node)) && node !== mesh.nodes[primary]),
   )
   assert.equal(closedCount, 0)
@@ -262,19 +262,19 @@ test('pipelines stay in order across switches to sharded mode and back', () => {
     ...[undefined, 3, 8].map((seed) => [seed, 'spread', 'together'] as const),
   ] as const
   for (const [seed, ...named] of cases) {
-    const scene = fourNodes(seed)
+    const scenario = fourNodes(seed)
     const phases = [...named]
-    const { mesh } = scene
-    const operator = new Client(mesh, scene.replica)
+    const { mesh } = scenario
+    const operator = new Client(mesh, scenario.replica)
     const phase = phases.pop()!
     for (const before of phases) {
       assert.deepEqual(operator.say(`MESH PLACEMENT ${before}`), ['+OK'])
       mesh.world.runFor(100)
-      runUntilCalm(mesh)
+      runUntilStable(mesh)
     }
     const order = (): void => operator.send(`MESH PLACEMENT ${phase}`)
-    const isOver = (): boolean => mesh.up.every((node) => node.mesh.placing.status.phase === phase)
-    assert.equal(pushAround(scene, order, isOver).closedCount, 0)
+    const isOver = (): boolean => mesh.up.every((node) => node.mesh.placementController.status.phase === phase)
+    assert.equal(pushAround(scenario, order, isOver).closedCount, 0)
   }
 })
 
@@ -289,7 +289,7 @@ test('a worker at a replica gets its job, or the job stays, whenever the primary
     mesh.crash(primary, false)
     const [reply] = worker.take(1)
     mesh.start(primary)
-    runUntilCalm(mesh)
+    runUntilStable(mesh)
     const isStillThere = producer.say('LLEN queue')[0] === ':1'
     assert.equal(reply === '["queue", "job"]', !isStillThere, `${reply} after ${afterMs} ms`)
   }
@@ -338,7 +338,7 @@ test('a worker gets its job, or the job stays, whenever the node of the worker i
     mesh.crash(standby, false)
     mesh.world.runFor(300)
     mesh.start(standby)
-    runUntilCalm(mesh)
+    runUntilStable(mesh)
     producer.take(1)
     assert.deepEqual(producer.say('LLEN queue'), [`:${1 - worker.replies.length}`], `after ${afterMs} ms`)
   }
@@ -361,12 +361,12 @@ test('elements are restored only up to a byte limit', () => {
 
 test('the only owner of a slot keeps tombstones, so that a former owner brings no deleted key back', () => {
   const mesh = new DataMesh({ seed: 1, size: 1, replicationFactor: 1, areDatagramsBlocked: false })
-  runUntilCalm(mesh)
+  runUntilStable(mesh)
   const client = new Client(mesh, 0)
   const keys = Array.from({ length: 20 }, (_, i) => `key:${i}`)
   client.say(...keys.map((key) => `SET ${key} old`))
   Object.assign(mesh.nodes[0]!.mesh.replication.migrating.limits, { backoffMsMin: 2000 })
-  const { roles } = mesh.nodes[mesh.grow()]!.mesh
+  const { roles } = mesh.nodes[mesh.addNode()]!.mesh
   runUntil(
     mesh,
     'the second node serves its slots',
@@ -375,7 +375,7 @@ test('the only owner of a slot keeps tombstones, so that a former owner brings n
   )
   mesh.world.runFor(100)
   assert.deepEqual(client.say(`DEL ${keys.join(' ')}`), [':20'])
-  runUntilCalm(mesh)
+  runUntilStable(mesh)
   mesh.world.runFor(5000)
   assert.deepEqual(client.say(`EXISTS ${keys.join(' ')}`), [':0'])
 })
@@ -385,10 +385,10 @@ test('nodes that join learn of a SWAPDB from the time when the primary was alone
     ...{ seed: 1, size: 1, replicationFactor: 3, areDatagramsBlocked: false },
     directivesOf: () => ({ placement: 'auto' }),
   })
-  runUntilCalm(mesh)
+  runUntilStable(mesh)
   new Client(mesh, 0).say('SET k v', 'SWAPDB 0 1')
-  const [second] = [mesh.grow(), mesh.grow()]
-  runUntilCalm(mesh)
+  const [second] = [mesh.addNode(), mesh.addNode()]
+  runUntilStable(mesh)
   mesh.crash(0, false)
   assert.deepEqual(new Client(mesh, second).say('GET k', 'SELECT 1', 'GET k'), ['(nil)', '+OK', '"v"'])
 })
@@ -419,7 +419,7 @@ test('a restarted node gets none of the replies that its previous process reques
   mesh.world.runFor(100)
   mesh.crash(standby, false)
   mesh.start(standby)
-  runUntilCalm(mesh)
+  runUntilStable(mesh)
   assert.deepEqual(operator.say('EXISTS k', 'CLIENT UNPAUSE'), [':0', '+OK'])
   mesh.world.runFor(100)
   assert.deepEqual(operator.say('EXISTS k'), [':1'])
@@ -436,7 +436,7 @@ test('a subscriber at any node finds the key that was written before the message
     (key: string) => ['MULTI', `PUBLISH ch ${key}`, 'EXEC'],
     (key: string) => [['EVAL', script, '0', key]],
   ]
-  const heard = [primary, successor, replica, standby].map((number) => {
+  const received = [primary, successor, replica, standby].map((number) => {
     const [subscriber, reader] = [new Client(mesh, number), new Client(mesh, number)]
     reader.say('READONLY')
     subscriber.say('SUBSCRIBE ch', 'SSUBSCRIBE ch')
@@ -460,7 +460,7 @@ test('a subscriber at any node finds the key that was written before the message
       publisher.say(...requests)
     }
   }
-  for (const one of heard) {
+  for (const one of received) {
     assert.deepEqual(new Set(one.reader.take(keys.length)), new Set([':1']))
     // Shard channels are ordered independently.
     const isPlain = (key: string): boolean => Number(key.slice(1)) % forms.length !== 1
@@ -546,7 +546,7 @@ test('WAIT waits for replicas, and returns the current count on timeout', () => 
     assert.ok(mesh.isPaused(replica))
     assert.deepEqual(client.say('WAIT 2 0'), [':2'])
     assert.ok(!mesh.isPaused(replica))
-    runUntilCalm(mesh)
+    runUntilStable(mesh)
   }
 })
 
@@ -626,7 +626,7 @@ test('RANDOMKEY through a replica does not see later requests in its pipeline', 
 })
 
 test('a SELECT that fails in a forwarded transaction leaves the client in its database', () => {
-  const { at, replica } = sceneOf(() => ({ databases: '4' }))
+  const { at, replica } = createClientFixture(() => ({ databases: '4' }))
   const { call } = at(replica)
   for (const request of ['MULTI', 'SELECT 4', 'SET k kept']) call(request)
   assert.match(call('EXEC'), /out of range/)
@@ -634,7 +634,7 @@ test('a SELECT that fails in a forwarded transaction leaves the client in its da
 })
 
 test('no command puts keys into a database that SELECT cannot reach', () => {
-  const { at, replica } = sceneOf(() => ({ databases: '4' }))
+  const { at, replica } = createClientFixture(() => ({ databases: '4' }))
   const { call } = at(replica)
   call('SET k kept')
   const requests = ['COPY k c DB 4', 'MOVE k 4', 'SWAPDB 0 4', 'SWAPDB 4 0']

@@ -14,7 +14,7 @@ import type { AddClient } from './data.ts'
 import type { DataClient } from './data-client.ts'
 import { type DataMesh, nameOf } from './data-mesh.ts'
 import { HAZARDS, type Hazard, type Theme } from './outage-themes.ts'
-import { acceptEmptyDisks, isWhole, spoil } from './power-losses.ts'
+import { acceptEmptyDisks, isFullyRecovered, damageDisk } from './power-losses.ts'
 
 /** Yields the milliseconds to wait. */
 type Steps = Generator<number, void>
@@ -40,7 +40,7 @@ export class OutageRounds {
   readonly #hazards: Set<Hazard>
   readonly #clients: DataClient[] = []
   #backups: DiskImage[] | undefined
-  #maySpoil = false
+  #mayDamageDisk = false
 
   constructor(mesh: DataMesh, addClient: AddClient, keys: ColdKeys, theme: Theme) {
     this.#mesh = mesh
@@ -59,8 +59,8 @@ export class OutageRounds {
   }
 
   end(): void {
-    this.#silence()
-    acceptEmptyDisks(this.#mesh, this.#note)
+    this.#stopClients()
+    acceptEmptyDisks(this.#mesh, this.#logEvent)
   }
 
   get #rng() {
@@ -75,12 +75,12 @@ export class OutageRounds {
     return pick(items, () => this.#rng.random())
   }
 
-  readonly #note = (text: string, numbers: readonly number[] = []): void => {
+  readonly #logEvent = (text: string, numbers: readonly number[] = []): void => {
     this.log.push([this.#mesh.world.nowMs.toFixed(0), text, ...numbers.map(nameOf)].join(' '))
   };
 
-  *#until(isSo: () => boolean, limitMs: number, everyMs = 50): Steps {
-    for (let ms = 0; ms < limitMs && !isSo(); ms += everyMs) yield everyMs
+  *#until(condition: () => boolean, limitMs: number, everyMs = 50): Steps {
+    for (let ms = 0; ms < limitMs && !condition(); ms += everyMs) yield everyMs
   }
 
   /** Waits until just after a random disk write, sync or directory change. */
@@ -118,20 +118,20 @@ export class OutageRounds {
    */
   *#settle(): Steps {
     const mesh = this.#mesh
-    yield* this.#until(() => isWhole(mesh), 20_000)
-    if (!isWhole(mesh)) return
+    yield* this.#until(() => isFullyRecovered(mesh), 20_000)
+    if (!isFullyRecovered(mesh)) return
     this.#burst()
     yield 100
-    this.#maySpoil = mesh.options.size >= 3
+    this.#mayDamageDisk = mesh.options.size >= 3
     this.#backups ??= mesh.disks.map(({ image }) => image)
   }
 
   *#begin(hazard: Hazard, victim: number): Steps {
     const [mesh, rng] = [this.#mesh, this.#rng]
     const others = this.#numbers.filter((number) => number !== victim && rng.chance(0.85))
-    const some = others.length === 0 ? [victim] : others
+    const targets = others.length === 0 ? [victim] : others
     if (hazard === 'purge') {
-      this.#note('tombstones grow old')
+      this.#logEvent('tombstones grow old')
       this.#hazards.delete(hazard)
       this.#burst()
       yield 1000
@@ -140,39 +140,39 @@ export class OutageRounds {
       for (const node of mesh.up) node.save()
       yield 300
     } else if (hazard === 'snapshot') {
-      this.#note('snapshots begin')
+      this.#logEvent('snapshots begin')
       for (const node of mesh.up) node.save()
-    } else if (hazard === 'slow') this.#slowDown(some)
+    } else if (hazard === 'slow') this.#slowDown(targets)
     else if (hazard === 'hang') {
       const names = rng.chance(this.#hazards.has('join') ? 0.7 : 0.1) ? /^manifest/ : this.#pick(/^log/, /./)
-      this.#note(`syncs of ${names} hang at`, some)
-      for (const number of some) mesh.disks[number]!.hangsAt = names
+      this.#logEvent(`syncs of ${names} hang at`, targets)
+      for (const number of targets) mesh.disks[number]!.hangsAt = names
     } else if (hazard === 'join') {
       for (let left = this.#pick(1, 3, 4, 5); left > 0 && mesh.size < NODES_MAX; left--) {
-        const number = mesh.grow()
-        this.#note('join', [number])
+        const number = mesh.addNode()
+        this.#logEvent('join', [number])
       }
       yield* this.#until(() => mesh.up.every((node) => node.mesh.members.isUp), 5000, 2)
       yield this.#pick(0, this.#hazards.has('hang') ? 8000 : 0, 1000)
     } else if (hazard === 'flush') {
-      this.#note('FLUSHALL at', [victim])
+      this.#logEvent('FLUSHALL at', [victim])
       this.#send(mesh.addresses[victim]!, 1, () => ['FLUSHALL', 'SYNC'])
       yield rng.between(0, 30)
     } else if (hazard === 'lag') {
-      this.#note('late frames from', [victim])
+      this.#logEvent('late frames from', [victim])
       const { addresses, world } = mesh
       for (const to of addresses) {
         world.setLink(addresses[victim]!, to, { latencyMsMin: LAG_MS, latencyMsMax: LAG_MS, lossRate: 0 })
         world.at(world.nowMs + LAG_MS, () => world.clearLink(addresses[victim]!, to))
       }
     } else if (hazard === 'isolate') {
-      this.#note('isolate', [victim])
+      this.#logEvent('isolate', [victim])
       mesh.isolate(mesh.addresses[victim]!, true)
     }
   }
 
   #slowDown(numbers: readonly number[]): void {
-    this.#note('slow disks at', numbers)
+    this.#logEvent('slow disks at', numbers)
     for (const number of numbers) this.#mesh.disks[number]!.syncMsMax = 200
   }
 
@@ -185,31 +185,31 @@ export class OutageRounds {
     const rest = this.#numbers.filter((number) => number !== victim)
     const second = isDomino ? this.#pick(...rest) : undefined
     const others = rest.filter((number) => number === second || rng.chance(share))
-    const struck = [victim, ...others]
+    const crashed = [victim, ...others]
     const isPowerLost = rng.chance(share === 1 ? 0.95 : 0.2)
-    for (const number of struck) {
-      this.#note(isPowerLost ? 'power of' : 'kill', [number])
-      mesh.wires.dropUnsent(mesh.world.lifeAt(mesh.addresses[number]!))
+    for (const number of crashed) {
+      this.#logEvent(isPowerLost ? 'power of' : 'kill', [number])
+      mesh.wires.dropUnsent(mesh.world.processAt(mesh.addresses[number]!))
       mesh.crash(number, isPowerLost)
       if (isDomino) yield this.#pick(0, REDIAL_MS, REDIAL_MS, REDIAL_MS) + rng.between(0, FAILOVER_MS)
     }
-    this.#silence()
+    this.#stopClients()
     mesh.isolate(mesh.addresses[victim]!, false)
     for (const disk of mesh.disks) disk.recover()
-    if (this.#maySpoil && rng.chance(share === 1 ? 0.75 : 0.2)) {
-      this.#maySpoil = false
+    if (this.#mayDamageDisk && rng.chance(share === 1 ? 0.75 : 0.2)) {
+      this.#mayDamageDisk = false
       const backup = this.#backups?.[victim]
       if (backup !== undefined && rng.chance(hazards.includes('purge') ? 1 : 0.3)) {
-        this.#note('an old backup at', [victim])
+        this.#logEvent('an old backup at', [victim])
         mesh.disks[victim]!.image = backup
-      } else spoil(mesh, victim, backup, this.#note)
+      } else damageDisk(mesh, victim, backup, this.#logEvent)
     }
     yield rng.between(1, 300)
     const late =
       others.length === 0
-        ? this.#pick([], struck, struck)
+        ? this.#pick([], crashed, crashed)
         : this.#pick([], hazards.includes('join') ? others : [], [victim], others)
-    this.#start(struck.filter((number) => !late.includes(number)))
+    this.#start(crashed.filter((number) => !late.includes(number)))
     if (late.length > 0) {
       yield this.#pick(500, 2000, 4000, 4000, 15_000)
       this.#burst()
@@ -224,7 +224,7 @@ export class OutageRounds {
   }
 
   #start(numbers: readonly number[]): void {
-    if (numbers.length > 0) this.#note('restart', numbers)
+    if (numbers.length > 0) this.#logEvent('restart', numbers)
     for (const number of numbers) this.#mesh.start(number)
   }
 
@@ -239,15 +239,15 @@ export class OutageRounds {
     let left = count
     const client = this.#addClient({
       ...{ addresses: [address], readLevel: 'quorum', thinkMsMin: 0, thinkMsMax: 6, pipeline: 1 },
-      next: (draw) => {
+      next: (random) => {
         client.isStopped = --left === 0
-        return next(draw)
+        return next(random)
       },
     })
     this.#clients.push(client)
   }
 
-  #silence(): void {
+  #stopClients(): void {
     for (const client of this.#clients.splice(0)) client.isStopped = true
   }
 }

@@ -24,8 +24,8 @@ export interface Theme {
   /** Request kinds in addition to the defaults. */
   readonly kinds?: readonly Kind[]
   /** Fractions of seeds that start with a single node, and that start in single-primary mode. */
-  readonly aloneShare?: number
-  readonly togetherShare?: number
+  readonly singleNodeShare?: number
+  readonly singlePrimaryShare?: number
   readonly isEverysec?: boolean
 }
 
@@ -33,10 +33,10 @@ export const THEMES: readonly Theme[] = [
   { hazards: ['hang'], kinds: ['transaction'] },
   { hazards: ['hang', 'flush'] },
   { hazards: ['isolate'], kinds: ['transaction'] },
-  { hazards: ['lag', 'domino'], kinds: ['set', 'change', 'change'], togetherShare: 0.9 },
+  { hazards: ['lag', 'domino'], kinds: ['set', 'change', 'change'], singlePrimaryShare: 0.9 },
   { hazards: ['purge'], kinds: ['delete'] },
-  { hazards: ['snapshot'], kinds: ['rename'], aloneShare: 0.5, togetherShare: 1 },
-  { hazards: ['join', 'slow'], kinds: ['transaction'], aloneShare: 0.6, togetherShare: 0.2 },
-  { hazards: ['join', 'hang'], aloneShare: 0.9, togetherShare: 0.2 },
-  { hazards: [], aloneShare: 0.3, isEverysec: true },
+  { hazards: ['snapshot'], kinds: ['rename'], singleNodeShare: 0.5, singlePrimaryShare: 1 },
+  { hazards: ['join', 'slow'], kinds: ['transaction'], singleNodeShare: 0.6, singlePrimaryShare: 0.2 },
+  { hazards: ['join', 'hang'], singleNodeShare: 0.9, singlePrimaryShare: 0.2 },
+  { hazards: [], singleNodeShare: 0.3, isEverysec: true },
 ]

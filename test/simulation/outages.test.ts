@@ -5,7 +5,7 @@ import test from 'node:test'
 import { SLOT_COUNT } from '../../src/store/index/hash-slot.ts'
 import { DataClient } from './data-client.ts'
 import { DataMesh } from './data-mesh.ts'
-import { isPrimary, replyOf, runUntilCalm, SPREAD, threeNodes } from './data-scenes.ts'
+import { isPrimary, replyOf, runUntilStable, SPREAD, threeNodes } from './data-scenes.ts'
 import type { Operation } from './history.ts'
 
 const KEYS = Array.from({ length: 200 }, (_, i) => `k${i}`)
@@ -45,7 +45,7 @@ for (const [where, number] of [
     assert.deepEqual(repliesWithin(mesh, 3500, number, keys), ['-CLUSTERDOWN'])
     held.mock.restore()
     replication.recovery.onRecovering(slots)
-    runUntilCalm(mesh)
+    runUntilStable(mesh)
     // Requests wait again in the next outage.
     t.mock.method(replication.recovery, 'onRecovering', () => {})
     roles.recoverAll()

@@ -10,7 +10,7 @@ import {
   repeat,
   replyOf,
   runUntil,
-  runUntilCalm,
+  runUntilStable,
   SPREAD,
   send,
   threeNodes,
@@ -27,7 +27,7 @@ test('the last remaining node runs no command in a slot that it has not recovere
   runUntil(mesh, 'node 0 has removed the others', () => ownerCountAt(mesh, 0) === 1)
   assert.equal(send(mesh, 0, `INCR ${key}`), '-CLUSTERDOWN')
   mesh.world.heal()
-  runUntilCalm(mesh)
+  runUntilStable(mesh)
   assert.equal(send(mesh, 0, `INCR ${key}`), '2')
 })
 
@@ -40,7 +40,7 @@ test('a restarted node owns no slots while the mesh still lists its former proce
   mesh.crash(2, false)
   mesh.start(2)
   const { membership, settings } = mesh.nodes[2]!.mesh
-  const listed = () => membership.life.agreement.state.members.get(settings.id)
+  const listed = () => membership.generation.agreement.state.members.get(settings.id)
   runUntil(mesh, 'node 2 knows the members', () => listed() !== undefined, 1)
   assert.equal(listed()!.status, 'up')
   assert.ok(listed()!.birth < membership.self.birth)
@@ -61,7 +61,7 @@ test('in-flight writes commit when a returning node takes its slot back', () => 
     mesh.world.setLink(mesh.addresses[old]!, to, { latencyMsMin: 100, latencyMsMax: 100 })
   const client = repeat(mesh, old, `INCR ${key}`)
   mesh.start(0)
-  runUntilCalm(mesh)
+  runUntilStable(mesh)
   client.isStopped = true
   runUntil(mesh, 'the last reply', () => client.isDone)
   assert.ok(isPrimary(mesh, 0, key))

@@ -11,7 +11,7 @@ import { show } from '../support/reply.ts'
 import { connect } from './client-scene.ts'
 import { DataClient, transactionOf } from './data-client.ts'
 import { DataMesh, type DataMeshOptions } from './data-mesh.ts'
-import { ownerCountAt, repeat, runUntil, runUntilCalm, send } from './data-scenes.ts'
+import { ownerCountAt, repeat, runUntil, runUntilStable, send } from './data-scenes.ts'
 import { status, warningsOf } from './operator.ts'
 
 const DAY_MS = 86_400_000
@@ -28,11 +28,11 @@ function meshOf(
     areDatagramsBlocked: false,
   }
   const mesh = new DataMesh({ ...shape, directivesOf: () => ({ placement: 'auto', ...directives }), ...more })
-  runUntilCalm(mesh)
+  runUntilStable(mesh)
   return mesh
 }
 
-const placementAt = (mesh: DataMesh, number: number) => mesh.nodes[number]!.mesh.placing.status
+const placementAt = (mesh: DataMesh, number: number) => mesh.nodes[number]!.mesh.placementController.status
 const primaryOf = (mesh: DataMesh): number =>
   mesh.nodes.findIndex((node) => node?.mesh.roles.roles.every((role) => role === SERVING))
 const replicaOf = (mesh: DataMesh): number =>
@@ -63,15 +63,15 @@ const say = (mesh: DataMesh, number: number, ...requests: (string | string[])[])
 function switchTo(mesh: DataMesh, mode: string): void {
   assert.equal(say(mesh, 0, `MESH PLACEMENT ${mode}`), '+OK')
   mesh.world.runFor(100)
-  runUntilCalm(mesh)
+  runUntilStable(mesh)
 }
 
 test('a cache scales from three nodes to five and back without an operator command or a client error', () => {
   const lines: string[] = []
   const mesh = meshOf(3, {}, { onLine: (name, line) => void (name === 'n3' && lines.push(line)) })
   assert.equal(send(mesh, 0, 'MSET a 1 b 2 c 3 d 4'), 'OK')
-  const late = [mesh.grow(), mesh.grow()]
-  runUntil(mesh, 'all are ready', () => mesh.isCalm && status(mesh, 0).state === 'ok')
+  const late = [mesh.addNode(), mesh.addNode()]
+  runUntil(mesh, 'all are ready', () => mesh.isStable && status(mesh, 0).state === 'ok')
   assert.deepEqual(placementAt(mesh, 3).standbys, ['n3', 'n4'])
   assert.match(
     status(mesh, 0).summary,
@@ -86,16 +86,16 @@ test('a cache scales from three nodes to five and back without an operator comma
   const history = clients.flatMap((client) => client.history)
   assert.deepEqual(new Set(history.map(({ outcome }) => outcome)), new Set(['done']))
   assert.ok(history.every(({ invokedMs, returnedMs }) => returnedMs - invokedMs < 1000))
-  const replies = history.filter(({ words }) => words[0] === 'MGET').map(({ reply }) => show(reply))
+  const replies = history.filter(({ args: args }) => args[0] === 'MGET').map(({ reply }) => show(reply))
   assert.deepEqual(new Set(replies), new Set(['["1", "2", "3", "4"]']))
-  assert.equal(send(mesh, 4, 'GET n'), String(history.filter(({ words }) => words[0] === 'INCR').length))
-  runUntil(mesh, 'all five are owners', () => ownerCountAt(mesh, 0) === 5 && mesh.isCalm)
+  assert.equal(send(mesh, 4, 'GET n'), String(history.filter(({ args: args }) => args[0] === 'INCR').length))
+  runUntil(mesh, 'all five are owners', () => ownerCountAt(mesh, 0) === 5 && mesh.isStable)
   assert.match(lines.join('\n'), /stands? by.*\n(?:.*\n)*.*The keys are sharded across all nodes/)
   for (const number of late) {
     mesh.leave(number, 60_000)
     runUntil(mesh, 'the node has left', () => !mesh.isUp(number))
   }
-  runUntilCalm(mesh)
+  runUntilStable(mesh)
   assert.deepEqual([placementAt(mesh, 0).phase, say(mesh, 1, 'MGET a d')], ['spread', '["1", "4"]'])
   runUntil(mesh, 'the mesh is together again', () => placementAt(mesh, 1).phase === 'together')
   assert.equal(say(mesh, 1, 'MSETNX a 5 d 6'), ':0')
@@ -114,7 +114,7 @@ test('a five-node mesh stays single-primary until its first write is old enough,
   const three = meshOf(3, { 'spread-after': '10' })
   send(three, 0, 'SET k v')
   three.crash(2, true)
-  three.grow()
+  three.addNode()
   three.world.runFor(40_000)
   assert.deepEqual([placementAt(three, 3).phase, placementAt(three, 3).standbys], ['together', []])
 })
@@ -165,7 +165,7 @@ for (const size of [1, 3]) {
       assert.doesNotMatch(say(mesh, entry, ...requests), /^-/)
       mesh.world.runFor(1500)
       assert.deepEqual(placementAt(mesh, entry).requests, [example])
-      mesh.nodes[entry]!.mesh.membership.life.agreement.set('needs-one-primary', '0')
+      mesh.nodes[entry]!.mesh.membership.generation.agreement.set('needs-one-primary', '0')
       mesh.world.runFor(1500)
     }
   })
@@ -178,9 +178,9 @@ test('a transaction keeps the mesh in single-primary mode for 35 days, even acro
   for (const number of [0, 1, 2]) {
     mesh.crash(number, false)
     mesh.start(number)
-    runUntilCalm(mesh)
+    runUntilStable(mesh)
   }
-  mesh.grow()
+  mesh.addNode()
   mesh.world.runFor(20_000)
   assert.match(
     status(mesh, 3).summary,
@@ -241,7 +241,7 @@ test('switching back to single-primary mode reports the memory shortfall, and su
   // The restarted node's own directive is ignored.
   mesh.crash(0, false)
   mesh.start(0)
-  runUntilCalm(mesh)
+  runUntilStable(mesh)
   assert.deepEqual([placementAt(mesh, 0).mode, ownerCountAt(mesh, 0)], ['together', 3])
 })
 
@@ -249,7 +249,7 @@ test('the last node of a sharded mesh switches to single-primary mode alone, alt
   const mesh = meshOf(2, { placement: 'spread' }, { replicationFactor: 1 })
   mesh.leave(1, 60_000)
   runUntil(mesh, 'the node has left', () => !mesh.isUp(1))
-  runUntilCalm(mesh)
+  runUntilStable(mesh)
   const { claims } = mesh.up[0]!.mesh.replication
   claims.learn(7, claims.termOf(7) + 5)
   switchTo(mesh, 'TOGETHER')
@@ -261,7 +261,7 @@ test('the switch moves no key, and then the standbys get their share one by one'
   const ownerCounts = new Set<number>()
   assert.equal(say(mesh, 5, 'MESH PLACEMENT SPREAD'), '+OK')
   const look = (): boolean => {
-    if (!mesh.nodes[5]!.mesh.roles.isTogether) ownerCounts.add(ownerCountAt(mesh, 5))
+    if (!mesh.nodes[5]!.mesh.roles.isSinglePrimary) ownerCounts.add(ownerCountAt(mesh, 5))
     return placementAt(mesh, 5).phase === 'spread'
   }
   runUntil(mesh, 'the mesh has spread', look, 1)
@@ -332,11 +332,11 @@ for (const { from, keys, to } of DIRECTIONS) {
     mesh.isolate(mesh.addresses[old]!, true)
     begin(mesh, old, write('lost'))
     runUntil(mesh, 'the node is removed', () => mesh.nodes[other]!.mesh.members.agreed.size === 2)
-    mesh.nodes[other]!.mesh.placing.order(to)
+    mesh.nodes[other]!.mesh.placementController.setMode(to)
     runUntil(mesh, 'the switch', () => placementAt(mesh, other).phase === to)
     assert.equal(send(mesh, other, `SET ${keys[0]} new`), 'OK')
     mesh.isolate(mesh.addresses[old]!, false)
-    runUntilCalm(mesh)
+    runUntilStable(mesh)
     runUntil(mesh, 'the owners are equal', () => mesh.slotsThatDiffer().length === 0, 1000)
     assert.equal(say(mesh, old, read), '["new", "old"]')
   })
@@ -358,7 +358,7 @@ for (const { from, keys, to } of DIRECTIONS) {
       mesh.up.forEach(mesh.onStart)
       for (let frames = 1; left <= 0; frames++) {
         say(mesh, 0, write(`v${frames}`))
-        for (const node of mesh.up) node.mesh.placing.order(to)
+        for (const node of mesh.up) node.mesh.placementController.setMode(to)
         const isSealed = (number: number): boolean =>
           mesh.nodes[number]!.mesh.replication.placementSwitch.isSealed
         runUntil(mesh, 'the seal', () => [...mesh.nodes.keys()].some(isSealed), 0.1)
@@ -369,29 +369,29 @@ for (const { from, keys, to } of DIRECTIONS) {
         mesh.crash(number, false)
         mesh.isolate(mesh.addresses[number]!, false)
         mesh.start(number)
-        runUntilCalm(mesh)
+        runUntilStable(mesh)
         assert.deepEqual(
           new Set(mesh.up.map((node) => phaseOf(node.mesh.replication.placementSwitch.epoch))),
           new Set([to]),
         )
         assert.equal(say(mesh, number, read), `["v${frames}", "v${frames}"]`)
-        mesh.nodes[0]!.mesh.placing.order(from)
+        mesh.nodes[0]!.mesh.placementController.setMode(from)
         mesh.world.runFor(100)
-        runUntilCalm(mesh)
+        runUntilStable(mesh)
       }
     })
   }
 }
 
 const phasesOf = (mesh: DataMesh): string[] => [
-  ...new Set(mesh.up.map((node) => node.mesh.placing.status.phase)),
+  ...new Set(mesh.up.map((node) => node.mesh.placementController.status.phase)),
 ]
 
 /** Creates a mesh that has switched to sharded mode automatically. */
-function outgrownMesh(size: number, directives: Record<string, string> = {}): DataMesh {
+function autoShardedMesh(size: number, directives: Record<string, string> = {}): DataMesh {
   const mesh = meshOf(size, { 'spread-after': '10', ...directives })
   begin(mesh, 0, 'SET a 1', 'SET b 2')
-  runUntil(mesh, 'the mesh is spread', () => String(phasesOf(mesh)) === 'spread' && mesh.isCalm)
+  runUntil(mesh, 'the mesh is spread', () => String(phasesOf(mesh)) === 'spread' && mesh.isStable)
   return mesh
 }
 
@@ -401,11 +401,11 @@ function drain(mesh: DataMesh, number: number): void {
 }
 
 test('planned departures return an auto mesh to single-primary mode, even if the leader leaves and all nodes restart', () => {
-  const mesh = outgrownMesh(5, { appendonly: 'yes' })
+  const mesh = autoShardedMesh(5, { appendonly: 'yes' })
   drain(mesh, 4)
   mesh.world.runFor(20_000)
   assert.deepEqual(phasesOf(mesh), ['spread'])
-  const { leaderId } = mesh.up[0]!.mesh.membership.life.agreement
+  const { leaderId } = mesh.up[0]!.mesh.membership.generation.agreement
   drain(
     mesh,
     mesh.nodes.findIndex((node) => node?.mesh.settings.id === leaderId),
@@ -414,14 +414,14 @@ test('planned departures return an auto mesh to single-primary mode, even if the
   const rest = [...mesh.nodes.keys()].filter((number) => mesh.isUp(number))
   for (const number of rest) mesh.crash(number, true)
   for (const number of rest) mesh.start(number)
-  runUntil(mesh, 'the mesh is spread', () => mesh.isCalm && String(phasesOf(mesh)) === 'spread')
-  runUntil(mesh, 'the mesh is together', () => mesh.isCalm && String(phasesOf(mesh)) === 'together')
+  runUntil(mesh, 'the mesh is spread', () => mesh.isStable && String(phasesOf(mesh)) === 'spread')
+  runUntil(mesh, 'the mesh is together', () => mesh.isStable && String(phasesOf(mesh)) === 'together')
   assert.equal(placementAt(mesh, rest[0]!).mode, 'auto')
   assert.equal(connect(mesh, mesh.up[1]!).call('MSETNX a 3 b 4'), ':0')
 })
 
 test('an auto mesh stays sharded during a restart, and while a failed or forgotten node awaits replacement', () => {
-  const mesh = outgrownMesh(4)
+  const mesh = autoShardedMesh(4)
   mesh.terminate(0, () => mesh.start(0))
   mesh.world.runFor(30_000)
   assert.deepEqual(phasesOf(mesh), ['spread'])
@@ -438,7 +438,7 @@ test('an auto mesh stays sharded during a restart, and while a failed or forgott
   }
   assert.deepEqual(phasesOf(mesh), ['spread'])
   assert.match(String(warningsOf(mesh, 0, 'placement')), /no more nodes than copies/)
-  const replacement = mesh.grow()
+  const replacement = mesh.addNode()
   runUntil(mesh, 'the replacement serves', () => mesh.nodes[replacement]!.mesh.isReady)
   drain(mesh, 0)
   runUntil(mesh, 'the mesh is together', () => String(phasesOf(mesh)) === 'together')

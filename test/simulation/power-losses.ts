@@ -6,7 +6,7 @@
 import { isDataFile, ManifestCopies } from '../../src/disk/manifest.ts'
 import { type DiskImage, withFlippedBit } from '../support/simulated-disk.ts'
 import { type DataMesh, nameOf } from './data-mesh.ts'
-import { type TroubleKind, Troubles } from './troubles.ts'
+import { type FaultKind, RandomFaults } from './troubles.ts'
 
 const KINDS = [
   'all',
@@ -29,7 +29,7 @@ const OPERATOR_MS = 5000
 
 export class PowerLosses {
   readonly #mesh: DataMesh
-  readonly #usual: Troubles
+  readonly #defaultFaults: RandomFaults
   readonly #slowMsMax: number
   readonly #gapMsMax: number
   readonly #undo = new Set<() => void>()
@@ -37,24 +37,24 @@ export class PowerLosses {
   #isDiskLost = false
   #isOver = false
 
-  constructor(mesh: DataMesh, kinds: readonly TroubleKind[], chaosMs: number, slowMsMax: number) {
+  constructor(mesh: DataMesh, kinds: readonly FaultKind[], chaosMs: number, slowMsMax: number) {
     this.#mesh = mesh
     this.#slowMsMax = slowMsMax
     this.#gapMsMax = Math.min(7000, chaosMs / 2)
-    this.#usual = new Troubles(mesh, kinds, { gapMsMax: this.#gapMsMax, lastMsMin: 300, lastMsMax: 16_000 })
-    this.#next()
+    this.#defaultFaults = new RandomFaults(mesh, kinds, { gapMsMax: this.#gapMsMax, durationMsMin: 300, durationMsMax: 16_000 })
+    this.#scheduleNext()
   }
 
   get log(): string[] {
-    return this.#usual.log
+    return this.#defaultFaults.log
   }
 
   end(): void {
     this.#isOver = true
     for (const disk of this.#mesh.disks) disk.onStep = undefined
     for (const undo of [...this.#undo]) undo()
-    this.#usual.end()
-    acceptEmptyDisks(this.#mesh, (text) => this.#note(text))
+    this.#defaultFaults.end()
+    acceptEmptyDisks(this.#mesh, (text) => this.#logEvent(text))
   }
 
   get #rng() {
@@ -65,7 +65,7 @@ export class PowerLosses {
     return this.#mesh.addresses.map((_, number) => number).filter((number) => this.#mesh.isUp(number))
   }
 
-  #note(text: string): void {
+  #logEvent(text: string): void {
     this.log.push(`${this.#mesh.world.nowMs.toFixed(0)} ${text}`)
   }
 
@@ -73,18 +73,18 @@ export class PowerLosses {
     this.#mesh.world.at(this.#mesh.world.nowMs + delayMs, run)
   }
 
-  #last(forMs: number, undo: () => void): void {
+  #scheduleUndo(forMs: number, undo: () => void): void {
     const once = (): void => void (this.#undo.delete(once) && undo())
     this.#undo.add(once)
     this.#after(forMs, once)
   }
 
-  #next(): void {
+  #scheduleNext(): void {
     this.#after(this.#rng.between(50, this.#gapMsMax), () => {
       if (this.#isOver) return
-      if (isWhole(this.#mesh)) this.#after(100, this.#onWhole())
+      if (isFullyRecovered(this.#mesh)) this.#after(100, this.#onFullyRecovered())
       this.#begin(KINDS[this.#rng.below(KINDS.length)]!)
-      this.#next()
+      this.#scheduleNext()
     })
   }
 
@@ -92,7 +92,7 @@ export class PowerLosses {
    * Called when all nodes have their copies. The returned callback treats them as synced if the nodes are still
    * running.
    */
-  #onWhole(): () => void {
+  #onFullyRecovered(): () => void {
     const { up } = this.#mesh
     return () => {
       if (up.every((node) => this.#mesh.nodes.includes(node) && !node.mesh.disk!.disk.log.isStuck))
@@ -105,97 +105,97 @@ export class PowerLosses {
     if (numbers.length === 0) return
     const number = numbers[rng.below(numbers.length)]!
     const disk = this.#mesh.disks[number]!
-    if (kind === 'all') this.#strike(numbers)
-    else if (kind === 'some') this.#strike(numbers.filter((other) => other === number || rng.chance(0.4)))
-    else if (kind === 'at a step') this.#strikeAtStep(number)
-    else if (kind === 'uneven') this.#strikeUneven(number)
+    if (kind === 'all') this.#crash(numbers)
+    else if (kind === 'some') this.#crash(numbers.filter((other) => other === number || rng.chance(0.4)))
+    else if (kind === 'at a step') this.#crashAtDiskStep(number)
+    else if (kind === 'uneven') this.#crashWithLaggingDisks(number)
     else if (kind === 'backup') this.#backups.set(number, disk.image)
     else if (kind === 'snapshot') this.#mesh.nodes[number]!.save()
     else if (kind === 'slow') {
       disk.syncMsMax = rng.between(10, this.#slowMsMax)
-      this.#note(`the disk of ${nameOf(number)} takes ${disk.syncMsMax.toFixed(0)}`)
-      this.#last(rng.between(300, 10_000), () => (disk.syncMsMax = 3))
-      if (rng.chance(0.6)) this.#after(rng.between(100, 3000), () => this.#strike(this.#numbers))
+      this.#logEvent(`the disk of ${nameOf(number)} takes ${disk.syncMsMax.toFixed(0)}`)
+      this.#scheduleUndo(rng.between(300, 10_000), () => (disk.syncMsMax = 3))
+      if (rng.chance(0.6)) this.#after(rng.between(100, 3000), () => this.#crash(this.#numbers))
     } else {
       disk.capacityBytes = disk.usedBytes + rng.below(3000)
-      this.#note(`the disk of ${nameOf(number)} is full`)
-      this.#last(rng.between(300, 8000), () => (disk.capacityBytes = 2 ** 40))
+      this.#logEvent(`the disk of ${nameOf(number)} is full`)
+      this.#scheduleUndo(rng.between(300, 8000), () => (disk.capacityBytes = 2 ** 40))
     }
   }
 
   /** Lets other disks fall behind this one, then cuts power and damages it. Only writes synced to a second disk survive. */
-  #strikeUneven(ahead: number): void {
+  #crashWithLaggingDisks(ahead: number): void {
     const [{ disks }, rng] = [this.#mesh, this.#rng]
     const behind = this.#numbers.filter((number) => number !== ahead && rng.chance(0.75))
-    this.#note(`the disks of ${behind.map(nameOf).join(' ')} fall behind`)
+    this.#logEvent(`the disks of ${behind.map(nameOf).join(' ')} fall behind`)
     for (const number of behind) disks[number]!.syncMsMax = this.#slowMsMax
-    this.#last(rng.between(50, 700), () => {
-      this.#strike(this.#numbers, ahead)
+    this.#scheduleUndo(rng.between(50, 700), () => {
+      this.#crash(this.#numbers, ahead)
       for (const number of behind) disks[number]!.syncMsMax = 3
     })
   }
 
   /** Crashes all nodes in the middle of a snapshot, manifest update, startup or cold-start recovery. */
-  #strikeAtStep(number: number): void {
+  #crashAtDiskStep(number: number): void {
     const disk = this.#mesh.disks[number]!
     let left = 1 + this.#rng.below(40)
     if (this.#rng.chance(0.5)) this.#mesh.nodes[number]?.save()
     disk.onStep = () => {
       if (--left > 0) return
       disk.onStep = undefined
-      this.#after(0, () => this.#strike(this.#numbers))
+      this.#after(0, () => this.#crash(this.#numbers))
     }
   }
 
-  #strike(numbers: readonly number[], spoilt?: number): void {
+  #crash(numbers: readonly number[], damaged?: number): void {
     const [mesh, rng] = [this.#mesh, this.#rng]
     if (this.#isOver || numbers.length === 0) return
     const isPowerLost = rng.chance(0.85)
     const awayMsMax = [200, 500, 3000, 8000, LONG_AWAY_MS][rng.below(5)]!
-    this.#note(`${isPowerLost ? 'power of' : 'kill'} ${numbers.map(nameOf).join(' ')}`)
+    this.#logEvent(`${isPowerLost ? 'power of' : 'kill'} ${numbers.map(nameOf).join(' ')}`)
     for (const number of numbers) {
       mesh.crash(number, isPowerLost)
-      this.#last(rng.between(50, awayMsMax), () => {
-        this.#note(`restart ${nameOf(number)}`)
+      this.#scheduleUndo(rng.between(50, awayMsMax), () => {
+        this.#logEvent(`restart ${nameOf(number)}`)
         mesh.start(number)
-        if (!this.#isOver && rng.chance(0.08)) this.#strikeAtStep(number)
+        if (!this.#isOver && rng.chance(0.08)) this.#crashAtDiskStep(number)
       })
     }
     if (this.#isDiskLost) return
-    if (spoilt !== undefined && numbers.includes(spoilt)) this.#spoil(spoilt)
-    else if (rng.chance(0.5)) this.#spoil(numbers[rng.below(numbers.length)]!)
+    if (damaged !== undefined && numbers.includes(damaged)) this.#damageDisk(damaged)
+    else if (rng.chance(0.5)) this.#damageDisk(numbers[rng.below(numbers.length)]!)
   }
 
-  #spoil(number: number): void {
-    this.#isDiskLost = spoil(this.#mesh, number, this.#backups.get(number), (text) => this.#note(text))
+  #damageDisk(number: number): void {
+    this.#isDiskLost = damageDisk(this.#mesh, number, this.#backups.get(number), (text) => this.#logEvent(text))
   }
 }
 
-type Note = (text: string) => void
+type LogEvent = (text: string) => void
 
-export function isWhole({ disks, isCalm, up }: DataMesh): boolean {
+export function isFullyRecovered({ disks, isStable, up }: DataMesh): boolean {
   const isStored = up.every(({ mesh }) => mesh.disk!.disk.manifest.current?.roll?.isDamaged === false)
-  return isCalm && isStored && disks.every(({ syncMsMax }) => syncMsMax <= 3)
+  return isStable && isStored && disks.every(({ syncMsMax }) => syncMsMax <= 3)
 }
 
 /**
  * Periodically forgets running nodes that block cold-start recovery. Its rule 4 also waits for a node that joined just
  * before the power loss and has stored nothing.
  */
-export function acceptEmptyDisks(all: DataMesh, note: Note): void {
+export function acceptEmptyDisks(all: DataMesh, logEvent: LogEvent): void {
   all.world.at(all.world.nowMs + OPERATOR_MS, () => {
     const { up } = all
-    acceptEmptyDisks(all, note)
-    const awaited = new Set(up.flatMap(({ mesh }) => mesh.rollCall.awaited.map(({ id }) => id)))
+    acceptEmptyDisks(all, logEvent)
+    const awaited = new Set(up.flatMap(({ mesh }) => mesh.coldStart.awaited.map(({ id }) => id)))
     for (const { mesh, name } of up.filter((node) => awaited.has(node.mesh.settings.id))) {
-      note(`forget the empty disk of ${name}`)
+      logEvent(`forget the empty disk of ${name}`)
       for (const other of up) if (other.mesh !== mesh) other.mesh.members.forget(mesh.settings.id)
     }
   })
 }
 
 /** Damages the node's disk in a random way. Returns false if the disk was left unchanged. */
-export function spoil(mesh: DataMesh, number: number, backup: DiskImage | undefined, note: Note): boolean {
+export function damageDisk(mesh: DataMesh, number: number, backup: DiskImage | undefined, logEvent: LogEvent): boolean {
   const { rng } = mesh.world
   const disk = mesh.disks[number]!
   const { image } = disk
@@ -203,7 +203,7 @@ export function spoil(mesh: DataMesh, number: number, backup: DiskImage | undefi
   const name = names[rng.below(names.length)]
   if (name === undefined) return false
   const position = rng.below(image.get(name)!.length)
-  const spoilt: [string, DiskImage | undefined][] = [
+  const damaged: [string, DiskImage | undefined][] = [
     ['is empty', new Map()],
     ['is empty', new Map()],
     [`has a flipped bit in ${name}`, withFlippedBit(image, name, position, rng.below(8))],
@@ -214,14 +214,14 @@ export function spoil(mesh: DataMesh, number: number, backup: DiskImage | undefi
     ],
     ['is an old backup', backup],
   ]
-  const [what, after] = spoilt[rng.below(spoilt.length)]!
+  const [what, after] = damaged[rng.below(damaged.length)]!
   if (after === undefined) return false
-  note(`the disk of ${nameOf(number)} ${what}`)
+  logEvent(`the disk of ${nameOf(number)} ${what}`)
   disk.image = after
-  if (after.size === 0 || new ManifestCopies(disk.folder(() => {})).current !== undefined) return true
+  if (after.size === 0 || new ManifestCopies(disk.directory(() => {})).current !== undefined) return true
   // The power loss tore the other manifest copy. The node refuses such a directory (disk-bytes.test.ts), and its error
   // message recommends moving it away.
-  note(`both manifests of ${nameOf(number)} are damaged: its folder is moved away`)
+  logEvent(`both manifests of ${nameOf(number)} are damaged: its folder is moved away`)
   disk.image = new Map()
   return true
 }

@@ -6,12 +6,12 @@ import { SimulatedRandom } from '../support/simulated-random.ts'
 import { Bank } from './bank.ts'
 import { ColdKeys } from './cold-keys.ts'
 import { type RunOptions, type RunReport, runData } from './data.ts'
-import { hotAndEndingKeys, SHORT_AGES } from './forgetting.ts'
+import { hotAndDeletedKeys, SHORT_RETENTION } from './forgetting.ts'
 import { OutageRounds } from './outage-rounds.ts'
 import { THEMES } from './outage-themes.ts'
 import { PowerLosses } from './power-losses.ts'
 import { drawPlacement } from './run-configuration.ts'
-import { CHANGES, TROUBLES, type TroubleKind, withSwitches } from './troubles.ts'
+import { MEMBERSHIP_FAULTS, DEFAULT_FAULTS, type FaultKind, withSwitches } from './troubles.ts'
 import type { Workload } from './workload.ts'
 
 const SETUP_SALT = -13
@@ -21,7 +21,7 @@ const STEADY_EVERY = 5
 const SWITCHES_SHARE = 1 / 6
 /** Triggers a snapshot after a few dozen writes. */
 const FREQUENT_SNAPSHOTS = { 'auto-aof-rewrite-min-size': '4000' }
-const MIXES: readonly (readonly TroubleKind[])[] = [['slow'], ['join', 'leave'], CHANGES, TROUBLES]
+const FAULT_MIXES: readonly (readonly FaultKind[])[] = [['slow'], ['join', 'leave'], MEMBERSHIP_FAULTS, DEFAULT_FAULTS]
 
 export function runPower(options: RunOptions): RunReport {
   if (options.isPersistent === false) throw new Error('The power simulation needs --appendonly yes')
@@ -31,20 +31,20 @@ export function runPower(options: RunOptions): RunReport {
 
 function runRounds(options: RunOptions, rng: SimulatedRandom): RunReport {
   const theme = THEMES[options.seed % THEMES.length]!
-  const { aloneShare = 0, isEverysec = false, kinds = [], togetherShare } = theme
-  const size = rng.chance(aloneShare) ? 1 : (options.size ?? 3)
+  const { singleNodeShare = 0, isEverysec = false, kinds = [], singlePrimaryShare } = theme
+  const size = rng.chance(singleNodeShare) ? 1 : (options.size ?? 3)
   const keys = new ColdKeys(kinds, isEverysec, 0)
   return runData(
     {
       ...options,
       size,
-      placement: options.placement ?? drawPlacement(options.seed, togetherShare),
+      placement: options.placement ?? drawPlacement(options.seed, singlePrimaryShare),
       // Otherwise new nodes could form a majority of their own seeds and bootstrap a second mesh
       // (docs/inside/promises.md).
       hasSameSeeds: true,
       // A snapshot can mask data missing from the WAL, so most seeds take one only as an injected hazard.
-      directives: { ...SHORT_AGES, ...(rng.chance(0.2) && FREQUENT_SNAPSHOTS) },
-      troublesOf: (mesh, addClient) => new OutageRounds(mesh, addClient, keys, theme),
+      directives: { ...SHORT_RETENTION, ...(rng.chance(0.2) && FREQUENT_SNAPSHOTS) },
+      createInjector: (mesh, addClient) => new OutageRounds(mesh, addClient, keys, theme),
     },
     keys,
   )
@@ -52,15 +52,15 @@ function runRounds(options: RunOptions, rng: SimulatedRandom): RunReport {
 
 function runSteady(options: RunOptions, rng: SimulatedRandom): RunReport {
   const { chaosMs = CHAOS_MS } = options
-  const mix = options.kinds ?? MIXES[rng.below(MIXES.length)]!
+  const mix = options.kinds ?? FAULT_MIXES[rng.below(FAULT_MIXES.length)]!
   const switches = rng.chance(SWITCHES_SHARE) && options.placement !== 'spread'
   const placement = options.placement ?? drawPlacement(options.seed, switches ? 1 : undefined)
-  const bank = (isTogether: boolean) => new Bank({ isTogether, switches, hasSmallFrames: rng.chance(0.5) })
+  const bank = (isSinglePrimary: boolean) => new Bank({ isSinglePrimary, switches, hasSmallFrames: rng.chance(0.5) })
   const workloads = [
     () => bank(placement !== 'spread'),
     () => bank(placement !== 'spread'),
-    () => hotAndEndingKeys(options.seed),
-    () => hotAndEndingKeys(options.seed),
+    () => hotAndDeletedKeys(options.seed),
+    () => hotAndDeletedKeys(options.seed),
     () => new ColdKeys([], true, 3),
   ]
   const workload: Workload = switches ? bank(true) : workloads[rng.below(workloads.length)]!()
@@ -72,7 +72,7 @@ function runSteady(options: RunOptions, rng: SimulatedRandom): RunReport {
       chaosMs,
       directives: FREQUENT_SNAPSHOTS,
       // With everysec, an fsync that overruns the current second would extend the loss window.
-      troublesOf: (mesh) => new PowerLosses(mesh, kinds, chaosMs, workload instanceof ColdKeys ? 200 : 1500),
+      createInjector: (mesh) => new PowerLosses(mesh, kinds, chaosMs, workload instanceof ColdKeys ? 200 : 1500),
     },
     workload,
   )

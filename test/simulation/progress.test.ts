@@ -5,12 +5,12 @@
 import assert from 'node:assert/strict'
 import { firstSeeds, seeded } from '../support/seeded.ts'
 import { sized } from '../support/thorough.ts'
-import { HOT_LOADS } from './hot-loads.ts'
+import { HOT_KEY_WORKLOADS } from './hot-loads.ts'
 import { runHotKey, runJoin } from './progress.ts'
 
 const PIPELINES = [1, 4]
 
-for (const [name, load] of Object.entries(HOT_LOADS)) {
+for (const [name, load] of Object.entries(HOT_KEY_WORKLOADS)) {
   seeded(
     `sixty clients of one key are served in time and without needless work: ${name}`,
     firstSeeds(sized(1, 2)),

@@ -13,22 +13,22 @@
  *   the key and the change, not on the size of the value.
  */
 import { slotOf } from '../../src/store/index/hash-slot.ts'
-import { LAN_HABITS } from '../support/simulated-network.ts'
+import { LAN_PROFILE } from '../support/simulated-network.ts'
 import { checkHistory } from './check-history.ts'
 import { DataClient } from './data-client.ts'
 import { DataMesh } from './data-mesh.ts'
 import type { DataNode } from './data-node.ts'
-import { lineOf, type Operation } from './history.ts'
-import { HOT_LOADS, type HotLoad } from './hot-loads.ts'
+import { formatOperation, type Operation } from './history.ts'
+import { HOT_KEY_WORKLOADS, type HotKeyWorkload } from './hot-loads.ts'
 import { drawPlacement, type PlacementMode } from './run-configuration.ts'
 
-const WAYS_MAX = 10
+const HOPS_MAX = 10
 const FRAMES_MAX = 6
 const FRAME_BYTES_MAX = 100
 
 const SIZE = 3
 const CLIENTS = 60
-const TURNS = 20
+const ITERATIONS = 20
 const LIMIT_MS = 60_000
 /** Settling time after the mesh forms and after a node joins. */
 const QUIET_MS = 1000
@@ -50,26 +50,26 @@ export interface ProgressReport {
 }
 
 /** Runs one hot-key workload on a stable mesh. `pipeline` is each client's pipeline depth. */
-export function runHotKey(seed: number, load: HotLoad, pipeline: number): ProgressReport {
+export function runHotKey(seed: number, workload: HotKeyWorkload, pipeline: number): ProgressReport {
   const run = new ProgressRun(seed, drawPlacement(seed))
-  run.await('the mesh is calm', () => run.mesh.isCalm)
-  const before = load.before?.(load.key) ?? []
+  run.await('the mesh is calm', () => run.mesh.isStable)
+  const before = workload.before?.(workload.key) ?? []
   if (before.length > 0) run.addClient('before', { pipeline: 1 }, before.length, (at) => before[at]!)
   run.awaitClients()
   run.mesh.world.runFor(QUIET_MS)
   run.begin()
-  run.addClients([load], { pipeline }, TURNS)
+  run.addClients([workload], { pipeline }, ITERATIONS)
   run.awaitClients()
   const report = run.end()
   const { bytes, frames, slowestMs } = report
   const bounds = [
-    [slowestMs, WAYS_MAX * LAN_HABITS.latencyMsMax * pipeline, 'ms for the slowest reply'],
+    [slowestMs, HOPS_MAX * LAN_PROFILE.latencyMsMax * pipeline, 'ms for the slowest reply'],
     [frames, FRAMES_MAX, 'frames between nodes for an operation'],
     [bytes, FRAMES_MAX * FRAME_BYTES_MAX, 'bytes between nodes for an operation'],
   ] as const
-  const broken = bounds.filter(([value, most]) => value > most)
-  const sentences = broken.map(([value, most, what]) => `${value.toFixed(1)} ${what}: ${most} are enough`)
-  return { ...report, violations: [...report.violations, ...sentences] }
+  const exceeded = bounds.filter(([value, limit]) => value > limit)
+  const messages = exceeded.map(([value, limit, what]) => `${value.toFixed(1)} ${what}: ${limit} are enough`)
+  return { ...report, violations: [...report.violations, ...messages] }
 }
 
 /** Runs all workloads concurrently, from when three nodes are ready until a fourth has joined and received its slots. */
@@ -79,14 +79,14 @@ export function runJoin(seed: number): ProgressReport {
   const { mesh } = run
   const isReady = ({ mesh }: DataNode): boolean => mesh.isReady && mesh.placement.members.length === SIZE
   run.await('all nodes are ready', () => mesh.up.every(isReady), 1)
-  const loads = Object.values(HOT_LOADS)
+  const workloads = Object.values(HOT_KEY_WORKLOADS)
   const primaries = (): (string | undefined)[] =>
-    loads.map(({ key }) => mesh.up[0]!.mesh.roles.primaryId(slotOf(Buffer.from(key), 0, key.length)))
+    workloads.map(({ key }) => mesh.up[0]!.mesh.roles.primaryId(slotOf(Buffer.from(key), 0, key.length)))
   const primariesBefore = primaries()
   run.begin()
-  run.addClients(loads, { thinkMsMax: THINK_MS_MAX }, Number.POSITIVE_INFINITY)
-  mesh.grow()
-  run.await('the fourth has its share', () => mesh.isCalm)
+  run.addClients(workloads, { thinkMsMax: THINK_MS_MAX }, Number.POSITIVE_INFINITY)
+  mesh.addNode()
+  run.await('the fourth has its share', () => mesh.isStable)
   mesh.world.runFor(QUIET_MS)
   run.stopClients()
   run.awaitClients()
@@ -95,7 +95,7 @@ export function runJoin(seed: number): ProgressReport {
   return { ...report, violations: [...report.violations, 'no key has changed hands: this run shows nothing'] }
 }
 
-interface Habits {
+interface ClientOverrides {
   readonly pipeline?: number
   readonly thinkMsMax?: number
 }
@@ -105,7 +105,7 @@ class ProgressRun {
   readonly #history: Operation[] = []
   readonly #clients: DataClient[] = []
   readonly #violations: string[] = []
-  #begun = { operations: 0, frames: 0, bytes: 0 }
+  #baseline = { operations: 0, frames: 0, bytes: 0 }
 
   constructor(seed: number, placement: PlacementMode) {
     this.mesh = new DataMesh({
@@ -117,35 +117,35 @@ class ProgressRun {
     })
   }
 
-  await(what: string, isSo: () => boolean, everyMs = 100): void {
-    if (this.mesh.world.runUntil(isSo, LIMIT_MS, everyMs)) return
+  await(what: string, condition: () => boolean, everyMs = 100): void {
+    if (this.mesh.world.runUntil(condition, LIMIT_MS, everyMs)) return
     this.#violations.push(`not within ${LIMIT_MS / 1000} s: ${what}: ${this.mesh.describe()}`)
   }
 
   /** Distributes clients round-robin over the workloads and nodes. */
-  addClients(loads: readonly HotLoad[], habits: Habits, turns: number): void {
+  addClients(workloads: readonly HotKeyWorkload[], overrides: ClientOverrides, iterations: number): void {
     for (let client = 0; client < CLIENTS; client++) {
-      const load = loads[client % loads.length]!
-      this.addClient(`c${client}`, habits, turns, (number, draw) =>
-        load.next(load.key, { number, tag: `${client}:${number}`, draw }),
+      const workload = workloads[client % workloads.length]!
+      this.addClient(`c${client}`, overrides, iterations, (number, random) =>
+        workload.next(workload.key, { number, tag: `${client}:${number}`, random }),
       )
     }
   }
 
   addClient(
     name: string,
-    habits: Habits,
-    turns: number,
-    next: (turn: number, draw: () => number) => readonly string[],
+    overrides: ClientOverrides,
+    iterations: number,
+    next: (iteration: number, random: () => number) => readonly string[],
   ): void {
     const { addresses, world, wires } = this.mesh
-    let turn = 0
+    let iteration = 0
     const client: DataClient = new DataClient(world, wires, this.#history, {
-      ...{ name, readLevel: 'quorum', thinkMsMin: 0, thinkMsMax: 0, ...habits },
+      ...{ name, readLevel: 'quorum', thinkMsMin: 0, thinkMsMax: 0, ...overrides },
       addresses: [addresses[this.#clients.length % SIZE]!],
-      next: (draw) => {
-        if (turn + 1 >= turns) client.isStopped = true
-        return next(turn++, draw)
+      next: (random) => {
+        if (iteration + 1 >= iterations) client.isStopped = true
+        return next(iteration++, random)
       },
     })
     this.#clients.push(client)
@@ -161,10 +161,10 @@ class ProgressRun {
 
   /** Starts measuring operations and traffic. */
   begin(): void {
-    this.#begun = this.#soFar()
+    this.#baseline = this.#totals()
   }
 
-  #soFar(): { operations: number; frames: number; bytes: number } {
+  #totals(): { operations: number; frames: number; bytes: number } {
     const total = { operations: this.#history.length, frames: 0, bytes: 0 }
     for (const { mesh } of this.mesh.up) {
       const { bytesOut, framesOut } = mesh.pool.context.counters
@@ -175,18 +175,18 @@ class ProgressRun {
   }
 
   end(): ProgressReport {
-    const [begun, ended] = [this.#begun, this.#soFar()]
-    const operations = ended.operations - begun.operations
+    const [baseline, ended] = [this.#baseline, this.#totals()]
+    const operations = ended.operations - baseline.operations
     const errors: Record<string, number> = {}
     const failures: string[] = []
     let slowestMs = 0
-    for (const operation of this.#history.slice(begun.operations)) {
+    for (const operation of this.#history.slice(baseline.operations)) {
       const { invokedMs, outcome, reply, returnedMs } = operation
       if (outcome === 'done') slowestMs = Math.max(slowestMs, returnedMs - invokedMs)
       else {
-        const word = reply === undefined ? 'no reply' : (reply.value as string).split(' ', 1)[0]!
-        errors[word] = (errors[word] ?? 0) + 1
-        if (errors[word] === 1) failures.push(`the first ${word}: ${lineOf(operation)}`)
+        const errorCode = reply === undefined ? 'no reply' : (reply.value as string).split(' ', 1)[0]!
+        errors[errorCode] = (errors[errorCode] ?? 0) + 1
+        if (errors[errorCode] === 1) failures.push(`the first ${errorCode}: ${formatOperation(operation)}`)
       }
     }
     const { violations, undecided } = checkHistory(this.#history)
@@ -195,14 +195,14 @@ class ProgressRun {
       operations,
       errors,
       slowestMs,
-      frames: (ended.frames - begun.frames) / operations,
-      bytes: (ended.bytes - begun.bytes) / operations,
+      frames: (ended.frames - baseline.frames) / operations,
+      bytes: (ended.bytes - baseline.bytes) / operations,
       undecided,
       violations: [
         ...this.#violations,
         ...this.mesh.faults.map((fault) => `a fault of a node: ${fault}`),
-        ...this.#clients.flatMap(({ defects, name }) => defects.map((defect) => `${name}: ${defect}`)),
-        ...Object.entries(errors).map(([word, count]) => `${count} of ${operations} operations: ${word}`),
+        ...this.#clients.flatMap(({ errors: clientErrors, name }) => clientErrors.map((error) => `${name}: ${error}`)),
+        ...Object.entries(errors).map(([errorCode, count]) => `${count} of ${operations} operations: ${errorCode}`),
         ...failures,
         ...violations,
       ],

@@ -6,7 +6,7 @@ import test from 'node:test'
 import { lookUpOwners } from '../../src/mesh/management/key-owners.ts'
 import { SERVING } from '../../src/replication/ownership/slot-roles.ts'
 import { encodeRequest } from '../support/reply.ts'
-import { sceneOf } from './client-scene.ts'
+import { createClientFixture } from './client-scene.ts'
 import { runUntil } from './data-scenes.ts'
 
 const KEYS = Array.from({ length: 20 }, (_, number) => `key${number}`)
@@ -18,23 +18,23 @@ test('a read level above ONE overrides READONLY, even in a pipeline', () => {
     { placement: 'auto', 'consistency-policy': 'key* READ quorum' },
   ]
   for (const directives of setups) {
-    const { at, replica } = sceneOf(() => directives as Record<string, string>)
+    const { at, replica } = createClientFixture(() => directives as Record<string, string>)
     const client = at(replica)
     for (const key of KEYS) client.call(`SET ${key} ${key}`)
     assert.equal(client.call('READONLY'), '+OK')
     const requests = [...KEYS.map((key) => ['GET', key]), ['MGET', ...KEYS]]
-    client.write(Buffer.concat(requests.map((words) => encodeRequest(words))))
+    client.write(Buffer.concat(requests.map((args) => encodeRequest(args))))
     const values = KEYS.map((key) => `"${key}"`)
     assert.deepEqual(requests.map(client.take), [...values, `[${values.join(', ')}]`])
   }
 })
 
 test('a write still in flight to the replicas is not reported as missing there', () => {
-  const { at, mesh, primary } = sceneOf(() => ({ 'read-consistency': 'quorum' }))
+  const { at, mesh, primary } = createClientFixture(() => ({ 'read-consistency': 'quorum' }))
   at(primary).call('SET visits 1')
   mesh.crash(primary, false)
   mesh.start(primary)
-  runUntil(mesh, 'a new primary serves', () => mesh.isCalm)
+  runUntil(mesh, 'a new primary serves', () => mesh.isStable)
   const successor = mesh.nodes.findIndex((node) => node!.mesh.roles.roles[0] === SERVING)
   const { replication } = mesh.nodes[successor]!.mesh
   // A replica reads its own copy immediately, and queries the primary over the network.

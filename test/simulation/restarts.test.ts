@@ -4,10 +4,10 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { CALLED_MAX } from '../../gossip/calls.ts'
-import { STRANGERS_MAX } from '../../src/mesh/other-meshes.ts'
+import { BEACON_TARGETS_MAX } from '../../gossip/calls.ts'
+import { FOREIGN_NODES_MAX } from '../../src/mesh/other-meshes.ts'
 import { DataMesh, type DataMeshOptions } from './data-mesh.ts'
-import { runUntil, runUntilCalm, send, threeNodes } from './data-scenes.ts'
+import { runUntil, runUntilStable, send, threeNodes } from './data-scenes.ts'
 import { type DeploymentName, deploymentNamed } from './deployments.ts'
 import { EdgeNodes } from './edge-nodes.ts'
 import { status } from './operator.ts'
@@ -20,7 +20,7 @@ function deployed(name: DeploymentName, more: Partial<DataMeshOptions> = {}): Da
     areDatagramsBlocked: false,
   }
   const mesh = new DataMesh({ ...usual, deployment: deploymentNamed(name), ...more })
-  runUntilCalm(mesh)
+  runUntilStable(mesh)
   assert.equal(send(mesh, 0, 'SET k old'), 'OK')
   runUntil(mesh, 'all owners have the key', () => mesh.slotsThatDiffer().length === 0)
   return mesh
@@ -52,7 +52,7 @@ for (const name of ['readme', 'kubernetes', 'fly', 'render'] as const) {
       /^No keys are served: this node has found no mesh, and is waiting for /,
     )
     mend()
-    runUntilCalm(mesh)
+    runUntilStable(mesh)
     assert.deepEqual(valuesOf(mesh, 'k'), ['old', 'old', 'old'])
   })
 }
@@ -98,7 +98,7 @@ test('after a long wait for DNS, pods still take turns, so only one bootstraps a
     })
     mesh.world.runFor(15_000)
     isApart = false
-    runUntilCalm(mesh)
+    runUntilStable(mesh)
     assert.equal(foundings, 1, `seed ${seed}`)
   }
 })
@@ -121,7 +121,7 @@ test('a node without seeds is rediscovered after a power loss, even if it return
     mesh.crash(0, true)
     mesh.start(0)
     assert.equal(send(mesh, 0, 'GET k'), 'old')
-    runUntilCalm(mesh)
+    runUntilStable(mesh)
   }
 })
 
@@ -148,7 +148,7 @@ test('a second mesh without writes joins the older one automatically and discard
   const { claims } = mesh.nodes[0]!.mesh.replication
   claims.learn(0, 1000)
   mend()
-  runUntilCalm(mesh)
+  runUntilStable(mesh)
   assert.ok(claims.termOf(0) < 1000)
   assert.deepEqual(valuesOf(mesh, 'k'), ['old', 'old', 'old'])
 })
@@ -181,7 +181,7 @@ for (const asked of [0, 1]) {
       { meshId: younger },
       () => {},
     )
-    runUntilCalm(mesh)
+    runUntilStable(mesh)
     assert.deepEqual(
       [...valuesOf(mesh, 'k'), ...valuesOf(mesh, 'other')],
       ['old', 'old', 'old', 'nil', 'nil', 'nil'],
@@ -200,7 +200,7 @@ test('CLUSTER MEET joins an empty mesh to one with keys, even a newer one, but n
   })
   for (const value of ['second', 'third']) {
     mesh.world.runFor(2000)
-    assert.equal(send(mesh, mesh.grow(), `SET k ${value}`), 'OK')
+    assert.equal(send(mesh, mesh.addNode(), `SET k ${value}`), 'OK')
   }
   stateAt(mesh, 0).meet('10.0.0.2', 16379)
   mesh.world.runFor(5000)
@@ -220,7 +220,7 @@ for (const awayMs of [2000, 30_000]) {
     assert.deepEqual([stateAt(mesh, 0).state, stateAt(mesh, 0).isReady], ['fail', false])
     for (const number of [1, 2]) mesh.start(number)
     assert.ok(
-      mesh.world.runUntil(() => mesh.isCalm, 15_000, 250),
+      mesh.world.runUntil(() => mesh.isStable, 15_000, 250),
       mesh.describe(),
     )
     assert.deepEqual(valuesOf(mesh, 'k'), ['old', 'old', 'old'])
@@ -239,7 +239,7 @@ for (const awayMs of [2000, 30_000]) {
     }
     for (const { id } of status(mesh, 2).awaited)
       mesh.nodes[2]!.mesh.management.forgetEverywhere(id, () => {})
-    runUntilCalm(mesh)
+    runUntilStable(mesh)
     assert.deepEqual(valuesOf(mesh, 'k'), ['old', 'old', 'old'])
   })
 }
@@ -258,12 +258,12 @@ test('the number of beacon addresses and of tracked nodes from other meshes is b
     const address = `10.9.0.${number}:16379`
     membership.meet(address)
     otherMeshes.admits(
-      { id: address, address, birth: 1, linkSerial: 1, isTracing: false, isEdge: false, edgeUser: undefined },
+      { id: address, address, generation: 1, linkSerial: 1, isTracing: false, isEdge: false, edgeUser: undefined },
       younger,
     )
   }
   mesh.world.runFor(1000)
-  assert.deepEqual([called.size, otherMeshes.count], [CALLED_MAX, STRANGERS_MAX])
+  assert.deepEqual([called.size, otherMeshes.count], [BEACON_TARGETS_MAX, FOREIGN_NODES_MAX])
 })
 
 test('a lost node stays listed on every node, including later joiners, until it is forgotten', () => {
@@ -275,7 +275,7 @@ test('a lost node stays listed on every node, including later joiners, until it 
   assert.equal(state, 'degraded')
   assert.match(summary, /keys have only 2 copies: one more failure/)
   assert.deepEqual([stateAt(mesh, 0).state, stateAt(mesh, 0).isReady], ['ok', true])
-  const later = mesh.grow()
+  const later = mesh.addNode()
   runUntil(mesh, 'the verdict is green', () => mesh.nodes[later]!.mesh.readiness.isReady)
   mesh.world.runFor(3000)
   const listed = () => status(mesh, later).nodes.map((node) => node.state)
@@ -294,12 +294,12 @@ test("nodes that restart with a different replication-factor adopt the mesh's va
   directives = { 'replication-factor': '2' }
   mesh.crash(1, false)
   mesh.start(1)
-  runUntilCalm(mesh)
+  runUntilStable(mesh)
   assert.deepEqual(copies(), [3, 3, 3, 3, 3])
   assert.match(lines.join(), /configured with replication-factor 2, but uses the mesh's value: 3/)
   const seen = new Set<number>()
   mesh.nodes[4]!.mesh.members.setReplicationFactor(5)
-  runUntil(mesh, 'five copies', () => seen.add(copies()[0]!) && copies()[0] === 5 && mesh.isCalm, 20)
+  runUntil(mesh, 'five copies', () => seen.add(copies()[0]!) && copies()[0] === 5 && mesh.isStable, 20)
   assert.deepEqual([...seen], [3, 4, 5])
   assert.deepEqual(
     mesh.up.map(({ node }) => node.space.keyCount[0]),
@@ -313,10 +313,10 @@ test('health is yellow for a full node, unequal limits, or a setting that differ
   config.set('notify-keyspace-events', 'Ex')
   config.set('maxmemory', '1')
   mesh.world.runFor(2000)
-  const { state, troubles } = status(mesh, 0)
+  const { state, troubles: faults } = status(mesh, 0)
   assert.equal(state, 'degraded')
   assert.deepEqual(
-    troubles.map(({ text }) => text),
+    faults.map(({ text }) => text),
     [
       'cache-2 is full, so writes get -OOM.',
       'cache-2 has a lower maxmemory for its share than cache-3, and limits the whole mesh.',
@@ -329,7 +329,7 @@ test('a node stops immediately if it is shut down just after abandoning its mesh
   const mesh = deployed('readme')
   const { members, membership } = mesh.nodes[2]!.mesh
   mesh.isolate(mesh.addresses[2]!, true)
-  runUntil(mesh, 'the node has given up', () => membership.life.isOver)
+  runUntil(mesh, 'the node has given up', () => membership.generation.isOver)
   members.decommission.begin(20_000)
   assert.equal(membership.isRunning, false)
 })
@@ -339,21 +339,21 @@ test('a dissolve command does not affect a mesh that the node has joined since',
   const mend = restartCutOff(mesh, 0)
   const { membership, otherMeshes } = mesh.nodes[0]!.mesh
   runUntil(mesh, 'a second mesh', () => membership.identity.stage === 'member')
-  assert.ok(otherMeshes.dissolve(stateAt(mesh, 0).situation().meshId))
+  assert.ok(otherMeshes.dissolve(stateAt(mesh, 0).localView().meshId))
   mend()
   mesh.world.runFor(5000)
-  runUntilCalm(mesh)
+  runUntilStable(mesh)
   assert.deepEqual(valuesOf(mesh, 'k'), ['old', 'old', 'old'])
 })
 
 test('an edge node learns that a stalled primary serves again', () => {
   const mesh = threeNodes()
   const edges = new EdgeNodes(mesh, 1)
-  runUntil(mesh, 'the edge node is ready', () => edges.areCalm)
+  runUntil(mesh, 'the edge node is ready', () => edges.areStable)
   for (const { mesh: node } of mesh.up) {
     node.members.announceStalled(true)
     node.edgeLinks.onMembers()
     mesh.world.runFor(5000)
-    assert.ok(edges.areCalm)
+    assert.ok(edges.areStable)
   }
 })

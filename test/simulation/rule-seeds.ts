@@ -5,7 +5,7 @@
  */
 import { CLOCK_RULES } from './clock-rules.ts'
 import { type RunOptions, type RunReport, runData } from './data.ts'
-import { story } from './data-report.ts'
+import { formatFailure } from './data-report.ts'
 import type { DISK_RULES } from './disk-rules.ts'
 import { THEMES } from './outage-themes.ts'
 import { runPower } from './power.ts'
@@ -28,7 +28,7 @@ const FIRST_SEEDS: Readonly<Record<keyof typeof DISK_RULES, number>> = {
   'syncs-every-second': 8,
 }
 const TRIES_MAX = 300
-const SHAPE = { size: 3, chaosMs: 5000 }
+const RUN_OPTIONS = { size: 3, chaosMs: 5000 }
 
 const runClockSteps = (options: RunOptions): RunReport =>
   runData({ ...options, chaosMs: 20_000, kinds: ['clock', 'clock', 'kill'] })
@@ -40,10 +40,10 @@ function search(
 ): [isFound: boolean, text: string] {
   for (let tries = 0; tries < TRIES_MAX; tries++) {
     const seed = first + tries * THEMES.length
-    const [violation] = run({ ...SHAPE, seed, without }).violations
+    const [violation] = run({ ...RUN_OPTIONS, seed, without }).violations
     if (violation === undefined) continue
-    const whole = run({ ...SHAPE, seed })
-    if (whole.violations.length > 0) return [false, `FAILED with all rules on: ${story(whole)}`]
+    const baseline = run({ ...RUN_OPTIONS, seed })
+    if (baseline.violations.length > 0) return [false, `FAILED with all rules on: ${formatFailure(baseline)}`]
     return [true, `seed ${seed} (try ${tries + 1}): ${violation.split('\n', 1)[0]!.slice(0, 120)}`]
   }
   return [false, `FAILED: none of ${TRIES_MAX} seeds needs this rule. Sharpen the faults.`]

@@ -10,7 +10,7 @@ export type PlacementMode = (typeof PLACEMENTS)[number]
 
 const PLACEMENT_SALT = -30
 const PERSISTENCE_SALT = -31
-const TOGETHER_SHARE = 0.7
+const SINGLE_PRIMARY_SHARE = 0.7
 /**
  * Fraction of single-primary runs that use the default, `auto`. Those with more nodes than copies may become sharded
  * later.
@@ -22,9 +22,9 @@ export function isPlacementMode(name: string): name is PlacementMode {
   return PLACEMENTS.some((placement) => placement === name)
 }
 
-export function drawPlacement(seed: number, togetherShare = TOGETHER_SHARE): PlacementMode {
+export function drawPlacement(seed: number, singlePrimaryShare = SINGLE_PRIMARY_SHARE): PlacementMode {
   const rng = new SimulatedRandom(seed, PLACEMENT_SALT)
-  if (!rng.chance(togetherShare)) return 'spread'
+  if (!rng.chance(singlePrimaryShare)) return 'spread'
   return rng.chance(AUTO_SHARE) ? 'auto' : 'together'
 }
 

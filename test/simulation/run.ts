@@ -19,26 +19,26 @@ import { execFileSync } from 'node:child_process'
 import { parseArgs } from 'node:util'
 import { runBank, runSwitchingBank } from './bank.ts'
 import { type RunOptions, type RunReport, runData } from './data.ts'
-import { HEAD, lineOfRun, recordOf, sentenceOf, story, summaryOf } from './data-report.ts'
+import { TABLE_HEADER, formatRun, runToJson, formatSummary, formatFailure, summaryOf } from './data-report.ts'
 import { deploymentOf } from './deployments.ts'
-import { hotAndEndingKeys, runForgetting } from './forgetting.ts'
-import { HOT_LOADS } from './hot-loads.ts'
+import { hotAndDeletedKeys, runForgetting } from './forgetting.ts'
+import { HOT_KEY_WORKLOADS } from './hot-loads.ts'
 import { runLeases } from './leases.ts'
 import {
   measureLoss,
   measurePause,
   measureSize,
-  type SizeFigures,
-  type TroubleFigures,
+  type SizeStats,
+  type FaultStats,
 } from './membership.ts'
 import { runPower } from './power.ts'
 import { type ProgressReport, runHotKey, runJoin } from './progress.ts'
 import { runRuleSeeds } from './rule-seeds.ts'
 import { isPlacementMode } from './run-configuration.ts'
-import { isScenario, scenarioOf, staged } from './scenarios.ts'
+import { isScenario, scenarioOf, scenarioOptions } from './scenarios.ts'
 import { isSimulatedStrategy } from './strategies.ts'
 import { runTracking } from './tracking.ts'
-import { isTroubleKind, LASTING } from './troubles.ts'
+import { isFaultKind, SLOW_PACING } from './troubles.ts'
 
 /** Enough for 5,000 members that each keep a list of 5,000 members. */
 const HEAP_MEGABYTES_MAX = 14_000
@@ -48,7 +48,7 @@ const PAUSE_MS = 5000
 
 const MEASURES = { size: measureSize, loss: measureLoss, pause: measurePause }
 
-function measured<Name extends keyof typeof MEASURES>(
+function measureInSubprocess<Name extends keyof typeof MEASURES>(
   name: Name,
   ...args: Parameters<(typeof MEASURES)[Name]>
 ): ReturnType<(typeof MEASURES)[Name]> {
@@ -70,7 +70,7 @@ function row(...cells: readonly (string | number)[]): string {
   return `| ${cells.join(' | ')} |`
 }
 
-function head(...cells: readonly string[]): void {
+function printHeader(...cells: readonly string[]): void {
   print('', row(...cells), row(...cells.map(() => '---')))
 }
 
@@ -80,58 +80,58 @@ function printSizes(sizes: readonly number[], seed: number): void {
   print('', `### By size (seed ${seed})`)
   const times = ['crash: dead at all', 'removed at all', 'join: alive at all', 'up at all']
   const costs = ['datagram B/s', 'stream B/s', 'datagrams/s', 'virtual s per real s', 'heap']
-  head('members', ...times, ...costs)
+  printHeader('members', ...times, ...costs)
   for (const size of sizes) {
-    const figures: SizeFigures = measured('size', size, seed)
-    const { crashKnownMs, crashRemovedMs, joinKnownMs, joinUpMs } = figures
+    const values: SizeStats = measureInSubprocess('size', size, seed)
+    const { crashKnownMs, crashRemovedMs, joinKnownMs, joinUpMs } = values
     print(
       row(
         size.toLocaleString('en'),
         ...[crashKnownMs, crashRemovedMs, joinKnownMs, joinUpMs].map(seconds),
-        figures.datagramBytesPerSecond.toFixed(0),
-        figures.streamBytesPerSecond.toFixed(1),
-        figures.datagramsPerSecond.toFixed(2),
-        figures.speed < 10 ? figures.speed.toFixed(1) : figures.speed.toFixed(0),
-        `${figures.heapMegabytes.toFixed(0)} MB`,
+        values.datagramBytesPerSecond.toFixed(0),
+        values.streamBytesPerSecond.toFixed(1),
+        values.datagramsPerSecond.toFixed(2),
+        values.speed < 10 ? values.speed.toFixed(1) : values.speed.toFixed(0),
+        `${values.heapMegabytes.toFixed(0)} MB`,
       ),
     )
   }
 }
 
-function printTroubles(title: string, name: string, runs: readonly TroubleFigures[]): void {
-  const total = (pick: (run: TroubleFigures) => number): number =>
-    runs.reduce((sum, one) => sum + pick(one), 0)
-  const worst = Math.max(...runs.map((one) => one.suspicionMsMax))
-  const bad = runs.filter((one) => one.falseDeaths + one.falseEvictions > 0).map((one) => one.seed)
+function printFaultRow(title: string, name: string, runs: readonly FaultStats[]): void {
+  const total = (pick: (run: FaultStats) => number): number =>
+    runs.reduce((sum, result) => sum + pick(result), 0)
+  const worst = Math.max(...runs.map((result) => result.suspicionMsMax))
+  const bad = runs.filter((result) => result.falseDeaths + result.falseEvictions > 0).map((result) => result.seed)
   print(
     row(
       title,
       name,
-      total((one) => one.probesFailed),
-      total((one) => one.refutations),
+      total((result) => result.probesFailed),
+      total((result) => result.refutations),
       seconds(worst),
-      total((one) => one.falseDeaths),
-      total((one) => one.falseEvictions),
+      total((result) => result.falseDeaths),
+      total((result) => result.falseEvictions),
       bad.length === 0 ? 'none' : bad.join(' '),
     ),
   )
 }
 
-function printTroubleTable(topics: readonly string[], seed: number, runsCount: number): void {
+function printFaultTable(topics: readonly string[], seed: number, runsCount: number): void {
   const seeds = Array.from({ length: runsCount }, (_, run) => seed + run)
   const range = `${seeds[0]}-${seeds.at(-1)}`
   print('', `### Loss and pauses (${LOSS_SIZE} members)`)
   const failures = ['probes failed', 'refutations', 'longest doubt', 'false deaths', 'false evictions']
-  head('trouble', 'seeds', ...failures, 'seeds with either')
+  printHeader('trouble', 'seeds', ...failures, 'seeds with either')
   if (topics.includes('loss')) {
     for (const lossRate of [0.1, 0.3]) {
-      const runs = seeds.map((each) => measured('loss', LOSS_SIZE, lossRate, LOSS_MINUTES, each))
-      printTroubles(`${lossRate * 100} % loss for ${LOSS_MINUTES} minutes`, range, runs)
+      const runs = seeds.map((each) => measureInSubprocess('loss', LOSS_SIZE, lossRate, LOSS_MINUTES, each))
+      printFaultRow(`${lossRate * 100} % loss for ${LOSS_MINUTES} minutes`, range, runs)
     }
   }
   if (topics.includes('pause')) {
-    const runs = seeds.map((each) => measured('pause', LOSS_SIZE, PAUSE_MS, each))
-    printTroubles(`one process stands still for ${PAUSE_MS / 1000} s`, range, runs)
+    const runs = seeds.map((each) => measureInSubprocess('pause', LOSS_SIZE, PAUSE_MS, each))
+    printFaultRow(`one process stands still for ${PAUSE_MS / 1000} s`, range, runs)
   }
 }
 
@@ -149,7 +149,7 @@ function runMembership(args: readonly string[]): void {
   const seed = Number(values.seed)
   if (topics.includes('size')) printSizes(values.sizes.split(',').map(Number), seed)
   if (topics.includes('loss') || topics.includes('pause')) {
-    printTroubleTable(topics, seed, Number(values.runs))
+    printFaultTable(topics, seed, Number(values.runs))
   }
 }
 
@@ -194,20 +194,20 @@ function runDataMany(args: readonly string[], runOne: (options: RunOptions) => R
   // --from continues a long run where it stopped.
   const first = Number(values.from ?? values.seed)
   const runsCount = Number(values.seeds ?? values.runs)
-  const kinds = values.kinds?.split(',').filter(isTroubleKind)
+  const kinds = values.kinds?.split(',').filter(isFaultKind)
   const configuration = configurationOf(values.placement, values.appendonly)
   const startMs = performance.now()
   const runs: RunReport[] = []
-  if (!json) print(HEAD)
+  if (!json) print(TABLE_HEADER)
   for (let run = 0; run < runsCount; run++) {
     const seed = first + run
     const scenario = values.scenario === 'all' ? scenarioOf(seed) : values.scenario
     const report = runOne({
       seed,
       chaosMs: Number(values.chaos) * 1000,
-      ...(isScenario(scenario) ? staged(scenario) : {}),
+      ...(isScenario(scenario) ? scenarioOptions(scenario) : {}),
       ...(isSimulatedStrategy(strategy) ? { strategy } : {}),
-      ...(values.lasting ? { pace: LASTING } : {}),
+      ...(values.lasting ? { pace: SLOW_PACING } : {}),
       ...(values.operator ? { deployment: deploymentOf(seed) } : {}),
       ...(values.log ? { onLine: (node, line) => print(`${node} ${line.trimEnd()}`) } : {}),
       without: values.without,
@@ -217,29 +217,29 @@ function runDataMany(args: readonly string[], runOne: (options: RunOptions) => R
       ...(kinds === undefined ? {} : { kinds }),
       ...(copies === undefined ? {} : { replicationFactor: Number(copies) }),
     })
-    if (!values.brief || report.violations.length > 0) print(json ? recordOf(report) : lineOfRun(report))
-    if (!json && report.violations.length > 0) print(story(report))
+    if (!values.brief || report.violations.length > 0) print(json ? runToJson(report) : formatRun(report))
+    if (!json && report.violations.length > 0) print(formatFailure(report))
     runs.push({ ...report, history: [] })
   }
   const summary = summaryOf(runs, performance.now() - startMs)
-  if (!json) print(sentenceOf(summary, first))
+  if (!json) print(formatSummary(summary, first))
   print(JSON.stringify(summary))
   if (summary.failedSeeds.length > 0) process.exitCode = 1
 }
 
 /** Prints one table row. Returns the violations to print below the table. */
-function printProgress(workload: string, atOnce: string, report: ProgressReport): string[] {
+function printProgress(workload: string, pipelineDepth: string, report: ProgressReport): string[] {
   const { bytes, violations, errors, frames, operations, seed, slowestMs, undecided } = report
-  const failures = Object.entries(errors).map(([word, count]) => `${count} ${word}`)
+  const failures = Object.entries(errors).map(([errorCode, count]) => `${count} ${errorCode}`)
   const outcome = violations.length > 0 ? 'FAILED' : 'kept'
   print(
     row(
-      ...[seed, workload, atOnce, operations, failures.join(', ') || 'none', slowestMs.toFixed(1)],
+      ...[seed, workload, pipelineDepth, operations, failures.join(', ') || 'none', slowestMs.toFixed(1)],
       ...[frames.toFixed(1), bytes.toFixed(0)],
       undecided.length === 0 ? outcome : `${outcome}, not decided for ${undecided.join(' ')}`,
     ),
   )
-  return violations.map((violation) => `seed ${seed}, ${workload}, ${atOnce} at once: ${violation}`)
+  return violations.map((violation) => `seed ${seed}, ${workload}, ${pipelineDepth} at once: ${violation}`)
 }
 
 function runProgressMany(args: readonly string[]): void {
@@ -252,11 +252,11 @@ function runProgressMany(args: readonly string[]): void {
     },
   })
   const costs = ['slowest ms', 'frames each', 'bytes each']
-  head('seed', 'workload', 'at once', 'operations', 'errors', ...costs, 'verdict')
+  printHeader('seed', 'workload', 'at once', 'operations', 'errors', ...costs, 'verdict')
   const first = Number(values.from)
   const violations: string[] = []
   for (let seed = first; seed < first + Number(values.seeds); seed++) {
-    for (const [name, load] of Object.entries(HOT_LOADS)) {
+    for (const [name, load] of Object.entries(HOT_KEY_WORKLOADS)) {
       for (const pipeline of [1, 4]) {
         violations.push(...printProgress(name, String(pipeline), runHotKey(seed, load, pipeline)))
       }
@@ -268,22 +268,22 @@ function runProgressMany(args: readonly string[]): void {
   process.exitCode = 1
 }
 
-const [what, ...args] = process.argv.slice(2)
-if (what === 'membership') runMembership(args)
-else if (what === 'data')
-  runDataMany(args, (options) => runData(options, options.deployment && hotAndEndingKeys(options.seed)))
-else if (what === 'bank') runDataMany(args, runBank)
-else if (what === 'switches') runDataMany(args, runSwitchingBank)
-else if (what === 'forgetting') runDataMany(args, runForgetting)
-else if (what === 'power') runDataMany(args, runPower)
-else if (what === 'rules') runRuleSeeds(print)
-else if (what === 'leases') runDataMany(args, runLeases)
-else if (what === 'tracking') runDataMany(args, runTracking)
-else if (what === 'progress') runProgressMany(args)
-else if (what === 'measure') {
-  const [name, ...figures] = args
+const [command, ...args] = process.argv.slice(2)
+if (command === 'membership') runMembership(args)
+else if (command === 'data')
+  runDataMany(args, (options) => runData(options, options.deployment && hotAndDeletedKeys(options.seed)))
+else if (command === 'bank') runDataMany(args, runBank)
+else if (command === 'switches') runDataMany(args, runSwitchingBank)
+else if (command === 'forgetting') runDataMany(args, runForgetting)
+else if (command === 'power') runDataMany(args, runPower)
+else if (command === 'rules') runRuleSeeds(print)
+else if (command === 'leases') runDataMany(args, runLeases)
+else if (command === 'tracking') runDataMany(args, runTracking)
+else if (command === 'progress') runProgressMany(args)
+else if (command === 'measure') {
+  const [name, ...values] = args
   const measure = MEASURES[name as keyof typeof MEASURES] as (...args: number[]) => unknown
-  print(JSON.stringify(measure(...figures.map(Number))))
+  print(JSON.stringify(measure(...values.map(Number))))
 } else {
   print(
     'npm run sim -- membership [--sizes 10,100,1000,5000] [--seed 1] [--runs 20] [--topics size,loss,pause]\n' +

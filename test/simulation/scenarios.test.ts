@@ -5,15 +5,15 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { runData } from './data.ts'
-import { story } from './data-report.ts'
-import { SCENARIOS, type Scenario, staged } from './scenarios.ts'
+import { formatFailure } from './data-report.ts'
+import { SCENARIOS, type Scenario, scenarioOptions } from './scenarios.ts'
 
 const SEEDS = [1, 2, 3]
 for (const scenario of Object.keys(SCENARIOS) as Scenario[]) {
   test(`all guarantees hold: ${scenario}`, () => {
     for (const seed of SEEDS) {
-      const report = runData({ seed, ...staged(scenario) })
-      if (report.violations.length > 0) assert.fail(story(report))
+      const report = runData({ seed, ...scenarioOptions(scenario) })
+      if (report.violations.length > 0) assert.fail(formatFailure(report))
       assert.ok(report.done > 50, `${report.done} operations`)
     }
   })

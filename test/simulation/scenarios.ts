@@ -11,14 +11,14 @@ export function isScenario(name: string | undefined): name is Scenario {
 }
 
 /** The faults that a scenario can use; all of them are undone at the end. */
-class Stage {
+class FaultControls {
   readonly mesh: DataMesh
-  readonly #note: (text: string) => void
+  readonly #logEvent: (text: string) => void
   isOver = false
 
-  constructor(mesh: DataMesh, note: (text: string) => void) {
+  constructor(mesh: DataMesh, logEvent: (text: string) => void) {
     this.mesh = mesh
-    this.#note = note
+    this.#logEvent = logEvent
   }
 
   get numbers(): number[] {
@@ -32,8 +32,8 @@ class Stage {
   shuffled(numbers: readonly number[] = this.numbers): number[] {
     const { rng } = this.mesh.world
     return numbers
-      .map((number) => ({ number, place: rng.between(0, 1) }))
-      .sort((a, b) => a.place - b.place)
+      .map((number) => ({ number, sortKey: rng.between(0, 1) }))
+      .sort((a, b) => a.sortKey - b.sortKey)
       .map(({ number }) => number)
   }
 
@@ -45,55 +45,55 @@ class Stage {
   }
 
   /** Calls `run` once the condition is true. */
-  when(isSo: () => boolean, run: () => void): void {
-    if (isSo()) run()
-    else this.after(250, () => this.when(isSo, run))
+  when(condition: () => boolean, run: () => void): void {
+    if (condition()) run()
+    else this.after(250, () => this.when(condition, run))
   }
 
   clog(number: number): void {
-    this.#note(`clog ${nameOf(number)}`)
-    this.#eachWay(number, (from, to) => this.mesh.world.cut(from, to))
+    this.#logEvent(`clog ${nameOf(number)}`)
+    this.#forEachLink(number, (from, to) => this.mesh.world.cut(from, to))
   }
 
   unclog(number: number): void {
-    this.#note(`unclog ${nameOf(number)}`)
-    this.#eachWay(number, (from, to) => this.mesh.world.mend(from, to))
+    this.#logEvent(`unclog ${nameOf(number)}`)
+    this.#forEachLink(number, (from, to) => this.mesh.world.mend(from, to))
   }
 
   /** Drops the node's outgoing messages only. */
   mute(number: number): void {
-    this.#note(`mute ${nameOf(number)}`)
+    this.#logEvent(`mute ${nameOf(number)}`)
     for (const to of this.#others(number)) this.mesh.world.cut(this.mesh.addresses[number]!, to)
   }
 
   slow(number: number, latencyMsMax: number): void {
-    this.#note(`slow ${nameOf(number)} ${latencyMsMax.toFixed(0)}`)
-    const habits = { latencyMsMin: latencyMsMax / 4, latencyMsMax, lossRate: 0 }
-    this.#eachWay(number, (from, to) => this.mesh.world.setLink(from, to, habits))
+    this.#logEvent(`slow ${nameOf(number)} ${latencyMsMax.toFixed(0)}`)
+    const profile = { latencyMsMin: latencyMsMax / 4, latencyMsMax, lossRate: 0 }
+    this.#forEachLink(number, (from, to) => this.mesh.world.setLink(from, to, profile))
   }
 
   shiftClock(number: number, offsetMs: number): void {
-    this.#note(`clock of ${nameOf(number)} ${offsetMs.toFixed(0)}`)
+    this.#logEvent(`clock of ${nameOf(number)} ${offsetMs.toFixed(0)}`)
     this.mesh.world.setSkew(this.mesh.addresses[number]!, { offsetMs, driftPpm: 0 })
   }
 
   freeze(number: number): void {
-    this.#note(`freeze ${nameOf(number)}`)
+    this.#logEvent(`freeze ${nameOf(number)}`)
     this.mesh.world.pause(this.mesh.addresses[number]!)
   }
 
   thaw(number: number): void {
-    this.#note(`thaw ${nameOf(number)}`)
+    this.#logEvent(`thaw ${nameOf(number)}`)
     this.mesh.world.resume(this.mesh.addresses[number]!)
   }
 
   kill(number: number): void {
-    this.#note(`kill ${nameOf(number)}`)
+    this.#logEvent(`kill ${nameOf(number)}`)
     this.mesh.crash(number, false)
   }
 
   start(number: number): void {
-    this.#note(`restart ${nameOf(number)}`)
+    this.#logEvent(`restart ${nameOf(number)}`)
     this.mesh.start(number)
   }
 
@@ -101,123 +101,123 @@ class Stage {
     return this.mesh.addresses.filter((_, other) => other !== number)
   }
 
-  #eachWay(number: number, act: (from: string, to: string) => void): void {
+  #forEachLink(number: number, action: (from: string, to: string) => void): void {
     const own = this.mesh.addresses[number]!
     for (const other of this.#others(number)) {
-      act(own, other)
-      act(other, own)
+      action(own, other)
+      action(other, own)
     }
   }
 }
 
 export const SCENARIOS = {
   /** Disconnects nodes one at a time, then reconnects them in a different order. */
-  'swizzle-clog'(stage: Stage): void {
-    const chosen = stage.shuffled().slice(1)
+  'swizzle-clog'(faults: FaultControls): void {
+    const chosen = faults.shuffled().slice(1)
     let atMs = 500
-    for (const number of chosen) stage.after((atMs += stage.between(200, 2500)), () => stage.clog(number))
-    for (const number of stage.shuffled(chosen))
-      stage.after((atMs += stage.between(200, 2500)), () => stage.unclog(number))
+    for (const number of chosen) faults.after((atMs += faults.between(200, 2500)), () => faults.clog(number))
+    for (const number of faults.shuffled(chosen))
+      faults.after((atMs += faults.between(200, 2500)), () => faults.unclog(number))
   },
 
   /** One node receives all messages, but everything it sends is lost. */
-  'one-way'(stage: Stage): void {
-    const [number] = stage.shuffled()
-    stage.after(1000, () => stage.mute(number!))
-    stage.after(stage.between(6000, 15_000), () => stage.unclog(number!))
+  'one-way'(faults: FaultControls): void {
+    const [number] = faults.shuffled()
+    faults.after(1000, () => faults.mute(number!))
+    faults.after(faults.between(6000, 15_000), () => faults.unclog(number!))
   },
 
   /** Two nodes are connected only through the others. */
-  bridge(stage: Stage): void {
-    const [a, b] = stage.shuffled()
-    const { addresses, world } = stage.mesh
+  bridge(faults: FaultControls): void {
+    const [a, b] = faults.shuffled()
+    const { addresses, world } = faults.mesh
     const ends = [addresses[a!]!, addresses[b!]!] as const
-    const both = (act: (from: string, to: string) => void): void => {
-      act(ends[0], ends[1])
-      act(ends[1], ends[0])
+    const both = (action: (from: string, to: string) => void): void => {
+      action(ends[0], ends[1])
+      action(ends[1], ends[0])
     }
-    stage.after(1000, () => both((from, to) => world.cut(from, to)))
-    stage.after(stage.between(8000, 16_000), () => both((from, to) => world.mend(from, to)))
+    faults.after(1000, () => both((from, to) => world.cut(from, to)))
+    faults.after(faults.between(8000, 16_000), () => both((from, to) => world.mend(from, to)))
   },
 
   /** Two sides are partitioned from each other, while one node can reach both. */
-  'two sides and one between'(stage: Stage): void {
-    const { addresses, world } = stage.mesh
-    const [, ...others] = stage.shuffled()
+  'two sides and one between'(faults: FaultControls): void {
+    const { addresses, world } = faults.mesh
+    const [, ...others] = faults.shuffled()
     const sides = [others.slice(0, others.length >> 1), others.slice(others.length >> 1)]
-    const each = (act: (from: string, to: string) => void): void => {
+    const each = (action: (from: string, to: string) => void): void => {
       for (const a of sides[0]!) {
         for (const b of sides[1]!) {
-          act(addresses[a]!, addresses[b]!)
-          act(addresses[b]!, addresses[a]!)
+          action(addresses[a]!, addresses[b]!)
+          action(addresses[b]!, addresses[a]!)
         }
       }
     }
-    stage.after(1000, () => each((from, to) => world.cut(from, to)))
-    stage.after(stage.between(3000, 18_000), () => each((from, to) => world.mend(from, to)))
+    faults.after(1000, () => each((from, to) => world.cut(from, to)))
+    faults.after(faults.between(3000, 18_000), () => each((from, to) => world.mend(from, to)))
   },
 
-  flapping(stage: Stage): void {
-    const [number] = stage.shuffled()
-    const everyMs = stage.between(300, 2500)
+  flapping(faults: FaultControls): void {
+    const [number] = faults.shuffled()
+    const everyMs = faults.between(300, 2500)
     for (let turn = 1; turn * everyMs < 17_000; turn++) {
-      stage.after(turn * everyMs, () => {
-        if (turn % 2 === 1) stage.clog(number!)
-        else stage.unclog(number!)
+      faults.after(turn * everyMs, () => {
+        if (turn % 2 === 1) faults.clog(number!)
+        else faults.unclog(number!)
       })
     }
   },
 
   /** Each node is restarted empty, as soon as all nodes have recovered. */
-  'rolling restarts and amnesia'(stage: Stage): void {
-    const { mesh } = stage
+  'rolling restarts and amnesia'(faults: FaultControls): void {
+    const { mesh } = faults
     const next = (left: readonly number[]): void => {
       const [number, ...rest] = left
       if (number === undefined) return
-      stage.kill(number)
-      stage.after(stage.between(300, 6000), () => {
-        stage.start(number)
-        stage.when(
-          () => mesh.forgetfulCount === 0,
-          () => stage.after(stage.between(10, 500), () => next(rest)),
+      faults.kill(number)
+      faults.after(faults.between(300, 6000), () => {
+        faults.start(number)
+        faults.when(
+          () => mesh.unrecoveredCount === 0,
+          () => faults.after(faults.between(10, 500), () => next(rest)),
         )
       })
     }
-    stage.after(1000, () => next([...stage.shuffled(), ...stage.shuffled()]))
+    faults.after(1000, () => next([...faults.shuffled(), ...faults.shuffled()]))
   },
 
   /** Pauses all nodes simultaneously, then resumes them one by one. */
-  'everybody stands still'(stage: Stage): void {
-    stage.after(1000, () => {
-      for (const number of stage.numbers) stage.freeze(number)
+  'everybody stands still'(faults: FaultControls): void {
+    faults.after(1000, () => {
+      for (const number of faults.numbers) faults.freeze(number)
     })
-    for (const number of stage.shuffled()) stage.after(stage.between(5000, 14_000), () => stage.thaw(number))
+    for (const number of faults.shuffled()) faults.after(faults.between(5000, 14_000), () => faults.thaw(number))
   },
 
   /** Clocks are nearly two minutes apart, and jump. */
-  'clocks minutes apart'(stage: Stage): void {
-    const [ahead, behind] = stage.shuffled()
-    stage.after(500, () => stage.shiftClock(ahead!, 55_000))
-    stage.after(900, () => stage.shiftClock(behind!, -55_000))
-    stage.after(stage.between(4000, 8000), () => stage.clog(ahead!))
-    stage.after(stage.between(9000, 12_000), () => stage.unclog(ahead!))
-    stage.after(13_000, () => stage.shiftClock(ahead!, -50_000))
-    stage.after(15_000, () => stage.shiftClock(behind!, 50_000))
+  'clocks minutes apart'(faults: FaultControls): void {
+    const [ahead, behind] = faults.shuffled()
+    faults.after(500, () => faults.shiftClock(ahead!, 55_000))
+    faults.after(900, () => faults.shiftClock(behind!, -55_000))
+    faults.after(faults.between(4000, 8000), () => faults.clog(ahead!))
+    faults.after(faults.between(9000, 12_000), () => faults.unclog(ahead!))
+    faults.after(13_000, () => faults.shiftClock(ahead!, -50_000))
+    faults.after(15_000, () => faults.shiftClock(behind!, 50_000))
   },
 
-  'slow node'(stage: Stage): void {
-    const [number, other] = stage.shuffled()
-    stage.after(500, () => stage.slow(number!, stage.between(300, 900)))
-    stage.after(stage.between(5000, 9000), () => stage.clog(other!))
-    stage.after(stage.between(10_000, 15_000), () => stage.unclog(other!))
+  'slow node'(faults: FaultControls): void {
+    const [number, other] = faults.shuffled()
+    faults.after(500, () => faults.slow(number!, faults.between(300, 900)))
+    faults.after(faults.between(5000, 9000), () => faults.clog(other!))
+    faults.after(faults.between(10_000, 15_000), () => faults.unclog(other!))
   },
 
   /** Two of the three owners of some slots are on the smaller side. */
-  'two of three owners'(stage: Stage): void {
-    const side = stage.shuffled().slice(0, 2)
-    const { addresses, world } = stage.mesh
-    stage.after(1500, () => world.partition(side.map((number) => addresses[number]!)))
-    stage.after(stage.between(11_000, 18_000), () => world.partition())
+  'two of three owners'(faults: FaultControls): void {
+    const side = faults.shuffled().slice(0, 2)
+    const { addresses, world } = faults.mesh
+    faults.after(1500, () => world.partition(side.map((number) => addresses[number]!)))
+    faults.after(faults.between(11_000, 18_000), () => world.partition())
   },
 } as const
 
@@ -228,7 +228,7 @@ const SIZES: Partial<Record<Scenario, readonly [nodes: number, copies: number]>>
 }
 
 /** Returns the `runData` options for a scenario. */
-export function staged(scenario: Scenario): { scenario: Scenario; size: number; replicationFactor: number } {
+export function scenarioOptions(scenario: Scenario): { scenario: Scenario; size: number; replicationFactor: number } {
   const [size, replicationFactor] = SIZES[scenario] ?? [3, 3]
   return { scenario, size, replicationFactor }
 }
@@ -240,21 +240,21 @@ export function scenarioOf(seed: number): Scenario {
 }
 
 /** Runs a scenario behind the same interface as the random fault injector. */
-export class Scripted {
+export class ScriptedFaults {
   readonly log: string[] = []
-  readonly #stage: Stage
+  readonly #faults: FaultControls
 
   constructor(mesh: DataMesh, scenario: Scenario) {
-    this.#stage = new Stage(mesh, (text) => this.log.push(`${mesh.world.nowMs.toFixed(0)} ${text}`))
-    SCENARIOS[scenario](this.#stage)
+    this.#faults = new FaultControls(mesh, (text) => this.log.push(`${mesh.world.nowMs.toFixed(0)} ${text}`))
+    SCENARIOS[scenario](this.#faults)
   }
 
   end(): void {
-    const { mesh } = this.#stage
-    this.#stage.isOver = true
-    for (const number of this.#stage.numbers) {
-      if (!mesh.isUp(number)) this.#stage.start(number)
-      else if (mesh.isPaused(number)) this.#stage.thaw(number)
+    const { mesh } = this.#faults
+    this.#faults.isOver = true
+    for (const number of this.#faults.numbers) {
+      if (!mesh.isUp(number)) this.#faults.start(number)
+      else if (mesh.isPaused(number)) this.#faults.thaw(number)
     }
     mesh.world.heal()
     for (const address of mesh.addresses) {

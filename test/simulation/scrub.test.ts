@@ -14,12 +14,12 @@ import { StreamId } from '../../src/store/streams/stream-id.ts'
 import { connect, type Directives } from './client-scene.ts'
 import { DataMesh } from './data-mesh.ts'
 import type { DataNode } from './data-node.ts'
-import { isPrimary, repeat, runUntil, runUntilCalm } from './data-scenes.ts'
+import { isPrimary, repeat, runUntil, runUntilStable } from './data-scenes.ts'
 import { keysWithDifferentValues } from './value-oracle.ts'
 
 type Damage = (space: Keyspace, ref: number) => void
 
-class ScrubScene {
+class ScrubScenario {
   readonly mesh: DataMesh
   readonly lines: string[] = []
 
@@ -32,7 +32,7 @@ class ScrubScene {
       directivesOf: typeof directives === 'function' ? directives : () => directives,
       onLine: (_name, line) => line.includes('scrub') && this.lines.push(line),
     })
-    runUntilCalm(this.mesh)
+    runUntilStable(this.mesh)
   }
 
   call(...requests: (string | string[])[]): string[] {
@@ -60,9 +60,9 @@ class ScrubScene {
   }
 
   /** The sum over all nodes. */
-  figure(name: string): number {
-    const figures = this.mesh.up.flatMap(({ node }) => node.state.mesh.figures())
-    return figures.reduce(
+  stat(name: string): number {
+    const stats = this.mesh.up.flatMap(({ node }) => node.state.mesh.stats())
+    return stats.reduce(
       (sum, [each, value]) => (each === `mesh_scrub_${name}` ? sum + Number(value) : sum),
       0,
     )
@@ -162,15 +162,15 @@ const CASES: Readonly<Record<string, readonly [requests: (string | string[])[], 
 }
 const KEYS = Object.keys(CASES).sort()
 
-function writeCases(scene: ScrubScene): void {
-  const replies = scene.call(...Object.values(CASES).flatMap(([requests]) => requests))
+function writeCases(scenario: ScrubScenario): void {
+  const replies = scenario.call(...Object.values(CASES).flatMap(([requests]) => requests))
   assert.deepEqual(
     replies.filter((reply) => /ERR/.test(reply)),
     [],
   )
 }
 
-function digestsOf({ mesh }: ScrubScene): string[] {
+function digestsOf({ mesh }: ScrubScenario): string[] {
   return mesh.up.map((node) => {
     node.hasLocalClients = true
     return connect(mesh, node).call(['DEBUG', 'DIGEST-VALUE', ...KEYS])
@@ -180,17 +180,17 @@ function digestsOf({ mesh }: ScrubScene): string[] {
 test('a corrupt byte at a replica does not reach clients after a failover', () => {
   // Either replica may become the next primary.
   for (const index of [0, 1]) {
-    const scene = new ScrubScene()
-    const { mesh } = scene
-    scene.call('SET balance 100')
-    scene.corrupt(scene.replicasOf('balance')[index]!, 'balance')
-    assert.deepEqual(scene.call('INCR balance'), [':101'])
+    const scenario = new ScrubScenario()
+    const { mesh } = scenario
+    scenario.call('SET balance 100')
+    scenario.corrupt(scenario.replicasOf('balance')[index]!, 'balance')
+    assert.deepEqual(scenario.call('INCR balance'), [':101'])
     mesh.world.runFor(120_000)
-    mesh.crash(mesh.nodes.indexOf(scene.primaryOf('balance')), false)
-    runUntil(mesh, 'the failover', () => scene.primaryOf('balance') !== undefined)
-    assert.deepEqual(scene.call('GET balance'), ['"101"'])
+    mesh.crash(mesh.nodes.indexOf(scenario.primaryOf('balance')), false)
+    runUntil(mesh, 'the failover', () => scenario.primaryOf('balance') !== undefined)
+    assert.deepEqual(scenario.call('GET balance'), ['"101"'])
     assert.match(
-      scene.lines.join('\n'),
+      scenario.lines.join('\n'),
       /key balance: the copy at \S+ differed from the majority, and was replaced/,
     )
   }
@@ -199,13 +199,13 @@ test('a corrupt byte at a replica does not reach clients after a failover', () =
 for (const placement of ['together', 'spread'])
   for (const appendonly of ['no', 'yes'])
     test(`each type is repaired at a replica and at the primary: ${placement}, appendonly ${appendonly}`, () => {
-      const scene = new ScrubScene({ ...ON_DEMAND, placement, appendonly, 'enable-debug-command': 'yes' })
-      const { mesh } = scene
-      writeCases(scene)
-      const healthy = digestsOf(scene)
+      const scenario = new ScrubScenario({ ...ON_DEMAND, placement, appendonly, 'enable-debug-command': 'yes' })
+      const { mesh } = scenario
+      writeCases(scenario)
+      const healthy = digestsOf(scenario)
       const corruptAll = (nodeOf: (key: string) => DataNode): void => {
-        for (const key of KEYS) scene.corrupt(nodeOf(key), key, CASES[key]![1])
-        assert.deepEqual(scene.differing, KEYS)
+        for (const key of KEYS) scenario.corrupt(nodeOf(key), key, CASES[key]![1])
+        assert.deepEqual(scenario.differing, KEYS)
         if (appendonly === 'no') return
         // The corrupt values reach the snapshots, so only the log can repair them at the next start.
         let savedCount = 0
@@ -213,27 +213,27 @@ for (const placement of ['together', 'spread'])
         runUntil(mesh, 'the snapshots are written', () => savedCount === 3)
       }
       const assertHealthyAfterRestart = (): void => {
-        assert.deepEqual([scene.differing, digestsOf(scene)], [[], healthy])
+        assert.deepEqual([scenario.differing, digestsOf(scenario)], [[], healthy])
         mesh.world.runFor(2000)
         const numbers = appendonly === 'yes' ? [0, 1, 2] : [1]
         for (const number of numbers) mesh.crash(number, true)
         for (const number of numbers) mesh.start(number)
-        runUntilCalm(mesh)
-        assert.deepEqual([scene.differing, digestsOf(scene)], [[], healthy])
+        runUntilStable(mesh)
+        assert.deepEqual([scenario.differing, digestsOf(scenario)], [[], healthy])
       }
 
-      corruptAll((key) => scene.replicasOf(key)[0]!)
-      scene.scrub()
-      assert.deepEqual([scene.figure('replica_replaced'), scene.figure('unresolved')], [KEYS.length, 0])
+      corruptAll((key) => scenario.replicasOf(key)[0]!)
+      scenario.scrub()
+      assert.deepEqual([scenario.stat('replica_replaced'), scenario.stat('unresolved')], [KEYS.length, 0])
       assertHealthyAfterRestart()
 
-      corruptAll((key) => scene.primaryOf(key))
-      scene.scrub()
-      assert.deepEqual([scene.differing, scene.figure('unresolved')], [KEYS, KEYS.length])
-      const mismatches = mesh.up.flatMap((node) => scene.deepRepair(node).mismatches)
-      assert.deepEqual([scene.figure('primary_replaced'), scene.figure('unresolved')], [KEYS.length, 0])
+      corruptAll((key) => scenario.primaryOf(key))
+      scenario.scrub()
+      assert.deepEqual([scenario.differing, scenario.stat('unresolved')], [KEYS, KEYS.length])
+      const mismatches = mesh.up.flatMap((node) => scenario.deepRepair(node).mismatches)
+      assert.deepEqual([scenario.stat('primary_replaced'), scenario.stat('unresolved')], [KEYS.length, 0])
       assertHealthyAfterRestart()
-      assert.deepEqual(scene.call(['EXISTS', ...mismatches.map(({ savedAs }) => String(savedAs))]), [
+      assert.deepEqual(scenario.call(['EXISTS', ...mismatches.map(({ savedAs }) => String(savedAs))]), [
         `:${KEYS.length}`,
       ])
     })
@@ -246,119 +246,119 @@ test('different encodings, idle times and early expiry raise no alarm', () => {
   }
   const large = { 'hash-max-listpack-entries': '5000', 'zset-max-listpack-entries': '5000' }
   for (const first of [0, 1, 2]) {
-    const scene = new ScrubScene((number) => ({ ...ON_DEMAND, ...[small, large, {}][(first + number) % 3] }))
-    writeCases(scene)
-    scene.call('GET string', 'XREADGROUP GROUP b two STREAMS pending 0', 'SET brief v PX 4000')
-    const { space } = scene.replicasOf('brief')[0]!.node
-    space.vanish(space.peek(0, Buffer.from('brief'), 0, 5), 'expired')
-    const { counts, mismatches } = scene.deepRepair(scene.primaryOf('string'))
+    const scenario = new ScrubScenario((number) => ({ ...ON_DEMAND, ...[small, large, {}][(first + number) % 3] }))
+    writeCases(scenario)
+    scenario.call('GET string', 'XREADGROUP GROUP b two STREAMS pending 0', 'SET brief v PX 4000')
+    const { space } = scenario.replicasOf('brief')[0]!.node
+    space.removeUnstamped(space.peek(0, Buffer.from('brief'), 0, 5), 'expired')
+    const { counts, mismatches } = scenario.deepRepair(scenario.primaryOf('string'))
     assert.deepEqual([counts.equal, counts.skipped, mismatches], [KEYS.length, 0, []])
   }
 })
 
 test('a large key that is written all the time is compared and repaired, and no write is lost', () => {
-  const scene = new ScrubScene({ 'scrub-interval': '0' })
-  const { mesh } = scene
-  scene.call(...CASES['large-hash']![0])
-  scene.corrupt(scene.replicasOf('large-hash')[1]!, 'large-hash', CASES['large-hash']![1])
+  const scenario = new ScrubScenario({ 'scrub-interval': '0' })
+  const { mesh } = scenario
+  scenario.call(...CASES['large-hash']![0])
+  scenario.corrupt(scenario.replicasOf('large-hash')[1]!, 'large-hash', CASES['large-hash']![1])
   const clients = [0, 1, 2].map((number) => repeat(mesh, number, 'HINCRBY large-hash count 1'))
-  scene.call('CONFIG SET scrub-interval 1')
-  runUntil(mesh, 'the repair is verified', () => scene.figure('keys_equal') > 0)
+  scenario.call('CONFIG SET scrub-interval 1')
+  runUntil(mesh, 'the repair is verified', () => scenario.stat('keys_equal') > 0)
   for (const client of clients) client.isStopped = true
   mesh.world.runFor(500)
   const writeCount = clients.flatMap(({ history }) => history).length
-  assert.deepEqual(scene.call('HGET large-hash count'), [`"${writeCount}"`])
+  assert.deepEqual(scenario.call('HGET large-hash count'), [`"${writeCount}"`])
   assert.deepEqual(
-    [scene.figure('replica_replaced'), scene.figure('keys_skipped'), scene.differing],
+    [scenario.stat('replica_replaced'), scenario.stat('keys_skipped'), scenario.differing],
     [1, 0, []],
   )
 })
 
 test('a deep repair undoes no write to a key whose primary is outvoted', () => {
-  const scene = new ScrubScene(ON_DEMAND)
-  const { mesh } = scene
-  scene.call('HSET hash a in-hash')
-  const primary = scene.primaryOf('hash')
-  scene.corrupt(primary, 'hash', flipText('in-hash'))
+  const scenario = new ScrubScenario(ON_DEMAND)
+  const { mesh } = scenario
+  scenario.call('HSET hash a in-hash')
+  const primary = scenario.primaryOf('hash')
+  scenario.corrupt(primary, 'hash', flipText('in-hash'))
   const clients = [0, 1, 2, 0, 1, 2].map((number) => repeat(mesh, number, 'HINCRBY hash count 1'))
-  const [mismatch] = scene.deepRepair(primary).mismatches
+  const [mismatch] = scenario.deepRepair(primary).mismatches
   assert.ok(mismatch!.result === 'primary-replaced' || /written continuously/.test(mismatch!.refusal!))
   for (const client of clients) client.isStopped = true
   mesh.world.runFor(500)
-  scene.deepRepair(primary)
+  scenario.deepRepair(primary)
   const writeCount = clients.flatMap(({ history }) => history).length
-  assert.deepEqual(scene.call('HGET hash count', 'HGET hash a'), [`"${writeCount}"`, '"in-hash"'])
+  assert.deepEqual(scenario.call('HGET hash count', 'HGET hash a'), [`"${writeCount}"`, '"in-hash"'])
 })
 
 test('without a majority nothing is changed, and the alarm clears when the key is written', () => {
-  const scene = new ScrubScene(ON_DEMAND, 5)
-  scene.call('SET key value')
-  const primary = scene.primaryOf('key')
-  const [first, second, absent] = scene.replicasOf('key')
-  scene.corrupt(first!, 'key')
-  scene.corrupt(second!, 'key', flipByte(1))
+  const scenario = new ScrubScenario(ON_DEMAND, 5)
+  scenario.call('SET key value')
+  const primary = scenario.primaryOf('key')
+  const [first, second, absent] = scenario.replicasOf('key')
+  scenario.corrupt(first!, 'key')
+  scenario.corrupt(second!, 'key', flipByte(1))
   // Two of the four that reply agree with the primary, but an absent owner counts too.
-  scene.mesh.crash(scene.mesh.nodes.indexOf(absent), false)
-  assert.equal(scene.deepRepair(primary).counts['no-majority'], 1)
-  scene.mesh.world.runFor(70_000)
-  assert.deepEqual([scene.differing, scene.figure('unresolved'), scene.lines.length], [['key'], 1, 1])
-  scene.call('DEL key')
-  runUntil(scene.mesh, 'the alarm ends', () => scene.figure('unresolved') === 0, 1000)
+  scenario.mesh.crash(scenario.mesh.nodes.indexOf(absent), false)
+  assert.equal(scenario.deepRepair(primary).counts['no-majority'], 1)
+  scenario.mesh.world.runFor(70_000)
+  assert.deepEqual([scenario.differing, scenario.stat('unresolved'), scenario.lines.length], [['key'], 1, 1])
+  scenario.call('DEL key')
+  runUntil(scenario.mesh, 'the alarm ends', () => scenario.stat('unresolved') === 0, 1000)
 })
 
 test('the keys that are remembered, listed and saved are limited', () => {
-  const scene = new ScrubScene(ON_DEMAND)
+  const scenario = new ScrubScenario(ON_DEMAND)
   const keys = ['a', 'b', 'c', 'd', 'e', 'f']
-  scene.call(...keys.map((key) => `SET ${key} ${LONG}`))
-  const primary = scene.primaryOf('a')
+  scenario.call(...keys.map((key) => `SET ${key} ${LONG}`))
+  const primary = scenario.primaryOf('a')
   const { counters, limits } = primary.mesh.replication.scrub
-  for (const key of keys) scene.corrupt(primary, key)
+  for (const key of keys) scenario.corrupt(primary, key)
   Object.assign(limits, { unresolvedMax: 3, listedMax: 4, savedKeysMax: 2 })
-  const { counts, mismatches } = scene.deepRepair(primary)
+  const { counts, mismatches } = scenario.deepRepair(primary)
   assert.deepEqual([counts['primary-replaced'], counts['primary-outvoted'], mismatches.length], [2, 4, 4])
-  assert.deepEqual([scene.figure('unresolved'), counters.unresolvedDropped], [3, 1])
+  assert.deepEqual([scenario.stat('unresolved'), counters.unresolvedDropped], [3, 1])
 
   Object.assign(limits, { savedKeysMax: 100, savedBytesMax: 1 })
-  assert.equal(scene.deepRepair(primary).counts['primary-replaced'], 1)
+  assert.equal(scenario.deepRepair(primary).counts['primary-replaced'], 1)
 
-  scene.call(`CONFIG SET maxmemory ${primary.node.space.usedBytes() + LONG.length / 2}`)
-  assert.match(scene.deepRepair(primary).mismatches[0]!.refusal!, /not enough memory/)
-  assert.deepEqual([scene.differing.length, scene.call('DBSIZE')], [3, [':9']])
+  scenario.call(`CONFIG SET maxmemory ${primary.node.space.usedBytes() + LONG.length / 2}`)
+  assert.match(scenario.deepRepair(primary).mismatches[0]!.refusal!, /not enough memory/)
+  assert.deepEqual([scenario.differing.length, scenario.call('DBSIZE')], [3, [':9']])
 })
 
 test('the background scrub respects scrub-rate within a large value, and an idle mesh stays idle', () => {
-  const scene = new ScrubScene({ 'scrub-interval': '0', 'scrub-rate': '100kb' })
-  const { mesh } = scene
-  scene.call('SETRANGE large 3000000 x', 'CONFIG SET scrub-interval 1000')
+  const scenario = new ScrubScenario({ 'scrub-interval': '0', 'scrub-rate': '100kb' })
+  const { mesh } = scenario
+  scenario.call('SETRANGE large 3000000 x', 'CONFIG SET scrub-interval 1000')
   const isIdle = (): boolean => mesh.up.every(({ node }) => node.state.idleMode.isOn)
-  const { counters } = scene.primaryOf('large').mesh.replication.scrub
+  const { counters } = scenario.primaryOf('large').mesh.replication.scrub
   runUntil(mesh, 'the mesh is idle', isIdle, 1000)
   assert.equal(counters.passes, 0)
   // A late cycle must not slow down a node that has nothing else to do.
-  Object.defineProperty(scene.primaryOf('large').node.state.pressure, 'share', { value: 1 / 16 })
+  Object.defineProperty(scenario.primaryOf('large').node.state.pressure, 'share', { value: 1 / 16 })
   runUntil(mesh, 'the pass ends', () => counters.passes === 1 || !isIdle(), 50)
   assert.deepEqual([isIdle(), counters.keysEqual], [true, 1])
   assert.ok(Math.abs(counters.lastPassMs - 30_000) < 3000, `${counters.lastPassMs} ms of virtual time`)
 })
 
 test('a simulation fails on divergent values and on an unexpected alarm', () => {
-  const scene = new ScrubScene(ON_DEMAND)
-  scene.call('SET key value')
-  scene.corrupt(scene.replicasOf('key')[0]!, 'key')
-  scene.mesh.corruptedKeys.clear()
-  assert.match(String(scene.mesh.faults), /the copies of key have one version, but different values/)
-  assert.throws(() => scene.scrub(), /key: replica-replaced/)
+  const scenario = new ScrubScenario(ON_DEMAND)
+  scenario.call('SET key value')
+  scenario.corrupt(scenario.replicasOf('key')[0]!, 'key')
+  scenario.mesh.corruptedKeys.clear()
+  assert.match(String(scenario.mesh.faults), /the copies of key have one version, but different values/)
+  assert.throws(() => scenario.scrub(), /key: replica-replaced/)
 })
 
 test('a scrub does not overflow a running export, and a key that it repairs stays in the export', () => {
-  const scene = new ScrubScene(ON_DEMAND)
-  scene.call('SET repaired original', ...Array.from({ length: 10 }, (_, index) => `SET long${index} ${LONG}`))
-  scene.corrupt(scene.replicasOf('repaired')[0]!, 'repaired')
-  const primary = scene.primaryOf('repaired')
+  const scenario = new ScrubScenario(ON_DEMAND)
+  scenario.call('SET repaired original', ...Array.from({ length: 10 }, (_, index) => `SET long${index} ${LONG}`))
+  scenario.corrupt(scenario.replicasOf('repaired')[0]!, 'repaired')
+  const primary = scenario.primaryOf('repaired')
   const { snapshots } = primary.node
   snapshots.limits.bytesMax = 3 * LONG.length
   const id = snapshots.begin(new Uint8Array(SLOT_COUNT).fill(1), false, THIS_NODE) as number
-  assert.equal(scene.deepRepair(primary).counts['replica-replaced'], 1)
+  assert.equal(scenario.deepRepair(primary).counts['replica-replaced'], 1)
   let exported = ''
   for (let isLast = false; !isLast; ) {
     const chunk = snapshots.read(id, THIS_NODE, exported.length)

@@ -14,7 +14,7 @@ test('packets recorded on their way to one node are refused by others, whatever 
     directivesOf: () => ({ 'mesh-secret': 'of the sealed gossip' }),
   })
   assert.ok(
-    mesh.world.runUntil(() => mesh.isCalm, 60_000, 250),
+    mesh.world.runUntil(() => mesh.isStable, 60_000, 250),
     mesh.describe(),
   )
   const [, receiver, other] = mesh.nodes.map((node) => node!.mesh)

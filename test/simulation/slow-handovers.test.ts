@@ -5,9 +5,9 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { slotOf } from '../../src/store/index/hash-slot.ts'
-import { connect, sceneOf } from './client-scene.ts'
+import { connect, createClientFixture } from './client-scene.ts'
 import { DataMesh } from './data-mesh.ts'
-import { isPrimary, repeat, replyOf, runUntil, runUntilCalm } from './data-scenes.ts'
+import { isPrimary, repeat, replyOf, runUntil, runUntilStable } from './data-scenes.ts'
 
 /** Shorter than the failure detection timeout. */
 const STALL_MS = 1000
@@ -31,11 +31,11 @@ function assertHandover(mesh: DataMesh, key: string, stallMs: number): void {
   client.send(`INCR ${key}`)
   for (let ms = NOTICE_MS; ms <= stallMs; ms += NOTICE_MS) {
     mesh.world.runFor(NOTICE_MS)
-    if (stallMs === BUSY_MS) mesh.nodes[OLD]!.sayBusy(ms)
+    if (stallMs === BUSY_MS) mesh.nodes[OLD]!.sendBusyNotices(ms)
   }
   mesh.world.resume(mesh.addresses[OLD]!)
   assert.equal(client.take(), ':2')
-  runUntilCalm(mesh)
+  runUntilStable(mesh)
   assert.ok(!isPrimary(mesh, OLD, key))
   assert.equal(client.call(`INCR ${key}`), ':3')
 }
@@ -46,11 +46,11 @@ for (const [isOwner, stallMs] of [
   [false, STALL_MS],
 ] as const) {
   test(`a primary that ${isOwner ? 'becomes a replica' : 'loses its copy'} acknowledges its last write after ${stallMs} ms`, () => {
-    const { mesh } = sceneOf(() => ({ placement: 'spread' }), 5, 4)
+    const { mesh } = createClientFixture(() => ({ placement: 'spread' }), 5, 4)
     const owns = (key: string) => mesh.nodes[OLD]!.mesh.roles.owns(slotOf(Buffer.from(key), 0, key.length))
     const keys = KEYS.filter((key) => !isPrimary(mesh, OLD, key) && owns(key) === isOwner)
     setFactor(mesh, 5)
-    runUntilCalm(mesh)
+    runUntilStable(mesh)
     const key = keys.find((one) => isPrimary(mesh, OLD, one))!
     assertHandover(mesh, key, stallMs)
   })
@@ -66,10 +66,10 @@ test('a new owner does not wait for a primary that waits for its acknowledgement
       areDatagramsBlocked: false,
       directivesOf: () => ({ placement: seed % 2 === 0 ? 'spread' : 'auto' }),
     })
-    runUntilCalm(mesh)
+    runUntilStable(mesh)
     const clients = KEYS.slice(0, 4).map((key) => repeat(mesh, 0, `INCR ${key}`))
     setFactor(mesh, 2)
-    runUntilCalm(mesh)
+    runUntilStable(mesh)
     for (const client of clients) client.isStopped = true
     runUntil(mesh, 'the last replies', () => clients.every(({ isDone }) => isDone))
     const operations = clients.flatMap(({ history }) => history)

@@ -3,10 +3,10 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { NO_ROOM_FOR_SHARE } from '../../src/replication/rebalance/import-room.ts'
+import { INSUFFICIENT_CAPACITY_MESSAGE } from '../../src/replication/rebalance/import-room.ts'
 import { DataClient } from './data-client.ts'
 import { DataMesh } from './data-mesh.ts'
-import { runUntil, runUntilCalm, send } from './data-scenes.ts'
+import { runUntil, runUntilStable, send } from './data-scenes.ts'
 import { status } from './operator.ts'
 
 const MB = 2 ** 20
@@ -42,12 +42,12 @@ for (const [where, prefix] of Object.entries({ 'many slots': 'k', 'one slot': '{
       ...{ seed: 1, size: 3, replicationFactor: 3, areDatagramsBlocked: false },
       directivesOf: () => ({ maxmemory }),
       onLine: (_, line) => {
-        if (!line.includes(NO_ROOM_FOR_SHARE)) return
+        if (!line.includes(INSUFFICIENT_CAPACITY_MESSAGE)) return
         warnings.push(line)
         keysAtWarning = mesh.nodes[2]!.node.space.keyCount[0]!
       },
     })
-    runUntilCalm(mesh)
+    runUntilStable(mesh)
     fill(mesh, prefix)
     maxmemory = String(MAXMEMORY)
     mesh.crash(2, false)
@@ -63,7 +63,7 @@ for (const [where, prefix] of Object.entries({ 'many slots': 'k', 'one slot': '{
     assert.match(status(mesh, 0).summary, /n2 cannot hold its share of the keys/)
     assert.equal(send(mesh, 0, `STRLEN ${prefix}1`), String(VALUE.length))
     assert.equal(send(mesh, 2, 'CONFIG SET maxmemory 100mb'), 'OK')
-    runUntilCalm(mesh)
+    runUntilStable(mesh)
     assert.deepEqual([importing.missingBytes, mesh.slotsThatDiffer()], [0, []])
   })
 }

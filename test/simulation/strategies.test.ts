@@ -5,18 +5,18 @@
 import assert from 'node:assert/strict'
 import { seeded } from '../support/seeded.ts'
 import { runData } from './data.ts'
-import { story } from './data-report.ts'
+import { formatFailure } from './data-report.ts'
 import { SIMULATED_STRATEGIES, type SimulatedStrategyName } from './strategies.ts'
-import { LASTING } from './troubles.ts'
+import { SLOW_PACING } from './troubles.ts'
 
 const CHAOS_MS = 45_000
 const NAMES = Object.keys(SIMULATED_STRATEGIES) as SimulatedStrategyName[]
 
 for (const strategy of NAMES) {
   seeded(`${strategy}: all guarantees hold in a long partition`, [1], (seed) => {
-    const trouble = { kinds: ['split'] as const, pace: LASTING, chaosMs: CHAOS_MS }
-    const report = runData({ seed, size: 5, replicationFactor: 3, strategy, ...trouble })
-    if (report.violations.length > 0) assert.fail(story(report))
+    const fault = { kinds: ['split'] as const, pace: SLOW_PACING, chaosMs: CHAOS_MS }
+    const report = runData({ seed, size: 5, replicationFactor: 3, strategy, ...fault })
+    if (report.violations.length > 0) assert.fail(formatFailure(report))
     assert.equal(report.removals > 0, strategy !== 'none', `${report.removals} removals`)
   })
 }

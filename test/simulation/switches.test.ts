@@ -11,12 +11,12 @@ import type { Operation } from './history.ts'
 
 const KEYS = 300
 
-function calmMesh(directives: Readonly<Record<string, string>>): DataMesh {
+function stableMesh(directives: Readonly<Record<string, string>>): DataMesh {
   const mesh = new DataMesh({
     ...{ seed: 1, size: 3, replicationFactor: 3, areDatagramsBlocked: false },
     directivesOf: () => directives,
   })
-  awaits(mesh, () => mesh.isCalm, 60_000)
+  awaits(mesh, () => mesh.isStable, 60_000)
   return mesh
 }
 
@@ -38,8 +38,8 @@ function request(mesh: DataMesh, command: 'GET' | 'SET', name: string): readonly
     },
   })
   awaits(mesh, () => client.isDone, 60_000)
-  assert.deepEqual(client.defects, [])
-  for (const { outcome, words } of history) assert.equal(outcome, 'done', words.join(' '))
+  assert.deepEqual(client.errors, [])
+  for (const { outcome, args: args } of history) assert.equal(outcome, 'done', args.join(' '))
   assert.equal(history.length, KEYS)
   return history
 }
@@ -49,7 +49,7 @@ function set(mesh: DataMesh, name: string, text: string): void {
 }
 
 test('with hinted-handoff disabled, an unreachable owner gets no hints, and its slots are compared when it returns', () => {
-  const mesh = calmMesh({ 'evict-timeout': '600000', 'hinted-handoff': 'no', 'repair-interval': '0' })
+  const mesh = stableMesh({ 'evict-timeout': '600000', 'hinted-handoff': 'no', 'repair-interval': '0' })
   mesh.world.partition([mesh.addresses[2]!])
   mesh.world.runFor(15_000)
   request(mesh, 'SET', 'missed')
@@ -60,13 +60,13 @@ test('with hinted-handoff disabled, an unreachable owner gets no hints, and its 
 })
 
 test('with repair disabled, an owner does not regain lost keys until repair is enabled', () => {
-  const mesh = calmMesh({ repair: 'no' })
+  const mesh = stableMesh({ repair: 'no' })
   request(mesh, 'SET', 'kept')
   awaits(mesh, () => mesh.slotsThatDiffer().length === 0, 60_000)
   const { space } = mesh.nodes[2]!.node
   const kept: number[] = []
   for (let slot = 0; slot < SLOT_COUNT; slot++) space.index.each(slot, (_hash, ref) => void kept.push(ref))
-  for (const ref of kept.slice(KEYS / 2)) space.vanish(ref, 'moved')
+  for (const ref of kept.slice(KEYS / 2)) space.removeUnstamped(ref, 'moved')
   mesh.world.runFor(120_000)
   assert.ok(mesh.slotsThatDiffer().length > 0)
   set(mesh, 'repair', 'yes')
@@ -75,9 +75,9 @@ test('with repair disabled, an owner does not regain lost keys until repair is e
 })
 
 test('with rebalance disabled, a joining node gets no slots until it is enabled, and all keys are served', () => {
-  const mesh = calmMesh({ ...SPREAD, rebalance: 'no' })
+  const mesh = stableMesh({ ...SPREAD, rebalance: 'no' })
   request(mesh, 'SET', 'value')
-  const number = mesh.grow()
+  const number = mesh.addNode()
   mesh.world.runFor(30_000)
   const joined = mesh.nodes[number]!
   assert.equal(joined.mesh.placement.members.length, 4, 'it is a member')
@@ -86,6 +86,6 @@ test('with rebalance disabled, a joining node gets no slots until it is enabled,
   request(mesh, 'GET', 'reader')
   request(mesh, 'SET', 'writer')
   set(mesh, 'rebalance', 'yes')
-  awaits(mesh, () => mesh.isCalm && joined.mesh.replication.recovery.missingCount === 0, 60_000)
+  awaits(mesh, () => mesh.isStable && joined.mesh.replication.recovery.missingCount === 0, 60_000)
   assert.equal(joined.mesh.isReady, true)
 })

@@ -8,8 +8,8 @@ import test from 'node:test'
 import { PREFIX_BYTES_MAX, PREFIXES_MAX } from '../../src/commands/connection/client-tracking.ts'
 import { FEED_BYTES_MAX } from '../../src/mesh/changed-keys.ts'
 import { encodeRequest } from '../support/reply.ts'
-import { connect, type Directives, sceneOf } from './client-scene.ts'
-import { runUntil, runUntilCalm } from './data-scenes.ts'
+import { connect, type Directives, createClientFixture } from './client-scene.ts'
+import { runUntil, runUntilStable } from './data-scenes.ts'
 import { EdgeNodes } from './edge-nodes.ts'
 import { runTracking } from './tracking.ts'
 
@@ -24,19 +24,19 @@ function tracking(client: Client, options = ''): Client {
 }
 
 /** A client of a replica has read k. */
-function cachedScene(options = '', directives: Directives = {}) {
-  const scene = sceneOf(() => directives)
-  const writer = scene.at(scene.other)
+function cachedScenario(options = '', directives: Directives = {}) {
+  const scenario = createClientFixture(() => directives)
+  const writer = scenario.at(scenario.other)
   writer.call('SET k old')
-  const client = tracking(scene.at(scene.replica), options)
+  const client = tracking(scenario.at(scenario.replica), options)
   assert.match(client.call('GET k'), /old/)
-  return { ...scene, client, writer }
+  return { ...scenario, client, writer }
 }
 
 test('a write on any node invalidates the key once on every node that has served it', () => {
-  const { at, client, mesh, primary, writer } = cachedScene()
+  const { at, client, mesh, primary, writer } = cachedScenario()
   const edges = new EdgeNodes(mesh, 1)
-  runUntil(mesh, 'the edge node is linked', () => edges.areCalm)
+  runUntil(mesh, 'the edge node is linked', () => edges.areStable)
   const clients = [tracking(at(primary)), tracking(connect(mesh, edges.nodes[0]!))]
   for (const one of clients) one.call('GET k')
   writer.call('MSET k new unread 1')
@@ -47,11 +47,11 @@ test('a write on any node invalidates the key once on every node that has served
 })
 
 test('a client gets the message for its own write with the reply, and none with NOLOOP', () => {
-  const { at, client, mesh, replica, writer } = cachedScene()
+  const { at, client, mesh, replica, writer } = cachedScenario()
   assert.match(client.call('SET k own'), /OK/)
   assert.match(client.replies.shift()!, /invalidate/)
   const quiet = tracking(at(replica), 'NOLOOP')
-  for (const words of ['GET k', 'SET k own', 'GET k']) quiet.send(words)
+  for (const args of ['GET k', 'SET k own', 'GET k']) quiet.send(args)
   mesh.world.runFor(1000)
   assert.doesNotMatch(quiet.replies.splice(0).join(), /invalidate/)
   writer.call('SET k other')
@@ -60,16 +60,16 @@ test('a client gets the message for its own write with the reply, and none with 
 
 for (const isPipelined of [false, true]) {
   test(`NOLOOP does not hide a write that the client made before${isPipelined ? ', in a pipeline' : ''}`, () => {
-    const { client, mesh, writer } = cachedScene('BCAST PREFIX k PREFIX other', { 'replica-leases': 'yes' })
+    const { client, mesh, writer } = cachedScenario('BCAST PREFIX k PREFIX other', { 'replica-leases': 'yes' })
     for (let i = 0; i < 300; i++) client.call('GET k')
     // Invalidations wait for the lease holder, so they arrive after the replies.
     writer.send('SET other 1')
     const replies: string[] = []
     const requests = ['SET k before', 'CLIENT TRACKING ON BCAST NOLOOP PREFIX z', 'SET k2 after']
-    if (isPipelined) client.write(Buffer.concat(requests.map((words) => encodeRequest(words.split(' ')))))
+    if (isPipelined) client.write(Buffer.concat(requests.map((args) => encodeRequest(args.split(' ')))))
     else {
-      for (const words of requests) {
-        replies.push(client.call(words))
+      for (const args of requests) {
+        replies.push(client.call(args))
         while (replies.at(-1) !== '+OK') replies.push(client.take())
       }
     }
@@ -80,9 +80,9 @@ for (const isPipelined of [false, true]) {
 }
 
 test('keys that a forwarded transaction or script has read are tracked, and so is their expiry', () => {
-  const { client, writer } = cachedScene()
+  const { client, writer } = cachedScenario()
   writer.call('SET t 1 PX 5000')
-  for (const words of ['MULTI', 'GET t', 'EXEC']) client.call(words)
+  for (const args of ['MULTI', 'GET t', 'EXEC']) client.call(args)
   client.call(['EVAL_RO', "return redis.call('GET', KEYS[1])", '1', 's'])
   writer.call('SET s 1')
   assert.match(client.take(), /invalidate.*"s"/)
@@ -90,7 +90,7 @@ test('keys that a forwarded transaction or script has read are tracked, and so i
 })
 
 test('a READONLY client that tracks keys does not cache the old copy of a replica', () => {
-  const { client, mesh, primary, replica, writer } = cachedScene()
+  const { client, mesh, primary, replica, writer } = cachedScenario()
   client.call('READONLY')
   mesh.world.cut(mesh.addresses[primary]!, mesh.addresses[replica]!)
   writer.call('SET k new')
@@ -100,7 +100,7 @@ test('a READONLY client that tracks keys does not cache the old copy of a replic
 })
 
 test('a replica serves a tracking client only for keys without an expiry', () => {
-  const { client, mesh, replica, writer } = cachedScene('', { 'replica-leases': 'yes' })
+  const { client, mesh, replica, writer } = cachedScenario('', { 'replica-leases': 'yes' })
   writer.call('SET ends v EX 1000')
   const { leaseReads } = mesh.nodes[replica]!.mesh.routing.router
   const countOf = (key: string): number => {
@@ -119,16 +119,16 @@ for (const [gap, cause] of Object.entries({
   FLUSHALL: ({ writer }) => writer.call('FLUSHALL'),
   SWAPDB: ({ writer }) => writer.call('SWAPDB 0 1'),
   'more names than a feed holds': ({ writer }) => writer.call(['SET', 'x'.repeat(FEED_BYTES_MAX), '1']),
-} satisfies Record<string, (scene: ReturnType<typeof cachedScene>) => unknown>)) {
+} satisfies Record<string, (scenario: ReturnType<typeof cachedScenario>) => unknown>)) {
   test(`${gap} invalidates all keys`, () => {
-    const scene = cachedScene()
-    cause(scene)
-    assert.match(scene.client.take(), ALL)
+    const scenario = cachedScenario()
+    cause(scenario)
+    assert.match(scenario.client.take(), ALL)
   })
 }
 
 test('a primary that is cut off invalidates all keys of its own clients', () => {
-  const { at, mesh, primary } = sceneOf()
+  const { at, mesh, primary } = createClientFixture()
   const client = tracking(at(primary))
   client.call('GET k')
   mesh.isolate(mesh.addresses[primary]!, true)
@@ -136,7 +136,7 @@ test('a primary that is cut off invalidates all keys of its own clients', () => 
 })
 
 test('a full table invalidates its oldest key', () => {
-  const { client, mesh, replica } = cachedScene('', { 'tracking-table-max-keys': '2' })
+  const { client, mesh, replica } = cachedScenario('', { 'tracking-table-max-keys': '2' })
   for (const key of ['a', 'b']) client.call(`GET ${key}`)
   assert.match(client.take(), /invalidate.*"k"/)
   mesh.nodes[replica]!.node.state.tracking.bytesMax = 1000
@@ -148,14 +148,14 @@ test('a full table invalidates its oldest key', () => {
 })
 
 test('CLIENT TRACKING waits once for an unresponsive primary, and replies immediately for the next client', () => {
-  const { at, mesh, primary, replica } = sceneOf()
+  const { at, mesh, primary, replica } = createClientFixture()
   const clients = [at(replica), at(replica)]
   mesh.isolate(mesh.addresses[primary]!, true)
   for (const client of clients) tracking(client)
 })
 
 test('the number and the length of prefixes are limited', () => {
-  const { at, replica } = sceneOf()
+  const { at, replica } = createClientFixture()
   const client = tracking(at(replica), 'BCAST PREFIX first')
   const prefixes = (count: number): string =>
     Array.from({ length: count }, (_, i) => `PREFIX ${i}:`).join(' ')
@@ -165,7 +165,7 @@ test('the number and the length of prefixes are limited', () => {
 })
 
 test('REDIRECT reaches a client of another node, and a lost link to it disconnects the tracking client', () => {
-  const { at, mesh, other, primary, replica } = sceneOf()
+  const { at, mesh, other, primary, replica } = createClientFixture()
   const [listener, client, writer] = [at(other), at(replica), at(primary)]
   const id = /\d+/.exec(listener.call('CLIENT ID'))![0]
   listener.call('SUBSCRIBE __redis__:invalidate')
@@ -179,7 +179,7 @@ test('REDIRECT reaches a client of another node, and a lost link to it disconnec
 })
 
 test('BCAST reports only the keys that the user may read', () => {
-  const { at, other, replica } = sceneOf()
+  const { at, other, replica } = createClientFixture()
   const [client, writer] = [at(replica), at(other)]
   writer.call('ACL SETUSER ann on nopass +@all ~own:*')
   client.call('AUTH ann x')
@@ -189,13 +189,13 @@ test('BCAST reports only the keys that the user may read', () => {
 })
 
 test('the primary stops collecting invalidations when the last client disconnects, and a mesh with tracking clients can go idle', () => {
-  const { client, mesh, primary } = cachedScene()
+  const { client, mesh, primary } = cachedScenario()
   runUntil(mesh, 'all nodes are idle', () => mesh.up.every(({ node }) => node.state.idleMode.isOn))
   mesh.world.runFor(30_000)
   assert.deepEqual(client.replies, [])
   client.call('RESET')
-  runUntil(mesh, 'the feed has ended', () => mesh.nodes[primary]!.node.space.attention === 0)
-  runUntilCalm(mesh)
+  runUntil(mesh, 'the feed has ended', () => mesh.nodes[primary]!.node.space.watcherCount === 0)
+  runUntilStable(mesh)
 })
 
 test('no cache keeps a stale value after faults', () => {

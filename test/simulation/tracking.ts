@@ -14,17 +14,17 @@ import { type RunOptions, type RunReport, runData } from './data.ts'
 import type { DataMesh } from './data-mesh.ts'
 import { CLIENTS_PORT } from './data-node.ts'
 import { grantEagerly } from './leases.ts'
-import { CHANGES, type Pacing, type TroubleKind } from './troubles.ts'
+import { MEMBERSHIP_FAULTS, type Pacing, type FaultKind } from './troubles.ts'
 import type { Request, Workload } from './workload.ts'
 
 const SETUP_SALT = -14
 const CHAOS_MS = 6000
-const BRIEF: Pacing = { gapMsMax: 1500, lastMsMin: 20, lastMsMax: 6000, pauseMsMax: 5000 }
-const KINDS: readonly TroubleKind[] = [...CHANGES, 'busy', 'frames', 'switch']
+const BRIEF: Pacing = { gapMsMax: 1500, durationMsMin: 20, durationMsMax: 6000, pauseMsMax: 5000 }
+const KINDS: readonly FaultKind[] = [...MEMBERSHIP_FAULTS, 'busy', 'frames', 'switch']
 const KEYS = Array.from({ length: 24 }, (_, i) => `k${i}`)
 /** Covers the timeout of a peer request for changed keys plus the client's reply timeout. */
-const SILENCE_MS = 10_000
-const LOOK_MS = 40
+const INVALIDATION_TIMEOUT_MS = 10_000
+const TICK_INTERVAL_MS = 40
 const PENDING_MAX = 8
 
 interface Cache {
@@ -56,7 +56,7 @@ function nearCache(options: readonly string[]): Cache {
 }
 
 /** Mirrors the steps of `handleCache` in node-redis. */
-function cacheOfNodeRedis(): Cache {
+function nodeRedisCache(): Cache {
   const cache = new BasicClientSideCache()
   return {
     options: cache.trackingOn().slice(3),
@@ -75,20 +75,20 @@ function cacheOfNodeRedis(): Cache {
 export function runTracking(options: RunOptions): RunReport {
   const rng = new SimulatedRandom(options.seed, SETUP_SALT)
   const kinds = KINDS.filter(() => rng.chance(0.5))
-  const shape = { chaosMs: CHAOS_MS, edgeCount: Number(rng.chance(0.25)) }
-  const troubles = { pace: BRIEF, kinds: kinds.length === 0 ? KINDS : kinds }
-  return runData({ ...shape, ...troubles, ...options }, new CachedKeys(rng.chance(0.2)))
+  const defaults = { chaosMs: CHAOS_MS, edgeCount: Number(rng.chance(0.25)) }
+  const faults = { pace: BRIEF, kinds: kinds.length === 0 ? KINDS : kinds }
+  return runData({ ...defaults, ...faults, ...options }, new CachedKeys(rng.chance(0.2)))
 }
 
 class CachedKeys implements Workload {
   readonly directives: Workload['directives']
   readonly clients = [0, 1].map(() => ({
     readLevel: 'one' as const,
-    next: (draw: () => number) => this.#next(draw),
+    next: (random: () => number) => this.#next(random),
   }))
   readonly firstRequests = []
   readonly lastRequests = []
-  #cachers: CachingClient[] = []
+  #cachingClients: CachingClient[] = []
   #mesh!: DataMesh
   #isWriting = true
   #values = 0
@@ -102,24 +102,24 @@ class CachedKeys implements Workload {
     mesh.onStart = grantEagerly
     mesh.up.forEach(grantEagerly)
     const caches = [
-      cacheOfNodeRedis(),
-      cacheOfNodeRedis(),
-      ...['OPTIN', 'OPTIN', 'BCAST', 'NOLOOP'].map((word) => nearCache([word])),
+      nodeRedisCache(),
+      nodeRedisCache(),
+      ...['OPTIN', 'OPTIN', 'BCAST', 'NOLOOP'].map((option) => nearCache([option])),
     ]
     const addresses = (): string[] => [...mesh.addresses, ...edgeAddresses]
-    const ownValue = (): string | undefined => (this.#isWriting ? `v${++this.#values}` : undefined)
-    this.#cachers = caches.map(
-      (cache, number) => new CachingClient(mesh, `cache${number}`, cache, addresses, ownValue),
+    const nextValue = (): string | undefined => (this.#isWriting ? `v${++this.#values}` : undefined)
+    this.#cachingClients = caches.map(
+      (cache, number) => new CachingClient(mesh, `cache${number}`, cache, addresses, nextValue),
     )
   }
 
-  onTroublesOver(): void {
+  onFaultsHealed(): void {
     this.#isWriting = false
   }
 
-  judge(): ReturnType<Workload['judge']> {
-    this.#mesh.world.runUntil(() => this.#findStale().length === 0, SILENCE_MS, 250)
-    const cachedCount = this.#cachers.flatMap(({ cache }) =>
+  check(): ReturnType<Workload['check']> {
+    this.#mesh.world.runUntil(() => this.#findStale().length === 0, INVALIDATION_TIMEOUT_MS, 250)
+    const cachedCount = this.#cachingClients.flatMap(({ cache }) =>
       KEYS.filter((key) => cache.get(key) !== undefined),
     ).length
     return { violations: cachedCount === 0 ? ['nothing is cached'] : this.#findStale(), undecided: [] }
@@ -139,21 +139,21 @@ class CachedKeys implements Workload {
         ref === 0
           ? null
           : space.entries.valueBuffer(ref).toString('latin1', start, start + space.entries.valueLength(ref))
-      const stale = this.#cachers.filter(({ cache }) => ![undefined, value].includes(cache.get(key)))
+      const stale = this.#cachingClients.filter(({ cache }) => ![undefined, value].includes(cache.get(key)))
       return stale.map(
         ({ cache, name }) => `${name} keeps ${key} = ${cache.get(key)}, but the primary has ${value}`,
       )
     })
   }
 
-  #next(draw: () => number): Request {
-    const [key, kind] = [KEYS[Math.floor(draw() * KEYS.length)]!, draw()]
+  #next(random: () => number): Request {
+    const [key, kind] = [KEYS[Math.floor(random() * KEYS.length)]!, random()]
     if (!this.#isWriting) return ['GET', key]
     const write = ['SET', key, `v${++this.#values}`]
     return kind < 0.1
       ? ['DEL', key]
       : kind < 0.25
-        ? [...write, 'PX', String(20 + Math.floor(draw() * 2000))]
+        ? [...write, 'PX', String(20 + Math.floor(random() * 2000))]
         : write
   }
 }
@@ -164,36 +164,36 @@ class CachingClient {
   readonly cache: Cache
   readonly #mesh: DataMesh
   readonly #addresses: () => readonly string[]
-  readonly #ownValue: () => string | undefined
+  readonly #nextValue: () => string | undefined
   #wire: Wire | undefined
-  #takers: ((reply: Reply) => void)[] = []
-  #heardMs = 0
+  #replyCallbacks: ((reply: Reply) => void)[] = []
+  #lastSeenMs = 0
 
   constructor(
     mesh: DataMesh,
     name: string,
     cache: Cache,
     addresses: () => readonly string[],
-    ownValue: () => string | undefined,
+    nextValue: () => string | undefined,
   ) {
     this.name = name
     this.cache = cache
     this.#mesh = mesh
     this.#addresses = addresses
-    this.#ownValue = ownValue
-    this.#look()
+    this.#nextValue = nextValue
+    this.#tick()
   }
 
-  #look(): void {
+  #tick(): void {
     const { world } = this.#mesh
-    const { rng } = world.lifeAt(this.name)
-    world.at(world.nowMs + rng.between(1, 2 * LOOK_MS), () => this.#look())
+    const { rng } = world.processAt(this.name)
+    world.at(world.nowMs + rng.between(1, 2 * TICK_INTERVAL_MS), () => this.#tick())
     if (this.#wire === undefined) return this.#connect()
-    if (this.#takers.length === 0) this.#heardMs = world.nowMs
-    if (world.nowMs - this.#heardMs > SILENCE_MS / 2) return this.#disconnect()
-    if (this.#takers.length >= PENDING_MAX) return
+    if (this.#replyCallbacks.length === 0) this.#lastSeenMs = world.nowMs
+    if (world.nowMs - this.#lastSeenMs > INVALIDATION_TIMEOUT_MS / 2) return this.#disconnect()
+    if (this.#replyCallbacks.length >= PENDING_MAX) return
     const key = KEYS[rng.below(KEYS.length)]!
-    const value = rng.chance(0.02) ? this.#ownValue() : undefined
+    const value = rng.chance(0.02) ? this.#nextValue() : undefined
     if (value !== undefined) {
       this.cache.invalidate(key)
       // With NOLOOP the client gets no invalidation for its own write, and a write with an unknown outcome may still
@@ -203,7 +203,7 @@ class CachingClient {
     // The PING detects a node that has lost power.
     if (this.cache.get(key) !== undefined) return void (rng.chance(0.1) && this.#send(['PING']))
     const fill = this.cache.expect(key)
-    for (const words of this.cache.beforeRead) this.#send(words)
+    for (const args of this.cache.beforeRead) this.#send(args)
     this.#send(
       ['GET', key],
       ({ type, value }) => type !== 'error' && fill(type === 'bulk' ? String(value) : null),
@@ -212,9 +212,9 @@ class CachingClient {
 
   #connect(): void {
     const { wires, world } = this.#mesh
-    const [life, addresses, parser] = [world.lifeAt(this.name), this.#addresses(), new ReplyParser()]
-    const wire = wires.wiresOf(life, CLIENTS_PORT, true).dial(addresses[life.rng.below(addresses.length)]!, {
-      onOpen: () => this.#wire === wire && this.#greet(),
+    const [proc, addresses, parser] = [world.processAt(this.name), this.#addresses(), new ReplyParser()]
+    const wire = wires.wiresOf(proc, CLIENTS_PORT, true).dial(addresses[proc.rng.below(addresses.length)]!, {
+      onOpen: () => this.#wire === wire && this.#sendHandshake(),
       onDrain() {},
       onClosed: () => this.#wire === wire && this.#disconnect(),
       onBytes: (chunk) => {
@@ -224,13 +224,13 @@ class CachingClient {
       },
     })
     this.#wire = wire
-    this.#heardMs = world.nowMs
+    this.#lastSeenMs = world.nowMs
     // Fill the pending queue, so that nothing is sent before the connection is open.
-    this.#takers = Array.from({ length: PENDING_MAX }, () => () => {})
+    this.#replyCallbacks = Array.from({ length: PENDING_MAX }, () => () => {})
   }
 
-  #greet(): void {
-    this.#takers = []
+  #sendHandshake(): void {
+    this.#replyCallbacks = []
     this.#send(['HELLO', '3'])
     this.#send(
       ['CLIENT', 'TRACKING', 'ON', ...this.cache.options],
@@ -239,22 +239,22 @@ class CachingClient {
   }
 
   #onReply(reply: Reply): void {
-    this.#heardMs = this.#mesh.world.nowMs
-    if (reply.type !== 'push') return this.#takers.shift()!(reply)
+    this.#lastSeenMs = this.#mesh.world.nowMs
+    if (reply.type !== 'push') return this.#replyCallbacks.shift()!(reply)
     const names = (reply.value[1] as Reply).value
     if (typeof names === 'string') this.cache.invalidate(null)
     else for (const { value } of names) this.cache.invalidate(String(value))
   }
 
-  #send(words: Request, take: (reply: Reply) => unknown = () => {}): void {
-    this.#takers.push(take)
-    this.#wire!.write(encodeRequest(words))
+  #send(args: Request, onReply: (reply: Reply) => unknown = () => {}): void {
+    this.#replyCallbacks.push(onReply)
+    this.#wire!.write(encodeRequest(args))
   }
 
   #disconnect(): void {
     this.#wire!.close()
     this.#wire = undefined
-    this.#takers = []
+    this.#replyCallbacks = []
     this.cache.invalidate(null)
   }
 }

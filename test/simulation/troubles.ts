@@ -12,7 +12,7 @@ const PAUSE_MS_MAX = 9000
 const NOTICE_MS = 200
 /** Maximum number of nodes added during a run. */
 const JOINS_MAX = 3
-const STAYING_MIN = 3
+const ACTIVE_NODES_MIN = 3
 /** Magnitudes of clock skew: seconds, a minute, an hour, a day, a year. */
 const SKEWS_MS_MAX = [2500, 50_000, 3_600_000, 86_400_000, 365 * 86_400_000]
 /** Fraction of clock steps that affect all nodes, as a faulty time server would. */
@@ -23,19 +23,19 @@ const LASTING_SKEW_SHARE = 0.3
 /** The time between two faults, and the duration of each. */
 export interface Pacing {
   readonly gapMsMax: number
-  readonly lastMsMin: number
-  readonly lastMsMax: number
+  readonly durationMsMin: number
+  readonly durationMsMax: number
   /** Overrides the maximum duration of a freeze. */
   readonly pauseMsMax?: number
 }
 
 /** Overlapping faults. Partitions are rarely long enough to cause an eviction. */
-export const RESTLESS: Pacing = { gapMsMax: 3500, lastMsMin: 300, lastMsMax: 16_000 }
+export const FAST_PACING: Pacing = { gapMsMax: 3500, durationMsMin: 300, durationMsMax: 16_000 }
 
 /** Infrequent faults that last long enough for the mesh to evict the minority side. */
-export const LASTING: Pacing = { gapMsMax: 50_000, lastMsMin: 25_000, lastMsMax: 60_000 }
+export const SLOW_PACING: Pacing = { gapMsMax: 50_000, durationMsMin: 25_000, durationMsMax: 60_000 }
 
-export type TroubleKind =
+export type FaultKind =
   | 'loss'
   | 'delay'
   | 'split'
@@ -59,49 +59,49 @@ export type TroubleKind =
   /** An operator switches the placement. Often the primary fails while the mesh is sealed. */
   | 'switch'
 
-export const TROUBLES: readonly TroubleKind[] = [
+export const DEFAULT_FAULTS: readonly FaultKind[] = [
   ...(['loss', 'delay', 'split', 'alone', 'one-way', 'bridge', 'flapping'] as const),
   ...(['kill', 'power', 'freeze', 'clock', 'slow', 'kill', 'freeze', 'reset'] as const),
 ]
 
 /** The default faults plus joins and leaves, so that slots change owners during other faults. */
-export const CHANGES: readonly TroubleKind[] = ['join', 'leave', 'join', 'leave', ...TROUBLES]
+export const MEMBERSHIP_FAULTS: readonly FaultKind[] = ['join', 'leave', 'join', 'leave', ...DEFAULT_FAULTS]
 
 /** The default faults plus long-running commands. */
-export const HELD_UP: readonly TroubleKind[] = ['busy', 'busy', 'busy', 'busy', ...TROUBLES]
+export const BUSY_FAULTS: readonly FaultKind[] = ['busy', 'busy', 'busy', 'busy', ...DEFAULT_FAULTS]
 
 /** The default faults plus link stalls. */
-export const LOST_FRAMES: readonly TroubleKind[] = ['frames', 'frames', 'frames', 'frames', ...TROUBLES]
+export const LINK_STALL_FAULTS: readonly FaultKind[] = ['frames', 'frames', 'frames', 'frames', ...DEFAULT_FAULTS]
 
 /** Adds placement switches, so that they make up about a third of the result. */
-export function withSwitches(kinds: readonly TroubleKind[]): TroubleKind[] {
+export function withSwitches(kinds: readonly FaultKind[]): FaultKind[] {
   return [...kinds, ...Array.from({ length: kinds.length >> 1 }, () => 'switch' as const)]
 }
 
-const STRIKES: readonly TroubleKind[] = ['kill', 'power', 'alone', 'alone', 'freeze', 'one-way']
+const FAULTS_DURING_SWITCH: readonly FaultKind[] = ['kill', 'power', 'alone', 'alone', 'freeze', 'one-way']
 const SEAL_WAIT_MS = 5000
 
-export function isTroubleKind(name: string): name is TroubleKind {
-  return [...CHANGES, ...HELD_UP, ...LOST_FRAMES, 'switch'].some((kind) => kind === name)
+export function isFaultKind(name: string): name is FaultKind {
+  return [...MEMBERSHIP_FAULTS, ...BUSY_FAULTS, ...LINK_STALL_FAULTS, 'switch'].some((kind) => kind === name)
 }
 
-export class Troubles {
+export class RandomFaults {
   readonly log: string[] = []
   readonly #mesh: DataMesh
   readonly #world: SimulatedWorld
-  readonly #kinds: readonly TroubleKind[]
+  readonly #kinds: readonly FaultKind[]
   readonly #pace: Pacing
   #isOver = false
   #hasShiftedClocks = false
   /** Callbacks that undo the active faults. */
   readonly #undo = new Set<() => void>()
 
-  constructor(mesh: DataMesh, kinds: readonly TroubleKind[], pace: Pacing) {
+  constructor(mesh: DataMesh, kinds: readonly FaultKind[], pace: Pacing) {
     this.#pace = pace
     this.#mesh = mesh
     this.#world = mesh.world
     this.#kinds = kinds
-    this.#next()
+    this.#scheduleNext()
   }
 
   /** Heals the network and brings all nodes back. In most runs, also corrects the clocks. */
@@ -113,38 +113,38 @@ export class Troubles {
     for (const { chaos } of this.#mesh.up) chaos.heal()
     const isSkewKept = this.#hasShiftedClocks && this.#world.rng.chance(LASTING_SKEW_SHARE)
     if (!isSkewKept) this.#setClocks(this.#mesh.addresses, 0, 0)
-    this.#note(`the end of all troubles${isSkewKept ? ', except wrong clocks' : ''}`)
+    this.#logEvent(`the end of all troubles${isSkewKept ? ', except wrong clocks' : ''}`)
   }
 
-  #note(text: string): void {
+  #logEvent(text: string): void {
     this.log.push(`${this.#world.nowMs.toFixed(0)} ${text}`)
   }
 
-  #next(): void {
+  #scheduleNext(): void {
     const { rng } = this.#world
     this.#world.at(this.#world.nowMs + rng.between(50, this.#pace.gapMsMax), () => {
       if (this.#isOver) return
-      this.#begin(this.#kinds[rng.below(this.#kinds.length)]!)
-      this.#next()
+      this.#inject(this.#kinds[rng.below(this.#kinds.length)]!)
+      this.#scheduleNext()
     })
   }
 
   /** Calls `undo` after a random duration or when all faults end, whichever comes first. */
-  #last(limitMs: number, undo: () => void): void {
+  #scheduleUndo(limitMs: number, undo: () => void): void {
     const once = (): void => {
       if (this.#undo.delete(once)) undo()
     }
     this.#undo.add(once)
-    const lastMs = this.#world.rng.between(this.#pace.lastMsMin, limitMs)
-    this.#world.at(this.#world.nowMs + lastMs, once)
+    const durationMs = this.#world.rng.between(this.#pace.durationMsMin, limitMs)
+    this.#world.at(this.#world.nowMs + durationMs, once)
   }
 
-  #begin(kind: TroubleKind, number = this.#world.rng.below(this.#mesh.addresses.length)): void {
+  #inject(kind: FaultKind, number = this.#world.rng.below(this.#mesh.addresses.length)): void {
     if (kind === 'kill' || kind === 'power') this.#crash(number, kind === 'power')
     else if (kind === 'freeze' || kind === 'busy') this.#freeze(number, kind === 'busy')
     else if (kind === 'clock') this.#shiftClock(number)
     else if (kind === 'slow') this.#slow(number)
-    else if (kind === 'loss' || kind === 'delay') this.#spoilLinks(kind)
+    else if (kind === 'loss' || kind === 'delay') this.#degradeLinks(kind)
     else if (kind === 'frames') this.#loseFrames()
     else if (kind === 'reset') this.#resetLinks(number)
     else if (kind === 'one-way') this.#cutOneWay(number)
@@ -153,86 +153,86 @@ export class Troubles {
     else if (kind === 'switch') this.#switch(number)
     else if (kind === 'join') this.#join()
     else if (kind === 'leave') this.#leave(number)
-    else this.#split(kind === 'alone' ? [number] : this.#someNumbers())
+    else this.#partition(kind === 'alone' ? [number] : this.#randomNodes())
   }
 
   #switch(number: number): void {
     const { rng } = this.#world
-    const placing = this.#mesh.isPaused(number) ? undefined : this.#mesh.nodes[number]?.mesh.placing
+    const placing = this.#mesh.isPaused(number) ? undefined : this.#mesh.nodes[number]?.mesh.placementController
     const mode = placing?.status.mode === 'spread' ? 'together' : 'spread'
-    if (!placing?.order(mode)) return
-    this.#note(`placement ${mode} at ${nameOf(number)}`)
+    if (!placing?.setMode(mode)) return
+    this.#logEvent(`placement ${mode} at ${nameOf(number)}`)
     const untilMs = this.#world.nowMs + SEAL_WAIT_MS
-    const strike = (): void => {
+    const injectWhenSealed = (): void => {
       const sealed = this.#mesh.nodes.findIndex((node) => node?.mesh.replication.placementSwitch.isSealed)
       if (this.#isOver || this.#world.nowMs > untilMs) return
-      if (sealed === -1) return this.#world.at(this.#world.nowMs + rng.between(0.1, 12), strike)
+      if (sealed === -1) return this.#world.at(this.#world.nowMs + rng.between(0.1, 12), injectWhenSealed)
       const victim = rng.chance(0.7) ? sealed : rng.below(this.#mesh.addresses.length)
-      this.#begin(STRIKES[rng.below(STRIKES.length)]!, victim)
+      this.#inject(FAULTS_DURING_SWITCH[rng.below(FAULTS_DURING_SWITCH.length)]!, victim)
     }
-    if (rng.chance(0.6)) strike()
+    if (rng.chance(0.6)) injectWhenSealed()
   }
 
-  #someNumbers(): number[] {
+  #randomNodes(): number[] {
     const { rng } = this.#world
     return this.#mesh.addresses.map((_, number) => number).filter(() => rng.chance(0.5))
   }
 
   #crash(number: number, isPowerLost: boolean): void {
-    if (!this.#mesh.isUp(number) || !this.#maySpare) return
-    this.#note(`${isPowerLost ? 'power of' : 'kill'} ${nameOf(number)}`)
+    if (!this.#mesh.isUp(number) || !this.#canLoseNode) return
+    this.#logEvent(`${isPowerLost ? 'power of' : 'kill'} ${nameOf(number)}`)
     this.#mesh.crash(number, isPowerLost)
-    this.#last(this.#pace.lastMsMax, () => {
-      this.#note(`restart ${nameOf(number)}`)
+    this.#scheduleUndo(this.#pace.durationMsMax, () => {
+      this.#logEvent(`restart ${nameOf(number)}`)
       this.#mesh.start(number)
     })
   }
 
   /** Whether one more node can lose its data. */
-  get #maySpare(): boolean {
-    const { forgetfulCount, options, size } = this.#mesh
-    return forgetfulCount < Math.floor((Math.min(options.replicationFactor, size) - 1) / 2)
+  get #canLoseNode(): boolean {
+    const { unrecoveredCount, options, size } = this.#mesh
+    return unrecoveredCount < Math.floor((Math.min(options.replicationFactor, size) - 1) / 2)
   }
 
   #join(): void {
     if (this.#mesh.addresses.length >= this.#mesh.options.size + JOINS_MAX) return
-    this.#note(`join ${nameOf(this.#mesh.grow())}`)
+    this.#logEvent(`join ${nameOf(this.#mesh.addNode())}`)
   }
 
   #leave(number: number): void {
-    const staying = this.#mesh.addresses.filter((_, other) => this.#mesh.stays(other))
-    if (!this.#mesh.stays(number) || staying.length <= STAYING_MIN || !this.#maySpare) return
-    const patienceMs = this.#world.rng.between(5000, 40_000)
-    this.#note(`leave ${nameOf(number)} within ${patienceMs.toFixed(0)}`)
-    this.#mesh.leave(number, patienceMs)
+    const active = this.#mesh.addresses.filter((_, other) => this.#mesh.isActive(other))
+    if (!this.#mesh.isActive(number) || active.length <= ACTIVE_NODES_MIN || !this.#canLoseNode) return
+    const timeoutMs = this.#world.rng.between(5000, 40_000)
+    this.#logEvent(`leave ${nameOf(number)} within ${timeoutMs.toFixed(0)}`)
+    this.#mesh.leave(number, timeoutMs)
   }
 
   /** With `sendsBusyNotices`, only the event loop is blocked and the background thread keeps running. */
-  #freeze(number: number, isSpokenFor: boolean): void {
+  #freeze(number: number, sendsBusyNotices: boolean): void {
     if (!this.#mesh.isUp(number) || this.#mesh.isPaused(number)) return
     const address = this.#mesh.addresses[number]!
-    this.#note(`${isSpokenFor ? 'busy' : 'freeze'} ${nameOf(number)}`)
+    this.#logEvent(`${sendsBusyNotices ? 'busy' : 'freeze'} ${nameOf(number)}`)
     this.#world.pause(address)
-    const silence = isSpokenFor ? this.#speakFor(number) : () => {}
-    this.#last(this.#pace.pauseMsMax ?? PAUSE_MS_MAX, () => {
-      silence()
-      this.#note(`thaw ${nameOf(number)}`)
+    const stopNotices = sendsBusyNotices ? this.#startBusyNotices(number) : () => {}
+    this.#scheduleUndo(this.#pace.pauseMsMax ?? PAUSE_MS_MAX, () => {
+      stopNotices()
+      this.#logEvent(`thaw ${nameOf(number)}`)
       if (this.#mesh.isUp(number)) this.#world.resume(address)
     })
   }
 
   /** Returns a function that stops the notices. */
-  #speakFor(number: number): () => void {
+  #startBusyNotices(number: number): () => void {
     const node = this.#mesh.nodes[number]!
     const sinceMs = this.#world.nowMs
     let isOver = false
-    const speak = (): void => {
+    const sendNotice = (): void => {
       if (isOver || this.#mesh.nodes[number] !== node) return
       const { nowMs } = this.#world
-      if (nowMs > sinceMs) node.sayBusy(nowMs - sinceMs)
-      this.#world.at(nowMs + NOTICE_MS, speak)
+      if (nowMs > sinceMs) node.sendBusyNotices(nowMs - sinceMs)
+      this.#world.at(nowMs + NOTICE_MS, sendNotice)
     }
-    speak()
+    sendNotice()
     return () => {
       isOver = true
     }
@@ -244,13 +244,13 @@ export class Troubles {
     const offsetMs = rng.between(-1, 1) * SKEWS_MS_MAX[rng.below(SKEWS_MS_MAX.length)]!
     const isAll = rng.chance(ALL_CLOCKS_SHARE)
     const addresses = isAll ? [...this.#mesh.addresses] : [this.#mesh.addresses[number]!]
-    const whose = isAll ? 'all nodes' : nameOf(number)
+    const target = isAll ? 'all nodes' : nameOf(number)
     this.#hasShiftedClocks = true
-    this.#note(`clock of ${whose} ${offsetMs.toFixed(0)}`)
+    this.#logEvent(`clock of ${target} ${offsetMs.toFixed(0)}`)
     this.#setClocks(addresses, offsetMs, rng.between(-500, 500))
     if (rng.chance(0.5)) return
-    this.#last(rng.chance(0.5) ? this.#pace.lastMsMin + 1000 : this.#pace.lastMsMax, () => {
-      this.#note(`clock of ${whose} is right`)
+    this.#scheduleUndo(rng.chance(0.5) ? this.#pace.durationMsMin + 1000 : this.#pace.durationMsMax, () => {
+      this.#logEvent(`clock of ${target} is right`)
       this.#setClocks(addresses, 0, 0)
     })
   }
@@ -262,43 +262,43 @@ export class Troubles {
   #slow(number: number): void {
     const { rng } = this.#world
     const latencyMsMax = rng.between(20, 500)
-    this.#note(`slow ${nameOf(number)} ${latencyMsMax.toFixed(0)}`)
-    const habits = { latencyMsMin: latencyMsMax / 4, latencyMsMax, lossRate: 0 }
-    this.#eachLinkOf(number, (from, to) => this.#world.setLink(from, to, habits))
-    this.#last(this.#pace.lastMsMax, () => {
-      this.#note(`no longer slow ${nameOf(number)}`)
+    this.#logEvent(`slow ${nameOf(number)} ${latencyMsMax.toFixed(0)}`)
+    const profile = { latencyMsMin: latencyMsMax / 4, latencyMsMax, lossRate: 0 }
+    this.#eachLinkOf(number, (from, to) => this.#world.setLink(from, to, profile))
+    this.#scheduleUndo(this.#pace.durationMsMax, () => {
+      this.#logEvent(`no longer slow ${nameOf(number)}`)
       this.#eachLinkOf(number, (from, to) => this.#world.clearLink(from, to))
     })
   }
 
   /** Calls `action` for both directions of each of the node's links. */
-  #eachLinkOf(number: number, act: (from: string, to: string) => void): void {
+  #eachLinkOf(number: number, action: (from: string, to: string) => void): void {
     const own = this.#mesh.addresses[number]!
     for (const address of this.#mesh.addresses) {
       if (address === own) continue
-      act(own, address)
-      act(address, own)
+      action(own, address)
+      action(address, own)
     }
   }
 
-  #spoilLinks(kind: 'loss' | 'delay'): void {
+  #degradeLinks(kind: 'loss' | 'delay'): void {
     const { rng } = this.#world
     const lossRate = kind === 'loss' ? rng.between(0.02, 0.4) : 0
     const latencyMsMax = kind === 'delay' ? rng.between(5, 300) : 2
-    this.#note(`${kind} ${lossRate.toFixed(2)} ${latencyMsMax.toFixed(0)}`)
+    this.#logEvent(`${kind} ${lossRate.toFixed(2)} ${latencyMsMax.toFixed(0)}`)
     this.#world.setLinks({ lossRate, latencyMsMax })
-    this.#last(this.#pace.lastMsMax, () => {
-      this.#note(`no more ${kind}`)
+    this.#scheduleUndo(this.#pace.durationMsMax, () => {
+      this.#logEvent(`no more ${kind}`)
       this.#world.setLinks({ lossRate: 0, latencyMsMax: 2 })
     })
   }
 
   #loseFrames(): void {
     const dropShare = this.#world.rng.between(0.02, 0.2)
-    this.#note(`packets of links lost ${dropShare.toFixed(2)}`)
+    this.#logEvent(`packets of links lost ${dropShare.toFixed(2)}`)
     for (const { chaos } of this.#mesh.up) chaos.setAll({ dropShare })
-    this.#last(this.#pace.lastMsMax, () => {
-      this.#note('links lose no more packets')
+    this.#scheduleUndo(this.#pace.durationMsMax, () => {
+      this.#logEvent('links lose no more packets')
       for (const { chaos } of this.#mesh.up) chaos.heal()
     })
   }
@@ -306,29 +306,29 @@ export class Troubles {
   #resetLinks(number: number): void {
     const { addresses, wires } = this.#mesh
     const isMutual = this.#world.rng.chance(0.5)
-    const others = this.#someNumbers().filter((other) => other !== number)
-    this.#note(`reset ${nameOf(number)} ${isMutual ? '<->' : '->'} ${others.map(nameOf).join(' ')}`)
+    const others = this.#randomNodes().filter((other) => other !== number)
+    this.#logEvent(`reset ${nameOf(number)} ${isMutual ? '<->' : '->'} ${others.map(nameOf).join(' ')}`)
     for (const other of others) wires.resetConnections(addresses[number]!, addresses[other]!, isMutual)
   }
 
   #cutOneWay(number: number): void {
     const { addresses } = this.#mesh
-    const others = this.#someNumbers().filter((other) => other !== number)
-    this.#note(`cut ${nameOf(number)} -> ${others.map(nameOf).join(' ')}`)
+    const others = this.#randomNodes().filter((other) => other !== number)
+    this.#logEvent(`cut ${nameOf(number)} -> ${others.map(nameOf).join(' ')}`)
     for (const other of others) this.#world.cut(addresses[number]!, addresses[other]!)
-    this.#last(this.#pace.lastMsMax, () => {
-      this.#note(`mend ${nameOf(number)} -> ${others.map(nameOf).join(' ')}`)
+    this.#scheduleUndo(this.#pace.durationMsMax, () => {
+      this.#logEvent(`mend ${nameOf(number)} -> ${others.map(nameOf).join(' ')}`)
       for (const other of others) this.#world.mend(addresses[number]!, addresses[other]!)
     })
   }
 
-  #split(side: readonly number[]): void {
+  #partition(side: readonly number[]): void {
     const { addresses } = this.#mesh
     if (side.length === 0 || side.length === addresses.length) return
-    this.#note(`split ${side.map(nameOf).join(' ')} from the rest`)
+    this.#logEvent(`split ${side.map(nameOf).join(' ')} from the rest`)
     this.#world.partition(side.map((number) => addresses[number]!))
-    this.#last(this.#pace.lastMsMax, () => {
-      this.#note('no split')
+    this.#scheduleUndo(this.#pace.durationMsMax, () => {
+      this.#logEvent('no split')
       this.#world.partition()
     })
   }
@@ -336,19 +336,19 @@ export class Troubles {
   /** Two sides that are connected only through one node. */
   #bridge(number: number): void {
     const { addresses } = this.#mesh
-    const side = this.#someNumbers().filter((other) => other !== number)
+    const side = this.#randomNodes().filter((other) => other !== number)
     const rest = addresses
       .map((_, other) => other)
       .filter((other) => other !== number && !side.includes(other))
     const pairs = side.flatMap((a) => rest.map((b) => [addresses[a]!, addresses[b]!] as const))
     if (pairs.length === 0) return
-    this.#note(`bridge ${nameOf(number)} between ${side.map(nameOf).join(' ')} and the rest`)
+    this.#logEvent(`bridge ${nameOf(number)} between ${side.map(nameOf).join(' ')} and the rest`)
     for (const [a, b] of pairs) {
       this.#world.cut(a, b)
       this.#world.cut(b, a)
     }
-    this.#last(this.#pace.lastMsMax, () => {
-      this.#note('no bridge')
+    this.#scheduleUndo(this.#pace.durationMsMax, () => {
+      this.#logEvent('no bridge')
       for (const [a, b] of pairs) {
         this.#world.mend(a, b)
         this.#world.mend(b, a)
@@ -361,17 +361,17 @@ export class Troubles {
     let isOver = false
     let isCut = false
     const everyMs = this.#world.rng.between(200, 2500)
-    const turn = (): void => {
+    const toggle = (): void => {
       if (isOver) return
       isCut = !isCut
       this.#world.partition(...(isCut ? [[addresses[number]!]] : []))
-      this.#world.at(this.#world.nowMs + everyMs, turn)
+      this.#world.at(this.#world.nowMs + everyMs, toggle)
     }
-    this.#note(`flapping ${nameOf(number)} every ${everyMs.toFixed(0)}`)
-    turn()
-    this.#last(this.#pace.lastMsMax, () => {
+    this.#logEvent(`flapping ${nameOf(number)} every ${everyMs.toFixed(0)}`)
+    toggle()
+    this.#scheduleUndo(this.#pace.durationMsMax, () => {
       isOver = true
-      this.#note(`no more flapping ${nameOf(number)}`)
+      this.#logEvent(`no more flapping ${nameOf(number)}`)
       this.#world.partition()
     })
   }

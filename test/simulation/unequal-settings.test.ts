@@ -4,8 +4,8 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { meaningfulDirectives } from '../../src/config/directives.ts'
-import { differingDirectives, loadConfig, meshWideMarks } from '../../src/config/index.ts'
+import { supportedDirectives } from '../../src/config/directives.ts'
+import { differingDirectives, loadConfig, meshWideFingerprints } from '../../src/config/index.ts'
 import { DataMesh } from './data-mesh.ts'
 
 function warningsOf(lines: readonly string[]): string[] {
@@ -20,7 +20,7 @@ test("nodes with different values of tombstones-min-age log each other's names o
     onLine: (node, line) => lines.set(node, [...(lines.get(node) ?? []), line]),
   })
   assert.ok(
-    mesh.world.runUntil(() => mesh.isCalm, 60_000, 250),
+    mesh.world.runUntil(() => mesh.isStable, 60_000, 250),
     mesh.describe(),
   )
   mesh.world.runFor(60_000)
@@ -33,9 +33,9 @@ test("nodes with different values of tombstones-min-age log each other's names o
 
 test('a difference in any directive that must be equal on all nodes is detected', () => {
   const load = (...argv: string[]) => {
-    return meshWideMarks(loadConfig({ argv, environment: {}, readFile: () => '' }).config)
+    return meshWideFingerprints(loadConfig({ argv, environment: {}, readFile: () => '' }).config)
   }
-  const wide = meaningfulDirectives.filter(({ isMeshWide }) => isMeshWide)
+  const wide = supportedDirectives.filter(({ isMeshWide }) => isMeshWide)
   assert.ok(wide.length > 15)
   for (const { default: usual, max, name, type, values } of wide) {
     if (type !== 'int' && type !== 'enum') continue

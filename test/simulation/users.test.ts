@@ -7,26 +7,26 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Args } from '../../resp/index.ts'
 import { ADMIN, NO_AUTH, NOSCRIPT } from '../../src/commands/command.ts'
-import type { CommandRow } from '../../src/commands/command-row.ts'
+import type { CommandSpec } from '../../src/commands/command-row.ts'
 import { findDirective } from '../../src/config/directives.ts'
 import { CatalogSync } from '../../src/replication/catalog-sync.ts'
 import { headOf, requestBody } from '../../src/routing/forwarding/forward-codec.ts'
 import { Catalog } from '../../src/scripting/catalog.ts'
 import { Verbs } from '../../src/transport/verb-handlers.ts'
-import { isOpenToEdgeKeys, type VerbRow, verbs } from '../../src/transport/verbs.ts'
+import { isOpenToEdgeKeys, type VerbSpec, verbs } from '../../src/transport/verbs.ts'
 import { textOf } from '../../src/users/user.ts'
-import { connect, sceneOf } from './client-scene.ts'
+import { connect, createClientFixture } from './client-scene.ts'
 import type { DataMesh } from './data-mesh.ts'
 import type { DataNode } from './data-node.ts'
-import { runUntil, runUntilCalm } from './data-scenes.ts'
+import { runUntil, runUntilStable } from './data-scenes.ts'
 import { EdgeNodes } from './edge-nodes.ts'
 
 const NO_COMMAND = /no permissions to run the '|can't run this command|no permission to execute/
 
-function wordsOf({ arity, fullName }: CommandRow): string[] {
-  const words = fullName.split('|')
-  while (words.length < Math.abs(arity)) words.push('1')
-  return words
+function wordsOf({ arity, fullName }: CommandSpec): string[] {
+  const args = fullName.split('|')
+  while (args.length < Math.abs(arity)) args.push('1')
+  return args
 }
 
 function namesAt({ node }: DataNode): string {
@@ -34,7 +34,7 @@ function namesAt({ node }: DataNode): string {
 }
 
 test('a user without permission is refused every command: direct, forwarded, in MULTI and in a script', () => {
-  const { at, mesh, primary, replica } = sceneOf()
+  const { at, mesh, primary, replica } = createClientFixture()
   const admin = at(primary)
   const rows = mesh.nodes[0]!.node.table.byNumber.filter(
     (row) => (row.flags & NO_AUTH) === 0 && row.acceptsCount(wordsOf(row).length) && (row.run ?? row.serve),
@@ -44,26 +44,26 @@ test('a user without permission is refused every command: direct, forwarded, in 
   const clients = [at(primary), at(replica)]
   for (const client of clients) client.call('AUTH u p')
   for (const row of rows) {
-    const words = wordsOf(row)
+    const args = wordsOf(row)
     assert.match(admin.call(`ACL SETUSER u +@all -${row.fullName}`), /OK/)
     for (const { call } of clients) {
-      assert.match(call(words), NO_COMMAND, row.fullName)
+      assert.match(call(args), NO_COMMAND, row.fullName)
       if ((row.flags & (NOSCRIPT | ADMIN)) === 0)
         assert.match(
-          call(['EVAL', 'return redis.call(unpack(ARGV))', '0', ...words]),
+          call(['EVAL', 'return redis.call(unpack(ARGV))', '0', ...args]),
           NO_COMMAND,
           row.fullName,
         )
       if (row.group === 'transactions') continue
       call('MULTI')
-      assert.match(call(words), NO_COMMAND, row.fullName)
+      assert.match(call(args), NO_COMMAND, row.fullName)
       assert.match(call('EXEC'), /EXECABORT/, row.fullName)
     }
   }
 })
 
 test('a SELECT that is refused only at EXEC does not change the database of the client', () => {
-  const { at, primary, replica } = sceneOf()
+  const { at, primary, replica } = createClientFixture()
   const admin = at(primary)
   for (const { call } of [at(primary), at(replica)]) {
     admin.call('ACL SETUSER u on >p ~* +@all')
@@ -75,7 +75,7 @@ test('a SELECT that is refused only at EXEC does not change the database of the 
 })
 
 test("a request that is split by node is refused as a whole, and a forwarded script carries its user's rules", () => {
-  const { at, mesh } = sceneOf(() => ({ placement: 'spread' }))
+  const { at, mesh } = createClientFixture(() => ({ placement: 'spread' }))
   const admin = at(0)
   admin.call('ACL SETUSER u on >p +@all -incr ~a*')
   const client = at(0)
@@ -93,7 +93,7 @@ test("a request that is split by node is refused as a whole, and a forwarded scr
 })
 
 test('a change at any node reaches all nodes, ends the sessions of a deleted user, and needs a majority', () => {
-  const { at, mesh, other, primary, replica } = sceneOf()
+  const { at, mesh, other, primary, replica } = createClientFixture()
   assert.match(at(replica).call('ACL SETUSER u on >p +@all ~*'), /OK/)
   assert.deepEqual(mesh.up.map(namesAt), ['default,u', 'default,u', 'default,u'])
   const [blocked, queuing] = [at(other), at(primary)]
@@ -112,7 +112,7 @@ test('a change at any node reaches all nodes, ends the sessions of a deleted use
 })
 
 test('a node that restarts with an old file admits no deleted user, even before it has synced with the mesh', () => {
-  const { at, mesh, other, replica } = sceneOf(() => ({ user: 'old on >p +@all ~*\nkept on >p +ping' }))
+  const { at, mesh, other, replica } = createClientFixture(() => ({ user: 'old on >p +@all ~*\nkept on >p +ping' }))
   at(replica).call('ACL DELUSER old')
   mesh.crash(other, false)
   mesh.isolate(mesh.addresses[other]!, true)
@@ -122,38 +122,38 @@ test('a node that restarts with an old file admits no deleted user, even before 
   assert.match(at(other).call('GET k'), /LOADING/)
   assert.match(at(other).call('PING'), /PONG/)
   mesh.isolate(mesh.addresses[other]!, false)
-  runUntilCalm(mesh)
+  runUntilStable(mesh)
   assert.match(at(other).call('AUTH old p'), /WRONGPASS/)
   assert.match(at(other).call('AUTH kept p'), /OK/)
 })
 
 test('the file of the most recently started node defines the users on all nodes', () => {
   let user = 'a on >p\nb on >p'
-  const { at, mesh, other } = sceneOf(() => ({ user }))
+  const { at, mesh, other } = createClientFixture(() => ({ user }))
   at(other).call('ACL SETUSER c')
   user = 'b on >q'
   mesh.crash(other, false)
   mesh.world.runFor(100)
   mesh.start(other)
-  runUntilCalm(mesh)
+  runUntilStable(mesh)
   assert.deepEqual(mesh.up.map(namesAt), ['b,c,default', 'b,c,default', 'b,c,default'])
 })
 
 test('a node that was away during ACL LOAD does not bring back its older file', () => {
-  const { mesh, other, replica } = sceneOf(() => ({ user: 'a on >p\nb on >p' }))
+  const { mesh, other, replica } = createClientFixture(() => ({ user: 'a on >p\nb on >p' }))
   mesh.crash(other, false)
   const { config, users } = mesh.nodes[replica]!.node.state
   config.assign(findDirective('user')!, 'b on nopass', 'file')
   users.load(() => '', mesh.nodes[replica]!.mesh.clock.wallMs())
   mesh.world.runFor(2000)
   mesh.start(other)
-  runUntilCalm(mesh)
+  runUntilStable(mesh)
   assert.deepEqual(mesh.up.map(namesAt), ['b,default', 'b,default', 'b,default'])
   assert.ok(mesh.up.every(({ node }) => node.state.users.get('b')!.needsNoPassword))
 })
 
 test('a user that deletes itself gets its reply, and is disconnected', () => {
-  const { at, mesh, replica } = sceneOf()
+  const { at, mesh, replica } = createClientFixture()
   const client = at(replica)
   client.call('ACL SETUSER u on >p +@all')
   client.call('AUTH u p')
@@ -162,7 +162,7 @@ test('a user that deletes itself gets its reply, and is disconnected', () => {
 })
 
 test('CONFIG SET requirepass replaces the passwords of a default user that has rules of its own', () => {
-  const { at, other, replica } = sceneOf()
+  const { at, other, replica } = createClientFixture()
   const admin = at(replica)
   admin.call('ACL SETUSER default -keys >one')
   admin.call('CONFIG SET requirepass two')
@@ -172,18 +172,18 @@ test('CONFIG SET requirepass replaces the passwords of a default user that has r
   assert.match(client.call('KEYS *'), /NOPERM/)
 })
 
-function edgeScene(rules: string) {
-  const scene = sceneOf(() => ({ 'mesh-secret': 'a secret of the simulated mesh' }))
-  const admin = scene.at(scene.replica)
+function edgeScenario(rules: string) {
+  const scenario = createClientFixture(() => ({ 'mesh-secret': 'a secret of the simulated mesh' }))
+  const admin = scenario.at(scenario.replica)
   admin.call(`ACL SETUSER lambda on ${rules}`)
   admin.call('ACL SETUSER boss on >top +@all ~*')
-  const edges = new EdgeNodes(scene.mesh, 1, 'lambda')
-  runUntil(scene.mesh, 'the edge node serves', () => edges.areCalm)
+  const edges = new EdgeNodes(scenario.mesh, 1, 'lambda')
+  runUntil(scenario.mesh, 'the edge node serves', () => edges.areStable)
   return {
-    ...scene,
+    ...scenario,
     admin,
     edge: edges.nodes[0]!,
-    primaryId: scene.mesh.nodes[scene.primary]!.mesh.settings.id,
+    primaryId: scenario.mesh.nodes[scenario.primary]!.mesh.settings.id,
   }
 }
 
@@ -192,7 +192,7 @@ function forge(
   mesh: DataMesh,
   edge: DataNode,
   to: string,
-  verb: VerbRow,
+  verb: VerbSpec,
   fields: unknown[],
   body: Buffer,
 ): string {
@@ -206,7 +206,7 @@ function forge(
 }
 
 test("clients of a node with an edge key are limited to that key's user, and the node has no administrator password hash", () => {
-  const { admin, edge, mesh } = edgeScene('+@all -@admin -flushall ~a* &c*')
+  const { admin, edge, mesh } = edgeScenario('+@all -@admin -flushall ~a* &c*')
   const client = connect(mesh, edge)
   assert.match(client.call('SET a 1'), /OK/)
   assert.match(client.call(['EVAL', "return redis.call('get', KEYS[1])", '1', 'a']), /1/)
@@ -221,12 +221,12 @@ test("clients of a node with an edge key are limited to that key's user, and the
 })
 
 test('data nodes check every request of a link with an edge key against its user', () => {
-  const { admin, at, edge, mesh, primary, primaryId } = edgeScene(
+  const { admin, at, edge, mesh, primary, primaryId } = edgeScenario(
     '+@all -@admin -flushall -function -script|flush ~a* &c*',
   )
   admin.call('SET b secret')
-  const forwarded = (...words: (string | Buffer)[]): string => {
-    const body = requestBody(headOf(0, true, false), 0, Args.fromList(words).bytes)
+  const forwarded = (...args: (string | Buffer)[]): string => {
+    const body = requestBody(headOf(0, true, false), 0, Args.fromList(args).bytes)
     const { deadlineMs, generation } = edge.mesh.routing.requests.fencing.issue(primaryId)
     return forge(
       mesh,
@@ -237,9 +237,9 @@ test('data nodes check every request of a link with an edge key against its user
       body,
     )
   }
-  const bytes = (...words: string[]): Buffer => Args.fromList(words).bytes
+  const bytes = (...args: string[]): Buffer => Args.fromList(args).bytes
   assert.match(forwarded('SET', 'a', '1'), /\+OK/)
-  for (const words of [
+  for (const args of [
     ['GET', 'b'],
     ['FLUSHALL'],
     ['MESH-ENTRIES', 'b'],
@@ -248,7 +248,7 @@ test('data nodes check every request of a link with an edge key against its user
     ['MESH-TRANSACTION', bytes('DEL', 'b')],
     ['MESH-AS', 'default', '~* &* +@all', bytes('GET', 'b')],
   ])
-    assert.match(forwarded(...words), /NOPERM/, String(words[0]))
+    assert.match(forwarded(...args), /NOPERM/, String(args[0]))
   assert.match(admin.call('GET b'), /secret/)
   assert.equal(
     forge(mesh, edge, primaryId, verbs.nodeCommand, [false, false], bytes('CLIENT', 'PAUSE', '9')),
@@ -260,12 +260,12 @@ test('data nodes check every request of a link with an edge key against its user
   for (const channel of ['d', 'c'])
     edge.mesh.pubsub.relay.publish(edge.node.executor.call.session, Args.from('PUBLISH', channel, 'm'))
   assert.doesNotMatch(listener.take(), /"d"/)
-  const heard: string[] = []
+  const received: string[] = []
   edge.mesh.pubsub.relay.onMessages = (_count, frame, start, end) =>
-    void heard.push(frame.toString('latin1', start, end))
+    void received.push(frame.toString('latin1', start, end))
   for (const channel of ['d', 'c']) admin.call(`PUBLISH ${channel} for-${channel}`)
   mesh.world.runFor(50)
-  assert.deepEqual(heard.join().match(/for-./g), ['for-c'])
+  assert.deepEqual(received.join().match(/for-./g), ['for-c'])
 
   for (const verb of [verbs.libraries, verbs.scripts]) {
     const catalog = new Catalog({ onChanged() {} })
@@ -286,7 +286,7 @@ test('data nodes check every request of a link with an edge key against its user
 })
 
 test('a signature that one node has accepted is refused by the others', () => {
-  const { mesh } = sceneOf()
+  const { mesh } = createClientFixture()
   const timeMs = Math.floor(mesh.nodes[0]!.mesh.clock.wallMs())
   const use = (number: number): string => {
     let novelty: string | undefined

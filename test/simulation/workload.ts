@@ -28,8 +28,8 @@ export interface Workload {
   readonly purgesTombstones?: boolean
   /** Called when fault injection begins. */
   watch?(mesh: DataMesh, edgeAddresses: readonly string[]): void
-  onTroublesOver?(mesh: DataMesh): void
-  judge(history: readonly Operation[]): { violations: readonly string[]; undecided: readonly string[] }
+  onFaultsHealed?(mesh: DataMesh): void
+  check(history: readonly Operation[]): { violations: readonly string[]; undecided: readonly string[] }
 }
 
 /** Rarely written, so that no write hides their loss (early-expiry.ts). */
@@ -46,9 +46,9 @@ const CLIENTS = [
 
 export class SingleKeys implements Workload {
   readonly directives = {}
-  readonly clients = CLIENTS.map((habits) => ({
-    ...habits,
-    next: (draw: () => number) => this.#request(draw),
+  readonly clients = CLIENTS.map((options) => ({
+    ...options,
+    next: (random: () => number) => this.#request(random),
   }))
   readonly firstRequests = LONG_LIVED_KEYS.map((key) => longLivedWrite(key, 'v0'))
   readonly lastRequests = KEYS.map(readOf)
@@ -59,17 +59,17 @@ export class SingleKeys implements Workload {
     this.#earlyExpiry.watch(mesh)
   }
 
-  judge(history: readonly Operation[]): ReturnType<Workload['judge']> {
+  check(history: readonly Operation[]): ReturnType<Workload['check']> {
     const { undecided, violations } = checkHistory(history)
     return { undecided, violations: [...violations, ...this.#earlyExpiry.violationsIn(history)] }
   }
 
-  #request(draw: () => number): readonly string[] {
-    const key = KEYS[Math.floor(draw() * KEYS.length)]!
-    const isWrite = draw() < (LONG_LIVED_KEYS.includes(key) ? 0.03 : 0.6)
-    const kind = draw()
+  #request(random: () => number): readonly string[] {
+    const key = KEYS[Math.floor(random() * KEYS.length)]!
+    const isWrite = random() < (LONG_LIVED_KEYS.includes(key) ? 0.03 : 0.6)
+    const kind = random()
     if (!isWrite) return readOf(key)
-    const member = `m${Math.floor(draw() * MEMBERS)}`
+    const member = `m${Math.floor(random() * MEMBERS)}`
     const value = `v${++this.#values}`
     switch (key[0]) {
       case 'r':
@@ -79,7 +79,7 @@ export class SingleKeys implements Workload {
       case 'm':
         if (kind < 0.25) return ['DEL', key]
         return kind < 0.6
-          ? ['SET', key, value, 'PX', String(50 + Math.floor(draw() * 3000))]
+          ? ['SET', key, value, 'PX', String(50 + Math.floor(random() * 3000))]
           : ['SET', key, value]
       case 't':
       case 'x':

@@ -20,7 +20,7 @@ interface ReceivedBatches {
 }
 
 /** Creates a simulation whose hosts record everything they receive. */
-function worldOf(options: Partial<WorldOptions> = {}, addresses = [A, B, C]) {
+function createSimulation(options: Partial<WorldOptions> = {}, addresses = [A, B, C]) {
   const world = new SimulatedWorld({ seed: 1, ...options })
   const received = new Map<string, ReceivedBatches[]>()
   const ports = new Map<string, GossipPorts>()
@@ -131,7 +131,7 @@ test('random numbers are uniform, in range, and different for every salt', () =>
 // Time
 
 test('timers fire on time, zero-delay timers fire asynchronously, and script steps interleave with them', () => {
-  const { world, ports } = worldOf()
+  const { world, ports } = createSimulation()
   const log: string[] = []
   ports(A).after(30, () => log.push(`thirty ${world.nowMs}`))
   ports(A).after(10, () => {
@@ -148,7 +148,7 @@ test('timers fire on time, zero-delay timers fire asynchronously, and script ste
 })
 
 test('runUntil ends when the predicate holds, or at its limit', () => {
-  const { world, ports } = worldOf()
+  const { world, ports } = createSimulation()
   let isDone = false
   ports(A).after(95, () => {
     isDone = true
@@ -189,7 +189,7 @@ test('monotonic clocks run at the same rate from different origins; wall clocks 
 // Datagrams
 
 test('each datagram has its own latency within the bounds, so that datagrams overtake each other', () => {
-  const { world, ports, texts, received } = worldOf({ links: { latencyMsMin: 5, latencyMsMax: 50 } })
+  const { world, ports, texts, received } = createSimulation({ links: { latencyMsMin: 5, latencyMsMax: 50 } })
   for (let at = 0; at < 200; at++) ports(A).sendDatagram(B, bytesOf(String(at)))
   world.run(100)
   const latencies = received(B).map((one) => one.atMs)
@@ -200,7 +200,7 @@ test('each datagram has its own latency within the bounds, so that datagrams ove
 })
 
 test("a share of the datagrams is lost, duplicated or corrupted by one bit; the sender's bytes stay unchanged", () => {
-  const { world, ports, texts } = worldOf({
+  const { world, ports, texts } = createSimulation({
     links: { lossRate: 0.2, duplicateRate: 0.1, corruptRate: 0.05 },
   })
   const bytes = bytesOf('AAAA')
@@ -224,7 +224,7 @@ test("a share of the datagrams is lost, duplicated or corrupted by one bit; the 
 })
 
 test('each direction of a link can have its own settings', () => {
-  const { world, ports, received } = worldOf()
+  const { world, ports, received } = createSimulation()
   world.setLink(A, B, { latencyMsMin: 100, latencyMsMax: 100 })
   ports(A).sendDatagram(B, bytesOf('slow'))
   ports(B).sendDatagram(A, bytesOf('fast'))
@@ -234,7 +234,7 @@ test('each direction of a link can have its own settings', () => {
 })
 
 test('a cut affects one direction, including datagrams in flight', () => {
-  const { world, ports, texts } = worldOf({ links: { latencyMsMin: 10, latencyMsMax: 10 } })
+  const { world, ports, texts } = createSimulation({ links: { latencyMsMin: 10, latencyMsMax: 10 } })
   ports(A).sendDatagram(B, bytesOf('on its way'))
   world.run(5)
   world.cut(A, B)
@@ -251,7 +251,7 @@ test('a cut affects one direction, including datagrams in flight', () => {
 
 test('the sides of a partition are isolated until it heals, and hosts not named form one more side', () => {
   const addresses = [A, B, C, '10.0.0.4:1', '10.0.0.5:1']
-  const { world, ports, texts } = worldOf({}, addresses)
+  const { world, ports, texts } = createSimulation({}, addresses)
   const heardCounts = () => {
     const before = addresses.map((address) => texts(address).length)
     for (const from of addresses)
@@ -269,7 +269,7 @@ test('the sides of a partition are isolated until it heals, and hosts not named 
 })
 
 test('datagrams without a receiver are counted, and one that is too large is an error', () => {
-  const { world, ports } = worldOf()
+  const { world, ports } = createSimulation()
   ports(A).sendDatagram('10.9.9.9:1', bytesOf('x'))
   world.crash(B)
   ports(A).sendDatagram(B, bytesOf('x'))
@@ -280,7 +280,7 @@ test('datagrams without a receiver are counted, and one that is too large is an 
 })
 
 test('datagrams, streams and bytes are counted by address', () => {
-  const { world, ports } = worldOf()
+  const { world, ports } = createSimulation()
   ports(A).sendDatagram(B, new Uint8Array(100))
   ports(A).sendDatagram(C, new Uint8Array(50))
   ports(A).sendStream(B, new Uint8Array(5000))
@@ -295,7 +295,7 @@ test('datagrams, streams and bytes are counted by address', () => {
 // Pause, crash, restart
 
 test('a resumed host runs its timers first, then handles queued messages in order', () => {
-  const { world, ports, received } = worldOf({ links: { latencyMsMin: 1, latencyMsMax: 1 } })
+  const { world, ports, received } = createSimulation({ links: { latencyMsMin: 1, latencyMsMax: 1 } })
   ports(B).after(50, () => received(B).push({ atMs: world.nowMs, text: 'timer 50' }))
   ports(B).after(20, () => received(B).push({ atMs: world.nowMs, text: 'timer 20' }))
   world.run(10)
@@ -318,7 +318,7 @@ test('a resumed host runs its timers first, then handles queued messages in orde
 })
 
 test('a paused host keeps what its socket buffer holds and no more', () => {
-  const { world, ports, texts } = worldOf({ limits: { datagramBufferBytesMax: 10_000 } })
+  const { world, ports, texts } = createSimulation({ limits: { datagramBufferBytesMax: 10_000 } })
   world.pause(B)
   for (let at = 0; at < 100; at++) ports(A).sendDatagram(B, new Uint8Array(232))
   world.run(1000)
@@ -330,7 +330,7 @@ test('a paused host keeps what its socket buffer holds and no more', () => {
 })
 
 test('a crashed process never runs again: no timers, no sends, no messages', () => {
-  const { world, ports, begin, texts } = worldOf()
+  const { world, ports, begin, texts } = createSimulation()
   const old = ports(B)
   old.after(50, () => texts(B).push('never'))
   let ticksCount = 0
@@ -356,23 +356,23 @@ test('a crashed process never runs again: no timers, no sends, no messages', () 
 })
 
 test('a restart ends the former process and starts the next in one step', () => {
-  const { world, ports, texts } = worldOf()
-  const heard: string[] = []
-  ports(B).after(50, () => heard.push('old timer'))
+  const { world, ports, texts } = createSimulation()
+  const received: string[] = []
+  ports(B).after(50, () => received.push('old timer'))
   world.restart(B, (own) => {
-    own.after(60, () => heard.push('new timer'))
-    return { onDatagram: () => heard.push('datagram'), onStream() {}, onStreamFailed() {} }
+    own.after(60, () => received.push('new timer'))
+    return { onDatagram: () => received.push('datagram'), onStream() {}, onStreamFailed() {} }
   })
   ports(A).sendDatagram(B, bytesOf('x'))
   world.run(100)
-  assert.deepEqual(heard, ['datagram', 'new timer'])
+  assert.deepEqual(received, ['datagram', 'new timer'])
   assert.deepEqual(texts(B), [])
 })
 
 // Streams
 
 test('streams between two processes keep their order and lose nothing, whatever the packet loss', () => {
-  const { world, ports, texts } = worldOf({ links: { latencyMsMin: 1, latencyMsMax: 50, lossRate: 0.3 } })
+  const { world, ports, texts } = createSimulation({ links: { latencyMsMin: 1, latencyMsMax: 50, lossRate: 0.3 } })
   const sent: string[] = []
   for (let at = 0; at < 300; at++) {
     const bytes = bytesOf(String(at))
@@ -388,15 +388,15 @@ test('streams between two processes keep their order and lose nothing, whatever 
 })
 
 test('a connection keeps its order whatever the packet loss, and delivers soon after the loss ends', () => {
-  const { world } = worldOf()
+  const { world } = createSimulation()
   const wires = new SimulatedWires(world)
-  const heard: string[] = []
+  const received: string[] = []
   const events = { onOpen: () => {}, onBytes: () => {}, onDrain: () => {}, onClosed: () => {} }
-  wires.listen(world.lifeAt(B), 'port', () => ({
+  wires.listen(world.processAt(B), 'port', () => ({
     ...events,
-    onBytes: (chunk) => heard.push(chunk.toString('latin1')),
+    onBytes: (chunk) => received.push(chunk.toString('latin1')),
   }))
-  const wire = wires.wiresOf(world.lifeAt(A), 'port').dial(B, events)
+  const wire = wires.wiresOf(world.processAt(A), 'port').dial(B, events)
   world.runFor(100)
   const sent: string[] = []
   const send = (count: number): void => {
@@ -409,18 +409,18 @@ test('a connection keeps its order whatever the packet loss, and delivers soon a
   world.setLinks({ lossRate: 0.3 })
   send(300)
   world.runFor(60_000)
-  assert.deepEqual(heard, sent)
+  assert.deepEqual(received, sent)
   world.setLinks({ lossRate: 1 })
   send(1)
   world.runFor(1000)
-  assert.deepEqual(heard, sent.slice(0, -1))
+  assert.deepEqual(received, sent.slice(0, -1))
   world.setLinks({ lossRate: 0 })
   world.runFor(1000)
-  assert.deepEqual(heard, sent)
+  assert.deepEqual(received, sent)
 })
 
 test('a stream to an address without a host fails after one round trip', () => {
-  const { world, ports, received } = worldOf({ links: { latencyMsMin: 5, latencyMsMax: 5 } })
+  const { world, ports, received } = createSimulation({ links: { latencyMsMin: 5, latencyMsMax: 5 } })
   world.crash(B)
   ports(A).sendStream(B, bytesOf('x'))
   ports(A).sendStream('10.9.9.9:1', bytesOf('x'))
@@ -433,7 +433,7 @@ test('a stream to an address without a host fails after one round trip', () => {
 })
 
 test('a stream over a cut link fails after the timeout, whichever direction is cut, even if it was in flight', () => {
-  const { world, ports, received } = worldOf({ links: { latencyMsMin: 5, latencyMsMax: 5 } })
+  const { world, ports, received } = createSimulation({ links: { latencyMsMin: 5, latencyMsMax: 5 } })
   ports(A).sendStream(C, bytesOf('on its way'))
   world.run(1)
   world.cut(A, B)
@@ -446,7 +446,7 @@ test('a stream over a cut link fails after the timeout, whichever direction is c
 })
 
 test('a stream to a process that ends meanwhile does not reach its successor', () => {
-  const { world, ports, begin, texts } = worldOf({ links: { latencyMsMin: 5, latencyMsMax: 5 } })
+  const { world, ports, begin, texts } = createSimulation({ links: { latencyMsMin: 5, latencyMsMax: 5 } })
   ports(A).sendStream(B, bytesOf('to the first'))
   world.run(1)
   world.crash(B)
@@ -457,7 +457,7 @@ test('a stream to a process that ends meanwhile does not reach its successor', (
 })
 
 test('streams that a paused host had not read before it crashed fail at their senders', () => {
-  const { world, ports, texts } = worldOf()
+  const { world, ports, texts } = createSimulation()
   world.pause(B)
   ports(A).sendStream(B, bytesOf('unread'))
   world.run(100)
@@ -468,7 +468,7 @@ test('streams that a paused host had not read before it crashed fail at their se
 })
 
 test('a paused host accepts streams until its buffers are full; then they fail', () => {
-  const { world, ports, texts } = worldOf({ limits: { streamBufferBytesMax: 2500 } })
+  const { world, ports, texts } = createSimulation({ limits: { streamBufferBytesMax: 2500 } })
   world.pause(B)
   for (let at = 0; at < 4; at++) ports(A).sendStream(B, new Uint8Array(1000))
   world.run(20_000)

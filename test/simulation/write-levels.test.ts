@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { encodeRequest } from '../support/reply.ts'
-import { sceneOf } from './client-scene.ts'
+import { createClientFixture } from './client-scene.ts'
 
 test('each write in a pipeline is acknowledged at its own level', () => {
   for (const entry of ['primary', 'replica'] as const) {
@@ -12,10 +12,10 @@ test('each write in a pipeline is acknowledged at its own level', () => {
       ['free', 'strict'],
       ['strict', 'free'],
     ]) {
-      const scene = sceneOf(() => ({ 'consistency-policy': 'strict WRITE all' }))
-      const client = scene.at(scene[entry])
+      const scenario = createClientFixture(() => ({ 'consistency-policy': 'strict WRITE all' }))
+      const client = scenario.at(scenario[entry])
       assert.equal(client.call('SET strict 0'), '+OK')
-      scene.mesh.world.pause(scene.mesh.addresses[scene.other]!)
+      scenario.mesh.world.pause(scenario.mesh.addresses[scenario.other]!)
       client.write(Buffer.concat(keys.map((key) => encodeRequest(['SET', key, '1']))))
       const replies = Object.fromEntries(keys.map((key) => [key, client.take().split(' ')[0]]))
       assert.deepEqual(replies, { free: '+OK', strict: '-TIMEOUT' }, `${keys} at the ${entry}`)

@@ -20,18 +20,18 @@ import { Redis } from 'ioredis'
 import { addressOf, range } from '../libraries/flow.ts'
 import { eventually } from '../support/eventually.ts'
 import { type MeshMember, MeshProcesses } from '../support/mesh-processes.ts'
-import { DEFECTS } from './job-ledger.ts'
+import { ANOMALIES } from './job-ledger.ts'
 import { LoadedFlows, LoadedQueue } from './loaded-queue.ts'
 
 const QUEUE_COUNT = 6
 const PACE_MS = 10
-const CALM_MS = 5000
+const KILL_INTERVAL_MS = 5000
 /** Downtimes that bring a node back before its failure is detected, during failover, or long afterward. */
 const DOWN_MS = [3000, 0, 8000, 700]
 const REJOIN_MS = 120_000
 /** BullMQ needs up to 90 s to find a stalled job. */
 const DRAIN_MS = 150_000
-const CONFIRMED_SHARE_MIN = 0.95
+const ACKNOWLEDGED_SHARE_MIN = 0.95
 /** Per queue. The mesh is only briefly available between blackouts, so without a cap slow workers would never catch up. */
 const BACKLOG_MAX = 200
 /** Minimum progress between blackouts. Without newly acknowledged writes, a blackout has nothing to lose. */
@@ -59,25 +59,25 @@ function countError({ message }: Error): void {
   errorCounts.set(kind, (errorCounts.get(kind) ?? 0) + 1)
 }
 
-function say(line: string): void {
+function log(line: string): void {
   console.error(`${new Date().toISOString().slice(11, 23)} ${line}`)
 }
 
 function checkNode({ name, isRunning, server }: MeshMember): void {
-  if (flags.logs) say(`the log of ${name}:\n${server.output}`)
+  if (flags.logs) log(`the log of ${name}:\n${server.output}`)
   assert.ok(isRunning, `${name} has ended by itself`)
 }
 
 /** Returns the number of kills. */
 async function killInTurn(mesh: MeshProcesses, endMs: number): Promise<number> {
   for (let kills = 0; ; kills++) {
-    await sleep(CALM_MS)
+    await sleep(KILL_INTERVAL_MS)
     if (performance.now() >= endMs) return kills
     const victim = mesh.at(kills % mesh.members.length)
     const downMs = DOWN_MS[kills % DOWN_MS.length]!
     checkNode(victim)
     await victim.kill()
-    say(`${victim.name} is killed, and restarts in ${downMs} ms`)
+    log(`${victim.name} is killed, and restarts in ${downMs} ms`)
     await sleep(downMs)
     await mesh.restart(victim)
     await mesh.formed(mesh.members.length, REJOIN_MS)
@@ -97,7 +97,7 @@ async function killAll(mesh: MeshProcesses, progress: () => number[]): Promise<n
     await sleep(Math.random() * 300)
     members.forEach(checkNode)
     await Promise.all(members.map((member) => member.kill()))
-    say(`all nodes are killed for the ${kills}. time`)
+    log(`all nodes are killed for the ${kills}. time`)
     await Promise.all(members.map((member) => member.start(members.map(({ bus }) => bus))))
     await mesh.formed(members.length, REJOIN_MS)
   }
@@ -106,7 +106,7 @@ async function killAll(mesh: MeshProcesses, progress: () => number[]): Promise<n
 
 /** A client that increments its key in a tight loop. A reply no greater than the previous one reveals a lost increment. */
 class Counter {
-  confirmedCount = 0
+  acknowledgedCount = 0
   lostCount = 0
   #last = 0
 
@@ -120,7 +120,7 @@ class Counter {
       const value = await client.incr(key).catch(countError)
       if (value === undefined) await sleep(50)
       else {
-        this.confirmedCount++
+        this.acknowledgedCount++
         this.lostCount += Math.max(0, this.#last + 1 - value)
         this.#last = value
       }
@@ -148,11 +148,11 @@ async function report(
   kills: number,
   counters: readonly Counter[],
 ): Promise<boolean> {
-  const sum = (count: (queue: LoadedQueue) => number) => queues.reduce((total, one) => total + count(one), 0)
-  const figures: Record<string, number> = {
+  const sum = (count: (queue: LoadedQueue) => number) => queues.reduce((total, item) => total + count(item), 0)
+  const stats: Record<string, number> = {
     kills,
     added: sum((queue) => queue.addedCount),
-    confirmed: sum(({ ledger }) => ledger.confirmed.size),
+    confirmed: sum(({ ledger }) => ledger.acknowledged.size),
     done: sum(({ ledger }) => ledger.doneCounts.size),
     'done more than once': sum(
       ({ ledger }) => [...ledger.doneCounts.values()].filter((count) => count > 1).length,
@@ -160,26 +160,26 @@ async function report(
     'done but marked failed': 0,
     stalled: sum((queue) => queue.stalledCount),
     'started late': sum(({ ledger }) => ledger.lateStartCount),
-    flows: flows?.confirmed.size ?? 0,
+    flows: flows?.acknowledged.size ?? 0,
     'unfinished flows': flows?.unfinished.length ?? 0,
-    increments: counters.reduce((total, one) => total + one.confirmedCount, 0),
-    'lost increments': counters.reduce((total, one) => total + one.lostCount, 0),
+    increments: counters.reduce((total, item) => total + item.acknowledgedCount, 0),
+    'lost increments': counters.reduce((total, item) => total + item.lostCount, 0),
   }
   for (const queue of queues) {
     const stored = await queue.stored(client)
-    figures['done but marked failed']! += stored.filter((job) => queue.ledger.isDoneButFailed(job)).length
+    stats['done but marked failed']! += stored.filter((job) => queue.ledger.isDoneButFailed(job)).length
     const found = queue.ledger.audit(stored)
-    for (const defect of DEFECTS) {
-      figures[defect] = (figures[defect] ?? 0) + found[defect].length
-      if (found[defect].length > 0) say(`${queue.name}, ${defect}: ${found[defect].slice(0, 20).join(', ')}`)
+    for (const anomaly of ANOMALIES) {
+      stats[anomaly] = (stats[anomaly] ?? 0) + found[anomaly].length
+      if (found[anomaly].length > 0) log(`${queue.name}, ${anomaly}: ${found[anomaly].slice(0, 20).join(', ')}`)
     }
   }
-  for (const [kind, count] of errorCounts) say(`clients saw ${count} times: ${kind}`)
-  const isAvailable = hasDisks || figures.confirmed! >= CONFIRMED_SHARE_MIN * figures.added!
+  for (const [kind, count] of errorCounts) log(`clients saw ${count} times: ${kind}`)
+  const isAvailable = hasDisks || stats.confirmed! >= ACKNOWLEDGED_SHARE_MIN * stats.added!
   const hasPassed =
     isAvailable &&
-    [...DEFECTS, 'unfinished flows', 'lost increments'].every((defect) => figures[defect] === 0)
-  const shown = Object.entries(figures).map(([name, count]) => `${count} ${name}`)
+    [...ANOMALIES, 'unfinished flows', 'lost increments'].every((anomaly) => stats[anomaly] === 0)
+  const shown = Object.entries(stats).map(([name, count]) => `${count} ${name}`)
   console.log(
     `BullMQ, ${hasDisks ? 'with disks' : `${flags.minutes} min`}, ${flags.placement}: ${shown.join(', ')}: ${hasPassed ? 'passed' : 'FAILED'}`,
   )
@@ -188,10 +188,10 @@ async function report(
 
 async function soak(mesh: MeshProcesses): Promise<void> {
   // In sharded mode, flows across queues are refused and only the default prefix is a key group.
-  const isSpread = flags.placement === 'spread'
+  const isSharded = flags.placement === 'spread'
   const nodesFrom = (first: number) => range(3).map((step) => addressOf(mesh.at((first + step) % 3)))
   const queues = range(QUEUE_COUNT).map((i) => {
-    const prefix = isSpread || i < 2 ? 'bull' : 'shop'
+    const prefix = isSharded || i < 2 ? 'bull' : 'shop'
     return new LoadedQueue(
       i % 2 === 0 ? 'bullmq' : 'bullmq5',
       prefix,
@@ -201,19 +201,19 @@ async function soak(mesh: MeshProcesses): Promise<void> {
       stalls,
     )
   })
-  const flows = isSpread ? undefined : new LoadedFlows('shop', nodesFrom(0), countError, stalls)
+  const flows = isSharded ? undefined : new LoadedFlows('shop', nodesFrom(0), countError, stalls)
   const producing = produce(flows === undefined ? queues : [...queues, flows])
   const counters = hasDisks ? mesh.members.map((member) => new Counter(member)) : []
   const progress = (): number[] => [
-    queues.reduce((sum, { ledger }) => sum + ledger.confirmed.size, 0),
+    queues.reduce((sum, { ledger }) => sum + ledger.acknowledged.size, 0),
     queues.reduce((sum, { ledger }) => sum + ledger.completed.size, 0),
-    ...counters.map(({ confirmedCount }) => confirmedCount),
+    ...counters.map(({ acknowledgedCount }) => acknowledgedCount),
   ]
   const kills = hasDisks
     ? await killAll(mesh, progress)
     : await killInTurn(mesh, performance.now() + Number(flags.minutes) * 60_000)
   clearInterval(producing)
-  say('no more jobs are added; the workers finish the rest')
+  log('no more jobs are added; the workers finish the rest')
   const deadline = performance.now() + DRAIN_MS
   for (const queue of queues) {
     while (!(await queue.isDrained()) && performance.now() < deadline) await sleep(500)
@@ -224,13 +224,13 @@ async function soak(mesh: MeshProcesses): Promise<void> {
   process.exitCode = (await report(queues, flows, client, kills, counters)) ? 0 : 1
 }
 
-const folder = mkdtempSync(join(tmpdir(), 'hypercache-soak-'))
+const directory = mkdtempSync(join(tmpdir(), 'hypercache-soak-'))
 // Snapshots are frequent, so that some of the kills hit one.
 const diskFlags = range(3).map((i) => [
   '--appendonly',
   'yes',
   '--dir',
-  join(folder, `${i}`),
+  join(directory, `${i}`),
   '--auto-aof-rewrite-min-size',
   '1mb',
   '--auto-aof-rewrite-percentage',
@@ -241,7 +241,7 @@ try {
   await soak(mesh)
 } finally {
   await mesh.kill()
-  rmSync(folder, { recursive: true, force: true })
+  rmSync(directory, { recursive: true, force: true })
 }
 // Otherwise the clients would keep reconnecting forever.
 process.exit()

@@ -15,25 +15,25 @@ import { startOurNode } from '../support/our-node.ts'
 import { show } from '../support/reply.ts'
 import type { DiskImage } from '../support/simulated-disk.ts'
 
-const PATIENCE_MS = 120_000
+const TIMEOUT_MS = 120_000
 
 process.env.HYPERCACHE_NODE ??= 'dist'
 const root = mkdtempSync(join(tmpdir(), 'hypercache-bytes-'))
 
 class RealDisk {
   readonly #dir = mkdtempSync(join(root, 'node-'))
-  readonly #folder = join(this.#dir, 'appendonlydir')
+  readonly #dataDir = join(this.#dir, 'appendonlydir')
   readonly flags = ['--dir', this.#dir, '--appendonly', 'yes']
 
   get image(): DiskImage {
-    const files = readdirSync(this.#folder, { withFileTypes: true }).filter((entry) => entry.isFile())
-    return new Map(files.map(({ name }) => [name, readFileSync(join(this.#folder, name))]))
+    const files = readdirSync(this.#dataDir, { withFileTypes: true }).filter((entry) => entry.isFile())
+    return new Map(files.map(({ name }) => [name, readFileSync(join(this.#dataDir, name))]))
   }
 
   set image(image: DiskImage) {
-    rmSync(this.#folder, { recursive: true })
-    mkdirSync(this.#folder)
-    for (const [name, bytes] of image) writeFileSync(join(this.#folder, name), bytes)
+    rmSync(this.#dataDir, { recursive: true })
+    mkdirSync(this.#dataDir)
+    for (const [name, bytes] of image) writeFileSync(join(this.#dataDir, name), bytes)
   }
 }
 
@@ -49,11 +49,11 @@ async function call(server: ChildServer, ...requests: string[]): Promise<string>
 /** Returns the first state that the node serves, or its output if it exits instead. */
 async function outcomeOf(server: ChildServer): Promise<string> {
   let reply = ''
-  const isAnswered = async (): Promise<boolean> => {
+  const hasOutcome = async (): Promise<boolean> => {
     reply = await call(server, AUDIT).catch(String)
     return reply.startsWith('[') || server.hasExited
   }
-  await eventually(() => `${reply}\n${server.output}`, isAnswered, PATIENCE_MS)
+  await eventually(() => `${reply}\n${server.output}`, hasOutcome, TIMEOUT_MS)
   return reply.startsWith('[') ? reply : server.output
 }
 
@@ -65,7 +65,7 @@ async function write(server: ChildServer): Promise<string[]> {
   return states
 }
 
-async function alone(damage: string): Promise<void> {
+async function standalone(damage: string): Promise<void> {
   const disk = new RealDisk()
   const first = await startOurNode(disk.flags)
   const states = await write(first)
@@ -81,7 +81,7 @@ async function alone(damage: string): Promise<void> {
     assert.ok(states.includes(outcome) || REFUSAL.test(outcome), `${what}: ${outcome}`)
     outcomes.push(outcome)
   }
-  const served = states.map((state) => outcomes.filter((one) => one === state).length)
+  const served = states.map((state) => outcomes.filter((seen) => seen === state).length)
   assert.ok(served.at(-1)! > 0, 'damage behind the last record does no harm')
   console.log(`alone, ${damage}: ${outcomes.length} logs; the states were served ${served.join(', ')} times`)
 }
@@ -114,7 +114,7 @@ async function inMesh(damage: string): Promise<void> {
 }
 
 try {
-  for (const scene of [alone, inMesh]) await Promise.all(['cut', 'flipped'].map(scene))
+  for (const scenario of [standalone, inMesh]) await Promise.all(['cut', 'flipped'].map(scenario))
 } finally {
   rmSync(root, { recursive: true, force: true })
 }

@@ -1,19 +1,19 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { DEFECTS, JobLedger, type StoredJob } from './job-ledger.ts'
+import { ANOMALIES, JobLedger, type StoredJob } from './job-ledger.ts'
 
 const JOB: StoredJob = { id: '1', serial: 7, states: ['completed'] }
 
 function defectsOf(stored: StoredJob[], change: (ledger: JobLedger) => void = () => {}): string[] {
   const ledger = new JobLedger()
-  ledger.confirmed.set(7, '1')
+  ledger.acknowledged.set(7, '1')
   ledger.onStarted('1', 2)
   ledger.onDone(7)
   ledger.completed.set('1', 2)
   ledger.announced.add('1')
   change(ledger)
   const found = ledger.audit(stored)
-  return DEFECTS.filter((defect) => found[defect].length > 0)
+  return ANOMALIES.filter((defect) => found[defect].length > 0)
 }
 
 test('a completed job is not a violation, even if it ran twice', () => {

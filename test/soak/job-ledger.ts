@@ -14,12 +14,12 @@ export interface StoredJob {
   readonly failedReason?: string | undefined
 }
 
-export const DEFECTS = ['lost', 'never done', 'stranded', 'run after completion', 'without event'] as const
-export type Defect = (typeof DEFECTS)[number]
+export const ANOMALIES = ['lost', 'never done', 'stranded', 'run after completion', 'without event'] as const
+export type Anomaly = (typeof ANOMALIES)[number]
 
 export class JobLedger {
   /** Maps serial number to job ID for every acknowledged `add`. */
-  readonly confirmed = new Map<number, string>()
+  readonly acknowledged = new Map<number, string>()
   /** Number of times each serial number was processed. */
   readonly doneCounts = new Map<number, number>()
   /** Maps job ID to attempt number for every completion that the server acknowledged to a worker. */
@@ -55,14 +55,14 @@ export class JobLedger {
   }
 
   /** Returns the affected job IDs for each anomaly. */
-  audit(stored: readonly StoredJob[]): Record<Defect, string[]> {
+  audit(stored: readonly StoredJob[]): Record<Anomaly, string[]> {
     const serials = new Map(stored.map(({ id, serial }) => [id, serial]))
-    const confirmed = [...this.confirmed]
+    const acknowledged = [...this.acknowledged]
     const isCompleted = ({ serial, states }: StoredJob) =>
       serial !== undefined && states.join() === 'completed'
     return {
-      lost: confirmed.filter(([serial, id]) => serials.get(id) !== serial).map(([, id]) => id),
-      'never done': confirmed.filter(([serial]) => !this.doneCounts.has(serial)).map(([, id]) => id),
+      lost: acknowledged.filter(([serial, id]) => serials.get(id) !== serial).map(([, id]) => id),
+      'never done': acknowledged.filter(([serial]) => !this.doneCounts.has(serial)).map(([, id]) => id),
       stranded: stored
         .filter((job) => !isCompleted(job) && !this.isDoneButFailed(job))
         .map(({ id, states, failedReason = '' }) => `${id} in [${states}] ${failedReason}`),

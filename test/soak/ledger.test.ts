@@ -13,14 +13,14 @@ const UNKNOWN: Reply = { type: 'error', value: 'TIMEOUT not confirmed in time' }
 const REFUSED: Reply = { type: 'error', value: 'NOREPLICAS Not enough good replicas to write.' }
 
 /** A ledger with one string key; requests are generated until the wanted one appears. */
-class Desk {
+class Fixture {
   readonly ledger = new Ledger(new Prng(5), 1)
   nowMs = 0
 
-  want(wanted: (words: readonly string[]) => boolean): Request {
+  want(wanted: (args: readonly string[]) => boolean): Request {
     for (let tries = 0; tries < 1000; tries++) {
       const request = this.ledger.next(++this.nowMs)!
-      if (wanted(request.operation.words)) return request
+      if (wanted(request.operation.args)) return request
       this.ledger.onReply(request, REFUSED, this.nowMs)
     }
     throw new Error('it never asks for that')
@@ -28,13 +28,13 @@ class Desk {
 
   /** Writes a value without an expiry; returns the value. */
   put(reply: Reply = OK): string {
-    const request = this.want((words) => words[0] === 'SET' && words.length === 3)
+    const request = this.want((args) => args[0] === 'SET' && args.length === 3)
     this.ledger.onReply(request, reply, ++this.nowMs)
-    return request.operation.words[2]!
+    return request.operation.args[2]!
   }
 
   get(reply: Reply): string[] {
-    const request = this.want((words) => words[0] === 'GET')
+    const request = this.want((args) => args[0] === 'GET')
     this.ledger.onReply(request, reply, ++this.nowMs)
     return this.ledger.violations
   }
@@ -43,65 +43,65 @@ class Desk {
 const bulk = (value: string): Reply => ({ type: 'bulk', value })
 
 test('an acknowledged write must exist', () => {
-  const desk = new Desk()
-  const value = desk.put()
-  assert.deepEqual(desk.get(bulk(value)), [])
-  assert.equal(desk.get(NIL).length, 1)
-  assert.deepEqual([desk.ledger.lostCount, desk.ledger.resurrectedCount], [1, 0])
+  const fixture = new Fixture()
+  const value = fixture.put()
+  assert.deepEqual(fixture.get(bulk(value)), [])
+  assert.equal(fixture.get(NIL).length, 1)
+  assert.deepEqual([fixture.ledger.lostCount, fixture.ledger.resurrectedCount], [1, 0])
 })
 
 test('an older value than the acknowledged one is a lost write', () => {
-  const desk = new Desk()
-  const old = desk.put()
-  desk.put()
-  desk.get(bulk(old))
-  assert.deepEqual([desk.ledger.lostCount, desk.ledger.resurrectedCount], [1, 0])
+  const fixture = new Fixture()
+  const old = fixture.put()
+  fixture.put()
+  fixture.get(bulk(old))
+  assert.deepEqual([fixture.ledger.lostCount, fixture.ledger.resurrectedCount], [1, 0])
 })
 
 test('a deleted key must not come back', () => {
-  const desk = new Desk()
-  const value = desk.put()
-  const request = desk.want(([name]) => name === 'DEL')
-  desk.ledger.onReply(request, { type: 'integer', value: '1' }, ++desk.nowMs)
-  assert.deepEqual(desk.get(NIL), [])
-  desk.get(bulk(value))
-  assert.deepEqual([desk.ledger.lostCount, desk.ledger.resurrectedCount], [0, 1])
+  const fixture = new Fixture()
+  const value = fixture.put()
+  const request = fixture.want(([name]) => name === 'DEL')
+  fixture.ledger.onReply(request, { type: 'integer', value: '1' }, ++fixture.nowMs)
+  assert.deepEqual(fixture.get(NIL), [])
+  fixture.get(bulk(value))
+  assert.deepEqual([fixture.ledger.lostCount, fixture.ledger.resurrectedCount], [0, 1])
 })
 
 test('a refused write must have no effect', () => {
-  const desk = new Desk()
-  const value = desk.put()
-  desk.put(REFUSED)
-  assert.deepEqual(desk.get(bulk(value)), [])
+  const fixture = new Fixture()
+  const value = fixture.put()
+  fixture.put(REFUSED)
+  assert.deepEqual(fixture.get(bulk(value)), [])
 })
 
 test('after an unknown outcome a key may have either value, and no other', () => {
   for (const isDone of [false, true]) {
-    const desk = new Desk()
-    const before = desk.put()
-    const after = desk.put(UNKNOWN)
+    const fixture = new Fixture()
+    const before = fixture.put()
+    const after = fixture.put(UNKNOWN)
     const name = 'r:0'
-    desk.nowMs += 60_000
-    const request = desk.want((words) => words[0] === 'GET' && words[1] === name)
-    desk.ledger.onReply(request, bulk(isDone ? after : before), ++desk.nowMs)
-    assert.deepEqual(desk.ledger.violations, [])
+    fixture.nowMs += 60_000
+    const request = fixture.want((args) => args[0] === 'GET' && args[1] === name)
+    fixture.ledger.onReply(request, bulk(isDone ? after : before), ++fixture.nowMs)
+    assert.deepEqual(fixture.ledger.violations, [])
   }
-  const desk = new Desk()
-  desk.put()
-  desk.put(UNKNOWN)
-  desk.nowMs += 60_000
-  const request = desk.want((words) => words[0] === 'GET' && words[1] === 'r:0')
-  desk.ledger.onReply(request, NIL, ++desk.nowMs)
-  assert.equal(desk.ledger.violations.length, 1)
+  const fixture = new Fixture()
+  fixture.put()
+  fixture.put(UNKNOWN)
+  fixture.nowMs += 60_000
+  const request = fixture.want((args) => args[0] === 'GET' && args[1] === 'r:0')
+  fixture.ledger.onReply(request, NIL, ++fixture.nowMs)
+  assert.equal(fixture.ledger.violations.length, 1)
 })
 
 test('a key with an expiry exists until then and disappears soon after', () => {
-  const ended = (): { desk: Desk; value: string; livesMs: number } => {
-    const desk = new Desk()
-    const value = desk.put()
-    const request = desk.want(([name]) => name === 'PEXPIRE')
-    desk.ledger.onReply(request, { type: 'integer', value: '1' }, ++desk.nowMs)
-    return { desk, value, livesMs: Number(request.operation.words[2]) }
+  const ended = (): { desk: Fixture; value: string; livesMs: number } => {
+    const fixture = new Fixture()
+    const value = fixture.put()
+    const request = fixture.want(([name]) => name === 'PEXPIRE')
+    fixture.ledger.onReply(request, { type: 'integer', value: '1' }, ++fixture.nowMs)
+    return { desk: fixture, value, livesMs: Number(request.operation.args[2]) }
   }
   const early = ended()
   early.desk.nowMs += early.livesMs / 2
@@ -118,63 +118,63 @@ test('a key with an expiry exists until then and disappears soon after', () => {
 })
 
 test('an unexpected error counts as a failure', () => {
-  const desk = new Desk()
-  desk.get({ type: 'error', value: 'ERR something odd' })
-  assert.equal(desk.ledger.violations.length, 1)
+  const fixture = new Fixture()
+  fixture.get({ type: 'error', value: 'ERR something odd' })
+  assert.equal(fixture.ledger.violations.length, 1)
 })
 
 test('a key with an unknown outcome gets a final value with an expiry, and is dropped once that is acknowledged', () => {
   for (const look of [REFUSED, UNKNOWN, NIL]) {
-    const desk = new Desk()
-    desk.put()
-    desk.ledger.onReply(
-      desk.want(([name]) => name === 'DEL'),
+    const fixture = new Fixture()
+    fixture.put()
+    fixture.ledger.onReply(
+      fixture.want(([name]) => name === 'DEL'),
       UNKNOWN,
-      ++desk.nowMs,
+      ++fixture.nowMs,
     )
-    desk.nowMs += 60_000
-    desk.ledger.onReply(
-      desk.want(([name, key]) => name === 'GET' && key === 'r:0'),
+    fixture.nowMs += 60_000
+    fixture.ledger.onReply(
+      fixture.want(([name, key]) => name === 'GET' && key === 'r:0'),
       look,
-      ++desk.nowMs,
+      ++fixture.nowMs,
     )
     for (const farewell of [REFUSED, UNKNOWN, OK]) {
-      const request = desk.ledger.next(++desk.nowMs)!
-      assert.deepEqual(request.operation.words.slice(0, 2), ['SET', 'r:0'])
-      assert.equal(request.operation.words[3], 'PX')
-      desk.ledger.onReply(request, farewell, ++desk.nowMs)
+      const request = fixture.ledger.next(++fixture.nowMs)!
+      assert.deepEqual(request.operation.args.slice(0, 2), ['SET', 'r:0'])
+      assert.equal(request.operation.args[3], 'PX')
+      fixture.ledger.onReply(request, farewell, ++fixture.nowMs)
     }
-    desk.nowMs += 60_000
+    fixture.nowMs += 60_000
     for (let i = 0; i < 100; i++) {
-      const request = desk.ledger.next(++desk.nowMs)!
+      const request = fixture.ledger.next(++fixture.nowMs)!
       assert.notEqual(request.operation.key, 'r:0')
-      desk.ledger.onReply(request, REFUSED, desk.nowMs)
+      fixture.ledger.onReply(request, REFUSED, fixture.nowMs)
     }
-    assert.deepEqual(desk.ledger.violations, [])
+    assert.deepEqual(fixture.ledger.violations, [])
   }
 })
 
 test('a key with an unknown outcome that is part of a full read gets its final value once, after its last read', () => {
-  const desk = new Desk()
-  const { ledger } = desk
-  const before = desk.put()
-  desk.put(UNKNOWN)
+  const fixture = new Fixture()
+  const { ledger } = fixture
+  const before = fixture.put()
+  fixture.put(UNKNOWN)
   for (let times = 0; times < 3; times++) {
-    for (const request of ledger.readsOfAll(() => ++desk.nowMs)) {
+    for (const request of ledger.readsOfAll(() => ++fixture.nowMs)) {
       const isInDoubt = request.operation.key === 'r:0'
-      ledger.onReply(request, isInDoubt ? bulk(before) : NIL, ++desk.nowMs)
+      ledger.onReply(request, isInDoubt ? bulk(before) : NIL, ++fixture.nowMs)
     }
   }
   let farewells = 0
   let looks = 0
   for (let turn = 0; turn < 200; turn++) {
-    if (turn === 100) desk.nowMs += 60_000
-    const request = ledger.next(++desk.nowMs)!
+    if (turn === 100) fixture.nowMs += 60_000
+    const request = ledger.next(++fixture.nowMs)!
     const isIts = request.operation.key === 'r:0'
     if (isIts && request.operation.isWrite) assert.equal(looks, ++farewells)
     else if (isIts) looks++
     const reply = !isIts ? REFUSED : request.operation.isWrite ? OK : bulk(before)
-    ledger.onReply(request, reply, ++desk.nowMs)
+    ledger.onReply(request, reply, ++fixture.nowMs)
   }
   assert.deepEqual([looks, farewells, ledger.violations], [1, 1, []])
 })

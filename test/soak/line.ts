@@ -8,17 +8,17 @@ import net from 'node:net'
 import tls from 'node:tls'
 import { encodeRequest, type Reply, ReplyParser } from '../support/reply.ts'
 
-const DIAL_MS = 200
-const SILENT_MS = 20_000
+const RECONNECT_DELAY_MS = 200
+const REPLY_TIMEOUT_MS = 20_000
 /**
  * Stop sending once the oldest request has waited this long. It exceeds the peer request timeout, so that a node is not
  * skipped just because it is waiting for another.
  */
 const LATE_MS = 5000
-const UNDER_WAY_MAX = 4000
-const LOOK_MS = 100
+const IN_FLIGHT_MAX = 4000
+const TIMEOUT_CHECK_MS = 100
 
-export interface Waiting {
+export interface PendingRequest {
   readonly sentMs: number
   onReply(reply: Reply): void
   onNoReply(): void
@@ -31,47 +31,47 @@ export interface Endpoint {
   readonly secureContext?: tls.SecureContext
 }
 
-export class Line {
+export class PipelinedConnection {
   readonly #endpoint: Endpoint
-  readonly #greeting: readonly string[]
-  readonly #waiting: Waiting[] = []
-  readonly #looking: NodeJS.Timeout
+  readonly #handshake: readonly string[]
+  readonly #pending: PendingRequest[] = []
+  readonly #timeoutTimer: NodeJS.Timeout
   #socket: net.Socket | undefined
   #isOpen = false
-  #isOver = false
+  #isStopped = false
 
   /** `handshake` is the first command on every connection and must succeed. */
-  constructor(endpoint: Endpoint, greeting: readonly string[]) {
+  constructor(endpoint: Endpoint, handshake: readonly string[]) {
     this.#endpoint = endpoint
-    this.#greeting = greeting
-    this.#looking = setInterval(() => this.#look(), LOOK_MS)
+    this.#handshake = handshake
+    this.#timeoutTimer = setInterval(() => this.#checkTimeout(), TIMEOUT_CHECK_MS)
     this.#dial()
   }
 
   get isUsable(): boolean {
-    const oldest = this.#waiting[0]
+    const oldest = this.#pending[0]
     const isLate = oldest !== undefined && performance.now() - oldest.sentMs > LATE_MS
-    return this.#isOpen && !isLate && this.#waiting.length < UNDER_WAY_MAX
+    return this.#isOpen && !isLate && this.#pending.length < IN_FLIGHT_MAX
   }
 
-  get underWayCount(): number {
-    return this.#waiting.length
+  get inFlightCount(): number {
+    return this.#pending.length
   }
 
-  send(words: readonly string[], waiting: Waiting): void {
-    this.#waiting.push(waiting)
-    this.#socket!.write(encodeRequest(words))
+  send(args: readonly string[], request: PendingRequest): void {
+    this.#pending.push(request)
+    this.#socket!.write(encodeRequest(args))
   }
 
   end(): void {
-    this.#isOver = true
-    clearInterval(this.#looking)
+    this.#isStopped = true
+    clearInterval(this.#timeoutTimer)
     this.#socket?.destroy()
   }
 
-  #look(): void {
-    const oldest = this.#waiting[0]
-    if (oldest !== undefined && performance.now() - oldest.sentMs > SILENT_MS) this.#socket!.destroy()
+  #checkTimeout(): void {
+    const oldest = this.#pending[0]
+    if (oldest !== undefined && performance.now() - oldest.sentMs > REPLY_TIMEOUT_MS) this.#socket!.destroy()
   }
 
   #dial(): void {
@@ -82,24 +82,24 @@ export class Line {
     socket.setNoDelay()
     const parser = new ReplyParser()
     this.#socket = socket
-    socket.once('connect', () => this.#greet())
+    socket.once('connect', () => this.#sendHandshake())
     socket.on('error', () => socket.destroy())
     socket.on('data', (chunk: Buffer) => {
       parser.feed(chunk)
       for (let reply = parser.next(); reply !== undefined; reply = parser.next()) {
-        this.#waiting.shift()!.onReply(reply)
+        this.#pending.shift()!.onReply(reply)
       }
     })
     socket.once('close', () => {
       this.#isOpen = false
-      for (const waiting of this.#waiting.splice(0)) waiting.onNoReply()
-      if (!this.#isOver) setTimeout(() => this.#isOver || this.#dial(), DIAL_MS)
+      for (const request of this.#pending.splice(0)) request.onNoReply()
+      if (!this.#isStopped) setTimeout(() => this.#isStopped || this.#dial(), RECONNECT_DELAY_MS)
     })
   }
 
-  #greet(): void {
+  #sendHandshake(): void {
     const socket = this.#socket!
-    this.send(this.#greeting, {
+    this.send(this.#handshake, {
       sentMs: performance.now(),
       onReply: ({ type }) => {
         if (type === 'error') socket.destroy()

@@ -58,7 +58,7 @@ export class LoadedQueue {
   }
 
   get backlog(): number {
-    return this.#pendingCount + this.ledger.confirmed.size - this.ledger.doneCounts.size
+    return this.#pendingCount + this.ledger.acknowledged.size - this.ledger.doneCounts.size
   }
 
   add(): void {
@@ -66,7 +66,7 @@ export class LoadedQueue {
     const [kind, options] = KINDS[serial % KINDS.length]!
     this.#pendingCount++
     this.#producers[serial % this.#producers.length]!.add(kind, serial, options)
-      .then((job) => this.ledger.confirmed.set(serial, job.id!), this.#onError)
+      .then((job) => this.ledger.acknowledged.set(serial, job.id!), this.#onError)
       .finally(() => this.#pendingCount--)
   }
 
@@ -111,7 +111,7 @@ export class LoadedQueue {
 
 /** Flows of a parent and two children in three queues, with a producer and workers at every node. */
 export class LoadedFlows {
-  readonly confirmed = new Set<number>()
+  readonly acknowledged = new Set<number>()
   readonly #done = new Set<number>()
   #addedCount = 0
   readonly #producers: BullMQ.FlowProducer[]
@@ -133,11 +133,11 @@ export class LoadedFlows {
 
   /** Acknowledged flows whose parent has not run with the results of both children. */
   get unfinished(): number[] {
-    return [...this.confirmed].filter((serial) => !this.#done.has(serial))
+    return [...this.acknowledged].filter((serial) => !this.#done.has(serial))
   }
 
   get backlog(): number {
-    return this.confirmed.size - this.#done.size
+    return this.acknowledged.size - this.#done.size
   }
 
   add(): void {
@@ -147,6 +147,6 @@ export class LoadedFlows {
     this.#producers[serial % this.#producers.length]!.add({
       ...job('orders'),
       children: STEPS.map(job),
-    }).then(() => this.confirmed.add(serial), this.#onError)
+    }).then(() => this.acknowledged.add(serial), this.#onError)
   }
 }

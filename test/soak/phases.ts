@@ -4,39 +4,39 @@
  * The counters are monotonic, so each phase is credited with their increase while it was active.
  */
 
-export type Figures = Readonly<Record<string, number>>
+export type Counters = Readonly<Record<string, number>>
 
 export interface Phase {
   readonly seconds: number
-  readonly figures: Figures
+  readonly figures: Counters
 }
 
 export class Phases {
-  readonly #figures: () => Figures
+  readonly #readCounters: () => Counters
   readonly #phases = new Map<string, Phase>()
   #name: string
   #sinceMs: number
-  #before: Figures
+  #before: Counters
 
-  constructor(name: string, nowMs: number, figures: () => Figures) {
+  constructor(name: string, nowMs: number, stats: () => Counters) {
     this.#name = name
     this.#sinceMs = nowMs
-    this.#figures = figures
-    this.#before = { ...figures() }
+    this.#readCounters = stats
+    this.#before = { ...stats() }
   }
 
   /** Ends the current phase and starts the named one. */
   enter(name: string, nowMs: number): void {
-    const figures = { ...this.#figures() }
+    const stats = { ...this.#readCounters() }
     const { figures: soFar, seconds } = this.#phases.get(this.#name) ?? { figures: {}, seconds: 0 }
-    const grown = Object.entries(figures).map(([figure, value]) => {
-      return [figure, (soFar[figure] ?? 0) + value - (this.#before[figure] ?? 0)] as const
+    const totals = Object.entries(stats).map(([counter, value]) => {
+      return [counter, (soFar[counter] ?? 0) + value - (this.#before[counter] ?? 0)] as const
     })
-    const lasted = seconds + (nowMs - this.#sinceMs) / 1000
-    this.#phases.set(this.#name, { figures: Object.fromEntries(grown), seconds: lasted })
+    const totalSeconds = seconds + (nowMs - this.#sinceMs) / 1000
+    this.#phases.set(this.#name, { figures: Object.fromEntries(totals), seconds: totalSeconds })
     this.#name = name
     this.#sinceMs = nowMs
-    this.#before = figures
+    this.#before = stats
   }
 
   /** Returns the totals of all completed phases, in order of first occurrence. */

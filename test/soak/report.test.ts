@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { holds, lineOf, type SoakReport } from './report.ts'
+import { hasPassed, formatReport, type SoakReport } from './report.ts'
 
 const LEVEL = { perHour: 0, error: 0, minutes: 40 }
 const NOTHING = { resident: {}, anonymous: {}, heap: {}, external: {}, store: {} }
@@ -21,8 +21,8 @@ const GOOD: SoakReport = {
 }
 
 test('a soak passes if all replies were correct, the target load was reached, and nothing grows', () => {
-  assert.ok(holds(GOOD))
-  assert.match(lineOf(GOOD), /^holds; 30 min, placement together.*calm 450.*hints 10 of 100, 2 turned away/)
+  assert.ok(hasPassed(GOOD))
+  assert.match(formatReport(GOOD), /^holds; 30 min, placement together.*calm 450.*hints 10 of 100, 2 turned away/)
 })
 
 test('a soak fails for each single violation', () => {
@@ -36,11 +36,11 @@ test('a soak fails for each single violation', () => {
     { sending: { sent: 700, unsentNoLine: 0, unsentNoKey: 0, unsentLate: 300 } },
     { limits: { hints: { now: 100, most: 100, shed: 0 } } },
   ]
-  for (const one of bad) assert.ok(!holds({ ...GOOD, ...one }), JSON.stringify(one))
+  for (const one of bad) assert.ok(!hasPassed({ ...GOOD, ...one }), JSON.stringify(one))
 })
 
 test('a soak too short to estimate memory growth is judged by the other criteria', () => {
   const short = { ...GOOD, minutes: 5, slopeMegabytesPerHour: Number.NaN, slopeError: Number.NaN }
-  assert.ok(holds(short))
-  assert.ok(!holds({ ...short, unread: 1 }))
+  assert.ok(hasPassed(short))
+  assert.ok(!hasPassed({ ...short, unread: 1 }))
 })

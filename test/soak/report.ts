@@ -4,8 +4,8 @@
  */
 import type { Placement } from '../support/mesh-processes.ts'
 import type { Phase } from './phases.ts'
-import { type Bounded, PARTS, type Part, type Slope } from './samples.ts'
-import type { Sending } from './workload.ts'
+import { type LimitUsage, MEMORY_KINDS, type MemoryKind, type Slope } from './samples.ts'
+import type { SendCounts } from './workload.ts'
 
 const SLOPE_MEGABYTES_MAX = 2
 /** A slope with a larger standard error is inconclusive. */
@@ -25,7 +25,7 @@ export interface SoakReport {
   readonly faults: Readonly<Record<string, number>>
   /** Number of planned requests. `sending` breaks it down into sent and unsent. */
   readonly wanted: number
-  readonly sending: Sending
+  readonly sending: SendCounts
   /** Sent requests by result: completed, refused, or unknown outcome (`open`). */
   readonly done: number
   readonly refused: number
@@ -50,35 +50,35 @@ export interface SoakReport {
   /** RSS slope over all samples, including uncollected garbage. */
   readonly slopeOfAll: Slope
   /** Post-GC slope of each kind of memory, in bytes per hour. */
-  readonly slopes: Readonly<Record<Part, Slope>>
+  readonly slopes: Readonly<Record<MemoryKind, Slope>>
   readonly residentMegabytesMax: number
   /** Post-GC memory of each process, minute by minute. */
-  readonly megabytes: Readonly<Record<Part, Readonly<Record<string, readonly number[]>>>>
+  readonly megabytes: Readonly<Record<MemoryKind, Readonly<Record<string, readonly number[]>>>>
   /** Peak usage of each limited resource. */
-  readonly limits: Readonly<Record<string, Bounded>>
+  readonly limits: Readonly<Record<string, LimitUsage>>
   readonly largest: Readonly<Record<string, number>>
   /** Queues that had not drained to their initial length by the end, as `node name before after`. */
   readonly leftOver: readonly string[]
   readonly violations: readonly string[]
 }
 
-export function holds(report: SoakReport): boolean {
+export function hasPassed(report: SoakReport): boolean {
   const { slopeError, slopeMegabytesPerHour } = report
   const isLoaded = report.sending.sent >= report.wanted * SENT_SHARE_MIN
   const isBounded = Object.values(report.limits).every(({ most, now }) => now < most)
-  const isLevel = slopeMegabytesPerHour < SLOPE_MEGABYTES_MAX && slopeError < SLOPE_ERROR_MEGABYTES_MAX
-  const isSteady = report.minutes < SLOPE_MINUTES_MIN || isLevel
+  const isFlat = slopeMegabytesPerHour < SLOPE_MEGABYTES_MAX && slopeError < SLOPE_ERROR_MEGABYTES_MAX
+  const isSteady = report.minutes < SLOPE_MINUTES_MIN || isFlat
   const isCorrect = report.violations.length === 0 && report.unread === 0
   return isCorrect && report.leftOver.length === 0 && isLoaded && isBounded && isSteady
 }
 
-export function lineOf(report: SoakReport): string {
+export function formatReport(report: SoakReport): string {
   const { sending } = report
-  const phases = Object.entries(report.phases).map(([name, { figures, seconds }]) => {
-    return `${name} ${(figures.done! / seconds).toFixed(0)} (${seconds.toFixed(0)} s)`
+  const phases = Object.entries(report.phases).map(([name, { figures: stats, seconds }]) => {
+    return `${name} ${(stats.done! / seconds).toFixed(0)} (${seconds.toFixed(0)} s)`
   })
   const queues = Object.entries(report.largest).map(([name, value]) => `${name} ${value}`)
-  const slopes = PARTS.map((part) => `${part} ${megabytesPerHour(report.slopes[part])}`)
+  const slopes = MEMORY_KINDS.map((memoryKind) => `${memoryKind} ${megabytesPerHour(report.slopes[memoryKind])}`)
   const limits = Object.entries(report.limits)
     .filter(({ 1: { now, shed } }) => now > 0 || shed > 0)
     .map(
@@ -86,7 +86,7 @@ export function lineOf(report: SoakReport): string {
     )
   const faults = Object.entries(report.faults).map(([kind, count]) => `${count} ${kind}`)
   return [
-    holds(report) ? 'holds' : 'FAILS',
+    hasPassed(report) ? 'holds' : 'FAILS',
     `${report.minutes} min, placement ${report.placement}, seed ${report.seed}: ${report.wanted} operations wanted (${report.wantedPerSecond.toFixed(0)}/s)`,
     `${report.done} done (${report.donePerSecond.toFixed(0)}/s), ${report.refused} refused, ${report.open} left open: ${(report.failedShare * 100).toFixed(3)} % failed`,
     `unsent ${sending.unsentNoLine} without a connection, ${sending.unsentNoKey} without a key, ${sending.unsentLate} too late (clients took ${(report.clientCpuShare * 100).toFixed(0)} % of a core)`,

@@ -7,15 +7,15 @@ import type { Prng } from '../support/prng.ts'
 
 const MEMBERS = 6
 const ITEMS_MAX = 6
-const [REMOVED_SHARE, ENDED_SHARE] = [0.12, 0.08]
-const [LIFE_MS_MIN, LIFE_MS_MAX] = [500, 20_000]
+const [REMOVED_SHARE, EXPIRING_SHARE] = [0.12, 0.08]
+const [TTL_MS_MIN, TTL_MS_MAX] = [500, 20_000]
 
 type Writer = (prng: Prng, key: string, state: string, value: string) => readonly string[]
 
 const WRITERS: Readonly<Record<string, Writer>> = {
   r: (prng, key, _, value) => {
-    const words = ['SET', key, value.padEnd(prng.below(200), '.')]
-    return prng.chance(ENDED_SHARE) ? [...words, 'PX', `${lifeMs(prng)}`] : words
+    const args = ['SET', key, value.padEnd(prng.below(200), '.')]
+    return prng.chance(EXPIRING_SHARE) ? [...args, 'PX', `${randomTtlMs(prng)}`] : args
   },
   c: (prng, key) => (prng.chance(0.7) ? ['INCR', key] : ['INCRBY', key, '100']),
   s: (prng, key) => [prng.chance(0.6) ? 'SADD' : 'SREM', key, member(prng)],
@@ -33,18 +33,18 @@ export const KIND_LETTERS: readonly string[] = Object.keys(WRITERS)
 
 export function writeOf(prng: Prng, key: string, state: string, value: string): readonly string[] {
   if (state !== '' && prng.chance(REMOVED_SHARE)) return ['DEL', key]
-  if (state !== '' && prng.chance(ENDED_SHARE)) return ['PEXPIRE', key, `${lifeMs(prng)}`]
+  if (state !== '' && prng.chance(EXPIRING_SHARE)) return ['PEXPIRE', key, `${randomTtlMs(prng)}`]
   return WRITERS[key[0]!]!(prng, key, state, value)
 }
 
 /** Returns the TTL that the request sets, if any. */
-export function endsAfterMs(words: readonly string[]): number | undefined {
-  if (words[0] === 'PEXPIRE') return Number(words[2])
-  return words[3] === 'PX' ? Number(words[4]) : undefined
+export function ttlOf(args: readonly string[]): number | undefined {
+  if (args[0] === 'PEXPIRE') return Number(args[2])
+  return args[3] === 'PX' ? Number(args[4]) : undefined
 }
 
-function lifeMs(prng: Prng): number {
-  return prng.between(LIFE_MS_MIN, LIFE_MS_MAX)
+function randomTtlMs(prng: Prng): number {
+  return prng.between(TTL_MS_MIN, TTL_MS_MAX)
 }
 
 function member(prng: Prng): string {

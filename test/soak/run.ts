@@ -11,7 +11,7 @@ import { parseArgs } from 'node:util'
 import { PLACEMENTS } from '../support/mesh-processes.ts'
 import { seedOfRun } from '../support/prng.ts'
 import { ALL_FAULTS } from './faults.ts'
-import { holds, lineOf } from './report.ts'
+import { hasPassed, formatReport } from './report.ts'
 import { soak } from './soak.ts'
 
 const { values: flags } = parseArgs({
@@ -38,9 +38,9 @@ const report = await soak({
   kinds: ALL_FAULTS.filter((kind) => wanted.includes(kind)),
   hasTls: flags.tls,
   hasDisks: flags.disk,
-  say: (line) => console.error(`${new Date().toISOString().slice(11, 19)} ${line}`),
+  log: (line) => console.error(`${new Date().toISOString().slice(11, 19)} ${line}`),
 })
 for (const violation of report.violations) console.error(violation)
-console.log(lineOf(report))
+console.log(formatReport(report))
 console.log(JSON.stringify(report))
-process.exitCode = holds(report) ? 0 : 1
+process.exitCode = hasPassed(report) ? 0 : 1

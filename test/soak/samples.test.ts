@@ -9,10 +9,10 @@ import { curvesOf, largestOf, peaksOf, type Sample, slopeOf } from './samples.ts
 const MINUTE_MS = 60_000
 const MEGABYTE = 1e6
 
-function lifeOf(life: string, fromMs: number, megabytes: (minute: number) => number): Sample[] {
+function lifeOf(generation: string, fromMs: number, megabytes: (minute: number) => number): Sample[] {
   return Array.from({ length: 20 }, (_, minute) => ({
-    ...{ life, atMs: fromMs + minute * MINUTE_MS, handles: 20 + minute, gauges: new Map([['held', minute]]) },
-    isKept: true,
+    ...{ processId: generation, atMs: fromMs + minute * MINUTE_MS, handles: 20 + minute, gauges: new Map([['held', minute]]) },
+    isAfterGc: true,
     bytes: bytesOf(megabytes(minute)),
     limits: new Map([['queue', { now: minute, most: 50, shed: minute }]]),
   }))
@@ -48,10 +48,10 @@ test('garbage between collections does not count as growth, a rising minimum doe
       const [waiting, given] = [(at % 9) * 6, at > 300 && at < 325 ? 30 : 0]
       const bytes = bytesOf(100 + (at / 12) * riseEachMinute + waiting - given)
       return {
-        life: 'one',
+        processId: 'one',
         atMs: at * 5000,
         handles: 20,
-        isKept: false,
+        isAfterGc: false,
         gauges: new Map(),
         limits: new Map(),
         bytes,
@@ -64,9 +64,9 @@ test('garbage between collections does not count as growth, a rising minimum doe
 })
 
 test('each memory category of a process has its own slope', () => {
-  const life = lifeOf('first', 0, (minute) => 100 + minute)
-  assert.ok(Math.abs(slopeOf(life, 0, 'heap').perHour / MEGABYTE - 30) < 1e-6)
-  assert.equal(slopeOf(life, 0, 'store').perHour, 0)
+  const generation = lifeOf('first', 0, (minute) => 100 + minute)
+  assert.ok(Math.abs(slopeOf(generation, 0, 'heap').perHour / MEGABYTE - 30) < 1e-6)
+  assert.equal(slopeOf(generation, 0, 'store').perHour, 0)
 })
 
 test('limits are reported with the highest value of any node, and with the refusals of all processes', () => {

@@ -8,11 +8,11 @@
  */
 
 /** The first two are reported by the OS, the others by the process itself. All are in bytes. */
-export const PARTS = ['resident', 'anonymous', 'heap', 'external', 'store'] as const
-export type Part = (typeof PARTS)[number]
+export const MEMORY_KINDS = ['resident', 'anonymous', 'heap', 'external', 'store'] as const
+export type MemoryKind = (typeof MEMORY_KINDS)[number]
 
 /** A limited resource: its current usage, its limit and the number of rejections. */
-export interface Bounded {
+export interface LimitUsage {
   readonly now: number
   readonly most: number
   readonly shed: number
@@ -20,14 +20,14 @@ export interface Bounded {
 
 export interface Sample {
   /** Identifies the process. Changes when the node restarts. */
-  readonly life: string
+  readonly processId: string
   readonly atMs: number
   /** The sample was taken right after a garbage collection. */
-  readonly isKept: boolean
-  readonly bytes: Readonly<Record<Part, number>>
+  readonly isAfterGc: boolean
+  readonly bytes: Readonly<Record<MemoryKind, number>>
   readonly handles: number
   readonly gauges: ReadonlyMap<string, number>
-  readonly limits: ReadonlyMap<string, Bounded>
+  readonly limits: ReadonlyMap<string, LimitUsage>
 }
 
 export interface Slope {
@@ -42,16 +42,16 @@ const MINUTE_MS = 60_000
 const HOUR_MS = 60 * MINUTE_MS
 
 /** Theil-Sen slope estimate over all processes, with the error from Kendall's variance. NaN if there is too little data. */
-export function slopeOf(samples: readonly Sample[], warmUpMs: number, part: Part = 'resident'): Slope {
+export function slopeOf(samples: readonly Sample[], warmUpMs: number, kind: MemoryKind = 'resident'): Slope {
   const slopes: number[] = []
   let [minutes, variance] = [0, 0]
-  for (const life of livesOf(samples).values()) {
-    const floors = floorsOf(life, part).filter(({ atMs }) => atMs - life[0]!.atMs >= warmUpMs)
-    const count = floors.length
+  for (const series of groupByProcess(samples).values()) {
+    const minima = minuteMinima(series, kind).filter(({ atMs }) => atMs - series[0]!.atMs >= warmUpMs)
+    const count = minima.length
     minutes += count
     variance += (count * (count - 1) * (2 * count + 5)) / 18
-    for (const [at, from] of floors.entries()) {
-      for (const to of floors.slice(at + 1)) slopes.push(perHourBetween(from, to, part))
+    for (const [at, from] of minima.entries()) {
+      for (const to of minima.slice(at + 1)) slopes.push(perHourBetween(from, to, kind))
     }
   }
   slopes.sort((a, b) => a - b)
@@ -74,15 +74,15 @@ export function largestOf(samples: readonly Sample[]): Map<string, number> {
 }
 
 /** Returns the peak usage of each limited resource on any node, and its rejections summed over all processes. */
-export function peaksOf(samples: readonly Sample[]): Map<string, Bounded> {
-  const peaks = new Map<string, Bounded>()
+export function peaksOf(samples: readonly Sample[]): Map<string, LimitUsage> {
+  const peaks = new Map<string, LimitUsage>()
   for (const { limits } of samples) {
     for (const [name, { most, now }] of limits) {
       peaks.set(name, { now: Math.max(now, peaks.get(name)?.now ?? 0), most, shed: 0 })
     }
   }
-  for (const life of livesOf(samples).values()) {
-    for (const [name, { shed }] of life.at(-1)!.limits) {
+  for (const series of groupByProcess(samples).values()) {
+    for (const [name, { shed }] of series.at(-1)!.limits) {
       const peak = peaks.get(name)!
       peaks.set(name, { ...peak, shed: peak.shed + shed })
     }
@@ -91,40 +91,40 @@ export function peaksOf(samples: readonly Sample[]): Map<string, Bounded> {
 }
 
 /** Returns each process's per-minute memory minimum in megabytes, to help locate growth. */
-export function curvesOf(samples: readonly Sample[], part: Part = 'resident'): Record<string, number[]> {
+export function curvesOf(samples: readonly Sample[], kind: MemoryKind = 'resident'): Record<string, number[]> {
   const curves: Record<string, number[]> = {}
-  for (const [name, life] of livesOf(samples)) {
-    curves[name] = floorsOf(life, part).map(({ bytes }) => Math.round(bytes[part] / 1e5) / 10)
+  for (const [name, series] of groupByProcess(samples)) {
+    curves[name] = minuteMinima(series, kind).map(({ bytes }) => Math.round(bytes[kind] / 1e5) / 10)
   }
   return curves
 }
 
-function livesOf(samples: readonly Sample[]): Map<string, Sample[]> {
-  const lives = new Map<string, Sample[]>()
+function groupByProcess(samples: readonly Sample[]): Map<string, Sample[]> {
+  const byProcess = new Map<string, Sample[]>()
   for (const sample of samples) {
-    const life = lives.get(sample.life)
-    if (life === undefined) lives.set(sample.life, [sample])
-    else life.push(sample)
+    const series = byProcess.get(sample.processId)
+    if (series === undefined) byProcess.set(sample.processId, [sample])
+    else series.push(sample)
   }
-  return lives
+  return byProcess
 }
 
-function minuteOf({ atMs }: Sample, life: readonly Sample[]): number {
-  return Math.floor((atMs - life[0]!.atMs) / MINUTE_MS)
+function minuteOf({ atMs }: Sample, series: readonly Sample[]): number {
+  return Math.floor((atMs - series[0]!.atMs) / MINUTE_MS)
 }
 
 /** Returns the lowest sample of each complete minute of a process. */
-function floorsOf(life: readonly Sample[], part: Part): Sample[] {
+function minuteMinima(series: readonly Sample[], kind: MemoryKind): Sample[] {
   const lowest = new Map<number, Sample>()
-  for (const sample of life) {
-    const minute = minuteOf(sample, life)
+  for (const sample of series) {
+    const minute = minuteOf(sample, series)
     const before = lowest.get(minute)
-    if (before === undefined || sample.bytes[part] < before.bytes[part]) lowest.set(minute, sample)
+    if (before === undefined || sample.bytes[kind] < before.bytes[kind]) lowest.set(minute, sample)
   }
-  lowest.delete(minuteOf(life.at(-1)!, life))
+  lowest.delete(minuteOf(series.at(-1)!, series))
   return [...lowest.values()]
 }
 
-function perHourBetween(from: Sample, to: Sample, part: Part): number {
-  return ((to.bytes[part] - from.bytes[part]) / (to.atMs - from.atMs)) * HOUR_MS
+function perHourBetween(from: Sample, to: Sample, kind: MemoryKind): number {
+  return ((to.bytes[kind] - from.bytes[kind]) / (to.atMs - from.atMs)) * HOUR_MS
 }

@@ -16,9 +16,9 @@ import { Ledger } from './ledger.ts'
 import type { Endpoint } from './line.ts'
 import { Phases } from './phases.ts'
 import type { SoakReport } from './report.ts'
-import { curvesOf, largestOf, PARTS, type Part, peaksOf, type Sample, slopeOf } from './samples.ts'
-import { look } from './watch.ts'
-import { pause, type Sending, Workload, wantedOf } from './workload.ts'
+import { curvesOf, largestOf, MEMORY_KINDS, type MemoryKind, peaksOf, type Sample, slopeOf } from './samples.ts'
+import { sampleNode } from './watch.ts'
+import { pause, type SendCounts, Workload, plannedCount } from './workload.ts'
 
 export interface SoakOptions {
   readonly minutes: number
@@ -29,7 +29,7 @@ export interface SoakOptions {
   /** The clients and the links use TLS. */
   readonly hasTls?: boolean
   readonly hasDisks?: boolean
-  readonly say?: (line: string) => void
+  readonly log?: (line: string) => void
 }
 
 const NODES = 3
@@ -40,11 +40,11 @@ const KEYS = 40_000
  * single-primary mode one of them is the primary, so that its memory is measured. It is still subject to all other
  * faults, and the `kills` KPI covers killed primaries.
  */
-const FIRST_MORTAL = 2
+const FIRST_KILLABLE = 2
 const SAMPLE_MS = 2000
 /** How often to force a GC before sampling, so that the sample shows only retained memory. */
-const KEPT_MS = 60_000
-const CALM_MS = 60_000
+const GC_SAMPLE_INTERVAL_MS = 60_000
+const DRAIN_TIMEOUT_MS = 60_000
 /**
  * The memory settings of `npm start`, but with pages of 4 KiB: with 2 MiB pages one step in half an hour would look
  * like a leak, and a small leak would be invisible.
@@ -65,61 +65,61 @@ const WARM_UP_MS = 600_000
 const WARM_UP_SHARE = 1 / 3
 const SLACK = 8
 /** These are not queues: their length depends on the number of nodes, or of recently removed keys. */
-const KEPT = /^(?:links|gossip_members|tombstones|tombstone_bytes)$/
+const NON_QUEUE_GAUGES = /^(?:links|gossip_members|tombstones|tombstone_bytes)$/
 const SLACK_BYTES = 64 * 1024
 
 export async function soak(options: SoakOptions): Promise<SoakReport> {
-  const { kinds = ALL_FAULTS, minutes, ratePerSecond, say = () => {}, seed } = options
-  const folder = mkdtempSync(join(tmpdir(), 'hypercache-soak-'))
-  const [mesh, endpoints] = await startMesh(options, folder)
+  const { kinds = ALL_FAULTS, minutes, ratePerSecond, log = () => {}, seed } = options
+  const directory = mkdtempSync(join(tmpdir(), 'hypercache-soak-'))
+  const [mesh, endpoints] = await startMesh(options, directory)
   const workload = new Workload(new Ledger(new Prng(seed), KEYS), endpoints, ratePerSecond)
-  const watch = new Watch(mesh)
+  const sampler = new Sampler(mesh)
   try {
     const startMs = performance.now()
-    const phases = new Phases('calm', startMs, () => figuresOf(workload))
+    const phases = new Phases('calm', startMs, () => countersOf(workload))
     const enter = (phase: PhaseName): void => phases.enter(phase, performance.now())
-    const faults = new Faults(mesh, new Prng(seed + 1), say, enter, FIRST_MORTAL)
-    const first = await watch.all()
+    const faults = new Faults(mesh, new Prng(seed + 1), log, enter, FIRST_KILLABLE)
+    const first = await sampler.sampleAll()
     const cpuBefore = process.cpuUsage()
     workload.start()
-    watch.start()
-    if (isLong(minutes)) await faults.drill(kinds)
+    sampler.start()
+    if (isLong(minutes)) await faults.warmUp(kinds)
     await faults.run(startMs + lengthMsOf(minutes), kinds)
-    await watch.stop()
+    await sampler.stop()
     await workload.stop()
     enter('calm')
     const seconds = (performance.now() - startMs) / 1000
     const { system, user } = process.cpuUsage(cpuBefore)
     const clientCpuShare = (system + user) / 1e6 / seconds
-    const leftOver = await watch.calm(first)
-    const { done, open, refused } = figuresOf(workload)
+    const leftOver = await sampler.awaitDrained(first)
+    const { done, open, refused } = countersOf(workload)
     const failures = Object.fromEntries(workload.ledger.failures)
     workload.ledger.failures.clear()
     const unread = await workload.readAll()
-    const ending = { clientCpuShare, faults, leftOver, seconds, failures, unread, done, open, refused }
-    return reportOf(options, workload, watch.samples, { ...ending, phases: phases.all() })
+    const result = { clientCpuShare, faults, leftOver, seconds, failures, unread, done, open, refused }
+    return reportOf(options, workload, sampler.samples, { ...result, phases: phases.all() })
   } finally {
     workload.end()
-    await watch.stop()
+    await sampler.stop()
     await mesh.kill()
-    rmSync(folder, { recursive: true })
+    rmSync(directory, { recursive: true })
   }
 }
 
 /** Returns the mesh and the endpoints of the workload. The faults and the samples always use the plain ports. */
 async function startMesh(
   { hasDisks, hasTls, placement }: SoakOptions,
-  folder: string,
+  directory: string,
 ): Promise<[MeshProcesses, readonly Endpoint[]]> {
   const authority = new Authority()
   const tlsFlags = [...new CertificateFiles(authority).flags, '--mesh-secret', 'the secret of this soak test']
   const tlsPort = await freePorts(NODES)
-  const ownFlags = Array.from({ length: NODES }, (_, i) => [
+  const nodeFlags = Array.from({ length: NODES }, (_, i) => [
     ...(hasTls ? [...tlsFlags, '--tls-port', `${tlsPort + i}`] : []),
-    ...(hasDisks ? ['--appendonly', 'yes', '--dir', join(folder, `${i}`)] : []),
+    ...(hasDisks ? ['--appendonly', 'yes', '--dir', join(directory, `${i}`)] : []),
   ])
   const flags = [...PLACEMENT_FLAGS[placement], '--enable-debug-command', 'local']
-  const mesh = await MeshProcesses.start(NODES, flags, ownFlags, SMALL_PAGES)
+  const mesh = await MeshProcesses.start(NODES, flags, nodeFlags, SMALL_PAGES)
   if (!hasTls) return [mesh, mesh.members]
   const secureContext = createSecureContext({ ca: authority.cert, ...authority.issue() })
   return [mesh, mesh.members.map(({ host }, i) => ({ host, port: tlsPort + i, secureContext }))]
@@ -133,61 +133,61 @@ function lengthMsOf(minutes: number): number {
   return minutes * 60_000 + (isLong(minutes) ? WARM_UP_MS : 0)
 }
 
-function figuresOf({ ledger, sending }: Workload): Progress {
-  const { doneCount: done, openCount: open, refusedCount: refused } = ledger
-  return { wanted: wantedOf(sending), ...sending, done, refused, open }
+function countersOf({ ledger, sending }: Workload): Progress {
+  const { doneCount: done, unknownCount: open, refusedCount: refused } = ledger
+  return { wanted: plannedCount(sending), ...sending, done, refused, open }
 }
 
 /** Samples all nodes periodically. */
-class Watch {
+class Sampler {
   readonly samples: Sample[] = []
   readonly #mesh: MeshProcesses
   /** When each node was last measured after a garbage collection. */
-  readonly #keptMs = new Map<string, number>()
-  #isOver = true
+  readonly #lastGcSampleMs = new Map<string, number>()
+  #isStopped = true
   #loop: Promise<void> | undefined
 
   constructor(mesh: MeshProcesses) {
     this.#mesh = mesh
   }
 
-  async all(): Promise<Sample[]> {
-    const seen = await Promise.all(this.#mesh.members.map((member) => this.#look(member)))
+  async sampleAll(): Promise<Sample[]> {
+    const seen = await Promise.all(this.#mesh.members.map((member) => this.#sample(member)))
     return seen.filter((sample) => sample !== undefined)
   }
 
   start(): void {
-    this.#isOver = false
+    this.#isStopped = false
     this.#loop = this.#run()
   }
 
   async stop(): Promise<void> {
-    this.#isOver = true
+    this.#isStopped = true
     await this.#loop
   }
 
   /** Waits for all queues to drain to their initial length. Returns those that did not. */
-  async calm(first: readonly Sample[]): Promise<string[]> {
-    const deadlineMs = performance.now() + CALM_MS
+  async awaitDrained(first: readonly Sample[]): Promise<string[]> {
+    const deadlineMs = performance.now() + DRAIN_TIMEOUT_MS
     for (;;) {
-      const left = leftOver(first, await this.all())
+      const left = leftOver(first, await this.sampleAll())
       if (left.length === 0 || performance.now() > deadlineMs) return left
       await pause(SAMPLE_MS / 5)
     }
   }
 
-  async #look(member: MeshMember): Promise<Sample | undefined> {
+  async #sample(member: MeshMember): Promise<Sample | undefined> {
     const nowMs = performance.now()
-    const isDue = nowMs - (this.#keptMs.get(member.name) ?? Number.NEGATIVE_INFINITY) >= KEPT_MS
-    const sample = await look(member, isDue)
-    if (sample?.isKept) this.#keptMs.set(member.name, nowMs)
+    const isDue = nowMs - (this.#lastGcSampleMs.get(member.name) ?? Number.NEGATIVE_INFINITY) >= GC_SAMPLE_INTERVAL_MS
+    const sample = await sampleNode(member, isDue)
+    if (sample?.isAfterGc) this.#lastGcSampleMs.set(member.name, nowMs)
     return sample
   }
 
   async #run(): Promise<void> {
-    while (!this.#isOver) {
-      this.samples.push(...(await this.all()))
-      for (let waitedMs = 0; waitedMs < SAMPLE_MS && !this.#isOver; waitedMs += 100) await pause(100)
+    while (!this.#isStopped) {
+      this.samples.push(...(await this.sampleAll()))
+      for (let waitedMs = 0; waitedMs < SAMPLE_MS && !this.#isStopped; waitedMs += 100) await pause(100)
     }
   }
 }
@@ -198,26 +198,26 @@ function leftOver(first: readonly Sample[], last: readonly Sample[]): string[] {
     ...largestOf(first),
     ...[...peaksOf(first)].map(([name, { now }]) => [name, now] as const),
   ])
-  for (const { gauges, handles, life, limits } of last) {
+  for (const { gauges, handles, processId, limits } of last) {
     const bounded = [...limits].map(([name, { now }]) => [name, now] as const)
     for (const [name, value] of [...gauges, ...bounded, ['handles', handles] as const]) {
       const slack = name.includes('bytes') ? SLACK_BYTES : SLACK
-      const was = before.get(name) ?? 0
-      if (value > was + slack && !KEPT.test(name)) left.push(`${life} ${name} ${was} ${value}`)
+      const baseline = before.get(name) ?? 0
+      if (value > baseline + slack && !NON_QUEUE_GAUGES.test(name)) left.push(`${processId} ${name} ${baseline} ${value}`)
     }
   }
   return left
 }
 
 /** The workload's monotonic request counters. */
-interface Progress extends Record<string, number>, Sending {
+interface Progress extends Record<string, number>, SendCounts {
   readonly wanted: number
   readonly done: number
   readonly refused: number
   readonly open: number
 }
 
-interface Ending
+interface RunResult
   extends Pick<
     SoakReport,
     'clientCpuShare' | 'done' | 'failures' | 'leftOver' | 'open' | 'phases' | 'refused' | 'unread'
@@ -230,15 +230,15 @@ function reportOf(
   { minutes, placement, seed }: SoakOptions,
   { ledger, sending }: Workload,
   samples: readonly Sample[],
-  { faults, seconds, ...ending }: Ending,
+  { faults, seconds, ...result }: RunResult,
 ): SoakReport {
   const warmUpMs = isLong(minutes) ? WARM_UP_MS : lengthMsOf(minutes) * WARM_UP_SHARE
-  const kept = samples.filter(({ isKept }) => isKept)
-  const slopes = byPart((part) => slopeOf(kept, warmUpMs, part))
-  const { done, open, refused } = ending
-  const wanted = wantedOf(sending)
+  const postGcSamples = samples.filter(({ isAfterGc }) => isAfterGc)
+  const slopes = byMemoryKind((kind) => slopeOf(postGcSamples, warmUpMs, kind))
+  const { done, open, refused } = result
+  const wanted = plannedCount(sending)
   return {
-    ...ending,
+    ...result,
     minutes,
     placement,
     seed,
@@ -255,7 +255,7 @@ function reportOf(
     slopeOfAll: slopeOf(samples, warmUpMs),
     slopes,
     residentMegabytesMax: Math.max(...samples.map(({ bytes }) => bytes.resident)) / 1e6,
-    megabytes: byPart((part) => curvesOf(kept, part)),
+    megabytes: byMemoryKind((kind) => curvesOf(postGcSamples, kind)),
     limits: Object.fromEntries(peaksOf(samples)),
     largest: Object.fromEntries(largestOf(samples)),
     failuresAtTheEnd: Object.fromEntries(ledger.failures),
@@ -263,6 +263,6 @@ function reportOf(
   }
 }
 
-function byPart<T>(of: (part: Part) => T): Record<Part, T> {
-  return Object.fromEntries(PARTS.map((part) => [part, of(part)])) as Record<Part, T>
+function byMemoryKind<T>(compute: (kind: MemoryKind) => T): Record<MemoryKind, T> {
+  return Object.fromEntries(MEMORY_KINDS.map((kind) => [kind, compute(kind)])) as Record<MemoryKind, T>
 }

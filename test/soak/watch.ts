@@ -11,36 +11,36 @@ import type { RespSocket } from '../support/resp-socket.ts'
 import type { Sample } from './samples.ts'
 import { pause } from './workload.ts'
 
-const ANSWER_MS = 1000
+const REPLY_TIMEOUT_MS = 1000
 /** Time for V8's background threads to return pages to the OS after a GC. */
-const GIVING_BACK_MS = 300
+const PAGE_RELEASE_MS = 300
 /** Patterns for the INFO fields that report queue lengths. */
-const PILES = [
+const QUEUE_FIELDS = [
   // mesh_hints_queued is a cumulative counter. The length of the hint queue is hinted_keys.
   'mesh_(?!hints_)\\w*_(?:parked|queued|pending|in_flight|held)',
   'mesh_waits_\\w+',
   'blocked_clients',
   'connected_clients',
 ]
-const GAUGE = new RegExp(`^(${PILES.join('|')}):(\\d+)\\r?$`, 'gm')
+const GAUGE = new RegExp(`^(${QUEUE_FIELDS.join('|')}):(\\d+)\\r?$`, 'gm')
 /** Matches the INFO lines that report resource limits. */
 const LIMITED = /^mesh_limit_(\w+):now=(\d+),most=(\d+),shed=(\d+)\r?$/gm
 
 /** Returns undefined if the node does not reply in time. With `isAfterGc`, forces a GC first. */
-export async function look(member: MeshMember, isKept = false): Promise<Sample | undefined> {
+export async function sampleNode(member: MeshMember, isAfterGc = false): Promise<Sample | undefined> {
   if (!member.isRunning) return undefined
   const { server } = member
   let client: RespSocket | undefined
   try {
     client = await member.connect()
-    if (isKept) client.command('MEMORY', 'PURGE')
+    if (isAfterGc) client.command('MEMORY', 'PURGE')
     client.command('INFO', 'everything')
     client.command('CLUSTER', 'LINKS')
     client.command('MESH', 'HINTS')
-    const answers = await client.take(isKept ? 4 : 3, ANSWER_MS)
-    const [info, links, hints] = isKept ? answers.slice(1) : answers
+    const replies = await client.take(isAfterGc ? 4 : 3, REPLY_TIMEOUT_MS)
+    const [info, links, hints] = isAfterGc ? replies.slice(1) : replies
     if (info === undefined || links === undefined || hints === undefined) return undefined
-    if (isKept) await pause(GIVING_BACK_MS)
+    if (isAfterGc) await pause(PAGE_RELEASE_MS)
     const text = String(info.value)
     const gauges = new Map([...text.matchAll(GAUGE)].map((hit) => [hit[1]!, Number(hit[2])] as const))
     gauges.set('link_bytes_queued', sumOf(links, 'send-buffer-used'))
@@ -51,9 +51,9 @@ export async function look(member: MeshMember, isKept = false): Promise<Sample |
       }),
     )
     const handles = readdirSync(`/proc/${server.pid}/fd`).length
-    const life = `${member.name}/${server.pid}`
-    const bytes = { ...systemBytesOf(server.pid), ...ownBytesOf(text) }
-    return { life, atMs: performance.now(), isKept, bytes, handles, gauges, limits }
+    const processId = `${member.name}/${server.pid}`
+    const bytes = { ...systemBytesOf(server.pid), ...reportedBytesOf(text) }
+    return { processId, atMs: performance.now(), isAfterGc, bytes, handles, gauges, limits }
   } catch {
     return undefined
   } finally {
@@ -71,9 +71,9 @@ function systemBytesOf(pid: number): Pick<Sample['bytes'], 'resident' | 'anonymo
   return { resident: kilobytes('VmRSS') * 1024, anonymous: kilobytes('RssAnon') * 1024 }
 }
 
-function ownBytesOf(info: string): Pick<Sample['bytes'], 'heap' | 'external' | 'store'> {
-  const figure = (name: string): number => Number(new RegExp(`^${name}:(\\d+)`, 'm').exec(info)?.[1])
-  return { heap: figure('mem_heap_used'), external: figure('mem_external'), store: figure('used_memory') }
+function reportedBytesOf(info: string): Pick<Sample['bytes'], 'heap' | 'external' | 'store'> {
+  const infoField = (name: string): number => Number(new RegExp(`^${name}:(\\d+)`, 'm').exec(info)?.[1])
+  return { heap: infoField('mem_heap_used'), external: infoField('mem_external'), store: infoField('used_memory') }
 }
 
 /** Sums `field` over a reply whose rows are flat name/value lists. */

@@ -6,18 +6,18 @@
  * read and write at QUORUM, so the ledger can check every reply exactly.
  */
 import type { Ledger, Request } from './ledger.ts'
-import { type Endpoint, Line } from './line.ts'
+import { type Endpoint, PipelinedConnection } from './line.ts'
 
-const LINES_EACH = 4
-const TURN_MS = 5
+const CONNECTIONS_PER_NODE = 4
+const TICK_MS = 5
 /** Maximum backlog that a delayed tick catches up on. */
-const ARREARS_MS_MAX = 1000
-const GREETING = ['MESH', 'CONSISTENCY', 'READ', 'quorum']
-const FINAL_MS = 60_000
+const CATCH_UP_MS_MAX = 1000
+const HANDSHAKE = ['MESH', 'CONSISTENCY', 'READ', 'quorum']
+const FINAL_READ_TIMEOUT_MS = 60_000
 const RETRY_MS = 100
 
 /** Breaks down the planned requests into sent and unsent, by reason. */
-export interface Sending {
+export interface SendCounts {
   sent: number
   /** No node accepted the request: all connections were down, full or blocked. */
   unsentNoLine: number
@@ -27,43 +27,43 @@ export interface Sending {
   unsentLate: number
 }
 
-export function wantedOf({ sent, unsentLate, unsentNoKey, unsentNoLine }: Sending): number {
+export function plannedCount({ sent, unsentLate, unsentNoKey, unsentNoLine }: SendCounts): number {
   return sent + unsentLate + unsentNoKey + unsentNoLine
 }
 
 export class Workload {
   readonly ledger: Ledger
-  readonly sending: Sending = { sent: 0, unsentNoLine: 0, unsentNoKey: 0, unsentLate: 0 }
-  readonly #lines: readonly Line[]
+  readonly sending: SendCounts = { sent: 0, unsentNoLine: 0, unsentNoKey: 0, unsentLate: 0 }
+  readonly #connections: readonly PipelinedConnection[]
   readonly #endpoints: readonly Endpoint[]
   readonly #perMs: number
-  #turns: NodeJS.Timeout | undefined
+  #timer: NodeJS.Timeout | undefined
   #sentUntilMs = 0
-  #at = 0
+  #nextIndex = 0
 
   constructor(ledger: Ledger, endpoints: readonly Endpoint[], ratePerSecond: number) {
     this.ledger = ledger
     this.#endpoints = endpoints
     this.#perMs = ratePerSecond / 1000
-    this.#lines = endpoints.flatMap((endpoint) => {
-      return Array.from({ length: LINES_EACH }, () => new Line(endpoint, GREETING))
+    this.#connections = endpoints.flatMap((endpoint) => {
+      return Array.from({ length: CONNECTIONS_PER_NODE }, () => new PipelinedConnection(endpoint, HANDSHAKE))
     })
   }
 
   start(): void {
     this.#sentUntilMs = performance.now()
-    this.#turns = setInterval(() => this.#turn(), TURN_MS)
+    this.#timer = setInterval(() => this.#tick(), TICK_MS)
   }
 
   /** Stops sending; resolves when no request is in flight. */
   async stop(): Promise<void> {
-    clearInterval(this.#turns)
-    while (this.#lines.some(({ underWayCount }) => underWayCount > 0)) await pause(TURN_MS)
+    clearInterval(this.#timer)
+    while (this.#connections.some(({ inFlightCount }) => inFlightCount > 0)) await pause(TICK_MS)
   }
 
   end(): void {
-    clearInterval(this.#turns)
-    for (const line of this.#lines) line.end()
+    clearInterval(this.#timer)
+    for (const connection of this.#connections) connection.end()
   }
 
   /**
@@ -71,31 +71,31 @@ export class Workload {
    * then.
    */
   async readAll(): Promise<number> {
-    const { openCount, refusedCount } = this.ledger
-    let unread = -openCount - refusedCount
+    const { unknownCount, refusedCount } = this.ledger
+    let unread = -unknownCount - refusedCount
     for (const endpoint of this.#endpoints) unread += await this.#readAllAt(endpoint)
-    return unread + this.ledger.openCount + this.ledger.refusedCount
+    return unread + this.ledger.unknownCount + this.ledger.refusedCount
   }
 
   async #readAllAt(endpoint: Endpoint): Promise<number> {
-    const line = new Line(endpoint, GREETING)
-    const deadlineMs = performance.now() + FINAL_MS
+    const connection = new PipelinedConnection(endpoint, HANDSHAKE)
+    const deadlineMs = performance.now() + FINAL_READ_TIMEOUT_MS
     let unsent = 0
     const now = (): number => performance.now()
     for (const request of this.ledger.readsOfAll(now)) {
-      while (!line.isUsable && now() < deadlineMs) await pause(TURN_MS)
-      if (line.isUsable) this.#request(line, request)
+      while (!connection.isUsable && now() < deadlineMs) await pause(TICK_MS)
+      if (connection.isUsable) this.#request(connection, request)
       else unsent++
     }
-    while (line.underWayCount > 0) await pause(RETRY_MS)
-    line.end()
+    while (connection.inFlightCount > 0) await pause(RETRY_MS)
+    connection.end()
     return unsent
   }
 
-  #turn(): void {
+  #tick(): void {
     const { sending } = this
     const nowMs = performance.now()
-    const missed = Math.floor((nowMs - this.#sentUntilMs - ARREARS_MS_MAX) * this.#perMs)
+    const missed = Math.floor((nowMs - this.#sentUntilMs - CATCH_UP_MS_MAX) * this.#perMs)
     if (missed > 0) {
       sending.unsentLate += missed
       this.#sentUntilMs += missed / this.#perMs
@@ -103,29 +103,29 @@ export class Workload {
     const count = Math.floor((nowMs - this.#sentUntilMs) * this.#perMs)
     this.#sentUntilMs += count / this.#perMs
     for (let i = 0; i < count; i++) {
-      const line = this.#usable()
-      const request = line === undefined ? undefined : this.ledger.next(nowMs)
-      if (line === undefined) sending.unsentNoLine++
+      const connection = this.#pickConnection()
+      const request = connection === undefined ? undefined : this.ledger.next(nowMs)
+      if (connection === undefined) sending.unsentNoLine++
       else if (request === undefined) sending.unsentNoKey++
       else {
         sending.sent++
-        this.#request(line, request)
+        this.#request(connection, request)
       }
     }
   }
 
-  #request(line: Line, request: Request): void {
-    line.send(request.operation.words, {
+  #request(connection: PipelinedConnection, request: Request): void {
+    connection.send(request.operation.args, {
       sentMs: request.operation.invokedMs,
       onReply: (reply) => this.ledger.onReply(request, reply, performance.now()),
       onNoReply: () => this.ledger.onNoReply(request, performance.now()),
     })
   }
 
-  #usable(): Line | undefined {
-    for (let tries = 0; tries < this.#lines.length; tries++) {
-      const line = this.#lines[this.#at++ % this.#lines.length]!
-      if (line.isUsable) return line
+  #pickConnection(): PipelinedConnection | undefined {
+    for (let tries = 0; tries < this.#connections.length; tries++) {
+      const connection = this.#connections[this.#nextIndex++ % this.#connections.length]!
+      if (connection.isUsable) return connection
     }
     return undefined
   }

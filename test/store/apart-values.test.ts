@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { ApartValues } from '../../src/store/memory/apart-values.ts'
+import { OutOfLineValues } from '../../src/store/memory/apart-values.ts'
 import { Prng } from '../support/prng.ts'
 
 const MEGABYTE = 2 ** 20
@@ -15,13 +15,13 @@ interface Value {
   readonly length: number
 }
 
-class Shelf {
-  readonly apart = new ApartValues()
+class Fixture {
+  readonly apart = new OutOfLineValues()
   values: Value[] = []
   #count = 0
 
   add(length: number): void {
-    const handle = this.apart.take(length)
+    const handle = this.apart.allocate(length)
     const mark = this.#count++ % 251
     this.apart.bufferOf(handle).fill(mark, 0, length)
     this.values.push({ handle, length, mark })
@@ -30,7 +30,7 @@ class Shelf {
   /** Frees all values except every `step`-th. */
   thin(step: number): void {
     const isKept = (_: Value, i: number): boolean => i % step === 0
-    for (const [i, value] of this.values.entries()) if (!isKept(value, i)) this.apart.give(value.handle)
+    for (const [i, value] of this.values.entries()) if (!isKept(value, i)) this.apart.free(value.handle)
     this.values = this.values.filter(isKept)
   }
 
@@ -52,46 +52,46 @@ class Shelf {
 
 test('values of all lengths never overlap, and are intact after they were moved', () => {
   const random = new Prng(1)
-  const shelf = new Shelf()
+  const fixture = new Fixture()
   for (let round = 0; round < 4; round++) {
     for (let i = 0; i < 400; i++)
-      shelf.add(random.chance(0.01) ? 5 * MEGABYTE : random.between(30_000, random.pick([40_000, 900_000])))
-    shelf.thin(round % 2 === 0 ? 9 : 3)
+      fixture.add(random.chance(0.01) ? 5 * MEGABYTE : random.between(30_000, random.pick([40_000, 900_000])))
+    fixture.thin(round % 2 === 0 ? 9 : 3)
     const { moved } = stats
-    shelf.evacuate()
+    fixture.evacuate()
     assert.ok(stats.moved > moved, `round ${round}: something moves`)
-    shelf.check()
+    fixture.check()
   }
-  for (const { handle } of shelf.values) shelf.apart.give(handle)
-  assert.equal(shelf.apart.pages.takenCount, 0)
+  for (const { handle } of fixture.values) fixture.apart.free(handle)
+  assert.equal(fixture.apart.pages.allocatedCount, 0)
 })
 
 test('a resized value keeps the bytes that fit', () => {
-  const shelf = new Shelf()
-  shelf.add(100_000)
-  const [{ handle, mark }] = shelf.values as [Value]
+  const fixture = new Fixture()
+  fixture.add(100_000)
+  const [{ handle, mark }] = fixture.values as [Value]
   for (const length of [5 * MEGABYTE, 60_000, 300_000]) {
-    shelf.apart.reallocate(handle, length)
-    shelf.apart.setLength(handle, length)
-    assert.ok(shelf.apart.bufferOf(handle).length >= length)
-    assert.ok(shelf.apart.bufferOf(handle).subarray(0, 60_000).equals(Buffer.alloc(60_000, mark)))
+    fixture.apart.reallocate(handle, length)
+    fixture.apart.setLength(handle, length)
+    assert.ok(fixture.apart.bufferOf(handle).length >= length)
+    assert.ok(fixture.apart.bufferOf(handle).subarray(0, 60_000).equals(Buffer.alloc(60_000, mark)))
   }
 })
 
 test('sparsely used memory is freed, as is all free memory that stays idle between two checks', () => {
-  const shelf = new Shelf()
-  const { pages } = shelf.apart
-  for (let i = 0; i < 1000; i++) shelf.add(250_000)
+  const fixture = new Fixture()
+  const { pages } = fixture.apart
+  for (let i = 0; i < 1000; i++) fixture.add(250_000)
   const full = pages.reservedBytes
-  shelf.thin(20)
-  shelf.evacuate()
+  fixture.thin(20)
+  fixture.evacuate()
   assert.ok(pages.reservedBytes <= full / 3, `${pages.reservedBytes} of ${full}`)
-  shelf.check()
-  for (const { handle } of shelf.values) shelf.apart.give(handle)
+  fixture.check()
+  for (const { handle } of fixture.values) fixture.apart.free(handle)
   pages.dropIdle()
   assert.notEqual(pages.reservedBytes, 0)
   // Allocated and freed: the memory counts as used.
-  shelf.apart.give(shelf.apart.take(50_000))
+  fixture.apart.free(fixture.apart.allocate(50_000))
   pages.dropIdle()
   assert.notEqual(pages.reservedBytes, 0)
   pages.dropIdle()

@@ -175,7 +175,7 @@ test('the emptiest pages are set aside, as many as fit into the free cells of th
   for (const [i, refs] of pages.entries())
     for (const ref of refs.splice(cellsPerPage * (1 - i / 8))) arena.free(ref)
   const sparse: number[] = []
-  arena.setSparseAside(classOf(64), 100, sparse)
+  arena.markSparsePages(classOf(64), 100, sparse)
   assert.deepEqual(
     sparse,
     [7, 6, 5].map((i) => pageOf(pages[i]![0]!)),
@@ -190,10 +190,10 @@ test('a page set aside gets no new cells, lists its live ones, and is released w
   const live = new Set(refs)
   for (const ref of refs) if (prng.chance(0.5) && live.delete(ref)) arena.free(ref)
   const sparse: number[] = []
-  arena.setSparseAside(classOf(48), 100, sparse)
+  arena.markSparsePages(classOf(48), 100, sparse)
   const page = sparse[0]!
   const within = (ref: number): boolean => pageOf(ref) === page
-  assert.equal(arena.isAside(page), true)
+  assert.equal(arena.isEvacuating(page), true)
   for (let i = 0; i < 9000; i++) {
     const ref = arena.allocate(48)
     assert.ok(!sparse.includes(pageOf(ref)) && !live.has(ref))
@@ -207,10 +207,10 @@ test('a page set aside gets no new cells, lists its live ones, and is released w
   assert.equal(fromSecond, count - 1)
   const pagesBefore = arena.pagesInUse
   for (const ref of cells.subarray(0, count)) {
-    assert.ok(arena.isLeaving(ref))
+    assert.ok(arena.needsRelocation(ref))
     arena.free(ref)
   }
-  assert.equal(arena.isAside(page), false)
+  assert.equal(arena.isEvacuating(page), false)
   assert.equal(arena.pagesInUse, pagesBefore - 1)
   assert.equal(within(arena.allocate(1000)), true)
 })
@@ -220,10 +220,10 @@ test('a page that was put back is used again, whether it is full or not', () => 
   const refs = Array.from({ length: 512 }, () => arena.allocate(1024))
   for (const [i, ref] of refs.entries()) if (i % 4 !== 0) arena.free(ref)
   const sparse: number[] = []
-  arena.setSparseAside(classOf(1024), 100, sparse)
+  arena.markSparsePages(classOf(1024), 100, sparse)
   assert.equal(sparse.length, 3)
-  arena.putBack(sparse)
-  assert.ok(sparse.every((page) => !arena.isAside(page)))
+  arena.cancelEvacuation(sparse)
+  assert.ok(sparse.every((page) => !arena.isEvacuating(page)))
   const pages = arena.pagesInUse
   for (let i = 0; i < 384; i++) arena.allocate(1024)
   assert.equal(arena.pagesInUse, pages)
@@ -233,7 +233,7 @@ test('the only page of a class with free cells is not set aside, because its cel
   const arena = new Arena()
   arena.allocate(64)
   const sparse: number[] = []
-  arena.setSparseAside(classOf(64), 100, sparse)
+  arena.markSparsePages(classOf(64), 100, sparse)
   assert.deepEqual(sparse, [])
 })
 
@@ -269,17 +269,17 @@ test('sparse segments are emptied and freed, whether their pages are full, half 
   cells = cells.filter(isKept)
   runs = runs.filter((_, i) => i % 8 === 0)
   const aside: number[] = []
-  arena.setSegmentsAside(aside)
+  arena.markSparseSegments(aside)
   assert.ok(aside.length > 0)
-  cells = cells.map((cell) => (arena.isLeaving(cell.ref) ? { ...cell, ref: arena.move(cell.ref) } : cell))
+  cells = cells.map((cell) => (arena.needsRelocation(cell.ref) ? { ...cell, ref: arena.move(cell.ref) } : cell))
   runs = runs.map((run) => {
-    if (!arena.isLeaving(run.ref)) return run
+    if (!arena.needsRelocation(run.ref)) return run
     const moved = { ...run, ref: arena.allocateRun(run.bytes) }
     fill(arena, moved)
     arena.freeRun(run.ref, run.bytes)
     return moved
   })
-  assert.ok(aside.every((page) => !arena.isAside(page)))
+  assert.ok(aside.every((page) => !arena.isEvacuating(page)))
   assert.ok(arena.pages.reservedBytes < reserved / 3, `${arena.pages.reservedBytes} of ${reserved}`)
   for (const cell of [...cells, ...runs]) checkContent(arena, cell)
   for (const { ref } of cells) arena.free(ref)

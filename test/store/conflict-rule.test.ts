@@ -3,7 +3,7 @@ import test from 'node:test'
 import {
   type Decision,
   decide,
-  type Here,
+  type LocalState,
   type Incoming,
   RECONCILIATION,
   supersedes,
@@ -11,7 +11,7 @@ import {
 import { Prng } from '../support/prng.ts'
 
 const INCOMING: readonly Incoming[] = ['put', 'remove', 'run', 'expire']
-const HERE: readonly Here[] = ['nothing', 'entry', 'tombstone']
+const HERE: readonly LocalState[] = ['nothing', 'entry', 'tombstone']
 const VERSIONS = [1, 2, 3, 4]
 const TERMS = [7, 8]
 
@@ -42,7 +42,7 @@ function expected(
   doesFit: boolean,
   isNewer: boolean,
   isSame: boolean,
-  here: Here,
+  here: LocalState,
 ): Decision {
   if (isSame) return incoming === 'remove' && here === 'entry' ? 'apply' : 'done'
   if (!isNewer) return 'ahead'
@@ -111,7 +111,7 @@ test('writes and removals of one key have the same result in any order', () => {
     }))
     const ends = [0, 1, 2].map(() => {
       const order = writes.concat(writes).sort(() => random.fraction() - 0.5)
-      let [here, version, term]: [Here, number, number] = ['nothing', 0, 0]
+      let [here, version, term]: [LocalState, number, number] = ['nothing', 0, 0]
       for (const write of order) {
         if (decide(write.incoming, 0, 0, write.version, write.term, here, version, term) !== 'apply') continue
         here = write.incoming === 'put' ? 'entry' : 'tombstone'

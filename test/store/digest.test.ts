@@ -6,13 +6,13 @@ import { SlotDigest } from '../../src/store/slot-digest.ts'
 import { Prng } from '../support/prng.ts'
 
 /** The header of an entry, as far as the digest reads it. */
-const words = new Uint32Array(6)
-const doubles = new Float64Array(words.buffer)
+const args = new Uint32Array(6)
+const doubles = new Float64Array(args.buffer)
 
 function headOf(version: number, term: number): Uint32Array {
   doubles[0] = version
-  words[4] = term
-  return words
+  args[4] = term
+  return args
 }
 
 function add(digest: SlotDigest, slot: number, version: number, term: number): void {

@@ -94,7 +94,7 @@ test('random changes match a Map, including binary names and large elements, and
   for (const name of names) if (world.find(name) !== 0) table.remove(world.find(name))
   assert.equal(world.arena.usedBytes, 0)
   assert.equal(world.index.arena.usedBytes, 0)
-  assert.equal(table.apartBytes, 0)
+  assert.equal(table.outOfLineBytes, 0)
   assert.equal(table.cellBytes, 0)
 })
 
@@ -131,11 +131,11 @@ test('releasing a table frees its index and its inline and out-of-line elements'
   for (let i = 0; i < 5000; i++)
     world.insert(Buffer.from(`m${i}`), Buffer.alloc(i % 500 === 0 ? 50_000 : 9), 0)
   assert.equal(
-    world.table.apartBytes,
+    world.table.outOfLineBytes,
     10 * 50_000 + Buffer.from('m0m500m1000m1500m2000m2500m3000m3500m4000m4500').length,
   )
   world.table.release()
   assert.equal(world.arena.usedBytes, 0)
   assert.equal(world.index.arena.usedBytes, 0)
-  assert.equal(world.table.apartBytes, 0)
+  assert.equal(world.table.outOfLineBytes, 0)
 })

@@ -6,7 +6,7 @@ import { Keyspace } from '../../src/store/keyspace.ts'
 import { Prng } from '../support/prng.ts'
 
 const START_MS = 1_800_000_000_000
-const EVER_US = 1e12
+const UNLIMITED_US = 1e12
 
 class World {
   readonly prng: Prng
@@ -37,11 +37,11 @@ class World {
 test('a cycle with enough time removes all expired keys, and no others', () => {
   const world = new World(1)
   for (let i = 0; i < 20_000; i++) world.set(`key:${i}`, i % 4 === 0 ? 0 : START_MS + (i % 4) * 1000)
-  assert.equal(world.cycle.run(START_MS + 999, EVER_US), 0)
-  assert.equal(world.cycle.run(START_MS + 1000, EVER_US), 5000)
+  assert.equal(world.cycle.run(START_MS + 999, UNLIMITED_US), 0)
+  assert.equal(world.cycle.run(START_MS + 1000, UNLIMITED_US), 5000)
   assert.equal(world.space.keyCount[0], 15_000)
-  assert.equal(world.cycle.run(START_MS + 1000, EVER_US), 0)
-  assert.equal(world.cycle.run(START_MS + 3000, EVER_US), 10_000)
+  assert.equal(world.cycle.run(START_MS + 1000, UNLIMITED_US), 0)
+  assert.equal(world.cycle.run(START_MS + 3000, UNLIMITED_US), 10_000)
   assert.equal(world.space.keyCount[0], 5000)
   assert.equal(world.space.expiries.perDatabase[0], 0)
   assert.equal(world.space.stats.expired, 15_000)
@@ -76,15 +76,15 @@ test('a very large slot is processed over several cycles', () => {
   }
   assert.ok(cycles > 3)
   world.usPerReading = 0
-  assert.equal(world.cycle.run(START_MS + 2000, EVER_US), 15_000)
+  assert.equal(world.cycle.run(START_MS + 2000, UNLIMITED_US), 15_000)
 })
 
 test('a cycle without expired keys does not read the clock', () => {
   const world = new World(4)
   for (let i = 0; i < 1000; i++) world.set(`key:${i}`, START_MS + 1_000_000)
-  world.cycle.run(START_MS, EVER_US)
+  world.cycle.run(START_MS, UNLIMITED_US)
   assert.equal(world.readings, 0)
-  world.cycle.run(START_MS + 1_000_000, EVER_US)
+  world.cycle.run(START_MS + 1_000_000, UNLIMITED_US)
   assert.equal(world.space.keyCount[0], 0)
 })
 
@@ -130,8 +130,8 @@ function checkAfterFullCycle(world: World, model: Map<string, number>, nowMs: nu
   const { space, cycle } = world
   world.usPerReading = 0
   // The first run ends a scan that began earlier, the second one sees every slot from its start.
-  cycle.run(nowMs, EVER_US)
-  cycle.run(nowMs, EVER_US)
+  cycle.run(nowMs, UNLIMITED_US)
+  cycle.run(nowMs, UNLIMITED_US)
   for (const [key, expiryMs] of model) if (expiryMs !== 0 && expiryMs <= nowMs) model.delete(key)
   assert.equal(space.keyCount[0], model.size)
   let expiring = 0
@@ -161,8 +161,8 @@ test('the cycle tolerates a flush of the keyspace in the middle of a scan', () =
   world.space.clear(-1)
   for (let i = 0; i < 3000; i++) world.set(`{slot}:${i}`, START_MS + 40)
   world.usPerReading = 0
-  world.cycle.run(START_MS + 30, EVER_US)
+  world.cycle.run(START_MS + 30, UNLIMITED_US)
   assert.equal(world.space.keyCount[0], 3000)
-  world.cycle.run(START_MS + 50, EVER_US)
+  world.cycle.run(START_MS + 50, UNLIMITED_US)
   assert.equal(world.space.keyCount[0], 0)
 })

@@ -149,9 +149,9 @@ test('a scan visits every pair once in ascending hash order, for any batch size'
     // Few distinct hashes, so that many pairs share one.
     for (let ref = 1; ref <= count; ref++)
       pair.insert(Math.imul(prng.below(count) + 1, 0x9e3779b1) >>> 0 || 1, ref)
-    for (const portion of [1, 10, 100, 5000, 1_000_000]) {
-      if (portion === 1 && count > 3073) continue
-      const seen = pair.walkAll(portion)
+    for (const batch of [1, 10, 100, 5000, 1_000_000]) {
+      if (batch === 1 && count > 3073) continue
+      const seen = pair.walkAll(batch)
       assert.equal(seen.size, count)
       assert.ok([...seen.values()].every((times) => times === 1))
     }
@@ -218,7 +218,7 @@ test('a table that was large takes no more memory than a small one once it is sm
  * Samples many times and returns Pearson's chi-squared statistic divided by its expectation (about 1 if sampling is
  * uniform).
  */
-function unfairness(pair: Pair, prng: Prng, drawsPerPair: number): number {
+function reducedChiSquared(pair: Pair, prng: Prng, drawsPerPair: number): number {
   const times = new Map<number, number>()
   for (let i = 0; i < pair.model.size * drawsPerPair; i++) {
     const ref = pair.index.sample(pair.table, prng.bits())
@@ -235,13 +235,13 @@ test('sampling returns every pair with about the same probability, in small, lar
   for (const count of [1, 2, 7, 100, 2000]) {
     const pair = new Pair()
     for (let ref = 1; ref <= count; ref++) pair.insert(anyHash(prng), ref)
-    assert.ok(unfairness(pair, prng, 100) < (count > 50 ? 1.3 : 2.5))
+    assert.ok(reducedChiSquared(pair, prng, 100) < (count > 50 ? 1.3 : 2.5))
   }
   const large = new Pair()
   for (let ref = 1; ref <= 30_000; ref++) large.insert(anyHash(prng), ref)
-  assert.ok(unfairness(large, prng, 20) < 1.5)
+  assert.ok(reducedChiSquared(large, prng, 20) < 1.5)
   for (let ref = 31; ref <= 30_000; ref++) large.remove(ref)
-  assert.ok(unfairness(large, prng, 200) < 2.5)
+  assert.ok(reducedChiSquared(large, prng, 200) < 2.5)
 })
 
 test('an empty table returns nothing for sample, seek and scan', () => {
@@ -291,7 +291,7 @@ test('incrementally draining a table yields each ref once, even if its regions m
   const { index, table } = pair
   const prng = new Prng(5)
   for (let ref = 1; ref <= 20_000; ref++) pair.insert(prng.bits() | 0 || 1, ref)
-  index.arena.isLeaving = () => true
+  index.arena.needsRelocation = () => true
   const visit = (ref: number): void => assert.ok(pair.model.delete(ref))
   while (pair.model.size > 0) {
     const expected = Math.min(700, pair.model.size)

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { hashOf, hashSecret, placeAll, SLOT_COUNT, slotOf } from '../../src/store/index/hash-slot.ts'
+import { hashOf, hashSecret, hashKeys, SLOT_COUNT, slotOf } from '../../src/store/index/hash-slot.ts'
 import { Prng } from '../support/prng.ts'
 
 const slot = (key: Uint8Array): number => slotOf(key, 0, key.length)
@@ -44,7 +44,7 @@ test('the hash is HalfSipHash-1-3', () => {
 })
 
 /** Pearson's statistic of hashes over 4096 buckets, divided by its expectation: about 1 for good hashes. */
-function unevenness(hashes: readonly number[], bucketOf: (hash: number) => number): number {
+function reducedChiSquared(hashes: readonly number[], bucketOf: (hash: number) => number): number {
   const buckets = new Float64Array(4096)
   for (const hash of hashes) buckets[bucketOf(hash)]!++
   const expected = hashes.length / buckets.length
@@ -86,7 +86,7 @@ for (const [name, keyOf] of Object.entries(SHAPES)) {
       // 100,000 random hashes of 32 bits have about one collision.
       assert.ok(new Set(hashes).size > COUNT - 20, `${COUNT - new Set(hashes).size} collisions, seed ${seed}`)
       for (const shift of [0, 10, 20]) {
-        const found = unevenness(hashes, (hash) => (hash >>> shift) & 4095)
+        const found = reducedChiSquared(hashes, (hash) => (hash >>> shift) & 4095)
         assert.ok(found < 1.3, `${found} at bit ${shift}, seed ${seed}`)
       }
     }
@@ -133,7 +133,7 @@ test('keys hashed together have the same slots and hashes as one by one', () => 
       at += prng.below(50)
       places.ends[i] = at
     }
-    placeAll(secret, bytes, new DataView(bytes.buffer, bytes.byteOffset, bytes.length), places, count)
+    hashKeys(secret, bytes, new DataView(bytes.buffer, bytes.byteOffset, bytes.length), places, count)
     for (let i = 0; i < count; i++) {
       const [start, end] = [places.starts[i]!, places.ends[i]!]
       assert.equal(places.slots[i], slotOf(bytes, start, end), bytes.subarray(start, end).toString('hex'))

@@ -105,8 +105,8 @@ test('a prefix has a slot only if every key with that prefix maps to it', () => 
 test('key-groups takes presets, patterns or nothing, refuses bad patterns, and cannot change at run time', () => {
   const load = (text: string) =>
     loadConfig({ argv: ['--key-groups', text], environment: {}, readFile: () => '' })
-  assert.deepEqual(groupPatterns(load('cart:* presets').config.words('key-groups')), ['cart:*', ...PRESETS])
-  assert.deepEqual(load('').config.words('key-groups'), [])
+  assert.deepEqual(groupPatterns(load('cart:* presets').config.list('key-groups')), ['cart:*', ...PRESETS])
+  assert.deepEqual(load('').config.list('key-groups'), [])
   for (const text of ['*:a', 'a**', '{a}*', 'é*', 'a'.repeat(65), 'a '.repeat(33)])
     assert.match(load(text).errors.join(), /key-groups/, text)
   assert.match(load('').config.set('key-groups', 'a:*')!, /immutable/)

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { STORAGE_APART, TYPE_STRING } from '../../src/store/entry.ts'
+import { STORAGE_OUT_OF_LINE, TYPE_STRING } from '../../src/store/entry.ts'
 import { hashSecret } from '../../src/store/index/hash-slot.ts'
 import { Keyspace } from '../../src/store/keyspace.ts'
 import { sized } from '../support/thorough.ts'
@@ -103,7 +103,7 @@ test('keys and values too large for a cell are stored out of line, with any byte
   assert.equal(get(space, ''), 'empty key')
   assert.equal(get(space, '__proto__'), longValue)
   const k = Buffer.from('__proto__')
-  assert.equal(space.entries.storageOf(space.peek(0, k, 0, k.length)), STORAGE_APART)
+  assert.equal(space.entries.storageOf(space.peek(0, k, 0, k.length)), STORAGE_OUT_OF_LINE)
   set(space, '__proto__', 'tiny')
   assert.equal(get(space, '__proto__'), 'tiny')
   for (const key of [longKey, `${longKey}x`, '', '__proto__']) remove(space, key)

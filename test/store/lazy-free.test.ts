@@ -30,7 +30,7 @@ function add(space: Keyspace, name: string, isSorted: boolean, count = COUNT): n
     else plain.table.insert(member, 0, member.length, NOTHING, 0, 0, 0)
   }
   const ref = space.create(0, TYPE_SET, key, 0, key.length, 0)
-  const made = space.becomeObject(ref, isSorted ? sorted : plain)
+  const made = space.convertToObject(ref, isSorted ? sorted : plain)
   space.changed(made)
   return made
 }
@@ -92,6 +92,6 @@ test('when memory is full, removed collections are freed before anything is evic
   space.remove(add(space, 'removed', false))
   add(space, 'kept', false, 2000)
   eviction.settings.maxmemoryBytes = space.usedBytes() - 500_000
-  while (eviction.isOverLimit()) assert.equal(eviction.makeRoom(), true)
+  while (eviction.isOverLimit()) assert.equal(eviction.reclaimMemory(), true)
   assert.notEqual(space.peek(0, Buffer.from('kept'), 0, 4), 0)
 })

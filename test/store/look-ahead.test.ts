@@ -7,7 +7,7 @@ import { removeElement } from '../../src/store/collections/elements.ts'
 import { tableOf } from '../../src/store/collections/large-table.ts'
 import { HEADER_BYTES, TYPE_SET } from '../../src/store/entry.ts'
 import { hashOf, slotOf } from '../../src/store/index/hash-slot.ts'
-import { EXPECTED_SPANS_MAX, HOT_SCANS_MAX, TURNS_WITHOUT_SCAN } from '../../src/store/index/look-ahead.ts'
+import { EXPECTED_SPANS_MAX, HOT_SCANS_MAX, BATCHES_WITHOUT_SCAN } from '../../src/store/index/look-ahead.ts'
 import { Keyspace } from '../../src/store/keyspace.ts'
 import { setAdd, setHas } from '../../src/store/sets/set.ts'
 
@@ -50,31 +50,31 @@ test('slot and hash are correct whether or not the key was prefetched', () => {
   const requests = laidOut(keys)
   const { bytes, starts, ends } = requests
   const check = (start: number, end: number) => {
-    space.ahead.place(bytes, start, end)
-    assert.equal(space.ahead.slot, slotOf(bytes, start, end))
-    assert.equal(space.ahead.hash, hashOf(SECRET, bytes, start, end))
+    space.lookAhead.hashKey(bytes, start, end)
+    assert.equal(space.lookAhead.slot, slotOf(bytes, start, end))
+    assert.equal(space.lookAhead.hash, hashOf(SECRET, bytes, start, end))
   }
-  space.ahead.expect(requests)
+  space.lookAhead.expect(requests)
   for (let i = 0; i < keys.length; i += 2) check(starts[i]!, ends[i]!)
   check(starts[1]!, ends[1]!)
   check(starts[30]!, ends[30]! - 1)
   check(starts[31]! + 1, ends[31]!)
-  space.ahead.forget()
+  space.lookAhead.forget()
   bytes.write('other', starts[32]!)
   for (let i = 0; i < keys.length; i++) check(starts[i]!, ends[i]!)
 })
 
 test('the keys of one request are prefetched up to the capacity limit', () => {
   const space = filled(10_000)
-  const words = Args.from('MSET', ...Array.from({ length: 400 }, (_, i) => `key:${i * 7}`))
-  const { bytes, ends, starts } = words
+  const args = Args.from('MSET', ...Array.from({ length: 400 }, (_, i) => `key:${i * 7}`))
+  const { bytes, ends, starts } = args
   for (const step of [1, 2]) {
-    space.ahead.expectKeys(words, step)
-    assert.equal(space.ahead.keys.count, EXPECTED_SPANS_MAX)
-    for (let i = 1; i < words.count; i++) {
-      space.ahead.place(bytes, starts[i]!, ends[i]!)
-      assert.equal(space.ahead.slot, slotOf(bytes, starts[i]!, ends[i]!))
-      assert.equal(space.ahead.hash, hashOf(SECRET, bytes, starts[i]!, ends[i]!))
+    space.lookAhead.expectKeys(args, step)
+    assert.equal(space.lookAhead.keys.count, EXPECTED_SPANS_MAX)
+    for (let i = 1; i < args.count; i++) {
+      space.lookAhead.hashKey(bytes, starts[i]!, ends[i]!)
+      assert.equal(space.lookAhead.slot, slotOf(bytes, starts[i]!, ends[i]!))
+      assert.equal(space.lookAhead.hash, hashOf(SECRET, bytes, starts[i]!, ends[i]!))
     }
   }
 })
@@ -83,7 +83,7 @@ test('a prefetched key that has since been removed, created or moved is found in
   const space = filled(10_000)
   const requests = laidOut(['key:1', 'key:2', 'new', 'key:3'])
   const { bytes, starts, ends } = requests
-  space.ahead.expect(requests)
+  space.lookAhead.expect(requests)
   const find = (i: number) => space.lookupRead(0, bytes, starts[i]!, ends[i]!)
   space.remove(find(0))
   assert.equal(find(0), 0)
@@ -106,7 +106,7 @@ test('a prefetched key is found in a slot with a directory of tables', () => {
   }
   const requests = laidOut(['{one}5', '{one}19999', '{one}x'])
   const { bytes, starts, ends } = requests
-  space.ahead.expect(requests)
+  space.lookAhead.expect(requests)
   assert.notEqual(space.lookupRead(0, bytes, starts[0]!, ends[0]!), 0)
   assert.notEqual(space.lookupRead(0, bytes, starts[1]!, ends[1]!), 0)
   assert.equal(space.lookupRead(0, bytes, starts[2]!, ends[2]!), 0)
@@ -130,7 +130,7 @@ test('prefetched members of a large set are found in their current state, even i
   const requests = laidOut(names.map((name) => `set ${name}`))
   const { bytes, nextStarts, nextEnds } = requests
   const has = (i: number) => setHas(space, ref, bytes, nextStarts[i]!, nextEnds[i]!)
-  space.ahead.expect(requests)
+  space.lookAhead.expect(requests)
   assert.equal(has(0), true)
   removeElement(space, ref, bytes, nextStarts[1]!, nextEnds[1]!)
   assert.equal(has(1), false)
@@ -144,13 +144,13 @@ test('prefetched members of a large set are found in their current state, even i
 test('most request batches on one or two hot keys skip the scan, and all other batches are scanned', () => {
   const space = filled(10_000)
   addSet(space, 'set', 1000)
-  const turns = 10 * (1 + TURNS_WITHOUT_SCAN)
+  const turns = 10 * (1 + BATCHES_WITHOUT_SCAN)
   /** The clients take turns. Returns the number of scans. */
   const scansOf = (...clients: readonly (readonly string[])[]): number => {
     let scans = 0
     for (let turn = 0; turn < turns; turn++) {
-      if (!space.ahead.wantsScan()) continue
-      space.ahead.expect(laidOut(clients[turn % clients.length]!))
+      if (!space.lookAhead.shouldScan()) continue
+      space.lookAhead.expect(laidOut(clients[turn % clients.length]!))
       scans++
     }
     return scans
@@ -161,7 +161,7 @@ test('most request batches on one or two hot keys skip the scan, and all other b
   assert.equal(scansOf(['set member:1', 'set member:2']), turns)
   assert.equal(scansOf(hot, hot, many), turns)
   assert.equal(scansOf(hot), HOT_SCANS_MAX + 10)
-  assert.ok(scansOf(many) >= turns - TURNS_WITHOUT_SCAN)
+  assert.ok(scansOf(many) >= turns - BATCHES_WITHOUT_SCAN)
 })
 
 test("a member's hash is correct even if it is read out of order or its bytes have changed", () => {
@@ -170,11 +170,11 @@ test("a member's hash is correct even if it is read out of order or its bytes ha
   const requests = laidOut(['set member:1', 'set member:2', 'set', 'set member:3', 'other member:4'])
   const { bytes, nextStarts, nextEnds } = requests
   const check = (start: number, end: number) =>
-    assert.equal(space.ahead.hashOfName(bytes, start, end), hashOf(SECRET, bytes, start, end))
-  space.ahead.expect(requests)
+    assert.equal(space.lookAhead.hashOfName(bytes, start, end), hashOf(SECRET, bytes, start, end))
+  space.lookAhead.expect(requests)
   for (const i of [0, 1, 3, 4, 0]) check(nextStarts[i]!, nextEnds[i]!)
   check(nextStarts[0]!, nextEnds[0]! - 1)
-  space.ahead.forget()
+  space.lookAhead.forget()
   bytes.write('x', nextStarts[1]!)
   for (const i of [0, 1, 3]) check(nextStarts[i]!, nextEnds[i]!)
 })
@@ -187,9 +187,9 @@ test('every byte of a key is compared with its cell, whether or not the key was 
     for (let changed = -1; changed < length; changed++) {
       const chunk = laidOut(['a', key.toString('latin1')])
       if (changed !== -1) chunk.bytes[1 + changed] = 0x7e
-      const isInCell = (): boolean => space.ahead.isInCell(ref, HEADER_BYTES, chunk.bytes, 1, 1 + length)
+      const isInCell = (): boolean => space.lookAhead.isInCell(ref, HEADER_BYTES, chunk.bytes, 1, 1 + length)
       assert.equal(isInCell(), changed === -1, `byte ${changed} of ${length}`)
-      space.ahead.expect(chunk)
+      space.lookAhead.expect(chunk)
       assert.equal(isInCell(), changed === -1, `expected byte ${changed} of ${length}`)
     }
   }

@@ -76,7 +76,7 @@ test('the fast path does nothing if the key or its slot needs the normal path', 
   const flushed = freshSpace()
   flushed.tombstones!.onFlush(3, VERSION)
   const watched = freshSpace()
-  watched.attention = 1
+  watched.watcherCount = 1
   for (const space of [held, removed, flushed, watched]) {
     const before = [space.changes, space.keyCount[3], ...space.digest.sums]
     assert.equal(bear(space, 'name', value), false)

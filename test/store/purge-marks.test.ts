@@ -57,7 +57,7 @@ test('after a rollback, a slot has no mark until it catches up again', () => {
 
 test('a node that deliberately drops keys has no marks', () => {
   const marks = purged()
-  marks.switchOff()
+  marks.disable()
   marks.adopt(SLOT, at(20), 3)
   assert.equal(marks.covers(SLOT, at(0), 1), false)
 })

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { SlotDraw } from '../../src/store/eviction/eviction.ts'
+import { SlotSampler } from '../../src/store/eviction/eviction.ts'
 import { SLOT_COUNT } from '../../src/store/index/hash-slot.ts'
 import { Prng } from '../support/prng.ts'
 
 test('no slot is sampled from an empty store', () => {
   assert.equal(
-    new SlotDraw(() => 0).draw(() => 1),
+    new SlotSampler(() => 0).draw(() => 1),
     -1,
   )
 })
@@ -18,7 +18,7 @@ test('slots are sampled in proportion to their key counts, including the first a
     [77, 6],
     [SLOT_COUNT - 1, 3],
   ])
-  const slots = new SlotDraw((slot) => counts.get(slot) ?? 0)
+  const slots = new SlotSampler((slot) => counts.get(slot) ?? 0)
   const times = new Map<number, number>()
   for (let i = 0; i < 20_000; i++) {
     const slot = slots.draw(() => prng.bits())
@@ -36,7 +36,7 @@ test('removals since the last count make no slot more likely than its share', ()
   for (let round = 0; round < rounds; round++) {
     // One slot with 3000 keys and 1000 slots with one; then half of all entries are removed evenly.
     let left = 1
-    const slots = new SlotDraw((slot) =>
+    const slots = new SlotSampler((slot) =>
       slot === 5 ? 3000 * left : slot > 15_000 && slot <= 15_000 + 1000 * left ? 1 : 0,
     )
     slots.draw(() => prng.bits())
@@ -50,7 +50,7 @@ test('removals since the last count make no slot more likely than its share', ()
 test('if all counted slots are empty, the keys are counted again', () => {
   const prng = new Prng(3)
   let full = 10
-  const slots = new SlotDraw((slot) => (slot === full ? 5 : 0))
+  const slots = new SlotSampler((slot) => (slot === full ? 5 : 0))
   assert.equal(
     slots.draw(() => prng.bits()),
     10,

@@ -8,7 +8,7 @@ import { Arena } from '../../src/store/memory/arena.ts'
 import { IdTable } from '../../src/store/streams/id-table.ts'
 import { Stream, StreamCursor } from '../../src/store/streams/stream.ts'
 import { LOWEST_ID, StreamId } from '../../src/store/streams/stream-id.ts'
-import { Trimming } from '../../src/store/streams/stream-layout.ts'
+import { TrimRequest } from '../../src/store/streams/stream-layout.ts'
 import { Prng, seedOfRun } from '../support/prng.ts'
 import { seeded } from '../support/seeded.ts'
 
@@ -42,7 +42,7 @@ seeded('a stream holds the same entries as an array', [seedOfRun()], (seed) => {
   const { nodes } = stream
   const emptyBytes = stream.bytes
   const cursor = new StreamCursor()
-  const trimming = new Trimming()
+  const trimming = new TrimRequest()
   trimming.strategy = 'minid'
   let model: { id: bigint; words: string[] }[] = []
   let last = 0n
@@ -52,9 +52,9 @@ seeded('a stream holds the same entries as an array', [seedOfRun()], (seed) => {
     const near = (random.pick(model)?.id ?? 1n) + BigInt(random.between(-1, 1))
     if (random.chance(0.6)) {
       last += random.pick([1n, 300n, LOW, WORD - 1n, WORD, (WORD * LOW) / 3n])
-      const words = random.chance(0.7) ? ['f', word(), '42', word()] : [word(), word()]
-      stream.append(idOf(last), Args.from(...words), 0, random.chance(0.1))
-      model.push({ id: last, words })
+      const args = random.chance(0.7) ? ['f', word(), '42', word()] : [word(), word()]
+      stream.append(idOf(last), Args.from(...args), 0, random.chance(0.1))
+      model.push({ id: last, words: args })
     } else if (random.chance(0.98)) {
       assert.equal(
         stream.delete(idOf(near)),
@@ -72,11 +72,11 @@ seeded('a stream holds the same entries as an array', [seedOfRun()], (seed) => {
       ? model.filter(({ id }) => id >= near)
       : model.filter(({ id }) => id <= near).reverse()
     let has = isUp ? cursor.seekUp(nodes, idOf(near)) : cursor.seekDown(nodes, idOf(near))
-    for (const { id, words } of expected.slice(0, 5)) {
+    for (const { id, words: args } of expected.slice(0, 5)) {
       assert.equal(has && cursor.id.toString(), textOf(id))
       assert.deepEqual(
-        Array.from({ length: cursor.openPairs() * 2 }, (_, i) => cursor.wordAt(i).word().toString('latin1')),
-        words,
+        Array.from({ length: cursor.openPairs() * 2 }, (_, i) => cursor.readerAt(i).readString().toString('latin1')),
+        args,
       )
       has = isUp ? cursor.next(nodes) : cursor.previous(nodes)
     }
@@ -114,7 +114,7 @@ seeded('an id table holds the same rows as a map while it grows and shrinks', [s
 test('a million pending entries take under 80 bytes each, and are freed in steps', () => {
   const stream = new Stream(new Arena())
   const group = stream.setGroup('g', LOWEST_ID, 0)
-  const consumers = ['a', 'b'].map((name) => group.see(name, 0))
+  const consumers = ['a', 'b'].map((name) => group.touchConsumer(name, 0))
   const id = new StreamId()
   for (let i = 0; i < 1_000_000; i++) group.assign(id.set(0, i, 0, 1), consumers[i % 2]!, i, 1)
   assert.ok(stream.bytes + stream.arenaBytes < 80_000_000)

@@ -67,7 +67,7 @@ test('removals and evictions leave tombstones with their new version, expiries l
   assert.equal(store.find('removed'), `${space.newVersion} 7`)
   space.evict(space.peek(0, Buffer.from('evicted'), 0, 7))
   assert.equal(store.find('evicted'), `${space.newVersion} 7`)
-  space.vanish(space.peek(0, Buffer.from('expired'), 0, 7), 'expired')
+  space.removeUnstamped(space.peek(0, Buffer.from('expired'), 0, 7), 'expired')
   assert.equal(store.find('expired'), '')
   assert.equal(store.tombstones.count, 2)
 })
@@ -255,8 +255,8 @@ test('a flush removes every key up to its version, and none after it', () => {
   const flushed = tombstones.flushVersion[0]!
   assert.ok(flushed > before)
   for (const key of ['a', 'b', 'never seen']) {
-    keyState.look(0, Buffer.from(key), 0, key.length)
-    assert.deepEqual([keyState.here, keyState.flushed], ['nothing', flushed])
+    keyState.load(0, Buffer.from(key), 0, key.length)
+    assert.deepEqual([keyState.presence, keyState.flushed], ['nothing', flushed])
     assert.deepEqual([keyState.isOlderThan(flushed, 99), keyState.isOlderThan(flushed + 1, 0)], [false, true])
   }
   store.set('b')

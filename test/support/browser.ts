@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os'
 import { delimiter, join } from 'node:path'
 import type { TestContext } from 'node:test'
 import { type Browser, type BrowserContextOptions, chromium, type Page } from 'playwright-core'
-import type { Place } from './mesh-processes.ts'
+import type { NodeLocation } from './mesh-processes.ts'
 
 const NAMES = ['chromium', 'chromium-browser', 'google-chrome']
 const DEADLINE_MS = 60_000
@@ -16,9 +16,9 @@ const DEADLINE_MS = 60_000
  * Launches a browser that closes with the test and resolves `*.test` to localhost. If Chromium is not installed, skips
  * the test and returns undefined.
  */
-export async function browserFor(context: TestContext, place?: Place): Promise<Browser | undefined> {
-  const folders = (process.env.PATH ?? '').split(delimiter)
-  const executablePath = NAMES.flatMap((name) => folders.map((folder) => join(folder, name))).find(existsSync)
+export async function browserFor(context: TestContext, location?: NodeLocation): Promise<Browser | undefined> {
+  const directories = (process.env.PATH ?? '').split(delimiter)
+  const executablePath = NAMES.flatMap((name) => directories.map((directory) => join(directory, name))).find(existsSync)
   if (executablePath === undefined) return void context.skip('SKIPPED: chromium is not installed')
   const args = [
     '--no-proxy-server',
@@ -27,7 +27,7 @@ export async function browserFor(context: TestContext, place?: Place): Promise<B
     '--host-resolver-rules=MAP *.test 127.0.0.1',
   ]
   const browser = await chromium.launch({
-    executablePath: place ? launcherIn(place, executablePath, context) : executablePath,
+    executablePath: location ? launcherIn(location, executablePath, context) : executablePath,
     args,
   })
   context.after(() => browser.close())
@@ -35,11 +35,11 @@ export async function browserFor(context: TestContext, place?: Place): Promise<B
 }
 
 /** A script that starts the browser in a network namespace. Playwright talks to the browser through a pipe. */
-function launcherIn(place: Place, executable: string, context: TestContext): string {
-  const folder = mkdtempSync(join(tmpdir(), 'hypercache-browser-'))
-  const script = join(folder, 'chromium')
-  context.after(() => rmSync(folder, { recursive: true }))
-  writeFileSync(script, `#!/bin/sh\nexec ${place.launch(executable, []).flat().join(' ')} "$@"\n`, {
+function launcherIn(location: NodeLocation, executable: string, context: TestContext): string {
+  const directory = mkdtempSync(join(tmpdir(), 'hypercache-browser-'))
+  const script = join(directory, 'chromium')
+  context.after(() => rmSync(directory, { recursive: true }))
+  writeFileSync(script, `#!/bin/sh\nexec ${location.launch(executable, []).flat().join(' ')} "$@"\n`, {
     mode: 0o755,
   })
   return script
@@ -77,9 +77,9 @@ export async function lookUp(page: Page, key: string): Promise<{ text: string; v
 
 export async function shownKey(page: Page): Promise<{ text: string; value: string | undefined }> {
   const text = await page.locator('#found:has(h3):not(:has(.waiting))').innerText()
-  const [whole] = await page.locator('pre#value').allTextContents()
+  const [plainValue] = await page.locator('pre#value').allTextContents()
   const rows = await page.evaluate<string[]>(`[...document.querySelectorAll('#value tbody tr')]
     .map(({ cells }) => [...cells].slice(0, -1).map((cell) => cell.textContent).join(' | '))`)
-  const value = whole ?? (rows.length > 0 ? rows.join('\n') : undefined)
+  const value = plainValue ?? (rows.length > 0 ? rows.join('\n') : undefined)
   return { text, value }
 }

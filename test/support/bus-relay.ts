@@ -5,34 +5,34 @@
 import dgram from 'node:dgram'
 import net from 'node:net'
 import { freePort } from './child-server.ts'
-import type { Place } from './mesh-processes.ts'
+import type { NodeLocation } from './mesh-processes.ts'
 
 const HOST = '127.0.0.1'
 
 /** Takes a TCP chunk or a datagram and returns what to forward instead. Each direction of a path gets its own instance. */
-export type Meddler = (bytes: Buffer, kind: 'tcp' | 'udp') => readonly Buffer[]
+export type Interceptor = (bytes: Buffer, kind: 'tcp' | 'udp') => readonly Buffer[]
 
 export class BusRelay {
   readonly #realPorts: readonly number[]
-  readonly #newMeddler: () => Meddler
+  readonly #newInterceptor: () => Interceptor
   /** Keyed by the node's real port. */
   readonly #udp = new Map<number, dgram.Socket>()
   readonly #servers: net.Server[] = []
   readonly #sockets = new Set<net.Socket>()
 
-  private constructor(realPorts: readonly number[], newMeddler: () => Meddler) {
+  private constructor(realPorts: readonly number[], newInterceptor: () => Interceptor) {
     this.#realPorts = realPorts
-    this.#newMeddler = newMeddler
+    this.#newInterceptor = newInterceptor
   }
 
-  static async open(count: number, newMeddler: () => Meddler): Promise<BusRelay> {
+  static async open(count: number, newInterceptor: () => Interceptor): Promise<BusRelay> {
     const ports: number[] = []
     while (ports.length < count) ports.push((await freePort()) + 10_000)
-    return new BusRelay(ports, newMeddler)
+    return new BusRelay(ports, newInterceptor)
   }
 
   /** For `MeshProcesses.start`: the relay takes the usual bus port, and the node listens on another one. */
-  readonly placeOf = (index: number): Place => ({
+  readonly locationOf = (index: number): NodeLocation => ({
     host: HOST,
     launch: (command, argv) => {
       const port = Number(argv[argv.indexOf('--port') + 1]) + 10_000
@@ -43,30 +43,30 @@ export class BusRelay {
   })
 
   close(): void {
-    for (const one of [...this.#udp.values(), ...this.#servers]) one.close()
+    for (const item of [...this.#udp.values(), ...this.#servers]) item.close()
     for (const socket of this.#sockets) socket.destroy()
   }
 
   #listen(port: number, realPort: number): void {
     const udp = dgram.createSocket('udp4').bind(port, HOST)
-    const meddle = this.#newMeddler()
+    const intercept = this.#newInterceptor()
     this.#udp.set(realPort, udp)
     udp.on('message', (bytes, from) => {
-      for (const one of meddle(bytes, 'udp')) (this.#udp.get(from.port) ?? udp).send(one, realPort, HOST)
+      for (const item of intercept(bytes, 'udp')) (this.#udp.get(from.port) ?? udp).send(item, realPort, HOST)
     })
-    const server = net.createServer({ noDelay: true }, (near) => {
-      const far = net.connect({ port: realPort, host: HOST, noDelay: true })
-      this.#pass(near, far)
-      this.#pass(far, near)
+    const server = net.createServer({ noDelay: true }, (inbound) => {
+      const outbound = net.connect({ port: realPort, host: HOST, noDelay: true })
+      this.#pipe(inbound, outbound)
+      this.#pipe(outbound, inbound)
     })
     this.#servers.push(server.listen(port, HOST))
   }
 
-  #pass(from: net.Socket, to: net.Socket): void {
-    const meddle = this.#newMeddler()
+  #pipe(from: net.Socket, to: net.Socket): void {
+    const intercept = this.#newInterceptor()
     this.#sockets.add(from)
     from.on('data', (bytes: Buffer) => {
-      for (const one of meddle(bytes, 'tcp')) to.write(one)
+      for (const item of intercept(bytes, 'tcp')) to.write(item)
     })
     from.on('error', () => {})
     from.on('close', () => this.#sockets.delete(from) && to.end())

@@ -15,7 +15,7 @@ export interface Identity {
   readonly key: string
 }
 
-export interface Wanted {
+export interface CertificateOptions {
   /** The common name. Default: `node`. */
   readonly name?: string
   /** Host names and IPv4 addresses. Default: localhost and 127.0.0.1. */
@@ -40,21 +40,21 @@ export class Authority {
   }
 
   /** Issues a certificate that a server or a client can use. */
-  issue(wanted: Wanted = {}): Identity {
-    return identity(wanted, this.#signer)
+  issue(options: CertificateOptions = {}): Identity {
+    return identity(options, this.#signer)
   }
 }
 
-export function selfSigned(wanted: Wanted = {}): Identity {
-  return identity(wanted, undefined)
+export function selfSigned(options: CertificateOptions = {}): Identity {
+  return identity(options, undefined)
 }
 
 /** Certificate, key and CA files for a node or client, in a temporary directory that is removed on exit. */
 export class CertificateFiles {
-  readonly folder = mkdtempSync(join(rootFolder(), 'tls-'))
-  readonly cert = join(this.folder, 'tls.crt')
-  readonly key = join(this.folder, 'tls.key')
-  readonly ca = join(this.folder, 'ca.crt')
+  readonly directory = mkdtempSync(join(rootDirectory(), 'tls-'))
+  readonly cert = join(this.directory, 'tls.crt')
+  readonly key = join(this.directory, 'tls.key')
+  readonly ca = join(this.directory, 'ca.crt')
   readonly directives = { 'tls-cert-file': this.cert, 'tls-key-file': this.key, 'tls-ca-cert-file': this.ca }
   readonly flags = Object.entries(this.directives).flatMap(([name, path]) => [`--${name}`, path])
 
@@ -75,7 +75,7 @@ export class CertificateFiles {
 
 let root: string | undefined
 
-function rootFolder(): string {
+function rootDirectory(): string {
   if (root === undefined) process.once('exit', () => rmSync(root!, { recursive: true, force: true }))
   root ??= mkdtempSync(join(tmpdir(), 'hypercache-certificates-'))
   return root
@@ -86,28 +86,28 @@ interface Signer {
   readonly key: KeyObject
 }
 
-function identity(wanted: Wanted, signer: Signer | undefined): Identity {
-  const { name = 'node', hosts = ['localhost', '127.0.0.1'] } = wanted
+function identity(options: CertificateOptions, signer: Signer | undefined): Identity {
+  const { name = 'node', hosts = ['localhost', '127.0.0.1'] } = options
   const { privateKey, publicKey } = newKeys()
   const names = hosts.map((host) =>
     isIPv4(host) ? der(0x87, Buffer.from(host.split('.').map(Number))) : der(0x82, Buffer.from(host)),
   )
   const extensions = [extension('551d11', sequence(...names), false)]
   return {
-    cert: certificate({ ...wanted, name }, publicKey, signer ?? { name, key: privateKey }, extensions),
+    cert: certificate({ ...options, name }, publicKey, signer ?? { name, key: privateKey }, extensions),
     key: privateKey.export({ type: 'pkcs8', format: 'pem' }) as string,
   }
 }
 
-function certificate(wanted: Wanted, publicKey: KeyObject, signer: Signer, extensions: Buffer[]): string {
+function certificate(options: CertificateOptions, publicKey: KeyObject, signer: Signer, extensions: Buffer[]): string {
   const ecdsaWithSha256 = sequence(der(0x06, hex('2a8648ce3d040302')))
   const body = sequence(
     der(0xa0, der(0x02, hex('02'))),
     der(0x02, hex('01'), randomBytes(8)),
     ecdsaWithSha256,
     commonName(signer.name),
-    sequence(time(wanted.fromDays ?? -400), time(wanted.days ?? 365)),
-    commonName(wanted.name!),
+    sequence(time(options.fromDays ?? -400), time(options.days ?? 365)),
+    commonName(options.name!),
     publicKey.export({ type: 'spki', format: 'der' }),
     der(0xa3, sequence(...extensions)),
   )

@@ -138,13 +138,13 @@ async function answersPing(host: string, port: number): Promise<boolean> {
 
 /** Returns the first of `count` consecutive ports that all meet the conditions of `freePort`. */
 export async function freePorts(count: number): Promise<number> {
-  const first = await (ownPorts ??= claimPorts())
-  for (let tries = 0; tries < PORTS_EACH; tries++) {
-    if ((takenCount % PORTS_EACH) + count > PORTS_EACH) takenCount += PORTS_EACH - (takenCount % PORTS_EACH)
-    const from = first + (takenCount % PORTS_EACH)
+  const first = await (reservedBlock ??= claimPorts())
+  for (let tries = 0; tries < PORTS_PER_BLOCK; tries++) {
+    if ((takenCount % PORTS_PER_BLOCK) + count > PORTS_PER_BLOCK) takenCount += PORTS_PER_BLOCK - (takenCount % PORTS_PER_BLOCK)
+    const from = first + (takenCount % PORTS_PER_BLOCK)
     takenCount += count
     const all = Array.from({ length: count }, (_, i) => isFree(from + i))
-    if ((await Promise.all(all)).every((one) => one)) return from
+    if ((await Promise.all(all)).every((free) => free)) return from
   }
   throw new Error(`no ${count} free ports in a row found`)
 }
@@ -161,24 +161,24 @@ export function freePort(): Promise<number> {
  * First port of the block reserved for this process. Tests run in parallel, so without a reservation two of them could
  * pick the same port before either binds it.
  */
-let ownPorts: Promise<number> | undefined
+let reservedBlock: Promise<number> | undefined
 let takenCount = 0
-const PORTS_EACH = 100
+const PORTS_PER_BLOCK = 100
 /** Number of blocks starting at each of FIRST_PORTS, chosen so that none overlap, even at offsets 2000 and 10000. */
-const BLOCKS_EACH = 20
+const BLOCKS_PER_RANGE = 20
 const FIRST_PORTS = [12_000, 16_000]
 /** A process reserves block N by listening on this port + N. */
-const CLAIMS_FROM = 11_000
+const LOCK_PORT_BASE = 11_000
 
 async function claimPorts(): Promise<number> {
-  const count = BLOCKS_EACH * FIRST_PORTS.length
+  const count = BLOCKS_PER_RANGE * FIRST_PORTS.length
   const from = Math.floor(Math.random() * count)
   for (let i = 0; i < count; i++) {
     const number = (from + i) % count
-    const claim = await listenOn(CLAIMS_FROM + number)
+    const claim = await listenOn(LOCK_PORT_BASE + number)
     if (claim === undefined) continue
     claim.unref()
-    return FIRST_PORTS[Math.floor(number / BLOCKS_EACH)]! + (number % BLOCKS_EACH) * PORTS_EACH
+    return FIRST_PORTS[Math.floor(number / BLOCKS_PER_RANGE)]! + (number % BLOCKS_PER_RANGE) * PORTS_PER_BLOCK
   }
   throw new Error(`more than ${count} processes test at once`)
 }

@@ -102,7 +102,7 @@ function head(reply: Reply, count: number): string {
   const areFlags = members.length > 0 && members.every((member) => member.type === 'status')
   return areFlags
     ? `${type}[${sorted(value.map(exact))}]`
-    : `${type}[${members.map((one) => head(one, count)).join(',')}]`
+    : `${type}[${members.map((element) => head(element, count)).join(',')}]`
 }
 
 function masked({ type, value }: Reply): string {
@@ -153,31 +153,31 @@ function isNear(ours: Reply, theirs: Reply, tolerance: number): boolean {
   if (typeof ours.value !== 'string' || typeof theirs.value !== 'string') {
     const others = theirs.value as readonly Reply[]
     const members = ours.value as readonly Reply[]
-    return members.length === others.length && members.every((one, at) => isNear(one, others[at]!, tolerance))
+    return members.length === others.length && members.every((element, at) => isNear(element, others[at]!, tolerance))
   }
   const areCounts = /^\d+$/.test(ours.value) && /^\d+$/.test(theirs.value)
   if (!areCounts) return ours.value === theirs.value
-  const apart = BigInt(ours.value) - BigInt(theirs.value)
-  return (apart < 0n ? -apart : apart) <= BigInt(tolerance)
+  const delta = BigInt(ours.value) - BigInt(theirs.value)
+  return (delta < 0n ? -delta : delta) <= BigInt(tolerance)
 }
 
 function missingField(ours: Reply, theirs: Reply, fields: readonly string[]): string | undefined {
   if (ours.type !== theirs.type) return `ours   ${show(ours, 120)}\n  theirs ${show(theirs, 120)}`
-  const [mine, other] = [words(ours), words(theirs)]
-  const lost = fields.filter((field) => !mine.has(field))
-  if (lost.length > 0) return `ours has no ${lost.join(', ')}`
-  const imagined = fields.filter((field) => !other.has(field))
-  return imagined.length > 0 ? `the oracle has no ${imagined.join(', ')}: mend the script` : undefined
+  const [mine, other] = [tokens(ours), tokens(theirs)]
+  const missingInOurs = fields.filter((field) => !mine.has(field))
+  if (missingInOurs.length > 0) return `ours has no ${missingInOurs.join(', ')}`
+  const missingInOracle = fields.filter((field) => !other.has(field))
+  return missingInOracle.length > 0 ? `the oracle has no ${missingInOracle.join(', ')}: mend the script` : undefined
 }
 
 /** Splits all strings in the reply into tokens at whitespace, `,`, `:` and `=`. */
-function words(reply: Reply): Set<string> {
+function tokens(reply: Reply): Set<string> {
   const found = new Set<string>()
   if (typeof reply.value !== 'string') {
-    for (const member of reply.value) for (const word of words(member)) found.add(word)
+    for (const member of reply.value) for (const token of tokens(member)) found.add(token)
     return found
   }
   const text = reply.type === 'verbatim' ? reply.value.slice(4) : reply.value
-  for (const word of text.split(/[\s,:=]+/)) found.add(word)
+  for (const token of text.split(/[\s,:=]+/)) found.add(token)
   return found
 }

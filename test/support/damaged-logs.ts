@@ -10,11 +10,11 @@ export const REFUSAL = /log\.1 is corrupt at byte \d+, and no other node .*: run
 
 const LOG = 'log.1'
 /** How far to continue into the zero padding after the last record. */
-const ZEROS_TRIED = 40
+const PADDING_BYTES = 40
 
 export function* damagedLogsOf(image: DiskImage): Generator<[what: string, image: DiskImage]> {
   const log = image.get(LOG)!
-  const end = Math.min(log.length, log.findLastIndex((byte) => byte !== 0) + ZEROS_TRIED)
+  const end = Math.min(log.length, log.findLastIndex((byte) => byte !== 0) + PADDING_BYTES)
   for (let at = 0; at < end; at++) {
     yield [`cut at ${at}`, new Map(image).set(LOG, log.subarray(0, at))]
     yield [`flipped at ${at}`, withFlippedBit(image, LOG, at, at % 8)]

@@ -14,11 +14,11 @@ const PAUSE_SHARE = 0.2
 /** `what` describes the condition in the timeout error. Pass a function to include the result of the last check. */
 export async function eventually(
   what: string | (() => string),
-  claim: () => boolean | Promise<boolean>,
+  condition: () => boolean | Promise<boolean>,
   deadlineMs = 10_000,
 ): Promise<void> {
   const startMs = Date.now()
-  while (!(await claim())) {
+  while (!(await condition())) {
     const waitedMs = Date.now() - startMs
     if (waitedMs > deadlineMs)
       assert.fail(`not within ${deadlineMs} ms: ${typeof what === 'string' ? what : what()}`)

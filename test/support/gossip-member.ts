@@ -8,8 +8,8 @@ import { type GossipEvent, PEKKO_DEFAULTS, startMembership } from '../../gossip/
 
 const [id = '', ...seeds] = process.argv.slice(2)
 
-function say(words: Readonly<Record<string, unknown>>): void {
-  process.stdout.write(`${JSON.stringify(words)}\n`)
+function emit(fields: Readonly<Record<string, unknown>>): void {
+  process.stdout.write(`${JSON.stringify(fields)}\n`)
 }
 
 /** Reduces an event to its type and the member it concerns. */
@@ -32,10 +32,10 @@ const running = await startMembership({
   swim: { probeIntervalMs: 500, pingTimeoutMs: 250, gossipIntervalMs: 100, suspicionMult: 3 },
   splitBrain: { ...PEKKO_DEFAULTS, stableAfterMs: 3000 },
   timings: { tickMs: 250 },
-  onEvent: (event) => say(recordOf(event)),
+  onEvent: (event) => emit(recordOf(event)),
 })
 const { self } = running.membership
-say({ type: 'listening', id, birth: self.birth, address: running.address })
+emit({ type: 'listening', id, birth: self.birth, address: running.address })
 
 process.stdin.on('data', () => void running.leave().then(() => process.exit(0)))
 process.stdin.on('end', () => process.exit(0))

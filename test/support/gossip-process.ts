@@ -49,40 +49,40 @@ export class GossipProcess {
   }
 
   static async start(id: string, seeds: readonly string[]): Promise<GossipProcess> {
-    const one = new GossipProcess(id, seeds)
-    const { address, birth } = await one.hears((event) => event.type === 'listening', 'that it listens')
-    one.address = address!
-    one.birth = birth!
-    return one
+    const member = new GossipProcess(id, seeds)
+    const { address, birth } = await member.waitFor((event) => event.type === 'listening', 'that it listens')
+    member.address = address!
+    member.birth = birth!
+    return member
   }
 
-  static async endAll(): Promise<void> {
+  static async killAll(): Promise<void> {
     const ended = [...running].map((child) => new Promise((resolve) => child.once('close', resolve)))
     for (const child of running) child.kill('SIGKILL')
     await Promise.all(ended)
   }
 
   /** Resolves with the first matching event at index `from` or later, waiting for it if necessary. */
-  hears(isIt: (event: MemberEvent) => boolean, what: string, from = 0): Promise<MemberEvent> {
+  waitFor(predicate: (event: MemberEvent) => boolean, what: string, from = 0): Promise<MemberEvent> {
     return new Promise((resolve, reject) => {
       const timer = setTimeout(() => {
-        const words = this.events.map(({ type, id = '' }) => `${type} ${id}`).join(', ')
-        reject(new Error(`${this.id} has not told ${what}, but: ${words}${this.#stderr}`))
+        const received = this.events.map(({ type, id = '' }) => `${type} ${id}`).join(', ')
+        reject(new Error(`${this.id} has not told ${what}, but: ${received}${this.#stderr}`))
       }, DEADLINE_MS)
-      const look = (): void => {
-        const found = this.events.slice(from).find(isIt)
+      const check = (): void => {
+        const found = this.events.slice(from).find(predicate)
         if (found === undefined) return
         clearTimeout(timer)
-        this.#listeners = this.#listeners.filter((each) => each !== look)
+        this.#listeners = this.#listeners.filter((each) => each !== check)
         resolve(found)
       }
-      this.#listeners.push(look)
-      look()
+      this.#listeners.push(check)
+      check()
     })
   }
 
-  hearsOf(type: string, id: string, from = 0): Promise<MemberEvent> {
-    return this.hears((event) => event.type === type && event.id === id, `${type} ${id}`, from)
+  waitForEvent(type: string, id: string, from = 0): Promise<MemberEvent> {
+    return this.waitFor((event) => event.type === type && event.id === id, `${type} ${id}`, from)
   }
 
   signal(signal: NodeJS.Signals): void {
@@ -95,6 +95,6 @@ export class GossipProcess {
 
   #onEvent(event: MemberEvent): void {
     this.events.push(event)
-    for (const look of this.#listeners) look()
+    for (const check of this.#listeners) check()
   }
 }

@@ -45,9 +45,9 @@ const DEADLINE_MS = 12_000
 const CONNECTIONS_MAX = 32
 const WAITING_MAX = 1024
 /** Twice the body limit of a node, because base64 and escapes are longer than the bytes they encode. */
-const ANSWER_BYTES_MAX = 16 * 2 ** 20
-const NOT_REACHED = problem(503, 'NOT_DONE', 'the node cannot be reached')
-const BAD_ANSWER = problem(502, 'BAD_ANSWER', 'the node sent an unexpected reply')
+const RESPONSE_BYTES_MAX = 16 * 2 ** 20
+const UNREACHABLE = problem(503, 'NOT_DONE', 'the node cannot be reached')
+const BAD_RESPONSE = problem(502, 'BAD_ANSWER', 'the node sent an unexpected reply')
 
 export class HttpItems implements ItemPort {
   readonly #options: HttpItemsOptions
@@ -86,10 +86,10 @@ export class HttpItems implements ItemPort {
       return
     }
     this.#waiting++
-    let isOver = false
+    let isSettled = false
     const end = (outcome: unknown): void => {
-      if (isOver) return
-      isOver = true
+      if (isSettled) return
+      isSettled = true
       this.#waiting--
       clearTimeout(timer)
       done(outcome)
@@ -107,8 +107,8 @@ export class HttpItems implements ItemPort {
       else hasConnected = true
     })
     request.on('response', (response) => read(response, end))
-    request.on('error', () => end(hasConnected ? outcomeUnknown : NOT_REACHED))
-    request.on('close', () => end(hasConnected ? outcomeUnknown : NOT_REACHED))
+    request.on('error', () => end(hasConnected ? outcomeUnknown : UNREACHABLE))
+    request.on('close', () => end(hasConnected ? outcomeUnknown : UNREACHABLE))
     request.end(body)
   }
 }
@@ -119,8 +119,8 @@ function read(response: IncomingMessage, end: (outcome: unknown) => void): void 
   response.on('error', () => end(outcomeUnknown))
   response.on('data', (chunk: Buffer) => {
     bytes += chunk.length
-    if (bytes > ANSWER_BYTES_MAX) {
-      end(BAD_ANSWER)
+    if (bytes > RESPONSE_BYTES_MAX) {
+      end(BAD_RESPONSE)
       response.destroy()
     } else chunks.push(chunk)
   })
@@ -162,28 +162,28 @@ export function removeQuery({ database, key, level, stamp }: RemoveRequest): str
 }
 
 export function problemOf(status: number, json: unknown): Problem {
-  if (!isJson(json) || typeof json.error !== 'string' || typeof json.code !== 'string') return BAD_ANSWER
+  if (!isJson(json) || typeof json.error !== 'string' || typeof json.code !== 'string') return BAD_RESPONSE
   return problem(status, json.code, json.error)
 }
 
 export function storedOf(json: unknown): Stored | Problem {
-  return isJson(json) ? { kind: 'stored', current: stampIn(json) } : BAD_ANSWER
+  return isJson(json) ? { kind: 'stored', current: stampIn(json) } : BAD_RESPONSE
 }
 
 export function removedOf(json: unknown): Removed | Problem {
-  if (!isJson(json) || typeof json.removed !== 'number') return BAD_ANSWER
+  if (!isJson(json) || typeof json.removed !== 'number') return BAD_RESPONSE
   return { kind: 'removed', count: json.removed, current: stampIn(json) }
 }
 
 export function foundOf(json: unknown): Found | Problem {
-  if (!isJson(json) || typeof json.found !== 'boolean') return BAD_ANSWER
+  if (!isJson(json) || typeof json.found !== 'boolean') return BAD_RESPONSE
   if (!json.found) return { kind: 'found', item: undefined }
   const { item } = json
-  if (!isJson(item)) return BAD_ANSWER
+  if (!isJson(item)) return BAD_RESPONSE
   const value = readBytes(item, 'value')
   const current = stampIn(item)
   const expiresAtMs = readCount(item, 'expires_at')
-  if (isProblem(value) || isProblem(expiresAtMs) || current === undefined) return BAD_ANSWER
+  if (isProblem(value) || isProblem(expiresAtMs) || current === undefined) return BAD_RESPONSE
   return { kind: 'found', item: { value, expiresAtMs, ...current } }
 }
 

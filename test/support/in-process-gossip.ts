@@ -38,19 +38,19 @@ export class InProcessRegistry {
     return [...this.#transports.keys()]
   }
 
-  enter(transport: InProcessClusterTransport): void {
+  register(transport: InProcessClusterTransport): void {
     if (this.#transports.has(transport.address))
       throw new Error(`${transport.address} is in use on this in-process network`)
     this.#transports.set(transport.address, transport)
   }
 
-  leave(transport: InProcessClusterTransport): void {
+  unregister(transport: InProcessClusterTransport): void {
     if (this.#transports.get(transport.address) === transport) this.#transports.delete(transport.address)
   }
 
-  carry(from: InProcessClusterTransport, to: Address, bytes: Uint8Array, isStream: boolean): void {
+  send(from: InProcessClusterTransport, to: Address, bytes: Uint8Array, isStream: boolean): void {
     if (this.#inFlightCount >= this.#inFlightCountMax) {
-      this.#lose(from, to, isStream)
+      this.#drop(from, to, isStream)
       return
     }
     const copy = new Uint8Array(bytes)
@@ -58,14 +58,14 @@ export class InProcessRegistry {
     this.#timing.after(0, () => {
       this.#inFlightCount--
       const receiver = this.#transports.get(to)
-      if (receiver === undefined) return this.#lose(from, to, isStream)
+      if (receiver === undefined) return this.#drop(from, to, isStream)
       this.counters.delivered++
       if (isStream) receiver.events.onStream(from.address, copy)
       else receiver.events.onDatagram(from.address, copy)
     })
   }
 
-  #lose(from: InProcessClusterTransport, to: Address, isStream: boolean): void {
+  #drop(from: InProcessClusterTransport, to: Address, isStream: boolean): void {
     if (!isStream) {
       this.counters.datagramsLost++
       return
@@ -104,22 +104,22 @@ export class InProcessClusterTransport implements Datagrams, Streams {
   /** Throws if another transport has the address. */
   start(): void {
     if (this.#isStarted) return
-    this.#network.enter(this)
+    this.#network.register(this)
     this.#isStarted = true
   }
 
   /** Packets in flight to this transport are dropped, as with a closed socket. */
   stop(): void {
-    this.#network.leave(this)
+    this.#network.unregister(this)
     this.#isStarted = false
   }
 
   sendDatagram(to: Address, bytes: Uint8Array): void {
-    if (this.#isStarted) this.#network.carry(this, to, bytes, false)
+    if (this.#isStarted) this.#network.send(this, to, bytes, false)
   }
 
   sendStream(to: Address, bytes: Uint8Array): void {
-    if (this.#isStarted) this.#network.carry(this, to, bytes, true)
+    if (this.#isStarted) this.#network.send(this, to, bytes, true)
   }
 }
 

@@ -8,9 +8,9 @@ import { Buffer } from 'node:buffer'
 import type {
   AcceptWire,
   Address,
-  LaterPort,
+  TimerPort,
   Wire,
-  WireEnd,
+  WireCloseReason,
   WireEvents,
   Wires,
 } from '../../src/transport/wires.ts'
@@ -25,15 +25,15 @@ const retryMs = 200
 /** Above this many bytes in flight in one direction, the writer must wait. */
 const windowBytes = 1024 * 1024
 
-const prompt: InProcessHooks = { latencyMs: () => 0 }
+const zeroLatency: InProcessHooks = { latencyMs: () => 0 }
 
 export class InProcessNetwork {
-  readonly #later: LaterPort
+  readonly #later: TimerPort
   readonly #hooks: InProcessHooks
   readonly #listeners: Map<Address, AcceptWire>
   readonly #ends: Set<WireHalf>
 
-  constructor(later: LaterPort, hooks: InProcessHooks = prompt) {
+  constructor(later: TimerPort, hooks: InProcessHooks = zeroLatency) {
     this.#later = later
     this.#hooks = hooks
     this.#listeners = new Map()
@@ -67,7 +67,7 @@ export class InProcessNetwork {
   }
 
   /** The machine at `address` loses power: neither side gets an event. */
-  vanish(address: Address): void {
+  losePower(address: Address): void {
     this.unlisten(address)
     for (const half of [...this.#ends]) {
       if (half.from !== address) continue
@@ -79,8 +79,8 @@ export class InProcessNetwork {
   #dial(from: Address, to: Address, events: WireEvents): Wire {
     const half = new WireHalf(this.#later, this.#hooks, from, to)
     half.events = events
-    this.#keep(half)
-    half.carry(() => this.#arrive(half))
+    this.#track(half)
+    half.enqueue(() => this.#arrive(half))
     return half
   }
 
@@ -89,20 +89,20 @@ export class InProcessNetwork {
     if (half.isEnded) return
     const accept = this.#listeners.get(half.to)
     if (accept === undefined) {
-      half.carry(() => half.end('refused'))
+      half.enqueue(() => half.end('refused'))
       return
     }
     const other = new WireHalf(this.#later, this.#hooks, half.to, half.from)
     other.other = half
     half.other = other
-    this.#keep(other)
+    this.#track(other)
     other.events = accept(other, half.from)
-    other.carry(() => {
+    other.enqueue(() => {
       if (!half.isEnded) half.events.onOpen()
     })
   }
 
-  #keep(half: WireHalf): void {
+  #track(half: WireHalf): void {
     this.#ends.add(half)
     half.onEnded = () => this.#ends.delete(half)
   }
@@ -117,18 +117,18 @@ class WireHalf implements Wire {
   onEnded: () => void
   /** Nothing is delivered to this end any more. */
   isEnded: boolean
-  readonly #later: LaterPort
+  readonly #later: TimerPort
   readonly #hooks: InProcessHooks
   /** Deliveries in flight from this end, oldest first; only the first one has a timer. */
-  readonly #way: (() => void)[]
-  #wayBytes: number
+  readonly #inFlight: (() => void)[]
+  #inFlightBytes: number
   #isFull: boolean
   #isClosing: boolean
   /** While reading is paused, incoming events are buffered in `#held`. */
   #isPaused: boolean
   readonly #held: (() => void)[]
 
-  constructor(later: LaterPort, hooks: InProcessHooks, from: Address, to: Address) {
+  constructor(later: TimerPort, hooks: InProcessHooks, from: Address, to: Address) {
     this.from = from
     this.to = to
     this.other = undefined
@@ -136,8 +136,8 @@ class WireHalf implements Wire {
     this.isEnded = false
     this.#later = later
     this.#hooks = hooks
-    this.#way = []
-    this.#wayBytes = 0
+    this.#inFlight = []
+    this.#inFlightBytes = 0
     this.#isFull = false
     this.#isClosing = false
     this.#isPaused = false
@@ -147,9 +147,9 @@ class WireHalf implements Wire {
   write(bytes: Buffer): boolean {
     if (this.isEnded || this.#isClosing) return true
     const copy = Buffer.from(bytes)
-    this.#wayBytes += copy.length
-    this.carry(() => this.other?.receive(() => this.#onArrived(copy)))
-    this.#isFull = this.#wayBytes > windowBytes
+    this.#inFlightBytes += copy.length
+    this.enqueue(() => this.other?.receive(() => this.#onArrived(copy)))
+    this.#isFull = this.#inFlightBytes > windowBytes
     return !this.#isFull
   }
 
@@ -172,14 +172,14 @@ class WireHalf implements Wire {
   }
 
   /** Runs `deliver` at the other end, after everything that was sent before. */
-  carry(deliver: () => void): void {
-    this.#way.push(deliver)
-    if (this.#way.length === 1) this.#travel()
+  enqueue(deliver: () => void): void {
+    this.#inFlight.push(deliver)
+    if (this.#inFlight.length === 1) this.#transmitNext()
   }
 
   /** Notifies the other end of the close, after all previously sent data. */
-  endOther(end: WireEnd): void {
-    this.carry(() => this.other?.receive(() => this.other?.end(end)))
+  endOther(end: WireCloseReason): void {
+    this.enqueue(() => this.other?.receive(() => this.other?.end(end)))
   }
 
   /** Runs an incoming event, or buffers it while reading is paused. */
@@ -188,7 +188,7 @@ class WireHalf implements Wire {
     else run()
   }
 
-  end(end: WireEnd): void {
+  end(end: WireCloseReason): void {
     if (this.isEnded) return
     this.isEnded = true
     this.onEnded()
@@ -197,24 +197,24 @@ class WireHalf implements Wire {
 
   #onArrived(bytes: Buffer): void {
     const { other } = this
-    this.#wayBytes -= bytes.length
+    this.#inFlightBytes -= bytes.length
     if (other !== undefined && !other.isEnded && !other.#isClosing) other.events.onBytes(bytes)
-    if (this.#isFull && this.#wayBytes === 0) {
+    if (this.#isFull && this.#inFlightBytes === 0) {
       this.#isFull = false
       if (!this.isEnded && !this.#isClosing) this.events.onDrain()
     }
   }
 
-  #travel(): void {
+  #transmitNext(): void {
     const latencyMs = this.#hooks.latencyMs(this.from, this.to)
     const isCut = latencyMs < 0
     this.#later.after(isCut ? retryMs : latencyMs, () => {
       if (isCut) {
-        this.#travel()
+        this.#transmitNext()
         return
       }
-      const deliver = this.#way.shift()!
-      if (this.#way.length > 0) this.#travel()
+      const deliver = this.#inFlight.shift()!
+      if (this.#inFlight.length > 0) this.#transmitNext()
       deliver()
     })
   }

@@ -6,7 +6,7 @@ import { mkdirSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { ROOT, readText } from '../tidy/source.ts'
 
-const git = (...words: string[]): string => execFileSync('git', words, { cwd: ROOT, encoding: 'utf8' }).trim()
+const git = (...args: string[]): string => execFileSync('git', args, { cwd: ROOT, encoding: 'utf8' }).trim()
 
 /**
  * Returns the "Release VERSION" commit of the newest version in the changelog. If HEAD is that commit, returns the
@@ -16,7 +16,7 @@ export function lastReleaseCommit(): string {
   const ownSubject = git('log', '-1', '--format=%s')
   const subject = [...readText('CHANGELOG.md').matchAll(/^## (\d\S+) - /gm)]
     .map(([, version]) => `Release ${version}`)
-    .find((one) => one !== ownSubject)
+    .find((candidate) => candidate !== ownSubject)
   if (subject === undefined) return 'HEAD'
   const commit = git('log', '-1', '--format=%H', `--grep=^${subject}$`)
   if (commit === '') throw new Error(`This clone has no commit "${subject}". Run git fetch --unshallow.`)
@@ -30,11 +30,11 @@ export function peerProtocolOf(commit: string): number {
 }
 
 /** Builds the commit and returns the path of its main.js. Reuses this checkout's node_modules, so no network is needed. */
-export function compileCommit(commit: string, folder: string): string {
-  mkdirSync(folder)
-  git('archive', '--output', join(folder, 'sources.tar'), commit, ':!test', ':!docs')
-  execFileSync('tar', ['-xf', 'sources.tar'], { cwd: folder })
-  symlinkSync(join(ROOT, 'node_modules'), join(folder, 'node_modules'))
-  execFileSync('npm', ['run', '--silent', 'bundle'], { cwd: folder })
-  return join(folder, 'dist/src/main.js')
+export function compileCommit(commit: string, directory: string): string {
+  mkdirSync(directory)
+  git('archive', '--output', join(directory, 'sources.tar'), commit, ':!test', ':!docs')
+  execFileSync('tar', ['-xf', 'sources.tar'], { cwd: directory })
+  symlinkSync(join(ROOT, 'node_modules'), join(directory, 'node_modules'))
+  execFileSync('npm', ['run', '--silent', 'bundle'], { cwd: directory })
+  return join(directory, 'dist/src/main.js')
 }

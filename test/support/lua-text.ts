@@ -36,7 +36,7 @@ export function lines({ raw }: TemplateStringsArray): string[] {
 }
 
 /** Builds an EVAL that prints all return values of a script. As in the Lua REPL, a leading `=` means `return`. */
-export function showing(script: string): string[] {
+export function evalAndShow(script: string): string[] {
   const body = script.replace(/^=/, 'return ')
   return [
     'EVAL',

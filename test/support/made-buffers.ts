@@ -4,17 +4,17 @@
  * V8 counts off-heap memory toward its GC threshold, so allocating a buffer per request causes frequent full
  * collections.
  */
-export function buffersMade(run: () => void): number[] {
+export function recordAllocations(run: () => void): number[] {
   const lengths: number[] = []
-  const make = Buffer.allocUnsafeSlow
+  const allocate = Buffer.allocUnsafeSlow
   Buffer.allocUnsafeSlow = (length) => {
     lengths.push(length)
-    return make(length)
+    return allocate(length)
   }
   try {
     run()
   } finally {
-    Buffer.allocUnsafeSlow = make
+    Buffer.allocUnsafeSlow = allocate
   }
   return lengths
 }

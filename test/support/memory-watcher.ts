@@ -5,7 +5,7 @@
 import { readFileSync } from 'node:fs'
 import type { MeshMember, MeshProcesses } from './mesh-processes.ts'
 
-const LOOK_MS = 10
+const POLL_INTERVAL_MS = 10
 
 export class MemoryWatcher {
   /** Names of the nodes killed so far. */
@@ -14,14 +14,14 @@ export class MemoryWatcher {
   readonly peakBytes = new Map<string, number>()
   readonly #mesh: MeshProcesses
   readonly #bytesMax: number
-  readonly #timer = setInterval(() => this.look(), LOOK_MS).unref()
+  readonly #timer = setInterval(() => this.poll(), POLL_INTERVAL_MS).unref()
 
   constructor(mesh: MeshProcesses, bytesMax: number) {
     this.#mesh = mesh
     this.#bytesMax = bytesMax
   }
 
-  look(): void {
+  poll(): void {
     for (const member of this.#mesh.running) {
       const bytes = peakOf(member)
       this.peakBytes.set(member.name, Math.max(bytes, this.peakBytes.get(member.name) ?? 0))
@@ -34,7 +34,7 @@ export class MemoryWatcher {
   /** Stops the timer and polls one last time. */
   stop(): void {
     clearInterval(this.#timer)
-    this.look()
+    this.poll()
   }
 
   describe(): string {

@@ -12,11 +12,11 @@ import { type Reply, show } from './reply.ts'
 import type { RespSocket } from './resp-socket.ts'
 
 const DEADLINE_MS = 20_000
-const CALM_ROUNDS = 3
+const CLEAN_ROUNDS = 3
 const PROBES = 200
 /** How much of a node's output is shown when a test has failed. */
-const SHOWN_MAX = 3000
-const LOOK_MS = 20
+const OUTPUT_CHARS_MAX = 3000
+const POLL_INTERVAL_MS = 20
 export const BROKER_FLAGS: readonly string[] = ['--virtual-nodes', '0']
 export const SPREAD_FLAGS: readonly string[] = ['--placement', 'spread']
 /** A mesh with no more nodes than its replication factor defaults to single-primary mode. */
@@ -26,14 +26,14 @@ export const PLACEMENTS: readonly Placement[] = ['together', 'spread']
 const SLOT_COUNT = 16384
 
 /** Where a node runs: its address, and how to launch a command there. */
-export interface Place {
+export interface NodeLocation {
   readonly host: string
   /** The address that the node listens on, if that is not `host`. */
   readonly bind?: string
   launch(command: string, argv: readonly string[]): readonly [command: string, argv: string[]]
 }
 
-const LOOPBACK: Place = { host: '127.0.0.1', launch: (command, argv) => [command, [...argv]] }
+const LOOPBACK: NodeLocation = { host: '127.0.0.1', launch: (command, argv) => [command, [...argv]] }
 
 export class MeshMember {
   readonly name: string
@@ -41,7 +41,7 @@ export class MeshMember {
   readonly busPort: number
   readonly #flags: readonly string[]
   readonly #environment: NodeJS.ProcessEnv
-  readonly #place: Place
+  readonly #location: NodeLocation
   #server: ChildServer | undefined
 
   constructor(
@@ -49,9 +49,9 @@ export class MeshMember {
     port: number,
     flags: readonly string[],
     environment: NodeJS.ProcessEnv,
-    place: Place,
+    location: NodeLocation,
   ) {
-    this.#place = place
+    this.#location = location
     this.name = name
     this.port = port
     this.busPort = port + 10_000
@@ -70,7 +70,7 @@ export class MeshMember {
   }
 
   get host(): string {
-    return this.#place.host
+    return this.#location.host
   }
 
   get bus(): string {
@@ -89,9 +89,9 @@ export class MeshMember {
   /** Starts the process and waits until it replies to PING. It may not have discovered its peers yet. */
   async start(seeds: readonly string[]): Promise<void> {
     const { host, name, port } = this
-    const own = ['--port', String(port), '--bind', this.#place.bind ?? host, '--id', name, '--mesh', 'yes']
-    const words = [...nodeCommand(), 'start', ...own, '--seeds', seeds.join(','), ...this.#flags]
-    const [command, argv] = this.#place.launch(process.execPath, words)
+    const baseFlags = ['--port', String(port), '--bind', this.#location.bind ?? host, '--id', name, '--mesh', 'yes']
+    const args = [...nodeCommand(), 'start', ...baseFlags, '--seeds', seeds.join(','), ...this.#flags]
+    const [command, argv] = this.#location.launch(process.execPath, args)
     const environment = { ...process.env, ...this.#environment }
     this.#server = await ChildServer.start(name, command, () => argv, environment, port, host)
   }
@@ -118,16 +118,16 @@ export class MeshProcesses {
   readonly members: MeshMember[] = []
   readonly #flags: readonly string[]
   readonly #environment: NodeJS.ProcessEnv
-  readonly #placeOf: (index: number) => Place
+  readonly #locationOf: (index: number) => NodeLocation
 
   private constructor(
     flags: readonly string[],
     environment: NodeJS.ProcessEnv,
-    placeOf: (index: number) => Place,
+    locationOf: (index: number) => NodeLocation,
   ) {
     this.#flags = flags
     this.#environment = environment
-    this.#placeOf = placeOf
+    this.#locationOf = locationOf
   }
 
   /**
@@ -137,12 +137,12 @@ export class MeshProcesses {
   static async form(
     count: number,
     flags: readonly string[] = [],
-    firstFlags: readonly (readonly string[])[] = [],
+    nodeFlags: readonly (readonly string[])[] = [],
     environment: NodeJS.ProcessEnv = {},
-    placeOf: (index: number) => Place = () => LOOPBACK,
+    locationOf: (index: number) => NodeLocation = () => LOOPBACK,
   ): Promise<MeshProcesses> {
-    const mesh = new MeshProcesses(flags, environment, placeOf)
-    for (let i = 0; i < count; i++) await mesh.#make(firstFlags[i])
+    const mesh = new MeshProcesses(flags, environment, locationOf)
+    for (let i = 0; i < count; i++) await mesh.#createMember(nodeFlags[i])
     try {
       const seeds = mesh.members.filter(({ isBroker }) => !isBroker).map(({ bus }) => bus)
       // Wait for every start to settle. A node still starting when another fails could not be killed yet and would
@@ -177,16 +177,16 @@ export class MeshProcesses {
     const clients = await Promise.all(this.members.map((member) => member.connect()))
     const deadline = Date.now() + DEADLINE_MS
     try {
-      for (let calm = 0; calm < CALM_ROUNDS; ) {
+      for (let cleanRounds = 0; cleanRounds < CLEAN_ROUNDS; ) {
         let refused = 0
         for (const client of clients) {
           for (let i = 0; i < PROBES; i++) client.command('SET', `probe:${i}`, 'x')
           const replies = await client.take(PROBES)
           refused += replies.filter(({ type, value }) => type === 'error' && !isRedirection(value)).length
         }
-        calm = refused === 0 ? calm + 1 : 0
+        cleanRounds = refused === 0 ? cleanRounds + 1 : 0
         assert.ok(Date.now() < deadline, 'the mesh never confirms all writes')
-        await new Promise((resolve) => setTimeout(resolve, LOOK_MS))
+        await new Promise((resolve) => setTimeout(resolve, POLL_INTERVAL_MS))
       }
       for (let i = 0; i < PROBES; i++) clients[0]!.command('DEL', `probe:${i}`)
       await clients[0]!.take(PROBES)
@@ -195,12 +195,12 @@ export class MeshProcesses {
     }
   }
 
-  async #make(more: readonly string[] = [], name?: string): Promise<MeshMember> {
+  async #createMember(extraFlags: readonly string[] = [], name?: string): Promise<MeshMember> {
     const port = await freePort()
     const index = this.members.length
-    const flags = [...this.#flags, ...more]
-    const place = this.#placeOf(index)
-    const member = new MeshMember(name ?? `node-${index + 1}`, port, flags, this.#environment, place)
+    const flags = [...this.#flags, ...extraFlags]
+    const location = this.#locationOf(index)
+    const member = new MeshMember(name ?? `node-${index + 1}`, port, flags, this.#environment, location)
     this.members.push(member)
     return member
   }
@@ -231,14 +231,14 @@ export class MeshProcesses {
   /** Starts another node. Its peers discover it shortly after this returns. */
   async add(flags: readonly string[] = [], name?: string): Promise<MeshMember> {
     const seeds = this.running.filter(({ isBroker }) => !isBroker).map(({ bus }) => bus)
-    const member = await this.#make(flags, name)
+    const member = await this.#createMember(flags, name)
     await member.start(seeds)
     return member
   }
 
   /** Restarts a dead node, empty, with its name and port. */
   async restart(member: MeshMember): Promise<void> {
-    const others = this.running.filter((one) => one !== member)
+    const others = this.running.filter((item) => item !== member)
     await member.start(others.map(({ bus }) => bus))
   }
 
@@ -252,13 +252,13 @@ export class MeshProcesses {
     const owners = running.flatMap(({ isBroker }, i) => (isBroker ? [] : [i]))
     const preferred = owners.filter((i) => running[i]!.isPreferred)
     const primaries = preferred.length > 0 ? preferred : owners
-    let views: Figures[] = []
+    let views: Stats[] = []
     const describe = (): string => {
       const shown = views.map((view) => JSON.stringify([...view])).join('\n')
       return `a mesh of ${count}:\n${shown}\n${running.map(({ server }) => server.output).join('\n')}`
     }
     const check = async (): Promise<boolean> => {
-      views = (await Promise.all(clients.map((client) => client.call('MESH', 'INFO')))).map(figuresOf)
+      views = (await Promise.all(clients.map((client) => client.call('MESH', 'INFO')))).map(parseStats)
       return isFormed(views, count, owners, this.#flags.includes('spread') ? primaries : [])
     }
     await eventually(describe, check, deadlineMs)
@@ -276,33 +276,33 @@ function isRedirection(value: Reply['value']): boolean {
   return String(value).startsWith('MOVED ')
 }
 
-type Figures = ReadonlyMap<string, string>
+type Stats = ReadonlyMap<string, string>
 
-export function figuresOf({ value }: Reply): Figures {
-  const flat = typeof value === 'string' ? [] : value.map((one) => String(one.value))
+export function parseStats({ value }: Reply): Stats {
+  const flat = typeof value === 'string' ? [] : value.map((item) => String(item.value))
   return new Map(flat.flatMap((name, i) => (i % 2 === 0 ? [[name, flat[i + 1]!] as const] : [])))
 }
 
 /** `owners` and `primaries` index into `views`: the nodes that own slots, and those that must be the primary of some. */
 function isFormed(
-  views: readonly Figures[],
+  views: readonly Stats[],
   count: number,
   owners: readonly number[],
   primaries: readonly number[],
 ): boolean {
-  const isOne = new Set(views.map((view) => view.get('mesh_fingerprint'))).size === 1
+  const fingerprintsMatch = new Set(views.map((view) => view.get('mesh_fingerprint'))).size === 1
   // Edge nodes are not members.
   const membersCount = count - (views.length - owners.length)
-  const areAll = views.every((view) => view.get('mesh_nodes') === String(membersCount))
+  const seeAllMembers = views.every((view) => view.get('mesh_nodes') === String(membersCount))
   const areOk = owners.every((i) => {
     const view = views[i]!
     const isReady = view.get('mesh_state') === 'ok' && view.get('mesh_ready') === '1'
     return isReady && view.get('mesh_slots_unsettled') === '0'
   })
   const slotCounts = views.map((view) => Number(view.get('mesh_slots_acting')))
-  const sum = slotCounts.reduce((total, one) => total + one, 0)
-  const isDivided = primaries.every((i) => slotCounts[i]! > 0) && sum === SLOT_COUNT
-  return isOne && areAll && areOk && isDivided
+  const sum = slotCounts.reduce((total, item) => total + item, 0)
+  const areSlotsCovered = primaries.every((i) => slotCounts[i]! > 0) && sum === SLOT_COUNT
+  return fingerprintsMatch && seeAllMembers && areOk && areSlotsCovered
 }
 
 export function knownNodes(clusterInfo: string): number {
@@ -313,7 +313,7 @@ export function knownNodes(clusterInfo: string): number {
 export async function until(
   member: MeshMember | ChildServer,
   argv: readonly string[],
-  isWanted: (reply: Reply) => boolean,
+  isExpected: (reply: Reply) => boolean,
 ): Promise<void> {
   let client = await member.connect()
   let reply: Reply
@@ -323,7 +323,7 @@ export async function until(
     // In single-primary mode, the node closes the connection when a write's outcome is unknown.
     if (client.isClosed) client = await member.connect()
     reply = await client.call(...argv)
-    return reply.type !== 'closed' && isWanted(reply)
+    return reply.type !== 'closed' && isExpected(reply)
   }
   try {
     await eventually(describe, check, DEADLINE_MS)
@@ -350,7 +350,7 @@ export async function withMesh(
     }
   } catch (error) {
     for (const { name, server } of mesh.members)
-      console.error(`${name} said:\n${server.output.slice(-SHOWN_MAX)}`)
+      console.error(`${name} said:\n${server.output.slice(-OUTPUT_CHARS_MAX)}`)
     throw error
   } finally {
     await mesh.kill()

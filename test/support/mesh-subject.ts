@@ -18,7 +18,7 @@ export interface Subject {
   readonly hasExited: boolean
   readonly output: string
   /** One key for each primary other than the entry node. Unset for a single server. */
-  readonly farKeys?: readonly string[]
+  readonly remoteKeys?: readonly string[]
   connect(): Promise<RespSocket>
   /** One connection to each node; a single server has only `connect`. */
   connectAll?(): Promise<readonly RespSocket[]>
@@ -35,7 +35,7 @@ export function startBrokeredSubject(flags: readonly string[] = []): Promise<Sub
 }
 
 /** Starts a mesh in which two remote primaries split the keys, and every write needs both nodes. */
-export function startDividedSubject(flags: readonly string[] = []): Promise<Subject> {
+export function startShardedSubject(flags: readonly string[] = []): Promise<Subject> {
   return startSubjectWith([...SPREAD_FLAGS, '--replication-factor', '2', ...flags], 1)
 }
 
@@ -54,9 +54,9 @@ async function startSubjectWith(
   const [primary] = await primariesOf(mesh.at(0), ['far:0'])
   if (primary === mesh.at(0).name) mesh.members.reverse()
   for (const key of WARM_UP) await until(mesh.at(0), ['SET', key, 'x'], ({ type }) => type !== 'error')
-  const farKeys = await findFarKeys(mesh)
-  assert.equal(farKeys.length, primaryCount, 'the keys are divided among the primaries')
-  await assertShared(mesh, farKeys[0]!)
+  const remoteKeys = await findRemoteKeys(mesh)
+  assert.equal(remoteKeys.length, primaryCount, 'the keys are divided among the primaries')
+  await assertShared(mesh, remoteKeys[0]!)
   return {
     name: 'a mesh of three',
     get hasExited() {
@@ -65,7 +65,7 @@ async function startSubjectWith(
     get output() {
       return mesh.members.map(({ server }) => server.output).join('\n')
     },
-    farKeys,
+    remoteKeys,
     connect: () => mesh.at(0).connect(),
     connectAll: () => Promise.all(mesh.members.map((member) => member.connect())),
     kill: () => mesh.kill(),
@@ -81,7 +81,7 @@ async function assertShared(mesh: MeshProcesses, key: string): Promise<void> {
   other.destroy()
 }
 
-async function findFarKeys(mesh: MeshProcesses): Promise<string[]> {
+async function findRemoteKeys(mesh: MeshProcesses): Promise<string[]> {
   const client = await mesh.at(0).connect()
   const keys = new Map<string, string>()
   for (let i = 0; keys.size < NODES && i < 100; i++) {

@@ -39,26 +39,26 @@ export interface Packed {
 }
 
 export function pack(): Packed {
-  const folder = mkdtempSync(join(tmpdir(), 'hypercache-pack-'))
+  const directory = mkdtempSync(join(tmpdir(), 'hypercache-pack-'))
   const inherited = Object.entries(process.env).filter(
     ([name]) => !/^(?:npm_|NODE_TEST_|HYPERCACHE_)/i.test(name),
   )
   const env = {
     ...Object.fromEntries(inherited),
     npm_config_offline: 'true',
-    npm_config_cache: join(folder, 'cache'),
+    npm_config_cache: join(directory, 'cache'),
   }
-  const npm = (cwd: string, ...words: string[]): string =>
-    execFileSync('npm', [...words, '--loglevel=error', '--no-update-notifier'], {
+  const npm = (cwd: string, ...args: string[]): string =>
+    execFileSync('npm', [...args, '--loglevel=error', '--no-update-notifier'], {
       cwd,
       env,
       encoding: 'utf8',
       stdio: 'pipe',
     })
-  const source = join(folder, 'source')
+  const source = join(directory, 'source')
   for (const name of SOURCES) cpSync(join(ROOT, name), join(source, name), { recursive: true })
   symlinkSync(join(ROOT, 'node_modules'), join(source, 'node_modules'), 'junction')
-  const [made] = JSON.parse(
+  const [packResult] = JSON.parse(
     npm(
       source,
       'pack',
@@ -66,17 +66,17 @@ export function pack(): Packed {
       '--ignore-scripts=false',
       '--foreground-scripts=false',
       '--pack-destination',
-      folder,
+      directory,
     ),
   )
   rmSync(source, { recursive: true })
-  const tarball = join(folder, made.filename)
+  const tarball = join(directory, packResult.filename)
   return {
     tarball,
-    files: made.files.map(({ path }: { path: string }) => path),
+    files: packResult.files.map(({ path }: { path: string }) => path),
     env,
     install(linked = []) {
-      const project = mkdtempSync(join(folder, 'project-'))
+      const project = mkdtempSync(join(directory, 'project-'))
       writeFileSync(join(project, 'package.json'), '{ "private": true, "type": "module" }')
       npm(project, 'install', '--no-audit', '--no-fund', tarball)
       for (const name of linked) {
@@ -85,6 +85,6 @@ export function pack(): Packed {
       }
       return project
     },
-    remove: () => rmSync(folder, { recursive: true }),
+    remove: () => rmSync(directory, { recursive: true }),
   }
 }

@@ -57,6 +57,6 @@ export function seedOfRun(): number {
 }
 
 /** Derives a seed for each sequence, so that a failure can be reproduced without running the earlier sequences. */
-export function seedOf(seedOfAll: number, index: number): number {
-  return (Math.imul(seedOfAll ^ 0x9e3779b9, 0x85ebca6b) + Math.imul(index, 0xc2b2ae35)) >>> 0
+export function seedOf(baseSeed: number, index: number): number {
+  return (Math.imul(baseSeed ^ 0x9e3779b9, 0x85ebca6b) + Math.imul(index, 0xc2b2ae35)) >>> 0
 }

@@ -66,8 +66,8 @@ export function startServer(kind: ServerKind, flags: readonly string[] = []): Pr
 export async function startRealCluster(flags: readonly string[] = []): Promise<ChildServer> {
   const directory = mkdtempSync(path.join(tmpdir(), 'cluster-oracle-'))
   process.on('exit', () => rmSync(directory, { recursive: true, force: true }))
-  const ofCluster = ['--cluster-enabled', 'yes', '--cluster-announce-ip', '127.0.0.1', '--dir', directory]
-  const server = await startRealRedis([...ofCluster, ...flags])
+  const clusterFlags = ['--cluster-enabled', 'yes', '--cluster-announce-ip', '127.0.0.1', '--dir', directory]
+  const server = await startRealRedis([...clusterFlags, ...flags])
   const client = await server.connect()
   await client.call('CLUSTER', 'ADDSLOTSRANGE', '0', '16383')
   const deadline = Date.now() + CLUSTER_DEADLINE_MS

@@ -170,10 +170,10 @@ export function quote(text: string): string {
 
 /** A command in the syntax of redis-cli. */
 export function showCommand(argv: readonly Argument[], limit = 400): string {
-  const words = argv.map((argument) => {
+  const tokens = argv.map((argument) => {
     const text = typeof argument === 'string' ? argument : argument.toString('latin1')
     return /^[!#-&(-[\]-~]+$/.test(text) ? text : quote(text)
   })
-  const line = words.join(' ')
+  const line = tokens.join(' ')
   return line.length > limit ? `${line.slice(0, limit)}...` : line
 }

@@ -95,11 +95,11 @@ export class RespSocket {
   }
 
   /** Waits until `count` replies are buffered, without consuming them. */
-  async holds(count: number, deadlineMs = DEADLINE_MS): Promise<void> {
+  async waitForReplies(count: number, deadlineMs = DEADLINE_MS): Promise<void> {
     await this.until(() => this.replies.length >= count, deadlineMs)
   }
 
-  async holdsPushes(count: number): Promise<void> {
+  async waitForPushes(count: number): Promise<void> {
     await this.until(() => this.pushes.length >= count, DEADLINE_MS)
   }
 
@@ -109,16 +109,16 @@ export class RespSocket {
   }
 
   /** Waits until the condition holds, the peer closes, or no data has arrived for `deadlineMs`. */
-  private async until(claim: () => boolean, deadlineMs: number): Promise<void> {
-    while (!claim() && !this.isClosed) {
-      const isLate = await new Promise<boolean>((resolve) => {
+  private async until(condition: () => boolean, deadlineMs: number): Promise<void> {
+    while (!condition() && !this.isClosed) {
+      const timedOut = await new Promise<boolean>((resolve) => {
         const timer = setTimeout(() => resolve(true), deadlineMs)
         this.waiting = () => {
           clearTimeout(timer)
           resolve(false)
         }
       })
-      if (isLate) return
+      if (timedOut) return
     }
   }
 

@@ -14,14 +14,14 @@ export function seeded(name: string, seeds: readonly number[], run: (seed: numbe
       try {
         run(seed)
       } catch (error) {
-        const why = error instanceof Error ? error.message : String(error)
-        throw new Error(`SEED=${seed}: ${why}`, { cause: error })
+        const reason = error instanceof Error ? error.message : String(error)
+        throw new Error(`SEED=${seed}: ${reason}`, { cause: error })
       }
     }
   })
 }
 
-export function freshSeeds(count: number): number[] {
+export function randomSeeds(count: number): number[] {
   return Array.from({ length: count }, () => Math.floor(Math.random() * 2 ** 31))
 }
 

@@ -4,7 +4,7 @@
  * A write is durable only once a sync that started after it has completed. A power loss keeps an arbitrary subset of
  * the unsynced sectors and directory changes. Killing a process loses nothing.
  */
-import type { DiskFile, Folder } from '../../src/disk/folder.ts'
+import type { DiskFile, DataDirectory } from '../../src/disk/folder.ts'
 import type { SimulatedRandom } from './simulated-random.ts'
 
 /** Far smaller than a real sector, so that even short records can be torn. */
@@ -43,7 +43,7 @@ class Inode {
   unsynced: Change[] = []
 }
 
-type Rename = (names: Map<string, Inode>) => void
+type DirectoryChange = (names: Map<string, Inode>) => void
 
 export type DiskImage = ReadonlyMap<string, Buffer>
 
@@ -59,7 +59,7 @@ export class SimulatedDisk {
   readonly #rng: SimulatedRandom
   #names = new Map<string, Inode>()
   #storedNames = new Map<string, Inode>()
-  #unsyncedNames: Rename[] = []
+  #unsyncedNames: DirectoryChange[] = []
   readonly #hanging: (() => void)[] = []
 
   constructor(rng: SimulatedRandom) {
@@ -115,7 +115,7 @@ export class SimulatedDisk {
   }
 
   /** Returns the file system port for one process. `after` is that process's timer, so pending I/O dies with it. */
-  folder(after: (delayMs: number, run: () => void) => void): Folder {
+  directory(after: (delayMs: number, run: () => void) => void): DataDirectory {
     const later = (run: () => void): void => {
       this.onStep?.()
       after(this.#rng.between(this.syncMsMax / 10, this.syncMsMax), () => {
@@ -124,7 +124,7 @@ export class SimulatedDisk {
         this.onStep?.()
       })
     }
-    const rename = (change: Rename): void => {
+    const rename = (change: DirectoryChange): void => {
       change(this.#names)
       this.#unsyncedNames.push(change)
       this.onStep?.()
@@ -165,10 +165,10 @@ export class SimulatedDisk {
 
   #fileOf(inode: Inode, later: (run: () => void) => void): DiskFile {
     let isClosed = false
-    const change = (one: Change): void => {
+    const change = (update: Change): void => {
       if (isClosed) throw new Error('the file is closed')
-      inode.cached.apply(one)
-      inode.unsynced.push(one)
+      inode.cached.apply(update)
+      inode.unsynced.push(update)
       this.onStep?.()
     }
     return {
@@ -179,9 +179,9 @@ export class SimulatedDisk {
         position + length <= inode.cached.size &&
         inode.cached.bytes.copy(into, 0, position, position + length) >= 0,
       write: (bytes, length, position) => {
-        const room = inode.cached.size + Math.max(0, this.capacityBytes - this.usedBytes) - position
-        if (room > 0) change({ position, bytes: Buffer.from(bytes.subarray(0, Math.min(length, room))) })
-        return length <= room
+        const available = inode.cached.size + Math.max(0, this.capacityBytes - this.usedBytes) - position
+        if (available > 0) change({ position, bytes: Buffer.from(bytes.subarray(0, Math.min(length, available))) })
+        return length <= available
       },
       truncate: (position) => change({ position }),
       sync: (done) => {

@@ -24,7 +24,7 @@ export interface ClockSkew {
 }
 
 /** An event at a host; `deliver` is only called while the process runs and is not paused. */
-export interface Happening {
+export interface SimulatedEvent {
   /** This event's contribution to the trace hash. */
   readonly trace: number
   fire(): void
@@ -48,8 +48,8 @@ export class SimulatedHost {
   }
   readonly address: Address
   readonly index: number
-  life: SimulatedLife | undefined = undefined
-  livesCount = 0
+  proc: SimulatedProcess | undefined = undefined
+  processCount = 0
   private offsetMs = 0
   private driftRate = 0
   private driftSinceMs = 0
@@ -71,7 +71,7 @@ export class SimulatedHost {
   }
 }
 
-export class SimulatedLife {
+export class SimulatedProcess {
   readonly host: SimulatedHost
   readonly rng: SimulatedRandom
   /** Monotonic clocks of different processes are unrelated. */
@@ -82,10 +82,10 @@ export class SimulatedLife {
   /** Total time the monotonic clock was stopped, as can happen in a suspended VM. */
   suspendedMs = 0
   /** Arrival time of the last bytes in flight to each process. Used to keep streams in order. */
-  readonly streamTails = new Map<SimulatedLife, number>()
-  private heldTimers: Happening[] = []
-  private heldDatagrams: Happening[] = []
-  private heldStreams: Happening[] = []
+  readonly streamTails = new Map<SimulatedProcess, number>()
+  private heldTimers: SimulatedEvent[] = []
+  private heldDatagrams: SimulatedEvent[] = []
+  private heldStreams: SimulatedEvent[] = []
   private heldDatagramBytes = 0
   private heldStreamBytes = 0
 
@@ -96,7 +96,7 @@ export class SimulatedLife {
   }
 
   /** Ends the process. Returns its unread stream messages, so that their senders can be notified of the failure. */
-  end(): Happening[] {
+  end(): SimulatedEvent[] {
     const streams = this.heldStreams
     this.isEnded = true
     this.heldTimers = []
@@ -106,12 +106,12 @@ export class SimulatedLife {
     return streams
   }
 
-  holdTimer(timer: Happening): void {
+  holdTimer(timer: SimulatedEvent): void {
     this.heldTimers.push(timer)
   }
 
   /** Returns false, dropping the datagram, if the socket buffer is full. */
-  holdDatagram(datagram: Happening, bytes: number, bytesMax: number): boolean {
+  holdDatagram(datagram: SimulatedEvent, bytes: number, bytesMax: number): boolean {
     if (this.heldDatagramBytes + bytes > bytesMax) return false
     this.heldDatagramBytes += bytes
     this.heldDatagrams.push(datagram)
@@ -119,7 +119,7 @@ export class SimulatedLife {
   }
 
   /** False when the connection's buffers are full. */
-  holdStream(stream: Happening, bytes: number, bytesMax: number): boolean {
+  holdStream(stream: SimulatedEvent, bytes: number, bytesMax: number): boolean {
     if (this.heldStreamBytes + bytes > bytesMax) return false
     this.heldStreamBytes += bytes
     this.heldStreams.push(stream)
@@ -127,7 +127,7 @@ export class SimulatedLife {
   }
 
   /** Returns the buffered events in event-loop order: timers first, then I/O. */
-  resume(): Happening[] {
+  resume(): SimulatedEvent[] {
     const held = [...this.heldTimers, ...this.heldDatagrams, ...this.heldStreams]
     this.heldTimers = []
     this.heldDatagrams = []

@@ -6,7 +6,7 @@
  */
 import { EMPTY_STATE } from '../../gossip/agreement/merge.ts'
 import type { MeshState, StateMember } from '../../gossip/agreement/mesh-state.ts'
-import { increment, lifeKey } from '../../gossip/agreement/vector-clock.ts'
+import { increment, generationKey } from '../../gossip/agreement/vector-clock.ts'
 import {
   type Address,
   type GossipEvent,
@@ -18,12 +18,12 @@ import {
   type MembersPool,
   type Remembered,
 } from '../../gossip/index.ts'
-import { type ClockSkew, type LinkHabits, SimulatedWorld } from './simulated-world.ts'
+import { type ClockSkew, type LinkProfile, SimulatedWorld } from './simulated-world.ts'
 
 export interface MeshOptions {
   readonly seed: number
   readonly size: number
-  readonly links?: Partial<LinkHabits>
+  readonly links?: Partial<LinkProfile>
   readonly membership?: Partial<MembershipOptions>
   /** Per-member option overrides. */
   readonly membershipOf?: (index: number) => Partial<MembershipOptions>
@@ -36,10 +36,10 @@ export interface MeshOptions {
   /** The number of members that start per second of virtual time. */
   readonly startsPerSecond?: number
   /** All members exist from the start, are up, and know each other. */
-  readonly isGrown?: boolean
+  readonly isPreformed?: boolean
 }
 
-export interface Heard {
+export interface RecordedEvent {
   readonly atMs: number
   readonly by: string
   readonly event: GossipEvent
@@ -50,7 +50,7 @@ export class SimulatedMesh {
   /** The newest process at each address. */
   readonly members = new Map<Address, Membership>()
   /** Events emitted by all members while `isRecording` is set. */
-  readonly heard: Heard[] = []
+  readonly events: RecordedEvent[] = []
   isRecording = true
   readonly #options: MeshOptions
   readonly #pausedMs = new Map<number, number>()
@@ -58,7 +58,7 @@ export class SimulatedMesh {
   constructor(options: MeshOptions) {
     this.#options = options
     this.world = new SimulatedWorld({ seed: options.seed, ...(options.links && { links: options.links }) })
-    if (options.isGrown) this.#beginGrown()
+    if (options.isPreformed) this.#startPreformed()
     else for (let i = 0; i < options.size; i++) this.world.at(this.#startMs(i), () => this.start(i))
   }
 
@@ -67,22 +67,22 @@ export class SimulatedMesh {
   }
 
   /** Members that are running and not paused. */
-  get awake(): Membership[] {
+  get running(): Membership[] {
     return [...this.members.entries()]
-      .filter(([address, one]) => one.isRunning && this.world.isUp(address) && !this.world.isPaused(address))
+      .filter(([address, member]) => member.isRunning && this.world.isUp(address) && !this.world.isPaused(address))
       .map(([, membership]) => membership)
   }
 
   /** Starts or restarts member `index`. */
   start(index: number, seeds?: readonly Address[]): Membership {
-    const membership = this.#birth(index)
+    const membership = this.#spawn(index)
     membership.start(seeds ?? this.#options.seedsOf?.(index) ?? [addressOf(0)])
     return membership
   }
 
   /** Starts a process at the address of `index` with the id of another member. */
   startAs(index: number, id: string): Membership {
-    const membership = this.#birth(index, id)
+    const membership = this.#spawn(index, id)
     membership.start([addressOf(0)])
     return membership
   }
@@ -113,22 +113,22 @@ export class SimulatedMesh {
   }
 
   /** True if all running members list each other as `up`, and agree. */
-  get isWhole(): boolean {
-    return this.isWholeAmong(this.awake)
+  get isConverged(): boolean {
+    return this.isConvergedAmong(this.running)
   }
 
-  isWholeAmong(members: readonly Membership[]): boolean {
-    const lives = new Map(members.map(({ self }) => [self.id, self.birth]))
-    return members.every((one) => isUpWith(one, lives) && one.life.agreement.isConverged)
+  isConvergedAmong(members: readonly Membership[]): boolean {
+    const generations = new Map(members.map(({ self }) => [self.id, self.birth]))
+    return members.every((member) => isUpWith(member, generations) && member.generation.agreement.isConverged)
   }
 
-  formWhole(limitMs = 120_000): boolean {
-    if (this.#options.isGrown !== true) this.world.run(this.#startMs(this.#options.size))
-    return this.world.runUntil(() => this.isWhole, limitMs, 250)
+  form(limitMs = 120_000): boolean {
+    if (this.#options.isPreformed !== true) this.world.run(this.#startMs(this.#options.size))
+    return this.world.runUntil(() => this.isConverged, limitMs, 250)
   }
 
-  heardOf(type: GossipEvent['type'], id?: string): Heard[] {
-    return this.heard.filter(
+  eventsOf(type: GossipEvent['type'], id?: string): RecordedEvent[] {
+    return this.events.filter(
       ({ event }) => event.type === type && (id === undefined || subjectOf(event) === id),
     )
   }
@@ -137,24 +137,24 @@ export class SimulatedMesh {
     return Math.floor((index * 1000) / (this.#options.startsPerSecond ?? 50))
   }
 
-  #beginGrown(): void {
-    const born = Array.from({ length: this.#options.size }, (_, index) => this.#birth(index))
-    const remembered = grown(born.map((membership) => membership.self))
-    for (const membership of born) membership.start([addressOf(0)], remembered)
+  #startPreformed(): void {
+    const spawned = Array.from({ length: this.#options.size }, (_, index) => this.#spawn(index))
+    const remembered = preformedState(spawned.map((membership) => membership.self))
+    for (const membership of spawned) membership.start([addressOf(0)], remembered)
   }
 
-  #birth(index: number, id = idOf(index)): Membership {
+  #spawn(index: number, id = idOf(index)): Membership {
     const address = addressOf(index)
     let membership: Membership | undefined
     this.world.restart(address, (ports) => {
       const skew = this.#options.skewOf?.(index)
       if (skew !== undefined) this.world.setSkew(address, skew)
-      const made = this.#make(index, id, ports)
-      membership = made
+      const created = this.#createMembership(index, id, ports)
+      membership = created
       return {
-        onDatagram: (from, bytes) => made.onDatagram(from, bytes),
-        onStream: (from, bytes) => made.onStream(from, bytes),
-        onStreamFailed: (to) => made.onStreamFailed(to),
+        onDatagram: (from, bytes) => created.onDatagram(from, bytes),
+        onStream: (from, bytes) => created.onStream(from, bytes),
+        onStreamFailed: (to) => created.onStreamFailed(to),
       }
     })
     this.members.set(address, membership!)
@@ -162,14 +162,14 @@ export class SimulatedMesh {
     return membership!
   }
 
-  #make(index: number, id: string, ports: GossipPorts): Membership {
+  #createMembership(index: number, id: string, ports: GossipPorts): Membership {
     const { membership: shared, membershipOf, timings, rolesOf, pool } = this.#options
     const options = { cluster: 'simulation', ...shared, ...membershipOf?.(index) }
     const agreement = { ...options.agreement, ...(pool && { pool }) }
     const self = { id, address: addressOf(index), roles: rolesOf?.(index) ?? [] }
     const membership = new Membership(self, { ...options, agreement }, ports, timings)
     membership.events.subscribe((event) => {
-      if (this.isRecording) this.heard.push({ atMs: this.world.nowMs, by: self.id, event })
+      if (this.isRecording) this.events.push({ atMs: this.world.nowMs, by: self.id, event })
     })
     return membership
   }
@@ -190,22 +190,22 @@ export function subjectOf(event: GossipEvent): string | undefined {
 }
 
 /** Builds the initial state of a fully formed mesh, with all members up. */
-export function grown(records: readonly MemberRecord[]): Remembered {
+export function preformedState(records: readonly MemberRecord[]): Remembered {
   const members = new Map<string, StateMember>()
   for (const [at, { id, birth, address, roles }] of records.entries()) {
     members.set(id, { id, birth, address, roles, status: 'up', upNumber: at + 1 })
   }
   const [first] = records
-  const version = increment(EMPTY_STATE.version, lifeKey(first!.id, first!.birth))
+  const version = increment(EMPTY_STATE.version, generationKey(first!.id, first!.birth))
   const state: MeshState = { ...EMPTY_STATE, members, version, seen: new Set(members.keys()) }
   return { records, state }
 }
 
-function isUpWith(membership: Membership, lives: ReadonlyMap<string, number>): boolean {
-  const { members } = membership.life.agreement.state
-  if (members.size !== lives.size) return false
+function isUpWith(membership: Membership, generations: ReadonlyMap<string, number>): boolean {
+  const { members } = membership.generation.agreement.state
+  if (members.size !== generations.size) return false
   for (const { id, birth, status } of members.values()) {
-    if (status !== 'up' || birth !== lives.get(id)) return false
+    if (status !== 'up' || birth !== generations.get(id)) return false
   }
   return true
 }

@@ -7,7 +7,7 @@
 import type { SimulatedHost } from './simulated-host.ts'
 import type { SimulatedRandom } from './simulated-random.ts'
 
-export interface LinkHabits {
+export interface LinkProfile {
   /** Range of the one-way latency, sampled per packet. */
   readonly latencyMsMin: number
   readonly latencyMsMax: number
@@ -20,7 +20,7 @@ export interface LinkHabits {
   readonly areDatagramsBlocked: boolean
 }
 
-export const LAN_HABITS: LinkHabits = {
+export const LAN_PROFILE: LinkProfile = {
   latencyMsMin: 0.2,
   latencyMsMax: 2,
   lossRate: 0,
@@ -36,28 +36,28 @@ const RETRANSMITS_COUNT_MAX = 6
 export class SimulatedNetwork {
   readonly counters = { lost: 0, duplicated: 0, corrupted: 0, blocked: 0 }
   private readonly rng: SimulatedRandom
-  private habits: LinkHabits
-  private readonly habitsOfLinks = new Map<number, LinkHabits>()
+  private profile: LinkProfile
+  private readonly linkProfiles = new Map<number, LinkProfile>()
   private readonly cuts = new Set<number>()
   private readonly sides = new Map<SimulatedHost, number>()
 
-  constructor(rng: SimulatedRandom, habits: Partial<LinkHabits>) {
+  constructor(rng: SimulatedRandom, profile: Partial<LinkProfile>) {
     this.rng = rng
-    this.habits = { ...LAN_HABITS, ...habits }
+    this.profile = { ...LAN_PROFILE, ...profile }
   }
 
   /** Updates the default profile, used by all links without an override. */
-  setHabits(changes: Partial<LinkHabits>): void {
-    this.habits = { ...this.habits, ...changes }
+  setProfile(changes: Partial<LinkProfile>): void {
+    this.profile = { ...this.profile, ...changes }
   }
 
-  setLinkHabits(from: SimulatedHost, to: SimulatedHost, changes: Partial<LinkHabits>): void {
-    this.habitsOfLinks.set(linkKey(from, to), { ...this.habitsOf(from, to), ...changes })
+  setLinkProfile(from: SimulatedHost, to: SimulatedHost, changes: Partial<LinkProfile>): void {
+    this.linkProfiles.set(linkKey(from, to), { ...this.profileOf(from, to), ...changes })
   }
 
   /** Removes the link's override. */
-  clearLinkHabits(from: SimulatedHost, to: SimulatedHost): void {
-    this.habitsOfLinks.delete(linkKey(from, to))
+  clearLinkProfile(from: SimulatedHost, to: SimulatedHost): void {
+    this.linkProfiles.delete(linkKey(from, to))
   }
 
   cut(from: SimulatedHost, to: SimulatedHost): void {
@@ -85,35 +85,35 @@ export class SimulatedNetwork {
     return this.cuts.size === 0 || !this.cuts.has(linkKey(from, to))
   }
 
-  habitsOf(from: SimulatedHost, to: SimulatedHost): LinkHabits {
-    if (this.habitsOfLinks.size === 0) return this.habits
-    return this.habitsOfLinks.get(linkKey(from, to)) ?? this.habits
+  profileOf(from: SimulatedHost, to: SimulatedHost): LinkProfile {
+    if (this.linkProfiles.size === 0) return this.profile
+    return this.linkProfiles.get(linkKey(from, to)) ?? this.profile
   }
 
-  latencyMs(habits: LinkHabits): number {
-    return this.rng.between(habits.latencyMsMin, habits.latencyMsMax)
+  latencyMs(profile: LinkProfile): number {
+    return this.rng.between(profile.latencyMsMin, profile.latencyMsMax)
   }
 
   /** Returns how many copies of a datagram will arrive: 0, 1 or 2. */
-  arrivalsCount(from: SimulatedHost, to: SimulatedHost, habits: LinkHabits): number {
-    if (habits.areDatagramsBlocked || !this.isOpen(from, to)) {
+  arrivalsCount(from: SimulatedHost, to: SimulatedHost, profile: LinkProfile): number {
+    if (profile.areDatagramsBlocked || !this.isOpen(from, to)) {
       this.counters.blocked++
       return 0
     }
-    if (this.rng.chance(habits.lossRate)) {
+    if (this.rng.chance(profile.lossRate)) {
       this.counters.lost++
       return 0
     }
-    if (!this.rng.chance(habits.duplicateRate)) return 1
+    if (!this.rng.chance(profile.duplicateRate)) return 1
     this.counters.duplicated++
     return 2
   }
 
   /** Returns a copy of the bytes, possibly corrupted in transit. */
-  carry(bytes: Uint8Array, habits: LinkHabits): Uint8Array {
+  transmit(bytes: Uint8Array, profile: LinkProfile): Uint8Array {
     const copy = Buffer.allocUnsafe(bytes.length)
     copy.set(bytes)
-    if (copy.length > 0 && this.rng.chance(habits.corruptRate)) {
+    if (copy.length > 0 && this.rng.chance(profile.corruptRate)) {
       const at = this.rng.below(copy.length)
       copy[at] = copy[at]! ^ (1 << this.rng.below(8))
       this.counters.corrupted++
@@ -122,20 +122,20 @@ export class SimulatedNetwork {
   }
 
   /** Stream data is retransmitted until it arrives, so loss only adds latency. */
-  streamLatencyMs(habits: LinkHabits): number {
-    return this.latencyMs(habits) + lateMs(this.lossesCount(habits))
+  streamLatencyMs(profile: LinkProfile): number {
+    return this.latencyMs(profile) + retransmitDelayMs(this.lossesCount(profile))
   }
 
   /** Samples how many times in a row a stream segment will be lost, assuming the link does not change. */
-  lossesCount(habits: LinkHabits): number {
+  lossesCount(profile: LinkProfile): number {
     let count = 0
-    while (count < RETRANSMITS_COUNT_MAX && this.rng.chance(habits.lossRate)) count++
+    while (count < RETRANSMITS_COUNT_MAX && this.rng.chance(profile.lossRate)) count++
     return count
   }
 }
 
 /** Total delay of a segment after this many consecutive losses. */
-export function lateMs(lossesCount: number): number {
+export function retransmitDelayMs(lossesCount: number): number {
   return RETRANSMIT_MS * (2 ** lossesCount - 1)
 }
 

@@ -4,15 +4,15 @@
  * It is a 4-ary heap over typed arrays: half as deep as a binary heap, with the keys of four siblings in one cache
  * line. The event objects themselves never move.
  */
-const CAPACITY_FIRST = 1024
+const INITIAL_CAPACITY = 1024
 
 export class SimulatedQueue<Item> {
-  private times = new Float64Array(CAPACITY_FIRST)
-  private sequences = new Float64Array(CAPACITY_FIRST)
-  private cells = new Int32Array(CAPACITY_FIRST)
+  private times = new Float64Array(INITIAL_CAPACITY)
+  private sequences = new Float64Array(INITIAL_CAPACITY)
+  private cells = new Int32Array(INITIAL_CAPACITY)
   private readonly items: (Item | undefined)[] = []
   private readonly freeCells: number[] = []
-  private sequenceLast = 0
+  private lastSequence = 0
   private count = 0
 
   get size(): number {
@@ -28,7 +28,7 @@ export class SimulatedQueue<Item> {
     if (this.count === this.times.length) this.grow()
     const cell = this.freeCells.pop() ?? this.items.length
     this.items[cell] = item
-    this.siftUp(this.count++, timeMs, ++this.sequenceLast, cell)
+    this.siftUp(this.count++, timeMs, ++this.lastSequence, cell)
   }
 
   /** The queue must not be empty. */

@@ -5,7 +5,7 @@
  * the process is running or paused.
  */
 import type { Address } from '../../gossip/ports.ts'
-import type { Happening, SimulatedHost, SimulatedLife } from './simulated-host.ts'
+import type { SimulatedEvent, SimulatedHost, SimulatedProcess } from './simulated-host.ts'
 import type { SimulatedNetwork } from './simulated-network.ts'
 import type { SimulatedQueue } from './simulated-queue.ts'
 
@@ -31,25 +31,25 @@ export const TRAFFIC_LIMITS: TrafficLimits = {
 const DATAGRAM_OVERHEAD_BYTES = 768
 
 /** The simulation state that events need. */
-export interface Stage {
+export interface SimulationContext {
   readonly nowMs: number
-  readonly queue: SimulatedQueue<Happening>
+  readonly queue: SimulatedQueue<SimulatedEvent>
   readonly network: SimulatedNetwork
   readonly limits: TrafficLimits
 }
 
-export function setTimer(stage: Stage, life: SimulatedLife, delayMs: number, run: () => void): void {
-  if (life.isEnded) return
-  stage.queue.push(stage.nowMs + (delayMs > 0 ? delayMs : 0), new TimerDue(life, run))
+export function setTimer(sim: SimulationContext, proc: SimulatedProcess, delayMs: number, run: () => void): void {
+  if (proc.isEnded) return
+  sim.queue.push(sim.nowMs + (delayMs > 0 ? delayMs : 0), new TimerDue(proc, run))
 }
 
 export function sendDatagram(
-  stage: Stage,
-  sender: SimulatedLife,
+  sim: SimulationContext,
+  sender: SimulatedProcess,
   to: SimulatedHost | undefined,
   bytes: Uint8Array,
 ): void {
-  if (bytes.length > stage.limits.datagramBytesMax)
+  if (bytes.length > sim.limits.datagramBytesMax)
     throw new Error(`a datagram of ${bytes.length} bytes is too large`)
   if (sender.isEnded) return
   const from = sender.host
@@ -59,16 +59,16 @@ export function sendDatagram(
     from.counters.undelivered++
     return
   }
-  const habits = stage.network.habitsOf(from, to)
-  for (let count = stage.network.arrivalsCount(from, to, habits); count > 0; count--) {
-    const atMs = stage.nowMs + stage.network.latencyMs(habits)
-    stage.queue.push(atMs, new DatagramArrival(stage, from, to, stage.network.carry(bytes, habits)))
+  const profile = sim.network.profileOf(from, to)
+  for (let count = sim.network.arrivalsCount(from, to, profile); count > 0; count--) {
+    const atMs = sim.nowMs + sim.network.latencyMs(profile)
+    sim.queue.push(atMs, new DatagramArrival(sim, from, to, sim.network.transmit(bytes, profile)))
   }
 }
 
 export function sendStream(
-  stage: Stage,
-  sender: SimulatedLife,
+  sim: SimulationContext,
+  sender: SimulatedProcess,
   to: SimulatedHost | undefined,
   toAddress: Address,
   bytes: Uint8Array,
@@ -77,54 +77,54 @@ export function sendStream(
   const from = sender.host
   from.counters.streamsSent++
   from.counters.streamBytesSent += bytes.length
-  const receiver = to?.life
-  if (to !== undefined && !isConnected(stage, from, to)) {
-    failStream(stage, sender, toAddress, stage.limits.streamTimeoutMs)
+  const receiver = to?.proc
+  if (to !== undefined && !isConnected(sim, from, to)) {
+    failStream(sim, sender, toAddress, sim.limits.streamTimeoutMs)
     return
   }
-  const latencyMs = stage.network.streamLatencyMs(stage.network.habitsOf(from, to ?? from))
+  const latencyMs = sim.network.streamLatencyMs(sim.network.profileOf(from, to ?? from))
   // No process listens there: the refusal arrives after one round trip.
   if (receiver?.handlers === undefined) {
-    failStream(stage, sender, toAddress, latencyMs * 2)
+    failStream(sim, sender, toAddress, latencyMs * 2)
     return
   }
-  const atMs = Math.max(stage.nowMs + latencyMs, sender.streamTails.get(receiver) ?? 0)
+  const atMs = Math.max(sim.nowMs + latencyMs, sender.streamTails.get(receiver) ?? 0)
   sender.streamTails.set(receiver, atMs)
-  stage.queue.push(atMs, new StreamArrival(stage, sender, receiver, Buffer.from(bytes), stage.nowMs))
+  sim.queue.push(atMs, new StreamArrival(sim, sender, receiver, Buffer.from(bytes), sim.nowMs))
 }
 
 /** Resumes a paused process and schedules the events buffered for it. */
-export function resume(stage: Stage, life: SimulatedLife): void {
-  for (const held of life.resume()) stage.queue.push(stage.nowMs, new Resumed(life, held))
+export function resume(sim: SimulationContext, proc: SimulatedProcess): void {
+  for (const held of proc.resume()) sim.queue.push(sim.nowMs, new Resumed(proc, held))
 }
 
-export function crash(stage: Stage, life: SimulatedLife): void {
-  for (const stream of life.end()) stage.queue.push(stage.nowMs, stream)
+export function crash(sim: SimulationContext, proc: SimulatedProcess): void {
+  for (const stream of proc.end()) sim.queue.push(sim.nowMs, stream)
 }
 
-function failStream(stage: Stage, sender: SimulatedLife, to: Address, delayMs: number): void {
-  stage.queue.push(stage.nowMs + delayMs, new StreamFailure(stage, sender, to))
+function failStream(sim: SimulationContext, sender: SimulatedProcess, to: Address, delayMs: number): void {
+  sim.queue.push(sim.nowMs + delayMs, new StreamFailure(sim, sender, to))
 }
 
 /** A stream needs both directions. */
-function isConnected(stage: Stage, a: SimulatedHost, b: SimulatedHost): boolean {
-  return stage.network.isOpen(a, b) && stage.network.isOpen(b, a)
+function isConnected(sim: SimulationContext, a: SimulatedHost, b: SimulatedHost): boolean {
+  return sim.network.isOpen(a, b) && sim.network.isOpen(b, a)
 }
 
-class TimerDue implements Happening {
+class TimerDue implements SimulatedEvent {
   readonly trace: number
-  private readonly life: SimulatedLife
+  private readonly proc: SimulatedProcess
   private readonly run: () => void
 
-  constructor(life: SimulatedLife, run: () => void) {
-    this.trace = life.host.index
-    this.life = life
+  constructor(proc: SimulatedProcess, run: () => void) {
+    this.trace = proc.host.index
+    this.proc = proc
     this.run = run
   }
 
   fire(): void {
-    if (this.life.isEnded) return
-    if (this.life.isPaused) this.life.holdTimer(this)
+    if (this.proc.isEnded) return
+    if (this.proc.isPaused) this.proc.holdTimer(this)
     else this.run()
   }
 
@@ -133,33 +133,33 @@ class TimerDue implements Happening {
   }
 }
 
-class DatagramArrival implements Happening {
+class DatagramArrival implements SimulatedEvent {
   readonly trace: number
-  private readonly stage: Stage
+  private readonly sim: SimulationContext
   private readonly from: SimulatedHost
   private readonly to: SimulatedHost
   private readonly bytes: Uint8Array
 
-  constructor(stage: Stage, from: SimulatedHost, to: SimulatedHost, bytes: Uint8Array) {
+  constructor(sim: SimulationContext, from: SimulatedHost, to: SimulatedHost, bytes: Uint8Array) {
     this.trace = (1 << 30) ^ (bytes.length << 16) ^ (from.index << 8) ^ to.index
-    this.stage = stage
+    this.sim = sim
     this.from = from
     this.to = to
     this.bytes = bytes
   }
 
   fire(): void {
-    const { stage, to } = this
-    if (!stage.network.isOpen(this.from, to)) {
-      stage.network.counters.blocked++
+    const { sim, to } = this
+    if (!sim.network.isOpen(this.from, to)) {
+      sim.network.counters.blocked++
       return
     }
-    const life = to.life
-    if (life?.handlers === undefined) {
+    const proc = to.proc
+    if (proc?.handlers === undefined) {
       to.counters.undelivered++
-    } else if (life.isPaused) {
+    } else if (proc.isPaused) {
       const chargedBytes = this.bytes.length + DATAGRAM_OVERHEAD_BYTES
-      if (!life.holdDatagram(this, chargedBytes, stage.limits.datagramBufferBytesMax))
+      if (!proc.holdDatagram(this, chargedBytes, sim.limits.datagramBufferBytesMax))
         to.counters.overflowed++
     } else this.deliver()
   }
@@ -168,27 +168,27 @@ class DatagramArrival implements Happening {
     const { to, bytes } = this
     to.counters.datagramsReceived++
     to.counters.datagramBytesReceived += bytes.length
-    to.life!.handlers!.onDatagram(this.from.address, bytes)
+    to.proc!.handlers!.onDatagram(this.from.address, bytes)
   }
 }
 
-class StreamArrival implements Happening {
+class StreamArrival implements SimulatedEvent {
   readonly trace: number
-  private readonly stage: Stage
-  private readonly sender: SimulatedLife
-  private readonly receiver: SimulatedLife
+  private readonly sim: SimulationContext
+  private readonly sender: SimulatedProcess
+  private readonly receiver: SimulatedProcess
   private readonly bytes: Uint8Array
   private readonly sentMs: number
 
   constructor(
-    stage: Stage,
-    sender: SimulatedLife,
-    receiver: SimulatedLife,
+    sim: SimulationContext,
+    sender: SimulatedProcess,
+    receiver: SimulatedProcess,
     bytes: Uint8Array,
     sentMs: number,
   ) {
     this.trace = (2 << 30) ^ (bytes.length << 16) ^ (sender.host.index << 8) ^ receiver.host.index
-    this.stage = stage
+    this.sim = sim
     this.sender = sender
     this.receiver = receiver
     this.bytes = bytes
@@ -196,21 +196,21 @@ class StreamArrival implements Happening {
   }
 
   fire(): void {
-    const { stage, sender, receiver } = this
+    const { sim, sender, receiver } = this
     const to = receiver.host
-    if (sender.streamTails.get(receiver) === stage.nowMs) sender.streamTails.delete(receiver)
-    const isOpen = isConnected(stage, sender.host, to)
+    if (sender.streamTails.get(receiver) === sim.nowMs) sender.streamTails.delete(receiver)
+    const isOpen = isConnected(sim, sender.host, to)
     if (isOpen && receiver.isEnded) {
-      failStream(stage, sender, to.address, stage.network.latencyMs(stage.network.habitsOf(to, sender.host)))
+      failStream(sim, sender, to.address, sim.network.latencyMs(sim.network.profileOf(to, sender.host)))
       return
     }
     if (isOpen && !receiver.isPaused) {
       this.deliver()
       return
     }
-    if (isOpen && receiver.holdStream(this, this.bytes.length, stage.limits.streamBufferBytesMax)) return
-    const givenUpMs = Math.max(stage.nowMs, this.sentMs + stage.limits.streamTimeoutMs)
-    failStream(stage, sender, to.address, givenUpMs - stage.nowMs)
+    if (isOpen && receiver.holdStream(this, this.bytes.length, sim.limits.streamBufferBytesMax)) return
+    const timeoutAtMs = Math.max(sim.nowMs, this.sentMs + sim.limits.streamTimeoutMs)
+    failStream(sim, sender, to.address, timeoutAtMs - sim.nowMs)
   }
 
   deliver(): void {
@@ -221,22 +221,22 @@ class StreamArrival implements Happening {
   }
 }
 
-class StreamFailure implements Happening {
+class StreamFailure implements SimulatedEvent {
   readonly trace: number
-  private readonly stage: Stage
-  private readonly sender: SimulatedLife
+  private readonly sim: SimulationContext
+  private readonly sender: SimulatedProcess
   private readonly to: Address
 
-  constructor(stage: Stage, sender: SimulatedLife, to: Address) {
+  constructor(sim: SimulationContext, sender: SimulatedProcess, to: Address) {
     this.trace = (3 << 30) ^ sender.host.index
-    this.stage = stage
+    this.sim = sim
     this.sender = sender
     this.to = to
   }
 
   fire(): void {
     if (this.sender.isEnded) return
-    if (this.sender.isPaused) this.sender.holdStream(this, 0, this.stage.limits.streamBufferBytesMax)
+    if (this.sender.isPaused) this.sender.holdStream(this, 0, this.sim.limits.streamBufferBytesMax)
     else this.deliver()
   }
 
@@ -247,19 +247,19 @@ class StreamFailure implements Happening {
 }
 
 /** Delivers a held event later. If the process was paused again or has ended, it is treated as if it arrived now. */
-class Resumed implements Happening {
+class Resumed implements SimulatedEvent {
   readonly trace: number
-  private readonly life: SimulatedLife
-  private readonly held: Happening
+  private readonly proc: SimulatedProcess
+  private readonly held: SimulatedEvent
 
-  constructor(life: SimulatedLife, held: Happening) {
+  constructor(proc: SimulatedProcess, held: SimulatedEvent) {
     this.trace = held.trace
-    this.life = life
+    this.proc = proc
     this.held = held
   }
 
   fire(): void {
-    if (this.life.isEnded || this.life.isPaused) this.held.fire()
+    if (this.proc.isEnded || this.proc.isPaused) this.held.fire()
     else this.held.deliver()
   }
 

@@ -6,10 +6,10 @@
  * is down. Data for a frozen process is buffered in its kernel. When a process is killed, its kernel resets its
  * connections; a powered-off machine stays silent until it is back.
  */
-import type { AcceptWire, Address, Wire, WireEnd, WireEvents, Wires } from '../../src/transport/wires.ts'
-import type { Happening, SimulatedHost, SimulatedLife } from './simulated-host.ts'
-import { type LinkHabits, lateMs } from './simulated-network.ts'
-import { type Stage, setTimer } from './simulated-traffic.ts'
+import type { AcceptWire, Address, Wire, WireCloseReason, WireEvents, Wires } from '../../src/transport/wires.ts'
+import type { SimulatedEvent, SimulatedHost, SimulatedProcess } from './simulated-host.ts'
+import { type LinkProfile, retransmitDelayMs } from './simulated-network.ts'
+import { type SimulationContext, setTimer } from './simulated-traffic.ts'
 
 /** The delay before the first retransmission; it doubles each time. */
 const RETRY_MS = 200
@@ -18,65 +18,65 @@ const RETRY_MS_MAX = 2000
 const WINDOW_BYTES = 1024 * 1024
 const SYN_BYTES = 64
 
-export interface WireStage extends Stage {
+export interface WireContext extends SimulationContext {
   hostAt(address: Address): SimulatedHost | undefined
 }
 
 /** A listening process and its accept handler. */
 interface Listener {
-  readonly life: SimulatedLife
+  readonly proc: SimulatedProcess
   readonly accept: AcceptWire
 }
 
 export class SimulatedWires {
-  readonly stage: WireStage
+  readonly sim: WireContext
   readonly #listeners = new Map<string, Listener>()
-  readonly #ends = new Map<SimulatedLife, Set<WireEnding>>()
-  readonly #dark = new Set<SimulatedHost>()
+  readonly #ends = new Map<SimulatedProcess, Set<Endpoint>>()
+  readonly #poweredOff = new Set<SimulatedHost>()
   readonly #rejected = new Set<string>()
 
-  constructor(stage: WireStage) {
-    this.stage = stage
+  constructor(sim: WireContext) {
+    this.sim = sim
   }
 
   /** `portName` distinguishes a host's peer port from its client port. */
-  listen(life: SimulatedLife, portName: string, accept: AcceptWire): void {
-    this.#listeners.set(`${life.host.address} ${portName}`, { life, accept })
+  listen(proc: SimulatedProcess, portName: string, accept: AcceptWire): void {
+    this.#listeners.set(`${proc.host.address} ${portName}`, { proc, accept })
   }
 
   /** Returns the dialer for a process. With `isPrivate`, its connections are immune to packet loss and partitions. */
-  wiresOf(life: SimulatedLife, portName: string, isPrivate = false): Wires {
+  wiresOf(proc: SimulatedProcess, portName: string, isPrivate = false): Wires {
     return {
       dial: (address, events) => {
-        const end = new WireEnding(this, life, address, isPrivate)
+        const end = new Endpoint(this, proc, address, isPrivate)
         end.events = events
-        this.keep(end)
-        const host = this.stage.hostAt(address)
-        if (host !== undefined) end.send(host, new Dial(this, end, host, portName))
+        this.track(end)
+        const host = this.sim.hostAt(address)
+        if (host !== undefined) end.send(host, new SynSegment(this, end, host, portName))
         return end
       },
     }
   }
 
   /** Called before the process ends. A machine without power is silent; a running kernel resets the connections. */
-  onCrash(life: SimulatedLife, isPowerLost: boolean): void {
-    if (isPowerLost) this.#dark.add(life.host)
-    for (const end of this.#ends.get(life) ?? []) {
+  onCrash(proc: SimulatedProcess, isPowerLost: boolean): void {
+    if (isPowerLost) this.#poweredOff.add(proc.host)
+    for (const end of this.#ends.get(proc) ?? []) {
       end.isEnded = true
       end.isSilent = isPowerLost
-      if (!isPowerLost) end.sayEnd('reset')
+      if (!isPowerLost) end.sendClose('reset')
     }
-    this.#ends.delete(life)
+    this.#ends.delete(proc)
   }
 
   /** Called before a kill. A kernel that resets a connection does not send what is still in its buffer. */
-  dropUnsent(life: SimulatedLife): void {
-    for (const end of this.#ends.get(life) ?? []) end.dropUnsent()
+  dropUnsent(proc: SimulatedProcess): void {
+    for (const end of this.#ends.get(proc) ?? []) end.dropUnsent()
   }
 
   /** Simulates a NAT dropping the mappings of this process's peer connections. Neither end is notified. */
-  dropMappings(life: SimulatedLife): void {
-    for (const end of this.#ends.get(life) ?? []) {
+  dropMappings(proc: SimulatedProcess): void {
+    for (const end of this.#ends.get(proc) ?? []) {
       if (end.isPrivate || end.other === undefined) continue
       end.isSilent = true
       end.other.isSilent = true
@@ -85,20 +85,20 @@ export class SimulatedWires {
 
   /** Simulates a firewall resetting the connections between two hosts. `to` is notified only if `isMutual`. */
   resetConnections(from: Address, to: Address, isMutual: boolean): void {
-    const life = this.stage.hostAt(from)?.life
-    for (const end of (life && this.#ends.get(life)) ?? []) {
+    const proc = this.sim.hostAt(from)?.proc
+    for (const end of (proc && this.#ends.get(proc)) ?? []) {
       const { other } = end
-      if (end.isPrivate || other?.life.host.address !== to) continue
+      if (end.isPrivate || other?.proc.host.address !== to) continue
       // What the first host has sent is still delivered, unless the second one drops the connection too.
       other.isSilent = true
-      for (const told of isMutual ? [end, other] : [end])
-        setTimer(this.stage, told.life, 0, () => told.end('reset'))
+      for (const notified of isMutual ? [end, other] : [end])
+        setTimer(this.sim, notified.proc, 0, () => notified.end('reset'))
     }
   }
 
   /** While a firewall rejects TCP between two hosts, their dials are refused. Datagrams and open connections still pass. */
-  setRejecting(one: Address, other: Address, isRejecting: boolean): void {
-    for (const pair of [`${one} ${other}`, `${other} ${one}`]) {
+  setRejecting(address: Address, other: Address, isRejecting: boolean): void {
+    for (const pair of [`${address} ${other}`, `${other} ${address}`]) {
       if (isRejecting) this.#rejected.add(pair)
       else this.#rejected.delete(pair)
     }
@@ -109,70 +109,70 @@ export class SimulatedWires {
   }
 
   onPowerBack(host: SimulatedHost): void {
-    this.#dark.delete(host)
+    this.#poweredOff.delete(host)
   }
 
-  isDark(host: SimulatedHost): boolean {
-    return this.#dark.has(host)
+  isPoweredOff(host: SimulatedHost): boolean {
+    return this.#poweredOff.has(host)
   }
 
   listenerAt(host: SimulatedHost, portName: string): Listener | undefined {
     const listener = this.#listeners.get(`${host.address} ${portName}`)
-    return listener?.life === host.life ? listener : undefined
+    return listener?.proc === host.proc ? listener : undefined
   }
 
-  keep(end: WireEnding): void {
-    let ends = this.#ends.get(end.life)
+  track(end: Endpoint): void {
+    let ends = this.#ends.get(end.proc)
     if (ends === undefined) {
       ends = new Set()
-      this.#ends.set(end.life, ends)
+      this.#ends.set(end.proc, ends)
     }
     ends.add(end)
   }
 
-  drop(end: WireEnding): void {
-    this.#ends.get(end.life)?.delete(end)
+  untrack(end: Endpoint): void {
+    this.#ends.get(end.proc)?.delete(end)
   }
 }
 
 /** One end of a connection. */
-class WireEnding implements Wire {
+class Endpoint implements Wire {
   readonly wires: SimulatedWires
-  readonly life: SimulatedLife
+  readonly proc: SimulatedProcess
   readonly remote: Address
   readonly isPrivate: boolean
   events: WireEvents | undefined
-  other: WireEnding | undefined
+  other: Endpoint | undefined
   isEnded = false
   isSilent = false
   #isClosing = false
   #isFull = false
   #isPaused = false
-  #wayBytes = 0
-  readonly #way: Parcel[] = []
+  #inFlightBytes = 0
+  readonly #sendQueue: Segment[] = []
   #tries = 0
   readonly #held: (() => void)[] = []
 
-  constructor(wires: SimulatedWires, life: SimulatedLife, remote: Address, isPrivate: boolean) {
+  constructor(wires: SimulatedWires, proc: SimulatedProcess, remote: Address, isPrivate: boolean) {
     this.wires = wires
-    this.life = life
+    this.proc = proc
     this.remote = remote
     this.isPrivate = isPrivate
   }
 
   write(bytes: Buffer): boolean {
     if (this.isEnded || this.#isClosing || this.other === undefined) return true
-    this.#wayBytes += bytes.length
-    this.send(this.other.life.host, new Bytes(this.other, this, Buffer.from(bytes)))
-    this.#isFull = this.#wayBytes > WINDOW_BYTES
+    this.#inFlightBytes += bytes.length
+    this.send(this.other.proc.host, new DataSegment(this.other, this, Buffer.from(bytes)))
+    this.#isFull = this.#inFlightBytes > WINDOW_BYTES
     return !this.#isFull
   }
 
   close(): void {
     if (this.isEnded || this.#isClosing) return
     this.#isClosing = true
-    this.sayEnd('closed')
-    setTimer(this.wires.stage, this.life, 0, () => this.end('closed'))
+    this.sendClose('closed')
+    setTimer(this.wires.sim, this.proc, 0, () => this.end('closed'))
   }
 
   pause(): void {
@@ -181,28 +181,28 @@ class WireEnding implements Wire {
 
   resume(): void {
     this.#isPaused = false
-    setTimer(this.wires.stage, this.life, 0, () => {
+    setTimer(this.wires.sim, this.proc, 0, () => {
       while (!this.#isPaused && this.#held.length > 0) this.#held.shift()!()
     })
   }
 
   dropUnsent(): void {
-    for (const parcel of this.#way) if (parcel instanceof Bytes) parcel.arrive = () => true
+    for (const segment of this.#sendQueue) if (segment instanceof DataSegment) segment.arrive = () => true
   }
 
-  sayEnd(how: WireEnd): void {
-    if (this.other !== undefined) this.send(this.other.life.host, new End(this.other, how))
+  sendClose(reason: WireCloseReason): void {
+    if (this.other !== undefined) this.send(this.other.proc.host, new CloseSegment(this.other, reason))
   }
 
   /** Queues a segment behind all previously sent data. */
-  send(to: SimulatedHost, parcel: Parcel): void {
-    const { stage } = this.wires
-    const { network } = stage
-    const habits = network.habitsOf(this.life.host, to)
-    parcel.firstMs = stage.nowMs + network.latencyMs(habits)
-    if (!this.isPrivate) parcel.lossesCount = network.lossesCount(habits)
-    this.#way.push(parcel)
-    if (this.#way.length === 1) this.#travel(to)
+  send(to: SimulatedHost, segment: Segment): void {
+    const { sim } = this.wires
+    const { network } = sim
+    const profile = network.profileOf(this.proc.host, to)
+    segment.firstMs = sim.nowMs + network.latencyMs(profile)
+    if (!this.isPrivate) segment.lossesCount = network.lossesCount(profile)
+    this.#sendQueue.push(segment)
+    if (this.#sendQueue.length === 1) this.#transmitNext(to)
   }
 
   /** Runs an incoming event, or buffers it while reading is paused. The process must be running. */
@@ -216,48 +216,48 @@ class WireEnding implements Wire {
   }
 
   /** Called when the remote kernel has accepted the data. */
-  onTaken(bytes: number): void {
-    this.#wayBytes -= bytes
-    if (!this.#isFull || this.#wayBytes > 0) return
+  onAcked(bytes: number): void {
+    this.#inFlightBytes -= bytes
+    if (!this.#isFull || this.#inFlightBytes > 0) return
     this.#isFull = false
-    setTimer(this.wires.stage, this.life, 0, () => {
+    setTimer(this.wires.sim, this.proc, 0, () => {
       if (!this.isEnded && !this.#isClosing) this.events!.onDrain()
     })
   }
 
-  end(how: WireEnd): void {
+  end(reason: WireCloseReason): void {
     if (this.isEnded) return
     this.isEnded = true
-    this.wires.drop(this)
-    this.events?.onClosed(how)
+    this.wires.untrack(this)
+    this.events?.onClosed(reason)
   }
 
-  #travel(to: SimulatedHost): void {
-    const { stage } = this.wires
-    const atMs = Math.max(stage.nowMs, this.#way[0]!.dueMs)
-    stage.queue.push(atMs, new Journey(this.life.host.index, () => this.#arrive(to)))
+  #transmitNext(to: SimulatedHost): void {
+    const { sim } = this.wires
+    const atMs = Math.max(sim.nowMs, this.#sendQueue[0]!.dueMs)
+    sim.queue.push(atMs, new DeliveryAttempt(this.proc.host.index, () => this.#arrive(to)))
   }
 
   #arrive(to: SimulatedHost): void {
     if (this.isSilent) return
-    const { stage } = this.wires
-    const { network, nowMs } = stage
+    const { sim } = this.wires
+    const { network, nowMs } = sim
     // Once the link stops losing packets, the next retransmission succeeds, however many losses were sampled.
-    if (this.#way[0]!.isLostUntil(nowMs, network.habitsOf(this.life.host, to))) return this.#travel(to)
-    const isOpen = this.isPrivate || network.isOpen(this.life.host, to)
-    if (!isOpen || this.wires.isDark(to) || !this.#way[0]!.arrive(stage.nowMs)) {
+    if (this.#sendQueue[0]!.isLostUntil(nowMs, network.profileOf(this.proc.host, to))) return this.#transmitNext(to)
+    const isOpen = this.isPrivate || network.isOpen(this.proc.host, to)
+    if (!isOpen || this.wires.isPoweredOff(to) || !this.#sendQueue[0]!.arrive(sim.nowMs)) {
       const retryMs = Math.min(RETRY_MS_MAX, RETRY_MS * 2 ** Math.min(this.#tries++, 8))
-      stage.queue.push(stage.nowMs + retryMs, new Journey(this.life.host.index, () => this.#arrive(to)))
+      sim.queue.push(sim.nowMs + retryMs, new DeliveryAttempt(this.proc.host.index, () => this.#arrive(to)))
       return
     }
     this.#tries = 0
-    this.#way.shift()
-    if (this.#way.length > 0) this.#travel(to)
+    this.#sendQueue.shift()
+    if (this.#sendQueue.length > 0) this.#transmitNext(to)
   }
 }
 
 /** One delivery attempt for a segment. It belongs to no process, so crashes and pauses do not affect it. */
-class Journey implements Happening {
+class DeliveryAttempt implements SimulatedEvent {
   readonly trace: number
   readonly #run: () => void
 
@@ -279,7 +279,7 @@ class Journey implements Happening {
  * A unit of data sent to an endpoint. If the receiving process is frozen, it is buffered as one of that process's
  * events.
  */
-abstract class Parcel implements Happening {
+abstract class Segment implements SimulatedEvent {
   abstract readonly trace: number
   /** The time of arrival without loss. */
   firstMs = 0
@@ -289,10 +289,10 @@ abstract class Parcel implements Happening {
 
   /** The time of the next attempt. */
   get dueMs(): number {
-    return this.firstMs + lateMs(this.#lostCount)
+    return this.firstMs + retransmitDelayMs(this.#lostCount)
   }
 
-  isLostUntil(nowMs: number, { lossRate }: LinkHabits): boolean {
+  isLostUntil(nowMs: number, { lossRate }: LinkProfile): boolean {
     while (lossRate > 0 && this.#lostCount < this.lossesCount && this.dueMs <= nowMs) this.#lostCount++
     return this.dueMs > nowMs
   }
@@ -303,14 +303,14 @@ abstract class Parcel implements Happening {
   abstract deliver(): void
 }
 
-class Dial extends Parcel {
+class SynSegment extends Segment {
   readonly trace: number
   readonly #wires: SimulatedWires
-  readonly #from: WireEnding
+  readonly #from: Endpoint
   readonly #to: SimulatedHost
   readonly #portName: string
 
-  constructor(wires: SimulatedWires, from: WireEnding, to: SimulatedHost, portName: string) {
+  constructor(wires: SimulatedWires, from: Endpoint, to: SimulatedHost, portName: string) {
     super()
     this.trace = (5 << 28) ^ to.index
     this.#wires = wires
@@ -321,27 +321,27 @@ class Dial extends Parcel {
 
   arrive(): boolean {
     const from = this.#from
-    const { stage } = this.#wires
+    const { sim } = this.#wires
     if (from.isEnded) return true
     // The handshake needs the remote kernel's reply, so a one-way link cannot open a connection.
-    const canAnswer = from.isPrivate || stage.network.isOpen(this.#to, from.life.host)
-    if (!canAnswer) return false
+    const canReply = from.isPrivate || sim.network.isOpen(this.#to, from.proc.host)
+    if (!canReply) return false
     const listener = this.#wires.listenerAt(this.#to, this.#portName)
-    const backMs = stage.network.latencyMs(stage.network.habitsOf(this.#to, from.life.host))
-    if (listener === undefined || this.#wires.isRejecting(from.life.host.address, this.#to.address)) {
-      setTimer(stage, from.life, backMs, () => from.end('refused'))
+    const backMs = sim.network.latencyMs(sim.network.profileOf(this.#to, from.proc.host))
+    if (listener === undefined || this.#wires.isRejecting(from.proc.host.address, this.#to.address)) {
+      setTimer(sim, from.proc, backMs, () => from.end('refused'))
       return true
     }
-    const end = new WireEnding(this.#wires, listener.life, from.life.host.address, from.isPrivate)
+    const end = new Endpoint(this.#wires, listener.proc, from.proc.host.address, from.isPrivate)
     end.other = from
     from.other = end
-    this.#wires.keep(end)
-    setTimer(stage, from.life, backMs, () => {
+    this.#wires.track(end)
+    setTimer(sim, from.proc, backMs, () => {
       if (!from.isEnded) from.events!.onOpen()
     })
-    const opening = new Opening(end, listener)
-    if (!listener.life.isPaused) opening.deliver()
-    else listener.life.holdStream(opening, SYN_BYTES, Number.POSITIVE_INFINITY)
+    const acceptEvent = new AcceptEvent(end, listener)
+    if (!listener.proc.isPaused) acceptEvent.deliver()
+    else listener.proc.holdStream(acceptEvent, SYN_BYTES, Number.POSITIVE_INFINITY)
     return true
   }
 
@@ -349,37 +349,37 @@ class Dial extends Parcel {
   deliver(): void {}
 }
 
-class Opening implements Happening {
+class AcceptEvent implements SimulatedEvent {
   readonly trace: number
-  readonly #end: WireEnding
+  readonly #end: Endpoint
   readonly #listener: Listener
 
-  constructor(end: WireEnding, listener: Listener) {
-    this.trace = (6 << 28) ^ listener.life.host.index
+  constructor(end: Endpoint, listener: Listener) {
+    this.trace = (6 << 28) ^ listener.proc.host.index
     this.#end = end
     this.#listener = listener
   }
 
   fire(): void {
-    const { life } = this.#listener
-    if (life.isPaused) life.holdStream(this, SYN_BYTES, Number.POSITIVE_INFINITY)
+    const { proc } = this.#listener
+    if (proc.isPaused) proc.holdStream(this, SYN_BYTES, Number.POSITIVE_INFINITY)
     else this.deliver()
   }
 
   deliver(): void {
-    if (!this.#end.life.isEnded) this.#end.events = this.#listener.accept(this.#end, this.#end.remote)
+    if (!this.#end.proc.isEnded) this.#end.events = this.#listener.accept(this.#end, this.#end.remote)
   }
 }
 
-class Bytes extends Parcel {
+class DataSegment extends Segment {
   readonly trace: number
-  readonly #to: WireEnding
-  readonly #from: WireEnding
+  readonly #to: Endpoint
+  readonly #from: Endpoint
   readonly #bytes: Buffer
 
-  constructor(to: WireEnding, from: WireEnding, bytes: Buffer) {
+  constructor(to: Endpoint, from: Endpoint, bytes: Buffer) {
     super()
-    this.trace = (7 << 28) ^ (bytes.length << 8) ^ to.life.host.index
+    this.trace = (7 << 28) ^ (bytes.length << 8) ^ to.proc.host.index
     this.#to = to
     this.#from = from
     this.#bytes = bytes
@@ -387,22 +387,22 @@ class Bytes extends Parcel {
 
   arrive(): boolean {
     const to = this.#to
-    const { limits } = to.wires.stage
-    if (to.life.isEnded || to.isEnded) {
+    const { limits } = to.wires.sim
+    if (to.proc.isEnded || to.isEnded) {
       // A kernel resets a connection that it does not know.
-      if (to.life.isEnded) bounce(to, this.#from)
+      if (to.proc.isEnded) sendReset(to, this.#from)
       return true
     }
-    if (!to.life.isPaused) this.deliver()
-    else if (!to.life.holdStream(this, this.#bytes.length, limits.streamBufferBytesMax)) return false
-    this.#from.onTaken(this.#bytes.length)
+    if (!to.proc.isPaused) this.deliver()
+    else if (!to.proc.holdStream(this, this.#bytes.length, limits.streamBufferBytesMax)) return false
+    this.#from.onAcked(this.#bytes.length)
     return true
   }
 
   fire(): void {
-    const { life } = this.#to
-    if (life.isPaused) life.holdStream(this, 0, Number.POSITIVE_INFINITY)
-    else if (!life.isEnded) this.deliver()
+    const { proc } = this.#to
+    if (proc.isPaused) proc.holdStream(this, 0, Number.POSITIVE_INFINITY)
+    else if (!proc.isEnded) this.deliver()
   }
 
   deliver(): void {
@@ -410,16 +410,16 @@ class Bytes extends Parcel {
   }
 }
 
-class End extends Parcel {
+class CloseSegment extends Segment {
   readonly trace: number
-  readonly #to: WireEnding
-  readonly #how: WireEnd
+  readonly #to: Endpoint
+  readonly #reason: WireCloseReason
 
-  constructor(to: WireEnding, how: WireEnd) {
+  constructor(to: Endpoint, reason: WireCloseReason) {
     super()
-    this.trace = (3 << 29) ^ to.life.host.index
+    this.trace = (3 << 29) ^ to.proc.host.index
     this.#to = to
-    this.#how = how
+    this.#reason = reason
   }
 
   arrive(): boolean {
@@ -428,19 +428,19 @@ class End extends Parcel {
   }
 
   fire(): void {
-    const { life } = this.#to
-    if (life.isEnded) return
-    if (life.isPaused) life.holdStream(this, 0, Number.POSITIVE_INFINITY)
+    const { proc } = this.#to
+    if (proc.isEnded) return
+    if (proc.isPaused) proc.holdStream(this, 0, Number.POSITIVE_INFINITY)
     else this.deliver()
   }
 
   deliver(): void {
-    this.#to.receive(() => this.#to.end(this.#how))
+    this.#to.receive(() => this.#to.end(this.#reason))
   }
 }
 
-function bounce(gone: WireEnding, sender: WireEnding): void {
-  const { network } = gone.wires.stage
-  const habits = network.habitsOf(gone.life.host, sender.life.host)
-  setTimer(gone.wires.stage, sender.life, network.latencyMs(habits), () => sender.end('reset'))
+function sendReset(gone: Endpoint, sender: Endpoint): void {
+  const { network } = gone.wires.sim
+  const profile = network.profileOf(gone.proc.host, sender.proc.host)
+  setTimer(gone.wires.sim, sender.proc, network.latencyMs(profile), () => sender.end('reset'))
 }

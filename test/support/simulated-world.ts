@@ -14,18 +14,18 @@
 import type { Address, GossipPorts } from '../../gossip/ports.ts'
 import {
   type ClockSkew,
-  type Happening,
+  type SimulatedEvent,
   type SimulatedHandlers,
   SimulatedHost,
-  SimulatedLife,
+  SimulatedProcess,
 } from './simulated-host.ts'
-import { type LinkHabits, SimulatedNetwork } from './simulated-network.ts'
+import { type LinkProfile, SimulatedNetwork } from './simulated-network.ts'
 import { SimulatedQueue } from './simulated-queue.ts'
 import { SimulatedRandom } from './simulated-random.ts'
 import {
   crash,
   resume,
-  type Stage,
+  type SimulationContext,
   sendDatagram,
   sendStream,
   setTimer,
@@ -34,12 +34,12 @@ import {
 } from './simulated-traffic.ts'
 
 export type { ClockSkew, SimulatedHandlers } from './simulated-host.ts'
-export type { LinkHabits } from './simulated-network.ts'
+export type { LinkProfile } from './simulated-network.ts'
 
 export interface WorldOptions {
   readonly seed: number
   /** Defaults to an idle LAN. */
-  readonly links?: Partial<LinkHabits>
+  readonly links?: Partial<LinkProfile>
   readonly limits?: Partial<TrafficLimits>
   readonly wallStartMs?: number
   /** Each process's monotonic clock and timers run fast or slow by this fraction. */
@@ -48,29 +48,29 @@ export interface WorldOptions {
 
 const WALL_START_MS = 1_750_000_000_000
 /** More events than this at one instant indicate an infinite loop that never advances time. */
-const HAPPENINGS_AT_ONCE_MAX = 5_000_000
+const EVENTS_PER_INSTANT_MAX = 5_000_000
 /** Salts of the simulator's own random streams. Host salts start at 0. */
 const NETWORK_SALT = -1
 const SCRIPT_SALT = -2
 const TRACE_PRIME = 0x01000193
 
-export class SimulatedWorld implements Stage {
+export class SimulatedWorld implements SimulationContext {
   readonly seed: number
-  readonly queue = new SimulatedQueue<Happening>()
+  readonly queue = new SimulatedQueue<SimulatedEvent>()
   readonly network: SimulatedNetwork
   readonly limits: TrafficLimits
   /** Random stream for the test script, independent of those of the network and the hosts. */
   readonly rng: SimulatedRandom
   nowMs = 0
-  happeningsCount = 0
+  eventCount = 0
   /** Called after every event. */
   afterStep: (() => void) | undefined
   private readonly wallStartMs: number
   private readonly clockRateSpread: number
   private readonly hosts = new Map<Address, SimulatedHost>()
   /** A pseudo-process that owns the test script's timers and never exits. */
-  private readonly script: SimulatedLife
-  private atOnceCount = 0
+  private readonly script: SimulatedProcess
+  private sameInstantCount = 0
   private trace = 0x811c9dc5
   private readonly traceTime = new Float64Array(1)
   private readonly traceWords = new Uint32Array(this.traceTime.buffer)
@@ -82,7 +82,7 @@ export class SimulatedWorld implements Stage {
     this.wallStartMs = options.wallStartMs ?? WALL_START_MS
     this.clockRateSpread = options.clockRateSpread ?? 0
     this.rng = new SimulatedRandom(options.seed, SCRIPT_SALT)
-    this.script = new SimulatedLife(new SimulatedHost('script', SCRIPT_SALT), this.rng)
+    this.script = new SimulatedProcess(new SimulatedHost('script', SCRIPT_SALT), this.rng)
   }
 
   /** Unsigned 32-bit hash of the type, host, time and size of all events so far. */
@@ -97,29 +97,29 @@ export class SimulatedWorld implements Stage {
   portsFor(address: Address, options: { readonly skew?: ClockSkew } = {}): GossipPorts {
     const host = this.hostOf(address)
     if (options.skew !== undefined) host.setSkew(this.nowMs, options.skew)
-    const life = this.lifeOf(host)
-    const rate = 1 + (life.monotonicZeroMs % 2 === 0 ? 1 : -1) * this.clockRateSpread
+    const proc = this.processOf(host)
+    const rate = 1 + (proc.monotonicZeroMs % 2 === 0 ? 1 : -1) * this.clockRateSpread
     return {
-      monotonicMs: () => (this.nowMs - life.suspendedMs) * rate + life.monotonicZeroMs,
+      monotonicMs: () => (this.nowMs - proc.suspendedMs) * rate + proc.monotonicZeroMs,
       wallMs: () => Math.floor(this.wallStartMs + this.nowMs + host.skewMs(this.nowMs)),
-      after: (delayMs, run) => setTimer(this, life, delayMs / rate, run),
-      random: () => life.rng.random(),
-      randomBytes: (count) => life.rng.randomBytes(count),
-      sendDatagram: (to, bytes) => sendDatagram(this, life, this.hosts.get(to), bytes),
-      sendStream: (to, bytes) => sendStream(this, life, this.hosts.get(to), to, bytes),
+      after: (delayMs, run) => setTimer(this, proc, delayMs / rate, run),
+      random: () => proc.rng.random(),
+      randomBytes: (count) => proc.rng.randomBytes(count),
+      sendDatagram: (to, bytes) => sendDatagram(this, proc, this.hosts.get(to), bytes),
+      sendStream: (to, bytes) => sendStream(this, proc, this.hosts.get(to), to, bytes),
     }
   }
 
   /** From now on these handlers get everything that arrives at the address. */
   attach(address: Address, handlers: SimulatedHandlers): void {
-    this.lifeOf(this.hostOf(address)).handlers = handlers
+    this.processOf(this.hostOf(address)).handlers = handlers
   }
 
   /** kill -9: the timers of the process never run; a later portsFor starts another process. */
   crash(address: Address): void {
-    const host = this.known(address)
-    if (host.life !== undefined) crash(this, host.life)
-    host.life = undefined
+    const host = this.requireHost(address)
+    if (host.proc !== undefined) crash(this, host.proc)
+    host.proc = undefined
   }
 
   /** Kills the current process, if any, and starts a new one with the handlers that `begin` returns. */
@@ -129,7 +129,7 @@ export class SimulatedWorld implements Stage {
   }
 
   isUp(address: Address): boolean {
-    return this.hosts.get(address)?.life !== undefined
+    return this.hosts.get(address)?.proc !== undefined
   }
 
   hostAt(address: Address): SimulatedHost | undefined {
@@ -137,48 +137,48 @@ export class SimulatedWorld implements Stage {
   }
 
   /** Returns the process at this address, starting one if necessary. */
-  lifeAt(address: Address): SimulatedLife {
-    return this.lifeOf(this.hostOf(address))
+  processAt(address: Address): SimulatedProcess {
+    return this.processOf(this.hostOf(address))
   }
 
   /** SIGSTOP: defers timers and buffers incoming data, up to the buffer limits. */
   pause(address: Address): void {
-    const life = this.known(address).life
-    if (life !== undefined) life.isPaused = true
+    const proc = this.requireHost(address).proc
+    if (proc !== undefined) proc.isPaused = true
   }
 
   /** SIGCONT: fires overdue timers, then delivers buffered data in order. */
   resume(address: Address): void {
-    const life = this.known(address).life
-    if (life?.isPaused) resume(this, life)
+    const proc = this.requireHost(address).proc
+    if (proc?.isPaused) resume(this, proc)
   }
 
   isPaused(address: Address): boolean {
-    return this.hosts.get(address)?.life?.isPaused === true
+    return this.hosts.get(address)?.proc?.isPaused === true
   }
 
   stepWallClock(address: Address, byMs: number): void {
-    const host = this.known(address)
+    const host = this.requireHost(address)
     host.setSkew(this.nowMs, { offsetMs: host.skewMs(this.nowMs) + byMs })
   }
 
   setSkew(address: Address, skew: ClockSkew): void {
-    this.known(address).setSkew(this.nowMs, skew)
+    this.requireHost(address).setSkew(this.nowMs, skew)
   }
 
   /** Updates the default profile, used by all links without an override. */
-  setLinks(changes: Partial<LinkHabits>): void {
-    this.network.setHabits(changes)
+  setLinks(changes: Partial<LinkProfile>): void {
+    this.network.setProfile(changes)
   }
 
   /** Overrides the profile of one direction of a link. */
-  setLink(from: Address, to: Address, changes: Partial<LinkHabits>): void {
-    this.network.setLinkHabits(this.hostOf(from), this.hostOf(to), changes)
+  setLink(from: Address, to: Address, changes: Partial<LinkProfile>): void {
+    this.network.setLinkProfile(this.hostOf(from), this.hostOf(to), changes)
   }
 
   /** Removes the override set by `setLink`. */
   clearLink(from: Address, to: Address): void {
-    this.network.clearLinkHabits(this.hostOf(from), this.hostOf(to))
+    this.network.clearLinkProfile(this.hostOf(from), this.hostOf(to))
   }
 
   /** Cuts one direction; data in flight is lost too. */
@@ -201,7 +201,7 @@ export class SimulatedWorld implements Stage {
   }
 
   counters(address: Address): SimulatedHost['counters'] {
-    return this.known(address).counters
+    return this.requireHost(address).counters
   }
 
   /** Schedules a callback of the test script at an absolute time. */
@@ -215,14 +215,14 @@ export class SimulatedWorld implements Stage {
     if (timeMs === Number.POSITIVE_INFINITY) return false
     if (timeMs > this.nowMs) {
       this.nowMs = timeMs
-      this.atOnceCount = 0
-    } else if (++this.atOnceCount > HAPPENINGS_AT_ONCE_MAX) {
+      this.sameInstantCount = 0
+    } else if (++this.sameInstantCount > EVENTS_PER_INSTANT_MAX) {
       throw new Error(`time stands still at ${this.nowMs} ms`)
     }
-    const happening = this.queue.pop()
-    this.happeningsCount++
-    this.remember(timeMs, happening.trace)
-    happening.fire()
+    const event = this.queue.pop()
+    this.eventCount++
+    this.updateTrace(timeMs, event.trace)
+    event.fire()
     this.afterStep?.()
     return true
   }
@@ -232,7 +232,7 @@ export class SimulatedWorld implements Stage {
     while (this.queue.nextMs <= untilMs) this.step()
     if (untilMs > this.nowMs) {
       this.nowMs = untilMs
-      this.atOnceCount = 0
+      this.sameInstantCount = 0
     }
   }
 
@@ -253,7 +253,7 @@ export class SimulatedWorld implements Stage {
     return true
   }
 
-  private remember(timeMs: number, word: number): void {
+  private updateTrace(timeMs: number, word: number): void {
     this.traceTime[0] = timeMs
     let trace = Math.imul(this.trace ^ word, TRACE_PRIME)
     trace = Math.imul(trace ^ this.traceWords[0]!, TRACE_PRIME)
@@ -270,17 +270,17 @@ export class SimulatedWorld implements Stage {
     return host
   }
 
-  private known(address: Address): SimulatedHost {
+  private requireHost(address: Address): SimulatedHost {
     const host = this.hosts.get(address)
     if (host === undefined) throw new Error(`there is no host ${address}`)
     return host
   }
 
-  private lifeOf(host: SimulatedHost): SimulatedLife {
-    if (host.life === undefined) {
-      host.livesCount++
-      host.life = new SimulatedLife(host, new SimulatedRandom(this.seed, host.index, host.livesCount))
+  private processOf(host: SimulatedHost): SimulatedProcess {
+    if (host.proc === undefined) {
+      host.processCount++
+      host.proc = new SimulatedProcess(host, new SimulatedRandom(this.seed, host.index, host.processCount))
     }
-    return host.life
+    return host.proc
   }
 }

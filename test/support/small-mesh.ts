@@ -27,23 +27,23 @@ export interface UnparsedReplies {
 export class SmallMesh {
   readonly mesh: MeshProcesses
   readonly watcher: MemoryWatcher
-  readonly #folders: readonly string[]
+  readonly #directories: readonly string[]
   #client: RespSocket | undefined
   #replica: MeshMember | undefined
 
-  private constructor(mesh: MeshProcesses, folders: readonly string[]) {
+  private constructor(mesh: MeshProcesses, directories: readonly string[]) {
     this.mesh = mesh
     this.watcher = new MemoryWatcher(mesh, 512 * MB)
-    this.#folders = folders
+    this.#directories = directories
   }
 
   /** The nodes and their files are removed when the test ends. */
   static async start(t: TestContext, placement: 'auto' | 'spread'): Promise<SmallMesh> {
     const root = mkdtempSync(join(tmpdir(), 'hypercache-small-'))
-    const folders = [1, 2, 3].map((number) => mkdtempSync(join(root, `${number}-`)))
+    const directories = [1, 2, 3].map((number) => mkdtempSync(join(root, `${number}-`)))
     const flags = ['--placement', placement, '--maxmemory', '128mb', '--appendonly', 'yes']
-    const ownFlags = folders.map((folder) => ['--dir', folder])
-    const small = new SmallMesh(await MeshProcesses.start(3, flags, ownFlags, MALLOC_ENVIRONMENT), folders)
+    const nodeFlags = directories.map((directory) => ['--dir', directory])
+    const small = new SmallMesh(await MeshProcesses.start(3, flags, nodeFlags, MALLOC_ENVIRONMENT), directories)
     t.after(async () => {
       small.watcher.stop()
       await small.mesh.kill()
@@ -77,9 +77,9 @@ export class SmallMesh {
       tail = (tail + chunk.subarray(-LAST_REPLY.length).toString('latin1')).slice(-LAST_REPLY.length)
       if (tail === LAST_REPLY) socket.destroy()
     })
-    for (const words of [...requests, ['ECHO', 'the end']])
+    for (const args of [...requests, ['ECHO', 'the end']])
       socket.write(
-        `*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join('')}`,
+        `*${args.length}\r\n${args.map((arg) => `$${arg.length}\r\n${arg}\r\n`).join('')}`,
         'latin1',
       )
     // A node may close the connection: after a request that is too long, or a write with an unknown outcome.
@@ -93,7 +93,7 @@ export class SmallMesh {
   }
 
   assertAlive(after: string): void {
-    this.watcher.look()
+    this.watcher.poll()
     const message = `after ${after}: ${this.watcher.describe()}`
     assert.deepEqual([[...this.watcher.killed], this.mesh.running.length], [[], 3], message)
     for (const { server } of this.mesh.members)
@@ -113,7 +113,7 @@ export class SmallMesh {
   /** Kills one node, and starts it without its files. */
   async replace(member: MeshMember): Promise<void> {
     await member.kill()
-    rmSync(this.#folders[this.mesh.members.indexOf(member)]!, { recursive: true })
+    rmSync(this.#directories[this.mesh.members.indexOf(member)]!, { recursive: true })
     await this.mesh.restart(member)
     await this.mesh.formed(3, DEADLINE_MS)
     this.assertAlive('the transfer to an empty node')

@@ -31,13 +31,13 @@ const sourceUrls: Plugin = {
   },
 }
 
-/** Paths are relative to the repository root. Each entry point `NAME.*` becomes `NAME.mjs` in `folder`. */
-export async function bundleSources(entries: string[], folder: string, slotCount: number): Promise<void> {
+/** Paths are relative to the repository root. Each entry point `NAME.*` becomes `NAME.mjs` in `directory`. */
+export async function bundleSources(entries: string[], directory: string, slotCount: number): Promise<void> {
   await build({
     absWorkingDir: ROOT,
     entryPoints: entries,
     entryNames: '[name]',
-    outdir: folder,
+    outdir: directory,
     outExtension: { '.js': '.mjs' },
     bundle: true,
     packages: 'external',

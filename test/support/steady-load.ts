@@ -7,7 +7,7 @@ import { show } from './reply.ts'
 import type { RespSocket } from './resp-socket.ts'
 
 const BATCH_MS = 20
-const KEYS_EACH = 500
+const KEYS_PER_CLIENT = 500
 
 export class SteadyLoad {
   doneCount = 0
@@ -44,8 +44,8 @@ export class SteadyLoad {
       const duePairs = Math.ceil(((performance.now() - this.#startMs) * perSecond) / 2000)
       const expected: string[] = []
       for (; pairs < duePairs; pairs++) {
-        client.command('SET', `${prefix}:${pairs % KEYS_EACH}`, `value ${pairs}`)
-        client.command('GET', `${prefix}:${pairs % KEYS_EACH}`)
+        client.command('SET', `${prefix}:${pairs % KEYS_PER_CLIENT}`, `value ${pairs}`)
+        client.command('GET', `${prefix}:${pairs % KEYS_PER_CLIENT}`)
         expected.push('OK', `value ${pairs}`)
       }
       for (const [at, reply] of (await client.take(expected.length)).entries()) {

@@ -8,7 +8,7 @@ import { readFileSync } from 'node:fs'
 import test from 'node:test'
 import { CommandTable } from '../../src/commands/command-table.ts'
 import { families } from '../../src/commands/families.ts'
-import { meaning } from '../../src/config/describe.ts'
+import { supportLevel } from '../../src/config/describe.ts'
 import { directives, findDirective } from '../../src/config/directives.ts'
 import { ENDPOINTS } from '../../src/http/rest/endpoints.ts'
 import { STREAM_PATH } from '../../src/http/rest/event-streams.ts'
@@ -66,7 +66,7 @@ test('the documents name exactly the routes that exist', () => {
 
 test('each sub-command in the documents exists', () => {
   const table = new CommandTable(families)
-  const containers = table.rows.filter(({ subrows }) => subrows.size > 0).map(({ upperName }) => upperName)
+  const containers = table.specs.filter(({ subcommandsByName: subrows }) => subrows.size > 0).map(({ upperName }) => upperName)
   const commands = named(new RegExp(`\\b((?:${containers.join('|')}) [A-Z][A-Z_-]+)\\b`, 'g'))
   assert.deepEqual(
     commands.filter((name) => table.named(name.replace(' ', '|')) === undefined),
@@ -104,7 +104,7 @@ test('some code reads each directive that the documents give an effect', () => {
     .filter((file) => !file.endsWith('-rows.ts'))
     .map(readText)
     .join()
-  const names = directives.filter((row) => meaning(row) === 'used').map(({ name }) => name)
+  const names = directives.filter((row) => supportLevel(row) === 'used').map(({ name }) => name)
   // The file of a secret is read through the directive that it fills.
   const isRead = (name: string): boolean =>
     code.includes(`'${name}'`) || code.includes(`'${name.replace(/-file$/, '')}'`)

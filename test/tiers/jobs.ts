@@ -6,7 +6,7 @@ import path from 'node:path'
 import { ALL_SLOTS, bundleSources } from '../support/source-bundle.ts'
 import { sized } from '../support/thorough.ts'
 import { filesBelow, ROOT, readText } from '../tidy/source.ts'
-import { LONGEST_FIRST, ROWS, type Row, TIERS, type TierName } from './table.ts'
+import { LONGEST_FIRST, TEST_GROUPS, type TestGroup, TIERS, type TierName } from './table.ts'
 
 export interface Job {
   readonly name: string
@@ -14,9 +14,9 @@ export interface Job {
   readonly id: string
   /** The arguments of `node`. */
   readonly argv: readonly string[]
-  readonly repeat: string
+  readonly rerunCommand: string
   /** True for a standalone script, which counts as one test. */
-  readonly isPart: boolean
+  readonly isScript: boolean
   readonly hasOwnNetwork?: boolean
   readonly bundle?: { readonly files: readonly string[]; readonly slotCount: number }
 }
@@ -50,87 +50,87 @@ export function testFiles(): string[] {
 }
 
 /** Returns the groups that list the file, or else those that list its directory. A valid table yields exactly one. */
-export function rowsOf(file: string): Row[] {
-  const naming = (name: string): Row[] => ROWS.filter(({ paths }) => paths.includes(name))
-  return naming(file).length > 0 ? naming(file) : naming(`${path.posix.dirname(file)}/`)
+export function groupsOf(file: string): TestGroup[] {
+  const groupsListing = (name: string): TestGroup[] => TEST_GROUPS.filter(({ paths }) => paths.includes(name))
+  return groupsListing(file).length > 0 ? groupsListing(file) : groupsListing(`${path.posix.dirname(file)}/`)
 }
 
 const idOf = (name: string): string => name.replace(/^test\/|\/$|\.test\.ts$/g, '').replace(/\W/g, '-')
 
-function fileJob(name: string, files: readonly string[], row: Row, folder: string): Job {
+function fileJob(name: string, files: readonly string[], group: TestGroup, directory: string): Job {
   const id = idOf(name)
-  const repeat = `${TIERS[row.tier].command} -- ${process.env.THOROUGH ? '--thorough ' : ''}${name}`
-  const job = { name, id, repeat, isPart: false, hasOwnNetwork: row.hasOwnNetwork === true }
-  if (row.mode === 'tsx') return { ...job, argv: ['--import', 'tsx', REPORTER, name] }
-  const bundle = { files, slotCount: sized(row.slotCount ?? ALL_SLOTS, ALL_SLOTS) }
-  return { ...job, argv: [...BUNDLE_FLAGS, REPORTER, `${folder}/${id}.mjs`], bundle }
+  const rerunCommand = `${TIERS[group.tier].command} -- ${process.env.THOROUGH ? '--thorough ' : ''}${name}`
+  const job = { name, id, rerunCommand, isScript: false, hasOwnNetwork: group.hasOwnNetwork === true }
+  if (group.mode === 'tsx') return { ...job, argv: ['--import', 'tsx', REPORTER, name] }
+  const bundle = { files, slotCount: sized(group.slotCount ?? ALL_SLOTS, ALL_SLOTS) }
+  return { ...job, argv: [...BUNDLE_FLAGS, REPORTER, `${directory}/${id}.mjs`], bundle }
 }
 
-function fileJobs(files: readonly string[], folder: string): Job[] {
+function fileJobs(files: readonly string[], directory: string): Job[] {
   const groups = new Map<string, string[]>()
   for (const file of files) {
-    const isShared = rowsOf(file)[0]!.mode === 'folder' && !FILE_HOOK.test(readText(file))
+    const isShared = groupsOf(file)[0]!.mode === 'folder' && !FILE_HOOK.test(readText(file))
     const name = isShared ? `${path.posix.dirname(file)}/` : file
     groups.set(name, [...(groups.get(name) ?? []), file])
   }
   const rankOf = ({ name }: Job): number =>
     LONGEST_FIRST.includes(name) ? LONGEST_FIRST.indexOf(name) : LONGEST_FIRST.length
   return [...groups]
-    .map(([name, members]) => fileJob(name, members, rowsOf(members[0]!)[0]!, folder))
+    .map(([name, members]) => fileJob(name, members, groupsOf(members[0]!)[0]!, directory))
     .sort((a, b) => rankOf(a) - rankOf(b))
 }
 
 /** Returns the selected jobs of a tier, or an error message. An empty selection means all jobs. */
-export function jobsOf(tier: TierName, selection: readonly string[], folder: string): Job[] | string {
+export function jobsOf(tier: TierName, selection: readonly string[], directory: string): Job[] | string {
   const all = testFiles()
-  const unplaced = all.find((file) => rowsOf(file).length !== 1)
-  if (unplaced !== undefined) return `${unplaced} is not in exactly one tier. Correct test/tiers/table.ts.`
-  const files = all.filter((file) => rowsOf(file)[0]!.tier === tier)
-  const { command, parts } = TIERS[tier]
-  const partJobs = Object.entries(parts()).map(([name, argv]): Job => {
-    const repeat = `${command} -- ${name}`
-    return { name, id: idOf(name), argv: ['--import', 'tsx', ...argv], repeat, isPart: true }
+  const unassigned = all.find((file) => groupsOf(file).length !== 1)
+  if (unassigned !== undefined) return `${unassigned} is not in exactly one tier. Correct test/tiers/table.ts.`
+  const files = all.filter((file) => groupsOf(file)[0]!.tier === tier)
+  const { command, scripts } = TIERS[tier]
+  const scriptJobs = Object.entries(scripts()).map(([name, argv]): Job => {
+    const rerunCommand = `${command} -- ${name}`
+    return { name, id: idOf(name), argv: ['--import', 'tsx', ...argv], rerunCommand, isScript: true }
   })
-  for (const word of selection) {
-    if (files.some((file) => file.startsWith(word)) || partJobs.some(({ name }) => name === word)) continue
-    const other = all.find((file) => file.startsWith(word))
+  for (const selector of selection) {
+    if (files.some((file) => file.startsWith(selector)) || scriptJobs.some(({ name }) => name === selector)) continue
+    const other = all.find((file) => file.startsWith(selector))
     if (other !== undefined)
-      return `${word} is in another tier. Run: ${TIERS[rowsOf(other)[0]!.tier].command} -- ${word}`
-    const names = [...(files.length > 0 ? ['a path below test/'] : []), ...partJobs.map(({ name }) => name)]
-    return `${command} has nothing that is named ${word}. Choose from: ${names.join(', ')}.`
+      return `${selector} is in another tier. Run: ${TIERS[groupsOf(other)[0]!.tier].command} -- ${selector}`
+    const names = [...(files.length > 0 ? ['a path below test/'] : []), ...scriptJobs.map(({ name }) => name)]
+    return `${command} has nothing that is named ${selector}. Choose from: ${names.join(', ')}.`
   }
   const isAll = selection.length === 0
   return [
     ...fileJobs(
-      files.filter((file) => isAll || selection.some((word) => file.startsWith(word))),
-      folder,
+      files.filter((file) => isAll || selection.some((selector) => file.startsWith(selector))),
+      directory,
     ),
-    ...partJobs.filter(({ name }) => isAll || selection.includes(name)),
+    ...scriptJobs.filter(({ name }) => isAll || selection.includes(name)),
   ]
 }
 
 /** Writes the bundles that the jobs run. */
-export async function compile(jobs: readonly Job[], folder: string): Promise<void> {
+export async function compile(jobs: readonly Job[], directory: string): Promise<void> {
   const entries = new Map<number, string[]>()
   for (const { bundle, id } of jobs) {
     if (bundle === undefined) continue
-    const entry = `${folder}/${id}.js`
+    const entry = `${directory}/${id}.js`
     const imports = bundle.files.map((file) => `import ${JSON.stringify(ROOT + file)}\n`)
     writeFileSync(ROOT + entry, imports.join(''))
     entries.set(bundle.slotCount, [...(entries.get(bundle.slotCount) ?? []), entry])
   }
-  await Promise.all([...entries].map(([slotCount, files]) => bundleSources(files, folder, slotCount)))
+  await Promise.all([...entries].map(([slotCount, files]) => bundleSources(files, directory, slotCount)))
 }
 
 /**
  * Parses a job's output, which for test files comes from Node's spec reporter. `exitError` is set if the process
  * failed.
  */
-export function reportOf(job: Pick<Job, 'isPart'>, output: string, exitError: string | undefined): Report {
+export function reportOf(job: Pick<Job, 'isScript'>, output: string, exitError: string | undefined): Report {
   const lines = output.trimEnd().split('\n')
   const count = (name: string): number =>
     Number(lines.findLast((line) => line.startsWith(`ℹ ${name} `))?.split(' ')[2] ?? 0)
-  const tests = job.isPart ? 1 : count('tests')
+  const tests = job.isScript ? 1 : count('tests')
   const failed = count('fail') + count('cancelled')
   const error = failed > 0 ? `${failed} failed` : (exitError ?? (tests === 0 ? 'it ran no test' : undefined))
   const summaryAt = lines.lastIndexOf('✖ failing tests:')

@@ -23,14 +23,14 @@ const { positionals, values } = parseArgs({
 if (values.thorough) process.env.THOROUGH = '1'
 const [tierName, ...selection] = positionals as [TierName, ...string[]]
 const tier = TIERS[tierName]
-const folder = `dist/tests/${tierName}`
+const directory = `dist/tests/${tierName}`
 const startMs = performance.now()
 const totals: Totals = { tests: 0, failed: 0, skipped: 0 }
 const skips: string[] = []
 const failures: string[] = []
 
 const secondsSince = (ms: number): string => `${((performance.now() - ms) / 1000).toFixed(0)} s`
-const sentenceOf = ({ tests, failed, skipped }: Totals): string =>
+const formatTotals = ({ tests, failed, skipped }: Totals): string =>
   `${tests} tests, ${failed} failed, ${skipped} skipped`
 
 function commandOf({ argv, hasOwnNetwork }: Job): [command: string, argv: readonly string[]] {
@@ -58,19 +58,19 @@ function execute(job: Job, logFile: string): Promise<string | undefined> {
 
 async function run(job: Job): Promise<void> {
   const jobStartMs = performance.now()
-  const logFile = `${folder}/${job.id}.log`
-  if (job.isPart) console.log(`start  ${job.name}: the output goes to ${logFile}`)
+  const logFile = `${directory}/${job.id}.log`
+  if (job.isScript) console.log(`start  ${job.name}: the output goes to ${logFile}`)
   const exitError = await execute(job, logFile)
   const output = readFileSync(logFile, 'utf8')
   const report = reportOf(job, output, exitError)
   for (const key of ['tests', 'failed', 'skipped'] as const) totals[key] += report[key]
   skips.push(...report.skips.map((line) => `${job.name}: ${line}`))
-  if (job.isPart || selection.length > 0) console.log(output.trimEnd())
+  if (job.isScript || selection.length > 0) console.log(output.trimEnd())
   else if (report.error !== undefined) console.log(output.replace(/^\s*✔ .*\n/gm, '').trimEnd())
   const status = report.error === undefined ? 'ok    ' : 'FAILED'
-  console.log(`${status} ${job.name}: ${sentenceOf(report)}, ${secondsSince(jobStartMs)}`)
+  console.log(`${status} ${job.name}: ${formatTotals(report)}, ${secondsSince(jobStartMs)}`)
   if (report.error === undefined) return
-  const head = `FAILED ${job.name}: ${report.error}. See ${logFile}. Repeat it: ${job.repeat}`
+  const head = `FAILED ${job.name}: ${report.error}. See ${logFile}. Repeat it: ${job.rerunCommand}`
   failures.push([...report.details.slice(0, FAILURE_LINES_MAX), head].join('\n'))
 }
 
@@ -82,28 +82,28 @@ async function runInLanes(jobs: Job[], laneCount: number): Promise<void> {
 }
 
 process.chdir(ROOT)
-const jobs = jobsOf(tierName, selection, folder)
+const jobs = jobsOf(tierName, selection, directory)
 if (typeof jobs === 'string') {
   console.error(jobs)
   process.exit(2)
 }
-rmSync(folder, { recursive: true, force: true })
-mkdirSync(folder, { recursive: true })
+rmSync(directory, { recursive: true, force: true })
+mkdirSync(directory, { recursive: true })
 // `npm start` rebuilds if any source has changed, so tests never run a stale bundle.
 execFileSync(process.execPath, ['src/packaging/start.mjs', '--version'], { stdio: 'inherit' })
-await compile(jobs, folder)
+await compile(jobs, directory)
 await runInLanes(
-  jobs.filter(({ isPart }) => !isPart),
+  jobs.filter(({ isScript }) => !isScript),
   Number(process.env.LANES ?? Math.ceil(availableParallelism() * tier.lanesPerCore)),
 )
 // Scripts run one at a time, because they use all cores or measure performance.
 await runInLanes(
-  jobs.filter(({ isPart }) => isPart),
+  jobs.filter(({ isScript }) => isScript),
   1,
 )
 
 if (totals.tests === totals.skipped) failures.push('FAILED: no test ran.')
 for (const line of skips) console.log(`skipped ${line}`)
 for (const text of failures) console.log(`\n${text}`)
-console.log(`\n${tier.command}: ${sentenceOf(totals)}, ${secondsSince(startMs)}`)
+console.log(`\n${tier.command}: ${formatTotals(totals)}, ${secondsSince(startMs)}`)
 if (failures.length > 0) process.exitCode = 1

@@ -3,14 +3,14 @@
  */
 import { createHash } from 'node:crypto'
 import { availableParallelism } from 'node:os'
-import { CHANGES, HELD_UP } from '../simulation/troubles.ts'
+import { MEMBERSHIP_FAULTS, BUSY_FAULTS } from '../simulation/troubles.ts'
 import { sized } from '../support/thorough.ts'
 import { filesBelow, readText } from '../tidy/source.ts'
 
 export type TierName = 'quick' | 'system' | 'seeds' | 'long'
 
 /** Maps a script name to its arguments for `node --import tsx`. */
-type Parts = Readonly<Record<string, readonly string[]>>
+type Scripts = Readonly<Record<string, readonly string[]>>
 
 interface Tier {
   readonly command: string
@@ -18,10 +18,10 @@ interface Tier {
   readonly lanesPerCore: number
   /** A hung job is killed after this long, so that its output gets printed. */
   readonly jobMinutesMax: number
-  parts(): Parts
+  scripts(): Scripts
 }
 
-export interface Row {
+export interface TestGroup {
   readonly tier: TierName
   /**
    * - `folder`: all files in a directory share one bundle and one process.
@@ -45,8 +45,8 @@ const SIMULATIONS: readonly (readonly [name: string, argv: string, seedsCi: numb
   ['bank', 'bank', 6, 300],
   ['switches', 'switches', 6, 300],
   ['scenarios', 'data --scenario all', 6, 150],
-  ['changes', `data --chaos 30 --kinds ${CHANGES}`, 4, 60],
-  ['busy', `data --kinds ${HELD_UP}`, 6, 100],
+  ['changes', `data --chaos 30 --kinds ${MEMBERSHIP_FAULTS}`, 4, 60],
+  ['busy', `data --kinds ${BUSY_FAULTS}`, 6, 100],
   ['operator', 'data --operator --chaos 40', 10, 200],
   ['forgetting', 'forgetting', 2, 60],
   ['leases', 'leases', 20, 400],
@@ -61,38 +61,38 @@ const FULL_SIZE_KPIS = 'collapses,hand-off-speed,repair-clean,soak'
 /** Derives a seed from the sources, so that CI failures are reproducible while every code change gets new seeds. */
 function seedOfSources(): number {
   const hash = createHash('sha256')
-  for (const folder of ['src', 'gossip', 'resp'])
-    for (const file of filesBelow(folder, '.ts')) hash.update(`${file}\0${readText(file)}\0`)
+  for (const directory of ['src', 'gossip', 'resp'])
+    for (const file of filesBelow(directory, '.ts')) hash.update(`${file}\0${readText(file)}\0`)
   return hash.digest().readUInt32BE() >>> 2
 }
 
-function simulations(firstSeed: number, isLong: boolean): Parts {
+function simulations(firstSeed: number, isLong: boolean): Scripts {
   const common = `--brief --slots ${isLong ? sized(FEWEST_SLOTS, FEW_SLOTS) : FEW_SLOTS} --workers ${availableParallelism()}`
-  const parts: Record<string, string[]> = {}
+  const scripts: Record<string, string[]> = {}
   let from = firstSeed
   for (const [name, argv, seedsCi, seedsLong] of SIMULATIONS) {
     const count = isLong ? sized(seedsLong, 3 * seedsLong) : seedsCi
-    parts[name] = `test/simulation/many.ts ${argv} ${common} --from ${from} --seeds ${count}`.split(' ')
+    scripts[name] = `test/simulation/many.ts ${argv} ${common} --from ${from} --seeds ${count}`.split(' ')
     from += count
   }
-  return parts
+  return scripts
 }
 
 export const TIERS: Readonly<Record<TierName, Tier>> = {
-  quick: { command: 'npm test', lanesPerCore: 1, jobMinutesMax: 30, parts: () => ({}) },
-  system: { command: 'npm run test:system', lanesPerCore: 1.5, jobMinutesMax: 25, parts: () => ({}) },
+  quick: { command: 'npm test', lanesPerCore: 1, jobMinutesMax: 30, scripts: () => ({}) },
+  system: { command: 'npm run test:system', lanesPerCore: 1.5, jobMinutesMax: 25, scripts: () => ({}) },
   seeds: {
     command: 'npm run test:seeds',
     lanesPerCore: 1,
     jobMinutesMax: 15,
-    parts: () => simulations(seedOfSources(), false),
+    scripts: () => simulations(seedOfSources(), false),
   },
   // Must finish within an hour, so that it can run before a replication change lands. `--thorough` takes several hours.
   long: {
     command: 'npm run test:long',
     lanesPerCore: 1,
     jobMinutesMax: 300,
-    parts: () => ({
+    scripts: () => ({
       ...(process.env.THOROUGH && {
         quick: ['test/tiers/run.ts', 'quick', '--thorough'],
         system: ['test/tiers/run.ts', 'system', '--thorough'],
@@ -113,7 +113,7 @@ export const TIERS: Readonly<Record<TierName, Tier>> = {
   },
 }
 
-export const ROWS: readonly Row[] = [
+export const TEST_GROUPS: readonly TestGroup[] = [
   {
     tier: 'quick',
     mode: 'folder',

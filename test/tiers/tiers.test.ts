@@ -6,20 +6,20 @@ import { spawnSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import test from 'node:test'
 import { ROOT, readText } from '../tidy/source.ts'
-import { jobsOf, reportOf, rowsOf, testFiles } from './jobs.ts'
-import { LONGEST_FIRST, ROWS, TIERS, type TierName } from './table.ts'
+import { jobsOf, reportOf, groupsOf, testFiles } from './jobs.ts'
+import { LONGEST_FIRST, TEST_GROUPS, TIERS, type TierName } from './table.ts'
 
 test('every test file is in exactly one job of one tier', () => {
   const files = (Object.keys(TIERS) as TierName[]).flatMap((tier) => {
     const jobs = jobsOf(tier, [], 'unused')
     if (typeof jobs === 'string') assert.fail(jobs)
-    return jobs.flatMap(({ bundle, isPart, name }) => (isPart ? [] : (bundle?.files ?? [name])))
+    return jobs.flatMap(({ bundle, isScript: isPart, name }) => (isPart ? [] : (bundle?.files ?? [name])))
   })
   assert.deepEqual(files.sort(), testFiles())
 })
 
 test('every path in the table of tiers exists', () => {
-  const paths = [...ROWS.flatMap((row) => row.paths), ...LONGEST_FIRST]
+  const paths = [...TEST_GROUPS.flatMap((row) => row.paths), ...LONGEST_FIRST]
   assert.deepEqual(
     paths.filter((path) => !existsSync(ROOT + path)),
     [],
@@ -27,7 +27,7 @@ test('every path in the table of tiers exists', () => {
 })
 
 test('no file of npm test needs redis-server', () => {
-  const quick = testFiles().filter((file) => rowsOf(file)[0]?.tier === 'quick')
+  const quick = testFiles().filter((file) => groupsOf(file)[0]?.tier === 'quick')
   assert.deepEqual(
     quick.filter((file) => /^import .*\/real-redis\.ts'$/m.test(readText(file))),
     [],
@@ -44,7 +44,7 @@ function reportOfProgram(program: string) {
   const argv = ['--test-reporter=spec', '--eval', `const { test } = require('node:test'); ${program}`]
   const env = { ...process.env, NODE_TEST_CONTEXT: undefined, FORCE_COLOR: undefined }
   const { status, stdout } = spawnSync(process.execPath, argv, { encoding: 'utf8', env })
-  return reportOf({ isPart: false }, stdout, status === 0 ? undefined : `exit code ${status}`)
+  return reportOf({ isScript: false }, stdout, status === 0 ? undefined : `exit code ${status}`)
 }
 
 test('the report of a job counts tests, failures and skips, and keeps the cause of a failure', () => {

@@ -15,7 +15,7 @@ import { keyAt, SPREAD } from '../simulation/data-scenes.ts'
 import type { Operation } from '../simulation/history.ts'
 import { recorded, Trace } from './recorded-spans.ts'
 
-function calmMesh(directivesOf: (number: number) => Record<string, string> = () => ({})): DataMesh {
+function stableMesh(directivesOf: (number: number) => Record<string, string> = () => ({})): DataMesh {
   recorded.open.clear()
   const mesh = new DataMesh({
     ...{ seed: 1, size: 3, replicationFactor: 3, areDatagramsBlocked: false },
@@ -30,14 +30,14 @@ function calmMesh(directivesOf: (number: number) => Record<string, string> = () 
 /** Runs until the mesh is stable and every span has ended. */
 function settle(mesh: DataMesh): void {
   mesh.world.runFor(3000)
-  assert.ok(mesh.world.runUntil(() => recorded.open.size === 0 && mesh.isCalm, 60_000, 250))
+  assert.ok(mesh.world.runUntil(() => recorded.open.size === 0 && mesh.isStable, 60_000, 250))
   assert.deepEqual(mesh.faults, [])
 }
 
 /** Sends a pipeline to the first node, and returns the first word of each reply. Each reply must be one line. */
 function send({ addresses, wires, world }: DataMesh, requests: string[], trace = new Trace()): string[] {
   let text = ''
-  const wire = wires.wiresOf(world.lifeAt('client'), CLIENTS_PORT, true).dial(addresses[0]!, {
+  const wire = wires.wiresOf(world.processAt('client'), CLIENTS_PORT, true).dial(addresses[0]!, {
     onOpen: () =>
       void wire.write(Buffer.from([`MESH TRACE ${trace.traceparent}`, ...requests, ''].join('\r\n'))),
     onBytes: (chunk) => {
@@ -63,7 +63,7 @@ function moved(name: string) {
 }
 
 test('HintReplay shows the keys that an absent replica has missed, and ReplicaFanout the missing acknowledgement', () => {
-  const mesh = calmMesh()
+  const mesh = stableMesh()
   const key = keyAt(mesh, 0)
   mesh.crash(2, false)
   const trace = new Trace()
@@ -81,7 +81,7 @@ test('HintReplay shows the keys that an absent replica has missed, and ReplicaFa
 })
 
 test('MerkleSync shows the keys that a comparison has repaired', () => {
-  const mesh = calmMesh(() => ({ 'repair-interval': '3600' }))
+  const mesh = stableMesh(() => ({ 'repair-interval': '3600' }))
   mesh.up[0]!.node.effects.isOn = false
   send(mesh, writes(5, keyAt(mesh, 0)))
   mesh.world.runFor(10_000)
@@ -97,12 +97,12 @@ test('MerkleSync shows the keys that a comparison has repaired', () => {
 })
 
 test('Rebalance shows the slots and keys that a new node has fetched', () => {
-  const mesh = calmMesh(() => SPREAD)
+  const mesh = stableMesh(() => SPREAD)
   send(
     mesh,
     Array.from({ length: 100 }, (_, i) => `SET k${i} v`),
   )
-  const { replication, roles } = mesh.nodes[mesh.grow()]!.mesh
+  const { replication, roles } = mesh.nodes[mesh.addNode()]!.mesh
   settle(mesh)
   const slotCount = roles.roles.filter((_, slot) => roles.owns(slot)).length
   const spans = moved('Rebalance').filter((span) => span['mesh.node'] === 'n3')
@@ -113,7 +113,7 @@ test('Rebalance shows the slots and keys that a new node has fetched', () => {
 })
 
 test('at a node that is cut off, the spans end with the errors that the client gets', () => {
-  const mesh = calmMesh(() => SPREAD)
+  const mesh = stableMesh(() => SPREAD)
   const [here, there] = [keyAt(mesh, 0), keyAt(mesh, 1)]
   const [early, late] = [new Trace(), new Trace()]
   mesh.world.partition(mesh.addresses.slice(1))
@@ -130,7 +130,7 @@ test('at a node that is cut off, the spans end with the errors that the client g
 })
 
 test('a read that outlives its primary has a Forward for each attempt', () => {
-  const mesh = calmMesh(() => SPREAD)
+  const mesh = stableMesh(() => SPREAD)
   const trace = new Trace()
   mesh.world.pause(mesh.addresses[1]!)
   assert.deepEqual(send(mesh, [`GET ${keyAt(mesh, 1)}`], trace), ['$-1'])
@@ -139,7 +139,7 @@ test('a read that outlives its primary has a Forward for each attempt', () => {
 })
 
 test('above the limit of open spans, requests are served without spans', () => {
-  const mesh = calmMesh()
+  const mesh = stableMesh()
   const limit = () => mesh.up[0]!.node.state.mesh.limits().find(({ name }) => name === 'open-spans')!
   let openMax = 0
   mesh.world.setLinks({ latencyMsMin: 100, latencyMsMax: 100 })
@@ -153,7 +153,7 @@ test('above the limit of open spans, requests are served without spans', () => {
 })
 
 test('a peer without tracing is sent no context', () => {
-  const mesh = calmMesh((number) => ({ ...SPREAD, tracing: number === 1 ? 'no' : 'yes' }))
+  const mesh = stableMesh((number) => ({ ...SPREAD, tracing: number === 1 ? 'no' : 'yes' }))
   const trace = new Trace()
   assert.deepEqual(send(mesh, [`SET ${keyAt(mesh, 0)} v`, `INCR ${keyAt(mesh, 1)}`], trace), ['+OK', ':1'])
   settle(mesh)
@@ -168,7 +168,7 @@ test('a peer without tracing is sent no context', () => {
 })
 
 test('a malformed context from a peer loses only its span', () => {
-  const mesh = calmMesh(() => SPREAD)
+  const mesh = stableMesh(() => SPREAD)
   const link = mesh.up[0]!.mesh.pool.to(mesh.up[1]!.mesh.settings.id)!
   const sendFrame = link.send.bind(link)
   const damages: ((body: Buffer) => Buffer)[] = [
@@ -190,7 +190,7 @@ test('a malformed context from a peer loses only its span', () => {
 
 test('under load with a partition and a pause, every span ends and the same seed reproduces the run', () => {
   const run = (): Operation[] => {
-    const mesh = calmMesh()
+    const mesh = stableMesh()
     const { addresses, wires, world } = mesh
     const history: Operation[] = []
     const clients = addresses.map(

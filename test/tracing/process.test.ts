@@ -14,7 +14,7 @@ const PRELOAD = fileURLToPath(new URL('preloaded-sdk.cjs', import.meta.url))
 
 /** The output of a node that serves one SET and stops. */
 async function outputOf(tracing: string, WITH_SDK: string): Promise<string> {
-  const words = [
+  const args = [
     '--require',
     PRELOAD,
     ...nodeCommand(),
@@ -27,7 +27,7 @@ async function outputOf(tracing: string, WITH_SDK: string): Promise<string> {
   const server = await ChildServer.start(
     'node',
     process.execPath,
-    (port) => [...words, '--port', `${port}`],
+    (port) => [...args, '--port', `${port}`],
     { ...process.env, WITH_SDK },
   )
   try {

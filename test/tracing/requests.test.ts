@@ -9,7 +9,7 @@ import test, { after, type TestContext } from 'node:test'
 import { SpanKind, SpanStatusCode, trace as traceApi } from '@opentelemetry/api'
 import { startMesh, startNode } from '../../src/index.ts'
 import { eventually } from '../support/eventually.ts'
-import { figuresOf } from '../support/mesh-processes.ts'
+import { parseStats } from '../support/mesh-processes.ts'
 import { RespSocket } from '../support/resp-socket.ts'
 import { recorded, Trace } from './recorded-spans.ts'
 
@@ -41,7 +41,7 @@ let keyCount = 0
 async function keyAt(client: RespSocket, primary: string): Promise<string> {
   for (;;) {
     const key = `private-key-${++keyCount}`
-    if (figuresOf(await client.call('MESH', 'EXPLAIN', key)).get('acting-primary') === primary) return key
+    if (parseStats(await client.call('MESH', 'EXPLAIN', key)).get('acting-primary') === primary) return key
   }
 }
 
@@ -154,10 +154,10 @@ test('requests that wait or take several steps have one span each, which has end
     ...[`Blpop ${here} 0.01`, `Blpop ${there} 0.01`, 'Publish channel text'],
   ].map((line) => line.split(' '))
   await client.call('CLIENT', 'PAUSE', '50')
-  for (const [at, words] of requests.entries()) {
-    await client.call(...words)
+  for (const [at, args] of requests.entries()) {
+    await client.call(...args)
     const names = trace.spans.filter(({ attributes }) => 'db.namespace' in attributes).map(({ name }) => name)
-    assert.deepEqual(names.slice(at), [words[0]])
+    assert.deepEqual(names.slice(at), [args[0]])
   }
   await trace.finishedTree()
 })

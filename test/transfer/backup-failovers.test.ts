@@ -5,7 +5,7 @@ import { dirname } from 'node:path'
 import test from 'node:test'
 import type { Launched } from '../process/launched.ts'
 import { eventually } from '../support/eventually.ts'
-import { figuresOf, type MeshMember, MeshProcesses } from '../support/mesh-processes.ts'
+import { parseStats, type MeshMember, MeshProcesses } from '../support/mesh-processes.ts'
 import { hasServer } from '../support/real-redis.ts'
 import { show } from '../support/reply.ts'
 import { assertNoFile, BusyBank } from './exported-bank.ts'
@@ -16,8 +16,8 @@ const EXPORT_COUNT = 20
 async function primaryOf(mesh: MeshProcesses): Promise<MeshMember> {
   for (const member of mesh.members) {
     const client = await member.connect()
-    const figures = figuresOf(await client.call('MESH', 'INFO').finally(() => client.destroy()))
-    if (figures.get('mesh_slots_acting') !== '0') return member
+    const stats = parseStats(await client.call('MESH', 'INFO').finally(() => client.destroy()))
+    if (stats.get('mesh_slots_acting') !== '0') return member
   }
   return assert.fail('the mesh has no primary')
 }
@@ -27,9 +27,9 @@ async function killDuring(command: Launched, primary: MeshMember): Promise<boole
   const client = await primary.connect()
   const isOpen = async (): Promise<boolean> =>
     /"snapshots", "now", :[1-9]/.test(show(await client.call('MESH', 'LIMITS'), 100_000))
-  await eventually('a snapshot is open', async () => command.isOver || (await isOpen()), DEADLINE_MS)
+  await eventually('a snapshot is open', async () => command.hasExited || (await isOpen()), DEADLINE_MS)
   client.destroy()
-  if (command.isOver) return false
+  if (command.hasExited) return false
   await primary.kill()
   return true
 }
@@ -38,11 +38,11 @@ for (const isPersistent of [false, true]) {
   const name = `exports ${isPersistent ? 'with' : 'without'} persistence are exact or fail, also across a failover`
   test(name, { skip: !hasServer('redis-7'), timeout: 900_000 }, async (t) => {
     const folders = [0, 1, 2].map(() => dirname(scratchFile({ after() {} })))
-    const disks = folders.map((folder) => (isPersistent ? ['--appendonly', 'yes', '--dir', folder] : []))
+    const disks = folders.map((directory) => (isPersistent ? ['--appendonly', 'yes', '--dir', directory] : []))
     const mesh = await MeshProcesses.start(3, ['--placement', 'auto'], disks)
     t.after(async () => {
       await mesh.kill()
-      for (const folder of folders) rmSync(folder, { recursive: true })
+      for (const directory of folders) rmSync(directory, { recursive: true })
     })
     const bank = await BusyBank.open(t, mesh.members, 50_000)
     const counts = { exact: 0, retried: 0, failed: 0, failovers: 0 }

@@ -13,8 +13,8 @@ import {
   assertSameKeys,
   clientOf,
   KINDS,
-  LATER_MS,
-  oddKeys,
+  FAR_FUTURE_MS,
+  edgeCaseKeys,
   scratchFile,
   sendAll,
   startReal,
@@ -33,7 +33,7 @@ for (const kind of KINDS) {
     skip: !hasServer(kind),
   }, async (t) => {
     const [source, back] = [await startReal(t, kind), await startReal(t, kind)]
-    await sendAll(source.client, oddKeys(kind !== 'redis-7'))
+    await sendAll(source.client, edgeCaseKeys(kind !== 'redis-7'))
     // DUMP cannot know which server will read its payload, so it uses the Redis format for field expiries.
     if (kind === 'valkey-9') await source.client.call('DEL', 'large hash')
     const keys = (await source.client.call('KEYS', '*')) as Buffer[]
@@ -41,7 +41,7 @@ for (const kind of KINDS) {
       ['MIGRATE', '127.0.0.1', replica.port, '', 0, 60_000, 'COPY', 'KEYS', ...keys],
     ])
     if (kind !== 'redis-7')
-      assert.equal(await textOf(ours, 'HPEXPIRETIME few FIELDS 3 a b c'), `${LATER_MS},-1,${LATER_MS + 7}`)
+      assert.equal(await textOf(ours, 'HPEXPIRETIME few FIELDS 3 a b c'), `${FAR_FUTURE_MS},-1,${FAR_FUTURE_MS + 7}`)
     if (kind === 'valkey-9') {
       assert.match(
         await textOf(ours, `MIGRATE 127.0.0.1 ${back.port} few 0 60000`),
@@ -137,7 +137,7 @@ test(
   async (t) => {
     const source = await startReal(t, 'redis-7')
     for (const client of [source.client, ours]) {
-      await sendAll(client, [...oddKeys(false), ['SETRANGE', 'long', 9_000_000, 'x']])
+      await sendAll(client, [...edgeCaseKeys(false), ['SETRANGE', 'long', 9_000_000, 'x']])
       await addMixedKeys(client, 3000)
       // One slot with more keys than a page.
       await sendAll(client, [['MSET', ...Array.from({ length: 2500 }, (_, i) => [`{tag}${i}`, i]).flat()]])

@@ -14,9 +14,9 @@ import {
   clientOf,
   exportTo,
   KINDS,
-  LATER_MS,
+  FAR_FUTURE_MS,
   launch,
-  oddKeys,
+  edgeCaseKeys,
   outputOf,
   scratchFile,
   sendAll,
@@ -37,7 +37,7 @@ for (const kind of KINDS) {
     const source = await startReal(t, kind)
     await addMixedKeys(source.client, 3000)
     const library = "#!lua name=l\nredis.register_function('f', function() return 7 end)"
-    await sendAll(source.client, [...oddKeys(kind !== 'redis-7'), ['FUNCTION', 'LOAD', library], ['SAVE']])
+    await sendAll(source.client, [...edgeCaseKeys(kind !== 'redis-7'), ['FUNCTION', 'LOAD', library], ['SAVE']])
     assert.match(
       await outputOf(launch('import', node, source.file)),
       /Copied 30\d\d keys in .* keys per second.\nCompared/,
@@ -63,13 +63,13 @@ test('a file with the ziplists of Redis 5 and 6 is read as Redis 7 reads it', OP
 
 test('large collections are transferred in chunks, with their expiries', { skip: !hasServer('redis-8') }, async (t) => {
   const source = await startReal(t, 'redis-8', ['--rdbcompression', 'no'])
-  const words = Array.from({ length: 20_000 }, (_, i) => String(i).padEnd(220, '.'))
+  const args = Array.from({ length: 20_000 }, (_, i) => String(i).padEnd(220, '.'))
   await sendAll(source.client, [
-    ...['RPUSH', 'SADD'].map((name) => [name, name, ...words]),
-    ['ZADD', 'z', '-inf', 'first', ...words.flatMap((word, at) => [at / 7, word])],
-    ['HSET', 'h', ...words.flatMap((word, at) => [at, word])],
-    ['HPEXPIREAT', 'h', LATER_MS, 'FIELDS', 1, 19_999],
-    ['PEXPIREAT', 'h', LATER_MS],
+    ...['RPUSH', 'SADD'].map((name) => [name, name, ...args]),
+    ['ZADD', 'z', '-inf', 'first', ...args.flatMap((word, at) => [at / 7, word])],
+    ['HSET', 'h', ...args.flatMap((word, at) => [at, word])],
+    ['HPEXPIREAT', 'h', FAR_FUTURE_MS, 'FIELDS', 1, 19_999],
+    ['PEXPIREAT', 'h', FAR_FUTURE_MS],
     ['SAVE'],
   ])
   await ours.call('CONFIG', 'RESETSTAT')
@@ -82,7 +82,7 @@ test('the export reports which server can load it, and the mesh can reimport it'
   const file = scratchFile(t)
   await sendAll(ours, [
     ['JSON.SET', 'j', '$', '{"a":[1,2.5]}'],
-    ['HSETEX', 'h', 'PXAT', LATER_MS, 'FIELDS', 1, 'f', 'v'],
+    ['HSETEX', 'h', 'PXAT', FAR_FUTURE_MS, 'FIELDS', 1, 'f', 'v'],
   ])
   assert.match(
     await outputOf(launch('export', node, file)),
@@ -97,7 +97,7 @@ test('the export reports which server can load it, and the mesh can reimport it'
   await outputOf(launch('import', node, file, '--force'))
   assert.deepEqual(
     [await textOf(ours, 'JSON.GET j'), await textOf(ours, 'HPEXPIRETIME h FIELDS 1 f')],
-    ['{"a":[1,2.5]}', `${LATER_MS}`],
+    ['{"a":[1,2.5]}', `${FAR_FUTURE_MS}`],
   )
   assert.match(await outputOf(launch('export', { port: 1 }, file), 1), /cannot reach 127.0.0.1:1 /)
   assert.deepEqual(readdirSync(join(file, '..')), ['dump.rdb'])

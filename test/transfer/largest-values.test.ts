@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import test, { type TestContext } from 'node:test'
 import { type Argument, type Client, ReplyError } from '../../resp/index.ts'
 import { MB, SmallMesh } from '../support/small-mesh.ts'
-import { clientOf, LATER_MS, launch, outputOf, scratchFile, sendAll, textOf } from './servers.ts'
+import { clientOf, FAR_FUTURE_MS, launch, outputOf, scratchFile, sendAll, textOf } from './servers.ts'
 
 const OPTIONS = { timeout: 600_000 }
 
@@ -37,7 +37,7 @@ async function repeatUntilFull(client: Client, request: readonly Argument[]): Pr
 
 test('the longest string and the longest JSON document', OPTIONS, (t) => {
   const fill = async (client: Client): Promise<void> => {
-    await sendAll(client, [['SET', 'string', 'v'.repeat(16 * MB), 'PXAT', LATER_MS]])
+    await sendAll(client, [['SET', 'string', 'v'.repeat(16 * MB), 'PXAT', FAR_FUTURE_MS]])
     await sendAll(client, [['JSON.SET', 'json', '$', `"${'v'.repeat(16 * MB - 2)}"`]])
   }
   return assertRoundTrip(t, fill, ['STRLEN string', 'PEXPIRETIME string', 'TYPE json'])
@@ -73,7 +73,7 @@ test(
       await sendAll(client, [
         ['CONFIG', 'SET', 'collection-size-limit', '8mb', 'request-memory-limit', '1mb'],
         ['SADD', 'set', ...Array.from({ length: 50_000 }, (_, i) => i)],
-        ['PEXPIREAT', 'set', LATER_MS],
+        ['PEXPIREAT', 'set', FAR_FUTURE_MS],
       ])
       for (const count of [10_000, 100, 1])
         await repeatUntilFull(client, ['RPUSH', 'list', ...new Array<string>(count).fill('v'.repeat(20))])

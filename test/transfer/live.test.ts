@@ -23,13 +23,13 @@ import {
   exportTo,
   KINDS,
   launch,
-  oddKeys,
+  edgeCaseKeys,
   outputOf,
-  type Real,
+  type RealServer,
   sendAll,
   startReal,
   textOf,
-  untilSaid,
+  waitForOutput,
 } from './servers.ts'
 
 const mesh = await MeshProcesses.start(3)
@@ -63,18 +63,18 @@ function keepWriting(client: Client): void {
   write().catch(() => {})
 }
 
-async function follow(t: TestContext, source: Real, ...flags: string[]): Promise<Launched> {
+async function follow(t: TestContext, source: RealServer, ...flags: string[]): Promise<Launched> {
   await addMixedKeys(source.client, 3000)
   const command = launch('import', node, source.url, ...flags)
   t.after(() => command.kill())
-  await untilSaid(command, IN_STEP)
+  await waitForOutput(command, IN_STEP)
   return command
 }
 
 async function switchAndCompare(
   t: TestContext,
   command: Launched,
-  source: Real,
+  source: RealServer,
   kind: ServerKind = 'redis-7',
 ): Promise<string> {
   command.signal('SIGUSR2')
@@ -100,8 +100,8 @@ for (const kind of KINDS) {
     keepWriting(await clientOf(t, source))
     const command = await follow(t, source)
     await source.client.call('CLIENT', 'KILL', 'TYPE', 'replica')
-    await sendAll(source.client, oddKeys(kind !== 'redis-7'))
-    await untilSaid(command, /resumes where it stopped/)
+    await sendAll(source.client, edgeCaseKeys(kind !== 'redis-7'))
+    await waitForOutput(command, /resumes where it stopped/)
     assert.doesNotMatch(await switchAndCompare(t, command, source, kind), /restarts|Compared.*Compared/s)
   })
 }
@@ -119,7 +119,7 @@ test(
     const command = new Launched(['import', source.url, '--port', String(node.port), '--as', 'importer'], {
       REDISCLI_AUTH: 'secret',
     })
-    await untilSaid(command, IN_STEP)
+    await waitForOutput(command, IN_STEP)
     await sendAll(
       source.client,
       ['INCR a', 'RENAME a b', 'COPY b c DB 3', 'XGROUP CREATE s g 0'].map((line) => line.split(' ')),
@@ -184,7 +184,7 @@ test('the import restarts when the source no longer has the writes since a disco
     ['DEBUG', 'CHANGE-REPL-ID'],
     ['DEL', 'key:1'],
   ])
-  await untilSaid(command, /restarts.*Press Enter/s)
+  await waitForOutput(command, /restarts.*Press Enter/s)
   await switchAndCompare(t, command, source)
 })
 
@@ -210,7 +210,7 @@ test('a source that refuses replicas is read with SCAN', OPTIONS, async (t) => {
   ])
   keepWriting(await clientOf(t, source))
   const command = await follow(t, source)
-  await sendAll(source.client, [['DEL', 'key:1'], ['PERSIST', 'key:3'], ...oddKeys(false)])
+  await sendAll(source.client, [['DEL', 'key:1'], ['PERSIST', 'key:3'], ...edgeCaseKeys(false)])
   assert.match(await switchAndCompare(t, command, source), /refuses replication .* reads it with SCAN/)
 })
 
@@ -249,12 +249,12 @@ test('each primary of a Redis Cluster is followed, and moving slots stop the imp
     )
   await countUp()
   const stopped = launch('import', node, a.url)
-  await untilSaid(stopped, IN_STEP)
+  await waitForOutput(stopped, IN_STEP)
   await a.client.call('CLUSTER', 'SETSLOT', 1, 'MIGRATING', await textOf(b.client, 'CLUSTER MYID'))
   assert.match(await outputOf(stopped, 1), /slots of the cluster are moving/)
   await Promise.all([a.client.call('CLUSTER', 'SETSLOT', 1, 'STABLE'), ours.call('FLUSHALL')])
   const command = launch('import', node, a.url)
-  await untilSaid(command, IN_STEP)
+  await waitForOutput(command, IN_STEP)
   await countUp()
   command.signal('SIGUSR2')
   await outputOf(command)

@@ -7,9 +7,9 @@ import net from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Queue, Worker } from 'bullmq'
 import { eventually } from '../support/eventually.ts'
-import { type Cleanup, DEADLINE_MS, launch, outputOf, type Real, untilSaid } from './servers.ts'
+import { type Cleanup, DEADLINE_MS, launch, outputOf, type RealServer, waitForOutput } from './servers.ts'
 
-export interface Move {
+export interface MigrationResult {
   readonly addedCount: number
   /** Jobs whose `add` was acknowledged but that no worker completed. */
   readonly lost: readonly number[]
@@ -18,7 +18,7 @@ export interface Move {
 
 const JOBS_IN_EACH_PHASE = 100
 
-export async function moveQueue(cleanup: Cleanup, source: Real, mesh: { port: number }): Promise<Move> {
+export async function moveQueue(cleanup: Cleanup, source: RealServer, mesh: { port: number }): Promise<MigrationResult> {
   let { port } = source
   const sockets: net.Socket[] = []
   const proxy = net.createServer((client) => {
@@ -55,7 +55,7 @@ export async function moveQueue(cleanup: Cleanup, source: Real, mesh: { port: nu
     eventually('jobs are added', () => added.length > count, DEADLINE_MS)
   await addMore()
   const command = launch('import', mesh, source.url)
-  await untilSaid(command, /Press Enter/)
+  await waitForOutput(command, /Press Enter/)
   await addMore()
   command.signal('SIGUSR2')
   await outputOf(command)

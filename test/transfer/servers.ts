@@ -17,7 +17,7 @@ export interface Cleanup {
   after(run: () => unknown): void
 }
 
-export interface Real {
+export interface RealServer {
   readonly server: ChildServer
   readonly client: Client
   readonly port: number
@@ -26,13 +26,13 @@ export interface Real {
 }
 
 export const KINDS: readonly ServerKind[] = ['redis-7', 'valkey-9', 'redis-8']
-export const LATER_MS = 33_177_117_420_000
+export const FAR_FUTURE_MS = 33_177_117_420_000
 export const DEADLINE_MS = 60_000
 
 export function scratchFile(cleanup: Cleanup): string {
-  const folder = mkdtempSync(join(tmpdir(), 'transfer-'))
-  cleanup.after(() => rmSync(folder, { recursive: true, force: true }))
-  return join(folder, 'dump.rdb')
+  const directory = mkdtempSync(join(tmpdir(), 'transfer-'))
+  cleanup.after(() => rmSync(directory, { recursive: true, force: true }))
+  return join(directory, 'dump.rdb')
 }
 
 export async function clientOf(cleanup: Cleanup, { port }: { port: number }): Promise<Client> {
@@ -47,8 +47,8 @@ export async function startReal(
   kind: ServerKind,
   flags: readonly string[] = [],
   file = scratchFile(cleanup),
-): Promise<Real> {
-  const usual = [
+): Promise<RealServer> {
+  const baseFlags = [
     '--dir',
     join(file, '..'),
     '--enable-debug-command',
@@ -56,7 +56,7 @@ export async function startReal(
     '--repl-diskless-sync-delay',
     '0',
   ]
-  const server = await startServer(kind, [...usual, ...flags])
+  const server = await startServer(kind, [...baseFlags, ...flags])
   cleanup.after(() => server.kill())
   const { port } = server
   return { server, port, file, url: `redis://127.0.0.1:${port}`, client: await clientOf(cleanup, server) }
@@ -72,7 +72,7 @@ export async function textOf(client: Client, line: string): Promise<string> {
 }
 
 /** Commands that create every type in each of its encodings, including the boundary values of their integer formats. */
-export function oddKeys(hasFieldExpiry: boolean): Argument[][] {
+export function edgeCaseKeys(hasFieldExpiry: boolean): Argument[][] {
   const numbers = [
     0,
     12,
@@ -98,7 +98,7 @@ export function oddKeys(hasFieldExpiry: boolean): Argument[][] {
       'GEOADD geo 13.36 38.11 Palermo',
       'SADD i16 1 -2',
       'SADD i32 70000 1',
-      `PEXPIREAT i32 ${LATER_MS}`,
+      `PEXPIREAT i32 ${FAR_FUTURE_MS}`,
     ],
     ...[
       'ZADD scores -inf a inf b 0.1 c -7 d 1e300 e',
@@ -124,8 +124,8 @@ export function oddKeys(hasFieldExpiry: boolean): Argument[][] {
     ...(hasFieldExpiry
       ? [
           'HSET few a 1 b 2 c 3',
-          `HPEXPIREAT few ${LATER_MS} FIELDS 1 a`,
-          `HPEXPIREAT few ${LATER_MS + 7} FIELDS 1 c`,
+          `HPEXPIREAT few ${FAR_FUTURE_MS} FIELDS 1 a`,
+          `HPEXPIREAT few ${FAR_FUTURE_MS + 7} FIELDS 1 c`,
         ]
       : []),
   ]
@@ -144,7 +144,7 @@ export function oddKeys(hasFieldExpiry: boolean): Argument[][] {
     ...long
       .slice(0, 250)
       .map((word, at) => ['XADD', 'long stream', `${at + 1}-0`, 'field', word.repeat(1 + (at % 9))]),
-    ...(hasFieldExpiry ? [['HPEXPIREAT', 'large hash', LATER_MS, 'FIELDS', 2, long[0]!, long[9]!]] : []),
+    ...(hasFieldExpiry ? [['HPEXPIREAT', 'large hash', FAR_FUTURE_MS, 'FIELDS', 2, long[0]!, long[9]!]] : []),
     ...lines.map((line) => line.split(' ')),
   ]
 }
@@ -155,7 +155,7 @@ export async function addMixedKeys(client: Client, count: number): Promise<void>
   const word = (length: number): string => random.bytes(length / 2).toString('hex')
   const five = (part: (at: number) => Argument[]): Argument[] => [0, 1, 2, 3, 4].flatMap(part)
   const requestOf = (key: string, kind: number): Argument[] => {
-    if (kind < 70) return ['SET', key, word(100), ...(kind % 3 === 0 ? ['PXAT', LATER_MS + kind] : [])]
+    if (kind < 70) return ['SET', key, word(100), ...(kind % 3 === 0 ? ['PXAT', FAR_FUTURE_MS + kind] : [])]
     if (kind < 82) return ['HSET', key, ...five((at) => [`field${at}`, word(16)])]
     if (kind < 94) return [kind < 88 ? 'RPUSH' : 'SADD', key, ...five(() => [word(16)])]
     return kind < 99
@@ -171,8 +171,8 @@ export async function addMixedKeys(client: Client, count: number): Promise<void>
   }
 }
 
-export function launch(name: 'import' | 'export', { port }: { port: number }, ...words: string[]): Launched {
-  return new Launched([name, '--port', String(port), ...words])
+export function launch(name: 'import' | 'export', { port }: { port: number }, ...args: string[]): Launched {
+  return new Launched([name, '--port', String(port), ...args])
 }
 
 /** Waits for the command to exit and returns its output. */
@@ -182,22 +182,22 @@ export async function outputOf(command: Launched, exitCode = 0): Promise<string>
   return command.stderr + command.stdout
 }
 
-export function untilSaid(command: Launched, pattern: RegExp): Promise<void> {
-  const isSaid = (): boolean =>
-    pattern.test(command.stderr) || (command.isOver && assert.fail(command.stderr + command.stdout))
-  return eventually(() => `it says ${pattern}: ${command.stderr}`, isSaid, DEADLINE_MS)
+export function waitForOutput(command: Launched, pattern: RegExp): Promise<void> {
+  const hasMatch = (): boolean =>
+    pattern.test(command.stderr) || (command.hasExited && assert.fail(command.stderr + command.stdout))
+  return eventually(() => `it says ${pattern}: ${command.stderr}`, hasMatch, DEADLINE_MS)
 }
 
 /** Exports the mesh and starts a server of the given kind from that file. */
-export async function exportTo(cleanup: Cleanup, mesh: { port: number }, kind: ServerKind): Promise<Real> {
+export async function exportTo(cleanup: Cleanup, mesh: { port: number }, kind: ServerKind): Promise<RealServer> {
   const file = scratchFile(cleanup)
   const output = await outputOf(launch('export', mesh, file, ...(kind === 'valkey-9' ? ['--valkey'] : [])))
   assert.match(output, /is a (?:per-slot )?point-in-time snapshot of the mesh/)
   return startReal(cleanup, kind, [], file)
 }
 
-export async function assertSameKeys(one: Real, other: Real): Promise<void> {
-  const digest = await textOf(one.client, 'DEBUG DIGEST')
+export async function assertSameKeys(expected: RealServer, actual: RealServer): Promise<void> {
+  const digest = await textOf(expected.client, 'DEBUG DIGEST')
   assert.doesNotMatch(digest, /^0+$|ERR/)
-  assert.equal(await textOf(other.client, 'DEBUG DIGEST'), digest)
+  assert.equal(await textOf(actual.client, 'DEBUG DIGEST'), digest)
 }

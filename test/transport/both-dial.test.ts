@@ -7,7 +7,7 @@ import test from 'node:test'
 import { supersedes } from '../../src/transport/peer.ts'
 import { verbs } from '../../src/transport/verbs.ts'
 import { sized } from '../support/thorough.ts'
-import { Clock, type MeshNode, MeshWorld, rngOf } from './mesh-world.ts'
+import { Clock, type MeshNode, TransportHarness, rngOf } from './mesh-world.ts'
 
 /** Time does not pass; the next event is chosen from all possible ones. */
 class Choices extends Clock {
@@ -34,7 +34,7 @@ class Side {
     node.verbs.bind('publish', (_from, { fields }) => this.got.push(fields[0] as number))
     node.verbs.bind('forward', (from, { correlation, body }) => {
       const text = Buffer.from(body)
-      clock.after(0, () => from.answer(correlation, [0, 0], text))
+      clock.after(0, () => from.reply(correlation, [0, 0], text))
     })
   }
 
@@ -56,9 +56,9 @@ class Side {
 /** Runs one history; `choose` returns which of `count` events happens next. */
 function play(choose: (count: number) => number): void {
   const clock = new Choices()
-  const world = new MeshWorld(undefined, 1, clock)
+  const world = new TransportHarness(undefined, 1, clock)
   const sides = ['a', 'b'].map((id) => new Side(world.node(id), id === 'a' ? 'b' : 'a', clock))
-  world.meet()
+  world.connectAll()
   for (const side of sides) side.say()
   for (let step = 0; clock.pending.length > 0; step++) {
     clock.pending.splice(choose(clock.pending.length), 1)[0]!()
@@ -116,7 +116,7 @@ test('in many orders of all events, no frame is lost, repeated or reordered', ()
 })
 
 test('both nodes keep the same one of two links', () => {
-  const farewell = { isHeard: false }
+  const farewell = { isGoodbyeReceived: false }
   // For a and b: which node dialed, and the link's number on that node.
   const links = [
     { dialler: 'a', a: 1, b: 5 },
@@ -132,8 +132,8 @@ test('both nodes keep the same one of two links', () => {
         const [fresh, current] = [one, other].map((link) => ({
           direction: link.dialler === self ? ('to' as const) : ('from' as const),
           serial: link[self],
-          peer: { id: peerId, birth: 1, linkSerial: link[peerId] },
-          farewell,
+          peer: { id: peerId, generation: 1, linkSerial: link[peerId] },
+          gracefulClose: farewell,
         }))
         return supersedes(fresh!, current!, self)
       })

@@ -9,7 +9,7 @@ import {
   BusyPeers,
   decodeBusyNotice,
   encodeBusyNotice,
-  NOTICE_MS,
+  NOTICE_TTL_MS,
 } from '../../src/transport/busy-notice.ts'
 import { BusyThread } from '../../src/transport/busy-thread.ts'
 import { CIPHERS, openDatagram, SALT_BYTES, sealDatagram } from '../../src/transport/sealed-datagram.ts'
@@ -17,7 +17,7 @@ import { CIPHERS, openDatagram, SALT_BYTES, sealDatagram } from '../../src/trans
 const KEY = randomBytes(32)
 const NOTICE: BusyNotice = {
   id: 'a'.repeat(40),
-  birth: 1_797_728_263_255,
+  generation: 1_797_728_263_255,
   sentMs: 1_797_728_299_001,
 }
 
@@ -44,23 +44,23 @@ test('a sealed datagram that was changed or truncated anywhere is ignored', () =
 
 test('a busy notice is valid for a short time, and a replayed one is ignored', () => {
   const peers = new BusyPeers()
-  const { birth, id, sentMs } = NOTICE
+  const { generation: birth, id, sentMs } = NOTICE
   assert.equal(peers.onNotice(NOTICE, 1000), true)
   assert.deepEqual(
     [peers.isBusy(id, 1000), peers.isAnyBusy(1000), peers.isBusy('b', 1000)],
     [true, true, false],
   )
-  assert.deepEqual([peers.isBusy(id, 1000 + NOTICE_MS), peers.isAnyBusy(1000 + NOTICE_MS)], [false, false])
+  assert.deepEqual([peers.isBusy(id, 1000 + NOTICE_TTL_MS), peers.isAnyBusy(1000 + NOTICE_TTL_MS)], [false, false])
   assert.equal(peers.onNotice(NOTICE, 2000), false)
   assert.equal(
-    peers.onNotice({ ...NOTICE, birth: birth - 1, sentMs: sentMs + 9 }, 2000),
+    peers.onNotice({ ...NOTICE, generation: birth - 1, sentMs: sentMs + 9 }, 2000),
     false,
     'a former life',
   )
   assert.equal(peers.isBusy(id, 2000), false)
   assert.equal(peers.onNotice({ ...NOTICE, sentMs: sentMs + 1 }, 2000), true)
   assert.equal(
-    peers.onNotice({ ...NOTICE, birth: birth + 1, sentMs: 1 }, 2000),
+    peers.onNotice({ ...NOTICE, generation: birth + 1, sentMs: 1 }, 2000),
     true,
     'a later life, whatever its clock',
   )
@@ -101,7 +101,7 @@ test('while the event loop is blocked, a thread sends busy notices', async () =>
       await new Promise((resolve) => setTimeout(resolve, 50))
     }
     assert.deepEqual(errors, [])
-    for (const notice of notices) assert.deepEqual([notice?.id, notice?.birth], [NOTICE.id, birth])
+    for (const notice of notices) assert.deepEqual([notice?.id, notice?.generation], [NOTICE.id, birth])
   } finally {
     clearInterval(beating)
     thread.close()

@@ -13,7 +13,7 @@ import { freePorts } from '../../src/embedding/free-ports.ts'
 import { Log } from '../../src/log/log.ts'
 import { tlsRefusals } from '../../src/log/tls-refusals.ts'
 import { TimerGroup } from '../../src/scheduling/timers.ts'
-import { certificateTroubles, DAY_MS } from '../../src/transport/certificate-troubles.ts'
+import { certificateProblems, DAY_MS } from '../../src/transport/certificate-troubles.ts'
 import { Certificates } from '../../src/transport/certificates.ts'
 import { TlsListener } from '../../src/transport/tls-listener.ts'
 import { Authority, CertificateFiles, type Identity, selfSigned } from '../support/certificates.ts'
@@ -21,7 +21,7 @@ import { eventually } from '../support/eventually.ts'
 
 const authority = new Authority()
 
-function stageOf(files = new CertificateFiles(authority), more: Record<string, string> = {}) {
+function createHarness(files = new CertificateFiles(authority), more: Record<string, string> = {}) {
   const argv = Object.entries({ ...files.directives, ...more }).map(([name, value]) => `--${name}=${value}`)
   const { config, errors } = loadConfig({ argv, environment: {}, readFile: () => '' })
   assert.deepEqual(errors, [])
@@ -33,7 +33,7 @@ function stageOf(files = new CertificateFiles(authority), more: Record<string, s
   })
   const certificates = new Certificates(config, log, tls)
   const look = (times = 1): void => {
-    for (let i = 0; i < times; i++) certificates.look(Date.now())
+    for (let i = 0; i < times; i++) certificates.poll(Date.now())
   }
   const uses = ({ cert }: Identity): boolean =>
     certificates.current.certificate.raw.equals(new X509Certificate(cert).raw)
@@ -41,7 +41,7 @@ function stageOf(files = new CertificateFiles(authority), more: Record<string, s
 }
 
 test('a key and its certificate that are replaced one after the other are used, without a warning', () => {
-  const { certificates, files, look, uses, warnings } = stageOf()
+  const { certificates, files, look, uses, warnings } = createHarness()
   let reloads = 0
   certificates.onReload(() => reloads++)
   const next = authority.issue()
@@ -56,13 +56,13 @@ test('a key and its certificate that are replaced one after the other are used, 
 test('the symbolic link that Kubernetes swaps is followed', () => {
   const next = authority.issue()
   const [old, fresh] = [new CertificateFiles(authority), new CertificateFiles(authority, next)]
-  const data = `${old.folder}/..data`
-  symlinkSync(old.folder, data)
-  const { look, uses } = stageOf(old, {
+  const data = `${old.directory}/..data`
+  symlinkSync(old.directory, data)
+  const { look, uses } = createHarness(old, {
     'tls-cert-file': `${data}/tls.crt`,
     'tls-key-file': `${data}/tls.key`,
   })
-  symlinkSync(fresh.folder, `${data}_tmp`)
+  symlinkSync(fresh.directory, `${data}_tmp`)
   renameSync(`${data}_tmp`, data)
   look()
   assert.ok(uses(next))
@@ -70,7 +70,7 @@ test('the symbolic link that Kubernetes swaps is followed', () => {
 
 test('a broken new certificate keeps the old one in use, with one warning', () => {
   const good = authority.issue()
-  const { certificates, files, look, uses, warnings } = stageOf(new CertificateFiles(authority, good))
+  const { certificates, files, look, uses, warnings } = createHarness(new CertificateFiles(authority, good))
   const faults: [() => void, RegExp][] = [
     [() => writeFileSync(files.cert, good.cert.slice(0, 200)), /tls-cert-file: .*corrupt/],
     [() => writeFileSync(files.key, authority.issue().key), /tls-key-file: this key does not match/],
@@ -93,7 +93,7 @@ test('a broken new certificate keeps the old one in use, with one warning', () =
 })
 
 test('CONFIG SET applies new files immediately, and changes nothing if they are invalid', () => {
-  const { config, files, uses } = stageOf()
+  const { config, files, uses } = createHarness()
   const next = authority.issue()
   const other = new CertificateFiles(authority, next)
   assert.match(config.set('tls-cert-file', other.cert)!, /does not match the certificate/)
@@ -111,30 +111,30 @@ test('a key may have a passphrase, CAs may be in a directory, and client certifi
     cert,
     key: createPrivateKey(key).export(secrecy) as string,
   })
-  assert.throws(() => stageOf(files), /tls-key-file-pass is not the passphrase/)
+  assert.throws(() => createHarness(files), /tls-key-file-pass is not the passphrase/)
   const withoutCa = { 'tls-key-file-pass': 'sesame', 'tls-ca-cert-file': '' }
-  assert.throws(() => stageOf(files, withoutCa), /set tls-ca-cert-file; or set tls-auth-clients no/)
-  const { certificates } = stageOf(files, { ...withoutCa, 'tls-ca-cert-dir': files.folder })
+  assert.throws(() => createHarness(files, withoutCa), /set tls-ca-cert-file; or set tls-auth-clients no/)
+  const { certificates } = createHarness(files, { ...withoutCa, 'tls-ca-cert-dir': files.directory })
   assert.ok((certificates.current.options.ca as string[]).includes(authority.cert))
 })
 
 test('a certificate near expiry gets one warning a day, but a newly issued two-day certificate gets none', () => {
-  const { certificates, look, warnings } = stageOf(
+  const { certificates, look, warnings } = createHarness(
     new CertificateFiles(authority, authority.issue({ days: 5 })),
   )
   look(3)
-  certificates.look(Date.now() + 6 * DAY_MS)
+  certificates.poll(Date.now() + 6 * DAY_MS)
   assert.match(warnings.join('\n'), /^[^\n]*expires in 5\.0 days[^\n]*\n[^\n]*has expired[^\n]*$/)
-  const brief = stageOf(new CertificateFiles(authority, authority.issue({ fromDays: 0, days: 2 })))
-  assert.deepEqual(certificateTroubles(brief.certificates.current, '', ['localhost'], Date.now()), [])
+  const brief = createHarness(new CertificateFiles(authority, authority.issue({ fromDays: 0, days: 2 })))
+  assert.deepEqual(certificateProblems(brief.certificates.current, '', ['localhost'], Date.now()), [])
 })
 
 /** Opens a port that sends each client the name in its certificate, or the reason it was refused. */
 async function portOf(t: TestContext, more: Record<string, string> = {}, handshakeMs = 60_000) {
-  const stage = stageOf(undefined, more)
+  const harness = createHarness(undefined, more)
   const timers = new TimerGroup()
   const listener = new TlsListener({
-    ...stage,
+    ...harness,
     timers,
     limits: { countMax: 4, perHostMax: 4, knownCountMax: 0, handshakeMs },
     errorOf: (reason) => reason,
@@ -143,7 +143,7 @@ async function portOf(t: TestContext, more: Record<string, string> = {}, handsha
         .on('error', () => {})
         .end(`name: ${certificateName}`)
         .resume(),
-    onRefused: tlsRefusals(stage.log, 'tls-port', Date.now),
+    onRefused: tlsRefusals(harness.log, 'tls-port', Date.now),
     onError: (error) => assert.fail(String(error)),
   })
   const port = (await freePorts(1))[0]!
@@ -151,7 +151,7 @@ async function portOf(t: TestContext, more: Record<string, string> = {}, handsha
   t.after(() => [listener.close(), timers.close()])
   const connect = (options: tls.ConnectionOptions = {}) =>
     tls.connect({ host: '127.0.0.1', port, ca: authority.cert, ...options })
-  return { ...stage, port, connect }
+  return { ...harness, port, connect }
 }
 
 async function textOf(socket: net.Socket): Promise<string> {

@@ -7,7 +7,7 @@ import test from 'node:test'
 import { Breaker } from '../../src/transport/circuit-breaker.ts'
 import type { Outcome } from '../../src/transport/link-ports.ts'
 import { verbs } from '../../src/transport/verbs.ts'
-import { MeshWorld } from './mesh-world.ts'
+import { TransportHarness } from './mesh-world.ts'
 
 const LIMITS = { deadlinesMax: 5, quietMs: 2000, backoff: { firstMs: 400, maxMs: 3200 } }
 
@@ -16,10 +16,10 @@ function breaker(): Breaker {
 }
 
 function linkedPair() {
-  const world = new MeshWorld()
+  const world = new TransportHarness()
   const a = world.node('a')
   const b = world.node('b')
-  world.meet()
+  world.connectAll()
   a.pool.to('b')
   world.run(10)
   return { a, b, world }
@@ -43,14 +43,14 @@ test('any reply resets the count of missed deadlines', () => {
   const one = breaker()
   for (let i = 0; i < 40; i++) {
     one.onDeadline(3000 + i * 1000)
-    if (i % 4 === 3) one.onAnswer(3000 + i * 1000)
+    if (i % 4 === 3) one.onReply(3000 + i * 1000)
   }
   assert.equal(one.circuit, 'closed')
 })
 
 test('deadlines missed together shortly after a reply count as one', () => {
   const one = breaker()
-  one.onAnswer(2500)
+  one.onReply(2500)
   for (let i = 0; i < 100; i++) one.onDeadline(4000)
   assert.equal(one.circuit, 'closed')
   one.onDeadline(4500)
@@ -72,7 +72,7 @@ test('an open circuit lets single requests through, at intervals that double up 
 test('the first reply closes the circuit and resets its interval', () => {
   const one = opened(3000)
   for (const nowMs of [3400, 4200, 5800]) assert.equal(one.tryAcquire(nowMs), true)
-  one.onAnswer(5900)
+  one.onReply(5900)
   assert.deepEqual([one.circuit, one.tryAcquire(5900)], ['closed', true])
   for (let i = 0; i < LIMITS.deadlinesMax; i++) one.onDeadline(8000)
   assert.deepEqual([one.tryAcquire(8399), one.tryAcquire(8400)], [false, true])
@@ -80,10 +80,10 @@ test('the first reply closes the circuit and resets its interval', () => {
 
 test('a peer that replies only to pings gets single requests, and all requests once it replies to one', () => {
   const { a, b, world } = linkedPair()
-  let [isDeaf, heard] = [true, 0]
+  let [isDeaf, received] = [true, 0]
   b.verbs.bind('forward', (from, { correlation }) => {
-    heard++
-    if (!isDeaf) from.answer(correlation, [0, 0])
+    received++
+    if (!isDeaf) from.reply(correlation, [0, 0])
   })
   const outcomes: string[] = []
   const note = (outcome: Outcome) =>
@@ -95,7 +95,7 @@ test('a peer that replies only to pings gets single requests, and all requests o
   }
   assert.ok(a.pool.isUp('b'), 'pings are answered')
   assert.equal(outcomes.length, 200)
-  assert.ok(heard < 50, `${heard} of 200 were sent`)
+  assert.ok(received < 50, `${received} of 200 were sent`)
   assert.equal(outcomes.at(-1), 'overload: the peer does not reply')
   assert.deepEqual([a.pool.context.counters.circuitsOpened, a.pool.linkHealth('b')?.circuit], [1, 'open'])
   isDeaf = false
@@ -109,8 +109,8 @@ test('a peer that replies only to pings gets single requests, and all requests o
 
 test('requests without a deadline are sent even if the circuit is open', () => {
   const { a, b, world } = linkedPair()
-  let heard = 0
-  b.verbs.bind('forward', () => void heard++)
+  let received = 0
+  b.verbs.bind('forward', () => void received++)
   const request = (deadlineMs: number) =>
     a.pool.request('b', verbs.forward, [1, 0, 0, 0], Buffer.alloc(1), deadlineMs, () => {})
   for (let i = 0; i < 30; i++) {
@@ -118,10 +118,10 @@ test('requests without a deadline are sent even if the circuit is open', () => {
     world.run(100)
   }
   assert.equal(a.pool.linkHealth('b')?.circuit, 'open')
-  const before = heard
+  const before = received
   request(Number.POSITIVE_INFINITY)
   world.run(10)
-  assert.equal(heard, before + 1)
+  assert.equal(received, before + 1)
 })
 
 // Seed 500289 of the data simulator with 1,024 slots: a healthy primary got no requests for up to 10 s.
@@ -130,7 +130,7 @@ test('a peer that replied too late for a long time gets all requests within a se
   let [step, delaySteps] = [0, 0]
   let owed: { readonly step: number; readonly reply: () => void }[] = []
   b.verbs.bind('forward', (from, { correlation }) => {
-    owed.push({ step, reply: () => from.answer(correlation, [0, 0]) })
+    owed.push({ step, reply: () => from.reply(correlation, [0, 0]) })
   })
   const circuitAfter = (steps: number) => {
     for (const end = step + steps; step < end; step++) {
@@ -151,7 +151,7 @@ test('a peer that replied too late for a long time gets all requests within a se
 
 test('deadlines that pass while this process is paused do not open the circuit of a healthy peer', () => {
   const { a, b, world } = linkedPair()
-  b.verbs.bind('forward', (from, { correlation }) => from.answer(correlation, [0, 0]))
+  b.verbs.bind('forward', (from, { correlation }) => from.reply(correlation, [0, 0]))
   for (let i = 0; i < 10; i++)
     a.pool.request('b', verbs.forward, [1, 0, 0, 0], Buffer.alloc(1), 500, () => {})
   world.clock.nowMs += 3000

@@ -7,8 +7,8 @@ import test from 'node:test'
 import zlib from 'node:zlib'
 import { compressFrame, expandFrame, isAgreed, VALUES_BYTES_MAX } from '../../src/transport/compression.ts'
 import { verbs } from '../../src/transport/verbs.ts'
-import { MeshWorld } from './mesh-world.ts'
-import { Stranger } from './stranger.ts'
+import { TransportHarness } from './mesh-world.ts'
+import { RawPeer } from './stranger.ts'
 
 const HEADER = Buffer.from('head')
 
@@ -59,13 +59,13 @@ test('a compression bomb is refused whether or not it declares its length', () =
 })
 
 test('a compressed frame closes a link that has not negotiated compression', () => {
-  const world = new MeshWorld()
+  const world = new TransportHarness()
   const node = world.node('a')
-  const stranger = new Stranger(world, 'a')
+  const unknownPeer = new RawPeer(world, 'a')
   world.run(20)
-  const ping = stranger.frameOf(verbs.ping.number, 1, []).subarray(4)
-  stranger.say(verbs.compressed.number, 0, [], Buffer.concat([u32(ping.length), ping]))
+  const ping = unknownPeer.frameOf(verbs.ping.number, 1, []).subarray(4)
+  unknownPeer.send(verbs.compressed.number, 0, [], Buffer.concat([u32(ping.length), ping]))
   world.run(20)
-  assert.ok(stranger.isUp && stranger.isClosed)
+  assert.ok(unknownPeer.isUp && unknownPeer.isClosed)
   assert.match(node.logLines.join(), /a compressed frame/)
 })

@@ -6,14 +6,14 @@ import assert from 'node:assert/strict'
 import { Buffer } from 'node:buffer'
 import test from 'node:test'
 import { verbs } from '../../src/transport/verbs.ts'
-import { MeshWorld } from './mesh-world.ts'
+import { TransportHarness } from './mesh-world.ts'
 
 const body = Buffer.from('x'.repeat(100))
 
 function worldOfThree() {
-  const world = new MeshWorld()
+  const world = new TransportHarness()
   const [a, b, c] = ['a', 'b', 'c'].map((id) => world.node(id)) as [
-    ReturnType<MeshWorld['node']>,
+    ReturnType<TransportHarness['node']>,
     never,
     never,
   ]
@@ -21,7 +21,7 @@ function worldOfThree() {
   const got: Record<string, number[]> = { a: [], b: [], c: [] }
   for (const node of [nodes.a, nodes.b, nodes.c])
     node.verbs.bind('publish', (_from, { fields }) => got[node.id]!.push(fields[0] as number))
-  world.meet()
+  world.connectAll()
   for (const id of ['b', 'c']) nodes.a.pool.to(id)
   world.run(10)
   let count = 0

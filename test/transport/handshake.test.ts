@@ -10,9 +10,9 @@ import { HeaderCodec } from '../../src/transport/frame.ts'
 import { Handshake, type HandshakeStep } from '../../src/transport/handshake.ts'
 import { ANY_MESH } from '../../src/transport/link-context.ts'
 import type { NodeIdentity, Refusal } from '../../src/transport/link-ports.ts'
-import { ownNumberMax, PROTOCOL, type VerbRow, verbs } from '../../src/transport/verbs.ts'
+import { linkVerbNumberMax, PROTOCOL, type VerbSpec, verbs } from '../../src/transport/verbs.ts'
 import { headerIn } from '../support/frame-header.ts'
-import { identityOf, MeshWorld, type NodeOptions, rngOf } from './mesh-world.ts'
+import { identityOf, TransportHarness, type NodeOptions, rngOf } from './mesh-world.ts'
 
 const codec = new HeaderCodec()
 const random = rngOf(5)
@@ -23,48 +23,48 @@ function partOf(side: 'dialler' | 'acceptor', expectedId = '') {
   return { side, expectedId, serial: ++serial, nonce, meshes: ANY_MESH }
 }
 
-interface Said {
-  verb: VerbRow
+interface Message {
+  verb: VerbSpec
   header: Buffer
 }
 
-function say(by: Handshake, verb: VerbRow, fields: readonly unknown[]): Said {
+function send(by: Handshake, verb: VerbSpec, fields: readonly unknown[]): Message {
   const header = Buffer.from(codec.encode(verb.number, 0, fields))
   by.onSent(verb, header)
   return { verb, header }
 }
 
-function hear(by: Handshake, said: Said): HandshakeStep {
-  const fields = headerIn(said.header, 0, said.header.length)!
-  return by.onGreeting(fields[0] as number, fields.slice(2), () => said.header)
+function receive(by: Handshake, message: Message): HandshakeStep {
+  const fields = headerIn(message.header, 0, message.header.length)!
+  return by.onFrame(fields[0] as number, fields.slice(2), () => message.header)
 }
 
 /** Runs the four steps; returns the last result and all messages. */
-function play(a: NodeIdentity, b: NodeIdentity, alter: (said: Said) => Said = (said) => said) {
+function runHandshake(a: NodeIdentity, b: NodeIdentity, alter: (message: Message) => Message = (message) => message) {
   const admits = (): Refusal | undefined => undefined
   const sides = [new Handshake(a, partOf('dialler'), admits), new Handshake(b, partOf('acceptor'), admits)]
   const opening = sides[0]!.onOpen()
-  const said = [alter(say(sides[0]!, opening.verb, opening.fields))]
+  const message = [alter(send(sides[0]!, opening.verb, opening.fields))]
   for (let turn = 1; ; turn++) {
-    const step = hear(sides[turn % 2]!, said[turn - 1]!)
-    if (step.send === undefined) return { step, said, sides }
-    said.push(alter(say(sides[turn % 2]!, step.send.verb, step.send.fields)))
+    const step = receive(sides[turn % 2]!, message[turn - 1]!)
+    if (step.send === undefined) return { step, said: message, sides }
+    message.push(alter(send(sides[turn % 2]!, step.send.verb, step.send.fields)))
   }
 }
 
 test('two nodes of one mesh identify each other, with and without a secret', () => {
   for (const secret of ['', 'open sesame']) {
-    const { step, said, sides } = play(
+    const { step, said: message, sides } = runHandshake(
       { ...identityOf('a', { secret }), isEdge: true },
       { ...identityOf('b', { secret, birth: 7 }), isTracing: true },
     )
     assert.equal(step.isDone, true)
     assert.deepEqual(
-      said.map(({ verb }) => verb.name),
+      message.map(({ verb }) => verb.name),
       ['hello', 'challenge', 'proof', 'welcome'],
     )
     assert.equal(sides[0]!.peer?.id, 'b')
-    assert.equal(sides[0]!.peer?.birth, 7)
+    assert.equal(sides[0]!.peer?.generation, 7)
     assert.equal(sides[1]!.peer?.address, 'a:7000')
     assert.deepEqual(
       sides.map(({ peer }) => [peer!.isEdge, peer!.isTracing]),
@@ -78,47 +78,47 @@ test('two nodes of one mesh identify each other, with and without a secret', () 
 
 test('a wrong secret ends the handshake before the acceptor has proven anything', () => {
   for (const wrong of ['other', 'open sesam', 'open sesame ']) {
-    const { step, said } = play(
+    const { step, said: message } = runHandshake(
       identityOf('a', { secret: wrong }),
       identityOf('b', { secret: 'open sesame' }),
     )
     assert.equal(step.refusal, 'secret')
-    assert.equal(said.at(-1)!.verb.name, 'proof')
+    assert.equal(message.at(-1)!.verb.name, 'proof')
   }
-  assert.equal(play(identityOf('a'), identityOf('b', { secret: 'x' })).step.refusal, 'secret')
-  assert.equal(play(identityOf('a', { secret: 'x' }), identityOf('b')).step.refusal, 'secret')
+  assert.equal(runHandshake(identityOf('a'), identityOf('b', { secret: 'x' })).step.refusal, 'secret')
+  assert.equal(runHandshake(identityOf('a', { secret: 'x' }), identityOf('b')).step.refusal, 'secret')
 })
 
 test('an acceptor that does not know the secret is refused', () => {
   const a = new Handshake(identityOf('a', { secret: 'right' }), partOf('dialler'), () => undefined)
   const b = new Handshake(identityOf('b', { secret: 'wrong' }), partOf('acceptor'), () => undefined)
   const opening = a.onOpen()
-  const challenge = hear(b, say(a, opening.verb, opening.fields)).send!
-  const proof = hear(a, say(b, challenge.verb, challenge.fields)).send!
+  const challenge = receive(b, send(a, opening.verb, opening.fields)).send!
+  const proof = receive(a, send(b, challenge.verb, challenge.fields)).send!
   // It echoes the dialer's own proof, because it has no other.
-  assert.equal(hear(a, say(b, verbs.welcome, proof.fields)).refusal, 'secret')
+  assert.equal(receive(a, send(b, verbs.welcome, proof.fields)).refusal, 'secret')
 })
 
 test('a recorded proof cannot be replayed', () => {
   const secret = 'open sesame'
-  const first = play(identityOf('a', { secret }), identityOf('b', { secret }))
+  const first = runHandshake(identityOf('a', { secret }), identityOf('b', { secret }))
   const b = new Handshake(identityOf('b', { secret }), partOf('acceptor'), () => undefined)
-  const challenge = hear(b, first.said[0]!).send!
-  say(b, challenge.verb, challenge.fields)
-  assert.equal(hear(b, first.said[2]!).refusal, 'secret')
+  const challenge = receive(b, first.said[0]!).send!
+  send(b, challenge.verb, challenge.fields)
+  assert.equal(receive(b, first.said[2]!).refusal, 'secret')
 })
 
 test('no verb is served before the peer has proven the secret', () => {
-  const world = new MeshWorld()
+  const world = new TransportHarness()
   const node = world.node('a', { secret: 'open sesame' })
   const served: string[] = []
-  const rows = Object.values(verbs).filter(({ number }) => number > ownNumberMax)
+  const rows = Object.values(verbs).filter(({ number }) => number > linkVerbNumberMax)
   for (const { name } of rows) node.verbs.bind(name, () => served.push(name))
   for (const { name, number } of rows) {
-    const stranger = dialRaw(world, 'a')
+    const unknownPeer = dialRaw(world, 'a')
     world.run(1)
     const nonce = Buffer.alloc(16, 7)
-    stranger.say(verbs.hello.number, 0, [
+    unknownPeer.say(verbs.hello.number, 0, [
       PROTOCOL,
       'test',
       'x',
@@ -134,49 +134,49 @@ test('no verb is served before the peer has proven the secret', () => {
       nonce,
     ])
     world.run(1)
-    assert.ok(!stranger.isClosed(), 'it is asked for a proof')
-    stranger.say(number, 1, [])
+    assert.ok(!unknownPeer.isClosed(), 'it is asked for a proof')
+    unknownPeer.say(number, 1, [])
     world.run(1)
-    assert.ok(stranger.isClosed(), name)
+    assert.ok(unknownPeer.isClosed(), name)
   }
   assert.deepEqual(served, [])
 })
 
 test('tampering with a handshake field invalidates the proof', () => {
   const secret = 'open sesame'
-  const meddle = (said: Said): Said => {
-    if (said.verb !== verbs.challenge) return said
-    const fields = headerIn(said.header, 0, said.header.length)!.slice(2)
+  const meddle = (message: Message): Message => {
+    if (message.verb !== verbs.challenge) return message
+    const fields = headerIn(message.header, 0, message.header.length)!.slice(2)
     fields[4] = 'evil:1'
-    return { verb: said.verb, header: Buffer.from(codec.encode(said.verb.number, 0, fields)) }
+    return { verb: message.verb, header: Buffer.from(codec.encode(message.verb.number, 0, fields)) }
   }
-  const { step } = play(identityOf('a', { secret }), identityOf('b', { secret }), meddle)
+  const { step } = runHandshake(identityOf('a', { secret }), identityOf('b', { secret }), meddle)
   assert.equal(step.refusal, 'secret')
 })
 
 test("a node is refused if it has a different mesh or protocol, an unexpected ID, or this node's ID", () => {
   const hello = (fields: unknown[]) => Buffer.from(codec.encode(verbs.hello.number, 0, fields))
   const acceptor = () => new Handshake(identityOf('b'), partOf('acceptor'), () => undefined)
-  assert.equal(play(identityOf('a', { cluster: 'other' }), identityOf('b')).step.refusal, 'cluster')
-  assert.equal(play(identityOf('b'), identityOf('b')).step.refusal, 'identity')
+  assert.equal(runHandshake(identityOf('a', { cluster: 'other' }), identityOf('b')).step.refusal, 'cluster')
+  assert.equal(runHandshake(identityOf('b'), identityOf('b')).step.refusal, 'identity')
   assert.equal(
-    hear(acceptor(), { verb: verbs.hello, header: hello([PROTOCOL + 1, 'whatever comes']) }).refusal,
+    receive(acceptor(), { verb: verbs.hello, header: hello([PROTOCOL + 1, 'whatever comes']) }).refusal,
     'version',
   )
-  assert.equal(hear(acceptor(), { verb: verbs.hello, header: hello([PROTOCOL, 0]) }).refusal, 'malformed')
-  assert.equal(hear(acceptor(), { verb: verbs.hello, header: hello([]) }).refusal, 'malformed')
+  assert.equal(receive(acceptor(), { verb: verbs.hello, header: hello([PROTOCOL, 0]) }).refusal, 'malformed')
+  assert.equal(receive(acceptor(), { verb: verbs.hello, header: hello([]) }).refusal, 'malformed')
   const proof = {
     verb: verbs.proof,
     header: Buffer.from(codec.encode(verbs.proof.number, 0, [Buffer.alloc(32)])),
   }
-  assert.equal(hear(acceptor(), proof).refusal, 'malformed', 'out of turn')
+  assert.equal(receive(acceptor(), proof).refusal, 'malformed', 'out of turn')
 })
 
 function meetingOf(a: NodeOptions, b: NodeOptions) {
-  const world = new MeshWorld()
+  const world = new TransportHarness()
   const left = world.node('a', a)
   const right = world.node('b', b)
-  world.meet()
+  world.connectAll()
   left.pool.to('b')
   world.run(400)
   return { world, left, right }
@@ -202,7 +202,7 @@ test('links open between compatible nodes, and refusals are counted, reported an
 })
 
 test('the log names the protocol version of a refused peer', () => {
-  const world = new MeshWorld()
+  const world = new TransportHarness()
   const node = world.node('a')
   const wire = dialRaw(world, 'a')
   world.run(10)
@@ -217,7 +217,7 @@ test('the log names the protocol version of a refused peer', () => {
 })
 
 test('a connection that sends nothing or too much before the end of the handshake is closed', () => {
-  const world = new MeshWorld()
+  const world = new TransportHarness()
   const node = world.node('a')
   const silent = dialRaw(world, 'a')
   const loud = dialRaw(world, 'a')
@@ -235,7 +235,7 @@ test('a connection that sends nothing or too much before the end of the handshak
 })
 
 /** An unknown node whose frames are made by the test. */
-function dialRaw(world: MeshWorld, to: string) {
+function dialRaw(world: TransportHarness, to: string) {
   let hasEnded = false
   const wire = world.network.wiresOf('x:1').dial(`${to}:7000`, {
     onOpen() {},

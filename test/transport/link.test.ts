@@ -6,8 +6,8 @@ import { Buffer } from 'node:buffer'
 import test from 'node:test'
 import type { LinkLimits, Outcome } from '../../src/transport/link-ports.ts'
 import { verbs } from '../../src/transport/verbs.ts'
-import { MeshWorld } from './mesh-world.ts'
-import { Stranger } from './stranger.ts'
+import { TransportHarness } from './mesh-world.ts'
+import { RawPeer } from './stranger.ts'
 
 const body = Buffer.from('hello')
 
@@ -18,10 +18,10 @@ function textOf(outcome: Outcome): string {
 }
 
 function pairOf(linkLimits: Partial<LinkLimits> = {}, isBeating = () => false) {
-  const world = new MeshWorld()
+  const world = new TransportHarness()
   const a = world.node('a', { linkLimits, isBeating })
   const b = world.node('b', { linkLimits, isBeating })
-  world.meet()
+  world.connectAll()
   a.pool.to('b')
   world.run(10)
   assert.ok(a.pool.isUp('b') && b.pool.isUp('a'))
@@ -51,8 +51,8 @@ test('each request gets exactly one reply, in any order and at any time', () => 
     const { correlation } = arrival
     const text = arrival.body.toString()
     const delayMs = Number(text)
-    if (delayMs === 0) from.answer(correlation, [0, 0], Buffer.from('at once'))
-    else world.clock.after(delayMs, () => from.answer(correlation, [0, 0], Buffer.from(`after ${text}`)))
+    if (delayMs === 0) from.reply(correlation, [0, 0], Buffer.from('at once'))
+    else world.clock.after(delayMs, () => from.reply(correlation, [0, 0], Buffer.from(`after ${text}`)))
   })
   for (const delayMs of ['30', '10', '0', '20']) request(delayMs)
   assert.deepEqual(outcomes, [])
@@ -64,7 +64,7 @@ test('each request gets exactly one reply, in any order and at any time', () => 
     '30 answer after 30',
   ])
   assert.equal(a.pool.to('b')!.waitingCount, 0)
-  assert.equal(b.pool.to('a')!.owedCount, 0)
+  assert.equal(b.pool.to('a')!.inboundCount, 0)
 })
 
 test('a refusal, an unknown verb and an unbound verb fail the request and keep the link open', () => {
@@ -78,11 +78,11 @@ test('a refusal, an unknown verb and an unbound verb fail the request and keep t
     name: 'tomorrow',
     fields: [],
     bodyBytesMax: 10,
-    answer: { fields: [], bodyBytesMax: 0 },
+    reply: { fields: [], bodyBytesMax: 0 },
   }
   const link = a.pool.to('b')!
   link.request(unknown, [], body, 1000, (outcome) => outcomes.push(`tomorrow ${textOf(outcome)}`))
-  link.send({ ...unknown, answer: undefined }, [], body)
+  link.send({ ...unknown, reply: undefined }, [], body)
   world.run(5)
   assert.deepEqual(outcomes, [
     'unbound refused: unknown verb',
@@ -96,7 +96,7 @@ test('a refusal, an unknown verb and an unbound verb fail the request and keep t
 test('a request fails at its deadline, and a later reply is only counted', () => {
   const { world, a, b, outcomes, request } = pairOf()
   b.verbs.bind('forward', (from, { correlation }) =>
-    world.clock.after(300, () => from.answer(correlation, [0, 0], body)),
+    world.clock.after(300, () => from.reply(correlation, [0, 0], body)),
   )
   request('short', 100)
   request('long', 1000)
@@ -111,11 +111,11 @@ test('a request fails at its deadline, and a later reply is only counted', () =>
 })
 
 test('a request for full entries does not time out while the clock is paused for a busy peer', () => {
-  const world = new MeshWorld()
+  const world = new TransportHarness()
   let pausableMs = 0
   const a = world.node('a', { pausableMs: () => pausableMs })
   const b = world.node('b')
-  world.meet()
+  world.connectAll()
   const expired: string[] = []
   for (const name of ['stream', 'read', 'digests'] as const) {
     b.verbs.bind(name, () => {})
@@ -151,7 +151,7 @@ test('when the link closes, every pending request fails once', () => {
 test('pending requests are limited in count and bytes', () => {
   const { world, a, b, outcomes, request } = pairOf({ pendingCountMax: 3, pendingBytesMax: 1000 })
   b.verbs.bind('forward', (from, { correlation }) =>
-    world.clock.after(5, () => from.answer(correlation, [0, 0], body)),
+    world.clock.after(5, () => from.reply(correlation, [0, 0], body)),
   )
   for (const text of ['1', '2', '3', '4']) request(text)
   world.run(10)
@@ -175,7 +175,7 @@ test('pending requests are limited in count and bytes', () => {
 test('an oversized request is sent if earlier ones are within the limit, with a deadline scaled to its size', () => {
   const { world, b, outcomes, request } = pairOf({ pendingBytesMax: 1000 })
   b.verbs.bind('forward', (from, { correlation }) =>
-    world.clock.after(150, () => from.answer(correlation, [0, 0], body)),
+    world.clock.after(150, () => from.reply(correlation, [0, 0], body)),
   )
   request('1', 1000)
   request('x'.repeat(1_000_000), 100)
@@ -211,16 +211,16 @@ test('output for a peer that does not read is limited', () => {
 })
 
 test('requests over the pending reply limit fail, as do replies that the peer does not read', () => {
-  const { world, a, b, outcomes, request } = pairOf({ owedCountMax: 2, answersBytesMax: 2500000 })
+  const { world, a, b, outcomes, request } = pairOf({ inboundCountMax: 2, replyBytesMax: 2500000 })
   const owed: (() => void)[] = []
   b.verbs.bind('forward', (from, { correlation }) =>
-    owed.push(() => from.answer(correlation, [0, 0], Buffer.alloc(2000000))),
+    owed.push(() => from.reply(correlation, [0, 0], Buffer.alloc(2000000))),
   )
   for (const text of ['1', '2', '3']) request(text)
   world.run(5)
   assert.deepEqual(outcomes.splice(0), ['3 overload: too many requests are waiting'])
   assert.equal(b.pool.context.counters.requestsRefused, 1)
-  for (const answer of owed) answer()
+  for (const reply of owed) reply()
   world.run(5)
   assert.equal(outcomes.length, 2)
   assert.ok(outcomes.includes('2 unanswered: the peer is not reading its replies'))
@@ -237,7 +237,7 @@ test('an idle link is pinged and stays open; a silent one is closed if requests 
   request('blocking', Number.POSITIVE_INFINITY)
   world.run(20000)
   assert.deepEqual(outcomes, [], 'a peer that answers pings may take its time')
-  world.network.vanish('b:7000')
+  world.network.losePower('b:7000')
   world.nodes.delete('b')
   world.run(4000)
   assert.deepEqual(outcomes, ['blocking closed: silent'])
@@ -263,14 +263,14 @@ test('an idle link pings every ten seconds while heartbeats arrive, and a later 
   world.run(500)
   assert.deepEqual(outcomes, [])
   isBeating = false
-  world.network.vanish('b:7000')
+  world.network.losePower('b:7000')
   world.run(4000)
   assert.deepEqual(outcomes, ['x closed: silent'])
 })
 
 test('after its own pause a node does not treat its peers as silent', () => {
   const { world, a, request, b, outcomes } = pairOf()
-  b.verbs.bind('forward', (from, { correlation }) => from.answer(correlation, [0, 0], body))
+  b.verbs.bind('forward', (from, { correlation }) => from.reply(correlation, [0, 0], body))
   request('x', 100000)
   const link = a.pool.to('b')!
   world.clock.nowMs += 60000
@@ -294,56 +294,56 @@ test('a handler that throws closes only its own link', () => {
 })
 
 test('malformed frames of a known verb close the link and are counted', () => {
-  const cases: [string, (stranger: Stranger) => void][] = [
-    ['wrong arity', (s) => s.say(verbs.publish.number, 0, [])],
-    ['wrong type', (s) => s.say(verbs.publish.number, 0, ['x'])],
-    ['a request without a number', (s) => s.say(verbs.forward.number, 0, [1, 0, 0, 0])],
-    ['a statement with a number', (s) => s.say(verbs.publish.number, 5, [1])],
-    ['a body where none may be', (s) => s.say(verbs.ping.number, 5, [], body)],
-    ['a second hello', (s) => s.say(verbs.hello.number, 0, s.introduction())],
-    ['a number that is in use', (s) => s.say(verbs.forward.number, 8, [1, 0, 0, 0], body, 2)],
+  const cases: [string, (unknownPeer: RawPeer) => void][] = [
+    ['wrong arity', (s) => s.send(verbs.publish.number, 0, [])],
+    ['wrong type', (s) => s.send(verbs.publish.number, 0, ['x'])],
+    ['a request without a number', (s) => s.send(verbs.forward.number, 0, [1, 0, 0, 0])],
+    ['a statement with a number', (s) => s.send(verbs.publish.number, 5, [1])],
+    ['a body where none may be', (s) => s.send(verbs.ping.number, 5, [], body)],
+    ['a second hello', (s) => s.send(verbs.hello.number, 0, s.helloFields())],
+    ['a number that is in use', (s) => s.send(verbs.forward.number, 8, [1, 0, 0, 0], body, 2)],
     ['a header beyond its frame', (s) => s.write(Buffer.from([0, 0, 0, 5, 0, 90, 0x92, 1, 0]))],
     ['a header that is none', (s) => s.write(Buffer.from([0, 0, 0, 5, 0, 3, 0x91, 0x91, 0x91]))],
     ['a length beyond all bounds', (s) => s.write(Buffer.from([0xff, 0xff, 0xff, 0xff, 0, 0]))],
   ]
   for (const [name, act] of cases) {
-    const world = new MeshWorld()
+    const world = new TransportHarness()
     const node = world.node('a')
     node.verbs.bind('publish', () => {})
     node.verbs.bind('forward', () => {})
-    const stranger = new Stranger(world, 'a')
+    const unknownPeer = new RawPeer(world, 'a')
     world.run(10)
-    assert.ok(stranger.isUp, name)
-    act(stranger)
+    assert.ok(unknownPeer.isUp, name)
+    act(unknownPeer)
     world.run(10)
-    assert.ok(stranger.isClosed, name)
+    assert.ok(unknownPeer.isClosed, name)
     assert.equal(node.pool.context.counters.badFrames, 1, name)
   }
 })
 
 test('replies without a request are only counted', () => {
-  const world = new MeshWorld()
+  const world = new TransportHarness()
   const node = world.node('a')
-  const stranger = new Stranger(world, 'a')
+  const unknownPeer = new RawPeer(world, 'a')
   world.run(10)
-  stranger.say(verbs.answer.number, 12345, [], body)
-  stranger.say(verbs.failure.number, 12345, [0, 'so there'])
+  unknownPeer.send(verbs.answer.number, 12345, [], body)
+  unknownPeer.send(verbs.failure.number, 12345, [0, 'so there'])
   world.run(10)
   assert.equal(node.pool.context.counters.lateAnswers, 2)
-  assert.ok(!stranger.isClosed)
+  assert.ok(!unknownPeer.isClosed)
 })
 
 test('garbage after the handshake only closes the link', () => {
   for (let seed = 1; seed <= 150; seed++) {
-    const world = new MeshWorld(undefined, seed)
+    const world = new TransportHarness(undefined, seed)
     const node = world.node('a')
     for (const name of ['publish', 'effects', 'gossip']) node.verbs.bind(name, () => {})
-    node.verbs.bind('forward', (from, { correlation }) => from.answer(correlation, [0, 0]))
-    const stranger = new Stranger(world, 'a')
+    node.verbs.bind('forward', (from, { correlation }) => from.reply(correlation, [0, 0]))
+    const unknownPeer = new RawPeer(world, 'a')
     world.run(5)
-    assert.ok(stranger.isUp)
+    assert.ok(unknownPeer.isUp)
     for (let count = 0; count < 20; count++) {
-      const frame = stranger.frameOf(
+      const frame = unknownPeer.frameOf(
         1 + Math.floor(world.random() * 30),
         count,
         [1, 0, 0].slice(count % 4),
@@ -351,7 +351,7 @@ test('garbage after the handshake only closes the link', () => {
       )
       if (world.random() < 0.5)
         frame[Math.floor(world.random() * frame.length)] = Math.floor(world.random() * 256)
-      stranger.write(
+      unknownPeer.write(
         frame.subarray(0, world.random() < 0.1 ? Math.floor(world.random() * frame.length) : undefined),
       )
     }

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { nothing } from '../../src/transport/link-ports.ts'
+import { EMPTY_BODY } from '../../src/transport/link-ports.ts'
 import {
   derive,
   edgeIdOf,
@@ -14,15 +14,15 @@ import {
   pskIdentityOf,
 } from '../../src/transport/mesh-keys.ts'
 import { isOpenToEdgeKeys, verbs } from '../../src/transport/verbs.ts'
-import { MeshWorld } from './mesh-world.ts'
+import { TransportHarness } from './mesh-world.ts'
 
 const [OLD, NEW] = [meshKeyOf(Buffer.from('old')), meshKeyOf(Buffer.from('new'))]
 const SHOP = edgeKeyOf(OLD, 'shop')
 const SHOP_ID = edgeIdOf('1'.repeat(40), 'shop')
 
 /** The dialer does not declare itself an edge node. */
-function meeting(id: string, key: MeshKey) {
-  const world = new MeshWorld()
+function connectWithKey(id: string, key: MeshKey) {
+  const world = new TransportHarness()
   const [keys, ownKeys] = [new MeshKeys([OLD]), new MeshKeys([key])]
   const data = world.node('data', { keys })
   const dialler = world.node(id, { keys: ownKeys })
@@ -33,7 +33,7 @@ function meeting(id: string, key: MeshKey) {
 }
 
 test('an edge key yields an edge link for its user, whatever the peer claims', () => {
-  const { data, keys } = meeting(SHOP_ID, SHOP)
+  const { data, keys } = connectWithKey(SHOP_ID, SHOP)
   assert.deepEqual([data.pool.edgeUserOf(SHOP_ID), data.pool.to(SHOP_ID)?.peer.isEdge], ['shop', true])
   assert.deepEqual(keys.pskFor(pskIdentityOf(SHOP)), derive(SHOP.root, 'tls'))
   assert.notDeepEqual(keys.pskFor(pskIdentityOf(SHOP)), keys.pskFor(pskIdentityOf(edgeKeyOf(OLD, 'bank'))))
@@ -48,7 +48,7 @@ test('an edge key cannot pass as the mesh secret or impersonate another user or 
     [bankId, SHOP, 'identity'],
     ['2'.repeat(40), SHOP, 'identity'],
   ] as const) {
-    const { data } = meeting(id, key)
+    const { data } = connectWithKey(id, key)
     assert.deepEqual([data.events, data.pool.context.counters.refusals[refusal]], [[], 1])
   }
 })
@@ -66,10 +66,10 @@ test('a link with an edge key is closed on any verb not allowed for edge nodes, 
   ])
     assert.ok(closed.includes(row), row.name)
   for (const row of closed) {
-    const { data, dialler, world } = meeting(SHOP_ID, SHOP)
+    const { data, dialler, world } = connectWithKey(SHOP_ID, SHOP)
     data.verbs.bind(row.name, () => assert.fail(row.name))
     // An honest node would not send it.
-    const forged = { ...row, isForEdgeKeys: true, fields: [], answer: undefined }
+    const forged = { ...row, isForEdgeKeys: true, fields: [], reply: undefined }
     dialler.pool.send('data', forged, [])
     const { remote } = data.pool.to(SHOP_ID)!
     world.run(5)
@@ -86,18 +86,18 @@ for (const [name, id, before, after] of [
   ['an edge node', SHOP_ID, SHOP, edgeKeyOf(NEW, 'shop')],
 ] as const) {
   test(`${name} with a new key renews its link, and no request fails or overtakes another`, () => {
-    const { data, dialler, keys, ownKeys, world } = meeting(id, before)
+    const { data, dialler, keys, ownKeys, world } = connectWithKey(id, before)
     const [served, outcomes]: [unknown[], string[]] = [[], []]
     data.verbs.bind('forward', (from, { correlation, fields }) => {
       served.push(fields[1])
-      world.clock.after(30, () => from.answer(correlation, [0, 0]))
+      world.clock.after(30, () => from.reply(correlation, [0, 0]))
     })
     for (let number = 0; number < 700; number++) {
       // The dialer is too early: its first attempt is refused.
       if (number === 10) ownKeys.replace([after])
       if (number === 50) keys.replace([NEW, OLD])
       if (number === 200) keys.replace([NEW])
-      dialler.pool.request('data', verbs.forward, [0, number, 0, 0], nothing, 1000, ({ kind }) =>
+      dialler.pool.request('data', verbs.forward, [0, number, 0, 0], EMPTY_BODY, 1000, ({ kind }) =>
         outcomes.push(kind),
       )
       world.run(10)
@@ -109,7 +109,7 @@ for (const [name, id, before, after] of [
   })
 
   test(`${name} that keeps a removed key loses its link, and gets no new one`, () => {
-    const { data, keys, world } = meeting(id, before)
+    const { data, keys, world } = connectWithKey(id, before)
     keys.replace([NEW])
     world.run(8000)
     assert.deepEqual(data.events, [`up ${id}`, `down ${id}`])

@@ -24,7 +24,7 @@ export interface NodeOptions {
   pausableMs?: () => number
 }
 
-interface Due {
+interface Timer {
   atMs: number
   order: number
   run: () => void
@@ -32,7 +32,7 @@ interface Due {
 
 export class Clock {
   nowMs = 1000
-  readonly #queue: Due[] = []
+  readonly #queue: Timer[] = []
   #order = 0
 
   after(delayMs: number, run: () => void): void {
@@ -43,7 +43,7 @@ export class Clock {
   run(ms: number): void {
     const untilMs = this.nowMs + ms
     for (;;) {
-      let first: Due | undefined
+      let first: Timer | undefined
       for (const item of this.#queue) {
         if (item.atMs > untilMs) continue
         if (
@@ -83,7 +83,7 @@ export function identityOf(id: string, options: NodeOptions = {}): NodeIdentity 
   return {
     cluster: options.cluster ?? 'test',
     id,
-    birth: options.birth ?? 1,
+    generation: options.birth ?? 1,
     address: `${id}:7000`,
     isEdge: false,
     isTracing: false,
@@ -108,17 +108,17 @@ export class MeshNode {
   readonly logLines: string[] = []
   readonly faultsSeen: unknown[] = []
 
-  constructor(world: MeshWorld, id: string, options: NodeOptions) {
+  constructor(harness: TransportHarness, id: string, options: NodeOptions) {
     this.id = id
-    const ports = portsOf(world.clock, world.random)
-    this.faults = new Faults({ ...ports, after: (delayMs, run) => world.clock.after(delayMs, run) })
+    const ports = portsOf(harness.clock, harness.random)
+    this.faults = new Faults({ ...ports, after: (delayMs, run) => harness.clock.after(delayMs, run) })
     const sink = (line: string) => void this.logLines.push(line)
     this.pool = new Pool({
       identity: identityOf(id, options),
-      wires: this.faults.wrap(world.network.wiresOf(`${id}:7000`)),
+      wires: this.faults.wrap(harness.network.wiresOf(`${id}:7000`)),
       ports,
       verbs: this.verbs,
-      log: new Log({ sink, nowMs: () => world.clock.nowMs, level: 'debug' }),
+      log: new Log({ sink, nowMs: () => harness.clock.nowMs, level: 'debug' }),
       events: {
         onLinkUp: (peer) => void this.events.push(`up ${peer}`),
         onLinkDown: (peer, isLost) => void this.events.push(`down ${peer}${isLost ? ' lost' : ''}`),
@@ -128,18 +128,18 @@ export class MeshNode {
       ...(options.limits === undefined ? {} : { limits: options.limits }),
       ...(options.linkLimits === undefined ? {} : { linkLimits: options.linkLimits }),
       pausableMs: options.pausableMs ?? ports.monotonicMs,
-      isBeating: () => options.isBeating?.() ?? false,
-      wake: () => world.clock.after(0, () => this.pool.flush()),
+      hasHeartbeat: () => options.isBeating?.() ?? false,
+      wake: () => harness.clock.after(0, () => this.pool.flush()),
       onFault: (error) => void this.faultsSeen.push(error),
     })
-    world.network.listen(
+    harness.network.listen(
       `${id}:7000`,
       this.faults.wrapAccept((wire, remote) => this.pool.accept(wire, remote)),
     )
   }
 }
 
-export class MeshWorld {
+export class TransportHarness {
   readonly clock: Clock
   readonly random: () => number
   readonly network: InProcessNetwork
@@ -170,7 +170,7 @@ export class MeshWorld {
   }
 
   /** Gives every node the full member list. */
-  meet(): void {
+  connectAll(): void {
     const members = [...this.nodes.keys()].map((id) => ({ id, address: `${id}:7000` }))
     for (const node of this.nodes.values()) node.pool.onMembers(members)
   }

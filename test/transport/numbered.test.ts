@@ -2,12 +2,12 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { Numbered } from '../../src/transport/numbered.ts'
+import { SequenceMap } from '../../src/transport/numbered.ts'
 import { Prng } from '../support/prng.ts'
 
 test('values keep their sequence numbers and order, even if they outlive many later ones', () => {
   const random = new Prng(1)
-  const [numbered, expected] = [new Numbered<string>(), new Map<number, string>()]
+  const [numbered, expected] = [new SequenceMap<string>(), new Map<number, string>()]
   for (let number = 0; number < 3000; number++) {
     numbered.add(number, `v${number}`)
     expected.set(number, `v${number}`)

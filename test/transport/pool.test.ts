@@ -7,18 +7,18 @@ import test from 'node:test'
 import { backoffMs } from '../../src/transport/backoff.ts'
 import { Verbs } from '../../src/transport/verb-handlers.ts'
 import { verbs } from '../../src/transport/verbs.ts'
-import { MeshWorld } from './mesh-world.ts'
+import { TransportHarness } from './mesh-world.ts'
 
 const body = Buffer.from('hello')
 const bOnly = [{ id: 'b', address: 'b:7000' }]
 
 test('a member is dialed on the first request, and requests wait for the connection', () => {
-  const world = new MeshWorld()
+  const world = new TransportHarness()
   const a = world.node('a')
   const b = world.node('b')
   const got: string[] = []
   b.verbs.bind('gossip', (from, arrival) => got.push(`${from.peer.id} ${arrival.body}`))
-  world.meet()
+  world.connectAll()
   world.run(500)
   assert.equal(a.pool.counters.dials, 0)
   assert.equal(a.pool.to('b'), undefined, 'not up yet')
@@ -34,10 +34,10 @@ test('a member is dialed on the first request, and requests wait for the connect
 })
 
 test('a member whose port is closed is dialed up to ten times a second, and requests fail immediately', () => {
-  const world = new MeshWorld()
+  const world = new TransportHarness()
   const a = world.node('a')
   world.node('b')
-  world.meet()
+  world.connectAll()
   a.pool.to('b')
   world.run(10)
   world.kill('b')
@@ -56,10 +56,10 @@ test('a member whose port is closed is dialed up to ten times a second, and requ
 })
 
 test('an unreachable member is dialed with backoff', () => {
-  const world = new MeshWorld({ latencyMs: () => -1 })
+  const world = new TransportHarness({ latencyMs: () => -1 })
   const a = world.node('a')
   world.node('b')
-  world.meet()
+  world.connectAll()
   a.pool.to('b')
   world.run(60_000)
   const { dials } = a.pool.counters
@@ -75,18 +75,18 @@ test('backoff doubles up to its limit, and half of it is jitter', () => {
 })
 
 test('a restarted peer replaces its former process, whose requests fail', () => {
-  const world = new MeshWorld()
+  const world = new TransportHarness()
   const a = world.node('a')
   const b = world.node('b')
   b.verbs.bind('forward', () => {})
-  world.meet()
+  world.connectAll()
   const outcomes: string[] = []
   a.pool.request('b', verbs.forward, [1, 0, 0, 0], body, 60000, (outcome) =>
     outcomes.push(outcome.kind === 'failed' ? outcome.detail : outcome.kind),
   )
   world.run(10)
   // The machine fails without closing its connections, and is back before any node has noticed.
-  world.network.vanish('b:7000')
+  world.network.losePower('b:7000')
   world.nodes.delete('b')
   const again = world.node('b', { birth: 2 })
   again.pool.onMembers([{ id: 'a', address: 'a:7000' }])
@@ -94,15 +94,15 @@ test('a restarted peer replaces its former process, whose requests fail', () => 
   world.run(100)
   assert.deepEqual(outcomes, ['replaced'])
   assert.deepEqual(a.events, ['up b', 'down b', 'up b'])
-  assert.equal(a.pool.to('b')!.peer.birth, 2)
+  assert.equal(a.pool.to('b')!.peer.generation, 2)
   assert.equal(a.pool.linksCount, 1)
 })
 
 test('a connection from the former process of a connected peer is refused', () => {
-  const world = new MeshWorld()
+  const world = new TransportHarness()
   const a = world.node('a')
   const b = world.node('b', { birth: 2 })
-  world.meet()
+  world.connectAll()
   b.pool.to('a')
   world.run(10)
   world.network.unlisten('b:7000')
@@ -111,11 +111,11 @@ test('a connection from the former process of a connected peer is refused', () =
   ghost.pool.to('a')
   world.run(200)
   assert.ok(a.pool.context.counters.refusals.identity > 0)
-  assert.equal(a.pool.to('b')!.peer.birth, 2)
+  assert.equal(a.pool.to('b')!.peer.generation, 2)
 })
 
 test('another node at the address of a member is not mistaken for it', () => {
-  const world = new MeshWorld()
+  const world = new TransportHarness()
   const a = world.node('a')
   world.node('b')
   a.pool.onMembers([{ id: 'c', address: 'b:7000' }])
@@ -126,10 +126,10 @@ test('another node at the address of a member is not mistaken for it', () => {
 })
 
 test('links of a removed member are closed; links of unknown nodes may stay for a while', () => {
-  const world = new MeshWorld()
-  const a = world.node('a', { limits: { strangerMs: 5000 } })
+  const world = new TransportHarness()
+  const a = world.node('a', { limits: { nonMemberTtlMs: 5000 } })
   const b = world.node('b')
-  world.meet()
+  world.connectAll()
   a.pool.to('b')
   world.run(10)
   b.pool.onMembers([])
@@ -148,7 +148,7 @@ test('links of a removed member are closed; links of unknown nodes may stay for 
 })
 
 test('a node known only by its address is dialed, and known by its ID afterwards', () => {
-  const world = new MeshWorld()
+  const world = new TransportHarness()
   const a = world.node('a')
   const b = world.node('b')
   const got: string[] = []
@@ -161,7 +161,7 @@ test('a node known only by its address is dialed, and known by its ID afterwards
   world.run(10)
   assert.deepEqual(got, ['hello', 'b says welcome'])
   assert.equal(a.pool.counters.dials + b.pool.counters.dials, 1, 'the answer came back on the same link')
-  world.meet()
+  world.connectAll()
   assert.ok(a.pool.to('b')?.isUp)
   a.pool.sendToAddress('nobody:1', verbs.gossip, [], body)
   a.pool.sendToAddress('a:7000', verbs.gossip, [], body)
@@ -177,7 +177,7 @@ test('a node known only by its address is dialed, and known by its ID afterwards
 
 test('a member that is also dialed by its address ends up with one link', () => {
   for (let seed = 1; seed <= 30; seed++) {
-    const world = new MeshWorld({ latencyMs: () => world.random() * 3 }, seed)
+    const world = new TransportHarness({ latencyMs: () => world.random() * 3 }, seed)
     const a = world.node('a')
     const b = world.node('b')
     let gotCount = 0
@@ -196,8 +196,8 @@ test('a member that is also dialed by its address ends up with one link', () => 
 })
 
 test('the numbers of unknown nodes and of links are limited', () => {
-  const world = new MeshWorld()
-  const a = world.node('a', { limits: { strangersCountMax: 2, linksCountMax: 3 } })
+  const world = new TransportHarness()
+  const a = world.node('a', { limits: { nonMembersCountMax: 2, linksCountMax: 3 } })
   for (const id of ['b', 'c', 'd', 'e', 'f', 'g']) {
     const node = world.node(id)
     node.pool.onMembers([{ id: 'a', address: 'a:7000' }])
@@ -212,13 +212,13 @@ test('the numbers of unknown nodes and of links are limited', () => {
 })
 
 test('a leaving node replies to pending requests, sends no new ones, and is not dialed for a while', () => {
-  const world = new MeshWorld()
+  const world = new TransportHarness()
   const a = world.node('a')
   const b = world.node('b')
   b.verbs.bind('forward', (from, { correlation }) =>
-    world.clock.after(300, () => from.answer(correlation, [0, 0], body)),
+    world.clock.after(300, () => from.reply(correlation, [0, 0], body)),
   )
-  world.meet()
+  world.connectAll()
   const outcomes: string[] = []
   a.pool.request('b', verbs.forward, [1, 0, 0, 0], body, 5000, (outcome) => outcomes.push(outcome.kind))
   world.run(10)
@@ -236,11 +236,11 @@ test('a leaving node replies to pending requests, sends no new ones, and is not 
 })
 
 test('close ends all links and fails every request', () => {
-  const world = new MeshWorld()
+  const world = new TransportHarness()
   const a = world.node('a')
   const b = world.node('b')
   b.verbs.bind('forward', () => {})
-  world.meet()
+  world.connectAll()
   const outcomes: string[] = []
   a.pool.request('b', verbs.forward, [1, 0, 0, 0], body, 5000, (outcome) => outcomes.push(outcome.kind))
   world.run(10)
@@ -252,7 +252,7 @@ test('close ends all links and fails every request', () => {
 })
 
 test('verbs are declared once and bound once, except those of the link itself', () => {
-  const row = { number: 50, name: 'x', fields: [], bodyBytesMax: 0, answer: undefined }
+  const row = { number: 50, name: 'x', fields: [], bodyBytesMax: 0, reply: undefined }
   assert.throws(() => new Verbs([row, { ...row, name: 'y' }]), /twice/)
   assert.throws(() => new Verbs([row, { ...row, number: 51 }]), /twice/)
   assert.throws(() => new Verbs([{ ...row, number: 128 }]), /number/)
@@ -264,10 +264,10 @@ test('verbs are declared once and bound once, except those of the link itself', 
 })
 
 test('the id of the node at an address is known while a link to it is up', () => {
-  const world = new MeshWorld()
+  const world = new TransportHarness()
   const a = world.node('a')
   world.node('b')
-  world.meet()
+  world.connectAll()
   assert.equal(a.pool.idAt('b:7000'), undefined, 'not linked yet')
   a.pool.to('b')
   world.run(10)

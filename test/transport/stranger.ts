@@ -8,19 +8,19 @@ import { FrameReader, frameBytesMax, HeaderCodec } from '../../src/transport/fra
 import { PROTOCOL, verbs } from '../../src/transport/verbs.ts'
 import type { Wire } from '../../src/transport/wires.ts'
 import { headerIn } from '../support/frame-header.ts'
-import type { MeshWorld } from './mesh-world.ts'
+import type { TransportHarness } from './mesh-world.ts'
 
-export class Stranger {
+export class RawPeer {
   isUp = false
   isClosed = false
-  readonly heard: unknown[][] = []
+  readonly received: unknown[][] = []
   readonly #codec = new HeaderCodec()
   readonly #reader = new FrameReader(frameBytesMax)
   readonly #wire: Wire
 
-  constructor(world: MeshWorld, to: string) {
-    this.#wire = world.network.wiresOf('x:1').dial(`${to}:7000`, {
-      onOpen: () => this.say(verbs.hello.number, 0, this.introduction()),
+  constructor(harness: TransportHarness, to: string) {
+    this.#wire = harness.network.wiresOf('x:1').dial(`${to}:7000`, {
+      onOpen: () => this.send(verbs.hello.number, 0, this.helloFields()),
       onBytes: (chunk) => void this.#reader.onBytes(chunk, this),
       onDrain() {},
       onClosed: () => {
@@ -29,16 +29,16 @@ export class Stranger {
     })
   }
 
-  introduction(): unknown[] {
+  helloFields(): unknown[] {
     return [PROTOCOL, 'test', 'stranger', 1, 'x:1', 1, '', '', false, false, false, '', Buffer.alloc(16, 7)]
   }
 
   onFrame(bytes: Buffer, start: number, end: number): boolean {
     const bodyAt = start + 2 + bytes.readUInt16BE(start)
     const header = headerIn(bytes, start + 2, bodyAt)!
-    this.heard.push([...header, Buffer.from(bytes.subarray(bodyAt, end))])
+    this.received.push([...header, Buffer.from(bytes.subarray(bodyAt, end))])
     if (header[0] === verbs.challenge.number)
-      this.say(verbs.proof.number, 0, [Buffer.alloc(0), '', 0, 'joining', 'none'])
+      this.send(verbs.proof.number, 0, [Buffer.alloc(0), '', 0, 'joining', 'none'])
     if (header[0] === verbs.welcome.number) this.isUp = true
     return true
   }
@@ -53,7 +53,7 @@ export class Stranger {
     return frame
   }
 
-  say(verb: number, correlation: number, fields: unknown[], body = Buffer.alloc(0), times = 1): void {
+  send(verb: number, correlation: number, fields: unknown[], body = Buffer.alloc(0), times = 1): void {
     for (let count = 0; count < times; count++) this.write(this.frameOf(verb, correlation, fields, body))
   }
 

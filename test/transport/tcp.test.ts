@@ -39,7 +39,7 @@ async function startNode(id: string, secret = 'shh'): Promise<RealNode> {
     identity: {
       cluster: 'test',
       id,
-      birth: Date.now(),
+      generation: Date.now(),
       address,
       isEdge: false,
       isTracing: false,
@@ -103,7 +103,7 @@ test('requests of every size get replies over TCP, with both sides dialing', asy
   await withPair(async (a, b) => {
     for (const node of [a, b])
       node.verbs.bind('forward', (from, arrival) => {
-        from.answer(arrival.correlation, [0, 0], arrival.bytes, arrival.start, arrival.end)
+        from.reply(arrival.correlation, [0, 0], arrival.bytes, arrival.start, arrival.end)
       })
     const sizes = [0, 1, 1000, 100000, 131072, 3000000, 20000000]
     let doneCount = 0
@@ -157,13 +157,13 @@ test("the exit of a peer's process is detected", async () => {
 test('leaving over TCP loses no reply', async () => {
   await withPair(async (a, b) => {
     b.verbs.bind('forward', (from, { correlation }) => {
-      setTimeout(() => from.answer(correlation, [0, 0], Buffer.alloc(5000000, 1)), 50)
+      setTimeout(() => from.reply(correlation, [0, 0], Buffer.alloc(5000000, 1)), 50)
     })
     let bytes = 0
     a.pool.request('b', verbs.forward, [1, 0, 0, 0], Buffer.from('x'), 10000, (outcome) => {
       bytes = outcome.kind === 'answer' ? outcome.end - outcome.start : -1
     })
-    await until(() => b.pool.isUp('a') && b.pool.to('a')!.owedCount === 1)
+    await until(() => b.pool.isUp('a') && b.pool.to('a')!.inboundCount === 1)
     b.pool.leave()
     await until(() => b.pool.linksCount === 0 && bytes !== 0)
     assert.equal(bytes, 5000000)
@@ -195,7 +195,7 @@ test('a port accepts the next node after thousands of closed connections', async
     a.pool.to('b')
     await until(() => a.pool.isUp('b'))
     await until(() => b.pool.linksCount === 1)
-    assert.equal(b.pool.greetings.count, 0)
+    assert.equal(b.pool.handshakes.count, 0)
   })
 })
 
@@ -204,8 +204,8 @@ test('silent connections never keep a node out, however many there are', async (
     const guests = await Promise.all(Array.from({ length: 300 }, () => RespSocket.connect(b.listening.port)))
     a.pool.to('b')
     await until(() => a.pool.isUp('b'))
-    assert.ok(b.pool.greetings.count <= 32)
-    await until(() => b.pool.greetings.count === 0)
+    assert.ok(b.pool.handshakes.count <= 32)
+    await until(() => b.pool.handshakes.count === 0)
     for (const guest of guests) guest.destroy()
   })
 })

@@ -50,7 +50,7 @@ async function startNode(context: TestContext, id: string, proofs: Proofs) {
   const [lines, events]: [string[], string[]] = [[], []]
   const handlers = new Verbs()
   let nowMs = 1
-  handlers.bind('forward', (from, { body, correlation }) => from.answer(correlation, [0, 0], body))
+  handlers.bind('forward', (from, { body, correlation }) => from.reply(correlation, [0, 0], body))
   const pool: Pool = new Pool({
     identity: { ...identityOf(id, { keys }), address },
     wires,
@@ -74,7 +74,7 @@ async function startNode(context: TestContext, id: string, proofs: Proofs) {
   }
   /** Resolves with the outcome of the dial. */
   const dial = async (to: string): Promise<string> => {
-    pool.meet(to)
+    pool.linkToAddress(to)
     await eventually('the dial ends', () => events.length > 0)
     return events[0]!
   }
@@ -169,16 +169,16 @@ test('a node with a wrong key, a wrong certificate or no TLS is refused, and bot
 })
 
 test('a server with a trusted certificate but without the key learns nothing about a dialer', async (context) => {
-  let heard = ''
+  let received = ''
   const server = tls.createServer(AUTHORITY.issue(), (socket) =>
-    socket.on('data', (bytes) => (heard += bytes)).on('error', () => {}),
+    socket.on('data', (bytes) => (received += bytes)).on('error', () => {}),
   )
   context.after(() => server.close())
   await once(server.listen(0, HOST), 'listening')
   const a = await startNode(context, 'telltale', { keys: [OLD] })
   assert.equal(await a.dial(`${HOST}:${(server.address() as net.AddressInfo).port}`), 'unreachable')
   assert.match(a.lines.join(), /presented a certificate instead/)
-  assert.doesNotMatch(heard, /telltale/)
+  assert.doesNotMatch(received, /telltale/)
 })
 
 test('a relay with a trusted certificate cannot pass on the proof of the secret', async (context) => {

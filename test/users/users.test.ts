@@ -10,46 +10,46 @@ import { weaknessesOf } from '../../src/config/weaknesses.ts'
 import { UsedSignatures } from '../../src/mesh/used-signatures.ts'
 import { beginLogin } from '../../src/session/logins.ts'
 import { RULES_MAX } from '../../src/users/user.ts'
-import { NodeStage } from '../commands/node-stage.ts'
+import { NodeHarness } from '../commands/node-stage.ts'
 
-function stageOf(files: Record<string, string>): NodeStage {
+function createHarness(files: Record<string, string>): NodeHarness {
   const { config, errors } = loadConfig({
     argv: ['redis.conf'],
     environment: {},
     readFile: (path) => files[path]!,
   })
   assert.deepEqual(errors, [])
-  const stage = new NodeStage({}, config, files)
-  stage.node.state.configFile = 'redis.conf'
-  return stage
+  const harness = new NodeHarness({}, config, files)
+  harness.node.state.configFile = 'redis.conf'
+  return harness
 }
 
 test('CONFIG REWRITE writes the users, and a node starts with them', () => {
-  const stage = stageOf({ 'redis.conf': 'user a on ">two words" (+get ~a*)\nmaxclients 9\nuser b off\n' })
-  stage.say('ACL', 'DELUSER', 'b')
-  stage.say('ACL', 'SETUSER', 'c', '~"quoted\\', '+set')
-  assert.equal(stage.say('CONFIG', 'REWRITE'), '+OK\r\n')
-  const next = stageOf({ 'redis.conf': stage.files.get('redis.conf')! })
-  assert.equal(next.say('ACL', 'LIST'), stage.say('ACL', 'LIST'))
-  assert.equal(next.say('AUTH', 'a', 'two words'), '+OK\r\n')
+  const harness = createHarness({ 'redis.conf': 'user a on ">two words" (+get ~a*)\nmaxclients 9\nuser b off\n' })
+  harness.run('ACL', 'DELUSER', 'b')
+  harness.run('ACL', 'SETUSER', 'c', '~"quoted\\', '+set')
+  assert.equal(harness.run('CONFIG', 'REWRITE'), '+OK\r\n')
+  const next = createHarness({ 'redis.conf': harness.files.get('redis.conf')! })
+  assert.equal(next.run('ACL', 'LIST'), harness.run('ACL', 'LIST'))
+  assert.equal(next.run('AUTH', 'a', 'two words'), '+OK\r\n')
 })
 
 test('ACL LOAD replaces all users, or none if a line is invalid, and ACL SAVE writes them', () => {
-  const stage = stageOf({ 'redis.conf': 'aclfile users.acl', 'users.acl': '# users\nuser a on >p\n' })
-  stage.say('ACL', 'SETUSER', 'b')
-  assert.equal(stage.say('ACL', 'SAVE'), '+OK\r\n')
-  assert.match(stage.files.get('users.acl')!, /^user a on #\w{64} .*\nuser b off .*\n$/)
-  stage.files.set('users.acl', 'user c on\nuser d password\n')
-  assert.match(stage.say('ACL', 'LOAD'), /^-ERR users.acl:2: Syntax error\. WARNING/)
-  stage.files.set('users.acl', 'user default off\n')
-  assert.match(stage.say('ACL', 'LOAD'), /no user who can log in/)
-  stage.files.set('users.acl', 'user c on\n')
-  assert.equal(stage.say('ACL', 'LOAD'), '+OK\r\n')
-  assert.equal(stage.say('ACL', 'USERS'), '*2\r\n$1\r\nc\r\n$7\r\ndefault\r\n')
+  const harness = createHarness({ 'redis.conf': 'aclfile users.acl', 'users.acl': '# users\nuser a on >p\n' })
+  harness.run('ACL', 'SETUSER', 'b')
+  assert.equal(harness.run('ACL', 'SAVE'), '+OK\r\n')
+  assert.match(harness.files.get('users.acl')!, /^user a on #\w{64} .*\nuser b off .*\n$/)
+  harness.files.set('users.acl', 'user c on\nuser d password\n')
+  assert.match(harness.run('ACL', 'LOAD'), /^-ERR users.acl:2: Syntax error\. WARNING/)
+  harness.files.set('users.acl', 'user default off\n')
+  assert.match(harness.run('ACL', 'LOAD'), /no user who can log in/)
+  harness.files.set('users.acl', 'user c on\n')
+  assert.equal(harness.run('ACL', 'LOAD'), '+OK\r\n')
+  assert.equal(harness.run('ACL', 'USERS'), '*2\r\n$1\r\nc\r\n$7\r\ndefault\r\n')
 })
 
 test('an invalid user prevents startup, and the error quotes no rule', () => {
-  const errorOf = (text: string) => stageOf({ 'redis.conf': text }).node.state.users.startError
+  const errorOf = (text: string) => createHarness({ 'redis.conf': text }).node.state.users.startError
   assert.equal(errorOf('user a on\nuser b hunter2'), 'user 2 of the configuration: Syntax error')
   assert.match(errorOf('user a\nuser a')!, /defined twice/)
   assert.match(errorOf('user a\naclfile x')!, /one place/)
@@ -57,25 +57,25 @@ test('an invalid user prevents startup, and the error quotes no rule', () => {
 })
 
 test('a change that would lock everybody out is refused', () => {
-  const stage = new NodeStage()
+  const harness = new NodeHarness()
   for (const rule of ['off', 'resetpass', '-acl|setuser', 'reset'])
-    assert.match(stage.say('ACL', 'SETUSER', 'default', rule), /no user who can log in/, rule)
-  stage.say('ACL', 'SETUSER', 'boss', 'on', '>p', '+@all')
-  assert.equal(stage.say('ACL', 'SETUSER', 'default', 'off'), '+OK\r\n')
-  assert.match(stage.say('ACL', 'DELUSER', 'boss'), /no user who can log in/)
+    assert.match(harness.run('ACL', 'SETUSER', 'default', rule), /no user who can log in/, rule)
+  harness.run('ACL', 'SETUSER', 'boss', 'on', '>p', '+@all')
+  assert.equal(harness.run('ACL', 'SETUSER', 'default', 'off'), '+OK\r\n')
+  assert.match(harness.run('ACL', 'DELUSER', 'boss'), /no user who can log in/)
 })
 
 test('rules, users, the ACL log and used signatures have limits', () => {
-  const stage = new NodeStage({ 'acllog-max-len': '2' })
-  const { users } = stage.node.state
+  const harness = new NodeHarness({ 'acllog-max-len': '2' })
+  const { users } = harness.node.state
   assert.match(
-    stage.say('ACL', 'SETUSER', 'u', ...Array<string>(RULES_MAX + 1).fill('on')),
+    harness.run('ACL', 'SETUSER', 'u', ...Array<string>(RULES_MAX + 1).fill('on')),
     /at most \d+ rules/,
   )
-  assert.match(stage.say('ACL', 'SETUSER', 'u', `~${'x'.repeat(70_000)}`), /at most \d+ bytes/)
+  assert.match(harness.run('ACL', 'SETUSER', 'u', `~${'x'.repeat(70_000)}`), /at most \d+ bytes/)
   users.catalog.bytesMax = 1
-  assert.match(stage.say('ACL', 'SETUSER', 'u'), /reached its user limit/)
-  for (const name of ['a', 'b', 'c'.repeat(9000)]) stage.say('AUTH', name, 'p')
+  assert.match(harness.run('ACL', 'SETUSER', 'u'), /reached its user limit/)
+  for (const name of ['a', 'b', 'c'.repeat(9000)]) harness.run('AUTH', name, 'p')
   assert.deepEqual(
     users.log.entries.map(({ userName }) => userName.length),
     [1024, 1],
@@ -94,16 +94,16 @@ test('rules, users, the ACL log and used signatures have limits', () => {
 })
 
 test('until a node has received the users, it admits only local connections by an administrator from its file', () => {
-  const stage = stageOf({ 'redis.conf': 'requirepass top\nuser app on >p +get ~*' })
-  const { session } = stage
-  const { state } = stage.node
+  const harness = createHarness({ 'redis.conf': 'requirepass top\nuser app on >p +get ~*' })
+  const { session } = harness
+  const { state } = harness.node
   state.users.isKnown = false
   state.users.refresh()
-  const say = (remoteAddress: string, ...words: string[]): string => {
+  const say = (remoteAddress: string, ...args: string[]): string => {
     Object.assign(session, { connection: { ...session.connection, remoteAddress } })
     beginLogin(state, session)
-    stage.monotonicUs += 11e6
-    return stage.say(...words)
+    harness.monotonicUs += 11e6
+    return harness.run(...args)
   }
   assert.equal(say('127.0.0.1:1', 'AUTH', 'top'), '+OK\r\n')
   assert.equal(say('127.0.0.1:1', 'AUTH', 'app', 'p'), '', 'the request is held at first')
@@ -117,7 +117,7 @@ test('until a node has received the users, it admits only local connections by a
 })
 
 test('a certificate authenticates its client as the user of the same name, if that user is enabled', () => {
-  const { node, session } = stageOf({ 'redis.conf': 'requirepass top\nuser app on\nuser former off' })
+  const { node, session } = createHarness({ 'redis.conf': 'requirepass top\nuser app on\nuser former off' })
   const loginOf = (certificateName: string): unknown[] => {
     Object.assign(session, { connection: { ...session.connection, certificateName } })
     beginLogin(node.state, session)
@@ -131,42 +131,42 @@ test('a certificate authenticates its client as the user of the same name, if th
 })
 
 test('doctor reports users without a password, and users that a full restart would revert', () => {
-  const stage = stageOf({ 'redis.conf': 'user a on >p' })
-  const { config, users } = stage.node.state
+  const harness = createHarness({ 'redis.conf': 'user a on >p' })
+  const { config, users } = harness.node.state
   const texts = (): string => String(weaknessesOf(config, users.facts).map(({ text }) => text))
   assert.equal(texts(), '')
-  stage.say('ACL', 'SETUSER', 'a', 'nopass')
-  stage.say('ACL', 'SETUSER', 'default', '>top')
+  harness.run('ACL', 'SETUSER', 'a', 'nopass')
+  harness.run('ACL', 'SETUSER', 'default', '>top')
   assert.match(texts(), /the user a needs no password.*would undo/)
-  stage.say('CONFIG', 'REWRITE')
+  harness.run('CONFIG', 'REWRITE')
   assert.doesNotMatch(texts(), /would undo/)
 })
 
 test("the authenticator's result for a refused AUTH does not carry over to the next one", () => {
-  const stage = new NodeStage()
-  stage.say('ACL', 'SETUSER', 'app', 'on', '+@all')
+  const harness = new NodeHarness()
+  harness.run('ACL', 'SETUSER', 'app', 'on', '+@all')
   const decisions: (() => void)[] = []
-  stage.node.state.authenticator = ({ password }, decide) =>
+  harness.node.state.authenticator = ({ password }, decide) =>
     void decisions.push(() => decide(password === 'right' ? 'app' : undefined))
   const logIn = (password: string): string => {
-    const early = stage.say('AUTH', 'anybody', password)
+    const early = harness.run('AUTH', 'anybody', password)
     decisions.shift()?.()
-    return early + stage.say('PING')
+    return early + harness.run('PING')
   }
-  stage.say('SUBSCRIBE', 'news')
+  harness.run('SUBSCRIBE', 'news')
   assert.match(logIn('right'), /^-ERR Can't execute 'auth'/)
-  stage.say('UNSUBSCRIBE')
+  harness.run('UNSUBSCRIBE')
   assert.match(logIn('wrong'), /^-WRONGPASS/)
 })
 
 test('a password in a file may have the byte 0xa0, as the UTF-8 of à does', () => {
   const password = '\xc3\xa0-voil\xc3\xa0'
-  const stage = stageOf({
+  const harness = createHarness({
     'redis.conf': `aclfile users.acl\r\nrequirepass ${password}\r\n`,
     'users.acl': ` user a on >${password}\r\n`,
   })
-  assert.equal(stage.say('AUTH', password), '+OK\r\n')
-  assert.equal(stage.say('AUTH', 'a', password), '+OK\r\n')
+  assert.equal(harness.run('AUTH', password), '+OK\r\n')
+  assert.equal(harness.run('AUTH', 'a', password), '+OK\r\n')
 })
 
 function keyPatterns(count: number): string[] {
@@ -174,21 +174,21 @@ function keyPatterns(count: number): string[] {
 }
 
 test('a user whose stored form would have too many rules is refused', () => {
-  const stage = stageOf({ 'redis.conf': 'aclfile users.acl', 'users.acl': '' })
+  const harness = createHarness({ 'redis.conf': 'aclfile users.acl', 'users.acl': '' })
   for (const rules of [
     ['on', '>p', '+@all', ...keyPatterns(RULES_MAX - 3)],
     Array<string>(2000).fill('(~k)'),
   ]) {
-    assert.match(stage.say('ACL', 'SETUSER', 'big', ...rules), /at most \d+ rules/)
-    stage.files.set('users.acl', `user big ${rules.join(' ')}`)
-    assert.match(stage.say('ACL', 'LOAD'), /at most \d+ rules/)
+    assert.match(harness.run('ACL', 'SETUSER', 'big', ...rules), /at most \d+ rules/)
+    harness.files.set('users.acl', `user big ${rules.join(' ')}`)
+    assert.match(harness.run('ACL', 'LOAD'), /at most \d+ rules/)
   }
-  assert.doesNotMatch(stage.say('ACL', 'USERS'), /big/)
+  assert.doesNotMatch(harness.run('ACL', 'USERS'), /big/)
 })
 
 test('requirepass gives a password to a default user that has the maximum number of rules', () => {
-  const stage = stageOf({ 'redis.conf': `user default on &* +@all ${keyPatterns(RULES_MAX - 3).join(' ')}` })
-  stage.node.state.users.restart(stage.wallMs, true)
-  assert.equal(stage.say('CONFIG', 'SET', 'requirepass', 'new'), '+OK\r\n')
-  assert.equal(stage.say('AUTH', 'new'), '+OK\r\n')
+  const harness = createHarness({ 'redis.conf': `user default on &* +@all ${keyPatterns(RULES_MAX - 3).join(' ')}` })
+  harness.node.state.users.restart(harness.wallMs, true)
+  assert.equal(harness.run('CONFIG', 'SET', 'requirepass', 'new'), '+OK\r\n')
+  assert.equal(harness.run('AUTH', 'new'), '+OK\r\n')
 })

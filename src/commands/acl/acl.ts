@@ -12,9 +12,9 @@ import type { Call } from '../call.ts'
 import { ADMIN, type Command, LOADING, NOSCRIPT, STALE } from '../command.ts'
 import { commandTableOf } from '../command-table.ts'
 import { ACL_CATEGORIES, categoriesOf } from '../documentation/command-info.ts'
-import { misusedSubcommand, writeHelp } from '../help-lines.ts'
-import { type Merge, runAtOtherNodes } from '../mesh-scope.ts'
-import { denialOf, sortError } from './permissions.ts'
+import { subcommandSyntaxError, writeHelp } from '../help-lines.ts'
+import { type Merge, runOnPeers } from '../mesh-scope.ts'
+import { checkPermissions, sortError } from './permissions.ts'
 
 const HELP: readonly string[] = [
   'CAT [<category>]',
@@ -50,7 +50,7 @@ const BAD_BITS =
   'ERR ACL GENPASS argument must be the number of bits for the output password, a positive number up to 4096'
 const OK = (): string => '+OK\r\n'
 
-function wordsFrom({ args }: Call, first: number): string[] {
+function argsFrom({ args }: Call, first: number): string[] {
   return Array.from({ length: args.count - first }, (_, i) => args.text(first + i))
 }
 
@@ -61,28 +61,28 @@ function writeTexts({ reply }: Call, texts: readonly string[]): void {
 
 /** Writes an error reply and returns false if the subcommand has more than one argument. */
 function hasOneArgumentAtMost({ args, reply }: Call): boolean {
-  if (args.count > 3) reply.error(misusedSubcommand('ACL', args.text(1)))
+  if (args.count > 3) reply.error(subcommandSyntaxError('ACL', args.text(1)))
   return args.count <= 3
 }
 
 /** Runs `apply` once a majority is reachable. `replyOf` builds the reply from the number of users changed. */
-function change(call: Call, make: (nowMs: number) => UsersChange, replyOf: (count: number) => string): void {
+function changeUsers(call: Call, apply: (nowMs: number) => UsersChange, replyOf: (count: number) => string): void {
   const { node, reply, session } = call
-  if (node.userPeers !== null) return node.userPeers.change(session, make, replyOf, call.mayBlock)
-  const entries = make(call.nowMs)
+  if (node.userPeers !== null) return node.userPeers.change(session, apply, replyOf, call.mayBlock)
+  const entries = apply(call.nowMs)
   if (typeof entries === 'string') return reply.error(`ERR ${entries}`)
   const bytes = Buffer.from(replyOf(entries.length))
   reply.raw(bytes, 0, bytes.length)
 }
 
 function setUser(call: Call): void {
-  const [name, ...rules] = wordsFrom(call, 2)
-  change(call, (nowMs) => call.node.users.set(name!, rules, nowMs), OK)
+  const [name, ...rules] = argsFrom(call, 2)
+  changeUsers(call, (nowMs) => call.node.users.set(name!, rules, nowMs), OK)
 }
 
 function deleteUsers(call: Call): void {
-  const names = wordsFrom(call, 2)
-  change(
+  const names = argsFrom(call, 2)
+  changeUsers(
     call,
     (nowMs) => call.node.users.remove(names, nowMs),
     (count) => `:${count}\r\n`,
@@ -92,7 +92,7 @@ function deleteUsers(call: Call): void {
 function load(call: Call): void {
   const { config, ports, users } = call.node
   if (config.text('aclfile') === '') call.reply.error(NO_FILE)
-  else change(call, (nowMs) => users.load((path) => ports.readFile(path), nowMs), OK)
+  else changeUsers(call, (nowMs) => users.load((path) => ports.readFile(path), nowMs), OK)
 }
 
 export function userLines(users: readonly User[]): string[] {
@@ -146,10 +146,10 @@ function categories(call: Call): void {
   const category = args.text(2).toLowerCase()
   if (!ACL_CATEGORIES.includes(category))
     return reply.error(`ERR Unknown category '${args.text(2).slice(0, 128)}'`)
-  const rows = commandTableOf(call).byNumber.filter((row) => categoriesOf(row).includes(category))
+  const specs = commandTableOf(call).byNumber.filter((spec) => categoriesOf(spec).includes(category))
   writeTexts(
     call,
-    rows.map(({ fullName }) => fullName),
+    specs.map(({ fullName }) => fullName),
   )
 }
 
@@ -168,15 +168,15 @@ function dryRun(call: Call): void {
   const user = node.users.get(args.text(2))
   if (user === undefined) return reply.error(`ERR User '${args.text(2).slice(0, 128)}' not found`)
   const request = Args.fromList(Array.from({ length: args.count - 3 }, (_, i) => args.copy(3 + i)))
-  const row = commandTableOf(call).rowOf(request)
-  if (row === undefined) return reply.error(`ERR Command '${args.text(3).slice(0, 128)}' not found`)
-  if (!row.acceptsCount(request.count))
-    return reply.error(`ERR wrong number of arguments for '${row.fullName}' command`)
-  const { at, reason } = denialOf(call, user, row, request) ?? {}
+  const spec = commandTableOf(call).specOf(request)
+  if (spec === undefined) return reply.error(`ERR Command '${args.text(3).slice(0, 128)}' not found`)
+  if (!spec.acceptsCount(request.count))
+    return reply.error(`ERR wrong number of arguments for '${spec.fullName}' command`)
+  const { at, reason } = checkPermissions(call, user, spec, request) ?? {}
   if (reason === undefined) reply.ok()
   else if (reason === 'BY' || reason === 'GET') reply.bulkText(sortError(reason))
   else if (reason === 'command')
-    reply.bulkText(`This user has no permissions to run the '${row.fullName}' command`)
+    reply.bulkText(`This user has no permissions to run the '${spec.fullName}' command`)
   else reply.bulkText(`This user has no permissions to access the '${request.text(at!)}' ${reason}`)
 }
 
@@ -188,7 +188,7 @@ function showLog(call: Call): void {
   if (args.count === 3 && args.is(2, 'RESET')) {
     log.entries = []
     reply.ok()
-    return runAtOtherNodes(call, start)
+    return runOnPeers(call, start)
   }
   const count = args.count === 2 ? 10 : Math.max(0, call.integer(2))
   if (Number.isNaN(count)) return reply.error(NOT_AN_INTEGER)
@@ -205,11 +205,11 @@ function showLog(call: Call): void {
     reply.bulkText('client-info')
     reply.bulkText(clientInfo)
   }
-  runAtOtherNodes(call, start, youngest(count))
+  runOnPeers(call, start, mergeNewest(count))
 }
 
 /** Merges the logs of all nodes, keeping the newest `count` entries. */
-function youngest(count: number): Merge {
+function mergeNewest(count: number): Merge {
   const ageOf = (entry: Buffer): number =>
     Number(/.*\r\nage-seconds\r\n(?:,|\$\d+\r\n)([^\r]*)/s.exec(entry.toString('latin1'))?.[1])
   return (replies, merged) => {

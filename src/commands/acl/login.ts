@@ -7,17 +7,17 @@ import type { Args } from '../../../resp/index.ts'
 import { clientLine } from '../../session/client-line.ts'
 import {
   isFromThisMachine,
-  noteFailedLogin,
-  rollCallError,
+  logFailedLogin,
+  coldStartError,
   UNDECIDED,
-  usersUnknown,
-  userWith,
+  usersUnknownError,
+  verifyCredentials,
 } from '../../session/logins.ts'
 import type { Credentials, NodeState } from '../../session/node-state.ts'
 import type { Session } from '../../session/session.ts'
 import { DEFAULT_USER } from '../../users/user.ts'
 import type { Call } from '../call.ts'
-import type { CommandRow } from '../command-row.ts'
+import type { CommandSpec } from '../command-row.ts'
 
 const WRONG_PASSWORD = 'WRONGPASS invalid username-password pair or user is disabled.'
 /** Matches how long a starting node holds requests for keys. */
@@ -26,12 +26,12 @@ const WAIT_MS = 10_000
 const NEED_NO_USERS = new Set(['ping', 'quit'])
 
 /** The authenticator's result per session: a user name, undefined if it refused, or null while pending. */
-const outcomes = new WeakMap<Session, string | undefined | null>()
+const authResults = new WeakMap<Session, string | undefined | null>()
 /** When each session first had a request held. */
 const heldSinceMs = new WeakMap<Session, number>()
 
 /** Returns undefined unless the request is an AUTH or HELLO with a password. */
-function credentialsOf(session: Session, row: Pick<CommandRow, 'name'>, args: Args): Credentials | undefined {
+function credentialsOf(session: Session, row: Pick<CommandSpec, 'name'>, args: Args): Credentials | undefined {
   let at = row.name === 'auth' && args.count <= 3 ? args.count - 1 : 0
   for (let i = 2; row.name === 'hello' && i + 2 < args.count; i += 2) if (args.is(i, 'AUTH')) at = ++i + 1
   if (at === 0) return undefined
@@ -46,43 +46,43 @@ function credentialsOf(session: Session, row: Pick<CommandRow, 'name'>, args: Ar
 export function mustWait(
   node: NodeState,
   session: Session,
-  row: CommandRow,
+  row: CommandSpec,
   args: Args,
   release: () => void,
 ): boolean | string {
   const { authenticator, ports, users } = node
   if (users.isKnown && authenticator === null) return false
-  const given = credentialsOf(session, row, args)
-  const isWrong = given !== undefined && userWith(node, given, () => isFromThisMachine(session)) === undefined
+  const credentials = credentialsOf(session, row, args)
+  const isWrong = credentials !== undefined && verifyCredentials(node, credentials, () => isFromThisMachine(session)) === undefined
   if (
     !users.isKnown &&
-    (isWrong || (given === undefined && session.user === UNDECIDED && !NEED_NO_USERS.has(row.name)))
+    (isWrong || (credentials === undefined && session.user === UNDECIDED && !NEED_NO_USERS.has(row.name)))
   ) {
-    const refusal = rollCallError(node, given)
+    const refusal = coldStartError(node, credentials)
     if (refusal !== undefined) return refusal
     const nowMs = ports.monotonicUs() / 1000
     // The deadline is per session, so later requests in a pipeline do not each wait again.
     if (!heldSinceMs.has(session)) heldSinceMs.set(session, nowMs)
-    return nowMs - heldSinceMs.get(session)! < WAIT_MS || usersUnknown(node)
+    return nowMs - heldSinceMs.get(session)! < WAIT_MS || usersUnknownError(node)
   }
   // Replies cannot be deferred inside a transaction.
   if (!isWrong || authenticator === null || session.transaction !== null) return false
-  if (outcomes.has(session)) return outcomes.get(session) === null
-  outcomes.set(session, null)
-  authenticator(given, (name) => {
-    outcomes.set(session, name)
+  if (authResults.has(session)) return authResults.get(session) === null
+  authResults.set(session, null)
+  authenticator(credentials, (name) => {
+    authResults.set(session, name)
     release()
   })
   return true
 }
 
 /** Authenticates the session from the current AUTH or HELLO. On failure, writes the error reply and returns false. */
-export function logIn({ args, node, nowMs, reply, row, session }: Call): boolean {
-  const given = credentialsOf(session, row, args)!
-  const named = node.users.get(outcomes.get(session) ?? ' ')
-  const user = userWith(node, given, () => isFromThisMachine(session)) ?? (named?.isOn ? named : undefined)
+export function logIn({ args, node, nowMs, reply, spec: row, session }: Call): boolean {
+  const credentials = credentialsOf(session, row, args)!
+  const named = node.users.get(authResults.get(session) ?? ' ')
+  const user = verifyCredentials(node, credentials, () => isFromThisMachine(session)) ?? (named?.isOn ? named : undefined)
   if (user === undefined) {
-    noteFailedLogin(node, given.user, given.address, clientLine(session, nowMs))
+    logFailedLogin(node, credentials.user, credentials.address, clientLine(session, nowMs))
     reply.error(WRONG_PASSWORD)
     return false
   }
@@ -92,6 +92,6 @@ export function logIn({ args, node, nowMs, reply, row, session }: Call): boolean
 }
 
 /** Call after AUTH or HELLO has run or been refused. An authenticator result applies to one request only. */
-export function forgetOutcome(session: Session): void {
-  outcomes.delete(session)
+export function clearAuthResult(session: Session): void {
+  authResults.delete(session)
 }

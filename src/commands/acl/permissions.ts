@@ -15,10 +15,10 @@ import { type CommandNames, READS, type Selector, WRITES } from '../../users/sel
 import type { User } from '../../users/user.ts'
 import type { Call } from '../call.ts'
 import { NO_AUTH, PUBSUB } from '../command.ts'
-import type { CommandRow } from '../command-row.ts'
+import type { CommandSpec } from '../command-row.ts'
 import type { CommandTable } from '../command-table.ts'
 import { ACL_CATEGORIES, categoriesOf } from '../documentation/command-info.ts'
-import { usesOfKey } from '../documentation/key-specs.ts'
+import { keyAccessFlags } from '../documentation/key-specs.ts'
 
 export interface Denial {
   /** `BY` and `GET` are the SORT options that read keys not listed in the request. */
@@ -38,42 +38,42 @@ const LAST_CHANNEL: ReadonlyMap<string, number> = new Map([
 ])
 const positions: number[] = []
 
-export function denialOf(call: Call, user: User, row: CommandRow, args: Args): Denial | undefined {
-  if (user.isUnrestricted || (row.flags & NO_AUTH) !== 0) return undefined
+export function checkPermissions(call: Call, user: User, spec: CommandSpec, args: Args): Denial | undefined {
+  if (user.isUnrestricted || (spec.flags & NO_AUTH) !== 0) return undefined
   let denial = COMMAND_DENIED
   for (const selector of user.selectors) {
-    const found = denialBy(selector, call, row, args)
-    if (found === undefined) return user.bound === null ? undefined : denialOf(call, user.bound, row, args)
+    const found = checkSelector(selector, call, spec, args)
+    if (found === undefined) return user.bound === null ? undefined : checkPermissions(call, user.bound, spec, args)
     // Report the denial of the selector that accepted the most arguments; it is the most specific.
     if (found.at > denial.at) denial = found
   }
   return denial
 }
 
-function denialBy(selector: Selector, call: Call, row: CommandRow, args: Args): Denial | undefined {
-  if (selector.commands[row.number] === 0) {
-    const allowed = args.count > 1 && selector.firstArguments.get(row.number)?.has(args.text(1).toLowerCase())
+function checkSelector(selector: Selector, call: Call, spec: CommandSpec, args: Args): Denial | undefined {
+  if (selector.commands[spec.number] === 0) {
+    const allowed = args.count > 1 && selector.firstArguments.get(spec.number)?.has(args.text(1).toLowerCase())
     if (allowed !== true) return COMMAND_DENIED
   }
   const { bytes, ends, starts } = args
-  if ((row.flags & PUBSUB) !== 0) {
-    const last = LAST_CHANNEL.get(row.fullName) ?? 0
+  if ((spec.flags & PUBSUB) !== 0) {
+    const last = LAST_CHANNEL.get(spec.fullName) ?? 0
     for (let at = 1; at < args.count && (last === -1 || at <= last); at++)
-      if (!selector.allowsChannel(bytes, starts[at]!, ends[at]!, row.name === 'psubscribe'))
+      if (!selector.allowsChannel(bytes, starts[at]!, ends[at]!, spec.name === 'psubscribe'))
         return { reason: 'channel', at }
     return undefined
   }
   if (selector.hasAllKeys) return undefined
-  row.keysOf(call, args, positions)
+  spec.keysOf(call, args, positions)
   for (let i = 0; i < positions.length; i++) {
     const at = positions[i]!
-    if (!selector.allowsKey(bytes, starts[at]!, ends[at]!, rightsFor(usesOfKey(row, args, i))))
+    if (!selector.allowsKey(bytes, starts[at]!, ends[at]!, requiredPermissions(keyAccessFlags(spec, args, i))))
       return { reason: 'key', at }
   }
-  return row.namedByValues === undefined || selector.readsAllKeys ? undefined : sortDenial(args)
+  return spec.namedByValues === undefined || selector.readsAllKeys ? undefined : sortDenial(args)
 }
 
-function rightsFor(uses: readonly string[]): number {
+function requiredPermissions(uses: readonly string[]): number {
   const writes = uses.includes('update') || uses.includes('insert') || uses.includes('delete')
   return (uses.includes('access') ? READS : 0) | (writes ? WRITES : 0)
 }
@@ -87,7 +87,7 @@ function sortDenial(args: Args): Denial | undefined {
   return undefined
 }
 
-const CHANGED =
+const RULES_CHANGED =
   'NOPERM ACLs rules changed between the moment the transaction was accumulated and the EXEC call. This command is no longer allowed for the following reason: no permission to'
 const IN_SCRIPT = "ERR The user executing the script can't"
 const NO_PERMISSION = 'NOPERM this user has no permissions to'
@@ -99,9 +99,9 @@ const ERRORS = {
     channel: `${NO_PERMISSION} access one of the channels used as arguments`,
   },
   exec: {
-    command: `${CHANGED} execute the command or subcommand`,
-    key: `${CHANGED} touch the specified keys`,
-    channel: `${CHANGED} access one of the channels used as arguments`,
+    command: `${RULES_CHANGED} execute the command or subcommand`,
+    key: `${RULES_CHANGED} touch the specified keys`,
+    channel: `${RULES_CHANGED} access one of the channels used as arguments`,
   },
   script: {
     command: `${IN_SCRIPT} run this command or subcommand`,
@@ -115,42 +115,42 @@ export function sortError(option: string): string {
 }
 
 /** Returns an error message if the session's user may not run this request, and records the denial for ACL LOG. */
-export function refusalOf(
+export function aclErrorOf(
   call: Call,
   session: Session,
-  row: CommandRow,
+  spec: CommandSpec,
   args: Args,
-  way: keyof typeof ERRORS,
+  origin: keyof typeof ERRORS,
 ): string | undefined {
   const { user } = session
-  const denial = user === UNDECIDED && row.name === 'ping' ? undefined : denialOf(call, user, row, args)
+  const denial = user === UNDECIDED && spec.name === 'ping' ? undefined : checkPermissions(call, user, spec, args)
   if (denial === undefined) return undefined
   const { at, reason } = denial
   if (reason === 'BY' || reason === 'GET') return sortError(reason)
-  const object = reason === 'command' ? row.fullName : args.text(at)
-  const outside: AclEvent['context'] = session.transaction === null ? 'toplevel' : 'multi'
-  const context = way === 'script' ? 'lua' : outside
+  const object = reason === 'command' ? spec.fullName : args.text(at)
+  const sessionContext: AclEvent['context'] = session.transaction === null ? 'toplevel' : 'multi'
+  const context = origin === 'script' ? 'lua' : sessionContext
   const { node, nowMs } = call
   const clientInfo = clientLine(session, nowMs)
   node.users.log.add({ reason, context, object, userName: user.name, clientInfo, atMs: nowMs })
-  return ERRORS[way][reason].replace('%', row.fullName)
+  return ERRORS[origin][reason].replace('%', spec.fullName)
 }
 
 /** Adapts the command table to the name and category lookups that ACL rules need. */
 export function commandNamesOf(table: CommandTable): CommandNames {
-  const byName = new Map(table.byNumber.map((row) => [row.fullName, row]))
+  const byName = new Map(table.byNumber.map((spec) => [spec.fullName, spec]))
   const byCategory = new Map<string, number[]>()
   return {
     count: table.byNumber.length,
     named(name) {
-      const row = byName.get(name)
-      return row && [row.number, ...row.subcommands.map(({ number }) => number)]
+      const spec = byName.get(name)
+      return spec && [spec.number, ...spec.subcommands.map(({ number }) => number)]
     },
-    inCategory(given) {
-      const category = ACL_CATEGORIES.find((one) => one === given)
+    inCategory(categoryName) {
+      const category = ACL_CATEGORIES.find((candidate) => candidate === categoryName)
       if (category === undefined) return undefined
       if (!byCategory.has(category)) {
-        const rows = table.byNumber.filter((row) => categoriesOf(row).includes(category))
+        const rows = table.byNumber.filter((spec) => categoriesOf(spec).includes(category))
         byCategory.set(
           category,
           rows.map(({ number }) => number),

@@ -19,11 +19,11 @@ const LETTER_U = 117
 const SIGNED_BITS_MAX = 64
 const UNSIGNED_BITS_MAX = 63
 
-type Verb = 'get' | 'set' | 'incrby'
+type Opcode = 'get' | 'set' | 'incrby'
 type Overflow = 'wrap' | 'sat' | 'fail'
 
 interface Operation {
-  readonly verb: Verb
+  readonly verb: Opcode
   readonly isSigned: boolean
   readonly bits: number
   readonly offset: number
@@ -62,8 +62,8 @@ function readOperations(call: Call): Operation[] | undefined {
   let overflow: Overflow = 'wrap'
   let i = 2
   while (i < args.count) {
-    const left = args.count - i - 1
-    if (left >= 1 && args.is(i, 'OVERFLOW')) {
+    const remaining = args.count - i - 1
+    if (remaining >= 1 && args.is(i, 'OVERFLOW')) {
       const wanted = readOverflow(call, i + 1)
       if (wanted === undefined) {
         call.reply.error('ERR Invalid OVERFLOW type specified')
@@ -73,7 +73,7 @@ function readOperations(call: Call): Operation[] | undefined {
       i += 2
       continue
     }
-    const verb = readVerb(call, i, left)
+    const verb = readOpcode(call, i, remaining)
     if (verb === undefined) {
       call.reply.error(SYNTAX_ERROR)
       return undefined
@@ -86,11 +86,11 @@ function readOperations(call: Call): Operation[] | undefined {
   return operations
 }
 
-function readVerb(call: Call, i: number, left: number): Verb | undefined {
+function readOpcode(call: Call, i: number, remaining: number): Opcode | undefined {
   const args = call.args
-  if (left >= 2 && args.is(i, 'GET')) return 'get'
-  if (left >= 3 && args.is(i, 'SET')) return 'set'
-  return left >= 3 && args.is(i, 'INCRBY') ? 'incrby' : undefined
+  if (remaining >= 2 && args.is(i, 'GET')) return 'get'
+  if (remaining >= 3 && args.is(i, 'SET')) return 'set'
+  return remaining >= 3 && args.is(i, 'INCRBY') ? 'incrby' : undefined
 }
 
 function readOverflow(call: Call, i: number): Overflow | undefined {
@@ -100,7 +100,7 @@ function readOverflow(call: Call, i: number): Overflow | undefined {
   return args.is(i, 'FAIL') ? 'fail' : undefined
 }
 
-function readOperation(call: Call, i: number, verb: Verb, overflow: Overflow): Operation | undefined {
+function readOperation(call: Call, i: number, verb: Opcode, overflow: Overflow): Operation | undefined {
   const args = call.args
   const start = args.starts[i + 1]!
   const letter = start < args.ends[i + 1]! ? args.bytes[start] : 0
@@ -136,44 +136,44 @@ function write(call: Call, operations: readonly Operation[], lastBit: number): v
   if (ref === WRONG_TYPE_REF) return
   const oldLength = ref === 0 ? 0 : space.entries.valueLength(ref)
   const length = Math.max(oldLength, Math.floor(lastBit / 8) + 1)
-  const isLonger = length > oldLength
+  const hasGrown = length > oldLength
   if (ref === 0) ref = call.create(1, TYPE_STRING, 0)
   ref = growString(space, ref, length)
   call.reply.array(operations.length)
   let isWritten = false
   for (const operation of operations) {
     if (operation.verb === 'get') call.reply.integerBig(currentValue(call, ref, operation))
-    else if (apply(call, ref, operation, isLonger)) isWritten = true
+    else if (apply(call, ref, operation, hasGrown)) isWritten = true
   }
-  if (isLonger || isWritten) space.changed(ref)
+  if (hasGrown || isWritten) space.changed(ref)
   if (isWritten) call.notify(NOTIFY_STRING, 'setbit', 1)
 }
 
 /** Runs SET or INCRBY and replies. Returns whether it counts as a change. */
-function apply(call: Call, ref: number, operation: Operation, isLonger: boolean): boolean {
+function apply(call: Call, ref: number, operation: Operation, hasGrown: boolean): boolean {
   const { verb, isSigned, bits, amount, overflow } = operation
   const entries = call.space.entries
   const old = currentValue(call, ref, operation)
   // An unsigned SET reads a negative number as the unsigned number with the same 64 bits.
   const given = isSigned ? amount : BigInt.asUintN(64, amount)
   const wanted = verb === 'set' ? given : old + amount
-  const fitting = isSigned ? BigInt.asIntN(bits, wanted) : BigInt.asUintN(bits, wanted)
-  let value = fitting
-  if (fitting !== wanted) {
+  const wrapped = isSigned ? BigInt.asIntN(bits, wanted) : BigInt.asUintN(bits, wanted)
+  let value = wrapped
+  if (wrapped !== wanted) {
     if (overflow === 'fail') {
       call.reply.nil()
       return false
     }
-    const isUpper = wanted > 0n || (verb === 'set' && looksTooLarge(isSigned, bits, wanted))
+    const isUpper = wanted > 0n || (verb === 'set' && wrapsToUpperLimit(isSigned, bits, wanted))
     if (overflow === 'sat') value = limitOf(isSigned, bits, isUpper)
   }
   call.reply.integerBig(verb === 'set' ? old : value)
   writeField(entries.valueBuffer(ref), entries.valueStart(ref), operation.offset, bits, value)
-  return isLonger || old !== value
+  return hasGrown || old !== value
 }
 
 /** Redis computes `limit - value` in 64 bits. Below -2^63 + limit this wraps, and Redis saturates to the upper limit. */
-function looksTooLarge(isSigned: boolean, bits: number, wanted: bigint): boolean {
+function wrapsToUpperLimit(isSigned: boolean, bits: number, wanted: bigint): boolean {
   return isSigned && BigInt.asIntN(64, limitOf(true, bits, true) - wanted) < 0n
 }
 

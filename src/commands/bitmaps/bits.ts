@@ -23,8 +23,8 @@ export function readBitOffset(call: Call, i: number, width: number): number {
   const { bytes, starts, ends } = call.args
   const start = starts[i]!
   const end = ends[i]!
-  const isCounted = width > 0 && start < end && bytes[start] === HASH_SIGN
-  const offset = isCounted ? readInteger(bytes, start + 1, end) * width : readInteger(bytes, start, end)
+  const isFieldIndex = width > 0 && start < end && bytes[start] === HASH_SIGN
+  const offset = isFieldIndex ? readInteger(bytes, start + 1, end) * width : readInteger(bytes, start, end)
   if (offset >= 0 && offset < stringBytesMax(call) * 8) return offset
   call.reply.error(BAD_OFFSET)
   return Number.NaN
@@ -76,7 +76,7 @@ function readUnit(call: Call, i: number): number {
 }
 
 /** Resolves a negative index relative to the end, clamping at 0. */
-function fromFront(index: number, total: number): number {
+function normalizeIndex(index: number, total: number): number {
   return index < 0 ? Math.max(0, total + index) : index
 }
 
@@ -105,14 +105,14 @@ function bitcount(call: Call): void {
     return
   }
   const entries = call.space.entries
-  const bitsEach = unit === 1 ? 1 : 8
-  const total = (entries.valueLength(ref) * 8) / bitsEach
-  first = fromFront(first, total)
-  last = Math.min(fromFront(last, total), total - 1)
+  const bitsPerUnit = unit === 1 ? 1 : 8
+  const total = (entries.valueLength(ref) * 8) / bitsPerUnit
+  first = normalizeIndex(first, total)
+  last = Math.min(normalizeIndex(last, total), total - 1)
   if (isBackwards || first > last) call.reply.integer(0)
   else {
-    const firstBit = first * bitsEach
-    const lastBit = last * bitsEach + bitsEach - 1
+    const firstBit = first * bitsPerUnit
+    const lastBit = last * bitsPerUnit + bitsPerUnit - 1
     call.reply.integer(countBits(entries.valueBuffer(ref), entries.valueStart(ref), firstBit, lastBit))
   }
 }
@@ -146,17 +146,17 @@ function searchRange(
   bit: number,
   first: number,
   last: number,
-  bitsEach: number,
+  bitsPerUnit: number,
   hasEnd: boolean,
 ): number {
   const entries = call.space.entries
   const bitCount = entries.valueLength(ref) * 8
-  const total = bitCount / bitsEach
-  const from = fromFront(first, total)
-  const to = Math.min(fromFront(last, total), total - 1)
+  const total = bitCount / bitsPerUnit
+  const from = normalizeIndex(first, total)
+  const to = Math.min(normalizeIndex(last, total), total - 1)
   if (from > to) return -1
-  const firstBit = from * bitsEach
-  const lastBit = to * bitsEach + bitsEach - 1
+  const firstBit = from * bitsPerUnit
+  const lastBit = to * bitsPerUnit + bitsPerUnit - 1
   const position = findBit(entries.valueBuffer(ref), entries.valueStart(ref), firstBit, lastBit, bit)
   return position === -1 && bit === 0 && !hasEnd ? bitCount : position
 }
@@ -172,7 +172,7 @@ function comparesWithFirst(operation: Operation): boolean {
 function bitop(call: Call): void {
   const { args, reply } = call
   const { count } = args
-  const operation = OPERATIONS.find((word) => args.is(1, word))
+  const operation = OPERATIONS.find((token) => args.is(1, token))
   if (operation === undefined) return reply.error(SYNTAX_ERROR)
   if (operation === 'NOT' && count !== 4)
     return reply.error('ERR BITOP NOT must be called with a single source key.')
@@ -313,7 +313,7 @@ export const bitCommands: readonly Command[] = [
     keys: { first: 2, last: -1, step: 1 },
     group: 'bitmap',
     effect: 'declared',
-    spread: 'to-first',
+    crossNode: 'to-first',
     run: bitop,
     summary: 'Combines strings bit by bit and stores the result',
     since: '2.6.0',

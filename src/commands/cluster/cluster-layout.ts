@@ -5,7 +5,7 @@
  */
 import type { MeshInterface, MeshNode } from '../../session/mesh-interface.ts'
 
-export interface Part {
+export interface NodeLayout {
   readonly node: MeshNode
   /** The slots this node is primary of: first, last, first, last ...; adjacent ranges are merged. */
   readonly slots: number[]
@@ -15,29 +15,29 @@ export interface Part {
   replicaOf: number
 }
 
-export const NOBODY = -1
+export const NO_NODE = -1
 
 /** Returns one entry per node, in the order of `mesh.nodes()`. */
-export function layoutOf(mesh: MeshInterface): Part[] {
-  const parts = mesh.nodes().map((node): Part => ({ node, slots: [], replicas: [], replicaOf: NOBODY }))
+export function layoutOf(mesh: MeshInterface): NodeLayout[] {
+  const layouts = mesh.nodes().map((node): NodeLayout => ({ node, slots: [], replicas: [], replicaOf: NO_NODE }))
   for (const { first, last, owners } of mesh.ranges()) {
     const primary = owners[0]
     if (primary === undefined) continue
-    const { slots, replicas } = parts[primary]!
+    const { slots, replicas } = layouts[primary]!
     if (slots.at(-1) === first - 1) slots[slots.length - 1] = last
     else slots.push(first, last)
     for (const owner of owners) {
       if (owner === primary) continue
       if (!replicas.includes(owner)) replicas.push(owner)
-      if (parts[owner]!.replicaOf === NOBODY) parts[owner]!.replicaOf = primary
+      if (layouts[owner]!.replicaOf === NO_NODE) layouts[owner]!.replicaOf = primary
     }
   }
-  for (const part of parts) if (part.slots.length > 0) part.replicaOf = NOBODY
-  return parts
+  for (const layout of layouts) if (layout.slots.length > 0) layout.replicaOf = NO_NODE
+  return layouts
 }
 
 /** A joining node without slots or copies: clients must not use it yet. */
-export function isNewcomer(part: Part): boolean {
-  const { node, slots, replicaOf } = part
-  return node.status === 'joining' && !node.isSelf && slots.length === 0 && replicaOf === NOBODY
+export function isJoiningWithoutSlots(layout: NodeLayout): boolean {
+  const { node, slots, replicaOf } = layout
+  return node.status === 'joining' && !node.isSelf && slots.length === 0 && replicaOf === NO_NODE
 }

@@ -13,11 +13,11 @@ import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { NOT_AN_INTEGER, SYNTAX_ERROR } from '../arguments.ts'
 import type { Call } from '../call.ts'
 import { ADMIN, type Command, FAST, LOADING, NO_ASYNC_LOADING, NOSCRIPT, STALE } from '../command.ts'
-import { misusedSubcommand, writeHelp } from '../help-lines.ts'
-import { isNewcomer, layoutOf, NOBODY, type Part } from './cluster-layout.ts'
-import { hidesNodes } from './server-mode.ts'
+import { subcommandSyntaxError, writeHelp } from '../help-lines.ts'
+import { isJoiningWithoutSlots, layoutOf, NO_NODE, type NodeLayout } from './cluster-layout.ts'
+import { refusesTopologyQuery } from './server-mode.ts'
 
-const BUS_PORT_DISTANCE = 10000
+const BUS_PORT_OFFSET = 10000
 const HOST = /^[A-Za-z0-9._:-]{1,255}$/
 
 const HELP: readonly string[] = [
@@ -67,11 +67,11 @@ function info(call: Call): void {
 }
 
 function nodes(call: Call): void {
-  if (!hidesNodes(call)) call.reply.verbatim('txt', nodesText(call.node.mesh, call.session))
+  if (!refusesTopologyQuery(call)) call.reply.verbatim('txt', nodesText(call.node.mesh, call.session))
 }
 
 function slots(call: Call): void {
-  if (!hidesNodes(call)) writeSlots(call.reply, call.node.mesh, call.session)
+  if (!refusesTopologyQuery(call)) writeSlots(call.reply, call.node.mesh, call.session)
 }
 
 function shards(call: Call): void {
@@ -88,9 +88,9 @@ function myId(call: Call): void {
 
 /** A shard is a primary with its replicas, and has the id of the primary. */
 function myShardId(call: Call): void {
-  const parts = layoutOf(call.node.mesh)
-  const self = parts.find((part) => part.node.isSelf)!
-  const primary = self.replicaOf === NOBODY ? self : parts[self.replicaOf]!
+  const layouts = layoutOf(call.node.mesh)
+  const self = layouts.find((layout) => layout.node.isSelf)!
+  const primary = self.replicaOf === NO_NODE ? self : layouts[self.replicaOf]!
   call.reply.bulkText(hexIdOf(primary.node.id))
 }
 
@@ -98,14 +98,14 @@ function myShardId(call: Call): void {
 function findNode(call: Call, i: number): number {
   const id = call.args.text(i)
   const found = call.node.mesh.nodes().findIndex((node: MeshNode) => node.id === id)
-  if (found === NOBODY) call.reply.error(`ERR Unknown node ${id.split('\0')[0]}`)
+  if (found === NO_NODE) call.reply.error(`ERR Unknown node ${id.split('\0')[0]}`)
   return found
 }
 
 function replicas(call: Call): void {
   const { node, reply, session } = call
   const primary = findNode(call, 2)
-  if (primary === NOBODY) return
+  if (primary === NO_NODE) return
   const lines = replicaLines(node.mesh, primary, session)
   if (lines === undefined) {
     reply.error('ERR The specified node is not a master')
@@ -117,10 +117,10 @@ function replicas(call: Call): void {
 
 function countFailureReports(call: Call): void {
   const { args, node, reply } = call
-  if (findNode(call, 2) !== NOBODY) reply.integer(node.mesh.failureReports(args.text(2)) ?? 0)
+  if (findNode(call, 2) !== NO_NODE) reply.integer(node.mesh.failureReports(args.text(2)) ?? 0)
 }
 
-function answer(call: Call, refusal: string | undefined): void {
+function replyOkOrError(call: Call, refusal: string | undefined): void {
   if (refusal === undefined) call.reply.ok()
   else call.reply.error(refusal)
 }
@@ -128,7 +128,7 @@ function answer(call: Call, refusal: string | undefined): void {
 function meet(call: Call): void {
   const { args, node, reply } = call
   if (args.count > 5) {
-    reply.error(misusedSubcommand('CLUSTER', args.text(1)))
+    reply.error(subcommandSyntaxError('CLUSTER', args.text(1)))
     return
   }
   const port = call.integer(3)
@@ -136,7 +136,7 @@ function meet(call: Call): void {
     reply.error(`ERR Invalid TCP base port specified: ${args.text(3)}`)
     return
   }
-  const busPort = args.count === 5 ? call.integer(4) : port + BUS_PORT_DISTANCE
+  const busPort = args.count === 5 ? call.integer(4) : port + BUS_PORT_OFFSET
   if (Number.isNaN(busPort)) {
     reply.error(`ERR Invalid TCP bus port specified: ${args.text(4)}`)
     return
@@ -144,7 +144,7 @@ function meet(call: Call): void {
   const host = args.text(2)
   if (!HOST.test(host) || !isPort(port) || !isPort(busPort))
     reply.error(`ERR Invalid node address specified: ${host}:${args.text(3)}`)
-  else answer(call, node.mesh.meet(host, busPort))
+  else replyOkOrError(call, node.mesh.meet(host, busPort))
 }
 
 function isPort(port: number): boolean {
@@ -155,23 +155,23 @@ function forget(call: Call): void {
   const { args, node, reply } = call
   const id = args.text(2).split('\0')[0]!
   // The node may already have been removed. FORGET then abandons any data that only that node holds.
-  const isSelf = node.mesh.nodes().some((one: MeshNode) => one.isSelf && one.id === id)
+  const isSelf = node.mesh.nodes().some((member: MeshNode) => member.isSelf && member.id === id)
   if (isSelf) reply.error("ERR I tried hard but I can't forget myself...")
-  else answer(call, node.mesh.forget(id))
+  else replyOkOrError(call, node.mesh.forget(id))
 }
 
 function failover(call: Call): void {
-  if (takesOneOf(call, 'FORCE', 'TAKEOVER')) answer(call, call.node.mesh.failover())
+  if (checkOptionalFlag(call, 'FORCE', 'TAKEOVER')) replyOkOrError(call, call.node.mesh.failover())
 }
 
 function reset(call: Call): void {
-  if (takesOneOf(call, 'HARD', 'SOFT')) answer(call, call.node.mesh.leave())
+  if (checkOptionalFlag(call, 'HARD', 'SOFT')) replyOkOrError(call, call.node.mesh.leave())
 }
 
 /** Accepts no option, or exactly one of `first` and `second`. Otherwise writes an error reply and returns false. */
-function takesOneOf(call: Call, first: string, second: string): boolean {
+function checkOptionalFlag(call: Call, first: string, second: string): boolean {
   const { args, reply } = call
-  if (args.count > 3) reply.error(misusedSubcommand('CLUSTER', args.text(1)))
+  if (args.count > 3) reply.error(subcommandSyntaxError('CLUSTER', args.text(1)))
   else if (args.count === 3 && !args.is(2, first) && !args.is(2, second)) reply.error(SYNTAX_ERROR)
   else return true
   return false
@@ -197,48 +197,48 @@ function asking(call: Call): void {
 // slot claims; here they reflect the order in which nodes joined.
 
 function nodesText(mesh: MeshInterface, session: Session): string {
-  const parts = layoutOf(mesh)
-  return parts.map((part) => `${nodeLine(parts, part, part.replicaOf, session)}\n`).join('')
+  const layouts = layoutOf(mesh)
+  return layouts.map((layout) => `${nodeLine(layouts, layout, layout.replicaOf, session)}\n`).join('')
 }
 
 /** Returns one line per replica of the node at index `primary`, or undefined if that node is not a primary. */
 function replicaLines(mesh: MeshInterface, primary: number, session: Session): string[] | undefined {
-  const parts = layoutOf(mesh)
-  const { replicas, replicaOf } = parts[primary]!
-  if (replicaOf !== NOBODY) return undefined
+  const layouts = layoutOf(mesh)
+  const { replicas, replicaOf } = layouts[primary]!
+  if (replicaOf !== NO_NODE) return undefined
   return replicas.map((replica) => {
-    const copy: Part = { ...parts[replica]!, slots: [] }
-    return nodeLine(parts, copy, primary, session)
+    const copy: NodeLayout = { ...layouts[replica]!, slots: [] }
+    return nodeLine(layouts, copy, primary, session)
   })
 }
 
-function nodeLine(parts: readonly Part[], part: Part, replicaOf: number, session: Session): string {
-  const { node, slots } = part
-  const primary = replicaOf === NOBODY ? node : parts[replicaOf]!.node
+function nodeLine(layouts: readonly NodeLayout[], layout: NodeLayout, replicaOf: number, session: Session): string {
+  const { node, slots } = layout
+  const primary = replicaOf === NO_NODE ? node : layouts[replicaOf]!.node
   const hostname = node.hostname === '' ? '' : `,${node.hostname}`
-  const words = [
+  const fields = [
     node.id,
     `${hostOf(node, session)}:${portOf(node, session)}@${node.busPort}${hostname}`,
-    flagsOf(part, replicaOf),
-    replicaOf === NOBODY ? '-' : primary.id,
+    flagsOf(layout, replicaOf),
+    replicaOf === NO_NODE ? '-' : primary.id,
     node.pingSentMs,
     node.pongReceivedMs,
     primary.upNumber,
     node.isSelf || node.isLinkUp ? 'connected' : 'disconnected',
   ]
   for (let i = 0; i < slots.length; i += 2) {
-    words.push(slots[i] === slots[i + 1] ? slots[i]! : `${slots[i]}-${slots[i + 1]}`)
+    fields.push(slots[i] === slots[i + 1] ? slots[i]! : `${slots[i]}-${slots[i + 1]}`)
   }
-  return words.join(' ')
+  return fields.join(' ')
 }
 
-function flagsOf(part: Part, replicaOf: number): string {
+function flagsOf(layout: NodeLayout, replicaOf: number): string {
   const flags: string[] = []
-  if (part.node.isSelf) flags.push('myself')
-  if (isNewcomer(part)) flags.push('handshake')
-  else flags.push(replicaOf === NOBODY ? 'master' : 'slave')
-  if (part.node.health === 'suspect') flags.push('fail?')
-  if (part.node.health === 'failed') flags.push('fail')
+  if (layout.node.isSelf) flags.push('myself')
+  if (isJoiningWithoutSlots(layout)) flags.push('handshake')
+  else flags.push(replicaOf === NO_NODE ? 'master' : 'slave')
+  if (layout.node.health === 'suspect') flags.push('fail?')
+  if (layout.node.health === 'failed') flags.push('fail')
   return flags.join(',')
 }
 
@@ -261,7 +261,7 @@ function infoText(mesh: MeshInterface): string {
     `cluster_size:${primaries.size}`,
     `cluster_current_epoch:${mesh.epoch}`,
     `cluster_my_epoch:${nodes.find((node) => node.isSelf)?.upNumber ?? 0}`,
-    ...handOffLines(mesh),
+    ...rebalanceLines(mesh),
     ...messageLines(mesh, 'sent'),
     ...messageLines(mesh, 'received'),
     'total_cluster_links_buffer_limit_exceeded:0',
@@ -270,11 +270,11 @@ function infoText(mesh: MeshInterface): string {
 }
 
 /** Redis Cluster does not have these lines; they appear only while slots move. */
-function handOffLines(mesh: MeshInterface): string[] {
-  const { figures, state } = mesh.rebalanceStatus()
+function rebalanceLines(mesh: MeshInterface): string[] {
+  const { stats: stats, state } = mesh.rebalanceStatus()
   if (state === 'idle') return []
   const shown = ['slots-planned', 'slots-done', 'keys', 'keys-per-second', 'eta-ms', 'slots-handing-over']
-  const lines = figures.filter(([name]) => shown.includes(name))
+  const lines = stats.filter(([name]) => shown.includes(name))
   return [
     `cluster_rebalance_state:${state}`,
     ...lines.map(([name, value]) => `cluster_rebalance_${name.replaceAll('-', '_')}:${value}`),
@@ -329,8 +329,8 @@ function writeEndpoint(reply: ReplyWriter, node: MeshNode, session: Session): vo
 
 /** One shard per primary, even if the primary has no slots yet. */
 function writeShards(reply: ReplyWriter, mesh: MeshInterface, session: Session): void {
-  const parts = layoutOf(mesh)
-  const primaries = parts.filter((part) => part.replicaOf === NOBODY && !isNewcomer(part))
+  const layouts = layoutOf(mesh)
+  const primaries = layouts.filter((layout) => layout.replicaOf === NO_NODE && !isJoiningWithoutSlots(layout))
   reply.array(primaries.length)
   for (const primary of primaries) {
     reply.map(2)
@@ -340,19 +340,19 @@ function writeShards(reply: ReplyWriter, mesh: MeshInterface, session: Session):
     reply.bulkText('nodes')
     reply.array(1 + primary.replicas.length)
     writeMember(reply, primary, 'master', session)
-    for (const replica of primary.replicas) writeMember(reply, parts[replica]!, 'replica', session)
+    for (const replica of primary.replicas) writeMember(reply, layouts[replica]!, 'replica', session)
   }
 }
 
 /** Health values as named by Redis 7.0. A suspect node is reported as online. */
-const HEALTH_WORDS: Readonly<Record<NodeHealth, string>> = {
+const HEALTH_NAMES: Readonly<Record<NodeHealth, string>> = {
   online: 'online',
   suspect: 'online',
   failed: 'fail',
   loading: 'loading',
 }
 
-function writeMember(reply: ReplyWriter, { node }: Part, role: 'master' | 'replica', session: Session): void {
+function writeMember(reply: ReplyWriter, { node }: NodeLayout, role: 'master' | 'replica', session: Session): void {
   const host = hostOf(node, session)
   const hasName = node.hostname !== ''
   const ports = Object.entries({ port: node.port, 'tls-port': node.tlsPort }).filter(([, port]) => port !== 0)
@@ -364,7 +364,7 @@ function writeMember(reply: ReplyWriter, { node }: Part, role: 'master' | 'repli
   if (hasName) writeText(reply, 'hostname', node.hostname)
   writeText(reply, 'role', role)
   writeInteger(reply, 'replication-offset', 0)
-  writeText(reply, 'health', HEALTH_WORDS[node.health])
+  writeText(reply, 'health', HEALTH_NAMES[node.health])
 }
 
 function writeLinks(reply: ReplyWriter, mesh: MeshInterface): void {
@@ -395,7 +395,7 @@ function writeInteger(reply: ReplyWriter, name: string, value: number): void {
 // key is counted until it is removed.
 
 const HASH_RANGE_END = 0
-const PORTION = 512
+const SCAN_BATCH_SIZE = 512
 
 function keySlot(call: Call): void {
   const { args, reply } = call
@@ -440,12 +440,12 @@ function getKeysInSlot(call: Call): void {
 function keysOf(call: Call, slot: number, countMax: number): number[] {
   const { index, entries } = call.space
   const found: number[] = []
-  const portion: number[] = []
+  const batch: number[] = []
   let hash = 0
   while (found.length < countMax) {
-    portion.length = 0
-    hash = index.walk(slot, hash, PORTION, portion)
-    for (const ref of portion) {
+    batch.length = 0
+    hash = index.walk(slot, hash, SCAN_BATCH_SIZE, batch)
+    for (const ref of batch) {
       if (entries.databaseOf(ref) === call.database && found.length < countMax) found.push(ref)
     }
     if (hash === HASH_RANGE_END) break
@@ -464,10 +464,10 @@ function isOnlyDatabase(call: Call): boolean {
 // CLUSTER subcommands for manual cluster setup. In a mesh, the ring assigns slots and gossip manages membership, so
 // each is rejected with an explanation after the arity check.
 
-const PLACED = 'slots are assigned by the hash ring, based on the known nodes and their weights'
-const AGREED = 'the nodes agree on epochs by gossip'
-const UNWRITTEN = 'membership is not stored in a file: a node rediscovers the mesh through its seeds'
-const MIXED = 'every node is the primary of some slots and a replica of others, as assigned by the hash ring'
+const REASON_RING_PLACEMENT = 'slots are assigned by the hash ring, based on the known nodes and their weights'
+const REASON_GOSSIP_EPOCHS = 'the nodes agree on epochs by gossip'
+const REASON_NO_CONFIG_FILE = 'membership is not stored in a file: a node rediscovers the mesh through its seeds'
+const REASON_PER_SLOT_ROLES = 'every node is the primary of some slots and a replica of others, as assigned by the hash ring'
 
 function refusal(
   name: string,
@@ -493,44 +493,44 @@ function refusal(
 const RANGES = 'start-slot end-slot [start-slot end-slot ...]'
 const SLOT_CHANGE = 'slot IMPORTING node-id|MIGRATING node-id|NODE node-id|STABLE'
 
-const clusterRefusals: readonly Command[] = [
-  refusal('addslots', -3, PLACED, 'slot [slot ...]', {}),
-  refusal('addslotsrange', -4, PLACED, RANGES, { since: '7.0.0' }),
-  refusal('delslots', -3, PLACED, 'slot [slot ...]', {}),
-  refusal('delslotsrange', -4, PLACED, RANGES, { since: '7.0.0' }),
-  refusal('flushslots', 2, PLACED, '', {}),
-  refusal('setslot', -4, PLACED, SLOT_CHANGE, {}),
-  refusal('replicate', 3, MIXED, 'node-id', {}),
-  refusal('bumpepoch', 2, AGREED, '', {}),
-  refusal('set-config-epoch', 3, AGREED, 'config-epoch', {}),
-  refusal('saveconfig', 2, UNWRITTEN, '', {}),
+const unsupportedSubcommands: readonly Command[] = [
+  refusal('addslots', -3, REASON_RING_PLACEMENT, 'slot [slot ...]', {}),
+  refusal('addslotsrange', -4, REASON_RING_PLACEMENT, RANGES, { since: '7.0.0' }),
+  refusal('delslots', -3, REASON_RING_PLACEMENT, 'slot [slot ...]', {}),
+  refusal('delslotsrange', -4, REASON_RING_PLACEMENT, RANGES, { since: '7.0.0' }),
+  refusal('flushslots', 2, REASON_RING_PLACEMENT, '', {}),
+  refusal('setslot', -4, REASON_RING_PLACEMENT, SLOT_CHANGE, {}),
+  refusal('replicate', 3, REASON_PER_SLOT_ROLES, 'node-id', {}),
+  refusal('bumpepoch', 2, REASON_GOSSIP_EPOCHS, '', {}),
+  refusal('set-config-epoch', 3, REASON_GOSSIP_EPOCHS, 'config-epoch', {}),
+  refusal('saveconfig', 2, REASON_NO_CONFIG_FILE, '', {}),
 ]
 
-const READS = { flags: STALE, group: 'cluster', since: '3.0.0', complexity: 'O(1)' } as const
-const COMMANDS = { ...READS, flags: ADMIN | STALE | NO_ASYNC_LOADING } as const
+const READ_SPEC = { flags: STALE, group: 'cluster', since: '3.0.0', complexity: 'O(1)' } as const
+const ADMIN_SPEC = { ...READ_SPEC, flags: ADMIN | STALE | NO_ASYNC_LOADING } as const
 const PER_NODE = 'O(N) where N is the number of nodes'
 
 // biome-ignore format: a row a line, as in a table of contents
 const subcommands: readonly Command[] = [
-  { ...READS, name: 'help', arity: 2, flags: LOADING | STALE, serve: help, since: '5.0.0', syntax: '', summary: 'Lists the subcommands of CLUSTER' },
-  { ...READS, name: 'info', arity: 2, serve: info, syntax: '', summary: 'Returns whether the mesh serves all slots, and statistics' },
-  { ...READS, name: 'nodes', arity: 2, serve: nodes, complexity: PER_NODE, syntax: '', summary: 'Returns every node with its address, state and slots, as lines' },
-  { ...READS, name: 'slots', arity: 2, serve: slots, complexity: PER_NODE, syntax: '', summary: 'Returns which nodes own which slots, range by range' },
-  { ...READS, name: 'shards', arity: 2, serve: shards, complexity: PER_NODE, since: '7.0.0', syntax: '', summary: 'Returns which nodes own which slots, primary by primary' },
-  { ...READS, name: 'links', arity: 2, serve: links, complexity: PER_NODE, since: '7.0.0', syntax: '', summary: 'Returns the connections to other nodes' },
-  { ...READS, name: 'myid', arity: 2, serve: myId, syntax: '', summary: 'Returns the id of the node' },
-  { ...READS, name: 'myshardid', arity: 2, serve: myShardId, since: '7.2.0', syntax: '', summary: 'Returns the id of the shard the node is part of' },
-  { ...READS, name: 'keyslot', arity: 3, serve: keySlot, complexity: 'O(N) where N is the number of bytes in the key', syntax: 'key', summary: 'Returns the slot of a key' },
-  { ...READS, name: 'countkeysinslot', arity: 3, serve: countKeysInSlot, syntax: 'slot', summary: 'Counts the keys of a slot that this node holds' },
-  { ...READS, name: 'getkeysinslot', arity: 4, serve: getKeysInSlot, complexity: 'O(N) where N is the number of requested keys', syntax: 'slot count', summary: 'Returns keys of a slot that this node holds' },
-  { ...READS, name: 'replicas', arity: 3, flags: ADMIN | STALE, serve: replicas, complexity: PER_NODE, since: '5.0.0', syntax: 'node-id', summary: 'Returns the replicas of the slots that a node is the primary of' },
-  { ...READS, name: 'slaves', arity: 3, flags: ADMIN | STALE, serve: replicas, complexity: PER_NODE, syntax: 'node-id', summary: 'Returns the replicas of the slots that a node is the primary of' },
-  { ...READS, name: 'count-failure-reports', arity: 3, flags: ADMIN | STALE, serve: countFailureReports, complexity: 'O(N) where N is the number of failure reports', syntax: 'node-id', summary: 'Counts the nodes that report a node as failing' },
-  { ...COMMANDS, name: 'meet', arity: -4, serve: meet, syntax: 'ip port [cluster-bus-port]', summary: 'Joins the mesh of another node' },
-  { ...COMMANDS, name: 'forget', arity: 3, serve: forget, syntax: 'node-id', summary: 'Removes a node from the mesh' },
-  { ...COMMANDS, name: 'failover', arity: -2, serve: failover, syntax: '[FORCE|TAKEOVER]', summary: 'Hands the slots this node is primary of over to their next owners' },
-  { ...COMMANDS, name: 'reset', arity: -2, flags: ADMIN | NOSCRIPT | STALE, serve: reset, complexity: 'O(N) where N is the number of keys to hand over', syntax: '[HARD|SOFT]', summary: 'Leaves the mesh' },
-  ...clusterRefusals,
+  { ...READ_SPEC, name: 'help', arity: 2, flags: LOADING | STALE, serve: help, since: '5.0.0', syntax: '', summary: 'Lists the subcommands of CLUSTER' },
+  { ...READ_SPEC, name: 'info', arity: 2, serve: info, syntax: '', summary: 'Returns whether the mesh serves all slots, and statistics' },
+  { ...READ_SPEC, name: 'nodes', arity: 2, serve: nodes, complexity: PER_NODE, syntax: '', summary: 'Returns every node with its address, state and slots, as lines' },
+  { ...READ_SPEC, name: 'slots', arity: 2, serve: slots, complexity: PER_NODE, syntax: '', summary: 'Returns which nodes own which slots, range by range' },
+  { ...READ_SPEC, name: 'shards', arity: 2, serve: shards, complexity: PER_NODE, since: '7.0.0', syntax: '', summary: 'Returns which nodes own which slots, primary by primary' },
+  { ...READ_SPEC, name: 'links', arity: 2, serve: links, complexity: PER_NODE, since: '7.0.0', syntax: '', summary: 'Returns the connections to other nodes' },
+  { ...READ_SPEC, name: 'myid', arity: 2, serve: myId, syntax: '', summary: 'Returns the id of the node' },
+  { ...READ_SPEC, name: 'myshardid', arity: 2, serve: myShardId, since: '7.2.0', syntax: '', summary: 'Returns the id of the shard the node is part of' },
+  { ...READ_SPEC, name: 'keyslot', arity: 3, serve: keySlot, complexity: 'O(N) where N is the number of bytes in the key', syntax: 'key', summary: 'Returns the slot of a key' },
+  { ...READ_SPEC, name: 'countkeysinslot', arity: 3, serve: countKeysInSlot, syntax: 'slot', summary: 'Counts the keys of a slot that this node holds' },
+  { ...READ_SPEC, name: 'getkeysinslot', arity: 4, serve: getKeysInSlot, complexity: 'O(N) where N is the number of requested keys', syntax: 'slot count', summary: 'Returns keys of a slot that this node holds' },
+  { ...READ_SPEC, name: 'replicas', arity: 3, flags: ADMIN | STALE, serve: replicas, complexity: PER_NODE, since: '5.0.0', syntax: 'node-id', summary: 'Returns the replicas of the slots that a node is the primary of' },
+  { ...READ_SPEC, name: 'slaves', arity: 3, flags: ADMIN | STALE, serve: replicas, complexity: PER_NODE, syntax: 'node-id', summary: 'Returns the replicas of the slots that a node is the primary of' },
+  { ...READ_SPEC, name: 'count-failure-reports', arity: 3, flags: ADMIN | STALE, serve: countFailureReports, complexity: 'O(N) where N is the number of failure reports', syntax: 'node-id', summary: 'Counts the nodes that report a node as failing' },
+  { ...ADMIN_SPEC, name: 'meet', arity: -4, serve: meet, syntax: 'ip port [cluster-bus-port]', summary: 'Joins the mesh of another node' },
+  { ...ADMIN_SPEC, name: 'forget', arity: 3, serve: forget, syntax: 'node-id', summary: 'Removes a node from the mesh' },
+  { ...ADMIN_SPEC, name: 'failover', arity: -2, serve: failover, syntax: '[FORCE|TAKEOVER]', summary: 'Hands the slots this node is primary of over to their next owners' },
+  { ...ADMIN_SPEC, name: 'reset', arity: -2, flags: ADMIN | NOSCRIPT | STALE, serve: reset, complexity: 'O(N) where N is the number of keys to hand over', syntax: '[HARD|SOFT]', summary: 'Leaves the mesh' },
+  ...unsupportedSubcommands,
 ]
 
 export const clusterCommands: readonly Command[] = [
@@ -576,7 +576,7 @@ export const clusterCommands: readonly Command[] = [
     group: 'cluster',
     categories: ['connection'],
     serve: asking,
-    travels: true,
+    isForwardable: true,
     since: '3.0.0',
     complexity: 'O(1)',
     syntax: '',

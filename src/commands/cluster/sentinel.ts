@@ -9,7 +9,7 @@
  */
 import type { ReplyWriter } from '../../../resp/index.ts'
 import { hostOf, portOf } from '../../session/announced-address.ts'
-import { isStaying } from '../../session/client-handoff.ts'
+import { isHandoffTarget } from '../../session/client-handoff.ts'
 import type { MeshNode } from '../../session/mesh-interface.ts'
 import type { Call } from '../call.ts'
 import { type Command, LOADING, NOSCRIPT, STALE } from '../command.ts'
@@ -20,10 +20,10 @@ const QUORUM = 1
 function primaryOf({ node, session }: Call): MeshNode {
   const nodes = node.mesh.nodes()
   const self = nodes.find(({ isSelf }) => isSelf)!
-  const isTogether = node.mesh.placement().phase === 'together'
-  const primary = isTogether ? nodes[node.mesh.ranges()[0]?.owners[0] ?? -1] : undefined
-  if (primary !== undefined && !primary.isSelf && isStaying(primary, session)) return primary
-  return node.handoff.isLeaving ? (nodes.find((one) => isStaying(one, session)) ?? self) : self
+  const isSinglePrimary = node.mesh.placement().phase === 'together'
+  const primary = isSinglePrimary ? nodes[node.mesh.ranges()[0]?.owners[0] ?? -1] : undefined
+  if (primary !== undefined && !primary.isSelf && isHandoffTarget(primary, session)) return primary
+  return node.handoff.isLeaving ? (nodes.find((member) => isHandoffTarget(member, session)) ?? self) : self
 }
 
 function getMasterAddrByName(call: Call): void {
@@ -63,7 +63,7 @@ function master(call: Call): void {
 
 /** The request carries no master name; the client searches the reply for the one it is configured with. */
 function masters(call: Call): void {
-  const names = call.node.config.words('sentinel-master-names')
+  const names = call.node.config.list('sentinel-master-names')
   // RedisInsight treats any server that replies with a list as a sentinel.
   if (names.length === 0)
     return call.reply.error('ERR no master name is configured: set sentinel-master-names')
@@ -72,7 +72,7 @@ function masters(call: Call): void {
 }
 
 function sentinels(call: Call): void {
-  const others = call.node.mesh.nodes().filter((one) => !one.isSelf && portOf(one, call.session) !== 0)
+  const others = call.node.mesh.nodes().filter((member) => !member.isSelf && portOf(member, call.session) !== 0)
   call.reply.array(others.length)
   for (const node of others) writeInstance(call, node, node.id, 'sentinel')
 }
@@ -81,7 +81,7 @@ function replicas({ reply }: Call): void {
   reply.array(0)
 }
 
-const ROW = {
+const COMMON = {
   arity: 3,
   flags: LOADING | NOSCRIPT | STALE,
   group: 'cluster',
@@ -91,7 +91,7 @@ const ROW = {
 
 const subcommands: readonly Command[] = [
   {
-    ...ROW,
+    ...COMMON,
     name: 'get-master-addr-by-name',
     serve: getMasterAddrByName,
     since: '2.8.4',
@@ -99,14 +99,14 @@ const subcommands: readonly Command[] = [
       'Returns the address of a node for reads and writes: usually this node; in single-primary mode, the primary',
   },
   {
-    ...ROW,
+    ...COMMON,
     name: 'master',
     serve: master,
     since: '2.8.4',
     summary: 'Describes that node',
   },
   {
-    ...ROW,
+    ...COMMON,
     name: 'masters',
     arity: 2,
     syntax: '',
@@ -115,21 +115,21 @@ const subcommands: readonly Command[] = [
     summary: 'Describes that node under each name of `sentinel-master-names`',
   },
   {
-    ...ROW,
+    ...COMMON,
     name: 'sentinels',
     serve: sentinels,
     since: '2.8.4',
     summary: 'Describes the other nodes, which all accept the same requests',
   },
   {
-    ...ROW,
+    ...COMMON,
     name: 'replicas',
     serve: replicas,
     since: '5.0.0',
     summary: 'Returns an empty list, because every node accepts writes',
   },
   {
-    ...ROW,
+    ...COMMON,
     name: 'slaves',
     serve: replicas,
     since: '2.8.0',

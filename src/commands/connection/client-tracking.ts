@@ -8,7 +8,7 @@ import type { Transaction } from '../../session/transaction.ts'
 import { NOT_AN_INTEGER, SYNTAX_ERROR } from '../arguments.ts'
 import type { Call } from '../call.ts'
 import { type Command, LOADING, NOSCRIPT, READONLY, STALE } from '../command.ts'
-import type { CommandRow } from '../command-row.ts'
+import type { CommandSpec } from '../command-row.ts'
 
 /** Bounded because every key change costs one lookup per distinct prefix length. */
 export const PREFIXES_MAX = 1024
@@ -27,9 +27,9 @@ interface Options {
 const positions: number[] = []
 
 /** Tracks the keys read by a request that ran locally. The client must have tracking enabled. */
-export function trackRead(call: Call, session: Session, row: CommandRow, args: Args): void {
-  if ((row.flags & READONLY) === 0 || row.script !== undefined || !session.tracker!.notesReads) return
-  row.keysOf(call, args, positions)
+export function trackRead(call: Call, session: Session, spec: CommandSpec, args: Args): void {
+  if ((spec.flags & READONLY) === 0 || spec.script !== undefined || !session.tracker!.tracksReads) return
+  spec.keysOf(call, args, positions)
   for (const at of positions) call.node.tracking.onRead(session, args.text(at))
 }
 
@@ -40,21 +40,21 @@ export function trackRead(call: Call, session: Session, row: CommandRow, args: A
 export function trackForwarded(
   call: Call,
   session: Session,
-  row: CommandRow,
+  spec: CommandSpec,
   args: Args,
   transaction: Transaction | null,
 ): void {
-  if (row.name === 'exec' && transaction !== null) {
+  if (spec.name === 'exec' && transaction !== null) {
     transaction.rewind()
     for (let queued = transaction.next(); queued !== undefined; queued = transaction.next())
-      trackForwarded(call, session, queued.row as CommandRow, queued.args, null)
+      trackForwarded(call, session, queued.row as CommandSpec, queued.args, null)
     return transaction.rewind()
   }
   const { tracking } = call.node
-  const isRead = ((row.flags & READONLY) !== 0 || row.script !== undefined) && session.tracker!.notesReads
-  row.keysOf(call, args, positions)
+  const isRead = ((spec.flags & READONLY) !== 0 || spec.script !== undefined) && session.tracker!.tracksReads
+  spec.keysOf(call, args, positions)
   for (const at of positions) {
-    if (row.mayWrite(args)) tracking.onForwardedWrite(session, args.text(at))
+    if (spec.mayWrite(args)) tracking.onForwardedWrite(session, args.text(at))
     if (isRead) tracking.onRead(session, args.text(at))
   }
 }
@@ -63,8 +63,8 @@ export function trackForwarded(
  * CLIENT CACHING applies to the next non-CLIENT request or transaction. If that request blocks, err on the side of
  * tracking its keys.
  */
-export function endCaching({ isBlocked, tracker, transaction }: Session, row: CommandRow | null): void {
-  if (transaction === null && !row?.fullName.startsWith('client|'))
+export function endCaching({ isBlocked, tracker, transaction }: Session, spec: CommandSpec | null): void {
+  if (transaction === null && !spec?.fullName.startsWith('client|'))
     tracker!.isOpted &&= isBlocked && tracker!.mode === 'optin'
 }
 
@@ -75,14 +75,14 @@ function tracking(call: Call): void {
   const { redirectId } = options
   const { peers } = node.tracking
   const mayWait = peers !== null && call.mayBlock && session.replyMode === 'on'
-  const isElsewhere = redirectId !== undefined && node.clients.withPublicId(redirectId) === undefined
+  const isRemoteTarget = redirectId !== undefined && node.clients.withPublicId(redirectId) === undefined
   const isOn = args.is(2, 'ON')
-  if (isElsewhere && !(mayWait && isOn && node.others !== null && redirectId > 0 && redirectId < 2 ** 53))
+  if (isRemoteTarget && !(mayWait && isOn && node.others !== null && redirectId > 0 && redirectId < 2 ** 53))
     return reply.error(NO_TARGET)
-  const refusal = isOn ? refusalOf(session.tracker, options) : args.is(2, 'OFF') ? undefined : SYNTAX_ERROR
+  const refusal = isOn ? validateOptions(session.tracker, options) : args.is(2, 'OFF') ? undefined : SYNTAX_ERROR
   if (refusal !== undefined) return reply.error(refusal)
-  if (isOn && mayWait) return beginInMesh(call, options, isElsewhere)
-  if (isOn) begin(call, session, options, undefined)
+  if (isOn && mayWait) return enableTrackingInMesh(call, options, isRemoteTarget)
+  if (isOn) enableTracking(call, session, options, undefined)
   else node.tracking.end(session)
   if (isOn) peers?.subscribe(() => {})
   reply.ok()
@@ -92,19 +92,19 @@ function tracking(call: Call): void {
  * Defers the reply until this node has subscribed to its peers, because OK guarantees an invalidation for every later
  * write. Without the wait, the first message would invalidate all keys.
  */
-function beginInMesh(call: Call, options: Options, isElsewhere: boolean): void {
+function enableTrackingInMesh(call: Call, options: Options, isRemoteTarget: boolean): void {
   const { node, session } = call
   const { connection } = session
   const peers = node.tracking.peers!
-  const place = connection.reserveReply()
+  const placeholder = connection.reserveReply()
   const finish = (peerId?: string): void => {
-    const isFound = !isElsewhere || peerId !== undefined
-    if (isFound && node.clients.get(session.id) === session) begin(call, session, options, peerId)
-    connection.fillReply(place, Buffer.from(isFound ? '+OK\r\n' : `-${NO_TARGET}\r\n`))
+    const isFound = !isRemoteTarget || peerId !== undefined
+    if (isFound && node.clients.get(session.id) === session) enableTracking(call, session, options, peerId)
+    connection.fillReply(placeholder, Buffer.from(isFound ? '+OK\r\n' : `-${NO_TARGET}\r\n`))
     connection.release()
   }
   const subscribe = (peerId?: string): void => peers.subscribe(() => finish(peerId))
-  const start = (): void => (isElsewhere ? peers.findClient(options.redirectId!, subscribe) : subscribe())
+  const start = (): void => (isRemoteTarget ? peers.findClient(options.redirectId!, subscribe) : subscribe())
   connection.hold()
   // Invalidations for the client's own writes can arrive after the replies. Catch up first so that NOLOOP does not
   // suppress those of earlier writes.
@@ -112,7 +112,7 @@ function beginInMesh(call: Call, options: Options, isElsewhere: boolean): void {
   else start()
 }
 
-function begin({ node }: Call, session: Session, options: Options, peerId: string | undefined): void {
+function enableTracking({ node }: Call, session: Session, options: Options, peerId: string | undefined): void {
   const { prefixes, redirectId, switches } = options
   const tracker = node.tracking.begin(
     session,
@@ -129,8 +129,8 @@ function readOptions(call: Call): Options | string {
   const { args } = call
   const options: Options = { switches: new Set(), prefixes: [], redirectId: undefined }
   for (let i = 3; i < args.count; i++) {
-    const word = SWITCHES.find((one) => args.is(i, one))
-    if (word !== undefined) options.switches.add(word)
+    const token = SWITCHES.find((name) => args.is(i, name))
+    if (token !== undefined) options.switches.add(token)
     else if (i + 1 === args.count) return SYNTAX_ERROR
     else if (args.is(i, 'PREFIX')) {
       if (args.length(++i) > PREFIX_BYTES_MAX || options.prefixes.push(args.text(i)) > PREFIXES_MAX)
@@ -143,8 +143,8 @@ function readOptions(call: Call): Options | string {
   return options
 }
 
-function refusalOf(tracker: Tracker | null, { prefixes, switches }: Options): string | undefined {
-  const [isBroadcast, isOptIn, isOptOut] = SWITCHES.map((word) => switches.has(word))
+function validateOptions(tracker: Tracker | null, { prefixes, switches }: Options): string | undefined {
+  const [isBroadcast, isOptIn, isOptOut] = SWITCHES.map((token) => switches.has(token))
   if (!isBroadcast && prefixes.length > 0) return 'ERR PREFIX option requires BCAST mode to be enabled'
   if (tracker !== null && tracker.prefixes.size > 0 !== isBroadcast)
     return `ERR You can't switch BCAST mode on/off ${REENABLE}`
@@ -165,16 +165,16 @@ function refusalOf(tracker: Tracker | null, { prefixes, switches }: Options): st
 }
 
 function caching({ args, reply, session: { tracker } }: Call): void {
-  const word = args.is(2, 'YES') ? 'YES' : args.is(2, 'NO') ? 'NO' : undefined
-  const mode = word === 'YES' ? 'optin' : 'optout'
+  const token = args.is(2, 'YES') ? 'YES' : args.is(2, 'NO') ? 'NO' : undefined
+  const mode = token === 'YES' ? 'optin' : 'optout'
   if (tracker === null)
     reply.error(
       'ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT mode enabled',
     )
-  else if (word === undefined) reply.error(SYNTAX_ERROR)
+  else if (token === undefined) reply.error(SYNTAX_ERROR)
   else if (tracker.mode !== mode)
     reply.error(
-      `ERR CLIENT CACHING ${word} is only valid when tracking is enabled in ${mode.toUpperCase()} mode.`,
+      `ERR CLIENT CACHING ${token} is only valid when tracking is enabled in ${mode.toUpperCase()} mode.`,
     )
   else {
     tracker.isOpted = true

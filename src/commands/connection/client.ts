@@ -11,18 +11,18 @@ import type { MovingEndpoint, Session } from '../../session/session.ts'
 import { NOT_AN_INTEGER, SYNTAX_ERROR } from '../arguments.ts'
 import type { Call } from '../call.ts'
 import { ADMIN, type Command, LOADING, NOSCRIPT, STALE } from '../command.ts'
-import { misusedSubcommand, writeHelp } from '../help-lines.ts'
-import { addUp, isAtAllNodes, runAtOtherNodes } from '../mesh-scope.ts'
+import { subcommandSyntaxError, writeHelp } from '../help-lines.ts'
+import { sumReplies, runsOnAllNodes, runOnPeers } from '../mesh-scope.ts'
 import { trackingSubcommands } from './client-tracking.ts'
 
 /** As in Redis, a pause whose deadline overflows int64 milliseconds ends immediately. */
-const LAST_MS = 2 ** 63
+const DEADLINE_MAX_MS = 2 ** 63
 /**
  * In a mesh-wide pause, each node holds its own clients' requests. Requests already forwarded must still run, or they
  * would time out. After this grace period, a forwarded request is assumed to come from a node that missed the pause,
  * and is held.
  */
-const UNDER_WAY_MS = 1000
+const IN_FLIGHT_GRACE_MS = 1000
 const NEEDS_RESP3 = 'ERR maintenance notifications need RESP3: send HELLO 3 first'
 /** A node's internal and external addresses are the same. */
 const MOVING_ENDPOINTS = new Map<string, MovingEndpoint>([
@@ -44,7 +44,7 @@ function getName(call: Call): void {
 
 function setName(call: Call): void {
   const { args, reply, session } = call
-  if (!isName(args, 2)) {
+  if (!isValidClientName(args, 2)) {
     reply.error(BAD_CLIENT_NAME)
     return
   }
@@ -60,7 +60,7 @@ function setInfo(call: Call): void {
     reply.error(`ERR Unrecognized option '${args.text(2).slice(0, 128)}'`)
     return
   }
-  if (!isName(args, 3)) {
+  if (!isValidClientName(args, 3)) {
     const option = isLibName ? 'lib-name' : 'lib-ver'
     reply.error(`ERR ${option} cannot contain spaces, newlines or special characters.`)
     return
@@ -129,7 +129,7 @@ function replyMode(call: Call): void {
 function pause(call: Call): void {
   const { args, node, reply } = call
   if (args.count > 4) {
-    reply.error(misusedSubcommand('CLIENT', args.text(1)))
+    reply.error(subcommandSyntaxError('CLIENT', args.text(1)))
     return
   }
   const isWritesOnly = args.count === 4 && args.is(3, 'WRITE')
@@ -148,22 +148,22 @@ function pause(call: Call): void {
   }
   const monotonicMs = node.ports.monotonicUs() / 1000
   const isPaused = node.pausedUntilMs > monotonicMs
-  const untilMs = timeoutMs === 0 || timeoutMs + call.nowMs >= LAST_MS ? 0 : timeoutMs + monotonicMs
+  const untilMs = timeoutMs === 0 || timeoutMs + call.nowMs >= DEADLINE_MAX_MS ? 0 : timeoutMs + monotonicMs
   if (untilMs !== 0 || isPaused) {
     node.pausesWritesOnly = isWritesOnly && (!isPaused || node.pausesWritesOnly)
     node.pausedUntilMs = isPaused ? Math.max(node.pausedUntilMs, untilMs) : untilMs
-    if (!isPaused) node.pausesPeersFromMs = isAtAllNodes(call) ? monotonicMs + UNDER_WAY_MS : 0
+    if (!isPaused) node.pausesPeersFromMs = runsOnAllNodes(call) ? monotonicMs + IN_FLIGHT_GRACE_MS : 0
   }
   const start = reply.mark()
   reply.ok()
-  runAtOtherNodes(call, start)
+  runOnPeers(call, start)
 }
 
 function unpause(call: Call): void {
   const start = call.reply.mark()
   call.node.pausedUntilMs = 0
   call.reply.ok()
-  runAtOtherNodes(call, start)
+  runOnPeers(call, start)
 }
 
 function help(call: Call): void {
@@ -247,7 +247,7 @@ function list(call: Call): void {
   }
   const start = reply.mark()
   reply.verbatim('txt', sessions.map((session) => `${lineOf(call, session)}\n`).join(''))
-  if (call.mayBlock) runAtOtherNodes(call, start, joinLines)
+  if (call.mayBlock) runOnPeers(call, start, joinLines)
 }
 
 function joinLines(replies: readonly Buffer[], merged: ReplyWriter): void {
@@ -264,7 +264,7 @@ function selectedSessions(call: Call): Session[] | string {
   if (args.count === 4 && args.is(2, 'TYPE')) {
     const type = clientTypeOf(args.text(3))
     if (type === undefined) return unknownType(args.text(3))
-    return node.clients.matching({ ...ANYBODY, type })
+    return node.clients.matching({ ...MATCH_ALL, type })
   }
   if (args.count === 3 || !args.is(2, 'ID')) return SYNTAX_ERROR
   const sessions: Session[] = []
@@ -277,7 +277,7 @@ function selectedSessions(call: Call): Session[] | string {
   return sessions
 }
 
-const ANYBODY: ClientFilter = {
+const MATCH_ALL: ClientFilter = {
   id: undefined,
   address: undefined,
   localAddress: undefined,
@@ -285,17 +285,17 @@ const ANYBODY: ClientFilter = {
   userName: undefined,
 }
 
-function unknownType(word: string): string {
-  return `ERR Unknown client type '${word}'`
+function unknownType(token: string): string {
+  return `ERR Unknown client type '${token}'`
 }
 
-interface Killing {
+interface KillFilter {
   id: number | undefined
   address: string | undefined
   localAddress: string | undefined
   type: ClientType | undefined
   userName: string | undefined
-  sparesSelf: boolean
+  skipsSelf: boolean
 }
 
 /** CLIENT KILL address:port, or CLIENT KILL filter value [filter value ...]. */
@@ -303,23 +303,23 @@ function kill(call: Call): void {
   const { args, node, reply, session } = call
   const start = reply.mark()
   if (args.count === 3) {
-    const [victim] = node.clients.matching({ ...ANYBODY, address: args.text(2) })
+    const [victim] = node.clients.matching({ ...MATCH_ALL, address: args.text(2) })
     if (victim === undefined) {
       reply.error('ERR No such client')
-      return runAtOtherNodes(call, start, keepLast)
+      return runOnPeers(call, start, keepLast)
     }
     reply.ok()
     disconnect(node, victim, victim === session)
     return
   }
-  const killing = readKilling(call)
-  if (typeof killing === 'string') {
-    reply.error(killing)
+  const filter = readKillFilter(call)
+  if (typeof filter === 'string') {
+    reply.error(filter)
     return
   }
-  const victims = node.clients.matching(killing).filter((victim) => victim !== session || !killing.sparesSelf)
+  const victims = node.clients.matching(filter).filter((victim) => victim !== session || !filter.skipsSelf)
   reply.integer(victims.length)
-  if (killing.id === undefined || victims.length === 0) runAtOtherNodes(call, start, addUp)
+  if (filter.id === undefined || victims.length === 0) runOnPeers(call, start, sumReplies)
   for (const victim of victims) disconnect(node, victim, victim === session)
 }
 
@@ -329,36 +329,36 @@ function keepLast(replies: readonly Buffer[], merged: ReplyWriter): void {
   merged.raw(last, 0, last.length)
 }
 
-function readKilling(call: Call): Killing | string {
+function readKillFilter(call: Call): KillFilter | string {
   const { args } = call
-  const killing: Killing = { ...ANYBODY, sparesSelf: true }
+  const filter: KillFilter = { ...MATCH_ALL, skipsSelf: true }
   for (let i = 2; i < args.count; i += 2) {
     if (i + 1 === args.count) return SYNTAX_ERROR
-    const error = readFilter(call, i, killing)
+    const error = readFilter(call, i, filter)
     if (error !== undefined) return error
   }
-  return killing
+  return filter
 }
 
-function readFilter(call: Call, i: number, killing: Killing): string | undefined {
+function readFilter(call: Call, i: number, filter: KillFilter): string | undefined {
   const { args } = call
   const value = args.text(i + 1)
   if (args.is(i, 'ID')) {
     const id = call.integer(i + 1)
     if (!(id >= 1)) return BAD_ID
-    killing.id = id
+    filter.id = id
   } else if (args.is(i, 'TYPE')) {
-    killing.type = clientTypeOf(value)
-    if (killing.type === undefined) return unknownType(value)
+    filter.type = clientTypeOf(value)
+    if (filter.type === undefined) return unknownType(value)
   } else if (args.is(i, 'ADDR')) {
-    killing.address = value
+    filter.address = value
   } else if (args.is(i, 'LADDR')) {
-    killing.localAddress = value
+    filter.localAddress = value
   } else if (args.is(i, 'USER')) {
     if (call.node.users.get(value) === undefined) return `ERR No such user '${value}'`
-    killing.userName = value
+    filter.userName = value
   } else if (args.is(i, 'SKIPME') && (args.is(i + 1, 'YES') || args.is(i + 1, 'NO'))) {
-    killing.sparesSelf = args.is(i + 1, 'YES')
+    filter.skipsSelf = args.is(i + 1, 'YES')
   } else return SYNTAX_ERROR
   return undefined
 }
@@ -367,7 +367,7 @@ function readFilter(call: Call, i: number, killing: Killing): string | undefined
 function unblock(call: Call): void {
   const { args, node, reply } = call
   if (args.count > 4) {
-    reply.error(misusedSubcommand('CLIENT', args.text(1)))
+    reply.error(subcommandSyntaxError('CLIENT', args.text(1)))
     return
   }
   const withError = args.count === 4 && args.is(3, 'ERROR')
@@ -381,12 +381,12 @@ function unblock(call: Call): void {
     return
   }
   const session = node.clients.withPublicId(id)
-  const hasWaited =
+  const wasBlocked =
     session !== undefined &&
-    [node.waiters, node.router, node.replicas].some((waits) => waits?.unblock(session, withError))
+    [node.waiters, node.router, node.replicas].some((registry) => registry?.unblock(session, withError))
   const start = reply.mark()
-  reply.integer(hasWaited ? 1 : 0)
-  if (session === undefined) runAtOtherNodes(call, start, addUp)
+  reply.integer(wasBlocked ? 1 : 0)
+  if (session === undefined) runOnPeers(call, start, sumReplies)
 }
 
 const NAME_LENGTH_MAX = 65536
@@ -396,7 +396,7 @@ export const BAD_CLIENT_NAME = 'ERR Client names cannot contain spaces, newlines
  * Validates names for CLIENT SETNAME, CLIENT SETINFO and HELLO. Only printable ASCII without spaces is allowed, because
  * CLIENT LIST prints space-separated `field=value` pairs.
  */
-export function isName(args: Args, i: number): boolean {
+export function isValidClientName(args: Args, i: number): boolean {
   if (args.length(i) > NAME_LENGTH_MAX) return false
   for (let at = args.starts[i]!; at < args.ends[i]!; at++) {
     const byte = args.bytes[at]!
@@ -405,8 +405,8 @@ export function isName(args: Args, i: number): boolean {
   return true
 }
 
-const OWN = NOSCRIPT | LOADING | STALE
-const OTHERS = ADMIN | OWN
+const BASE_FLAGS = NOSCRIPT | LOADING | STALE
+const ADMIN_FLAGS = ADMIN | BASE_FLAGS
 const PER_CLIENT = 'O(N) where N is the number of client connections'
 
 const subcommands: readonly Command[] = [
@@ -414,7 +414,7 @@ const subcommands: readonly Command[] = [
   {
     name: 'id',
     arity: 2,
-    flags: OWN,
+    flags: BASE_FLAGS,
     group: 'connection',
     serve: id,
     summary: "Returns this connection's ID",
@@ -425,7 +425,7 @@ const subcommands: readonly Command[] = [
   {
     name: 'info',
     arity: 2,
-    flags: OWN,
+    flags: BASE_FLAGS,
     group: 'connection',
     serve: info,
     summary: 'Describes this connection in one line',
@@ -436,7 +436,7 @@ const subcommands: readonly Command[] = [
   {
     name: 'list',
     arity: -2,
-    flags: OTHERS,
+    flags: ADMIN_FLAGS,
     group: 'connection',
     serve: list,
     summary: 'Describes connections, one per line',
@@ -447,7 +447,7 @@ const subcommands: readonly Command[] = [
   {
     name: 'kill',
     arity: -3,
-    flags: OTHERS,
+    flags: ADMIN_FLAGS,
     group: 'connection',
     serve: kill,
     summary: 'Closes connections',
@@ -460,7 +460,7 @@ const subcommands: readonly Command[] = [
   {
     name: 'getname',
     arity: 2,
-    flags: OWN,
+    flags: BASE_FLAGS,
     group: 'connection',
     serve: getName,
     summary: "Returns this connection's name",
@@ -471,7 +471,7 @@ const subcommands: readonly Command[] = [
   {
     name: 'setname',
     arity: 3,
-    flags: OWN,
+    flags: BASE_FLAGS,
     group: 'connection',
     serve: setName,
     summary: 'Names this connection',
@@ -482,7 +482,7 @@ const subcommands: readonly Command[] = [
   {
     name: 'setinfo',
     arity: 4,
-    flags: OWN,
+    flags: BASE_FLAGS,
     group: 'connection',
     serve: setInfo,
     summary: 'Sets the name or version of the client library of this connection',
@@ -493,7 +493,7 @@ const subcommands: readonly Command[] = [
   {
     name: 'no-evict',
     arity: 3,
-    flags: OTHERS,
+    flags: ADMIN_FLAGS,
     group: 'connection',
     serve: noEvict,
     summary: 'Exempts this connection from client eviction',
@@ -504,7 +504,7 @@ const subcommands: readonly Command[] = [
   {
     name: 'no-touch',
     arity: 3,
-    flags: OWN,
+    flags: BASE_FLAGS,
     group: 'connection',
     serve: noTouch,
     summary: "Stops this connection's reads from updating key access times",
@@ -515,7 +515,7 @@ const subcommands: readonly Command[] = [
   {
     name: 'maint_notifications',
     arity: -3,
-    flags: OWN,
+    flags: BASE_FLAGS,
     group: 'connection',
     serve: maintNotifications,
     summary: 'Enables or disables notifications that redirect the client before this node leaves',
@@ -527,7 +527,7 @@ const subcommands: readonly Command[] = [
   {
     name: 'reply',
     arity: 3,
-    flags: OWN,
+    flags: BASE_FLAGS,
     group: 'connection',
     serve: replyMode,
     summary: 'Turns replies to this connection on or off, or skips one',
@@ -538,7 +538,7 @@ const subcommands: readonly Command[] = [
   {
     name: 'pause',
     arity: -3,
-    flags: OTHERS,
+    flags: ADMIN_FLAGS,
     group: 'connection',
     serve: pause,
     summary: 'Suspends all requests, or only writes',
@@ -549,7 +549,7 @@ const subcommands: readonly Command[] = [
   {
     name: 'unpause',
     arity: 2,
-    flags: OTHERS,
+    flags: ADMIN_FLAGS,
     group: 'connection',
     serve: unpause,
     summary: 'Ends a pause',
@@ -560,7 +560,7 @@ const subcommands: readonly Command[] = [
   {
     name: 'unblock',
     arity: -3,
-    flags: OTHERS,
+    flags: ADMIN_FLAGS,
     group: 'connection',
     serve: unblock,
     summary: 'Unblocks a blocked connection',

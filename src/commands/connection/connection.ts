@@ -6,13 +6,13 @@ import { REDIS_VERSION } from '../../config/version.ts'
 import { useConfiguredLevels } from '../../session/consistency.ts'
 import { beginLogin } from '../../session/logins.ts'
 import { DATABASE_COUNT } from '../../store/entry.ts'
-import { forgetOutcome, logIn } from '../acl/login.ts'
+import { clearAuthResult, logIn } from '../acl/login.ts'
 import { NOT_AN_INTEGER, SYNTAX_ERROR } from '../arguments.ts'
 import type { Call } from '../call.ts'
 import { modeOf } from '../cluster/server-mode.ts'
 import { ALLOW_BUSY, type Command, FAST, LOADING, NO_AUTH, NOSCRIPT, STALE } from '../command.ts'
 import { dropTransaction } from '../transactions/transactions.ts'
-import { BAD_CLIENT_NAME, isName } from './client.ts'
+import { BAD_CLIENT_NAME, isValidClientName } from './client.ts'
 
 const NO_PASSWORD_SET =
   'ERR AUTH <password> called without any password configured for the default user. ' +
@@ -28,15 +28,15 @@ function auth(call: Call): void {
   else if (args.count === 2 && node.users.default.needsNoPassword && node.authenticator === null)
     reply.error(NO_PASSWORD_SET)
   else if (logIn(call)) reply.ok()
-  forgetOutcome(call.session)
+  clearAuthResult(call.session)
 }
 
 function hello(call: Call): void {
-  greet(call)
-  forgetOutcome(call.session)
+  runHello(call)
+  clearAuthResult(call.session)
 }
 
-function greet(call: Call): void {
+function runHello(call: Call): void {
   const { args, reply, session } = call
   let version = 0
   if (args.count > 1) {
@@ -53,13 +53,13 @@ function greet(call: Call): void {
   let authAt = 0
   let nameAt = 0
   for (let i = 2; i < args.count; i++) {
-    const left = args.count - 1 - i
-    if (left >= 2 && args.is(i, 'AUTH')) {
+    const remaining = args.count - 1 - i
+    if (remaining >= 2 && args.is(i, 'AUTH')) {
       authAt = i
       i += 2
-    } else if (left >= 1 && args.is(i, 'SETNAME')) {
+    } else if (remaining >= 1 && args.is(i, 'SETNAME')) {
       nameAt = ++i
-      if (!isName(args, nameAt)) {
+      if (!isValidClientName(args, nameAt)) {
         reply.error(BAD_CLIENT_NAME)
         return
       }
@@ -75,10 +75,10 @@ function greet(call: Call): void {
   }
   if (nameAt !== 0) session.name = args.text(nameAt)
   if (version === 2 || version === 3) session.writer.protocol = version
-  introduce(call)
+  writeHelloReply(call)
 }
 
-function introduce(call: Call): void {
+function writeHelloReply(call: Call): void {
   const { reply, session } = call
   reply.map(7)
   reply.bulkText('server')
@@ -164,13 +164,13 @@ function reset(call: Call): void {
   reply.status('RESET')
 }
 
-const ANY_TIME = NOSCRIPT | LOADING | STALE | FAST | NO_AUTH | ALLOW_BUSY
+const ALWAYS_ALLOWED = NOSCRIPT | LOADING | STALE | FAST | NO_AUTH | ALLOW_BUSY
 
 export const connectionCommands: readonly Command[] = [
   {
     name: 'hello',
     arity: -1,
-    flags: ANY_TIME,
+    flags: ALWAYS_ALLOWED,
     group: 'connection',
     serve: hello,
     summary: 'Selects the protocol, optionally authenticates and names the client, and describes the server',
@@ -181,7 +181,7 @@ export const connectionCommands: readonly Command[] = [
   {
     name: 'auth',
     arity: -2,
-    flags: ANY_TIME,
+    flags: ALWAYS_ALLOWED,
     group: 'connection',
     serve: auth,
     summary: 'Authenticates the client',
@@ -195,7 +195,7 @@ export const connectionCommands: readonly Command[] = [
     flags: FAST,
     group: 'connection',
     serve: ping,
-    travels: true,
+    isForwardable: true,
     summary: 'Returns PONG, or the given message',
     since: '1.0.0',
     complexity: 'O(1)',
@@ -207,7 +207,7 @@ export const connectionCommands: readonly Command[] = [
     flags: LOADING | STALE | FAST,
     group: 'connection',
     serve: echo,
-    travels: true,
+    isForwardable: true,
     summary: 'Returns the given message',
     since: '1.0.0',
     complexity: 'O(1)',
@@ -219,7 +219,7 @@ export const connectionCommands: readonly Command[] = [
     flags: LOADING | STALE | FAST,
     group: 'connection',
     serve: select,
-    travels: true,
+    isForwardable: true,
     summary: 'Selects the database of the following commands',
     since: '1.0.0',
     complexity: 'O(1)',
@@ -228,7 +228,7 @@ export const connectionCommands: readonly Command[] = [
   {
     name: 'quit',
     arity: -1,
-    flags: ANY_TIME,
+    flags: ALWAYS_ALLOWED,
     group: 'connection',
     serve: quit,
     summary: 'Replies OK and closes the connection',
@@ -239,7 +239,7 @@ export const connectionCommands: readonly Command[] = [
   {
     name: 'reset',
     arity: 1,
-    flags: ANY_TIME,
+    flags: ALWAYS_ALLOWED,
     group: 'connection',
     serve: reset,
     summary: 'Resets the state of the connection',

@@ -3,7 +3,7 @@
  */
 import type { Call } from '../call.ts'
 import { ADMIN, type Command, LOADING, NOSCRIPT, STALE } from '../command.ts'
-import { replyWhenCounted } from '../mesh-scope.ts'
+import { replyAfterCountsPropagate } from '../mesh-scope.ts'
 
 /** A second MONITOR on the same connection gets no reply, as in Redis. */
 function monitor(call: Call): void {
@@ -16,7 +16,7 @@ function monitor(call: Call): void {
   node.monitors.add(session)
   const start = reply.mark()
   reply.ok()
-  replyWhenCounted(call, start)
+  replyAfterCountsPropagate(call, start)
 }
 
 export const monitorCommands: readonly Command[] = [

@@ -6,12 +6,12 @@ import { matchesName } from '../../config/glob.ts'
 import { readInteger, SYNTAX_ERROR } from '../arguments.ts'
 import type { Call } from '../call.ts'
 import { type Command, LOADING, NO_MANDATORY_KEYS, STALE } from '../command.ts'
-import type { CommandRow } from '../command-row.ts'
+import type { CommandSpec } from '../command-row.ts'
 import { commandTableOf } from '../command-table.ts'
 import { writeHelp } from '../help-lines.ts'
 import { writeCommandDocs } from './command-docs.ts'
-import { ACL_CATEGORIES, categoriesOf, writeCommandInfo, writeWords } from './command-info.ts'
-import { type KeySpec, keySpecsOf, usesOfKey } from './key-specs.ts'
+import { ACL_CATEGORIES, categoriesOf, writeCommandInfo, writeStatusSet } from './command-info.ts'
+import { type KeySpec, keySpecsOf, keyAccessFlags } from './key-specs.ts'
 
 const HELP: readonly string[] = [
   '(no subcommand)',
@@ -37,12 +37,12 @@ const HELP: readonly string[] = [
 function all(call: Call): void {
   const { reply } = call
   const table = commandTableOf(call)
-  reply.array(table.rows.length)
-  for (const row of table.rows) writeCommandInfo(reply, row)
+  reply.array(table.specs.length)
+  for (const command of table.specs) writeCommandInfo(reply, command)
 }
 
 function count(call: Call): void {
-  call.reply.integer(commandTableOf(call).rows.length)
+  call.reply.integer(commandTableOf(call).specs.length)
 }
 
 function info(call: Call): void {
@@ -54,25 +54,25 @@ function info(call: Call): void {
   }
   reply.array(args.count - 2)
   for (let i = 2; i < args.count; i++) {
-    const row = table.named(args.text(i))
-    if (row === undefined) reply.nil()
-    else writeCommandInfo(reply, row)
+    const command = table.named(args.text(i))
+    if (command === undefined) reply.nil()
+    else writeCommandInfo(reply, command)
   }
 }
 
 function docs(call: Call): void {
   const { args, reply } = call
   const table = commandTableOf(call)
-  const rows: CommandRow[] = []
-  if (args.count === 2) rows.push(...table.rows)
+  const commands: CommandSpec[] = []
+  if (args.count === 2) commands.push(...table.specs)
   for (let i = 2; i < args.count; i++) {
-    const row = table.named(args.text(i))
-    if (row !== undefined) rows.push(row)
+    const command = table.named(args.text(i))
+    if (command !== undefined) commands.push(command)
   }
-  reply.map(rows.length)
-  for (const row of rows) {
-    reply.bulkText(row.fullName)
-    writeCommandDocs(reply, row)
+  reply.map(commands.length)
+  for (const command of commands) {
+    reply.bulkText(command.fullName)
+    writeCommandDocs(reply, command)
   }
 }
 
@@ -97,31 +97,31 @@ function list(call: Call): void {
 }
 
 function allNames(call: Call): string[] {
-  return commandTableOf(call).byNumber.map((row) => row.fullName)
+  return commandTableOf(call).byNumber.map((command) => command.fullName)
 }
 
 function namesOfCategory(call: Call, category: string): string[] {
   if (!ACL_CATEGORIES.includes(category)) return []
   return commandTableOf(call)
-    .byNumber.filter((row) => categoriesOf(row).includes(category))
-    .map((row) => row.fullName)
+    .byNumber.filter((command) => categoriesOf(command).includes(category))
+    .map((command) => command.fullName)
 }
 
 function getKeys(call: Call): void {
-  const keys = inquire(call)
+  const keys = extractKeys(call)
   if (keys === undefined) return
   call.reply.array(keys.length)
   for (const key of keys) writeArgument(call, key.at + 2)
 }
 
 function getKeysAndFlags(call: Call): void {
-  const keys = inquire(call)
+  const keys = extractKeys(call)
   if (keys === undefined) return
   call.reply.array(keys.length)
   for (const key of keys) {
     call.reply.array(2)
     writeArgument(call, key.at + 2)
-    writeWords(call.reply, key.uses)
+    writeStatusSet(call.reply, key.uses)
   }
 }
 
@@ -134,21 +134,21 @@ function writeArgument(call: Call, i: number): void {
  * Returns the keys of the request that follows the subcommand name. Writes an error reply and returns undefined if it
  * is invalid.
  */
-function inquire(call: Call): UsedKey[] | undefined {
+function extractKeys(call: Call): UsedKey[] | undefined {
   const { args, reply } = call
   const inner = new Args()
   inner.bytes = args.bytes
   for (let i = 2; i < args.count; i++) inner.push(args.starts[i]!, args.ends[i]!)
-  const row = commandTableOf(call).rowOf(inner)
-  if (row === undefined) reply.error('ERR Invalid command specified')
-  else if (!hasKeys(row)) reply.error('ERR The command has no key arguments')
-  else if (!row.acceptsCount(inner.count)) {
+  const command = commandTableOf(call).specOf(inner)
+  if (command === undefined) reply.error('ERR Invalid command specified')
+  else if (!hasKeys(command)) reply.error('ERR The command has no key arguments')
+  else if (!command.acceptsCount(inner.count)) {
     reply.error('ERR Invalid number of arguments specified for command')
   } else {
     call.args = inner
-    const keys = keyPositions(call, row)
+    const keys = keyPositions(call, command)
     call.args = args
-    if ((row.flags & NO_MANDATORY_KEYS) !== 0) return keys ?? []
+    if ((command.flags & NO_MANDATORY_KEYS) !== 0) return keys ?? []
     if (keys !== undefined && keys.length > 0) return keys
     reply.error('ERR Invalid arguments specified for command')
   }
@@ -167,32 +167,32 @@ interface UsedKey {
 
 const NOT_A_KEY = 'not_key'
 
-function hasKeys(row: CommandRow): boolean {
-  return keySpecsOf(row).some((spec) => !spec.uses.includes(NOT_A_KEY))
+function hasKeys(command: CommandSpec): boolean {
+  return keySpecsOf(command).some((spec) => !spec.uses.includes(NOT_A_KEY))
 }
 
 /**
  * Returns the key arguments in `call.args` and their access flags, for COMMAND GETKEYS and GETKEYSANDFLAGS. The keys
  * need not exist. Returns undefined if the arguments are invalid.
  */
-function keyPositions(call: Call, row: CommandRow): UsedKey[] | undefined {
-  const specs = keySpecsOf(row)
+function keyPositions(call: Call, command: CommandSpec): UsedKey[] | undefined {
+  const specs = keySpecsOf(command)
   // The keywords of GEORADIUS and MIGRATE may be absent or collide with key names.
   if (specs.some(({ keyword = 'STREAMS', kind }) => kind === 'unknown' || keyword !== 'STREAMS'))
-    return foundByReading(call, row)
+    return keysFromFinder(call, command)
   const found: UsedKey[] = []
   for (const spec of specs) {
     const keys = keysOfSpec(call.args, spec)
     if (keys === undefined) return undefined
-    for (const at of keys) found.push({ at, uses: usesOfKey(row, call.args, found.length) })
+    for (const at of keys) found.push({ at, uses: keyAccessFlags(command, call.args, found.length) })
   }
   return found
 }
 
-function foundByReading(call: Call, row: CommandRow): UsedKey[] {
-  const numbers: number[] = []
-  row.findKeys?.(call, numbers)
-  return numbers.map((at, i) => ({ at, uses: usesOfKey(row, call.args, i) }))
+function keysFromFinder(call: Call, command: CommandSpec): UsedKey[] {
+  const positions: number[] = []
+  command.findKeys?.(call, positions)
+  return positions.map((at, i) => ({ at, uses: keyAccessFlags(command, call.args, i) }))
 }
 
 function keysOfSpec(args: Args, spec: KeySpec): number[] | undefined {

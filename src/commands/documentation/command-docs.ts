@@ -2,24 +2,24 @@
  * Writes a command's COMMAND DOCS entry (summary, version, complexity and arguments), as used by redis-cli.
  */
 import type { ReplyWriter } from '../../../resp/index.ts'
-import type { CommandRow } from '../command-row.ts'
+import type { CommandSpec } from '../command-row.ts'
 import { deprecationOf } from './command-tips.ts'
 import { keySpecsOf } from './key-specs.ts'
 
 /** Commands for tests and tools, not for applications: shown with the flag `syscmd`. */
 const SYSTEM_COMMANDS = new Set(['debug'])
 
-export function writeCommandDocs(reply: ReplyWriter, row: CommandRow): void {
-  const isContainer = row.subcommands.length !== 0
-  const args = isContainer ? [] : parseSyntax(row.syntax, row.fullName)
-  const deprecation = deprecationOf(row.fullName)
-  const isSystem = SYSTEM_COMMANDS.has(row.name)
+export function writeCommandDocs(reply: ReplyWriter, spec: CommandSpec): void {
+  const isContainer = spec.subcommands.length !== 0
+  const args = isContainer ? [] : parseSyntax(spec.syntax, spec.fullName)
+  const deprecation = deprecationOf(spec.fullName)
+  const isSystem = SYSTEM_COMMANDS.has(spec.name)
   const mark = reply.mark()
   let pairs = 4
-  writePair(reply, 'summary', row.summary)
-  writePair(reply, 'since', row.since)
-  writePair(reply, 'group', row.group)
-  writePair(reply, 'complexity', row.complexity)
+  writePair(reply, 'summary', spec.summary)
+  writePair(reply, 'since', spec.since)
+  writePair(reply, 'group', spec.group)
+  writePair(reply, 'complexity', spec.complexity)
   if (deprecation !== undefined || isSystem) {
     pairs++
     reply.bulkText('doc_flags')
@@ -34,13 +34,13 @@ export function writeCommandDocs(reply: ReplyWriter, row: CommandRow): void {
   if (args.length !== 0) {
     pairs++
     reply.bulkText('arguments')
-    writeArguments(reply, args, new KeyCount(keySpecsOf(row).length))
+    writeArguments(reply, args, new KeySpecAssigner(keySpecsOf(spec).length))
   }
   if (isContainer) {
     pairs++
     reply.bulkText('subcommands')
-    reply.map(row.subcommands.length)
-    for (const sub of row.subcommands) {
+    reply.map(spec.subcommands.length)
+    for (const sub of spec.subcommands) {
       reply.bulkText(sub.fullName)
       writeCommandDocs(reply, sub)
     }
@@ -49,7 +49,7 @@ export function writeCommandDocs(reply: ReplyWriter, row: CommandRow): void {
 }
 
 /** Assigns key specs to the key arguments in order; surplus arguments get the last spec. */
-class KeyCount {
+class KeySpecAssigner {
   readonly #specs: number
   #seen = 0
 
@@ -66,34 +66,34 @@ class KeyCount {
   }
 }
 
-function writeArguments(reply: ReplyWriter, args: readonly ArgumentDocs[], keys: KeyCount): void {
+function writeArguments(reply: ReplyWriter, args: readonly ArgumentDocs[], keys: KeySpecAssigner): void {
   reply.array(args.length)
-  for (const one of args) writeArgument(reply, one, keys)
+  for (const arg of args) writeArgument(reply, arg, keys)
 }
 
-function writeArgument(reply: ReplyWriter, one: ArgumentDocs, keys: KeyCount): void {
-  const isKey = one.type === 'key' && keys.hasKeys
+function writeArgument(reply: ReplyWriter, arg: ArgumentDocs, keys: KeySpecAssigner): void {
+  const isKey = arg.type === 'key' && keys.hasKeys
   const flags: string[] = []
-  if (one.isOptional) flags.push('optional')
-  if (one.isMultiple) flags.push('multiple')
-  if (one.isTokenMultiple) flags.push('multiple_token')
-  const extras = [isKey, one.token !== undefined, flags.length !== 0, one.parts.length !== 0]
-  reply.map(2 + extras.filter((isThere) => isThere).length)
-  writePair(reply, 'name', one.name)
-  writePair(reply, 'type', one.type === 'key' && !isKey ? 'string' : one.type)
+  if (arg.isOptional) flags.push('optional')
+  if (arg.isMultiple) flags.push('multiple')
+  if (arg.isTokenMultiple) flags.push('multiple_token')
+  const extras = [isKey, arg.token !== undefined, flags.length !== 0, arg.parts.length !== 0]
+  reply.map(2 + extras.filter((isPresent) => isPresent).length)
+  writePair(reply, 'name', arg.name)
+  writePair(reply, 'type', arg.type === 'key' && !isKey ? 'string' : arg.type)
   if (isKey) {
     reply.bulkText('key_spec_index')
     reply.integer(keys.next())
   }
-  if (one.token !== undefined) writePair(reply, 'token', one.token)
+  if (arg.token !== undefined) writePair(reply, 'token', arg.token)
   if (flags.length !== 0) {
     reply.bulkText('flags')
     reply.set(flags.length)
     for (const flag of flags) reply.status(flag)
   }
-  if (one.parts.length !== 0) {
+  if (arg.parts.length !== 0) {
     reply.bulkText('arguments')
-    writeArguments(reply, one.parts, keys)
+    writeArguments(reply, arg.parts, keys)
   }
 }
 
@@ -165,20 +165,20 @@ const DOUBLES = new Set(['score', 'weight', 'timeout'])
 const TIMES = new Set(['unix-time-seconds', 'unix-time-milliseconds'])
 
 /** Per-command overrides of argument types, keyed by `command argument`. */
-const EXCEPTIONS: ReadonlyMap<string, ArgumentType> = new Map([
-  ...exceptions('integer', 'increment', 'incrby hincrby zincrby bitfield'),
-  ...exceptions('double', 'increment', 'incrbyfloat hincrbyfloat'),
-  ...exceptions('integer', 'value', 'setbit bitfield'),
-  ...exceptions('double', 'min', 'zrangebyscore zrevrangebyscore zcount zremrangebyscore'),
-  ...exceptions('double', 'max', 'zrangebyscore zrevrangebyscore zcount zremrangebyscore'),
-  ...exceptions('string', 'start', 'zrange xrange xrevrange xpending xautoclaim'),
-  ...exceptions('string', 'end', 'xrange xrevrange xpending'),
-  ...exceptions('integer', 'min-idle-time', 'xpending'),
-  ...exceptions('string', 'stop', 'zrange'),
-  ...exceptions('integer', 'timeout', 'wait client|pause'),
+const TYPE_OVERRIDES: ReadonlyMap<string, ArgumentType> = new Map([
+  ...typeOverrides('integer', 'increment', 'incrby hincrby zincrby bitfield'),
+  ...typeOverrides('double', 'increment', 'incrbyfloat hincrbyfloat'),
+  ...typeOverrides('integer', 'value', 'setbit bitfield'),
+  ...typeOverrides('double', 'min', 'zrangebyscore zrevrangebyscore zcount zremrangebyscore'),
+  ...typeOverrides('double', 'max', 'zrangebyscore zrevrangebyscore zcount zremrangebyscore'),
+  ...typeOverrides('string', 'start', 'zrange xrange xrevrange xpending xautoclaim'),
+  ...typeOverrides('string', 'end', 'xrange xrevrange xpending'),
+  ...typeOverrides('integer', 'min-idle-time', 'xpending'),
+  ...typeOverrides('string', 'stop', 'zrange'),
+  ...typeOverrides('integer', 'timeout', 'wait client|pause'),
 ])
 
-function exceptions(type: ArgumentType, word: string, commands: string): [string, ArgumentType][] {
+function typeOverrides(type: ArgumentType, word: string, commands: string): [string, ArgumentType][] {
   return commands.split(' ').map((command) => [`${command} ${word}`, type])
 }
 
@@ -187,23 +187,23 @@ function exceptions(type: ArgumentType, word: string, commands: string): [string
  * COMMAND DOCS. Argument types are inferred from their names. `command` is the command's full name.
  */
 export function parseSyntax(syntax: string, command: string): ArgumentDocs[] {
-  const pieces = syntax.match(/\.\.\.|[[\]|]|[^\s[\]|]+/g) ?? []
-  return new SyntaxReader(pieces, syntax).sequence(false).map((one) => asIn(command, one))
+  const lexemes = syntax.match(/\.\.\.|[[\]|]|[^\s[\]|]+/g) ?? []
+  return new SyntaxReader(lexemes, syntax).sequence(false).map((arg) => applyTypeOverrides(command, arg))
 }
 
-function asIn(command: string, one: ArgumentDocs): ArgumentDocs {
-  const type = EXCEPTIONS.get(`${command} ${one.name}`)
-  if (type !== undefined) return { ...one, type }
-  return one.parts.length === 0 ? one : { ...one, parts: one.parts.map((part) => asIn(command, part)) }
+function applyTypeOverrides(command: string, arg: ArgumentDocs): ArgumentDocs {
+  const type = TYPE_OVERRIDES.get(`${command} ${arg.name}`)
+  if (type !== undefined) return { ...arg, type }
+  return arg.parts.length === 0 ? arg : { ...arg, parts: arg.parts.map((part) => applyTypeOverrides(command, part)) }
 }
 
 class SyntaxReader {
-  readonly #pieces: readonly string[]
+  readonly #lexemes: readonly string[]
   readonly #syntax: string
   #at = 0
 
-  constructor(pieces: readonly string[], syntax: string) {
-    this.#pieces = pieces
+  constructor(lexemes: readonly string[], syntax: string) {
+    this.#lexemes = lexemes
     this.#syntax = syntax
   }
 
@@ -211,13 +211,13 @@ class SyntaxReader {
   sequence(isBracketed: boolean): ArgumentDocs[] {
     const found: ArgumentDocs[] = []
     for (;;) {
-      const piece = this.#pieces[this.#at]
-      if (piece === undefined || piece === ']') {
-        if ((piece === ']') !== isBracketed) throw new Error(`brackets of '${this.#syntax}' do not match`)
+      const lexeme = this.#lexemes[this.#at]
+      if (lexeme === undefined || lexeme === ']') {
+        if ((lexeme === ']') !== isBracketed) throw new Error(`brackets of '${this.#syntax}' do not match`)
         this.#at++
         return found
       }
-      if (piece === '[') this.#bracket(found)
+      if (lexeme === '[') this.#bracket(found)
       else found.push(this.#alternatives(isBracketed))
     }
   }
@@ -228,12 +228,12 @@ class SyntaxReader {
    */
   #bracket(found: ArgumentDocs[]): void {
     const end = this.#closing(this.#at)
-    if (this.#pieces[end - 1] !== '...') {
+    if (this.#lexemes[end - 1] !== '...') {
       this.#at++
       found.push(optional(grouped(this.sequence(true))))
       return
     }
-    const repeated = this.#pieces.slice(this.#at + 1, end - 1)
+    const repeated = this.#lexemes.slice(this.#at + 1, end - 1)
     const isRepetition = this.#endsWith(repeated)
     this.#at++
     const inner = new SyntaxReader(repeated, this.#syntax).sequence(false)
@@ -243,25 +243,25 @@ class SyntaxReader {
       return
     }
     const before = found.splice(found.length - inner.length)
-    const one = grouped(before)
+    const arg = grouped(before)
     found.push({
-      ...one,
+      ...arg,
       isMultiple: true,
-      isTokenMultiple: one.token !== undefined && repeated[0] === one.token,
+      isTokenMultiple: arg.token !== undefined && repeated[0] === arg.token,
     })
   }
 
   /** True if the lexemes just before this bracket equal those repeated inside it. */
   #endsWith(repeated: readonly string[]): boolean {
     const start = this.#at - repeated.length
-    return start >= 0 && repeated.every((piece, i) => this.#pieces[start + i] === piece)
+    return start >= 0 && repeated.every((lexeme, i) => this.#lexemes[start + i] === lexeme)
   }
 
   #closing(from: number): number {
     let depth = 0
-    for (let at = from; at < this.#pieces.length; at++) {
-      if (this.#pieces[at] === '[') depth++
-      else if (this.#pieces[at] === ']' && --depth === 0) return at
+    for (let at = from; at < this.#lexemes.length; at++) {
+      if (this.#lexemes[at] === '[') depth++
+      else if (this.#lexemes[at] === ']' && --depth === 0) return at
     }
     throw new Error(`brackets of '${this.#syntax}' do not match`)
   }
@@ -269,40 +269,40 @@ class SyntaxReader {
   /** `a`, `TOKEN a b`, `A|B` or `TOKEN A|B`. */
   #alternatives(isBracketed: boolean): ArgumentDocs {
     const words = this.#words()
-    if (this.#pieces[this.#at] !== '|') return choice(words)
-    const isAlone = !isBracketed && words.length === 1
+    if (this.#lexemes[this.#at] !== '|') return choice(words)
+    const isSingleWord = !isBracketed && words.length === 1
     const hasToken = words.length > 1 && isToken(words[0]!) && isToken(words[1]!)
     const choices = [choice(hasToken ? words.slice(1) : words)]
-    while (this.#pieces[this.#at] === '|') {
+    while (this.#lexemes[this.#at] === '|') {
       this.#at++
-      choices.push(this.#alternative(isAlone))
+      choices.push(this.#alternative(isSingleWord))
     }
-    const name = choices.map((one) => one.name).join('-or-')
+    const name = choices.map((arg) => arg.name).join('-or-')
     return argument(name, 'oneof', hasToken ? words[0] : undefined, choices)
   }
 
   /** The alternative after a `|`: words, optional parts before them, or optional parts alone. */
-  #alternative(isAlone: boolean): ArgumentDocs {
+  #alternative(isSingleWord: boolean): ArgumentDocs {
     const parts: ArgumentDocs[] = []
-    while (this.#pieces[this.#at] === '[') this.#bracket(parts)
-    if (parts.length === 0 || isWord(this.#pieces[this.#at])) parts.push(choice(this.#words(isAlone)))
+    while (this.#lexemes[this.#at] === '[') this.#bracket(parts)
+    if (parts.length === 0 || isWord(this.#lexemes[this.#at])) parts.push(choice(this.#words(isSingleWord)))
     return grouped(parts)
   }
 
   /** A token with its values, or a single word, up to the next `|` or bracket. */
-  #words(isAlone = false): string[] {
-    const words = [this.#pieces[this.#at++]!]
-    if (isAlone || !isToken(words[0]!)) return words
-    if (this.#isChoiceAfterNext()) words.push(this.#pieces[this.#at++]!)
-    while (isValue(this.#pieces[this.#at])) words.push(this.#pieces[this.#at++]!)
+  #words(isSingleWord = false): string[] {
+    const words = [this.#lexemes[this.#at++]!]
+    if (isSingleWord || !isToken(words[0]!)) return words
+    if (this.#isChoiceAfterNext()) words.push(this.#lexemes[this.#at++]!)
+    while (isValue(this.#lexemes[this.#at])) words.push(this.#lexemes[this.#at++]!)
     return words
   }
 
   /** `TYPE NORMAL|MASTER`: true if a choice between tokens follows the token. */
   #isChoiceAfterNext(): boolean {
-    const next = this.#pieces[this.#at]
+    const next = this.#lexemes[this.#at]
     if (next === undefined || !isToken(next)) return false
-    return this.#pieces[this.#at + 1] === '|' || isValue(this.#pieces[this.#at + 1])
+    return this.#lexemes[this.#at + 1] === '|' || isValue(this.#lexemes[this.#at + 1])
   }
 }
 
@@ -347,18 +347,18 @@ function argument(
   return { name, type, token, isOptional: false, isMultiple: false, isTokenMultiple: false, parts }
 }
 
-function optional(one: ArgumentDocs): ArgumentDocs {
-  return { ...one, isOptional: true }
+function optional(arg: ArgumentDocs): ArgumentDocs {
+  return { ...arg, isOptional: true }
 }
 
-function isToken(piece: string): boolean {
-  return /^(?:[A-Z][A-Z0-9_-]*|[*$=~])$/.test(piece)
+function isToken(lexeme: string): boolean {
+  return /^(?:[A-Z][A-Z0-9_-]*|[*$=~])$/.test(lexeme)
 }
 
-function isWord(piece: string | undefined): boolean {
-  return piece !== undefined && piece !== '...' && !/^[[\]|]$/.test(piece)
+function isWord(lexeme: string | undefined): boolean {
+  return lexeme !== undefined && lexeme !== '...' && !/^[[\]|]$/.test(lexeme)
 }
 
-function isValue(piece: string | undefined): boolean {
-  return isWord(piece) && !isToken(piece!)
+function isValue(lexeme: string | undefined): boolean {
+  return isWord(lexeme) && !isToken(lexeme!)
 }

@@ -14,32 +14,32 @@ import {
   READONLY,
   WRITE,
 } from '../command.ts'
-import type { CommandRow } from '../command-row.ts'
+import type { CommandSpec } from '../command-row.ts'
 import { tipsOf } from './command-tips.ts'
 import { type KeySpec, keySpecsOf } from './key-specs.ts'
 
 const FIELDS = 10
 
-export function writeCommandInfo(reply: ReplyWriter, row: CommandRow): void {
+export function writeCommandInfo(reply: ReplyWriter, command: CommandSpec): void {
   reply.array(FIELDS)
-  reply.bulkText(row.fullName)
-  reply.integer(row.arity)
-  writeWords(reply, flagNames(row.flags))
-  reply.integer(row.keys.first)
-  reply.integer(row.keys.last)
-  reply.integer(row.keys.step)
-  writeWords(
+  reply.bulkText(command.fullName)
+  reply.integer(command.arity)
+  writeStatusSet(reply, flagNames(command.flags))
+  reply.integer(command.keys.first)
+  reply.integer(command.keys.last)
+  reply.integer(command.keys.step)
+  writeStatusSet(
     reply,
-    categoriesOf(row).map((category) => `@${category}`),
+    categoriesOf(command).map((category) => `@${category}`),
   )
-  const tips = tipsOf(row.fullName)
+  const tips = tipsOf(command.fullName)
   reply.set(tips.length)
   for (const tip of tips) reply.bulkText(tip)
-  const specs = keySpecsOf(row)
+  const specs = keySpecsOf(command)
   reply.set(specs.length)
   for (const spec of specs) writeKeySpec(reply, spec)
-  reply.set(row.subcommands.length)
-  for (const sub of row.subcommands) writeCommandInfo(reply, sub)
+  reply.set(command.subcommands.length)
+  for (const sub of command.subcommands) writeCommandInfo(reply, sub)
 }
 
 /** The flag names that Redis shows; it keeps MAY_REPLICATE internal. */
@@ -48,9 +48,9 @@ function flagNames(flags: number): string[] {
 }
 
 /** Writes a set of simple strings, the format used for flags and categories. */
-export function writeWords(reply: ReplyWriter, words: readonly string[]): void {
-  reply.set(words.length)
-  for (const word of words) reply.status(word)
+export function writeStatusSet(reply: ReplyWriter, names: readonly string[]): void {
+  reply.set(names.length)
+  for (const name of names) reply.status(name)
 }
 
 function writeKeySpec(reply: ReplyWriter, spec: KeySpec): void {
@@ -60,7 +60,7 @@ function writeKeySpec(reply: ReplyWriter, spec: KeySpec): void {
     reply.bulkText(spec.notes)
   }
   reply.bulkText('flags')
-  writeWords(reply, spec.uses)
+  writeStatusSet(reply, spec.uses)
   reply.bulkText('begin_search')
   if (spec.kind === 'unknown') writeStep(reply, 'unknown', [])
   else if (spec.keyword !== undefined)
@@ -128,7 +128,7 @@ export const ACL_CATEGORIES: readonly string[] = [
   'json',
 ]
 
-const OF_GROUP: Readonly<Partial<Record<Group, string>>> = {
+const CATEGORY_BY_GROUP: Readonly<Partial<Record<Group, string>>> = {
   string: 'string',
   list: 'list',
   set: 'set',
@@ -144,7 +144,7 @@ const OF_GROUP: Readonly<Partial<Record<Group, string>>> = {
   scripting: 'scripting',
 }
 
-const OF_FLAGS: readonly (readonly [flag: number, categories: readonly string[]])[] = [
+const CATEGORIES_BY_FLAG: readonly (readonly [flag: number, categories: readonly string[]])[] = [
   [WRITE, ['write']],
   [READONLY, ['read']],
   [ADMIN, ['admin', 'dangerous']],
@@ -156,16 +156,16 @@ const OF_FLAGS: readonly (readonly [flag: number, categories: readonly string[]]
  * Derives a command's ACL categories as Redis does, from its flags, group and declared categories. A container without
  * its own handler gets no category from its group.
  */
-export function categoriesOf(row: CommandRow): string[] {
-  const found = new Set(row.categories)
-  const ofGroup = OF_GROUP[row.group]
-  const hasHandler = row.run !== undefined || row.serve !== undefined
-  if (ofGroup !== undefined && hasHandler) found.add(ofGroup)
-  for (const [flag, categories] of OF_FLAGS) {
-    if ((row.flags & flag) !== 0) for (const category of categories) found.add(category)
+export function categoriesOf(command: CommandSpec): string[] {
+  const found = new Set(command.categories)
+  const groupCategory = CATEGORY_BY_GROUP[command.group]
+  const hasHandler = command.run !== undefined || command.serve !== undefined
+  if (groupCategory !== undefined && hasHandler) found.add(groupCategory)
+  for (const [flag, categories] of CATEGORIES_BY_FLAG) {
+    if ((command.flags & flag) !== 0) for (const category of categories) found.add(category)
   }
   // +@read alone must not grant permission to run scripts.
-  if (row.group === 'scripting') found.delete('read')
-  found.add((row.flags & FAST) === 0 ? 'slow' : 'fast')
+  if (command.group === 'scripting') found.delete('read')
+  found.add((command.flags & FAST) === 0 ? 'slow' : 'fast')
   return ACL_CATEGORIES.filter((category) => found.has(category))
 }

@@ -1,7 +1,7 @@
 /**
  * The Redis command tips that COMMAND reports to clients and proxies, and the replacements for deprecated commands.
  */
-const LINES: readonly (readonly [tip: string, names: string])[] = [
+const COMMANDS_BY_TIP: readonly (readonly [tip: string, names: string])[] = [
   [
     'nondeterministic_output',
     'dump migrate client|info client|list cluster|bumpepoch cluster|count-failure-reports cluster|info cluster|links cluster|nodes cluster|replicas cluster|shards ' +
@@ -76,7 +76,7 @@ const DEPRECATED: Readonly<Record<string, Deprecation>> = {
 }
 
 const TIPS = new Map<string, string[]>()
-for (const [tip, names] of LINES) {
+for (const [tip, names] of COMMANDS_BY_TIP) {
   for (const name of names.split(' ')) TIPS.set(name, [...(TIPS.get(name) ?? []), tip])
 }
 

@@ -14,7 +14,7 @@
  */
 import type { Args } from '../../../resp/index.ts'
 import { READONLY } from '../command.ts'
-import type { CommandRow } from '../command-row.ts'
+import type { CommandSpec } from '../command-row.ts'
 
 export interface KeySpec {
   readonly kind: 'range' | 'counted' | 'unknown'
@@ -29,7 +29,7 @@ export interface KeySpec {
   readonly notes: string | undefined
 }
 
-const LINES: readonly (readonly [specs: string, names: string])[] = [
+const KEY_SPEC_TABLE: readonly (readonly [specs: string, names: string])[] = [
   ['1 RW insert', 'append hsetnx linsert lpush lpushx rpush rpushx sadd'],
   [
     '1 RO access',
@@ -125,7 +125,7 @@ const NOTES: Readonly<Record<string, readonly (string | undefined)[]>> = {
 }
 
 const SPECS = new Map<string, readonly KeySpec[]>()
-for (const [line, names] of LINES) {
+for (const [line, names] of KEY_SPEC_TABLE) {
   for (const name of names.split(' ')) {
     SPECS.set(
       name,
@@ -134,31 +134,31 @@ for (const [line, names] of LINES) {
   }
 }
 
-export function keySpecsOf(row: CommandRow): readonly KeySpec[] {
-  const known = SPECS.get(row.fullName)
+export function keySpecsOf(command: CommandSpec): readonly KeySpec[] {
+  const known = SPECS.get(command.fullName)
   if (known !== undefined) return known
-  const uses = (row.flags & READONLY) === 0 ? ['RW', 'access', 'update'] : ['RO', 'access']
-  const { first, last, step } = row.keys
+  const uses = (command.flags & READONLY) === 0 ? ['RW', 'access', 'update'] : ['RO', 'access']
+  const { first, last, step } = command.keys
   if (first !== 0) {
     const span = last < 0 ? last : last - first
     return [{ kind: 'range', index: first, last: span, step, uses, notes: undefined }]
   }
-  if (row.findKeys === undefined) return []
+  if (command.findKeys === undefined) return []
   return [{ kind: 'unknown', index: 0, last: 0, step: 1, uses, notes: undefined }]
 }
 
 /** Returns the access flags of the request's i-th key. The first key uses the first spec; all others use the last. */
-export function usesOfKey(row: CommandRow, args: Args, i: number): readonly string[] {
-  const { uses } = keySpecsOf(row).at(i === 0 ? 0 : -1)!
-  return uses.includes('variable_flags') ? usesInCall(args, row) : uses
+export function keyAccessFlags(command: CommandSpec, args: Args, i: number): readonly string[] {
+  const { uses } = keySpecsOf(command).at(i === 0 ? 0 : -1)!
+  return uses.includes('variable_flags') ? resolveVariableFlags(args, command) : uses
 }
 
 /** SET also reads if GET is given. BITFIELD writes only with SET or INCRBY. */
-function usesInCall(args: Args, row: CommandRow): readonly string[] {
-  let reads = row.name === 'bitfield'
-  let writes = row.name === 'set'
-  for (let at = row.name === 'set' ? 3 : 2; at < args.count; at++) {
-    if (row.name === 'set') reads ||= args.is(at, 'GET')
+function resolveVariableFlags(args: Args, command: CommandSpec): readonly string[] {
+  let reads = command.name === 'bitfield'
+  let writes = command.name === 'set'
+  for (let at = command.name === 'set' ? 3 : 2; at < args.count; at++) {
+    if (command.name === 'set') reads ||= args.is(at, 'GET')
     else writes ||= args.is(at, 'SET') || args.is(at, 'INCRBY')
   }
   if (!writes) return ['RO', 'access']
@@ -166,9 +166,9 @@ function usesInCall(args: Args, row: CommandRow): readonly string[] {
 }
 
 function readSpec(text: string, notes: string | undefined): KeySpec {
-  const [place, ...uses] = text.split(' ')
-  if (place === '?') return { kind: 'unknown', index: 0, last: 0, step: 1, uses, notes }
-  const [from, keyword] = place!.split('>')
+  const [position, ...uses] = text.split(' ')
+  if (position === '?') return { kind: 'unknown', index: 0, last: 0, step: 1, uses, notes }
+  const [from, keyword] = position!.split('>')
   if (keyword !== undefined)
     return {
       kind: 'range',
@@ -179,7 +179,7 @@ function readSpec(text: string, notes: string | undefined): KeySpec {
       uses,
       notes,
     }
-  const parts = /^(\d+)(#)?(?:\.\.(-?\d+))?(?:\/(\d+))?$/.exec(place!)
+  const parts = /^(\d+)(#)?(?:\.\.(-?\d+))?(?:\/(\d+))?$/.exec(position!)
   if (parts === null) throw new Error(`invalid key spec '${text}'`)
   const [, index, counted, last, step] = parts
   const kind = counted === undefined ? 'range' : 'counted'

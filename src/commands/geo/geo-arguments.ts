@@ -5,13 +5,13 @@ import { decimalWidth, type ReplyWriter, writeDecimal } from '../../../resp/inde
 import { findMember, scoreOf } from '../../store/sorted-sets/sorted-set.ts'
 import { NOT_A_FLOAT } from '../arguments.ts'
 import type { Call } from '../call.ts'
-import { LATITUDE_MAX, LONGITUDE_MAX, type Place } from './geohash.ts'
+import { LATITUDE_MAX, LONGITUDE_MAX, type GeoPoint } from './geohash.ts'
 
 const digits = Buffer.alloc(32)
 const POINT = 46
 
 /** Parses a longitude and latitude starting at argument i. Writes an error reply and returns false if invalid. */
-export function readPlace(call: Call, i: number, into: Place): boolean {
+export function readPoint(call: Call, i: number, into: GeoPoint): boolean {
   const longitude = call.float(i)
   const latitude = call.float(i + 1)
   into.longitude = longitude
@@ -20,14 +20,14 @@ export function readPlace(call: Call, i: number, into: Place): boolean {
   const isNumber = longitude === longitude && latitude === latitude
   call.reply.error(
     isNumber
-      ? `ERR invalid longitude,latitude pair ${sixPlaces(longitude)},${sixPlaces(latitude)}`
+      ? `ERR invalid longitude,latitude pair ${formatFixed6(longitude)},${formatFixed6(latitude)}`
       : NOT_A_FLOAT,
   )
   return false
 }
 
 /** Equivalent to printf's %f. */
-function sixPlaces(value: number): string {
+function formatFixed6(value: number): string {
   if (!Number.isFinite(value)) return value < 0 ? '-inf' : 'inf'
   return Math.abs(value) >= 1e21
     ? `${BigInt(value)}.000000`
@@ -35,7 +35,7 @@ function sixPlaces(value: number): string {
 }
 
 /** Looks up the position of the member at argument i. Returns false if the member or the key (`ref` 0) does not exist. */
-export function findPlace({ args, space }: Call, ref: number, i: number, into: Place): boolean {
+export function findPoint({ args, space }: Call, ref: number, i: number, into: GeoPoint): boolean {
   const element = ref === 0 ? 0 : findMember(space, ref, args.bytes, args.starts[i]!, args.ends[i]!)
   if (element !== 0) into.setScore(scoreOf(space, ref, element))
   return element !== 0
@@ -51,7 +51,7 @@ export function readUnit({ args, reply }: Call, i: number): number {
   return 0
 }
 
-export function writePlace(reply: ReplyWriter, { latitude, longitude }: Place): void {
+export function writePoint(reply: ReplyWriter, { latitude, longitude }: GeoPoint): void {
   reply.array(2)
   reply.doubleText(longitude.toFixed(17).replace(/\.?0+$/, ''))
   reply.doubleText(latitude.toFixed(17).replace(/\.?0+$/, ''))

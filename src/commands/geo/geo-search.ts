@@ -12,8 +12,8 @@ import { NOT_AN_INTEGER, SYNTAX_ERROR } from '../arguments.ts'
 import { type Call, refuse, WRONG_TYPE_REF } from '../call.ts'
 import { type Command, DENYOOM, FIRST_KEY, MOVABLE_KEYS, READONLY, TWO_KEYS, WRITE } from '../command.ts'
 import { storeSortedSet } from '../sorted-sets/sorted-set-store.ts'
-import { findPlace, readPlace, readUnit, writeDistance, writePlace } from './geo-arguments.ts'
-import { Area, Place } from './geohash.ts'
+import { findPoint, readPoint, readUnit, writeDistance, writePoint } from './geo-arguments.ts'
+import { Area, GeoPoint } from './geohash.ts'
 
 /** How a command specifies its search area: with options, or with positional arguments after the key. */
 type Form = 'search' | 'search-store' | 'coordinates' | 'member'
@@ -31,7 +31,7 @@ const BY_RADIUS = 128
 const BY_BOX = 256
 const NO_MEMBER = 'ERR could not decode requested zset member'
 /** Result arrays longer than this are released instead of reused. */
-const KEPT_MAX = 4096
+const RETAINED_RESULTS_MAX = 4096
 
 /**
  * Parsed options of the current request. `order` is 1 for nearest first, -1 for farthest first. `count` and `storeAt`
@@ -39,7 +39,7 @@ const KEPT_MAX = 4096
  */
 const request = { options: 0, order: 0, count: 0, storeAt: 0, unit: 1 }
 const area = new Area()
-const place = new Place()
+const point = new GeoPoint()
 const cut = new Cut()
 const walk = reusable(new SortedSetWalk())
 
@@ -57,9 +57,9 @@ function search(call: Call, form: Form, mayStore: boolean): void {
   for (let i = 0; i < foundCount; i++) order[i] = i
   if (request.order !== 0) order.sort(byDistance)
   const count = Math.min(foundCount, request.count || foundCount)
-  if (request.storeAt === 0) replyPlaces(call, ref, count)
-  else storePlaces(call, ref, count, form === 'search-store' ? 'geosearchstore' : 'georadiusstore')
-  if (ranks.length > KEPT_MAX) [ranks, distances, order] = [[], [], []]
+  if (request.storeAt === 0) replyResults(call, ref, count)
+  else storeResults(call, ref, count, form === 'search-store' ? 'geosearchstore' : 'georadiusstore')
+  if (ranks.length > RETAINED_RESULTS_MAX) [ranks, distances, order] = [[], [], []]
 }
 
 function collect({ space }: Call, ref: number): number {
@@ -73,7 +73,7 @@ function collect({ space }: Call, ref: number): number {
     let rank = countBelow(space, ref, cut)
     walk.open(space, ref, rank, length - rank, false)
     for (; count < countMax && walk.nextScore() && walk.score < end; rank++) {
-      const distance = area.distanceIfInside(place.setScore(walk.score))
+      const distance = area.distanceIfInside(point.setScore(walk.score))
       if (distance < 0) continue
       ranks[count] = rank
       distances[count++] = distance
@@ -89,7 +89,7 @@ function openResult({ space }: Call, ref: number, nth: number): number {
   return distances[order[nth]!]! / request.unit
 }
 
-function replyPlaces(call: Call, ref: number, count: number): void {
+function replyResults(call: Call, ref: number, count: number): void {
   const { reply } = call
   const { options } = request
   const extraCount = (options & 1) + ((options >>> 1) & 1) + ((options >>> 2) & 1)
@@ -100,11 +100,11 @@ function replyPlaces(call: Call, ref: number, count: number): void {
     reply.bulk(walk.buffer, walk.start, walk.end)
     if ((options & WITH_DISTANCE) !== 0) writeDistance(reply, distance)
     if ((options & WITH_HASH) !== 0) reply.integerBig(BigInt(Math.floor(walk.score)))
-    if ((options & WITH_COORDINATES) !== 0) writePlace(reply, place.setScore(walk.score))
+    if ((options & WITH_COORDINATES) !== 0) writePoint(reply, point.setScore(walk.score))
   }
 }
 
-function storePlaces(call: Call, ref: number, count: number, event: string): void {
+function storeResults(call: Call, ref: number, count: number, event: string): void {
   const result = new LargeSortedSet(call.space)
   for (let nth = 0; nth < count; nth++) {
     const distance = openResult(call, ref, nth)
@@ -126,13 +126,13 @@ function readRequest(call: Call, ref: number, form: Form, mayStore: boolean): bo
   const isSearch = form === 'search' || form === 'search-store'
   request.options = request.order = request.count = 0
   request.storeAt = form === 'search-store' ? 1 : 0
-  if (form === 'coordinates' && !(readPlace(call, 2, area.centre) && readRadius(call, 4))) return false
+  if (form === 'coordinates' && !(readPoint(call, 2, area.center) && readRadius(call, 4))) return false
   if (form === 'member' && ref !== 0 && !(readMember(call, ref, 2) && readRadius(call, 3))) return false
   for (let i = OPTIONS_AT[form]; i < call.args.count; ) {
-    const taken =
+    const consumed =
       readOption(call, i) || (isSearch ? readArea(call, ref, i, mayStore) : readStore(call.args, i, mayStore))
-    if (taken <= 0) return taken === 0 && refuse(call, SYNTAX_ERROR)
-    i += taken
+    if (consumed <= 0) return consumed === 0 && refuse(call, SYNTAX_ERROR)
+    i += consumed
   }
   const { options } = request
   if (request.storeAt !== 0 && (options & WITH_ANYTHING) !== 0) {
@@ -173,38 +173,38 @@ function readOption(call: Call, i: number): number {
 }
 
 function readStore(args: Args, i: number, mayStore: boolean): number {
-  if (!mayStore || !namesDestination(args, i)) return 0
+  if (!mayStore || !isStoreOption(args, i)) return 0
   request.storeAt = i + 1
   request.options = (request.options & ~STORES_DISTANCE) | (args.is(i, 'STOREDIST') ? STORES_DISTANCE : 0)
   return 2
 }
 
 function readArea(call: Call, ref: number, i: number, mayStore: boolean): number {
-  if (mayStore && takes(call.args, i, 'STOREDIST', 0, STORES_DISTANCE, 0)) return 1
-  if (takes(call.args, i, 'FROMMEMBER', 1, FROM_MEMBER, FROM_COORDINATES))
+  if (mayStore && acceptOption(call.args, i, 'STOREDIST', 0, STORES_DISTANCE, 0)) return 1
+  if (acceptOption(call.args, i, 'FROMMEMBER', 1, FROM_MEMBER, FROM_COORDINATES))
     return ref === 0 || readMember(call, ref, i + 1) ? 2 : -1
-  if (takes(call.args, i, 'FROMLONLAT', 2, FROM_COORDINATES, FROM_MEMBER))
-    return readPlace(call, i + 1, area.centre) ? 3 : -1
-  if (takes(call.args, i, 'BYRADIUS', 2, BY_RADIUS, BY_BOX)) return readRadius(call, i + 1) ? 3 : -1
-  if (takes(call.args, i, 'BYBOX', 3, BY_BOX, BY_RADIUS)) return readBox(call, i + 1) ? 4 : -1
+  if (acceptOption(call.args, i, 'FROMLONLAT', 2, FROM_COORDINATES, FROM_MEMBER))
+    return readPoint(call, i + 1, area.center) ? 3 : -1
+  if (acceptOption(call.args, i, 'BYRADIUS', 2, BY_RADIUS, BY_BOX)) return readRadius(call, i + 1) ? 3 : -1
+  if (acceptOption(call.args, i, 'BYBOX', 3, BY_BOX, BY_RADIUS)) return readBox(call, i + 1) ? 4 : -1
   return 0
 }
 
-function takes(
+function acceptOption(
   args: Args,
   i: number,
-  word: string,
+  token: string,
   valueCount: number,
   option: number,
   conflict: number,
 ): boolean {
-  const isTaken = args.is(i, word) && i + valueCount < args.count && (request.options & conflict) === 0
-  if (isTaken) request.options |= option
-  return isTaken
+  const isAccepted = args.is(i, token) && i + valueCount < args.count && (request.options & conflict) === 0
+  if (isAccepted) request.options |= option
+  return isAccepted
 }
 
 function readMember(call: Call, ref: number, i: number): boolean {
-  return findPlace(call, ref, i, area.centre) || refuse(call, NO_MEMBER)
+  return findPoint(call, ref, i, area.center) || refuse(call, NO_MEMBER)
 }
 
 function readRadius(call: Call, i: number): boolean {
@@ -230,14 +230,14 @@ function readBox(call: Call, i: number): boolean {
   return request.unit !== 0
 }
 
-function namesDestination(args: Args, i: number): boolean {
+function isStoreOption(args: Args, i: number): boolean {
   return i + 1 < args.count && (args.is(i, 'STORE') || args.is(i, 'STOREDIST'))
 }
 
 /** Returns the index of the GEORADIUS destination key, or 0 if there is none. The last STORE or STOREDIST wins. */
 function destinationOf(args: Args): number {
   let at = 0
-  for (let i = OPTIONS_AT.member; i < args.count; i++) if (namesDestination(args, i)) at = ++i
+  for (let i = OPTIONS_AT.member; i < args.count; i++) if (isStoreOption(args, i)) at = ++i
   return at
 }
 
@@ -251,12 +251,12 @@ const COMMON = {
   complexity: 'O(N+log(M)) for N members around the area, and M in the set',
 } as const
 
-function radiusCommands(name: string, form: Form, centre: string): Command[] {
-  const row = { ...COMMON, arity: -OPTIONS_AT[form], syntax: `key ${centre} radius ${UNIT} ${WITH} ${ORDER}` }
+function radiusCommands(name: string, form: Form, center: string): Command[] {
+  const spec = { ...COMMON, arity: -OPTIONS_AT[form], syntax: `key ${center} radius ${UNIT} ${WITH} ${ORDER}` }
   const around = `the members within a radius of ${form === 'member' ? 'a member' : 'a point'}`
   return [
     {
-      ...row,
+      ...spec,
       name: `${name}_ro`,
       flags: READONLY,
       run: (call) => search(call, form, false),
@@ -264,18 +264,18 @@ function radiusCommands(name: string, form: Form, centre: string): Command[] {
       summary: `Returns ${around}`,
     },
     {
-      ...row,
+      ...spec,
       name,
       flags: WRITE | DENYOOM | MOVABLE_KEYS,
       findKeys: ({ args }, into) =>
         void (destinationOf(args) === 0 ? into.push(1) : into.push(1, destinationOf(args))),
       effect: 'declared',
       onlyReads: (args) => destinationOf(args) === 0,
-      spread: 'to-last',
+      crossNode: 'to-last',
       run: (call) => search(call, form, true),
       since: '3.2.0',
       summary: `Returns or stores ${around}`,
-      syntax: `${row.syntax} [STORE key|STOREDIST key]`,
+      syntax: `${spec.syntax} [STORE key|STOREDIST key]`,
     },
   ]
 }
@@ -298,7 +298,7 @@ export const geoSearchCommands: readonly Command[] = [
     flags: WRITE | DENYOOM,
     keys: TWO_KEYS,
     effect: 'declared',
-    spread: 'to-first',
+    crossNode: 'to-first',
     run: (call) => search(call, 'search-store', true),
     since: '6.2.0',
     summary: 'Stores the members in a circle or box',

@@ -5,13 +5,13 @@ import { TYPE_SORTED_SET } from '../../store/entry.ts'
 import { SYNTAX_ERROR } from '../arguments.ts'
 import { type Call, WRONG_TYPE_REF } from '../call.ts'
 import { type Command, DENYOOM, FIRST_KEY, READONLY, WRITE } from '../command.ts'
-import { addMembers, CHANGED, NX, optionAt, roomForScores, XX } from '../sorted-sets/sorted-sets.ts'
-import { findPlace, readPlace, readUnit, writeDistance, writePlace } from './geo-arguments.ts'
+import { addMembers, CHANGED, NX, optionAt, reserveScores, XX } from '../sorted-sets/sorted-sets.ts'
+import { findPoint, readPoint, readUnit, writeDistance, writePoint } from './geo-arguments.ts'
 import { geoSearchCommands } from './geo-search.ts'
-import { Place } from './geohash.ts'
+import { GeoPoint } from './geohash.ts'
 
-const place = new Place()
-const other = new Place()
+const point = new GeoPoint()
+const other = new GeoPoint()
 
 function geoadd(call: Call): void {
   const { args } = call
@@ -22,10 +22,10 @@ function geoadd(call: Call): void {
   const count = (args.count - first) / 3
   if (count === 0 || !Number.isInteger(count) || (options & (NX | XX)) === (NX | XX))
     return call.reply.error(SYNTAX_ERROR)
-  const scores = roomForScores(count)
+  const scores = reserveScores(count)
   for (let nth = 0; nth < count; nth++) {
-    if (!readPlace(call, first + 3 * nth, place)) return
-    scores[nth] = place.score
+    if (!readPoint(call, first + 3 * nth, point)) return
+    scores[nth] = point.score
   }
   addMembers(call, options, first + 2, 3)
 }
@@ -36,7 +36,7 @@ function geopos(call: Call): void {
   if (ref === WRONG_TYPE_REF) return
   reply.array(args.count - 2)
   for (let i = 2; i < args.count; i++) {
-    if (findPlace(call, ref, i, place)) writePlace(reply, place)
+    if (findPoint(call, ref, i, point)) writePoint(reply, point)
     else reply.nilArray()
   }
 }
@@ -47,7 +47,7 @@ function geohash(call: Call): void {
   if (ref === WRONG_TYPE_REF) return
   reply.array(args.count - 2)
   for (let i = 2; i < args.count; i++) {
-    if (findPlace(call, ref, i, place)) reply.bulkText(place.text)
+    if (findPoint(call, ref, i, point)) reply.bulkText(point.text)
     else reply.nil()
   }
 }
@@ -59,8 +59,8 @@ function geodist(call: Call): void {
   if (unit === 0) return
   const ref = call.findTyped(1, TYPE_SORTED_SET)
   if (ref === WRONG_TYPE_REF) return
-  if (!findPlace(call, ref, 2, place) || !findPlace(call, ref, 3, other)) return reply.nil()
-  writeDistance(reply, place.distanceTo(other.longitude, other.latitude) / unit)
+  if (!findPoint(call, ref, 2, point) || !findPoint(call, ref, 3, other)) return reply.nil()
+  writeDistance(reply, point.distanceTo(other.longitude, other.latitude) / unit)
 }
 
 const COMMON = { group: 'geo', keys: FIRST_KEY, since: '3.2.0', complexity: 'O(1) for each member' } as const

@@ -12,7 +12,7 @@ const MERCATOR_MAX_M = 20037726.37
 const RADIANS = Math.PI / 180
 const ALPHABET = '0123456789bcdefghjkmnpqrstuvwxyz'
 
-export class Place {
+export class GeoPoint {
   longitude = 0
   latitude = 0
 
@@ -30,8 +30,8 @@ export class Place {
     const bits = score >= 2 ** 64 ? 0 : Math.max(Math.trunc(score), -(2 ** 63))
     const high = Math.floor(bits / 2 ** 32)
     const low = bits - high * 2 ** 32
-    this.latitude = centreOf(evenBits(high) * 65536 + evenBits(low), LATITUDE_MAX)
-    this.longitude = centreOf(evenBits(high >>> 1) * 65536 + evenBits(low >>> 1), LONGITUDE_MAX)
+    this.latitude = centerOf(evenBits(high) * 65536 + evenBits(low), LATITUDE_MAX)
+    this.longitude = centerOf(evenBits(high >>> 1) * 65536 + evenBits(low >>> 1), LONGITUDE_MAX)
     return this
   }
 
@@ -63,7 +63,7 @@ const COLUMNS = [0, 0, 0, 1, -1, 1, -1, 1, -1]
 
 /** A circle or box around a point. */
 export class Area {
-  readonly centre = new Place()
+  readonly center = new GeoPoint()
   isBox = false
   /** In meters. For a circle, both equal the radius. */
   halfWidth = 0
@@ -74,28 +74,28 @@ export class Area {
   cellSize = 0
 
   /** Returns the point's distance from the center, or -1 if it is outside the area. */
-  distanceIfInside(place: Place): number {
-    const { centre, halfHeight, halfWidth, isBox } = this
+  distanceIfInside(point: GeoPoint): number {
+    const { center, halfHeight, halfWidth, isBox } = this
     if (
-      EARTH_RADIUS_M * Math.abs(centre.latitude * RADIANS - place.latitude * RADIANS) >
+      EARTH_RADIUS_M * Math.abs(center.latitude * RADIANS - point.latitude * RADIANS) >
       halfHeight + (isBox ? 0 : 1)
     )
       return -1
-    if (isBox && place.distanceTo(centre.longitude, place.latitude) > halfWidth) return -1
-    const distance = centre.distanceTo(place.longitude, place.latitude)
+    if (isBox && point.distanceTo(center.longitude, point.latitude) > halfWidth) return -1
+    const distance = center.distanceTo(point.longitude, point.latitude)
     return !isBox && distance > halfWidth ? -1 : distance
   }
 
   /** Selects the cells that cover the area: the center cell and any neighbors that the area overlaps. */
   cover(): void {
-    const { latitude, longitude } = this.centre
-    const latitudeReach = this.halfHeight / EARTH_RADIUS_M / RADIANS
-    const poleward = latitude < 0 ? latitude - latitudeReach : latitude + latitudeReach
-    const longitudeReach = this.halfWidth / EARTH_RADIUS_M / Math.cos(poleward * RADIANS) / RADIANS
+    const { latitude, longitude } = this.center
+    const latitudeExtent = this.halfHeight / EARTH_RADIUS_M / RADIANS
+    const poleward = latitude < 0 ? latitude - latitudeExtent : latitude + latitudeExtent
+    const longitudeExtent = this.halfWidth / EARTH_RADIUS_M / Math.cos(poleward * RADIANS) / RADIANS
     let step = this.#estimateStep()
     const isTooFine =
-      overhangs(latitude, latitudeReach, LATITUDE_MAX, step) ||
-      overhangs(longitude, longitudeReach, LONGITUDE_MAX, step)
+      exceedsNeighbors(latitude, latitudeExtent, LATITUDE_MAX, step) ||
+      exceedsNeighbors(longitude, longitudeExtent, LONGITUDE_MAX, step)
     if (isTooFine && step > 1) step--
     const row = indexOf(latitude, LATITUDE_MAX, step)
     const column = indexOf(longitude, LONGITUDE_MAX, step)
@@ -105,10 +105,10 @@ export class Area {
       const up = ROWS[i]!
       const right = COLUMNS[i]!
       const isNeeded =
-        reaches(latitude + up * latitudeReach, row, up, LATITUDE_MAX, step) &&
-        reaches(longitude + right * longitudeReach, column, right, LONGITUDE_MAX, step)
+        overlapsNeighbor(latitude + up * latitudeExtent, row, up, LATITUDE_MAX, step) &&
+        overlapsNeighbor(longitude + right * longitudeExtent, column, right, LONGITUDE_MAX, step)
       if (!isNeeded) continue
-      const first = scoreOfCell(beside(row, up, step), beside(column, right, step)) * this.cellSize
+      const first = scoreOfCell(neighborIndex(row, up, step), neighborIndex(column, right, step)) * this.cellSize
       // On a 2x2 grid, some neighbors wrap around to the same cell.
       if (this.cellCount === 0 || this.cells.lastIndexOf(first, this.cellCount - 1) === -1)
         this.cells[this.cellCount++] = first
@@ -117,12 +117,12 @@ export class Area {
 
   #estimateStep(): number {
     const { halfHeight, halfWidth } = this
-    let reach = this.isBox ? Math.sqrt(halfWidth * halfWidth + halfHeight * halfHeight) : halfWidth
-    if (reach === 0) return STEP_MAX
+    let extent = this.isBox ? Math.sqrt(halfWidth * halfWidth + halfHeight * halfHeight) : halfWidth
+    if (extent === 0) return STEP_MAX
     let step = -1
-    for (; reach < MERCATOR_MAX_M; reach *= 2) step++
+    for (; extent < MERCATOR_MAX_M; extent *= 2) step++
     // Cells are narrower near the poles.
-    const latitude = Math.abs(this.centre.latitude)
+    const latitude = Math.abs(this.center.latitude)
     return Math.max(1, Math.min(STEP_MAX, step - (latitude > 80 ? 2 : latitude > 66 ? 1 : 0)))
   }
 }
@@ -136,26 +136,26 @@ function edgeOf(index: number, max: number, step: number): number {
   return -max + (index / (1 << step)) * (2 * max)
 }
 
-function centreOf(index: number, max: number): number {
+function centerOf(index: number, max: number): number {
   return Math.min(max, (edgeOf(index, max, STEP_MAX) + edgeOf(index + 1, max, STEP_MAX)) / 2)
 }
 
 /** The grid wraps around at its edges. */
-function beside(index: number, by: number, step: number): number {
-  return by === 0 ? index : (index + by) & ((1 << step) - 1)
+function neighborIndex(index: number, offset: number, step: number): number {
+  return offset === 0 ? index : (index + offset) & ((1 << step) - 1)
 }
 
 /** True if the extent goes beyond the neighboring rows or columns. */
-function overhangs(degrees: number, reach: number, max: number, step: number): boolean {
+function exceedsNeighbors(degrees: number, extent: number, max: number, step: number): boolean {
   const index = indexOf(degrees, max, step)
   return (
-    edgeOf(beside(index, 1, step) + 1, max, step) < degrees + reach ||
-    edgeOf(beside(index, -1, step), max, step) > degrees - reach
+    edgeOf(neighborIndex(index, 1, step) + 1, max, step) < degrees + extent ||
+    edgeOf(neighborIndex(index, -1, step), max, step) > degrees - extent
   )
 }
 
 /** False if the bound on this side falls within the center row or column. */
-function reaches(bound: number, index: number, side: number, max: number, step: number): boolean {
+function overlapsNeighbor(bound: number, index: number, side: number, max: number, step: number): boolean {
   if (side === 0 || step < 2) return true
   return !(side < 0 ? edgeOf(index, max, step) < bound : edgeOf(index + 1, max, step) > bound)
 }

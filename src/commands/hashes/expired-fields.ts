@@ -15,23 +15,23 @@ import { EVENT_EXPIRED } from '../../config/keyspace-events.ts'
 import { largeTableOf } from '../../store/collections/large-table.ts'
 import { firstFieldExpiry, hasFieldExpiry } from '../../store/hashes/field-expiry.ts'
 import { type Call, NOTIFY_GENERIC, NOTIFY_HASH } from '../call.ts'
-import type { CommandRow } from '../command-row.ts'
+import type { CommandSpec } from '../command-row.ts'
 import { isServed } from '../keys/served-slots.ts'
 
 /** Approximate number of fields per HDEL effect. */
-const FIELDS_AT_ONCE = 1024
+const FIELDS_PER_EFFECT = 1024
 /** Field ranges examined per step of the expiry cycle. */
-export const RANGES_AT_ONCE = 128
+export const RANGES_PER_STEP = 128
 /** Redis publishes field expiry in the hash event class, Valkey in the expired class. */
 const EVENT_CLASSES = NOTIFY_HASH | EVENT_EXPIRED
 
 const positions: number[] = []
 
 /** True if any hash among the request's keys has an expired field. Used on non-primary nodes. */
-export function hasExpiredFields(call: Call, database: number, row: CommandRow, args: Args): boolean {
+export function hasExpiredFields(call: Call, database: number, spec: CommandSpec, args: Args): boolean {
   const { space } = call
   if (space.fieldExpiries === null || space.fieldExpiries.earliestMs > call.nowMs) return false
-  row.keysOf(call, args, positions)
+  spec.keysOf(call, args, positions)
   return positions.some((i) => {
     const ref = space.peek(database, args.bytes, args.starts[i]!, args.ends[i]!)
     return ref !== 0 && space.isPast(firstFieldExpiry(space, ref))
@@ -39,9 +39,9 @@ export function hasExpiredFields(call: Call, database: number, row: CommandRow, 
 }
 
 /** Removes expired fields from the request's keys. Called before the command runs. */
-export function removeExpiredFieldsOf(call: Call, row: CommandRow, args: Args): void {
+export function removeExpiredFieldsOf(call: Call, spec: CommandSpec, args: Args): void {
   const { database, space } = call
-  row.keysOf(call, args, positions)
+  spec.keysOf(call, args, positions)
   for (let at = 0; at < positions.length; at++) {
     const i = positions[at]!
     const ref = space.peek(database, args.bytes, args.starts[i]!, args.ends[i]!)
@@ -67,7 +67,7 @@ export function removeExpiredFields(call: Call, ref: number, rangesMax: number):
   const countBefore = large.table.count
   const isEmptied =
     (large.expiries!.count === countBefore && space.isPast(large.expiries!.latestMs)) ||
-    removeEnded(call, ref, key, rangesMax)
+    removeExpiredRanges(call, ref, key, rangesMax)
   const count = countBefore - (isEmptied ? 0 : large.table.count)
   stats.expiredFields += count
   if (isEmptied) {
@@ -83,27 +83,27 @@ export function removeExpiredFields(call: Call, ref: number, rangesMax: number):
 }
 
 /** Returns true if all remaining fields have expired, in which case the caller removes the key. */
-function removeEnded({ effects, space }: Call, ref: number, key: Buffer, rangesMax: number): boolean {
+function removeExpiredRanges({ effects, space }: Call, ref: number, key: Buffer, rangesMax: number): boolean {
   const large = largeTableOf(space, ref)
   const { table } = large
-  const words = ['HDEL', key]
-  const stamp = (): void => {
+  const hdelArgs = ['HDEL', key]
+  const flushEffect = (): void => {
     space.changed(ref)
-    if (effects.isOn) effects.self(space.entries.databaseOf(ref), Args.fromList(words))
-    words.length = 2
+    if (effects.isOn) effects.self(space.entries.databaseOf(ref), Args.fromList(hdelArgs))
+    hdelArgs.length = 2
   }
-  for (let left = rangesMax; left > 0 && space.isPast(large.firstExpiryMs); left--) {
-    const ended: number[] = []
-    large.expiries!.readEarliest(space.nowMs, ended)
-    if (ended.length === table.count) return true
-    for (const element of ended) {
-      words.push(
+  for (let remaining = rangesMax; remaining > 0 && space.isPast(large.firstExpiryMs); remaining--) {
+    const expired: number[] = []
+    large.expiries!.readEarliest(space.nowMs, expired)
+    if (expired.length === table.count) return true
+    for (const element of expired) {
+      hdelArgs.push(
         Buffer.from(table.nameBuffer(element).subarray(table.nameStart(element), table.valueStart(element))),
       )
       large.remove(element)
     }
-    if (words.length >= FIELDS_AT_ONCE) stamp()
+    if (hdelArgs.length >= FIELDS_PER_EFFECT) flushEffect()
   }
-  if (words.length > 2) stamp()
+  if (hdelArgs.length > 2) flushEffect()
   return false
 }

@@ -21,10 +21,10 @@ import {
   EXPIRY_EXAT,
   EXPIRY_PX,
   EXPIRY_PXAT,
-  expiryWord,
+  readExpiryMode,
   readExpiry,
 } from '../keys/expiry-arguments.ts'
-import { CONDITIONS_BROKEN, isAllowed, readConditions, replyExpiry } from '../keys/times-to-live.ts'
+import { INVALID_CONDITIONS, meetsExpiryConditions, readConditions, replyExpiry } from '../keys/times-to-live.ts'
 import { checkPoppedBytes, reserveReply } from '../reply-limit.ts'
 
 const WRONG_COUNT = 'ERR numfields should be greater than 0 and match the provided number of fields'
@@ -32,7 +32,7 @@ const WRONG_COUNT = 'ERR numfields should be greater than 0 and match the provid
 // Per-field reply codes.
 const NO_FIELD = -2
 const NO_EXPIRY = -1
-const REFUSED = 0
+const CONDITION_NOT_MET = 0
 const DONE = 1
 const REMOVED = 2
 
@@ -43,7 +43,7 @@ const FNX = 4
 const FXX = 8
 const KEEPTTL = 16
 const PERSIST = 32
-const OPTIONS: readonly (readonly [word: string, option: number, conflicts: number])[] = [
+const OPTIONS: readonly (readonly [expiryMode: string, option: number, conflicts: number])[] = [
   ['NX', NX, XX],
   ['XX', XX, NX],
   ['FNX', FNX, FXX],
@@ -56,16 +56,16 @@ const OPTIONS: readonly (readonly [word: string, option: number, conflicts: numb
  * Parsed options of the current request. `expiryMode` is an EXPIRY_* constant or 0. `timeAt` and `first` are the
  * argument indices of the time value and the first field.
  */
-const request = { options: 0, word: 0, timeAt: 0, first: 0, expiryMs: 0, isPast: false }
+const request = { options: 0, expiryMode: 0, timeAt: 0, first: 0, expiryMs: 0, isPast: false }
 const value = reusable(new Span())
 const outcome = { isNew: false, element: 0 }
 
-function hexpire(call: Call, word: number): void {
+function hexpire(call: Call, expiryMode: number): void {
   const { args, reply, space } = call
   const fieldsAt = findFields(args, 3)
   const conditions = readConditions(call, fieldsAt === 0 ? 3 : fieldsAt)
-  if (conditions === CONDITIONS_BROKEN || !readCount(call, fieldsAt, 1, WRONG_COUNT)) return
-  request.word = word
+  if (conditions === INVALID_CONDITIONS || !readCount(call, fieldsAt, 1, WRONG_COUNT)) return
+  request.expiryMode = expiryMode
   request.timeAt = 2
   if (!readTime(call)) return
   let ref = call.findTypedForWrite(1, TYPE_HASH)
@@ -75,7 +75,7 @@ function hexpire(call: Call, word: number): void {
   for (let i = request.first; i < args.count; i++) {
     const beforeMs = expiryOf(call, ref, i)
     if (beforeMs === NO_FIELD) reply.integer(NO_FIELD)
-    else if (!isAllowed(conditions, beforeMs, request.expiryMs)) reply.integer(REFUSED)
+    else if (!meetsExpiryConditions(conditions, beforeMs, request.expiryMs)) reply.integer(CONDITION_NOT_MET)
     else {
       ref = applyTime(call, ref, i)
       changedCount++
@@ -135,14 +135,14 @@ function hgetex(call: Call): void {
   reply.array(args.count - request.first)
   let changedCount = 0
   for (let i = request.first; i < args.count; i++) {
-    if (!replyField(call, ref, i) || (request.word === 0 && request.options === 0)) continue
-    if (expiryOf(call, ref, i) === 0 && request.word === 0) continue
+    if (!replyField(call, ref, i) || (request.expiryMode === 0 && request.options === 0)) continue
+    if (expiryOf(call, ref, i) === 0 && request.expiryMode === 0) continue
     ref = applyTime(call, ref, i)
     changedCount++
   }
   if (changedCount === 0) return
   if (request.isPast) space.stats.expiredFields += changedCount
-  finish(call, ref, request.isPast ? 'hexpired' : request.word === 0 ? 'hpersist' : 'hexpire')
+  finish(call, ref, request.isPast ? 'hexpired' : request.expiryMode === 0 ? 'hpersist' : 'hexpire')
   recordEffect(call)
 }
 
@@ -174,9 +174,9 @@ function hsetex(call: Call): void {
       largeTableOf(space, ref).setExpiry(outcome.element, expiryMs)
   }
   if (isPast) space.stats.expiredFields += (args.count - first) / 2
-  if (request.word !== 0) call.notify(NOTIFY_HASH, 'hset', 1)
+  if (request.expiryMode !== 0) call.notify(NOTIFY_HASH, 'hset', 1)
   if (isPast) call.notify(NOTIFY_HASH, 'hexpire', 1)
-  finish(call, ref, isPast ? 'hexpired' : request.word === 0 ? 'hset' : 'hexpire')
+  finish(call, ref, isPast ? 'hexpired' : request.expiryMode === 0 ? 'hset' : 'hexpire')
   recordEffect(call)
   reply.integer(1)
 }
@@ -218,10 +218,10 @@ function applyTime(call: Call, ref: number, i: number): number {
 
 /** Writes the field's value or nil, and returns whether the field exists. */
 function replyField({ args, reply, space }: Call, ref: number, i: number): boolean {
-  const isThere = ref !== 0 && hashGet(space, ref, args.bytes, args.starts[i]!, args.ends[i]!, value)
-  if (isThere) reply.bulk(value.bytes, value.start, value.end)
+  const exists = ref !== 0 && hashGet(space, ref, args.bytes, args.starts[i]!, args.ends[i]!, value)
+  if (exists) reply.bulk(value.bytes, value.start, value.end)
   else reply.nil()
-  return isThere
+  return exists
 }
 
 /** Records the change and emits events. Deletes the key if the hash is now empty. */
@@ -234,7 +234,7 @@ function finish(call: Call, ref: number, event: string): void {
 }
 
 function recordEffect({ args, database, effects }: Call): void {
-  if (request.word === 0) effects.self(database, args)
+  if (request.expiryMode === 0) effects.self(database, args)
   else effects.selfAt(database, args, request.timeAt - 1, 'PXAT', request.timeAt, request.expiryMs)
 }
 
@@ -258,46 +258,46 @@ function findFields(args: Args, from: number): number {
   return 0
 }
 
-function readCount(call: Call, fieldsAt: number, wordsEach: number, error: string): boolean {
+function readCount(call: Call, fieldsAt: number, argsPerField: number, error: string): boolean {
   const count = fieldsAt === 0 ? 0 : call.integer(fieldsAt + 1)
   request.first = fieldsAt + 2
-  if (count > 0 && count * wordsEach === call.args.count - request.first) return true
+  if (count > 0 && count * argsPerField === call.args.count - request.first) return true
   call.reply.error(count === count ? error : NOT_AN_INTEGER)
   return false
 }
 
 /** Options may be repeated. If the time is repeated, the last one wins. */
-function readOptions(call: Call, allowed: number, wordsEach: number): boolean {
+function readOptions(call: Call, allowed: number, argsPerField: number): boolean {
   const { args } = call
   const fieldsAt = findFields(args, 2)
-  request.options = request.word = 0
+  request.options = request.expiryMode = 0
   for (let i = 2; i < fieldsAt; i++) {
-    const word = i + 1 < fieldsAt ? expiryWord(args, i) : 0
-    const isValid = word === 0 ? takeOption(args, i, allowed) : request.word === 0 || request.word === word
-    if (word !== 0) {
-      request.word = word
+    const expiryMode = i + 1 < fieldsAt ? readExpiryMode(args, i) : 0
+    const isValid = expiryMode === 0 ? takeOption(args, i, allowed) : request.expiryMode === 0 || request.expiryMode === expiryMode
+    if (expiryMode !== 0) {
+      request.expiryMode = expiryMode
       request.timeAt = ++i
     }
-    if (isValid && (request.word === 0 || (request.options & (KEEPTTL | PERSIST)) === 0)) continue
+    if (isValid && (request.expiryMode === 0 || (request.options & (KEEPTTL | PERSIST)) === 0)) continue
     call.reply.error(SYNTAX_ERROR)
     return false
   }
-  return readCount(call, fieldsAt, wordsEach, WRONG_COUNT)
+  return readCount(call, fieldsAt, argsPerField, WRONG_COUNT)
 }
 
 function takeOption(args: Args, i: number, allowed: number): boolean {
-  for (const row of OPTIONS) {
-    if (!args.is(i, row[0])) continue
-    request.options |= row[1]
-    return (row[1] & allowed) !== 0 && (request.options & row[2]) === 0
+  for (const spec of OPTIONS) {
+    if (!args.is(i, spec[0])) continue
+    request.options |= spec[1]
+    return (spec[1] & allowed) !== 0 && (request.options & spec[2]) === 0
   }
   return false
 }
 
 function readTime(call: Call): boolean {
-  const { timeAt, word } = request
-  const expiryMs = word === 0 ? 0 : readExpiry(call, timeAt, word, 0)
-  request.isPast = word !== 0 && (expiryMs === 0 || call.space.isPast(expiryMs))
+  const { timeAt, expiryMode } = request
+  const expiryMs = expiryMode === 0 ? 0 : readExpiry(call, timeAt, expiryMode, 0)
+  request.isPast = expiryMode !== 0 && (expiryMs === 0 || call.space.isPast(expiryMs))
   request.expiryMs = request.isPast ? 0 : expiryMs
   return expiryMs === expiryMs
 }
@@ -311,7 +311,7 @@ const COMMON = {
 const FIELDS = 'FIELDS numfields field [field ...]'
 const TIMES = 'EX seconds|PX milliseconds|EXAT unix-time-seconds|PXAT unix-time-milliseconds'
 
-function setter(name: string, word: number, amount: string, when: string): Command {
+function setter(name: string, expiryMode: number, amount: string, when: string): Command {
   const syntax = `key ${amount} [NX|XX|GT|LT] ${FIELDS}`
   const summary = `Makes fields expire ${when}`
   return {
@@ -320,7 +320,7 @@ function setter(name: string, word: number, amount: string, when: string): Comma
     arity: -6,
     flags: WRITE | FAST,
     effect: 'declared',
-    run: (call) => hexpire(call, word),
+    run: (call) => hexpire(call, expiryMode),
     summary,
     syntax,
   }

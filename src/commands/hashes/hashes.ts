@@ -30,7 +30,7 @@ import { eachRandomElement, removeElements, scanElements } from '../elements.ts'
 import { readCountAndOption, replyDraws } from '../random-count.ts'
 import { fieldExpiryCommands } from './field-expiry.ts'
 
-const ROOM_BYTES_MAX = 512
+const PREALLOCATED_BYTES_MAX = 512
 
 const value = reusable(new Span())
 const outcome = { isNew: false, element: 0 }
@@ -48,12 +48,12 @@ function hmset(call: Call): void {
 function setFields(call: Call): number {
   const args = call.args
   if ((args.count & 1) === 1) {
-    call.reply.error(`ERR wrong number of arguments for '${call.row.name}' command`)
+    call.reply.error(`ERR wrong number of arguments for '${call.spec.name}' command`)
     return -1
   }
   let ref = call.findToGrow(1, TYPE_HASH)
   if (ref === WRONG_TYPE_REF) return -1
-  let spareBytes = ref === 0 ? roomFor(call) : 0
+  let spareBytes = ref === 0 ? initialCapacity(call) : 0
   if (ref === 0) ref = createHash(call, spareBytes)
   let created = 0
   for (let i = 2; i < args.count; i += 2) {
@@ -75,21 +75,21 @@ function hsetnx(call: Call): void {
     reply.integer(0)
     return
   }
-  if (ref === 0) ref = createHash(call, roomFor(call))
+  if (ref === 0) ref = createHash(call, initialCapacity(call))
   space.changed(putPair(call, ref, 2, 0))
   call.notify(NOTIFY_HASH, 'hset', 1)
   reply.integer(1)
 }
 
 /** Bytes to preallocate in a new hash, so that the entry is not reallocated while the request's pairs are added. */
-function roomFor({ args }: Call): number {
+function initialCapacity({ args }: Call): number {
   let bytes = 0
   for (let i = 2; i < args.count; i++) bytes += packedSize(args.length(i))
-  return Math.min(bytes, ROOM_BYTES_MAX)
+  return Math.min(bytes, PREALLOCATED_BYTES_MAX)
 }
 
-function createHash(call: Call, roomBytes: number): number {
-  return call.space.resizeValue(call.create(1, TYPE_HASH, roomBytes), 0, roomBytes)
+function createHash(call: Call, capacityBytes: number): number {
+  return call.space.resizeValue(call.create(1, TYPE_HASH, capacityBytes), 0, capacityBytes)
 }
 
 function putPair(call: Call, ref: number, i: number, spareBytes: number): number {
@@ -201,8 +201,8 @@ function hincrby(call: Call): void {
   const ref = call.findToGrow(1, TYPE_HASH)
   if (ref === WRONG_TYPE_REF) return
   sum.high = sum.low = 0
-  const isThere = ref !== 0 && hashGet(space, ref, args.bytes, args.starts[2]!, args.ends[2]!, old)
-  if (isThere && !sum.parse(old.bytes, old.start, old.end)) {
+  const exists = ref !== 0 && hashGet(space, ref, args.bytes, args.starts[2]!, args.ends[2]!, old)
+  if (exists && !sum.parse(old.bytes, old.start, old.end)) {
     reply.error('ERR hash value is not an integer')
     return
   }
@@ -228,8 +228,8 @@ function hincrbyfloat(call: Call): void {
   }
   const ref = call.findToGrow(1, TYPE_HASH)
   if (ref === WRONG_TYPE_REF) return
-  const isThere = ref !== 0 && hashGet(space, ref, args.bytes, args.starts[2]!, args.ends[2]!, old)
-  const before = isThere ? readLongDouble(old.bytes, old.start, old.end) : LONG_DOUBLE_ZERO
+  const exists = ref !== 0 && hashGet(space, ref, args.bytes, args.starts[2]!, args.ends[2]!, old)
+  const before = exists ? readLongDouble(old.bytes, old.start, old.end) : LONG_DOUBLE_ZERO
   if (before === undefined) {
     reply.error('ERR hash value is not a float')
     return
@@ -296,23 +296,23 @@ function hrandfield(call: Call): void {
   if (ref === WRONG_TYPE_REF) return
   if (!hasCount) {
     if (ref === 0) reply.nil()
-    else drawer(call, ref, (bytes, start, end) => reply.bulk(bytes, start, end))()
+    else createSampler(call, ref, (bytes, start, end) => reply.bulk(bytes, start, end))()
   } else if (ref === 0 || count === 0) reply.array(0)
-  else if (count > 0) replyDifferent(call, ref, count, withValues)
+  else if (count > 0) replyDistinct(call, ref, count, withValues)
   else {
     const header = withValues && reply.protocol === 2 ? -count * 2 : -count
-    replyDraws(call, -count, header, drawer(call, ref, fieldWriter(call, withValues)))
+    replyDraws(call, -count, header, createSampler(call, ref, fieldWriter(call, withValues)))
   }
 }
 
-function replyDifferent(call: Call, ref: number, count: number, withValues: boolean): void {
+function replyDistinct(call: Call, ref: number, count: number, withValues: boolean): void {
   const { space, reply } = call
   const length = countElements(space, ref)
-  const taken = Math.min(count, length)
+  const sampleSize = Math.min(count, length)
   const visit = fieldWriter(call, withValues)
-  reply.array(withValues && reply.protocol === 2 ? taken * 2 : taken)
-  if (taken === length) eachElement(space, ref, visit)
-  else eachRandomElement(call, ref, taken, visit)
+  reply.array(withValues && reply.protocol === 2 ? sampleSize * 2 : sampleSize)
+  if (sampleSize === length) eachElement(space, ref, visit)
+  else eachRandomElement(call, ref, sampleSize, visit)
 }
 
 /** Returns a visitor that writes a field alone, followed by its value, or as a RESP3 pair. */
@@ -327,7 +327,7 @@ function fieldWriter(call: Call, withValues: boolean): ElementVisitor {
 }
 
 /** Returns a function that visits one random field per call. */
-function drawer(call: Call, ref: number, visit: ElementVisitor): () => void {
+function createSampler(call: Call, ref: number, visit: ElementVisitor): () => void {
   const { space, node } = call
   const random = (): number => node.ports.random32()
   if (space.entries.isLarge(ref)) {

@@ -54,7 +54,7 @@ function open({ entries }: Keyspace, ref: number): string | undefined {
 }
 
 /** Returns `ref` if it is 0 or a valid HyperLogLog. Otherwise writes the error and returns WRONG_TYPE_REF. */
-function checked(call: Call, ref: number): number {
+function openOrReplyError(call: Call, ref: number): number {
   const error = ref === 0 ? undefined : open(call.space, ref)
   if (error !== undefined) call.reply.error(error)
   return error === undefined ? ref : WRONG_TYPE_REF
@@ -63,7 +63,7 @@ function checked(call: Call, ref: number): number {
 function pfadd(call: Call): void {
   const { args, reply, space } = call
   const { bytes, ends, starts } = args
-  let ref = checked(call, call.findForWrite(1))
+  let ref = openOrReplyError(call, call.findForWrite(1))
   if (ref === WRONG_TYPE_REF) return
   let isChanged = ref === 0
   let added = UNCHANGED
@@ -76,14 +76,14 @@ function pfadd(call: Call): void {
   }
   // Elements added before corruption was detected are kept, both here and on the replicas.
   if (isChanged) {
-    stamp(space, ref)
+    markChanged(space, ref)
     call.notify(NOTIFY_STRING, 'pfadd', 1)
   }
   if (added === CORRUPT) reply.error(CORRUPTED)
   else reply.integer(isChanged ? 1 : 0)
 }
 
-function stamp(space: Keyspace, ref: number): void {
+function markChanged(space: Keyspace, ref: number): void {
   markStale(value)
   space.entries.setFlags(ref, FLAG_RAW)
   space.changed(ref)
@@ -95,7 +95,7 @@ function pfcount(call: Call): void {
     if (mergeKeys(call) !== undefined) replyCount(call, estimate(registers))
     return
   }
-  const ref = checked(call, call.find(1))
+  const ref = openOrReplyError(call, call.find(1))
   if (ref === WRONG_TYPE_REF) return
   const cached = ref === 0 ? 0n : cachedCount(value.bytes, value.start)
   if (cached !== undefined) return reply.integerBig(cached)
@@ -123,7 +123,7 @@ function mergeKeys(call: Call): boolean | undefined {
   let hasDense = false
   registers.fill(0)
   for (let i = 1; i < call.args.count; i++) {
-    const ref = checked(call, call.find(i))
+    const ref = openOrReplyError(call, call.find(i))
     if (ref === WRONG_TYPE_REF) return undefined
     if (ref === 0) continue
     hasDense ||= isDense(value.bytes, value.start)
@@ -154,10 +154,10 @@ export function mergeInto(
 ): string | undefined {
   const error = ref === 0 ? undefined : open(call.space, ref)
   if (error !== undefined || !isHyperLogLog(source, 0, source.length)) return error ?? NOT_VALID
-  const isSound =
+  const isValid =
     mergeRegisters(registers.fill(0), source, 0, source.length) &&
     (ref === 0 || mergeRegisters(registers, value.bytes, value.start, value.length))
-  if (!isSound) return CORRUPTED
+  if (!isValid) return CORRUPTED
   storeRegisters(call, database, ref, isDense(source, 0), args)
   return undefined
 }
@@ -167,21 +167,21 @@ function storeRegisters(
   { effects, space }: Call,
   database: number,
   ref: number,
-  isToBeDense: boolean,
+  forceDense: boolean,
   args: Call['args'],
 ): void {
   if (ref === 0) ref = createHyperLogLog(space, database, args.bytes, args.starts[1]!, args.ends[1]!, value)
   else open(space, ref)
-  if (isToBeDense) ref = makeDense(space, ref, value)
+  if (forceDense) ref = makeDense(space, ref, value)
   for (let index = 0; index < REGISTER_COUNT; index++)
     if (registers[index] !== 0) ref = raiseRegister(space, ref, value, index, registers[index]!) || ref
-  stamp(space, ref)
+  markChanged(space, ref)
   effects.put(ref)
 }
 
 function pfdebug(call: Call): void {
   const { args, reply, space } = call
-  const ref = checked(call, call.findForWrite(2))
+  const ref = openOrReplyError(call, call.findForWrite(2))
   if (ref === WRONG_TYPE_REF) return
   if (ref === 0) return reply.error('ERR The specified key does not exist')
   const wasDense = isDense(value.bytes, value.start)
@@ -221,14 +221,14 @@ function pfselftest({ node, reply }: Call): void {
     }
     if (count < checkpoint) continue
     checkpoint *= 10
-    const [one, other] = refs.map((ref) => {
+    const [sparseEstimate, denseEstimate] = refs.map((ref) => {
       open(space, ref)
       return mergeRegisters(registers.fill(0), value.bytes, value.start, value.length)
         ? estimate(registers)
         : 0
     })
-    if (one !== other || Math.abs(one! - count) > 2 + (count * 6 * 1.04) / Math.sqrt(REGISTER_COUNT))
-      return reply.error(`ERR TESTFAILED ${count} elements were counted as ${one} and as ${other}`)
+    if (sparseEstimate !== denseEstimate || Math.abs(sparseEstimate! - count) > 2 + (count * 6 * 1.04) / Math.sqrt(REGISTER_COUNT))
+      return reply.error(`ERR TESTFAILED ${count} elements were counted as ${sparseEstimate} and as ${denseEstimate}`)
   }
   reply.ok()
 }
@@ -266,7 +266,7 @@ export const hyperLogLogCommands: readonly Command[] = [
     flags: WRITE | DENYOOM,
     keys: ALL_KEYS,
     effect: 'declared',
-    spread: 'to-first',
+    crossNode: 'to-first',
     run: pfmerge,
     summary: 'Adds the elements of HyperLogLogs to another one',
     complexity: 'O(N) where N is the number of keys',

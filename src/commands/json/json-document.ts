@@ -41,7 +41,7 @@ interface Change {
 /** Work limit per command, in bytes read. A path such as `$..*..*..*` multiplies its work with each step. */
 const WORK_MAX = 2 ** 27
 /** Limits a command to visiting about two million values. */
-const WORK_OF_VALUE = 64
+const WORK_PER_VALUE = 64
 /** Corresponds to a few milliseconds. */
 const EXPENSIVE_WORK = 2 ** 22
 const TOO_MUCH_WORK =
@@ -51,10 +51,10 @@ const TOO_MUCH_WORK =
 const MATCH_BYTES = 2 * BUFFER_BYTES
 
 /** Tracks and limits one command's CPU time and memory across all its paths and documents. */
-export class Work {
+export class WorkBudget {
   readonly budget: RequestBudget
   readonly #max: number
-  #done = 0
+  #used = 0
 
   constructor({ budget, isReplay }: Call) {
     this.budget = budget
@@ -62,13 +62,13 @@ export class Work {
   }
 
   add(amount: number): void {
-    this.#done += amount
-    if (this.#done > this.#max) throw new JsonError(TOO_MUCH_WORK)
+    this.#used += amount
+    if (this.#used > this.#max) throw new JsonError(TOO_MUCH_WORK)
   }
 
   /** True if replicating a document of this size is cheaper than replaying the work done so far. */
   isExpensiveFor(documentBytes: number): boolean {
-    return this.#done > EXPENSIVE_WORK + documentBytes * WORK_OF_VALUE
+    return this.#used > EXPENSIVE_WORK + documentBytes * WORK_PER_VALUE
   }
 
   /** Allocations also count as work, which bounds them even on a node without a memory limit. */
@@ -81,11 +81,11 @@ export class Work {
 export class JsonDocument {
   readonly bytes: Buffer
   readonly root: Match
-  readonly #work: Work
+  readonly #work: WorkBudget
   readonly #changes: Change[] = []
   #grownBytes = 0
 
-  constructor(bytes: Buffer, work: Work) {
+  constructor(bytes: Buffer, work: WorkBudget) {
     this.bytes = bytes
     this.root = { nameStart: 0, start: 0, end: bytes.length, depth: 0 }
     this.#work = work
@@ -117,7 +117,7 @@ export class JsonDocument {
     for (let at = start + 1; at < end - 1; ) {
       const valueStart = isObject ? endOfString(bytes, at) + 1 : at
       const valueEnd = endOfValue(bytes, valueStart)
-      this.#work.add(WORK_OF_VALUE + valueEnd - at)
+      this.#work.add(WORK_PER_VALUE + valueEnd - at)
       this.#work.budget.reserve(MATCH_BYTES)
       children.push({ nameStart: at, start: valueStart, end: valueEnd, depth: depth + 1 })
       at = valueEnd + 1
@@ -176,9 +176,9 @@ export class JsonDocument {
   #step(step: Step, parent: Match, found: Match[]): void {
     const children = this.childrenOf(parent)
     for (const selector of step.selectors) {
-      this.#work.add(WORK_OF_VALUE + children.length)
+      this.#work.add(WORK_PER_VALUE + children.length)
       for (const child of this.#select(selector, this.bytes[parent.start] === OPEN_ARRAY, children)) {
-        this.#work.add(WORK_OF_VALUE >>> 2)
+        this.#work.add(WORK_PER_VALUE >>> 2)
         this.#work.budget.reserve(MATCH_BYTES)
         found.push(child)
       }
@@ -223,16 +223,16 @@ export class JsonDocument {
   }
 
   #passes(test: Test, current: Match): boolean {
-    this.#work.add(WORK_OF_VALUE)
+    this.#work.add(WORK_PER_VALUE)
     if (test.kind === 'exists') return this.#valuesOf(test.operand, current).length > 0
     if (test.kind === 'compare') {
       const others = this.#valuesOf(test.right, current)
-      return this.#valuesOf(test.left, current).some((one) =>
-        others.some((other) => this.compares(one, test.operator, other)),
+      return this.#valuesOf(test.left, current).some((item) =>
+        others.some((other) => this.compares(item, test.operator, other)),
       )
     }
-    if (test.kind === 'and') return test.tests.every((one) => this.#passes(one, current))
-    return test.tests.some((one) => this.#passes(one, current)) === (test.kind === 'or')
+    if (test.kind === 'and') return test.tests.every((item) => this.#passes(item, current))
+    return test.tests.some((item) => this.#passes(item, current)) === (test.kind === 'or')
   }
 
   #valuesOf(operand: Operand, current: Match): Buffer[] {
@@ -243,9 +243,9 @@ export class JsonDocument {
   }
 
   /** Numbers compare by value and strings bytewise. Other types only support equality. */
-  compares(one: Buffer, operator: string, other: Buffer): boolean {
-    this.#work.add(4 * WORK_OF_VALUE + one.length + other.length)
-    const order = orderOf(one, other)
+  compares(item: Buffer, operator: string, other: Buffer): boolean {
+    this.#work.add(4 * WORK_PER_VALUE + item.length + other.length)
+    const order = compareValues(item, other)
     if (operator === '!=') return order !== 0
     return order === 0
       ? operator.endsWith('=')
@@ -256,13 +256,13 @@ export class JsonDocument {
 }
 
 /** Returns NaN if the values are unequal and unordered. */
-function orderOf(one: Buffer, other: Buffer): number {
-  if (one.equals(other)) return 0
-  const types = [one, other].map((bytes) => typeOfJson(bytes, 0, bytes.length))
-  if (types.every((type) => type === 'string')) return Buffer.compare(unquoted(one), unquoted(other))
-  if (types.every((type) => type === 'integer')) return Number(BigInt(String(one)) - BigInt(String(other)))
+function compareValues(item: Buffer, other: Buffer): number {
+  if (item.equals(other)) return 0
+  const types = [item, other].map((bytes) => typeOfJson(bytes, 0, bytes.length))
+  if (types.every((type) => type === 'string')) return Buffer.compare(unquoted(item), unquoted(other))
+  if (types.every((type) => type === 'integer')) return Number(BigInt(String(item)) - BigInt(String(other)))
   return types.every((type) => type === 'integer' || type === 'number')
-    ? Number(String(one)) - Number(String(other))
+    ? Number(String(item)) - Number(String(other))
     : Number.NaN
 }
 

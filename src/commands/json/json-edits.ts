@@ -5,7 +5,7 @@ import { type JsonType, typeOfJson } from '../../store/json/json-text.ts'
 import { type Command, DENYOOM, READONLY, WRITE } from '../command.ts'
 import { type JsonDocument, type Match, unquoted } from './json-document.ts'
 import { JsonError } from './json-path.ts'
-import { type JsonRequest, jsonRow, type Result } from './json-request.ts'
+import { type JsonRequest, jsonCommand, type Result } from './json-request.ts'
 
 const COMMA = Buffer.from(',')
 export const NULL = Buffer.from('null')
@@ -17,7 +17,7 @@ const CLEARED: Readonly<Partial<Record<JsonType, string>>> = {
   number: '0',
 }
 
-export function joined(open: string, parts: readonly Buffer[], close: string): Buffer {
+export function joinWithCommas(open: string, parts: readonly Buffer[], close: string): Buffer {
   return Buffer.concat([
     Buffer.from(open),
     ...parts.flatMap((part, i) => (i === 0 ? part : [COMMA, part])),
@@ -33,7 +33,7 @@ export function numberOf(bytes: Buffer): bigint | { readonly double: number } {
 }
 
 /** Builds a read-only handler. With a legacy path, a missing key returns nil rather than an error. */
-function reading(
+function readHandler(
   type: JsonType,
   read: (document: JsonDocument, match: Match) => Result,
 ): (request: JsonRequest) => Result {
@@ -60,16 +60,16 @@ function namesOf(document: JsonDocument, match: Match): Result {
 function insert(request: JsonRequest, hasIndex: boolean): Result {
   const first = hasIndex ? 4 : 3
   const values = Array.from({ length: request.call.args.count - first }, (_, i) => request.json(first + i))
-  const depth = values.reduce((deepest, one) => Math.max(deepest, one.depth), 0)
-  const list = joined(
+  const depth = values.reduce((deepest, value) => Math.max(deepest, value.depth), 0)
+  const list = joinWithCommas(
     '',
     values.map(({ bytes }) => bytes),
     '',
   )
-  const given = hasIndex ? request.integer(3) : undefined
+  const requestedIndex = hasIndex ? request.integer(3) : undefined
   return request.each(request.document(), request.path(2), ['array'], (document, array) => {
     const children = document.childrenOf(array)
-    const index = given === undefined ? children.length : given < 0 ? given + children.length : given
+    const index = requestedIndex === undefined ? children.length : requestedIndex < 0 ? requestedIndex + children.length : requestedIndex
     if (index < 0 || index > children.length) throw new JsonError('ERR index out of bounds')
     // Insert right after the previous element, so the offset cannot collide with a change to the next one.
     const at = index === 0 ? array.start + 1 : children[index - 1]!.end
@@ -93,10 +93,10 @@ function arrindex(request: JsonRequest): Result {
 
 /** An out-of-range index is clamped to the nearest end. */
 function arrpop(request: JsonRequest): Result {
-  const given = request.integer(3, -1)
+  const requestedIndex = request.integer(3, -1)
   return request.each(request.document(), request.path(2), ['array'], (document, array) => {
     const children = document.childrenOf(array)
-    const popped = children.at(Math.max(-children.length, Math.min(given, children.length - 1)))
+    const popped = children.at(Math.max(-children.length, Math.min(requestedIndex, children.length - 1)))
     if (popped === undefined) return null
     document.remove(popped)
     return Buffer.from(document.bytesOf(popped))
@@ -148,12 +148,12 @@ function calculate(request: JsonRequest, isProduct: boolean): Result {
           ? value * operand
           : value + operand
         : undefined
-    const near = isProduct
+    const approximate = isProduct
       ? Number(String(before)) * Number(String(bytes))
       : Number(String(before)) + Number(String(bytes))
-    if (!Number.isFinite(near)) throw new JsonError('ERR result is not a number')
+    if (!Number.isFinite(approximate)) throw new JsonError('ERR result is not a number')
     const isExact = exact !== undefined && BigInt.asIntN(64, exact) === exact
-    const text = Buffer.from(isExact ? String(exact) : String(near).replace(/^-?\d+$/, '$&.0'))
+    const text = Buffer.from(isExact ? String(exact) : String(approximate).replace(/^-?\d+$/, '$&.0'))
     document.splice(match.start, match.end, text)
     return text
   })
@@ -161,7 +161,7 @@ function calculate(request: JsonRequest, isProduct: boolean): Result {
   if (request.call.reply.protocol === 3) return texts.map((text) => text && numberOf(text))
   return path.isLegacy
     ? results
-    : joined(
+    : joinWithCommas(
         '[',
         texts.map((text) => text ?? NULL),
         ']',
@@ -197,7 +197,7 @@ export const GROWS = WRITE | DENYOOM
 export const PATH = 'key [path]'
 
 export const jsonEditCommands: readonly Command[] = [
-  jsonRow(
+  jsonCommand(
     'arrappend',
     -4,
     GROWS,
@@ -205,7 +205,7 @@ export const jsonEditCommands: readonly Command[] = [
     'key path value [value ...]',
     'Appends values to arrays',
   ),
-  jsonRow(
+  jsonCommand(
     'arrinsert',
     -5,
     GROWS,
@@ -213,23 +213,23 @@ export const jsonEditCommands: readonly Command[] = [
     'key path index value [value ...]',
     'Inserts values into arrays',
   ),
-  jsonRow('arrindex', -4, READONLY, arrindex, 'key path value [start [stop]]', 'Finds a value in arrays'),
-  jsonRow('arrlen', -2, READONLY, reading('array', countOf), PATH, 'Returns the lengths of arrays'),
-  jsonRow('arrpop', -2, WRITE, arrpop, 'key [path [index]]', 'Removes an element from arrays and returns it'),
-  jsonRow('arrtrim', 5, WRITE, arrtrim, 'key path start stop', 'Keeps only a range of arrays'),
-  jsonRow('objkeys', -2, READONLY, reading('object', namesOf), PATH, 'Returns the keys of objects'),
-  jsonRow('objlen', -2, READONLY, reading('object', countOf), PATH, 'Returns the number of keys in objects'),
-  jsonRow('strappend', -3, GROWS, strappend, 'key [path] value', 'Appends to strings'),
-  jsonRow(
+  jsonCommand('arrindex', -4, READONLY, arrindex, 'key path value [start [stop]]', 'Finds a value in arrays'),
+  jsonCommand('arrlen', -2, READONLY, readHandler('array', countOf), PATH, 'Returns the lengths of arrays'),
+  jsonCommand('arrpop', -2, WRITE, arrpop, 'key [path [index]]', 'Removes an element from arrays and returns it'),
+  jsonCommand('arrtrim', 5, WRITE, arrtrim, 'key path start stop', 'Keeps only a range of arrays'),
+  jsonCommand('objkeys', -2, READONLY, readHandler('object', namesOf), PATH, 'Returns the keys of objects'),
+  jsonCommand('objlen', -2, READONLY, readHandler('object', countOf), PATH, 'Returns the number of keys in objects'),
+  jsonCommand('strappend', -3, GROWS, strappend, 'key [path] value', 'Appends to strings'),
+  jsonCommand(
     'strlen',
     -2,
     READONLY,
-    reading('string', lengthOf),
+    readHandler('string', lengthOf),
     PATH,
     'Returns the lengths of strings in bytes',
   ),
-  jsonRow('numincrby', 4, WRITE, (request) => calculate(request, false), 'key path value', 'Adds to numbers'),
-  jsonRow(
+  jsonCommand('numincrby', 4, WRITE, (request) => calculate(request, false), 'key path value', 'Adds to numbers'),
+  jsonCommand(
     'nummultby',
     4,
     WRITE,
@@ -237,6 +237,6 @@ export const jsonEditCommands: readonly Command[] = [
     'key path value',
     'Multiplies numbers',
   ),
-  jsonRow('toggle', -2, WRITE, toggle, PATH, 'Toggles boolean values'),
-  jsonRow('clear', -2, WRITE, clear, PATH, 'Empties arrays and objects, and sets numbers to 0'),
+  jsonCommand('toggle', -2, WRITE, toggle, PATH, 'Toggles boolean values'),
+  jsonCommand('clear', -2, WRITE, clear, PATH, 'Empties arrays and objects, and sets numbers to 0'),
 ]

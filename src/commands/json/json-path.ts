@@ -64,84 +64,84 @@ class PathParser {
 
   run(): Step[] {
     const steps = this.#steps()
-    if (this.#at < this.#text.length) this.#refuse('. or [')
+    if (this.#at < this.#text.length) this.#fail('. or [')
     return steps
   }
 
   #steps(): Step[] {
     const steps: Step[] = []
-    for (let dots = this.#take(/\.\.?|(?=\[)/y); dots !== undefined; dots = this.#take(/\.\.?|(?=\[)/y))
+    for (let dots = this.#consume(/\.\.?|(?=\[)/y); dots !== undefined; dots = this.#consume(/\.\.?|(?=\[)/y))
       steps.push({
         isDeep: dots === '..',
-        selectors: this.#take(/\[/y) ? this.#brackets() : [this.#shorthand()],
+        selectors: this.#consume(/\[/y) ? this.#brackets() : [this.#shorthand()],
       })
     return steps
   }
 
   #shorthand(): Selector {
-    if (this.#take(/\*/y)) return { kind: 'all' }
-    return { kind: 'name', name: this.#json(`"${this.#take(NAME) ?? this.#refuse('a name')}"`) }
+    if (this.#consume(/\*/y)) return { kind: 'all' }
+    return { kind: 'name', name: this.#json(`"${this.#consume(NAME) ?? this.#fail('a name')}"`) }
   }
 
   #brackets(): Selector[] {
     const selectors: Selector[] = []
     do selectors.push(this.#selector())
-    while (this.#take(/,/y))
-    return this.#take(/]/y) ? selectors : this.#refuse(']')
+    while (this.#consume(/,/y))
+    return this.#consume(/]/y) ? selectors : this.#fail(']')
   }
 
   #selector(): Selector {
-    if (this.#take(/\*/y)) return { kind: 'all' }
-    if (this.#take(/\?/y)) return { kind: 'filter', test: this.#joined('or') }
+    if (this.#consume(/\*/y)) return { kind: 'all' }
+    if (this.#consume(/\?/y)) return { kind: 'filter', test: this.#logical('or') }
     const name = this.#quoted()
     if (name !== undefined) return { kind: 'name', name }
-    const slice = this.#take(SLICE)
+    const slice = this.#consume(SLICE)
       ?.split(':')
       .map((part) => (part.trim() === '' ? undefined : Number(part)))
     if (slice === undefined)
       return {
         kind: 'index',
-        index: Number(this.#take(/-?\d+/y) ?? this.#refuse('a name in quotes, an index or a filter')),
+        index: Number(this.#consume(/-?\d+/y) ?? this.#fail('a name in quotes, an index or a filter')),
       }
     const [from = 0, to = Number.POSITIVE_INFINITY, step = 1] = slice
-    return step === 0 ? this.#refuse('a step above 0') : { kind: 'slice', from, to, step }
+    return step === 0 ? this.#fail('a step above 0') : { kind: 'slice', from, to, step }
   }
 
-  #joined(kind: 'and' | 'or'): Test {
+  #logical(kind: 'and' | 'or'): Test {
     const tests: Test[] = []
-    do tests.push(kind === 'or' ? this.#joined('and') : this.#nested())
-    while (this.#take(kind === 'or' ? /\|\|/y : /&&/y))
+    do tests.push(kind === 'or' ? this.#logical('and') : this.#nested())
+    while (this.#consume(kind === 'or' ? /\|\|/y : /&&/y))
     return tests.length === 1 ? tests[0]! : { kind, tests }
   }
 
   #nested(): Test {
-    if (++this.#nesting > NESTING_MAX) this.#refuse(`at most ${NESTING_MAX} levels of filters`)
+    if (++this.#nesting > NESTING_MAX) this.#fail(`at most ${NESTING_MAX} levels of filters`)
     const test = this.#test()
     this.#nesting--
     return test
   }
 
   #test(): Test {
-    if (this.#take(/!/y)) return { kind: 'not', tests: [this.#nested()] }
-    if (this.#take(/\(/y)) {
-      const test = this.#joined('or')
-      return this.#take(/\)/y) ? test : this.#refuse(') or one of == != < <= > >= && ||')
+    if (this.#consume(/!/y)) return { kind: 'not', tests: [this.#nested()] }
+    if (this.#consume(/\(/y)) {
+      const test = this.#logical('or')
+      return this.#consume(/\)/y) ? test : this.#fail(') or one of == != < <= > >= && ||')
     }
     const left = this.#operand()
-    const operator = this.#take(/[=!<>]=|[<>]/y)
+    const operator = this.#consume(/[=!<>]=|[<>]/y)
     return operator === undefined
       ? { kind: 'exists', operand: left }
       : { kind: 'compare', operator, left, right: this.#operand() }
   }
 
   #operand(): Operand {
-    const origin = this.#take(/[@$]/y)
+    const origin = this.#consume(/[@$]/y)
     if (origin !== undefined) return { isFromRoot: origin === '$', steps: this.#steps() }
-    return { literal: this.#quoted() ?? this.#json(this.#take(LITERAL) ?? this.#refuse('@, $ or a value')) }
+    return { literal: this.#quoted() ?? this.#json(this.#consume(LITERAL) ?? this.#fail('@, $ or a value')) }
   }
 
   #quoted(): Buffer | undefined {
-    const inner = this.#take(QUOTED)?.slice(1, -1)
+    const inner = this.#consume(QUOTED)?.slice(1, -1)
     if (inner === undefined) return undefined
     return this.#json(
       `"${inner.replace(/\\.|"/g, (found) => (found === "\\'" ? "'" : found === '"' ? '\\"' : found))}"`,
@@ -150,11 +150,11 @@ class PathParser {
 
   #json(text: string): Buffer {
     const json = compact(Buffer.from(text, 'latin1'))
-    return typeof json === 'string' ? this.#refuse('a valid name or value') : json.bytes
+    return typeof json === 'string' ? this.#fail('a valid name or value') : json.bytes
   }
 
   /** Skips leading spaces, then consumes and returns a match of `pattern`. */
-  #take(pattern: RegExp): string | undefined {
+  #consume(pattern: RegExp): string | undefined {
     while (this.#text[this.#at] === ' ') this.#at++
     pattern.lastIndex = this.#at
     const found = pattern.exec(this.#text)?.[0]
@@ -162,7 +162,7 @@ class PathParser {
     return found
   }
 
-  #refuse(expected: string): never {
+  #fail(expected: string): never {
     throw new JsonError(
       `ERR the JSON path is not valid: expected ${expected} before '${this.#text.slice(this.#at, this.#at + 20)}'`,
     )

@@ -13,7 +13,7 @@ import type { Call } from '../call.ts'
 import { type Command, FIRST_KEY, WRITE } from '../command.ts'
 import { reserveReply } from '../reply-limit.ts'
 import { BUFFER_BYTES } from '../request-budget.ts'
-import { JsonDocument, type Match, Work } from './json-document.ts'
+import { JsonDocument, type Match, WorkBudget } from './json-document.ts'
 import { JsonError, type JsonPath, PATH_BYTES_MAX, parsePath } from './json-path.ts'
 
 const NO_KEY = "ERR could not perform this operation on a key that doesn't exist"
@@ -32,11 +32,11 @@ export type Result =
 
 export class JsonRequest {
   readonly call: Call
-  readonly work: Work
+  readonly work: WorkBudget
 
   constructor(call: Call) {
     this.call = call
-    this.work = new Work(call)
+    this.work = new WorkBudget(call)
   }
 
   /** Parses the path at argument i. Defaults to the legacy root path if the argument is absent. */
@@ -56,8 +56,8 @@ export class JsonRequest {
     return json
   }
 
-  integer(i: number, otherwise = 0): number {
-    const value = i < this.call.args.count ? this.call.integer(i) : otherwise
+  integer(i: number, fallback = 0): number {
+    const value = i < this.call.args.count ? this.call.integer(i) : fallback
     if (Number.isNaN(value)) throw new JsonError(NOT_AN_INTEGER)
     return value
   }
@@ -65,7 +65,7 @@ export class JsonRequest {
   /** Returns undefined if the key does not exist. */
   document(i = 1): JsonDocument | undefined {
     const { call } = this
-    const ref = (call.row.flags & WRITE) !== 0 ? call.findForWrite(i) : call.find(i)
+    const ref = (call.spec.flags & WRITE) !== 0 ? call.findForWrite(i) : call.find(i)
     if (ref === 0) return undefined
     if (call.space.entries.typeOf(ref) !== TYPE_JSON) throw new JsonError(WRONG_TYPE)
     return new JsonDocument(documentOf(call.space, ref), this.work)
@@ -79,7 +79,7 @@ export class JsonRequest {
       found === 0 ? call.create(i, TYPE_JSON, text.length) : call.space.resizeValue(found, text.length, 0)
     writeString(call.space, ref, 0, text, 0, text.length)
     call.space.changed(ref)
-    call.notify(EVENT_MODULE, call.row.name, i)
+    call.notify(EVENT_MODULE, call.spec.name, i)
     return ref
   }
 
@@ -96,26 +96,26 @@ export class JsonRequest {
   ): Result {
     if (document === undefined) throw new JsonError(NO_KEY)
     const matches = document.find(path.steps)
-    const fits = (match: Match): boolean => types.length === 0 || types.includes(document.typeOf(match))
+    const hasExpectedType = (match: Match): boolean => types.length === 0 || types.includes(document.typeOf(match))
     if (path.isLegacy && matches.length === 0) throw new JsonError(noSuchPath(path))
-    if (path.isLegacy && !matches.some(fits))
+    if (path.isLegacy && !matches.some(hasExpectedType))
       throw new JsonError(
         `WRONGTYPE wrong type of path value - expected ${types[0]} but found ${document.typeOf(matches[0]!)}`,
       )
     // `$[0,0]` matches the same value twice, but it must be modified only once.
-    const known = new Map<number, Result>()
-    const results = (path.isLegacy ? matches.filter(fits) : matches).map((match) => {
-      if (!known.has(match.start)) known.set(match.start, fits(match) ? visit(document, match) : null)
-      return known.get(match.start)!
+    const resultsByOffset = new Map<number, Result>()
+    const results = (path.isLegacy ? matches.filter(hasExpectedType) : matches).map((match) => {
+      if (!resultsByOffset.has(match.start)) resultsByOffset.set(match.start, hasExpectedType(match) ? visit(document, match) : null)
+      return resultsByOffset.get(match.start)!
     })
     if (document.isChanged) {
       reserveReply(
         this.call,
-        results.reduce((sum: number, one) => sum + (Buffer.isBuffer(one) ? one.length : 0), 0),
+        results.reduce((sum: number, item) => sum + (Buffer.isBuffer(item) ? item.length : 0), 0),
       )
       this.store(document.result())
     }
-    return path.isLegacy ? results.at((this.call.row.flags & WRITE) !== 0 ? -1 : 0)! : results
+    return path.isLegacy ? results.at((this.call.spec.flags & WRITE) !== 0 ? -1 : 0)! : results
   }
 }
 
@@ -124,7 +124,7 @@ export function noSuchPath({ text }: JsonPath): string {
 }
 
 /** Wraps a function that returns its reply and throws JsonError as a command handler. */
-function replying(run: (request: JsonRequest) => Result): (call: Call) => void {
+function toHandler(run: (request: JsonRequest) => Result): (call: Call) => void {
   return (call) => {
     try {
       writeResult(call.reply, run(new JsonRequest(call)))
@@ -144,7 +144,7 @@ function writeResult(reply: ReplyWriter, result: Result): void {
   else if ('double' in result) reply.doubleText(String(result.double))
   else {
     reply.array(result.length)
-    for (const one of result) writeResult(reply, one)
+    for (const item of result) writeResult(reply, item)
   }
 }
 
@@ -152,7 +152,7 @@ function writeResult(reply: ReplyWriter, result: Result): void {
  * Defines a JSON command. Writes replicate as the request rather than the whole document, unless they were expensive to
  * run (execute.ts).
  */
-export function jsonRow(
+export function jsonCommand(
   name: string,
   arity: number,
   flags: number,
@@ -160,17 +160,17 @@ export function jsonRow(
   syntax: string,
   summary: string,
 ): Command {
-  const row = {
+  const spec = {
     name: `json.${name}`,
     arity,
     flags,
     keys: FIRST_KEY,
     group: 'json',
-    run: replying(run),
+    run: toHandler(run),
     syntax,
     summary,
     since: '8.0.0',
     complexity: 'O(N) where N is the size of the document',
   } as const
-  return (flags & WRITE) === 0 ? row : { ...row, effect: 'self' }
+  return (flags & WRITE) === 0 ? spec : { ...spec, effect: 'self' }
 }

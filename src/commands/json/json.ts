@@ -7,23 +7,23 @@
 import { EVENT_MODULE } from '../../config/keyspace-events.ts'
 import { TYPE_JSON } from '../../store/entry.ts'
 import { documentOf } from '../../store/json/document.ts'
-import { type Json, type JsonLayout, layOut } from '../../store/json/json-text.ts'
+import { type Json, type JsonLayout, prettyPrint } from '../../store/json/json-text.ts'
 import { SYNTAX_ERROR } from '../arguments.ts'
 import { type Command, KEYS_BUT_LAST, READONLY, SECOND_KEY, WRITE } from '../command.ts'
 import { writeHelp } from '../help-lines.ts'
 import { replyBytesMax, stopReply } from '../reply-limit.ts'
 import { JsonDocument, type Match, unquoted } from './json-document.ts'
-import { GROWS, joined, jsonEditCommands, NULL, numberOf, PATH } from './json-edits.ts'
+import { GROWS, joinWithCommas, jsonEditCommands, NULL, numberOf, PATH } from './json-edits.ts'
 import { JsonError, type JsonPath } from './json-path.ts'
-import { type JsonRequest, jsonRow, noSuchPath, type Result } from './json-request.ts'
+import { type JsonRequest, jsonCommand, noSuchPath, type Result } from './json-request.ts'
 
 const NOT_AT_ROOT = 'ERR new objects must be created at the root'
 const COLON = Buffer.from(':')
-const NOTHING = Buffer.alloc(0)
+const EMPTY = Buffer.alloc(0)
 
 function set(request: JsonRequest): Result {
   const { args } = request.call
-  const condition = args.count === 5 ? ['NX', 'XX'].find((word) => args.is(4, word)) : undefined
+  const condition = args.count === 5 ? ['NX', 'XX'].find((token) => args.is(4, token)) : undefined
   if (args.count > 4 && condition === undefined) throw new JsonError(SYNTAX_ERROR)
   const text = withValue(request.document(), request.path(2), request.json(3), condition)
   if (text !== undefined) request.store(text)
@@ -57,11 +57,11 @@ function addMember(document: JsonDocument, { steps }: JsonPath, { bytes, depth }
   const last = selectors[0]!
   if (
     last.kind === 'index' &&
-    document.find(steps.slice(0, -1)).some((one) => document.typeOf(one) === 'array')
+    document.find(steps.slice(0, -1)).some((child) => document.typeOf(child) === 'array')
   )
     throw new JsonError('ERR array index out of range')
   if (last.kind !== 'name' || isDeep || selectors.length > 1) return
-  for (const parent of new Map(document.find(steps.slice(0, -1)).map((one) => [one.start, one])).values()) {
+  for (const parent of new Map(document.find(steps.slice(0, -1)).map((child) => [child.start, child])).values()) {
     if (document.typeOf(parent) !== 'object') continue
     const comma = Buffer.from(parent.end - parent.start > 2 ? ',' : '')
     document.splice(
@@ -77,9 +77,9 @@ function addMember(document: JsonDocument, { steps }: JsonPath, { bytes, depth }
 function mset(request: JsonRequest): Result {
   const { args, database, effects } = request.call
   if (args.count % 3 !== 1) throw new JsonError("ERR wrong number of arguments for 'json.mset' command")
-  const made = new Map<string, { readonly at: number; readonly text: Buffer; readonly isRepeated: boolean }>()
+  const updates = new Map<string, { readonly at: number; readonly text: Buffer; readonly isRepeated: boolean }>()
   for (let at = 1; at < args.count; at += 3) {
-    const earlier = made.get(args.text(at))
+    const earlier = updates.get(args.text(at))
     const path = request.path(at + 1)
     const text = withValue(
       earlier ? new JsonDocument(earlier.text, request.work) : request.document(at),
@@ -90,9 +90,9 @@ function mset(request: JsonRequest): Result {
       throw new JsonError(
         `ERR the path '${path.text.slice(0, 256)}' cannot be created in its document: nothing was set`,
       )
-    made.set(args.text(at), { at, text, isRepeated: earlier !== undefined })
+    updates.set(args.text(at), { at, text, isRepeated: earlier !== undefined })
   }
-  for (const { at, isRepeated, text } of made.values()) {
+  for (const { at, isRepeated, text } of updates.values()) {
     const ref = request.store(text, at)
     if (isRepeated || request.work.isExpensiveFor(text.length)) effects.put(ref)
     else if (effects.isOn) effects.run(database, 'JSON.SET', args, at, args.copy(at + 1), args.copy(at + 2))
@@ -109,45 +109,45 @@ function merge(request: JsonRequest): Result {
     const text =
       isRemoval && document
         ? undefined
-        : withValue(document, path, { ...json, bytes: merged(patch, patch.root) })
+        : withValue(document, path, { ...json, bytes: applyMergePatch(patch, patch.root) })
     if (text !== undefined) request.store(text)
     return text === undefined && !isRemoval ? null : 'OK'
   }
   for (const match of matches) {
     if (isRemoval) document.remove(match)
-    else document.replace(match, { ...json, bytes: merged(patch, patch.root, document, match) })
+    else document.replace(match, { ...json, bytes: applyMergePatch(patch, patch.root, document, match) })
   }
   request.store(document.result())
   return 'OK'
 }
 
 /** JSON Merge Patch, RFC 7396: objects are merged by name, null removes a member, and any other value replaces. */
-function merged(patch: JsonDocument, change: Match, document?: JsonDocument, target?: Match): Buffer {
+function applyMergePatch(patch: JsonDocument, change: Match, document?: JsonDocument, target?: Match): Buffer {
   if (patch.typeOf(change) !== 'object') return patch.bytesOf(change)
   const before = document && target && document.typeOf(target) === 'object' ? document.childrenOf(target) : []
-  const targets = new Map(before.map((one) => [document!.nameOf(one).toString('latin1'), one]))
+  const targets = new Map(before.map((child) => [document!.nameOf(child).toString('latin1'), child]))
   const members = new Map(
-    [...targets].map(([name, one]) => [name, document!.bytes.subarray(one.nameStart, one.end)]),
+    [...targets].map(([name, child]) => [name, document!.bytes.subarray(child.nameStart, child.end)]),
   )
-  for (const one of patch.childrenOf(change)) {
-    const name = patch.nameOf(one).toString('latin1')
-    if (patch.typeOf(one) === 'null') members.delete(name)
+  for (const child of patch.childrenOf(change)) {
+    const name = patch.nameOf(child).toString('latin1')
+    if (patch.typeOf(child) === 'null') members.delete(name)
     else
       members.set(
         name,
-        Buffer.concat([patch.nameOf(one), COLON, merged(patch, one, document, targets.get(name))]),
+        Buffer.concat([patch.nameOf(child), COLON, applyMergePatch(patch, child, document, targets.get(name))]),
       )
   }
-  return joined('{', [...members.values()], '}')
+  return joinWithCommas('{', [...members.values()], '}')
 }
 
 function get(request: JsonRequest): Result {
   const { call } = request
   const { args } = call
-  const layout: Record<string, Buffer> = { indent: NOTHING, newline: NOTHING, space: NOTHING }
+  const layout: Record<string, Buffer> = { indent: EMPTY, newline: EMPTY, space: EMPTY }
   const paths: JsonPath[] = []
   for (let i = 2; i < args.count; i++) {
-    const option = Object.keys(layout).find((word) => args.is(i, word.toUpperCase()))
+    const option = Object.keys(layout).find((token) => args.is(i, token.toUpperCase()))
     if (option !== undefined && i + 1 < args.count) layout[option] = args.copy(++i)
     else if (!args.is(i, 'NOESCAPE')) paths.push(request.path(i))
   }
@@ -162,21 +162,21 @@ function get(request: JsonRequest): Result {
   const named = (path: JsonPath): Buffer =>
     Buffer.concat([Buffer.from(JSON.stringify(path.text), 'latin1'), COLON, valueAt(path)])
   const text =
-    paths.length > 1 ? joined('{', paths.map(named), '}') : valueAt(paths[0] ?? request.path(args.count))
+    paths.length > 1 ? joinWithCommas('{', paths.map(named), '}') : valueAt(paths[0] ?? request.path(args.count))
   if (Object.values(layout).every(({ length }) => length === 0)) return text
   return (
-    layOut(text, layout as unknown as JsonLayout, Math.min(replyBytesMax(call), LAID_OUT_BYTES_MAX)) ??
+    prettyPrint(text, layout as unknown as JsonLayout, Math.min(replyBytesMax(call), FORMATTED_BYTES_MAX)) ??
     stopReply(call)
   )
 }
 
-const LAID_OUT_BYTES_MAX = 128 * 2 ** 20
+const FORMATTED_BYTES_MAX = 128 * 2 ** 20
 
 /** Returns null if a legacy path has no match. */
 function textAt(document: JsonDocument, { isLegacy, steps }: JsonPath): Buffer | null {
   const matches = document.find(steps)
   if (isLegacy) return matches.length === 0 ? null : document.bytesOf(matches[0]!)
-  return joined(
+  return joinWithCommas(
     '[',
     matches.map((match) => document.bytesOf(match)),
     ']',
@@ -243,13 +243,13 @@ function memory(request: JsonRequest): Result {
   return request.each(document, path, [], (_, { end, start }) => end - start)
 }
 
-const MEMORY = jsonRow('memory', -3, READONLY, memory, PATH, 'Returns the size of values in bytes')
+const MEMORY = jsonCommand('memory', -3, READONLY, memory, PATH, 'Returns the size of values in bytes')
 const { since, complexity, group } = MEMORY
 
 export const jsonCommands: readonly Command[] = [
-  jsonRow('set', -4, GROWS, set, 'key path value [NX|XX]', 'Sets a JSON document, or values in it'),
+  jsonCommand('set', -4, GROWS, set, 'key path value [NX|XX]', 'Sets a JSON document, or values in it'),
   {
-    ...jsonRow(
+    ...jsonCommand(
       'mset',
       -4,
       GROWS,
@@ -259,9 +259,9 @@ export const jsonCommands: readonly Command[] = [
     ),
     keys: { first: 1, last: -1, step: 3 },
     effect: 'declared',
-    spread: 'one-slot',
+    crossNode: 'one-slot',
   },
-  jsonRow(
+  jsonCommand(
     'merge',
     4,
     GROWS,
@@ -269,7 +269,7 @@ export const jsonCommands: readonly Command[] = [
     'key path value',
     'Merges a value into a document, by the rules of RFC 7396',
   ),
-  jsonRow(
+  jsonCommand(
     'get',
     -2,
     READONLY,
@@ -278,7 +278,7 @@ export const jsonCommands: readonly Command[] = [
     'Returns values as JSON',
   ),
   {
-    ...jsonRow(
+    ...jsonCommand(
       'mget',
       -3,
       READONLY,
@@ -288,10 +288,10 @@ export const jsonCommands: readonly Command[] = [
     ),
     keys: KEYS_BUT_LAST,
   },
-  jsonRow('del', -2, WRITE, del, PATH, 'Removes values, or the key'),
-  jsonRow('forget', -2, WRITE, del, PATH, 'Alias for JSON.DEL'),
-  jsonRow('type', -2, READONLY, type, PATH, 'Returns the types of values'),
-  jsonRow('resp', -2, READONLY, resp, PATH, 'Returns values as nested replies'),
+  jsonCommand('del', -2, WRITE, del, PATH, 'Removes values, or the key'),
+  jsonCommand('forget', -2, WRITE, del, PATH, 'Alias for JSON.DEL'),
+  jsonCommand('type', -2, READONLY, type, PATH, 'Returns the types of values'),
+  jsonCommand('resp', -2, READONLY, resp, PATH, 'Returns values as nested replies'),
   {
     name: 'json.debug',
     arity: -2,

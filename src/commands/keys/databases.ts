@@ -151,13 +151,13 @@ function readIndex(call: Call, i: number, which: string): number {
   return NO_INDEX
 }
 
-const FLUSHING = {
+const FLUSH_SPEC = {
   arity: -1,
   flags: WRITE,
   group: 'server',
   categories: ['keyspace', 'dangerous'],
   effect: 'declared',
-  spread: 'all-nodes',
+  crossNode: 'all-nodes',
   gather: 'all-ok',
   syntax: '[ASYNC|SYNC]',
   since: '1.0.0',
@@ -171,7 +171,7 @@ export const databaseCommands: readonly Command[] = [
     group: 'server',
     categories: ['keyspace'],
     run: size,
-    spread: 'all-nodes',
+    crossNode: 'all-nodes',
     gather: 'sum',
     since: '1.0.0',
     complexity: 'O(1)',
@@ -179,14 +179,14 @@ export const databaseCommands: readonly Command[] = [
     summary: 'Counts the keys of the database',
   },
   {
-    ...FLUSHING,
+    ...FLUSH_SPEC,
     name: 'flushdb',
     run: flushDatabase,
     summary: 'Removes all keys of the database',
     complexity: 'O(N) for N keys in the database',
   },
   {
-    ...FLUSHING,
+    ...FLUSH_SPEC,
     name: 'flushall',
     run: flushAll,
     summary: 'Removes all keys of all databases',
@@ -199,7 +199,7 @@ export const databaseCommands: readonly Command[] = [
     group: 'server',
     categories: ['keyspace', 'dangerous'],
     effect: 'declared',
-    spread: 'all-nodes',
+    crossNode: 'all-nodes',
     gather: 'all-ok',
     run: swap,
     since: '4.0.0',

@@ -40,7 +40,7 @@ const BAD_DATA = 'ERR Bad data format'
 const NO_REPLICATION =
   'ERR a mesh does not support Redis replication: use hypercache import redis://HOST:PORT to follow a server, and hypercache export FILE or redis-cli --rdb FILE to export the data'
 const NO_CONNECTIONS = 'ERR this command needs a dedicated connection, over RESP'
-const FIRST_OPTION_OF_MIGRATE = 6
+const MIGRATE_OPTIONS_START = 6
 /** Dumps up to this size are copied into the reply. For larger ones, the reply takes over the buffer to halve peak memory. */
 const COPIED_BYTES_MAX = 2 ** 20
 
@@ -80,30 +80,30 @@ function restore(call: Call): void {
   const input = new ByteReader(scratch.bytes, 0, scratch.length)
   const isStored = refusal === undefined && !space.isPast(expiryMs)
   // Build the new entry before removing the old one, because building it is what validates the value.
-  let made = 0
+  let created = 0
   try {
     if (isStored) {
       checkStringOrDocument(call)
-      made = readEntry(space, call.database, args.bytes, args.starts[1]!, args.ends[1]!, input)
+      created = readEntry(space, call.database, args.bytes, args.starts[1]!, args.ends[1]!, input)
     }
   } finally {
     scratch.clear()
   }
-  if (refusal !== undefined || (isStored && made === 0)) return reply.error(refusal ?? BAD_DATA)
-  if (isStored) store(call, old, made, expiryMs)
+  if (refusal !== undefined || (isStored && created === 0)) return reply.error(refusal ?? BAD_DATA)
+  if (isStored) store(call, old, created, expiryMs)
   else if (old !== 0) call.removeEntry(old, 1)
   reply.ok()
 }
 
-function store(call: Call, old: number, made: number, expiryMs: number): void {
+function store(call: Call, old: number, created: number, expiryMs: number): void {
   const { nowMs, space } = call
   const { frequency, idleSeconds } = request
   if (old !== 0) space.remove(old)
-  if (space.accessRule !== null && frequency >= 0) space.entries.setAccess(made, lfuWord(frequency, nowMs))
+  if (space.accessRule !== null && frequency >= 0) space.entries.setAccess(created, lfuWord(frequency, nowMs))
   if (space.accessRule === null && idleSeconds >= 0)
-    space.entries.setAccess(made, lruClock(nowMs - 1000 * idleSeconds))
-  space.setExpiry(made, expiryMs)
-  call.effects.put(made)
+    space.entries.setAccess(created, lruClock(nowMs - 1000 * idleSeconds))
+  space.setExpiry(created, expiryMs)
+  call.effects.put(created)
   call.notify(NOTIFY_GENERIC, 'restore', 1)
 }
 
@@ -160,25 +160,25 @@ function checkStringOrDocument({ budget }: Call): void {
 }
 
 /** Returns the index of the KEYS keyword, or 0 if absent. */
-function findKeysWord({ args }: Call): number {
-  for (let i = FIRST_OPTION_OF_MIGRATE; i < args.count; i++) {
+function findKeysToken({ args }: Call): number {
+  for (let i = MIGRATE_OPTIONS_START; i < args.count; i++) {
     if (args.is(i, 'KEYS')) return i
     i += args.is(i, 'AUTH') ? 1 : args.is(i, 'AUTH2') ? 2 : 0
   }
   return 0
 }
 
-function findMigrated(call: Call, into: number[]): void {
-  const keysAt = findKeysWord(call)
+function findMigrateKeys(call: Call, into: number[]): void {
+  const keysAt = findKeysToken(call)
   if (keysAt === 0) into.push(3)
   else if (call.args.length(3) === 0) for (let i = keysAt + 1; i < call.args.count; i++) into.push(i)
 }
 
 function readMigration(call: Call): Migration | string {
   const { args } = call
-  const keysAt = findKeysWord(call)
+  const keysAt = findKeysToken(call)
   const options = { copies: false, replaces: false, credentials: [] as Buffer[] }
-  for (let i = FIRST_OPTION_OF_MIGRATE; i < (keysAt || args.count); i++) {
+  for (let i = MIGRATE_OPTIONS_START; i < (keysAt || args.count); i++) {
     const count = args.is(i, 'AUTH') ? 1 : args.is(i, 'AUTH2') ? 2 : 0
     if (args.is(i, 'COPY')) options.copies = true
     else if (args.is(i, 'REPLACE')) options.replaces = true
@@ -190,7 +190,7 @@ function readMigration(call: Call): Migration | string {
   const [port, database, timeoutMs] = [call.integer(2), call.integer(4), call.integer(5)]
   if (Number.isNaN(database + timeoutMs)) return NOT_AN_INTEGER
   const positions: number[] = []
-  findMigrated(call, positions)
+  findMigrateKeys(call, positions)
   const keys = positions.map((i) => args.copy(i))
   return { ...options, host: args.text(1), port, database, timeoutMs: timeoutMs > 0 ? timeoutMs : 1000, keys }
 }
@@ -222,19 +222,19 @@ function sync({ node, reply, session }: Call): void {
   else node.transfers.sendSnapshot(session)
 }
 
-const OF_KEYS = { group: 'generic', keys: FIRST_KEY, since: '2.6.0', complexity: 'O(N) for N bytes' } as const
-const DANGEROUS = { ...OF_KEYS, categories: ['keyspace', 'dangerous'], effect: 'declared' } as const
-const RESTORES = {
+const KEY_SPEC = { group: 'generic', keys: FIRST_KEY, since: '2.6.0', complexity: 'O(N) for N bytes' } as const
+const DANGEROUS = { ...KEY_SPEC, categories: ['keyspace', 'dangerous'], effect: 'declared' } as const
+const RESTORE_SPEC = {
   ...DANGEROUS,
   arity: -4,
   run: restore,
   syntax: 'key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]',
 } as const
-const OF_SERVER = { group: 'server', complexity: 'O(1)', syntax: '' } as const
+const SERVER_SPEC = { group: 'server', complexity: 'O(1)', syntax: '' } as const
 
 export const dumpCommands: readonly Command[] = [
   {
-    ...OF_KEYS,
+    ...KEY_SPEC,
     name: 'dump',
     arity: 2,
     flags: READONLY,
@@ -243,9 +243,9 @@ export const dumpCommands: readonly Command[] = [
     summary: 'Returns a value in the RDB format',
     syntax: 'key',
   },
-  { ...RESTORES, name: 'restore', flags: WRITE | DENYOOM, summary: 'Creates a key from the reply to DUMP' },
+  { ...RESTORE_SPEC, name: 'restore', flags: WRITE | DENYOOM, summary: 'Creates a key from the reply to DUMP' },
   {
-    ...RESTORES,
+    ...RESTORE_SPEC,
     name: 'restore-asking',
     flags: WRITE | DENYOOM | ASKING,
     group: 'server',
@@ -258,7 +258,7 @@ export const dumpCommands: readonly Command[] = [
     arity: -6,
     flags: WRITE | MOVABLE_KEYS | NOSCRIPT | NO_MULTI,
     keys: { first: 3, last: 3, step: 1 },
-    findKeys: findMigrated,
+    findKeys: findMigrateKeys,
     serve: migrate,
     actsAsClient: true,
     summary: 'Moves keys to another server',
@@ -266,7 +266,7 @@ export const dumpCommands: readonly Command[] = [
       'host port key destination-db timeout [COPY] [REPLACE] [AUTH password|AUTH2 username password] [KEYS key [key ...]]',
   },
   {
-    ...OF_SERVER,
+    ...SERVER_SPEC,
     name: 'replconf',
     arity: -1,
     flags: ADMIN | NOSCRIPT | LOADING | STALE | ALLOW_BUSY,
@@ -275,7 +275,7 @@ export const dumpCommands: readonly Command[] = [
     summary: 'Prepares SYNC, for redis-cli --rdb',
   },
   {
-    ...OF_SERVER,
+    ...SERVER_SPEC,
     name: 'sync',
     arity: 1,
     flags: ADMIN | NOSCRIPT | NO_ASYNC_LOADING | NO_MULTI,
@@ -285,7 +285,7 @@ export const dumpCommands: readonly Command[] = [
     summary: 'Sends a point-in-time snapshot of the mesh as an RDB file, for redis-cli --rdb',
   },
   {
-    ...OF_SERVER,
+    ...SERVER_SPEC,
     name: 'replicaof',
     arity: 3,
     flags: ADMIN | NOSCRIPT | STALE | NO_ASYNC_LOADING,

@@ -12,12 +12,12 @@ import { dumpCommands } from './dump.ts'
 import { objectCommand } from './object.ts'
 import { renameCommands } from './rename.ts'
 import { timeToLiveCommands } from './times-to-live.ts'
-import { findUntouched } from './untouched-lookup.ts'
-import { walkKeysCommands } from './walk-keys.ts'
+import { findNoTouch } from './untouched-lookup.ts'
+import { scanKeysCommands } from './walk-keys.ts'
 
 function remove(call: Call): void {
   let removed = 0
-  call.space.ahead.expectKeys(call.args, 1)
+  call.space.lookAhead.expectKeys(call.args, 1)
   for (let i = 1; i < call.args.count; i++) {
     const ref = call.peek(i)
     if (ref === 0) continue
@@ -29,29 +29,29 @@ function remove(call: Call): void {
 
 function exists(call: Call): void {
   let found = 0
-  call.space.ahead.expectKeys(call.args, 1)
-  for (let i = 1; i < call.args.count; i++) if (findUntouched(call, i) !== 0) found++
+  call.space.lookAhead.expectKeys(call.args, 1)
+  for (let i = 1; i < call.args.count; i++) if (findNoTouch(call, i) !== 0) found++
   call.reply.integer(found)
 }
 
 function touch(call: Call): void {
   let found = 0
-  call.space.ahead.expectKeys(call.args, 1)
+  call.space.lookAhead.expectKeys(call.args, 1)
   for (let i = 1; i < call.args.count; i++) if (call.find(i) !== 0) found++
   call.reply.integer(found)
 }
 
 function type(call: Call): void {
-  const ref = findUntouched(call, 1)
+  const ref = findNoTouch(call, 1)
   call.reply.status(ref === 0 ? 'none' : TYPE_NAMES[call.space.entries.typeOf(ref)]!)
 }
 
-const MANY = {
+const MULTI_KEY_SPEC = {
   arity: -2,
   keys: ALL_KEYS,
   group: 'generic',
   categories: ['keyspace'],
-  spread: 'by-slot',
+  crossNode: 'by-slot',
   gather: 'sum',
   complexity: 'O(N) for N keys',
   syntax: 'key [key ...]',
@@ -59,7 +59,7 @@ const MANY = {
 
 const plainCommands: readonly Command[] = [
   {
-    ...MANY,
+    ...MULTI_KEY_SPEC,
     name: 'del',
     flags: WRITE,
     effect: 'declared',
@@ -68,7 +68,7 @@ const plainCommands: readonly Command[] = [
     summary: 'Removes keys',
   },
   {
-    ...MANY,
+    ...MULTI_KEY_SPEC,
     name: 'unlink',
     flags: WRITE | FAST,
     effect: 'declared',
@@ -77,7 +77,7 @@ const plainCommands: readonly Command[] = [
     summary: 'Removes keys',
   },
   {
-    ...MANY,
+    ...MULTI_KEY_SPEC,
     name: 'exists',
     flags: READONLY | FAST,
     run: exists,
@@ -85,7 +85,7 @@ const plainCommands: readonly Command[] = [
     summary: 'Counts how many of the keys exist',
   },
   {
-    ...MANY,
+    ...MULTI_KEY_SPEC,
     name: 'touch',
     flags: READONLY | FAST,
     run: touch,
@@ -112,7 +112,7 @@ export const keyCommands: readonly Command[] = [
   ...timeToLiveCommands,
   ...renameCommands,
   ...dumpCommands,
-  ...walkKeysCommands,
+  ...scanKeysCommands,
   ...sortCommands,
   objectCommand,
   ...databaseCommands,

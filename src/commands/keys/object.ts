@@ -6,11 +6,11 @@ import { idleSeconds, lfuCounter, lruClock } from '../../store/eviction/access.t
 import type { Call } from '../call.ts'
 import { type Command, LOADING, READONLY, STALE } from '../command.ts'
 import { writeHelp } from '../help-lines.ts'
-import { findUnnoticed } from './untouched-lookup.ts'
+import { findNoTouchNoNotify } from './untouched-lookup.ts'
 
 const SHARED_INTEGERS = 10_000
 const SHARED_COUNT = 2147483647
-const ADJUSTS =
+const POLICY_SWITCH_NOTE =
   'Please note that when switching between policies at runtime LRU and LFU data will take some time to adjust.'
 
 const HELP: readonly string[] = [
@@ -58,7 +58,7 @@ function idleTime(call: Call): void {
   const ref = find(call)
   if (ref === 0) return
   if (policyOf(call).endsWith('lfu')) {
-    call.reply.error(`ERR An LFU maxmemory policy is selected, idle time not tracked. ${ADJUSTS}`)
+    call.reply.error(`ERR An LFU maxmemory policy is selected, idle time not tracked. ${POLICY_SWITCH_NOTE}`)
     return
   }
   call.reply.integer(idleSeconds(call.space.entries.accessOf(ref), lruClock(call.nowMs)))
@@ -68,7 +68,7 @@ function frequency(call: Call): void {
   const ref = find(call)
   if (ref === 0) return
   if (!policyOf(call).endsWith('lfu')) {
-    call.reply.error(`ERR An LFU maxmemory policy is not selected, access frequency not tracked. ${ADJUSTS}`)
+    call.reply.error(`ERR An LFU maxmemory policy is not selected, access frequency not tracked. ${POLICY_SWITCH_NOTE}`)
     return
   }
   const decayMinutes = call.node.config.number('lfu-decay-time')
@@ -77,7 +77,7 @@ function frequency(call: Call): void {
 
 /** Returns the key's entry. Writes nil and returns 0 if it does not exist. */
 function find(call: Call): number {
-  const ref = findUnnoticed(call, 2)
+  const ref = findNoTouchNoNotify(call, 2)
   if (ref === 0) call.reply.nil()
   return ref
 }
@@ -86,7 +86,7 @@ function policyOf(call: Call): string {
   return call.node.config.text('maxmemory-policy')
 }
 
-const INSPECTS = {
+const COMMON = {
   arity: 3,
   flags: READONLY,
   keys: { first: 2, last: 2, step: 1 },
@@ -107,28 +107,28 @@ export const objectCommand: Command = {
   syntax: '',
   subcommands: [
     {
-      ...INSPECTS,
+      ...COMMON,
       name: 'encoding',
       run: encoding,
       since: '2.2.3',
       summary: 'Returns the encoding of a value',
     },
     {
-      ...INSPECTS,
+      ...COMMON,
       name: 'refcount',
       run: referenceCount,
       since: '2.2.3',
       summary: 'Returns the number of references to a value',
     },
     {
-      ...INSPECTS,
+      ...COMMON,
       name: 'idletime',
       run: idleTime,
       since: '2.2.3',
       summary: 'Returns for how many seconds a key has not been accessed',
     },
     {
-      ...INSPECTS,
+      ...COMMON,
       name: 'freq',
       run: frequency,
       since: '4.0.0',

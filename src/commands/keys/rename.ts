@@ -18,12 +18,12 @@ function rename(call: Call): void {
   if (outcome !== REFUSED) call.reply.ok()
 }
 
-function renameUnlessThere(call: Call): void {
+function renamenx(call: Call): void {
   const outcome = renameKey(call, true)
   if (outcome !== REFUSED) call.reply.integer(outcome)
 }
 
-const KEPT = 0
+const UNCHANGED = 0
 const RENAMED = 1
 const REFUSED = -1
 
@@ -35,25 +35,25 @@ function renameKey(call: Call, keepsTarget: boolean): number {
     call.reply.error(NO_SUCH_KEY)
     return REFUSED
   }
-  if (args.equals(2, bytes, args.starts[1]!, args.ends[1]!)) return KEPT
+  if (args.equals(2, bytes, args.starts[1]!, args.ends[1]!)) return UNCHANGED
   const target = call.findForWrite(2)
   if (target !== 0) {
-    if (keepsTarget) return KEPT
+    if (keepsTarget) return UNCHANGED
     space.remove(target)
   }
-  handOver(call, source, 1, database, 2)
+  moveEntry(call, source, 1, database, 2)
   call.notify(NOTIFY_GENERIC, 'rename_from', 1)
   call.notify(NOTIFY_GENERIC, 'rename_to', 2)
   return RENAMED
 }
 
 /** Moves the entry from the key at argument `from` to the key at argument `to`, which must not exist. */
-function handOver(call: Call, source: number, from: number, toDatabase: number, to: number): void {
+function moveEntry(call: Call, source: number, from: number, toDatabase: number, to: number): void {
   const { args, space, effects } = call
   const origin = originOf(call, source, from, false)
-  const made = space.transfer(source, toDatabase, args.bytes, args.starts[to]!, args.ends[to]!)
-  space.changed(made)
-  effects.take(made, origin)
+  const created = space.transfer(source, toDatabase, args.bytes, args.starts[to]!, args.ends[to]!)
+  space.changed(created)
+  effects.take(created, origin)
   space.remove(source)
   effects.remove(call.database, args.bytes, args.starts[from]!, args.ends[from]!)
 }
@@ -78,13 +78,13 @@ function move(call: Call): void {
     return
   }
   const source = call.findForWrite(1)
-  const isTaken =
+  const cannotMove =
     source === 0 || space.lookupWrite(toDatabase, args.bytes, args.starts[1]!, args.ends[1]!) !== 0
-  if (isTaken) {
+  if (cannotMove) {
     call.reply.integer(0)
     return
   }
-  handOver(call, source, 1, toDatabase, 1)
+  moveEntry(call, source, 1, toDatabase, 1)
   call.notify(NOTIFY_GENERIC, 'move_from', 1)
   notifyIn(call, toDatabase, 'move_to', 1)
   call.reply.integer(1)
@@ -118,9 +118,9 @@ function copy(call: Call): void {
   }
   call.budget.reserve(space.entries.bytesOf(source))
   if (target !== 0) space.remove(target)
-  const made = copyEntry(space, source, toDatabase, args.bytes, start, end)
-  space.changed(made)
-  call.effects.take(made, originOf(call, source, 1, true))
+  const created = copyEntry(space, source, toDatabase, args.bytes, start, end)
+  space.changed(created)
+  call.effects.take(created, originOf(call, source, 1, true))
   notifyIn(call, toDatabase, 'copy_to', 2)
   call.reply.integer(1)
 }
@@ -156,7 +156,7 @@ export const renameCommands: readonly Command[] = [
     arity: 3,
     flags: WRITE,
     keys: TWO_KEYS,
-    spread: 'rename',
+    crossNode: 'rename',
     run: rename,
     since: '1.0.0',
     summary: 'Renames a key',
@@ -169,8 +169,8 @@ export const renameCommands: readonly Command[] = [
     arity: 3,
     flags: WRITE | FAST,
     keys: TWO_KEYS,
-    spread: 'rename',
-    run: renameUnlessThere,
+    crossNode: 'rename',
+    run: renamenx,
     since: '1.0.0',
     summary: 'Renames a key if the new key does not exist',
     complexity: 'O(1)',
@@ -182,7 +182,7 @@ export const renameCommands: readonly Command[] = [
     arity: -3,
     flags: WRITE | DENYOOM,
     keys: TWO_KEYS,
-    spread: 'to-last',
+    crossNode: 'to-last',
     run: copy,
     since: '6.2.0',
     summary: 'Copies a value to another key',

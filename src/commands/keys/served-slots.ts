@@ -16,7 +16,7 @@ export function servedKeyCount(call: Call): number {
   if (node.servedSlots === null) return space.keyCount[database]!
   return isOnlyDatabase(space, database)
     ? countAll(space, node.servedSlots)
-    : countOne(space, node.servedSlots, database)
+    : countInDatabase(space, node.servedSlots, database)
 }
 
 /** Counts the keys of all databases in served slots. */
@@ -26,7 +26,7 @@ export function countAll(space: Keyspace, served: Uint8Array | null): number {
   return total
 }
 
-function countOne(space: Keyspace, served: Uint8Array, database: number): number {
+function countInDatabase(space: Keyspace, served: Uint8Array, database: number): number {
   const { entries, index } = space
   let total = 0
   if (space.keyCount[database] === 0) return 0

@@ -6,25 +6,25 @@ import { INT64_MAX } from '../arguments.ts'
 import { type Call, NOTIFY_GENERIC } from '../call.ts'
 import { type Command, FAST, FIRST_KEY, READONLY, WRITE } from '../command.ts'
 import { EXPIRY_EX, EXPIRY_EXAT, EXPIRY_PX, EXPIRY_PXAT, readExpiry } from './expiry-arguments.ts'
-import { findUntouched } from './untouched-lookup.ts'
+import { findNoTouch } from './untouched-lookup.ts'
 
 const CONDITION_NX = 1
 const CONDITION_XX = 2
 const CONDITION_GT = 4
 const CONDITION_LT = 8
-export const CONDITIONS_BROKEN = -1
+export const INVALID_CONDITIONS = -1
 
 const NO_KEY = -2
 const NO_EXPIRY = -1
 
-function expire(call: Call, word: number): void {
+function expire(call: Call, mode: number): void {
   const conditions = readConditions(call, call.args.count)
-  if (conditions === CONDITIONS_BROKEN) return
-  const expiryMs = readExpiry(call, 2, word, Number.NEGATIVE_INFINITY)
+  if (conditions === INVALID_CONDITIONS) return
+  const expiryMs = readExpiry(call, 2, mode, Number.NEGATIVE_INFINITY)
   if (expiryMs !== expiryMs) return
   const { space, effects } = call
   const ref = call.findForWrite(1)
-  if (ref === 0 || !isAllowed(conditions, space.entries.expiryOf(ref), expiryMs)) {
+  if (ref === 0 || !meetsExpiryConditions(conditions, space.entries.expiryOf(ref), expiryMs)) {
     call.reply.integer(0)
     return
   }
@@ -48,27 +48,27 @@ export function readConditions(call: Call, end: number): number {
     else if (args.is(i, 'LT')) conditions |= CONDITION_LT
     else {
       call.reply.error(`ERR Unsupported option ${args.text(i).split('\0', 1)[0]}`)
-      return CONDITIONS_BROKEN
+      return INVALID_CONDITIONS
     }
   }
   if ((conditions & CONDITION_NX) !== 0 && conditions !== CONDITION_NX) {
     call.reply.error('ERR NX and XX, GT or LT options at the same time are not compatible')
-    return CONDITIONS_BROKEN
+    return INVALID_CONDITIONS
   }
   if ((conditions & CONDITION_GT) !== 0 && (conditions & CONDITION_LT) !== 0) {
     call.reply.error('ERR GT and LT options at the same time are not compatible')
-    return CONDITIONS_BROKEN
+    return INVALID_CONDITIONS
   }
   return conditions
 }
 
 /** A key without expiry (0) counts as expiring later than any other. */
-export function isAllowed(conditions: number, currentMs: number, wantedMs: number): boolean {
+export function meetsExpiryConditions(conditions: number, currentMs: number, requestedMs: number): boolean {
   if (conditions === 0) return true
   if ((conditions & CONDITION_NX) !== 0) return currentMs === 0
   if ((conditions & CONDITION_XX) !== 0 && currentMs === 0) return false
-  if ((conditions & CONDITION_GT) !== 0) return currentMs !== 0 && wantedMs > currentMs
-  if ((conditions & CONDITION_LT) !== 0) return currentMs === 0 || wantedMs < currentMs
+  if ((conditions & CONDITION_GT) !== 0) return currentMs !== 0 && requestedMs > currentMs
+  if ((conditions & CONDITION_LT) !== 0) return currentMs === 0 || requestedMs < currentMs
   return true
 }
 
@@ -86,7 +86,7 @@ function persist(call: Call): void {
 }
 
 function timeToLive(call: Call, isInSeconds: boolean, isAbsolute: boolean): void {
-  const ref = findUntouched(call, 1)
+  const ref = findNoTouch(call, 1)
   if (ref === 0) call.reply.integer(NO_KEY)
   else replyExpiry(call, call.space.entries.expiryOf(ref), isInSeconds, isAbsolute)
 }
@@ -95,13 +95,13 @@ function timeToLive(call: Call, isInSeconds: boolean, isAbsolute: boolean): void
 export function replyExpiry(call: Call, expiryMs: number, isInSeconds: boolean, isAbsolute: boolean): void {
   if (expiryMs === 0) return call.reply.integer(NO_EXPIRY)
   const fromMs = isAbsolute ? 0 : call.nowMs
-  if (expiryMs > Number.MAX_SAFE_INTEGER) return replyBeyondExact(call, expiryMs, fromMs, isInSeconds)
+  if (expiryMs > Number.MAX_SAFE_INTEGER) return replyLargeExpiry(call, expiryMs, fromMs, isInSeconds)
   const ms = Math.max(expiryMs - fromMs, 0)
   call.reply.integer(isInSeconds ? Math.floor((ms + 500) / 1000) : ms)
 }
 
 /** An expiry beyond 2^53 ms is stored as the nearest double. A difference of doubles would be rounded a second time. */
-function replyBeyondExact(call: Call, expiryMs: number, fromMs: number, isInSeconds: boolean): void {
+function replyLargeExpiry(call: Call, expiryMs: number, fromMs: number, isInSeconds: boolean): void {
   const ms = (BigInt(expiryMs) > INT64_MAX ? INT64_MAX : BigInt(expiryMs)) - BigInt(fromMs)
   call.reply.integerBig(isInSeconds ? (ms + 500n) / 1000n : ms)
 }

@@ -4,7 +4,7 @@
 import { type Call, NOTIFY_KEY_MISS } from '../call.ts'
 
 /** The entry of the key at argument i, or 0. */
-export function findUntouched(call: Call, i: number): number {
+export function findNoTouch(call: Call, i: number): number {
   const ref = call.peek(i)
   if (ref !== 0) call.space.stats.hits++
   else {
@@ -15,7 +15,7 @@ export function findUntouched(call: Call, i: number): number {
 }
 
 /** Like `findNoTouch`, but emits no keyspace event on a miss. Used by OBJECT. */
-export function findUnnoticed(call: Call, i: number): number {
+export function findNoTouchNoNotify(call: Call, i: number): number {
   const ref = call.peek(i)
   if (ref !== 0) call.space.stats.hits++
   else call.space.stats.misses++

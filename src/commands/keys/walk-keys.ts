@@ -23,11 +23,11 @@ export const CURSORS_PER_SLOT = 2 ** (32 - DROPPED_BITS)
 const VISITS_MIN = 1000
 const VISITS_PER_COUNT = 10
 /** After this many failed samples, RANDOMKEY falls back to a search, since other databases may hold almost all keys. */
-const DRAWS_MAX = 64
+const SAMPLES_MAX = 64
 
 const options = new ElementScan()
-const portion: number[] = []
-const piece: number[] = []
+const batch: number[] = []
+const chunk: number[] = []
 
 export function slotOfCursor(cursor: number): number {
   return Math.floor(cursor / CURSORS_PER_SLOT)
@@ -40,17 +40,17 @@ function scan(call: Call): void {
   const { space, reply } = call
   const entries = space.entries
   options.begin(call, next)
-  for (const ref of portion) {
+  for (const ref of batch) {
     const buffer = entries.keyBuffer(ref)
     const start = entries.keyStart(ref)
     const end = start + entries.keyLength(ref)
-    if (!options.admits(call, buffer, start, end)) continue
+    if (!options.matchesPattern(call, buffer, start, end)) continue
     if (type !== ANY_TYPE && entries.typeOf(ref) !== type) continue
-    if (!isOver(call, ref)) {
+    if (!isExpired(call, ref)) {
       reply.bulk(buffer, start, end)
       if (options.hasFlag) reply.bulkText(TYPE_NAMES[entries.typeOf(ref)]!)
-      options.took(options.hasFlag ? 2 : 1)
-    } else if (!space.keepsExpired) space.vanish(ref, 'expired')
+      options.addCount(options.hasFlag ? 2 : 1)
+    } else if (!space.keepsExpired) space.removeUnstamped(ref, 'expired')
   }
   options.end(call)
 }
@@ -73,21 +73,21 @@ function gather(call: Call, cursor: number, count: number): number {
   let slot = slotOfCursor(cursor)
   let hash = (cursor % CURSORS_PER_SLOT) * 2 ** DROPPED_BITS
   let visitsLeft = Math.max(count * VISITS_PER_COUNT, VISITS_MIN)
-  portion.length = 0
+  batch.length = 0
   while (slot < SLOT_COUNT) {
-    const isHere = isServed(servedSlots, slot)
+    const isLocal = isServed(servedSlots, slot)
     // A script cannot continue on another node, so it would loop forever on that cursor.
-    if (!isHere && call.session.caller === null) return slot * CURSORS_PER_SLOT + (hash >>> DROPPED_BITS)
-    if (isHere && index.countOf(slot) !== 0) {
-      if (portion.length >= count || visitsLeft <= 0) return slot * CURSORS_PER_SLOT + (hash >>> DROPPED_BITS)
-      piece.length = 0
-      hash = index.walk(slot, hash, Math.min(count - portion.length, visitsLeft), piece)
+    if (!isLocal && call.session.caller === null) return slot * CURSORS_PER_SLOT + (hash >>> DROPPED_BITS)
+    if (isLocal && index.countOf(slot) !== 0) {
+      if (batch.length >= count || visitsLeft <= 0) return slot * CURSORS_PER_SLOT + (hash >>> DROPPED_BITS)
+      chunk.length = 0
+      hash = index.walk(slot, hash, Math.min(count - batch.length, visitsLeft), chunk)
       // A cursor cannot point between two hashes with the same top bits, so their keys are returned together.
       const top = hash >>> DROPPED_BITS
       while (hash % 2 ** DROPPED_BITS !== 0 && hash >>> DROPPED_BITS === top)
-        hash = index.walk(slot, hash, 1, piece)
-      visitsLeft -= piece.length
-      for (const ref of piece) if (entries.databaseOf(ref) === database) portion.push(ref)
+        hash = index.walk(slot, hash, 1, chunk)
+      visitsLeft -= chunk.length
+      for (const ref of chunk) if (entries.databaseOf(ref) === database) batch.push(ref)
       if (hash !== 0) continue
     }
     slot++
@@ -96,7 +96,7 @@ function gather(call: Call, cursor: number, count: number): number {
   return 0
 }
 
-function isOver(call: Call, ref: number): boolean {
+function isExpired(call: Call, ref: number): boolean {
   return call.space.isPast(call.space.entries.expiryOf(ref))
 }
 
@@ -107,7 +107,7 @@ function keys(call: Call): void {
   const pattern = args.bytes
   const patternStart = args.starts[1]!
   const patternEnd = args.ends[1]!
-  const takesAll = matchesAll(pattern, patternStart, patternEnd)
+  const isMatchAll = matchesAll(pattern, patternStart, patternEnd)
   const mark = reply.mark()
   let count = 0
   const visit = (_hash: number, ref: number): void => {
@@ -115,8 +115,8 @@ function keys(call: Call): void {
     const buffer = entries.keyBuffer(ref)
     const start = entries.keyStart(ref)
     const end = start + entries.keyLength(ref)
-    if (!takesAll && !matchesGlob(pattern, patternStart, patternEnd, buffer, start, end, false)) return
-    if (isOver(call, ref)) return
+    if (!isMatchAll && !matchesGlob(pattern, patternStart, patternEnd, buffer, start, end, false)) return
+    if (isExpired(call, ref)) return
     reply.bulk(buffer, start, end)
     count++
   }
@@ -131,8 +131,8 @@ function randomKey(call: Call): void {
   const entries = space.entries
   while (servedKeyCount(call) !== 0) {
     const ref = randomEntry(call)
-    if (isOver(call, ref)) {
-      space.vanish(ref, 'expired')
+    if (isExpired(call, ref)) {
+      space.removeUnstamped(ref, 'expired')
       continue
     }
     const start = entries.keyStart(ref)
@@ -149,13 +149,13 @@ function randomEntry(call: Call): number {
   const { servedSlots } = node
   const random = node.ports.random32
   const total = countAll(space, servedSlots)
-  for (let draw = 0; draw < DRAWS_MAX; draw++) {
-    let left = randomIndex(random, total)
+  for (let attempt = 0; attempt < SAMPLES_MAX; attempt++) {
+    let remaining = randomIndex(random, total)
     let slot = 0
     for (; ; slot++) {
       const count = isServed(servedSlots, slot) ? index.countOf(slot) : 0
-      if (left < count) break
-      left -= count
+      if (remaining < count) break
+      remaining -= count
     }
     const ref = index.sample(slot, random())
     if (entries.databaseOf(ref) === database) return ref
@@ -167,20 +167,20 @@ function randomEntry(call: Call): number {
 function searchFrom(call: Call, first: number): number {
   const { index, entries } = call.space
   const database = call.database
-  portion.length = 0
+  batch.length = 0
   const visit = (_hash: number, ref: number): void => {
-    if (entries.databaseOf(ref) === database) portion.push(ref)
+    if (entries.databaseOf(ref) === database) batch.push(ref)
   }
   const { servedSlots } = call.node
-  for (let slot = first; portion.length === 0; slot = (slot + 1) % SLOT_COUNT) {
+  for (let slot = first; batch.length === 0; slot = (slot + 1) % SLOT_COUNT) {
     if (index.countOf(slot) !== 0 && isServed(servedSlots, slot)) index.each(slot, visit)
   }
-  return portion[randomIndex(call.node.ports.random32, portion.length)]!
+  return batch[randomIndex(call.node.ports.random32, batch.length)]!
 }
 
-const COMMON = { group: 'generic', flags: READONLY, spread: 'all-nodes' } as const
+const COMMON = { group: 'generic', flags: READONLY, crossNode: 'all-nodes' } as const
 
-export const walkKeysCommands: readonly Command[] = [
+export const scanKeysCommands: readonly Command[] = [
   {
     ...COMMON,
     name: 'scan',

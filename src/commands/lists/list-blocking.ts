@@ -8,7 +8,7 @@ import { TYPE_LIST } from '../../store/entry.ts'
 import { ListCursor, listCreate, listDrop, listLength, listPush } from '../../store/lists/list.ts'
 import { reusable } from '../../store/reusable.ts'
 import { SYNTAX_ERROR } from '../arguments.ts'
-import { findOrWait, found, NEVER_BLOCKS, pop, REFUSED_TIMEOUT, readPop, readTimeoutMs } from '../blocking.ts'
+import { findOrWait, found, NEVER_BLOCKS, pop, INVALID_TIMEOUT, readPop, readTimeoutMs } from '../blocking.ts'
 import { type Call, NOTIFY_LIST, WRONG_TYPE_REF } from '../call.ts'
 import { refusesGrowth } from '../collection-limit.ts'
 import {
@@ -24,19 +24,19 @@ import {
 import { keysAfterCount } from '../counted-keys.ts'
 import { dropFromEnd, takeFromEnd } from './list-ends.ts'
 
-const CARRIER_BYTES = 4096
+const SCRATCH_BYTES = 4096
 
 const cursor = reusable(new ListCursor())
 /** Temporary storage for a short element being moved between lists. */
-const carrier: Buffer = Buffer.alloc(CARRIER_BYTES)
+const scratch: Buffer = Buffer.alloc(SCRATCH_BYTES)
 
 function lmove(call: Call): void {
-  if (hasEnds(call)) move(call, call.args.is(3, 'LEFT'), call.args.is(4, 'LEFT'), NEVER_BLOCKS)
+  if (checkDirections(call)) move(call, call.args.is(3, 'LEFT'), call.args.is(4, 'LEFT'), NEVER_BLOCKS)
 }
 function blmove(call: Call): void {
-  if (!hasEnds(call)) return
+  if (!checkDirections(call)) return
   const timeoutMs = readTimeoutMs(call, 5)
-  if (timeoutMs === REFUSED_TIMEOUT) return
+  if (timeoutMs === INVALID_TIMEOUT) return
   move(call, call.args.is(3, 'LEFT'), call.args.is(4, 'LEFT'), timeoutMs)
 }
 function rpoplpush(call: Call): void {
@@ -44,17 +44,17 @@ function rpoplpush(call: Call): void {
 }
 function brpoplpush(call: Call): void {
   const timeoutMs = readTimeoutMs(call, 3)
-  if (timeoutMs !== REFUSED_TIMEOUT) move(call, false, true, timeoutMs)
+  if (timeoutMs !== INVALID_TIMEOUT) move(call, false, true, timeoutMs)
 }
 
 /** Checks that arguments 3 and 4 are each LEFT or RIGHT. Otherwise writes a syntax error and returns false. */
-function hasEnds(call: Call): boolean {
-  if (isEnd(call, 3) && isEnd(call, 4)) return true
+function checkDirections(call: Call): boolean {
+  if (isDirection(call, 3) && isDirection(call, 4)) return true
   call.reply.error(SYNTAX_ERROR)
   return false
 }
 
-function isEnd(call: Call, i: number): boolean {
+function isDirection(call: Call, i: number): boolean {
   return call.args.is(i, 'LEFT') || call.args.is(i, 'RIGHT')
 }
 
@@ -71,7 +71,7 @@ function move(call: Call, fromHead: boolean, toHead: boolean, timeoutMs: number)
   if (target === WRONG_TYPE_REF) return
   cursor.seek(call.space, source, fromHead ? 0 : listLength(call.space, source) - 1)
   const length = cursor.end - cursor.start
-  const element = length <= CARRIER_BYTES ? carrier : Buffer.allocUnsafeSlow(length)
+  const element = length <= SCRATCH_BYTES ? scratch : Buffer.allocUnsafeSlow(length)
   copyBytes(cursor.buffer, cursor.start, cursor.end, element, 0)
   cursor.release()
   if (!isSameKey && refusesGrowth(call, target, length)) return
@@ -134,7 +134,7 @@ function brpop(call: Call): void {
 function blockingPop(call: Call, atHead: boolean): void {
   const lastKey = call.args.count - 2
   const timeoutMs = readTimeoutMs(call, lastKey + 1)
-  if (timeoutMs === REFUSED_TIMEOUT) return
+  if (timeoutMs === INVALID_TIMEOUT) return
   const i = findOrWait(call, 1, lastKey, TYPE_LIST, timeoutMs)
   if (i === 0) return
   call.reply.array(2)
@@ -169,7 +169,7 @@ export const listBlockingCommands: readonly Command[] = [
     keys: TWO_KEYS,
     group: 'list',
     effect: 'declared',
-    spread: 'element',
+    crossNode: 'element',
     run: lmove,
     summary: 'Moves an element from an end of one list to an end of another and returns it',
     since: '6.2.0',
@@ -183,7 +183,7 @@ export const listBlockingCommands: readonly Command[] = [
     keys: TWO_KEYS,
     group: 'list',
     effect: 'declared',
-    spread: 'element',
+    crossNode: 'element',
     run: rpoplpush,
     summary: 'Moves the last element of one list to the front of another and returns it',
     since: '1.2.0',
@@ -197,7 +197,7 @@ export const listBlockingCommands: readonly Command[] = [
     group: 'list',
     effect: 'declared',
     findKeys: (call, into) => keysAfterCount(call, 1, into),
-    spread: 'first-of',
+    crossNode: 'first-of',
     isBulkPop: true,
     run: lmpop,
     summary: 'Removes and returns elements from an end of the first list that has any',
@@ -213,7 +213,7 @@ export const listBlockingCommands: readonly Command[] = [
     keys: KEYS_BUT_LAST,
     group: 'list',
     effect: 'declared',
-    spread: 'one-slot',
+    crossNode: 'one-slot',
     run: blpop,
     summary: 'Removes and returns the first element of the first list that has any, or waits for one',
     since: '2.0.0',
@@ -228,7 +228,7 @@ export const listBlockingCommands: readonly Command[] = [
     keys: KEYS_BUT_LAST,
     group: 'list',
     effect: 'declared',
-    spread: 'one-slot',
+    crossNode: 'one-slot',
     run: brpop,
     summary: 'Removes and returns the last element of the first list that has any, or waits for one',
     since: '2.0.0',
@@ -243,7 +243,7 @@ export const listBlockingCommands: readonly Command[] = [
     keys: TWO_KEYS,
     group: 'list',
     effect: 'declared',
-    spread: 'one-slot',
+    crossNode: 'one-slot',
     run: blmove,
     summary: 'Moves an element between two lists and returns it, or waits for one',
     since: '6.2.0',
@@ -258,7 +258,7 @@ export const listBlockingCommands: readonly Command[] = [
     keys: TWO_KEYS,
     group: 'list',
     effect: 'declared',
-    spread: 'one-slot',
+    crossNode: 'one-slot',
     run: brpoplpush,
     summary: 'Moves the last element of one list to the front of another, or waits for one',
     since: '2.2.0',
@@ -273,7 +273,7 @@ export const listBlockingCommands: readonly Command[] = [
     group: 'list',
     effect: 'declared',
     findKeys: (call, into) => keysAfterCount(call, 2, into),
-    spread: 'one-slot',
+    crossNode: 'one-slot',
     isBulkPop: true,
     run: blmpop,
     summary: 'Removes and returns elements from an end of the first list that has any, or waits for one',

@@ -66,20 +66,20 @@ function indexOf(call: Call, ref: number, i: number): number {
 function lrem(call: Call): void {
   const args = call.args
   const space = call.space
-  const wanted = call.integer(2)
-  if (wanted !== wanted) return call.reply.error(NOT_AN_INTEGER)
+  const count = call.integer(2)
+  if (count !== count) return call.reply.error(NOT_AN_INTEGER)
   const ref = call.findTypedForWrite(1, TYPE_LIST)
   if (ref === WRONG_TYPE_REF) return
   if (ref === 0) return call.reply.integer(0)
   const before = listLength(space, ref)
-  const countMax = wanted === 0 ? before : Math.abs(wanted)
-  const left = listErase(space, ref, wanted < 0, countMax, args.bytes, args.starts[3]!, args.ends[3]!)
-  const erased = before - listLength(space, left)
+  const countMax = count === 0 ? before : Math.abs(count)
+  const remaining = listErase(space, ref, count < 0, countMax, args.bytes, args.starts[3]!, args.ends[3]!)
+  const erased = before - listLength(space, remaining)
   if (erased > 0) {
     call.notify(NOTIFY_LIST, 'lrem', 1)
-    if (erased < before) space.changed(left)
+    if (erased < before) space.changed(remaining)
     else {
-      space.remove(left)
+      space.remove(remaining)
       call.notify(NOTIFY_GENERIC, 'del', 1)
     }
   }
@@ -112,11 +112,11 @@ function replyMatches(call: Call, ref: number, countMax: number): number {
   const length = listLength(call.space, ref)
   const fromTail = search.rank < 0
   let skipped = Math.abs(search.rank) - 1
-  let left = search.compareMax === 0 ? length : Math.min(search.compareMax, length)
+  let remaining = search.compareMax === 0 ? length : Math.min(search.compareMax, length)
   let index = fromTail ? length - 1 : 0
   let found = 0
   cursor.seek(call.space, ref, index)
-  for (; left > 0 && found < countMax; left--) {
+  for (; remaining > 0 && found < countMax; remaining--) {
     if (cursor.isEqual(args.bytes, start, end) && skipped-- <= 0) {
       call.reply.integer(index)
       found++
@@ -137,23 +137,23 @@ function readSearch(call: Call): boolean {
   search.hasLowestRank = false
   for (let i = 3; i < args.count; i += 2) {
     const value = i + 1 < args.count ? call.integer(i + 1) : Number.NaN
-    let refusal = ''
-    if (i + 1 === args.count) refusal = SYNTAX_ERROR
+    let error = ''
+    if (i + 1 === args.count) error = SYNTAX_ERROR
     else if (args.is(i, 'RANK')) {
       // In Redis, negating INT64_MIN overflows and stays negative, so all matches are returned and COUNT is ignored.
       search.hasLowestRank = value <= INT64_LOWEST && call.bigInteger(i + 1) === INT64_MIN
       search.rank = search.hasLowestRank ? -1 : value
-      if (value !== value) refusal = NOT_AN_INTEGER
-      else if (value === 0) refusal = RANK_IS_ZERO
+      if (value !== value) error = NOT_AN_INTEGER
+      else if (value === 0) error = RANK_IS_ZERO
     } else if (args.is(i, 'COUNT')) {
       search.count = value
-      if (!(value >= 0)) refusal = "ERR COUNT can't be negative"
+      if (!(value >= 0)) error = "ERR COUNT can't be negative"
     } else if (args.is(i, 'MAXLEN')) {
       search.compareMax = value
-      if (!(value >= 0)) refusal = "ERR MAXLEN can't be negative"
-    } else refusal = SYNTAX_ERROR
-    if (refusal !== '') {
-      call.reply.error(refusal)
+      if (!(value >= 0)) error = "ERR MAXLEN can't be negative"
+    } else error = SYNTAX_ERROR
+    if (error !== '') {
+      call.reply.error(error)
       return false
     }
   }

@@ -12,7 +12,7 @@ const cursor = reusable(new ListCursor())
 export function takeFromEnd(call: Call, ref: number, i: number, atHead: boolean, count: number): void {
   const reply = call.reply
   cursor.seek(call.space, ref, atHead ? 0 : listLength(call.space, ref) - 1)
-  for (let left = count; left > 0; left--) {
+  for (let remaining = count; remaining > 0; remaining--) {
     reply.bulk(cursor.buffer, cursor.start, cursor.end)
     if (atHead) cursor.next()
     else cursor.previous()
@@ -24,14 +24,14 @@ export function takeFromEnd(call: Call, ref: number, i: number, atHead: boolean,
 /** Removes `count` (1..length) elements, and deletes the key if the list becomes empty. */
 export function dropFromEnd(call: Call, ref: number, i: number, atHead: boolean, count: number): void {
   const space = call.space
-  const isDeclared = call.row.effect === 'declared'
+  const isDeclared = call.spec.effect === 'declared'
   call.notify(NOTIFY_LIST, atHead ? 'lpop' : 'rpop', i)
   if (count < listLength(space, ref)) {
     space.changed(listDrop(space, ref, atHead, count))
     if (!isDeclared || !call.effects.isOn) return
-    const word = atHead ? 'LPOP' : 'RPOP'
-    if (count === 1) call.effects.run(call.database, word, call.args, i)
-    else call.effects.run(call.database, word, call.args, i, String(count))
+    const command = atHead ? 'LPOP' : 'RPOP'
+    if (count === 1) call.effects.run(call.database, command, call.args, i)
+    else call.effects.run(call.database, command, call.args, i, String(count))
   } else if (isDeclared) call.removeEntry(ref, i)
   else {
     space.remove(ref)

@@ -27,7 +27,7 @@ function rpushx(call: Call): void {
   push(call, false, false)
 }
 
-function push(call: Call, atHead: boolean, makesKey: boolean): void {
+function push(call: Call, atHead: boolean, createsKey: boolean): void {
   const args = call.args
   const space = call.space
   const bytes = args.bytes
@@ -35,7 +35,7 @@ function push(call: Call, atHead: boolean, makesKey: boolean): void {
   if (ref === WRONG_TYPE_REF) return
   let i = 2
   if (ref === 0) {
-    if (!makesKey) return call.reply.integer(0)
+    if (!createsKey) return call.reply.integer(0)
     ref = listCreate(
       space,
       call.database,
@@ -64,14 +64,14 @@ function rpop(call: Call): void {
 function pop(call: Call, atHead: boolean): void {
   const hasCount = call.args.count > 2
   if (call.args.count > 3) {
-    return call.reply.error(`ERR wrong number of arguments for '${call.row.name}' command`)
+    return call.reply.error(`ERR wrong number of arguments for '${call.spec.name}' command`)
   }
-  const wanted = hasCount ? call.integer(2) : 1
-  if (!(wanted >= 0)) return call.reply.error(MUST_BE_POSITIVE)
+  const requested = hasCount ? call.integer(2) : 1
+  if (!(requested >= 0)) return call.reply.error(MUST_BE_POSITIVE)
   const ref = call.findTypedForWrite(1, TYPE_LIST)
   if (ref === WRONG_TYPE_REF) return
   if (ref === 0) return hasCount ? call.reply.nilArray() : call.reply.nil()
-  const count = Math.min(wanted, listLength(call.space, ref))
+  const count = Math.min(requested, listLength(call.space, ref))
   if (hasCount) call.reply.array(count)
   if (count > 0) takeFromEnd(call, ref, 1, atHead, count)
 }
@@ -107,10 +107,10 @@ function lrange(call: Call): void {
   if (first < 0) first = Math.max(first + length, 0)
   last = Math.min(last < 0 ? last + length : last, length - 1)
   if (first > last) return reply.array(0)
-  let left = last - first + 1
-  reply.array(left)
+  let remaining = last - first + 1
+  reply.array(remaining)
   cursor.seek(call.space, ref, first)
-  for (; left > 0; left--) {
+  for (; remaining > 0; remaining--) {
     reply.bulk(cursor.buffer, cursor.start, cursor.end)
     cursor.next()
   }

@@ -6,31 +6,31 @@ import { joinAddress } from '../../../gossip/index.ts'
 import { anyAddress, type Fault, type Faults } from '../../transport/fault-injection.ts'
 import type { Address } from '../../transport/wires.ts'
 import type { Call } from '../call.ts'
-import { misusedSubcommand } from '../help-lines.ts'
-import { closedText, isDebugOpen } from '../server/debug-gate.ts'
+import { subcommandSyntaxError } from '../help-lines.ts'
+import { debugDisabledError, isDebugAllowed } from '../server/debug-gate.ts'
 
-const ALONE = 'ERR this node is standalone: it has no links to inject faults into'
-export const NOT_A_SHARE = 'ERR percent must be a number from 0 to 100'
+const STANDALONE_ERROR = 'ERR this node is standalone: it has no links to inject faults into'
+export const INVALID_PERCENT = 'ERR percent must be a number from 0 to 100'
 const NOT_A_DELAY = 'ERR delays must be milliseconds from 0 to 600000, minimum first'
 const DELAY_MS_MAX = 600_000
 
 /** `fixedArgCount` is the number of arguments before the peer names, including MESH CHAOS and the subcommand. */
-interface Part {
-  readonly words: number
+interface Subcommand {
+  readonly fixedArgCount: number
   /** Whether peer names may follow, must follow or must not follow. */
   readonly peers: 'all or some' | 'some' | 'none'
   readonly run: (call: Call, faults: Faults, addresses: readonly Address[]) => void
 }
 
-const PARTS: ReadonlyMap<string, Part> = new Map<string, Part>([
-  ['DROP', { words: 4, peers: 'all or some', run: drop }],
-  ['DELAY', { words: 5, peers: 'all or some', run: delay }],
-  ['PARTITION', { words: 3, peers: 'some', run: cut({ isCutIn: true, isCutOut: true }) }],
-  ['DEAFEN', { words: 3, peers: 'some', run: cut({ isCutIn: true }) }],
-  ['MUTE', { words: 3, peers: 'some', run: cut({ isCutOut: true }) }],
-  ['PAUSE', { words: 3, peers: 'none', run: pause }],
-  ['CLEAR', { words: 3, peers: 'none', run: clear }],
-  ['STATUS', { words: 3, peers: 'none', run: status }],
+const SUBCOMMANDS: ReadonlyMap<string, Subcommand> = new Map<string, Subcommand>([
+  ['DROP', { fixedArgCount: 4, peers: 'all or some', run: drop }],
+  ['DELAY', { fixedArgCount: 5, peers: 'all or some', run: delay }],
+  ['PARTITION', { fixedArgCount: 3, peers: 'some', run: cut({ isCutIn: true, isCutOut: true }) }],
+  ['DEAFEN', { fixedArgCount: 3, peers: 'some', run: cut({ isCutIn: true }) }],
+  ['MUTE', { fixedArgCount: 3, peers: 'some', run: cut({ isCutOut: true }) }],
+  ['PAUSE', { fixedArgCount: 3, peers: 'none', run: pause }],
+  ['CLEAR', { fixedArgCount: 3, peers: 'none', run: clear }],
+  ['STATUS', { fixedArgCount: 3, peers: 'none', run: status }],
 ])
 
 export const CHAOS_SYNTAX =
@@ -54,40 +54,40 @@ export const CHAOS_HELP: readonly string[] = [
 
 export function chaos(call: Call): void {
   const { args, node, reply } = call
-  if (!isDebugOpen(call)) return reply.error(closedText('MESH CHAOS'))
+  if (!isDebugAllowed(call)) return reply.error(debugDisabledError('MESH CHAOS'))
   const { faults } = node.mesh
-  if (faults === null) return reply.error(ALONE)
-  const part = PARTS.get(args.text(2).toUpperCase())
-  if (part === undefined || !fits(part, args.count)) return reply.error(misusedSubcommand('MESH', 'CHAOS'))
+  if (faults === null) return reply.error(STANDALONE_ERROR)
+  const subcommand = SUBCOMMANDS.get(args.text(2).toUpperCase())
+  if (subcommand === undefined || !acceptsArgCount(subcommand, args.count)) return reply.error(subcommandSyntaxError('MESH', 'CHAOS'))
   const addresses: Address[] = []
-  for (let i = part.words; i < args.count; i++) {
+  for (let i = subcommand.fixedArgCount; i < args.count; i++) {
     const address = addressOf(call, args.text(i))
     if (address === undefined) return reply.error(`ERR Unknown node ${args.text(i).slice(0, 128)}`)
     addresses.push(address)
   }
-  part.run(call, faults, addresses)
+  subcommand.run(call, faults, addresses)
 }
 
-function fits({ peers, words }: Part, count: number): boolean {
-  if (peers === 'none') return count === words
-  return peers === 'some' ? count > words : count >= words
+function acceptsArgCount({ peers, fixedArgCount }: Subcommand, count: number): boolean {
+  if (peers === 'none') return count === fixedArgCount
+  return peers === 'some' ? count > fixedArgCount : count >= fixedArgCount
 }
 
 /** Resolves a peer's name or id to its bus address. */
 function addressOf({ node }: Call, name: string): Address | undefined {
-  const peer = node.mesh.nodes().find((one) => !one.isSelf && (one.name === name || one.id === name))
+  const peer = node.mesh.nodes().find((member) => !member.isSelf && (member.name === name || member.id === name))
   return peer === undefined ? undefined : joinAddress(peer.busHost, peer.busPort)
 }
 
-function disturb(faults: Faults, addresses: readonly Address[], changes: Partial<Fault>): void {
+function injectFault(faults: Faults, addresses: readonly Address[], changes: Partial<Fault>): void {
   if (addresses.length === 0) faults.setAll(changes)
   for (const address of addresses) faults.set(address, changes)
 }
 
 function drop({ args, reply }: Call, faults: Faults, addresses: readonly Address[]): void {
   const percent = numberOf(args.text(3))
-  if (!(percent <= 100)) return reply.error(NOT_A_SHARE)
-  disturb(faults, addresses, { dropShare: percent / 100 })
+  if (!(percent <= 100)) return reply.error(INVALID_PERCENT)
+  injectFault(faults, addresses, { dropShare: percent / 100 })
   reply.ok()
 }
 
@@ -95,13 +95,13 @@ function delay({ args, reply }: Call, faults: Faults, addresses: readonly Addres
   const delayMsMin = numberOf(args.text(3))
   const delayMsMax = numberOf(args.text(4))
   if (!(delayMsMin <= delayMsMax && delayMsMax <= DELAY_MS_MAX)) return reply.error(NOT_A_DELAY)
-  disturb(faults, addresses, { delayMsMin, delayMsMax })
+  injectFault(faults, addresses, { delayMsMin, delayMsMax })
   reply.ok()
 }
 
-function cut(changes: Partial<Fault>): Part['run'] {
+function cut(changes: Partial<Fault>): Subcommand['run'] {
   return ({ reply }, faults, addresses) => {
-    disturb(faults, addresses, changes)
+    injectFault(faults, addresses, changes)
     reply.ok()
   }
 }
@@ -122,7 +122,7 @@ function status(call: Call, faults: Faults): void {
   const nameOf = (address: Address): string =>
     nodes.find(({ busPort, host }) => joinAddress(host, busPort) === address)?.name ?? address
   const { stalls, wiresBroken, writesHeld } = faults.counters
-  const rows = faults.rows()
+  const entries = faults.rows()
   reply.map(5)
   reply.bulkText('on')
   reply.bulkText(faults.isOn ? 'yes' : 'no')
@@ -131,17 +131,17 @@ function status(call: Call, faults: Faults): void {
     reply.integer(count)
   }
   reply.bulkText('faults')
-  reply.array(rows.length)
-  for (const [address, { delayMsMax, delayMsMin, dropShare, isCutIn, isCutOut }] of rows) {
-    const figures = [
+  reply.array(entries.length)
+  for (const [address, { delayMsMax, delayMsMin, dropShare, isCutIn, isCutOut }] of entries) {
+    const fields = [
       ['node', address === anyAddress ? anyAddress : nameOf(address)],
       ['drop-percent', String(dropShare * 100)],
       ['delay-ms', `${delayMsMin}-${delayMsMax}`],
       ['hears', isCutIn ? 'no' : 'yes'],
       ['is-heard', isCutOut ? 'no' : 'yes'],
     ] as const
-    reply.map(figures.length)
-    for (const [name, value] of figures) {
+    reply.map(fields.length)
+    for (const [name, value] of fields) {
       reply.bulkText(name)
       reply.bulkUtf8(value)
     }

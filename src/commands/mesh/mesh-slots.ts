@@ -7,7 +7,7 @@ import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { SYNTAX_ERROR } from '../arguments.ts'
 import type { Call } from '../call.ts'
 import { type Command, LOADING, STALE } from '../command.ts'
-import { misusedSubcommand } from '../help-lines.ts'
+import { subcommandSyntaxError } from '../help-lines.ts'
 
 export const REBALANCE_HELP: readonly string[] = [
   'REBALANCE STATUS',
@@ -25,11 +25,11 @@ function rebalance(call: Call): void {
     reply.error(SYNTAX_ERROR)
     return
   }
-  const { figures, ranges, state } = node.mesh.rebalanceStatus()
-  reply.map(figures.length + 2)
+  const { stats: stats, ranges, state } = node.mesh.rebalanceStatus()
+  reply.map(stats.length + 2)
   reply.bulkText('state')
   reply.bulkText(state)
-  for (const [name, value] of figures) {
+  for (const [name, value] of stats) {
     reply.bulkText(name)
     reply.integer(value)
   }
@@ -54,11 +54,11 @@ function rebalance(call: Call): void {
 function slots(call: Call): void {
   const { args, reply } = call
   if (args.count > 3) {
-    reply.error(misusedSubcommand('MESH', args.text(1)))
+    reply.error(subcommandSyntaxError('MESH', args.text(1)))
     return
   }
   if (args.count === 2) return writeCounts(call)
-  const state = SLOT_STATES.find((one) => args.is(2, one.toUpperCase()))
+  const state = SLOT_STATES.find((candidate) => args.is(2, candidate.toUpperCase()))
   if (state === undefined) reply.error(`ERR a slot is one of: ${SLOT_STATES.join(', ')}`)
   else writeRanges(call, state)
 }
@@ -92,7 +92,7 @@ function writeRanges({ node, reply }: Call, state: SlotState): void {
   }
 }
 
-const READS = {
+const READ_SPEC = {
   flags: LOADING | STALE,
   group: 'cluster',
   since: '0.1.0',
@@ -100,7 +100,7 @@ const READS = {
 } as const
 
 export const rebalanceCommand: Command = {
-  ...READS,
+  ...READ_SPEC,
   name: 'rebalance',
   arity: 3,
   serve: rebalance,
@@ -109,7 +109,7 @@ export const rebalanceCommand: Command = {
 }
 
 export const slotsCommand: Command = {
-  ...READS,
+  ...READ_SPEC,
   name: 'slots',
   arity: -2,
   serve: slots,

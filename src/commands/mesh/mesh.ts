@@ -26,7 +26,7 @@ import {
   READONLY,
   STALE,
 } from '../command.ts'
-import { misusedSubcommand, writeHelp } from '../help-lines.ts'
+import { subcommandSyntaxError, writeHelp } from '../help-lines.ts'
 import { CHAOS_HELP, CHAOS_SYNTAX, chaos } from './mesh-chaos.ts'
 import { REBALANCE_HELP, rebalanceCommand, SLOTS_HELP, slotsCommand } from './mesh-slots.ts'
 
@@ -91,9 +91,9 @@ function help(call: Call): void {
 
 function members(call: Call): void {
   const { node, reply, session } = call
-  const parts = layoutOf(node.mesh)
-  reply.array(parts.length)
-  for (const { node: member, slots } of parts) {
+  const layouts = layoutOf(node.mesh)
+  reply.array(layouts.length)
+  for (const { node: member, slots } of layouts) {
     let slotCount = 0
     for (let i = 0; i < slots.length; i += 2) slotCount += slots[i + 1]! - slots[i]! + 1
     reply.map(15)
@@ -104,7 +104,7 @@ function members(call: Call): void {
     writeValue(reply, 'port', portOf(member, session))
     writeValue(reply, 'bus-port', member.busPort)
     writeValue(reply, 'http-port', session.connection.isTls ? member.httpsPort : member.httpPort)
-    writeWords(reply, 'roles', member.roles)
+    writeStrings(reply, 'roles', member.roles)
     writeValue(reply, 'status', member.status)
     writeValue(reply, 'health', member.health)
     writeValue(reply, 'link', member.isSelf || member.isLinkUp ? 'connected' : 'disconnected')
@@ -130,7 +130,7 @@ function ring(call: Call): void {
     reply.map(3)
     writeValue(reply, 'first', first)
     writeValue(reply, 'last', last)
-    writeWords(
+    writeStrings(
       reply,
       'owners',
       owners.map((owner) => nodes[owner]!.name),
@@ -140,10 +140,10 @@ function ring(call: Call): void {
 
 function placement({ args, node, reply, session }: Call): void {
   if (args.count > 2) {
-    const mode = PLACEMENT_MODES.find((one) => args.is(2, one.toUpperCase()))
+    const mode = PLACEMENT_MODES.find((candidate) => args.is(2, candidate.toUpperCase()))
     const isForced = mode === 'spread' && args.count === 4 && args.is(3, 'FORCE')
     if (mode === undefined || (args.count > 3 && !isForced)) return reply.error(SYNTAX_ERROR)
-    return node.mesh.orderPlacement(session, mode, isForced)
+    return node.mesh.setPlacement(session, mode, isForced)
   }
   const status = node.mesh.placement()
   const { advice, text } = placementText(status)
@@ -151,9 +151,9 @@ function placement({ args, node, reply, session }: Call): void {
   writeValue(reply, 'mode', status.mode)
   writeValue(reply, 'state', status.phase)
   writeValue(reply, 'primary', status.primary ?? 'none')
-  writeWords(reply, 'standbys', status.standbys)
+  writeStrings(reply, 'standbys', status.standbys)
   writeValue(reply, 'spreads-in-ms', status.spreadsInMs ?? -1)
-  writeWords(reply, 'requests', status.requests)
+  writeStrings(reply, 'requests', status.requests)
   writeValue(reply, 'last-request-at-ms', status.lastRequestAtMs)
   writeValue(reply, 'explanation', `${text} ${advice}`.trimEnd())
 }
@@ -167,7 +167,7 @@ function keyGroups({ reply, space }: Call): void {
 function maxLengths({ node, reply }: Call): void {
   const pairs = node.config.get(['client-query-buffer-limit', 'proto-max-bulk-len'])
   reply.map(pairs.length / 2)
-  for (const word of pairs) reply.bulkText(word)
+  for (const text of pairs) reply.bulkText(text)
 }
 
 function myId({ node, reply }: Call): void {
@@ -195,7 +195,7 @@ function owners(call: Call): void {
 function explain(call: Call): void {
   const { args, node, reply } = call
   if (args.is(2, 'SPLIT')) {
-    reply.bulkUtf8(node.mesh.explainSplit())
+    reply.bulkUtf8(node.mesh.explainPartition())
     return
   }
   const status = slotStatusOf(call)
@@ -205,7 +205,7 @@ function explain(call: Call): void {
   writeValue(reply, 'slot', status.slot)
   if (pattern !== undefined) writeValue(reply, 'key-group', pattern)
   writeValue(reply, 'state', node.mesh.slotState(status.slot))
-  writeWords(
+  writeStrings(
     reply,
     'owners',
     status.owners.map((owner) => owner.name),
@@ -217,10 +217,10 @@ function explain(call: Call): void {
 
 function hints(call: Call): void {
   const { node, reply } = call
-  const names = new Map(node.mesh.nodes().map((one) => [one.id, one.name]))
-  const rows = node.mesh.hints()
-  reply.array(rows.length)
-  for (const { nodeId, count, bytes, oldestMs } of rows) {
+  const names = new Map(node.mesh.nodes().map((candidate) => [candidate.id, candidate.name]))
+  const hintStats = node.mesh.hints()
+  reply.array(hintStats.length)
+  for (const { nodeId, count, bytes, oldestMs } of hintStats) {
     reply.map(5)
     writeValue(reply, 'name', names.get(nodeId) ?? nodeId)
     writeValue(reply, 'id', nodeId)
@@ -247,7 +247,7 @@ function limits(call: Call): void {
 function events(call: Call): void {
   const { args, node, reply } = call
   if (args.count > 3) {
-    reply.error(misusedSubcommand('MESH', args.text(1)))
+    reply.error(subcommandSyntaxError('MESH', args.text(1)))
     return
   }
   const countMax = args.count === 3 ? call.integer(2) : EVENTS_DEFAULT
@@ -266,9 +266,9 @@ function events(call: Call): void {
 
 function info(call: Call): void {
   const { node, reply } = call
-  const figures = node.mesh.figures()
-  reply.map(figures.length)
-  for (const [name, value] of figures) writeValue(reply, name, value)
+  const stats = node.mesh.stats()
+  reply.map(stats.length)
+  for (const [name, value] of stats) writeValue(reply, name, value)
 }
 
 function consistency(call: Call): void {
@@ -288,7 +288,7 @@ function consistency(call: Call): void {
       reply.error(SYNTAX_ERROR)
       return
     }
-    const level = LEVELS.find((one) => args.is(i + 1, one.toUpperCase()))
+    const level = LEVELS.find((candidate) => args.is(i + 1, candidate.toUpperCase()))
     if (level === undefined) {
       reply.error('ERR consistency level must be one, quorum or all')
       return
@@ -323,10 +323,10 @@ function writeValue(reply: ReplyWriter, name: string, value: string | number): v
   else reply.bulkText(String(value))
 }
 
-function writeWords(reply: ReplyWriter, name: string, words: readonly string[]): void {
+function writeStrings(reply: ReplyWriter, name: string, values: readonly string[]): void {
   reply.bulkText(name)
-  reply.array(words.length)
-  for (const word of words) reply.bulkUtf8(word)
+  reply.array(values.length)
+  for (const text of values) reply.bulkUtf8(text)
 }
 
 // MESH ITEM: returns a key's value with its version, term and expiry, read at the connection's consistency level. The
@@ -362,7 +362,7 @@ const NO_OWNERS = 'ERR there is no other owner to compare with'
 
 function repair(call: Call): void {
   const { args, node, reply } = call
-  if (args.count > 3) return reply.error(misusedSubcommand('MESH', 'REPAIR'))
+  if (args.count > 3) return reply.error(subcommandSyntaxError('MESH', 'REPAIR'))
   if (args.count === 3 && args.is(2, 'STATUS')) return status(call)
   const isAll = args.count === 2 || args.is(2, 'ALL')
   const slot = isAll ? -1 : call.integer(2)
@@ -377,10 +377,10 @@ function repair(call: Call): void {
 }
 
 function status({ node, reply }: Call): void {
-  const { cycleTimes, figures, owners } = node.mesh.repairState()
+  const { cycleTimes, stats: stats, owners } = node.mesh.repairState()
   const names = new Map(node.mesh.nodes().map(({ id, name }) => [id, name]))
-  reply.map(figures.length + 2)
-  for (const [name, value] of figures) {
+  reply.map(stats.length + 2)
+  for (const [name, value] of stats) {
     reply.bulkText(name)
     reply.integer(value)
   }
@@ -431,32 +431,32 @@ const itemCommand: Command = {
   summary: 'Returns the value of a key with its version, term and expiry',
 }
 
-const READS = { flags: LOADING | STALE, group: 'cluster', since: '0.1.0', complexity: 'O(1)' } as const
+const READ_SPEC = { flags: LOADING | STALE, group: 'cluster', since: '0.1.0', complexity: 'O(1)' } as const
 const PER_NODE = 'O(N) where N is the number of nodes'
 
 // biome-ignore format: a row a line, as in a table of contents
 const subcommands: readonly Command[] = [
-  { ...READS, name: 'members', arity: 2, serve: members, complexity: PER_NODE, syntax: '', summary: 'Returns the nodes of the mesh and their health' },
-  { ...READS, name: 'ring', arity: 2, serve: ring, complexity: 'O(N) where N is the number of slot ranges', syntax: '', summary: 'Returns which nodes own which slots' },
-  { ...READS, name: 'placement', arity: -2, flags: ADMIN | NOSCRIPT | NO_MULTI | LOADING | STALE, serve: placement, complexity: PER_NODE, syntax: '[AUTO|TOGETHER|SPREAD [FORCE]]', summary: 'Returns or switches the placement of the keys' },
-  { ...READS, name: 'keygroups', arity: 2, serve: keyGroups, syntax: '', summary: 'Returns the patterns of the key groups, for clients that compute slots' },
-  { ...READS, name: 'maxlengths', arity: 2, serve: maxLengths, syntax: '', summary: 'Returns the maximum request size and argument size' },
-  { ...READS, name: 'myid', arity: 2, flags: NO_AUTH | NOSCRIPT | ALLOW_BUSY | LOADING | STALE, serve: myId, syntax: '', summary: 'Returns the id of the node, so that a client can check it before it sends its password' },
-  { ...READS, name: 'owners', arity: 3, serve: owners, syntax: 'key', summary: 'Returns the owners of a key in order of rank' },
-  { ...READS, name: 'explain', arity: 3, serve: explain, syntax: 'key|SPLIT', summary: 'Returns which node serves a key and why, or how a partition would be resolved' },
-  { ...READS, name: 'hints', arity: 2, serve: hints, complexity: PER_NODE, syntax: '', summary: 'Returns the hints for unreachable nodes' },
-  { ...READS, name: 'events', arity: -2, serve: events, complexity: 'O(N) where N is the number of events', syntax: '[count]', summary: 'Returns the latest membership events' },
-  { ...READS, name: 'limits', arity: 2, serve: limits, syntax: '', summary: 'Returns the size and the limit of every bounded resource' },
-  { ...READS, name: 'info', arity: 2, serve: info, syntax: '', summary: 'Returns statistics of the mesh' },
-  { ...READS, name: 'consistency', arity: -2, serve: consistency, syntax: '[READ one|quorum|all] [WRITE one|quorum|all]', summary: 'Sets or returns the consistency levels of this connection' },
-  { ...READS, name: 'scope', arity: -2, flags: NOSCRIPT | LOADING | STALE, serve: scope, syntax: '[MESH|NODE]', summary: 'Sets or returns whether this connection observes all nodes or only this one' },
-  { ...READS, name: 'chaos', arity: -3, flags: ADMIN | NOSCRIPT | LOADING | STALE, serve: chaos, complexity: PER_NODE, syntax: CHAOS_SYNTAX, summary: "Injects faults into this node's peer traffic, for testing" },
-  { ...READS, name: 'trace', arity: 3, flags: NOSCRIPT | LOADING | STALE, serve: trace, syntax: 'traceparent|OFF', summary: 'Sets the trace context of this connection' },
+  { ...READ_SPEC, name: 'members', arity: 2, serve: members, complexity: PER_NODE, syntax: '', summary: 'Returns the nodes of the mesh and their health' },
+  { ...READ_SPEC, name: 'ring', arity: 2, serve: ring, complexity: 'O(N) where N is the number of slot ranges', syntax: '', summary: 'Returns which nodes own which slots' },
+  { ...READ_SPEC, name: 'placement', arity: -2, flags: ADMIN | NOSCRIPT | NO_MULTI | LOADING | STALE, serve: placement, complexity: PER_NODE, syntax: '[AUTO|TOGETHER|SPREAD [FORCE]]', summary: 'Returns or switches the placement of the keys' },
+  { ...READ_SPEC, name: 'keygroups', arity: 2, serve: keyGroups, syntax: '', summary: 'Returns the patterns of the key groups, for clients that compute slots' },
+  { ...READ_SPEC, name: 'maxlengths', arity: 2, serve: maxLengths, syntax: '', summary: 'Returns the maximum request size and argument size' },
+  { ...READ_SPEC, name: 'myid', arity: 2, flags: NO_AUTH | NOSCRIPT | ALLOW_BUSY | LOADING | STALE, serve: myId, syntax: '', summary: 'Returns the id of the node, so that a client can check it before it sends its password' },
+  { ...READ_SPEC, name: 'owners', arity: 3, serve: owners, syntax: 'key', summary: 'Returns the owners of a key in order of rank' },
+  { ...READ_SPEC, name: 'explain', arity: 3, serve: explain, syntax: 'key|SPLIT', summary: 'Returns which node serves a key and why, or how a partition would be resolved' },
+  { ...READ_SPEC, name: 'hints', arity: 2, serve: hints, complexity: PER_NODE, syntax: '', summary: 'Returns the hints for unreachable nodes' },
+  { ...READ_SPEC, name: 'events', arity: -2, serve: events, complexity: 'O(N) where N is the number of events', syntax: '[count]', summary: 'Returns the latest membership events' },
+  { ...READ_SPEC, name: 'limits', arity: 2, serve: limits, syntax: '', summary: 'Returns the size and the limit of every bounded resource' },
+  { ...READ_SPEC, name: 'info', arity: 2, serve: info, syntax: '', summary: 'Returns statistics of the mesh' },
+  { ...READ_SPEC, name: 'consistency', arity: -2, serve: consistency, syntax: '[READ one|quorum|all] [WRITE one|quorum|all]', summary: 'Sets or returns the consistency levels of this connection' },
+  { ...READ_SPEC, name: 'scope', arity: -2, flags: NOSCRIPT | LOADING | STALE, serve: scope, syntax: '[MESH|NODE]', summary: 'Sets or returns whether this connection observes all nodes or only this one' },
+  { ...READ_SPEC, name: 'chaos', arity: -3, flags: ADMIN | NOSCRIPT | LOADING | STALE, serve: chaos, complexity: PER_NODE, syntax: CHAOS_SYNTAX, summary: "Injects faults into this node's peer traffic, for testing" },
+  { ...READ_SPEC, name: 'trace', arity: 3, flags: NOSCRIPT | LOADING | STALE, serve: trace, syntax: 'traceparent|OFF', summary: 'Sets the trace context of this connection' },
   itemCommand,
   rebalanceCommand,
   repairCommand,
   slotsCommand,
-  { ...READS, name: 'help', arity: 2, serve: help, syntax: '', summary: 'Lists the subcommands of MESH' },
+  { ...READ_SPEC, name: 'help', arity: 2, serve: help, syntax: '', summary: 'Lists the subcommands of MESH' },
 ]
 
 export const meshCommands: readonly Command[] = [

@@ -16,8 +16,8 @@ import {
   PUBSUB,
   STALE,
 } from '../command.ts'
-import { misusedSubcommand, writeHelp } from '../help-lines.ts'
-import { hasMeshScope, replyWhenCounted } from '../mesh-scope.ts'
+import { subcommandSyntaxError, writeHelp } from '../help-lines.ts'
+import { hasMeshScope, replyAfterCountsPropagate } from '../mesh-scope.ts'
 
 /** Acknowledgments count channels and patterns together, and shard channels separately. */
 function subscriptionCount(call: Call, kind: Kind): number {
@@ -26,7 +26,7 @@ function subscriptionCount(call: Call, kind: Kind): number {
   return kind === 'shard' ? subscriptions.shard.size : subscriptions.channel.size + subscriptions.pattern.size
 }
 
-function subscribe(call: Call, kind: Kind, word: string): void {
+function subscribe(call: Call, kind: Kind, messageType: string): void {
   const { args, reply, session } = call
   const channels = call.node.channels
   const nameBytes = args.ends[args.count - 1]! - args.starts[1]!
@@ -39,9 +39,9 @@ function subscribe(call: Call, kind: Kind, word: string): void {
   for (let i = 1; i < args.count; i++) {
     const name = args.text(i)
     channels.subscribe(session, kind, name)
-    confirm(call, kind, word, name)
+    writeAck(call, kind, messageType, name)
   }
-  replyWhenCounted(call, start)
+  replyAfterCountsPropagate(call, start)
 }
 
 function subscribeToChannels(call: Call): void {
@@ -57,33 +57,33 @@ function subscribeToShards(call: Call): void {
   else call.reply.error("ERR SSUBSCRIBE isn't allowed for a DENY BLOCKING client")
 }
 
-function unsubscribe(call: Call, kind: Kind, word: string): void {
+function unsubscribe(call: Call, kind: Kind, messageType: string): void {
   const { args, session } = call
   const start = call.reply.mark()
   for (let i = 1; i < args.count; i++) {
     const name = args.text(i)
     call.node.channels.unsubscribe(session, kind, name)
-    confirm(call, kind, word, name)
+    writeAck(call, kind, messageType, name)
   }
-  if (args.count === 1) unsubscribeFromAll(call, kind, word)
-  replyWhenCounted(call, start)
+  if (args.count === 1) unsubscribeFromAll(call, kind, messageType)
+  replyAfterCountsPropagate(call, start)
 }
 
-function unsubscribeFromAll(call: Call, kind: Kind, word: string): void {
+function unsubscribeFromAll(call: Call, kind: Kind, messageType: string): void {
   const session = call.session
   const names = session.subscriptions === null ? [] : [...session.subscriptions[kind]]
   for (const name of names) {
     call.node.channels.unsubscribe(session, kind, name)
-    confirm(call, kind, word, name)
+    writeAck(call, kind, messageType, name)
   }
-  if (names.length === 0) confirm(call, kind, word, null)
+  if (names.length === 0) writeAck(call, kind, messageType, null)
 }
 
 /** Acknowledges one name of a subscribe or unsubscribe command. `name` is null if there was nothing to unsubscribe from. */
-function confirm(call: Call, kind: Kind, word: string, name: string | null): void {
+function writeAck(call: Call, kind: Kind, messageType: string, name: string | null): void {
   const reply = call.reply
   reply.push(3)
-  reply.bulkText(word)
+  reply.bulkText(messageType)
   if (name === null) reply.nil()
   else reply.bulkText(name)
   reply.integer(subscriptionCount(call, kind))
@@ -137,7 +137,7 @@ function messageBytesOf({ ends, starts }: Call['args']): number {
 function listActive(call: Call, kind: Kind): void {
   const { args, reply } = call
   if (args.count > 3) {
-    reply.error(misusedSubcommand('PUBSUB', args.text(1)))
+    reply.error(subcommandSyntaxError('PUBSUB', args.text(1)))
     return
   }
   const names = call.node.channels.active(
@@ -197,14 +197,14 @@ function help(call: Call): void {
   ])
 }
 
-const LISTENING = PUBSUB | NOSCRIPT | LOADING | STALE
-const LOOKING = PUBSUB | LOADING | STALE
+const SUBSCRIBE_FLAGS = PUBSUB | NOSCRIPT | LOADING | STALE
+const PUBSUB_FLAGS = PUBSUB | LOADING | STALE
 
-const lookingCommands: readonly Command[] = [
+const introspectionSubcommands: readonly Command[] = [
   {
     name: 'channels',
     arity: -2,
-    flags: LOOKING,
+    flags: PUBSUB_FLAGS,
     group: 'pubsub',
     serve: activeChannels,
     summary: 'Returns the channels that have subscribers',
@@ -215,7 +215,7 @@ const lookingCommands: readonly Command[] = [
   {
     name: 'numpat',
     arity: 2,
-    flags: LOOKING,
+    flags: PUBSUB_FLAGS,
     group: 'pubsub',
     serve: countPatterns,
     summary: 'Counts the different patterns that have subscribers',
@@ -226,7 +226,7 @@ const lookingCommands: readonly Command[] = [
   {
     name: 'numsub',
     arity: -2,
-    flags: LOOKING,
+    flags: PUBSUB_FLAGS,
     group: 'pubsub',
     serve: channelListeners,
     summary: 'Counts the subscribers of channels, excluding pattern subscribers',
@@ -237,7 +237,7 @@ const lookingCommands: readonly Command[] = [
   {
     name: 'shardchannels',
     arity: -2,
-    flags: LOOKING,
+    flags: PUBSUB_FLAGS,
     group: 'pubsub',
     serve: activeShardChannels,
     summary: 'Returns the shard channels that have subscribers',
@@ -248,7 +248,7 @@ const lookingCommands: readonly Command[] = [
   {
     name: 'shardnumsub',
     arity: -2,
-    flags: LOOKING,
+    flags: PUBSUB_FLAGS,
     group: 'pubsub',
     serve: shardChannelListeners,
     summary: 'Counts the subscribers of shard channels',
@@ -273,7 +273,7 @@ export const pubSubCommands: readonly Command[] = [
   {
     name: 'subscribe',
     arity: -2,
-    flags: LISTENING,
+    flags: SUBSCRIBE_FLAGS,
     group: 'pubsub',
     serve: subscribeToChannels,
     summary: 'Subscribes to channels',
@@ -284,7 +284,7 @@ export const pubSubCommands: readonly Command[] = [
   {
     name: 'unsubscribe',
     arity: -1,
-    flags: LISTENING,
+    flags: SUBSCRIBE_FLAGS,
     group: 'pubsub',
     serve: unsubscribeFromChannels,
     summary: 'Unsubscribes from channels, or from all of them',
@@ -295,7 +295,7 @@ export const pubSubCommands: readonly Command[] = [
   {
     name: 'psubscribe',
     arity: -2,
-    flags: LISTENING,
+    flags: SUBSCRIBE_FLAGS,
     group: 'pubsub',
     serve: subscribeToPatterns,
     summary: 'Subscribes to all channels whose names match patterns',
@@ -306,7 +306,7 @@ export const pubSubCommands: readonly Command[] = [
   {
     name: 'punsubscribe',
     arity: -1,
-    flags: LISTENING,
+    flags: SUBSCRIBE_FLAGS,
     group: 'pubsub',
     serve: unsubscribeFromPatterns,
     summary: 'Unsubscribes from patterns, or from all of them',
@@ -317,7 +317,7 @@ export const pubSubCommands: readonly Command[] = [
   {
     name: 'ssubscribe',
     arity: -2,
-    flags: LISTENING,
+    flags: SUBSCRIBE_FLAGS,
     keys: ALL_KEYS,
     group: 'pubsub',
     serve: subscribeToShards,
@@ -329,7 +329,7 @@ export const pubSubCommands: readonly Command[] = [
   {
     name: 'sunsubscribe',
     arity: -1,
-    flags: LISTENING,
+    flags: SUBSCRIBE_FLAGS,
     keys: ALL_KEYS,
     group: 'pubsub',
     serve: unsubscribeFromShards,
@@ -341,10 +341,10 @@ export const pubSubCommands: readonly Command[] = [
   {
     name: 'publish',
     arity: 3,
-    flags: LOOKING | FAST | MAY_REPLICATE,
+    flags: PUBSUB_FLAGS | FAST | MAY_REPLICATE,
     group: 'pubsub',
     serve: publish,
-    travels: true,
+    isForwardable: true,
     summary: 'Sends a message to all subscribers of a channel',
     since: '2.0.0',
     complexity: 'O(N+M) where N is the number of subscribers and M the number of patterns',
@@ -353,11 +353,11 @@ export const pubSubCommands: readonly Command[] = [
   {
     name: 'spublish',
     arity: 3,
-    flags: LOOKING | FAST | MAY_REPLICATE,
+    flags: PUBSUB_FLAGS | FAST | MAY_REPLICATE,
     keys: FIRST_KEY,
     group: 'pubsub',
     serve: publishToShard,
-    travels: true,
+    isForwardable: true,
     summary: 'Sends a message to all subscribers of a shard channel',
     since: '7.0.0',
     complexity: 'O(N) where N is the number of subscribers',
@@ -368,7 +368,7 @@ export const pubSubCommands: readonly Command[] = [
     arity: -2,
     flags: 0,
     group: 'pubsub',
-    subcommands: lookingCommands,
+    subcommands: introspectionSubcommands,
     summary: 'Returns information about channels and their subscribers',
     since: '2.8.0',
     complexity: 'Depends on subcommand.',

@@ -23,37 +23,37 @@ import { NO_SCRIPT, resolveScript } from './script-lookup.ts'
 
 const KEY_COUNT_AT = 2
 
-function run(call: Call, by: ScriptName): void {
+function run(call: Call, lookupBy: ScriptName): void {
   const { args, node, reply, session } = call
   // Monitors see the script before its commands.
   if (node.monitors.isWatched && isShownHere(session)) node.monitors.feed(session, args, call.nowMs)
   const keyCount = call.integer(KEY_COUNT_AT)
-  if (!(keyCount >= 0 && keyCount < args.count - KEY_COUNT_AT)) return reply.error(keyCountError(call, by))
-  const script = resolveScript(node.scripting, by, args)
+  if (!(keyCount >= 0 && keyCount < args.count - KEY_COUNT_AT)) return reply.error(keyCountError(call, lookupBy))
+  const script = resolveScript(node.scripting, lookupBy, args)
   if (script === NO_SCRIPT) session.isSignalling = true
   if (typeof script === 'string') reply.error(script)
   else node.scripting.run(script, keyCount)
 }
 
 /** Redis reports an unknown function and a malformed SHA-1 before a wrong number of keys. */
-function keyCountError(call: Call, by: ScriptName): string {
-  if (by === 'sha' && call.args.length(1) !== SHA_LENGTH) return NO_SCRIPT
-  const found = by === 'function' ? resolveScript(call.node.scripting, by, call.args) : undefined
+function keyCountError(call: Call, lookupBy: ScriptName): string {
+  if (lookupBy === 'sha' && call.args.length(1) !== SHA_LENGTH) return NO_SCRIPT
+  const found = lookupBy === 'function' ? resolveScript(call.node.scripting, lookupBy, call.args) : undefined
   if (typeof found === 'string') return found
   const keyCount = call.bigInteger(KEY_COUNT_AT)
-  if (keyCount === undefined) return by === 'function' ? 'ERR Bad number of keys provided' : NOT_AN_INTEGER
+  if (keyCount === undefined) return lookupBy === 'function' ? 'ERR Bad number of keys provided' : NOT_AN_INTEGER
   return `ERR Number of keys can't be ${keyCount < 0 ? 'negative' : 'greater than number of args'}`
 }
 
-function pair(name: string, by: ScriptName, first: string, since: string, summary: string): Command[] {
+function withReadOnlyVariant(name: string, lookupBy: ScriptName, first: string, since: string, summary: string): Command[] {
   const flags = NOSCRIPT | STALE | SKIP_MONITOR | NO_MANDATORY_KEYS | MOVABLE_KEYS
   const common = {
     arity: -3,
     group: 'scripting',
-    script: by,
-    spread: 'one-slot',
+    script: lookupBy,
+    crossNode: 'one-slot',
     findKeys: (call, into) => keysAfterCount(call, KEY_COUNT_AT, into),
-    run: (call) => run(call, by),
+    run: (call) => run(call, lookupBy),
     complexity: 'Depends on the script',
     syntax: `${first} numkeys [key [key ...]] [arg [arg ...]]`,
   } satisfies Partial<Command>
@@ -70,7 +70,7 @@ function pair(name: string, by: ScriptName, first: string, since: string, summar
 }
 
 export const evalCommands: readonly Command[] = [
-  ...pair('eval', 'source', 'script', '2.6.0', 'Runs a Lua script'),
-  ...pair('evalsha', 'sha', 'sha1', '2.6.0', 'Runs a cached Lua script'),
-  ...pair('fcall', 'function', 'function', '7.0.0', 'Runs a function of a library'),
+  ...withReadOnlyVariant('eval', 'source', 'script', '2.6.0', 'Runs a Lua script'),
+  ...withReadOnlyVariant('evalsha', 'sha', 'sha1', '2.6.0', 'Runs a cached Lua script'),
+  ...withReadOnlyVariant('fcall', 'function', 'function', '7.0.0', 'Runs a function of a library'),
 ]

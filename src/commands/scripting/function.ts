@@ -10,10 +10,10 @@ import { readLibraryShebang } from '../../scripting/shebang.ts'
 import type { RunningScript } from '../../session/scripting.ts'
 import type { Call } from '../call.ts'
 import { ALLOW_BUSY, type Command, DENYOOM, LOADING, NOSCRIPT, STALE, WRITE } from '../command.ts'
-import { writeWords } from '../documentation/command-info.ts'
-import { misusedSubcommand, writeHelp } from '../help-lines.ts'
+import { writeStatusSet } from '../documentation/command-info.ts'
+import { subcommandSyntaxError, writeHelp } from '../help-lines.ts'
 import { isFlushMode } from '../keys/databases.ts'
-import { kill, queryOtherNodes, replyWhenShared } from './mesh-wide.ts'
+import { kill, queryOtherNodes, replyWhenPropagated } from './mesh-wide.ts'
 
 const POLICIES: readonly InstallPolicy[] = ['APPEND', 'REPLACE', 'FLUSH']
 
@@ -42,8 +42,8 @@ function load(call: Call): void {
 
 function restore(call: Call): void {
   const { args, node, reply } = call
-  if (args.count > 4) return reply.error(misusedSubcommand('FUNCTION', args.text(1)))
-  const policy = args.count === 3 ? 'APPEND' : POLICIES.find((word) => args.is(3, word))
+  if (args.count > 4) return reply.error(subcommandSyntaxError('FUNCTION', args.text(1)))
+  const policy = args.count === 3 ? 'APPEND' : POLICIES.find((token) => args.is(3, token))
   if (policy === undefined) {
     return reply.error('ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.')
   }
@@ -57,23 +57,23 @@ function install(call: Call, sources: readonly string[], policy: InstallPolicy, 
   const { libraries } = call.node.scripting
   const entries = libraries.install(sources, policy, call.nowMs)
   if (typeof entries === 'string') call.reply.error(entries)
-  else replyWhenShared(call, libraries.catalog, entries, name)
+  else replyWhenPropagated(call, libraries.catalog, entries, name)
 }
 
 function remove(call: Call): void {
   const { libraries } = call.node.scripting
   const name = call.args.text(2)
   if (!libraries.has(name)) return call.reply.error('ERR Library not found')
-  replyWhenShared(call, libraries.catalog, [libraries.catalog.put(name, null, call.nowMs)])
+  replyWhenPropagated(call, libraries.catalog, [libraries.catalog.put(name, null, call.nowMs)])
 }
 
 function flush(call: Call): void {
   const { args, reply } = call
-  if (args.count > 3) return reply.error(misusedSubcommand('FUNCTION', args.text(1)))
+  if (args.count > 3) return reply.error(subcommandSyntaxError('FUNCTION', args.text(1)))
   if (!isFlushMode(call.args, 2)) return reply.error('ERR FUNCTION FLUSH only supports SYNC|ASYNC option')
   const { catalog } = call.node.scripting.libraries
   catalog.flush(call.nowMs)
-  replyWhenShared(call, catalog, [])
+  replyWhenPropagated(call, catalog, [])
 }
 
 function dump({ node, reply }: Call): void {
@@ -102,7 +102,7 @@ function writeLibrary(reply: ReplyWriter, library: Library, withCode: boolean): 
   for (const { description, flags, name } of library.contents.functions) {
     reply.map(3)
     writeTexts(reply, 'name', name, 'description', description, 'flags')
-    writeWords(
+    writeStatusSet(
       reply,
       SCRIPT_FLAG_NAMES.filter((_, bit) => (flags & (1 << bit)) !== 0),
     )
@@ -177,12 +177,12 @@ const PER_FUNCTION = 'O(N) for N functions'
 
 // biome-ignore format: one row a line
 const SUBCOMMANDS: readonly Command[] = [
-  { ...COMMON, name: 'load', arity: -3, flags: WRITE | DENYOOM | NOSCRIPT, serve: withMajority(load), travels: true, complexity: 'O(N) for code of N bytes', syntax: '[REPLACE] function-code', summary: 'Creates a library on all nodes' },
-  { ...COMMON, name: 'delete', arity: 3, flags: WRITE | NOSCRIPT, serve: withMajority(remove), travels: true, syntax: 'library-name', summary: 'Removes a library from all nodes' },
-  { ...COMMON, name: 'flush', arity: -2, flags: WRITE | NOSCRIPT, serve: withMajority(flush), travels: true, complexity: PER_FUNCTION, syntax: '[ASYNC|SYNC]', summary: 'Removes all libraries from all nodes' },
-  { ...COMMON, name: 'restore', arity: -3, flags: WRITE | DENYOOM | NOSCRIPT, serve: withMajority(restore), travels: true, complexity: PER_FUNCTION, syntax: 'serialized-value [FLUSH|APPEND|REPLACE]', summary: 'Creates the libraries of a payload on all nodes' },
-  { ...COMMON, name: 'dump', arity: 2, serve: dump, travels: true, complexity: PER_FUNCTION, summary: 'Returns all libraries as a payload that Redis can read too' },
-  { ...COMMON, name: 'list', arity: -2, serve: list, travels: true, complexity: PER_FUNCTION, syntax: '[LIBRARYNAME library-name-pattern] [WITHCODE]', summary: 'Lists the libraries and their functions' },
+  { ...COMMON, name: 'load', arity: -3, flags: WRITE | DENYOOM | NOSCRIPT, serve: withMajority(load), isForwardable: true, complexity: 'O(N) for code of N bytes', syntax: '[REPLACE] function-code', summary: 'Creates a library on all nodes' },
+  { ...COMMON, name: 'delete', arity: 3, flags: WRITE | NOSCRIPT, serve: withMajority(remove), isForwardable: true, syntax: 'library-name', summary: 'Removes a library from all nodes' },
+  { ...COMMON, name: 'flush', arity: -2, flags: WRITE | NOSCRIPT, serve: withMajority(flush), isForwardable: true, complexity: PER_FUNCTION, syntax: '[ASYNC|SYNC]', summary: 'Removes all libraries from all nodes' },
+  { ...COMMON, name: 'restore', arity: -3, flags: WRITE | DENYOOM | NOSCRIPT, serve: withMajority(restore), isForwardable: true, complexity: PER_FUNCTION, syntax: 'serialized-value [FLUSH|APPEND|REPLACE]', summary: 'Creates the libraries of a payload on all nodes' },
+  { ...COMMON, name: 'dump', arity: 2, serve: dump, isForwardable: true, complexity: PER_FUNCTION, summary: 'Returns all libraries as a payload that Redis can read too' },
+  { ...COMMON, name: 'list', arity: -2, serve: list, isForwardable: true, complexity: PER_FUNCTION, syntax: '[LIBRARYNAME library-name-pattern] [WITHCODE]', summary: 'Lists the libraries and their functions' },
   { ...COMMON, name: 'stats', arity: 2, flags: NOSCRIPT | ALLOW_BUSY, serve: stats, summary: 'Describes the running function and counts the libraries' },
   { ...COMMON, name: 'kill', arity: 2, flags: NOSCRIPT | ALLOW_BUSY, serve: (call) => kill(call, 'FUNCTION'), summary: 'Kills the running function if it has not written' },
   { ...COMMON, name: 'help', arity: 2, flags: LOADING | STALE, serve: (call) => writeHelp(call.reply, 'FUNCTION', HELP), summary: 'Lists the subcommands' },

@@ -15,7 +15,7 @@ import type { NodeState } from '../../session/node-state.ts'
 import { requestFields } from '../../session/request-fields.ts'
 import type { RunningScript } from '../../session/scripting.ts'
 import type { Session } from '../../session/session.ts'
-import type { CommandRow } from '../command-row.ts'
+import type { CommandSpec } from '../command-row.ts'
 import type { Executor } from '../execute.ts'
 import {
   ROLLED_BACK,
@@ -47,7 +47,7 @@ export class LongScript implements RunningScript, ScriptThreadEvents {
   readonly #calls: ScriptCalls
   readonly #thread: ScriptThread
   readonly #session: Session
-  readonly #row: CommandRow
+  readonly #spec: CommandSpec
   readonly #startUs: number
   readonly #fields: LogFields
   #isKilled = false
@@ -58,7 +58,7 @@ export class LongScript implements RunningScript, ScriptThreadEvents {
 
   /** Takes over the executor's current command. */
   constructor(executor: Executor, calls: ScriptCalls, script: Script, startUs: number) {
-    const { args, node, row, session } = executor.call
+    const { args, node, spec, session } = executor.call
     this.script = script
     this.args = keepArgs(args)
     this.busyError = `BUSY Redis is busy running a script. You can only call ${script.kind} KILL or SHUTDOWN NOSAVE.`
@@ -67,7 +67,7 @@ export class LongScript implements RunningScript, ScriptThreadEvents {
     this.#calls = calls
     this.#thread = node.ports.lua.thread!
     this.#session = session
-    this.#row = row as CommandRow
+    this.#spec = spec as CommandSpec
     this.#startUs = startUs
     this.#fields = { ...requestFields(session), script: script.name }
   }
@@ -188,9 +188,9 @@ export class LongScript implements RunningScript, ScriptThreadEvents {
       if (this.#isRollingBack) session.writer.error(ROLLED_BACK)
       else if (isOverBudget) session.writer.error(ROLLED_BACK_OVER_BUDGET)
       else session.writer.raw(reply, 0, reply.length)
-      this.#executor.endScript(session, this.#row, this.args, isErrorCounted)
-      this.#executor.countResumed(this.#row, this.#startUs, start)
-      if (!this.#calls.hasWritten) router?.onUnchanged(session, this.#row, this.args)
+      this.#executor.endScript(session, this.#spec, this.args, isErrorCounted)
+      this.#executor.countResumed(this.#spec, this.#startUs, start)
+      if (!this.#calls.hasWritten) router?.onUnchanged(session, this.#spec, this.args)
     })
     pause.release()
   }

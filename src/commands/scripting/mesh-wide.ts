@@ -17,7 +17,7 @@ function pendingReply({ mayBlock, session }: Call, start: number): PendingReply 
 }
 
 /** Replies with `name`, or OK, once the other nodes have received the changes. */
-export function replyWhenShared(
+export function replyWhenPropagated(
   call: Call,
   catalog: Catalog,
   entries: readonly CatalogEntry[],

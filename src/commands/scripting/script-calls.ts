@@ -8,17 +8,17 @@ import type { HostCall } from '../../lua/redis/host.ts'
 import { NO_SHEBANG, NO_WRITES } from '../../lua/redis/script-flags.ts'
 import { logForScript } from '../../scripting/script-log.ts'
 import type { NodeState } from '../../session/node-state.ts'
-import { ownSession } from '../../session/own-session.ts'
+import { createInternalSession } from '../../session/own-session.ts'
 import { requestFields } from '../../session/request-fields.ts'
 import type { ScriptScope } from '../../session/request-router.ts'
 import type { Session } from '../../session/session.ts'
 import { mayRun } from '../../users/user.ts'
-import { denialOf, refusalOf } from '../acl/permissions.ts'
+import { checkPermissions, aclErrorOf } from '../acl/permissions.ts'
 import { ADMIN, DENYOOM, MAY_REPLICATE, NOSCRIPT, WRITE } from '../command.ts'
-import type { CommandRow } from '../command-row.ts'
+import type { CommandSpec } from '../command-row.ts'
 import { type CommandTable, commandTableOf } from '../command-table.ts'
 import type { Executor } from '../execute.ts'
-import { noRoomError, writeRefusal } from '../write-refusals.ts'
+import { outOfSpaceError, writeRefusal } from '../write-refusals.ts'
 
 export class ScriptCalls implements ScriptScope {
   /** The concatenated replies of the current run. */
@@ -31,7 +31,7 @@ export class ScriptCalls implements ScriptScope {
   readonly #executor: Executor
   readonly #table: CommandTable
   /** A separate session, so that SELECT in a script does not change the client's database. */
-  readonly #session = ownSession()
+  readonly #session = createInternalSession()
 
   constructor(executor: Executor) {
     this.#node = executor.call.node
@@ -56,32 +56,32 @@ export class ScriptCalls implements ScriptScope {
   /** Adds one reply to `replies`. */
   run(kind: HostCall, args: Args): void {
     if (kind === 'log') return this.#log(args)
-    const row = this.#table.rowOf(args)
+    const spec = this.#table.specOf(args)
     if (kind === 'check')
-      return this.replies.integer(row === undefined ? -1 : Number(this.#allows(row, args)))
-    if (row === undefined) return this.#refuse('ERR Unknown Redis command called from script')
-    const refusal = this.#refusalOf(row, args)
+      return this.replies.integer(spec === undefined ? -1 : Number(this.#allows(spec, args)))
+    if (spec === undefined) return this.#refuse('ERR Unknown Redis command called from script')
+    const refusal = this.#validate(spec, args)
     if (refusal !== undefined) {
-      this.#node.statistics.rejectedCalls[row.number]!++
+      this.#node.statistics.rejectedCalls[spec.number]!++
       return this.#refuse(refusal)
     }
-    if ((row.flags & WRITE) !== 0) this.hasWritten = true
+    if ((spec.flags & WRITE) !== 0) this.hasWritten = true
     this.replies.protocol = kind === 'resp2' ? 2 : 3
-    this.#executor.executeForScript(this.#session, row, args)
+    this.#executor.executeForScript(this.#session, spec, args)
     // The lookahead caches MGET and MSET keys by offset, and the next command reuses this buffer.
-    if (row.keys.last < 0) this.#node.space.ahead.forget()
+    if (spec.keys.last < 0) this.#node.space.lookAhead.forget()
   }
 
-  #allows(row: CommandRow, args: Args): boolean {
+  #allows(spec: CommandSpec, args: Args): boolean {
     const { user } = this.#session.caller!
-    return row.acceptsCount(args.count)
-      ? denialOf(this.#executor.call, user, row, args) === undefined
-      : mayRun(user, row.number)
+    return spec.acceptsCount(args.count)
+      ? checkPermissions(this.#executor.call, user, spec, args) === undefined
+      : mayRun(user, spec.number)
   }
 
-  #refusalOf(row: CommandRow, args: Args): string | undefined {
-    const { flags } = row
-    if (!row.acceptsCount(args.count)) return 'ERR Wrong number of args calling Redis command from script'
+  #validate(spec: CommandSpec, args: Args): string | undefined {
+    const { flags } = spec
+    if (!spec.acceptsCount(args.count)) return 'ERR Wrong number of args calling Redis command from script'
     // Scripts must not let a peer administer this node, or let an HTTP client bypass its token's restrictions.
     if (
       (flags & NOSCRIPT) !== 0 ||
@@ -92,7 +92,7 @@ export class ScriptCalls implements ScriptScope {
     const caller = this.#session.caller!
     const denied = caller.user.isUnrestricted
       ? undefined
-      : refusalOf(this.#executor.call, caller, row, args, 'script')
+      : aclErrorOf(this.#executor.call, caller, spec, args, 'script')
     if (denied !== undefined) return denied
     if ((this.flags & NO_WRITES) !== 0 && (flags & (WRITE | MAY_REPLICATE)) !== 0) {
       return 'ERR Write commands are not allowed from read-only scripts.'
@@ -104,9 +104,9 @@ export class ScriptCalls implements ScriptScope {
     if (isWrite && refusal) return refusal
     // Check memory only before the first write; failing later would leave the script half applied.
     const needsMemory = (flags & DENYOOM) !== 0 && !this.hasWritten && (this.flags & NO_SHEBANG) !== 0
-    if (needsMemory && (scripting.isMemoryFull || router?.growsFullOwner(row, args)))
-      return noRoomError(this.#node)
-    return router?.refusesInScript(this.#session, row, args, this)
+    if (needsMemory && (scripting.isMemoryFull || router?.growsFullOwner(spec, args)))
+      return outOfSpaceError(this.#node)
+    return router?.refusesInScript(this.#session, spec, args, this)
   }
 
   #refuse(error: string): void {

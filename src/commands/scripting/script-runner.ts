@@ -18,9 +18,9 @@ import { ALLOW_OOM, NO_CLUSTER, NO_SHEBANG, NO_WRITES } from '../../lua/redis/sc
 import type { Script } from '../../scripting/script.ts'
 import type { NodeState } from '../../session/node-state.ts'
 import { READONLY } from '../command.ts'
-import type { CommandRow } from '../command-row.ts'
+import type { CommandSpec } from '../command-row.ts'
 import type { Executor } from '../execute.ts'
-import { noRoomError } from '../write-refusals.ts'
+import { outOfSpaceError } from '../write-refusals.ts'
 import {
   ROLLED_BACK,
   ROLLED_BACK_OVER_BUDGET,
@@ -40,10 +40,10 @@ const US_PER_CALL = 100
  */
 const IN_MESH_US_MAX = 800_000
 /** Must stay below the 5 s timeout of the health checks in examples/deploy, whose failures lead to a restart. */
-const ALONE_US_MAX = 3_000_000
+const STANDALONE_US_MAX = 3_000_000
 /** An overdue script gets several grace periods of this length, since a short script may simply have been descheduled. */
 const GRACE_US = 2000
-const GRACES_MAX = 5
+const GRACE_PERIODS_MAX = 5
 const ROLLBACK_INTERVAL_US = 100_000
 /** A script whose journal exceeds this size moves to the worker immediately, where it needs no journal. */
 const JOURNAL_BYTES_MAX = 32 * 2 ** 20
@@ -56,7 +56,7 @@ export class ScriptRunner implements ScriptHost {
   readonly #node: NodeState
   readonly #executor: Executor
   readonly #calls: ScriptCalls
-  #canMove = false
+  #canMoveToWorker = false
   #startUs = 0
   #deadlineUs = 0
   #callCount = 0
@@ -76,18 +76,18 @@ export class ScriptRunner implements ScriptHost {
   run(script: Script, keyCount: number): void {
     const executor = this.#executor
     const { args, reply, session } = executor.call
-    const row = executor.call.row as CommandRow
+    const spec = executor.call.spec as CommandSpec
     const { ports, scripting } = this.#node
     const refusal =
       scripting.refused.refusalOf(script) ??
-      ((script.flags & NO_SHEBANG) === 0 ? this.#refusalOf(script.flags, row, args) : undefined)
+      ((script.flags & NO_SHEBANG) === 0 ? this.#checkFlags(script.flags, spec, args) : undefined)
     if (refusal !== undefined) return reply.error(refusal)
     const startUs = executor.lastUs
-    this.#canMove = session.maySuspend && ports.lua.thread !== null
+    this.#canMoveToWorker = session.maySuspend && ports.lua.thread !== null
     this.#startUs = startUs
     this.#deadlineUs =
       startUs +
-      Math.min(this.#canMove ? MAIN_THREAD_US : 1000 * timeoutMsOf(this.#node), 1000 * scripting.busyAfterMs)
+      Math.min(this.#canMoveToWorker ? MAIN_THREAD_US : 1000 * timeoutMsOf(this.#node), 1000 * scripting.busyAfterMs)
     this.#callCount = 0
     this.#graceCount = 0
     this.#hasTicked = false
@@ -97,12 +97,12 @@ export class ScriptRunner implements ScriptHost {
     const { router, space } = this.#node
     const slot =
       keyCount === 0 || router === null ? -1 : space.groups.slotOf(args.bytes, args.starts[3]!, args.ends[3]!)
-    this.#calls.begin(session, script.flags | ((row.flags & READONLY) === 0 ? 0 : NO_WRITES), slot)
+    this.#calls.begin(session, script.flags | ((spec.flags & READONLY) === 0 ? 0 : NO_WRITES), slot)
     // The engine enforces the reply limit itself, even after a write.
     executor.replyLimit.isRunning = false
     const replyStart = reply.mark()
     const isErrorCounted = script.program.run(this, args, keyCount, reply)
-    executor.endScript(session, row, args, isErrorCounted)
+    executor.endScript(session, spec, args, isErrorCounted)
     if (script.kind === 'FUNCTION') scripting.libraries.onRun(!this.#hasTicked)
     if (this.#interruption === ABANDONED) {
       new LongScript(executor, this.#calls, script, startUs).start(keyCount, this.#fingerprint)
@@ -118,7 +118,7 @@ export class ScriptRunner implements ScriptHost {
 
   call(kind: HostCall, args: Args, fingerprint: number): number {
     const { replies } = this
-    if (!this.#canMove) replies.length = 0
+    if (!this.#canMoveToWorker) replies.length = 0
     const start = replies.length
     if (start > JOURNAL_BYTES_MAX) this.#interruption = ABANDONED
     else if (this.#executor.lastUs >= this.#deadlineUs) this.#checkTime(this.#executor.lastUs)
@@ -137,22 +137,22 @@ export class ScriptRunner implements ScriptHost {
 
   #checkTime(nowUs: number): void {
     if (nowUs < this.#deadlineUs) return
-    if (this.#canMove && this.#mayStay(nowUs)) this.#deadlineUs = nowUs + GRACE_US
-    else if (this.#graceCount < GRACES_MAX) {
+    if (this.#canMoveToWorker && this.#mayStayOnMainThread(nowUs)) this.#deadlineUs = nowUs + GRACE_US
+    else if (this.#graceCount < GRACE_PERIODS_MAX) {
       this.#graceCount++
       this.#deadlineUs = nowUs + GRACE_US
-    } else if (this.#canMove) this.#interruption = ABANDONED
+    } else if (this.#canMoveToWorker) this.#interruption = ABANDONED
     else if (!this.#calls.hasWritten) this.#interruption = TOO_SLOW
     else if (this.#mayRollBack(nowUs)) this.#interruption = ROLLED_BACK
     else this.#deadlineUs = nowUs + ROLLBACK_INTERVAL_US
   }
 
   /** The node can only reply -BUSY or query other owners for a rollback once the script has moved to the worker. */
-  #mayStay(nowUs: number): boolean {
+  #mayStayOnMainThread(nowUs: number): boolean {
     const { router, scripting } = this.#node
     const { busyAfterMs, peers } = scripting
-    const earnedUs = MAIN_THREAD_US + this.#callCount * US_PER_CALL
-    const limitUs = Math.min(earnedUs, router === null ? ALONE_US_MAX : IN_MESH_US_MAX, 1000 * busyAfterMs)
+    const allowanceUs = MAIN_THREAD_US + this.#callCount * US_PER_CALL
+    const limitUs = Math.min(allowanceUs, router === null ? STANDALONE_US_MAX : IN_MESH_US_MAX, 1000 * busyAfterMs)
     return nowUs - this.#startUs < limitUs && !peers?.rollback.hasTooManyEffects
   }
 
@@ -165,14 +165,14 @@ export class ScriptRunner implements ScriptHost {
   }
 
   /** A script that declares its flags is checked before it starts. */
-  #refusalOf(flags: number, row: CommandRow, args: Args): string | undefined {
+  #checkFlags(flags: number, spec: CommandSpec, args: Args): string | undefined {
     const { router, scripting } = this.#node
     const needsMemory = (flags & (NO_WRITES | ALLOW_OOM)) === 0
-    if (needsMemory && (scripting.isMemoryFull || router?.growsFullOwner(row, args)))
-      return noRoomError(this.#node)
-    if ((flags & NO_CLUSTER) !== 0 && router?.isTogether === false)
+    if (needsMemory && (scripting.isMemoryFull || router?.growsFullOwner(spec, args)))
+      return outOfSpaceError(this.#node)
+    if ((flags & NO_CLUSTER) !== 0 && router?.isSinglePrimary === false)
       return "ERR Can not run script on cluster, 'no-cluster' flag is set."
-    const isMisused = (flags & NO_WRITES) === 0 && (row.flags & READONLY) !== 0
+    const isMisused = (flags & NO_WRITES) === 0 && (spec.flags & READONLY) !== 0
     return isMisused ? 'ERR Can not execute a script with write flag using *_ro command.' : undefined
   }
 }

@@ -5,14 +5,14 @@ import type { Call } from '../call.ts'
 import { ALLOW_BUSY, type Command, LOADING, NOSCRIPT, STALE } from '../command.ts'
 import { writeHelp } from '../help-lines.ts'
 import { isFlushMode } from '../keys/databases.ts'
-import { kill, replyWhenShared } from './mesh-wide.ts'
+import { kill, replyWhenPropagated } from './mesh-wide.ts'
 
 function load(call: Call): void {
   const { cache } = call.node.scripting
   const script = cache.add(call.args.text(2))
   const entry = typeof script === 'string' ? script : cache.load(script, call.nowMs)
   if (typeof entry === 'string') call.reply.error(entry)
-  else replyWhenShared(call, cache.catalog, [entry], entry.name)
+  else replyWhenPropagated(call, cache.catalog, [entry], entry.name)
 }
 
 function exists({ args, node, reply }: Call): void {
@@ -24,7 +24,7 @@ function flush(call: Call): void {
   if (!isFlushMode(call.args, 2)) return call.reply.error('ERR SCRIPT FLUSH only support SYNC|ASYNC option')
   const { catalog } = call.node.scripting.cache
   catalog.flush(call.nowMs)
-  replyWhenShared(call, catalog, [])
+  replyWhenPropagated(call, catalog, [])
 }
 
 const HELP = [
@@ -48,9 +48,9 @@ const COMMON = {
 
 // biome-ignore format: one row a line
 const SUBCOMMANDS: readonly Command[] = [
-  { ...COMMON, name: 'load', arity: 3, flags: NOSCRIPT | STALE, serve: load, travels: true, complexity: 'O(N) for a script of N bytes', syntax: 'script', summary: 'Puts a script into the caches of all nodes' },
-  { ...COMMON, name: 'exists', arity: -3, serve: exists, travels: true, complexity: 'O(N) for N scripts', syntax: 'sha1 [sha1 ...]', summary: 'Returns which scripts are in the cache' },
-  { ...COMMON, name: 'flush', arity: -2, serve: flush, travels: true, complexity: 'O(N) for N cached scripts', syntax: '[ASYNC|SYNC]', summary: 'Removes all scripts from the caches of all nodes' },
+  { ...COMMON, name: 'load', arity: 3, flags: NOSCRIPT | STALE, serve: load, isForwardable: true, complexity: 'O(N) for a script of N bytes', syntax: 'script', summary: 'Puts a script into the caches of all nodes' },
+  { ...COMMON, name: 'exists', arity: -3, serve: exists, isForwardable: true, complexity: 'O(N) for N scripts', syntax: 'sha1 [sha1 ...]', summary: 'Returns which scripts are in the cache' },
+  { ...COMMON, name: 'flush', arity: -2, serve: flush, isForwardable: true, complexity: 'O(N) for N cached scripts', syntax: '[ASYNC|SYNC]', summary: 'Removes all scripts from the caches of all nodes' },
   { ...COMMON, name: 'kill', arity: 2, flags: NOSCRIPT | ALLOW_BUSY, serve: (call) => kill(call, 'SCRIPT'), summary: 'Kills the running script if it has not written' },
   { ...COMMON, name: 'help', arity: 2, flags: LOADING | STALE, since: '5.0.0', serve: (call) => writeHelp(call.reply, 'SCRIPT', HELP), summary: 'Lists the subcommands' },
 ]

@@ -2,10 +2,10 @@
  * CONFIG GET, SET, REWRITE and RESETSTAT. Directives are defined in src/config.
  */
 
-import { meshRowsOf } from '../../config/directives.ts'
-import { quoteWord } from '../../config/words.ts'
-import { freshKeyspaceStats } from '../../store/keyspace.ts'
-import { freshDefragmentationStats } from '../../store/memory/defragmentation.ts'
+import { replicatedDirectivesOf } from '../../config/directives.ts'
+import { quoteToken } from '../../config/words.ts'
+import { createKeyspaceStats } from '../../store/keyspace.ts'
+import { createDefragmentationStats } from '../../store/memory/defragmentation.ts'
 import { userLines } from '../acl/acl.ts'
 import type { Call } from '../call.ts'
 import { ADMIN, type Command, LOADING, NOSCRIPT, STALE } from '../command.ts'
@@ -26,7 +26,7 @@ const HELP: readonly string[] = [
 /** A directive requested by its exact name is echoed in the client's letter case. */
 function get(call: Call): void {
   const { node, reply } = call
-  const patterns = words(call)
+  const patterns = subcommandArgs(call)
   const found = node.config.get(patterns)
   reply.map(found.length / 2)
   for (let i = 0; i < found.length; i += 2) {
@@ -37,17 +37,17 @@ function get(call: Call): void {
 
 function set(call: Call): void {
   const { node, session } = call
-  const pairs = words(call)
+  const pairs = subcommandArgs(call)
   const isLocal = isLocalSession(session)
-  if (node.directivePeers !== null && meshRowsOf(pairs).length > 0)
+  if (node.directivePeers !== null && replicatedDirectivesOf(pairs).length > 0)
     return node.directivePeers.set(session, pairs, isLocal, call.mayBlock && !session.isProxied)
   const refusal = node.config.setMany(pairs, isLocal)
   if (refusal !== undefined) return call.reply.error(`ERR ${refusal}`)
-  if (meshRowsOf(pairs).some(({ name }) => name === 'requirepass')) node.users.followRequirepass(call.nowMs)
+  if (replicatedDirectivesOf(pairs).some(({ name }) => name === 'requirepass')) node.users.followRequirepass(call.nowMs)
   call.reply.ok()
 }
 
-function words(call: Call): string[] {
+function subcommandArgs(call: Call): string[] {
   const found: string[] = []
   for (let i = 2; i < call.args.count; i++) found.push(call.args.text(i))
   return found
@@ -57,8 +57,8 @@ function resetStatistics(call: Call): void {
   const { statistics, connectionStats, expiry, defragmentation } = call.node
   statistics.reset()
   for (const name of Object.keys(connectionStats)) connectionStats[name as keyof typeof connectionStats] = 0
-  Object.assign(call.space.stats, freshKeyspaceStats())
-  Object.assign(defragmentation.stats, freshDefragmentationStats())
+  Object.assign(call.space.stats, createKeyspaceStats())
+  Object.assign(defragmentation.stats, createDefragmentationStats())
   expiry.timeLimitReached = 0
   expiry.stalePercent = 0
   call.reply.ok()
@@ -72,7 +72,7 @@ function rewrite(call: Call): void {
   }
   call.node.directivePeers?.onRewrite()
   try {
-    ports.writeFile(configFile, config.rewrite(ports.readFile(configFile), linesOfUsers(call)))
+    ports.writeFile(configFile, config.rewrite(ports.readFile(configFile), userConfigLines(call)))
   } catch (error) {
     const reason = error instanceof Error ? error.message : String(error)
     log.warning('CONFIG REWRITE failed', { reason })
@@ -86,9 +86,9 @@ function rewrite(call: Call): void {
 }
 
 /** Empty if `aclfile` is set, since ACL SAVE then persists the users. */
-function linesOfUsers({ node: { config, users } }: Call): string[] {
+function userConfigLines({ node: { config, users } }: Call): string[] {
   if (config.text('aclfile') !== '') return []
-  return userLines(users.toSave()).map((line) => line.split(' ').map(quoteWord).join(' '))
+  return userLines(users.toSave()).map((line) => line.split(' ').map(quoteToken).join(' '))
 }
 
 function help(call: Call): void {

@@ -27,11 +27,11 @@ import { LOWEST_ID } from '../../store/streams/stream-id.ts'
 import { NO_SUCH_KEY } from '../arguments.ts'
 import type { Call } from '../call.ts'
 import { ADMIN, type Command, LOADING, NOSCRIPT, STALE } from '../command.ts'
-import { misusedSubcommand, writeHelp } from '../help-lines.ts'
-import { findUnnoticed } from '../keys/untouched-lookup.ts'
-import { NOT_A_SHARE } from '../mesh/mesh-chaos.ts'
+import { subcommandSyntaxError, writeHelp } from '../help-lines.ts'
+import { findNoTouchNoNotify } from '../keys/untouched-lookup.ts'
+import { INVALID_PERCENT } from '../mesh/mesh-chaos.ts'
 import { eachMember, sourceOf } from '../sorted-sets/sorted-set-sources.ts'
-import { closedText, isDebugOpen } from './debug-gate.ts'
+import { debugDisabledError, isDebugAllowed } from './debug-gate.ts'
 
 /** The longest DEBUG SLEEP: one hour. */
 const SLEEP_MS_MAX = 3_600_000
@@ -69,13 +69,13 @@ const HELP: readonly string[] = [
   '    Stop the server for <seconds>. Decimals allowed.',
 ]
 
-interface Part {
+interface Subcommand {
   /** Argument count of the whole request, as in a command definition. Negative means a minimum. */
   readonly arity: number
   readonly serve: (call: Call) => void
 }
 
-const WORD = 0x100000000
+const UINT32_RANGE = 0x100000000
 
 /**
  * DEBUG LOSE: drops a percentage of this node's keys to simulate missed writes. It leaves no tombstones and notifies no
@@ -83,15 +83,15 @@ const WORD = 0x100000000
  */
 function lose({ args, node, reply, space }: Call): void {
   const percent = Number(args.text(2))
-  if (args.length(2) === 0 || !(percent >= 0 && percent <= 100)) return reply.error(NOT_A_SHARE)
-  const doomed: number[] = []
+  if (args.length(2) === 0 || !(percent >= 0 && percent <= 100)) return reply.error(INVALID_PERCENT)
+  const victims: number[] = []
   for (let slot = 0; slot < SLOT_COUNT; slot++)
     space.index.each(slot, (_hash, ref) => {
-      if ((node.ports.random32() >>> 0) * 100 < percent * WORD) doomed.push(ref)
+      if ((node.ports.random32() >>> 0) * 100 < percent * UINT32_RANGE) victims.push(ref)
     })
-  space.tombstones?.purgeMarks.switchOff()
-  for (const ref of doomed) space.forgetEntry(ref)
-  reply.integer(doomed.length)
+  space.tombstones?.purgeMarks.disable()
+  for (const ref of victims) space.forgetEntry(ref)
+  reply.integer(victims.length)
 }
 
 /** Flips a bit in a local string value, to test the scrub and its alerts. */
@@ -114,10 +114,10 @@ const REPLIES: ReadonlyMap<string, (reply: ReplyWriter) => void> = new Map([
   ['double', (reply) => reply.double(3.141)],
   ['bignum', (reply) => reply.bigNumber('1234567999999999999999999999999999999')],
   ['null', (reply) => reply.nil()],
-  ['array', threeOf((reply) => reply.array(3))],
-  ['set', threeOf((reply) => reply.set(3))],
-  ['map', threeClaims],
-  ['attrib', attributed],
+  ['array', sampleIntegers((reply) => reply.array(3))],
+  ['set', sampleIntegers((reply) => reply.set(3))],
+  ['map', sampleMap],
+  ['attrib', sampleAttribute],
   ['push', push],
   ['verbatim', (reply) => reply.verbatim('txt', 'This is a verbatim\nstring')],
   ['true', (reply) => reply.boolean(true)],
@@ -134,14 +134,14 @@ function debugProtocol(call: Call): void {
   else call.reply.error(`ERR Wrong protocol type name. Please use one of the following: ${KINDS}`)
 }
 
-function threeOf(open: (reply: ReplyWriter) => void): (reply: ReplyWriter) => void {
+function sampleIntegers(open: (reply: ReplyWriter) => void): (reply: ReplyWriter) => void {
   return (reply) => {
     open(reply)
     for (let i = 0; i < 3; i++) reply.integer(i)
   }
 }
 
-function threeClaims(reply: ReplyWriter): void {
+function sampleMap(reply: ReplyWriter): void {
   reply.map(3)
   for (let i = 0; i < 3; i++) {
     reply.integer(i)
@@ -150,7 +150,7 @@ function threeClaims(reply: ReplyWriter): void {
 }
 
 /** RESP2 has no attributes: only the reply itself is sent. */
-function attributed(reply: ReplyWriter): void {
+function sampleAttribute(reply: ReplyWriter): void {
   if (reply.protocol === 3) reply.raw(ATTRIBUTE, 0, ATTRIBUTE.length)
   reply.bulkText('Some real reply following the attribute')
 }
@@ -243,7 +243,7 @@ function mixStream(digest: Buffer, space: Keyspace, ref: number): void {
   for (let has = cursor.seekUp(nodes, LOWEST_ID); has; has = cursor.next(nodes)) {
     mix(digest, Buffer.from(cursor.id.toString().replace('-', '.'), 'latin1'))
     const count = cursor.openPairs() * 2
-    for (let i = 0; i < count; i++) mix(digest, cursor.wordAt(i).word())
+    for (let i = 0; i < count; i++) mix(digest, cursor.readerAt(i).readString())
   }
 }
 
@@ -277,7 +277,7 @@ function bigEndian(number: number): Buffer {
   return bytes
 }
 
-const PARTS: ReadonlyMap<string, Part> = new Map([
+const SUBCOMMANDS: ReadonlyMap<string, Subcommand> = new Map([
   ['CORRUPT', { arity: 3, serve: corrupt }],
   ['DIGEST', { arity: 2, serve: digest }],
   ['DIGEST-VALUE', { arity: -2, serve: digestValues }],
@@ -293,13 +293,13 @@ const PARTS: ReadonlyMap<string, Part> = new Map([
 
 function debug(call: Call): void {
   const { args, reply } = call
-  if (!isDebugOpen(call)) {
-    reply.error(closedText('DEBUG'))
+  if (!isDebugAllowed(call)) {
+    reply.error(debugDisabledError('DEBUG'))
     return
   }
-  const part = PARTS.get(args.text(1).toUpperCase())
+  const part = SUBCOMMANDS.get(args.text(1).toUpperCase())
   if (part === undefined || (part.arity > 0 ? args.count !== part.arity : args.count < -part.arity)) {
-    reply.error(misusedSubcommand('DEBUG', args.text(1)))
+    reply.error(subcommandSyntaxError('DEBUG', args.text(1)))
   } else part.serve(call)
 }
 
@@ -336,7 +336,7 @@ function setActiveExpire(call: Call): void {
 
 function object(call: Call): void {
   const { reply, space } = call
-  const ref = findUnnoticed(call, 2)
+  const ref = findNoTouchNoNotify(call, 2)
   if (ref === 0) {
     reply.error(NO_SUCH_KEY)
     return

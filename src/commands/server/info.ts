@@ -12,25 +12,25 @@ import type { Call } from '../call.ts'
 import { clusterLines, modeOf } from '../cluster/server-mode.ts'
 import { type Command, LOADING, STALE } from '../command.ts'
 import { commandTableOf } from '../command-table.ts'
-import { humanBytes, memoryFigures, ratio } from './memory-figures.ts'
+import { humanBytes, memoryStats, ratio } from './memory-figures.ts'
 import { persistenceLines } from './persistence.ts'
 
 function info(call: Call): void {
   const { args, reply } = call
-  const wanted = new Set<InfoSection>()
+  const requested = new Set<InfoSection>()
   for (let i = 1; i < args.count; i++) {
-    const word = args.text(i).toLowerCase()
-    for (const section of infoSections) if (isMeant(section, word)) wanted.add(section)
+    const name = args.text(i).toLowerCase()
+    for (const section of infoSections) if (matchesSection(section, name)) requested.add(section)
   }
-  if (args.count === 1) for (const section of infoSections) if (section.isDefault) wanted.add(section)
+  if (args.count === 1) for (const section of infoSections) if (section.isDefault) requested.add(section)
   const texts: string[] = []
-  for (const section of infoSections) if (wanted.has(section)) texts.push(textOf(section, call))
+  for (const section of infoSections) if (requested.has(section)) texts.push(textOf(section, call))
   reply.verbatim('txt', texts.join('\r\n'))
 }
 
-function isMeant(section: InfoSection, word: string): boolean {
-  if (word === 'all' || word === 'everything') return true
-  return word === 'default' ? section.isDefault : word === section.name
+function matchesSection(section: InfoSection, name: string): boolean {
+  if (name === 'all' || name === 'everything') return true
+  return name === 'default' ? section.isDefault : name === section.name
 }
 
 function textOf(section: InfoSection, call: Call): string {
@@ -49,7 +49,7 @@ const SLOTS_MAX = 512
  * on each INFO, so that no running average has to be maintained.
  */
 function keyspaceLines(space: Keyspace, nowMs: number, firstSlot: number): string[] {
-  const averages = averageTimesToLive(space, nowMs, firstSlot)
+  const averages = averageTtls(space, nowMs, firstSlot)
   const lines: string[] = []
   for (let database = 0; database < DATABASE_COUNT; database++) {
     const physical = space.databaseMap[database]!
@@ -63,7 +63,7 @@ function keyspaceLines(space: Keyspace, nowMs: number, firstSlot: number): strin
   return lines
 }
 
-function averageTimesToLive(space: Keyspace, nowMs: number, firstSlot: number): Float64Array {
+function averageTtls(space: Keyspace, nowMs: number, firstSlot: number): Float64Array {
   const sums = new Float64Array(DATABASE_COUNT)
   const counts = new Float64Array(DATABASE_COUNT)
   const refs: number[] = []
@@ -131,23 +131,23 @@ function server(call: Call): string[] {
 }
 
 function clients({ node }: Call): string[] {
-  const figures = node.clients.figures()
+  const usage = node.clients.stats()
   return [
-    `connected_clients:${figures.connected}`,
+    `connected_clients:${usage.connected}`,
     'cluster_connections:0',
     `maxclients:${node.config.number('maxclients')}`,
-    `client_recent_max_input_buffer:${figures.inputBytesMax}`,
-    `client_recent_max_output_buffer:${figures.outputBytesMax}`,
-    `blocked_clients:${figures.blocked}`,
-    `pubsub_clients:${figures.subscribed}`,
+    `client_recent_max_input_buffer:${usage.inputBytesMax}`,
+    `client_recent_max_output_buffer:${usage.outputBytesMax}`,
+    `blocked_clients:${usage.blocked}`,
+    `pubsub_clients:${usage.subscribed}`,
     `tracking_clients:${node.tracking.sessions.size}`,
     'clients_in_timeout_table:0',
   ]
 }
 
 function memory({ node }: Call): string[] {
-  const figures = memoryFigures(node)
-  const { held, usedBytes, peakBytes, datasetBytes, residentBytes } = figures
+  const usage = memoryStats(node)
+  const { held, usedBytes, peakBytes, datasetBytes, residentBytes } = usage
   const maxmemory = node.config.number('maxmemory')
   return [
     `used_memory:${usedBytes}`,
@@ -157,15 +157,15 @@ function memory({ node }: Call): string[] {
     `used_memory_peak:${peakBytes}`,
     `used_memory_peak_human:${humanBytes(peakBytes)}`,
     `used_memory_peak_perc:${(ratio(usedBytes, peakBytes) * 100).toFixed(2)}%`,
-    `used_memory_overhead:${figures.overheadBytes}`,
+    `used_memory_overhead:${usage.overheadBytes}`,
     'used_memory_startup:0',
     `used_memory_dataset:${datasetBytes}`,
     `used_memory_dataset_perc:${(ratio(datasetBytes, usedBytes) * 100).toFixed(2)}%`,
     `allocator_allocated:${held.allocatedBytes}`,
     `allocator_active:${held.activeBytes}`,
     `allocator_resident:${held.residentBytes}`,
-    `total_system_memory:${figures.systemBytes}`,
-    `total_system_memory_human:${humanBytes(figures.systemBytes)}`,
+    `total_system_memory:${usage.systemBytes}`,
+    `total_system_memory_human:${humanBytes(usage.systemBytes)}`,
     ...scriptMemory(node.scripting),
     `maxmemory:${maxmemory}`,
     `maxmemory_human:${humanBytes(maxmemory)}`,
@@ -182,13 +182,13 @@ function memory({ node }: Call): string[] {
     'mem_replication_backlog:0',
     'mem_total_replication_buffers:0',
     'mem_clients_slaves:0',
-    `mem_clients_normal:${figures.clientBytes}`,
+    `mem_clients_normal:${usage.clientBytes}`,
     'mem_cluster_links:0',
     'mem_aof_buffer:0',
     'mem_allocator:arena',
-    `mem_heap_used:${figures.heapUsedBytes}`,
-    `mem_heap_total:${figures.heapTotalBytes}`,
-    `mem_external:${figures.externalBytes}`,
+    `mem_heap_used:${usage.heapUsedBytes}`,
+    `mem_heap_total:${usage.heapTotalBytes}`,
+    `mem_external:${usage.externalBytes}`,
     `active_defrag_running:${Math.ceil(node.defragmentation.effortPercent)}`,
     `lazyfree_pending_objects:${node.space.entries.large.lazyFree.waitingCount}`,
     `lazyfreed_objects:${node.space.entries.large.lazyFree.freedCount}`,
@@ -216,7 +216,7 @@ function scriptMemory({ cache, libraries }: Scripting): string[] {
 }
 
 function stats(call: Call): string[] {
-  return [...traffic(call), ...keyFigures(call), ...replyFigures(call)]
+  return [...traffic(call), ...keyStats(call), ...replyStats(call)]
 }
 
 function traffic({ node }: Call): string[] {
@@ -240,7 +240,7 @@ function traffic({ node }: Call): string[] {
   ]
 }
 
-function keyFigures({ node, space }: Call): string[] {
+function keyStats({ node, space }: Call): string[] {
   const { expiry, channels, defragmentation } = node
   const { moved, stuck, totalUs } = defragmentation.stats
   return [
@@ -275,7 +275,7 @@ function keyFigures({ node, space }: Call): string[] {
   ]
 }
 
-function replyFigures({ node }: Call): string[] {
+function replyStats({ node }: Call): string[] {
   const { statistics, connectionStats } = node
   return [
     `unexpected_error_replies:${connectionStats.internalErrors}`,
@@ -325,14 +325,14 @@ function commandStats(call: Call): string[] {
   const { node } = call
   const { calls, microseconds, rejectedCalls, failedCalls } = node.statistics
   const lines: string[] = []
-  for (const row of commandTableOf(call).byNumber) {
-    const count = calls[row.number]!
-    const rejected = rejectedCalls[row.number]!
-    const failed = failedCalls[row.number]!
+  for (const spec of commandTableOf(call).byNumber) {
+    const count = calls[spec.number]!
+    const rejected = rejectedCalls[spec.number]!
+    const failed = failedCalls[spec.number]!
     if (count + rejected + failed === 0) continue
-    const us = microseconds[row.number]!
+    const us = microseconds[spec.number]!
     lines.push(
-      `cmdstat_${row.fullName}:calls=${count},usec=${Math.floor(us)},usec_per_call=${ratio(us, count).toFixed(2)},` +
+      `cmdstat_${spec.fullName}:calls=${count},usec=${Math.floor(us)},usec_per_call=${ratio(us, count).toFixed(2)},` +
         `rejected_calls=${rejected},failed_calls=${failed}`,
     )
   }
@@ -347,23 +347,23 @@ function errorStats({ node }: Call): string[] {
 function latencyStats(call: Call): string[] {
   const { node } = call
   if (!node.config.is('latency-tracking')) return []
-  const percentiles = node.config.words('latency-tracking-info-percentiles')
+  const percentiles = node.config.list('latency-tracking-info-percentiles')
   const lines: string[] = []
   const { router, statistics } = node
-  for (const row of commandTableOf(call).byNumber) {
-    if (statistics.calls[row.number] === 0) continue
-    const shares = percentiles.map((percentile) => {
-      const share = Number(percentile) / 100
-      const measured = router === null ? undefined : statistics.answers.percentileUs(row.fullName, share)
-      const us = measured ?? statistics.percentileUs(row.number, share)
+  for (const spec of commandTableOf(call).byNumber) {
+    if (statistics.calls[spec.number] === 0) continue
+    const fields = percentiles.map((percentile) => {
+      const quantile = Number(percentile) / 100
+      const measured = router === null ? undefined : statistics.responseTimes.percentileUs(spec.fullName, quantile)
+      const us = measured ?? statistics.percentileUs(spec.number, quantile)
       return `p${percentile}=${us.toFixed(3)}`
     })
-    lines.push(`latency_percentiles_usec_${row.fullName}:${shares.join(',')}`)
+    lines.push(`latency_percentiles_usec_${spec.fullName}:${fields.join(',')}`)
   }
   return lines
 }
 
-const NOTHING: readonly string[] = []
+const NO_LINES: readonly string[] = []
 
 /**
  * The INFO sections and fields, with the names and order of Redis 7.0 because dashboards depend on them. All values are
@@ -377,7 +377,7 @@ const infoSections: readonly InfoSection[] = [
   { name: 'stats', title: 'Stats', isDefault: true, lines: stats },
   { name: 'replication', title: 'Replication', isDefault: true, lines: replication },
   { name: 'cpu', title: 'CPU', isDefault: true, lines: cpu },
-  { name: 'module_list', title: 'Modules', isDefault: true, lines: () => NOTHING },
+  { name: 'module_list', title: 'Modules', isDefault: true, lines: () => NO_LINES },
   { name: 'commandstats', title: 'Commandstats', isDefault: false, lines: commandStats },
   { name: 'errorstats', title: 'Errorstats', isDefault: true, lines: errorStats },
   { name: 'latencystats', title: 'Latencystats', isDefault: false, lines: latencyStats },
@@ -386,7 +386,7 @@ const infoSections: readonly InfoSection[] = [
     name: 'mesh',
     title: 'Mesh',
     isDefault: true,
-    lines: ({ node }) => node.mesh.figures().map(([name, value]) => `${name}:${value}`),
+    lines: ({ node }) => node.mesh.stats().map(([name, value]) => `${name}:${value}`),
   },
   {
     name: 'keyspace',

@@ -5,7 +5,7 @@
 import type { LatencyEvent, LatencyMonitor, LatencySample } from '../../session/latency-monitor.ts'
 import type { Call } from '../call.ts'
 import { ADMIN, type Command, LOADING, NOSCRIPT, STALE } from '../command.ts'
-import type { CommandRow } from '../command-row.ts'
+import type { CommandSpec } from '../command-row.ts'
 import { commandTableOf } from '../command-table.ts'
 import { writeHelp } from '../help-lines.ts'
 
@@ -74,21 +74,21 @@ function doctor(call: Call): void {
 function histogram(call: Call): void {
   const { args, reply, node } = call
   const table = commandTableOf(call)
-  const wanted: CommandRow[] = []
-  if (args.count === 2) wanted.push(...table.byNumber)
+  const requested: CommandSpec[] = []
+  if (args.count === 2) requested.push(...table.byNumber)
   for (let i = 2; i < args.count; i++) {
     const row = table.named(args.text(i))
-    if (row !== undefined) wanted.push(row, ...row.subcommands)
+    if (row !== undefined) requested.push(row, ...row.subcommands)
   }
   const { statistics, config } = node
   const isOn = config.is('latency-tracking')
-  const rows = wanted.filter((row) => isOn && statistics.calls[row.number]! > 0)
-  reply.map(rows.length)
-  for (const row of rows) {
+  const specs = requested.filter((row) => isOn && statistics.calls[row.number]! > 0)
+  reply.map(specs.length)
+  for (const row of specs) {
     reply.bulkText(row.fullName)
     reply.map(2)
     // In a mesh a write mostly waits for other nodes, so the histogram covers the time until the reply.
-    const measured = node.router === null ? undefined : statistics.answers.histogramOf(row.fullName)
+    const measured = node.router === null ? undefined : statistics.responseTimes.histogramOf(row.fullName)
     reply.bulkText('calls')
     reply.integer(measured?.calls ?? statistics.calls[row.number]!)
     reply.bulkText('histogram_usec')
@@ -176,14 +176,14 @@ export function latencyReport(monitor: LatencyMonitor, nowSeconds: number): stri
   if (monitor.eventCount === 0) return monitor.thresholdMs === 0 ? OFF : QUIET
   const events = [...monitor.events()]
   const lines = ['Latency spikes were recorded for these events:', '']
-  for (const [i, event] of events.entries()) lines.push(`${i + 1}. ${inFigures(event, nowSeconds)}`)
+  for (const [i, event] of events.entries()) lines.push(`${i + 1}. ${summarizeEvent(event, nowSeconds)}`)
   const advice = ADVICE.filter(([name]) => monitor.event(name) !== undefined)
   if (advice.length > 0) lines.push('', 'Recommendations:', '')
   for (const [, text] of advice) lines.push(`- ${text}`)
   return `${lines.join('\n')}\n`
 }
 
-function inFigures(event: LatencyEvent, nowSeconds: number): string {
+function summarizeEvent(event: LatencyEvent, nowSeconds: number): string {
   const samples = event.samples()
   const count = samples.length
   const average = samples.reduce((sum, { ms }) => sum + ms, 0) / count

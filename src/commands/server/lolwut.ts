@@ -25,32 +25,32 @@ function lolwut(call: Call): void {
       return
     }
     seed = numbers[0]! | 0
-    width = within(numbers[1] ?? WIDTH, WIDTH_RANGE)
-    height = within(numbers[2] ?? HEIGHT, HEIGHT_RANGE)
+    width = clamp(numbers[1] ?? WIDTH, WIDTH_RANGE)
+    height = clamp(numbers[2] ?? HEIGHT, HEIGHT_RANGE)
   }
   const picture = drawMesh(seed, width, height)
   reply.verbatim('txt', `${picture}\nhypercache ${VERSION}, Redis ver. ${REDIS_VERSION}\n`)
 }
 
-function within(number: number, [low, high]: readonly [number, number]): number {
+function clamp(number: number, [low, high]: readonly [number, number]): number {
   return Math.min(high, Math.max(low, number))
 }
 
 /** The same seed and size give the same drawing. */
 export function drawMesh(seed: number, width: number, height: number): string {
   const grid = Array.from({ length: height }, () => new Array<string>(width).fill(' '))
-  const random = sequence(seed)
+  const random = seededRandom(seed)
   const count = 5 + Math.floor(random() * 5)
-  const turn = random() * 2 * Math.PI
+  const rotation = random() * 2 * Math.PI
   const nodes = Array.from({ length: count }, (_, i) => {
-    const angle = turn + (2 * Math.PI * i) / count
+    const angle = rotation + (2 * Math.PI * i) / count
     const x = Math.round((width - 5) / 2 + ((width - 5) / 2) * Math.cos(angle)) + 1
     return { x, y: Math.round(((height - 1) / 2) * (1 + Math.sin(angle))) }
   })
   for (let a = 0; a < count; a++) {
     for (let b = a + 1; b < count; b++) {
-      const isNeighbour = b === a + 1 || (a === 0 && b === count - 1)
-      if (isNeighbour || random() < 0.35) drawLine(grid, nodes[a]!, nodes[b]!, isNeighbour ? '.' : "'")
+      const isNeighbor = b === a + 1 || (a === 0 && b === count - 1)
+      if (isNeighbor || random() < 0.35) drawLine(grid, nodes[a]!, nodes[b]!, isNeighbor ? '.' : "'")
     }
   }
   for (const { x, y } of nodes) for (const [i, mark] of ['(', '@', ')'].entries()) grid[y]![x - 1 + i] = mark
@@ -65,14 +65,14 @@ interface Point {
 function drawLine(grid: string[][], from: Point, to: Point, mark: string): void {
   const steps = Math.max(Math.abs(to.x - from.x), Math.abs(to.y - from.y) * 2, 1)
   for (let step = 0; step <= steps; step += 2) {
-    const share = step / steps
-    const x = Math.round(from.x + (to.x - from.x) * share)
-    grid[Math.round(from.y + (to.y - from.y) * share)]![x] = mark
+    const fraction = step / steps
+    const x = Math.round(from.x + (to.x - from.x) * fraction)
+    grid[Math.round(from.y + (to.y - from.y) * fraction)]![x] = mark
   }
 }
 
 /** Pseudo-random numbers from 0 to 1, reproducible from the seed (mulberry32). */
-function sequence(seed: number): () => number {
+function seededRandom(seed: number): () => number {
   let state = seed
   return () => {
     state = (state + 0x6d2b79f5) | 0

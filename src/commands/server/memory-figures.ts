@@ -6,7 +6,7 @@ import type { NodeState } from '../../session/node-state.ts'
 import { HEADER_BYTES } from '../../store/entry.ts'
 import { type HeldMemory, heldMemory } from '../../store/memory/held-memory.ts'
 
-export interface MemoryFigures {
+export interface MemoryStats {
   readonly usedBytes: number
   readonly peakBytes: number
   /** Index and entry headers, excluding key and value bytes. */
@@ -25,12 +25,12 @@ export interface MemoryFigures {
   readonly systemBytes: number
 }
 
-export function memoryFigures(node: NodeState): MemoryFigures {
+export function memoryStats(node: NodeState): MemoryStats {
   const { space, statistics } = node
   const usedBytes = space.usedBytes()
   statistics.notePeak(usedBytes)
   const host = node.ports.readProcess()
-  const clients = node.clients.figures()
+  const clients = node.clients.stats()
   let keyCount = 0
   for (const count of space.keyCount) keyCount += count
   const indexBytes = space.index.arena.usedBytes

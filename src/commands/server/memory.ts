@@ -9,8 +9,8 @@ import { NOT_AN_INTEGER, SYNTAX_ERROR } from '../arguments.ts'
 import type { Call } from '../call.ts'
 import { type Command, LOADING, READONLY, STALE } from '../command.ts'
 import { writeHelp } from '../help-lines.ts'
-import { findUnnoticed } from '../keys/untouched-lookup.ts'
-import { type MemoryFigures, memoryFigures, ratio } from './memory-figures.ts'
+import { findNoTouchNoNotify } from '../keys/untouched-lookup.ts'
+import { type MemoryStats, memoryStats, ratio } from './memory-figures.ts'
 
 /** Below this size, memory ratios are not meaningful. */
 const SMALL_BYTES = 5 * 1024 * 1024
@@ -46,36 +46,36 @@ function usage(call: Call): void {
       return
     }
   }
-  const ref = findUnnoticed(call, 2)
+  const ref = findNoTouchNoNotify(call, 2)
   if (ref === 0) reply.nil()
   else reply.integer(space.entries.bytesOf(ref))
 }
 
 function stats(call: Call): void {
   const { reply } = call
-  const figures = memoryFigures(call.node)
-  const before = pairsBefore(call, figures)
-  const after = pairsAfter(figures)
+  const memory = memoryStats(call.node)
+  const before = pairsBefore(call, memory)
+  const after = pairsAfter(memory)
   const databases: number[] = []
   for (let database = 0; database < DATABASE_COUNT; database++) {
     if (call.space.keyCount[call.space.databaseMap[database]!]! > 0) databases.push(database)
   }
   reply.map(before.length + databases.length + after.length)
   for (const pair of before) writePair(call, pair)
-  for (const database of databases) writeDatabase(call, database, figures)
+  for (const database of databases) writeDatabase(call, database, memory)
   for (const pair of after) writePair(call, pair)
 }
 
-type Pair = readonly [name: string, value: number, isShare?: boolean]
+type Pair = readonly [name: string, value: number, isRatio?: boolean]
 
-function pairsBefore(call: Call, figures: MemoryFigures): Pair[] {
+function pairsBefore(call: Call, memory: MemoryStats): Pair[] {
   return [
-    ['peak.allocated', figures.peakBytes],
-    ['total.allocated', figures.usedBytes],
+    ['peak.allocated', memory.peakBytes],
+    ['total.allocated', memory.usedBytes],
     ['startup.allocated', 0],
     ['replication.backlog', 0],
     ['clients.slaves', 0],
-    ['clients.normal', figures.clientBytes],
+    ['clients.normal', memory.clientBytes],
     ['cluster.links', 0],
     ['aof.buffer', 0],
     ['lua.caches', call.node.scripting.cache.bytes],
@@ -83,15 +83,15 @@ function pairsBefore(call: Call, figures: MemoryFigures): Pair[] {
   ]
 }
 
-function pairsAfter(figures: MemoryFigures): Pair[] {
-  const { held, usedBytes, residentBytes, datasetBytes, keyCount } = figures
+function pairsAfter(memory: MemoryStats): Pair[] {
+  const { held, usedBytes, residentBytes, datasetBytes, keyCount } = memory
   return [
-    ['overhead.total', figures.overheadBytes],
+    ['overhead.total', memory.overheadBytes],
     ['keys.count', keyCount],
     ['keys.bytes-per-key', Math.floor(ratio(usedBytes, keyCount))],
     ['dataset.bytes', datasetBytes],
     ['dataset.percentage', ratio(datasetBytes, usedBytes) * 100, true],
-    ['peak.percentage', ratio(usedBytes, figures.peakBytes) * 100, true],
+    ['peak.percentage', ratio(usedBytes, memory.peakBytes) * 100, true],
     ['allocator.allocated', held.allocatedBytes],
     ['allocator.active', held.activeBytes],
     ['allocator.resident', held.residentBytes],
@@ -106,17 +106,17 @@ function pairsAfter(figures: MemoryFigures): Pair[] {
   ]
 }
 
-function writePair(call: Call, [name, value, isShare]: Pair): void {
+function writePair(call: Call, [name, value, isRatio]: Pair): void {
   call.reply.bulkText(name)
-  if (isShare === true) call.reply.double(value)
+  if (isRatio === true) call.reply.double(value)
   else call.reply.integer(value)
 }
 
 /** All databases share one index; each is charged its share by its number of keys. */
-function writeDatabase(call: Call, database: number, figures: MemoryFigures): void {
+function writeDatabase(call: Call, database: number, memory: MemoryStats): void {
   const { reply, space } = call
   const keys = space.keyCount[space.databaseMap[database]!]!
-  const bytesPerKey = HEADER_BYTES + ratio(figures.indexBytes, figures.keyCount)
+  const bytesPerKey = HEADER_BYTES + ratio(memory.indexBytes, memory.keyCount)
   reply.bulkText(`db.${database}`)
   reply.map(3)
   writePair(call, ['overhead.hashtable.main', Math.round(keys * bytesPerKey)])
@@ -125,21 +125,21 @@ function writeDatabase(call: Call, database: number, figures: MemoryFigures): vo
 }
 
 function doctor(call: Call): void {
-  const figures = memoryFigures(call.node)
+  const memory = memoryStats(call.node)
   const lines: string[] = []
-  if (figures.usedBytes < SMALL_BYTES) lines.push('There is too little data to analyze memory usage.')
+  if (memory.usedBytes < SMALL_BYTES) lines.push('There is too little data to analyze memory usage.')
   else {
-    if (figures.peakBytes / figures.usedBytes > PEAK_RATIO_MAX) {
+    if (memory.peakBytes / memory.usedBytes > PEAK_RATIO_MAX) {
       lines.push(
         'There was far more data in the past than there is now, so the process may hold memory that it does not need.',
       )
     }
-    if (figures.held.activeBytes / figures.held.allocatedBytes > FRAGMENTATION_RATIO_MAX) {
+    if (memory.held.activeBytes / memory.held.allocatedBytes > FRAGMENTATION_RATIO_MAX) {
       lines.push(
         'Memory is fragmented: values of many sizes were added and removed. activedefrag compacts it.',
       )
     }
-    if (figures.clientBytes > figures.usedBytes * CLIENT_SHARE_MAX) {
+    if (memory.clientBytes > memory.usedBytes * CLIENT_SHARE_MAX) {
       lines.push(
         'Clients that read slowly are using a lot of memory: see CLIENT LIST, and client-output-buffer-limit.',
       )
@@ -163,7 +163,7 @@ function allocatorStats(call: Call): void {
 }
 
 /** A shared callback, so that a script calling PURGE in a loop queues only one GC request. */
-function nobodyWaits(): void {}
+function noop(): void {}
 
 /**
  * Releases idle store memory and large buffers immediately rather than after a few seconds, and triggers garbage
@@ -171,15 +171,15 @@ function nobodyWaits(): void {}
  */
 function purge({ mayBlock, node, reply, session, space }: Call): void {
   // The first call finds idle segments, the second one releases them.
-  for (let look = 0; look < 2; look++) dropIdleSegments(space)
+  for (let pass = 0; pass < 2; pass++) dropIdleSegments(space)
   emptyLargePool()
   if (!mayBlock || session.isProxied) {
-    node.ports.collectGarbage(nobodyWaits)
+    node.ports.collectGarbage(noop)
     return reply.ok()
   }
-  const place = new ReplyPlaceholder(session)
-  place.hold()
-  node.ports.collectGarbage(() => place.fill(Buffer.from('+OK\r\n')))
+  const placeholder = new ReplyPlaceholder(session)
+  placeholder.hold()
+  node.ports.collectGarbage(() => placeholder.fill(Buffer.from('+OK\r\n')))
 }
 
 function help(call: Call): void {

@@ -20,7 +20,7 @@ import {
 const NO_DISK =
   'ERR persistence is disabled on this node: start it with --dir PATH --appendonly yes, or use hypercache export'
 const IS_SAVING = 'ERR Background save already in progress'
-const NO_ROOM = '-ERR not enough disk space for a snapshot: free up space, or remove keys\r\n'
+const NO_DISK_SPACE = '-ERR not enough disk space for a snapshot: free up space, or remove keys\r\n'
 
 function withDisk(serve: (call: Call, disk: NodeDisk) => void): (call: Call) => void {
   return (call) => (call.node.disk === null ? call.reply.error(NO_DISK) : serve(call, call.node.disk))
@@ -28,10 +28,10 @@ function withDisk(serve: (call: Call, disk: NodeDisk) => void): (call: Call) => 
 
 /** Blocks only the calling client. */
 function save({ reply, session }: Call, disk: NodeDisk): void {
-  if (!disk.save((isSaved) => place.fill(Buffer.from(isSaved ? '+OK\r\n' : NO_ROOM))))
+  if (!disk.save((isSaved) => placeholder.fill(Buffer.from(isSaved ? '+OK\r\n' : NO_DISK_SPACE))))
     return reply.error(IS_SAVING)
-  const place = new ReplyPlaceholder(session)
-  place.hold()
+  const placeholder = new ReplyPlaceholder(session)
+  placeholder.hold()
 }
 
 function saveInBackground({ args, reply }: Call, disk: NodeDisk): void {
@@ -46,17 +46,17 @@ function rewrite({ reply }: Call, disk: NodeDisk): void {
 }
 
 function lastSave({ node, reply }: Call): void {
-  reply.integer(Math.floor((node.disk?.figures.savedMs ?? node.startedMs) / 1000))
+  reply.integer(Math.floor((node.disk?.stats.savedMs ?? node.startedMs) / 1000))
 }
 
 /** In a mesh, "local" means the primaries, whichever node the client is connected to. */
 function waitForSync(call: Call): void {
   const { node, reply, session } = call
   const { disk, replicas } = node
-  const [local, wanted, timeoutMs] = [call.integer(1), call.integer(2), call.integer(3)]
+  const [local, replicaCount, timeoutMs] = [call.integer(1), call.integer(2), call.integer(3)]
   if (Number.isNaN(local)) reply.error(NOT_AN_INTEGER)
   else if (local < 0 || local > 1) reply.error('ERR value is out of range, value must between 0 and 1')
-  else if (!(wanted >= 0)) reply.error('ERR value is out of range, must be positive')
+  else if (!(replicaCount >= 0)) reply.error('ERR value is out of range, must be positive')
   else if (Number.isNaN(timeoutMs)) reply.error('ERR timeout is not an integer or out of range')
   else if (timeoutMs < 0) reply.error('ERR timeout is negative')
   else if (local === 1 && disk === null && node.config.number('virtual-nodes') > 0)
@@ -67,23 +67,23 @@ function waitForSync(call: Call): void {
     reply.array(2)
     reply.integer(Number(isSynced))
     reply.integer(isSynced && node.config.text('appendfsync') === 'always' ? (replicas?.countNow() ?? 0) : 0)
-  } else if (replicas !== null) replicas.wait(session, wanted > 0 ? wanted + 1 : local, timeoutMs, true)
+  } else if (replicas !== null) replicas.wait(session, replicaCount > 0 ? replicaCount + 1 : local, timeoutMs, true)
   else {
-    const place = new ReplyPlaceholder(session)
-    place.hold()
-    disk!.whenSynced(() => place.fill(Buffer.from('*2\r\n:1\r\n:0\r\n')))
+    const placeholder = new ReplyPlaceholder(session)
+    placeholder.hold()
+    disk!.whenSynced(() => placeholder.fill(Buffer.from('*2\r\n:1\r\n:0\r\n')))
   }
 }
 
 export function persistenceLines({ node, nowMs, space }: Call): string[] {
-  const disk = node.disk?.figures
+  const disk = node.disk?.stats
   const { loading, saving } = disk ?? {}
   const keys = space.totalKeyCount()
   const seconds = (sinceMs: number): number => Math.floor((nowMs - sinceMs) / 1000)
   const status = disk?.failuresInARow ? 'err' : 'ok'
   const [last, current] = [Math.round(disk?.lastSaveSeconds ?? -1), saving ? seconds(saving.sinceMs) : -1]
-  const share = loading ? loading.bytes / Math.max(1, loading.totalBytes) : 0
-  const figures = {
+  const loadedFraction = loading ? loading.bytes / Math.max(1, loading.totalBytes) : 0
+  const fields = {
     loading: Number(!!loading),
     async_loading: 0,
     current_cow_peak: 0,
@@ -128,14 +128,14 @@ export function persistenceLines({ node, nowMs, space }: Call): string[] {
       loading_start_time: Math.floor(loading.sinceMs / 1000),
       loading_total_bytes: loading.totalBytes,
       loading_loaded_bytes: loading.bytes,
-      loading_loaded_perc: (100 * share).toFixed(2),
-      loading_eta_seconds: share === 0 ? 1 : Math.ceil(((nowMs - loading.sinceMs) / 1000) * (1 / share - 1)),
+      loading_loaded_perc: (100 * loadedFraction).toFixed(2),
+      loading_eta_seconds: loadedFraction === 0 ? 1 : Math.ceil(((nowMs - loading.sinceMs) / 1000) * (1 / loadedFraction - 1)),
     }),
   }
-  return Object.entries(figures).map(([name, value]) => `${name}:${value}`)
+  return Object.entries(fields).map(([name, value]) => `${name}:${value}`)
 }
 
-const SAVING = {
+const SAVE_SPEC = {
   flags: ADMIN | NOSCRIPT | NO_ASYNC_LOADING,
   group: 'server',
   since: '1.0.0',
@@ -144,16 +144,16 @@ const SAVING = {
 
 export const persistenceCommands: readonly Command[] = [
   {
-    ...SAVING,
+    ...SAVE_SPEC,
     name: 'save',
     arity: 1,
-    flags: SAVING.flags | NO_MULTI,
+    flags: SAVE_SPEC.flags | NO_MULTI,
     serve: withDisk(save),
     complexity: 'O(N) for N keys; other clients are not blocked',
     summary: 'Takes a snapshot on this node, and replies when it is on the disk',
   },
   {
-    ...SAVING,
+    ...SAVE_SPEC,
     name: 'bgsave',
     arity: -1,
     serve: withDisk(saveInBackground),
@@ -162,7 +162,7 @@ export const persistenceCommands: readonly Command[] = [
     summary: 'Starts a background snapshot on this node',
   },
   {
-    ...SAVING,
+    ...SAVE_SPEC,
     name: 'bgrewriteaof',
     arity: 1,
     serve: withDisk(rewrite),
@@ -170,7 +170,7 @@ export const persistenceCommands: readonly Command[] = [
     summary: 'Starts a background snapshot on this node, which truncates its log',
   },
   {
-    ...SAVING,
+    ...SAVE_SPEC,
     name: 'lastsave',
     arity: 1,
     flags: LOADING | STALE | FAST,
@@ -186,7 +186,7 @@ export const persistenceCommands: readonly Command[] = [
     group: 'generic',
     categories: ['connection'],
     serve: waitForSync,
-    travels: true,
+    isForwardable: true,
     since: '7.2.0',
     complexity: 'O(1)',
     summary: 'Waits until the primary and the given number of replicas have synced the earlier writes',

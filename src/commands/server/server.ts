@@ -42,12 +42,12 @@ function role(call: Call): void {
  */
 function wait(call: Call): void {
   const { node, reply, session } = call
-  const [wanted, timeoutMs] = [call.integer(1), call.integer(2)]
-  if (Number.isNaN(wanted)) reply.error(NOT_AN_INTEGER)
+  const [replicaCount, timeoutMs] = [call.integer(1), call.integer(2)]
+  if (Number.isNaN(replicaCount)) reply.error(NOT_AN_INTEGER)
   else if (Number.isNaN(timeoutMs)) reply.error('ERR timeout is not an integer or out of range')
   else if (timeoutMs < 0) reply.error('ERR timeout is negative')
   else if (node.replicas === null) reply.integer(0)
-  else if (call.mayBlock && !session.isProxied) node.replicas.wait(session, wanted, timeoutMs)
+  else if (call.mayBlock && !session.isProxied) node.replicas.wait(session, replicaCount, timeoutMs)
   else reply.integer(node.replicas.countNow())
 }
 
@@ -76,7 +76,7 @@ export const serverCommands: readonly Command[] = [
     flags: LOADING | STALE | FAST,
     group: 'server',
     serve: time,
-    travels: true,
+    isForwardable: true,
     since: '2.6.0',
     complexity: 'O(1)',
     summary: 'Returns the time of the node',
@@ -101,7 +101,7 @@ export const serverCommands: readonly Command[] = [
     group: 'generic',
     categories: ['connection'],
     serve: wait,
-    travels: true,
+    isForwardable: true,
     since: '3.0.0',
     complexity: 'O(1)',
     summary: 'Waits until the given number of replicas have the earlier writes, and returns their number',

@@ -8,20 +8,20 @@ import { ADMIN, ALLOW_BUSY, type Command, LOADING, NO_MULTI, NOSCRIPT, STALE } f
 
 function shutdown(call: Call): void {
   const { args, node, reply } = call
-  let aborts = false
-  let saves = false
-  let savesNot = false
+  let hasAbort = false
+  let hasSave = false
+  let hasNoSave = false
   for (let i = 1; i < args.count; i++) {
-    if (args.is(i, 'ABORT')) aborts = true
-    else if (args.is(i, 'SAVE')) saves = true
-    else if (args.is(i, 'NOSAVE')) savesNot = true
+    if (args.is(i, 'ABORT')) hasAbort = true
+    else if (args.is(i, 'SAVE')) hasSave = true
+    else if (args.is(i, 'NOSAVE')) hasNoSave = true
     else if (!args.is(i, 'NOW') && !args.is(i, 'FORCE')) {
       reply.error(SYNTAX_ERROR)
       return
     }
   }
-  if ((aborts && args.count > 2) || (saves && savesNot)) reply.error(SYNTAX_ERROR)
-  else if (aborts) reply.error('ERR No shutdown in progress.')
+  if ((hasAbort && args.count > 2) || (hasSave && hasNoSave)) reply.error(SYNTAX_ERROR)
+  else if (hasAbort) reply.error('ERR No shutdown in progress.')
   else if (!node.isShuttingDown) {
     node.isShuttingDown = true
     node.log.notice('SHUTDOWN requested', { from: call.session.connection.remoteAddress })

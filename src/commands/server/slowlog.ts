@@ -5,8 +5,8 @@ import { ReplyWriter, replyEnd, SlabPool } from '../../../resp/index.ts'
 import type { SlowLogEntry } from '../../session/slow-log.ts'
 import type { Call } from '../call.ts'
 import { ADMIN, type Command, LOADING, STALE } from '../command.ts'
-import { misusedSubcommand, writeHelp } from '../help-lines.ts'
-import { isAtAllNodes, numberAt, runAtOtherNodes } from '../mesh-scope.ts'
+import { subcommandSyntaxError, writeHelp } from '../help-lines.ts'
+import { runsOnAllNodes, numberAt, runOnPeers } from '../mesh-scope.ts'
 
 const COUNT_DEFAULT = 10
 
@@ -25,7 +25,7 @@ const HELP: readonly string[] = [
 function get(call: Call): void {
   const { args, node, reply } = call
   if (args.count > 3) {
-    reply.error(misusedSubcommand('SLOWLOG', args.text(1)))
+    reply.error(subcommandSyntaxError('SLOWLOG', args.text(1)))
     return
   }
   const count = args.count === 3 ? call.integer(2) : COUNT_DEFAULT
@@ -36,11 +36,11 @@ function get(call: Call): void {
   const countMax = count === -1 ? Number.POSITIVE_INFINITY : count
   const entries = node.slowLog.latest(countMax)
   const start = reply.mark()
-  writeEntries(entries, isAtAllNodes(call), reply)
+  writeEntries(entries, runsOnAllNodes(call), reply)
   if (!call.mayBlock) return
   const mergedMax = Math.min(countMax, node.config.number('slowlog-max-len'))
   // Re-serialize the local entries: by now, coordinators have supplied the client names for forwarded requests.
-  runAtOtherNodes(call, start, ([, ...others], merged) =>
+  runOnPeers(call, start, ([, ...others], merged) =>
     writeLatest([slowLogReply(entries), ...others], mergedMax, merged),
   )
 }
@@ -60,7 +60,7 @@ function writeEntries(entries: readonly SlowLogEntry[], hasMeshIds: boolean, rep
     reply.integer(entry.unixSeconds)
     reply.integer(entry.elapsedUs)
     reply.array(entry.words.length)
-    for (const word of entry.words) reply.bulkText(word)
+    for (const arg of entry.words) reply.bulkText(arg)
     reply.bulkText(entry.address)
     reply.bulkText(entry.clientName)
   }
@@ -69,7 +69,7 @@ function writeEntries(entries: readonly SlowLogEntry[], hasMeshIds: boolean, rep
 function writeLatest(replies: readonly Buffer[], countMax: number, merged: ReplyWriter): void {
   const entries: { readonly id: number; readonly bytes: Buffer }[] = []
   for (const reply of replies) {
-    for (let at = reply.indexOf('\n') + 1, left = numberAt(reply, 0); left > 0 && at < reply.length; left--) {
+    for (let at = reply.indexOf('\n') + 1, remaining = numberAt(reply, 0); remaining > 0 && at < reply.length; remaining--) {
       const bytes = reply.subarray(at, (at = replyEnd(reply, at)))
       entries.push({ id: numberAt(bytes, bytes.indexOf('\n') + 1), bytes })
     }
@@ -86,14 +86,14 @@ function length(call: Call): void {
   const sumOf = (replies: readonly Buffer[]): number =>
     replies.reduce((sum, reply) => sum + numberAt(reply, 0), 0)
   if (call.mayBlock)
-    runAtOtherNodes(call, start, (replies, merged) => merged.integer(Math.min(countMax, sumOf(replies))))
+    runOnPeers(call, start, (replies, merged) => merged.integer(Math.min(countMax, sumOf(replies))))
 }
 
 function reset(call: Call): void {
   const start = call.reply.mark()
   call.node.slowLog.reset()
   call.reply.ok()
-  runAtOtherNodes(call, start)
+  runOnPeers(call, start)
 }
 
 function help(call: Call): void {

@@ -47,7 +47,7 @@ function subtract(call: Call, refs: number[], visit: MemberVisitor): void {
 }
 
 /** A member of several sets is visited several times. */
-function unite(call: Call, refs: number[], visit: MemberVisitor): void {
+function union(call: Call, refs: number[], visit: MemberVisitor): void {
   for (const ref of refs) if (ref !== 0) eachElement(call.space, ref, visit)
 }
 
@@ -62,7 +62,7 @@ function findSets(call: Call, first: number, last: number): number[] | null {
   return refs
 }
 
-function answer(operation: Operation): (call: Call) => void {
+function replyHandler(operation: Operation): (call: Call) => void {
   return (call) => {
     const reply = call.reply
     const refs = findSets(call, 1, call.args.count - 1)
@@ -81,7 +81,7 @@ function sunion(call: Call): void {
   const reply = call.reply
   const refs = findSets(call, 1, call.args.count - 1)
   if (refs === null) return
-  const result = gather(call, refs, unite)
+  const result = gather(call, refs, union)
   const table = result.table
   try {
     reply.set(table.count)
@@ -105,7 +105,7 @@ function gather(call: Call, refs: number[], operation: Operation): LargeTable {
   return result
 }
 
-function store(operation: Operation, event: string): (call: Call) => void {
+function storeHandler(operation: Operation, event: string): (call: Call) => void {
   return (call) => {
     const { space, effects, reply } = call
     const refs = findSets(call, 2, call.args.count - 1)
@@ -171,9 +171,9 @@ function findSintercardKeys(call: Call, into: number[]): void {
   for (let i = 2; i < 2 + keyCount; i++) into.push(i)
 }
 
-const STORES = WRITE | DENYOOM
-const INTERSECTING = 'O(N*M) where N is the size of the smallest set and M the number of sets'
-const ALL_MEMBERS = 'O(N) where N is the number of members of all the sets'
+const STORE_FLAGS = WRITE | DENYOOM
+const INTERSECTION_COST = 'O(N*M) where N is the size of the smallest set and M the number of sets'
+const LINEAR_COST = 'O(N) where N is the number of members of all the sets'
 
 export const setAlgebraCommands: readonly Command[] = [
   {
@@ -182,10 +182,10 @@ export const setAlgebraCommands: readonly Command[] = [
     flags: READONLY,
     keys: ALL_KEYS,
     group: 'set',
-    run: answer(intersect),
+    run: replyHandler(intersect),
     summary: 'Returns the intersection of sets',
     since: '1.0.0',
-    complexity: INTERSECTING,
+    complexity: INTERSECTION_COST,
     syntax: 'key [key ...]',
   },
   {
@@ -197,21 +197,21 @@ export const setAlgebraCommands: readonly Command[] = [
     run: sintercard,
     summary: 'Counts the members of the intersection of sets, up to a limit',
     since: '7.0.0',
-    complexity: INTERSECTING,
+    complexity: INTERSECTION_COST,
     syntax: 'numkeys key [key ...] [LIMIT limit]',
   },
   {
     name: 'sinterstore',
     arity: -3,
-    flags: STORES,
+    flags: STORE_FLAGS,
     keys: ALL_KEYS,
     group: 'set',
     effect: 'declared',
-    spread: 'to-first',
-    run: store(intersect, 'sinterstore'),
+    crossNode: 'to-first',
+    run: storeHandler(intersect, 'sinterstore'),
     summary: 'Stores the intersection of sets',
     since: '1.0.0',
-    complexity: INTERSECTING,
+    complexity: INTERSECTION_COST,
     syntax: 'destination key [key ...]',
   },
   {
@@ -223,21 +223,21 @@ export const setAlgebraCommands: readonly Command[] = [
     run: sunion,
     summary: 'Returns the union of sets',
     since: '1.0.0',
-    complexity: ALL_MEMBERS,
+    complexity: LINEAR_COST,
     syntax: 'key [key ...]',
   },
   {
     name: 'sunionstore',
     arity: -3,
-    flags: STORES,
+    flags: STORE_FLAGS,
     keys: ALL_KEYS,
     group: 'set',
     effect: 'declared',
-    spread: 'to-first',
-    run: store(unite, 'sunionstore'),
+    crossNode: 'to-first',
+    run: storeHandler(union, 'sunionstore'),
     summary: 'Stores the union of sets',
     since: '1.0.0',
-    complexity: ALL_MEMBERS,
+    complexity: LINEAR_COST,
     syntax: 'destination key [key ...]',
   },
   {
@@ -246,24 +246,24 @@ export const setAlgebraCommands: readonly Command[] = [
     flags: READONLY,
     keys: ALL_KEYS,
     group: 'set',
-    run: answer(subtract),
+    run: replyHandler(subtract),
     summary: 'Returns the difference between the first set and the others',
     since: '1.0.0',
-    complexity: ALL_MEMBERS,
+    complexity: LINEAR_COST,
     syntax: 'key [key ...]',
   },
   {
     name: 'sdiffstore',
     arity: -3,
-    flags: STORES,
+    flags: STORE_FLAGS,
     keys: ALL_KEYS,
     group: 'set',
     effect: 'declared',
-    spread: 'to-first',
-    run: store(subtract, 'sdiffstore'),
+    crossNode: 'to-first',
+    run: storeHandler(subtract, 'sdiffstore'),
     summary: 'Stores the difference between the first set and the others',
     since: '1.0.0',
-    complexity: ALL_MEMBERS,
+    complexity: LINEAR_COST,
     syntax: 'destination key [key ...]',
   },
 ]

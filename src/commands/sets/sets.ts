@@ -46,8 +46,8 @@ function sadd(call: Call): void {
 
 /** Creates an empty set with capacity for its first member, to avoid an immediate reallocation. */
 function createSet(call: Call, i: number, memberLength: number): number {
-  const room = Math.min(Math.max(memberLength + 1, 9), 32 + call.args.length(i))
-  return call.space.resizeValue(call.create(i, TYPE_SET, room), 0, 0)
+  const capacity = Math.min(Math.max(memberLength + 1, 9), 32 + call.args.length(i))
+  return call.space.resizeValue(call.create(i, TYPE_SET, capacity), 0, 0)
 }
 
 function srem(call: Call): void {
@@ -169,12 +169,12 @@ function popOne(call: Call, ref: number): void {
   const { space, effects, args } = call
   pick(call, ref)
   call.reply.bulk(member.bytes, member.start, member.end)
-  const words = effects.isOn ? [member.copy()] : []
+  const effectArgs = effects.isOn ? [member.copy()] : []
   ref = removeElement(space, ref, member.bytes, member.start, member.end)
   const isEmpty = hasNoElements(space, ref)
   if (!isEmpty) {
     space.changed(ref)
-    effects.run(call.database, 'SREM', args, 1, ...words)
+    effects.run(call.database, 'SREM', args, 1, ...effectArgs)
   }
   call.notify(NOTIFY_SET, 'spop', 1)
   if (isEmpty) call.removeEntry(ref, 1)
@@ -195,8 +195,8 @@ function popSome(call: Call, ref: number, count: number): void {
     popped.push(Buffer.from(bytes.subarray(start, end)))
   })
   reply.set(count)
-  for (const one of popped) reply.bulkBuffer(one)
-  for (const one of popped) ref = removeElement(space, ref, one, 0, one.length)
+  for (const element of popped) reply.bulkBuffer(element)
+  for (const element of popped) ref = removeElement(space, ref, element, 0, element.length)
   space.changed(ref)
   if (count > EFFECT_MEMBERS_MAX) effects.put(ref)
   else if (effects.isOn) effects.run(call.database, 'SREM', call.args, 1, ...popped)
@@ -241,14 +241,14 @@ function replyMembers(call: Call, ref: number): void {
 function pick(call: Call, ref: number): void {
   const { space, node } = call
   const random = node.ports.random32()
-  if (space.entries.isLarge(ref)) visitElement(space, ref, tableOf(space, ref).sample(random), point)
+  if (space.entries.isLarge(ref)) visitElement(space, ref, tableOf(space, ref).sample(random), captureMember)
   else {
     picked[0] = indexFrom(random, countElements(space, ref))
-    eachElementAt(space, ref, picked, point)
+    eachElementAt(space, ref, picked, captureMember)
   }
 }
 
-function point(bytes: Buffer, start: number, end: number): void {
+function captureMember(bytes: Buffer, start: number, end: number): void {
   member.set(bytes, start, end)
 }
 
@@ -317,7 +317,7 @@ export const setCommands: readonly Command[] = [
     keys: TWO_KEYS,
     group: 'set',
     effect: 'declared',
-    spread: 'element',
+    crossNode: 'element',
     run: smove,
     summary: 'Moves a member from one set to another',
     since: '1.0.0',

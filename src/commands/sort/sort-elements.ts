@@ -14,8 +14,8 @@ import { countMembers } from '../../store/sorted-sets/sorted-set.ts'
 import { SortedSetWalk } from '../../store/sorted-sets/sorted-set-walk.ts'
 import { readFloat, readInteger } from '../arguments.ts'
 
-const BYTES_KEPT_MAX = 1 << 20
-const COUNT_FIRST = 64
+const RETAINED_BYTES_MAX = 1 << 20
+const INITIAL_CAPACITY = 64
 const MISSING = -1
 
 const cursor = reusable(new ListCursor())
@@ -27,7 +27,7 @@ export class SortElements {
   bytes: Buffer = Buffer.allocUnsafeSlow(4096)
   #used = 0
   /** Per element: start and end of its bytes, then start and end of its weight's text. */
-  #bounds = new Float64Array(COUNT_FIRST * 4)
+  #bounds = new Float64Array(INITIAL_CAPACITY * 4)
   #order = new Uint32Array(0)
   #hasWeights = false
 
@@ -53,8 +53,8 @@ export class SortElements {
     return this.#bounds[i * 4 + 1]!
   }
   /** Returns the index of the element at `rank`. */
-  at(place: number): number {
-    return this.#order[place]!
+  at(rank: number): number {
+    return this.#order[rank]!
   }
 
   /** Switches to external weights. Each element's weight is missing until `setWeight` is called for it. */
@@ -115,8 +115,8 @@ export class SortElements {
     this.count = 0
     this.#used = 0
     this.#order = new Uint32Array(0)
-    if (this.bytes.length > BYTES_KEPT_MAX) this.bytes = Buffer.allocUnsafeSlow(4096)
-    if (this.#bounds.length > COUNT_FIRST * 64) this.#bounds = new Float64Array(COUNT_FIRST * 4)
+    if (this.bytes.length > RETAINED_BYTES_MAX) this.bytes = Buffer.allocUnsafeSlow(4096)
+    if (this.#bounds.length > INITIAL_CAPACITY * 64) this.#bounds = new Float64Array(INITIAL_CAPACITY * 4)
   }
 
   #loadList(space: Keyspace, ref: number, isReverse: boolean): void {
@@ -169,9 +169,9 @@ export class SortElements {
       if (a === 0 && !usesAllBytes) return 0
     }
     if (usesAllBytes) return endA - startA - (endB - startB)
-    const isOverA = startA === endA || bytes[startA] === 0
-    const isOverB = startB === endB || bytes[startB] === 0
-    return (isOverA ? 0 : 1) - (isOverB ? 0 : 1)
+    const isAtEndA = startA === endA || bytes[startA] === 0
+    const isAtEndB = startB === endB || bytes[startB] === 0
+    return (isAtEndA ? 0 : 1) - (isAtEndB ? 0 : 1)
   }
 }
 

@@ -7,7 +7,7 @@ import type { Args } from '../../../resp/index.ts'
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import { TYPE_HASH, TYPE_LIST, TYPE_SET, TYPE_SORTED_SET, TYPE_STRING } from '../../store/entry.ts'
 import { valueTypeOf } from '../../store/entry-codec.ts'
-import { hasEnded } from '../../store/hashes/field-expiry.ts'
+import { isFieldExpired } from '../../store/hashes/field-expiry.ts'
 import { hashGet } from '../../store/hashes/hash.ts'
 import { listCreate, listPush } from '../../store/lists/list.ts'
 import { reusable } from '../../store/reusable.ts'
@@ -22,7 +22,7 @@ import {
   FIRST_KEY,
   type KeyFinder,
   MOVABLE_KEYS,
-  type NamedByValues,
+  type IndirectKeyFinder,
   READONLY,
   WRITE,
 } from '../command.ts'
@@ -78,8 +78,8 @@ function sort(call: Call, mayStore: boolean): void {
   try {
     if (source !== 0) reserveElements(call, source)
     elements.load(call.space, source, isUnsorted && options.isDescending)
-    if (!isUnsorted && !putInOrder(call)) call.reply.error(NOT_A_WEIGHT)
-    else if (options.storeArgument === 0) answer(call)
+    if (!isUnsorted && !sortElements(call)) call.reply.error(NOT_A_WEIGHT)
+    else if (options.storeArgument === 0) replyResults(call)
     else store(call)
   } finally {
     elements.clear()
@@ -96,11 +96,11 @@ function readOptions(call: Call, mayStore: boolean): boolean {
   const args = call.args
   options.clear()
   for (let i = 2; i < args.count; i++) {
-    const left = args.count - i - 1
+    const remaining = args.count - i - 1
     if (args.is(i, 'ASC')) options.isDescending = false
     else if (args.is(i, 'DESC')) options.isDescending = true
     else if (args.is(i, 'ALPHA')) options.isAlphabetic = true
-    else if (args.is(i, 'LIMIT') && left >= 2) {
+    else if (args.is(i, 'LIMIT') && remaining >= 2) {
       options.offset = call.integer(i + 1)
       options.count = call.integer(i + 2)
       if (options.offset !== options.offset || options.count !== options.count) {
@@ -108,9 +108,9 @@ function readOptions(call: Call, mayStore: boolean): boolean {
         return false
       }
       i += 2
-    } else if (mayStore && args.is(i, 'STORE') && left >= 1) options.storeArgument = ++i
-    else if (args.is(i, 'BY') && left >= 1) options.byArgument = ++i
-    else if (args.is(i, 'GET') && left >= 1) options.getArguments.push(++i)
+    } else if (mayStore && args.is(i, 'STORE') && remaining >= 1) options.storeArgument = ++i
+    else if (args.is(i, 'BY') && remaining >= 1) options.byArgument = ++i
+    else if (args.is(i, 'GET') && remaining >= 1) options.getArguments.push(++i)
     else {
       call.reply.error(SYNTAX_ERROR)
       return false
@@ -120,7 +120,7 @@ function readOptions(call: Call, mayStore: boolean): boolean {
 }
 
 /** Looks up the weights and sorts. Returns false if a weight is not a number. */
-function putInOrder(call: Call): boolean {
+function sortElements(call: Call): boolean {
   const by = options.byArgument
   if (by !== 0) {
     elements.expectWeights()
@@ -137,21 +137,21 @@ function putInOrder(call: Call): boolean {
 }
 
 /** The first rank selected by LIMIT. */
-function firstPlace(): number {
+function firstRank(): number {
   return Math.min(Math.max(options.offset, 0), elements.count)
 }
 
-function endPlace(): number {
+function endRank(): number {
   if (options.count < 0) return elements.count
-  return Math.min(firstPlace() + options.count, elements.count)
+  return Math.min(firstRank() + options.count, elements.count)
 }
 
 /** Calls `visit` with each result: the elements themselves, or the values found by GET (null if missing). */
 function eachResult(call: Call, visit: (bytes: Buffer | null, start: number, end: number) => void): void {
-  const end = endPlace()
+  const end = endRank()
   const gets = options.getArguments
-  for (let place = firstPlace(); place < end; place++) {
-    const i = elements.at(place)
+  for (let rank = firstRank(); rank < end; rank++) {
+    const i = elements.at(rank)
     const from = elements.startOf(i)
     const to = elements.endOf(i)
     if (gets.length === 0) visit(elements.bytes, from, to)
@@ -165,10 +165,10 @@ function eachResult(call: Call, visit: (bytes: Buffer | null, start: number, end
 }
 
 function resultCount(): number {
-  return (endPlace() - firstPlace()) * Math.max(options.getArguments.length, 1)
+  return (endRank() - firstRank()) * Math.max(options.getArguments.length, 1)
 }
 
-function answer(call: Call): void {
+function replyResults(call: Call): void {
   call.reply.array(resultCount())
   eachResult(call, (bytes, start, end) => {
     if (bytes === null) call.reply.nil()
@@ -274,7 +274,7 @@ function lookUpByPattern(
   if (arrow !== -1)
     return (
       entries.typeOf(ref) === TYPE_HASH &&
-      !hasEnded(space, ref, args.bytes, arrow + 2, end) &&
+      !isFieldExpired(space, ref, args.bytes, arrow + 2, end) &&
       hashGet(space, ref, args.bytes, arrow + 2, end, into)
     )
   if (entries.typeOf(ref) !== TYPE_STRING) return false
@@ -337,7 +337,7 @@ const findSortKeys: KeyFinder = (call, into) => {
 }
 
 /** Each BY or GET pattern references one key per element. Syntax errors are reported later, when SORT runs. */
-const namedByElements: NamedByValues = {
+const patternKeyFinder: IndirectKeyFinder = {
   patterns: (call, into) => {
     const { args } = call
     for (let i = 2; i + 1 < args.count; i++) {
@@ -348,15 +348,15 @@ const namedByElements: NamedByValues = {
   },
   keys: (call, visit) => {
     const patterns: number[] = []
-    namedByElements.patterns(call, patterns)
+    patternKeyFinder.patterns(call, patterns)
     const ref = call.find(1)
     const type = ref === 0 ? TYPE_STRING : call.space.entries.typeOf(ref)
     if (type !== TYPE_LIST && type !== TYPE_SET && type !== TYPE_SORTED_SET) return
     elements.load(call.space, type === TYPE_SORTED_SET ? makeLarge(call.space, ref) : ref, false)
-    let goesOn = true
-    for (let i = 0; goesOn && i < elements.count; i++) {
+    let shouldContinue = true
+    for (let i = 0; shouldContinue && i < elements.count; i++) {
       const [start, end] = [elements.startOf(i), elements.endOf(i)]
-      goesOn = patterns.every((pattern) => visit(keyByPattern(call, pattern, elements.bytes, start, end)!))
+      shouldContinue = patterns.every((pattern) => visit(keyByPattern(call, pattern, elements.bytes, start, end)!))
     }
     elements.clear()
   },
@@ -365,7 +365,7 @@ const namedByElements: NamedByValues = {
 const COMMON = {
   arity: -2,
   keys: FIRST_KEY,
-  namedByValues: namedByElements,
+  namedByValues: patternKeyFinder,
   group: 'generic',
   categories: ['set', 'sortedset', 'list', 'dangerous'],
   complexity: 'O(N+M*log(M)) for N elements and M returned ones',
@@ -380,7 +380,7 @@ export const sortCommands: readonly Command[] = [
     findKeys: findSortKeys,
     effect: 'declared',
     onlyReads: (args) => storeArgumentOf(args) === 0,
-    spread: 'to-last',
+    crossNode: 'to-last',
     run: (call) => sort(call, true),
     since: '1.0.0',
     syntax: `${SYNTAX} [STORE destination]`,

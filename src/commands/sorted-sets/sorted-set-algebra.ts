@@ -52,7 +52,7 @@ function weighted(weight: number, score: number): number {
   return product === product ? product : 0
 }
 
-function unite({ budget, space }: Call, query: Query): LargeSortedSet {
+function union({ budget, space }: Call, query: Query): LargeSortedSet {
   const result = new LargeSortedSet(space)
   const elements = result.elements
   for (const source of bySize(query.sources)) {
@@ -118,7 +118,7 @@ function readQuery(call: Call, i: number, options: Options): Query | undefined {
     return undefined
   }
   if (keyCount < 1) {
-    reply.error(`ERR at least 1 input key is needed for '${call.row.name}' command`)
+    reply.error(`ERR at least 1 input key is needed for '${call.spec.name}' command`)
     return undefined
   }
   if (keyCount > args.count - i - 1) {
@@ -135,9 +135,9 @@ function readQuery(call: Call, i: number, options: Options): Query | undefined {
     query.sources.push(source)
   }
   for (let at = i + 1 + keyCount; at < args.count; ) {
-    const taken = readOption(call, at, options, query)
-    if (taken === 0) return undefined
-    at += taken
+    const consumed = readOption(call, at, options, query)
+    if (consumed === 0) return undefined
+    at += consumed
   }
   return query
 }
@@ -145,11 +145,11 @@ function readQuery(call: Call, i: number, options: Options): Query | undefined {
 /** Parses the option at argument `at`. Returns the number of arguments consumed, or 0 after writing an error reply. */
 function readOption(call: Call, at: number, options: Options, query: Query): number {
   const { args, reply } = call
-  const left = args.count - at
-  if (options.weights && left > query.sources.length && args.is(at, 'WEIGHTS')) {
+  const remaining = args.count - at
+  if (options.weights && remaining > query.sources.length && args.is(at, 'WEIGHTS')) {
     return readWeights(call, at + 1, query) ? query.sources.length + 1 : 0
   }
-  if (options.weights && left >= 2 && args.is(at, 'AGGREGATE')) {
+  if (options.weights && remaining >= 2 && args.is(at, 'AGGREGATE')) {
     const aggregate = aggregateAt(call, at + 1)
     if (aggregate === undefined) {
       reply.error(SYNTAX_ERROR)
@@ -162,7 +162,7 @@ function readOption(call: Call, at: number, options: Options, query: Query): num
     query.withScores = true
     return 1
   }
-  if (options.limit && left >= 2 && args.is(at, 'LIMIT')) {
+  if (options.limit && remaining >= 2 && args.is(at, 'LIMIT')) {
     query.limit = call.integer(at + 1)
     if (query.limit >= 0) return 2
     reply.error("ERR LIMIT can't be negative")
@@ -190,7 +190,7 @@ function aggregateAt(call: Call, i: number): Aggregate | undefined {
   return args.is(i, 'MAX') ? greatest : undefined
 }
 
-function answer(operation: Operation, weights: boolean): (call: Call) => void {
+function replyHandler(operation: Operation, weights: boolean): (call: Call) => void {
   const options: Options = { weights, scores: true, limit: false }
   const walk = new SortedSetWalk()
   return (call) => {
@@ -215,7 +215,7 @@ function answer(operation: Operation, weights: boolean): (call: Call) => void {
   }
 }
 
-function store(operation: Operation, weights: boolean, event: string): (call: Call) => void {
+function storeHandler(operation: Operation, weights: boolean, event: string): (call: Call) => void {
   const options: Options = { weights, scores: false, limit: false }
   return (call) => {
     const query = readQuery(call, 2, options)
@@ -259,7 +259,7 @@ export const sortedSetAlgebraCommands: readonly Command[] = [
     flags: READONLY | MOVABLE_KEYS,
     findKeys: sourcesOnly,
     group: 'sorted-set',
-    run: answer(unite, true),
+    run: replyHandler(union, true),
     summary: 'Returns the union of sorted sets, with combined scores',
     since: '6.2.0',
     complexity: UNION_COST,
@@ -271,7 +271,7 @@ export const sortedSetAlgebraCommands: readonly Command[] = [
     flags: READONLY | MOVABLE_KEYS,
     findKeys: sourcesOnly,
     group: 'sorted-set',
-    run: answer(intersect, true),
+    run: replyHandler(intersect, true),
     summary: 'Returns the intersection of sorted sets, with combined scores',
     since: '6.2.0',
     complexity: INTERSECTION_COST,
@@ -283,7 +283,7 @@ export const sortedSetAlgebraCommands: readonly Command[] = [
     flags: READONLY | MOVABLE_KEYS,
     findKeys: sourcesOnly,
     group: 'sorted-set',
-    run: answer(subtract, false),
+    run: replyHandler(subtract, false),
     summary: 'Returns the difference between the first sorted set and the others',
     since: '6.2.0',
     complexity: DIFFERENCE_COST,
@@ -297,8 +297,8 @@ export const sortedSetAlgebraCommands: readonly Command[] = [
     findKeys: targetAndSources,
     group: 'sorted-set',
     effect: 'declared',
-    spread: 'to-first',
-    run: store(unite, true, 'zunionstore'),
+    crossNode: 'to-first',
+    run: storeHandler(union, true, 'zunionstore'),
     summary: 'Stores the union of sorted sets, with combined scores',
     since: '2.0.0',
     complexity: UNION_COST,
@@ -312,8 +312,8 @@ export const sortedSetAlgebraCommands: readonly Command[] = [
     findKeys: targetAndSources,
     group: 'sorted-set',
     effect: 'declared',
-    spread: 'to-first',
-    run: store(intersect, true, 'zinterstore'),
+    crossNode: 'to-first',
+    run: storeHandler(intersect, true, 'zinterstore'),
     summary: 'Stores the intersection of sorted sets, with combined scores',
     since: '2.0.0',
     complexity: INTERSECTION_COST,
@@ -327,8 +327,8 @@ export const sortedSetAlgebraCommands: readonly Command[] = [
     findKeys: targetAndSources,
     group: 'sorted-set',
     effect: 'declared',
-    spread: 'to-first',
-    run: store(subtract, false, 'zdiffstore'),
+    crossNode: 'to-first',
+    run: storeHandler(subtract, false, 'zdiffstore'),
     summary: 'Stores the difference between the first sorted set and the others',
     since: '6.2.0',
     complexity: DIFFERENCE_COST,

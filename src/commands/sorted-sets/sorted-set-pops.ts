@@ -6,7 +6,7 @@ import { reusable } from '../../store/reusable.ts'
 import { countMembers, removeRange } from '../../store/sorted-sets/sorted-set.ts'
 import { SortedSetWalk } from '../../store/sorted-sets/sorted-set-walk.ts'
 import { MUST_BE_POSITIVE, SYNTAX_ERROR } from '../arguments.ts'
-import { findOrWait, found, pop, REFUSED_TIMEOUT, readPop, readTimeoutMs } from '../blocking.ts'
+import { findOrWait, found, pop, INVALID_TIMEOUT, readPop, readTimeoutMs } from '../blocking.ts'
 import { type Call, NOTIFY_GENERIC, NOTIFY_SORTED_SET, WRONG_TYPE_REF } from '../call.ts'
 import {
   BLOCKING,
@@ -37,19 +37,19 @@ function popFromOne(call: Call, isMax: boolean): void {
     return
   }
   const hasCount = args.count === 3
-  const wanted = hasCount ? call.integer(2) : 1
-  if (!(wanted >= 0)) {
+  const requested = hasCount ? call.integer(2) : 1
+  if (!(requested >= 0)) {
     reply.error(MUST_BE_POSITIVE)
     return
   }
   const ref = call.findTypedForWrite(1, TYPE_SORTED_SET)
   if (ref === WRONG_TYPE_REF) return
-  if (ref === 0 || wanted === 0) {
+  if (ref === 0 || requested === 0) {
     reply.array(0)
     return
   }
   const length = countMembers(space, ref)
-  const count = Math.min(wanted, length)
+  const count = Math.min(requested, length)
   const areNested = hasCount && reply.protocol === 3
   reply.array(areNested ? count : count * 2)
   replyEnd(call, ref, length, count, isMax, areNested)
@@ -71,7 +71,7 @@ function bzpopmax(call: Call): void {
 function blockingPop(call: Call, isMax: boolean): void {
   const lastKey = call.args.count - 2
   const timeoutMs = readTimeoutMs(call, lastKey + 1)
-  if (timeoutMs === REFUSED_TIMEOUT) return
+  if (timeoutMs === INVALID_TIMEOUT) return
   const i = findOrWait(call, 1, lastKey, TYPE_SORTED_SET, timeoutMs)
   if (i !== 0) popFound(call, found.ref, i, isMax, 1, false)
 }
@@ -96,12 +96,12 @@ function popFound(
   ref: number,
   i: number,
   isMax: boolean,
-  wanted: number,
+  requested: number,
   areNested: boolean,
 ): void {
   const { args, space, reply, effects } = call
   const length = countMembers(space, ref)
-  const count = Math.min(wanted, length)
+  const count = Math.min(requested, length)
   reply.array(areNested ? 2 : 3)
   reply.bulk(args.bytes, args.starts[i]!, args.ends[i]!)
   if (areNested) reply.array(count)
@@ -178,7 +178,7 @@ export const sortedSetPopCommands: readonly Command[] = [
     keys: KEYS_BUT_LAST,
     group: 'sorted-set',
     effect: 'declared',
-    spread: 'one-slot',
+    crossNode: 'one-slot',
     run: bzpopmin,
     summary:
       'Removes and returns the member with the lowest score of the first sorted set that has any, or waits for one',
@@ -194,7 +194,7 @@ export const sortedSetPopCommands: readonly Command[] = [
     keys: KEYS_BUT_LAST,
     group: 'sorted-set',
     effect: 'declared',
-    spread: 'one-slot',
+    crossNode: 'one-slot',
     run: bzpopmax,
     summary:
       'Removes and returns the member with the highest score of the first sorted set that has any, or waits for one',
@@ -209,7 +209,7 @@ export const sortedSetPopCommands: readonly Command[] = [
     group: 'sorted-set',
     effect: 'declared',
     findKeys: (call, into) => keysAfterCount(call, 1, into),
-    spread: 'first-of',
+    crossNode: 'first-of',
     isBulkPop: true,
     run: zmpop,
     summary: 'Removes and returns members from an end of the first sorted set that has any',
@@ -225,7 +225,7 @@ export const sortedSetPopCommands: readonly Command[] = [
     group: 'sorted-set',
     effect: 'declared',
     findKeys: (call, into) => keysAfterCount(call, 2, into),
-    spread: 'one-slot',
+    crossNode: 'one-slot',
     isBulkPop: true,
     run: bzmpop,
     summary: 'Removes and returns members from an end of the first sorted set that has any, or waits for one',

@@ -33,7 +33,7 @@ class SortedSetRange {
   withScores = false
   /** Result of the last `resolve`: the first rank and the element count. */
   firstRank = 0
-  takenCount = 0
+  elementCount = 0
   kind = BY_RANK
   #offset = 0
   #limit = -1
@@ -46,16 +46,16 @@ class SortedSetRange {
   read(call: Call, i: number, givenKind: number, direction: number, takesScores: boolean): boolean {
     const { args, reply } = call
     this.#begin(givenKind, direction)
-    let isKindOpen = givenKind === ANY
+    let isKindUnset = givenKind === ANY
     for (let at = i + 2; at < args.count; at++) {
       if (takesScores && args.is(at, 'WITHSCORES')) this.withScores = true
       else if (args.count - at > 2 && args.is(at, 'LIMIT')) {
         if (!this.#readLimit(call, at + 1)) return false
         at += 2
       } else if (direction === ANY && !this.isReverse && args.is(at, 'REV')) this.isReverse = true
-      else if (isKindOpen && (args.is(at, 'BYLEX') || args.is(at, 'BYSCORE'))) {
+      else if (isKindUnset && (args.is(at, 'BYLEX') || args.is(at, 'BYSCORE'))) {
         this.kind = args.length(at) === 5 ? BY_MEMBER : BY_SCORE
-        isKindOpen = false
+        isKindUnset = false
       } else {
         reply.error(SYNTAX_ERROR)
         return false
@@ -82,14 +82,14 @@ class SortedSetRange {
       const count = countMembers(space, ref)
       const start = Math.max(0, this.#startRank < 0 ? this.#startRank + count : this.#startRank)
       const stop = Math.min(count - 1, this.#stopRank < 0 ? this.#stopRank + count : this.#stopRank)
-      this.takenCount = Math.max(0, stop - start + 1)
+      this.elementCount = Math.max(0, stop - start + 1)
       this.firstRank = this.isReverse ? count - 1 - start : start
       return
     }
     const from = countBelow(space, ref, this.#low)
     const to = countBelow(space, ref, this.#high)
-    const left = this.#offset < 0 ? 0 : Math.max(0, to - from - this.#offset)
-    this.takenCount = this.#limit < 0 ? left : Math.min(left, this.#limit)
+    const remaining = this.#offset < 0 ? 0 : Math.max(0, to - from - this.#offset)
+    this.elementCount = this.#limit < 0 ? remaining : Math.min(remaining, this.#limit)
     this.firstRank = this.isReverse ? to - 1 - this.#offset : from + this.#offset
   }
 
@@ -225,8 +225,8 @@ function replyRange(call: Call, givenKind: number, direction: number): void {
   }
   range.resolve(space, ref)
   const arePaired = range.withScores && reply.protocol === 3
-  reply.array(range.withScores && !arePaired ? range.takenCount * 2 : range.takenCount)
-  walk.open(space, ref, range.firstRank, range.takenCount, range.isReverse)
+  reply.array(range.withScores && !arePaired ? range.elementCount * 2 : range.elementCount)
+  walk.open(space, ref, range.firstRank, range.elementCount, range.isReverse)
   while (walk.next()) {
     if (arePaired) reply.array(2)
     reply.bulk(walk.buffer, walk.start, walk.end)
@@ -240,7 +240,7 @@ function replyRange(call: Call, givenKind: number, direction: number): void {
  */
 function gather(space: Keyspace, content: LargeSortedSet): void {
   const { sortedSetListpackEntries, sortedSetListpackValueBytes } = space.limits
-  let isPacked = range.kind !== BY_RANK || range.takenCount <= sortedSetListpackEntries
+  let isPacked = range.kind !== BY_RANK || range.elementCount <= sortedSetListpackEntries
   while (walk.next()) {
     const length = walk.end - walk.start
     if (content.count >= sortedSetListpackEntries || length > sortedSetListpackValueBytes) isPacked = false
@@ -256,7 +256,7 @@ function zrangestore(call: Call): void {
   const content = new LargeSortedSet(space)
   if (ref !== 0) {
     range.resolve(space, ref)
-    walk.open(space, ref, range.firstRank, range.takenCount, range.isReverse)
+    walk.open(space, ref, range.firstRank, range.elementCount, range.isReverse)
     gather(space, content)
   }
   storeSortedSet(call, 1, content, 'zrangestore')
@@ -275,7 +275,7 @@ function countRange(call: Call, givenKind: number): void {
   const ref = call.findTyped(1, TYPE_SORTED_SET)
   if (ref === WRONG_TYPE_REF) return
   if (ref !== 0) range.resolve(call.space, ref)
-  call.reply.integer(ref === 0 ? 0 : range.takenCount)
+  call.reply.integer(ref === 0 ? 0 : range.elementCount)
 }
 
 function zremrangebyrank(call: Call): void {
@@ -292,16 +292,16 @@ function removeByRange(call: Call, givenKind: number, event: string): void {
   const ref = call.findTypedForWrite(1, TYPE_SORTED_SET)
   if (ref === WRONG_TYPE_REF) return
   if (ref !== 0) range.resolve(space, ref)
-  if (ref === 0 || range.takenCount === 0) {
+  if (ref === 0 || range.elementCount === 0) {
     reply.integer(0)
     return
   }
   call.notify(NOTIFY_SORTED_SET, event, 1)
-  if (range.takenCount === countMembers(space, ref)) {
+  if (range.elementCount === countMembers(space, ref)) {
     space.remove(ref)
     call.notify(NOTIFY_GENERIC, 'del', 1)
-  } else space.changed(removeRange(space, ref, range.firstRank, range.takenCount))
-  reply.integer(range.takenCount)
+  } else space.changed(removeRange(space, ref, range.firstRank, range.elementCount))
+  reply.integer(range.elementCount)
 }
 
 /**
@@ -314,20 +314,20 @@ function zremrangebylex(call: Call): void {
   const ref = call.findTypedForWrite(1, TYPE_SORTED_SET)
   if (ref === WRONG_TYPE_REF) return
   if (ref !== 0) range.resolve(space, ref)
-  if (ref === 0 || range.takenCount === 0) {
+  if (ref === 0 || range.elementCount === 0) {
     reply.integer(0)
     return
   }
   call.notify(NOTIFY_SORTED_SET, 'zremrangebylex', 1)
-  if (range.takenCount === countMembers(space, ref)) call.removeEntry(ref, 1)
+  if (range.elementCount === countMembers(space, ref)) call.removeEntry(ref, 1)
   else {
-    space.changed(removeRange(space, ref, range.firstRank, range.takenCount))
+    space.changed(removeRange(space, ref, range.firstRank, range.elementCount))
     if (effects.isOn) {
-      const last = String(range.firstRank + range.takenCount - 1)
+      const last = String(range.firstRank + range.elementCount - 1)
       effects.run(call.database, 'ZREMRANGEBYRANK', call.args, 1, String(range.firstRank), last)
     }
   }
-  reply.integer(range.takenCount)
+  reply.integer(range.elementCount)
 }
 
 const RANGE_COST = 'O(log(N)+M) with N members, of which M are returned'
@@ -352,7 +352,7 @@ export const sortedSetRangeCommands: readonly Command[] = [
     keys: TWO_KEYS,
     group: 'sorted-set',
     effect: 'declared',
-    spread: 'to-first',
+    crossNode: 'to-first',
     run: zrangestore,
     summary: 'Stores a range of members as another sorted set',
     since: '6.2.0',

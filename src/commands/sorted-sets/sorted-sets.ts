@@ -37,7 +37,7 @@ export const CHANGED = 16
 const INCREMENT = 32
 
 const NOT_A_NUMBER = 'ERR resulting score is not a number (NaN)'
-const SCORES_KEPT_MAX = 4096
+const RETAINED_SCORES_MAX = 4096
 
 // The options and results of the running ZADD, in plain variables so that it allocates nothing.
 let options = 0
@@ -55,8 +55,8 @@ function zincrby(call: Call): void {
   addScores(call, INCREMENT)
 }
 
-function addScores(call: Call, given: number): void {
-  const first = readOptions(call, given)
+function addScores(call: Call, flags: number): void {
+  const first = readOptions(call, flags)
   if (first !== 0 && readScores(call, first)) addMembers(call, options, first + 1, 2)
 }
 
@@ -64,9 +64,9 @@ function addScores(call: Call, given: number): void {
  * Adds every `step`-th argument starting at `first`, using the scores in the `reserveScores` buffer, and writes the
  * reply.
  */
-export function addMembers(call: Call, given: number, first: number, step: number): void {
+export function addMembers(call: Call, flags: number, first: number, step: number): void {
   const { args, space, reply } = call
-  options = given
+  options = flags
   let ref = call.findToGrow(1, TYPE_SORTED_SET)
   if (ref === WRONG_TYPE_REF) return
   addedCount = updatedCount = 0
@@ -94,22 +94,22 @@ export function addMembers(call: Call, given: number, first: number, step: numbe
 }
 
 /** Parses the options. Returns the index of the first score, or 0 after writing an error reply. */
-function readOptions(call: Call, given: number): number {
+function readOptions(call: Call, flags: number): number {
   const { args, reply } = call
   let i = 2
-  options = given
+  options = flags
   for (; i < args.count; i++) {
     const option = optionAt(call, i)
     if (option === 0) break
     options |= option
   }
-  const left = args.count - i
-  if (left === 0 || left % 2 !== 0) reply.error(SYNTAX_ERROR)
+  const remaining = args.count - i
+  if (remaining === 0 || remaining % 2 !== 0) reply.error(SYNTAX_ERROR)
   else if ((options & NX) !== 0 && (options & XX) !== 0) {
     reply.error('ERR XX and NX options at the same time are not compatible')
   } else if ((options & (NX | GT | LT)) !== 0 && !isPowerOfTwo(options & (NX | GT | LT))) {
     reply.error('ERR GT, LT, and/or NX options at the same time are not compatible')
-  } else if ((options & INCREMENT) !== 0 && left > 2) {
+  } else if ((options & INCREMENT) !== 0 && remaining > 2) {
     reply.error('ERR INCR option supports a single increment-element pair')
   } else return i
   return 0
@@ -132,8 +132,8 @@ function isPowerOfTwo(bits: number): boolean {
   return (bits & (bits - 1)) === 0
 }
 
-export function roomForScores(count: number): Float64Array {
-  if (count > scores.length || (scores.length > SCORES_KEPT_MAX && count <= SCORES_KEPT_MAX))
+export function reserveScores(count: number): Float64Array {
+  if (count > scores.length || (scores.length > RETAINED_SCORES_MAX && count <= RETAINED_SCORES_MAX))
     scores = new Float64Array(Math.max(64, count))
   return scores
 }
@@ -141,7 +141,7 @@ export function roomForScores(count: number): Float64Array {
 /** Parses all scores before anything is changed. Writes an error reply and returns false if one is invalid. */
 function readScores(call: Call, first: number): boolean {
   const count = (call.args.count - first) / 2
-  roomForScores(count)
+  reserveScores(count)
   for (let nth = 0; nth < count; nth++) {
     const score = call.float(first + nth * 2)
     if (score !== score) {
@@ -242,7 +242,7 @@ function zrevrank(call: Call): void {
 function replyRank(call: Call, isReverse: boolean): void {
   const { args, space, reply } = call
   const withScore = args.count === 4
-  if (args.count > 4) return reply.error(`ERR wrong number of arguments for '${call.row.name}' command`)
+  if (args.count > 4) return reply.error(`ERR wrong number of arguments for '${call.spec.name}' command`)
   if (withScore && !args.is(3, 'WITHSCORE')) return reply.error(SYNTAX_ERROR)
   const ref = call.findTyped(1, TYPE_SORTED_SET)
   if (ref === WRONG_TYPE_REF) return
@@ -274,32 +274,32 @@ function zrandmember(call: Call): void {
   const random = node.ports.random32
   const length = countMembers(space, ref)
   if (!hasCount) replyMember(call, ref, randomIndex(random, length), false)
-  else if (count > 0) replyDifferent(call, ref, Math.min(count, length), length, withScores)
+  else if (count > 0) replyDistinct(call, ref, Math.min(count, length), length, withScores)
   else {
     const header = withScores && reply.protocol === 2 ? -count * 2 : -count
     replyDraws(call, -count, header, () => replyMember(call, ref, randomIndex(random, length), withScores))
   }
 }
 
-function replyDifferent(call: Call, ref: number, taken: number, length: number, withScores: boolean): void {
+function replyDistinct(call: Call, ref: number, count: number, length: number, withScores: boolean): void {
   const { space, reply, node } = call
-  reply.array(withScores && reply.protocol === 2 ? taken * 2 : taken)
-  if (taken === length) {
+  reply.array(withScores && reply.protocol === 2 ? count * 2 : count)
+  if (count === length) {
     walk.open(space, ref, 0, length, false)
-    while (walk.next()) replyWalked(call, withScores)
+    while (walk.next()) replyCurrent(call, withScores)
     return
   }
-  for (const rank of chooseIndexes(node.ports.random32, length, taken))
+  for (const rank of chooseIndexes(node.ports.random32, length, count))
     replyMember(call, ref, rank, withScores)
 }
 
 function replyMember(call: Call, ref: number, rank: number, withScores: boolean): void {
   walk.open(call.space, ref, rank, 1, false)
   walk.next()
-  replyWalked(call, withScores)
+  replyCurrent(call, withScores)
 }
 
-function replyWalked(call: Call, withScores: boolean): void {
+function replyCurrent(call: Call, withScores: boolean): void {
   const reply = call.reply
   if (withScores && reply.protocol === 3) reply.array(2)
   reply.bulk(walk.buffer, walk.start, walk.end)
@@ -352,10 +352,10 @@ function zscan(call: Call): void {
 
 /** ZSCAN returns scores as bulk strings in both protocols. */
 function replyScanned(call: Call, bytes: Buffer, start: number, end: number, score: string): void {
-  if (!scan.admits(call, bytes, start, end)) return
+  if (!scan.matchesPattern(call, bytes, start, end)) return
   call.reply.bulk(bytes, start, end)
   call.reply.bulkText(score)
-  scan.took(2)
+  scan.addCount(2)
 }
 
 /** For small sets, ZSCAN prints integer scores with all digits, because Redis stores them as integers in that encoding. */

@@ -4,7 +4,7 @@
 import { TYPE_STREAM } from '../../store/entry.ts'
 import { type Stream, streamOf } from '../../store/streams/stream.ts'
 import { LOWEST_ID, StreamId } from '../../store/streams/stream-id.ts'
-import { NODE_BYTES_MAX, opensNode, Trimming } from '../../store/streams/stream-layout.ts'
+import { NODE_BYTES_MAX, opensNode, TrimRequest } from '../../store/streams/stream-layout.ts'
 import { NOT_AN_INTEGER, SYNTAX_ERROR } from '../arguments.ts'
 import { type Call, NOTIFY_STREAM, refuse, WRONG_TYPE_REF } from '../call.ts'
 import { type Command, DENYOOM, FAST, FIRST_KEY, WRITE } from '../command.ts'
@@ -19,7 +19,7 @@ const LIMIT_OF_UNBOUNDED_NODES = 10_000
 const LIMIT_MAX = 1_000_000
 
 // The arguments of the running command.
-const trimming = new Trimming()
+const trimming = new TrimRequest()
 const id = new StreamId()
 /** `at` is the parse position. After parsing, it is the index of the first non-option argument. */
 const options = { at: 0, hasLimit: false, createsStream: true }
@@ -30,7 +30,7 @@ function xadd(call: Call): void {
   const from = options.at + 1
   const form = from > args.count || args.is(options.at, '*') ? 'clock' : parseId(args, options.at, id)
   if (form === 'invalid') return reply.error(INVALID_ID)
-  if (!settleLimit(call, true)) return
+  if (!resolveLimit(call, true)) return
   if (args.count - from < 2 || (args.count - from) % 2 !== 0)
     return reply.error("ERR wrong number of arguments for 'xadd' command")
   if ((form === 'whole' || form === 'ms') && id.isZero)
@@ -38,16 +38,16 @@ function xadd(call: Call): void {
   let ref = call.findToGrow(1, TYPE_STREAM)
   if (ref === WRONG_TYPE_REF) return
   if (ref === 0 && !options.createsStream) return reply.nil()
-  if (!settleId(call, form, ref === 0 ? LOWEST_ID : streamOf(space, ref).lastId)) return
+  if (!resolveId(call, form, ref === 0 ? LOWEST_ID : streamOf(space, ref).lastId)) return
   let byteCount = 0
   for (let i = from; i < args.count; i++) byteCount += args.length(i)
   if (byteCount > NODE_BYTES_MAX) return reply.error('ERR Elements are too large to be stored')
 
   if (ref === 0) ref = createStream(call, 1)
   const stream = streamOf(space, ref)
-  const opens = opensNode(stream, space.limits, byteCount)
-  stream.append(id, args, from, opens)
-  editsOf(call)?.append(id, args, from, opens)
+  const startsNewNode = opensNode(stream, space.limits, byteCount)
+  stream.append(id, args, from, startsNewNode)
+  editsOf(call)?.append(id, args, from, startsNewNode)
   const removed = trimming.plan(stream) ? trim(call, stream) : 0
   commit(call, ref)
   writeId(reply, id)
@@ -56,7 +56,7 @@ function xadd(call: Call): void {
 }
 
 /** Generates or validates the new entry's id. Ids keep increasing even if a new primary's clock is behind. */
-function settleId(call: Call, form: IdForm | 'clock', last: StreamId): boolean {
+function resolveId(call: Call, form: IdForm | 'clock', last: StreamId): boolean {
   if (last.isHighest)
     return refuse(call, 'ERR The stream has exhausted the last possible ID, unable to add more items')
   if (form === 'clock') id.set(0, wholeMs(call), 0, 0)
@@ -69,7 +69,7 @@ function settleId(call: Call, form: IdForm | 'clock', last: StreamId): boolean {
 function xtrim(call: Call): void {
   if (!readOptions(call, false)) return
   if (options.at < call.args.count) return call.reply.error(SYNTAX_ERROR)
-  if (!settleLimit(call, false)) return
+  if (!resolveLimit(call, false)) return
   const ref = call.findTypedForWrite(1, TYPE_STREAM)
   if (ref === WRONG_TYPE_REF) return
   if (ref === 0 || !trimming.plan(streamOf(call.space, ref))) return call.reply.integer(0)
@@ -134,7 +134,7 @@ function checkCount(call: Call, count: number, option: string): boolean {
 }
 
 /** Validates the option combination and applies the default LIMIT. */
-function settleLimit(call: Call, isAdd: boolean): boolean {
+function resolveLimit(call: Call, isAdd: boolean): boolean {
   if (trimming.strategy === 'none') {
     if (trimming.limit !== 0)
       return refuse(call, 'ERR syntax error, LIMIT cannot be used without specifying a trimming strategy')

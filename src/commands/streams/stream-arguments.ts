@@ -90,7 +90,7 @@ export function checkIds(call: Call, from: number, scratch: StreamId): boolean {
 }
 
 /** If argument i is `-` or `+`, stores the lowest or highest id in `into` and returns true. */
-export function isExtreme(args: Args, i: number, into: StreamId): boolean {
+export function parseMinOrMaxId(args: Args, i: number, into: StreamId): boolean {
   if (args.is(i, '-')) into.copy(LOWEST_ID)
   else if (args.is(i, '+')) into.copy(HIGHEST_ID)
   else return false
@@ -100,7 +100,7 @@ export function isExtreme(args: Args, i: number, into: StreamId): boolean {
 /** Parses a range bound into an inclusive id. A `(` prefix makes the given id exclusive. */
 export function readBound(call: Call, i: number, side: 'start' | 'end', into: StreamId): boolean {
   const { args } = call
-  if (isExtreme(args, i, into)) return true
+  if (parseMinOrMaxId(args, i, into)) return true
   const isExcluded = args.length(i) > 1 && args.bytes[args.starts[i]!] === PARENTHESIS
   const form = parseId(args, i, into, isExcluded ? 1 : 0)
   if (form === 'invalid' || form === 'star') return refuse(call, INVALID_ID)

@@ -8,7 +8,7 @@ import { Stream, storeStream, streamOf } from '../../store/streams/stream.ts'
 import { EditWriter } from '../../store/streams/stream-edits.ts'
 import type { StreamId } from '../../store/streams/stream-id.ts'
 import { type Call, NOTIFY_STREAM, refuse } from '../call.ts'
-import { noRoomError } from '../write-refusals.ts'
+import { outOfSpaceError } from '../write-refusals.ts'
 import { nameAt } from './stream-arguments.ts'
 
 const edits = new EditWriter(new ByteWriter())
@@ -30,11 +30,11 @@ export function commitQuietly(call: Call, ref: number): void {
   const stream = streamOf(space, ref)
   space.entries.account(ref)
   space.restamp(ref)
-  if (stream.quietVersion !== space.baseVersion) {
+  if (stream.groupChangeVersion !== space.baseVersion) {
     stream.watchedVersion = space.baseVersion
     stream.watchedTerm = space.baseTerm
   }
-  stream.quietVersion = space.newVersion
+  stream.groupChangeVersion = space.newVersion
   space.changes++
   recordEffect(call, ref)
 }
@@ -59,22 +59,22 @@ export function wholeMs(call: Call): number {
  * Writes an error reply and returns false if memory is full and the consumer is new. Existing consumers are exempt so
  * that a full stream can be drained, and scripts are exempt so that they do not fail halfway.
  */
-export function checkRoom(call: Call, ref: number, group: ConsumerGroup, consumerAt: number): boolean {
+export function checkMemoryForConsumer(call: Call, ref: number, group: ConsumerGroup, consumerAt: number): boolean {
   const { args, node, session, space } = call
   const isFull = node.scripting.isMemoryFull || node.router?.isFullAt(space.slotOfRef(ref)) === true
   if (!isFull || session.caller !== null || group.consumers.has(nameAt(args, consumerAt))) return true
-  return refuse(call, noRoomError(node))
+  return refuse(call, outOfSpaceError(node))
 }
 
 /**
  * Updates the last-seen time of the consumer at argument `consumerAt`, creating it if needed. The group edit must be
  * recorded first.
  */
-export function seeConsumer(call: Call, group: ConsumerGroup, keyAt: number, consumerAt: number): Consumer {
-  const known = group.consumers.size
-  const consumer = group.see(nameAt(call.args, consumerAt), wholeMs(call))
+export function touchConsumer(call: Call, group: ConsumerGroup, keyAt: number, consumerAt: number): Consumer {
+  const countBefore = group.consumers.size
+  const consumer = group.touchConsumer(nameAt(call.args, consumerAt), wholeMs(call))
   editsOf(call)?.consumer(consumer)
-  if (group.consumers.size > known) call.notify(NOTIFY_STREAM, 'xgroup-createconsumer', keyAt)
+  if (group.consumers.size > countBefore) call.notify(NOTIFY_STREAM, 'xgroup-createconsumer', keyAt)
   return consumer
 }
 

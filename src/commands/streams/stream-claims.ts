@@ -19,7 +19,7 @@ import { type Command, FAST, FIRST_KEY, WRITE } from '../command.ts'
 import { isReplyFull } from '../reply-limit.ts'
 import { groupOfCommand } from './group-lookup.ts'
 import { checkName, isId, parseId, quoted, readBound, readId } from './stream-arguments.ts'
-import { assign, checkRoom, commitQuietly, editsOf, seeConsumer, wholeMs } from './stream-changes.ts'
+import { assign, checkMemoryForConsumer, commitQuietly, editsOf, touchConsumer, wholeMs } from './stream-changes.ts'
 import { cursor, writeEntry, writeId } from './stream-replies.ts'
 
 const CONSUMER_AT = 3
@@ -65,8 +65,8 @@ class Claim {
     const group = this.#group
     const before = group.pending.find(cursor.id) ? group.pending.get(DELIVERY_COUNT) : 1
     const count = this.retryCount >= 0 ? this.retryCount : before + (this.isJustId ? 0 : 1)
-    this.noteGroup()
-    this.#consumer ??= seeConsumer(call, group, 1, CONSUMER_AT)
+    this.recordGroupEdit()
+    this.#consumer ??= touchConsumer(call, group, 1, CONSUMER_AT)
     assign(call, group, this.#consumer, cursor.id, this.deliveredMs, count)
     if (this.isJustId) writeId(call.reply, cursor.id)
     else writeEntry(call.reply)
@@ -74,12 +74,12 @@ class Claim {
 
   drop(id: StreamId): void {
     if (!this.#group.acknowledge(id)) return
-    this.noteGroup()
+    this.recordGroupEdit()
     editsOf(this.#call)?.acknowledge(id)
   }
 
   /** Records the group and its position, which must be the first edit. */
-  noteGroup(): void {
+  recordGroupEdit(): void {
     if (!this.#hasChanged) editsOf(this.#call)?.group(this.#group)
     this.#hasChanged = true
   }
@@ -93,7 +93,7 @@ function xclaim(call: Call): void {
   const { args, reply } = call
   const ref = call.findTyped(1, TYPE_STREAM)
   const group = groupOfCommand(call, ref)
-  if (group === undefined || !checkName(call, CONSUMER_AT) || !checkRoom(call, ref, group, CONSUMER_AT))
+  if (group === undefined || !checkName(call, CONSUMER_AT) || !checkMemoryForConsumer(call, ref, group, CONSUMER_AT))
     return
   const claim = new Claim(call, ref, group)
   claim.minIdleMs = call.integer(4)
@@ -106,7 +106,7 @@ function xclaim(call: Call): void {
   if (refusesDeliveries(call, ref, claim.isForced ? idsEnd - 5 : 0)) return
   if (lastId.compare(group.lastId) > 0) {
     group.lastId.copy(lastId)
-    claim.noteGroup()
+    claim.recordGroupEdit()
   }
   const mark = reply.mark()
   let count = 0
@@ -157,15 +157,15 @@ function xautoclaim(call: Call): void {
   for (let i = 6; i < args.count; i++) {
     if (args.is(i, 'JUSTID')) isJustId = true
     else if (args.is(i, 'COUNT') && i + 1 < args.count) {
-      const given = call.bigInteger(++i) ?? 0n
-      if (given < 1n || given >= COUNT_LIMIT) return reply.error('ERR COUNT must be > 0')
-      count = Number(given)
+      const requested = call.bigInteger(++i) ?? 0n
+      if (requested < 1n || requested >= COUNT_LIMIT) return reply.error('ERR COUNT must be > 0')
+      count = Number(requested)
     } else return reply.error(SYNTAX_ERROR)
   }
   const ref = call.findTyped(1, TYPE_STREAM)
   const group = groupOfCommand(call, ref)
   if (group === undefined || !checkName(call, CONSUMER_AT) || refusesDeliveries(call, ref, 0)) return
-  if (!checkRoom(call, ref, group, CONSUMER_AT)) return
+  if (!checkMemoryForConsumer(call, ref, group, CONSUMER_AT)) return
   const claim = new Claim(call, ref, group)
   claim.minIdleMs = minIdleMs
   claim.isJustId = isJustId
@@ -183,15 +183,15 @@ function claimFrom(
 ): void {
   const idle: StreamId[] = []
   const deleted: StreamId[] = []
-  let has = pending.seek(start)
-  for (let attempts = 0; has && attempts < count * ATTEMPTS_PER_ENTRY; attempts++, has = pending.next()) {
+  let hasEntry = pending.seek(start)
+  for (let attempts = 0; hasEntry && attempts < count * ATTEMPTS_PER_ENTRY; attempts++, hasEntry = pending.next()) {
     if (idle.length + deleted.length === count) break
     const id = pending.readId(new StreamId())
     if (!claim.exists(id)) deleted.push(id)
     else if (claim.isIdle) idle.push(id)
   }
   reply.array(3)
-  writeId(reply, has ? pending.readId(start) : LOWEST_ID)
+  writeId(reply, hasEntry ? pending.readId(start) : LOWEST_ID)
   reply.array(idle.length)
   for (const id of idle) if (claim.exists(id)) claim.take()
   reply.array(deleted.length)

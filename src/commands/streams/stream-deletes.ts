@@ -37,7 +37,7 @@ function xdel(call: Call): void {
     parseId(call.args, i, id)
     deleteEntry(call, stream)
   }
-  if (stream.length < length) announce(call, ref)
+  if (stream.length < length) commitAndNotify(call, ref)
   call.reply.integer(length - stream.length)
 }
 
@@ -59,7 +59,7 @@ function deleteByPolicy(call: Call, hasGroup: boolean): void {
     else if (!applyPolicy(call, stream)) reply.integer(STILL_NEEDED)
     else reply.integer(deleteEntry(call, stream) || hasGroup ? DELETED : NOT_FOUND)
   }
-  if (stream !== undefined && stream.length < length) announce(call, ref)
+  if (stream !== undefined && stream.length < length) commitAndNotify(call, ref)
   else if (request.hasAcknowledged) commitQuietly(call, ref)
 }
 
@@ -87,7 +87,7 @@ function deleteEntry(call: Call, stream: Stream): boolean {
   return isDeleted
 }
 
-function announce(call: Call, ref: number): void {
+function commitAndNotify(call: Call, ref: number): void {
   commit(call, ref)
   call.notify(NOTIFY_STREAM, 'xdel', 1)
 }
@@ -97,7 +97,7 @@ function readOptions(call: Call, from: number): boolean {
   request.policy = ''
   request.first = 0
   for (let i = from; i < args.count; i++) {
-    const policy = POLICIES.find((word) => args.is(i, word))
+    const policy = POLICIES.find((token) => args.is(i, token))
     if (policy !== undefined && request.policy === '') request.policy = policy
     else if (args.is(i, 'IDS') && i + 1 < args.count) {
       request.count = call.integer(i + 1)

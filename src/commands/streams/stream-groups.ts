@@ -10,10 +10,10 @@ import { NOT_AN_INTEGER } from '../arguments.ts'
 import { type Call, NOTIFY_STREAM, refuse, WRONG_TYPE_REF } from '../call.ts'
 import { refusesDeliveries } from '../collection-limit.ts'
 import { type Command, DENYOOM, LOADING, SECOND_KEY, STALE, WRITE } from '../command.ts'
-import { misusedSubcommand, writeHelp } from '../help-lines.ts'
+import { subcommandSyntaxError, writeHelp } from '../help-lines.ts'
 import { groupAt, groupOfSubcommand } from './group-lookup.ts'
-import { checkName, counterAt, isExtreme, nameAt, readId } from './stream-arguments.ts'
-import { commit, commitQuietly, createStream, editsOf, seeConsumer } from './stream-changes.ts'
+import { checkName, counterAt, parseMinOrMaxId, nameAt, readId } from './stream-arguments.ts'
+import { commit, commitQuietly, createStream, editsOf, touchConsumer } from './stream-changes.ts'
 
 const NEEDS_KEY =
   'ERR The XGROUP subcommand requires the key to exist. Note that for CREATE you may want to use the MKSTREAM option ' +
@@ -46,7 +46,7 @@ function create(call: Call): void {
   const found = call.findToGrow(2, TYPE_STREAM)
   if (found === WRONG_TYPE_REF) return
   if (found === 0 && !options.createsStream) return reply.error(NEEDS_KEY)
-  if (args.count > 8) return reply.error(misused(call))
+  if (args.count > 8) return reply.error(syntaxError(call))
   if (!readPosition(call, found) || !checkName(call, 3)) return
   if (groupAt(call, found, 3) !== undefined)
     return reply.error('BUSYGROUP Consumer Group name already exists')
@@ -64,8 +64,8 @@ function setId(call: Call): void {
   const ref = findStream(call)
   const group = groupOfSubcommand(call, ref)
   if (group === undefined) return
-  if (call.args.count > 7) return call.reply.error(misused(call))
-  if (!isExtreme(call.args, 4, id) && !readPosition(call, ref)) return
+  if (call.args.count > 7) return call.reply.error(syntaxError(call))
+  if (!parseMinOrMaxId(call.args, 4, id) && !readPosition(call, ref)) return
   streamOf(call.space, ref).setGroup(group.name, id, options.entriesRead)
   editsOf(call)?.group(group)
   commitQuietly(call, ref)
@@ -94,7 +94,7 @@ function createConsumer(call: Call): void {
   if (group.consumers.has(nameAt(call.args, 4))) return call.reply.integer(0)
   if (refusesDeliveries(call, ref, 0)) return
   editsOf(call)?.group(group)
-  seeConsumer(call, group, 2, 4)
+  touchConsumer(call, group, 2, 4)
   commitQuietly(call, ref)
   call.reply.integer(1)
 }
@@ -134,7 +134,7 @@ function readOptions(call: Call, isCreate: boolean): boolean {
   for (let i = 5; i < args.count; i++) {
     if (isCreate && args.is(i, 'MKSTREAM')) options.createsStream = true
     else if (args.is(i, 'ENTRIESREAD') && i + 1 < args.count) options.entriesRead = counterAt(call, ++i)
-    else return refuse(call, misused(call))
+    else return refuse(call, syntaxError(call))
     if (Number.isNaN(options.entriesRead)) return refuse(call, NOT_AN_INTEGER)
     if (options.entriesRead < UNKNOWN_COUNT)
       return refuse(call, 'ERR value for ENTRIESREAD must be positive or -1')
@@ -142,8 +142,8 @@ function readOptions(call: Call, isCreate: boolean): boolean {
   return true
 }
 
-function misused(call: Call): string {
-  return misusedSubcommand('XGROUP', call.args.text(1))
+function syntaxError(call: Call): string {
+  return subcommandSyntaxError('XGROUP', call.args.text(1))
 }
 
 export const streamGroupCommands: readonly Command[] = [

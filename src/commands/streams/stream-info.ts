@@ -17,7 +17,7 @@ import { HIGHEST_ID, LOWEST_ID, StreamId } from '../../store/streams/stream-id.t
 import { NO_SUCH_KEY, NOT_AN_INTEGER } from '../arguments.ts'
 import { type Call, WRONG_TYPE_REF } from '../call.ts'
 import { type Command, LOADING, READONLY, SECOND_KEY, STALE } from '../command.ts'
-import { misusedSubcommand, writeHelp } from '../help-lines.ts'
+import { subcommandSyntaxError, writeHelp } from '../help-lines.ts'
 import { groupOfSubcommand } from './group-lookup.ts'
 import { wholeMs } from './stream-changes.ts'
 import { cursor, writeEntry, writeId, writeRange } from './stream-replies.ts'
@@ -51,10 +51,10 @@ function describeStream(call: Call): void {
   }
   const hasCount = args.count === 6 && args.is(4, 'COUNT')
   if (!args.is(3, 'FULL') || (args.count > 4 && !hasCount))
-    return reply.error(misusedSubcommand('XINFO', args.text(1)))
-  const given = hasCount ? call.integer(5) : DEFAULT_COUNT
-  if (Number.isNaN(given)) return reply.error(NOT_AN_INTEGER)
-  const count = given < 0 ? DEFAULT_COUNT : given
+    return reply.error(subcommandSyntaxError('XINFO', args.text(1)))
+  const requested = hasCount ? call.integer(5) : DEFAULT_COUNT
+  if (Number.isNaN(requested)) return reply.error(NOT_AN_INTEGER)
+  const count = requested < 0 ? DEFAULT_COUNT : requested
   writeFields(reply, {
     ...countersOf(stream),
     entries: () => writeRange(reply, stream, LOWEST_ID, HIGHEST_ID, 1, count),
@@ -124,16 +124,16 @@ function positionOf(stream: Stream, group: ConsumerGroup): Fields {
  * `countMax` of 0 means no limit.
  */
 function pendingOf(reply: ReplyWriter, group: ConsumerGroup, table: IdTable, countMax: number): Fields {
-  const isOfGroup = table === group.pending
+  const isGroupTable = table === group.pending
   const count = Math.min(table.size, countMax || table.size)
   const pending = (): void => {
     const id = new StreamId()
     reply.array(count)
     table.seek(LOWEST_ID)
     for (let i = 0; i < count; i++, table.next()) {
-      reply.array(isOfGroup ? 4 : 3)
+      reply.array(isGroupTable ? 4 : 3)
       writeId(reply, table.readId(id))
-      if (isOfGroup) reply.bulkText(group.owner.name)
+      if (isGroupTable) reply.bulkText(group.owner.name)
       else group.pending.seek(id)
       reply.integer(group.pending.get(DELIVERED_MS))
       reply.integer(group.pending.get(DELIVERY_COUNT))
@@ -145,10 +145,10 @@ function pendingOf(reply: ReplyWriter, group: ConsumerGroup, table: IdTable, cou
 function writeEach<Named extends { name: string }>(
   reply: ReplyWriter,
   all: ReadonlyMap<string, Named>,
-  fieldsOf: (one: Named) => Fields,
+  fieldsOf: (item: Named) => Fields,
 ): void {
   reply.array(all.size)
-  for (const one of byName(all)) writeFields(reply, { name: one.name, ...fieldsOf(one) })
+  for (const item of byName(all)) writeFields(reply, { name: item.name, ...fieldsOf(item) })
 }
 
 function writeFields(reply: ReplyWriter, fields: Fields): void {

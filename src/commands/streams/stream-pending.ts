@@ -63,7 +63,7 @@ function list(call: Call, group: ConsumerGroup, table: IdTable, minIdleMs: numbe
   const { pending } = group
   const mark = reply.mark()
   let count = 0
-  for (let has = table.seek(id); has && count < countMax; has = table.next()) {
+  for (let hasEntry = table.seek(id); hasEntry && count < countMax; hasEntry = table.next()) {
     if (table.readId(id).compare(end) > 0) break
     if (table !== pending) pending.seek(id)
     const idleMs = Math.max(0, wholeMs(call) - pending.get(DELIVERED_MS))

@@ -21,7 +21,7 @@ import { BLOCKING, type Command, MOVABLE_KEYS, READONLY, WRITE } from '../comman
 import { isReplyFull } from '../reply-limit.ts'
 import { groupAt, noKeyOrGroup } from './group-lookup.ts'
 import { checkName, nameAt, parseId, readId } from './stream-arguments.ts'
-import { assign, checkRoom, commitQuietly, editsOf, seeConsumer, wholeMs } from './stream-changes.ts'
+import { assign, checkMemoryForConsumer, commitQuietly, editsOf, touchConsumer, wholeMs } from './stream-changes.ts'
 import { cursor, writeEntry, writeId, writeRange } from './stream-replies.ts'
 
 const DOLLAR_IN_GROUP =
@@ -55,24 +55,24 @@ class ReadOptions {
     this.keyCount = this.count = this.timeoutAt = this.groupAt = 0
     this.isNoAck = false
     for (let i = 1; i < args.count; i++) {
-      const left = args.count - i - 1
-      if (left > 0 && args.is(i, 'STREAMS')) {
-        if (left % 2 !== 0) return UNBALANCED
+      const remaining = args.count - i - 1
+      if (remaining > 0 && args.is(i, 'STREAMS')) {
+        if (remaining % 2 !== 0) return UNBALANCED
         if (isGroupRead && this.groupAt === 0) return 'ERR Missing GROUP option for XREADGROUP'
         this.firstKey = i + 1
-        this.keyCount = left >> 1
+        this.keyCount = remaining >> 1
         return undefined
       }
-      if (left > 0 && args.is(i, 'BLOCK')) {
+      if (remaining > 0 && args.is(i, 'BLOCK')) {
         if (isInScript) return `ERR ${args.text(0)} command is not allowed with BLOCK option from scripts`
         this.timeoutAt = ++i
         const timeoutMs = integerAt(args, i)
         if (Number.isNaN(timeoutMs)) return 'ERR timeout is not an integer or out of range'
         if (timeoutMs < 0) return 'ERR timeout is negative'
-      } else if (left > 0 && args.is(i, 'COUNT')) {
+      } else if (remaining > 0 && args.is(i, 'COUNT')) {
         this.count = Math.max(0, integerAt(args, ++i))
         if (Number.isNaN(this.count)) return NOT_AN_INTEGER
-      } else if (left > 1 && args.is(i, 'GROUP')) {
+      } else if (remaining > 1 && args.is(i, 'GROUP')) {
         if (!isGroupRead) return onlyForGroups('GROUP')
         this.groupAt = i + 1
         i += 2
@@ -92,16 +92,16 @@ function onlyForGroups(option: string): string {
   return `ERR The ${option} option is only supported by XREADGROUP. You called XREAD instead.`
 }
 
-const routed = new ReadOptions()
+const routingOptions = new ReadOptions()
 
 /** A malformed request has no keys: any node can reply with its error. */
 function findStreamKeys({ args }: Call, into: number[]): void {
-  routed.parse(args, args.is(0, 'XREADGROUP'))
-  for (let i = 0; i < routed.keyCount; i++) into.push(routed.firstKey + i)
+  routingOptions.parse(args, args.is(0, 'XREADGROUP'))
+  for (let i = 0; i < routingOptions.keyCount; i++) into.push(routingOptions.firstKey + i)
 }
 
 function findBlockTime(args: Args): number {
-  return routed.parse(args, args.is(0, 'XREADGROUP')) === undefined ? routed.timeoutAt : 0
+  return routingOptions.parse(args, args.is(0, 'XREADGROUP')) === undefined ? routingOptions.timeoutAt : 0
 }
 
 const options = new ReadOptions()
@@ -128,13 +128,13 @@ function read(call: Call, isGroupRead: boolean): void {
 function readWoken(call: Call): void {
   const { args, node, reply, space } = call
   let i = options.firstKey
-  while (!node.waiters.offers(args, i)) i++
+  while (!node.waiters.mayConsume(args, i)) i++
   const ref = call.findForWrite(i)
   if (!isStream(space, ref)) return reply.error('UNBLOCKED the stream key no longer exists')
   if (options.groupAt !== 0 && groupAt(call, ref, options.groupAt) === undefined)
     return reply.error('NOGROUP the consumer group this client was blocked on no longer exists')
   options.count ||= WOKEN_COUNT
-  if (!hasRoom(call, ref)) return
+  if (!checkPendingCapacity(call, ref)) return
   const mark = reply.mark()
   finish(call, mark, readKey(call, ref, i) ? 1 : 0)
 }
@@ -155,7 +155,7 @@ function checkKey(call: Call, i: number): boolean {
   const group = isGroupRead ? groupAt(call, ref, options.groupAt) : undefined
   if (isGroupRead && group === undefined)
     return refuse(call, `${noKeyOrGroup(args, i, options.groupAt)} in XREADGROUP with GROUP option`)
-  if (!hasRoom(call, ref)) return false
+  if (!checkPendingCapacity(call, ref)) return false
   const idAt = i + options.keyCount
   if (args.is(idAt, '$')) return !isGroupRead || refuse(call, DOLLAR_IN_GROUP)
   const wantsNew = args.is(idAt, '>')
@@ -163,14 +163,14 @@ function checkKey(call: Call, i: number): boolean {
   if (group === undefined) return !wantsNew || refuse(call, NEW_WITHOUT_GROUP)
   // With `>`, the consumer is only created if there are new entries.
   if (wantsNew && streamOf(call.space, ref).topId.compare(group.lastId) <= 0) return true
-  return checkRoom(call, ref, group, options.groupAt + 1)
+  return checkMemoryForConsumer(call, ref, group, options.groupAt + 1)
 }
 
 /**
  * Writes an error reply and returns false if the new pending entries could exceed the stream's size limit. Allows for
  * the same key being listed repeatedly.
  */
-function hasRoom(call: Call, ref: number): boolean {
+function checkPendingCapacity(call: Call, ref: number): boolean {
   if (options.groupAt === 0) return true
   const { length } = streamOf(call.space, ref)
   const count = options.isNoAck ? 0 : Math.min(length, options.count * options.keyCount || length)
@@ -196,7 +196,7 @@ function readKey(call: Call, ref: number, i: number): boolean {
   if (group === undefined) writeRange(reply, stream, id, HIGHEST_ID, 1, options.count)
   else {
     editsOf(call)?.group(group)
-    const consumer = seeConsumer(call, group, i, options.groupAt + 1)
+    const consumer = touchConsumer(call, group, i, options.groupAt + 1)
     const mark = reply.mark()
     reply.insertArray(mark, (isHistory ? deliverPending : deliverNew)(call, stream, group, consumer))
     commitQuietly(call, ref)
@@ -207,7 +207,7 @@ function readKey(call: Call, ref: number, i: number): boolean {
 /** Writes the entries starting at `id` and returns how many were written. */
 function deliverNew(call: Call, stream: Stream, group: ConsumerGroup, consumer: Consumer): number {
   let count = 0
-  for (let has = cursor.seekUp(stream.nodes, id); has; has = cursor.next(stream.nodes)) {
+  for (let hasEntry = cursor.seekUp(stream.nodes, id); hasEntry; hasEntry = cursor.next(stream.nodes)) {
     writeEntry(call.reply)
     advance(stream, group, cursor.id)
     if (!options.isNoAck) assign(call, group, consumer, cursor.id, wholeMs(call), 1)
@@ -224,7 +224,7 @@ function deliverNew(call: Call, stream: Stream, group: ConsumerGroup, consumer: 
 function deliverPending(call: Call, stream: Stream, group: ConsumerGroup, consumer: Consumer): number {
   const { reply } = call
   let count = 0
-  for (let has = consumer.pending.seek(id); has; has = consumer.pending.next()) {
+  for (let hasEntry = consumer.pending.seek(id); hasEntry; hasEntry = consumer.pending.next()) {
     if (cursor.find(stream.nodes, consumer.pending.readId(id))) {
       writeEntry(reply)
       group.pending.seek(id)
@@ -243,24 +243,24 @@ function wait(call: Call): void {
   const { firstKey, keyCount, timeoutAt } = options
   const isGroupRead = options.groupAt !== 0
   call.block(firstKey, firstKey + keyCount - 1, TYPE_STREAM, call.integer(timeoutAt), 'nil-array', {
-    rewritten: withoutDollars(call),
+    rewritten: resolveDollarIds(call),
     condition: isGroupRead ? groupCondition(call.space, nameAt(call.args, options.groupAt)) : null,
   })
 }
 
 /** Returns the request with each `$` replaced by the stream's last id, or null if it has no `$`. */
-function withoutDollars(call: Call): Args | null {
+function resolveDollarIds(call: Call): Args | null {
   const { args, space } = call
-  let words: (Buffer | string)[] | undefined
+  let rewritten: (Buffer | string)[] | undefined
   for (let i = options.firstKey + options.keyCount; i < args.count; i++) {
     if (!args.is(i, '$')) continue
-    words ??= Array.from({ length: args.count }, (_, at) =>
+    rewritten ??= Array.from({ length: args.count }, (_, at) =>
       args.bytes.subarray(args.starts[at], args.ends[at]),
     )
     const ref = call.peek(i - options.keyCount)
-    words[i] = ref === 0 ? '0-0' : streamOf(space, ref).lastId.toString()
+    rewritten[i] = ref === 0 ? '0-0' : streamOf(space, ref).lastId.toString()
   }
-  return words === undefined ? null : Args.fromList(words)
+  return rewritten === undefined ? null : Args.fromList(rewritten)
 }
 
 /** A new entry goes to only one consumer in a group. This condition avoids re-executing the other consumers' requests. */
@@ -284,7 +284,7 @@ export const streamReadCommands: readonly Command[] = [
     flags: READONLY | BLOCKING | MOVABLE_KEYS,
     findKeys: findStreamKeys,
     findTimeoutMs: findBlockTime,
-    spread: 'one-slot',
+    crossNode: 'one-slot',
     group: 'stream',
     run: (call) => read(call, false),
     summary: 'Returns the entries of streams after the given ids, and may wait for them',
@@ -298,7 +298,7 @@ export const streamReadCommands: readonly Command[] = [
     flags: WRITE | BLOCKING | MOVABLE_KEYS,
     findKeys: findStreamKeys,
     findTimeoutMs: findBlockTime,
-    spread: 'one-slot',
+    crossNode: 'one-slot',
     group: 'stream',
     effect: 'declared',
     run: (call) => read(call, true),

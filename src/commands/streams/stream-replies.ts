@@ -32,11 +32,11 @@ export function writeEntry(reply: ReplyWriter): void {
   const head = reply.reserve(3 * FRAME_BYTES_MAX + ID_TEXT_BYTES_MAX)
   reply.length = putLine(head, putId(head, putLine(head, reply.length, ARRAY, 2), cursor.id), ARRAY, count)
   for (let i = 0; i < count; i++) {
-    const words = cursor.wordAt(i)
-    const length = words.openWord()
+    const reader = cursor.readerAt(i)
+    const length = reader.openString()
     const to = reply.reserve(FRAME_BYTES_MAX + length)
     const at = putLine(to, reply.length, BULK, length)
-    words.copyWord(to, at)
+    reader.copyString(to, at)
     reply.length = endLine(to, at + length)
   }
 }
@@ -98,11 +98,11 @@ export function writeRange(
 ): void {
   const mark = reply.mark()
   let count = 0
-  let has = direction === 1 ? cursor.seekUp(nodes, from) : cursor.seekDown(nodes, from)
-  while (has && cursor.id.compare(to) !== direction) {
+  let hasEntry = direction === 1 ? cursor.seekUp(nodes, from) : cursor.seekDown(nodes, from)
+  while (hasEntry && cursor.id.compare(to) !== direction) {
     writeEntry(reply)
     if (++count === countMax) break
-    has = direction === 1 ? cursor.next(nodes) : cursor.previous(nodes)
+    hasEntry = direction === 1 ? cursor.next(nodes) : cursor.previous(nodes)
   }
   reply.insertArray(mark, count)
 }

@@ -37,7 +37,7 @@ function incrby(call: Call): void {
   const amount = call.integer(2)
   if (Number.isNaN(amount)) call.reply.error(NOT_AN_INTEGER)
   else if (Number.isSafeInteger(amount)) add(call, amount)
-  else addExactly(call, call.bigInteger(2)!)
+  else addBigInt(call, call.bigInteger(2)!)
 }
 
 function decrby(call: Call): void {
@@ -47,7 +47,7 @@ function decrby(call: Call): void {
   else {
     const exact = call.bigInteger(2)!
     if (exact === INT64_MIN) call.reply.error('ERR decrement would overflow')
-    else addExactly(call, -exact)
+    else addBigInt(call, -exact)
   }
 }
 
@@ -66,12 +66,12 @@ function add(call: Call, amount: number): void {
     }
     sum = old + amount
     if (!Number.isSafeInteger(sum) || !Number.isSafeInteger(old)) {
-      addExactly(call, BigInt(amount))
+      addBigInt(call, BigInt(amount))
       return
     }
   }
   const width = decimalWidth(sum)
-  const stored = makeText(call, ref, width)
+  const stored = createOrResize(call, ref, width)
   writeDecimal(entries.valueBuffer(stored), entries.valueStart(stored) + width, sum)
   entries.setFlags(stored, 0)
   call.space.changed(stored)
@@ -79,7 +79,7 @@ function add(call: Call, amount: number): void {
   call.reply.integer(sum === 0 ? 0 : sum)
 }
 
-function addExactly(call: Call, amount: bigint): void {
+function addBigInt(call: Call, amount: bigint): void {
   const entries = call.space.entries
   const ref = call.findTypedForWrite(1, TYPE_STRING)
   if (ref === WRONG_TYPE_REF) return
@@ -130,13 +130,13 @@ function incrbyfloat(call: Call): void {
 }
 
 /** Resizes the string at argument 1 to `length` bytes, preserving its expiry, or creates it if `ref` is 0. */
-function makeText(call: Call, ref: number, length: number): number {
+function createOrResize(call: Call, ref: number, length: number): number {
   return ref === 0 ? call.create(1, TYPE_STRING, length) : call.space.resizeValue(ref, length, 0)
 }
 
 function storeText(call: Call, ref: number, text: string, flags: number): number {
   const entries = call.space.entries
-  const stored = makeText(call, ref, text.length)
+  const stored = createOrResize(call, ref, text.length)
   entries.valueBuffer(stored).write(text, entries.valueStart(stored), 'latin1')
   entries.setFlags(stored, flags)
   call.space.changed(stored)

@@ -10,7 +10,7 @@ import { type Command, READONLY, TWO_KEYS } from '../command.ts'
 import { stringBytesMax } from './string-limit.ts'
 
 const CELL_BYTES = 4
-const NOTHING: Uint8Array = new Uint8Array(0)
+const EMPTY: Uint8Array = new Uint8Array(0)
 
 /** The position of one of the two strings in its buffer. */
 interface Text {
@@ -29,7 +29,7 @@ interface Options {
 function lcs(call: Call): void {
   const left = call.find(1)
   const right = call.find(2)
-  if (!isStringOrNothing(call, left) || !isStringOrNothing(call, right)) {
+  if (!isStringOrMissing(call, left) || !isStringOrMissing(call, right)) {
     call.reply.error('ERR The specified keys must contain string values')
     return
   }
@@ -50,13 +50,13 @@ function lcs(call: Call): void {
   else replySubsequence(call, a, b, lengths)
 }
 
-function isStringOrNothing(call: Call, ref: number): boolean {
+function isStringOrMissing(call: Call, ref: number): boolean {
   return ref === 0 || call.space.entries.typeOf(ref) === TYPE_STRING
 }
 
 function textOf(call: Call, ref: number): Text {
   const entries = call.space.entries
-  if (ref === 0) return { bytes: NOTHING, start: 0, length: 0 }
+  if (ref === 0) return { bytes: EMPTY, start: 0, length: 0 }
   return { bytes: entries.valueBuffer(ref), start: entries.valueStart(ref), length: entries.valueLength(ref) }
 }
 

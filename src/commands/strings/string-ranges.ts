@@ -63,9 +63,9 @@ function append(call: Call): void {
   if (ref === WRONG_TYPE_REF) return
   const added = args.length(2)
   if (ref === 0) {
-    const made = call.create(1, TYPE_STRING, added)
-    writeString(call.space, made, 0, args.bytes, args.starts[2]!, args.ends[2]!)
-    call.space.changed(made)
+    const created = call.create(1, TYPE_STRING, added)
+    writeString(call.space, created, 0, args.bytes, args.starts[2]!, args.ends[2]!)
+    call.space.changed(created)
     call.notify(NOTIFY_STRING, 'append', 1)
     call.reply.integer(added)
     return

@@ -20,7 +20,7 @@ import {
   READONLY,
   WRITE,
 } from '../command.ts'
-import { EXPIRY_EX, EXPIRY_PX, expiryWord, readExpiry } from '../keys/expiry-arguments.ts'
+import { EXPIRY_EX, EXPIRY_PX, readExpiryMode, readExpiry } from '../keys/expiry-arguments.ts'
 import { counterCommands } from './counters.ts'
 import { lcsCommands } from './lcs.ts'
 import { stringRangeCommands } from './string-ranges.ts'
@@ -119,35 +119,35 @@ function set(call: Call): void {
 
 function setWithOptions(call: Call): void {
   const options = readSetOptions(call.args, 3, true)
-  if (options === OPTIONS_BROKEN) {
+  if (options === INVALID_OPTIONS) {
     call.reply.error(SYNTAX_ERROR)
     return
   }
-  const word = expiryOf(options)
-  const expiryMs = word === 0 ? 0 : readExpiry(call, expiryAt, word)
+  const expiryMode = expiryModeOf(options)
+  const expiryMs = expiryMode === 0 ? 0 : readExpiry(call, expiryAt, expiryMode)
   if (Number.isNaN(expiryMs)) return
   if ((options & OPTIONS_MASK) === 0) return overwrite(call, 2, expiryMs)
   const isGet = (options & OPTION_GET) !== 0
   if (isGet && replyCurrent(call) === WRONG_TYPE_REF) return
   const ref = comparedAt === 0 ? call.findForWrite(1) : call.findTypedForWrite(1, TYPE_STRING)
   if (ref === WRONG_TYPE_REF) return
-  const isRefused = comparedAt === 0 ? refusesKey(options, ref) : !meetsComparison(call, ref, comparedAt)
+  const isRefused = comparedAt === 0 ? failsExistenceCheck(options, ref) : !meetsComparison(call, ref, comparedAt)
   if (!isRefused) storeAt(call, ref, 2, expiryMs, (options & OPTION_KEEPTTL) !== 0)
   if (isGet) return
   if (isRefused) call.reply.nil()
   else call.reply.ok()
 }
 
-function refusesKey(options: number, ref: number): boolean {
+function failsExistenceCheck(options: number, ref: number): boolean {
   return (options & (ref === 0 ? OPTION_XX : OPTION_NX)) !== 0
 }
 
 /** Evaluates the IFEQ or IFNE condition at argument i against the entry (0 if missing). */
 function meetsComparison(call: Call, ref: number, i: number): boolean {
-  return holds(call, ref, i + 1) === call.args.is(i, 'IFEQ')
+  return valueEquals(call, ref, i + 1) === call.args.is(i, 'IFEQ')
 }
 
-function holds({ args, space: { entries } }: Call, ref: number, i: number): boolean {
+function valueEquals({ args, space: { entries } }: Call, ref: number, i: number): boolean {
   if (ref === 0) return false
   const start = entries.valueStart(ref)
   return args.equals(i, entries.valueBuffer(ref), start, start + entries.valueLength(ref))
@@ -155,7 +155,7 @@ function holds({ args, space: { entries } }: Call, ref: number, i: number): bool
 
 function delifeq(call: Call): void {
   const ref = call.findTypedForWrite(1, TYPE_STRING)
-  if (ref !== WRONG_TYPE_REF) removeIf(call, ref, holds(call, ref, 2))
+  if (ref !== WRONG_TYPE_REF) removeIf(call, ref, valueEquals(call, ref, 2))
 }
 
 function delex(call: Call): void {
@@ -192,7 +192,7 @@ function getdel(call: Call): void {
 
 function getex(call: Call): void {
   const options = readGetexOptions(call.args)
-  if (options === OPTIONS_BROKEN) {
+  if (options === INVALID_OPTIONS) {
     call.reply.error(SYNTAX_ERROR)
     return
   }
@@ -202,11 +202,11 @@ function getex(call: Call): void {
     call.reply.nil()
     return
   }
-  const word = expiryOf(options)
-  const expiryMs = word === 0 ? 0 : readExpiry(call, expiryAt, word)
+  const expiryMode = expiryModeOf(options)
+  const expiryMs = expiryMode === 0 ? 0 : readExpiry(call, expiryAt, expiryMode)
   if (Number.isNaN(expiryMs)) return
   replyValue(call, ref)
-  if (word !== 0) {
+  if (expiryMode !== 0) {
     if (call.space.isPast(expiryMs)) call.removeEntry(ref, 1)
     else changeExpiry(call, ref, expiryMs, 'expire')
   } else if ((options & OPTION_PERSIST) !== 0 && call.space.entries.expiryOf(ref) !== 0) {
@@ -234,15 +234,15 @@ function psetex(call: Call): void {
   setExpiring(call, EXPIRY_PX)
 }
 
-function setExpiring(call: Call, word: number): void {
-  const expiryMs = readExpiry(call, 2, word)
+function setExpiring(call: Call, expiryMode: number): void {
+  const expiryMs = readExpiry(call, 2, expiryMode)
   if (!Number.isNaN(expiryMs)) overwrite(call, 3, expiryMs)
 }
 
 function mget(call: Call): void {
   const count = call.args.count
   const entries = call.space.entries
-  call.space.ahead.expectKeys(call.args, 1)
+  call.space.lookAhead.expectKeys(call.args, 1)
   call.reply.array(count - 1)
   const start = call.reply.length
   for (let i = 1; i < count; i++) {
@@ -253,26 +253,26 @@ function mget(call: Call): void {
   }
 }
 
-function hasOddPair(call: Call): boolean {
+function refusesUnpairedArgs(call: Call): boolean {
   if ((call.args.count & 1) === 1) return false
-  call.reply.error(`ERR wrong number of arguments for '${call.row.name}' command`)
+  call.reply.error(`ERR wrong number of arguments for '${call.spec.name}' command`)
   return true
 }
 
 function storePairs(call: Call): void {
   const count = call.args.count
-  call.space.ahead.expectKeys(call.args, 2)
+  call.space.lookAhead.expectKeys(call.args, 2)
   for (let i = 1; i < count; i += 2) store(call, i)
 }
 
 function mset(call: Call): void {
-  if (hasOddPair(call)) return
+  if (refusesUnpairedArgs(call)) return
   storePairs(call)
   call.reply.ok()
 }
 
 function msetnx(call: Call): void {
-  if (hasOddPair(call)) return
+  if (refusesUnpairedArgs(call)) return
   const count = call.args.count
   for (let i = 1; i < count; i += 2) {
     if (call.findForWrite(i) === 0) continue
@@ -287,13 +287,13 @@ function msetex(call: Call): void {
   const { args, reply } = call
   const end = 2 + 2 * call.integer(1)
   if (!(end > 2 && end <= 2 ** 32)) return reply.error('ERR invalid numkeys value or out of range')
-  const options = end > args.count ? OPTIONS_BROKEN : readSetOptions(args, end, false)
-  if (options === OPTIONS_BROKEN) return reply.error(SYNTAX_ERROR)
-  const word = expiryOf(options)
-  const expiryMs = word === 0 ? 0 : readExpiry(call, expiryAt, word)
+  const options = end > args.count ? INVALID_OPTIONS : readSetOptions(args, end, false)
+  if (options === INVALID_OPTIONS) return reply.error(SYNTAX_ERROR)
+  const expiryMode = expiryModeOf(options)
+  const expiryMs = expiryMode === 0 ? 0 : readExpiry(call, expiryAt, expiryMode)
   if (Number.isNaN(expiryMs)) return
   for (let i = 2; i < end && (options & (OPTION_NX | OPTION_XX)) !== 0; i += 2)
-    if (refusesKey(options, call.findForWrite(i))) return reply.integer(0)
+    if (failsExistenceCheck(options, call.findForWrite(i))) return reply.integer(0)
   for (let i = 2; i < end; i += 2)
     storeAt(call, call.findForWrite(i), i + 1, expiryMs, (options & OPTION_KEEPTTL) !== 0, i)
   reply.integer(1)
@@ -314,13 +314,13 @@ const OPTION_KEEPTTL = 8
 const OPTION_PERSIST = 16
 const OPTION_COMPARISON = 32
 const OPTIONS_MASK = 63
-const OPTIONS_BROKEN = -1
+const INVALID_OPTIONS = -1
 
 const EXPIRY_SHIFT = 6
 const EXPIRY_MASK = 7 << EXPIRY_SHIFT
 
 /** The expiry option (expiry-arguments.ts), or 0 if none was given. */
-function expiryOf(options: number): number {
+function expiryModeOf(options: number): number {
   return (options & EXPIRY_MASK) >>> EXPIRY_SHIFT
 }
 
@@ -351,7 +351,7 @@ function readSetOptions(args: Args, from: number, isOneKey: boolean): number {
     else if (args.is(i, 'KEEPTTL') && (options & EXPIRY_MASK) === 0) options |= OPTION_KEEPTTL
     else {
       options = withExpiry(args, i, options)
-      if (options === OPTIONS_BROKEN) return OPTIONS_BROKEN
+      if (options === INVALID_OPTIONS) return INVALID_OPTIONS
       i++
     }
   }
@@ -365,7 +365,7 @@ function readGetexOptions(args: Args): number {
     if (args.is(i, 'PERSIST') && (options & EXPIRY_MASK) === 0) options |= OPTION_PERSIST
     else {
       options = withExpiry(args, i, options)
-      if (options === OPTIONS_BROKEN) return OPTIONS_BROKEN
+      if (options === INVALID_OPTIONS) return INVALID_OPTIONS
       i++
     }
   }
@@ -374,13 +374,13 @@ function readGetexOptions(args: Args): number {
 
 /** Repeating an expiry option is allowed (the last value wins); two different ones conflict. */
 function withExpiry(args: Args, i: number, options: number): number {
-  const word = expiryWord(args, i)
-  if (word === 0 || i + 1 === args.count) return OPTIONS_BROKEN
-  if ((options & (OPTION_KEEPTTL | OPTION_PERSIST)) !== 0) return OPTIONS_BROKEN
-  const before = expiryOf(options)
-  if (before !== 0 && before !== word) return OPTIONS_BROKEN
+  const expiryMode = readExpiryMode(args, i)
+  if (expiryMode === 0 || i + 1 === args.count) return INVALID_OPTIONS
+  if ((options & (OPTION_KEEPTTL | OPTION_PERSIST)) !== 0) return INVALID_OPTIONS
+  const before = expiryModeOf(options)
+  if (before !== 0 && before !== expiryMode) return INVALID_OPTIONS
   expiryAt = i + 1
-  return options | (word << EXPIRY_SHIFT)
+  return options | (expiryMode << EXPIRY_SHIFT)
 }
 
 const wholeValueCommands: readonly Command[] = [
@@ -495,7 +495,7 @@ const wholeValueCommands: readonly Command[] = [
     flags: READONLY | FAST,
     keys: ALL_KEYS,
     group: 'string',
-    spread: 'by-slot',
+    crossNode: 'by-slot',
     gather: 'in-order',
     run: mget,
     summary: 'Returns the strings of several keys, nil where there is none',
@@ -510,7 +510,7 @@ const wholeValueCommands: readonly Command[] = [
     keys: PAIRS,
     group: 'string',
     effect: 'declared',
-    spread: 'by-slot',
+    crossNode: 'by-slot',
     gather: 'all-ok',
     run: mset,
     summary: 'Sets several keys to strings',
@@ -525,7 +525,7 @@ const wholeValueCommands: readonly Command[] = [
     keys: PAIRS,
     group: 'string',
     effect: 'declared',
-    spread: 'one-slot',
+    crossNode: 'one-slot',
     run: msetnx,
     summary: 'Sets several keys to strings if none of them exists',
     since: '1.0.1',
@@ -539,7 +539,7 @@ const wholeValueCommands: readonly Command[] = [
     findKeys: keysOfMsetex,
     group: 'string',
     effect: 'declared',
-    spread: 'one-slot',
+    crossNode: 'one-slot',
     run: msetex,
     summary: 'Sets several keys to strings with one expiry',
     since: '8.4.0',

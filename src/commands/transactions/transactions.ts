@@ -3,7 +3,7 @@
  * each queued command through the executor (execute.ts). EXEC fails if a watched key has changed. No other client's
  * command can interleave with a transaction.
  */
-import { Spares } from '../../../resp/index.ts'
+import { ObjectPool } from '../../../resp/index.ts'
 import type { Session } from '../../session/session.ts'
 import { Transaction } from '../../session/transaction.ts'
 import type { Call } from '../call.ts'
@@ -27,11 +27,11 @@ const ROLLED_BACK =
 const OVER_BUDGET =
   'EXECABORT Transaction discarded because it needs more memory than request-memory-limit allows. Nothing was written. Split it.'
 
-const spares = new Spares(64, () => new Transaction(0, WRITE | MAY_REPLICATE))
+const pool = new ObjectPool(64, () => new Transaction(0, WRITE | MAY_REPLICATE))
 
 /** Returns a finished transaction to the pool. No references to it may remain. */
 export function recycleTransaction(transaction: Transaction): void {
-  if (transaction.clear()) spares.give(transaction)
+  if (transaction.clear()) pool.give(transaction)
 }
 
 function multi(call: Call): void {
@@ -40,7 +40,7 @@ function multi(call: Call): void {
     reply.error('ERR MULTI calls can not be nested')
     return
   }
-  session.transaction = spares.take()
+  session.transaction = pool.take()
   session.transaction.bytesMax = node.config.number('client-query-buffer-limit')
   reply.ok()
 }
@@ -77,14 +77,14 @@ export function runQueue(call: Call, session: Session, transaction: Transaction,
     if (transaction.isRolledBack) break
     const before = reply.mark()
     const wasClosing = session.isClosing
-    node.runRow(session, queued.row, queued.args)
+    node.runNested(session, queued.row, queued.args)
     // A client that killed its own connection gets no more replies, but its transaction runs to the end.
     if (wasClosing) reply.truncate(before)
     if (node.scripting.long !== null) return
   }
   session.transaction = null
   // The next transaction reuses this buffer, with different keys at the same offsets.
-  node.space.ahead.forgetKeysIn(transaction.bytes)
+  node.space.lookAhead.forgetKeysIn(transaction.bytes)
   if (!transaction.isRolledBack && !rollBackIfOverBudget(call, session))
     return recycleTransaction(transaction)
   reply.truncate(start)
@@ -136,7 +136,7 @@ export const transactionCommands: readonly Command[] = [
     flags: FLAGS | FAST | ALLOW_BUSY,
     group: 'transactions',
     serve: multi,
-    travels: true,
+    isForwardable: true,
     summary: 'Starts a transaction: queues the following commands until EXEC or DISCARD',
     since: '1.2.0',
     complexity: 'O(1)',
@@ -148,7 +148,7 @@ export const transactionCommands: readonly Command[] = [
     flags: FLAGS | SKIP_SLOWLOG,
     group: 'transactions',
     serve: exec,
-    travels: true,
+    isForwardable: true,
     summary: 'Runs the queued commands atomically, unless a watched key was changed',
     since: '1.2.0',
     complexity: 'Depends on commands in the transaction',

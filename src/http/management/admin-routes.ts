@@ -12,7 +12,7 @@ import {
 import { outputOf } from '../../mesh/management/management.ts'
 import { membersOf, riskOfFactor, riskOfLeaving } from '../../mesh/management/overview.ts'
 import {
-  confirmationsOf,
+  perNodeResults,
   DEPARTURE,
   MESSAGE,
   type NodeOverview,
@@ -42,7 +42,7 @@ type Done = (outcome: ValueOf<typeof DEPARTURE> | Problem) => void
 
 const NO_MESH = problem(409, 'NO_MESH', 'this node was started with --mesh no')
 export const HAS_LEFT = problem(409, 'NO_MESH', 'this node has left its mesh: restart it with --seeds')
-const ONE_AT_A_TIME = problem(409, 'BUSY', 'another leave request is in progress: wait for it')
+const DEPARTURE_IN_PROGRESS = problem(409, 'BUSY', 'another leave request is in progress: wait for it')
 
 const join = operation('POST', '/cluster/join', 'admin', {
   summary: 'Contacts another node, as CLUSTER MEET does: a mesh that has no data joins the other one',
@@ -80,26 +80,26 @@ const forget = operation('POST', '/cluster/forget', 'admin', {
   summary: 'The whole mesh stops waiting for a node that will not return',
   input: object({ node: text('Name or id.') }, { dryRun: flag('Only report what may be lost.') }),
   output: MESSAGE,
-  run: ({ management, mesh, overviews }, { dryRun = false, node: word }, done) => {
+  run: ({ management, mesh, overviews }, { dryRun = false, node: nameOrId }, done) => {
     if (mesh === undefined) return done(NO_MESH)
     overviews.next(({ awaited, nodes }) => {
-      const isNamed = ({ id, name }: NamedNode): boolean => word === name || word === id
+      const isNamed = ({ id, name }: NamedNode): boolean => nameOrId === name || nameOrId === id
       const listed = nodes.find(isNamed)
       const { id, name } = awaited.find(isNamed) ?? listed ?? {}
-      if (id === undefined) return done(unknownNode(word))
+      if (id === undefined) return done(unknownNode(nameOrId))
       const isEmpty = awaited.find(isNamed)?.isEmpty === true
       if (!isEmpty && listed !== undefined && listed.state !== 'unreachable' && listed.state !== 'lost')
         return done(problem(409, 'UNSAFE', `${name} is still responding: stop it with hypercache drain`))
       const isOnlyHolder =
-        mesh.rollCall.isCalling && awaited.length === 1 && mesh.members.replicationFactor > 1
+        mesh.coldStart.isActive && awaited.length === 1 && mesh.members.replicationFactor > 1
       const loss = isOnlyHolder
         ? `If all nodes stopped at the same time and their disks are intact, nothing will be lost. If ${name} ran longer than the others, the writes from that period may be lost.`
         : `Writes that only ${name} and other absent or wiped nodes had acknowledged will be lost. Such keys may have an older value, or reappear after deletion.`
-      const split = isEmpty
+      const partitionWarning = isEmpty
         ? ''
         : ` Make sure that ${name} is powered off. If it is only cut off, both sides of the partition may accept writes, and those of one side are lost when they reconnect.`
       const risk = awaited.some(isNamed)
-        ? loss + split
+        ? loss + partitionWarning
         : `No key depends on ${name}, so nothing will be lost.`
       if (dryRun) done({ message: risk })
       else management.forgetEverywhere(id, () => done({ message: `The mesh continues without ${name}.` }))
@@ -155,7 +155,7 @@ const placement = operation('POST', '/cluster/placement', 'admin', {
   output: MESSAGE,
   run: ({ mesh }, { force = false, mode }, done) => {
     if (mesh === undefined) return done(NO_MESH)
-    mesh.placing.request(mode, force, (refusal) =>
+    mesh.placementController.request(mode, force, (refusal) =>
       done(
         refusal === undefined
           ? { message: `The placement is changing to ${mode}.` }
@@ -172,7 +172,7 @@ interface Departure extends ValueOf<typeof TARGET> {
 
 /** Only one departure is checked at a time. If two used the same overview, each would assume that the other node stays. */
 function depart(context: HttpContext, departure: Departure, done: Done): void {
-  if (context.isDeparturePending) return done(ONE_AT_A_TIME)
+  if (context.isDeparturePending) return done(DEPARTURE_IN_PROGRESS)
   context.isDeparturePending = true
   context.overviews.next((overview) =>
     startDeparture(context, overview, departure, (outcome) => {
@@ -188,10 +188,10 @@ function startDeparture(
   departure: Departure,
   done: Done,
 ): void {
-  const { force = false, from, node: word, timeoutSeconds = HANDOVER_SECONDS, verb } = departure
+  const { force = false, from, node: nameOrId, timeoutSeconds = HANDOVER_SECONDS, verb } = departure
   if (management.node.pause.isOn) return done(BUSY)
-  const target = overview.nodes.find(({ id, name }) => word === name || word === id)
-  if (target === undefined) return done(unknownNode(word))
+  const target = overview.nodes.find(({ id, name }) => nameOrId === name || nameOrId === id)
+  if (target === undefined) return done(unknownNode(nameOrId))
   const { id, name, state } = target
   if (state === 'slow') return done(problem(503, 'BUSY', `${name} is busy: try again when it is serving`))
   if (state === 'unreachable' || state === 'lost')
@@ -213,22 +213,22 @@ function startDeparture(
     if (reply === 'unsupported')
       return done(problem(409, 'UNSUPPORTED', `${name} did not accept this command: stop it with SIGTERM`))
     const message = `${name} is handing over its keys, and then ${verb === 'drain' ? 'stops' : 'leaves the mesh'}.`
-    done({ id, name, message: message + fewerCopies(overview, target), ...reply })
+    done({ id, name, message: message + underReplicationNote(overview, target), ...reply })
   })
 }
 
-function fewerCopies({ nodes, replicationFactor }: Overview, target: NodeOverview): string {
+function underReplicationNote({ nodes, replicationFactor }: Overview, target: NodeOverview): string {
   const left = nodes.filter((node) => node !== target && node.virtualNodes > 0).length
   return target.virtualNodes > 0 && left < replicationFactor
     ? ` Each key will have ${left} of ${replicationFactor} copies.`
     : ''
 }
 
-export function unknownNode(word: string): Problem {
-  return problem(404, 'UNKNOWN_NODE', `no node has the name or id '${word.slice(0, 128)}'`)
+export function unknownNode(nameOrId: string): Problem {
+  return problem(404, 'UNKNOWN_NODE', `no node has the name or id '${nameOrId.slice(0, 128)}'`)
 }
 
-function commandToAll<Name extends 'repair' | 'scrub' | 'rebalance'>(
+function broadcastRoute<Name extends 'repair' | 'scrub' | 'rebalance'>(
   verb: Name,
   summary: string,
 ): DescribedRoute {
@@ -236,7 +236,7 @@ function commandToAll<Name extends 'repair' | 'scrub' | 'rebalance'>(
   return operation('POST', `/cluster/${verb}`, 'admin', {
     summary,
     input: input as Schema<InputOf<Name>>,
-    output: confirmationsOf<object>(output),
+    output: perNodeResults<object>(output),
     run: ({ management, node }, command, done) => {
       const members = membersOf(node.state.mesh).filter(({ virtualNodes }) => virtualNodes > 0)
       management.requestAll(members, verb, command, (replies) =>
@@ -260,9 +260,9 @@ export const ADMIN_ROUTES: readonly DescribedRoute[] = [
   dissolve,
   replicationFactor,
   placement,
-  commandToAll('rebalance', 'Resumes, pauses or throttles rebalancing on all nodes'),
-  commandToAll('repair', 'All nodes compare their keys with the other owners now, and repair differences'),
-  commandToAll(
+  broadcastRoute('rebalance', 'Resumes, pauses or throttles rebalancing on all nodes'),
+  broadcastRoute('repair', 'All nodes compare their keys with the other owners now, and repair differences'),
+  broadcastRoute(
     'scrub',
     'All primaries compare their values with the replicas now, and replace outvoted copies',
   ),

@@ -4,12 +4,12 @@
  */
 import { Buffer } from 'node:buffer'
 import { DATABASE } from '../../mesh/management/agent-requests.ts'
-import { checkUp, diagnose } from '../../mesh/management/diagnosis.ts'
+import { collectDiagnostics, diagnose } from '../../mesh/management/diagnosis.ts'
 import { lookUpOwners } from '../../mesh/management/key-owners.ts'
 import { outputOf } from '../../mesh/management/management.ts'
 import { membersOf } from '../../mesh/management/overview.ts'
 import {
-  confirmationsOf,
+  perNodeResults,
   DIAGNOSIS,
   HEALTH,
   HISTORY,
@@ -39,7 +39,7 @@ const events: DescribedRoute = {
   summary: 'The overview each second, as server-sent events',
   mediaType: 'text/event-stream',
   output: text('Events named overview. Their data is the JSON of GET /cluster/overview.'),
-  serve: ({ overviews }, _visit, respond) =>
+  serve: ({ overviews }, _request, respond) =>
     respond({ status: 200, events: (stream) => overviews.watch((json) => stream.send(json, 'overview')) }),
 }
 
@@ -70,7 +70,7 @@ const members = operation('GET', '/cluster/members', 'read', {
   output: MEMBERS,
   run: ({ node: { state } }, _input, done) =>
     done({
-      replicationFactor: state.mesh.situation().replicationFactor,
+      replicationFactor: state.mesh.localView().replicationFactor,
       members: membersOf(state.mesh),
     }),
 })
@@ -150,7 +150,7 @@ const doctor = operation('GET', '/cluster/doctor', 'admin', {
   run: ({ management, mesh, overviews }, _input, done) => {
     // A node that has left no longer gossips, which would look like blocked UDP.
     if (mesh?.members.decommission.state === 'gone') return done(HAS_LEFT)
-    checkUp(management, (checkup) =>
+    collectDiagnostics(management, (checkup) =>
       overviews.next((overview) => done({ findings: diagnose(checkup, overview) })),
     )
   },
@@ -160,7 +160,7 @@ const doctor = operation('GET', '/cluster/doctor', 'admin', {
 const scrub = operation('GET', '/cluster/scrub', 'write', {
   keysCommand: 'scan',
   summary: 'The progress and the result of the latest deep repair on each node',
-  output: confirmationsOf(SCRUB_STATUS),
+  output: perNodeResults(SCRUB_STATUS),
   needsData: true,
   run: ({ management, node }, _input, done) => {
     const all = membersOf(node.state.mesh)

@@ -21,11 +21,11 @@ import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import type { Keyspace } from '../../store/keyspace.ts'
 import type { Json } from '../item-json.ts'
 import { encodeBytes } from '../json-bytes.ts'
-import { needOf } from '../rest/command-batch.ts'
+import { requiredAccess } from '../rest/command-batch.ts'
 import { unknownNode } from './admin-routes.ts'
 import { type DescribedRoute, operation } from './operation.ts'
 
-const HASHES = 2 ** 32
+const HASH_RANGE = 2 ** 32
 const VISITS_MAX = 5000
 /** A walk that stops inside a slot has a fixed cost, however few entries it returns. */
 const VISITS_PER_WALK_MIN = 100
@@ -34,7 +34,7 @@ const KEY_BYTES_MAX = 1024
 const KEY_QUERY = object(
   {},
   {
-    cursor: between(0, SLOT_COUNT * HASHES - 1, 'nextCursor of the previous page. Default: 0.'),
+    cursor: between(0, SLOT_COUNT * HASH_RANGE - 1, 'nextCursor of the previous page. Default: 0.'),
     limit: between(1, 1000, 'Approximate page size in keys. Default: 100.'),
     prefix: text('Only keys that begin with these bytes.'),
     slot: between(0, SLOT_COUNT - 1, 'Only keys of this slot.'),
@@ -69,15 +69,15 @@ function keyPageOf(
 ): ValueOf<typeof KEY_PAGE> {
   const { limit = 100 } = query
   const prefix = Buffer.from(query.prefix ?? '', 'latin1')
-  const end = (query.slot === undefined ? SLOT_COUNT : query.slot + 1) * HASHES
+  const end = (query.slot === undefined ? SLOT_COUNT : query.slot + 1) * HASH_RANGE
   const keys: ValueOf<typeof LISTED_KEY>[] = []
-  let cursor = Math.max(query.cursor ?? 0, (query.slot ?? 0) * HASHES)
+  let cursor = Math.max(query.cursor ?? 0, (query.slot ?? 0) * HASH_RANGE)
   for (let visits = 0; cursor < end && keys.length < limit && visits < VISITS_MAX; ) {
-    const slot = Math.floor(cursor / HASHES)
+    const slot = Math.floor(cursor / HASH_RANGE)
     const refs: number[] = []
     const wanted = limit - keys.length
-    const hash = space.index.countOf(slot) === 0 ? 0 : space.index.walk(slot, cursor % HASHES, wanted, refs)
-    cursor = slot * HASHES + (hash || HASHES)
+    const hash = space.index.countOf(slot) === 0 ? 0 : space.index.walk(slot, cursor % HASH_RANGE, wanted, refs)
+    cursor = slot * HASH_RANGE + (hash || HASH_RANGE)
     visits += hash === 0 ? refs.length : Math.max(refs.length, VISITS_PER_WALK_MIN)
     for (const ref of refs) {
       const expiresAtMs = space.entries.expiryOf(ref)
@@ -112,7 +112,7 @@ function listedKey(space: Keyspace, ref: number, slot: number): ValueOf<typeof L
 const metrics = operation('GET', '/dist/metrics', 'read', {
   summary: 'The MESH INFO stats',
   output: { type: 'object', additionalProperties: { anyOf: [number(), text()] } } as Schema<Json>,
-  run: ({ node }, _input, done) => done(Object.fromEntries(node.state.mesh.figures())),
+  run: ({ node }, _input, done) => done(Object.fromEntries(node.state.mesh.stats())),
 })
 
 const hints = operation('GET', '/dist/hints', 'read', {
@@ -124,7 +124,7 @@ const hints = operation('GET', '/dist/hints', 'read', {
   }),
   run: ({ mesh, node }, _input, done) => {
     const rows = node.state.mesh.hints()
-    done({ nodes: rows.map(({ nodeId: id, ...row }) => ({ id, name: mesh!.eventLog.names.of(id), ...row })) })
+    done({ nodes: rows.map(({ nodeId: id, ...entry }) => ({ id, name: mesh!.eventLog.names.of(id), ...entry })) })
   },
 })
 
@@ -168,9 +168,9 @@ const merkle = operation('GET', '/internal/merkle', 'read', {
     if (peer !== undefined && other === undefined) return done(unknownNode(peer))
     const tree = new MerkleTree()
     if (other === undefined || other.isSelf) tree.sharedCount = tree.isShared.fill(1).length
-    else tree.share(mesh!.roles, other.id)
+    else tree.findSharedSlots(mesh!.roles, other.id)
     const hashesAt = (depth: number): string[] => {
-      tree.measure(node.space, depth)
+      tree.computeLevel(node.space, depth)
       return Array.from({ length: nodeCount(depth) }, (_, i) =>
         Buffer.from(tree.sums.buffer, 8 * i, 8).toString('hex'),
       )
@@ -201,7 +201,7 @@ const commands = operation('GET', '/internal/commands', 'read', {
     done({
       commands: node.table.byNumber
         .filter(
-          (row) => (row.run ?? row.serve) !== undefined && !['stream', 'unavailable'].includes(needOf(row)),
+          (entry) => (entry.run ?? entry.serve) !== undefined && !['stream', 'unavailable'].includes(requiredAccess(entry)),
         )
         .map(({ fullName, summary, syntax }) => ({
           name: fullName.toUpperCase().replace('|', ' '),

@@ -12,13 +12,13 @@ import { ENDPOINTS } from '../rest/endpoints.ts'
 import type { Route } from '../route.ts'
 import type { Description } from './operation.ts'
 
-type Address = Pick<Route, 'method' | 'path' | 'access'>
-type Described = Address & Description
+type RouteId = Pick<Route, 'method' | 'path' | 'access'>
+type Described = RouteId & Description
 
 const JSON_TYPE = 'application/json'
 
 /** REST API paths that are not plain commands. They are not in the route table. */
-export function restRoutes(): Address[] {
+export function restRoutes(): RouteId[] {
   return [
     ...[...ENDPOINTS.keys()].map((path) => ({ method: 'POST', path, access: 'read' }) as const),
     { method: 'GET', path: '/subscribe/:channel', access: 'read' },
@@ -34,14 +34,14 @@ export function openApiRoute(routes: () => readonly Route[]): Route {
     method: 'GET',
     path: '/openapi.json',
     access: 'page',
-    serve: (_context, _visit, respond) => {
+    serve: (_context, _request, respond) => {
       body ??= JSON.stringify(documentOf([...routes(), ...restRoutes()]))
       respond({ status: 200, body })
     },
   }
 }
 
-function documentOf(routes: readonly Address[]): Json {
+function documentOf(routes: readonly RouteId[]): Json {
   const others = descriptions()
   const paths: Record<string, Json> = {}
   for (const route of routes) {

@@ -6,7 +6,7 @@ import { closed, mismatchOf, type Schema } from '../../mesh/management/schema.ts
 import { isProblem, type Json } from '../item-json.ts'
 import { badRequest, type Problem } from '../item-port.ts'
 import { BUSY } from '../node-items.ts'
-import { answerOf, type HttpContext, type HttpHead, jsonOf, type Route, type Visit } from '../route.ts'
+import { errorResponse, type HttpContext, type HttpHead, jsonOf, type Route, type HttpRequest } from '../route.ts'
 
 /** A route's OpenAPI description. */
 export interface Description<Input = unknown, Output = unknown> {
@@ -24,7 +24,7 @@ export interface Description<Input = unknown, Output = unknown> {
 
 export interface DescribedRoute extends Route, Description {}
 
-interface Row<Input, Output> extends Description<Input, Output> {
+interface OperationSpec<Input, Output> extends Description<Input, Output> {
   /** The route needs keys or peer replies, which are unavailable during a long script. Defaults to true for POST. */
   readonly needsData?: boolean
   readonly keysCommand?: string
@@ -43,31 +43,31 @@ export function operation<Input, Output extends Json>(
   method: Route['method'],
   path: string,
   access: Route['access'],
-  { needsData = method === 'POST', run, ...row }: Row<Input, Output>,
+  { needsData = method === 'POST', run, ...spec }: OperationSpec<Input, Output>,
 ): DescribedRoute {
-  const input = closed(row.input ?? { type: 'object' })
+  const input = closed(spec.input ?? { type: 'object' })
   const status = method === 'POST' ? 202 : 200
-  const serve: Route['serve'] = (context, visit, respond) => {
-    const refuse = (error: string): void => respond(answerOf(badRequest(error)))
-    if (visit.body.length > BODY_BYTES_MAX) return refuse('the body is too long')
-    if (method === 'POST' && visit.query.size > 0)
+  const serve: Route['serve'] = (context, request, respond) => {
+    const refuse = (error: string): void => respond(errorResponse(badRequest(error)))
+    if (request.body.length > BODY_BYTES_MAX) return refuse('the body is too long')
+    if (method === 'POST' && request.query.size > 0)
       return refuse('send the fields as JSON in the body, not in the query')
-    const given = method === 'POST' ? bodyOf(visit) : parametersOf(visit, path, input)
+    const given = method === 'POST' ? bodyOf(request) : parametersOf(request, path, input)
     const mismatch = mismatchOf(input, given, 'the JSON body')
     if (mismatch !== undefined) return refuse(mismatch)
-    if (needsData && context.node.state.pause.isOn) return respond(answerOf(BUSY))
+    if (needsData && context.node.state.pause.isOn) return respond(errorResponse(BUSY))
     const done = (json: Output | Problem): void =>
-      respond(isProblem(json) ? answerOf(json) : { status, json })
-    run(context, given as Input, done, visit.head)
+      respond(isProblem(json) ? errorResponse(json) : { status, json })
+    run(context, given as Input, done, request.head)
   }
-  return { ...row, method, path, access, input, statuses: [status], serve }
+  return { ...spec, method, path, access, input, statuses: [status], serve }
 }
 
-function bodyOf({ body }: Visit): unknown {
+function bodyOf({ body }: HttpRequest): unknown {
   return body.length === 0 ? {} : jsonOf(body)
 }
 
-function parametersOf({ parameter, query }: Visit, path: string, { properties }: Schema): Json {
+function parametersOf({ parameter, query }: HttpRequest, path: string, { properties }: Schema): Json {
   const pairs = [...query].map(([name, text]) => {
     return [name, properties?.[name]?.type === 'integer' && /^-?\d+$/.test(text) ? Number(text) : text]
   })

@@ -6,7 +6,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { dirname, extname, join } from 'node:path'
 import { problem } from '../item-port.ts'
-import { answerOf, type HttpAnswer, type Route } from '../route.ts'
+import { errorResponse, type HttpResponse, type Route } from '../route.ts'
 
 const INDEX = 'index.html'
 /** In the bundle, this code is located in src/process. */
@@ -29,26 +29,26 @@ const HEADERS = {
     "form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'",
 }
 
-let files: ReadonlyMap<string, HttpAnswer> | undefined
+let files: ReadonlyMap<string, HttpResponse> | undefined
 
-function readFiles(): Map<string, HttpAnswer> {
-  const folder = dirname(createRequire(import.meta.url).resolve(`${ASSETS}/${INDEX}`))
-  const answers = new Map<string, HttpAnswer>()
-  for (const name of readdirSync(folder)) {
+function readFiles(): Map<string, HttpResponse> {
+  const directory = dirname(createRequire(import.meta.url).resolve(`${ASSETS}/${INDEX}`))
+  const responses = new Map<string, HttpResponse>()
+  for (const name of readdirSync(directory)) {
     const type = CONTENT_TYPES[extname(name)]
     if (type === undefined) continue
-    answers.set(name, {
+    responses.set(name, {
       status: 200,
-      body: readFileSync(join(folder, name)),
+      body: readFileSync(join(directory, name)),
       headers: { ...HEADERS, 'content-type': type },
     })
   }
-  return answers
+  return responses
 }
 
 const serve: Route['serve'] = (_context, { parameter }, respond) => {
   files ??= readFiles()
-  respond(files.get(parameter || INDEX) ?? answerOf(problem(404, 'NOT_FOUND', 'the page has no such file')))
+  respond(files.get(parameter || INDEX) ?? errorResponse(problem(404, 'NOT_FOUND', 'the page has no such file')))
 }
 
 export const PAGE_ROUTES: readonly Route[] = [

@@ -7,13 +7,13 @@
  * Timeouts count ticks rather than wall time, so a stall in the node does not time out its clients.
  */
 import { Buffer } from 'node:buffer'
-import { InputBuffer, type Outlet } from '../../../resp/index.ts'
+import { InputBuffer, type Sink } from '../../../resp/index.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
 import { overloaded, type Problem, problem } from '../item-port.ts'
 import {
-  answerOf,
+  errorResponse,
   type Handler,
-  type HttpAnswer,
+  type HttpResponse,
   type HttpHead,
   INTERNAL,
   type Pending,
@@ -26,7 +26,7 @@ import { messagePackTypeOf } from './negotiation.ts'
 import { areFieldLines, MALFORMED, type Origin, type RequestHead, readHead } from './request-head.ts'
 
 /** Processes the requests of one connection. */
-export interface HttpConversation {
+export interface HttpRequestProcessor {
   /** Returns an error response or a handler for the body. The body is not read while the decision is pending. */
   route(head: HttpHead): Routed | Pending<Routed>
   /** Returns false if the current request's credentials have been revoked or no longer permit it. */
@@ -55,12 +55,12 @@ export interface HttpConnectionContext {
   /** Called when a request body would exceed the shared budget by `bytes`. */
   onBodiesFull(bytes: number): void
   /** Calls `send` once with the response, possibly compressed. */
-  compress(answer: HttpAnswer, head: HttpHead, send: Respond): void
+  compress(response: HttpResponse, head: HttpHead, send: Respond): void
   onError(error: unknown): void
   soon(run: () => void): void
 }
 
-type Step = 'new' | 'idle' | 'head' | 'routing' | 'body' | 'serving' | 'streaming' | 'closing' | 'closed'
+type State = 'new' | 'idle' | 'head' | 'routing' | 'body' | 'serving' | 'streaming' | 'closing' | 'closed'
 
 const TOO_LARGE = problem(413, 'TOO_LARGE', 'the body is too large')
 const HEAD_TOO_LARGE = problem(431, 'TOO_LARGE', 'the path and the headers are too large')
@@ -74,14 +74,14 @@ export class HttpConnection {
   /** Output that the kernel has not accepted yet. */
   unreadBytes = 0
   readonly #context: HttpConnectionContext
-  readonly #outlet: Outlet
+  readonly #sink: Sink
   readonly #origin: Origin
-  readonly #conversation: HttpConversation
+  readonly #processor: HttpRequestProcessor
   readonly #input = new InputBuffer()
-  #step: Step = 'new'
-  #stepMs = 0
+  #state: State = 'new'
+  #stateMs = 0
   #unreadMs = 0
-  #outletBytes = 0
+  #sinkBytes = 0
   #head: RequestHead | undefined
   /** An asynchronous routing result, held until `#advance` consumes it. */
   #routed: Routed | undefined
@@ -96,84 +96,84 @@ export class HttpConnection {
 
   constructor(
     context: HttpConnectionContext,
-    outlet: Outlet,
+    sink: Sink,
     origin: Origin,
-    conversation: HttpConversation,
+    processor: HttpRequestProcessor,
   ) {
     this.#context = context
-    this.#outlet = outlet
+    this.#sink = sink
     this.#origin = origin
-    this.#conversation = conversation
+    this.#processor = processor
   }
 
   get isServing(): boolean {
-    return this.#step === 'serving'
+    return this.#state === 'serving'
   }
 
   /** The body bytes that `abortBlockedRequest` would free. */
   get waitingBodyBytes(): number {
-    return this.isServing && this.#stepMs > this.#context.limits.servingMs ? this.#bodyBytes : 0
+    return this.isServing && this.#stateMs > this.#context.limits.servingMs ? this.#bodyBytes : 0
   }
 
   /** Fails the current request if it is blocked. */
-  endWait(): void {
-    this.#conversation.onEnd()
+  abortBlockedRequest(): void {
+    this.#processor.onEnd()
   }
 
-  get #isOver(): boolean {
-    return this.#step === 'closing' || this.#step === 'closed'
+  get #isClosingOrClosed(): boolean {
+    return this.#state === 'closing' || this.#state === 'closed'
   }
 
   get #awaitsHead(): boolean {
-    return this.#step === 'idle' || this.#step === 'new' || this.#step === 'head'
+    return this.#state === 'idle' || this.#state === 'new' || this.#state === 'head'
   }
 
   /** `chunk` is valid only during this call. */
   onChunk(chunk: Buffer): void {
-    if (this.#isOver || this.#step === 'streaming') return
+    if (this.#isClosingOrClosed || this.#state === 'streaming') return
     this.#input.append(chunk, 0)
     this.#advance()
   }
 
   onDrain(stillQueued: number): void {
-    if (this.#step === 'closed') return
+    if (this.#state === 'closed') return
     this.#unreadMs = 0
-    this.#outletBytes = stillQueued
+    this.#sinkBytes = stillQueued
     this.#countOutput()
-    if (this.#step === 'streaming') this.#flushEvents()
+    if (this.#state === 'streaming') this.#flushEvents()
     else this.#advance()
   }
 
   onEnd(): void {
     this.#hasEnded = true
-    if (this.#step === 'streaming') this.destroy()
+    if (this.#state === 'streaming') this.destroy()
     else this.#advance()
   }
 
   onTick(tickMs: number): void {
     const { limits } = this.#context
-    if (this.#outletBytes > 0) {
+    if (this.#sinkBytes > 0) {
       this.#unreadMs += tickMs
       if (this.#unreadMs > limits.unreadMs) this.destroy()
       return
     }
-    this.#stepMs += tickMs
-    const isPast = (step: Step, limitMs: number): boolean => this.#step === step && this.#stepMs > limitMs
-    if (isPast('head', limits.headMs) || isPast('body', limits.bodyMs)) this.#refuse(TOO_SLOW)
-    else if (isPast('serving', limits.servingMs) && !this.#conversation.isStillAuthorized()) this.endWait()
-    else if (this.#step === 'streaming' && !this.#conversation.isStillAuthorized()) this.#close()
-    else if (isPast('streaming', limits.heartbeatMs)) this.#sendEvent(HEARTBEAT)
+    this.#stateMs += tickMs
+    const hasTimedOut = (state: State, limitMs: number): boolean => this.#state === state && this.#stateMs > limitMs
+    if (hasTimedOut('head', limits.headMs) || hasTimedOut('body', limits.bodyMs)) this.#refuse(TOO_SLOW)
+    else if (hasTimedOut('serving', limits.servingMs) && !this.#processor.isStillAuthorized()) this.abortBlockedRequest()
+    else if (this.#state === 'streaming' && !this.#processor.isStillAuthorized()) this.#close()
+    else if (hasTimedOut('streaming', limits.heartbeatMs)) this.#sendEvent(HEARTBEAT)
     else if (
-      isPast('new', limits.firstByteMs) ||
-      isPast('idle', limits.idleMs) ||
-      isPast('closing', LINGER_MS)
+      hasTimedOut('new', limits.firstByteMs) ||
+      hasTimedOut('idle', limits.idleMs) ||
+      hasTimedOut('closing', LINGER_MS)
     )
       this.destroy()
   }
 
   /** Called when the listener closes. An in-flight request still gets its response. */
   onShutdown(): void {
-    if (this.#step === 'routing' || this.#step === 'body' || this.#step === 'serving') return
+    if (this.#state === 'routing' || this.#state === 'body' || this.#state === 'serving') return
     if (this.unreadBytes === 0) this.destroy()
     else this.#close()
   }
@@ -181,22 +181,22 @@ export class HttpConnection {
   /** Called when the socket has closed. No further events follow. */
   onClosed(): void {
     this.destroy()
-    this.#conversation.onClose()
+    this.#processor.onClose()
     this.#onStreamEnd?.()
   }
 
   destroy(): void {
     this.#enter('closed')
     this.#events = ''
-    this.#outletBytes = 0
+    this.#sinkBytes = 0
     this.#countOutput()
     this.#countBody(0)
-    this.#outlet.destroy()
+    this.#sink.destroy()
   }
 
-  #enter(step: Step): void {
-    this.#step = step
-    this.#stepMs = 0
+  #enter(state: State): void {
+    this.#state = state
+    this.#stateMs = 0
   }
 
   /** Begins at most one request, so that a client with many pipelined requests does not hold up the others. */
@@ -204,37 +204,37 @@ export class HttpConnection {
     const input = this.#input
     const { start } = input
     try {
-      if (this.#awaitsHead && this.#outletBytes === 0) this.#readHead()
-      if (this.#step === 'routing' && this.#routed !== undefined) this.#onRouted(this.#routed)
-      if (this.#step === 'body') this.#readBody()
+      if (this.#awaitsHead && this.#sinkBytes === 0) this.#readHead()
+      if (this.#state === 'routing' && this.#routed !== undefined) this.#onRouted(this.#routed)
+      if (this.#state === 'body') this.#readBody()
     } catch (error) {
       this.#context.onError(error)
-      if (this.#step === 'streaming' || this.#isOver) this.destroy()
+      if (this.#state === 'streaming' || this.#isClosingOrClosed) this.destroy()
       else this.#refuse(INTERNAL)
     }
     if (this.#hasEnded) this.#finish(input.start !== start)
-    if (this.#isOver || this.#step === 'streaming') input.start = input.end
+    if (this.#isClosingOrClosed || this.#state === 'streaming') input.start = input.end
     input.settle()
     const shouldPause = input.end - input.start > this.#context.limits.headBytesMax
     if (shouldPause === this.#isPaused) return
     this.#isPaused = shouldPause
-    if (shouldPause) this.#outlet.pauseReading()
-    else this.#outlet.resumeReading()
+    if (shouldPause) this.#sink.pauseReading()
+    else this.#sink.resumeReading()
   }
 
   /** Handles a half-close by the client. Fully received requests still get responses. */
   #finish(hasAdvanced: boolean): void {
-    if (this.#step === 'routing') return
-    if (this.#step === 'serving') this.#conversation.onEnd()
+    if (this.#state === 'routing') return
+    if (this.#state === 'serving') this.#processor.onEnd()
     else if (hasAdvanced) this.#context.soon(this.#advance)
-    else if (this.#outletBytes === 0) this.#close()
+    else if (this.#sinkBytes === 0) this.#close()
   }
 
   #readHead(): void {
     const input = this.#input
     const { bytes, end } = input
     if (input.start === end) return
-    if (this.#step !== 'head') this.#enter('head')
+    if (this.#state !== 'head') this.#enter('head')
     // RFC 9112 2.2: empty lines before a request are ignored.
     while (input.start < end && (bytes[input.start] === CR || bytes[input.start] === LF)) input.start++
     const { start } = input
@@ -254,7 +254,7 @@ export class HttpConnection {
 
   #onHead(head: RequestHead): void {
     this.#head = head
-    const routed = this.#conversation.route(head)
+    const routed = this.#processor.route(head)
     if (!('start' in routed)) return this.#onRouted(routed)
     this.#enter('routing')
     routed.start((decision) => {
@@ -270,7 +270,7 @@ export class HttpConnection {
     this.#routed = undefined
     if (typeof handler !== 'function') return this.#respond(handler, head.isKeptAlive && bodyLength === 0)
     if (bodyLength !== 'chunked') {
-      const refusal = this.#refusesBody(bodyLength)
+      const refusal = this.#checkBodySize(bodyLength)
       if (refusal !== undefined) return this.#refuse(refusal)
       if (input.end - input.start >= bodyLength) {
         input.start += bodyLength
@@ -285,14 +285,14 @@ export class HttpConnection {
   #readBody(): void {
     const { body, handler } = this.#upload!
     body.read(this.#input)
-    const { bytes, step } = body
-    const refusal = step === 'malformed' ? MALFORMED : this.#refusesBody(bytes.length)
+    const { bytes, state } = body
+    const refusal = state === 'malformed' ? MALFORMED : this.#checkBodySize(bytes.length)
     if (refusal !== undefined) this.#refuse(refusal)
-    else if (step === 'complete') this.#serve(handler, bytes)
+    else if (state === 'complete') this.#serve(handler, bytes)
     else this.#countBody(bytes.length)
   }
 
-  #refusesBody(bytes: number): Problem | undefined {
+  #checkBodySize(bytes: number): Problem | undefined {
     const context = this.#context
     const { limits } = context
     if (bytes > limits.bodyBytesMax) return TOO_LARGE
@@ -308,36 +308,36 @@ export class HttpConnection {
     this.#countBody(body.length)
     this.#enter('serving')
     handler(body, (given) => {
-      const answer = withBody(given, head)
-      if ((answer.body?.length ?? 0) < this.#context.limits.compressedBytesMin) this.#onAnswer(head, answer)
-      else this.#context.compress(answer, head, (compressed) => this.#onAnswer(head, compressed))
+      const response = withBody(given, head)
+      if ((response.body?.length ?? 0) < this.#context.limits.compressedBytesMin) this.#onResponse(head, response)
+      else this.#context.compress(response, head, (compressed) => this.#onResponse(head, compressed))
     })
   }
 
-  #onAnswer(head: RequestHead, answer: HttpAnswer): void {
-    if (this.isServing && this.#head === head) this.#respond(answer, head.isKeptAlive)
+  #onResponse(head: RequestHead, response: HttpResponse): void {
+    if (this.isServing && this.#head === head) this.#respond(response, head.isKeptAlive)
   }
 
   /** Closes the connection, because the start of the next request is not known. */
   #refuse(refusal: Problem): void {
-    this.#respond(answerOf(refusal), false)
+    this.#respond(errorResponse(refusal), false)
   }
 
-  #respond(given: HttpAnswer, mayKeepAlive: boolean): void {
-    const answer = withBody(given, this.#head)
+  #respond(given: HttpResponse, mayKeepAlive: boolean): void {
+    const response = withBody(given, this.#head)
     const context = this.#context
     const hasBody = this.#head?.method !== 'HEAD'
-    const isKeptAlive = mayKeepAlive && answer.events === undefined && !context.isDraining
-    context.responses.set(answer.status, (context.responses.get(answer.status) ?? 0) + 1)
+    const isKeptAlive = mayKeepAlive && response.events === undefined && !context.isDraining
+    context.responses.set(response.status, (context.responses.get(response.status) ?? 0) + 1)
     this.#head = undefined
     this.#upload = undefined
     this.#countBody(0)
     this.#enter('idle')
-    this.#write(responseBytes(answer, context.date, isKeptAlive, hasBody))
-    if (this.#isOver) return
-    if (answer.events !== undefined && hasBody) {
+    this.#write(responseBytes(response, context.date, isKeptAlive, hasBody))
+    if (this.#isClosingOrClosed) return
+    if (response.events !== undefined && hasBody) {
       this.#enter('streaming')
-      this.#onStreamEnd = answer.events({
+      this.#onStreamEnd = response.events({
         send: (data, event) => this.#sendEvent(eventText(data, event)),
         end: () => this.#close(),
       })
@@ -346,37 +346,37 @@ export class HttpConnection {
   }
 
   #sendEvent(text: string): void {
-    if (this.#step !== 'streaming') return
-    if (!this.#conversation.isStillAuthorized()) return this.#close()
+    if (this.#state !== 'streaming') return
+    if (!this.#processor.isStillAuthorized()) return this.#close()
     if (this.unreadBytes + text.length > this.#context.limits.streamBytesMax) return this.destroy()
     if (this.#events === '') this.#context.soon(() => this.#flushEvents())
     this.#events += text
-    this.#stepMs = 0
+    this.#stateMs = 0
     this.#countOutput()
   }
 
   #flushEvents(): void {
-    if (this.#events === '' || (this.#outletBytes > 0 && this.#step === 'streaming')) return
+    if (this.#events === '' || (this.#sinkBytes > 0 && this.#state === 'streaming')) return
     const bytes = Buffer.from(this.#events)
     this.#events = ''
     this.#write(bytes)
   }
 
   #close(): void {
-    if (this.#isOver) return
+    if (this.#isClosingOrClosed) return
     this.#enter('closing')
     this.#flushEvents()
-    this.#outlet.close()
+    this.#sink.close()
   }
 
   #write(bytes: Buffer): void {
-    this.#outletBytes = this.#outlet.write(bytes, bytes.length)
+    this.#sinkBytes = this.#sink.write(bytes, bytes.length)
     this.#countOutput()
   }
 
   #countOutput(): void {
     const context = this.#context
-    const growth = this.#outletBytes + this.#events.length - this.unreadBytes
+    const growth = this.#sinkBytes + this.#events.length - this.unreadBytes
     this.unreadBytes += growth
     context.unreadBytes += growth
     if (growth > 0 && context.unreadBytes > context.limits.unreadBytesMax) context.onOutputFull()
@@ -388,7 +388,7 @@ export class HttpConnection {
   }
 }
 
-type BodyStep = 'size' | 'data' | 'data-end' | 'trailer' | 'complete' | 'malformed'
+type BodyState = 'size' | 'data' | 'data-end' | 'trailer' | 'complete' | 'malformed'
 
 const SIZE_LINE = /^([0-9a-f]{1,12})(?:;[\w.-]+(?:=(?:[\w.-]+|"[ !#-[\]-~]*"))?)*\r\n$/i
 const LINE_BYTES_MAX = 1024
@@ -399,16 +399,16 @@ const LINE_FEED = 10
  * never with an announced length.
  */
 class RequestBody {
-  step: BodyStep
+  state: BodyState
   readonly #writer = new ByteWriter()
   readonly #isChunked: boolean
   /** Bytes remaining in the current chunk, or in the whole body. */
-  #missing: number
+  #remaining: number
 
   constructor(length: RequestHead['bodyLength']) {
     this.#isChunked = length === 'chunked'
-    this.#missing = length === 'chunked' ? 0 : length
-    this.step = this.#isChunked ? 'size' : 'data'
+    this.#remaining = length === 'chunked' ? 0 : length
+    this.state = this.#isChunked ? 'size' : 'data'
   }
 
   get bytes(): Buffer {
@@ -417,40 +417,40 @@ class RequestBody {
 
   /** Consumes the bytes of `input` that belong to this body. */
   read(input: InputBuffer): void {
-    while (input.start < input.end && this.step !== 'complete' && this.step !== 'malformed') {
-      if (this.step === 'data') this.#readData(input)
+    while (input.start < input.end && this.state !== 'complete' && this.state !== 'malformed') {
+      if (this.state === 'data') this.#readData(input)
       else if (!this.#readLine(input)) return
     }
   }
 
   #readData(input: InputBuffer): void {
-    const count = Math.min(this.#missing, input.end - input.start)
+    const count = Math.min(this.#remaining, input.end - input.start)
     this.#writer.raw(input.bytes, input.start, input.start + count)
     input.start += count
-    this.#missing -= count
-    if (this.#missing === 0) this.step = this.#isChunked ? 'data-end' : 'complete'
+    this.#remaining -= count
+    if (this.#remaining === 0) this.state = this.#isChunked ? 'data-end' : 'complete'
   }
 
   /** Returns false if there is no complete line. */
   #readLine(input: InputBuffer): boolean {
     const bytes = input.bytes.subarray(input.start, Math.min(input.end, input.start + LINE_BYTES_MAX))
     const length = bytes.indexOf(LINE_FEED) + 1
-    if (length > 0) this.step = this.#stepAfter(bytes.toString('latin1', 0, length))
-    else if (bytes.length === LINE_BYTES_MAX) this.step = 'malformed'
+    if (length > 0) this.state = this.#stateAfter(bytes.toString('latin1', 0, length))
+    else if (bytes.length === LINE_BYTES_MAX) this.state = 'malformed'
     input.start += length
     return length > 0
   }
 
-  #stepAfter(line: string): BodyStep {
-    if (this.step === 'data-end') return line === '\r\n' ? 'size' : 'malformed'
-    if (this.step === 'trailer') {
+  #stateAfter(line: string): BodyState {
+    if (this.state === 'data-end') return line === '\r\n' ? 'size' : 'malformed'
+    if (this.state === 'trailer') {
       if (line === '\r\n') return 'complete'
       return areFieldLines(line, 0) ? 'trailer' : 'malformed'
     }
     const size = SIZE_LINE.exec(line)
     if (size === null) return 'malformed'
-    this.#missing = Number.parseInt(size[1]!, 16)
-    return this.#missing === 0 ? 'trailer' : 'data'
+    this.#remaining = Number.parseInt(size[1]!, 16)
+    return this.#remaining === 0 ? 'trailer' : 'data'
   }
 }
 
@@ -478,18 +478,18 @@ const CONTINUE = 'HTTP/1.1 100 Continue\r\n\r\n'
 const HEARTBEAT = ':\n\n'
 
 /** Writes `json` in the format that the client has asked for. */
-function withBody(answer: HttpAnswer, head: HttpHead | undefined): HttpAnswer {
-  const { headers, json } = answer
-  if (json === undefined || answer.body !== undefined) return answer
+function withBody(response: HttpResponse, head: HttpHead | undefined): HttpResponse {
+  const { headers, json } = response
+  if (json === undefined || response.body !== undefined) return response
   const type = head && messagePackTypeOf(head)
-  if (type === undefined) return { ...answer, body: `${JSON.stringify(json)}\n` }
+  if (type === undefined) return { ...response, body: `${JSON.stringify(json)}\n` }
   const { bytes } = new MessagePackWriter().value(json)
-  return { ...answer, body: bytes, headers: { ...headers, 'content-type': type, vary: 'accept' } }
+  return { ...response, body: bytes, headers: { ...headers, 'content-type': type, vary: 'accept' } }
 }
 
 /** An event stream has no length: it ends with its connection. */
-function responseBytes(answer: HttpAnswer, date: string, isKeptAlive: boolean, hasBody: boolean): Buffer {
-  const { events, headers, status } = answer
+function responseBytes(response: HttpResponse, date: string, isKeptAlive: boolean, hasBody: boolean): Buffer {
+  const { events, headers, status } = response
   let head = `HTTP/1.1 ${status} ${REASONS[status] ?? ''}\r\ndate: ${date}\r\nx-content-type-options: nosniff\r\n`
   head += isKeptAlive ? 'connection: keep-alive\r\n' : 'connection: close\r\n'
   for (const name in headers) head += `${name}: ${headers[name]}\r\n`
@@ -497,7 +497,7 @@ function responseBytes(answer: HttpAnswer, date: string, isKeptAlive: boolean, h
   if (events !== undefined)
     return Buffer.from(`${head}content-type: text/event-stream\r\nx-accel-buffering: no\r\n\r\n`)
   if (headers?.['content-type'] === undefined) head += 'content-type: application/json\r\n'
-  const body = answer.body!
+  const body = response.body!
   head += `content-length: ${Buffer.byteLength(body)}\r\n\r\n`
   if (!hasBody) return Buffer.from(head)
   return typeof body === 'string' ? Buffer.from(head + body) : Buffer.concat([Buffer.from(head), body])

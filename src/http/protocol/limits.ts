@@ -1,11 +1,11 @@
 /**
  * Per-connection and aggregate limits of the HTTP port.
  */
-import type { ConnectionPlacesLimits } from '../../transport/connection-places.ts'
+import type { ConnectionLimiterLimits } from '../../transport/connection-places.ts'
 
 export interface HttpLimits {
   /** Limits on unauthenticated connections. `maxclients` limits the others. */
-  readonly connections: ConnectionPlacesLimits
+  readonly connections: ConnectionLimiterLimits
   /** Time from the start of a connection to its first byte. */
   readonly firstByteMs: number
   readonly headBytesMax: number

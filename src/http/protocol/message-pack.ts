@@ -66,12 +66,12 @@ export class MessagePackWriter {
 
   number(value: number | bigint): void {
     const out = this.#out
-    const isWhole = typeof value === 'bigint' || Number.isSafeInteger(value)
-    if (isWhole && value >= -32 && value < 128) return out.u8(Number(value) & 0xff)
-    if (isWhole && value >= 0 && value < 2 ** 32) return this.#unsigned(UINT16, Number(value))
-    out.u8(isWhole ? INT64 : FLOAT64)
+    const isInteger = typeof value === 'bigint' || Number.isSafeInteger(value)
+    if (isInteger && value >= -32 && value < 128) return out.u8(Number(value) & 0xff)
+    if (isInteger && value >= 0 && value < 2 ** 32) return this.#unsigned(UINT16, Number(value))
+    out.u8(isInteger ? INT64 : FLOAT64)
     out.reserve(8)
-    out.length = isWhole
+    out.length = isInteger
       ? out.bytes.writeBigInt64BE(BigInt(value), out.length)
       : out.bytes.writeDoubleBE(value, out.length)
   }

@@ -15,7 +15,7 @@ function weightsOf(list: string): Map<string, number> {
   const weights = new Map<string, number>()
   for (const entry of list.toLowerCase().split(',')) {
     const [name, ...parameters] = entry.split(';').map((part) => part.trim())
-    const weight = Number(parameters.find((one) => one.startsWith('q='))?.slice(2) ?? 1)
+    const weight = Number(parameters.find((parameter) => parameter.startsWith('q='))?.slice(2) ?? 1)
     weights.set(name!, weight > 0 && weight <= 1 ? weight : 0)
   }
   return weights

@@ -34,9 +34,9 @@ export function readHead(text: string, origin: Origin): RequestHead | Problem {
   const line = REQUEST_LINE.exec(text)
   if (line === null || !areFieldLines(text, line[0].length)) return MALFORMED
   const headers = headersOf(text, line[0].length)
-  const isOld = line[4] === '0'
+  const isHttp10 = line[4] === '0'
   // RFC 9112 3.2: exactly one Host. 6.1: no Transfer-Encoding in HTTP/1.0.
-  if (isOld ? headers.has('transfer-encoding') : headers.get('host')?.includes(',') !== false)
+  if (isHttp10 ? headers.has('transfer-encoding') : headers.get('host')?.includes(',') !== false)
     return MALFORMED
   const bodyLength = bodyLengthOf(headers)
   if (typeof bodyLength === 'object') return bodyLength
@@ -53,7 +53,7 @@ export function readHead(text: string, origin: Origin): RequestHead | Problem {
     lacksCertificate: origin.lacksCertificate,
     headers,
     bodyLength,
-    isKeptAlive: isOld ? /^keep-alive$/i.test(connection) : !/\bclose\b/i.test(connection),
+    isKeptAlive: isHttp10 ? /^keep-alive$/i.test(connection) : !/\bclose\b/i.test(connection),
   }
 }
 

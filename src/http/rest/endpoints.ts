@@ -26,7 +26,7 @@ export const ARGUMENT_ENCODING = 'argument-encoding'
 export const BAD_ESCAPE = 'ERR malformed percent-encoding in the path or the query'
 
 export const COMMANDS_MAX = 100_000
-export const WORDS_MAX = 1_000_000
+export const ARGS_MAX = 1_000_000
 
 const [QUOTE, COMMA, OPEN, BACKSLASH, CLOSE, OPEN_OBJECT] = [34, 44, 91, 92, 93, 123]
 const LITERAL = /^(?:-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?|true|false)$/
@@ -45,7 +45,7 @@ class JsonCommands {
   readonly #requester: Requester
   readonly #isBase64: boolean
   #at = 0
-  #wordCount = 0
+  #argCount = 0
 
   constructor(bytes: Buffer, batch: CommandBatch, requester: Requester, { headers }: HttpHead) {
     this.#isBase64 = headers.has(ARGUMENT_ENCODING)
@@ -59,25 +59,25 @@ class JsonCommands {
   }
 
   readMany(): string | undefined {
-    if (!this.#takes(OPEN)) return this.#expected('an array of commands')
-    if (this.#takes(CLOSE)) return 'ERR empty pipeline request'
+    if (!this.#accept(OPEN)) return this.#expected('an array of commands')
+    if (this.#accept(CLOSE)) return 'ERR empty pipeline request'
     for (let count = 0; count < COMMANDS_MAX; count++) {
       const error = this.#command()
       if (error !== undefined) return error
-      if (!this.#takes(COMMA)) return this.#takes(CLOSE) ? this.#end() : this.#expected("',' or ']'")
+      if (!this.#accept(COMMA)) return this.#accept(CLOSE) ? this.#end() : this.#expected("',' or ']'")
     }
     return `ERR a request may have at most ${COMMANDS_MAX} commands`
   }
 
   #command(): string | undefined {
-    if (!this.#takes(OPEN)) return this.#expected('a command like ["GET","key"]')
-    if (this.#takes(CLOSE)) return 'ERR empty command'
+    if (!this.#accept(OPEN)) return this.#expected('a command like ["GET","key"]')
+    if (this.#accept(CLOSE)) return 'ERR empty command'
     do {
-      if (++this.#wordCount > WORDS_MAX) return `ERR a request may have at most ${WORDS_MAX} arguments`
-      const error = this.#takes(QUOTE) ? this.#string() : this.#literal()
+      if (++this.#argCount > ARGS_MAX) return `ERR a request may have at most ${ARGS_MAX} arguments`
+      const error = this.#accept(QUOTE) ? this.#string() : this.#literal()
       if (error !== undefined) return error
-    } while (this.#takes(COMMA))
-    if (!this.#takes(CLOSE)) return this.#expected("',' or ']'")
+    } while (this.#accept(COMMA))
+    if (!this.#accept(CLOSE)) return this.#expected("',' or ']'")
     this.#batch.endCommand(this.#requester)
     return undefined
   }
@@ -92,13 +92,13 @@ class JsonCommands {
       if (byte === BACKSLASH) end++
       if (byte === BACKSLASH || byte < 32) isPlain = false
     }
-    if (isPlain && end < bytes.length && !this.#isBase64) this.#batch.addWord(bytes, start, end)
+    if (isPlain && end < bytes.length && !this.#isBase64) this.#batch.addArg(bytes, start, end)
     else {
       const text = jsonOf(bytes.subarray(start - 1, end + 1))
       if (typeof text !== 'string') return this.#expected('a valid string')
-      const word = this.#isBase64 ? decodeBytes(text, 'base64') : Buffer.from(text)
-      if (word === undefined) return this.#expected('base64 with padding')
-      this.#batch.addWord(word)
+      const arg = this.#isBase64 ? decodeBytes(text, 'base64') : Buffer.from(text)
+      if (arg === undefined) return this.#expected('base64 with padding')
+      this.#batch.addArg(arg)
     }
     this.#at = end + 1
     return undefined
@@ -115,7 +115,7 @@ class JsonCommands {
     const text = bytes.toString('latin1', start, end)
     if (text === 'null') return 'ERR null args are not supported'
     if (!LITERAL.test(text)) return this.#expected('a string or a number')
-    this.#batch.addWord(bytes, start, end)
+    this.#batch.addArg(bytes, start, end)
     this.#at = end
     return undefined
   }
@@ -124,7 +124,7 @@ class JsonCommands {
     return this.#next() === -1 ? undefined : this.#expected('the end')
   }
 
-  #takes(byte: number): boolean {
+  #accept(byte: number): boolean {
     if (this.#next() !== byte) return false
     this.#at++
     return true
@@ -173,9 +173,9 @@ function readTransaction(
   body: Buffer,
   head: HttpHead,
 ): string | undefined {
-  batch.addOwn('MULTI')
+  batch.addInternal('MULTI')
   const error = new JsonCommands(body, batch, requester, head).readMany() ?? batch.refusals[0]?.error
-  if (error === undefined) batch.addOwn('EXEC')
+  if (error === undefined) batch.addInternal('EXEC')
   return error
 }
 
@@ -195,23 +195,23 @@ function readPath(
   body: Buffer,
   head: HttpHead,
 ): string | undefined {
-  const path = pathWords(head.path)
-  const query = queryWords(head.query)
+  const path = pathArgs(head.path)
+  const query = queryArgs(head.query)
   if (path === undefined || query === undefined) return BAD_ESCAPE
-  for (const word of path) batch.addWord(Buffer.from(word, 'latin1'))
-  if (body.length > 0) batch.addWord(body)
-  for (const word of query) batch.addWord(Buffer.from(word, 'latin1'))
+  for (const arg of path) batch.addArg(Buffer.from(arg, 'latin1'))
+  if (body.length > 0) batch.addArg(body)
+  for (const arg of query) batch.addArg(Buffer.from(arg, 'latin1'))
   batch.endCommand(requester)
   return undefined
 }
 
 /** A trailing slash is ignored. */
-export function pathWords(path: string): string[] | undefined {
+export function pathArgs(path: string): string[] | undefined {
   return decoded(path.slice(1, path.endsWith('/') ? -1 : undefined).split('/'))
 }
 
 /** A name without a value is a single argument: `?NX` and `?NX=` both add NX. */
-function queryWords(query: string): string[] | undefined {
+function queryArgs(query: string): string[] | undefined {
   if (query === '') return []
   const pairs = query
     .replaceAll('+', ' ')
@@ -221,11 +221,11 @@ function queryWords(query: string): string[] | undefined {
     pairs
       .filter(([name]) => name !== TOKEN_PARAMETER)
       .flat()
-      .filter((word) => word !== ''),
+      .filter((arg) => arg !== ''),
   )
 }
 
-function decoded(words: readonly string[]): string[] | undefined {
-  const texts = words.map(percentDecoded)
+function decoded(args: readonly string[]): string[] | undefined {
+  const texts = args.map(percentDecoded)
   return texts.every((text) => text !== undefined) ? texts : undefined
 }

@@ -5,11 +5,11 @@
 
 import { Buffer } from 'node:buffer'
 import RedisParser from 'redis-parser'
-import { Args, type Ends } from '../../../resp/index.ts'
+import { Args, type Endpoints } from '../../../resp/index.ts'
 import type { User } from '../../users/user.ts'
-import type { OwnClient } from '../own-client.ts'
+import type { InProcessClient } from '../own-client.ts'
 import { type EventStream, jsonOf, type Requester } from '../route.ts'
-import { refusesCommand } from './command-batch.ts'
+import { checkCommandAccess } from './command-batch.ts'
 
 export const STREAM_PATH = /^\/(?:p?subscribe|monitor)(?:\/|$)/i
 /** A longer message ends the stream before the message is turned into text. */
@@ -20,19 +20,19 @@ const LINE_BREAK = /[\r\n]/g
  * Returns an error reply, or undefined if allowed. PSUBSCRIBE and MONITOR need write access because, like KEYS, they
  * reveal names.
  */
-export function refusesStream(words: readonly string[], requester: Requester): string | undefined {
-  const name = words[0]!.toLowerCase()
-  if ((name === 'monitor') !== (words.length === 1))
+export function checkStreamRequest(args: readonly string[], requester: Requester): string | undefined {
+  const name = args[0]!.toLowerCase()
+  if ((name === 'monitor') !== (args.length === 1))
     return `ERR wrong number of arguments for '${name}' command`
-  return refusesCommand(name, name === 'subscribe' ? 'read' : 'write', requester)
+  return checkCommandAccess(name, name === 'subscribe' ? 'read' : 'write', requester)
 }
 
 /** Returns the function that ends the subscription. */
 export function openStream(
-  client: OwnClient,
-  ends: Ends,
+  client: InProcessClient,
+  endpoints: Endpoints,
   user: User,
-  words: readonly string[],
+  args: readonly string[],
   stream: EventStream,
 ): () => void {
   let messageBytes = 0
@@ -47,7 +47,7 @@ export function openStream(
     },
     returnError: (error) => fail(error.message),
   })
-  const connection = client.connect(ends, {
+  const connection = client.connect(endpoints, {
     onBytes: (bytes) => {
       messageBytes += bytes.length
       if (messageBytes > MESSAGE_BYTES_MAX) fail('ERR a message is too large for an event stream')
@@ -56,7 +56,7 @@ export function openStream(
     onClosed: () => stream.end(),
   })
   connection.session.user = user
-  connection.send(Args.fromList(words).bytes)
+  connection.send(Args.fromList(args).bytes)
   return () => connection.close()
 }
 

@@ -10,7 +10,7 @@ import { ARRAY, BULK, ERROR, INTEGER, lengthOf, lineEndOf } from './reply-collec
 
 export const JSON_BYTES_MAX = 64 * 2 ** 20
 /** A multiple of three, so that base64 needs no padding between chunks. */
-export const PIECE_BYTES = 3 * 2 ** 14
+export const CHUNK_BYTES = 3 * 2 ** 14
 
 const [LETTER_K, LETTER_O] = [75, 79]
 
@@ -22,8 +22,8 @@ export class JsonReplies {
   readonly #isBase64: boolean
   #at = 0
   /** The output so far is `#chunks` followed by `#text`. */
-  readonly #pieces: Buffer[] = []
-  #piecesBytes = 0
+  readonly #chunks: Buffer[] = []
+  #chunksBytes = 0
   #text = ''
 
   constructor(bytes: Buffer, isBase64: boolean) {
@@ -40,8 +40,8 @@ export class JsonReplies {
     return this.#bytes.subarray(this.#at)
   }
 
-  get #hasRoom(): boolean {
-    return this.#piecesBytes <= JSON_BYTES_MAX
+  get #isWithinLimit(): boolean {
+    return this.#chunksBytes <= JSON_BYTES_MAX
   }
 
   /** The next reply. */
@@ -52,8 +52,8 @@ export class JsonReplies {
 
   /** All remaining replies, as an array. */
   all(): Body {
-    for (let before = '['; this.#at < this.#bytes.length && this.#hasRoom; before = ',') {
-      this.#add(before)
+    for (let separator = '['; this.#at < this.#bytes.length && this.#isWithinLimit; separator = ',') {
+      this.#add(separator)
       this.#reply()
     }
     return this.#end(']\n')
@@ -74,14 +74,14 @@ export class JsonReplies {
 
   /** Iterative, because a script can nest its reply deeper than the stack allows. */
   #elements(count: number): void {
-    const missing = [count]
-    while (missing.length > 0 && this.#hasRoom) {
-      missing[missing.length - 1]!--
+    const remaining = [count]
+    while (remaining.length > 0 && this.#isWithinLimit) {
+      remaining[remaining.length - 1]!--
       const length = this.#value(false)
-      if (length > 0) missing.push(length)
+      if (length > 0) remaining.push(length)
       else {
-        for (; missing.at(-1) === 0; missing.pop()) this.#add(']')
-        if (missing.length > 0) this.#add(',')
+        for (; remaining.at(-1) === 0; remaining.pop()) this.#add(']')
+        if (remaining.length > 0) this.#add(',')
       }
     }
   }
@@ -120,8 +120,8 @@ export class JsonReplies {
   #string(start: number, end: number, isBase64: boolean): void {
     const bytes = this.#bytes
     this.#add('"')
-    for (let at = start, cut = 0; at < end && this.#hasRoom; at = cut) {
-      cut = Math.min(at + PIECE_BYTES, end)
+    for (let at = start, cut = 0; at < end && this.#isWithinLimit; at = cut) {
+      cut = Math.min(at + CHUNK_BYTES, end)
       if (!isBase64 && cut < end) cut = characterStart(bytes, cut)
       const text = bytes.toString(isBase64 ? 'base64' : 'utf8', at, cut)
       this.#add(isBase64 ? text : JSON.stringify(text).slice(1, -1))
@@ -131,16 +131,16 @@ export class JsonReplies {
 
   #add(text: string): void {
     this.#text += text
-    if (this.#text.length < PIECE_BYTES) return
-    const piece = Buffer.from(this.#text)
-    this.#pieces.push(piece)
-    this.#piecesBytes += piece.length
+    if (this.#text.length < CHUNK_BYTES) return
+    const chunk = Buffer.from(this.#text)
+    this.#chunks.push(chunk)
+    this.#chunksBytes += chunk.length
     this.#text = ''
   }
 
   #end(text: string): Body {
-    if (this.#pieces.length === 0) return this.#text + text
-    return this.#hasRoom ? Buffer.concat([...this.#pieces, Buffer.from(this.#text + text)]) : undefined
+    if (this.#chunks.length === 0) return this.#text + text
+    return this.#isWithinLimit ? Buffer.concat([...this.#chunks, Buffer.from(this.#text + text)]) : undefined
   }
 }
 

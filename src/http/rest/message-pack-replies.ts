@@ -26,7 +26,7 @@ function packReply(bytes: Buffer, first: number, writer?: MessagePackWriter): nu
     writer?.text('result')
   }
   let at = first
-  for (let missing = 1; missing > 0; missing--) {
+  for (let remaining = 1; remaining > 0; remaining--) {
     const marker = bytes[at]
     const start = at + 1
     const end = lineEndOf(bytes, start, bytes.length)
@@ -39,7 +39,7 @@ function packReply(bytes: Buffer, first: number, writer?: MessagePackWriter): nu
       if (length === -1) writer?.value(null)
       else if (marker === ARRAY) {
         writer?.array(length)
-        missing += length
+        remaining += length
       } else {
         writer?.binary(bytes, at, at + length)
         at += length + 2

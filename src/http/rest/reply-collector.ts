@@ -11,12 +11,12 @@ const [CR, MINUS, ZERO] = [13, 45, 48]
 export class ReplyCollector {
   readonly #input = new InputBuffer()
   /** Number of values still expected, including the elements of open arrays. */
-  #missing: number
+  #remaining: number
   /** Where the next value begins; beyond the input while a string is incomplete. */
   #at = 0
 
   constructor(count: number) {
-    this.#missing = count
+    this.#remaining = count
   }
 
   get length(): number {
@@ -24,11 +24,11 @@ export class ReplyCollector {
   }
 
   /** Returns all replies if `chunk` completes them. The result is valid only as long as `chunk` is. */
-  add(piece: Buffer): Buffer | undefined {
+  add(chunk: Buffer): Buffer | undefined {
     const input = this.#input
-    input.append(piece, 0)
+    input.append(chunk, 0)
     const { bytes, end } = input
-    for (; this.#missing > 0; this.#missing--) {
+    for (; this.#remaining > 0; this.#remaining--) {
       const start = this.#at
       const lineEnd = lineEndOf(bytes, start, end)
       if (lineEnd >= end) break
@@ -37,9 +37,9 @@ export class ReplyCollector {
         bytes[start] === BULK || bytes[start] === ARRAY ? lengthOf(bytes, start + 1, lineEnd) : -1
       if (length === -1) continue
       if (bytes[start] === BULK) this.#at += length + 2
-      else this.#missing += length
+      else this.#remaining += length
     }
-    if (this.#missing === 0 && this.#at <= end) return bytes === piece ? piece : bytes.subarray(0, end)
+    if (this.#remaining === 0 && this.#at <= end) return bytes === chunk ? chunk : bytes.subarray(0, end)
     input.settle()
     return undefined
   }

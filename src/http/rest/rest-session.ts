@@ -6,15 +6,15 @@
  * 1.38 sends the token one request late, so reads never wait for it (`syncTokenOf`).
  */
 import { Buffer } from 'node:buffer'
-import { type Ends, replyEnd } from '../../../resp/index.ts'
+import { type Endpoints, replyEnd } from '../../../resp/index.ts'
 import { isSelectable } from '../../commands/connection/connection.ts'
 import { SHORT_REPLY_BYTES_MAX } from '../../commands/reply-limit.ts'
 import { useConfiguredLevels } from '../../session/consistency.ts'
 import { LEVELS, type Level } from '../../session/consistency-level.ts'
 import { parseTraceparent } from '../../tracing/traceparent.ts'
-import type { OwnConnection, ReplyListener } from '../own-client.ts'
+import type { InProcessConnection, ReplyListener } from '../own-client.ts'
 import { messagePackTypeOf } from '../protocol/negotiation.ts'
-import type { Handler, HttpAnswer, HttpContext, HttpHead, Requester, Respond } from '../route.ts'
+import type { Handler, HttpResponse, HttpContext, HttpHead, Requester, Respond } from '../route.ts'
 import type { CommandBatch, Refusal } from './command-batch.ts'
 import {
   ARGUMENT_ENCODING,
@@ -22,9 +22,9 @@ import {
   COMMAND_IN_PATH,
   ENDPOINTS,
   type Endpoint,
-  pathWords,
+  pathArgs,
 } from './endpoints.ts'
-import { openStream, refusesStream, STREAM_PATH } from './event-streams.ts'
+import { openStream, checkStreamRequest, STREAM_PATH } from './event-streams.ts'
 import { JSON_BYTES_MAX, JsonReplies } from './json-replies.ts'
 import { packReplies } from './message-pack-replies.ts'
 import { ReplyCollector } from './reply-collector.ts'
@@ -37,7 +37,7 @@ export const REPLIES_BYTES_MAX = SHORT_REPLY_BYTES_MAX
 
 const TOO_LARGE = `ERR max response size exceeded (${REPLIES_BYTES_MAX} bytes): commands of this request may have run`
 const JSON_TOO_LARGE = `ERR max response size exceeded (${JSON_BYTES_MAX} bytes of JSON): the commands have run. Send Upstash-Encoding: base64 for binary values`
-const TOO_MUCH_HELD = 'ERR too many large responses at a time: commands of this request may have run'
+const BUFFER_LIMIT_EXCEEDED = 'ERR too many large responses at a time: commands of this request may have run'
 const CLOSED = 'TIMEOUT the node closed the session of this request: its commands may have run'
 
 interface RestRequest {
@@ -49,7 +49,7 @@ interface RestRequest {
   readonly database: number
 }
 
-interface Running {
+interface InFlightRequest {
   readonly request: RestRequest
   readonly count: number
   readonly refusals: readonly Refusal[]
@@ -60,20 +60,20 @@ interface Running {
 
 export class RestSession implements ReplyListener, ReplyHolder {
   readonly #context: HttpContext
-  readonly #ends: Ends
+  readonly #endpoints: Endpoints
   readonly #batch: CommandBatch
   readonly #held: HeldReplies
-  #connection: OwnConnection | undefined
-  #running: Running | undefined
+  #connection: InProcessConnection | undefined
+  #running: InFlightRequest | undefined
 
-  constructor(context: HttpContext, ends: Ends, batch: CommandBatch, held: HeldReplies) {
+  constructor(context: HttpContext, endpoints: Endpoints, batch: CommandBatch, held: HeldReplies) {
     this.#context = context
-    this.#ends = ends
+    this.#endpoints = endpoints
     this.#batch = batch
     this.#held = held
   }
 
-  route(head: HttpHead, requester: Requester): HttpAnswer | Handler {
+  route(head: HttpHead, requester: Requester): HttpResponse | Handler {
     if (STREAM_PATH.test(head.path)) return this.#routeStream(head, requester)
     const request = requestOf(head, requester)
     if (typeof request === 'string') return failure(request)
@@ -117,17 +117,17 @@ export class RestSession implements ReplyListener, ReplyHolder {
     const replies = running.collector.add(bytes)
     if (replies === undefined) return this.#held.hold(this, running.collector.length)
     this.#held.release(this)
-    const answer = answerFor(running, replies)
+    const response = buildResponse(running, replies)
     this.#running = undefined
-    running.respond(answer)
+    running.respond(response)
   }
 
   onClosed(): void {
     this.#abort(CLOSED)
   }
 
-  onTooMuchHeld(): void {
-    this.#abort(TOO_MUCH_HELD)
+  onBufferLimitExceeded(): void {
+    this.#abort(BUFFER_LIMIT_EXCEEDED)
   }
 
   /** Always sends a response, because the Upstash SDK retries a request whose connection broke. */
@@ -138,17 +138,17 @@ export class RestSession implements ReplyListener, ReplyHolder {
   }
 
   /** The body is ignored: the SDK sends `[]`. */
-  #routeStream(head: HttpHead, requester: Requester): HttpAnswer | Handler {
-    const words = pathWords(head.path)
-    if (words === undefined) return failure(BAD_ESCAPE)
-    const error = refusesStream(words, requester)
+  #routeStream(head: HttpHead, requester: Requester): HttpResponse | Handler {
+    const args = pathArgs(head.path)
+    if (args === undefined) return failure(BAD_ESCAPE)
+    const error = checkStreamRequest(args, requester)
     if (error !== undefined) return failure(error)
     const { client } = this.#context
     return (_body, respond) =>
       respond({
         status: 200,
         headers: REST_HEADERS,
-        events: (stream) => openStream(client, this.#ends, requester.user, words, stream),
+        events: (stream) => openStream(client, this.#endpoints, requester.user, args, stream),
       })
   }
 
@@ -159,9 +159,9 @@ export class RestSession implements ReplyListener, ReplyHolder {
     const { bytes, count, refusals } = batch
     const syncToken = syncTokenOf(request.head, batch.mayWrite, this.#context.node.state.ports.wallMs())
     const running = { request, count, refusals, syncToken, collector: new ReplyCollector(count), respond }
-    if (count === 0) return respond(answerFor(running, bytes))
+    if (count === 0) return respond(buildResponse(running, bytes))
     this.#running = running
-    this.#connection ??= this.#context.client.connect(this.#ends, this)
+    this.#connection ??= this.#context.client.connect(this.#endpoints, this)
     const { session } = this.#connection
     session.user = request.requester.user
     session.database = request.database
@@ -205,10 +205,10 @@ function syncTokenOf({ headers }: HttpHead, mayWrite: boolean, nowMs: number): s
   return String(mayWrite ? Math.max(known + 1, Math.floor(nowMs)) : known)
 }
 
-function answerFor(
-  { count, refusals, request: { endpoint, format, head }, syncToken }: Running,
+function buildResponse(
+  { count, refusals, request: { endpoint, format, head }, syncToken }: InFlightRequest,
   sent: Buffer,
-): HttpAnswer {
+): HttpResponse {
   const bytes = refusals.length === 0 ? sent : withRefusals(sent, refusals)
   const replies = new JsonReplies(bytes, format === 'base64')
   const hasFailed = endpoint.hasFailed(replies, count)
@@ -245,12 +245,12 @@ function withRefusals(replies: Buffer, refusals: readonly Refusal[]): Buffer {
   return Buffer.concat(parts)
 }
 
-function failure(error: string): HttpAnswer {
+function failure(error: string): HttpResponse {
   return { status: 400, json: { error }, headers: REST_HEADERS }
 }
 
 interface ReplyHolder {
-  onTooMuchHeld(): void
+  onBufferLimitExceeded(): void
 }
 
 /**
@@ -275,7 +275,7 @@ export class HeldReplies {
     // Aborting one is enough: the largest holds at least as many bytes as were just added.
     const [largest] = [...this.#bytesOf].reduce((a, b) => (b[1] > a[1] ? b : a))
     this.release(largest)
-    largest.onTooMuchHeld()
+    largest.onBufferLimitExceeded()
   }
 
   release(holder: ReplyHolder): void {

@@ -2,7 +2,7 @@
  * The Lua 5.1 lexer. A token is represented by its own text, or by `<name>`, `<number>`, `<string>` or `<eof>`.
  */
 import { parseNumber } from '../runtime/numbers.ts'
-import { untilZero } from '../runtime/strings.ts'
+import { truncateAtNul } from '../runtime/strings.ts'
 
 export class CompileError {
   readonly line: number
@@ -42,7 +42,7 @@ const isDigit = (code: number): boolean => code >= 48 && code <= 57
  * Scratch buffer for strings with escapes. Appending character by character would build a V8 rope that takes 32 times
  * the memory.
  */
-const piece = Buffer.alloc(4096)
+const scratch = Buffer.alloc(4096)
 
 export class Lexer {
   token = ''
@@ -54,7 +54,7 @@ export class Lexer {
   count = 0
   readonly #source: string
   #at = 0
-  #pieceLength = 0
+  #scratchLength = 0
   /** The opening delimiter of the last string. */
   #opening = ''
 
@@ -96,9 +96,9 @@ export class Lexer {
     else this.fail(`'${token}' expected (to close '${opening}' at line ${line})`)
   }
 
-  fail(message: string, near = this.#shown()): never {
+  fail(message: string, near = this.#tokenText()): never {
     this.failHere(
-      near === 'char(0)' ? message : `${message} near '${untilZero(near.slice(0, SHOWN_LENGTH_MAX))}'`,
+      near === 'char(0)' ? message : `${message} near '${truncateAtNul(near.slice(0, SHOWN_LENGTH_MAX))}'`,
     )
   }
 
@@ -106,7 +106,7 @@ export class Lexer {
     throw new CompileError(this.line, message)
   }
 
-  #shown(): string {
+  #tokenText(): string {
     const { text, token } = this
     if (token === '<string>') return this.#opening + text + this.#opening.replaceAll('[', ']')
     if (token === '<name>' || token === '<number>') return text
@@ -176,14 +176,14 @@ export class Lexer {
   }
 
   #append(code: number): void {
-    piece[this.#pieceLength++] = code
-    if (this.#pieceLength === piece.length) this.#flush()
+    scratch[this.#scratchLength++] = code
+    if (this.#scratchLength === scratch.length) this.#flush()
   }
 
   /** Completes `text`, and returns it. */
   #flush(): string {
-    if (this.#pieceLength > 0) this.text += piece.toString('latin1', 0, this.#pieceLength)
-    this.#pieceLength = 0
+    if (this.#scratchLength > 0) this.text += scratch.toString('latin1', 0, this.#scratchLength)
+    this.#scratchLength = 0
     return this.text
   }
 

@@ -11,7 +11,7 @@ import {
   type Field,
   type FunctionNode,
   hasManyValues,
-  type Place,
+  type LValue,
   type Statement,
   type Variable,
 } from './syntax-tree.ts'
@@ -197,27 +197,27 @@ class Parser {
   }
 
   #namedFunction(line: number): Statement {
-    let place = this.#scope.resolve(this.#lexer.expect('<name>'))
-    while (this.#lexer.accept('.')) place = this.#member(place)
+    let lvalue = this.#scope.resolve(this.#lexer.expect('<name>'))
+    while (this.#lexer.accept('.')) lvalue = this.#member(lvalue)
     const isMethod = this.#lexer.accept(':')
-    const places = [this.#asPlace(isMethod ? this.#member(place) : place)]
-    return { kind: 'assign', line, places, values: [this.#function(line, isMethod)] }
+    const places = [this.#asLValue(isMethod ? this.#member(lvalue) : lvalue)]
+    return { kind: 'assign', line, lvalues: places, values: [this.#function(line, isMethod)] }
   }
 
   #callOrAssignment(): Statement {
     const head = this.#suffixed()
     if (head.kind === 'call') return head
-    const places = [this.#asPlace(head)]
+    const places = [this.#asLValue(head)]
     while (this.#lexer.accept(',')) {
       this.#scope.checkLimit(places.length, LEVELS_MAX - this.#levels, 'variables in assignment')
-      places.push(this.#asPlace(this.#suffixed()))
+      places.push(this.#asLValue(this.#suffixed()))
     }
     this.#lexer.expect('=')
     const values = this.#list()
-    return { kind: 'assign', line: this.#lexer.lastLine, places, values }
+    return { kind: 'assign', line: this.#lexer.lastLine, lvalues: places, values }
   }
 
-  #asPlace(node: Expression): Place {
+  #asLValue(node: Expression): LValue {
     if (node.kind === 'global' || node.kind === 'index') return node
     if (node.kind !== 'local' && node.kind !== 'upvalue') return this.#lexer.fail('syntax error')
     node.variable.isAssigned = true
@@ -263,8 +263,8 @@ class Parser {
     let left = this.#operand()
     for (let operator = lexer.token; (PRECEDENCE.get(operator) ?? 0) > limit; operator = lexer.token) {
       lexer.advance()
-      const bindsRight = operator === '..' || operator === '^'
-      const right = this.#expression(PRECEDENCE.get(operator)! - (bindsRight ? 1 : 0))
+      const isRightAssociative = operator === '..' || operator === '^'
+      const right = this.#expression(PRECEDENCE.get(operator)! - (isRightAssociative ? 1 : 0))
       left = { kind: 'binary', line: lexer.lastLine, operator, left, right }
     }
     this.#levels--
@@ -314,7 +314,7 @@ class Parser {
     }
   }
 
-  #member(target: Expression): Place {
+  #member(target: Expression): LValue {
     const key: Expression = { kind: 'literal', value: this.#lexer.expect('<name>') }
     return { kind: 'index', key, line: this.#lexer.lastLine, target }
   }
@@ -399,7 +399,7 @@ class Scope {
     return variable
   }
 
-  resolve(name: string): Place {
+  resolve(name: string): LValue {
     const variable = this.#find(name)
     if (variable === undefined) return { kind: 'global', line: this.#lexer.lastLine, name }
     variable.isUsed = true

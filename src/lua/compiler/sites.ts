@@ -2,7 +2,7 @@
  * Source mapping for generated code. Each operation that can fail is marked with its Lua line and operand names. Each
  * mark finally becomes a line break and an entry in the table that runtime/positions.ts reads.
  */
-import { untilZero } from '../runtime/strings.ts'
+import { truncateAtNul } from '../runtime/strings.ts'
 import type { Expression } from './syntax-tree.ts'
 
 /** JSON escapes this character, so script text cannot inject it into the generated code. */
@@ -24,7 +24,7 @@ export function nameOf(node: Expression): string {
   let { key } = node
   while (key.kind === 'parentheses') key = key.inner
   if (key.kind !== 'literal' || typeof key.value !== 'string') return "field '?'"
-  return `field '${JSON.stringify(untilZero(key.value.slice(0, NAME_LENGTH_MAX))).slice(1, -1)}'`
+  return `field '${JSON.stringify(truncateAtNul(key.value.slice(0, NAME_LENGTH_MAX))).slice(1, -1)}'`
 }
 
 export function extractSites(marked: string): { code: string; sites: string[] } {

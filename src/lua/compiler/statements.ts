@@ -4,7 +4,7 @@
  */
 import { Expressions, type GeneratorOptions, volatileLocalOf } from './expressions.ts'
 import { nameOf, site } from './sites.ts'
-import type { Block, Expression, ForNode, FunctionNode, Place, Statement, Variable } from './syntax-tree.ts'
+import type { Block, Expression, ForNode, FunctionNode, LValue, Statement, Variable } from './syntax-tree.ts'
 import { hasManyValues } from './syntax-tree.ts'
 
 const TOKENS_PER_STEP = 8
@@ -12,15 +12,15 @@ const TOKENS_PER_STEP = 8
 const [FRAME_BYTES, TOKEN_BYTES] = [256, 8]
 const FOR_ROLES = ['initial value', 'limit', 'step']
 
-function operandsOf(place: Place): Expression[] {
-  return place.kind === 'index' ? [place.target, place.key] : []
+function operandsOf(lvalue: LValue): Expression[] {
+  return lvalue.kind === 'index' ? [lvalue.target, lvalue.key] : []
 }
 
 /** `codes` holds the operands of the lvalue, followed by the value. */
-function store(line: number, place: Place, codes: string[]): string {
-  if (place.kind === 'global') return `${site(line)}setGlobal(${codes.join()})`
-  if (place.kind === 'index') return `${site(line, nameOf(place.target))}assign(${codes.join()})`
-  return `v${place.variable.id}=(${codes.join()})`
+function store(line: number, lvalue: LValue, codes: string[]): string {
+  if (lvalue.kind === 'global') return `${site(line)}setGlobal(${codes.join()})`
+  if (lvalue.kind === 'index') return `${site(line, nameOf(lvalue.target))}assign(${codes.join()})`
+  return `v${lvalue.variable.id}=(${codes.join()})`
 }
 
 export class Statements {
@@ -70,7 +70,7 @@ export class Statements {
       case 'declare':
         return this.#declare(node.variables, node.values)
       case 'assign':
-        return this.#assign(node.line, node.places, node.values)
+        return this.#assign(node.line, node.lvalues, node.values)
       case 'if':
         return node.branches
           .map(
@@ -133,28 +133,28 @@ export class Statements {
   }
 
   /** Lua evaluates the tables and keys, then the values, and assigns from right to left. */
-  #assign(line: number, places: readonly Place[], values: readonly Expression[]): string {
+  #assign(line: number, lvalues: readonly LValue[], values: readonly Expression[]): string {
     const { expressions } = this
-    if (places.length === 1 && values.length === 1) {
-      const place = places[0]!
-      return `${expressions.operation([...operandsOf(place), values[0]!], (codes) => store(line, place, codes))};`
+    if (lvalues.length === 1 && values.length === 1) {
+      const lvalue = lvalues[0]!
+      return `${expressions.operation([...operandsOf(lvalue), values[0]!], (codes) => store(line, lvalue, codes))};`
     }
     let prelude = ''
-    const operands = places.map((place, i) =>
-      operandsOf(place).map((node) => {
+    const operands = lvalues.map((lvalue, i) =>
+      operandsOf(lvalue).map((node) => {
         const code = expressions.value(node)
         const variable = volatileLocalOf(node)
-        if (variable && !places.slice(i).some((later) => volatileLocalOf(later) === variable)) return code
+        if (variable && !lvalues.slice(i).some((later) => volatileLocalOf(later) === variable)) return code
         const name = expressions.temporary()
         prelude += `${name}=${code};`
         return name
       }),
     )
-    const names = places.map(() => expressions.temporary())
-    const loads = this.#adjusted(values, places.length).map((code, i) =>
+    const names = lvalues.map(() => expressions.temporary())
+    const loads = this.#adjusted(values, lvalues.length).map((code, i) =>
       i < names.length ? `${names[i]}=${code};` : `(${code});`,
     )
-    const stores = places.map((place, i) => `${store(line, place, [...operands[i]!, names[i]!])};`)
+    const stores = lvalues.map((lvalue, i) => `${store(line, lvalue, [...operands[i]!, names[i]!])};`)
     return prelude + loads.join('') + stores.reverse().join('')
   }
 

@@ -50,13 +50,13 @@ export interface Field {
 }
 
 /** An expression that can be assigned to. */
-export type Place =
+export type LValue =
   | { readonly kind: 'local' | 'upvalue'; readonly variable: Variable }
   | { readonly kind: 'global'; readonly line: number; readonly name: string }
   | { readonly kind: 'index'; readonly line: number; readonly target: Expression; readonly key: Expression }
 
 export type Expression =
-  | Place
+  | LValue
   | FunctionNode
   | CallNode
   | BinaryNode
@@ -97,7 +97,7 @@ export type Statement =
   | {
       readonly kind: 'assign'
       readonly line: number
-      readonly places: readonly Place[]
+      readonly lvalues: readonly LValue[]
       readonly values: readonly Expression[]
     }
   | { readonly kind: 'if'; readonly branches: readonly Branch[] }

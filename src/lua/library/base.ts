@@ -21,7 +21,7 @@ import { charge, meter, step } from '../runtime/limits.ts'
 import { next, nextIndex } from '../runtime/loops.ts'
 import { checkedKey, index, rawEquals } from '../runtime/operations.ts'
 import { callLevels, prefixOf } from '../runtime/positions.ts'
-import { joined, StringBuilder, toNumber, toText, untilZero } from '../runtime/strings.ts'
+import { joined, StringBuilder, toNumber, toText, truncateAtNul } from '../runtime/strings.ts'
 import {
   all,
   first,
@@ -42,7 +42,7 @@ const STEPS_PER_LEVEL = 50
 const HANDLER_CALLS_MAX = 200
 const CHUNK_NAME_LENGTH_MAX = 1024
 /** What `collectgarbage` returns for each option. None of them affects V8's collector. */
-const GARBAGE_OPTIONS = new Map<string, Value>(
+const GC_OPTIONS = new Map<string, Value>(
   Object.entries({ stop: 0, restart: 0, collect: 0, step: true, setpause: 200, setstepmul: 200 }),
 )
 
@@ -65,7 +65,7 @@ export function describe(value: Value): string {
 function tonumber(...args: Value[]): Value {
   const base = args.length === 1 ? 10 : intAt(args, 1, 10)
   if (base === 10) return toNumber(valueAt(args, 0))
-  const text = untilZero(textAt(args, 0))
+  const text = truncateAtNul(textAt(args, 0))
   if (base < 2 || base > 36) failArgument(1, 'base out of range')
   const [, sign, written] = /^[\t-\r ]*([+-]?)([\da-z]+)[\t-\r ]*$/i.exec(text) ?? []
   if (written === undefined) return undefined
@@ -112,8 +112,8 @@ function xpcall(...args: Value[]): Results {
     for (let count = 0; count < HANDLER_CALLS_MAX && typeof handler === 'function'; count++) {
       try {
         return [false, first(callFromNative(handler, value))]
-      } catch (again) {
-        value = caught(again)
+      } catch (handlerError) {
+        value = caught(handlerError)
       }
     }
     return [false, 'error in error handling']
@@ -158,7 +158,7 @@ function loadChunk(source: string, name: string): Results {
   charge(2 * source.length + COMPILE_BYTES * Math.min(source.length + 100, TOKENS_MAX))
   const chunk = compile(
     source,
-    untilZero(name.slice(0, CHUNK_NAME_LENGTH_MAX)),
+    truncateAtNul(name.slice(0, CHUNK_NAME_LENGTH_MAX)),
     undefined,
     yielding.lastRun === meter.run,
   )
@@ -171,11 +171,11 @@ function load(...args: Value[]): Results {
   const source = new StringBuilder()
   try {
     for (
-      let piece = first(callFromNative(reader));
-      piece !== undefined && piece !== '';
-      piece = first(callFromNative(reader))
+      let chunk = first(callFromNative(reader));
+      chunk !== undefined && chunk !== '';
+      chunk = first(callFromNative(reader))
     ) {
-      source.add(toText(piece) ?? fail('reader function must return a string'))
+      source.add(toText(chunk) ?? fail('reader function must return a string'))
     }
   } catch (thrown) {
     return [undefined, caught(thrown)]
@@ -199,9 +199,9 @@ export const baseLibrary: Members = {
   unpack,
   xpcall,
   assert: (...args) =>
-    isTrue(valueAt(args, 0)) ? args : fail(untilZero(textAt(args, 1, 'assertion failed!'))),
+    isTrue(valueAt(args, 0)) ? args : fail(truncateAtNul(textAt(args, 1, 'assertion failed!'))),
   collectgarbage: (...args) =>
-    GARBAGE_OPTIONS.get(optionAt(args, 0, ['count', ...GARBAGE_OPTIONS.keys()], 'collect')) ?? kilobytes(),
+    GC_OPTIONS.get(optionAt(args, 0, ['count', ...GC_OPTIONS.keys()], 'collect')) ?? kilobytes(),
   gcinfo: () => Math.floor(kilobytes()),
   getmetatable: (...args) => metamethod(valueAt(args, 0), '__metatable') ?? metatableOf(args[0]) ?? undefined,
   ipairs: (...args) => [nextIndex, tableAt(args, 0), 0],

@@ -4,7 +4,7 @@
  */
 import { fail } from '../runtime/errors.ts'
 import { charge, step } from '../runtime/limits.ts'
-import { byteAt, untilZero } from '../runtime/strings.ts'
+import { byteAt, truncateAtNul } from '../runtime/strings.ts'
 import type { Value } from '../runtime/values.ts'
 
 const NO_MATCH = -1
@@ -109,12 +109,12 @@ export class Matcher {
   }
 
   #close(at: number, nextItem: number): number {
-    let place = 2 * this.captureCount - 1
-    while (place > 0 && this.#bounds[place] !== UNFINISHED) place -= 2
-    if (place < 0) fail('invalid pattern capture')
-    this.#bounds[place] = at
+    let endIndex = 2 * this.captureCount - 1
+    while (endIndex > 0 && this.#bounds[endIndex] !== UNFINISHED) endIndex -= 2
+    if (endIndex < 0) fail('invalid pattern capture')
+    this.#bounds[endIndex] = at
     const end = this.#match(at, nextItem)
-    if (end === NO_MATCH) this.#bounds[place] = UNFINISHED
+    if (end === NO_MATCH) this.#bounds[endIndex] = UNFINISHED
     return end
   }
 
@@ -224,11 +224,11 @@ function addRange(members: Uint8Array, firstCode: number, lastCode = firstCode):
  */
 function itemsOf(pattern: string, isAnchored: boolean): readonly Item[] {
   const cache = isAnchored ? caches.anchored : caches.free
-  const known = cache.get(pattern)
-  if (known !== undefined) return known
+  const cached = cache.get(pattern)
+  if (cached !== undefined) return cached
   if (pattern.length > CACHED_LENGTH_MAX) charge(pattern.length * BYTES_PER_CHARACTER)
   const items: Item[] = []
-  const text = untilZero(pattern)
+  const text = truncateAtNul(pattern)
   for (let at = isAnchored ? 1 : 0; at < text.length; step(8)) at = readItem(text, at, items)
   if (cache.size >= CACHED_COUNT_MAX) cache.clear()
   // Copy the pattern, which may be a slice that keeps a long string alive.

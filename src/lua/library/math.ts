@@ -21,13 +21,13 @@ function nextRandom(): number {
 }
 
 function draw(...args: Value[]): number {
-  const share = nextRandom()
-  if (args.length === 0) return share
+  const fraction = nextRandom()
+  if (args.length === 0) return fraction
   if (args.length > 2) fail('wrong number of arguments')
   const lowest = args.length === 2 ? intAt(args, 0) : 1
   const highest = intAt(args, args.length - 1)
   if (lowest > highest) failArgument(args.length - 1, 'interval is empty')
-  return Math.floor(share * ((highest - lowest + 1) | 0)) + lowest
+  return Math.floor(fraction * ((highest - lowest + 1) | 0)) + lowest
 }
 
 /** In three steps, because 2^exponent alone may overflow. */
@@ -66,7 +66,7 @@ const binary =
     return compute(numberAt(args, 0), y)
   }
 
-const AS_IN_JAVASCRIPT = [
+const NATIVE_FUNCTIONS = [
   'abs',
   'acos',
   'asin',
@@ -86,7 +86,7 @@ const AS_IN_JAVASCRIPT = [
 const fmod = binary((x, y) => x % y)
 
 export const mathLibrary = libraryOf({
-  ...Object.fromEntries(AS_IN_JAVASCRIPT.map((name) => [name, unary(Math[name])])),
+  ...Object.fromEntries(NATIVE_FUNCTIONS.map((name) => [name, unary(Math[name])])),
   huge: Infinity,
   pi: Math.PI,
   atan2: binary(Math.atan2),

@@ -16,7 +16,7 @@ import { fail } from '../runtime/errors.ts'
 import { step } from '../runtime/limits.ts'
 import { formatFloat, isNegative, truncate64, unsigned64 } from '../runtime/numbers.ts'
 import { index } from '../runtime/operations.ts'
-import { escaped, joined, StringBuilder, textOfBytes, toText, untilZero } from '../runtime/strings.ts'
+import { escaped, joined, StringBuilder, textOfBytes, toText, truncateAtNul } from '../runtime/strings.ts'
 import {
   first,
   isTrue,
@@ -31,7 +31,7 @@ import {
 import { Matcher } from './matcher.ts'
 
 const SHORT_ASCII = /^[\0-\x7f]{0,128}$/
-const PIECE_LENGTH = 2 ** 16
+const CHUNK_LENGTH = 2 ** 16
 const SPECIALS = /[\^$*+?.([%-]/
 /** V8's search cannot be interrupted, and is quadratic for longer needles. */
 const NATIVE_NEEDLE_MAX = 64
@@ -74,9 +74,9 @@ function rep(...args: Value[]): string {
 /** Works in chunks so that it can be interrupted. `isBackwards` processes the last chunk first. */
 function changeBytes(text: string, change: (bytes: Buffer) => void, isBackwards = false): string {
   const out = new StringBuilder()
-  for (let done = 0; done < text.length; done += PIECE_LENGTH) {
-    const start = isBackwards ? text.length - done - PIECE_LENGTH : done
-    const bytes = Buffer.from(text.substring(start, start + PIECE_LENGTH), 'latin1')
+  for (let done = 0; done < text.length; done += CHUNK_LENGTH) {
+    const start = isBackwards ? text.length - done - CHUNK_LENGTH : done
+    const bytes = Buffer.from(text.substring(start, start + CHUNK_LENGTH), 'latin1')
     change(bytes)
     out.add(textOfBytes(bytes, 0, bytes.length))
   }
@@ -113,7 +113,7 @@ function find(...args: Value[]): Results {
   const pattern = textAt(args, 1)
   const from = searchStart(args, text)
   step(pattern.length >> 4)
-  if (isTrue(args[3]) || !SPECIALS.test(untilZero(pattern))) return findPlain(text, pattern, from)
+  if (isTrue(args[3]) || !SPECIALS.test(truncateAtNul(pattern))) return findPlain(text, pattern, from)
   const matcher = new Matcher(text, pattern, true)
   if (!matcher.search(from)) return undefined
   return [matcher.start + 1, matcher.end, ...(matcher.captureCount === 0 ? NONE : matcher.captures())]
@@ -249,14 +249,14 @@ function convert(conversion: Conversion, args: Value[], i: number): string {
   if (letter === 's') {
     const text = textAt(args, i)
     if (precision === undefined && text.length > PRINTF_LENGTH_MAX) return text
-    return padded(conversion, '', untilZero(text.slice(0, precision)), false)
+    return padded(conversion, '', truncateAtNul(text.slice(0, precision)), false)
   }
   if (RADIXES.has(letter)) return convertInteger(conversion, numberAt(args, i))
   if (letter === 'q') return `"${escaped(textAt(args, i), QUOTED_BY_CODE)}"`
-  if (letter !== 'c' && !/[eEfgG]/.test(letter)) fail(`invalid option '%${untilZero(letter)}' to 'format'`)
+  if (letter !== 'c' && !/[eEfgG]/.test(letter)) fail(`invalid option '%${truncateAtNul(letter)}' to 'format'`)
   const x = numberAt(args, i)
   if (letter === 'c')
-    return untilZero(padded(conversion, '', String.fromCharCode(Math.abs(x) < 2 ** 31 ? x & 255 : 0), false))
+    return truncateAtNul(padded(conversion, '', String.fromCharCode(Math.abs(x) < 2 ** 31 ? x & 255 : 0), false))
   const digits = formatFloat(Math.abs(x), letter.toLowerCase(), precision ?? 6, flags.includes('#'))
   return padded(
     conversion,
@@ -269,11 +269,11 @@ function convert(conversion: Conversion, args: Value[], i: number): string {
 function convertInteger(conversion: Conversion, x: number): string {
   const { flags, letter, precision } = conversion
   const isSigned = letter === 'd' || letter === 'i'
-  const size = isSigned ? BigInt(Math.abs(truncate64(x))) : unsigned64(x)
-  const digits = (size === 0n ? '' : size.toString(RADIXES.get(letter))).padStart(precision ?? 1, '0')
+  const magnitude = isSigned ? BigInt(Math.abs(truncate64(x))) : unsigned64(x)
+  const digits = (magnitude === 0n ? '' : magnitude.toString(RADIXES.get(letter))).padStart(precision ?? 1, '0')
   let prefix = isSigned ? signOf(flags, truncate64(x) < 0) : ''
   if (flags.includes('#') && letter === 'o' && digits[0] !== '0') prefix = '0'
-  if (flags.includes('#') && RADIXES.get(letter) === 16 && size !== 0n) prefix = `0${letter}`
+  if (flags.includes('#') && RADIXES.get(letter) === 16 && magnitude !== 0n) prefix = `0${letter}`
   return padded(conversion, prefix, letter === 'X' ? digits.toUpperCase() : digits, precision === undefined)
 }
 

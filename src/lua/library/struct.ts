@@ -13,7 +13,7 @@ import {
 import { fail } from '../runtime/errors.ts'
 import { step } from '../runtime/limits.ts'
 import { unsigned64 } from '../runtime/numbers.ts'
-import { StringBuilder, toNumber, untilZero } from '../runtime/strings.ts'
+import { StringBuilder, toNumber, truncateAtNul } from '../runtime/strings.ts'
 import type { Value } from '../runtime/values.ts'
 import { packFloat, packInteger, unpackFloat, unpackInteger } from './binary-numbers.ts'
 
@@ -50,9 +50,9 @@ const INTEGER_BYTES_MAX = 32
 function* membersOf(format: string, isLenient = false): Generator<Member> {
   let alignmentMax = 1
   let isLittleEndian = true
-  for (const [word] of untilZero(format).matchAll(/[ciI!]\d*|./gs)) {
-    const option = word[0]!
-    const size = word.length > 1 ? Number(word.slice(1)) : SIZES.get(option)
+  for (const [token] of truncateAtNul(format).matchAll(/[ciI!]\d*|./gs)) {
+    const option = token[0]!
+    const size = token.length > 1 ? Number(token.slice(1)) : SIZES.get(option)
     step(10)
     if (option === '<' || option === '>') isLittleEndian = option === '<'
     else if (size === undefined) {
@@ -78,7 +78,7 @@ function paddingAt(offset: number, { alignment }: Member): number {
   return (alignment - (offset & (alignment - 1))) & (alignment - 1)
 }
 
-function inOrder(bytes: string, { isLittleEndian }: Member): string {
+function withEndianness(bytes: string, { isLittleEndian }: Member): string {
   return isLittleEndian ? [...bytes].reverse().join('') : bytes
 }
 
@@ -98,7 +98,7 @@ function pack(...args: Value[]): string {
       if (text.length < size) failArgument(i, 'string too short')
       out.add(size === 0 ? text : text.slice(0, size))
     } else if (option !== 'x')
-      out.add(inOrder((isFloat(option) ? packFloat : packInteger)(numberAt(values, i++), size), member))
+      out.add(withEndianness((isFloat(option) ? packFloat : packInteger)(numberAt(values, i++), size), member))
     if (option === 's' || option === 'x') out.add('\0')
   }
   return out.text()
@@ -131,7 +131,7 @@ function unpack(...args: Value[]): Value[] {
       values.push(end === -1 ? fail('unfinished string in data') : take(end + 1 - at).slice(0, -1))
     } else if (option !== 'x')
       values.push(
-        (isFloat(option) ? unpackFloat : unpackInteger)(inOrder(bytes, member), 0, size, option >= 'a'),
+        (isFloat(option) ? unpackFloat : unpackInteger)(withEndianness(bytes, member), 0, size, option >= 'a'),
       )
   }
   return [...values, at + 1]

@@ -22,18 +22,18 @@ function concat(...args: Value[]): string {
   const separator = textAt(args, 1, '')
   const table = tableAt(args, 0)
   const [start, end] = [intAt(args, 2, 1), intAt(args, 3, table.length())]
-  const pieces: string[] = []
+  const parts: string[] = []
   let length = 0
   for (let key = start; key <= end; key++) {
     const value = table.get(key)
     const text =
       toText(value) ?? fail(`invalid value (${typeOf(value)}) at index ${key} in table for 'concat'`)
     length += text.length + separator.length
-    pieces.push(text)
+    parts.push(text)
     step(1)
   }
   charge(length)
-  return pieces.join(separator)
+  return parts.join(separator)
 }
 
 function insert(...args: Value[]): Results {

@@ -6,7 +6,7 @@ import type { ReplyWriter } from '../../../resp/index.ts'
 import { Abort } from '../runtime/errors.ts'
 import { step } from '../runtime/limits.ts'
 import { truncate64 } from '../runtime/numbers.ts'
-import { escaped, untilZero } from '../runtime/strings.ts'
+import { escaped, truncateAtNul } from '../runtime/strings.ts'
 import { Table, TableCursor, type Value } from '../runtime/values.ts'
 
 /** The depth at which Redis' Lua stack is full. */
@@ -49,9 +49,9 @@ export function writeLuaValue(
 }
 
 function writeInteger(x: number, reply: ReplyWriter): void {
-  const whole = truncate64(x)
-  if (Number.isSafeInteger(whole)) reply.integer(whole)
-  else reply.integerBig(BigInt(whole))
+  const integer = truncate64(x)
+  if (Number.isSafeInteger(integer)) reply.integer(integer)
+  else reply.integerBig(BigInt(integer))
 }
 
 /** Writes the table, or its header. Returns the level whose elements come next. */
@@ -82,7 +82,7 @@ function openMapOrSet(table: Table, reply: ReplyWriter): Value[] | undefined {
 
 /** Truncates at the first NUL and strips trailing line breaks. */
 export function errorLine(text: string): string {
-  const line = untilZero(text)
+  const line = truncateAtNul(text)
   let end = line.length
   while (line[end - 1] === '\r' || line[end - 1] === '\n') end--
   return line.slice(0, end)
@@ -97,14 +97,14 @@ function writeSpecial(table: Table, reply: ReplyWriter): boolean {
     table.get('big_number'),
   ]
   if (typeof error === 'string') reply.error(errorLine(error))
-  else if (typeof status === 'string') reply.status(untilZero(status))
+  else if (typeof status === 'string') reply.status(truncateAtNul(status))
   else if (typeof double === 'number') reply.double(double)
   else if (typeof big === 'string') reply.bigNumber(escaped(big, LINE_BREAKS))
   else {
     const verbatim = table.get('verbatim_string')
     const [format, text] = verbatim instanceof Table ? [verbatim.get('format'), verbatim.get('string')] : []
     if (typeof format !== 'string' || typeof text !== 'string') return false
-    reply.verbatim(untilZero(format.slice(0, 3)).padEnd(3), text, 'latin1')
+    reply.verbatim(truncateAtNul(format.slice(0, 3)).padEnd(3), text, 'latin1')
   }
   return true
 }

@@ -27,7 +27,7 @@ const LOGGED_LENGTH_MAX = 1024
 const WRONG_ARGUMENTS = 'ERR wrong number or type of arguments'
 
 const request = new Args()
-const usualBytes = Buffer.allocUnsafeSlow(16_384)
+const sharedBuffer = Buffer.allocUnsafeSlow(16_384)
 
 export function raiseError(text: string): never {
   raise(errorTable(`ERR ${text}`, false))
@@ -48,7 +48,7 @@ function encodeRequest(values: Value[]): string | undefined {
     }
   }
   charge(length)
-  const bytes = length <= usualBytes.length ? usualBytes : Buffer.allocUnsafeSlow(length)
+  const bytes = length <= sharedBuffer.length ? sharedBuffer : Buffer.allocUnsafeSlow(length)
   request.reuse()
   if (request.bytes !== bytes) request.bytes = bytes
   request.requestEnd = length
@@ -81,7 +81,7 @@ function callHost(kind: HostCall, values: Value[]): Value {
   if (error !== undefined) return errorTable(`ERR ${error}`, false)
   requireStack()
   const start = host.call(kind, request, connection.fingerprint)
-  if (request.bytes !== usualBytes) request.clear()
+  if (request.bytes !== sharedBuffer) request.clear()
   if (start === INTERRUPTED) throw new Abort(host.interruption()!)
   const { bytes, length } = host.replies
   connection.isError = bytes[start] === ERROR_MARK
@@ -97,8 +97,8 @@ function log(...args: Value[]): Results {
   if (args.length < 2) raiseError('redis.log() requires two arguments or more.')
   const level = Math.trunc(toNumber(args[0]) ?? raiseError('First argument must be a number (log level).'))
   if (!(level >= 0 && level <= 3)) raiseError('Invalid debug level.')
-  const words = args.slice(1).flatMap((value) => toText(value)?.slice(0, LOGGED_LENGTH_MAX) ?? [])
-  callHost('log', [level, words.join(' ').slice(0, LOGGED_LENGTH_MAX)])
+  const parts = args.slice(1).flatMap((value) => toText(value)?.slice(0, LOGGED_LENGTH_MAX) ?? [])
+  callHost('log', [level, parts.join(' ').slice(0, LOGGED_LENGTH_MAX)])
   return NONE
 }
 

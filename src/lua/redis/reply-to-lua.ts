@@ -17,13 +17,13 @@ const INTEGER = 58
 const SLICED_BYTES_MAX = 4096
 
 let at = 0
-let whole = ''
-let wholeStart = 0
+let decoded = ''
+let decodedStart = 0
 
 export function replyToLua(bytes: Buffer, start: number, end: number): Value {
   at = start
-  wholeStart = start
-  whole = ''
+  decodedStart = start
+  decoded = ''
   return read(bytes, end)
 }
 
@@ -63,12 +63,12 @@ function readInteger(bytes: Buffer): number {
 function readText(bytes: Buffer, length: number, end: number): string {
   const start = at
   at += length + 2
-  if (whole === '') {
+  if (decoded === '') {
     if (at === end || end - start > SLICED_BYTES_MAX) return textOfBytes(bytes, start, start + length)
-    whole = textOfBytes(bytes, start, end)
-    wholeStart = start
+    decoded = textOfBytes(bytes, start, end)
+    decodedStart = start
   }
-  return whole.slice(start - wholeStart, start - wholeStart + length)
+  return decoded.slice(start - decodedStart, start - decodedStart + length)
 }
 
 function readOther(type: string, bytes: Buffer, end: number): Value {

@@ -106,9 +106,9 @@ function chargeLarge(bytes: number): void {
 /** Aborts the run unless `wantedBytes` more fit within the memory limit. */
 export function checkMemory(wantedBytes: number): void {
   meter.isDirty = true
-  if (!hasRoom(wantedBytes, GARBAGE_FACTOR)) {
+  if (!fitsInMemory(wantedBytes, GARBAGE_FACTOR)) {
     collectGarbage()
-    if (!hasRoom(wantedBytes, 1)) throw new Abort(NO_MEMORY)
+    if (!fitsInMemory(wantedBytes, 1)) throw new Abort(NO_MEMORY)
   }
   meter.uncheckedBytes = 0
 }
@@ -119,7 +119,7 @@ function runBytesMax(): number {
   return Math.max(memoryBytesMax - keptBytes, memoryBytesMax / 2)
 }
 
-function hasRoom(wantedBytes: number, factor: number): boolean {
+function fitsInMemory(wantedBytes: number, factor: number): boolean {
   const { bytesMax, usedBytes } = readHeap()
   meter.baseBytes = Math.min(meter.baseBytes, usedBytes)
   const allowedBytes = Math.min(meter.baseBytes + runBytesMax() * factor, bytesMax * HEAP_SHARE_MAX * factor)

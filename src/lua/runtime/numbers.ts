@@ -4,7 +4,7 @@
  */
 const DECIMAL = /^[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?/i
 const HEXADECIMAL = /^[+-]?0x(?=\.?[\da-f])([\da-f]*)(?:\.([\da-f]*))?(?:p([+-]?\d+))?/i
-const WORD = /^[+-]?(?:(inf(?:inity)?)|nan(?:\(\w*\))?)/i
+const INF_OR_NAN = /^[+-]?(?:(inf(?:inity)?)|nan(?:\(\w*\))?)/i
 const INT64_END = 2 ** 63
 
 /** `strtod`: the number at the start of the text, and its length. */
@@ -18,8 +18,8 @@ export function readNumber(text: string): [value: number, length: number] | unde
   }
   const decimal = DECIMAL.exec(text)
   if (decimal !== null) return [Number(decimal[0]), decimal[0].length]
-  const word = WORD.exec(text)
-  return word === null ? undefined : [word[1] === undefined ? Number.NaN : sign * Infinity, word[0].length]
+  const special = INF_OR_NAN.exec(text)
+  return special === null ? undefined : [special[1] === undefined ? Number.NaN : sign * Infinity, special[0].length]
 }
 
 /** Parses the entire text as a number, allowing surrounding whitespace. */
@@ -55,17 +55,17 @@ export function isNegative(x: number): boolean {
 
 /** `%.14g`, Lua's own format. */
 export function numberText(x: number, precision = 14): string {
-  const size = Math.abs(x)
-  if (size >= 1e-4 && size < 1e14) {
+  const magnitude = Math.abs(x)
+  if (magnitude >= 1e-4 && magnitude < 1e14) {
     const shortest = `${x}`
     if (shortest.length <= precision) return shortest
   }
-  return (isNegative(x) ? '-' : '') + (size === 0 ? '0' : formatFloat(size, 'g', precision, false))
+  return (isNegative(x) ? '-' : '') + (magnitude === 0 ? '0' : formatFloat(magnitude, 'g', precision, false))
 }
 
 /** Formats a nonnegative number as `%e`, `%f` or `%g`. `keepsPoint` is the `#` flag. */
-export function formatFloat(size: number, style: string, precision: number, keepsPoint: boolean): string {
-  if (!Number.isFinite(size)) return Number.isNaN(size) ? 'nan' : 'inf'
+export function formatFloat(magnitude: number, style: string, precision: number, keepsPoint: boolean): string {
+  if (!Number.isFinite(magnitude)) return Number.isNaN(magnitude) ? 'nan' : 'inf'
   const withPoint = (digits: string, decimals: number): string => {
     const padded = digits.padStart(decimals + 1, '0')
     const whole = padded.slice(0, padded.length - decimals)
@@ -73,7 +73,7 @@ export function formatFloat(size: number, style: string, precision: number, keep
     const shown = style === 'g' && !keepsPoint ? fraction.replace(/0+$/, '') : fraction
     return shown === '' && !keepsPoint ? whole : `${whole}.${shown}`
   }
-  const [exact, scale] = exactDigits(size)
+  const [exact, scale] = exactDigits(magnitude)
   if (style === 'f') return withPoint(dropDigits(exact, scale - precision), precision)
   const count = style === 'e' ? precision + 1 : Math.max(1, precision)
   const rounded = dropDigits(exact, exact.length - count)
@@ -84,8 +84,8 @@ export function formatFloat(size: number, style: string, precision: number, keep
 }
 
 /** magnitude = digits / 10^scale, exactly. */
-function exactDigits(size: number): [digits: string, scale: number] {
-  let whole = size
+function exactDigits(magnitude: number): [digits: string, scale: number] {
+  let whole = magnitude
   let scale = 0
   for (; !Number.isInteger(whole); scale++) whole *= 2
   return [String(BigInt(whole) * 5n ** BigInt(scale)), scale]

@@ -68,13 +68,13 @@ function compareBy(event: string, a: Value, b: Value): boolean | undefined {
  * Counts steps for comparing a string. This run may not have been charged for it, if it is a constant or was retained
  * by a library.
  */
-function counted(text: string): string {
+function metered(text: string): string {
   step(text.length >> 8)
   return text
 }
 
 export function rawEquals(a: Value, b: Value): boolean {
-  return typeof a === 'string' ? counted(a) === b : a === b
+  return typeof a === 'string' ? metered(a) === b : a === b
 }
 
 export function equals(a: Value, b: Value): boolean {
@@ -83,12 +83,12 @@ export function equals(a: Value, b: Value): boolean {
 
 export function lessThan(a: Value, b: Value): boolean {
   if (typeof a === 'number' && typeof b === 'number') return a < b
-  if (typeof a === 'string' && typeof b === 'string') return counted(a) < b
+  if (typeof a === 'string' && typeof b === 'string') return metered(a) < b
   return compareBy('__lt', a, b) ?? failOrder(a, b)
 }
 
 export function lessOrEqual(a: Value, b: Value): boolean {
-  if (typeof a === 'string' && typeof b === 'string') return counted(a) <= b
+  if (typeof a === 'string' && typeof b === 'string') return metered(a) <= b
   return compareBy('__le', a, b) ?? !(compareBy('__lt', b, a) ?? failOrder(a, b))
 }
 

@@ -12,7 +12,7 @@ import type { Value } from './values.ts'
  */
 const LAZY_LENGTH_MAX = 256
 /** Node.js puts longer strings outside the heap, where the memory limit would not see them. */
-const PIECE_BYTES = 2 ** 19
+const CHUNK_BYTES = 2 ** 19
 const SHORT_LENGTH_MAX = 12
 
 /** Keeps the optimizer from eliminating the read in `allocated`. */
@@ -40,7 +40,7 @@ export function byteAt(text: string, at: number): number {
 
 export class StringBuilder {
   length = 0
-  #pieces: string[] | undefined
+  #chunks: string[] | undefined
   #last = ''
 
   add(text: string): void {
@@ -48,20 +48,20 @@ export class StringBuilder {
     if (this.length <= LAZY_LENGTH_MAX) this.#last += text
     else if (text !== '') {
       charge(text.length)
-      this.#pieces ??= []
+      this.#chunks ??= []
       // Join short chunks periodically, because their overhead exceeds their content.
-      if (this.#pieces.push(text) > 1024 + (this.length >> 5)) this.#last = this.text()
+      if (this.#chunks.push(text) > 1024 + (this.length >> 5)) this.#last = this.text()
     }
   }
 
   text(): string {
-    const pieces = this.#pieces
-    if (pieces === undefined) return this.#last
+    const chunks = this.#chunks
+    if (chunks === undefined) return this.#last
     charge(this.length)
-    this.#pieces = undefined
-    pieces.unshift(this.#last)
+    this.#chunks = undefined
+    chunks.unshift(this.#last)
     // `join` returns a single chunk without flattening it.
-    return pieces.length > 2 ? pieces.join('') : joined(this.#last, pieces[1]!)
+    return chunks.length > 2 ? chunks.join('') : joined(this.#last, chunks[1]!)
   }
 }
 
@@ -75,11 +75,11 @@ export function textOfBytes(bytes: Buffer, start: number, end: number): string {
   if (length <= SHORT_LENGTH_MAX && start + SHORT_LENGTH_MAX <= bytes.length)
     return shortText(bytes, start).slice(0, length)
   charge(length)
-  if (length <= PIECE_BYTES) return bytes.toString('latin1', start, end)
-  const pieces: string[] = []
-  for (let at = start; at < end; at += PIECE_BYTES)
-    pieces.push(bytes.toString('latin1', at, Math.min(end, at + PIECE_BYTES)))
-  return pieces.join('')
+  if (length <= CHUNK_BYTES) return bytes.toString('latin1', start, end)
+  const chunks: string[] = []
+  for (let at = start; at < end; at += CHUNK_BYTES)
+    chunks.push(bytes.toString('latin1', at, Math.min(end, at + CHUNK_BYTES)))
+  return chunks.join('')
 }
 
 /** Faster than a call into Node.js. */
@@ -92,7 +92,7 @@ function shortText(b: Buffer, at: number): string {
 }
 
 /** Truncates at the first NUL, like a C string. */
-export function untilZero(text: string): string {
+export function truncateAtNul(text: string): string {
   const end = text.indexOf('\0')
   return end === -1 ? text : text.slice(0, end)
 }

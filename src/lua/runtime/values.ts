@@ -188,9 +188,9 @@ class HashPart {
     if (size > GROWTH_MASK && (size & (size - 1)) === 0 && !map.has(key)) checkMemory(size * MAP_ENTRY_BYTES)
     map.set(key, value)
     if (this.removedCount * 2 <= size || map.size === size) return
-    for (const [known, held] of map) {
-      this.countSearch(known)
-      if (held === undefined) map.delete(known)
+    for (const [entryKey, entryValue] of map) {
+      this.countSearch(entryKey)
+      if (entryValue === undefined) map.delete(entryKey)
     }
     this.removedCount = 0
     this.cursor = undefined

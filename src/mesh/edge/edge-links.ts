@@ -6,30 +6,30 @@
  */
 import { edgesChanged } from '../../log/edge-sentences.ts'
 import type { BusyNotice } from '../../transport/busy-notice.ts'
-import { hasRoomFor } from '../../transport/frame.ts'
+import { hasCapacityFor } from '../../transport/frame.ts'
 import type { Link } from '../../transport/link.ts'
-import { nothing } from '../../transport/link-ports.ts'
+import { EMPTY_BODY } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
-import type { MeshParts } from '../parts.ts'
+import type { MeshDeps } from '../parts.ts'
 import { encodeMembers } from './member-list.ts'
 
 /** Minimum interval between log lines, because edge nodes may connect and disconnect constantly. */
-const LOG_MS = 10_000
+const LOG_INTERVAL_MS = 10_000
 
 export class EdgeLinks {
   /** Limits on queued message bytes, per edge node and in total. Large messages may use up to twice the total. */
   readonly limits = { messageBytesEach: 32 * 2 ** 20, messageBytes: 256 * 2 ** 20 }
-  readonly #mesh: MeshParts
+  readonly #mesh: MeshDeps
   readonly #links = new Map<string, Link>()
   /** Links that do not have the current member list yet. */
-  readonly #behind = new Set<Link>()
-  #list = nothing
+  readonly #staleLinks = new Set<Link>()
+  #list = EMPTY_BODY
   #fields = ''
   #agreed: unknown
   #unlogged = { connected: 0, gone: 0 }
   #loggedMs = Number.NEGATIVE_INFINITY
 
-  constructor(mesh: MeshParts) {
+  constructor(mesh: MeshDeps) {
     this.#mesh = mesh
   }
 
@@ -43,15 +43,15 @@ export class EdgeLinks {
 
   onLinkUp(link: Link): void {
     this.#links.set(link.peer.id, link)
-    this.#behind.add(link)
+    this.#staleLinks.add(link)
     this.#unlogged.connected++
     this.onMembers()
   }
 
   onLinkReplaced(link: Link): void {
-    this.#behind.delete(this.#links.get(link.peer.id)!)
+    this.#staleLinks.delete(this.#links.get(link.peer.id)!)
     this.#links.set(link.peer.id, link)
-    this.#behind.add(link)
+    this.#staleLinks.add(link)
   }
 
   onLinkDown(id: string): void {
@@ -64,7 +64,7 @@ export class EdgeLinks {
    * entry.
    */
   onMembers(): void {
-    if (this.count === 0) return this.#behind.clear()
+    if (this.count === 0) return this.#staleLinks.clear()
     const { members, replication, routing } = this.#mesh
     const { order } = routing.scatterGather.databases
     const epoch = replication.placementSwitch.epoch.number
@@ -76,34 +76,34 @@ export class EdgeLinks {
       members.targetPlacement,
       members.ringSize,
     ]
-    const list = encodeMembers(members.listed())
+    const list = encodeMembers(members.listMembers())
     if (!list.equals(this.#list) || String(fields) !== this.#fields)
-      for (const link of this.#links.values()) this.#behind.add(link)
+      for (const link of this.#links.values()) this.#staleLinks.add(link)
     this.#list = list
     this.#fields = String(fields)
     this.#agreed = members.agreed
-    for (const link of this.#behind) {
+    for (const link of this.#staleLinks) {
       link.request(verbs.members, fields, list, Number.POSITIVE_INFINITY, (outcome) => {
         if (outcome.kind === 'failed' && outcome.reason !== 'refused' && link.isUp && link.isUsable)
-          this.#behind.add(link)
+          this.#staleLinks.add(link)
       })
     }
-    this.#behind.clear()
+    this.#staleLinks.clear()
   }
 
   onTick(nowMs: number): void {
     // Not every change to the agreed members emits an event.
-    if (this.#behind.size > 0 || (this.count > 0 && this.#agreed !== this.#mesh.members.agreed))
+    if (this.#staleLinks.size > 0 || (this.count > 0 && this.#agreed !== this.#mesh.members.agreed))
       this.onMembers()
     const { connected, gone } = this.#unlogged
-    if (connected + gone === 0 || nowMs - this.#loggedMs < LOG_MS) return
+    if (connected + gone === 0 || nowMs - this.#loggedMs < LOG_INTERVAL_MS) return
     const fields = { connected, gone, count: this.count }
     this.#mesh.node.state.log.report('notice', 'edge-nodes', edgesChanged(fields), fields)
     this.#unlogged = { connected: 0, gone: 0 }
     this.#loggedMs = nowMs
   }
 
-  relayBusyNotice({ birth, id, sentMs }: BusyNotice): void {
+  relayBusyNotice({ generation: birth, id, sentMs }: BusyNotice): void {
     for (const link of this.#links.values()) link.send(verbs.busyNotice, [id, birth, sentMs])
   }
 
@@ -112,7 +112,7 @@ export class EdgeLinks {
     fields: readonly unknown[],
     bodyFor: (id: string) => Buffer,
     fromId: string,
-    onSent: (isTaken: boolean) => void,
+    onSent: (isAccepted: boolean) => void,
   ): void {
     const { messageBytes, messageBytesEach } = this.limits
     let totalBytes = 0
@@ -122,9 +122,9 @@ export class EdgeLinks {
     for (const [id, link] of this.#links) {
       if (id === fromId) continue
       const body = bodyFor(id)
-      const hasRoom = link.queuedBytes < shareBytes && hasRoomFor(body.length, totalBytes, 2 * messageBytes)
-      if (hasRoom) totalBytes += body.length
-      onSent(hasRoom && link.send(verbs.edgePublish, fields, body))
+      const hasCapacity = link.queuedBytes < shareBytes && hasCapacityFor(body.length, totalBytes, 2 * messageBytes)
+      if (hasCapacity) totalBytes += body.length
+      onSent(hasCapacity && link.send(verbs.edgePublish, fields, body))
     }
   }
 }

@@ -9,21 +9,21 @@
  * a process freeze until each link has replied to a ping or been replaced.
  */
 import type { Address } from '../../../gossip/index.ts'
-import * as sentences from '../../log/edge-sentences.ts'
+import * as messages from '../../log/edge-sentences.ts'
 import { PAUSE_MS } from '../../replication/ownership/failover-timing.ts'
-import type { MemberBelief } from '../../replication/ownership/slot-roles.ts'
+import type { MemberLiveness } from '../../replication/ownership/slot-roles.ts'
 import { backoffMs } from '../../transport/backoff.ts'
 import type { Link } from '../../transport/link.ts'
-import { nothing } from '../../transport/link-ports.ts'
+import { EMPTY_BODY } from '../../transport/link-ports.ts'
 import type { PoolEvents } from '../../transport/pool-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
 import type { MeshEventLog } from '../event-log.ts'
 import type { MeshObservers } from '../observers.ts'
-import type { MeshParts } from '../parts.ts'
+import type { MeshDeps } from '../parts.ts'
 import type { MeshScripts } from '../scripts.ts'
 import { bestOf, decodeMemberList, type MemberList } from './member-list.ts'
 
-export interface EdgeParts extends MeshParts {
+export interface EdgeDeps extends MeshDeps {
   readonly eventLog: MeshEventLog
   readonly observers: MeshObservers
   readonly scripts: MeshScripts
@@ -32,36 +32,36 @@ export interface EdgeParts extends MeshParts {
 }
 
 /** How long requests wait for a link. After that only the keys of that node are refused. */
-const LINKING_MS = 1500
+const LINK_WAIT_MS = 1500
 /** Timeout for the ping that checks a link after a freeze. */
-const PING_MS = 500
+const PING_TIMEOUT_MS = 500
 /** After a freeze this long, the data nodes have closed the links, so wait only long enough to read buffered input. */
-const [LONG_FREEZE_MS, READING_MS] = [5000, 10]
+const [LONG_FREEZE_MS, READ_GRACE_MS] = [5000, 10]
 
-export class EdgeNode implements MemberBelief, PoolEvents {
+export class EdgeNode implements MemberLiveness, PoolEvents {
   seeds: readonly Address[] = []
   /** Requests are parked while this is true. */
   isLinking = false
-  readonly #mesh: EdgeParts
+  readonly #mesh: EdgeDeps
   /** The latest member list from each linked data node, oldest link first. */
   readonly #lists = new Map<string, MemberList & { orderVersion: number; order: Uint8Array }>()
   /** Data nodes whose links have not replied to a ping since a freeze. */
-  readonly #unproven = new Set<string>()
+  readonly #unverified = new Set<string>()
   /** Members without a working link, and when requests stop waiting for it. */
   #awaited = new Map<string, number>()
-  #outOfReach: ReadonlySet<string> = new Set()
-  #followed: MemberList | undefined
+  #unreachable: ReadonlySet<string> = new Set()
+  #currentList: MemberList | undefined
   #isCutOff = false
-  #seekCount = 0
-  #seekAtMs = Number.NEGATIVE_INFINITY
-  #ranMs: number
-  #ranWallMs: number
-  #thawedMs: number | undefined
+  #discoveryAttempts = 0
+  #nextDiscoveryMs = Number.NEGATIVE_INFINITY
+  #lastRunMs: number
+  #lastRunWallMs: number
+  #resumedMs: number | undefined
 
-  constructor(mesh: EdgeParts) {
+  constructor(mesh: EdgeDeps) {
     this.#mesh = mesh
-    this.#ranMs = mesh.clock.monotonicMs()
-    this.#ranWallMs = mesh.clock.wallMs()
+    this.#lastRunMs = mesh.clock.monotonicMs()
+    this.#lastRunWallMs = mesh.clock.wallMs()
     mesh.handlers.bind('members', (from, { body, correlation, fields }) => {
       const [replicationFactor, orderVersion, order, epoch, placementMode, ringSize] = fields as [
         number,
@@ -73,9 +73,9 @@ export class EdgeNode implements MemberBelief, PoolEvents {
       ]
       const list = decodeMemberList({ replicationFactor, epoch, placementMode, ringSize }, body)
       if (list === undefined) return from.fail(correlation, 'malformed member list')
-      from.answer(correlation, [])
+      from.reply(correlation, [])
       this.#lists.set(from.peer.id, { ...list, orderVersion, order })
-      this.look()
+      this.refresh()
     })
   }
 
@@ -102,26 +102,26 @@ export class EdgeNode implements MemberBelief, PoolEvents {
 
   /** The data nodes choose the primaries, so a link failure seen only by this node does not move any slot. */
   mayBePrimary(id: string): boolean {
-    return this.#followed?.members.get(id)?.mayBePrimary === true
+    return this.#currentList?.members.get(id)?.mayBePrimary === true
   }
 
-  isOutOfReach(id: string): boolean {
-    return this.#outOfReach.has(id)
+  isUnreachable(id: string): boolean {
+    return this.#unreachable.has(id)
   }
 
   mayHold(id: string): boolean {
     return this.#mesh.peerStatuses.mayHold(id)
   }
 
-  heardMs(id: string): number {
-    return this.#mesh.peerStatuses.heardMs(id)
+  lastSeenMs(id: string): number {
+    return this.#mesh.peerStatuses.lastSeenMs(id)
   }
 
   start(seeds: readonly Address[]): void {
     const { log } = this.#mesh.node.state
     this.seeds = seeds
-    log.notice(sentences.IS_EDGE, { seeds: seeds.join(', ') })
-    if (seeds.length === 0) log.warning(sentences.NO_SEEDS)
+    log.notice(messages.IS_EDGE, { seeds: seeds.join(', ') })
+    if (seeds.length === 0) log.warning(messages.NO_SEEDS)
   }
 
   onLinkUp(id: string, link: Link): void {
@@ -129,18 +129,18 @@ export class EdgeNode implements MemberBelief, PoolEvents {
     peerStatuses.onLinkUp(id, clock.monotonicMs())
     scripts.onLinkUp(id)
     this.#mesh.observers.onLinkUp(id, false)
-    routing.waits.onLinkUp(id, link.peer.birth)
+    routing.waits.onLinkUp(id, link.peer.generation)
   }
 
   onLinkDown(id: string): void {
     const { clock, peerStatuses, pool, routing, scripts } = this.#mesh
     this.#lists.delete(id)
-    this.#unproven.delete(id)
+    this.#unverified.delete(id)
     peerStatuses.onLinkDown(id, false)
     scripts.onLinkDown(id)
     this.#mesh.observers.onLinkDown(id)
     routing.waits.onLinkDown(id)
-    this.look()
+    this.refresh()
     // Requests are waiting, so dial as soon as the backoff ends rather than on the following tick.
     clock.after(pool.limits.backoff.firstMs, () => pool.to(id))
   }
@@ -152,107 +152,107 @@ export class EdgeNode implements MemberBelief, PoolEvents {
 
   /** Called before each turn: requests may arrive before the first tick after a freeze. */
   onTurn(): void {
-    if (this.#noticeThaw()) this.look()
+    if (this.#detectResume()) this.refresh()
   }
 
   /** Called at each tick, and when lists or links have changed. */
-  look(): void {
+  refresh(): void {
     const nowMs = this.#mesh.clock.monotonicMs()
-    this.#noticeThaw()
+    this.#detectResume()
     const [latest] = [...this.#lists.values()].sort((a, b) => b.orderVersion - a.orderVersion)
     if (latest !== undefined) this.#mesh.routing.scatterGather.databases.order.follow(latest.order)
     const best = bestOf(this.#lists.values())
-    const former = this.#followed
+    const former = this.#currentList
     // A restarted seed may briefly be a one-node mesh, so wait for the other members' lists first.
     const isEarly = best?.members.size === 1 && this.isLinking && former?.members.size !== 1
-    if (best !== undefined && !isEarly) this.#followed = best
-    const hasChanged = this.#lookAtLinks(nowMs)
-    if (this.#followed !== former) this.#follow(this.#followed!, former)
+    if (best !== undefined && !isEarly) this.#currentList = best
+    const hasChanged = this.#checkLinks(nowMs)
+    if (this.#currentList !== former) this.#applyList(this.#currentList!, former)
     else if (hasChanged) this.#mesh.onMembers(false)
-    if (best === undefined) return this.#seek(nowMs)
-    this.#seekCount = 0
-    if (this.#thawedMs === undefined || this.isLinking) return
-    const ms = Math.round(nowMs - this.#thawedMs)
-    this.#mesh.eventLog.report('notice', 'edge-thawed', sentences.thawed(ms, this.linkedCount), { ms })
-    this.#thawedMs = undefined
+    if (best === undefined) return this.#discover(nowMs)
+    this.#discoveryAttempts = 0
+    if (this.#resumedMs === undefined || this.isLinking) return
+    const ms = Math.round(nowMs - this.#resumedMs)
+    this.#mesh.eventLog.report('notice', 'edge-thawed', messages.resumedAfterPause(ms, this.linkedCount), { ms })
+    this.#resumedMs = undefined
   }
 
-  #follow(list: MemberList, former: MemberList | undefined): void {
+  #applyList(list: MemberList, former: MemberList | undefined): void {
     const { eventLog, members } = this.#mesh
     for (const { id, mayHold, status } of former?.members.values() ?? []) {
       if (!mayHold && status === 'up' && list.members.get(id)?.status !== 'up')
         eventLog.memberMessages.onRemoved(id, 'the mesh')
     }
     this.#isCutOff = false
-    members.follow(list)
+    members.applyMemberList(list)
     for (const id of list.members.keys()) eventLog.names.learn(id)
     for (const id of this.#awaited.keys()) this.#mesh.pool.to(id)
   }
 
   /** Returns true if `isLinking` or the set of unreachable members changed. */
-  #lookAtLinks(nowMs: number): boolean {
+  #checkLinks(nowMs: number): boolean {
     const awaited = new Map<string, number>()
-    const outOfReach = new Set<string>()
+    const unreachable = new Set<string>()
     let isLinking = false
-    for (const { id, mayBePrimary, mayHold } of this.#followed?.members.values() ?? []) {
-      if (this.#lists.has(id) && !this.#unproven.has(id)) continue
+    for (const { id, mayBePrimary, mayHold } of this.#currentList?.members.values() ?? []) {
+      if (this.#lists.has(id) && !this.#unverified.has(id)) continue
       // Dial even members listed as dead: the list may come from the minority side of a partition.
       this.#mesh.pool.to(id)
       if (!mayHold) continue
-      const untilMs = this.#awaited.get(id) ?? nowMs + LINKING_MS
+      const untilMs = this.#awaited.get(id) ?? nowMs + LINK_WAIT_MS
       awaited.set(id, untilMs)
       if (nowMs < untilMs) isLinking ||= mayBePrimary
-      else outOfReach.add(id)
+      else unreachable.add(id)
     }
-    for (const id of outOfReach) this.#mesh.peerStatuses.onLinkDown(id, true)
+    for (const id of unreachable) this.#mesh.peerStatuses.onLinkDown(id, true)
     const hasChanged =
-      isLinking !== this.isLinking || String([...outOfReach]) !== String([...this.#outOfReach])
+      isLinking !== this.isLinking || String([...unreachable]) !== String([...this.#unreachable])
     this.#awaited = awaited
-    this.#outOfReach = outOfReach
+    this.#unreachable = unreachable
     this.isLinking = isLinking
     return hasChanged
   }
 
   /** Runs when no linked node is in a mesh. Dials the seeds and the addresses of the last known members. */
-  #seek(nowMs: number): void {
+  #discover(nowMs: number): void {
     const { pool } = this.#mesh
     if (!this.isLinking && !this.#isCutOff) {
       this.#isCutOff = true
       // Restarted nodes may have other ids, and a dial for a member accepts only that member.
       pool.onMembers([])
     }
-    if (nowMs < this.#seekAtMs) return
-    this.#seekAtMs = nowMs + backoffMs(this.#seekCount++, pool.limits.backoff, pool.ports.random())
-    for (const address of this.seeds) pool.meet(address)
-    for (const { address } of this.#followed?.members.values() ?? []) pool.meet(address)
+    if (nowMs < this.#nextDiscoveryMs) return
+    this.#nextDiscoveryMs = nowMs + backoffMs(this.#discoveryAttempts++, pool.limits.backoff, pool.ports.random())
+    for (const address of this.seeds) pool.linkToAddress(address)
+    for (const { address } of this.#currentList?.members.values() ?? []) pool.linkToAddress(address)
   }
 
   /** Detects resumption from a freeze. Also checks the wall clock, because the monotonic clock stops in a suspended VM. */
-  #noticeThaw(): boolean {
+  #detectResume(): boolean {
     const { clock, pool } = this.#mesh
     const nowMs = clock.monotonicMs()
     const wallMs = clock.wallMs()
-    const frozenMs = Math.max(nowMs - this.#ranMs, wallMs - this.#ranWallMs)
-    this.#ranMs = nowMs
-    this.#ranWallMs = wallMs
-    if (frozenMs <= PAUSE_MS || this.#followed === undefined) return false
-    this.#thawedMs = nowMs
+    const frozenMs = Math.max(nowMs - this.#lastRunMs, wallMs - this.#lastRunWallMs)
+    this.#lastRunMs = nowMs
+    this.#lastRunWallMs = wallMs
+    if (frozenMs <= PAUSE_MS || this.#currentList === undefined) return false
+    this.#resumedMs = nowMs
     this.#awaited.clear()
     for (const id of this.#lists.keys()) {
       const link = pool.to(id)
-      if (link !== undefined) this.#prove(link, frozenMs < LONG_FREEZE_MS ? PING_MS : READING_MS)
+      if (link !== undefined) this.#verifyLink(link, frozenMs < LONG_FREEZE_MS ? PING_TIMEOUT_MS : READ_GRACE_MS)
     }
     return true
   }
 
   /** Pings the link rather than closing it immediately, because replies may have arrived during the freeze. */
-  #prove(link: Link, waitMs: number): void {
+  #verifyLink(link: Link, waitMs: number): void {
     const { id } = link.peer
     let hasReply = false
-    this.#unproven.add(id)
-    link.request(verbs.ping, [], nothing, Number.POSITIVE_INFINITY, (outcome) => {
+    this.#unverified.add(id)
+    link.request(verbs.ping, [], EMPTY_BODY, Number.POSITIVE_INFINITY, (outcome) => {
       hasReply = outcome.kind === 'answer'
-      if (hasReply && this.#unproven.delete(id)) this.look()
+      if (hasReply && this.#unverified.delete(id)) this.refresh()
     })
     this.#mesh.clock.after(waitMs, () => this.#mesh.soon(() => hasReply || link.close('dropped')))
   }

@@ -2,7 +2,7 @@
  * The limits that a data node applies to edge nodes. They run alongside applications, so they are limited like clients.
  */
 import { shareOf } from '../../config/index.ts'
-import { BROUGHT_BYTES_MAX } from '../../routing/internal-commands/fetch-keys.ts'
+import { FETCHED_BYTES_MAX } from '../../routing/internal-commands/fetch-keys.ts'
 import type { NodeState } from '../../session/node-state.ts'
 import { frameBytesMax } from '../../transport/frame.ts'
 import type { EdgePolicy } from '../../transport/link-ports.ts'
@@ -20,7 +20,7 @@ export function edgePolicyOf({ config, users }: NodeState): EdgePolicy {
     },
     // A frame holds one long request, or a key that moves between two primaries. Batches of requests are shorter than such a key.
     frameBytesMax() {
-      const requestBytes = Math.max(config.number('client-query-buffer-limit'), BROUGHT_BYTES_MAX)
+      const requestBytes = Math.max(config.number('client-query-buffer-limit'), FETCHED_BYTES_MAX)
       return Math.min(frameBytesMax, requestBytes + OVERHEAD_BYTES)
     },
     inputBytesMax() {

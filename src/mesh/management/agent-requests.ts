@@ -4,12 +4,12 @@
  */
 import { DATABASE_COUNT } from '../../store/entry.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
-import { HISTORY, HOT_KEYS, KEY_COPY, KEY_SIZES, NODE_CONDITION, NODE_FIGURES } from './reports.ts'
+import { HISTORY, HOT_KEYS, KEY_COPY, KEY_SIZES, NODE_CONDITION, NODE_STATS } from './reports.ts'
 import { between, count, flag, listOf, number, object, oneOf, orNull, text, type ValueOf } from './schema.ts'
 import { SCRUB_RUN_ID, SCRUB_STATUS } from './scrub-reports.ts'
 
 export const DATABASE = between(0, DATABASE_COUNT - 1, 'As in SELECT. Default: 0.')
-const NOTHING = object({})
+const EMPTY = object({})
 export const HANDOVER_SECONDS = 600
 export const HANDOVER_TIMEOUT = between(1, 86_400, `The handover timeout. Default: ${HANDOVER_SECONDS}.`)
 const DEPARTURE = object({ from: text(), timeoutSeconds: HANDOVER_TIMEOUT })
@@ -20,19 +20,19 @@ const HANDOVER = object({ timeoutSeconds: number() })
 export const AGENT_REQUESTS = {
   report: {
     kind: 'figures',
-    input: NOTHING,
+    input: EMPTY,
     output: object({
       state: oneOf(['ready', 'not ready', 'busy', 'draining', 'left']),
-      figures: NODE_FIGURES,
+      figures: NODE_STATS,
       condition: NODE_CONDITION,
     }),
   },
   copy: { kind: 'data', input: object({ key: text('latin1'), database: DATABASE }), output: KEY_COPY },
-  top: { kind: 'data', input: NOTHING, output: object({ hot: HOT_KEYS, sizes: KEY_SIZES }) },
+  top: { kind: 'data', input: EMPTY, output: object({ hot: HOT_KEYS, sizes: KEY_SIZES }) },
   history: { kind: 'figures', input: object({ sinceMs: count() }), output: HISTORY },
   drain: { kind: 'admin', input: DEPARTURE, output: HANDOVER },
   leave: { kind: 'admin', input: DEPARTURE, output: HANDOVER },
-  forget: { kind: 'admin', input: object({ id: text() }), output: NOTHING },
+  forget: { kind: 'admin', input: object({ id: text() }), output: EMPTY },
   dissolve: { kind: 'admin', input: object({ meshId: text() }), output: object({ isKnown: flag() }) },
   repair: {
     kind: 'admin',
@@ -44,7 +44,7 @@ export const AGENT_REQUESTS = {
     input: SLOT_SCOPE,
     output: object({ id: orNull(SCRUB_RUN_ID, 'null: the node shares no keys with another one.') }),
   },
-  scrubStatus: { kind: 'data', input: NOTHING, output: SCRUB_STATUS },
+  scrubStatus: { kind: 'data', input: EMPTY, output: SCRUB_STATUS },
   rebalance: {
     kind: 'admin',
     input: object(

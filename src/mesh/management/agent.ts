@@ -4,7 +4,7 @@
  */
 
 import { Buffer } from 'node:buffer'
-import { meshWideMarks } from '../../config/index.ts'
+import { meshWideFingerprints } from '../../config/index.ts'
 import { VERSION } from '../../config/version.ts'
 import { weaknessesOf } from '../../config/weaknesses.ts'
 import type { Clock } from '../../scheduling/clock.ts'
@@ -14,18 +14,18 @@ import type { NodeState } from '../../session/node-state.ts'
 import { TYPE_NAMES } from '../../store/entry.ts'
 import { wallMsOf } from '../../store/hybrid-logical-clock.ts'
 import { KeyState } from '../../store/key-state.ts'
-import { certificateTroubles } from '../../transport/certificate-troubles.ts'
+import { certificateProblems } from '../../transport/certificate-troubles.ts'
 import { verbs } from '../../transport/verbs.ts'
 import type { MeshEventLog } from '../event-log.ts'
-import type { MeshParts } from '../parts.ts'
+import type { MeshDeps } from '../parts.ts'
 import type { MeshReadiness } from '../readiness.ts'
 import type { AgentMethods, InputOf, OutputOf } from './agent-requests.ts'
 import { KeySizeWalk, LISTED_MAX } from './key-sizes.ts'
-import type { KeyCopy, NodeCondition, NodeFigures } from './reports.ts'
+import type { KeyCopy, NodeCondition, NodeStats } from './reports.ts'
 import { logMismatch, runIdOf, runReportOf } from './scrub-reports.ts'
 import type { UdpProbes } from './udp-probes.ts'
 
-export interface ManagedMesh extends MeshParts {
+export interface ManagedMesh extends MeshDeps {
   readonly clockReports: { readonly skewMs: number }
   readonly readiness: MeshReadiness
   readonly eventLog: MeshEventLog
@@ -34,7 +34,7 @@ export interface ManagedMesh extends MeshParts {
   readonly forgotten: { readonly returned: readonly string[] }
 }
 
-const PROBE_MS = 5000
+const PROBE_TIMEOUT_MS = 5000
 const SLOW_SYNC_MS = 1000
 
 export class Agent implements AgentMethods {
@@ -52,14 +52,14 @@ export class Agent implements AgentMethods {
   }
 
   report(): OutputOf<'report'> {
-    return { state: this.#state, figures: this.#figures(), condition: this.#condition() }
+    return { state: this.#state, figures: this.#stats(), condition: this.#condition() }
   }
 
   top(): OutputOf<'top'> {
     const { hotKeys, ports, statistics } = this.#node
     return {
-      hot: hotKeys.look(ports.wallMs(), statistics.opsPerSecond, LISTED_MAX),
-      sizes: this.#sizes.look(),
+      hot: hotKeys.poll(ports.wallMs(), statistics.opsPerSecond, LISTED_MAX),
+      sizes: this.#sizes.poll(),
     }
   }
 
@@ -86,10 +86,10 @@ export class Agent implements AgentMethods {
 
   #condition(): NodeCondition {
     const mesh = this.#mesh
-    const isStepping = mesh !== undefined && mesh.members.wantedFactor !== mesh.members.replicationFactor
+    const isChangingFactor = mesh !== undefined && mesh.members.targetFactor !== mesh.members.replicationFactor
     return {
       fingerprint: this.#node.mesh.fingerprint,
-      isRecovering: isStepping || mesh?.replication.hasRecovered === false,
+      isRecovering: isChangingFactor || mesh?.replication.hasRecovered === false,
       isStalled: mesh?.readiness.isStalled === true,
       awaited: mesh?.readiness.awaited ?? [],
       isFull: mesh?.eviction.isFull === true,
@@ -98,7 +98,7 @@ export class Agent implements AgentMethods {
       differingKeys: mesh?.replication.scrub.unresolvedCount ?? 0,
       clockSkewMs: mesh?.clockReports.skewMs ?? 0,
       hasSeeds: mesh?.membership.hasSeeds !== false,
-      marks: meshWideMarks(this.#node.config),
+      marks: meshWideFingerprints(this.#node.config),
       otherMesh: mesh?.otherMeshes.first ?? null,
     }
   }
@@ -108,9 +108,9 @@ export class Agent implements AgentMethods {
     const found = new KeyState(space)
     // A normal lookup would remove an expired key, and an operator's query must have no side effects.
     space.ignoresExpiry = true
-    found.look(space.databaseMap[database]!, Buffer.from(key, 'latin1'), 0, key.length)
+    found.load(space.databaseMap[database]!, Buffer.from(key, 'latin1'), 0, key.length)
     space.ignoresExpiry = false
-    const { here, ref, term, version } = found
+    const { presence: here, ref, term, version } = found
     const expiresAtMs = ref === 0 ? 0 : space.entries.expiryOf(ref)
     const stamp = { version, term, writtenAtMs: version && wallMsOf(version), expiresAtMs }
     if (ref !== 0 && (expiresAtMs === 0 || expiresAtMs > ports.wallMs()))
@@ -168,24 +168,24 @@ export class Agent implements AgentMethods {
     // An idle link that a firewall has cut counts as up for many seconds.
     const emptyProbe = Buffer.from(JSON.stringify({ ids: [] }))
     for (const id of ids)
-      this.#mesh?.pool.to(id)?.request(verbs.manage, ['probe'], emptyProbe, PROBE_MS, () => {})
+      this.#mesh?.pool.to(id)?.request(verbs.manage, ['probe'], emptyProbe, PROBE_TIMEOUT_MS, () => {})
     return { wallMs: this.#node.ports.wallMs() }
   }
 
   facts({ withinMs }: InputOf<'facts'>): OutputOf<'facts'> {
     const mesh = this.#mesh
     const sinceMs = (mesh?.clock.monotonicMs() ?? 0) - withinMs
-    const isHeard = (id: string): boolean =>
-      (mesh?.pool.to(id)?.heardAtMs ?? Number.NEGATIVE_INFINITY) >= sinceMs
+    const wasSeenRecently = (id: string): boolean =>
+      (mesh?.pool.to(id)?.lastReceivedAtMs ?? Number.NEGATIVE_INFINITY) >= sinceMs
     const { refusals, turnedAway = 0 } = mesh?.pool.context.counters ?? {}
     const { label = 0, plain = 0, sealed = 0, stranger = 0 } = mesh?.eventLog.dropCounts ?? {}
     return {
       version: VERSION,
-      probedBy: mesh?.udpProbes.heardSince(sinceMs) ?? [],
+      probedBy: mesh?.udpProbes.seenSince(sinceMs) ?? [],
       linkedTo: this.#node.mesh
         .links()
         .map(({ nodeId }) => nodeId)
-        .filter(isHeard),
+        .filter(wasSeenRecently),
       silentSeeds: mesh === undefined || mesh.members.isUp ? [] : mesh.readiness.silentSeeds,
       replicationFactor: this.#node.config.number('replication-factor'),
       placement: mesh === undefined ? 'together' : this.#node.config.text('placement'),
@@ -210,7 +210,7 @@ export class Agent implements AgentMethods {
     const announced = tlsPort === 0 ? [] : [hostname, host]
     return {
       expiresMs: current.expiresMs,
-      troubles: certificateTroubles(current, problem, announced, ports.wallMs()),
+      troubles: certificateProblems(current, problem, announced, ports.wallMs()),
     }
   }
 
@@ -218,7 +218,7 @@ export class Agent implements AgentMethods {
     return this.#mesh?.replication.recovery.missingCount ?? 0
   }
 
-  #figures(): NodeFigures {
+  #stats(): NodeStats {
     const { clients, config, mesh, ports, space, startedUs, statistics } = this.#node
     const uptimeMs = (ports.monotonicUs() - startedUs) / 1000
     return {
@@ -231,18 +231,18 @@ export class Agent implements AgentMethods {
       residentBytes: ports.readProcess().residentBytes,
       clients: clients.count,
       opsPerSecond: statistics.opsPerSecond,
-      latency: this.#latency.read(statistics.answers.buckets, uptimeMs),
+      latency: this.#latency.read(statistics.responseTimes.buckets, uptimeMs),
       slotsImporting: this.#slotsImporting,
       slotsMigrating: this.#mesh?.replication.migrating.pendingCount ?? 0,
       isRebalancePaused: !config.is('rebalance'),
       hints: mesh.hints().reduce((sum, { count }) => sum + count, 0),
-      disk: this.#diskFigures(),
-      repair: this.#repairFigures(),
+      disk: this.#diskStats(),
+      repair: this.#repairStats(),
     }
   }
 
-  #diskFigures(): NodeFigures['disk'] {
-    const disk = this.#node.disk?.figures
+  #diskStats(): NodeStats['disk'] {
+    const disk = this.#node.disk?.stats
     if (disk === undefined) return null
     const { damagedFiles, freeBytes, isFull, loading, logBytes, snapshotBytes, stalledMs } = disk
     return {
@@ -266,7 +266,7 @@ export class Agent implements AgentMethods {
     return keys
   }
 
-  #repairFigures(): NodeFigures['repair'] {
+  #repairStats(): NodeStats['repair'] {
     const schedule = this.#mesh?.replication.repair.antiEntropy
     if (schedule === undefined) return { pending: 0, slotsLeft: 0, failed: 0, keysRepaired: 0 }
     const { failed, keysPulled, keysPushed, ordersDropped } = schedule.counters
@@ -294,14 +294,14 @@ export class RecentLatency {
   #older: Reading = { uptimeMs: 0 }
   #newer: Reading = this.#older
 
-  read(buckets: LatencyBuckets, uptimeMs: number): NodeFigures['latency'] {
+  read(buckets: LatencyBuckets, uptimeMs: number): NodeStats['latency'] {
     if (uptimeMs - this.#newer.uptimeMs >= WINDOW_MS) {
       this.#older = this.#newer
       this.#newer = { uptimeMs, total: buckets.merged() }
     }
     const recent = buckets.merged(this.#older.total)
     if (recent.counts[0] === 0) return null
-    const percentileMs = (share: number): number => Math.ceil(recent.percentileUs(0, share)) / 1000
+    const percentileMs = (quantile: number): number => Math.ceil(recent.percentileUs(0, quantile)) / 1000
     const overSeconds = Math.max(1, Math.round((uptimeMs - this.#older.uptimeMs) / 1000))
     return { p50Ms: percentileMs(0.5), p99Ms: percentileMs(0.99), overSeconds }
   }

@@ -2,94 +2,94 @@
  * The checks of `hypercache doctor`. Each reports either problems with advice, or a summary of what it verified.
  * Cumulative counters produce only warnings, because their cause may have been resolved.
  */
-import { otherFactor, returnedAfterForget } from '../../log/member-sentences.ts'
-import { counted, lasted, listed } from '../../log/operator-log.ts'
-import { otherPlacement, placementText } from '../../log/placement-sentences.ts'
+import { factorMismatch, returnedAfterForget } from '../../log/member-sentences.ts'
+import { pluralize, formatDuration, formatList } from '../../log/operator-log.ts'
+import { placementMismatch, placementText } from '../../log/placement-sentences.ts'
 import type { OutputOf } from './agent-requests.ts'
 import { type Management, outputOf, type Reply } from './management.ts'
 import { membersOf } from './overview.ts'
 import type { Finding, Member, Overview } from './reports.ts'
-import { namesOf, SET_CLOCKS, SKEW_MS_MAX } from './verdict.ts'
+import { namesOf, CLOCK_ADVICE, SKEW_MS_MAX } from './verdict.ts'
 
-type Trouble = readonly [level: 'warning' | 'problem', text: string, advice: string]
+type Problem = readonly [level: 'warning' | 'problem', text: string, advice: string]
 
 interface Check {
   readonly check: Finding['check']
   /** Problems beyond those already in the mesh health. */
-  readonly troubles: (checkup: Checkup, overview: Overview) => Iterable<Trouble>
+  readonly problems: (diagnostics: Diagnostics, overview: Overview) => Iterable<Problem>
   /** The message if there are no problems. Empty if there was nothing to check. */
-  readonly fine: (nodes: readonly Examined[], overview: Overview) => string
+  readonly okText: (nodes: readonly ExaminedNode[], overview: Overview) => string
 }
 
 const UPGRADE = 'Finish the upgrade: run the same version on all nodes.'
 const KEEP_VALUE = 'Put the value into the configuration of each node, or send CONFIG REWRITE to each.'
 const KEEP_PASSWORD =
   'Without a mesh-secret, also set mesh-password to the former password, as CONFIG REWRITE does.'
-const ALONE = 'Not checked: no other node has responded.'
+const NO_PEERS_TEXT = 'Not checked: no other node has responded.'
 
 const CHECKS: readonly Check[] = [
-  { check: 'keys', troubles: absentNodes, fine: (_nodes, { summary }) => summary },
+  { check: 'keys', problems: absentNodes, okText: (_nodes, { summary }) => summary },
   {
     check: 'placement',
-    troubles: placements,
-    fine: (_nodes, { placement }) => placementText(placement).text,
+    problems: placements,
+    okText: (_nodes, { placement }) => placementText(placement).text,
   },
   {
     check: 'memory',
-    troubles: () => [],
-    fine: () => "No node is full, and the limits match each node's share of the keys.",
+    problems: () => [],
+    okText: () => "No node is full, and the limits match each node's share of the keys.",
   },
-  { check: 'disk', troubles: damagedDisks, fine: disks },
+  { check: 'disk', problems: damagedDisks, okText: disks },
   {
     check: 'ports',
-    troubles: ports,
-    fine: (nodes) =>
+    problems: ports,
+    okText: (nodes) =>
       nodes.length < 2
         ? 'There is one node, so no bus port is needed.'
         : 'All nodes are connected over their bus ports.',
   },
   {
     check: 'udp',
-    troubles: udp,
-    fine: (nodes) =>
-      withData(nodes).length < 2
-        ? ALONE
-        : `UDP works in both directions between ${withData(nodes).length} nodes.`,
+    problems: udp,
+    okText: (nodes) =>
+      dataNodesOf(nodes).length < 2
+        ? NO_PEERS_TEXT
+        : `UDP works in both directions between ${dataNodesOf(nodes).length} nodes.`,
   },
   {
     check: 'clocks',
-    troubles: clocks,
-    fine: (nodes) => (nodes.length < 2 ? ALONE : `The clocks differ by about ${spreadMsOf(nodes)} ms.`),
+    problems: clocks,
+    okText: (nodes) => (nodes.length < 2 ? NO_PEERS_TEXT : `The clocks differ by about ${spreadMsOf(nodes)} ms.`),
   },
   {
     check: 'versions',
-    troubles: versions,
-    fine: (nodes) => `Version ${nodes[0]!.facts.version} on ${counted(nodes.length, 'node')}.`,
+    problems: versions,
+    okText: (nodes) => `Version ${nodes[0]!.facts.version} on ${pluralize(nodes.length, 'node')}.`,
   },
-  { check: 'settings', troubles: settings, fine: () => 'The mesh-wide directives are the same.' },
+  { check: 'settings', problems: settings, okText: () => 'The mesh-wide directives are the same.' },
   {
     check: 'secrets',
-    troubles: secrets,
-    fine: (nodes) =>
+    problems: secrets,
+    okText: (nodes) =>
       `No secret is short or used twice, and no node is open to unauthenticated access.${nodes[0]!.facts.keyIds.map((id) => ` All use the key ${id}.`).join('')}`,
   },
-  { check: 'certificates', troubles: certificates, fine: firstExpiry },
+  { check: 'certificates', problems: certificates, okText: firstExpiry },
 ]
 
-export function diagnose(checkup: Checkup, overview: Overview): Finding[] {
-  return CHECKS.flatMap(({ check, fine, troubles }): Finding[] => {
-    const judged = overview.troubles.filter((one) => one.check === check)
+export function diagnose(diagnostics: Diagnostics, overview: Overview): Finding[] {
+  return CHECKS.flatMap(({ check, okText, problems: troubles }): Finding[] => {
+    const healthProblems = overview.troubles.filter((item) => item.check === check)
     const all = [
-      ...judged.map(({ advice, level, text }) => [level, text, advice] as const),
-      ...troubles(checkup, overview),
+      ...healthProblems.map(({ advice, level, text }) => [level, text, advice] as const),
+      ...troubles(diagnostics, overview),
     ]
     if (all.length > 0) return all.map(([level, text, advice]) => ({ check, level, text, advice }))
-    const text = fine(checkup.examined, overview)
+    const text = okText(diagnostics.examined, overview)
     return text === '' ? [] : [{ check, level: 'ok', text, advice: '' }]
   })
 }
 
-function* absentNodes({ examined }: Checkup, { nodes, state: verdict }: Overview): Iterable<Trouble> {
+function* absentNodes({ examined }: Diagnostics, { nodes, state: health }: Overview): Iterable<Problem> {
   for (const name of new Set(examined.flatMap(({ facts }) => facts.returnedAfterForget))) {
     const { advice, text } = returnedAfterForget(name)
     yield ['warning', text, advice]
@@ -101,7 +101,7 @@ function* absentNodes({ examined }: Checkup, { nodes, state: verdict }: Overview
         `${name} is lost: the mesh has removed it.`,
         `Start it again, or run: hypercache forget ${name}`,
       ]
-    else if (state !== 'serving' && virtualNodes > 0 && verdict !== 'down')
+    else if (state !== 'serving' && virtualNodes > 0 && health !== 'down')
       yield [
         'warning',
         `${name} is not serving: ${state}.`,
@@ -110,7 +110,7 @@ function* absentNodes({ examined }: Checkup, { nodes, state: verdict }: Overview
   }
 }
 
-function* damagedDisks(_checkup: Checkup, { nodes }: Overview): Iterable<Trouble> {
+function* damagedDisks(_diagnostics: Diagnostics, { nodes }: Overview): Iterable<Problem> {
   for (const { figures, name } of nodes)
     if (figures?.disk?.hasDamaged)
       yield [
@@ -120,17 +120,17 @@ function* damagedDisks(_checkup: Checkup, { nodes }: Overview): Iterable<Trouble
       ]
 }
 
-function disks(_nodes: readonly Examined[], { nodes }: Overview): string {
+function disks(_nodes: readonly ExaminedNode[], { nodes }: Overview): string {
   const count = nodes.filter(({ figures }) => figures?.disk).length
   return count === 0
     ? ''
-    : `The disks of ${counted(count, 'node')} have free space, and no corruption was found.`
+    : `The disks of ${pluralize(count, 'node')} have free space, and no corruption was found.`
 }
 
 function* placements(
-  { examined }: Checkup,
+  { examined }: Diagnostics,
   { nodes, placement, replicationFactor }: Overview,
-): Iterable<Trouble> {
+): Iterable<Problem> {
   const { advice, text } = placementText(placement)
   const dataNodes = nodes.filter(({ virtualNodes }) => virtualNodes > 0)
   if (placement.mode === 'auto' && placement.phase === 'spread' && dataNodes.length <= replicationFactor)
@@ -142,31 +142,31 @@ function* placements(
   // A full restart would lose the record of the requests that keep the mesh in single-primary mode.
   if (placement.mode === 'auto' && placement.standbys.length > 0 && placement.requests.length > 0)
     yield ['warning', text, advice]
-  for (const { facts, name } of withData(examined)) {
+  for (const { facts, name } of dataNodesOf(examined)) {
     if (facts.placement === placement.mode) continue
     yield [
       'warning',
-      `${otherPlacement(name, facts.placement, placement.mode)}.`,
+      `${placementMismatch(name, facts.placement, placement.mode)}.`,
       'Change its configuration, which applies if the mesh is bootstrapped again. To change the mesh, run hypercache placement.',
     ]
   }
 }
 
-function* ports({ examined, silent }: Checkup): Iterable<Trouble> {
+function* ports({ examined, silent }: Diagnostics): Iterable<Problem> {
   for (const node of silent)
     yield [
       levelFor(node),
       `${node.name} does not respond on its bus port.`,
       `Check that it is running, and open TCP port ${node.busPort} of ${node.host} to all nodes.`,
     ]
-  for (const [node, peers] of missing(examined, 'linkedTo'))
+  for (const [node, peers] of missingPeers(examined, 'linkedTo'))
     yield [
       'problem',
       `${node.name} has no connection with ${namesOf(peers)}.`,
       `Open TCP port ${node.busPort} of ${node.host} to all nodes, and check --advertise.`,
     ]
   for (const { facts, name } of examined.filter(({ facts }) => facts.silentSeeds.length > 0)) {
-    const seeds = listed(facts.silentSeeds)
+    const seeds = formatList(facts.silentSeeds)
     if (facts.turnedAway + facts.otherSecrets + facts.otherMeshes + facts.otherVersions > 0)
       yield [
         'problem',
@@ -182,8 +182,8 @@ function* ports({ examined, silent }: Checkup): Iterable<Trouble> {
   }
 }
 
-function* udp({ examined }: Checkup): Iterable<Trouble> {
-  for (const [node, peers] of missing(withData(examined), 'probedBy'))
+function* udp({ examined }: Diagnostics): Iterable<Problem> {
+  for (const [node, peers] of missingPeers(dataNodesOf(examined), 'probedBy'))
     yield [
       'problem',
       `${node.name} receives no UDP from ${namesOf(peers)}.`,
@@ -192,7 +192,7 @@ function* udp({ examined }: Checkup): Iterable<Trouble> {
 }
 
 /** Excludes edge nodes, which use neither UDP nor the bootstrap directives. */
-function withData(nodes: readonly Examined[]): Examined[] {
+function dataNodesOf(nodes: readonly ExaminedNode[]): ExaminedNode[] {
   return nodes.filter(({ virtualNodes }) => virtualNodes > 0)
 }
 
@@ -200,7 +200,7 @@ function withData(nodes: readonly Examined[]): Examined[] {
  * Compares clocks with the median, so a wrong one is identified even if it belongs to the queried node. Unlike the mesh
  * health check, this covers edge nodes. Nodes already reported there are skipped.
  */
-function* clocks({ examined }: Checkup, { troubles }: Overview): Iterable<Trouble> {
+function* clocks({ examined }: Diagnostics, { troubles }: Overview): Iterable<Problem> {
   const reported = troubles.find(({ check }) => check === 'clocks')?.text ?? ''
   const median = [...examined].sort((a, b) => a.clock.offsetMs - b.clock.offsetMs)[examined.length >> 1]!
   for (const { clock, name } of examined) {
@@ -209,13 +209,13 @@ function* clocks({ examined }: Checkup, { troubles }: Overview): Iterable<Troubl
     if (Math.abs(skewMs) - clock.errorMs - median.clock.errorMs <= SKEW_MS_MAX) continue
     yield [
       'problem',
-      `The clock of ${name} is ${lasted(Math.abs(skewMs))} ${skewMs > 0 ? 'ahead of' : 'behind'} that of ${median.name}.`,
-      SET_CLOCKS,
+      `The clock of ${name} is ${formatDuration(Math.abs(skewMs))} ${skewMs > 0 ? 'ahead of' : 'behind'} that of ${median.name}.`,
+      CLOCK_ADVICE,
     ]
   }
 }
 
-function* versions({ examined, unsupported }: Checkup): Iterable<Trouble> {
+function* versions({ examined, unsupported }: Diagnostics): Iterable<Problem> {
   const parts = [...new Set(examined.map(({ facts }) => facts.version))].map((version) => {
     return `${version} on ${namesOf(examined.filter(({ facts }) => facts.version === version))}`
   })
@@ -224,12 +224,12 @@ function* versions({ examined, unsupported }: Checkup): Iterable<Trouble> {
   yield* refusals(examined, 'otherVersions', 'with a different protocol version', UPGRADE)
 }
 
-function* settings({ examined }: Checkup, { replicationFactor }: Overview): Iterable<Trouble> {
-  for (const { facts, name } of withData(examined)) {
+function* settings({ examined }: Diagnostics, { replicationFactor }: Overview): Iterable<Problem> {
+  for (const { facts, name } of dataNodesOf(examined)) {
     if (facts.replicationFactor === replicationFactor) continue
     yield [
       'warning',
-      `${otherFactor(name, facts.replicationFactor, replicationFactor)}.`,
+      `${factorMismatch(name, facts.replicationFactor, replicationFactor)}.`,
       'Change its configuration, which applies if the mesh is bootstrapped again. To change the mesh, run hypercache replication-factor.',
     ]
   }
@@ -257,15 +257,15 @@ function* settings({ examined }: Checkup, { replicationFactor }: Overview): Iter
   )
 }
 
-function* keyIds(examined: readonly Examined[]): Iterable<Trouble> {
-  const idsOf = ({ facts }: Examined): string => facts.keyIds.join(', ') || 'none'
+function* keyIds(examined: readonly ExaminedNode[]): Iterable<Problem> {
+  const idsOf = ({ facts }: ExaminedNode): string => facts.keyIds.join(', ') || 'none'
   const lists = [...new Set(examined.map(idsOf))]
   if (lists.length === 1 && examined[0]!.facts.keyIds.length <= 1) return
   const keys = lists
     .map((ids) => `${namesOf(examined.filter((node) => idsOf(node) === ids))}: ${ids}`)
     .join('; ')
   const isAccepted = (id: string | undefined): boolean =>
-    withData(examined).every(({ facts }) => facts.keyIds.includes(id ?? ''))
+    dataNodesOf(examined).every(({ facts }) => facts.keyIds.includes(id ?? ''))
   if (examined.every(({ facts }) => isAccepted(facts.keyIds[0])))
     yield [
       'warning',
@@ -280,13 +280,13 @@ function* keyIds(examined: readonly Examined[]): Iterable<Trouble> {
     ]
 }
 
-function* secrets({ examined }: Checkup): Iterable<Trouble> {
+function* secrets({ examined }: Diagnostics): Iterable<Problem> {
   yield* keyIds(examined)
   const all = examined.flatMap(({ facts, name }) =>
     facts.weaknesses.map((weakness) => ({ ...weakness, name })),
   )
-  for (const [text, advice] of new Map(all.map((one) => [one.text, one.advice])))
-    yield ['warning', `${namesOf(all.filter((one) => one.text === text))}: ${text}`, advice]
+  for (const [text, advice] of new Map(all.map((item) => [item.text, item.advice])))
+    yield ['warning', `${namesOf(all.filter((item) => item.text === text))}: ${text}`, advice]
   yield* refusals(
     examined,
     'otherSecrets',
@@ -295,38 +295,38 @@ function* secrets({ examined }: Checkup): Iterable<Trouble> {
   )
 }
 
-function* certificates({ examined }: Checkup): Iterable<Trouble> {
+function* certificates({ examined }: Diagnostics): Iterable<Problem> {
   for (const { facts, name } of examined) {
     for (const { advice, level, text } of facts.certificate?.troubles ?? [])
       yield [level, `${name}: ${text}`, advice]
   }
-  const plain = withData(examined).filter(({ tlsPort }) => tlsPort === 0)
-  if (plain.length > 0 && plain.length < withData(examined).length)
+  const plain = dataNodesOf(examined).filter(({ tlsPort }) => tlsPort === 0)
+  if (plain.length > 0 && plain.length < dataNodesOf(examined).length)
     yield ['warning', `Clients with TLS cannot reach ${namesOf(plain)}.`, 'Give all nodes a --tls-port.']
 }
 
-function firstExpiry(nodes: readonly Examined[]): string {
-  const ends = nodes.flatMap(({ facts }) => facts.certificate?.expiresMs ?? [])
-  if (ends.length === 0) return ''
-  return `The certificates of ${counted(ends.length, 'node')} are valid; the first expires on ${new Date(Math.min(...ends)).toISOString().slice(0, 10)}.`
+function firstExpiry(nodes: readonly ExaminedNode[]): string {
+  const expiries = nodes.flatMap(({ facts }) => facts.certificate?.expiresMs ?? [])
+  if (expiries.length === 0) return ''
+  return `The certificates of ${pluralize(expiries.length, 'node')} are valid; the first expires on ${new Date(Math.min(...expiries)).toISOString().slice(0, 10)}.`
 }
 
 function* refusals(
-  nodes: readonly Examined[],
+  nodes: readonly ExaminedNode[],
   counter: 'otherVersions' | 'otherMeshes' | 'otherSecrets',
   what: string,
   advice: string,
-): Iterable<Trouble> {
+): Iterable<Problem> {
   const refusing = nodes.filter(({ facts }) => facts[counter] > 0)
   if (refusing.length > 0)
     yield ['warning', `Since startup, ${namesOf(refusing)} refused messages ${what}.`, advice]
 }
 
 /** Yields each node with the peers missing from its list. Two edge nodes need no connection to each other. */
-function* missing(
-  nodes: readonly Examined[],
+function* missingPeers(
+  nodes: readonly ExaminedNode[],
   list: 'linkedTo' | 'probedBy',
-): Iterable<[Examined, Examined[]]> {
+): Iterable<[ExaminedNode, ExaminedNode[]]> {
   for (const node of nodes) {
     const ids = new Set([node.id, ...node.facts[list]])
     const peers = nodes.filter(({ id, virtualNodes }) => !ids.has(id) && virtualNodes + node.virtualNodes > 0)
@@ -334,11 +334,11 @@ function* missing(
   }
 }
 
-function levelFor({ virtualNodes }: Member): Trouble[0] {
+function levelFor({ virtualNodes }: Member): Problem[0] {
   return virtualNodes > 0 ? 'problem' : 'warning'
 }
 
-function spreadMsOf(nodes: readonly Examined[]): number {
+function spreadMsOf(nodes: readonly ExaminedNode[]): number {
   const offsets = nodes.map(({ clock }) => clock.offsetMs)
   return Math.round(Math.max(...offsets) - Math.min(...offsets))
 }
@@ -350,13 +350,13 @@ interface ClockReading {
   readonly errorMs: number
 }
 
-interface Examined extends Member {
+interface ExaminedNode extends Member {
   readonly facts: OutputOf<'facts'>
   readonly clock: ClockReading
 }
 
-interface Checkup {
-  readonly examined: readonly Examined[]
+interface Diagnostics {
+  readonly examined: readonly ExaminedNode[]
   readonly silent: readonly Member[]
   readonly unsupported: readonly Member[]
 }
@@ -369,21 +369,21 @@ const PAUSE_MS = 100
  * each reports its facts. The first round only finds the nodes that support probes, since others would log them as
  * invalid packets.
  */
-export function checkUp(management: Management, done: (checkup: Checkup) => void): void {
+export function collectDiagnostics(management: Management, done: (diagnostics: Diagnostics) => void): void {
   const { clock, node } = management
   const members = membersOf(node.mesh)
   const startedMs = clock.monotonicMs()
   const clocks = new Map<string, ClockReading>()
   const collect = (): void =>
     management.requestAll(members, 'facts', { withinMs: clock.monotonicMs() - startedMs }, (replies) => {
-      const checkup = { examined: [] as Examined[], silent: [] as Member[], unsupported: [] as Member[] }
+      const diagnostics = { examined: [] as ExaminedNode[], silent: [] as Member[], unsupported: [] as Member[] }
       for (const member of members) {
         const [facts, reading] = [replies.get(member.id)!, clocks.get(member.id)]
-        if (typeof facts === 'string') checkup[facts].push(member)
-        else if (reading === undefined) checkup.silent.push(member)
-        else checkup.examined.push({ ...member, facts, clock: reading })
+        if (typeof facts === 'string') diagnostics[facts].push(member)
+        else if (reading === undefined) diagnostics.silent.push(member)
+        else diagnostics.examined.push({ ...member, facts, clock: reading })
       }
-      done(checkup)
+      done(diagnostics)
     })
   const probe = (round: number): void => {
     if (round > PROBE_ROUNDS) return collect()

@@ -2,7 +2,7 @@
  * Queries each owner of a key for its version. Unlike a read, this triggers no repair and transfers no value.
  */
 import type { Buffer } from 'node:buffer'
-import { listed } from '../../log/operator-log.ts'
+import { formatList } from '../../log/operator-log.ts'
 import { supersedes } from '../../store/conflict-rule.ts'
 import { type Management, outputOf } from './management.ts'
 import type { KeyCopy, KeyOwners } from './reports.ts'
@@ -28,7 +28,7 @@ export function lookUpOwners(
     primaryId,
     slot,
   } = mesh.explainSlot(space.groups.slotOf(key, 0, key.length))
-  const ask = (onOwners: (owners: Owners) => void): void =>
+  const queryOwners = (onOwners: (owners: Owners) => void): void =>
     management.requestAll(nodes, 'copy', { key: key.toString('latin1'), database }, (copies) =>
       onOwners(
         nodes.map(({ id, name }) => ({
@@ -39,13 +39,13 @@ export function lookUpOwners(
         })),
       ),
     )
-  ask((first) => {
+  queryOwners((first) => {
     // Compare both rounds with this copy, so that a frequently written key does not appear to lag.
     const expected = newestCopy(first)
     const report = (owners: Owners): void =>
       done({ slot, explanation, ...diagnose(owners, expected), owners })
     if (namesBehind(first, expected).length === 0) report(first)
-    else management.clock.after(REPLICATION_GRACE_MS, () => ask(report))
+    else management.clock.after(REPLICATION_GRACE_MS, () => queryOwners(report))
   })
 }
 
@@ -70,11 +70,11 @@ function diagnose(owners: Owners, expected: KeyCopy | undefined): Pick<KeyOwners
   const behind = namesBehind(owners, expected)
   const silent = owners.filter(({ copy }) => copy === null).map(({ name }) => name)
   const isAgreed = behind.length + silent.length === 0
-  const sentences = [exists ? 'The key exists.' : 'The key does not exist.']
-  if (isAgreed) sentences.push('All owners agree.')
-  if (behind.length > 0) sentences.push(`The last write has not reached ${listed(behind)}.`)
-  if (silent.length > 0) sentences.push(`No response from ${listed(silent)}.`)
-  return { isAgreed, summary: sentences.join(' ') }
+  const messages = [exists ? 'The key exists.' : 'The key does not exist.']
+  if (isAgreed) messages.push('All owners agree.')
+  if (behind.length > 0) messages.push(`The last write has not reached ${formatList(behind)}.`)
+  if (silent.length > 0) messages.push(`No response from ${formatList(silent)}.`)
+  return { isAgreed, summary: messages.join(' ') }
 }
 
 function isNewer(copy: KeyCopy, other: KeyCopy): boolean {

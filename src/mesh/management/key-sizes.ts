@@ -43,7 +43,7 @@ export class KeySizeWalk {
   readonly #clock: Clock
   #walk = new Walk()
   #complete: KeySizes | undefined
-  #lookedMs = Number.NEGATIVE_INFINITY
+  #lastPollMs = Number.NEGATIVE_INFINITY
   #completedMs = 0
   #isRunning = false
 
@@ -53,10 +53,10 @@ export class KeySizeWalk {
   }
 
   /** Returns the last complete scan, or the partial result of the first one. */
-  look(): KeySizes {
+  poll(): KeySizes {
     const nowMs = this.#clock.monotonicMs()
-    if (nowMs - this.#lookedMs > STALE_MS) [this.#walk, this.#complete] = [new Walk(), undefined]
-    this.#lookedMs = nowMs
+    if (nowMs - this.#lastPollMs > STALE_MS) [this.#walk, this.#complete] = [new Walk(), undefined]
+    this.#lastPollMs = nowMs
     const isFresh = this.#complete !== undefined && nowMs - this.#completedMs < FRESH_MS
     if (!this.#isRunning && !isFresh) this.#step()
     const { servedSlots, space } = this.#node
@@ -66,10 +66,10 @@ export class KeySizeWalk {
 
   readonly #step = (): void => {
     // A long script or a disk load has exclusive access to the keyspace.
-    if (!this.#node.pause.isOn && this.#node.disk?.isLoading !== true) this.#visitSome(this.#walk)
+    if (!this.#node.pause.isOn && this.#node.disk?.isLoading !== true) this.#visitBatch(this.#walk)
     const nowMs = this.#clock.monotonicMs()
     const isComplete = this.#walk.slot === SLOT_COUNT
-    this.#isRunning = !isComplete && nowMs - this.#lookedMs < FRESH_MS
+    this.#isRunning = !isComplete && nowMs - this.#lastPollMs < FRESH_MS
     const isBusy = this.#node.statistics.opsPerSecond > BUSY_OPS_PER_SECOND
     if (this.#isRunning) this.#clock.after(isBusy ? BUSY_STEP_GAP_MS : STEP_GAP_MS, this.#step)
     if (!isComplete) return
@@ -78,7 +78,7 @@ export class KeySizeWalk {
     this.#walk = new Walk()
   }
 
-  #visitSome(walk: Walk): void {
+  #visitBatch(walk: Walk): void {
     const { servedSlots, space } = this.#node
     const refs: number[] = []
     const end = Math.min(SLOT_COUNT, walk.slot + SLOTS_PER_STEP)

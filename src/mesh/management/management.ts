@@ -23,12 +23,12 @@ import { readJson, type Schema } from './schema.ts'
 export type Reply<Name extends RequestName> = OutputOf<Name> | 'silent' | 'unsupported'
 export type Replies<Name extends RequestName> = ReadonlyMap<string, Reply<Name>>
 
-const QUESTION_MS = 1000
+const QUERY_TIMEOUT_MS = 1000
 /**
  * Also the link deadline for all management requests. A shorter one would let an operator's queries trip the circuit
  * breaker for clients.
  */
-const ADMIN_MS = 5000
+const ADMIN_TIMEOUT_MS = 5000
 
 export class Management {
   readonly node: NodeState
@@ -50,7 +50,7 @@ export class Management {
         : undefined
       if (input === undefined) return from.fail(correlation, 'unknown management request')
       const output = this.#serve(name, input)
-      from.answer(correlation, [], Buffer.from(output === 'silent' ? '' : JSON.stringify(output)))
+      from.reply(correlation, [], Buffer.from(output === 'silent' ? '' : JSON.stringify(output)))
     })
   }
 
@@ -65,17 +65,17 @@ export class Management {
     const { kind, output } = AGENT_REQUESTS[name]
     const pool = this.#mesh?.pool
     if (pool?.to(id) === undefined || (kind !== 'admin' && this.#overdue.has(id))) return done('silent')
-    let isOver = false
-    this.clock.after(kind === 'admin' ? ADMIN_MS : QUESTION_MS, () => {
-      if (isOver) return
-      isOver = true
+    let isSettled = false
+    this.clock.after(kind === 'admin' ? ADMIN_TIMEOUT_MS : QUERY_TIMEOUT_MS, () => {
+      if (isSettled) return
+      isSettled = true
       this.#overdue.add(id)
       done('silent')
     })
-    pool.request(id, verbs.manage, [name], Buffer.from(JSON.stringify(input)), ADMIN_MS, (outcome) => {
+    pool.request(id, verbs.manage, [name], Buffer.from(JSON.stringify(input)), ADMIN_TIMEOUT_MS, (outcome) => {
       this.#overdue.delete(id)
-      if (isOver) return
-      isOver = true
+      if (isSettled) return
+      isSettled = true
       if (outcome.kind === 'failed') done(outcome.reason === 'refused' ? 'unsupported' : 'silent')
       else if (outcome.body.length === 0) done('silent')
       else done(readJson(output as Schema<OutputOf<Name>>, outcome.body.toString()) ?? 'unsupported')
@@ -104,7 +104,7 @@ export class Management {
   forgetEverywhere(id: string, done: () => void): void {
     const ids = [this.node.mesh.selfId, ...(this.#mesh?.members.reachableIds ?? [])]
     this.requestAll(
-      ids.map((one) => ({ id: one })),
+      ids.map((targetId) => ({ id: targetId })),
       'forget',
       { id },
       done,

@@ -6,8 +6,8 @@ import type { Management } from './management.ts'
 import { overviewOf } from './overview.ts'
 import type { Overview } from './reports.ts'
 
-const REST_MS = 100
-const WATCH_MS = 1000
+const COOLDOWN_MS = 100
+const WATCH_INTERVAL_MS = 1000
 
 export class OverviewFeed {
   readonly #management: Management
@@ -41,7 +41,7 @@ export class OverviewFeed {
     this.next((overview) => {
       const json = JSON.stringify(overview)
       for (const send of this.#watchers) send(json)
-      this.#management.clock.after(WATCH_MS, () => this.#notifyWatchers())
+      this.#management.clock.after(WATCH_INTERVAL_MS, () => this.#notifyWatchers())
     })
   }
 
@@ -55,10 +55,10 @@ export class OverviewFeed {
     // instead.
     const others = node.pause.isOn
       ? []
-      : [...node.mesh.nodes().map(({ id }) => id), ...node.mesh.situation().peerIds]
+      : [...node.mesh.nodes().map(({ id }) => id), ...node.mesh.localView().peerIds]
     const targets = [...new Set([node.mesh.selfId, ...others])].map((id) => ({ id }))
     this.#management.requestAll(targets, 'report', {}, (reports) => {
-      clock.after(REST_MS, () => {
+      clock.after(COOLDOWN_MS, () => {
         this.#isBusy = false
         this.#gather()
       })

@@ -6,11 +6,11 @@ import { splitAddress } from '../../../gossip/index.ts'
 import { BUS_OFFSET } from '../../config/ports.ts'
 import { compareNames } from '../../log/member-messages.ts'
 import { placementText } from '../../log/placement-sentences.ts'
-import type { MeshInterface, MeshNode, Situation } from '../../session/mesh-interface.ts'
+import type { MeshInterface, MeshNode, LocalMeshView } from '../../session/mesh-interface.ts'
 import type { NodeState } from '../../session/node-state.ts'
 import { outputOf, type Replies, type Reply } from './management.ts'
 import type { Member, NodeOverview, Overview } from './reports.ts'
-import { verdictOf } from './verdict.ts'
+import { meshHealthOf } from './verdict.ts'
 
 const EVENTS_SHOWN = 20
 const STATE_OF_STATUS: Readonly<Record<string, NodeOverview['state']>> = {
@@ -65,20 +65,20 @@ export function overviewOf({ config, mesh, ports }: NodeState, reports: Replies<
     const report = reports.get(member.id)
     return { ...member, state: stateOf(member, report), figures: outputOf(report)?.figures ?? null }
   })
-  const situation = mesh.situation()
-  const judged = nodes.map((node) => ({ ...node, condition: outputOf(reports.get(node.id))?.condition }))
+  const situation = mesh.localView()
+  const nodesWithCondition = nodes.map((node) => ({ ...node, condition: outputOf(reports.get(node.id))?.condition }))
   // A node that has just started knows nothing about its mesh, so include the nodes that its peers are waiting for.
-  const ofPeers = situation.peerIds.flatMap((id) => outputOf(reports.get(id))?.condition.awaited ?? [])
-  const verdict = verdictOf({ ...situation, awaited: [...situation.awaited, ...ofPeers] }, judged)
+  const awaitedByPeers = situation.peerIds.flatMap((id) => outputOf(reports.get(id))?.condition.awaited ?? [])
+  const meshHealth = meshHealthOf({ ...situation, awaited: [...situation.awaited, ...awaitedByPeers] }, nodesWithCondition)
   const placement = mesh.placement()
-  const isNews =
-    verdict.state !== 'down' && (placement.standbys.length > 0 || placement.phase === 'gathering')
+  const showsPlacement =
+    meshHealth.state !== 'down' && (placement.standbys.length > 0 || placement.phase === 'gathering')
   return {
     name: config.text('mesh-name'),
     meshId: situation.meshId,
     atMs: ports.wallMs(),
-    ...verdict,
-    summary: isNews ? `${verdict.summary} ${placementText(placement).text}` : verdict.summary,
+    ...meshHealth,
+    summary: showsPlacement ? `${meshHealth.summary} ${placementText(placement).text}` : meshHealth.summary,
     placement,
     replicationFactor: situation.replicationFactor,
     keys: nodes.reduce((sum, { figures }) => sum + (figures?.keysServed ?? 0), 0),
@@ -92,26 +92,26 @@ export function overviewOf({ config, mesh, ports }: NodeState, reports: Replies<
 }
 
 function stateOf({ health, status }: Member, report: Reply<'report'> | undefined): NodeOverview['state'] {
-  const own = outputOf(report)?.state
-  if (own === 'draining' || own === 'left') return own
+  const nodeState = outputOf(report)?.state
+  if (nodeState === 'draining' || nodeState === 'left') return nodeState
   const isLost = health === 'failed' || health === 'suspect'
-  if (status === 'down' || (own === undefined && isLost && status !== 'exiting')) return 'unreachable'
+  if (status === 'down' || (nodeState === undefined && isLost && status !== 'exiting')) return 'unreachable'
   if (status in STATE_OF_STATUS) return STATE_OF_STATUS[status]!
-  if (report === 'silent' || own === 'busy') return 'slow'
+  if (report === 'silent' || nodeState === 'busy') return 'slow'
   if (health === 'loading') return 'catching up'
-  return own === 'not ready' ? 'no quorum' : 'serving'
+  return nodeState === 'not ready' ? 'no quorum' : 'serving'
 }
 
-function lostNode({ address, id, name }: Situation['lost'][number]): NodeOverview {
+function lostNode({ address, id, name }: LocalMeshView['lost'][number]): NodeOverview {
   const { host, port: busPort } = splitAddress(address)
   const ports = { port: Math.max(0, busPort - BUS_OFFSET), busPort, httpPort: 0, tlsPort: 0, httpsPort: 0 }
-  const nothing = { roles: [], virtualNodes: 0, slotsServed: 0, slotsOwned: 0, figures: null }
+  const emptyFields = { roles: [], virtualNodes: 0, slotsServed: 0, slotsOwned: 0, figures: null }
   return {
     id,
     name,
     host,
     ...ports,
-    ...nothing,
+    ...emptyFields,
     isSelf: false,
     status: 'removed',
     health: 'failed',
@@ -143,8 +143,8 @@ export function riskOfFactor(
   if (state === 'down') return 'not all keys are served: see hypercache status'
   const owners = nodes.filter(({ virtualNodes }) => virtualNodes > 0)
   const growth = Math.min(factor, owners.length) / Math.min(replicationFactor, owners.length)
-  for (const { figures, name, state: own } of owners) {
-    if (own !== 'serving' || figures === null) return `${name} is not serving (${own}): wait until it is`
+  for (const { figures, name, state: nodeState } of owners) {
+    if (nodeState !== 'serving' || figures === null) return `${name} is not serving (${nodeState}): wait until it is`
     if (growth > 1 && figures.maxBytes > 0 && figures.usedBytes * growth > figures.maxBytes)
       return `${name} has no capacity for more copies: raise maxmemory, or add nodes`
   }

@@ -17,7 +17,7 @@ import {
   type ValueOf,
 } from './schema.ts'
 
-export const NODE_FIGURES = object({
+export const NODE_STATS = object({
   version: text(),
   uptimeSeconds: count(),
   keys: count('Keys stored on the node, replicas included.'),
@@ -99,7 +99,7 @@ const FINDING_FIELDS = {
   advice: text('Empty if the level is ok.'),
 }
 const FINDING = object(FINDING_FIELDS)
-const TROUBLE = object({ ...FINDING_FIELDS, state: oneOf(['degraded', 'down']) })
+const HEALTH_PROBLEM = object({ ...FINDING_FIELDS, state: oneOf(['degraded', 'down']) })
 
 const MEMBER = {
   ...NODE_NAME,
@@ -126,7 +126,7 @@ const NODE_OVERVIEW = object({
     ['serving', 'joining', 'catching up', 'draining', 'left', 'no quorum', 'slow', 'unreachable', 'lost'],
     'lost: the mesh has removed it.',
   ),
-  figures: orNull(NODE_FIGURES, 'null: the node has sent no report in time.'),
+  figures: orNull(NODE_STATS, 'null: the node has sent no report in time.'),
 })
 
 const PLACEMENT = object({
@@ -146,7 +146,7 @@ export const OVERVIEW = object({
   atMs: number(),
   state: oneOf(['ok', 'degraded', 'down'], 'ok: any one node may fail. down: some keys are not served.'),
   summary: text('A human-readable summary of the state.'),
-  troubles: listOf(TROUBLE, 'Why the state is not ok, apart from the node states.'),
+  troubles: listOf(HEALTH_PROBLEM, 'Why the state is not ok, apart from the node states.'),
   awaited: listOf(AWAITED, 'Absent nodes without which some keys are not served.'),
   replicationFactor: count(),
   placement: PLACEMENT,
@@ -242,7 +242,7 @@ export const DEPARTURE = object({
 })
 
 /** The response to an admin command that is broadcast to all data nodes. */
-export function confirmationsOf<Result>(result: Schema<Result>) {
+export function perNodeResults<Result>(result: Schema<Result>) {
   return object({
     nodes: listOf(
       object({ ...NODE_NAME, result: orNull(result, 'null: the node has not acknowledged the request.') }),
@@ -255,8 +255,8 @@ export const DIAGNOSIS = object({ findings: listOf(FINDING) })
 export type Finding = ValueOf<typeof FINDING>
 export type Member = ValueOf<typeof MEMBERS>['members'][number]
 export type NodeCondition = ValueOf<typeof NODE_CONDITION>
-export type Trouble = ValueOf<typeof TROUBLE>
-export type NodeFigures = ValueOf<typeof NODE_FIGURES>
+export type HealthProblem = ValueOf<typeof HEALTH_PROBLEM>
+export type NodeStats = ValueOf<typeof NODE_STATS>
 export type NodeOverview = ValueOf<typeof NODE_OVERVIEW>
 export type Overview = ValueOf<typeof OVERVIEW>
 export type KeyCopy = ValueOf<typeof KEY_COPY>

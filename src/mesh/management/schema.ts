@@ -18,32 +18,32 @@ export interface Schema<Value = unknown> {
 }
 
 export type Fields = Readonly<Record<string, Schema>>
-export type ValueOf<One> = One extends Schema<infer Value> ? Value : never
-type ValuesOf<Some> = { readonly [Name in keyof Some]: ValueOf<Some[Name]> }
+export type ValueOf<S> = S extends Schema<infer Value> ? Value : never
+type ValuesOf<F> = { readonly [Name in keyof F]: ValueOf<F[Name]> }
 
 function described<Value>(schema: Schema<Value>, description: string | undefined): Schema<Value> {
   return description === undefined ? schema : { ...schema, description }
 }
 
-export const text = (about?: string) => described<string>({ type: 'string' }, about)
-export const flag = (about?: string) => described<boolean>({ type: 'boolean' }, about)
-export const number = (about?: string) => described<number>({ type: 'number' }, about)
-export const count = (about?: string) => described<number>({ type: 'integer', minimum: 0 }, about)
+export const text = (description?: string) => described<string>({ type: 'string' }, description)
+export const flag = (description?: string) => described<boolean>({ type: 'boolean' }, description)
+export const number = (description?: string) => described<number>({ type: 'number' }, description)
+export const count = (description?: string) => described<number>({ type: 'integer', minimum: 0 }, description)
 
-export function between(minimum: number, maximum: number, about: string): Schema<number> {
-  return { ...count(about), minimum, maximum }
+export function between(minimum: number, maximum: number, description: string): Schema<number> {
+  return { ...count(description), minimum, maximum }
 }
 
-export function oneOf<const Word extends string>(words: readonly Word[], about?: string): Schema<Word> {
-  return described({ type: 'string', enum: words }, about)
+export function oneOf<const Literal extends string>(values: readonly Literal[], description?: string): Schema<Literal> {
+  return described({ type: 'string', enum: values }, description)
 }
 
-export function listOf<Item>(items: Schema<Item>, about?: string): Schema<readonly Item[]> {
-  return described({ type: 'array', items }, about)
+export function listOf<Item>(items: Schema<Item>, description?: string): Schema<readonly Item[]> {
+  return described({ type: 'array', items }, description)
 }
 
-export function orNull<Value>(schema: Schema<Value>, about?: string): Schema<Value | null> {
-  return described({ anyOf: [schema, { type: 'null' }] }, about)
+export function orNull<Value>(schema: Schema<Value>, description?: string): Schema<Value | null> {
+  return described({ anyOf: [schema, { type: 'null' }] }, description)
 }
 
 /** Other fields are allowed, because a later version may add some. */
@@ -63,7 +63,7 @@ export function closed<Value>(schema: Schema<Value>): Schema<Value> {
 export function mismatchOf(schema: Schema, value: unknown, name: string): string | undefined {
   const { anyOf, items, maximum = Number.MAX_VALUE, minimum = -Number.MAX_VALUE, type } = schema
   if (anyOf !== undefined) {
-    const mismatches = anyOf.map((one) => mismatchOf(one, value, name))
+    const mismatches = anyOf.map((alternative) => mismatchOf(alternative, value, name))
     return mismatches.includes(undefined) ? undefined : mismatches[0]
   }
   if (type !== undefined && !hasType(value, type)) return `${name} must be of type ${type}`
@@ -80,8 +80,8 @@ function fieldMismatchOf(schema: Schema, value: object): string | undefined {
   const missing = required.find((name) => !Object.hasOwn(value, name))
   if (missing !== undefined) return `${missing} is missing`
   for (const [name, field] of Object.entries(value)) {
-    const wanted = Object.hasOwn(properties, name) ? properties[name]! : additionalProperties
-    const mismatch = wanted === false ? `'${name.slice(0, 64)}' is unknown` : mismatchOf(wanted, field, name)
+    const fieldSchema = Object.hasOwn(properties, name) ? properties[name]! : additionalProperties
+    const mismatch = fieldSchema === false ? `'${name.slice(0, 64)}' is unknown` : mismatchOf(fieldSchema, field, name)
     if (mismatch !== undefined) return mismatch
   }
   return undefined

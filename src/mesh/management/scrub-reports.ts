@@ -1,8 +1,8 @@
 /**
  * Operator-facing scrub reports: the progress and result of a node's deep repair, and mismatch messages.
  */
-import { quoteWord } from '../../config/words.ts'
-import { listed } from '../../log/operator-log.ts'
+import { quoteToken } from '../../config/words.ts'
+import { formatList } from '../../log/operator-log.ts'
 import { MISMATCH_RESULTS, type Mismatch } from '../../replication/scrub/scrub-pass.ts'
 import type { DeepRun } from '../../replication/scrub/scrubber.ts'
 import type { NodeState } from '../../session/node-state.ts'
@@ -78,12 +78,12 @@ function mismatchReportOf(node: NodeState, mismatch: Mismatch): MismatchReport {
 }
 
 function shownKey(key: Buffer): string {
-  return quoteWord(key.toString('latin1', 0, KEY_BYTES_SHOWN)) + (key.length > KEY_BYTES_SHOWN ? '...' : '')
+  return quoteToken(key.toString('latin1', 0, KEY_BYTES_SHOWN)) + (key.length > KEY_BYTES_SHOWN ? '...' : '')
 }
 
 export function mismatchText({ database, key, nodes, refusal, result, savedAs }: MismatchReport): string {
   const subject = `key ${key}${database === 0 ? '' : ` in database ${database}`}`
-  const owners = listed(nodes)
+  const owners = formatList(nodes)
   const outvoted = `${subject}: the primary ${owners} differed from the majority`
   switch (result) {
     case 'replica-replaced':

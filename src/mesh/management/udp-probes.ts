@@ -6,18 +6,18 @@
  */
 import { Buffer } from 'node:buffer'
 import type { GossipPorts } from '../../../gossip/index.ts'
-import type { MeshParts } from '../parts.ts'
+import type { MeshDeps } from '../parts.ts'
 
 const PREFIX = 'probe from '
 const PROBE_BYTES = PREFIX.length + 40
 
 export class UdpProbes {
-  readonly #mesh: MeshParts
+  readonly #mesh: MeshDeps
   readonly #ports: Pick<GossipPorts, 'sendDatagram'>
   /** Tracks only known peers, so unknown senders cannot grow it. */
-  readonly #heardMs = new Map<string, number>()
+  readonly #lastSeenMs = new Map<string, number>()
 
-  constructor(mesh: MeshParts, ports: Pick<GossipPorts, 'sendDatagram'>) {
+  constructor(mesh: MeshDeps, ports: Pick<GossipPorts, 'sendDatagram'>) {
     this.#mesh = mesh
     this.#ports = ports
   }
@@ -33,13 +33,13 @@ export class UdpProbes {
     const text = bytes.length === PROBE_BYTES ? String.fromCharCode(...bytes) : ''
     if (!text.startsWith(PREFIX)) return false
     const id = text.slice(PREFIX.length)
-    if (this.#mesh.peerStatuses.get(id) !== undefined) this.#heardMs.set(id, this.#mesh.clock.monotonicMs())
+    if (this.#mesh.peerStatuses.get(id) !== undefined) this.#lastSeenMs.set(id, this.#mesh.clock.monotonicMs())
     return true
   }
 
-  heardSince(sinceMs: number): string[] {
-    for (const id of this.#heardMs.keys())
-      if (this.#mesh.peerStatuses.get(id) === undefined) this.#heardMs.delete(id)
-    return [...this.#heardMs].flatMap(([id, heardMs]) => (heardMs >= sinceMs ? id : []))
+  seenSince(sinceMs: number): string[] {
+    for (const id of this.#lastSeenMs.keys())
+      if (this.#mesh.peerStatuses.get(id) === undefined) this.#lastSeenMs.delete(id)
+    return [...this.#lastSeenMs].flatMap(([id, lastSeenMs]) => (lastSeenMs >= sinceMs ? id : []))
   }
 }

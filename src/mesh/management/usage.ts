@@ -9,16 +9,16 @@ import { outputOf, type Replies } from './management.ts'
 import type { Member, Top } from './reports.ts'
 
 /** Merges items with the same id, summing the named fields and taking the rest from the first item. */
-function summed<Item extends Record<Name, number>, Name extends string>(
+function sumById<Item extends Record<Name, number>, Name extends string>(
   items: readonly Item[],
   idOf: (item: Item) => string | number,
   names: readonly Name[],
 ): Item[] {
   const byId = new Map<string | number, Item>()
   for (const item of items) {
-    const known = byId.get(idOf(item))
-    const sums = known && Object.fromEntries(names.map((name) => [name, known[name] + item[name]]))
-    byId.set(idOf(item), { ...(known ?? item), ...sums })
+    const existing = byId.get(idOf(item))
+    const sums = existing && Object.fromEntries(names.map((name) => [name, existing[name] + item[name]]))
+    byId.set(idOf(item), { ...(existing ?? item), ...sums })
   }
   return [...byId.values()]
 }
@@ -31,12 +31,12 @@ export function topOf(members: readonly Member[], replies: Replies<'top'>): Top 
   const reports = members.flatMap(({ id }) => outputOf(replies.get(id)) ?? [])
   const sizes = reports.map((report) => report.sizes)
   // Replicas serve reads too, so several nodes may report one key.
-  const hot = summed(
+  const hot = sumById(
     reports.flatMap((report) => report.hot).sort((a, b) => b.slowMsPerSecond - a.slowMsPerSecond),
     identityOf,
     ['callsPerSecond', 'slowMsPerSecond'],
   )
-  const prefixes = summed(
+  const prefixes = sumById(
     sizes.flatMap((size) => size.prefixes),
     ({ prefix }) => prefix,
     ['keys', 'bytes'],
@@ -64,7 +64,7 @@ export function historyOf(members: readonly Member[], replies: Replies<'history'
     (outputOf(replies.get(id))?.points ?? []).map((point) => ({ ...point, slotsOwned })),
   )
   const slowestFirst = all.sort((a, b) => b.p99Ms - a.p99Ms)
-  return summed(slowestFirst, ({ atMs }) => atMs, [...COUNTERS, 'keys', 'clients', 'usedBytes', 'slotsOwned'])
+  return sumById(slowestFirst, ({ atMs }) => atMs, [...COUNTERS, 'keys', 'clients', 'usedBytes', 'slotsOwned'])
     .map(({ keys, slotsOwned, ...point }) => {
       return { ...point, keys: Math.round((keys * SLOT_COUNT) / (slotsOwned || SLOT_COUNT)) }
     })

@@ -8,23 +8,23 @@
  * `down` can be determined from local state alone. The nodes' reports add the causes and most `degraded` conditions.
  */
 import { differingDirectives } from '../../config/index.ts'
-import { counted, lasted, listed } from '../../log/operator-log.ts'
-import type { OtherMesh, Situation } from '../../session/mesh-interface.ts'
+import { pluralize, formatDuration, formatList } from '../../log/operator-log.ts'
+import type { OtherMesh, LocalMeshView } from '../../session/mesh-interface.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
-import type { NodeCondition, NodeOverview, Overview, Trouble } from './reports.ts'
+import type { NodeCondition, NodeOverview, Overview, HealthProblem } from './reports.ts'
 
-export interface JudgedNode extends Pick<NodeOverview, 'name' | 'state' | 'virtualNodes' | 'figures'> {
+export interface NodeHealthInput extends Pick<NodeOverview, 'name' | 'state' | 'virtualNodes' | 'figures'> {
   readonly condition: NodeCondition | undefined
 }
 
-interface Mesh extends Situation {
+interface Mesh extends LocalMeshView {
   /** Data nodes only. Edge nodes may be frozen or unreachable at any time. */
-  readonly nodes: readonly JudgedNode[]
+  readonly nodes: readonly NodeHealthInput[]
 }
 
-type Text = Pick<Trouble, 'text' | 'advice'>
+type Text = Pick<HealthProblem, 'text' | 'advice'>
 
-interface Rule extends Pick<Trouble, 'state' | 'check' | 'level'> {
+interface Rule extends Pick<HealthProblem, 'state' | 'check' | 'level'> {
   readonly find: (mesh: Mesh) => Text | null | undefined
 }
 
@@ -36,7 +36,7 @@ const RULES: readonly Rule[] = [
     find: ({ meshId, otherMesh }) => otherMesh && twoMeshes(meshId, otherMesh),
   },
   { state: 'down', check: 'keys', level: 'problem', find: unserved },
-  { state: 'degraded', check: 'keys', level: 'warning', find: fewCopies },
+  { state: 'degraded', check: 'keys', level: 'warning', find: underReplicated },
   { state: 'degraded', check: 'keys', level: 'warning', find: moving },
   { state: 'degraded', check: 'keys', level: 'problem', find: differingCopies },
   { state: 'degraded', check: 'memory', level: 'problem', find: tooSmall },
@@ -54,18 +54,18 @@ export const MOVING = 'Slots are being rebalanced.'
 
 /** Keys and locks expire by their primary's clock, so after a failover they expire early or late by the skew. */
 export const SKEW_MS_MAX = 1000
-export const SET_CLOCKS = 'Run NTP on all machines: keys expire by the clock of their primary.'
+export const CLOCK_ADVICE = 'Run NTP on all machines: keys expire by the clock of their primary.'
 
 /** Tolerance for limits derived from container memory, which differ slightly. */
 const LIMITS_RATIO_MAX = 1.25
 
-export function verdictOf(
-  situation: Situation,
-  present: readonly JudgedNode[],
+export function meshHealthOf(
+  situation: LocalMeshView,
+  present: readonly NodeHealthInput[],
 ): Pick<Overview, 'state' | 'summary' | 'troubles' | 'awaited' | 'otherMesh'> {
   const nodes = present.filter(({ virtualNodes }) => virtualNodes > 0)
   const reported = nodes.flatMap(({ condition }) => condition?.awaited ?? [])
-  const awaited = [...new Map([...reported, ...situation.awaited].map((one) => [one.id, one])).values()]
+  const awaited = [...new Map([...reported, ...situation.awaited].map((node) => [node.id, node])).values()]
   const otherMesh =
     situation.otherMesh ?? nodes.find(({ condition }) => condition?.otherMesh)?.condition?.otherMesh ?? null
   const mesh = { ...situation, awaited, otherMesh, nodes }
@@ -74,35 +74,35 @@ export function verdictOf(
     return text ? [{ ...rule, ...text }] : []
   })
   const isDown = found.some(({ state }) => state === 'down')
-  const troubles = isDown ? found.filter(({ check, state }) => state === 'down' || check !== 'keys') : found
-  const texts = troubles.map(({ text }) => text)
+  const problems = isDown ? found.filter(({ check, state }) => state === 'down' || check !== 'keys') : found
+  const texts = problems.map(({ text }) => text)
   const states = statesOf(present)
   if (isDown) {
     const summary = [...texts, ...(states === '' ? [] : [`${states}.`])].join(' ')
-    return { state: 'down', summary, troubles, awaited, otherMesh }
+    return { state: 'down', summary, troubles: problems, awaited, otherMesh }
   }
   const isSlow = present.some(({ state }) => state === 'slow')
   const opening =
     states === ''
-      ? `${counted(present.length, 'node')}, all keys are served.`
+      ? `${pluralize(present.length, 'node')}, all keys are served.`
       : `${isSlow ? 'Requests may be delayed:' : 'All keys are served, but'} ${states}.`
-  const isOk = troubles.length === 0 && nodes.every(({ state }) => state === 'serving')
+  const isOk = problems.length === 0 && nodes.every(({ state }) => state === 'serving')
   return {
     state: isOk ? 'ok' : 'degraded',
     summary: [opening, ...texts].join(' '),
-    troubles,
+    troubles: problems,
     awaited: [],
     otherMesh,
   }
 }
 
 /** `a is slow; b and c are unreachable`, or nothing if all nodes serve. */
-function statesOf(nodes: readonly JudgedNode[]): string {
+function statesOf(nodes: readonly NodeHealthInput[]): string {
   const states = new Set(nodes.map(({ state }) => state).filter((state) => state !== 'serving'))
   const parts = [...states].map((state) => {
-    const those = nodes.filter((node) => node.state === state)
+    const affected = nodes.filter((node) => node.state === state)
     const verbs = state === 'left' || state === 'no quorum' ? ['has', 'have'] : ['is', 'are']
-    return `${namesOf(those)} ${verbs[Number(those.length > 1)]} ${state}`
+    return `${namesOf(affected)} ${verbs[Number(affected.length > 1)]} ${state}`
   })
   return parts.join('; ')
 }
@@ -110,7 +110,7 @@ function statesOf(nodes: readonly JudgedNode[]): string {
 export function twoMeshes(ownId: string, { addresses, meshId }: OtherMesh): Text {
   const [younger, which] = ownId > meshId ? [ownId, 'this one'] : [meshId, 'the other one']
   return {
-    text: `Two meshes were bootstrapped, and both have data: this one (${ownId}), and ${meshId} at ${listed(addresses)}.`,
+    text: `Two meshes were bootstrapped, and both have data: this one (${ownId}), and ${meshId} at ${formatList(addresses)}.`,
     advice: `The newer one is ${which}, if both were bootstrapped with correct clocks. To drop its keys and let its nodes join the older one, run: hypercache dissolve ${younger}`,
   }
 }
@@ -123,14 +123,14 @@ function unserved({ awaited, nodes, seeking, stalled, unservedSlots }: Mesh): Te
   if (loading.length > 0)
     return { text: `${opening}: ${namesOf(loading)} is loading its disk.`, advice: 'Wait.' }
   if (awaited.length > 0) return waitingFor(awaited, opening)
-  if (seeking !== undefined) return seekingText(seeking, opening)
+  if (seeking !== undefined) return discoveryText(seeking, opening)
   return {
     text: `${opening}.`,
     advice: 'If this persists, run hypercache doctor: the nodes may be unable to reach each other.',
   }
 }
 
-export function waitingFor(nodes: Situation['awaited'], opening: string): Text {
+export function waitingFor(nodes: LocalMeshView['awaited'], opening: string): Text {
   const awaited = nodes.toSorted((a, b) => (a.name < b.name ? -1 : 1))
   const commands = awaited.slice(0, 3).map(({ name }) => `hypercache forget ${name}`)
   if (awaited.every(({ isEmpty }) => isEmpty))
@@ -144,8 +144,8 @@ export function waitingFor(nodes: Situation['awaited'], opening: string): Text {
   }
 }
 
-export function seekingText(
-  { count, needsAllSeeds, seeds }: NonNullable<Situation['seeking']>,
+export function discoveryText(
+  { count, needsAllSeeds, seeds }: NonNullable<LocalMeshView['seeking']>,
   opening: string,
 ): Text {
   if (count > 0)
@@ -163,17 +163,17 @@ export function seekingText(
     ? 'With appendonly yes, a new mesh needs all seeds, because a missing one may hold the data. To start an empty mesh without them, remove them from seeds, or set bootstrap-expect.'
     : 'A new mesh needs a majority of the seeds.'
   return {
-    text: `${opening}: this node has found no mesh, and is waiting for the seeds ${listed(seeds)}.`,
+    text: `${opening}: this node has found no mesh, and is waiting for the seeds ${formatList(seeds)}.`,
     advice: `Start the nodes at these addresses, or open their bus ports. ${rule}`,
   }
 }
 
-function fewCopies({ copies, isOn, replicationFactor, spareOwners }: Mesh): Text | undefined {
+function underReplicated({ copies, isOn, replicationFactor, spareOwners }: Mesh): Text | undefined {
   if (!isOn || spareOwners > 0) return undefined
   const advice =
     replicationFactor < 3 ? 'Run hypercache replication-factor 3.' : 'Start the missing node, or another one.'
   return {
-    text: `Some or all keys have only ${counted(copies, 'copy', 'copies')}: one more failure makes them unavailable.`,
+    text: `Some or all keys have only ${pluralize(copies, 'copy', 'copies')}: one more failure makes them unavailable.`,
     advice,
   }
 }
@@ -187,12 +187,12 @@ function moving({ nodes }: Mesh): Text | undefined {
 }
 
 function differingCopies({ nodes }: Mesh): Text | undefined {
-  const those = nodes.filter(({ condition }) => condition?.differingKeys)
-  if (those.length === 0) return undefined
-  const keyCount = those.reduce((sum, { condition }) => sum + condition!.differingKeys, 0)
+  const affected = nodes.filter(({ condition }) => condition?.differingKeys)
+  if (affected.length === 0) return undefined
+  const keyCount = affected.reduce((sum, { condition }) => sum + condition!.differingKeys, 0)
   return {
-    text: `The copies of ${counted(keyCount, 'key')} have different values, so a failover can change what clients read.`,
-    advice: `Check the keys listed in the log of ${namesOf(those)}, then run hypercache repair --deep.`,
+    text: `The copies of ${pluralize(keyCount, 'key')} have different values, so a failover can change what clients read.`,
+    advice: `Check the keys listed in the log of ${namesOf(affected)}, then run hypercache repair --deep.`,
   }
 }
 
@@ -206,39 +206,39 @@ function tooSmall({ nodes }: Mesh): Text | undefined {
 }
 
 function full({ nodes }: Mesh): Text | undefined {
-  const those = nodes.filter(({ condition }) => condition?.isFull)
-  if (those.length === 0) return undefined
+  const affected = nodes.filter(({ condition }) => condition?.isFull)
+  if (affected.length === 0) return undefined
   return {
-    text: `${namesOf(those)} ${those.length === 1 ? 'is' : 'are'} full, so writes get -OOM.`,
+    text: `${namesOf(affected)} ${affected.length === 1 ? 'is' : 'are'} full, so writes get -OOM.`,
     advice: 'Raise maxmemory, add nodes, or set a maxmemory-policy that evicts.',
   }
 }
 
 function fullDisks({ nodes }: Mesh): Text | undefined {
-  const those = nodes.filter(({ figures }) => figures?.disk?.isFull)
-  if (those.length === 0) return undefined
+  const affected = nodes.filter(({ figures }) => figures?.disk?.isFull)
+  if (affected.length === 0) return undefined
   return {
-    text: `The disk of ${namesOf(those)} is nearly full, so writes that need space get -OOM.`,
+    text: `The disk of ${namesOf(affected)} is nearly full, so writes that need space get -OOM.`,
     advice: 'Free up space or remove keys: the node detects this automatically.',
   }
 }
 
 function slowDisks({ nodes }: Mesh): Text | undefined {
-  const those = nodes.filter(({ figures }) => figures?.disk?.isSlow)
-  if (those.length === 0) return undefined
+  const affected = nodes.filter(({ figures }) => figures?.disk?.isSlow)
+  if (affected.length === 0) return undefined
   return {
-    text: `The disk of ${namesOf(those)} takes more than a second for a sync, so writes may wait.`,
+    text: `The disk of ${namesOf(affected)} takes more than a second for a sync, so writes may wait.`,
     advice: 'Check the disk, and what else uses it.',
   }
 }
 
 /** Every key is replicated on several nodes, so the node with the least memory per virtual node limits the whole mesh. */
 function unequalLimits({ nodes }: Mesh): Text | undefined {
-  const roomOf = ({ figures, virtualNodes }: JudgedNode): number =>
+  const capacityOf = ({ figures, virtualNodes }: NodeHealthInput): number =>
     figures!.maxBytes / virtualNodes || Number.MAX_SAFE_INTEGER
-  const sorted = nodes.filter(({ figures }) => figures !== null).sort((a, b) => roomOf(a) - roomOf(b))
+  const sorted = nodes.filter(({ figures }) => figures !== null).sort((a, b) => capacityOf(a) - capacityOf(b))
   const [least, most] = [sorted[0], sorted.at(-1)]
-  if (least === undefined || roomOf(most!) <= roomOf(least) * LIMITS_RATIO_MAX) return undefined
+  if (least === undefined || capacityOf(most!) <= capacityOf(least) * LIMITS_RATIO_MAX) return undefined
   return {
     text: `${least.name} has a lower maxmemory for its share than ${most!.name}, and limits the whole mesh.`,
     advice: 'Give all nodes the same maxmemory, or set virtual-nodes in proportion to it.',
@@ -264,18 +264,18 @@ function skewedClocks({ nodes }: Mesh): Text | undefined {
     const skewMs = condition?.clockSkewMs ?? 0
     return Math.abs(skewMs) > SKEW_MS_MAX ? [`The clock of ${name} ${skewText(skewMs)}.`] : []
   })
-  return texts.length === 0 ? undefined : { text: texts.join(' '), advice: SET_CLOCKS }
+  return texts.length === 0 ? undefined : { text: texts.join(' '), advice: CLOCK_ADVICE }
 }
 
 export function skewText(skewMs: number): string {
-  return `is ${lasted(Math.abs(skewMs))} ${skewMs > 0 ? 'ahead of' : 'behind'} the other nodes`
+  return `is ${formatDuration(Math.abs(skewMs))} ${skewMs > 0 ? 'ahead of' : 'behind'} the other nodes`
 }
 
 function withoutSeeds({ nodes }: Mesh): Text | undefined {
-  const those = nodes.filter(({ condition }) => condition?.hasSeeds === false)
-  if (those.length === 0 || nodes.length === 1) return undefined
+  const affected = nodes.filter(({ condition }) => condition?.hasSeeds === false)
+  if (affected.length === 0 || nodes.length === 1) return undefined
   return {
-    text: `${namesOf(those)} ${those.length === 1 ? 'has' : 'have'} no seeds, and would bootstrap a second mesh if restarted while the others are unreachable.`,
+    text: `${namesOf(affected)} ${affected.length === 1 ? 'has' : 'have'} no seeds, and would bootstrap a second mesh if restarted while the others are unreachable.`,
     advice: 'Give all nodes the same list of seeds.',
   }
 }
@@ -289,5 +289,5 @@ function importing({ nodes }: Mesh): Text | undefined {
 }
 
 export function namesOf(nodes: readonly { readonly name: string }[]): string {
-  return listed(nodes.map(({ name }) => name))
+  return formatList(nodes.map(({ name }) => name))
 }

@@ -47,7 +47,7 @@ export class FanoutSpans implements EffectRoute {
     const contexts = this.#contexts.take(peerId, batch)
     if (contexts === undefined) return undefined
     return [...contexts.values()].flatMap(
-      (parent) => this.#spans.startWith(peerId, 'ReplicaApply', 'server', parent) ?? [],
+      (parent) => this.#spans.startPeerSpan(peerId, 'ReplicaApply', 'server', parent) ?? [],
     )
   }
 

@@ -3,7 +3,7 @@
  * `Execute`, lasts from the frame's arrival until the replies are sent.
  */
 
-import { EARLY_BYTES, earlyOf, frameNumberOf, replyEndsOf } from '../../routing/forwarding/forward-codec.ts'
+import { EARLY_BYTES, parseEarlyPrefix, frameNumberOf, replyEndsOf } from '../../routing/forwarding/forward-codec.ts'
 import type {
   ForwardItem,
   ForwardTracer,
@@ -29,7 +29,7 @@ export class ForwardSpans implements ForwardTracer {
   onAttempt(peerId: string, item: ForwardItem): void {
     const parent = item.trace?.parent ?? this.#spans.current?.context
     if (parent !== undefined)
-      item.trace = { parent, span: this.#spans.startWith(peerId, 'Forward', 'client', parent) }
+      item.trace = { parent, span: this.#spans.startPeerSpan(peerId, 'Forward', 'client', parent) }
   }
 
   beforeSend({ items, number, peerId }: Frame): void {
@@ -47,7 +47,7 @@ export class ForwardSpans implements ForwardTracer {
     const count = body.readUInt32LE(0)
     const spans = new Map<number, Span>()
     for (const [index, parent] of contexts) {
-      const span = index < count ? this.#spans.startWith(peerId, 'Execute', 'server', parent) : null
+      const span = index < count ? this.#spans.startPeerSpan(peerId, 'Execute', 'server', parent) : null
       if (span !== null) spans.set(index, span)
     }
     return new TracedFrame(spans, count)
@@ -69,7 +69,7 @@ class TracedFrame implements FrameTracer {
   }
 
   onReplies(body: Buffer | undefined, length: number): void {
-    const ends = body && replyEndsOf(body, earlyOf(body, 0, length) ? EARLY_BYTES : 0, length, this.#count)
+    const ends = body && replyEndsOf(body, parseEarlyPrefix(body, 0, length) ? EARLY_BYTES : 0, length, this.#count)
     for (const [index, span] of this.#byIndex)
       span.end(
         body && ends ? errorOrSignalOf(body.subarray(ends[index], ends[index + 1])) : 'malformed_frame',
@@ -79,7 +79,7 @@ class TracedFrame implements FrameTracer {
 
 /** Works on a copy of the reply's prefix, because the reply has not been sent yet and must not be modified. */
 function errorOrSignalOf(reply: Buffer): string | undefined {
-  const beginning = Buffer.from(reply.subarray(0, 32))
-  takeSignal(beginning)
-  return errorOf(beginning)
+  const prefix = Buffer.from(reply.subarray(0, 32))
+  takeSignal(prefix)
+  return errorOf(prefix)
 }

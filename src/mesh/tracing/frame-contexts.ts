@@ -9,7 +9,7 @@ import { isSampled, parseTraceparent, type Traceparent } from '../../tracing/tra
 import type { PeerIdentity } from '../../transport/link-ports.ts'
 import type { Pool } from '../../transport/pool.ts'
 import type { Verbs } from '../../transport/verb-handlers.ts'
-import type { VerbRow } from '../../transport/verbs.ts'
+import type { VerbSpec } from '../../transport/verbs.ts'
 
 /** Keyed by request index. */
 export type Contexts = ReadonlyMap<number, Traceparent>
@@ -19,11 +19,11 @@ const ENTRY_BYTES = INDEX_BYTES + 55
 
 export class FrameContexts {
   readonly #pool: Pool
-  readonly #verb: VerbRow
+  readonly #verb: VerbSpec
   /** Only the latest contexts of each link are kept, and they go away with the link. */
   readonly #received = new WeakMap<PeerIdentity, { readonly number: number; readonly contexts: Contexts }>()
 
-  constructor(pool: Pool, table: Verbs, verb: VerbRow) {
+  constructor(pool: Pool, table: Verbs, verb: VerbSpec) {
     this.#pool = pool
     this.#verb = verb
     table.bind(verb.name, (from, { body, fields }) => {

@@ -3,16 +3,16 @@
  * finish, and reports the results. It only succeeds if every key was compared on all its owners and no differences
  * remain.
  */
-import { counted, listed } from '../../log/operator-log.ts'
+import { pluralize, formatList } from '../../log/operator-log.ts'
 import { AGENT_REQUESTS } from '../../mesh/management/agent-requests.ts'
-import { confirmationsOf } from '../../mesh/management/reports.ts'
+import { perNodeResults } from '../../mesh/management/reports.ts'
 import { mismatchText, SCRUB_STATUS, type ScrubRunReport } from '../../mesh/management/scrub-reports.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import type { Invocation, Result } from './invocation.ts'
-import { fieldOf, follow, repair, sumOf } from './long-work.ts'
+import { numberOrText, pollUntilDone, repair, sumOf } from './long-work.ts'
 
 /** A busy node may miss some status requests. After this time it counts as lost. */
-const SILENT_MS_MAX = 15_000
+const NODE_TIMEOUT_MS = 15_000
 
 export async function deepRepair(invocation: Invocation): Promise<Result> {
   // Values are compared only at equal versions, so the versions are repaired first.
@@ -26,18 +26,18 @@ export async function deepRepair(invocation: Invocation): Promise<Result> {
 }
 
 async function compareValues({ api, flags, terminal }: Invocation): Promise<Result> {
-  const slot = fieldOf(flags.get('slot'))
-  const { nodes } = await api.request('/cluster/scrub', confirmationsOf(AGENT_REQUESTS.scrub.output), {
+  const slot = numberOrText(flags.get('slot'))
+  const { nodes } = await api.request('/cluster/scrub', perNodeResults(AGENT_REQUESTS.scrub.output), {
     slot,
   })
   const missed = nodes.filter(({ result }) => result === null).map(({ name }) => name)
   const working = new Map(nodes.filter(({ result }) => result?.id).map((node) => [node, performance.now()]))
   const runs = new Map<string, ScrubRunReport>()
-  return follow(terminal.err, async () => {
-    const statuses = await api.request('/cluster/scrub', confirmationsOf(SCRUB_STATUS))
-    for (const [node, heardMs] of working) {
+  return pollUntilDone(terminal.err, async () => {
+    const statuses = await api.request('/cluster/scrub', perNodeResults(SCRUB_STATUS))
+    for (const [node, lastSeenMs] of working) {
       const status = statuses.nodes.find(({ id }) => id === node.id)?.result
-      if (!status && performance.now() - heardMs < SILENT_MS_MAX) continue
+      if (!status && performance.now() - lastSeenMs < NODE_TIMEOUT_MS) continue
       // A different run id means that the node restarted, or that another command superseded this one.
       const run = status?.run?.id === node.result!.id ? status.run : undefined
       if (run === undefined) missed.push(node.name)
@@ -49,7 +49,7 @@ async function compareValues({ api, flags, terminal }: Invocation): Promise<Resu
     if (working.size === 0) return resultOf(reports, missed, slot === undefined ? SLOT_COUNT : 1)
     const keys = sumOf(reports, ({ equal, skipped }) => equal + skipped)
     const megabytes = Math.floor(sumOf(reports, ({ bytes }) => bytes) / 2 ** 20)
-    return `comparing values: ${counted(keys, 'key')}, ${megabytes} MB`
+    return `comparing values: ${pluralize(keys, 'key')}, ${megabytes} MB`
   })
 }
 
@@ -65,12 +65,12 @@ function resultOf(runs: readonly ScrubRunReport[], missed: readonly string[], sl
   }
   const repaired = json.replicasReplaced + json.primariesReplaced
   const problems: string[] = []
-  if (json.unresolved > 0) problems.push(`The copies of ${counted(json.unresolved, 'key')} still differ.`)
+  if (json.unresolved > 0) problems.push(`The copies of ${pluralize(json.unresolved, 'key')} still differ.`)
   if (json.skipped > 0)
     problems.push(
-      `${counted(json.skipped, 'key')} could not be compared on all owners. Repeat the repair when all nodes are serving.`,
+      `${pluralize(json.skipped, 'key')} could not be compared on all owners. Repeat the repair when all nodes are serving.`,
     )
-  if (missed.length > 0) problems.push(`No result from ${listed(missed)}. Repeat the repair.`)
+  if (missed.length > 0) problems.push(`No result from ${formatList(missed)}. Repeat the repair.`)
   else if (runs.length === 0) problems.push('Each key has only one copy, so there is nothing to compare.')
   else if (runs.some((run) => run.isDisturbed) || sumOf(runs, (run) => run.slots) !== slotCount)
     problems.push('Some slots had no primary, or changed it during the repair. Repeat the repair.')
@@ -78,9 +78,9 @@ function resultOf(runs: readonly ScrubRunReport[], missed: readonly string[], sl
   const isOk = problems.length === 0
   const lines = json.mismatches.map(mismatchText)
   const unlisted = repaired + json.unresolved - lines.length
-  if (unlisted > 0) lines.push(`... and ${counted(unlisted, 'more key')}`)
+  if (unlisted > 0) lines.push(`... and ${pluralize(unlisted, 'more key')}`)
   lines.push(
-    `Deep repair is ${isOk ? 'complete' : 'incomplete'}: ${counted(json.equal, 'key')} equal on all owners, ${repaired} repaired.`,
+    `Deep repair is ${isOk ? 'complete' : 'incomplete'}: ${pluralize(json.equal, 'key')} equal on all owners, ${repaired} repaired.`,
   )
   return { json, isOk, text: [...lines, ...problems].join('\n') }
 }

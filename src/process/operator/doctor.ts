@@ -13,7 +13,7 @@ import { isTlsOnly, portsOf } from '../../config/ports.ts'
 import { weaknessesOf } from '../../config/weaknesses.ts'
 import { DIAGNOSIS, type Finding, MEMBERS, type Member } from '../../mesh/management/reports.ts'
 import { needsCertificates, readCredentials } from '../../transport/certificate-files.ts'
-import { certificateTroubles } from '../../transport/certificate-troubles.ts'
+import { certificateProblems } from '../../transport/certificate-troubles.ts'
 import { isOwnAddress } from '../../transport/own-addresses.ts'
 import { readSeed } from '../../transport/seed-names.ts'
 import { bindHosts } from '../bind-hosts.ts'
@@ -21,7 +21,7 @@ import type { Invocation, Result } from './invocation.ts'
 import { Failure, failureOf, type NodeApi } from './node-api.ts'
 import { findingsText } from './views.ts'
 
-const CONNECT_MS = 2000
+const CONNECT_TIMEOUT_MS = 2000
 
 export async function doctor({ api, config, flags }: Invocation): Promise<Result> {
   const findings = await (flags.has('before-start') ? checkMachine(config) : checkMesh(api))
@@ -38,12 +38,12 @@ function finding(level: Finding['level'], check: Finding['check'], text: string,
 
 async function checkMesh(api: NodeApi): Promise<readonly Finding[]> {
   const { findings } = await api.request('/cluster/doctor', DIAGNOSIS)
-  if (api.isOnlyWay) return findings
+  if (api.isUrlPinned) return findings
   const { members } = await api.request('/cluster/members', MEMBERS)
-  const own = (await Promise.all(members.map((member) => checkAccess(api, member)))).flat()
-  if (own.length === 0)
-    own.push(finding('ok', 'ports', 'This machine can reach the client and HTTP ports of each node.'))
-  return [...own, ...findings]
+  const localFindings = (await Promise.all(members.map((member) => checkAccess(api, member)))).flat()
+  if (localFindings.length === 0)
+    localFindings.push(finding('ok', 'ports', 'This machine can reach the client and HTTP ports of each node.'))
+  return [...localFindings, ...findings]
 }
 
 /** Only produces warnings, because a firewall may be blocking this machine on purpose. */
@@ -55,37 +55,37 @@ async function checkAccess(api: NodeApi, member: Member): Promise<Finding[]> {
   ]
   const host = api.hostOf(member)
   const [client, http] = await Promise.all([connectError(host, port), connectError(host, httpPort)])
-  const found: Finding[] = []
-  const closed = (what: string, at: number, why: string, advice: string): unknown =>
-    found.push(
+  const findings: Finding[] = []
+  const reportUnreachable = (label: string, portNumber: number, reason: string, advice: string): unknown =>
+    findings.push(
       finding(
         'warning',
         'ports',
-        `This machine cannot reach the ${what} port of ${name} at ${joinAddress(host, at)} (${why}).`,
+        `This machine cannot reach the ${label} port of ${name} at ${joinAddress(host, portNumber)} (${reason}).`,
         advice,
       ),
     )
   if (client !== undefined)
-    closed(
+    reportUnreachable(
       'client',
       port,
       client,
       'Cluster clients use this address. Check the firewall, --bind and --advertise.',
     )
-  const answer =
-    http ?? (await api.at(member, CONNECT_MS).request('/cluster/members', MEMBERS).catch(failureOf))
-  if (typeof answer === 'string') closed('HTTP', httpPort, answer, 'Check the firewall and --http.')
-  else if (answer instanceof Failure && answer.code === 'UNTRUSTED')
-    found.push(
+  const response =
+    http ?? (await api.at(member, CONNECT_TIMEOUT_MS).request('/cluster/members', MEMBERS).catch(failureOf))
+  if (typeof response === 'string') reportUnreachable('HTTP', httpPort, response, 'Check the firewall and --http.')
+  else if (response instanceof Failure && response.code === 'UNTRUSTED')
+    findings.push(
       finding(
         'warning',
         'certificates',
         `This machine does not trust ${name}.`,
-        `Because ${answer.message}.`,
+        `Because ${response.message}.`,
       ),
     )
-  else if (answer instanceof Failure && ['UNAUTHORIZED', 'FORBIDDEN'].includes(answer.code))
-    found.push(
+  else if (response instanceof Failure && ['UNAUTHORIZED', 'FORBIDDEN'].includes(response.code))
+    findings.push(
       finding(
         'warning',
         'secrets',
@@ -93,21 +93,21 @@ async function checkAccess(api: NodeApi, member: Member): Promise<Finding[]> {
         'Give all nodes the same tokens and password.',
       ),
     )
-  else if (answer instanceof Failure && answer.code === 'NO_ANSWER')
-    closed(
+  else if (response instanceof Failure && response.code === 'NO_ANSWER')
+    reportUnreachable(
       'HTTP',
       httpPort,
       'the port is open, but no node responds',
       'Check that the node is not frozen, and that no other process uses its --http-port.',
     )
-  else if (answer instanceof Failure || answer.members.find(({ isSelf }) => isSelf)?.id !== id)
-    closed('HTTP', httpPort, 'another program or version is listening', 'Give the node a free --http-port.')
-  return found
+  else if (response instanceof Failure || response.members.find(({ isSelf }) => isSelf)?.id !== id)
+    reportUnreachable('HTTP', httpPort, 'another program or version is listening', 'Give the node a free --http-port.')
+  return findings
 }
 
 async function checkMachine(config: Config): Promise<Finding[]> {
   const { busPort, httpPort, httpsPort, port, tlsPort } = portsOf(config)
-  const hosts = bindHosts(config.words('bind'))
+  const hosts = bindHosts(config.list('bind'))
   const ports: [protocol: 'TCP' | 'UDP', port: number, flag: string][] = []
   if (!isTlsOnly(config)) ports.push(['TCP', port, '--port'])
   if (tlsPort !== 0) ports.push(['TCP', tlsPort, '--tls-port'])
@@ -115,26 +115,26 @@ async function checkMachine(config: Config): Promise<Finding[]> {
   if (config.is('http') && httpsPort !== 0) ports.push(['TCP', httpsPort, '--https-port'])
   if (config.is('mesh') && config.number('virtual-nodes') > 0)
     ports.push(['TCP', busPort, '--bus-port'], ['UDP', busPort, '--bus-port'])
-  const found: Finding[] = []
+  const findings: Finding[] = []
   for (const [protocol, number, flag] of ports) {
-    const [check, what] = [protocol === 'UDP' ? 'udp' : 'ports', `${protocol} port ${number}`] as const
-    let why: string | undefined
-    for (const host of hosts) why ??= await listenError(protocol, host, number)
+    const [check, label] = [protocol === 'UDP' ? 'udp' : 'ports', `${protocol} port ${number}`] as const
+    let reason: string | undefined
+    for (const host of hosts) reason ??= await listenError(protocol, host, number)
     const advice =
-      why === 'EADDRINUSE'
+      reason === 'EADDRINUSE'
         ? `Stop the process that uses it, or choose another ${flag}.`
         : `Check --bind and ${flag}.`
-    found.push(
-      why === undefined
-        ? finding('ok', check, `${what} is free.`)
-        : finding('problem', check, `${what} cannot be opened (${why}).`, advice),
+    findings.push(
+      reason === undefined
+        ? finding('ok', check, `${label} is free.`)
+        : finding('problem', check, `${label} cannot be opened (${reason}).`, advice),
     )
   }
-  const seeds = await Promise.all(config.words('seeds').map((seed) => checkSeed(config, seed, busPort)))
+  const seeds = await Promise.all(config.list('seeds').map((seed) => checkSeed(config, seed, busPort)))
   const weaknesses = weaknessesOf(config).map(({ advice, text }) =>
     finding('warning', 'secrets', text, advice),
   )
-  return [...found, ...seeds.flat(), ...weaknesses, ...(await checkCertificates(config))]
+  return [...findings, ...seeds.flat(), ...weaknesses, ...(await checkCertificates(config))]
 }
 
 async function checkCertificates(config: Config): Promise<Finding[]> {
@@ -147,12 +147,12 @@ async function checkCertificates(config: Config): Promise<Finding[]> {
   const names = (['cluster-announce-hostname', 'cluster-announce-ip', 'advertise'] as const).map((name) =>
     config.text(name),
   )
-  const troubles = certificateTroubles(credentials, '', [names[0]!, names[1] || names[2]!], Date.now())
-  if (troubles.length === 0)
+  const problems = certificateProblems(credentials, '', [names[0]!, names[1] || names[2]!], Date.now())
+  if (problems.length === 0)
     return [
       finding('ok', 'certificates', `The certificate is valid until ${credentials.certificate.validTo}.`),
     ]
-  return troubles.map(({ advice, level, text }) =>
+  return problems.map(({ advice, level, text }) =>
     finding(level, 'certificates', `This node: ${text}`, advice),
   )
 }
@@ -172,13 +172,13 @@ async function checkSeed(config: Config, seed: string, busPort: number): Promise
         'Give all nodes the same --mesh-secret.',
       ),
     ]
-  const why = await connectError(address, port)
-  if (why === undefined) return [finding('ok', 'ports', `The seed ${seed} accepts connections.`)]
+  const reason = await connectError(address, port)
+  if (reason === undefined) return [finding('ok', 'ports', `The seed ${seed} accepts connections.`)]
   return [
     finding(
       'warning',
       'ports',
-      `The seed ${seed} does not respond (${why}).`,
+      `The seed ${seed} does not respond (${reason}).`,
       'If that node is running, open its bus port: the client port + 10000.',
     ),
   ]
@@ -186,7 +186,7 @@ async function checkSeed(config: Config, seed: string, busPort: number): Promise
 
 function connectError(host: string, port: number): Promise<string | undefined> {
   return errorOf(async () => {
-    const socket = connect({ host, port, timeout: CONNECT_MS })
+    const socket = connect({ host, port, timeout: CONNECT_TIMEOUT_MS })
     socket.on('timeout', () => socket.destroy(new Error('timeout')))
     await once(socket, 'connect')
     socket.destroy()

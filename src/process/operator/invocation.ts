@@ -6,7 +6,7 @@ import { joinAddress } from '../../../gossip/index.ts'
 import { type Config, loadConfig, type Sources } from '../../config/index.ts'
 import { portsOf } from '../../config/ports.ts'
 import { bindHosts } from '../bind-hosts.ts'
-import { COMMANDS, type CommandName, type CommandRow, usageOf } from '../command-table.ts'
+import { COMMANDS, type CommandName, type CliCommandSpec, usageOf } from '../command-table.ts'
 import { EXIT, Failure, NodeApi } from './node-api.ts'
 
 /** A command's environment and output streams. Results go to `out`, progress and errors to `err`. */
@@ -41,19 +41,19 @@ const TOKENS = ['http-admin-token', 'requirepass', 'http-token', 'http-read-toke
 
 export function readInvocation(
   name: CommandName,
-  words: readonly string[],
+  args: readonly string[],
   terminal: Terminal,
 ): Invocation | 'help' {
-  const row: CommandRow = COMMANDS[name]
-  const usages = Object.keys(row.flags ?? {}).map((usage) => usage.slice(2).split(' '))
+  const spec: CliCommandSpec = COMMANDS[name]
+  const usages = Object.keys(spec.flags ?? {}).map((usage) => usage.slice(2).split(' '))
   const switchNames = ['json', ...usages.flatMap(([flag, value]) => (value === undefined ? flag! : []))]
-  const { argv, operands, switches } = sorted(words, switchNames)
+  const { argv, operands, switches } = splitArgs(args, switchNames)
   const ownFlags = ['host', 'url', ...usages.flatMap(([flag, value]) => (value === undefined ? [] : flag!))]
   const { action, config, errors, own } = loadConfig({ ...terminal, argv, ownFlags })
   if (action !== 'start') return 'help'
   if (errors.length > 0) throw new Failure(errors.join('; '), EXIT.usage)
-  const isLeftOut = operands.length === 0 && row.operand?.startsWith('[') === true
-  if (operands.length !== (row.operand === undefined ? 0 : 1) && !isLeftOut)
+  const isOmitted = operands.length === 0 && spec.operand?.startsWith('[') === true
+  if (operands.length !== (spec.operand === undefined ? 0 : 1) && !isOmitted)
     throw new Failure(`usage: ${usageOf(name)} [flags]`, EXIT.usage)
   const token = TOKENS.map((directive) => config.text(directive)).find(Boolean) ?? ''
   const api = new NodeApi(urlOf(config, own), token, own.has('url'), config)
@@ -61,18 +61,18 @@ export function readInvocation(
 }
 
 /** Operands may appear anywhere. Every argument after `--` is an operand. */
-function sorted(words: readonly string[], switchNames: readonly string[]) {
+function splitArgs(args: readonly string[], switchNames: readonly string[]) {
   const [argv, operands, switches] = [[] as string[], [] as string[], new Map<string, string>()]
-  const end = words.includes('--') ? words.indexOf('--') : words.length
+  const end = args.includes('--') ? args.indexOf('--') : args.length
   let isValue = false
-  for (const word of words.slice(0, end)) {
-    const isSwitch = switchNames.some((name) => word === `--${name}`)
-    if (isSwitch) switches.set(word.slice(2), '')
-    else if (isValue || word.startsWith('-')) argv.push(word)
-    else operands.push(word)
-    isValue = !isSwitch && /^--[^=]+$/.test(word)
+  for (const arg of args.slice(0, end)) {
+    const isSwitch = switchNames.some((name) => arg === `--${name}`)
+    if (isSwitch) switches.set(arg.slice(2), '')
+    else if (isValue || arg.startsWith('-')) argv.push(arg)
+    else operands.push(arg)
+    isValue = !isSwitch && /^--[^=]+$/.test(arg)
   }
-  return { argv, switches, operands: [...operands, ...words.slice(end + 1)] }
+  return { argv, switches, operands: [...operands, ...args.slice(end + 1)] }
 }
 
 function urlOf(config: Config, own: ReadonlyMap<string, string>): string {
@@ -89,6 +89,6 @@ function urlOf(config: Config, own: ReadonlyMap<string, string>): string {
 
 /** Returns the local address of a node with this configuration. */
 export function localHostOf(config: Config): string {
-  const bound = bindHosts(config.words('bind'))[0] ?? '0.0.0.0'
+  const bound = bindHosts(config.list('bind'))[0] ?? '0.0.0.0'
   return { '0.0.0.0': '127.0.0.1', '::': '::1' }[bound] ?? bound
 }

@@ -10,7 +10,7 @@ import { type Member, OVERVIEW, type Overview } from '../../mesh/management/repo
 import { object, readJson, type Schema, text } from '../../mesh/management/schema.ts'
 import { connectTls, UntrustedNode } from '../tls-client.ts'
 
-export const EXIT = { ok: 0, trouble: 1, usage: 2, noAccess: 3 } as const
+export const EXIT = { ok: 0, problem: 1, usage: 2, noAccess: 3 } as const
 
 export class Failure extends Error {
   readonly exitCode: number
@@ -25,7 +25,7 @@ export class Failure extends Error {
 }
 
 const DEADLINE_MS = 10_000
-const ANSWER_BYTES_MAX = 16 * 2 ** 20
+const RESPONSE_BYTES_MAX = 16 * 2 ** 20
 const REFUSAL = object({ error: text(), code: text() })
 const USE_TLS = ": specify the node's config file with --config, or pass --tls-port and --tls-ca-cert-file"
 const NO_TOKEN =
@@ -34,18 +34,18 @@ const NO_TOKEN =
 export class NodeApi {
   readonly url: string
   /** True if the operator gave an explicit URL, possibly of a TLS proxy. The token must then not be sent anywhere else. */
-  readonly isOnlyWay: boolean
+  readonly isUrlPinned: boolean
   readonly #token: string
   readonly #config: Config
   readonly #deadlineMs: number
 
   /** `config` supplies the certificate files for HTTPS. */
-  constructor(url: string, token: string, isOnlyWay: boolean, config: Config, deadlineMs = DEADLINE_MS) {
+  constructor(url: string, token: string, isUrlPinned: boolean, config: Config, deadlineMs = DEADLINE_MS) {
     this.#config = config
     this.#deadlineMs = deadlineMs
     this.url = url.replace(/\/+$/, '')
     this.#token = token
-    this.isOnlyWay = isOnlyWay
+    this.isUrlPinned = isUrlPinned
   }
 
   /** A member's loopback address refers to the machine of the node that reported it. */
@@ -81,21 +81,21 @@ export class NodeApi {
           EXIT.noAccess,
           'UNTRUSTED',
         )
-      const why =
+      const reason =
         error.name === 'AbortError'
           ? 'timeout'
           : error.code === 'ENOENT'
             ? error.message
             : (error.code ?? error.message)
       const advice = 'Specify a running node with --host and --port, or with --url'
-      throw new Failure(`no node responds at ${this.url} (${why}). ${advice}`, EXIT.noAccess, 'NO_ANSWER')
+      throw new Failure(`no node responds at ${this.url} (${reason}). ${advice}`, EXIT.noAccess, 'NO_ANSWER')
     })
     const value = status < 300 ? readJson(schema, body) : undefined
     if (value !== undefined) return value
     const refusal = readJson(REFUSAL, body)
     if (refusal === undefined || refusal.code === 'NOT_FOUND')
       throw new Failure(`${this.url} is not a node of this version (HTTP status ${status})`, EXIT.noAccess)
-    const exitCode = { 400: EXIT.usage, 401: EXIT.noAccess, 403: EXIT.noAccess }[status] ?? EXIT.trouble
+    const exitCode = { 400: EXIT.usage, 401: EXIT.noAccess, 403: EXIT.noAccess }[status] ?? EXIT.problem
     const hint =
       refusal.code === 'UNSAFE'
         ? ' (--force overrides this check)'
@@ -125,16 +125,16 @@ export class NodeApi {
       signal,
     }
     return new Promise((resolve, reject) => {
-      const sent = httpRequest(url, options, (response) => {
+      const request = httpRequest(url, options, (response) => {
         let body = ''
         response.setEncoding('utf8').on('error', reject)
         response.on('data', (chunk: string) => {
           body += chunk
-          if (body.length > ANSWER_BYTES_MAX) sent.destroy(new Error('the response is too long'))
+          if (body.length > RESPONSE_BYTES_MAX) request.destroy(new Error('the response is too long'))
         })
         response.on('end', () => resolve({ status: response.statusCode!, body }))
       })
-      sent.on('error', reject).end(input && Buffer.from(JSON.stringify(input)))
+      request.on('error', reject).end(input && Buffer.from(JSON.stringify(input)))
     })
   }
 }

@@ -34,11 +34,11 @@ const RUNNERS: Readonly<Record<OperatorCommand, (invocation: Invocation) => Prom
 /** Resolves with the exit code. */
 export async function runOperatorCommand(
   name: OperatorCommand,
-  words: readonly string[],
+  args: readonly string[],
   terminal: Terminal,
 ): Promise<number> {
   try {
-    const invocation = readInvocation(name, words, terminal)
+    const invocation = readInvocation(name, args, terminal)
     if (invocation === 'help') {
       terminal.out.write(`${operatorHelp(name)}\n`)
       return EXIT.ok
@@ -51,7 +51,7 @@ export async function runOperatorCommand(
       result = await RUNNERS[name](invocation).catch(resultOfFailure)
       print(invocation, result)
     }
-    return result.isOk ? EXIT.ok : EXIT.trouble
+    return result.isOk ? EXIT.ok : EXIT.problem
   } catch (error) {
     const { exitCode, message } = failureOf(error)
     terminal.err.write(`hypercache: ${printable(message)}\n`)

@@ -4,13 +4,13 @@
 import { Buffer, isUtf8 } from 'node:buffer'
 import { joinAddress } from '../../../gossip/index.ts'
 import { humanBytes } from '../../commands/server/memory-figures.ts'
-import { counted, lasted, listed } from '../../log/operator-log.ts'
+import { pluralize, formatDuration, formatList } from '../../log/operator-log.ts'
 import { placementText } from '../../log/placement-sentences.ts'
 import type {
   Finding,
   KeyOwners,
   Member,
-  NodeFigures,
+  NodeStats,
   NodeOverview,
   Overview,
   SizedKey,
@@ -22,7 +22,7 @@ type Columns<Row> = Readonly<Record<string, (row: Row) => string | number | null
 
 const EVENTS_SHOWN = 5
 const TOP_SHOWN = 10
-const NAME_SHOWN = 60
+const NAME_LENGTH_MAX = 60
 
 export function statusText({
   atMs,
@@ -34,57 +34,57 @@ export function statusText({
   placement,
   state,
   summary,
-  troubles,
+  troubles: problems,
 }: Overview): string {
   const table = tableOf(nodes, {
     NODE: (node) => node.name,
     STATE: (node) => node.state,
     SERVES: (node) => node.slotsServed,
     OWNS: (node) => node.slotsOwned,
-    KEYS: ({ figures }) => figures?.keys,
-    MEMORY: ({ figures }) => figures && memoryText(figures),
-    ...(nodes.some(({ figures }) => figures?.disk) && {
-      DISK: ({ figures }: NodeOverview) => diskText(figures?.disk),
+    KEYS: ({ figures: stats }) => stats?.keys,
+    MEMORY: ({ figures: stats }) => stats && memoryText(stats),
+    ...(nodes.some(({ figures: stats }) => stats?.disk) && {
+      DISK: ({ figures: stats }: NodeOverview) => diskText(stats?.disk),
     }),
-    CLIENTS: ({ figures }) => figures?.clients,
-    'OPS/S': ({ figures }) => figures?.opsPerSecond,
-    'P99 MS': ({ figures }) => figures?.latency?.p99Ms.toFixed(2),
+    CLIENTS: ({ figures: stats }) => stats?.clients,
+    'OPS/S': ({ figures: stats }) => stats?.opsPerSecond,
+    'P99 MS': ({ figures: stats }) => stats?.latency?.p99Ms.toFixed(2),
   })
   return paragraphs(
     [
       `Mesh ${name} is ${state}. ${summary}`,
-      ...[...troubles, placementText(placement)].flatMap(({ advice }) => advice || []),
+      ...[...problems, placementText(placement)].flatMap(({ advice }) => advice || []),
       // Keys without a primary are not counted, and would look lost.
       ...(state === 'down'
         ? []
-        : [`${counted(keys, 'key')}, ${counted(opsPerSecond, 'operation')} a second.`]),
+        : [`${pluralize(keys, 'key')}, ${pluralize(opsPerSecond, 'operation')} a second.`]),
     ],
     table,
-    nodes.flatMap(workOf),
+    nodes.flatMap(pendingWorkLines),
     events
       .slice(0, EVENTS_SHOWN)
-      .map((event) => `${lasted(atMs - event.atMs).padStart(7)} ago  ${event.text}`),
+      .map((event) => `${formatDuration(atMs - event.atMs).padStart(7)} ago  ${event.text}`),
   )
 }
 
-function memoryText({ maxBytes, usedBytes }: NodeFigures): string {
+function memoryText({ maxBytes, usedBytes }: NodeStats): string {
   return humanBytes(usedBytes) + (maxBytes === 0 ? '' : ` (${Math.round((100 * usedBytes) / maxBytes)}%)`)
 }
 
-function diskText(disk: NodeFigures['disk'] | undefined): string | undefined {
+function diskText(disk: NodeStats['disk'] | undefined): string | undefined {
   if (!disk) return undefined
   if (disk.loadedPercent < 100) return `loading ${disk.loadedPercent}%`
   return `${humanBytes(disk.usedBytes)} (${humanBytes(disk.freeBytes)} free)`
 }
 
-function workOf({ figures, name }: NodeOverview): string[] {
+function pendingWorkLines({ figures: stats, name }: NodeOverview): string[] {
   const lines: string[] = []
-  if (figures?.slotsImporting)
-    lines.push(`${name} has yet to fetch ${counted(figures.slotsImporting, 'slot')}.`)
-  if (figures?.slotsMigrating)
-    lines.push(`${name} has yet to hand over ${counted(figures.slotsMigrating, 'slot')}.`)
-  if (figures?.isRebalancePaused) lines.push(`${name} has paused rebalancing.`)
-  if (figures?.hints) lines.push(`${name} holds ${counted(figures.hints, 'hint')} for unreachable nodes.`)
+  if (stats?.slotsImporting)
+    lines.push(`${name} has yet to fetch ${pluralize(stats.slotsImporting, 'slot')}.`)
+  if (stats?.slotsMigrating)
+    lines.push(`${name} has yet to hand over ${pluralize(stats.slotsMigrating, 'slot')}.`)
+  if (stats?.isRebalancePaused) lines.push(`${name} has paused rebalancing.`)
+  if (stats?.hints) lines.push(`${name} holds ${pluralize(stats.hints, 'hint')} for unreachable nodes.`)
   return lines
 }
 
@@ -103,17 +103,17 @@ export function membersText(members: readonly Member[], hostOf: (member: Member)
 }
 
 export function topText({ hot, keyCount, keysVisited, largest, prefixes, silent }: Top): string {
-  const shown = <Row>(rows: readonly Row[], none: string, columns: Columns<Row>): string[] =>
-    rows.length === 0 ? [none] : tableOf(rows.slice(0, TOP_SHOWN), columns)
-  const visited = `${Math.floor((100 * keysVisited) / keyCount)}% of ${counted(keyCount, 'key')}`
+  const topTable = <Row>(rows: readonly Row[], emptyText: string, columns: Columns<Row>): string[] =>
+    rows.length === 0 ? [emptyText] : tableOf(rows.slice(0, TOP_SHOWN), columns)
+  const visited = `${Math.floor((100 * keysVisited) / keyCount)}% of ${pluralize(keyCount, 'key')}`
   return paragraphs(
-    shown(hot, 'No hot or slow keys.', {
+    topTable(hot, 'No hot or slow keys.', {
       'HOT KEY': keyText,
       'CALLS/S': ({ callsPerSecond }) => Math.ceil(callsPerSecond),
       'SLOW MS/S': ({ slowMsPerSecond }) => slowMsPerSecond.toFixed(1),
       COMMAND: ({ command }) => command,
     }),
-    shown(
+    topTable(
       largest,
       keysVisited < keyCount || silent.length > 0 ? 'No key has been measured yet.' : 'There are no keys.',
       {
@@ -122,13 +122,13 @@ export function topText({ hot, keyCount, keysVisited, largest, prefixes, silent 
         TYPE: ({ type }) => type,
       },
     ),
-    shown(prefixes, 'There are no prefixes.', {
+    topTable(prefixes, 'There are no prefixes.', {
       PREFIX: ({ prefix }) => (prefix === '' ? '(other keys)' : `${nameText(prefix)}*`),
       MEMORY: ({ bytes }) => humanBytes(bytes),
       KEYS: ({ keys }) => keys,
     }),
     keysVisited < keyCount ? [`The sizes come from ${visited}. With --watch the nodes scan them all.`] : [],
-    silent.length > 0 ? [`No response from ${listed(silent)}.`] : [],
+    silent.length > 0 ? [`No response from ${formatList(silent)}.`] : [],
   )
 }
 
@@ -143,7 +143,7 @@ function nameText(name: string): string {
   const text = isUtf8(bytes)
     ? bytes.toString().replace(/\p{Cc}/gu, escaped)
     : name.replace(/[^ -~]/g, escaped)
-  return text.length > NAME_SHOWN ? `${text.slice(0, NAME_SHOWN)}...` : text
+  return text.length > NAME_LENGTH_MAX ? `${text.slice(0, NAME_LENGTH_MAX)}...` : text
 }
 
 export function ownersText({ key, owners, slot, summary }: KeyOwners): string {
@@ -172,7 +172,7 @@ export function findingsText(findings: readonly Finding[]): string {
     return advice === '' ? [head + text] : [head + text, ' '.repeat(head.length) + advice]
   })
   const totals = ['problem', 'warning'].map((noun) =>
-    counted(findings.filter(({ level }) => level === noun).length, noun),
+    pluralize(findings.filter(({ level }) => level === noun).length, noun),
   )
   return paragraphs(lines, [`${totals.join(', ')}.`])
 }

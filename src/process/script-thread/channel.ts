@@ -17,13 +17,13 @@ type Side = typeof WORKER | typeof MAIN
 export const ENDED = -1
 export const ENDED_WITH_COUNTED_ERROR = -2
 /** The worker saw the interrupted flag and requests the error message. */
-export const WHY_INTERRUPTED = -3
+export const GET_INTERRUPT_REASON = -3
 /** Tags of the main thread's messages. */
 export const REPLY = 0
 export const INTERRUPTION = 1
 
 const [TURN, TAG, LENGTH, IS_INTERRUPTED, SLEEPS] = [0, 1, 2, 3, 4]
-const HEAD_BYTES = 20
+const HEADER_BYTES = 20
 export const CHANNEL_BYTES = 256 * 1024
 /** About 20 microseconds of spinning. Most replies arrive sooner, and waking a sleeping thread takes longer. */
 const SPINS = 2000
@@ -32,56 +32,56 @@ const SPINS = 2000
  * consecutive sleeps. They resume spinning together, because a spin rarely lasts long enough for a sleeping thread to
  * wake up.
  */
-const VAIN_SPINS_MAX = 8
+const FAILED_SPINS_MAX = 8
 const SLEEPS_PER_TRY = 1024
 
 export class ScriptChannel {
   readonly #side: Side
-  readonly #head: Int32Array<SharedArrayBuffer>
+  readonly #header: Int32Array<SharedArrayBuffer>
   readonly #bytes: Buffer
   readonly #port: MessagePort
 
   constructor(side: Side, memory: SharedArrayBuffer, port: MessagePort) {
     this.#side = side
-    this.#head = new Int32Array(memory, 0, HEAD_BYTES / 4)
-    this.#bytes = Buffer.from(memory, HEAD_BYTES)
+    this.#header = new Int32Array(memory, 0, HEADER_BYTES / 4)
+    this.#bytes = Buffer.from(memory, HEADER_BYTES)
     this.#port = port
   }
 
   get tag(): number {
-    return this.#head[TAG]!
+    return this.#header[TAG]!
   }
 
   get isInterrupted(): boolean {
-    return Atomics.load(this.#head, IS_INTERRUPTED) === 1
+    return Atomics.load(this.#header, IS_INTERRUPTED) === 1
   }
 
   interrupt(): void {
-    Atomics.store(this.#head, IS_INTERRUPTED, 1)
+    Atomics.store(this.#header, IS_INTERRUPTED, 1)
   }
 
   /** Resets the channel for a new job. The worker has the first turn. */
   reset(): void {
-    this.#head.fill(0)
+    this.#header.fill(0)
   }
 
   /** Sends a message and passes the turn to the other side. */
   send(tag: number, bytes: Uint8Array): void {
-    const head = this.#head
+    const header = this.#header
     if (bytes.length <= this.#bytes.length) this.#bytes.set(bytes)
     else {
       const copy = new Uint8Array(bytes)
       this.#port.postMessage(copy, [copy.buffer])
     }
-    head[TAG] = tag
-    head[LENGTH] = Math.min(bytes.length, CHANNEL_BYTES)
-    Atomics.store(head, TURN, 1 - this.#side)
-    Atomics.notify(head, TURN)
+    header[TAG] = tag
+    header[LENGTH] = Math.min(bytes.length, CHANNEL_BYTES)
+    Atomics.store(header, TURN, 1 - this.#side)
+    Atomics.notify(header, TURN)
   }
 
   /** Call once in each turn. The bytes are valid until `send`. */
   receive(): Buffer {
-    const length = this.#head[LENGTH]!
+    const length = this.#header[LENGTH]!
     if (length <= this.#bytes.length) return this.#bytes.subarray(0, length)
     const { receiveMessageOnPort } = process.getBuiltinModule('node:worker_threads')
     return bufferOver(receiveMessageOnPort(this.#port)!.message)
@@ -92,19 +92,19 @@ export class ScriptChannel {
     // Do not reset the sleep count: the other thread may have preempted this one, so this does not indicate a free
     // core.
     if (this.#hasTurn()) return true
-    const head = this.#head
-    for (let spins = head[SLEEPS]! < VAIN_SPINS_MAX ? SPINS : 0; spins > 0; spins--) {
+    const header = this.#header
+    for (let spins = header[SLEEPS]! < FAILED_SPINS_MAX ? SPINS : 0; spins > 0; spins--) {
       if (!this.#hasTurn()) continue
-      head[SLEEPS] = 0
+      header[SLEEPS] = 0
       return true
     }
-    head[SLEEPS] = (head[SLEEPS]! + 1) % SLEEPS_PER_TRY
-    Atomics.wait(head, TURN, 1 - this.#side, timeoutMs)
+    header[SLEEPS] = (header[SLEEPS]! + 1) % SLEEPS_PER_TRY
+    Atomics.wait(header, TURN, 1 - this.#side, timeoutMs)
     return this.#hasTurn()
   }
 
   #hasTurn(): boolean {
-    return Atomics.load(this.#head, TURN) === this.#side
+    return Atomics.load(this.#header, TURN) === this.#side
   }
 }
 

@@ -80,8 +80,8 @@ export class WorkerScriptThread implements ScriptThread {
   /** Returns false once the job has ended. */
   #serveSlice(events: ScriptThreadEvents): boolean {
     if (this.#running === undefined) {
-      const why = String(this.#failure).replace(/\s+/g, ' ')
-      events.onEnd(Buffer.from(`-ERR the thread for long scripts has failed: ${why}\r\n`), false)
+      const reason = String(this.#failure).replace(/\s+/g, ' ')
+      events.onEnd(Buffer.from(`-ERR the thread for long scripts has failed: ${reason}\r\n`), false)
       return false
     }
     const { channel } = this.#running

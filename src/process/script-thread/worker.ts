@@ -25,7 +25,7 @@ import {
   encodeArgs,
   INTERRUPTION,
   ScriptChannel,
-  WHY_INTERRUPTED,
+  GET_INTERRUPT_REASON,
   WORKER,
 } from './channel.ts'
 
@@ -65,7 +65,7 @@ class ReplayHost implements ScriptHost {
   }
 
   interruption(): string | undefined {
-    if (this.error === undefined && channel.isInterrupted) this.#request(WHY_INTERRUPTED, Buffer.alloc(0))
+    if (this.error === undefined && channel.isInterrupted) this.#request(GET_INTERRUPT_REASON, Buffer.alloc(0))
     return this.error
   }
 
@@ -83,7 +83,7 @@ function programOf({ body, kind, limits, name }: PostedJob): Program | string {
   const host = { limits, isMeasured: false, log() {}, interruption: () => undefined }
   const library = scriptEngine.loadLibrary(body, host)
   if (typeof library === 'string') return library
-  return library.functions.find((one) => one.name === name)?.program ?? DIVERGED
+  return library.functions.find((fn) => fn.name === name)?.program ?? DIVERGED
 }
 
 parentPort!.on('message', (job: PostedJob) => {

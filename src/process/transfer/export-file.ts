@@ -8,7 +8,7 @@ import { type FileHandle, rename, rm } from 'node:fs/promises'
 import type { Socket } from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { encodeRequests, ReplyError } from '../../../resp/index.ts'
-import { counted, lasted } from '../../log/operator-log.ts'
+import { pluralize, formatDuration } from '../../log/operator-log.ts'
 import { VALKEY_VERSION, writeFooter } from '../../rdb/rdb-bytes.ts'
 import {
   CONSISTENCY_FIELD,
@@ -25,15 +25,15 @@ import { UntrustedNode } from '../tls-client.ts'
 import { keysOfFile, openFile } from './files.ts'
 import { sum } from './key-pages.ts'
 import type { Progress } from './progress.ts'
-import { type Address, loginOf, mayPass, nameOf, openSocket, TransferError } from './server.ts'
+import { type Address, loginOf, isTransientError, nameOf, openSocket, TransferError } from './server.ts'
 
 /** Descriptions of the RDB types that some servers cannot load. */
 const NEWER_TYPES: Readonly<Record<number, (count: number) => string>> = {
   [RDB.streamWithCounters]: (count) =>
-    `${counted(count, 'stream')} with groups or deleted entries: Redis 7 or Valkey.`,
+    `${pluralize(count, 'stream')} with groups or deleted entries: Redis 7 or Valkey.`,
   [RDB.expiringHash]: (count) =>
-    `${counted(count, 'hash', 'hashes')} with fields that expire: Redis 7.4. For Valkey 9, export with --valkey.`,
-  [RDB.module]: (count) => `${counted(count, 'JSON document')}: a server with the JSON module.`,
+    `${pluralize(count, 'hash', 'hashes')} with fields that expire: Redis 7.4. For Valkey 9, export with --valkey.`,
+  [RDB.module]: (count) => `${pluralize(count, 'JSON document')}: a server with the JSON module.`,
 }
 
 /** Keyed by the value of CONSISTENCY_FIELD, which 0.1.0 nodes do not send. */
@@ -45,7 +45,7 @@ const SUMMARIES = new Map([
 const ATTEMPTS_MAX = 3
 const RETRY_MS = 2000
 /** Longer than a node waits for a primary. */
-const SILENCE_MS_MAX = 120_000
+const IDLE_TIMEOUT_MS = 120_000
 /** Large enough for the replies that precede the file, and for the EOF mark or error that follows it. */
 const LINES_BYTES_MAX = 4096
 
@@ -101,7 +101,7 @@ async function receiveWithRetries(
     } catch (error) {
       signal.throwIfAborted()
       if (!(error instanceof SnapshotInterrupted) || attempt === ATTEMPTS_MAX) throw error
-      progress.say(`Retrying with a new snapshot, because ${error.message}.`)
+      progress.log(`Retrying with a new snapshot, because ${error.message}.`)
     } finally {
       progress.stop()
     }
@@ -127,10 +127,10 @@ async function receive(
   signal.addEventListener('abort', stop)
   const startMs = performance.now()
   let byteCount = 0
-  progress.show(() => `Received ${counted(byteCount, 'byte')}.`)
+  progress.show(() => `Received ${pluralize(byteCount, 'byte')}.`)
   try {
     signal.throwIfAborted()
-    socket.setTimeout(SILENCE_MS_MAX, stop)
+    socket.setTimeout(IDLE_TIMEOUT_MS, stop)
     socket.write(encodeRequests([loginOf(address), ['REPLCONF', 'RDB-ONLY', '1'], ['SYNC']]))
     for await (const bytes of fileBytesOf(socket, name)) {
       await file.writeFile(bytes)
@@ -140,26 +140,26 @@ async function receive(
     signal.removeEventListener('abort', stop)
     socket.destroy()
   }
-  progress.say(`Received ${counted(byteCount, 'byte')} in ${lasted(performance.now() - startMs)}.`)
+  progress.log(`Received ${pluralize(byteCount, 'byte')} in ${formatDuration(performance.now() - startMs)}.`)
 }
 
 /** Yields the bytes between `$EOF:mark` and the closing mark. The node closes the connection after the mark or an error. */
 async function* fileBytesOf(socket: Socket, name: string): AsyncIterable<Buffer> {
   let mark: string | undefined
-  let held = Buffer.alloc(0)
+  let buffered = Buffer.alloc(0)
   for await (const chunk of untilClosed(socket)) {
-    held = Buffer.concat([held, chunk])
+    buffered = Buffer.concat([buffered, chunk])
     if (mark === undefined) {
-      const header = readHeader(held.toString('latin1', 0, LINES_BYTES_MAX), name)
+      const header = readHeader(buffered.toString('latin1', 0, LINES_BYTES_MAX), name)
       if (header === undefined) continue
       mark = header.mark
-      held = held.subarray(header.length)
+      buffered = buffered.subarray(header.length)
     }
-    yield held.subarray(0, -LINES_BYTES_MAX)
-    held = held.subarray(-LINES_BYTES_MAX)
+    yield buffered.subarray(0, -LINES_BYTES_MAX)
+    buffered = buffered.subarray(-LINES_BYTES_MAX)
   }
-  const tail = held.toString('latin1')
-  if (mark !== undefined && tail.endsWith(mark)) return yield held.subarray(0, -mark.length)
+  const tail = buffered.toString('latin1')
+  if (mark !== undefined && tail.endsWith(mark)) return yield buffered.subarray(0, -mark.length)
   const reason = new RegExp(`-${SNAPSHOT_FAILED}(.*)\\r\\n$`).exec(tail)?.[1]
   if (reason !== undefined) throw new SnapshotInterrupted(reason)
   if (socket.bytesRead === 0)
@@ -181,7 +181,7 @@ function readHeader(text: string, name: string): { mark: string; length: number 
   if (refusedAt !== -1) {
     const error = lines[refusedAt]!.slice(1)
     const message = `${name} refuses ${['the login', 'REPLCONF', 'SYNC'][refusedAt]}: ${error}`
-    const isTemporary = mayPass(new ReplyError(error)) || error.startsWith(SNAPSHOT_FAILED)
+    const isTemporary = isTransientError(new ReplyError(error)) || error.startsWith(SNAPSHOT_FAILED)
     throw isTemporary ? new SnapshotInterrupted(message) : new TransferError(message)
   }
   if (lines.length < 3 && text.length < LINES_BYTES_MAX) return undefined
@@ -198,7 +198,7 @@ function readHeader(text: string, name: string): { mark: string; length: number 
 async function verify(path: string, signal: AbortSignal, progress: Progress): Promise<string> {
   const startMs = performance.now()
   const typeCounts = new Map<number, number>()
-  const keys = (): string => counted(sum(typeCounts.values()), 'key')
+  const keys = (): string => pluralize(sum(typeCounts.values()), 'key')
   let consistency = ''
   const onOther = (record: RdbRecord): undefined => {
     if (record.kind === 'auxiliary' && record.name === CONSISTENCY_FIELD) consistency = String(record.value)
@@ -209,7 +209,7 @@ async function verify(path: string, signal: AbortSignal, progress: Progress): Pr
     for (const { type } of page) typeCounts.set(type, (typeCounts.get(type) ?? 0) + 1)
   }
   progress.stop()
-  progress.say(`Verified ${keys()} in ${lasted(performance.now() - startMs)}.`)
+  progress.log(`Verified ${keys()} in ${formatDuration(performance.now() - startMs)}.`)
   const needs = Object.entries(NEWER_TYPES).filter(([type]) => typeCounts.has(Number(type)))
   return [
     SUMMARIES.get(consistency) ??

@@ -2,13 +2,13 @@
  * Reads RDB files and implements `hypercache import FILE`, which finishes by comparing the mesh against the file.
  */
 import { type FileHandle, open } from 'node:fs/promises'
-import { counted } from '../../log/operator-log.ts'
-import { type DumpedKey, type FileKey, type RdbRecord, shown } from '../../rdb/rdb-file.ts'
+import { pluralize } from '../../log/operator-log.ts'
+import { type DumpedKey, type FileKey, type RdbRecord, formatKeyName } from '../../rdb/rdb-file.ts'
 import { DATABASE_COUNT } from '../../store/entry.ts'
 import type { Progress } from './progress.ts'
 import { Input, keysOf } from './rdb-input.ts'
-import { eachAtOnce, TransferError } from './server.ts'
-import { IN_HIGH_DATABASE, type Skipped, type Target } from './target.ts'
+import { forEachConcurrently, TransferError } from './server.ts'
+import { IN_HIGH_DATABASE, type SkippedKeys, type Target } from './target.ts'
 
 export async function* keysOfFile(
   path: string,
@@ -36,7 +36,7 @@ export function openFile(path: string, flags: 'r' | 'wx'): Promise<FileHandle> {
 }
 
 /** Validates the whole file before the mesh is modified. Returns the number of keys. */
-export async function checkFile(path: string, skipped: Skipped): Promise<number> {
+export async function checkFile(path: string, skipped: SkippedKeys): Promise<number> {
   let count = 0
   const onOther = (record: RdbRecord): undefined =>
     void (record.kind === 'foreign' && skipped.add(record.name, record.what))
@@ -54,7 +54,7 @@ export async function importFile(
   progress: Progress,
 ): Promise<string> {
   const copy = (): Promise<void> =>
-    eachAtOnce(keysOfFile(path, target.writeOther), (keys) => target.write(keys))
+    forEachConcurrently(keysOfFile(path, target.writeOther), (keys) => target.write(keys))
   await progress.step('Copied', total, () => target.keyCount, copy)
   const difference = await compare(path, total, target, progress)
   if (difference !== undefined)
@@ -76,14 +76,14 @@ async function compare(
     const differing = await target.differing(keys)
     count += keys.length
     differingCount += differing.length
-    if (differing[0] !== undefined) example ||= shown(differing[0].name)
+    if (differing[0] !== undefined) example ||= formatKeyName(differing[0].name)
   }
   await progress.step(
     'Compared',
     total,
     () => count,
-    () => eachAtOnce(keysOfFile(path), comparePage),
+    () => forEachConcurrently(keysOfFile(path), comparePage),
   )
   if (differingCount === 0) return undefined
-  return `${counted(differingCount, 'key')}, such as ${example}, ${differingCount === 1 ? 'differs' : 'differ'}`
+  return `${pluralize(differingCount, 'key')}, such as ${example}, ${differingCount === 1 ? 'differs' : 'differ'}`
 }

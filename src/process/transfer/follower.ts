@@ -17,13 +17,13 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { encodeRequests, type Reply, ReplyError } from '../../../resp/index.ts'
 import type { RdbRecord } from '../../rdb/rdb-file.ts'
 import { DATABASE_COUNT } from '../../store/entry.ts'
-import { CHUNK_BYTES, CutShort, Input, keysOf } from './rdb-input.ts'
+import { CHUNK_BYTES, TruncatedInput, Input, keysOf } from './rdb-input.ts'
 import {
   type Address,
-  eachAtOnce,
+  forEachConcurrently,
   fieldsOf,
   loginOf,
-  mayPass,
+  isTransientError,
   nameOf,
   openClient,
   openSocket,
@@ -36,13 +36,13 @@ import { Spool } from './spool.ts'
 import { IN_HIGH_DATABASE, NAMES_MAX, type Target } from './target.ts'
 
 /** The mesh must be flushed and the import restarted. The source still has all data. */
-export class BeginAgain extends TransferError {}
+export class RestartRequired extends TransferError {}
 /** The source does not allow replicas, which is common with managed services. */
-export class RefusesReplicas extends TransferError {}
+export class ReplicationRefused extends TransferError {}
 
-const ACKNOWLEDGE_MS = 1000
+const ACK_INTERVAL_MS = 1000
 /** Redis sends PING every ten seconds, but not while paused, so this timeout only triggers a liveness check. */
-const SILENCE_MS = 15_000
+const IDLE_TIMEOUT_MS = 15_000
 const MARK_BYTES = 40
 const BATCH_COMMANDS = 2000
 /** Commands that modify no keys. */
@@ -52,7 +52,7 @@ const REMOVALS = new Set(['del', 'unlink', 'hdel'])
 
 interface Write {
   readonly name: string
-  readonly words: readonly Buffer[]
+  readonly args: readonly Buffer[]
 }
 
 /** A command's key positions, or undefined if they must be looked up with COMMAND GETKEYS. */
@@ -66,14 +66,14 @@ export class Follower {
   readonly #source: Server
   readonly #target: Target
   readonly #isShard: boolean
-  readonly #say: (text: string) => void
+  readonly #log: (text: string) => void
   #address: Address
   /** The source's replicas, one of which is promoted on failover. */
   #replicas: Address[] = []
   #runId = ''
   #ranges = new Map<string, KeyRange>()
   /** The source's replication id, and the offset up to which the mesh has applied its stream. */
-  #id = '?'
+  #replicationId = '?'
   #offset = -2
   #database = 0
   #socket: Socket | undefined
@@ -85,13 +85,13 @@ export class Follower {
     address: Address,
     target: Target,
     isShard: boolean,
-    say: (text: string) => void,
+    log: (text: string) => void,
   ) {
     this.#source = source
     this.#address = address
     this.#target = target
     this.#isShard = isShard
-    this.#say = say
+    this.#log = log
   }
 
   /** Runs until it fails or `stop` is called. */
@@ -101,10 +101,10 @@ export class Follower {
       const socket = await openSocket(this.#address).catch(() => undefined)
       if (socket !== undefined) await this.#follow(socket)
       if (this.#isStopped) return
-      this.#say(`The connection to ${this.#source.name} was lost.`)
+      this.#log(`The connection to ${this.#source.name} was lost.`)
       await sleep(RETRY_MS)
-      await this.#source.repeat(() => this.#findPrimary())
-      if (this.#id !== '?' && !this.isLoaded) throw new BeginAgain('the snapshot of the source was truncated')
+      await this.#source.retry(() => this.#findPrimary())
+      if (this.#replicationId !== '?' && !this.isLoaded) throw new RestartRequired('the snapshot of the source was truncated')
     }
   }
 
@@ -125,7 +125,7 @@ export class Follower {
   }
 
   markDirty(name: Buffer): void {
-    if (this.dirty.size === NAMES_MAX) throw new BeginAgain(`more than ${NAMES_MAX} keys have missed a write`)
+    if (this.dirty.size === NAMES_MAX) throw new RestartRequired(`more than ${NAMES_MAX} keys have missed a write`)
     this.dirty.add(name.toString('latin1'))
   }
 
@@ -147,10 +147,10 @@ export class Follower {
     const input = new Input(spool.read)
     let timer: NodeJS.Timeout | undefined
     try {
-      const answer = this.#isStopped ? undefined : await this.#shakeHands(socket, input)
-      if (answer === undefined) return
-      timer = setInterval(() => this.#acknowledge(), ACKNOWLEDGE_MS)
-      if (answer === 'FULLRESYNC' && !(await this.#load(input))) return
+      const syncType = this.#isStopped ? undefined : await this.#handshake(socket, input)
+      if (syncType === undefined) return
+      timer = setInterval(() => this.#acknowledge(), ACK_INTERVAL_MS)
+      if (syncType === 'FULLRESYNC' && !(await this.#load(input))) return
       this.#acknowledge()
       await this.#applyStream(input)
     } finally {
@@ -165,34 +165,34 @@ export class Follower {
   }
 
   /** Returns FULLRESYNC or CONTINUE, or undefined if the connection was lost or the source is not ready. */
-  async #shakeHands(socket: Socket, input: Input): Promise<string | undefined> {
+  async #handshake(socket: Socket, input: Input): Promise<string | undefined> {
     const requests: Request[] = [
       loginOf(this.#address),
       ['REPLCONF', 'capa', 'eof', 'capa', 'psync2'],
-      ['PSYNC', this.#id, this.#offset + 1],
+      ['PSYNC', this.#replicationId, this.#offset + 1],
     ]
     let line: string | undefined
     for (const request of requests) {
       socket.write(encodeRequests([request]))
-      line = await lineOf(input)
-      if (line === undefined || mayPass(new ReplyError(line.slice(1)))) return undefined
+      line = await readLine(input)
+      if (line === undefined || isTransientError(new ReplyError(line.slice(1)))) return undefined
     }
-    const [answer, id, offset] = line!.slice(1).split(' ')
+    const [syncType, id, offset] = line!.slice(1).split(' ')
     if (!line!.startsWith('+'))
-      throw new RefusesReplicas(`${this.#source.name} refuses replication (${line!.slice(1, 100)})`)
-    if (answer === 'FULLRESYNC' && this.#id !== '?')
-      throw new BeginAgain('the source no longer has the writes since the disconnect')
-    if (answer === 'FULLRESYNC') this.#offset = Number(offset)
-    else this.#say(`The import resumes where it stopped, at ${this.#source.name}.`)
-    this.#id = id ?? this.#id
+      throw new ReplicationRefused(`${this.#source.name} refuses replication (${line!.slice(1, 100)})`)
+    if (syncType === 'FULLRESYNC' && this.#replicationId !== '?')
+      throw new RestartRequired('the source no longer has the writes since the disconnect')
+    if (syncType === 'FULLRESYNC') this.#offset = Number(offset)
+    else this.#log(`The import resumes where it stopped, at ${this.#source.name}.`)
+    this.#replicationId = id ?? this.#replicationId
     if (this.#ranges.size === 0) this.#ranges = rangesOf((await this.#source.send([['COMMAND']]))[0]!)
     await this.#offsetOfSource()
-    return answer
+    return syncType
   }
 
   /** Loads the snapshot. Returns false if the connection was lost. */
   async #load(input: Input): Promise<boolean> {
-    const head = await lineOf(input)
+    const head = await readLine(input)
     if (head === undefined) return false
     const onOther = (record: RdbRecord): Promise<unknown> | undefined => {
       if (record.kind === 'auxiliary' && record.name === 'repl-stream-db')
@@ -200,9 +200,9 @@ export class Follower {
       return this.#target.writeOther(record)
     }
     try {
-      await eachAtOnce(keysOf(input, onOther), (keys) => this.#target.write(keys))
+      await forEachConcurrently(keysOf(input, onOther), (keys) => this.#target.write(keys))
     } catch (error) {
-      if (error instanceof CutShort) return false
+      if (error instanceof TruncatedInput) return false
       throw error
     }
     const markBytes = head.startsWith('$EOF:') ? MARK_BYTES : 0
@@ -216,13 +216,13 @@ export class Follower {
       const start = input.position
       const commands: Buffer[][] = []
       while (commands.length < BATCH_COMMANDS && input.position - start < CHUNK_BYTES) {
-        const words = readCommand(input)
-        if (words === undefined) break
-        commands.push(words)
+        const args = readCommand(input)
+        if (args === undefined) break
+        commands.push(args)
       }
       const byteCount = input.position - start
       if (byteCount > 0) await this.#apply(commands)
-      else if (!(await input.more(SILENCE_MS)) && (this.#socket!.destroyed || (await this.#isCutOff())))
+      else if (!(await input.more(IDLE_TIMEOUT_MS)) && (this.#socket!.destroyed || (await this.#isConnectionDead())))
         return
       this.#offset += byteCount
       if (commands.some(([name]) => name!.toString('latin1', 0, 9) === 'REPLCONF')) this.#acknowledge()
@@ -230,7 +230,7 @@ export class Follower {
   }
 
   /** Detects a connection that died silently, for example after a power loss. */
-  async #isCutOff(): Promise<boolean> {
+  async #isConnectionDead(): Promise<boolean> {
     const [reply] = await this.#source.sendOnce([['INFO', 'replication']])
     return Number(fieldsOf(reply!).get('master_repl_offset')) !== this.#offset
   }
@@ -239,57 +239,57 @@ export class Follower {
     const writes: Write[] = []
     const first = ['SELECT', this.#database < DATABASE_COUNT ? this.#database : 0]
     const skipped: Write[] = []
-    for (const words of commands) {
-      const name = words[0]!.toString('latin1', 0, 64).toLowerCase()
-      if (name === 'select') this.#database = Number(words[1])
+    for (const args of commands) {
+      const name = args[0]!.toString('latin1', 0, 64).toLowerCase()
+      if (name === 'select') this.#database = Number(args[1])
       else if (DROPPED.has(name)) continue
       else if (!REMOVALS.has(name)) this.writeCount++
       if (this.#isShard && name.startsWith('flush'))
-        throw new BeginAgain('a primary of the cluster was flushed')
-      ;(this.#database < DATABASE_COUNT || name === 'flushall' ? writes : skipped).push({ name, words })
+        throw new RestartRequired('a primary of the cluster was flushed')
+      ;(this.#database < DATABASE_COUNT || name === 'flushall' ? writes : skipped).push({ name, args })
     }
     for (const write of skipped)
       for (const key of await this.#keysOf(write)) this.#target.skipped.add(key, IN_HIGH_DATABASE)
     if (writes.length === 0) return
-    const replies = await this.#target.mesh.sendOnce([first, ...writes.map(({ words }) => words)])
+    const replies = await this.#target.mesh.sendOnce([first, ...writes.map(({ args }) => args)])
     for (const [at, write] of writes.entries()) {
       const reply = replies[at + 1]!
-      if (reply instanceof ReplyError || this.#passesDirtOn(write)) await this.#markKeys(write, reply)
+      if (reply instanceof ReplyError || this.#propagatesDirtyKey(write)) await this.#markKeys(write, reply)
     }
     // Wait for the mesh to recover, or every write during the outage would mark its keys dirty.
-    if (replies.some(mayPass)) await this.#target.mesh.call('DBSIZE')
+    if (replies.some(isTransientError)) await this.#target.mesh.call('DBSIZE')
   }
 
   /** True if the write may propagate a dirty value. SORT always may, because its patterns can reference any key. */
-  #passesDirtOn({ name, words }: Write): boolean {
+  #propagatesDirtyKey({ name, args }: Write): boolean {
     if (this.dirty.size === 0) return false
     const range = this.#ranges.get(name)
     if (range !== undefined && range[0] === range[1]) return false
     return (
       name === 'sort' ||
-      words.some((word) => word.length < CHUNK_BYTES && this.dirty.has(word.toString('latin1')))
+      args.some((arg) => arg.length < CHUNK_BYTES && this.dirty.has(arg.toString('latin1')))
     )
   }
 
   async #markKeys(write: Write, reply: Reply): Promise<void> {
     if (write.name === 'select') return
-    this.#target.assertRoom(reply)
+    this.#target.assertNotOom(reply)
     const keys = await this.#keysOf(write)
     if (keys.length === 0 && reply instanceof ReplyError)
-      throw new BeginAgain(`the mesh has not run ${write.name.toUpperCase()} (${reply.message})`)
+      throw new RestartRequired(`the mesh has not run ${write.name.toUpperCase()} (${reply.message})`)
     for (const key of keys) this.markDirty(key)
   }
 
   /** Relies on the source for key positions, since it also knows module commands and commands from newer versions. */
-  async #keysOf({ name, words }: Write): Promise<Buffer[]> {
+  async #keysOf({ name, args }: Write): Promise<Buffer[]> {
     const range = this.#ranges.get(name)
     if (range === undefined) {
-      const [keys] = await this.#source.send([['COMMAND', 'GETKEYS', ...words]])
+      const [keys] = await this.#source.send([['COMMAND', 'GETKEYS', ...args]])
       return Array.isArray(keys) ? (keys as Buffer[]) : []
     }
     const [first, last, step] = range
-    const end = last < 0 ? words.length + last : last
-    return words.filter((_, at) => first > 0 && at >= first && at <= end && (at - first) % step === 0)
+    const end = last < 0 ? args.length + last : last
+    return args.filter((_, at) => first > 0 && at >= first && at <= end && (at - first) % step === 0)
   }
 
   /** Finds the current primary, which is either the same server or a promoted replica. */
@@ -300,8 +300,8 @@ export class Follower {
       if (fields?.get('role') !== 'master') continue
       const runId = fields.get('run_id')!
       // A restarted source may be empty, in which case the mesh has the only copy of the data.
-      const hasOurHistory = [fields.get('master_replid'), fields.get('master_replid2')].includes(this.#id)
-      hasRestarted ||= runId !== this.#runId && !hasOurHistory && this.#id !== '?'
+      const hasOurHistory = [fields.get('master_replid'), fields.get('master_replid2')].includes(this.#replicationId)
+      hasRestarted ||= runId !== this.#runId && !hasOurHistory && this.#replicationId !== '?'
       if (hasRestarted) continue
       if (nameOf(address) !== this.#source.name) this.#source.moveTo(address)
       this.#replicas = [...this.#replicas.filter((other) => other !== address), this.#address]
@@ -317,15 +317,15 @@ export class Follower {
 
 async function infoOf(address: Address): Promise<Map<string, string> | undefined> {
   const client = await openClient(address).catch(() => undefined)
-  const replies = await client?.pipeline([['INFO']], { deadlineMs: SILENCE_MS / 3 }).catch(() => undefined)
+  const replies = await client?.pipeline([['INFO']], { deadlineMs: IDLE_TIMEOUT_MS / 3 }).catch(() => undefined)
   client?.destroy(new Error('done'))
   return replies && fieldsOf(replies[0]!)
 }
 
 /** Extracts key positions from a COMMAND reply. Container commands such as XGROUP list none. */
 function rangesOf(reply: Reply): Map<string, KeyRange> {
-  const rows = (Array.isArray(reply) ? reply : []) as [Buffer, number, Buffer[], number, number, number][]
-  const fixed = rows.filter(([, , flags, first]) => first !== 0 && !flags.map(String).includes('movablekeys'))
+  const specs = (Array.isArray(reply) ? reply : []) as [Buffer, number, Buffer[], number, number, number][]
+  const fixed = specs.filter(([, , flags, first]) => first !== 0 && !flags.map(String).includes('movablekeys'))
   return new Map(
     fixed.map(([name, , , first, last, step]) => [String(name).toLowerCase(), [first, last, step]]),
   )
@@ -335,12 +335,12 @@ function rangesOf(reply: Reply): Map<string, KeyRange> {
  * Reads a line, skipping the empty keepalive lines that the source sends while preparing its snapshot. Returns
  * undefined if the connection was lost.
  */
-async function lineOf(input: Input): Promise<string | undefined> {
+async function readLine(input: Input): Promise<string | undefined> {
   for (;;) {
     const length = input.bytes.subarray(input.position, input.end).indexOf('\n') + 1
     input.position += length
     if (length > 2) return input.bytes.toString('latin1', input.position - length, input.position - 2)
-    if (length === 0 && !(await input.more(4 * SILENCE_MS))) return undefined
+    if (length === 0 && !(await input.more(4 * IDLE_TIMEOUT_MS))) return undefined
   }
 }
 
@@ -356,13 +356,13 @@ function readCommand(input: Input): Buffer[] | undefined {
     at += 2
     return count
   }
-  const words: Buffer[] = []
+  const args: Buffer[] = []
   for (let left = Math.max(1, readCount('*')); left > 0 && at <= end; left--) {
     const length = readCount('$')
-    words.push(bytes.subarray(at, at + length))
+    args.push(bytes.subarray(at, at + length))
     at += length + 2
   }
   if (at > end) return undefined
   input.position = at
-  return words
+  return args
 }

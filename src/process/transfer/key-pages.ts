@@ -19,7 +19,7 @@ export const ABSENT = Buffer.alloc(0)
 const NO_KEY = -2
 
 /** Servers without PEXPIRETIME, which are older than Redis 7. */
-const knowOnlyPttl = new WeakSet<Server>()
+const pttlOnlyServers = new WeakSet<Server>()
 
 /** Returns the key count per database. Uses DBSIZE, because INFO only counts one node's keys. */
 export async function sizesOfMesh(mesh: Server): Promise<Map<number, number>> {
@@ -82,7 +82,7 @@ export async function* pagesOf(
 /** Returns one result per name, with the payload ABSENT for missing keys. */
 export async function dumpKeys(server: Server, page: Page): Promise<DumpedKey[]> {
   const { database, names } = page
-  const isRelative = knowOnlyPttl.has(server)
+  const isRelative = pttlOnlyServers.has(server)
   const requests: Request[] = [['SELECT', database]]
   // Read the expiry first, so that a key expiring between the two requests has no payload, instead of a payload without
   // an expiry.
@@ -90,7 +90,7 @@ export async function dumpKeys(server: Server, page: Page): Promise<DumpedKey[]>
   if (isRelative) requests.push(['TIME'])
   const replies = await server.send(requests)
   if (replies[1] instanceof ReplyError && !isRelative) {
-    knowOnlyPttl.add(server)
+    pttlOnlyServers.add(server)
     return dumpKeys(server, page)
   }
   const baseMs = isRelative ? millisecondsOf(server.expect(replies.at(-1)!, 'TIME')) : 0
@@ -109,6 +109,6 @@ export function millisecondsOf(time: Reply): number {
 }
 
 /** How much two readings of the same expiry time may differ. */
-export function expiryErrorMs(server: Server): number {
-  return knowOnlyPttl.has(server) ? 1000 : 0
+export function expiryToleranceMs(server: Server): number {
+  return pttlOnlyServers.has(server) ? 1000 : 0
 }

@@ -12,14 +12,14 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type Reply, ReplyError } from '../../../resp/index.ts'
-import { counted, lasted } from '../../log/operator-log.ts'
-import { type DumpedKey, shown } from '../../rdb/rdb-file.ts'
+import { pluralize, formatDuration } from '../../log/operator-log.ts'
+import { type DumpedKey, formatKeyName } from '../../rdb/rdb-file.ts'
 import { DATABASE_COUNT } from '../../store/entry.ts'
 import { Follower } from './follower.ts'
 import {
   ABSENT,
   dumpKeys,
-  expiryErrorMs,
+  expiryToleranceMs,
   PAGE_KEYS,
   type Page,
   pagesOf,
@@ -28,7 +28,7 @@ import {
   sum,
 } from './key-pages.ts'
 import type { Progress } from './progress.ts'
-import { type Address, eachAtOnce, Server, TransferError } from './server.ts'
+import { type Address, forEachConcurrently, Server, TransferError } from './server.ts'
 import type { Target } from './target.ts'
 
 export interface LiveOptions {
@@ -36,7 +36,7 @@ export interface LiveOptions {
   readonly skips: boolean
   readonly scans: boolean
   /** Resolves when the user requests the cutover. If undefined, it starts as soon as the mesh is in sync. */
-  readonly switchWanted: (() => Promise<void>) | undefined
+  readonly waitForCutover: (() => Promise<void>) | undefined
 }
 
 interface Primary {
@@ -44,9 +44,9 @@ interface Primary {
   readonly follower: Follower | undefined
 }
 
-const LOOK_MS = 1000
+const POLL_INTERVAL_MS = 1000
 /** Renewed throughout the cutover. If the importer crashes, the source resumes after this time. */
-const SWITCH_PAUSE_MS = 10_000
+const CUTOVER_PAUSE_MS = 10_000
 /** The source stays paused, because any write it accepted after the cutover would be lost. */
 const FINAL_PAUSE_MS = 7 * 24 * 3600 * 1000
 const STILL_WRITTEN =
@@ -72,14 +72,14 @@ export class LiveImport {
   async run(): Promise<string> {
     await this.#findPrimaries()
     const following = this.#followers.map((follower) => follower.run())
-    return (await Promise.race([this.#copyAndSwitch(), this.#watch(), ...following])) as string
+    return (await Promise.race([this.#copyAndCutOver(), this.#watch(), ...following])) as string
   }
 
   /** Also unpauses the source if the cutover failed. */
   async close(): Promise<void> {
     this.#isClosed = true
     for (const follower of this.#followers) follower.stop()
-    if (this.#isPaused) await this.#toAll('CLIENT', 'UNPAUSE').catch(() => {})
+    if (this.#isPaused) await this.#broadcast('CLIENT', 'UNPAUSE').catch(() => {})
     for (const { server } of this.#primaries) server.close()
   }
 
@@ -116,15 +116,15 @@ export class LiveImport {
     }
     this.#primaries = addresses.map((address) => {
       const server = Server.at(address)
-      const follower = new Follower(server, address, this.#target, addresses.length > 1, this.#progress.say)
+      const follower = new Follower(server, address, this.#target, addresses.length > 1, this.#progress.log)
       return { server, follower: scans ? undefined : follower }
     })
   }
 
   async #watch(): Promise<void> {
     while (!this.#isClosed) {
-      await sleep(LOOK_MS, undefined, { ref: false })
-      if (this.#isPaused) await this.#toAll('CLIENT', 'PAUSE', SWITCH_PAUSE_MS, 'WRITE')
+      await sleep(POLL_INTERVAL_MS, undefined, { ref: false })
+      if (this.#isPaused) await this.#broadcast('CLIENT', 'PAUSE', CUTOVER_PAUSE_MS, 'WRITE')
       await this.#assertLayout()
       this.#lagBytes = sum(await Promise.all(this.#followers.map((follower) => follower.lag())))
     }
@@ -143,39 +143,39 @@ export class LiveImport {
     }
   }
 
-  async #copyAndSwitch(): Promise<string> {
-    const [progress, target, { scans, skips, switchWanted }] = [this.#progress, this.#target, this.#options]
+  async #copyAndCutOver(): Promise<string> {
+    const [progress, target, { scans, skips, waitForCutover }] = [this.#progress, this.#target, this.#options]
     const total = sum((await this.#sizes()).values())
     const copy = (): Promise<unknown> =>
       scans ? this.#eachPage((_, keys) => target.write(keys)) : this.#catchUp()
     await progress.step('Copied', total, () => target.keyCount, copy)
-    target.skipped.assertAgreed(skips)
+    target.skipped.assertAllowed(skips)
     await this.#compareAll()
-    if (switchWanted !== undefined) {
-      progress.say(
+    if (waitForCutover !== undefined) {
+      progress.log(
         `The mesh ${scans ? 'has a copy of' : 'follows'} the source. Press Enter, or send SIGUSR2, to cut over.`,
       )
-      if (!scans) progress.show(() => this.#state())
-      await switchWanted()
+      if (!scans) progress.show(() => this.#statusLine())
+      await waitForCutover()
       progress.stop()
     }
     await this.#catchUp()
-    return this.#switch()
+    return this.#cutover()
   }
 
-  #state(): string {
+  #statusLine(): string {
     const writeCount = sum(this.#followers.map((follower) => follower.writeCount))
     const dirtyCount = sum(this.#followers.map(({ dirty }) => dirty.size))
-    const behind = counted(this.#lagBytes, 'byte')
-    return `Followed ${counted(writeCount, 'write')}, ${behind} behind, ${counted(dirtyCount, 'key')} to copy at the cutover.`
+    const behind = pluralize(this.#lagBytes, 'byte')
+    return `Followed ${pluralize(writeCount, 'write')}, ${behind} behind, ${pluralize(dirtyCount, 'key')} to copy at the cutover.`
   }
 
-  async #switch(): Promise<string> {
+  async #cutover(): Promise<string> {
     const { scans, skips } = this.#options
     const writeCount = (): number => sum(this.#followers.map((follower) => follower.writeCount))
     const startMs = performance.now()
     this.#isPaused = true
-    const isPaused = await this.#toAll('CLIENT', 'PAUSE', SWITCH_PAUSE_MS, 'WRITE')
+    const isPaused = await this.#broadcast('CLIENT', 'PAUSE', CUTOVER_PAUSE_MS, 'WRITE')
     await this.#catchUp()
     const writesBefore = writeCount()
     if (scans || !(await this.#copyDirty())) {
@@ -191,20 +191,20 @@ export class LiveImport {
     }
     if (scans) await this.#copyLibraries()
     await this.#assertLayout()
-    this.#target.skipped.assertAgreed(skips)
-    await this.#toAll('CLIENT', 'PAUSE', SWITCH_PAUSE_MS, 'WRITE')
+    this.#target.skipped.assertAllowed(skips)
+    await this.#broadcast('CLIENT', 'PAUSE', CUTOVER_PAUSE_MS, 'WRITE')
     await this.#catchUp()
     if (writeCount() !== writesBefore) throw new TransferError(STILL_WRITTEN)
     this.#isPaused = false
-    await this.#toAll('CLIENT', 'PAUSE', FINAL_PAUSE_MS, 'WRITE')
+    await this.#broadcast('CLIENT', 'PAUSE', FINAL_PAUSE_MS, 'WRITE')
     const source = isPaused
       ? 'The source accepts no writes for seven days, or until CLIENT UNPAUSE.'
       : 'The source cannot be paused: what is written to it from now on does not reach the mesh.'
-    return `The mesh has the keys of the source: move the clients now. The cutover took ${lasted(performance.now() - startMs)}.\n${source}`
+    return `The mesh has the keys of the source: move the clients now. The cutover took ${formatDuration(performance.now() - startMs)}.\n${source}`
   }
 
   /** Sends the request to all source primaries. Returns true if they all accepted it. */
-  async #toAll(...request: (string | number)[]): Promise<boolean> {
+  async #broadcast(...request: (string | number)[]): Promise<boolean> {
     const replies = await Promise.all(this.#primaries.map(({ server }) => server.sendOnce([request])))
     return !replies.flat().some((reply) => reply instanceof ReplyError)
   }
@@ -225,7 +225,7 @@ export class LiveImport {
   async #eachPage(run: (primary: Primary, keys: DumpedKey[]) => Promise<unknown>): Promise<void> {
     for (const primary of this.#primaries) {
       const pages = pagesOf(primary.server, (await sizesOfRedis(primary.server)).keys(), false)
-      await eachAtOnce(pages, async (page) => run(primary, await dumpKeys(primary.server, page)))
+      await forEachConcurrently(pages, async (page) => run(primary, await dumpKeys(primary.server, page)))
     }
   }
 
@@ -234,16 +234,16 @@ export class LiveImport {
     const target = this.#target
     let [count, differingCount] = [0, 0]
     const compare = async ({ follower, server }: Primary, keys: DumpedKey[]): Promise<void> => {
-      let differing = await target.differing(keys, expiryErrorMs(server))
+      let differing = await target.differing(keys, expiryToleranceMs(server))
       if (follower === undefined) await target.write(differing)
       else if (differing.length > 0) {
         // Check again, since most differences are just in-flight writes.
-        const again = await dumpKeys(server, {
+        const rechecked = await dumpKeys(server, {
           database: keys[0]!.database,
           names: differing.map(({ name }) => name),
         })
         await follower.catchUp()
-        differing = await target.differing(again, expiryErrorMs(server))
+        differing = await target.differing(rechecked, expiryToleranceMs(server))
         for (const { name } of differing) follower.markDirty(name)
       }
       count += keys.length
@@ -263,7 +263,7 @@ export class LiveImport {
   async #removeExtra(): Promise<number> {
     const { mesh } = this.#target
     let count = 0
-    await eachAtOnce(pagesOf(mesh, (await sizesOfMesh(mesh)).keys(), true), async ({ database, names }) => {
+    await forEachConcurrently(pagesOf(mesh, (await sizesOfMesh(mesh)).keys(), true), async ({ database, names }) => {
       // In a cluster, every primary except the key's owner replies MOVED.
       for (const { server } of this.#primaries) {
         const replies = await server.send([['SELECT', database], ...names.map((name) => ['EXISTS', name])])
@@ -290,19 +290,19 @@ export class LiveImport {
     // The source still counts an expired key that it no longer dumps.
     let uncertainCount = target.skipped.names.size
     for (const { follower, server } of this.#primaries) {
-      await eachAtOnce(dirtyPages(follower?.dirty ?? [], databases), async (page) => {
+      await forEachConcurrently(dirtyPages(follower?.dirty ?? [], databases), async (page) => {
         const keys = await dumpKeys(server, page)
-        const differing = await target.differing(keys, expiryErrorMs(server))
+        const differing = await target.differing(keys, expiryToleranceMs(server))
         await target.write(differing)
-        const [wrong] = await target.differing(differing, expiryErrorMs(server))
+        const [wrong] = await target.differing(differing, expiryToleranceMs(server))
         if (wrong !== undefined)
-          throw new TransferError(`the key ${shown(wrong.name)} still differs after a new copy`)
+          throw new TransferError(`the key ${formatKeyName(wrong.name)} still differs after a new copy`)
         uncertainCount += keys.filter(({ payload }) => payload === ABSENT).length
       })
     }
-    const ours = await sizesOfMesh(target.mesh)
+    const meshSizes = await sizesOfMesh(target.mesh)
     return [...databases].every((database) => {
-      const missingCount = (sizes.get(database) ?? 0) - (ours.get(database) ?? 0)
+      const missingCount = (sizes.get(database) ?? 0) - (meshSizes.get(database) ?? 0)
       return missingCount >= 0 && missingCount <= uncertainCount
     })
   }

@@ -8,7 +8,7 @@
 import { randomBytes } from 'node:crypto'
 import { Duplex } from 'node:stream'
 import { Client, connect, type Reply, ReplyError } from '../../../resp/index.ts'
-import { OwnClient } from '../../http/own-client.ts'
+import { InProcessClient } from '../../http/own-client.ts'
 import type { Node } from '../../node/node.ts'
 import { QUEUED_BYTES_MAX, SnapshotExport } from '../../node/snapshot-export.ts'
 import { SNAPSHOT_FAILED } from '../../rdb/rdb-file.ts'
@@ -20,9 +20,9 @@ import { ReplyPlaceholder } from '../../session/reply-placeholder.ts'
 import type { Session } from '../../session/session.ts'
 import { openSocket, type Request } from './server.ts'
 
-const COPIES_MAX = 16
+const COPY_ATTEMPTS_MAX = 16
 const IO_ERROR = 'IOERR error or timeout writing to target instance'
-const TOO_BUSY = `ERR a key has changed during ${COPIES_MAX} copies, so it stays here, and the target has an older value: stop its writers`
+const TOO_BUSY = `ERR a key has changed during ${COPY_ATTEMPTS_MAX} copies, so it stays here, and the target has an older value: stop its writers`
 const NO_KEY = Buffer.from('+NOKEY\r\n')
 
 export class NodeTransfers implements KeyTransfers {
@@ -30,7 +30,7 @@ export class NodeTransfers implements KeyTransfers {
   readonly #timers: TimerGroup
   readonly #onError: (error: unknown) => void
   readonly #clients = new Set<Client>()
-  #own: OwnClient | undefined
+  #internalClient: InProcessClient | undefined
 
   constructor(node: Node, timers: TimerGroup, onError: (error: unknown) => void) {
     this.#node = node
@@ -39,12 +39,12 @@ export class NodeTransfers implements KeyTransfers {
   }
 
   migrate(session: Session, migration: Migration): void {
-    const place = new ReplyPlaceholder(session)
-    place.hold()
+    const placeholder = new ReplyPlaceholder(session)
+    placeholder.hold()
     this.#run(
       session,
-      async (own, clients) => place.fill(await this.#migrate(own, clients, session.database, migration)),
-      (error) => place.fill(errorReply(error instanceof ReplyError ? error.message : IO_ERROR)),
+      async (local, clients) => placeholder.fill(await this.#migrate(local, clients, session.database, migration)),
+      (error) => placeholder.fill(errorReply(error instanceof ReplyError ? error.message : IO_ERROR)),
     )
   }
 
@@ -85,11 +85,11 @@ export class NodeTransfers implements KeyTransfers {
   /** Runs `work` with an internal client after the current command. Any clients that it adds are closed afterward too. */
   #run(
     { connection }: Session,
-    work: (own: Client, clients: Client[]) => Promise<void>,
+    work: (local: Client, clients: Client[]) => Promise<void>,
     onFailure: (error: Error) => void,
   ): void {
     this.#timers.soon(() => {
-      const clients = [this.#kept(this.#connectHere(connection.remoteAddress))]
+      const clients = [this.#track(this.#connectLocally(connection.remoteAddress))]
       void work(clients[0]!, clients)
         .catch(onFailure)
         .catch(this.#onError)
@@ -99,28 +99,28 @@ export class NodeTransfers implements KeyTransfers {
     })
   }
 
-  #kept(client: Client): Client {
+  #track(client: Client): Client {
     this.#clients.add(client)
     return client
   }
 
-  #connectHere(remote: string): Client {
+  #connectLocally(remote: string): Client {
     const { after, soon } = this.#timers
     const wallMs = (): number => this.#node.state.ports.wallMs()
-    this.#own ??= new OwnClient(this.#node, { after, soon, wallMs, onError: this.#onError })
+    this.#internalClient ??= new InProcessClient(this.#node, { after, soon, wallMs, onError: this.#onError })
     const stream: Duplex = new Duplex({
       read() {},
       write: (bytes, _encoding, done) => done(void connection.send(bytes)),
       destroy: (_error, done) => done(connection.close() ?? null),
     })
-    const connection = this.#own.connect(
+    const connection = this.#internalClient.connect(
       { remote, local: '' },
       { onBytes: (bytes) => stream.push(Buffer.from(bytes)), onClosed: () => stream.destroy() },
     )
     return new Client(stream, 0)
   }
 
-  async #migrate(own: Client, clients: Client[], database: number, migration: Migration): Promise<Buffer> {
+  async #migrate(local: Client, clients: Client[], database: number, migration: Migration): Promise<Buffer> {
     const { copies, credentials, host, keys, port, timeoutMs } = migration
     const { config } = this.#node.state
     let target: Client | undefined
@@ -128,7 +128,7 @@ export class NodeTransfers implements KeyTransfers {
       if (target === undefined) {
         const tls = config.is('tls-cluster') ? config : undefined
         const socket = await openSocket({ host, port, credentials, tls }, Math.min(timeoutMs, 2 ** 31 - 1))
-        clients.push((target = this.#kept(await connect({ host, port, socket, deadlineMs: timeoutMs }))))
+        clients.push((target = this.#track(await connect({ host, port, socket, deadlineMs: timeoutMs }))))
         // Not pipelined with RESTORE, which would put the key into database 0 if SELECT failed.
         await send(...(credentials.length === 0 ? [] : [['AUTH', ...credentials]]), [
           'SELECT',
@@ -139,11 +139,11 @@ export class NodeTransfers implements KeyTransfers {
       if (refusal !== undefined)
         throw new ReplyError(`ERR Target instance replied with error: ${refusal.message}`)
     }
-    await own.call('SELECT', database)
+    await local.call('SELECT', database)
     let busyKey: ReplyError | undefined
     for (const key of keys) {
       // As in Redis, a BUSYKEY error does not stop the remaining keys.
-      await moveKey(own, send, key, copies, migration.replaces).catch((error) => {
+      await moveKey(local, send, key, copies, migration.replaces).catch((error) => {
         if (!/^ERR Target .*: BUSYKEY/.test(error.message)) throw error
         busyKey ??= error
       })
@@ -154,15 +154,15 @@ export class NodeTransfers implements KeyTransfers {
 }
 
 async function moveKey(
-  own: Client,
+  local: Client,
   send: (request: Request) => Promise<void>,
   key: Buffer,
   copies: boolean,
   replaces: boolean,
 ): Promise<void> {
-  for (let copyCount = 0; copyCount < COPIES_MAX; copyCount++) {
+  for (let copyCount = 0; copyCount < COPY_ATTEMPTS_MAX; copyCount++) {
     const reads = [['UNWATCH'], ['WATCH', key], ['PTTL', key], ['DUMP', key]]
-    const [, , leftMs, payload] = withoutErrors(await own.pipeline(reads)) as [
+    const [, , ttlMs, payload] = throwOnError(await local.pipeline(reads)) as [
       Reply,
       Reply,
       number,
@@ -170,13 +170,13 @@ async function moveKey(
     ]
     if (payload === null) return copyCount === 0 ? undefined : send(['DEL', key])
     const options = replaces || copyCount > 0 ? ['REPLACE'] : []
-    await send(['RESTORE', key, leftMs < 0 ? 0 : Math.max(1, leftMs), payload, ...options])
-    if (copies || withoutErrors(await own.pipeline([['MULTI'], ['DEL', key], ['EXEC']]))[2] !== null) return
+    await send(['RESTORE', key, ttlMs < 0 ? 0 : Math.max(1, ttlMs), payload, ...options])
+    if (copies || throwOnError(await local.pipeline([['MULTI'], ['DEL', key], ['EXEC']]))[2] !== null) return
   }
   throw new ReplyError(TOO_BUSY)
 }
 
-function withoutErrors(replies: Reply[]): Reply[] {
+function throwOnError(replies: Reply[]): Reply[] {
   for (const reply of replies) if (reply instanceof ReplyError) throw reply
   return replies
 }

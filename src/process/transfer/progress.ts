@@ -1,7 +1,7 @@
 /**
  * Displays the progress, rate and estimated remaining time of a transfer step.
  */
-import { counted, lasted } from '../../log/operator-log.ts'
+import { pluralize, formatDuration } from '../../log/operator-log.ts'
 import type { Output } from '../operator/invocation.ts'
 import { printable } from '../operator/views.ts'
 
@@ -17,7 +17,7 @@ export class Progress {
     this.#output = output
   }
 
-  readonly say = (text: string): void => {
+  readonly log = (text: string): void => {
     this.#output.write(`${this.#output.isTTY ? ERASE_LINE : ''}${printable(text)}\n`)
   }
 
@@ -25,7 +25,7 @@ export class Progress {
   show(line: () => string): void {
     const { isTTY } = this.#output
     this.stop()
-    const write = (): unknown => (isTTY ? this.#output.write(ERASE_LINE + line()) : this.say(line()))
+    const write = (): unknown => (isTTY ? this.#output.write(ERASE_LINE + line()) : this.log(line()))
     this.#timer = setInterval(write, isTTY ? TERMINAL_MS : LOG_MS)
   }
 
@@ -46,13 +46,13 @@ export class Progress {
     }, 20)
     this.show(() => {
       if (count() === 0) return 'Waiting for the first keys.'
-      const share = Math.min(99, Math.floor((100 * count()) / total))
+      const percent = Math.min(99, Math.floor((100 * count()) / total))
       const leftMs = (1000 * Math.max(0, total - count())) / Math.max(1, rate())
-      return `${verb} ${counted(count(), 'key')} (${share} %), ${counted(rate(), 'key')} per second, ${lasted(leftMs)} left.`
+      return `${verb} ${pluralize(count(), 'key')} (${percent} %), ${pluralize(rate(), 'key')} per second, ${formatDuration(leftMs)} left.`
     })
     await run().finally(() => clearInterval(waiting))
     this.stop()
-    const time = lasted(performance.now() - startMs)
-    this.say(`${verb} ${counted(count(), 'key')} in ${time}, ${counted(rate(), 'key')} a second.`)
+    const time = formatDuration(performance.now() - startMs)
+    this.log(`${verb} ${pluralize(count(), 'key')} in ${time}, ${pluralize(rate(), 'key')} a second.`)
   }
 }

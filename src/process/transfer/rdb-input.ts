@@ -19,7 +19,7 @@ const PAGE_KEYS_MAX = 6000
 /** Maximum size of a record or command. */
 const WINDOW_BYTES_MAX = 2 ** 30
 /** A replication stream has no EOF after the RDB data, so read-ahead needs a timeout. */
-const SILENCE_MS = 100
+const READ_AHEAD_TIMEOUT_MS = 100
 
 export class Input {
   /** The unconsumed input is bytes[position, end). Buffered bytes are never overwritten, so views of them stay valid. */
@@ -64,7 +64,7 @@ export class Input {
 }
 
 /** The input ended in the middle of the RDB data. */
-export class CutShort extends TransferError {}
+export class TruncatedInput extends TransferError {}
 
 /** Yields the keys in pages, each from a single database. Other records are passed to `onOther`. */
 export async function* keysOf(
@@ -86,18 +86,18 @@ export async function* keysOf(
       yield page
       page = []
     }
-    if (record instanceof RdbError) await awaitRest(input, record)
+    if (record instanceof RdbError) await awaitMoreInput(input, record)
     else if (record.kind === 'key') page.push(record)
     else if (record.kind === 'end') return
     else if (record.kind !== 'other') await onOther(record)
   }
 }
 
-async function awaitRest(input: Input, { fault, message }: RdbError): Promise<void> {
+async function awaitMoreInput(input: Input, { fault, message }: RdbError): Promise<void> {
   const text = `the RDB data cannot be read at byte ${input.offset}: ${message}`
   if (fault !== 'short') throw new TransferError(text)
   // Each attempt reparses the value from its start, so try to double the buffered input first to avoid quadratic time.
   const count = input.end - input.position
-  if (!(await input.more())) throw new CutShort(text)
-  if (count > CHUNK_BYTES) await input.has(Math.min(2 * count, WINDOW_BYTES_MAX), SILENCE_MS)
+  if (!(await input.more())) throw new TruncatedInput(text)
+  if (count > CHUNK_BYTES) await input.has(Math.min(2 * count, WINDOW_BYTES_MAX), READ_AHEAD_TIMEOUT_MS)
 }

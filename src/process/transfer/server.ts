@@ -35,19 +35,19 @@ export interface Address {
 /** Longer than a failover of Redis Sentinel, Redis Cluster or a mesh takes with their defaults. */
 const OUTAGE_MS_MAX = 60_000
 export const RETRY_MS = 200
-const CONNECT_MS = 5000
-const PRIMARY_MS = 500
-const AT_ONCE_MAX = 4
+const CONNECT_TIMEOUT_MS = 5000
+const PRIMARY_CONNECT_TIMEOUT_MS = 500
+const CONCURRENCY_MAX = 4
 /** DUMP and RESTORE of the largest values take many seconds. */
 const DEADLINE_MS = 60_000
 /** NOREPLY is generated locally when a request's connection is lost. */
-const PASSING = /^(?:NOREPLY|TIMEOUT|TRYAGAIN|CLUSTERDOWN|NOREPLICAS|LOADING|BUSY|MASTERDOWN) /
+const TRANSIENT_ERROR = /^(?:NOREPLY|TIMEOUT|TRYAGAIN|CLUSTERDOWN|NOREPLICAS|LOADING|BUSY|MASTERDOWN) /
 
-export function mayPass(reply: Reply): boolean {
-  return reply instanceof ReplyError && PASSING.test(reply.message)
+export function isTransientError(reply: Reply): boolean {
+  return reply instanceof ReplyError && TRANSIENT_ERROR.test(reply.message)
 }
 
-export async function openSocket({ host, port, tls }: Address, timeoutMs = CONNECT_MS): Promise<net.Socket> {
+export async function openSocket({ host, port, tls }: Address, timeoutMs = CONNECT_TIMEOUT_MS): Promise<net.Socket> {
   const signal = AbortSignal.timeout(timeoutMs)
   if (tls !== undefined) return (await connectTls(tls, host, port, signal)).setNoDelay()
   const socket = net.connect({ host, port, noDelay: true })
@@ -58,7 +58,7 @@ export async function openSocket({ host, port, tls }: Address, timeoutMs = CONNE
   return socket
 }
 
-export async function openClient(address: Address, timeoutMs = CONNECT_MS): Promise<Client> {
+export async function openClient(address: Address, timeoutMs = CONNECT_TIMEOUT_MS): Promise<Client> {
   const client = await connect({
     ...address,
     socket: await openSocket(address, timeoutMs),
@@ -68,7 +68,7 @@ export async function openClient(address: Address, timeoutMs = CONNECT_MS): Prom
   const [reply] = await client.pipeline([loginOf(address), ['CLIENT', 'NO-TOUCH', 'ON']])
   if (!(reply instanceof ReplyError)) return client
   client.destroy(reply)
-  throw mayPass(reply) ? reply : new TransferError(`${nameOf(address)} refuses the login: ${reply.message}`)
+  throw isTransientError(reply) ? reply : new TransferError(`${nameOf(address)} refuses the login: ${reply.message}`)
 }
 
 /** Without credentials, PING reveals whether the server requires a password. */
@@ -92,8 +92,8 @@ async function openPrimary(address: Address): Promise<Client> {
   ])
   const primaries = Array.isArray(ranges) ? ranges.map((range) => (range as Reply[][])[2]!.map(String)) : []
   const [host, port, id] = primaries[0] ?? []
-  if (id === undefined || id === String(entryId) || primaries.some((one) => one[2] !== id)) return entry
-  const primary = await openClient({ ...address, host: host!, port: Number(port) }, PRIMARY_MS).catch(
+  if (id === undefined || id === String(entryId) || primaries.some((node) => node[2] !== id)) return entry
+  const primary = await openClient({ ...address, host: host!, port: Number(port) }, PRIMARY_CONNECT_TIMEOUT_MS).catch(
     () => undefined,
   )
   const isFound = String(await primary?.call('CLUSTER', 'MYID').catch(() => '')) === id
@@ -145,7 +145,7 @@ export class Server {
       if (this.#client === client) this.#disconnect()
       const { message } = error as Error
       if (error instanceof TransferError || error instanceof UntrustedNode) throw new TransferError(message)
-      if (!this.#hasReplied && !mayPass(error as ReplyError))
+      if (!this.#hasReplied && !isTransientError(error as ReplyError))
         throw new TransferError(
           `cannot reach ${this.name} (${message}): check its address, and whether it needs TLS`,
         )
@@ -156,7 +156,7 @@ export class Server {
   /** Retries on transient errors, so the requests must be idempotent. Other errors are returned as replies. */
   async send(requests: readonly Request[] | EncodedRequests): Promise<Reply[]> {
     let replies: Reply[] = []
-    await this.repeat(async () => (replies = await this.sendOnce(requests)).find(mayPass))
+    await this.retry(async () => (replies = await this.sendOnce(requests)).find(isTransientError))
     return replies
   }
 
@@ -177,7 +177,7 @@ export class Server {
   }
 
   /** Retries `run` until it returns no error, for up to OUTAGE_MS_MAX. */
-  async repeat(run: () => Promise<Reply | Error | undefined>): Promise<void> {
+  async retry(run: () => Promise<Reply | Error | undefined>): Promise<void> {
     let endMs: number | undefined
     for (let error = await run(); error !== undefined; error = await run()) {
       endMs ??= performance.now() + OUTAGE_MS_MAX
@@ -208,7 +208,7 @@ export function fieldsOf(info: Reply): Map<string, string> {
 }
 
 /** Keeps several calls to `run` in flight, so that the server and this process work in parallel. */
-export async function eachAtOnce<Item>(
+export async function forEachConcurrently<Item>(
   items: AsyncIterable<Item> | Iterable<Item>,
   run: (item: Item) => Promise<unknown>,
 ): Promise<void> {
@@ -217,7 +217,7 @@ export async function eachAtOnce<Item>(
     const work = run(item)
     // Avoid an unhandled rejection. The error is thrown when the promise is awaited.
     work.catch(() => {})
-    if (running.push(work) >= AT_ONCE_MAX) await running.shift()
+    if (running.push(work) >= CONCURRENCY_MAX) await running.shift()
   }
   await Promise.all(running)
 }

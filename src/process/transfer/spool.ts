@@ -32,11 +32,11 @@ export class Spool {
   #wake = (): void => {}
 
   constructor(socket: Socket, bytesMax?: number) {
-    const folder = mkdtempSync(join(tmpdir(), 'hypercache-'))
-    const { bavail, bsize } = statfsSync(folder)
+    const directory = mkdtempSync(join(tmpdir(), 'hypercache-'))
+    const { bavail, bsize } = statfsSync(directory)
     this.#bytesMax = bytesMax ?? DISK_SHARE * bavail * bsize
-    this.#file = openSync(join(folder, 'spool'), 'w+', 0o600)
-    rmSync(folder, { recursive: true })
+    this.#file = openSync(join(directory, 'spool'), 'w+', 0o600)
+    rmSync(directory, { recursive: true })
     socket.on('data', (bytes: Buffer) => {
       this.#append(bytes)
       if (this.#failure !== undefined) socket.destroy()

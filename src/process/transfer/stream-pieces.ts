@@ -9,7 +9,7 @@ import { StreamId } from '../../store/streams/stream-id.ts'
 import { CHUNK_BYTES } from './rdb-input.ts'
 import type { Request } from './server.ts'
 
-const PIECE_REQUESTS = 4096
+const BATCH_REQUESTS = 4096
 
 interface Entry {
   readonly id: StreamId
@@ -25,17 +25,17 @@ interface Metadata {
 }
 
 /** `entry` comes from `readStream` (rdb/rdb-streams.ts). Each batch is sent as one pipeline. */
-export function* streamPiecesOf(key: Buffer, entry: ByteWriter): Iterable<Request[]> {
-  let piece: Request[] = []
+export function* streamBatchesOf(key: Buffer, entry: ByteWriter): Iterable<Request[]> {
+  let batch: Request[] = []
   let bytes = 0
   for (const request of requestsOf(key, entry)) {
-    for (const word of request) if (Buffer.isBuffer(word)) bytes += word.length
-    if (piece.push(request) < PIECE_REQUESTS && bytes < CHUNK_BYTES) continue
-    yield piece
-    piece = []
+    for (const arg of request) if (Buffer.isBuffer(arg)) bytes += arg.length
+    if (batch.push(request) < BATCH_REQUESTS && bytes < CHUNK_BYTES) continue
+    yield batch
+    batch = []
     bytes = 0
   }
-  yield piece
+  yield batch
 }
 
 function* requestsOf(key: Buffer, entry: ByteWriter): Iterable<Request> {
@@ -47,8 +47,8 @@ function* requestsOf(key: Buffer, entry: ByteWriter): Iterable<Request> {
     const pendingId = claims.at(-1)?.id
     // XCLAIM ignores an id whose entry was deleted, so a placeholder stands in for that entry meanwhile.
     const isDeleted = pendingId !== undefined && (next === undefined || pendingId.compare(next.id) < 0)
-    const { id, words } = isDeleted ? { id: pendingId, words: ['', ''] } : next!
-    yield ['XADD', key, String(id), ...words]
+    const { id, words: args } = isDeleted ? { id: pendingId, words: ['', ''] } : next!
+    yield ['XADD', key, String(id), ...args]
     while (claims.at(-1)?.id.compare(id) === 0) yield claims.pop()!.request
     // XDEL sets the highest deleted id, which must stay 0 in a stream that was only trimmed.
     if (isDeleted) yield isEmpty ? ['XTRIM', key, 'MAXLEN', 0] : ['XDEL', key, String(id)]
@@ -67,8 +67,8 @@ function editsOf(entry: ByteWriter): ByteReader {
 function readEntry(input: ByteReader): Entry | undefined {
   if (input.u8() !== EDIT.append) return undefined
   const id = readId(input)
-  const [, wordCount] = [input.u32(), input.u32()]
-  return { id, words: Array.from({ length: wordCount }, () => readWord(input)) }
+  const [, argCount] = [input.u32(), input.u32()]
+  return { id, words: Array.from({ length: argCount }, () => readBytes(input)) }
 }
 
 function readMetadata(key: Buffer, input: ByteReader): Metadata {
@@ -88,11 +88,11 @@ function readMetadata(key: Buffer, input: ByteReader): Metadata {
     const kind = input.u8()
     if (kind === EDIT.group) {
       const [id, entriesRead] = [readId(input), input.f64()]
-      group = readWord(input)
+      group = readBytes(input)
       groups.push(['XGROUP', 'CREATE', key, group, String(id), 'MKSTREAM', 'ENTRIESREAD', entriesRead])
     } else if (kind === EDIT.consumer) {
       input.f64()
-      consumer = readWord(input)
+      consumer = readBytes(input)
       groups.push(['XGROUP', 'CREATECONSUMER', key, group, consumer])
     } else {
       const id = readId(input)
@@ -107,7 +107,7 @@ function readId(input: ByteReader): StreamId {
   return new StreamId().set(input.u16(), input.f64(), input.u16(), input.f64())
 }
 
-function readWord(input: ByteReader): Buffer {
+function readBytes(input: ByteReader): Buffer {
   input.sized()
   return input.bytes.subarray(input.start, input.stop)
 }

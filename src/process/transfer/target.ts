@@ -13,10 +13,10 @@ import {
   ReplyError,
   replyEnd,
 } from '../../../resp/index.ts'
-import { counted } from '../../log/operator-log.ts'
+import { pluralize } from '../../log/operator-log.ts'
 import { EntryElements } from '../../rdb/entry-elements.ts'
 import { FOOTER_BYTES, plainStringOf } from '../../rdb/rdb-bytes.ts'
-import { type DumpedKey, FileKey, type RdbRecord, shown } from '../../rdb/rdb-file.ts'
+import { type DumpedKey, FileKey, type RdbRecord, formatKeyName } from '../../rdb/rdb-file.ts'
 import { RDB } from '../../rdb/rdb-types.ts'
 import { digestOf, entryOfPayload } from '../../rdb/value-digest.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
@@ -32,8 +32,8 @@ import {
 } from '../../store/entry.ts'
 import { ABSENT, dumpKeys, millisecondsOf } from './key-pages.ts'
 import { CHUNK_BYTES } from './rdb-input.ts'
-import { mayPass, type Request, type Server, TransferError } from './server.ts'
-import { streamPiecesOf } from './stream-pieces.ts'
+import { isTransientError, type Request, type Server, TransferError } from './server.ts'
+import { streamBatchesOf } from './stream-pieces.ts'
 
 /** Limit on the number of dirty keys, and of skipped keys, that an import tracks. */
 export const NAMES_MAX = 1_000_000
@@ -45,9 +45,9 @@ const RENEWAL_MS = 3000
  * A larger payload would block a node and might exceed its `proto-max-bulk-len`, so it is written with regular
  * commands.
  */
-const WHOLE_BYTES_MAX = 4 * CHUNK_BYTES
-const PIECE_ELEMENTS = 8192
-const ADDERS: Readonly<Record<number, string>> = {
+const RESTORE_BYTES_MAX = 4 * CHUNK_BYTES
+const BATCH_ELEMENTS = 8192
+const ADD_COMMANDS: Readonly<Record<number, string>> = {
   [TYPE_LIST]: 'RPUSH',
   [TYPE_SET]: 'SADD',
   [TYPE_SORTED_SET]: 'ZADD',
@@ -55,39 +55,39 @@ const ADDERS: Readonly<Record<number, string>> = {
 }
 
 /** The keys that the mesh cannot hold. */
-export class Skipped {
+export class SkippedKeys {
   readonly names = new Set<string>()
   readonly #kinds = new Map<string, { count: number; readonly example: string }>()
 
   /** `reason` completes the phrase "N keys ...". */
-  add(name: Buffer, what: string): void {
+  add(name: Buffer, reason: string): void {
     const text = name.toString('latin1')
     if (this.names.has(text)) return
     if (this.names.size === NAMES_MAX)
       throw new TransferError(`the mesh cannot hold ${this}. That is too many to skip`)
     this.names.add(text)
-    const kind = this.#kinds.get(what) ?? { count: 0, example: shown(name) }
-    this.#kinds.set(what, kind)
+    const kind = this.#kinds.get(reason) ?? { count: 0, example: formatKeyName(name) }
+    this.#kinds.set(reason, kind)
     kind.count++
   }
 
   toString(): string {
     const kinds = [...this.#kinds].slice(0, 10)
     return kinds
-      .map(([what, { count, example }]) => `${counted(count, 'key')} ${what}, such as ${example}`)
+      .map(([reason, { count, example }]) => `${pluralize(count, 'key')} ${reason}, such as ${example}`)
       .join('; ')
   }
 
   /** Throws if keys were skipped without the user's consent (--skip). */
-  assertAgreed(isAgreed: boolean): void {
-    if (this.names.size > 0 && !isAgreed)
+  assertAllowed(isAllowed: boolean): void {
+    if (this.names.size > 0 && !isAllowed)
       throw new TransferError(`the mesh cannot hold ${this}. With --skip the import skips them`)
   }
 }
 
 export class Target {
   readonly mesh: Server
-  readonly skipped = new Skipped()
+  readonly skipped = new SkippedKeys()
   /** Keys that were written. */
   keyCount = 0
 
@@ -104,7 +104,7 @@ export class Target {
     }
     const whole: DumpedKey[] = []
     for (const key of keys)
-      if (lengthOf(key) <= WHOLE_BYTES_MAX || !(await this.#writePieces(key))) whole.push(key)
+      if (lengthOf(key) <= RESTORE_BYTES_MAX || !(await this.#writeInBatches(key))) whole.push(key)
     const requests = [['SELECT', database], ...requestsOf(whole)]
     return this.#send({ length: requests.length, bytes: encodeRequests(requests) }, database, keys.length)
   }
@@ -125,7 +125,7 @@ export class Target {
         const key = keyOf(request, database)
         // A short payload can expand to more than one request may allocate.
         const isOverBudget = reply.message.includes('request-memory-limit')
-        if (!isOverBudget || !(await this.#writePieces(key))) this.#judge(reply, key)
+        if (!isOverBudget || !(await this.#writeInBatches(key))) this.#skipOrThrow(reply, key)
       }
     }
     this.keyCount += keyCount
@@ -140,24 +140,24 @@ export class Target {
   }
 
   /** Returns the keys, all from one database, whose value or expiry differs in the mesh. Expired keys count as absent. */
-  async differing(keys: readonly DumpedKey[], errorMs = 0): Promise<DumpedKey[]> {
+  async differing(keys: readonly DumpedKey[], toleranceMs = 0): Promise<DumpedKey[]> {
     const database = keys[0]?.database ?? DATABASE_COUNT
     if (database >= DATABASE_COUNT) return []
-    const ours = await dumpKeys(this.mesh, { database, names: keys.map(({ name }) => name) })
+    const meshKeys = await dumpKeys(this.mesh, { database, names: keys.map(({ name }) => name) })
     const nowMs = Date.now()
     return keys.filter(
       (key, at) =>
-        !isEqual(key, ours[at]!, nowMs, errorMs) && !this.skipped.names.has(key.name.toString('latin1')),
+        !isEqual(key, meshKeys[at]!, nowMs, toleranceMs) && !this.skipped.names.has(key.name.toString('latin1')),
     )
   }
 
-  assertRoom(reply: Reply): void {
+  assertNotOom(reply: Reply): void {
     if (reply instanceof ReplyError && reply.code === 'OOM')
       throw new TransferError('the mesh is full: raise its maxmemory, or add nodes')
   }
 
-  #judge(reply: ReplyError, { name, payload }: DumpedKey): void {
-    this.assertRoom(reply)
+  #skipOrThrow(reply: ReplyError, { name, payload }: DumpedKey): void {
+    this.assertNotOom(reply)
     if (/^ERR .*(?:larger than|too long|exceeds maximum)/.test(reply.message))
       return this.skipped.add(name, 'that are too large')
     if (!reply.message.startsWith('ERR Bad data')) this.mesh.expect(reply, 'RESTORE')
@@ -172,16 +172,16 @@ export class Target {
    * Writes a large value in batches. Returns false if it cannot be decoded. RPUSH is not idempotent, so a retry
    * rewrites the whole key.
    */
-  async #writePieces(key: DumpedKey): Promise<boolean> {
+  async #writeInBatches(key: DumpedKey): Promise<boolean> {
     const entry = entryOfPayload(key.payload, false, new ByteWriter())
     if (typeof entry === 'string') return false
-    await this.mesh.repeat(async () => {
-      for (const requests of piecesOf(key, entry)) {
+    await this.mesh.retry(async () => {
+      for (const requests of batchesOf(key, entry)) {
         const replies = await this.mesh.sendOnce([['SELECT', key.database], ...requests])
         const error = replies.find((reply) => reply instanceof ReplyError)
         if (error === undefined) continue
-        if (mayPass(error)) return error
-        this.#judge(error, key)
+        if (isTransientError(error)) return error
+        this.#skipOrThrow(error, key)
         return void (await this.write([
           { database: key.database, name: key.name, expiryMs: 0, payload: ABSENT },
         ]))
@@ -232,12 +232,12 @@ function restoreOf(name: Buffer | ByteRange, payload: Buffer | ByteRange, expiry
 
 /** Decodes the key of an encoded request, with payload and expiry for RESTORE. The request may be too large for the RESP parser. */
 function keyOf(request: Buffer, database: number): DumpedKey {
-  const words: Buffer[] = []
+  const args: Buffer[] = []
   for (let at = request.indexOf('$'); at < request.length; at = replyEnd(request, at))
-    words.push(request.subarray(request.indexOf('\n', at) + 1, replyEnd(request, at) - 2))
-  const name = words[1]!
-  if (String(words[0]) !== 'RESTORE') return { database, name, expiryMs: 0, payload: ABSENT }
-  return { database, name, expiryMs: Number(String(words[2])), payload: words[3]! }
+    args.push(request.subarray(request.indexOf('\n', at) + 1, replyEnd(request, at) - 2))
+  const name = args[1]!
+  if (String(args[0]) !== 'RESTORE') return { database, name, expiryMs: 0, payload: ABSENT }
+  return { database, name, expiryMs: Number(String(args[2])), payload: args[3]! }
 }
 
 /** The maximum expiry rounds up to 2^63 as a double, which overflows an int64 by one. */
@@ -245,30 +245,30 @@ function timeOf(expiryMs: number): Argument {
   return expiryMs < 2 ** 53 ? expiryMs : String(BigInt(expiryMs) - (expiryMs < 2 ** 63 ? 0n : 1n))
 }
 
-function* piecesOf({ expiryMs, name }: DumpedKey, entry: ByteWriter): Iterable<Request[]> {
+function* batchesOf({ expiryMs, name }: DumpedKey, entry: ByteWriter): Iterable<Request[]> {
   const elements = new EntryElements(entry)
   const { bytes, type } = elements
   yield [['DEL', name]]
-  if (type === TYPE_STREAM) yield* streamPiecesOf(name, entry)
+  if (type === TYPE_STREAM) yield* streamBatchesOf(name, entry)
   else if (type === TYPE_STRING || type === TYPE_JSON) {
     elements.next()
     const value = bytes.subarray(elements.start, elements.stop)
     yield [type === TYPE_STRING ? ['SET', name, value] : ['JSON.SET', name, '$', value]]
-  } else yield* collectionPiecesOf(name, elements)
+  } else yield* collectionBatchesOf(name, elements)
   if (expiryMs !== 0) yield [['PEXPIREAT', name, timeOf(expiryMs)]]
 }
 
-function* collectionPiecesOf(name: Buffer, elements: EntryElements): Iterable<Request[]> {
+function* collectionBatchesOf(name: Buffer, elements: EntryElements): Iterable<Request[]> {
   const { bytes, isExpiring, type } = elements
   for (let hasMore = elements.next(); hasMore; ) {
-    const words: Argument[] = [ADDERS[type]!, name]
-    const requests = [words]
+    const args: Argument[] = [ADD_COMMANDS[type]!, name]
+    const requests = [args]
     const { start: first } = elements
-    for (let left = PIECE_ELEMENTS; hasMore && left > 0 && elements.start - first < CHUNK_BYTES; left--) {
+    for (let left = BATCH_ELEMENTS; hasMore && left > 0 && elements.start - first < CHUNK_BYTES; left--) {
       const [element, { number }] = [bytes.subarray(elements.start, elements.stop), elements]
-      if (type === TYPE_SORTED_SET) words.push(String(number).replace('Infinity', 'inf'))
-      words.push(element)
-      if (type === TYPE_HASH) words.push(bytes.subarray(elements.valueStart, elements.valueStop))
+      if (type === TYPE_SORTED_SET) args.push(String(number).replace('Infinity', 'inf'))
+      args.push(element)
+      if (type === TYPE_HASH) args.push(bytes.subarray(elements.valueStart, elements.valueStop))
       if (isExpiring && number !== 0)
         requests.push(['HPEXPIREAT', name, timeOf(number), 'FIELDS', 1, element])
       hasMore = elements.next()
@@ -277,12 +277,12 @@ function* collectionPiecesOf(name: Buffer, elements: EntryElements): Iterable<Re
   }
 }
 
-function isEqual(one: DumpedKey, other: DumpedKey, nowMs: number, errorMs: number): boolean {
-  const [a, b] = [one.payload, other.payload]
-  const isSameTime = Math.abs(one.expiryMs - other.expiryMs) <= errorMs
+function isEqual(key: DumpedKey, other: DumpedKey, nowMs: number, toleranceMs: number): boolean {
+  const [a, b] = [key.payload, other.payload]
+  const isSameTime = Math.abs(key.expiryMs - other.expiryMs) <= toleranceMs
   const end = a.length - FOOTER_BYTES
   if (isSameTime && a.length === b.length && (a === ABSENT || a.compare(b, 0, end, 0, end) === 0)) return true
-  const [digest, otherDigest] = [one, other].map(({ expiryMs, payload }) =>
+  const [digest, otherDigest] = [key, other].map(({ expiryMs, payload }) =>
     payload === ABSENT || (expiryMs !== 0 && expiryMs <= nowMs) ? '' : digestOf(payload, nowMs),
   )
   return digest === otherDigest && (isSameTime || digest === '')

@@ -4,21 +4,21 @@
  */
 import { createInterface } from 'node:readline'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { counted } from '../../log/operator-log.ts'
+import { pluralize } from '../../log/operator-log.ts'
 import { transferHelp } from '../command-table.ts'
 import { type Invocation, localHostOf, readInvocation, type Terminal } from '../operator/invocation.ts'
 import { EXIT, Failure } from '../operator/node-api.ts'
 import { printable } from '../operator/views.ts'
 import { exportFile } from './export-file.ts'
 import { checkFile, importFile } from './files.ts'
-import { BeginAgain, RefusesReplicas } from './follower.ts'
+import { RestartRequired, ReplicationRefused } from './follower.ts'
 import { millisecondsOf, sizesOfMesh, sum } from './key-pages.ts'
 import { LiveImport, type LiveOptions } from './live-import.ts'
 import { Progress } from './progress.ts'
 import { type Address, Server, TransferError } from './server.ts'
 import { suspendExpiry, Target } from './target.ts'
 
-const BEGINNINGS_MAX = 3
+const ATTEMPTS_MAX = 3
 /** Time allowed for a closed connection's in-flight writes to finish. */
 const SETTLE_MS = 1000
 const INCOMPLETE = 'The mesh may hold a part of the data. Empty it with FLUSHALL before the next import.'
@@ -26,12 +26,12 @@ const INCOMPLETE = 'The mesh may hold a part of the data. Empty it with FLUSHALL
 /** Returns the exit code. */
 export async function runTransfer(
   name: 'import' | 'export',
-  words: readonly string[],
+  args: readonly string[],
   terminal: Terminal,
 ): Promise<number> {
   const progress = new Progress(terminal.err)
   try {
-    const invocation = readInvocation(name, words, terminal)
+    const invocation = readInvocation(name, args, terminal)
     const run = name === 'import' ? runImport : runExport
     terminal.out.write(
       `${printable(invocation === 'help' ? transferHelp(name) : await run(invocation, progress))}\n`,
@@ -41,8 +41,8 @@ export async function runTransfer(
     const isExpected =
       error instanceof TransferError || error instanceof Failure || 'syscall' in (error as Error)
     if (!isExpected) throw error
-    progress.say(`hypercache: ${(error as Error).message}`)
-    return error instanceof Failure ? error.exitCode : EXIT.trouble
+    progress.log(`hypercache: ${(error as Error).message}`)
+    return error instanceof Failure ? error.exitCode : EXIT.problem
   } finally {
     progress.stop()
   }
@@ -106,18 +106,18 @@ async function runImport(invocation: Invocation, progress: Progress): Promise<st
   const [control, target] = [Server.at(address), new Target(Server.ofMesh(address))]
   const stopping = new AbortController()
   try {
-    await assertFree(control, source === undefined && flags.has('force'))
+    await assertCanImport(control, source === undefined && flags.has('force'))
     const total = source === undefined ? await checkFile(operand, target.skipped) : 0
-    target.skipped.assertAgreed(skips)
+    target.skipped.assertAllowed(skips)
     const options = {
       skips,
       scans: flags.has('scan'),
-      switchWanted: flags.has('switch') ? undefined : switchWanted,
+      waitForCutover: flags.has('switch') ? undefined : waitForCutover,
     }
     return await whileSuspended(control, stopping, async () => {
-      if (source !== undefined) return follow(address, { ...options, source }, progress, stopping.signal)
+      if (source !== undefined) return runLiveImport(address, { ...options, source }, progress, stopping.signal)
       const result = await importFile(operand, total, target, progress)
-      target.skipped.assertAgreed(skips)
+      target.skipped.assertAllowed(skips)
       return withSkipped(result, target)
     })
   } finally {
@@ -126,7 +126,7 @@ async function runImport(invocation: Invocation, progress: Progress): Promise<st
   }
 }
 
-async function assertFree(mesh: Server, mayHaveKeys: boolean): Promise<void> {
+async function assertCanImport(mesh: Server, mayHaveKeys: boolean): Promise<void> {
   const [, untilMs] = (await mesh.call('CONFIG', 'GET', 'import-until')) as Buffer[]
   if (untilMs === undefined)
     throw new TransferError(`${mesh.name} is not a mesh node: specify one with --host and --port`)
@@ -135,7 +135,7 @@ async function assertFree(mesh: Server, mayHaveKeys: boolean): Promise<void> {
   const count = sum((await sizesOfMesh(mesh)).values())
   if (count > 0 && !mayHaveKeys)
     throw new TransferError(
-      `the mesh has ${counted(count, 'key')}: empty it with FLUSHALL. With --force, the keys of a file replace those of the same name`,
+      `the mesh has ${pluralize(count, 'key')}: empty it with FLUSHALL. With --force, the keys of a file replace those of the same name`,
     )
 }
 
@@ -167,24 +167,24 @@ async function whileSuspended(
   }
 }
 
-async function follow(
+async function runLiveImport(
   address: Address,
   options: LiveOptions,
   progress: Progress,
   signal: AbortSignal,
 ): Promise<string> {
   const aborted = new Promise<string>((resolve) => signal.addEventListener('abort', () => resolve('')))
-  for (let beginnings = 1; ; beginnings++) {
+  for (let attempt = 1; ; attempt++) {
     const target = new Target(Server.ofMesh(address))
     const live = new LiveImport(target, options, progress)
     try {
-      if (beginnings > 1) await target.mesh.call('FLUSHALL')
+      if (attempt > 1) await target.mesh.call('FLUSHALL')
       return withSkipped(await Promise.race([live.run(), aborted]), target)
     } catch (error) {
-      if (error instanceof RefusesReplicas) options = { ...options, scans: true }
-      else if (!(error instanceof BeginAgain) || beginnings === BEGINNINGS_MAX) throw error
+      if (error instanceof ReplicationRefused) options = { ...options, scans: true }
+      else if (!(error instanceof RestartRequired) || attempt === ATTEMPTS_MAX) throw error
       const next = options.scans ? 'reads it with SCAN, and the cutover will take longer' : 'restarts'
-      progress.say(`Because ${error.message}, the import ${next}.`)
+      progress.log(`Because ${error.message}, the import ${next}.`)
     } finally {
       progress.stop()
       target.mesh.close()
@@ -199,7 +199,7 @@ function withSkipped(result: string, { skipped }: Target): string {
 }
 
 /** Resolves on Enter or SIGUSR2. EOF on stdin does not count, because a service runs without input. */
-function switchWanted(): Promise<void> {
+function waitForCutover(): Promise<void> {
   const lines = createInterface({ input: process.stdin })
   return new Promise<void>((resolve) => {
     lines.once('line', () => resolve())

@@ -13,7 +13,7 @@ import { wallMsOf } from '../../store/hybrid-logical-clock.ts'
 import type { Tombstones } from '../../store/tombstones.ts'
 
 /** Versions newer than this are left to normal replication and hinted handoff. */
-export const FRESH_MS = 2000
+export const RECENT_WRITE_MS = 2000
 /** Entries that expire within this time are left out. */
 const EXPIRING_MS = 5000
 export const BITS_MAX = 16
@@ -44,17 +44,17 @@ export function bucketOf(hash: number, bits: number): number {
 
 /** True if the version is old enough that every owner should have it, unless an effect was lost. */
 export function isOldEnough(version: number, asOfMs: number): boolean {
-  return wallMsOf(version) <= asOfMs - FRESH_MS
+  return wallMsOf(version) <= asOfMs - RECENT_WRITE_MS
 }
 
-export function countsEntry(entries: Entries, ref: number, asOfMs: number, expiredUpToMs: number): boolean {
+export function includesEntry(entries: Entries, ref: number, asOfMs: number, expiredUpToMs: number): boolean {
   const expiryMs = entries.expiryOf(ref)
   if (expiryMs !== 0 && expiryMs <= expiredUpToMs + EXPIRING_MS) return false
   return isOldEnough(entries.versionOf(ref), asOfMs)
 }
 
 /** Excludes tombstones of expired keys, which each owner creates independently, and those covered by a flush mark. */
-export function countsRemoval(
+export function includesTombstone(
   tombstones: Tombstones,
   ref: number,
   asOfMs: number,
@@ -76,8 +76,8 @@ export function addToDigest(
 ): void {
   const hash = keyHash(entries, ref)
   const version = entries.versionOf(ref)
-  const own = (version % 0x100000000) ^ Math.imul(entries.termOf(ref), 0x165667b1) ^ (isEntry ? 0 : REMOVED)
-  let word = Math.imul(own ^ hash, 0x85ebca6b) ^ Math.imul(Math.floor(version / 0x100000000), 0x9e3779b1)
+  const versionBits = (version % 0x100000000) ^ Math.imul(entries.termOf(ref), 0x165667b1) ^ (isEntry ? 0 : REMOVED)
+  let word = Math.imul(versionBits ^ hash, 0x85ebca6b) ^ Math.imul(Math.floor(version / 0x100000000), 0x9e3779b1)
   word = Math.imul(word ^ (word >>> 15), 0xc2b2ae35)
   const at = (first + bucketOf(hash, bits)) << 1
   sums[at] = (sums[at]! + word) | 0

@@ -7,7 +7,7 @@ import type { Entries } from '../../store/entries.ts'
 import type { Keyspace } from '../../store/keyspace.ts'
 import { listOne } from '../writes/entry-transfer.ts'
 import { tombstoneAgeMs } from '../writes/zombie-rule.ts'
-import { countsEntry, countsRemoval, isOldEnough } from './bucket-digest.ts'
+import { includesEntry, includesTombstone, isOldEnough } from './bucket-digest.ts'
 import type { KeyBuckets } from './key-buckets.ts'
 import type { SlotScan } from './slot-scan.ts'
 
@@ -31,10 +31,10 @@ export function bucketDigestOf(
   return {
     slots: buckets.slots,
     visit: (at: number, entries: Entries, ref: number, isEntry: boolean) => {
-      const counts = isEntry
-        ? countsEntry(entries, ref, asOfMs, expiredUpToMs)
-        : countsRemoval(space.tombstones!, ref, asOfMs, fromMs)
-      if (counts) buckets.addUp(at, entries, ref, isEntry)
+      const isIncluded = isEntry
+        ? includesEntry(entries, ref, asOfMs, expiredUpToMs)
+        : includesTombstone(space.tombstones!, ref, asOfMs, fromMs)
+      if (isIncluded) buckets.accumulate(at, entries, ref, isEntry)
     },
     done,
   }
@@ -44,7 +44,7 @@ export function bucketDigestOf(
 export class BucketList {
   readonly out = new ByteWriter()
   /** True if versions were omitted because the list is full. */
-  isCut = false
+  isTruncated = false
   readonly #space: Keyspace
   readonly #buckets: KeyBuckets
   readonly #asOfMs: number
@@ -62,7 +62,7 @@ export class BucketList {
       slots: this.#buckets.slots,
       visit: (at, entries, ref, isEntry) => {
         if (!this.#buckets.isChosen(at, entries, ref) || !this.#isListed(at, entries, ref, isEntry)) return
-        if (this.out.length >= LIST_BYTES_MAX) this.isCut = true
+        if (this.out.length >= LIST_BYTES_MAX) this.isTruncated = true
         else listOne(entries, ref, isEntry, this.out)
       },
       done,
@@ -73,7 +73,7 @@ export class BucketList {
     const asOfMs = this.#asOfMs
     if (!isEntry) {
       const fromMs = oldestRemovalMs(this.#space, asOfMs)
-      return countsRemoval(this.#space.tombstones!, ref, asOfMs, fromMs)
+      return includesTombstone(this.#space.tombstones!, ref, asOfMs, fromMs)
     }
     this.#space.nowMs = this.#nowMs
     if (this.#space.hasExpired(this.#buckets.slots[at]!, entries.expiryOf(ref))) return false

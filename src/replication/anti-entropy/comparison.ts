@@ -12,25 +12,25 @@ import { assertionFailed } from '../../assertion.ts'
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import { KeyState } from '../../store/key-state.ts'
 import type { Outcome } from '../../transport/link-ports.ts'
-import { type VerbRow, verbs } from '../../transport/verbs.ts'
+import { type VerbSpec, verbs } from '../../transport/verbs.ts'
 import { pullKeys } from '../owner-queries/key-pull.ts'
 import { SlotSummary } from '../owner-queries/slot-summary.ts'
 import { type KeyName, nameOf } from '../peer-port.ts'
 import { VersionList } from '../writes/entry-transfer.ts'
 import { isPossiblyDeleted } from '../writes/zombie-rule.ts'
-import { bitsFor, FRESH_MS, isOldEnough } from './bucket-digest.ts'
+import { bitsFor, RECENT_WRITE_MS, isOldEnough } from './bucket-digest.ts'
 import { BucketList, bucketDigestOf } from './bucket-scan.ts'
 import { KeyBuckets } from './key-buckets.ts'
-import { keysIn, type MerkleReplyParts, takeHead, writeHead } from './merkle-replies.ts'
+import { keysIn, type MerkleReplyDeps, applyHeader, writeHeader } from './merkle-replies.ts'
 import { childrenOf, LEAF_LEVEL, leafParentOf, MerkleTree } from './merkle-tree.ts'
 
 /** Long enough for scans of the largest slots. */
 const DEADLINE_MS = 30_000
-const PORTION_KEYS = 16_384
-const PORTION_SLOTS = 1024
+const BATCH_KEYS = 16_384
+const BATCH_SLOTS = 1024
 const NO_FIELDS: readonly number[] = []
 
-export interface ComparisonParts extends MerkleReplyParts {
+export interface ComparisonDeps extends MerkleReplyDeps {
   /**
    * Calls `next` when the byte budget allows, in this tick or a later one. `bytes` is the amount transferred since the
    * last call.
@@ -59,7 +59,7 @@ export interface ComparisonResult {
   bytes: number
 }
 
-interface Differing {
+interface DifferingSlot {
   readonly slot: number
   readonly keys: number
 }
@@ -72,7 +72,7 @@ export class Comparison {
   readonly startedMs: number
   readonly tree = new MerkleTree()
   /** Slots that could not be compared or repaired. */
-  readonly open = new Set<number>()
+  readonly unresolved = new Set<number>()
   readonly result: ComparisonResult = {
     isDone: true,
     slotsCompared: 0,
@@ -86,26 +86,26 @@ export class Comparison {
   }
   /** Some request or exchange has failed. */
   hasFailed = false
-  readonly #parts: ComparisonParts
+  readonly #deps: ComparisonDeps
   readonly #done: (repair: Comparison) => void
   readonly #keyState: KeyState
   /** Fingerprint of the placement that determines the shared slots. A peer with a different one refuses the requests. */
   readonly #fingerprint: number
   readonly #summary = new SlotSummary()
   readonly #theirs = new SlotSummary()
-  #differing: Differing[] = []
+  #differing: DifferingSlot[] = []
   #asOfMs = 0
   #bytesSincePaced = 0
 
   /** `done` is called exactly once, asynchronously. */
-  constructor(parts: ComparisonParts, peerId: string, slot: number, done: (repair: Comparison) => void) {
-    this.#parts = parts
+  constructor(deps: ComparisonDeps, peerId: string, slot: number, done: (repair: Comparison) => void) {
+    this.#deps = deps
     this.peerId = peerId
     this.slot = slot
     this.#done = done
-    this.#keyState = new KeyState(parts.exchange.space)
-    this.#fingerprint = parts.fingerprint()
-    this.startedMs = parts.exchange.space.hlc.timeMs(parts.exchange.wallMs())
+    this.#keyState = new KeyState(deps.exchange.space)
+    this.#fingerprint = deps.fingerprint()
+    this.startedMs = deps.exchange.space.hlc.timeMs(deps.exchange.wallMs())
   }
 
   get slotsLeft(): number {
@@ -113,7 +113,7 @@ export class Comparison {
   }
 
   start(): void {
-    this.tree.share(this.#parts.roles, this.peerId)
+    this.tree.findSharedSlots(this.#deps.roles, this.peerId)
     this.result.slotsCompared = this.slot === -1 ? this.tree.sharedCount : this.tree.isShared[this.slot]!
     if (this.slot === -1) this.#queryTree(0, [0])
     else this.#queryTree(LEAF_LEVEL, [leafParentOf(this.slot)])
@@ -123,60 +123,60 @@ export class Comparison {
 
   #queryTree(level: number, parents: readonly number[]): void {
     const body = new ByteWriter()
-    writeHead(this.#parts.exchange.space, body)
+    writeHeader(this.#deps.exchange.space, body)
     for (const parent of parents) body.u16(parent)
     this.#request(verbs.tree, [level], body, (input) => this.#onTree(level, parents, input))
   }
 
   #onTree(level: number, parents: readonly number[], input: ByteReader): boolean {
-    const { replica, space, wallMs } = this.#parts.exchange
-    if (!takeHead(input, space, replica, wallMs())) return false
+    const { replica, space, wallMs } = this.#deps.exchange
+    if (!applyHeader(input, space, replica, wallMs())) return false
     if (level === LEAF_LEVEL) return this.#onSlots(parents, input)
-    this.tree.measure(space, level)
+    this.tree.computeLevel(space, level)
     const { sums } = this.tree
     const differing: number[] = []
     for (const parent of parents) {
       const { count, first } = childrenOf(level, parent)
       for (let node = first; node < first + count; node++) {
-        const isFirst = (input.u32() | 0) === sums[node << 1]
-        const isSecond = (input.u32() | 0) === sums[(node << 1) + 1]
-        if (!isFirst || !isSecond) differing.push(node)
+        const isFirstEqual = (input.u32() | 0) === sums[node << 1]
+        const isSecondEqual = (input.u32() | 0) === sums[(node << 1) + 1]
+        if (!isFirstEqual || !isSecondEqual) differing.push(node)
       }
     }
     if (input.isBroken) return false
     if (differing.length === 0) this.#end()
-    else this.#go(() => this.#queryTree(level + 1, differing))
+    else this.#pace(() => this.#queryTree(level + 1, differing))
     return true
   }
 
   #onSlots(parents: readonly number[], input: ByteReader): boolean {
-    const { space } = this.#parts.exchange
+    const { space } = this.#deps.exchange
     const [mine, theirs] = [this.#summary, this.#theirs]
     for (const parent of parents) {
       const { count, first } = childrenOf(LEAF_LEVEL, parent)
       for (let slot = first; slot < first + count; slot++) {
         if (this.tree.isShared[slot] === 0) continue
-        const mayCompare = input.u8() === 1 && this.#parts.mayCompare(slot)
+        const mayCompare = input.u8() === 1 && this.#deps.mayCompare(slot)
         theirs.read(input)
         const keys = Math.max(input.u32(), keysIn(space, slot))
         mine.measure(space, slot)
         if ((this.slot !== -1 && slot !== this.slot) || mine.isEqual(theirs)) continue
         if (mayCompare) this.#differing.push({ slot, keys })
-        else this.open.add(slot)
+        else this.unresolved.add(slot)
       }
     }
     if (input.isBroken) return false
     this.result.slotsDiffering = this.#differing.length
-    this.#go(() => this.#takePortion())
+    this.#pace(() => this.#nextBatch())
     return true
   }
 
   // Finding the differing keys
 
-  #takePortion(): void {
+  #nextBatch(): void {
     if (this.#differing.length === 0) return this.#end()
     const buckets = new KeyBuckets()
-    for (let keys = 0; keys < PORTION_KEYS && buckets.slots.length < PORTION_SLOTS; ) {
+    for (let keys = 0; keys < BATCH_KEYS && buckets.slots.length < BATCH_SLOTS; ) {
       const next = this.#differing.at(-1)
       if (next === undefined || !buckets.add(next.slot, bitsFor(next.keys))) break
       keys += next.keys
@@ -187,10 +187,10 @@ export class Comparison {
   }
 
   #compare(buckets: KeyBuckets): void {
-    const { exchange, scans } = this.#parts
+    const { exchange, scans } = this.#deps
     const { space } = exchange
     space.nowMs = exchange.wallMs()
-    this.#asOfMs = space.hlc.timeMs(space.nowMs) + (this.#parts.isUrgent ? FRESH_MS : 0)
+    this.#asOfMs = space.hlc.timeMs(space.nowMs) + (this.#deps.isUrgent ? RECENT_WRITE_MS : 0)
     const expiredUpToMs = Math.min(...buckets.slots.map((slot) => space.expiryTimeIn(slot)))
     const onDigested = () => {
       const body = new ByteWriter()
@@ -205,35 +205,35 @@ export class Comparison {
   #onBucketDigests(buckets: KeyBuckets, input: ByteReader): boolean {
     const chosen = buckets.choose(input)
     if (chosen < 0) return false
-    if (chosen === 0) this.#passOver(buckets.slots.length)
-    else this.#go(() => this.#list(buckets))
+    if (chosen === 0) this.#skipSlots(buckets.slots.length)
+    else this.#pace(() => this.#list(buckets))
     return true
   }
 
   /** Skips slots in which only entries in flux differ. */
-  #passOver(slotCount: number): void {
+  #skipSlots(slotCount: number): void {
     this.result.slotsMoving += slotCount
-    this.#go(() => this.#takePortion())
+    this.#pace(() => this.#nextBatch())
   }
 
   #list(buckets: KeyBuckets): void {
-    const { exchange, scans } = this.#parts
+    const { exchange, scans } = this.#deps
     const list = new BucketList(exchange.space, buckets, this.#asOfMs, exchange.wallMs())
-    const listed = () => {
+    const onListed = () => {
       const body = new ByteWriter()
       body.f64(this.#asOfMs)
       buckets.writeChosen(body)
       body.raw(list.out.bytes, 0, list.out.length)
       this.#request(verbs.compare, NO_FIELDS, body, (input) => this.#onCompared(buckets, list, input))
     }
-    if (!scans.start(list.walk(listed))) this.#fail()
+    if (!scans.start(list.walk(onListed))) this.#fail()
   }
 
   #onCompared(buckets: KeyBuckets, list: BucketList, input: ByteReader): boolean {
-    const wanted = numbersOf(input)
-    const older = numbersOf(input)
-    const late = numbersOf(input)
-    const isCut = input.u8() === 1 || list.isCut
+    const wanted = readIndexes(input)
+    const older = readIndexes(input)
+    const maybeDeleted = readIndexes(input)
+    const isTruncated = input.u8() === 1 || list.isTruncated
     if (input.isBroken) return false
     const pushes = new Map<string, KeyName>()
     const pulls = new Map<string, KeyName>()
@@ -241,34 +241,34 @@ export class Comparison {
     const mine = new VersionList(new ByteReader(list.out.bytes, 0, list.out.length))
     for (let index = 0; mine.next(); index++) {
       this.result.keysListed++
-      if (wanted.has(index)) note(pushes, mine)
-      else if (older.has(index)) note(pulls, mine)
-      else if (late.has(index)) possiblyDeleted.push(nameIn(mine))
+      if (wanted.has(index)) addKey(pushes, mine)
+      else if (older.has(index)) addKey(pulls, mine)
+      else if (maybeDeleted.has(index)) possiblyDeleted.push(currentKeyOf(mine))
     }
     if (!this.#readTheirs(new VersionList(input), pushes, pulls)) return false
     this.result.keysPossiblyDeleted += possiblyDeleted.length
     for (const { key } of possiblyDeleted)
-      this.open.add(this.#parts.exchange.space.groups.slotOf(key, 0, key.length))
-    if (possiblyDeleted.length > 0) this.#parts.onPossiblyDeleted(possiblyDeleted)
-    if (pushes.size + pulls.size + possiblyDeleted.length === 0 && !isCut)
-      this.#passOver(buckets.slots.length)
-    else this.#exchange(buckets, isCut, [...pushes.values()], [...pulls.values()])
+      this.unresolved.add(this.#deps.exchange.space.groups.slotOf(key, 0, key.length))
+    if (possiblyDeleted.length > 0) this.#deps.onPossiblyDeleted(possiblyDeleted)
+    if (pushes.size + pulls.size + possiblyDeleted.length === 0 && !isTruncated)
+      this.#skipSlots(buckets.slots.length)
+    else this.#exchange(buckets, isTruncated, [...pushes.values()], [...pulls.values()])
     return true
   }
 
   #readTheirs(list: VersionList, pushes: Map<string, KeyName>, pulls: Map<string, KeyName>): boolean {
     const keyState = this.#keyState
-    const { space, wallMs } = this.#parts.exchange
+    const { space, wallMs } = this.#deps.exchange
     space.nowMs = wallMs()
     while (list.next()) {
       this.result.keysListed++
-      if (list.isNewerThanHere(keyState)) {
+      if (list.isNewerThanLocal(keyState)) {
         // Do not pull a possibly deleted key: the peer checks it during its own comparison. It could also be a write
         // that this node missed, so the slot stays unresolved.
-        if (!list.isEntry || !isPossiblyDeleted(space, keyState, list.version)) note(pulls, list)
-        else this.open.add(space.groups.slotOf(list.bytes, list.start, list.end))
-      } else if (list.isOlderThanHere(keyState) && isOldEnough(keyState.version, this.#asOfMs)) {
-        note(pushes, list)
+        if (!list.isEntry || !isPossiblyDeleted(space, keyState, list.version)) addKey(pulls, list)
+        else this.unresolved.add(space.groups.slotOf(list.bytes, list.start, list.end))
+      } else if (list.isOlderThanLocal(keyState) && isOldEnough(keyState.version, this.#asOfMs)) {
+        addKey(pushes, list)
       }
     }
     return !list.isBroken
@@ -276,11 +276,11 @@ export class Comparison {
 
   #exchange(
     buckets: KeyBuckets,
-    isCut: boolean,
+    isTruncated: boolean,
     pushes: readonly KeyName[],
     pulls: readonly KeyName[],
   ): void {
-    const { exchange, transfers } = this.#parts
+    const { exchange, transfers } = this.#deps
     const { result } = this
     transfers.send(this.peerId, pushes, (sent) => {
       const pushed = pushes.length - sent.absent - sent.outdated - sent.late - sent.refused
@@ -288,81 +288,81 @@ export class Comparison {
         result.keysPushed += pushed
         exchange.counters.keysPushed += pushed
       }
-      if (!sent.isDone || sent.refused > 0) this.#leaveOpen(buckets)
-      this.#note(sent.bytes)
+      if (!sent.isDone || sent.refused > 0) this.#markUnresolved(buckets)
+      this.#countBytes(sent.bytes)
       pullKeys(exchange, this.peerId, pulls, (pulled) => {
         result.keysPulled += pulled.keys
-        if (!pulled.isDone) this.#leaveOpen(buckets)
-        this.#note(pulled.bytes)
-        const hasMore = isCut && sent.isDone && pulled.isDone && pushed + pulled.keys > 0
-        if (isCut && !hasMore) this.#leaveOpen(buckets)
+        if (!pulled.isDone) this.#markUnresolved(buckets)
+        this.#countBytes(pulled.bytes)
+        const hasMore = isTruncated && sent.isDone && pulled.isDone && pushed + pulled.keys > 0
+        if (isTruncated && !hasMore) this.#markUnresolved(buckets)
         // If the lists were truncated, compare again. The next lists omit the buckets that were just repaired.
-        this.#go(() => (hasMore ? this.#compare(buckets) : this.#takePortion()))
+        this.#pace(() => (hasMore ? this.#compare(buckets) : this.#nextBatch()))
       })
     })
   }
 
-  #leaveOpen(buckets: KeyBuckets): void {
+  #markUnresolved(buckets: KeyBuckets): void {
     this.hasFailed = true
-    for (const slot of buckets.slots) this.open.add(slot)
+    for (const slot of buckets.slots) this.unresolved.add(slot)
   }
 
   // Requests, one at a time
 
   #request(
-    verb: VerbRow,
+    verb: VerbSpec,
     fields: readonly number[],
     body: ByteWriter,
     read: (input: ByteReader) => boolean,
   ): void {
-    const { exchange } = this.#parts
-    this.#note(body.length)
+    const { exchange } = this.#deps
+    this.#countBytes(body.length)
     const done = (outcome: Outcome): void => {
       if (outcome.kind === 'failed') return this.#fail()
-      this.#note(outcome.end - outcome.start)
+      this.#countBytes(outcome.end - outcome.start)
       if (!read(new ByteReader(outcome.bytes, outcome.start, outcome.end))) this.#fail()
     }
-    const words = [this.#fingerprint, ...fields]
+    const requestFields = [this.#fingerprint, ...fields]
     // Tree requests need no scan, so an urgent repair uses a short deadline to detect an unreachable peer quickly.
-    const deadlineMs = this.#parts.isUrgent && verb === verbs.tree ? exchange.deadlineMs() : DEADLINE_MS
-    exchange.peers.request(this.peerId, verb, words, body.bytes, deadlineMs, done, 0, body.length)
+    const deadlineMs = this.#deps.isUrgent && verb === verbs.tree ? exchange.deadlineMs() : DEADLINE_MS
+    exchange.peers.request(this.peerId, verb, requestFields, body.bytes, deadlineMs, done, 0, body.length)
   }
 
-  #note(bytes: number): void {
+  #countBytes(bytes: number): void {
     this.result.bytes += bytes
     this.#bytesSincePaced += bytes
   }
 
-  #go(next: () => void): void {
+  #pace(next: () => void): void {
     const bytes = this.#bytesSincePaced
     this.#bytesSincePaced = 0
-    this.#parts.pace(bytes, next)
+    this.#deps.pace(bytes, next)
   }
 
   /** Marks all shared slots as unresolved, since nothing is known about those not yet compared. */
   #fail(): void {
     this.hasFailed = true
     for (let slot = 0; slot < this.tree.isShared.length; slot++)
-      if (this.tree.isShared[slot] === 1) this.open.add(slot)
+      if (this.tree.isShared[slot] === 1) this.unresolved.add(slot)
     this.#end()
   }
 
   #end(): void {
-    this.result.isDone = !this.hasFailed && this.open.size === 0
+    this.result.isDone = !this.hasFailed && this.unresolved.size === 0
     this.#done(this)
   }
 }
 
-function numbersOf(input: ByteReader): Set<number> {
+function readIndexes(input: ByteReader): Set<number> {
   const numbers = new Set<number>()
   for (let count = input.u32(); count > 0 && !input.isBroken; count--) numbers.add(input.u32())
   return numbers
 }
 
-function nameIn({ bytes, database, end, start }: VersionList): KeyName {
+function currentKeyOf({ bytes, database, end, start }: VersionList): KeyName {
   return { database, key: Buffer.from(bytes.subarray(start, end)) }
 }
 
-function note(into: Map<string, KeyName>, list: VersionList): void {
-  into.set(nameOf(list.database, list.bytes, list.start, list.end), nameIn(list))
+function addKey(into: Map<string, KeyName>, list: VersionList): void {
+  into.set(nameOf(list.database, list.bytes, list.start, list.end), currentKeyOf(list))
 }

@@ -20,7 +20,7 @@ export class KeyBuckets {
   /** Total number of buckets across all slots. */
   count = 0
   readonly #bits: number[] = []
-  readonly #firsts: number[] = []
+  readonly #firstBuckets: number[] = []
   /** Two per bucket. */
   #sums = new Int32Array(0)
   #isChosen = new Uint8Array(0)
@@ -30,7 +30,7 @@ export class KeyBuckets {
     if (this.count + (1 << bits) > BUCKETS_MAX) return false
     this.slots.push(slot)
     this.#bits.push(bits)
-    this.#firsts.push(this.count)
+    this.#firstBuckets.push(this.count)
     this.count += 1 << bits
     return true
   }
@@ -39,12 +39,12 @@ export class KeyBuckets {
     this.#sums = new Int32Array(2 * this.count)
   }
 
-  addUp(at: number, entries: Entries, ref: number, isEntry: boolean): void {
-    addToDigest(this.#sums, this.#firsts[at]!, this.#bits[at]!, entries, ref, isEntry)
+  accumulate(at: number, entries: Entries, ref: number, isEntry: boolean): void {
+    addToDigest(this.#sums, this.#firstBuckets[at]!, this.#bits[at]!, entries, ref, isEntry)
   }
 
   isChosen(at: number, entries: Entries, ref: number): boolean {
-    return this.#isChosen[this.#firsts[at]! + bucketOf(keyHash(entries, ref), this.#bits[at]!)] === 1
+    return this.#isChosen[this.#firstBuckets[at]! + bucketOf(keyHash(entries, ref), this.#bits[at]!)] === 1
   }
 
   writeQuery(out: ByteWriter): void {
@@ -64,9 +64,9 @@ export class KeyBuckets {
     this.#isChosen = new Uint8Array(this.count)
     let chosen = 0
     for (let bucket = 0; bucket < this.count; bucket++) {
-      const isFirst = (input.u32() | 0) === this.#sums[bucket << 1]
-      const isSecond = (input.u32() | 0) === this.#sums[(bucket << 1) + 1]
-      if (isFirst && isSecond) continue
+      const isFirstEqual = (input.u32() | 0) === this.#sums[bucket << 1]
+      const isSecondEqual = (input.u32() | 0) === this.#sums[(bucket << 1) + 1]
+      if (isFirstEqual && isSecondEqual) continue
       this.#isChosen[bucket] = 1
       chosen++
     }
@@ -90,12 +90,12 @@ export class KeyBuckets {
   #chosenOf(at: number): number[] {
     const buckets: number[] = []
     for (let bucket = 0; bucket < 1 << this.#bits[at]!; bucket++)
-      if (this.#isChosen[this.#firsts[at]! + bucket] === 1) buckets.push(bucket)
+      if (this.#isChosen[this.#firstBuckets[at]! + bucket] === 1) buckets.push(bucket)
     return buckets
   }
 
   /** Reads slots until the end of the input. Returns undefined if the request is malformed. */
-  static readQuestion(input: ByteReader): KeyBuckets | undefined {
+  static readQuery(input: ByteReader): KeyBuckets | undefined {
     const buckets = new KeyBuckets()
     while (!input.isAtEnd) if (!buckets.#readSlot(input)) return undefined
     return buckets
@@ -107,7 +107,7 @@ export class KeyBuckets {
     const slotCount = input.u16()
     for (let at = 0; at < slotCount; at++) {
       if (!buckets.#readSlot(input)) return undefined
-      const first = buckets.#firsts[at]!
+      const first = buckets.#firstBuckets[at]!
       const width = 1 << buckets.#bits[at]!
       const count = input.u32()
       if (count > width) return undefined

@@ -16,9 +16,9 @@ import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import { isPossibleVersion } from '../../store/hybrid-logical-clock.ts'
 import { KeyState } from '../../store/key-state.ts'
 import type { Keyspace } from '../../store/keyspace.ts'
-import type { Arrival, Correspondent } from '../../transport/link-ports.ts'
-import type { OwnerParts } from '../owner-queries/key-pull.ts'
-import { SlotSummary, takeMarks, writeMarks } from '../owner-queries/slot-summary.ts'
+import type { IncomingFrame, PeerChannel } from '../../transport/link-ports.ts'
+import type { OwnerDeps } from '../owner-queries/key-pull.ts'
+import { SlotSummary, applyFlushMarks, writeFlushMarks } from '../owner-queries/slot-summary.ts'
 import { VersionList } from '../writes/entry-transfer.ts'
 import type { Replica } from '../writes/replica.ts'
 import { isDeleted, isPossiblyDeleted } from '../writes/zombie-rule.ts'
@@ -28,21 +28,21 @@ import { KeyBuckets } from './key-buckets.ts'
 import { childrenOf, LEAF_LEVEL, MerkleTree, nodeCount } from './merkle-tree.ts'
 import type { SlotScans } from './slot-scan.ts'
 
-export interface MerkleReplyParts extends OwnerParts {
+export interface MerkleReplyDeps extends OwnerDeps {
   readonly scans: SlotScans
   /** True if this node has recovered the slot, so that comparing it is meaningful. */
   mayCompare(slot: number): boolean
 }
 
 /** Writes the flush marks and the version up to which tombstones have been purged. */
-export function writeHead(space: Keyspace, out: ByteWriter): void {
-  writeMarks(space, out)
+export function writeHeader(space: Keyspace, out: ByteWriter): void {
+  writeFlushMarks(space, out)
   out.f64(space.tombstones?.purgedUpTo ?? 0)
 }
 
 /** Reads the header and applies its marks. Returns false if any is invalid. */
-export function takeHead(input: ByteReader, space: Keyspace, replica: Replica, nowMs: number): boolean {
-  if (!takeMarks(input, space, (database, version) => replica.onFlush(database, version, nowMs))) return false
+export function applyHeader(input: ByteReader, space: Keyspace, replica: Replica, nowMs: number): boolean {
+  if (!applyFlushMarks(input, space, (database, version) => replica.onFlush(database, version, nowMs))) return false
   const purgedUpTo = input.f64()
   if (input.isBroken || !Number.isSafeInteger(purgedUpTo)) return false
   if (!isPossibleVersion(purgedUpTo)) return false
@@ -51,32 +51,32 @@ export function takeHead(input: ByteReader, space: Keyspace, replica: Replica, n
 }
 
 export class MerkleReplies {
-  readonly #parts: MerkleReplyParts
+  readonly #deps: MerkleReplyDeps
   readonly #tree = new MerkleTree()
   readonly #summary = new SlotSummary()
   readonly #keyState: KeyState
   readonly #out = new ByteWriter()
 
-  constructor(parts: MerkleReplyParts) {
-    this.#parts = parts
-    this.#keyState = new KeyState(parts.space)
-    parts.handlers.bind('tree', (from, arrival) => this.#onTree(from, arrival))
-    parts.handlers.bind('bucket-digests', (from, arrival) => this.#onBucketDigests(from, arrival))
-    parts.handlers.bind('compare', (from, arrival) => this.#onCompare(from, arrival))
+  constructor(deps: MerkleReplyDeps) {
+    this.#deps = deps
+    this.#keyState = new KeyState(deps.space)
+    deps.handlers.bind('tree', (from, arrival) => this.#onTree(from, arrival))
+    deps.handlers.bind('bucket-digests', (from, arrival) => this.#onBucketDigests(from, arrival))
+    deps.handlers.bind('compare', (from, arrival) => this.#onCompare(from, arrival))
   }
 
-  #onTree(from: Correspondent, { correlation, fields, bytes, start, end }: Arrival): void {
-    if (fields[0] !== this.#parts.fingerprint()) return from.fail(correlation, 'placement differs')
-    const { replica, roles, space } = this.#parts
+  #onTree(from: PeerChannel, { correlation, fields, bytes, start, end }: IncomingFrame): void {
+    if (fields[0] !== this.#deps.fingerprint()) return from.fail(correlation, 'placement differs')
+    const { replica, roles, space } = this.#deps
     const level = fields[1] as number
     const input = new ByteReader(bytes, start, end)
-    if (!takeHead(input, space, replica, this.#parts.clock.wallMs()))
+    if (!applyHeader(input, space, replica, this.#deps.clock.wallMs()))
       return from.fail(correlation, 'invalid flush marks')
     const out = this.#out
     out.clear()
-    writeHead(space, out)
-    this.#tree.share(roles, from.peer.id)
-    if (level < LEAF_LEVEL) this.#tree.measure(space, level)
+    writeHeader(space, out)
+    this.#tree.findSharedSlots(roles, from.peer.id)
+    if (level < LEAF_LEVEL) this.#tree.computeLevel(space, level)
     const parents = level === 0 ? 1 : nodeCount(Math.min(level, LEAF_LEVEL) - 1)
     for (let count = 0; !input.isAtEnd; count++) {
       const parent = input.u16()
@@ -84,7 +84,7 @@ export class MerkleReplies {
         return from.fail(correlation, 'invalid tree nodes')
       this.#writeChildren(level, parent)
     }
-    from.answer(correlation, [], out.bytes, 0, out.length)
+    from.reply(correlation, [], out.bytes, 0, out.length)
   }
 
   #writeChildren(level: number, parent: number): void {
@@ -100,65 +100,65 @@ export class MerkleReplies {
 
   #writeSlot(slot: number): void {
     if (this.#tree.isShared[slot] === 0) return
-    this.#out.u8(this.#parts.mayCompare(slot) ? 1 : 0)
-    this.#summary.measure(this.#parts.space, slot)
+    this.#out.u8(this.#deps.mayCompare(slot) ? 1 : 0)
+    this.#summary.measure(this.#deps.space, slot)
     this.#summary.write(this.#out)
-    this.#out.u32(keysIn(this.#parts.space, slot))
+    this.#out.u32(keysIn(this.#deps.space, slot))
   }
 
-  #onBucketDigests(from: Correspondent, { correlation, fields, bytes, start, end }: Arrival): void {
-    if (fields[0] !== this.#parts.fingerprint()) return from.fail(correlation, 'placement differs')
+  #onBucketDigests(from: PeerChannel, { correlation, fields, bytes, start, end }: IncomingFrame): void {
+    if (fields[0] !== this.#deps.fingerprint()) return from.fail(correlation, 'placement differs')
     const input = new ByteReader(bytes, start, end)
     const asOfMs = input.f64()
     const expiredUpToMs = input.f64()
-    const buckets = KeyBuckets.readQuestion(input)
+    const buckets = KeyBuckets.readQuery(input)
     if (buckets === undefined) return from.fail(correlation, 'not a list of slots')
-    const { space, scans } = this.#parts
+    const { space, scans } = this.#deps
     const respond = () => {
       const out = new ByteWriter()
       buckets.writeSums(out)
-      from.answer(correlation, [], out.bytes, 0, out.length)
+      from.reply(correlation, [], out.bytes, 0, out.length)
     }
     if (!scans.start(bucketDigestOf(space, buckets, asOfMs, expiredUpToMs, respond)))
       from.fail(correlation, 'too many comparisons')
   }
 
-  #onCompare(from: Correspondent, { correlation, fields, bytes, start, end }: Arrival): void {
-    if (fields[0] !== this.#parts.fingerprint()) return from.fail(correlation, 'placement differs')
+  #onCompare(from: PeerChannel, { correlation, fields, bytes, start, end }: IncomingFrame): void {
+    if (fields[0] !== this.#deps.fingerprint()) return from.fail(correlation, 'placement differs')
     const input = new ByteReader(bytes, start, end)
     const asOfMs = input.f64()
     const buckets = KeyBuckets.readChosen(input)
     if (buckets === undefined) return from.fail(correlation, 'not a list of buckets')
-    const { space, scans } = this.#parts
+    const { space, scans } = this.#deps
     // Read the version list now, because the request buffer is no longer valid by the time a long scan ends.
     const out = new ByteWriter()
     if (!this.#writeDifferences(new VersionList(input), asOfMs, out))
       return from.fail(correlation, 'not a list of versions')
-    const list = new BucketList(space, buckets, asOfMs, this.#parts.clock.wallMs())
+    const list = new BucketList(space, buckets, asOfMs, this.#deps.clock.wallMs())
     const respond = () => {
-      out.u8(list.isCut ? 1 : 0)
+      out.u8(list.isTruncated ? 1 : 0)
       out.raw(list.out.bytes, 0, list.out.length)
-      from.answer(correlation, [], out.bytes, 0, out.length)
+      from.reply(correlation, [], out.bytes, 0, out.length)
     }
     if (!scans.start(list.walk(respond))) from.fail(correlation, 'too many comparisons')
   }
 
   #writeDifferences(list: VersionList, asOfMs: number, out: ByteWriter): boolean {
-    const { roles, space } = this.#parts
+    const { roles, space } = this.#deps
     const keyState = this.#keyState
     const wanted: number[] = []
     const older: number[] = []
-    const late: number[] = []
-    space.nowMs = this.#parts.clock.wallMs()
+    const maybeDeleted: number[] = []
+    space.nowMs = this.#deps.clock.wallMs()
     for (let index = 0; list.next(); index++) {
       const slot = space.groups.slotOf(list.bytes, list.start, list.end)
       if (!roles.owns(slot)) continue
-      if (!list.isNewerThanHere(keyState)) {
-        if (list.isOlderThanHere(keyState) && isOldEnough(keyState.version, asOfMs)) older.push(index)
-      } else if (list.isEntry && this.#isLate(slot, list)) late.push(index)
+      if (!list.isNewerThanLocal(keyState)) {
+        if (list.isOlderThanLocal(keyState) && isOldEnough(keyState.version, asOfMs)) older.push(index)
+      } else if (list.isEntry && this.#mayBeDeleted(slot, list)) maybeDeleted.push(index)
       else wanted.push(index)
     }
-    for (const numbers of [wanted, older, late]) {
+    for (const numbers of [wanted, older, maybeDeleted]) {
       out.u32(numbers.length)
       for (const number of numbers) out.u32(number)
     }
@@ -166,8 +166,8 @@ export class MerkleReplies {
   }
 
   /** Requires `#keyState` to hold the lookup result for this key. */
-  #isLate(slot: number, { term, version }: VersionList): boolean {
-    const { mayCompare, space } = this.#parts
+  #mayBeDeleted(slot: number, { term, version }: VersionList): boolean {
+    const { mayCompare, space } = this.#deps
     if (isDeleted(space, this.#keyState, slot, version, term)) return true
     return isPossiblyDeleted(space, this.#keyState, version) && mayCompare(slot)
   }

@@ -41,18 +41,18 @@ export class MerkleTree {
   readonly sums = new Int32Array(2 * nodeCount(LEAF_LEVEL - 1))
 
   /** Determines the slots that this node shares with the peer. */
-  share(roles: SlotRoles, peerId: string): void {
-    const isIn = roles.groups.map(({ peerIds }) => (peerIds.includes(peerId) ? 1 : 0))
+  findSharedSlots(roles: SlotRoles, peerId: string): void {
+    const includesPeer = roles.groups.map(({ peerIds }) => (peerIds.includes(peerId) ? 1 : 0))
     this.sharedCount = 0
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
-      const shares = isIn[roles.groupOf[slot]!] ?? 0
+      const shares = includesPeer[roles.groupOf[slot]!] ?? 0
       this.isShared[slot] = shares
       this.sharedCount += shares
     }
   }
 
   /** Computes the sums of all nodes of a level above the leaves. */
-  measure(space: Keyspace, level: number): void {
+  computeLevel(space: Keyspace, level: number): void {
     const { isShared, sums } = this
     const digests = space.digest.sums
     const removals = space.tombstones?.sums ?? NO_REMOVALS

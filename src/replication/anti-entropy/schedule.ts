@@ -15,15 +15,15 @@
 import { assertionFailed } from '../../assertion.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import type { SlotRoles } from '../ownership/slot-roles.ts'
-import { Comparison, type ComparisonParts, type ComparisonResult } from './comparison.ts'
+import { Comparison, type ComparisonDeps, type ComparisonResult } from './comparison.ts'
 
 export interface AntiEntropyLimits {
   /**
    * Range of the maximum delay between comparisons with one owner, as a fraction of the interval. The remainder is left
    * for the repair itself.
    */
-  restShareMin: number
-  restShareMax: number
+  delayShareMin: number
+  delayShareMax: number
   /**
    * Jitter window for comparisons after an ownership change, so that they do not all start together. Also the minimum
    * delay.
@@ -37,7 +37,7 @@ export interface AntiEntropyLimits {
   queuedMax: number
 }
 
-export interface AntiEntropyParts extends Omit<ComparisonParts, 'pace' | 'isUrgent'> {
+export interface AntiEntropyDeps extends Omit<ComparisonDeps, 'pace' | 'isUrgent'> {
   readonly repaired: RepairedSlots
   /** Differences should be repaired within this time. 0 disables automatic repair. */
   intervalMs(): number
@@ -46,7 +46,7 @@ export interface AntiEntropyParts extends Omit<ComparisonParts, 'pace' | 'isUrge
 }
 
 /** The comparisons with one other owner, for status reports. */
-export interface ComparisonRow {
+export interface ComparisonStatus {
   readonly nodeId: string
   readonly state: 'waiting' | 'running' | 'away'
   readonly intervalMs: number
@@ -58,13 +58,13 @@ export interface ComparisonRow {
   readonly slotsLeft: number
 }
 
-interface Pair {
+interface PeerSchedule {
   readonly peerId: string
   dueMs: number
   /** The pause after the last comparison; 0 after a change of owners. */
   pauseMs: number
   endedMs: number
-  outcome: ComparisonRow['outcome']
+  outcome: ComparisonStatus['outcome']
 }
 
 interface RepairJob {
@@ -89,8 +89,8 @@ const PAUSE_PER_DURATION_MIN = 4
 
 export class AntiEntropy {
   limits: AntiEntropyLimits = {
-    restShareMin: 0.6,
-    restShareMax: 0.8,
+    delayShareMin: 0.6,
+    delayShareMax: 0.8,
     soonMs: 2000,
     bytesPerTick: 2 * 1024 * 1024,
     lagMs: 250,
@@ -116,8 +116,8 @@ export class AntiEntropy {
   readonly durations = new DurationHistogram()
   /** When the next tick is due. */
   tickDueMs = Number.NEGATIVE_INFINITY
-  readonly #parts: AntiEntropyParts
-  readonly #pairs = new Map<string, Pair>()
+  readonly #deps: AntiEntropyDeps
+  readonly #schedules = new Map<string, PeerSchedule>()
   readonly #jobs: RepairJob[] = []
   #running: Comparison | null = null
   #startedMs = 0
@@ -130,8 +130,8 @@ export class AntiEntropy {
   /** The interval when the directive was last read. */
   #intervalMs = 0
 
-  constructor(parts: AntiEntropyParts) {
-    this.#parts = parts
+  constructor(deps: AntiEntropyDeps) {
+    this.#deps = deps
   }
 
   get queuedCount(): number {
@@ -144,30 +144,30 @@ export class AntiEntropy {
 
   /** Reschedules all comparisons if the owners or their reachability changed, since earlier results are then stale. */
   onMembers(): void {
-    const { roles } = this.#parts
+    const { roles } = this.#deps
     const ids = new Set(roles.groups.flatMap(({ peerIds }) => peerIds))
-    const there = [...ids].filter((id) => this.#parts.mayAnswer(id))
-    const owners = `${this.#parts.fingerprint()} ${there.sort().join()}`
+    const reachable = [...ids].filter((id) => this.#deps.isPeerAlive(id))
+    const owners = `${this.#deps.fingerprint()} ${reachable.sort().join()}`
     if (owners === this.#owners) return
     this.#owners = owners
-    for (const id of this.#pairs.keys()) if (!ids.has(id)) this.#pairs.delete(id)
-    for (const peerId of ids) if (!this.#pairs.has(peerId)) this.#pairs.set(peerId, freshPair(peerId))
-    this.#hasten()
+    for (const id of this.#schedules.keys()) if (!ids.has(id)) this.#schedules.delete(id)
+    for (const peerId of ids) if (!this.#schedules.has(peerId)) this.#schedules.set(peerId, newSchedule(peerId))
+    this.#scheduleAllSoon()
   }
 
   /** Makes a comparison with every other owner due soon. */
-  #hasten(): void {
-    this.#intervalMs = this.#parts.intervalMs()
-    for (const pair of this.#pairs.values()) {
-      pair.dueMs = this.#parts.clock.monotonicMs() + this.limits.soonMs * this.#random()
-      pair.pauseMs = 0
+  #scheduleAllSoon(): void {
+    this.#intervalMs = this.#deps.intervalMs()
+    for (const schedule of this.#schedules.values()) {
+      schedule.dueMs = this.#deps.clock.monotonicMs() + this.limits.soonMs * this.#random()
+      schedule.pauseMs = 0
     }
   }
 
   /** Queues a comparison with each other owner, of one slot or of all (-1). Returns the number of these comparisons. */
   enqueue(slot: number): number {
-    const { roles } = this.#parts
-    const peerIds = slot === -1 ? [...this.#pairs.keys()] : roles.peersOf(slot)
+    const { roles } = this.#deps
+    const peerIds = slot === -1 ? [...this.#schedules.keys()] : roles.peersOf(slot)
     let count = 0
     for (const peerId of peerIds) {
       const isQueued = this.#jobs.some((job) => job.peerId === peerId && job.slot === slot)
@@ -194,19 +194,19 @@ export class AntiEntropy {
       this.counters.ticksLagged++
       return
     }
-    if (this.#parts.intervalMs() !== this.#intervalMs) this.#hasten()
-    this.#parts.scans.onTick()
+    if (this.#deps.intervalMs() !== this.#intervalMs) this.#scheduleAllSoon()
+    this.#deps.scans.onTick()
     this.#resume()
     if (this.#running === null) this.#startNext(nowMs)
   }
 
-  rows(): ComparisonRow[] {
-    const nowMs = this.#parts.clock.monotonicMs()
-    return [...this.#pairs.values()].map(({ dueMs, endedMs, peerId, outcome }) => {
+  rows(): ComparisonStatus[] {
+    const nowMs = this.#deps.clock.monotonicMs()
+    return [...this.#schedules.values()].map(({ dueMs, endedMs, peerId, outcome }) => {
       const isRunning = this.#running?.peerId === peerId
       return {
         nodeId: peerId,
-        state: isRunning ? 'running' : this.#parts.mayAnswer(peerId) ? 'waiting' : 'away',
+        state: isRunning ? 'running' : this.#deps.isPeerAlive(peerId) ? 'waiting' : 'away',
         intervalMs: this.#intervalMs,
         dueInMs: isRunning ? 0 : Math.max(0, Math.round(dueMs - nowMs)),
         comparedMsAgo: Number.isFinite(endedMs) ? Math.round(nowMs - endedMs) : -1,
@@ -224,28 +224,28 @@ export class AntiEntropy {
   }
 
   #startNext(nowMs: number): void {
-    const mayStart = this.#parts.mayStart()
+    const mayStart = this.#deps.mayStart()
     // An urgent repair does not wait for this node's recovery. It skips the recovering slots.
     while (mayStart || this.#jobs[0]?.done !== undefined) {
       const job = this.#jobs.shift()
       if (job === undefined) break
-      if (this.#parts.mayAnswer(job.peerId)) return this.#start(job, nowMs)
+      if (this.#deps.isPeerAlive(job.peerId)) return this.#start(job, nowMs)
       this.counters.ordersDropped++
       job.done?.(false)
     }
-    if (!mayStart || this.#parts.intervalMs() === 0) return
-    let first: Pair | undefined
-    for (const pair of this.#pairs.values()) {
-      if (pair.dueMs > nowMs || !this.#parts.mayAnswer(pair.peerId)) continue
-      if (first === undefined || pair.dueMs < first.dueMs) first = pair
+    if (!mayStart || this.#deps.intervalMs() === 0) return
+    let first: PeerSchedule | undefined
+    for (const schedule of this.#schedules.values()) {
+      if (schedule.dueMs > nowMs || !this.#deps.isPeerAlive(schedule.peerId)) continue
+      if (first === undefined || schedule.dueMs < first.dueMs) first = schedule
     }
     if (first !== undefined) this.#start({ peerId: first.peerId, slot: -1 }, nowMs)
   }
 
   #start({ done, peerId, slot }: RepairJob, nowMs: number): void {
     if (this.#running !== null) assertionFailed('One comparison runs at a time.', { peerId })
-    const parts: ComparisonParts = {
-      ...this.#parts,
+    const deps: ComparisonDeps = {
+      ...this.#deps,
       isUrgent: done !== undefined,
       pace: (bytes, next) => {
         if (this.#parked !== null) assertionFailed('A comparison runs one step at a time.', { peerId })
@@ -255,8 +255,8 @@ export class AntiEntropy {
       },
     }
     this.#startedMs = nowMs
-    const span = this.#parts.node.spans?.startWith(peerId, 'MerkleSync', 'client')
-    this.#running = new Comparison(parts, peerId, slot, (repair) => {
+    const span = this.#deps.node.spans?.startPeerSpan(peerId, 'MerkleSync', 'client')
+    this.#running = new Comparison(deps, peerId, slot, (repair) => {
       const { result } = repair
       span?.end(result.isDone ? undefined : 'incomplete', {
         'mesh.slots': result.slotsCompared,
@@ -271,33 +271,33 @@ export class AntiEntropy {
   }
 
   #onDone(repair: Comparison): void {
-    const { open, peerId, result, slot, startedMs, tree } = repair
+    const { unresolved, peerId, result, slot, startedMs, tree } = repair
     if (this.#running !== repair) assertionFailed('A comparison must complete only once.', { peerId })
-    const nowMs = this.#parts.clock.monotonicMs()
+    const nowMs = this.#deps.clock.monotonicMs()
     this.#running = null
-    this.#note(repair, nowMs - this.#startedMs)
-    const compared = slot === -1 ? tree.isShared : only(tree.isShared, slot)
-    this.#parts.repaired.note(peerId, startedMs, compared, open)
+    this.#recordStats(repair, nowMs - this.#startedMs)
+    const compared = slot === -1 ? tree.isShared : singleSlotMask(tree.isShared, slot)
+    this.#deps.repaired.note(peerId, startedMs, compared, unresolved)
     const outcome = outcomeOf(result)
     this.counters[outcome]++
-    const pair = this.#pairs.get(peerId)
-    if (pair === undefined) return
-    const isFault = outcome === 'dirty' || (outcome === 'failed' && pair.outcome !== 'failed')
-    pair.outcome = outcome
-    pair.endedMs = nowMs
+    const schedule = this.#schedules.get(peerId)
+    if (schedule === undefined) return
+    const isFault = outcome === 'dirty' || (outcome === 'failed' && schedule.outcome !== 'failed')
+    schedule.outcome = outcome
+    schedule.endedMs = nowMs
     // One slot says nothing about the others: the next full comparison stays due.
     if (slot !== -1) return
-    const { restShareMax, restShareMin, soonMs } = this.limits
-    const restShare = restShareMin + (restShareMax - restShareMin) * this.#random()
+    const { delayShareMax, delayShareMin, soonMs } = this.limits
+    const delayShare = delayShareMin + (delayShareMax - delayShareMin) * this.#random()
     // A failed comparison spent its time waiting, so its duration does not count.
     const workedMs = outcome === 'failed' ? 0 : nowMs - this.#startedMs
     const shortestMs = Math.max(soonMs, PAUSE_PER_DURATION_MIN * workedMs)
-    const backoffMs = Math.max(shortestMs, isFault ? 0 : 2 * pair.pauseMs)
-    pair.pauseMs = Math.min(backoffMs, this.#parts.intervalMs() * restShare)
-    pair.dueMs = nowMs + pair.pauseMs
+    const backoffMs = Math.max(shortestMs, isFault ? 0 : 2 * schedule.pauseMs)
+    schedule.pauseMs = Math.min(backoffMs, this.#deps.intervalMs() * delayShare)
+    schedule.dueMs = nowMs + schedule.pauseMs
   }
 
-  #note({ result }: Comparison, tookMs: number): void {
+  #recordStats({ result }: Comparison, tookMs: number): void {
     const { counters } = this
     counters.cycles++
     counters.slotsCompared += result.slotsCompared
@@ -312,24 +312,24 @@ export class AntiEntropy {
   }
 
   #random(): number {
-    return (this.#parts.node.ports.random32() >>> 0) / 0x100000000
+    return (this.#deps.node.ports.random32() >>> 0) / 0x100000000
   }
 }
 
-function outcomeOf(result: ComparisonResult): ComparisonRow['outcome'] & keyof AntiEntropy['counters'] {
+function outcomeOf(result: ComparisonResult): ComparisonStatus['outcome'] & keyof AntiEntropy['counters'] {
   if (!result.isDone) return 'failed'
   if (result.keysPulled + result.keysPushed > 0) return 'dirty'
   return result.slotsMoving > 0 ? 'moving' : 'clean'
 }
 
-function freshPair(peerId: string): Pair {
+function newSchedule(peerId: string): PeerSchedule {
   return { peerId, dueMs: 0, pauseMs: 0, endedMs: Number.NEGATIVE_INFINITY, outcome: 'none' }
 }
 
-function only(isShared: Uint8Array, slot: number): Uint8Array {
-  const one = new Uint8Array(isShared.length)
-  one[slot] = isShared[slot]!
-  return one
+function singleSlotMask(isShared: Uint8Array, slot: number): Uint8Array {
+  const mask = new Uint8Array(isShared.length)
+  mask[slot] = isShared[slot]!
+  return mask
 }
 
 /**
@@ -370,15 +370,15 @@ export class RepairedSlots {
    * Records that, as of `atMs`, the peer and this node matched in all slots marked in `isShared`, except those in
    * `unresolved`.
    */
-  note(peerId: string, atMs: number, isShared: Uint8Array, open: ReadonlySet<number>): void {
+  note(peerId: string, atMs: number, isShared: Uint8Array, unresolved: ReadonlySet<number>): void {
     let times = this.#sinceMs.get(peerId)
     if (times === undefined) this.#sinceMs.set(peerId, (times = new Float64Array(SLOT_COUNT)))
     for (let slot = 0; slot < SLOT_COUNT; slot++)
-      if (isShared[slot] === 1 && !open.has(slot)) times[slot] = atMs
+      if (isShared[slot] === 1 && !unresolved.has(slot)) times[slot] = atMs
   }
 
   /** True if the slot has been verified or repaired against every other owner since `ms`. */
-  isSince(slot: number, ms: number, roles: Pick<SlotRoles, 'peersOf'>): boolean {
+  isRepairedSince(slot: number, ms: number, roles: Pick<SlotRoles, 'peersOf'>): boolean {
     return roles
       .peersOf(slot)
       .every((peerId) => (this.#sinceMs.get(peerId)?.[slot] ?? 0) >= ms + CLOCK_SLACK_MS)

@@ -25,7 +25,7 @@ export interface SlotScan {
 interface Position {
   readonly walk: SlotScan
   at: number
-  isAmongRemovals: boolean
+  isScanningTombstones: boolean
   hash: number
 }
 
@@ -48,7 +48,7 @@ export class SlotScans {
   /** Starts or queues a scan, whose `done` may be called synchronously. Returns false if the queue is full. */
   start(walk: SlotScan): boolean {
     if (this.#waiting.length >= this.limits.scansMax) return false
-    this.#waiting.push({ walk, at: 0, isAmongRemovals: false, hash: 0 })
+    this.#waiting.push({ walk, at: 0, isScanningTombstones: false, hash: 0 })
     if (this.#waiting.length === 1) this.#run()
     return true
   }
@@ -71,21 +71,21 @@ export class SlotScans {
   }
 
   #step(position: Position): void {
-    const { at, hash, isAmongRemovals, walk } = position
+    const { at, hash, isScanningTombstones, walk } = position
     const { entries, index, tombstones } = this.#space
     const refs = this.#refs
     refs.length = 0
     const slot = walk.slots[at]!
     const { keysPerStep } = this.limits
-    if (!isAmongRemovals) position.hash = index.walk(slot, hash, keysPerStep, refs)
+    if (!isScanningTombstones) position.hash = index.walk(slot, hash, keysPerStep, refs)
     else position.hash = tombstones === null ? 0 : tombstones.walk(slot, hash, keysPerStep, refs)
-    const holder = isAmongRemovals && tombstones !== null ? tombstones.entries : entries
-    for (const ref of refs) walk.visit(at, holder, ref, !isAmongRemovals)
+    const source = isScanningTombstones && tombstones !== null ? tombstones.entries : entries
+    for (const ref of refs) walk.visit(at, source, ref, !isScanningTombstones)
     // A slot costs some time even if it is empty.
     this.#keysLeft -= refs.length + 1
     if (position.hash !== 0 && position.hash <= hash) assertionFailed('A scan moves forward.', { slot })
     if (position.hash !== 0) return
-    if (isAmongRemovals) position.at++
-    position.isAmongRemovals = !isAmongRemovals
+    if (isScanningTombstones) position.at++
+    position.isScanningTombstones = !isScanningTombstones
   }
 }

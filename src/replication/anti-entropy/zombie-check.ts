@@ -11,9 +11,9 @@
 import { assertionFailed } from '../../assertion.ts'
 import { supersedes } from '../../store/conflict-rule.ts'
 import { KeyState } from '../../store/key-state.ts'
-import { type OwnerParts, pullKeys } from '../owner-queries/key-pull.ts'
+import { type OwnerDeps, pullKeys } from '../owner-queries/key-pull.ts'
 import { type OwnedKey, pushTo, queryVersions } from '../owner-queries/key-versions.ts'
-import { STANDS_AS_ENTRY, STANDS_AS_TOMBSTONE, STANDS_NOWHERE } from '../owner-queries/owner-replies.ts'
+import { KEY_STATE_ENTRY, KEY_STATE_TOMBSTONE, KEY_STATE_ABSENT } from '../owner-queries/owner-replies.ts'
 import type { KeyName } from '../peer-port.ts'
 
 /** Limit on keys checked concurrently. The rest are found again by the next comparison. */
@@ -32,13 +32,13 @@ interface PossibleZombie extends OwnedKey {
 
 export class ZombieCheck {
   readonly counters = { queried: 0, confirmed: 0, outdated: 0, removed: 0, undecided: 0 }
-  readonly #parts: OwnerParts
+  readonly #deps: OwnerDeps
   readonly #keyState: KeyState
   #queriedCount = 0
 
-  constructor(parts: OwnerParts) {
-    this.#parts = parts
-    this.#keyState = new KeyState(parts.exchange.space)
+  constructor(deps: OwnerDeps) {
+    this.#deps = deps
+    this.#keyState = new KeyState(deps.exchange.space)
   }
 
   /** Keys that are being checked. */
@@ -51,23 +51,23 @@ export class ZombieCheck {
    * query.
    */
   resolve(keys: readonly KeyName[], done: (areHeld: boolean) => void = () => {}): void {
-    const late = keys.slice(0, KEYS_MAX - this.#queriedCount).flatMap((name) => this.#lateKey(name) ?? [])
-    if (late.length === 0) return done(false)
-    this.#queriedCount += late.length
-    this.counters.queried += late.length
-    queryVersions(this.#parts.exchange.peers, late, noteVersion, () => {
-      this.#decide(late)
+    const candidates = keys.slice(0, KEYS_MAX - this.#queriedCount).flatMap((name) => this.#candidateFor(name) ?? [])
+    if (candidates.length === 0) return done(false)
+    this.#queriedCount += candidates.length
+    this.counters.queried += candidates.length
+    queryVersions(this.#deps.exchange.peers, candidates, noteVersion, () => {
+      this.#decide(candidates)
       done(
-        late.length === keys.length && late.every((key) => key.holders >= key.quorum && key.newerAt === ''),
+        candidates.length === keys.length && candidates.every((key) => key.holders >= key.quorum && key.newerAt === ''),
       )
     })
   }
 
-  #lateKey(name: KeyName): PossibleZombie | undefined {
-    const { roles } = this.#parts
-    const slot = this.#parts.exchange.space.groups.slotOf(name.key, 0, name.key.length)
+  #candidateFor(name: KeyName): PossibleZombie | undefined {
+    const { roles } = this.#deps
+    const slot = this.#deps.exchange.space.groups.slotOf(name.key, 0, name.key.length)
     const group = roles.groups[roles.groupOf[slot]!]
-    if (!this.#look(name) || group === undefined || group.peerIds.length === 0) return undefined
+    if (!this.#lookup(name) || group === undefined || group.peerIds.length === 0) return undefined
     const { term, version } = this.#keyState
     const { peerIds } = group
     const quorum = group.acksForQuorum + 1
@@ -85,22 +85,22 @@ export class ZombieCheck {
   }
 
   /** Looks up the key into `#keyState`. Returns true if this node has an entry for it. */
-  #look({ database, key }: KeyName): boolean {
-    const { space, wallMs } = this.#parts.exchange
+  #lookup({ database, key }: KeyName): boolean {
+    const { space, wallMs } = this.#deps.exchange
     space.nowMs = wallMs()
-    this.#keyState.look(database, key, 0, key.length)
-    return this.#keyState.here === 'entry'
+    this.#keyState.load(database, key, 0, key.length)
+    return this.#keyState.presence === 'entry'
   }
 
-  #decide(late: readonly PossibleZombie[]): void {
-    this.#queriedCount -= late.length
+  #decide(candidates: readonly PossibleZombie[]): void {
+    this.#queriedCount -= candidates.length
     if (this.#queriedCount < 0) assertionFailed('A zombie check must complete only once.')
     const pushes = new Map<string, PossibleZombie[]>()
     const pulls = new Map<string, PossibleZombie[]>()
-    for (const key of late) {
+    for (const key of candidates) {
       if (2 * key.quorum <= key.peerIds.length + 1) assertionFailed('A quorum is a majority of the owners.')
       // The entry may have changed meanwhile.
-      if (!this.#look(key) || this.#keyState.version !== key.version) continue
+      if (!this.#lookup(key) || this.#keyState.version !== key.version) continue
       if (key.newerAt !== '') {
         this.counters.outdated++
         pushTo(pulls, key.newerAt, key)
@@ -110,7 +110,7 @@ export class ZombieCheck {
       } else if (key.holders + key.unknown < key.quorum) this.#remove(key)
       else this.counters.undecided++
     }
-    const { exchange, transfers } = this.#parts
+    const { exchange, transfers } = this.#deps
     for (const [peerId, keys] of pushes) transfers.sendConfirmed(peerId, keys, () => {})
     for (const [peerId, keys] of pulls) pullKeys(exchange, peerId, keys, () => {})
   }
@@ -120,7 +120,7 @@ export class ZombieCheck {
    * other owners.
    */
   #remove({ database, key, term, version }: PossibleZombie): void {
-    const { space } = this.#parts.exchange
+    const { space } = this.#deps.exchange
     this.counters.removed++
     space.journal?.onForgotten(database, key, 0, key.length)
     space.forcedVersion = version
@@ -132,12 +132,12 @@ export class ZombieCheck {
   }
 }
 
-function noteVersion(key: PossibleZombie, peerId: string, here: number, version: number, term: number): void {
-  const isKnown = here === STANDS_NOWHERE || here === STANDS_AS_ENTRY || here === STANDS_AS_TOMBSTONE
+function noteVersion(key: PossibleZombie, peerId: string, state: number, version: number, term: number): void {
+  const isKnown = state === KEY_STATE_ABSENT || state === KEY_STATE_ENTRY || state === KEY_STATE_TOMBSTONE
   if (!isKnown) return
   if (--key.unknown < 0) assertionFailed('An owner must be counted only once per key.', { peerId })
-  const isNewer = here !== STANDS_NOWHERE && supersedes(version, term, key.version, key.term)
+  const isNewer = state !== KEY_STATE_ABSENT && supersedes(version, term, key.version, key.term)
   if (isNewer) key.newerAt = peerId
-  else if (here === STANDS_AS_ENTRY && version === key.version && term === key.term) key.holders++
-  else if (here === STANDS_NOWHERE) key.lackedBy.push(peerId)
+  else if (state === KEY_STATE_ENTRY && version === key.version && term === key.term) key.holders++
+  else if (state === KEY_STATE_ABSENT) key.lackedBy.push(peerId)
 }

@@ -6,23 +6,23 @@
 import type { ByteWriter } from '../../store/byte-writer.ts'
 import { pullKeys } from '../owner-queries/key-pull.ts'
 import { pushTo } from '../owner-queries/key-versions.ts'
-import { ELSEWHERE, NOBODY, RECOVERING } from '../ownership/slot-roles.ts'
+import { ELSEWHERE, NO_PRIMARY, RECOVERING } from '../ownership/slot-roles.ts'
 import type { KeyName } from '../peer-port.ts'
 import type { MigratingSlots } from '../rebalance/migrating-slots.ts'
 import type { ArrivedBatch, BatchHooks } from '../writes/effect-frames.ts'
 import type { TailHooks } from '../writes/tail-hooks.ts'
-import type { UnconfirmedWrites } from '../writes/unconfirmed-writes.ts'
+import type { UncommittedWrites } from '../writes/unconfirmed-writes.ts'
 import { ConsistentCopies } from './consistent-copies.ts'
 import { PrimaryTails } from './primary-tails.ts'
 import { ReplicaTails } from './replica-tails.ts'
 import { type Mark, readMarks } from './tail-codec.ts'
-import type { TailParts } from './tail-parts.ts'
+import type { TailDeps } from './tail-parts.ts'
 import { TailRecovery } from './tail-recovery.ts'
 import { TailSnapshots } from './tail-snapshots.ts'
 import { Tails } from './tails.ts'
 
-export interface AtomicWritesParts extends Omit<TailParts, 'tails'> {
-  readonly unconfirmed: UnconfirmedWrites
+export interface AtomicWritesDeps extends Omit<TailDeps, 'tails'> {
+  readonly uncommitted: UncommittedWrites
   readonly migrating: MigratingSlots
   /** Called after this node has rolled back keys in the scope. */
   onRolledBack(scope: number): void
@@ -37,7 +37,7 @@ export class AtomicWrites implements TailHooks, BatchHooks {
   readonly incoming: ReplicaTails
   readonly recovery: TailRecovery
   readonly copies: ConsistentCopies
-  readonly #parts: AtomicWritesParts
+  readonly #deps: AtomicWritesDeps
   readonly #snapshots: TailSnapshots
   /** Primaries with an in-flight query about whether tails are committed. */
   readonly #pending = new Set<string>()
@@ -45,21 +45,21 @@ export class AtomicWrites implements TailHooks, BatchHooks {
   #unfetched: KeyName[] = []
   #ticks = 0
 
-  constructor(given: AtomicWritesParts) {
-    this.#parts = given
-    this.tails = new Tails(given.space, given.roles.isTogether, {
+  constructor(baseDeps: AtomicWritesDeps) {
+    this.#deps = baseDeps
+    this.tails = new Tails(baseDeps.space, baseDeps.roles.isSinglePrimary, {
       onNewTerm: (scope) => {
         this.marker.update()
-        this.copies.forget(this.tails.isTogether ? undefined : scope)
+        this.copies.forget(this.tails.isSinglePrimary ? undefined : scope)
       },
       onRolledBack: (scope, keys) => this.#onRolledBack(scope, keys),
     })
-    const parts = { ...given, tails: this.tails }
-    this.marker = new PrimaryTails(parts)
-    this.#snapshots = new TailSnapshots(parts, this.marker)
-    this.recovery = new TailRecovery({ ...parts, primary: this.marker, snapshots: this.#snapshots })
-    this.copies = new ConsistentCopies(parts)
-    this.incoming = new ReplicaTails(parts, this.#snapshots)
+    const deps = { ...baseDeps, tails: this.tails }
+    this.marker = new PrimaryTails(deps)
+    this.#snapshots = new TailSnapshots(deps, this.marker)
+    this.recovery = new TailRecovery({ ...deps, primary: this.marker, snapshots: this.#snapshots })
+    this.copies = new ConsistentCopies(deps)
+    this.incoming = new ReplicaTails(deps, this.#snapshots)
   }
 
   isWaiting(sender: string): boolean {
@@ -85,11 +85,11 @@ export class AtomicWrites implements TailHooks, BatchHooks {
   }
 
   get isJointClaimant(): boolean {
-    return this.tails.isTogether && this.#parts.roles.roles[0] === RECOVERING
+    return this.tails.isSinglePrimary && this.#deps.roles.roles[0] === RECOVERING
   }
 
-  attach(frame: ByteWriter, omitsOutclaimed = false): void {
-    this.#snapshots.attach(frame, omitsOutclaimed)
+  attach(frame: ByteWriter, omitsPreempted = false): void {
+    this.#snapshots.attach(frame, omitsPreempted)
   }
 
   admit(frame: Buffer): Buffer {
@@ -118,11 +118,11 @@ export class AtomicWrites implements TailHooks, BatchHooks {
    * Called when the placement mode has switched in this term (placement-switch.ts). Returns the highest term in which a
    * primary is known to have served.
    */
-  switchScopes(isTogether: boolean, term: number): number {
+  switchScopes(isSinglePrimary: boolean, term: number): number {
     this.marker.update()
-    this.incoming.loseAll()
+    this.incoming.dropAll()
     this.copies.forget()
-    return this.tails.switchScopes(isTogether, term)
+    return this.tails.switchScopes(isSinglePrimary, term)
   }
 
   onTick(): void {
@@ -139,7 +139,7 @@ export class AtomicWrites implements TailHooks, BatchHooks {
    * committed.
    */
   #queryIdleTails(): void {
-    const { roles } = this.#parts
+    const { roles } = this.#deps
     const { late, servedTerms } = this.tails
     const byPrimary = new Map<string, Mark[]>()
     for (const tail of this.tails.byScope.values()) {
@@ -161,15 +161,15 @@ export class AtomicWrites implements TailHooks, BatchHooks {
   }
 
   #hasMigrated(scope: number): boolean {
-    const { migrating, roles } = this.#parts
+    const { migrating, roles } = this.#deps
     const isIdle = migrating.pendingCount + migrating.droppingCount === 0
     return isIdle && !roles.owns(scope) && roles.ownersOf(scope).length > 0
   }
 
   #onRolledBack(scope: number, keys: readonly KeyName[]): void {
-    this.#parts.onRolledBack(scope)
+    this.#deps.onRolledBack(scope)
     if (this.#unfetched.length < this.tails.limits.keysMax) this.#unfetched = this.#unfetched.concat(keys)
-    this.#parts.clock.after(0, () => this.#fetchRolledBack())
+    this.#deps.clock.after(0, () => this.#fetchRolledBack())
   }
 
   /**
@@ -178,12 +178,12 @@ export class AtomicWrites implements TailHooks, BatchHooks {
    */
   #fetchRolledBack(): void {
     if (this.#unfetched.length === 0) return
-    const { exchange, roles, space } = this.#parts
+    const { exchange, roles, space } = this.#deps
     const byPrimary = new Map<string, KeyName[]>()
     for (const name of this.#unfetched.splice(0)) {
       const slot = space.groups.slotOf(name.key, 0, name.key.length)
       if (!roles.owns(slot)) continue
-      if (roles.roles[slot] === NOBODY) this.#unfetched.push(name)
+      if (roles.roles[slot] === NO_PRIMARY) this.#unfetched.push(name)
       else if (roles.roles[slot] === ELSEWHERE) pushTo(byPrimary, roles.primaryId(slot)!, name)
     }
     for (const [primaryId, keys] of byPrimary) {

@@ -10,29 +10,29 @@
  */
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
-import type { Arrival, Callback, Correspondent } from '../../transport/link-ports.ts'
+import type { IncomingFrame, Callback, PeerChannel } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
 import { ELSEWHERE, SERVING } from '../ownership/slot-roles.ts'
-import { DEADLINE_MS, type TailParts } from './tail-parts.ts'
+import { DEADLINE_MS, type TailDeps } from './tail-parts.ts'
 
 /** Maximum number of comparisons that clients can trigger per tick. */
 const PENDING_MAX = 64
 const EXPIRE_US = 2000
 
 export class ConsistentCopies {
-  readonly #parts: TailParts
+  readonly #deps: TailDeps
   readonly #isConsistent = new Uint8Array(SLOT_COUNT)
   #count = 0
   readonly #pending = new Set<number>()
 
-  constructor(parts: TailParts) {
-    this.#parts = parts
-    parts.handlers.bind('slot-digests', (from, arrival) => this.#onRequest(from, arrival))
+  constructor(deps: TailDeps) {
+    this.#deps = deps
+    deps.handlers.bind('slot-digests', (from, arrival) => this.#onRequest(from, arrival))
   }
 
   /** Whether every slot in this slot's tail scope is consistent. */
   has(slot: number): boolean {
-    return this.#parts.tails.isTogether ? this.#count === SLOT_COUNT : this.hasSlot(slot)
+    return this.#deps.tails.isSinglePrimary ? this.#count === SLOT_COUNT : this.hasSlot(slot)
   }
 
   hasSlot(slot: number): boolean {
@@ -42,12 +42,12 @@ export class ConsistentCopies {
   /** Like `has`, but on a miss starts a digest comparison so that later reads can succeed. */
   admitRead(slot: number): boolean {
     if (this.has(slot)) return true
-    const { roles, tails } = this.#parts
+    const { roles, tails } = this.#deps
     const scope = tails.scopeOf(slot)
     if (roles.roles[scope] !== ELSEWHERE || this.#pending.has(scope) || this.#pending.size >= PENDING_MAX)
       return false
     this.#pending.add(scope)
-    if (tails.isTogether) this.compareEach(roles.primaryId(scope)!)
+    if (tails.isSinglePrimary) this.compareEach(roles.primaryId(scope)!)
     else this.#compare(roles.primaryId(scope)!, [scope])
     return false
   }
@@ -62,7 +62,7 @@ export class ConsistentCopies {
 
   /** Compares those slots of this primary that are not known to be consistent, or are not promised to it. */
   compareEach(primaryId: string): void {
-    const { claims, roles } = this.#parts
+    const { claims, roles } = this.#deps
     const slots: number[] = []
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
       if (!roles.owns(slot) || roles.primaryId(slot) !== primaryId) continue
@@ -72,13 +72,13 @@ export class ConsistentCopies {
   }
 
   #compare(primaryId: string, slots: readonly number[]): void {
-    const { admitEffects, claims, peers, roles, space } = this.#parts
+    const { admitEffects, claims, peers, roles, space } = this.#deps
     const body = new ByteWriter()
     for (const slot of slots) body.u16(slot)
     const { table } = roles
     const onOutcome: Callback = (outcome) => {
       if (outcome.kind === 'failed' || table !== roles.table) return
-      this.#expire(Math.min(outcome.fields[0] as number, this.#parts.clock.wallMs()))
+      this.#expire(Math.min(outcome.fields[0] as number, this.#deps.clock.wallMs()))
       const input = new ByteReader(outcome.bytes, outcome.start, outcome.end)
       const { sums } = space.digest
       for (const slot of slots) {
@@ -92,8 +92,8 @@ export class ConsistentCopies {
     peers.request(primaryId, verbs.slotDigests, [], body.bytes, DEADLINE_MS, onOutcome, 0, body.length)
   }
 
-  #onRequest(from: Correspondent, { bytes, correlation, end, start }: Arrival): void {
-    const { batches, clock, roles, space } = this.#parts
+  #onRequest(from: PeerChannel, { bytes, correlation, end, start }: IncomingFrame): void {
+    const { batches, clock, roles, space } = this.#deps
     if (end - start > 2 * SLOT_COUNT) return from.fail(correlation, 'not a list of slots')
     const nowMs = clock.wallMs()
     batches.flush()
@@ -105,13 +105,13 @@ export class ConsistentCopies {
       out.u32(space.digest.sums[2 * slot]!)
       out.u32(space.digest.sums[2 * slot + 1]!)
     }
-    from.answer(correlation, [nowMs], out.bytes, 0, out.length)
+    from.reply(correlation, [nowMs], out.bytes, 0, out.length)
     out.clear()
   }
 
   /** Each owner removes expired keys at its own pace. Without this, slots with short TTLs would rarely match. */
   #expire(nowMs: number): void {
-    const { node } = this.#parts
+    const { node } = this.#deps
     if (node.isActiveExpireOn) node.expiry.run(nowMs, EXPIRE_US)
   }
 

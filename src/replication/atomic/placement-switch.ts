@@ -40,17 +40,17 @@ import {
   switchCountOf,
 } from '../../placement/epoch.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
-import { type Arrival, type Correspondent, nothing } from '../../transport/link-ports.ts'
+import { type IncomingFrame, type PeerChannel, EMPTY_BODY } from '../../transport/link-ports.ts'
 import type { Pool } from '../../transport/pool.ts'
 import { verbs } from '../../transport/verbs.ts'
-import type { OwnerParts } from '../owner-queries/key-pull.ts'
+import type { OwnerDeps } from '../owner-queries/key-pull.ts'
 import { PEER_TERM_MAX } from '../ownership/claims.ts'
 import { RECOVERING, SERVING } from '../ownership/slot-roles.ts'
 import type { SlotRecovery } from '../recovery/slot-recovery.ts'
 import type { Batches } from '../writes/batches.ts'
 import type { AtomicWrites } from './atomic-writes.ts'
 
-export interface SwitchParts extends OwnerParts {
+export interface SwitchDeps extends OwnerDeps {
   readonly pool: Pick<Pool, 'announceEpoch'>
   readonly atomic: AtomicWrites
   readonly batches: Batches
@@ -71,17 +71,17 @@ const ATTEMPT_MS = 1000
 
 export class PlacementSwitch {
   epoch = FIRST_EPOCH
-  readonly #parts: SwitchParts
+  readonly #deps: SwitchDeps
   #attempt: Attempt | undefined
 
-  constructor(parts: SwitchParts) {
-    this.#parts = parts
-    parts.handlers.bind('seal', (from, arrival) => this.#onSeal(from, arrival))
-    parts.handlers.bind('epoch', (from, { fields }) => {
+  constructor(deps: SwitchDeps) {
+    this.#deps = deps
+    deps.handlers.bind('seal', (from, arrival) => this.#onSeal(from, arrival))
+    deps.handlers.bind('epoch', (from, { fields }) => {
       const [number, term] = fields as [number, number]
       // An edge node takes its epoch from the member list instead, which also works after the mesh is bootstrapped
       // again.
-      if (!from.peer.isEdge && !parts.isEdge && term <= PEER_TERM_MAX) this.learn({ number, term })
+      if (!from.peer.isEdge && !deps.isEdge && term <= PEER_TERM_MAX) this.learn({ number, term })
     })
   }
 
@@ -91,14 +91,14 @@ export class PlacementSwitch {
 
   /** Starts a switch (step 1 in the file header). */
   seal(): void {
-    if (this.isSealed || this.#parts.roles.roles.some((role) => role !== SERVING))
+    if (this.isSealed || this.#deps.roles.roles.some((role) => role !== SERVING))
       assertionFailed('Only a primary that serves all slots seals the mesh.')
     this.learn({ number: this.epoch.number + 1, term: this.epoch.term })
   }
 
   learn(epoch: Epoch): void {
     if (epoch.number <= this.epoch.number) return
-    const { atomic, batches, claims, pool } = this.#parts
+    const { atomic, batches, claims, pool } = this.#deps
     // Open batches must be sent with the tail marks of the old epoch.
     batches.flush()
     const hasSwitched = switchCountOf(epoch) !== switchCountOf(this.epoch)
@@ -108,25 +108,25 @@ export class PlacementSwitch {
       const term = atomic.switchScopes(hasJointTail(epoch), epoch.term)
       if (term > 0) for (let slot = 0; slot < SLOT_COUNT; slot++) claims.learn(slot, term)
     }
-    this.#parts.onEpoch()
+    this.#deps.onEpoch()
   }
 
   /** Sets the epoch unconditionally. Does not update tails. */
   follow(epoch: Epoch): void {
     this.epoch = epoch
     this.#attempt = undefined
-    this.#parts.roles.isTogether = phaseOf(epoch) !== 'spread'
+    this.#deps.roles.isSinglePrimary = phaseOf(epoch) !== 'spread'
   }
 
   forgetMesh(): void {
     this.follow(FIRST_EPOCH)
-    this.#parts.pool.announceEpoch(FIRST_EPOCH)
-    this.#parts.atomic.switchScopes(true, 0)
+    this.#deps.pool.announceEpoch(FIRST_EPOCH)
+    this.#deps.atomic.switchScopes(true, 0)
   }
 
   /** Called when the claim (step 2) has completed. */
   onRecovered(): void {
-    const { clock, space, wake } = this.#parts
+    const { clock, space, wake } = this.#deps
     this.#attempt = { term: space.terms[0]!, untilMs: clock.monotonicMs() + ATTEMPT_MS, votes: undefined }
     wake()
   }
@@ -135,7 +135,7 @@ export class PlacementSwitch {
   flush(): void {
     const attempt = this.#attempt
     if (attempt === undefined) return
-    const { atomic, clock, recovery, roles, selfId } = this.#parts
+    const { atomic, clock, recovery, roles, selfId } = this.#deps
     // Another claim has started, on this node or another.
     if (roles.roles[0] !== RECOVERING || recovery.pendingCount > 0) return void (this.#attempt = undefined)
     if (clock.monotonicMs() > attempt.untilMs || !this.#isPromised(selfId, attempt.term)) {
@@ -150,28 +150,28 @@ export class PlacementSwitch {
   }
 
   #requestVotes(attempt: Attempt, peerIds: readonly string[]): void {
-    const { fingerprint, peers, wake } = this.#parts
+    const { fingerprint, peers, wake } = this.#deps
     attempt.votes = 0
     for (const id of peerIds) {
-      peers.request(id, verbs.seal, [fingerprint(), attempt.term], nothing, ATTEMPT_MS, (outcome) => {
+      peers.request(id, verbs.seal, [fingerprint(), attempt.term], EMPTY_BODY, ATTEMPT_MS, (outcome) => {
         if (outcome.kind === 'answer') attempt.votes!++
         wake()
       })
     }
   }
 
-  #onSeal(from: Correspondent, { correlation, fields }: Arrival): void {
-    const { atomic, fingerprint } = this.#parts
-    const [theirs, term] = fields as [number, number]
-    if (!this.isSealed || theirs !== fingerprint() || !this.#isPromised(from.peer.id, term))
+  #onSeal(from: PeerChannel, { correlation, fields }: IncomingFrame): void {
+    const { atomic, fingerprint } = this.#deps
+    const [peerFingerprint, term] = fields as [number, number]
+    if (!this.isSealed || peerFingerprint !== fingerprint() || !this.#isPromised(from.peer.id, term))
       return from.fail(correlation, 'the slots are not promised under this term')
     atomic.tails.noteAllServed(term)
     atomic.tails.rollBack()
-    from.answer(correlation, [])
+    from.reply(correlation, [])
   }
 
   #isPromised(id: string, term: number): boolean {
-    const { claims } = this.#parts
+    const { claims } = this.#deps
     for (let slot = 0; slot < SLOT_COUNT; slot++)
       if (claims.termOf(slot) !== term || claims.holderOf(slot) !== id || !claims.isInformed(slot))
         return false

@@ -15,27 +15,27 @@ import { keyNameOf } from '../peer-port.ts'
 import type { Batch } from '../writes/batch.ts'
 import type { BatchMarker } from '../writes/batches.ts'
 import { EffectReader } from '../writes/effect-reader.ts'
-import { keepable, type Tail } from './tail.ts'
+import { copyIfSmall, type Tail } from './tail.ts'
 import { writeMark } from './tail-codec.ts'
-import type { TailParts } from './tail-parts.ts'
+import type { TailDeps } from './tail-parts.ts'
 
 /** An uncommitted tail is resent after this many ticks without a write. */
 const RETRY_TICKS = 10
 
 export class PrimaryTails implements BatchMarker {
-  readonly #parts: TailParts
+  readonly #deps: TailDeps
   readonly #keyState: KeyState
   /** One pair per multi-effect command not yet scanned: the version before the command, and its last version. */
   readonly #commands: number[] = []
-  readonly #own = new Set<Tail>()
+  readonly #ownTails = new Set<Tail>()
   /** The tails that each open batch extends. */
-  readonly #continued = new Map<Batch, Set<Tail>>()
+  readonly #tailsByBatch = new Map<Batch, Set<Tail>>()
   /** The last command that wrote to each scope, identified by the version preceding it. */
   readonly #writers = new Map<number, number>()
 
-  constructor(parts: TailParts) {
-    this.#parts = parts
-    this.#keyState = new KeyState(parts.space)
+  constructor(deps: TailDeps) {
+    this.#deps = deps
+    this.#keyState = new KeyState(deps.space)
   }
 
   /** Records that a single command produced all versions after `before`. */
@@ -46,21 +46,21 @@ export class PrimaryTails implements BatchMarker {
       commands.pop()
       commands.pop()
     }
-    commands.push(before, this.#parts.space.hlc.last)
+    commands.push(before, this.#deps.space.hlc.last)
   }
 
   /** Whether `update` might open or extend a tail. */
   get hasUnread(): boolean {
-    return this.#commands.length > 0 || (this.#own.size > 0 && this.#parts.batches.open.some(isUnread))
+    return this.#commands.length > 0 || (this.#ownTails.size > 0 && this.#deps.batches.open.some(isUnread))
   }
 
   /** Adds the latest effects to the tails. Must be called before inspecting any tail. */
   update(): void {
-    if (this.#commands.length === 0 && this.#own.size === 0) return
-    for (const batch of this.#parts.batches.open) {
+    if (this.#commands.length === 0 && this.#ownTails.size === 0) return
+    for (const batch of this.#deps.batches.open) {
       if (batch === null || batch.readBytes === batch.writer.length) continue
       if (this.#commands.length > 0) this.#openTails(batch)
-      if (this.#own.size > 0) this.#addKeys(batch)
+      if (this.#ownTails.size > 0) this.#addKeys(batch)
       batch.readBytes = batch.writer.length
     }
     empty(this.#commands)
@@ -68,15 +68,15 @@ export class PrimaryTails implements BatchMarker {
   }
 
   mark(batch: Batch): void {
-    const continued = this.#continued.size === 0 ? undefined : this.#continued.get(batch)
-    if (continued === undefined) return
-    this.#continued.delete(batch)
-    const marked = [...continued].filter((tail) => tail.lastAtomic > tail.committed)
+    const batchTails = this.#tailsByBatch.size === 0 ? undefined : this.#tailsByBatch.get(batch)
+    if (batchTails === undefined) return
+    this.#tailsByBatch.delete(batch)
+    const marked = [...batchTails].filter((tail) => tail.lastAtomic > tail.committed)
     const versions = marked.map(({ last }) => last)
     for (const tail of marked) {
       const { committed, last, lastSent, scope, term } = tail
       if (last < lastSent) assertionFailed("A tail's marks must never decrease.", { scope, last, lastSent })
-      writeMark({ slot: scope, term, committed, previous: lastSent, last }, this.#parts.tails, batch.writer)
+      writeMark({ slot: scope, term, committed, previous: lastSent, last }, this.#deps.tails, batch.writer)
       tail.lastSent = last
     }
     batch.onCommitted = () => {
@@ -87,23 +87,23 @@ export class PrimaryTails implements BatchMarker {
 
   /** Atomically rewrites the keys under this new primary's term. */
   rewrite(scope: number, names: Iterable<string>): void {
-    const { space, tails } = this.#parts
+    const { space, tails } = this.#deps
     const tail = tails.open(scope, space.terms[scope]!, space.hlc.last)
     for (const name of names) this.#renew(name)
     tail.lastAtomic = space.hlc.last
     if (tail.lastAtomic === tail.committed) tails.forget(tail)
-    else this.#own.add(tail)
+    else this.#ownTails.add(tail)
   }
 
   onTick(): void {
-    const { roles, tails } = this.#parts
+    const { roles, tails } = this.#deps
     this.update()
-    for (const tail of this.#own) {
-      if (tails.byScope.get(tail.scope) !== tail) this.#own.delete(tail)
+    for (const tail of this.#ownTails) {
+      if (tails.byScope.get(tail.scope) !== tail) this.#ownTails.delete(tail)
       else if (
         tail.idleTicks >= RETRY_TICKS &&
         roles.roles[tail.scope] === SERVING &&
-        !roles.isLapsed(tail.scope)
+        !roles.isQuorumLost(tail.scope)
       )
         this.#retry(tail)
     }
@@ -117,13 +117,13 @@ export class PrimaryTails implements BatchMarker {
 
   /** Rewrites the key with a new version. Returns false if the key was flushed and has no state left. */
   #renew(name: string): boolean {
-    const { batches, clock, effects, space } = this.#parts
+    const { batches, clock, effects, space } = this.#deps
     const { database, key } = keyNameOf(name)
     const keyState = this.#keyState
     space.nowMs = clock.wallMs()
-    keyState.look(database, key, 0, key.length)
-    if (keyState.here === 'nothing') return false
-    if (keyState.here === 'entry') effects.renew(keyState.ref)
+    keyState.load(database, key, 0, key.length)
+    if (keyState.presence === 'nothing') return false
+    if (keyState.presence === 'entry') effects.renew(keyState.ref)
     else effects.renewRemoval(database, key, 0, key.length)
     batches.forgetTouched()
     return true
@@ -132,13 +132,13 @@ export class PrimaryTails implements BatchMarker {
   #commit(tail: Tail, upTo: number): void {
     if (upTo > tail.last) assertionFailed('A primary commits only writes that it has made.', { upTo })
     // Writes after the last multi-key write need no tail.
-    const isOver = upTo >= tail.lastAtomic
-    this.#parts.tails.commit(tail, isOver ? tail.last : upTo)
-    if (isOver) this.#own.delete(tail)
+    const isFullyCommitted = upTo >= tail.lastAtomic
+    this.#deps.tails.commit(tail, isFullyCommitted ? tail.last : upTo)
+    if (isFullyCommitted) this.#ownTails.delete(tail)
   }
 
   #openTails({ readBytes, writer }: Batch): void {
-    const { tails } = this.#parts
+    const { tails } = this.#deps
     const commands = this.#commands
     const effects = new EffectReader(writer.bytes, writer.length, readBytes)
     const first = new EffectReader(writer.bytes, writer.length)
@@ -146,7 +146,7 @@ export class PrimaryTails implements BatchMarker {
     let isFirst = true
     let hasSeveralKeys = false
     /** In single-primary mode, the shared tail once it is open. */
-    let joint: Tail | undefined
+    let sharedTail: Tail | undefined
     while (effects.next()) {
       for (; at < commands.length && effects.version > commands[at + 1]!; at += 2) isFirst = true
       if (at === commands.length) return
@@ -158,28 +158,28 @@ export class PrimaryTails implements BatchMarker {
       }
       // Many scripts write one key twice, as INCR and PEXPIRE do. They need no tail.
       if (!hasSeveralKeys && effects.hasKeyOf(first)) continue
-      if (!hasSeveralKeys && !tails.isTogether)
+      if (!hasSeveralKeys && !tails.isSinglePrimary)
         this.#writers.set(tails.scopeOfKey(writer.bytes, first.keyStart, first.keyEnd), commands[at]!)
       hasSeveralKeys = true
       const scope = tails.scopeOfKey(writer.bytes, effects.keyStart, effects.keyEnd)
       if (effects.term !== tails.servedTerms[scope]) continue
-      const tail = joint ?? this.#tailOf(scope, effects.term, commands[at]!)
+      const tail = sharedTail ?? this.#tailOf(scope, effects.term, commands[at]!)
       if (tail !== undefined && effects.version > tail.lastAtomic) tail.lastAtomic = effects.version
-      if (tails.isTogether) joint = tail
+      if (tails.isSinglePrimary) sharedTail = tail
     }
   }
 
   /** Opens a tail on a command's second write to the same scope. `before` is the last version preceding the command. */
   #tailOf(scope: number, term: number, before: number): Tail | undefined {
-    const { tails } = this.#parts
-    if (!tails.isTogether && this.#writers.get(scope) !== before) return void this.#writers.set(scope, before)
+    const { tails } = this.#deps
+    if (!tails.isSinglePrimary && this.#writers.get(scope) !== before) return void this.#writers.set(scope, before)
     const tail = tails.open(scope, term, before)
-    this.#own.add(tail)
+    this.#ownTails.add(tail)
     return tail
   }
 
   #addKeys(batch: Batch): void {
-    const { tails } = this.#parts
+    const { tails } = this.#deps
     const { readBytes, writer } = batch
     const effects = new EffectReader(writer.bytes, writer.length, readBytes)
     const startsOf = new Map<Tail, number[]>()
@@ -199,12 +199,12 @@ export class PrimaryTails implements BatchMarker {
       starts.push(effects.start - readBytes)
     }
     if (startsOf.size === 0) return
-    const kept = keepable(writer.bytes.subarray(readBytes, writer.length))
-    const continued = this.#continued.get(batch) ?? new Set()
-    this.#continued.set(batch, continued)
+    const kept = copyIfSmall(writer.bytes.subarray(readBytes, writer.length))
+    const batchTails = this.#tailsByBatch.get(batch) ?? new Set()
+    this.#tailsByBatch.set(batch, batchTails)
     for (const [tail, starts] of startsOf) {
       tails.add(tail, { bytes: kept, starts, last: tail.last })
-      continued.add(tail)
+      batchTails.add(tail)
     }
   }
 }

@@ -14,12 +14,12 @@ import { EFFECT_EXPIRE, EFFECT_PUT, EFFECT_REMOVE, EFFECT_TAKE } from '../../sto
 import { isPossibleVersion } from '../../store/hybrid-logical-clock.ts'
 import { KeyState } from '../../store/key-state.ts'
 import type { Keyspace } from '../../store/keyspace.ts'
-import { hasRoomFor } from '../../transport/frame.ts'
+import { hasCapacityFor } from '../../transport/frame.ts'
 import type { ArrivedBatch } from '../writes/effect-frames.ts'
 import { EffectReader } from '../writes/effect-reader.ts'
-import { keepable } from './tail.ts'
+import { copyIfSmall } from './tail.ts'
 import type { Mark } from './tail-codec.ts'
-import type { TailParts } from './tail-parts.ts'
+import type { TailDeps } from './tail-parts.ts'
 import type { TailSnapshots } from './tail-snapshots.ts'
 
 /** After this delay the tail has usually been committed through other replicas, so the primary need not send its values. */
@@ -38,7 +38,7 @@ interface Queue {
 /** What a batch adds to one tail. */
 interface Addition {
   readonly mark: Mark
-  readonly effects: EffectFit
+  readonly effects: EffectPrecheck
   isRefused: boolean
 }
 
@@ -46,15 +46,15 @@ export class ReplicaTails {
   /** Limit on queued bytes per primary. A single batch may exceed it. */
   readonly limits = { waitingBytesMax: 64 * 2 ** 20 }
   readonly counters = { waited: 0, lost: 0 }
-  readonly #parts: TailParts
+  readonly #deps: TailDeps
   readonly #snapshots: TailSnapshots
   readonly #keyState: KeyState
   readonly #queues = new Map<string, Queue>()
 
-  constructor(parts: TailParts, snapshots: TailSnapshots) {
-    this.#parts = parts
+  constructor(deps: TailDeps, snapshots: TailSnapshots) {
+    this.#deps = deps
     this.#snapshots = snapshots
-    this.#keyState = new KeyState(parts.space)
+    this.#keyState = new KeyState(deps.space)
   }
 
   /** Size of the largest per-primary queue. */
@@ -72,15 +72,15 @@ export class ReplicaTails {
     let queue = this.#queues.get(sender)
     if (
       queue !== undefined &&
-      (batch.previous === 0 || !hasRoomFor(end - start, queue.bytes, this.limits.waitingBytesMax))
+      (batch.previous === 0 || !hasCapacityFor(end - start, queue.bytes, this.limits.waitingBytesMax))
     ) {
-      this.#lose(sender, queue)
+      this.#dropQueue(sender, queue)
       queue = undefined
     }
     if (queue === undefined) {
       if (this.#apply({ batch, marks })) return
       this.#queues.set(sender, (queue = { batches: [], bytes: 0 }))
-      this.#querySoon(sender, queue)
+      this.#scheduleQuery(sender, queue)
     }
     const bytes = Buffer.from(batch.bytes.subarray(start, end))
     queue.batches.push({ batch: { ...batch, bytes, start: 0, end: bytes.length }, marks })
@@ -92,46 +92,46 @@ export class ReplicaTails {
     this.#queues.delete(sender)
   }
 
-  loseAll(): void {
-    for (const [sender, queue] of this.#queues) this.#lose(sender, queue)
+  dropAll(): void {
+    for (const [sender, queue] of this.#queues) this.#dropQueue(sender, queue)
   }
 
-  #querySoon(sender: string, queue: Queue): void {
+  #scheduleQuery(sender: string, queue: Queue): void {
     this.counters.waited++
-    this.#parts.clock.after(QUERY_AFTER_MS, () => {
+    this.#deps.clock.after(QUERY_AFTER_MS, () => {
       if (this.#queues.get(sender) !== queue) return
       // Under load the latest batch is always still uncommitted, so query the first batch of each tail.
       const marks = queue.batches.flatMap((batch) => batch.marks).reverse()
-      this.#snapshots.request(sender, bySlot(marks).values(), true, (taken) => {
-        if (this.#queues.get(sender) === queue) this.#goOn(sender, queue, bySlot(taken))
+      this.#snapshots.request(sender, bySlot(marks).values(), true, (accepted) => {
+        if (this.#queues.get(sender) === queue) this.#drainQueue(sender, queue, bySlot(accepted))
       })
     })
   }
 
-  #goOn(sender: string, queue: Queue, taken: ReadonlyMap<number, Mark>): void {
+  #drainQueue(sender: string, queue: Queue, accepted: ReadonlyMap<number, Mark>): void {
     const { batches } = queue
     for (const mark of batches.flatMap(({ marks }) => marks)) {
-      const news = taken.get(mark.slot)
-      if (news?.term === mark.term) mark.committed = Math.max(mark.committed, news.committed)
+      const update = accepted.get(mark.slot)
+      if (update?.term === mark.term) mark.committed = Math.max(mark.committed, update.committed)
     }
     let count = 0
     while (count < batches.length && this.#apply(batches[count]!)) queue.bytes -= batches[count++]!.batch.end
     batches.splice(0, count)
     if (batches.length === 0 && queue.bytes !== 0) assertionFailed('An empty queue has no bytes.', { sender })
-    if (count === 0) this.#lose(sender, queue)
-    else if (batches.length > 0) this.#querySoon(sender, queue)
+    if (count === 0) this.#dropQueue(sender, queue)
+    else if (batches.length > 0) this.#scheduleQuery(sender, queue)
     else this.#queues.delete(sender)
   }
 
-  #lose(sender: string, { batches }: Queue): void {
+  #dropQueue(sender: string, { batches }: Queue): void {
     this.#queues.delete(sender)
     this.counters.lost += batches.length
-    for (const { batch } of batches) this.#parts.writes.lose(batch)
+    for (const { batch } of batches) this.#deps.writes.reportLost(batch)
   }
 
   /** Returns false, without changing anything, if the batch has to wait. */
   #apply({ batch, marks }: MarkedBatch): boolean {
-    const { tails, writes } = this.#parts
+    const { tails, writes } = this.#deps
     if (marks.length === 0) {
       writes.apply(batch, null)
       return true
@@ -140,7 +140,7 @@ export class ReplicaTails {
     const additions = this.#additionsOf(batch, marks, refused)
     if (additions === undefined) return false
     for (const addition of additions) if (!this.#mayAdd(addition)) return false
-    const bytes = keepable(batch.bytes.subarray(batch.start, batch.end))
+    const bytes = copyIfSmall(batch.bytes.subarray(batch.start, batch.end))
     for (const { effects, mark } of additions) {
       const tail = tails.open(mark.slot, mark.term, 0)
       tails.add(tail, { bytes, starts: effects.starts, last: mark.last })
@@ -153,15 +153,15 @@ export class ReplicaTails {
 
   /** Skips scopes with a superseded term and appends them to `refused`. Returns undefined if the batch is malformed. */
   #additionsOf(batch: ArrivedBatch, marks: readonly Mark[], refused: number[]): Addition[] | undefined {
-    const { space, tails, writes } = this.#parts
+    const { space, tails, writes } = this.#deps
     const { bytes, end, sender, start } = batch
     const additions: Addition[] = []
     for (const mark of marks.length === 1 ? marks : bySlot(marks).values()) {
       if (mark.slot !== tails.scopeOf(mark.slot)) return undefined
-      if (this.#isOutranked(mark.slot, mark.term)) refused.push(mark.slot)
-      else additions.push({ mark, effects: new EffectFit(space, this.#keyState, start), isRefused: false })
+      if (this.#isSuperseded(mark.slot, mark.term)) refused.push(mark.slot)
+      else additions.push({ mark, effects: new EffectPrecheck(space, this.#keyState, start), isRefused: false })
     }
-    const byScope = tails.isTogether ? null : new Map(additions.map((one) => [one.mark.slot, one]))
+    const byScope = tails.isSinglePrimary ? null : new Map(additions.map((item) => [item.mark.slot, item]))
     const admittedTerm = writes.admittedTermOf(sender)
     const effects = new EffectReader(bytes, end, start)
     space.ignoresExpiry = true
@@ -171,7 +171,7 @@ export class ReplicaTails {
         isAdmitted && byScope === null ? 0 : space.groups.slotOf(bytes, effects.keyStart, effects.keyEnd)
       const addition = byScope === null ? additions[0] : byScope.get(slot)
       if (addition === undefined) continue
-      if (!addition.isRefused && this.#isOutranked(slot, effects.term)) {
+      if (!addition.isRefused && this.#isSuperseded(slot, effects.term)) {
         addition.isRefused = true
         refused.push(addition.mark.slot)
       }
@@ -182,19 +182,19 @@ export class ReplicaTails {
     return refused.length === 0 ? additions : additions.filter(({ isRefused }) => !isRefused)
   }
 
-  #isOutranked(slot: number, term: number): boolean {
-    const { claims, roles, tails } = this.#parts
+  #isSuperseded(slot: number, term: number): boolean {
+    const { claims, roles, tails } = this.#deps
     if (term < claims.termOf(slot) || term < tails.servedTerms[tails.scopeOf(slot)]!) return true
     return !roles.owns(slot) || !claims.isPossible(slot, term)
   }
 
   #mayAdd({ effects, mark }: Addition): boolean {
-    const { tails } = this.#parts
+    const { tails } = this.#deps
     const tail = tails.byScope.get(mark.slot)
     const heldUpTo = Math.max(mark.committed, tail?.term === mark.term ? tail.last : 0)
     if (mark.last <= heldUpTo) return true
-    if (this.#parts.eviction.isOverCeiling() || !isPossibleVersion(mark.last)) return false
-    return effects.isFitting && mark.previous <= heldUpTo
+    if (this.#deps.eviction.isOverCeiling() || !isPossibleVersion(mark.last)) return false
+    return effects.canApply && mark.previous <= heldUpTo
   }
 }
 
@@ -207,10 +207,10 @@ function bySlot(marks: readonly Mark[]): Map<number, Mark> {
  * Checks in advance whether replay.ts will find the base versions for one batch's effects on one scope. A replica
  * applies a multi-key write only if all of its effects are applicable.
  */
-class EffectFit {
+class EffectPrecheck {
   /** Offset of each added effect from the start of the batch. */
   readonly starts: number[] = []
-  isFitting = true
+  canApply = true
   readonly #space: Keyspace
   readonly #keyState: KeyState
   readonly #batchStart: number
@@ -227,19 +227,19 @@ class EffectFit {
 
   /** The caller must set `space.ignoresExpiry` during this call, as replay does. */
   add(effect: EffectReader): void {
-    this.isFitting &&= this.#fits(effect)
+    this.canApply &&= this.#isApplicable(effect)
     this.starts.push(effect.start - this.#batchStart)
     this.#firstVersion = Math.min(this.#firstVersion, effect.version)
   }
 
-  #fits(effect: EffectReader): boolean {
+  #isApplicable(effect: EffectReader): boolean {
     const { base, baseTerm, database, term, verb, version } = effect.head
     if (verb === EFFECT_PUT || verb === EFFECT_REMOVE) return true
     if (verb === EFFECT_TAKE) return this.#hasOrigin(effect)
     // An earlier effect in this batch produces the base version.
     if (baseTerm === term && base >= this.#firstVersion) return true
     const keyState = this.#keyState
-    keyState.look(database, effect.bytes, effect.keyStart, effect.keyEnd)
+    keyState.load(database, effect.bytes, effect.keyStart, effect.keyEnd)
     const incoming = verb === EFFECT_EXPIRE ? 'expire' : 'run'
     const decision = decide(
       incoming,
@@ -247,7 +247,7 @@ class EffectFit {
       baseTerm,
       version,
       term,
-      keyState.here,
+      keyState.presence,
       keyState.version,
       keyState.term,
     )
@@ -262,8 +262,8 @@ class EffectFit {
     const { database, end, start, term, version } = effect.origin
     if (term === effect.term && version >= this.#firstVersion) return true
     const keyState = this.#keyState
-    keyState.look(database, effect.bytes, start, end)
-    return keyState.here === 'entry' && keyState.version === version && keyState.term === term
+    keyState.load(database, effect.bytes, start, end)
+    return keyState.presence === 'entry' && keyState.version === version && keyState.term === term
   }
 
   #isWritten({ bytes, name }: EffectReader): boolean {

@@ -34,8 +34,8 @@ import type { Rollback } from '../../session/scripting.ts'
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import { DATABASE_COUNT } from '../../store/entry.ts'
 import { KeyState } from '../../store/key-state.ts'
-import { bodyBytesMax, carriedBytesMax } from '../../transport/frame.ts'
-import { nothing } from '../../transport/link-ports.ts'
+import { bodyBytesMax, payloadBytesMax } from '../../transport/frame.ts'
+import { EMPTY_BODY } from '../../transport/link-ports.ts'
 import type { Pool } from '../../transport/pool.ts'
 import { verbs } from '../../transport/verbs.ts'
 import type { MeshContext } from '../ownership/context.ts'
@@ -48,7 +48,7 @@ import { EffectReader } from '../writes/effect-reader.ts'
 import type { AtomicWrites } from './atomic-writes.ts'
 import type { Tail } from './tail.ts'
 
-export interface ScriptRollbackParts extends MeshContext {
+export interface ScriptRollbackDeps extends MeshContext {
   readonly pool: Pick<Pool, 'send'>
   readonly batches: Batches
   readonly atomic: AtomicWrites
@@ -63,67 +63,67 @@ const EFFECT_BYTES_MIN = 64 * 2 ** 20
 export class ScriptRollback implements Rollback {
   /** Maximum number of keys per query. */
   readonly limits = { keysMax: 100_000 }
-  readonly #parts: ScriptRollbackParts
+  readonly #deps: ScriptRollbackDeps
   readonly #keyState: KeyState
   /** By query ID: the owners that were queried, and those that confirmed holding the keys. */
-  readonly #questions = new Map<number, { readonly group: Group; readonly holders: Set<string> }>()
-  #lastNumber = 0
+  readonly #queries = new Map<number, { readonly group: Group; readonly holders: Set<string> }>()
+  #lastQueryId = 0
 
-  constructor(parts: ScriptRollbackParts) {
-    this.#parts = parts
-    this.#keyState = new KeyState(parts.space)
-    parts.handlers.bind('holds-keys', (from, { body, fields }) => {
-      if (this.#holdsAll(body)) parts.pool.send(from.peer.id, verbs.keysHeld, fields, nothing)
-      parts.wake()
+  constructor(deps: ScriptRollbackDeps) {
+    this.#deps = deps
+    this.#keyState = new KeyState(deps.space)
+    deps.handlers.bind('holds-keys', (from, { body, fields }) => {
+      if (this.#holdsAll(body)) deps.pool.send(from.peer.id, verbs.keysHeld, fields, EMPTY_BODY)
+      deps.wake()
     })
-    parts.handlers.bind('keys-held', (from, { fields }) => {
-      this.#questions.get(fields[0] as number)?.holders.add(from.peer.id)
+    deps.handlers.bind('keys-held', (from, { fields }) => {
+      this.#queries.get(fields[0] as number)?.holders.add(from.peer.id)
     })
   }
 
   get hasTooManyEffects(): boolean {
-    const { batches, node } = this.#parts
-    const bytesMax = Math.max(node.config.number('maxmemory') / 2 || carriedBytesMax, EFFECT_BYTES_MIN)
-    return batches.open.some((batch) => (batch?.writer.length ?? 0) > Math.min(bytesMax, carriedBytesMax))
+    const { batches, node } = this.#deps
+    const bytesMax = Math.max(node.config.number('maxmemory') / 2 || payloadBytesMax, EFFECT_BYTES_MIN)
+    return batches.open.some((batch) => (batch?.writer.length ?? 0) > Math.min(bytesMax, payloadBytesMax))
   }
 
   get areKeysHeld(): boolean {
-    const questions = [...this.#questions.values()]
+    const queries = [...this.#queries.values()]
     return (
-      this.#parts.roles.hasPeers &&
-      questions.every(({ group, holders }) => holders.size >= Math.max(1, group.acksForQuorum))
+      this.#deps.roles.hasPeers &&
+      queries.every(({ group, holders }) => holders.size >= Math.max(1, group.acksForQuorum))
     )
   }
 
   queryOwners(after: number): void {
-    const { pool, wake } = this.#parts
-    this.#questions.clear()
+    const { pool, wake } = this.#deps
+    this.#queries.clear()
     for (const { batch } of this.#writtenAfter(after)) {
       const { group } = batch
-      const number = ++this.#lastNumber
-      this.#questions.set(number, { group, holders: new Set() })
-      const body = this.#questionOf(batch)
-      if (body !== undefined) for (const id of group.peerIds) pool.send(id, verbs.holdsKeys, [number], body)
+      const queryId = ++this.#lastQueryId
+      this.#queries.set(queryId, { group, holders: new Set() })
+      const body = this.#encodeQuery(batch)
+      if (body !== undefined) for (const id of group.peerIds) pool.send(id, verbs.holdsKeys, [queryId], body)
     }
     wake()
   }
 
   areOwnersUpToDate(after: number): boolean {
-    const { isUpToDate, roles } = this.#parts
+    const { isUpToDate, roles } = this.#deps
     const areEnough = ({ acksForQuorum, peerIds }: Group): boolean =>
       peerIds.filter(isUpToDate).length >= Math.max(acksForQuorum, peerIds.length - acksForQuorum + 1)
     return roles.hasPeers && this.#writtenAfter(after).every(({ batch }) => areEnough(batch.group))
   }
 
   run(after: number): void {
-    const { atomic, recovery, space } = this.#parts
+    const { atomic, recovery, space } = this.#deps
     const written = this.#writtenAfter(after)
     const slots = new Set<number>()
     for (const { batch, start } of written) {
       if (batch.readBytes > start) assertionFailed('No tail has the effects of a running script.')
       const { bytes, length } = batch.writer
       for (const effects = new EffectReader(bytes, length, start); effects.next(); )
-        slots.add(this.#forget(effects.database, bytes, effects.keyStart, effects.keyEnd))
+        slots.add(this.#dropKey(effects.database, bytes, effects.keyStart, effects.keyEnd))
       batch.writer.length = start
     }
     atomic.marker.update()
@@ -139,7 +139,7 @@ export class ScriptRollback implements Rollback {
 
   /** Returns the open batches with effects after this version, and the offset of the first such effect in each. */
   #writtenAfter(after: number): { batch: Batch; start: number }[] {
-    return this.#parts.batches.open.flatMap((batch) => {
+    return this.#deps.batches.open.flatMap((batch) => {
       if (batch === null) return []
       const effects = new EffectReader(batch.writer.bytes, batch.writer.length)
       while (effects.next()) if (effects.version > after) return { batch, start: effects.start }
@@ -148,7 +148,7 @@ export class ScriptRollback implements Rollback {
   }
 
   /** Encodes a query for every key that `run` may drop. Returns undefined if there are too many. */
-  #questionOf({ writer: { bytes, length } }: Batch): Buffer | undefined {
+  #encodeQuery({ writer: { bytes, length } }: Batch): Buffer | undefined {
     const out = new ByteWriter()
     const names = new Set<string>()
     const slots = new Set<number>()
@@ -162,7 +162,7 @@ export class ScriptRollback implements Rollback {
     }
     for (const effects = new EffectReader(bytes, length); effects.next(); ) {
       if (!add(effects.name, effects.head.base, effects.head.baseTerm)) return undefined
-      slots.add(this.#parts.space.groups.slotOf(bytes, effects.keyStart, effects.keyEnd))
+      slots.add(this.#deps.space.groups.slotOf(bytes, effects.keyStart, effects.keyEnd))
     }
     for (const { keys, term } of this.#tailsOf(slots))
       for (const [name, version] of keys) if (!add(name, version, term)) return undefined
@@ -170,36 +170,36 @@ export class ScriptRollback implements Rollback {
   }
 
   #tailsOf(slots: ReadonlySet<number>): Set<Tail> {
-    const { tails } = this.#parts.atomic
+    const { tails } = this.#deps.atomic
     return new Set([...slots].flatMap((slot) => tails.byScope.get(tails.scopeOf(slot)) ?? []))
   }
 
   /** Also returns false if the query is malformed. */
-  #holdsAll(question: Buffer): boolean {
+  #holdsAll(query: Buffer): boolean {
     const keyState = this.#keyState
-    const input = new ByteReader(question, 0, question.length)
+    const input = new ByteReader(query, 0, query.length)
     while (!input.isAtEnd) {
       const [version, term] = [input.f64(), input.u32()]
       input.sized()
-      const { database, key } = keyNameOf(question.toString('latin1', input.start, input.stop))
+      const { database, key } = keyNameOf(query.toString('latin1', input.start, input.stop))
       if (input.isBroken || !(database < DATABASE_COUNT)) return false
-      keyState.look(database, key, 0, key.length)
-      if (version === 0 ? keyState.here === 'entry' : keyState.isOlderThan(version, term)) return false
+      keyState.load(database, key, 0, key.length)
+      if (version === 0 ? keyState.presence === 'entry' : keyState.isOlderThan(version, term)) return false
     }
     return true
   }
 
   #holdsWritesOf({ writer: { bytes, length } }: Batch): boolean {
     for (const effects = new EffectReader(bytes, length); effects.next(); ) {
-      this.#keyState.look(effects.database, bytes, effects.keyStart, effects.keyEnd)
+      this.#keyState.load(effects.database, bytes, effects.keyStart, effects.keyEnd)
       if (this.#keyState.isOlderThan(effects.version, effects.term)) return false
     }
     return true
   }
 
   /** Removes the key without leaving a tombstone. Returns its slot. */
-  #forget(database: number, bytes: Buffer, start: number, end: number): number {
-    const { space } = this.#parts
+  #dropKey(database: number, bytes: Buffer, start: number, end: number): number {
+    const { space } = this.#deps
     space.forget(database, bytes, start, end)
     const slot = space.groups.slotOf(bytes, start, end)
     // The slot's purge mark would make the missing key count as deleted (purge-marks.ts).

@@ -12,10 +12,10 @@ import { ByteReader, type ByteWriter } from '../../store/byte-writer.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 
 export const SNAPSHOT = 0x80
-const JOINT = 0x8000
+const SHARED_TAIL_FLAG = 0x8000
 
 interface Scopes {
-  readonly isTogether: boolean
+  readonly isSinglePrimary: boolean
 }
 
 export interface Mark {
@@ -37,7 +37,7 @@ export function writeMark(
   scopes: Scopes,
   out: ByteWriter,
 ): void {
-  out.u16(scopes.isTogether ? slot | JOINT : slot)
+  out.u16(scopes.isSinglePrimary ? slot | SHARED_TAIL_FLAG : slot)
   out.u32(term)
   out.f64(committed)
   out.f64(previous)
@@ -46,17 +46,17 @@ export function writeMark(
 
 function readMark(input: ByteReader, scopes: Scopes): Mark {
   const mark = {
-    slot: input.u16() ^ (scopes.isTogether ? JOINT : 0),
+    slot: input.u16() ^ (scopes.isSinglePrimary ? SHARED_TAIL_FLAG : 0),
     term: input.u32(),
     committed: input.f64(),
     previous: input.f64(),
     last: input.f64(),
   }
-  const areVersions =
+  const hasValidVersions =
     Number.isSafeInteger(mark.committed) &&
     Number.isSafeInteger(mark.previous) &&
     Number.isSafeInteger(mark.last)
-  if (mark.slot >= SLOT_COUNT || !areVersions) input.isBroken = true
+  if (mark.slot >= SLOT_COUNT || !hasValidVersions) input.isBroken = true
   return mark
 }
 

@@ -2,7 +2,7 @@
  * Dependencies shared by the classes in this directory.
  */
 import type { Eviction } from '../../store/eviction/eviction.ts'
-import type { OwnerParts } from '../owner-queries/key-pull.ts'
+import type { OwnerDeps } from '../owner-queries/key-pull.ts'
 import type { Batches } from '../writes/batches.ts'
 import type { EffectFrames } from '../writes/effect-frames.ts'
 import type { Tails } from './tails.ts'
@@ -10,7 +10,7 @@ import type { Tails } from './tails.ts'
 /** Timeout for a tail request. It is extended for large replies. */
 export const DEADLINE_MS = 1500
 
-export interface TailParts extends OwnerParts {
+export interface TailDeps extends OwnerDeps {
   readonly eviction: Eviction
   readonly writes: EffectFrames
   readonly batches: Batches

@@ -15,21 +15,21 @@ import { DATABASE_COUNT } from '../../store/entry.ts'
 import { isPossibleVersion } from '../../store/hybrid-logical-clock.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { KeyState } from '../../store/key-state.ts'
-import type { Arrival, Correspondent, Outcome } from '../../transport/link-ports.ts'
+import type { IncomingFrame, PeerChannel, Outcome } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
 import type { DigestReply } from '../owner-queries/digest-query-codec.ts'
 import { keyNameOf } from '../peer-port.ts'
 import type { RecoveredTails } from '../recovery/slot-recovery.ts'
 import { EffectReader } from '../writes/effect-reader.ts'
-import type { UnconfirmedWrites } from '../writes/unconfirmed-writes.ts'
+import type { UncommittedWrites } from '../writes/unconfirmed-writes.ts'
 import type { PrimaryTails } from './primary-tails.ts'
 import { Tail } from './tail.ts'
 import { readSnapshots } from './tail-codec.ts'
-import { DEADLINE_MS, type TailParts } from './tail-parts.ts'
+import { DEADLINE_MS, type TailDeps } from './tail-parts.ts'
 import type { TailSnapshots } from './tail-snapshots.ts'
 
 /** A query to one owner about one scope. */
-interface Question {
+interface TailQuery {
   readonly scope: number
   /** The served term that the owner has reported. */
   readonly term: number
@@ -38,88 +38,88 @@ interface Question {
   readonly isOutdated: boolean
 }
 
-interface Collected extends Question {
+interface CollectedTail extends TailQuery {
   readonly uncommitted: Buffer
   readonly committed: Buffer
 }
 
-export interface TailRecoveryParts extends TailParts {
+export interface TailRecoveryDeps extends TailDeps {
   readonly primary: PrimaryTails
   readonly snapshots: TailSnapshots
-  readonly unconfirmed: UnconfirmedWrites
+  readonly uncommitted: UncommittedWrites
 }
 
 export class TailRecovery implements RecoveredTails {
-  readonly #parts: TailRecoveryParts
+  readonly #deps: TailRecoveryDeps
   readonly #keyState: KeyState
-  readonly #collected = new WeakMap<DigestReply, Map<number, Collected>>()
+  readonly #collected = new WeakMap<DigestReply, Map<number, CollectedTail>>()
 
-  constructor(parts: TailRecoveryParts) {
-    this.#parts = parts
-    this.#keyState = new KeyState(parts.space)
-    parts.handlers.bind('collect-tails', (from, arrival) => this.#onRequest(from, arrival))
+  constructor(deps: TailRecoveryDeps) {
+    this.#deps = deps
+    this.#keyState = new KeyState(deps.space)
+    deps.handlers.bind('collect-tails', (from, arrival) => this.#onRequest(from, arrival))
   }
 
   collect(
     slots: Uint16Array,
-    answer: DigestReply,
+    reply: DigestReply,
     isClaimed: (slot: number) => boolean,
     done: (isDone: boolean) => void,
   ): void {
-    const { claims, peers, primary, tails } = this.#parts
-    const { hasTail, peerId, servedTerms } = answer
+    const { claims, peers, primary, tails } = this.#deps
+    const { hasTail, peerId, servedTerms } = reply
     primary.update()
-    const places: number[] = []
-    for (let place = 0; place < (tails.isTogether ? 1 : slots.length); place++) {
-      const scope = tails.scopeOf(slots[place]!)
-      if (answer.flags[place] === 0 || !claims.isPossible(scope, servedTerms[place]!)) continue
-      if (hasTail[place] === 0) tails.noteServed(scope, servedTerms[place]!)
-      if (hasTail[place] === 1 || tails.byScope.has(scope)) places.push(place)
+    const indexes: number[] = []
+    for (let index = 0; index < (tails.isSinglePrimary ? 1 : slots.length); index++) {
+      const scope = tails.scopeOf(slots[index]!)
+      if (reply.flags[index] === 0 || !claims.isPossible(scope, servedTerms[index]!)) continue
+      if (hasTail[index] === 0) tails.noteServed(scope, servedTerms[index]!)
+      if (hasTail[index] === 1 || tails.byScope.has(scope)) indexes.push(index)
     }
     tails.rollBack()
-    const claimed = places.filter((place) => isClaimed(slots[place]!))
+    const claimed = indexes.filter((index) => isClaimed(slots[index]!))
     if (claimed.length === 0) return done(true)
     const body = new ByteWriter()
-    const questions = claimed.map((place) =>
-      this.#writeQuestion(tails.scopeOf(slots[place]!), servedTerms[place]!, body),
+    const queries = claimed.map((index) =>
+      this.#writeQuery(tails.scopeOf(slots[index]!), servedTerms[index]!, body),
     )
     const onEnd = (outcome: Outcome): void =>
-      done(outcome.kind === 'answer' && this.#keep(answer, questions, Buffer.from(outcome.body)))
+      done(outcome.kind === 'answer' && this.#storeReply(reply, queries, Buffer.from(outcome.body)))
     peers.request(peerId, verbs.collectTails, [], body.bytes, DEADLINE_MS, onEnd, 0, body.length)
   }
 
-  #onRequest(from: Correspondent, { bytes, correlation, end, start }: Arrival): void {
-    this.#parts.primary.update()
+  #onRequest(from: PeerChannel, { bytes, correlation, end, start }: IncomingFrame): void {
+    this.#deps.primary.update()
     const input = new ByteReader(bytes, start, end)
     const out = new ByteWriter()
     let isComplete = true
     for (let count = 0; isComplete && !input.isAtEnd; count++)
-      isComplete = count < SLOT_COUNT && this.#answer(input, out)
-    if (isComplete) from.answer(correlation, [], out.bytes, 0, out.length)
+      isComplete = count < SLOT_COUNT && this.#writeReply(input, out)
+    if (isComplete) from.reply(correlation, [], out.bytes, 0, out.length)
     else from.fail(correlation, 'not a list of tails, or the tails are too long')
     out.clear()
   }
 
   get isJoint(): boolean {
-    return this.#parts.tails.isTogether
+    return this.#deps.tails.isSinglePrimary
   }
 
-  mayAdopt(slot: number, answers: readonly DigestReply[]): boolean {
-    const { tails } = this.#parts
+  mayAdopt(slot: number, replies: readonly DigestReply[]): boolean {
+    const { tails } = this.#deps
     const scope = tails.scopeOf(slot)
     if (tails.byScope.get(scope)?.isOutdated !== true) return true
-    return this.#collectedOf(scope, answers).every(({ isOutdated }) => isOutdated)
+    return this.#collectedOf(scope, replies).every(({ isOutdated }) => isOutdated)
   }
 
-  adopt(slot: number, answers: readonly DigestReply[]): void {
-    const { primary, roles, space, tails, unconfirmed } = this.#parts
+  adopt(slot: number, replies: readonly DigestReply[]): void {
+    const { primary, roles, space, tails, uncommitted: unconfirmed } = this.#deps
     const scope = tails.scopeOf(slot)
     const term = space.terms[slot]!
     primary.update()
     let hasTails = tails.has(scope)
-    for (let at = 0; at < answers.length; at++)
-      hasTails ||= this.#collected.get(answers[at]!)?.has(scope) === true
-    const names = hasTails ? this.#merge(scope, this.#collectedOf(scope, answers)) : undefined
+    for (let at = 0; at < replies.length; at++)
+      hasTails ||= this.#collected.get(replies[at]!)?.has(scope) === true
+    const names = hasTails ? this.#merge(scope, this.#collectedOf(scope, replies)) : undefined
     // A standalone node's terms must not supersede the tails of a mesh that it joins later.
     if (roles.peersOf(slot).length === 0) return
     tails.noteServed(scope, term)
@@ -130,8 +130,8 @@ export class TailRecovery implements RecoveredTails {
   }
 
   /** Applies the tails of the latest term. Returns the names of the keys of all tails. */
-  #merge(scope: number, collected: readonly Collected[]): Set<string> {
-    const { clock, replica, tails } = this.#parts
+  #merge(scope: number, collected: readonly CollectedTail[]): Set<string> {
+    const { clock, replica, tails } = this.#deps
     const latest = Math.max(tails.servedTerms[scope]!, ...collected.map(({ term }) => term))
     const own = tails.byScope.get(scope)
     const all = new Set([...(own?.keys.keys() ?? []), ...(tails.late.byScope.get(scope)?.keys() ?? [])])
@@ -150,11 +150,11 @@ export class TailRecovery implements RecoveredTails {
     return all
   }
 
-  #collectedOf(scope: number, answers: readonly DigestReply[]): Collected[] {
-    return answers.flatMap((answer) => this.#collected.get(answer)?.get(scope) ?? [])
+  #collectedOf(scope: number, replies: readonly DigestReply[]): CollectedTail[] {
+    return replies.flatMap((reply) => this.#collected.get(reply)?.get(scope) ?? [])
   }
 
-  #writeQuestion(scope: number, term: number, out: ByteWriter): Question {
+  #writeQuery(scope: number, term: number, out: ByteWriter): TailQuery {
     const own = this.#tailOf(scope)
     own.isOutdated ||= own.term < term
     out.u16(scope)
@@ -170,30 +170,30 @@ export class TailRecovery implements RecoveredTails {
 
   /** Returns an empty tail if the scope has none. */
   #tailOf(scope: number): Tail {
-    const { tails } = this.#parts
+    const { tails } = this.#deps
     return tails.byScope.get(scope) ?? new Tail(scope, tails.servedTerms[scope]!, 0)
   }
 
-  #answer(input: ByteReader, out: ByteWriter): boolean {
-    const { snapshots } = this.#parts
+  #writeReply(input: ByteReader, out: ByteWriter): boolean {
+    const { snapshots } = this.#deps
     const [scope, term, isOutdated] = [input.u16(), input.u32(), input.u8() === 1]
-    const theirs = new Map<string, number>()
+    const peerVersions = new Map<string, number>()
     for (let left = input.u32(); left > 0 && !input.isBroken; left--) {
       const version = input.f64()
       input.sized()
       const isName = input.stop > input.start && input.bytes[input.start]! < DATABASE_COUNT
-      if (!isName || left > this.#parts.tails.limits.keysMax) return false
-      theirs.set(input.bytes.toString('latin1', input.start, input.stop), version)
+      if (!isName || left > this.#deps.tails.limits.keysMax) return false
+      peerVersions.set(input.bytes.toString('latin1', input.start, input.stop), version)
     }
     if (input.isBroken || scope >= SLOT_COUNT) return false
     const tail = this.#tailOf(scope)
     // Usually both nodes have the same tail, and no values are sent.
-    const news = [...tail.keys.keys()].filter(
-      (name) => term !== tail.term || this.#versionOf(name) > (theirs.get(name) ?? 0),
+    const newerKeys = [...tail.keys.keys()].filter(
+      (name) => term !== tail.term || this.#versionOf(name) > (peerVersions.get(name) ?? 0),
     )
-    const committed = isOutdated ? [...theirs.keys()].filter((name) => !tail.keys.has(name)) : []
-    const late = this.#parts.tails.late.entriesOf(scope)
-    return snapshots.write(scope, tail, news, out, 0, late) && snapshots.write(scope, tail, committed, out)
+    const committed = isOutdated ? [...peerVersions.keys()].filter((name) => !tail.keys.has(name)) : []
+    const late = this.#deps.tails.late.entriesOf(scope)
+    return snapshots.write(scope, tail, newerKeys, out, 0, late) && snapshots.write(scope, tail, committed, out)
   }
 
   /**
@@ -202,25 +202,25 @@ export class TailRecovery implements RecoveredTails {
    */
   #versionOf(name: string): number {
     const { database, key } = keyNameOf(name)
-    this.#keyState.look(database, key, 0, key.length)
+    this.#keyState.load(database, key, 0, key.length)
     return this.#keyState.version
   }
 
   /** Returns false if the reply is malformed, or the owner has learned of a later primary since reporting its digests. */
-  #keep(answer: DigestReply, questions: readonly Question[], bytes: Buffer): boolean {
-    const snapshots = readSnapshots(bytes, this.#parts.tails)?.snapshots
-    if (snapshots?.length !== 2 * questions.length) return false
-    const collected = new Map<number, Collected>()
-    for (const [at, question] of questions.entries()) {
+  #storeReply(reply: DigestReply, queries: readonly TailQuery[], bytes: Buffer): boolean {
+    const snapshots = readSnapshots(bytes, this.#deps.tails)?.snapshots
+    if (snapshots?.length !== 2 * queries.length) return false
+    const collected = new Map<number, CollectedTail>()
+    for (const [at, query] of queries.entries()) {
       const { entries, last, term } = snapshots[2 * at]!
-      if (term !== question.term || !isPossibleVersion(last)) return false
-      collected.set(question.scope, {
-        ...question,
+      if (term !== query.term || !isPossibleVersion(last)) return false
+      collected.set(query.scope, {
+        ...query,
         uncommitted: entries,
         committed: snapshots[2 * at + 1]!.entries,
       })
     }
-    this.#collected.set(answer, collected)
+    this.#collected.set(reply, collected)
     return true
   }
 }

@@ -9,13 +9,13 @@
 import { ByteWriter } from '../../store/byte-writer.ts'
 import { isPossibleVersion } from '../../store/hybrid-logical-clock.ts'
 import { KeyState } from '../../store/key-state.ts'
-import type { Arrival, Correspondent, Outcome } from '../../transport/link-ports.ts'
+import type { IncomingFrame, PeerChannel, Outcome } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
 import { keyNameOf } from '../peer-port.ts'
 import { EffectReader } from '../writes/effect-reader.ts'
 import { writeKeyState } from '../writes/entry-transfer.ts'
 import type { PrimaryTails } from './primary-tails.ts'
-import { keepable, type Tail } from './tail.ts'
+import { copyIfSmall, type Tail } from './tail.ts'
 import {
   beginSnapshot,
   type Mark,
@@ -25,23 +25,23 @@ import {
   type Snapshot,
   writeMark,
 } from './tail-codec.ts'
-import { DEADLINE_MS, type TailParts } from './tail-parts.ts'
+import { DEADLINE_MS, type TailDeps } from './tail-parts.ts'
 
 export class TailSnapshots {
-  readonly #parts: TailParts
+  readonly #deps: TailDeps
   readonly #primary: PrimaryTails
   readonly #keyState: KeyState
 
-  constructor(parts: TailParts, primary: PrimaryTails) {
-    this.#parts = parts
+  constructor(deps: TailDeps, primary: PrimaryTails) {
+    this.#deps = deps
     this.#primary = primary
-    this.#keyState = new KeyState(parts.space)
-    parts.handlers.bind('tails', (from, arrival) => this.#onRequest(from, arrival))
+    this.#keyState = new KeyState(deps.space)
+    deps.handlers.bind('tails', (from, arrival) => this.#onRequest(from, arrival))
   }
 
   /** Replaces the frame's entries that belong to tails with snapshots of those tails. */
-  attach(frame: ByteWriter, omitsOutclaimed: boolean): void {
-    const { space, tails } = this.#parts
+  attach(frame: ByteWriter, omitSuperseded: boolean): void {
+    const { space, tails } = this.#deps
     this.#primary.update()
     if (tails.byScope.size === 0) return
     const out = new ByteWriter()
@@ -54,7 +54,7 @@ export class TailSnapshots {
       const slot = space.groups.slotOf(bytes, entries.keyStart, entries.keyEnd)
       const tail = tails.byScope.get(tails.scopeOf(slot))
       const isInTail = tail?.keys.has(entries.name) === true
-      if (isInTail && omitsOutclaimed && this.#isOutclaimed(tail)) isChanged = true
+      if (isInTail && omitSuperseded && this.#isSuperseded(tail)) isChanged = true
       else if (
         isInTail &&
         (attached.has(tail) || this.write(slot, tail, tail.keys.keys(), out, frame.length))
@@ -77,8 +77,8 @@ export class TailSnapshots {
    * other frame unless they are importing (`#canAccept`). Attaching it to every per-slot pull or push would saturate
    * the link and keep recovery from ever succeeding.
    */
-  #isOutclaimed({ committed, last, scope, term }: Tail): boolean {
-    return last > committed && term < this.#parts.claims.termOf(scope)
+  #isSuperseded({ committed, last, scope, term }: Tail): boolean {
+    return last > committed && term < this.#deps.claims.termOf(scope)
   }
 
   /**
@@ -93,7 +93,7 @@ export class TailSnapshots {
     otherBytes = 0,
     late?: Buffer,
   ): boolean {
-    const { clock, space, tails } = this.#parts
+    const { clock, space, tails } = this.#deps
     const { committed, last, term } = tail
     const start = out.length
     const sized = beginSnapshot({ slot, term, committed, previous: 0, last }, tails, out)
@@ -101,11 +101,11 @@ export class TailSnapshots {
     space.nowMs = clock.wallMs()
     for (const name of names) {
       const { database, key } = keyNameOf(name)
-      this.#keyState.look(database, key, 0, key.length)
+      this.#keyState.load(database, key, 0, key.length)
       writeKeyState(space, this.#keyState, database, key, 0, key.length, out)
       if (out.length + otherBytes <= tails.limits.bytesMax) continue
       out.length = start
-      tails.giveUp(tail)
+      tails.abandon(tail)
       return false
     }
     out.endSized(sized)
@@ -117,10 +117,10 @@ export class TailSnapshots {
    * refuse.
    */
   admit(bytes: Buffer): Buffer {
-    const frame = bytes[0] === SNAPSHOT ? readSnapshots(bytes, this.#parts.tails) : undefined
+    const frame = bytes[0] === SNAPSHOT ? readSnapshots(bytes, this.#deps.tails) : undefined
     if (frame === undefined) return bytes
-    const taken = frame.snapshots.filter((snapshot) => this.#take(snapshot))
-    return Buffer.concat([...taken.map(({ entries }) => entries), frame.rest])
+    const accepted = frame.snapshots.filter((snapshot) => this.#accept(snapshot))
+    return Buffer.concat([...accepted.map(({ entries }) => entries), frame.rest])
   }
 
   /** Queries the primary about tails. `done` receives the marks of the snapshots that this node accepted. */
@@ -128,32 +128,32 @@ export class TailSnapshots {
     primaryId: string,
     marks: Iterable<Mark>,
     wantsEntries: boolean,
-    done: (taken: readonly Mark[]) => void,
+    done: (accepted: readonly Mark[]) => void,
   ): void {
-    const { clock, peers, replica, tails } = this.#parts
+    const { clock, peers, replica, tails } = this.#deps
     const body = new ByteWriter()
     for (const mark of marks) writeMark(mark, tails, body)
     const onEnd = (outcome: Outcome): void => {
       const frame = outcome.kind === 'answer' ? readSnapshots(outcome.body, tails) : undefined
-      const taken = frame?.snapshots.filter((snapshot) => this.#take(snapshot)) ?? []
-      replica.onTransfer(Buffer.concat(taken.map(({ entries }) => entries)), clock.wallMs())
-      done(taken)
+      const accepted = frame?.snapshots.filter((snapshot) => this.#accept(snapshot)) ?? []
+      replica.onTransfer(Buffer.concat(accepted.map(({ entries }) => entries)), clock.wallMs())
+      done(accepted)
     }
     peers.request(primaryId, verbs.tails, [wantsEntries], body.bytes, DEADLINE_MS, onEnd, 0, body.length)
   }
 
-  #onRequest(from: Correspondent, { body, correlation, fields }: Arrival): void {
-    const marks = readMarks(body, this.#parts.tails)
+  #onRequest(from: PeerChannel, { body, correlation, fields }: IncomingFrame): void {
+    const marks = readMarks(body, this.#deps.tails)
     if (marks === undefined) return from.fail(correlation, 'not a list of marks')
     this.#primary.update()
     const out = new ByteWriter()
-    for (const mark of marks) this.#answer(mark, fields[0] === true, out)
-    from.answer(correlation, [], out.bytes, 0, out.length)
+    for (const mark of marks) this.#writeReply(mark, fields[0] === true, out)
+    from.reply(correlation, [], out.bytes, 0, out.length)
     out.clear()
   }
 
-  #answer(wanted: Mark, wantsEntries: boolean, out: ByteWriter): void {
-    const { space, tails } = this.#parts
+  #writeReply(wanted: Mark, wantsEntries: boolean, out: ByteWriter): void {
+    const { space, tails } = this.#deps
     const slot = tails.scopeOf(wanted.slot)
     const term = tails.servedTerms[slot]!
     // Only the primary of a term knows what is committed.
@@ -166,14 +166,14 @@ export class TailSnapshots {
   }
 
   /** Records the snapshot's keys in the tail. Returns whether the caller should apply its entries. */
-  #take(snapshot: Snapshot): boolean {
-    const { claims, space, tails } = this.#parts
+  #accept(snapshot: Snapshot): boolean {
+    const { claims, space, tails } = this.#deps
     const { committed, last, slot, term } = snapshot
     const scope = tails.scopeOf(slot)
-    if (term < tails.servedTerms[scope]! || (last > committed && !this.#mayTake(snapshot))) return false
+    if (term < tails.servedTerms[scope]! || (last > committed && !this.#canAccept(snapshot))) return false
     // These writes originated on this node.
     if (term === space.terms[scope]) return true
-    if (!this.#parts.noteTerm(scope, term)) return false
+    if (!this.#deps.noteTerm(scope, term)) return false
     if (last > committed && term < claims.termOf(scope)) {
       tails.noteServed(scope, term)
       tails.late.add(scope, snapshot.entries)
@@ -183,15 +183,15 @@ export class TailSnapshots {
     const entries = new EffectReader(snapshot.entries, snapshot.entries.length)
     const starts: number[] = []
     while (entries.read()) starts.push(entries.start)
-    tails.add(tail, { bytes: keepable(snapshot.entries), starts, last })
+    tails.add(tail, { bytes: copyIfSmall(snapshot.entries), starts, last })
     tails.commit(tail, committed)
     return true
   }
 
   /** After granting a later claim, an owner accepts a tail only during an import, and only buffers it (late-tails.ts). */
-  #mayTake({ last, slot, term }: Mark): boolean {
-    const { claims, roles, tails } = this.#parts
+  #canAccept({ last, slot, term }: Mark): boolean {
+    const { claims, roles, tails } = this.#deps
     if (!roles.owns(slot) || !isPossibleVersion(last)) return false
-    return term >= claims.termOf(tails.scopeOf(slot)) || this.#parts.isImporting(slot, term)
+    return term >= claims.termOf(tails.scopeOf(slot)) || this.#deps.isImporting(slot, term)
   }
 }

@@ -6,7 +6,7 @@ import { assertionFailed } from '../../assertion.ts'
 import { EffectReader } from '../writes/effect-reader.ts'
 
 /** Larger batches are not copied. Their key names are decoded immediately instead. */
-const KEPT_BYTES_MAX = 256 * 1024
+const COPY_BYTES_MAX = 256 * 1024
 
 /** The effects of one batch on one scope. */
 export interface Writes {
@@ -17,8 +17,8 @@ export interface Writes {
   readonly last: number
 }
 
-export function keepable(effects: Buffer): Buffer {
-  return effects.length > KEPT_BYTES_MAX ? effects : Buffer.from(effects)
+export function copyIfSmall(effects: Buffer): Buffer {
+  return effects.length > COPY_BYTES_MAX ? effects : Buffer.from(effects)
 }
 
 export class Tail {
@@ -65,7 +65,7 @@ export class Tail {
     this.idleTicks = 0
     this.#unread.push(writes)
     this.#unreadCount += writes.starts.length
-    if (writes.bytes.length > KEPT_BYTES_MAX) this.compact()
+    if (writes.bytes.length > COPY_BYTES_MAX) this.compact()
   }
 
   /** Age is tracked per batch: under load a tail never closes, even though its batches commit quickly. */

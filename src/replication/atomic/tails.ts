@@ -17,7 +17,7 @@ import { assertionFailed } from '../../assertion.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { KeyState } from '../../store/key-state.ts'
 import type { Keyspace } from '../../store/keyspace.ts'
-import { carriedBytesMax } from '../../transport/frame.ts'
+import { payloadBytesMax } from '../../transport/frame.ts'
 import { TERM_MAX } from '../ownership/claims.ts'
 import { type KeyName, keyNameOf } from '../peer-port.ts'
 import { LateTails } from './late-tails.ts'
@@ -35,14 +35,14 @@ export class Tails {
    * Limits on total keys across tails and on tail bytes per frame. A tail over a limit is abandoned, and its keys are
    * transferred individually.
    */
-  readonly limits = { keysMax: 1_000_000, bytesMax: carriedBytesMax }
+  readonly limits = { keysMax: 1_000_000, bytesMax: payloadBytesMax }
   readonly counters = { adopted: 0, rolledBack: 0, givenUp: 0 }
   keyCount = 0
   readonly byScope = new Map<number, Tail>()
   readonly late: LateTails
   /** By scope: the highest term under which a primary is known to have served. A claim alone does not count. */
   readonly servedTerms = new Uint32Array(SLOT_COUNT)
-  isTogether: boolean
+  isSinglePrimary: boolean
   /** Scopes whose tail or served term has changed since last persisted. Null without persistence. */
   changedScopes: Set<number> | null = null
   readonly #space: Keyspace
@@ -50,20 +50,20 @@ export class Tails {
   readonly #keyState: KeyState
   readonly #superseded: Tail[] = []
 
-  constructor(space: Keyspace, isTogether: boolean, events: TailEvents) {
+  constructor(space: Keyspace, isSinglePrimary: boolean, events: TailEvents) {
     this.#space = space
     this.late = new LateTails(space)
-    this.isTogether = isTogether
+    this.isSinglePrimary = isSinglePrimary
     this.#events = events
     this.#keyState = new KeyState(space)
   }
 
   scopeOf(slot: number): number {
-    return this.isTogether ? 0 : slot
+    return this.isSinglePrimary ? 0 : slot
   }
 
   scopeOfKey(bytes: Buffer, start: number, end: number): number {
-    return this.isTogether ? 0 : this.#space.groups.slotOf(bytes, start, end)
+    return this.isSinglePrimary ? 0 : this.#space.groups.slotOf(bytes, start, end)
   }
 
   /** Whether the scope has an open or late tail. */
@@ -86,7 +86,7 @@ export class Tails {
     tail.add(writes)
     this.#count(tail, tail.size)
     if (this.keyCount > this.limits.keysMax) this.#compact(tail)
-    if (this.keyCount > this.limits.keysMax) this.giveUp(tail)
+    if (this.keyCount > this.limits.keysMax) this.abandon(tail)
   }
 
   /** Compacts each tail that still holds a batch it had at the previous call. */
@@ -115,7 +115,7 @@ export class Tails {
     tail.counted = count
   }
 
-  giveUp(tail: Tail): void {
+  abandon(tail: Tail): void {
     this.counters.givenUp++
     this.commit(tail, Number.MAX_SAFE_INTEGER)
   }
@@ -158,17 +158,17 @@ export class Tails {
   }
 
   noteAllServed(term: number): void {
-    for (let scope = 0; scope < (this.isTogether ? 1 : SLOT_COUNT); scope++) this.noteServed(scope, term)
+    for (let scope = 0; scope < (this.isSinglePrimary ? 1 : SLOT_COUNT); scope++) this.noteServed(scope, term)
   }
 
   /** Rolls back tails older than `term` and treats the rest as committed. Returns the served term of all new scopes. */
-  switchScopes(isTogether: boolean, term: number): number {
+  switchScopes(isSinglePrimary: boolean, term: number): number {
     this.noteAllServed(term)
     this.rollBack()
     this.#forgetAll()
     const served = this.servedTerms.reduce((highest, each) => Math.max(highest, each))
     this.#setAllServed(served)
-    this.isTogether = isTogether
+    this.isSinglePrimary = isSinglePrimary
     return served
   }
 
@@ -196,7 +196,7 @@ export class Tails {
     const keyState = this.#keyState
     const { groups, hlc, nowMs, tombstones } = this.#space
     const discarded = [...tail.keys.keys()].map(keyNameOf).filter(({ database, key }) => {
-      keyState.look(database, key, 0, key.length)
+      keyState.load(database, key, 0, key.length)
       if (keyState.term > tail.term) return false
       this.#space.forget(database, key, 0, key.length)
       tombstones?.purgeMarks.suspend(groups.slotOf(key, 0, key.length), hlc.timeMs(nowMs))

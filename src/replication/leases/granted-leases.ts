@@ -35,16 +35,16 @@
 import { assertionFailed } from '../../assertion.ts'
 import { empty } from '../../scheduling/reused-lists.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
-import { type Arrival, type Correspondent, nothing } from '../../transport/link-ports.ts'
+import { type IncomingFrame, type PeerChannel, EMPTY_BODY } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
 import type { MeshContext, StableWrites } from '../ownership/context.ts'
-import { FLUX_MS, LEASE_MS, PRESENCE_MS } from '../ownership/failover-timing.ts'
+import { TRANSITION_MS, LEASE_MS, PRESENCE_MS } from '../ownership/failover-timing.ts'
 import { SERVING } from '../ownership/slot-roles.ts'
 import type { Batches, LeaseHolders } from '../writes/batches.ts'
 import { Barrier } from '../writes/reply-barrier.ts'
 import { databaseOrderOf, type LeaseReply, type LeaseRequest, REFUSED, usesLeases } from './lease-terms.ts'
 
-export interface GrantedLeasesParts extends MeshContext {
+export interface GrantedLeasesDeps extends MeshContext {
   readonly batches: Batches
   /** Whether this process just stalled long enough that it may have been replaced (mesh/read-lease.ts). */
   mayBeReplaced(): boolean
@@ -93,14 +93,14 @@ export class GrantedLeases implements LeaseHolders, StableWrites {
   /** Number of writes from this node's own clients. */
   ownWriteCount = 0
   #forwardedWriteCount = 0
-  readonly #parts: GrantedLeasesParts
+  readonly #deps: GrantedLeasesDeps
   readonly #grants = new Map<string, Grant>()
   readonly #holders: Grant[] = []
   /** Parallel arrays: each waiting barrier, the batch its replies expose, and the holder whose ack is not required. */
   readonly #barriers: Barrier[] = []
-  readonly #numbers: number[] = []
+  readonly #batchNumbers: number[] = []
   readonly #exceptIds: string[] = []
-  readonly #opened: Barrier[] = []
+  readonly #released: Barrier[] = []
   readonly #deferred: (() => void)[] = []
   #generation = 1
   #clockOffsetMs = 0
@@ -108,11 +108,11 @@ export class GrantedLeases implements LeaseHolders, StableWrites {
   #ownersChangedMs = Number.NEGATIVE_INFINITY
   #isReleasing = false
 
-  constructor(parts: GrantedLeasesParts) {
-    this.#parts = parts
+  constructor(deps: GrantedLeasesDeps) {
+    this.#deps = deps
     // This node may have granted leases before it restarted.
-    this.#linkLostMs = parts.clock.monotonicMs()
-    parts.handlers.bind('lease', (from, arrival) => this.#onRequest(from, arrival))
+    this.#linkLostMs = deps.clock.monotonicMs()
+    deps.handlers.bind('lease', (from, arrival) => this.#onRequest(from, arrival))
   }
 
   /** Number of lease holders. While it is 0, every batch is stable. */
@@ -122,7 +122,7 @@ export class GrantedLeases implements LeaseHolders, StableWrites {
 
   /** Number of the latest batch. */
   get lastNumber(): number {
-    return this.#parts.batches.lastNumber
+    return this.#deps.batches.lastNumber
   }
 
   get isHolding(): boolean {
@@ -134,7 +134,7 @@ export class GrantedLeases implements LeaseHolders, StableWrites {
    * batch itself.
    */
   isStable(number: number, exceptId = ''): boolean {
-    for (const holder of this.#holders) if (!this.#has(holder, number, exceptId)) return false
+    for (const holder of this.#holders) if (!this.#hasBatch(holder, number, exceptId)) return false
     return true
   }
 
@@ -148,20 +148,20 @@ export class GrantedLeases implements LeaseHolders, StableWrites {
   join(barrier: Barrier, number: number, exceptId = ''): void {
     const last = this.#barriers.length - 1
     if (last >= 0 && this.#barriers[last] === barrier) {
-      if (number > this.#numbers[last]!) this.#numbers[last] = number
+      if (number > this.#batchNumbers[last]!) this.#batchNumbers[last] = number
       return
     }
     barrier.expectOneMore()
     this.#barriers.push(barrier)
-    this.#numbers.push(number)
+    this.#batchNumbers.push(number)
     this.#exceptIds.push(exceptId)
-    this.#parts.wake()
+    this.#deps.wake()
   }
 
   whenStable(run: () => void): void {
     if (!this.isHolding) return run()
     this.#deferred.push(run)
-    this.#parts.wake()
+    this.#deps.wake()
   }
 
   onForwardedWrites(coordinatorId: string, count: number): void {
@@ -174,7 +174,7 @@ export class GrantedLeases implements LeaseHolders, StableWrites {
    * Called before serving a connection's requests while there are holders. A forward clock step expires keys here that
    * holders still serve.
    */
-  look(monotonicMs: number, wallMs: number): void {
+  checkClockStep(monotonicMs: number, wallMs: number): void {
     if (wallMs - monotonicMs - this.#clockOffsetMs > CLOCK_STEP_MS) this.revokeAll()
   }
 
@@ -191,18 +191,18 @@ export class GrantedLeases implements LeaseHolders, StableWrites {
     holder.isRevoked = true
     this.counters.revoked++
     const { untilMs } = holder
-    this.#parts.peers.request(peerId, verbs.revoke, [], nothing, LEASE_MS, ({ kind }) => {
+    this.#deps.peers.request(peerId, verbs.revoke, [], EMPTY_BODY, LEASE_MS, ({ kind }) => {
       if (kind === 'answer' && holder.untilMs === untilMs) this.#end(holder)
     })
   }
 
   onLinkDown(peerId: string): void {
-    this.#linkLostMs = this.#parts.clock.monotonicMs()
+    this.#linkLostMs = this.#deps.clock.monotonicMs()
     this.revoke(peerId)
   }
 
   onOwners(): void {
-    this.#ownersChangedMs = this.#parts.clock.monotonicMs()
+    this.#ownersChangedMs = this.#deps.clock.monotonicMs()
     this.revokeAll()
   }
 
@@ -216,21 +216,21 @@ export class GrantedLeases implements LeaseHolders, StableWrites {
    * just changed.
    */
   onRecovered(): void {
-    const { clock, roles } = this.#parts
+    const { clock, roles } = this.#deps
     const nowMs = clock.monotonicMs()
     const { length } = roles.table.members
-    const mayBeUnheard = length > 3 || (length > 1 && nowMs - this.#ownersChangedMs < FLUX_MS)
-    if (!mayBeUnheard || nowMs >= this.#linkLostMs + LEASE_MS) return
-    const unheard = this.#holderOf('') ?? new Grant('')
-    unheard.isRevoked = true
-    this.#extend(unheard, this.#linkLostMs + LEASE_MS)
+    const mayHaveUnknownHolder = length > 3 || (length > 1 && nowMs - this.#ownersChangedMs < TRANSITION_MS)
+    if (!mayHaveUnknownHolder || nowMs >= this.#linkLostMs + LEASE_MS) return
+    const unknownHolder = this.#holderOf('') ?? new Grant('')
+    unknownHolder.isRevoked = true
+    this.#extend(unknownHolder, this.#linkLostMs + LEASE_MS)
   }
 
   /** Called after this event loop iteration's batches have been sent. */
   flush(): void {
     if (this.#barriers.length === 0) return
     this.#release()
-    const { batches, clock } = this.#parts
+    const { batches, clock } = this.#deps
     for (const holder of this.#holders) {
       const number = Math.min(this.#awaitedOf(holder.id), batches.lastTo(holder.id))
       if (number <= holder.acknowledged || holder.isRevoked) continue
@@ -263,7 +263,7 @@ export class GrantedLeases implements LeaseHolders, StableWrites {
   }
 
   stableFor(peerId: string, sending = 0): number {
-    const { batches } = this.#parts
+    const { batches } = this.#deps
     let stable = batches.lastSent
     for (const { acknowledged, id, isRevoked } of this.#holders) {
       if (id === peerId) continue
@@ -276,7 +276,7 @@ export class GrantedLeases implements LeaseHolders, StableWrites {
 
   /** Returns the batch this peer must have before relaying a forwarded reply, or 0 if it holds no lease. */
   lastBatchFor(peerId: string): number {
-    return this.#holderOf(peerId) === undefined ? 0 : this.#parts.batches.lastTo(peerId)
+    return this.#holderOf(peerId) === undefined ? 0 : this.#deps.batches.lastTo(peerId)
   }
 
   onAcknowledged(peerId: string, upTo: number): void {
@@ -285,7 +285,7 @@ export class GrantedLeases implements LeaseHolders, StableWrites {
     holder.acknowledged = upTo
     if (holder.timedBatch !== 0 && upTo >= holder.timedBatch) {
       holder.timedBatch = 0
-      holder.lagMs += (this.#parts.clock.monotonicMs() - holder.timedSinceMs - holder.lagMs) / 4
+      holder.lagMs += (this.#deps.clock.monotonicMs() - holder.timedSinceMs - holder.lagMs) / 4
     }
     this.#release()
   }
@@ -295,8 +295,8 @@ export class GrantedLeases implements LeaseHolders, StableWrites {
     return undefined
   }
 
-  #has(holder: Grant, number: number, exceptId: string): boolean {
-    const { batches } = this.#parts
+  #hasBatch(holder: Grant, number: number, exceptId: string): boolean {
+    const { batches } = this.#deps
     if (holder.isRevoked || number > batches.lastSent) return false
     const { acknowledged, id } = holder
     return id === exceptId || number <= acknowledged || batches.lastTo(id) <= acknowledged
@@ -305,8 +305,8 @@ export class GrantedLeases implements LeaseHolders, StableWrites {
   /** Returns the latest batch for which a reply needs this peer's ack, or 0 if none. */
   #awaitedOf(peerId: string): number {
     let number = 0
-    for (let at = 0; at < this.#numbers.length; at++)
-      if (this.#exceptIds[at] !== peerId && this.#numbers[at]! > number) number = this.#numbers[at]!
+    for (let at = 0; at < this.#batchNumbers.length; at++)
+      if (this.#exceptIds[at] !== peerId && this.#batchNumbers[at]! > number) number = this.#batchNumbers[at]!
     return number
   }
 
@@ -315,40 +315,40 @@ export class GrantedLeases implements LeaseHolders, StableWrites {
     if (this.#isReleasing) return
     this.#isReleasing = true
     const barriers = this.#barriers
-    const numbers = this.#numbers
+    const batchNumbers = this.#batchNumbers
     const exceptIds = this.#exceptIds
-    const opened = this.#opened
+    const released = this.#released
     let kept = 0
     for (let at = 0; at < barriers.length; at++) {
-      if (this.isStable(numbers[at]!, exceptIds[at]!)) opened.push(barriers[at]!)
+      if (this.isStable(batchNumbers[at]!, exceptIds[at]!)) released.push(barriers[at]!)
       else {
         barriers[kept] = barriers[at]!
-        numbers[kept] = numbers[at]!
+        batchNumbers[kept] = batchNumbers[at]!
         exceptIds[kept++] = exceptIds[at]!
       }
     }
     while (barriers.length > kept) {
       barriers.pop()
-      numbers.pop()
+      batchNumbers.pop()
       exceptIds.pop()
     }
-    for (const barrier of opened) barrier.onBatchConfirmed()
-    empty(opened)
+    for (const barrier of released) barrier.onBatchConfirmed()
+    empty(released)
     this.#isReleasing = false
   }
 
-  #onRequest(from: Correspondent, { correlation, fields }: Arrival): void {
-    const { batches, clock, space } = this.#parts
+  #onRequest(from: PeerChannel, { correlation, fields }: IncomingFrame): void {
+    const { batches, clock, space } = this.#deps
     const [reads, roundTripMs, databaseOrder] = fields as LeaseRequest
     const { id } = from.peer
     // Must run first, because it may revoke leases.
     const mayGrant = this.#mayGrant(id) && databaseOrder === databaseOrderOf(space)
     const nowMs = clock.monotonicMs()
     const grant = mayGrant ? this.#grantOf(id) : undefined
-    const isWorthIt = grant !== undefined && this.#pays(grant, reads, nowMs)
+    const isWorthIt = grant !== undefined && this.#isWorthwhile(grant, reads, nowMs)
     if (!isWorthIt || roundTripMs > this.limits.roundTripMsMax || this.#isLagging(grant, nowMs)) {
       this.counters.refused++
-      return from.answer(correlation, REFUSED)
+      return from.reply(correlation, REFUSED)
     }
     // The grant must follow all writes that were acknowledged without waiting for this holder.
     batches.flush()
@@ -361,20 +361,20 @@ export class GrantedLeases implements LeaseHolders, StableWrites {
     this.#clockOffsetMs = clock.wallMs() - nowMs
     this.#extend(grant, nowMs + LEASE_MS)
     const reply: LeaseReply = [this.#generation, batches.lastTo(id), this.stableFor(id), clock.wallMs()]
-    from.answer(correlation, reply)
+    from.reply(correlation, reply)
   }
 
   /** A lease must expire before this node can be replaced (failover-timing.ts). */
   #mayGrant(peerId: string): boolean {
-    const { clock, mayBeReplaced, node, roles } = this.#parts
+    const { clock, mayBeReplaced, node, roles } = this.#deps
     if (!usesLeases(node.config, roles) || node.config.text('write-consistency') === 'one' || mayBeReplaced())
       return false
     const nowMs = clock.monotonicMs()
-    if (this.count > 0) this.look(nowMs, clock.wallMs())
+    if (this.count > 0) this.checkClockStep(nowMs, clock.wallMs())
     const isReplica = roles.groups.some(({ peerIds }) => peerIds.includes(peerId))
-    const isPrimary = roles.isTogether ? roles.roles[0] === SERVING : roles.roles.includes(SERVING)
-    const isHeard = roles.hasHeardQuorums(nowMs - (PRESENCE_MS - 2 * LEASE_MS))
-    return isReplica && isPrimary && isHeard && !this.#holders.some(({ isRevoked }) => isRevoked)
+    const isPrimary = roles.isSinglePrimary ? roles.roles[0] === SERVING : roles.roles.includes(SERVING)
+    const hasQuorumContact = roles.hasSeenQuorums(nowMs - (PRESENCE_MS - 2 * LEASE_MS))
+    return isReplica && isPrimary && hasQuorumContact && !this.#holders.some(({ isRevoked }) => isRevoked)
   }
 
   #grantOf(peerId: string): Grant {
@@ -384,7 +384,7 @@ export class GrantedLeases implements LeaseHolders, StableWrites {
   }
 
   /** Writes from local clients wait for one replica anyway, so they count as a cost only if there is another holder. */
-  #pays(grant: Grant, reads: number, nowMs: number): boolean {
+  #isWorthwhile(grant: Grant, reads: number, nowMs: number): boolean {
     const others = this.#forwardedWriteCount - grant.writeCount
     const own = this.hasOtherHolders(grant.id) ? this.ownWriteCount - grant.ownSeen : 0
     // After an idle period, the writes since the last request do not reflect the current load.
@@ -399,11 +399,11 @@ export class GrantedLeases implements LeaseHolders, StableWrites {
 
   #isLagging(grant: Grant, nowMs: number): boolean {
     const waitMs = grant.timedBatch === 0 ? 0 : nowMs - grant.timedSinceMs
-    if (grant.lagMs > this.limits.lagMsMax) this.#penalise(grant, nowMs)
+    if (grant.lagMs > this.limits.lagMsMax) this.#penalize(grant, nowMs)
     return nowMs < grant.refusedUntilMs || waitMs > this.limits.lagMsMax
   }
 
-  #penalise(grant: Grant, nowMs: number): void {
+  #penalize(grant: Grant, nowMs: number): void {
     // A single late ack after this penalty triggers the next one.
     grant.lagMs = this.limits.lagMsMax
     grant.timedBatch = 0
@@ -415,21 +415,21 @@ export class GrantedLeases implements LeaseHolders, StableWrites {
   }
 
   #extend(grant: Grant, untilMs: number): void {
-    const { batches, clock } = this.#parts
+    const { batches, clock } = this.#deps
     if (untilMs < grant.untilMs) assertionFailed('A lease is never shortened.', { id: grant.id })
     grant.untilMs = untilMs
     if (!this.#holders.includes(grant)) this.#holders.push(grant)
     batches.holders = this
-    const look = (): void => {
+    const checkExpiry = (): void => {
       if (grant.untilMs !== untilMs) return
       const nowMs = clock.monotonicMs()
       // A timer may run a little early.
-      if (nowMs < untilMs) return void clock.after(Math.ceil(untilMs - nowMs), look)
+      if (nowMs < untilMs) return void clock.after(Math.ceil(untilMs - nowMs), checkExpiry)
       const hasDelayed = grant.timedBatch !== 0 && nowMs - grant.timedSinceMs > this.limits.lagMsMax
-      if (hasDelayed) this.#penalise(grant, nowMs)
+      if (hasDelayed) this.#penalize(grant, nowMs)
       this.#end(grant)
     }
-    look()
+    checkExpiry()
   }
 
   #end(holder: Grant): void {
@@ -437,7 +437,7 @@ export class GrantedLeases implements LeaseHolders, StableWrites {
     if (at === -1) return
     this.#holders.splice(at, 1)
     holder.untilMs = holder.timedBatch = 0
-    if (this.count === 0) this.#parts.batches.holders = null
+    if (this.count === 0) this.#deps.batches.holders = null
     this.#release()
   }
 }

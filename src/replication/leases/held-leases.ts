@@ -10,7 +10,7 @@
  */
 import { ByteWriter } from '../../store/byte-writer.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
-import { type Arrival, nothing, type Outcome } from '../../transport/link-ports.ts'
+import { type IncomingFrame, EMPTY_BODY, type Outcome } from '../../transport/link-ports.ts'
 import type { Pool } from '../../transport/pool.ts'
 import { verbs } from '../../transport/verbs.ts'
 import type { ConsistentCopies } from '../atomic/consistent-copies.ts'
@@ -21,7 +21,7 @@ import { KeyNames } from '../peer-port.ts'
 import type { Replica } from '../writes/replica.ts'
 import { databaseOrderOf, type LeaseReply, type LeaseRequest, usesLeases } from './lease-terms.ts'
 
-export interface HeldLeasesParts extends OwnerContext {
+export interface HeldLeasesDeps extends OwnerContext {
   readonly pool: Pick<Pool, 'send'>
   readonly replica: Replica
   readonly copies: ConsistentCopies
@@ -34,7 +34,7 @@ const RENEW_MS = LEASE_MS / 3
 /** Minimum number of recent reads that justifies requesting a lease. */
 const READS_MIN = 4
 /** Backoff after a refused renewal. */
-const REFUSED_MS = 1000
+const REFUSAL_BACKOFF_MS = 1000
 const COMPARE_MS = 250
 const DEADLINE_MS = 1500
 /** Round-trip time assumed before the first request. */
@@ -75,21 +75,21 @@ export class HeldLease {
 export class HeldLeases {
   /** Reflects the `replica-leases` directive. */
   isOn = false
-  readonly #parts: HeldLeasesParts
+  readonly #deps: HeldLeasesDeps
   /** One for each primary. */
   readonly #leases: HeldLease[] = []
 
-  constructor(parts: HeldLeasesParts) {
-    this.#parts = parts
-    parts.handlers.bind('revoke', (from, { correlation }) => {
+  constructor(deps: HeldLeasesDeps) {
+    this.#deps = deps
+    deps.handlers.bind('revoke', (from, { correlation }) => {
       this.end(from.peer.id)
-      from.answer(correlation, [])
+      from.reply(correlation, [])
     })
-    parts.handlers.bind('touched', (_from, arrival) => this.#onTouched(arrival))
+    deps.handlers.bind('touched', (_from, arrival) => this.#onTouched(arrival))
   }
 
   get count(): number {
-    const nowMs = this.#parts.clock.monotonicMs()
+    const nowMs = this.#deps.clock.monotonicMs()
     return this.#leases.filter(({ untilMs }) => nowMs < untilMs).length
   }
 
@@ -99,11 +99,11 @@ export class HeldLeases {
    */
   admit(
     slot: number,
-    { lookedMs: nowMs }: { readonly lookedMs: number },
+    { lastCheckMs: nowMs }: { readonly lastCheckMs: number },
     { nowMs: wallMs }: { readonly nowMs: number },
     isFirstKey: boolean,
   ): HeldLease | undefined {
-    const { claims, copies, replica, roles } = this.#parts
+    const { claims, copies, replica, roles } = this.#deps
     const primaryId = roles.primaryId(slot)!
     const lease = this.#find(primaryId) ?? this.#open(primaryId)
     // A wall clock step in either direction invalidates the expiry margin.
@@ -131,13 +131,13 @@ export class HeldLeases {
    * Handles the primary's report that batches up to `stable` are stable and that this node must have all batches up to
    * `last`.
    */
-  onNews(primaryId: string, stable: number, last = 0): void {
+  onBatchProgress(primaryId: string, stable: number, last = 0): void {
     const lease = this.#find(primaryId)
     if (lease === undefined) return
     if (stable > lease.stable) lease.stable = stable
-    if (last <= lease.missing || last <= this.#parts.replica.receivedUpTo(primaryId)) return
+    if (last <= lease.missing || last <= this.#deps.replica.receivedUpTo(primaryId)) return
     lease.missing = last
-    this.#parts.copies.forget()
+    this.#deps.copies.forget()
   }
 
   /** Drops the lease from this primary, or all leases if none is given. In-flight grants are then ignored. */
@@ -149,7 +149,7 @@ export class HeldLeases {
   }
 
   onTick(): void {
-    const { node, roles } = this.#parts
+    const { node, roles } = this.#deps
     this.isOn = usesLeases(node.config, roles)
     for (const { primaryId, touched } of this.#leases) this.#sendTouched(primaryId, touched)
   }
@@ -166,7 +166,7 @@ export class HeldLeases {
   }
 
   #request(lease: HeldLease, nowMs: number): void {
-    const { clock, peers, space } = this.#parts
+    const { clock, peers, space } = this.#deps
     if (nowMs - lease.readsSinceMs > 2 * LEASE_MS) {
       lease.reads = 1
       lease.readsSinceMs = nowMs
@@ -178,7 +178,7 @@ export class HeldLeases {
     lease.reads = 0
     lease.readsSinceMs = sentMs
     lease.renewAtMs = sentMs + RENEW_MS
-    peers.request(lease.primaryId, verbs.lease, request, nothing, DEADLINE_MS, (outcome) => {
+    peers.request(lease.primaryId, verbs.lease, request, EMPTY_BODY, DEADLINE_MS, (outcome) => {
       lease.isRequested = false
       if (this.#leases.includes(lease)) this.#onReply(lease, outcome, sentMs, sentWallMs)
     })
@@ -186,25 +186,25 @@ export class HeldLeases {
 
   #onReply(lease: HeldLease, outcome: Outcome, sentMs: number, sentWallMs: number): void {
     if (outcome.kind === 'failed') return
-    const { clock } = this.#parts
-    const [generation, last, stable, theirWallMs] = outcome.fields as LeaseReply
+    const { clock } = this.#deps
+    const [generation, last, stable, primaryWallMs] = outcome.fields as LeaseReply
     lease.roundTripMs = Math.min(lease.roundTripMs, clock.monotonicMs() - sentMs)
     // Back off only after a refused renewal. Without a lease, the read count overstates the benefit because it includes
     // constantly written slots.
-    if (generation === 0 && sentMs < lease.untilMs) lease.renewAtMs = sentMs + REFUSED_MS
+    if (generation === 0 && sentMs < lease.untilMs) lease.renewAtMs = sentMs + REFUSAL_BACKOFF_MS
     if (generation === 0) return
     if (generation !== lease.generation) this.#beginGeneration(lease, generation, last)
-    this.onNews(lease.primaryId, stable, last)
+    this.onBatchProgress(lease.primaryId, stable, last)
     lease.untilMs = sentMs + VALID_MS
     lease.sentWallMs = sentWallMs
     // The primary read its clock between these two instants.
-    const skewMs = Math.max(Math.abs(theirWallMs - sentWallMs), Math.abs(theirWallMs - clock.wallMs()))
+    const skewMs = Math.max(Math.abs(primaryWallMs - sentWallMs), Math.abs(primaryWallMs - clock.wallMs()))
     lease.expiryMarginMs = Math.ceil(2 * LEASE_MS + skewMs)
   }
 
   /** Resets per-slot state, because the batch numbers in `batchOf` may come from another primary. */
   #beginGeneration(lease: HeldLease, generation: number, last: number): void {
-    const { copies, replica, roles } = this.#parts
+    const { copies, replica, roles } = this.#deps
     lease.generation = generation
     lease.stable = lease.compareAtMs = 0
     lease.unknownUpTo = Math.max(last, replica.receivedUpTo(lease.primaryId))
@@ -217,12 +217,12 @@ export class HeldLeases {
 
   #sendTouched(primaryId: string, touched: ByteWriter): void {
     if (touched.length === 0) return
-    this.#parts.pool.send(primaryId, verbs.touched, [], touched.bytes, 0, touched.length)
+    this.#deps.pool.send(primaryId, verbs.touched, [], touched.bytes, 0, touched.length)
     touched.clear()
   }
 
-  #onTouched({ bytes, end, start }: Arrival): void {
-    const { clock, roles, space } = this.#parts
+  #onTouched({ bytes, end, start }: IncomingFrame): void {
+    const { clock, roles, space } = this.#deps
     const names = new KeyNames(bytes, start, end)
     space.nowMs = clock.wallMs()
     space.touchesAccess = true

@@ -26,16 +26,16 @@ const SUMMARY_BYTES = WORDS * Int32Array.BYTES_PER_ELEMENT
 export function writeQuery(
   slots: ArrayLike<number>,
   claimTerms: ArrayLike<number>,
-  places: ArrayLike<number>,
+  indexes: ArrayLike<number>,
   out: ByteWriter,
 ): void {
-  for (let at = 0; at < places.length; ) {
-    const first = slots[places[at]!]!
-    const term = claimTerms[places[at]!]!
+  for (let at = 0; at < indexes.length; ) {
+    const first = slots[indexes[at]!]!
+    const term = claimTerms[indexes[at]!]!
     let count = 1
-    for (; at + count < places.length; count++) {
-      const place = places[at + count]!
-      if (slots[place] !== first + count || claimTerms[place] !== term) break
+    for (; at + count < indexes.length; count++) {
+      const index = indexes[at + count]!
+      if (slots[index] !== first + count || claimTerms[index] !== term) break
     }
     out.u16(term === 0 ? first : first | CLAIM)
     out.u16(count)
@@ -70,8 +70,8 @@ export class QueryReader {
       this.slot = (word & (SLOT_COUNT - 1)) - 1
       this.claimTerm = (word & CLAIM) === 0 ? 0 : input.u32()
       this.#total += this.#left
-      const isSound = this.#left > 0 && this.slot + this.#left < SLOT_COUNT && this.#total <= SLOT_COUNT
-      if (!isSound) input.isBroken = true
+      const isValid = this.#left > 0 && this.slot + this.#left < SLOT_COUNT && this.#total <= SLOT_COUNT
+      if (!isValid) input.isBroken = true
       if (input.isBroken) return false
     }
     this.#left--
@@ -80,10 +80,10 @@ export class QueryReader {
   }
 }
 
-export class AnswerWriter {
+export class DigestReplyWriter {
   readonly #out: ByteWriter
   /** Offset of the current run's count field, or -1 if no run is open. */
-  #mark = -1
+  #countOffset = -1
   #count = 0
   #flags = 0
   #term = 0
@@ -108,19 +108,19 @@ export class AnswerWriter {
     const isSameMark = purgedVersion === this.#purgedVersion && purgedTerm === this.#purgedTerm
     this.#purgedVersion = purgedVersion
     this.#purgedTerm = purgedTerm
-    if (this.#mark < 0 || !isSame || !isSameMark) this.#begin(all, promisedTerm, tailState)
+    if (this.#countOffset < 0 || !isSame || !isSameMark) this.#begin(all, promisedTerm, tailState)
     if (++this.#count > SLOT_COUNT) assertionFailed('A reply has no more slots than exist.')
     if ((all & EMPTY) === 0) summary.write(this.#out)
   }
 
   end(): void {
-    if (this.#mark >= 0) this.#out.bytes.writeUInt16LE(this.#count, this.#mark)
-    this.#mark = -1
+    if (this.#countOffset >= 0) this.#out.bytes.writeUInt16LE(this.#count, this.#countOffset)
+    this.#countOffset = -1
   }
 
   #begin(flags: number, term: number, tailState: number): void {
     this.end()
-    this.#mark = this.#out.length
+    this.#countOffset = this.#out.length
     this.#count = 0
     this.#flags = flags
     this.#term = term
@@ -171,12 +171,12 @@ export class DigestReply {
     this.hasTail = new Uint8Array(count)
   }
 
-  isOwner(place: number): boolean {
-    return (this.flags[place]! & OWNED) !== 0
+  isOwner(index: number): boolean {
+    return (this.flags[index]! & OWNED) !== 0
   }
 
-  isCompleteOwner(place: number): boolean {
-    return (this.flags[place]! & (OWNED | COMPLETE)) === (OWNED | COMPLETE)
+  isCompleteOwner(index: number): boolean {
+    return (this.flags[index]! & (OWNED | COMPLETE)) === (OWNED | COMPLETE)
   }
 
   /**
@@ -184,49 +184,49 @@ export class DigestReply {
    * tombstones of expired keys. Those are pulled when this node has nothing, when it has entries and a complete owner
    * has none, or when its copy is incomplete. Without the last rule, a rolling restart would lose them all.
    */
-  hasNews(place: number, own: SlotSummary, isComplete: boolean): boolean {
-    const flags = this.flags[place]!
+  hasDataToPull(index: number, own: SlotSummary, isComplete: boolean): boolean {
+    const flags = this.flags[index]!
     if ((flags & (OWNED | HELD)) === 0 || (flags & PULLED) !== 0) return false
     if (own.isEmpty) return (flags & EMPTY) === 0
-    const at = place * WORDS
+    const at = index * WORDS
     const sums = this.#sums
     const expiries = sums === null ? 0 : sums[at + 3]!
     if (!isComplete && expiries !== 0 && expiries !== (own.expiries | 0)) return true
-    if (this.isEqual(place, own)) return false
+    if (this.isEqual(index, own)) return false
     if ((flags & COMPLETE) !== 0) return true
     return sums !== null && (sums[at] !== 0 || sums[at + 1] !== 0 || sums[at + 2] !== 0)
   }
 
   /** Records that all of this owner's data for the slot has been pulled. */
-  notePulled(place: number): void {
-    this.flags[place]! |= PULLED
+  notePulled(index: number): void {
+    this.flags[index]! |= PULLED
   }
 
   /** The owner has been sent everything that this node has. */
-  noteHoldsAll(place: number): void {
-    this.flags[place]! |= HOLDS_ALL
+  noteHoldsAll(index: number): void {
+    this.flags[index]! |= HOLDS_ALL
   }
 
-  holdsAll(place: number): boolean {
-    return (this.flags[place]! & HOLDS_ALL) !== 0
+  holdsAll(index: number): boolean {
+    return (this.flags[index]! & HOLDS_ALL) !== 0
   }
 
   /** Compares entries only. Tombstones may differ, because each owner purges them independently. */
-  hasSameEntries(place: number, { high, low }: SlotSummary): boolean {
+  hasSameEntries(index: number, { high, low }: SlotSummary): boolean {
     const sums = this.#sums
     if (sums === null) return low === 0 && high === 0
-    return sums[place * WORDS] === low && sums[place * WORDS + 1] === high
+    return sums[index * WORDS] === low && sums[index * WORDS + 1] === high
   }
 
-  isEqual(place: number, own: SlotSummary): boolean {
-    const at = place * WORDS
+  isEqual(index: number, own: SlotSummary): boolean {
+    const at = index * WORDS
     const sums = this.#sums
-    if (sums === null) return own.isNothing
+    if (sums === null) return own.hasNoEntriesOrRemovals
     return sums[at] === own.low && sums[at + 1] === own.high && sums[at + 2] === (own.removals | 0)
   }
 
   /** Decodes the reply for the given query indexes. Returns false if it is malformed. */
-  read(input: ByteReader, places: ArrayLike<number>): boolean {
+  read(input: ByteReader, indexes: ArrayLike<number>): boolean {
     let at = 0
     while (!input.isAtEnd) {
       const count = input.u16()
@@ -234,23 +234,23 @@ export class DigestReply {
       const term = input.u32()
       const tailState = input.u32()
       const [version, purgedTerm] = [input.f64(), input.u32()]
-      if (count === 0 || at + count > places.length || !Number.isSafeInteger(version)) return false
-      this.isUniform &&= at === 0 || ((flags ^ this.flags[places[0]!]!) & ~EMPTY) === 0
+      if (count === 0 || at + count > indexes.length || !Number.isSafeInteger(version)) return false
+      this.isUniform &&= at === 0 || ((flags ^ this.flags[indexes[0]!]!) & ~EMPTY) === 0
       this.highestTerm = Math.max(this.highestTerm, term, purgedTerm)
       for (const end = at + count; at < end; ) {
-        const first = places[at]!
+        const first = indexes[at]!
         let next = first
-        for (; at < end && places[at] === next; at++) next++
+        for (; at < end && indexes[at] === next; at++) next++
         this.flags.fill(flags & ~(HOLDS_ALL | PULLED), first, next)
         this.promisedTerms.fill(term, first, next)
         this.servedTerms.fill(tailState >>> 1, first, next)
         this.hasTail.fill(tailState & 1, first, next)
-        for (let place = first; version > 0 && place < next; place++)
-          this.purgeMarks.set(place, { version, term: purgedTerm, isChecked: false })
+        for (let index = first; version > 0 && index < next; index++)
+          this.purgeMarks.set(index, { version, term: purgedTerm, isChecked: false })
         if ((flags & EMPTY) === 0) this.#readSummaries(input, first, next)
       }
     }
-    return at === places.length && !input.isBroken
+    return at === indexes.length && !input.isBroken
   }
 
   /** Uses a single native copy, because all requests may be blocked on a reply that covers 16384 slots. */

@@ -10,37 +10,37 @@
  */
 import { assertionFailed } from '../../assertion.ts'
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
-import type { Answer, Outcome } from '../../transport/link-ports.ts'
+import type { PeerReply, Outcome } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
 import { DigestReply, writeQuery } from './digest-query-codec.ts'
-import type { ExchangeParts } from './key-pull.ts'
-import { takeMarks, writeMarks } from './slot-summary.ts'
+import type { ExchangeDeps } from './key-pull.ts'
+import { applyFlushMarks, writeFlushMarks } from './slot-summary.ts'
 
 export interface DigestQueryEvents {
   /** One owner has replied, but the reply counts only after `done(true)`. */
-  prepare?(query: DigestQuery, answer: DigestReply, done: (isDone: boolean) => void): void
+  prepare?(query: DigestQuery, reply: DigestReply, done: (isDone: boolean) => void): void
   /** One owner has replied. */
-  onAnswer(query: DigestQuery, answer: DigestReply): void
+  onReply(query: DigestQuery, reply: DigestReply): void
   /** Called when no replies are outstanding. `isComplete` is true if no request failed. */
   onEnd(query: DigestQuery, isComplete: boolean): void
 }
 
 /** The slots to query from one owner, as indexes into `slots`. */
-interface Part {
-  readonly places: Uint16Array
+interface PeerSlots {
+  readonly indexes: Uint16Array
   count: number
 }
 
 /** The request to one owner, with its retry state. */
-interface Refuser {
+interface PeerRequest {
   readonly peerId: string
-  readonly places: Uint16Array
+  readonly indexes: Uint16Array
   refusals: number
   dueMs: number
 }
 
 /** Initial delay before retrying an owner that refused. Doubles with each refusal. */
-const AGAIN_MS = 20
+const RETRY_DELAY_MS = 20
 const REFUSALS_MAX = 6
 
 /** Shared by all queries: the bytes are used only while `request` runs. */
@@ -50,25 +50,25 @@ export class DigestQuery {
   /** The queried slots. Trimmed to the actual count when the query starts. */
   slots: Uint16Array
   /** In the order they arrived. */
-  readonly answers: DigestReply[] = []
+  readonly replies: DigestReply[] = []
   readonly #claimTerms: Uint32Array
-  readonly #partOf = new Map<string, Part>()
-  readonly #parts: ExchangeParts
+  readonly #slotsByPeer = new Map<string, PeerSlots>()
+  readonly #deps: ExchangeDeps
   readonly #events: DigestQueryEvents
   readonly #slotsMax: number
   #count = 0
   /** Cached from the last `add`, because adjacent slots usually have the same owners. */
   #lastIds: readonly string[] = []
-  #lastParts: Part[] = []
-  readonly #refusers: Refuser[] = []
+  #lastPeerSlots: PeerSlots[] = []
+  readonly #refusedRequests: PeerRequest[] = []
   #pendingCount = 0
   #failed = 0
   #fingerprint = 0
   #endMs = 0
 
   /** Preallocates for `slotsMax` slots, because a query covers thousands and growing would require copying. */
-  constructor(parts: ExchangeParts, events: DigestQueryEvents, slotsMax: number) {
-    this.#parts = parts
+  constructor(parts: ExchangeDeps, events: DigestQueryEvents, slotsMax: number) {
+    this.#deps = parts
     this.#events = events
     this.#slotsMax = slotsMax
     this.slots = new Uint16Array(slotsMax)
@@ -79,15 +79,15 @@ export class DigestQuery {
     return this.#count === this.#slotsMax
   }
 
-  get isOver(): boolean {
+  get isFinished(): boolean {
     return this.#pendingCount === 0
   }
 
   /** Number of owners whose reply about the slot has all of these flags. */
-  countOf(place: number, flags: number): number {
+  countOf(index: number, flags: number): number {
     let count = 0
-    for (let at = 0; at < this.answers.length; at++)
-      if ((this.answers[at]!.flags[place]! & flags) === flags) count++
+    for (let at = 0; at < this.replies.length; at++)
+      if ((this.replies[at]!.flags[index]! & flags) === flags) count++
     return count
   }
 
@@ -95,40 +95,40 @@ export class DigestQuery {
    * Packs every reply's flags for the slot into one number. Only valid for up to six replies, beyond which it is not a
    * safe integer.
    */
-  flagsKeyOf(place: number): number {
+  flagsKeyOf(index: number): number {
     let word = 0
-    for (let at = 0; at < this.answers.length; at++) word = word * 256 + this.answers[at]!.flags[place]!
+    for (let at = 0; at < this.replies.length; at++) word = word * 256 + this.replies[at]!.flags[index]!
     return word
   }
 
   /** Whether the peer has replied, regardless of flags. */
-  hasHeard(peerId: string): boolean {
-    return this.#answerOf(peerId) !== undefined
+  hasReplyFrom(peerId: string): boolean {
+    return this.#replyOf(peerId) !== undefined
   }
 
   /** Returns this owner's flags for the slot, or 0 if there is no usable reply. */
-  flagsOf(place: number, peerId: string): number {
-    return this.#answerOf(peerId)?.flags[place] ?? 0
+  flagsOf(index: number, peerId: string): number {
+    return this.#replyOf(peerId)?.flags[index] ?? 0
   }
 
-  hasReplied(place: number, peerId: string): boolean {
-    return this.#answerOf(peerId)?.isOwner(place) ?? false
+  hasRepliedAsOwner(index: number, peerId: string): boolean {
+    return this.#replyOf(peerId)?.isOwner(index) ?? false
   }
 
   /** Adds a slot to query from these peers and returns its index. A `claimTerm` of 0 means no claim. */
   add(slot: number, claimTerm: number, peerIds: readonly string[]): number {
-    if (this.isFull || !this.isOver)
+    if (this.isFull || !this.isFinished)
       assertionFailed('A slot joins only an unsent query that is not full.', { slot })
-    const place = this.#count++
-    this.slots[place] = slot
-    this.#claimTerms[place] = claimTerm
+    const index = this.#count++
+    this.slots[index] = slot
+    this.#claimTerms[index] = claimTerm
     if (peerIds !== this.#lastIds) {
       this.#lastIds = peerIds
-      this.#lastParts = peerIds.map(this.#partFor, this)
+      this.#lastPeerSlots = peerIds.map(this.#slotsFor, this)
     }
-    const parts = this.#lastParts
-    for (let at = 0; at < parts.length; at++) parts[at]!.places[parts[at]!.count++] = place
-    return place
+    const parts = this.#lastPeerSlots
+    for (let at = 0; at < parts.length; at++) parts[at]!.indexes[parts[at]!.count++] = index
+    return index
   }
 
   /** Adds all remaining slots with the same claim term and peers as slot 0. */
@@ -137,96 +137,96 @@ export class DigestQuery {
     this.#count = this.#slotsMax
     for (let slot = 0; slot < this.#count; slot++) this.slots[slot] = slot
     this.#claimTerms.fill(this.#claimTerms[0]!)
-    for (const part of this.#lastParts) {
-      part.places.set(this.slots)
-      part.count = this.#count
+    for (const peerSlots of this.#lastPeerSlots) {
+      peerSlots.indexes.set(this.slots)
+      peerSlots.count = this.#count
     }
   }
 
   /** Completes synchronously if there is no owner to query. If `retry` is used, `nowMs` must come from the same clock. */
   start(fingerprint: number, nowMs = 0): void {
-    if (!this.isOver) assertionFailed('A digest query starts once.')
+    if (!this.isFinished) assertionFailed('A digest query starts once.')
     this.slots = this.slots.subarray(0, this.#count)
     this.#fingerprint = fingerprint
-    this.#endMs = nowMs + this.#parts.deadlineMs()
-    this.#pendingCount = this.#partOf.size
+    this.#endMs = nowMs + this.#deps.deadlineMs()
+    this.#pendingCount = this.#slotsByPeer.size
     if (this.#pendingCount === 0) return this.#events.onEnd(this, true)
-    for (const [peerId, { count, places }] of this.#partOf)
-      this.#request({ peerId, places: places.subarray(0, count), refusals: 0, dueMs: nowMs }, nowMs)
+    for (const [peerId, { count, indexes }] of this.#slotsByPeer)
+      this.#request({ peerId, indexes: indexes.subarray(0, count), refusals: 0, dueMs: nowMs }, nowMs)
   }
 
   /** Retries owners that refused once their backoff has elapsed, until the query's deadline. */
   retry(nowMs: number): void {
-    if (this.isOver) return
-    for (const refuser of this.#refusers) {
-      if (refuser.dueMs > nowMs || nowMs >= this.#endMs) continue
-      refuser.dueMs = Number.POSITIVE_INFINITY
+    if (this.isFinished) return
+    for (const refused of this.#refusedRequests) {
+      if (refused.dueMs > nowMs || nowMs >= this.#endMs) continue
+      refused.dueMs = Number.POSITIVE_INFINITY
       this.#pendingCount++
       if (--this.#failed < 0) assertionFailed('Only an owner that refused is queried again.')
-      this.#request(refuser, nowMs)
+      this.#request(refused, nowMs)
     }
   }
 
-  #request(owner: Refuser, nowMs: number): void {
-    const { peers, space } = this.#parts
+  #request(owner: PeerRequest, nowMs: number): void {
+    const { peers, space } = this.#deps
     body.clear()
-    writeMarks(space, body)
-    writeQuery(this.slots, this.#claimTerms, owner.places, body)
+    writeFlushMarks(space, body)
+    writeQuery(this.slots, this.#claimTerms, owner.indexes, body)
     const done = (outcome: Outcome) => this.#onOutcome(owner, nowMs, outcome)
     const deadlineMs = this.#endMs - nowMs
     const fields = [this.#fingerprint]
     peers.request(owner.peerId, verbs.digests, fields, body.bytes, deadlineMs, done, 0, body.length)
   }
 
-  #answerOf(peerId: string): DigestReply | undefined {
-    for (const answer of this.answers) if (answer.peerId === peerId) return answer
+  #replyOf(peerId: string): DigestReply | undefined {
+    for (const reply of this.replies) if (reply.peerId === peerId) return reply
     return undefined
   }
 
-  #partFor(peerId: string): Part {
-    let part = this.#partOf.get(peerId)
-    if (part === undefined) {
-      part = { places: new Uint16Array(this.#slotsMax), count: 0 }
-      this.#partOf.set(peerId, part)
+  #slotsFor(peerId: string): PeerSlots {
+    let peerSlots = this.#slotsByPeer.get(peerId)
+    if (peerSlots === undefined) {
+      peerSlots = { indexes: new Uint16Array(this.#slotsMax), count: 0 }
+      this.#slotsByPeer.set(peerId, peerSlots)
     }
-    return part
+    return peerSlots
   }
 
-  #onOutcome(owner: Refuser, sentMs: number, outcome: Outcome): void {
-    const { peerId, places } = owner
-    const answer = outcome.kind === 'answer' ? this.#read(peerId, places, outcome) : undefined
+  #onOutcome(owner: PeerRequest, sentMs: number, outcome: Outcome): void {
+    const { peerId, indexes } = owner
+    const reply = outcome.kind === 'answer' ? this.#read(peerId, indexes, outcome) : undefined
     if (outcome.kind === 'failed' && outcome.reason === 'refused') this.#onRefusal(owner, sentMs)
-    if (answer === undefined || this.#events.prepare === undefined) this.#conclude(answer)
-    else this.#events.prepare(this, answer, (isDone) => this.#conclude(isDone ? answer : undefined))
+    if (reply === undefined || this.#events.prepare === undefined) this.#finishRequest(reply)
+    else this.#events.prepare(this, reply, (isDone) => this.#finishRequest(isDone ? reply : undefined))
   }
 
-  #conclude(answer: DigestReply | undefined): void {
+  #finishRequest(reply: DigestReply | undefined): void {
     if (--this.#pendingCount < 0) assertionFailed('Each request of a digest query has one result.')
-    if (answer === undefined) this.#failed++
+    if (reply === undefined) this.#failed++
     else {
-      if (this.hasHeard(answer.peerId))
-        assertionFailed('An owner must be counted only once.', { peerId: answer.peerId })
-      this.answers.push(answer)
-      this.#events.onAnswer(this, answer)
+      if (this.hasReplyFrom(reply.peerId))
+        assertionFailed('An owner must be counted only once.', { peerId: reply.peerId })
+      this.replies.push(reply)
+      this.#events.onReply(this, reply)
     }
     if (this.#pendingCount === 0) this.#events.onEnd(this, this.#failed === 0)
   }
 
-  #onRefusal(owner: Refuser, sentMs: number): void {
+  #onRefusal(owner: PeerRequest, sentMs: number): void {
     if (++owner.refusals > REFUSALS_MAX) return
-    if (owner.refusals === 1) this.#refusers.push(owner)
-    owner.dueMs = sentMs + AGAIN_MS * 2 ** (owner.refusals - 1)
+    if (owner.refusals === 1) this.#refusedRequests.push(owner)
+    owner.dueMs = sentMs + RETRY_DELAY_MS * 2 ** (owner.refusals - 1)
   }
 
-  #read(peerId: string, places: Uint16Array, { bytes, start, end }: Answer): DigestReply | undefined {
-    const { replica, space, wallMs } = this.#parts
+  #read(peerId: string, indexes: Uint16Array, { bytes, start, end }: PeerReply): DigestReply | undefined {
+    const { replica, space, wallMs } = this.#deps
     const input = new ByteReader(bytes, start, end)
     const nowMs = wallMs()
-    if (!takeMarks(input, space, (database, version) => replica.onFlush(database, version, nowMs)))
+    if (!applyFlushMarks(input, space, (database, version) => replica.onFlush(database, version, nowMs)))
       return undefined
-    const answer = new DigestReply(peerId, this.slots.length)
-    answer.meanSlotBytes = input.f64()
-    if (!(answer.meanSlotBytes >= 0 && answer.meanSlotBytes < Number.MAX_SAFE_INTEGER)) return undefined
-    return answer.read(input, places) ? answer : undefined
+    const reply = new DigestReply(peerId, this.slots.length)
+    reply.meanSlotBytes = input.f64()
+    if (!(reply.meanSlotBytes >= 0 && reply.meanSlotBytes < Number.MAX_SAFE_INTEGER)) return undefined
+    return reply.read(input, indexes) ? reply : undefined
   }
 }

@@ -12,7 +12,7 @@ import type { Replica } from '../writes/replica.ts'
 import type { Transfers } from '../writes/transfers.ts'
 
 /** Dependencies of pulls and pushes. */
-export interface ExchangeParts {
+export interface ExchangeDeps {
   readonly space: Keyspace
   readonly replica: Replica
   readonly peers: PeerPort
@@ -23,10 +23,10 @@ export interface ExchangeParts {
 }
 
 /** Dependencies of components that query other owners and transfer entries. */
-export interface OwnerParts extends OwnerContext {
+export interface OwnerDeps extends OwnerContext {
   readonly replica: Replica
   readonly transfers: Transfers
-  readonly exchange: ExchangeParts
+  readonly exchange: ExchangeDeps
 }
 
 export interface PulledKeys {
@@ -39,42 +39,42 @@ export interface PulledKeys {
 
 /** Calls `done` exactly once, synchronously if there is nothing to fetch. The pull fails if `hasCapacity` returns false. */
 export function pullKeys(
-  parts: ExchangeParts,
+  deps: ExchangeDeps,
   peerId: string,
   keys: readonly KeyName[],
   done: (pulled: PulledKeys) => void,
-  hasRoom = () => true,
+  hasCapacity = () => true,
 ): void {
-  new KeyPull(parts, peerId, keys, done, hasRoom).goOn()
+  new KeyPull(deps, peerId, keys, done, hasCapacity).requestNext()
 }
 
 class KeyPull {
-  readonly #parts: ExchangeParts
+  readonly #deps: ExchangeDeps
   readonly #peerId: string
   readonly #keys: readonly KeyName[]
   readonly #done: (pulled: PulledKeys) => void
-  readonly #hasRoom: () => boolean
+  readonly #hasCapacity: () => boolean
   readonly #pulled: PulledKeys = { isDone: true, keys: 0, bytes: 0 }
   #next = 0
 
   constructor(
-    parts: ExchangeParts,
+    deps: ExchangeDeps,
     peerId: string,
     keys: readonly KeyName[],
     done: (pulled: PulledKeys) => void,
-    hasRoom: () => boolean,
+    hasCapacity: () => boolean,
   ) {
-    this.#hasRoom = hasRoom
-    this.#parts = parts
+    this.#hasCapacity = hasCapacity
+    this.#deps = deps
     this.#peerId = peerId
     this.#keys = keys
     this.#done = done
   }
 
-  goOn(): void {
+  requestNext(): void {
     if (this.#next >= this.#keys.length) return this.#done(this.#pulled)
-    if (!this.#hasRoom()) return this.#fail()
-    const { deadlineMs, peers, replica } = this.#parts
+    if (!this.#hasCapacity()) return this.#fail()
+    const { deadlineMs, peers, replica } = this.#deps
     const body = new ByteWriter()
     for (let at = this.#next; at < this.#keys.length; at++) writeKeyName(this.#keys[at]!, body)
     const done = (outcome: Outcome) => this.#onEntries(outcome)
@@ -89,7 +89,7 @@ class KeyPull {
 
   #onEntries(outcome: Outcome): void {
     if (outcome.kind === 'failed') return this.#fail()
-    const { counters, replica, wallMs } = this.#parts
+    const { counters, replica, wallMs } = this.#deps
     const count = outcome.fields[0] as number
     if (count === 0 || count > this.#keys.length - this.#next) return this.#fail()
     const { applied, refusals } = replica.onTransfer(outcome.body, wallMs())
@@ -100,7 +100,7 @@ class KeyPull {
     this.#pulled.bytes += bytes
     if (refusals.some(({ reason }) => reason !== 'ahead')) return this.#fail()
     this.#next += count
-    this.goOn()
+    this.requestNext()
   }
 }
 
@@ -108,7 +108,7 @@ const URGENT_BYTES = 32 * 2 ** 20
 const URGENT_SLOTS_MAX = 1024
 
 /** Concurrency limit for slot comparisons that block all requests. In that case round trips matter more than memory. */
-export function urgentSlotsMax({ space }: ExchangeParts, usualMax: number): number {
-  const fitting = Math.floor((URGENT_BYTES * SLOT_COUNT) / space.usedBytes())
-  return Math.max(usualMax, Math.min(URGENT_SLOTS_MAX, fitting))
+export function urgentSlotsMax({ space }: ExchangeDeps, usualMax: number): number {
+  const slotsInBudget = Math.floor((URGENT_BYTES * SLOT_COUNT) / space.usedBytes())
+  return Math.max(usualMax, Math.min(URGENT_SLOTS_MAX, slotsInBudget))
 }

@@ -15,32 +15,32 @@ export interface OwnedKey extends KeyName {
 }
 
 /** `state` is one of the KEY_STATE_ constants (owner-replies.ts). */
-export type Heard<Key> = (key: Key, peerId: string, here: number, version: number, term: number) => void
+export type VersionCallback<Key> = (key: Key, peerId: string, state: number, version: number, term: number) => void
 
 /** Calls `done` once, asynchronously, when no reply is outstanding. */
 export function queryVersions<Key extends OwnedKey>(
   peers: PeerPort,
   keys: readonly Key[],
-  heard: Heard<Key>,
+  onVersion: VersionCallback<Key>,
   done: () => void,
 ): void {
   const byPeer = new Map<string, Key[]>()
   for (const key of keys) for (const peerId of key.peerIds) pushTo(byPeer, peerId, key)
-  let open = byPeer.size
-  if (open === 0) assertionFailed('Versions are requested from at least one owner.')
-  for (const [peerId, ofPeer] of byPeer) {
+  let pending = byPeer.size
+  if (pending === 0) assertionFailed('Versions are requested from at least one owner.')
+  for (const [peerId, peerKeys] of byPeer) {
     const body = new ByteWriter()
-    for (const key of ofPeer) writeKeyName(key, body)
+    for (const key of peerKeys) writeKeyName(key, body)
     const onEnd = (outcome: Outcome): void => {
       if (outcome.kind === 'answer') {
         const input = new ByteReader(outcome.bytes, outcome.start, outcome.end)
-        for (const key of ofPeer) {
-          const [here, version, term] = [input.u8(), input.f64(), input.u32()]
-          if (!input.isBroken && Number.isSafeInteger(version)) heard(key, peerId, here, version, term)
+        for (const key of peerKeys) {
+          const [state, version, term] = [input.u8(), input.f64(), input.u32()]
+          if (!input.isBroken && Number.isSafeInteger(version)) onVersion(key, peerId, state, version, term)
         }
       }
-      if (--open < 0) assertionFailed('Each request for versions has one result.', { peerId })
-      if (open === 0) done()
+      if (--pending < 0) assertionFailed('Each request for versions has one result.', { peerId })
+      if (pending === 0) done()
     }
     peers.request(peerId, verbs.read, [READ_VERSIONS], body.bytes, DEADLINE_MS, onEnd, 0, body.length)
   }

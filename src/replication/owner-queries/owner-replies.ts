@@ -11,8 +11,8 @@ import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { KeyState } from '../../store/key-state.ts'
 import type { Keyspace } from '../../store/keyspace.ts'
-import { carriedBytesMax } from '../../transport/frame.ts'
-import type { Arrival, Correspondent } from '../../transport/link-ports.ts'
+import { payloadBytesMax } from '../../transport/frame.ts'
+import type { IncomingFrame, PeerChannel } from '../../transport/link-ports.ts'
 import type { StableWrites } from '../ownership/context.ts'
 import { KeyNames, READ_AS_CLAIMANT, READ_AUTHORITATIVE, READ_VERSIONS } from '../peer-port.ts'
 import {
@@ -23,8 +23,8 @@ import {
   writeKeyState,
 } from '../writes/entry-transfer.ts'
 import { isDeleted, isPossiblyDeleted } from '../writes/zombie-rule.ts'
-import { AnswerWriter, QueryReader } from './digest-query-codec.ts'
-import type { OwnerParts } from './key-pull.ts'
+import { DigestReplyWriter, QueryReader } from './digest-query-codec.ts'
+import type { OwnerDeps } from './key-pull.ts'
 import {
   COMPLETE,
   GRANTED,
@@ -32,28 +32,28 @@ import {
   NEEDS_PAST,
   OWNED,
   SlotSummary,
-  takeMarks,
-  writeMarks,
+  applyFlushMarks,
+  writeFlushMarks,
 } from './slot-summary.ts'
 
 /** Key states in a reply. An absent key is reported with its database's flush version, or 0. */
-export const STANDS_NOWHERE = 0
-export const STANDS_AS_ENTRY = 1
-export const STANDS_AS_TOMBSTONE = 2
+export const KEY_STATE_ABSENT = 0
+export const KEY_STATE_ENTRY = 1
+export const KEY_STATE_TOMBSTONE = 2
 /** This node's copy of the slot is incomplete. */
-export const STANDS_UNKNOWN = 3
+export const KEY_STATE_UNKNOWN = 3
 
 /** How long the mean slot size is cached. An ownership change triggers hundreds of queries. */
-const MEAN_MS = 250
+const MEAN_SIZE_CACHE_MS = 250
 
-export interface AnswerLimits {
+export interface OwnerReplyLimits {
   /** Soft limit on entry bytes per reply. The requester fetches the remainder with another request. */
   entriesBytes: number
   /** Larger entries do not fit in a frame and are treated as unknown. */
   entryBytesMax: number
 }
 
-export interface AnswerParts extends OwnerParts {
+export interface OwnerRepliesDeps extends OwnerDeps {
   readonly leases: StableWrites
   /** The slots that this node no longer owns (rebalance/migrating-slots.ts). */
   readonly migrating: { isHeld(slot: number): boolean; neededPastOwners(slot: number): boolean }
@@ -62,9 +62,9 @@ export interface AnswerParts extends OwnerParts {
 }
 
 export class OwnerReplies {
-  limits: AnswerLimits = { entriesBytes: 1024 * 1024, entryBytesMax: carriedBytesMax }
+  limits: OwnerReplyLimits = { entriesBytes: 1024 * 1024, entryBytesMax: payloadBytesMax }
   readonly counters = { outclaimed: 0, oversized: 0 }
-  readonly #parts: AnswerParts
+  readonly #deps: OwnerRepliesDeps
   readonly #keyState: KeyState
   readonly #summary = new SlotSummary()
   readonly #out = new ByteWriter()
@@ -73,43 +73,43 @@ export class OwnerReplies {
   #isAccepted = false
   #mean = { bytes: 0, untilMs: Number.NEGATIVE_INFINITY }
 
-  constructor(parts: AnswerParts) {
-    this.#parts = parts
-    this.#keyState = new KeyState(parts.space)
-    parts.handlers.bind('digests', (from, arrival) => this.#onDigests(from, arrival))
-    parts.handlers.bind('versions', (from, arrival) => this.#onVersions(from, arrival))
-    parts.handlers.bind('offer', (from, arrival) => this.#onOffer(from, arrival))
-    parts.handlers.bind('removed', (from, arrival) => this.#onRemoved(from, arrival))
-    parts.handlers.bind('read', (from, arrival) => this.#onRead(from, arrival))
+  constructor(deps: OwnerRepliesDeps) {
+    this.#deps = deps
+    this.#keyState = new KeyState(deps.space)
+    deps.handlers.bind('digests', (from, arrival) => this.#onDigests(from, arrival))
+    deps.handlers.bind('versions', (from, arrival) => this.#onVersions(from, arrival))
+    deps.handlers.bind('offer', (from, arrival) => this.#onOffer(from, arrival))
+    deps.handlers.bind('removed', (from, arrival) => this.#onRemoved(from, arrival))
+    deps.handlers.bind('read', (from, arrival) => this.#onRead(from, arrival))
   }
 
-  #onDigests(from: Correspondent, { correlation, fields, bytes, start, end }: Arrival): void {
-    if (fields[0] !== this.#parts.fingerprint()) return from.fail(correlation, 'placement differs')
-    const { claims, replica, space } = this.#parts
+  #onDigests(from: PeerChannel, { correlation, fields, bytes, start, end }: IncomingFrame): void {
+    if (fields[0] !== this.#deps.fingerprint()) return from.fail(correlation, 'placement differs')
+    const { claims, replica, space } = this.#deps
     const nowMs = this.#begin()
     const input = new ByteReader(bytes, start, end)
     const flush = (database: number, version: number) => replica.onFlush(database, version, nowMs)
-    if (!takeMarks(input, space, flush)) return from.fail(correlation, 'invalid flush marks')
-    writeMarks(space, this.#out)
+    if (!applyFlushMarks(input, space, flush)) return from.fail(correlation, 'invalid flush marks')
+    writeFlushMarks(space, this.#out)
     this.#out.f64(this.#meanSlotBytes())
     this.#owners = null
-    const outclaimed: number[] = []
+    const preempted: number[] = []
     let isClaim = false
-    const question = new QueryReader(input)
-    const answer = new AnswerWriter(this.#out)
+    const query = new QueryReader(input)
+    const writer = new DigestReplyWriter(this.#out)
     const marks = space.tombstones?.purgeMarks
-    while (question.next()) {
-      const { claimTerm, slot } = question
+    while (query.next()) {
+      const { claimTerm, slot } = query
       isClaim ||= claimTerm !== 0
       let flags = this.#ownershipOf(slot)
       if (flags === 0) flags = this.#formerOwnershipOf(slot)
-      else if (claimTerm !== 0) flags |= this.#grant(slot, from.peer.id, claimTerm, outclaimed)
+      else if (claimTerm !== 0) flags |= this.#grant(slot, from.peer.id, claimTerm, preempted)
       // Must run after the claim is handled, because raising the term first would refuse it.
-      if ((flags & GRANTED) === 0) this.#endFormerPromise(slot)
+      if ((flags & GRANTED) === 0) this.#fenceFormerOwner(slot)
       if (claimTerm === 0 && replica.tails?.hasLate(slot)) flags &= ~COMPLETE
       this.#summary.measure(space, slot)
       const tailState = replica.tails?.stateOf(slot) ?? 0
-      answer.add(
+      writer.add(
         flags,
         claims.termOf(slot),
         this.#summary,
@@ -118,30 +118,30 @@ export class OwnerReplies {
         marks?.terms[slot],
       )
     }
-    answer.end()
-    if (question.isBroken) from.fail(correlation, 'not a list of slots')
-    else if (isClaim && this.#parts.leases.isHolding) {
+    writer.end()
+    if (query.isBroken) from.fail(correlation, 'not a list of slots')
+    else if (isClaim && this.#deps.leases.isHolding) {
       // The claimant must not write while a lease granted by this node is valid (rule 5 in granted-leases.ts).
       const reply = this.#out.copy()
-      this.#parts.leases.whenStable(() => from.answer(correlation, [], reply))
-    } else from.answer(correlation, [], this.#out.bytes, 0, this.#out.length)
-    if (outclaimed.length === 0) return
-    this.counters.outclaimed += outclaimed.length
-    this.#parts.onOutclaimed(outclaimed)
+      this.#deps.leases.whenStable(() => from.reply(correlation, [], reply))
+    } else from.reply(correlation, [], this.#out.bytes, 0, this.#out.length)
+    if (preempted.length === 0) return
+    this.counters.outclaimed += preempted.length
+    this.#deps.onPreempted(preempted)
   }
 
   /** Mean size of the slots that are complete on this node. Excludes memory used by migrating slots. */
   #meanSlotBytes(): number {
-    const { clock, completeSlots, space } = this.#parts
+    const { clock, completeSlots, space } = this.#deps
     if (completeSlots.missing > 0 || space.keyCount.every((count) => count === 0)) return 0
     if (completeSlots.ownedCount === SLOT_COUNT) return space.usedBytes() / SLOT_COUNT
     const nowMs = clock.monotonicMs()
-    if (nowMs >= this.#mean.untilMs) this.#mean = { bytes: this.#measureSlots(), untilMs: nowMs + MEAN_MS }
+    if (nowMs >= this.#mean.untilMs) this.#mean = { bytes: this.#measureSlots(), untilMs: nowMs + MEAN_SIZE_CACHE_MS }
     return this.#mean.bytes
   }
 
   #measureSlots(): number {
-    const { completeSlots, space } = this.#parts
+    const { completeSlots, space } = this.#deps
     let [keys, completeKeys] = [0, 0]
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
       keys += space.index.countOf(slot)
@@ -152,91 +152,91 @@ export class OwnerReplies {
   }
 
   #ownershipOf(slot: number): number {
-    if (!this.#parts.roles.owns(slot)) return 0
-    const memory = this.#parts.completeSlots.isComplete(slot) ? OWNED | COMPLETE : OWNED
-    return this.#parts.past.areNeeded(slot) ? memory | NEEDS_PAST : memory
+    if (!this.#deps.roles.owns(slot)) return 0
+    const flags = this.#deps.completeSlots.isComplete(slot) ? OWNED | COMPLETE : OWNED
+    return this.#deps.past.areNeeded(slot) ? flags | NEEDS_PAST : flags
   }
 
   #formerOwnershipOf(slot: number): number {
-    if (!this.#parts.migrating.isHeld(slot)) return HELD
-    return this.#parts.migrating.neededPastOwners(slot) ? HELD | COMPLETE | NEEDS_PAST : HELD | COMPLETE
+    if (!this.#deps.migrating.isHeld(slot)) return HELD
+    return this.#deps.migrating.neededPastOwners(slot) ? HELD | COMPLETE | NEEDS_PAST : HELD | COMPLETE
   }
 
   /**
    * A former owner that missed the ownership change could remain primary with acks from the remaining owners. To
    * prevent that, an owner fences it off by raising the term when reporting the slot's state to a new owner.
    */
-  #endFormerPromise(slot: number): void {
-    const { claims, roles } = this.#parts
+  #fenceFormerOwner(slot: number): void {
+    const { claims, roles } = this.#deps
     const holder = claims.holderOf(slot)
     if (holder !== '' && !roles.ownersOf(slot).includes(holder)) claims.learn(slot, claims.termOf(slot) + 1)
   }
 
   /** Refuses while a higher-ranked owner can be primary, so that competing claimants cannot livelock. */
-  #grant(slot: number, claimant: string, term: number, outclaimed: number[]): number {
-    const { claims, roles, selfId } = this.#parts
+  #grant(slot: number, claimant: string, term: number, preempted: number[]): number {
+    const { claims, roles, selfId } = this.#deps
     if (!claims.mayGrant(slot, term) || !this.#accepts(slot, claimant)) return 0
     const isOurs = claims.holderOf(slot) === selfId
     claims.promise(slot, claimant, term)
-    if (isOurs && roles.primaryId(slot) === selfId) outclaimed.push(slot)
-    if (this.#parts.hasPulls(slot)) return 0
+    if (isOurs && roles.primaryId(slot) === selfId) preempted.push(slot)
+    if (this.#deps.hasPulls(slot)) return 0
     return GRANTED
   }
 
   #accepts(slot: number, claimant: string): boolean {
-    const { roles } = this.#parts
+    const { roles } = this.#deps
     const owners = roles.ownersOf(slot)
     if (owners !== this.#owners) this.#isAccepted = roles.acceptsFrom(slot, claimant)
     this.#owners = owners
     return this.#isAccepted
   }
 
-  #onVersions(from: Correspondent, { correlation, fields }: Arrival): void {
+  #onVersions(from: PeerChannel, { correlation, fields }: IncomingFrame): void {
     const slot = fields[0] as number
     if (slot >= SLOT_COUNT) return from.fail(correlation, 'no such slot')
     if ((fields[1] as number) > CURSOR_MAX) return from.fail(correlation, 'no such cursor')
     const nowMs = this.#begin()
-    const next = writePage(this.#parts.space, slot, fields[1] as number, nowMs, this.#out)
-    from.answer(correlation, [next], this.#out.bytes, 0, this.#out.length)
+    const next = writePage(this.#deps.space, slot, fields[1] as number, nowMs, this.#out)
+    from.reply(correlation, [next], this.#out.bytes, 0, this.#out.length)
   }
 
-  #onOffer(from: Correspondent, { correlation, bytes, start, end }: Arrival): void {
+  #onOffer(from: PeerChannel, { correlation, bytes, start, end }: IncomingFrame): void {
     this.#begin()
     const list = new VersionList(new ByteReader(bytes, start, end))
     for (let index = 0; list.next(); index++) {
-      const isNews = list.isNewerThanHere(this.#keyState)
-      if (isNews && this.#isWanted(list)) this.#out.u32(index)
+      const isNewer = list.isNewerThanLocal(this.#keyState)
+      if (isNewer && this.#isWanted(list)) this.#out.u32(index)
     }
     if (list.isBroken) return from.fail(correlation, 'not a list of versions')
-    from.answer(correlation, [], this.#out.bytes, 0, this.#out.length)
+    from.reply(correlation, [], this.#out.bytes, 0, this.#out.length)
   }
 
-  #onRemoved(from: Correspondent, { correlation, bytes, start, end }: Arrival): void {
+  #onRemoved(from: PeerChannel, { correlation, bytes, start, end }: IncomingFrame): void {
     this.#begin()
-    const { space } = this.#parts
+    const { space } = this.#deps
     const list = new VersionList(new ByteReader(bytes, start, end))
     while (list.next()) {
       const slot = space.groups.slotOf(bytes, list.start, list.end)
-      this.#keyState.look(list.database, bytes, list.start, list.end)
+      this.#keyState.load(list.database, bytes, list.start, list.end)
       if (list.isEntry && isDeleted(space, this.#keyState, slot, list.version, list.term))
         list.copyTo(this.#out)
     }
     if (list.isBroken) return from.fail(correlation, 'not a list of versions')
-    from.answer(correlation, [], this.#out.bytes, 0, this.#out.length)
+    from.reply(correlation, [], this.#out.bytes, 0, this.#out.length)
   }
 
   #isWanted({ bytes, end, start, isEntry, version }: VersionList): boolean {
-    const { roles, space } = this.#parts
-    const slot = this.#parts.space.groups.slotOf(bytes, start, end)
+    const { roles, space } = this.#deps
+    const slot = this.#deps.space.groups.slotOf(bytes, start, end)
     if (!roles.owns(slot)) return false
     return (
       !isEntry ||
       !isPossiblyDeleted(space, this.#keyState, version) ||
-      !this.#parts.completeSlots.isComplete(slot)
+      !this.#deps.completeSlots.isComplete(slot)
     )
   }
 
-  #onRead(from: Correspondent, { correlation, fields, bytes, start, end }: Arrival): void {
+  #onRead(from: PeerChannel, { correlation, fields, bytes, start, end }: IncomingFrame): void {
     this.#begin()
     const flags = fields[0] as number
     const names = new KeyNames(bytes, start, end)
@@ -250,37 +250,37 @@ export class OwnerReplies {
     }
     if (names.isBroken) return from.fail(correlation, 'not a list of keys')
     if (flags !== READ_VERSIONS)
-      this.#parts.replica.tails?.attach(this.#out, (flags & READ_AS_CLAIMANT) !== 0)
-    from.answer(correlation, [count], this.#out.bytes, 0, this.#out.length)
+      this.#deps.replica.tails?.attach(this.#out, (flags & READ_AS_CLAIMANT) !== 0)
+    from.reply(correlation, [count], this.#out.bytes, 0, this.#out.length)
   }
 
   #isKnown(names: KeyNames): boolean {
-    const slot = this.#parts.space.groups.slotOf(names.bytes, names.start, names.end)
-    return (this.#ownershipOf(slot) & COMPLETE) !== 0 && !this.#parts.replica.tails?.hasLate(slot)
+    const slot = this.#deps.space.groups.slotOf(names.bytes, names.start, names.end)
+    return (this.#ownershipOf(slot) & COMPLETE) !== 0 && !this.#deps.replica.tails?.hasLate(slot)
   }
 
   #writeVersionOf(names: KeyNames, isKnown: boolean): void {
     const keyState = this.#keyState
-    keyState.look(names.database, names.bytes, names.start, names.end)
-    let here = STANDS_UNKNOWN
-    if (isKnown && keyState.here === 'nothing') here = STANDS_NOWHERE
-    else if (isKnown) here = keyState.here === 'entry' ? STANDS_AS_ENTRY : STANDS_AS_TOMBSTONE
-    this.#out.u8(here)
-    this.#out.f64(here === STANDS_NOWHERE ? keyState.flushed : keyState.version)
+    keyState.load(names.database, names.bytes, names.start, names.end)
+    let state = KEY_STATE_UNKNOWN
+    if (isKnown && keyState.presence === 'nothing') state = KEY_STATE_ABSENT
+    else if (isKnown) state = keyState.presence === 'entry' ? KEY_STATE_ENTRY : KEY_STATE_TOMBSTONE
+    this.#out.u8(state)
+    this.#out.f64(state === KEY_STATE_ABSENT ? keyState.flushed : keyState.version)
     this.#out.u32(keyState.term)
   }
 
   #writeEntryOf(names: KeyNames): void {
     const { database, bytes, start, end } = names
     const before = this.#out.length
-    this.#keyState.look(database, bytes, start, end)
-    writeKeyState(this.#parts.space, this.#keyState, database, bytes, start, end, this.#out)
+    this.#keyState.load(database, bytes, start, end)
+    writeKeyState(this.#deps.space, this.#keyState, database, bytes, start, end, this.#out)
     dropIfOversized(this.#out, before, this.limits, this.counters)
   }
 
   #begin(): number {
-    const nowMs = this.#parts.clock.wallMs()
-    this.#parts.space.nowMs = nowMs
+    const nowMs = this.#deps.clock.wallMs()
+    this.#deps.space.nowMs = nowMs
     this.#out.clear()
     return nowMs
   }

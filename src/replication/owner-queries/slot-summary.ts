@@ -44,13 +44,13 @@ export class SlotSummary {
   }
 
   /** No entry, and no removal that an owner might have missed. */
-  get isNothing(): boolean {
+  get hasNoEntriesOrRemovals(): boolean {
     return this.low === 0 && this.high === 0 && this.removals === 0
   }
 
   /** No entry, and no tombstone of any kind. */
   get isEmpty(): boolean {
-    return this.isNothing && this.expiries === 0
+    return this.hasNoEntriesOrRemovals && this.expiries === 0
   }
 
   isEqual(other: SlotSummary): boolean {
@@ -72,22 +72,22 @@ export class SlotSummary {
   }
 }
 
-export function writeMarks(space: Keyspace, out: ByteWriter): void {
+export function writeFlushMarks(space: Keyspace, out: ByteWriter): void {
   const marks = space.tombstones?.flushVersion ?? NO_MARKS
   for (const mark of marks) out.f64(mark)
 }
 
 /** Reads another owner's flush marks and applies any missed flushes. Returns false if a mark is invalid. */
-export function takeMarks(
+export function applyFlushMarks(
   input: ByteReader,
   space: Keyspace,
   flush: (database: number, version: number) => boolean,
 ): boolean {
-  let isSound = true
+  let isValid = true
   for (let database = 0; database < DATABASE_COUNT; database++) {
     const mark = input.f64()
     const own = space.tombstones?.flushVersion[database] ?? Number.POSITIVE_INFINITY
-    if (!Number.isSafeInteger(mark) || (mark > own && !flush(database, mark))) isSound = false
+    if (!Number.isSafeInteger(mark) || (mark > own && !flush(database, mark))) isValid = false
   }
-  return isSound && !input.isBroken
+  return isValid && !input.isBroken
 }

@@ -34,13 +34,13 @@ export class Claims {
   readonly #terms = new Uint32Array(SLOT_COUNT)
   readonly #isInformed = new Uint8Array(SLOT_COUNT)
   #names: string[] = ['']
-  #numbers = new Map<string, number>()
+  #indexByName = new Map<string, number>()
   #lastId = ''
-  #lastNumber = NONE
+  #lastIndex = NONE
   /** Caches whether all slots share one term and holder and have had their promises recovered. Undefined after a change. */
-  #isJoint: boolean | undefined = undefined
+  #isUniform: boolean | undefined = undefined
   /** How often this owner has raised a term without a claim. */
-  learntCount = 0
+  learnedCount = 0
   /** The highest term across all slots. */
   highestTerm = 0
 
@@ -53,7 +53,7 @@ export class Claims {
    * slot.
    */
   get isBlank(): boolean {
-    return this.#lastId === '' && this.learntCount === 0
+    return this.#lastId === '' && this.learnedCount === 0
   }
 
   get haveOneTerm(): boolean {
@@ -66,15 +66,15 @@ export class Claims {
 
   /** Returns the term under which all slots are known to be promised to node `id`, or 0 if they are not. */
   jointTermOf(id: string): number {
-    this.#isJoint ??= this.haveOneTerm && this.haveOneHolder && !this.#isInformed.includes(0)
-    return this.#isJoint && this.holderOf(0) === id ? this.#terms[0]! : 0
+    this.#isUniform ??= this.haveOneTerm && this.haveOneHolder && !this.#isInformed.includes(0)
+    return this.#isUniform && this.holderOf(0) === id ? this.#terms[0]! : 0
   }
 
   /** Marks all promises as recovered. Requires `isBlank`, which guarantees that no ack is waiting for `onInformed`. */
   informAll(): void {
     if (!this.isBlank) assertionFailed('Only a node without promises skips their recovery.')
     this.#isInformed.fill(1)
-    this.#isJoint = undefined
+    this.#isUniform = undefined
   }
 
   promiseAll(id: string, term: number): void {
@@ -82,8 +82,8 @@ export class Claims {
       assertionFailed('A promise of all slots raises their common term.', { id, term })
     this.#terms.fill(term)
     this.highestTerm = Math.max(this.highestTerm, term)
-    this.#isJoint = undefined
-    this.#holders.fill(this.#numberOfLast(id))
+    this.#isUniform = undefined
+    this.#holders.fill(this.#cachedIndexOf(id))
   }
 
   promise(slot: number, id: string, term: number): void {
@@ -91,8 +91,8 @@ export class Claims {
     if (!(term > promised)) assertionFailed('A new promise has a higher term.', { slot, id, term, promised })
     if (term > TERM_MAX) assertionFailed('A term fits into 31 bits.', { slot, id, term })
     this.#raise(slot, term)
-    this.#holders[slot] = this.#numberOfLast(id)
-    this.#isJoint = undefined
+    this.#holders[slot] = this.#cachedIndexOf(id)
+    this.#isUniform = undefined
   }
 
   #raise(slot: number, term: number): void {
@@ -105,8 +105,8 @@ export class Claims {
     if (!this.isBlank) assertionFailed('Terms are restored before the first claim.')
     if (term === 0) return
     this.#terms.fill((this.highestTerm = term))
-    this.learntCount++
-    this.#isJoint = undefined
+    this.learnedCount++
+    this.#isUniform = undefined
   }
 
   /** The highest term promised: a new claim needs a higher one. */
@@ -122,14 +122,14 @@ export class Claims {
     if (term <= this.#terms[slot]! || !this.isPossible(slot, term)) return false
     this.#raise(slot, term)
     this.#holders[slot] = NONE
-    this.learntCount++
-    this.#isJoint = undefined
+    this.learnedCount++
+    this.#isUniform = undefined
     return true
   }
 
   /** Raises all slots to the highest promised term, so that one term can claim them all. */
   levelTerms(): void {
-    this.#isJoint = undefined
+    this.#isUniform = undefined
     if (!this.haveOneTerm) this.#terms.fill(this.#terms.reduce((highest, term) => Math.max(highest, term)))
   }
 
@@ -142,7 +142,7 @@ export class Claims {
   inform(slot: number): void {
     if (this.#isInformed[slot] === 1) return
     this.#isInformed[slot] = 1
-    this.#isJoint = undefined
+    this.#isUniform = undefined
     this.#onInformed(slot, this.#terms[slot]!)
   }
 
@@ -170,11 +170,11 @@ export class Claims {
   promiseIfCurrent(slot: number, senderId: string, term: number): boolean {
     const promised = this.#terms[slot]!
     if (term < promised || !this.isPossible(slot, term)) return false
-    const holder = this.#numberOfLast(senderId)
+    const holder = this.#cachedIndexOf(senderId)
     if (term === promised && holder === this.#holders[slot]) return true
     this.#raise(slot, term)
     this.#holders[slot] = holder
-    this.#isJoint = undefined
+    this.#isUniform = undefined
     return true
   }
 
@@ -182,46 +182,46 @@ export class Claims {
   forgetMesh(): void {
     for (const bySlot of [this.#holders, this.#terms, this.#isInformed]) bySlot.fill(0)
     this.#lastId = ''
-    this.learntCount = this.highestTerm = 0
-    this.#isJoint = undefined
+    this.learnedCount = this.highestTerm = 0
+    this.#isUniform = undefined
   }
 
   /** Called when this node stops owning the slot. */
   release(slot: number): void {
-    this.#isJoint = undefined
+    this.#isUniform = undefined
     this.#holders[slot] = NONE
     // A former owner acknowledges nothing, so batches whose ack was withheld for this slot count as lost.
     if (this.#isInformed[slot] === 0) this.#onInformed(slot, Number.POSITIVE_INFINITY)
   }
 
   /** Caches the last lookup, because consecutive effects and claims usually come from the same sender. */
-  #numberOfLast(id: string): number {
+  #cachedIndexOf(id: string): number {
     if (id !== this.#lastId) {
-      this.#lastNumber = this.#numberOf(id)
+      this.#lastIndex = this.#indexOf(id)
       this.#lastId = id
     }
-    return this.#lastNumber
+    return this.#lastIndex
   }
 
-  #numberOf(id: string): number {
-    const known = this.#numbers.get(id)
+  #indexOf(id: string): number {
+    const known = this.#indexByName.get(id)
     if (known !== undefined) return known
     if (this.#names.length >= NAMES_MAX) this.#dropUnused()
-    const number = this.#names.length
+    const index = this.#names.length
     this.#names.push(id)
-    this.#numbers.set(id, number)
+    this.#indexByName.set(id, index)
     this.#lastId = ''
-    return number
+    return index
   }
 
   /** Frees unused holder indexes. There are fewer slots than indexes, so this always frees some. */
   #dropUnused(): void {
     const names = this.#names
     this.#names = ['']
-    this.#numbers = new Map()
+    this.#indexByName = new Map()
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
       const holder = this.#holders[slot]!
-      if (holder !== NONE) this.#holders[slot] = this.#numberOf(names[holder]!)
+      if (holder !== NONE) this.#holders[slot] = this.#indexOf(names[holder]!)
     }
   }
 }

@@ -31,9 +31,9 @@ export class CompleteSlots {
   }
 
   /** Records whether this node owns the slot. Returns true if it has just become an owner. */
-  own(slot: number, isOwned: boolean): boolean {
+  setOwned(slot: number, isOwned: boolean): boolean {
     const isNew = isOwned && this.#isOwned[slot] === 0
-    if (isNew || !isOwned) this.forget(slot)
+    if (isNew || !isOwned) this.markIncomplete(slot)
     if (isOwned !== (this.#isOwned[slot] === 1)) {
       if (this.isMissing(slot)) this.missing--
       this.#isOwned[slot] = isOwned ? 1 : 0
@@ -56,14 +56,14 @@ export class CompleteSlots {
     this.#isShared[slot] = isShared ? 1 : 0
   }
 
-  forget(slot: number): void {
+  markIncomplete(slot: number): void {
     if (this.#isComplete[slot] === 0) return
     this.#isComplete[slot] = 0
     if (this.#isOwned[slot] === 1) this.missing++
   }
 
   /** Marks all slots as owned and complete. Returns how many were not before. */
-  learnAll(): number {
+  markAllComplete(): number {
     const count = SLOT_COUNT - this.ownedCount + this.missing
     this.#isOwned.fill(1)
     this.#isComplete.fill(1)
@@ -73,7 +73,7 @@ export class CompleteSlots {
   }
 
   /** Marks the slot as complete. Returns false if it already was. */
-  learn(slot: number): boolean {
+  markComplete(slot: number): boolean {
     if (this.#isComplete[slot] === 1) return false
     if (this.#isOwned[slot] === 1) this.missing--
     if (this.missing < 0) assertionFailed('Each missing slot is counted.', { slot })

@@ -38,7 +38,7 @@ export interface MeshContext {
   /** The fingerprint of the placement. Owners compare slots only if their fingerprints are equal. */
   fingerprint(): number
   /** Whether the peer is considered alive. */
-  mayAnswer(peerId: string): boolean
+  isPeerAlive(peerId: string): boolean
   /** Whether this node is serving clients that background work could slow down. */
   isServing(): boolean
   /** Schedules a flush at the end of this event loop iteration. */
@@ -58,5 +58,5 @@ export interface OwnerContext extends MeshContext {
    */
   noteTerm(slot: number, term: number): boolean
   /** Stops serving slots that another owner has claimed. This node reclaims them if it remains their primary. */
-  onOutclaimed(slots: readonly number[]): void
+  onPreempted(slots: readonly number[]): void
 }

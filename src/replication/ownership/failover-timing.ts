@@ -17,7 +17,7 @@ export const PRESENCE_INTERVAL_MS = 100
  * For this long after a node joins, leaves or becomes unreachable, requests for slots without a primary wait for a new
  * one.
  */
-export const FLUX_MS = 3000
+export const TRANSITION_MS = 3000
 /** A node that stalled for this long may have been replaced. Longer than any stall of a healthy node. */
 export const PAUSE_MS = 1500
 

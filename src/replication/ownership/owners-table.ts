@@ -31,7 +31,7 @@ export class OwnerLists {
   /** The distinct owner lists, ordered by their first slot. */
   readonly all: (readonly string[])[] = []
   /** By slot: index of its list in `all`. */
-  readonly numbers = new Uint16Array(SLOT_COUNT)
+  readonly listIndexes = new Uint16Array(SLOT_COUNT)
   /** Exclusive end of each range of adjacent slots that share a list. */
   readonly #ends: number[] = []
 
@@ -40,7 +40,7 @@ export class OwnerLists {
     const known = new Map<string, number>()
     for (let start = 0, end = 0; start < SLOT_COUNT; start = end) {
       end = rangeEnd(table, start)
-      this.numbers.fill(this.#numberOf(start, known), start, end)
+      this.listIndexes.fill(this.#internList(start, known), start, end)
       this.#ends.push(end)
     }
   }
@@ -49,25 +49,25 @@ export class OwnerLists {
   forEachRange(visit: (start: number, end: number, list: number) => void): void {
     let start = 0
     for (const end of this.#ends) {
-      visit(start, end, this.numbers[start]!)
+      visit(start, end, this.listIndexes[start]!)
       start = end
     }
   }
 
   of(slot: number): readonly string[] {
-    return this.all[this.numbers[slot]!]!
+    return this.all[this.listIndexes[slot]!]!
   }
 
-  #numberOf(slot: number, known: Map<string, number>): number {
+  #internList(slot: number, known: Map<string, number>): number {
     const { copies, members, owners } = this.table
     const row = owners.subarray(slot * copies, (slot + 1) * copies)
     const name = row.join()
-    let number = known.get(name)
-    if (number === undefined) {
-      number = this.all.length
-      known.set(name, number)
+    let index = known.get(name)
+    if (index === undefined) {
+      index = this.all.length
+      known.set(name, index)
       this.all.push([...row].filter((owner) => owner !== NO_MEMBER).map((owner) => members[owner]!))
     }
-    return number
+    return index
   }
 }

@@ -22,18 +22,18 @@ import { isUniform } from './columns.ts'
 import { NO_TABLE, OwnerLists, type OwnersTable } from './owners-table.ts'
 
 /** A node's reply status for a slot. */
-export const UNHEARD = 0
-export const HEARD = 1
-export const HEARD_COMPLETE = 2
+export const NO_REPLY = 0
+export const REPLIED = 1
+export const REPLIED_COMPLETE = 2
 /** Complete, and recovered when it owned the slot: its copy includes all that earlier owners had. */
-export const HEARD_RECOVERED = 3
+export const REPLIED_RECOVERED = 3
 
 /** Each interval uses one bit. Beyond this limit, the oldest is dropped. */
 const INTERVALS_MAX = 32
 
 const DATA_LOST_MAX = 1024
 
-const NOBODY: readonly string[] = []
+const NO_OWNERS: readonly string[] = []
 
 /** The period before an ownership change. Applies to the slots that lost an owner in that change. */
 interface Interval {
@@ -43,7 +43,7 @@ interface Interval {
 }
 
 /** Cached result of `of`. The slot may have been recovered since. */
-interface KnownOwners {
+interface CachedOwners {
   readonly slot: number
   readonly open: number
   readonly all: boolean
@@ -51,29 +51,29 @@ interface KnownOwners {
 }
 
 /** Counts the replies of the owners of one interval. */
-class Replies {
+class ReplyCounts {
   count = 0
-  heard = 0
+  replied = 0
   complete = 0
   recovered = 0
 
   get areEnough(): boolean {
     const quorum = Math.floor(this.count / 2) + 1
-    return this.complete > this.count - quorum || this.heard === this.count
+    return this.complete > this.count - quorum || this.replied === this.count
   }
 
   clear(): void {
     this.count = 0
-    this.heard = 0
+    this.replied = 0
     this.complete = 0
     this.recovered = 0
   }
 
   add(reply: number): void {
     this.count++
-    if (reply !== UNHEARD) this.heard++
-    if (reply >= HEARD_COMPLETE) this.complete++
-    if (reply === HEARD_RECOVERED) this.recovered++
+    if (reply !== NO_REPLY) this.replied++
+    if (reply >= REPLIED_COMPLETE) this.complete++
+    if (reply === REPLIED_RECOVERED) this.recovered++
   }
 }
 
@@ -90,15 +90,15 @@ export class PastOwners {
    * Each slot's owners before the latest change. Empty if this node has since recovered the slot, or if a node has
    * restarted, so that the current owners may have lost writes they acknowledged.
    */
-  readonly #before = new Array<readonly string[]>(SLOT_COUNT).fill(NOBODY)
+  readonly #before = new Array<readonly string[]>(SLOT_COUNT).fill(NO_OWNERS)
   /** Members whose reply will not be needed after the next change of owners. */
   readonly #dataLost = new Set<string>()
   /** Process generation of each member. */
-  readonly #births = new Map<string, number>()
+  readonly #generations = new Map<string, number>()
   /** Each member's process start time, as of the last link to it. */
   readonly #linkedStarts = new Map<string, number>()
-  readonly #replies = new Replies()
-  #known: KnownOwners | null = null
+  readonly #replies = new ReplyCounts()
+  #cached: CachedOwners | null = null
 
   /** Whether past owners must reply before this node serves the slot. */
   areNeeded(slot: number): boolean {
@@ -126,7 +126,7 @@ export class PastOwners {
   /** Called when this node has recovered the slot. */
   forgetSlot(slot: number): void {
     this.#open[slot] = 0
-    this.#before[slot] = NOBODY
+    this.#before[slot] = NO_OWNERS
   }
 
   /** Updates to the current owners table. Returns the sequence number of that ownership change. */
@@ -140,25 +140,25 @@ export class PastOwners {
   onOwners(before: OwnersTable, now: OwnersTable): void {
     this.#wasOpen.set(this.#open)
     // This node was not a member, so the mesh may have had owners it never saw.
-    if (before.copies === 0) this.#before.fill(NOBODY)
+    if (before.copies === 0) this.#before.fill(NO_OWNERS)
     for (const id of this.#dataLost)
       if (now.members.includes(id) && !before.members.includes(id)) this.#dataLost.delete(id)
     if (before.copies === 0) return
     // The cache compares bits, and bits are reused.
-    this.#known = null
+    this.#cached = null
     const bit = this.#freeBit()
     if (this.#intervals.some((other) => other.bit === bit)) assertionFailed('Each interval has its own bit.')
     const lists = new OwnerLists(before)
-    const today = new OwnerLists(now)
+    const currentLists = new OwnerLists(now)
     let hasAnyLost = false
     lists.forEachRange((start, end, list) => {
       const former = lists.all[list]!
       let [current, hasLost, hasChanged] = [-1, false, false]
       for (let slot = start; slot < end; slot++) {
-        if (today.numbers[slot] !== current) {
-          current = today.numbers[slot]!
-          hasLost = !former.every((id) => today.all[current]!.includes(id))
-          hasChanged = hasLost || today.all[current]!.length !== former.length
+        if (currentLists.listIndexes[slot] !== current) {
+          current = currentLists.listIndexes[slot]!
+          hasLost = !former.every((id) => currentLists.all[current]!.includes(id))
+          hasChanged = hasLost || currentLists.all[current]!.length !== former.length
           hasAnyLost ||= hasLost
         }
         if (hasChanged) this.#before[slot] = former
@@ -177,17 +177,17 @@ export class PastOwners {
     for (let at = 0; at < owners.length; at++) owners[at] = at % ids.length
     const lists = new OwnerLists({ members: ids, copies: ids.length, owners })
     const bit = this.#freeBit()
-    this.#known = null
+    this.#cached = null
     this.#intervals.push({ lists, dataLost: new Set(this.#dataLost), bit })
     for (let slot = 0; slot < SLOT_COUNT; slot++) this.#open[slot]! |= bit
   }
 
   forgetMesh(): void {
     this.#intervals = []
-    this.#known = null
+    this.#cached = null
     this.#open.fill(0)
     this.#wasOpen.fill(0)
-    this.#before.fill(NOBODY)
+    this.#before.fill(NO_OWNERS)
   }
 
   /** Past owners whose reply some slot may still need. */
@@ -203,23 +203,23 @@ export class PastOwners {
   }
 
   /** Records a member's process generation. If it has restarted, it has lost the writes it acknowledged. */
-  onBirth(id: string, birth: number): void {
-    const known = this.#births.get(id)
-    if (known !== undefined && birth <= known) return
-    this.#births.set(id, birth)
-    if (known !== undefined) this.#before.fill(NOBODY)
+  onGeneration(id: string, generation: number): void {
+    const known = this.#generations.get(id)
+    if (known !== undefined && generation <= known) return
+    this.#generations.set(id, generation)
+    if (known !== undefined) this.#before.fill(NO_OWNERS)
   }
 
   /** Gossip generations always increase, but a link's start time is wall-clock time and may go backward after a restart. */
   onLinkUp(id: string, startedMs: number): void {
-    if (startedMs < (this.#linkedStarts.get(id) ?? startedMs)) this.#before.fill(NOBODY)
+    if (startedMs < (this.#linkedStarts.get(id) ?? startedMs)) this.#before.fill(NO_OWNERS)
     this.#linkedStarts.set(id, startedMs)
-    this.onBirth(id, startedMs)
+    this.onGeneration(id, startedMs)
   }
 
   /** Called when the member is permanently removed. */
   forgetMember(id: string): void {
-    this.#births.delete(id)
+    this.#generations.delete(id)
     this.#linkedStarts.delete(id)
   }
 
@@ -229,10 +229,10 @@ export class PastOwners {
    */
   of(slot: number, all = true): readonly string[] {
     const open = this.#open[slot]!
-    if (open === 0) return NOBODY
-    const known = this.#known
-    const isAlike = known !== null && known.open === open && this.#haveSamePast(slot, known.slot)
-    if (isAlike && known.all === all) return known.ids
+    if (open === 0) return NO_OWNERS
+    const known = this.#cached
+    const isUniform = known !== null && known.open === open && this.#haveSamePast(slot, known.slot)
+    if (isUniform && known.all === all) return known.ids
     const ids = new Set<string>()
     for (const { bit, lists } of this.#intervals) {
       if ((open & bit) === 0) continue
@@ -240,18 +240,18 @@ export class PastOwners {
       if (!all) break
     }
     if (ids.size === 0) assertionFailed('A slot waits only for intervals that exist.', { slot, open })
-    this.#known = { slot, open, all, ids: [...ids] }
-    return this.#known.ids
+    this.#cached = { slot, open, all, ids: [...ids] }
+    return this.#cached.ids
   }
 
   /** Whether both slots have the same past owners and are waiting for the same ones. */
-  areAlike(slot: number, other: number): boolean {
+  areUniform(slot: number, other: number): boolean {
     if (this.#open[slot] !== this.#open[other] || this.#before[slot] !== this.#before[other]) return false
     return this.#haveSamePast(slot, other)
   }
 
-  /** Whether `areAlike` holds for all slots. */
-  get areAllAlike(): boolean {
+  /** Whether `areUniform` holds for all slots. */
+  get areAllUniform(): boolean {
     const [before] = this.#before
     const isShared = ({ bit, lists }: Interval): boolean =>
       (this.#open[0]! & bit) === 0 || lists.all.length === 1
@@ -266,7 +266,7 @@ export class PastOwners {
     if (open === 0) return true
     for (let at = 0; at < this.#intervals.length; at++) {
       const { bit, lists } = this.#intervals[at]!
-      if ((open & bit) !== 0 && lists.numbers[slot] !== lists.numbers[other]) return false
+      if ((open & bit) !== 0 && lists.listIndexes[slot] !== lists.listIndexes[other]) return false
     }
     return true
   }
@@ -284,8 +284,8 @@ export class PastOwners {
       this.#count(interval, slot, replyOf)
       if (!replies.areEnough) return false
       if (replies.recovered > 0) return true
-      const wasOurs = interval.lists.of(slot).includes(selfId) && replyOf(selfId) >= HEARD_COMPLETE
-      isBeginningKnown = wasOurs || replies.heard === replies.count
+      const wasOurs = interval.lists.of(slot).includes(selfId) && replyOf(selfId) >= REPLIED_COMPLETE
+      isBeginningKnown = wasOurs || replies.replied === replies.count
     }
     return isBeginningKnown
   }
@@ -302,7 +302,7 @@ export class PastOwners {
   #count({ dataLost, lists }: Interval, slot: number, replyOf: (id: string) => number): void {
     const replies = this.#replies
     replies.clear()
-    for (const id of lists.of(slot)) replies.add(dataLost.has(id) ? HEARD : replyOf(id))
+    for (const id of lists.of(slot)) replies.add(dataLost.has(id) ? REPLIED : replyOf(id))
     if (replies.count === 0) assertionFailed('A slot that lost an owner had owners.', { slot })
   }
 

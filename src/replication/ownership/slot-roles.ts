@@ -12,27 +12,27 @@
  */
 import { assertionFailed } from '../../assertion.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
-import { READING_MS } from '../../transport/pausable-clock.ts'
+import { RESUME_GRACE_MS } from '../../transport/pausable-clock.ts'
 import { isUniform } from './columns.ts'
-import { FLUX_MS, PRESENCE_INTERVAL_MS } from './failover-timing.ts'
+import { TRANSITION_MS, PRESENCE_INTERVAL_MS } from './failover-timing.ts'
 import { type Group, NO_MEMBER, NO_TABLE, OwnerLists, type OwnersTable } from './owners-table.ts'
 
 export const ELSEWHERE = 0
 export const SERVING = 1
 export const RECOVERING = 2
-export const NOBODY = 3
+export const NO_PRIMARY = 3
 
-const NOBODY_ELSE: readonly string[] = []
+const NO_PEERS: readonly string[] = []
 
-export interface MemberBelief {
+export interface MemberLiveness {
   /** Alive, ready, and linked or at least not refused: the node may be primary, and its replies count. */
   mayBePrimary(id: string): boolean
   /** Alive, though perhaps not ready: the node stores what it is sent. */
   mayHold(id: string): boolean
   /** The node is still primary of its slots, but unreachable from here. Only edge nodes distinguish this from a failure. */
-  isOutOfReach?(id: string): boolean
+  isUnreachable?(id: string): boolean
   /** Monotonic time at which the node was last seen. */
-  heardMs(id: string): number
+  lastSeenMs(id: string): number
 }
 
 export interface RoleEvents {
@@ -43,7 +43,7 @@ export interface RoleEvents {
 }
 
 export class SlotRoles {
-  readonly roles = new Uint8Array(SLOT_COUNT).fill(NOBODY)
+  readonly roles = new Uint8Array(SLOT_COUNT).fill(NO_PRIMARY)
   /** Member index of each slot's primary, or NO_MEMBER. */
   readonly primaries = new Uint16Array(SLOT_COUNT).fill(NO_MEMBER)
   readonly groupOf = new Uint16Array(SLOT_COUNT)
@@ -57,40 +57,40 @@ export class SlotRoles {
     recoveries: 0,
   }
   /** `placement together`: a transaction may use any slots, so the primary serves all of them or none. */
-  isTogether: boolean
+  isSinglePrimary: boolean
   groups: readonly Group[] = []
   table: OwnersTable = NO_TABLE
   lists = new OwnerLists(NO_TABLE)
   /** Whether this node owns every slot, as it does when the node count does not exceed the replication factor. */
   ownsAll = false
   /** Whether some group has no reachable quorum. If so, each command must check its own group. */
-  hasLapses = false
+  hasQuorumLoss = false
   /** A node recently joined, left or became unreachable, so slots may soon change primary. */
-  isInFlux = false
-  #newsMs = Number.NEGATIVE_INFINITY
+  isInTransition = false
+  #topologyChangedMs = Number.NEGATIVE_INFINITY
   /** No slot below this one is recovering. */
   #recoveringFrom = 0
-  #lapsed = new Uint8Array(0)
+  #quorumLost = new Uint8Array(0)
   /** By member index, as of the last update. */
   #mayBePrimary: readonly boolean[] = []
-  #isOutOfReach: readonly boolean[] = []
-  #lookedMs = Number.NEGATIVE_INFINITY
+  #isUnreachable: readonly boolean[] = []
+  #checkedMs = Number.NEGATIVE_INFINITY
   readonly #selfId: string
-  readonly #belief: MemberBelief
+  readonly #liveness: MemberLiveness
   readonly #events: RoleEvents
   readonly #presenceMs: () => number
 
   /** `presenceMs` is the suspicion timeout: how long an owner counts as reachable after it was last seen. */
   constructor(
     selfId: string,
-    belief: MemberBelief,
+    liveness: MemberLiveness,
     events: RoleEvents,
     presenceMs: () => number,
-    isTogether = false,
+    isSinglePrimary = false,
   ) {
-    this.isTogether = isTogether
+    this.isSinglePrimary = isSinglePrimary
     this.#selfId = selfId
-    this.#belief = belief
+    this.#liveness = liveness
     this.#events = events
     this.#presenceMs = presenceMs
   }
@@ -107,16 +107,16 @@ export class SlotRoles {
     const hasNewOwners = table !== this.table
     if (hasNewOwners) this.#adopt(table)
     const { members, copies, owners } = table
-    const mayBePrimary = members.map((id) => this.#belief.mayBePrimary(id))
-    this.#lookedMs = Number.NEGATIVE_INFINITY
-    const isOutOfReach = members.map((id) => this.#belief.isOutOfReach?.(id) === true)
+    const mayBePrimary = members.map((id) => this.#liveness.mayBePrimary(id))
+    this.#checkedMs = Number.NEGATIVE_INFINITY
+    const isUnreachable = members.map((id) => this.#liveness.isUnreachable?.(id) === true)
     const isSame = (_id: string, member: number): boolean =>
       mayBePrimary[member] === this.#mayBePrimary[member] &&
-      isOutOfReach[member] === this.#isOutOfReach[member]
-    if (!hasNewOwners && members.every(isSame)) return this.look(nowMs)
-    this.#isOutOfReach = isOutOfReach
+      isUnreachable[member] === this.#isUnreachable[member]
+    if (!hasNewOwners && members.every(isSame)) return this.checkQuorums(nowMs)
+    this.#isUnreachable = isUnreachable
     this.#mayBePrimary = mayBePrimary
-    this.onNews(nowMs)
+    this.onTopologyChange(nowMs)
     const self = members.indexOf(this.#selfId)
     let recovering: number[] = []
     const lost: number[] = []
@@ -124,7 +124,7 @@ export class SlotRoles {
     const wasPrimary = roles.includes(SERVING) || roles.includes(RECOVERING)
     this.lists.forEachRange((start, end) => {
       const first = firstPrimary(owners, start * copies, copies, mayBePrimary)
-      const primary = first === NO_MEMBER || isOutOfReach[first] ? NO_MEMBER : first
+      const primary = first === NO_MEMBER || isUnreachable[first] ? NO_MEMBER : first
       if (!hasNewOwners && primary === primaries[start]) return
       this.counters.changes++
       primaries.fill(primary, start, end)
@@ -134,95 +134,95 @@ export class SlotRoles {
         for (let slot = start; slot < end; slot++)
           if (roles[slot] === SERVING || roles[slot] === RECOVERING) lost.push(slot)
       }
-      roles.fill(primary === self ? RECOVERING : primary === NO_MEMBER ? NOBODY : ELSEWHERE, start, end)
+      roles.fill(primary === self ? RECOVERING : primary === NO_MEMBER ? NO_PRIMARY : ELSEWHERE, start, end)
     })
     this.#recoveringFrom = 0
     this.counters.primariesGained += recovering.length
     this.counters.primariesLost += lost.length
-    this.look(nowMs)
+    this.checkQuorums(nowMs)
     if (lost.length > 0) this.#events.onLost(lost)
     if (recovering.length > 0) this.#events.onRecovering(recovering)
   }
 
   /** Checks that a quorum of owners is still reachable. Called before serving a connection's requests. */
-  look(nowMs: number): void {
-    if (nowMs - this.#lookedMs >= PRESENCE_INTERVAL_MS) this.#findLapses(nowMs)
+  checkQuorums(nowMs: number): void {
+    if (nowMs - this.#checkedMs >= PRESENCE_INTERVAL_MS) this.#updateQuorumState(nowMs)
   }
 
-  #findLapses(nowMs: number): void {
-    this.#lookedMs = nowMs
+  #updateQuorumState(nowMs: number): void {
+    this.#checkedMs = nowMs
     const oldestMs = nowMs - this.#presenceMs()
     const recovered = new Set<number>()
-    let hasLapses = false
+    let hasQuorumLoss = false
     for (let group = 0; group < this.groups.length; group++) {
-      const isLapsed = !this.#hasHeardQuorum(this.groups[group]!, oldestMs)
-      if (isLapsed && this.#lapsed[group] === 0) {
+      const isQuorumLost = !this.#hasSeenQuorum(this.groups[group]!, oldestMs)
+      if (isQuorumLost && this.#quorumLost[group] === 0) {
         this.counters.lapses++
-        this.onNews(nowMs)
+        this.onTopologyChange(nowMs)
       }
-      if (!isLapsed && this.#lapsed[group] === 1) recovered.add(group)
-      this.#lapsed[group] = isLapsed ? 1 : 0
-      hasLapses ||= isLapsed
+      if (!isQuorumLost && this.#quorumLost[group] === 1) recovered.add(group)
+      this.#quorumLost[group] = isQuorumLost ? 1 : 0
+      hasQuorumLoss ||= isQuorumLost
     }
-    this.hasLapses = hasLapses
-    this.isInFlux = nowMs - this.#newsMs < FLUX_MS
+    this.hasQuorumLoss = hasQuorumLoss
+    this.isInTransition = nowMs - this.#topologyChangedMs < TRANSITION_MS
     // The unreachable owners may have followed another primary in the meantime.
     if (recovered.size > 0) this.#recoverWhere((slot) => recovered.has(this.groupOf[slot]!))
   }
 
   /** Whether a quorum of the owners of every owned slot has been seen since `oldestMs`. */
-  hasHeardQuorums(oldestMs: number): boolean {
-    return !this.hasLapses && this.groups.every((group) => this.#hasHeardQuorum(group, oldestMs))
+  hasSeenQuorums(oldestMs: number): boolean {
+    return !this.hasQuorumLoss && this.groups.every((group) => this.#hasSeenQuorum(group, oldestMs))
   }
 
-  #hasHeardQuorum({ acksForQuorum, peerIds }: Group, oldestMs: number): boolean {
-    let heard = 0
-    for (const id of peerIds) if (this.#belief.mayHold(id) && this.#belief.heardMs(id) >= oldestMs) heard++
-    return heard >= acksForQuorum
+  #hasSeenQuorum({ acksForQuorum, peerIds }: Group, oldestMs: number): boolean {
+    let seen = 0
+    for (const id of peerIds) if (this.#liveness.mayHold(id) && this.#liveness.lastSeenMs(id) >= oldestMs) seen++
+    return seen >= acksForQuorum
   }
 
   /** Called when a node joins, leaves or becomes unreachable. */
-  onNews(nowMs: number): void {
-    this.#newsMs = nowMs
-    this.isInFlux = true
+  onTopologyChange(nowMs: number): void {
+    this.#topologyChangedMs = nowMs
+    this.isInTransition = true
   }
 
   /** Called when a request times out waiting for a primary. Later requests fail fast until the next topology change. */
-  onGivenUp(): void {
-    this.#newsMs = Number.NEGATIVE_INFINITY
-    this.isInFlux = false
+  onWaitTimeout(): void {
+    this.#topologyChangedMs = Number.NEGATIVE_INFINITY
+    this.isInTransition = false
   }
 
   /** After a process stall, delays the next check so that pending input is read before any peer is considered silent. */
   onPause(nowMs: number): void {
-    this.#lookedMs = nowMs + READING_MS
+    this.#checkedMs = nowMs + RESUME_GRACE_MS
   }
 
   /** Does any node serve the slot, as far as this node knows? */
   isServed(slot: number): boolean {
     const role = this.roles[slot]
-    return role === ELSEWHERE || (role === SERVING && !this.isLapsed(slot))
+    return role === ELSEWHERE || (role === SERVING && !this.isQuorumLost(slot))
   }
 
-  isLapsed(slot: number): boolean {
-    return this.#lapsed[this.groupOf[slot]!] === 1
+  isQuorumLost(slot: number): boolean {
+    return this.#quorumLost[this.groupOf[slot]!] === 1
   }
 
   /** Can each of the slot's other owners be written to now? */
   hasAll(slot: number): boolean {
-    return this.peersOf(slot).every((id) => this.#belief.mayHold(id))
+    return this.peersOf(slot).every((id) => this.#liveness.mayHold(id))
   }
 
   /** Is the node with this id believed alive and ready to serve slots? */
   mayBePrimary(id: string): boolean {
-    return this.#belief.mayBePrimary(id)
+    return this.#liveness.mayBePrimary(id)
   }
 
   /** Is one of the slot's other owners alive but not yet caught up? */
-  hasNewcomer(slot: number): boolean {
+  hasCatchingUpOwner(slot: number): boolean {
     const peerIds = this.ownersOf(slot)
     return peerIds.some(
-      (id) => id !== this.#selfId && this.#belief.mayHold(id) && !this.#belief.mayBePrimary(id),
+      (id) => id !== this.#selfId && this.#liveness.mayHold(id) && !this.#liveness.mayBePrimary(id),
     )
   }
 
@@ -246,9 +246,9 @@ export class SlotRoles {
 
   /** The slots must be distinct. */
   noteEachRecovered(slots: readonly number[]): void {
-    const areAlike = slots.length === SLOT_COUNT && isUniform(this.roles) && isUniform(this.primaries)
-    for (const slot of areAlike ? [0] : slots) this.noteRecovered(slot)
-    if (areAlike) this.roles.fill(this.roles[0]!)
+    const areUniform = slots.length === SLOT_COUNT && isUniform(this.roles) && isUniform(this.primaries)
+    for (const slot of areUniform ? [0] : slots) this.noteRecovered(slot)
+    if (areUniform) this.roles.fill(this.roles[0]!)
   }
 
   /** Recovers all replicated slots, which may have had another primary while this node was disconnected or stalled. */
@@ -264,7 +264,7 @@ export class SlotRoles {
   /** Bulk version of `demote`. */
   demoteEach(slots: readonly number[]): void {
     const isServing = (slot: number): boolean => this.roles[slot] === SERVING
-    const served = (this.isTogether && slots.some(isServing) ? [...this.roles.keys()] : slots).filter(
+    const served = (this.isSinglePrimary && slots.some(isServing) ? [...this.roles.keys()] : slots).filter(
       isServing,
     )
     for (const slot of served) this.roles[slot] = RECOVERING
@@ -272,9 +272,9 @@ export class SlotRoles {
     if (served.length > 0) this.#events.onRecovering(served)
   }
 
-  #recoverWhere(isConcerned: (slot: number) => boolean): void {
+  #recoverWhere(isAffected: (slot: number) => boolean): void {
     const slots: number[] = []
-    for (let slot = 0; slot < SLOT_COUNT; slot++) if (isConcerned(slot)) slots.push(slot)
+    for (let slot = 0; slot < SLOT_COUNT; slot++) if (isAffected(slot)) slots.push(slot)
     this.demoteEach(slots)
   }
 
@@ -294,7 +294,7 @@ export class SlotRoles {
 
   /** The slot's other owners. Empty if there are none or this node is not an owner. Adjacent slots share one array. */
   peersOf(slot: number): readonly string[] {
-    return this.groups[this.groupOf[slot]!]?.peerIds ?? NOBODY_ELSE
+    return this.groups[this.groupOf[slot]!]?.peerIds ?? NO_PEERS
   }
 
   /** The member's position among the slot's owners, or -1. */
@@ -318,7 +318,7 @@ export class SlotRoles {
       if (owner === NO_MEMBER) return false
       const id = members[owner]!
       if (id === senderId) return true
-      if (this.#belief.mayBePrimary(id)) return false
+      if (this.#liveness.mayBePrimary(id)) return false
     }
     return false
   }
@@ -349,7 +349,7 @@ export class SlotRoles {
     })
     this.ownsAll = !isOwned.includes(false)
     this.groups = groups
-    this.#lapsed = new Uint8Array(groups.length)
+    this.#quorumLost = new Uint8Array(groups.length)
   }
 }
 

@@ -14,7 +14,7 @@
  */
 import { SERVING, type SlotRoles } from '../ownership/slot-roles.ts'
 
-export interface OrphanedWritesParts {
+export interface OrphanedWritesDeps {
   readonly roles: SlotRoles
   /** Current time on the clock used by `isRepairedSince`. */
   timeMs(): number
@@ -30,18 +30,18 @@ const CHECK_INTERVAL_MS = 5000
 
 export class OrphanedWrites {
   mayExist = false
-  readonly #parts: OrphanedWritesParts
+  readonly #deps: OrphanedWritesDeps
   /** Only comparisons after this time can have found all orphans. */
   #sinceMs = 0
   #checkDueMs = 0
 
-  constructor(parts: OrphanedWritesParts) {
-    this.#parts = parts
+  constructor(deps: OrphanedWritesDeps) {
+    this.#deps = deps
   }
 
   /** Called when this node starts serving slots under a new term. */
   onRecovered(): void {
-    const { isAnyMissing, isWritten, timeMs } = this.#parts
+    const { isAnyMissing, isWritten, timeMs } = this.#deps
     // The missing node may be the only one that knows of the first write.
     if (!isWritten() && !isAnyMissing()) return
     this.mayExist = true
@@ -51,7 +51,7 @@ export class OrphanedWrites {
   onTick(nowMs: number): void {
     if (!this.mayExist || nowMs < this.#checkDueMs) return
     this.#checkDueMs = nowMs + CHECK_INTERVAL_MS
-    const { isAnyMissing, isRepairedSince, roles, timeMs } = this.#parts
+    const { isAnyMissing, isRepairedSince, roles, timeMs } = this.#deps
     if (isAnyMissing()) this.#sinceMs = timeMs()
     else
       this.mayExist = roles.roles.some(

@@ -22,9 +22,9 @@ import { empty } from '../../scheduling/reused-lists.ts'
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { KeyState } from '../../store/key-state.ts'
-import type { Answer, Outcome } from '../../transport/link-ports.ts'
+import type { PeerReply, Outcome } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
-import { takeMarks, writeMarks } from '../owner-queries/slot-summary.ts'
+import { applyFlushMarks, writeFlushMarks } from '../owner-queries/slot-summary.ts'
 import type { Claims } from '../ownership/claims.ts'
 import type { CompleteSlots } from '../ownership/complete-slots.ts'
 import type { MeshContext, OwnerContext } from '../ownership/context.ts'
@@ -35,12 +35,12 @@ import type { Batches } from '../writes/batches.ts'
 import { EffectReader } from '../writes/effect-reader.ts'
 import type { Replica } from '../writes/replica.ts'
 import { Barrier } from '../writes/reply-barrier.ts'
-import { isForgettable } from '../writes/zombie-rule.ts'
+import { predatesPurgeHorizon } from '../writes/zombie-rule.ts'
 import type { OrphanedWrites } from './orphaned-writes.ts'
 import type { ReadRepair } from './read-repair.ts'
 
-export interface ReadIndexParts extends VoteParts {
-  readonly batches: Pick<Batches, 'hasTouched' | 'forgetTouched' | 'joinWaiting' | 'touchUnconfirmed'>
+export interface ReadIndexDeps extends VoteDeps {
+  readonly batches: Pick<Batches, 'hasTouched' | 'forgetTouched' | 'joinWaiting' | 'touchUncommitted'>
   readonly completeSlots: Pick<CompleteSlots, 'isShared'>
   readonly orphans: Pick<OrphanedWrites, 'mayExist'>
   readonly readRepair: Pick<ReadRepair, 'compare'>
@@ -60,7 +60,7 @@ export interface ReadIndexLimits {
 }
 
 /** Replies that depend on one slot and require the same owners. */
-interface Reading {
+interface PendingRead {
   readonly slot: number
   readonly term: number
   readonly group: Group
@@ -75,19 +75,19 @@ interface Reading {
 interface Round {
   readonly group: Group
   readonly wantsAll: boolean
-  readonly readings: readonly Reading[]
+  readonly reads: readonly PendingRead[]
   readonly sinceMs: number
   /** Owners that are queried only if the others do not provide enough votes. */
-  spare: readonly string[]
-  answers: number
+  backups: readonly string[]
+  replyCount: number
   failures: number
-  isHeld: boolean
+  isReplicated: boolean
 }
 
-type Readings = Map<Group, Map<number, Reading>>
+type PendingReads = Map<Group, Map<number, PendingRead>>
 
 /** Backup owners are queried if the others have not replied within this time. */
-const SPARE_MS = 50
+const HEDGE_DELAY_MS = 50
 /** Bytes of each refused slot in a reply. */
 const REFUSED_BYTES = 6
 
@@ -96,33 +96,33 @@ export class ReadIndex {
   readonly counters = { replies: 0, rounds: 0, renewed: 0, refused: 0, overflowed: 0 }
   /** Waiting replies, counted once for each of their slots. */
   waiting = 0
-  readonly #parts: ReadIndexParts
+  readonly #deps: ReadIndexDeps
   readonly #keyState: KeyState
   /** Slots read since the last `join`. */
   readonly #slots: number[] = []
-  #late: { name: KeyName; slot: number }[] = []
+  #possiblyDeleted: { name: KeyName; slot: number }[] = []
   #wantsAll = false
   /** Reads for the next round: those that require a quorum, and those that require all owners. */
-  readonly #next: Readings = new Map()
-  readonly #nextOfAll: Readings = new Map()
+  readonly #next: PendingReads = new Map()
+  readonly #nextRequiringAll: PendingReads = new Map()
   /** The in-flight round of each owner group. The group's next round waits for it. */
   readonly #inFlight = new Map<Group, Round>()
   /** The most recent responder is queried first, since it is likely to respond quickly again. */
-  #quickest = ''
+  #lastResponder = ''
   /** Rounds that still have an outstanding request or a waiting reply. */
   readonly #rounds = new Set<Round>()
   /** Reads that got too few votes, to be retried on the next tick. */
-  #toRetry: Reading[] = []
+  #toRetry: PendingRead[] = []
   /** By slot: the newest version in a batch that will never commit. */
-  readonly #unconfirmed = new Map<number, number>()
+  readonly #uncommitted = new Map<number, number>()
   /** By owner: the newest flush mark it was sent. */
   readonly #marksSent = new Map<string, number>()
   readonly #body = new ByteWriter()
 
-  constructor(parts: ReadIndexParts) {
-    this.#parts = parts
-    this.#keyState = new KeyState(parts.space)
-    bindVotes(parts)
+  constructor(deps: ReadIndexDeps) {
+    this.#deps = deps
+    this.#keyState = new KeyState(deps.space)
+    bindVotes(deps)
   }
 
   /** Has a command without effects run since the last reply? */
@@ -132,7 +132,7 @@ export class ReadIndex {
 
   /** May another node hold a write that was never acknowledged, and that this node has not seen (orphaned-writes.ts)? */
   get mayHaveOrphans(): boolean {
-    return this.#parts.orphans.mayExist
+    return this.#deps.orphans.mayExist
   }
 
   /** Records that a command read this key without changing it. `isWrite` is set for a write command that was a no-op. */
@@ -145,27 +145,27 @@ export class ReadIndex {
     wantsAll: boolean,
     isWrite = false,
   ): void {
-    const { batches, roles } = this.#parts
+    const { batches, roles } = this.#deps
     const peerIds = roles.peersOf(slot)
     if (peerIds.length === 0) return
     if (wantsAll)
-      this.#parts.readRepair.compare({ database, key: Buffer.from(key.subarray(start, end)) }, peerIds)
+      this.#deps.readRepair.compare({ database, key: Buffer.from(key.subarray(start, end)) }, peerIds)
     if (this.#slots.at(-1) !== slot) this.#slots.push(slot)
     this.#wantsAll ||= wantsAll
     const hadTouched = batches.hasTouched
     // Only the primary has a term to write under.
-    if (roles.roles[slot] === SERVING) this.#makeOwn(database, key, start, end, slot, isWrite)
+    if (roles.roles[slot] === SERVING) this.#ensureCurrentTerm(database, key, start, end, slot, isWrite)
     // The client wrote nothing. Its reply waits for the vote round, which already covers this batch.
     if (!hadTouched) batches.forgetTouched()
   }
 
   /** Makes the barrier wait for votes on all reads recorded since the last reply. */
   join(barrier: Barrier): void {
-    const { space } = this.#parts
+    const { space } = this.#deps
     for (const slot of this.#slots) this.#add(slot, space.terms[slot]!, barrier, this.#wantsAll)
-    for (const { name, slot } of this.#late) this.#resolve(name, slot, barrier, this.#wantsAll)
+    for (const { name, slot } of this.#possiblyDeleted) this.#resolve(name, slot, barrier, this.#wantsAll)
     this.forget()
-    this.#parts.wake()
+    this.#deps.wake()
   }
 
   /**
@@ -174,18 +174,18 @@ export class ReadIndex {
    * later primary needs a promise from that node or this one, so it cannot have committed anything by then.
    */
   joinWithoutRound(isWrite: boolean, voterId: string | undefined): boolean {
-    const { batches, claims, roles, space } = this.#parts
+    const { batches, claims, roles, space } = this.#deps
     const slots = this.#slots
     const slot = slots[0]!
     const isServed = roles.roles[slot] === SERVING && claims.termOf(slot) === space.terms[slot]
-    if (!isServed || this.#wantsAll || this.#late.length > 0 || (!roles.isTogether && slots.length > 1))
+    if (!isServed || this.#wantsAll || this.#possiblyDeleted.length > 0 || (!roles.isSinglePrimary && slots.length > 1))
       return false
     const { acksForQuorum, peerIds } = roles.groups[roles.groupOf[slot]!]!
     const hasVote = voterId !== undefined && acksForQuorum === 1 && peerIds.includes(voterId)
-    if (!hasVote && !(isWrite && roles.isTogether)) return false
+    if (!hasVote && !(isWrite && roles.isSinglePrimary)) return false
     for (const peerId of peerIds)
       if (this.#lacksMarks(peerId) && (!hasVote || peerId === voterId)) return false
-    batches.touchUnconfirmed(slot)
+    batches.touchUncommitted(slot)
     this.counters.replies++
     this.forget()
     return true
@@ -198,7 +198,7 @@ export class ReadIndex {
   }
 
   get #latestMark(): number {
-    const versions = this.#parts.space.tombstones?.flushVersion
+    const versions = this.#deps.space.tombstones?.flushVersion
     let mark = 0
     if (versions !== undefined)
       for (let at = 0; at < versions.length; at++) if (versions[at]! > mark) mark = versions[at]!
@@ -208,36 +208,36 @@ export class ReadIndex {
   forget(): void {
     empty(this.#slots)
     this.#wantsAll = false
-    if (this.#late.length > 0) this.#late = []
+    if (this.#possiblyDeleted.length > 0) this.#possiblyDeleted = []
   }
 
   /** Called at the end of an event loop iteration, after its effects have been sent. */
   flush(): void {
-    if (this.#next.size + this.#nextOfAll.size === 0) return
-    for (const [group, readings] of this.#next) {
+    if (this.#next.size + this.#nextRequiringAll.size === 0) return
+    for (const [group, reads] of this.#next) {
       if (this.#inFlight.has(group)) continue
       this.#next.delete(group)
-      this.#query(group, false, readings)
+      this.#query(group, false, reads)
     }
-    for (const [group, readings] of this.#nextOfAll) this.#query(group, true, readings)
-    if (this.#nextOfAll.size > 0) this.#nextOfAll.clear()
+    for (const [group, reads] of this.#nextRequiringAll) this.#query(group, true, reads)
+    if (this.#nextRequiringAll.size > 0) this.#nextRequiringAll.clear()
   }
 
   /** Checks with a quorum that this node is still the primary of these slots. */
   confirm(slots: readonly number[], done: (isConfirmed: boolean) => void): void {
     const barrier = new Barrier(false, { onConfirmed: () => done(true), onUnconfirmed: () => done(false) })
-    for (const slot of slots) this.#add(slot, this.#parts.space.terms[slot]!, barrier, false)
+    for (const slot of slots) this.#add(slot, this.#deps.space.terms[slot]!, barrier, false)
     barrier.seal()
-    this.#parts.wake()
+    this.#deps.wake()
   }
 
   /** Makes the barrier wait for all currently waiting replies. */
   joinWaiting(barrier: Barrier): void {
-    const gathered = [...this.#next.values(), ...this.#nextOfAll.values()].flatMap((bySlot) => [
+    const queued = [...this.#next.values(), ...this.#nextRequiringAll.values()].flatMap((bySlot) => [
       ...bySlot.values(),
     ])
-    const inFlight = [...this.#rounds].flatMap(({ readings }) => readings)
-    for (const { barriers } of [...this.#toRetry, ...gathered, ...inFlight]) {
+    const inFlight = [...this.#rounds].flatMap(({ reads }) => reads)
+    for (const { barriers } of [...this.#toRetry, ...queued, ...inFlight]) {
       if (barriers.length === 0) continue
       barrier.expectOneMore()
       barriers.push(barrier)
@@ -246,44 +246,44 @@ export class ReadIndex {
   }
 
   onTick(nowMs: number): void {
-    for (const round of this.#rounds) if (nowMs - round.sinceMs >= SPARE_MS) this.#querySpare(round)
+    for (const round of this.#rounds) if (nowMs - round.sinceMs >= HEDGE_DELAY_MS) this.#queryBackups(round)
     if (this.#toRetry.length === 0) return
     const toRetry = this.#toRetry
-    const pausableMs = this.#parts.clock.pausableMs()
+    const pausableMs = this.#deps.clock.pausableMs()
     this.#toRetry = []
-    for (const reading of toRetry) {
-      if (pausableMs - reading.sinceMs >= this.limits.confirmMs) this.#refuse(reading)
-      else this.#gather(reading)
+    for (const read of toRetry) {
+      if (pausableMs - read.sinceMs >= this.limits.confirmMs) this.#refuse(read)
+      else this.#enqueue(read)
     }
-    this.#parts.wake()
+    this.#deps.wake()
   }
 
   /** Called for local effects that will never commit. Their keys are rewritten before any client reads them. */
   onLost(bytes: Buffer, length: number): void {
     const effects = new EffectReader(bytes, length)
-    const { ahead } = this.#parts.space
+    const { lookAhead: ahead } = this.#deps.space
     while (effects.next()) {
-      ahead.place(bytes, effects.keyStart, effects.keyEnd)
+      ahead.hashKey(bytes, effects.keyStart, effects.keyEnd)
       const { slot } = ahead
-      this.#unconfirmed.set(slot, Math.max(this.#unconfirmed.get(slot) ?? 0, effects.version))
+      this.#uncommitted.set(slot, Math.max(this.#uncommitted.get(slot) ?? 0, effects.version))
     }
   }
 
-  #makeOwn(database: number, key: Buffer, start: number, end: number, slot: number, isWrite: boolean): void {
-    const { effects, space } = this.#parts
+  #ensureCurrentTerm(database: number, key: Buffer, start: number, end: number, slot: number, isWrite: boolean): void {
+    const { effects, space } = this.#deps
     const { tombstones } = space
     const keyState = this.#keyState
     if (space.terms[slot] === 0) assertionFailed('A slot is served only under a claimed term.', { slot })
-    keyState.look(database, key, start, end)
-    const { here, ref, term, version } = keyState
+    keyState.load(database, key, start, end)
+    const { presence: here, ref, term, version } = keyState
     if (here === 'nothing' && !(isWrite && this.mayHaveOrphans)) return
-    const isOwn = term === space.terms[slot] && version > (this.#unconfirmed.get(slot) ?? 0)
+    const isCurrent = term === space.terms[slot] && version > (this.#uncommitted.get(slot) ?? 0)
     if (here !== 'entry') {
-      if (isOwn && !tombstones!.isUnreplicatedExpiry(database, key, start, end)) return
+      if (isCurrent && !tombstones!.isUnreplicatedExpiry(database, key, start, end)) return
       effects.renewRemoval(database, key, start, end)
-    } else if (isOwn) return
-    else if (isForgettable(space, version) && !this.#parts.completeSlots.isShared(slot)) {
-      this.#late.push({ name: { database, key: Buffer.from(key.subarray(start, end)) }, slot })
+    } else if (isCurrent) return
+    else if (predatesPurgeHorizon(space, version) && !this.#deps.completeSlots.isShared(slot)) {
+      this.#possiblyDeleted.push({ name: { database, key: Buffer.from(key.subarray(start, end)) }, slot })
       return
     } else effects.renew(ref)
     this.counters.renewed++
@@ -291,22 +291,22 @@ export class ReadIndex {
 
   #resolve(name: KeyName, slot: number, barrier: Barrier, wantsAll: boolean): void {
     barrier.expectOneMore()
-    const term = this.#parts.space.terms[slot]!
-    this.#parts.resolvePossiblyDeleted(name, (isAlive) => {
-      const { effects, roles, space } = this.#parts
-      this.#keyState.look(name.database, name.key, 0, name.key.length)
-      const { here, ref } = this.#keyState
+    const term = this.#deps.space.terms[slot]!
+    this.#deps.resolvePossiblyDeleted(name, (isAlive) => {
+      const { effects, roles, space } = this.#deps
+      this.#keyState.load(name.database, name.key, 0, name.key.length)
+      const { presence: here, ref } = this.#keyState
       const isServed = roles.roles[slot] === SERVING && space.terms[slot] === term
       if (!isAlive || here !== 'entry' || !isServed) return barrier.onReadRefused()
       effects.renew(ref)
       this.#add(slot, term, barrier, wantsAll)
       barrier.onBatchConfirmed()
-      this.#parts.wake()
+      this.#deps.wake()
     })
   }
 
   #add(slot: number, term: number, barrier: Barrier, wantsAll: boolean): void {
-    const { roles } = this.#parts
+    const { roles } = this.#deps
     barrier.expectOneMore()
     if (this.waiting >= this.limits.waitingMax) {
       this.counters.overflowed++
@@ -315,65 +315,65 @@ export class ReadIndex {
     this.waiting++
     this.counters.replies++
     const group = roles.groups[roles.groupOf[slot]!]!
-    const next = wantsAll ? this.#nextOfAll : this.#next
-    const reading = next.get(group)?.get(slot)
-    if (reading?.term === term) return void reading.barriers.push(barrier)
-    const sinceMs = this.#parts.clock.pausableMs()
-    this.#gather({ slot, term, group, wantsAll, sinceMs, barriers: [barrier], refusals: 0 })
+    const next = wantsAll ? this.#nextRequiringAll : this.#next
+    const read = next.get(group)?.get(slot)
+    if (read?.term === term) return void read.barriers.push(barrier)
+    const sinceMs = this.#deps.clock.pausableMs()
+    this.#enqueue({ slot, term, group, wantsAll, sinceMs, barriers: [barrier], refusals: 0 })
   }
 
-  #gather(reading: Reading): void {
-    const next = reading.wantsAll ? this.#nextOfAll : this.#next
-    let bySlot = next.get(reading.group)
-    if (bySlot === undefined) next.set(reading.group, (bySlot = new Map()))
-    const other = bySlot.get(reading.slot)
+  #enqueue(read: PendingRead): void {
+    const next = read.wantsAll ? this.#nextRequiringAll : this.#next
+    let bySlot = next.get(read.group)
+    if (bySlot === undefined) next.set(read.group, (bySlot = new Map()))
+    const other = bySlot.get(read.slot)
     // The lower of two terms has ended, so replies that depend on it are refused.
-    if (other !== undefined && other.term > reading.term) return this.#refuse(reading)
-    bySlot.set(reading.slot, reading)
+    if (other !== undefined && other.term > read.term) return this.#refuse(read)
+    bySlot.set(read.slot, read)
     if (other === undefined) return
-    if (other.term === reading.term) for (const barrier of other.barriers) reading.barriers.push(barrier)
+    if (other.term === read.term) for (const barrier of other.barriers) read.barriers.push(barrier)
     else this.#refuse(other)
   }
 
-  #query(group: Group, wantsAll: boolean, bySlot: ReadonlyMap<number, Reading>): void {
-    const { batches, claims } = this.#parts
-    const readings: Reading[] = []
-    for (const reading of bySlot.values()) {
-      reading.refusals = 0
+  #query(group: Group, wantsAll: boolean, bySlot: ReadonlyMap<number, PendingRead>): void {
+    const { batches, claims } = this.#deps
+    const reads: PendingRead[] = []
+    for (const read of bySlot.values()) {
+      read.refusals = 0
       // This node votes too, and may have promised the slot to another owner since.
-      if (claims.termOf(reading.slot) === reading.term) readings.push(reading)
-      else this.#refuse(reading)
+      if (claims.termOf(read.slot) === read.term) reads.push(read)
+      else this.#refuse(read)
     }
-    if (readings.length === 0) return
+    if (reads.length === 0) return
     this.counters.rounds++
     const { peerIds } = group
-    const first = peerIds.includes(this.#quickest) ? [this.#quickest] : []
-    const owners = [...first, ...peerIds.filter((id) => id !== this.#quickest)]
-    const needsAll = wantsAll || peerIds.some((id) => this.#lacksMarks(id) && this.#parts.mayAnswer(id))
-    const spare = owners.splice(needsAll ? owners.length : group.acksForQuorum)
-    const sinceMs = this.#parts.clock.monotonicMs()
-    const round: Round = { group, wantsAll, readings, sinceMs, spare, answers: 0, failures: 0, isHeld: false }
+    const first = peerIds.includes(this.#lastResponder) ? [this.#lastResponder] : []
+    const owners = [...first, ...peerIds.filter((id) => id !== this.#lastResponder)]
+    const needsAll = wantsAll || peerIds.some((id) => this.#lacksMarks(id) && this.#deps.isPeerAlive(id))
+    const backups = owners.splice(needsAll ? owners.length : group.acksForQuorum)
+    const sinceMs = this.#deps.clock.monotonicMs()
+    const round: Round = { group, wantsAll, reads, sinceMs, backups, replyCount: 0, failures: 0, isReplicated: false }
     this.#rounds.add(round)
     if (!wantsAll) this.#inFlight.set(group, round)
     for (const peerId of owners) this.#send(peerId, round)
-    const held = new Barrier(wantsAll, {
+    const replicated = new Barrier(wantsAll, {
       onConfirmed: () => {
-        round.isHeld = true
-        this.#judge(round)
+        round.isReplicated = true
+        this.#tallyVotes(round)
       },
       onUnconfirmed: () => {
-        for (const reading of readings) this.#refuse(reading)
-        this.#judge(round)
+        for (const read of reads) this.#refuse(read)
+        this.#tallyVotes(round)
       },
     })
-    batches.joinWaiting(held, group)
-    held.seal()
+    batches.joinWaiting(replicated, group)
+    replicated.seal()
   }
 
-  #querySpare(round: Round): void {
-    const { spare } = round
-    round.spare = []
-    for (const peerId of spare) this.#send(peerId, round)
+  #queryBackups(round: Round): void {
+    const { backups } = round
+    round.backups = []
+    for (const peerId of backups) this.#send(peerId, round)
   }
 
   #send(peerId: string, round: Round): void {
@@ -381,22 +381,22 @@ export class ReadIndex {
     body.clear()
     const mark = this.#latestMark
     const hasMarks = this.#lacksMarks(peerId)
-    if (hasMarks) writeMarks(this.#parts.space, body)
-    for (const { slot, term } of round.readings) {
+    if (hasMarks) writeFlushMarks(this.#deps.space, body)
+    for (const { slot, term } of round.reads) {
       body.u16(slot)
       body.u32(term)
     }
     const done = (outcome: Outcome): void => {
-      const isAnswer = outcome.kind === 'answer' && this.#read(round, outcome)
-      if (isAnswer && hasMarks) this.#marksSent.set(peerId, mark)
-      if (isAnswer) {
-        round.answers++
-        this.#quickest = peerId
+      const isValidReply = outcome.kind === 'answer' && this.#readRefusals(round, outcome)
+      if (isValidReply && hasMarks) this.#marksSent.set(peerId, mark)
+      if (isValidReply) {
+        round.replyCount++
+        this.#lastResponder = peerId
       } else round.failures++
-      this.#judge(round)
+      this.#tallyVotes(round)
     }
     const { bytes, length } = body
-    this.#parts.peers.request(
+    this.#deps.peers.request(
       peerId,
       verbs.readIndex,
       [hasMarks],
@@ -409,53 +409,53 @@ export class ReadIndex {
   }
 
   /** Records the slots for which an owner refused to vote. Returns false if the reply is malformed. */
-  #read({ readings }: Round, { bytes, end, start }: Answer): boolean {
+  #readRefusals({ reads }: Round, { bytes, end, start }: PeerReply): boolean {
     if ((end - start) % REFUSED_BYTES !== 0) return false
     const input = new ByteReader(bytes, start, end)
     while (!input.isAtEnd) {
-      const reading = readings[input.u16()]
+      const read = reads[input.u16()]
       const promisedTerm = input.u32()
-      if (reading === undefined) return false
-      reading.refusals++
-      if (promisedTerm > reading.term) this.#parts.noteTerm(reading.slot, promisedTerm)
+      if (read === undefined) return false
+      read.refusals++
+      if (promisedTerm > read.term) this.#deps.noteTerm(read.slot, promisedTerm)
     }
     return true
   }
 
-  #judge(round: Round): void {
-    const { answers, failures, group, isHeld, readings, spare, wantsAll } = round
+  #tallyVotes(round: Round): void {
+    const { replyCount, failures, group, isReplicated, reads, backups, wantsAll } = round
     const needed = wantsAll ? group.peerIds.length : group.acksForQuorum
-    const unheard = group.peerIds.length - answers - failures
+    const outstanding = group.peerIds.length - replyCount - failures
     if (2 * needed < group.peerIds.length)
       assertionFailed('A read needs the votes of a majority.', { needed })
-    if (unheard < spare.length) assertionFailed('An owner votes once in a round.', { answers, failures })
-    for (const reading of readings) {
-      if (reading.barriers.length === 0) continue
-      const votes = answers - reading.refusals
-      if (votes >= needed && isHeld) this.#conclude(reading, true)
-      else if (votes + unheard < needed) this.#retry(reading)
-      else if (votes + unheard - spare.length < needed) this.#querySpare(round)
+    if (outstanding < backups.length) assertionFailed('An owner votes once in a round.', { answers: replyCount, failures })
+    for (const read of reads) {
+      if (read.barriers.length === 0) continue
+      const votes = replyCount - read.refusals
+      if (votes >= needed && isReplicated) this.#settle(read, true)
+      else if (votes + outstanding < needed) this.#retry(read)
+      else if (votes + outstanding - backups.length < needed) this.#queryBackups(round)
     }
-    const isOver = readings.every(({ barriers }) => barriers.length === 0)
-    if (isOver) this.#rounds.delete(round)
+    const isFinished = reads.every(({ barriers }) => barriers.length === 0)
+    if (isFinished) this.#rounds.delete(round)
     // The next round does not wait for unneeded replies or for owners that were never queried.
-    const isNextDue = isOver || answers >= needed || unheard === 0
+    const isNextDue = isFinished || replyCount >= needed || outstanding === 0
     if (this.#inFlight.get(group) !== round || !isNextDue) return
     this.#inFlight.delete(group)
-    if (this.#next.has(group)) this.#parts.wake()
+    if (this.#next.has(group)) this.#deps.wake()
   }
 
-  #retry(reading: Reading): void {
-    if (this.#parts.claims.termOf(reading.slot) !== reading.term) return this.#refuse(reading)
-    this.#toRetry.push({ ...reading, barriers: reading.barriers.splice(0) })
+  #retry(read: PendingRead): void {
+    if (this.#deps.claims.termOf(read.slot) !== read.term) return this.#refuse(read)
+    this.#toRetry.push({ ...read, barriers: read.barriers.splice(0) })
   }
 
-  #refuse(reading: Reading): void {
-    this.counters.refused += reading.barriers.length
-    this.#conclude(reading, false)
+  #refuse(read: PendingRead): void {
+    this.counters.refused += read.barriers.length
+    this.#settle(read, false)
   }
 
-  #conclude({ barriers }: Reading, isConfirmed: boolean): void {
+  #settle({ barriers }: PendingRead, isConfirmed: boolean): void {
     this.waiting -= barriers.length
     if (this.waiting < 0) assertionFailed('A waiting reply must complete only once.')
     for (const barrier of barriers.splice(0)) {
@@ -465,7 +465,7 @@ export class ReadIndex {
   }
 }
 
-interface VoteParts extends MeshContext, Pick<OwnerContext, 'admitEffects'> {
+interface VoteDeps extends MeshContext, Pick<OwnerContext, 'admitEffects'> {
   readonly claims: Pick<Claims, 'isInformed' | 'termOf'>
   readonly replica: Replica
 }
@@ -474,12 +474,12 @@ interface VoteParts extends MeshContext, Pick<OwnerContext, 'admitEffects'> {
  * Binds the handler for vote requests. The reply lists the slots for which this owner refuses to confirm the requester
  * as primary, each with its promised term.
  */
-function bindVotes({ admitEffects, claims, clock, handlers, replica, roles, space }: VoteParts): void {
+function bindVotes({ admitEffects, claims, clock, handlers, replica, roles, space }: VoteDeps): void {
   const onFlush = (database: number, version: number) => replica.onFlush(database, version, clock.wallMs())
   const refused = new ByteWriter()
   handlers.bind('read-index', (from, { bytes, correlation, end, fields, start }) => {
     const input = new ByteReader(bytes, start, end)
-    const isSound = fields[0] !== true || takeMarks(input, space, onFlush)
+    const isValid = fields[0] !== true || applyFlushMarks(input, space, onFlush)
     refused.clear()
     for (let index = 0; !input.isAtEnd && !input.isBroken; index++) {
       const slot = input.u16()
@@ -491,7 +491,7 @@ function bindVotes({ admitEffects, claims, clock, handlers, replica, roles, spac
       refused.u16(index)
       refused.u32(claims.termOf(slot))
     }
-    if (!isSound || input.isBroken) from.fail(correlation, 'not a list of slots')
-    else from.answer(correlation, [], refused.bytes, 0, refused.length)
+    if (!isValid || input.isBroken) from.fail(correlation, 'not a list of slots')
+    else from.reply(correlation, [], refused.bytes, 0, refused.length)
   })
 }

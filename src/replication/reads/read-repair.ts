@@ -5,9 +5,9 @@
  */
 import { assertionFailed } from '../../assertion.ts'
 import { KeyState } from '../../store/key-state.ts'
-import type { OwnerParts } from '../owner-queries/key-pull.ts'
+import type { OwnerDeps } from '../owner-queries/key-pull.ts'
 import { type OwnedKey, pushTo, queryVersions } from '../owner-queries/key-versions.ts'
-import { STANDS_AS_ENTRY, STANDS_UNKNOWN } from '../owner-queries/owner-replies.ts'
+import { KEY_STATE_ENTRY, KEY_STATE_UNKNOWN } from '../owner-queries/owner-replies.ts'
 import type { KeyName } from '../peer-port.ts'
 
 export class ReadRepair {
@@ -19,13 +19,13 @@ export class ReadRepair {
   readonly counters = { compared: 0, repaired: 0, dropped: 0 }
   /** Number of keys being compared. */
   count = 0
-  readonly #parts: OwnerParts
+  readonly #deps: OwnerDeps
   readonly #keyState: KeyState
   #next: OwnedKey[] = []
 
-  constructor(parts: OwnerParts) {
-    this.#parts = parts
-    this.#keyState = new KeyState(parts.space)
+  constructor(deps: OwnerDeps) {
+    this.#deps = deps
+    this.#keyState = new KeyState(deps.space)
   }
 
   compare(name: KeyName, peerIds: readonly string[]): void {
@@ -45,24 +45,24 @@ export class ReadRepair {
     const keys = this.#next
     this.#next = []
     const behind = new Map<string, KeyName[]>()
-    const heard = (key: OwnedKey, peerId: string, here: number, version: number, term: number): void => {
-      if (here < STANDS_UNKNOWN && this.#isNewer(key, here, version, term)) pushTo(behind, peerId, key)
+    const onVersion = (key: OwnedKey, peerId: string, peerState: number, version: number, term: number): void => {
+      if (peerState < KEY_STATE_UNKNOWN && this.#isNewer(key, peerState, version, term)) pushTo(behind, peerId, key)
     }
-    queryVersions(this.#parts.peers, keys, heard, () => {
+    queryVersions(this.#deps.peers, keys, onVersion, () => {
       this.count -= keys.length
       if (this.count < 0) assertionFailed('A read repair must complete only once.')
       for (const [peerId, missed] of behind) {
         this.counters.repaired += missed.length
-        this.#parts.transfers.send(peerId, missed, () => {})
+        this.#deps.transfers.send(peerId, missed, () => {})
       }
     })
   }
 
   /** Whether the local version is newer than the owner's. An owner with no entry for a deleted key needs no repair. */
-  #isNewer({ database, key }: KeyName, here: number, version: number, term: number): boolean {
+  #isNewer({ database, key }: KeyName, peerState: number, version: number, term: number): boolean {
     const own = this.#keyState
-    own.look(database, key, 0, key.length)
-    if (own.here === 'nothing' || (own.here === 'tombstone' && here !== STANDS_AS_ENTRY)) return false
+    own.load(database, key, 0, key.length)
+    if (own.presence === 'nothing' || (own.presence === 'tombstone' && peerState !== KEY_STATE_ENTRY)) return false
     return own.isNewerThan(version, term)
   }
 }

@@ -9,7 +9,7 @@ import type { Clock } from '../../scheduling/clock.ts'
 export interface DecommissionPorts extends Pick<Clock, 'monotonicMs'> {
   /** Gives up all slots. The node stays reachable until `exit`. */
   leave(): void
-  go(): void
+  exit(): void
   /** Whether the local view of the placement still lists this node as an owner. */
   isOwner(): boolean
   /** Number of slots whose new owners may still lack data held here. */
@@ -17,9 +17,9 @@ export interface DecommissionPorts extends Pick<Clock, 'monotonicMs'> {
 }
 
 /** Final work that needs the other nodes. Must call `exit` when done. */
-type BeforeGo = (go: () => void) => void
+type BeforeExit = (exit: () => void) => void
 
-const atOnce: BeforeGo = (go) => go()
+const exitImmediately: BeforeExit = (exit) => exit()
 
 export class Decommission {
   state: 'staying' | 'handing-over' | 'gone' = 'staying'
@@ -27,7 +27,7 @@ export class Decommission {
   abandonedCount = 0
   readonly #ports: DecommissionPorts
   #deadlineMs = 0
-  #beforeGo: BeforeGo = atOnce
+  #beforeExit: BeforeExit = exitImmediately
 
   constructor(ports: DecommissionPorts) {
     this.#ports = ports
@@ -39,8 +39,8 @@ export class Decommission {
   }
 
   /** Repeated calls only replace `beforeExit`. */
-  begin(timeoutMs: number, beforeGo = this.#beforeGo): void {
-    this.#beforeGo = beforeGo
+  begin(timeoutMs: number, beforeExit = this.#beforeExit): void {
+    this.#beforeExit = beforeExit
     if (this.state !== 'staying') return
     this.state = 'handing-over'
     this.#deadlineMs = this.#ports.monotonicMs() + timeoutMs
@@ -49,11 +49,11 @@ export class Decommission {
 
   onTick(nowMs: number): void {
     if (this.state !== 'handing-over') return
-    const { go, isOwner, pendingCount } = this.#ports
-    const isOver = !isOwner() && pendingCount() === 0
-    if (!isOver && nowMs < this.#deadlineMs) return
+    const { exit, isOwner, pendingCount } = this.#ports
+    const isHandedOver = !isOwner() && pendingCount() === 0
+    if (!isHandedOver && nowMs < this.#deadlineMs) return
     this.abandonedCount = pendingCount()
     this.state = 'gone'
-    this.#beforeGo(go)
+    this.#beforeExit(exit)
   }
 }

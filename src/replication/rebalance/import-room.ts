@@ -4,37 +4,37 @@
  * slot sizes at other owners. Since that is only an estimate, it does not stop the import.
  */
 import type { Log } from '../../log/log.ts'
-import { CEILING_SHARE, type Eviction } from '../../store/eviction/eviction.ts'
+import { CEILING_RATIO, type Eviction } from '../../store/eviction/eviction.ts'
 import type { Keyspace } from '../../store/keyspace.ts'
 import type { CompleteSlots } from '../ownership/complete-slots.ts'
 
-export const NO_ROOM_FOR_SHARE =
+export const INSUFFICIENT_CAPACITY_MESSAGE =
   'this node cannot hold its share of the keys: raise its maxmemory, or add nodes'
 
-export interface ImportRoomParts {
+export interface ImportCapacityDeps {
   readonly eviction: Pick<Eviction, 'isOverCeiling' | 'settings'>
   readonly space: Pick<Keyspace, 'usedBytes'>
   readonly completeSlots: Pick<CompleteSlots, 'missing' | 'ownedCount'>
   readonly log: Pick<Log, 'warning'>
 }
 
-export class ImportRoom {
-  readonly #parts: ImportRoomParts
+export class ImportCapacity {
+  readonly #deps: ImportCapacityDeps
   #hasWarned = false
   #meanSlotBytes = 0
 
-  constructor(parts: ImportRoomParts) {
-    this.#parts = parts
+  constructor(deps: ImportCapacityDeps) {
+    this.#deps = deps
   }
 
   /** Estimated `maxmemory` shortfall for this node's slots. 0 if they fit or have all been imported. */
   get missingBytes(): number {
-    const { completeSlots, eviction, space } = this.#parts
+    const { completeSlots, eviction, space } = this.#deps
     const { missing, ownedCount } = completeSlots
     const { maxmemoryBytes } = eviction.settings
     if (missing === 0 || maxmemoryBytes === 0) return 0
     const expectedBytes = this.#meanSlotBytes * ownedCount
-    if (expectedBytes > maxmemoryBytes * CEILING_SHARE) return Math.ceil(expectedBytes) - maxmemoryBytes
+    if (expectedBytes > maxmemoryBytes * CEILING_RATIO) return Math.ceil(expectedBytes) - maxmemoryBytes
     if (!eviction.isOverCeiling()) return 0
     return Math.ceil((space.usedBytes() * ownedCount) / Math.max(1, ownedCount - missing)) - maxmemoryBytes
   }
@@ -48,12 +48,12 @@ export class ImportRoom {
   /** Returns false if nothing more may be fetched. */
   admit(): boolean {
     this.#warn()
-    return !this.#parts.eviction.isOverCeiling()
+    return !this.#deps.eviction.isOverCeiling()
   }
 
   /** Re-arms the warning once all slots have been imported. */
   onTick(): void {
-    if (this.#parts.completeSlots.missing > 0) return
+    if (this.#deps.completeSlots.missing > 0) return
     this.#hasWarned = false
     this.#meanSlotBytes = 0
   }
@@ -61,7 +61,7 @@ export class ImportRoom {
   #warn(): void {
     if (this.#hasWarned || this.missingBytes === 0) return
     this.#hasWarned = true
-    const maxmemory = this.#parts.eviction.settings.maxmemoryBytes
-    this.#parts.log.warning(NO_ROOM_FOR_SHARE, { maxmemory, needed: maxmemory + this.missingBytes })
+    const maxmemory = this.#deps.eviction.settings.maxmemoryBytes
+    this.#deps.log.warning(INSUFFICIENT_CAPACITY_MESSAGE, { maxmemory, needed: maxmemory + this.missingBytes })
   }
 }

@@ -14,8 +14,8 @@
 import { assertionFailed } from '../../assertion.ts'
 import type { Clock } from '../../scheduling/clock.ts'
 import { slowestBytesPerMs } from '../../transport/frame.ts'
-import { type ExchangeParts, urgentSlotsMax } from '../owner-queries/key-pull.ts'
-import type { ImportRoom } from './import-room.ts'
+import { type ExchangeDeps, urgentSlotsMax } from '../owner-queries/key-pull.ts'
+import type { ImportCapacity } from './import-room.ts'
 import { SlotCheck } from './slot-check.ts'
 import { SlotPull } from './slot-pull.ts'
 import { SlotStream } from './slot-stream.ts'
@@ -23,7 +23,7 @@ import { SlotStream } from './slot-stream.ts'
 export interface ImportPorts extends Pick<Clock, 'monotonicMs' | 'after'> {
   /** Slots that requests wait for. */
   waitingSlots(): Iterable<number>
-  readonly room?: ImportRoom
+  readonly capacity?: ImportCapacity
 }
 
 export interface ImportLimits {
@@ -43,7 +43,7 @@ export interface ImportLimits {
 }
 
 /** A request to import one slot from one owner. */
-export interface Wanted {
+export interface SlotImport {
   readonly slot: number
   readonly peerId: string
   /** This node is becoming the slot's primary, so client requests will soon block on it. */
@@ -55,18 +55,18 @@ export interface Wanted {
   /** Fetch nothing, and check the local entries against that owner's purge mark instead. */
   readonly isCheck?: boolean
   /** The slot can be served without this copy, so the import fails if this node is out of memory. */
-  readonly needsRoom?: boolean
+  readonly needsCapacity?: boolean
   /** Returns false if the caller no longer needs the slot. */
   isNeeded(): boolean
   readonly done: (isDone: boolean) => void
 }
 
 /** The imports queued for one source owner. */
-interface Lane {
+interface SourceQueue {
   readonly peerId: string
   /** By slot. */
-  readonly streamed: Map<number, Wanted>
-  readonly compared: Map<number, Wanted>
+  readonly streamed: Map<number, SlotImport>
+  readonly compared: Map<number, SlotImport>
   /** Number of active streams. */
   streams: number
   readonly pace: Pacing
@@ -75,7 +75,7 @@ interface Lane {
 /** When a stream sent its last request, and its pause before the next one. */
 interface StreamTiming {
   sentMs: number
-  restMs: number
+  pauseMs: number
 }
 
 export class ImportingSlots {
@@ -94,9 +94,9 @@ export class ImportingSlots {
   /** Total time that streams have paused to yield to clients. */
   yieldedMs = 0
   readonly counters = { succeeded: 0, failed: 0, dropped: 0 }
-  readonly #parts: ExchangeParts
+  readonly #deps: ExchangeDeps
   readonly #ports: ImportPorts
-  readonly #lanes = new Map<string, Lane>()
+  readonly #sources = new Map<string, SourceQueue>()
   /** Streams waiting for the throttle, and streams yielding to clients. */
   readonly #throttled = new Set<SlotStream>()
   readonly #yielding = new Set<SlotStream>()
@@ -107,8 +107,8 @@ export class ImportingSlots {
   #isPumping = false
   #isPumpDue = false
 
-  constructor(parts: ExchangeParts, ports: ImportPorts) {
-    this.#parts = parts
+  constructor(deps: ExchangeDeps, ports: ImportPorts) {
+    this.#deps = deps
     this.#ports = ports
   }
 
@@ -118,20 +118,20 @@ export class ImportingSlots {
 
   /** Estimated `maxmemory` shortfall for this node's slots. 0 if they fit or have all been imported. */
   get missingBytes(): number {
-    return this.#ports.room?.missingBytes ?? 0
+    return this.#ports.capacity?.missingBytes ?? 0
   }
 
   /** Records the mean slot size reported by another owner. */
   expect(meanSlotBytes: number): void {
-    this.#ports.room?.expect(meanSlotBytes)
+    this.#ports.capacity?.expect(meanSlotBytes)
   }
 
   get #comparisonsMax(): number {
     const { comparisonsMax } = this.limits
-    return this.isUrgent ? urgentSlotsMax(this.#parts, comparisonsMax) : comparisonsMax
+    return this.isUrgent ? urgentSlotsMax(this.#deps, comparisonsMax) : comparisonsMax
   }
 
-  get underWayCount(): number {
+  get inFlightCount(): number {
     return this.#streams + this.#hotStreams + this.#comparisons
   }
 
@@ -139,16 +139,16 @@ export class ImportingSlots {
    * Queues an import. `done` is called exactly once, asynchronously. It also receives false if the import becomes
    * unnecessary or is replaced by a newer one before it starts.
    */
-  want(wanted: Wanted): void {
-    const lane = this.#laneOf(wanted.peerId)
-    const keys = this.#keysIn(wanted.slot)
+  enqueue(slotImport: SlotImport): void {
+    const source = this.#sourceOf(slotImport.peerId)
+    const keys = this.#keysIn(slotImport.slot)
     const isStreamed =
-      keys === 0 || !!wanted.afterVersion || (wanted.isNew && keys <= this.limits.streamedKeysMax)
-    const queue = isStreamed && !wanted.isCheck ? lane.streamed : lane.compared
-    const former = queue.get(wanted.slot)
-    queue.set(wanted.slot, wanted)
+      keys === 0 || !!slotImport.afterVersion || (slotImport.isNew && keys <= this.limits.streamedKeysMax)
+    const queue = isStreamed && !slotImport.isCheck ? source.streamed : source.compared
+    const former = queue.get(slotImport.slot)
+    queue.set(slotImport.slot, slotImport)
     this.#queued++
-    if (former !== undefined) this.#letGo(former)
+    if (former !== undefined) this.#drop(former)
   }
 
   /**
@@ -169,187 +169,187 @@ export class ImportingSlots {
 
   #beginAll(): void {
     const hot = new Set(this.#ports.waitingSlots())
-    const mayBegin = this.isUrgent || (this.limits.isOn && this.throttle.earn(this.#ports.monotonicMs()))
-    for (const lane of this.#lanes.values()) {
-      if (hot.size > 0) this.#beginHot(lane, hot)
-      if (mayBegin) this.#beginComparisons(lane)
+    const mayBegin = this.isUrgent || (this.limits.isOn && this.throttle.refill(this.#ports.monotonicMs()))
+    for (const source of this.#sources.values()) {
+      if (hot.size > 0) this.#beginHot(source, hot)
+      if (mayBegin) this.#beginComparisons(source)
     }
     if (mayBegin) this.#beginStreams()
   }
 
   onTick(): void {
-    this.#ports.room?.onTick()
+    this.#ports.capacity?.onTick()
     for (const stream of [...this.#throttled]) resume(this.#throttled, stream)
     for (const stream of [...this.#yielding]) if (this.#isAwaited(stream)) resume(this.#yielding, stream)
     this.pump()
   }
 
   #isAwaited(stream: SlotStream): boolean {
-    return this.isUrgent || stream.bringsAny(this.#ports.waitingSlots())
+    return this.isUrgent || stream.hasAnyPending(this.#ports.waitingSlots())
   }
 
   #keysIn(slot: number): number {
-    return this.#parts.space.index.countOf(slot)
+    return this.#deps.space.index.countOf(slot)
   }
 
-  #hasRoom({ needsRoom }: Wanted): boolean {
-    return !needsRoom || (this.#ports.room?.admit() ?? true)
+  #hasCapacity({ needsCapacity }: SlotImport): boolean {
+    return !needsCapacity || (this.#ports.capacity?.admit() ?? true)
   }
 
-  #letGo(wanted: Wanted): void {
+  #drop(slotImport: SlotImport): void {
     this.#queued--
     this.counters.dropped++
-    wanted.done(false)
+    slotImport.done(false)
   }
 
   /**
    * Dequeues an import. Returns undefined if it is no longer needed, does not fit in memory, or has been replaced by a
    * newer one.
    */
-  #take(queue: Map<number, Wanted>, wanted: Wanted): Wanted | undefined {
-    if (queue.get(wanted.slot) !== wanted) return undefined
-    queue.delete(wanted.slot)
-    if (!wanted.isNeeded() || !this.#hasRoom(wanted)) {
-      this.#letGo(wanted)
+  #take(queue: Map<number, SlotImport>, slotImport: SlotImport): SlotImport | undefined {
+    if (queue.get(slotImport.slot) !== slotImport) return undefined
+    queue.delete(slotImport.slot)
+    if (!slotImport.isNeeded() || !this.#hasCapacity(slotImport)) {
+      this.#drop(slotImport)
       return undefined
     }
     this.#queued--
-    return wanted
+    return slotImport
   }
 
-  #laneOf(peerId: string): Lane {
-    let lane = this.#lanes.get(peerId)
-    if (lane === undefined) {
-      lane = { peerId, streamed: new Map(), compared: new Map(), streams: 0, pace: new Pacing() }
-      this.#lanes.set(peerId, lane)
+  #sourceOf(peerId: string): SourceQueue {
+    let source = this.#sources.get(peerId)
+    if (source === undefined) {
+      source = { peerId, streamed: new Map(), compared: new Map(), streams: 0, pace: new Pacing() }
+      this.#sources.set(peerId, source)
     }
-    return lane
+    return source
   }
 
-  #beginHot(lane: Lane, hot: ReadonlySet<number>): void {
-    const { compared, streamed } = lane
-    const batch: Wanted[] = []
+  #beginHot(source: SourceQueue, hot: ReadonlySet<number>): void {
+    const { compared, streamed } = source
+    const batch: SlotImport[] = []
     for (const slot of hot) {
       const isFull = this.#hotStreams >= this.limits.hotStreamsMax
-      const wanted = isFull ? undefined : streamed.get(slot)
-      if (wanted !== undefined && batch.length < this.limits.slotsPerStream) batch.push(wanted)
+      const slotImport = isFull ? undefined : streamed.get(slot)
+      if (slotImport !== undefined && batch.length < this.limits.slotsPerStream) batch.push(slotImport)
       const pulled = compared.get(slot)
       if (pulled !== undefined && this.#comparisons < this.#comparisonsMax) this.#compare(compared, pulled)
     }
-    if (batch.length > 0) this.#stream(lane, batch, true)
+    if (batch.length > 0) this.#stream(source, batch, true)
   }
 
   /** Balances streams across the source owners, since each also has clients to serve. */
   #beginStreams(): void {
     while (this.#streams < this.limits.streamsMax) {
-      let idlest: Lane | undefined
-      for (const lane of this.#lanes.values()) {
-        if (lane.streamed.size > 0 && lane.streams < (idlest?.streams ?? Number.POSITIVE_INFINITY))
-          idlest = lane
+      let leastBusy: SourceQueue | undefined
+      for (const source of this.#sources.values()) {
+        if (source.streamed.size > 0 && source.streams < (leastBusy?.streams ?? Number.POSITIVE_INFINITY))
+          leastBusy = source
       }
-      if (idlest === undefined) return
-      this.#stream(idlest, this.#nextOf(idlest.streamed), false)
+      if (leastBusy === undefined) return
+      this.#stream(leastBusy, this.#nextOf(leastBusy.streamed), false)
     }
   }
 
   /** Picks the next batch, preferring slots for which this node is primary. */
-  #nextOf(streamed: ReadonlyMap<number, Wanted>): Wanted[] {
+  #nextOf(streamed: ReadonlyMap<number, SlotImport>): SlotImport[] {
     const { slotsPerStream } = this.limits
-    const batch: Wanted[] = []
+    const batch: SlotImport[] = []
     for (const isClaim of [true, false]) {
-      for (const wanted of streamed.values()) {
+      for (const slotImport of streamed.values()) {
         if (batch.length >= slotsPerStream) return batch
-        if (wanted.isClaim === isClaim) batch.push(wanted)
+        if (slotImport.isClaim === isClaim) batch.push(slotImport)
       }
       if (batch.length > 0) return batch
     }
     return batch
   }
 
-  #stream(lane: Lane, batch: readonly Wanted[], isHot: boolean): void {
-    const needed = batch.filter((wanted) => this.#take(lane.streamed, wanted) !== undefined)
+  #stream(source: SourceQueue, batch: readonly SlotImport[], isHot: boolean): void {
+    const needed = batch.filter((slotImport) => this.#take(source.streamed, slotImport) !== undefined)
     if (needed.length === 0) return
-    const bySlot = new Map(needed.map((wanted) => [wanted.slot, wanted]))
-    this.#count(lane, isHot, 1)
+    const bySlot = new Map(needed.map((slotImport) => [slotImport.slot, slotImport]))
+    this.#count(source, isHot, 1)
     const slots = [...bySlot.keys()]
-    const timing = { sentMs: 0, restMs: 0 }
-    const afterVersion = Math.min(...needed.map((wanted) => wanted.afterVersion ?? 0))
-    const stream: SlotStream = new SlotStream(this.#parts, lane.peerId, slots, afterVersion, {
+    const timing = { sentMs: 0, pauseMs: 0 }
+    const afterVersion = Math.min(...needed.map((slotImport) => slotImport.afterVersion ?? 0))
+    const stream: SlotStream = new SlotStream(this.#deps, source.peerId, slots, afterVersion, {
       admitRequest: () => isHot || this.#admitRequest(stream, timing),
-      hasRoom: () => needed.some((wanted) => this.#hasRoom(wanted)),
+      hasCapacity: () => needed.some((slotImport) => this.#hasCapacity(slotImport)),
       onFrame: (bytes, isServing) => {
         this.throttle.onMoved(bytes)
         const tookMs = this.#ports.monotonicMs() - timing.sentMs
-        if (!isHot) timing.restMs = lane.pace.onAnswer(tookMs, bytes, isServing && this.limits.isYielding)
+        if (!isHot) timing.pauseMs = source.pace.onReply(tookMs, bytes, isServing && this.limits.isYielding)
       },
       onSlot: (slot, isDone) => this.#onDone(bySlot.get(slot)!, isDone),
       onEnd: () => {
-        this.#count(lane, isHot, -1)
+        this.#count(source, isHot, -1)
         this.pump()
       },
     })
-    stream.goOn()
+    stream.requestNext()
   }
 
-  #count(lane: Lane, isHot: boolean, change: 1 | -1): void {
+  #count(source: SourceQueue, isHot: boolean, change: 1 | -1): void {
     if (isHot) this.#hotStreams += change
     else {
       this.#streams += change
-      lane.streams += change
+      source.streams += change
     }
-    if (this.#hotStreams < 0 || lane.streams < 0)
+    if (this.#hotStreams < 0 || source.streams < 0)
       assertionFailed('A slot stream must complete only once.', { isHot })
   }
 
   /** Returns true if the stream may send its next request now. Otherwise pauses it and schedules its resumption. */
   #admitRequest(stream: SlotStream, timing: StreamTiming): boolean {
-    const { restMs } = timing
-    timing.restMs = 0
+    const { pauseMs } = timing
+    timing.pauseMs = 0
     timing.sentMs = this.#ports.monotonicMs()
-    if (this.#isAwaited(stream) || (restMs === 0 && this.throttle.earn(timing.sentMs))) return true
-    this.yieldedMs += restMs
-    if (restMs === 0) this.#throttled.add(stream)
+    if (this.#isAwaited(stream) || (pauseMs === 0 && this.throttle.refill(timing.sentMs))) return true
+    this.yieldedMs += pauseMs
+    if (pauseMs === 0) this.#throttled.add(stream)
     else {
       this.#yielding.add(stream)
-      this.#ports.after(restMs, () => resume(this.#yielding, stream))
+      this.#ports.after(pauseMs, () => resume(this.#yielding, stream))
     }
     return false
   }
 
-  #beginComparisons({ compared }: Lane): void {
+  #beginComparisons({ compared }: SourceQueue): void {
     // A new Map iterator has to skip all deleted entries, so start comparisons in bulk.
     if (this.isUrgent && 4 * this.#comparisons > 3 * this.#comparisonsMax) return
-    for (const wanted of compared.values()) {
+    for (const slotImport of compared.values()) {
       if (this.#comparisons >= this.#comparisonsMax) return
-      this.#compare(compared, wanted)
+      this.#compare(compared, slotImport)
     }
   }
 
-  #compare(queue: Map<number, Wanted>, wanted: Wanted): void {
-    if (this.#take(queue, wanted) === undefined) return
+  #compare(queue: Map<number, SlotImport>, slotImport: SlotImport): void {
+    if (this.#take(queue, slotImport) === undefined) return
     this.#comparisons++
-    const { peerId, slot } = wanted
+    const { peerId, slot } = slotImport
     const done = (isDone: boolean): void => {
       if (--this.#comparisons < 0) assertionFailed('A slot pull must complete only once.', { slot })
       this.throttle.onMoved(pull.bytes)
-      this.#onDone(wanted, isDone)
+      this.#onDone(slotImport, isDone)
       this.pump()
     }
-    const pull: SlotCheck | SlotPull = wanted.isCheck
-      ? new SlotCheck(this.#parts, peerId, slot, done)
-      : new SlotPull(this.#parts, peerId, slot, done, () => this.#hasRoom(wanted))
+    const pull: SlotCheck | SlotPull = slotImport.isCheck
+      ? new SlotCheck(this.#deps, peerId, slot, done)
+      : new SlotPull(this.#deps, peerId, slot, done, () => this.#hasCapacity(slotImport))
     pull.start()
   }
 
-  #onDone(wanted: Wanted, isDone: boolean): void {
+  #onDone(slotImport: SlotImport, isDone: boolean): void {
     if (isDone) this.counters.succeeded++
     else this.counters.failed++
-    wanted.done(isDone)
+    slotImport.done(isDone)
   }
 }
 
 function resume(paused: Set<SlotStream>, stream: SlotStream): void {
-  if (paused.delete(stream)) stream.goOn()
+  if (paused.delete(stream)) stream.requestNext()
 }
 
 // Import rate control. `Pacing` yields to the source node's clients, and `Throttle` enforces `rebalance-rate`.
@@ -387,7 +387,7 @@ export class Pacing {
   #meanMs = 0
 
   /** Returns the pause before the next request. `isServing`: the node that replied has clients to serve. */
-  onAnswer(totalMs: number, bytes: number, isServing: boolean): number {
+  onReply(totalMs: number, bytes: number, isServing: boolean): number {
     const tookMs = Math.max(0, totalMs - Math.max(0, bytes - TIMED_BYTES_MAX) / slowestBytesPerMs)
     if (this.#shortestMs === Number.POSITIVE_INFINITY) this.#shortestMs = this.#meanMs = tookMs
     this.#shortestMs +=
@@ -412,7 +412,7 @@ class Throttle {
   #lastMs = Number.NEGATIVE_INFINITY
 
   /** Adds the tokens accrued since the last call. Returns true if a transfer may start. */
-  earn(nowMs: number): boolean {
+  refill(nowMs: number): boolean {
     if (this.bytesPerSecond === 0) return true
     const burstBytes = (this.bytesPerSecond * BURST_MS) / 1000
     const earned = ((nowMs - this.#lastMs) * this.bytesPerSecond) / 1000

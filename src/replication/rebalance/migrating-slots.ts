@@ -14,7 +14,7 @@ import { assertionFailed } from '../../assertion.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { DigestQuery } from '../owner-queries/digest-query.ts'
 import type { DigestReply } from '../owner-queries/digest-query-codec.ts'
-import type { OwnerParts } from '../owner-queries/key-pull.ts'
+import type { OwnerDeps } from '../owner-queries/key-pull.ts'
 import { NEEDS_PAST, SlotSummary } from '../owner-queries/slot-summary.ts'
 import { CLAIMS_FIRST_MS } from '../ownership/failover-timing.ts'
 import { DUE, EXCHANGING, PendingSlots, QUERIED, READY } from './pending-slots.ts'
@@ -32,10 +32,10 @@ export interface MigrationLimits {
    * Slots per query while serving clients. Only one query is in flight then, because the new owners are also serving
    * requests.
    */
-  queriedBesideClientsMax: number
+  queriedWhileServingMax: number
   pushesMax: number
   /** Replaces `pushesMax` while serving clients. No request is blocked on these pushes. */
-  pushesBesideClientsMax: number
+  pushesWhileServingMax: number
   /** Bounds of the exponential backoff before a slot's owners are queried again. */
   backoffMsMin: number
   backoffMsMax: number
@@ -50,7 +50,7 @@ export interface MigrationLimits {
 }
 
 /** The handoff state of one slot, from its latest digest query. */
-interface Question {
+interface Handoff {
   /** This node's digest of the slot when the query was sent. */
   readonly own: SlotSummary
   readonly agreed: Set<string>
@@ -71,9 +71,9 @@ export class MigratingSlots {
     queriesMax: 2,
     queriesLeavingMax: 32,
     slotsPerQuery: 512,
-    queriedBesideClientsMax: 128,
+    queriedWhileServingMax: 128,
     pushesMax: 8,
-    pushesBesideClientsMax: 1,
+    pushesWhileServingMax: 1,
     backoffMsMin: 50,
     backoffMsMax: 2000,
     newcomerMs: 30_000,
@@ -92,18 +92,18 @@ export class MigratingSlots {
    * slots.
    */
   isJoining: () => boolean = () => false
-  readonly #parts: OwnerParts
+  readonly #deps: OwnerDeps
   readonly #wasComplete = new Uint8Array(SLOT_COUNT)
   readonly #neededPastOwners = new Uint8Array(SLOT_COUNT)
   /** Here the READY phase means that the slot has to be pushed to some owner. */
   readonly #pending = new PendingSlots()
   /** When each slot's backoff began. */
-  readonly #restedMs = new Float64Array(SLOT_COUNT)
+  readonly #delayedAtMs = new Float64Array(SLOT_COUNT)
   /** By slot. Kept from the digest query until the next backoff. */
-  readonly #questions = new Map<number, Question>()
+  readonly #handoffs = new Map<number, Handoff>()
   /** Slots whose owners have everything, with this node's digest at that time. */
   readonly #dropping = new Map<number, SlotSummary>()
-  #dropped = -1
+  #partlyDroppedSlot = -1
   #isDropDue = false
   /** This node owns no slots, so it is leaving and should migrate as fast as possible. */
   #isLeaving = false
@@ -112,19 +112,19 @@ export class MigratingSlots {
    * on.
    */
   #fetchMs = 0
-  #queriesUnderWay = 0
+  #queriesInFlight = 0
   /**
    * Queries pause when most slots in the last one were not ready at their owners, since the next slots are unlikely to
    * be.
    */
   #pausedUntilMs = 0
-  #pushesUnderWay = 0
+  #pushesInFlight = 0
   #sweptMs = Number.NEGATIVE_INFINITY
-  readonly #now = new SlotSummary()
+  readonly #currentSummary = new SlotSummary()
   readonly #refs: number[] = []
 
-  constructor(parts: OwnerParts) {
-    this.#parts = parts
+  constructor(deps: OwnerDeps) {
+    this.#deps = deps
   }
 
   /** Number of slots whose new owners may lack data held here. */
@@ -156,14 +156,14 @@ export class MigratingSlots {
    * were complete.
    */
   onOwners(): void {
-    const { completeSlots, past, roles } = this.#parts
+    const { completeSlots, past, roles } = this.#deps
     const { ownsAll } = roles
     this.#isLeaving = !ownsAll
     if (ownsAll && this.pendingCount + this.droppingCount === 0) return void this.#wasComplete.fill(0)
-    this.#fetchMs = this.#parts.exchange.space.totalKeyCount() / FETCHED_KEYS_PER_MS
+    this.#fetchMs = this.#deps.exchange.space.totalKeyCount() / FETCHED_KEYS_PER_MS
     if (this.#addAll()) return
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
-      if (this.#parts.roles.owns(slot)) {
+      if (this.#deps.roles.owns(slot)) {
         this.#isLeaving = false
         this.#forget(slot)
         continue
@@ -201,17 +201,17 @@ export class MigratingSlots {
   #awaitNewcomers(nowMs: number): void {
     if (this.#isLeaving) return
     const { newcomerMs } = this.limits
-    const { roles } = this.#parts
+    const { roles } = this.#deps
     for (let slot = this.#pending.next(DUE, 0); slot >= 0; slot = this.#pending.next(DUE, slot + 1)) {
-      const isEarly = nowMs - this.#restedMs[slot]! < newcomerMs
-      if (isEarly && roles.hasNewcomer(slot)) this.#pending.restUntil(slot, nowMs + newcomerMs / 10)
+      const isEarly = nowMs - this.#delayedAtMs[slot]! < newcomerMs
+      if (isEarly && roles.hasCatchingUpOwner(slot)) this.#pending.delayUntil(slot, nowMs + newcomerMs / 10)
     }
   }
 
   #sweep(nowMs: number): void {
     this.#sweptMs = nowMs
-    const { roles } = this.#parts
-    const { space } = this.#parts.exchange
+    const { roles } = this.#deps
+    const { space } = this.#deps.exchange
     if (roles.ownsAll || space.totalKeyCount() + (space.tombstones?.count ?? 0) === 0) return
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
       if (!this.holds(slot) && !roles.owns(slot) && this.#hasContent(slot)) this.#add(slot)
@@ -219,17 +219,17 @@ export class MigratingSlots {
   }
 
   #hasContent(slot: number): boolean {
-    const { index, tombstones } = this.#parts.exchange.space
+    const { index, tombstones } = this.#deps.exchange.space
     return index.countOf(slot) > 0 || (tombstones !== null && tombstones.countIn(slot) > 0)
   }
 
   #add(slot: number): void {
-    this.#take(slot)
+    this.#dequeue(slot)
     // The slot has no owner at the moment: there is no node to hand it to, and this node may own it again.
-    if (this.#parts.roles.ownersOf(slot).length === 0) return
+    if (this.#deps.roles.ownersOf(slot).length === 0) return
     this.#pending.begin(slot, false, '', 0)
     // A new owner has no data yet, so delay the first query.
-    this.#restFor(slot, Math.max(this.#pauseMs(0), CLAIMS_FIRST_MS))
+    this.#delayFor(slot, Math.max(this.#pauseMs(0), CLAIMS_FIRST_MS))
   }
 
   /**
@@ -237,7 +237,7 @@ export class MigratingSlots {
    * requests are blocked.
    */
   #addAll(): boolean {
-    const { completeSlots, past, roles, selfId } = this.#parts
+    const { completeSlots, past, roles, selfId } = this.#deps
     const hadAll = completeSlots.ownedCount === SLOT_COUNT && completeSlots.missing === 0
     const hasLostAll = hadAll && roles.table.copies > 0 && !roles.table.members.includes(selfId)
     if (!hasLostAll || this.pendingCount + this.droppingCount > 0) return false
@@ -245,27 +245,27 @@ export class MigratingSlots {
     for (let slot = 0; slot < SLOT_COUNT; slot++) this.#neededPastOwners[slot] = past.wereNeeded(slot) ? 1 : 0
     this.#add(0)
     this.#pending.copyFirst()
-    this.#restedMs.fill(this.#restedMs[0]!)
+    this.#delayedAtMs.fill(this.#delayedAtMs[0]!)
     return true
   }
 
   /** Removes the slot from every queue. */
-  #take(slot: number): void {
+  #dequeue(slot: number): void {
     this.#dropping.delete(slot)
-    if (this.#dropped === slot) this.#dropped = -1
-    this.#questions.delete(slot)
+    if (this.#partlyDroppedSlot === slot) this.#partlyDroppedSlot = -1
+    this.#handoffs.delete(slot)
     this.#pending.drop(slot)
   }
 
   #forget(slot: number): void {
     this.#wasComplete[slot] = 0
-    if (this.holds(slot)) this.#take(slot)
+    if (this.holds(slot)) this.#dequeue(slot)
   }
 
   #backOff(slot: number): void {
     const { attempts } = this.#pending
     this.counters.retries++
-    this.#restFor(slot, this.#pauseMs(attempts[slot]!))
+    this.#delayFor(slot, this.#pauseMs(attempts[slot]!))
     attempts[slot] = Math.min(attempts[slot]! + 1, DOUBLINGS_MAX)
   }
 
@@ -274,157 +274,157 @@ export class MigratingSlots {
     return Math.min(backoffMsMax, Math.max(this.#fetchMs, backoffMsMin * 2 ** attempts))
   }
 
-  #restFor(slot: number, restMs: number): void {
-    const nowMs = this.#parts.clock.monotonicMs()
-    this.#questions.delete(slot)
-    this.#restedMs[slot] = nowMs
-    this.#pending.restUntil(slot, nowMs + restMs)
+  #delayFor(slot: number, delayMs: number): void {
+    const nowMs = this.#deps.clock.monotonicMs()
+    this.#handoffs.delete(slot)
+    this.#delayedAtMs[slot] = nowMs
+    this.#pending.delayUntil(slot, nowMs + delayMs)
   }
 
   #pump(): void {
     if (this.isJoining()) return
     const pending = this.#pending
-    const { pushesBesideClientsMax, pushesMax } = this.limits
-    while (this.#queriesUnderWay < this.#queriesMax && pending.counts[DUE]! > 0) this.#query()
-    const most = this.#parts.isServing() ? pushesBesideClientsMax : pushesMax
+    const { pushesWhileServingMax, pushesMax } = this.limits
+    while (this.#queriesInFlight < this.#queriesMax && pending.counts[DUE]! > 0) this.#query()
+    const limit = this.#deps.isServing() ? pushesWhileServingMax : pushesMax
     for (let slot = pending.next(READY, 0); slot >= 0; slot = pending.next(READY, slot)) {
-      if (this.#pushesUnderWay >= most) return
-      this.#push(slot, this.#questions.get(slot)!)
+      if (this.#pushesInFlight >= limit) return
+      this.#push(slot, this.#handoffs.get(slot)!)
     }
   }
 
   get #queriesMax(): number {
     const { backoffMsMin, queriesLeavingMax, queriesMax } = this.limits
-    if (this.#parts.isServing()) return this.#parts.clock.monotonicMs() < this.#pausedUntilMs ? 0 : 1
+    if (this.#deps.isServing()) return this.#deps.clock.monotonicMs() < this.#pausedUntilMs ? 0 : 1
     return this.#isLeaving && this.#fetchMs < backoffMsMin ? queriesLeavingMax : queriesMax
   }
 
   #query(): void {
-    const { exchange, roles } = this.#parts
+    const { exchange, roles } = this.#deps
     const events = {
-      onAnswer: (from: DigestQuery, answer: DigestReply) => {
-        for (let place = 0; place < from.slots.length; place++) this.#onAnswer(from, place, answer)
+      onReply: (from: DigestQuery, reply: DigestReply) => {
+        for (let position = 0; position < from.slots.length; position++) this.#onReply(from, position, reply)
       },
       onEnd: (from: DigestQuery) => {
-        if (--this.#queriesUnderWay < 0) assertionFailed('A digest query must complete only once.')
+        if (--this.#queriesInFlight < 0) assertionFailed('A digest query must complete only once.')
         const { retries } = this.counters
         for (const slot of from.slots) this.#onDigests(from, slot)
         if (2 * (this.counters.retries - retries) > from.slots.length)
-          this.#pausedUntilMs = this.#parts.clock.monotonicMs() + this.limits.backoffMsMin
+          this.#pausedUntilMs = this.#deps.clock.monotonicMs() + this.limits.backoffMsMin
         this.#pump()
       },
     }
     const pending = this.#pending
-    const { queriedBesideClientsMax, slotsPerQuery } = this.limits
+    const { queriedWhileServingMax, slotsPerQuery } = this.limits
     const slotsMax = Math.min(
-      this.#parts.isServing() ? queriedBesideClientsMax : slotsPerQuery,
+      this.#deps.isServing() ? queriedWhileServingMax : slotsPerQuery,
       pending.counts[DUE]!,
     )
     const query = new DigestQuery(exchange, events, slotsMax)
     for (let slot = pending.next(DUE, 0); slot >= 0 && !query.isFull; slot = pending.next(DUE, slot)) {
       const own = new SlotSummary()
       own.measure(exchange.space, slot)
-      this.#questions.set(slot, { own, agreed: new Set(), behind: [] })
+      this.#handoffs.set(slot, { own, agreed: new Set(), behind: [] })
       pending.markQueried(slot, query, query.add(slot, 0, roles.ownersOf(slot)))
     }
     if (!query.isFull) assertionFailed('The count of due slots must match the queue.', { slotsMax })
-    this.#queriesUnderWay++
+    this.#queriesInFlight++
     this.counters.queries++
-    query.start(this.#parts.fingerprint())
+    query.start(this.#deps.fingerprint())
   }
 
-  #onAnswer(query: DigestQuery, place: number, answer: DigestReply): void {
-    const slot = query.slots[place]!
+  #onReply(query: DigestQuery, position: number, reply: DigestReply): void {
+    const slot = query.slots[position]!
     // An owner with an incomplete copy is still fetching the slot.
-    if (this.#pending.queries[slot] !== query || !answer.isCompleteOwner(place)) return
-    const { agreed, behind, own } = this.#questions.get(slot)!
+    if (this.#pending.queries[slot] !== query || !reply.isCompleteOwner(position)) return
+    const { agreed, behind, own } = this.#handoffs.get(slot)!
     // A push transfers neither this node's tail (and the committed writes beneath it) nor its purge mark. The owner
     // gets those only through its own recovery.
-    if ((answer.flags[place]! & NEEDS_PAST) !== 0) {
-      const { exchange, replica } = this.#parts
+    if ((reply.flags[position]! & NEEDS_PAST) !== 0) {
+      const { exchange, replica } = this.#deps
       if ((replica.tails?.stateOf(slot) ?? 0) % 2 === 1) return
       const hasMark = (exchange.space.tombstones?.purgeMarks.versions[slot] ?? 0) > 0
-      if (hasMark && !answer.hasSameEntries(place, own)) return
+      if (hasMark && !reply.hasSameEntries(position, own)) return
     }
     // Tombstones of expired keys count, because the owner may still have an older value.
-    if (own.isEmpty || answer.isEqual(place, own)) agreed.add(answer.peerId)
-    else behind.push(answer.peerId)
+    if (own.isEmpty || reply.isEqual(position, own)) agreed.add(reply.peerId)
+    else behind.push(reply.peerId)
   }
 
   #onDigests(query: DigestQuery, slot: number): void {
     const { phases, queries } = this.#pending
     if (queries[slot] !== query || phases[slot] !== QUERIED) return
     // No owner replied, most likely because the ownership change has not reached them yet. Retry soon.
-    if (this.#isLeaving && query.answers.length === 0) return this.#restFor(slot, this.limits.backoffMsMin)
-    const question = this.#questions.get(slot)!
+    if (this.#isLeaving && query.replies.length === 0) return this.#delayFor(slot, this.limits.backoffMsMin)
+    const handoff = this.#handoffs.get(slot)!
     // Push only once all reachable owners have complete copies. Nothing can be dropped earlier, and more may differ by
     // then.
-    const isBehind = question.behind.length > 0 && this.#haveAllSaid(slot, question)
-    if (isBehind) this.#pending.turnTo(slot, READY)
-    else this.#conclude(slot, question)
+    const isBehind = handoff.behind.length > 0 && this.#haveAllReplied(slot, handoff)
+    if (isBehind) this.#pending.setPhase(slot, READY)
+    else this.#finishHandoff(slot, handoff)
   }
 
-  #haveAllSaid(slot: number, { agreed, behind }: Question): boolean {
-    const owners = this.#parts.roles.ownersOf(slot)
-    return owners.every((id) => agreed.has(id) || behind.includes(id) || !this.#parts.mayAnswer(id))
+  #haveAllReplied(slot: number, { agreed, behind }: Handoff): boolean {
+    const owners = this.#deps.roles.ownersOf(slot)
+    return owners.every((id) => agreed.has(id) || behind.includes(id) || !this.#deps.isPeerAlive(id))
   }
 
-  #push(slot: number, question: Question): void {
-    const peerId = question.behind.shift()
+  #push(slot: number, handoff: Handoff): void {
+    const peerId = handoff.behind.shift()
     if (peerId === undefined) assertionFailed('A slot is pushed to an owner that is behind.', { slot })
-    const { exchange, transfers } = this.#parts
-    this.#pending.turnTo(slot, EXCHANGING)
-    this.#pushesUnderWay++
+    const { exchange, transfers } = this.#deps
+    this.#pending.setPhase(slot, EXCHANGING)
+    this.#pushesInFlight++
     const push: SlotPush = new SlotPush(exchange, transfers, peerId, slot, (isDone) => {
-      if (--this.#pushesUnderWay < 0) assertionFailed('A push must complete only once.', { slot })
+      if (--this.#pushesInFlight < 0) assertionFailed('A push must complete only once.', { slot })
       const isComplete = isDone && push.refused === 0
-      if (isComplete) question.agreed.add(peerId)
-      if (this.#questions.get(slot) === question) {
-        if (question.behind.length > 0) this.#pending.turnTo(slot, READY)
-        else this.#conclude(slot, question)
+      if (isComplete) handoff.agreed.add(peerId)
+      if (this.#handoffs.get(slot) === handoff) {
+        if (handoff.behind.length > 0) this.#pending.setPhase(slot, READY)
+        else this.#finishHandoff(slot, handoff)
       }
       this.#pump()
     })
     push.start()
   }
 
-  #conclude(slot: number, { agreed, own }: Question): void {
-    const owners = this.#parts.roles.ownersOf(slot)
+  #finishHandoff(slot: number, { agreed, own }: Handoff): void {
+    const owners = this.#deps.roles.ownersOf(slot)
     const isSafe =
       agreed.size > owners.length >> 1 &&
-      owners.every((id) => agreed.has(id) || !this.#parts.mayAnswer(id)) &&
+      owners.every((id) => agreed.has(id) || !this.#deps.isPeerAlive(id)) &&
       this.#isUnchanged(slot, own)
     if (!isSafe) return this.#backOff(slot)
-    this.#take(slot)
+    this.#dequeue(slot)
     this.#dropping.set(slot, own)
   }
 
   /** True if the slot has not changed here since its owners were queried. */
   #isUnchanged(slot: number, own: SlotSummary): boolean {
-    this.#now.measure(this.#parts.exchange.space, slot)
-    return this.#now.isEqual(own)
+    this.#currentSummary.measure(this.#deps.exchange.space, slot)
+    return this.#currentSummary.isEqual(own)
   }
 
   /** Drops slots until the time budget is used up; continues after a pause. */
   #drop(): void {
     const { dropBudgetUs, dropPauseMs } = this.limits
-    const endUs = this.#parts.clock.monotonicMs() * 1000 + dropBudgetUs
+    const endUs = this.#deps.clock.monotonicMs() * 1000 + dropBudgetUs
     for (const [slot, own] of this.#dropping) {
-      if (slot === this.#dropped || this.#isUnchanged(slot, own)) this.#dropPart(slot)
+      if (slot === this.#partlyDroppedSlot || this.#isUnchanged(slot, own)) this.#dropPart(slot)
       else this.#add(slot)
-      if (this.#parts.clock.monotonicMs() * 1000 >= endUs) break
+      if (this.#deps.clock.monotonicMs() * 1000 >= endUs) break
     }
     this.#isDropDue = this.#dropping.size > 0
     if (!this.#isDropDue) return
-    this.#parts.clock.after(dropPauseMs, () => this.#drop())
+    this.#deps.clock.after(dropPauseMs, () => this.#drop())
   }
 
   #dropPart(slot: number): void {
-    if (this.#parts.roles.owns(slot)) assertionFailed('An owner never drops its slot.', { slot })
+    if (this.#deps.roles.owns(slot)) assertionFailed('An owner never drops its slot.', { slot })
     if (this.#pending.has(slot)) assertionFailed('A slot is dropped only after its handover.', { slot })
-    const isOver = !this.#dropSome(slot)
-    this.#dropped = isOver ? -1 : slot
-    if (!isOver) return
+    const isEmpty = !this.#dropSome(slot)
+    this.#partlyDroppedSlot = isEmpty ? -1 : slot
+    if (!isEmpty) return
     this.#dropping.delete(slot)
     this.#wasComplete[slot] = 0
     this.counters.dropped++
@@ -432,7 +432,7 @@ export class MigratingSlots {
 
   /** Drops a batch of the slot's entries. Returns false once the slot is empty. */
   #dropSome(slot: number): boolean {
-    const { space } = this.#parts.exchange
+    const { space } = this.#deps.exchange
     const refs = this.#refs
     const count = space.index.countOf(slot)
     refs.length = 0

@@ -11,7 +11,7 @@ import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import type { DigestQuery } from '../owner-queries/digest-query.ts'
 
 const NOT_PENDING = 0
-export const RESTING = 1
+export const DELAYED = 1
 export const DUE = 2
 export const QUERIED = 3
 export const READY = 4
@@ -35,7 +35,7 @@ export class PendingSlots {
   readonly holders: string[] = []
   readonly queries: (DigestQuery | null)[] = []
   /** Index of the slot in its digest query. */
-  readonly places = new Uint16Array(SLOT_COUNT)
+  readonly queryIndexes = new Uint16Array(SLOT_COUNT)
   /** Pulls and pushes since the digest query was sent. */
   readonly exchanges = new Uint8Array(SLOT_COUNT)
   /** Sequence number of each slot's latest pull or push. */
@@ -50,7 +50,7 @@ export class PendingSlots {
   readonly #dueMs = new Float64Array(SLOT_COUNT)
   #nextDueMs = Number.POSITIVE_INFINITY
   /** Whether all slots still have the state of slot 0, because none has changed phase since `copyFirst`. */
-  areAlike = false
+  areUniform = false
 
   get count(): number {
     return SLOT_COUNT - this.counts[NOT_PENDING]!
@@ -86,20 +86,20 @@ export class PendingSlots {
     this.holders[slot] = holder
     this.terms[slot] = 0
     this.attempts[slot] = 0
-    this.turnTo(slot, DUE)
+    this.setPhase(slot, DUE)
   }
 
   /** Copies the state of slot 0 to all slots. In the QUERIED phase, each slot's query index is its slot number. */
   copyFirst(): void {
-    const { attempts, changes, exchanges, holders, isClaim, phases, places, queries, terms } = this
+    const { attempts, changes, exchanges, holders, isClaim, phases, queryIndexes, queries, terms } = this
     for (const column of [attempts, changes, exchanges, isClaim, phases, terms, this.#dueMs])
       column.fill(column[0]!)
     holders.fill(holders[0]!)
     queries.fill(queries[0]!)
-    if (phases[0] === QUERIED) for (let slot = 0; slot < SLOT_COUNT; slot++) places[slot] = slot
+    if (phases[0] === QUERIED) for (let slot = 0; slot < SLOT_COUNT; slot++) queryIndexes[slot] = slot
     this.counts.fill(0)[phases[0]!] = SLOT_COUNT
     this.#floors.fill(0)
-    this.areAlike = true
+    this.areUniform = true
   }
 
   /** Allocated lazily, because these two arrays live on the JS heap and a standalone node never needs them. */
@@ -111,24 +111,24 @@ export class PendingSlots {
 
   drop(slot: number): void {
     if (this.phases[slot] === NOT_PENDING) return
-    this.turnTo(slot, NOT_PENDING)
+    this.setPhase(slot, NOT_PENDING)
     this.queries[slot] = null
   }
 
-  turnTo(slot: number, phase: number): void {
+  setPhase(slot: number, phase: number): void {
     if (this.phases[slot] === undefined) assertionFailed('A pending slot is a hash slot.', { slot })
-    this.areAlike = false
+    this.areUniform = false
     this.counts[this.phases[slot]!]!--
     this.counts[phase]!++
     this.phases[slot] = phase
     if (slot < this.#floors[phase]!) this.#floors[phase] = slot
   }
 
-  markQueried(slot: number, query: DigestQuery, place: number): void {
+  markQueried(slot: number, query: DigestQuery, index: number): void {
     if (this.phases[slot] !== DUE) assertionFailed('Only a due slot is queried.', { slot })
-    this.turnTo(slot, QUERIED)
+    this.setPhase(slot, QUERIED)
     this.queries[slot] = query
-    this.places[slot] = place
+    this.queryIndexes[slot] = index
     this.exchanges[slot] = 0
   }
 
@@ -141,21 +141,21 @@ export class PendingSlots {
     const number = ++this.#lastExchange
     this.#latestExchange[slot] = number
     this.exchanges[slot]!++
-    this.turnTo(slot, EXCHANGING)
+    this.setPhase(slot, EXCHANGING)
     return () => this.#latestExchange[slot] === number && this.phases[slot] === EXCHANGING
   }
 
   /** Delays the slot after a failure, with exponential backoff after the first few. */
-  backOff(slot: number, nowMs: number, leastMs: number, mostMs: number): void {
+  backOff(slot: number, nowMs: number, minMs: number, maxMs: number): void {
     const doublings = Math.max(0, this.attempts[slot]! - EARLY_ATTEMPTS)
     if (this.attempts[slot]! < ATTEMPTS_COUNTED) this.attempts[slot]!++
-    this.restUntil(slot, nowMs + Math.min(mostMs, leastMs * 2 ** doublings))
+    this.delayUntil(slot, nowMs + Math.min(maxMs, minMs * 2 ** doublings))
   }
 
-  restUntil(slot: number, dueMs: number): void {
+  delayUntil(slot: number, dueMs: number): void {
     if (!this.has(slot)) assertionFailed('Only a pending slot pauses.', { slot })
     if (!(dueMs < Number.POSITIVE_INFINITY)) assertionFailed('A pause must be finite.', { slot })
-    this.turnTo(slot, RESTING)
+    this.setPhase(slot, DELAYED)
     this.queries[slot] = null
     this.#dueMs[slot] = dueMs
     if (dueMs < this.#nextDueMs) this.#nextDueMs = dueMs
@@ -165,9 +165,9 @@ export class PendingSlots {
   onTick(nowMs: number, mustWait?: (slot: number) => boolean): void {
     if (nowMs < this.#nextDueMs) return
     this.#nextDueMs = Number.POSITIVE_INFINITY
-    for (let slot = this.next(RESTING, 0); slot >= 0; slot = this.next(RESTING, slot + 1)) {
+    for (let slot = this.next(DELAYED, 0); slot >= 0; slot = this.next(DELAYED, slot + 1)) {
       const dueMs = this.#dueMs[slot]!
-      if (dueMs <= nowMs && !mustWait?.(slot)) this.turnTo(slot, DUE)
+      if (dueMs <= nowMs && !mustWait?.(slot)) this.setPhase(slot, DUE)
       else if (dueMs < this.#nextDueMs) this.#nextDueMs = dueMs
     }
   }

@@ -4,7 +4,7 @@
  */
 import type { Plan, PlanRange } from '../../placement/plan.ts'
 import type { Span } from '../../tracing/spans.ts'
-import type { OwnerParts } from '../owner-queries/key-pull.ts'
+import type { OwnerDeps } from '../owner-queries/key-pull.ts'
 import type { CompleteSlots } from '../ownership/complete-slots.ts'
 
 export type RangeState = 'planned' | 'moving' | 'done'
@@ -38,9 +38,9 @@ export interface RebalanceProgress {
 const RATE_MS = 2000
 
 export class Rebalance {
-  readonly counters = { plans: 0, placesGained: 0, placesLost: 0, completed: 0, completedMs: 0, lastMs: 0 }
+  readonly counters = { plans: 0, copiesGained: 0, copiesLost: 0, completed: 0, completedMs: 0, lastMs: 0 }
   #span: Span | null = null
-  readonly #parts: OwnerParts
+  readonly #deps: OwnerDeps
   #gains: readonly PlanRange[] = []
   #primariesChanged = 0
   #startMs = 0
@@ -48,26 +48,26 @@ export class Rebalance {
   #keysAtStart = 0
   #bytesAtStart = 0
   // State at the last rate sample.
-  #lookedMs = 0
+  #sampledMs = 0
   #keysSeen = 0
   #bytesSeen = 0
   #keysPerSecond = 0
   #bytesPerSecond = 0
 
-  constructor(parts: OwnerParts) {
-    this.#parts = parts
+  constructor(deps: OwnerDeps) {
+    this.#deps = deps
   }
 
   onPlaced(plan: Plan): void {
-    const { clock, completeSlots, exchange, selfId } = this.#parts
+    const { clock, completeSlots, exchange, selfId } = this.#deps
     this.counters.plans++
     for (const { end, gained, lost, start } of plan.ranges) {
-      if (gained.includes(selfId)) this.counters.placesGained += end - start + 1
-      if (lost.includes(selfId)) this.counters.placesLost += end - start + 1
+      if (gained.includes(selfId)) this.counters.copiesGained += end - start + 1
+      if (lost.includes(selfId)) this.counters.copiesLost += end - start + 1
     }
     // Slots from an earlier change are still being imported, unless this node has lost them again.
-    const isOver = (slot: number): boolean => completeSlots.isComplete(slot) || isTaken(plan, slot, selfId)
-    const kept = this.#gains.flatMap((range) => remainders(range, isOver))
+    const isSettled = (slot: number): boolean => completeSlots.isComplete(slot) || isReassigned(plan, slot, selfId)
+    const kept = this.#gains.flatMap((range) => remainders(range, isSettled))
     const gained = plan.ranges.filter((range) => range.gained.includes(selfId))
     if (kept.length === 0) {
       this.#endSpan()
@@ -79,19 +79,19 @@ export class Rebalance {
     this.#primariesChanged = plan.primariesChanged
     this.#endMs = 0
     if (this.#gains.length > 0)
-      this.#span ??= this.#parts.node.spans?.start('Rebalance', 'internal', null) ?? null
+      this.#span ??= this.#deps.node.spans?.start('Rebalance', 'internal', null) ?? null
   }
 
   onTick(nowMs: number): void {
-    if (nowMs - this.#lookedMs >= RATE_MS) {
-      const seconds = (nowMs - this.#lookedMs) / 1000
-      const keys = this.#parts.exchange.counters.keysPulled
-      const bytes = this.#parts.exchange.counters.bytesPulled
+    if (nowMs - this.#sampledMs >= RATE_MS) {
+      const seconds = (nowMs - this.#sampledMs) / 1000
+      const keys = this.#deps.exchange.counters.keysPulled
+      const bytes = this.#deps.exchange.counters.bytesPulled
       this.#keysPerSecond = Math.round((keys - this.#keysSeen) / seconds)
       this.#bytesPerSecond = Math.round((bytes - this.#bytesSeen) / seconds)
       this.#keysSeen = keys
       this.#bytesSeen = bytes
-      this.#lookedMs = nowMs
+      this.#sampledMs = nowMs
     }
     if (this.#endMs === 0 && this.#gains.length > 0 && this.#hasAllSlots()) this.#onDone(nowMs)
   }
@@ -114,7 +114,7 @@ export class Rebalance {
 
   ranges(): RangeProgress[] {
     return this.#gains.map(({ before, end, start }) => {
-      const slotsDone = countWhole(start, end, this.#parts.completeSlots)
+      const slotsDone = countComplete(start, end, this.#deps.completeSlots)
       const state = slotsDone > end - start ? 'done' : slotsDone > 0 ? 'moving' : 'planned'
       return { first: start, last: end, from: before, slotsDone, state }
     })
@@ -131,7 +131,7 @@ export class Rebalance {
       counts[range.state]++
     }
     const elapsedMs =
-      ranges.length === 0 ? 0 : (this.#endMs || this.#parts.clock.monotonicMs()) - this.#startMs
+      ranges.length === 0 ? 0 : (this.#endMs || this.#deps.clock.monotonicMs()) - this.#startMs
     const left = slotsPlanned - slotsDone
     const paceMs = slotsDone === 0 ? -1 : (elapsedMs / slotsDone) * left
     return {
@@ -141,8 +141,8 @@ export class Rebalance {
       rangesMoving: counts.moving,
       rangesDone: counts.done,
       primariesChanged: this.#primariesChanged,
-      keys: this.#parts.exchange.counters.keysPulled - this.#keysAtStart,
-      bytes: this.#parts.exchange.counters.bytesPulled - this.#bytesAtStart,
+      keys: this.#deps.exchange.counters.keysPulled - this.#keysAtStart,
+      bytes: this.#deps.exchange.counters.bytesPulled - this.#bytesAtStart,
       keysPerSecond: this.#keysPerSecond,
       bytesPerSecond: this.#bytesPerSecond,
       elapsedMs: Math.round(elapsedMs),
@@ -152,22 +152,22 @@ export class Rebalance {
 
   /** Runs on every tick, so it stops at the first incomplete slot. */
   #hasAllSlots(): boolean {
-    const { completeSlots } = this.#parts
+    const { completeSlots } = this.#deps
     return this.#gains.every(({ end, start }) => completeSlots.areComplete(start, end))
   }
 }
 
-function countWhole(first: number, last: number, completeSlots: CompleteSlots): number {
+function countComplete(first: number, last: number, completeSlots: CompleteSlots): number {
   let count = 0
   for (let slot = first; slot <= last; slot++) if (completeSlots.isComplete(slot)) count++
   return count
 }
 
 /** Returns the subranges that are still outstanding. */
-function remainders(range: PlanRange, isOver: (slot: number) => boolean): PlanRange[] {
+function remainders(range: PlanRange, isSettled: (slot: number) => boolean): PlanRange[] {
   const left: PlanRange[] = []
   for (let slot = range.start; slot <= range.end; slot++) {
-    if (isOver(slot)) continue
+    if (isSettled(slot)) continue
     const last = left.at(-1)
     if (last !== undefined && last.end === slot - 1) left[left.length - 1] = { ...last, end: slot }
     else left.push({ ...range, start: slot, end: slot })
@@ -175,7 +175,7 @@ function remainders(range: PlanRange, isOver: (slot: number) => boolean): PlanRa
   return left
 }
 
-function isTaken(plan: Plan, slot: number, selfId: string): boolean {
+function isReassigned(plan: Plan, slot: number, selfId: string): boolean {
   const range = plan.ranges.find(({ end, start }) => start <= slot && slot <= end)
   return range !== undefined && !range.after.includes(selfId)
 }

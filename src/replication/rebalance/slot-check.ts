@@ -7,27 +7,27 @@ import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import { KeyState } from '../../store/key-state.ts'
 import type { Outcome } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
-import type { ExchangeParts } from '../owner-queries/key-pull.ts'
+import type { ExchangeDeps } from '../owner-queries/key-pull.ts'
 import { REMOVALS, writePage } from '../owner-queries/owner-replies.ts'
 import { VersionList } from '../writes/entry-transfer.ts'
 
 export class SlotCheck {
   /** Bytes of the pages sent so far. */
   bytes = 0
-  readonly #parts: ExchangeParts
+  readonly #deps: ExchangeDeps
   readonly #peerId: string
   readonly #slot: number
   readonly #done: (isDone: boolean) => void
 
-  constructor(parts: ExchangeParts, peerId: string, slot: number, done: (isDone: boolean) => void) {
-    this.#parts = parts
+  constructor(deps: ExchangeDeps, peerId: string, slot: number, done: (isDone: boolean) => void) {
+    this.#deps = deps
     this.#peerId = peerId
     this.#slot = slot
     this.#done = done
   }
 
   start(cursor = 0): void {
-    const { counters, deadlineMs, peers, space, wallMs } = this.#parts
+    const { counters, deadlineMs, peers, space, wallMs } = this.#deps
     const page = new ByteWriter()
     const next = writePage(space, this.#slot, cursor, wallMs(), page)
     counters.pages++
@@ -42,13 +42,13 @@ export class SlotCheck {
 
   /** Returns false if the list is malformed. */
   #drop(bytes: Buffer): boolean {
-    const { space, wallMs } = this.#parts
+    const { space, wallMs } = this.#deps
     const keyState = new KeyState(space)
     const list = new VersionList(new ByteReader(bytes, 0, bytes.length))
     space.nowMs = wallMs()
     while (list.next()) {
-      keyState.look(list.database, bytes, list.start, list.end)
-      const { here, ref, term, version } = keyState
+      keyState.load(list.database, bytes, list.start, list.end)
+      const { presence: here, ref, term, version } = keyState
       if (here === 'entry' && version === list.version && term === list.term) space.forgetEntry(ref)
     }
     return !list.isBroken

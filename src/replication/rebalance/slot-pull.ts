@@ -9,9 +9,9 @@
  */
 import { ByteReader } from '../../store/byte-writer.ts'
 import { KeyState } from '../../store/key-state.ts'
-import { nothing, type Outcome } from '../../transport/link-ports.ts'
+import { EMPTY_BODY, type Outcome } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
-import { type ExchangeParts, type PulledKeys, pullKeys } from '../owner-queries/key-pull.ts'
+import { type ExchangeDeps, type PulledKeys, pullKeys } from '../owner-queries/key-pull.ts'
 import type { KeyName } from '../peer-port.ts'
 import { VersionList } from '../writes/entry-transfer.ts'
 
@@ -20,26 +20,26 @@ export class SlotPull {
   readonly peerId: string
   /** Bytes of entries received so far. */
   bytes = 0
-  readonly #parts: ExchangeParts
+  readonly #deps: ExchangeDeps
   readonly #done: (isDone: boolean) => void
-  readonly #hasRoom: () => boolean
+  readonly #hasCapacity: () => boolean
   readonly #keyState: KeyState
   #cursor = 0
 
   /** The pull fails if `hasCapacity` returns false. */
   constructor(
-    parts: ExchangeParts,
+    deps: ExchangeDeps,
     peerId: string,
     slot: number,
     done: (isDone: boolean) => void,
-    hasRoom = () => true,
+    hasCapacity = () => true,
   ) {
-    this.#hasRoom = hasRoom
-    this.#parts = parts
+    this.#hasCapacity = hasCapacity
+    this.#deps = deps
     this.peerId = peerId
     this.slot = slot
     this.#done = done
-    this.#keyState = new KeyState(parts.space)
+    this.#keyState = new KeyState(deps.space)
   }
 
   start(): void {
@@ -47,10 +47,10 @@ export class SlotPull {
   }
 
   #fetchPage(): void {
-    const { counters, deadlineMs, peers } = this.#parts
+    const { counters, deadlineMs, peers } = this.#deps
     counters.pages++
     const fields = [this.slot, this.#cursor]
-    peers.request(this.peerId, verbs.versions, fields, nothing, deadlineMs(), (outcome) =>
+    peers.request(this.peerId, verbs.versions, fields, EMPTY_BODY, deadlineMs(), (outcome) =>
       this.#onPage(outcome),
     )
   }
@@ -61,11 +61,11 @@ export class SlotPull {
     const cursor = outcome.fields[0] as number
     if (cursor !== 0 && cursor <= this.#cursor) return this.#done(false)
     this.#cursor = cursor
-    this.#parts.space.nowMs = this.#parts.wallMs()
+    this.#deps.space.nowMs = this.#deps.wallMs()
     const wanted: KeyName[] = []
     const list = new VersionList(new ByteReader(bytes, start, end))
     while (list.next()) {
-      if (!list.isNewerThanHere(this.#keyState)) continue
+      if (!list.isNewerThanLocal(this.#keyState)) continue
       wanted.push({ database: list.database, key: Buffer.from(bytes.subarray(list.start, list.end)) })
     }
     if (list.isBroken) return this.#done(false)
@@ -74,6 +74,6 @@ export class SlotPull {
       if (isDone && this.#cursor !== 0) this.#fetchPage()
       else this.#done(isDone)
     }
-    pullKeys(this.#parts, this.peerId, wanted, onPulled, this.#hasRoom)
+    pullKeys(this.#deps, this.peerId, wanted, onPulled, this.#hasCapacity)
   }
 }

@@ -6,7 +6,7 @@ import { assertionFailed } from '../../assertion.ts'
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import type { Outcome } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
-import { type ExchangeParts, type OwnerParts, urgentSlotsMax } from '../owner-queries/key-pull.ts'
+import { type ExchangeDeps, type OwnerDeps, urgentSlotsMax } from '../owner-queries/key-pull.ts'
 import { writePage } from '../owner-queries/owner-replies.ts'
 import type { KeyName } from '../peer-port.ts'
 import { VersionList } from '../writes/entry-transfer.ts'
@@ -17,20 +17,20 @@ export class SlotPush {
   readonly peerId: string
   /** Number of keys that the peer refused. */
   refused = 0
-  readonly #parts: ExchangeParts
+  readonly #deps: ExchangeDeps
   readonly #transfers: Transfers
   readonly #done: (isDone: boolean) => void
   readonly #page = new ByteWriter()
   #cursor = 0
 
   constructor(
-    parts: ExchangeParts,
+    deps: ExchangeDeps,
     transfers: Transfers,
     peerId: string,
     slot: number,
     done: (isDone: boolean) => void,
   ) {
-    this.#parts = parts
+    this.#deps = deps
     this.#transfers = transfers
     this.peerId = peerId
     this.slot = slot
@@ -42,7 +42,7 @@ export class SlotPush {
   }
 
   #offer(): void {
-    const { counters, deadlineMs, peers, space, wallMs } = this.#parts
+    const { counters, deadlineMs, peers, space, wallMs } = this.#deps
     const page = this.#page
     page.clear()
     const nowMs = wallMs()
@@ -53,25 +53,25 @@ export class SlotPush {
     this.#cursor = next
     if (page.length === 0) return this.#done(true)
     counters.pages++
-    const done = (outcome: Outcome) => this.#onAnswer(outcome)
+    const done = (outcome: Outcome) => this.#onReply(outcome)
     peers.request(this.peerId, verbs.offer, [], page.bytes, deadlineMs(), done, 0, page.length)
   }
 
-  #onAnswer(outcome: Outcome): void {
+  #onReply(outcome: Outcome): void {
     if (outcome.kind === 'failed') return this.#done(false)
-    const keys = this.#chosen(new ByteReader(outcome.bytes, outcome.start, outcome.end))
+    const keys = this.#requestedKeys(new ByteReader(outcome.bytes, outcome.start, outcome.end))
     if (keys === undefined) return this.#done(false)
     this.#transfers.send(this.peerId, keys, (result) => this.#onSent(result, keys.length))
   }
 
   /** Resolves the ascending page indexes requested by the peer to keys. Returns undefined if they are malformed. */
-  #chosen(numbers: ByteReader): KeyName[] | undefined {
+  #requestedKeys(indexes: ByteReader): KeyName[] | undefined {
     const keys: KeyName[] = []
     const list = new VersionList(new ByteReader(this.#page.bytes, 0, this.#page.length))
     let index = -1
-    while (!numbers.isAtEnd) {
-      const wanted = numbers.u32()
-      if (numbers.isBroken || wanted <= index) return undefined
+    while (!indexes.isAtEnd) {
+      const wanted = indexes.u32()
+      if (indexes.isBroken || wanted <= index) return undefined
       for (; index < wanted; index++) if (!list.next()) return undefined
       const key = Buffer.from(list.bytes.subarray(list.start, list.end))
       keys.push({ database: list.database, key })
@@ -82,7 +82,7 @@ export class SlotPush {
   #onSent(result: TransferResult, count: number): void {
     if (!result.isDone) return this.#done(false)
     this.refused += result.refused
-    this.#parts.counters.keysPushed += count - result.absent - result.refused
+    this.#deps.counters.keysPushed += count - result.absent - result.refused
     if (this.#cursor === 0) this.#done(true)
     else this.#offer()
   }
@@ -92,7 +92,7 @@ interface PushLimits {
   /** Maximum concurrent background pushes. */
   pushesMax: number
   /** Maximum concurrent pushes started by `pushAwaited`. */
-  bringsMax: number
+  awaitedMax: number
   /** Maximum queued pushes. Further ones are dropped, and anti-entropy finds those slots later. */
   queuedMax: number
 }
@@ -111,22 +111,22 @@ interface AwaitedPush extends Push {
  * separate, short queue for callers that wait for the result.
  */
 export class PushQueue {
-  limits: PushLimits = { pushesMax: 8, bringsMax: 32, queuedMax: 65_536 }
+  limits: PushLimits = { pushesMax: 8, awaitedMax: 32, queuedMax: 65_536 }
   readonly counters = { pushes: 0, pushesFailed: 0, pushesDropped: 0 }
   /** Set when all client requests are blocked on the awaited pushes. */
   isUrgent = false
-  readonly #exchange: ExchangeParts
+  readonly #exchange: ExchangeDeps
   readonly #transfers: Transfers
   readonly #queue = new Map<string, Push>()
   readonly #awaited = new Set<AwaitedPush>()
   /** The latest awaited push for each slot. */
   readonly #awaitedBySlot = new Map<number, AwaitedPush>()
   readonly #waitingSlots: () => Iterable<number>
-  #underWay = 0
-  #awaitedUnderWay = 0
+  #inFlight = 0
+  #awaitedInFlight = 0
 
   /** `waitingSlots` returns the slots that block client requests. They are pushed first. */
-  constructor({ exchange, transfers }: OwnerParts, waitingSlots: () => Iterable<number> = () => []) {
+  constructor({ exchange, transfers }: OwnerDeps, waitingSlots: () => Iterable<number> = () => []) {
     this.#waitingSlots = waitingSlots
     this.#exchange = exchange
     this.#transfers = transfers
@@ -136,8 +136,8 @@ export class PushQueue {
     return this.#queue.size
   }
 
-  get underWayCount(): number {
-    return this.#underWay
+  get inFlightCount(): number {
+    return this.#inFlight
   }
 
   /** Queues a background push of the slot to an owner that is behind. */
@@ -150,11 +150,11 @@ export class PushQueue {
   }
 
   /** Pushes the slot, bypassing the background queue, and reports the result. */
-  bring(peerId: string, slot: number, done: (isDone: boolean) => void): void {
+  pushAwaited(peerId: string, slot: number, done: (isDone: boolean) => void): void {
     const push = { peerId, slot, done }
     this.#awaited.add(push)
     this.#awaitedBySlot.set(slot, push)
-    this.#bringNext()
+    this.#startNextAwaited()
   }
 
   #takeAwaited(): AwaitedPush | undefined {
@@ -167,28 +167,28 @@ export class PushQueue {
     return push
   }
 
-  #bringNext(): void {
-    const { bringsMax } = this.limits
-    const max = this.isUrgent ? urgentSlotsMax(this.#exchange, bringsMax) : bringsMax
-    const next = this.#awaitedUnderWay < max ? this.#takeAwaited() : undefined
+  #startNextAwaited(): void {
+    const { awaitedMax } = this.limits
+    const max = this.isUrgent ? urgentSlotsMax(this.#exchange, awaitedMax) : awaitedMax
+    const next = this.#awaitedInFlight < max ? this.#takeAwaited() : undefined
     if (next === undefined) return
-    this.#awaitedUnderWay++
+    this.#awaitedInFlight++
     this.#push(next, (isDone) => {
-      if (--this.#awaitedUnderWay < 0)
+      if (--this.#awaitedInFlight < 0)
         assertionFailed('An awaited push must complete only once.', { slot: next.slot })
       next.done(isDone)
-      this.#bringNext()
+      this.#startNextAwaited()
     })
   }
 
   #pump(): void {
     for (const [name, push] of this.#queue) {
-      if (this.#underWay >= this.limits.pushesMax) return
+      if (this.#inFlight >= this.limits.pushesMax) return
       this.#queue.delete(name)
-      this.#underWay++
+      this.#inFlight++
       this.counters.pushes++
       this.#push(push, (isDone) => {
-        if (--this.#underWay < 0)
+        if (--this.#inFlight < 0)
           assertionFailed('A queued push must complete only once.', { slot: push.slot })
         if (!isDone) this.counters.pushesFailed++
         this.#pump()

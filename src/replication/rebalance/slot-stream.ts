@@ -8,18 +8,18 @@ import { assertionFailed } from '../../assertion.ts'
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { expiryTimeOf } from '../../store/tombstones.ts'
-import { carriedBytesMax } from '../../transport/frame.ts'
-import type { Arrival, Correspondent, Outcome } from '../../transport/link-ports.ts'
+import { payloadBytesMax } from '../../transport/frame.ts'
+import type { IncomingFrame, PeerChannel, Outcome } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
-import type { ExchangeParts, OwnerParts } from '../owner-queries/key-pull.ts'
+import type { ExchangeDeps, OwnerDeps } from '../owner-queries/key-pull.ts'
 import { REMOVALS } from '../owner-queries/owner-replies.ts'
-import { dropIfOversized, writeLiving, writeRemovalOf } from '../writes/entry-transfer.ts'
+import { dropIfOversized, writeLiveEntry, writeRemovalOf } from '../writes/entry-transfer.ts'
 
 export interface SlotStreamEvents {
   /** Called before each request. Returning false pauses the stream until `requestNext` is called. */
   admitRequest(): boolean
   /** Returns false, failing the stream, if this node has no memory for another frame. */
-  hasRoom(): boolean
+  hasCapacity(): boolean
   /** `isServing`: the node that sent the frame has clients to serve. */
   onFrame(bytes: number, isServing: boolean): void
   onSlot(slot: number, isDone: boolean): void
@@ -29,7 +29,7 @@ export interface SlotStreamEvents {
 
 export class SlotStream {
   readonly peerId: string
-  readonly #parts: ExchangeParts
+  readonly #deps: ExchangeDeps
   readonly #slots: readonly number[]
   readonly #afterVersion: number
   readonly #events: SlotStreamEvents
@@ -38,33 +38,33 @@ export class SlotStream {
   #isPending = false
 
   constructor(
-    parts: ExchangeParts,
+    deps: ExchangeDeps,
     peerId: string,
     slots: readonly number[],
     afterVersion: number,
     events: SlotStreamEvents,
   ) {
     this.#afterVersion = afterVersion
-    this.#parts = parts
+    this.#deps = deps
     this.peerId = peerId
     this.#slots = slots
     this.#events = events
   }
 
   /** Whether any of these slots has yet to arrive on this stream. */
-  bringsAny(slots: Iterable<number>): boolean {
+  hasAnyPending(slots: Iterable<number>): boolean {
     for (const slot of slots) if (this.#slots.includes(slot, this.#next)) return true
     return false
   }
 
-  goOn(): void {
+  requestNext(): void {
     if (this.#isPending || this.#next >= this.#slots.length || !this.#events.admitRequest()) return
     this.#isPending = true
-    const { counters, deadlineMs, peers, replica } = this.#parts
+    const { counters, deadlineMs, peers, replica } = this.#deps
     counters.pages++
     const body = new ByteWriter()
     for (let at = this.#next; at < this.#slots.length; at++) body.u16(this.#slots[at]!)
-    const done = (outcome: Outcome) => this.#onAnswer(outcome)
+    const done = (outcome: Outcome) => this.#onReply(outcome)
     peers.request(
       this.peerId,
       verbs.stream,
@@ -77,15 +77,15 @@ export class SlotStream {
     )
   }
 
-  #onAnswer(outcome: Outcome): void {
+  #onReply(outcome: Outcome): void {
     if (!this.#isPending) assertionFailed('A slot stream gets one result for each request.')
     this.#isPending = false
     if (outcome.kind === 'failed') return this.#fail()
     const [sentCount, cursor, isServing] = outcome.fields as [number, number, boolean]
     const left = this.#slots.length - this.#next
-    const hasMoved = sentCount > 0 || cursor > this.#cursor
-    if (sentCount > left || (sentCount === left && cursor !== 0) || !hasMoved) return this.#fail()
-    const { counters, replica, wallMs } = this.#parts
+    const hasProgressed = sentCount > 0 || cursor > this.#cursor
+    if (sentCount > left || (sentCount === left && cursor !== 0) || !hasProgressed) return this.#fail()
+    const { counters, replica, wallMs } = this.#deps
     const bytes = outcome.end - outcome.start
     const { applied, refusals } = replica.onTransfer(outcome.body, wallMs())
     counters.keysPulled += applied
@@ -97,7 +97,7 @@ export class SlotStream {
     this.#cursor = cursor
     for (let at = from; at < from + sentCount; at++) this.#events.onSlot(this.#slots[at]!, true)
     if (this.#next >= this.#slots.length) this.#events.onEnd()
-    else if (this.#events.hasRoom()) this.goOn()
+    else if (this.#events.hasCapacity()) this.requestNext()
     else this.#fail()
   }
 
@@ -135,43 +135,43 @@ const SKIPPED_KEYS_MAX = 8192
  * receiver as effects, because it is an owner of the slot.
  */
 export class SlotStreamSource {
-  limits: StreamSourceLimits = { frameBytes: 128 * 1024, frameSlots: 1024, entryBytesMax: carriedBytesMax }
+  limits: StreamSourceLimits = { frameBytes: 128 * 1024, frameSlots: 1024, entryBytesMax: payloadBytesMax }
   readonly counters = { entries: 0, bytes: 0, oversized: 0 }
-  readonly #parts: OwnerParts
+  readonly #deps: OwnerDeps
   readonly #out = new ByteWriter()
   readonly #refs: number[] = []
   /** State of the current request: its version threshold and the number of keys skipped so far. */
   #afterVersion = 0
   #skippedCount = 0
 
-  constructor(parts: OwnerParts) {
-    this.#parts = parts
-    parts.handlers.bind('stream', (from, arrival) => this.#onStream(from, arrival))
+  constructor(deps: OwnerDeps) {
+    this.#deps = deps
+    deps.handlers.bind('stream', (from, arrival) => this.#onStream(from, arrival))
   }
 
-  #onStream(from: Correspondent, { correlation, fields, bytes, start, end }: Arrival): void {
+  #onStream(from: PeerChannel, { correlation, fields, bytes, start, end }: IncomingFrame): void {
     const { frameSlots } = this.limits
     this.#afterVersion = fields[1] as number
     this.#skippedCount = 0
     const out = this.#out
     out.clear()
-    this.#parts.space.nowMs = this.#parts.clock.wallMs()
+    this.#deps.space.nowMs = this.#deps.clock.wallMs()
     const input = new ByteReader(bytes, start, end)
     let cursor = fields[0] as number
     if (cursor >= 2 * REMOVALS) return from.fail(correlation, 'no such cursor')
     let sentCount = 0
-    while (!input.isAtEnd && sentCount < frameSlots && this.#hasRoom) {
+    while (!input.isAtEnd && sentCount < frameSlots && this.#hasBudget) {
       const slot = input.u16()
       if (input.isBroken || slot >= SLOT_COUNT) return from.fail(correlation, 'not a list of slots')
       cursor = this.#write(slot, cursor)
       if (cursor === 0) sentCount++
     }
-    this.#parts.replica.tails?.attach(out, fields[2] === true)
+    this.#deps.replica.tails?.attach(out, fields[2] === true)
     this.counters.bytes += out.length
-    from.answer(correlation, [sentCount, cursor, this.#parts.isServing()], out.bytes, 0, out.length)
+    from.reply(correlation, [sentCount, cursor, this.#deps.isServing()], out.bytes, 0, out.length)
   }
 
-  get #hasRoom(): boolean {
+  get #hasBudget(): boolean {
     return this.#out.length < this.limits.frameBytes && this.#skippedCount < SKIPPED_KEYS_MAX
   }
 
@@ -183,7 +183,7 @@ export class SlotStreamSource {
   /** Writes until the frame is full or the slot ends. Returns the next cursor, or 0 at the end of the slot. */
   #write(slot: number, from: number): number {
     let cursor = from
-    while (this.#hasRoom) {
+    while (this.#hasBudget) {
       cursor = cursor < REMOVALS ? this.#writeEntries(slot, cursor) : this.#writeRemovals(slot, cursor)
       if (cursor === 0) return 0
     }
@@ -191,7 +191,7 @@ export class SlotStreamSource {
   }
 
   #writeEntries(slot: number, cursor: number): number {
-    const { entries, index } = this.#parts.space
+    const { entries, index } = this.#deps.space
     const refs = this.#refs
     refs.length = 0
     let next = index.walk(slot, cursor, STEP_KEYS, refs)
@@ -210,17 +210,17 @@ export class SlotStreamSource {
 
   #writeEntry(slot: number, ref: number): void {
     const out = this.#out
-    const { space } = this.#parts
+    const { space } = this.#deps
     const { entries } = space
     if (space.hasExpired(slot, entries.expiryOf(ref)))
       return writeRemovalOf(entries, ref, expiryTimeOf(space, entries.versionOf(ref)), out)
     const start = out.length
-    writeLiving(space, ref, out)
+    writeLiveEntry(space, ref, out)
     if (!dropIfOversized(out, start, this.limits, this.counters)) this.counters.entries++
   }
 
   #writeRemovals(slot: number, cursor: number): number {
-    const { tombstones } = this.#parts.space
+    const { tombstones } = this.#deps.space
     if (tombstones === null) return 0
     const { entries } = tombstones
     const refs = this.#refs

@@ -14,7 +14,7 @@
  */
 
 import { assertionFailed } from '../../assertion.ts'
-import { nothing } from '../../transport/link-ports.ts'
+import { EMPTY_BODY } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
 import type { OwnerContext, StableWrites } from '../ownership/context.ts'
 import { RECOVERING, SERVING } from '../ownership/slot-roles.ts'
@@ -22,7 +22,7 @@ import type { ReadIndex } from '../reads/read-index.ts'
 import type { Batches } from '../writes/batches.ts'
 import { Barrier } from '../writes/reply-barrier.ts'
 
-export interface TransferOfLeadershipParts extends OwnerContext {
+export interface LeadershipTransferDeps extends OwnerContext {
   readonly leases: StableWrites
   readonly batches: Batches
   readonly readIndex: ReadIndex
@@ -40,26 +40,26 @@ export const TAKE_OVER_MS = 500
  */
 const YIELD_MS = 2000
 /** Delay before retrying a node that has not seen the ownership change yet. */
-const AGAIN_MS = 20
+const RETRY_INTERVAL_MS = 20
 
 export class LeadershipTransfer {
-  readonly #parts: TransferOfLeadershipParts
+  readonly #deps: LeadershipTransferDeps
   /** Slots to be taken over, by the list of nodes that may still serve them. */
   readonly #slots = new Map<readonly string[], number[]>()
   /** Callbacks waiting on each node's in-flight yield request. */
   readonly #pending = new Map<string, (() => void)[]>()
 
-  constructor(parts: TransferOfLeadershipParts) {
-    this.#parts = parts
-    parts.handlers.bind('yield', (from, { correlation, fields }) => {
+  constructor(deps: LeadershipTransferDeps) {
+    this.#deps = deps
+    deps.handlers.bind('yield', (from, { correlation, fields }) => {
       const { id } = from.peer
       // The sender reports its readiness ahead of gossip, so two nodes that become ready simultaneously do not both
       // claim a slot.
-      if (fields[1] === true) this.#parts.onReady(id)
-      if (fields[0] !== this.#parts.fingerprint()) return from.fail(correlation, 'placement differs')
+      if (fields[1] === true) this.#deps.onReady(id)
+      if (fields[0] !== this.#deps.fingerprint()) return from.fail(correlation, 'placement differs')
       if (fields[1] === true) this.#yieldTo(id)
-      const answer = (): void => from.answer(correlation, [])
-      this.#finish(() => parts.leases.whenStable(answer))
+      const reply = (): void => from.reply(correlation, [])
+      this.#drain(() => deps.leases.whenStable(reply))
     })
   }
 
@@ -68,7 +68,7 @@ export class LeadershipTransfer {
     let slots = this.#slots.get(servers)
     if (slots === undefined) {
       this.#slots.set(servers, (slots = []))
-      this.#parts.wake()
+      this.#deps.wake()
     }
     for (let slot = start; slot < end; slot++) slots.push(slot)
   }
@@ -84,16 +84,16 @@ export class LeadershipTransfer {
   /** Sends one yield request per node at the end of an event loop iteration. */
   flush(): void {
     if (this.#slots.size === 0) return
-    const placement = this.#parts.fingerprint()
+    const placement = this.#deps.fingerprint()
     const groups = [...this.#slots]
     this.#slots.clear()
     for (const [servers, slots] of groups) {
-      const ids = servers.filter((id) => id === this.#parts.selfId || this.#parts.mayAnswer(id))
+      const ids = servers.filter((id) => id === this.#deps.selfId || this.#deps.isPeerAlive(id))
       let left = Math.max(1, ids.length)
       const onDone = (): void => {
         if (--left < 0) assertionFailed('Each old primary yields once.')
         // If ownership has changed again, recovery of these slots has already restarted.
-        if (left === 0 && placement === this.#parts.fingerprint()) this.#parts.onTakenOver(slots)
+        if (left === 0 && placement === this.#deps.fingerprint()) this.#deps.onTakenOver(slots)
       }
       if (ids.length === 0) onDone()
       for (const id of ids) this.#requestOnce(id, onDone)
@@ -103,42 +103,42 @@ export class LeadershipTransfer {
   #requestOnce(id: string, done: () => void): void {
     const waiting = this.#pending.get(id)
     if (waiting !== undefined) return void waiting.push(done)
-    if (id === this.#parts.selfId) return this.#finish(done)
-    const all = [done]
-    this.#pending.set(id, all)
+    if (id === this.#deps.selfId) return this.#drain(done)
+    const callbacks = [done]
+    this.#pending.set(id, callbacks)
     this.#request(id, TAKE_OVER_MS, () => {
       this.#pending.delete(id)
-      for (const one of all) one()
+      for (const callback of callbacks) callback()
     })
   }
 
   /** Retries for up to `remainingMs` if the node refuses. */
-  #request(id: string, leftMs: number, done: () => void): void {
-    const again = (): void => this.#request(id, leftMs - AGAIN_MS, done)
-    const { clock, fingerprint, peers, roles, selfId } = this.#parts
+  #request(id: string, remainingMs: number, done: () => void): void {
+    const retry = (): void => this.#request(id, remainingMs - RETRY_INTERVAL_MS, done)
+    const { clock, fingerprint, peers, roles, selfId } = this.#deps
     const fields = [fingerprint(), roles.mayBePrimary(selfId)]
-    peers.request(id, verbs.yield, fields, nothing, YIELD_MS, (outcome) => {
+    peers.request(id, verbs.yield, fields, EMPTY_BODY, YIELD_MS, (outcome) => {
       const hasRefused = outcome.kind === 'failed' && outcome.reason === 'refused'
       // A node that is not ready cannot be primary under any placement, so do not retry it.
-      if (hasRefused && leftMs > AGAIN_MS && roles.mayBePrimary(id)) clock.after(AGAIN_MS, again)
+      if (hasRefused && remainingMs > RETRY_INTERVAL_MS && roles.mayBePrimary(id)) clock.after(RETRY_INTERVAL_MS, retry)
       else done()
     })
   }
 
   #yieldTo(id: string): void {
-    const { roles } = this.#parts
+    const { roles } = this.#deps
     const slots: number[] = []
     roles.lists.forEachRange((start, end) => {
       if (!roles.acceptsFrom(start, id)) return
       for (let slot = start; slot < end; slot++)
         if (roles.roles[slot] === SERVING || roles.roles[slot] === RECOVERING) slots.push(slot)
     })
-    if (slots.length > 0) this.#parts.onOutclaimed(slots)
+    if (slots.length > 0) this.#deps.onPreempted(slots)
   }
 
   /** Calls `done` once all of this primary's in-flight writes and reads have completed or failed. */
-  #finish(done: () => void): void {
-    const { batches, readIndex } = this.#parts
+  #drain(done: () => void): void {
+    const { batches, readIndex } = this.#deps
     const barrier = new Barrier(false, { onConfirmed: done, onUnconfirmed: done })
     batches.flush()
     batches.joinWaiting(barrier)

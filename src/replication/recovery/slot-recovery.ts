@@ -60,21 +60,21 @@ import { isPossibleVersion } from '../../store/hybrid-logical-clock.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { DigestQuery, type DigestQueryEvents } from '../owner-queries/digest-query.ts'
 import type { DigestReply, PurgeMark } from '../owner-queries/digest-query-codec.ts'
-import type { OwnerParts } from '../owner-queries/key-pull.ts'
+import type { OwnerDeps } from '../owner-queries/key-pull.ts'
 import { COMPLETE, GRANTED, OWNED, SlotSummary } from '../owner-queries/slot-summary.ts'
 import { isUniform } from '../ownership/columns.ts'
 import type { CompleteSlots } from '../ownership/complete-slots.ts'
 import { CLAIMS_FIRST_MS } from '../ownership/failover-timing.ts'
 import { ELSEWHERE, RECOVERING, SERVING } from '../ownership/slot-roles.ts'
 import type { ImportingSlots } from '../rebalance/importing-slots.ts'
-import { DUE, FINISHED, PendingSlots, QUERIED, READY, RESTING } from '../rebalance/pending-slots.ts'
+import { DUE, FINISHED, PendingSlots, QUERIED, READY, DELAYED } from '../rebalance/pending-slots.ts'
 import type { PushQueue } from '../rebalance/slot-push.ts'
 import { TAKE_OVER_MS } from './leadership-transfer.ts'
-import { RecoveryQuorum, type RecoveryQuorumParts } from './recovery-quorum.ts'
+import { RecoveryQuorum, type RecoveryQuorumDeps } from './recovery-quorum.ts'
 
 const NO_REPLIES: readonly DigestReply[] = []
 
-export interface RecoveryParts extends OwnerParts, Pick<RecoveryQuorumParts, 'isMember'> {
+export interface RecoveryDeps extends OwnerDeps, Pick<RecoveryQuorumDeps, 'isMember'> {
   readonly repairs: PushQueue
   readonly importing: ImportingSlots
   readonly tails?: RecoveredTails
@@ -85,7 +85,7 @@ export interface RecoveryParts extends OwnerParts, Pick<RecoveryQuorumParts, 'is
   takeOver(start: number, end: number, servers: readonly string[]): void
   isYielding?(holder: string): boolean
   /** Whether this node was the last to serve the slot and all its writes are committed. */
-  hasOnlyConfirmed?(slot: number): boolean
+  hasOnlyCommitted?(slot: number): boolean
   /** Has any client written to this mesh? */
   isWritten?(): boolean
   /** Slots that commands wait for: they are recovered first. */
@@ -106,14 +106,14 @@ export interface RecoveredTails {
   /** Fetches the owner's tails for the claimed slots. Calls `done` once, possibly synchronously. */
   collect(
     slots: Uint16Array,
-    answer: DigestReply,
+    reply: DigestReply,
     isClaimed: (slot: number) => boolean,
     done: (isDone: boolean) => void,
   ): void
   /** Returns false if the owners must be queried again. */
-  mayAdopt(slot: number, answers: readonly DigestReply[]): boolean
+  mayAdopt(slot: number, replyCount: readonly DigestReply[]): boolean
   /** Called just before this node serves the slot (all slots, after a joint claim) under its new term. */
-  adopt(slot: number, answers: readonly DigestReply[]): void
+  adopt(slot: number, replyCount: readonly DigestReply[]): void
 }
 
 interface RecoveryLimits {
@@ -127,7 +127,7 @@ interface RecoveryLimits {
   queriedMs: number
   slotsPerQuery: number
   /** Replaces `queriedMax` and `slotsPerQuery` while requests are blocked or this node is serving clients. */
-  queriedBesideRequestsMax: number
+  queriedWhileServingMax: number
   /** Slots being pulled or pushed at the same time. Within this limit, `ImportingSlots` and `PushQueue` queue them. */
   pullsMax: number
   /** Attempts after which a slot stops waiting for an unresponsive former owner that is considered alive. */
@@ -154,7 +154,7 @@ const RECOVERY_LIMITS: RecoveryLimits = {
   queriedMax: 1024,
   queriedMs: 100,
   slotsPerQuery: 512,
-  queriedBesideRequestsMax: 128,
+  queriedWhileServingMax: 128,
   pullsMax: SLOT_COUNT,
   formerAttemptsMax: 14,
   copyAttemptsMax: 2,
@@ -180,13 +180,13 @@ export class SlotRecovery implements DigestQueryEvents {
     exchangesFailed: 0,
     retries: 0,
   }
-  readonly #parts: RecoveryParts
-  readonly memory: CompleteSlots
+  readonly #deps: RecoveryDeps
+  readonly completeSlots: CompleteSlots
   /** When this node last claimed each slot, or lost it to another node's claim. */
   readonly #claimedMs = new Float64Array(SLOT_COUNT).fill(Number.NEGATIVE_INFINITY)
   readonly #pending = new PendingSlots()
   /** Pulls and pushes in flight, including those of slots that have since restarted. */
-  #exchangesUnderWay = 0
+  #exchangesInFlight = 0
   readonly #recoveryQuorum: RecoveryQuorum
   readonly #queries = new Set<DigestQuery>()
   /** This replica expects a joint claim above `term` until `untilMs`. */
@@ -197,13 +197,13 @@ export class SlotRecovery implements DigestQueryEvents {
   #hasReportedReady = false
   #isAdvancing = false
   readonly #justRecovered: number[] = []
-  readonly #own = new SlotSummary()
+  readonly #localSummary = new SlotSummary()
 
-  constructor(parts: RecoveryParts) {
-    this.#parts = parts
-    this.memory = parts.completeSlots
+  constructor(deps: RecoveryDeps) {
+    this.#deps = deps
+    this.completeSlots = deps.completeSlots
     const isComplete = (slot: number): boolean => this.isComplete(slot)
-    this.#recoveryQuorum = new RecoveryQuorum({ ...parts, pending: this.#pending, isComplete })
+    this.#recoveryQuorum = new RecoveryQuorum({ ...deps, pending: this.#pending, isComplete })
   }
 
   /** Number of slots still recovering. */
@@ -213,18 +213,18 @@ export class SlotRecovery implements DigestQueryEvents {
 
   /** Number of owned slots without a complete local copy. */
   get missingCount(): number {
-    return this.memory.missing
+    return this.completeSlots.missing
   }
 
   isComplete(slot: number): boolean {
-    return this.memory.isComplete(slot)
+    return this.completeSlots.isComplete(slot)
   }
 
   /** Whether this replica is fetching the slot and no queried owner has reported a served term later than `term`. */
   isImporting(slot: number, term: number): boolean {
-    const { isClaim, places, queries } = this.#pending
-    const isLatest = ({ servedTerms }: DigestReply): boolean => servedTerms[places[slot]!]! <= term
-    return isClaim[slot] === 0 && queries[slot]?.answers.every(isLatest) === true
+    const { isClaim, queryIndexes, queries } = this.#pending
+    const isLatest = ({ servedTerms }: DigestReply): boolean => servedTerms[queryIndexes[slot]!]! <= term
+    return isClaim[slot] === 0 && queries[slot]?.replies.every(isLatest) === true
   }
 
   /**
@@ -232,28 +232,28 @@ export class SlotRecovery implements DigestQueryEvents {
    * comparisons.
    */
   onRolledBack(slot: number): void {
-    const { roles } = this.#parts
-    for (const other of roles.isTogether ? this.#pending.slots : [slot])
-      if (this.#pending.has(other)) this.#pending.restUntil(other, 0)
+    const { roles } = this.#deps
+    for (const other of roles.isSinglePrimary ? this.#pending.slots : [slot])
+      if (this.#pending.has(other)) this.#pending.delayUntil(other, 0)
     roles.demote(slot)
   }
 
   /** Starts recovering the slots gained in an ownership change. Call after `SlotRoles.update`. */
   onOwners(): void {
-    if (this.#recoverFirstMesh([])) return
-    const { claims, roles } = this.#parts
+    if (this.#bootstrapStandalone([])) return
+    const { claims, roles } = this.#deps
     const change = this.#latestChange()
-    const nowMs = this.#parts.clock.monotonicMs()
+    const nowMs = this.#deps.clock.monotonicMs()
     this.#expected = { term: claims.termOf(0), untilMs: nowMs + this.limits.claimsFirstMs }
-    const isPendingAlike = this.#pending.count === 0 || this.#pending.areAlike
-    const wereAllOwned = this.memory.ownedCount === SLOT_COUNT
-    const count = isPendingAlike && wereAllOwned && claims.haveOneHolder && this.#areAlike ? SLOT_COUNT : 1
+    const isPendingUniform = this.#pending.count === 0 || this.#pending.areUniform
+    const wereAllOwned = this.completeSlots.ownedCount === SLOT_COUNT
+    const count = isPendingUniform && wereAllOwned && claims.haveOneHolder && this.#areUniform ? SLOT_COUNT : 1
     for (let slot = 0; slot < SLOT_COUNT; slot += count) {
       const isOwned = roles.owns(slot)
-      const isNew = this.memory.own(slot, isOwned)
+      const isNew = this.completeSlots.setOwned(slot, isOwned)
       // A recovery started by `SlotRoles.update` already queries the new owners.
       const isPending = this.#pending.has(slot)
-      const isOpen = isNew || this.#parts.past.areNeeded(slot)
+      const isOpen = isNew || this.#deps.past.areNeeded(slot)
       const isStale = isPending ? this.#pending.changes[slot] !== change : isOpen
       if (isOwned && isStale) this.#begin(slot, roles.roles[slot] === RECOVERING, nowMs, count)
       if (isOwned) continue
@@ -266,28 +266,28 @@ export class SlotRecovery implements DigestQueryEvents {
   /** Marks all copies as incomplete after this node has been out of the mesh. */
   forgetAll(): void {
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
-      if (!this.memory.isOwned(slot)) continue
-      this.memory.forget(slot)
-      this.#begin(slot, this.#parts.roles.roles[slot] === RECOVERING)
+      if (!this.completeSlots.isOwned(slot)) continue
+      this.completeSlots.markIncomplete(slot)
+      this.#begin(slot, this.#deps.roles.roles[slot] === RECOVERING)
     }
     this.#pump()
   }
 
   /** Recovers slots from which this primary dropped keys that may hold committed writes (atomic/script-rollback.ts). */
   forget(slots: readonly number[]): void {
-    for (const slot of slots) this.memory.forget(slot)
-    this.#parts.roles.demoteEach(slots)
+    for (const slot of slots) this.completeSlots.markIncomplete(slot)
+    this.#deps.roles.demoteEach(slots)
   }
 
   /** This node has become the primary of these slots, or must recover them again. */
   onRecovering(slots: readonly number[]): void {
-    if (slots.length === SLOT_COUNT && this.#recoverFirstMesh(slots)) return
-    const nowMs = this.#parts.clock.monotonicMs()
+    if (slots.length === SLOT_COUNT && this.#bootstrapStandalone(slots)) return
+    const nowMs = this.#deps.clock.monotonicMs()
     // A standalone node sends no query, which is where terms are normally equalized.
-    if (this.#isJoint && this.#parts.roles.table.copies === 1) this.#parts.claims.levelTerms()
+    if (this.#isJoint && this.#deps.roles.table.copies === 1) this.#deps.claims.levelTerms()
     this.#latestChange()
-    const isWhole = slots.length === SLOT_COUNT && this.#parts.claims.haveOneHolder
-    if (isWhole && this.#areAlike) this.#begin(0, true, nowMs, SLOT_COUNT)
+    const isWhole = slots.length === SLOT_COUNT && this.#deps.claims.haveOneHolder
+    if (isWhole && this.#areUniform) this.#begin(0, true, nowMs, SLOT_COUNT)
     else for (let at = 0; at < slots.length; at++) this.#begin(slots[at]!, true, nowMs)
     this.#pump()
   }
@@ -296,10 +296,10 @@ export class SlotRecovery implements DigestQueryEvents {
    * This primary has granted another owner's claim of these slots. If it still is their primary, it claims them again,
    * but only after `reclaimMs`.
    */
-  onOutclaimed(slots: readonly number[]): void {
-    const { roles } = this.#parts
-    const nowMs = this.#parts.clock.monotonicMs()
-    for (const slot of roles.isTogether ? roles.roles.keys() : slots) {
+  onPreempted(slots: readonly number[]): void {
+    const { roles } = this.#deps
+    const nowMs = this.#deps.clock.monotonicMs()
+    for (const slot of roles.isSinglePrimary ? roles.roles.keys() : slots) {
       this.#claimedMs[slot] = nowMs
       if (roles.roles[slot] === RECOVERING) this.#begin(slot, true)
     }
@@ -309,10 +309,10 @@ export class SlotRecovery implements DigestQueryEvents {
   /** The old primary has finished its work on these slots, or does not reply: their owners can be queried. */
   onTakenOver(slots: readonly number[]): void {
     const pending = this.#pending
-    if (pending.areAlike && pending.phases[0] === RESTING && slots.length >= SLOT_COUNT) this.#turnAllTo(DUE)
+    if (pending.areUniform && pending.phases[0] === DELAYED && slots.length >= SLOT_COUNT) this.#setAllPhases(DUE)
     else
       for (let at = 0; at < slots.length; at++)
-        if (pending.phases[slots[at]!] === RESTING) pending.turnTo(slots[at]!, DUE)
+        if (pending.phases[slots[at]!] === DELAYED) pending.setPhase(slots[at]!, DUE)
     this.#pump()
   }
 
@@ -321,7 +321,7 @@ export class SlotRecovery implements DigestQueryEvents {
     const pending = this.#pending
     for (const slot of slots) {
       if (!pending.has(slot) || pending.isClaim[slot] === 0) continue
-      if (this.memory.isMissing(slot) || this.#parts.past.areNeeded(slot)) this.#begin(slot, false)
+      if (this.completeSlots.isMissing(slot) || this.#deps.past.areNeeded(slot)) this.#begin(slot, false)
       else pending.drop(slot)
     }
     this.#pump()
@@ -329,7 +329,7 @@ export class SlotRecovery implements DigestQueryEvents {
 
   onTick(nowMs: number): void {
     // The old primary may need a withheld ack in order to drain, and only a query releases it.
-    const [withheld] = this.#parts.replica.withheldSlots
+    const [withheld] = this.#deps.replica.withheldSlots
     this.#pending.onTick(nowMs, withheld === undefined ? this.#awaitsYield : undefined)
     for (const query of this.#queries) query.retry(nowMs)
     this.#pump()
@@ -338,80 +338,80 @@ export class SlotRecovery implements DigestQueryEvents {
   /** A claim deposes the old primary. So does any query, if that node no longer owns the slot (owner-replies.ts). */
   readonly #awaitsYield = (slot: number): boolean => {
     const { attempts, holders, isClaim } = this.#pending
-    if (attempts[slot] !== 0 || !this.#parts.isYielding?.(holders[slot]!)) return false
-    return isClaim[slot] === 1 || !this.#parts.roles.peersOf(slot).includes(holders[slot]!)
+    if (attempts[slot] !== 0 || !this.#deps.isYielding?.(holders[slot]!)) return false
+    return isClaim[slot] === 1 || !this.#deps.roles.peersOf(slot).includes(holders[slot]!)
   }
 
-  prepare(query: DigestQuery, answer: DigestReply, done: (isDone: boolean) => void): void {
+  prepare(query: DigestQuery, reply: DigestReply, done: (isDone: boolean) => void): void {
     const { isClaim, queries } = this.#pending
-    if (this.#parts.tails === undefined) return done(true)
-    this.#parts.tails.collect(
+    if (this.#deps.tails === undefined) return done(true)
+    this.#deps.tails.collect(
       query.slots,
-      answer,
+      reply,
       (slot) => queries[slot] === query && isClaim[slot] === 1,
       done,
     )
   }
 
-  onAnswer(query: DigestQuery, answer: DigestReply): void {
-    this.#parts.importing.expect(answer.meanSlotBytes)
-    if (!this.#isAlikeForAll(query, answer)) this.#takeEach(query, answer)
+  onReply(query: DigestQuery, reply: DigestReply): void {
+    this.#deps.importing.expect(reply.meanSlotBytes)
+    if (!this.#isUniformForAll(query, reply)) this.#applyReplyPerSlot(query, reply)
     else if (this.#concludeQuery(0)) {
-      for (let slot = 1; slot < SLOT_COUNT; slot++) this.#parts.claims.inform(slot)
-      this.#turnAllTo(READY)
+      for (let slot = 1; slot < SLOT_COUNT; slot++) this.#deps.claims.inform(slot)
+      this.#setAllPhases(READY)
     }
-    if (!query.isOver) this.#pump()
+    if (!query.isFinished) this.#pump()
   }
 
   /** Whether the reply has no higher term or refused claim, and its result for slot 0 applies to all slots. */
-  #isAlikeForAll(query: DigestQuery, answer: DigestReply): boolean {
-    const { areAlike, isClaim, phases, queries } = this.#pending
-    if (!areAlike || queries[0] !== query || phases[0] !== QUERIED || !this.#areAlike) return false
-    const isRefused = isClaim[0] === 1 && answer.isOwner(0) && (answer.flags[0]! & GRANTED) === 0
-    const hasNewTerm = answer.highestTerm > this.#parts.claims.termOf(0)
-    return !isRefused && !hasNewTerm && query.answers.every((each) => each.isUniform)
+  #isUniformForAll(query: DigestQuery, reply: DigestReply): boolean {
+    const { areUniform, isClaim, phases, queries } = this.#pending
+    if (!areUniform || queries[0] !== query || phases[0] !== QUERIED || !this.#areUniform) return false
+    const isRefused = isClaim[0] === 1 && reply.isOwner(0) && (reply.flags[0]! & GRANTED) === 0
+    const hasNewTerm = reply.highestTerm > this.#deps.claims.termOf(0)
+    return !isRefused && !hasNewTerm && query.replies.every((each) => each.isUniform)
   }
 
   /** Whether all slots have the same current owners, past owners and local state. False on a standalone node. */
-  get #areAlike(): boolean {
-    const { claims, past, roles } = this.#parts
-    if (!roles.isTogether || !roles.ownsAll || roles.lists.all.length > 1 || roles.table.copies === 1)
+  get #areUniform(): boolean {
+    const { claims, past, roles } = this.#deps
+    if (!roles.isSinglePrimary || !roles.ownsAll || roles.lists.all.length > 1 || roles.table.copies === 1)
       return false
-    const isMemoryAlike = this.memory.missing === 0 || this.memory.missing === SLOT_COUNT
+    const isCompletenessUniform = this.completeSlots.missing === 0 || this.completeSlots.missing === SLOT_COUNT
     return (
-      isMemoryAlike &&
+      isCompletenessUniform &&
       claims.haveOneTerm &&
-      past.areAllAlike &&
+      past.areAllUniform &&
       isUniform(roles.roles) &&
       isUniform(this.#claimedMs)
     )
   }
 
-  #turnAllTo(phase: number): void {
-    this.#pending.turnTo(0, phase)
+  #setAllPhases(phase: number): void {
+    this.#pending.setPhase(0, phase)
     this.#pending.copyFirst()
   }
 
-  #takeEach(query: DigestQuery, answer: DigestReply): void {
-    const { claims, past, roles } = this.#parts
+  #applyReplyPerSlot(query: DigestQuery, reply: DigestReply): void {
+    const { claims, past, roles } = this.#deps
     const { isClaim, phases, queries } = this.#pending
-    for (let place = 0; place < query.slots.length; place++) {
-      const slot = query.slots[place]!
-      const isOwner = answer.isOwner(place)
+    for (let index = 0; index < query.slots.length; index++) {
+      const slot = query.slots[index]!
+      const isOwner = reply.isOwner(index)
       if (!isOwner && !past.areNeeded(slot)) continue
       // An owner that has promised a higher term would reject this primary's writes, so the slot must be reclaimed. For
       // a former owner, the purge mark may be the only remaining record of its terms.
-      const term = isOwner ? answer.promisedTerms[place]! : (answer.purgeMarks.get(place)?.term ?? 0)
+      const term = isOwner ? reply.promisedTerms[index]! : (reply.purgeMarks.get(index)?.term ?? 0)
       if (claims.learn(slot, term)) roles.demote(slot)
       const hasRecovered = !this.#pending.has(slot) && roles.roles[slot] === SERVING
       if (isOwner && hasRecovered) {
-        this.#own.measure(this.#parts.space, slot)
-        this.#offer(slot, place, [answer])
+        this.#localSummary.measure(this.#deps.space, slot)
+        this.#offer(slot, index, [reply])
       }
       if (queries[slot] !== query) continue
       // An owner that does not grant the claim counts as one that has not replied.
-      if (isOwner && isClaim[slot] === 1 && (answer.flags[place]! & GRANTED) === 0) answer.flags[place] = 0
-      else if (phases[slot] === QUERIED && this.#concludeQuery(slot)) this.#pending.turnTo(slot, READY)
+      if (isOwner && isClaim[slot] === 1 && (reply.flags[index]! & GRANTED) === 0) reply.flags[index] = 0
+      else if (phases[slot] === QUERIED && this.#concludeQuery(slot)) this.#pending.setPhase(slot, READY)
     }
   }
 
@@ -419,67 +419,67 @@ export class SlotRecovery implements DigestQueryEvents {
    * Queues a push of the recovered slot to each complete owner whose digest differs. `#localSummary` must hold this
    * slot's summary.
    */
-  #offer(slot: number, place: number, answers: readonly DigestReply[]): void {
-    const { repairs } = this.#parts
-    for (let at = 0; at < answers.length; at++)
-      if (!answers[at]!.isEqual(place, this.#own) && answers[at]!.isCompleteOwner(place))
-        repairs.offer(answers[at]!.peerId, slot)
+  #offer(slot: number, index: number, replyCount: readonly DigestReply[]): void {
+    const { repairs } = this.#deps
+    for (let at = 0; at < replyCount.length; at++)
+      if (!replyCount[at]!.isEqual(index, this.#localSummary) && replyCount[at]!.isCompleteOwner(index))
+        repairs.offer(replyCount[at]!.peerId, slot)
   }
 
   onEnd(query: DigestQuery): void {
     if (!this.#queries.delete(query)) assertionFailed('A digest query must complete only once.')
     const { phases, queries } = this.#pending
-    const nowMs = this.#parts.clock.monotonicMs()
-    for (let place = 0; place < query.slots.length; place++) {
-      const slot = query.slots[place]!
+    const nowMs = this.#deps.clock.monotonicMs()
+    for (let index = 0; index < query.slots.length; index++) {
+      const slot = query.slots[index]!
       if (queries[slot] !== query || phases[slot] !== QUERIED) continue
-      if (this.#concludeQuery(slot)) this.#pending.turnTo(slot, READY)
+      if (this.#concludeQuery(slot)) this.#pending.setPhase(slot, READY)
       else this.#backOff(slot, nowMs)
     }
     this.#pump()
   }
 
   /** `count` is 1, or SLOT_COUNT if all slots are in the same state. */
-  #begin(slot: number, isClaim: boolean, nowMs = this.#parts.clock.monotonicMs(), count = 1): void {
+  #begin(slot: number, isClaim: boolean, nowMs = this.#deps.clock.monotonicMs(), count = 1): void {
     this.#pending.drop(slot)
     const change = this.#latestChange()
-    const isAlone = this.#recoveryQuorum.areNone(slot)
-    const isHeard = isAlone && this.#recoveryQuorum.isPastKnown(slot, this.isComplete(slot), null, 0)
+    const isAlone = this.#recoveryQuorum.hasNoPeersToQuery(slot)
+    const isCovered = isAlone && this.#recoveryQuorum.coversPastWrites(slot, this.isComplete(slot), null, 0)
     // There is no node to query, so this is the only copy.
-    if (isHeard) {
+    if (isCovered) {
       this.#noteRecovered(slot, isClaim ? this.#claim(slot, nowMs) : 0)
-      return isClaim ? this.#parts.tails?.adopt(slot, NO_REPLIES) : undefined
+      return isClaim ? this.#deps.tails?.adopt(slot, NO_REPLIES) : undefined
     }
     const dueMs = isClaim ? this.#claimedMs[slot]! + this.limits.reclaimMs : 0
-    const holder = this.#parts.claims.holderOf(slot)
+    const holder = this.#deps.claims.holderOf(slot)
     this.#pending.begin(slot, isClaim, holder, change)
     if (isAlone) return this.#backOff(slot, nowMs, [slot])
-    this.#pending.restUntil(slot, dueMs > nowMs ? dueMs : nowMs + TAKE_OVER_MS)
+    this.#pending.delayUntil(slot, dueMs > nowMs ? dueMs : nowMs + TAKE_OVER_MS)
     if (count === SLOT_COUNT) this.#pending.copyFirst()
-    if (dueMs <= nowMs) this.#parts.takeOver(slot, slot + count, this.#recoveryQuorum.serversOf(slot, holder))
+    if (dueMs <= nowMs) this.#deps.takeOver(slot, slot + count, this.#recoveryQuorum.serversOf(slot, holder))
   }
 
   /** Fast path of `#begin` for a node that has never had a peer or a term. `claimed` is either all slots or empty. */
-  #recoverFirstMesh(claimed: readonly number[]): boolean {
-    const { claims, exchange, past, roles, selfId } = this.#parts
+  #bootstrapStandalone(claimed: readonly number[]): boolean {
+    const { claims, exchange, past, roles, selfId } = this.#deps
     this.#latestChange()
     const isAlone = roles.ownsAll && roles.table.copies === 1 && past.isEmpty
     if (!isAlone || !claims.isBlank || this.#pending.count > 0) return false
-    this.counters.madeComplete += this.memory.learnAll()
+    this.counters.madeComplete += this.completeSlots.markAllComplete()
     claims.informAll()
     if (claimed.length > 0) {
       claims.promiseAll(selfId, 1)
       exchange.space.terms.fill(1)
-      this.#claimedMs.fill(this.#parts.clock.monotonicMs())
+      this.#claimedMs.fill(this.#deps.clock.monotonicMs())
       this.counters.recovered += SLOT_COUNT
-      this.#parts.onRecovered(claimed)
+      this.#deps.onRecovered(claimed)
     }
     this.#pump()
     return true
   }
 
   get #isJoint(): boolean {
-    return this.#parts.roles.isTogether && this.#parts.roles.recoveringSlot !== -1
+    return this.#deps.roles.isSinglePrimary && this.#deps.roles.recoveringSlot !== -1
   }
 
   /**
@@ -487,17 +487,17 @@ export class SlotRecovery implements DigestQueryEvents {
    * replica's reply to a joint claim and then for its acks. In sharded mode, they are waiting for all nodes to learn
    * the new owners and yield, and slots stay delayed until then.
    */
-  #givesWayToClaim(nowMs: number): boolean {
-    const { claims, isWritten, roles } = this.#parts
+  #shouldDeferToClaim(nowMs: number): boolean {
+    const { claims, isWritten, roles } = this.#deps
     const { term, untilMs } = this.#expected
-    if (!roles.isTogether) return nowMs < untilMs && this.#pending.counts[RESTING]! > 0
+    if (!roles.isSinglePrimary) return nowMs < untilMs && this.#pending.counts[DELAYED]! > 0
     const isReplica = roles.roles[0] === ELSEWHERE
     return isReplica && nowMs < untilMs && (claims.termOf(0) === term || isWritten?.() === true)
   }
 
   #backOff(
     slot: number,
-    nowMs = this.#parts.clock.monotonicMs(),
+    nowMs = this.#deps.clock.monotonicMs(),
     slots = this.#isJoint ? this.#pending.slots : [slot],
   ): void {
     const { backoffMsMax, backoffMsMin } = this.limits
@@ -507,18 +507,18 @@ export class SlotRecovery implements DigestQueryEvents {
 
   /** Sequence number of the latest ownership change. Recoveries that began before it are restarted. */
   #latestChange(): number {
-    return this.#parts.past.follow(this.#parts.roles.table)
+    return this.#deps.past.follow(this.#deps.roles.table)
   }
 
   /** Returns true if enough owners have replied, which also recovers this node's promises from before a restart. */
   #concludeQuery(slot: number): boolean {
-    const mayGoOn = this.#recoveryQuorum.mayGoOn(slot, this.limits.formerAttemptsMax)
-    if (!mayGoOn) return false
-    const replies = this.#pending.queries[slot]!.countOf(this.#pending.places[slot]!, OWNED)
-    const peers = this.#parts.roles.peersOf(slot).length
-    if (2 * replies < peers)
-      assertionFailed('A recovery requires replies from a majority.', { slot, replies, peers })
-    this.#parts.claims.inform(slot)
+    const canProceed = this.#recoveryQuorum.canProceed(slot, this.limits.formerAttemptsMax)
+    if (!canProceed) return false
+    const replyCount = this.#pending.queries[slot]!.countOf(this.#pending.queryIndexes[slot]!, OWNED)
+    const peers = this.#deps.roles.peersOf(slot).length
+    if (2 * replyCount < peers)
+      assertionFailed('A recovery requires replies from a majority.', { slot, replies: replyCount, peers })
+    this.#deps.claims.inform(slot)
     return true
   }
 
@@ -530,39 +530,39 @@ export class SlotRecovery implements DigestQueryEvents {
     this.#isAdvancing = true
     this.#advanceReady()
     this.#isAdvancing = false
-    this.#parts.importing.isUrgent = this.#parts.repairs.isUrgent = this.#isJoint
-    this.#parts.importing.pump()
-    if (this.#justRecovered.length > 0) this.#parts.onRecovered(this.#justRecovered.splice(0))
-    if (this.memory.missing > 0 || this.memory.ownedCount === 0) this.#hasReportedReady = false
-    else if (!this.#hasReportedReady) this.#hasReportedReady = this.#parts.onAllComplete()
-    this.#recoveryQuorum.forget()
+    this.#deps.importing.isUrgent = this.#deps.repairs.isUrgent = this.#isJoint
+    this.#deps.importing.pump()
+    if (this.#justRecovered.length > 0) this.#deps.onRecovered(this.#justRecovered.splice(0))
+    if (this.completeSlots.missing > 0 || this.completeSlots.ownedCount === 0) this.#hasReportedReady = false
+    else if (!this.#hasReportedReady) this.#hasReportedReady = this.#deps.onAllComplete()
+    this.#recoveryQuorum.clearCache()
   }
 
   #queryDue(): void {
-    const { queriedBesideRequestsMax, queriedMax, queriedMs, queriesMax, slotsPerQuery } = this.limits
+    const { queriedWhileServingMax, queriedMax, queriedMs, queriesMax, slotsPerQuery } = this.limits
     const { counts, phases } = this.#pending
     while (this.#queries.size < queriesMax && counts[DUE]! > 0) {
-      const { replica, waitingSlots } = this.#parts
+      const { replica, waitingSlots } = this.#deps
       const waiting = new Set([...waitingSlots(), ...replica.withheldSlots])
       const hot = [...waiting].filter((slot) => phases[slot] === DUE)
-      const most = waiting.size > 0 || this.#parts.isServing() ? queriedBesideRequestsMax : queriedMax
-      const nowMs = this.#parts.clock.monotonicMs()
-      const hasRoom = counts[QUERIED]! < most || nowMs - this.#queriedAtMs >= queriedMs
-      const isAnyDue = hasRoom && !this.#givesWayToClaim(nowMs)
+      const limit = waiting.size > 0 || this.#deps.isServing() ? queriedWhileServingMax : queriedMax
+      const nowMs = this.#deps.clock.monotonicMs()
+      const hasCapacity = counts[QUERIED]! < limit || nowMs - this.#queriedAtMs >= queriedMs
+      const isAnyDue = hasCapacity && !this.#shouldDeferToClaim(nowMs)
       if (isAnyDue) this.#queriedAtMs = nowMs
-      const count = Math.max(hot.length, isAnyDue ? Math.min(most, counts[DUE]!) : 0)
+      const count = Math.max(hot.length, isAnyDue ? Math.min(limit, counts[DUE]!) : 0)
       if (this.#isJoint ? counts[DUE]! < this.#pending.count : count === 0) return
       this.#query(hot, this.#isJoint ? counts[DUE]! : Math.min(slotsPerQuery, count))
     }
   }
 
   #query(hot: readonly number[], slotsMax: number): void {
-    const { areAlike, isClaim, phases } = this.#pending
-    if (this.#isJoint) this.#parts.claims.levelTerms()
-    this.#lastVersion = this.#parts.space.hlc.last
-    const query = new DigestQuery(this.#parts.exchange, this, slotsMax)
-    const nowMs = this.#parts.clock.monotonicMs()
-    if (this.#isJoint && areAlike && isClaim[0] === 1 && this.#areAlike) this.#addAllToQuery(query, nowMs)
+    const { areUniform, isClaim, phases } = this.#pending
+    if (this.#isJoint) this.#deps.claims.levelTerms()
+    this.#lastVersion = this.#deps.space.hlc.last
+    const query = new DigestQuery(this.#deps.exchange, this, slotsMax)
+    const nowMs = this.#deps.clock.monotonicMs()
+    if (this.#isJoint && areUniform && isClaim[0] === 1 && this.#areUniform) this.#addAllToQuery(query, nowMs)
     for (const slot of hot) {
       if (query.isFull) break
       if (phases[slot] === DUE) this.#addToQuery(slot, query, nowMs)
@@ -574,11 +574,11 @@ export class SlotRecovery implements DigestQueryEvents {
     if (!query.isFull) assertionFailed('The count of due slots must match the queue.', { slotsMax })
     this.#queries.add(query)
     this.counters.queries++
-    query.start(this.#parts.fingerprint(), nowMs)
+    query.start(this.#deps.fingerprint(), nowMs)
   }
 
   #addAllToQuery(query: DigestQuery, nowMs: number): void {
-    const { claims, selfId } = this.#parts
+    const { claims, selfId } = this.#deps
     const { attempts, terms } = this.#pending
     terms[0] = this.#nextTerm(0)
     claims.promiseAll(selfId, terms[0])
@@ -597,11 +597,11 @@ export class SlotRecovery implements DigestQueryEvents {
 
   #nextTerm(slot: number): number {
     // An owner may have used the next term to fence a former owner (owner-replies.ts), and would refuse a claim for it.
-    return this.#parts.claims.termOf(slot) + (this.#parts.roles.isTogether ? 2 : 1)
+    return this.#deps.claims.termOf(slot) + (this.#deps.roles.isSinglePrimary ? 2 : 1)
   }
 
   #claim(slot: number, nowMs: number): number {
-    const { claims, selfId } = this.#parts
+    const { claims, selfId } = this.#deps
     const term = this.#nextTerm(slot)
     claims.promise(slot, selfId, term)
     this.#claimedMs[slot] = nowMs
@@ -612,61 +612,61 @@ export class SlotRecovery implements DigestQueryEvents {
     const { pullsMax } = this.limits
     const { counts, phases } = this.#pending
     if (counts[READY] === 0) return
-    for (const slot of this.#parts.waitingSlots()) {
-      if (phases[slot] === READY && this.#exchangesUnderWay < pullsMax) this.#advance(slot, true)
+    for (const slot of this.#deps.waitingSlots()) {
+      if (phases[slot] === READY && this.#exchangesInFlight < pullsMax) this.#advance(slot, true)
     }
     for (let slot = this.#pending.next(READY, 0); slot >= 0; slot = this.#pending.next(READY, slot)) {
-      if (this.#exchangesUnderWay >= pullsMax) return
+      if (this.#exchangesInFlight >= pullsMax) return
       this.#advance(slot, false)
     }
   }
 
   /** Pulls, drops removed entries, pushes what a quorum lacks, then finishes. `isHot`: requests wait for the slot. */
   #advance(slot: number, isHot: boolean): void {
-    const { isClaim, places, queries } = this.#pending
-    const { answers } = queries[slot]!
-    const place = places[slot]!
-    if (queries[slot]!.slots[place] !== slot)
-      assertionFailed('A slot reads its own replies.', { slot, place })
-    this.#own.measure(this.#parts.exchange.space, slot)
+    const { isClaim, queryIndexes, queries } = this.#pending
+    const { replies: replyCount } = queries[slot]!
+    const index = queryIndexes[slot]!
+    if (queries[slot]!.slots[index] !== slot)
+      assertionFailed('A slot reads its own replies.', { slot, place: index })
+    this.#localSummary.measure(this.#deps.exchange.space, slot)
     // Check all replies again after each pull. It may have brought an old value of a key that expired at another owner.
     // That owner's digest was equal before, because digests leave out the tombstones of expired keys.
-    for (let at = 0; at < answers.length; at++)
-      if (answers[at]!.hasNews(place, this.#own, this.isComplete(slot))) return this.#pull(slot, answers[at]!)
-    for (let at = 0; at < answers.length; at++)
-      if (this.#needsCheck(slot, answers[at]!, place)) return this.#check(slot, answers[at]!, place)
+    for (let at = 0; at < replyCount.length; at++)
+      if (replyCount[at]!.hasDataToPull(index, this.#localSummary, this.isComplete(slot))) return this.#pull(slot, replyCount[at]!)
+    for (let at = 0; at < replyCount.length; at++)
+      if (this.#needsCheck(slot, replyCount[at]!, index)) return this.#check(slot, replyCount[at]!, index)
     const behind =
       isClaim[slot] === 1
-        ? this.#recoveryQuorum.firstBehind(slot, queries[slot]!, place, this.#own)
+        ? this.#recoveryQuorum.firstBehind(slot, queries[slot]!, index, this.#localSummary)
         : undefined
-    if (behind === undefined || this.#isOnlyCopy(slot, queries[slot]!, place)) this.#finish(slot)
-    else if (behind.isCompleteOwner(place) || !this.#isCopyAwaited(slot, isHot)) this.#push(slot, behind)
-    else if (queries[slot]!.isOver) this.#backOff(slot)
-    else this.#pending.turnTo(slot, QUERIED)
+    if (behind === undefined || this.#isOnlyCopy(slot, queries[slot]!, index)) this.#finish(slot)
+    else if (behind.isCompleteOwner(index) || !this.#isCopyAwaited(slot, isHot)) this.#push(slot, behind)
+    else if (queries[slot]!.isFinished) this.#backOff(slot)
+    else this.#pending.setPhase(slot, QUERIED)
   }
 
   /**
    * When a standalone node gains its first peer, requests need not block until the peer has all keys: this copy holds
    * only committed writes, and an incomplete copy counts in no recovery until it has been imported from here.
    */
-  #isOnlyCopy(slot: number, query: DigestQuery, place: number): boolean {
-    if (!this.#isJoint || !this.isComplete(slot) || !this.#parts.hasOnlyConfirmed?.(slot)) return false
-    const importingCount = query.countOf(place, OWNED) - query.countOf(place, OWNED | COMPLETE)
-    return importingCount === this.#parts.roles.peersOf(slot).length
+  #isOnlyCopy(slot: number, query: DigestQuery, index: number): boolean {
+    if (!this.#isJoint || !this.isComplete(slot) || !this.#deps.hasOnlyCommitted?.(slot)) return false
+    const importingCount = query.countOf(index, OWNED) - query.countOf(index, OWNED | COMPLETE)
+    return importingCount === this.#deps.roles.peersOf(slot).length
   }
 
   /** An owner with an incomplete copy fetches the whole slot itself: do not push it as well while another owner may reply. */
   #isCopyAwaited(slot: number, isHot: boolean): boolean {
     const query = this.#pending.queries[slot]!
     const mayWait = this.#pending.attempts[slot]! < this.limits.copyAttemptsMax
-    return mayWait && !(isHot && query.isOver) && this.#recoveryQuorum.isOwnerAwaited(slot, query)
+    return mayWait && !(isHot && query.isFinished) && this.#recoveryQuorum.isOwnerAwaited(slot, query)
   }
 
-  #pull(slot: number, answer: DigestReply): void {
+  #pull(slot: number, reply: DigestReply): void {
     this.counters.pulls++
-    const { attempts, exchanges, isClaim, places, queries } = this.#pending
-    for (const { purgeMarks } of queries[slot]!.answers) {
-      const mark = purgeMarks.get(places[slot]!)
+    const { attempts, exchanges, isClaim, queryIndexes, queries } = this.#pending
+    for (const { purgeMarks } of queries[slot]!.replies) {
+      const mark = purgeMarks.get(queryIndexes[slot]!)
       if (mark !== undefined) mark.isChecked = false
     }
     const isNew = attempts[slot] === 0 && exchanges[slot] === 0 && !this.isComplete(slot)
@@ -674,43 +674,43 @@ export class SlotRecovery implements DigestQueryEvents {
     // keys are compared.
     const mayLag = this.#isJoint && exchanges[slot] === 0 && this.isComplete(slot)
     const afterVersion = mayLag ? this.#lastVersion : 0
-    const { done, isNeeded } = this.#exchange(slot, answer, () => {
-      if (afterVersion === 0) answer.notePulled(places[slot]!)
+    const { done, isNeeded } = this.#exchange(slot, reply, () => {
+      if (afterVersion === 0) reply.notePulled(queryIndexes[slot]!)
     })
-    this.#parts.importing.want({
+    this.#deps.importing.enqueue({
       slot,
-      peerId: answer.peerId,
+      peerId: reply.peerId,
       isClaim: isClaim[slot] === 1,
       isNew,
       afterVersion,
-      needsRoom: isClaim[slot] === 0 && !this.isComplete(slot),
+      needsCapacity: isClaim[slot] === 0 && !this.isComplete(slot),
       isNeeded,
       done,
     })
   }
 
   /** Returns the purge mark from a usable reply, if it is later than the local one. */
-  #laterMark(slot: number, answer: DigestReply, place: number): PurgeMark | undefined {
-    const mark = answer.purgeMarks.get(place)
-    if (mark === undefined || answer.flags[place] === 0) return undefined
-    const { claims, space } = this.#parts
-    const isSound = mark.term <= claims.termOf(slot) && isPossibleVersion(mark.version)
-    return isSound && space.tombstones?.purgeMarks.isBelow(slot, mark.version, mark.term) ? mark : undefined
+  #laterMark(slot: number, reply: DigestReply, index: number): PurgeMark | undefined {
+    const mark = reply.purgeMarks.get(index)
+    if (mark === undefined || reply.flags[index] === 0) return undefined
+    const { claims, space } = this.#deps
+    const isValid = mark.term <= claims.termOf(slot) && isPossibleVersion(mark.version)
+    return isValid && space.tombstones?.purgeMarks.isBelow(slot, mark.version, mark.term) ? mark : undefined
   }
 
-  #needsCheck(slot: number, answer: DigestReply, place: number): boolean {
-    if (this.#laterMark(slot, answer, place)?.isChecked !== false) return false
-    return this.#parts.space.index.countOf(slot) > 0 && !answer.hasSameEntries(place, this.#own)
+  #needsCheck(slot: number, reply: DigestReply, index: number): boolean {
+    if (this.#laterMark(slot, reply, index)?.isChecked !== false) return false
+    return this.#deps.space.index.countOf(slot) > 0 && !reply.hasSameEntries(index, this.#localSummary)
   }
 
-  #check(slot: number, answer: DigestReply, place: number): void {
-    const exchange = this.#exchange(slot, answer, () => {
-      answer.purgeMarks.get(place)!.isChecked = true
+  #check(slot: number, reply: DigestReply, index: number): void {
+    const exchange = this.#exchange(slot, reply, () => {
+      reply.purgeMarks.get(index)!.isChecked = true
     })
     const isClaim = this.#pending.isClaim[slot] === 1
-    this.#parts.importing.want({
+    this.#deps.importing.enqueue({
       slot,
-      peerId: answer.peerId,
+      peerId: reply.peerId,
       isClaim,
       isNew: false,
       isCheck: true,
@@ -719,11 +719,11 @@ export class SlotRecovery implements DigestQueryEvents {
   }
 
   /** Call only at the end of recovery, because a mark asserts that no earlier committed write is missing. */
-  #takePurgeMarks(slot: number, answers: readonly DigestReply[], place: number): void {
-    const { space } = this.#parts
-    for (let at = 0; at < answers.length; at++) {
-      const mark = this.#laterMark(slot, answers[at]!, place)
-      if (mark === undefined || this.#needsCheck(slot, answers[at]!, place)) continue
+  #adoptPurgeMarks(slot: number, replyCount: readonly DigestReply[], index: number): void {
+    const { space } = this.#deps
+    for (let at = 0; at < replyCount.length; at++) {
+      const mark = this.#laterMark(slot, replyCount[at]!, index)
+      if (mark === undefined || this.#needsCheck(slot, replyCount[at]!, index)) continue
       space.hlc.observe(mark.version)
       space.tombstones!.purgeMarks.adopt(slot, mark.version, mark.term)
     }
@@ -731,84 +731,84 @@ export class SlotRecovery implements DigestQueryEvents {
     if (this.#pending.isClaim[slot] === 1) space.tombstones?.purgeMarks.onCaughtUp(slot)
   }
 
-  #push(slot: number, answer: DigestReply): void {
+  #push(slot: number, reply: DigestReply): void {
     this.counters.pushes++
-    const { done } = this.#exchange(slot, answer, () => answer.noteHoldsAll(this.#pending.places[slot]!))
-    this.#parts.repairs.bring(answer.peerId, slot, done)
+    const { done } = this.#exchange(slot, reply, () => reply.noteHoldsAll(this.#pending.queryIndexes[slot]!))
+    this.#deps.repairs.pushAwaited(reply.peerId, slot, done)
   }
 
   /**
    * Registers a pull or push. `isNeeded` reports whether the slot is still waiting for it, and `done` must be called
    * when it ends.
    */
-  #exchange(slot: number, answer: DigestReply, onDone: () => void): Exchange {
+  #exchange(slot: number, reply: DigestReply, onDone: () => void): Exchange {
     const isNeeded = this.#pending.exchange(slot)
-    this.#exchangesUnderWay++
+    this.#exchangesInFlight++
     const done = (isDone: boolean): void => {
       if (!isDone) this.counters.exchangesFailed++
-      if (isNeeded()) this.#onExchanged(slot, answer, isDone, onDone)
-      if (--this.#exchangesUnderWay < 0) assertionFailed('A pull or push must complete only once.', { slot })
+      if (isNeeded()) this.#onExchanged(slot, reply, isDone, onDone)
+      if (--this.#exchangesInFlight < 0) assertionFailed('A pull or push must complete only once.', { slot })
       this.#pump()
     }
     return { isNeeded, done }
   }
 
-  #onExchanged(slot: number, answer: DigestReply, isDone: boolean, onDone: () => void): void {
-    const { places, queries } = this.#pending
+  #onExchanged(slot: number, reply: DigestReply, isDone: boolean, onDone: () => void): void {
+    const { queryIndexes, queries } = this.#pending
     // Older tails from other owners were refused in favor of this one.
-    if (!isDone && answer.hasTail[places[slot]!] === 1) return this.#backOff(slot)
+    if (!isDone && reply.hasTail[queryIndexes[slot]!] === 1) return this.#backOff(slot)
     if (isDone) onDone()
-    else answer.flags[places[slot]!] = 0
-    if (this.#concludeQuery(slot)) this.#pending.turnTo(slot, READY)
-    else if (queries[slot]!.isOver) this.#backOff(slot)
-    else this.#pending.turnTo(slot, QUERIED)
+    else reply.flags[queryIndexes[slot]!] = 0
+    if (this.#concludeQuery(slot)) this.#pending.setPhase(slot, READY)
+    else if (queries[slot]!.isFinished) this.#backOff(slot)
+    else this.#pending.setPhase(slot, QUERIED)
   }
 
   #finish(slot: number): void {
     const { counts, isClaim, queries } = this.#pending
-    const { answers } = queries[slot]!
-    if (isClaim[slot] === 0) return this.#end(slot, answers)
-    this.#pending.turnTo(slot, FINISHED)
-    if (!this.#isJoint || counts[FINISHED] === this.#pending.count) this.#finishClaim(slot, answers)
+    const { replies: replyCount } = queries[slot]!
+    if (isClaim[slot] === 0) return this.#end(slot, replyCount)
+    this.#pending.setPhase(slot, FINISHED)
+    if (!this.#isJoint || counts[FINISHED] === this.#pending.count) this.#finishClaim(slot, replyCount)
   }
 
-  #finishClaim(slot: number, answers: readonly DigestReply[]): void {
-    const { claims, selfId } = this.#parts
+  #finishClaim(slot: number, replyCount: readonly DigestReply[]): void {
+    const { claims, selfId } = this.#deps
     const { terms } = this.#pending
     const slots = this.#isJoint ? this.#pending.slots : [slot]
     const areHeld = slots.every(
       (each) => claims.holderOf(each) === selfId && claims.termOf(each) === terms[each],
     )
-    const { tails } = this.#parts
+    const { tails } = this.#deps
     const scopes = tails?.isJoint ? [slot] : slots
-    if (!areHeld || scopes.some((each) => tails?.mayAdopt(each, answers) === false))
+    if (!areHeld || scopes.some((each) => tails?.mayAdopt(each, replyCount) === false))
       return this.#backOff(slot)
-    for (let at = 0; at < slots.length; at++) this.#end(slots[at]!, answers)
-    for (const each of scopes) tails?.adopt(each, answers)
+    for (let at = 0; at < slots.length; at++) this.#end(slots[at]!, replyCount)
+    for (const each of scopes) tails?.adopt(each, replyCount)
   }
 
-  #end(slot: number, answers: readonly DigestReply[]): void {
-    const { isClaim, places, terms } = this.#pending
+  #end(slot: number, replyCount: readonly DigestReply[]): void {
+    const { isClaim, queryIndexes, terms } = this.#pending
     const term = terms[slot]!
     const wasComplete = this.isComplete(slot)
-    this.#own.measure(this.#parts.space, slot)
-    this.#takePurgeMarks(slot, answers, places[slot]!)
+    this.#localSummary.measure(this.#deps.space, slot)
+    this.#adoptPurgeMarks(slot, replyCount, queryIndexes[slot]!)
     this.#pending.drop(slot)
     this.#noteRecovered(slot, term)
     // A replica that has just imported the slot has nothing to offer its sources.
     if (!wasComplete && isClaim[slot] === 0) return
-    const place = places[slot]!
-    this.#offer(slot, place, answers)
-    this.memory.noteShared(slot, this.#recoveryQuorum.holdSame(slot, answers, place, this.#own))
+    const index = queryIndexes[slot]!
+    this.#offer(slot, index, replyCount)
+    this.completeSlots.noteShared(slot, this.#recoveryQuorum.quorumHasSameEntries(slot, replyCount, index, this.#localSummary))
   }
 
   /** `term` is the claim's term, or 0 if this node is not the primary. */
   #noteRecovered(slot: number, term: number): void {
-    this.#parts.past.forgetSlot(slot)
-    if (this.memory.learn(slot)) this.counters.madeComplete++
-    this.#parts.claims.inform(slot)
-    if (term === 0 || this.#parts.roles.roles[slot] !== RECOVERING) return
-    const { claims, exchange, selfId } = this.#parts
+    this.#deps.past.forgetSlot(slot)
+    if (this.completeSlots.markComplete(slot)) this.counters.madeComplete++
+    this.#deps.claims.inform(slot)
+    if (term === 0 || this.#deps.roles.roles[slot] !== RECOVERING) return
+    const { claims, exchange, selfId } = this.#deps
     const served = exchange.space.terms[slot]!
     if (claims.termOf(slot) !== term || claims.holderOf(slot) !== selfId)
       assertionFailed('A primary begins to serve only under its own promise.', { slot, term })

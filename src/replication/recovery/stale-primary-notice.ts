@@ -20,14 +20,14 @@ import { ELSEWHERE } from '../ownership/slot-roles.ts'
 export interface StalePrimaryLimits {
   /** Slots in one notice to a primary, per tick. They are recovered together, and their requests wait meanwhile. */
   slotsPerTick: number
-  answerMs: number
+  timeoutMs: number
   /** Delay before resending a notice that failed. */
-  restMs: number
+  retryDelayMs: number
 }
 
 export class StalePrimaryNotices {
-  limits: StalePrimaryLimits = { slotsPerTick: 1024, answerMs: 1500, restMs: 250 }
-  readonly #parts: OwnerContext
+  limits: StalePrimaryLimits = { slotsPerTick: 1024, timeoutMs: 1500, retryDelayMs: 250 }
+  readonly #deps: OwnerContext
   /** By slot: the member index of the primary last notified, and the term sent to it. */
   readonly #sentTo = new Uint16Array(SLOT_COUNT).fill(NO_MEMBER)
   readonly #sentTerms = new Uint32Array(SLOT_COUNT)
@@ -35,27 +35,27 @@ export class StalePrimaryNotices {
   #table: OwnersTable = NO_TABLE
   /** Change counters of `roles` and `claims` when the slots were last checked. */
   #updates = 0
-  #learntCount = 0
+  #learnedCount = 0
   #isDue = false
   #retryAtMs = 0
 
-  constructor(parts: OwnerContext) {
-    this.#parts = parts
-    parts.handlers.bind('stale-primaries', (from, { correlation, bytes, end, fields, start }) => {
+  constructor(deps: OwnerContext) {
+    this.#deps = deps
+    deps.handlers.bind('stale-primaries', (from, { correlation, bytes, end, fields, start }) => {
       // A notice under another placement is ignored: its sender may have been removed.
-      if (fields[0] !== this.#parts.fingerprint()) from.fail(correlation, 'placement differs')
-      else if (this.#onNotice(new ByteReader(bytes, start, end))) from.answer(correlation, [])
+      if (fields[0] !== this.#deps.fingerprint()) from.fail(correlation, 'placement differs')
+      else if (this.#onNotice(new ByteReader(bytes, start, end))) from.reply(correlation, [])
       else from.fail(correlation, 'not a list of terms')
     })
   }
 
   onTick(nowMs: number): void {
-    const { counters, table } = this.#parts.roles
+    const { counters, table } = this.#deps.roles
     const wasDue = this.#isDue
-    const { learntCount } = this.#parts.claims
-    if (counters.updates !== this.#updates || learntCount !== this.#learntCount) {
+    const { learnedCount } = this.#deps.claims
+    if (counters.updates !== this.#updates || learnedCount !== this.#learnedCount) {
       this.#updates = counters.updates
-      this.#learntCount = learntCount
+      this.#learnedCount = learnedCount
       this.#isDue = true
       // New primaries are usually about to claim their slots anyway, and requests are blocked on those claims.
       if (!wasDue) this.#retryAtMs = nowMs + CLAIMS_FIRST_MS
@@ -66,27 +66,27 @@ export class StalePrimaryNotices {
       this.#table = table
       this.#sentTo.fill(NO_MEMBER)
     }
-    for (const [primary, slots] of this.#portions()) this.#notify(primary, slots, nowMs)
+    for (const [primary, slots] of this.#slotsToReport()) this.#notify(primary, slots, nowMs)
   }
 
   /** Returns the slots to report, grouped by their primary's member index. */
-  #portions(): Map<number, number[]> {
-    const portions = new Map<number, number[]>()
-    if (!this.#parts.roles.roles.includes(ELSEWHERE)) return portions
+  #slotsToReport(): Map<number, number[]> {
+    const slotsByPrimary = new Map<number, number[]>()
+    if (!this.#deps.roles.roles.includes(ELSEWHERE)) return slotsByPrimary
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
       if (!this.#needsNotice(slot)) continue
-      const primary = this.#parts.roles.primaries[slot]!
+      const primary = this.#deps.roles.primaries[slot]!
       if (primary === NO_MEMBER) assertionFailed('A slot that is served elsewhere has a primary.', { slot })
-      const portion = portions.get(primary)
-      if (portion === undefined) portions.set(primary, [slot])
-      else if (portion.length < this.limits.slotsPerTick) portion.push(slot)
+      const slots = slotsByPrimary.get(primary)
+      if (slots === undefined) slotsByPrimary.set(primary, [slot])
+      else if (slots.length < this.limits.slotsPerTick) slots.push(slot)
       else this.#isDue = true
     }
-    return portions
+    return slotsByPrimary
   }
 
   #needsNotice(slot: number): boolean {
-    const { claims, roles } = this.#parts
+    const { claims, roles } = this.#deps
     if (roles.roles[slot] !== ELSEWHERE || !roles.owns(slot)) return false
     const primary = roles.primaries[slot]!
     const term = claims.termOf(slot)
@@ -95,7 +95,7 @@ export class StalePrimaryNotices {
   }
 
   #notify(primary: number, slots: readonly number[], nowMs: number): void {
-    const { claims, fingerprint, peers } = this.#parts
+    const { claims, fingerprint, peers } = this.#deps
     const body = this.#body
     const table = this.#table
     body.clear()
@@ -110,25 +110,25 @@ export class StalePrimaryNotices {
       if (outcome.kind === 'answer' || table !== this.#table) return
       for (const slot of slots) if (this.#sentTo[slot] === primary) this.#sentTo[slot] = NO_MEMBER
       this.#isDue = true
-      this.#retryAtMs = nowMs + this.limits.restMs
+      this.#retryAtMs = nowMs + this.limits.retryDelayMs
     }
     const peerId = table.members[primary]!
-    const { answerMs } = this.limits
-    peers.request(peerId, verbs.stalePrimaries, [fingerprint()], body.bytes, answerMs, done, 0, body.length)
+    const { timeoutMs } = this.limits
+    peers.request(peerId, verbs.stalePrimaries, [fingerprint()], body.bytes, timeoutMs, done, 0, body.length)
   }
 
   /** Starts recovery of the slots listed in a notice. Returns false if the notice is malformed. */
   #onNotice(input: ByteReader): boolean {
-    const { claims, roles } = this.#parts
-    const overtaken: number[] = []
-    let isSound = true
-    while (isSound && !input.isAtEnd) {
+    const { claims, roles } = this.#deps
+    const superseded: number[] = []
+    let isValid = true
+    while (isValid && !input.isAtEnd) {
       const slot = input.u16()
       const term = input.u32()
-      isSound = !input.isBroken && slot < SLOT_COUNT
-      if (isSound && roles.owns(slot) && claims.learn(slot, term)) overtaken.push(slot)
+      isValid = !input.isBroken && slot < SLOT_COUNT
+      if (isValid && roles.owns(slot) && claims.learn(slot, term)) superseded.push(slot)
     }
-    roles.demoteEach(overtaken)
-    return isSound
+    roles.demoteEach(superseded)
+    return isValid
   }
 }

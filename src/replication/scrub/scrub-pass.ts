@@ -173,13 +173,13 @@ export class ScrubPass {
 
   /** Hashes the next chunk of the key here, and adds it to the requests for the replicas. */
   #addChunk(check: KeyCheck, chunks: ChunkCheck[], requests: Map<string, PeerRequest>): void {
-    const { mayAnswer, roles, selfId, space } = this.#context
+    const { isPeerAlive, roles, selfId, space } = this.#context
     const { chunk, name, peerIds, sums } = check
     this.costBytes += KEY_COST_BYTES
     if (roles.roles[name.slot] !== SERVING) return this.#options.onKey(name, 'unserved')
     const ref = this.#findLive(name, 0)
     if (ref === 0) return this.#options.onKey(name, 'gone')
-    for (const id of peerIds) if (!mayAnswer(id)) sums.delete(id)
+    for (const id of peerIds) if (!isPeerAlive(id)) sums.delete(id)
     if (sums.size === 1) return this.#options.onKey(name, 'skipped')
     const { costBytes, digest, names, next } = this.#digester.digest(ref, chunk)
     this.costBytes += Math.max(0, costBytes + name.key.length - KEY_COST_BYTES)

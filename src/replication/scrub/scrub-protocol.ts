@@ -11,7 +11,7 @@ import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import { writeEntry } from '../../store/entry-codec.ts'
 import type { Keyspace } from '../../store/keyspace.ts'
 import { StreamId } from '../../store/streams/stream-id.ts'
-import type { Arrival, Correspondent } from '../../transport/link-ports.ts'
+import type { IncomingFrame, PeerChannel } from '../../transport/link-ports.ts'
 import type { MeshContext } from '../ownership/context.ts'
 import { type KeyName, KeyNames, writeKeyName } from '../peer-port.ts'
 import { type Chunk, ChunkDigester } from './chunk-digest.ts'
@@ -96,7 +96,7 @@ export class ScrubReplies {
     handlers.bind('scrub-value', (from, arrival) => this.#onValue(from, arrival))
   }
 
-  #onDigests(from: Correspondent, { bytes, correlation, end, start }: Arrival): void {
+  #onDigests(from: PeerChannel, { bytes, correlation, end, start }: IncomingFrame): void {
     const { entries } = this.#space
     const input = new ByteReader(bytes, start, end)
     const out = new ByteWriter()
@@ -113,10 +113,10 @@ export class ScrubReplies {
       costBytes += result.costBytes
       out.f64(result.digest)
     }
-    from.answer(correlation, [], out.bytes, 0, out.length)
+    from.reply(correlation, [], out.bytes, 0, out.length)
   }
 
-  #onValue(from: Correspondent, { bytes, correlation, end, start }: Arrival): void {
+  #onValue(from: PeerChannel, { bytes, correlation, end, start }: IncomingFrame): void {
     const names = new KeyNames(bytes, start, end)
     if (!names.next()) return from.fail(correlation, 'not a key')
     const space = this.#space
@@ -125,7 +125,7 @@ export class ScrubReplies {
     const out = new ByteWriter()
     writeEntry(space, ref, out)
     const stamp = [space.entries.versionOf(ref), space.entries.termOf(ref)]
-    from.answer(correlation, stamp, out.bytes, 0, out.length)
+    from.reply(correlation, stamp, out.bytes, 0, out.length)
     out.clear()
   }
 }

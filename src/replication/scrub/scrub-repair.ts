@@ -7,7 +7,7 @@ import { writePayload } from '../../rdb/write-value.ts'
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import { readEntry } from '../../store/entry-codec.ts'
 import type { Keyspace } from '../../store/keyspace.ts'
-import { carriedBytesMax } from '../../transport/frame.ts'
+import { payloadBytesMax } from '../../transport/frame.ts'
 import type { Outcome } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
 import type { MeshContext } from '../ownership/context.ts'
@@ -29,7 +29,7 @@ export interface SaveAllowance {
 /** The key that holds the losing value, or why nothing was replaced. */
 export type Replacement = { readonly savedAs: Buffer } | { readonly refusal: string }
 
-const SAVED_FOR_MS = 7 * 24 * 3600 * 1000
+const BACKUP_TTL_MS = 7 * 24 * 3600 * 1000
 const FETCH_DEADLINE_MS = 5000
 const FETCH_ATTEMPTS_MAX = 10
 /** For every slot, some number below this bound hashes to it. */
@@ -96,7 +96,7 @@ export class ScrubRepair {
       return { refusal: 'there is not enough memory to save its value: raise maxmemory' }
     const savedAs = savedKeyOf(space, name, space.entries.versionOf(losingRef))
     const payload = dumpOf(space, losingRef)
-    if (savedAs === undefined || payload === undefined || entry.length + payload.length > carriedBytesMax)
+    if (savedAs === undefined || payload === undefined || entry.length + payload.length > payloadBytesMax)
       return { refusal: 'its value cannot be saved: write or delete the key yourself' }
     // As in RESTORE, build the new entry before removing the old one, since that is the only way to validate its bytes.
     const winningRef = readEntry(space, database, key, 0, key.length, new ByteReader(entry, 0, entry.length))
@@ -115,7 +115,7 @@ export class ScrubRepair {
         payload.length,
         false,
       )
-      space.setExpiry(savedRef, Math.floor(space.nowMs) + SAVED_FOR_MS)
+      space.setExpiry(savedRef, Math.floor(space.nowMs) + BACKUP_TTL_MS)
       effects.put(savedRef)
     })
     allowance.keys--
@@ -127,7 +127,7 @@ export class ScrubRepair {
   #findWritable(name: SlottedKey): number {
     const { clock, roles, space } = this.#context
     space.nowMs = clock.wallMs()
-    if (roles.roles[name.slot] !== SERVING || roles.isLapsed(name.slot)) return 0
+    if (roles.roles[name.slot] !== SERVING || roles.isQuorumLost(name.slot)) return 0
     const ref = findEntry(space, name)
     if (ref !== 0) space.snapshots?.beforeChange(ref)
     return ref

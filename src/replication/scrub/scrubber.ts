@@ -29,10 +29,10 @@ export interface DeepRun {
   isDisturbed: boolean
 }
 
-const SOON_MS = 60_000
+const FOLLOW_UP_DELAY_MS = 60_000
 /** Cap on the elapsed time credited per tick, so that a stall does not build up budget. */
 const TICK_MS_MAX = 1000
-const KEYS_AT_ONCE = 64
+const KEY_BATCH_SIZE = 64
 
 export class Scrubber {
   readonly limits = {
@@ -117,7 +117,7 @@ export class Scrubber {
     else if (this.#background?.isDone !== false && this.#isDue(nowMs, intervalMs))
       this.#startBackground(nowMs)
     if (this.#recheck?.isDone === false || this.#unresolved.size === 0) this.#recheckedMs = nowMs
-    else if (nowMs - this.#recheckedMs >= SOON_MS) this.#startRecheck()
+    else if (nowMs - this.#recheckedMs >= FOLLOW_UP_DELAY_MS) this.#startRecheck()
     this.#background?.onTick(budgetBytes)
     this.#recheck?.onTick(budgetBytes)
     // While the event loop lags, a deep repair sends one request per tick. Otherwise it sends them back to back.
@@ -135,15 +135,15 @@ export class Scrubber {
 
   #isDue(nowMs: number, intervalMs: number): boolean {
     if (nowMs - this.#startedMs >= intervalMs) return true
-    return this.#gainedMs !== undefined && nowMs - this.#gainedMs >= SOON_MS
+    return this.#gainedMs !== undefined && nowMs - this.#gainedMs >= FOLLOW_UP_DELAY_MS
   }
 
   #startBackground(nowMs: number): void {
     this.#startedMs = nowMs
-    if (nowMs - (this.#gainedMs ?? nowMs) >= SOON_MS) this.#gainedMs = undefined
+    if (nowMs - (this.#gainedMs ?? nowMs) >= FOLLOW_UP_DELAY_MS) this.#gainedMs = undefined
     // Start at a random slot, so that a frequently restarted node still covers all slots.
     const walk = new ServedKeys(this.#context, (this.#context.node.ports.random32() >>> 0) % SLOT_COUNT)
-    this.#background = this.#passOver(
+    this.#background = this.#createPass(
       () => walk.next(),
       () => {
         this.counters.passes++
@@ -158,13 +158,13 @@ export class Scrubber {
       const { database, key } = keyNameOf(name)
       return { database, key, slot: groups.slotOf(key, 0, key.length) }
     })
-    this.#recheck = this.#passOver(
-      () => keys.splice(0, KEYS_AT_ONCE),
+    this.#recheck = this.#createPass(
+      () => keys.splice(0, KEY_BATCH_SIZE),
       () => {},
     )
   }
 
-  #passOver(nextKeys: PassOptions['nextKeys'], onDone: () => void): ScrubPass {
+  #createPass(nextKeys: PassOptions['nextKeys'], onDone: () => void): ScrubPass {
     return new ScrubPass(this.#context, {
       nextKeys,
       onDone,
@@ -224,7 +224,7 @@ export class ServedKeys {
   next(): SlottedKey[] {
     const { roles, space } = this.#context
     const keys: SlottedKey[] = []
-    while (this.#slotsLeft > 0 && keys.length < KEYS_AT_ONCE) {
+    while (this.#slotsLeft > 0 && keys.length < KEY_BATCH_SIZE) {
       const slot = this.#slot
       const isServed = roles.roles[slot] === SERVING
       const hasCopies = isServed && space.index.countOf(slot) > 0 && roles.peersOf(slot).length > 0
@@ -241,7 +241,7 @@ export class ServedKeys {
   #addKeys(slot: number, keys: SlottedKey[]): number {
     const { entries, index } = this.#context.space
     const refs: number[] = []
-    const cursor = index.walk(slot, this.#cursor, KEYS_AT_ONCE, refs)
+    const cursor = index.walk(slot, this.#cursor, KEY_BATCH_SIZE, refs)
     for (const ref of refs) {
       const start = entries.keyStart(ref)
       const key = Buffer.from(entries.keyBuffer(ref).subarray(start, start + entries.keyLength(ref)))

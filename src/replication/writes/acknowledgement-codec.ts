@@ -8,7 +8,7 @@
 import { ByteReader, type ByteWriter } from '../../store/byte-writer.ts'
 import { DATABASE_COUNT } from '../../store/entry.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
-import { type Acknowledgement, type Refusal, type RefusalReason, wholeUpTo } from './received-batches.ts'
+import { type Acknowledgement, type Refusal, type RefusalReason, cleanAckUpTo } from './received-batches.ts'
 
 const REASONS: readonly RefusalReason[] = [
   ...(['gap', 'ahead', 'outranked', 'skewed', 'broken', 'full', 'late', 'flushed'] as const),
@@ -43,7 +43,7 @@ export function decodeAcknowledgement(
   start: number,
   end: number,
 ): Acknowledgement | undefined {
-  if (start === end) return wholeUpTo(upTo)
+  if (start === end) return cleanAckUpTo(upTo)
   const input = new ByteReader(bytes, start, end)
   const waiting: number[] = []
   const refusals: Refusal[] = []

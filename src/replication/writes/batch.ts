@@ -13,7 +13,7 @@ import type { ByteWriter } from '../../store/byte-writer.ts'
 import type { Group } from '../ownership/owners-table.ts'
 import type { Barrier } from './reply-barrier.ts'
 
-const NOBODY: readonly Barrier[] = []
+const NO_BARRIERS: readonly Barrier[] = []
 
 export class Batch {
   readonly number: number
@@ -28,10 +28,10 @@ export class Batch {
   /** The primary's copy counts toward the quorum only once the batch is on its disk. */
   isLogged = true
   #acks = 0
-  #nays = 0
+  #nacks = 0
   #quorumBarriers: Barrier[] = []
   #allBarriers: Barrier[] = []
-  #unconfirmed: Barrier[] = []
+  #uncommitted: Barrier[] = []
 
   constructor(number: number, writer: ByteWriter, group: Group) {
     this.number = number
@@ -41,22 +41,22 @@ export class Batch {
 
   /** Whether every peer has acknowledged, refused or missed the batch, and it is logged locally. */
   get hasAllReplies(): boolean {
-    return this.#acks + this.#nays >= this.group.peerIds.length && this.isLogged
+    return this.#acks + this.#nacks >= this.group.peerIds.length && this.isLogged
   }
 
   /** A peer has refused or missed the batch. */
   get isMissed(): boolean {
-    return this.#nays > 0
+    return this.#nacks > 0
   }
 
   /** Whether the batch has reached a quorum or still can. */
-  get mayBeConfirmed(): boolean {
-    return this.group.peerIds.length - this.#nays >= this.group.acksForQuorum
+  get canCommit(): boolean {
+    return this.group.peerIds.length - this.#nacks >= this.group.acksForQuorum
   }
 
   /** Whether the batch is not committed yet but still can be. */
-  get isInQuestion(): boolean {
-    return (this.#acks < this.group.acksForQuorum || !this.isLogged) && this.mayBeConfirmed
+  get isCommitPending(): boolean {
+    return (this.#acks < this.group.acksForQuorum || !this.isLogged) && this.canCommit
   }
 
   /** Whether a reply is waiting for this batch's acks. */
@@ -68,7 +68,7 @@ export class Batch {
     return this.#allBarriers.length > 0
   }
 
-  get isWaitedFor(): boolean {
+  get hasBarriers(): boolean {
     return this.#quorumBarriers.length > 0 || this.#allBarriers.length > 0
   }
 
@@ -80,25 +80,25 @@ export class Batch {
     if (barriers.length > 0 && barriers[barriers.length - 1] === barrier) return
     barrier.expectOneMore()
     // A peer has missed the batch, so it can never be acknowledged by all owners.
-    if (barrier.wantsAll && this.#nays > 0) barrier.onBatchFailed()
+    if (barrier.wantsAll && this.#nacks > 0) barrier.onBatchFailed()
     else barriers.push(barrier)
   }
 
   onAck(): void {
     if (++this.#acks === this.group.acksForQuorum && this.isLogged) this.onCommitted?.()
-    this.#judge()
+    this.#settleBarriers()
   }
 
   onLogged(): void {
     this.isLogged = true
     if (this.#acks >= this.group.acksForQuorum) this.onCommitted?.()
-    this.#judge()
+    this.#settleBarriers()
   }
 
   /** Records that a peer will not ack: the batch was refused or not sent, or the link closed. */
-  onNay(): void {
-    this.#nays++
-    this.#judge()
+  onNack(): void {
+    this.#nacks++
+    this.#settleBarriers()
   }
 
   /** Fails all waiting barriers on timeout. */
@@ -107,22 +107,22 @@ export class Batch {
   }
 
   /** Removes and returns the barriers that the outstanding peers can no longer satisfy. */
-  takeUnconfirmed(): readonly Barrier[] {
-    if (this.#unconfirmed.length === 0) return NOBODY
-    const unconfirmed = this.#unconfirmed
-    this.#unconfirmed = []
-    return unconfirmed
+  takeUncommitted(): readonly Barrier[] {
+    if (this.#uncommitted.length === 0) return NO_BARRIERS
+    const uncommitted = this.#uncommitted
+    this.#uncommitted = []
+    return uncommitted
   }
 
-  #judge(): void {
+  #settleBarriers(): void {
     const peers = this.group.peerIds.length
-    if (this.#acks + this.#nays > peers)
+    if (this.#acks + this.#nacks > peers)
       assertionFailed('A peer must be counted only once per batch.', { peers })
     if (this.onAllReplies !== null && this.hasAllReplies) this.onAllReplies(this.#acks)
     if (this.#acks >= this.group.acksForQuorum && this.isLogged) this.#confirm('quorum')
-    else if (!this.mayBeConfirmed) this.#markUnconfirmed('quorum')
+    else if (!this.canCommit) this.#markUncommitted('quorum')
     if (this.#acks >= peers && this.isLogged) this.#confirm('all')
-    else if (this.#nays > 0) this.#markUnconfirmed('all')
+    else if (this.#nacks > 0) this.#markUncommitted('all')
   }
 
   #confirm(level: 'quorum' | 'all'): void {
@@ -133,8 +133,8 @@ export class Batch {
     for (const barrier of this.#take(level)) barrier.onBatchConfirmed()
   }
 
-  #markUnconfirmed(level: 'quorum' | 'all'): void {
-    this.#unconfirmed.push(...this.#take(level))
+  #markUncommitted(level: 'quorum' | 'all'): void {
+    this.#uncommitted.push(...this.#take(level))
   }
 
   #take(level: 'quorum' | 'all'): readonly Barrier[] {
@@ -151,7 +151,7 @@ function isAwaited(barrier: Barrier): boolean {
 }
 
 /** Batches in flight to one peer, oldest first. */
-export interface Lane {
+export interface SendWindow {
   readonly batches: Batch[]
   next: number
   bytes: number
@@ -164,14 +164,14 @@ export interface Lane {
 }
 
 /** The lowest batch number that is still awaiting an ack from this peer. */
-export function floorOf(lane: Lane, batch: Batch): number {
-  let floor = lane.next < lane.batches.length ? lane.batches[lane.next]!.number : batch.number
-  if (lane.late.size > 0) for (const number of lane.late.keys()) floor = Math.min(floor, number)
+export function floorOf(window: SendWindow, batch: Batch): number {
+  let floor = window.next < window.batches.length ? window.batches[window.next]!.number : batch.number
+  if (window.late.size > 0) for (const number of window.late.keys()) floor = Math.min(floor, number)
   return floor
 }
 
-const FIRST_MS = 100
-const MOST_MS = 800
+const REMINDER_MS_MIN = 100
+const REMINDER_MS_MAX = 800
 
 /**
  * Schedules probes for an overdue ack with exponential backoff, since the peer may just be slow. The backoff resets
@@ -180,7 +180,7 @@ const MOST_MS = 800
 export class AcknowledgementReminder {
   #oldestMs = Number.NaN
   #dueMs = 0
-  #gapMs = FIRST_MS
+  #gapMs = REMINDER_MS_MIN
 
   /**
    * Returns true if the caller should send a reminder now, and backs off. `oldestMs` is when the oldest unacknowledged
@@ -189,11 +189,11 @@ export class AcknowledgementReminder {
   remindIfDue(oldestMs: number, nowMs: number): boolean {
     if (oldestMs !== this.#oldestMs) {
       this.#oldestMs = oldestMs
-      this.#gapMs = FIRST_MS
-      this.#dueMs = oldestMs + FIRST_MS
+      this.#gapMs = REMINDER_MS_MIN
+      this.#dueMs = oldestMs + REMINDER_MS_MIN
     }
     if (nowMs < this.#dueMs) return false
-    this.#gapMs = Math.min(MOST_MS, 2 * this.#gapMs)
+    this.#gapMs = Math.min(REMINDER_MS_MAX, 2 * this.#gapMs)
     this.#dueMs = nowMs + this.#gapMs
     return true
   }

@@ -14,20 +14,20 @@
  * handoff.
  */
 
-import { Spares } from '../../../resp/index.ts'
+import { ObjectPool } from '../../../resp/index.ts'
 import { assertionFailed } from '../../assertion.ts'
 import type { Clock } from '../../scheduling/clock.ts'
 import { dropFirst, empty } from '../../scheduling/reused-lists.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
-import { hasRoomFor, slowestBytesPerMs } from '../../transport/frame.ts'
+import { hasCapacityFor, slowestBytesPerMs } from '../../transport/frame.ts'
 import type { Group } from '../ownership/owners-table.ts'
-import { AcknowledgementReminder, Batch, floorOf, type Lane } from './batch.ts'
+import { AcknowledgementReminder, Batch, floorOf, type SendWindow } from './batch.ts'
 import type { Acknowledgement, Refusal } from './received-batches.ts'
 import type { Barrier } from './reply-barrier.ts'
 
-const SPARE_WRITERS_MAX = 64
+const WRITER_POOL_MAX = 64
 /** Committed batches are pruned from the uncommitted list whenever its length reaches a multiple of this. */
-const CONFIRMED_KEPT = 256
+const PRUNE_INTERVAL = 256
 const NO_BATCHES: readonly Batch[] = []
 
 /** Reused, and valid only during the `sendEffects` call. */
@@ -70,12 +70,12 @@ export interface LeaseHolders {
 /** The write-ahead log, if persistence is enabled (disk/write-ahead-log.ts). */
 export interface BatchLog {
   /** The LSN that covers all changes so far, and the last LSN considered durable. */
-  readonly ticket: number
-  readonly confirmed: number
+  readonly lsn: number
+  readonly committed: number
   /** Called just before the open batches are sent. */
   copyEffects(): void
   onChanged(): void
-  whenConfirmed(run: () => void): void
+  whenCommitted(run: () => void): void
 }
 
 export interface BatchPorts extends Pick<Clock, 'monotonicMs'> {
@@ -93,7 +93,7 @@ export interface BatchPorts extends Pick<Clock, 'monotonicMs'> {
   /** Schedules a flush at the end of this event loop iteration. */
   wake(): void
   /** Immediately sends any frames that were delayed for coalescing. */
-  hurry(): void
+  expedite(): void
 }
 
 interface BatchLimits {
@@ -124,11 +124,11 @@ export class Batches {
   /** Null without a disk. */
   log: BatchLog | null = null
   readonly #ports: BatchPorts
-  readonly #lanes = new Map<string, Lane>()
+  readonly #windows = new Map<string, SendWindow>()
   readonly #waiting: Batch[] = []
   /** Batches that were uncommitted at the last check, in send order. */
-  readonly #unconfirmed: Batch[] = []
-  readonly #spares = new Spares(SPARE_WRITERS_MAX, () => new ByteWriter())
+  readonly #uncommitted: Batch[] = []
+  readonly #writerPool = new ObjectPool(WRITER_POOL_MAX, () => new ByteWriter())
   #groups: readonly Group[] = []
   #groupOf: Uint16Array = new Uint16Array(16384)
   /** Each group's open batch in this event loop iteration. */
@@ -176,14 +176,14 @@ export class Batches {
 
   /** Number of the last frame addressed to this peer on its current link, or 0 if none. */
   lastTo(peerId: string): number {
-    return this.#lanes.get(peerId)?.last ?? 0
+    return this.#windows.get(peerId)?.last ?? 0
   }
 
   /** Whether any batch up to `number` is still awaiting this peer's reply. */
   awaits(peerId: string, number: number): boolean {
-    const lane = this.#lanes.get(peerId)
-    if (lane === undefined) return false
-    return Math.min(lane.batches[lane.next]?.number ?? number + 1, ...lane.late.keys()) <= number
+    const window = this.#windows.get(peerId)
+    if (window === undefined) return false
+    return Math.min(window.batches[window.next]?.number ?? number + 1, ...window.late.keys()) <= number
   }
 
   /** The open batch of each group. */
@@ -194,7 +194,7 @@ export class Batches {
   /** Unacknowledged bytes of the slowest peer. */
   get unconfirmedBytes(): number {
     let bytes = 0
-    for (const lane of this.#lanes.values()) bytes = Math.max(bytes, lane.bytes)
+    for (const window of this.#windows.values()) bytes = Math.max(bytes, window.bytes)
     return bytes
   }
 
@@ -232,10 +232,10 @@ export class Batches {
    * Marks all uncommitted batches of the slot's owner group as touched, for a reply that may expose any of their
    * writes.
    */
-  touchUnconfirmed(slot: number): void {
+  touchUncommitted(slot: number): void {
     const number = this.#groupOf[slot]!
-    this.#dropConfirmed()
-    for (const batch of this.#unconfirmed) if (batch.group === this.#groups[number]) this.#touch(batch)
+    this.#dropCommitted()
+    for (const batch of this.#uncommitted) if (batch.group === this.#groups[number]) this.#touch(batch)
     const open = this.#open[number]
     if (open) this.#touch(open)
   }
@@ -272,8 +272,8 @@ export class Batches {
   /** Makes the barrier wait for all sent but uncommitted batches, optionally of one group only. */
   joinWaiting(barrier: Barrier, group?: Group): void {
     // Avoid scanning `#waiting` if possible: a slow owner leaves thousands of long-committed batches in it.
-    const batches = barrier.wantsAll ? this.#waiting : this.#unconfirmed
-    if (!barrier.wantsAll) this.#dropConfirmed()
+    const batches = barrier.wantsAll ? this.#waiting : this.#uncommitted
+    if (!barrier.wantsAll) this.#dropCommitted()
     for (const batch of batches) if (group === undefined || batch.group === group) batch.join(barrier)
   }
 
@@ -296,7 +296,7 @@ export class Batches {
     if (this.#openGroups.length > 0) this.#sendOpen()
     if (!this.#isUrgent) return
     this.#isUrgent = false
-    this.#ports.hurry()
+    this.#ports.expedite()
   }
 
   #sendOpen(): void {
@@ -316,60 +316,60 @@ export class Batches {
    * Makes the next flush send to all owners without delay, because another node's next command depends on these
    * effects.
    */
-  hurry(): void {
+  expedite(): void {
     this.#isUrgent = true
   }
 
   /** Handles a cumulative ack: the peer has applied all batches up to a number, apart from the listed exceptions. */
   onAcknowledged(peerId: string, acknowledgement: Acknowledgement): void {
     this.counters.acknowledgements++
-    const lane = this.#lanes.get(peerId)
-    if (lane === undefined) return
+    const window = this.#windows.get(peerId)
+    if (window === undefined) return
     const { upTo, waiting } = acknowledgement
-    lane.acknowledged = upTo
-    const late = lane.late.size === 0 ? NO_BATCHES : [...lane.late.values()]
+    window.acknowledged = upTo
+    const late = window.late.size === 0 ? NO_BATCHES : [...window.late.values()]
     for (const batch of late) {
       if (waiting.includes(batch.number)) continue
-      lane.late.delete(batch.number)
-      lane.bytes -= batch.writer.length
-      this.#answer(peerId, batch, acknowledgement)
+      window.late.delete(batch.number)
+      window.bytes -= batch.writer.length
+      this.#applyAck(peerId, batch, acknowledgement)
     }
-    while (lane.next < lane.batches.length && lane.batches[lane.next]!.number <= upTo) {
-      const batch = lane.batches[lane.next++]!
+    while (window.next < window.batches.length && window.batches[window.next]!.number <= upTo) {
+      const batch = window.batches[window.next++]!
       if (waiting.length > 0 && waiting.includes(batch.number)) {
-        lane.late.set(batch.number, batch)
+        window.late.set(batch.number, batch)
         continue
       }
-      lane.bytes -= batch.writer.length
-      this.#answer(peerId, batch, acknowledgement)
+      window.bytes -= batch.writer.length
+      this.#applyAck(peerId, batch, acknowledgement)
     }
-    if (lane.next === lane.batches.length || lane.next >= 1024) {
-      dropFirst(lane.batches, lane.next)
-      lane.next = 0
+    if (window.next === window.batches.length || window.next >= 1024) {
+      dropFirst(window.batches, window.next)
+      window.next = 0
     }
-    if (lane.batches.length + lane.late.size === 0 ? lane.bytes !== 0 : lane.bytes < 0)
-      assertionFailed('The uncommitted byte count must match the batches in flight.', { bytes: lane.bytes })
+    if (window.batches.length + window.late.size === 0 ? window.bytes !== 0 : window.bytes < 0)
+      assertionFailed('The uncommitted byte count must match the batches in flight.', { bytes: window.bytes })
     this.holders?.onAcknowledged(peerId, upTo)
     this.#dropFinished()
   }
 
   /** Handles a closed link. The peer's unacknowledged batches may or may not have arrived. */
   onPeerGone(peerId: string): void {
-    const lane = this.#lanes.get(peerId)
-    if (lane === undefined) return
-    this.#lanes.delete(peerId)
-    for (const batch of lane.late.values()) this.#miss(peerId, batch)
-    for (let i = lane.next; i < lane.batches.length; i++) this.#miss(peerId, lane.batches[i]!)
+    const window = this.#windows.get(peerId)
+    if (window === undefined) return
+    this.#windows.delete(peerId)
+    for (const batch of window.late.values()) this.#miss(peerId, batch)
+    for (let i = window.next; i < window.batches.length; i++) this.#miss(peerId, window.batches[i]!)
     this.#dropFinished()
   }
 
   /** Fails barriers that have waited too long. The batches stay: their peers may still acknowledge, or leave. */
   onTick(nowMs: number): void {
     if (this.#openGroups.length === 0)
-      for (const [peerId, lane] of this.#lanes) this.#remind(peerId, lane, nowMs)
+      for (const [peerId, window] of this.#windows) this.#remind(peerId, window, nowMs)
     for (const batch of this.#waiting) {
       if (nowMs - batch.sentMs < this.limits.confirmMs) break
-      if (!batch.isWaitedFor || nowMs < this.#deadlineOf(batch)) continue
+      if (!batch.hasBarriers || nowMs < this.#deadlineOf(batch)) continue
       this.counters.expired++
       batch.expire()
     }
@@ -377,34 +377,34 @@ export class Batches {
   }
 
   /** A batch or its acknowledgement may have been lost, with no later frame that would reveal it. */
-  #remind(peerId: string, lane: Lane, nowMs: number): void {
-    const oldest = lane.batches[lane.next]
-    if (oldest === undefined || !lane.reminder.remindIfDue(oldest.sentMs, nowMs)) return
+  #remind(peerId: string, window: SendWindow, nowMs: number): void {
+    const oldest = window.batches[window.next]
+    if (oldest === undefined || !window.reminder.remindIfDue(oldest.sentMs, nowMs)) return
     this.remindNow(peerId)
     this.counters.reminders++
   }
 
   /** Sends an empty frame, which the peer acknowledges immediately. */
   remindNow(peerId: string): void {
-    const lane = this.#laneOf(peerId)
-    const oldest = lane.batches[lane.next]
+    const window = this.#windowOf(peerId)
+    const oldest = window.batches[window.next]
     // A reminder would be numbered above any open batch, so its ack would cover that batch before it arrived.
     if (oldest === undefined || this.#openGroups.length > 0) return
     const frame = this.#frame
     frame.number = this.#lastSent = ++this.#last
-    frame.previous = lane.last
-    frame.floor = floorOf(lane, oldest)
+    frame.previous = window.last
+    frame.floor = floorOf(window, oldest)
     frame.isAwaited = true
     frame.isUrgent = true
     frame.length = 0
     frame.marksLength = 0
     frame.stable = this.holders?.stableFor(peerId) ?? 0
     this.holders?.awaits(peerId, frame.number)
-    if (this.#ports.sendEffects(peerId, frame)) lane.last = frame.number
+    if (this.#ports.sendEffects(peerId, frame)) window.last = frame.number
   }
 
   #begin(group: number): Batch {
-    const writer = this.#spares.take()
+    const writer = this.#writerPool.take()
     if (writer.length !== 0) assertionFailed('A batch begins without effects.', { bytes: writer.length })
     const batch = new Batch(++this.#last, writer, this.#groups[group]!)
     batch.isLogged = this.log === null
@@ -428,27 +428,27 @@ export class Batches {
     const marksLength = writer.length - length
     writer.length = length
     for (const peerId of group.peerIds) {
-      const lane = this.#laneOf(peerId)
-      const hasRoom = hasRoomFor(length, lane.bytes, this.limits.unconfirmedBytesMax)
-      if (!hasRoom) this.counters.overflowed++
+      const window = this.#windowOf(peerId)
+      const hasCapacity = hasCapacityFor(length, window.bytes, this.limits.unconfirmedBytesMax)
+      if (!hasCapacity) this.counters.overflowed++
       const frame = this.#frame
       frame.number = batch.number
-      frame.previous = lane.last
-      frame.floor = floorOf(lane, batch)
+      frame.previous = window.last
+      frame.floor = floorOf(window, batch)
       const isHolder = this.holders?.awaits(peerId, batch.number) === true
       frame.isAwaited = isAwaited || isHolder
-      frame.isUrgent = isHolder || (isAwaited && (batch.wantsAll || this.#isQuick(peerId, group)))
+      frame.isUrgent = isHolder || (isAwaited && (batch.wantsAll || this.#isInFastestQuorum(peerId, group)))
       frame.stable = this.holders?.stableFor(peerId, batch.number) ?? 0
       frame.bytes = writer.bytes
       frame.marksLength = marksLength
       frame.length = length
-      if (hasRoom && this.#ports.sendEffects(peerId, frame)) {
-        lane.batches.push(batch)
-        lane.bytes += length
-        lane.last = batch.number
+      if (hasCapacity && this.#ports.sendEffects(peerId, frame)) {
+        window.batches.push(batch)
+        window.bytes += length
+        window.last = batch.number
       } else {
         // The next frame cites this batch as its predecessor, so the peer detects the gap.
-        if (lane.last !== 0) lane.last = batch.number
+        if (window.last !== 0) window.last = batch.number
         this.holders?.revoke(peerId)
         this.#miss(peerId, batch)
       }
@@ -457,17 +457,17 @@ export class Batches {
     if (this.log !== null) this.#awaitLog(this.log, batch)
     this.#waiting.push(batch)
     // The previous batch is usually committed by now. Drop it so that it does not survive young-generation GCs.
-    while (this.#unconfirmed.at(-1)?.isInQuestion === false) this.#unconfirmed.pop()
-    this.#unconfirmed.push(batch)
-    if (this.#unconfirmed.length % CONFIRMED_KEPT === 0) this.#dropConfirmed()
+    while (this.#uncommitted.at(-1)?.isCommitPending === false) this.#uncommitted.pop()
+    this.#uncommitted.push(batch)
+    if (this.#uncommitted.length % PRUNE_INTERVAL === 0) this.#dropCommitted()
   }
 
   #awaitLog(log: BatchLog, batch: Batch): void {
-    const isLogged = log.ticket <= log.confirmed
+    const isLogged = log.lsn <= log.committed
     if (isLogged && batch.group.acksForQuorum > 0) return batch.onLogged()
     // No barrier may be released synchronously here, because other open batches have not been sent yet.
     if (isLogged) log.onChanged()
-    log.whenConfirmed(() => {
+    log.whenCommitted(() => {
       batch.onLogged()
       this.#dropFinished()
       this.#ports.wake()
@@ -478,28 +478,28 @@ export class Batches {
    * Whether this peer belongs to the fastest quorum. Peers are ranked by their latest ack, so an unresponsive one soon
    * drops out. The others receive everything slightly later anyway.
    */
-  #isQuick(peerId: string, { acksForQuorum, peerIds }: Group): boolean {
-    const { acknowledged } = this.#laneOf(peerId)
+  #isInFastestQuorum(peerId: string, { acksForQuorum, peerIds }: Group): boolean {
+    const { acknowledged } = this.#windowOf(peerId)
     let quickerCount = 0
     let isBefore = true
     for (const other of peerIds) {
       if (other === peerId) isBefore = false
       else {
-        const theirs = this.#laneOf(other).acknowledged
-        if (theirs > acknowledged || (theirs === acknowledged && isBefore)) quickerCount++
+        const otherAcknowledged = this.#windowOf(other).acknowledged
+        if (otherAcknowledged > acknowledged || (otherAcknowledged === acknowledged && isBefore)) quickerCount++
       }
     }
     return quickerCount < acksForQuorum
   }
 
-  #dropConfirmed(): void {
-    const batches = this.#unconfirmed
+  #dropCommitted(): void {
+    const batches = this.#uncommitted
     let kept = 0
-    for (const batch of batches) if (batch.isInQuestion) batches[kept++] = batch
+    for (const batch of batches) if (batch.isCommitPending) batches[kept++] = batch
     while (batches.length > kept) batches.pop()
   }
 
-  #answer(peerId: string, batch: Batch, { refusals, lost }: Acknowledgement): void {
+  #applyAck(peerId: string, batch: Batch, { refusals, lost }: Acknowledgement): void {
     const { number } = batch
     let isRefused = false
     for (const refusal of refusals) {
@@ -510,8 +510,8 @@ export class Batches {
     }
     if (isRefused) {
       this.counters.refusals++
-      this.#onNay(batch)
-    } else if (isAmong(number, lost)) {
+      this.#onNack(batch)
+    } else if (isInRanges(number, lost)) {
       this.#miss(peerId, batch)
     } else {
       batch.onAck()
@@ -521,17 +521,17 @@ export class Batches {
   #miss(peerId: string, batch: Batch): void {
     this.counters.missed++
     this.#ports.onMissed(peerId, batch.writer.bytes, batch.writer.length)
-    this.#onNay(batch)
+    this.#onNack(batch)
   }
 
-  #onNay(batch: Batch): void {
-    const { mayBeConfirmed } = batch
-    batch.onNay()
+  #onNack(batch: Batch): void {
+    const { canCommit } = batch
+    batch.onNack()
     const { bytes, length } = batch.writer
-    if (mayBeConfirmed && !batch.mayBeConfirmed) this.#ports.onLost(bytes, length)
-    const unconfirmed = batch.takeUnconfirmed()
-    if (unconfirmed.length === 0) return
-    this.#ports.onUnconfirmed(unconfirmed, bytes, length, this.#deadlineOf(batch))
+    if (canCommit && !batch.canCommit) this.#ports.onLost(bytes, length)
+    const uncommitted = batch.takeUncommitted()
+    if (uncommitted.length === 0) return
+    this.#ports.onUnconfirmed(uncommitted, bytes, length, this.#deadlineOf(batch))
   }
 
   /** Deadline for barriers waiting on this batch. Large batches get extra transfer time. */
@@ -539,14 +539,14 @@ export class Batches {
     return batch.sentMs + this.limits.confirmMs + Math.floor(batch.writer.length / slowestBytesPerMs)
   }
 
-  #laneOf(peerId: string): Lane {
-    let lane = this.#lanes.get(peerId)
-    if (lane === undefined) {
+  #windowOf(peerId: string): SendWindow {
+    let window = this.#windows.get(peerId)
+    if (window === undefined) {
       const reminder = new AcknowledgementReminder()
-      lane = { batches: [], next: 0, bytes: 0, last: 0, acknowledged: 0, late: new Map(), reminder }
-      this.#lanes.set(peerId, lane)
+      window = { batches: [], next: 0, bytes: 0, last: 0, acknowledged: 0, late: new Map(), reminder }
+      this.#windows.set(peerId, window)
     }
-    return lane
+    return window
   }
 
   #dropFinished(): void {
@@ -558,11 +558,11 @@ export class Batches {
 
   #recycle(batch: Batch): void {
     batch.writer.release()
-    this.#spares.give(batch.writer)
+    this.#writerPool.give(batch.writer)
   }
 }
 
-function isAmong(number: number, ranges: Acknowledgement['lost']): boolean {
+function isInRanges(number: number, ranges: Acknowledgement['lost']): boolean {
   for (const { after, upTo } of ranges) if (number > after && number <= upTo) return true
   return false
 }

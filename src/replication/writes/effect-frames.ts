@@ -13,7 +13,7 @@ import { empty } from '../../scheduling/reused-lists.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
 import type { Eviction } from '../../store/eviction/eviction.ts'
 import type { Span } from '../../tracing/spans.ts'
-import type { Arrival, Callback } from '../../transport/link-ports.ts'
+import type { IncomingFrame, Callback } from '../../transport/link-ports.ts'
 import type { Pool } from '../../transport/pool.ts'
 import { verbs } from '../../transport/verbs.ts'
 import type { OwnerContext } from '../ownership/context.ts'
@@ -25,14 +25,14 @@ import type { Hints } from './hinted-handoff.ts'
 import type { Acknowledgement, Refusal } from './received-batches.ts'
 import { type EffectBatch, Replica } from './replica.ts'
 import type { TailHooks } from './tail-hooks.ts'
-import type { UnconfirmedWrites } from './unconfirmed-writes.ts'
+import type { UncommittedWrites } from './unconfirmed-writes.ts'
 
 export interface ArrivedBatch extends EffectBatch {
   /** A reply at the sender waits for the acknowledgement. */
   readonly isAwaited: boolean
 }
 
-export interface EffectFramesParts extends OwnerContext {
+export interface EffectFramesDeps extends OwnerContext {
   readonly pool: Pool
   readonly replay: Replay
   readonly eviction: Eviction
@@ -41,10 +41,10 @@ export interface EffectFramesParts extends OwnerContext {
 /** Components that depend on the batches or the replica and so are created later. Not accessed before the first write. */
 export interface WriteListeners {
   readonly hints: Hints
-  readonly unconfirmed: UnconfirmedWrites
+  readonly uncommitted: UncommittedWrites
   readonly readIndex: { onLost(bytes: Buffer, length: number): void }
   readonly atomic: TailHooks & BatchHooks
-  readonly held: { onNews(primaryId: string, stable: number): void }
+  readonly held: { onBatchProgress(primaryId: string, stable: number): void }
   readonly tracer: {
     beforeSend(peerId: string, batch: number): void
     beforeApply(peerId: string, batch: number): readonly Span[] | undefined
@@ -76,42 +76,42 @@ const PULL_DEADLINE_MS = 1500
 export class EffectFrames {
   readonly batches: Batches
   readonly replica: Replica
-  readonly #parts: EffectFramesParts
+  readonly #deps: EffectFramesDeps
   readonly #listeners: WriteListeners
   readonly #names = new ByteWriter()
   readonly #exceptions = new ByteWriter()
   /** Peers to ack at the next flush. These are arrays because clearing a Set reallocates its table. */
-  readonly #owed: string[] = []
+  readonly #acksDue: string[] = []
   /** Peers with delayed output: acknowledgements not yet written, and (`#unsent`) effects queued on their links. */
-  readonly #owedLater: string[] = []
+  readonly #delayedAcks: string[] = []
   readonly #unsent: string[] = []
   /** By sender: the latest acknowledgement that waits for the disk. */
-  readonly #deferred = new Map<string, { readonly ticket: number }>()
+  readonly #deferred = new Map<string, { readonly lsn: number }>()
   #hasTimer = false
   /** State of the batch being applied. */
   #sender = ''
   #isRefused: ((slot: number) => boolean) | null = null
 
-  constructor(parts: EffectFramesParts, listeners: WriteListeners) {
-    const { claims, clock, completeSlots, eviction, handlers, noteTerm, replay, space, wake } = parts
-    this.#parts = parts
+  constructor(deps: EffectFramesDeps, listeners: WriteListeners) {
+    const { claims, clock, completeSlots, eviction, handlers, noteTerm, replay, space, wake } = deps
+    this.#deps = deps
     this.#listeners = listeners
     this.batches = new Batches({
       monotonicMs: clock.pausableMs,
       wake,
       marker: () => listeners.atomic.marker,
       sendEffects: (peerId, frame) => this.#send(peerId, frame),
-      hurry: () => this.#sendUnsent(),
+      expedite: () => this.#sendUnsent(),
       onRefused: (peerId, refusal) => this.onRefused(peerId, refusal),
       onMissed: (peerId, bytes, length) => listeners.hints.remember(peerId, bytes, length),
-      onUnconfirmed: (...words) => listeners.unconfirmed.open(...words),
+      onUnconfirmed: (...args) => listeners.uncommitted.open(...args),
       onLost: (bytes, length) => listeners.readIndex.onLost(bytes, length),
     })
     this.replica = new Replica(space, replay, {
       noteTerm,
       tails: () => listeners.atomic,
       pull: (owner, _slot, database, key) => this.#pull(owner, database, key),
-      acknowledge: (sender) => this.#owe(sender),
+      acknowledge: (sender) => this.#scheduleAck(sender),
       promisedTerm: (slot) => claims.termOf(slot),
       isInformed: (slot) => claims.isInformed(slot),
       isComplete: (slot) => completeSlots.isComplete(slot),
@@ -124,7 +124,7 @@ export class EffectFrames {
     })
   }
 
-  #onEffects(sender: string, { bytes, end: marksEnd, fields, start }: Arrival): void {
+  #onEffects(sender: string, { bytes, end: marksEnd, fields, start }: IncomingFrame): void {
     const end = start + (fields[4] as number)
     // Skip a malformed batch. The next one reveals the gap.
     if (end > marksEnd) return
@@ -139,13 +139,13 @@ export class EffectFrames {
       end,
     }
     const { atomic, held } = this.#listeners
-    held.onNews(sender, fields[5] as number)
+    held.onBatchProgress(sender, fields[5] as number)
     if (end === marksEnd && !atomic.isWaiting(sender)) this.apply(batch, null)
     else atomic.onBatch(batch, marksEnd)
   }
 
   readonly #admit = (slot: number, term: number): boolean => {
-    const { admitEffects, roles } = this.#parts
+    const { admitEffects, roles } = this.#deps
     if (this.#isRefused?.(slot) || !roles.owns(slot) || !admitEffects(slot, this.#sender, term)) return false
     this.#listeners.atomic.onEffect(slot, term)
     return true
@@ -156,8 +156,8 @@ export class EffectFrames {
    * none.
    */
   admittedTermOf(sender: string): number {
-    const { claims, roles } = this.#parts
-    if (!roles.isTogether || !roles.ownsAll || roles.roles[0] !== ELSEWHERE) return 0
+    const { claims, roles } = this.#deps
+    if (!roles.isSinglePrimary || !roles.ownsAll || roles.roles[0] !== ELSEWHERE) return 0
     const term = claims.jointTermOf(sender)
     return this.#listeners.atomic.hasServed(term) ? term : 0
   }
@@ -174,22 +174,22 @@ export class EffectFrames {
     const { refusals, waiting } = this.replica.onEffects(
       batch,
       this.#admit,
-      this.#parts.clock.wallMs(),
+      this.#deps.clock.wallMs(),
       admittedTerm,
     )
     if (spans !== undefined) for (const span of spans) span.end(refusals[0]?.reason)
     const isInOrder = batch.previous !== 0 && counters.lostBatches === lostBatches
     if (!isInOrder || waiting > 0 || refusals.length > 0) atomic.onGap()
     atomic.onApplied()
-    if (batch.isAwaited) this.#owe(batch.sender)
-    else this.#oweLater(batch.sender)
+    if (batch.isAwaited) this.#scheduleAck(batch.sender)
+    else this.#scheduleDelayedAck(batch.sender)
   }
 
   /** Reports the batch as lost in the next ack. */
-  lose(batch: ArrivedBatch): void {
+  reportLost(batch: ArrivedBatch): void {
     this.#listeners.atomic.onGap()
     this.replica.onLost(batch)
-    this.#owe(batch.sender)
+    this.#scheduleAck(batch.sender)
   }
 
   /**
@@ -197,16 +197,16 @@ export class EffectFrames {
    * version.
    */
   onRefused(peerId: string, { database, key, reason, slot }: Refusal): void {
-    if (reason === 'full') return void this.#parts.eviction.relieve()
+    if (reason === 'full') return void this.#deps.eviction.relievePressure()
     if (slot < 0 || reason === 'skewed') return
     // A hint is always safe: it sends the entry's state at replay time, and the newer version wins.
     this.#listeners.hints.rememberKey(peerId, database, key)
-    if (reason !== 'gap') this.#parts.roles.demote(slot)
+    if (reason !== 'gap') this.#deps.roles.demote(slot)
   }
 
   /** Fetches the full entry from the sender of an effect whose base version this replica lacks. */
   #pull(owner: string, database: number, key: Buffer): void {
-    const { clock, peers } = this.#parts
+    const { clock, peers } = this.#deps
     const names = this.#names
     names.clear()
     writeKeyName({ database, key }, names)
@@ -219,15 +219,15 @@ export class EffectFrames {
   /** Called at the end of each event loop iteration. */
   flush(): void {
     this.batches.flush()
-    for (const sender of this.#owedLater) if (this.#isWritingTo(sender)) addOnce(this.#owed, sender)
-    for (const sender of this.#owed) this.acknowledge(sender)
-    empty(this.#owed)
+    for (const sender of this.#delayedAcks) if (this.#isWritingTo(sender)) addOnce(this.#acksDue, sender)
+    for (const sender of this.#acksDue) this.acknowledge(sender)
+    empty(this.#acksDue)
   }
 
   #send(peerId: string, frame: EffectFrame): boolean {
     const { bytes, floor, isAwaited, isUrgent, length, marksLength, number, previous } = frame
-    const { context } = this.#parts.pool
-    const link = this.#parts.pool.to(peerId)
+    const { context } = this.#deps.pool
+    const link = this.#deps.pool.to(peerId)
     context.isFlushDelayed = !isUrgent
     this.#listeners.tracer?.beforeSend(peerId, number)
     const fields = [number, previous, floor, isAwaited, length, frame.stable]
@@ -240,13 +240,13 @@ export class EffectFrames {
     return isSent
   }
 
-  #owe(sender: string): void {
-    addOnce(this.#owed, sender)
-    this.#parts.wake()
+  #scheduleAck(sender: string): void {
+    addOnce(this.#acksDue, sender)
+    this.#deps.wake()
   }
 
-  #oweLater(sender: string): void {
-    addOnce(this.#owedLater, sender)
+  #scheduleDelayedAck(sender: string): void {
+    addOnce(this.#delayedAcks, sender)
     this.#scheduleFlush()
   }
 
@@ -254,31 +254,31 @@ export class EffectFrames {
   #scheduleFlush(): void {
     if (this.#hasTimer) return
     this.#hasTimer = true
-    this.#parts.clock.after(FLUSH_DELAY_MS, () => {
+    this.#deps.clock.after(FLUSH_DELAY_MS, () => {
       this.#hasTimer = false
-      for (const sender of this.#owedLater) this.#owe(sender)
+      for (const sender of this.#delayedAcks) this.#scheduleAck(sender)
       this.#sendUnsent()
     })
   }
 
   #sendUnsent(): void {
     for (const peerId of this.#unsent) {
-      const link = this.#parts.pool.to(peerId)
-      if (link !== undefined && link.queuedBytes > 0) this.#parts.pool.context.onOutput(link)
+      const link = this.#deps.pool.to(peerId)
+      if (link !== undefined && link.queuedBytes > 0) this.#deps.pool.context.onOutput(link)
     }
     empty(this.#unsent)
   }
 
   /** Whether this event loop iteration sends anything to the peer, not counting delayed effects. */
   #isWritingTo(peerId: string): boolean {
-    return !this.#unsent.includes(peerId) && (this.#parts.pool.to(peerId)?.queuedBytes ?? 0) > 0
+    return !this.#unsent.includes(peerId) && (this.#deps.pool.to(peerId)?.queuedBytes ?? 0) > 0
   }
 
   acknowledge(sender: string): void {
-    removeFrom(this.#owedLater, sender)
+    removeFrom(this.#delayedAcks, sender)
     const acknowledgement = this.replica.acknowledgementFor(sender)
     const { log } = this.batches
-    if (log === null || log.ticket <= log.confirmed) this.#sendAcknowledgement(sender, acknowledgement)
+    if (log === null || log.lsn <= log.committed) this.#sendAcknowledgement(sender, acknowledgement)
     else this.#defer(log, sender, acknowledgement)
   }
 
@@ -287,12 +287,12 @@ export class EffectFrames {
    * batch numbers may then belong to another process.
    */
   #defer(log: BatchLog, sender: string, acknowledgement: Acknowledgement): void {
-    const { pool } = this.#parts
-    const deferred = { acknowledgement, ticket: log.ticket, link: pool.to(sender) }
+    const { pool } = this.#deps
+    const deferred = { acknowledgement, lsn: log.lsn, link: pool.to(sender) }
     const last = this.#deferred.get(sender)
-    if (last?.ticket === deferred.ticket) return void Object.assign(last, deferred)
+    if (last?.lsn === deferred.lsn) return void Object.assign(last, deferred)
     this.#deferred.set(sender, deferred)
-    log.whenConfirmed(() => {
+    log.whenCommitted(() => {
       if (this.#deferred.get(sender) === deferred) this.#deferred.delete(sender)
       if (deferred.link !== undefined && pool.to(sender) === deferred.link)
         this.#sendAcknowledgement(sender, deferred.acknowledgement)
@@ -302,7 +302,7 @@ export class EffectFrames {
   #sendAcknowledgement(sender: string, acknowledgement: Acknowledgement): void {
     encodeExceptions(acknowledgement, this.#exceptions)
     const { bytes, length } = this.#exceptions
-    this.#parts.pool.send(sender, verbs.acknowledge, [acknowledgement.upTo], bytes, 0, length)
+    this.#deps.pool.send(sender, verbs.acknowledge, [acknowledgement.upTo], bytes, 0, length)
   }
 }
 

@@ -32,8 +32,8 @@ export function writeKeyState(
   out: ByteWriter,
 ): boolean {
   const { version, term } = keyState
-  if (keyState.here === 'nothing') return false
-  if (keyState.here === 'entry') writeLiving(space, keyState.ref, out)
+  if (keyState.presence === 'nothing') return false
+  if (keyState.presence === 'entry') writeLiveEntry(space, keyState.ref, out)
   else {
     const tombstones = space.tombstones!
     const expiredMs = tombstones.expiredMsOf(tombstones.find(database, key, start, end))
@@ -42,7 +42,7 @@ export function writeKeyState(
   return true
 }
 
-export function writeLiving(space: Keyspace, ref: number, out: ByteWriter): void {
+export function writeLiveEntry(space: Keyspace, ref: number, out: ByteWriter): void {
   const entries = space.entries
   // The base stays 0, because a full entry has no base version.
   head.version = entries.versionOf(ref)
@@ -216,8 +216,8 @@ export class VersionList {
     input.sized()
     this.start = input.start
     this.end = input.stop
-    const isSound = kind <= 1 && this.database < DATABASE_COUNT && Number.isSafeInteger(this.version)
-    this.#isBroken = input.isBroken || !isSound || this.version <= 0
+    const isValid = kind <= 1 && this.database < DATABASE_COUNT && Number.isSafeInteger(this.version)
+    this.#isBroken = input.isBroken || !isValid || this.version <= 0
     return !this.#isBroken
   }
 
@@ -227,8 +227,8 @@ export class VersionList {
   }
 
   /** Whether the listed version is newer than the local one and must be pulled. */
-  isNewerThanHere(keyState: KeyState): boolean {
-    keyState.look(this.database, this.bytes, this.start, this.end)
+  isNewerThanLocal(keyState: KeyState): boolean {
+    keyState.load(this.database, this.bytes, this.start, this.end)
     const { term, version } = this
     return keyState.isOlderThan(version, term) || (!this.isEntry && keyState.isExpiredBy(version, term))
   }
@@ -237,8 +237,8 @@ export class VersionList {
    * Whether the listed version is older than the local one or has expired locally, so that the local state must be
    * pushed.
    */
-  isOlderThanHere(keyState: KeyState): boolean {
-    keyState.look(this.database, this.bytes, this.start, this.end)
+  isOlderThanLocal(keyState: KeyState): boolean {
+    keyState.load(this.database, this.bytes, this.start, this.end)
     if (keyState.isNewerThan(this.version, this.term)) return true
     const isSame = keyState.version === this.version && keyState.term === this.term
     return (

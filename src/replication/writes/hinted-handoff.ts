@@ -29,7 +29,7 @@ export interface HintLimits {
    */
   ttlMs: number
   /** Keys per replay batch. */
-  portionKeys: number
+  batchKeys: number
   /** Replay rate limit per owner, so that its return does not slow down client requests. */
   bytesPerTick: number
   keysPerTick: number
@@ -42,7 +42,7 @@ const HINT_LIMITS: HintLimits = {
   countMax: 3_000_000,
   bytesMax: 256 * 2 ** 20,
   ttlMs: 3 * 3_600_000,
-  portionKeys: 1024,
+  batchKeys: 1024,
   bytesPerTick: 4 * 2 ** 20,
   keysPerTick: 16_384,
 }
@@ -55,7 +55,7 @@ export interface HintPorts extends MeshContext {
   repair(peerId: string, done: (isDone: boolean) => void): void
 }
 
-export interface HintRow {
+export interface HintStatus {
   readonly nodeId: string
   readonly count: number
   readonly bytes: number
@@ -71,7 +71,7 @@ export interface HintCounters {
 }
 
 /** The hints for one owner. */
-interface Absence {
+interface HintQueue {
   readonly peerId: string
   readonly names: Set<string>
   readonly counters: HintCounters
@@ -80,25 +80,25 @@ interface Absence {
   sinceMs: number
   isUp: boolean
   /** Key names sent but not yet acknowledged. They still count toward the limits. */
-  portion: string[]
+  inFlight: string[]
   keysLeft: number
   bytesLeft: number
   needsRepair: boolean
   isRepairing: boolean
 }
 
-function freshCounters(): HintCounters {
+function zeroCounters(): HintCounters {
   return { hintedQueued: 0, hintedReplayed: 0, hintedExpired: 0, hintedDropped: 0 }
 }
 
 export class Hints {
   limits: HintLimits
-  readonly counters = freshCounters()
+  readonly counters = zeroCounters()
   count = 0
   bytes = 0
   readonly #transfers: Transfers
   readonly #ports: HintPorts
-  readonly #absences = new Map<string, Absence>()
+  readonly #queues = new Map<string, HintQueue>()
 
   constructor(transfers: Transfers, ports: HintPorts, limits: HintLimits = { ...HINT_LIMITS }) {
     this.#transfers = transfers
@@ -108,216 +108,216 @@ export class Hints {
 
   /** Records hints for effects that did not, or may not have, reached the owner. */
   remember(peerId: string, bytes: Buffer, length: number): void {
-    const absence = this.#absenceOf(peerId)
+    const queue = this.#queueOf(peerId)
     const effects = new EffectReader(bytes, length)
     while (effects.next()) {
-      this.#add(absence, nameOf(effects.database, bytes, effects.keyStart, effects.keyEnd))
+      this.#add(queue, nameOf(effects.database, bytes, effects.keyStart, effects.keyEnd))
     }
-    this.#replay(absence)
+    this.#replay(queue)
   }
 
   /** Records a hint for a single key. */
   rememberKey(peerId: string, database: number, key: Buffer): void {
-    const absence = this.#absenceOf(peerId)
-    this.#add(absence, nameOf(database, key, 0, key.length))
-    this.#replay(absence)
+    const queue = this.#queueOf(peerId)
+    this.#add(queue, nameOf(database, key, 0, key.length))
+    this.#replay(queue)
   }
 
   onPeerUp(peerId: string): void {
-    const absence = this.#absenceOf(peerId)
-    absence.isUp = true
-    this.#replay(absence)
+    const queue = this.#queueOf(peerId)
+    queue.isUp = true
+    this.#replay(queue)
   }
 
   onPeerDown(peerId: string): void {
-    this.#absenceOf(peerId).isUp = false
+    this.#queueOf(peerId).isUp = false
   }
 
   /** Drops the hints of an owner that is no longer a member. */
   forget(peerId: string): void {
-    const absence = this.#absences.get(peerId)
-    if (absence === undefined) return
-    this.#clear(absence)
-    this.#absences.delete(peerId)
+    const queue = this.#queues.get(peerId)
+    if (queue === undefined) return
+    this.#clear(queue)
+    this.#queues.delete(peerId)
   }
 
   needsRepair(peerId: string): boolean {
-    return this.#absences.get(peerId)?.needsRepair ?? false
+    return this.#queues.get(peerId)?.needsRepair ?? false
   }
 
   /** Whether the owner still has hints or a repair outstanding. */
   isBehind(peerId: string): boolean {
-    const absence = this.#absences.get(peerId)
-    return absence !== undefined && (countOf(absence) > 0 || absence.needsRepair || absence.isRepairing)
+    const queue = this.#queues.get(peerId)
+    return queue !== undefined && (countOf(queue) > 0 || queue.needsRepair || queue.isRepairing)
   }
 
   countersOf(peerId: string): HintCounters | undefined {
-    return this.#absences.get(peerId)?.counters
+    return this.#queues.get(peerId)?.counters
   }
 
-  rows(): HintRow[] {
+  rows(): HintStatus[] {
     const nowMs = this.#ports.clock.monotonicMs()
-    const rows: HintRow[] = []
-    for (const absence of this.#absences.values()) {
-      const count = countOf(absence)
-      if (count === 0 && !absence.needsRepair) continue
-      const oldestMs = count === 0 ? 0 : Math.round(nowMs - absence.sinceMs)
-      rows.push({ nodeId: absence.peerId, count, bytes: absence.bytes, oldestMs })
+    const rows: HintStatus[] = []
+    for (const queue of this.#queues.values()) {
+      const count = countOf(queue)
+      if (count === 0 && !queue.needsRepair) continue
+      const oldestMs = count === 0 ? 0 : Math.round(nowMs - queue.sinceMs)
+      rows.push({ nodeId: queue.peerId, count, bytes: queue.bytes, oldestMs })
     }
     return rows
   }
 
   /** `share` is the usable fraction of the per-tick limits. It is lower while this node is busy. */
   onTick(nowMs: number, share = 1): void {
-    for (const absence of this.#absences.values()) {
-      absence.keysLeft = Math.ceil(this.limits.keysPerTick * share)
-      absence.bytesLeft = Math.ceil(this.limits.bytesPerTick * share)
-      if (countOf(absence) > 0 && nowMs - absence.sinceMs > this.limits.ttlMs) this.#expire(absence)
-      this.#replay(absence)
+    for (const queue of this.#queues.values()) {
+      queue.keysLeft = Math.ceil(this.limits.keysPerTick * share)
+      queue.bytesLeft = Math.ceil(this.limits.bytesPerTick * share)
+      if (countOf(queue) > 0 && nowMs - queue.sinceMs > this.limits.ttlMs) this.#expire(queue)
+      this.#replay(queue)
     }
   }
 
-  #absenceOf(peerId: string): Absence {
-    let absence = this.#absences.get(peerId)
-    if (absence === undefined) {
-      absence = {
+  #queueOf(peerId: string): HintQueue {
+    let queue = this.#queues.get(peerId)
+    if (queue === undefined) {
+      queue = {
         peerId,
         names: new Set(),
-        counters: freshCounters(),
+        counters: zeroCounters(),
         bytes: 0,
         sinceMs: 0,
         isUp: false,
-        portion: [],
+        inFlight: [],
         keysLeft: this.limits.keysPerTick,
         bytesLeft: this.limits.bytesPerTick,
         needsRepair: false,
         isRepairing: false,
       }
-      this.#absences.set(peerId, absence)
+      this.#queues.set(peerId, queue)
     }
-    return absence
+    return queue
   }
 
-  #add(absence: Absence, name: string): void {
-    if (absence.names.has(name)) return
-    if (!this.limits.isOn && !absence.isUp) {
-      absence.needsRepair = true
+  #add(queue: HintQueue, name: string): void {
+    if (queue.names.has(name)) return
+    if (!this.limits.isOn && !queue.isUp) {
+      queue.needsRepair = true
       return
     }
     const bytes = name.length + HINT_OVERHEAD_BYTES
     const { bytesMax, bytesPerPeerMax, countMax, countPerPeerMax } = this.limits
-    const isFull = countOf(absence) >= countPerPeerMax || absence.bytes + bytes > bytesPerPeerMax
+    const isFull = countOf(queue) >= countPerPeerMax || queue.bytes + bytes > bytesPerPeerMax
     if (isFull || this.count >= countMax || this.bytes + bytes > bytesMax) {
-      this.#note(absence, 'hintedDropped', 1)
-      absence.needsRepair = true
+      this.#increment(queue, 'hintedDropped', 1)
+      queue.needsRepair = true
       return
     }
-    if (countOf(absence) === 0) absence.sinceMs = this.#ports.clock.monotonicMs()
-    absence.names.add(name)
-    absence.bytes += bytes
+    if (countOf(queue) === 0) queue.sinceMs = this.#ports.clock.monotonicMs()
+    queue.names.add(name)
+    queue.bytes += bytes
     this.bytes += bytes
     this.count++
-    this.#note(absence, 'hintedQueued', 1)
+    this.#increment(queue, 'hintedQueued', 1)
   }
 
-  #note(absence: Absence, counter: keyof HintCounters, count: number): void {
+  #increment(queue: HintQueue, counter: keyof HintCounters, count: number): void {
     this.counters[counter] += count
-    absence.counters[counter] += count
+    queue.counters[counter] += count
   }
 
-  #expire(absence: Absence): void {
-    this.#note(absence, 'hintedExpired', countOf(absence))
-    this.#clear(absence)
-    absence.needsRepair = true
+  #expire(queue: HintQueue): void {
+    this.#increment(queue, 'hintedExpired', countOf(queue))
+    this.#clear(queue)
+    queue.needsRepair = true
   }
 
   /** Drops all of the owner's hints. The outcome of an in-flight batch is ignored. */
-  #clear(absence: Absence): void {
-    this.count -= countOf(absence)
-    this.bytes -= absence.bytes
-    absence.bytes = 0
-    absence.names.clear()
-    absence.portion = []
+  #clear(queue: HintQueue): void {
+    this.count -= countOf(queue)
+    this.bytes -= queue.bytes
+    queue.bytes = 0
+    queue.names.clear()
+    queue.inFlight = []
     if (this.count < 0 || this.bytes < 0) assertionFailed('The totals include the hints of each owner.')
   }
 
-  #replay(absence: Absence): void {
-    if (!absence.isUp || absence.portion.length > 0) return
-    if (absence.names.size === 0) return this.#repair(absence)
-    if (absence.keysLeft <= 0 || absence.bytesLeft <= 0) return
-    const portion: string[] = []
+  #replay(queue: HintQueue): void {
+    if (!queue.isUp || queue.inFlight.length > 0) return
+    if (queue.names.size === 0) return this.#repair(queue)
+    if (queue.keysLeft <= 0 || queue.bytesLeft <= 0) return
+    const batch: string[] = []
     const keys: KeyName[] = []
-    const countMax = Math.min(this.limits.portionKeys, absence.keysLeft)
-    for (const name of absence.names) {
-      portion.push(name)
+    const countMax = Math.min(this.limits.batchKeys, queue.keysLeft)
+    for (const name of queue.names) {
+      batch.push(name)
       keys.push(keyNameOf(name))
-      absence.names.delete(name)
-      if (portion.length >= countMax) break
+      queue.names.delete(name)
+      if (batch.length >= countMax) break
     }
-    absence.portion = portion
-    absence.keysLeft -= portion.length
-    const span = this.#ports.node.spans?.startWith(absence.peerId, 'HintReplay', 'client')
-    this.#transfers.send(absence.peerId, keys, (result) => {
+    queue.inFlight = batch
+    queue.keysLeft -= batch.length
+    const span = this.#ports.node.spans?.startPeerSpan(queue.peerId, 'HintReplay', 'client')
+    this.#transfers.send(queue.peerId, keys, (result) => {
       span?.end(result.isDone ? undefined : 'no_reply', {
         'mesh.keys': keys.length,
         'mesh.keys_refused': result.refused,
         'mesh.bytes': result.bytes,
       })
-      this.#onSent(absence, portion, result)
+      this.#onSent(queue, batch, result)
     })
   }
 
-  #onSent(absence: Absence, portion: readonly string[], result: TransferResult): void {
-    if (absence.portion !== portion) return
-    absence.portion = []
-    absence.bytesLeft -= result.bytes
-    if (result.isDone) this.#onReplayed(absence, portion, result.refused)
-    else this.#keep(absence, portion)
-    if (absence.names.size === 0 ? absence.bytes !== 0 : absence.bytes <= 0)
-      assertionFailed("An owner's byte count must match its hints.", { bytes: absence.bytes })
-    if (result.isDone) this.#replay(absence)
+  #onSent(queue: HintQueue, batch: readonly string[], result: TransferResult): void {
+    if (queue.inFlight !== batch) return
+    queue.inFlight = []
+    queue.bytesLeft -= result.bytes
+    if (result.isDone) this.#onReplayed(queue, batch, result.refused)
+    else this.#requeue(queue, batch)
+    if (queue.names.size === 0 ? queue.bytes !== 0 : queue.bytes <= 0)
+      assertionFailed("An owner's byte count must match its hints.", { bytes: queue.bytes })
+    if (result.isDone) this.#replay(queue)
   }
 
-  #onReplayed(absence: Absence, portion: readonly string[], refused: number): void {
+  #onReplayed(queue: HintQueue, batch: readonly string[], refused: number): void {
     let bytes = 0
-    for (const name of portion) bytes += name.length + HINT_OVERHEAD_BYTES
-    absence.bytes -= bytes
+    for (const name of batch) bytes += name.length + HINT_OVERHEAD_BYTES
+    queue.bytes -= bytes
     this.bytes -= bytes
-    this.count -= portion.length
-    this.#note(absence, 'hintedReplayed', portion.length - refused)
+    this.count -= batch.length
+    this.#increment(queue, 'hintedReplayed', batch.length - refused)
     if (refused === 0) return
-    this.#note(absence, 'hintedDropped', refused)
-    absence.needsRepair = true
+    this.#increment(queue, 'hintedDropped', refused)
+    queue.needsRepair = true
   }
 
   /**
    * Requeues a failed batch for the next tick or the owner's return. A key that was hinted again in the meantime counts
    * once.
    */
-  #keep(absence: Absence, portion: readonly string[]): void {
-    for (const name of portion) {
-      if (!absence.names.has(name)) {
-        absence.names.add(name)
+  #requeue(queue: HintQueue, batch: readonly string[]): void {
+    for (const name of batch) {
+      if (!queue.names.has(name)) {
+        queue.names.add(name)
         continue
       }
       const bytes = name.length + HINT_OVERHEAD_BYTES
-      absence.bytes -= bytes
+      queue.bytes -= bytes
       this.bytes -= bytes
       this.count--
     }
   }
 
-  #repair(absence: Absence): void {
-    if (!absence.needsRepair || absence.isRepairing) return
-    absence.isRepairing = true
-    absence.needsRepair = false
-    this.#ports.repair(absence.peerId, (isDone) => {
-      absence.isRepairing = false
-      if (!isDone) absence.needsRepair = true
+  #repair(queue: HintQueue): void {
+    if (!queue.needsRepair || queue.isRepairing) return
+    queue.isRepairing = true
+    queue.needsRepair = false
+    this.#ports.repair(queue.peerId, (isDone) => {
+      queue.isRepairing = false
+      if (!isDone) queue.needsRepair = true
     })
   }
 }
 
-function countOf(absence: Absence): number {
-  return absence.names.size + absence.portion.length
+function countOf(queue: HintQueue): number {
+  return queue.names.size + queue.inFlight.length
 }

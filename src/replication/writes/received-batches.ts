@@ -36,7 +36,7 @@ export interface Acknowledgement {
 const NONE: readonly never[] = []
 
 /** An acknowledgement without exceptions. */
-export function wholeUpTo(upTo: number): Acknowledgement {
+export function cleanAckUpTo(upTo: number): Acknowledgement {
   return { upTo, waiting: NONE, refusals: NONE, lost: NONE }
 }
 
@@ -57,7 +57,7 @@ export class ReceivedBatches {
   /** Returns false if batches were lost between the last one received and `previous`. */
   onBatch(number: number, previous: number): boolean {
     const isComplete = previous <= this.upTo
-    if (!isComplete) this.lose(this.upTo, previous)
+    if (!isComplete) this.markLost(this.upTo, previous)
     if (number > this.upTo) this.upTo = number
     return isComplete
   }
@@ -82,7 +82,7 @@ export class ReceivedBatches {
 
   refuse(refusal: Refusal): void {
     if (this.#refusals.length < this.#exceptionsMax) this.#refusals.push(refusal)
-    else this.lose(refusal.batch - 1, refusal.batch)
+    else this.markLost(refusal.batch - 1, refusal.batch)
   }
 
   /** Withholds acks for this and all later batches until `release`. */
@@ -95,7 +95,7 @@ export class ReceivedBatches {
   }
 
   /** Whether everything up to this batch can be acknowledged without exceptions. */
-  isWholeUpTo(batch: number): boolean {
+  isCleanUpTo(batch: number): boolean {
     return !this.#hasExceptions && batch <= this.upTo && batch < this.#withheldFrom
   }
 
@@ -105,7 +105,7 @@ export class ReceivedBatches {
 
   acknowledgement(): Acknowledgement {
     const upTo = this.upTo < this.#withheldFrom ? this.upTo : this.#withheldFrom - 1
-    if (!this.#hasExceptions) return wholeUpTo(upTo)
+    if (!this.#hasExceptions) return cleanAckUpTo(upTo)
     return {
       upTo,
       waiting: [...this.#waiting.keys()],
@@ -115,7 +115,7 @@ export class ReceivedBatches {
   }
 
   /** Marks the batches in (after, upTo] as lost. */
-  lose(after: number, upTo: number): void {
+  markLost(after: number, upTo: number): void {
     const last = this.#lost.at(-1)
     const isFull = this.#lost.length >= this.#exceptionsMax
     if (last === undefined || !(isFull || (after <= last.upTo && upTo >= last.after))) {

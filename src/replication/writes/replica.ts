@@ -26,7 +26,7 @@ import {
   ReceivedBatches,
   type Refusal,
   type RefusalReason,
-  wholeUpTo,
+  cleanAckUpTo,
 } from './received-batches.ts'
 import type { TailHooks } from './tail-hooks.ts'
 import { isDeleted, isPossiblyDeleted } from './zombie-rule.ts'
@@ -139,20 +139,20 @@ export class Replica {
     const result: ApplyResult = { applied: 0, waiting: 0, refusals: [] }
     const input = new ByteReader(batch.bytes, batch.start, batch.end)
     const scan = this.#scan
-    const { ahead } = this.#space
-    scan.until = ahead.wantsScan() ? 0 : batch.end
+    const { lookAhead: ahead } = this.#space
+    scan.until = ahead.shouldScan() ? 0 : batch.end
     for (let index = 0; !input.isAtEnd; index++) {
       if (input.position >= scan.until) {
         scan.scan(input)
         ahead.expect(scan)
       }
-      const reason = this.#takeEffect(input, admit, admittedTerm, nowMs)
+      const reason = this.#applyEffect(input, admit, admittedTerm, nowMs)
       if (reason === null) {
         result.applied++
         this.batchOf[this.#slot] = batch.number
         if (admittedTerm === 0 && this.#ports.isInformed?.(this.#slot) === false)
           this.#withheld.add(this.#slot, batch.sender, received, batch.number, this.#replay.term)
-      } else if (reason === 'gap' && this.#letWait(batch, received, index)) result.waiting++
+      } else if (reason === 'gap' && this.#waitForEntry(batch, received, index)) result.waiting++
       else {
         const refusal = this.#refusal(batch, index, reason)
         result.refusals.push(refusal)
@@ -170,7 +170,7 @@ export class Replica {
   onLost(batch: EffectBatch): void {
     const received = this.#receivedFrom(batch)
     received.onBatch(batch.number, batch.previous)
-    received.lose(batch.number - 1, batch.number)
+    received.markLost(batch.number - 1, batch.number)
   }
 
   /** Slots whose acks are withheld until this owner has recovered its promised term. */
@@ -186,7 +186,7 @@ export class Replica {
 
   /** Whether this replica has applied, and may acknowledge, everything from the sender up to this batch. */
   hasApplied(sender: string, batch: number): boolean {
-    return this.#bySender.get(sender)?.isWholeUpTo(batch) ?? false
+    return this.#bySender.get(sender)?.isCleanUpTo(batch) ?? false
   }
 
   /** The last batch received from the sender, whether or not it was applied. */
@@ -196,7 +196,7 @@ export class Replica {
 
   acknowledgementFor(sender: string): Acknowledgement {
     const received = this.#bySender.get(sender)
-    return received?.acknowledgement() ?? wholeUpTo(0)
+    return received?.acknowledgement() ?? cleanAckUpTo(0)
   }
 
   /**
@@ -204,7 +204,7 @@ export class Replica {
    * transfers, possibly deleted keys are refused too (zombie-rule.ts).
    */
   onTransfer(bytes: Buffer, nowMs: number, origin: Origin = 'pulled'): ApplyResult {
-    const result = this.#takeTransfer(bytes, nowMs, origin)
+    const result = this.#applyTransfer(bytes, nowMs, origin)
     this.#sendDueAcks('')
     return result
   }
@@ -217,10 +217,10 @@ export class Replica {
     const pull = this.pulls.find(database, key, 0, key.length)
     let isComplete = bytes !== null
     if (bytes !== null && bytes.length !== 0) {
-      isComplete = this.#takeTransfer(bytes, nowMs, 'pulled').refusals.every(
+      isComplete = this.#applyTransfer(bytes, nowMs, 'pulled').refusals.every(
         ({ reason }) => reason === 'ahead',
       )
-    } else if (bytes !== null && pull !== undefined) this.#takeAbsence(pull, nowMs)
+    } else if (bytes !== null && pull !== undefined) this.#applyAbsence(pull, nowMs)
     if (!isComplete) this.counters.pullsFailed++
     if (pull !== undefined) this.#afterPull(pull, !isComplete, nowMs)
     this.#sendDueAcks('')
@@ -252,7 +252,7 @@ export class Replica {
   }
 
   /** Applies the effect at the reader's position; returns the reason of a refusal, or null. */
-  #takeEffect(
+  #applyEffect(
     input: ByteReader,
     admit: AdmitSender,
     admittedTerm: number,
@@ -264,7 +264,7 @@ export class Replica {
       return 'broken'
     }
     const { term } = replay
-    const slot = this.#space.ahead.slotOf(input.bytes, replay.keyStart, replay.keyEnd)
+    const slot = this.#space.lookAhead.slotOf(input.bytes, replay.keyStart, replay.keyEnd)
     this.#slot = slot
     if (term !== admittedTerm || term === 0) {
       // Read first: a primary that `admit` deposes may claim a higher term within the call.
@@ -274,7 +274,7 @@ export class Replica {
     }
     // Refuse only effects that need memory, since removals and shorter TTLs free it. Full entries bypass this check.
     if (this.#ports.isFull?.() === true && replay.isGrowth) return 'full'
-    const reason = this.#applyRead(input.bytes, nowMs)
+    const reason = this.#applyCurrent(input.bytes, nowMs)
     if (reason !== 'ahead') return reason
     if (replay.version <= (this.#space.tombstones?.flushVersion[replay.database] ?? 0)) return 'flushed'
     return this.#isContained(input.bytes) ? null : reason
@@ -286,11 +286,11 @@ export class Replica {
    */
   #isContained(bytes: Buffer): boolean {
     const { database, keyEnd, keyStart, term } = this.#replay
-    this.#keyState.look(database, bytes, keyStart, keyEnd)
+    this.#keyState.load(database, bytes, keyStart, keyEnd)
     return this.#keyState.term === term
   }
 
-  #applyRead(bytes: Buffer, nowMs: number): RefusalReason | null {
+  #applyCurrent(bytes: Buffer, nowMs: number): RefusalReason | null {
     const replay = this.#replay
     if (!isPossibleVersion(replay.version)) return 'skewed'
     this.#space.hlc.observe(replay.version)
@@ -310,7 +310,7 @@ export class Replica {
   }
 
   /** Makes the current effect wait for the full entry. Returns false if too many effects are waiting. */
-  #letWait(batch: EffectBatch, received: ReceivedBatches, index: number): boolean {
+  #waitForEntry(batch: EffectBatch, received: ReceivedBatches, index: number): boolean {
     const { database, keyStart, keyEnd, version, term } = this.#replay
     const { sender, bytes } = batch
     let pull = this.pulls.find(database, bytes, keyStart, keyEnd) ?? null
@@ -347,14 +347,14 @@ export class Replica {
     }
   }
 
-  #takeTransfer(frame: Buffer, nowMs: number, origin: Origin): ApplyResult {
+  #applyTransfer(frame: Buffer, nowMs: number, origin: Origin): ApplyResult {
     const bytes = this.tails?.admit(frame) ?? frame
     const replay = this.#replay
     const result: ApplyResult = { applied: 0, waiting: 0, refusals: [] }
     const input = new ByteReader(bytes, 0, bytes.length)
     const batch = { sender: '', number: 0, previous: 0, floor: 0, bytes, start: 0, end: bytes.length }
     const scan = this.#scan
-    const { ahead } = this.#space
+    const { lookAhead: ahead } = this.#space
     scan.until = 0
     for (let index = 0; !input.isAtEnd; index++) {
       if (input.position >= scan.until) {
@@ -363,7 +363,7 @@ export class Replica {
       }
       const isComplete = replay.read(input) && (replay.verb === EFFECT_PUT || replay.verb === EFFECT_REMOVE)
       if (!isComplete) replay.keyEnd = -1
-      const reason = isComplete ? this.#takeWhole(bytes, nowMs, origin) : 'broken'
+      const reason = isComplete ? this.#applyFullEntry(bytes, nowMs, origin) : 'broken'
       if (reason === null) result.applied++
       else result.refusals.push(this.#refusal(batch, index, reason))
       if (reason === 'broken') break
@@ -374,17 +374,17 @@ export class Replica {
     return result
   }
 
-  #takeWhole(bytes: Buffer, nowMs: number, origin: Origin): RefusalReason | null {
+  #applyFullEntry(bytes: Buffer, nowMs: number, origin: Origin): RefusalReason | null {
     const { keyEnd, keyStart, term } = this.#replay
-    const { ahead } = this.#space
-    ahead.place(bytes, keyStart, keyEnd)
+    const { lookAhead: ahead } = this.#space
+    ahead.hashKey(bytes, keyStart, keyEnd)
     const { slot } = ahead
     const refusal = this.#refuseZombie(slot, bytes, nowMs, origin)
     if (refusal !== null) return refusal
     if (!this.#ports.noteTerm(slot, term)) return 'skewed'
     this.tails?.onEntry(slot, term)
     this.#space.onUnreplicated?.(slot)
-    return this.#applyRead(bytes, nowMs)
+    return this.#applyCurrent(bytes, nowMs)
   }
 
   #refuseZombie(slot: number, bytes: Buffer, nowMs: number, origin: Origin): RefusalReason | null {
@@ -395,14 +395,14 @@ export class Replica {
     if (!mayBeLate && !space.tombstones.purgeMarks.covers(slot, version, term)) return null
     const keyState = this.#keyState
     space.nowMs = nowMs
-    keyState.look(database, bytes, keyStart, keyEnd)
+    keyState.load(database, bytes, keyStart, keyEnd)
     if (mayBeLate && isPossiblyDeleted(space, keyState, version) && this.#ports.isComplete?.(slot))
       return 'late'
     return isDeleted(space, keyState, slot, version, term) ? 'ahead' : null
   }
 
   /** The sender of the waiting effects no longer has the key: applies a removal with the latest of their versions. */
-  #takeAbsence(pull: Pull, nowMs: number): void {
+  #applyAbsence(pull: Pull, nowMs: number): void {
     let version = 0
     let term = 0
     for (const wait of pull.waits) {
@@ -413,14 +413,14 @@ export class Replica {
     if (version === 0) return
     this.#removal.clear()
     writeRemoval(pull.database, pull.key, 0, pull.key.length, version, term, this.#removal)
-    this.#takeTransfer(this.#removal.bytes.subarray(0, this.#removal.length), nowMs, 'pulled')
+    this.#applyTransfer(this.#removal.bytes.subarray(0, this.#removal.length), nowMs, 'pulled')
   }
 
   /** After a pull succeeds or fails, either retries it for the effects still waiting or refuses them. */
   #afterPull(pull: Pull, hasFailed: boolean, nowMs: number): void {
     const keyState = this.#keyState
     this.#space.nowMs = nowMs
-    keyState.look(pull.database, pull.key, 0, pull.key.length)
+    keyState.load(pull.database, pull.key, 0, pull.key.length)
     const { version, term } = keyState
     if (version !== 0) this.counters.healed += this.pulls.heal(pull, version, term, this.#ackDue)
     const next = this.pulls.nextSource(pull, hasFailed)
@@ -492,8 +492,8 @@ class MissingEntries {
       this.counters.refused++
       return null
     }
-    const own = Buffer.from(key.subarray(start, end))
-    const pull: Pull = { slot, database, key: own, waits: [], source: sender, attempts: 1 }
+    const keyCopy = Buffer.from(key.subarray(start, end))
+    const pull: Pull = { slot, database, key: keyCopy, waits: [], source: sender, attempts: 1 }
     const name = nameOf(database, key, start, end)
     if (this.#byName.has(name)) assertionFailed('A key has one pull at a time.', { slot })
     this.#byName.set(name, pull)
@@ -564,7 +564,7 @@ function refusalOf(pull: Pull, wait: Wait, flushed: number): Refusal {
   return { batch: wait.batch, index: wait.index, slot, database, key, reason }
 }
 
-interface Owed {
+interface WithheldAck {
   readonly sender: string
   readonly received: ReceivedBatches
   /** The first batch withheld, and the lowest term of its primary. */
@@ -578,7 +578,7 @@ interface Owed {
  * the promised terms of all affected slots (claims.ts). One record per slot and primary is enough.
  */
 class WithheldAcknowledgements {
-  readonly #bySlot = new Map<number, Owed[]>()
+  readonly #bySlot = new Map<number, WithheldAck[]>()
   readonly #waiting = new Map<ReceivedBatches, string>()
 
   get slots(): Iterable<number> {
@@ -586,25 +586,25 @@ class WithheldAcknowledgements {
   }
 
   add(slot: number, sender: string, received: ReceivedBatches, batch: number, term: number): void {
-    const owed = this.#bySlot.get(slot) ?? []
-    const known = owed.find((one) => one.received === received)
+    const withheld = this.#bySlot.get(slot) ?? []
+    const known = withheld.find((ack) => ack.received === received)
     if (known !== undefined) {
       known.term = Math.min(known.term, term)
       return
     }
-    this.#bySlot.set(slot, [...owed, { sender, received, batch, term }])
+    this.#bySlot.set(slot, [...withheld, { sender, received, batch, term }])
     this.#waiting.set(received, sender)
     received.withhold(batch)
   }
 
   /** Called once the slot's promised term is recovered. Adds the senders that can now be acknowledged to `ackDue`. */
   onPromiseKnown(slot: number, promisedTerm: number, ackDue: Set<string>): void {
-    const owed = this.#bySlot.get(slot)
-    if (owed === undefined) return
+    const withheld = this.#bySlot.get(slot)
+    if (withheld === undefined) return
     this.#bySlot.delete(slot)
     // Report a deposed primary's withheld batches as lost. It then determines which writes survived.
-    for (const { batch, received, term } of owed)
-      if (term < promisedTerm) received.lose(batch - 1, received.upTo)
+    for (const { batch, received, term } of withheld)
+      if (term < promisedTerm) received.markLost(batch - 1, received.upTo)
     if (this.#bySlot.size > 0) return
     for (const [received, sender] of this.#waiting) {
       received.release()

@@ -24,7 +24,7 @@ export interface BarrierOwner {
 export class Barrier {
   readonly wantsAll: boolean
   /** Some owners may have the writes, but too few have acknowledged them. */
-  hasOpenWrites = false
+  hasUnknownOutcome = false
   /** The primary cannot prove that a command without effects has read the latest data. */
   hasRefusedReads = false
   /** If false, the owner only needs to learn of failures, so peers may delay their acks. */
@@ -68,7 +68,7 @@ export class Barrier {
   /** Whether replies with these `waitOf` flags are invalid. */
   hasFailed(wait: number): boolean {
     const barrier = (wait & WANTS_ALL) === 0 ? this : (this.#forAll ?? this)
-    return (wait & (IS_WRITE | JOINS_BATCHES)) === 0 ? barrier.hasRefusedReads : barrier.hasOpenWrites
+    return (wait & (IS_WRITE | JOINS_BATCHES)) === 0 ? barrier.hasRefusedReads : barrier.hasUnknownOutcome
   }
 
   expectOneMore(): void {
@@ -81,16 +81,16 @@ export class Barrier {
     if (this.#isSealed) assertionFailed('A barrier is sealed only once.', { waitingFor: this.#waitingFor })
     this.#isSealed = true
     if (this.#forAll !== null) this.#forAll.seal()
-    else if (this.#waitingFor === 0) this.#open()
+    else if (this.#waitingFor === 0) this.#release()
   }
 
   onBatchConfirmed(): void {
     if (--this.#waitingFor < 0) assertionFailed('A barrier gets only the results that it waits for.')
-    if (this.#isSealed && this.#waitingFor === 0) this.#open()
+    if (this.#isSealed && this.#waitingFor === 0) this.#release()
   }
 
   onBatchFailed(): void {
-    this.hasOpenWrites = true
+    this.hasUnknownOutcome = true
     this.onBatchConfirmed()
   }
 
@@ -99,13 +99,13 @@ export class Barrier {
     this.onBatchConfirmed()
   }
 
-  #open(): void {
+  #release(): void {
     if (this.#hasFailures) this.#owner.onUnconfirmed()
     else this.#owner.onConfirmed()
   }
 
   get #hasFailures(): boolean {
-    if (this.hasOpenWrites || this.hasRefusedReads) return true
+    if (this.hasUnknownOutcome || this.hasRefusedReads) return true
     return this.#forAll === null ? false : this.#forAll.#hasFailures
   }
 }

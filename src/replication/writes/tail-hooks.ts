@@ -11,7 +11,7 @@ export interface TailHooks {
    * Adds to an outgoing frame of full entries those that must be sent with them. With `omitSuperseded`, keys in tails
    * that predate the latest claim are left out, because the receiver does not need them.
    */
-  attach(frame: ByteWriter, omitsOutclaimed?: boolean): void
+  attach(frame: ByteWriter, omitSuperseded?: boolean): void
   /** Returns the entries to apply from a received frame. */
   admit(frame: Buffer): Buffer
   /** Called before each entry is applied. */

@@ -5,9 +5,9 @@
  */
 import { ByteWriter } from '../../store/byte-writer.ts'
 import { KeyState } from '../../store/key-state.ts'
-import { carriedBytesMax } from '../../transport/frame.ts'
-import type { Arrival, Correspondent, Outcome } from '../../transport/link-ports.ts'
-import { type VerbRow, verbs } from '../../transport/verbs.ts'
+import { payloadBytesMax } from '../../transport/frame.ts'
+import type { IncomingFrame, PeerChannel, Outcome } from '../../transport/link-ports.ts'
+import { type VerbSpec, verbs } from '../../transport/verbs.ts'
 import type { MeshContext } from '../ownership/context.ts'
 import type { KeyName } from '../peer-port.ts'
 import { dropIfOversized, writeKeyState } from './entry-transfer.ts'
@@ -42,12 +42,12 @@ interface Transfer {
   readonly keys: readonly KeyName[]
   readonly result: TransferResult
   readonly done: (result: TransferResult) => void
-  readonly verb: VerbRow
+  readonly verb: VerbSpec
   next: number
 }
 
 export class Transfers {
-  limits: TransferLimits = { frameBytes: 512 * 1024, entryBytesMax: carriedBytesMax, deadlineMs: 5000 }
+  limits: TransferLimits = { frameBytes: 512 * 1024, entryBytesMax: payloadBytesMax, deadlineMs: 5000 }
   readonly counters = {
     framesOut: 0,
     keysOut: 0,
@@ -57,17 +57,17 @@ export class Transfers {
     framesIn: 0,
     keysIn: 0,
   }
-  readonly #parts: MeshContext
+  readonly #deps: MeshContext
   readonly #replica: Replica
   readonly #keyState: KeyState
   readonly #out = new ByteWriter()
 
-  constructor(parts: MeshContext, replica: Replica) {
-    this.#parts = parts
+  constructor(deps: MeshContext, replica: Replica) {
+    this.#deps = deps
     this.#replica = replica
-    this.#keyState = new KeyState(parts.space)
-    parts.handlers.bind('transfer', (from, arrival) => this.#onTransfer(from, arrival, false))
-    parts.handlers.bind('confirmed', (from, arrival) => this.#onTransfer(from, arrival, true))
+    this.#keyState = new KeyState(deps.space)
+    deps.handlers.bind('transfer', (from, arrival) => this.#onTransfer(from, arrival, false))
+    deps.handlers.bind('confirmed', (from, arrival) => this.#onTransfer(from, arrival, true))
   }
 
   /**
@@ -87,7 +87,7 @@ export class Transfers {
     peerId: string,
     keys: readonly KeyName[],
     done: (result: TransferResult) => void,
-    verb: VerbRow,
+    verb: VerbSpec,
   ): void {
     const result = { isDone: true, bytes: 0, absent: 0, outdated: 0, late: 0, refused: 0 }
     this.#sendNext({ peerId, keys, result, done, verb, next: 0 })
@@ -97,7 +97,7 @@ export class Transfers {
     const { keys, peerId, result } = transfer
     const out = this.#out
     out.clear()
-    this.#parts.space.nowMs = this.#parts.clock.wallMs()
+    this.#deps.space.nowMs = this.#deps.clock.wallMs()
     let count = 0
     while (transfer.next < keys.length && out.length < this.limits.frameBytes) {
       if (this.#write(keys[transfer.next++]!, result)) count++
@@ -110,14 +110,14 @@ export class Transfers {
     result.bytes += out.length
     const { deadlineMs } = this.limits
     const done = (outcome: Outcome) => this.#onOutcome(transfer, outcome)
-    this.#parts.peers.request(peerId, transfer.verb, [], out.bytes, deadlineMs, done, 0, out.length)
+    this.#deps.peers.request(peerId, transfer.verb, [], out.bytes, deadlineMs, done, 0, out.length)
   }
 
   #write({ database, key }: KeyName, result: TransferResult): boolean {
     const out = this.#out
     const start = out.length
-    this.#keyState.look(database, key, 0, key.length)
-    if (!writeKeyState(this.#parts.space, this.#keyState, database, key, 0, key.length, out)) {
+    this.#keyState.load(database, key, 0, key.length)
+    if (!writeKeyState(this.#deps.space, this.#keyState, database, key, 0, key.length, out)) {
       result.absent++
       return false
     }
@@ -139,14 +139,14 @@ export class Transfers {
     this.#sendNext(transfer)
   }
 
-  #onTransfer(from: Correspondent, { correlation, body }: Arrival, isConfirmed: boolean): void {
-    const nowMs = this.#parts.clock.wallMs()
+  #onTransfer(from: PeerChannel, { correlation, body }: IncomingFrame, isConfirmed: boolean): void {
+    const nowMs = this.#deps.clock.wallMs()
     const { applied, refusals } = this.#replica.onTransfer(body, nowMs, isConfirmed ? 'confirmed' : 'sent')
     const countOf = (wanted: RefusalReason): number =>
       refusals.filter(({ reason }) => reason === wanted).length
     const [outdated, late] = [countOf('ahead'), countOf('late')]
     this.counters.framesIn++
     this.counters.keysIn += applied
-    from.answer(correlation, [applied, outdated, late, refusals.length - outdated - late])
+    from.reply(correlation, [applied, outdated, late, refusals.length - outdated - late])
   }
 }

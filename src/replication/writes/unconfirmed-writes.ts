@@ -20,57 +20,57 @@ import type { Batches } from './batches.ts'
 import { EffectReader } from './effect-reader.ts'
 import type { Barrier } from './reply-barrier.ts'
 
-export interface UnconfirmedWritesParts extends MeshContext {
+export interface UncommittedWritesDeps extends MeshContext {
   readonly batches: Pick<Batches, 'forgetTouched' | 'joinTouched'>
 }
 
 /** A batch's last write to one key, which subsumes the earlier ones. */
-interface UnconfirmedWrite extends SlottedKey {
+interface UncommittedWrite extends SlottedKey {
   readonly version: number
   readonly name: string
   term: number
 }
 
-interface Unconfirmed {
-  readonly writes: readonly UnconfirmedWrite[]
+interface UncommittedBatch {
+  readonly writes: readonly UncommittedWrite[]
   readonly barriers: readonly Barrier[]
   readonly deadlineMs: number
 }
 
-export class UnconfirmedWrites {
+export class UncommittedWrites {
   /** Limit on keys with uncommitted writes. Beyond it, an unknown outcome is reported immediately. */
   limits = { keysMax: 8192 }
   readonly counters = { opened: 0, renewed: 0, leftOpen: 0, overwritten: 0, dropped: 0 }
   /** Number of keys with uncommitted writes. */
   size = 0
-  readonly #parts: UnconfirmedWritesParts
+  readonly #deps: UncommittedWritesDeps
   readonly #keyState: KeyState
-  readonly #unconfirmed = new Set<Unconfirmed>()
+  readonly #uncommitted = new Set<UncommittedBatch>()
 
-  constructor(parts: UnconfirmedWritesParts) {
-    this.#parts = parts
-    this.#keyState = new KeyState(parts.space)
+  constructor(deps: UncommittedWritesDeps) {
+    this.#deps = deps
+    this.#keyState = new KeyState(deps.space)
   }
 
   /** Queues local effects that cannot reach a quorum as sent. Their barriers wait until `deadlineMs` at the latest. */
   open(barriers: readonly Barrier[], bytes: Buffer, length: number, deadlineMs: number): void {
     this.counters.opened++
-    const writes = writesIn(this.#parts.space, bytes, length)
+    const writes = writesIn(this.#deps.space, bytes, length)
     // A barrier keeps the deadline from any earlier uncommitted write.
     const deadlinesMs = barriers.map((barrier) => barrier.deadlineMs ?? deadlineMs)
     const pending = { writes, barriers, deadlineMs: Math.min(deadlineMs, ...deadlinesMs) }
     for (const barrier of barriers) barrier.deadlineMs = pending.deadlineMs
-    this.#unconfirmed.add(pending)
+    this.#uncommitted.add(pending)
     this.size += writes.length
     if (this.size > this.limits.keysMax) this.#fail(pending, 'dropped')
   }
 
   /** Also called when this node resumes serving slots, before any client reads them. */
   onTick(nowMs: number): void {
-    const { roles } = this.#parts
-    for (const pending of this.#unconfirmed) {
+    const { roles } = this.#deps
+    for (const pending of this.#uncommitted) {
       if (nowMs >= pending.deadlineMs) this.#fail(pending, 'leftOpen')
-      else if (pending.writes.every(({ slot }) => roles.roles[slot] === SERVING && !roles.isLapsed(slot)))
+      else if (pending.writes.every(({ slot }) => roles.roles[slot] === SERVING && !roles.isQuorumLost(slot)))
         this.#renew(pending)
     }
   }
@@ -80,22 +80,22 @@ export class UnconfirmedWrites {
    * for overwritten.
    */
   onRewriting(names: ReadonlySet<string>, term: number): void {
-    for (const { writes } of this.#unconfirmed)
-      for (const write of writes) if (names.has(write.name) && this.#isInWhatStands(write)) write.term = term
+    for (const { writes } of this.#uncommitted)
+      for (const write of writes) if (names.has(write.name) && this.#isInCurrentState(write)) write.term = term
   }
 
-  #renew(pending: Unconfirmed): void {
-    const { batches, effects } = this.#parts
-    if (!pending.writes.every((write) => this.#isInWhatStands(write)))
+  #renew(pending: UncommittedBatch): void {
+    const { batches, effects } = this.#deps
+    if (!pending.writes.every((write) => this.#isInCurrentState(write)))
       return this.#fail(pending, 'overwritten')
     this.#end(pending)
     this.counters.renewed++
     batches.forgetTouched()
     for (const write of pending.writes) {
-      this.#isInWhatStands(write)
+      this.#isInCurrentState(write)
       const { database, key } = write
-      if (this.#keyState.here === 'entry') effects.renew(this.#keyState.ref)
-      else if (this.#keyState.here === 'tombstone') effects.renewRemoval(database, key, 0, key.length)
+      if (this.#keyState.presence === 'entry') effects.renew(this.#keyState.ref)
+      else if (this.#keyState.presence === 'tombstone') effects.renewRemoval(database, key, 0, key.length)
     }
     for (const barrier of pending.barriers) {
       batches.joinTouched(barrier, false)
@@ -105,26 +105,26 @@ export class UnconfirmedWrites {
   }
 
   /** Whether the key's current state includes the write (same term, so no other writer), or a flush has deleted it. */
-  #isInWhatStands({ database, key, term, version }: UnconfirmedWrite): boolean {
+  #isInCurrentState({ database, key, term, version }: UncommittedWrite): boolean {
     const keyState = this.#keyState
-    keyState.look(database, key, 0, key.length)
+    keyState.load(database, key, 0, key.length)
     return version <= keyState.flushed || (keyState.term === term && keyState.version >= version)
   }
 
-  #fail(pending: Unconfirmed, reason: 'leftOpen' | 'overwritten' | 'dropped'): void {
+  #fail(pending: UncommittedBatch, reason: 'leftOpen' | 'overwritten' | 'dropped'): void {
     this.#end(pending)
     this.counters[reason]++
     for (const barrier of pending.barriers) barrier.onBatchFailed()
   }
 
-  #end(pending: Unconfirmed): void {
-    if (!this.#unconfirmed.delete(pending)) assertionFailed('An uncommitted write must complete only once.')
+  #end(pending: UncommittedBatch): void {
+    if (!this.#uncommitted.delete(pending)) assertionFailed('An uncommitted write must complete only once.')
     this.size -= pending.writes.length
   }
 }
 
-function writesIn(space: Keyspace, bytes: Buffer, length: number): UnconfirmedWrite[] {
-  const writes = new Map<string, UnconfirmedWrite>()
+function writesIn(space: Keyspace, bytes: Buffer, length: number): UncommittedWrite[] {
+  const writes = new Map<string, UncommittedWrite>()
   const effects = new EffectReader(bytes, length)
   while (effects.next()) {
     const { database, keyEnd, keyStart, name, term, version } = effects

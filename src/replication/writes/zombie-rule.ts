@@ -22,16 +22,16 @@ export function isDeleted(
   version: number,
   term: number,
 ): boolean {
-  return keyState.here === 'nothing' && space.tombstones?.purgeMarks.covers(slot, version, term) === true
+  return keyState.presence === 'nothing' && space.tombstones?.purgeMarks.covers(slot, version, term) === true
 }
 
 /** `keyState` must hold the lookup result for the key, and this node must have a complete copy of the slot. */
 export function isPossiblyDeleted(space: Keyspace, keyState: KeyState, version: number): boolean {
-  return keyState.here === 'nothing' && version <= (space.tombstones?.purgedUpTo ?? 0)
+  return keyState.presence === 'nothing' && version <= (space.tombstones?.purgedUpTo ?? 0)
 }
 
 /** Is an entry so old that other owners may have deleted it and purged the tombstone? */
-export function isForgettable(space: Keyspace, version: number): boolean {
+export function predatesPurgeHorizon(space: Keyspace, version: number): boolean {
   const isOld = wallMsOf(version) < space.hlc.timeMs(space.nowMs) - tombstoneAgeMs(space)
   return isOld || version <= (space.tombstones?.purgedUpTo ?? 0)
 }

@@ -9,12 +9,12 @@
  * Requests whose keys may span primaries are refused earlier, since no single node could wait for all of them.
  */
 import type { Args } from '../../../resp/index.ts'
-import type { CommandRow } from '../../commands/command-row.ts'
+import type { CommandSpec } from '../../commands/command-row.ts'
 import type { Session } from '../../session/session.ts'
-import type { TakenOut } from '../../session/waiters.ts'
+import type { DetachedWaiter } from '../../session/waiters.ts'
 import { RequestKeys } from '../forwarding/request-keys.ts'
 import { RequestWriter } from '../forwarding/request-writer.ts'
-import type { RoutingParts } from '../forwarding/routing-parts.ts'
+import type { RoutingDeps } from '../forwarding/routing-parts.ts'
 import { SubRequestSender } from '../forwarding/sub-request-sender.ts'
 import { LocalWaits } from './local-waits.ts'
 import { RemoteWaits, readWaitMs } from './remote-waits.ts'
@@ -27,33 +27,33 @@ export class BlockingRequests {
   readonly served: LocalWaits
   readonly remote: RemoteWaits
   readonly undelivered: UndeliveredPops
-  readonly #parts: RoutingParts
+  readonly #deps: RoutingDeps
   readonly #keys: RequestKeys
   readonly #movedSlots = new Set<number>()
 
-  constructor(parts: RoutingParts, heartbeats: PeerHeartbeats) {
+  constructor(deps: RoutingDeps, heartbeats: PeerHeartbeats) {
     const writer = new RequestWriter()
-    const sender = new SubRequestSender(parts)
+    const sender = new SubRequestSender(deps)
     this.undelivered = new UndeliveredPops(
-      { ...parts, groups: parts.space.groups, sender, writer },
+      { ...deps, groups: deps.space.groups, sender, writer },
       heartbeats,
     )
-    this.served = new LocalWaits(parts, this.undelivered)
+    this.served = new LocalWaits(deps, this.undelivered)
     this.remote = new RemoteWaits({
-      ...parts,
+      ...deps,
       writer,
       served: this.served,
       isRefusing: (peerId) => this.undelivered.isRefusing(peerId),
     })
-    this.#parts = parts
-    this.#keys = new RequestKeys(parts.call)
+    this.#deps = deps
+    this.#keys = new RequestKeys(deps.call)
   }
 
   /** Returns false if the timeout is invalid, leaving the command itself to report the error. */
-  beginElsewhere(session: Session, row: CommandRow, args: Args, slots: readonly number[]): boolean {
-    const waitMs = readWaitMs(row, args)
+  beginElsewhere(session: Session, spec: CommandSpec, args: Args, slots: readonly number[]): boolean {
+    const waitMs = readWaitMs(spec, args)
     if (waitMs === undefined) return false
-    if (!this.remote.isFull) this.remote.begin(session, row, args, slots, waitMs)
+    if (!this.remote.isFull) this.remote.begin(session, spec, args, slots, waitMs)
     else {
       this.remote.counters.refused++
       session.writer.error(TOO_MANY_WAITS)
@@ -66,17 +66,17 @@ export class BlockingRequests {
    * processed asynchronously.
    */
   onSlots(slots: readonly number[]): void {
-    const { call, clock } = this.#parts
+    const { call, clock } = this.#deps
     if (call.node.waiters.count === 0) return
     const isFirst = this.#movedSlots.size === 0
     for (const slot of slots) this.#movedSlots.add(slot)
     if (isFirst) clock.after(0, () => this.#move())
   }
 
-  onLinkUp(peerId: string, birth: number): void {
+  onLinkUp(peerId: string, generation: number): void {
     this.served.onLinkUp(peerId)
     this.remote.onLinkUp(peerId)
-    this.undelivered.onLinkUp(peerId, birth)
+    this.undelivered.onLinkUp(peerId, generation)
   }
 
   onLinkDown(peerId: string): void {
@@ -85,23 +85,23 @@ export class BlockingRequests {
   }
 
   #move(): void {
-    const { router, waiters } = this.#parts.call.node
+    const { router, waiters } = this.#deps.call.node
     // On a standalone node, all clients stay queued.
     if (router === null) return this.#movedSlots.clear()
-    const taken = waiters.takeOut((row, args) => {
-      this.#keys.read(row as CommandRow, args)
+    const taken = waiters.detach((spec, args) => {
+      this.#keys.read(spec as CommandSpec, args)
       return this.#keys.slots.some((slot) => this.#movedSlots.has(slot))
     })
     this.#movedSlots.clear()
-    for (const waiter of taken) this.#startAgain(waiter as TakenOut<CommandRow>)
+    for (const waiter of taken) this.#restart(waiter as DetachedWaiter<CommandSpec>)
   }
 
-  #startAgain({ args, deadlineMs, row, session }: TakenOut<CommandRow>): void {
-    const { clock, run } = this.#parts
+  #restart({ args, deadlineMs, spec: spec, session }: DetachedWaiter<CommandSpec>): void {
+    const { clock, run } = this.#deps
     if (!session.isProxied) {
-      this.#keys.read(row, args)
+      this.#keys.read(spec, args)
       const leftMs = Math.max(0, deadlineMs - clock.monotonicMs())
-      return this.remote.begin(session, row, args, this.#keys.slots, leftMs)
+      return this.remote.begin(session, spec, args, this.#keys.slots, leftMs)
     }
     session.connection.unblock()
     run(session, args)

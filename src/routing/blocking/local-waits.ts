@@ -20,15 +20,15 @@ import { verbs } from '../../transport/verbs.ts'
 import {
   databaseOf,
   isRead,
-  rawsAt,
+  rawRequestsOffset,
   replyOf,
   requestBody,
   withoutClient,
 } from '../forwarding/forward-codec.ts'
 import { Forwarded, type ForwardedHost, withSmallBuffers } from '../forwarding/forwarded-requests.ts'
 import { NOTHING } from '../forwarding/merge-replies.ts'
-import { errorReply, NOT_PRIMARY, OUTCOME_OPEN } from '../forwarding/refusals.ts'
-import type { RoutingParts } from '../forwarding/routing-parts.ts'
+import { errorReply, NOT_PRIMARY, OUTCOME_UNKNOWN } from '../forwarding/refusals.ts'
+import type { RoutingDeps } from '../forwarding/routing-parts.ts'
 import { takeSignal } from '../forwarding/signals.ts'
 import { WritePermit } from '../forwarding/write-permit.ts'
 import type { UndeliveredPops } from './undelivered-pops.ts'
@@ -37,7 +37,7 @@ import type { UndeliveredPops } from './undelivered-pops.ts'
  * Reports progress of a wait. If `isFinal`, `reply` is the final reply. Otherwise it is the rewritten request, or empty
  * when the wait is being served.
  */
-export type Woken = (number: number, isOver: boolean, reply: Buffer) => void
+export type WakeListener = (waitId: number, isFinal: boolean, reply: Buffer) => void
 
 /** Special wait ID that stands for all earlier waits. */
 export const EVERY_WAIT = 0
@@ -74,31 +74,31 @@ class ServedWait extends Forwarded {
 export class LocalWaits {
   readonly limits = { perPeerMax: 16_384 }
   readonly counters = { refused: 0 }
-  readonly #parts: RoutingParts
+  readonly #deps: RoutingDeps
   readonly #host: ForwardedHost
   readonly #undelivered: UndeliveredPops
   readonly #byPeer = new Map<string, Map<number, ServedWait>>()
   /** Peers whose waits ended when a link closed, which they may not have noticed. */
-  readonly #unheard = new Set<string>()
+  readonly #peersToNotify = new Set<string>()
   /** The waits served in this event loop iteration. */
-  readonly #served: (readonly [ServedWait, number: number])[] = []
+  readonly #served: (readonly [ServedWait, waitId: number])[] = []
   /** Listener for the waits of local clients. */
-  #woken: Woken = () => {}
+  #woken: WakeListener = () => {}
 
-  constructor(parts: RoutingParts, undelivered: UndeliveredPops) {
+  constructor(deps: RoutingDeps, undelivered: UndeliveredPops) {
     this.#undelivered = undelivered
-    this.#parts = parts
-    this.#host = withSmallBuffers(parts.host)
-    parts.handlers.bind('wait', (from, { body, correlation, fields }) => {
-      const [number, head, clientFlags] = fields as [number, number, number]
+    this.#deps = deps
+    this.#host = withSmallBuffers(deps.host)
+    deps.handlers.bind('wait', (from, { body, correlation, fields }) => {
+      const [waitId, head, clientFlags] = fields as [number, number, number]
       const permit = new WritePermit().set(from.fencing, fields[3] as number, fields[4] as number)
-      const isTaken = this.begin(from.peer, number, head, clientFlags, body, permit)
-      from.answer(correlation, [isTaken])
+      const isAccepted = this.begin(from.peer, waitId, head, clientFlags, body, permit)
+      from.reply(correlation, [isAccepted])
     })
-    parts.handlers.bind('unwait', (from, { correlation, fields }) => {
+    deps.handlers.bind('unwait', (from, { correlation, fields }) => {
       const [first, last] = fields as [number, number]
       this.end(from.peer.id, first, last)
-      from.answer(correlation, [])
+      from.reply(correlation, [])
     })
   }
 
@@ -116,45 +116,45 @@ export class LocalWaits {
   }
 
   /** Sets the listener for waits of this node's own clients. */
-  listen(woken: Woken): void {
+  listen(woken: WakeListener): void {
     this.#woken = woken
   }
 
   /** Returns false if the peer is at its limit or the ID is in use. Does not retain `raw`. */
   begin(
-    { birth, id: peerId }: Pick<PeerIdentity, 'birth' | 'id'>,
-    number: number,
+    { generation, id: peerId }: Pick<PeerIdentity, 'generation' | 'id'>,
+    waitId: number,
     head: number,
     clientFlags: number,
     raw: Buffer,
     permit: WritePermit,
   ): boolean {
     const waits = this.#waitsOf(peerId)
-    if (waits.size >= this.limits.perPeerMax || waits.has(number)) {
+    if (waits.size >= this.limits.perPeerMax || waits.has(waitId)) {
       this.counters.refused++
       return false
     }
     const body = requestBody(head, clientFlags, raw)
-    const wait: ServedWait = new ServedWait(this.#host, this.#parts.clock.wallMs(), (bytes, length) => {
+    const wait: ServedWait = new ServedWait(this.#host, this.#deps.clock.wallMs(), (bytes, length) => {
       const reply = (bytes && replyOf(bytes, length)) ?? errorReply(NOT_PRIMARY)
       // Scripts never block, so the error text cannot come from one and can be trusted.
       takeSignal(reply)
       wait.reply = reply
-      this.#sendReply(peerId, number, reply, (failure) => {
-        this.#remove(peerId, number)
+      this.#sendReply(peerId, waitId, reply, (failure) => {
+        this.#remove(peerId, waitId)
         if (failure !== 'closed' || wait.isDelivered || isRead(head)) return
         const caller = { database: databaseOf(head), clientFlags: withoutClient(clientFlags) }
-        this.#undelivered.keep(peerId, { birth, number, caller, request: body.subarray(rawsAt(body)), reply })
+        this.#undelivered.keep(peerId, { generation, waitId, caller, request: body.subarray(rawRequestsOffset(body)), reply })
       })
     })
     wait.onServing = () => {
-      this.#served.push([wait, number])
-      this.#sendServing(peerId, number)
+      this.#served.push([wait, waitId])
+      this.#sendServing(peerId, waitId)
     }
     wait.onBlocked = () =>
-      this.#sendRewritten(peerId, number, this.#parts.node.waiters.rewrittenOf(wait.session), 0)
+      this.#sendRewritten(peerId, waitId, this.#deps.node.waiters.rewrittenOf(wait.session), 0)
     wait.permit = permit
-    waits.set(number, wait)
+    waits.set(waitId, wait)
     wait.begin(peerId, body).run()
     return true
   }
@@ -164,28 +164,28 @@ export class LocalWaits {
    * outcome: the unacknowledged reply is resent, or the wait is reported as unknown to this node.
    */
   end(peerId: string, first: number, last: number): void {
-    const { node, parking } = this.#parts
+    const { node, parking } = this.#deps
     if (first === last && this.#repeatOutcome(peerId, first)) return
     const waits = this.#byPeer.get(peerId)
     if (waits === undefined) return
     const ended = first === last ? [first] : [...waits.keys()]
-    for (const number of ended) {
-      const wait = waits.get(number)
-      if (wait === undefined || wait.hasRun || number < first || number > last) continue
+    for (const waitId of ended) {
+      const wait = waits.get(waitId)
+      if (wait === undefined || wait.hasRun || waitId < first || waitId > last) continue
       if (node.clients.dropHeld(wait.session) || parking.dropPostponed(wait.session)) this.#endHeld(wait)
       else if (!node.waiters.unblock(wait.session, false)) parking.expire(wait.session)
     }
   }
 
   /** Returns false if the wait has no outcome yet. */
-  #repeatOutcome(peerId: string, number: number): boolean {
-    const wait = this.#byPeer.get(peerId)?.get(number)
+  #repeatOutcome(peerId: string, waitId: number): boolean {
+    const wait = this.#byPeer.get(peerId)?.get(waitId)
     if (wait === undefined) {
-      this.#sendReply(peerId, number, this.#undelivered.redeliver(peerId, number) ?? errorReply(NOT_PRIMARY))
+      this.#sendReply(peerId, waitId, this.#undelivered.redeliver(peerId, waitId) ?? errorReply(NOT_PRIMARY))
       return true
     }
     if (wait.reply === undefined) return false
-    this.#sendReply(peerId, number, wait.reply, (failure) => {
+    this.#sendReply(peerId, waitId, wait.reply, (failure) => {
       wait.isDelivered ||= failure === undefined
     })
     return true
@@ -202,14 +202,14 @@ export class LocalWaits {
   /** Sends early replies. Called after this event loop iteration's effects have been sent. */
   flush(): void {
     if (this.#served.length === 0) return
-    for (const [wait, number] of this.#served.splice(0)) {
+    for (const [wait, waitId] of this.#served.splice(0)) {
       const { remoteAddress, session, sharedBatch } = wait
       const { bytes, length } = session.writer
       if (sharedBatch === 0 || length > EARLY_BYTES_MAX) continue
-      this.#parts.peers.request(
+      this.#deps.peers.request(
         remoteAddress,
         verbs.woken,
-        [number, true, sharedBatch],
+        [waitId, true, sharedBatch],
         bytes,
         DEADLINE_MS,
         (outcome) => {
@@ -223,13 +223,13 @@ export class LocalWaits {
 
   /** Cancels the peer's unserved waits, since it can no longer be notified. */
   onLinkDown(peerId: string): void {
-    const { node, parking } = this.#parts
+    const { node, parking } = this.#deps
     const waits = this.#byPeer.get(peerId)
     if (waits === undefined) return
-    this.#unheard.add(peerId)
-    for (const [number, { hasRun, session }] of waits) {
+    this.#peersToNotify.add(peerId)
+    for (const [waitId, { hasRun, session }] of waits) {
       if (hasRun) continue
-      this.#remove(peerId, number)
+      this.#remove(peerId, waitId)
       node.waiters.forget(session)
       node.clients.dropHeld(session)
       parking.forget(session)
@@ -239,12 +239,12 @@ export class LocalWaits {
   /** Like `onLinkDown`, for an edge node. It may never return, and needs no notice of the closed link if it does. */
   forget(peerId: string): void {
     this.onLinkDown(peerId)
-    this.#unheard.delete(peerId)
+    this.#peersToNotify.delete(peerId)
   }
 
   onLinkUp(peerId: string): void {
-    if (!this.#unheard.delete(peerId)) return
-    this.#parts.peers.request(peerId, verbs.woken, [EVERY_WAIT, true, 0], NOTHING, DEADLINE_MS, () => {})
+    if (!this.#peersToNotify.delete(peerId)) return
+    this.#deps.peers.request(peerId, verbs.woken, [EVERY_WAIT, true, 0], NOTHING, DEADLINE_MS, () => {})
   }
 
   #waitsOf(peerId: string): Map<number, ServedWait> {
@@ -256,46 +256,46 @@ export class LocalWaits {
     return waits
   }
 
-  #remove(peerId: string, number: number): void {
+  #remove(peerId: string, waitId: number): void {
     const waits = this.#byPeer.get(peerId)
-    waits?.delete(number)
+    waits?.delete(waitId)
     if (waits?.size === 0) this.#byPeer.delete(peerId)
   }
 
   /** The coordinator needs the rewritten request in case it has to resend the wait to another primary. */
-  #sendRewritten(peerId: string, number: number, request: Args | null, tries: number): void {
-    const { clock, peers, selfId } = this.#parts
+  #sendRewritten(peerId: string, waitId: number, request: Args | null, tries: number): void {
+    const { clock, peers, selfId } = this.#deps
     if (request === null) return
-    if (peerId === selfId) return this.#woken(number, false, request.bytes)
-    peers.request(peerId, verbs.woken, [number, false, 0], request.bytes, DEADLINE_MS, (outcome) => {
+    if (peerId === selfId) return this.#woken(waitId, false, request.bytes)
+    peers.request(peerId, verbs.woken, [waitId, false, 0], request.bytes, DEADLINE_MS, (outcome) => {
       if (outcome.kind === 'answer' || outcome.reason === 'closed' || tries === TRIES_MAX) return
-      clock.after(RETRY_DELAY_MS, () => this.#sendRewritten(peerId, number, request, tries + 1))
+      clock.after(RETRY_DELAY_MS, () => this.#sendRewritten(peerId, waitId, request, tries + 1))
     })
   }
 
-  #sendServing(peerId: string, number: number): void {
-    const { peers, selfId } = this.#parts
-    if (peerId === selfId) this.#woken(number, false, NOTHING)
-    else peers.request(peerId, verbs.woken, [number, false, 0], NOTHING, DEADLINE_MS, () => {})
+  #sendServing(peerId: string, waitId: number): void {
+    const { peers, selfId } = this.#deps
+    if (peerId === selfId) this.#woken(waitId, false, NOTHING)
+    else peers.request(peerId, verbs.woken, [waitId, false, 0], NOTHING, DEADLINE_MS, () => {})
   }
 
   /** If the reply cannot be delivered but the link stays open, falls back to reporting an unknown outcome. */
   #sendReply(
     peerId: string,
-    number: number,
+    waitId: number,
     reply: Buffer,
     done: (failure?: FailReason) => void = () => {},
     tries = 0,
   ): void {
-    const { clock, peers, selfId } = this.#parts
+    const { clock, peers, selfId } = this.#deps
     if (peerId === selfId) {
       done()
-      return this.#woken(number, true, reply)
+      return this.#woken(waitId, true, reply)
     }
-    peers.request(peerId, verbs.woken, [number, true, 0], reply, DEADLINE_MS, (outcome) => {
+    peers.request(peerId, verbs.woken, [waitId, true, 0], reply, DEADLINE_MS, (outcome) => {
       if (outcome.kind === 'answer') done()
       else if (outcome.reason === 'closed' || tries === TRIES_MAX) done(outcome.reason)
-      else clock.after(RETRY_DELAY_MS, () => this.#sendReply(peerId, number, OUTCOME_OPEN, done, tries + 1))
+      else clock.after(RETRY_DELAY_MS, () => this.#sendReply(peerId, waitId, OUTCOME_UNKNOWN, done, tries + 1))
     })
   }
 }

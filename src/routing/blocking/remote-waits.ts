@@ -20,7 +20,7 @@
  */
 import type { Args } from '../../../resp/index.ts'
 import { readFloat, readInteger } from '../../commands/arguments.ts'
-import type { CommandRow } from '../../commands/command-row.ts'
+import type { CommandSpec } from '../../commands/command-row.ts'
 import { ReplyPlaceholder } from '../../session/reply-placeholder.ts'
 import type { Session } from '../../session/session.ts'
 import { UNBLOCKED_ERROR } from '../../session/waiters.ts'
@@ -29,13 +29,13 @@ import type { Callback } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
 import { clientFlagsOf, clientOf, headOf } from '../forwarding/forward-codec.ts'
 import { NOTHING } from '../forwarding/merge-replies.ts'
-import { errorReply, OUTCOME_OPEN, UNREACHABLE } from '../forwarding/refusals.ts'
+import { errorReply, OUTCOME_UNKNOWN, UNREACHABLE } from '../forwarding/refusals.ts'
 import type { RequestWriter } from '../forwarding/request-writer.ts'
-import type { RoutingParts } from '../forwarding/routing-parts.ts'
+import type { RoutingDeps } from '../forwarding/routing-parts.ts'
 import { LOCAL_PERMIT } from '../forwarding/write-permit.ts'
 import { EVERY_WAIT, type LocalWaits } from './local-waits.ts'
 
-export interface RemoteWaitsParts extends RoutingParts {
+export interface RemoteWaitsDeps extends RoutingDeps {
   readonly writer: RequestWriter
   readonly served: LocalWaits
   isRefusing(peerId: string): boolean
@@ -43,7 +43,7 @@ export interface RemoteWaitsParts extends RoutingParts {
 
 interface Wait {
   readonly session: Session
-  readonly place: ReplyPlaceholder
+  readonly placeholder: ReplyPlaceholder
   /** The request. The first primary at which it waits may rewrite it. */
   raw: Buffer
   /** A read-only request pops nothing, so its outcome is never unknown. */
@@ -54,9 +54,9 @@ interface Wait {
   /** When the client's timeout expires, or when the reply to a cancellation is due. */
   dueMs: number
   /** The reply to send if nothing was popped. Null unless the wait is being canceled. */
-  ending: Buffer | null
+  cancelReply: Buffer | null
   /** The wait's ID on the primary, or 0 if it is not currently registered anywhere. */
-  number: number
+  waitId: number
   peerId: string
   /** An element was popped for the client, but the pop is not committed yet. */
   isServed: boolean
@@ -67,9 +67,9 @@ interface Wait {
   /** A node has dropped this wait, possibly by crashing while running the request. */
   hasFailedOver: boolean
   /** When the primary accepted the wait, or 0 if it has not. */
-  letInMs: number
+  acceptedMs: number
   /** When the current series of retries began, or 0 if the wait was never refused. */
-  outsideSinceMs: number
+  retryingSinceMs: number
 }
 
 const DEADLINE_MS = 4000
@@ -83,37 +83,37 @@ const WAIT_MS_MAX = 10_000
  * An accepted wait that lasts this long must be in the key's queue, because parking for a recovering slot times out
  * sooner.
  */
-const IN_LINE_MS = 5000
+const QUEUED_AFTER_MS = 5000
 /** Timeout for a cancellation. It is then retried, unless the primary has already popped. */
-const ENDING_MS = 5000
+const CANCEL_TIMEOUT_MS = 5000
 /** IDs start at the wall clock time * 1000, so that they differ from those used before a restart. */
-const NUMBERS_PER_MS = 1000
+const IDS_PER_MS = 1000
 
 export class RemoteWaits {
   readonly limits = { countMax: 65_536 }
   readonly counters = { refused: 0, retries: 0 }
-  readonly #parts: RemoteWaitsParts
+  readonly #deps: RemoteWaitsDeps
   readonly #bySession = new Map<Session, Wait>()
-  readonly #byNumber = new Map<number, Wait>()
+  readonly #byId = new Map<number, Wait>()
   /** By peer: the highest wait ID that it may still hold from a closed link. */
-  readonly #oldNumbers = new Map<string, number>()
-  readonly #firstNumber: number
-  #lastNumber: number
+  readonly #lastStaleIds = new Map<string, number>()
+  readonly #firstId: number
+  #lastId: number
   #nextDueMs = Number.POSITIVE_INFINITY
 
-  constructor(parts: RemoteWaitsParts) {
-    this.#parts = parts
-    this.#firstNumber = Math.floor(parts.clock.wallMs()) * NUMBERS_PER_MS
-    this.#lastNumber = this.#firstNumber
-    parts.served.listen((number, isOver, reply) => this.#onWoken(parts.selfId, number, isOver, reply))
-    parts.handlers.bind('woken', (from, { body, correlation, fields }) => {
-      const [number, isOver, batch] = fields as [number, boolean, number]
-      if (batch !== 0 && !parts.replica.hasApplied(from.peer.id, batch))
+  constructor(deps: RemoteWaitsDeps) {
+    this.#deps = deps
+    this.#firstId = Math.floor(deps.clock.wallMs()) * IDS_PER_MS
+    this.#lastId = this.#firstId
+    deps.served.listen((waitId, isFinal, reply) => this.#onWoken(deps.selfId, waitId, isFinal, reply))
+    deps.handlers.bind('woken', (from, { body, correlation, fields }) => {
+      const [waitId, isFinal, batch] = fields as [number, boolean, number]
+      if (batch !== 0 && !deps.replica.hasApplied(from.peer.id, batch))
         return from.fail(correlation, 'the batch of this early reply was not applied')
-      from.answer(correlation, [])
+      from.reply(correlation, [])
       // The ack must be sent before the client gets the reply. See undelivered-pops.ts.
-      if (isOver && this.#byNumber.has(number)) from.flush()
-      this.#onWoken(from.peer.id, number, isOver, Buffer.from(body), from.holdsOutput)
+      if (isFinal && this.#byId.has(waitId)) from.flush()
+      this.#onWoken(from.peer.id, waitId, isFinal, Buffer.from(body), from.holdsOutput)
     })
   }
 
@@ -126,39 +126,39 @@ export class RemoteWaits {
   }
 
   /** `waitMs` is relative to now. Infinity blocks forever. */
-  begin(session: Session, row: CommandRow, args: Args, slots: readonly number[], waitMs: number): void {
-    const { clock, writer } = this.#parts
-    const place = new ReplyPlaceholder(session)
-    place.hold()
+  begin(session: Session, spec: CommandSpec, args: Args, slots: readonly number[], waitMs: number): void {
+    const { clock, writer } = this.#deps
+    const placeholder = new ReplyPlaceholder(session)
+    placeholder.hold()
     const wait: Wait = {
       session,
-      place,
-      raw: withoutEnd(writer, row, args),
-      isWrite: row.mayWrite(args),
+      placeholder,
+      raw: withoutTimeout(writer, spec, args),
+      isWrite: spec.mayWrite(args),
       slots: [...slots],
       database: session.database,
       clientFlags: clientFlagsOf(session),
       dueMs: clock.monotonicMs() + waitMs,
-      ending: null,
-      number: 0,
+      cancelReply: null,
+      waitId: 0,
       peerId: '',
       isServed: false,
       mayPop: false,
       doubt: 'none',
       hasFailedOver: false,
-      letInMs: 0,
-      outsideSinceMs: 0,
+      acceptedMs: 0,
+      retryingSinceMs: 0,
     }
     this.#bySession.set(session, wait)
-    this.#expect(wait.dueMs)
+    this.#scheduleCheck(wait.dueMs)
     this.#request(wait)
   }
 
   /** Implements CLIENT UNBLOCK. Returns false if the session is not blocked or its wait is already being canceled. */
   unblock(session: Session, withError: boolean): boolean {
     const wait = this.#bySession.get(session)
-    if (wait === undefined || wait.ending !== null) return false
-    this.#finish(wait, withError ? errorReply(UNBLOCKED_ERROR) : nilFor(session.protocol))
+    if (wait === undefined || wait.cancelReply !== null) return false
+    this.#cancel(wait, withError ? errorReply(UNBLOCKED_ERROR) : nilFor(session.protocol))
     return true
   }
 
@@ -167,74 +167,74 @@ export class RemoteWaits {
     const wait = this.#bySession.get(session)
     if (wait === undefined) return
     this.#bySession.delete(session)
-    const { number, peerId } = wait
-    this.#withdraw(wait)
-    if (number !== 0) this.#end(peerId, number)
+    const { waitId, peerId } = wait
+    this.#unregister(wait)
+    if (waitId !== 0) this.#sendUnwait(peerId, waitId)
   }
 
   onTick(nowMs: number): void {
     if (nowMs < this.#nextDueMs) return
     this.#nextDueMs = Number.POSITIVE_INFINITY
     for (const wait of [...this.#bySession.values()]) {
-      if (wait.dueMs > nowMs) this.#expect(wait.dueMs)
-      else if (wait.ending === null) this.#finish(wait, nilFor(wait.session.protocol))
-      else if (wait.isServed || !wait.isWrite) this.#leaveOpen(wait)
+      if (wait.dueMs > nowMs) this.#scheduleCheck(wait.dueMs)
+      else if (wait.cancelReply === null) this.#cancel(wait, nilFor(wait.session.protocol))
+      else if (wait.isServed || !wait.isWrite) this.#onUnknownOutcome(wait)
       // The primary may still pop for this client, so no outcome can be reported yet. If the primary is dead, its link
       // will close.
-      else this.#finish(wait, wait.ending)
+      else this.#cancel(wait, wait.cancelReply)
     }
   }
 
   onLinkDown(peerId: string): void {
-    this.#oldNumbers.set(peerId, this.#lastNumber)
-    for (const wait of [...this.#byNumber.values()]) if (wait.peerId === peerId) this.#onLinkLost(wait)
+    this.#lastStaleIds.set(peerId, this.#lastId)
+    for (const wait of [...this.#byId.values()]) if (wait.peerId === peerId) this.#onLinkLost(wait)
   }
 
   /** Cancels waits that the peer still holds from closed links or from before this node restarted. */
   onLinkUp(peerId: string): void {
-    const last = this.#oldNumbers.get(peerId) ?? this.#firstNumber
+    const last = this.#lastStaleIds.get(peerId) ?? this.#firstId
     const unwait = (range: readonly number[]): void =>
-      this.#parts.peers.request(peerId, verbs.unwait, range, NOTHING, DEADLINE_MS, () => {})
+      this.#deps.peers.request(peerId, verbs.unwait, range, NOTHING, DEADLINE_MS, () => {})
     unwait([0, last])
     // If the wall clock was set back, the previous process used higher IDs.
-    if (!this.#oldNumbers.delete(peerId)) unwait([this.#lastNumber + 1, Number.MAX_SAFE_INTEGER])
+    if (!this.#lastStaleIds.delete(peerId)) unwait([this.#lastId + 1, Number.MAX_SAFE_INTEGER])
   }
 
   #request(wait: Wait): void {
-    const { peers, roles, selfId, served } = this.#parts
+    const { peers, roles, selfId, served } = this.#deps
     const [first] = wait.slots
     const peerId = roles.primaryId(first!)
     if (peerId === undefined) return this.#retryLater(wait)
     const { clientFlags, raw } = wait
     const head = headOf(wait.database, wait.isWrite, wait.hasFailedOver)
-    const number = ++this.#lastNumber
-    wait.number = number
+    const waitId = ++this.#lastId
+    wait.waitId = waitId
     wait.peerId = peerId
     wait.isServed = false
     wait.doubt = 'none'
-    this.#byNumber.set(number, wait)
+    this.#byId.set(waitId, wait)
     if (peerId !== selfId) {
-      const { deadlineMs, generation } = this.#parts.fences.issue(peerId)
-      const fields = [number, head, clientFlags, generation, deadlineMs]
+      const { deadlineMs, generation } = this.#deps.fences.issue(peerId)
+      const fields = [waitId, head, clientFlags, generation, deadlineMs]
       wait.mayPop = wait.isWrite && generation !== NO_GENERATION
       const done: Callback = (outcome) => {
-        if (this.#byNumber.get(number) !== wait) return
+        if (this.#byId.get(waitId) !== wait) return
         if (outcome.kind === 'answer') this.#onRegistered(wait, outcome.fields[0] === true)
         // The wait may still start on the primary. Cancel it and let the primary report the outcome.
-        else if (outcome.reason === 'deadline') this.#end(peerId, number)
+        else if (outcome.reason === 'deadline') this.#sendUnwait(peerId, waitId)
         else if (outcome.reason === 'closed') this.#onLinkLost(wait)
         else this.#onRefused(wait)
       }
       peers.request(peerId, verbs.wait, fields, raw, DEADLINE_MS, done)
     } else {
-      wait.letInMs = this.#parts.clock.monotonicMs()
-      if (!served.begin({ id: selfId, birth: 0 }, number, head, clientFlags, raw, LOCAL_PERMIT))
+      wait.acceptedMs = this.#deps.clock.monotonicMs()
+      if (!served.begin({ id: selfId, generation: 0 }, waitId, head, clientFlags, raw, LOCAL_PERMIT))
         this.#onRefused(wait)
     }
   }
 
-  #onRegistered(wait: Wait, isIn: boolean): void {
-    if (isIn) wait.letInMs = this.#parts.clock.monotonicMs()
+  #onRegistered(wait: Wait, isAccepted: boolean): void {
+    if (isAccepted) wait.acceptedMs = this.#deps.clock.monotonicMs()
     else this.#onRefused(wait)
   }
 
@@ -242,116 +242,116 @@ export class RemoteWaits {
     if (!wait.mayPop) return this.#onRefused(wait)
     if (wait.doubt === 'probing') return
     wait.doubt = 'probing'
-    const { clock, fences } = this.#parts
-    const { number, peerId, slots } = wait
+    const { clock, fences } = this.#deps
+    const { waitId, peerId, slots } = wait
     fences.whenReachedOrReplaced(peerId, clock.monotonicMs() + WAIT_MS_MAX, slots, (reason) => {
-      if (this.#byNumber.get(number) !== wait) return
-      if (reason === 'byTerm') return this.#onPrimaryReplaced(number)
-      if (reason === 'byDeadline') return this.#leaveOpen(wait)
+      if (this.#byId.get(waitId) !== wait) return
+      if (reason === 'byTerm') return this.#onPrimaryReplaced(waitId)
+      if (reason === 'byDeadline') return this.#onUnknownOutcome(wait)
       wait.doubt = 'fetching'
-      this.#end(peerId, number)
+      this.#sendUnwait(peerId, waitId)
     })
   }
 
-  #onPrimaryReplaced(number: number, polls = 0): void {
-    const { clock, isRefusing } = this.#parts
-    const wait = this.#byNumber.get(number)
+  #onPrimaryReplaced(waitId: number, polls = 0): void {
+    const { clock, isRefusing } = this.#deps
+    const wait = this.#byId.get(waitId)
     if (wait === undefined) return
     if (isRefusing(wait.peerId)) this.#onRefused(wait)
-    else if (polls === REFUSAL_POLLS_MAX) this.#leaveOpen(wait)
-    else clock.after(RETRY_DELAY_MS, () => this.#onPrimaryReplaced(number, polls + 1))
+    else if (polls === REFUSAL_POLLS_MAX) this.#onUnknownOutcome(wait)
+    else clock.after(RETRY_DELAY_MS, () => this.#onPrimaryReplaced(waitId, polls + 1))
   }
 
   /** Handles a wait that the primary did not accept or no longer holds. */
   #onRefused(wait: Wait): void {
-    this.#withdraw(wait)
+    this.#unregister(wait)
     wait.hasFailedOver = true
-    if (wait.isServed) this.#leaveOpen(wait)
-    else if (wait.ending !== null) this.#answer(wait, wait.ending)
+    if (wait.isServed) this.#onUnknownOutcome(wait)
+    else if (wait.cancelReply !== null) this.#reply(wait, wait.cancelReply)
     else this.#retryLater(wait)
   }
 
   #retryLater(wait: Wait): void {
-    const { clock } = this.#parts
+    const { clock } = this.#deps
     const nowMs = clock.monotonicMs()
-    const wasInLine = wait.letInMs !== 0 && nowMs - wait.letInMs >= IN_LINE_MS
-    if (wasInLine || wait.outsideSinceMs === 0) wait.outsideSinceMs = nowMs
-    wait.letInMs = 0
-    if (nowMs - wait.outsideSinceMs >= WAIT_MS_MAX) return this.#answer(wait, UNREACHABLE)
+    const wasQueued = wait.acceptedMs !== 0 && nowMs - wait.acceptedMs >= QUEUED_AFTER_MS
+    if (wasQueued || wait.retryingSinceMs === 0) wait.retryingSinceMs = nowMs
+    wait.acceptedMs = 0
+    if (nowMs - wait.retryingSinceMs >= WAIT_MS_MAX) return this.#reply(wait, UNREACHABLE)
     this.counters.retries++
     clock.after(RETRY_DELAY_MS, () => {
-      if (this.#bySession.get(wait.session) === wait && wait.number === 0) this.#request(wait)
+      if (this.#bySession.get(wait.session) === wait && wait.waitId === 0) this.#request(wait)
     })
   }
 
-  #onWoken(peerId: string, number: number, isOver: boolean, reply: Buffer, isAckHeld = false): void {
-    if (number === EVERY_WAIT) return this.#onForgotten(peerId)
-    const wait = this.#byNumber.get(number)
+  #onWoken(peerId: string, waitId: number, isFinal: boolean, reply: Buffer, isAckHeld = false): void {
+    if (waitId === EVERY_WAIT) return this.#onForgotten(peerId)
+    const wait = this.#byId.get(waitId)
     if (wait === undefined || wait.peerId !== peerId) return
-    if (!isOver) {
+    if (!isFinal) {
       if (reply.length > 0) wait.raw = reply
       else wait.isServed = wait.isWrite
       return
     }
-    this.#withdraw(wait)
-    if (!isNothing(reply)) this.#answer(wait, reply, isAckHeld)
+    this.#unregister(wait)
+    if (!hasNoResult(reply)) this.#reply(wait, reply, isAckHeld)
     else if (wait.doubt !== 'none') this.#onRefused(wait)
-    else if (wait.ending !== null) this.#answer(wait, wait.ending)
+    else if (wait.cancelReply !== null) this.#reply(wait, wait.cancelReply)
     else this.#retryLater(wait)
   }
 
   /** The peer has lost a link, possibly unnoticed by this node. Requests the outcome of each wait on that peer. */
   #onForgotten(peerId: string): void {
-    for (const { number, peerId: targetId } of [...this.#byNumber.values()]) {
-      if (targetId === peerId) this.#end(peerId, number)
+    for (const { waitId, peerId: targetId } of [...this.#byId.values()]) {
+      if (targetId === peerId) this.#sendUnwait(peerId, waitId)
     }
   }
 
   /** Cancels the wait. The client gets `cancelReply` once it is certain that nothing was popped for it. */
-  #finish(wait: Wait, ending: Buffer): void {
-    if (wait.number === 0) return this.#answer(wait, ending)
-    wait.ending = ending
-    wait.dueMs = this.#parts.clock.monotonicMs() + ENDING_MS
-    this.#expect(wait.dueMs)
-    this.#end(wait.peerId, wait.number)
+  #cancel(wait: Wait, cancelReply: Buffer): void {
+    if (wait.waitId === 0) return this.#reply(wait, cancelReply)
+    wait.cancelReply = cancelReply
+    wait.dueMs = this.#deps.clock.monotonicMs() + CANCEL_TIMEOUT_MS
+    this.#scheduleCheck(wait.dueMs)
+    this.#sendUnwait(wait.peerId, wait.waitId)
   }
 
   /** Asks the primary to cancel the wait. The outcome arrives as a normal `woken` message. */
-  #end(peerId: string, number: number, tries = 0): void {
-    const { clock, peers, selfId, served } = this.#parts
-    if (peerId === selfId) return served.end(selfId, number, number)
-    peers.request(peerId, verbs.unwait, [number, number], NOTHING, DEADLINE_MS, (outcome) => {
+  #sendUnwait(peerId: string, waitId: number, tries = 0): void {
+    const { clock, peers, selfId, served } = this.#deps
+    if (peerId === selfId) return served.end(selfId, waitId, waitId)
+    peers.request(peerId, verbs.unwait, [waitId, waitId], NOTHING, DEADLINE_MS, (outcome) => {
       const reason = outcome.kind === 'failed' ? outcome.reason : ''
-      const wait = this.#byNumber.get(number)
+      const wait = this.#byId.get(waitId)
       if (reason === 'overload' && tries < TRIES_MAX) {
-        clock.after(RETRY_DELAY_MS, () => this.#end(peerId, number, tries + 1))
+        clock.after(RETRY_DELAY_MS, () => this.#sendUnwait(peerId, waitId, tries + 1))
       } else if (wait !== undefined && reason === 'closed') this.#onLinkLost(wait)
-      else if (wait !== undefined && reason !== '' && (wait.isServed || !wait.isWrite)) this.#leaveOpen(wait)
+      else if (wait !== undefined && reason !== '' && (wait.isServed || !wait.isWrite)) this.#onUnknownOutcome(wait)
     })
   }
 
-  #leaveOpen(wait: Wait): void {
+  #onUnknownOutcome(wait: Wait): void {
     if (!wait.isWrite) return this.#onRefused(wait)
-    this.#withdraw(wait)
+    this.#unregister(wait)
     this.#bySession.delete(wait.session)
-    this.#parts.forwards.reportUnknownOutcome(clientOf(wait.clientFlags), () => wait.place.fill(OUTCOME_OPEN))
+    this.#deps.forwards.reportUnknownOutcome(clientOf(wait.clientFlags), () => wait.placeholder.fill(OUTCOME_UNKNOWN))
   }
 
   /** Unregisters the wait, so that later messages about it are ignored. */
-  #withdraw(wait: Wait): void {
-    this.#byNumber.delete(wait.number)
-    wait.number = 0
+  #unregister(wait: Wait): void {
+    this.#byId.delete(wait.waitId)
+    wait.waitId = 0
     wait.peerId = ''
   }
 
-  #answer(wait: Wait, reply: Buffer, isAckHeld = false): void {
+  #reply(wait: Wait, reply: Buffer, isAckHeld = false): void {
     if (this.#bySession.get(wait.session) !== wait) return
     this.#bySession.delete(wait.session)
-    if (isAckHeld) this.#parts.soon(() => wait.place.fill(reply))
-    else wait.place.fill(reply)
+    if (isAckHeld) this.#deps.soon(() => wait.placeholder.fill(reply))
+    else wait.placeholder.fill(reply)
   }
 
-  #expect(dueMs: number): void {
+  #scheduleCheck(dueMs: number): void {
     if (dueMs < this.#nextDueMs) this.#nextDueMs = dueMs
   }
 }
@@ -369,9 +369,9 @@ const NOT_RUN = [Buffer.from('-NOTPRIMARY ', 'latin1'), Buffer.from('-CLUSTERDOW
  * Returns the client's timeout, Infinity for none, or undefined if it is invalid (the command itself then reports the
  * error).
  */
-export function readWaitMs(row: CommandRow, args: Args): number | undefined {
-  const at = timeoutAt(row, args)
-  if (row.findTimeoutMs !== undefined)
+export function readWaitMs(spec: CommandSpec, args: Args): number | undefined {
+  const at = timeoutAt(spec, args)
+  if (spec.findTimeoutMs !== undefined)
     return readInteger(args.bytes, args.starts[at]!, args.ends[at]!) || Number.POSITIVE_INFINITY
   const waitMs = Math.ceil(readFloat(args.bytes, args.starts[at]!, args.ends[at]!) * 1000)
   if (!(waitMs >= 0 && waitMs < INT64_LIMIT)) return undefined
@@ -379,8 +379,8 @@ export function readWaitMs(row: CommandRow, args: Args): number | undefined {
 }
 
 /** Re-encodes the request with a timeout of 0. */
-function withoutEnd(writer: RequestWriter, row: CommandRow, args: Args): Buffer {
-  const at = timeoutAt(row, args)
+function withoutTimeout(writer: RequestWriter, spec: CommandSpec, args: Args): Buffer {
+  const at = timeoutAt(spec, args)
   writer.begin(args.count)
   for (let i = 0; i < args.count; i++) {
     if (i === at) writer.text('0')
@@ -395,12 +395,12 @@ function nilFor(protocol: 2 | 3): Buffer {
 }
 
 /** Whether the reply carries no result, because the wait was canceled or never started. */
-function isNothing(reply: Buffer): boolean {
+function hasNoResult(reply: Buffer): boolean {
   if (reply.equals(NIL_2) || reply.equals(NIL_3)) return true
   return NOT_RUN.some((start) => reply.subarray(0, start.length).equals(start))
 }
 
-function timeoutAt(row: CommandRow, args: Args): number {
-  if (row.findTimeoutMs !== undefined) return row.findTimeoutMs(args)
-  return row.timeout > 0 ? row.timeout : args.count + row.timeout
+function timeoutAt(spec: CommandSpec, args: Args): number {
+  if (spec.findTimeoutMs !== undefined) return spec.findTimeoutMs(args)
+  return spec.timeout > 0 ? spec.timeout : args.count + spec.timeout
 }

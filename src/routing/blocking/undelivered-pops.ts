@@ -16,24 +16,24 @@
 import { elementsOf } from '../forwarding/merge-replies.ts'
 import {
   type Caller,
-  type SubRequestParts,
+  type SubRequestDeps,
   sendSubRequest,
-  wordsOf,
+  parseRequest,
 } from '../forwarding/sub-request-sender.ts'
 
 /** A blocking request and its committed reply. */
 export interface Pop {
   /** Identifies the process that sent the request. */
-  readonly birth: number
+  readonly generation: number
   /** Unique within that process. */
-  readonly number: number
+  readonly waitId: number
   readonly caller: Caller
   readonly request: Buffer
   readonly reply: Buffer
 }
 
 /** A node that starts refusing connections later than this may have delivered the reply in the meantime. */
-const KEPT_MS = 5000
+const RESTORE_WINDOW_MS = 5000
 /** Longer than a coordinator needs to detect a closed link and abandon its waits. */
 const REPLY_RETENTION_MS = 30_000
 /** A heartbeat that arrives this soon after the refusal may have been sent before it. */
@@ -52,40 +52,40 @@ export class UndeliveredPops {
   readonly limits = { bytesMax: 64 * 2 ** 20 }
   readonly counters = { refused: 0 }
   byteCount = 0
-  readonly #parts: SubRequestParts
+  readonly #deps: SubRequestDeps
   /** Keyed by `idOf`. */
   readonly #retained = new Map<string, Pop>()
   /** The retained pops that may still be put back: by peer, in the order in which they were popped. */
-  readonly #kept = new Map<string, Pop[]>()
+  readonly #restorable = new Map<string, Pop[]>()
   /** Peers that have refused a connection since their link closed. */
   readonly #refusing = new Set<string>()
   readonly #heartbeats: PeerHeartbeats
 
-  constructor(parts: SubRequestParts, heartbeats: PeerHeartbeats) {
-    this.#parts = parts
+  constructor(deps: SubRequestDeps, heartbeats: PeerHeartbeats) {
+    this.#deps = deps
     this.#heartbeats = heartbeats
   }
 
   /** Retains a reply that was still unacknowledged when the link to the peer closed. */
   keep(peerId: string, pop: Pop): void {
-    this.#discard(peerId, pop.number)
+    this.#discard(peerId, pop.waitId)
     if (this.byteCount + sizeOf(pop) > this.limits.bytesMax) return void this.counters.refused++
     this.byteCount += sizeOf(pop)
     this.#retain(peerId, pop)
     if (inverseOf(pop) === undefined) return
-    const known = this.#kept.get(peerId)
+    const known = this.#restorable.get(peerId)
     if (known !== undefined) return void known.push(pop)
     const pops = [pop]
-    this.#kept.set(peerId, pops)
+    this.#restorable.set(peerId, pops)
     if (this.#refusing.has(peerId)) return this.#awaitSilence(peerId)
-    this.#parts.clock.after(KEPT_MS, () => {
-      if (this.#kept.get(peerId) === pops && !this.#refusing.has(peerId)) this.#take(peerId)
+    this.#deps.clock.after(RESTORE_WINDOW_MS, () => {
+      if (this.#restorable.get(peerId) === pops && !this.#refusing.has(peerId)) this.#take(peerId)
     })
   }
 
   /** Returns a retained reply for redelivery. The peer is evidently alive, so none of its elements will be put back. */
-  redeliver(peerId: string, number: number): Buffer | undefined {
-    const pop = this.#retained.get(idOf(peerId, number))
+  redeliver(peerId: string, waitId: number): Buffer | undefined {
+    const pop = this.#retained.get(idOf(peerId, waitId))
     if (pop !== undefined) this.#take(peerId)
     return pop?.reply
   }
@@ -98,24 +98,24 @@ export class UndeliveredPops {
   onRefused(peerId: string): void {
     if (this.#refusing.has(peerId)) return
     this.#refusing.add(peerId)
-    this.#parts.clock.after(KEPT_MS, () => this.#refusing.delete(peerId))
+    this.#deps.clock.after(RESTORE_WINDOW_MS, () => this.#refusing.delete(peerId))
     this.#awaitSilence(peerId)
   }
 
-  onLinkUp(peerId: string, birth: number): void {
+  onLinkUp(peerId: string, generation: number): void {
     const hasRefused = this.#refusing.delete(peerId)
-    if (hasRefused && this.#kept.get(peerId)?.every((pop) => pop.birth !== birth)) this.#putBack(peerId)
+    if (hasRefused && this.#restorable.get(peerId)?.every((pop) => pop.generation !== generation)) this.#putBack(peerId)
     else this.#take(peerId)
   }
 
   /** Puts the elements back if the peer misses two heartbeats from now on. */
   #awaitSilence(peerId: string): void {
-    const pops = this.#kept.get(peerId)
+    const pops = this.#restorable.get(peerId)
     if (pops === undefined) return
-    const { clock } = this.#parts
+    const { clock } = this.#deps
     const silentFromMs = clock.monotonicMs() + IN_FLIGHT_MS
     clock.after(IN_FLIGHT_MS + 2 * this.#heartbeats.intervalMs(peerId), () => {
-      if (this.#kept.get(peerId) !== pops) return
+      if (this.#restorable.get(peerId) !== pops) return
       if (this.#heartbeats.lastMs(peerId) < silentFromMs) this.#putBack(peerId)
       else this.#take(peerId)
     })
@@ -123,26 +123,26 @@ export class UndeliveredPops {
 
   #putBack(peerId: string): void {
     for (const pop of this.#take(peerId).reverse()) {
-      this.#discard(peerId, pop.number)
-      const words = inverseOf(pop)!
-      sendSubRequest(this.#parts, pop.caller, true, words[1], words, () => {})
+      this.#discard(peerId, pop.waitId)
+      const args = inverseOf(pop)!
+      sendSubRequest(this.#deps, pop.caller, true, args[1], args, () => {})
     }
   }
 
   #take(peerId: string): Pop[] {
-    const pops = this.#kept.get(peerId) ?? []
-    this.#kept.delete(peerId)
+    const pops = this.#restorable.get(peerId) ?? []
+    this.#restorable.delete(peerId)
     return pops
   }
 
   #retain(peerId: string, pop: Pop): void {
-    const { number } = pop
-    this.#retained.set(idOf(peerId, number), pop)
-    this.#parts.clock.after(REPLY_RETENTION_MS, () => this.#discard(peerId, number))
+    const { waitId } = pop
+    this.#retained.set(idOf(peerId, waitId), pop)
+    this.#deps.clock.after(REPLY_RETENTION_MS, () => this.#discard(peerId, waitId))
   }
 
-  #discard(peerId: string, number: number): void {
-    const id = idOf(peerId, number)
+  #discard(peerId: string, waitId: number): void {
+    const id = idOf(peerId, waitId)
     const pop = this.#retained.get(id)
     if (pop === undefined) return
     this.#retained.delete(id)
@@ -150,8 +150,8 @@ export class UndeliveredPops {
   }
 }
 
-function idOf(peerId: string, number: number): string {
-  return `${number} ${peerId}`
+function idOf(peerId: string, waitId: number): string {
+  return `${waitId} ${peerId}`
 }
 
 function sizeOf({ reply, request }: Pop): number {
@@ -163,7 +163,7 @@ function sizeOf({ reply, request }: Pop): number {
  * BLMOVE.
  */
 function inverseOf({ reply, request }: Pop): [string, Buffer, ...(string | Buffer)[]] | undefined {
-  const args = wordsOf(request)
+  const args = parseRequest(request)
   const name = args.text(0).toLowerCase()
   const isList = name === 'blpop' || name === 'brpop' || name === 'blmpop'
   if (reply[0] !== ARRAY || !(isList || name.startsWith('bz'))) return undefined

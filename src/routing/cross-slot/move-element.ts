@@ -10,10 +10,10 @@
  */
 import { WRONG_TYPE } from '../../commands/arguments.ts'
 import { integerOf, isError, isNil, textOf } from '../forwarding/merge-replies.ts'
-import { type Replied, sendSubRequest } from '../forwarding/sub-request-sender.ts'
-import type { GatherParts } from '../scatter/gather-and-run.ts'
+import { type ReplyCallback, sendSubRequest } from '../forwarding/sub-request-sender.ts'
+import type { GatherDeps } from '../scatter/gather-and-run.ts'
 import type { MultiStepRequest } from './multi-step.ts'
-import { AT_BOTH } from './rename.ts'
+import { PARTIAL_MOVE_ERROR } from './rename.ts'
 
 const TRIES_MAX = 16
 const NOT_MOVED = 'TRYAGAIN source list changed concurrently: nothing was moved'
@@ -23,27 +23,27 @@ const FROM_HEAD = '1'
 const FROM_TAIL = '-1'
 
 /** LMOVE and RPOPLPUSH. */
-export class MovedElement {
-  readonly #parts: GatherParts
+export class CrossNodeListMove {
+  readonly #deps: GatherDeps
   readonly #request: MultiStepRequest
   readonly #takesHead: boolean
   readonly #addsHead: boolean
   #tries = 0
 
-  constructor(parts: GatherParts, request: MultiStepRequest) {
-    const { args, row } = request
-    this.#parts = parts
+  constructor(deps: GatherDeps, request: MultiStepRequest) {
+    const { args, spec } = request
+    this.#deps = deps
     this.#request = request
-    this.#takesHead = row.name === 'lmove' && args.is(3, 'LEFT')
-    this.#addsHead = row.name === 'rpoplpush' || args.is(4, 'LEFT')
+    this.#takesHead = spec.name === 'lmove' && args.is(3, 'LEFT')
+    this.#addsHead = spec.name === 'rpoplpush' || args.is(4, 'LEFT')
     // Validate the arguments by running the command on an empty scratch store.
-    const refusal = parts.scratch.run({ ...request, entries: [] })
-    parts.scratch.clear()
+    const refusal = deps.scratch.run({ ...request, entries: [] })
+    deps.scratch.clear()
     if (isError(refusal)) request.reply(refusal)
-    else this.#look()
+    else this.#peekSource()
   }
 
-  #look(): void {
+  #peekSource(): void {
     if (this.#tries++ === TRIES_MAX) return this.#request.refuse(NOT_MOVED)
     this.#sendRequest(false, 0, ['LINDEX', this.#takesHead ? '0' : '-1'], (element) => {
       if (isError(element) || isNil(element)) this.#request.reply(element)
@@ -55,54 +55,54 @@ export class MovedElement {
     const value = textOf(element)
     this.#sendRequest(true, 1, [this.#addsHead ? 'LPUSH' : 'RPUSH', value], (length) => {
       if (isError(length)) this.#request.reply(length)
-      else this.#take(element, value)
+      else this.#removeFromSource(element, value)
     })
   }
 
-  #take(element: Buffer, value: string): void {
+  #removeFromSource(element: Buffer, value: string): void {
     this.#sendRequest(true, 0, ['LREM', this.#takesHead ? FROM_HEAD : FROM_TAIL, value], (count) => {
-      if (isError(count)) this.#request.refuse(AT_BOTH)
+      if (isError(count)) this.#request.refuse(PARTIAL_MOVE_ERROR)
       else if (integerOf(count) === 1) this.#request.reply(element)
-      else this.#takeBack(value)
+      else this.#undoAdd(value)
     })
   }
 
-  #takeBack(value: string): void {
+  #undoAdd(value: string): void {
     this.#sendRequest(true, 1, ['LREM', this.#addsHead ? FROM_HEAD : FROM_TAIL, value], (count) => {
-      if (isError(count) || integerOf(count) === 0) this.#request.refuse(AT_BOTH)
-      else this.#look()
+      if (isError(count) || integerOf(count) === 0) this.#request.refuse(PARTIAL_MOVE_ERROR)
+      else this.#peekSource()
     })
   }
 
   /** Sends a sub-request for the command's key at `keyIndex`. The key is inserted after the command name. */
-  #sendRequest(isWrite: boolean, number: number, [name, ...rest]: readonly string[], replied: Replied): void {
-    runOnKey(this.#parts, this.#request, isWrite, number, name!, rest, replied)
+  #sendRequest(isWrite: boolean, keyIndex: number, [name, ...rest]: readonly string[], onReply: ReplyCallback): void {
+    runOnKey(this.#deps, this.#request, isWrite, keyIndex, name!, rest, onReply)
   }
 }
 
 /** SMOVE. */
-export class MovedMember {
-  readonly #parts: GatherParts
+export class CrossNodeSetMove {
+  readonly #deps: GatherDeps
   readonly #request: MultiStepRequest
   readonly #member: string
 
-  constructor(parts: GatherParts, request: MultiStepRequest) {
-    this.#parts = parts
+  constructor(deps: GatherDeps, request: MultiStepRequest) {
+    this.#deps = deps
     this.#request = request
     this.#member = request.args.text(3)
     this.#sendRequest(false, 0, 'SISMEMBER', (isMember) => {
       if (isError(isMember)) request.reply(isMember)
       else if (integerOf(isMember) === 1) this.#add()
-      else this.#notThere()
+      else this.#onMemberMissing()
     })
   }
 
   /** There is nothing to move, but if the source exists, the destination's type must still be checked. */
-  #notThere(): void {
+  #onMemberMissing(): void {
     const request = this.#request
-    runOnKey(this.#parts, request, false, 0, 'EXISTS', [], (exists) => {
+    runOnKey(this.#deps, request, false, 0, 'EXISTS', [], (exists) => {
       if (isError(exists) || integerOf(exists) === 0) return request.reply(exists)
-      runOnKey(this.#parts, request, false, 1, 'TYPE', [], (type) => {
+      runOnKey(this.#deps, request, false, 1, 'TYPE', [], (type) => {
         if (isError(type)) request.reply(type)
         else if (/^\+(none|set)/.test(type.toString('latin1'))) request.reply(NO)
         else request.refuse(WRONG_TYPE)
@@ -114,35 +114,35 @@ export class MovedMember {
     this.#sendRequest(true, 1, 'SADD', (added) => {
       if (isError(added)) return this.#request.reply(added)
       this.#sendRequest(true, 0, 'SREM', (removed) => {
-        if (isError(removed)) this.#request.refuse(AT_BOTH)
+        if (isError(removed)) this.#request.refuse(PARTIAL_MOVE_ERROR)
         else if (integerOf(removed) === 1) this.#request.reply(YES)
-        else if (integerOf(added) === 1) this.#takeBack()
+        else if (integerOf(added) === 1) this.#undoAdd()
         else this.#request.reply(NO)
       })
     })
   }
 
-  #takeBack(): void {
+  #undoAdd(): void {
     this.#sendRequest(true, 1, 'SREM', (removed) => {
-      if (isError(removed)) this.#request.refuse(AT_BOTH)
+      if (isError(removed)) this.#request.refuse(PARTIAL_MOVE_ERROR)
       else this.#request.reply(NO)
     })
   }
 
-  #sendRequest(isWrite: boolean, number: number, name: string, replied: Replied): void {
-    runOnKey(this.#parts, this.#request, isWrite, number, name, [this.#member], replied)
+  #sendRequest(isWrite: boolean, keyIndex: number, name: string, onReply: ReplyCallback): void {
+    runOnKey(this.#deps, this.#request, isWrite, keyIndex, name, [this.#member], onReply)
   }
 }
 
 function runOnKey(
-  parts: GatherParts,
+  deps: GatherDeps,
   request: MultiStepRequest,
   isWrite: boolean,
-  number: number,
+  keyIndex: number,
   name: string,
   rest: readonly string[],
-  replied: Replied,
+  onReply: ReplyCallback,
 ): void {
-  const key = request.keys[number]!
-  sendSubRequest(parts, request, isWrite, key, [name, key, ...rest], replied)
+  const key = request.keys[keyIndex]!
+  sendSubRequest(deps, request, isWrite, key, [name, key, ...rest], onReply)
 }

@@ -3,38 +3,38 @@
  * placeholder. The client's other requests wait until it finishes. The first step is often to fetch the source entries.
  */
 import type { Args } from '../../../resp/index.ts'
-import type { CommandRow } from '../../commands/command-row.ts'
+import type { CommandSpec } from '../../commands/command-row.ts'
 import { keepArgs } from '../../session/kept-args.ts'
 import { ReplyPlaceholder } from '../../session/reply-placeholder.ts'
 import type { Session } from '../../session/session.ts'
 import { clientFlagsOf } from '../forwarding/forward-codec.ts'
-import { isOpen } from '../forwarding/merge-replies.ts'
+import { isUnknownOutcome } from '../forwarding/merge-replies.ts'
 import { errorReply } from '../forwarding/refusals.ts'
 import { SOURCES } from '../internal-commands/internal-commands.ts'
-import { bringAll, type GatherParts } from '../scatter/gather-and-run.ts'
+import { fetchAllEntries, type GatherDeps } from '../scatter/gather-and-run.ts'
 import type { ScratchKey } from '../scatter/scratch-store.ts'
 
-const UNCONFIRMED_SOURCE = 'TRYAGAIN a source value is not acknowledged by enough owners: nothing was written'
+const UNCOMMITTED_SOURCE = 'TRYAGAIN a source value is not acknowledged by enough owners: nothing was written'
 
 export class MultiStepRequest {
-  readonly row: CommandRow
+  readonly spec: CommandSpec
   readonly args: Args
   readonly database: number
   readonly clientFlags: number
   readonly protocol: 2 | 3
   /** The keys, in the order of the arguments. */
   readonly keys: readonly Buffer[]
-  readonly #place: ReplyPlaceholder
+  readonly #placeholder: ReplyPlaceholder
 
-  constructor(session: Session, row: CommandRow, args: Args, positions: readonly number[]) {
-    this.row = row
+  constructor(session: Session, spec: CommandSpec, args: Args, positions: readonly number[]) {
+    this.spec = spec
     this.args = keepArgs(args)
     this.database = session.database
     this.clientFlags = clientFlagsOf(session)
     this.protocol = session.protocol
     this.keys = positions.map((i) => args.copy(i))
-    this.#place = new ReplyPlaceholder(session)
-    this.#place.hold()
+    this.#placeholder = new ReplyPlaceholder(session)
+    this.#placeholder.hold()
   }
 
   keyAt(i: number): ScratchKey {
@@ -42,7 +42,7 @@ export class MultiStepRequest {
   }
 
   reply(reply: Buffer): void {
-    this.#place.fill(reply)
+    this.#placeholder.fill(reply)
   }
 
   refuse(error: string): void {
@@ -55,17 +55,17 @@ export class MultiStepRequest {
  * reads wait until earlier writes on their nodes have reached a quorum. `onFetched` receives an error for the client,
  * or the entries. An entry is empty if its key does not exist.
  */
-export function bringSources(
-  parts: GatherParts,
+export function fetchSources(
+  deps: GatherDeps,
   request: MultiStepRequest,
   sources: readonly Buffer[],
-  brought: (error: Buffer | undefined, entries: readonly Buffer[]) => void,
+  onFetched: (error: Buffer | undefined, entries: readonly Buffer[]) => void,
   name = SOURCES,
 ): void {
   const names = new Set(sources.map((key) => key.toString('latin1')))
   const keys = [...names].map((name) => Buffer.from(name, 'latin1'))
   const { database, clientFlags } = request
-  bringAll(parts, { name, keys, database, clientFlags }, request, (error, entries) => {
-    brought(error !== undefined && isOpen(error) ? errorReply(UNCONFIRMED_SOURCE) : error, entries)
+  fetchAllEntries(deps, { name, keys, database, clientFlags }, request, (error, entries) => {
+    onFetched(error !== undefined && isUnknownOutcome(error) ? errorReply(UNCOMMITTED_SOURCE) : error, entries)
   })
 }

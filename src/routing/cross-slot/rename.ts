@@ -12,14 +12,14 @@ import { NOTIFY_GENERIC } from '../../commands/call.ts'
 import { isError, isNil, textOf } from '../forwarding/merge-replies.ts'
 import { sendSubRequest } from '../forwarding/sub-request-sender.ts'
 import { ABSENT, ANY, STORE, TAKE } from '../internal-commands/conditional-store.ts'
-import { BROUGHT_BYTES_MAX, TOO_LARGE } from '../internal-commands/fetch-keys.ts'
+import { FETCHED_BYTES_MAX, TOO_LARGE } from '../internal-commands/fetch-keys.ts'
 import { MOVING, SOURCES } from '../internal-commands/internal-commands.ts'
-import type { GatherParts } from '../scatter/gather-and-run.ts'
+import type { GatherDeps } from '../scatter/gather-and-run.ts'
 import type { KeyEvent } from '../scatter/scratch-store.ts'
-import { bringSources, type MultiStepRequest } from './multi-step.ts'
+import { fetchSources, type MultiStepRequest } from './multi-step.ts'
 
 const TRIES_MAX = 8
-const ENTRY_STANDS = 'entry '
+const ENTRY_TOKEN_PREFIX = 'entry '
 /**
  * The new key's primary may lack the latest write to the old key. After this many TAKE attempts, the value is fetched
  * instead.
@@ -29,47 +29,47 @@ const TAKES_MAX = 3
  * Grace period after a quorum has applied the TAKE. An owner that removed the old key first would have to pull the
  * whole value.
  */
-const LAST_TAKE_MS = 5
+const TAKE_GRACE_MS = 5
 const COLON = 58
 const RENAMED_FROM: readonly KeyEvent[] = [{ eventClass: NOTIFY_GENERIC, name: 'rename_from' }]
 const RENAMED_TO: readonly KeyEvent[] = [{ eventClass: NOTIFY_GENERIC, name: 'rename_to' }]
-const KEPT = Buffer.from(':0\r\n', 'latin1')
-export const AT_BOTH =
+const NOT_RENAMED = Buffer.from(':0\r\n', 'latin1')
+export const PARTIAL_MOVE_ERROR =
   'TIMEOUT copied to the new key, but the removal of the old key is not committed: both may exist'
 
-export class RenamedKey {
-  readonly #parts: GatherParts
+export class CrossNodeRename {
+  readonly #deps: GatherDeps
   readonly #request: MultiStepRequest
   /** The condition for writing the new key. */
   #condition: string
   #tries = 0
   #takesLeft: number
 
-  constructor(parts: GatherParts, request: MultiStepRequest) {
-    this.#parts = parts
+  constructor(deps: GatherDeps, request: MultiStepRequest) {
+    this.#deps = deps
     this.#request = request
-    this.#condition = request.row.name === 'renamenx' ? ABSENT : ANY
+    this.#condition = request.spec.name === 'renamenx' ? ABSENT : ANY
     this.#takesLeft = this.#haveSameOwners() ? TAKES_MAX : 0
     this.#begin()
   }
 
   #begin(): void {
     const request = this.#request
-    if (this.#tries++ === TRIES_MAX) return request.refuse(AT_BOTH)
+    if (this.#tries++ === TRIES_MAX) return request.refuse(PARTIAL_MOVE_ERROR)
     const [source] = request.keys
-    const brought: Parameters<typeof bringSources>[3] = (error, entries) => {
+    const onFetched: Parameters<typeof fetchSources>[3] = (error, entries) => {
       if (error === undefined && isToken(entries[0]!)) this.#take(source!, entries[0]!.toString('latin1'))
       else if (error === undefined) this.#store(entries)
-      else if (this.#tries > 1) request.refuse(AT_BOTH)
+      else if (this.#tries > 1) request.refuse(PARTIAL_MOVE_ERROR)
       else request.reply(error)
     }
-    bringSources(this.#parts, request, [source!], brought, this.#takesLeft > 0 ? MOVING : SOURCES)
+    fetchSources(this.#deps, request, [source!], onFetched, this.#takesLeft > 0 ? MOVING : SOURCES)
   }
 
   #haveSameOwners(): boolean {
-    const { roles } = this.#parts
+    const { roles } = this.#deps
     const [source, target] = this.#request.keys.map((key) =>
-      [...roles.ownersOf(this.#parts.groups.slotOf(key, 0, key.length))].sort().join(),
+      [...roles.ownersOf(this.#deps.groups.slotOf(key, 0, key.length))].sort().join(),
     )
     return source === target
   }
@@ -77,8 +77,8 @@ export class RenamedKey {
   #take(source: Buffer, token: string): void {
     const request = this.#request
     const target = request.keys[1]!
-    const words = [TAKE, target, this.#condition, source, token, ...wordsOf(RENAMED_TO)]
-    sendSubRequest(this.#parts, request, true, target, words, (outcome) => {
+    const args = [TAKE, target, this.#condition, source, token, ...eventArgs(RENAMED_TO)]
+    sendSubRequest(this.#deps, request, true, target, args, (outcome) => {
       if (outcome[0] !== COLON) return this.#onTaken(outcome, source, token)
       this.#takesLeft--
       this.#tries--
@@ -87,22 +87,22 @@ export class RenamedKey {
   }
 
   #onTaken(outcome: Buffer, source: Buffer, token: string): void {
-    const go = (): void => this.#onStored(outcome, source, token, RENAMED_FROM, this.#done)
-    if (isError(outcome) || isNil(outcome)) go()
-    else this.#parts.clock.after(LAST_TAKE_MS, go)
+    const proceed = (): void => this.#onStored(outcome, source, token, RENAMED_FROM, this.#successReply)
+    if (isError(outcome) || isNil(outcome)) proceed()
+    else this.#deps.clock.after(TAKE_GRACE_MS, proceed)
   }
 
   #store(entries: readonly Buffer[]): void {
-    const { scratch } = this.#parts
-    const { args, database, protocol, row } = this.#request
+    const { scratch } = this.#deps
+    const { args, database, protocol, spec } = this.#request
     const [source, target] = [this.#request.keyAt(0), this.#request.keyAt(1)]
     const token = scratch.tokenOf(entries, source)
-    const reply = scratch.run({ row, args, entries, database, protocol })
+    const reply = scratch.run({ spec, args, entries, database, protocol })
     const entry = scratch.entryOf(target)
     const events = [scratch.eventsOf(source), scratch.eventsOf(target)] as const
     scratch.clear()
-    if (isError(reply)) return this.#gone(reply)
-    if (entry.length > BROUGHT_BYTES_MAX) return this.#request.refuse(this.#tries > 1 ? AT_BOTH : TOO_LARGE)
+    if (isError(reply)) return this.#onSourceMissing(reply)
+    if (entry.length > FETCHED_BYTES_MAX) return this.#request.refuse(this.#tries > 1 ? PARTIAL_MOVE_ERROR : TOO_LARGE)
     this.#write(target.key, this.#condition, entry, events[1], (outcome) =>
       this.#onStored(outcome, source.key, token, events[0], reply),
     )
@@ -117,26 +117,26 @@ export class RenamedKey {
   ): void {
     if (!isError(outcome) && !isNil(outcome)) this.#remove(source, token, events, textOf(outcome), reply)
     // An earlier attempt has written the new key, so a refusal must not say that nothing has changed.
-    else if (this.#tries > 1) this.#request.refuse(AT_BOTH)
-    else this.#request.reply(isError(outcome) ? outcome : KEPT)
+    else if (this.#tries > 1) this.#request.refuse(PARTIAL_MOVE_ERROR)
+    else this.#request.reply(isError(outcome) ? outcome : NOT_RENAMED)
   }
 
-  get #done(): Buffer {
-    return Buffer.from(this.#request.row.name === 'rename' ? '+OK\r\n' : ':1\r\n', 'latin1')
+  get #successReply(): Buffer {
+    return Buffer.from(this.#request.spec.name === 'rename' ? '+OK\r\n' : ':1\r\n', 'latin1')
   }
 
   /**
    * Handles a missing old key. On a retry, its value is already under the new key and another client has deleted the
    * old one.
    */
-  #gone(reply: Buffer): void {
+  #onSourceMissing(reply: Buffer): void {
     const isRenamed = this.#tries > 1
-    this.#request.reply(isRenamed ? this.#done : reply)
+    this.#request.reply(isRenamed ? this.#successReply : reply)
   }
 
   #remove(source: Buffer, token: string, events: readonly KeyEvent[], stored: string, reply: Buffer): void {
     this.#write(source, token, Buffer.alloc(0), events, (outcome) => {
-      if (isError(outcome)) return this.#request.refuse(AT_BOTH)
+      if (isError(outcome)) return this.#request.refuse(PARTIAL_MOVE_ERROR)
       if (!isNil(outcome)) return this.#request.reply(reply)
       if (this.#condition !== ANY) this.#condition = stored
       this.#begin()
@@ -148,18 +148,18 @@ export class RenamedKey {
     condition: string,
     entry: Buffer,
     events: readonly KeyEvent[],
-    replied: (outcome: Buffer) => void,
+    onReply: (outcome: Buffer) => void,
   ): void {
-    const words = [STORE, key, condition, entry, ...wordsOf(events)]
-    sendSubRequest(this.#parts, this.#request, true, key, words, replied)
+    const args = [STORE, key, condition, entry, ...eventArgs(events)]
+    sendSubRequest(this.#deps, this.#request, true, key, args, onReply)
   }
 }
 
 /** Whether the reply is only a version token, because the value is too large to send. No encoded entry has this prefix. */
 function isToken(entry: Buffer): boolean {
-  return entry.toString('latin1', 0, ENTRY_STANDS.length) === ENTRY_STANDS
+  return entry.toString('latin1', 0, ENTRY_TOKEN_PREFIX.length) === ENTRY_TOKEN_PREFIX
 }
 
-function wordsOf(events: readonly KeyEvent[]): string[] {
+function eventArgs(events: readonly KeyEvent[]): string[] {
   return events.flatMap(({ eventClass, name }) => [String(eventClass), name])
 }

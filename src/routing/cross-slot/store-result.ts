@@ -8,38 +8,38 @@
  * to a source after it was read, but before the result is stored, is not reflected in the result.
  */
 import type { Args } from '../../../resp/index.ts'
-import type { CommandRow } from '../../commands/command-row.ts'
+import type { CommandSpec } from '../../commands/command-row.ts'
 import { DATABASE_COUNT } from '../../store/entry.ts'
 import { isError, isNil } from '../forwarding/merge-replies.ts'
 import { errorReply } from '../forwarding/refusals.ts'
 import { sendSubRequest } from '../forwarding/sub-request-sender.ts'
 import { ABSENT, ANY, MERGE, STORE } from '../internal-commands/conditional-store.ts'
-import { BROUGHT_BYTES_MAX, TOO_LARGE } from '../internal-commands/fetch-keys.ts'
-import type { GatherParts } from '../scatter/gather-and-run.ts'
+import { FETCHED_BYTES_MAX, TOO_LARGE } from '../internal-commands/fetch-keys.ts'
+import type { GatherDeps } from '../scatter/gather-and-run.ts'
 import type { ScratchKey } from '../scatter/scratch-store.ts'
-import { bringSources, type MultiStepRequest } from './multi-step.ts'
+import { fetchSources, type MultiStepRequest } from './multi-step.ts'
 
 const NONE = Buffer.from(':0\r\n', 'latin1')
 
-export function storeResult(parts: GatherParts, request: MultiStepRequest): void {
-  const { scratch } = parts
-  const { args, database, protocol, row } = request
-  const isFirst = row.spread === 'to-first'
-  const target: ScratchKey = { ...request.keyAt(isFirst ? 0 : -1), database: databaseOf(row, args, database) }
+export function storeResult(deps: GatherDeps, request: MultiStepRequest): void {
+  const { scratch } = deps
+  const { args, database, protocol, spec } = request
+  const isFirst = spec.crossNode === 'to-first'
+  const target: ScratchKey = { ...request.keyAt(isFirst ? 0 : -1), database: databaseOf(spec, args, database) }
   const sources = isFirst ? request.keys.slice(1) : request.keys.slice(0, -1)
-  bringSources(parts, request, sources, (error, entries) => {
+  fetchSources(deps, request, sources, (error, entries) => {
     if (error !== undefined) return request.reply(error)
-    const reply = scratch.run({ row, args, entries, database, protocol })
+    const reply = scratch.run({ spec, args, entries, database, protocol })
     const entry = scratch.entryOf(target)
     const events = scratch.eventsOf(target)
     scratch.clear()
-    const isIdle = isError(reply) || (row.name === 'copy' && reply.equals(NONE))
-    if (isIdle) return request.reply(reply)
-    if (entry.length > BROUGHT_BYTES_MAX) return request.reply(errorReply(TOO_LARGE))
+    const hasNothingToStore = isError(reply) || (spec.name === 'copy' && reply.equals(NONE))
+    if (hasNothingToStore) return request.reply(reply)
+    if (entry.length > FETCHED_BYTES_MAX) return request.reply(errorReply(TOO_LARGE))
     const caller = { database: target.database, clientFlags: request.clientFlags }
-    const words = [STORE, target.key, conditionOf(row, args), entry]
-    for (const { eventClass, name } of events) words.push(String(eventClass), name)
-    sendSubRequest(parts, caller, true, target.key, words, (outcome) => {
+    const storeArgs = [STORE, target.key, conditionOf(spec, args), entry]
+    for (const { eventClass, name } of events) storeArgs.push(String(eventClass), name)
+    sendSubRequest(deps, caller, true, target.key, storeArgs, (outcome) => {
       if (isError(outcome)) request.reply(outcome)
       else request.reply(isNil(outcome) ? NONE : reply)
     })
@@ -47,16 +47,16 @@ export function storeResult(parts: GatherParts, request: MultiStepRequest): void
 }
 
 /** COPY keeps an existing destination, unless REPLACE is given. */
-function conditionOf(row: CommandRow, args: Args): string {
-  if (row.name !== 'copy') return row.name === 'pfmerge' ? MERGE : ANY
+function conditionOf(spec: CommandSpec, args: Args): string {
+  if (spec.name !== 'copy') return spec.name === 'pfmerge' ? MERGE : ANY
   for (let i = 3; i < args.count; i++) if (args.is(i, 'REPLACE')) return ANY
   return ABSENT
 }
 
 /** COPY may write to another database. If that is invalid, the command itself replies with the error. */
-function databaseOf(row: CommandRow, args: Args, own: number): number {
-  if (row.name !== 'copy') return own
-  let database = own
+function databaseOf(spec: CommandSpec, args: Args, currentDatabase: number): number {
+  if (spec.name !== 'copy') return currentDatabase
+  let database = currentDatabase
   for (let i = 3; i + 1 < args.count; i++) if (args.is(i, 'DB')) database = Number(args.text(++i))
-  return database >= 0 && database < DATABASE_COUNT ? database : own
+  return database >= 0 && database < DATABASE_COUNT ? database : currentDatabase
 }

@@ -21,7 +21,7 @@ export interface ClientOrderPorts {
   connectionOf(client: number): SessionConnection | undefined
   primaryId(slot: number): string | undefined
   /** Maps each client to the sequence number of its oldest in-flight request. */
-  firstOpen(): ReadonlyMap<number, number>
+  oldestInFlight(): ReadonlyMap<number, number>
 }
 
 export interface Retry {
@@ -41,12 +41,12 @@ interface HeldClient {
 }
 
 /** Replies that arrive within this interval are handled by a single check. */
-const LOOK_MS = 1
+const CHECK_DELAY_MS = 1
 
 export class ClientOrder {
   readonly #ports: ClientOrderPorts
   readonly #held = new Map<number, HeldClient>()
-  #isLookDue = false
+  #isCheckScheduled = false
   /** While one client's requests are being resent, the nodes that have been sent at least one. */
   #resentTo: Set<string> | null = null
 
@@ -67,8 +67,8 @@ export class ClientOrder {
    * node.
    */
   onPrimariesChanged(): void {
-    for (const client of this.#ports.firstOpen().keys()) this.#hold(client)
-    this.lookSoon()
+    for (const client of this.#ports.oldestInFlight().keys()) this.#hold(client)
+    this.scheduleCheck()
   }
 
   add(client: number, retry: Retry, delayMs: number): void {
@@ -78,7 +78,7 @@ export class ClientOrder {
     held.isDelayed = true
     this.#ports.clock.after(delayMs, () => {
       held.isDelayed = false
-      this.lookSoon()
+      this.scheduleCheck()
     })
   }
 
@@ -92,20 +92,20 @@ export class ClientOrder {
   /** Stops reading from the client until all its forwarded requests have their replies. */
   holdUntilReplies(client: number): void {
     this.#hold(client)
-    this.lookSoon()
+    this.scheduleCheck()
   }
 
   /** Calls `done` when all forwarded requests of the client have their replies. */
   afterReplies(client: number, done: () => void): void {
     this.#hold(client).listeners.push(done)
-    this.lookSoon()
+    this.scheduleCheck()
   }
 
   /** Call whenever a request is no longer in flight. */
-  lookSoon(): void {
-    if (this.#held.size === 0 || this.#isLookDue) return
-    this.#isLookDue = true
-    this.#ports.clock.after(LOOK_MS, () => this.#look())
+  scheduleCheck(): void {
+    if (this.#held.size === 0 || this.#isCheckScheduled) return
+    this.#isCheckScheduled = true
+    this.#ports.clock.after(CHECK_DELAY_MS, () => this.#check())
   }
 
   #hold(client: number): HeldClient {
@@ -117,13 +117,13 @@ export class ClientOrder {
     return held
   }
 
-  #look(): void {
-    this.#isLookDue = false
-    const firstOpen = this.#ports.firstOpen()
+  #check(): void {
+    this.#isCheckScheduled = false
+    const oldestInFlight = this.#ports.oldestInFlight()
     for (const [client, held] of [...this.#held]) {
-      if (held.retries.length > 0) this.#resend(held, firstOpen.get(client) ?? Number.POSITIVE_INFINITY)
+      if (held.retries.length > 0) this.#resend(held, oldestInFlight.get(client) ?? Number.POSITIVE_INFINITY)
       // Internal requests (client 0) may never drain, so do not wait for them.
-      else if (!firstOpen.has(client) || client === 0) {
+      else if (!oldestInFlight.has(client) || client === 0) {
         this.#held.delete(client)
         held.connection?.release()
         for (const done of held.listeners) done()
@@ -131,15 +131,15 @@ export class ClientOrder {
     }
   }
 
-  #resend({ isDelayed, retries }: HeldClient, firstOpen: number): void {
+  #resend({ isDelayed, retries }: HeldClient, oldestInFlight: number): void {
     const { slot, triedId } = retries.sort((a, b) => a.order - b.order)[0]!
     if (isDelayed && (this.#ports.primaryId(slot) ?? triedId) === triedId) return
-    const count = retries.findLastIndex(({ order }) => order < firstOpen) + 1
+    const count = retries.findLastIndex(({ order }) => order < oldestInFlight) + 1
     this.#resentTo = new Set()
     for (const retry of retries.splice(0, count)) retry.send()
     this.#resentTo = null
     // All of them may have failed synchronously.
-    if (count > 0) this.lookSoon()
+    if (count > 0) this.scheduleCheck()
   }
 }
 
@@ -155,10 +155,10 @@ export class RefusedClients {
   /** After `keptMs`, the coordinator has abandoned the requests that were in flight. */
   readonly limits = { countMax: 65_536, keptMs: 4000 }
   readonly #refusals = new Map<string, Refusal>()
-  readonly #roles: Pick<SlotRoles, 'isTogether' | 'counters'>
+  readonly #roles: Pick<SlotRoles, 'isSinglePrimary' | 'counters'>
   readonly #nowMs: () => number
 
-  constructor(roles: Pick<SlotRoles, 'isTogether' | 'counters'>, nowMs: () => number) {
+  constructor(roles: Pick<SlotRoles, 'isSinglePrimary' | 'counters'>, nowMs: () => number) {
     this.#roles = roles
     this.#nowMs = nowMs
   }
@@ -189,7 +189,7 @@ export class RefusedClients {
     if (refusal === undefined) return false
     if (isFirstRetry) return !this.#refusals.delete(key)
     if (refusal.isFenced) return true
-    return this.#roles.isTogether || refusal.gainedCount !== this.#roles.counters.primariesGained
+    return this.#roles.isSinglePrimary || refusal.gainedCount !== this.#roles.counters.primariesGained
   }
 
   onTick(): void {

@@ -10,51 +10,51 @@
  */
 
 import { assertionFailed } from '../../assertion.ts'
-import { Numbered } from '../../transport/numbered.ts'
+import { SequenceMap } from '../../transport/numbered.ts'
 import type { RespondForwarded } from './forwarded-requests.ts'
 import { NOTHING } from './merge-replies.ts'
 
 /** Numbers start at the wall clock * 1000, above those used before a restart: no node sends that many early replies per ms. */
-const PER_MS = 1000
+const NUMBERS_PER_MS = 1000
 
 export class EarlyReplies {
-  readonly limits = { unconfirmedMax: 1024 }
+  readonly limits = { uncommittedMax: 1024 }
   /** Early replies whose outcome is pending. The value is the responder for the coordinator's query, if one has arrived. */
-  readonly #open = new Numbered<RespondForwarded | null>()
+  readonly #pending = new SequenceMap<RespondForwarded | null>()
   /** Corrected replies for writes that failed to commit, oldest first. */
-  readonly #unconfirmed = new Map<number, Buffer>()
+  readonly #uncommitted = new Map<number, Buffer>()
   #last: number
   /** Outcomes up to this number have been discarded. */
   #purgedUpTo: number
 
   constructor(wallMs: number) {
-    this.#last = Math.floor(wallMs) * PER_MS
+    this.#last = Math.floor(wallMs) * NUMBERS_PER_MS
     this.#purgedUpTo = this.#last
   }
 
   /** Registers an early reply and returns the number by which the coordinator can query its outcome. */
   open(): number {
-    this.#open.add(++this.#last, null)
+    this.#pending.add(++this.#last, null)
     return this.#last
   }
 
   /** Records the outcome. An empty `body` means the early replies were correct; undefined means the outcome is unknown. */
   complete(number: number, body: Buffer | undefined, length: number): void {
-    const respond = this.#open.take(number)
+    const respond = this.#pending.take(number)
     if (respond === undefined) assertionFailed('Early replies get one outcome.', { number })
     if (respond) return respond(body, length)
     if (body !== undefined && length === 0) return
-    this.#unconfirmed.set(number, body === undefined ? NOTHING : Buffer.from(body.subarray(0, length)))
-    if (this.#unconfirmed.size <= this.limits.unconfirmedMax) return
-    const [oldest] = this.#unconfirmed.keys()
-    this.#unconfirmed.delete(oldest!)
+    this.#uncommitted.set(number, body === undefined ? NOTHING : Buffer.from(body.subarray(0, length)))
+    if (this.#uncommitted.size <= this.limits.uncommittedMax) return
+    const [oldest] = this.#uncommitted.keys()
+    this.#uncommitted.delete(oldest!)
     this.#purgedUpTo = oldest!
   }
 
   /** Responds once the outcome is decided: empty body if the early replies were right, `undefined` if it is no longer known. */
   awaitOutcome(number: number, respond: RespondForwarded): void {
-    if (this.#open.take(number) !== undefined) return this.#open.add(number, respond)
-    const replies = this.#unconfirmed.get(number)
+    if (this.#pending.take(number) !== undefined) return this.#pending.add(number, respond)
+    const replies = this.#uncommitted.get(number)
     if (replies !== undefined) respond(replies.length === 0 ? undefined : replies, replies.length)
     else if (number <= this.#purgedUpTo || number > this.#last) respond(undefined, 0)
     else respond(NOTHING, 0)

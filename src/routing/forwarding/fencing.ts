@@ -42,7 +42,7 @@ import type { ReadIndex } from '../../replication/reads/read-index.ts'
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { NO_GENERATION } from '../../transport/link-fencing.ts'
-import { type Arrival, type Correspondent, nothing } from '../../transport/link-ports.ts'
+import { type IncomingFrame, type PeerChannel, EMPTY_BODY } from '../../transport/link-ports.ts'
 import type { Pool } from '../../transport/pool.ts'
 import { verbs } from '../../transport/verbs.ts'
 import type { WritePermit } from './write-permit.ts'
@@ -78,7 +78,7 @@ export type Fences = Pick<
 type FenceReason = 'byDeadline' | 'byLink' | 'byTerm'
 type FenceCallback = (reason: FenceReason) => void
 
-export interface FencingParts extends Pick<MeshContext, 'clock' | 'handlers' | 'roles' | 'selfId' | 'wake'> {
+export interface FencingDeps extends Pick<MeshContext, 'clock' | 'handlers' | 'roles' | 'selfId' | 'wake'> {
   readonly pool: Pick<Pool, 'announceFencingToken' | 'context' | 'isUp' | 'linkCountTo' | 'request' | 'to'>
   readonly readIndex: Pick<ReadIndex, 'confirm'>
 }
@@ -93,7 +93,7 @@ interface Probe {
   /** Set when a write's slots are unknown, until all slots have been added to `unconfirmed`. */
   needsAllSlots: boolean
   /** The nodes whose reply is outstanding. */
-  readonly asked: Set<string>
+  readonly queried: Set<string>
   isFenced: boolean
 }
 
@@ -101,7 +101,7 @@ export class Fencing {
   readonly counters = { byDeadline: 0, byLink: 0, byTerm: 0 }
   /** Recovering slots that a probe waits for. They are recovered first, like those of parked requests. */
   readonly awaitedSlots = new Set<number>()
-  readonly #parts: FencingParts
+  readonly #deps: FencingDeps
   /** For each slot, the generation that began with its last recovery. */
   readonly #recoveredIn = new Float64Array(SLOT_COUNT)
   #lastRecoveredIn = NO_GENERATION
@@ -112,11 +112,11 @@ export class Fencing {
   readonly #startingForWaits = new Map<string, Probe>()
   readonly #issued: IssuedPermit = { generation: NO_GENERATION, deadlineMs: 0, expiresMs: 0 }
 
-  constructor(parts: FencingParts) {
-    this.#parts = parts
+  constructor(deps: FencingDeps) {
+    this.#deps = deps
     this.#nextGeneration()
-    parts.handlers.bind('revoke-permits', (from, { correlation }) => this.#onRevoke(from, correlation))
-    parts.handlers.bind('confirm-primary', (from, arrival) => this.#onConfirmPrimary(from, arrival))
+    deps.handlers.bind('revoke-permits', (from, { correlation }) => this.#onRevoke(from, correlation))
+    deps.handlers.bind('confirm-primary', (from, arrival) => this.#onConfirmPrimary(from, arrival))
   }
 
   onTick(nowMs: number): void {
@@ -124,7 +124,7 @@ export class Fencing {
     this.#tokenDueMs = nowMs + TOKEN_INTERVAL_MS
     // Probes that are still waiting will add their slots again.
     this.awaitedSlots.clear()
-    this.#parts.pool.context.fencingTokenSerial++
+    this.#deps.pool.context.fencingTokenSerial++
   }
 
   /** Call before any request runs in these slots. */
@@ -134,7 +134,7 @@ export class Fencing {
     if (slots.length === SLOT_COUNT) this.#recoveredIn.fill(generation)
     else for (const slot of slots) this.#recoveredIn[slot] = generation
     if (this.awaitedSlots.size > 0) for (const slot of slots) this.awaitedSlots.delete(slot)
-    this.#parts.pool.announceFencingToken()
+    this.#deps.pool.announceFencingToken()
   }
 
   /** Whether any slot has been recovered since the permit was issued. If not, `admitsSlot` cannot fail. */
@@ -148,7 +148,7 @@ export class Fencing {
 
   /** A permit for a frame that is sent to this peer now. The result is valid until the next call. */
   issue(peerId: string, windowMs = PERMIT_WINDOW_MS): Readonly<IssuedPermit> {
-    const { clock, pool, selfId } = this.#parts
+    const { clock, pool, selfId } = this.#deps
     const permit = this.#issued
     const link = peerId === selfId ? undefined : pool.to(peerId)?.fencing
     if (link === undefined || link.peerGeneration === NO_GENERATION) {
@@ -168,7 +168,7 @@ export class Fencing {
    * latest permit expiry among those writes, and `slots` lists their slots or is ALL_SLOTS.
    */
   whenFenced(peerId: string, expiresMs: number, slots: readonly number[], callback: () => void): void {
-    if (this.#parts.clock.monotonicMs() >= expiresMs) return callback()
+    if (this.#deps.clock.monotonicMs() >= expiresMs) return callback()
     this.#join(this.#probeFor(peerId, this.#starting), expiresMs, slots, callback)
   }
 
@@ -192,14 +192,14 @@ export class Fencing {
   #probeFor(peerId: string, starting: Map<string, Probe>): Probe {
     const existing = starting.get(peerId)
     if (existing !== undefined) return existing
-    const { clock } = this.#parts
+    const { clock } = this.#deps
     const probe: Probe = {
       peerId,
       callbacks: [],
       expiresMs: 0,
       unconfirmed: new Set(),
       needsAllSlots: false,
-      asked: new Set(),
+      queried: new Set(),
       isFenced: false,
     }
     starting.set(peerId, probe)
@@ -212,22 +212,22 @@ export class Fencing {
 
   #poll(probe: Probe, attempt = 1): void {
     if (probe.isFenced) return
-    const { clock, pool, selfId } = this.#parts
-    const leftMs = probe.expiresMs - clock.monotonicMs()
-    if (leftMs <= 0) return this.#finish(probe, 'byDeadline')
-    if (pool.isUp(probe.peerId)) this.#revoke(probe, leftMs)
+    const { clock, pool, selfId } = this.#deps
+    const remainingMs = probe.expiresMs - clock.monotonicMs()
+    if (remainingMs <= 0) return this.#finish(probe, 'byDeadline')
+    if (pool.isUp(probe.peerId)) this.#revoke(probe, remainingMs)
     for (const [primaryId, slots] of this.#unconfirmedByPrimary(probe)) {
       const isReachable = primaryId === selfId || pool.isUp(primaryId)
-      if (primaryId !== probe.peerId && isReachable) this.#askPrimary(probe, primaryId, slots, leftMs)
+      if (primaryId !== probe.peerId && isReachable) this.#queryPrimary(probe, primaryId, slots, remainingMs)
     }
     const isSlow = probe.unconfirmed.size > FEW_SLOTS_MAX || attempt > FAST_PROBES_MAX
     const intervalMs = isSlow ? SLOW_PROBE_INTERVAL_MS : PROBE_INTERVAL_MS
-    clock.after(Math.min(intervalMs, leftMs), () => this.#poll(probe, attempt + 1))
+    clock.after(Math.min(intervalMs, remainingMs), () => this.#poll(probe, attempt + 1))
   }
 
   #unconfirmedByPrimary(probe: Probe): Map<string, readonly number[]> {
-    const { roles } = this.#parts
-    if (roles.isTogether) {
+    const { roles } = this.#deps
+    if (roles.isSinglePrimary) {
       const primaryId = roles.primaryId(0)
       return new Map(primaryId === undefined ? [] : [[primaryId, ALL_SLOTS]])
     }
@@ -244,21 +244,21 @@ export class Fencing {
   }
 
   #revoke(probe: Probe, timeoutMs: number): void {
-    const { asked, peerId } = probe
-    if (asked.has(peerId)) return
-    asked.add(peerId)
-    this.#parts.pool.request(peerId, verbs.revokePermits, [], nothing, timeoutMs, (outcome) => {
-      asked.delete(peerId)
+    const { queried, peerId } = probe
+    if (queried.has(peerId)) return
+    queried.add(peerId)
+    this.#deps.pool.request(peerId, verbs.revokePermits, [], EMPTY_BODY, timeoutMs, (outcome) => {
+      queried.delete(peerId)
       if (outcome.kind === 'answer') this.#finish(probe, 'byLink')
     })
   }
 
-  #askPrimary(probe: Probe, primaryId: string, slots: readonly number[], timeoutMs: number): void {
-    const { pool, selfId } = this.#parts
-    if (probe.asked.has(primaryId)) return
-    probe.asked.add(primaryId)
+  #queryPrimary(probe: Probe, primaryId: string, slots: readonly number[], timeoutMs: number): void {
+    const { pool, selfId } = this.#deps
+    if (probe.queried.has(primaryId)) return
+    probe.queried.add(primaryId)
     const onResult = (isConfirmed: boolean): void => {
-      probe.asked.delete(primaryId)
+      probe.queried.delete(primaryId)
       if (!isConfirmed) return
       for (const slot of slots) probe.unconfirmed.delete(slot)
       if (slots === ALL_SLOTS || probe.unconfirmed.size === 0) this.#finish(probe, 'byTerm')
@@ -276,34 +276,34 @@ export class Fencing {
     probe.isFenced = true
     this.counters[reason]++
     // A confirmation may arrive in the middle of a group commit, when clients must not be resumed.
-    this.#parts.clock.after(0, () => {
+    this.#deps.clock.after(0, () => {
       for (const callback of probe.callbacks) callback(reason)
-      this.#parts.wake()
+      this.#deps.wake()
     })
   }
 
-  #onRevoke(from: Correspondent, correlation: number): void {
-    if (this.#parts.pool.linkCountTo(from.peer.id) > 1)
+  #onRevoke(from: PeerChannel, correlation: number): void {
+    if (this.#deps.pool.linkCountTo(from.peer.id) > 1)
       return from.fail(correlation, 'another link to this peer is still open')
     from.fencing.minGeneration = this.#nextGeneration()
-    from.answer(correlation, [])
+    from.reply(correlation, [])
   }
 
-  #onConfirmPrimary(from: Correspondent, { bytes, correlation, end, start }: Arrival): void {
+  #onConfirmPrimary(from: PeerChannel, { bytes, correlation, end, start }: IncomingFrame): void {
     const input = new ByteReader(bytes, start, end)
     const slots: number[] = []
     while (!input.isAtEnd && !input.isBroken) slots.push(input.u16())
     if (input.isBroken) return from.fail(correlation, 'not a list of slots')
     this.#confirmOwn(slots, (isConfirmed) => {
-      if (isConfirmed) from.answer(correlation, [])
+      if (isConfirmed) from.reply(correlation, [])
       else from.fail(correlation, 'this node is not the primary of these slots')
     })
   }
 
   /** Asks a quorum whether this node is still the primary of the slots. An empty list means all slots. */
   #confirmOwn(slots: readonly number[], callback: (isConfirmed: boolean) => void): void {
-    const { readIndex, roles } = this.#parts
-    if (slots.length === 0 && !roles.isTogether) return callback(false)
+    const { readIndex, roles } = this.#deps
+    if (slots.length === 0 && !roles.isSinglePrimary) return callback(false)
     // Under a joint claim, the votes for one slot stand for all.
     const checked = slots.length === 0 ? [0] : slots
     if (checked.some((slot) => roles.roles[slot] !== SERVING)) {
@@ -318,7 +318,7 @@ export class Fencing {
   }
 
   #nextGeneration(): number {
-    const { context } = this.#parts.pool
+    const { context } = this.#deps.pool
     context.fencingTokenSerial++
     return ++context.fencingGeneration
   }

@@ -23,9 +23,9 @@ interface Sender {
 
 /** Fraction of the free capacity that one client may use. */
 const SHARE = 1 / 8
-const MOMENT_MS = 25
+const SAMPLE_INTERVAL_MS = 25
 const GROWTH = 1.5
-const REST_MS = 1000
+const IDLE_RESET_MS = 1000
 /** Minimum in-flight allowance per client, however slow the replies are. */
 const BYTES_MIN = 131_072
 
@@ -53,7 +53,7 @@ export class FlowControl {
    * Request bytes completed per sample interval, measured while requests were continuously in flight. 0 if not yet
    * known.
    */
-  #momentBytes = 0
+  #bytesPerInterval = 0
   #repliedBytes = 0
   #sinceMs = 0
 
@@ -62,7 +62,7 @@ export class FlowControl {
     this.#monotonicMs = monotonicMs
   }
 
-  get hasRoom(): boolean {
+  get hasCapacity(): boolean {
     return this.bytes < this.limits.totalBytes
   }
 
@@ -95,26 +95,26 @@ export class FlowControl {
 
   #allowance(): number {
     const { clientBytes, startBytes, totalBytes } = this.limits
-    const repliedSoon = Math.max(BYTES_MIN, (this.#momentBytes || startBytes) / this.#senders.size)
-    return Math.min(clientBytes, repliedSoon, Math.max(0, totalBytes - this.bytes) * SHARE)
+    const throughputShare = Math.max(BYTES_MIN, (this.#bytesPerInterval || startBytes) / this.#senders.size)
+    return Math.min(clientBytes, throughputShare, Math.max(0, totalBytes - this.bytes) * SHARE)
   }
 
   #begin(nowMs: number): void {
-    if (nowMs - this.#sinceMs > REST_MS) this.#momentBytes = 0
+    if (nowMs - this.#sinceMs > IDLE_RESET_MS) this.#bytesPerInterval = 0
     this.#measureFrom(nowMs)
   }
 
   #measure(bytes: number): void {
     this.#repliedBytes += bytes
     const nowMs = this.#monotonicMs()
-    const tookMs = nowMs - this.#sinceMs
-    if (tookMs >= MOMENT_MS) {
-      this.#momentBytes = (this.#repliedBytes * MOMENT_MS) / tookMs
+    const elapsedMs = nowMs - this.#sinceMs
+    if (elapsedMs >= SAMPLE_INTERVAL_MS) {
+      this.#bytesPerInterval = (this.#repliedBytes * SAMPLE_INTERVAL_MS) / elapsedMs
       this.#measureFrom(nowMs)
     } else if (this.bytes === 0) {
       // Everything completed within one interval. That is too short to measure throughput, so grow the window by a
       // fixed factor.
-      this.#momentBytes = (this.#momentBytes || this.limits.startBytes) * GROWTH
+      this.#bytesPerInterval = (this.#bytesPerInterval || this.limits.startBytes) * GROWTH
     }
   }
 

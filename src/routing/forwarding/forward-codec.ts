@@ -55,13 +55,13 @@ export function clientFlagsOf(session: Readonly<ClientFlags>): number {
     (session.protocol === 3 ? PROTOCOL_3 : 0) |
     (session.isNoTouch ? NO_TOUCH : 0) |
     (session.isHttp ? IS_HTTP : 0) |
-    (numberOf(session.writeLevel) << WRITE_LEVEL_SHIFT) |
-    (numberOf(session.readLevel) << READ_LEVEL_SHIFT)
+    (levelIndex(session.writeLevel) << WRITE_LEVEL_SHIFT) |
+    (levelIndex(session.readLevel) << READ_LEVEL_SHIFT)
   )
 }
 
 /** Returns the level's index in LEVELS. */
-function numberOf(level: Level): number {
+function levelIndex(level: Level): number {
   return level === 'one' ? 0 : level === 'quorum' ? 1 : 2
 }
 
@@ -86,8 +86,8 @@ export function idOfClient(
   latestId: number,
   isKnown: (id: number) => boolean,
 ): number | undefined {
-  const rest = latestId % CLIENTS
-  for (let id = latestId - rest + client - (client > rest ? CLIENTS : 0); id > 0; id -= CLIENTS) {
+  const remainder = latestId % CLIENTS
+  for (let id = latestId - remainder + client - (client > remainder ? CLIENTS : 0); id > 0; id -= CLIENTS) {
     if (isKnown(id)) return id
   }
   return undefined
@@ -132,7 +132,7 @@ export function isRepeatable(head: number): boolean {
 
 /** Whether any request in the frame is repeatable. The frame must be well-formed. */
 export function hasRepeatable(body: Buffer, start: number, end: number): boolean {
-  for (let at = rawsAt(body, start, end) - HEAD_BYTES; at >= start + PREFIX_BYTES; at -= HEAD_BYTES)
+  for (let at = rawRequestsOffset(body, start, end) - HEAD_BYTES; at >= start + PREFIX_BYTES; at -= HEAD_BYTES)
     if (isRepeatable(body[at]!)) return true
   return false
 }
@@ -191,7 +191,7 @@ export function requestBody(head: number, clientFlags: number, raw: Buffer): Buf
 }
 
 /** Returns the offset of the raw requests, or -1 if the body is malformed. */
-export function rawsAt(body: Buffer, start = 0, end = body.length): number {
+export function rawRequestsOffset(body: Buffer, start = 0, end = body.length): number {
   if (end - start < PREFIX_BYTES) return -1
   const at = start + PREFIX_BYTES + countOf(body, start) * HEAD_BYTES
   return at <= end ? at : -1
@@ -206,9 +206,9 @@ export function frameNumberOf(body: Buffer, start = 0): number {
 }
 
 /** Copies the request headers of a well-formed frame, reusing `scratch` if they fit. */
-export function copyHeads(body: Buffer, start: number, spare: Buffer): Buffer {
+export function copyHeads(body: Buffer, start: number, scratch: Buffer): Buffer {
   const length = countOf(body, start) * HEAD_BYTES
-  const heads = length <= spare.length ? spare : Buffer.allocUnsafe(2 * length)
+  const heads = length <= scratch.length ? scratch : Buffer.allocUnsafe(2 * length)
   copyBytes(body, start + PREFIX_BYTES, start + PREFIX_BYTES + length, heads, 0)
   return heads
 }
@@ -241,13 +241,13 @@ export function writeReplies(
 const OUT_OF_ORDER = 0xfffffffe
 const OUT_OF_ORDER_BYTES = 8
 
-export function writeOutOfOrder(lastTaken: number, body: ByteWriter): void {
+export function writeOutOfOrder(lastAccepted: number, body: ByteWriter): void {
   body.u32(OUT_OF_ORDER)
-  body.u32(lastTaken)
+  body.u32(lastAccepted)
 }
 
 /** Returns the last frame number that the peer accepted, or undefined if this is not an out-of-order response. */
-export function lastTakenOf(bytes: Buffer, start: number, end: number): number | undefined {
+export function lastAcceptedOf(bytes: Buffer, start: number, end: number): number | undefined {
   if (end - start !== OUT_OF_ORDER_BYTES || u32At(bytes, start) !== OUT_OF_ORDER) return undefined
   return u32At(bytes, start + 4)
 }
@@ -256,14 +256,14 @@ export function lastTakenOf(bytes: Buffer, start: number, end: number): number |
 const EARLY = 0xffffffff
 export const EARLY_BYTES = 4 + 8 + 8
 
-export function writeEarly(batch: number, number: number, body: ByteWriter): void {
+export function writeEarlyPrefix(batch: number, number: number, body: ByteWriter): void {
   body.u32(EARLY)
   body.f64(batch)
   body.f64(number)
 }
 
 /** Parses the early-reply prefix. Returns undefined if the replies are final. */
-export function earlyOf(
+export function parseEarlyPrefix(
   bytes: Buffer,
   start: number,
   end: number,

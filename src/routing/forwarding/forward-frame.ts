@@ -14,7 +14,7 @@ export interface Tries {
   /** The primary, if any, that stopped responding while it may have been running the request. */
   readonly silentId: string | undefined
   /** The primary that crashed before this write's effects reached any other node (in-doubt-frames.ts). */
-  readonly endedId?: string
+  readonly crashedId?: string
   /** How often a primary has refused the write because its permit was no longer valid (fencing.ts). */
   readonly fencedCount?: number
   /** The `order` of the first attempt. Set only on retries. */
@@ -29,24 +29,24 @@ export function isFailover({ silentId }: Tries, nodeId: string): boolean {
 }
 
 /** Receives the reply. Either a client connection or an object that merges several replies. */
-export interface ReplyTaker extends Pick<SessionConnection, 'fillReply'> {
+export interface ReplyReceiver extends Pick<SessionConnection, 'fillReply'> {
   /** Like `fillReply` for replies[start, end), which avoids allocating a Buffer view for each small reply. */
-  fillSpan?(place: number, replies: Buffer, start: number, end: number): void
+  fillSpan?(placeholder: number, replies: Buffer, start: number, end: number): void
   /**
    * Like `fillSpan`, for bytes that are valid only during the call. Returns false and does nothing if the reply must be
    * copied.
    */
-  sendSpan?(place: number, replies: Buffer, start: number, end: number): boolean
+  sendSpan?(placeholder: number, replies: Buffer, start: number, end: number): boolean
   /** Takes back a request that was not run. Without this method, the request is sent to the slot's current primary. */
-  reroute?(place: number, tries: Tries, raw: Buffer): void
+  reroute?(placeholder: number, tries: Tries, raw: Buffer): void
 }
 
 /** For clients that turned their replies off (CLIENT REPLY). */
-const UNHEARD: ReplyTaker = { fillReply() {} }
+const DISCARD_REPLIES: ReplyReceiver = { fillReply() {} }
 
 export interface ForwardItem {
-  taker: ReplyTaker
-  place: number
+  receiver: ReplyReceiver
+  placeholder: number
   slot: number
   isWrite: boolean
   /** If false, the request may also access keys in other slots. */
@@ -77,8 +77,8 @@ export interface ForwardItem {
 /** All items are created here so that they share one V8 hidden class. */
 export function newItem(fields?: Partial<ForwardItem>): ForwardItem {
   const item: ForwardItem = {
-    taker: UNHEARD,
-    place: 0,
+    receiver: DISCARD_REPLIES,
+    placeholder: 0,
     slot: 0,
     isWrite: false,
     isOneKey: false,
@@ -100,12 +100,12 @@ export function newItem(fields?: Partial<ForwardItem>): ForwardItem {
 
 /** Resets a completed item for reuse and drops its references to the client. */
 export function clearItem(item: ForwardItem): void {
-  item.taker = UNHEARD
+  item.receiver = DISCARD_REPLIES
   item.origin = null
   item.tries = NO_TRIES
   item.trace = undefined
   item.isPlain = item.isOneKey = item.isOneSlot = item.isDone = false
-  item.place = item.request = item.order = 0
+  item.placeholder = item.request = item.order = 0
 }
 
 export interface ForwardTracer {
@@ -130,7 +130,7 @@ export class Frame {
   /** How many times this frame was rejected because an earlier frame was missing. */
   resendCount = 0
   /** Requests that have no reply yet. */
-  openCount = 0
+  pendingCount = 0
   /** The reply frame has arrived. Any replies still missing are deferred. */
   hasReply = false
   /** The frame got no reply, and may have run. It is never sent again. */

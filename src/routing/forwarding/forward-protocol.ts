@@ -8,7 +8,7 @@
  * - `fetch`: the coordinator requests large replies that the primary has deferred (reply-backlog.ts).
  */
 
-import { Args, SlabPool, Spares } from '../../../resp/index.ts'
+import { Args, SlabPool, ObjectPool } from '../../../resp/index.ts'
 import type { Dispatch } from '../../commands/dispatch.ts'
 import type { Executor } from '../../commands/execute.ts'
 import type { GrantedLeases } from '../../replication/leases/granted-leases.ts'
@@ -23,28 +23,28 @@ import type { RequestRouter } from '../../session/request-router.ts'
 import type { Session } from '../../session/session.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
 import {
-  type Arrival,
+  type IncomingFrame,
   type Callback,
-  type Correspondent,
-  nothing,
+  type PeerChannel,
+  EMPTY_BODY,
   type Outcome,
 } from '../../transport/link-ports.ts'
 import type { Pool } from '../../transport/pool.ts'
 import type { Verbs } from '../../transport/verb-handlers.ts'
 import { verbs } from '../../transport/verbs.ts'
-import { powerlessUser, TRUSTED, type User, within } from '../../users/user.ts'
+import { denyAllUser, TRUSTED, type User, restrictUser } from '../../users/user.ts'
 import { Forwards } from '../forwarding.ts'
 import { RefusedClients } from './client-order.ts'
 import { EarlyReplies } from './early-replies.ts'
 import { Fencing, type IssuedPermit } from './fencing.ts'
 import {
   EARLY_BYTES,
-  earlyOf,
+  parseEarlyPrefix,
   frameNumberOf,
   hasRepeatable,
   idOfClient,
-  lastTakenOf,
-  rawsAt,
+  lastAcceptedOf,
+  rawRequestsOffset,
   writeOutOfOrder,
 } from './forward-codec.ts'
 import type { ForwardItem, ForwardTracer } from './forward-frame.ts'
@@ -59,11 +59,11 @@ import { InDoubtFrames } from './in-doubt-frames.ts'
 import { ReplyBacklog } from './reply-backlog.ts'
 import type { ForwardOutcome } from './reply-fetcher.ts'
 import { MALFORMED_FRAME, NO_LEASE, ServedFrame } from './served-frame.ts'
-import { requestIn, wordsOf } from './sub-request-sender.ts'
-import { unwrapped } from './user-wrapper.ts'
+import { tryParseRequest, parseRequest } from './sub-request-sender.ts'
+import { unwrapRequest } from './user-wrapper.ts'
 import { LOCAL_PERMIT, WritePermit } from './write-permit.ts'
 
-export interface ProtocolParts extends MeshContext {
+export interface ProtocolDeps extends MeshContext {
   readonly pool: Pool
   readonly executor: Executor
   readonly dispatch: Dispatch
@@ -80,10 +80,10 @@ export interface ProtocolParts extends MeshContext {
 
 /** Components that depend on `Forwards` and are therefore created later. Not accessed before the first request. */
 export interface RequestListeners {
-  readonly router: Pick<RequestRouter, 'onTurnStart' | 'onTurnEnd'> & { onRoom(): void }
+  readonly router: Pick<RequestRouter, 'onTurnStart' | 'onTurnEnd'> & { onCapacity(): void }
   readonly scatterGather: { divide(item: ForwardItem, request: Buffer): boolean }
   readonly internal: {
-    takes(session: Session, args: Args): boolean
+    tryHandle(session: Session, args: Args): boolean
     refusalOf(args: Args, error: string): string
   }
 }
@@ -95,7 +95,7 @@ interface FrameCall {
   readonly onOutcome: Callback
 }
 
-const SPARES_MAX = 64
+const POOL_SIZE_MAX = 64
 const DEADLINE_MS = 4000
 /**
  * Each forwarded frame holds a buffer until its writes commit. Such frames pile up while an owner is unreachable, and
@@ -110,25 +110,25 @@ export class ForwardProtocol {
   readonly refused: RefusedClients
   readonly inDoubt: InDoubtFrames
   readonly fencing: Fencing
-  readonly #parts: ProtocolParts
+  readonly #deps: ProtocolDeps
   readonly #listeners: RequestListeners
   readonly #early: EarlyReplies
   readonly #order: FrameOrder
   readonly #outOfOrder = new ByteWriter()
   /** Frames whose early replies go out once the effects of their writes have been sent. */
   readonly #toSend: ServedFrame[] = []
-  readonly #frames: Spares<ServedFrame> = new Spares(SPARES_MAX, () => {
+  readonly #frames: ObjectPool<ServedFrame> = new ObjectPool(POOL_SIZE_MAX, () => {
     const { backlog, host, refused } = this
     return new ServedFrame({
-      ...this.#parts,
+      ...this.#deps,
       backlog,
       host,
       refused,
       early: this.#early,
-      spares: this.#frames,
+      framePool: this.#frames,
     })
   })
-  readonly #calls = new Spares(SPARES_MAX, () => {
+  readonly #calls = new ObjectPool(POOL_SIZE_MAX, () => {
     const call: FrameCall = {
       peerId: '',
       callback: null,
@@ -137,23 +137,23 @@ export class ForwardProtocol {
     return call
   })
 
-  constructor(parts: ProtocolParts, listeners: RequestListeners) {
-    const { clock, executor, leases, pool, roles, space } = parts
-    this.#parts = parts
+  constructor(deps: ProtocolDeps, listeners: RequestListeners) {
+    const { clock, executor, leases, pool, roles, space } = deps
+    this.#deps = deps
     this.#listeners = listeners
     this.#early = new EarlyReplies(clock.wallMs())
     this.#order = new FrameOrder((peerId) => pool.isUp(peerId))
     this.refused = new RefusedClients(roles, clock.pausableMs)
-    this.inDoubt = new InDoubtFrames(parts)
-    this.fencing = new Fencing(parts)
+    this.inDoubt = new InDoubtFrames(deps)
+    this.fencing = new Fencing(deps)
     this.forwards = this.#makeForwards()
     this.host = {
       slabs: new SlabPool(SLABS_MAX, SLAB_BYTES, new SlabPool(SLABS_MAX, SMALL_SLAB_BYTES)),
       leases,
       userOf: (peerId) => this.userOf(peerId),
       onRequest: (session, args) => this.#onRequest(session, this.#unwrap(session, args)),
-      wantsScan: () => space.ahead.wantsScan(),
-      onAhead: (scan) => space.ahead.expect(scan),
+      wantsScan: () => space.lookAhead.shouldScan(),
+      onAhead: (scan) => space.lookAhead.expect(scan),
       monotonicMs: clock.monotonicMs,
       onTurnStart: () => {
         executor.beginTurn(clock.wallMs())
@@ -161,32 +161,32 @@ export class ForwardProtocol {
       },
       onTurnEnd: () => {
         executor.endTurn()
-        space.ahead.forget()
+        space.lookAhead.forget()
       },
     }
     this.backlog = new ReplyBacklog({
       clock,
-      queuedBytesTo: ({ birth, id }) => {
+      queuedBytesTo: ({ generation: birth, id }) => {
         const link = pool.linkHealth(id)
-        return link?.peer.birth === birth ? link.queuedBytes : undefined
+        return link?.peer.generation === birth ? link.queuedBytes : undefined
       },
       run: (peerId, body, flow, permit, done) => this.#serve(peerId, body, done, permit, flow),
       give: (buffer) => this.host.slabs.give(buffer),
     })
-    this.#bind(parts.handlers)
+    this.#bind(deps.handlers)
   }
 
   #makeForwards(): Forwards {
-    const parts = this.#parts
-    const { claims, node, pool, roles, selfId } = parts
+    const deps = this.#deps
+    const { claims, node, pool, roles, selfId } = deps
     return new Forwards({
-      ...parts,
+      ...deps,
       inDoubt: this.inDoubt,
       fences: this.fencing,
       // In sharded mode, every node would have to broadcast which frames it has accepted from every other node.
-      mayRepeat: () => roles.isTogether && !pool.context.identity.isEdge,
+      mayRepeat: () => roles.isSinglePrimary && !pool.context.identity.isEdge,
       votesFor: (peerId, slot) =>
-        roles.isTogether && roles.ownsAll
+        roles.isSinglePrimary && roles.ownsAll
           ? claims.jointTermOf(peerId) !== 0
           : roles.owns(slot) && claims.isInformed(slot) && claims.holderOf(slot) === peerId,
       request: (peerId, previous, body, length, callback, permit) => {
@@ -195,27 +195,27 @@ export class ForwardProtocol {
       },
       fetchReplies: (peerId, client, bytes, lengthMax, callback, permit, abandonedFrame) => {
         const fields = [client, bytes, lengthMax, abandonedFrame, permit.generation, permit.deadlineMs]
-        pool.request(peerId, verbs.fetch, fields, nothing, DEADLINE_MS, relayTo(callback))
-        parts.wake()
+        pool.request(peerId, verbs.fetch, fields, EMPTY_BODY, DEADLINE_MS, relayTo(callback))
+        deps.wake()
       },
       connectionOf: (client) => this.sessionOf(client)?.connection,
       primaryId: (slot) => roles.primaryId(slot),
       withScript: (request) => withScript(node.scripting.cache, request),
       divide: (item, request) => this.#listeners.scatterGather.divide(item, request),
       connectionToClose: (client) => {
-        const session = roles.isTogether ? this.sessionOf(client) : undefined
+        const session = roles.isSinglePrimary ? this.sessionOf(client) : undefined
         return session?.isHttp === false ? session.connection : undefined
       },
-      onRoom: () => this.#listeners.router.onRoom(),
+      onCapacity: () => this.#listeners.router.onCapacity(),
     })
   }
 
   /** A peer with an edge key has the permissions of that key's user. All other peers authorize their own clients. */
   userOf(peerId: string): User {
-    const { node, pool } = this.#parts
+    const { node, pool } = this.#deps
     if (pool.isTrusted(peerId)) return TRUSTED
     const name = pool.edgeUserOf(peerId)
-    return name !== undefined && node.users.isKnown ? node.users.ofEdgeKey(name) : powerlessUser(name ?? '')
+    return name !== undefined && node.users.isKnown ? node.users.ofEdgeKey(name) : denyAllUser(name ?? '')
   }
 
   /**
@@ -223,7 +223,7 @@ export class ForwardProtocol {
    * threshold.
    */
   #onRequest(session: Session, args: Args): void {
-    const { long } = this.#parts.node.scripting
+    const { long } = this.#deps.node.scripting
     if (long === null) this.#dispatch(session, args)
     else session.writer.error(this.#listeners.internal.refusalOf(args, long.busyError))
   }
@@ -233,18 +233,18 @@ export class ForwardProtocol {
    * unchanged and fails as an unknown command.
    */
   #unwrap(session: Session, args: Args): Args {
-    const raw = unwrapped(args)
-    const inner = raw && requestIn(raw)
-    const user = inner && this.#parts.node.users.carried(args.text(1), args.text(2))
+    const raw = unwrapRequest(args)
+    const inner = raw && tryParseRequest(raw)
+    const user = inner && this.#deps.node.users.forwardedUser(args.text(1), args.text(2))
     if (user === undefined) return args
-    session.user = within(user, session.user)
+    session.user = restrictUser(user, session.user)
     return inner!
   }
 
   /** Runs a parked request in its own turn. Without the end-of-turn hooks, a write would never get its reply. */
   resume(session: Session, args: Args): void {
     const { connection } = session
-    if (connection instanceof Forwarded && (connection.refusesResumed() || connection.defersResumed(args)))
+    if (connection instanceof Forwarded && (connection.refusesResumed() || connection.tryDeferResumed(args)))
       return
     this.host.onTurnStart()
     if (session.isProxied) this.#onRequest(session, args)
@@ -255,10 +255,10 @@ export class ForwardProtocol {
 
   /** Internal commands are kept out of the command table so that clients cannot call them. */
   #dispatch(session: Session, args: Args): void {
-    const { dispatch } = this.#parts
+    const { dispatch } = this.#deps
     const { length } = session.writer
     try {
-      if (!this.#listeners.internal.takes(session, args)) dispatch.onRequest(session, args)
+      if (!this.#listeners.internal.tryHandle(session, args)) dispatch.onRequest(session, args)
     } catch (error) {
       dispatch.onFault(session, length, error)
     }
@@ -267,24 +267,24 @@ export class ForwardProtocol {
   #bind(table: Verbs): void {
     table.bind('forward', (from, arrival) => {
       const { bytes, correlation, end, fields, start } = arrival
-      const { birth, id } = from.peer
-      if (rawsAt(bytes, start, end) < 0) return from.fail(correlation, MALFORMED_FRAME, true)
+      const { generation: birth, id } = from.peer
+      if (rawRequestsOffset(bytes, start, end) < 0) return from.fail(correlation, MALFORMED_FRAME, true)
       const number = frameNumberOf(bytes, start)
-      if (this.#order.takes(id, birth, fields[1] as number, number)) {
+      if (this.#order.tryAccept(id, birth, fields[1] as number, number)) {
         if (!from.peer.isEdge && hasRepeatable(bytes, start, end))
-          this.#parts.pool.context.noteTaken(id, birth, number)
+          this.#deps.pool.context.recordAcceptedFrame(id, birth, number)
         return this.#onForward(from, arrival)
       }
       this.#outOfOrder.clear()
       writeOutOfOrder(this.#order.lastOf(id, birth), this.#outOfOrder)
-      from.answer(correlation, NO_LEASE, this.#outOfOrder.bytes, 0, this.#outOfOrder.length)
-      this.#parts.wake()
+      from.reply(correlation, NO_LEASE, this.#outOfOrder.bytes, 0, this.#outOfOrder.length)
+      this.#deps.wake()
     })
     table.bind('outcome', (from, { correlation, fields }) => {
       this.#early.awaitOutcome(fields[0] as number, (body, length) => {
         if (body === undefined) from.fail(correlation, 'the outcome is no longer known', true)
-        else from.answer(correlation, [], body, 0, length)
-        this.#parts.wake()
+        else from.reply(correlation, [], body, 0, length)
+        this.#deps.wake()
       })
     })
     table.bind('fetch', (from, arrival) => {
@@ -298,8 +298,8 @@ export class ForwardProtocol {
         lengthMax,
         { permit, abandonedFrame },
         (body, length) => {
-          from.answer(correlation, [], body, 0, length)
-          this.#parts.wake()
+          from.reply(correlation, [], body, 0, length)
+          this.#deps.wake()
         },
       )
     })
@@ -315,7 +315,7 @@ export class ForwardProtocol {
     dropFirst(this.#toSend, count)
   }
 
-  #onForward(from: Correspondent, arrival: Arrival): void {
+  #onForward(from: PeerChannel, arrival: IncomingFrame): void {
     const frame = this.#frames.take()
     if (frame.run(from, arrival)) this.#toSend.push(frame)
   }
@@ -331,8 +331,8 @@ export class ForwardProtocol {
     const call = this.#calls.take()
     call.peerId = peerId
     call.callback = callback
-    const fields = [this.#parts.fingerprint(), previous, permit.generation, permit.deadlineMs]
-    this.#parts.pool.request(peerId, verbs.forward, fields, body, DEADLINE_MS, call.onOutcome, 0, length)
+    const fields = [this.#deps.fingerprint(), previous, permit.generation, permit.deadlineMs]
+    this.#deps.pool.request(peerId, verbs.forward, fields, body, DEADLINE_MS, call.onOutcome, 0, length)
   }
 
   #onOutcome(call: FrameCall, outcome: Outcome): void {
@@ -342,20 +342,20 @@ export class ForwardProtocol {
     this.#calls.give(call)
     if (outcome.kind === 'failed') return relayTo(callback)(outcome)
     const { bytes, end, fields } = outcome
-    if (fields[0] !== 0) this.#parts.held.onNews(peerId, fields[1] as number, fields[0] as number)
-    const lastTaken = lastTakenOf(bytes, outcome.start, end)
-    if (lastTaken !== undefined) return callback({ kind: 'out-of-order', lastTaken })
-    const early = earlyOf(bytes, outcome.start, end)
+    if (fields[0] !== 0) this.#deps.held.onBatchProgress(peerId, fields[1] as number, fields[0] as number)
+    const lastAccepted = lastAcceptedOf(bytes, outcome.start, end)
+    if (lastAccepted !== undefined) return callback({ kind: 'out-of-order', lastAccepted })
+    const early = parseEarlyPrefix(bytes, outcome.start, end)
     const start = early === undefined ? outcome.start : outcome.start + EARLY_BYTES
-    if (early === undefined || this.#parts.replica.hasApplied(peerId, early.batch))
+    if (early === undefined || this.#deps.replica.hasApplied(peerId, early.batch))
       callback({ kind: 'answer', bytes, start, end })
     else this.#awaitOutcome(peerId, early.number, Buffer.from(bytes.subarray(start, end)), callback)
   }
 
   /** Looks up a local session by the client number used in forwarded requests. */
   sessionOf(client: number): Session | undefined {
-    const { clients } = this.#parts.node
-    const id = idOfClient(client, clients.latestId, (one) => clients.get(one) !== undefined)
+    const { clients } = this.#deps.node
+    const id = idOfClient(client, clients.latestId, (candidate) => clients.get(candidate) !== undefined)
     return id === undefined ? undefined : clients.get(id)
   }
 
@@ -370,21 +370,21 @@ export class ForwardProtocol {
     callback: (outcome: ForwardOutcome) => void,
   ): void {
     const onOutcome = relayTo((outcome) => {
-      if (outcome.kind !== 'answer') callback({ kind: 'failed', hasRunMaybe: true, isOverloaded: false })
+      if (outcome.kind !== 'answer') callback({ kind: 'failed', mayHaveRun: true, isOverloaded: false })
       else if (outcome.start < outcome.end) callback(outcome)
       else callback({ kind: 'answer', bytes: early, start: 0, end: early.length })
     })
-    this.#parts.pool.request(peerId, verbs.outcome, [number], nothing, DEADLINE_MS, onOutcome)
+    this.#deps.pool.request(peerId, verbs.outcome, [number], EMPTY_BODY, DEADLINE_MS, onOutcome)
   }
 
   /** This node may have become the primary of a request that was queued for forwarding. */
   #runLocally(body: Buffer, length: number, callback: (outcome: ForwardOutcome) => void): void {
-    const own = Buffer.from(body.subarray(0, length))
+    const copy = Buffer.from(body.subarray(0, length))
     const respond: RespondForwarded = (bytes, end) => {
-      if (bytes === undefined) callback({ kind: 'failed', hasRunMaybe: true, isOverloaded: false })
+      if (bytes === undefined) callback({ kind: 'failed', mayHaveRun: true, isOverloaded: false })
       else callback({ kind: 'answer', bytes, start: 0, end })
     }
-    this.#parts.soon(() => this.#serve(this.#parts.selfId, own, respond, LOCAL_PERMIT))
+    this.#deps.soon(() => this.#serve(this.#deps.selfId, copy, respond, LOCAL_PERMIT))
   }
 
   #serve(
@@ -394,7 +394,7 @@ export class ForwardProtocol {
     permit: WritePermit,
     flow: ReplyFlowControl | null = null,
   ): void {
-    const forwarded = new Forwarded(this.host, this.#parts.clock.wallMs(), respond)
+    const forwarded = new Forwarded(this.host, this.#deps.clock.wallMs(), respond)
     forwarded.refused = this.refused
     forwarded.permit = permit
     forwarded.begin(from, body, 0, body.length, flow).run()
@@ -408,15 +408,15 @@ function relayTo(callback: (outcome: ForwardOutcome) => void): Callback {
       return callback({ kind: 'answer', bytes, start, end })
     }
     const isOverloaded = outcome.reason === 'overload'
-    const hasRunMaybe = outcome.reason !== 'refused' && !isOverloaded
-    callback({ kind: 'failed', hasRunMaybe, isOverloaded })
+    const mayHaveRun = outcome.reason !== 'refused' && !isOverloaded
+    callback({ kind: 'failed', mayHaveRun, isOverloaded })
   }
 }
 
 /** The EVAL that does what this raw EVALSHA asks for; undefined: it is no EVALSHA, or the script is not in the cache. */
 export function withScript(cache: ScriptCache, request: Buffer): Buffer | undefined {
-  const args = wordsOf(request)
-  const inner = unwrapped(args)
+  const args = parseRequest(request)
+  const inner = unwrapRequest(args)
   if (inner !== undefined) {
     const raw = withScript(cache, inner)
     return raw && Args.fromList([args.copy(0), args.copy(1), args.copy(2), raw]).bytes

@@ -14,7 +14,7 @@ import {
   RequestParser,
   RequestScan,
   SlabPool,
-  Spares,
+  ObjectPool,
 } from '../../../resp/index.ts'
 import { assertionFailed } from '../../assertion.ts'
 import type { GrantedLeases } from '../../replication/leases/granted-leases.ts'
@@ -38,14 +38,14 @@ import {
   isNoTouch,
   isRead,
   protocolOf,
-  rawsAt,
+  rawRequestsOffset,
   readLevelOf,
-  writeEarly,
+  writeEarlyPrefix,
   writeLevelOf,
   writeReplies,
 } from './forward-codec.ts'
 import { NOTHING } from './merge-replies.ts'
-import { FENCED, FENCED_REPLY, NOT_PRIMARY, STALE, UNCONFIRMED } from './refusals.ts'
+import { FENCED, FENCED_REPLY, NOT_PRIMARY, STALE, UNCOMMITTED } from './refusals.ts'
 import { isNotPrimary, markSignal, refuseOrSignal } from './signals.ts'
 import { LOCAL_PERMIT, type WritePermit } from './write-permit.ts'
 
@@ -96,25 +96,25 @@ export interface ReplyFlowControl {
   /** Whether the peer's send queue is so full that large replies must be deferred. */
   readonly isFull: boolean
   /** Called before a request runs. Returns true if the request was queued to run later. */
-  defers(at: number, heads: Buffer, ends: readonly number[], args: Args): boolean
+  tryDefer(at: number, heads: Buffer, ends: readonly number[], args: Args): boolean
   /** Like `tryDefer`, for a parked request. Earlier requests from its client may have been deferred in the meantime. */
-  defersResumed(at: number, heads: Buffer, args: Args): boolean
+  tryDeferResumed(at: number, heads: Buffer, args: Args): boolean
   /**
    * Called after each request once `replyBytes` is exceeded, with the size of that request's reply. Returns true if the
    * reply must be discarded and the request will be rerun later.
    */
-  takesBack(at: number, heads: Buffer, args: Args, bytes: number): boolean
+  tryRequeue(at: number, heads: Buffer, args: Args, bytes: number): boolean
   /**
    * Reports the size of the frame's buffered replies, which may have to wait for a quorum. 0 once they are sent or in
    * the backlog.
    */
   count(frameBytes: number): void
   /** Called before the reply frame is sent. Returns true if this reply was deferred, which retains its buffer. */
-  holds(at: number, heads: Buffer, replies: Buffer, start: number, end: number): boolean
+  tryHoldReply(at: number, heads: Buffer, replies: Buffer, start: number, end: number): boolean
 }
 
 /** Shared by all frames, which is safe because it is filled and sent synchronously. */
-const answer = new ByteWriter()
+const response = new ByteWriter()
 
 /** Parser state for one frame. Pooled, because most frames finish before the next one arrives. */
 class Reader {
@@ -123,7 +123,7 @@ class Reader {
   readonly scan = new RequestScan()
 }
 
-const readers = new Spares(64, () => new Reader())
+const readers = new ObjectPool(64, () => new Reader())
 
 export class Forwarded implements SessionConnection, BarrierOwner {
   readonly session: Session
@@ -133,7 +133,7 @@ export class Forwarded implements SessionConnection, BarrierOwner {
   readonly bufferBytes = 0
   readonly localAddress = ''
   readonly descriptor = -1
-  readonly isAnswering = false
+  readonly isReplying = false
   readonly isTls = false
   readonly certificateName = ''
   remoteAddress = ''
@@ -145,7 +145,7 @@ export class Forwarded implements SessionConnection, BarrierOwner {
    * Whether the replies carry the number of the last batch that the coordinator must have (rule 1 of
    * granted-leases.ts).
    */
-  namesLastBatch = false
+  includesLastBatch = false
   readonly #host: ForwardedHost
   readonly #respond: RespondForwarded
   /** Null once all requests have been read. */
@@ -164,13 +164,13 @@ export class Forwarded implements SessionConnection, BarrierOwner {
   readonly #barrier = new Barrier(false, this)
   #isHeld = false
   /** Other components may hold a reference to this frame or its session, so it must not be reused. */
-  #isKnownOutside = false
+  #hasEscaped = false
   #sharedBatch = 0
   #writeCount = 0
   #isSentEarly = false
   #isWaiting = false
   #isRunning = false
-  #isOver = false
+  #isFinished = false
   /** Checked when the current turn began. No other client's request runs within a turn, so one check serves all its writes. */
   #isPermitValid = false
 
@@ -191,7 +191,7 @@ export class Forwarded implements SessionConnection, BarrierOwner {
     end = body.length,
     flow: ReplyFlowControl | null = null,
   ): this {
-    if (this.#isOver) this.#reset()
+    if (this.#isFinished) this.#reset()
     this.remoteAddress = remoteAddress
     this.#user = this.#host.userOf(remoteAddress)
     this.session.isFromEdgeKey = this.#user !== TRUSTED
@@ -199,20 +199,20 @@ export class Forwarded implements SessionConnection, BarrierOwner {
     this.#heads = copyHeads(body, start, this.#heads)
     this.#flow = flow
     this.#reader = readers.take()
-    this.#reader.parser.feed(body, rawsAt(body, start, end), end)
+    this.#reader.parser.feed(body, rawRequestsOffset(body, start, end), end)
     return this
   }
 
   /** Whether the replies have been sent and no state is left over, so that `begin` can load another frame. */
   get isReusable(): boolean {
-    const isUsual = !this.#isKnownOutside && this.#reader === null && this.#count <= REUSED_COUNT_MAX
-    return this.#isOver && isUsual && this.session.transaction === null
+    const isClean = !this.#hasEscaped && this.#reader === null && this.#count <= REUSED_COUNT_MAX
+    return this.#isFinished && isClean && this.session.transaction === null
   }
 
   #reset(): void {
     if (!this.isReusable) assertionFailed('A frame must complete before the next one replaces it.')
     if (this.#isHeld) this.#barrier.reset()
-    this.#isOver = this.#isHeld = this.#isSentEarly = false
+    this.#isFinished = this.#isHeld = this.#isSentEarly = false
     this.#sharedBatch = this.#writeCount = 0
     empty(this.#ends)
     empty(this.#held)
@@ -237,7 +237,7 @@ export class Forwarded implements SessionConnection, BarrierOwner {
 
   /** Whether all requests have run. Their writes may still be uncommitted. */
   get hasRun(): boolean {
-    return this.#isOver || this.#ends.length === this.#count
+    return this.#isFinished || this.#ends.length === this.#count
   }
 
   /**
@@ -245,8 +245,8 @@ export class Forwarded implements SessionConnection, BarrierOwner {
    * sufficient.
    */
   get sharedBatch(): number {
-    const isWhole = this.hasRun && !this.#isOver && this.#deferred.length === 0 && !this.#mayHold
-    return isWhole ? this.#sharedBatch : 0
+    const isComplete = this.hasRun && !this.#isFinished && this.#deferred.length === 0 && !this.#mayHold
+    return isComplete ? this.#sharedBatch : 0
   }
 
   /**
@@ -254,13 +254,13 @@ export class Forwarded implements SessionConnection, BarrierOwner {
    * bytes.
    */
   replyEarly(number: number, send: (body: Buffer, length: number) => void): void {
-    if (this.#isSentEarly || this.#isOver) assertionFailed('A frame gets its replies only once.', { number })
+    if (this.#isSentEarly || this.#isFinished) assertionFailed('A frame gets its replies only once.', { number })
     if (this.#sharedBatch === 0) assertionFailed('Early replies identify the batch that commits them.')
     this.#isSentEarly = true
-    answer.clear()
-    writeEarly(this.#sharedBatch, number, answer)
-    writeReplies(this.session.writer.bytes, this.#ends, this.#deferred, answer)
-    send(answer.bytes, answer.length)
+    response.clear()
+    writeEarlyPrefix(this.#sharedBatch, number, response)
+    writeReplies(this.session.writer.bytes, this.#ends, this.#deferred, response)
+    send(response.bytes, response.length)
   }
 
   /** Runs all requests that can run now. The body may be reused afterwards. */
@@ -274,23 +274,23 @@ export class Forwarded implements SessionConnection, BarrierOwner {
     this.#host.onTurnEnd(this.session)
     this.#isRunning = false
     this.#reader?.scan.forget()
-    if (this.#isOver) return
-    if (this.#isWaiting) return this.#keepRest()
+    if (this.#isFinished) return
+    if (this.#isWaiting) return this.#copyRemaining()
     if (this.#ends.length < this.#count) return this.#end(undefined)
-    this.#giveReader()
-    this.#awaitHolders()
+    this.#releaseReader()
+    this.#awaitLeaseHolders()
     if (this.#isHeld) this.#barrier.seal()
-    else this.#answer()
+    else this.#sendReplies()
   }
 
   /**
    * Waits for lease holders, since any reply in the frame may expose any write or imply that an earlier one has
    * completed.
    */
-  #awaitHolders(): void {
+  #awaitLeaseHolders(): void {
     const { leases } = this.#host
     if (this.#writeCount > 0) leases.onForwardedWrites(this.remoteAddress, this.#writeCount)
-    const exceptId = this.namesLastBatch ? this.remoteAddress : ''
+    const exceptId = this.includesLastBatch ? this.remoteAddress : ''
     if (leases.count === 0 || leases.isStable(leases.lastNumber, exceptId)) return
     this.#isHeld = true
     leases.join(this.#barrier, leases.lastNumber, exceptId)
@@ -300,7 +300,7 @@ export class Forwarded implements SessionConnection, BarrierOwner {
   }
 
   block(): void {
-    this.#isWaiting = this.#isKnownOutside = true
+    this.#isWaiting = this.#hasEscaped = true
   }
 
   /** The caller must synchronously write the waiting request's reply and then call `markDirty`. */
@@ -309,8 +309,8 @@ export class Forwarded implements SessionConnection, BarrierOwner {
   }
 
   /** Called before a parked request resumes. Returns true if it was deferred and must not run now. */
-  defersResumed(args: Args): boolean {
-    if (!this.#flow?.defersResumed(this.#ends.length, this.#heads, args)) return false
+  tryDeferResumed(args: Args): boolean {
+    if (!this.#flow?.tryDeferResumed(this.#ends.length, this.#heads, args)) return false
     this.#deferred.push(this.#ends.length)
     return true
   }
@@ -354,17 +354,17 @@ export class Forwarded implements SessionConnection, BarrierOwner {
 
   onConfirmed(): void {
     if (this.#isSentEarly) this.#end(NOTHING)
-    else this.#answer()
+    else this.#sendReplies()
   }
 
   onUnconfirmed(): void {
-    this.#isKnownOutside = true
+    this.#hasEscaped = true
     const { writer } = this.session
     const errors = new Map<number, Buffer>()
     for (const [i, at] of this.#held.entries()) {
       const wait = this.#waits[i]!
-      if (this.#barrier.hasFailed(wait) && errors.get(at) !== UNCONFIRMED)
-        errors.set(at, isWriteWait(wait) ? UNCONFIRMED : STALE_SIGNAL)
+      if (this.#barrier.hasFailed(wait) && errors.get(at) !== UNCOMMITTED)
+        errors.set(at, isWriteWait(wait) ? UNCOMMITTED : STALE_SIGNAL)
     }
     for (const at of this.#deferred) errors.delete(at)
     const replies: Buffer[] = []
@@ -375,21 +375,21 @@ export class Forwarded implements SessionConnection, BarrierOwner {
     }
     let length = 0
     const ends = replies.map((reply) => (length += reply.length))
-    this.#answerWith(Buffer.concat(replies), ends)
+    this.#sendReplyFrame(Buffer.concat(replies), ends)
   }
 
-  listens(): void {}
+  setListening(): void {}
   hold(): void {}
   release(): void {}
   reserveReply(): number {
     return 0
   }
-  distanceFrom(_place: number, length: number): number {
+  distanceFrom(_placeholder: number, length: number): number {
     return length
   }
   fillReply(): void {}
   fillSpan(): void {}
-  fillPieces(): void {}
+  fillChunks(): void {}
   sendShared(): void {}
   replaceReplies(): void {}
   closeAfterFlush(): void {}
@@ -407,7 +407,7 @@ export class Forwarded implements SessionConnection, BarrierOwner {
     const start = session.writer.length
     const flow = this.#flow
     const mayDefer = flow !== null && (flow.isBehind || start > flow.replyBytes)
-    if (mayDefer && flow.defers(i, this.#heads, this.#ends, args)) return this.#defer(start)
+    if (mayDefer && flow.tryDefer(i, this.#heads, this.#ends, args)) return this.#defer(start)
     const clientFlags = clientFlagsAt(this.#heads, i)
     const head = headAt(this.#heads, i)
     session.database = databaseOf(head)
@@ -424,7 +424,7 @@ export class Forwarded implements SessionConnection, BarrierOwner {
     if (this.#isWaiting) return true
     const { length } = session.writer
     if (flow !== null && length > flow.replyBytes) {
-      if (flow.takesBack(i, this.#heads, args, length - start)) {
+      if (flow.tryRequeue(i, this.#heads, args, length - start)) {
         session.writer.truncate(start)
         return this.#defer(start)
       }
@@ -442,7 +442,7 @@ export class Forwarded implements SessionConnection, BarrierOwner {
 
   #signal(replies: Buffer, start: number): void {
     markSignal(replies, start)
-    this.#isKnownOutside = true
+    this.#hasEscaped = true
     if (!isNotPrimary(replies, start)) return
     const isFenced = replies.subarray(start + 1, start + FENCED_REPLY.length).equals(FENCED_REPLY.subarray(1))
     this.refused?.add(this.remoteAddress, clientOf(clientFlagsAt(this.#heads, this.#ends.length)), isFenced)
@@ -455,13 +455,13 @@ export class Forwarded implements SessionConnection, BarrierOwner {
   }
 
   /** Copies the remaining requests, because they outlive the frame's buffer. */
-  #keepRest(): void {
+  #copyRemaining(): void {
     this.#reader!.args.clear()
     this.#reader!.parser.endOfChunk()
   }
 
   /** Returns the reader to the pool once all requests have been read. */
-  #giveReader(): void {
+  #releaseReader(): void {
     const reader = this.#reader!
     this.#reader = null
     reader.args.clear()
@@ -470,16 +470,16 @@ export class Forwarded implements SessionConnection, BarrierOwner {
     readers.give(reader)
   }
 
-  #answer(): void {
-    this.#answerWith(this.session.writer.bytes, this.#ends)
+  #sendReplies(): void {
+    this.#sendReplyFrame(this.session.writer.bytes, this.#ends)
   }
 
-  #answerWith(replies: Buffer, ends: readonly number[]): void {
+  #sendReplyFrame(replies: Buffer, ends: readonly number[]): void {
     if (ends.length !== this.#count) assertionFailed('Each request of a frame has one reply.')
     const isHeld = !this.#isSentEarly && this.#mayHold && this.#hold(this.#flow!, replies, ends)
-    answer.clear()
-    writeReplies(replies, ends, this.#deferred, answer)
-    this.#end(answer.bytes, answer.length, isHeld && replies === this.session.writer.bytes)
+    response.clear()
+    writeReplies(replies, ends, this.#deferred, response)
+    this.#end(response.bytes, response.length, isHeld && replies === this.session.writer.bytes)
   }
 
   /** Whether some replies may have to be deferred, because of their size or a full send queue. */
@@ -497,18 +497,18 @@ export class Forwarded implements SessionConnection, BarrierOwner {
     for (const [at, end] of ends.entries()) {
       const wasDeferred = before[next] === at
       if (wasDeferred) next++
-      if (wasDeferred || flow.holds(at, this.#heads, replies, start, end)) deferred.push(at)
+      if (wasDeferred || flow.tryHoldReply(at, this.#heads, replies, start, end)) deferred.push(at)
       start = end
     }
     return deferred.length > before.length
   }
 
   /** If `isRetained`, the backlog still references the reply buffer, so it is not recycled. */
-  #end(body: Buffer | undefined, length = 0, isKept = false): void {
-    if (this.#isOver) return
-    this.#isOver = true
+  #end(body: Buffer | undefined, length = 0, isRetained = false): void {
+    if (this.#isFinished) return
+    this.#isFinished = true
     this.#flow?.count(0)
-    this.session.writer.reset(!isKept)
+    this.session.writer.reset(!isRetained)
     this.#respond(body, length)
   }
 }

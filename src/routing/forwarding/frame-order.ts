@@ -8,14 +8,14 @@
  * ensures that a client's requests are neither reordered nor run twice. A frame that arrives late on an abandoned link
  * is not run.
  */
-interface Taken {
-  readonly birth: number
+interface PeerSequence {
+  readonly generation: number
   last: number
 }
 
 export class FrameOrder {
   limits = { peersMax: 4096 }
-  readonly #taken = new Map<string, Taken>()
+  readonly #sequences = new Map<string, PeerSequence>()
   readonly #isLinked: (peerId: string) => boolean
 
   /** `isLinked` reports whether there is a link to the peer, on which frames may still be in flight. */
@@ -24,36 +24,36 @@ export class FrameOrder {
   }
 
   /** Returns the number of the last frame accepted from this generation of the peer, or 0. */
-  lastOf(peerId: string, birth: number): number {
-    const taken = this.#taken.get(peerId)
-    return taken?.birth === birth ? taken.last : 0
+  lastOf(peerId: string, generation: number): number {
+    const sequence = this.#sequences.get(peerId)
+    return sequence?.generation === generation ? sequence.last : 0
   }
 
   /** Accepts the frame if it is next in sequence. If this returns false, the frame must not run. */
-  takes(peerId: string, birth: number, previous: number, number: number): boolean {
-    let taken = this.#taken.get(peerId)
-    if (taken?.birth !== birth) {
+  tryAccept(peerId: string, generation: number, previous: number, number: number): boolean {
+    let sequence = this.#sequences.get(peerId)
+    if (sequence?.generation !== generation) {
       // The peer has restarted. Its generation may be lower if its clock was set back. Two generations are never linked
       // at the same time.
       if (previous !== 0) return false
-      taken = this.#open(peerId, birth)
+      sequence = this.#open(peerId, generation)
     }
-    if (previous !== taken.last) return false
-    taken.last = number
+    if (previous !== sequence.last) return false
+    sequence.last = number
     return true
   }
 
   /** Starts tracking a peer. If that exceeds the limit, evicts the oldest peer without a link. */
-  #open(peerId: string, birth: number): Taken {
-    const taken = { birth, last: 0 }
-    this.#taken.delete(peerId)
-    this.#taken.set(peerId, taken)
-    if (this.#taken.size <= this.limits.peersMax) return taken
-    for (const id of this.#taken.keys()) {
+  #open(peerId: string, generation: number): PeerSequence {
+    const sequence = { generation, last: 0 }
+    this.#sequences.delete(peerId)
+    this.#sequences.set(peerId, sequence)
+    if (this.#sequences.size <= this.limits.peersMax) return sequence
+    for (const id of this.#sequences.keys()) {
       if (id === peerId || this.#isLinked(id)) continue
-      this.#taken.delete(id)
+      this.#sequences.delete(id)
       break
     }
-    return taken
+    return sequence
   }
 }

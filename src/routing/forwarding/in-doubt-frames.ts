@@ -23,12 +23,12 @@
  *            the next primary.
  */
 import type { MeshContext } from '../../replication/ownership/context.ts'
-import { nothing, type Outcome } from '../../transport/link-ports.ts'
+import { EMPTY_BODY, type Outcome } from '../../transport/link-ports.ts'
 import { isAfter } from '../../transport/pending-requests.ts'
 import type { Pool } from '../../transport/pool.ts'
 import { verbs } from '../../transport/verbs.ts'
 
-export interface InDoubtParts extends Pick<MeshContext, 'clock' | 'handlers' | 'selfId' | 'wake'> {
+export interface InDoubtDeps extends Pick<MeshContext, 'clock' | 'handlers' | 'selfId' | 'wake'> {
   readonly pool: Pick<Pool, 'context' | 'isUp' | 'linkCountTo' | 'request'>
   /** All nodes that the primary may have sent data to. */
   memberIds(): Iterable<string>
@@ -36,144 +36,144 @@ export interface InDoubtParts extends Pick<MeshContext, 'clock' | 'handlers' | '
 
 /** What one generation of a primary has reported to this node on its latest link. */
 interface Report {
-  readonly birth: number
-  readonly byCoordinator: Map<string, { readonly birth: number; number: number }>
-  hasEnded: boolean
+  readonly generation: number
+  readonly byCoordinator: Map<string, { readonly generation: number; number: number }>
+  hasExited: boolean
 }
 
 /** Frames after `lastAccepted` had no surviving effect. Undefined if that could not be established for any frame. */
-type Decided = (lastTaken: number | undefined) => void
+type DecisionCallback = (lastAccepted: number | undefined) => void
 
 interface Inquiry {
   readonly primaryId: string
-  readonly waiting: Decided[]
-  lastTaken: number
+  readonly waiting: DecisionCallback[]
+  lastAccepted: number
   /** Number of members that have not replied. Undefined until the queries are sent. */
-  silentCount: number | undefined
+  pendingCount: number | undefined
 }
 
 /** Allows for the other members being busy with the failover. */
-const INQUIRY_MS = 500
+const INQUIRY_TIMEOUT_MS = 500
 /** Delay before re-querying a member that has not yet detected the crash. */
-const AGAIN_MS = 5
+const RETRY_INTERVAL_MS = 5
 /** Coordinators beyond this limit are not tracked, so the outcomes of their writes remain unknown. */
 const COORDINATORS_MAX = 1024
 
 export class InDoubtFrames {
-  readonly #parts: InDoubtParts
+  readonly #deps: InDoubtDeps
   /** Both maps are keyed by primary id. */
   readonly #reports = new Map<string, Report>()
-  readonly #inquiries = new Map<string, Inquiry>()
+  readonly #statusQueries = new Map<string, Inquiry>()
 
-  constructor(parts: InDoubtParts) {
-    this.#parts = parts
-    parts.handlers.bind('taken', ({ peer }, { bytes, end, fields, start }) => {
+  constructor(deps: InDoubtDeps) {
+    this.#deps = deps
+    deps.handlers.bind('taken', ({ peer }, { bytes, end, fields, start }) => {
       const id = bytes.toString('latin1', start, end)
-      if (!peer.isEdge) this.#onTaken(peer.id, peer.birth, id, fields[0] as number, fields[1] as number)
+      if (!peer.isEdge) this.#onAccepted(peer.id, peer.generation, id, fields[0] as number, fields[1] as number)
     })
-    parts.handlers.bind('last-taken', (from, { correlation, fields }) => {
-      const [primaryId, birth] = fields as [string, number]
+    deps.handlers.bind('last-taken', (from, { correlation, fields }) => {
+      const [primaryId, generation] = fields as [string, number]
       const report = this.#reports.get(primaryId)
-      if (report?.hasEnded === false) return from.fail(correlation, 'the process may still be running')
-      from.answer(correlation, [report?.birth === birth ? lastTakenOf(report, from.peer) : 0])
+      if (report?.hasExited === false) return from.fail(correlation, 'the process may still be running')
+      from.reply(correlation, [report?.generation === generation ? lastAcceptedOf(report, from.peer) : 0])
     })
   }
 
   isDeciding(primaryId: string): boolean {
-    return this.#inquiries.has(primaryId)
+    return this.#statusQueries.has(primaryId)
   }
 
   /**
    * Starts or joins an inquiry after a frame to this primary got no reply. `done` is called once, possibly
    * synchronously.
    */
-  decide(primaryId: string, done: Decided): void {
-    const known = this.#inquiries.get(primaryId)
+  decide(primaryId: string, done: DecisionCallback): void {
+    const known = this.#statusQueries.get(primaryId)
     if (known !== undefined) return void known.waiting.push(done)
-    const { clock, pool } = this.#parts
+    const { clock, pool } = this.#deps
     const report = this.#reports.get(primaryId)
     if (report === undefined || pool.isUp(primaryId)) return done(undefined)
-    const inquiry: Inquiry = { primaryId, waiting: [done], lastTaken: 0, silentCount: undefined }
-    this.#inquiries.set(primaryId, inquiry)
-    clock.after(INQUIRY_MS, () => this.#end(inquiry, undefined))
-    if (report.hasEnded) this.#queryAll(inquiry, report)
+    const inquiry: Inquiry = { primaryId, waiting: [done], lastAccepted: 0, pendingCount: undefined }
+    this.#statusQueries.set(primaryId, inquiry)
+    clock.after(INQUIRY_TIMEOUT_MS, () => this.#end(inquiry, undefined))
+    if (report.hasExited) this.#queryAll(inquiry, report)
   }
 
   onRefused(primaryId: string): void {
     const report = this.#reports.get(primaryId)
     // A node that shuts down gracefully closes its port before its links.
-    if (report === undefined || this.#parts.pool.linkCountTo(primaryId) > 0) return
-    report.hasEnded = true
-    const inquiry = this.#inquiries.get(primaryId)
-    if (inquiry !== undefined && inquiry.silentCount === undefined) this.#queryAll(inquiry, report)
+    if (report === undefined || this.#deps.pool.linkCountTo(primaryId) > 0) return
+    report.hasExited = true
+    const inquiry = this.#statusQueries.get(primaryId)
+    if (inquiry !== undefined && inquiry.pendingCount === undefined) this.#queryAll(inquiry, report)
   }
 
   /** Discards the peer's report. The new link resends it, possibly from a restarted process. */
   onLinkUp(peerId: string): void {
     this.#reports.delete(peerId)
-    const inquiry = this.#inquiries.get(peerId)
+    const inquiry = this.#statusQueries.get(peerId)
     if (inquiry !== undefined) this.#end(inquiry, undefined)
   }
 
   /** Drops all state for a permanently removed member. */
   forget(id: string): void {
-    this.#parts.pool.context.taken.delete(id)
+    this.#deps.pool.context.acceptedFrames.delete(id)
     this.#reports.delete(id)
     for (const { byCoordinator } of this.#reports.values()) byCoordinator.delete(id)
   }
 
-  #onTaken(primaryId: string, primaryBirth: number, id: string, birth: number, number: number): void {
+  #onAccepted(primaryId: string, primaryGeneration: number, id: string, generation: number, number: number): void {
     let report = this.#reports.get(primaryId)
-    if (report?.birth !== primaryBirth) {
-      report = { birth: primaryBirth, byCoordinator: new Map(), hasEnded: false }
+    if (report?.generation !== primaryGeneration) {
+      report = { generation: primaryGeneration, byCoordinator: new Map(), hasExited: false }
       this.#reports.set(primaryId, report)
     }
     const { byCoordinator } = report
     const last = byCoordinator.get(id)
     // Two links to the same peer can briefly overlap, so reports may arrive out of order.
-    if (last?.birth === birth) last.number = laterOf(last.number, number)
+    if (last?.generation === generation) last.number = laterOf(last.number, number)
     else if (last !== undefined || byCoordinator.size < COORDINATORS_MAX)
-      byCoordinator.set(id, { birth, number })
+      byCoordinator.set(id, { generation, number })
   }
 
   #queryAll(inquiry: Inquiry, report: Report): void {
-    const { memberIds, pool, selfId } = this.#parts
+    const { memberIds, pool, selfId } = this.#deps
     const ids = [...new Set(memberIds())].filter((id) => id !== selfId && id !== inquiry.primaryId)
-    inquiry.silentCount = ids.length
-    inquiry.lastTaken = lastTakenOf(report, pool.context.identity)
+    inquiry.pendingCount = ids.length
+    inquiry.lastAccepted = lastAcceptedOf(report, pool.context.identity)
     // Without other members, this node cannot elect a new primary.
-    if (ids.length === 0 || inquiry.lastTaken === 0) this.#end(inquiry, undefined)
-    for (const id of ids) this.#query(inquiry, id, report.birth)
+    if (ids.length === 0 || inquiry.lastAccepted === 0) this.#end(inquiry, undefined)
+    for (const id of ids) this.#query(inquiry, id, report.generation)
   }
 
-  #query(inquiry: Inquiry, id: string, birth: number): void {
-    if (this.#inquiries.get(inquiry.primaryId) !== inquiry) return
-    const { clock, pool } = this.#parts
+  #query(inquiry: Inquiry, id: string, generation: number): void {
+    if (this.#statusQueries.get(inquiry.primaryId) !== inquiry) return
+    const { clock, pool } = this.#deps
     const onOutcome = (outcome: Outcome): void => {
       if (outcome.kind === 'failed' && outcome.reason === 'refused')
-        return void clock.after(AGAIN_MS, () => this.#query(inquiry, id, birth))
+        return void clock.after(RETRY_INTERVAL_MS, () => this.#query(inquiry, id, generation))
       const number = outcome.kind === 'answer' ? (outcome.fields[0] as number) : 0
       if (number === 0) return this.#end(inquiry, undefined)
-      inquiry.lastTaken = laterOf(inquiry.lastTaken, number)
-      if (--inquiry.silentCount! === 0) this.#end(inquiry, inquiry.lastTaken)
+      inquiry.lastAccepted = laterOf(inquiry.lastAccepted, number)
+      if (--inquiry.pendingCount! === 0) this.#end(inquiry, inquiry.lastAccepted)
     }
-    pool.request(id, verbs.lastTaken, [inquiry.primaryId, birth], nothing, INQUIRY_MS, onOutcome)
+    pool.request(id, verbs.lastTaken, [inquiry.primaryId, generation], EMPTY_BODY, INQUIRY_TIMEOUT_MS, onOutcome)
   }
 
-  #end(inquiry: Inquiry, lastTaken: number | undefined): void {
-    if (this.#inquiries.get(inquiry.primaryId) !== inquiry) return
-    this.#inquiries.delete(inquiry.primaryId)
-    for (const done of inquiry.waiting) done(lastTaken)
-    this.#parts.wake()
+  #end(inquiry: Inquiry, lastAccepted: number | undefined): void {
+    if (this.#statusQueries.get(inquiry.primaryId) !== inquiry) return
+    this.#statusQueries.delete(inquiry.primaryId)
+    for (const done of inquiry.waiting) done(lastAccepted)
+    this.#deps.wake()
   }
 }
 
 /** Returns 0 if the primary has reported nothing about this generation of the coordinator. */
-function lastTakenOf({ byCoordinator }: Report, { birth, id }: { id: string; birth: number }): number {
+function lastAcceptedOf({ byCoordinator }: Report, { generation, id }: { id: string; generation: number }): number {
   const last = byCoordinator.get(id)
-  return last?.birth === birth ? last.number : 0
+  return last?.generation === generation ? last.number : 0
 }
 
-function laterOf(one: number, other: number): number {
-  return isAfter(one, other) ? one : other
+function laterOf(a: number, b: number): number {
+  return isAfter(a, b) ? a : b
 }

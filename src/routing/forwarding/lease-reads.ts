@@ -12,7 +12,7 @@
 import type { Args } from '../../../resp/index.ts'
 import type { Call } from '../../commands/call.ts'
 import { READONLY } from '../../commands/command.ts'
-import type { CommandRow } from '../../commands/command-row.ts'
+import type { CommandSpec } from '../../commands/command-row.ts'
 import { commandTableOf } from '../../commands/command-table.ts'
 import type { HeldLeases } from '../../replication/leases/held-leases.ts'
 import { ELSEWHERE, type SlotRoles } from '../../replication/ownership/slot-roles.ts'
@@ -22,7 +22,7 @@ import { firstFieldExpiry } from '../../store/hashes/field-expiry.ts'
 import type { Forwards } from '../forwarding.ts'
 import { clientFlagsOf, clientOf } from './forward-codec.ts'
 
-const AT_PRIMARY = 0
+const PRIMARY_ONLY = 0
 const TOUCHES = 1
 /** As in Redis, the command does not update the LRU/LFU data of its keys. */
 const PEEKS = 2
@@ -30,47 +30,47 @@ const PEEKS = 2
 /** Reads not listed here default to TOUCHES. */
 const KINDS: readonly (readonly [kind: number, names: RegExp])[] = [
   // Each node has its own hash seed, so cursors and the matching order of HKEYS and HVALS are specific to one node.
-  [AT_PRIMARY, /^(?:[hsz]scan|hkeys|hvals)$/],
+  [PRIMARY_ONLY, /^(?:[hsz]scan|hkeys|hvals)$/],
   // These depend on the clock, the LRU/LFU data or the encoding.
-  [AT_PRIMARY, /^(?:h?p?ttl|xpending|xinfo\|.*|object\|.*|memory\|.*|touch)$/],
+  [PRIMARY_ONLY, /^(?:h?p?ttl|xpending|xinfo\|.*|object\|.*|memory\|.*|touch)$/],
   [PEEKS, /^(?:exists|type|p?expiretime)$/],
 ]
 
 /** Unless LRU eviction depends on it, the access time behind OBJECT IDLETIME may lag by up to 2^IDLE_SHIFT seconds. */
 const IDLE_SHIFT = 3
 
-export interface LeaseReadsParts {
+export interface LeaseReadsDeps {
   readonly call: Call
   readonly roles: SlotRoles
-  readonly forwards: Pick<Forwards, 'mayHaveOpen' | 'isWriting'>
+  readonly forwards: Pick<Forwards, 'mayHavePending' | 'isWriting'>
   readonly held: Pick<HeldLeases, 'isOn' | 'admit' | 'touch'>
   readonly evictionSettings: Eviction['settings']
   /** The monotonic time at the start of the turn, and whether this process has just stalled. */
-  readonly lease: { readonly lookedMs: number; readonly isOver: boolean }
+  readonly lease: { readonly lastCheckMs: number; readonly isExpired: boolean }
 }
 
 export class LeaseReads {
   /** Number of reads served locally. */
   count = 0
-  readonly #parts: LeaseReadsParts
+  readonly #deps: LeaseReadsDeps
   /** Indexed by command number. */
   readonly #kinds: Uint8Array
   readonly #positions: number[] = []
 
-  constructor(parts: LeaseReadsParts) {
-    this.#parts = parts
-    this.#kinds = Uint8Array.from(commandTableOf(parts.call).byNumber, kindOf)
+  constructor(deps: LeaseReadsDeps) {
+    this.#deps = deps
+    this.#kinds = Uint8Array.from(commandTableOf(deps.call).byNumber, kindOf)
   }
 
   /** Whether the request can be served locally now. Called when another node is the primary of all its keys. */
-  admits(session: Session, row: CommandRow, args: Args): boolean {
-    const { call, forwards, held, lease } = this.#parts
-    const kind = this.#kinds[row.number]
-    if (kind === AT_PRIMARY || !held.isOn || session.readLevel !== 'one' || lease.isOver) return false
-    if (row.mayWait(args) || forwards.mayHaveOpen(clientOf(clientFlagsOf(session)))) return false
+  admits(session: Session, spec: CommandSpec, args: Args): boolean {
+    const { call, forwards, held, lease } = this.#deps
+    const kind = this.#kinds[spec.number]
+    if (kind === PRIMARY_ONLY || !held.isOn || session.readLevel !== 'one' || lease.isExpired) return false
+    if (spec.mayWait(args) || forwards.mayHavePending(clientOf(clientFlagsOf(session)))) return false
     const touches = kind === TOUCHES && !session.isNoTouch
     const positions = this.#positions
-    row.keysOf(call, args, positions)
+    spec.keysOf(call, args, positions)
     for (let i = 0; i < positions.length; i++)
       if (!this.#admitsKey(session, args, positions[i]!, touches, i === 0)) return false
     this.count++
@@ -84,30 +84,30 @@ export class LeaseReads {
     touches: boolean,
     isFirst: boolean,
   ): boolean {
-    const { call, forwards, held, lease, roles } = this.#parts
+    const { call, forwards, held, lease, roles } = this.#deps
     const { nowMs, space } = call
     const database = space.databaseMap[session.database]!
     const start = starts[at]!
     const end = ends[at]!
-    const slot = space.ahead.slotOf(bytes, start, end)
+    const slot = space.lookAhead.slotOf(bytes, start, end)
     if (roles.roles[slot] !== ELSEWHERE || !roles.owns(slot) || forwards.isWriting(slot)) return false
     const granted = held.admit(slot, lease, call, isFirst)
     if (granted === undefined) return false
     space.ignoresExpiry = true
     const ref = space.peek(database, bytes, start, end)
     space.ignoresExpiry = false
-    const endMs = ref === 0 ? space.expiries.endedMs[slot]! : space.entries.expiryOf(ref)
-    if (Math.abs(endMs - nowMs) <= granted.expiryMarginMs) return false
-    const fieldEndMs = ref === 0 ? 0 : firstFieldExpiry(space, ref)
-    if (fieldEndMs !== 0 && fieldEndMs - nowMs <= granted.expiryMarginMs) return false
-    if (session.tracker !== null && (endMs !== 0 || fieldEndMs !== 0)) return false
-    if (touches && ref !== 0 && this.#isNews(ref)) held.touch(granted, database, bytes, start, end)
+    const expiryMs = ref === 0 ? space.expiries.lastExpiredMs[slot]! : space.entries.expiryOf(ref)
+    if (Math.abs(expiryMs - nowMs) <= granted.expiryMarginMs) return false
+    const fieldExpiryMs = ref === 0 ? 0 : firstFieldExpiry(space, ref)
+    if (fieldExpiryMs !== 0 && fieldExpiryMs - nowMs <= granted.expiryMarginMs) return false
+    if (session.tracker !== null && (expiryMs !== 0 || fieldExpiryMs !== 0)) return false
+    if (touches && ref !== 0 && this.#shouldReportAccess(ref)) held.touch(granted, database, bytes, start, end)
     return true
   }
 
   /** Whether this access to the entry must be reported to the primary. */
-  #isNews(ref: number): boolean {
-    const { call, evictionSettings } = this.#parts
+  #shouldReportAccess(ref: number): boolean {
+    const { call, evictionSettings } = this.#deps
     const { accessClock, accessRule, entries } = call.space
     if (accessRule !== null) return true
     const changed = entries.accessOf(ref) ^ accessClock
@@ -116,9 +116,9 @@ export class LeaseReads {
   }
 }
 
-function kindOf({ findKeys, flags, fullName, keys, namedByValues, script }: CommandRow): number {
-  const namesItsKeys =
+function kindOf({ findKeys, flags, fullName, keys, namedByValues, script }: CommandSpec): number {
+  const declaresAllKeys =
     (keys.first !== 0 || findKeys !== undefined) && namedByValues === undefined && script === undefined
-  if ((flags & READONLY) === 0 || !namesItsKeys) return AT_PRIMARY
+  if ((flags & READONLY) === 0 || !declaresAllKeys) return PRIMARY_ONLY
   return KINDS.find(([, names]) => names.test(fullName))?.[0] ?? TOUCHES
 }

@@ -3,15 +3,15 @@
  * If any sub-request fails, its error becomes the reply.
  */
 import { REPLY_TOO_LONG } from '../../commands/reply-limit.ts'
-import { errorReply, MALFORMED, PARTLY } from './refusals.ts'
+import { errorReply, MALFORMED, PARTIAL_FAILURE_SUFFIX } from './refusals.ts'
 
 const MINUS = 45
 const DOLLAR = 36
 const ASTERISK = 42
 const UNDERSCORE = 95
-const OPEN = Buffer.from('-TIMEOUT ', 'latin1')
+const TIMEOUT_PREFIX = Buffer.from('-TIMEOUT ', 'latin1')
 /** Allowance for the header lines of the partial replies, which do not count toward the size limit. */
-const HEADS_BYTES = 4096
+const HEADER_ALLOWANCE_BYTES = 4096
 
 export const OK = Buffer.from('+OK\r\n', 'latin1')
 export const NOTHING = Buffer.alloc(0)
@@ -21,8 +21,8 @@ export function isError(reply: Buffer): boolean {
 }
 
 /** Whether the reply is a -TIMEOUT error, meaning that the request's writes may or may not take effect. */
-export function isOpen(reply: Buffer): boolean {
-  return reply.subarray(0, OPEN.length).equals(OPEN)
+export function isUnknownOutcome(reply: Buffer): boolean {
+  return reply.subarray(0, TIMEOUT_PREFIX.length).equals(TIMEOUT_PREFIX)
 }
 
 /** `_`, `$-1` or `*-1`. */
@@ -42,15 +42,15 @@ export function textOf(reply: Buffer): string {
 export function errorAmong(replies: readonly Buffer[], isWrite: boolean): Buffer | undefined {
   const errors = replies.filter(isError)
   if (errors.length === 0) return undefined
-  const error = errors.find(isOpen) ?? errors[0]!
+  const error = errors.find(isUnknownOutcome) ?? errors[0]!
   if (!isWrite || errors.length === replies.length) return error
-  return Buffer.concat([error.subarray(0, -2), Buffer.from(`${PARTLY}\r\n`, 'latin1')])
+  return Buffer.concat([error.subarray(0, -2), Buffer.from(`${PARTIAL_FAILURE_SUFFIX}\r\n`, 'latin1')])
 }
 
 /** Returns an error reply if the combined size exceeds the limit. */
-export function tooLong(replies: readonly Buffer[], bytesMax: number): Buffer | undefined {
+export function checkReplySize(replies: readonly Buffer[], bytesMax: number): Buffer | undefined {
   const bytes = replies.reduce((sum, { length }) => sum + length, 0)
-  return bytes > bytesMax + HEADS_BYTES ? errorReply(REPLY_TOO_LONG) : undefined
+  return bytes > bytesMax + HEADER_ALLOWANCE_BYTES ? errorReply(REPLY_TOO_LONG) : undefined
 }
 
 export function integerOf(reply: Buffer): number {
@@ -72,17 +72,17 @@ export function elementsOf(reply: Buffer, start = 0): { readonly count: number; 
 /** Concatenates array replies into a single array, returned as chunks. */
 export function concatOf(replies: readonly Buffer[]): readonly Buffer[] {
   if (replies.some((reply) => reply[0] !== ASTERISK)) return [MALFORMED]
-  const pieces: Buffer[] = [NOTHING]
+  const chunks: Buffer[] = [NOTHING]
   let total = 0
   for (const reply of replies) {
     const { at, count } = elementsOf(reply)
     total += count
-    pieces.push(reply.subarray(at))
+    chunks.push(reply.subarray(at))
   }
-  pieces[0] = arrayHead(total)
-  return pieces
+  chunks[0] = arrayHeader(total)
+  return chunks
 }
 
-export function arrayHead(count: number): Buffer {
+export function arrayHeader(count: number): Buffer {
   return Buffer.from(`*${count}\r\n`, 'latin1')
 }

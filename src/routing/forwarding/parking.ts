@@ -19,7 +19,7 @@ import type { Session } from '../../session/session.ts'
 import { DOWN, NO_MESH, OVERLOADED } from './refusals.ts'
 
 /** Pseudo-slot: waiting for forwarding capacity. */
-export const NO_ROOM = -2
+export const NO_CAPACITY = -2
 /** Pseudo-slot: waiting for this node to learn the slot owners. */
 export const NO_OWNERS = -3
 /** Pseudo-slot: waiting for the client's earlier requests, which have their own deadlines. */
@@ -58,7 +58,7 @@ export class Parking {
   readonly #bySession = new Map<Session, Parked>()
   #bytes = 0
   /** Slots (or NO_CAPACITY and NO_OWNERS) whose requests fail immediately until the next release. */
-  readonly #givenUp = new Set<number>()
+  readonly #failFastSlots = new Set<number>()
   readonly #run: (session: Session, args: Args) => void
   readonly #onExpired: (session: Session, slot: number, refusal?: string) => void
   readonly #nowMs: () => number
@@ -87,7 +87,7 @@ export class Parking {
 
   /** Whether `release` would be a no-op. */
   get isIdle(): boolean {
-    return this.count === 0 && this.#givenUp.size === 0
+    return this.count === 0 && this.#failFastSlots.size === 0
   }
 
   /** Slots that requests wait for. */
@@ -103,14 +103,14 @@ export class Parking {
    */
   park(session: Session, args: Args, slot: number, refusal?: string): boolean {
     if (this.has(session)) assertionFailed('A session has at most one parked request.', { slot })
-    if (this.#givenUp.has(slot)) {
+    if (this.#failFastSlots.has(slot)) {
       this.#onExpired(session, slot, refusal)
       return true
     }
     const { bytesMax, countMax, startMs, waitMs } = this.limits
     const bytes = args.requestEnd - args.requestStart
-    const isTooMuch = this.#bytes > 0 && this.#bytes + bytes > bytesMax
-    if (isTooMuch || this.#bySession.size >= countMax) {
+    const exceedsByteLimit = this.#bytes > 0 && this.#bytes + bytes > bytesMax
+    if (exceedsByteLimit || this.#bySession.size >= countMax) {
       this.counters.refused++
       return false
     }
@@ -123,7 +123,7 @@ export class Parking {
   }
 
   /** Postpones a request that runs a script. Returns false if it should run now. */
-  postpones(session: Session, args: Args): boolean {
+  tryPostpone(session: Session, args: Args): boolean {
     if (session.maySuspend || this.onPostponed === null || !this.park(session, args, POSTPONED)) return false
     if (!this.#hasPostponed) this.onPostponed()
     this.#hasPostponed = true
@@ -169,17 +169,17 @@ export class Parking {
 
   /** Resumes the requests for slots that have been recovered or have a new primary. */
   release(slots: ReadonlySet<number>): void {
-    if (this.#givenUp.size > 0) for (const slot of slots) this.#givenUp.delete(slot)
+    if (this.#failFastSlots.size > 0) for (const slot of slots) this.#failFastSlots.delete(slot)
     for (const parked of [...this.#bySession.values()])
       if (slots.has(parked.slot)) this.#resume(parked, () => this.#run(parked.session, parked.args))
   }
 
   /** Resumes requests parked as NO_CAPACITY, in order, while capacity lasts. */
-  releaseRoom(hasRoom: () => boolean): void {
-    this.#givenUp.delete(NO_ROOM)
+  releaseOnCapacity(hasCapacity: () => boolean): void {
+    this.#failFastSlots.delete(NO_CAPACITY)
     for (const parked of [...this.#bySession.values()]) {
-      if (parked.slot !== NO_ROOM) continue
-      if (!hasRoom()) return
+      if (parked.slot !== NO_CAPACITY) continue
+      if (!hasCapacity()) return
       this.#resume(parked, () => this.#run(parked.session, parked.args))
     }
   }
@@ -201,25 +201,25 @@ export class Parking {
     for (const { refusal, session, slot, untilMs } of this.#bySession.values()) {
       if (nowMs < untilMs || slot === EARLIER || slot === POSTPONED) continue
       // A caller that supplies its own error also decides when to stop parking requests (see `tryAwaitPrimary`).
-      if (refusal === undefined) this.#giveUp(slot)
+      if (refusal === undefined) this.#markFailFast(slot)
       this.expire(session)
     }
   }
 
-  #giveUp(slot: number): void {
-    if (this.#givenUp.has(slot)) return
-    this.#givenUp.add(slot)
-    if (slot >= 0) for (const other of this.#recoveringSlots()) this.#givenUp.add(other)
+  #markFailFast(slot: number): void {
+    if (this.#failFastSlots.has(slot)) return
+    this.#failFastSlots.add(slot)
+    if (slot >= 0) for (const other of this.#recoveringSlots()) this.#failFastSlots.add(other)
   }
 
-  #resume(parked: Parked, answer: () => void): void {
+  #resume(parked: Parked, action: () => void): void {
     const { session } = parked
     // An earlier request of the same release may have closed this session, or released it already.
     if (this.#bySession.get(session) !== parked) return
     this.forget(session)
     session.isBlocked = false
     session.connection.unblock()
-    answer()
+    action()
     session.connection.markDirty()
   }
 }
@@ -228,18 +228,18 @@ export class Parking {
  * Parks the request during a membership change, when the slot will soon have a primary. Returns whether it did so. On
  * timeout, the request fails with `refusal`.
  */
-export function awaitsPrimary(
-  { parking, roles }: { readonly parking: Parking; readonly roles: { readonly isInFlux: boolean } },
+export function tryAwaitPrimary(
+  { parking, roles }: { readonly parking: Parking; readonly roles: { readonly isInTransition: boolean } },
   session: Session,
   args: Args,
   slot: number,
   refusal: string,
 ): boolean {
-  return roles.isInFlux && !session.isProxied && parking.park(session, args, slot, refusal)
+  return roles.isInTransition && !session.isProxied && parking.park(session, args, slot, refusal)
 }
 
 /** The error for a request that has waited too long. */
-export function expiryOf(slot: number): string {
+export function timeoutErrorFor(slot: number): string {
   if (slot === NO_OWNERS) return NO_MESH
-  return slot === NO_ROOM ? OVERLOADED : DOWN
+  return slot === NO_CAPACITY ? OVERLOADED : DOWN
 }

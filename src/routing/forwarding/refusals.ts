@@ -18,8 +18,8 @@ export const OTHER_MESH =
   'CLUSTERDOWN this node has bootstrapped a second mesh alongside an older one: run hypercache status'
 export const UNREACHABLE = errorReply('CLUSTERDOWN the primary of the slot does not respond')
 
-export const ONE_PRIMARY_CURE = 'run hypercache placement together'
-export const ONE_SLOT_CURE = `give the keys a common {tag} or a key-groups rule, or ${ONE_PRIMARY_CURE}`
+export const SINGLE_PRIMARY_ADVICE = 'run hypercache placement together'
+export const SINGLE_SLOT_ADVICE = `give the keys a common {tag} or a key-groups rule, or ${SINGLE_PRIMARY_ADVICE}`
 const SHOWN_BYTES_MAX = 64
 
 export function quoted(key: Buffer): string {
@@ -29,11 +29,11 @@ export function quoted(key: Buffer): string {
 
 /** Starts with the same text as the Redis error, because clients match on it. `keys` are examples from different slots. */
 export function crossSlot(keys: readonly Buffer[]): string {
-  return `CROSSSLOT Keys in request don't hash to the same slot (${keys.map(quoted).join(' and ')}): ${ONE_SLOT_CURE}`
+  return `CROSSSLOT Keys in request don't hash to the same slot (${keys.map(quoted).join(' and ')}): ${SINGLE_SLOT_ADVICE}`
 }
 
-export function allNodes(name: string): string {
-  return `CROSSSLOT ${name} affects the keys of all nodes, so it cannot be part of a transaction: send it alone, or ${ONE_PRIMARY_CURE}`
+export function allNodesError(name: string): string {
+  return `CROSSSLOT ${name} affects the keys of all nodes, so it cannot be part of a transaction: send it alone, or ${SINGLE_PRIMARY_ADVICE}`
 }
 
 export const TOO_MANY_WAITING = 'TRYAGAIN too many requests are waiting for slot recovery: nothing was run'
@@ -45,15 +45,15 @@ export const FLUSH_LATE = errorReply('TRYAGAIN the flush has waited too long: no
 export const STALE = errorReply('TRYAGAIN the slot moved to another primary: nothing was changed')
 
 /** The request was sent to the primary, and no reply came. */
-export const OUTCOME_OPEN = errorReply(
+export const OUTCOME_UNKNOWN = errorReply(
   'TIMEOUT no reply from the primary of the slot: the write may or may not have been run',
 )
 /** A read that may have crashed its primary is not retried, so it cannot crash the next one. */
-export const NOT_REPEATED =
+export const NOT_RETRIED =
   'TIMEOUT no reply from the primary of the slot: this read may have crashed that node, so it is not retried on another node'
-export const NOT_REPEATED_REPLY = errorReply(NOT_REPEATED)
+export const NOT_RETRIED_REPLY = errorReply(NOT_RETRIED)
 /** The primary ran the write, but too few other owners acknowledged it. */
-export const UNCONFIRMED = errorReply(
+export const UNCOMMITTED = errorReply(
   'TIMEOUT the write was run but not acknowledged by enough owners in time: its outcome is unknown',
 )
 
@@ -61,7 +61,7 @@ export const UNCONFIRMED = errorReply(
 export const MALFORMED = errorReply('ERR another node has sent a malformed reply: send the request again')
 
 /** Appended to the error of a write that was split by node, if only some sub-requests failed. */
-export const PARTLY = ' (other parts of the request were run)'
+export const PARTIAL_FAILURE_SUFFIX = ' (other parts of the request were run)'
 
 /** Between nodes only: the node that got the request is not the primary, and has run nothing. */
 export const NOT_PRIMARY = 'NOTPRIMARY this node is not the primary of the slot'

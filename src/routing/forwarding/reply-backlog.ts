@@ -30,7 +30,7 @@ import type { ReplyFlowControl } from './forwarded-requests.ts'
 import { NO_PERMIT, type WritePermit } from './write-permit.ts'
 
 /** Identifies one generation of a peer. */
-type Coordinator = Pick<PeerIdentity, 'id' | 'birth'>
+type Coordinator = Pick<PeerIdentity, 'id' | 'generation'>
 
 export interface BacklogPorts {
   readonly clock: Clock
@@ -62,12 +62,12 @@ const body = new ByteWriter()
 export class ReplyBacklog {
   limits: BacklogLimits = {
     replyBytes: 256 * 1024,
-    answerBytes: 2 * 2 ** 20,
+    replyFrameBytes: 2 * 2 ** 20,
     longBytes: 64 * 1024,
     runMs: 5,
     queuedBytes: 4 * 2 ** 20,
     heldBytes: 64 * 2 ** 20,
-    restMs: 300_000,
+    idleTimeoutMs: 300_000,
   }
   readonly counters = { deferred: 0, takenBack: 0, cancelled: 0 }
   /** Number of deferred requests. */
@@ -75,7 +75,7 @@ export class ReplyBacklog {
   /** Total size of the deferred replies. */
   heldBytes = 0
   /** The part of `heldBytes` in replies whose first chunk has been sent. */
-  #begunBytes = 0
+  #startedBytes = 0
   /** Size of the large replies whose frames are still running or waiting for a quorum. */
   runningBytes = 0
   readonly clock: Clock
@@ -88,8 +88,8 @@ export class ReplyBacklog {
   }
 
   /** Returns the flow control for one frame from this peer. */
-  flowOf(coordinator: Coordinator, frame: number, spare = new FrameFlowControl(this)): FrameFlowControl {
-    return spare.begin(coordinator, frame)
+  flowOf(coordinator: Coordinator, frame: number, reusable = new FrameFlowControl(this)): FrameFlowControl {
+    return reusable.begin(coordinator, frame)
   }
 
   isBehind(peerId: string): boolean {
@@ -110,7 +110,7 @@ export class ReplyBacklog {
   }
 
   get mayBegin(): boolean {
-    return this.#begunBytes + this.runningBytes < this.limits.heldBytes
+    return this.#startedBytes + this.runningBytes < this.limits.heldBytes
   }
 
   of(peerId: string, client: number): Backlog | undefined {
@@ -118,7 +118,7 @@ export class ReplyBacklog {
   }
 
   keepRequest(peerId: string, request: DeferredRequest): void {
-    const { requests } = this.#open(peerId, clientOf(request.clientFlags))
+    const { requests } = this.#getOrCreate(peerId, clientOf(request.clientFlags))
     // A frame that was parked defers its requests after later frames have.
     requests.splice(requests.findLastIndex(({ frame }) => !isAfter(frame, request.frame)) + 1, 0, request)
     this.count++
@@ -126,7 +126,7 @@ export class ReplyBacklog {
   }
 
   keepReply(peerId: string, client: number, reply: DeferredReply): void {
-    this.hold(this.#open(peerId, client), reply)
+    this.hold(this.#getOrCreate(peerId, client), reply)
   }
 
   hold(backlog: Backlog, reply: DeferredReply): void {
@@ -155,17 +155,17 @@ export class ReplyBacklog {
       return callback(body.bytes, 0)
     }
     backlog.usedMs = this.clock.monotonicMs()
-    const answer = (): void => {
+    const respond = (): void => {
       body.clear()
-      this.#takePieces(backlog, bytes, lengthMax)
+      this.#writeChunks(backlog, bytes, lengthMax)
       if (body.length === 0 && backlog.nextBytes > 0) body.u32(backlog.nextBytes)
-      this.#closeEmpty(peerId, client, backlog)
+      this.#removeIfEmpty(peerId, client, backlog)
       callback(body.bytes, body.length)
     }
     const { nextBytes } = backlog
-    const lacksRoom = nextBytes > lengthMax || (nextBytes > 0 && !this.mayBegin)
-    if (backlog.replies.length > 0 || backlog.isRunning || lacksRoom) answer()
-    else this.#run(peerId, client, backlog, bytes, lengthMax, answer)
+    const lacksCapacity = nextBytes > lengthMax || (nextBytes > 0 && !this.mayBegin)
+    if (backlog.replies.length > 0 || backlog.isRunning || lacksCapacity) respond()
+    else this.#run(peerId, client, backlog, bytes, lengthMax, respond)
   }
 
   /**
@@ -175,7 +175,7 @@ export class ReplyBacklog {
   onTick(nowMs: number): void {
     for (const [peerId, backlogs] of this.#byPeer) {
       for (const [client, backlog] of backlogs) {
-        if (nowMs - backlog.usedMs < this.limits.restMs) continue
+        if (nowMs - backlog.usedMs < this.limits.idleTimeoutMs) continue
         backlog.usedMs = nowMs
         this.#cancel(peerId, client, backlog)
       }
@@ -185,14 +185,14 @@ export class ReplyBacklog {
   /** Drops a peer's backlogs when its link goes down. */
   forget(peerId: string): void {
     for (const backlog of this.#byPeer.get(peerId)?.values() ?? []) {
-      backlog.isForgotten = true
+      backlog.isLinkDown = true
       this.count -= backlog.requests.splice(0).length
       this.#dropReplies(backlog)
     }
     this.#byPeer.delete(peerId)
   }
 
-  #open(peerId: string, client: number): Backlog {
+  #getOrCreate(peerId: string, client: number): Backlog {
     let backlogs = this.#byPeer.get(peerId)
     if (backlogs === undefined) this.#byPeer.set(peerId, (backlogs = new Map()))
     let backlog = backlogs.get(client)
@@ -201,7 +201,7 @@ export class ReplyBacklog {
     return backlog
   }
 
-  #closeEmpty(peerId: string, client: number, backlog: Backlog): void {
+  #removeIfEmpty(peerId: string, client: number, backlog: Backlog): void {
     if (backlog.requests.length > 0 || backlog.replies.length > 0 || backlog.isRunning) return
     const backlogs = this.#byPeer.get(peerId)
     if (backlogs?.get(client) !== backlog) return
@@ -227,25 +227,25 @@ export class ReplyBacklog {
     this.#ports.run(peerId, writeBatch(batch), flow, permitFor(batch, backlog.fetchPermit), () => {
       backlog.isRunning = false
       backlog.runningFrame = undefined
-      if (backlog.isForgotten) return this.#dropReplies(backlog)
-      const left = batch.slice(flow.runCount)
-      backlog.requests = [...left, ...backlog.requests]
-      this.count += left.length
+      if (backlog.isLinkDown) return this.#dropReplies(backlog)
+      const remaining = batch.slice(flow.runCount)
+      backlog.requests = [...remaining, ...backlog.requests]
+      this.count += remaining.length
       done()
-      if (backlog.isGone && !backlog.isRunning) this.#cancel(peerId, client, backlog)
+      if (backlog.isClientClosed && !backlog.isRunning) this.#cancel(peerId, client, backlog)
     })
   }
 
   /** Cancels the client's reads. Its writes still run, as long as the permit of the last fetch is valid. */
   #cancel(peerId: string, client: number, backlog: Backlog): void {
-    backlog.isGone = true
+    backlog.isClientClosed = true
     this.#dropReplies(backlog)
     if (backlog.isRunning) return
     const writes = backlog.requests.filter(({ head }) => !isRead(head))
     this.counters.cancelled += backlog.requests.length - writes.length
     this.count -= backlog.requests.length - writes.length
     backlog.requests = writes
-    if (writes.length === 0) this.#closeEmpty(peerId, client, backlog)
+    if (writes.length === 0) this.#removeIfEmpty(peerId, client, backlog)
     else this.#run(peerId, client, backlog, this.limits.replyBytes, 0, () => {})
   }
 
@@ -253,26 +253,26 @@ export class ReplyBacklog {
     for (const reply of backlog.replies.splice(0)) this.#release(reply)
   }
 
-  #takePieces(backlog: Backlog, bytes: number, lengthMax: number): void {
+  #writeChunks(backlog: Backlog, bytes: number, lengthMax: number): void {
     const { replies } = backlog
-    let left = bytes
+    let remaining = bytes
     let takenCount = 0
-    while (takenCount < replies.length && left > 0) {
+    while (takenCount < replies.length && remaining > 0) {
       const reply = replies[takenCount]!
-      const { end, frame, length, place, source, start } = reply
-      if (!isBegun(reply)) {
+      const { end, frame, length, index, source, start } = reply
+      if (!isStarted(reply)) {
         if (length > (takenCount === 0 ? lengthMax : Math.min(bytes, lengthMax))) break
-        this.#begunBytes += length
+        this.#startedBytes += length
       }
-      const pieceEnd = Math.min(end, start + left)
+      const chunkEnd = Math.min(end, start + remaining)
       body.u32(frame)
-      body.u32(place)
+      body.u32(index)
       body.u32(length)
       body.u32(start - (end - length))
-      body.sized(source.buffer, start, pieceEnd)
-      left -= pieceEnd - start
-      reply.start = pieceEnd
-      if (pieceEnd < end) break
+      body.sized(source.buffer, start, chunkEnd)
+      remaining -= chunkEnd - start
+      reply.start = chunkEnd
+      if (chunkEnd < end) break
       this.#release(reply)
       takenCount++
     }
@@ -281,14 +281,14 @@ export class ReplyBacklog {
 
   #release(reply: DeferredReply): void {
     const { length, source } = reply
-    if (isBegun(reply)) this.#begunBytes -= length
+    if (isStarted(reply)) this.#startedBytes -= length
     this.heldBytes -= length
     if (--source.repliesCount < 0 || this.heldBytes < 0) assertionFailed('A reply is released only once.')
     if (source.repliesCount === 0) this.#ports.give(source.buffer)
   }
 }
 
-function isBegun({ end, length, start }: DeferredReply): boolean {
+function isStarted({ end, length, start }: DeferredReply): boolean {
   return end - start < length
 }
 
@@ -322,14 +322,14 @@ function writeBatch(batch: readonly DeferredRequest[]): Buffer {
 // The code below decides whether each request in a frame runs immediately, and whether each reply is included in the
 // reply frame. Everything else goes to the client's backlog.
 
-const REQUESTS_PER_GLANCE = 8
+const REQUESTS_PER_CLOCK_CHECK = 8
 const CHEAP_MS = 0.05
 
 interface BacklogLimits {
   /** Reply bytes per client and frame, beyond which the client's further requests are deferred. */
   replyBytes: number
   /** Limit on the total size of large replies in one reply frame. A reply is large if it exceeds `longBytes`. */
-  answerBytes: number
+  replyFrameBytes: number
   longBytes: number
   /** How long the expensive requests of one frame may run before yielding to other frames. */
   runMs: number
@@ -341,11 +341,11 @@ interface BacklogLimits {
    * A backlog that is not fetched for this long is dropped. A client that stops reading is disconnected well before
    * that.
    */
-  restMs: number
+  idleTimeoutMs: number
 }
 
 /** A reference-counted buffer, retained until all replies in it have been sent. */
-class Source {
+class SharedBuffer {
   readonly buffer: Buffer
   repliesCount = 0
 
@@ -357,7 +357,7 @@ class Source {
 interface DeferredRequest {
   /** The frame number and the index within the frame identify the reply. */
   readonly frame: number
-  readonly place: number
+  readonly index: number
   readonly head: number
   readonly clientFlags: number
   readonly raw: Buffer
@@ -367,8 +367,8 @@ interface DeferredRequest {
 
 interface DeferredReply {
   readonly frame: number
-  readonly place: number
-  readonly source: Source
+  readonly index: number
+  readonly source: SharedBuffer
   /** The part not sent yet is source.buffer[start, end). */
   start: number
   readonly end: number
@@ -383,9 +383,9 @@ class Backlog {
   /** Frame number of the first request in the running batch. */
   runningFrame: number | undefined
   /** The client has disconnected. Its writes still run, but its reads do not. */
-  isGone = false
+  isClientClosed = false
   /** The link to the client's node is down, so nothing will be fetched. */
-  isForgotten = false
+  isLinkDown = false
   /** When something was last added or fetched. */
   usedMs = 0
   /** The permit of the latest fetch. */
@@ -418,7 +418,7 @@ interface DeferredReplies {
  * Limits how long requests run without yielding. The clock is read every 8 requests, and cheap requests never have to
  * yield.
  */
-class Turn {
+class TimeSlice {
   isEnded = false
   readonly #backlog: DeferredReplies
   #startMs = 0
@@ -437,9 +437,9 @@ class Turn {
 
   /** Called before each request. */
   isOver(): boolean {
-    if (++this.#requestsCount % REQUESTS_PER_GLANCE !== 0 || this.isEnded) return this.isEnded
-    const tookMs = this.#backlog.clock.monotonicMs() - this.#startMs
-    this.isEnded = tookMs > this.#backlog.limits.runMs && tookMs > this.#requestsCount * CHEAP_MS
+    if (++this.#requestsCount % REQUESTS_PER_CLOCK_CHECK !== 0 || this.isEnded) return this.isEnded
+    const elapsedMs = this.#backlog.clock.monotonicMs() - this.#startMs
+    this.isEnded = elapsedMs > this.#backlog.limits.runMs && elapsedMs > this.#requestsCount * CHEAP_MS
     return this.isEnded
   }
 }
@@ -451,7 +451,7 @@ class Turn {
 export class FrameFlowControl implements ReplyFlowControl {
   replyBytes = 0
   readonly #backlog: DeferredReplies
-  #coordinator: Coordinator = { id: '', birth: 0 }
+  #coordinator: Coordinator = { id: '', generation: 0 }
   #frame = 0
   /** The client whose requests are being checked, and where its replies begin. */
   #client = -1
@@ -459,12 +459,12 @@ export class FrameFlowControl implements ReplyFlowControl {
   /** Total size of the large replies included in the reply frame. */
   #longBytes = 0
   #countedBytes = 0
-  readonly #turn: Turn
-  #source: Source | null = null
+  readonly #timeSlice: TimeSlice
+  #source: SharedBuffer | null = null
 
   constructor(backlog: DeferredReplies) {
     this.#backlog = backlog
-    this.#turn = new Turn(backlog)
+    this.#timeSlice = new TimeSlice(backlog)
   }
 
   /** Resets this object for a new frame. The previous frame's reply must have been sent. */
@@ -475,22 +475,22 @@ export class FrameFlowControl implements ReplyFlowControl {
     this.#client = -1
     this.#from = this.#longBytes = 0
     this.#source = null
-    this.#turn.begin()
+    this.#timeSlice.begin()
     return this
   }
 
   get isBehind(): boolean {
-    return this.#turn.isOver() || this.#backlog.isBehind(this.#coordinator.id)
+    return this.#timeSlice.isOver() || this.#backlog.isBehind(this.#coordinator.id)
   }
 
   get isFull(): boolean {
     return this.#backlog.isFull(this.#coordinator)
   }
 
-  defers(at: number, frameHeads: Buffer, ends: readonly number[], args: Args): boolean {
+  tryDefer(at: number, frameHeads: Buffer, ends: readonly number[], args: Args): boolean {
     if (!this.#backlog.isReachable(this.#coordinator)) return false
     const client = clientAt(frameHeads, at)
-    if (!this.#turn.isEnded && this.#backlog.of(this.#coordinator.id, client) === undefined) {
+    if (!this.#timeSlice.isEnded && this.#backlog.of(this.#coordinator.id, client) === undefined) {
       if (client !== this.#client) {
         this.#client = client
         let first = at
@@ -504,9 +504,9 @@ export class FrameFlowControl implements ReplyFlowControl {
     return true
   }
 
-  defersResumed(at: number, frameHeads: Buffer, args: Args): boolean {
+  tryDeferResumed(at: number, frameHeads: Buffer, args: Args): boolean {
     // Time spent parked did not delay other frames, so start a new time slice.
-    this.#turn.begin()
+    this.#timeSlice.begin()
     if (!this.#backlog.isReachable(this.#coordinator)) return false
     const backlog = this.#backlog.of(this.#coordinator.id, clientAt(frameHeads, at))
     const first = backlog?.runningFrame ?? backlog?.requests[0]?.frame
@@ -515,7 +515,7 @@ export class FrameFlowControl implements ReplyFlowControl {
     return true
   }
 
-  takesBack(at: number, frameHeads: Buffer, args: Args, bytes: number): boolean {
+  tryRequeue(at: number, frameHeads: Buffer, args: Args, bytes: number): boolean {
     const backlog = this.#backlog
     if (!isDroppable(backlog, headAt(frameHeads, at), bytes) || !backlog.isReachable(this.#coordinator))
       return false
@@ -529,26 +529,26 @@ export class FrameFlowControl implements ReplyFlowControl {
     this.#countedBytes = frameBytes
   }
 
-  holds(at: number, frameHeads: Buffer, replies: Buffer, start: number, end: number): boolean {
-    const { answerBytes, longBytes } = this.#backlog.limits
+  tryHoldReply(at: number, frameHeads: Buffer, replies: Buffer, start: number, end: number): boolean {
+    const { replyFrameBytes, longBytes } = this.#backlog.limits
     const length = end - start
     if (length <= longBytes || !this.#backlog.isReachable(this.#coordinator)) return false
-    if (!this.isFull && this.#longBytes + length <= answerBytes) {
+    if (!this.isFull && this.#longBytes + length <= replyFrameBytes) {
       this.#longBytes += length
       return false
     }
-    this.#source ??= new Source(replies)
-    const reply = { frame: this.#frame, place: at, source: this.#source, start, end, length }
+    this.#source ??= new SharedBuffer(replies)
+    const reply = { frame: this.#frame, index: at, source: this.#source, start, end, length }
     this.#backlog.keepReply(this.#coordinator.id, clientAt(frameHeads, at), reply)
     return true
   }
 
-  #keep(place: number, frameHeads: Buffer, args: Args, replyBytes: number): void {
+  #keep(index: number, frameHeads: Buffer, args: Args, replyBytes: number): void {
     this.#backlog.keepRequest(this.#coordinator.id, {
       frame: this.#frame,
-      place,
-      head: headAt(frameHeads, place),
-      clientFlags: clientFlagsAt(frameHeads, place),
+      index,
+      head: headAt(frameHeads, index),
+      clientFlags: clientFlagsAt(frameHeads, index),
       raw: Buffer.from(args.bytes.subarray(args.requestStart, args.requestEnd)),
       replyBytes,
     })
@@ -571,8 +571,8 @@ class BatchFlowControl implements ReplyFlowControl {
   readonly #bytes: number
   readonly #lengthMax: number
   #countedBytes = 0
-  #source: Source | null = null
-  readonly #turn: Turn
+  #source: SharedBuffer | null = null
+  readonly #timeSlice: TimeSlice
 
   constructor(
     owner: DeferredReplies,
@@ -586,20 +586,20 @@ class BatchFlowControl implements ReplyFlowControl {
     this.#batch = batch
     this.#bytes = bytes
     this.#lengthMax = lengthMax
-    this.#turn = new Turn(owner)
+    this.#timeSlice = new TimeSlice(owner)
   }
 
-  defers(at: number, _heads: Buffer, ends: readonly number[]): boolean {
-    const isEnough = at > 0 && (ends[at - 1]! >= this.#bytes || this.#turn.isOver())
+  tryDefer(at: number, _heads: Buffer, ends: readonly number[]): boolean {
+    const isEnough = at > 0 && (ends[at - 1]! >= this.#bytes || this.#timeSlice.isOver())
     if (!isEnough) this.runCount = at + 1
     return isEnough
   }
 
-  defersResumed(): boolean {
+  tryDeferResumed(): boolean {
     return false
   }
 
-  takesBack(at: number, _heads: Buffer, _args: Args, bytes: number): boolean {
+  tryRequeue(at: number, _heads: Buffer, _args: Args, bytes: number): boolean {
     const owner = this.#owner
     const request = this.#batch[at]!
     const isWanted = bytes <= (at === 0 ? this.#lengthMax : Math.min(this.#bytes, this.#lengthMax))
@@ -607,7 +607,7 @@ class BatchFlowControl implements ReplyFlowControl {
     owner.counters.takenBack++
     request.replyBytes = bytes
     this.runCount = at
-    this.#turn.isEnded = true
+    this.#timeSlice.isEnded = true
     return true
   }
 
@@ -616,10 +616,10 @@ class BatchFlowControl implements ReplyFlowControl {
     this.#countedBytes = frameBytes
   }
 
-  holds(at: number, _heads: Buffer, replies: Buffer, start: number, end: number): boolean {
-    const { frame, place } = this.#batch[at]!
-    this.#source ??= new Source(replies)
-    this.#owner.hold(this.#backlog, { frame, place, source: this.#source, start, end, length: end - start })
+  tryHoldReply(at: number, _heads: Buffer, replies: Buffer, start: number, end: number): boolean {
+    const { frame, index } = this.#batch[at]!
+    this.#source ??= new SharedBuffer(replies)
+    this.#owner.hold(this.#backlog, { frame, index, source: this.#source, start, end, length: end - start })
     return true
   }
 }
@@ -632,6 +632,6 @@ function isDroppable(owner: DeferredReplies, head: number, bytes: number): boole
   return bytes > owner.limits.longBytes && isRead(head) && !owner.mayKeep(bytes)
 }
 
-function clientAt(heads: Buffer, place: number): number {
-  return clientOf(clientFlagsAt(heads, place))
+function clientAt(heads: Buffer, index: number): number {
+  return clientOf(clientFlagsAt(heads, index))
 }

@@ -16,9 +16,9 @@ import { assertionFailed } from '../../assertion.ts'
 import type { Clock } from '../../scheduling/clock.ts'
 import type { SessionConnection } from '../../session/session.ts'
 import type { ForwardItem, Frame } from './forward-frame.ts'
-import { ReplyRoom } from './reply-room.ts'
+import { ReplyBudget } from './reply-room.ts'
 
-export interface ForwardAnswer {
+export interface ForwardReply {
   readonly kind: 'answer'
   readonly bytes: Buffer
   readonly start: number
@@ -26,11 +26,11 @@ export interface ForwardAnswer {
 }
 
 export type ForwardOutcome =
-  | ForwardAnswer
+  | ForwardReply
   /** A frame before this one is missing, so this one was not run (frame-order.ts). */
-  | { readonly kind: 'out-of-order'; readonly lastTaken: number }
+  | { readonly kind: 'out-of-order'; readonly lastAccepted: number }
   /** If `isOverloaded`, the peer cannot take requests right now and this frame was not run. */
-  | { readonly kind: 'failed'; readonly hasRunMaybe: boolean; readonly isOverloaded: boolean }
+  | { readonly kind: 'failed'; readonly mayHaveRun: boolean; readonly isOverloaded: boolean }
 
 export interface FetcherPorts {
   /**
@@ -57,8 +57,8 @@ export interface FetcherPorts {
 export interface FetcherLimits {
   /** Bytes requested at a time across all clients. The next two fields bound one client's share. */
   totalBytes: number
-  pieceBytesMin: number
-  pieceBytesMax: number
+  chunkBytesMin: number
+  chunkBytesMax: number
   pendingMax: number
   /** Fetching pauses for a client whose unsent output exceeds this size. */
   unsentBytes: number
@@ -82,25 +82,25 @@ interface Fetch {
   /** Bytes reserved in the reply budget. */
   reservedBytes: number
   /** Number of consecutive fetches that did not reach the peer. */
-  unheardCount: number
+  undeliveredCount: number
 }
 
 /** Client number of internal requests, which need no client backpressure. */
 const NO_CLIENT = 0
-const LOOK_AGAIN_MS = 2
-const UNHEARD_MAX = 16
+const POLL_INTERVAL_MS = 2
+const UNDELIVERED_MAX = 16
 /** A deferred request has run at the primary, or will, even if the fetch of its reply fails. */
-const MAYBE_RUN: ForwardOutcome = { kind: 'failed', hasRunMaybe: true, isOverloaded: false }
+const MAYBE_RUN: ForwardOutcome = { kind: 'failed', mayHaveRun: true, isOverloaded: false }
 /** Chunk header: frame number, index in the frame, reply length, chunk offset within the reply, chunk length. */
-const PIECE_HEAD_BYTES = 20
+const CHUNK_HEADER_BYTES = 20
 /** A response of this size holds the length of the next reply instead of chunks. */
 const LENGTH_BYTES = 4
 
 export class ReplyFetcher {
   limits: FetcherLimits = {
     totalBytes: 16 * 2 ** 20,
-    pieceBytesMin: 256 * 1024,
-    pieceBytesMax: 4 * 2 ** 20,
+    chunkBytesMin: 256 * 1024,
+    chunkBytesMax: 4 * 2 ** 20,
     pendingMax: 16,
     unsentBytes: 1024 * 1024,
     waitingBytes: 8 * 2 ** 20,
@@ -109,19 +109,19 @@ export class ReplyFetcher {
   readonly counters = { fetched: 0, delayed: 0 }
   /** Number of deferred replies. */
   count = 0
-  readonly room: ReplyRoom
+  readonly budget: ReplyBudget
   readonly #ports: FetcherPorts
   readonly #byClient = new Map<number, Fetch[]>()
-  #wanted: Fetch[] = []
+  #queued: Fetch[] = []
   #delayed: Fetch[] = []
   /** Fetches of large replies that are waiting for capacity, oldest request first. */
-  readonly #long: Fetch[] = []
+  readonly #awaitingCapacity: Fetch[] = []
   #pendingCount = 0
-  #isAwake = false
+  #isPollScheduled = false
 
   constructor(ports: FetcherPorts) {
     this.#ports = ports
-    this.room = new ReplyRoom(ports.connectionOf, ports.clock.monotonicMs)
+    this.budget = new ReplyBudget(ports.connectionOf, ports.clock.monotonicMs)
   }
 
   /** Registers an item whose reply the peer has deferred. */
@@ -131,7 +131,7 @@ export class ReplyFetcher {
       this.#byClient.set(client, (fetches = []))
       this.#ports.connectionOf(client)?.hold()
     }
-    let fetch = fetches.find((one) => one.peerId === peerId)
+    let fetch = fetches.find((candidate) => candidate.peerId === peerId)
     if (fetch === undefined) {
       fetch = {
         peerId,
@@ -141,64 +141,64 @@ export class ReplyFetcher {
         partialBytes: 0,
         nextBytes: 0,
         reservedBytes: 0,
-        unheardCount: 0,
+        undeliveredCount: 0,
       }
       fetches.push(fetch)
-      this.#wanted.push(fetch)
+      this.#queued.push(fetch)
     }
     fetch.items.set(item, frame)
     this.count++
   }
 
   /** Sends the next fetches; called after each reply to a frame. */
-  go(): void {
+  sendFetches(): void {
     const { heldBytes, pendingMax } = this.limits
-    while (this.#pendingCount < pendingMax && this.#wanted.length > 0)
-      this.#request(this.#wanted.shift()!, false)
-    while (this.#pendingCount < pendingMax && this.#long.length > 0 && this.room.isBelow(heldBytes))
-      this.#request(this.#long.shift()!, true)
+    while (this.#pendingCount < pendingMax && this.#queued.length > 0)
+      this.#request(this.#queued.shift()!, false)
+    while (this.#pendingCount < pendingMax && this.#awaitingCapacity.length > 0 && this.budget.isBelow(heldBytes))
+      this.#request(this.#awaitingCapacity.shift()!, true)
     // There is no event for a client draining its output, so poll.
-    if (this.#long.length > 0) this.#lookAgain()
+    if (this.#awaitingCapacity.length > 0) this.#schedulePoll()
   }
 
   /** If `isLong`, the next reply's length is known and there is capacity for it. */
   #request(fetch: Fetch, isLong: boolean): void {
     const { client, peerId } = fetch
-    const { heldBytes, pendingMax, pieceBytesMax, pieceBytesMin, totalBytes } = this.limits
+    const { heldBytes, pendingMax, chunkBytesMax, chunkBytesMin, totalBytes } = this.limits
     const connection = client === NO_CLIENT ? undefined : this.#ports.connectionOf(client)
-    const hasLeft = client !== NO_CLIENT && connection === undefined
+    const isClientClosed = client !== NO_CLIENT && connection === undefined
     // Always finish a partial reply, because it occupies memory on both nodes until it is complete.
-    const isTaking = connection === undefined || this.#isTaking(fetch, connection)
-    if (!isTaking && fetch.partial === null) return this.#backOff(fetch)
-    if (fetch.nextBytes > 0 && !isLong && !hasLeft) return this.#awaitRoom(fetch)
+    const canReceive = connection === undefined || this.#canReceive(fetch, connection)
+    if (!canReceive && fetch.partial === null) return this.#backOff(fetch)
+    if (fetch.nextBytes > 0 && !isLong && !isClientClosed) return this.#awaitCapacity(fetch)
     this.#pendingCount++
-    const share = totalBytes / Math.min(pendingMax, this.#pendingCount + this.#wanted.length)
-    const bytes = Math.floor(Math.max(pieceBytesMin, Math.min(pieceBytesMax, share)))
-    const hasRoom = this.#long.length === 0 && this.room.isBelow(heldBytes)
-    const lengthMax = isTaking ? Math.max(fetch.nextBytes, hasRoom ? bytes : pieceBytesMin) : 0
+    const share = totalBytes / Math.min(pendingMax, this.#pendingCount + this.#queued.length)
+    const bytes = Math.floor(Math.max(chunkBytesMin, Math.min(chunkBytesMax, share)))
+    const hasCapacity = this.#awaitingCapacity.length === 0 && this.budget.isBelow(heldBytes)
+    const lengthMax = canReceive ? Math.max(fetch.nextBytes, hasCapacity ? bytes : chunkBytesMin) : 0
     if (isLong) this.#reserve(fetch, fetch.nextBytes)
-    this.#ports.fetchReplies(peerId, client, hasLeft ? 0 : bytes, lengthMax, (outcome) => {
+    this.#ports.fetchReplies(peerId, client, isClientClosed ? 0 : bytes, lengthMax, (outcome) => {
       if (--this.#pendingCount < 0) assertionFailed('Each fetch gets one result.', { peerId })
-      const isNext = this.#onOutcome(fetch, outcome, hasLeft, lengthMax)
+      const shouldContinue = this.#onOutcome(fetch, outcome, isClientClosed, lengthMax)
       this.#reserve(fetch, fetch.partial?.length ?? 0)
       // Part of a reply may arrive before the reply frame does. No item is registered for it yet, but the rest must be
       // fetched.
       if (fetch.items.size === 0 && fetch.partial === null) this.#close(fetch)
-      else if (isNext) this.#wanted.push(fetch)
+      else if (shouldContinue) this.#queued.push(fetch)
       else this.#backOff(fetch)
-      this.go()
+      this.sendFetches()
     })
   }
 
   /** Returns false if the next fetch should back off. */
-  #onOutcome(fetch: Fetch, outcome: ForwardOutcome, hasLeft: boolean, lengthMax: number): boolean {
-    if (!hasLeft && wasNotHeard(outcome) && ++fetch.unheardCount <= UNHEARD_MAX) return false
-    fetch.unheardCount = 0
+  #onOutcome(fetch: Fetch, outcome: ForwardOutcome, isClientClosed: boolean, lengthMax: number): boolean {
+    if (!isClientClosed && wasNotDelivered(outcome) && ++fetch.undeliveredCount <= UNDELIVERED_MAX) return false
+    fetch.undeliveredCount = 0
     fetch.nextBytes = 0
     if (outcome.kind !== 'answer' || outcome.end === outcome.start)
-      this.#lose(fetch, hasLeft ? undefined : MAYBE_RUN)
+      this.#failFetch(fetch, isClientClosed ? undefined : MAYBE_RUN)
     else if (outcome.end - outcome.start !== LENGTH_BYTES)
-      this.#onPieces(fetch, outcome.bytes, outcome.start, outcome.end)
+      this.#onChunks(fetch, outcome.bytes, outcome.start, outcome.end)
     else {
       fetch.nextBytes = outcome.bytes.readUInt32LE(outcome.start)
       // Any partially received reply has been canceled by the peer.
@@ -210,19 +210,19 @@ export class ReplyFetcher {
   }
 
   #reserve(fetch: Fetch, bytes: number): void {
-    this.room.reservedBytes += bytes - fetch.reservedBytes
+    this.budget.reservedBytes += bytes - fetch.reservedBytes
     fetch.reservedBytes = bytes
   }
 
-  #awaitRoom(fetch: Fetch): void {
-    const long = this.#long
+  #awaitCapacity(fetch: Fetch): void {
+    const waiting = this.#awaitingCapacity
     const order = firstOrderOf(fetch)
-    long.splice(long.findLastIndex((other) => firstOrderOf(other) < order) + 1, 0, fetch)
-    if (!this.room.isBelow(this.limits.heldBytes)) this.counters.delayed++
+    waiting.splice(waiting.findLastIndex((other) => firstOrderOf(other) < order) + 1, 0, fetch)
+    if (!this.budget.isBelow(this.limits.heldBytes)) this.counters.delayed++
   }
 
   /** The client's earliest replies are always fetched, because all later ones wait for them. */
-  #isTaking(fetch: Fetch, connection: SessionConnection): boolean {
+  #canReceive(fetch: Fetch, connection: SessionConnection): boolean {
     const { queuedBytes, unsentBytes } = connection
     if (unsentBytes > this.limits.unsentBytes) return false
     if (queuedBytes - unsentBytes <= this.limits.waitingBytes) return true
@@ -232,46 +232,46 @@ export class ReplyFetcher {
 
   #backOff(fetch: Fetch): void {
     this.#delayed.push(fetch)
-    this.#lookAgain()
+    this.#schedulePoll()
   }
 
-  #lookAgain(): void {
-    if (this.#isAwake) return
-    this.#isAwake = true
-    this.#ports.clock.after(LOOK_AGAIN_MS, () => {
-      this.#isAwake = false
-      this.#wanted.push(...this.#delayed)
+  #schedulePoll(): void {
+    if (this.#isPollScheduled) return
+    this.#isPollScheduled = true
+    this.#ports.clock.after(POLL_INTERVAL_MS, () => {
+      this.#isPollScheduled = false
+      this.#queued.push(...this.#delayed)
       this.#delayed = []
-      if (this.#long.length > 0 && !this.room.isBelow(this.limits.heldBytes)) this.room.closeStuck()
-      this.go()
+      if (this.#awaitingCapacity.length > 0 && !this.budget.isBelow(this.limits.heldBytes)) this.budget.closeStuck()
+      this.sendFetches()
     })
   }
 
   /** A malformed chunk is treated as a failed fetch. */
-  #onPieces(fetch: Fetch, bytes: Buffer, start: number, end: number): void {
+  #onChunks(fetch: Fetch, bytes: Buffer, start: number, end: number): void {
     let at = start
     while (at < end) {
-      if (at + PIECE_HEAD_BYTES > end) return this.#lose(fetch, MAYBE_RUN)
+      if (at + CHUNK_HEADER_BYTES > end) return this.#failFetch(fetch, MAYBE_RUN)
       const frame = this.#ports.frameOf(bytes.readUInt32LE(at))
-      const place = bytes.readUInt32LE(at + 4)
+      const index = bytes.readUInt32LE(at + 4)
       const length = bytes.readUInt32LE(at + 8)
       const offset = bytes.readUInt32LE(at + 12)
-      const pieceAt = at + PIECE_HEAD_BYTES
-      at = pieceAt + bytes.readUInt32LE(at + 16)
+      const chunkStart = at + CHUNK_HEADER_BYTES
+      at = chunkStart + bytes.readUInt32LE(at + 16)
       const isTooLong = offset === fetch.partialBytes && length > (fetch.partial?.length ?? length)
-      if (at > end || offset + at - pieceAt > length || isTooLong) return this.#lose(fetch, MAYBE_RUN)
-      const isWhole = at - pieceAt === length && fetch.partial === null
-      const reply = isWhole ? bytes.subarray(pieceAt, at) : gather(fetch, length, offset, bytes, pieceAt, at)
-      const item = frame?.items[place]
+      if (at > end || offset + at - chunkStart > length || isTooLong) return this.#failFetch(fetch, MAYBE_RUN)
+      const isWhole = at - chunkStart === length && fetch.partial === null
+      const reply = isWhole ? bytes.subarray(chunkStart, at) : appendChunk(fetch, length, offset, bytes, chunkStart, at)
+      const item = frame?.items[index]
       if (reply === undefined || frame === undefined || item === undefined || item.isDone) continue
       this.counters.fetched++
       this.#forget(fetch, item)
       this.#ports.onReply(frame, item, reply, isWhole)
     }
-    this.room.addReader(fetch.client)
+    this.budget.addReader(fetch.client)
   }
 
-  #lose(fetch: Fetch, outcome: ForwardOutcome | undefined): void {
+  #failFetch(fetch: Fetch, outcome: ForwardOutcome | undefined): void {
     fetch.partial = null
     fetch.partialBytes = 0
     for (const [item, frame] of [...fetch.items]) {
@@ -288,15 +288,15 @@ export class ReplyFetcher {
 
   #close(fetch: Fetch): void {
     const { client } = fetch
-    const others = this.#byClient.get(client)!.filter((one) => one !== fetch)
+    const others = this.#byClient.get(client)!.filter((candidate) => candidate !== fetch)
     if (others.length > 0) return void this.#byClient.set(client, others)
     this.#byClient.delete(client)
     this.#ports.connectionOf(client)?.release()
   }
 }
 
-function wasNotHeard(outcome: ForwardOutcome): boolean {
-  return outcome.kind === 'failed' && !outcome.hasRunMaybe
+function wasNotDelivered(outcome: ForwardOutcome): boolean {
+  return outcome.kind === 'failed' && !outcome.mayHaveRun
 }
 
 function firstOrderOf({ items }: Fetch): number {
@@ -308,7 +308,7 @@ function firstOrderOf({ items }: Fetch): number {
  * Appends a chunk, and returns the reply in its own buffer once it is complete. Late chunks of an abandoned reply are
  * ignored.
  */
-function gather(
+function appendChunk(
   fetch: Fetch,
   length: number,
   offset: number,

@@ -12,10 +12,10 @@ const STUCK_MS = 10_000
 interface Reader {
   unsentBytes: number
   /** When `unsentBytes` last changed. */
-  movedMs: number
+  lastProgressMs: number
 }
 
-export class ReplyRoom {
+export class ReplyBudget {
   /** Reserved for replies that have been requested or partially received. */
   reservedBytes = 0
   readonly #connectionOf: (client: number) => SessionConnection | undefined
@@ -33,7 +33,7 @@ export class ReplyRoom {
 
   /** Starts tracking a client that has been given a fetched reply. */
   addReader(client: number): void {
-    this.#readers.set(client, { unsentBytes: 0, movedMs: this.#monotonicMs() })
+    this.#readers.set(client, { unsentBytes: 0, lastProgressMs: this.#monotonicMs() })
   }
 
   /**
@@ -50,20 +50,20 @@ export class ReplyRoom {
       const connection = this.#connectionOf(client)
       if (connection === undefined) continue
       const { unsentBytes } = connection
-      if (unsentBytes !== reader.unsentBytes || unsentBytes === 0) reader.movedMs = nowMs
+      if (unsentBytes !== reader.unsentBytes || unsentBytes === 0) reader.lastProgressMs = nowMs
       reader.unsentBytes = unsentBytes
-      if (nowMs - reader.movedMs < STUCK_MS) continue
+      if (nowMs - reader.lastProgressMs < STUCK_MS) continue
       this.#readers.delete(client)
       connection.destroy('output-buffer-limit')
     }
   }
 
-  #sum(what: 'queuedBytes' | 'unsentBytes'): number {
+  #sum(field: 'queuedBytes' | 'unsentBytes'): number {
     let bytes = 0
     for (const client of this.#readers.keys()) {
       const connection = this.#connectionOf(client)
       if (connection === undefined || connection.queuedBytes === 0) this.#readers.delete(client)
-      else bytes += connection[what]
+      else bytes += connection[field]
     }
     return bytes
   }

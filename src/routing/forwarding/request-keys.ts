@@ -3,7 +3,7 @@
  */
 import type { Args } from '../../../resp/index.ts'
 import type { Call } from '../../commands/call.ts'
-import type { CommandRow } from '../../commands/command-row.ts'
+import type { CommandSpec } from '../../commands/command-row.ts'
 
 export class RequestKeys {
   count = 0
@@ -17,8 +17,8 @@ export class RequestKeys {
     this.#call = call
   }
 
-  read(row: CommandRow, args: Args): void {
-    row.keysOf(this.#call, args, this.positions)
+  read(spec: CommandSpec, args: Args): void {
+    spec.keysOf(this.#call, args, this.positions)
     while (this.slots.length > 0) this.slots.pop()
     const { groups } = this.#call.space
     for (const i of this.positions) this.slots.push(groups.slotOf(args.bytes, args.starts[i]!, args.ends[i]!))
@@ -26,7 +26,7 @@ export class RequestKeys {
   }
 
   /** Returns the first key of each of the first two slots, for use in an error message. */
-  ofTwoSlots(args: Args): Buffer[] {
+  crossSlotExamples(args: Args): Buffer[] {
     const other = this.slots.findIndex((slot) => slot !== this.slots[0])
     return (other === -1 ? [0] : [0, other]).map((i) => args.copy(this.positions[i]!))
   }
@@ -35,7 +35,7 @@ export class RequestKeys {
    * Whether any key's slot is determined by a key group. Clients cannot compute such slots, so they are not sent
    * -MOVED.
    */
-  hasGrouped({ bytes, ends, starts }: Args): boolean {
+  hasGroupedKey({ bytes, ends, starts }: Args): boolean {
     const { groups } = this.#call.space
     return this.positions.some((i) => groups.patternOf(bytes, starts[i]!, ends[i]!) !== undefined)
   }

@@ -6,13 +6,13 @@ import { ReplyWriter, SlabPool } from '../../../resp/index.ts'
 export class RequestWriter {
   readonly #out = new ReplyWriter(new SlabPool(1))
 
-  begin(wordCount: number): this {
-    this.#out.array(wordCount)
+  begin(argCount: number): this {
+    this.#out.array(argCount)
     return this
   }
 
-  text(word: string): this {
-    this.#out.bulkText(word)
+  text(arg: string): this {
+    this.#out.bulkText(arg)
     return this
   }
 

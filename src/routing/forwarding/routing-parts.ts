@@ -18,7 +18,7 @@ import type { Parking } from './parking.ts'
 import type { RouterSettings } from './router-settings.ts'
 import type { ReplicaCopies } from './slot-rule.ts'
 
-export interface RoutingParts extends MeshContext {
+export interface RoutingDeps extends MeshContext {
   readonly isEdge: boolean
   readonly call: Call
   readonly dispatch: Dispatch

@@ -6,7 +6,7 @@
 import type { Args } from '../../../resp/index.ts'
 import type { Call } from '../../commands/call.ts'
 import { READONLY } from '../../commands/command.ts'
-import type { CommandRow } from '../../commands/command-row.ts'
+import type { CommandSpec } from '../../commands/command-row.ts'
 import type { SlotRoles } from '../../replication/ownership/slot-roles.ts'
 import type { RequestKeys } from './request-keys.ts'
 
@@ -14,8 +14,8 @@ import type { RequestKeys } from './request-keys.ts'
 const LITERAL_BYTES_MAX = 4096
 
 /** Whether all slots have the same owners in the same order, and therefore always share one primary. */
-export function isTogether(roles: SlotRoles): boolean {
-  return roles.isTogether || roles.table.members.length <= 1
+export function isSinglePrimary(roles: SlotRoles): boolean {
+  return roles.isSinglePrimary || roles.table.members.length <= 1
 }
 
 export function isOneSlot(slots: readonly number[], slot: number): boolean {
@@ -24,13 +24,13 @@ export function isOneSlot(slots: readonly number[], slot: number): boolean {
 }
 
 /** Whether the request can be neither split by node nor run in steps. */
-export function needsOneSlot(row: CommandRow, keys: RequestKeys): boolean {
-  return row.spread === 'one-slot' || (row.spread === undefined && !isReadOf(row, keys))
+export function needsOneSlot(spec: CommandSpec, keys: RequestKeys): boolean {
+  return spec.crossNode === 'one-slot' || (spec.crossNode === undefined && !isReadOnlyRequest(spec, keys))
 }
 
 /** Whether the request is read-only. This includes SORT without STORE, recognized by having only one key argument. */
-export function isReadOf(row: CommandRow, keys: RequestKeys): boolean {
-  return (row.flags & READONLY) !== 0 || (row.namedByValues !== undefined && keys.count === 1)
+export function isReadOnlyRequest(spec: CommandSpec, keys: RequestKeys): boolean {
+  return (spec.flags & READONLY) !== 0 || (spec.namedByValues !== undefined && keys.count === 1)
 }
 
 export interface ReplicaCopies {
@@ -39,24 +39,24 @@ export interface ReplicaCopies {
 }
 
 /** Whether this read could observe a partial transaction. Scripts and SORT may read undeclared keys. */
-export function readsRelatedKeys(row: CommandRow, { slots }: RequestKeys, roles: SlotRoles): boolean {
-  if (row.spread === 'one-slot' || row.namedByValues !== undefined) return true
-  return slots.length > 1 && (roles.isTogether || new Set(slots).size < slots.length)
+export function readsRelatedKeys(spec: CommandSpec, { slots }: RequestKeys, roles: SlotRoles): boolean {
+  if (spec.crossNode === 'one-slot' || spec.namedByValues !== undefined) return true
+  return slots.length > 1 && (roles.isSinglePrimary || new Set(slots).size < slots.length)
 }
 
 /** Whether the request's patterns (SORT BY and GET) can reference keys outside the slot. */
-export function namesOtherSlots(row: CommandRow, call: Call, args: Args, slot: number): boolean {
-  return strayPatternOf(row, call, args, slot) !== 0
+export function referencesOtherSlots(spec: CommandSpec, call: Call, args: Args, slot: number): boolean {
+  return findCrossSlotPattern(spec, call, args, slot) !== 0
 }
 
 /** Returns the argument index of the first pattern that can reference keys outside the slot, or 0. */
-export function strayPatternOf(row: CommandRow, call: Call, args: Args, slot: number): number {
-  if (row.namedByValues === undefined) return 0
+export function findCrossSlotPattern(spec: CommandSpec, call: Call, args: Args, slot: number): number {
+  if (spec.namedByValues === undefined) return 0
   const patterns: number[] = []
-  const kept = call.args
+  const savedArgs = call.args
   call.args = args
-  row.namedByValues.patterns(call, patterns)
-  call.args = kept
+  spec.namedByValues.patterns(call, patterns)
+  call.args = savedArgs
   return patterns.find((i) => call.space.groups.slotOfPrefix(args.text(i).split('*')[0]!) !== slot) ?? 0
 }
 
@@ -64,9 +64,9 @@ export function strayPatternOf(row: CommandRow, call: Call, args: Args, slot: nu
  * Returns the one slot that holds all keys a KEYS or SCAN pattern can match. Returns -1 if there is none, and for other
  * commands.
  */
-export function slotOfScan(call: Call, row: CommandRow, args: Args): number {
-  let at = row.name === 'keys' ? 1 : 0
-  if (row.name === 'scan')
+export function slotOfScan(call: Call, spec: CommandSpec, args: Args): number {
+  let at = spec.name === 'keys' ? 1 : 0
+  if (spec.name === 'scan')
     for (let i = 2; i + 1 < args.count; i += args.is(i, 'WITHTYPE') ? 1 : 2)
       if (args.is(i, 'MATCH')) at = i + 1
   if (at === 0) return -1
@@ -82,7 +82,7 @@ export function slotOfScan(call: Call, row: CommandRow, args: Args): number {
  * Whether the command costs little more than producing its reply. False for scripts, SORT, and multi-key computations
  * such as SUNION and LCS.
  */
-export function isPlain({ findKeys, keys, script, spread }: CommandRow): boolean {
+export function isSimpleCommand({ findKeys, keys, script, crossNode: spread }: CommandSpec): boolean {
   if (script !== undefined) return false
   return spread === 'by-slot' || spread === 'one-slot' || (keys.first === keys.last && findKeys === undefined)
 }

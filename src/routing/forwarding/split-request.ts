@@ -12,9 +12,9 @@ import { type Args, replyEnd } from '../../../resp/index.ts'
 import { assertionFailed } from '../../assertion.ts'
 import { NO_MEMBER } from '../../replication/ownership/owners-table.ts'
 import { NO_TRIES, type Tries } from './forward-frame.ts'
-import { arrayHead, errorAmong, isError } from './merge-replies.ts'
+import { arrayHeader, errorAmong, isError } from './merge-replies.ts'
 import { MALFORMED, UNREACHABLE } from './refusals.ts'
-import { type SubRequestParts, type SubRequestTaker, wordsOf } from './sub-request-sender.ts'
+import { type SubRequestDeps, type SubRequestReceiver, parseRequest } from './sub-request-sender.ts'
 
 /** What all sub-requests have in common. */
 export interface SplitOptions {
@@ -40,15 +40,15 @@ interface SubRequest {
 }
 
 /** The sub-request number of all keys before the first split. */
-const COMPLETE = -1
+const UNSPLIT = -1
 const LF = 10
 /** Elements are not copied if their average size exceeds this. */
 const LONG_ELEMENT_BYTES = 65_536
 
-export class SplitRequest implements SubRequestTaker {
+export class SplitRequest implements SubRequestReceiver {
   /** A sub-request is parked on this node, and the client's next requests must not overtake it. */
   isWaiting = false
-  readonly #parts: SubRequestParts
+  readonly #deps: SubRequestDeps
   readonly #options: SplitOptions
   readonly #done: (error: Buffer | undefined, request: SplitRequest) => void
   /** Sub-requests that were split again have no reply. */
@@ -60,17 +60,17 @@ export class SplitRequest implements SubRequestTaker {
 
   /** `args` is the command name followed by each key with its values. `done` may be called synchronously. */
   constructor(
-    parts: SubRequestParts,
+    deps: SubRequestDeps,
     options: SplitOptions,
     args: Args,
     done: (error: Buffer | undefined, request: SplitRequest) => void,
   ) {
-    this.#parts = parts
+    this.#deps = deps
     this.#options = options
     this.#done = done
     this.#subOf = new Array<number>((args.count - 1) / options.step)
-    for (let key = 0; key < this.#subOf.length; key++) this.#subOf[key] = COMPLETE
-    this.#split(COMPLETE, args, options.tries ?? NO_TRIES)
+    for (let key = 0; key < this.#subOf.length; key++) this.#subOf[key] = UNSPLIT
+    this.#split(UNSPLIT, args, options.tries ?? NO_TRIES)
   }
 
   get keyCount(): number {
@@ -85,7 +85,7 @@ export class SplitRequest implements SubRequestTaker {
   }
 
   /** Visits each key's element in the array replies, in key order. Returns false if a reply is malformed. */
-  eachElement(take: (bytes: Buffer, start: number, end: number) => void): boolean {
+  eachElement(visit: (bytes: Buffer, start: number, end: number) => void): boolean {
     for (const sub of this.#subs) if (sub.reply !== null) sub.at = sub.reply.indexOf(LF) + 1
     for (const number of this.#subOf) {
       const sub = this.#subs[number]!
@@ -96,41 +96,41 @@ export class SplitRequest implements SubRequestTaker {
         return false
       }
       if (sub.at > sub.reply!.length) return false
-      take(sub.reply!, start, sub.at)
+      visit(sub.reply!, start, sub.at)
     }
     return true
   }
 
   /** Returns one array reply with the elements for all keys, as chunks if they are too large to copy. */
   joined(): Buffer | readonly Buffer[] {
-    const head = arrayHead(this.keyCount)
+    const head = arrayHeader(this.keyCount)
     const chunks = [head]
     const bytes = this.replies.reduce((sum, { length }) => sum + length, head.length)
     if (bytes > this.keyCount * LONG_ELEMENT_BYTES) {
-      const isSound = this.eachElement((reply, start, end) => chunks.push(reply.subarray(start, end)))
-      return isSound ? chunks : MALFORMED
+      const isValid = this.eachElement((reply, start, end) => chunks.push(reply.subarray(start, end)))
+      return isValid ? chunks : MALFORMED
     }
     const whole = Buffer.allocUnsafe(bytes)
     let at = head.copy(whole)
-    const isSound = this.eachElement((reply, start, end) => {
+    const isValid = this.eachElement((reply, start, end) => {
       at += reply.copy(whole, at, start, end)
     })
-    return isSound ? whole.subarray(0, at) : MALFORMED
+    return isValid ? whole.subarray(0, at) : MALFORMED
   }
 
-  fillReply(place: number, reply: Buffer): void {
-    if (this.#subs[place]!.reply !== null) assertionFailed('Each sub-request gets one reply.', { place })
-    this.#subs[place]!.reply = reply
+  fillReply(index: number, reply: Buffer): void {
+    if (this.#subs[index]!.reply !== null) assertionFailed('Each sub-request gets one reply.', { place: index })
+    this.#subs[index]!.reply = reply
     this.#hasError ||= isError(reply)
-    if (--this.#pendingCount < 0) assertionFailed('A split request ends only once.', { place })
+    if (--this.#pendingCount < 0) assertionFailed('A split request ends only once.', { place: index })
     if (this.#pendingCount > 0) return
     this.#done(this.#hasError ? errorAmong(this.replies, this.#options.isWrite) : undefined, this)
   }
 
-  reroute(place: number, tries: Tries, raw: Buffer): void {
-    if (this.#subs[place]!.reply !== null) assertionFailed('A part that has run is not sent again.')
+  reroute(index: number, tries: Tries, raw: Buffer): void {
+    if (this.#subs[index]!.reply !== null) assertionFailed('A part that has run is not sent again.')
     this.#pendingCount--
-    this.#split(place, wordsOf(raw), tries)
+    this.#split(index, parseRequest(raw), tries)
   }
 
   /** Distributes the keys of sub-request `from`, given in `args`, to new sub-requests: one for each primary. */
@@ -140,47 +140,47 @@ export class SplitRequest implements SubRequestTaker {
     for (let key = 0; key < this.#subOf.length; key++) {
       if (this.#subOf[key] !== from) continue
       this.#subOf[key] = this.#subFor(
-        this.#parts.groups.slotOf(args.bytes, args.starts[at]!, args.ends[at]!),
+        this.#deps.groups.slotOf(args.bytes, args.starts[at]!, args.ends[at]!),
         first,
       )
       at += this.#options.step
     }
     const end = this.#subs.length
     this.#pendingCount += end - first
-    for (let place = first; place < end; place++) this.#send(place, this.#rawOf(args, first, place), tries)
+    for (let index = first; index < end; index++) this.#send(index, this.#encode(args, first, index), tries)
   }
 
   /** Finds or creates the sub-request for the slot's primary, searching from index `first`. */
   #subFor(slot: number, first: number): number {
-    const primary = this.#parts.roles.primaries[slot]!
-    let place = first
-    while (place < this.#subs.length && this.#subs[place]!.primary !== primary) place++
-    if (place === this.#subs.length) {
+    const primary = this.#deps.roles.primaries[slot]!
+    let index = first
+    while (index < this.#subs.length && this.#subs[index]!.primary !== primary) index++
+    if (index === this.#subs.length) {
       this.#subs.push({ primary, slot, keyCount: 0, reply: null, at: 0 })
     }
-    this.#subs[place]!.keyCount++
-    return place
+    this.#subs[index]!.keyCount++
+    return index
   }
 
   /** Encodes sub-request `index`. `args` holds all keys assigned to the sub-requests from `first` onward. */
-  #rawOf({ bytes, ends, starts }: Args, first: number, place: number): Buffer {
+  #encode({ bytes, ends, starts }: Args, first: number, index: number): Buffer {
     const { name, step } = this.#options
-    const writer = this.#parts.writer.begin(1 + this.#subs[place]!.keyCount * step).text(name)
+    const writer = this.#deps.writer.begin(1 + this.#subs[index]!.keyCount * step).text(name)
     let at = 1
     for (const number of this.#subOf) {
       if (number < first) continue
-      if (number === place) for (let i = at; i < at + step; i++) writer.bytes(bytes, starts[i]!, ends[i]!)
+      if (number === index) for (let i = at; i < at + step; i++) writer.bytes(bytes, starts[i]!, ends[i]!)
       at += step
     }
     return writer.end()
   }
 
-  #send(place: number, raw: Buffer, tries: Tries): void {
-    const { primary, slot } = this.#subs[place]!
-    const { roles, sender } = this.#parts
-    if (primary === NO_MEMBER) return this.fillReply(place, UNREACHABLE)
+  #send(index: number, raw: Buffer, tries: Tries): void {
+    const { primary, slot } = this.#subs[index]!
+    const { roles, sender } = this.#deps
+    if (primary === NO_MEMBER) return this.fillReply(index, UNREACHABLE)
     const { database, isWrite, clientFlags } = this.#options
     const part = { raw, slot, isWrite, database, clientFlags }
-    if (!sender.send(roles.table.members[primary]!, part, this, place, tries)) this.isWaiting = true
+    if (!sender.send(roles.table.members[primary]!, part, this, index, tries)) this.isWaiting = true
   }
 }

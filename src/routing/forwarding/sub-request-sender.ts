@@ -5,12 +5,12 @@
  */
 import { Args, defaultParserLimits, READY, RequestParser } from '../../../resp/index.ts'
 import type { KeyGroups } from '../../store/index/key-groups.ts'
-import { clientOf, headOf, rawsAt, replyOf, requestBody } from './forward-codec.ts'
-import { type ForwardItem, isFailover, NO_TRIES, type ReplyTaker, type Tries } from './forward-frame.ts'
+import { clientOf, headOf, rawRequestsOffset, replyOf, requestBody } from './forward-codec.ts'
+import { type ForwardItem, isFailover, NO_TRIES, type ReplyReceiver, type Tries } from './forward-frame.ts'
 import { Forwarded, type ForwardedHost, withSmallBuffers } from './forwarded-requests.ts'
-import { OUTCOME_OPEN, UNREACHABLE } from './refusals.ts'
+import { OUTCOME_UNKNOWN, UNREACHABLE } from './refusals.ts'
 import type { RequestWriter } from './request-writer.ts'
-import type { RoutingParts } from './routing-parts.ts'
+import type { RoutingDeps } from './routing-parts.ts'
 import { isNotPrimary, takeSignal } from './signals.ts'
 
 export interface SubRequest {
@@ -26,16 +26,16 @@ export interface SubRequest {
   readonly clientFlags: number
 }
 
-export interface SubRequestParts extends RoutingParts {
+export interface SubRequestDeps extends RoutingDeps {
   readonly groups: KeyGroups
   readonly sender: SubRequestSender
   readonly writer: RequestWriter
 }
 
 /** Receives the reply of a sub-request, and chooses a new node when the first one did not run it. */
-export interface SubRequestTaker extends ReplyTaker {
+export interface SubRequestReceiver extends ReplyReceiver {
   /** `raw` is the encoded sub-request. */
-  reroute(place: number, tries: Tries, raw: Buffer): void
+  reroute(index: number, tries: Tries, raw: Buffer): void
 }
 
 /** The client on whose behalf the request is sent. */
@@ -44,34 +44,34 @@ export interface Caller {
   readonly clientFlags: number
 }
 
-export type Replied = (reply: Buffer) => void
+export type ReplyCallback = (reply: Buffer) => void
 
 export class SubRequestSender {
-  readonly #parts: RoutingParts
+  readonly #deps: RoutingDeps
   readonly #host: ForwardedHost
 
-  constructor(parts: RoutingParts) {
-    this.#parts = parts
-    this.#host = withSmallBuffers(parts.host)
+  constructor(deps: RoutingDeps) {
+    this.#deps = deps
+    this.#host = withSmallBuffers(deps.host)
   }
 
   /**
    * Returns false if the sub-request was parked locally, in which case the client's next requests must wait for it. The
    * reply may be delivered synchronously.
    */
-  send(nodeId: string, request: SubRequest, taker: SubRequestTaker, place: number, tries: Tries): boolean {
-    const { forwards, selfId } = this.#parts
+  send(nodeId: string, request: SubRequest, receiver: SubRequestReceiver, index: number, tries: Tries): boolean {
+    const { forwards, selfId } = this.#deps
     // A paused client may still have earlier requests queued in a frame for this node.
     if (nodeId === selfId && !forwards.order.holds(clientOf(request.clientFlags)))
-      return this.#runHere(request, taker, place, tries)
-    forwards.forwardRaw(nodeId, request.raw, this.#itemOf(request, taker, place, tries))
+      return this.#runLocally(request, receiver, index, tries)
+    forwards.forwardRaw(nodeId, request.raw, this.#itemOf(request, receiver, index, tries))
     return true
   }
 
-  #itemOf(request: SubRequest, taker: ReplyTaker, place: number, tries: Tries): ForwardItem {
-    const item = this.#parts.forwards.items.take()
-    item.taker = taker
-    item.place = place
+  #itemOf(request: SubRequest, receiver: ReplyReceiver, index: number, tries: Tries): ForwardItem {
+    const item = this.#deps.forwards.items.take()
+    item.receiver = receiver
+    item.placeholder = index
     item.slot = request.slot
     item.isWrite = request.isWrite
     item.isPlain = request.isPlain === true
@@ -82,15 +82,15 @@ export class SubRequestSender {
     return item
   }
 
-  #runHere(request: SubRequest, taker: SubRequestTaker, place: number, tries: Tries): boolean {
-    const { clock, forwards, selfId } = this.#parts
-    const head = headOf(request.database, request.isWrite, isFailover(tries, this.#parts.selfId))
+  #runLocally(request: SubRequest, receiver: SubRequestReceiver, index: number, tries: Tries): boolean {
+    const { clock, forwards, selfId } = this.#deps
+    const head = headOf(request.database, request.isWrite, isFailover(tries, this.#deps.selfId))
     const body = requestBody(head, request.clientFlags, request.raw)
-    const forwarded = new Forwarded(this.#host, clock.wallMs(), (answer, length) => {
-      const reply = answer === undefined ? undefined : replyOf(answer, length)
-      if (reply === undefined) taker.fillReply(place, request.isWrite ? OUTCOME_OPEN : UNREACHABLE)
-      else if (!takeSignal(reply) || !isNotPrimary(reply)) taker.fillReply(place, reply)
-      else forwards.retry(this.#itemOf(request, taker, place, tries), selfId, body.subarray(rawsAt(body)))
+    const forwarded = new Forwarded(this.#host, clock.wallMs(), (response, length) => {
+      const reply = response === undefined ? undefined : replyOf(response, length)
+      if (reply === undefined) receiver.fillReply(index, request.isWrite ? OUTCOME_UNKNOWN : UNREACHABLE)
+      else if (!takeSignal(reply) || !isNotPrimary(reply)) receiver.fillReply(index, reply)
+      else forwards.retry(this.#itemOf(request, receiver, index, tries), selfId, body.subarray(rawRequestsOffset(body)))
     })
     forwarded.begin(selfId, body).run()
     return forwarded.hasRun
@@ -102,42 +102,42 @@ export class SubRequestSender {
  * request, including the key. `onReply` is called once, possibly synchronously.
  */
 export function sendSubRequest(
-  parts: SubRequestParts,
+  deps: SubRequestDeps,
   caller: Caller,
   isWrite: boolean,
   key: Buffer,
-  words: readonly (string | Buffer)[],
-  replied: Replied,
+  argv: readonly (string | Buffer)[],
+  onReply: ReplyCallback,
 ): void {
-  const { roles, sender, writer } = parts
-  writer.begin(words.length)
-  for (const word of words) {
-    if (typeof word === 'string') writer.text(word)
-    else writer.bytes(word, 0, word.length)
+  const { roles, sender, writer } = deps
+  writer.begin(argv.length)
+  for (const arg of argv) {
+    if (typeof arg === 'string') writer.text(arg)
+    else writer.bytes(arg, 0, arg.length)
   }
-  const slot = parts.groups.slotOf(key, 0, key.length)
+  const slot = deps.groups.slotOf(key, 0, key.length)
   const request = { raw: writer.end(), slot, isWrite, isOneSlot: true, ...caller }
   const send = (tries: Tries): void => {
     const nodeId = roles.primaryId(slot)
-    if (nodeId === undefined) replied(UNREACHABLE)
-    else sender.send(nodeId, request, taker, 0, tries)
+    if (nodeId === undefined) onReply(UNREACHABLE)
+    else sender.send(nodeId, request, receiver, 0, tries)
   }
-  const taker: SubRequestTaker = {
-    fillReply: (_place, reply) => replied(reply),
-    reroute: (_place, tries) => send(tries),
+  const receiver: SubRequestReceiver = {
+    fillReply: (_index, reply) => onReply(reply),
+    reroute: (_index, tries) => send(tries),
   }
   send(NO_TRIES)
 }
 
 /** Parses an internally generated request. */
-export function wordsOf(raw: Buffer): Args {
-  const args = requestIn(raw)
+export function parseRequest(raw: Buffer): Args {
+  const args = tryParseRequest(raw)
   if (args === undefined) throw new Error('a generated request does not parse')
   return args
 }
 
 /** Parses the first request in `raw`. Returns undefined if it is malformed. */
-export function requestIn(raw: Buffer): Args | undefined {
+export function tryParseRequest(raw: Buffer): Args | undefined {
   const parser = new RequestParser(defaultParserLimits())
   const args = new Args()
   parser.feed(raw)

@@ -4,9 +4,9 @@
  * barrier.
  */
 
-import { type Args, Spares } from '../../../resp/index.ts'
+import { type Args, ObjectPool } from '../../../resp/index.ts'
 import { READONLY, SCRIPT_MAY_WRITE } from '../../commands/command.ts'
-import type { CommandRow } from '../../commands/command-row.ts'
+import type { CommandSpec } from '../../commands/command-row.ts'
 import { needsWriteQuorum } from '../../commands/scripting/script-lookup.ts'
 import { Barrier, type BarrierOwner, isWriteWait, waitOf } from '../../replication/writes/reply-barrier.ts'
 import { empty } from '../../scheduling/reused-lists.ts'
@@ -15,46 +15,46 @@ import { clientFlagsOf } from './forward-codec.ts'
 import { type ForwardItem, newItem } from './forward-frame.ts'
 import { Forwarded } from './forwarded-requests.ts'
 import { NOTHING } from './merge-replies.ts'
-import { STALE, UNCONFIRMED } from './refusals.ts'
+import { STALE, UNCOMMITTED } from './refusals.ts'
 import { RequestKeys } from './request-keys.ts'
-import type { RoutingParts } from './routing-parts.ts'
+import type { RoutingDeps } from './routing-parts.ts'
 
 /** Larger requests that changed nothing are not copied for a retry, which is rarely needed. */
-const REPEATED_BYTES_MAX = 16_384
+const RETRY_BYTES_MAX = 16_384
 
-const SPARES_MAX = 1024
+const POOL_SIZE_MAX = 1024
 
-export interface TurnBarriersParts extends RoutingParts {
+export interface TurnBarriersDeps extends RoutingDeps {
   /** Refreshed before each turn. While the lease has expired, even reads at level ONE need votes from other owners. */
-  readonly lease: { readonly isOver: boolean; readonly lookedMs: number; look(): void }
+  readonly lease: { readonly isExpired: boolean; readonly lastCheckMs: number; check(): void }
 }
 
 export class TurnBarriers {
   /** The slot of the current request if it only reads one key, or -1 if its reply may expose any write. */
   readSlot = -1
-  readonly #parts: TurnBarriersParts
+  readonly #deps: TurnBarriersDeps
   readonly #keys: RequestKeys
   /** The turns in progress. There are several when a request unblocks waiting clients. */
   readonly #turns: HeldReplies[] = []
-  readonly #spares: Spares<HeldReplies> = new Spares(SPARES_MAX, () => new HeldReplies(this.#spares))
+  readonly #pool: ObjectPool<HeldReplies> = new ObjectPool(POOL_SIZE_MAX, () => new HeldReplies(this.#pool))
   /** The last request that changed nothing. */
   #unchanged: Args | null = null
 
-  constructor(parts: TurnBarriersParts) {
-    this.#parts = parts
-    this.#keys = new RequestKeys(parts.call)
+  constructor(deps: TurnBarriersDeps) {
+    this.#deps = deps
+    this.#keys = new RequestKeys(deps.call)
   }
 
-  onUnchanged(session: Session, row: CommandRow, args: Args): void {
-    if (row.actsAsClient) return
-    const isWrite = needsWriteQuorum(this.#parts.call.node.scripting, row, args)
+  onUnchanged(session: Session, spec: CommandSpec, args: Args): void {
+    if (spec.actsAsClient) return
+    const isWrite = needsWriteQuorum(this.#deps.call.node.scripting, spec, args)
     const level = isWrite ? session.writeLevel : session.readLevel
-    const { lease, readIndex, space } = this.#parts
+    const { lease, readIndex, space } = this.#deps
     // A READONLY client accepts the copy of a replica, which has no lease.
-    if (level === 'one' && (!lease.isOver || (session.isReadonly && !isWrite))) return
-    if (!isWrite && (row.flags & (READONLY | SCRIPT_MAY_WRITE)) === 0) return
+    if (level === 'one' && (!lease.isExpired || (session.isReadonly && !isWrite))) return
+    if (!isWrite && (spec.flags & (READONLY | SCRIPT_MAY_WRITE)) === 0) return
     const keys = this.#keys
-    keys.read(row, args)
+    keys.read(spec, args)
     const database = space.databaseMap[session.database]!
     for (let i = 0; i < keys.count; i++) {
       const at = keys.positions[i]!
@@ -87,7 +87,7 @@ export class TurnBarriers {
   }
 
   onWritten(session: Session, length: number): void {
-    const { batches, leases, readIndex } = this.#parts
+    const { batches, leases, readIndex } = this.#deps
     const { connection } = session
     const forwarded = connection instanceof Forwarded ? connection : undefined
     const wantsAll = session.writeLevel === 'all'
@@ -108,48 +108,48 @@ export class TurnBarriers {
     }
     if (forwarded !== undefined) return
     if (isWrite) leases.ownWriteCount++
-    if (leases.count > 0) this.#awaitHolders(session, length)
+    if (leases.count > 0) this.#awaitLeaseHolders(session, length)
   }
 
   /** Rule 1 of granted-leases.ts. A forwarded frame waits as a whole. */
-  #awaitHolders(session: Session, length: number): void {
-    const { leases } = this.#parts
+  #awaitLeaseHolders(session: Session, length: number): void {
+    const { leases } = this.#deps
     const number = this.readSlot === -1 ? leases.lastNumber : leases.batchOf[this.readSlot]!
     this.readSlot = -1
     if (!leases.isStable(number)) leases.join(this.#turnFor(session, length, false).barrier, number)
   }
 
   /** `length` is the output offset at which the reply begins. */
-  #turnFor(session: Session, length: number, mayRepeat: boolean): HeldReplies {
+  #turnFor(session: Session, length: number, mayRetry: boolean): HeldReplies {
     let turn = this.#turnOf(session)
     if (turn !== undefined) return turn
-    turn = this.#spares.take()
-    turn.begin(session.connection, length, mayRepeat ? this.#repeat(session) : null)
+    turn = this.#pool.take()
+    turn.begin(session.connection, length, mayRetry ? this.#prepareRetry(session) : null)
     this.#turns.push(turn)
     return turn
   }
 
   /** Keeps the request that has just run and changed nothing, so that it can run again at the slot's new primary. */
-  #repeat(session: Session): RunAgain | null {
-    const { call, forwards } = this.#parts
+  #prepareRetry(session: Session): RunAgain | null {
+    const { call, forwards } = this.#deps
     const args = this.#unchanged
     // A command inside a transaction cannot be retried on its own.
-    if (args === null || args !== call.args || args.requestEnd - args.requestStart > REPEATED_BYTES_MAX)
+    if (args === null || args !== call.args || args.requestEnd - args.requestStart > RETRY_BYTES_MAX)
       return null
     // A forwarded request that blocks would hold up all others in its frame.
-    if (call.row.mayWait(args)) return null
+    if (call.spec.mayWait(args)) return null
     const raw = Buffer.from(args.bytes.subarray(args.requestStart, args.requestEnd))
-    const item = describe(newItem(), session, this.#keys.slots[0]!, call.row.mayWrite(args))
+    const item = populateItem(newItem(), session, this.#keys.slots[0]!, call.spec.mayWrite(args))
     return (turn) => {
       if (session.requestCount !== item.request) return false
-      forwards.retry({ ...item, taker: turn }, this.#parts.selfId, raw)
+      forwards.retry({ ...item, receiver: turn }, this.#deps.selfId, raw)
       return true
     }
   }
 }
 
 /** Populates an item from the client's current request. The caller sets the reply's destination. */
-export function describe(item: ForwardItem, session: Session, slot: number, isWrite: boolean): ForwardItem {
+export function populateItem(item: ForwardItem, session: Session, slot: number, isWrite: boolean): ForwardItem {
   item.slot = slot
   item.isWrite = isWrite
   item.database = session.database
@@ -178,47 +178,47 @@ export class HeldReplies implements BarrierOwner {
   readonly barrier = new Barrier(false, this)
   /** Null while this object is in the pool. */
   connection: SessionConnection | null = null
-  #place = 0
+  #placeholder = 0
   readonly #distances: number[] = []
   /** What each of these replies waits for. */
   readonly #waits: number[] = []
   #runAgain: RunAgain | null = null
-  readonly #spares: Spares<HeldReplies> | null
+  readonly #pool: ObjectPool<HeldReplies> | null
 
   /** The object returns itself to `pool` when its barrier succeeds. */
-  constructor(spares: Spares<HeldReplies> | null = null) {
-    this.#spares = spares
+  constructor(pool: ObjectPool<HeldReplies> | null = null) {
+    this.#pool = pool
   }
 
   /** `length` is the output offset of the first held reply. */
   begin(connection: SessionConnection, length: number, runAgain: RunAgain | null): void {
     this.connection = connection
-    this.#place = connection.reserveReply(length)
+    this.#placeholder = connection.reserveReply(length)
     this.#runAgain = runAgain
   }
 
   /** Returns the barrier that the writes and reads of this reply join. */
   hold(length: number, wait: number): Barrier {
-    this.#distances.push(this.connection!.distanceFrom(this.#place, length))
+    this.#distances.push(this.connection!.distanceFrom(this.#placeholder, length))
     this.#waits.push(wait)
     return this.barrier.at(wait)
   }
 
   onConfirmed(): void {
-    this.connection!.fillReply(this.#place, NOTHING)
+    this.connection!.fillReply(this.#placeholder, NOTHING)
     this.connection = null
     this.#runAgain = null
     empty(this.#distances)
     empty(this.#waits)
     this.barrier.reset()
-    this.#spares?.give(this)
+    this.#pool?.give(this)
   }
 
   onUnconfirmed(): void {
     const waits = this.#waits
     if (waits.length === 1 && this.#runAgain?.(this)) return
     const failed = waits.map((wait) => this.barrier.hasFailed(wait))
-    const errors = waits.map((wait) => (isWriteWait(wait) ? UNCONFIRMED : STALE))
+    const errors = waits.map((wait) => (isWriteWait(wait) ? UNCOMMITTED : STALE))
     this.#replace(
       this.#distances.filter((_, at) => failed[at]),
       errors.filter((_, at) => failed[at]),
@@ -226,12 +226,12 @@ export class HeldReplies implements BarrierOwner {
   }
 
   /** Receives the reply to the retried request. */
-  fillReply(_place: number, reply: Buffer): void {
+  fillReply(_placeholder: number, reply: Buffer): void {
     this.#replace(this.#distances, [reply])
   }
 
   #replace(distances: readonly number[], replies: readonly Buffer[]): void {
-    this.connection!.replaceReplies(this.#place, distances, replies)
-    this.connection!.fillReply(this.#place, NOTHING)
+    this.connection!.replaceReplies(this.#placeholder, distances, replies)
+    this.connection!.fillReply(this.#placeholder, NOTHING)
   }
 }

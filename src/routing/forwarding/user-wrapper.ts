@@ -11,18 +11,18 @@ import { Args } from '../../../resp/index.ts'
 import { permissionsOf, type User } from '../../users/user.ts'
 
 const AS_USER = 'MESH-AS'
-const texts = new WeakMap<User, string>()
+const rulesCache = new WeakMap<User, string>()
 
-export function wrapped(user: User, request: Buffer): Buffer {
+export function wrapRequest(user: User, request: Buffer): Buffer {
   if (user.isUnrestricted) return request
-  const rules = texts.get(user) ?? permissionsOf(user)
-  texts.set(user, rules)
+  const rules = rulesCache.get(user) ?? permissionsOf(user)
+  rulesCache.set(user, rules)
   return Args.fromList([AS_USER, Buffer.from(user.name, 'latin1'), Buffer.from(rules, 'latin1'), request])
     .bytes
 }
 
 /** Returns the inner request, or undefined if `args` is not a wrapper. */
-export function unwrapped(args: Args): Buffer | undefined {
+export function unwrapRequest(args: Args): Buffer | undefined {
   return args.count === 4 && args.is(0, AS_USER)
     ? args.bytes.subarray(args.starts[3]!, args.ends[3]!)
     : undefined

@@ -14,13 +14,13 @@ import type { Args } from '../../../resp/index.ts'
 import { type Call, NOTIFY_GENERIC } from '../../commands/call.ts'
 import type { Dispatch } from '../../commands/dispatch.ts'
 import { mergeInto } from '../../commands/hyperloglogs/hyperloglogs.ts'
-import { STAGING_MARK } from '../../commands/replay.ts'
+import { STAGING_SUFFIX } from '../../commands/replay.ts'
 import type { Session } from '../../session/session.ts'
 import { ByteReader } from '../../store/byte-writer.ts'
 import { STRING_HEAD_BYTES } from '../../store/effects/effect-log.ts'
 import { readEntry } from '../../store/entry-codec.ts'
 import { KeyState } from '../../store/key-state.ts'
-import { buildTakenTombstone } from '../../store/taken-entry.ts'
+import { tombstoneMovedEntry } from '../../store/taken-entry.ts'
 
 export const STORE = 'MESH-STORE'
 export const TAKE = 'MESH-TAKE'
@@ -35,8 +35,8 @@ const ENTRY = 3
 const EVENTS = 4
 const SOURCE = 3
 const SOURCE_TOKEN = 4
-const EVENTS_OF_TAKE = 5
-const BROKEN = 'ERR malformed entry'
+const TAKE_EVENTS = 5
+const MALFORMED_ENTRY = 'ERR malformed entry'
 
 export class ConditionalStore {
   readonly #call: Call
@@ -57,13 +57,13 @@ export class ConditionalStore {
     const refusal = isRemoval ? undefined : this.#dispatch.refusesMemory(slot)
     if (refusal !== undefined) return writer.error(refusal)
     const database = this.#call.space.databaseMap[session.database]!
-    this.#look(database, args)
+    this.#loadKeyState(database, args)
     if (args.text(CONDITION) === MERGE) return this.#merge(session, database, args)
-    if (!this.#holds(args.text(CONDITION), isRemoval)) return writer.nil()
+    if (!this.#meetsCondition(args.text(CONDITION), isRemoval)) return writer.nil()
     const { length } = writer
     const isDone = isRemoval ? this.#remove(database, args) : this.#put(database, args)
-    if (!isDone) return writer.error(BROKEN)
-    this.#look(database, args)
+    if (!isDone) return writer.error(MALFORMED_ENTRY)
+    this.#loadKeyState(database, args)
     writer.bulkText(this.#keyState.token)
     this.#dispatch.onWritten(session, length)
   }
@@ -75,20 +75,20 @@ export class ConditionalStore {
     const { bytes } = args
     const database = space.databaseMap[session.database]!
     const [start, end] = [args.starts[SOURCE]!, args.ends[SOURCE]!]
-    this.#keyState.look(database, bytes, start, end)
+    this.#keyState.load(database, bytes, start, end)
     const { ref: source, term, version } = this.#keyState
     if (source === 0 || this.#keyState.token !== args.text(SOURCE_TOKEN)) return writer.integer(0)
-    this.#look(database, args)
-    if (this.#keyState.ref === source) return writer.error(BROKEN)
-    if (!this.#holds(args.text(CONDITION), false)) return writer.nil()
+    this.#loadKeyState(database, args)
+    if (this.#keyState.ref === source) return writer.error(MALFORMED_ENTRY)
+    if (!this.#meetsCondition(args.text(CONDITION), false)) return writer.nil()
     const { length } = writer
     if (this.#keyState.ref !== 0) space.remove(this.#keyState.ref)
-    const made = space.transfer(source, database, bytes, args.starts[KEY]!, args.ends[KEY]!)
-    buildTakenTombstone(space, source, bytes, start, end)
-    space.changed(made)
-    effects.take(made, { database, key: bytes, start, end, version, term, stays: false })
-    this.#notifyEach(database, args, EVENTS_OF_TAKE)
-    this.#look(database, args)
+    const created = space.transfer(source, database, bytes, args.starts[KEY]!, args.ends[KEY]!)
+    tombstoneMovedEntry(space, source, bytes, start, end)
+    space.changed(created)
+    effects.take(created, { database, key: bytes, start, end, version, term, stays: false })
+    this.#notifyEach(database, args, TAKE_EVENTS)
+    this.#loadKeyState(database, args)
     writer.bulkText(this.#keyState.token)
     this.#dispatch.onWritten(session, length)
   }
@@ -103,25 +103,25 @@ export class ConditionalStore {
     this.#dispatch.onWritten(session, length)
   }
 
-  #look(database: number, args: Args): void {
-    this.#keyState.look(database, args.bytes, args.starts[KEY]!, args.ends[KEY]!)
+  #loadKeyState(database: number, args: Args): void {
+    this.#keyState.load(database, args.bytes, args.starts[KEY]!, args.ends[KEY]!)
   }
 
   /** After `take`, the source key is a tombstone with its old version: its removal is still allowed. */
-  #holds(condition: string, isRemoval: boolean): boolean {
+  #meetsCondition(condition: string, isRemoval: boolean): boolean {
     if (condition === ANY) return true
-    const { here, term, version } = this.#keyState
-    if (condition === ABSENT) return here !== 'entry'
-    const isTaken = isRemoval && here === 'tombstone' && condition === `entry ${version} ${term}`
+    const { presence: kind, term, version } = this.#keyState
+    if (condition === ABSENT) return kind !== 'entry'
+    const isTaken = isRemoval && kind === 'tombstone' && condition === `entry ${version} ${term}`
     return isTaken || this.#keyState.token === condition
   }
 
   #remove(database: number, args: Args): true {
     const { effects, space } = this.#call
-    const { here, ref } = this.#keyState
+    const { presence: kind, ref } = this.#keyState
     const [key, start, end] = [args.bytes, args.starts[KEY]!, args.ends[KEY]!]
-    if (here === 'nothing') return true
-    if (here === 'tombstone') effects.renewRemoval(database, key, start, end)
+    if (kind === 'nothing') return true
+    if (kind === 'tombstone') effects.renewRemoval(database, key, start, end)
     else {
       space.remove(ref)
       effects.remove(database, key, start, end)
@@ -136,19 +136,19 @@ export class ConditionalStore {
     const { effects, space } = this.#call
     const { observer } = space
     let staging = args.copy(KEY)
-    do staging = Buffer.concat([staging, STAGING_MARK])
+    do staging = Buffer.concat([staging, STAGING_SUFFIX])
     while (space.peek(database, staging, 0, staging.length) !== 0)
     const input = new ByteReader(args.bytes, args.starts[ENTRY]!, args.ends[ENTRY]!)
     space.observer = null
     const staged = readEntry(space, database, staging, 0, staging.length, input)
     space.observer = observer
     if (staged === 0) return false
-    this.#look(database, args)
+    this.#loadKeyState(database, args)
     if (this.#keyState.ref !== 0) space.remove(this.#keyState.ref)
-    const made = space.transfer(staged, database, args.bytes, args.starts[KEY]!, args.ends[KEY]!)
+    const created = space.transfer(staged, database, args.bytes, args.starts[KEY]!, args.ends[KEY]!)
     space.remove(staged)
-    space.changed(made)
-    effects.put(made)
+    space.changed(created)
+    effects.put(created)
     this.#notifyEach(database, args, EVENTS)
     return true
   }

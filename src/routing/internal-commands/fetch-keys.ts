@@ -3,13 +3,13 @@
  */
 import { MALFORMED } from '../forwarding/refusals.ts'
 import { SplitRequest } from '../forwarding/split-request.ts'
-import { type SubRequestParts, wordsOf } from '../forwarding/sub-request-sender.ts'
+import { type SubRequestDeps, parseRequest } from '../forwarding/sub-request-sender.ts'
 
 /** Limit on the total size of the entries fetched for one request. */
-export const BROUGHT_BYTES_MAX = 63 * 1024 * 1024
+export const FETCHED_BYTES_MAX = 63 * 1024 * 1024
 export const TOO_LARGE = 'ERR the values are too large to be fetched from several nodes'
 
-export interface Question {
+export interface KeyQuery {
   /** Name of the internal command. */
   readonly name: string
   readonly keys: readonly Buffer[]
@@ -18,21 +18,21 @@ export interface Question {
 }
 
 /** Receives either an error or one string per key. */
-export type Answers = (error: Buffer | undefined, answers: readonly Buffer[]) => void
+export type KeyQueryCallback = (error: Buffer | undefined, results: readonly Buffer[]) => void
 
-export function queryKeys(parts: SubRequestParts, question: Question, done: Answers): SplitRequest {
-  const { database, keys, clientFlags, name } = question
-  const writer = parts.writer.begin(1 + keys.length).text(name)
+export function queryKeys(deps: SubRequestDeps, query: KeyQuery, done: KeyQueryCallback): SplitRequest {
+  const { database, keys, clientFlags, name } = query
+  const writer = deps.writer.begin(1 + keys.length).text(name)
   for (const key of keys) writer.bytes(key, 0, key.length)
   const options = { name, step: 1, isWrite: false, database, clientFlags }
-  return new SplitRequest(parts, options, wordsOf(writer.end()), (error, request) => {
-    const answers: Buffer[] = []
+  return new SplitRequest(deps, options, parseRequest(writer.end()), (error, request) => {
+    const results: Buffer[] = []
     if (error === undefined) {
-      const isSound = request.eachElement((bytes, start, end) => {
-        answers.push(bytes.subarray(bytes.indexOf('\r\n', start, 'latin1') + 2, end - 2))
+      const isValid = request.eachElement((bytes, start, end) => {
+        results.push(bytes.subarray(bytes.indexOf('\r\n', start, 'latin1') + 2, end - 2))
       })
-      if (!isSound) return done(MALFORMED, [])
+      if (!isValid) return done(MALFORMED, [])
     }
-    done(error, answers)
+    done(error, results)
   })
 }

@@ -14,27 +14,27 @@
  */
 
 import { Args, defaultParserLimits, READY, RequestParser } from '../../../resp/index.ts'
-import { refusalOf } from '../../commands/acl/permissions.ts'
+import { aclErrorOf } from '../../commands/acl/permissions.ts'
 import type { Call } from '../../commands/call.ts'
 import { MAY_WRITE } from '../../commands/command.ts'
-import type { CommandRow } from '../../commands/command-row.ts'
+import type { CommandSpec } from '../../commands/command-row.ts'
 import { commandTableOf } from '../../commands/command-table.ts'
 import { RECOVERING, SERVING, type SlotRoles } from '../../replication/ownership/slot-roles.ts'
-import { writeLiving } from '../../replication/writes/entry-transfer.ts'
+import { writeLiveEntry } from '../../replication/writes/entry-transfer.ts'
 import { waitOf } from '../../replication/writes/reply-barrier.ts'
 import { empty } from '../../scheduling/reused-lists.ts'
 import type { Resume } from '../../session/clients.ts'
 import type { Session } from '../../session/session.ts'
 import type { Transaction } from '../../session/transaction.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
-import { SENT_BYTES_MAX } from '../../store/effects/effect-log.ts'
+import { TAKE_THRESHOLD_BYTES } from '../../store/effects/effect-log.ts'
 import { TYPE_STREAM } from '../../store/entry.ts'
 import { KeyState } from '../../store/key-state.ts'
 import { streamOf } from '../../store/streams/stream.ts'
 import { Forwarded, writePermitOf } from '../forwarding/forwarded-requests.ts'
 import { POSTPONED } from '../forwarding/parking.ts'
 import {
-  allNodes,
+  allNodesError,
   crossSlot,
   DOWN,
   FENCED,
@@ -43,12 +43,12 @@ import {
   TOO_MANY_WAITING,
 } from '../forwarding/refusals.ts'
 import { RequestKeys } from '../forwarding/request-keys.ts'
-import type { RoutingParts } from '../forwarding/routing-parts.ts'
+import type { RoutingDeps } from '../forwarding/routing-parts.ts'
 import { isSignalError, refuseOrSignal } from '../forwarding/signals.ts'
-import { isTogether, strayPatternOf } from '../forwarding/slot-rule.ts'
+import { isSinglePrimary, findCrossSlotPattern } from '../forwarding/slot-rule.ts'
 import { isSubscribing } from '../pubsub/shard-channels.ts'
 import { ConditionalStore, STORE, TAKE } from './conditional-store.ts'
-import { BROUGHT_BYTES_MAX, TOO_LARGE } from './fetch-keys.ts'
+import { FETCHED_BYTES_MAX, TOO_LARGE } from './fetch-keys.ts'
 
 export const VERSIONS = 'MESH-VERSIONS'
 export const ENTRIES = 'MESH-ENTRIES'
@@ -60,9 +60,9 @@ const PREFIX = 'MESH-'
 const DASH = 45
 const MULTI = Args.from('MULTI')
 const EXEC = Args.from('EXEC')
-const WORDS_PER_WATCH = 3
+const ARGS_PER_WATCH = 3
 /** The version token of a key with neither an entry nor a tombstone. */
-const NEVER_HEARD_OF = 'none 0 0'
+const UNKNOWN_KEY_TOKEN = 'none 0 0'
 
 const READ_ANY_TYPE = ['GET', 'HGETALL', 'LRANGE 0 -1', 'SMEMBERS', 'ZRANGE 0 -1', 'XRANGE - +']
 const REPLACE = ['DEL', 'SET value']
@@ -81,28 +81,28 @@ const EQUIVALENTS = (
     [TAKE, [...READ_ANY_TYPE, 'DEL'], 3, 3],
     [TRANSACTION, ['MULTI', 'EXEC'], 0, 0],
   ] as const
-).map(([name, requests, first, last]) => [name, requests.map((one) => one.split(' ')), first, last] as const)
+).map(([name, requests, first, last]) => [name, requests.map((request) => request.split(' ')), first, last] as const)
 
 export class InternalCommands {
   readonly queued: QueuedKeys
   readonly #writes: ConditionalStore
-  readonly #parts: RoutingParts
+  readonly #deps: RoutingDeps
   readonly #keyState: KeyState
   readonly #entry = new ByteWriter()
   /** Parses a transaction's queued requests. Replaced after a malformed request. */
   #parser = new RequestParser(defaultParserLimits())
-  readonly #words = new Args()
-  readonly #resume: Resume = (session, args) => void this.takes(session, args)
+  readonly #queuedArgs = new Args()
+  readonly #resume: Resume = (session, args) => void this.tryHandle(session, args)
 
-  constructor(parts: RoutingParts) {
-    this.#parts = parts
-    this.queued = new QueuedKeys(parts.call)
-    this.#writes = new ConditionalStore(parts.call, parts.dispatch)
-    this.#keyState = new KeyState(parts.space)
+  constructor(deps: RoutingDeps) {
+    this.#deps = deps
+    this.queued = new QueuedKeys(deps.call)
+    this.#writes = new ConditionalStore(deps.call, deps.dispatch)
+    this.#keyState = new KeyState(deps.space)
   }
 
   /** Handles the request and returns true if it is an internal command. */
-  takes(session: Session, args: Args): boolean {
+  tryHandle(session: Session, args: Args): boolean {
     // Fast check for the dash of the MESH- prefix, which no client command has.
     if (!session.isProxied || args.bytes[args.starts[0]! + PREFIX.length - 1] !== DASH) return false
     return this.#run(session, args)
@@ -110,16 +110,16 @@ export class InternalCommands {
 
   /** Separate from `tryHandle`, which would otherwise allocate a closure context for every forwarded request. */
   #run(session: Session, args: Args): boolean {
-    const refusal = session.user.isUnrestricted ? undefined : this.#refusesUser(session, args)
+    const refusal = session.user.isUnrestricted ? undefined : this.#checkAcl(session, args)
     if (refusal !== undefined) {
       session.writer.error(refusal)
       return true
     }
     const writes = this.#writes
-    if (args.is(0, VERSIONS)) this.#answerKeys(session, args, false)
-    else if (args.is(0, ENTRIES)) this.#answerRead(session, args)
-    else if (args.is(0, SOURCES)) this.#answerConfirmed(session, args, false)
-    else if (args.is(0, MOVING)) this.#answerConfirmed(session, args, true)
+    if (args.is(0, VERSIONS)) this.#replyWithKeys(session, args, false)
+    else if (args.is(0, ENTRIES)) this.#replyToRead(session, args)
+    else if (args.is(0, SOURCES)) this.#replyAfterCommit(session, args, false)
+    else if (args.is(0, MOVING)) this.#replyAfterCommit(session, args, true)
     else if (args.is(0, STORE) && args.count > 3)
       this.#write(session, args, () => writes.store(session, args))
     else if (args.is(0, TAKE) && args.count > 4) this.#write(session, args, () => this.#take(session, args))
@@ -129,14 +129,14 @@ export class InternalCommands {
   }
 
   /** Checks an edge key's user against the ACL for the equivalent client commands. Returns the error, if any. */
-  #refusesUser(session: Session, args: Args): string | undefined {
-    const { call } = this.#parts
+  #checkAcl(session: Session, args: Args): string | undefined {
+    const { call } = this.#deps
     for (const [name, requests, first, last] of EQUIVALENTS) {
       if (!args.is(0, name)) continue
       for (let i = first; i < args.count && i <= last; i++) {
         for (const [command, ...rest] of requests) {
           const request = Args.fromList(first === 0 ? [command!] : [command!, args.copy(i), ...rest])
-          const refusal = refusalOf(call, session, commandTableOf(call).find(request)!, request, 'request')
+          const refusal = aclErrorOf(call, session, commandTableOf(call).find(request)!, request, 'request')
           if (refusal !== undefined) return refusal
         }
       }
@@ -146,20 +146,20 @@ export class InternalCommands {
 
   /** The error in the form that the client of this forwarded request expects. */
   refusalOf(args: Args, error: string): string {
-    return args.is(0, TRANSACTION) ? refusalOfExec(error) : error
+    return args.is(0, TRANSACTION) ? execAbortError(error) : error
   }
 
   /**
    * Returns undefined if these slots can be served here now, `'parked'` if the request was parked (for slot recovery or
    * CLIENT PAUSE, for example), and otherwise the error.
    */
-  obstacle(
+  checkAdmission(
     session: Session,
     args: Args,
     slots: Iterable<number>,
     isWrite: boolean,
   ): string | 'parked' | undefined {
-    const { dispatch, fences, parking, roles, settings } = this.#parts
+    const { dispatch, fences, parking, roles, settings } = this.#deps
     const permit = writePermitOf(session)
     if (session.isProxied && dispatch.holds(session, args, isWrite, this.#resume)) return 'parked'
     if (parking.wouldOvertake(session))
@@ -169,7 +169,7 @@ export class InternalCommands {
       if (role === RECOVERING) return parking.park(session, args, slot) ? 'parked' : TOO_MANY_WAITING
       if (role !== SERVING) return NOT_PRIMARY
       if (permit !== undefined && !fences.admitsSlot(permit, slot)) return FENCED
-      const isLapsed = roles.hasLapses && roles.isLapsed(slot)
+      const isLapsed = roles.hasQuorumLoss && roles.isQuorumLost(slot)
       if (isLapsed && isWrite) return TOO_FEW_OWNERS
       if (isLapsed && !settings.allowsStaleReads) return DOWN
       if (isWrite && session.writeLevel === 'all' && !roles.hasAll(slot)) return TOO_FEW_OWNERS
@@ -181,12 +181,12 @@ export class InternalCommands {
    * Applies the single-slot rule to the transaction loaded in `queued`, and returns the error, if any. `slots` includes
    * those of the `watched` keys.
    */
-  refusesSlots(session: Session, slots: readonly number[], watched: () => Buffer[]): string | undefined {
-    const { roles, space } = this.#parts
-    if (isTogether(roles)) return undefined
-    if (this.queued.overAllNodes !== undefined) return allNodes(this.queued.overAllNodes)
+  checkCrossSlot(session: Session, slots: readonly number[], watched: () => Buffer[]): string | undefined {
+    const { roles, space } = this.#deps
+    if (isSinglePrimary(roles)) return undefined
+    if (this.queued.allNodesCommand !== undefined) return allNodesError(this.queued.allNodesCommand)
     const queued =
-      slots.length > 1 || this.queued.hasUnnamedKeys ? this.queued.strayKeys(session.transaction!) : []
+      slots.length > 1 || this.queued.hasUndeclaredKeys ? this.queued.crossSlotKeys(session.transaction!) : []
     if (slots.length <= 1 && queued.length < 2) return undefined
     const bySlot = new Map(watched().map((key) => [space.groups.slotOf(key, 0, key.length), key]))
     if (queued.length === 1) bySlot.delete(this.queued.slots[0]!)
@@ -194,46 +194,46 @@ export class InternalCommands {
   }
 
   /** `checkAdmission` for the transaction loaded in `queued`. If it may access undeclared keys, it waits for all slots. */
-  obstacleOfExec(session: Session, args: Args, slots: readonly number[]): string | 'parked' | undefined {
-    const { parking, roles } = this.#parts
-    const { followsWrites, hasUnnamedKeys } = this.queued
+  checkExecAdmission(session: Session, args: Args, slots: readonly number[]): string | 'parked' | undefined {
+    const { parking, roles } = this.#deps
+    const { followsWrites, hasUndeclaredKeys } = this.queued
     const mayOvertake = followsWrites && session.isProxied && roles.roles[0] !== SERVING
-    const needsAll = (hasUnnamedKeys || mayOvertake) && isTogether(roles)
+    const needsAll = (hasUndeclaredKeys || mayOvertake) && isSinglePrimary(roles)
     const needed = needsAll ? [Math.max(0, roles.recoveringSlot)] : slots
-    const { flags, rows } = session.transaction!
-    const obstacle = this.obstacle(session, args, needed, (flags & MAY_WRITE) !== 0)
-    if (obstacle !== undefined || session.maySuspend) return obstacle
-    const hasScript = rows.some((row) => (row as CommandRow).script !== undefined)
-    return hasScript && parking.postpones(session, args) ? 'parked' : undefined
+    const { flags, commands: specs } = session.transaction!
+    const blocker = this.checkAdmission(session, args, needed, (flags & MAY_WRITE) !== 0)
+    if (blocker !== undefined || session.maySuspend) return blocker
+    const hasScript = specs.some((spec) => (spec as CommandSpec).script !== undefined)
+    return hasScript && parking.tryPostpone(session, args) ? 'parked' : undefined
   }
 
   /** Whether the key has changed since it had this version token. `database` is a logical index. */
   isTouched(database: number, key: Buffer, token: string): boolean {
     const now = this.#watchToken(database, key, 0, key.length)
     // A key that was missing and still is has not changed, even if its tombstone was purged meanwhile.
-    return now !== token && !(token.startsWith('none') && now === NEVER_HEARD_OF)
+    return now !== token && !(token.startsWith('none') && now === UNKNOWN_KEY_TOKEN)
   }
 
   /** As in Redis, consumer group activity on a watched stream does not abort a transaction. */
   #watchToken(database: number, key: Uint8Array, start: number, end: number): string {
-    const { space } = this.#parts
-    const token = this.#lookAt(database, key, start, end)
+    const { space } = this.#deps
+    const token = this.#versionToken(database, key, start, end)
     const { ref, version } = this.#keyState
     if (ref === 0 || space.entries.typeOf(ref) !== TYPE_STREAM) return token
-    const { quietVersion, watchedTerm, watchedVersion } = streamOf(space, ref)
+    const { groupChangeVersion: quietVersion, watchedTerm, watchedVersion } = streamOf(space, ref)
     return quietVersion === version ? `entry ${watchedVersion} ${watchedTerm}` : token
   }
 
-  #lookAt(database: number, key: Uint8Array, start: number, end: number): string {
-    this.#keyState.look(this.#parts.space.databaseMap[database]!, key, start, end)
+  #versionToken(database: number, key: Uint8Array, start: number, end: number): string {
+    this.#keyState.load(this.#deps.space.databaseMap[database]!, key, start, end)
     return this.#keyState.token
   }
 
   /** Above level ONE the reply waits for the votes of the other owners, as the reply to MGET does. */
-  #answerRead(session: Session, args: Args): void {
-    const { dispatch, readIndex, space } = this.#parts
+  #replyToRead(session: Session, args: Args): void {
+    const { dispatch, readIndex, space } = this.#deps
     const { length } = session.writer
-    if (!this.#answerKeys(session, args, true) || session.readLevel === 'one') return
+    if (!this.#replyWithKeys(session, args, true) || session.readLevel === 'one') return
     const database = space.databaseMap[session.database]!
     for (let i = 1; i < args.count; i++) {
       const [start, end] = [args.starts[i]!, args.ends[i]!]
@@ -247,20 +247,20 @@ export class InternalCommands {
    * Replies only after pending writes have committed, because the result may be stored on nodes that do not have those
    * writes.
    */
-  #answerConfirmed(session: Session, args: Args, isMoving: boolean): void {
-    const { batches } = this.#parts
+  #replyAfterCommit(session: Session, args: Args, isMoving: boolean): void {
+    const { batches } = this.#deps
     const { connection } = session
-    if (!this.#answerKeys(session, args, true, isMoving ? SENT_BYTES_MAX : undefined)) return
-    if (isMoving) batches.hurry()
+    if (!this.#replyWithKeys(session, args, true, isMoving ? TAKE_THRESHOLD_BYTES : undefined)) return
+    if (isMoving) batches.expedite()
     batches.flush()
     if (connection instanceof Forwarded) batches.joinWaiting(connection.barrierFor(waitOf(false, true)))
   }
 
   #write(session: Session, args: Args, write: () => void): void {
-    const slot = this.#parts.space.groups.slotOf(args.bytes, args.starts[1]!, args.ends[1]!)
-    const obstacle = this.obstacle(session, args, [slot], true)
-    if (obstacle === 'parked') return
-    if (obstacle !== undefined) refuseOrSignal(session, obstacle)
+    const slot = this.#deps.space.groups.slotOf(args.bytes, args.starts[1]!, args.ends[1]!)
+    const blocker = this.checkAdmission(session, args, [slot], true)
+    if (blocker === 'parked') return
+    if (blocker !== undefined) refuseOrSignal(session, blocker)
     else write()
   }
 
@@ -269,7 +269,7 @@ export class InternalCommands {
    * later would have to fetch the whole value.
    */
   #take(session: Session, args: Args): void {
-    this.#parts.batches.hurry()
+    this.#deps.batches.expedite()
     this.#writes.take(session, args)
   }
 
@@ -277,7 +277,7 @@ export class InternalCommands {
    * Returns false if the request was refused or parked. For entries of `longBytes` or more, only the version token is
    * sent.
    */
-  #answerKeys(
+  #replyWithKeys(
     session: Session,
     args: Args,
     wantsEntries: boolean,
@@ -285,19 +285,19 @@ export class InternalCommands {
   ): boolean {
     const slots: number[] = []
     for (let i = 1; i < args.count; i++)
-      slots.push(this.#parts.space.groups.slotOf(args.bytes, args.starts[i]!, args.ends[i]!))
-    const obstacle = this.obstacle(session, args, slots, false)
+      slots.push(this.#deps.space.groups.slotOf(args.bytes, args.starts[i]!, args.ends[i]!))
+    const blocker = this.checkAdmission(session, args, slots, false)
     const { writer } = session
-    if (obstacle !== undefined && obstacle !== 'parked') refuseOrSignal(session, obstacle)
-    if (obstacle !== undefined) return false
+    if (blocker !== undefined && blocker !== 'parked') refuseOrSignal(session, blocker)
+    if (blocker !== undefined) return false
     const start = writer.length
     let bytes = 0
     writer.array(slots.length)
-    this.#parts.space.touchesAccess = !session.isNoTouch
+    this.#deps.space.touchesAccess = !session.isNoTouch
     for (let i = 1; i < args.count; i++) {
       if (!wantsEntries)
         writer.bulkText(this.#watchToken(session.database, args.bytes, args.starts[i]!, args.ends[i]!))
-      else if ((bytes += this.#writeEntry(session, args, i, longBytes)) > BROUGHT_BYTES_MAX) {
+      else if ((bytes += this.#writeEntry(session, args, i, longBytes)) > FETCHED_BYTES_MAX) {
         // The coordinator would refuse this too, but only after both nodes had buffered all entries.
         writer.truncate(start)
         return refuseOrSignal(session, TOO_LARGE)
@@ -308,58 +308,58 @@ export class InternalCommands {
 
   /** This read is on behalf of a client, so it counts as a hit or a miss. Returns the length of the entry. */
   #writeEntry(session: Session, args: Args, i: number, longBytes: number): number {
-    const { space } = this.#parts
+    const { space } = this.#deps
     const database = space.databaseMap[session.database]!
     const [start, end] = [args.starts[i]!, args.ends[i]!]
     const ref = space.lookupRead(database, args.bytes, start, end)
     if (ref !== 0 && space.entries.bytesOf(ref) >= longBytes) {
-      session.writer.bulkText(this.#lookAt(session.database, args.bytes, start, end))
+      session.writer.bulkText(this.#versionToken(session.database, args.bytes, start, end))
       return 0
     }
     this.#entry.clear()
-    if (ref !== 0) writeLiving(space, ref, this.#entry)
+    if (ref !== 0) writeLiveEntry(space, ref, this.#entry)
     session.writer.bulk(this.#entry.bytes, 0, this.#entry.length)
     return this.#entry.length
   }
 
   #runTransaction(session: Session, args: Args): void {
-    const { dispatch } = this.#parts
+    const { dispatch } = this.#deps
     const { writer } = session
     const before = writer.length
     const requestsAt = args.count - 1
     dispatch.onRequest(session, MULTI)
-    const words = this.#words
+    const queuedArgs = this.#queuedArgs
     if (this.#parser.pendingBytes > 0) this.#parser = new RequestParser(defaultParserLimits())
     const parser = this.#parser
     parser.feed(args.bytes, args.starts[requestsAt]!, args.ends[requestsAt]!)
-    while (parser.next(words, true) === READY) {
+    while (parser.next(queuedArgs, true) === READY) {
       // These would run immediately instead of being queued. No coordinator sends them, so abort the transaction.
-      if (words.is(0, 'EXEC') || words.is(0, 'DISCARD') || words.is(0, 'WATCH'))
+      if (queuedArgs.is(0, 'EXEC') || queuedArgs.is(0, 'DISCARD') || queuedArgs.is(0, 'WATCH'))
         session.transaction!.hasError = true
-      else dispatch.onRequest(session, words)
+      else dispatch.onRequest(session, queuedArgs)
     }
-    words.clear()
+    queuedArgs.clear()
     if (parser.pendingBytes === 0) parser.endOfChunk()
     writer.truncate(before)
     const transaction = session.transaction!
-    this.queued.read(transaction, this.#parts.roles)
+    this.queued.read(transaction, this.#deps.roles)
     const { slots } = this.queued
-    for (let i = 1; i < requestsAt; i += WORDS_PER_WATCH) {
-      this.queued.addSlot(this.#parts.space.groups.slotOf(args.bytes, args.starts[i + 1]!, args.ends[i + 1]!))
+    for (let i = 1; i < requestsAt; i += ARGS_PER_WATCH) {
+      this.queued.addSlot(this.#deps.space.groups.slotOf(args.bytes, args.starts[i + 1]!, args.ends[i + 1]!))
     }
-    const obstacle =
-      this.refusesSlots(session, slots, () => watchedKeysOf(args, requestsAt)) ??
-      this.obstacleOfExec(session, args, slots)
-    if (obstacle !== undefined || this.#isAnyTouched(args, requestsAt)) session.transaction = null
-    if (obstacle === 'parked') return
-    if (obstacle !== undefined) return void refuseOrSignal(session, refusalOfExec(obstacle))
+    const blocker =
+      this.checkCrossSlot(session, slots, () => watchedKeysOf(args, requestsAt)) ??
+      this.checkExecAdmission(session, args, slots)
+    if (blocker !== undefined || this.#isAnyTouched(args, requestsAt)) session.transaction = null
+    if (blocker === 'parked') return
+    if (blocker !== undefined) return void refuseOrSignal(session, execAbortError(blocker))
     if (session.transaction === null) return writer.nilArray()
-    if (requestsAt > 1) this.#parts.node.guard?.onWatched(watchedKeysOf(args, requestsAt))
+    if (requestsAt > 1) this.#deps.node.guard?.onWatched(watchedKeysOf(args, requestsAt))
     dispatch.onRequest(session, EXEC)
   }
 
   #isAnyTouched(args: Args, end: number): boolean {
-    for (let i = 1; i < end; i += WORDS_PER_WATCH) {
+    for (let i = 1; i < end; i += ARGS_PER_WATCH) {
       if (this.isTouched(Number(args.text(i)), args.copy(i + 1), args.text(i + 2))) return true
     }
     return false
@@ -368,12 +368,12 @@ export class InternalCommands {
 
 function watchedKeysOf(args: Args, end: number): Buffer[] {
   const keys: Buffer[] = []
-  for (let i = 1; i < end; i += WORDS_PER_WATCH) keys.push(args.copy(i + 1))
+  for (let i = 1; i < end; i += ARGS_PER_WATCH) keys.push(args.copy(i + 1))
   return keys
 }
 
 /** Formats the error as Redis does for an EXEC whose commands were queued but cannot run. */
-export function refusalOfExec(error: string): string {
+export function execAbortError(error: string): string {
   return isSignalError(error) ? error : `EXECABORT Transaction discarded because of: ${error}`
 }
 
@@ -382,11 +382,11 @@ export class QueuedKeys {
   /** The distinct slots. In single-primary mode with no slot recovering, only the first is recorded. */
   readonly slots: number[] = []
   readonly #known = new Set<number>()
-  #areAlike = false
+  #areSlotsEquivalent = false
   /** The name of a queued command that operates on the keys of all nodes, if any. */
-  overAllNodes: string | undefined = undefined
+  allNodesCommand: string | undefined = undefined
   /** Some request may touch keys that are not among its arguments. */
-  hasUnnamedKeys = false
+  hasUndeclaredKeys = false
   /** Some request may run only at the client's node, or changes the database of the client. */
   needsSession = false
   /** Some request has no keys, but must follow the writes before it: PUBLISH, WAIT. */
@@ -399,28 +399,28 @@ export class QueuedKeys {
     this.#keys = new RequestKeys(call)
   }
 
-  read(transaction: Transaction, roles: Pick<SlotRoles, 'isTogether' | 'recoveringSlot'>): void {
-    const areAlike = roles.isTogether && roles.recoveringSlot === -1
+  read(transaction: Transaction, roles: Pick<SlotRoles, 'isSinglePrimary' | 'recoveringSlot'>): void {
+    const areSlotsEquivalent = roles.isSinglePrimary && roles.recoveringSlot === -1
     empty(this.slots)
     if (this.#known.size > 0) this.#known.clear()
-    this.#areAlike = areAlike
-    this.overAllNodes = undefined
-    this.hasUnnamedKeys = false
+    this.#areSlotsEquivalent = areSlotsEquivalent
+    this.allNodesCommand = undefined
+    this.hasUndeclaredKeys = false
     this.needsSession = false
     this.followsWrites = false
     const keys = this.#keys
     transaction.rewind()
     for (let queued = transaction.next(); queued !== undefined; queued = transaction.next()) {
-      const row = queued.row as CommandRow
+      const spec = queued.row as CommandSpec
       const { args } = queued
-      if (row.spread === 'all-nodes') this.overAllNodes = row.upperName
-      if (row.spread === 'all-nodes' || row.namedByValues !== undefined || row.script !== undefined)
-        this.hasUnnamedKeys = true
-      if (!row.travels || row.name === 'select') this.needsSession = true
-      if (row.name === 'publish' || row.name === 'wait') this.followsWrites = true
+      if (spec.crossNode === 'all-nodes') this.allNodesCommand = spec.upperName
+      if (spec.crossNode === 'all-nodes' || spec.namedByValues !== undefined || spec.script !== undefined)
+        this.hasUndeclaredKeys = true
+      if (!spec.isForwardable || spec.name === 'select') this.needsSession = true
+      if (spec.name === 'publish' || spec.name === 'wait') this.followsWrites = true
       // Their arguments are channels, not keys.
-      if (isSubscribing(row) || (areAlike && this.slots.length > 0)) continue
-      keys.read(row, args)
+      if (isSubscribing(spec) || (areSlotsEquivalent && this.slots.length > 0)) continue
+      keys.read(spec, args)
       for (const slot of keys.slots) this.addSlot(slot)
     }
     transaction.rewind()
@@ -428,7 +428,7 @@ export class QueuedKeys {
 
   addSlot(slot: number): void {
     const { slots } = this
-    if (slots.length > 0 && (this.#areAlike || slot === slots[0] || this.#known.has(slot))) return
+    if (slots.length > 0 && (this.#areSlotsEquivalent || slot === slots[0] || this.#known.has(slot))) return
     if (slots.length > 0) this.#known.add(slot)
     slots.push(slot)
   }
@@ -437,18 +437,18 @@ export class QueuedKeys {
    * Returns the first key among the queued requests and `next`, followed by the first key or pattern that may be in
    * another slot.
    */
-  strayKeys(transaction: Transaction, next?: { row: CommandRow; args: Args }): Buffer[] {
+  crossSlotKeys(transaction: Transaction, next?: { row: CommandSpec; args: Args }): Buffer[] {
     const found: Buffer[] = []
     let first = -1
-    const look = (row: CommandRow, args: Args): void => {
-      if (isSubscribing(row)) return
+    const visit = (spec: CommandSpec, args: Args): void => {
+      if (isSubscribing(spec)) return
       const keys = this.#keys
-      keys.read(row, args)
+      keys.read(spec, args)
       for (const [i, slot] of keys.slots.entries()) {
         if (slot !== first) found.push(args.copy(keys.positions[i]!))
         if (first === -1) first = slot
       }
-      const pattern = first === -1 ? 0 : strayPatternOf(row, this.#call, args, first)
+      const pattern = first === -1 ? 0 : findCrossSlotPattern(spec, this.#call, args, first)
       if (pattern !== 0) found.push(args.copy(pattern))
     }
     transaction.rewind()
@@ -457,9 +457,9 @@ export class QueuedKeys {
       queued !== undefined && found.length < 2;
       queued = transaction.next()
     )
-      look(queued.row as CommandRow, queued.args)
+      visit(queued.row as CommandSpec, queued.args)
     transaction.rewind()
-    if (next !== undefined) look(next.row, next.args)
+    if (next !== undefined) visit(next.row, next.args)
     return found.slice(0, 2)
   }
 }

@@ -13,7 +13,7 @@ export class BriefWaits {
   }
 
   /** Marks a peer as responsive after a reply that is no longer being waited for. */
-  onHeard(peerId: string): void {
+  onLateReply(peerId: string): void {
     this.#overdue.delete(peerId)
   }
 

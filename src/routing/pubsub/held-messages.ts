@@ -9,7 +9,7 @@ import { NOTHING } from '../forwarding/merge-replies.ts'
 export class HeldMessages {
   readonly #leases: StableWrites
   /** Subscribers that got a message in this event loop iteration, with the placeholder that holds it back. */
-  #places = new Map<SessionConnection, number>()
+  #placeholders = new Map<SessionConnection, number>()
 
   constructor(leases: StableWrites) {
     this.#leases = leases
@@ -20,17 +20,17 @@ export class HeldMessages {
    * reply is already held.
    */
   hold({ connection, writer }: Session): void {
-    if (!this.#leases.isHolding || connection.isAnswering || this.#places.has(connection)) return
-    const places = this.#places
-    places.set(connection, connection.reserveReply(writer.length))
-    if (places.size > 1) return
+    if (!this.#leases.isHolding || connection.isReplying || this.#placeholders.has(connection)) return
+    const placeholders = this.#placeholders
+    placeholders.set(connection, connection.reserveReply(writer.length))
+    if (placeholders.size > 1) return
     this.#leases.whenStable(() => {
-      for (const [held, place] of places) held.fillReply(place, NOTHING)
+      for (const [held, placeholder] of placeholders) held.fillReply(placeholder, NOTHING)
     })
   }
 
   /** Called at the end of each event loop iteration, so that later messages wait for later writes. */
   flush(): void {
-    if (this.#places.size > 0) this.#places = new Map()
+    if (this.#placeholders.size > 0) this.#placeholders = new Map()
   }
 }

@@ -14,7 +14,7 @@ export const QUEUE_BYTES_MAX = 256 * 2 ** 20
 export class MessageQueues {
   limits: MessageQueueLimits = { windowBytes: 2 ** 20, queueBytes: QUEUE_BYTES_MAX, timeoutMs: 2000 }
   readonly #ports: MessageQueuePorts
-  readonly #onSent: (frame: MessageFrame, isTaken: boolean) => void
+  readonly #onSent: (frame: MessageFrame, isAccepted: boolean) => void
   readonly #queues = new Map<string, MessageQueue>()
   /** Paused clients, with the size of each one's last publish. */
   readonly #held = new Map<Session, number>()
@@ -25,14 +25,14 @@ export class MessageQueues {
   #isFull = false
 
   /** `onSent` is called once for each frame and node. */
-  constructor(ports: MessageQueuePorts, onSent: (frame: MessageFrame, isTaken: boolean) => void) {
+  constructor(ports: MessageQueuePorts, onSent: (frame: MessageFrame, isAccepted: boolean) => void) {
     this.#ports = {
       send: (peerId, frame) => ports.send(peerId, frame),
-      hear: (peerId, callback) =>
-        ports.hear(peerId, (hearing) => {
-          callback(hearing)
+      requestAck: (peerId, callback) =>
+        ports.requestAck(peerId, (status) => {
+          callback(status)
           // A query that the link could not accept is retried on the next tick.
-          if (hearing !== 'later') this.#judge()
+          if (status !== 'later') this.#updateBackpressure()
         }),
     }
     this.#onSent = onSent
@@ -46,8 +46,8 @@ export class MessageQueues {
   }
 
   offer(peerIds: Iterable<string>, frame: MessageFrame): void {
-    for (const peerId of peerIds) this.#laneOf(peerId).offer(frame)
-    this.#judge()
+    for (const peerId of peerIds) this.#queueFor(peerId).offer(frame)
+    this.#updateBackpressure()
   }
 
   /** Pauses the publisher if a queue is full. */
@@ -59,15 +59,15 @@ export class MessageQueues {
 
   /** Counts a message that is forwarded as a request against the peer's window, like a relayed one. */
   onForwarded(session: Session, bytes: number, peerId: string): void {
-    const queue = this.#laneOf(peerId)
+    const queue = this.#queueFor(peerId)
     queue.count(bytes)
-    this.#isFull ||= queue.roomBytes <= 0
+    this.#isFull ||= queue.freeBytes <= 0
     this.onPublished(session, bytes)
   }
 
-  whenRoom(done: () => void): void {
+  whenWritable(done: () => void): void {
     this.#waiting.push(done)
-    this.#judge()
+    this.#updateBackpressure()
   }
 
   onTick(nowMs: number, peerIds: Iterable<string>): void {
@@ -81,10 +81,10 @@ export class MessageQueues {
         queue.drop()
       }
     }
-    this.#judge()
+    this.#updateBackpressure()
   }
 
-  #laneOf(peerId: string): MessageQueue {
+  #queueFor(peerId: string): MessageQueue {
     let queue = this.#queues.get(peerId)
     if (queue === undefined) {
       queue = new MessageQueue(peerId, this.limits, this.#ports, this.#nowMs, this.#onSent)
@@ -93,18 +93,18 @@ export class MessageQueues {
     return queue
   }
 
-  #judge(): void {
-    let roomBytes = Number.POSITIVE_INFINITY
-    for (const queue of this.#queues.values()) roomBytes = Math.min(roomBytes, queue.roomBytes)
-    this.#isFull = roomBytes <= 0
+  #updateBackpressure(): void {
+    let freeBytes = Number.POSITIVE_INFINITY
+    for (const queue of this.#queues.values()) freeBytes = Math.min(freeBytes, queue.freeBytes)
+    this.#isFull = freeBytes <= 0
     for (const [session, bytes] of this.#held) {
-      if (roomBytes <= 0) break
-      roomBytes -= bytes
+      if (freeBytes <= 0) break
+      freeBytes -= bytes
       this.#held.delete(session)
       session.connection.release()
     }
     if (!this.#isFull) while (this.#waiting.length > 0) this.#waiting.shift()!()
-    if (this.#held.size + this.#waiting.length > 0) for (const queue of this.#queues.values()) queue.hurry()
+    if (this.#held.size + this.#waiting.length > 0) for (const queue of this.#queues.values()) queue.requestAckNow()
   }
 }
 
@@ -112,7 +112,7 @@ export class MessageQueues {
  * `heard`: the peer has delivered everything sent earlier. `later`: the query was not sent. `gone`: the peer is
  * unreachable.
  */
-export type Hearing = 'heard' | 'later' | 'gone'
+export type DeliveryStatus = 'heard' | 'later' | 'gone'
 
 export interface MessageQueuePorts {
   /** The bytes are used only during the call. Returns false if there is no link or it did not accept them. */
@@ -121,7 +121,7 @@ export interface MessageQueuePorts {
    * Requests an acknowledgment that the peer has delivered everything sent so far. `callback` is called once, never
    * synchronously.
    */
-  hear(peerId: string, callback: (hearing: Hearing) => void): void
+  requestAck(peerId: string, callback: (status: DeliveryStatus) => void): void
 }
 
 interface MessageQueueLimits {
@@ -162,7 +162,7 @@ export class MessageFrame implements MessageCounts {
   }
 }
 
-const MARK_BYTES = 256 * 1024
+const ACK_INTERVAL_BYTES = 256 * 1024
 
 /**
  * Outgoing messages for one peer. At most `windowBytes` of undelivered messages are in flight on the link. Further
@@ -177,15 +177,15 @@ class MessageQueue {
   queuedBytes = 0
   readonly #limits: MessageQueueLimits
   readonly #ports: MessageQueuePorts
-  readonly #onSent: (frame: MessageFrame, isTaken: boolean) => void
+  readonly #onSent: (frame: MessageFrame, isAccepted: boolean) => void
   readonly #queue: MessageFrame[] = []
   /** Bytes sent, and not known to be delivered. */
-  #unheardBytes = 0
+  #unackedBytes = 0
   /** The part of `#unackedBytes` for which no acknowledgment has been requested yet. */
-  #unmarkedBytes = 0
-  #marks = 0
-  #isMute = false
-  #heardMs = 0
+  #bytesSinceAckRequest = 0
+  #pendingAcks = 0
+  #isUnresponsive = false
+  #lastAckMs = 0
   #nowMs: number
 
   constructor(
@@ -193,7 +193,7 @@ class MessageQueue {
     limits: MessageQueueLimits,
     ports: MessageQueuePorts,
     nowMs: number,
-    onSent: (frame: MessageFrame, isTaken: boolean) => void,
+    onSent: (frame: MessageFrame, isAccepted: boolean) => void,
   ) {
     this.peerId = peerId
     this.#limits = limits
@@ -203,13 +203,13 @@ class MessageQueue {
   }
 
   /** Bytes that may be published before clients are paused. If everything has been delivered, this is the queue limit. */
-  get roomBytes(): number {
-    if (this.#isMute || this.#unheardBytes === 0) return this.#limits.queueBytes
-    return this.#limits.windowBytes - this.#unheardBytes
+  get freeBytes(): number {
+    if (this.#isUnresponsive || this.#unackedBytes === 0) return this.#limits.queueBytes
+    return this.#limits.windowBytes - this.#unackedBytes
   }
 
   offer(frame: MessageFrame): void {
-    if (this.#queue.length === 0 && this.#isOpen) return this.#send(frame)
+    if (this.#queue.length === 0 && this.#isWindowOpen) return this.#send(frame)
     if (this.queuedBytes + frame.length > this.#limits.queueBytes) return this.#onSent(frame, false)
     frame.keep()
     this.#queue.push(frame)
@@ -218,9 +218,9 @@ class MessageQueue {
 
   onTick(nowMs: number): void {
     this.#nowMs = nowMs
-    if (this.#unheardBytes === 0) this.#heardMs = nowMs
-    else if (!this.#isOpen && nowMs - this.#heardMs > this.#limits.timeoutMs) this.#isMute = true
-    this.#mark()
+    if (this.#unackedBytes === 0) this.#lastAckMs = nowMs
+    else if (!this.#isWindowOpen && nowMs - this.#lastAckMs > this.#limits.timeoutMs) this.#isUnresponsive = true
+    this.#maybeRequestAck()
     this.#pump()
   }
 
@@ -229,13 +229,13 @@ class MessageQueue {
     for (const frame of this.#queue.splice(0)) this.#onSent(frame, false)
   }
 
-  get #isOpen(): boolean {
-    return this.#isMute || this.#unheardBytes < this.#limits.windowBytes
+  get #isWindowOpen(): boolean {
+    return this.#isUnresponsive || this.#unackedBytes < this.#limits.windowBytes
   }
 
   #pump(): void {
     let next = 0
-    while (next < this.#queue.length && this.#isOpen) {
+    while (next < this.#queue.length && this.#isWindowOpen) {
       const frame = this.#queue[next++]!
       this.queuedBytes -= frame.length
       this.#send(frame)
@@ -244,41 +244,41 @@ class MessageQueue {
   }
 
   #send(frame: MessageFrame): void {
-    const isTaken = this.#ports.send(this.peerId, frame)
-    this.#onSent(frame, isTaken)
-    if (isTaken) this.count(frame.length)
+    const isAccepted = this.#ports.send(this.peerId, frame)
+    this.#onSent(frame, isAccepted)
+    if (isAccepted) this.count(frame.length)
   }
 
   /** Accounts for additional bytes in flight to the peer. */
   count(bytes: number): void {
-    if (this.#unheardBytes === 0) this.#heardMs = this.#nowMs
-    this.#unheardBytes += bytes
-    this.#unmarkedBytes += bytes
-    this.#mark()
+    if (this.#unackedBytes === 0) this.#lastAckMs = this.#nowMs
+    this.#unackedBytes += bytes
+    this.#bytesSinceAckRequest += bytes
+    this.#maybeRequestAck()
   }
 
   /** Requests an acknowledgment however little has been sent, because a client is waiting. */
-  hurry(): void {
-    if (this.#marks === 0) this.#mark(1)
+  requestAckNow(): void {
+    if (this.#pendingAcks === 0) this.#maybeRequestAck(1)
   }
 
   /** An unresponsive peer is queried immediately, so that its recovery is detected. */
-  #mark(bytesMin = this.#isMute && this.#marks === 0 ? 1 : MARK_BYTES): void {
-    if (this.#unmarkedBytes < bytesMin) return
-    const bytes = this.#unmarkedBytes
-    this.#unmarkedBytes = 0
-    this.#marks++
-    this.#ports.hear(this.peerId, (hearing) => {
-      this.#marks--
-      if (hearing === 'later') this.#unmarkedBytes += bytes
-      else this.#onHearing(bytes, hearing)
+  #maybeRequestAck(bytesMin = this.#isUnresponsive && this.#pendingAcks === 0 ? 1 : ACK_INTERVAL_BYTES): void {
+    if (this.#bytesSinceAckRequest < bytesMin) return
+    const bytes = this.#bytesSinceAckRequest
+    this.#bytesSinceAckRequest = 0
+    this.#pendingAcks++
+    this.#ports.requestAck(this.peerId, (status) => {
+      this.#pendingAcks--
+      if (status === 'later') this.#bytesSinceAckRequest += bytes
+      else this.#onDeliveryStatus(bytes, status)
     })
   }
 
-  #onHearing(bytes: number, hearing: Hearing): void {
-    this.#unheardBytes -= bytes
-    this.#isMute = hearing === 'gone'
-    this.#heardMs = this.#nowMs
+  #onDeliveryStatus(bytes: number, status: DeliveryStatus): void {
+    this.#unackedBytes -= bytes
+    this.#isUnresponsive = status === 'gone'
+    this.#lastAckMs = this.#nowMs
     this.#pump()
   }
 }

@@ -47,7 +47,7 @@ export class PubsubRelay implements MessageRelay {
   constructor(node: Listeners, ports: RelayPorts) {
     this.#node = node
     this.#ports = ports
-    this.queues = new MessageQueues(ports, (frame, isTaken) => this.onSent(frame, isTaken))
+    this.queues = new MessageQueues(ports, (frame, isAccepted) => this.onSent(frame, isAccepted))
   }
 
   publish(session: Session, args: Args): void {
@@ -105,22 +105,22 @@ export class PubsubRelay implements MessageRelay {
     this.counters.shardReceived += shardCount
     if (!channels.hasListeners && channels.shardChannelCount === 0 && monitors.count === 0) return
     while (!input.isAtEnd) {
-      const mark = input.u32()
+      const tag = input.u32()
       if (input.isBroken) return
-      if (mark < SHARD) input.position -= 4
+      if (tag < SHARD) input.position -= 4
       const channel = readChannel(input)
       input.sized()
       if (input.isBroken) return
-      if (mark === SHARD) channels.publishToShard(channel, bytes, input.start, input.stop)
-      else if (mark === EVENT) channels.publishRemoteEvent(channel, bytes, input.start, input.stop)
-      else if (mark === LINE) monitors.show(bytes.toString('latin1', input.start, input.stop), true)
+      if (tag === SHARD) channels.publishToShard(channel, bytes, input.start, input.stop)
+      else if (tag === EVENT) channels.publishRemoteEvent(channel, bytes, input.start, input.stop)
+      else if (tag === LINE) monitors.show(bytes.toString('latin1', input.start, input.stop), true)
       else channels.publish(channel, bytes, input.start, input.stop)
     }
   }
 
   /** A frame was given to the link of one node, or dropped. */
-  onSent({ count, shardCount }: MessageCounts, isTaken: boolean): void {
-    if (!isTaken) this.counters.dropped += count
+  onSent({ count, shardCount }: MessageCounts, isAccepted: boolean): void {
+    if (!isAccepted) this.counters.dropped += count
     else {
       this.counters.sent += count - shardCount
       this.counters.shardSent += shardCount
@@ -173,19 +173,19 @@ type MessageKind = 'message' | 'shard' | 'event' | 'line'
 /** Returns a copy of the frame with only the messages that match `predicate`. */
 export function filterMessages(
   frame: Buffer,
-  keeps: (kind: MessageKind, channel: string) => boolean,
+  predicate: (kind: MessageKind, channel: string) => boolean,
 ): Buffer {
   const input = new ByteReader(frame, 0, frame.length)
   input.u32()
   const kept = [frame.subarray(0, 4)]
   while (!input.isAtEnd && !input.isBroken) {
     const start = input.position
-    const mark = input.u32()
-    if (mark < SHARD) input.position = start
+    const tag = input.u32()
+    if (tag < SHARD) input.position = start
     const channel = readChannel(input)
     input.sized()
-    const kind = (['shard', 'event', 'line'] as const)[mark - SHARD] ?? 'message'
-    if (!input.isBroken && keeps(kind, channel)) kept.push(frame.subarray(start, input.position))
+    const kind = (['shard', 'event', 'line'] as const)[tag - SHARD] ?? 'message'
+    if (!input.isBroken && predicate(kind, channel)) kept.push(frame.subarray(start, input.position))
   }
   return Buffer.concat(kept)
 }

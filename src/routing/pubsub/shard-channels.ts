@@ -6,21 +6,21 @@
 
 import type { Args } from '../../../resp/index.ts'
 import { MAY_REPLICATE, PUBSUB } from '../../commands/command.ts'
-import { ELSEWHERE, NOBODY, type SlotRoles } from '../../replication/ownership/slot-roles.ts'
-import type { RoutedRow } from '../../session/request-router.ts'
+import { ELSEWHERE, NO_PRIMARY, type SlotRoles } from '../../replication/ownership/slot-roles.ts'
+import type { RoutedCommand } from '../../session/request-router.ts'
 import type { Session } from '../../session/session.ts'
 import { crossSlot, NOT_SERVED } from '../forwarding/refusals.ts'
 import type { RequestKeys } from '../forwarding/request-keys.ts'
 import type { RouterSettings } from '../forwarding/router-settings.ts'
-import { isOneSlot, isTogether } from '../forwarding/slot-rule.ts'
+import { isOneSlot, isSinglePrimary } from '../forwarding/slot-rule.ts'
 
 /** Whether the command starts or ends a subscription. It affects only its own client, and its channels are not keys. */
-export function isSubscribing(row: RoutedRow): boolean {
-  return (row.flags & PUBSUB) !== 0 && row.fullName.endsWith('subscribe')
+export function isSubscribing(spec: RoutedCommand): boolean {
+  return (spec.flags & PUBSUB) !== 0 && spec.fullName.endsWith('subscribe')
 }
 
 /** PUBLISH or SPUBLISH. */
-export function isMessage({ flags }: RoutedRow): boolean {
+export function isPublishCommand({ flags }: RoutedCommand): boolean {
   return (flags & (PUBSUB | MAY_REPLICATE)) === (PUBSUB | MAY_REPLICATE)
 }
 
@@ -28,8 +28,8 @@ export function isMessage({ flags }: RoutedRow): boolean {
  * Returns the error or redirect, if any, for a client that follows redirects. `keys` holds the channels. SUNSUBSCRIBE
  * is always allowed.
  */
-export function refusesShardChannels(
-  row: RoutedRow,
+export function checkShardChannels(
+  spec: RoutedCommand,
   args: Args,
   keys: RequestKeys,
   roles: SlotRoles,
@@ -38,9 +38,9 @@ export function refusesShardChannels(
 ): string | undefined {
   const { slots } = keys
   const [slot] = slots
-  if (slot === undefined || row.fullName === 'sunsubscribe') return undefined
-  if (roles.roles[slot] === NOBODY) return NOT_SERVED
-  if (!isOneSlot(slots, slot) && !isTogether(roles)) return crossSlot(keys.ofTwoSlots(args))
+  if (slot === undefined || spec.fullName === 'sunsubscribe') return undefined
+  if (roles.roles[slot] === NO_PRIMARY) return NOT_SERVED
+  if (!isOneSlot(slots, slot) && !isSinglePrimary(roles)) return crossSlot(keys.crossSlotExamples(args))
   if (roles.roles[slot] !== ELSEWHERE) return undefined
   const address = settings.clientAddressOf(roles.primaryId(slot)!, session)
   return address === undefined ? undefined : `MOVED ${slot} ${address}`

@@ -20,7 +20,7 @@ import { NOTHING } from '../forwarding/merge-replies.ts'
 import { BriefWaits } from './brief-waits.ts'
 import { FRAME_BYTES } from './pubsub-relay.ts'
 
-export interface SubscriberCountsParts {
+export interface SubscriberCountsDeps {
   readonly node: NodeState
   readonly peers: PeerPort
   readonly handlers: Verbs
@@ -43,14 +43,14 @@ class LinkedNode {
   /** Keys whose current counts have not been sent to the peer yet. */
   readonly changed = new Set<string>()
   /** The next frame replaces all earlier ones. */
-  startsOver = true
+  isFullSync = true
   /** The next frame requests a full resync from the peer. */
-  isUnknown = true
+  requestsResync = true
   /** Whether the last frame designated the peer as this edge node's relay. */
   isRelay = false
   /** A frame was lost: nothing is sent before the next tick. */
   hasFailed = false
-  openFrames = 0
+  inFlightFrames = 0
   /** Called once the peer has received all changes so far, or sending has failed. */
   waiting: ((peerId: string) => void)[] = []
 
@@ -64,7 +64,7 @@ const KINDS: Readonly<Record<string, Kind>> = { c: 'channel', p: 'pattern', s: '
 const MONITORS = 'm'
 /** Memory overhead per count, excluding its name. */
 const COUNT_BYTES = 128
-const OPEN_FRAMES_MAX = 16
+const IN_FLIGHT_FRAMES_MAX = 16
 /** How long SUBSCRIBE waits for an unresponsive node. */
 const WAIT_MS = 500
 /** A shorter deadline would let these frames open the circuit breaker for the requests of clients. */
@@ -75,26 +75,26 @@ export class SubscriberCounts {
   /** Memory used by all peers' counts, and the number of counts dropped because of the limit. */
   bytes = 0
   refusedCount = 0
-  readonly #parts: SubscriberCountsParts
+  readonly #deps: SubscriberCountsDeps
   readonly #waits: BriefWaits
   readonly #linked = new Map<string, LinkedNode>()
   /** The sums of the counts of the linked edge nodes. */
-  readonly #atEdges = new Map<string, number>()
+  readonly #edgeTotals = new Map<string, number>()
   readonly #frame = new ByteWriter()
   /** Replies held back in this event loop iteration. */
-  #held: (readonly [Session, place: number])[] = []
-  #isDue = false
+  #held: (readonly [Session, placeholder: number])[] = []
+  #needsFlush = false
 
-  constructor(parts: SubscriberCountsParts) {
-    this.#parts = parts
-    this.#waits = new BriefWaits(parts.after)
-    const { channels, monitors } = parts.node
+  constructor(deps: SubscriberCountsDeps) {
+    this.#deps = deps
+    this.#waits = new BriefWaits(deps.after)
+    const { channels, monitors } = deps.node
     channels.onChange = (kind, name) => this.#onChange(kind[0] + name)
     monitors.onChange = () => this.#onChange(MONITORS)
-    parts.handlers.bind('subscribers', (from, { body, correlation, fields }) => {
+    deps.handlers.bind('subscribers', (from, { body, correlation, fields }) => {
       const peer = this.#linked.get(from.peer.id)
-      const isTaken = peer !== undefined && this.#take(peer, fields as boolean[], body)
-      if (isTaken) from.answer(correlation, [])
+      const isApplied = peer !== undefined && this.#applyFrame(peer, fields as boolean[], body)
+      if (isApplied) from.reply(correlation, [])
       else from.fail(correlation, 'the counts are malformed, or their link has closed')
     })
   }
@@ -103,7 +103,7 @@ export class SubscriberCounts {
     this.onLinkDown(peerId)
     const peer = new LinkedNode(peerId, isEdge)
     this.#linked.set(peerId, peer)
-    this.#startOver(peer)
+    this.#resync(peer)
   }
 
   onLinkDown(peerId: string): void {
@@ -124,9 +124,9 @@ export class SubscriberCounts {
   }
 
   onTick(): void {
-    const relayId = this.#parts.relayId()
+    const relayId = this.#deps.relayId()
     for (const peer of this.#linked.values()) {
-      if (peer.hasFailed) this.#startOver(peer)
+      if (peer.hasFailed) this.#resync(peer)
       else if (peer.isRelay !== (peer.id === relayId)) this.#wake()
       peer.hasFailed = false
     }
@@ -137,17 +137,17 @@ export class SubscriberCounts {
    * these subscribers.
    */
   flush(): void {
-    if (!this.#isDue) return
-    this.#isDue = false
+    if (!this.#needsFlush) return
+    this.#needsFlush = false
     if (this.#held.length > 0) this.#beginWait()
     for (const peer of this.#linked.values()) {
-      while (this.#hasNews(peer) && peer.openFrames < OPEN_FRAMES_MAX && !peer.hasFailed) this.#send(peer)
+      while (this.#hasUpdates(peer) && peer.inFlightFrames < IN_FLIGHT_FRAMES_MAX && !peer.hasFailed) this.#send(peer)
     }
   }
 
   #wake(): void {
-    this.#isDue = true
-    this.#parts.wake()
+    this.#needsFlush = true
+    this.#deps.wake()
   }
 
   #onChange(key: string): void {
@@ -162,31 +162,31 @@ export class SubscriberCounts {
     this.#held = []
     const peers = [...this.#linked.values()].filter(({ hasFailed, isEdge }) => !isEdge && !hasFailed)
     const ids = peers.map(({ id }) => id)
-    const onKnown = this.#waits.begin(ids, WAIT_MS, () => {
-      for (const [{ connection }, place] of held) connection.fillReply(place, NOTHING)
+    const onSynced = this.#waits.begin(ids, WAIT_MS, () => {
+      for (const [{ connection }, placeholder] of held) connection.fillReply(placeholder, NOTHING)
     })
-    for (const peer of peers) peer.waiting.push(onKnown)
+    for (const peer of peers) peer.waiting.push(onSynced)
   }
 
   #release({ id }: LinkedNode, waiting: LinkedNode['waiting']): void {
-    for (const onKnown of waiting) onKnown(id)
+    for (const onSynced of waiting) onSynced(id)
   }
 
-  #startOver(peer: LinkedNode): void {
-    const { channels, monitors } = this.#parts.node
-    peer.startsOver = true
+  #resync(peer: LinkedNode): void {
+    const { channels, monitors } = this.#deps.node
+    peer.isFullSync = true
     peer.changed.clear()
     if (monitors.count > 0) peer.changed.add(MONITORS)
     for (const [letter, kind] of Object.entries(KINDS)) {
       for (const name of channels.namesOf(kind)) peer.changed.add(letter + name)
     }
-    if (peer.wantsEdges) for (const key of this.#atEdges.keys()) peer.changed.add(key)
+    if (peer.wantsEdges) for (const key of this.#edgeTotals.keys()) peer.changed.add(key)
     this.#wake()
   }
 
-  #hasNews(peer: LinkedNode): boolean {
-    const isRelay = peer.id === this.#parts.relayId()
-    return peer.startsOver || peer.changed.size > 0 || peer.waiting.length > 0 || peer.isRelay !== isRelay
+  #hasUpdates(peer: LinkedNode): boolean {
+    const isRelay = peer.id === this.#deps.relayId()
+    return peer.isFullSync || peer.changed.size > 0 || peer.waiting.length > 0 || peer.isRelay !== isRelay
   }
 
   #send(peer: LinkedNode): void {
@@ -198,20 +198,20 @@ export class SubscriberCounts {
       frame.u32(this.#countFor(peer, key))
     }
     const waiting = peer.changed.size === 0 ? peer.waiting.splice(0) : []
-    peer.isRelay = peer.id === this.#parts.relayId()
-    const { isUnknown } = peer
-    const fields = [peer.startsOver, isUnknown, peer.isRelay]
-    peer.startsOver = peer.isUnknown = false
-    peer.openFrames++
+    peer.isRelay = peer.id === this.#deps.relayId()
+    const { requestsResync } = peer
+    const fields = [peer.isFullSync, requestsResync, peer.isRelay]
+    peer.isFullSync = peer.requestsResync = false
+    peer.inFlightFrames++
     const onOutcome = ({ kind }: { readonly kind: string }): void => {
-      if (peer.openFrames-- === OPEN_FRAMES_MAX) this.#wake()
+      if (peer.inFlightFrames-- === IN_FLIGHT_FRAMES_MAX) this.#wake()
       this.#release(peer, waiting)
       if (kind === 'answer') return
       peer.hasFailed = true
-      peer.isUnknown ||= isUnknown
+      peer.requestsResync ||= requestsResync
       this.#release(peer, peer.waiting.splice(0))
     }
-    this.#parts.peers.request(
+    this.#deps.peers.request(
       peer.id,
       verbs.subscribers,
       fields,
@@ -225,18 +225,18 @@ export class SubscriberCounts {
   }
 
   #countFor(peer: LinkedNode, key: string): number {
-    const { channels, monitors } = this.#parts.node
+    const { channels, monitors } = this.#deps.node
     const own = key === MONITORS ? monitors.count : channels.listenerCount(KINDS[key[0]!]!, key.slice(1))
-    return peer.wantsEdges ? own + (this.#atEdges.get(key) ?? 0) - (peer.counts.get(key) ?? 0) : own
+    return peer.wantsEdges ? own + (this.#edgeTotals.get(key) ?? 0) - (peer.counts.get(key) ?? 0) : own
   }
 
   /** Applies a frame. Returns false if it is malformed, in which case the counts before the error are still applied. */
-  #take(peer: LinkedNode, [startsOver, wantsAll, isRelay]: readonly boolean[], body: Buffer): boolean {
+  #applyFrame(peer: LinkedNode, [isFullSync, requestsResync, isRelay]: readonly boolean[], body: Buffer): boolean {
     const wantsEdges = peer.isEdge && isRelay === true
     const isChanged = wantsEdges !== peer.wantsEdges
     peer.wantsEdges = wantsEdges
-    if (wantsAll || isChanged) this.#startOver(peer)
-    if (startsOver) this.#forgetCounts(peer)
+    if (requestsResync || isChanged) this.#resync(peer)
+    if (isFullSync) this.#forgetCounts(peer)
     const input = new ByteReader(body, 0, body.length)
     while (!input.isAtEnd) {
       input.sized()
@@ -251,11 +251,11 @@ export class SubscriberCounts {
   #forgetCounts(peer: LinkedNode): void {
     for (const key of peer.counts.keys()) this.#set(peer, key, 0)
     peer.isPartial = false
-    this.#parts.node.channels.remote.isPartial = [...this.#linked.values()].some(({ isPartial }) => isPartial)
+    this.#deps.node.channels.remote.isPartial = [...this.#linked.values()].some(({ isPartial }) => isPartial)
   }
 
   #set(peer: LinkedNode, key: string, count: number): void {
-    const { channels, monitors } = this.#parts.node
+    const { channels, monitors } = this.#deps.node
     const before = peer.counts.get(key) ?? 0
     if (count === before) return
     const bytes = COUNT_BYTES + key.length
@@ -270,7 +270,7 @@ export class SubscriberCounts {
     if (key === MONITORS) monitors.remoteCount += count - before
     else channels.remote.add(KINDS[key[0]!]!, key.slice(1), count - before)
     if (!peer.isEdge) return
-    setCount(this.#atEdges, key, (this.#atEdges.get(key) ?? 0) + count - before)
+    setCount(this.#edgeTotals, key, (this.#edgeTotals.get(key) ?? 0) + count - before)
     for (const other of this.#linked.values()) if (other.wantsEdges && other !== peer) other.changed.add(key)
     this.#wake()
   }

@@ -16,7 +16,7 @@
 
 import type { Args } from '../../../resp/index.ts'
 import { readInteger } from '../../commands/arguments.ts'
-import type { CommandRow } from '../../commands/command-row.ts'
+import type { CommandSpec } from '../../commands/command-row.ts'
 import { isSelectable } from '../../commands/connection/connection.ts'
 import { isFlushMode } from '../../commands/keys/databases.ts'
 import { NO_MEMBER, type OwnersTable } from '../../replication/ownership/owners-table.ts'
@@ -34,9 +34,9 @@ import { newItem } from '../forwarding/forward-frame.ts'
 import { writePermitOf } from '../forwarding/forwarded-requests.ts'
 import { NOTHING } from '../forwarding/merge-replies.ts'
 import { errorReply, FENCED, FLUSH_LATE, NOT_PRIMARY, TOO_FEW_OWNERS } from '../forwarding/refusals.ts'
-import type { RoutingParts } from '../forwarding/routing-parts.ts'
+import type { RoutingDeps } from '../forwarding/routing-parts.ts'
 import { refuseOrSignal } from '../forwarding/signals.ts'
-import { describe } from '../forwarding/turn-barriers.ts'
+import { populateItem } from '../forwarding/turn-barriers.ts'
 import { WritePermit } from '../forwarding/write-permit.ts'
 
 const DEADLINE_MS = 4000
@@ -47,43 +47,43 @@ const LATE_MS = DEADLINE_MS + 1000
 /** A node that was busy until its permit expired is sent the flush again. */
 const FLUSH_ATTEMPTS_MAX = 3
 const DECIDING_SLOT = 0
-const OPEN =
+const UNKNOWN_OUTCOME_ERROR =
   'TIMEOUT the request was run but not acknowledged by enough owners in time: its outcome is unknown'
 
 /** Sends a request to one peer. `callback` gets the version from its reply, or 0. */
 type Send = (peerId: string, callback: (version: number) => void) => void
 
 export class FlushAndSwap {
-  readonly #parts: RoutingParts
+  readonly #deps: RoutingDeps
   readonly order: DatabaseOrder
   /** The value is false if CLIENT REPLY has turned the reply off. */
   readonly #waiting = new Map<Session, boolean>()
 
-  constructor(parts: RoutingParts) {
-    this.#parts = parts
-    this.order = new DatabaseOrder(parts.node, parts.onDatabasesSwapped)
-    parts.handlers.bind('flush', (from, arrival) => {
+  constructor(deps: RoutingDeps) {
+    this.#deps = deps
+    this.order = new DatabaseOrder(deps.node, deps.onDatabasesSwapped)
+    deps.handlers.bind('flush', (from, arrival) => {
       const [number, version] = arrival.fields as [number, number]
       if (number > DATABASE_COUNT) return from.fail(arrival.correlation, 'no such database')
       const { correlation, fields } = arrival
       const permit = new WritePermit().set(from.fencing, fields[2] as number, fields[3] as number)
       // "Everything present now" is an action, not a result: run late, it would remove writes that followed the flush.
-      if (version === 0 && !permit.isValidAt(parts.clock.monotonicMs())) return from.fail(correlation, FENCED)
-      const mark = this.#flushHere(number - 1, version)
-      parts.leases.whenStable(() => from.answer(correlation, [mark]))
+      if (version === 0 && !permit.isValidAt(deps.clock.monotonicMs())) return from.fail(correlation, FENCED)
+      const flushVersion = this.#flushLocal(number - 1, version)
+      deps.leases.whenStable(() => from.reply(correlation, [flushVersion]))
     })
-    parts.handlers.bind('drain', (from, { correlation }) => {
-      const { long } = parts.node.scripting
+    deps.handlers.bind('drain', (from, { correlation }) => {
+      const { long } = deps.node.scripting
       if (long !== null) from.fail(correlation, long.busyError)
-      else this.#drainHere(() => from.answer(correlation, []))
+      else this.#drainLocal(() => from.reply(correlation, []))
     })
-    parts.handlers.bind('order', (from, arrival) => {
+    deps.handlers.bind('order', (from, arrival) => {
       const version = arrival.fields[0] as number
-      const isTaken = isPossibleVersion(version) && this.order.offer(arrival.body, version)
+      const isAccepted = isPossibleVersion(version) && this.order.offer(arrival.body, version)
       const { correlation } = arrival
-      if (isTaken) parts.leases.whenStable(() => from.answer(correlation, []))
+      if (isAccepted) deps.leases.whenStable(() => from.reply(correlation, []))
       else from.fail(correlation, 'malformed database order')
-      this.#parts.space.hlc.observe(isTaken ? version : 0)
+      this.#deps.space.hlc.observe(isAccepted ? version : 0)
     })
   }
 
@@ -98,8 +98,8 @@ export class FlushAndSwap {
    * members.
    */
   onTick(): void {
-    if (!this.order.adoptOwn(this.#parts.clock.wallMs)) return
-    for (const peerId of this.#parts.reachablePeers()) this.#sendOrder(peerId, () => {})
+    if (!this.order.adoptLocalChange(this.#deps.clock.wallMs)) return
+    for (const peerId of this.#deps.reachablePeers()) this.#sendOrder(peerId, () => {})
   }
 
   forget(session: Session): void {
@@ -107,26 +107,26 @@ export class FlushAndSwap {
   }
 
   /** Returns true if the arguments are invalid, so that the command handler writes the error. */
-  flush(session: Session, row: CommandRow, args: Args): boolean {
+  flush(session: Session, spec: CommandSpec, args: Args): boolean {
     if (!isFlushMode(args)) return true
-    if (this.#parts.isEdge) return this.#flushElsewhere(session, args)
-    const { space } = this.#parts
+    if (this.#deps.isEdge) return this.#delegateFlush(session, args)
+    const { space } = this.#deps
     const logical = session.database
     const peers = this.#begin(session)
     if (peers === undefined) return false
     let busyError: string | undefined
     requestAll(
-      [this.#parts.selfId, ...peers],
+      [this.#deps.selfId, ...peers],
       (id, callback) => this.#sendDrain(id, callback, (error) => (busyError = error)),
       () => {},
       () => {
         if (busyError !== undefined) return this.#reply(session, busyError)
         // The edge node that forwarded this flush may have abandoned it during the drain.
-        if (writePermitOf(session)?.isValidAt(this.#parts.clock.monotonicMs()) === false)
+        if (writePermitOf(session)?.isValidAt(this.#deps.clock.monotonicMs()) === false)
           return this.#reply(session, FENCED)
         // Read the database map only now, because a peer with a newer database order has sent it ahead of its reply.
-        const database = row.name === 'flushall' ? ALL_DATABASES : space.databaseMap[logical]!
-        this.#empty(session, database, peers)
+        const database = spec.name === 'flushall' ? ALL_DATABASES : space.databaseMap[logical]!
+        this.#flushAllNodes(session, database, peers)
       },
     )
     return false
@@ -135,15 +135,15 @@ export class FlushAndSwap {
   swap(session: Session, args: Args): boolean {
     const first = indexAt(args, 1)
     const second = indexAt(args, 2)
-    const isKnown = (index: number): boolean => isSelectable(index, this.#parts.node.config)
+    const isKnown = (index: number): boolean => isSelectable(index, this.#deps.node.config)
     if (!isKnown(first) || !isKnown(second) || first === second) return true
-    const { roles, selfId } = this.#parts
+    const { roles, selfId } = this.#deps
     const decider = roles.primaryId(DECIDING_SLOT)
-    if (decider !== undefined && decider !== selfId) return this.#sendOn(session, args, decider)
+    if (decider !== undefined && decider !== selfId) return this.#forwardSwap(session, args, decider)
     if (roles.roles[DECIDING_SLOT] !== SERVING) return refuse(session, TOO_FEW_OWNERS)
     const peers = this.#begin(session)
     if (peers === undefined) return false
-    this.order.swap(first, second, this.#parts.clock.wallMs())
+    this.order.swap(first, second, this.#deps.clock.wallMs())
     const reached = new Set([selfId])
     requestAll(
       peers,
@@ -155,22 +155,22 @@ export class FlushAndSwap {
   }
 
   /** An edge node could freeze between the phases, so it delegates the flush to a data node. */
-  #flushElsewhere(session: Session, args: Args): false {
-    const { clock, roles } = this.#parts
+  #delegateFlush(session: Session, args: Args): false {
+    const { clock, roles } = this.#deps
     const raw = Buffer.from(args.bytes.subarray(args.requestStart, args.requestEnd))
-    const place = new ReplyPlaceholder(session)
+    const placeholder = new ReplyPlaceholder(session)
     // Check both clocks: a machine suspend shows only on the wall clock, and setting the wall clock back would hide a
     // freeze.
     const [lateWallMs, lateMs] = [clock.wallMs() + LATE_MS, clock.monotonicMs() + LATE_MS]
-    place.hold()
+    placeholder.hold()
     const send = (): void => {
       const decider = roles.primaryId(DECIDING_SLOT)
-      if (decider === undefined) place.fill(errorReply(TOO_FEW_OWNERS))
-      else if (clock.wallMs() > lateWallMs || clock.monotonicMs() > lateMs) place.fill(FLUSH_LATE)
-      else this.#forward(session, raw, decider, place)
+      if (decider === undefined) placeholder.fill(errorReply(TOO_FEW_OWNERS))
+      else if (clock.wallMs() > lateWallMs || clock.monotonicMs() > lateMs) placeholder.fill(FLUSH_LATE)
+      else this.#forward(session, raw, decider, placeholder)
     }
     requestAll(
-      this.#parts.reachablePeers(),
+      this.#deps.reachablePeers(),
       (id, callback) => this.#sendDrain(id, callback),
       () => {},
       send,
@@ -183,9 +183,9 @@ export class FlushAndSwap {
    * returns undefined.
    */
   #begin(session: Session): readonly string[] | undefined {
-    const { roles, selfId } = this.#parts
-    const peers = this.#parts.reachablePeers()
-    if (!isEnough(roles.table, new Set([selfId, ...peers]), session.writeLevel)) {
+    const { roles, selfId } = this.#deps
+    const peers = this.#deps.reachablePeers()
+    if (!hasEnoughOwners(roles.table, new Set([selfId, ...peers]), session.writeLevel)) {
       refuse(session, TOO_FEW_OWNERS)
       return undefined
     }
@@ -195,53 +195,53 @@ export class FlushAndSwap {
     return peers
   }
 
-  #empty(session: Session, database: number, peers: readonly string[]): void {
-    const marks = new Map([[this.#parts.selfId, this.#flushHere(database, 0)]])
+  #flushAllNodes(session: Session, database: number, peers: readonly string[]): void {
+    const flushVersions = new Map([[this.#deps.selfId, this.#flushLocal(database, 0)]])
     requestAll(
       peers,
       (peerId, callback) => this.#sendFlush(peerId, database, 0, callback),
-      (peerId, version) => marks.set(peerId, version),
-      () => this.#makeKnown(session, database, marks),
+      (peerId, version) => flushVersions.set(peerId, version),
+      () => this.#broadcastFlushVersion(session, database, flushVersions),
     )
   }
 
-  #makeKnown(session: Session, database: number, marks: ReadonlyMap<string, number>): void {
-    const version = Math.max(...marks.values())
-    this.#flushHere(database, version)
-    const { selfId } = this.#parts
+  #broadcastFlushVersion(session: Session, database: number, flushVersions: ReadonlyMap<string, number>): void {
+    const version = Math.max(...flushVersions.values())
+    this.#flushLocal(database, version)
+    const { selfId } = this.#deps
     const reached = new Set([selfId])
     requestAll(
-      [...marks.keys()].filter((id) => id !== selfId),
+      [...flushVersions.keys()].filter((id) => id !== selfId),
       (peerId, callback) => this.#sendFlush(peerId, database, version, callback),
-      (peerId, mark) => mark >= version && reached.add(peerId),
+      (peerId, flushVersion) => flushVersion >= version && reached.add(peerId),
       () => this.#end(session, reached),
     )
   }
 
   #end(session: Session, reached: ReadonlySet<string>): void {
-    const { leases, node, roles } = this.#parts
+    const { leases, node, roles } = this.#deps
     const reply = (): void =>
-      this.#reply(session, isEnough(roles.table, reached, session.writeLevel) ? undefined : OPEN)
+      this.#reply(session, hasEnoughOwners(roles.table, reached, session.writeLevel) ? undefined : UNKNOWN_OUTCOME_ERROR)
     // The holder of a lease may be among the nodes that were not reached.
     if (node.disk === null) leases.whenStable(reply)
     else node.disk.whenSynced(() => leases.whenStable(reply))
   }
 
   #reply(session: Session, error: string | undefined): void {
-    const isHeard = this.#waiting.get(session)
+    const wantsReply = this.#waiting.get(session)
     if (!this.#waiting.delete(session)) return
     session.isBlocked = false
     session.connection.unblock()
-    if (isHeard && error === undefined) session.writer.ok()
-    else if (isHeard) refuseOrSignal(session, error!)
+    if (wantsReply && error === undefined) session.writer.ok()
+    else if (wantsReply) refuseOrSignal(session, error!)
     session.connection.markDirty()
   }
 
   /** Flushes up to `version`, or up to a new local version if it is 0. Returns the resulting flush version. */
-  #flushHere(database: number, version: number): number {
-    const { batches, node, replica, space } = this.#parts
-    const nowMs = this.#parts.clock.wallMs()
-    if (version === 0 || version > this.#markOf(database)) {
+  #flushLocal(database: number, version: number): number {
+    const { batches, node, replica, space } = this.#deps
+    const nowMs = this.#deps.clock.wallMs()
+    if (version === 0 || version > this.#flushVersionOf(database)) {
       node.waiters.onClearing()
       node.tracking.onGap()
       node.watches.onClearing(database === ALL_DATABASES ? ALL_DATABASES : space.logicalDatabase(database))
@@ -250,19 +250,19 @@ export class FlushAndSwap {
       if (version === 0) space.clear(database)
       else replica.onFlush(database, version, nowMs)
     }
-    return this.#markOf(database)
+    return this.#flushVersionOf(database)
   }
 
   /** The version up to which everything is gone, in one database or in all of them. */
-  #markOf(database: number): number {
-    const { hlc, tombstones } = this.#parts.space
+  #flushVersionOf(database: number): number {
+    const { hlc, tombstones } = this.#deps.space
     if (tombstones === null) return hlc.last
-    const marks = tombstones.flushVersion
-    return database === ALL_DATABASES ? Math.min(...marks) : marks[database]!
+    const flushVersions = tombstones.flushVersion
+    return database === ALL_DATABASES ? Math.min(...flushVersions) : flushVersions[database]!
   }
 
-  #drainHere(drained: () => void): void {
-    const { batches } = this.#parts
+  #drainLocal(drained: () => void): void {
+    const { batches } = this.#deps
     batches.expectFlush(EXPECTED_MS)
     const barrier = new Barrier(false, { onConfirmed: drained, onUnconfirmed: drained })
     batches.flush()
@@ -272,8 +272,8 @@ export class FlushAndSwap {
 
   /** `onBusy` is called if the node is busy with a long-running script. */
   #sendDrain(id: string, callback: (version: number) => void, onBusy?: (error: string) => void): void {
-    if (id === this.#parts.selfId) return this.#drainHere(() => callback(0))
-    this.#parts.peers.request(id, verbs.drain, [], NOTHING, DEADLINE_MS, (outcome) => {
+    if (id === this.#deps.selfId) return this.#drainLocal(() => callback(0))
+    this.#deps.peers.request(id, verbs.drain, [], NOTHING, DEADLINE_MS, (outcome) => {
       if (outcome.kind === 'failed' && outcome.detail.startsWith('BUSY ')) onBusy?.(outcome.detail)
       callback(0)
     })
@@ -283,10 +283,10 @@ export class FlushAndSwap {
     peerId: string,
     database: number,
     version: number,
-    callback: (mark: number) => void,
+    callback: (flushVersion: number) => void,
     attempt = 1,
   ): void {
-    const { clock, fences, peers } = this.#parts
+    const { clock, fences, peers } = this.#deps
     const { deadlineMs, expiresMs, generation } = fences.issue(peerId)
     const fields = [database + 1, version, generation, deadlineMs]
     peers.request(peerId, verbs.flush, fields, NOTHING, DEADLINE_MS, (outcome) => {
@@ -301,28 +301,28 @@ export class FlushAndSwap {
 
   #sendOrder(peerId: string, callback: (version: number) => void): void {
     const { version } = this.order
-    this.#parts.peers.request(peerId, verbs.order, [version], this.order.bytes(), DEADLINE_MS, (outcome) =>
+    this.#deps.peers.request(peerId, verbs.order, [version], this.order.bytes(), DEADLINE_MS, (outcome) =>
       callback(outcome.kind === 'answer' ? version : 0),
     )
   }
 
-  #sendOn(session: Session, args: Args, decider: string): false {
+  #forwardSwap(session: Session, args: Args, decider: string): false {
     if (session.isProxied) return refuseOrSignal(session, NOT_PRIMARY)
-    const place = new ReplyPlaceholder(session)
+    const placeholder = new ReplyPlaceholder(session)
     // The client's next requests must see the new order.
-    place.hold()
-    this.#forward(session, args.bytes.subarray(args.requestStart, args.requestEnd), decider, place)
+    placeholder.hold()
+    this.#forward(session, args.bytes.subarray(args.requestStart, args.requestEnd), decider, placeholder)
     return false
   }
 
-  #forward(session: Session, raw: Buffer, decider: string, place: ReplyPlaceholder): void {
-    const item = describe(newItem(), session, DECIDING_SLOT, true)
-    item.taker = { fillReply: (_place, reply) => place.fill(reply) }
+  #forward(session: Session, raw: Buffer, decider: string, placeholder: ReplyPlaceholder): void {
+    const item = populateItem(newItem(), session, DECIDING_SLOT, true)
+    item.receiver = { fillReply: (_placeholder, reply) => placeholder.fill(reply) }
     item.origin = null
-    this.#parts.forwards.forwardRaw(decider, raw, item)
+    this.#deps.forwards.forwardRaw(decider, raw, item)
     // End the frame here. The request blocks on the other node, so the next frame would overtake anything behind it in
     // this one.
-    this.#parts.forwards.flush()
+    this.#deps.forwards.flush()
   }
 }
 
@@ -330,10 +330,10 @@ export class FlushAndSwap {
  * Do these nodes include, for every slot, as many owners as the consistency level requires? Owners that are down count like
  * the others: a minority is never enough.
  */
-function isEnough(table: OwnersTable, nodes: ReadonlySet<string>, level: Level): boolean {
+function hasEnoughOwners(table: OwnersTable, nodes: ReadonlySet<string>, level: Level): boolean {
   const { copies, members, owners } = table
   if (copies === 0) return false
-  const isAmong = members.map((id) => nodes.has(id))
+  const isIncluded = members.map((id) => nodes.has(id))
   for (let slot = 0; slot < SLOT_COUNT; slot++) {
     let total = 0
     let present = 0
@@ -341,14 +341,14 @@ function isEnough(table: OwnersTable, nodes: ReadonlySet<string>, level: Level):
       const owner = owners[slot * copies + rank]!
       if (owner === NO_MEMBER) continue
       total++
-      if (isAmong[owner]) present++
+      if (isIncluded[owner]) present++
     }
-    if (present < needed(total, level)) return false
+    if (present < requiredOwners(total, level)) return false
   }
   return true
 }
 
-function needed(total: number, level: Level): number {
+function requiredOwners(total: number, level: Level): number {
   if (level === 'all') return total
   return level === 'one' ? Math.min(1, total) : Math.floor(total / 2) + 1
 }
@@ -357,14 +357,14 @@ function needed(total: number, level: Level): number {
 function requestAll(
   peerIds: readonly string[],
   send: Send,
-  took: (peerId: string, version: number) => void,
+  onVersion: (peerId: string, version: number) => void,
   done: () => void,
 ): void {
   let pendingCount = peerIds.length
   if (pendingCount === 0) return done()
   for (const peerId of peerIds) {
     send(peerId, (version) => {
-      if (version > 0) took(peerId, version)
+      if (version > 0) onVersion(peerId, version)
       pendingCount--
       if (pendingCount === 0) done()
     })
@@ -398,12 +398,12 @@ class DatabaseOrder {
 
   swap(first: number, second: number, nowMs: number): void {
     this.version = this.#node.space.hlc.next(nowMs, this.version)
-    this.#swapHere(first, second)
+    this.#swapLocal(first, second)
     this.#onChanged()
   }
 
   /** Assigns a new version if the keyspace's order was changed outside this class. Returns whether it was. */
-  adoptOwn(wallMs: () => number): boolean {
+  adoptLocalChange(wallMs: () => number): boolean {
     const { databaseMap, hlc } = this.#node.space
     if (Buffer.compare(this.#known, databaseMap) === 0) return false
     this.#known.set(databaseMap)
@@ -421,7 +421,7 @@ class DatabaseOrder {
     const { databaseMap } = this.#node.space
     for (let logical = 0; logical < DATABASE_COUNT; logical++) {
       const other = databaseMap.indexOf(order[logical]!)
-      if (other !== logical) this.#swapHere(logical, other)
+      if (other !== logical) this.#swapLocal(logical, other)
     }
     this.#onChanged()
     return true
@@ -446,7 +446,7 @@ class DatabaseOrder {
     this.offer(order, this.version + 1)
   }
 
-  #swapHere(first: number, second: number): void {
+  #swapLocal(first: number, second: number): void {
     const { space, tracking, waiters, watches } = this.#node
     space.swapDatabases(first, second)
     tracking.onGap()

@@ -9,7 +9,7 @@
  * that share the sorted key's hash tag need none of this, because all keys are then on one node.
  */
 import type { Args } from '../../../resp/index.ts'
-import type { CommandRow } from '../../commands/command-row.ts'
+import type { CommandSpec } from '../../commands/command-row.ts'
 import { INTERNAL_ERROR } from '../../commands/dispatch.ts'
 import { keepArgs } from '../../session/kept-args.ts'
 import { ReplyPlaceholder } from '../../session/reply-placeholder.ts'
@@ -18,11 +18,11 @@ import { clientFlagsOf } from '../forwarding/forward-codec.ts'
 import { errorReply } from '../forwarding/refusals.ts'
 import type { RequestKeys } from '../forwarding/request-keys.ts'
 import type { SplitRequest } from '../forwarding/split-request.ts'
-import type { SubRequestParts } from '../forwarding/sub-request-sender.ts'
+import type { SubRequestDeps } from '../forwarding/sub-request-sender.ts'
 import {
-  type Answers,
-  BROUGHT_BYTES_MAX,
-  type Question,
+  type KeyQueryCallback,
+  FETCHED_BYTES_MAX,
+  type KeyQuery,
   queryKeys,
   TOO_LARGE,
 } from '../internal-commands/fetch-keys.ts'
@@ -31,70 +31,70 @@ import type { ScratchStore, ScratchWork } from './scratch-store.ts'
 
 const TOO_MANY_KEYS = 'ERR too many keys to be fetched from several nodes'
 
-export interface GatherParts extends SubRequestParts {
+export interface GatherDeps extends SubRequestDeps {
   readonly scratch: ScratchStore
 }
 
 export function gatherAndRun(
-  parts: GatherParts,
+  deps: GatherDeps,
   session: Session,
-  row: CommandRow,
+  spec: CommandSpec,
   args: Args,
   requestKeys: RequestKeys,
 ): void {
-  const { scratch } = parts
-  const place = new ReplyPlaceholder(session)
+  const { scratch } = deps
+  const placeholder = new ReplyPlaceholder(session)
   const { database, isHttp, protocol } = session
   const names = new Set(requestKeys.positions.map((i) => args.text(i)))
   const keys = [...names].map((name) => Buffer.from(name, 'latin1'))
-  const question = { name: ENTRIES, keys, database, clientFlags: clientFlagsOf(session) }
-  const work = { row, args: keepArgs(args), database, isHttp, protocol }
+  const query = { name: ENTRIES, keys, database, clientFlags: clientFlagsOf(session) }
+  const work = { spec, args: keepArgs(args), database, isHttp, protocol }
   // Two rounds of reads are needed; block later commands of this client until both are done.
-  if (row.namedByValues !== undefined) place.hold()
-  const fetch = bringAll(parts, question, work, (error, entries) => {
-    if (error !== undefined) return place.fill(error)
+  if (spec.namedByValues !== undefined) placeholder.hold()
+  const fetch = fetchAllEntries(deps, query, work, (error, entries) => {
+    if (error !== undefined) return placeholder.fill(error)
     const reply = scratch.run({ ...work, entries })
     scratch.clear()
-    place.fill(reply)
+    placeholder.fill(reply)
   })
-  if (fetch.isWaiting) place.hold()
+  if (fetch.isWaiting) placeholder.hold()
 }
 
 /** Fetches all entries that the command reads: the keys in `query`, and any keys that their values reference. */
-export function bringAll(
-  parts: GatherParts,
-  question: Question,
+export function fetchAllEntries(
+  deps: GatherDeps,
+  query: KeyQuery,
   work: Omit<ScratchWork, 'entries'>,
-  brought: (error: Buffer | undefined, entries: readonly Buffer[]) => void,
+  done: (error: Buffer | undefined, entries: readonly Buffer[]) => void,
 ): SplitRequest {
   // The scratch store runs inside reply callbacks, where an uncaught exception would crash the node.
   const guarded =
-    (step: (entries: readonly Buffer[]) => void): Answers =>
+    (step: (entries: readonly Buffer[]) => void): KeyQueryCallback =>
     (error, entries) => {
-      if (error !== undefined) return brought(error, [])
+      if (error !== undefined) return done(error, [])
       try {
         step(entries)
       } catch (thrown) {
-        parts.dispatch.report(thrown)
-        parts.scratch.clear()
-        brought(errorReply(INTERNAL_ERROR), [])
+        deps.dispatch.report(thrown)
+        deps.scratch.clear()
+        done(errorReply(INTERNAL_ERROR), [])
       }
     }
   const onFirst = (entries: readonly Buffer[]): void => {
-    if (isTooLarge(entries)) return brought(errorReply(TOO_LARGE), [])
-    const named = parts.scratch.keysNamedBy({ ...work, entries })
-    if (named === undefined) return brought(errorReply(TOO_MANY_KEYS), [])
-    const keys = named.filter((key) => !question.keys.some((known) => known.equals(key)))
-    if (keys.length === 0) return brought(undefined, entries)
-    const onNamed = (more: readonly Buffer[]): void => {
+    if (isTooLarge(entries)) return done(errorReply(TOO_LARGE), [])
+    const referenced = deps.scratch.keysReferencedBy({ ...work, entries })
+    if (referenced === undefined) return done(errorReply(TOO_MANY_KEYS), [])
+    const keys = referenced.filter((key) => !query.keys.some((known) => known.equals(key)))
+    if (keys.length === 0) return done(undefined, entries)
+    const onReferenced = (more: readonly Buffer[]): void => {
       const all = [...entries, ...more]
-      brought(isTooLarge(all) ? errorReply(TOO_LARGE) : undefined, all)
+      done(isTooLarge(all) ? errorReply(TOO_LARGE) : undefined, all)
     }
-    queryKeys(parts, { ...question, keys }, guarded(onNamed))
+    queryKeys(deps, { ...query, keys }, guarded(onReferenced))
   }
-  return queryKeys(parts, question, guarded(onFirst))
+  return queryKeys(deps, query, guarded(onFirst))
 }
 
 function isTooLarge(entries: readonly Buffer[]): boolean {
-  return entries.reduce((sum, entry) => sum + entry.length, 0) > BROUGHT_BYTES_MAX
+  return entries.reduce((sum, entry) => sum + entry.length, 0) > FETCHED_BYTES_MAX
 }

@@ -12,10 +12,10 @@ import { slotOfCursor } from '../../commands/keys/walk-keys.ts'
 import { NO_TRIES, type Tries } from '../forwarding/forward-frame.ts'
 import { elementsOf, isError } from '../forwarding/merge-replies.ts'
 import { UNREACHABLE } from '../forwarding/refusals.ts'
-import type { SubRequestParts, SubRequestTaker } from '../forwarding/sub-request-sender.ts'
+import type { SubRequestDeps, SubRequestReceiver } from '../forwarding/sub-request-sender.ts'
 
 /** Maximum number of slot ranges visited in one call. */
-const STRETCHES_MAX = 256
+const RANGES_MAX = 256
 
 export interface ScanRequest {
   readonly args: Args
@@ -24,17 +24,17 @@ export interface ScanRequest {
   readonly clientFlags: number
 }
 
-export class ScanWalk implements SubRequestTaker {
-  readonly #parts: SubRequestParts
+export class ScanWalk implements SubRequestReceiver {
+  readonly #deps: SubRequestDeps
   readonly #request: ScanRequest
   readonly #options: readonly Buffer[]
   readonly #done: (reply: Buffer) => void
   #cursor: number
-  #stretches = 0
+  #rangeCount = 0
 
-  constructor(parts: SubRequestParts, request: ScanRequest, done: (reply: Buffer) => void) {
+  constructor(deps: SubRequestDeps, request: ScanRequest, done: (reply: Buffer) => void) {
     const { args, cursor } = request
-    this.#parts = parts
+    this.#deps = deps
     this.#request = request
     this.#done = done
     this.#cursor = cursor
@@ -42,27 +42,27 @@ export class ScanWalk implements SubRequestTaker {
     this.reroute(0, NO_TRIES)
   }
 
-  fillReply(_place: number, reply: Buffer): void {
+  fillReply(_index: number, reply: Buffer): void {
     if (isError(reply)) return this.#done(reply)
     const cursorAt = reply.indexOf('\r\n', 4, 'latin1') + 2
     const cursorEnd = reply.indexOf('\r\n', cursorAt, 'latin1')
     const next = Number(reply.toString('latin1', cursorAt, cursorEnd))
     const isEmpty = elementsOf(reply, cursorEnd + 2).count === 0
-    this.#stretches++
+    this.#rangeCount++
     // A primary stops within its own slots only when it has visited as many keys as COUNT allows.
     const hasReachedCount = this.#primaryAt(next) === this.#primaryAt(this.#cursor)
-    if (!isEmpty || hasReachedCount || next === 0 || this.#stretches >= STRETCHES_MAX)
+    if (!isEmpty || hasReachedCount || next === 0 || this.#rangeCount >= RANGES_MAX)
       return this.#done(reply)
     this.#cursor = next
     this.reroute(0, NO_TRIES)
   }
 
   #primaryAt(cursor: number): string | undefined {
-    return this.#parts.roles.primaryId(slotOfCursor(cursor))
+    return this.#deps.roles.primaryId(slotOfCursor(cursor))
   }
 
-  reroute(_place: number, tries: Tries): void {
-    const { roles, sender, writer } = this.#parts
+  reroute(_index: number, tries: Tries): void {
+    const { roles, sender, writer } = this.#deps
     const { database, clientFlags } = this.#request
     const slot = slotOfCursor(this.#cursor)
     const id = roles.primaryId(slot)

@@ -4,12 +4,12 @@
  */
 import type { Args } from '../../../resp/index.ts'
 import { Call, NOTIFY_KEY_MISS } from '../../commands/call.ts'
-import type { CommandRow } from '../../commands/command-row.ts'
+import type { CommandSpec } from '../../commands/command-row.ts'
 import type { CommandTable } from '../../commands/command-table.ts'
 import { Replay } from '../../commands/replay.ts'
 import { ReplyLimit } from '../../commands/reply-limit.ts'
 import type { NodeState } from '../../session/node-state.ts'
-import { ownSession } from '../../session/own-session.ts'
+import { createInternalSession } from '../../session/own-session.ts'
 import { Waiters } from '../../session/waiters.ts'
 import { Watches } from '../../session/watches.ts'
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
@@ -18,13 +18,13 @@ import { writeEntry } from '../../store/entry-codec.ts'
 import { KeyState } from '../../store/key-state.ts'
 import { Keyspace } from '../../store/keyspace.ts'
 
-const BROKEN = 'ERR a value could not be fetched from its node'
+const FETCH_FAILED = 'ERR a value could not be fetched from its node'
 const EVERY_EVENT = -1
 const NAMED_KEYS_MAX = 262_144
 const NAMES_BYTES_MAX = 32 * 2 ** 20
 
 export interface ScratchWork {
-  readonly row: CommandRow
+  readonly spec: CommandSpec
   readonly args: Args
   /** Entries in replication format. Empty for a key that does not exist. */
   readonly entries: readonly Buffer[]
@@ -46,7 +46,7 @@ export interface KeyEvent {
   readonly name: string
 }
 
-interface Heard extends KeyEvent {
+interface RecordedEvent extends KeyEvent {
   readonly database: number
   readonly key: Buffer
 }
@@ -58,12 +58,12 @@ export class ScratchStore {
   readonly #limit: ReplyLimit
   readonly #node: NodeState
   readonly #keyState: KeyState
-  #heard: Heard[] = []
+  #events: RecordedEvent[] = []
 
   constructor(node: NodeState, table: CommandTable) {
     this.#node = node
     this.#space = new Keyspace(node.space.secret)
-    const own: NodeState = {
+    const scratchNode: NodeState = {
       ...node,
       space: this.#space,
       waiters: new Waiters(this.#space, node.ports),
@@ -72,16 +72,16 @@ export class ScratchStore {
       router: null,
       servedSlots: null,
       notifyKeyspace: (eventClass, name, database, key, start, end) => {
-        this.#heard.push({ eventClass, name, database, key: Buffer.from(key.subarray(start, end)) })
+        this.#events.push({ eventClass, name, database, key: Buffer.from(key.subarray(start, end)) })
       },
     }
-    this.#replay = new Replay(own, table)
+    this.#replay = new Replay(scratchNode, table)
     this.#call = new Call(
-      own,
+      scratchNode,
       this.#space,
       new EffectLog(this.#space),
-      ownSession(),
-      table.rows[0]!,
+      createInternalSession(),
+      table.specs[0]!,
       table,
       node.requestLimits,
     )
@@ -91,13 +91,13 @@ export class ScratchStore {
   }
 
   /** Runs the command and returns its reply, or an error if an entry is malformed. Written keys remain until `clear`. */
-  run({ args, database, entries, isHttp = false, protocol, row }: ScratchWork): Buffer {
+  run({ args, database, entries, isHttp = false, protocol, spec }: ScratchWork): Buffer {
     const space = this.#space
     const call = this.#call
     const { writer } = call.session
-    const isSound = this.#load(entries)
+    const isValid = this.#load(entries)
     call.args = args
-    call.row = row
+    call.spec = spec
     call.nowMs = space.nowMs
     call.mayBlock = false
     call.database = space.databaseMap[database]!
@@ -106,10 +106,10 @@ export class ScratchStore {
     call.budget.reservedBytes = 0
     this.#limit.isRunning = true
     try {
-      if (isSound) row.handler(call)
-      else writer.error(BROKEN)
+      if (isValid) spec.handler(call)
+      else writer.error(FETCH_FAILED)
     } catch (error) {
-      if (!this.#limit.takes(error, 0)) {
+      if (!this.#limit.handleAbort(error, 0)) {
         writer.reset(true)
         throw error
       }
@@ -120,28 +120,28 @@ export class ScratchStore {
   }
 
   /** Returns the distinct keys that the values reference (SORT BY and GET), or undefined if there are too many. */
-  keysNamedBy({ args, database, entries, row }: ScratchWork): Buffer[] | undefined {
+  keysReferencedBy({ args, database, entries, spec }: ScratchWork): Buffer[] | undefined {
     const call = this.#call
     const names = new Set<string>()
-    if (row.namedByValues === undefined || !this.#load(entries)) return []
+    if (spec.namedByValues === undefined || !this.#load(entries)) return []
     call.args = args
-    call.row = row
+    call.spec = spec
     call.database = this.#space.databaseMap[database]!
     let bytes = 0
-    const areFew = (): boolean => names.size <= NAMED_KEYS_MAX && bytes <= NAMES_BYTES_MAX
-    row.namedByValues.keys(call, (key) => {
+    const isWithinLimits = (): boolean => names.size <= NAMED_KEYS_MAX && bytes <= NAMES_BYTES_MAX
+    spec.namedByValues.keys(call, (key) => {
       const { size } = names
       if (names.add(key.toString('latin1')).size > size) bytes += key.length
-      return areFew()
+      return isWithinLimits()
     })
     this.clear()
-    return areFew() ? [...names].map((name) => Buffer.from(name, 'latin1')) : undefined
+    return isWithinLimits() ? [...names].map((name) => Buffer.from(name, 'latin1')) : undefined
   }
 
   /** The version token of a key among these entries, as its primary sees it. */
   tokenOf(entries: readonly Buffer[], { database, key }: ScratchKey): string {
     this.#load(entries)
-    this.#keyState.look(this.#space.databaseMap[database]!, key, 0, key.length)
+    this.#keyState.load(this.#space.databaseMap[database]!, key, 0, key.length)
     this.clear()
     return this.#keyState.token
   }
@@ -158,13 +158,13 @@ export class ScratchStore {
   /** The keyspace events that the command has caused for the key. */
   eventsOf({ database, key }: ScratchKey): readonly KeyEvent[] {
     const physical = this.#space.databaseMap[database]!
-    return this.#heard.filter((heard) => {
-      return heard.eventClass !== NOTIFY_KEY_MISS && heard.database === physical && heard.key.equals(key)
+    return this.#events.filter((event) => {
+      return event.eventClass !== NOTIFY_KEY_MISS && event.database === physical && event.key.equals(key)
     })
   }
 
   clear(): void {
-    this.#heard = []
+    this.#events = []
     this.#space.clear(-1)
   }
 
@@ -173,11 +173,11 @@ export class ScratchStore {
     this.#space.databaseMap.set(space.databaseMap)
     Object.assign(this.#space.limits, space.limits)
     this.#space.nowMs = ports.wallMs()
-    return entries.every((entry) => this.#take(entry))
+    return entries.every((entry) => this.#loadEntry(entry))
   }
 
   /** An empty entry stands for a key that does not exist. */
-  #take(entry: Buffer): boolean {
+  #loadEntry(entry: Buffer): boolean {
     const input = new ByteReader(entry, 0, entry.length)
     return entry.length === 0 || this.#replay.apply(input, this.#space.nowMs) === 'applied'
   }

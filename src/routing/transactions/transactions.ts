@@ -14,7 +14,7 @@
 
 import { type Args, replyEnd } from '../../../resp/index.ts'
 import { readInteger } from '../../commands/arguments.ts'
-import type { CommandRow } from '../../commands/command-row.ts'
+import type { CommandSpec } from '../../commands/command-row.ts'
 import { recycleTransaction } from '../../commands/transactions/transactions.ts'
 import { NO_MEMBER } from '../../replication/ownership/owners-table.ts'
 import { ELSEWHERE, SERVING } from '../../replication/ownership/slot-roles.ts'
@@ -24,60 +24,60 @@ import type { Transaction } from '../../session/transaction.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
 import { clientFlagsOf } from '../forwarding/forward-codec.ts'
 import { NO_TRIES, type Tries } from '../forwarding/forward-frame.ts'
-import { arrayHead, elementsOf, isError, isNil, OK } from '../forwarding/merge-replies.ts'
-import { awaitsPrimary } from '../forwarding/parking.ts'
-import { allNodes, crossSlot, MALFORMED, NOT_SERVED, UNREACHABLE } from '../forwarding/refusals.ts'
+import { arrayHeader, elementsOf, isError, isNil, OK } from '../forwarding/merge-replies.ts'
+import { tryAwaitPrimary } from '../forwarding/parking.ts'
+import { allNodesError, crossSlot, MALFORMED, NOT_SERVED, UNREACHABLE } from '../forwarding/refusals.ts'
 import type { RequestKeys } from '../forwarding/request-keys.ts'
 import type { RequestWriter } from '../forwarding/request-writer.ts'
-import { isOneSlot, isPlain, isTogether, namesOtherSlots } from '../forwarding/slot-rule.ts'
-import type { SubRequest, SubRequestParts, SubRequestTaker } from '../forwarding/sub-request-sender.ts'
-import { wrapped } from '../forwarding/user-wrapper.ts'
+import { isOneSlot, isSimpleCommand, isSinglePrimary, referencesOtherSlots } from '../forwarding/slot-rule.ts'
+import type { SubRequest, SubRequestDeps, SubRequestReceiver } from '../forwarding/sub-request-sender.ts'
+import { wrapRequest } from '../forwarding/user-wrapper.ts'
 import { queryKeys } from '../internal-commands/fetch-keys.ts'
 import {
   type InternalCommands,
   type QueuedKeys,
-  refusalOfExec,
+  execAbortError,
   TRANSACTION,
   VERSIONS,
 } from '../internal-commands/internal-commands.ts'
-import { isMessage, isSubscribing } from '../pubsub/shard-channels.ts'
+import { isPublishCommand, isSubscribing } from '../pubsub/shard-channels.ts'
 
-export interface TransactionsParts extends SubRequestParts {
+export interface TransactionsDeps extends SubRequestDeps {
   readonly queued: QueuedKeys
   readonly keys: RequestKeys
   readonly remote: InternalCommands
 }
 
 export class Transactions {
-  readonly #parts: TransactionsParts
+  readonly #deps: TransactionsDeps
 
-  constructor(parts: TransactionsParts) {
-    this.#parts = parts
+  constructor(deps: TransactionsDeps) {
+    this.#deps = deps
   }
 
   /** Returns an error if the request cannot be queued in the transaction. */
-  refusesQueued(session: Session, row: CommandRow, args: Args): string | undefined {
-    const { call, keys, queued, roles, settings } = this.#parts
-    if (session.isProxied || isSubscribing(row)) return undefined
-    const isSpread = !isTogether(roles)
+  refusesQueued(session: Session, spec: CommandSpec, args: Args): string | undefined {
+    const { call, keys, queued, roles, settings } = this.#deps
+    if (session.isProxied || isSubscribing(spec)) return undefined
+    const isSharded = !isSinglePrimary(roles)
     const transaction = session.transaction!
-    if (row.spread === 'all-nodes')
-      return isSpread ? remembered(transaction, allNodes(row.upperName)) : undefined
-    if (!isSpread && transaction.slot !== -1 && !settings.redirects) return undefined
-    keys.read(row, args)
+    if (spec.crossNode === 'all-nodes')
+      return isSharded ? recordRefusal(transaction, allNodesError(spec.upperName)) : undefined
+    if (!isSharded && transaction.slot !== -1 && !settings.redirects) return undefined
+    keys.read(spec, args)
     if (keys.count === 0) return undefined
     const first = transaction.slot === -1 ? keys.slots[0]! : transaction.slot
-    if (isSpread && (!isOneSlot(keys.slots, first) || namesOtherSlots(row, call, args, first)))
-      return remembered(transaction, crossSlot(queued.strayKeys(transaction, { row, args })))
+    if (isSharded && (!isOneSlot(keys.slots, first) || referencesOtherSlots(spec, call, args, first)))
+      return recordRefusal(transaction, crossSlot(queued.crossSlotKeys(transaction, { row: spec, args })))
     transaction.slot = first
-    return settings.redirects && !session.isHttp && !keys.hasGrouped(args)
+    return settings.redirects && !session.isHttp && !keys.hasGroupedKey(args)
       ? this.#redirection(session, first)
       : undefined
   }
 
   /** Returns true if EXEC should run locally now. */
   routeExec(session: Session, args: Args): boolean {
-    const { groups, remote, node, queued, roles, selfId } = this.#parts
+    const { groups, remote, node, queued, roles, selfId } = this.#deps
     const { transaction } = session
     if (transaction === null || transaction.hasError || session.isProxied) return true
     if (node.watches.isTouched(session)) return true
@@ -87,9 +87,9 @@ export class Transactions {
     const watched = session.watches?.remote ?? []
     for (const { key } of watched) queued.addSlot(groups.slotOf(key, 0, key.length))
     // Such a command runs only where all slots have one primary, so any slot leads to it.
-    if (queued.overAllNodes !== undefined || (queued.hasUnnamedKeys && isTogether(roles))) queued.addSlot(0)
-    if (queued.followsWrites && roles.isTogether && roles.roles[0] === ELSEWHERE) queued.addSlot(0)
-    const refusal = remote.refusesSlots(session, slots, () => [
+    if (queued.allNodesCommand !== undefined || (queued.hasUndeclaredKeys && isSinglePrimary(roles))) queued.addSlot(0)
+    if (queued.followsWrites && roles.isSinglePrimary && roles.roles[0] === ELSEWHERE) queued.addSlot(0)
+    const refusal = remote.checkCrossSlot(session, slots, () => [
       ...node.watches.keysOf(session).map(([, key]) => key),
       ...watched.map(({ key }) => key),
     ])
@@ -98,47 +98,47 @@ export class Transactions {
     if (first === undefined) return true
     if (roles.primaries[first] === NO_MEMBER)
       return (
-        !awaitsPrimary(this.#parts, session, args, first, NOT_SERVED) && this.#discard(session, NOT_SERVED)
+        !tryAwaitPrimary(this.#deps, session, args, first, NOT_SERVED) && this.#discard(session, NOT_SERVED)
       )
-    if (roles.primaryId(first) !== selfId) return this.#sendOn(session, transaction, first)
-    const obstacle = remote.obstacleOfExec(session, args, slots)
-    if (obstacle === 'parked') return false
-    if (obstacle !== undefined) return this.#discard(session, refusalOfExec(obstacle))
+    if (roles.primaryId(first) !== selfId) return this.#forward(session, transaction, first)
+    const blocker = remote.checkExecAdmission(session, args, slots)
+    if (blocker === 'parked') return false
+    if (blocker !== undefined) return this.#discard(session, execAbortError(blocker))
     const isTouched = watched.some(({ database, key, token }) => remote.isTouched(database, key, token))
     return !isTouched || this.#abort(session)
   }
 
   /** Returns true if all keys can be watched locally. */
-  routeWatch(session: Session, row: CommandRow, args: Args): boolean {
-    const { keys, node, roles } = this.#parts
+  routeWatch(session: Session, spec: CommandSpec, args: Args): boolean {
+    const { keys, node, roles } = this.#deps
     if (session.transaction !== null || session.isProxied) return true
-    keys.read(row, args)
+    keys.read(spec, args)
     if (keys.slots.every((slot) => roles.roles[slot] === SERVING)) return true
     const unserved = keys.slots.find((slot) => roles.primaries[slot] === NO_MEMBER)
     if (unserved !== undefined)
-      return !awaitsPrimary(this.#parts, session, args, unserved, NOT_SERVED) && refuse(session, NOT_SERVED)
+      return !tryAwaitPrimary(this.#deps, session, args, unserved, NOT_SERVED) && refuse(session, NOT_SERVED)
     const bytes = args.ends[args.count - 1]! - args.starts[1]!
     const refusal = node.watches.refusal(session, args.count - 1, bytes)
     if (refusal !== undefined) return refuse(session, refusal)
-    watchRemote(this.#parts, session, args)
+    watchRemote(this.#deps, session, args)
     return false
   }
 
   /** Clients that follow redirections are sent to the node where they should queue. */
   #redirection(session: Session, slot: number): string | undefined {
-    const { roles, selfId, settings } = this.#parts
+    const { roles, selfId, settings } = this.#deps
     const id = roles.primaryId(slot)
     if (id === undefined || id === selfId) return undefined
     const address = settings.clientAddressOf(id, session)
     return address === undefined ? undefined : `MOVED ${slot} ${address}`
   }
 
-  #sendOn(session: Session, transaction: Transaction, slot: number): boolean {
-    const { node, queued } = this.#parts
+  #forward(session: Session, transaction: Transaction, slot: number): boolean {
+    const { node, queued } = this.#deps
     // These keys were watched here until their slots moved: it is unknown whether they have changed since.
     if (node.watches.keysOf(session).length > 0) return this.#abort(session)
     const { needsSession } = queued
-    new ForwardedTransaction(this.#parts, session, transaction, slot, needsSession)
+    new ForwardedTransaction(this.#deps, session, transaction, slot, needsSession)
     this.#drop(session)
     // Dispatch shows the queue to monitors, and tracks its keys, when the router has taken it.
     if (!needsSession && !node.monitors.isWatched && session.tracker === null) recycleTransaction(transaction)
@@ -158,7 +158,7 @@ export class Transactions {
 
   #drop(session: Session): void {
     session.transaction = null
-    this.#parts.node.watches.unwatch(session)
+    this.#deps.node.watches.unwatch(session)
   }
 }
 
@@ -166,32 +166,32 @@ export class Transactions {
  * Handles a WATCH that includes keys with other primaries by fetching their versions. The client gets OK and resumes
  * once all primaries have replied. Local keys are watched as usual at that point.
  */
-function watchRemote(parts: TransactionsParts, session: Session, args: Args): void {
-  const place = new ReplyPlaceholder(session)
+function watchRemote(deps: TransactionsDeps, session: Session, args: Args): void {
+  const placeholder = new ReplyPlaceholder(session)
   const { database } = session
-  const own: Buffer[] = []
+  const localKeys: Buffer[] = []
   const keys: Buffer[] = []
   for (let i = 1; i < args.count; i++) {
-    const isOwn =
-      parts.roles.roles[parts.groups.slotOf(args.bytes, args.starts[i]!, args.ends[i]!)] === SERVING
-    if (isOwn) own.push(args.copy(i))
+    const isLocal =
+      deps.roles.roles[deps.groups.slotOf(args.bytes, args.starts[i]!, args.ends[i]!)] === SERVING
+    if (isLocal) localKeys.push(args.copy(i))
     else keys.push(args.copy(i))
   }
-  place.hold()
-  const question = { name: VERSIONS, keys, database, clientFlags: clientFlagsOf(session) }
-  queryKeys(parts, question, (error, answers) => {
-    if (error !== undefined) return place.fill(error)
-    const { watches } = parts.node
-    for (const key of own) watches.watch(session, key, 0, key.length)
+  placeholder.hold()
+  const query = { name: VERSIONS, keys, database, clientFlags: clientFlagsOf(session) }
+  queryKeys(deps, query, (error, tokens) => {
+    if (error !== undefined) return placeholder.fill(error)
+    const { watches } = deps.node
+    for (const key of localKeys) watches.watch(session, key, 0, key.length)
     for (const [i, key] of keys.entries()) {
-      watches.watchRemote(session, { database, key, token: answers[i]!.toString('latin1') })
+      watches.watchRemote(session, { database, key, token: tokens[i]!.toString('latin1') })
     }
-    place.fill(OK)
+    placeholder.fill(OK)
   })
 }
 
 /** Saves the error so that EXEC can repeat it, because most libraries surface only the EXEC error. */
-function remembered(transaction: Transaction, refusal: string): string {
+function recordRefusal(transaction: Transaction, refusal: string): string {
   transaction.refusal ??= refusal
   return refusal
 }
@@ -201,42 +201,42 @@ function remembered(transaction: Transaction, refusal: string): string {
  * keys. If the slots move, the request follows the first slot. Its primary refuses a cross-slot transaction if the mesh
  * has since become sharded.
  */
-class ForwardedTransaction implements SubRequestTaker {
-  readonly #parts: SubRequestParts
+class ForwardedTransaction implements SubRequestReceiver {
+  readonly #deps: SubRequestDeps
   readonly #session: Session
-  readonly #place: ReplyPlaceholder
+  readonly #placeholder: ReplyPlaceholder
   readonly #request: SubRequest
   /** The queue, if some of its requests need the session at this node. */
   readonly #kept: Transaction | null
 
   constructor(
-    parts: SubRequestParts,
+    deps: SubRequestDeps,
     session: Session,
     transaction: Transaction,
     slot: number,
     needsSession: boolean,
   ) {
-    this.#parts = parts
+    this.#deps = deps
     this.#session = session
-    this.#place = new ReplyPlaceholder(session)
+    this.#placeholder = new ReplyPlaceholder(session)
     this.#kept = needsSession ? transaction : null
     // The client's next request must see the session changes that the transaction makes.
-    if (needsSession) this.#place.hold()
+    if (needsSession) this.#placeholder.hold()
     this.#request = {
-      raw: wrapped(session.user, rawOf(parts.writer, session, transaction)),
+      raw: wrapRequest(session.user, encodeTransaction(deps.writer, session, transaction)),
       slot,
       isWrite: mayWrite(transaction),
-      isOneSlot: !isTogether(parts.roles),
-      isPlain: (transaction.rows as CommandRow[]).every((row) => isPlain(row) && !isMessage(row)),
+      isOneSlot: !isSinglePrimary(deps.roles),
+      isPlain: (transaction.commands as CommandSpec[]).every((spec) => isSimpleCommand(spec) && !isPublishCommand(spec)),
       database: session.database,
       clientFlags: clientFlagsOf(session),
     }
     this.reroute(0, NO_TRIES)
   }
 
-  fillReply(_place: number, reply: Buffer): void {
+  fillReply(_index: number, reply: Buffer): void {
     const hasRun = !isError(reply) && !isNil(reply)
-    this.#place.fill(hasRun && this.#kept !== null ? this.#complete(this.#kept, reply) : reply)
+    this.#placeholder.fill(hasRun && this.#kept !== null ? this.#complete(this.#kept, reply) : reply)
   }
 
   /**
@@ -244,30 +244,30 @@ class ForwardedTransaction implements SubRequestTaker {
    * primary's `reply`.
    */
   #complete(transaction: Transaction, reply: Buffer): Buffer {
-    const theirs = splitArray(reply)
-    if (theirs?.length !== transaction.rows.filter((row) => (row as CommandRow).travels).length)
+    const remoteReplies = splitArray(reply)
+    if (remoteReplies?.length !== transaction.commands.filter((spec) => (spec as CommandSpec).isForwardable).length)
       return MALFORMED
-    const pieces = [arrayHead(transaction.count)]
+    const chunks = [arrayHeader(transaction.count)]
     let next = 0
     transaction.rewind()
     for (let queued = transaction.next(); queued !== undefined; queued = transaction.next()) {
-      const row = queued.row as CommandRow
+      const spec = queued.row as CommandSpec
       const { args } = queued
-      if (row.name === 'select' && !isError(theirs[next]!))
+      if (spec.name === 'select' && !isError(remoteReplies[next]!))
         this.#session.database = readInteger(args.bytes, args.starts[1]!, args.ends[1]!)
-      if (row.travels) pieces.push(theirs[next++]!)
+      if (spec.isForwardable) chunks.push(remoteReplies[next++]!)
       // A subscription for a disconnected client would never be cleaned up.
-      else if (!isSubscribing(row) || this.#parts.node.clients.get(this.#session.id) === this.#session)
-        pieces.push(this.#parts.dispatch.runQueued(this.#session, row, args))
+      else if (!isSubscribing(spec) || this.#deps.node.clients.get(this.#session.id) === this.#session)
+        chunks.push(this.#deps.dispatch.runQueued(this.#session, spec, args))
     }
-    return Buffer.concat(pieces)
+    return Buffer.concat(chunks)
   }
 
-  reroute(_place: number, tries: Tries): void {
-    const { roles, sender } = this.#parts
+  reroute(_index: number, tries: Tries): void {
+    const { roles, sender } = this.#deps
     const id = roles.primaryId(this.#request.slot)
-    if (id === undefined) return this.#place.fill(UNREACHABLE)
-    if (!sender.send(id, this.#request, this, 0, tries)) this.#place.hold()
+    if (id === undefined) return this.#placeholder.fill(UNREACHABLE)
+    if (!sender.send(id, this.#request, this, 0, tries)) this.#placeholder.hold()
   }
 }
 
@@ -286,21 +286,21 @@ function splitArray(reply: Buffer): Buffer[] | undefined {
 function mayWrite(transaction: Transaction): boolean {
   transaction.rewind()
   for (let queued = transaction.next(); queued !== undefined; queued = transaction.next()) {
-    const row = queued.row as CommandRow
+    const spec = queued.row as CommandSpec
     // Treat a publish as a write, so that retries cannot deliver it twice.
-    if (row.mayWrite(queued.args) || isMessage(row)) return true
+    if (spec.mayWrite(queued.args) || isPublishCommand(spec)) return true
   }
   return false
 }
 
 const requests = new ByteWriter()
 
-function rawOf(writer: RequestWriter, session: Session, transaction: Transaction): Buffer {
+function encodeTransaction(writer: RequestWriter, session: Session, transaction: Transaction): Buffer {
   const watched = session.watches?.remote ?? []
   transaction.rewind()
   for (let queued = transaction.next(); queued !== undefined; queued = transaction.next()) {
     const { bytes, requestEnd, requestStart } = queued.args
-    if ((queued.row as CommandRow).travels) requests.raw(bytes, requestStart, requestEnd)
+    if ((queued.row as CommandSpec).isForwardable) requests.raw(bytes, requestStart, requestEnd)
   }
   writer.begin(2 + watched.length * 3).text(TRANSACTION)
   for (const { database, key, token } of watched) {

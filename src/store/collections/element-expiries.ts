@@ -54,7 +54,7 @@ export class ElementExpiries {
     table.setScore(element, expiryMs)
     this.count += Math.sign(expiryMs) - Math.sign(beforeMs)
     if (expiryMs > this.latestMs) this.latestMs = expiryMs
-    this.#fit()
+    this.#resizeStep()
     if (expiryMs === 0 || (beforeMs !== 0 && beforeMs <= expiryMs)) return
     const bounds = this.#bounds
     const start = table.nameStart(element)
@@ -69,15 +69,15 @@ export class ElementExpiries {
    * Scans the range with the earliest bound and returns its new bound. Elements that expire by `untilMs` are appended
    * to `expired`, and the caller must remove them.
    */
-  readEarliest(untilMs = 0, ended = NONE): number {
+  readEarliest(untilMs = 0, expired = NONE): number {
     const bounds = this.#bounds
     let node = 1
     while (2 * node < bounds.length) node = bounds[2 * node] === bounds[node] ? 2 * node : 2 * node + 1
-    return this.#read(node - bounds.length / 2, untilMs, ended)
+    return this.#scanRange(node - bounds.length / 2, untilMs, expired)
   }
 
   /** The walk may run into the next range, which only makes the bound lower than necessary. */
-  #read(range: number, untilMs: number, ended: number[]): number {
+  #scanRange(range: number, untilMs: number, expired: number[]): number {
     const bounds = this.#bounds
     const width = 2 ** 33 / bounds.length
     let hash = range * width
@@ -88,7 +88,7 @@ export class ElementExpiries {
       const element = walked.pop()!
       const expiryMs = this.#table.scoreOf(element)
       if (expiryMs > untilMs) boundMs = Math.min(boundMs, expiryMs)
-      else if (expiryMs !== 0) ended.push(element)
+      else if (expiryMs !== 0) expired.push(element)
     }
     let node = bounds.length / 2 + range
     for (bounds[node] = boundMs; node > 1; node >>>= 1)
@@ -97,10 +97,10 @@ export class ElementExpiries {
   }
 
   /** Incrementally adapts the number of ranges to the table size, one step per write. */
-  #fit(): void {
+  #resizeStep(): void {
     const old = this.#bounds
     const { count } = this.#table
-    if (this.#inheritedCount > 0) this.#read(--this.#inheritedCount, 0, NONE)
+    if (this.#inheritedCount > 0) this.#scanRange(--this.#inheritedCount, 0, NONE)
     else if (old.length > 2 && count < old.length / 2) this.#bounds = old.slice(0, old.length / 2)
     else if (count > (RANGE_ELEMENTS_MAX * old.length) / 2) {
       const bounds = new Float64Array(2 ** Math.ceil(Math.log2((2 * count) / RANGE_ELEMENTS_MAX)))

@@ -11,12 +11,12 @@ import { copyBytes } from '../../../resp/index.ts'
 import type { HashIndex } from '../index/hash-index.ts'
 import { type Arena, CELL_BYTES_MAX, SEGMENT_MASK, SEGMENT_SHIFT } from '../memory/arena.ts'
 
-const APART = 0xffffffff
+const OUT_OF_LINE = 0xffffffff
 const HEAD_BYTES = 16
 /** Elements that one call of `vacate` checks. */
-const VACATED_AT_ONCE = 64
+const VACATE_BATCH_SIZE = 64
 /** A cell up to this size is kept even if a new value needs little of it. */
-const ROOMY_CELL_BYTES = 128
+const NO_SHRINK_BYTES_MAX = 128
 
 /** Hashes and compares element names, using precomputed results where available (look-ahead.ts). */
 export interface NameLookup {
@@ -30,9 +30,9 @@ export class ElementTable {
   readonly #ahead: NameLookup
   /** The number of this table in the hash index. */
   readonly table: number
-  readonly #apart = new Map<number, Buffer>()
+  readonly #outOfLine = new Map<number, Buffer>()
   /** Bytes in buffers outside the arena. */
-  apartBytes = 0
+  outOfLineBytes = 0
   /** Bytes of the elements' cells in the arena. */
   cellBytes = 0
 
@@ -50,7 +50,7 @@ export class ElementTable {
   /** Ref of the element with this name, or 0. */
   find(name: Uint8Array, start: number, end: number): number {
     let ref = this.#index.seek(this.table, this.#ahead.hashOfName(name, start, end))
-    while (ref !== 0 && !this.#isNamed(ref, name, start, end)) ref = this.#index.seekNext()
+    while (ref !== 0 && !this.#hasName(ref, name, start, end)) ref = this.#index.seekNext()
     return ref
   }
 
@@ -64,7 +64,7 @@ export class ElementTable {
     valueEnd: number,
     score: number,
   ): number {
-    const ref = this.#make(name, start, end, value, valueStart, valueEnd, score)
+    const ref = this.#allocate(name, start, end, value, valueStart, valueEnd, score)
     this.#index.insert(this.table, this.#ahead.hashOfName(name, start, end), ref)
     return ref
   }
@@ -76,9 +76,9 @@ export class ElementTable {
     const needed = HEAD_BYTES + nameLength + length
     const capacity = this.#arena.capacityOf(ref)
     if (
-      !this.#isApart(ref) &&
+      !this.#isOutOfLine(ref) &&
       needed <= capacity &&
-      (needed * 2 >= capacity || capacity <= ROOMY_CELL_BYTES)
+      (needed * 2 >= capacity || capacity <= NO_SHRINK_BYTES_MAX)
     ) {
       copyBytes(value, valueStart, valueEnd, this.#bytes(ref), this.nameStart(ref) + nameLength)
       this.#words(ref)[this.#word(ref) + 3] = length
@@ -86,7 +86,7 @@ export class ElementTable {
     }
     const name = this.nameBuffer(ref)
     const start = this.nameStart(ref)
-    const moved = this.#make(name, start, start + nameLength, value, valueStart, valueEnd, this.scoreOf(ref))
+    const moved = this.#allocate(name, start, start + nameLength, value, valueStart, valueEnd, this.scoreOf(ref))
     this.#index.locate(this.table, this.#ahead.hashOfName(name, start, start + nameLength), ref)
     this.#index.moveFound(moved)
     this.#free(ref)
@@ -108,10 +108,10 @@ export class ElementTable {
     this.#arena.f64[ref >>> SEGMENT_SHIFT]![(ref & SEGMENT_MASK) << 1] = score
   }
   nameBuffer(ref: number): Buffer {
-    return this.#isApart(ref) ? this.#apart.get(ref)! : this.#bytes(ref)
+    return this.#isOutOfLine(ref) ? this.#outOfLine.get(ref)! : this.#bytes(ref)
   }
   nameStart(ref: number): number {
-    return this.#isApart(ref) ? 0 : ((ref & SEGMENT_MASK) << 4) + HEAD_BYTES
+    return this.#isOutOfLine(ref) ? 0 : ((ref & SEGMENT_MASK) << 4) + HEAD_BYTES
   }
   nameLength(ref: number): number {
     return this.#words(ref)[this.#word(ref) + 2]!
@@ -122,7 +122,7 @@ export class ElementTable {
   }
   valueLength(ref: number): number {
     const length = this.#words(ref)[this.#word(ref) + 3]!
-    return length === APART ? this.#apart.get(ref)!.length - this.nameLength(ref) : length
+    return length === OUT_OF_LINE ? this.#outOfLine.get(ref)!.length - this.nameLength(ref) : length
   }
 
   each(visit: (ref: number) => void): void {
@@ -147,28 +147,28 @@ export class ElementTable {
   /** See LargeValue.vacate. Cursors are hashes. Not for elements that are also referenced elsewhere, as in sorted sets. */
   vacate(fromHash: number): number {
     const refs: number[] = []
-    const next = this.#index.walk(this.table, fromHash, VACATED_AT_ONCE, refs)
-    for (const ref of refs) this.vacated(ref)
+    const next = this.#index.walk(this.table, fromHash, VACATE_BATCH_SIZE, refs)
+    for (const ref of refs) this.vacateElement(ref)
     return next
   }
 
   /** Moves the element if its page is being evacuated, and returns its current ref. */
-  vacated(ref: number): number {
-    if (!this.#arena.isLeaving(ref)) return ref
+  vacateElement(ref: number): number {
+    if (!this.#arena.needsRelocation(ref)) return ref
     const start = this.nameStart(ref)
     const hash = this.#ahead.hashOfName(this.nameBuffer(ref), start, start + this.nameLength(ref))
     this.#index.locate(this.table, hash, ref)
-    const own = this.#isApart(ref) ? this.#apart.get(ref) : undefined
+    const buffer = this.#isOutOfLine(ref) ? this.#outOfLine.get(ref) : undefined
     const moved = this.#arena.move(ref)
     this.#index.moveFound(moved)
-    if (own !== undefined) {
-      this.#apart.delete(ref)
-      this.#apart.set(moved, own)
+    if (buffer !== undefined) {
+      this.#outOfLine.delete(ref)
+      this.#outOfLine.set(moved, buffer)
     }
     return moved
   }
 
-  #make(
+  #allocate(
     name: Uint8Array,
     start: number,
     end: number,
@@ -180,20 +180,20 @@ export class ElementTable {
     const nameLength = end - start
     const valueLength = valueEnd - valueStart
     const needed = HEAD_BYTES + nameLength + valueLength
-    const isApart = needed > CELL_BYTES_MAX
-    const ref = this.#arena.allocate(isApart ? HEAD_BYTES : needed)
+    const isOutOfLine = needed > CELL_BYTES_MAX
+    const ref = this.#arena.allocate(isOutOfLine ? HEAD_BYTES : needed)
     this.cellBytes += this.#arena.capacityOf(ref)
     this.#arena.f64[ref >>> SEGMENT_SHIFT]![(ref & SEGMENT_MASK) << 1] = score
     const words = this.#words(ref)
     const word = this.#word(ref)
     words[word + 2] = nameLength
-    words[word + 3] = isApart ? APART : valueLength
-    if (isApart) {
-      const own = Buffer.allocUnsafeSlow(nameLength + valueLength)
-      own.set(name.subarray(start, end), 0)
-      own.set(value.subarray(valueStart, valueEnd), nameLength)
-      this.#apart.set(ref, own)
-      this.apartBytes += own.length
+    words[word + 3] = isOutOfLine ? OUT_OF_LINE : valueLength
+    if (isOutOfLine) {
+      const buffer = Buffer.allocUnsafeSlow(nameLength + valueLength)
+      buffer.set(name.subarray(start, end), 0)
+      buffer.set(value.subarray(valueStart, valueEnd), nameLength)
+      this.#outOfLine.set(ref, buffer)
+      this.outOfLineBytes += buffer.length
       return ref
     }
     const bytes = this.#bytes(ref)
@@ -204,23 +204,23 @@ export class ElementTable {
   }
 
   #free(ref: number): void {
-    const own = this.#isApart(ref) ? this.#apart.get(ref) : undefined
-    if (own !== undefined) {
-      this.apartBytes -= own.length
-      this.#apart.delete(ref)
+    const buffer = this.#isOutOfLine(ref) ? this.#outOfLine.get(ref) : undefined
+    if (buffer !== undefined) {
+      this.outOfLineBytes -= buffer.length
+      this.#outOfLine.delete(ref)
     }
     this.cellBytes -= this.#arena.capacityOf(ref)
     this.#arena.free(ref)
   }
 
-  #isApart(ref: number): boolean {
-    return this.#words(ref)[this.#word(ref) + 3] === APART
+  #isOutOfLine(ref: number): boolean {
+    return this.#words(ref)[this.#word(ref) + 3] === OUT_OF_LINE
   }
 
-  #isNamed(ref: number, name: Uint8Array, start: number, end: number): boolean {
+  #hasName(ref: number, name: Uint8Array, start: number, end: number): boolean {
     const length = end - start
     if (this.nameLength(ref) !== length) return false
-    if (this.#isApart(ref)) return this.#apart.get(ref)!.compare(name, start, end, 0, length) === 0
+    if (this.#isOutOfLine(ref)) return this.#outOfLine.get(ref)!.compare(name, start, end, 0, length) === 0
     return this.#ahead.isInCell(ref, HEAD_BYTES, name, start, end)
   }
 

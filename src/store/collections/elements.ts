@@ -137,13 +137,13 @@ export function eachElementAt(
 }
 
 /** Moves all elements to an element table; returns the (new) ref. */
-export function becomeTable(space: Keyspace, ref: number): number {
+export function convertToTable(space: Keyspace, ref: number): number {
   const large = new LargeTable(space)
   eachElement(space, ref, (bytes, start, end, valueStart, valueEnd) => {
     large.table.insert(bytes, start, end, bytes, valueStart, valueEnd, 0)
   })
   space.entries.setFlags(ref, 0)
-  return space.becomeObject(ref, large)
+  return space.convertToObject(ref, large)
 }
 
 function visitInteger(buffer: Buffer, start: number, index: number, visit: ElementVisitor): void {

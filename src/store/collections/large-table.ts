@@ -17,8 +17,8 @@ export class LargeTable implements LargeValue {
   readonly #names: NameLookup
 
   constructor(space: Keyspace) {
-    this.#names = space.ahead
-    this.table = new ElementTable(space.arena, space.index, space.ahead)
+    this.#names = space.lookAhead
+    this.table = new ElementTable(space.arena, space.index, space.lookAhead)
   }
 
   get elements(): ElementTable {
@@ -26,7 +26,7 @@ export class LargeTable implements LargeValue {
   }
 
   get bytes(): number {
-    return OBJECT_BYTES + this.table.apartBytes + (this.expiries?.bytes ?? 0)
+    return OBJECT_BYTES + this.table.outOfLineBytes + (this.expiries?.bytes ?? 0)
   }
 
   get arenaBytes(): number {
@@ -55,8 +55,8 @@ export class LargeTable implements LargeValue {
     return this.table.release(countMax)
   }
 
-  vacate(place: number): number {
-    return this.table.vacate(place)
+  vacate(cursor: number): number {
+    return this.table.vacate(cursor)
   }
 }
 

@@ -18,5 +18,5 @@ export interface LargeValue {
    * Moves a batch of cells out of pages being evacuated, starting at `cursor` (initially 0). Returns the next cursor,
    * or 0 when done.
    */
-  vacate(place: number): number
+  vacate(cursor: number): number
 }

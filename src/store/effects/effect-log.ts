@@ -32,7 +32,7 @@ import {
 } from './effect-header.ts'
 
 /** A smaller value is sent as PUT instead of TAKE. */
-export const SENT_BYTES_MAX = 32_768
+export const TAKE_THRESHOLD_BYTES = 32_768
 
 export interface EffectRoute {
   /** The writer for effects on this slot. */
@@ -62,7 +62,7 @@ export class EffectLog {
   /** Effects recorded since start. For commands of kind `self`, shows whether the handler recorded any. */
   count = 0
   /** Called for each command with several effects. Their versions are those after `versionBefore`. */
-  onSeveral: ((versionBefore: number) => void) | null = null
+  onMultipleEffects: ((versionBefore: number) => void) | null = null
   readonly #space: Keyspace
   readonly #head = new EffectHeader()
   /** `recordedBytes` minus the length of `out`. */
@@ -79,13 +79,13 @@ export class EffectLog {
 
   /** A command, transaction or script has ended. The arguments are `count` and the clock's last version at its start. */
   endCommand(countBefore: number, versionBefore: number): void {
-    if (this.count - countBefore > 1) this.onSeveral?.(versionBefore)
+    if (this.count - countBefore > 1) this.onMultipleEffects?.(versionBefore)
   }
 
   /** Records the request itself as the effect. */
   self(database: number, args: Args): void {
     if (!this.isOn) return
-    this.#aim(args.bytes, args.starts[1]!, args.ends[1]!)
+    this.#selectWriter(args.bytes, args.starts[1]!, args.ends[1]!)
     this.#header(EFFECT_RUN, database, args.count)
     for (let i = 0; i < args.count; i++) this.out.sized(args.bytes, args.starts[i]!, args.ends[i]!)
   }
@@ -94,17 +94,17 @@ export class EffectLog {
    * Like `self`, but replaces argument `timeAt` with an absolute time in milliseconds, and argument `keywordAt` with
    * the matching keyword.
    */
-  selfAt(database: number, args: Args, wordAt: number, word: string, timeAt: number, timeMs: number): void {
+  selfAt(database: number, args: Args, keywordAt: number, word: string, timeAt: number, timeMs: number): void {
     if (!this.isOn) return
-    this.#aim(args.bytes, args.starts[1]!, args.ends[1]!)
+    this.#selectWriter(args.bytes, args.starts[1]!, args.ends[1]!)
     this.#header(EFFECT_RUN, database, args.count)
     const { out } = this
     for (let i = 0; i < args.count; i++) {
       if (i === timeAt) out.sizedInteger(timeMs)
       // If the option is repeated, every occurrence must be rewritten.
       else if (
-        i === wordAt ||
-        (i > 1 && i < wordAt && args.equals(i, args.bytes, args.starts[wordAt]!, args.ends[wordAt]!))
+        i === keywordAt ||
+        (i > 1 && i < keywordAt && args.equals(i, args.bytes, args.starts[keywordAt]!, args.ends[keywordAt]!))
       )
         out.sizedText(word)
       else out.sized(args.bytes, args.starts[i]!, args.ends[i]!)
@@ -118,7 +118,7 @@ export class EffectLog {
   run(database: number, name: string, args: Args, key: number, ...words: (string | Uint8Array)[]): void {
     if (!this.isOn) return
     const { bytes, ends, starts } = args
-    this.#aim(bytes, starts[key]!, ends[key]!)
+    this.#selectWriter(bytes, starts[key]!, ends[key]!)
     this.#header(EFFECT_RUN, database, 2 + words.length)
     this.out.sizedText(name)
     this.out.sized(bytes, starts[key]!, ends[key]!)
@@ -132,7 +132,7 @@ export class EffectLog {
   /** Records the whole entry as it is now. Call after `changed`. */
   put(ref: number): void {
     if (!this.isOn) return
-    if (this.route !== null) this.#use(this.route.writerFor(this.#space.newSlot))
+    if (this.route !== null) this.#setWriter(this.route.writerFor(this.#space.newSlot))
     if (this.#putPlain(ref)) return
     this.#headerAndKey(EFFECT_PUT, ref, 2)
     const mark = this.out.beginSized()
@@ -146,13 +146,13 @@ export class EffectLog {
    */
   take(ref: number, origin: Origin): void {
     if (!this.isOn) return
-    const { ahead, entries, newSlot } = this.#space
+    const { lookAhead: ahead, entries, newSlot } = this.#space
     const { database, end, key, start, stays, term, version } = origin
-    ahead.place(key, start, end)
+    ahead.hashKey(key, start, end)
     const isShared = this.route === null || this.route.haveSameOwners(newSlot, ahead.slot)
     // Send small values in full, so that owners missing the source key do not have to fetch them.
-    if (!isShared || entries.bytesOf(ref) < SENT_BYTES_MAX) return this.put(ref)
-    if (this.route !== null) this.#use(this.route.writerFor(newSlot))
+    if (!isShared || entries.bytesOf(ref) < TAKE_THRESHOLD_BYTES) return this.put(ref)
+    if (this.route !== null) this.#setWriter(this.route.writerFor(newSlot))
     this.#headerAndKey(EFFECT_TAKE, ref, 3)
     this.out.sized(key, start, end)
     const mark = this.out.beginSized()
@@ -161,13 +161,13 @@ export class EffectLog {
     this.out.u8(database)
     this.out.u8(stays ? 1 : 0)
     this.out.endSized(mark)
-    this.#space.journal?.onTaken(ref)
+    this.#space.journal?.onValueMoved(ref)
   }
 
   /** Records the edits of a stream. Call after `changed`. */
   edit(ref: number, edits: ByteWriter): void {
     if (!this.isOn) return
-    if (this.route !== null) this.#use(this.route.writerFor(this.#space.newSlot))
+    if (this.route !== null) this.#setWriter(this.route.writerFor(this.#space.newSlot))
     this.#headerAndKey(EFFECT_EDIT, ref, 2)
     this.out.sized(edits.bytes, 0, edits.length)
   }
@@ -183,13 +183,13 @@ export class EffectLog {
     if (!this.isOn) return
     const expiredMs = this.#space.tombstones!.renew(this.#space, database, key, start, end)
     if (expiredMs === 0) this.remove(database, key, start, end)
-    else this.#putMoment(EFFECT_REMOVE, database, key, start, end, expiredMs)
+    else this.#recordWithTime(EFFECT_REMOVE, database, key, start, end, expiredMs)
   }
 
   /** Call after `space.remove`, with a copy of the key's bytes. */
   remove(database: number, key: Uint8Array, start: number, end: number): void {
     if (!this.isOn) return
-    this.#aim(key, start, end)
+    this.#selectWriter(key, start, end)
     this.#header(EFFECT_REMOVE, database, 1)
     this.out.sized(key, start, end)
   }
@@ -201,41 +201,41 @@ export class EffectLog {
     const start = entries.keyStart(ref)
     const end = start + entries.keyLength(ref)
     const key = entries.keyBuffer(ref)
-    this.#putMoment(EFFECT_EXPIRE, entries.databaseOf(ref), key, start, end, entries.expiryOf(ref))
+    this.#recordWithTime(EFFECT_EXPIRE, entries.databaseOf(ref), key, start, end, entries.expiryOf(ref))
   }
 
   /** Records an effect whose only argument after the key is a point in time. */
-  #putMoment(
+  #recordWithTime(
     verb: number,
     database: number,
     key: Uint8Array,
     start: number,
     end: number,
-    momentMs: number,
+    timeMs: number,
   ): void {
-    this.#aim(key, start, end)
+    this.#selectWriter(key, start, end)
     this.#header(verb, database, 2)
     this.out.sized(key, start, end)
     const mark = this.out.beginSized()
-    this.out.f64(momentMs)
+    this.out.f64(timeMs)
     this.out.endSized(mark)
   }
 
   #putPlain(ref: number): boolean {
-    this.#describeChange()
+    this.#fillVersions()
     if (!writePlainPut(this.#space.arena, ref, this.#head, this.out)) return false
     this.count++
     return true
   }
 
-  #use(writer: ByteWriter): void {
+  #setWriter(writer: ByteWriter): void {
     if (writer === this.out) return
     this.#recordedOffset += this.out.length - writer.length
     this.out = writer
   }
 
-  #aim(key: Uint8Array, start: number, end: number): void {
-    if (this.route !== null) this.#use(this.route.writerFor(this.#space.ahead.slotOf(key, start, end)))
+  #selectWriter(key: Uint8Array, start: number, end: number): void {
+    if (this.route !== null) this.#setWriter(this.route.writerFor(this.#space.lookAhead.slotOf(key, start, end)))
   }
 
   #headerAndKey(verb: number, ref: number, argumentCount: number): void {
@@ -247,7 +247,7 @@ export class EffectLog {
 
   #header(verb: number, database: number, argumentCount: number): void {
     this.count++
-    this.#describeChange()
+    this.#fillVersions()
     const head = this.#head
     head.verb = verb
     head.database = database
@@ -256,7 +256,7 @@ export class EffectLog {
   }
 
   /** Fills the header with the versions of the last change. */
-  #describeChange(): void {
+  #fillVersions(): void {
     const head = this.#head
     const space = this.#space
     head.base = space.baseVersion

@@ -15,9 +15,9 @@ const EVICTIONS_PER_CALL_MAX = 64
 const SAMPLING_ROUNDS_MAX = 8
 const VOLATILE_TRIES = 16
 /** Hard limit, as a multiple of maxmemory, up to which a node accepts replicated keys from other primaries. */
-export const CEILING_SHARE = 1.25
+export const CEILING_RATIO = 1.25
 /** Above this multiple of maxmemory, a write evicts local keys immediately instead of waiting for other primaries. */
-const URGENT_SHARE = 1.1
+const URGENT_RATIO = 1.1
 /** After sampling this many slots whose primaries cannot evict, fall back to local eviction. */
 const DRAWS_MAX = 16
 /** Caps the work per remote eviction request, which blocks clients. The requester retries if it needs more. */
@@ -25,7 +25,7 @@ const EVICTIONS_PER_REQUEST_MAX = 128
 /** Evictions per effect that a replica rejected for lack of memory. */
 const RELIEF_EVICTIONS = 2
 /** Backoff after finding nothing to evict. */
-const EMPTY_MS = 100
+const EMPTY_BACKOFF_MS = 100
 /** Batch size when scanning for an entry with an expiry. */
 const VOLATILE_WALK_COUNT = 256
 
@@ -38,9 +38,9 @@ export interface EvictionSettings {
 }
 
 /** Eviction of keys that this node holds but whose primary is another node. */
-export interface EvictionElsewhere {
+export interface RemoteEvictor {
   /** Bytes that other primaries were asked to free and that are still in use here. */
-  readonly awaitedBytes: number
+  readonly pendingBytes: number
   /** False if the slot's primary cannot be reached or has nothing to evict. */
   request(slot: number, bytes: number): boolean
 }
@@ -54,25 +54,25 @@ export class Eviction {
     lfuDecayMinutes: 1,
   }
   /** Null if this node may evict every key it holds. */
-  elsewhere: EvictionElsewhere | null = null
+  remote: RemoteEvictor | null = null
   readonly #space: Keyspace
   readonly #effects: EffectLog
   readonly #random32: () => number
   readonly #pool = new EvictionPool()
-  readonly #allSlots: SlotDraw
-  readonly #volatileSlots: SlotDraw
+  readonly #allSlots: SlotSampler
+  readonly #volatileSlots: SlotSampler
   /** Samples all keys on this node, regardless of their primary. */
-  readonly #heldSlots: SlotDraw
+  readonly #heldSlots: SlotSampler
   readonly #walked: number[] = []
   /** Returns a mask of the slots this node is primary for, or null for all slots. */
   readonly #servedSlots: () => Uint8Array | null
   /** Restricts eviction to the slots of the requesting owner. Null if unrestricted. */
-  #within: Uint8Array | null = null
+  #slotMask: Uint8Array | null = null
   /** Wall time at which to search again after finding nothing to evict. */
-  #emptyUntilMs = 0
+  #backoffUntilMs = 0
   /** The parsed policy: its ranking criterion, and whether it evicts only entries with an expiry. */
   #policy = ''
-  #measure = ''
+  #criterion = ''
   #isVolatileOnly = false
 
   constructor(
@@ -85,9 +85,9 @@ export class Eviction {
     this.#effects = effects
     this.#random32 = random32
     this.#servedSlots = servedSlots
-    this.#allSlots = new SlotDraw((slot) => (this.#mayTake(slot) ? space.index.countOf(slot) : 0))
-    this.#volatileSlots = new SlotDraw((slot) => (this.#mayTake(slot) ? space.expiries.perSlot[slot]! : 0))
-    this.#heldSlots = new SlotDraw((slot) =>
+    this.#allSlots = new SlotSampler((slot) => (this.#isEvictableSlot(slot) ? space.index.countOf(slot) : 0))
+    this.#volatileSlots = new SlotSampler((slot) => (this.#isEvictableSlot(slot) ? space.expiries.perSlot[slot]! : 0))
+    this.#heldSlots = new SlotSampler((slot) =>
       this.#isVolatileOnly ? space.expiries.perSlot[slot]! : space.index.countOf(slot),
     )
   }
@@ -97,7 +97,7 @@ export class Eviction {
     const space = this.#space
     space.accessClock = lruClock(nowMs)
     const { policy, lfuDecayMinutes, lfuLogFactor } = this.settings
-    if (policy !== this.#policy) this.#adopt(policy)
+    if (policy !== this.#policy) this.#applyPolicy(policy)
     if (!policy.endsWith('lfu')) space.accessRule = null
     else if (space.accessRule === null) {
       space.accessRule = (access) =>
@@ -118,11 +118,11 @@ export class Eviction {
 
   /** True when usage is so far above maxmemory that the node refuses more replicated keys, which it cannot evict itself. */
   isOverCeiling(): boolean {
-    return this.#isOver(CEILING_SHARE)
+    return this.#isOver(CEILING_RATIO)
   }
 
   /** Evicts a few entries if the policy allows, for example when a replica has no memory for this node's effects. */
-  relieve(): void {
+  relievePressure(): void {
     if (!this.#mayEvict()) return
     for (let done = 0; done < RELIEF_EVICTIONS && this.#evictOne(); done++);
   }
@@ -133,14 +133,14 @@ export class Eviction {
    */
   evictFor(slots: Uint8Array | null, bytes: number): number {
     if (!this.#mayEvict()) return 0
-    this.#stayWithin(slots)
+    this.#restrictToSlots(slots)
     const usedBefore = this.#space.usedBytes()
     let freed = 0
     for (let done = 0; freed < bytes && done < EVICTIONS_PER_REQUEST_MAX; done++) {
       if (!this.#space.entries.large.lazyFree.step() && !this.#evictOne()) break
       freed = usedBefore - this.#space.usedBytes()
     }
-    this.#stayWithin(null)
+    this.#restrictToSlots(null)
     return Math.max(0, freed)
   }
 
@@ -148,15 +148,15 @@ export class Eviction {
    * Evicts entries, and asks other primaries to evict theirs, until usage is within the limit or `evictionsMax` is
    * reached. Returns false if memory is full and nothing can be evicted.
    */
-  makeRoom(evictionsMax = EVICTIONS_PER_CALL_MAX): boolean {
+  reclaimMemory(evictionsMax = EVICTIONS_PER_CALL_MAX): boolean {
     if (!this.#mayEvict()) return this.#freeDeleted()
-    if (this.elsewhere !== null && this.#isOver(URGENT_SHARE)) this.relieve()
+    if (this.remote !== null && this.#isOver(URGENT_RATIO)) this.relievePressure()
     for (let done = 0; done < evictionsMax; done++) {
-      const shortBytes = this.#shortBytes()
-      if (shortBytes <= 0) break
+      const excessBytes = this.#excessBytes()
+      if (excessBytes <= 0) break
       // Reclaim already deleted collections first.
       if (this.#space.entries.large.lazyFree.step()) continue
-      if (!this.#evictAnywhere(shortBytes)) return false
+      if (!this.#evictAnywhere(excessBytes)) return false
     }
     return true
   }
@@ -173,46 +173,46 @@ export class Eviction {
 
   /** Eviction is disabled during an import, which must fail rather than lose keys when the mesh is full. */
   #mayEvict(): boolean {
-    if (this.settings.policy !== this.#policy) this.#adopt(this.settings.policy)
+    if (this.settings.policy !== this.#policy) this.#applyPolicy(this.settings.policy)
     return this.#policy !== 'noeviction' && !this.#space.isExpirySuspended
   }
 
-  #isOver(share: number): boolean {
+  #isOver(ratio: number): boolean {
     const limit = this.settings.maxmemoryBytes
-    return limit !== 0 && this.#space.usedBytes() > limit * share
+    return limit !== 0 && this.#space.usedBytes() > limit * ratio
   }
 
   /** Bytes above maxmemory that remain once other primaries have freed what they were asked to. */
-  #shortBytes(): number {
+  #excessBytes(): number {
     const limit = this.settings.maxmemoryBytes
-    return limit === 0 ? 0 : this.#space.usedBytes() - (this.elsewhere?.awaitedBytes ?? 0) - limit
+    return limit === 0 ? 0 : this.#space.usedBytes() - (this.remote?.pendingBytes ?? 0) - limit
   }
 
   /** Evicts one entry, locally or at its primary. Slots are chosen in proportion to the number of keys held here. */
-  #evictAnywhere(shortBytes: number): boolean {
-    const { elsewhere } = this
-    if (elsewhere === null) return this.#evictOne()
+  #evictAnywhere(excessBytes: number): boolean {
+    const { remote } = this
+    if (remote === null) return this.#evictOne()
     for (let draws = 0; draws < DRAWS_MAX; draws++) {
       const slot = this.#heldSlots.draw(this.#random32)
       if (slot === -1) return false
-      if (this.#mayTake(slot)) return this.#evictOne()
+      if (this.#isEvictableSlot(slot)) return this.#evictOne()
       const bytes = this.#space.entries.bytesOf(this.#sample(slot))
-      if (elsewhere.request(slot, Math.min(bytes, shortBytes))) return true
+      if (remote.request(slot, Math.min(bytes, excessBytes))) return true
     }
     return this.#evictOne()
   }
 
-  #stayWithin(slots: Uint8Array | null): void {
-    if (slots === this.#within) return
-    this.#within = slots
-    this.#allSlots.renew()
-    this.#volatileSlots.renew()
+  #restrictToSlots(slots: Uint8Array | null): void {
+    if (slots === this.#slotMask) return
+    this.#slotMask = slots
+    this.#allSlots.invalidate()
+    this.#volatileSlots.invalidate()
   }
 
   /** Scores of different policies are not comparable, so the pool is cleared. */
-  #adopt(policy: string): void {
+  #applyPolicy(policy: string): void {
     this.#policy = policy
-    this.#measure = policy.slice(policy.indexOf('-') + 1)
+    this.#criterion = policy.slice(policy.indexOf('-') + 1)
     this.#isVolatileOnly = policy.startsWith('volatile')
     this.#pool.clear()
   }
@@ -224,16 +224,16 @@ export class Eviction {
     return false
   }
 
-  #mayTake(slot: number): boolean {
+  #isEvictableSlot(slot: number): boolean {
     const served = this.#servedSlots()
-    return (served === null || served[slot] === 1) && (this.#within === null || this.#within[slot] === 1)
+    return (served === null || served[slot] === 1) && (this.#slotMask === null || this.#slotMask[slot] === 1)
   }
 
   #evictOne(): boolean {
     const { nowMs } = this.#space
-    if (!this.#hasCandidates() || (nowMs < this.#emptyUntilMs && nowMs >= this.#emptyUntilMs - EMPTY_MS))
+    if (!this.#hasCandidates() || (nowMs < this.#backoffUntilMs && nowMs >= this.#backoffUntilMs - EMPTY_BACKOFF_MS))
       return false
-    if (this.#measure === 'random') {
+    if (this.#criterion === 'random') {
       const slot = this.#drawSlot()
       if (slot === -1) return false
       this.#evict(this.#sample(slot))
@@ -257,7 +257,7 @@ export class Eviction {
       const at = --pool.count
       const ref = pool.refs[at]!
       const slot = pool.slots[at]!
-      if (!this.#mayTake(slot) || !index.has(slot, pool.hashes[at]!, ref)) continue
+      if (!this.#isEvictableSlot(slot) || !index.has(slot, pool.hashes[at]!, ref)) continue
       if (!this.#isVolatileOnly || entries.expiryOf(ref) !== 0) return ref
     }
     return 0
@@ -284,7 +284,7 @@ export class Eviction {
       if (slot === -1) return false
       const ref = this.#sample(slot)
       const score = this.#scoreOf(ref)
-      if (!this.#pool.wants(score)) continue
+      if (!this.#pool.accepts(score)) continue
       const start = entries.keyStart(ref)
       const hash = hashOf(secret, entries.keyBuffer(ref), start, start + entries.keyLength(ref))
       this.#pool.add(slot, hash, ref, score)
@@ -295,16 +295,16 @@ export class Eviction {
   /** Higher = evicted sooner. */
   #scoreOf(ref: number): number {
     const space = this.#space
-    if (this.#measure === 'ttl') return -space.entries.expiryOf(ref)
+    if (this.#criterion === 'ttl') return -space.entries.expiryOf(ref)
     const access = space.entries.accessOf(ref)
-    if (this.#measure === 'lru') return idleSeconds(access, space.accessClock)
+    if (this.#criterion === 'lru') return idleSeconds(access, space.accessClock)
     return 255 - lfuCounter(access, space.nowMs, this.settings.lfuDecayMinutes)
   }
 
   /** A slot with entries that may be evicted, each entry with the same chance; -1 if there is none. */
   #drawSlot(): number {
     const slot = (this.#isVolatileOnly ? this.#volatileSlots : this.#allSlots).draw(this.#random32)
-    if (slot === -1) this.#emptyUntilMs = this.#space.nowMs + EMPTY_MS
+    if (slot === -1) this.#backoffUntilMs = this.#space.nowMs + EMPTY_BACKOFF_MS
     return slot
   }
 
@@ -341,7 +341,7 @@ class EvictionPool {
   readonly #scores = new Float64Array(POOL_SIZE)
 
   /** True if a candidate with this score would be kept. */
-  wants(score: number): boolean {
+  accepts(score: number): boolean {
     return this.count < POOL_SIZE || score > this.#scores[0]!
   }
 
@@ -377,10 +377,10 @@ class EvictionPool {
   }
 }
 
-const DRAWS_PER_SUMS_MIN = 64
-const DRAWS_PER_SUMS_MAX = 1024
+const DRAWS_PER_REBUILD_MIN = 64
+const DRAWS_PER_REBUILD_MAX = 1024
 /** The prefix sums are rebuilt after one draw per this many entries. */
-const DRAWS_SHARE = 16
+const ENTRIES_PER_DRAW = 16
 
 /**
  * Picks a random hash slot weighted by entry count, so a random entry from that slot is a uniform sample however skewed
@@ -390,7 +390,7 @@ const DRAWS_SHARE = 16
  * A draw selects an entry position as of the last rebuild and is rejected if the slot has since shrunk below that
  * position, so removals do not bias stale sums. New entries are counted at the next rebuild.
  */
-export class SlotDraw {
+export class SlotSampler {
   readonly #countOf: (slot: number) => number
   /** Empty until the first draw: most nodes never evict. */
   #sums = new Float64Array(0)
@@ -401,7 +401,7 @@ export class SlotDraw {
   }
 
   /** Forces a rebuild of the prefix sums. Call when the set of eligible slots changes. */
-  renew(): void {
+  invalidate(): void {
     this.#drawsLeft = 0
   }
 
@@ -410,20 +410,20 @@ export class SlotDraw {
     for (;;) {
       if (this.#drawsLeft === 0 && !this.#refresh()) return -1
       this.#drawsLeft--
-      const ticket = ((random32() >>> 0) / 2 ** 32) * this.#sums[SLOT_COUNT - 1]!
-      const slot = this.#slotOf(ticket)
+      const position = ((random32() >>> 0) / 2 ** 32) * this.#sums[SLOT_COUNT - 1]!
+      const slot = this.#slotOf(position)
       const below = slot === 0 ? 0 : this.#sums[slot - 1]!
-      if (ticket - below < this.#countOf(slot)) return slot
+      if (position - below < this.#countOf(slot)) return slot
     }
   }
 
   /** Returns the first slot whose prefix sum exceeds `position`. */
-  #slotOf(ticket: number): number {
+  #slotOf(position: number): number {
     let low = 0
     let high = SLOT_COUNT - 1
     while (low < high) {
       const middle = (low + high) >>> 1
-      if (this.#sums[middle]! > ticket) high = middle
+      if (this.#sums[middle]! > position) high = middle
       else low = middle + 1
     }
     return low
@@ -438,8 +438,8 @@ export class SlotDraw {
     }
     if (total === 0) return false
     this.#drawsLeft = Math.max(
-      DRAWS_PER_SUMS_MIN,
-      Math.min(DRAWS_PER_SUMS_MAX, Math.ceil(total / DRAWS_SHARE)),
+      DRAWS_PER_REBUILD_MIN,
+      Math.min(DRAWS_PER_REBUILD_MAX, Math.ceil(total / ENTRIES_PER_DRAW)),
     )
     return true
   }

@@ -11,20 +11,20 @@ import type { ExpiryBounds, Keyspace } from '../keyspace.ts'
 const WALK_COUNT = 1024
 
 /** What a cycle expires: keys or hash fields. */
-export interface Expiring {
+export interface ExpiryTarget {
   /** Null while nothing has an expiry. */
   bounds(): ExpiryBounds | null
   /** Removes the entry's expired data, possibly only part of it. Returns the entry's next expiry, or 0 if it has none. */
   expire(ref: number, untilMs: number): number
 }
 
-function expiringKeys(space: Keyspace): Expiring {
+function expiringKeys(space: Keyspace): ExpiryTarget {
   return {
     bounds: () => space.expiries,
     expire(ref, untilMs) {
       const expiryMs = space.entries.expiryOf(ref)
       if (expiryMs === 0 || expiryMs > untilMs) return expiryMs
-      space.vanish(ref, 'expired')
+      space.removeUnstamped(ref, 'expired')
       return 0
     },
   }
@@ -37,20 +37,20 @@ export class ExpiryCycle {
   stalePercent = 0
   readonly #space: Keyspace
   readonly #monotonicUs: () => number
-  readonly #expiring: Expiring
+  readonly #target: ExpiryTarget
   #slot = 0
   #hash = 0
   readonly #refs: number[] = []
 
-  constructor(space: Keyspace, monotonicUs: () => number, expiring = expiringKeys(space)) {
+  constructor(space: Keyspace, monotonicUs: () => number, target = expiringKeys(space)) {
     this.#space = space
     this.#monotonicUs = monotonicUs
-    this.#expiring = expiring
+    this.#target = target
   }
 
   /** Runs for at most `budgetUs` and returns the number of keys and fields removed. */
   run(nowMs: number, budgetUs: number): number {
-    const bounds = this.#expiring.bounds()
+    const bounds = this.#target.bounds()
     this.#space.nowMs = nowMs
     if (bounds === null || this.#space.isExpirySuspended) return 0
     const latestMs = this.#space.expiryClock?.latestMs(nowMs) ?? nowMs
@@ -64,11 +64,11 @@ export class ExpiryCycle {
       if (this.#hash !== 0 || bounds.nextMs[slot]! <= untilMs) {
         const count = this.#visit(bounds, untilMs)
         removed += count
-        const isLate = this.#monotonicUs() - startUs > budgetUs
+        const isOverBudget = this.#monotonicUs() - startUs > budgetUs
         // Stay on this slot while it has more to remove.
-        if (this.#hash === 0 && (isLate || count === 0 || bounds.nextMs[slot]! > untilMs)) this.#advance()
+        if (this.#hash === 0 && (isOverBudget || count === 0 || bounds.nextMs[slot]! > untilMs)) this.#advance()
         if (this.#slot !== slot) visited++
-        if (!isLate) continue
+        if (!isOverBudget) continue
         this.timeLimitReached++
         return removed
       }
@@ -93,7 +93,7 @@ export class ExpiryCycle {
     this.#hash = index.walk(slot, this.#hash, WALK_COUNT, refs)
     const before = stats.expired + stats.expiredFields
     for (const ref of refs) {
-      const nextMs = this.#expiring.expire(ref, untilMs)
+      const nextMs = this.#target.expire(ref, untilMs)
       if (nextMs !== 0) bounds.noteExpiry(slot, nextMs)
     }
     const removed = stats.expired + stats.expiredFields - before

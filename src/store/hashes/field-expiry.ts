@@ -5,7 +5,7 @@
  * collections/element-expiries.ts finds the expired ones. This module does not remove fields; see
  * commands/hashes/expired-fields.ts.
  */
-import { becomeTable } from '../collections/elements.ts'
+import { convertToTable } from '../collections/elements.ts'
 import { largeTableOf } from '../collections/large-table.ts'
 import { FLAG_FIELD_EXPIRY } from '../entry.ts'
 import type { Keyspace } from '../keyspace.ts'
@@ -28,7 +28,7 @@ export function firstFieldExpiry(space: Keyspace, ref: number): number {
 
 /** Converts a hash to the encoding that supports field expiry. Returns the entry's new ref. */
 export function allowFieldExpiry(space: Keyspace, ref: number): number {
-  if (!space.entries.isLarge(ref)) ref = becomeTable(space, ref)
+  if (!space.entries.isLarge(ref)) ref = convertToTable(space, ref)
   space.entries.setFlags(ref, FLAG_FIELD_EXPIRY)
   return ref
 }
@@ -37,7 +37,7 @@ export function allowFieldExpiry(space: Keyspace, ref: number): number {
  * True if the field has expired but is still stored. Commands must check this when they read a hash that is not among
  * their declared keys.
  */
-export function hasEnded(
+export function isFieldExpired(
   space: Keyspace,
   ref: number,
   field: Uint8Array,

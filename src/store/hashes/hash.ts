@@ -9,7 +9,7 @@
 import type { ByteReader, ByteWriter } from '../byte-writer.ts'
 import { createFromDraft, draftElements } from '../collections/draft.ts'
 import {
-  becomeTable,
+  convertToTable,
   countElements,
   type ElementVisitor,
   eachElement,
@@ -34,7 +34,7 @@ import { allowFieldExpiry, hasFieldExpiry } from './field-expiry.ts'
 /** Above this size a table is faster, whatever the configured limits allow. */
 const PACKED_BYTES_MAX = 1 << 20
 /** First byte of a serialized hash. In the `expiring` encoding, each field is preceded by its expiry (f64). */
-export const HASH_FORM = { packed: 0, table: 1, expiring: 2 } as const
+export const HASH_ENCODING = { packed: 0, table: 1, expiring: 2 } as const
 
 /** Points `into` at the field's value; false if there is no such field. */
 export function hashGet(
@@ -106,9 +106,9 @@ export function hashPut(
         outcome,
         spareBytes,
       )
-      return isTooMany(space, put) ? becomeTable(space, put) : put
+      return exceedsPackedLimit(space, put) ? convertToTable(space, put) : put
     }
-    ref = becomeTable(space, ref)
+    ref = convertToTable(space, ref)
   }
   const table = tableOf(space, ref)
   const element = table.find(field, fieldStart, fieldEnd)
@@ -147,26 +147,26 @@ function putPacked(
     return ref
   }
   at = packedNext(entries.valueBuffer(ref), from + at) - from
-  const grows = newSize - packedSize(packedLength(entries.valueBuffer(ref), from + at))
-  if (grows < 0) packedShift(entries.valueBuffer(ref), from + at, from + length, grows)
-  if (grows !== 0) {
-    ref = space.resizeValue(ref, length + grows, 0)
+  const sizeDelta = newSize - packedSize(packedLength(entries.valueBuffer(ref), from + at))
+  if (sizeDelta < 0) packedShift(entries.valueBuffer(ref), from + at, from + length, sizeDelta)
+  if (sizeDelta !== 0) {
+    ref = space.resizeValue(ref, length + sizeDelta, 0)
     from = entries.valueStart(ref)
   }
-  if (grows > 0) packedShift(entries.valueBuffer(ref), from + at, from + length, grows)
+  if (sizeDelta > 0) packedShift(entries.valueBuffer(ref), from + at, from + length, sizeDelta)
   packedPut(entries.valueBuffer(ref), from + at, value, valueStart, valueEnd)
   return ref
 }
 
 /** A pair takes at least two bytes, so the length check avoids counting for most hashes. */
-function isTooMany(space: Keyspace, ref: number): boolean {
+function exceedsPackedLimit(space: Keyspace, ref: number): boolean {
   const entriesMax = space.limits.hashListpackEntries
   return space.entries.valueLength(ref) >>> 1 > entriesMax && countElements(space, ref) > entriesMax
 }
 
 function write(space: Keyspace, ref: number, out: ByteWriter): void {
   const isExpiring = hasFieldExpiry(space, ref)
-  out.u8(isExpiring ? HASH_FORM.expiring : space.entries.isLarge(ref) ? HASH_FORM.table : HASH_FORM.packed)
+  out.u8(isExpiring ? HASH_ENCODING.expiring : space.entries.isLarge(ref) ? HASH_ENCODING.table : HASH_ENCODING.packed)
   out.u32(countElements(space, ref))
   const writePair: ElementVisitor = (bytes, fieldStart, fieldEnd, valueStart, valueEnd) => {
     out.sized(bytes, fieldStart, fieldEnd)
@@ -197,13 +197,13 @@ function hasFields(input: ByteReader, count: number, isExpiring: boolean): boole
 const read: ValueType['read'] = (space, database, key, start, end, input) => {
   const form = input.u8()
   const count = input.u32()
-  const isExpiring = form === HASH_FORM.expiring
-  if (count === 0 || form > HASH_FORM.expiring || !hasFields(input, count, isExpiring)) return 0
-  const isSmall = form === HASH_FORM.packed && count <= space.limits.hashListpackEntries
+  const isExpiring = form === HASH_ENCODING.expiring
+  if (count === 0 || form > HASH_ENCODING.expiring || !hasFields(input, count, isExpiring)) return 0
+  const isSmall = form === HASH_ENCODING.packed && count <= space.limits.hashListpackEntries
   const length = isSmall ? draftElements(input, count, 2, space.limits.hashListpackValueBytes) : 0
   if (length > 0) return createFromDraft(space, database, TYPE_HASH, key, start, end, length)
   let ref = space.create(database, TYPE_HASH, key, start, end, 0)
-  if (form !== HASH_FORM.packed) ref = isExpiring ? allowFieldExpiry(space, ref) : becomeTable(space, ref)
+  if (form !== HASH_ENCODING.packed) ref = isExpiring ? allowFieldExpiry(space, ref) : convertToTable(space, ref)
   const outcome: PutOutcome = { isNew: false, element: 0 }
   const { bytes } = input
   for (let i = 0; i < count; i++) {

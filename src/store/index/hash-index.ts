@@ -14,8 +14,8 @@
  * must not be passed. Hashes may be passed as signed numbers, but walks order them as unsigned.
  */
 import { type Arena, SEGMENT_MASK, SEGMENT_SHIFT } from '../memory/arena.ts'
-import { widened } from '../memory/wide-row.ts'
-import { bitsFor, drainPairs, placePair, REGION_BITS_MIN, removePair } from './region.ts'
+import { growTypedArray } from '../memory/wide-row.ts'
+import { bitsFor, drainPairs, insertPair, REGION_BITS_MIN, removePair } from './region.ts'
 import { REGION_BITS_MAX, Regions } from './regions.ts'
 
 /** Maximum directory depth. A child whose hashes share this many bits (crafted keys) grows instead of splitting. */
@@ -34,7 +34,7 @@ export class HashIndex {
   readonly #freeDirectories: number[] = []
   readonly #freeTables: number[] = []
   readonly #regions: Regions
-  readonly #tablesAtStart: number
+  readonly #initialTableCount: number
   #tablesTotal: number
   // Position of the last seek: the requested table, the (child) table that holds the pair, and the bucket index.
   #root = 0
@@ -45,10 +45,10 @@ export class HashIndex {
   constructor(arena: Arena, tableCount: number) {
     this.arena = arena
     this.#regions = new Regions(arena)
-    const room = tableCount * 2
-    this.#heads = new Uint32Array(room * 2)
-    this.#count = new Uint32Array(room)
-    this.#tablesAtStart = tableCount
+    const capacity = tableCount * 2
+    this.#heads = new Uint32Array(capacity * 2)
+    this.#count = new Uint32Array(capacity)
+    this.#initialTableCount = tableCount
     this.#tablesTotal = tableCount
   }
 
@@ -67,7 +67,7 @@ export class HashIndex {
   clear(table: number): void {
     if (this.#heads[table * 2 + 1] === DIRECTORY) {
       const directory = this.#directoryOf(table)
-      for (let at = 0; at < directory.positions; at = directory.behind(at))
+      for (let at = 0; at < directory.positions; at = directory.nextPosition(at))
         this.dropTable(directory.childAt(at))
       this.#dropDirectory(table)
     } else if (this.#heads[table * 2] !== 0)
@@ -85,7 +85,7 @@ export class HashIndex {
     this.#directories.length = 0
     this.#freeDirectories.length = 0
     this.#freeTables.length = 0
-    this.#tablesTotal = this.#tablesAtStart
+    this.#tablesTotal = this.#initialTableCount
   }
 
   dropTable(table: number): void {
@@ -193,9 +193,9 @@ export class HashIndex {
   insert(root: number, hash: number, ref: number): void {
     let table = this.tableOf(root, hash)
     if (this.#heads[table * 2] === 0) this.#resize(table, REGION_BITS_MIN)
-    else if (this.#isFull(table)) table = this.#widen(root, table, hash)
+    else if (this.#isFull(table)) table = this.#grow(root, table, hash)
     const base = this.#heads[table * 2]!
-    placePair(
+    insertPair(
       this.arena.u32[base >>> SEGMENT_SHIFT]!,
       (base & SEGMENT_MASK) << 2,
       this.#heads[table * 2 + 1]!,
@@ -210,7 +210,7 @@ export class HashIndex {
   vacate(table: number): boolean {
     const base = this.#heads[table * 2]!
     const bits = this.#heads[table * 2 + 1]!
-    if (base !== 0 && bits !== DIRECTORY && this.arena.isLeaving(base)) this.#resize(table, bits)
+    if (base !== 0 && bits !== DIRECTORY && this.arena.needsRelocation(base)) this.#resize(table, bits)
     return table < this.#tablesTotal
   }
 
@@ -218,7 +218,7 @@ export class HashIndex {
   each(table: number, visit: (hash: number, ref: number) => void): void {
     if (this.#heads[table * 2 + 1] === DIRECTORY) {
       const directory = this.#directoryOf(table)
-      for (let at = 0; at < directory.positions; at = directory.behind(at))
+      for (let at = 0; at < directory.positions; at = directory.nextPosition(at))
         this.each(directory.childAt(at), visit)
       return
     }
@@ -237,7 +237,7 @@ export class HashIndex {
     let count = 0
     if (bits === DIRECTORY) {
       const directory = this.#directoryOf(table)
-      for (let at = 0; at < directory.positions && count < countMax; at = directory.behind(at))
+      for (let at = 0; at < directory.positions && count < countMax; at = directory.nextPosition(at))
         count += this.drain(directory.childAt(at), countMax - count, visit)
     } else {
       const words = this.arena.u32[base >>> SEGMENT_SHIFT]!
@@ -254,15 +254,15 @@ export class HashIndex {
   walk(table: number, fromHash: number, count: number, into: number[]): number {
     if (this.#heads[table * 2 + 1] !== DIRECTORY) return this.#walkRegion(table, fromHash, count, into)
     const directory = this.#directoryOf(table)
-    const enough = into.length + count
+    const targetLength = into.length + count
     let from = fromHash
     for (;;) {
-      const next = this.#walkRegion(directory.childOf(from), from, enough - into.length, into)
+      const next = this.#walkRegion(directory.childOf(from), from, targetLength - into.length, into)
       if (next !== 0) return next
       const last = directory.lastHashOf(from)
       if (last === 0xffffffff) return 0
       from = last + 1
-      if (into.length >= enough) return from
+      if (into.length >= targetLength) return from
     }
   }
 
@@ -295,33 +295,33 @@ export class HashIndex {
   #resize(table: number, bits: number): void {
     const base = this.#heads[table * 2]!
     const oldBits = this.#heads[table * 2 + 1]!
-    this.#openRegion(table, bits)
-    this.#pourAndFree(base, oldBits, table)
+    this.#allocateRegion(table, bits)
+    this.#rehashAndFree(base, oldBits, table)
   }
 
   /** Gives the table an empty region; the caller empties and frees the old one. */
-  #openRegion(table: number, bits: number): void {
-    this.#heads[table * 2] = this.#regions.open(bits)
+  #allocateRegion(table: number, bits: number): void {
+    this.#heads[table * 2] = this.#regions.allocate(bits)
     this.#heads[table * 2 + 1] = bits
   }
 
   /** Copies the pairs with `(hash & bit) === wanted` into `table`, which must have enough capacity. */
-  #pour(base: number, bits: number, table: number, bit: number, wanted: number): void {
-    this.#regions.pour(base, bits, this.#heads[table * 2]!, this.#heads[table * 2 + 1]!, bit, wanted)
+  #rehash(base: number, bits: number, table: number, bit: number, wanted: number): void {
+    this.#regions.rehash(base, bits, this.#heads[table * 2]!, this.#heads[table * 2 + 1]!, bit, wanted)
   }
 
-  #pourAndFree(base: number, bits: number, into: number): void {
+  #rehashAndFree(base: number, bits: number, into: number): void {
     if (base === 0) return
-    this.#pour(base, bits, into, 0, 0)
+    this.#rehash(base, bits, into, 0, 0)
     this.#regions.free(base, bits)
   }
 
   /** Grows or splits a full table of `root` to fit one more pair with `hash`. Returns the table to insert into. */
-  #widen(root: number, table: number, hash: number): number {
+  #grow(root: number, table: number, hash: number): number {
     while (this.#isFull(table)) {
       const bits = this.#heads[table * 2 + 1]!
       if (bits < REGION_BITS_MAX) this.#resize(table, bits + 1)
-      else if (table === root) table = this.#becomeDirectory(root)
+      else if (table === root) table = this.#convertToDirectory(root)
       else if (this.#directoryOf(root).depthOf(hash) < DEPTH_MAX) table = this.#split(root, table, hash)
       else if (bits < REGION_BITS_LIMIT) this.#resize(table, bits + 1)
       else throw new Error('hash index: too many colliding hashes')
@@ -341,15 +341,15 @@ export class HashIndex {
     const moving = this.#regions.countWithBit(base, bits, bit)
     this.#count[child] = count - moving
     this.#count[sibling] = moving
-    this.#openRegion(child, bitsFor(count - moving))
-    this.#openRegion(sibling, bitsFor(moving))
-    this.#pour(base, bits, child, bit, 0)
-    this.#pour(base, bits, sibling, bit, bit)
+    this.#allocateRegion(child, bitsFor(count - moving))
+    this.#allocateRegion(sibling, bitsFor(moving))
+    this.#rehash(base, bits, child, bit, 0)
+    this.#rehash(base, bits, sibling, bit, bit)
     this.#regions.free(base, bits)
     return directory.childOf(hash)
   }
 
-  #becomeDirectory(root: number): number {
+  #convertToDirectory(root: number): number {
     const child = this.createTable()
     this.#heads[child * 2] = this.#heads[root * 2]!
     this.#heads[child * 2 + 1] = this.#heads[root * 2 + 1]!
@@ -390,21 +390,21 @@ export class HashIndex {
       if (count > MERGED_PAIRS_MAX) return isMerged
       const base = this.#heads[kept * 2]!
       const bits = this.#heads[kept * 2 + 1]!
-      this.#openRegion(kept, bitsFor(count))
-      this.#pourAndFree(base, bits, kept)
-      this.#pourAndFree(this.#heads[other * 2]!, this.#heads[other * 2 + 1]!, kept)
+      this.#allocateRegion(kept, bitsFor(count))
+      this.#rehashAndFree(base, bits, kept)
+      this.#rehashAndFree(this.#heads[other * 2]!, this.#heads[other * 2 + 1]!, kept)
       this.#heads[other * 2] = 0
       this.dropTable(other)
       this.#count[kept] = count
       directory.merge(hash)
       isMerged = true
     }
-    if (directory.depthOf(hash) === 0) this.#becomePlain(root, directory.childOf(hash))
+    if (directory.depthOf(hash) === 0) this.#collapseDirectory(root, directory.childOf(hash))
     return isMerged
   }
 
   /** Turns a directory with a single child into a plain table again. */
-  #becomePlain(root: number, child: number): void {
+  #collapseDirectory(root: number, child: number): void {
     this.#dropDirectory(root)
     this.#heads[root * 2] = this.#heads[child * 2]!
     this.#heads[root * 2 + 1] = this.#heads[child * 2 + 1]!
@@ -413,9 +413,9 @@ export class HashIndex {
   }
 
   #growTableList(): void {
-    const room = this.#count.length * 2
-    this.#heads = widened(this.#heads, new Uint32Array(room * 2))
-    this.#count = widened(this.#count, new Uint32Array(room))
+    const capacity = this.#count.length * 2
+    this.#heads = growTypedArray(this.#heads, new Uint32Array(capacity * 2))
+    this.#count = growTypedArray(this.#count, new Uint32Array(capacity))
   }
 }
 
@@ -498,7 +498,7 @@ class Directory {
   childAt(at: number): number {
     return this.#children[at]!
   }
-  behind(at: number): number {
+  nextPosition(at: number): number {
     return at + (1 << (this.#bits - this.#depths[at]!))
   }
 

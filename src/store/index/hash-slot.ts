@@ -90,7 +90,7 @@ function crcSlot(bytes: Uint8Array, start: number, end: number): number {
 const OPENS = 0x7b7b7b7b
 
 /** Key offsets, plus the slots and hashes that `hashKeys` computes for them. */
-export interface KeyPlaces {
+export interface KeyHashBatch {
   readonly starts: Int32Array
   readonly ends: Int32Array
   readonly slots: Uint16Array
@@ -101,14 +101,14 @@ export interface KeyPlaces {
  * Computes `slotOf` and `hashOf` for the first `count` keys in a single pass, four bytes at a time. `view` must cover
  * the same memory as `bytes`.
  */
-export function placeAll(
+export function hashKeys(
   secret: HashSecret,
   bytes: Uint8Array,
   view: DataView,
-  places: KeyPlaces,
+  batch: KeyHashBatch,
   count: number,
 ): void {
-  const { starts, ends, slots, hashes } = places
+  const { starts, ends, slots, hashes } = batch
   const { key0, key1 } = secret
   for (let i = 0; i < count; i++) {
     const start = starts[i]!
@@ -152,7 +152,7 @@ export function placeAll(
       last |= byte << shift
     }
     slots[i] = hasOpen === 0 ? crc & (SLOT_COUNT - 1) : taggedSlotOf(bytes, start, end)
-    hashes[i] = finished(v0, v1, v2, v3, last)
+    hashes[i] = finalize(v0, v1, v2, v3, last)
   }
 }
 
@@ -197,11 +197,11 @@ export function hashOf({ key0, key1 }: HashSecret, bytes: Uint8Array, start: num
   }
   let last = (end - start) << 24
   for (let shift = 0; at < end; at++, shift += 8) last |= bytes[at]! << shift
-  return finished(v0, v1, v2, v3, last)
+  return finalize(v0, v1, v2, v3, last)
 }
 
 /** SipHash finalization: one round with the last word, which holds the length, then three without input. */
-function finished(v0: number, v1: number, v2: number, v3: number, last: number): number {
+function finalize(v0: number, v1: number, v2: number, v3: number, last: number): number {
   v3 ^= last
   for (let round = 0; round < 4; round++) {
     v0 = (v0 + v1) | 0

@@ -7,7 +7,7 @@
  * the end of the key. Matching therefore never backtracks. The first matching pattern wins. Each node has its own
  * instance, because nodes in one process may belong to meshes with different patterns.
  */
-import { hasTag, type KeyPlaces, slotOf } from './hash-slot.ts'
+import { hasTag, type KeyHashBatch, slotOf } from './hash-slot.ts'
 
 const STAR = 42
 const COLON = 58
@@ -53,9 +53,9 @@ export class KeyGroups {
     const rule = this.#ruleOf(key, 0, key.length)
     if (rule === null) return hasTag(key, 0, key.length) ? slotOf(key, 0, key.length) : -1
     // The match must be complete, no earlier pattern may still match, and no hash tag may be open.
-    const isOver = this.#matchEnd < key.length || !rule.pattern.endsWith('*')
+    const isComplete = this.#matchEnd < key.length || !rule.pattern.endsWith('*')
     const isFirst = !this.#mayMatchEarlier(rule, prefix)
-    return isOver && isFirst && !prefix.includes('{') ? slotOf(key, 0, this.#matchEnd) : -1
+    return isComplete && isFirst && !prefix.includes('{') ? slotOf(key, 0, this.#matchEnd) : -1
   }
 
   #mayMatchEarlier({ pattern }: Rule, prefix: string): boolean {
@@ -66,7 +66,7 @@ export class KeyGroups {
   }
 
   /** Overrides the slots computed by `hashKeys` for keys that match a pattern. */
-  correct(bytes: Uint8Array, { ends, slots, starts }: KeyPlaces, count: number): void {
+  overrideSlots(bytes: Uint8Array, { ends, slots, starts }: KeyHashBatch, count: number): void {
     if (this.patterns.length === 0) return
     for (let i = 0; i < count; i++) {
       if (this.#ruleOf(bytes, starts[i]!, ends[i]!) !== null)

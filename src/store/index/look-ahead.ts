@@ -15,7 +15,7 @@ import type { ElementTable } from '../collections/element-table.ts'
 import type { Entries } from '../entries.ts'
 import { SEGMENT_MASK, SEGMENT_SHIFT } from '../memory/arena.ts'
 import type { HashIndex } from './hash-index.ts'
-import { type HashSecret, hashOf, placeAll } from './hash-slot.ts'
+import { type HashSecret, hashOf, hashKeys } from './hash-slot.ts'
 import type { KeyGroups } from './key-groups.ts'
 
 const CACHED_BYTES = 1 << 18
@@ -23,7 +23,7 @@ const CACHED_BYTES = 1 << 18
  * After HOT_SCANS_MAX consecutive scans that found only hot keys, the next BATCHES_WITHOUT_SCAN batches are not
  * scanned.
  */
-export const [HOT_SCANS_MAX, TURNS_WITHOUT_SCAN] = [8, 32]
+export const [HOT_SCANS_MAX, BATCHES_WITHOUT_SCAN] = [8, 32]
 /** A longer request is slow for other reasons, and its buffer should not be kept alive. */
 const REQUEST_BYTES_MAX = 1 << 18
 /** The entry words to prefetch: the meta word, and the word after a key of typical length. */
@@ -45,7 +45,7 @@ export interface ExpectedRequests {
 }
 
 /** The command name and arguments of one request. */
-export interface RequestWords {
+export interface RequestArgs {
   readonly bytes: Uint8Array
   readonly starts: Int32Array
   readonly ends: Int32Array
@@ -66,7 +66,7 @@ export class LookAhead {
   slot = 0
   hash = 0
   #hotScans = 0
-  #turnsWithoutScan = 0
+  #batchesWithoutScan = 0
 
   constructor(index: HashIndex, entries: Entries, secret: HashSecret, groups: KeyGroups) {
     this.#index = index
@@ -81,9 +81,9 @@ export class LookAhead {
   }
 
   /** Call once per request batch or frame. Returns true if its keys should be scanned and passed to `expect`. */
-  wantsScan(): boolean {
-    if (this.#turnsWithoutScan === 0) return this.#isUseful
-    this.#turnsWithoutScan--
+  shouldScan(): boolean {
+    if (this.#batchesWithoutScan === 0) return this.#isUseful
+    this.#batchesWithoutScan--
     return false
   }
 
@@ -94,13 +94,13 @@ export class LookAhead {
     keys.begin(bytes!, starts, ends, count)
     this.#readEntries(bytes!)
     const isRepeated = count > 1 && keys.refs[0] !== 0 && keys.refs[0] === keys.refs[1]
-    if ((isRepeated && this.#expectElements(requests)) || keys.hasThreeNames) this.#hotScans = 0
+    if ((isRepeated && this.#expectElements(requests)) || keys.hasThreeDistinctHashes) this.#hotScans = 0
     else if (this.#hotScans < HOT_SCANS_MAX) this.#hotScans++
-    else this.#turnsWithoutScan = TURNS_WITHOUT_SCAN
+    else this.#batchesWithoutScan = BATCHES_WITHOUT_SCAN
   }
 
   /** Like `expect`, for the keys of one request that is about to run: its first argument, and every `step`-th after it. */
-  expectKeys({ bytes, count, ends, starts }: RequestWords, step: number): void {
+  expectKeys({ bytes, count, ends, starts }: RequestArgs, step: number): void {
     const keyCount = Math.min(Math.floor((count - 1) / step), EXPECTED_SPANS_MAX)
     if (keyCount === 1 || bytes.length > REQUEST_BYTES_MAX || !this.#isUseful) return
     this.keys.begin(bytes, starts, ends, keyCount, 1, step)
@@ -115,11 +115,11 @@ export class LookAhead {
 
   /** Like `forget`, but only if the prefetched keys are in this buffer. */
   forgetKeysIn(bytes: Uint8Array): void {
-    if (this.keys.shows(bytes)) this.forget()
+    if (this.keys.refersTo(bytes)) this.forget()
   }
 
   /** Sets `slot` and `hash` of a key. */
-  place(key: Uint8Array, start: number, end: number): void {
+  hashKey(key: Uint8Array, start: number, end: number): void {
     const { keys } = this
     const at = keys.indexOf(key, start, end)
     if (at !== -1) {
@@ -152,7 +152,7 @@ export class LookAhead {
     const words = arena.u32[ref >>> SEGMENT_SHIFT]!
     let word = ((ref & SEGMENT_MASK) << 2) + (headBytes >> 2)
     const wordsEnd = IS_BIG_ENDIAN ? start : end - 3
-    if (this.keys.shows(bytes)) {
+    if (this.keys.refersTo(bytes)) {
       const { view } = this.keys
       for (; start < wordsEnd; start += 4) if (words[word++] !== view.getUint32(start, true)) return false
     }
@@ -164,8 +164,8 @@ export class LookAhead {
 
   #readEntries(bytes: Uint8Array): void {
     const { count, hashes, slots, tables, view } = this.keys
-    placeAll(this.#secret, bytes, view, this.keys, count)
-    this.#groups.correct(bytes, this.keys, count)
+    hashKeys(this.#secret, bytes, view, this.keys, count)
+    this.#groups.overrideSlots(bytes, this.keys, count)
     for (let i = 0; i < count; i++) tables[i] = this.#index.tableOf(slots[i]!, hashes[i]!)
     this.#read(this.keys, ENTRY_WORD, ENTRY_VALUE_WORD)
   }
@@ -180,11 +180,11 @@ export class LookAhead {
     if (!this.#entries.isLarge(ref)) return false
     const table: ElementTable | null = this.#entries.objectOf(ref).elements
     if (table === null) return false
-    let named = 0
-    while (named < count && refs[named] === ref && nextEnds[named] !== 0) named++
+    let elementCount = 0
+    while (elementCount < count && refs[elementCount] === ref && nextEnds[elementCount] !== 0) elementCount++
     const elements = this.#elements
-    elements.begin(bytes!, nextStarts, nextEnds, named)
-    for (let i = 0; i < named; i++) {
+    elements.begin(bytes!, nextStarts, nextEnds, elementCount)
+    for (let i = 0; i < elementCount; i++) {
       const hash = hashOf(this.#secret, bytes!, nextStarts[i]!, nextEnds[i]!)
       elements.hashes[i] = hash
       elements.tables[i] = this.#index.tableOf(table.table, hash)
@@ -247,7 +247,7 @@ class ExpectedSpans {
   }
 
   /** True if the spans have at least three distinct hashes. */
-  get hasThreeNames(): boolean {
+  get hasThreeDistinctHashes(): boolean {
     const { count, hashes } = this
     let second = hashes[0]!
     for (let i = 1; i < count; i++) {
@@ -259,7 +259,7 @@ class ExpectedSpans {
   }
 
   /** True if the current spans, and `view`, refer to this buffer. */
-  shows(bytes: Uint8Array): boolean {
+  refersTo(bytes: Uint8Array): boolean {
     return bytes === this.#bytes
   }
 

@@ -16,7 +16,7 @@ export function bitsFor(count: number): number {
   return bits
 }
 
-export function placePair(words: Uint32Array, start: number, bits: number, hash: number, ref: number): void {
+export function insertPair(words: Uint32Array, start: number, bits: number, hash: number, ref: number): void {
   const mask = (1 << bits) - 1
   let pair = hash & mask
   while (words[start + pair * 2] !== 0) pair = (pair + 1) & mask
@@ -63,7 +63,7 @@ export function drainPairs(
 }
 
 /** Copies the pairs with `(hash & bit) === wanted` into another region, which must have enough capacity. */
-export function pourPairs(
+export function rehashPairs(
   words: Uint32Array,
   start: number,
   bits: number,
@@ -76,7 +76,7 @@ export function pourPairs(
   const end = start + (2 << bits)
   for (let at = start; at < end; at += 2) {
     const hash = words[at]! | 0
-    if (hash !== 0 && (hash & bit) === wanted) placePair(into, intoStart, intoBits, hash, words[at + 1]!)
+    if (hash !== 0 && (hash & bit) === wanted) insertPair(into, intoStart, intoBits, hash, words[at + 1]!)
   }
 }
 

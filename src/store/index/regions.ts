@@ -4,7 +4,7 @@
  * in the index.
  */
 import { type Arena, SEGMENT_MASK, SEGMENT_SHIFT } from '../memory/arena.ts'
-import { countWithBit, pourPairs, samplePair } from './region.ts'
+import { countWithBit, rehashPairs, samplePair } from './region.ts'
 
 /** Larger regions, used by tables that cannot be split, get a run of pages instead of a cell. */
 export const REGION_BITS_MAX = 12
@@ -18,7 +18,7 @@ export class Regions {
   }
 
   /** Allocates an empty region. */
-  open(bits: number): number {
+  allocate(bits: number): number {
     const byteCount = 8 << bits
     const base =
       bits <= REGION_BITS_MAX ? this.#arena.allocate(byteCount) : this.#arena.allocateRun(byteCount)
@@ -33,9 +33,9 @@ export class Regions {
   }
 
   /** Copies the pairs with `(hash & bit) === wanted` into another region, which must have enough capacity. */
-  pour(base: number, bits: number, into: number, intoBits: number, bit: number, wanted: number): void {
+  rehash(base: number, bits: number, into: number, intoBits: number, bit: number, wanted: number): void {
     const to = this.#wordsOf(into)
-    pourPairs(this.#wordsOf(base), startOf(base), bits, to, startOf(into), intoBits, bit, wanted)
+    rehashPairs(this.#wordsOf(base), startOf(base), bits, to, startOf(into), intoBits, bit, wanted)
   }
 
   countWithBit(base: number, bits: number, bit: number): number {
@@ -71,7 +71,7 @@ function startOf(base: number): number {
 }
 
 const PAIRS_MAX = 2 ** 21
-const KEYS_AT_START = 4096
+const INITIAL_HEAP_CAPACITY = 4096
 const INSERTION_SORT_MAX = 24
 
 /**
@@ -82,7 +82,7 @@ const INSERTION_SORT_MAX = 24
  * with equal hashes are always returned together. The heap is scratch memory; no state is kept between calls.
  */
 class HashOrder {
-  #keys = new Float64Array(KEYS_AT_START)
+  #keys = new Float64Array(INITIAL_HEAP_CAPACITY)
 
   /**
    * Appends the refs of the `count` pairs with the lowest hashes >= fromHash, and of those that share the last one's
@@ -133,10 +133,10 @@ class HashOrder {
       if (size < wanted) {
         keys[size++] = key
         if (size < wanted) continue
-        for (let node = (size >>> 1) - 1; node >= 0; node--) this.#sink(node, size)
+        for (let node = (size >>> 1) - 1; node >= 0; node--) this.#siftDown(node, size)
       } else if (key < keys[0]!) {
         keys[0] = key
-        this.#sink(0, size)
+        this.#siftDown(0, size)
       }
       highest = hashOf(keys[0]!)
     }
@@ -144,7 +144,7 @@ class HashOrder {
   }
 
   /** Sifts the key at `node` down the max-heap. */
-  #sink(node: number, size: number): void {
+  #siftDown(node: number, size: number): void {
     const keys = this.#keys
     const key = keys[node]!
     for (;;) {

@@ -27,7 +27,7 @@ export interface Json {
   readonly depth: number
 }
 
-class Refusal extends Error {}
+class JsonParseError extends Error {}
 
 /** Accounts for the memory that parsing allocates, and may abort it by throwing. */
 export interface MemoryMeter {
@@ -45,7 +45,7 @@ export function compact(source: Buffer, meter?: MemoryMeter): Json | string {
   try {
     return compactor.run()
   } catch (error) {
-    if (error instanceof Refusal) return error.message
+    if (error instanceof JsonParseError) return error.message
     throw error
   }
 }
@@ -66,35 +66,35 @@ class Compactor {
 
   run(): Json {
     this.#value(0)
-    if (this.#peek() !== undefined) this.#refuse('the end')
+    if (this.#peek() !== undefined) this.#fail('the end')
     const { bytes, length } = this.#out
-    if (length > JSON_BYTES_MAX) throw new Refusal(JSON_TOO_LARGE)
-    const pieces: Buffer[] = []
+    if (length > JSON_BYTES_MAX) throw new JsonParseError(JSON_TOO_LARGE)
+    const chunks: Buffer[] = []
     let from = 0
     for (const [start, end] of this.#dropped.sort((a, b) => a[0] - b[0])) {
-      if (start >= from) pieces.push(bytes.subarray(from, start))
+      if (start >= from) chunks.push(bytes.subarray(from, start))
       from = Math.max(from, end)
     }
-    pieces.push(bytes.subarray(from, length))
-    return { bytes: Buffer.concat(pieces), depth: this.#depth }
+    chunks.push(bytes.subarray(from, length))
+    return { bytes: Buffer.concat(chunks), depth: this.#depth }
   }
 
   #value(depth: number): void {
-    if (this.#out.length > JSON_BYTES_MAX) throw new Refusal(JSON_TOO_LARGE)
+    if (this.#out.length > JSON_BYTES_MAX) throw new JsonParseError(JSON_TOO_LARGE)
     const first = this.#peek()
     if (first === QUOTE) return this.#string()
     if (first !== OPEN_ARRAY && first !== OPEN_OBJECT) return this.#scalar()
-    if (depth === JSON_DEPTH_MAX) throw new Refusal(JSON_TOO_DEEP)
+    if (depth === JSON_DEPTH_MAX) throw new JsonParseError(JSON_TOO_DEEP)
     this.#depth = Math.max(this.#depth, depth + 1)
     const last = first === OPEN_ARRAY ? CLOSE_ARRAY : CLOSE_OBJECT
-    this.#take(first)
-    if (this.#take(last)) return
+    this.#accept(first)
+    if (this.#accept(last)) return
     const members = first === OPEN_OBJECT ? new Map<string, readonly [number, number]>() : null
     do {
       if (members === null) this.#value(depth + 1)
       else this.#member(members, depth + 1)
-    } while (this.#take(COMMA))
-    if (!this.#take(last)) this.#refuse(`, or ${String.fromCharCode(last)}`)
+    } while (this.#accept(COMMA))
+    if (!this.#accept(last)) this.#fail(`, or ${String.fromCharCode(last)}`)
     if (members !== null && this.#meter !== undefined)
       this.#meter.reservedBytes -= members.size * MEMBER_BYTES
   }
@@ -102,11 +102,11 @@ class Compactor {
   #member(members: Map<string, readonly [number, number]>, depth: number): void {
     const out = this.#out
     const start = out.length
-    if (this.#peek() !== QUOTE) this.#refuse('a name in quotes')
+    if (this.#peek() !== QUOTE) this.#fail('a name in quotes')
     this.#meter?.reserve(MEMBER_BYTES)
     this.#string()
     const name = out.bytes.toString('latin1', start, out.length)
-    if (!this.#take(COLON)) this.#refuse(':')
+    if (!this.#accept(COLON)) this.#fail(':')
     this.#value(depth)
     const earlier = members.get(name)
     if (earlier !== undefined) this.#dropped.push(earlier)
@@ -118,8 +118,8 @@ class Compactor {
     const start = this.#at
     let hasEscape = false
     for (this.#at++; source[this.#at] !== QUOTE; this.#at++) {
-      if (!(source[this.#at]! >= 32)) this.#refuse('the end of the string')
-      if (this.#at - start > JSON_BYTES_MAX) throw new Refusal(JSON_TOO_LARGE)
+      if (!(source[this.#at]! >= 32)) this.#fail('the end of the string')
+      if (this.#at - start > JSON_BYTES_MAX) throw new JsonParseError(JSON_TOO_LARGE)
       if (source[this.#at] !== BACKSLASH) continue
       hasEscape = true
       this.#at++
@@ -129,7 +129,7 @@ class Compactor {
     try {
       text = JSON.parse(source.toString('utf8', start, ++this.#at))
     } catch {
-      this.#refuse('a valid escape in the string')
+      this.#fail('a valid escape in the string')
     }
     const bytes = Buffer.from(JSON.stringify(text))
     this.#out.raw(bytes, 0, bytes.length)
@@ -145,7 +145,7 @@ class Compactor {
       !SCALAR.test(text) ||
       Math.abs(Number(text)) === Number.POSITIVE_INFINITY
     )
-      this.#refuse('a value')
+      this.#fail('a value')
     this.#out.raw(source, this.#at, end)
     this.#at = end
   }
@@ -157,15 +157,15 @@ class Compactor {
     return byte
   }
 
-  #take(byte: number): boolean {
+  #accept(byte: number): boolean {
     if (this.#peek() !== byte) return false
     this.#out.u8(byte)
     this.#at++
     return true
   }
 
-  #refuse(expected: string): never {
-    throw new Refusal(`ERR the value is not valid JSON: expected ${expected} at byte ${this.#at}`)
+  #fail(expected: string): never {
+    throw new JsonParseError(`ERR the value is not valid JSON: expected ${expected} at byte ${this.#at}`)
   }
 }
 
@@ -214,7 +214,7 @@ export interface JsonLayout {
 }
 
 /** Pretty-prints a document. Returns undefined if the result would exceed `bytesMax`. */
-export function layOut(
+export function prettyPrint(
   bytes: Buffer,
   { indent, newline, space }: JsonLayout,
   bytesMax: number,

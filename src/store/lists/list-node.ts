@@ -26,7 +26,7 @@ export interface ListNode {
 }
 
 /** Creates a node with no storage. Its neighbors' links are not updated. */
-export function roomlessNode(previous: ListNode | null, next: ListNode | null): ListNode {
+export function createListNode(previous: ListNode | null, next: ListNode | null): ListNode {
   return { ref: 0, buffer: NO_BYTES, base: 0, limit: 0, start: 0, end: 0, count: 0, previous, next }
 }
 
@@ -43,7 +43,7 @@ export function moveRun(node: ListNode, to: number): void {
 }
 
 /** Removes the one element in [at, next) and closes the gap from the side with fewer bytes to move. */
-export function cutOut(node: ListNode, at: number, next: number): void {
+export function removeFromNode(node: ListNode, at: number, next: number): void {
   if (next - node.start < node.end - at) {
     node.buffer.copyWithin(node.start + next - at, node.start, at)
     node.start += next - at
@@ -55,16 +55,16 @@ export function cutOut(node: ListNode, at: number, next: number): void {
 }
 
 /** Prepends or appends a neighbor's elements. The node must have capacity for both. */
-export function absorb(node: ListNode, neighbour: ListNode, isBefore: boolean): void {
-  const size = neighbour.end - neighbour.start
+export function absorb(node: ListNode, neighbor: ListNode, isBefore: boolean): void {
+  const size = neighbor.end - neighbor.start
   if (isBefore) {
     moveRun(node, node.limit - (node.end - node.start))
     node.start -= size
-    neighbour.buffer.copy(node.buffer, node.start, neighbour.start, neighbour.end)
+    neighbor.buffer.copy(node.buffer, node.start, neighbor.start, neighbor.end)
   } else {
     moveRun(node, node.base)
-    neighbour.buffer.copy(node.buffer, node.end, neighbour.start, neighbour.end)
+    neighbor.buffer.copy(node.buffer, node.end, neighbor.start, neighbor.end)
     node.end += size
   }
-  node.count += neighbour.count
+  node.count += neighbor.count
 }

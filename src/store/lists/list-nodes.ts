@@ -7,7 +7,7 @@
  */
 import type { LargeValue } from '../collections/large-value.ts'
 import { type Arena, CELL_BYTES_MAX, SEGMENT_MASK, SEGMENT_SHIFT } from '../memory/arena.ts'
-import { absorb, cutOut, type ListNode, moveRun, nodeSeek, roomlessNode } from './list-node.ts'
+import { absorb, removeFromNode, type ListNode, moveRun, nodeSeek, createListNode } from './list-node.ts'
 import { runErase, runNext, runPut, runSize } from './list-run.ts'
 
 /** Heap cost of a node, and of a chain without nodes. */
@@ -16,7 +16,7 @@ const CHAIN_OVERHEAD_BYTES = 160
 /** The first node starts with this size and doubles: many medium-sized lists must not cost a full node each. */
 const CELL_BYTES_FIRST = 512
 /** Nodes checked per `vacate` call. Large, because resuming requires walking the list to the cursor. */
-const VACATED_AT_ONCE = 1024
+const NODES_PER_VACATE_STEP = 1024
 
 export class ListNodes implements LargeValue {
   readonly elements = null
@@ -51,8 +51,8 @@ export class ListNodes implements LargeValue {
   push(atHead: boolean, bytes: Uint8Array, start: number, end: number): void {
     const size = runSize(end - start)
     let node = atHead ? this.head : this.tail
-    if (node === null || !this.#admits(node, size) || !this.#makeGap(node, size, atHead)) {
-      node = this.#insertAfter(atHead ? null : node, this.#roomFor(size))
+    if (node === null || !this.#canFit(node, size) || !this.#makeGap(node, size, atHead)) {
+      node = this.#insertAfter(atHead ? null : node, this.#capacityFor(size))
     }
     if (atHead) {
       if (node.count === 0) node.start = node.end = node.limit
@@ -78,7 +78,7 @@ export class ListNodes implements LargeValue {
       node.count -= count
       count = 0
     }
-    this.#slim()
+    this.#shrinkToFit()
   }
 
   /** Inserts an element before the one at `index` (0..count; count appends). */
@@ -92,12 +92,12 @@ export class ListNodes implements LargeValue {
       node = node.next!
     }
     let at = nodeSeek(node, index)
-    if (!this.#admits(node, size)) {
+    if (!this.#canFit(node, size)) {
       if (index < node.count) this.#split(node, at, index)
-      const isLeftFull = !this.#admits(node, size)
-      const goesRight = isLeftFull && node.next !== null && this.#admits(node.next, size)
+      const isLeftFull = !this.#canFit(node, size)
+      const goesRight = isLeftFull && node.next !== null && this.#canFit(node.next, size)
       if (goesRight) node = node.next!
-      else if (isLeftFull) node = this.#insertAfter(node, this.#roomFor(size))
+      else if (isLeftFull) node = this.#insertAfter(node, this.#capacityFor(size))
       at = goesRight ? node.start : node.end
     }
     const to = this.#openGap(node, at, size)
@@ -115,7 +115,7 @@ export class ListNodes implements LargeValue {
       runPut(node.buffer, at, bytes, start, end)
       return
     }
-    cutOut(node, at, next)
+    removeFromNode(node, at, next)
     this.count--
     if (node.count === 0) this.#removeFromList(node)
     this.insert(index, bytes, start, end)
@@ -129,19 +129,19 @@ export class ListNodes implements LargeValue {
     while (node !== null && erased < countMax) {
       const following: ListNode | null = fromTail ? node.previous : node.next
       const before = node.end
-      const most = countMax - erased
-      node.end = runErase(node.buffer, node.start, before, fromTail, most, bytes, start, end)
-      const gone = (before - node.end) / size
-      if (gone > 0) {
-        node.count -= gone
-        erased += gone
+      const remaining = countMax - erased
+      node.end = runErase(node.buffer, node.start, before, fromTail, remaining, bytes, start, end)
+      const removed = (before - node.end) / size
+      if (removed > 0) {
+        node.count -= removed
+        erased += removed
         if (node.count === 0) this.#removeFromList(node)
         else this.#mergeWith(fromTail ? node.next : node.previous, node)
       }
       node = following
     }
     this.count -= erased
-    this.#slim()
+    this.#shrinkToFit()
     return erased
   }
 
@@ -170,7 +170,7 @@ export class ListNodes implements LargeValue {
   /** Frees all nodes at once: there are few, as each holds many elements. */
   release(): boolean {
     for (let node = this.head; node !== null; node = node.next)
-      this.#giveBytes(node.ref, node.buffer, node.limit - node.base)
+      this.#freeStorage(node.ref, node.buffer, node.limit - node.base)
     this.head = this.tail = null
     this.count = 0
     return true
@@ -180,20 +180,20 @@ export class ListNodes implements LargeValue {
     if (index >= this.count) return 0
     let node: ListNode | null = this.nodeAt(index)
     let next = this.nodeIndex
-    for (let looks = 0; node !== null && looks < VACATED_AT_ONCE; looks++, node = node.next) {
-      if (node.ref !== 0 && this.#arena.isLeaving(node.ref)) this.#vacate(node)
+    for (let visited = 0; node !== null && visited < NODES_PER_VACATE_STEP; visited++, node = node.next) {
+      if (node.ref !== 0 && this.#arena.needsRelocation(node.ref)) this.#vacate(node)
       next += node.count
     }
     return node === null ? 0 : next
   }
 
   /** True if another element of this size stays within the node's size and count limits. */
-  #admits(node: ListNode, size: number): boolean {
+  #canFit(node: ListNode, size: number): boolean {
     return node.end - node.start + size <= this.#nodeBytesMax && node.count < this.#nodeCountMax
   }
 
   /** Capacity in bytes of a new node for an element of `size`. */
-  #roomFor(size: number): number {
+  #capacityFor(size: number): number {
     if (size > this.#nodeBytesMax) return size
     if (this.head === null || this.#nodeCountMax < 512) return Math.max(size, CELL_BYTES_FIRST)
     return this.#nodeBytesMax
@@ -206,15 +206,15 @@ export class ListNodes implements LargeValue {
   #makeGap(node: ListNode, size: number, atHead: boolean): boolean {
     if ((atHead ? node.start - node.base : node.limit - node.end) >= size) return true
     const used = node.end - node.start
-    const room = node.limit - node.base
-    if (used + size > (room >> 2) * 3) {
-      if (room >= this.#nodeBytesMax) return false
+    const storageBytes = node.limit - node.base
+    if (used + size > (storageBytes >> 2) * 3) {
+      if (storageBytes >= this.#nodeBytesMax) return false
       this.#enlarge(node, used + size)
     }
     const gap = node.limit - node.base - used
-    const isAlone = node.previous === node.next
+    const isOnlyNode = node.previous === node.next
     let front = atHead ? gap : 0
-    if (isAlone) front = atHead ? Math.max(gap >> 1, size) : Math.min(gap >> 1, gap - size)
+    if (isOnlyNode) front = atHead ? Math.max(gap >> 1, size) : Math.min(gap >> 1, gap - size)
     moveRun(node, node.base + front)
     return true
   }
@@ -248,14 +248,14 @@ export class ListNodes implements LargeValue {
     this.#reallocate(node, Math.max(doubled, needed))
   }
 
-  #reallocate(node: ListNode, room: number): void {
+  #reallocate(node: ListNode, storageBytes: number): void {
     const { ref, buffer, start, end } = node
-    const oldRoom = node.limit - node.base
-    this.#takeRoom(node, room)
+    const oldStorageBytes = node.limit - node.base
+    this.#allocateStorage(node, storageBytes)
     buffer.copy(node.buffer, node.base, start, end)
     node.start = node.base
     node.end = node.base + end - start
-    this.#giveBytes(ref, buffer, oldRoom)
+    this.#freeStorage(ref, buffer, oldStorageBytes)
   }
 
   /** Moves the node to another cell of the same size; the gaps stay as they are. */
@@ -280,31 +280,31 @@ export class ListNodes implements LargeValue {
   }
 
   /** Merges two neighbors that together fill at most half a node. */
-  #mergeWith(neighbour: ListNode | null, node: ListNode): void {
-    if (neighbour === null) return
-    const used = node.end - node.start + neighbour.end - neighbour.start
-    if (used > this.#nodeBytesMax >> 1 || node.count + neighbour.count > this.#nodeCountMax) return
-    const isBefore = neighbour.next === node
+  #mergeWith(neighbor: ListNode | null, node: ListNode): void {
+    if (neighbor === null) return
+    const used = node.end - node.start + neighbor.end - neighbor.start
+    if (used > this.#nodeBytesMax >> 1 || node.count + neighbor.count > this.#nodeCountMax) return
+    const isBefore = neighbor.next === node
     if (node.limit - node.base < used) this.#reallocate(node, used)
-    absorb(node, neighbour, isBefore)
-    this.#removeFromList(neighbour)
+    absorb(node, neighbor, isBefore)
+    this.#removeFromList(neighbor)
   }
 
   /** Moves the only remaining node to a smaller cell if it is less than a quarter full. */
-  #slim(): void {
+  #shrinkToFit(): void {
     const node = this.head
     if (node === null || node !== this.tail) return
     const used = node.end - node.start
-    const room = node.limit - node.base
-    if (room > CELL_BYTES_FIRST && used * 4 < room)
+    const storageBytes = node.limit - node.base
+    if (storageBytes > CELL_BYTES_FIRST && used * 4 < storageBytes)
       this.#reallocate(node, Math.max(used * 2, CELL_BYTES_FIRST))
   }
 
   /** Adds an empty node after `previous` (null: as the head). */
-  #insertAfter(previous: ListNode | null, room: number): ListNode {
+  #insertAfter(previous: ListNode | null, storageBytes: number): ListNode {
     const next = previous === null ? this.head : previous.next
-    const node = roomlessNode(previous, next)
-    this.#takeRoom(node, room)
+    const node = createListNode(previous, next)
+    this.#allocateStorage(node, storageBytes)
     this.bytes += NODE_OVERHEAD_BYTES
     if (previous === null) this.head = node
     else previous.next = node
@@ -319,18 +319,18 @@ export class ListNodes implements LargeValue {
     if (node.next === null) this.tail = node.previous
     else node.next.previous = node.previous
     this.bytes -= NODE_OVERHEAD_BYTES
-    this.#giveBytes(node.ref, node.buffer, node.limit - node.base)
+    this.#freeStorage(node.ref, node.buffer, node.limit - node.base)
   }
 
-  #takeRoom(node: ListNode, room: number): void {
-    if (room > CELL_BYTES_MAX) {
+  #allocateStorage(node: ListNode, storageBytes: number): void {
+    if (storageBytes > CELL_BYTES_MAX) {
       node.ref = 0
-      node.buffer = Buffer.allocUnsafeSlow(room)
+      node.buffer = Buffer.allocUnsafeSlow(storageBytes)
       node.base = 0
-      node.limit = room
-      this.bytes += room
+      node.limit = storageBytes
+      this.bytes += storageBytes
     } else {
-      const ref = this.#arena.allocate(room)
+      const ref = this.#arena.allocate(storageBytes)
       const capacity = this.#arena.capacityOf(ref)
       node.ref = ref
       node.buffer = this.#arena.bytes[ref >>> SEGMENT_SHIFT]!
@@ -341,10 +341,10 @@ export class ListNodes implements LargeValue {
     node.start = node.end = node.base
   }
 
-  #giveBytes(ref: number, buffer: Buffer, room: number): void {
+  #freeStorage(ref: number, buffer: Buffer, storageBytes: number): void {
     if (ref === 0) this.bytes -= buffer.length
     else {
-      this.arenaBytes -= room
+      this.arenaBytes -= storageBytes
       this.#arena.free(ref)
     }
   }

@@ -69,7 +69,7 @@ export function listPush(
       const offset = atHead ? HEAD_BYTES : space.entries.valueLength(ref)
       return insertSmall(space, ref, offset, size, bytes, start, end)
     }
-    ref = becomeLarge(space, ref)
+    ref = convertToLarge(space, ref)
   }
   nodesOf(space, ref).push(atHead, bytes, start, end)
   return ref
@@ -105,7 +105,7 @@ export function listInsert(
     const size = runSize(end - start)
     if (fitsSmall(space, ref, size))
       return insertSmall(space, ref, smallSeek(space, ref, index), size, bytes, start, end)
-    ref = becomeLarge(space, ref)
+    ref = convertToLarge(space, ref)
   }
   nodesOf(space, ref).insert(index, bytes, start, end)
   return ref
@@ -126,18 +126,18 @@ export function listSet(
     const length = space.entries.valueLength(ref)
     const offset = smallSeek(space, ref, index)
     const next = runNext(buffer, base + offset)
-    const grows = runSize(end - start) - (next - base - offset)
-    if (length + grows <= SMALL_BYTES_MAX) {
+    const sizeDelta = runSize(end - start) - (next - base - offset)
+    if (length + sizeDelta <= SMALL_BYTES_MAX) {
       // Resize before shifting the trailing bytes when growing, and after when shrinking.
       const from = next - base
-      if (grows > 0) ref = space.resizeValue(ref, length + grows, 0)
-      const now = space.entries.valueBuffer(ref)
+      if (sizeDelta > 0) ref = space.resizeValue(ref, length + sizeDelta, 0)
+      const resizedBuffer = space.entries.valueBuffer(ref)
       const at = space.entries.valueStart(ref)
-      if (grows !== 0) now.copyWithin(at + from + grows, at + from, at + length)
-      runPut(now, at + offset, bytes, start, end)
-      return grows < 0 ? space.resizeValue(ref, length + grows, 0) : ref
+      if (sizeDelta !== 0) resizedBuffer.copyWithin(at + from + sizeDelta, at + from, at + length)
+      runPut(resizedBuffer, at + offset, bytes, start, end)
+      return sizeDelta < 0 ? space.resizeValue(ref, length + sizeDelta, 0) : ref
     }
-    ref = becomeLarge(space, ref)
+    ref = convertToLarge(space, ref)
   }
   nodesOf(space, ref).set(index, bytes, start, end)
   return ref
@@ -186,7 +186,7 @@ export class ListCursor {
       const nodes = nodesOf(space, ref)
       const node = nodes.nodeAt(index)
       this.#enter(node)
-      this.#land(nodeSeek(node, index - nodes.nodeIndex))
+      this.#moveTo(nodeSeek(node, index - nodes.nodeIndex))
       return
     }
     const entries = space.entries
@@ -195,26 +195,26 @@ export class ListCursor {
     this.buffer = entries.valueBuffer(ref)
     this.#runStart = base + HEAD_BYTES
     this.#runEnd = base + entries.valueLength(ref)
-    this.#land(base + smallSeek(space, ref, index))
+    this.#moveTo(base + smallSeek(space, ref, index))
   }
 
   /** Advances the cursor. Returns false, without moving, at the end of the list. */
   next(): boolean {
     // Both length fields of an element have the same size.
     const at = this.end + this.start - this.#at
-    if (at < this.#runEnd) return this.#land(at)
+    if (at < this.#runEnd) return this.#moveTo(at)
     const node = this.#node === null ? null : this.#node.next
     if (node === null) return false
     this.#enter(node)
-    return this.#land(node.start)
+    return this.#moveTo(node.start)
   }
 
   previous(): boolean {
-    if (this.#at > this.#runStart) return this.#land(runPrevious(this.buffer, this.#at))
+    if (this.#at > this.#runStart) return this.#moveTo(runPrevious(this.buffer, this.#at))
     const node = this.#node === null ? null : this.#node.previous
     if (node === null) return false
     this.#enter(node)
-    return this.#land(runPrevious(node.buffer, node.end))
+    return this.#moveTo(runPrevious(node.buffer, node.end))
   }
 
   isEqual(bytes: Uint8Array, start: number, end: number): boolean {
@@ -234,7 +234,7 @@ export class ListCursor {
     this.#runEnd = node.end
   }
 
-  #land(at: number): true {
+  #moveTo(at: number): true {
     this.#at = at
     this.start = packedBody(this.buffer, at)
     this.end = this.start + packedLength(this.buffer, at)
@@ -290,13 +290,13 @@ function insertSmall(
   return grown
 }
 
-function becomeLarge(space: Keyspace, ref: number): number {
+function convertToLarge(space: Keyspace, ref: number): number {
   const nodes = new ListNodes(space.arena, space.limits.listListpackSize)
   const count = smallCount(space, ref)
   const start = space.entries.valueStart(ref)
   const end = start + space.entries.valueLength(ref)
   if (count > 0) nodes.adopt(space.entries.valueBuffer(ref), start + HEAD_BYTES, end, count)
-  return space.becomeObject(ref, nodes)
+  return space.convertToObject(ref, nodes)
 }
 
 /** Converts a large list to a small one if few elements are left after a removal. */
@@ -307,13 +307,13 @@ function shrinkIfSmall(space: Keyspace, ref: number, nodes: ListNodes): number {
   if (length > SHRINK_BYTES_MAX) return ref
   const count = node.count
   node.buffer.copy(scratch, 0, node.start, node.end)
-  const small = space.becomeInline(ref, HEAD_BYTES + length)
+  const small = space.convertToInline(ref, HEAD_BYTES + length)
   setSmallCount(space, small, count)
   scratch.copy(space.entries.valueBuffer(small), space.entries.valueStart(small) + HEAD_BYTES, 0, length)
   return small
 }
 
-const written = reusable(new ListCursor())
+const writeCursor = reusable(new ListCursor())
 
 export const listValueType: ValueType = {
   type: TYPE_LIST,
@@ -321,12 +321,12 @@ export const listValueType: ValueType = {
   write(space: Keyspace, ref: number, out: ByteWriter): void {
     const count = listLength(space, ref)
     out.u32(count)
-    written.seek(space, ref, 0)
+    writeCursor.seek(space, ref, 0)
     for (let i = 0; i < count; i++) {
-      out.sized(written.buffer, written.start, written.end)
-      written.next()
+      out.sized(writeCursor.buffer, writeCursor.start, writeCursor.end)
+      writeCursor.next()
     }
-    written.release()
+    writeCursor.release()
   },
   read(space, database, key, start, end, input): number {
     const count = input.u32()

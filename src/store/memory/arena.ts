@@ -14,7 +14,7 @@
  */
 import { assertionFailed } from '../../assertion.ts'
 import { FIRST_SEGMENT_BYTES, PAGE_BYTES, Pages, SEGMENT_MASK, SEGMENT_SHIFT, UNIT_BYTES } from './pages.ts'
-import { widened } from './wide-row.ts'
+import { growTypedArray } from './wide-row.ts'
 
 /** For code that reads cells by their ref. */
 export { ARENA_BYTES_MAX, PAGE_BYTES, SEGMENT_MASK, SEGMENT_SHIFT, UNIT_BYTES } from './pages.ts'
@@ -23,7 +23,7 @@ export const CELL_BYTES_MAX = 1 << 15
 
 const PAGE_SHIFT = 13
 /** Pages with higher occupancy are not worth evacuating. */
-const SPARSE_SHARE_MAX = 7 / 8
+const SPARSE_OCCUPANCY_MAX = 7 / 8
 /** Class of a page that is free, or part of a run. */
 const NO_CLASS = 255
 /** Up to this size, a copy loop is faster than calling the built-in. */
@@ -79,7 +79,7 @@ export class Arena {
 
   /** Number of pages in use. */
   get pagesInUse(): number {
-    return this.pages.takenCount
+    return this.pages.allocatedCount
   }
 
   /** Allocates a cell of at least `byteCount` bytes; its content is undefined. */
@@ -144,8 +144,8 @@ export class Arena {
   /** Allocates contiguous pages, at most one segment, for the rare block above CELL_BYTES_MAX. Free it with `freeRun`. */
   allocateRun(byteCount: number): number {
     const count = Math.ceil(byteCount / PAGE_BYTES)
-    const page = this.pages.take(count)
-    if (this.pages.end > this.#pageClass.length) this.#widenPageRows()
+    const page = this.pages.allocate(count)
+    if (this.pages.end > this.#pageClass.length) this.#growPageMetadata()
     this.usedBytes += count * PAGE_BYTES
     return page << PAGE_SHIFT
   }
@@ -156,7 +156,7 @@ export class Arena {
     const page = ref >>> PAGE_SHIFT
     if (this.#pageClass[page] !== NO_CLASS) assertionFailed('A cell is not freed as a run.', { ref })
     this.#pageNext.fill(0, page, page + count)
-    this.pages.give(page, count)
+    this.pages.free(page, count)
     this.usedBytes -= count * PAGE_BYTES
   }
 
@@ -165,35 +165,35 @@ export class Arena {
    * for evacuation, provided their cells fit into the rest, and appends them to `into`, which may contain previously
    * marked pages.
    */
-  setSparseAside(sizeClass: number, count: number, into: number[]): void {
+  markSparsePages(sizeClass: number, count: number, into: number[]): void {
     const cells = Math.floor(PAGE_CELLS_MAX / CLASS_UNITS[sizeClass]!)
     const next = this.#pageNext
     const byLive = this.#pagesByLive
     byLive.fill(0, 0, cells + 1)
     let holes = 0
     for (let page = this.#classHead[sizeClass]!; page !== 0; ) {
-      const behind = next[page]!
+      const nextPage = next[page]!
       const live = this.#pageLive[page]!
       if (this.#pageClass[page] !== sizeClass || live >= cells)
         assertionFailed('A listed page has a free cell of its class.', { page, sizeClass, live })
       next[page] = byLive[live]!
       byLive[live] = page
       holes += cells - live
-      page = behind
+      page = nextPage
     }
     for (const page of into)
-      if (this.isAside(page) && this.#pageClass[page] === sizeClass) holes -= this.#pageLive[page]!
+      if (this.isEvacuating(page) && this.#pageClass[page] === sizeClass) holes -= this.#pageLive[page]!
     this.#classHead[sizeClass] = 0
     for (let live = 0; live <= cells; live++) {
       for (let page = byLive[live]!; page !== 0; ) {
-        const behind = next[page]!
-        if (count > 0 && cells <= holes && live <= cells * SPARSE_SHARE_MAX) {
+        const nextPage = next[page]!
+        if (count > 0 && cells <= holes && live <= cells * SPARSE_OCCUPANCY_MAX) {
           count--
-          this.#setAside(page)
+          this.#markForEvacuation(page)
           into.push(page)
           holes -= cells
         } else this.#addToList(page, sizeClass)
-        page = behind
+        page = nextPage
       }
     }
   }
@@ -202,32 +202,32 @@ export class Arena {
    * Marks all pages of the emptiest segments for evacuation and appends them to `into`. A segment is released with its
    * last page.
    */
-  setSegmentsAside(into: number[]): void {
+  markSparseSegments(into: number[]): void {
     const before = into.length
     this.pages.closeSparse(into)
     for (let i = before; i < into.length; i++) {
       const page = into[i]!
       const sizeClass = this.#pageClass[page]!
       if (sizeClass !== NO_CLASS && !this.#isFull(page)) this.#removeFromList(page, sizeClass)
-      this.#setAside(page)
+      this.#markForEvacuation(page)
     }
   }
 
   /** True if the page is marked for evacuation: it serves no allocations and is freed once its live cells have moved. */
-  isAside(page: number): boolean {
+  isEvacuating(page: number): boolean {
     return this.#pageNext[page] === page
   }
 
   /** True if this cell or run is in a page marked for evacuation. */
-  isLeaving(ref: number): boolean {
+  needsRelocation(ref: number): boolean {
     const page = ref >>> PAGE_SHIFT
     return this.#pageNext[page] === page
   }
 
   /** Makes pages that could not be fully evacuated, and their segments, available for allocation again. */
-  putBack(pages: readonly number[]): void {
+  cancelEvacuation(pages: readonly number[]): void {
     for (const page of pages) {
-      if (!this.isAside(page)) continue
+      if (!this.isEvacuating(page)) continue
       this.#pageNext[page] = 0
       const sizeClass = this.#pageClass[page]!
       if (sizeClass !== NO_CLASS && !this.#isFull(page)) this.#addToList(page, sizeClass)
@@ -282,8 +282,8 @@ export class Arena {
   #openPage(sizeClass: number): number {
     if (sizeClass < 0 || sizeClass >= CLASS_COUNT)
       assertionFailed('A cell has 1 to 32768 bytes.', { sizeClass })
-    const page = this.pages.take(1)
-    if (this.pages.end > this.#pageClass.length) this.#widenPageRows()
+    const page = this.pages.allocate(1)
+    if (this.pages.end > this.#pageClass.length) this.#growPageMetadata()
     this.#pageClass[page] = sizeClass
     this.#pageLive[page] = 0
     this.#pageTouched[page] = 0
@@ -296,7 +296,7 @@ export class Arena {
     this.#removeFromList(page, sizeClass)
     this.#pageClass[page] = NO_CLASS
     this.#pageNext[page] = 0
-    this.pages.give(page, 1)
+    this.pages.free(page, 1)
     if (this.pagesInUse === 0 && this.usedBytes !== 0) assertionFailed('An empty arena uses no bytes.')
   }
 
@@ -305,7 +305,7 @@ export class Arena {
   }
 
   /** A page that points to itself is in no list, so removing it changes no other page. */
-  #setAside(page: number): void {
+  #markForEvacuation(page: number): void {
     this.#pageNext[page] = page
     this.#pagePrevious[page] = page
   }
@@ -328,13 +328,13 @@ export class Arena {
     if (next !== 0) this.#pagePrevious[next] = previous
   }
 
-  #widenPageRows(): void {
+  #growPageMetadata(): void {
     const count = this.pages.end
-    this.#pageClass = widened(this.#pageClass, new Uint8Array(count).fill(NO_CLASS))
-    this.#pageLive = widened(this.#pageLive, new Uint16Array(count))
-    this.#pageTouched = widened(this.#pageTouched, new Uint16Array(count))
-    this.#pageFree = widened(this.#pageFree, new Uint32Array(count))
-    this.#pageNext = widened(this.#pageNext, new Uint32Array(count))
-    this.#pagePrevious = widened(this.#pagePrevious, new Uint32Array(count))
+    this.#pageClass = growTypedArray(this.#pageClass, new Uint8Array(count).fill(NO_CLASS))
+    this.#pageLive = growTypedArray(this.#pageLive, new Uint16Array(count))
+    this.#pageTouched = growTypedArray(this.#pageTouched, new Uint16Array(count))
+    this.#pageFree = growTypedArray(this.#pageFree, new Uint32Array(count))
+    this.#pageNext = growTypedArray(this.#pageNext, new Uint32Array(count))
+    this.#pagePrevious = growTypedArray(this.#pagePrevious, new Uint32Array(count))
   }
 }

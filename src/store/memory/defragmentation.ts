@@ -22,7 +22,7 @@ export interface DefragmentationStats extends EvacuationStats {
   totalUs: number
 }
 
-export function freshDefragmentationStats(): DefragmentationStats {
+export function createDefragmentationStats(): DefragmentationStats {
   return { moved: 0, stuck: 0, pages: 0, totalUs: 0 }
 }
 
@@ -31,8 +31,8 @@ export const DEFRAGMENTATION_MS = 10
 /** Caps the elapsed time from which a run's budget is computed. */
 const CATCH_UP_US_MAX = 20_000
 /** Pause after a round. Doubles after each round that frees nothing, up to COOLDOWN_US_MAX. */
-const REST_US = 1_000_000
-const REST_US_MAX = 16 * REST_US
+const COOLDOWN_US = 1_000_000
+const COOLDOWN_US_MAX = 16 * COOLDOWN_US
 /** Index tables checked between clock reads. */
 const TABLES_PER_STEP = 16
 
@@ -45,18 +45,18 @@ export class Defragmentation {
     cycleMinPercent: 1,
     cycleMaxPercent: 25,
   }
-  readonly stats = freshDefragmentationStats()
+  readonly stats = createDefragmentationStats()
   /** Current duty cycle in percent; 0 = idle. */
   effortPercent = 0
   readonly #space: Keyspace
   readonly #monotonicUs: () => number
   readonly #evacuations: readonly Pick<Evacuation, 'resume' | 'step' | 'end'>[]
   /** Index of the evacuation in progress. */
-  #present = 0
+  #current = 0
   #lastRunUs = 0
   #startUs = 0
-  #restUs = REST_US
-  #restUntilUs = 0
+  #cooldownUs = COOLDOWN_US
+  #cooldownUntilUs = 0
   /** Pages emptied before this round. */
   #pagesBefore = 0
 
@@ -70,8 +70,8 @@ export class Defragmentation {
       new Evacuation(index.arena, tablesOf(index), this.stats),
       {
         resume() {},
-        step: () => entries.apart.evacuate(this.stats),
-        end: () => entries.apart.endEvacuation(),
+        step: () => entries.outOfLine.evacuate(this.stats),
+        end: () => entries.outOfLine.endEvacuation(),
       },
     ]
   }
@@ -79,8 +79,8 @@ export class Defragmentation {
   /** Committed bytes that hold no data. */
   get wasteBytes(): number {
     const { arena, entries, index } = this.#space
-    const { pages } = entries.apart
-    const freeBytes = (pages.touchedCount - pages.takenCount) * pages.pageBytes
+    const { pages } = entries.outOfLine
+    const freeBytes = (pages.touchedCount - pages.allocatedCount) * pages.pageBytes
     const cells = (arena.pages.touchedCount + index.arena.pages.touchedCount) * PAGE_BYTES
     return cells - arena.usedBytes - index.arena.usedBytes + freeBytes
   }
@@ -95,14 +95,14 @@ export class Defragmentation {
     const nowUs = this.#monotonicUs()
     const sinceUs = Math.min(nowUs - this.#lastRunUs, CATCH_UP_US_MAX)
     this.#lastRunUs = nowUs
-    this.#judge(nowUs)
+    this.#updateEffort(nowUs)
     if (this.effortPercent === 0) return
     const untilUs = nowUs + (sinceUs * this.effortPercent) / 100
-    this.#evacuations[this.#present]!.resume()
+    this.#evacuations[this.#current]!.resume()
     do {
-      if (this.#evacuations[this.#present]!.step()) continue
-      this.#evacuations[this.#present]!.end()
-      if (++this.#present < this.#evacuations.length) continue
+      if (this.#evacuations[this.#current]!.step()) continue
+      this.#evacuations[this.#current]!.end()
+      if (++this.#current < this.#evacuations.length) continue
       this.#end(nowUs)
       return
     } while (this.#monotonicUs() < untilUs)
@@ -113,7 +113,7 @@ export class Defragmentation {
     return arena.usedBytes + index.arena.usedBytes + entries.outsideBytes
   }
 
-  #judge(nowUs: number): void {
+  #updateEffort(nowUs: number): void {
     const { isOn, ignoreBytes, thresholdLowerPercent, thresholdUpperPercent } = this.settings
     if (!isOn) {
       if (this.effortPercent !== 0) this.#end(nowUs)
@@ -121,24 +121,24 @@ export class Defragmentation {
     }
     const wastePercent = (this.wasteBytes * 100) / Math.max(1, this.#usedBytes)
     if (this.effortPercent === 0) {
-      if (nowUs < this.#restUntilUs) return
+      if (nowUs < this.#cooldownUntilUs) return
       if (wastePercent < thresholdLowerPercent || this.wasteBytes < ignoreBytes) return
       this.#startUs = nowUs
       this.#pagesBefore = this.stats.pages
     }
     const { cycleMinPercent, cycleMaxPercent } = this.settings
     const range = Math.max(1, thresholdUpperPercent - thresholdLowerPercent)
-    const place = Math.max(0, Math.min(1, (wastePercent - thresholdLowerPercent) / range))
-    this.effortPercent = cycleMinPercent + Math.max(0, cycleMaxPercent - cycleMinPercent) * place
+    const fraction = Math.max(0, Math.min(1, (wastePercent - thresholdLowerPercent) / range))
+    this.effortPercent = cycleMinPercent + Math.max(0, cycleMaxPercent - cycleMinPercent) * fraction
   }
 
   #end(nowUs: number): void {
-    this.#evacuations[this.#present]?.end()
-    this.#present = 0
+    this.#evacuations[this.#current]?.end()
+    this.#current = 0
     this.stats.totalUs += nowUs - this.#startUs
-    const isInVain = this.stats.pages <= this.#pagesBefore
-    this.#restUs = isInVain ? Math.min(this.#restUs * 2, REST_US_MAX) : REST_US
-    this.#restUntilUs = nowUs + this.#restUs
+    const freedNothing = this.stats.pages <= this.#pagesBefore
+    this.#cooldownUs = freedNothing ? Math.min(this.#cooldownUs * 2, COOLDOWN_US_MAX) : COOLDOWN_US
+    this.#cooldownUntilUs = nowUs + this.#cooldownUs
     this.effortPercent = 0
   }
 }

@@ -31,23 +31,23 @@ export interface EvacuationStats {
 }
 
 /** Pages of one size class marked at a time. Their free cells are unusable while marked. */
-const PAGES_PER_CHOICE = 64
+const PAGES_PER_BATCH = 64
 /** Cells moved between clock reads. */
 const CELLS_PER_STEP = 16
 /** Scan all collections only if they pin more than this fraction of the pages in use. */
-const WORTHY_SHARE = 1 / 32
+const PINNED_FRACTION_MIN = 1 / 32
 
 export class Evacuation {
   readonly #arena: Arena
-  readonly #residents: CellOwners
+  readonly #owners: CellOwners
   readonly #stats: EvacuationStats
   /** The phases of a round. Each starts after all marked pages have been processed cell by cell. */
-  readonly #parts: readonly (() => void)[]
-  #nextPart = 0
+  readonly #phases: readonly (() => void)[]
+  #nextPhase = 0
   readonly #pages: number[] = []
   #nextPage = 0
   /** Index in `#pages` of the first page of the current cell size. */
-  #sizeFrom = 0
+  #sizeClassStart = 0
   /** True while the collections are being visited. */
   #isVacating = false
   /** Live cells of the current page, starting at `#fromRef`. Listed again when `#cellCount` is 0. */
@@ -56,15 +56,15 @@ export class Evacuation {
   #nextCell = 0
   #fromRef = 0
 
-  constructor(arena: Arena, residents: CellOwners, stats: EvacuationStats) {
+  constructor(arena: Arena, owners: CellOwners, stats: EvacuationStats) {
     this.#arena = arena
-    this.#residents = residents
+    this.#owners = owners
     this.#stats = stats
-    this.#parts = [
+    this.#phases = [
       ...Array.from({ length: CLASS_COUNT }, (_, sizeClass) => () => this.#chooseSparse(sizeClass)),
-      () => this.#vacate(WORTHY_SHARE),
+      () => this.#vacate(PINNED_FRACTION_MIN),
       () => this.#finishPages(),
-      () => arena.setSegmentsAside(this.#pages),
+      () => arena.markSparseSegments(this.#pages),
       () => this.#vacate(0),
       () => this.#finishPages(),
     ]
@@ -78,12 +78,12 @@ export class Evacuation {
   /** Performs one small step and returns false when the round is complete. Invalidates all refs. */
   step(): boolean {
     const before = this.#arena.movedCount
-    const part = this.#parts[this.#nextPart]
-    if (this.#isVacating) this.#isVacating = this.#residents.vacate()
+    const phase = this.#phases[this.#nextPhase]
+    if (this.#isVacating) this.#isVacating = this.#owners.vacate()
     else if (this.#nextPage < this.#pages.length) this.#emptyPage(this.#pages[this.#nextPage]!)
-    else if (part !== undefined) {
-      this.#nextPart++
-      part()
+    else if (phase !== undefined) {
+      this.#nextPhase++
+      phase()
     } else return false
     this.#stats.moved += this.#arena.movedCount - before
     return true
@@ -91,15 +91,15 @@ export class Evacuation {
 
   /** Ends the round at any point. */
   end(): void {
-    this.#arena.putBack(this.#pages)
-    this.#pages.length = this.#nextPage = this.#nextPart = this.#sizeFrom = 0
+    this.#arena.cancelEvacuation(this.#pages)
+    this.#pages.length = this.#nextPage = this.#nextPhase = this.#sizeClassStart = 0
     this.#cellCount = this.#nextCell = this.#fromRef = 0
     this.#isVacating = false
   }
 
   #emptyPage(page: number): void {
-    const { relocate } = this.#residents
-    if (this.#cellCount === 0 && relocate !== null && this.#arena.isAside(page)) {
+    const { relocate } = this.#owners
+    if (this.#cellCount === 0 && relocate !== null && this.#arena.isEvacuating(page)) {
       this.#cellCount = this.#arena.cellsOf(page, this.#fromRef, this.#cells)
       this.#nextCell = 0
     }
@@ -119,30 +119,30 @@ export class Evacuation {
    */
   #chooseSparse(sizeClass: number): void {
     const before = this.#pages.length
-    const isHeld = before > this.#sizeFrom && this.#arena.isAside(this.#pages[before - 1]!)
-    const countMax = isHeld ? Number.POSITIVE_INFINITY : PAGES_PER_CHOICE
-    this.#arena.setSparseAside(sizeClass, countMax, this.#pages)
-    if (!isHeld && this.#pages.length > before) this.#nextPart--
-    else this.#sizeFrom = this.#pages.length
+    const isPinned = before > this.#sizeClassStart && this.#arena.isEvacuating(this.#pages[before - 1]!)
+    const countMax = isPinned ? Number.POSITIVE_INFINITY : PAGES_PER_BATCH
+    this.#arena.markSparsePages(sizeClass, countMax, this.#pages)
+    if (!isPinned && this.#pages.length > before) this.#nextPhase--
+    else this.#sizeClassStart = this.#pages.length
   }
 
   /** Starts a scan of the collections if they pin more than `fraction` of the pages in use. */
-  #vacate(share: number): void {
-    this.#isVacating = this.#leftCount() > this.#arena.pagesInUse * share
+  #vacate(fraction: number): void {
+    this.#isVacating = this.#pinnedPageCount() > this.#arena.pagesInUse * fraction
   }
 
-  #leftCount(): number {
+  #pinnedPageCount(): number {
     let count = 0
-    for (const page of this.#pages) if (this.#arena.isAside(page)) count++
+    for (const page of this.#pages) if (this.#arena.isEvacuating(page)) count++
     return count
   }
 
   /** Counts the emptied pages and reopens the others. */
   #finishPages(): void {
-    const left = this.#leftCount()
+    const left = this.#pinnedPageCount()
     this.#stats.stuck += left
     this.#stats.pages += this.#pages.length - left
-    this.#arena.putBack(this.#pages)
-    this.#pages.length = this.#nextPage = this.#sizeFrom = 0
+    this.#arena.cancelEvacuation(this.#pages)
+    this.#pages.length = this.#nextPage = this.#sizeClassStart = 0
   }
 }

@@ -20,9 +20,9 @@ export function heldMemory(space: Keyspace): HeldMemory {
   const allocatedBytes = space.usedBytes() + (space.tombstones?.usedBytes() ?? 0)
   let activeBytes = allocatedBytes
   for (const { pages, usedBytes } of arenasOf(space))
-    activeBytes += pages.takenCount * pages.pageBytes - usedBytes
+    activeBytes += pages.allocatedCount * pages.pageBytes - usedBytes
   let residentBytes = activeBytes
-  for (const { pageBytes, takenCount, touchedCount } of pagesOf(space))
+  for (const { pageBytes, allocatedCount: takenCount, touchedCount } of pagesOf(space))
     residentBytes += (touchedCount - takenCount) * pageBytes
   return { allocatedBytes, activeBytes, residentBytes }
 }
@@ -30,9 +30,9 @@ export function heldMemory(space: Keyspace): HeldMemory {
 /** All memory outside the V8 heap that the store has reserved, touched or not. */
 export function reservedBytes(space: Keyspace): number {
   const { entries, tombstones } = space
-  const shared = entries.apart.pages
+  const shared = entries.outOfLine.pages
   let bytes =
-    entries.outsideBytes - shared.takenCount * shared.pageBytes + (tombstones?.entries.outsideBytes ?? 0)
+    entries.outsideBytes - shared.allocatedCount * shared.pageBytes + (tombstones?.entries.outsideBytes ?? 0)
   for (const pages of pagesOf(space)) bytes += pages.reservedBytes
   return bytes
 }
@@ -48,5 +48,5 @@ function arenasOf({ arena, index, tombstones }: Keyspace): readonly Arena[] {
 }
 
 function pagesOf(space: Keyspace): readonly Pages[] {
-  return [...arenasOf(space).map(({ pages }) => pages), space.entries.apart.pages]
+  return [...arenasOf(space).map(({ pages }) => pages), space.entries.outOfLine.pages]
 }

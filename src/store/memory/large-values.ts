@@ -6,7 +6,7 @@ import { assertionFailed } from '../../assertion.ts'
 import type { LargeValue } from '../collections/large-value.ts'
 
 /** Maximum number of collections checked per `vacate` call. */
-const LOOKED_AT_ONCE = 64
+const VALUES_PER_VACATE_STEP = 64
 
 export class LargeValues {
   readonly lazyFree = new LazyFree()
@@ -15,7 +15,7 @@ export class LargeValues {
   readonly #free: number[] = []
   // Where `vacate` resumes: the collection, and the cursor within it.
   #handle = 0
-  #place = 0
+  #cursor = 0
 
   /** Stores a collection; returns its handle. */
   add(value: LargeValue): number {
@@ -49,14 +49,14 @@ export class LargeValues {
 
   /** Moves some cells out of pages being evacuated. Returns false once all collections have been visited. */
   vacate(): boolean {
-    for (let looks = 0; looks < LOOKED_AT_ONCE; looks++) {
+    for (let visited = 0; visited < VALUES_PER_VACATE_STEP; visited++) {
       if (this.#handle >= this.#values.length) {
-        this.#handle = this.#place = 0
+        this.#handle = this.#cursor = 0
         return false
       }
       const value = this.#values[this.#handle]
-      this.#place = value === undefined ? 0 : value.vacate(this.#place)
-      if (this.#place !== 0) return true
+      this.#cursor = value === undefined ? 0 : value.vacate(this.#cursor)
+      if (this.#cursor !== 0) return true
       this.#handle++
     }
     return true
@@ -66,18 +66,18 @@ export class LargeValues {
   forget(): void {
     this.#values.length = this.#bytes.length = 0
     this.#free.length = 0
-    this.#handle = this.#place = 0
+    this.#handle = this.#cursor = 0
     this.lazyFree.forget()
   }
 }
 
 /** Elements freed on removal, and per later step. More would cause noticeable latency. */
-const FREED_AT_ONCE = 4096
-const FREED_A_STEP = 1024
+const FREED_ON_REMOVAL = 4096
+const FREED_PER_STEP = 1024
 /** Freeing a larger collection is deferred entirely: even its first elements are scattered in memory and slow to free. */
-const LONG_BYTES = 262_144
+const DEFER_THRESHOLD_BYTES = 262_144
 /** Once this many collections are queued, each removal frees some elements itself, so removals cannot outpace freeing. */
-const UNTOUCHED_MAX = 64
+const DEFERRED_MAX = 64
 
 /**
  * Frees the memory of removed large collections. The key is removed at once; the memory of its value is freed in small steps, so
@@ -95,15 +95,15 @@ class LazyFree {
 
   /** Takes ownership of a collection that is no longer referenced. */
   take(value: LargeValue): void {
-    const isLong = value.bytes + value.arenaBytes > LONG_BYTES
-    const isUntouched = isLong && this.#waiting.length < UNTOUCHED_MAX
-    if (isUntouched || !value.release(FREED_AT_ONCE)) this.#waiting.push(value)
+    const isLarge = value.bytes + value.arenaBytes > DEFER_THRESHOLD_BYTES
+    const isDeferred = isLarge && this.#waiting.length < DEFERRED_MAX
+    if (isDeferred || !value.release(FREED_ON_REMOVAL)) this.#waiting.push(value)
   }
 
   /** Frees some elements; false if there was nothing to free. */
   step(): boolean {
     const last = this.#waiting.at(-1)
-    if (last?.release(FREED_A_STEP) === true) {
+    if (last?.release(FREED_PER_STEP) === true) {
       this.#waiting.pop()
       this.freedCount++
     }

@@ -1,10 +1,10 @@
 /**
  * Grows a typed array by copying it into a larger one.
  */
-export function widened<Row extends Uint8Array | Uint16Array | Uint32Array | Float64Array>(
-  narrow: Row,
-  wide: Row,
-): Row {
-  wide.set(narrow)
-  return wide
+export function growTypedArray<T extends Uint8Array | Uint16Array | Uint32Array | Float64Array>(
+  source: T,
+  target: T,
+): T {
+  target.set(source)
+  return target
 }

@@ -10,7 +10,7 @@
  */
 import type { ByteReader, ByteWriter } from '../byte-writer.ts'
 import { createFromDraft, draftElements } from '../collections/draft.ts'
-import { becomeTable, countElements, eachElement, holdsIntegers } from '../collections/elements.ts'
+import { convertToTable, countElements, eachElement, holdsIntegers } from '../collections/elements.ts'
 import { type LargeTable, tableOf } from '../collections/large-table.ts'
 import { packedFind, packedPut, packedSize } from '../collections/packed.ts'
 import type { ValueType } from '../collections/value-type.ts'
@@ -25,14 +25,14 @@ const PACKED_MEMBER_BYTES_MAX = 64
 /** Keeping a larger array sorted costs more than a table, so set-max-intset-entries is capped at this value. */
 const INTEGER_COUNT_MAX = 1 << 16
 /** Members fetched at a time by a walk that may end early. */
-const PORTION_COUNT = 4096
+const WALK_BATCH_SIZE = 4096
 const FORM_INTEGERS = 0
 const FORM_PLAIN = 1
 
 /** A packed integer: its length, and up to 20 characters. */
 const PACKED_INTEGER_BYTES_MAX = 21
 
-const wanted = new Integer64()
+const parsed = new Integer64()
 
 export function setHas(
   space: Keyspace,
@@ -46,7 +46,7 @@ export function setHas(
   const from = space.entries.valueStart(ref)
   const length = space.entries.valueLength(ref)
   if (!holdsIntegers(space, ref)) return packedFind(buffer, from, length, 1, member, start, end) !== -1
-  return wanted.parse(member, start, end) && I.integerSearch(buffer, from, length, wanted) >= 0
+  return parsed.parse(member, start, end) && I.integerSearch(buffer, from, length, parsed) >= 0
 }
 
 /** Adds a member and returns the new ref, or 0 if it already exists. `member` must not point into this entry. */
@@ -54,9 +54,9 @@ export function setAdd(space: Keyspace, ref: number, member: Uint8Array, start: 
   const entries = space.entries
   if (space.entries.isLarge(ref)) return addToTable(space, ref, member, start, end)
   if (holdsIntegers(space, ref)) {
-    if (wanted.parse(member, start, end)) return addInteger(space, ref)
-    ref = leaveIntegers(space, ref)
-  } else if (entries.valueLength(ref) === 0 && wanted.parse(member, start, end)) {
+    if (parsed.parse(member, start, end)) return addInteger(space, ref)
+    ref = convertFromIntset(space, ref)
+  } else if (entries.valueLength(ref) === 0 && parsed.parse(member, start, end)) {
     entries.setFlags(ref, FLAG_INTEGERS)
     return addInteger(space, ref)
   }
@@ -81,7 +81,7 @@ export function setSome(
   let fromHash = 0
   do {
     elements.length = 0
-    fromHash = table.walk(fromHash, PORTION_COUNT, elements)
+    fromHash = table.walk(fromHash, WALK_BATCH_SIZE, elements)
     for (const element of elements) {
       const start = table.nameStart(element)
       if (visit(table.nameBuffer(element), start, start + table.nameLength(element))) return
@@ -100,10 +100,10 @@ export function setFill(space: Keyspace, ref: number, large: LargeTable): number
       const start = table.nameStart(element)
       const end = start + table.nameLength(element)
       if (end - start > PACKED_MEMBER_BYTES_MAX) areShort = false
-      if (areIntegers && !wanted.parse(table.nameBuffer(element), start, end)) areIntegers = false
+      if (areIntegers && !parsed.parse(table.nameBuffer(element), start, end)) areIntegers = false
     })
   }
-  if (!areIntegers && !areShort) return space.becomeObject(ref, large)
+  if (!areIntegers && !areShort) return space.convertToObject(ref, large)
   const add = areIntegers ? setAdd : addPlain
   table.each((element) => {
     const start = table.nameStart(element)
@@ -121,13 +121,13 @@ function integersMax(space: Keyspace): number {
 function addInteger(space: Keyspace, ref: number): number {
   const entries = space.entries
   const length = entries.valueLength(ref)
-  const index = -1 - I.integerSearch(entries.valueBuffer(ref), entries.valueStart(ref), length, wanted)
+  const index = -1 - I.integerSearch(entries.valueBuffer(ref), entries.valueStart(ref), length, parsed)
   if (index < 0) return 0
-  const needed = I.integerLengthWith(entries.valueBuffer(ref), entries.valueStart(ref), length, wanted.width)
+  const needed = I.integerLengthWith(entries.valueBuffer(ref), entries.valueStart(ref), length, parsed.width)
   ref = space.resizeValue(ref, needed, length >>> 3)
-  I.integerInsert(entries.valueBuffer(ref), entries.valueStart(ref), length, index, wanted)
+  I.integerInsert(entries.valueBuffer(ref), entries.valueStart(ref), length, index, parsed)
   return needed >>> 1 > integersMax(space) && countElements(space, ref) > integersMax(space)
-    ? leaveIntegers(space, ref)
+    ? convertFromIntset(space, ref)
     : ref
 }
 
@@ -140,7 +140,7 @@ function addPlain(space: Keyspace, ref: number, member: Uint8Array, start: numbe
   // A member takes at least one byte, so the length check avoids counting for most sets.
   const isFull = length >= PACKED_COUNT_MAX && countElements(space, ref) >= PACKED_COUNT_MAX
   if (isFull || end - start > PACKED_MEMBER_BYTES_MAX) {
-    return addToTable(space, becomeTable(space, ref), member, start, end)
+    return addToTable(space, convertToTable(space, ref), member, start, end)
   }
   ref = space.resizeValue(ref, length + packedSize(end - start), length >>> 3)
   packedPut(entries.valueBuffer(ref), entries.valueStart(ref) + length, member, start, end)
@@ -155,8 +155,8 @@ function addToTable(space: Keyspace, ref: number, member: Uint8Array, start: num
 }
 
 /** Converts an intset to the packed or table encoding. */
-function leaveIntegers(space: Keyspace, ref: number): number {
-  if (countElements(space, ref) > PACKED_COUNT_MAX) return becomeTable(space, ref)
+function convertFromIntset(space: Keyspace, ref: number): number {
+  if (countElements(space, ref) > PACKED_COUNT_MAX) return convertToTable(space, ref)
   const packed = Buffer.allocUnsafe(PACKED_COUNT_MAX * PACKED_INTEGER_BYTES_MAX)
   let length = 0
   eachElement(space, ref, (bytes, start, end) => {
@@ -179,7 +179,7 @@ function isIntegerNext(input: ByteReader): boolean {
   const { position } = input
   input.sized()
   input.position = position
-  return wanted.parse(input.bytes, input.start, input.stop)
+  return parsed.parse(input.bytes, input.start, input.stop)
 }
 
 const read: ValueType['read'] = (space, database, key, start, end, input) => {

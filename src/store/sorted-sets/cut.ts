@@ -5,19 +5,19 @@
  * An element equal to the bound is below the cut only if the cut is inclusive. A cut does not own its bytes, so set it
  * again before each use.
  */
-const nothing: Uint8Array = new Uint8Array(0)
+const NO_BYTES: Uint8Array = new Uint8Array(0)
 
 export class Cut {
   usesScore = false
   score = 0
   usesName = false
-  bytes: Uint8Array = nothing
+  bytes: Uint8Array = NO_BYTES
   start = 0
   end = 0
   isInclusive = false
 
   atFront(): void {
-    this.#set(false, 0, false, nothing, 0, 0, false)
+    this.#set(false, 0, false, NO_BYTES, 0, 0, false)
   }
 
   release(): void {
@@ -25,11 +25,11 @@ export class Cut {
   }
 
   atBack(): void {
-    this.#set(false, 0, false, nothing, 0, 0, true)
+    this.#set(false, 0, false, NO_BYTES, 0, 0, true)
   }
 
   atScore(score: number, isInclusive: boolean): void {
-    this.#set(true, score, false, nothing, 0, 0, isInclusive)
+    this.#set(true, score, false, NO_BYTES, 0, 0, isInclusive)
   }
 
   /** Only for sets in which all scores are equal. */
@@ -50,15 +50,15 @@ export class Cut {
 
   /** Like `isAbove` for equal scores: members compare as bytes, a prefix comes first. */
   isAboveName(bytes: Uint8Array, start: number, length: number): boolean {
-    const mine = this.bytes
+    const bound = this.bytes
     const from = this.start
-    const ownLength = this.end - from
-    const shared = Math.min(length, ownLength)
+    const boundLength = this.end - from
+    const shared = Math.min(length, boundLength)
     for (let i = 0; i < shared; i++) {
-      const difference = bytes[start + i]! - mine[from + i]!
+      const difference = bytes[start + i]! - bound[from + i]!
       if (difference !== 0) return difference < 0
     }
-    return length === ownLength ? this.isInclusive : length < ownLength
+    return length === boundLength ? this.isInclusive : length < boundLength
   }
 
   #set(

@@ -16,7 +16,7 @@ export class LargeSortedSet implements LargeValue {
   readonly tree: RankedTree
 
   constructor(space: Keyspace) {
-    this.elements = new ElementTable(space.arena, space.index, space.ahead)
+    this.elements = new ElementTable(space.arena, space.index, space.lookAhead)
     this.tree = new RankedTree(space.arena, this.elements)
   }
 
@@ -24,7 +24,7 @@ export class LargeSortedSet implements LargeValue {
     return this.elements.count
   }
   get bytes(): number {
-    return OBJECT_BYTES + this.elements.apartBytes
+    return OBJECT_BYTES + this.elements.outOfLineBytes
   }
   get arenaBytes(): number {
     return this.elements.cellBytes + this.tree.cellBytes
@@ -59,7 +59,7 @@ export class LargeSortedSet implements LargeValue {
     return this.tree.release(isAll) && this.elements.release(countMax)
   }
 
-  vacate(place: number): number {
-    return this.tree.vacate(place)
+  vacate(cursor: number): number {
+    return this.tree.vacate(cursor)
   }
 }

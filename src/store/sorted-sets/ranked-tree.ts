@@ -12,13 +12,13 @@ import { reusable } from '../reusable.ts'
 import { Cut } from './cut.ts'
 
 const SPARSE = 16
-const JOINED_MAX = 48
+const MERGED_MAX = 48
 const LEVELS_MAX = 16
 
 // Scratch root-to-leaf path, shared by all trees. It is never used across calls.
 const pathNode = new Uint32Array(LEVELS_MAX)
 const pathEntry = new Uint32Array(LEVELS_MAX)
-const ownCut = reusable(new Cut())
+const scratchCut = reusable(new Cut())
 
 export class RankedTree {
   count = 0
@@ -30,7 +30,7 @@ export class RankedTree {
   /** Levels of inner nodes; 0 when the root is a leaf. */
   #height = 0
   /** Children of the root that `release` has freed. */
-  #leftCount = 0
+  #releasedChildCount = 0
 
   constructor(arena: Arena, elements: ElementTable) {
     this.#nodes = new RankedNodes(arena)
@@ -47,29 +47,29 @@ export class RankedTree {
     const score = this.#elements.scoreOf(ref)
     if (this.#root === 0) this.#root = nodes.makeLeaf()
     this.#cutAt(score, ref, false)
-    if (nodes.count(this.#root, this.#height) === CAPACITY) this.#raise()
+    if (nodes.count(this.#root, this.#height) === CAPACITY) this.#growRoot()
     let node = this.#root
     let isLast = true
     for (let level = this.#height; level > 0; level--) {
       const count = nodes.count(node, level)
-      const below = this.#below(node, count, ownCut)
+      const below = this.#below(node, count, scratchCut)
       let entry = below === 0 ? 0 : below - 1
       isLast &&= entry === count - 1
       const child = nodes.child(node, entry)
       if (nodes.count(child, level - 1) === CAPACITY) {
         // Ascending inserts leave full nodes instead of half-full ones.
-        const isAppend = isLast && this.#below(child, CAPACITY, ownCut) === CAPACITY
+        const isAppend = isLast && this.#below(child, CAPACITY, scratchCut) === CAPACITY
         this.#split(node, entry, level, isAppend ? CAPACITY - 1 : (CAPACITY + 1) >>> 1)
-        if (this.#isBelow(ownCut, node, entry + 1)) entry++
+        if (this.#isBelow(scratchCut, node, entry + 1)) entry++
       }
       nodes.addElements(node, entry, 1)
       if (below === 0) nodes.setElement(node, 0, score, ref)
       node = nodes.child(node, entry)
     }
     const count = nodes.count(node, 0)
-    const place = this.#below(node, count, ownCut)
-    nodes.shift(node, place, count, 1, 0)
-    nodes.setElement(node, place, score, ref)
+    const index = this.#below(node, count, scratchCut)
+    nodes.shift(node, index, count, 1, 0)
+    nodes.setElement(node, index, score, ref)
     nodes.setCount(node, 0, count + 1)
     this.count++
   }
@@ -77,29 +77,29 @@ export class RankedTree {
   /** Removes an element; its cell must still hold the score with which it was inserted. */
   remove(ref: number): void {
     const leaf = this.#locate(ref)
-    this.#removeHere(leaf, this.position)
+    this.#removeAt(leaf, this.position)
   }
 
   /** Changes the score of an element, in the tree and in its cell. */
   rescore(ref: number, score: number): void {
     const leaf = this.#locate(ref)
-    const place = this.position
-    if (place > 0 && place < this.#nodes.count(leaf, 0) - 1) {
+    const index = this.position
+    if (index > 0 && index < this.#nodes.count(leaf, 0) - 1) {
       this.#cutAt(score, ref, false)
-      if (this.#isBelow(ownCut, leaf, place - 1) && !this.#isBelow(ownCut, leaf, place + 1)) {
-        this.#nodes.setElement(leaf, place, score, ref)
+      if (this.#isBelow(scratchCut, leaf, index - 1) && !this.#isBelow(scratchCut, leaf, index + 1)) {
+        this.#nodes.setElement(leaf, index, score, ref)
         this.#elements.setScore(ref, score)
         return
       }
     }
-    this.#removeHere(leaf, place)
+    this.#removeAt(leaf, index)
     this.#elements.setScore(ref, score)
     this.insert(ref)
   }
 
   rankOf(ref: number): number {
     this.#cutAt(this.#elements.scoreOf(ref), ref, true)
-    return this.countBelow(ownCut) - 1
+    return this.countBelow(scratchCut) - 1
   }
 
   /** Number of elements below the cut, which is the rank of the first element above it. */
@@ -139,11 +139,11 @@ export class RankedTree {
     return this.#nodes.ref(leaf, this.position)
   }
 
-  refIn(leaf: number, place: number): number {
-    return this.#nodes.ref(leaf, place)
+  refIn(leaf: number, index: number): number {
+    return this.#nodes.ref(leaf, index)
   }
-  scoreIn(leaf: number, place: number): number {
-    return this.#nodes.score(leaf, place)
+  scoreIn(leaf: number, index: number): number {
+    return this.#nodes.score(leaf, index)
   }
   countIn(leaf: number): number {
     return this.#nodes.count(leaf, 0)
@@ -159,23 +159,23 @@ export class RankedTree {
   vacate(rank: number): number {
     if (rank >= this.count) return 0
     const nodes = this.#nodes
-    let node = nodes.vacated(this.#root, this.#height)
+    let node = nodes.relocateIfNeeded(this.#root, this.#height)
     this.#root = node
     let first = 0
     for (let level = this.#height; level > 0; level--) {
       let entry = 0
       while (rank - first >= nodes.elements(node, entry)) first += nodes.elements(node, entry++)
-      const child = nodes.vacated(nodes.child(node, entry), level - 1)
+      const child = nodes.relocateIfNeeded(nodes.child(node, entry), level - 1)
       nodes.setChild(node, entry, child, nodes.elements(node, entry))
       pathNode[level] = node
       pathEntry[level] = entry
       node = child
     }
     const count = nodes.count(node, 0)
-    for (let place = 0; place < count; place++) {
-      const ref = nodes.ref(node, place)
-      const moved = this.#elements.vacated(ref)
-      if (moved !== ref) nodes.setElement(node, place, nodes.score(node, place), moved)
+    for (let index = 0; index < count; index++) {
+      const ref = nodes.ref(node, index)
+      const moved = this.#elements.vacateElement(ref)
+      if (moved !== ref) nodes.setElement(node, index, nodes.score(node, index), moved)
     }
     for (let level = 1; level <= this.#height; level++) {
       const parent = pathNode[level]!
@@ -189,15 +189,15 @@ export class RankedTree {
   release(isAll = true): boolean {
     const [root, height] = [this.#root, this.#height]
     const children = root === 0 || height === 0 ? 0 : this.#nodes.count(root, height)
-    while (this.#leftCount < children) {
-      this.#releaseNode(this.#nodes.child(root, this.#leftCount++), height - 1)
+    while (this.#releasedChildCount < children) {
+      this.#releaseNode(this.#nodes.child(root, this.#releasedChildCount++), height - 1)
       if (!isAll) return false
     }
     if (root !== 0) this.#nodes.free(root)
     this.#root = 0
     this.#height = 0
     this.count = 0
-    this.#leftCount = 0
+    this.#releasedChildCount = 0
     return true
   }
 
@@ -216,13 +216,13 @@ export class RankedTree {
     this.#cutAt(this.#elements.scoreOf(ref), ref, true)
     let node = this.#root
     for (let level = this.#height; level > 0; level--) {
-      const below = this.#below(node, nodes.count(node, level), ownCut)
+      const below = this.#below(node, nodes.count(node, level), scratchCut)
       const entry = below === 0 ? 0 : below - 1
       pathNode[level] = node
       pathEntry[level] = entry
       node = nodes.child(node, entry)
     }
-    this.position = node === 0 ? -1 : this.#below(node, nodes.count(node, 0), ownCut) - 1
+    this.position = node === 0 ? -1 : this.#below(node, nodes.count(node, 0), scratchCut) - 1
     if (this.position < 0 || nodes.ref(node, this.position) !== ref) {
       throw new Error('ranked tree: an element is not at the position given by its score and name')
     }
@@ -230,10 +230,10 @@ export class RankedTree {
   }
 
   /** Removes the located element and updates the path above it. */
-  #removeHere(leaf: number, place: number): void {
+  #removeAt(leaf: number, index: number): void {
     const nodes = this.#nodes
     let count = nodes.count(leaf, 0)
-    nodes.shift(leaf, place + 1, count, -1, 0)
+    nodes.shift(leaf, index + 1, count, -1, 0)
     nodes.setCount(leaf, 0, --count)
     this.count--
     let child = leaf
@@ -244,16 +244,16 @@ export class RankedTree {
       if (count === 0) this.#dropChild(node, entry, level)
       else {
         nodes.setElement(node, entry, nodes.score(child, 0), nodes.ref(child, 0))
-        if (count < SPARSE) this.#join(node, entry, level)
+        if (count < SPARSE) this.#merge(node, entry, level)
       }
       child = node
       count = nodes.count(node, level)
     }
-    this.#lower()
+    this.#collapseRoot()
   }
 
   /** Removes a root with at most one child: the child, or nothing, becomes the root. */
-  #lower(): void {
+  #collapseRoot(): void {
     const nodes = this.#nodes
     while (this.#root !== 0) {
       const root = this.#root
@@ -266,7 +266,7 @@ export class RankedTree {
   }
 
   /** Adds a new root above a full one. */
-  #raise(): void {
+  #growRoot(): void {
     const nodes = this.#nodes
     const old = this.#root
     this.#root = nodes.makeInner()
@@ -296,7 +296,7 @@ export class RankedTree {
   }
 
   /** Merges the sparse child at `entry` with a sibling if they have at most MERGED_MAX entries in total. */
-  #join(node: number, entry: number, level: number): void {
+  #merge(node: number, entry: number, level: number): void {
     const nodes = this.#nodes
     const count = nodes.count(node, level)
     if (count < 2) return
@@ -305,7 +305,7 @@ export class RankedTree {
     const right = nodes.child(node, first + 1)
     const leftCount = nodes.count(left, level - 1)
     const rightCount = nodes.count(right, level - 1)
-    if (leftCount + rightCount > JOINED_MAX) return
+    if (leftCount + rightCount > MERGED_MAX) return
     nodes.copyEntries(right, 0, left, leftCount, rightCount, level - 1)
     nodes.setCount(left, level - 1, leftCount + rightCount)
     nodes.addElements(node, first, nodes.elements(node, first + 1))
@@ -327,7 +327,7 @@ export class RankedTree {
     let low = 0
     let high = count
     const scores = this.#nodes.scoresOf(node)
-    const first = half(node)
+    const first = doubleOffset(node)
     const { score, usesScore } = cut
     while (low < high) {
       const middle = (low + high) >>> 1
@@ -350,7 +350,7 @@ export class RankedTree {
   #cutAt(score: number, ref: number, isInclusive: boolean): void {
     const elements = this.#elements
     const start = elements.nameStart(ref)
-    ownCut.atElement(score, elements.nameBuffer(ref), start, start + elements.nameLength(ref), isInclusive)
+    scratchCut.atElement(score, elements.nameBuffer(ref), start, start + elements.nameLength(ref), isInclusive)
   }
 }
 
@@ -388,76 +388,76 @@ class RankedNodes {
   }
 
   score(node: number, entry: number): number {
-    return this.scoresOf(node)[half(node) + entry]!
+    return this.scoresOf(node)[doubleOffset(node) + entry]!
   }
   ref(node: number, entry: number): number {
-    return this.#words(node)[at(node) + REFS + entry]!
+    return this.#words(node)[wordOffset(node) + REFS + entry]!
   }
   setElement(node: number, entry: number, score: number, ref: number): void {
-    this.scoresOf(node)[half(node) + entry] = score
-    this.#words(node)[at(node) + REFS + entry] = ref
+    this.scoresOf(node)[doubleOffset(node) + entry] = score
+    this.#words(node)[wordOffset(node) + REFS + entry] = ref
   }
 
   count(node: number, level: number): number {
-    return this.#words(node)[at(node) + (level === 0 ? LEAF_COUNT : INNER_COUNT)]!
+    return this.#words(node)[wordOffset(node) + (level === 0 ? LEAF_COUNT : INNER_COUNT)]!
   }
   setCount(node: number, level: number, count: number): void {
-    this.#words(node)[at(node) + (level === 0 ? LEAF_COUNT : INNER_COUNT)] = count
+    this.#words(node)[wordOffset(node) + (level === 0 ? LEAF_COUNT : INNER_COUNT)] = count
   }
 
   child(inner: number, entry: number): number {
-    return this.#words(inner)[at(inner) + CHILDREN + entry]!
+    return this.#words(inner)[wordOffset(inner) + CHILDREN + entry]!
   }
   /** Number of elements below the entry's child. */
   elements(inner: number, entry: number): number {
-    return this.#words(inner)[at(inner) + ELEMENTS + entry]!
+    return this.#words(inner)[wordOffset(inner) + ELEMENTS + entry]!
   }
   setChild(inner: number, entry: number, child: number, elements: number): void {
-    this.#words(inner)[at(inner) + CHILDREN + entry] = child
-    this.#words(inner)[at(inner) + ELEMENTS + entry] = elements
+    this.#words(inner)[wordOffset(inner) + CHILDREN + entry] = child
+    this.#words(inner)[wordOffset(inner) + ELEMENTS + entry] = elements
   }
   addElements(inner: number, entry: number, by: number): void {
-    this.#words(inner)[at(inner) + ELEMENTS + entry]! += by
+    this.#words(inner)[wordOffset(inner) + ELEMENTS + entry]! += by
   }
   /** Number of elements below the first `count` entries. */
   elementsBefore(inner: number, count: number): number {
     const words = this.#words(inner)
-    const first = at(inner) + ELEMENTS
+    const first = wordOffset(inner) + ELEMENTS
     let total = 0
     for (let i = 0; i < count; i++) total += words[first + i]!
     return total
   }
 
   next(leaf: number): number {
-    return this.#words(leaf)[at(leaf) + LEAF_NEXT]!
+    return this.#words(leaf)[wordOffset(leaf) + LEAF_NEXT]!
   }
   previous(leaf: number): number {
-    return this.#words(leaf)[at(leaf) + LEAF_PREVIOUS]!
+    return this.#words(leaf)[wordOffset(leaf) + LEAF_PREVIOUS]!
   }
   /** Puts the leaf `right` after `left` in the chain of leaves. */
   chain(left: number, right: number): void {
     const next = this.next(left)
-    this.#words(right)[at(right) + LEAF_PREVIOUS] = left
-    this.#words(right)[at(right) + LEAF_NEXT] = next
-    this.#words(left)[at(left) + LEAF_NEXT] = right
-    if (next !== 0) this.#words(next)[at(next) + LEAF_PREVIOUS] = right
+    this.#words(right)[wordOffset(right) + LEAF_PREVIOUS] = left
+    this.#words(right)[wordOffset(right) + LEAF_NEXT] = next
+    this.#words(left)[wordOffset(left) + LEAF_NEXT] = right
+    if (next !== 0) this.#words(next)[wordOffset(next) + LEAF_PREVIOUS] = right
   }
   unchain(leaf: number): void {
     const previous = this.previous(leaf)
     const next = this.next(leaf)
-    if (previous !== 0) this.#words(previous)[at(previous) + LEAF_NEXT] = next
-    if (next !== 0) this.#words(next)[at(next) + LEAF_PREVIOUS] = previous
+    if (previous !== 0) this.#words(previous)[wordOffset(previous) + LEAF_NEXT] = next
+    if (next !== 0) this.#words(next)[wordOffset(next) + LEAF_PREVIOUS] = previous
   }
 
   /** Shifts entries [from, count) of a node up (1) or down (-1) by one position. */
   shift(node: number, from: number, count: number, by: 1 | -1, level: number): void {
     if (from >= count) return
-    const scores = half(node)
+    const scores = doubleOffset(node)
     this.scoresOf(node).copyWithin(scores + from + by, scores + from, scores + count)
     const words = this.#words(node)
     const last = level === 0 ? REFS : ELEMENTS
     for (let column = REFS; column <= last; column += CAPACITY) {
-      const first = at(node) + column
+      const first = wordOffset(node) + column
       words.copyWithin(first + from + by, first + from, first + count)
     }
   }
@@ -466,13 +466,13 @@ class RankedNodes {
     const sourceScores = this.scoresOf(source)
     const targetScores = this.scoresOf(target)
     for (let i = 0; i < count; i++)
-      targetScores[half(target) + to + i] = sourceScores[half(source) + from + i]!
+      targetScores[doubleOffset(target) + to + i] = sourceScores[doubleOffset(source) + from + i]!
     const sourceWords = this.#words(source)
     const targetWords = this.#words(target)
     const last = level === 0 ? REFS : ELEMENTS
     for (let column = REFS; column <= last; column += CAPACITY) {
-      const first = at(source) + column + from
-      const put = at(target) + column + to
+      const first = wordOffset(source) + column + from
+      const put = wordOffset(target) + column + to
       for (let i = 0; i < count; i++) targetWords[put + i] = sourceWords[first + i]!
     }
   }
@@ -480,25 +480,25 @@ class RankedNodes {
   makeLeaf(): number {
     const leaf = this.#arena.allocate(LEAF_BYTES)
     this.cellBytes += LEAF_BYTES
-    this.#words(leaf).fill(0, at(leaf) + LEAF_COUNT, at(leaf) + LEAF_NEXT + 1)
+    this.#words(leaf).fill(0, wordOffset(leaf) + LEAF_COUNT, wordOffset(leaf) + LEAF_NEXT + 1)
     return leaf
   }
 
   makeInner(): number {
     const inner = this.#arena.allocate(INNER_BYTES)
     this.cellBytes += INNER_BYTES
-    this.#words(inner)[at(inner) + INNER_COUNT] = 0
+    this.#words(inner)[wordOffset(inner) + INNER_COUNT] = 0
     return inner
   }
 
   /** Moves the node if its page is being evacuated and returns its current ref. The caller updates the parent. */
-  vacated(node: number, level: number): number {
-    if (!this.#arena.isLeaving(node)) return node
+  relocateIfNeeded(node: number, level: number): number {
+    if (!this.#arena.needsRelocation(node)) return node
     const moved = this.#arena.move(node)
     if (level > 0) return moved
     const [previous, next] = [this.previous(moved), this.next(moved)]
-    if (previous !== 0) this.#words(previous)[at(previous) + LEAF_NEXT] = moved
-    if (next !== 0) this.#words(next)[at(next) + LEAF_PREVIOUS] = moved
+    if (previous !== 0) this.#words(previous)[wordOffset(previous) + LEAF_NEXT] = moved
+    if (next !== 0) this.#words(next)[wordOffset(next) + LEAF_PREVIOUS] = moved
     return moved
   }
 
@@ -516,9 +516,9 @@ class RankedNodes {
 }
 
 /** Offset of a node within its segment, in 32-bit words (`doubleOffset`: in doubles). */
-function at(node: number): number {
+function wordOffset(node: number): number {
   return (node & SEGMENT_MASK) << 2
 }
-function half(node: number): number {
+function doubleOffset(node: number): number {
   return (node & SEGMENT_MASK) << 1
 }

@@ -9,25 +9,25 @@ import { memberLength, memberStart, nextElement, scoreAt, seekElement } from './
 import type { RankedTree } from './ranked-tree.ts'
 
 const OFFSETS_MIN = 128
-const nothing: Buffer = Buffer.alloc(0)
+const NO_BYTES: Buffer = Buffer.alloc(0)
 
 export class SortedSetWalk {
   /** The member of the current element is buffer[start, end). */
-  buffer: Buffer = nothing
+  buffer: Buffer = NO_BYTES
   start = 0
   end = 0
   score = 0
   /** The element's ref (large sets only). */
   element = 0
 
-  #left = 0
+  #remaining = 0
   #isReverse = false
   #tree: RankedTree | null = null
   #elements: ElementTable | null = null
   // Large sets: the leaf and the index within it. Packed sets: the offset of the next element or, for reverse walks,
   // all offsets in `#offsets`.
   #leaf = 0
-  #place = 0
+  #position = 0
   #offsets = new Uint32Array(OFFSETS_MIN)
 
   /** Starts before the element with this rank; `next` then returns `count` elements, downwards if reverse. */
@@ -37,7 +37,7 @@ export class SortedSetWalk {
       this.openLarge(entries.objectOf(ref) as LargeSortedSet, rank, count, isReverse)
       return
     }
-    this.#left = count
+    this.#remaining = count
     this.#isReverse = isReverse
     this.#tree = null
     this.#elements = null
@@ -46,7 +46,7 @@ export class SortedSetWalk {
     this.buffer = entries.valueBuffer(ref)
     const start = entries.valueStart(ref)
     if (!isReverse) {
-      this.#place = start + seekElement(this.buffer, start, entries.valueLength(ref), rank)
+      this.#position = start + seekElement(this.buffer, start, entries.valueLength(ref), rank)
       return
     }
     const first = rank - count + 1
@@ -59,20 +59,20 @@ export class SortedSetWalk {
   }
 
   openLarge(large: LargeSortedSet, rank: number, count: number, isReverse: boolean): void {
-    this.#left = count
+    this.#remaining = count
     this.#isReverse = isReverse
     this.#tree = large.tree
     this.#elements = large.elements
     if (count === 0) return
     this.#leaf = large.tree.leafAt(rank)
-    this.#place = large.tree.position
+    this.#position = large.tree.position
   }
 
   release(): void {
-    this.buffer = nothing
+    this.buffer = NO_BYTES
     this.#tree = null
     this.#elements = null
-    this.#left = 0
+    this.#remaining = 0
   }
 
   /** Moves to the next element; false when there is none left. */
@@ -91,8 +91,8 @@ export class SortedSetWalk {
    * read.
    */
   nextScore(): boolean {
-    if (this.#left === 0) return false
-    this.#left--
+    if (this.#remaining === 0) return false
+    this.#remaining--
     if (this.#tree !== null) this.#nextLarge(this.#tree)
     else this.#nextPacked()
     return true
@@ -100,24 +100,24 @@ export class SortedSetWalk {
 
   #nextPacked(): void {
     const buffer = this.buffer
-    const at = this.#isReverse ? this.#offsets[this.#left]! : this.#place
+    const at = this.#isReverse ? this.#offsets[this.#remaining]! : this.#position
     this.score = scoreAt(buffer, at)
     this.start = memberStart(buffer, at)
     this.end = this.start + memberLength(buffer, at)
-    this.#place = this.end
+    this.#position = this.end
   }
 
   #nextLarge(tree: RankedTree): void {
-    this.element = tree.refIn(this.#leaf, this.#place)
-    this.score = tree.scoreIn(this.#leaf, this.#place)
-    if (this.#left === 0) return
+    this.element = tree.refIn(this.#leaf, this.#position)
+    this.score = tree.scoreIn(this.#leaf, this.#position)
+    if (this.#remaining === 0) return
     if (!this.#isReverse) {
-      if (++this.#place < tree.countIn(this.#leaf)) return
+      if (++this.#position < tree.countIn(this.#leaf)) return
       this.#leaf = tree.nextLeaf(this.#leaf)
-      this.#place = 0
-    } else if (--this.#place < 0) {
+      this.#position = 0
+    } else if (--this.#position < 0) {
       this.#leaf = tree.previousLeaf(this.#leaf)
-      this.#place = tree.countIn(this.#leaf) - 1
+      this.#position = tree.countIn(this.#leaf) - 1
     }
   }
 }

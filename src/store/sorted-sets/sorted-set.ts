@@ -20,11 +20,11 @@ import { SortedSetWalk } from './sorted-set-walk.ts'
 
 const SLACK_BYTES_MAX = 512
 /** Minimum size of a serialized element: score and length. */
-const WRITTEN_ELEMENT_BYTES = 12
+const SERIALIZED_ELEMENT_BYTES_MIN = 12
 
-const ownCut = reusable(new Cut())
-const ownWalk = reusable(new SortedSetWalk())
-let moving: Buffer = Buffer.allocUnsafeSlow(256)
+const scratchCut = reusable(new Cut())
+const scratchWalk = reusable(new SortedSetWalk())
+let scratchElement: Buffer = Buffer.allocUnsafeSlow(256)
 
 export function largeOf(space: Keyspace, ref: number): LargeSortedSet {
   return space.entries.objectOf(ref) as LargeSortedSet
@@ -37,7 +37,7 @@ export const EMPTY_BYTES: number = packed.HEAD_BYTES
 export function makeEmpty(space: Keyspace, ref: number, memberBytes: number): number {
   const limits = space.limits
   if (limits.sortedSetListpackEntries === 0 || memberBytes > limits.sortedSetListpackValueBytes) {
-    return space.becomeObject(ref, new LargeSortedSet(space))
+    return space.convertToObject(ref, new LargeSortedSet(space))
   }
   packed.setElementCount(space.entries.valueBuffer(ref), space.entries.valueStart(ref), 0)
   return ref
@@ -98,11 +98,11 @@ export function addMember(
 ): number {
   if (!space.entries.isLarge(ref)) {
     const limits = space.limits
-    const isRoomy = countMembers(space, ref) < limits.sortedSetListpackEntries
-    if (isRoomy && end - start <= limits.sortedSetListpackValueBytes) {
+    const hasCapacity = countMembers(space, ref) < limits.sortedSetListpackEntries
+    if (hasCapacity && end - start <= limits.sortedSetListpackValueBytes) {
       return addPacked(space, ref, score, member, start, end)
     }
-    ref = becomeLarge(space, ref)
+    ref = convertToLarge(space, ref)
   }
   largeOf(space, ref).add(score, member, start, end)
   return ref
@@ -141,8 +141,8 @@ export function removeRange(space: Keyspace, ref: number, from: number, count: n
 export function makeSortedSet(space: Keyspace, ref: number, content: LargeSortedSet): number {
   ref = space.makeString(ref, 0, false)
   space.entries.setTypeAndFlags(ref, TYPE_SORTED_SET, 0)
-  ref = space.becomeObject(ref, content)
-  return fitsPacked(space, content) ? becomePacked(space, ref) : ref
+  ref = space.convertToObject(ref, content)
+  return fitsPacked(space, content) ? convertToPacked(space, ref) : ref
 }
 
 function addPacked(
@@ -155,8 +155,8 @@ function addPacked(
 ): number {
   const entries = space.entries
   const length = entries.valueLength(ref)
-  ownCut.atElement(score, member, start, end, false)
-  const position = packed.seekCut(entries.valueBuffer(ref), entries.valueStart(ref), length, ownCut)
+  scratchCut.atElement(score, member, start, end, false)
+  const position = packed.seekCut(entries.valueBuffer(ref), entries.valueStart(ref), length, scratchCut)
   const size = packed.elementSize(end - start)
   const moved = space.resizeValue(ref, length + size, Math.min(length >>> 2, SLACK_BYTES_MAX))
   const buffer = entries.valueBuffer(moved)
@@ -189,28 +189,28 @@ function rescorePacked(space: Keyspace, ref: number, position: number, score: nu
   const at = start + position
   const next = packed.nextElement(buffer, at)
   const size = next - at
-  if (moving.length < size) moving = Buffer.allocUnsafeSlow(size * 2)
-  buffer.copy(moving, 0, at, next)
-  packed.setScoreAt(moving, 0, score)
+  if (scratchElement.length < size) scratchElement = Buffer.allocUnsafeSlow(size * 2)
+  buffer.copy(scratchElement, 0, at, next)
+  packed.setScoreAt(scratchElement, 0, score)
   packedShift(buffer, at, start + length, -size)
-  const member = packed.memberStart(moving, 0)
-  ownCut.atElement(score, moving, member, size, false)
-  const target = start + packed.seekCut(buffer, start, length - size, ownCut)
+  const member = packed.memberStart(scratchElement, 0)
+  scratchCut.atElement(score, scratchElement, member, size, false)
+  const target = start + packed.seekCut(buffer, start, length - size, scratchCut)
   packedShift(buffer, target, start + length - size, size)
-  moving.copy(buffer, target, 0, size)
+  scratchElement.copy(buffer, target, 0, size)
 }
 
 /** Converts to the large encoding regardless of the limits, as SORT does in Redis. */
 export function makeLarge(space: Keyspace, ref: number): number {
-  return space.entries.isLarge(ref) ? ref : becomeLarge(space, ref)
+  return space.entries.isLarge(ref) ? ref : convertToLarge(space, ref)
 }
 
-function becomeLarge(space: Keyspace, ref: number): number {
+function convertToLarge(space: Keyspace, ref: number): number {
   const large = new LargeSortedSet(space)
-  const walk = ownWalk
+  const walk = scratchWalk
   walk.open(space, ref, 0, countMembers(space, ref), false)
   while (walk.next()) large.add(walk.score, walk.buffer, walk.start, walk.end)
-  return space.becomeObject(ref, large)
+  return space.convertToObject(ref, large)
 }
 
 function fitsPacked(space: Keyspace, content: LargeSortedSet): boolean {
@@ -223,7 +223,7 @@ function fitsPacked(space: Keyspace, content: LargeSortedSet): boolean {
   return true
 }
 
-function becomePacked(space: Keyspace, ref: number): number {
+function convertToPacked(space: Keyspace, ref: number): number {
   const content = largeOf(space, ref)
   const { elements, tree, count } = content
   let length = packed.HEAD_BYTES
@@ -237,7 +237,7 @@ function becomePacked(space: Keyspace, ref: number): number {
     const end = start + elements.nameLength(element)
     at = packed.putElement(run, at, elements.scoreOf(element), elements.nameBuffer(element), start, end)
   }
-  const moved = space.becomeInline(ref, length)
+  const moved = space.convertToInline(ref, length)
   run.copy(space.entries.valueBuffer(moved), space.entries.valueStart(moved))
   return moved
 }
@@ -246,10 +246,10 @@ function write(space: Keyspace, ref: number, out: ByteWriter): void {
   const count = countMembers(space, ref)
   out.u8(space.entries.isLarge(ref) ? 1 : 0)
   out.u32(count)
-  ownWalk.open(space, ref, 0, count, false)
-  while (ownWalk.next()) {
-    out.f64(ownWalk.score)
-    out.sized(ownWalk.buffer, ownWalk.start, ownWalk.end)
+  scratchWalk.open(space, ref, 0, count, false)
+  while (scratchWalk.next()) {
+    out.f64(scratchWalk.score)
+    out.sized(scratchWalk.buffer, scratchWalk.start, scratchWalk.end)
   }
 }
 
@@ -257,7 +257,7 @@ function write(space: Keyspace, ref: number, out: ByteWriter): void {
  * Packs the members into the scratch buffer and returns the length, or 0 if they do not fit, are invalid or are out of
  * order.
  */
-function draftMembers(input: ByteReader, count: number, bytesMax: number): number {
+function packMembers(input: ByteReader, count: number, bytesMax: number): number {
   let length = packed.HEAD_BYTES
   let last = 0
   for (let i = 0; i < count; i++) {
@@ -267,8 +267,8 @@ function draftMembers(input: ByteReader, count: number, bytesMax: number): numbe
     if (stop - start > bytesMax || length + packed.elementSize(stop - start) > draft.length) return 0
     if (input.isBroken || score !== score || packed.findElement(draft, 0, length, bytes, start, stop) !== 0)
       return 0
-    ownCut.atElement(score, bytes, start, stop, false)
-    if (i > 0 && !packed.isBelow(draft, last, ownCut)) return 0
+    scratchCut.atElement(score, bytes, start, stop, false)
+    if (i > 0 && !packed.isBelow(draft, last, scratchCut)) return 0
     last = length
     length = packed.putElement(draft, length, score, bytes, start, stop)
   }
@@ -279,27 +279,27 @@ function draftMembers(input: ByteReader, count: number, bytesMax: number): numbe
 const read: ValueType['read'] = (space, database, key, start, end, input) => {
   const wasLarge = input.u8()
   const count = input.u32()
-  if (wasLarge > 1 || count === 0 || count * WRITTEN_ELEMENT_BYTES > input.end - input.position) return 0
+  if (wasLarge > 1 || count === 0 || count * SERIALIZED_ELEMENT_BYTES_MIN > input.end - input.position) return 0
   const { position } = input
   const isSmall = wasLarge === 0 && count <= space.limits.sortedSetListpackEntries
-  const length = isSmall ? draftMembers(input, count, space.limits.sortedSetListpackValueBytes) : 0
+  const length = isSmall ? packMembers(input, count, space.limits.sortedSetListpackValueBytes) : 0
   if (length > 0) return createFromDraft(space, database, TYPE_SORTED_SET, key, start, end, length)
   input.position = position
   const content = new LargeSortedSet(space)
   for (let i = 0; i < count; i++) {
     const score = input.f64()
     input.sized()
-    const isSound =
+    const isValid =
       !input.isBroken && score === score && content.find(input.bytes, input.start, input.stop) === 0
-    if (!isSound) {
+    if (!isValid) {
       content.release()
       return 0
     }
     content.add(score, input.bytes, input.start, input.stop)
   }
   const ref = space.create(database, TYPE_SORTED_SET, key, start, end, 0)
-  const made = space.becomeObject(ref, content)
-  return wasLarge === 0 && fitsPacked(space, content) ? becomePacked(space, made) : made
+  const largeRef = space.convertToObject(ref, content)
+  return wasLarge === 0 && fitsPacked(space, content) ? convertToPacked(space, largeRef) : largeRef
 }
 
 export const sortedSetValueType: ValueType = {

@@ -28,7 +28,7 @@ export interface Consumer {
   seenMs: number
 }
 
-const dropped = new StreamId()
+const scratchId = new StreamId()
 
 export class ConsumerGroup {
   readonly name: string
@@ -53,7 +53,7 @@ export class ConsumerGroup {
   }
 
   /** Updates the consumer's last-seen time, creating the consumer if necessary. */
-  see(name: string, seenMs: number): Consumer {
+  touchConsumer(name: string, seenMs: number): Consumer {
     let consumer = this.consumers.get(name)
     if (consumer === undefined) {
       consumer = { name, number: this.#nextNumber++, pending: new IdTable(this.#memory, 0), seenMs }
@@ -67,9 +67,9 @@ export class ConsumerGroup {
 
   /** Removes the consumer with its pending entries. */
   removeConsumer(consumer: Consumer): void {
-    const own = consumer.pending
-    for (let has = own.seek(LOWEST_ID); has; has = own.next()) {
-      if (this.pending.find(own.readId(dropped))) this.pending.remove()
+    const consumerPending = consumer.pending
+    for (let has = consumerPending.seek(LOWEST_ID); has; has = consumerPending.next()) {
+      if (this.pending.find(consumerPending.readId(scratchId))) this.pending.remove()
     }
     this.#forget(consumer)
   }
@@ -90,8 +90,8 @@ export class ConsumerGroup {
   /** Returns false if the entry was not pending. */
   acknowledge(id: StreamId): boolean {
     if (!this.pending.find(id)) return false
-    const own = this.owner.pending
-    if (own.find(id)) own.remove()
+    const consumerPending = this.owner.pending
+    if (consumerPending.find(id)) consumerPending.remove()
     this.pending.remove()
     return true
   }

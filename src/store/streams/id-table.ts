@@ -103,7 +103,7 @@ export class IdTable {
     this.#numbers(block).copyWithin(at, at + this.#width, this.#offset(block, this.#counts[block]!))
     this.size--
     if (--this.#counts[block]! === 0) this.#removeBlock(block)
-    else if (!this.#merges(block)) this.#merges(block - 1)
+    else if (!this.#tryMerge(block)) this.#tryMerge(block - 1)
   }
 
   /** Frees the last block with its rows. */
@@ -115,7 +115,7 @@ export class IdTable {
   /** Moves the block if its page is being evacuated. */
   vacate(block: number): void {
     const { arena } = this.#memory
-    if (arena.isLeaving(this.#refs[block]!)) this.#refs[block] = arena.move(this.#refs[block]!)
+    if (arena.needsRelocation(this.#refs[block]!)) this.#refs[block] = arena.move(this.#refs[block]!)
   }
 
   /**
@@ -157,7 +157,7 @@ export class IdTable {
   }
 
   /** Merges the block with the next one if together they fill at most half a block. */
-  #merges(block: number): boolean {
+  #tryMerge(block: number): boolean {
     const counts = this.#counts
     if (block < 0 || block + 1 >= counts.length) return false
     const count = counts[block]! + counts[block + 1]!

@@ -24,7 +24,7 @@ export function listpackIntegerBytes(value: number): number {
 /** Size of an empty node for the fields starting at argument `from`, excluding its two entry counters. */
 export function listpackHeadBytes(args: Args, from: number): number {
   let bytes = FRAME_BYTES + listpackIntegerBytes((args.count - from) >> 1)
-  for (let i = from; i < args.count; i += 2) bytes += wordBytes(args.bytes, args.starts[i]!, args.ends[i]!)
+  for (let i = from; i < args.count; i += 2) bytes += elementBytes(args.bytes, args.starts[i]!, args.ends[i]!)
   return bytes
 }
 
@@ -36,7 +36,7 @@ export function listpackEntryBytes(args: Args, from: number, sharesFields: boole
   if (sharesFields) bytes += listpackIntegerBytes(pairs + 3)
   else bytes += listpackIntegerBytes(pairs) + listpackIntegerBytes(2 * pairs + 4)
   for (let i = from + step - 1; i < args.count; i += step)
-    bytes += wordBytes(args.bytes, args.starts[i]!, args.ends[i]!)
+    bytes += elementBytes(args.bytes, args.starts[i]!, args.ends[i]!)
   return bytes
 }
 
@@ -54,8 +54,8 @@ function differenceBytes(high: number, low: number): number {
   return listpackIntegerBytes(high * 1e15 + low)
 }
 
-function wordBytes(bytes: Buffer, start: number, end: number): number {
-  const asInteger = integerWordBytes(bytes, start, end)
+function elementBytes(bytes: Buffer, start: number, end: number): number {
+  const asInteger = integerElementBytes(bytes, start, end)
   if (asInteger !== 0) return asInteger
   const length = end - start
   const size = length + (length < 64 ? 1 : length < 4096 ? 2 : 5)
@@ -63,7 +63,7 @@ function wordBytes(bytes: Buffer, start: number, end: number): number {
 }
 
 /** Returns 0 if the bytes are not the canonical text of a 64-bit integer. */
-function integerWordBytes(bytes: Buffer, start: number, end: number): number {
+function integerElementBytes(bytes: Buffer, start: number, end: number): number {
   const isNegative = start < end && bytes[start] === 45
   const first = isNegative ? start + 1 : start
   const digits = end - first

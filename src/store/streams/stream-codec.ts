@@ -28,12 +28,12 @@ class Edit {
   readonly otherId = new StreamId()
   number = 0
   otherNumber = 0
-  readonly words = new Args()
+  readonly args = new Args()
   group: ConsumerGroup | null = null
   consumer: Consumer | null = null
 
   release(): void {
-    this.words.clear()
+    this.args.clear()
     this.group = this.consumer = null
   }
 }
@@ -53,17 +53,17 @@ const KINDS: Readonly<Record<number, EditKind>> = {
       readId(input) &&
       readCounts(input.u32(), input.u32()) &&
       edit.otherNumber % 2 === 0 &&
-      readWords(input, edit.otherNumber),
+      readArgs(input, edit.otherNumber),
     apply(stream) {
       if (edit.id.compare(stream.lastId) <= 0) return false
-      stream.append(edit.id, edit.words, 0, edit.number !== 0)
+      stream.append(edit.id, edit.args, 0, edit.number !== 0)
       return true
     },
   },
   [EDIT.node]: {
-    read: (input) => readId(input) && readCounts(input.u32()) && readWords(input, 1),
+    read: (input) => readId(input) && readCounts(input.u32()) && readArgs(input, 1),
     apply(stream) {
-      const { bytes, ends, starts } = edit.words
+      const { bytes, ends, starts } = edit.args
       return stream.appendNode(edit.id, edit.number, bytes.subarray(starts[0], ends[0]))
     },
   },
@@ -83,26 +83,26 @@ const KINDS: Readonly<Record<number, EditKind>> = {
   [EDIT.group]: {
     read: (input) =>
       readId(input) && (readCounts(input.f64()) || edit.number === UNKNOWN_COUNT) && readName(input),
-    apply: (stream) => choose(stream.setGroup(edit.words.text(0), edit.id, edit.number), null),
+    apply: (stream) => select(stream.setGroup(edit.args.text(0), edit.id, edit.number), null),
   },
   [EDIT.removeGroup]: {
     read: () => true,
     apply(stream) {
       if (edit.group === null) return false
       stream.removeGroup(edit.group)
-      return choose(null, null)
+      return select(null, null)
     },
   },
   [EDIT.consumer]: {
     read: (input) => readCounts(input.f64()) && readName(input),
-    apply: () => edit.group !== null && choose(edit.group, edit.group.see(edit.words.text(0), edit.number)),
+    apply: () => edit.group !== null && select(edit.group, edit.group.touchConsumer(edit.args.text(0), edit.number)),
   },
   [EDIT.removeConsumer]: {
     read: () => true,
     apply() {
       if (edit.consumer === null) return false
       edit.group!.removeConsumer(edit.consumer)
-      return choose(edit.group, null)
+      return select(edit.group, null)
     },
   },
   [EDIT.assign]: {
@@ -116,7 +116,7 @@ const KINDS: Readonly<Record<number, EditKind>> = {
   [EDIT.acknowledge]: { read: readId, apply: () => edit.group?.acknowledge(edit.id) === true },
 }
 
-function choose(group: ConsumerGroup | null, consumer: Consumer | null): true {
+function select(group: ConsumerGroup | null, consumer: Consumer | null): true {
   edit.group = group
   edit.consumer = consumer
   return true
@@ -132,25 +132,25 @@ function readCounts(number: number, otherNumber = 0): boolean {
   return Number.isSafeInteger(number) && Number.isSafeInteger(otherNumber) && number >= 0 && otherNumber >= 0
 }
 
-function readWords(input: ByteReader, count: number): boolean {
-  const { words } = edit
-  words.reuse()
-  words.bytes = input.bytes
+function readArgs(input: ByteReader, count: number): boolean {
+  const { args } = edit
+  args.reuse()
+  args.bytes = input.bytes
   for (let i = 0; i < count && !input.isBroken; i++) {
     input.sized()
-    words.push(input.start, input.stop)
+    args.push(input.start, input.stop)
   }
   return count > 0
 }
 
 function readName(input: ByteReader): boolean {
-  return readWords(input, 1) && edit.words.length(0) <= NAME_BYTES_MAX
+  return readArgs(input, 1) && edit.args.length(0) <= NAME_BYTES_MAX
 }
 
 /** Parses all edits and applies them unless `stream` is null. Returns false at the first failure. */
 function runEdits(stream: Stream | null, bytes: Buffer, start: number, end: number): boolean {
   const input = new ByteReader(bytes, start, end)
-  choose(null, null)
+  select(null, null)
   while (!input.isAtEnd) {
     const kind = KINDS[input.u8()]
     if (kind === undefined || !kind.read(input) || input.isBroken) return false
@@ -168,7 +168,7 @@ function build(space: Keyspace, bytes: Buffer, start: number, end: number): Stre
 }
 
 /** True if the arguments of an EDIT effect (key and edits) are well-formed. */
-export function areEdits({ bytes, count, ends, starts }: Args): boolean {
+export function areValidEdits({ bytes, count, ends, starts }: Args): boolean {
   return count === 2 && runEdits(null, bytes, starts[1]!, ends[1]!)
 }
 
@@ -196,10 +196,10 @@ export function applyEdits(
     return stream !== null
   }
   if (space.entries.typeOf(ref) !== TYPE_STREAM) return false
-  const fits = runEdits(streamOf(space, ref), bytes, starts[1]!, ends[1]!)
-  if (fits) space.changed(ref)
+  const isApplied = runEdits(streamOf(space, ref), bytes, starts[1]!, ends[1]!)
+  if (isApplied) space.changed(ref)
   else space.entries.account(ref)
-  return fits
+  return isApplied
 }
 
 function writeGroup(edits: EditWriter, group: ConsumerGroup): void {

@@ -23,7 +23,7 @@ export function opensNode(stream: Stream, limits: EncodingLimits, byteCount: num
 }
 
 /** A trim request. `plan` computes the arguments for `Stream.trim`. */
-export class Trimming {
+export class TrimRequest {
   strategy: 'none' | 'maxlen' | 'minid' = 'none'
   maxLength = 0
   readonly minId = new StreamId()

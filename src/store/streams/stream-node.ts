@@ -44,9 +44,9 @@ export const NO_NODE = new StreamNode()
 /** Body size for the fields and values starting at argument `from`. */
 export function bodySize(args: Args, from: number, sharesFields: boolean): number {
   const step = sharesFields ? 2 : 1
-  let size = sharesFields ? 0 : numberSize((args.count - from) >> 1)
+  let size = sharesFields ? 0 : varintSize((args.count - from) >> 1)
   for (let i = from + step - 1; i < args.count; i += step)
-    size += wordSize(args.bytes, args.starts[i]!, args.ends[i]!)
+    size += stringSize(args.bytes, args.starts[i]!, args.ends[i]!)
   return size
 }
 
@@ -63,14 +63,14 @@ export function putEntry(
   const isWide = id.msHigh !== first.msHigh || id.sequenceHigh !== 0
   let at = base + node.length
   buffer[at++] = (sharesFields ? SHARES_FIELDS : 0) | (isWide ? WIDE_ID : 0)
-  if (isWide) at = putNumber(buffer, putNumber(buffer, at, id.msHigh), id.sequenceHigh)
-  at = putNumber(buffer, at, isWide ? id.msLow : id.msLow - first.msLow)
-  at = putNumber(buffer, putNumber(buffer, at, id.sequenceLow), size)
+  if (isWide) at = putVarint(buffer, putVarint(buffer, at, id.msHigh), id.sequenceHigh)
+  at = putVarint(buffer, at, isWide ? id.msLow : id.msLow - first.msLow)
+  at = putVarint(buffer, putVarint(buffer, at, id.sequenceLow), size)
   if (node.length === 0) node.fieldsAt = at - base
-  if (!sharesFields) at = putNumber(buffer, at, (args.count - from) >> 1)
+  if (!sharesFields) at = putVarint(buffer, at, (args.count - from) >> 1)
   const step = sharesFields ? 2 : 1
   for (let i = from + step - 1; i < args.count; i += step)
-    at = putWord(buffer, at, args.bytes, args.starts[i]!, args.ends[i]!)
+    at = putString(buffer, at, args.bytes, args.starts[i]!, args.ends[i]!)
   node.lastAt = node.length
   node.length = at - base
   node.liveCount++
@@ -83,8 +83,8 @@ export class EntryReader {
   at = 0
   nextAt = 0
   #flags = 0
-  readonly #words = new WordReader()
-  readonly #sharedFields = new WordReader()
+  readonly #reader = new StringReader()
+  readonly #sharedFields = new StringReader()
 
   get isDeleted(): boolean {
     return (this.#flags & DELETED) !== 0
@@ -93,29 +93,29 @@ export class EntryReader {
   /** Reads the id of the entry at this offset. */
   read(node: StreamNode, at: number): void {
     const { id } = this
-    const words = this.#words
+    const reader = this.#reader
     if (this.node !== node) this.node = node
     this.at = at
     this.#flags = node.buffer[node.base + at]!
-    words.moveTo(node.buffer, node.base + at + 1)
+    reader.moveTo(node.buffer, node.base + at + 1)
     const isWide = (this.#flags & WIDE_ID) !== 0
-    id.msHigh = isWide ? words.number() & 0xffff : node.first.msHigh
-    id.sequenceHigh = isWide ? words.number() & 0xffff : 0
-    id.msLow = words.number() + (isWide ? 0 : node.first.msLow)
-    id.sequenceLow = words.number()
-    const size = words.number() & 0x7fffffff
-    this.nextAt = words.position - node.base + size
+    id.msHigh = isWide ? reader.varint() & 0xffff : node.first.msHigh
+    id.sequenceHigh = isWide ? reader.varint() & 0xffff : 0
+    id.msLow = reader.varint() + (isWide ? 0 : node.first.msLow)
+    id.sequenceLow = reader.varint()
+    const size = reader.varint() & 0x7fffffff
+    this.nextAt = reader.position - node.base + size
   }
 
   /** Returns the number of pairs. Call once after `read`, then call `readerAt` for each field and value. */
   openPairs(): number {
-    return (this.#flags & SHARES_FIELDS) === 0 ? this.#words.number() : this.#openShared(this.node)
+    return (this.#flags & SHARES_FIELDS) === 0 ? this.#reader.varint() : this.#openShared(this.node)
   }
 
   /** Returns a reader positioned at string `index` (0 = first field, 1 = its value). Strings must be read in order. */
-  wordAt(index: number): WordReader {
-    if ((index & 1) !== 0 || (this.#flags & SHARES_FIELDS) === 0) return this.#words
-    if (index > 0) this.#sharedFields.skipWord()
+  readerAt(index: number): StringReader {
+    if ((index & 1) !== 0 || (this.#flags & SHARES_FIELDS) === 0) return this.#reader
+    if (index > 0) this.#sharedFields.skipString()
     return this.#sharedFields
   }
 
@@ -131,7 +131,7 @@ export class EntryReader {
   hasFields(node: StreamNode, args: Args, from: number): boolean {
     if (this.#openShared(node) * 2 !== args.count - from) return false
     for (let i = from; i < args.count; i += 2) {
-      if (i > from) this.#sharedFields.skipWord()
+      if (i > from) this.#sharedFields.skipString()
       if (!this.#sharedFields.matches(args, i)) return false
     }
     return true
@@ -142,18 +142,18 @@ export class EntryReader {
    * node, and is advanced to include it.
    */
   verify(node: StreamNode, top: StreamId): boolean {
-    const words = this.#words
+    const reader = this.#reader
     for (let at = 0; at < node.length; at = this.nextAt) {
       this.read(node, at)
       const shares = (this.#flags & SHARES_FIELDS) !== 0
       if (this.nextAt > node.length || !this.id.isValid || this.id.compare(node.first) < 0) return false
       if (at === 0 && shares) return false
-      if (at === 0) node.fieldsAt = words.position - node.base
+      if (at === 0) node.fieldsAt = reader.position - node.base
       const end = node.base + this.nextAt
       let left = this.openPairs() * (shares ? 1 : 2)
       if (left === 0) return false
-      while (left > 0 && words.position < end && words.skipWord()) left--
-      if (left !== 0 || words.position !== end) return false
+      while (left > 0 && reader.position < end && reader.skipString()) left--
+      if (left !== 0 || reader.position !== end) return false
       node.lastAt = at
       if (this.isDeleted) node.deletedCount++
       else if (this.id.compare(top) <= 0) return false
@@ -167,13 +167,13 @@ export class EntryReader {
 
   release(): void {
     this.node = NO_NODE
-    this.#words.release()
+    this.#reader.release()
     this.#sharedFields.release()
   }
 
   #openShared(node: StreamNode): number {
     this.#sharedFields.moveTo(node.buffer, node.base + node.fieldsAt)
-    return this.#sharedFields.number()
+    return this.#sharedFields.varint()
   }
 }
 
@@ -193,31 +193,31 @@ const LOOP_BYTES_MAX = 64
 
 const unpacked = Buffer.alloc(PACKED_LENGTH_MAX)
 
-function numberSize(value: number): number {
+function varintSize(value: number): number {
   let size = 1
   for (let limit = 128; value >= limit; limit *= 128) size++
   return size
 }
 
 /** Writes a varint and returns the offset after it. */
-function putNumber(to: Buffer, at: number, value: number): number {
-  if (value >= 128) return putLongNumber(to, at, value)
+function putVarint(to: Buffer, at: number, value: number): number {
+  if (value >= 128) return putLongVarint(to, at, value)
   to[at] = value
   return at + 1
 }
 
-function putLongNumber(to: Buffer, at: number, value: number): number {
+function putLongVarint(to: Buffer, at: number, value: number): number {
   for (; value >= 128; value = Math.floor(value / 128)) to[at++] = (value & 127) | 128
-  return putNumber(to, at, value)
+  return putVarint(to, at, value)
 }
 
-function wordSize(bytes: Buffer, start: number, end: number): number {
+function stringSize(bytes: Buffer, start: number, end: number): number {
   const length = end - start
-  return isPackable(bytes, start, end) ? 1 + ((length + 1) >> 1) : numberSize(length * 2) + length
+  return isPackable(bytes, start, end) ? 1 + ((length + 1) >> 1) : varintSize(length * 2) + length
 }
 
 /** Writes a string and returns the offset after it. */
-function putWord(to: Buffer, at: number, bytes: Buffer, start: number, end: number): number {
+function putString(to: Buffer, at: number, bytes: Buffer, start: number, end: number): number {
   const length = end - start
   if (isPackable(bytes, start, end)) {
     to[at++] = length * 2 + 1
@@ -225,7 +225,7 @@ function putWord(to: Buffer, at: number, bytes: Buffer, start: number, end: numb
       to[at++] = (bytes[i]! - PACKED_FIRST) | (i + 1 < end ? (bytes[i + 1]! - PACKED_FIRST) << 4 : 0)
     return at
   }
-  at = putNumber(to, at, length * 2)
+  at = putVarint(to, at, length * 2)
   if (length > LOOP_BYTES_MAX) bytes.copy(to, at, start, end)
   else for (let i = 0; i < length; i++) to[at + i] = bytes[start + i]!
   return at + length
@@ -238,7 +238,7 @@ function isPackable(bytes: Buffer, start: number, end: number): boolean {
 }
 
 /** Reads from `source` at `position`. */
-class WordReader {
+class StringReader {
   source = NO_BYTES
   position = 0
   /** Length prefix of the current string. */
@@ -249,18 +249,18 @@ class WordReader {
     this.position = position
   }
 
-  number(): number {
+  varint(): number {
     const first = this.source[this.position++]!
-    return first < 128 ? first : this.#longNumber(first)
+    return first < 128 ? first : this.#longVarint(first)
   }
 
   /** Returns the length of the next string. Must be followed by `copyString`. */
-  openWord(): number {
-    this.#head = this.number() | 0
+  openString(): number {
+    this.#head = this.varint() | 0
     return this.#head >>> 1
   }
 
-  copyWord(to: Buffer, at: number): void {
+  copyString(to: Buffer, at: number): void {
     const { position, source } = this
     const length = this.#head >>> 1
     if ((this.#head & 1) !== 0) {
@@ -275,17 +275,17 @@ class WordReader {
   }
 
   /** Returns a copy of the next string. */
-  word(): Buffer {
-    const word = Buffer.allocUnsafe(this.openWord())
-    this.copyWord(word, 0)
-    return word
+  readString(): Buffer {
+    const result = Buffer.allocUnsafe(this.openString())
+    this.copyString(result, 0)
+    return result
   }
 
   /** Consumes the next string and returns whether it equals argument `i`. */
   matches(args: Args, i: number): boolean {
-    const length = this.openWord()
+    const length = this.openString()
     if ((this.#head & 1) !== 0) {
-      this.copyWord(unpacked, 0)
+      this.copyString(unpacked, 0)
       return args.equals(i, unpacked, 0, length)
     }
     this.position += length
@@ -293,8 +293,8 @@ class WordReader {
   }
 
   /** Returns false if the length prefix is invalid. */
-  skipWord(): boolean {
-    const head = this.number()
+  skipString(): boolean {
+    const head = this.varint()
     const isPacked = (head & 1) !== 0
     this.position += isPacked ? (head + 1) >>> 2 : head >>> 1
     return head <= (isPacked ? PACKED_LENGTH_MAX * 2 + 1 : 2 ** 31)
@@ -305,7 +305,7 @@ class WordReader {
   }
 
   /** Reads at most eight bytes, even if a peer sent a malformed varint. */
-  #longNumber(first: number): number {
+  #longVarint(first: number): number {
     let value = first & 127
     for (let byte = first, weight = 128; byte >= 128 && weight < 2 ** 56; weight *= 128) {
       byte = this.source[this.position++]!

@@ -2,7 +2,7 @@
  * Holds a stream's nodes in ID order and manages their memory. Nodes are appended at the end and mostly removed from
  * the front, so a sorted array with a moving start offset suffices as the index.
  */
-import { APART_OVERHEAD_BYTES } from '../memory/apart-values.ts'
+import { OUT_OF_LINE_OVERHEAD_BYTES } from '../memory/apart-values.ts'
 import { type Arena, CELL_BYTES_MAX, classOf, SEGMENT_MASK, SEGMENT_SHIFT } from '../memory/arena.ts'
 import type { StreamId } from './stream-id.ts'
 import { NO_NODE, StreamNode } from './stream-node.ts'
@@ -76,13 +76,13 @@ export class StreamNodes {
     const memory = this.#memory
     const { base, buffer, capacity, ref } = node
     if (byteCount <= CELL_BYTES_MAX) {
-      this.#place(node, memory.arena.allocate(byteCount))
+      this.#attachCell(node, memory.arena.allocate(byteCount))
       memory.arenaBytes += node.capacity
     } else {
       node.ref = node.base = 0
       node.buffer = Buffer.allocUnsafeSlow(byteCount)
       node.capacity = byteCount
-      memory.bytes += byteCount + APART_OVERHEAD_BYTES
+      memory.bytes += byteCount + OUT_OF_LINE_OVERHEAD_BYTES
     }
     if (capacity === 0) return
     buffer.copy(node.buffer, node.base, base, base + node.length)
@@ -93,10 +93,10 @@ export class StreamNodes {
   vacate(index: number): void {
     const { arena } = this.#memory
     const node = this.at(index)
-    if (node.ref !== 0 && arena.isLeaving(node.ref)) this.#place(node, arena.move(node.ref))
+    if (node.ref !== 0 && arena.needsRelocation(node.ref)) this.#attachCell(node, arena.move(node.ref))
   }
 
-  #place(node: StreamNode, ref: number): void {
+  #attachCell(node: StreamNode, ref: number): void {
     const { arena } = this.#memory
     node.ref = ref
     node.buffer = arena.bytes[ref >>> SEGMENT_SHIFT]!
@@ -105,7 +105,7 @@ export class StreamNodes {
   }
 
   #free(ref: number, capacity: number): void {
-    if (ref === 0) this.#memory.bytes -= capacity + APART_OVERHEAD_BYTES
+    if (ref === 0) this.#memory.bytes -= capacity + OUT_OF_LINE_OVERHEAD_BYTES
     else {
       this.#memory.arena.free(ref)
       this.#memory.arenaBytes -= capacity

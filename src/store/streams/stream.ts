@@ -20,7 +20,7 @@ import { type StreamMemory, StreamNodes } from './stream-nodes.ts'
 const STREAM_OVERHEAD_BYTES = 760
 /** A new node is preallocated to the size of the previous one, up to this limit. */
 const EXPECTED_BYTES_MAX = 4096
-const VACATED_AT_ONCE = 256
+const VACATE_BATCH_SIZE = 256
 
 /**
  * Iterates over a stream's live entries in either direction. Each move returns false if there is no such entry. Any
@@ -105,7 +105,7 @@ export class Stream implements LargeValue, StreamMemory {
   /** Between `watchedVersion` and `groupChangeVersion`, only consumer groups changed. WATCH ignores such changes. */
   watchedVersion = 0
   watchedTerm = 0
-  quietVersion = 0
+  groupChangeVersion = 0
   #vacating: Iterator<void> | null = null
   #releasing: Iterator<void> | null = null
 
@@ -149,13 +149,13 @@ export class Stream implements LargeValue, StreamMemory {
   /** Appends a copy of a node received from a peer. Returns false if it is malformed or out of order. */
   appendNode(first: StreamId, listpackBytes: number, bytes: Buffer): boolean {
     if (first.compare(this.topId) <= 0 || first.compare(this.nodes.last.first) <= 0) return false
-    const given = new StreamNode()
-    given.first.copy(first)
-    given.buffer = bytes
-    given.length = bytes.length
+    const received = new StreamNode()
+    received.first.copy(first)
+    received.buffer = bytes
+    received.length = bytes.length
     const top = new StreamId().copy(this.topId)
-    if (!cursor.verify(given, top)) return false
-    const { deletedCount, fieldsAt, lastAt, length, liveCount } = given
+    if (!cursor.verify(received, top)) return false
+    const { deletedCount, fieldsAt, lastAt, length, liveCount } = received
     const node = this.nodes.push(first, length)
     Object.assign(node, { deletedCount, fieldsAt, lastAt, length, listpackBytes, liveCount })
     node.buffer.set(bytes, node.base)
@@ -226,13 +226,13 @@ export class Stream implements LargeValue, StreamMemory {
 
   release(countMax = Number.POSITIVE_INFINITY): boolean {
     this.#releasing ??= this.#releaseSteps()
-    return finishes(this.#releasing, countMax)
+    return runSteps(this.#releasing, countMax)
   }
 
   /** A number cannot identify a position among changing groups and consumers, so the stream keeps its own iterator. */
-  vacate(place: number): number {
-    if (place === 0 || this.#vacating === null) this.#vacating = this.#vacateSteps()
-    if (!finishes(this.#vacating, VACATED_AT_ONCE)) return place + 1
+  vacate(position: number): number {
+    if (position === 0 || this.#vacating === null) this.#vacating = this.#vacateSteps()
+    if (!runSteps(this.#vacating, VACATE_BATCH_SIZE)) return position + 1
     this.#vacating = null
     return 0
   }
@@ -261,7 +261,7 @@ export class Stream implements LargeValue, StreamMemory {
   }
 }
 
-function finishes(steps: Iterator<void>, countMax: number): boolean {
+function runSteps(steps: Iterator<void>, countMax: number): boolean {
   for (let i = 0; i < countMax; i++) if (steps.next().done) return true
   return false
 }
@@ -279,5 +279,5 @@ export function storeStream(
   end: number,
   stream: Stream,
 ): number {
-  return space.becomeObject(space.create(database, TYPE_STREAM, key, start, end, 0), stream)
+  return space.convertToObject(space.create(database, TYPE_STREAM, key, start, end, 0), stream)
 }

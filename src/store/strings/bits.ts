@@ -14,8 +14,8 @@ export function countBits(bytes: Buffer, base: number, first: number, last: numb
   const start = base + byteOfBit(first)
   const end = base + byteOfBit(last)
   const before = bytes[start]! & ~(0xff >>> (first % 8))
-  const behind = bytes[end]! & (0x7f >>> (last % 8))
-  return countBytes(bytes, start, end + 1) - countWord(before) - countWord(behind)
+  const after = bytes[end]! & (0x7f >>> (last % 8))
+  return countBytes(bytes, start, end + 1) - countWord(before) - countWord(after)
 }
 
 /** Position of the first bit from `first` to `last` that equals `bit`, or -1. */

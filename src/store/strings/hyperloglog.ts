@@ -162,12 +162,12 @@ export function describeRuns(buffer: Buffer, start: number, length: number): str
   // The last run may be missing its second byte. Treat it as 0, as Redis does, instead of reading another key's
   // leftover data.
   const bytes = buffer.subarray(start, start + length)
-  const words: string[] = []
-  for (let at = HEAD_BYTES; at < length && words.length <= REGISTER_COUNT; at += sizeOfRun(bytes[at]!)) {
+  const tokens: string[] = []
+  for (let at = HEAD_BYTES; at < length && tokens.length <= REGISTER_COUNT; at += sizeOfRun(bytes[at]!)) {
     const [value, count] = [valueOfRun(bytes[at]!), lengthOfRun(bytes, at)]
-    words.push(value !== 0 ? `v:${value},${count}` : `${sizeOfRun(bytes[at]!) === 1 ? 'z' : 'Z'}:${count}`)
+    tokens.push(value !== 0 ? `v:${value},${count}` : `${sizeOfRun(bytes[at]!) === 1 ? 'z' : 'Z'}:${count}`)
   }
-  return words.join(' ')
+  return tokens.join(' ')
 }
 
 function sigma(x: number): number {

@@ -4,7 +4,7 @@
  *
  * Accepts exactly what Redis's string2ll accepts: no plus sign, spaces, leading zeros or negative zero.
  */
-const HALF = 2 ** 32
+const TWO_POW_32 = 2 ** 32
 /** Characters of the longest int64, -9223372036854775808. */
 export const INTEGER64_TEXT_MAX = 20
 
@@ -31,9 +31,9 @@ export class Integer64 {
       const digit = bytes[at]! - 48
       if (digit < 0 || digit > 9) return false
       low = low * 10 + digit
-      if (low >= HALF) {
-        const carry = Math.floor(low / HALF)
-        low -= carry * HALF
+      if (low >= TWO_POW_32) {
+        const carry = Math.floor(low / TWO_POW_32)
+        low -= carry * TWO_POW_32
         high = high * 10 + carry
       } else if (high !== 0) high *= 10
     }
@@ -50,15 +50,15 @@ export class Integer64 {
     let low = this.low
     if (high < 0) {
       into[at++] = 45
-      low = low === 0 ? 0 : HALF - low
+      low = low === 0 ? 0 : TWO_POW_32 - low
       high = (~high + (low === 0 ? 1 : 0)) >>> 0
     }
     let end = at
     do {
       // Long division by ten yields the last digit first; the digits are reversed below.
-      const rest = high % 10
-      high = (high - rest) / 10
-      const whole = rest * HALF + low
+      const remainder = high % 10
+      high = (high - remainder) / 10
+      const whole = remainder * TWO_POW_32 + low
       low = Math.floor(whole / 10)
       into[end++] = 48 + whole - low * 10
     } while (high !== 0 || low !== 0)
@@ -78,10 +78,10 @@ export class Integer64 {
   /** Adds `other`. On overflow, returns false and leaves the value unchanged. */
   add(other: Integer64): boolean {
     const low = this.low + other.low
-    const high = this.high + other.high + (low >= HALF ? 1 : 0)
+    const high = this.high + other.high + (low >= TWO_POW_32 ? 1 : 0)
     if (high < -(2 ** 31) || high >= 2 ** 31) return false
     this.high = high
-    this.low = low >= HALF ? low - HALF : low
+    this.low = low >= TWO_POW_32 ? low - TWO_POW_32 : low
     return true
   }
 
@@ -98,7 +98,7 @@ export class Integer64 {
 
   /** The value as a number: exact when `isSafe`. */
   get number(): number {
-    return this.high * HALF + this.low
+    return this.high * TWO_POW_32 + this.low
   }
 
   get bigInteger(): bigint {
@@ -106,7 +106,7 @@ export class Integer64 {
   }
 
   #negate(): void {
-    this.low = this.low === 0 ? 0 : HALF - this.low
+    this.low = this.low === 0 ? 0 : TWO_POW_32 - this.low
     this.high = (~this.high + (this.low === 0 ? 1 : 0)) | 0
   }
 }

@@ -124,9 +124,9 @@ function round(value: bigint, exponent: number, isInexact: boolean): LongDouble 
 function shiftRounded(size: bigint, count: number, isInexact: boolean): bigint {
   const shift = BigInt(count)
   const quotient = size >> shift
-  const rest = size - (quotient << shift)
+  const remainder = size - (quotient << shift)
   const half = 1n << (shift - 1n)
-  const isUp = rest > half || (rest === half && (isInexact || (quotient & 1n) === 1n))
+  const isUp = remainder > half || (remainder === half && (isInexact || (quotient & 1n) === 1n))
   return isUp ? quotient + 1n : quotient
 }
 

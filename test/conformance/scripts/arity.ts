@@ -81,23 +81,23 @@ export const COMMANDS: readonly string[] = [
   `discard 1, exec 1, multi 1, unwatch 1, watch -2`,
 ].flatMap((family) => family.split(',').map((row) => row.trim().replace(/\s+/, ' ')))
 
-function wrongCounts(words: readonly string[], arity: number): string[][] {
+function wrongCounts(args: readonly string[], arity: number): string[][] {
   const filled = (count: number): string[] => [
-    ...words,
-    ...Array<string>(Math.max(0, count - words.length)).fill('x'),
+    ...args,
+    ...Array<string>(Math.max(0, count - args.length)).fill('x'),
   ]
   const least = Math.abs(arity)
   const calls: string[][] = []
-  if (least > words.length) calls.push(filled(least - 1))
-  if (least > words.length + 1) calls.push(filled(words.length))
+  if (least > args.length) calls.push(filled(least - 1))
+  if (least > args.length + 1) calls.push(filled(args.length))
   if (arity > 0) calls.push(filled(least + 1), filled(least + 3))
   return calls
 }
 
 export function wrongArity(row: string): Case {
   const [name, arity] = row.split(' ') as [string, string]
-  const words = name.split('|')
-  const calls = wrongCounts(words, Number(arity))
+  const args = name.split('|')
+  const calls = wrongCounts(args, Number(arity))
   const shouted = calls.map((call) => call.map((word) => word.toUpperCase()))
   return {
     name: `${name} with the wrong number of arguments`,

@@ -22,6 +22,6 @@ export const cases: readonly Case[] = [
   { name: 'RESTORE sets the idle time', run: [restore('k', '0', STRING, 'IDLETIME 1000'), near('OBJECT IDLETIME k', 5)] },
   { name: 'RESTORE sets the frequency', config: { 'maxmemory-policy': 'allkeys-lfu', 'lfu-decay-time': '0' }, run: [restore('k', '0', STRING, 'FREQ 100'), 'OBJECT FREQ k'] },
   { name: 'RESTORE wakes a blocked client, and runs in a transaction', run: ['c2> BLPOP k 0', 'MULTI', restore('k', '0', LIST), 'EXEC', 'await c2', 'LRANGE k 0 -1'] },
-  { name: 'MIGRATE checks its arguments, and keeps a key that it cannot send', run: ['SET k v', ...['none 0 100', 'k x 100', 'k 0 x', 'k 0 100 BOGUS', 'k 0 100 AUTH', 'k 0 100 AUTH2 a', 'k 0 100 KEYS a', '"" 0 100 KEYS', '"" 0 100 KEYS none', 'k 0 100', '"" 0 100 COPY AUTH KEYS KEYS k'].flatMap((words) => [`MIGRATE 127.0.0.1 1 ${words}`]), 'COMMAND GETKEYS MIGRATE h 1 "" 0 1 AUTH KEYS KEYS a b', 'COMMAND GETKEYS MIGRATE h 1 k 0 1', 'GET k'] },
+  { name: 'MIGRATE checks its arguments, and keeps a key that it cannot send', run: ['SET k v', ...['none 0 100', 'k x 100', 'k 0 x', 'k 0 100 BOGUS', 'k 0 100 AUTH', 'k 0 100 AUTH2 a', 'k 0 100 KEYS a', '"" 0 100 KEYS', '"" 0 100 KEYS none', 'k 0 100', '"" 0 100 COPY AUTH KEYS KEYS k'].flatMap((args) => [`MIGRATE 127.0.0.1 1 ${args}`]), 'COMMAND GETKEYS MIGRATE h 1 "" 0 1 AUTH KEYS KEYS a b', 'COMMAND GETKEYS MIGRATE h 1 k 0 1', 'GET k'] },
   { name: 'REPLCONF prepares a snapshot', run: ['REPLCONF', 'REPLCONF capa', 'REPLCONF capa eof', 'REPLCONF rdb-only 1', ignore('REPLICAOF no one')] },
 ]

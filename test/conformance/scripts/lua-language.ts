@@ -1,7 +1,7 @@
 /*
  * The rules of the Lua 5.1 language, one script for each rule. redis-server provides the expected replies.
  */
-import { lines, showing } from '../../support/lua-text.ts'
+import { lines, evalAndShow } from '../../support/lua-text.ts'
 import type { Case } from '../script.ts'
 
 const asItIs = (script: string) => ['EVAL', script, '0']
@@ -106,7 +106,7 @@ export const cases: Case[] = [
       =loadstring('local a = ... if a then' .. (' elseif a then'):rep(1000) .. ' else return 7 end')()
       =#loadstring('return {' .. ('1,'):rep(70000) .. '}')()
       =loadstring('return {' .. ('a=1,'):rep(10000) .. '}')()
-    `.map(showing),
+    `.map(evalAndShow),
   },
   {
     name: 'literals',
@@ -120,7 +120,7 @@ export const cases: Case[] = [
       =pcall(loadstring('\r\n\n\r\r\rerror("x")', '=c'))
       =loadstring('\1')
       =loadstring('return \200')
-    `.map(showing),
+    `.map(evalAndShow),
   },
   {
     name: 'arithmetic',
@@ -135,7 +135,7 @@ export const cases: Case[] = [
       ='' + 1
       =1 + nil
       =-{}
-    `.map(showing),
+    `.map(evalAndShow),
   },
   {
     name: 'comparison, logic, concatenation and length',
@@ -153,7 +153,7 @@ export const cases: Case[] = [
       =true .. 'a' .. {}
       =#'a\0b', #{}, #{1, 2, nil}, #{1, nil, 3}, #{nil, nil, 3}, #{1, nil, 3, nil}, #{n = 1}
       =#5
-    `.map(showing),
+    `.map(evalAndShow),
   },
   {
     name: 'errors name the variable and the line',
@@ -190,7 +190,7 @@ export const cases: Case[] = [
       local t = {rep = string.rep}; t:rep(2)
       =pcall(string.rep)
       for k in next, 5 do end
-    `.map(showing),
+    `.map(evalAndShow),
   },
   {
     name: 'assignment and scope',
@@ -213,7 +213,7 @@ export const cases: Case[] = [
       local t = {1}; local function f() t = {2}; return 1 end; return t[f()]
       local i = 1; local function f() i = 2; return 'x' end; return {[i] = f()}
       local t = {a = {}}; function t.a.f(x) return x end; function t.a:m() return self == t.a end; return t.a.f(1), t.a:m()
-    `.map(showing),
+    `.map(evalAndShow),
   },
   {
     name: 'loops and closures',
@@ -239,7 +239,7 @@ export const cases: Case[] = [
       local t, n = {a = 1, b = 2, c = 3}, 0; local k = next(t); while k do t[k] = nil; next(t); n = n + 1; k = next(t, k) end; return n
       for k, v in next, {5, 6}, 1 do return k, v end
       for k in {} do end
-    `.map(showing),
+    `.map(evalAndShow),
   },
   {
     name: 'varargs, results and tail calls',
@@ -259,7 +259,7 @@ export const cases: Case[] = [
       local g; local function f(n) if n > 0 then return g(n) end end; function g(n) return f(n - 1) end; return f(1e5)
       local t = setmetatable({}, {__call = function(t, n) if n > 0 then return t(n - 1) end end}); return t(1e5)
       local function f(n) return n == 0 and 0 or 1 + f(n - 1) end; return f(4000)
-    `.map(showing),
+    `.map(evalAndShow),
   },
   {
     name: 'tables',
@@ -273,7 +273,7 @@ export const cases: Case[] = [
       local t = {}; t[0 / 0] = nil
       local t = {}; for i = 1, 70000 do t[i] = i; t[i - 2] = nil end; return t
       local t = {}; for i = 1, 1000 do t['k' .. i] = i; t['k' .. i - 2] = nil end; return t
-    `.map(showing),
+    `.map(evalAndShow),
   },
   {
     name: 'metatables',
@@ -300,7 +300,7 @@ export const cases: Case[] = [
       =setmetatable(setmetatable({}, {__metatable = 1}), {})
       =('x').y, ('x')[1]
       local s = 'x'; s.y = 1
-    `.map(showing),
+    `.map(evalAndShow),
   },
   {
     name: 'globals and libraries are protected',
@@ -329,7 +329,7 @@ export const cases: Case[] = [
       setmetatable({}, {__newindex = _G}).a = 1
       =string, table, math, coroutine, bit, struct, cjson
       local names = {}; for name in pairs(_G) do names[name] = name ~= '__redis__err__handler' or nil end; return names
-    `.map(showing),
+    `.map(evalAndShow),
   },
   {
     name: 'names of JavaScript are ordinary names',
@@ -345,7 +345,7 @@ export const cases: Case[] = [
       =type.constructor
       =cjson.decode('{"__proto__":{"a":1},"constructor":2}')
       =collectgarbage('constructor')
-    `.map(showing),
+    `.map(evalAndShow),
   },
   {
     name: 'errors are caught',
@@ -373,7 +373,7 @@ export const cases: Case[] = [
       =xpcall(error, nil)
       =xpcall(error)
       local function f() return 1 + f() end; return pcall(f)
-    `.map(showing),
+    `.map(evalAndShow),
   },
   {
     name: 'coroutines',
@@ -398,6 +398,6 @@ export const cases: Case[] = [
       local function f(n) if n > 0 then return f(n - 1) end coroutine.yield(7) end; return coroutine.wrap(f)(3e4)
       local function f() error('x', 2) end; local function g() return f() end¶g(coroutine)
       =coroutine.wrap(function() return redis.call('ping') end)()
-    `.map(showing),
+    `.map(evalAndShow),
   },
 ]

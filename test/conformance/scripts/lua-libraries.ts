@@ -2,7 +2,7 @@
  * Conformance cases for the Lua libraries that Redis exposes, one script per behavior. redis-server provides the
  * expected replies.
  */
-import { lines, showing } from '../../support/lua-text.ts'
+import { lines, evalAndShow } from '../../support/lua-text.ts'
 import type { Case } from '../script.ts'
 
 export const cases: Case[] = [
@@ -52,7 +52,7 @@ export const cases: Case[] = [
       =loadstring(string.dump(function() end))
       local parts = {' 1', 'return'}; return load(function() return table.remove(parts) end)()
       =load('return 1')
-    `.map(showing),
+    `.map(evalAndShow),
   },
   {
     name: 'string functions',
@@ -68,7 +68,7 @@ export const cases: Case[] = [
       =('a\0\255'):reverse(), string.len(123)
       =redis.sha1hex(('abc'):rep(5e4):reverse():upper())
       =string.dump(type)
-    `.map(showing),
+    `.map(evalAndShow),
   },
   {
     name: 'string.format',
@@ -91,7 +91,7 @@ export const cases: Case[] = [
       =('%'):format(1)
       =('%100d'):format(1)
       =('%------d'):format(1)
-    `.map(showing),
+    `.map(evalAndShow),
   },
   {
     name: 'patterns',
@@ -131,7 +131,7 @@ export const cases: Case[] = [
       =('abc'):gsub('.', {a = {}})
       =('abc'):gsub('.')
       =('ab cd'):gsub('(%w+)', function(w) return (w:gsub('(%w+)', '<%1>')) end)
-    `.map(showing),
+    `.map(evalAndShow),
   },
   {
     name: 'table functions',
@@ -155,7 +155,7 @@ export const cases: Case[] = [
       =table.sort({1, 1, 1, 1, 1}, function(a, b) return a <= b end)
       =table.sort({1, 'a'})
       =table.sort({}, 1)
-    `.map(showing),
+    `.map(evalAndShow),
   },
   {
     name: 'math',
@@ -172,7 +172,7 @@ export const cases: Case[] = [
       =math.random(0)
       =math.random(2, 1)
       =math.random(1, 2, 3)
-    `.map(showing),
+    `.map(evalAndShow),
   },
   {
     name: 'cjson.encode',
@@ -194,7 +194,7 @@ export const cases: Case[] = [
       =cjson.encode_number_precision(15)
       =cjson.encode_keep_buffer('maybe')
       =cjson.decode_max_depth(1, 2)
-    `.map(showing),
+    `.map(evalAndShow),
   },
   {
     name: 'cjson.decode',
@@ -217,7 +217,7 @@ export const cases: Case[] = [
       =cjson.decode('1\0')
       =cjson.decode(('['):rep(1001))
       local j = cjson.new(); j.decode_invalid_numbers(false); return j.decode('0x10')
-    `.map(showing),
+    `.map(evalAndShow),
   },
   {
     name: 'cmsgpack',
@@ -240,7 +240,7 @@ export const cases: Case[] = [
       ={cmsgpack.unpack_one('\1\2')}, {cmsgpack.unpack_one('\1\2', 1)}, cmsgpack.unpack_limit('\1\2\3', 2)
       =cmsgpack.unpack_one('\1', 2)
       =cmsgpack.unpack_limit('\1', -1)
-    `.map(showing),
+    `.map(evalAndShow),
   },
   {
     name: 'bit and struct',
@@ -264,6 +264,6 @@ export const cases: Case[] = [
       =struct.pack('!3')
       =struct.pack('?')
       =struct.size('s')
-    `.map(showing),
+    `.map(evalAndShow),
   },
 ]

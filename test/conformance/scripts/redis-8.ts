@@ -23,6 +23,6 @@ export const cases: readonly Case[] = [
   { name: 'BITOP DIFF, DIFF1, ANDOR and ONE', run: ['SET a "\\xff\\x0f\\x33"', 'SET b "\\x55"', ['SET', 'c', '\x1e\xa7'.repeat(40)], ...['DIFF', 'DIFF1', 'ANDOR', 'ONE'].flatMap((name) => ['a', 'a b', 'b a c', 'c a b', 'none a', 'a none', 'none none', 'a a'].flatMap((keys) => [`BITOP ${name} d ${keys}`, 'GET d']))] },
   { name: 'XDELEX says what becomes of pending entries', run: POLICIES.flatMap((policy) => [...GROUPS, 'XACK s g 1', `XDELEX s ${policy} IDS 6 1 2 3 4 9 1`, ...STATE]) },
   { name: 'XACKDEL acknowledges and removes', run: POLICIES.flatMap((policy) => [...GROUPS, `XACKDEL s g ${policy} IDS 6 1 2 3 4 9 1`, ...STATE]) },
-  { name: 'XDELEX and XACKDEL check their arguments', run: ['XDELEX none IDS 2 1 2', 'XACKDEL none g IDS 1 1', ...GROUPS, 'XACKDEL s none IDS 1 1', ...['IDS 0 1', 'IDS x 1', 'IDS 2 1', 'IDS 1 1 2', 'IDS 2 1 x', 'ACKED DELREF IDS 1 1', 'ACKED 1 1', 'IDS 1 4 DELREF'].flatMap((words) => [`XDELEX s ${words}`, `XACKDEL s g ${words}`]), ...STATE, 'SET s v', 'XDELEX s IDS 1 1', 'XACKDEL s g IDS 1 1'] },
+  { name: 'XDELEX and XACKDEL check their arguments', run: ['XDELEX none IDS 2 1 2', 'XACKDEL none g IDS 1 1', ...GROUPS, 'XACKDEL s none IDS 1 1', ...['IDS 0 1', 'IDS x 1', 'IDS 2 1', 'IDS 1 1 2', 'IDS 2 1 x', 'ACKED DELREF IDS 1 1', 'ACKED 1 1', 'IDS 1 4 DELREF'].flatMap((args) => [`XDELEX s ${args}`, `XACKDEL s g ${args}`]), ...STATE, 'SET s v', 'XDELEX s IDS 1 1', 'XACKDEL s g IDS 1 1'] },
   aboutCommands('delex -2, xdelex -5, xackdel -6'),
 ]

@@ -107,10 +107,10 @@ export const cases: readonly Case[] = [
     run: [
       ...FILL,
       ...[2, 3].flatMap((resp) =>
-        READS.flatMap((words) => [
-          lua(`redis.setresp(${resp}) return redis.pcall(${words})`),
+        READS.flatMap((args) => [
+          lua(`redis.setresp(${resp}) return redis.pcall(${args})`),
           lua(
-            `redis.setresp(${resp}) local r = redis.pcall(${words}) if type(r) ~= 'table' then return type(r) .. tostring(r) end local t = {} for k, v in pairs(r) do t[#t + 1] = k .. type(v) end table.sort(t) return t`,
+            `redis.setresp(${resp}) local r = redis.pcall(${args}) if type(r) ~= 'table' then return type(r) .. tostring(r) end local t = {} for k, v in pairs(r) do t[#t + 1] = k .. type(v) end table.sort(t) return t`,
           ),
         ]),
       ),
@@ -156,11 +156,11 @@ export const cases: readonly Case[] = [
         "'client', 'id'",
         "'expire', KEYS[1], 'x'",
         "'wait', 0, 0",
-      ].flatMap((words) => [
-        lua(`\nreturn redis.call(${words})`),
-        lua(`return redis.pcall(${words})`),
-        lua(`local r = redis.pcall(${words}) return {r.err, r.ignore_error_stats_update}`),
-        lua(`local ok, e = pcall(function() redis.call(${words}) end) return {tostring(ok), type(e), e}`),
+      ].flatMap((args) => [
+        lua(`\nreturn redis.call(${args})`),
+        lua(`return redis.pcall(${args})`),
+        lua(`local r = redis.pcall(${args}) return {r.err, r.ignore_error_stats_update}`),
+        lua(`local ok, e = pcall(function() redis.call(${args}) end) return {tostring(ok), type(e), e}`),
       ]),
     ],
   },
@@ -203,7 +203,7 @@ export const cases: readonly Case[] = [
         breakpoint: [''],
         debug: ["'x'"],
         replicate_commands: [''],
-      }).flatMap(([name, calls]) => calls.map((words) => lua(`return {redis.${name}(${words})}`))),
+      }).flatMap(([name, calls]) => calls.map((args) => lua(`return {redis.${name}(${args})}`))),
       lua(
         "local t = {} for k, v in pairs(redis) do t[#t + 1] = k .. ' ' .. ((type(v) == 'function' or k:find('VERSION')) and '' or v) end table.sort(t) return t",
       ),
@@ -325,9 +325,9 @@ export const cases: readonly Case[] = [
   },
   {
     name: 'COMMAND GETKEYS finds the declared keys',
-    run: ['2 a b c', '0', '0 a', '3 a', '-1 a', 'x a'].flatMap((words) => [
-      `COMMAND GETKEYS EVAL s ${words}`,
-      `COMMAND GETKEYSANDFLAGS FCALL_RO f ${words}`,
+    run: ['2 a b c', '0', '0 a', '3 a', '-1 a', 'x a'].flatMap((args) => [
+      `COMMAND GETKEYS EVAL s ${args}`,
+      `COMMAND GETKEYSANDFLAGS FCALL_RO f ${args}`,
     ]),
   },
   {

@@ -6,8 +6,8 @@ const LISTEN = 'c2> SUBSCRIBE __redis__:invalidate'
 
 // biome-ignore format: a case a line
 export const cases: readonly Case[] = [
-  { name: 'the options of CLIENT TRACKING are checked', run: [...INFO, ...['x', 'ON BOGUS', 'ON PREFIX', 'ON PREFIX a', 'ON BCAST OPTIN', 'ON OPTIN OPTOUT', 'ON REDIRECT', 'ON REDIRECT x', 'ON REDIRECT 0', 'ON REDIRECT 999999', 'ON REDIRECT @c1 REDIRECT @c1', 'ON BCAST PREFIX ab PREFIX a', 'OFF', 'OFF BCAST'].map((words) => `CLIENT TRACKING ${words}`), 'CLIENT CACHING YES', ...INFO] },
-  { name: 'a mode changes only through OFF', run: ['ON', 'ON BCAST', 'ON OPTIN NOLOOP', 'ON OPTOUT', 'ON', 'OFF', 'ON BCAST PREFIX b PREFIX a', 'ON', 'ON BCAST PREFIX ab', 'ON BCAST PREFIX c', 'OFF', 'ON BCAST'].flatMap((words) => [`CLIENT TRACKING ${words}`, ...INFO]) },
+  { name: 'the options of CLIENT TRACKING are checked', run: [...INFO, ...['x', 'ON BOGUS', 'ON PREFIX', 'ON PREFIX a', 'ON BCAST OPTIN', 'ON OPTIN OPTOUT', 'ON REDIRECT', 'ON REDIRECT x', 'ON REDIRECT 0', 'ON REDIRECT 999999', 'ON REDIRECT @c1 REDIRECT @c1', 'ON BCAST PREFIX ab PREFIX a', 'OFF', 'OFF BCAST'].map((args) => `CLIENT TRACKING ${args}`), 'CLIENT CACHING YES', ...INFO] },
+  { name: 'a mode changes only through OFF', run: ['ON', 'ON BCAST', 'ON OPTIN NOLOOP', 'ON OPTOUT', 'ON', 'OFF', 'ON BCAST PREFIX b PREFIX a', 'ON', 'ON BCAST PREFIX ab', 'ON BCAST PREFIX c', 'OFF', 'ON BCAST'].flatMap((args) => [`CLIENT TRACKING ${args}`, ...INFO]) },
   { name: 'CLIENT CACHING holds for one request', run: ['OPTIN', 'OPTOUT', ''].flatMap((mode) => [`CLIENT TRACKING ON ${mode}`, 'CLIENT CACHING x', 'CLIENT CACHING YES', ...INFO, 'CLIENT CACHING NO', ...INFO, ...INFO, 'CLIENT TRACKING OFF']) },
   { name: 'a key that was read is invalidated once', run: ['CLIENT TRACKING ON', 'GET a', 'MGET b c', 'HGETALL h', 'c2> SET a 1', 'c2> SET a 2', 'c2> SET unread 1', 'c2> HSET h f v', 'c2> DEL b', 'c2> SET c 1'] },
   // In a mesh, the first invalidation may arrive after the second read, in which case it covers both changes.

@@ -33,13 +33,13 @@ const COMMANDS = [
 ]
 
 /** Commands whose Redis replies are unordered or random. */
-const OPEN_ORDER = /^(SMEMBERS|SINTER|SUNION|SDIFF|SPOP|SRANDMEMBER|ZRANDMEMBER \$ 5)/
+const NONDETERMINISTIC_COMMANDS = /^(SMEMBERS|SINTER|SUNION|SDIFF|SPOP|SRANDMEMBER|ZRANDMEMBER \$ 5)/
 const RANDOM = /^(HRANDFIELD|ZRANDMEMBER \$$|SSCAN|SPOP \$ 0)/
 
 function callOf(command: string, key: string) {
   const line = command.replaceAll('$', key)
   if (RANDOM.test(command)) return shape(line)
-  return OPEN_ORDER.test(command) && !command.includes('STORE') && !command.includes('CARD')
+  return NONDETERMINISTIC_COMMANDS.test(command) && !command.includes('STORE') && !command.includes('CARD')
     ? unordered(line)
     : line
 }

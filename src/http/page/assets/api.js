@@ -5,13 +5,13 @@
 import { rawOf, rawOfArray, repliesOf } from './bytes.js'
 
 const TOKEN_ITEM = 'hypercache-token'
-const ANSWER_MS = 15_000
+const RESPONSE_TIMEOUT_MS = 15_000
 /**
  * The node sends an overview every second. A timeout is needed because a frozen node or a network failure does not
  * close the connection.
  */
-const SILENCE_MS = 6000
-const ANSWER_BYTES_MAX = 4 * 2 ** 20
+const STREAM_IDLE_TIMEOUT_MS = 6000
+const RESPONSE_BYTES_MAX = 4 * 2 ** 20
 
 /** A browser that blocks cookies has no storage. The token then lasts until the page is reloaded. */
 function storage() {
@@ -22,12 +22,12 @@ function storage() {
   }
 }
 
-let ownToken = storage()?.getItem(TOKEN_ITEM) ?? ''
+let sessionToken = storage()?.getItem(TOKEN_ITEM) ?? ''
 
-export const hasToken = () => ownToken !== ''
+export const hasToken = () => sessionToken !== ''
 
 export function keepToken(token) {
-  ownToken = token
+  sessionToken = token
   storage()?.setItem(TOKEN_ITEM, token)
 }
 
@@ -40,7 +40,7 @@ async function* read(path, { body, token, headers, signal }) {
       ...headers,
       ...(body && { 'content-type': 'application/json' }),
       // Sent even without a token, as proof of origin: a cross-origin page cannot set this header.
-      authorization: `Bearer ${rawOf(token || ownToken)}`,
+      authorization: `Bearer ${rawOf(token || sessionToken)}`,
     },
     cache: 'no-store',
     signal,
@@ -51,24 +51,24 @@ async function* read(path, { body, token, headers, signal }) {
   }
   const reader = response.body.getReader()
   try {
-    for (let piece = await reader.read(); !piece.done; piece = await reader.read()) yield piece.value
+    for (let chunk = await reader.read(); !chunk.done; chunk = await reader.read()) yield chunk.value
   } finally {
     await reader.cancel()
   }
 }
 
 async function readAll(path, options) {
-  const pieces = []
+  const chunks = []
   let length = 0
-  for await (const piece of read(path, { ...options, signal: AbortSignal.timeout(ANSWER_MS) })) {
-    pieces.push(piece)
-    length += piece.length
-    if (length > ANSWER_BYTES_MAX)
+  for await (const chunk of read(path, { ...options, signal: AbortSignal.timeout(RESPONSE_TIMEOUT_MS) })) {
+    chunks.push(chunk)
+    length += chunk.length
+    if (length > RESPONSE_BYTES_MAX)
       throw Object.assign(new Error('The reply has more than 4 MB, which is too much for this page'), {
         isTooLong: true,
       })
   }
-  return new Blob(pieces)
+  return new Blob(chunks)
 }
 
 export const request = async (path, options) => JSON.parse(await (await readAll(path, options)).text())
@@ -78,7 +78,7 @@ export const request = async (path, options) => JSON.parse(await (await readAll(
  * are returned, not thrown.
  */
 export async function runAll(database, commands) {
-  const body = commands.map((words) => words.map((word) => btoa(word)))
+  const body = commands.map((args) => args.map((arg) => btoa(arg)))
   const headers = {
     database,
     'argument-encoding': 'base64',
@@ -91,8 +91,8 @@ export async function runAll(database, commands) {
 }
 
 /** Runs one command, and throws if the reply is an error. */
-export async function run(database, ...words) {
-  const [reply] = await runAll(database, [words])
+export async function run(database, ...args) {
+  const [reply] = await runAll(database, [args])
   if (reply instanceof Error) throw reply
   return reply
 }
@@ -102,13 +102,13 @@ export async function run(database, ...words) {
  * it failed.
  */
 export async function followOverviews(controller, onOverview) {
-  const watch = () => setTimeout(() => controller.abort(), SILENCE_MS)
+  const watch = () => setTimeout(() => controller.abort(), STREAM_IDLE_TIMEOUT_MS)
   let timer = watch()
   let rest = ''
   const decoder = new TextDecoder()
   try {
-    for await (const piece of read('cluster/events', { signal: controller.signal })) {
-      const events = (rest + decoder.decode(piece, { stream: true })).split('\n\n')
+    for await (const chunk of read('cluster/events', { signal: controller.signal })) {
+      const events = (rest + decoder.decode(chunk, { stream: true })).split('\n\n')
       rest = events.pop()
       const latest = events.findLast((event) => /(?:^|\n)event: ?overview\n/.test(event))
       if (latest === undefined) continue

@@ -2,34 +2,34 @@
  * Conversions for binary keys and values. The page holds them as `raw` strings, with one character per byte. They are
  * displayed as text if they are valid UTF-8, and otherwise with redis-cli escapes.
  */
-const PIECE_BYTES = 8192
+const CHUNK_BYTES = 8192
 const ESCAPES = { n: '\n', r: '\r', t: '\t', b: '\b', a: '\x07' }
 
 const escaped = (byte) => `\\x${byte.charCodeAt(0).toString(16).padStart(2, '0')}`
 
 export function rawOfArray(bytes) {
   let raw = ''
-  for (let at = 0; at < bytes.length; at += PIECE_BYTES)
-    raw += String.fromCharCode(...bytes.subarray(at, at + PIECE_BYTES))
+  for (let at = 0; at < bytes.length; at += CHUNK_BYTES)
+    raw += String.fromCharCode(...bytes.subarray(at, at + CHUNK_BYTES))
   return raw
 }
 
 export const rawOf = (text) => rawOfArray(new TextEncoder().encode(text))
 
 /** Returns undefined for invalid UTF-8. With `isTruncated`, the last character may be incomplete. */
-function textOf(raw, isCut) {
+function textOf(raw, isTruncated) {
   const bytes = Uint8Array.from(raw, (byte) => byte.charCodeAt(0))
   try {
-    return new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytes, { stream: isCut })
+    return new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytes, { stream: isTruncated })
   } catch {
     return undefined
   }
 }
 
-export function readable(raw, bytesMax = 200, isCut = raw.length > bytesMax) {
+export function readable(raw, bytesMax = 200, isTruncated = raw.length > bytesMax) {
   const shown = raw.slice(0, bytesMax)
-  const text = textOf(shown, isCut)?.replace(/[^\P{Cc}\n\t]/gu, escaped) ?? shown.replace(/[^ -~]/g, escaped)
-  return isCut ? `${text}…` : text
+  const text = textOf(shown, isTruncated)?.replace(/[^\P{Cc}\n\t]/gu, escaped) ?? shown.replace(/[^ -~]/g, escaped)
+  return isTruncated ? `${text}…` : text
 }
 
 /**
@@ -46,19 +46,19 @@ export const withHexEscapes = (text) =>
   rawOf(text).replace(/\\x([0-9a-f]{2})/gi, (_, hex) => String.fromCharCode(Number.parseInt(hex, 16)))
 
 /** Splits a line into arguments using redis-cli quoting. Returns undefined if a quote is not closed. */
-export function wordsOf(line) {
-  const word = /[ \t]*(?:"((?:\\.|[^"\\])*)"|'((?:\\'|[^'])*)'|([^ \t"'][^ \t]*))(?=[ \t]|$)/sy
+export function splitArgs(line) {
+  const argPattern = /[ \t]*(?:"((?:\\.|[^"\\])*)"|'((?:\\'|[^'])*)'|([^ \t"'][^ \t]*))(?=[ \t]|$)/sy
   const raw = rawOf(line.trim())
-  const words = []
-  while (word.lastIndex < raw.length) {
-    const [, double, single, bare] = word.exec(raw) ?? []
+  const args = []
+  while (argPattern.lastIndex < raw.length) {
+    const [, double, single, bare] = argPattern.exec(raw) ?? []
     if ((double ?? single ?? bare) === undefined) return undefined
     const unescaped = (all, letter) => (letter.length > 1 ? withHexEscapes(all) : (ESCAPES[letter] ?? letter))
-    words.push(
+    args.push(
       double?.replace(/\\(x[0-9a-fA-F]{2}|.)/gs, unescaped) ?? single?.replaceAll("\\'", "'") ?? bare,
     )
   }
-  return words
+  return args
 }
 
 /** A status reply, such as OK. */

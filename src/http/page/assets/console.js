@@ -2,7 +2,7 @@
  * The console view: runs commands and prints replies like redis-cli. Completion and help come from the command table.
  */
 import { request, run, runAll } from './api.js'
-import { readable, Status, wordsOf } from './bytes.js'
+import { readable, Status, splitArgs } from './bytes.js'
 import { byId, make, onSubmit, setText } from './dom.js'
 import { openEditor } from './edit.js'
 import { counted, sentence } from './format.js'
@@ -11,7 +11,7 @@ const ENTRIES_MAX = 100
 const LINES_MAX = 1000
 const STRING_BYTES_MAX = 16_384
 const MATCHES_SHOWN = 12
-const CONFIRMED = {
+const CONFIRMATION_PROMPTS = {
   FLUSHALL: 'This deletes all keys of all databases, on all nodes.',
   FLUSHDB: 'This deletes all keys of this database, on all nodes.',
   SHUTDOWN: 'This stops the node that serves the page.',
@@ -21,7 +21,7 @@ const CONFIRMED = {
 const input = byId('line')
 /** Kept only in memory, because a line may contain a password. */
 const history = []
-let place = 0
+let historyIndex = 0
 let commands = []
 let database = 0
 
@@ -39,9 +39,9 @@ const helpOf = ({ name, summary, syntax }) => `${`${name} ${syntax}`.trim()}\n${
 function showHint() {
   const text = typed()
   const [command, names] = [commandOf(text), matchesOf(text).map(({ name }) => name)]
-  const some = names.slice(0, MATCHES_SHOWN).join(', ') + (names.length > MATCHES_SHOWN ? ', …' : '')
+  const suggestions = names.slice(0, MATCHES_SHOWN).join(', ') + (names.length > MATCHES_SHOWN ? ', …' : '')
   const start = 'Tab completes a command, and the arrow keys recall earlier lines. HELP SET explains SET.'
-  setText(byId('hint'), text === '' ? start : command ? helpOf(command) : some)
+  setText(byId('hint'), text === '' ? start : command ? helpOf(command) : suggestions)
 }
 
 /** Returns false if there is nothing to complete, in which case Tab must move the focus. */
@@ -73,30 +73,30 @@ function linesOf(reply) {
   )
 }
 
-async function replyTo(words) {
-  if (words === undefined) return [new Error('A quote is not closed, or no space follows it.')]
-  const name = words[0].toUpperCase()
+async function execute(args) {
+  if (args === undefined) return [new Error('A quote is not closed, or no space follows it.')]
+  const name = args[0].toUpperCase()
   if (name === 'HELP' && commands.length > 0) {
-    const found = matchesOf(words.slice(1).join(' ').toUpperCase())
-    const exact = found.find((command) => command.name === words.slice(1).join(' ').toUpperCase())
+    const found = matchesOf(args.slice(1).join(' ').toUpperCase())
+    const exact = found.find((command) => command.name === args.slice(1).join(' ').toUpperCase())
     return [
       exact ? helpOf(exact) : `${found.map((command) => command.name).join(', ') || 'Unknown command.'}\n`,
     ]
   }
-  if (name !== 'SELECT' || words.length !== 2) return runAll(database, [words])
+  if (name !== 'SELECT' || args.length !== 2) return runAll(database, [args])
   // REST is stateless, so SELECT is emulated by sending the database with each request.
-  await run(words[1], 'PING')
-  database = Number(words[1])
+  await run(args[1], 'PING')
+  database = Number(args[1])
   setText(byId('prompt'), `Command in database ${database}`)
   return [new Status('OK')]
 }
 
-async function send(line, words) {
+async function send(line, args) {
   const output = make('div', { className: 'muted waiting' }, '…')
   const log = byId('replies')
   log.append(make('div', {}, make('b', {}, `> ${line}`), output))
   if (log.children.length > ENTRIES_MAX) log.firstChild.remove()
-  const [reply] = await replyTo(words).catch(({ message }) => [new Error(sentence(message))])
+  const [reply] = await execute(args).catch(({ message }) => [new Error(sentence(message))])
   const lines = linesOf(reply)
   const rest = lines.length > LINES_MAX ? [`… and ${counted(lines.length - LINES_MAX, 'more line')}`] : []
   output.className = reply instanceof Error ? 'error' : ''
@@ -108,26 +108,26 @@ onSubmit('command', () => {
   const line = input.value.trim()
   if (line === '') return
   if (history.at(-1) !== line) history.push(line)
-  place = history.length
+  historyIndex = history.length
   input.value = ''
   showHint()
-  const words = wordsOf(line)
-  const name = words?.[0].toUpperCase()
-  if (!Object.hasOwn(CONFIRMED, name)) return send(line, words)
+  const args = splitArgs(line)
+  const name = args?.[0].toUpperCase()
+  if (!Object.hasOwn(CONFIRMATION_PROMPTS, name)) return send(line, args)
   openEditor({
     title: `Run ${name}?`,
-    text: CONFIRMED[name],
+    text: CONFIRMATION_PROMPTS[name],
     action: 'Run',
     isDanger: true,
-    change: () => send(line, words),
+    change: () => send(line, args),
   })
 })
 input.addEventListener('input', showHint)
 input.addEventListener('keydown', (event) => {
   const step = { ArrowUp: -1, ArrowDown: 1 }[event.key]
   if (step !== undefined) {
-    place = Math.max(0, Math.min(history.length, place + step))
-    input.value = history[place] ?? ''
+    historyIndex = Math.max(0, Math.min(history.length, historyIndex + step))
+    input.value = history[historyIndex] ?? ''
   } else if (event.key !== 'Tab' || event.shiftKey || !complete()) return
   event.preventDefault()
   showHint()

@@ -46,10 +46,10 @@ export const errorOf = ({ message }) => make('p', { className: 'error' }, senten
  * Renders `rows` as a table in `parent`, or `emptyText` if there are none. `columns` maps each title to a function that
  * returns a string or a list of buttons `{ text, label, run }`. A trailing space in a title marks a numeric column.
  */
-export function showTable(parent, rows, columns, none) {
+export function showTable(parent, rows, columns, emptyText) {
   const titles = Object.keys(columns)
   const cellOf = (tag) => (title) => make(tag, { className: title.endsWith(' ') ? 'number' : '' })
-  if (rows.length === 0) return parent.replaceChildren(make('p', { className: 'muted' }, none))
+  if (rows.length === 0) return parent.replaceChildren(make('p', { className: 'muted' }, emptyText))
   if (parent.firstChild?.tagName !== 'TABLE') {
     const heads = titles.map((title) => Object.assign(cellOf('th')(title), { textContent: title }))
     parent.replaceChildren(make('table', {}, make('thead', {}, make('tr', {}, ...heads)), make('tbody', {})))

@@ -62,7 +62,7 @@ async function describeValue(view) {
   const type = TYPES[name]
   if (type === undefined || ttl === -2) return [make('p', {}, 'This key does not exist.')]
   const count = type.name === 'JSON' && usedBytes > PAGE_BYTES ? undefined : await type.count(on)
-  const facts = [
+  const details = [
     type.name ?? name,
     count !== undefined && counted(count, ...type.unit),
     ttl < 0 ? 'never expires' : `expires in ${duration(ttl)}`,
@@ -72,7 +72,7 @@ async function describeValue(view) {
   const rowBytes = count === undefined ? usedBytes : usedBytes / (count || 1)
   const value = describeContent(view, type, count, rowBytes).catch((error) => [errorOf(error)])
   const groups = type === TYPES.stream ? describeGroups(view).catch((error) => [errorOf(error)]) : []
-  const line = make('p', {}, facts.filter(Boolean).join(' · '))
+  const line = make('p', {}, details.filter(Boolean).join(' · '))
   return [line, actionsOf(view, type, count, ttl), ...(await value), ...(await groups)]
 }
 

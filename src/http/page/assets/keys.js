@@ -22,7 +22,7 @@ const BUSY_KEYS_PER_MS = 5
 const KEYS_PER_PAGE = 200
 const LISTED_MAX = 5000
 /** A cursor is a position between 0 and this number (src/commands/keys/walk-keys.ts). */
-const CURSORS = 2 ** 31
+const CURSOR_RANGE = 2 ** 31
 /** Same rule as in src/mesh/management/key-sizes.ts. */
 const PREFIX = /^[^:]{0,63}:(?:[^:\d]{0,62}:)?/
 const GLOB = /[*?[]/
@@ -57,47 +57,47 @@ async function find() {
   const database = Number(byId('database').value)
   const pattern = GLOB.test(text) ? text : `${text.replaceAll('\\', '\\\\')}*`
   const type = byId('type').value
-  const own = { database, pattern, type, cursor: '0', count: SCAN_COUNT, keys: new Set(), groups: new Map() }
-  search = own
+  const state = { database, pattern, type, cursor: '0', count: SCAN_COUNT, keys: new Set(), groups: new Map() }
+  search = state
   byId('key-list').replaceChildren()
-  scan(own)
+  scan(state)
   // The text may also be an exact key name. That works even for a user who may not list keys.
   if (text === '' || (GLOB.test(text) && !(await run(database, 'EXISTS', text).catch(() => 0)))) return
-  if (search === own) showKey(database, text, { onDeleted: find })
+  if (search === state) showKey(database, text, { onDeleted: find })
 }
 
-async function scan(own) {
-  const wanted = Math.min(LISTED_MAX, own.keys.size + KEYS_PER_PAGE)
-  own.isRunning = true
-  own.isStopped = false
+async function scan(state) {
+  const wanted = Math.min(LISTED_MAX, state.keys.size + KEYS_PER_PAGE)
+  state.isRunning = true
+  state.isStopped = false
   try {
-    while (search === own && !own.isStopped && !own.isComplete && own.keys.size < wanted) {
-      showProgress(own)
-      await scanOnce(own)
-      const pauseMs = Math.max(own.count, SCAN_COUNT) / (isBusy ? BUSY_KEYS_PER_MS : KEYS_PER_MS)
+    while (search === state && !state.isStopped && !state.isComplete && state.keys.size < wanted) {
+      showProgress(state)
+      await scanOnce(state)
+      const pauseMs = Math.max(state.count, SCAN_COUNT) / (isBusy ? BUSY_KEYS_PER_MS : KEYS_PER_MS)
       await new Promise((resolve) => setTimeout(resolve, pauseMs))
-      own.isStopped ||= byId('keys-view').hidden
+      state.isStopped ||= byId('keys-view').hidden
     }
   } catch (error) {
-    own.error = error
+    state.error = error
   }
-  own.isRunning = false
-  if (search === own) showProgress(own)
+  state.isRunning = false
+  if (search === state) showProgress(state)
 }
 
-async function scanOnce(own) {
-  const { count, cursor, database, pattern, type } = own
-  const words = ['SCAN', cursor, 'MATCH', pattern, 'COUNT', count, ...(type && ['TYPE', type]), 'WITHTYPE']
-  own.error = undefined
+async function scanOnce(state) {
+  const { count, cursor, database, pattern, type } = state
+  const args = ['SCAN', cursor, 'MATCH', pattern, 'COUNT', count, ...(type && ['TYPE', type]), 'WITHTYPE']
+  state.error = undefined
   try {
-    const [next, flat] = await run(database, ...words)
-    Object.assign(own, { cursor: next, isComplete: next === '0' })
-    if (flat.length === 0) own.count = Math.min(count * 10, SCAN_COUNT_MAX)
-    if (search === own) for (const [key, typeName] of pairsOf(flat)) list(own, key, typeName)
+    const [next, flat] = await run(database, ...args)
+    Object.assign(state, { cursor: next, isComplete: next === '0' })
+    if (flat.length === 0) state.count = Math.min(count * 10, SCAN_COUNT_MAX)
+    if (search === state) for (const [key, typeName] of pairsOf(flat)) list(state, key, typeName)
   } catch (error) {
     // If very long key names made the response too large, retry with a smaller COUNT.
     if (!error.isTooLong || count === 1) throw error
-    own.count = Math.ceil(count / 10)
+    state.count = Math.ceil(count / 10)
   }
 }
 
@@ -107,8 +107,8 @@ function insertSorted(parent, child, name) {
   parent.insertBefore(child, [...parent.children].find(({ sortName }) => sortName > child.sortName) ?? null)
 }
 
-function list(own, key, typeName) {
-  const { database, groups, keys } = own
+function list(state, key, typeName) {
+  const { database, groups, keys } = state
   if (keys.has(key)) return
   keys.add(key)
   const prefix = PREFIX.exec(key)?.[0] ?? ''
@@ -127,7 +127,7 @@ function list(own, key, typeName) {
   const onDeleted = () => {
     keys.delete(key)
     item.remove()
-    if (search === own) showProgress(own)
+    if (search === state) showProgress(state)
     showCount()
   }
   const open = () => showKey(database, key, { onDeleted, takesFocus: true })
@@ -143,7 +143,7 @@ function list(own, key, typeName) {
 function showProgress({ cursor, error, isComplete, isRunning, keys }) {
   const found = counted(keys.size, 'key')
   const isFull = keys.size >= LISTED_MAX
-  const share = (100 * cursor) / CURSORS
+  const share = (100 * cursor) / CURSOR_RANGE
   const part = `${found} in ${share.toFixed(share < 1 ? 2 : 0)} % of the database.${isFull ? ' Narrow the pattern.' : ''}`
   setText(byId('scanned'), error ? sentence(error.message) : isComplete ? `${found}.` : part)
   byId('scanned').className = error ? 'error' : 'muted'

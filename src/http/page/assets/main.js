@@ -25,7 +25,7 @@ let connection
 let retry
 let latest
 let viewTimer
-let viewRound = 0
+let viewGeneration = 0
 
 function showView() {
   const id = Object.hasOwn(VIEWS, location.hash.slice(1)) ? location.hash.slice(1) : 'overview'
@@ -39,10 +39,10 @@ function showView() {
 
 async function updateView(view) {
   clearTimeout(viewTimer)
-  const round = ++viewRound
+  const generation = ++viewGeneration
   if (document.hidden || byId('mesh').hidden) return
   const error = await Promise.resolve((view.refresh ?? view.onShown)()).catch((error) => error)
-  if (round !== viewRound) return
+  if (generation !== viewGeneration) return
   // A lost connection has a banner of its own.
   setText(byId('view-error'), error && byId('lost').hidden ? sentence(error.message) : '')
   // Repeating a denied request would flood the ACL log.
@@ -127,12 +127,12 @@ function showLost(error) {
 async function connect() {
   clearTimeout(retry)
   connection?.abort()
-  const own = new AbortController()
-  connection = own
+  const controller = new AbortController()
+  connection = controller
   // A hidden tab should cost the mesh nothing, and a browser has only six connections to a host for all its tabs.
   if (document.hidden) return showConnection('', 'Paused', 'paused')
-  const error = await followOverviews(own, showLive).catch((error) => error)
-  if (connection !== own) return
+  const error = await followOverviews(controller, showLive).catch((error) => error)
+  if (connection !== controller) return
   if (error?.status === 401) return showSignIn()
   if (error?.status === 403 && hasToken()) return showWithoutOverview(error)
   showLost(error)

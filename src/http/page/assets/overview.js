@@ -61,35 +61,35 @@ function showShares(nodes) {
   })
 }
 
-function workOf({ disk, slotsImporting, slotsMigrating, hints, uptimeSeconds }) {
+function activityOf({ disk, slotsImporting, slotsMigrating, hints, uptimeSeconds }) {
   if (disk?.loadedPercent < 100) return `${disk.loadedPercent} % of its disk loaded`
   if (slotsImporting > 0) return `${counted(slotsImporting, 'slot')} to fetch`
   if (slotsMigrating > 0) return `${counted(slotsMigrating, 'slot')} to hand over`
   return hints > 0 ? `${counted(hints, 'write')} to deliver` : `up for ${duration(uptimeSeconds)}`
 }
 
-function textsOf(figures) {
-  if (figures === null)
+function textsOf(stats) {
+  if (stats === null)
     return { work: 'no report', keysServed: NONE, keys: NONE, memory: NONE, operations: NONE, median: NONE }
-  const { disk, usedBytes, maxBytes, latency } = figures
+  const { disk, usedBytes, maxBytes, latency } = stats
   return {
-    work: workOf(figures),
-    keysServed: counted(figures.keysServed, 'key'),
-    keys: counted(figures.keys, 'key'),
+    work: activityOf(stats),
+    keysServed: counted(stats.keysServed, 'key'),
+    keys: counted(stats.keys, 'key'),
     memory: bytes(usedBytes),
     limit: maxBytes > 0 ? `${percent(usedBytes, maxBytes)} of ${bytes(maxBytes)}` : 'no limit',
     disk: disk ? `${bytes(disk.usedBytes)} on disk` : '',
-    operations: `${number(figures.opsPerSecond)} / s`,
-    clients: counted(figures.clients, 'client'),
+    operations: `${number(stats.opsPerSecond)} / s`,
+    clients: counted(stats.clients, 'client'),
     median: latency ? milliseconds(latency.p50Ms) : NONE,
     p99: latency ? `p99 ${milliseconds(latency.p99Ms)}` : '',
   }
 }
 
 function showNode(row, node) {
-  const { name, state, figures, host } = node
+  const { name, state, figures: stats, host } = node
   fill(row, {
-    ...textsOf(figures),
+    ...textsOf(stats),
     name,
     state,
     address: `${hostnameOf(host)}:${node.port || node.tlsPort}`,
@@ -98,7 +98,7 @@ function showNode(row, node) {
   })
   row.dataset.tone = TONES[state] ?? 'warn'
   row.style.setProperty('--color', colors.get(node.id))
-  const isNearlyFull = figures?.maxBytes > 0 && figures.usedBytes >= NEARLY_FULL * figures.maxBytes
+  const isNearlyFull = stats?.maxBytes > 0 && stats.usedBytes >= NEARLY_FULL * stats.maxBytes
   row.querySelector('[data-text=limit]').dataset.tone = isNearlyFull ? 'warn' : ''
   const button = row.querySelector('button')
   const isDisabled = NOT_DRAINABLE.includes(state)

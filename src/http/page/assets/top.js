@@ -66,15 +66,15 @@ export async function refresh() {
 async function showStreams(streams) {
   const rows = []
   for (const database of new Set(streams.map((stream) => stream.database))) {
-    const some = streams.filter((stream) => stream.database === database)
+    const databaseStreams = streams.filter((stream) => stream.database === database)
     const replies = await runAll(
       database,
-      some.flatMap(({ key }) => [
+      databaseStreams.flatMap(({ key }) => [
         ['XLEN', key],
         ['XINFO', 'GROUPS', key],
       ]),
     )
-    for (const [at, stream] of some.entries()) {
+    for (const [at, stream] of databaseStreams.entries()) {
       const [length, reply] = replies.slice(2 * at)
       // The stream is gone, or the user may not read it.
       if (length instanceof Error || reply instanceof Error) continue
@@ -82,14 +82,14 @@ async function showStreams(streams) {
         rows.push({ ...stream, id: `${withId(stream).id} ${group?.name}`, length, group })
     }
   }
-  const ofGroups = Object.entries(GROUP_COLUMNS).map(([title, cellOf]) => [
+  const groupColumns = Object.entries(GROUP_COLUMNS).map(([title, cellOf]) => [
     title,
     ({ group }) => (group ? cellOf(group) : NONE),
   ])
   const columns = {
     Stream: linkTo,
     'Entries ': ({ length }) => number(length),
-    ...Object.fromEntries(ofGroups),
+    ...Object.fromEntries(groupColumns),
   }
   showTable(byId('streams'), rows, columns, 'No stream was found.')
 }

@@ -32,7 +32,7 @@ function totalsOf({ atMs, nodes, keys, opsPerSecond, replicationFactor }) {
   const p99 = Math.max(0, ...all.map(({ latency }) => latency?.p99Ms ?? 0))
   const minute = points.filter((point) => point.atMs >= atMs - MINUTE_MS)
   const reads = sum(minute, 'hits') + sum(minute, 'misses')
-  const lately = (id, name) => ({
+  const lastMinuteTotal = (id, name) => ({
     id,
     value: number(sum(minute, name)),
     note: 'in the last minute',
@@ -53,7 +53,7 @@ function totalsOf({ atMs, nodes, keys, opsPerSecond, replicationFactor }) {
       note: p99 ? 'p99, slowest node' : 'no recent requests',
       of: (point) => point.p99Ms,
     },
-    lately('Errors', 'errors'),
+    lastMinuteTotal('Errors', 'errors'),
     { id: 'Keys', value: number(keys), note: `up to ${copies} each`, of: (point) => point.keys },
     {
       id: 'Memory',
@@ -62,7 +62,7 @@ function totalsOf({ atMs, nodes, keys, opsPerSecond, replicationFactor }) {
       of: (point) => point.usedBytes,
       limit,
     },
-    lately('Evictions', 'evictions'),
+    lastMinuteTotal('Evictions', 'evictions'),
     { id: 'Clients', value: number(sum(all, 'clients')), note: 'on all nodes', of: (point) => point.clients },
   ]
 }
@@ -82,9 +82,9 @@ export function showTotals(latest) {
   showList(byId('totals'), 'total', totalsOf(latest), (card, { id, limit = 0, note, of, value }) => {
     fill(card, { label: id, value, note })
     const known = spanMs ? shown.filter((point) => !Number.isNaN(of(point))) : []
-    const most = Math.max(limit, ...known.map(of)) || 1
+    const max = Math.max(limit, ...known.map(of)) || 1
     const xs = known.map(({ atMs }) => (60 * (atMs - shown[0].atMs)) / spanMs)
-    const line = known.map((point, at) => `${xs[at]},${21 - (21 * of(point)) / most}`).join(' ')
+    const line = known.map((point, at) => `${xs[at]},${21 - (21 * of(point)) / max}`).join(' ')
     card.querySelector('polyline').setAttribute('points', line)
     card.querySelector('polygon').setAttribute('points', line && `${xs[0]},22 ${line} ${xs.at(-1)},22`)
   })

@@ -8,7 +8,7 @@ export const TEXT_PAGE_BYTES = 4096
 const CHANGED = 'the key was modified concurrently: close this dialog and reload the key'
 
 /** Compare-and-set for a list element, which no command provides. */
-const IN_LIST = `if redis.call('LINDEX', KEYS[1], ARGV[1]) ~= ARGV[2] then return false end
+const LIST_CAS_SCRIPT = `if redis.call('LINDEX', KEYS[1], ARGV[1]) ~= ARGV[2] then return false end
 redis.call('LSET', KEYS[1], ARGV[1], ARGV[3])
 return ARGV[4] and redis.call('LREM', KEYS[1], 1, ARGV[3]) or 1`
 
@@ -52,8 +52,8 @@ export const TYPES = {
       (await on('LRANGE', start, end)).map((one, at) => [`${start + at}`, one]),
     ),
     add: { fields: ['Element'], run: (on, element) => on('RPUSH', element) },
-    edit: (on, row, element) => ifUnchanged(on(['EVAL', IN_LIST, 1], ...row, element)),
-    remove: (on, row) => ifUnchanged(on(['EVAL', IN_LIST, 1], ...row, `removed ${Math.random()}`, 1)),
+    edit: (on, row, element) => ifUnchanged(on(['EVAL', LIST_CAS_SCRIPT, 1], ...row, element)),
+    remove: (on, row) => ifUnchanged(on(['EVAL', LIST_CAS_SCRIPT, 1], ...row, `removed ${Math.random()}`, 1)),
   },
   set: {
     unit: ['member'],
