@@ -9,7 +9,7 @@ import { EMPTY_STATE, latestBirthOf, limitRemovals, removalTimeMs } from './agre
 import type { MeshState } from './agreement/mesh-state.ts'
 import { AGREEMENT_MESSAGE_SPECS } from './agreement/messages.ts'
 import type { AgreementSnapshot } from './agreement/snapshot.ts'
-import { BEACON, BEACON_MESSAGE_SPECS, Beacons } from './calls.ts'
+import { BEACON, BEACON_MESSAGE_SPECS, Beacons } from './beacons.ts'
 import { EventBus } from './events.ts'
 import {
   BEAT,
@@ -19,7 +19,7 @@ import {
   type MonitorPeer,
 } from './heartbeats/heartbeat-monitor.ts'
 import { MONITOR_DEFAULTS, type MonitorConfig } from './heartbeats/heartbeat-stages.ts'
-import { Generation, type GenerationSettings } from './life.ts'
+import { Generation, type GenerationSettings } from './generation.ts'
 import type { MemberRecord } from './member.ts'
 import type { GossipEvent } from './membership-events.ts'
 import { MEMBERSHIP_TIMINGS, type MembershipTimings } from './membership-timings.ts'
@@ -27,7 +27,7 @@ import { type MeshIdentity, NO_MESH_ID, newMeshId, LocalMesh } from './mesh-iden
 import type { Message, Sender } from './messages.ts'
 import type { Address, GossipPorts } from './ports.ts'
 import { nextRoundMs } from './rounds.ts'
-import { type Awaited, Discovery } from './seeking.ts'
+import { type Awaited, Discovery } from './discovery.ts'
 import { explain } from './split-brain/explain.ts'
 import { PEKKO_DEFAULTS, type SplitBrainSettings } from './split-brain/settings.ts'
 import { viewOf } from './split-brain/view.ts'
@@ -71,7 +71,7 @@ export interface MembershipOptions {
   readonly holdsData?: () => boolean
   /** True while the application cannot switch meshes, even if the current one is empty. */
   readonly isBusy?: () => boolean
-  /** The addresses of other members without seeds (calls.ts). Default: none. */
+  /** The addresses of other members without seeds (beacons.ts). Default: none. */
   readonly seedless?: () => readonly Address[]
   /** Whether to rejoin as a new generation after being downed or removed. Default: true. */
   readonly isRejoining?: boolean
@@ -244,7 +244,7 @@ export class Membership {
     return !this.#generation.agreement.isMember || 2 * count >= this.#discovery.seeds.length
   }
 
-  /** Contacts the seeds, then joins or bootstraps a mesh (seeking.ts). */
+  /** Contacts the seeds, then joins or bootstraps a mesh (discovery.ts). */
   start(seeds: readonly Address[] = [], remembered?: Remembered): void {
     if (this.#phase !== 'new') return
     this.#phase = 'running'

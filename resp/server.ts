@@ -16,8 +16,8 @@ import { type ConnectionLimits, type ConnectionStats, defaultConnectionLimits } 
 import { RequestScan } from './request-scan.ts'
 import { slabsForClients } from './slab-pool.ts'
 import { type SocketIo, standardSocketIo } from './socket-io.ts'
-import { type ClientSink, type SocketEvents, SocketSink } from './socket-outlet.ts'
-import { isTlsHello, type TlsClient, TlsSink } from './tls-outlet.ts'
+import { type ClientSink, type SocketEvents, SocketSink } from './socket-sink.ts'
+import { isTlsHello, type TlsClient, TlsSink } from './tls-sink.ts'
 import { TurnQueue } from './turn-queue.ts'
 
 export interface ServerLimits extends ConnectionLimits {

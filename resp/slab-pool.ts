@@ -10,7 +10,7 @@
 import { Buffer } from 'node:buffer'
 import { withView } from './bytes.ts'
 import { releaseLarge } from './large-buffers.ts'
-import { ObjectPool } from './spares.ts'
+import { ObjectPool } from './object-pool.ts'
 
 export const slabBytes = 131072
 

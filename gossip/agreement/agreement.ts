@@ -4,7 +4,7 @@
  * Every input (a peer's envelope, a restarted node, an unreachable member, a command) is a state transition computed by
  * pure functions. Events are derived by diffing the two states. Once a second the node updates its row of the
  * reachability table, runs the leader actions if it is the leader, and gossips its version to a peer. Liveness and
- * split-brain decisions are supplied by life.ts.
+ * split-brain decisions are supplied by generation.ts.
  */
 import { memberDc } from '../datacenter.ts'
 import { compareAddresses, type MemberRecord } from '../member.ts'
@@ -34,7 +34,7 @@ import { newRow } from './observers.ts'
 import { unreachableSubjects, withRow } from './reachability.ts'
 import { SeenSet } from './seen-set.ts'
 import { type AgreementSnapshot, snapshotOf } from './snapshot.ts'
-import { type Peer, Disseminator } from './spreading.ts'
+import { type Peer, Disseminator } from './disseminator.ts'
 import { type Envelope, RECORDS_COUNT_MAX } from './state-codec.ts'
 import { increment, generationKey } from './vector-clock.ts'
 

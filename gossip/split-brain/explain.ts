@@ -14,7 +14,7 @@ import { AS_KNOWN, isCounted, partitionOf } from './partition.ts'
 import type { SplitBrainSettings } from './settings.ts'
 import type { Deadlines } from './stability.ts'
 import { findStrategy } from './strategies.ts'
-import { dependsOnLaggingMembers, laggingMembers } from './unheard.ts'
+import { dependsOnLaggingMembers, laggingMembers } from './lagging-members.ts'
 import type { PartitionView, ViewedMember } from './view.ts'
 
 /** Longer lists are truncated. */

@@ -17,7 +17,7 @@ import type { LeaseResult, LeasePort } from './lease.ts'
 import { decideConservatively } from './lost-observers.ts'
 import type { SplitBrainSettings } from './settings.ts'
 import { type Deadlines, StabilityTracker } from './stability.ts'
-import { dependsOnLaggingMembers } from './unheard.ts'
+import { dependsOnLaggingMembers } from './lagging-members.ts'
 import type { PartitionView, ViewedMember } from './view.ts'
 
 /** Maximum time a decision waits for lagging members. The instability limit may end the wait sooner. */

@@ -14,7 +14,7 @@ import { failedProbeDelta } from './lifeguard.ts'
 import type { Member } from './members.ts'
 import { PING, type Ping, RELAY, suspectOf } from './messages.ts'
 import { isGone } from './precedence.ts'
-import type { Rumors } from './rumours.ts'
+import type { Rumors } from './rumors.ts'
 
 /** Heartbeats come once per probe interval; after this many intervals one counts as missing. */
 const BEAT_INTERVALS_MAX = 1.25

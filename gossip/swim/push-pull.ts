@@ -15,7 +15,7 @@ import { pushPullScale } from './lifeguard.ts'
 import type { Member } from './members.ts'
 import { type Entry, PUSH_PULL, type PushPull, SYNC, type Sync } from './messages.ts'
 import { isGone, LIVENESS_BY_RANK, LIVENESS_RANK, supersedes } from './precedence.ts'
-import type { Rumors } from './rumours.ts'
+import type { Rumors } from './rumors.ts'
 
 /** Whole buckets are added to a message until it has this many entries, so that no message blocks the receiver for long. */
 const ENTRIES_PER_MESSAGE = 512

@@ -33,7 +33,7 @@ import {
 import { isGone } from './precedence.ts'
 import { Prober } from './prober.ts'
 import { PushPullExchange } from './push-pull.ts'
-import { Rumors } from './rumours.ts'
+import { Rumors } from './rumors.ts'
 import { Timers } from './timers.ts'
 import { UdpPaths } from './udp-paths.ts'
 

@@ -7,7 +7,7 @@
  */
 import { Buffer } from 'node:buffer'
 import { createHash, timingSafeEqual } from 'node:crypto'
-import { GenerationalCache } from './generations.ts'
+import { GenerationalCache } from './generational-cache.ts'
 import { deriveSenderKey } from './sealed-packet.ts'
 
 export const KEYS_COUNT_MAX = 8

@@ -11,7 +11,7 @@ import { type MeshIdentity, NO_IDENTITY } from '../mesh-identity.ts'
 import { isId, type Message, type Messenger, type Sender } from '../messages.ts'
 import type { Address, GossipPorts } from '../ports.ts'
 import { type Codec, ENVELOPE_BYTES_MAX } from './codec.ts'
-import { GenerationalCache } from './generations.ts'
+import { GenerationalCache } from './generational-cache.ts'
 import type { Keyring } from './keyring.ts'
 import {
   bodyAt,

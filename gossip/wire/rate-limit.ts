@@ -5,7 +5,7 @@
  * unknown sources, which is smaller than the total, so known members still get through. A full bucket is the same as a
  * new one, so a source is tracked only until its bucket has refilled.
  */
-import { GenerationalCache } from './generations.ts'
+import { GenerationalCache } from './generational-cache.ts'
 
 export interface RateLimits {
   readonly perSourcePerSecond: number

@@ -6,7 +6,7 @@
  * windows, since thousands of datagrams may overtake a frame that is waiting for its connection. Only a handshake adds
  * a session, so an attacker without the key cannot exhaust memory.
  */
-import { GenerationalCache } from './generations.ts'
+import { GenerationalCache } from './generational-cache.ts'
 import type { Stamp } from './sealed-packet.ts'
 
 export const WINDOW_COUNT = 1024

@@ -33,7 +33,7 @@ export {
 /** Result of `findTyped` if the key holds another type; the error reply is already written. */
 export const WRONG_TYPE_REF = -1
 
-/** The subset of its spec that a running command can access (command-row.ts). */
+/** The subset of its spec that a running command can access (command-spec.ts). */
 export interface RunningSpec {
   readonly name: string
   readonly flags: number

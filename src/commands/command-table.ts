@@ -5,7 +5,7 @@
 import type { Args } from '../../resp/index.ts'
 import type { Call } from './call.ts'
 import type { Command } from './command.ts'
-import { CommandSpec } from './command-row.ts'
+import { CommandSpec } from './command-spec.ts'
 
 const BUCKETS = 2048
 const NAME_LENGTH_MAX = 32

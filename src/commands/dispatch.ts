@@ -29,7 +29,7 @@ import {
   READONLY,
   WRITE,
 } from './command.ts'
-import type { CommandSpec } from './command-row.ts'
+import type { CommandSpec } from './command-spec.ts'
 import type { CommandTable } from './command-table.ts'
 import { endCaching, trackForwarded } from './connection/client-tracking.ts'
 import type { Executor } from './execute.ts'

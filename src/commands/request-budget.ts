@@ -15,7 +15,7 @@
  * 4. A transaction or script is one request. Before each of its commands, the executor measures usage so far as the
  *    largest of: store growth, effects awaiting replication, and output (published messages and replies that rule 2
  *    could not abort). Once one write is refused, so are all later ones, and a mesh rolls the request back if that is
- *    safe (scripting/endless-script.ts).
+ *    safe (scripting/runaway-script.ts).
  * 5. Requests forwarded in one frame run back to back, with no flush in between. Once their effects or replies exceed
  *    the same limit, the frame's remaining writes get -TRYAGAIN (dispatch.ts).
  * 6. Only the primary enforces limits. Replicas and log replay have none and build no replies (replay.ts).

@@ -23,9 +23,9 @@ import {
 import { matchesName } from './glob.ts'
 import { formatMemory } from './memory-units.ts'
 import { type ClientClass, type OutputLimit, outputLimit, parseValue } from './parse-value.ts'
-import { isConstrained, constraintViolations } from './relations.ts'
+import { isConstrained, constraintViolations } from './constraints.ts'
 import type { Parsed, Value } from './value.ts'
-import { quoteToken, splitTokens } from './words.ts'
+import { quoteToken, splitTokens } from './tokens.ts'
 
 /** In increasing order of precedence. `runtime` (CONFIG SET) always replaces the previous value. */
 export type Source = 'default' | 'container' | 'file' | 'environment' | 'flag' | 'secret-file' | 'runtime'

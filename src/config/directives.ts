@@ -5,14 +5,14 @@
 
 import { networkCompatDirectives, localCompatDirectives } from './compatibility.ts'
 import { isReplicatedDirective, type Directive } from './directive.ts'
-import { diskDirectives } from './disk-rows.ts'
-import { httpDirectives } from './http-rows.ts'
-import { membershipDirectives } from './membership-rows.ts'
-import { memoryDirectives } from './memory-rows.ts'
-import { meshDirectives } from './mesh-rows.ts'
-import { repairDirectives } from './repair-rows.ts'
-import { serverDirectives } from './server-rows.ts'
-import { tlsDirectives } from './tls-rows.ts'
+import { diskDirectives } from './disk-directives.ts'
+import { httpDirectives } from './http-directives.ts'
+import { membershipDirectives } from './membership-directives.ts'
+import { memoryDirectives } from './memory-directives.ts'
+import { meshDirectives } from './mesh-directives.ts'
+import { repairDirectives } from './repair-directives.ts'
+import { serverDirectives } from './server-directives.ts'
+import { tlsDirectives } from './tls-directives.ts'
 
 export type KnownDirective = (
   | typeof serverDirectives

@@ -9,8 +9,8 @@ import { containerNotice, maxmemoryWithin } from './container-memory.ts'
 import type { Directive } from './directive.ts'
 import { findDirective, findSpelling, suggestion } from './directives.ts'
 import { type ReadFile, readConfigFile } from './read-file.ts'
-import { constraintViolations } from './relations.ts'
-import { fromLatin1, toLatin1 } from './words.ts'
+import { constraintViolations } from './constraints.ts'
+import { fromLatin1, toLatin1 } from './tokens.ts'
 import { TUNING_VARIABLE } from '../tuning/switch.ts'
 
 export interface Sources {

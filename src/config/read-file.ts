@@ -8,7 +8,7 @@
 import { type Assignment, emptyParsedSource, type ParsedSource, takesMultipleArgs } from './assignment.ts'
 import type { Directive } from './directive.ts'
 import { findSpelling, refusedLines, suggestion } from './directives.ts'
-import { fromLatin1, quoteToken, splitTokens } from './words.ts'
+import { fromLatin1, quoteToken, splitTokens } from './tokens.ts'
 
 const INCLUDE_DEPTH_MAX = 8
 

@@ -15,7 +15,7 @@ import type { NodeState } from '../session/node-state.ts'
 import type { Session, SessionConnection } from '../session/session.ts'
 import { ByteReader } from '../store/byte-writer.ts'
 import type { EffectLog } from '../store/effects/effect-log.ts'
-import { DiskFailure, type DataDirectory } from './folder.ts'
+import { DiskFailure, type DataDirectory } from './data-directory.ts'
 import {
   DAMAGED_PREFIX,
   type DiskOwner,

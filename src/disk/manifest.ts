@@ -8,8 +8,8 @@
  * either is tolerated, and the manifest can be updated on a full disk.
  */
 import { hashBytes } from '../store/xxhash.ts'
-import { DiskFailure, type DiskFile, type DataDirectory } from './folder.ts'
-import type { Roster } from './roll.ts'
+import { DiskFailure, type DiskFile, type DataDirectory } from './data-directory.ts'
+import type { Roster } from './roster.ts'
 
 /** Format version of all files in the directory, including the encoding of effects and full entries. */
 const FORMAT = 2

@@ -10,7 +10,7 @@
 import { withView } from '../../resp/index.ts'
 import type { ByteWriter } from '../store/byte-writer.ts'
 import { hashBytes, hashText } from '../store/xxhash.ts'
-import type { DiskFile } from './folder.ts'
+import type { DiskFile } from './data-directory.ts'
 
 export const HEADER_BYTES = 32
 const MAGIC = Buffer.from('HCR1', 'latin1')

@@ -9,7 +9,7 @@
  * A log truncated at a record boundary looks valid. That is harmless in a mesh, where no disk is assumed to be a
  * complete copy.
  */
-import type { DataDirectory } from './folder.ts'
+import type { DataDirectory } from './data-directory.ts'
 import { logName, type Manifest, snapshotName } from './manifest.ts'
 import { RecordReader } from './records.ts'
 

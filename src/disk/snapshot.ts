@@ -11,7 +11,7 @@ import { writeLiveEntry, writeRemovalOf } from '../replication/writes/entry-tran
 import { empty } from '../scheduling/reused-lists.ts'
 import { ByteWriter } from '../store/byte-writer.ts'
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
-import type { DataDirectory } from './folder.ts'
+import type { DataDirectory } from './data-directory.ts'
 import { logName, type ManifestCopies, snapshotName } from './manifest.ts'
 import { writeSection } from './operations.ts'
 import { beginRecord, RecordWriter } from './records.ts'

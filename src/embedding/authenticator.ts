@@ -3,7 +3,7 @@
  * within the deadline, even if the callback throws or hangs.
  */
 
-import { fromLatin1, toLatin1 } from '../config/words.ts'
+import { fromLatin1, toLatin1 } from '../config/tokens.ts'
 import type { Log } from '../log/log.ts'
 import type { TimerGroup } from '../scheduling/timers.ts'
 import type { AuthenticatorPort } from '../session/node-state.ts'

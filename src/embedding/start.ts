@@ -3,7 +3,7 @@
  * A handle drops its reference to a stopped node, so the memory is freed even if the application keeps the handle.
  */
 import { joinAddress } from '../../gossip/index.ts'
-import { fromLatin1 } from '../config/words.ts'
+import { fromLatin1 } from '../config/tokens.ts'
 import type { MembershipMessage } from '../mesh/membership-message.ts'
 import { hostOf, LOOPBACK, NODES_MAX } from '../process/local-mesh.ts'
 import type { RunningNode } from '../process/running-node.ts'

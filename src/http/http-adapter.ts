@@ -17,7 +17,7 @@ import {
 } from '../../resp/index.ts'
 import { TLS_ON_PLAINTEXT_PORT, type OnRefused, tlsRefusals } from '../log/tls-refusals.ts'
 import type { TimerGroup } from '../scheduling/timers.ts'
-import { ConnectionLimiter } from '../transport/connection-places.ts'
+import { ConnectionLimiter } from '../transport/connection-limiter.ts'
 import { isOwnAddress } from '../transport/own-addresses.ts'
 import { socketIo } from '../tuning/sockets.ts'
 import { Compression } from './compression.ts'

@@ -26,7 +26,7 @@ import {
   type Stamp,
   type Stored,
 } from './item-port.ts'
-import type { InProcessClient, InProcessReplies, InProcessRequest } from './own-client.ts'
+import type { InProcessClient, InProcessReplies, InProcessRequest } from './in-process-client.ts'
 
 /** Applies replica writes through the same path as data from other owners. */
 export interface ReplicaPort {

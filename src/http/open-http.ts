@@ -13,7 +13,7 @@ import type { Node } from '../node/node.ts'
 import type { TimerGroup } from '../scheduling/timers.ts'
 import { HttpAdapter } from './http-adapter.ts'
 import { NodeItems } from './node-items.ts'
-import { InProcessClient } from './own-client.ts'
+import { InProcessClient } from './in-process-client.ts'
 import { defaultHttpLimits, type HttpLimits } from './protocol/limits.ts'
 import type { HttpContext } from './route.ts'
 

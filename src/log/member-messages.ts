@@ -4,8 +4,8 @@
  *
  * So thirty nodes starting, or half of them failing, takes a few lines, and an idle mesh logs nothing.
  */
-import * as messages from './member-sentences.ts'
-import { type MemberView, membersCount, type SeenNode } from './member-sentences.ts'
+import * as messages from './member-texts.ts'
+import { type MemberView, membersCount, type SeenNode } from './member-texts.ts'
 import type { OperatorLog } from './operator-log.ts'
 
 /** The last reported state of a node. `met` means nothing has been reported yet. */

@@ -25,7 +25,7 @@ import {
 import { PausableClock } from '../transport/pausable-clock.ts'
 import type { MeshDatagrams } from './datagrams.ts'
 import type { EdgeLinks } from './edge/edge-links.ts'
-import type { MeshDeps } from './parts.ts'
+import type { MeshDeps } from './deps.ts'
 
 /** The thread that sends busy notices while the event loop of this node is blocked. */
 export interface BusyPort {

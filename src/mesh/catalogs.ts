@@ -9,7 +9,7 @@ import type { Catalog, CatalogEntry } from '../scripting/catalog.ts'
 import { ReplyPlaceholder } from '../session/reply-placeholder.ts'
 import type { Session } from '../session/session.ts'
 import { isPossibleVersion, wallMsOf } from '../store/hybrid-logical-clock.ts'
-import type { MeshDeps } from './parts.ts'
+import type { MeshDeps } from './deps.ts'
 
 /** A client's request that changes a catalog. */
 export interface ChangeRequest {

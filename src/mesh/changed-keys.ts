@@ -22,7 +22,7 @@ import { ByteReader, ByteWriter } from '../store/byte-writer.ts'
 import { type IncomingFrame, type PeerChannel, EMPTY_BODY, type Outcome } from '../transport/link-ports.ts'
 import { verbs } from '../transport/verbs.ts'
 import { mayReadKey } from '../users/user.ts'
-import type { MeshDeps } from './parts.ts'
+import type { MeshDeps } from './deps.ts'
 
 export interface ChangedKeysDeps extends MeshDeps {
   readonly observers: { readonly linkedIds: readonly string[] }

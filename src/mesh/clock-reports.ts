@@ -22,8 +22,8 @@ import { SLOT_COUNT } from '../store/index/hash-slot.ts'
 import type { ExpiryClock } from '../store/keyspace.ts'
 import type { IncomingFrame, PeerChannel } from '../transport/link-ports.ts'
 import { verbs } from '../transport/verbs.ts'
-import { CLOCK_ADVICE, SKEW_MS_MAX, skewText } from './management/verdict.ts'
-import type { MeshDeps } from './parts.ts'
+import { CLOCK_ADVICE, SKEW_MS_MAX, skewText } from './management/health.ts'
+import type { MeshDeps } from './deps.ts'
 
 export interface ClockReportsDeps extends MeshDeps {
   readonly eventLog: OperatorLog

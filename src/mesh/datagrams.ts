@@ -21,7 +21,7 @@ import {
   sealDatagram,
 } from '../transport/sealed-datagram.ts'
 import { verbs } from '../transport/verbs.ts'
-import type { MeshDeps } from './parts.ts'
+import type { MeshDeps } from './deps.ts'
 
 export interface DatagramsDeps extends MeshDeps {
   /** Called when `keyFor` has changed. */

@@ -13,7 +13,7 @@ import { ByteWriter } from '../store/byte-writer.ts'
 import type { Entries } from '../store/entries.ts'
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
 import type { Keyspace } from '../store/keyspace.ts'
-import type { MeshDeps } from './parts.ts'
+import type { MeshDeps } from './deps.ts'
 
 /**
  * The highest term that this node has promised, the placement epoch, and the version of the database order. Terms must

@@ -1,5 +1,5 @@
 /**
- * Integrates persistence with the mesh. Maintains the roster in the manifest (roll-call.ts), and holds back frames that
+ * Integrates persistence with the mesh. Maintains the roster in the manifest (cold-start-recovery.ts), and holds back frames that
  * depend on state which is not synced yet.
  *
  * A held frame also blocks the later frames on its link, which to the protocols looks like a slow network. Effects are
@@ -8,17 +8,17 @@
  */
 import { type MeshState, NO_MESH_ID } from '../../gossip/index.ts'
 import type { Disk } from '../disk/disk.ts'
-import { DiskFailure } from '../disk/folder.ts'
+import { DiskFailure } from '../disk/data-directory.ts'
 import type { DiskOwner } from '../disk/manifest.ts'
-import { REMOVED_MEMBERS_MAX, HOLDERS_MAX, type Holder, type Roster } from '../disk/roll.ts'
+import { REMOVED_MEMBERS_MAX, HOLDERS_MAX, type Holder, type Roster } from '../disk/roster.ts'
 import { removalsSection } from '../disk/sections.ts'
 import type { Catalog } from '../scripting/catalog.ts'
 import type { Tombstones } from '../store/tombstones.ts'
 import type { OutputGate } from '../transport/link-ports.ts'
 import { tailsSection, termsSection } from './disk-sections.ts'
 import type { MeshEventLog } from './event-log.ts'
-import type { MeshDeps } from './parts.ts'
-import { isReleased, type ColdStartRecovery, toGossipState } from './roll-call.ts'
+import type { MeshDeps } from './deps.ts'
+import { isReleased, type ColdStartRecovery, toGossipState } from './cold-start-recovery.ts'
 import { StoredSecrets } from './stored-secrets.ts'
 
 export interface MeshDiskDeps extends MeshDeps {
@@ -201,7 +201,7 @@ export class MeshDisk implements OutputGate {
     manifest.save({ roll: roster, hasTombstones }, log.hold())
   }
 
-  /** Implements rule 3 of cold-start recovery (roll-call.ts). */
+  /** Implements rule 3 of cold-start recovery (cold-start-recovery.ts). */
   #onJoined(otherIds: readonly string[]): void {
     const { membership, replication, coldStart: coldStart, settings } = this.#deps
     this.#hasJoined = true

@@ -6,10 +6,10 @@
  * prevent that, so the operator is warned: a forgotten node that returns with an uptime longer than the time since
  * `forget` was running all along.
  */
-import { returnedAfterForget } from '../log/member-sentences.ts'
+import { returnedAfterForget } from '../log/member-texts.ts'
 import type { MeshEventLog } from './event-log.ts'
 import { type Management, outputOf } from './management/management.ts'
-import type { MeshDeps } from './parts.ts'
+import type { MeshDeps } from './deps.ts'
 import type { MeshReadiness } from './readiness.ts'
 
 export interface ForgottenNodesDeps extends MeshDeps {

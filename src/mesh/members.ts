@@ -18,7 +18,7 @@ import type { OnError } from '../assertion.ts'
 import { differingDirectives } from '../config/index.ts'
 import type { Node } from '../node/node.ts'
 import { phaseOf } from '../placement/epoch.ts'
-import { PlacementCache } from '../placement/known-placements.ts'
+import { PlacementCache } from '../placement/placement-cache.ts'
 import { Placement } from '../placement/placement.ts'
 import { planOf } from '../placement/plan.ts'
 import { REPLICATION_MAX } from '../placement/ring.ts'
@@ -95,7 +95,7 @@ export class MeshMembers {
   readonly counters = { suspected: 0, dead: 0, removed: 0 }
   /**
    * With persistence, called when an operator abandons a node's data. Returns false if the node is not a data holder
-   * (roll-call.ts).
+   * (cold-start-recovery.ts).
    */
   onReleased: (id: string) => boolean = () => false
   readonly #settings: MeshSettings
@@ -212,7 +212,7 @@ export class MeshMembers {
     return this.#placementOf(['up'], true).members
   }
 
-  /** If positive, only this many of the oldest members are on the ring, and the rest are standbys (placement.ts). */
+  /** If positive, only this many of the oldest members are on the ring, and the rest are standbys (placement-controller.ts). */
   get ringSize(): number {
     return this.#edgeMemberList?.ringSize ?? Number(this.setting(RING_SIZE)) >>> 0
   }

@@ -11,13 +11,13 @@
  * been a member of: that node was merely started with a stale data directory.
  */
 import { type Address, type MeshIdentity, meshIdText, NO_IDENTITY, NO_MESH_ID } from '../../gossip/index.ts'
-import type { Holder } from '../disk/roll.ts'
+import type { Holder } from '../disk/roster.ts'
 import { OTHER_MESH } from '../routing/forwarding/refusals.ts'
 import type { OtherMesh } from '../session/mesh-interface.ts'
 import type { MeshCheck, PeerIdentity, PeerMesh } from '../transport/link-ports.ts'
 import type { MeshEventLog } from './event-log.ts'
-import { twoMeshes } from './management/verdict.ts'
-import type { MeshDeps } from './parts.ts'
+import { twoMeshes } from './management/health.ts'
+import type { MeshDeps } from './deps.ts'
 
 export interface OtherMeshesDeps extends MeshDeps {
   readonly eventLog: MeshEventLog

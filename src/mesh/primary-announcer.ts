@@ -4,7 +4,7 @@
  */
 import { SERVING } from '../replication/ownership/slot-roles.ts'
 import type { MeshNode } from '../session/mesh-interface.ts'
-import type { MeshDeps } from './parts.ts'
+import type { MeshDeps } from './deps.ts'
 
 const CHANNEL = '+switch-master'
 /**

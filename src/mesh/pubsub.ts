@@ -22,7 +22,7 @@ import { verbs } from '../transport/verbs.ts'
 import { mayAccessChannel } from '../users/user.ts'
 import type { EdgeLinks } from './edge/edge-links.ts'
 import type { MembershipMessage } from './membership-message.ts'
-import type { MeshDeps } from './parts.ts'
+import type { MeshDeps } from './deps.ts'
 
 export interface MeshPubsubPorts extends MeshDeps {
   readonly edgeLinks: EdgeLinks

@@ -1,6 +1,6 @@
 /**
  * Determines whether this node is ready to serve clients, for the log, metrics, /readyz and `hypercache mesh`, and
- * collects its input to the mesh health check (management/verdict.ts). A node is ready if it is a member, has its share
+ * collects its input to the mesh health check (management/health.ts). A node is ready if it is a member, has its share
  * of the keys, and could handle a write to any key.
  *
  * A starting node parks requests with keys only until it knows the slot owners. After that, other nodes can serve them
@@ -13,10 +13,10 @@ import { NO_OWNERS } from '../routing/forwarding/parking.ts'
 import type { NamedNode, LocalMeshView } from '../session/mesh-interface.ts'
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
 import type { MeshEventLog } from './event-log.ts'
-import { discoveryText, waitingFor } from './management/verdict.ts'
+import { discoveryText, waitingFor } from './management/health.ts'
 import type { OtherMeshes } from './other-meshes.ts'
-import type { MeshDeps } from './parts.ts'
-import type { ColdStartRecovery } from './roll-call.ts'
+import type { MeshDeps } from './deps.ts'
+import type { ColdStartRecovery } from './cold-start-recovery.ts'
 
 export interface ReadinessDeps extends MeshDeps {
   readonly edge: { readonly isLinking: boolean; readonly silentSeeds: readonly string[] } | undefined

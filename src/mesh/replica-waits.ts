@@ -21,7 +21,7 @@ import type { Session } from '../session/session.ts'
 import { UNBLOCKED_ERROR } from '../session/waiters.ts'
 import { EMPTY_BODY } from '../transport/link-ports.ts'
 import { verbs } from '../transport/verbs.ts'
-import type { MeshDeps } from './parts.ts'
+import type { MeshDeps } from './deps.ts'
 
 interface Wait {
   readonly session: Session

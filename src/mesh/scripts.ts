@@ -16,14 +16,14 @@ import { idOf, REFUSED_MS } from '../scripting/refused-scripts.ts'
 import type { Script } from '../scripting/script.ts'
 import { shaOf } from '../scripting/script-cache.ts'
 import { readLibraryShebang } from '../scripting/shebang.ts'
-import { createInternalSession } from '../session/own-session.ts'
+import { createInternalSession } from '../session/internal-session.ts'
 import { ReplyPlaceholder } from '../session/reply-placeholder.ts'
 import type { PendingReply, ScriptPeers } from '../session/scripting.ts'
 import type { IncomingFrame, PeerChannel } from '../transport/link-ports.ts'
 import { verbs } from '../transport/verbs.ts'
 import type { MeshBusy } from './busy.ts'
 import type { MeshCatalogs } from './catalogs.ts'
-import type { MeshDeps } from './parts.ts'
+import type { MeshDeps } from './deps.ts'
 
 export interface MeshScriptsDeps extends MeshDeps {
   readonly busy: MeshBusy

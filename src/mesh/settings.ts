@@ -155,7 +155,7 @@ export function gossipLabel({ cluster, layout }: MeshSettings): string {
   return createHash('sha256').update(`${cluster} ${layout}`).digest('hex')
 }
 
-/** Expects a configuration that has been checked (config/relations.ts). */
+/** Expects a configuration that has been checked (config/constraints.ts). */
 export function membershipSettings(config: Config): MembershipSettings {
   const heartbeatMs = config.number('heartbeat-interval')
   const suspectMs = config.number('suspect-timeout')

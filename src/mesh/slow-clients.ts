@@ -8,7 +8,7 @@ import type { Clock } from '../scheduling/clock.ts'
 import type { Session } from '../session/session.ts'
 import type { SlowLogEntry } from '../session/slow-log.ts'
 import { verbs } from '../transport/verbs.ts'
-import type { MeshDeps } from './parts.ts'
+import type { MeshDeps } from './deps.ts'
 
 /** Well below the time that another node waits for this node's slow log. */
 const WAIT_MS = 250

@@ -16,7 +16,7 @@ import { isSinglePrimary } from '../routing/forwarding/slot-rule.ts'
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
 import { type IncomingFrame, type PeerChannel, type Failed, EMPTY_BODY } from '../transport/link-ports.ts'
 import { verbs } from '../transport/verbs.ts'
-import type { MeshDeps } from './parts.ts'
+import type { MeshDeps } from './deps.ts'
 
 /** A snapshot on this node. */
 interface LocalSnapshot {

@@ -8,7 +8,7 @@ import { isCount } from '../../gossip/index.ts'
 import { EMPTY_BODY } from '../transport/link-ports.ts'
 import { verbs } from '../transport/verbs.ts'
 import type { MeshCatalogs } from './catalogs.ts'
-import type { MeshDeps } from './parts.ts'
+import type { MeshDeps } from './deps.ts'
 
 /** Maximum difference between a signature's timestamp and the node's clock. */
 export const SIGNATURE_WINDOW_MS = 60_000

@@ -13,7 +13,7 @@ import type { Session } from '../session/session.ts'
 import { verbs } from '../transport/verbs.ts'
 import type { UsersChange } from '../users/users.ts'
 import type { MeshCatalogs } from './catalogs.ts'
-import type { MeshDeps } from './parts.ts'
+import type { MeshDeps } from './deps.ts'
 
 export interface UsersDeps extends MeshDeps {
   readonly catalogs: MeshCatalogs

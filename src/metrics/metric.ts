@@ -3,7 +3,7 @@
  * scrape, so a metric has no other runtime cost.
  */
 import type { CommandTable } from '../commands/command-table.ts'
-import type { MemoryStats } from '../commands/server/memory-figures.ts'
+import type { MemoryStats } from '../commands/server/memory-stats.ts'
 import type { Stat } from '../session/mesh-interface.ts'
 import type { NodeState } from '../session/node-state.ts'
 

@@ -4,7 +4,7 @@
  */
 import type { Metric as Registered } from 'prom-client'
 import type { CommandTable } from '../commands/command-table.ts'
-import { memoryStats } from '../commands/server/memory-figures.ts'
+import { memoryStats } from '../commands/server/memory-stats.ts'
 import type { NodeState } from '../session/node-state.ts'
 import { meshMetrics } from './mesh-metrics.ts'
 import { METRIC_PREFIX, type Metric, type ScrapeContext } from './metric.ts'

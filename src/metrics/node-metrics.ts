@@ -5,10 +5,10 @@
 
 import { ADMIN } from '../commands/command.ts'
 import { VERSION } from '../config/version.ts'
-import { TIMED_COMMANDS } from '../session/answer-times.ts'
+import { TIMED_COMMANDS } from '../session/response-times.ts'
 import type { DiskStats } from '../session/disk.ts'
 import { boundUs } from '../session/latency-buckets.ts'
-import { DAY_MS } from '../transport/certificate-troubles.ts'
+import { DAY_MS } from '../transport/certificate-problems.ts'
 import { type Metric, singleSample, labeledSamples, type Sample, type ScrapeContext } from './metric.ts'
 
 /** A subset of the internal histogram's bucket bounds, each about 16 times the previous one. */

@@ -8,7 +8,7 @@
  */
 import type { Args, Connection } from '../../resp/index.ts'
 import { MAY_REPLICATE, READONLY, WRITE } from '../commands/command.ts'
-import type { CommandSpec } from '../commands/command-row.ts'
+import type { CommandSpec } from '../commands/command-spec.ts'
 import type { CommandTable } from '../commands/command-table.ts'
 import type { Log } from '../log/log.ts'
 import { ClientConnection, type OutputClasses } from '../session/client-connection.ts'

@@ -13,13 +13,13 @@
  * ranges. Choosing a primary moves no data, so adjacent slots can share one, which keeps CLUSTER NODES short.
  */
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
-import { type HashRing, buildHashRing } from './circle.ts'
+import { type HashRing, buildHashRing } from './hash-ring.ts'
 import { fairShares } from './fair-share.ts'
 import { Placement, type PlacementMember } from './placement.ts'
 import { Runs } from './runs.ts'
-import { OwnerSelector } from './spread.ts'
-import { type RingRanges, mergeChunks, fullyReplicatedRanges } from './stretches.ts'
-import { singlePrimaryPlacement } from './together.ts'
+import { OwnerSelector } from './owner-selector.ts'
+import { type RingRanges, mergeChunks, fullyReplicatedRanges } from './ring-ranges.ts'
+import { singlePrimaryPlacement } from './single-primary.ts'
 import { type Topology, topologyOf } from './topology.ts'
 
 export interface RingOptions {
@@ -27,7 +27,7 @@ export interface RingOptions {
   readonly replicationFactor: number
   /** Ring points for a member of weight 1. Must be the same on every node. */
   readonly virtualNodes?: number
-  /** If true, all slots have the same owners (together.ts), and the members must be ordered oldest first. */
+  /** If true, all slots have the same owners (single-primary.ts), and the members must be ordered oldest first. */
   readonly isSinglePrimary?: boolean
   /** The `key-groups` patterns. They only affect the fingerprint. */
   readonly keyGroups?: readonly string[]

@@ -13,7 +13,7 @@
  */
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
 import { sharesByWeight } from './fair-share.ts'
-import type { RingRanges } from './stretches.ts'
+import type { RingRanges } from './ring-ranges.ts'
 import type { Topology } from './topology.ts'
 
 /** Cost of changing the primary, equal to eight slots that are half the ring away from the home range. */

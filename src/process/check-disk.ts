@@ -6,8 +6,8 @@ import { copyFileSync, existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { meshIdText } from '../../gossip/index.ts'
 import { unguarded } from '../assertion.ts'
-import { humanBytes } from '../commands/server/memory-figures.ts'
-import { DiskFailure } from '../disk/folder.ts'
+import { humanBytes } from '../commands/server/memory-stats.ts'
+import { DiskFailure } from '../disk/data-directory.ts'
 import {
   DAMAGED_PREFIX,
   logName,
@@ -19,7 +19,7 @@ import {
 import { type TruncationPoint, truncateLog, type ScanResult, scan } from '../disk/scan.ts'
 import { pluralize, formatList } from '../log/operator-log.ts'
 import { reportErrors, printLine } from './arguments.ts'
-import { RealDirectory } from './disk-folder.ts'
+import { RealDirectory } from './disk-directory.ts'
 
 const FIX = '--fix'
 

@@ -12,7 +12,7 @@ import { maxmemoryWithin } from '../config/container-memory.ts'
 import { upstashVariables } from '../config/http-tokens.ts'
 import { type Config, type Loaded, withoutSecrets } from '../config/index.ts'
 import { isTlsOnly, portsOf } from '../config/ports.ts'
-import { fromLatin1 } from '../config/words.ts'
+import { fromLatin1 } from '../config/tokens.ts'
 
 /** Flags of `hypercache mesh` that `hypercache start` does not have. */
 export const OWN_FLAGS: readonly string[] = ['nodes']

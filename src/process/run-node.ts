@@ -3,8 +3,8 @@
  * file, because loading the whole server takes longer than anything else that `hypercache` does.
  */
 
-import { DiskFailure } from '../disk/folder.ts'
-import { lostLinesText } from '../log/line-outlet.ts'
+import { DiskFailure } from '../disk/data-directory.ts'
+import { lostLinesText } from '../log/line-sink.ts'
 import { Log, type LogLevel } from '../log/log.ts'
 import { hasSecretFile } from '../mesh/secret-file.ts'
 import { xxhashReady } from '../store/xxhash.ts'

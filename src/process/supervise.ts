@@ -8,7 +8,7 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { performance } from 'node:perf_hooks'
 import type { Config } from '../config/index.ts'
-import { type LineSink, lostLinesText } from '../log/line-outlet.ts'
+import { type LineSink, lostLinesText } from '../log/line-sink.ts'
 import { actionAfterExit, isEarlyExit, isMeshFormed, type PlannedNode, READY } from './local-mesh.ts'
 import { MALLOC_ENVIRONMENT } from '../tuning/malloc.ts'
 import { standardSink } from './standard-output.ts'

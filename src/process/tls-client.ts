@@ -9,7 +9,7 @@ import type { TLSSocket } from 'node:tls'
 import { type Client, connect } from '../../resp/index.ts'
 import type { Config } from '../config/index.ts'
 import { isTlsOnly } from '../config/ports.ts'
-import { fromLatin1 } from '../config/words.ts'
+import { fromLatin1 } from '../config/tokens.ts'
 import { readClientOptions } from '../transport/certificate-files.ts'
 import { isLoopback } from '../transport/own-addresses.ts'
 

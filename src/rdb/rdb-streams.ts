@@ -22,7 +22,7 @@ import type { Stream } from '../store/streams/stream.ts'
 import { EditWriter } from '../store/streams/stream-edits.ts'
 import { LOW_DIGITS, LOWEST_ID, StreamId } from '../store/streams/stream-id.ts'
 import { EntryReader, type StreamNode } from '../store/streams/stream-node.ts'
-import { ListpackWriter, PackedReader } from './packed-runs.ts'
+import { ListpackWriter, PackedReader } from './packed-encodings.ts'
 import { corrupt, type RdbReader, writeLength, writeString, writeTime } from './rdb-bytes.ts'
 import { RDB } from './rdb-types.ts'
 

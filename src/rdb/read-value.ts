@@ -6,7 +6,7 @@
 import type { ByteWriter } from '../store/byte-writer.ts'
 import { TYPE_HASH, TYPE_JSON, TYPE_LIST, TYPE_SET, TYPE_SORTED_SET, TYPE_STRING } from '../store/entry.ts'
 import { HASH_ENCODING } from '../store/hashes/hash.ts'
-import { PackedReader, type PackedFormat } from './packed-runs.ts'
+import { PackedReader, type PackedFormat } from './packed-encodings.ts'
 import { corrupt, RdbError, type RdbReader, VALKEY_VERSION } from './rdb-bytes.ts'
 import { readStream } from './rdb-streams.ts'
 import { JSON_MODULE_ID, MODULE_ITEM, moduleNameOf, RDB } from './rdb-types.ts'

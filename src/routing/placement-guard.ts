@@ -1,6 +1,6 @@
 /**
  * Detects requests that need a single primary for keys in several slots, meaning those that sharded mode would refuse
- * or run in steps. Such requests make `placement auto` keep the mesh in single-primary mode (mesh/placement.ts).
+ * or run in steps. Such requests make `placement auto` keep the mesh in single-primary mode (mesh/placement-controller.ts).
  *
  * The guard sees the commands that run on this node, even on a standalone node without a router. MGET, MSET, DEL and
  * similar commands do not count, because a cache that uses them can be sharded.
@@ -8,7 +8,7 @@
 import type { Args } from '../../resp/index.ts'
 import type { Call } from '../commands/call.ts'
 import { PUBSUB } from '../commands/command.ts'
-import type { CommandSpec } from '../commands/command-row.ts'
+import type { CommandSpec } from '../commands/command-spec.ts'
 import type { RequestGuard } from '../session/request-router.ts'
 import type { Session } from '../session/session.ts'
 import { RequestKeys } from './forwarding/request-keys.ts'

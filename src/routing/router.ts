@@ -14,7 +14,7 @@
 import type { Args } from '../../resp/index.ts'
 import { assertionFailed } from '../assertion.ts'
 import { ADMIN, ALLOW_BUSY, PUBSUB, READONLY, WRITE } from '../commands/command.ts'
-import type { CommandSpec } from '../commands/command-row.ts'
+import type { CommandSpec } from '../commands/command-spec.ts'
 import { hasExpiredFields } from '../commands/hashes/expired-fields.ts'
 import { needsWriteQuorum } from '../commands/scripting/script-lookup.ts'
 import type { Claims } from '../replication/ownership/claims.ts'

@@ -13,7 +13,7 @@
  */
 import type { Args } from '../../resp/index.ts'
 import { WRITE } from '../commands/command.ts'
-import type { CommandSpec } from '../commands/command-row.ts'
+import type { CommandSpec } from '../commands/command-spec.ts'
 import { commandTableOf } from '../commands/command-table.ts'
 import { NO_MEMBER } from '../replication/ownership/owners-table.ts'
 import { acceptsStaleReads, refuse, type Session } from '../session/session.ts'
@@ -23,7 +23,7 @@ import { tryAwaitPrimary } from './forwarding/parking.ts'
 import { NOT_SERVED, STALE } from './forwarding/refusals.ts'
 import { RequestKeys } from './forwarding/request-keys.ts'
 import { RequestWriter } from './forwarding/request-writer.ts'
-import type { RoutingDeps } from './forwarding/routing-parts.ts'
+import type { RoutingDeps } from './forwarding/routing-deps.ts'
 import {
   isReadOnlyRequest,
   isSinglePrimary,

@@ -4,7 +4,7 @@
  */
 import type { Args } from '../../resp/index.ts'
 import { PUBSUB, WRITE } from '../commands/command.ts'
-import type { CommandSpec } from '../commands/command-row.ts'
+import type { CommandSpec } from '../commands/command-spec.ts'
 import { NO_WRITES } from '../lua/redis/script-flags.ts'
 import { SERVING } from '../replication/ownership/slot-roles.ts'
 import { memoryOf } from '../scripting/catalog.ts'
@@ -12,7 +12,7 @@ import type { ScriptScope } from '../session/request-router.ts'
 import { acceptsStaleReads, type Session } from '../session/session.ts'
 import { SINGLE_PRIMARY_ADVICE, SINGLE_SLOT_ADVICE, quoted } from './forwarding/refusals.ts'
 import { RequestKeys } from './forwarding/request-keys.ts'
-import type { RoutingDeps } from './forwarding/routing-parts.ts'
+import type { RoutingDeps } from './forwarding/routing-deps.ts'
 import { isSinglePrimary, slotOfScan, findCrossSlotPattern } from './forwarding/slot-rule.ts'
 
 const NOT_LOCAL = 'ERR Script attempted to access a non local key in a cluster node'

@@ -2,7 +2,7 @@
  * Parses the first line of a script (`#!lua flags=no-writes`) or library (`#!lua name=mylib`). Error replies are
  * returned as strings. The body keeps that line's newline, so line numbers in errors stay correct.
  */
-import { splitTokens } from '../config/words.ts'
+import { splitTokens } from '../config/tokens.ts'
 import { INVALID_NAME, isValidName, NO_SHEBANG, SCRIPT_FLAG_NAMES } from '../lua/redis/script-flags.ts'
 
 export function readScriptShebang(source: string): { flags: number; body: string } | string {

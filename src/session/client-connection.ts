@@ -3,7 +3,7 @@
  * CLIENT LIST shows a number derived from the connection id.
  */
 import type { Connection, OutputLimits } from '../../resp/index.ts'
-import type { ResponseTimer } from './answer-times.ts'
+import type { ResponseTimer } from './response-times.ts'
 import type { ReplyTally } from './reply-tally.ts'
 import type { SessionConnection } from './session.ts'
 

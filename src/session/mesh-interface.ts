@@ -2,7 +2,7 @@
  * The interface through which commands query and control the mesh (`node.mesh`). On a standalone node it describes a
  * one-node mesh, so the CLUSTER and MESH commands need no special case.
  */
-import type { PlacementFacts } from '../log/placement-sentences.ts'
+import type { PlacementFacts } from '../log/placement-messages.ts'
 import type { Faults } from '../transport/fault-injection.ts'
 import type { Session } from './session.ts'
 
@@ -210,7 +210,7 @@ export interface MeshInterface {
   /** False on a standalone node. */
   readonly isOn: boolean
   readonly selfId: string
-  /** `fail` if the mesh health is `down` (mesh/management/verdict.ts). */
+  /** `fail` if the mesh health is `down` (mesh/management/health.ts). */
   readonly state: 'ok' | 'fail'
   /** This node is a member, has its share of the keys, and can get requests served. */
   readonly isReady: boolean

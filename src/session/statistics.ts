@@ -2,7 +2,7 @@
  * Counters for INFO, LATENCY and metrics. They are typed arrays indexed by command number, so the hot path only does
  * additions. Cheap commands are timed in batches: consecutive calls of one command share a pair of clock reads.
  */
-import { ResponseTimes } from './answer-times.ts'
+import { ResponseTimes } from './response-times.ts'
 import { type HistogramStep, LatencyBuckets } from './latency-buckets.ts'
 
 /** Below this rate, requests come from operators and monitoring only. */

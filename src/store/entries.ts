@@ -6,7 +6,7 @@
 import { copyBytes } from '../../resp/index.ts'
 import type { LargeValue } from './collections/large-value.ts'
 import * as E from './entry.ts'
-import { OUT_OF_LINE_OVERHEAD_BYTES, OutOfLineValues } from './memory/apart-values.ts'
+import { OUT_OF_LINE_OVERHEAD_BYTES, OutOfLineValues } from './memory/out-of-line-values.ts'
 import { type Arena, CELL_BYTES_MAX, SEGMENT_MASK, SEGMENT_SHIFT } from './memory/arena.ts'
 import { LargeValues } from './memory/large-values.ts'
 import type { Span } from './span.ts'

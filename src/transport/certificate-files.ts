@@ -5,8 +5,8 @@ import { constants, createPrivateKey, X509Certificate } from 'node:crypto'
 import { readdirSync, readFileSync, statSync } from 'node:fs'
 import type { SecureContext, SecureContextOptions } from 'node:tls'
 import type { Config } from '../config/index.ts'
-import { fromLatin1 } from '../config/words.ts'
-import type { CertificateInfo } from './certificate-troubles.ts'
+import { fromLatin1 } from '../config/tokens.ts'
+import type { CertificateInfo } from './certificate-problems.ts'
 
 /** node:tls takes a few milliseconds to load, so it is imported lazily. */
 export type Tls = typeof import('node:tls')

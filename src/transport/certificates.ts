@@ -3,7 +3,7 @@
  * invalid. Open connections keep the credentials from their handshake.
  */
 import type { Config } from '../config/index.ts'
-import { tlsDirectives } from '../config/tls-rows.ts'
+import { tlsDirectives } from '../config/tls-directives.ts'
 import type { Log } from '../log/log.ts'
 import type { TimerGroup } from '../scheduling/timers.ts'
 import {
@@ -13,7 +13,7 @@ import {
   fingerprintFiles,
   type Tls,
 } from './certificate-files.ts'
-import { DAY_MS, expiryProblems } from './certificate-troubles.ts'
+import { DAY_MS, expiryProblems } from './certificate-problems.ts'
 
 /** Unlike file watching, polling works on every file system and through symlinks. */
 const POLL_INTERVAL_MS = 1000

@@ -24,7 +24,7 @@ import {
 } from './frame.ts'
 import type { FlushableLink, LinkContext } from './link-context.ts'
 import { type Callback, type FailReason, type LinkLimits, EMPTY_BODY } from './link-ports.ts'
-import { SequenceMap } from './numbered.ts'
+import { SequenceMap } from './sequence-map.ts'
 import { type PendingRequest, PendingRequests } from './pending-requests.ts'
 import { detailLengthMax, isOpenToEdgeKeys, linkVerbNumberMax, type VerbSpec, verbs } from './verbs.ts'
 import type { Wire } from './wires.ts'

@@ -226,7 +226,7 @@ export class Peer implements LinkOwner<Link> {
 
   /**
    * Retries quickly on a closed port. It usually means a restart, and the new process must discover its mesh before it
-   * bootstraps a new one (gossip/calls.ts).
+   * bootstraps a new one (gossip/beacons.ts).
    */
   #waitBeforeDial(reason: CloseReason): void {
     const { ports, limits } = this.#host

@@ -6,7 +6,7 @@
  */
 
 import type { Callback } from './link-ports.ts'
-import { SequenceMap } from './numbered.ts'
+import { SequenceMap } from './sequence-map.ts'
 import type { VerbSpec } from './verbs.ts'
 
 export interface PendingRequest {

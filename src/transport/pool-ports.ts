@@ -3,7 +3,7 @@
  * peers are; the pool reports which of them are reachable.
  */
 import type { BackoffLimits } from './backoff.ts'
-import type { ConnectionLimiterLimits } from './connection-places.ts'
+import type { ConnectionLimiterLimits } from './connection-limiter.ts'
 import type { Link } from './link.ts'
 import type { CloseReason } from './link-ports.ts'
 import type { Address } from './wires.ts'

@@ -7,7 +7,7 @@
  */
 import type { Buffer } from 'node:buffer'
 import { type MeshIdentity, splitAddress } from '../../gossip/index.ts'
-import { ConnectionLimiter } from './connection-places.ts'
+import { ConnectionLimiter } from './connection-limiter.ts'
 import { meshFields } from './handshake.ts'
 import { Link } from './link.ts'
 import { LinkContext, type LinkContextOptions } from './link-context.ts'

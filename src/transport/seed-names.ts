@@ -10,7 +10,7 @@
  * bootstrapped a mesh find each other once the name lists both. A lookup only ever adds addresses to dial, and a failed
  * lookup never removes a node. A node whose seeds do not resolve yet waits instead of bootstrapping its own mesh.
  *
- * A majority of the seeds may bootstrap a mesh unless an existing member contacts them first (gossip/calls.ts). While
+ * A majority of the seeds may bootstrap a mesh unless an existing member contacts them first (gossip/beacons.ts). While
  * half of the seeds are unreachable, members therefore re-resolve several times within the period that new seeds wait
  * for such contact. A node waiting for its mesh does the same while any seed is unreachable, because DNS records for
  * new pods appear one by one.

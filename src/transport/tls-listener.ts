@@ -7,11 +7,11 @@ import { createServer, type Server, type Socket } from 'node:net'
 import type { TLSSocket, Server as TlsServer } from 'node:tls'
 import type { TlsClient } from '../../resp/index.ts'
 import type { Config } from '../config/index.ts'
-import { toLatin1 } from '../config/words.ts'
+import { toLatin1 } from '../config/tokens.ts'
 import { NO_CERTIFICATE, type OnRefused } from '../log/tls-refusals.ts'
 import type { Timer, TimerGroup } from '../scheduling/timers.ts'
 import type { Certificates } from './certificates.ts'
-import { ConnectionLimiter, type ConnectionLimiterLimits } from './connection-places.ts'
+import { ConnectionLimiter, type ConnectionLimiterLimits } from './connection-limiter.ts'
 import { TLS_HANDSHAKE } from './frame.ts'
 
 export interface HandshakeLimits extends ConnectionLimiterLimits {

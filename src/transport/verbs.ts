@@ -337,7 +337,7 @@ export const verbs = {
     bodyBytesMax,
     reply: { fields: [isCount], bodyBytesMax },
   },
-  /** A replica requests a lease, or renews it (lease-terms.ts). */
+  /** A replica requests a lease, or renews it (lease-protocol.ts). */
   lease: {
     number: 88,
     name: 'lease',
@@ -685,7 +685,7 @@ export const verbs = {
   },
   snapshotClose: { ...notice, number: 115, name: 'snapshot-close', isForEdgeKeys: true, fields: [isU32] },
   /**
-   * Cold-start recovery (mesh/roll-call.ts). Body: names of the missing nodes, once the sender is refusing requests
+   * Cold-start recovery (mesh/cold-start-recovery.ts). Body: names of the missing nodes, once the sender is refusing requests
    * because of them. Reply: whether the receiver knows of a mesh, and its persisted membership record as JSON.
    */
   rollCall: {

@@ -16,7 +16,7 @@
 import { assertionFailed } from '../assertion.ts'
 import type { Config } from '../config/index.ts'
 import type { AclSummary } from '../config/weaknesses.ts'
-import { fromLatin1, splitTokens } from '../config/words.ts'
+import { fromLatin1, splitTokens } from '../config/tokens.ts'
 import { bytesOf, Catalog, type CatalogEntry } from '../scripting/catalog.ts'
 import { wallMsOf } from '../store/hybrid-logical-clock.ts'
 import { AclLog } from './acl-log.ts'

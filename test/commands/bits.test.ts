@@ -6,7 +6,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Prng } from '../support/prng.ts'
-import { StringHarness } from './string-rows.ts'
+import { StringHarness } from './string-harness.ts'
 
 test('SETBIT changes the entry only when a bit or the length changes', () => {
   const rows = new StringHarness()

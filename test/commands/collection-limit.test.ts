@@ -8,7 +8,7 @@ import { defaultRequestLimits } from '../../src/session/request-limits.ts'
 import { ByteWriter } from '../../src/store/byte-writer.ts'
 import { writeEntry } from '../../src/store/entry-codec.ts'
 import { payloadBytesMax } from '../../src/transport/frame.ts'
-import { NodeHarness } from './node-stage.ts'
+import { NodeHarness } from './node-harness.ts'
 
 const LIMIT_BYTES = 32_768
 const TOO_LARGE = /-ERR the collection would be larger than collection-size-limit/

@@ -3,7 +3,7 @@
  * sync.
  */
 import type { Group } from '../../src/commands/command.ts'
-import type { CommandSpec } from '../../src/commands/command-row.ts'
+import type { CommandSpec } from '../../src/commands/command-spec.ts'
 import type { CommandTable } from '../../src/commands/command-table.ts'
 import { deprecationOf } from '../../src/commands/documentation/command-tips.ts'
 

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { digestOfAll } from '../../src/commands/server/debug.ts'
 import { Prng, seedOfRun } from '../support/prng.ts'
-import { NodeHarness } from './node-stage.ts'
+import { NodeHarness } from './node-harness.ts'
 
 function harnessWith(...lines: string[]): NodeHarness {
   const harness = new NodeHarness()

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Prng } from '../support/prng.ts'
-import { CollectionHarness } from './collection-rows.ts'
+import { CollectionHarness } from './collection-harness.ts'
 
 test('random hash commands keep a replica in sync and leak no memory', () => {
   for (const [seed, fields, longest] of [

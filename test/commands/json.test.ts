@@ -8,7 +8,7 @@ import { JSON_BYTES_MAX, JSON_DEPTH_MAX } from '../../src/store/json/json-text.t
 import { splitLine } from '../conformance/script.ts'
 import { Prng, seedOfRun } from '../support/prng.ts'
 import { type Reply, ReplyParser } from '../support/reply.ts'
-import { NodeHarness } from './node-stage.ts'
+import { NodeHarness } from './node-harness.ts'
 
 function plain({ type, value }: Reply): unknown {
   if (typeof value !== 'string') return value.map(plain)

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { NodeHarness } from './node-stage.ts'
+import { NodeHarness } from './node-harness.ts'
 
 test('with noeviction, deleting a large collection frees memory for the very next write', () => {
   const harness = new NodeHarness({ maxmemory: '4mb', 'maxmemory-policy': 'noeviction' })

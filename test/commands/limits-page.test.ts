@@ -8,7 +8,7 @@
 import assert from 'node:assert/strict'
 import { readFileSync, writeFileSync } from 'node:fs'
 import test from 'node:test'
-import { BEACON_TARGETS_MAX } from '../../gossip/calls.ts'
+import { BEACON_TARGETS_MAX } from '../../gossip/beacons.ts'
 import { LAN_CONFIG } from '../../gossip/swim/config.ts'
 import { SEEDS_MAX } from '../../gossip/swim/push-pull.ts'
 import { pooledBytesMax, pooledCountMax } from '../../resp/index.ts'

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Prng } from '../support/prng.ts'
-import { ListHarness } from './list-rows.ts'
+import { ListHarness } from './list-harness.ts'
 
 test('commands replicated verbatim declare no extra effect, and publish the deletion of an emptied key', () => {
   const rows = new ListHarness()

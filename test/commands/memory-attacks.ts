@@ -7,7 +7,7 @@
  * copies a huge element is also repeated in a transaction and in a script.
  */
 import { ADMIN, READONLY, WRITE } from '../../src/commands/command.ts'
-import type { CommandSpec } from '../../src/commands/command-row.ts'
+import type { CommandSpec } from '../../src/commands/command-spec.ts'
 import { CommandTable } from '../../src/commands/command-table.ts'
 import { type ArgumentDocs, parseSyntax } from '../../src/commands/documentation/command-docs.ts'
 import { families } from '../../src/commands/families.ts'

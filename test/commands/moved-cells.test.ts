@@ -7,7 +7,7 @@ import { digestOfAll } from '../../src/commands/server/debug.ts'
 import { dropIdleSegments } from '../../src/store/memory/held-memory.ts'
 import { Prng, seedOfRun } from '../support/prng.ts'
 import { sized } from '../support/thorough.ts'
-import { NodeHarness } from './node-stage.ts'
+import { NodeHarness } from './node-harness.ts'
 
 const SETTINGS = {
   'hash-max-listpack-entries': '8',

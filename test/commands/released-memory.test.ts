@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { systemPorts } from '../../src/process/system.ts'
 import { dropIdleSegments } from '../../src/store/memory/held-memory.ts'
-import { NodeHarness } from './node-stage.ts'
+import { NodeHarness } from './node-harness.ts'
 
 const names = (count: number): string[] => Array.from({ length: count }, (_, i) => `element:${i}`)
 const scored = (element: string, i: number): string[] => [String(i), element]

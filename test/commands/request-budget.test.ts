@@ -8,9 +8,9 @@ import { emptyLargePool } from '../../resp/index.ts'
 import { Config } from '../../src/config/index.ts'
 import { ByteReader } from '../../src/store/byte-writer.ts'
 import { EFFECT_PUT, EFFECT_RUN } from '../../src/store/effects/effect-header.ts'
-import { recordAllocations } from '../support/made-buffers.ts'
+import { recordAllocations } from '../support/buffer-allocations.ts'
 import * as attacks from './memory-attacks.ts'
-import { NodeHarness } from './node-stage.ts'
+import { NodeHarness } from './node-harness.ts'
 
 const MB = 2 ** 20
 const LIMITS = ['proto-max-bulk-len', 'proto-max-reply-len', 'collection-size-limit', 'request-memory-limit']

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { dropIdleLarge, releaseLarge, largeBytesMin } from '../../resp/index.ts'
 import { drawMesh } from '../../src/commands/server/lolwut.ts'
-import { NodeHarness } from './node-stage.ts'
+import { NodeHarness } from './node-harness.ts'
 
 function field(text: string, name: string): string | undefined {
   return new RegExp(`^${name}:(.*)\r$`, 'm').exec(text)?.[1]

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Prng } from '../support/prng.ts'
-import { CollectionHarness } from './collection-rows.ts'
+import { CollectionHarness } from './collection-harness.ts'
 
 const KEYS = ['a', 'b', 'c', 'd']
 

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Prng } from '../support/prng.ts'
-import { SortedSetHarness } from './sorted-set-rows.ts'
+import { SortedSetHarness } from './sorted-set-harness.ts'
 
 test("random requests keep a replica's members, scores and versions in sync", () => {
   for (let seed = 0; seed < 6; seed++) {

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Args } from '../../resp/index.ts'
-import { createInternalSession } from '../../src/session/own-session.ts'
+import { createInternalSession } from '../../src/session/internal-session.ts'
 import { EFFECT_HEADER_BYTES } from '../../src/store/effects/effect-header.ts'
 import { NAME_BYTES_MAX } from '../../src/store/streams/consumer-group.ts'
 import { streamSequence } from '../fuzz/differential.ts'
@@ -13,7 +13,7 @@ import { Prng, seedOfRun } from '../support/prng.ts'
 import { ReplyParser } from '../support/reply.ts'
 import { seeded } from '../support/seeded.ts'
 import { dump, EffectPair } from './effect-pair.ts'
-import { NodeHarness } from './node-stage.ts'
+import { NodeHarness } from './node-harness.ts'
 
 const ROUNDS = Number(process.env.ROUNDS ?? 150)
 const everything = (key: string): string[] => ['XINFO', 'STREAM', key, 'FULL', 'COUNT', '0']

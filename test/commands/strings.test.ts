@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { TYPE_LIST } from '../../src/store/entry.ts'
-import { StringHarness } from './string-rows.ts'
+import { StringHarness } from './string-harness.ts'
 
 const NOT_AN_INTEGER = '-ERR value is not an integer or out of range\r\n'
 const WRONG_TYPE = '-WRONGTYPE Operation against a key holding the wrong kind of value\r\n'

@@ -8,7 +8,7 @@ import { matchesName } from '../../src/config/glob.ts'
 import { formatKeyspaceEvents, parseKeyspaceEvents } from '../../src/config/keyspace-events.ts'
 import { formatMemory, parseMemory } from '../../src/config/memory-units.ts'
 import { parseValue } from '../../src/config/parse-value.ts'
-import { quoteToken, splitTokens } from '../../src/config/words.ts'
+import { quoteToken, splitTokens } from '../../src/config/tokens.ts'
 
 test('k is 1000 and kb is 1024, case-insensitively', () => {
   const rows: [string, bigint | undefined][] = [

@@ -82,7 +82,7 @@ const DIFFERENT: readonly (readonly [pattern: RegExp, why: string])[] = [
 const WITHOUT_COPIES = /WATCH notices what a woken client took/
 
 /**
- * Cases that depend on the node's own share of the cluster. test/process/cluster-face.test.ts checks their reply
+ * Cases that depend on the node's own share of the cluster. test/process/cluster-clients.test.ts checks their reply
  * structure.
  */
 const NODE_SPECIFIC_CASES = /INFO, NODES, SLOTS|the mode is|KEYSINSLOT|still lies|FAILOVER and RESET|in a transaction/

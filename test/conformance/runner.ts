@@ -99,7 +99,7 @@ export function conformance(family: string, cases: readonly Case[], options: Con
 }
 
 /**
- * Runs the cases on a standalone node and through a replica of the default mesh. together.test.ts does the latter for
+ * Runs the cases on a standalone node and through a replica of the default mesh. single-primary.test.ts does the latter for
  * the redis-server 7.0 cases.
  */
 export function conformanceWith(oracle: ServerKind, family: string, cases: readonly Case[]): void {

@@ -24,10 +24,10 @@ import {
   subjectStatus,
   unreachableFrom,
 } from '../../gossip/agreement/reachability.ts'
-import { pickGossipTarget } from '../../gossip/agreement/spreading.ts'
+import { pickGossipTarget } from '../../gossip/agreement/disseminator.ts'
 import { increment, mergeClocks, relation } from '../../gossip/agreement/vector-clock.ts'
 import { AgreementMesh } from './agreement-mesh.ts'
-import { member, stateOf } from './agreement-scenes.ts'
+import { member, stateOf } from './agreement-scenarios.ts'
 
 const clock = (entries: Record<string, number>) => new Map(Object.entries(entries))
 const everyone = () => true

@@ -27,7 +27,7 @@ import {
   prune,
   relation,
 } from '../../gossip/agreement/vector-clock.ts'
-import { member, stateOf } from './agreement-scenes.ts'
+import { member, stateOf } from './agreement-scenarios.ts'
 
 const IDS = ['a1', 'a2', 'b1', 'b2', 'c1']
 const RUNS = { numRuns: 400 }

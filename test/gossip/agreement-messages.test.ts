@@ -28,7 +28,7 @@ import { COUNTER_MAX, increment, generationKey } from '../../gossip/agreement/ve
 import type { Message } from '../../gossip/messages.ts'
 import { Codec } from '../../gossip/wire/codec.ts'
 import { Prng, seedOfRun } from '../support/prng.ts'
-import { addressOf, member, stateOf } from './agreement-scenes.ts'
+import { addressOf, member, stateOf } from './agreement-scenarios.ts'
 
 function envelopeOf(state: MeshState, base = 0): EnvelopeMessage {
   return encodeEnvelope(base, stateDigest(state), state, state.seen as SeenSet)

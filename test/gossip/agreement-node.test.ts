@@ -13,7 +13,7 @@ import type { SeenSet } from '../../gossip/agreement/seen-set.ts'
 import { encodeEnvelope } from '../../gossip/agreement/state-codec.ts'
 import { stateDigest } from '../../gossip/agreement/state-digest.ts'
 import type { Message } from '../../gossip/messages.ts'
-import { addressOf, member, recordOf, stateOf } from './agreement-scenes.ts'
+import { addressOf, member, recordOf, stateOf } from './agreement-scenarios.ts'
 
 class Harness {
   readonly events: AgreementEvent[] = []

@@ -25,11 +25,11 @@ import {
 import type { MemberStatus, MeshState, ReachabilityStatus } from '../../gossip/agreement/mesh-state.ts'
 import { newRow, watchedMembers } from '../../gossip/agreement/observers.ts'
 import { rowOf, rowVersion, unreachableFrom, withRow } from '../../gossip/agreement/reachability.ts'
-import { chooseTarget } from '../../gossip/agreement/spreading.ts'
+import { chooseTarget } from '../../gossip/agreement/disseminator.ts'
 import { DEFAULT_DC } from '../../gossip/datacenter.ts'
 import type { MemberRecord } from '../../gossip/member.ts'
 import { Prng } from '../support/prng.ts'
-import { member, recordOf, type Scenario, stateOf } from './agreement-scenes.ts'
+import { member, recordOf, type Scenario, stateOf } from './agreement-scenarios.ts'
 
 const SETTINGS = { dc: DEFAULT_DC, ruleSet: 'pekko' as const, membersCountMin: 1 }
 const east = { roles: ['dc-east'] }

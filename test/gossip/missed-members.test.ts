@@ -11,7 +11,7 @@ import { SimulatedWorld } from '../support/simulated-world.ts'
 /** No probe and no exchange of member lists is due during the test: either would find the member too. */
 const SLOW = { probeIntervalMs: 3_600_000, pushPullIntervalMs: 3_600_000, pauseMs: 7_200_000 }
 
-// Guards gossip/life.ts: a member requests the member list of each agreed member that SWIM does not know.
+// Guards gossip/generation.ts: a member requests the member list of each agreed member that SWIM does not know.
 test('SWIM quickly discovers an agreed member after missing all gossip about it', () => {
   // Gossip travels by datagram, so none arrives.
   const world = new SimulatedWorld({ seed: 1, links: { areDatagramsBlocked: true } })

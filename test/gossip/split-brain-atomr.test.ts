@@ -10,7 +10,7 @@ import { SplitBrainResolver } from '../../gossip/split-brain/resolver.ts'
 import type { SplitBrainSettings } from '../../gossip/split-brain/settings.ts'
 import { findStrategy } from '../../gossip/split-brain/strategies.ts'
 import { viewOf } from '../../gossip/split-brain/view.ts'
-import { atomr, decisionText, formatDecision, stateOf, viewOfLinks, viewOfText } from './split-brain-scenes.ts'
+import { atomr, decisionText, formatDecision, stateOf, viewOfLinks, viewOfText } from './split-brain-scenarios.ts'
 
 interface Case {
   readonly name: string

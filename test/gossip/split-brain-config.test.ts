@@ -8,7 +8,7 @@ import { OPTIONS, parseSplitBrain, type SplitBrainOptions } from '../../gossip/s
 import { explain, NAMES_SHOWN_MAX } from '../../gossip/split-brain/explain.ts'
 import { ATOMR_DEFAULTS, PEKKO_DEFAULTS, type SplitBrainSettings } from '../../gossip/split-brain/settings.ts'
 import { STRATEGIES, STRATEGY_NAMES } from '../../gossip/split-brain/strategies.ts'
-import { atomr, pekko, viewOfLinks, viewOfText } from './split-brain-scenes.ts'
+import { atomr, pekko, viewOfLinks, viewOfText } from './split-brain-scenarios.ts'
 
 function settingsOf(options: SplitBrainOptions): SplitBrainSettings {
   const parsed = parseSplitBrain(options)

@@ -10,7 +10,7 @@ import type { LeaseResult } from '../../gossip/split-brain/lease.ts'
 import { SplitBrainResolver } from '../../gossip/split-brain/resolver.ts'
 import type { SplitBrainSettings } from '../../gossip/split-brain/settings.ts'
 import { NO_LEASE_FAULTS, MemoryLease } from '../support/memory-lease.ts'
-import { atomr, pekko, formatDecision, viewOfText } from './split-brain-scenes.ts'
+import { atomr, pekko, formatDecision, viewOfText } from './split-brain-scenarios.ts'
 
 class World {
   nowMs = 0

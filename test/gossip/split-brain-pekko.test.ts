@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import type { SplitBrainSettings } from '../../gossip/split-brain/settings.ts'
 import { ViewCache, viewOf } from '../../gossip/split-brain/view.ts'
-import { decisionText, memberOf, unreachableRecord, pekko, stateOf, viewOfLinks, viewOfText } from './split-brain-scenes.ts'
+import { decisionText, memberOf, unreachableRecord, pekko, stateOf, viewOfLinks, viewOfText } from './split-brain-scenarios.ts'
 
 type Rows = readonly (readonly [sides: string, decision: string])[]
 

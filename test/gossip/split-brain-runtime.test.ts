@@ -8,7 +8,7 @@ import { explain } from '../../gossip/split-brain/explain.ts'
 import { SplitBrainResolver } from '../../gossip/split-brain/resolver.ts'
 import { PEKKO_DEFAULTS } from '../../gossip/split-brain/settings.ts'
 import { stableAfterFor, unstableLimitFor } from '../../gossip/split-brain/stability.ts'
-import { pekko, formatDecision, viewOfLinks, viewOfText } from './split-brain-scenes.ts'
+import { pekko, formatDecision, viewOfLinks, viewOfText } from './split-brain-scenarios.ts'
 
 const settings = pekko({ strategy: 'keep-majority' })
 

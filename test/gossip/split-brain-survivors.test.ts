@@ -20,7 +20,7 @@ import type { PartitionView, ViewedMember } from '../../gossip/split-brain/view.
 import { MemoryLease } from '../support/memory-lease.ts'
 import { Prng, seedOf, seedOfRun } from '../support/prng.ts'
 import { sized } from '../support/thorough.ts'
-import { atomr, pekko } from './split-brain-scenes.ts'
+import { atomr, pekko } from './split-brain-scenarios.ts'
 import {
   afterLeaderActions,
   leadingSide,
@@ -29,7 +29,7 @@ import {
   survivorsOf,
   type PartitionedMesh,
   randomPartitionedMesh,
-} from './split-brain-worlds.ts'
+} from './split-brain-generator.ts'
 
 const SEED = seedOfRun()
 const WORLDS = sized(10_000, 100_000)

@@ -10,7 +10,7 @@ import { BUCKET_COUNT } from '../../gossip/swim/digest.ts'
 import { ACK, NACK, PING, PUSH_PULL, RELAY, SUSPECT, SWIM_MESSAGE_SPECS, SYNC } from '../../gossip/swim/messages.ts'
 import { SEEDS_MAX } from '../../gossip/swim/push-pull.ts'
 import { Prng } from '../support/prng.ts'
-import { isWellFormed, recordOf, SwimHarness } from './swim-stage.ts'
+import { isWellFormed, recordOf, SwimHarness } from './swim-harness.ts'
 
 test('a full member list rejects and counts new members until an eviction frees capacity', () => {
   const harness = SwimHarness.withPeers(5, { membersMax: 4 })

@@ -11,7 +11,7 @@ import { LAN_CONFIG, type SwimConfig } from '../../gossip/swim/config.ts'
 import { bytesOf, type PackingMessenger } from '../../gossip/swim/messages.ts'
 import { Swim } from '../../gossip/swim/swim.ts'
 import { Prng } from '../support/prng.ts'
-import { eventsInto, isWellFormed, recordOf } from './swim-stage.ts'
+import { eventsInto, isWellFormed, recordOf } from './swim-harness.ts'
 
 const DATAGRAM_BYTES = 1400
 const HEADER_BYTES = 100

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { ACK, ALIVE, DEAD, NACK, PING, RELAY, SUSPECT } from '../../gossip/swim/messages.ts'
-import { recordOf, SwimHarness, senderOf } from './swim-stage.ts'
+import { recordOf, SwimHarness, senderOf } from './swim-harness.ts'
 
 /** Advances time while acking every ping by datagram, so that no suspicion is raised. */
 function advanceWithAcks(harness: SwimHarness, ms: number, except: readonly string[] = []): void {

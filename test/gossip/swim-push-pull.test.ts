@@ -9,7 +9,7 @@ import type { Message } from '../../gossip/messages.ts'
 import { BUCKET_COUNT, bucketOf, hashOfId } from '../../gossip/swim/digest.ts'
 import { Members } from '../../gossip/swim/members.ts'
 import { ACK, DEAD, type Entry, PING, PUSH_PULL, SUSPECT, SYNC } from '../../gossip/swim/messages.ts'
-import { recordOf, SwimHarness } from './swim-stage.ts'
+import { recordOf, SwimHarness } from './swim-harness.ts'
 
 function entryOf(record: MemberRecord, rank = 0): Entry {
   const { id, birth, incarnation, address, roles, meta } = record

@@ -27,7 +27,7 @@ import {
 import { aliveOf, bytesOf, SWIM_MESSAGE_SPECS } from '../../gossip/swim/messages.ts'
 import { INCARNATION_JUMP_MAX, isIncarnationJump, supersedes } from '../../gossip/swim/precedence.ts'
 import { Codec } from '../../gossip/wire/codec.ts'
-import { isWellFormed, recordOf } from './swim-stage.ts'
+import { isWellFormed, recordOf } from './swim-harness.ts'
 
 test('LAN values for minimum and maximum suspicion timeout and confirmations', () => {
   for (const [count, minMs, maxMs, wanted] of [

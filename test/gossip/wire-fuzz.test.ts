@@ -4,7 +4,7 @@ import type { Message } from '../../gossip/messages.ts'
 import { RATE_LIMITS } from '../../gossip/wire/rate-limit.ts'
 import { MESSENGER_LIMITS } from '../../gossip/wire/wire-ports.ts'
 import { sized } from '../support/thorough.ts'
-import { WireHarness, droppedCount, dropsOf, keyOf, LIST, NOTE, QUERY, rngOf, SAY } from './wire-desk.ts'
+import { WireHarness, droppedCount, dropsOf, keyOf, LIST, NOTE, QUERY, rngOf, SAY } from './wire-harness.ts'
 
 /** Limits high enough that no packet is dropped before it is parsed. */
 const UNRATED = {

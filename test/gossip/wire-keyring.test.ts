@@ -10,7 +10,7 @@ import {
   STALE_MS,
   WINDOW_COUNT,
 } from '../../gossip/wire/replay-guard.ts'
-import { WireHarness, dropsOf, keyOf, NOTE, QUERY } from './wire-desk.ts'
+import { WireHarness, dropsOf, keyOf, NOTE, QUERY } from './wire-harness.ts'
 
 const quiet = { onKeyExhausted: () => undefined }
 

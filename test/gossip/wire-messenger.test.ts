@@ -8,7 +8,7 @@ import {
   DATAGRAM_BYTES_MAX,
   STREAM_BYTES_MAX,
 } from '../../gossip/wire/wire-ports.ts'
-import { codec, WireHarness, droppedCount, dropsOf, keyOf, LIST, NOTE, QUERY, SAY } from './wire-desk.ts'
+import { codec, WireHarness, droppedCount, dropsOf, keyOf, LIST, NOTE, QUERY, SAY } from './wire-harness.ts'
 
 function say(bytes: number): Message {
   return [SAY, new Uint8Array(bytes).fill(7)]

@@ -7,7 +7,7 @@ import type { Message, Sender } from '../../gossip/messages.ts'
 import { Keyring } from '../../gossip/wire/keyring.ts'
 import { WireMessenger } from '../../gossip/wire/messenger.ts'
 import { openUdp, type UdpAdapter, type UdpOptions } from '../../gossip/wire/udp.ts'
-import { codec, WireHarness, droppedCount, keyOf, NOTE, QUERY } from './wire-desk.ts'
+import { codec, WireHarness, droppedCount, keyOf, NOTE, QUERY } from './wire-harness.ts'
 
 const LOOPBACK = '127.0.0.1'
 

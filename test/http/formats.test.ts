@@ -14,7 +14,7 @@ import { unguarded } from '../../src/assertion.ts'
 import { SYNC_BYTES_MAX, Compression, ASYNC_JOBS_MAX } from '../../src/http/compression.ts'
 import { MessagePackWriter } from '../../src/http/protocol/message-pack.ts'
 import type { HttpResponse, HttpHead } from '../../src/http/route.ts'
-import { HttpHarness, withHarness } from './http-stage.ts'
+import { HttpHarness, withHarness } from './http-harness.ts'
 
 const harness = await HttpHarness.open()
 after(async () => {

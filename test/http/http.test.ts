@@ -7,7 +7,7 @@ import test from 'node:test'
 import type { GetRequest, ItemPort, SetRequest } from '../../src/http/item-port.ts'
 import { HttpItems } from '../support/http-items.ts'
 import { RespSocket } from '../support/resp-socket.ts'
-import { type HttpHarness, withHarness } from './http-stage.ts'
+import { type HttpHarness, withHarness } from './http-harness.ts'
 
 const HOST = 'host: 127.0.0.1'
 const REQUEST = { database: 0, level: undefined } as const

@@ -10,7 +10,7 @@ import fc from 'fast-check'
 import { HttpConnection, type HttpConnectionContext } from '../../src/http/protocol/http-connection.ts'
 import { defaultHttpLimits } from '../../src/http/protocol/limits.ts'
 import { eventually } from '../support/eventually.ts'
-import { withHarness } from './http-stage.ts'
+import { withHarness } from './http-harness.ts'
 
 const get = (path: string): string =>
   `GET ${path} HTTP/1.1\r\nhost: localhost\r\nauthorization: Bearer\r\n\r\n`

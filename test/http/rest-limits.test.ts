@@ -7,7 +7,7 @@ import fc from 'fast-check'
 import { JSON_BYTES_MAX, JsonReplies, CHUNK_BYTES } from '../../src/http/rest/json-replies.ts'
 import { JSON_VALUES_MAX, jsonOf } from '../../src/http/route.ts'
 import { eventually } from '../support/eventually.ts'
-import { type HttpHarness, withHarness } from './http-stage.ts'
+import { type HttpHarness, withHarness } from './http-harness.ts'
 
 test('a request without a token cannot have a body, so it uses none of the shared body budget', () =>
   withHarness({ 'http-token': 'w'.repeat(16) }, { bodyMs: 1 }, async (harness) => {

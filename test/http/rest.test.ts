@@ -8,7 +8,7 @@ import { COMMANDS_MAX, ARGS_MAX } from '../../src/http/rest/endpoints.ts'
 import { ReplyCollector } from '../../src/http/rest/reply-collector.ts'
 import { REPLIES_BYTES_MAX } from '../../src/http/rest/rest-session.ts'
 import { eventually } from '../support/eventually.ts'
-import { type HttpHarness, withHarness } from './http-stage.ts'
+import { type HttpHarness, withHarness } from './http-harness.ts'
 
 const TOKENS = {
   'http-read-token': 'r'.repeat(16),

@@ -10,7 +10,7 @@ import { NO_AUTH } from '../../src/commands/command.ts'
 import { authenticatorOf, PENDING_LOGINS_MAX } from '../../src/embedding/authenticator.ts'
 import { TimerGroup } from '../../src/scheduling/timers.ts'
 import { eventually } from '../support/eventually.ts'
-import { type HttpHarness, withHarness } from './http-stage.ts'
+import { type HttpHarness, withHarness } from './http-harness.ts'
 
 const TOKEN = 'a-token-of-sixteen-characters'
 const bearer = (token: string) => ({ authorization: `Bearer ${token}` })

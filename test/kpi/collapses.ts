@@ -7,8 +7,8 @@
 import { countError, type Errors, formatErrors } from '../bench/errors.ts'
 import { type Side, startRedis, startShardedMesh } from '../bench/sides.ts'
 import { Bystanders } from './bystanders.ts'
-import { SCENARIOS, type Scenario, type Harness } from './collapse-scenes.ts'
-import { MEMORY_SCENARIOS } from './memory-scenes.ts'
+import { SCENARIOS, type Scenario, type Harness } from './collapse-scenarios.ts'
+import { MEMORY_SCENARIOS } from './memory-scenarios.ts'
 import { SPEED_COMPARISONS, compareSpeed } from './races.ts'
 import type { KpiResult, Kpi, Task } from './row.ts'
 

@@ -5,7 +5,7 @@
  * a lost write, an undone delete, or a history with no valid ordering.
  */
 import { type RunOptions, type RunReport, runData } from '../simulation/data.ts'
-import { SLOW_PACING, type FaultKind } from '../simulation/troubles.ts'
+import { SLOW_PACING, type FaultKind } from '../simulation/random-faults.ts'
 import { PLACEMENTS } from '../support/mesh-processes.ts'
 import type { KpiResult, Kpi, Task } from './row.ts'
 

@@ -6,7 +6,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { FORMER_MEMBERS_MAX, MemberMessages } from '../../src/log/member-messages.ts'
-import type { MemberState, MemberView, SeenNode } from '../../src/log/member-sentences.ts'
+import type { MemberState, MemberView, SeenNode } from '../../src/log/member-texts.ts'
 
 const STEP_MS = 250
 

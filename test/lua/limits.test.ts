@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { scriptEngine } from '../../src/lua/index.ts'
 import { lines } from '../support/lua-text.ts'
-import { textOf } from './engine-alone.ts'
+import { textOf } from './standalone-engine.ts'
 import { ENDLESS, RECURSIONS } from './hostile-scripts.ts'
 
 test('the host can abort any runaway script, and the next script starts clean', () => {

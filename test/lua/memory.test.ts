@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
-import { MB, textOf } from './engine-alone.ts'
+import { MB, textOf } from './standalone-engine.ts'
 import { HUGE_SOURCES, MEMORY_BOMBS } from './hostile-scripts.ts'
 
 const PROGRAM = fileURLToPath(new URL('small-heap.ts', import.meta.url))

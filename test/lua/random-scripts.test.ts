@@ -8,7 +8,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { Prng, seedOf, seedOfRun } from '../support/prng.ts'
 import { hasRealRedis, startRealRedis } from '../support/real-redis.ts'
 import { sized } from '../support/thorough.ts'
-import { evaluate } from './engine-alone.ts'
+import { evaluate } from './standalone-engine.ts'
 import { randomCalls } from './random-calls.ts'
 import { randomProgram } from './random-programs.ts'
 

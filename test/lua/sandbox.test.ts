@@ -14,7 +14,7 @@ import {
 import { luaString } from '../support/lua-text.ts'
 import { Prng } from '../support/prng.ts'
 import { randomSeeds, seeded } from '../support/seeded.ts'
-import { textOf } from './engine-alone.ts'
+import { textOf } from './standalone-engine.ts'
 import { randomProgram } from './random-programs.ts'
 
 const JAVASCRIPT_NAMES = [

@@ -3,7 +3,7 @@
  * engine allocates memory without accounting for it.
  */
 import { writeSync } from 'node:fs'
-import { MB, textOf } from './engine-alone.ts'
+import { MB, textOf } from './standalone-engine.ts'
 import { HUGE_SOURCES, MEMORY_BOMBS } from './hostile-scripts.ts'
 
 function report(name: string, script: string, memoryBytesMax = 4 * MB): void {

@@ -8,7 +8,7 @@ import { Registry } from 'prom-client'
 import { meshMetrics } from '../../src/metrics/mesh-metrics.ts'
 import { METRIC_PREFIX } from '../../src/metrics/metric.ts'
 import { diskMetrics, nodeMetrics } from '../../src/metrics/node-metrics.ts'
-import { withHarness } from '../http/http-stage.ts'
+import { withHarness } from '../http/http-harness.ts'
 import { parseStats, MeshProcesses } from '../support/mesh-processes.ts'
 import { metricsPage } from './metrics-page.ts'
 

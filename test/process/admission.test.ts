@@ -14,7 +14,7 @@ import { startOurNode } from '../support/our-node.ts'
 import { hasRealRedis, startRealRedis } from '../support/real-redis.ts'
 import { show } from '../support/reply.ts'
 import { RespSocket } from '../support/resp-socket.ts'
-import { withMonitoredNode, clientList, infoNumber } from './attended.ts'
+import { withMonitoredNode, clientList, infoNumber } from './monitored-node.ts'
 import { Launched } from './launched.ts'
 
 /** Sends its third argument to host and port, and prints the reply. */

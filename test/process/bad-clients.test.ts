@@ -12,7 +12,7 @@ import { fileURLToPath } from 'node:url'
 import { eventually } from '../support/eventually.ts'
 import { encodeRequest, show } from '../support/reply.ts'
 import type { RespSocket } from '../support/resp-socket.ts'
-import { withMonitoredNode, clientList, infoNumber, grownBy, MEBIBYTE } from './attended.ts'
+import { withMonitoredNode, clientList, infoNumber, grownBy, MEBIBYTE } from './monitored-node.ts'
 
 const CROWD = 200
 const CROWD_MS = 2000

@@ -8,7 +8,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { show } from '../support/reply.ts'
-import { withMonitoredNode, infoNumber, MEBIBYTE, pipeline } from './attended.ts'
+import { withMonitoredNode, infoNumber, MEBIBYTE, pipeline } from './monitored-node.ts'
 
 const STARS = 10_000
 const PATTERNS = 1000

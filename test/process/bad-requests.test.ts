@@ -12,7 +12,7 @@ import { Prng, seedOf, seedOfRun } from '../support/prng.ts'
 import { hasRealRedis, startRealRedis } from '../support/real-redis.ts'
 import { encodeRequest, type Reply, show } from '../support/reply.ts'
 import type { RespSocket } from '../support/resp-socket.ts'
-import { withMonitoredNode, clientList, infoNumber, grownBy, MEBIBYTE } from './attended.ts'
+import { withMonitoredNode, clientList, infoNumber, grownBy, MEBIBYTE } from './monitored-node.ts'
 
 const INPUTS = Number(process.env.INPUTS ?? 50_000)
 const THROWERS = 4

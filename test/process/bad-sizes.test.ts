@@ -10,7 +10,7 @@ import test from 'node:test'
 import { hasRealRedis, startRealRedis } from '../support/real-redis.ts'
 import { type Argument, type Reply, show, showCommand } from '../support/reply.ts'
 import type { RespSocket } from '../support/resp-socket.ts'
-import { withMonitoredNode, grownBy, MEBIBYTE, pipeline } from './attended.ts'
+import { withMonitoredNode, grownBy, MEBIBYTE, pipeline } from './monitored-node.ts'
 import { HeavyClient } from './heavy-client.ts'
 
 const MANY = 200_000

@@ -8,7 +8,7 @@ import { Redis as Redis6, type RedisOptions } from 'ioredis'
 import { Redis as Redis5 } from 'ioredis5'
 import { eventually } from '../support/eventually.ts'
 import { startOurNode } from '../support/our-node.ts'
-import { withMonitoredNode } from './attended.ts'
+import { withMonitoredNode } from './monitored-node.ts'
 import { Launched } from './launched.ts'
 
 type Client = Redis6

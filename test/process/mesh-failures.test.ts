@@ -19,7 +19,7 @@ import {
 } from '../support/mesh-processes.ts'
 import { show } from '../support/reply.ts'
 import type { RespSocket } from '../support/resp-socket.ts'
-import { infoNumber } from './attended.ts'
+import { infoNumber } from './monitored-node.ts'
 import { CounterClients } from './mesh-counting.ts'
 import { keysWithPrimary } from './primaries.ts'
 

@@ -8,7 +8,7 @@ import { createClient as createClient6, RESP_TYPES, WatchError } from 'redis'
 import { createClient as createClient5, RESP_TYPES as RESP_TYPES_5, WatchError as WatchError5 } from 'redis5'
 import { eventually } from '../support/eventually.ts'
 import { startOurNode } from '../support/our-node.ts'
-import { withMonitoredNode } from './attended.ts'
+import { withMonitoredNode } from './monitored-node.ts'
 import { Launched } from './launched.ts'
 
 type Client = ReturnType<typeof createClient6>

@@ -9,7 +9,7 @@ import test from 'node:test'
 import { eventually } from '../support/eventually.ts'
 import { type Reply, show } from '../support/reply.ts'
 import type { RespSocket } from '../support/resp-socket.ts'
-import { withMonitoredNode, infoNumber, MEBIBYTE } from './attended.ts'
+import { withMonitoredNode, infoNumber, MEBIBYTE } from './monitored-node.ts'
 
 const ALL_BYTES = Buffer.from([...Array(256).keys()]).toString('latin1')
 

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { hasRealRedis, startRealRedis } from '../support/real-redis.ts'
 import { encodeRequest } from '../support/reply.ts'
-import { withMonitoredNode, pipeline } from './attended.ts'
+import { withMonitoredNode, pipeline } from './monitored-node.ts'
 import { cli } from './redis-tool.ts'
 
 const MASS = 10_000

@@ -13,7 +13,7 @@ import { eventually } from '../support/eventually.ts'
 import { startOurNode } from '../support/our-node.ts'
 import { type Reply, show } from '../support/reply.ts'
 import { RespSocket } from '../support/resp-socket.ts'
-import { clientList, MEBIBYTE } from './attended.ts'
+import { clientList, MEBIBYTE } from './monitored-node.ts'
 import { Launched } from './launched.ts'
 
 const LOOPBACK = ['--bind', '127.0.0.1']

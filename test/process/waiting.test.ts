@@ -12,7 +12,7 @@ import { eventually } from '../support/eventually.ts'
 import { startOurNode } from '../support/our-node.ts'
 import { hasRealRedis } from '../support/real-redis.ts'
 import { show } from '../support/reply.ts'
-import { withMonitoredNode, clientList, infoNumber, MEBIBYTE } from './attended.ts'
+import { withMonitoredNode, clientList, infoNumber, MEBIBYTE } from './monitored-node.ts'
 import { run } from './redis-tool.ts'
 
 const PATIENCE_MS = 20_000

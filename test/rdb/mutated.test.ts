@@ -18,7 +18,7 @@ import { type DumpedKey, RdbFileReader, RdbFileWriter } from '../../src/rdb/rdb-
 import { RDB } from '../../src/rdb/rdb-types.ts'
 import { digestOf } from '../../src/rdb/value-digest.ts'
 import { ByteWriter } from '../../src/store/byte-writer.ts'
-import { NodeHarness } from '../commands/node-stage.ts'
+import { NodeHarness } from '../commands/node-harness.ts'
 import { Prng, seedOfRun } from '../support/prng.ts'
 import { sized } from '../support/thorough.ts'
 

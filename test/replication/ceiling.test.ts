@@ -10,7 +10,7 @@ import {
 } from '../../src/replication/writes/acknowledgement-codec.ts'
 import { ByteWriter } from '../../src/store/byte-writer.ts'
 import { dump } from '../commands/effect-pair.ts'
-import { type Owner, ReplicaHarness } from './replica-stage.ts'
+import { type Owner, ReplicaHarness } from './replica-harness.ts'
 
 function fullOwner(): { stage: ReplicaHarness; primary: Owner; replica: Owner } {
   const harness = new ReplicaHarness(2)

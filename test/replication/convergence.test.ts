@@ -3,7 +3,7 @@ import test from 'node:test'
 import { supersedes } from '../../src/store/conflict-rule.ts'
 import { dump } from '../commands/effect-pair.ts'
 import { Prng, seedOf, seedOfRun } from '../support/prng.ts'
-import { type Owner, ReplicaHarness } from './replica-stage.ts'
+import { type Owner, ReplicaHarness } from './replica-harness.ts'
 
 const KEYS = ['a', 'b', 'c', 'd', 'e', 'f', 'l', 's']
 const STEPS = 250

@@ -11,7 +11,7 @@ import test from 'node:test'
 import { writeRemoval, writeStringEntry } from '../../src/replication/writes/entry-transfer.ts'
 import { ByteWriter } from '../../src/store/byte-writer.ts'
 import { Hlc } from '../../src/store/hybrid-logical-clock.ts'
-import { OwnersSimulation, slotOfKey, type SimulatedOwner } from './owners-world.ts'
+import { OwnersSimulation, slotOfKey, type SimulatedOwner } from './owners-simulation.ts'
 
 type End = 'removed' | 'rewritten' | 'expired'
 /** What an owner knows about the key; `collected`: it had the tombstone and has purged it. */

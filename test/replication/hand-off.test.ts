@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { NO_MEMBER, type OwnersTable } from '../../src/replication/ownership/owners-table.ts'
 import { dump } from '../commands/effect-pair.ts'
-import { keyOf, OwnersSimulation, slotOfKey, tableOf, type SimulatedOwner } from './owners-world.ts'
+import { keyOf, OwnersSimulation, slotOfKey, tableOf, type SimulatedOwner } from './owners-simulation.ts'
 
 /** Copies the table `from`, assigning the slots of `keys` to `owners` (node indexes). */
 function moved(world: OwnersSimulation, keys: readonly string[], owners: readonly number[]): OwnersTable {

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { HINT_OVERHEAD_BYTES } from '../../src/replication/writes/hinted-handoff.ts'
 import { dump } from '../commands/effect-pair.ts'
-import { OwnersSimulation, type SimulatedOwner } from './owners-world.ts'
+import { OwnersSimulation, type SimulatedOwner } from './owners-simulation.ts'
 
 /** A write that does not reach the second node. */
 function miss(by: SimulatedOwner, request: string, ...peers: string[]): void {

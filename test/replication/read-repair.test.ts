@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { ReadRepair } from '../../src/replication/reads/read-repair.ts'
-import { type ThreeNodes, threeOwners, write } from './owners-scenes.ts'
-import type { OwnersSimulation } from './owners-world.ts'
+import { type ThreeNodes, threeOwners, write } from './owners-scenarios.ts'
+import type { OwnersSimulation } from './owners-simulation.ts'
 
 function scenario(): {
   world: OwnersSimulation

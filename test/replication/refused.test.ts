@@ -8,7 +8,7 @@ import { MeshReplication } from '../../src/mesh/replication.ts'
 import type { RefusalReason } from '../../src/replication/writes/received-batches.ts'
 import type { Pool } from '../../src/transport/pool.ts'
 import { Verbs } from '../../src/transport/verb-handlers.ts'
-import { OwnersSimulation, slotOfKey } from './owners-world.ts'
+import { OwnersSimulation, slotOfKey } from './owners-simulation.ts'
 
 function healingOf(): MeshReplication {
   const [first] = OwnersSimulation.recovered(2).nodes

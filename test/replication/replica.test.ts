@@ -3,7 +3,7 @@ import test from 'node:test'
 import { isPossibleVersion } from '../../src/store/hybrid-logical-clock.ts'
 import { dump } from '../commands/effect-pair.ts'
 import { Prng } from '../support/prng.ts'
-import { type Owner, removalOf, ReplicaHarness, slotOfKey } from './replica-stage.ts'
+import { type Owner, removalOf, ReplicaHarness, slotOfKey } from './replica-harness.ts'
 
 const NOWHERE = (): boolean => false
 

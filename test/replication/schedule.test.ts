@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { OwnersSimulation, slotOfKey, tableOf, type SimulatedOwner } from './owners-world.ts'
+import { OwnersSimulation, slotOfKey, tableOf, type SimulatedOwner } from './owners-simulation.ts'
 
 const STABLE_MS = 10_000
 

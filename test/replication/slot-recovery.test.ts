@@ -8,8 +8,8 @@ import { READ_AUTHORITATIVE, READ_ENTRIES, writeKeyName } from '../../src/replic
 import { ByteReader, ByteWriter } from '../../src/store/byte-writer.ts'
 import { verbs } from '../../src/transport/verbs.ts'
 import { dump } from '../commands/effect-pair.ts'
-import { type ThreeNodes, threeOwners, write } from './owners-scenes.ts'
-import { keyOf, OwnersSimulation, slotOfKey, tableOf } from './owners-world.ts'
+import { type ThreeNodes, threeOwners, write } from './owners-scenarios.ts'
+import { keyOf, OwnersSimulation, slotOfKey, tableOf } from './owners-simulation.ts'
 
 test('empty nodes that start together recover every slot and become ready, a single node without any query', () => {
   for (const count of [1, 2, 3, 4]) {

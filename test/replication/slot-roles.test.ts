@@ -10,7 +10,7 @@ import {
   SERVING,
   SlotRoles,
 } from '../../src/replication/ownership/slot-roles.ts'
-import { roundRobinOwners } from '../support/owners-in-turn.ts'
+import { roundRobinOwners } from '../support/round-robin-owners.ts'
 
 const SLOTS = 16384
 

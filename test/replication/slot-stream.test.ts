@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { threeOwners, write } from './owners-scenes.ts'
-import type { OwnersSimulation, SimulatedOwner } from './owners-world.ts'
+import { threeOwners, write } from './owners-scenarios.ts'
+import type { OwnersSimulation, SimulatedOwner } from './owners-simulation.ts'
 
 /** The other owners push nothing, so every key of the restarted node comes from its own recovery. */
 function restartThird(world: OwnersSimulation): SimulatedOwner {

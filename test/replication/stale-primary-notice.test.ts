@@ -4,8 +4,8 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { CLAIMS_FIRST_MS } from '../../src/replication/ownership/failover-timing.ts'
 import { verbs } from '../../src/transport/verbs.ts'
-import { type ThreeNodes, threeOwners } from './owners-scenes.ts'
-import { keyOf, OwnersSimulation, slotOfKey } from './owners-world.ts'
+import { type ThreeNodes, threeOwners } from './owners-scenarios.ts'
+import { keyOf, OwnersSimulation, slotOfKey } from './owners-simulation.ts'
 
 const SIDES: readonly (readonly [number, number])[] = [
   [0, 3],

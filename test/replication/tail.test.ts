@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Tail } from '../../src/replication/atomic/tail.ts'
 import { Tails } from '../../src/replication/atomic/tails.ts'
-import { OwnersSimulation } from './owners-world.ts'
+import { OwnersSimulation } from './owners-simulation.ts'
 
 test('a batch counts as old only if it is still uncommitted at the second check', () => {
   const tail = new Tail(0, 1, 0)

@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { threeOwners, write } from './owners-scenes.ts'
-import { keyOf, OwnersSimulation, slotOfKey, tableOf } from './owners-world.ts'
+import { threeOwners, write } from './owners-scenarios.ts'
+import { keyOf, OwnersSimulation, slotOfKey, tableOf } from './owners-simulation.ts'
 
 /**
  * Two of three owners committed a write and then failed. Neither the third owner nor a node that joined later has the

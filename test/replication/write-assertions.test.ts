@@ -13,8 +13,8 @@ import { EffectReader } from '../../src/replication/writes/effect-reader.ts'
 import { ReceivedBatches } from '../../src/replication/writes/received-batches.ts'
 import { Barrier } from '../../src/replication/writes/reply-barrier.ts'
 import { ByteWriter } from '../../src/store/byte-writer.ts'
-import { keyOf, MeshHarness } from '../routing/mesh-stage.ts'
-import { type Owner, ReplicaHarness, slotOfKey } from './replica-stage.ts'
+import { keyOf, MeshHarness } from '../routing/mesh-harness.ts'
+import { type Owner, ReplicaHarness, slotOfKey } from './replica-harness.ts'
 
 test('an effect below the promised term is refused, and fails an assertion only if the check is skipped', () => {
   const [primary, other] = new ReplicaHarness(2).owners as [Owner, Owner]

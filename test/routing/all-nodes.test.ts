@@ -4,8 +4,8 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { MeshHarness } from './mesh-stage.ts'
-import type { HarnessClient } from './stage-client.ts'
+import { MeshHarness } from './mesh-harness.ts'
+import type { HarnessClient } from './harness-client.ts'
 
 const COUNT = 300
 

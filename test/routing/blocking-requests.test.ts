@@ -4,9 +4,9 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { roundRobinOwners } from '../support/owners-in-turn.ts'
-import { keyOf, MeshHarness } from './mesh-stage.ts'
-import type { HarnessClient } from './stage-client.ts'
+import { roundRobinOwners } from '../support/round-robin-owners.ts'
+import { keyOf, MeshHarness } from './mesh-harness.ts'
+import type { HarnessClient } from './harness-client.ts'
 
 const [A, B, C] = [0, 1, 2].map((number) => keyOf(number, 'key')) as [string, string, string]
 const POPPED = (key: string, value: string): string =>

@@ -3,8 +3,8 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { keyOf, MeshHarness, type HarnessNode } from './mesh-stage.ts'
-import type { HarnessClient } from './stage-client.ts'
+import { keyOf, MeshHarness, type HarnessNode } from './mesh-harness.ts'
+import type { HarnessClient } from './harness-client.ts'
 
 const LONG = 'x'.repeat(1000)
 

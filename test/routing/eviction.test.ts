@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { slotOf } from '../../src/store/index/hash-slot.ts'
-import { MeshHarness, type HarnessNode } from './mesh-stage.ts'
+import { MeshHarness, type HarnessNode } from './mesh-harness.ts'
 
 const VALUE = 'v'.repeat(500)
 const OK = '+OK\r\n'

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { FlowControl } from '../../src/routing/forwarding/flow-control.ts'
-import { createInternalSession } from '../../src/session/own-session.ts'
+import { createInternalSession } from '../../src/session/internal-session.ts'
 
 const KB = 1024
 

@@ -7,7 +7,7 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { SlabPool } from '../../resp/index.ts'
 import { ADMIN, NO_AUTH } from '../../src/commands/command.ts'
-import type { CommandSpec } from '../../src/commands/command-row.ts'
+import type { CommandSpec } from '../../src/commands/command-spec.ts'
 import { requestBody } from '../../src/routing/forwarding/forward-codec.ts'
 import { Forwarded } from '../../src/routing/forwarding/forwarded-requests.ts'
 import { RequestWriter } from '../../src/routing/forwarding/request-writer.ts'
@@ -15,7 +15,7 @@ import { STORE, TAKE } from '../../src/routing/internal-commands/conditional-sto
 import { TRANSACTION, VERSIONS } from '../../src/routing/internal-commands/internal-commands.ts'
 import { TRUSTED } from '../../src/users/user.ts'
 import { NO_LEASES } from '../support/no-leases.ts'
-import { keyOf, MeshHarness, type HarnessNode } from './mesh-stage.ts'
+import { keyOf, MeshHarness, type HarnessNode } from './mesh-harness.ts'
 
 const NOT_FOR_PEERS = '-ERR this command is only for clients of this node, not for other nodes\r\n'
 const KEY = keyOf(0, 'key')

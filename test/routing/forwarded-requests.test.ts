@@ -8,7 +8,7 @@ import { requestBody } from '../../src/routing/forwarding/forward-codec.ts'
 import { Forwarded, type ForwardedHost } from '../../src/routing/forwarding/forwarded-requests.ts'
 import { keepArgs } from '../../src/session/kept-args.ts'
 import { TRUSTED } from '../../src/users/user.ts'
-import { recordAllocations } from '../support/made-buffers.ts'
+import { recordAllocations } from '../support/buffer-allocations.ts'
 import { NO_LEASES } from '../support/no-leases.ts'
 
 test('a frame reuses the buffers of the previous one', () => {

@@ -13,7 +13,7 @@ import { MALFORMED } from '../../src/routing/forwarding/refusals.ts'
 import { RequestWriter } from '../../src/routing/forwarding/request-writer.ts'
 import { SplitRequest } from '../../src/routing/forwarding/split-request.ts'
 import type { SubRequestDeps } from '../../src/routing/forwarding/sub-request-sender.ts'
-import { createInternalSession } from '../../src/session/own-session.ts'
+import { createInternalSession } from '../../src/session/internal-session.ts'
 import { ReplyPlaceholder } from '../../src/session/reply-placeholder.ts'
 
 const OK = Buffer.from('+OK\r\n')

@@ -8,7 +8,7 @@ import { RefusedClients } from '../../src/routing/forwarding/client-order.ts'
 import { Frame, newItem } from '../../src/routing/forwarding/forward-frame.ts'
 import type { ForwardOutcome } from '../../src/routing/forwarding/reply-fetcher.ts'
 import { type ForwardPorts, Forwards } from '../../src/routing/forwarding.ts'
-import { recordAllocations } from '../support/made-buffers.ts'
+import { recordAllocations } from '../support/buffer-allocations.ts'
 import { NO_FENCING } from '../support/no-fencing.ts'
 
 const SHED: ForwardOutcome = { kind: 'failed', mayHaveRun: false, isOverloaded: true }

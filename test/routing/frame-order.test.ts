@@ -9,7 +9,7 @@ import { NO_TRIES, newItem } from '../../src/routing/forwarding/forward-frame.ts
 import { FrameOrder } from '../../src/routing/forwarding/frame-order.ts'
 import { Forwards } from '../../src/routing/forwarding.ts'
 import { NO_FENCING } from '../support/no-fencing.ts'
-import { Clock, rngOf } from '../transport/mesh-world.ts'
+import { Clock, rngOf } from '../transport/transport-harness.ts'
 
 const BIRTH = 1
 

@@ -1,5 +1,5 @@
 // Tests queries for the last frame that a primary accepted. End-to-end failovers are in
-// test/simulation/one-redis.test.ts.
+// test/simulation/single-primary.test.ts.
 
 import assert from 'node:assert/strict'
 import test from 'node:test'

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Args } from '../../resp/index.ts'
 import { payloadBytesMax } from '../../src/transport/frame.ts'
-import { keyOf, MeshHarness } from './mesh-stage.ts'
+import { keyOf, MeshHarness } from './mesh-harness.ts'
 
 const [A, B] = [0, 1].map((number) => keyOf(number, 'key')) as [string, string]
 const VALUE = 'x'.repeat(6 * 1024 * 1024)

@@ -9,7 +9,7 @@ import type { DeliveryStatus } from '../../src/routing/pubsub/message-queues.ts'
 import { PubsubRelay } from '../../src/routing/pubsub/pubsub-relay.ts'
 import { Channels } from '../../src/session/channels.ts'
 import { Monitors } from '../../src/session/monitors.ts'
-import { createInternalSession } from '../../src/session/own-session.ts'
+import { createInternalSession } from '../../src/session/internal-session.ts'
 import type { Session } from '../../src/session/session.ts'
 import { NO_LEASES } from '../support/no-leases.ts'
 

@@ -4,8 +4,8 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Args } from '../../resp/index.ts'
-import { keyOf, MeshHarness } from './mesh-stage.ts'
-import type { HarnessClient } from './stage-client.ts'
+import { keyOf, MeshHarness } from './mesh-harness.ts'
+import type { HarnessClient } from './harness-client.ts'
 
 const [A, B, C] = [0, 1, 2].map((number) => keyOf(number, 'key')) as [string, string, string]
 const A2 = keyOf(0, 'other')

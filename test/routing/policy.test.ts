@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { ConsistencyPolicy } from '../../src/session/consistency-policy.ts'
-import { keyOf, MeshHarness } from './mesh-stage.ts'
+import { keyOf, MeshHarness } from './mesh-harness.ts'
 
 const [A, B] = [0, 1].map((number) => keyOf(number, 'strict:')) as [string, string]
 const [FREE, OTHER] = [0, 1].map((number) => keyOf(number, 'free:')) as [string, string]

@@ -6,9 +6,9 @@ import { Args } from '../../resp/index.ts'
 import { FRAME_BYTES, PubsubRelay } from '../../src/routing/pubsub/pubsub-relay.ts'
 import { Channels } from '../../src/session/channels.ts'
 import { Monitors } from '../../src/session/monitors.ts'
-import { createInternalSession } from '../../src/session/own-session.ts'
+import { createInternalSession } from '../../src/session/internal-session.ts'
 import { NO_LEASES } from '../support/no-leases.ts'
-import { keyOf, MeshHarness } from './mesh-stage.ts'
+import { keyOf, MeshHarness } from './mesh-harness.ts'
 
 const [A, B, C] = [0, 1, 2].map((number) => keyOf(number, 'shard')) as [string, string, string]
 

@@ -6,9 +6,9 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { ELSEWHERE } from '../../src/replication/ownership/slot-roles.ts'
 import { slotOf } from '../../src/store/index/hash-slot.ts'
-import { roundRobinOwners } from '../support/owners-in-turn.ts'
-import { keyOf, MeshHarness, type HarnessNode } from './mesh-stage.ts'
-import type { HarnessClient } from './stage-client.ts'
+import { roundRobinOwners } from '../support/round-robin-owners.ts'
+import { keyOf, MeshHarness, type HarnessNode } from './mesh-harness.ts'
+import type { HarnessClient } from './harness-client.ts'
 
 const KEY = keyOf(0, 'key')
 const SLOT = slotOf(Buffer.from(KEY), 0, KEY.length)

@@ -6,8 +6,8 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { RECOVERING, SERVING } from '../../src/replication/ownership/slot-roles.ts'
 import { slotOf } from '../../src/store/index/hash-slot.ts'
-import { MeshHarness, type HarnessNode } from './mesh-stage.ts'
-import type { HarnessClient } from './stage-client.ts'
+import { MeshHarness, type HarnessNode } from './mesh-harness.ts'
+import type { HarnessClient } from './harness-client.ts'
 
 const KEY = 'key'
 const SLOT = slotOf(Buffer.from(KEY), 0, KEY.length)

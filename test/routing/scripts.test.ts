@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { shaOf } from '../../src/scripting/script-cache.ts'
-import { keyOf, MeshHarness } from './mesh-stage.ts'
+import { keyOf, MeshHarness } from './mesh-harness.ts'
 
 const [A, B] = [keyOf(0, 'key'), keyOf(1, 'key')]
 const B2 = keyOf(1, 'other')

@@ -5,7 +5,7 @@ import test from 'node:test'
 import { Args } from '../../resp/index.ts'
 import { NO_SCRIPT } from '../../src/commands/scripting/script-lookup.ts'
 import { NOT_PRIMARY, STALE } from '../../src/routing/forwarding/refusals.ts'
-import { keyOf, MeshHarness } from './mesh-stage.ts'
+import { keyOf, MeshHarness } from './mesh-harness.ts'
 
 const SCRIPT = "redis.call('incr',KEYS[1])return(redis.error_reply(ARGV[1]))"
 const KEY = keyOf(1, 'key')

@@ -3,9 +3,9 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { singlePrimaryPlacement } from '../../src/placement/together.ts'
+import { singlePrimaryPlacement } from '../../src/placement/single-primary.ts'
 import { SLOT_COUNT, slotOf } from '../../src/store/index/hash-slot.ts'
-import { keyOf, MeshHarness } from './mesh-stage.ts'
+import { keyOf, MeshHarness } from './mesh-harness.ts'
 
 const ALL_SLOTS = Array.from({ length: SLOT_COUNT }, (_, slot) => slot)
 const MAIL_SLOT = slotOf(Buffer.from('bull:mail'), 0, 9)

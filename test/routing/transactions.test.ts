@@ -5,9 +5,9 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Args } from '../../resp/index.ts'
 import { Parking } from '../../src/routing/forwarding/parking.ts'
-import { createInternalSession } from '../../src/session/own-session.ts'
+import { createInternalSession } from '../../src/session/internal-session.ts'
 import { ReplyPlaceholder } from '../../src/session/reply-placeholder.ts'
-import { keyOf, MeshHarness } from './mesh-stage.ts'
+import { keyOf, MeshHarness } from './mesh-harness.ts'
 
 const [A, B, C] = [0, 1, 2].map((number) => keyOf(number, 'key'))
 const B2 = `{${B}}other`

@@ -7,7 +7,7 @@ import test from 'node:test'
 import { Pause } from '../../src/scheduling/pause.ts'
 import { REFUSED_COUNT_MAX, REFUSED_MS } from '../../src/scripting/refused-scripts.ts'
 import { EVICTABLE_BYTES_MAX, EVICTABLE_COUNT_MAX, shaOf } from '../../src/scripting/script-cache.ts'
-import { NodeHarness } from '../commands/node-stage.ts'
+import { NodeHarness } from '../commands/node-harness.ts'
 
 test('scripts of EVAL are evicted, and loaded scripts stay', () => {
   const harness = new NodeHarness()

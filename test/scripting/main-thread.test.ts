@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { MessageChannel } from 'node:worker_threads'
 import { CHANNEL_BYTES, MAIN, ScriptChannel, WORKER } from '../../src/process/script-thread/channel.ts'
-import { NodeHarness } from '../commands/node-stage.ts'
+import { NodeHarness } from '../commands/node-harness.ts'
 
 const CALLS = "while true do redis.call('incr', 'n') end"
 const US_PER_CALL = 20

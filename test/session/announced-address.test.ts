@@ -7,7 +7,7 @@ import { loadConfig } from '../../src/config/index.ts'
 import { meshSettings } from '../../src/mesh/settings.ts'
 import { decodeNodeMeta, encodeNodeMeta } from '../../src/routing/peer-status.ts'
 import { ALL_IPV4, ALL_IPV6, hostOf, listensOnAllOf } from '../../src/session/announced-address.ts'
-import { SessionHarness } from './conversation.ts'
+import { SessionHarness } from './session-harness.ts'
 
 function announcedTo(localAddress: string, host: string, listensOnAll: number): string {
   const client = new SessionHarness().client()

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import type { MeshNode } from '../../src/session/mesh-interface.ts'
 import { member, meshOf } from '../commands/mesh-double.ts'
-import { type Client, SessionHarness } from './conversation.ts'
+import { type Client, SessionHarness } from './session-harness.ts'
 
 const ENABLE = 'CLIENT MAINT_NOTIFICATIONS ON MOVING-ENDPOINT-TYPE'
 

@@ -3,7 +3,7 @@ import test from 'node:test'
 import { Args } from '../../resp/index.ts'
 import { escapeBytes, monitorLine } from '../../src/session/monitors.ts'
 import { isSecretArgument } from '../../src/session/secret-arguments.ts'
-import { SessionHarness } from './conversation.ts'
+import { SessionHarness } from './session-harness.ts'
 
 const WRONG_PASSWORD = '-WRONGPASS invalid username-password pair or user is disabled.'
 

@@ -5,7 +5,7 @@ import { Args } from '../../resp/index.ts'
 import { Config, type PolicyRule, policyRules } from '../../src/config/index.ts'
 import { stricter } from '../../src/session/consistency-level.ts'
 import { ConsistencyPolicy } from '../../src/session/consistency-policy.ts'
-import { createInternalSession } from '../../src/session/own-session.ts'
+import { createInternalSession } from '../../src/session/internal-session.ts'
 
 function rulesOf(text: string): PolicyRule[] {
   const config = new Config()

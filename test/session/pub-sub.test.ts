@@ -6,7 +6,7 @@ import {
   SUBSCRIPTIONS_MAX,
   WAIT_MS_MAX,
 } from '../../src/session/channels.ts'
-import { SessionHarness } from './conversation.ts'
+import { SessionHarness } from './session-harness.ts'
 
 test('a message reaches the channel and every matching pattern, and PUBLISH returns how many', () => {
   const world = new SessionHarness()

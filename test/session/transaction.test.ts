@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Args } from '../../resp/index.ts'
 import { Transaction } from '../../src/session/transaction.ts'
-import { SessionHarness } from './conversation.ts'
+import { SessionHarness } from './session-harness.ts'
 
 test('queued requests run at EXEC, each with its own reply', () => {
   const client = new SessionHarness().client()

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { ListHarness } from '../commands/list-rows.ts'
+import { ListHarness } from '../commands/list-harness.ts'
 
 test('a blocked client waits until its timeout, or forever if it has none', () => {
   const rows = new ListHarness()

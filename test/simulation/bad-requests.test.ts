@@ -7,7 +7,7 @@ import { AssertionFailure } from '../../src/assertion.ts'
 import type { Call } from '../../src/commands/call.ts'
 import { slotOf } from '../../src/store/index/hash-slot.ts'
 import { DataMesh } from './data-mesh.ts'
-import { keyAt, repeat, replyOf, runUntil, runUntilStable, SPREAD, send, threeNodes } from './data-scenes.ts'
+import { keyAt, repeat, replyOf, runUntil, runUntilStable, SPREAD, send, threeNodes } from './data-helpers.ts'
 
 /** Until the test ends, the command calls `run` first. All nodes of a process share their commands. */
 function before(t: TestContext, mesh: DataMesh, name: string, run: (call: Call) => void): void {

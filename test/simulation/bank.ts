@@ -8,14 +8,14 @@
 import type { Reply } from '../support/reply.ts'
 import { SimulatedRandom } from '../support/simulated-random.ts'
 import { Accounts, type RandomFn, checkBalances, LOAD_SCRIPTS, ledgerIn, ledgerLineOf, pick } from './bank-accounts.ts'
-import { BankMonitor } from './bank-watch.ts'
+import { BankMonitor } from './bank-monitor.ts'
 import { type RunOptions, type RunReport, runData } from './data.ts'
 import { transactionOf } from './data-client.ts'
 import type { DataMesh } from './data-mesh.ts'
 import type { DataNode } from './data-node.ts'
 import { formatOperation, type Operation } from './history.ts'
 import { drawPlacement } from './run-configuration.ts'
-import { MEMBERSHIP_FAULTS, BUSY_FAULTS, LINK_STALL_FAULTS, DEFAULT_FAULTS, withSwitches } from './troubles.ts'
+import { MEMBERSHIP_FAULTS, BUSY_FAULTS, LINK_STALL_FAULTS, DEFAULT_FAULTS, withSwitches } from './random-faults.ts'
 import type { Request, Workload } from './workload.ts'
 
 const SETUP_SALT = -11

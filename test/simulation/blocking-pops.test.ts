@@ -4,8 +4,8 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { connect, createClientFixture } from './client-scene.ts'
-import { keyAt, runUntil, runUntilStable } from './data-scenes.ts'
+import { connect, createClientFixture } from './client-fixture.ts'
+import { keyAt, runUntil, runUntilStable } from './data-helpers.ts'
 import { EdgeNodes } from './edge-nodes.ts'
 
 /** A producer at the primary of `key`, and a worker at another node. */

@@ -5,12 +5,12 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { FORGOTTEN_MAX, ForgottenNodes, type ForgottenNodesDeps } from '../../src/mesh/forgotten-nodes.ts'
-import { dissolveProgress } from '../../src/process/operator/long-work.ts'
-import { connect, type Directives } from './client-scene.ts'
+import { dissolveProgress } from '../../src/process/operator/long-running.ts'
+import { connect, type Directives } from './client-fixture.ts'
 import { DataMesh } from './data-mesh.ts'
-import { runUntil, runUntilStable } from './data-scenes.ts'
+import { runUntil, runUntilStable } from './data-helpers.ts'
 import { deploymentNamed } from './deployments.ts'
-import { DiskFixture } from './disk-scene.ts'
+import { DiskFixture } from './disk-fixture.ts'
 import { status, warningsOf } from './operator.ts'
 
 const SHAPE = {

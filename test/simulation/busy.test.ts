@@ -5,7 +5,7 @@ import { firstSeeds, seeded } from '../support/seeded.ts'
 import { sized } from '../support/thorough.ts'
 import { runData } from './data.ts'
 import { formatFailure } from './data-report.ts'
-import { BUSY_FAULTS, type FaultKind } from './troubles.ts'
+import { BUSY_FAULTS, type FaultKind } from './random-faults.ts'
 
 const SEEDS = firstSeeds(sized(2, 20))
 

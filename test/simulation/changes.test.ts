@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { seeded } from '../support/seeded.ts'
 import { runData } from './data.ts'
 import { formatFailure } from './data-report.ts'
-import { MEMBERSHIP_FAULTS, type FaultKind } from './troubles.ts'
+import { MEMBERSHIP_FAULTS, type FaultKind } from './random-faults.ts'
 
 const CHAOS_MS = 30_000
 

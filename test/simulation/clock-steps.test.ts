@@ -5,9 +5,9 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { membersOf, overviewOf } from '../../src/mesh/management/overview.ts'
-import { connect } from './client-scene.ts'
+import { connect } from './client-fixture.ts'
 import { DataMesh } from './data-mesh.ts'
-import { isPrimary, ownerCountAt, runUntil, runUntilStable, send } from './data-scenes.ts'
+import { isPrimary, ownerCountAt, runUntil, runUntilStable, send } from './data-helpers.ts'
 
 const HOUR_MS = 3_600_000
 const YEAR_MS = 365 * 24 * HOUR_MS

@@ -18,7 +18,7 @@ import { Operator } from './operator.ts'
 import { drawPersistence, drawPlacement, type PlacementMode } from './run-configuration.ts'
 import { type Scenario, ScriptedFaults } from './scenarios.ts'
 import { directivesFor, type SimulatedStrategyName } from './strategies.ts'
-import { type Pacing, FAST_PACING, DEFAULT_FAULTS, type FaultKind, RandomFaults } from './troubles.ts'
+import { type Pacing, FAST_PACING, DEFAULT_FAULTS, type FaultKind, RandomFaults } from './random-faults.ts'
 import { type Request, SingleKeys, type Workload } from './workload.ts'
 
 export interface RunOptions {

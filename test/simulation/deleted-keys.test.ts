@@ -15,7 +15,7 @@ import {
   SPREAD,
   send,
   threeNodes,
-} from './data-scenes.ts'
+} from './data-helpers.ts'
 import { SHORT_RETENTION, LONG_EVICT_TIMEOUT } from './forgetting.ts'
 
 function setOld(mesh: DataMesh, ...keys: readonly string[]): void {

@@ -8,8 +8,8 @@ import test from 'node:test'
 import { MANIFEST_NAMES } from '../../src/disk/manifest.ts'
 import { AUDIT, damagedLogsOf, REFUSAL, STEPS } from '../support/damaged-logs.ts'
 import { withFlippedBit } from '../support/simulated-disk.ts'
-import { runUntil, runUntilStable } from './data-scenes.ts'
-import { DiskFixture } from './disk-scene.ts'
+import { runUntil, runUntilStable } from './data-helpers.ts'
+import { DiskFixture } from './disk-fixture.ts'
 
 /** Runs the steps, then cuts power to all nodes. Returns the initial state and the state after each step. */
 function write(scenario: DiskFixture): string[] {

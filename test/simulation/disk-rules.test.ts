@@ -4,9 +4,9 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { TAKE_THRESHOLD_BYTES } from '../../src/store/effects/effect-log.ts'
-import { runUntil, runUntilStable } from './data-scenes.ts'
+import { runUntil, runUntilStable } from './data-helpers.ts'
 import { type DISK_RULES, disableRule } from './disk-rules.ts'
-import { DiskFixture, type DiskFixtureOptions } from './disk-scene.ts'
+import { DiskFixture, type DiskFixtureOptions } from './disk-fixture.ts'
 
 type Scenario = (createScenario: (options?: DiskFixtureOptions) => DiskFixture) => void
 type Role = 'primary' | 'replica' | 'other'

@@ -5,12 +5,12 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { DiskFailure } from '../../src/disk/folder.ts'
+import { DiskFailure } from '../../src/disk/data-directory.ts'
 import { MANIFEST_NAMES } from '../../src/disk/manifest.ts'
 import { hashBytes } from '../../src/store/xxhash.ts'
 import { withFlippedBit } from '../support/simulated-disk.ts'
-import { runUntil, runUntilStable } from './data-scenes.ts'
-import { DiskFixture } from './disk-scene.ts'
+import { runUntil, runUntilStable } from './data-helpers.ts'
+import { DiskFixture } from './disk-fixture.ts'
 
 const LIBRARY = "#!lua name=mine\nredis.register_function('seven', function() return 7 end)"
 const WRITES = [

@@ -6,8 +6,8 @@ import test from 'node:test'
 import { Args } from '../../resp/index.ts'
 import { LOCAL_PERMIT } from '../../src/routing/forwarding/write-permit.ts'
 import { verbs } from '../../src/transport/verbs.ts'
-import { connect, type Directives, createClientFixture } from './client-scene.ts'
-import { runUntil, runUntilStable } from './data-scenes.ts'
+import { connect, type Directives, createClientFixture } from './client-fixture.ts'
+import { runUntil, runUntilStable } from './data-helpers.ts'
 import { EdgeNodes } from './edge-nodes.ts'
 
 const MB = 2 ** 20

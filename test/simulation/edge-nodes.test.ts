@@ -11,9 +11,9 @@ import { runData } from './data.ts'
 import { DataMesh } from './data-mesh.ts'
 import { CLIENTS_PORT, type DataNode } from './data-node.ts'
 import { formatFailure } from './data-report.ts'
-import { SPREAD } from './data-scenes.ts'
+import { SPREAD } from './data-helpers.ts'
 import { EdgeNodes } from './edge-nodes.ts'
-import { MEMBERSHIP_FAULTS, BUSY_FAULTS, LINK_STALL_FAULTS } from './troubles.ts'
+import { MEMBERSHIP_FAULTS, BUSY_FAULTS, LINK_STALL_FAULTS } from './random-faults.ts'
 
 /** A few round trips, and less than any timeout. */
 const IMMEDIATE_MS = 50

@@ -14,7 +14,7 @@ import {
   SPREAD,
   send,
   threeNodes,
-} from './data-scenes.ts'
+} from './data-helpers.ts'
 
 /** Longer than the tombstone of an expired key lives while no owner is away (src/store/tombstones.ts). */
 const ABSENCE_MS = 60_000

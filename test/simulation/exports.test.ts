@@ -5,15 +5,15 @@ import { STALL_MS } from '../../src/node/snapshot-export.ts'
 import { FOOTER_BYTES } from '../../src/rdb/rdb-bytes.ts'
 import { firstSeeds, seeded } from '../support/seeded.ts'
 import { sized } from '../support/thorough.ts'
-import { createClientFixture } from './client-scene.ts'
+import { createClientFixture } from './client-fixture.ts'
 import { runData } from './data.ts'
 import type { DataMesh } from './data-mesh.ts'
 import type { DataNode } from './data-node.ts'
 import { formatFailure } from './data-report.ts'
-import { runUntil, runUntilStable } from './data-scenes.ts'
+import { runUntil, runUntilStable } from './data-helpers.ts'
 import { EdgeNodes } from './edge-nodes.ts'
 import { ExportedBank, SimulatedExport } from './exports.ts'
-import { MEMBERSHIP_FAULTS, BUSY_FAULTS, LINK_STALL_FAULTS, DEFAULT_FAULTS, withSwitches } from './troubles.ts'
+import { MEMBERSHIP_FAULTS, BUSY_FAULTS, LINK_STALL_FAULTS, DEFAULT_FAULTS, withSwitches } from './random-faults.ts'
 
 const KEYS = Array.from({ length: 30 }, (_, at) => `key:${at}`)
 const setAll = (value: string): string[] => ['MSET', ...KEYS.flatMap((key) => [key, value])]

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { digestOfAll } from '../../src/commands/server/debug.ts'
-import { createClientFixture } from './client-scene.ts'
-import { runUntilStable } from './data-scenes.ts'
+import { createClientFixture } from './client-fixture.ts'
+import { runUntilStable } from './data-helpers.ts'
 
 test('a field expires on all nodes without a command, and a replica never returns it once expired', () => {
   const { at, mesh, replica } = createClientFixture()

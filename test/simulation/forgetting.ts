@@ -8,7 +8,7 @@ import { type RunOptions, type RunReport, runData } from './data.ts'
 import type { DataMesh } from './data-mesh.ts'
 import type { DataNode } from './data-node.ts'
 import { readOf } from './models.ts'
-import type { Pacing } from './troubles.ts'
+import type { Pacing } from './random-faults.ts'
 import { type Request, SingleKeys, type Workload } from './workload.ts'
 
 export const SHORT_RETENTION = { 'tombstones-min-age': '60', 'hints-max-age': '30', 'repair-interval': '10' }

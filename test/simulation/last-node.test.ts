@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { statusText } from '../../src/process/operator/views.ts'
 import type { DataMesh } from './data-mesh.ts'
-import { ownerCountAt, runUntil, runUntilStable, send, threeNodes } from './data-scenes.ts'
+import { ownerCountAt, runUntil, runUntilStable, send, threeNodes } from './data-helpers.ts'
 import { status } from './operator.ts'
 
 function loneNode(placement: string): DataMesh {

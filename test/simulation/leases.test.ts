@@ -5,8 +5,8 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { LEASE_MS } from '../../src/replication/ownership/failover-timing.ts'
 import { encodeRequest } from '../support/reply.ts'
-import { type Directives, createClientFixture } from './client-scene.ts'
-import { isPrimary, keyAt, runUntil, SPREAD, threeNodes } from './data-scenes.ts'
+import { type Directives, createClientFixture } from './client-fixture.ts'
+import { isPrimary, keyAt, runUntil, SPREAD, threeNodes } from './data-helpers.ts'
 import { grantEagerly, runLeases } from './leases.ts'
 
 /** Longer than a client needs for a request and its reply, and shorter than a lease. */

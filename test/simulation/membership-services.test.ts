@@ -16,7 +16,7 @@ import {
   idOf,
   others,
   SimulatedMesh,
-} from './scenes.ts'
+} from './membership-helpers.ts'
 
 const textOf = (bytes: Uint8Array): string => Buffer.from(bytes).toString('latin1')
 

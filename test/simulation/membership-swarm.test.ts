@@ -6,7 +6,7 @@
 import assert from 'node:assert/strict'
 import type { Membership } from '../../gossip/index.ts'
 import { randomSeeds, seeded } from '../support/seeded.ts'
-import { addressOf, awaitConverged, idOf, SimulatedMesh } from './scenes.ts'
+import { addressOf, awaitConverged, idOf, SimulatedMesh } from './membership-helpers.ts'
 
 const FAULTS = 12
 const SEEDS_FIXED = [1, 2, 3, 4]

@@ -15,7 +15,7 @@ import {
   isSideConverged,
   others,
   SimulatedMesh,
-} from './scenes.ts'
+} from './membership-helpers.ts'
 
 function livenessAt(one: Membership, id: string): string | undefined {
   return one.generation.swim.get(id)?.liveness
@@ -57,7 +57,7 @@ seeded(
   },
 )
 
-// Guards gossip/seeking.ts, `isOver`, and its use in gossip/membership.ts: a mesh without a member that is up can admit
+// Guards gossip/discovery.ts, `isOver`, and its use in gossip/membership.ts: a mesh without a member that is up can admit
 // no node, so the nodes that wait for it must forget it.
 test('restarted nodes bootstrap a new mesh if only a dead joining member remains of the old one', () => {
   const mesh = formMesh(1, 3)
@@ -90,7 +90,7 @@ test('a member that was removed while it was frozen does not win a tie against t
   )
 })
 
-// Guards `removalsAfter` in gossip/seeking.ts.
+// Guards `removalsAfter` in gossip/discovery.ts.
 test('a member that was frozen while its mesh was re-bootstrapped must join as a new member', () => {
   const mesh = formMesh(1, 3)
   const [birth] = generationsOf(mesh, [1])

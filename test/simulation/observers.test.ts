@@ -9,7 +9,7 @@ import { verbs } from '../../src/transport/verbs.ts'
 import { encodeRequest, type Reply, ReplyParser, show } from '../support/reply.ts'
 import { DataMesh } from './data-mesh.ts'
 import { CLIENTS_PORT, type DataNode } from './data-node.ts'
-import { isPrimary, runUntil, runUntilStable } from './data-scenes.ts'
+import { isPrimary, runUntil, runUntilStable } from './data-helpers.ts'
 import { EdgeNodes } from './edge-nodes.ts'
 
 /** Some round trips, and less than any timeout. */

@@ -17,7 +17,7 @@ import { NO_PRIMARY } from '../../src/replication/ownership/slot-roles.ts'
 import type { SimulatedWorld } from '../support/simulated-world.ts'
 import { type DataMesh, nameOf } from './data-mesh.ts'
 import type { DataNode } from './data-node.ts'
-import { runUntil } from './data-scenes.ts'
+import { runUntil } from './data-helpers.ts'
 
 const POLL_INTERVAL_MS = 700
 /** How long health must be red before the operator applies the suggested fix. */

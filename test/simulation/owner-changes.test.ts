@@ -14,7 +14,7 @@ import {
   SPREAD,
   send,
   threeNodes,
-} from './data-scenes.ts'
+} from './data-helpers.ts'
 import { directivesFor } from './strategies.ts'
 
 // Guards src/mesh/node.ts: the only owner of all slots bypasses the router only after it has recovered them.

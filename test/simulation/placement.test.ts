@@ -8,10 +8,10 @@ import { phaseOf } from '../../src/placement/epoch.ts'
 import { SERVING } from '../../src/replication/ownership/slot-roles.ts'
 import { verbs } from '../../src/transport/verbs.ts'
 import { show } from '../support/reply.ts'
-import { connect } from './client-scene.ts'
+import { connect } from './client-fixture.ts'
 import { DataClient, transactionOf } from './data-client.ts'
 import { DataMesh, type DataMeshOptions } from './data-mesh.ts'
-import { ownerCountAt, repeat, runUntil, runUntilStable, send } from './data-scenes.ts'
+import { ownerCountAt, repeat, runUntil, runUntilStable, send } from './data-helpers.ts'
 import { status, warningsOf } from './operator.ts'
 
 const DAY_MS = 86_400_000

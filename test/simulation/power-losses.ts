@@ -6,7 +6,7 @@
 import { isDataFile, ManifestCopies } from '../../src/disk/manifest.ts'
 import { type DiskImage, withFlippedBit } from '../support/simulated-disk.ts'
 import { type DataMesh, nameOf } from './data-mesh.ts'
-import { type FaultKind, RandomFaults } from './troubles.ts'
+import { type FaultKind, RandomFaults } from './random-faults.ts'
 
 const KINDS = [
   'all',

@@ -11,7 +11,7 @@ import { OutageRounds } from './outage-rounds.ts'
 import { THEMES } from './outage-themes.ts'
 import { PowerLosses } from './power-losses.ts'
 import { drawPlacement } from './run-configuration.ts'
-import { MEMBERSHIP_FAULTS, DEFAULT_FAULTS, type FaultKind, withSwitches } from './troubles.ts'
+import { MEMBERSHIP_FAULTS, DEFAULT_FAULTS, type FaultKind, withSwitches } from './random-faults.ts'
 import type { Workload } from './workload.ts'
 
 const SETUP_SALT = -13

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { firstSeeds, seeded } from '../support/seeded.ts'
 import { sized } from '../support/thorough.ts'
-import { HOT_KEY_WORKLOADS } from './hot-loads.ts'
+import { HOT_KEY_WORKLOADS } from './hot-key-workloads.ts'
 import { runHotKey, runJoin } from './progress.ts'
 
 const PIPELINES = [1, 4]

@@ -19,7 +19,7 @@ import { DataClient } from './data-client.ts'
 import { DataMesh } from './data-mesh.ts'
 import type { DataNode } from './data-node.ts'
 import { formatOperation, type Operation } from './history.ts'
-import { HOT_KEY_WORKLOADS, type HotKeyWorkload } from './hot-loads.ts'
+import { HOT_KEY_WORKLOADS, type HotKeyWorkload } from './hot-key-workloads.ts'
 import { drawPlacement, type PlacementMode } from './run-configuration.ts'
 
 const HOPS_MAX = 10

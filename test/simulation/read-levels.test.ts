@@ -6,8 +6,8 @@ import test from 'node:test'
 import { lookUpOwners } from '../../src/mesh/management/key-owners.ts'
 import { SERVING } from '../../src/replication/ownership/slot-roles.ts'
 import { encodeRequest } from '../support/reply.ts'
-import { createClientFixture } from './client-scene.ts'
-import { runUntil } from './data-scenes.ts'
+import { createClientFixture } from './client-fixture.ts'
+import { runUntil } from './data-helpers.ts'
 
 const KEYS = Array.from({ length: 20 }, (_, number) => `key${number}`)
 

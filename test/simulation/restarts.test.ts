@@ -4,10 +4,10 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { BEACON_TARGETS_MAX } from '../../gossip/calls.ts'
+import { BEACON_TARGETS_MAX } from '../../gossip/beacons.ts'
 import { FOREIGN_NODES_MAX } from '../../src/mesh/other-meshes.ts'
 import { DataMesh, type DataMeshOptions } from './data-mesh.ts'
-import { runUntil, runUntilStable, send, threeNodes } from './data-scenes.ts'
+import { runUntil, runUntilStable, send, threeNodes } from './data-helpers.ts'
 import { type DeploymentName, deploymentNamed } from './deployments.ts'
 import { EdgeNodes } from './edge-nodes.ts'
 import { status } from './operator.ts'

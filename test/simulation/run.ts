@@ -22,7 +22,7 @@ import { type RunOptions, type RunReport, runData } from './data.ts'
 import { TABLE_HEADER, formatRun, runToJson, formatSummary, formatFailure, summaryOf } from './data-report.ts'
 import { deploymentOf } from './deployments.ts'
 import { hotAndDeletedKeys, runForgetting } from './forgetting.ts'
-import { HOT_KEY_WORKLOADS } from './hot-loads.ts'
+import { HOT_KEY_WORKLOADS } from './hot-key-workloads.ts'
 import { runLeases } from './leases.ts'
 import {
   measureLoss,
@@ -38,7 +38,7 @@ import { isPlacementMode } from './run-configuration.ts'
 import { isScenario, scenarioOf, scenarioOptions } from './scenarios.ts'
 import { isSimulatedStrategy } from './strategies.ts'
 import { runTracking } from './tracking.ts'
-import { isFaultKind, SLOW_PACING } from './troubles.ts'
+import { isFaultKind, SLOW_PACING } from './random-faults.ts'
 
 /** Enough for 5,000 members that each keep a list of 5,000 members. */
 const HEAP_MEGABYTES_MAX = 14_000

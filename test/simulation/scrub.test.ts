@@ -11,10 +11,10 @@ import type { Keyspace } from '../../src/store/keyspace.ts'
 import { DELIVERY_COUNT } from '../../src/store/streams/consumer-group.ts'
 import { streamOf } from '../../src/store/streams/stream.ts'
 import { StreamId } from '../../src/store/streams/stream-id.ts'
-import { connect, type Directives } from './client-scene.ts'
+import { connect, type Directives } from './client-fixture.ts'
 import { DataMesh } from './data-mesh.ts'
 import type { DataNode } from './data-node.ts'
-import { isPrimary, repeat, runUntil, runUntilStable } from './data-scenes.ts'
+import { isPrimary, repeat, runUntil, runUntilStable } from './data-helpers.ts'
 import { keysWithDifferentValues } from './value-oracle.ts'
 
 type Damage = (space: Keyspace, ref: number) => void

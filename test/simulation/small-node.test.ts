@@ -3,10 +3,10 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { INSUFFICIENT_CAPACITY_MESSAGE } from '../../src/replication/rebalance/import-room.ts'
+import { INSUFFICIENT_CAPACITY_MESSAGE } from '../../src/replication/rebalance/import-capacity.ts'
 import { DataClient } from './data-client.ts'
 import { DataMesh } from './data-mesh.ts'
-import { runUntil, runUntilStable, send } from './data-scenes.ts'
+import { runUntil, runUntilStable, send } from './data-helpers.ts'
 import { status } from './operator.ts'
 
 const MB = 2 ** 20

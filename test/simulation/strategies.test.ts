@@ -7,7 +7,7 @@ import { seeded } from '../support/seeded.ts'
 import { runData } from './data.ts'
 import { formatFailure } from './data-report.ts'
 import { SIMULATED_STRATEGIES, type SimulatedStrategyName } from './strategies.ts'
-import { SLOW_PACING } from './troubles.ts'
+import { SLOW_PACING } from './random-faults.ts'
 
 const CHAOS_MS = 45_000
 const NAMES = Object.keys(SIMULATED_STRATEGIES) as SimulatedStrategyName[]

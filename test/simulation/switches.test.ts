@@ -6,7 +6,7 @@ import test from 'node:test'
 import { SLOT_COUNT } from '../../src/store/index/hash-slot.ts'
 import { DataClient } from './data-client.ts'
 import { DataMesh } from './data-mesh.ts'
-import { SPREAD } from './data-scenes.ts'
+import { SPREAD } from './data-helpers.ts'
 import type { Operation } from './history.ts'
 
 const KEYS = 300

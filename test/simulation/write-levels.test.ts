@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { encodeRequest } from '../support/reply.ts'
-import { createClientFixture } from './client-scene.ts'
+import { createClientFixture } from './client-fixture.ts'
 
 test('each write in a pipeline is acknowledged at its own level', () => {
   for (const entry of ['primary', 'replica'] as const) {

@@ -13,11 +13,11 @@ import { type MeshMember, MeshProcesses, PLACEMENT_FLAGS, type Placement } from 
 import { Prng } from '../support/prng.ts'
 import { ALL_FAULTS, type FaultKind, Faults, type PhaseName } from './faults.ts'
 import { Ledger } from './ledger.ts'
-import type { Endpoint } from './line.ts'
+import type { Endpoint } from './pipelined-connection.ts'
 import { Phases } from './phases.ts'
 import type { SoakReport } from './report.ts'
 import { curvesOf, largestOf, MEMORY_KINDS, type MemoryKind, peaksOf, type Sample, slopeOf } from './samples.ts'
-import { sampleNode } from './watch.ts'
+import { sampleNode } from './sample-node.ts'
 import { pause, type SendCounts, Workload, plannedCount } from './workload.ts'
 
 export interface SoakOptions {

@@ -6,7 +6,7 @@
  * read and write at QUORUM, so the ledger can check every reply exactly.
  */
 import type { Ledger, Request } from './ledger.ts'
-import { type Endpoint, PipelinedConnection } from './line.ts'
+import { type Endpoint, PipelinedConnection } from './pipelined-connection.ts'
 
 const CONNECTIONS_PER_NODE = 4
 const TICK_MS = 5

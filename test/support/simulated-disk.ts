@@ -4,7 +4,7 @@
  * A write is durable only once a sync that started after it has completed. A power loss keeps an arbitrary subset of
  * the unsynced sectors and directory changes. Killing a process loses nothing.
  */
-import type { DiskFile, DataDirectory } from '../../src/disk/folder.ts'
+import type { DiskFile, DataDirectory } from '../../src/disk/data-directory.ts'
 import type { SimulatedRandom } from './simulated-random.ts'
 
 /** Far smaller than a real sector, so that even short records can be torn. */

@@ -3,7 +3,7 @@
  */
 import { createHash } from 'node:crypto'
 import { availableParallelism } from 'node:os'
-import { MEMBERSHIP_FAULTS, BUSY_FAULTS } from '../simulation/troubles.ts'
+import { MEMBERSHIP_FAULTS, BUSY_FAULTS } from '../simulation/random-faults.ts'
 import { sized } from '../support/thorough.ts'
 import { filesBelow, readText } from '../tidy/source.ts'
 
@@ -207,14 +207,14 @@ export const TEST_GROUPS: readonly TestGroup[] = [
       'test/simulation/mesh-keys.test.ts',
       'test/simulation/frames.test.ts',
       'test/simulation/frame-fuzzer.test.ts',
-      'test/simulation/one-redis.test.ts',
+      'test/simulation/single-primary.test.ts',
       'test/simulation/placement.test.ts',
       'test/simulation/restarts.test.ts',
       'test/simulation/scrub.test.ts',
       'test/simulation/slow-handovers.test.ts',
       'test/simulation/membership.test.ts',
-      'test/simulation/membership-splits.test.ts',
-      'test/simulation/first-meshes.test.ts',
+      'test/simulation/membership-partitions.test.ts',
+      'test/simulation/concurrent-bootstrap.test.ts',
       'test/simulation/progress.test.ts',
     ],
   },
@@ -250,7 +250,7 @@ export const TEST_GROUPS: readonly TestGroup[] = [
       'test/simulation/absence.test.ts',
       'test/simulation/busy.test.ts',
       'test/simulation/healed.test.ts',
-      'test/simulation/lasting-splits.test.ts',
+      'test/simulation/long-partitions.test.ts',
       'test/simulation/strategies.test.ts',
     ],
   },
@@ -285,7 +285,7 @@ export const LONGEST_FIRST: readonly string[] = [
   'test/gossip/',
   'test/placement/',
   'test/conformance/mesh.test.ts',
-  'test/conformance/together.test.ts',
+  'test/conformance/single-primary.test.ts',
   'test/namespaces/readme.test.ts',
   'test/libraries/libraries.test.ts',
   'test/frameworks/frameworks.test.ts',

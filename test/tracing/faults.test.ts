@@ -11,7 +11,7 @@ import { verbs } from '../../src/transport/verbs.ts'
 import { DataClient } from '../simulation/data-client.ts'
 import { DataMesh } from '../simulation/data-mesh.ts'
 import { CLIENTS_PORT } from '../simulation/data-node.ts'
-import { keyAt, SPREAD } from '../simulation/data-scenes.ts'
+import { keyAt, SPREAD } from '../simulation/data-helpers.ts'
 import type { Operation } from '../simulation/history.ts'
 import { recorded, Trace } from './recorded-spans.ts'
 

@@ -7,7 +7,7 @@ import test from 'node:test'
 import { supersedes } from '../../src/transport/peer.ts'
 import { verbs } from '../../src/transport/verbs.ts'
 import { sized } from '../support/thorough.ts'
-import { Clock, type MeshNode, TransportHarness, rngOf } from './mesh-world.ts'
+import { Clock, type MeshNode, TransportHarness, rngOf } from './transport-harness.ts'
 
 /** Time does not pass; the next event is chosen from all possible ones. */
 class Choices extends Clock {

@@ -7,7 +7,7 @@ import test from 'node:test'
 import { Breaker } from '../../src/transport/circuit-breaker.ts'
 import type { Outcome } from '../../src/transport/link-ports.ts'
 import { verbs } from '../../src/transport/verbs.ts'
-import { TransportHarness } from './mesh-world.ts'
+import { TransportHarness } from './transport-harness.ts'
 
 const LIMITS = { deadlinesMax: 5, quietMs: 2000, backoff: { firstMs: 400, maxMs: 3200 } }
 

@@ -7,8 +7,8 @@ import test from 'node:test'
 import zlib from 'node:zlib'
 import { compressFrame, expandFrame, isAgreed, VALUES_BYTES_MAX } from '../../src/transport/compression.ts'
 import { verbs } from '../../src/transport/verbs.ts'
-import { TransportHarness } from './mesh-world.ts'
-import { RawPeer } from './stranger.ts'
+import { TransportHarness } from './transport-harness.ts'
+import { RawPeer } from './raw-peer.ts'
 
 const HEADER = Buffer.from('head')
 

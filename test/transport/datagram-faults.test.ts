@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { DatagramFaults } from '../../src/transport/datagram-faults.ts'
 import { Faults } from '../../src/transport/fault-injection.ts'
-import { Clock, rngOf } from './mesh-world.ts'
+import { Clock, rngOf } from './transport-harness.ts'
 
 function createHarness() {
   const clock = new Clock()

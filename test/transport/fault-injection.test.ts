@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { Buffer } from 'node:buffer'
 import test from 'node:test'
 import { verbs } from '../../src/transport/verbs.ts'
-import { TransportHarness } from './mesh-world.ts'
+import { TransportHarness } from './transport-harness.ts'
 
 const body = Buffer.from('x'.repeat(100))
 

@@ -15,7 +15,7 @@ import {
   writeLengths,
 } from '../../src/transport/frame.ts'
 import { headerIn } from '../support/frame-header.ts'
-import { rngOf } from './mesh-world.ts'
+import { rngOf } from './transport-harness.ts'
 
 const codec = new HeaderCodec()
 

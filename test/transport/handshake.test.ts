@@ -12,7 +12,7 @@ import { ANY_MESH } from '../../src/transport/link-context.ts'
 import type { NodeIdentity, Refusal } from '../../src/transport/link-ports.ts'
 import { linkVerbNumberMax, PROTOCOL, type VerbSpec, verbs } from '../../src/transport/verbs.ts'
 import { headerIn } from '../support/frame-header.ts'
-import { identityOf, TransportHarness, type NodeOptions, rngOf } from './mesh-world.ts'
+import { identityOf, TransportHarness, type NodeOptions, rngOf } from './transport-harness.ts'
 
 const codec = new HeaderCodec()
 const random = rngOf(5)

@@ -6,8 +6,8 @@ import { Buffer } from 'node:buffer'
 import test from 'node:test'
 import type { LinkLimits, Outcome } from '../../src/transport/link-ports.ts'
 import { verbs } from '../../src/transport/verbs.ts'
-import { TransportHarness } from './mesh-world.ts'
-import { RawPeer } from './stranger.ts'
+import { TransportHarness } from './transport-harness.ts'
+import { RawPeer } from './raw-peer.ts'
 
 const body = Buffer.from('hello')
 

@@ -14,7 +14,7 @@ import {
   pskIdentityOf,
 } from '../../src/transport/mesh-keys.ts'
 import { isOpenToEdgeKeys, verbs } from '../../src/transport/verbs.ts'
-import { TransportHarness } from './mesh-world.ts'
+import { TransportHarness } from './transport-harness.ts'
 
 const [OLD, NEW] = [meshKeyOf(Buffer.from('old')), meshKeyOf(Buffer.from('new'))]
 const SHOP = edgeKeyOf(OLD, 'shop')

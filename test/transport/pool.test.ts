@@ -7,7 +7,7 @@ import test from 'node:test'
 import { backoffMs } from '../../src/transport/backoff.ts'
 import { Verbs } from '../../src/transport/verb-handlers.ts'
 import { verbs } from '../../src/transport/verbs.ts'
-import { TransportHarness } from './mesh-world.ts'
+import { TransportHarness } from './transport-harness.ts'
 
 const body = Buffer.from('hello')
 const bOnly = [{ id: 'b', address: 'b:7000' }]

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { SeedNames } from '../../src/transport/seed-names.ts'
-import { Clock } from './mesh-world.ts'
+import { Clock } from './transport-harness.ts'
 
 function createHarness(...args: string[]) {
   const clock = new Clock()

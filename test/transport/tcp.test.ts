@@ -12,7 +12,7 @@ import { type Listening, TcpWires } from '../../src/transport/tcp.ts'
 import { Verbs } from '../../src/transport/verb-handlers.ts'
 import { verbs } from '../../src/transport/verbs.ts'
 import { RespSocket } from '../support/resp-socket.ts'
-import { keysOf } from './mesh-world.ts'
+import { keysOf } from './transport-harness.ts'
 
 interface RealNode {
   pool: Pool

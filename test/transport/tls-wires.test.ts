@@ -18,7 +18,7 @@ import { Verbs } from '../../src/transport/verb-handlers.ts'
 import { verbs } from '../../src/transport/verbs.ts'
 import { Authority, type Identity, selfSigned } from '../support/certificates.ts'
 import { eventually } from '../support/eventually.ts'
-import { identityOf } from './mesh-world.ts'
+import { identityOf } from './transport-harness.ts'
 
 const [OLD, NEW] = [meshKeyOf(randomBytes(32)), meshKeyOf(randomBytes(32))]
 const AUTHORITY = new Authority()

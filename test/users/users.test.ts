@@ -10,7 +10,7 @@ import { weaknessesOf } from '../../src/config/weaknesses.ts'
 import { UsedSignatures } from '../../src/mesh/used-signatures.ts'
 import { beginLogin } from '../../src/session/logins.ts'
 import { RULES_MAX } from '../../src/users/user.ts'
-import { NodeHarness } from '../commands/node-stage.ts'
+import { NodeHarness } from '../commands/node-harness.ts'
 
 function createHarness(files: Record<string, string>): NodeHarness {
   const { config, errors } = loadConfig({

@@ -3,7 +3,7 @@
  * model is in src/users.
  */
 import { Args, replyEnd } from '../../../resp/index.ts'
-import { fromLatin1 } from '../../config/words.ts'
+import { fromLatin1 } from '../../config/tokens.ts'
 import type { Selector } from '../../users/selector.ts'
 import { flagsOf, textOf, type User } from '../../users/user.ts'
 import type { UsersChange } from '../../users/users.ts'

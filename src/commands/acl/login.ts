@@ -17,7 +17,7 @@ import type { Credentials, NodeState } from '../../session/node-state.ts'
 import type { Session } from '../../session/session.ts'
 import { DEFAULT_USER } from '../../users/user.ts'
 import type { Call } from '../call.ts'
-import type { CommandSpec } from '../command-row.ts'
+import type { CommandSpec } from '../command-spec.ts'
 
 const WRONG_PASSWORD = 'WRONGPASS invalid username-password pair or user is disabled.'
 /** Matches how long a starting node holds requests for keys. */

@@ -15,7 +15,7 @@ import { type CommandNames, READS, type Selector, WRITES } from '../../users/sel
 import type { User } from '../../users/user.ts'
 import type { Call } from '../call.ts'
 import { NO_AUTH, PUBSUB } from '../command.ts'
-import type { CommandSpec } from '../command-row.ts'
+import type { CommandSpec } from '../command-spec.ts'
 import type { CommandTable } from '../command-table.ts'
 import { ACL_CATEGORIES, categoriesOf } from '../documentation/command-info.ts'
 import { keyAccessFlags } from '../documentation/key-specs.ts'

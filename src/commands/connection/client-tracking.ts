@@ -8,7 +8,7 @@ import type { Transaction } from '../../session/transaction.ts'
 import { NOT_AN_INTEGER, SYNTAX_ERROR } from '../arguments.ts'
 import type { Call } from '../call.ts'
 import { type Command, LOADING, NOSCRIPT, READONLY, STALE } from '../command.ts'
-import type { CommandSpec } from '../command-row.ts'
+import type { CommandSpec } from '../command-spec.ts'
 
 /** Bounded because every key change costs one lookup per distinct prefix length. */
 export const PREFIXES_MAX = 1024

@@ -2,7 +2,7 @@
  * Writes a command's COMMAND DOCS entry (summary, version, complexity and arguments), as used by redis-cli.
  */
 import type { ReplyWriter } from '../../../resp/index.ts'
-import type { CommandSpec } from '../command-row.ts'
+import type { CommandSpec } from '../command-spec.ts'
 import { deprecationOf } from './command-tips.ts'
 import { keySpecsOf } from './key-specs.ts'
 

@@ -14,7 +14,7 @@ import {
   READONLY,
   WRITE,
 } from '../command.ts'
-import type { CommandSpec } from '../command-row.ts'
+import type { CommandSpec } from '../command-spec.ts'
 import { tipsOf } from './command-tips.ts'
 import { type KeySpec, keySpecsOf } from './key-specs.ts'
 

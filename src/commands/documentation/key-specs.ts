@@ -14,7 +14,7 @@
  */
 import type { Args } from '../../../resp/index.ts'
 import { READONLY } from '../command.ts'
-import type { CommandSpec } from '../command-row.ts'
+import type { CommandSpec } from '../command-spec.ts'
 
 export interface KeySpec {
   readonly kind: 'range' | 'counted' | 'unknown'

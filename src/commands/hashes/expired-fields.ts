@@ -15,7 +15,7 @@ import { EVENT_EXPIRED } from '../../config/keyspace-events.ts'
 import { largeTableOf } from '../../store/collections/large-table.ts'
 import { firstFieldExpiry, hasFieldExpiry } from '../../store/hashes/field-expiry.ts'
 import { type Call, NOTIFY_GENERIC, NOTIFY_HASH } from '../call.ts'
-import type { CommandSpec } from '../command-row.ts'
+import type { CommandSpec } from '../command-spec.ts'
 import { isServed } from '../keys/served-slots.ts'
 
 /** Approximate number of fields per HDEL effect. */

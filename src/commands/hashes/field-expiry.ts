@@ -24,7 +24,7 @@ import {
   readExpiryMode,
   readExpiry,
 } from '../keys/expiry-arguments.ts'
-import { INVALID_CONDITIONS, meetsExpiryConditions, readConditions, replyExpiry } from '../keys/times-to-live.ts'
+import { INVALID_CONDITIONS, meetsExpiryConditions, readConditions, replyExpiry } from '../keys/ttl.ts'
 import { checkPoppedBytes, reserveReply } from '../reply-limit.ts'
 
 const WRONG_COUNT = 'ERR numfields should be greater than 0 and match the provided number of fields'

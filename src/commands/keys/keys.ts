@@ -11,9 +11,9 @@ import { databaseCommands } from './databases.ts'
 import { dumpCommands } from './dump.ts'
 import { objectCommand } from './object.ts'
 import { renameCommands } from './rename.ts'
-import { timeToLiveCommands } from './times-to-live.ts'
-import { findNoTouch } from './untouched-lookup.ts'
-import { scanKeysCommands } from './walk-keys.ts'
+import { timeToLiveCommands } from './ttl.ts'
+import { findNoTouch } from './no-touch-lookup.ts'
+import { scanKeysCommands } from './scan-keys.ts'
 
 function remove(call: Call): void {
   let removed = 0

@@ -6,7 +6,7 @@ import { idleSeconds, lfuCounter, lruClock } from '../../store/eviction/access.t
 import type { Call } from '../call.ts'
 import { type Command, LOADING, READONLY, STALE } from '../command.ts'
 import { writeHelp } from '../help-lines.ts'
-import { findNoTouchNoNotify } from './untouched-lookup.ts'
+import { findNoTouchNoNotify } from './no-touch-lookup.ts'
 
 const SHARED_INTEGERS = 10_000
 const SHARED_COUNT = 2147483647

@@ -4,7 +4,7 @@
  * names.
  */
 import type { ReplyWriter } from '../../../resp/index.ts'
-import { placementText } from '../../log/placement-sentences.ts'
+import { placementText } from '../../log/placement-messages.ts'
 import { hostOf, portOf } from '../../session/announced-address.ts'
 import { LEVELS, type Level } from '../../session/consistency-level.ts'
 import { PLACEMENT_MODES, type SlotStatus } from '../../session/mesh-interface.ts'

@@ -15,7 +15,7 @@ import type { NodeState } from '../../session/node-state.ts'
 import { requestFields } from '../../session/request-fields.ts'
 import type { RunningScript } from '../../session/scripting.ts'
 import type { Session } from '../../session/session.ts'
-import type { CommandSpec } from '../command-row.ts'
+import type { CommandSpec } from '../command-spec.ts'
 import type { Executor } from '../execute.ts'
 import {
   ROLLED_BACK,
@@ -23,7 +23,7 @@ import {
   rollBack,
   rollBackIfOverBudget,
   timeoutMsOf,
-} from './endless-script.ts'
+} from './runaway-script.ts'
 import type { ScriptCalls } from './script-calls.ts'
 
 const KILLED = 'ERR Script killed by user with SCRIPT KILL...'

@@ -6,7 +6,7 @@ import { NO_WRITES } from '../../lua/redis/script-flags.ts'
 import type { Script } from '../../scripting/script.ts'
 import type { Scripting } from '../../session/scripting.ts'
 import { SCRIPT_MAY_WRITE, type ScriptName, WRITE } from '../command.ts'
-import type { CommandSpec } from '../command-row.ts'
+import type { CommandSpec } from '../command-spec.ts'
 
 export const NO_SCRIPT = 'NOSCRIPT No matching script. Please use EVAL.'
 

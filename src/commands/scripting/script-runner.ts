@@ -18,7 +18,7 @@ import { ALLOW_OOM, NO_CLUSTER, NO_SHEBANG, NO_WRITES } from '../../lua/redis/sc
 import type { Script } from '../../scripting/script.ts'
 import type { NodeState } from '../../session/node-state.ts'
 import { READONLY } from '../command.ts'
-import type { CommandSpec } from '../command-row.ts'
+import type { CommandSpec } from '../command-spec.ts'
 import type { Executor } from '../execute.ts'
 import { outOfSpaceError } from '../write-refusals.ts'
 import {
@@ -27,7 +27,7 @@ import {
   rollBack,
   rollBackIfOverBudget,
   timeoutMsOf,
-} from './endless-script.ts'
+} from './runaway-script.ts'
 import { LongScript } from './long-script.ts'
 import { ScriptCalls } from './script-calls.ts'
 

@@ -3,7 +3,7 @@
  */
 
 import { replicatedDirectivesOf } from '../../config/directives.ts'
-import { quoteToken } from '../../config/words.ts'
+import { quoteToken } from '../../config/tokens.ts'
 import { createKeyspaceStats } from '../../store/keyspace.ts'
 import { createDefragmentationStats } from '../../store/memory/defragmentation.ts'
 import { userLines } from '../acl/acl.ts'

@@ -12,7 +12,7 @@ import type { Call } from '../call.ts'
 import { clusterLines, modeOf } from '../cluster/server-mode.ts'
 import { type Command, LOADING, STALE } from '../command.ts'
 import { commandTableOf } from '../command-table.ts'
-import { humanBytes, memoryStats, ratio } from './memory-figures.ts'
+import { humanBytes, memoryStats, ratio } from './memory-stats.ts'
 import { persistenceLines } from './persistence.ts'
 
 function info(call: Call): void {

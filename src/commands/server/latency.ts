@@ -5,7 +5,7 @@
 import type { LatencyEvent, LatencyMonitor, LatencySample } from '../../session/latency-monitor.ts'
 import type { Call } from '../call.ts'
 import { ADMIN, type Command, LOADING, NOSCRIPT, STALE } from '../command.ts'
-import type { CommandSpec } from '../command-row.ts'
+import type { CommandSpec } from '../command-spec.ts'
 import { commandTableOf } from '../command-table.ts'
 import { writeHelp } from '../help-lines.ts'
 

@@ -9,8 +9,8 @@ import { NOT_AN_INTEGER, SYNTAX_ERROR } from '../arguments.ts'
 import type { Call } from '../call.ts'
 import { type Command, LOADING, READONLY, STALE } from '../command.ts'
 import { writeHelp } from '../help-lines.ts'
-import { findNoTouchNoNotify } from '../keys/untouched-lookup.ts'
-import { type MemoryStats, memoryStats, ratio } from './memory-figures.ts'
+import { findNoTouchNoNotify } from '../keys/no-touch-lookup.ts'
+import { type MemoryStats, memoryStats, ratio } from './memory-stats.ts'
 
 /** Below this size, memory ratios are not meaningful. */
 const SMALL_BYTES = 5 * 1024 * 1024

@@ -19,7 +19,7 @@ import {
   STALE,
   WRITE,
 } from '../command.ts'
-import { rollBackIfOverBudget } from '../scripting/endless-script.ts'
+import { rollBackIfOverBudget } from '../scripting/runaway-script.ts'
 
 const EXECABORT = 'EXECABORT Transaction discarded because of previous errors.'
 const ROLLED_BACK =

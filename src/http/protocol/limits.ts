@@ -1,7 +1,7 @@
 /**
  * Per-connection and aggregate limits of the HTTP port.
  */
-import type { ConnectionLimiterLimits } from '../../transport/connection-places.ts'
+import type { ConnectionLimiterLimits } from '../../transport/connection-limiter.ts'
 
 export interface HttpLimits {
   /** Limits on unauthenticated connections. `maxclients` limits the others. */

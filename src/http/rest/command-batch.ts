@@ -5,7 +5,7 @@
 import { Buffer } from 'node:buffer'
 import { Args, decimalWidth, writeDecimal } from '../../../resp/index.ts'
 import { ADMIN, READONLY } from '../../commands/command.ts'
-import type { CommandSpec } from '../../commands/command-row.ts'
+import type { CommandSpec } from '../../commands/command-spec.ts'
 import type { CommandTable } from '../../commands/command-table.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
 import { allows, accessHint } from '../http-admission.ts'

@@ -7,7 +7,7 @@ import { Buffer } from 'node:buffer'
 import RedisParser from 'redis-parser'
 import { Args, type Endpoints } from '../../../resp/index.ts'
 import type { User } from '../../users/user.ts'
-import type { InProcessClient } from '../own-client.ts'
+import type { InProcessClient } from '../in-process-client.ts'
 import { type EventStream, jsonOf, type Requester } from '../route.ts'
 import { checkCommandAccess } from './command-batch.ts'
 

@@ -9,7 +9,7 @@
  * a process freeze until each link has replied to a ping or been replaced.
  */
 import type { Address } from '../../../gossip/index.ts'
-import * as messages from '../../log/edge-sentences.ts'
+import * as messages from '../../log/edge-messages.ts'
 import { PAUSE_MS } from '../../replication/ownership/failover-timing.ts'
 import type { MemberLiveness } from '../../replication/ownership/slot-roles.ts'
 import { backoffMs } from '../../transport/backoff.ts'
@@ -19,7 +19,7 @@ import type { PoolEvents } from '../../transport/pool-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
 import type { MeshEventLog } from '../event-log.ts'
 import type { MeshObservers } from '../observers.ts'
-import type { MeshDeps } from '../parts.ts'
+import type { MeshDeps } from '../deps.ts'
 import type { MeshScripts } from '../scripts.ts'
 import { bestOf, decodeMemberList, type MemberList } from './member-list.ts'
 

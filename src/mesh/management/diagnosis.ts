@@ -2,14 +2,14 @@
  * The checks of `hypercache doctor`. Each reports either problems with advice, or a summary of what it verified.
  * Cumulative counters produce only warnings, because their cause may have been resolved.
  */
-import { factorMismatch, returnedAfterForget } from '../../log/member-sentences.ts'
+import { factorMismatch, returnedAfterForget } from '../../log/member-texts.ts'
 import { pluralize, formatDuration, formatList } from '../../log/operator-log.ts'
-import { placementMismatch, placementText } from '../../log/placement-sentences.ts'
+import { placementMismatch, placementText } from '../../log/placement-messages.ts'
 import type { OutputOf } from './agent-requests.ts'
 import { type Management, outputOf, type Reply } from './management.ts'
 import { membersOf } from './overview.ts'
 import type { Finding, Member, Overview } from './reports.ts'
-import { namesOf, CLOCK_ADVICE, SKEW_MS_MAX } from './verdict.ts'
+import { namesOf, CLOCK_ADVICE, SKEW_MS_MAX } from './health.ts'
 
 type Problem = readonly [level: 'warning' | 'problem', text: string, advice: string]
 

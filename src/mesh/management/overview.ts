@@ -5,12 +5,12 @@
 import { splitAddress } from '../../../gossip/index.ts'
 import { BUS_OFFSET } from '../../config/ports.ts'
 import { compareNames } from '../../log/member-messages.ts'
-import { placementText } from '../../log/placement-sentences.ts'
+import { placementText } from '../../log/placement-messages.ts'
 import type { MeshInterface, MeshNode, LocalMeshView } from '../../session/mesh-interface.ts'
 import type { NodeState } from '../../session/node-state.ts'
 import { outputOf, type Replies, type Reply } from './management.ts'
 import type { Member, NodeOverview, Overview } from './reports.ts'
-import { meshHealthOf } from './verdict.ts'
+import { meshHealthOf } from './health.ts'
 
 const EVENTS_SHOWN = 20
 const STATE_OF_STATUS: Readonly<Record<string, NodeOverview['state']>> = {

@@ -1,7 +1,7 @@
 /**
  * Operator-facing scrub reports: the progress and result of a node's deep repair, and mismatch messages.
  */
-import { quoteToken } from '../../config/words.ts'
+import { quoteToken } from '../../config/tokens.ts'
 import { formatList } from '../../log/operator-log.ts'
 import { MISMATCH_RESULTS, type Mismatch } from '../../replication/scrub/scrub-pass.ts'
 import type { DeepRun } from '../../replication/scrub/scrubber.ts'

@@ -6,7 +6,7 @@
  */
 import { Buffer } from 'node:buffer'
 import type { GossipPorts } from '../../../gossip/index.ts'
-import type { MeshDeps } from '../parts.ts'
+import type { MeshDeps } from '../deps.ts'
 
 const PREFIX = 'probe from '
 const PROBE_BYTES = PREFIX.length + 40

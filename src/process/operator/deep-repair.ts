@@ -9,7 +9,7 @@ import { perNodeResults } from '../../mesh/management/reports.ts'
 import { mismatchText, SCRUB_STATUS, type ScrubRunReport } from '../../mesh/management/scrub-reports.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import type { Invocation, Result } from './invocation.ts'
-import { numberOrText, pollUntilDone, repair, sumOf } from './long-work.ts'
+import { numberOrText, pollUntilDone, repair, sumOf } from './long-running.ts'
 
 /** A busy node may miss some status requests. After this time it counts as lost. */
 const NODE_TIMEOUT_MS = 15_000

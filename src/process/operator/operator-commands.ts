@@ -8,7 +8,7 @@ import { type OperatorCommand, operatorHelp } from '../command-table.ts'
 import { deepRepair } from './deep-repair.ts'
 import { doctor } from './doctor.ts'
 import { type Invocation, type Result, readInvocation, type Terminal } from './invocation.ts'
-import { changeFactor, dissolve, drain, placement, repair } from './long-work.ts'
+import { changeFactor, dissolve, drain, placement, repair } from './long-running.ts'
 import { EXIT, failureOf } from './node-api.ts'
 import { membersText, ownersText, printable, printableJson, statusText, topText } from './views.ts'
 

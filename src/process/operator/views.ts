@@ -3,9 +3,9 @@
  */
 import { Buffer, isUtf8 } from 'node:buffer'
 import { joinAddress } from '../../../gossip/index.ts'
-import { humanBytes } from '../../commands/server/memory-figures.ts'
+import { humanBytes } from '../../commands/server/memory-stats.ts'
 import { pluralize, formatDuration, formatList } from '../../log/operator-log.ts'
-import { placementText } from '../../log/placement-sentences.ts'
+import { placementText } from '../../log/placement-messages.ts'
 import type {
   Finding,
   KeyOwners,

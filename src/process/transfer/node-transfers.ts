@@ -8,7 +8,7 @@
 import { randomBytes } from 'node:crypto'
 import { Duplex } from 'node:stream'
 import { Client, connect, type Reply, ReplyError } from '../../../resp/index.ts'
-import { InProcessClient } from '../../http/own-client.ts'
+import { InProcessClient } from '../../http/in-process-client.ts'
 import type { Node } from '../../node/node.ts'
 import { QUEUED_BYTES_MAX, SnapshotExport } from '../../node/snapshot-export.ts'
 import { SNAPSHOT_FAILED } from '../../rdb/rdb-file.ts'

@@ -33,7 +33,7 @@ import {
 import { ABSENT, dumpKeys, millisecondsOf } from './key-pages.ts'
 import { CHUNK_BYTES } from './rdb-input.ts'
 import { isTransientError, type Request, type Server, TransferError } from './server.ts'
-import { streamBatchesOf } from './stream-pieces.ts'
+import { streamBatchesOf } from './stream-batches.ts'
 
 /** Limit on the number of dirty keys, and of skipped keys, that an import tracks. */
 export const NAMES_MAX = 1_000_000

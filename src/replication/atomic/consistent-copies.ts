@@ -13,7 +13,7 @@ import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import type { IncomingFrame, Callback, PeerChannel } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
 import { ELSEWHERE, SERVING } from '../ownership/slot-roles.ts'
-import { DEADLINE_MS, type TailDeps } from './tail-parts.ts'
+import { DEADLINE_MS, type TailDeps } from './tail-deps.ts'
 
 /** Maximum number of comparisons that clients can trigger per tick. */
 const PENDING_MAX = 64

@@ -17,7 +17,7 @@ import type { BatchMarker } from '../writes/batches.ts'
 import { EffectReader } from '../writes/effect-reader.ts'
 import { copyIfSmall, type Tail } from './tail.ts'
 import { writeMark } from './tail-codec.ts'
-import type { TailDeps } from './tail-parts.ts'
+import type { TailDeps } from './tail-deps.ts'
 
 /** An uncommitted tail is resent after this many ticks without a write. */
 const RETRY_TICKS = 10

@@ -19,7 +19,7 @@ import type { ArrivedBatch } from '../writes/effect-frames.ts'
 import { EffectReader } from '../writes/effect-reader.ts'
 import { copyIfSmall } from './tail.ts'
 import type { Mark } from './tail-codec.ts'
-import type { TailDeps } from './tail-parts.ts'
+import type { TailDeps } from './tail-deps.ts'
 import type { TailSnapshots } from './tail-snapshots.ts'
 
 /** After this delay the tail has usually been committed through other replicas, so the primary need not send its values. */

@@ -21,11 +21,11 @@ import type { DigestReply } from '../owner-queries/digest-query-codec.ts'
 import { keyNameOf } from '../peer-port.ts'
 import type { RecoveredTails } from '../recovery/slot-recovery.ts'
 import { EffectReader } from '../writes/effect-reader.ts'
-import type { UncommittedWrites } from '../writes/unconfirmed-writes.ts'
+import type { UncommittedWrites } from '../writes/uncommitted-writes.ts'
 import type { PrimaryTails } from './primary-tails.ts'
 import { Tail } from './tail.ts'
 import { readSnapshots } from './tail-codec.ts'
-import { DEADLINE_MS, type TailDeps } from './tail-parts.ts'
+import { DEADLINE_MS, type TailDeps } from './tail-deps.ts'
 import type { TailSnapshots } from './tail-snapshots.ts'
 
 /** A query to one owner about one scope. */

@@ -25,7 +25,7 @@ import {
   type Snapshot,
   writeMark,
 } from './tail-codec.ts'
-import { DEADLINE_MS, type TailDeps } from './tail-parts.ts'
+import { DEADLINE_MS, type TailDeps } from './tail-deps.ts'
 
 export class TailSnapshots {
   readonly #deps: TailDeps

@@ -42,7 +42,7 @@ import { TRANSITION_MS, LEASE_MS, PRESENCE_MS } from '../ownership/failover-timi
 import { SERVING } from '../ownership/slot-roles.ts'
 import type { Batches, LeaseHolders } from '../writes/batches.ts'
 import { Barrier } from '../writes/reply-barrier.ts'
-import { databaseOrderOf, type LeaseReply, type LeaseRequest, REFUSED, usesLeases } from './lease-terms.ts'
+import { databaseOrderOf, type LeaseReply, type LeaseRequest, REFUSED, usesLeases } from './lease-protocol.ts'
 
 export interface GrantedLeasesDeps extends MeshContext {
   readonly batches: Batches

@@ -19,7 +19,7 @@ import { LEASE_MS } from '../ownership/failover-timing.ts'
 import { SERVING } from '../ownership/slot-roles.ts'
 import { KeyNames } from '../peer-port.ts'
 import type { Replica } from '../writes/replica.ts'
-import { databaseOrderOf, type LeaseReply, type LeaseRequest, usesLeases } from './lease-terms.ts'
+import { databaseOrderOf, type LeaseReply, type LeaseRequest, usesLeases } from './lease-protocol.ts'
 
 export interface HeldLeasesDeps extends OwnerContext {
   readonly pool: Pick<Pool, 'send'>

@@ -6,7 +6,7 @@
  *                   releases QUORUM      releases ALL barriers
  *
  * Each peer is counted once per batch: as an ack, or as a nack if it refused the batch or its link closed. When the
- * outstanding peers can no longer satisfy a barrier, the write is handled as uncommitted (unconfirmed-writes.ts).
+ * outstanding peers can no longer satisfy a barrier, the write is handled as uncommitted (uncommitted-writes.ts).
  */
 import { assertionFailed } from '../../assertion.ts'
 import type { ByteWriter } from '../../store/byte-writer.ts'

@@ -25,7 +25,7 @@ import type { Hints } from './hinted-handoff.ts'
 import type { Acknowledgement, Refusal } from './received-batches.ts'
 import { type EffectBatch, Replica } from './replica.ts'
 import type { TailHooks } from './tail-hooks.ts'
-import type { UncommittedWrites } from './unconfirmed-writes.ts'
+import type { UncommittedWrites } from './uncommitted-writes.ts'
 
 export interface ArrivedBatch extends EffectBatch {
   /** A reply at the sender waits for the acknowledgement. */

@@ -29,7 +29,7 @@ export class Barrier {
   hasRefusedReads = false
   /** If false, the owner only needs to learn of failures, so peers may delay their acks. */
   isAwaited = true
-  /** Deadline for retrying uncommitted writes (unconfirmed-writes.ts). */
+  /** Deadline for retrying uncommitted writes (uncommitted-writes.ts). */
   deadlineMs: number | undefined = undefined
   readonly #owner: BarrierOwner
   #forAll: Barrier | null = null

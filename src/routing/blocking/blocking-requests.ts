@@ -9,12 +9,12 @@
  * Requests whose keys may span primaries are refused earlier, since no single node could wait for all of them.
  */
 import type { Args } from '../../../resp/index.ts'
-import type { CommandSpec } from '../../commands/command-row.ts'
+import type { CommandSpec } from '../../commands/command-spec.ts'
 import type { Session } from '../../session/session.ts'
 import type { DetachedWaiter } from '../../session/waiters.ts'
 import { RequestKeys } from '../forwarding/request-keys.ts'
 import { RequestWriter } from '../forwarding/request-writer.ts'
-import type { RoutingDeps } from '../forwarding/routing-parts.ts'
+import type { RoutingDeps } from '../forwarding/routing-deps.ts'
 import { SubRequestSender } from '../forwarding/sub-request-sender.ts'
 import { LocalWaits } from './local-waits.ts'
 import { RemoteWaits, readWaitMs } from './remote-waits.ts'

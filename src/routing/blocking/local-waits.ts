@@ -28,7 +28,7 @@ import {
 import { Forwarded, type ForwardedHost, withSmallBuffers } from '../forwarding/forwarded-requests.ts'
 import { NOTHING } from '../forwarding/merge-replies.ts'
 import { errorReply, NOT_PRIMARY, OUTCOME_UNKNOWN } from '../forwarding/refusals.ts'
-import type { RoutingDeps } from '../forwarding/routing-parts.ts'
+import type { RoutingDeps } from '../forwarding/routing-deps.ts'
 import { takeSignal } from '../forwarding/signals.ts'
 import { WritePermit } from '../forwarding/write-permit.ts'
 import type { UndeliveredPops } from './undelivered-pops.ts'

@@ -20,7 +20,7 @@
  */
 import type { Args } from '../../../resp/index.ts'
 import { readFloat, readInteger } from '../../commands/arguments.ts'
-import type { CommandSpec } from '../../commands/command-row.ts'
+import type { CommandSpec } from '../../commands/command-spec.ts'
 import { ReplyPlaceholder } from '../../session/reply-placeholder.ts'
 import type { Session } from '../../session/session.ts'
 import { UNBLOCKED_ERROR } from '../../session/waiters.ts'
@@ -31,7 +31,7 @@ import { clientFlagsOf, clientOf, headOf } from '../forwarding/forward-codec.ts'
 import { NOTHING } from '../forwarding/merge-replies.ts'
 import { errorReply, OUTCOME_UNKNOWN, UNREACHABLE } from '../forwarding/refusals.ts'
 import type { RequestWriter } from '../forwarding/request-writer.ts'
-import type { RoutingDeps } from '../forwarding/routing-parts.ts'
+import type { RoutingDeps } from '../forwarding/routing-deps.ts'
 import { LOCAL_PERMIT } from '../forwarding/write-permit.ts'
 import { EVERY_WAIT, type LocalWaits } from './local-waits.ts'
 

@@ -4,7 +4,7 @@
  */
 import type { Args } from '../../../resp/index.ts'
 import type { CrossNodeStrategy } from '../../commands/command.ts'
-import type { CommandSpec } from '../../commands/command-row.ts'
+import type { CommandSpec } from '../../commands/command-spec.ts'
 import type { Session } from '../../session/session.ts'
 import { isError, isNil } from '../forwarding/merge-replies.ts'
 import type { RequestKeys } from '../forwarding/request-keys.ts'

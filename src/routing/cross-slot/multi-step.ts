@@ -3,7 +3,7 @@
  * placeholder. The client's other requests wait until it finishes. The first step is often to fetch the source entries.
  */
 import type { Args } from '../../../resp/index.ts'
-import type { CommandSpec } from '../../commands/command-row.ts'
+import type { CommandSpec } from '../../commands/command-spec.ts'
 import { keepArgs } from '../../session/kept-args.ts'
 import { ReplyPlaceholder } from '../../session/reply-placeholder.ts'
 import type { Session } from '../../session/session.ts'

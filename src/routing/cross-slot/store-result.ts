@@ -8,7 +8,7 @@
  * to a source after it was read, but before the result is stored, is not reflected in the result.
  */
 import type { Args } from '../../../resp/index.ts'
-import type { CommandSpec } from '../../commands/command-row.ts'
+import type { CommandSpec } from '../../commands/command-spec.ts'
 import { DATABASE_COUNT } from '../../store/entry.ts'
 import { isError, isNil } from '../forwarding/merge-replies.ts'
 import { errorReply } from '../forwarding/refusals.ts'

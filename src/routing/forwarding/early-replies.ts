@@ -10,7 +10,7 @@
  */
 
 import { assertionFailed } from '../../assertion.ts'
-import { SequenceMap } from '../../transport/numbered.ts'
+import { SequenceMap } from '../../transport/sequence-map.ts'
 import type { RespondForwarded } from './forwarded-requests.ts'
 import { NOTHING } from './merge-replies.ts'
 

@@ -12,7 +12,7 @@
 import type { Args } from '../../../resp/index.ts'
 import type { Call } from '../../commands/call.ts'
 import { READONLY } from '../../commands/command.ts'
-import type { CommandSpec } from '../../commands/command-row.ts'
+import type { CommandSpec } from '../../commands/command-spec.ts'
 import { commandTableOf } from '../../commands/command-table.ts'
 import type { HeldLeases } from '../../replication/leases/held-leases.ts'
 import { ELSEWHERE, type SlotRoles } from '../../replication/ownership/slot-roles.ts'

@@ -6,7 +6,7 @@
  *                 ^                      |
  *                 +-- once the client has drained its output
  *
- * A reply larger than one chunk needs a memory reservation (reply-room.ts). The primary returns its length, and it is
+ * A reply larger than one chunk needs a memory reservation (reply-budget.ts). The primary returns its length, and it is
  * requested again when the budget allows, oldest request first.
  *
  * If a client disconnects, its reads are canceled. Replies that the primary no longer has are reported to `onLost`.
@@ -16,7 +16,7 @@ import { assertionFailed } from '../../assertion.ts'
 import type { Clock } from '../../scheduling/clock.ts'
 import type { SessionConnection } from '../../session/session.ts'
 import type { ForwardItem, Frame } from './forward-frame.ts'
-import { ReplyBudget } from './reply-room.ts'
+import { ReplyBudget } from './reply-budget.ts'
 
 export interface ForwardReply {
   readonly kind: 'answer'

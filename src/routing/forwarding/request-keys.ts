@@ -3,7 +3,7 @@
  */
 import type { Args } from '../../../resp/index.ts'
 import type { Call } from '../../commands/call.ts'
-import type { CommandSpec } from '../../commands/command-row.ts'
+import type { CommandSpec } from '../../commands/command-spec.ts'
 
 export class RequestKeys {
   count = 0

@@ -6,7 +6,7 @@
 import type { Args } from '../../../resp/index.ts'
 import type { Call } from '../../commands/call.ts'
 import { READONLY } from '../../commands/command.ts'
-import type { CommandSpec } from '../../commands/command-row.ts'
+import type { CommandSpec } from '../../commands/command-spec.ts'
 import type { SlotRoles } from '../../replication/ownership/slot-roles.ts'
 import type { RequestKeys } from './request-keys.ts'
 

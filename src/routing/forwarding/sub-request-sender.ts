@@ -10,7 +10,7 @@ import { type ForwardItem, isFailover, NO_TRIES, type ReplyReceiver, type Tries 
 import { Forwarded, type ForwardedHost, withSmallBuffers } from './forwarded-requests.ts'
 import { OUTCOME_UNKNOWN, UNREACHABLE } from './refusals.ts'
 import type { RequestWriter } from './request-writer.ts'
-import type { RoutingDeps } from './routing-parts.ts'
+import type { RoutingDeps } from './routing-deps.ts'
 import { isNotPrimary, takeSignal } from './signals.ts'
 
 export interface SubRequest {

@@ -6,7 +6,7 @@
 
 import { type Args, ObjectPool } from '../../../resp/index.ts'
 import { READONLY, SCRIPT_MAY_WRITE } from '../../commands/command.ts'
-import type { CommandSpec } from '../../commands/command-row.ts'
+import type { CommandSpec } from '../../commands/command-spec.ts'
 import { needsWriteQuorum } from '../../commands/scripting/script-lookup.ts'
 import { Barrier, type BarrierOwner, isWriteWait, waitOf } from '../../replication/writes/reply-barrier.ts'
 import { empty } from '../../scheduling/reused-lists.ts'
@@ -17,7 +17,7 @@ import { Forwarded } from './forwarded-requests.ts'
 import { NOTHING } from './merge-replies.ts'
 import { STALE, UNCOMMITTED } from './refusals.ts'
 import { RequestKeys } from './request-keys.ts'
-import type { RoutingDeps } from './routing-parts.ts'
+import type { RoutingDeps } from './routing-deps.ts'
 
 /** Larger requests that changed nothing are not copied for a retry, which is rarely needed. */
 const RETRY_BYTES_MAX = 16_384

@@ -20,7 +20,7 @@ import { ByteReader } from '../../store/byte-writer.ts'
 import { STRING_HEAD_BYTES } from '../../store/effects/effect-log.ts'
 import { readEntry } from '../../store/entry-codec.ts'
 import { KeyState } from '../../store/key-state.ts'
-import { tombstoneMovedEntry } from '../../store/taken-entry.ts'
+import { tombstoneMovedEntry } from '../../store/moved-entry.ts'
 
 export const STORE = 'MESH-STORE'
 export const TAKE = 'MESH-TAKE'

@@ -17,7 +17,7 @@ import { Args, defaultParserLimits, READY, RequestParser } from '../../../resp/i
 import { aclErrorOf } from '../../commands/acl/permissions.ts'
 import type { Call } from '../../commands/call.ts'
 import { MAY_WRITE } from '../../commands/command.ts'
-import type { CommandSpec } from '../../commands/command-row.ts'
+import type { CommandSpec } from '../../commands/command-spec.ts'
 import { commandTableOf } from '../../commands/command-table.ts'
 import { RECOVERING, SERVING, type SlotRoles } from '../../replication/ownership/slot-roles.ts'
 import { writeLiveEntry } from '../../replication/writes/entry-transfer.ts'
@@ -43,7 +43,7 @@ import {
   TOO_MANY_WAITING,
 } from '../forwarding/refusals.ts'
 import { RequestKeys } from '../forwarding/request-keys.ts'
-import type { RoutingDeps } from '../forwarding/routing-parts.ts'
+import type { RoutingDeps } from '../forwarding/routing-deps.ts'
 import { isSignalError, refuseOrSignal } from '../forwarding/signals.ts'
 import { isSinglePrimary, findCrossSlotPattern } from '../forwarding/slot-rule.ts'
 import { isSubscribing } from '../pubsub/shard-channels.ts'

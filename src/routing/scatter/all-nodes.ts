@@ -3,9 +3,9 @@
  * all recovered, so a count during a failover is late rather than wrong.
  */
 import type { Args } from '../../../resp/index.ts'
-import type { CommandSpec } from '../../commands/command-row.ts'
+import type { CommandSpec } from '../../commands/command-spec.ts'
 import { readCursor } from '../../commands/element-scan.ts'
-import { CURSORS_PER_SLOT, slotOfCursor } from '../../commands/keys/walk-keys.ts'
+import { CURSORS_PER_SLOT, slotOfCursor } from '../../commands/keys/scan-keys.ts'
 import { NO_MEMBER } from '../../replication/ownership/owners-table.ts'
 import { NO_PRIMARY, RECOVERING, SERVING, type SlotRoles } from '../../replication/ownership/slot-roles.ts'
 import { ReplyPlaceholder } from '../../session/reply-placeholder.ts'

@@ -9,7 +9,7 @@
  * that share the sorted key's hash tag need none of this, because all keys are then on one node.
  */
 import type { Args } from '../../../resp/index.ts'
-import type { CommandSpec } from '../../commands/command-row.ts'
+import type { CommandSpec } from '../../commands/command-spec.ts'
 import { INTERNAL_ERROR } from '../../commands/dispatch.ts'
 import { keepArgs } from '../../session/kept-args.ts'
 import { ReplyPlaceholder } from '../../session/reply-placeholder.ts'

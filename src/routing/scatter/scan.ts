@@ -8,7 +8,7 @@
  * to a limit, so the client sees fewer empty replies.
  */
 import type { Args } from '../../../resp/index.ts'
-import { slotOfCursor } from '../../commands/keys/walk-keys.ts'
+import { slotOfCursor } from '../../commands/keys/scan-keys.ts'
 import { NO_TRIES, type Tries } from '../forwarding/forward-frame.ts'
 import { elementsOf, isError } from '../forwarding/merge-replies.ts'
 import { UNREACHABLE } from '../forwarding/refusals.ts'

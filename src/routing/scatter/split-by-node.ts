@@ -3,7 +3,7 @@
  */
 import type { Args } from '../../../resp/index.ts'
 import { WRITE } from '../../commands/command.ts'
-import type { CommandSpec } from '../../commands/command-row.ts'
+import type { CommandSpec } from '../../commands/command-spec.ts'
 import { ReplyPlaceholder } from '../../session/reply-placeholder.ts'
 import type { Session } from '../../session/session.ts'
 import { clientFlagsOf } from '../forwarding/forward-codec.ts'

@@ -14,7 +14,7 @@
 
 import { type Args, replyEnd } from '../../../resp/index.ts'
 import { readInteger } from '../../commands/arguments.ts'
-import type { CommandSpec } from '../../commands/command-row.ts'
+import type { CommandSpec } from '../../commands/command-spec.ts'
 import { recycleTransaction } from '../../commands/transactions/transactions.ts'
 import { NO_MEMBER } from '../../replication/ownership/owners-table.ts'
 import { ELSEWHERE, SERVING } from '../../replication/ownership/slot-roles.ts'

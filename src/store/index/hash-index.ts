@@ -14,7 +14,7 @@
  * must not be passed. Hashes may be passed as signed numbers, but walks order them as unsigned.
  */
 import { type Arena, SEGMENT_MASK, SEGMENT_SHIFT } from '../memory/arena.ts'
-import { growTypedArray } from '../memory/wide-row.ts'
+import { growTypedArray } from '../memory/grow-typed-array.ts'
 import { bitsFor, drainPairs, insertPair, REGION_BITS_MIN, removePair } from './region.ts'
 import { REGION_BITS_MAX, Regions } from './regions.ts'
 

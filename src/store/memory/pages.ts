@@ -12,7 +12,7 @@
  */
 import { withView } from '../../../resp/index.ts'
 import { assertionFailed } from '../../assertion.ts'
-import { growTypedArray } from './wide-row.ts'
+import { growTypedArray } from './grow-typed-array.ts'
 
 export const PAGE_BYTES = 1 << 17
 export const UNIT_BYTES = 16

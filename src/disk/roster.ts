@@ -1,0 +1,92 @@
+/**
+ * The roster: the mesh membership that a node persists across restarts. It is stored in the manifest (as `roll`) and
+ * exchanged between nodes during cold-start recovery (mesh/cold-start-recovery.ts).
+ */
+import {
+  type Address,
+  type FieldCheck,
+  isAddress,
+  isCount,
+  isFlag,
+  isId,
+  isListOf,
+  isU32,
+} from '../../gossip/index.ts'
+
+/** A node whose disk may hold committed writes that too few other nodes have. */
+export interface Holder {
+  readonly id: string
+  readonly name: string
+  readonly address: Address
+  /** Its last generation as a member, and its position in join order. */
+  readonly birth: number
+  readonly upNumber: number
+}
+
+/** A gossip removal record. */
+export interface RemovedMember {
+  readonly id: string
+  readonly birth: number
+  readonly removedWallMs: number
+  /** Empty if an operator has declared that the node will not return. */
+  readonly address: Address | ''
+  readonly hasLeft: boolean
+}
+
+export interface Roster {
+  readonly meshId: number
+  readonly isWritten: boolean
+  /** The last generation in which this node was a member. */
+  readonly birth: number
+  readonly replicationFactor: number
+  /** The node's files were damaged, and it has not refetched its slots yet. */
+  readonly isDamaged: boolean
+  /** Includes this node. */
+  readonly holders: readonly Holder[]
+  readonly ended: readonly RemovedMember[]
+  readonly settings: readonly { readonly name: string; readonly value: string; readonly version: number }[]
+}
+
+export const HOLDERS_MAX = 4096
+/** Only the most recent removal records are kept. */
+export const REMOVED_MEMBERS_MAX = 256
+
+const isText: FieldCheck = (value) => typeof value === 'string' && value.length <= 512
+
+const hasFields =
+  (checks: Record<string, FieldCheck>): FieldCheck =>
+  (value) =>
+    typeof value === 'object' &&
+    value !== null &&
+    Object.entries(checks).every(([name, check]) => check((value as Record<string, unknown>)[name]))
+
+const isHolder = hasFields({ id: isId, name: isText, address: isAddress, birth: isCount, upNumber: isU32 })
+
+const isRemovedMember = hasFields({
+  id: isId,
+  birth: isCount,
+  removedWallMs: Number.isFinite,
+  address: (value) => value === '' || isAddress(value),
+  hasLeft: isFlag,
+})
+
+const isRoster = hasFields({
+  meshId: isCount,
+  isWritten: isFlag,
+  birth: isCount,
+  replicationFactor: isU32,
+  isDamaged: isFlag,
+  holders: isListOf(isHolder, HOLDERS_MAX),
+  ended: isListOf(isRemovedMember, REMOVED_MEMBERS_MAX),
+  settings: isListOf(hasFields({ name: isText, value: isText, version: isCount }), 32),
+})
+
+/** Returns undefined if the text is not a valid roster. */
+export function parseRoster(text: string): Roster | undefined {
+  try {
+    const value: unknown = JSON.parse(text)
+    return isRoster(value) ? (value as Roster) : undefined
+  } catch {
+    return undefined
+  }
+}

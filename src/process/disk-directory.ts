@@ -1,0 +1,280 @@
+/**
+ * Implements a node's data directory (disk/data-directory.ts) on the real file system, including the lock that excludes other
+ * processes.
+ *
+ * Reads and writes go through the page cache and run on the main thread. Fsyncs and deletions can be slow, so they run
+ * in the thread pool. The exception is a small fsync on a fast disk, which takes less time than the round trip to a
+ * pool thread. It runs on the main thread, as with `appendfsync always` in Redis, as long as recent fsyncs were fast.
+ */
+import { createHash, randomBytes } from 'node:crypto'
+import * as fs from 'node:fs'
+import { connect, createServer, type Server } from 'node:net'
+import { tmpdir } from 'node:os'
+import { join, resolve } from 'node:path'
+import type { Guard } from '../assertion.ts'
+import { DiskFailure, type DiskFile, type DataDirectory } from '../disk/data-directory.ts'
+
+const NO_SPACE_CODES = ['ENOSPC', 'EDQUOT', 'EFBIG']
+/** Owner-only access, because the files contain all data and the password hashes. */
+const [DIRECTORY_MODE, FILE_MODE] = [0o700, 0o600]
+const LOCK = 'lock.'
+const SOCKET_PATH_MAX = 100
+/**
+ * Truncation step for deleted files. A log fsync can wait behind two steps, and a disk that discards freed blocks was
+ * measured at 5 ms per megabyte.
+ */
+const FREE_STEP_BYTES = 2 ** 20
+/** The main thread only fsyncs up to this many bytes, and only while the average fsync is faster than this. */
+const [INLINE_SYNC_BYTES_MAX, INLINE_SYNC_MS_MAX] = [2 ** 14, 1]
+
+const codeOf = (error: unknown): string => (error as NodeJS.ErrnoException).code ?? String(error)
+
+function failure(operation: string, path: string, error: unknown): DiskFailure {
+  return new DiskFailure(
+    `cannot ${operation} ${path} (${codeOf(error)}): check the disk, and the permissions of this user`,
+  )
+}
+
+function syncInline(descriptor: number, onEnd: (error: Error | null) => void): void {
+  try {
+    fs.fdatasyncSync(descriptor)
+  } catch (error) {
+    return onEnd(error as Error)
+  }
+  onEnd(null)
+}
+
+class RealFile implements DiskFile {
+  readonly #directory: RealDirectory
+  readonly #path: string
+  #descriptor: number
+  #syncCount = 0
+  #unsyncedBytes = 0
+  /** Exponential moving average of the duration of small fsyncs. */
+  #syncMs = 2 * INLINE_SYNC_MS_MAX
+  #isClosed = false
+
+  constructor(directory: RealDirectory, path: string, descriptor: number) {
+    this.#directory = directory
+    this.#path = path
+    this.#descriptor = descriptor
+  }
+
+  get size(): number {
+    return fs.fstatSync(this.#descriptor).size
+  }
+
+  read(into: Buffer, length: number, position: number): boolean {
+    try {
+      for (let at = 0, count = 1; at < length; at += count) {
+        count = fs.readSync(this.#descriptor, into, at, Math.min(length - at, 2 ** 30), position + at)
+        if (count === 0) return false
+      }
+      return true
+    } catch {
+      return false
+    }
+  }
+
+  write(bytes: Buffer, length: number, position: number): boolean {
+    this.#unsyncedBytes += length
+    try {
+      for (let at = 0; at < length; )
+        at += fs.writeSync(this.#descriptor, bytes, at, Math.min(length - at, 2 ** 30), position + at)
+      return true
+    } catch (error) {
+      if (NO_SPACE_CODES.includes(codeOf(error))) return false
+      throw failure('write', this.#path, error)
+    }
+  }
+
+  truncate(size: number): void {
+    try {
+      fs.ftruncateSync(this.#descriptor, size)
+    } catch (error) {
+      throw failure('shorten', this.#path, error)
+    }
+  }
+
+  sync(done: () => void, isUrgent = false): void {
+    // I/O on another file, such as a snapshot, can delay this file's fsync.
+    const isSmall = this.#unsyncedBytes <= INLINE_SYNC_BYTES_MAX && this.#directory.files.size === 1
+    const startedMs = performance.now()
+    const onEnd = (error: Error | null): void => {
+      if (isSmall) this.#syncMs += (performance.now() - startedMs - this.#syncMs) / 16
+      if (--this.#syncCount === 0 && this.#isClosed) this.#release()
+      this.#directory.onSynced(this.#path, error, done)
+    }
+    this.#syncCount++
+    this.#unsyncedBytes = 0
+    if (isUrgent && isSmall && this.#syncMs < INLINE_SYNC_MS_MAX) process.nextTick(syncInline, this.#descriptor, onEnd)
+    else fs.fdatasync(this.#descriptor, onEnd)
+  }
+
+  close(): void {
+    if (this.#isClosed) return
+    this.#isClosed = true
+    if (this.#syncCount === 0) this.#release()
+  }
+
+  /**
+   * The last close of an unlinked file frees its blocks, which stalls fsyncs of other files. A large file is therefore
+   * truncated in steps first.
+   */
+  #release(): void {
+    const descriptor = this.#descriptor
+    const { nlink, size } = fs.fstatSync(descriptor)
+    const shrink = (left: number): void => {
+      if (left > 0)
+        fs.ftruncate(descriptor, left, (error) => shrink(error === null ? left - FREE_STEP_BYTES : 0))
+      else fs.close(descriptor, () => this.#directory.files.delete(this))
+    }
+    this.#descriptor = -1
+    shrink(nlink === 0 ? size - FREE_STEP_BYTES : 0)
+  }
+}
+
+export class RealDirectory implements DataDirectory {
+  readonly path: string
+  readonly files = new Set<RealFile>()
+  readonly onSynced: (path: string, error: Error | null, done: () => void) => void
+  readonly #flags: string
+  #lock: { readonly server: Server; readonly path: string } | undefined
+  #isClosed = false
+
+  /** `guard` wraps each callback. */
+  constructor(path: string, guard: Guard, isReadOnly = false) {
+    this.path = resolve(path)
+    this.#flags = isReadOnly ? 'r' : 'r+'
+    this.onSynced = guard((file: string, error: Error | null, done: () => void) => {
+      if (this.#isClosed) return
+      if (error !== null) throw failure('sync', file, error)
+      done()
+    })
+  }
+
+  /** Creates the directory if needed, and fsyncs the parent of each directory it created. */
+  make(): void {
+    try {
+      const first = fs.mkdirSync(this.path, { recursive: true, mode: DIRECTORY_MODE })
+      for (let path = this.path; first !== undefined && path.length >= first.length; ) {
+        path = resolve(path, '..')
+        if (process.platform === 'win32') return
+        const descriptor = fs.openSync(path, 'r')
+        fs.fsyncSync(descriptor)
+        fs.closeSync(descriptor)
+      }
+      fs.accessSync(this.path, fs.constants.W_OK)
+    } catch (error) {
+      throw failure('write to', this.path, error)
+    }
+  }
+
+  names(): string[] {
+    return fs.readdirSync(this.path)
+  }
+
+  open(name: string): DiskFile | undefined {
+    return this.#open(name, this.#flags, ['ENOENT'])
+  }
+
+  create(name: string): DiskFile | undefined {
+    return this.#open(name, 'w+', NO_SPACE_CODES)
+  }
+
+  #open(name: string, flags: string, expected: readonly string[]): DiskFile | undefined {
+    // Once the lock is released, the files may belong to another process.
+    if (this.#isClosed) return undefined
+    const path = join(this.path, name)
+    try {
+      const file = new RealFile(this, path, fs.openSync(path, flags, FILE_MODE))
+      this.files.add(file)
+      return file
+    } catch (error) {
+      if (expected.includes(codeOf(error))) return undefined
+      throw failure('open', path, error)
+    }
+  }
+
+  /** Unlinks the file immediately, but holds it open so that its blocks are freed in the background. */
+  remove(name: string): void {
+    const file = this.open(name)
+    fs.rmSync(join(this.path, name), { force: true })
+    file?.close()
+  }
+
+  rename(name: string, newName: string): void {
+    fs.renameSync(join(this.path, name), join(this.path, newName))
+  }
+
+  /** Windows neither supports nor needs a directory fsync. */
+  sync(done: () => void): void {
+    if (process.platform === 'win32') return void setImmediate(this.onSynced, this.path, null, done)
+    const descriptor = fs.openSync(this.path, 'r')
+    fs.fsync(descriptor, (error) => {
+      fs.closeSync(descriptor)
+      this.onSynced(this.path, error, done)
+    })
+  }
+
+  freeBytes(): number {
+    const { bavail, bsize } = fs.statfsSync(this.path)
+    return bavail * bsize
+  }
+
+  /**
+   * Node.js has no flock, and PIDs are meaningless across containers. Instead, each process listens on its own Unix
+   * socket in the directory and then tries to connect to any others. The kernel closes the socket of a killed process.
+   */
+  async lock(): Promise<void> {
+    const lockName = LOCK + randomBytes(4).toString('hex')
+    const descriptor = process.platform === 'linux' ? fs.openSync(this.path, 'r') : undefined
+    const shortPath = descriptor === undefined ? this.path : `/proc/self/fd/${descriptor}`
+    const canUseSocket = process.platform !== 'win32' && join(shortPath, lockName).length <= SOCKET_PATH_MAX
+    let isTaken = false
+    if (canUseSocket && (await this.#listen(join(shortPath, lockName), join(this.path, lockName)))) {
+      for (const name of this.names().filter((entry) => entry.startsWith(LOCK) && entry !== lockName)) {
+        if (await isListening(join(shortPath, name))) isTaken = true
+        else fs.rmSync(join(this.path, name), { force: true })
+      }
+    } else isTaken = !(await this.#lockFallback())
+    if (descriptor !== undefined) fs.closeSync(descriptor)
+    if (isTaken) throw new DiskFailure(`another process uses ${this.path}: give each node its own dir`)
+  }
+
+  /** Fallback for file systems without Unix sockets. Only excludes processes in the same container. */
+  async #lockFallback(): Promise<boolean> {
+    const name = `hypercache-${createHash('sha256').update(fs.realpathSync(this.path)).digest('hex').slice(0, 16)}`
+    const path = process.platform === 'win32' ? `\\\\.\\pipe\\${name}` : join(tmpdir(), name)
+    if (await isListening(path)) return false
+    if (process.platform !== 'win32') fs.rmSync(path, { force: true })
+    return this.#listen(path, path)
+  }
+
+  #listen(address: string, path: string): Promise<boolean> {
+    return new Promise((done) => {
+      const server = createServer((socket) => socket.destroy()).unref()
+      server.on('error', () => done(false))
+      server.listen(address, () => {
+        this.#lock = { server, path }
+        done(true)
+      })
+    })
+  }
+
+  /** No callbacks fire after this call. */
+  close(): void {
+    this.#isClosed = true
+    for (const file of this.files) file.close()
+    this.#lock?.server.close()
+    if (this.#lock !== undefined && process.platform !== 'win32') fs.rmSync(this.#lock.path, { force: true })
+  }
+}
+
+/** Errs on the side of true for unexpected errors. */
+function isListening(path: string): Promise<boolean> {
+  return new Promise((done) => {
+    const socket = connect(path, () => done(!!socket.destroy()))
+    socket.on('error', (error) => done(!['ECONNREFUSED', 'ENOENT', 'ENOTSOCK'].includes(codeOf(error))))
+  })
+}

@@ -1,0 +1,400 @@
+/*
+ * Tests scripts that write and never terminate, on three simulated nodes. The script runs for real until it would move
+ * to the worker thread. A fake thread then advances simulated time until it is interrupted.
+ */
+import assert from 'node:assert/strict'
+import test from 'node:test'
+import { REFUSED_MS } from '../../src/scripting/refused-scripts.ts'
+import type { ScriptThread } from '../../src/scripting/script.ts'
+import { shaOf } from '../../src/scripting/script-cache.ts'
+import type { Verbs } from '../../src/transport/verb-handlers.ts'
+import { verbs } from '../../src/transport/verbs.ts'
+import { DataClient, transactionOf } from './data-client.ts'
+import type { DataMesh } from './data-mesh.ts'
+import type { DataNode } from './data-node.ts'
+import { keyAt, repeat, runUntil, runUntilStable, send, threeNodes } from './data-helpers.ts'
+
+/** Requests are split at spaces, so the scripts have tabs. */
+const LOOP = 'while\ttrue\tdo\tend'
+const WRITER = `redis.call('rpush',KEYS[1],'half')redis.call('set',KEYS[1]..'new',1)redis.call('del',KEYS[1]..'old')${LOOP}`
+const ROLLED_BACK = /^ERR Script killed.*Nothing was written/
+const REFUSED = /^ERR Script refused/
+
+class Scenario {
+  readonly mesh: DataMesh
+  /** A list whose primary is node 0. */
+  readonly key: string
+  /** Added to the clock of the nodes. It runs fast while a script runs in the main thread. */
+  aheadUs = 0
+  stepUs = 5000
+  /** The script in the thread ends by itself. */
+  isEnding = false
+  moveCount = 0
+
+  constructor({ hasThread = true, placement = 'spread' } = {}) {
+    this.mesh = threeNodes({ 'busy-timeout': '1', placement })
+    if (placement === 'together') this.mesh.nodes.sort((a, b) => this.#rankOf(a!) - this.#rankOf(b!))
+    this.key = `{${keyAt(this.mesh, 0)}}`
+    for (const node of this.mesh.up) this.#equip(node, hasThread)
+    this.mesh.onStart = (node) => this.#equip(node, hasThread)
+    assert.deepEqual(this.say(0, `RPUSH ${this.key} a`, `SET ${this.key}old 1`), ['1', 'OK'])
+    this.mesh.world.runFor(100)
+  }
+
+  #rankOf({ mesh }: DataNode): number {
+    return mesh.roles.rankOf(0, mesh.settings.id)
+  }
+
+  #equip({ node }: DataNode, hasThread: boolean): void {
+    const { world } = this.mesh
+    let isInterrupted = false
+    const thread: ScriptThread = {
+      start: (_job, events) => {
+        this.moveCount++
+        isInterrupted = false
+        const serve = (): void => {
+          if (isInterrupted || (this.isEnding && !events.isHeld))
+            return events.onEnd(Buffer.from('+ended\r\n'), false)
+          events.onTick()
+          world.at(world.nowMs + 20, serve)
+        }
+        world.at(world.nowMs, serve)
+      },
+      interrupt: () => {
+        isInterrupted = true
+      },
+    }
+    const { ports } = node.state
+    const { monotonicUs } = ports
+    const isScript = (): boolean => node.executor.isInCommand && node.state.scripting.long === null
+    Object.assign(ports.lua, { thread: hasThread ? thread : null })
+    Object.assign(ports, {
+      monotonicUs: () => monotonicUs() + (this.aheadUs += isScript() ? this.stepUs : 0),
+    })
+  }
+
+  /** Sends the requests as one pipeline. */
+  begin(number: number, ...requests: (string | string[])[]): DataClient {
+    const left = requests.map((request) => (typeof request === 'string' ? request.split(' ') : request))
+    const client: DataClient = new DataClient(this.mesh.world, this.mesh.wires, [], {
+      ...{ name: 'client', addresses: [this.mesh.nodes[number]!.address], readLevel: 'quorum' },
+      ...{ thinkMsMin: 0, thinkMsMax: 0, pipeline: left.length },
+      next: () => {
+        client.isStopped = left.length === 1
+        return left.shift()!
+      },
+    })
+    return client
+  }
+
+  repliesOf(client: DataClient): string[] {
+    runUntil(this.mesh, 'the replies', () => client.isDone, 10)
+    return client.history.map(({ reply }) => String(reply?.value))
+  }
+
+  say(number: number, ...requests: (string | string[])[]): string[] {
+    return this.repliesOf(this.begin(number, ...requests))
+  }
+
+  get isScriptRunning(): boolean {
+    return this.mesh.up.some(({ node }) => node.state.scripting.long !== null)
+  }
+
+  /** Node 1 misses a committed write and gets no hint for it. */
+  letReplicaLag(): void {
+    const { handlers } = this.mesh.nodes[1]!.mesh
+    const { handlerOf } = handlers
+    const isMissed = (verb: number): boolean =>
+      verb === verbs.effects.number || verb === verbs.transfer.number
+    handlers.handlerOf = (verb): ReturnType<Verbs['handlerOf']> =>
+      isMissed(verb) && !this.isScriptRunning && !this.#hasRun ? () => {} : handlerOf.call(handlers, verb)
+    assert.deepEqual(this.say(0, `RPUSH ${this.key} b`), ['2'])
+  }
+
+  /** Kills node 0. Node 1 cannot recover its slots until the returned function is called. */
+  stallFailover(): () => void {
+    const { mesh } = this
+    const { handlers } = mesh.nodes[2]!.mesh
+    const { handlerOf } = handlers
+    handlers.handlerOf = (verb) =>
+      verb === verbs.digests.number ? undefined : handlerOf.call(handlers, verb)
+    mesh.crash(0, false)
+    const { id } = mesh.nodes[1]!.mesh.settings
+    runUntil(
+      mesh,
+      'node 1 is the primary',
+      () => mesh.up.every((one) => one.mesh.roles.primaryId(0) === id),
+      10,
+    )
+    return () => {
+      handlers.handlerOf = handlerOf
+    }
+  }
+
+  get #hasRun(): boolean {
+    return this.mesh.nodes[0]!.node.state.scripting.refused.list().length > 0
+  }
+
+  /** The mesh heals, and all owners have the keys as they were before the script. */
+  assertRolledBack(length: number): void {
+    const { key, mesh } = this
+    runUntil(mesh, 'the script has ended', () => !this.isScriptRunning)
+    runUntilStable(mesh)
+    const replies = this.say(2, `LLEN ${key}`, `EXISTS ${key}old`, `EXISTS ${key}new`)
+    assert.deepEqual(replies, [String(length), '1', '0'])
+    const keepsTombstones = mesh.up.every(({ node }) => node.space.tombstones!.limits.countMax > 0)
+    runUntil(mesh, 'the owners are equal', () => mesh.slotsThatDiffer(keepsTombstones).length === 0, 1000)
+  }
+}
+
+for (const options of [{}, { placement: 'together' }, { hasThread: false }]) {
+  test(`a runaway script is rolled back, and every node refuses it: ${JSON.stringify(options)}`, () => {
+    const scenario = new Scenario(options)
+    const [reply, length] = scenario.say(1, `EVAL ${WRITER} 1 ${scenario.key}`, `LLEN ${scenario.key}`)
+    assert.match(reply!, ROLLED_BACK)
+    assert.equal(length, '1')
+    scenario.assertRolledBack(1)
+    for (const number of [0, 1, 2]) {
+      const key = options.placement === undefined ? keyAt(scenario.mesh, number) : 'any'
+      assert.match(scenario.say(1, `EVALSHA ${shaOf(WRITER)} 1 ${key}`)[0]!, REFUSED)
+    }
+  })
+}
+
+test('keys discarded by a rollback do not count as deleted, even if a later tombstone was purged', () => {
+  const scenario = new Scenario()
+  const { key, mesh } = scenario
+  const { tombstones } = mesh.nodes[0]!.node.space
+  tombstones!.limits.countMax = 0
+  assert.deepEqual(scenario.say(0, `SET ${key}gone 1`, `DEL ${key}gone`), ['OK', '1'])
+  runUntil(mesh, 'the slot has a purge mark', () => tombstones!.purgeMarks.versions.some(Boolean), 1000)
+  assert.match(scenario.say(1, `EVAL ${WRITER} 1 ${key}`)[0]!, ROLLED_BACK)
+  scenario.assertRolledBack(1)
+})
+
+test('a restarted node also refuses the function, until its library changes or the ban expires', () => {
+  const scenario = new Scenario()
+  const { key, mesh } = scenario
+  const load = (code: string): string[] =>
+    scenario.say(0, [
+      'FUNCTION',
+      'LOAD',
+      'REPLACE',
+      `#!lua name=l\nredis.register_function('f', function(KEYS) ${code} end)`,
+    ])
+  load(WRITER)
+  assert.match(scenario.say(2, `FCALL f 1 ${key}`)[0]!, ROLLED_BACK)
+  scenario.assertRolledBack(1)
+  mesh.crash(1, false)
+  mesh.start(1)
+  runUntilStable(mesh)
+  assert.match(scenario.say(1, `FCALL f 1 ${keyAt(mesh, 1)}`)[0]!, REFUSED)
+  load('return 7')
+  assert.deepEqual(scenario.say(1, `FCALL f 1 ${key}`), ['7'])
+  load(WRITER)
+  scenario.aheadUs += REFUSED_MS * 1000
+  assert.match(scenario.say(2, `FCALL f 1 ${key}`)[0]!, ROLLED_BACK)
+})
+
+for (const hasThread of [true, false]) {
+  test(`a transaction is rolled back with its script, ${hasThread ? 'in' : 'without'} a thread`, () => {
+    const scenario = new Scenario({ hasThread })
+    const { key } = scenario
+    const transaction = transactionOf([`RPUSH ${key} first`, `EVAL ${WRITER} 1 ${key}`, `RPUSH ${key} last`])
+    assert.match(scenario.say(1, transaction)[0]!, /^EXECABORT .*Nothing was written/)
+    scenario.assertRolledBack(1)
+  })
+}
+
+test('earlier writes in the same event loop iteration survive, and a discarded copy does not count toward their quorum', () => {
+  const scenario = new Scenario()
+  const { key } = scenario
+  const earlier = transactionOf([`RPUSH ${key} b`, `SET ${key}other 1`])
+  const [unknown, reply] = scenario.say(0, earlier, `EVAL ${WRITER} 1 ${key}`)
+  assert.match(unknown!, /^TIMEOUT /)
+  assert.match(reply!, ROLLED_BACK)
+  scenario.assertRolledBack(2)
+  assert.equal(send(scenario.mesh, 1, `GET ${key}other`), '1')
+})
+
+test('a blocked reader does not treat a stream discarded by a rollback as deleted', () => {
+  const scenario = new Scenario()
+  const stream = `${scenario.key}stream`
+  scenario.say(0, `XGROUP CREATE ${stream} group $ MKSTREAM`)
+  const reader = scenario.begin(0, `XREADGROUP GROUP group reader BLOCK 4000 STREAMS ${stream} >`)
+  scenario.mesh.world.runFor(100)
+  assert.match(scenario.say(0, `EVAL redis.call('xadd',KEYS[1],'*','a',1)${LOOP} 1 ${stream}`)[0]!, ROLLED_BACK)
+  scenario.repliesOf(reader)
+  assert.equal(reader.history[0]!.reply?.type, 'nil-array')
+})
+
+test('concurrent scripts on all nodes are rolled back, because a paused owner still replies', () => {
+  const scenario = new Scenario()
+  const keys = [scenario.key, ...[1, 2].map((number) => `{${keyAt(scenario.mesh, number)}}`)]
+  for (const { mesh } of scenario.mesh.up) mesh.scripts.rollback.areOwnersUpToDate = () => false
+  const clients = keys.map((key, number) => scenario.begin(number, `EVAL ${WRITER} 1 ${key}`))
+  for (const client of clients) assert.match(scenario.repliesOf(client)[0]!, ROLLED_BACK)
+  scenario.assertRolledBack(1)
+})
+
+test('a replica that lags does not make the primary serve an old value', () => {
+  const scenario = new Scenario()
+  const { key, mesh } = scenario
+  scenario.letReplicaLag()
+  const client = scenario.begin(0, `EVAL ${WRITER} 1 ${key}`)
+  runUntil(mesh, 'the script runs', () => scenario.isScriptRunning, 1)
+  runUntil(mesh, 'the script has ended', () => !scenario.isScriptRunning, 1)
+  // The only other copy of the write is currently unreachable.
+  mesh.world.pause(mesh.addresses[2]!)
+  assert.match(scenario.repliesOf(client)[0]!, ROLLED_BACK)
+  assert.match(send(mesh, 0, `LLEN ${key}`), /^-/)
+  mesh.world.resume(mesh.addresses[2]!)
+  scenario.assertRolledBack(2)
+})
+
+test('the last copy of a committed write is not discarded', () => {
+  const scenario = new Scenario()
+  const { key, mesh } = scenario
+  scenario.letReplicaLag()
+  scenario.begin(0, `EVAL ${WRITER} 1 ${key}`)
+  runUntil(mesh, 'the script runs', () => scenario.isScriptRunning, 1)
+  mesh.crash(2, true)
+  mesh.world.runFor(15_000)
+  assert.ok(scenario.isScriptRunning)
+  assert.equal(mesh.nodes[0]!.mesh.readiness.isReady, false)
+  scenario.isEnding = true
+  mesh.start(2)
+  runUntilStable(mesh)
+  assert.equal(send(mesh, 1, `LINDEX ${key} 1`), 'b')
+})
+
+test('while an owner is down the script is rolled back, and only its slot waits for that owner', () => {
+  const scenario = new Scenario()
+  const { key, mesh } = scenario
+  const other = keyAt(mesh, 1)
+  mesh.crash(2, false)
+  mesh.world.runFor(3000)
+  assert.match(scenario.say(1, `EVAL ${WRITER} 1 ${key}`)[0]!, ROLLED_BACK)
+  assert.equal(send(mesh, 0, `SET ${other} 1`), 'OK')
+  mesh.start(2)
+  scenario.assertRolledBack(1)
+})
+
+test('a script whose effects fill the memory is rolled back before busy-timeout', () => {
+  const scenario = new Scenario()
+  const { config } = scenario.mesh.nodes[0]!.node.state
+  config.set('busy-timeout', '600')
+  config.set('maxmemory', '100mb')
+  config.set('request-memory-limit', '0')
+  config.set('proto-max-bulk-len', '16mb')
+  const script = `local\tv=('x'):rep(2^24)for\ti=1,5\tdo\tredis.call('set',KEYS[1],v)end\t${LOOP}`
+  scenario.stepUs = 500
+  assert.match(scenario.say(0, `EVAL ${script} 1 ${scenario.key}`)[0]!, ROLLED_BACK)
+  scenario.assertRolledBack(1)
+})
+
+test('a script that keeps writing moves to the thread after 0.8 s, and is rolled back', () => {
+  const scenario = new Scenario()
+  scenario.stepUs = 40
+  const script = WRITER.replace(LOOP, "while\ttrue\tdo\tredis.call('incr',KEYS[1]..'new')end")
+  const client = scenario.begin(0, `EVAL ${script} 1 ${scenario.key}`)
+  runUntil(scenario.mesh, 'the script has moved', () => scenario.isScriptRunning, 10)
+  assert.equal(Math.floor(scenario.aheadUs / 100_000), 8)
+  assert.match(scenario.repliesOf(client)[0]!, ROLLED_BACK)
+  scenario.assertRolledBack(1)
+})
+
+test('with too many keys to query, the script is rolled back if all owners are up to date', () => {
+  const scenario = new Scenario()
+  scenario.mesh.nodes[0]!.mesh.scripts.rollback.limits.keysMax = 2
+  const client = scenario.begin(0, `EVAL ${WRITER} 1 ${scenario.key}`)
+  scenario.mesh.world.runFor(2000)
+  assert.ok(scenario.isScriptRunning)
+  assert.match(scenario.repliesOf(client)[0]!, ROLLED_BACK)
+  scenario.assertRolledBack(1)
+})
+
+test("other clients' transfers stay atomic, and no acknowledged transfer is lost", () => {
+  const scenario = new Scenario()
+  const { key, mesh } = scenario
+  const transfer = `EVAL redis.call('decr',KEYS[1])return(redis.call('incr',KEYS[2])) 2 ${key}a ${key}b`
+  let confirmedCount = 0
+  for (let round = 0; round < 4; round++) {
+    const clients = [0, 0, 1, 1, 2, 2].map((number) => repeat(mesh, number, transfer, 20))
+    const script = `redis.call('incrby',KEYS[1],1000)${LOOP}--${round}`
+    assert.match(scenario.say(round % 3, `EVAL ${script} 1 ${key}a`)[0]!, ROLLED_BACK)
+    for (const client of clients)
+      confirmedCount += scenario.repliesOf(client).filter((reply) => /^\d+$/.test(reply)).length
+  }
+  const [a, b] = scenario.say(1, `GET ${key}a`, `GET ${key}b`).map(Number)
+  assert.equal(a, -b!)
+  assert.ok(confirmedCount > 0 && b! >= confirmedCount, `${b} of ${confirmedCount}`)
+  scenario.assertRolledBack(1)
+})
+
+for (const [where, number] of [
+  ['the next primary', 1],
+  ['a replica', 2],
+] as const) {
+  test(`scripts that have waited for a failover move to the thread, and keep their order: at ${where}`, () => {
+    const scenario = new Scenario({ placement: 'together' })
+    const { key, mesh } = scenario
+    scenario.isEnding = true
+    const resume = scenario.stallFailover()
+    const push = (value: number): string => `RPUSH ${key} ${value}`
+    const script = `EVAL ${LOOP} 1 ${key}`
+    // Each client has a frame of its own.
+    const clients = [[script, push(1), script, push(2)], ['MULTI', script, push(3), 'EXEC'], [push(4)]].map(
+      (requests) => {
+        const client = scenario.begin(number, ...requests)
+        mesh.world.runFor(30)
+        return client
+      },
+    )
+    assert.equal(mesh.nodes[1]!.mesh.routing.parking.count, 3)
+    resume()
+    const [first] = clients.map((client) => scenario.repliesOf(client))
+    assert.deepEqual([first![0], first![2], scenario.moveCount], ['ended', 'ended', 3])
+    const values = scenario.say(2, ...[1, 2, 3, 4].map((at) => `LINDEX ${key} ${at}`))
+    // The next frame may hold the next requests of the same client, so frames never overtake each other.
+    assert.deepEqual(number === 2 ? values : values.sort(), ['1', '2', '3', '4'])
+  })
+}
+
+for (const placement of ['together', 'spread'])
+  test(`a transaction or script that exceeds request-memory-limit is rolled back (${placement})`, () => {
+    const scenario = new Scenario({ placement })
+    const { key } = scenario
+    scenario.stepUs = 0
+    assert.deepEqual(scenario.say(1, 'CONFIG SET request-memory-limit 1mb'), ['OK'])
+    scenario.mesh.world.runFor(100)
+    const writes = [
+      `RPUSH ${key} half`,
+      `DEL ${key}old`,
+      ...[1, 2, 3, 4].map((n) => `SETRANGE ${key}${n} 400000 x`),
+    ]
+    const script = writes.map((write) => `redis.call('${write.replaceAll(' ', "','")}')`).join('')
+    for (const requests of [['MULTI', ...writes, 'EXEC'], [`EVAL ${script} 1 ${key}`]]) {
+      assert.match(scenario.say(1, ...requests).at(-1)!, /request-memory-limit allows\. Nothing was written/)
+      const reads = [`LLEN ${key}`, `GET ${key}old`, `EXISTS ${key}1 ${key}2 ${key}3`]
+      assert.deepEqual(scenario.say(2, ...reads), ['1', '1', '0'])
+      runUntilStable(scenario.mesh)
+    }
+  })
+
+test('a transaction over its budget is reported as discarded only if all its changes were undone', () => {
+  const scenario = new Scenario({ placement: 'together' })
+  const { key } = scenario
+  scenario.stepUs = 0
+  scenario.say(1, 'CONFIG SET request-memory-limit 1mb')
+  scenario.mesh.world.runFor(100)
+  const writes = [1, 2, 3, 4].map((n) => `SETRANGE ${key}${n} 400000 x`)
+  const execWith = (first: string): string => scenario.say(1, 'MULTI', first, ...writes, 'EXEC').at(-1)!
+  for (const first of ['FLUSHALL', 'SWAPDB 0 1', `RENAME ${key}old ${key}new`]) {
+    assert.match(execWith(first), /Nothing was written/, first)
+    assert.deepEqual(scenario.say(2, `GET ${key}old`, `EXISTS ${key}1 ${key}new`), ['1', '0'], first)
+    runUntilStable(scenario.mesh)
+  }
+  assert.doesNotMatch(execWith('FUNCTION FLUSH'), /EXECABORT/)
+  assert.deepEqual(scenario.say(2, `EXISTS ${key}1`, `EXISTS ${key}4`), ['1', '0'])
+})
