@@ -53,7 +53,8 @@ export class Beacons {
 
   add(address: Address, forMs: number): void {
     const untilMs = Math.max(this.#temporaryTargets.get(address) ?? 0, this.#ports.monotonicMs() + forMs)
-    if (this.#temporaryTargets.size < BEACON_TARGETS_MAX || this.#temporaryTargets.has(address)) this.#temporaryTargets.set(address, untilMs)
+    if (this.#temporaryTargets.size < BEACON_TARGETS_MAX || this.#temporaryTargets.has(address))
+      this.#temporaryTargets.set(address, untilMs)
     this.schedule()
   }
 
@@ -70,7 +71,11 @@ export class Beacons {
   schedule(): void {
     if (this.#isArmed) return
     const generation = this.#ports.generation()
-    if (generation === undefined || this.#missing(generation).length + this.#seedless(generation).length === 0) return
+    if (
+      generation === undefined ||
+      this.#missing(generation).length + this.#seedless(generation).length === 0
+    )
+      return
     this.#isArmed = true
     this.#ports.after(this.#timings.callMs, () => {
       this.#isArmed = false
@@ -103,7 +108,8 @@ export class Beacons {
 
   #missing({ agreement, swim }: Generation): Address[] {
     const nowMs = this.#ports.monotonicMs()
-    for (const [address, untilMs] of this.#temporaryTargets) if (nowMs > untilMs) this.#temporaryTargets.delete(address)
+    for (const [address, untilMs] of this.#temporaryTargets)
+      if (nowMs > untilMs) this.#temporaryTargets.delete(address)
     const missing = [...this.#temporaryTargets.keys()]
     // A non-member contacts its seeds through discovery (discovery.ts).
     if (!agreement.isMember) return missing

@@ -76,7 +76,9 @@ export class Discovery {
     const poll = (): void => {
       if (generation.isOver || generation.agreement.state.members.size > 0) return
       const { id } = generation.swim.self
-      const others = [...generation.swim.members()].filter((member) => isPresent(member) && member.record.id !== id)
+      const others = [...generation.swim.members()].filter(
+        (member) => isPresent(member) && member.record.id !== id,
+      )
       for (const { record } of others.slice(0, QUERIED_PEERS_MAX)) generation.agreement.pull(record.address)
       this.bootstrapIfDue(generation)
       this.#ports.after(this.#timings.discoveryMs, poll)
@@ -101,7 +103,8 @@ export class Discovery {
         ? [...members.values()].filter(({ status }) => status === 'up')
         : this.bootstrap.formerMembers
     const isMissing = ({ id }: { id: string }): boolean => isGone(swim.get(id)?.liveness ?? 'dead')
-    if (known.length > 0) return { members: known.filter(isMissing), seeds: [], count: 0, needsAllSeeds: false }
+    if (known.length > 0)
+      return { members: known.filter(isMissing), seeds: [], count: 0, needsAllSeeds: false }
     return {
       members: [],
       seeds: this.silentSeeds(generation),
@@ -257,18 +260,25 @@ export class BootstrapPolicy {
 
   onSelfRemoved({ members }: MeshState): void {
     const all = [...members.values()]
-    this.#formerMembers = new Map(all.filter(({ upNumber }) => upNumber > 0).map((member) => [member.id, member]))
+    this.#formerMembers = new Map(
+      all.filter(({ upNumber }) => upNumber > 0).map((member) => [member.id, member]),
+    )
     this.#survivors = new Set(all.filter(({ status }) => status === 'up').map(({ id }) => id))
   }
 
   /** True if, for `abandonedMsMax`, no member has been up (reachable or not) and no reachable member has been leaving. */
-  isOver(nowMs: number, { members }: MeshState, generationStatusOf: (member: StateMember) => GenerationStatus): boolean {
+  isOver(
+    nowMs: number,
+    { members }: MeshState,
+    generationStatusOf: (member: StateMember) => GenerationStatus,
+  ): boolean {
     let isAbandoned = members.size > 0
     for (const member of members.values()) {
       const { status } = member
       const isLeaving = status === 'leaving' || status === 'exiting'
       const generation = generationStatusOf(member)
-      if ((status === 'up' && generation !== 'over') || (isLeaving && generation === 'seen')) isAbandoned = false
+      if ((status === 'up' && generation !== 'over') || (isLeaving && generation === 'seen'))
+        isAbandoned = false
     }
     if (!isAbandoned) this.#abandonedSinceMs = nowMs
     const isOver = nowMs - this.#abandonedSinceMs >= this.#timings.abandonedMsMax
@@ -295,7 +305,8 @@ export class BootstrapPolicy {
     const aheadCount = aliveIds.filter((id) => id < selfId).length
     const waitedMs = nowMs - this.#waitingSinceMs
     // If all former members are present and report no mesh, there is no mesh to wait for.
-    const areAllIdle = this.#areIdle(nowMs, view) && this.formerMembers.every(({ id }) => aliveIds.includes(id))
+    const areAllIdle =
+      this.#areIdle(nowMs, view) && this.formerMembers.every(({ id }) => aliveIds.includes(id))
     if (areAllIdle && waitedMs >= seedsSeenMs + POLLS_PER_TURN * discoveryMs * aheadCount) return true
     return waitedMs >= rebootstrapAfterMs * (isFirstSeed ? 1 : 2 + aheadCount)
   }
@@ -326,7 +337,8 @@ export class BootstrapPolicy {
     // long time for each other, all those turns have already expired, so also stagger by short turns from the moment
     // enough nodes are present.
     return (
-      waitedMs >= seedTimeoutMs * (1 + position) && nowMs - this.#tooFewMs >= POLLS_PER_TURN * discoveryMs * position
+      waitedMs >= seedTimeoutMs * (1 + position) &&
+      nowMs - this.#tooFewMs >= POLLS_PER_TURN * discoveryMs * position
     )
   }
 }

@@ -14,7 +14,7 @@ import { isAllReachable } from './agreement/reachability.ts'
 import type { MembershipEvent, MembershipEventType } from './events.ts'
 import type { MemberRecord } from './member.ts'
 import type { GossipEvent } from './membership-events.ts'
-import { sendVia, type Message, type Messenger, type Sender } from './messages.ts'
+import { type Message, type Messenger, type Sender, sendVia } from './messages.ts'
 import type { Address, RandomSource, Timing } from './ports.ts'
 import type { Decision } from './split-brain/decision.ts'
 import type { LeasePort } from './split-brain/lease.ts'
@@ -123,7 +123,10 @@ export class Generation {
   }
 
   isKnownAddress(address: Address): boolean {
-    return this.#idByAddress.has(address) || (this.#evictedAddresses.size > 0 && this.#evictedAddresses.has(address))
+    return (
+      this.#idByAddress.has(address) ||
+      (this.#evictedAddresses.size > 0 && this.#evictedAddresses.has(address))
+    )
   }
 
   get addresses(): Address[] {

@@ -10,24 +10,24 @@ import type { MeshState } from './agreement/mesh-state.ts'
 import { AGREEMENT_MESSAGE_SPECS } from './agreement/messages.ts'
 import type { AgreementSnapshot } from './agreement/snapshot.ts'
 import { BEACON, BEACON_MESSAGE_SPECS, Beacons } from './beacons.ts'
+import { type Awaited, Discovery } from './discovery.ts'
 import { EventBus } from './events.ts'
+import { Generation, type GenerationSettings } from './generation.ts'
 import {
   BEAT,
-  HEARTBEAT_MESSAGE_SPECS,
   type Beat,
+  HEARTBEAT_MESSAGE_SPECS,
   HeartbeatMonitor,
   type MonitorPeer,
 } from './heartbeats/heartbeat-monitor.ts'
 import { MONITOR_DEFAULTS, type MonitorConfig } from './heartbeats/heartbeat-stages.ts'
-import { Generation, type GenerationSettings } from './generation.ts'
 import type { MemberRecord } from './member.ts'
 import type { GossipEvent } from './membership-events.ts'
 import { MEMBERSHIP_TIMINGS, type MembershipTimings } from './membership-timings.ts'
-import { type MeshIdentity, NO_MESH_ID, newMeshId, LocalMesh } from './mesh-identity.ts'
+import { LocalMesh, type MeshIdentity, NO_MESH_ID, newMeshId } from './mesh-identity.ts'
 import type { Message, Sender } from './messages.ts'
 import type { Address, GossipPorts } from './ports.ts'
 import { nextRoundMs } from './rounds.ts'
-import { type Awaited, Discovery } from './discovery.ts'
 import { explain } from './split-brain/explain.ts'
 import { PEKKO_DEFAULTS, type SplitBrainSettings } from './split-brain/settings.ts'
 import { viewOf } from './split-brain/view.ts'
@@ -108,7 +108,13 @@ export interface MembershipSnapshot extends AgreementSnapshot {
   readonly awarenessScore: number
 }
 
-const MESSAGE_SPECS = [...SWIM_MESSAGE_SPECS, ...AGREEMENT_MESSAGE_SPECS, ...USER_MESSAGE_SPECS, ...HEARTBEAT_MESSAGE_SPECS, ...BEACON_MESSAGE_SPECS]
+const MESSAGE_SPECS = [
+  ...SWIM_MESSAGE_SPECS,
+  ...AGREEMENT_MESSAGE_SPECS,
+  ...USER_MESSAGE_SPECS,
+  ...HEARTBEAT_MESSAGE_SPECS,
+  ...BEACON_MESSAGE_SPECS,
+]
 
 export class Membership {
   readonly events: EventBus<GossipEvent>
@@ -338,7 +344,8 @@ export class Membership {
     const formerMeshId = own.meshId
     if (own.isOther(identity)) {
       const { isBusy, isRejoining = true } = this.#options
-      if (this.#phase !== 'running' || !isRejoining || isBusy?.() || !own.prefers(identity, nowMs)) return false
+      if (this.#phase !== 'running' || !isRejoining || isBusy?.() || !own.prefers(identity, nowMs))
+        return false
     }
     if (meshId !== formerMeshId) own.enter(meshId, nowMs)
     own.onPeerSeen(identity, nowMs)
@@ -522,7 +529,8 @@ export class Membership {
   #emit(event: GossipEvent): void {
     if (event.type === 'peer_joined') this.heartbeats?.registerPeer(event.id, event.record!.address)
     else if (event.type === 'peer_evicted') this.heartbeats?.removePeer(event.id)
-    else if (event.type === 'member_up' && this.#generation.agreement.status === 'up') this.#mesh.isMember = true
+    else if (event.type === 'member_up' && this.#generation.agreement.status === 'up')
+      this.#mesh.isMember = true
     else if (event.type === 'peer_suspect' || event.type === 'peer_left') this.#beacons.schedule()
     else if (event.type === 'udp_blocked' || event.type === 'udp_restored')
       this.#beacons.areStreamsNeeded = event.type === 'udp_blocked'
@@ -568,7 +576,11 @@ export class Membership {
     this.#generation.end()
     this.#discovery.bootstrap.forgetMesh()
     this.#formerState = EMPTY_STATE
-    this.#startNextGeneration(this.#generation, known, { type: 'mesh_changed', meshId: this.#mesh.meshId, formerMeshId })
+    this.#startNextGeneration(this.#generation, known, {
+      type: 'mesh_changed',
+      meshId: this.#mesh.meshId,
+      formerMeshId,
+    })
   }
 
   #startNextGeneration(former: Generation, known: readonly Address[], cause?: GossipEvent): void {

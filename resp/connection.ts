@@ -400,8 +400,10 @@ export class Connection {
     this.#checkOutputLimits()
     if (this.isClosed) return
     const limits = this.#context.limits
-    if ((this.#pauseFlags & PENDING) !== 0 && this.#pending.count <= limits.pendingMax >> 1) this.#clearPauseFlag(PENDING)
-    if ((this.#pauseFlags & OUTPUT) !== 0 && this.queuedBytes < limits.outputResumeBytes) this.#clearPauseFlag(OUTPUT)
+    if ((this.#pauseFlags & PENDING) !== 0 && this.#pending.count <= limits.pendingMax >> 1)
+      this.#clearPauseFlag(PENDING)
+    if ((this.#pauseFlags & OUTPUT) !== 0 && this.queuedBytes < limits.outputResumeBytes)
+      this.#clearPauseFlag(OUTPUT)
     if (this.isClosing && !this.isRunning && !this.#isSinkClosed && !this.#pending.isInUse) {
       this.#isSinkClosed = true
       this.#sink.close()
@@ -419,7 +421,7 @@ export class Connection {
   #run(): void {
     const { args, clock, limits, scan, stats } = this.#context
     const parser = this.#parser
-    const { handler: handler, requests: requestsBefore, writer } = this
+    const { handler, requests: requestsBefore, writer } = this
     let budget = limits.commandsPerTurnMax
     const turnEndMs = this.#nowMs + limits.turnMsMax
     this.isRunning = true
@@ -449,7 +451,13 @@ export class Connection {
     scan.forget()
     parser.endOfChunk()
     stats.requests += this.requests - requestsBefore
-    this.#slowRequestDetector.note(limits, parser.pendingBytes, this.requests !== requestsBefore, this.bytesIn, this.#nowMs)
+    this.#slowRequestDetector.note(
+      limits,
+      parser.pendingBytes,
+      this.requests !== requestsBefore,
+      this.bytesIn,
+      this.#nowMs,
+    )
     if ((this.#pauseFlags & TURN) !== 0) this.#schedule()
     else if (this.#hasEnded && this.#pauseFlags === 0) this.closeAfterFlush('client')
     if (this.#pauseFlags === 0 && this.#sinkBytes === 0) this.markDirty()
@@ -585,7 +593,14 @@ function timeoutReason(
   limits: ConnectionLimits,
   nowMs: number,
 ): 'slow-request' | 'idle' | 'output-buffer-limit' | undefined {
-  const { handler: handler, isBlocked, isIdleExempt, lastAuthenticatedMs: knownMs, lastActiveMs, requests } = connection
+  const {
+    handler,
+    isBlocked,
+    isIdleExempt,
+    lastAuthenticatedMs: knownMs,
+    lastActiveMs,
+    requests,
+  } = connection
   const isStuck = nowMs - connection.outputProgressMs > limits.stuckOutputMs
   if (isStuck && connection.unsentBytes > limits.outputPauseBytes) return 'output-buffer-limit'
   const authTimeoutMs = requests === 0 ? limits.unauthenticatedMs : limits.authenticationMs

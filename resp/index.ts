@@ -22,15 +22,16 @@ export { DiscardingWriter } from './discarding-writer.ts'
 export {
   dropIdleLarge,
   emptyLargePool,
-  releaseLarge,
-  pooledBytesMax,
-  pooledCountMax,
   largeBytesMin,
   limitLargePool,
+  pooledBytesMax,
+  pooledCountMax,
+  releaseLarge,
   takeLarge,
 } from './large-buffers.ts'
 export type { ConnectionLimits, ConnectionStats, OutputLimits } from './limits.ts'
 export { defaultConnectionLimits, newConnectionStats, unlimitedOutput } from './limits.ts'
+export { ObjectPool } from './object-pool.ts'
 export { longReplyBytesMin, replyEnd } from './pending-replies.ts'
 export { decimalWidth, formatDouble, type GrowthLimit, ReplyWriter, writeDecimal } from './reply-writer.ts'
 export {
@@ -50,6 +51,5 @@ export { SlabPool, slabBytes, slabsForClients } from './slab-pool.ts'
 export { NO_DESCRIPTOR, type SocketIo, standardSocketIo } from './socket-io.ts'
 export { type ClientSink, type SocketEvents, SocketSink } from './socket-sink.ts'
 export { SocketWriter } from './socket-writer.ts'
-export { ObjectPool } from './object-pool.ts'
 export { isTlsHello, type TlsClient, TlsSink } from './tls-sink.ts'
 export { TurnQueue } from './turn-queue.ts'

@@ -118,7 +118,8 @@ export class PendingReplies {
   /** Fills a placeholder. The bytes are not copied, so they must not change until they are sent. */
   fill(placeholder: number, reply: Buffer, start = 0, end = reply.length): void {
     const index = placeholder & (this.#positions.length - 1)
-    const isOpen = placeholder >= this.#first && placeholder < this.#first + this.count && this.#replies[index] === null
+    const isOpen =
+      placeholder >= this.#first && placeholder < this.#first + this.count && this.#replies[index] === null
     if (!isOpen) throw new Error(`pending reply ${placeholder} is not open`)
     this.openCount--
     this.#replies[index] = reply

@@ -7,7 +7,7 @@
  * in one write. Timers are injected: `wake` schedules `onWake`, and `wakeSoon` schedules `onCorkTimeout`.
  */
 
-import type { TurnScheduler, Schedulable } from './connection.ts'
+import type { Schedulable, TurnScheduler } from './connection.ts'
 
 /** Every dirty connection holds a slab, so a message to thousands of clients is flushed in batches. */
 const dirtyMax = 256
@@ -82,8 +82,7 @@ export class TurnQueue<Conn extends Schedulable> implements TurnScheduler {
     this.#isCorkTimerArmed = false
     const corked = this.#corked
     this.#corked = []
-    for (const connection of corked)
-      if (connection.isCorked && !connection.isRunning) this.#send(connection)
+    for (const connection of corked) if (connection.isCorked && !connection.isRunning) this.#send(connection)
   }
 
   #send(connection: Conn): void {

@@ -15,7 +15,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        # test/tidy/release.test.ts compares this list with test/tiers/table.ts.
+        # test/tidy/release.test.ts compares this list with test/support/tiers/table.ts.
         part: [test/, quick, system, disk-bytes, data, bank, switches, scenarios, changes, busy, operator, forgetting,
           leases, tracking, edges, power, rules, kpi, soak, 'soak:tls-disk', 'soak:spread', 'soak:bullmq', blackouts]
     runs-on: ubuntu-latest

@@ -15,7 +15,7 @@ RUN npm install --global --ignore-scripts --prefix /installed ./hypercache-mesh-
 
 FROM $BASE
 COPY --from=build /installed /usr/local
-# Less memory and faster reads: docs/run/limits.md
+# Less memory and faster reads: docs/reference/limits.md
 ENV GLIBC_TUNABLES=glibc.malloc.hugetlb=1:glibc.malloc.arena_max=1:glibc.malloc.mmap_threshold=131072
 # /data is for a volume, with --dir /data --appendonly yes.
 RUN install -d -o 1000 -g 1000 /data /usr/local/lib/node_modules/hypercache-mesh/dist/compile-cache

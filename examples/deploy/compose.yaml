@@ -1,5 +1,5 @@
 # A cache of three nodes. Write the four files in ./secrets, then: docker compose up --wait
-# More: docs/run/deploy.md
+# More: docs/operations/deployment.md
 
 x-node: &node
   build:

@@ -8,42 +8,42 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: Prometheus cannot scrape the node.
-          runbook: docs/run/trouble/node-removed.md
+          runbook: docs/troubleshooting/node-removed.md
       - alert: HyperCacheNotReady
         expr: hypercache_dist_ready == 0
         for: 1m
         labels: { severity: critical }
         annotations:
           summary: The node has not found its mesh, or cannot reach a quorum.
-          runbook: docs/run/trouble/clusterdown.md
+          runbook: docs/troubleshooting/clusterdown.md
       - alert: HyperCachePeerUnreachable
         expr: hypercache_dist_nodes{state="alive"} < ignoring (state) hypercache_dist_nodes{state="known"}
         for: 2m
         labels: { severity: warning }
         annotations:
           summary: The node cannot reach all other nodes.
-          runbook: docs/run/trouble/split-network.md
+          runbook: docs/troubleshooting/network-partition.md
       - alert: HyperCacheTooFewNodes
         expr: hypercache_dist_nodes{state="alive"} < ignoring (state) hypercache_dist_replication_factor
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: The mesh has fewer nodes than the replication factor.
-          runbook: docs/run/trouble/node-removed.md
+          runbook: docs/troubleshooting/node-removed.md
       - alert: HyperCacheSlotsNotServed
         expr: hypercache_dist_slots{state="unsettled"} > 0
         for: 1m
         labels: { severity: critical }
         annotations:
           summary: The node is the primary of keys that it cannot serve yet.
-          runbook: docs/run/trouble/clusterdown.md
+          runbook: docs/troubleshooting/clusterdown.md
       - alert: HyperCacheWritesRefused
         expr: rate(hypercache_dist_errors_total{code="NOREPLICAS"}[2m]) > 0
         for: 3m
         labels: { severity: critical }
         annotations:
           summary: Clients get -NOREPLICAS.
-          runbook: docs/run/trouble/noreplicas.md
+          runbook: docs/troubleshooting/noreplicas.md
       - alert: HyperCacheRequestsTimeOut
         expr: |
           sum without (result) (
@@ -55,7 +55,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: Other nodes do not reply in time. Clients get -TIMEOUT or -TRYAGAIN.
-          runbook: docs/run/trouble/tryagain-and-timeout.md
+          runbook: docs/troubleshooting/tryagain-and-timeout.md
       - alert: HyperCacheMemoryNearlyFull
         expr: |
           hypercache_dist_memory_bytes{kind="used"} / ignoring (kind) (hypercache_dist_memory_most_bytes > 0) > 0.8
@@ -64,90 +64,90 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: The node uses more than 80 % of maxmemory, and evicts nothing.
-          runbook: docs/run/trouble/memory-full.md
+          runbook: docs/troubleshooting/out-of-memory.md
       - alert: HyperCacheOutOfMemory
         expr: rate(hypercache_dist_errors_total{code="OOM"}[2m]) > 0
         for: 1m
         labels: { severity: critical }
         annotations:
           summary: Clients get -OOM.
-          runbook: docs/run/trouble/memory-full.md
+          runbook: docs/troubleshooting/out-of-memory.md
       - alert: HyperCacheSlowRequests
         expr: histogram_quantile(0.99, sum without (command) (rate(hypercache_dist_request_duration_seconds_bucket[5m]))) > 0.1
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: The p99 latency is above 100 ms.
-          runbook: docs/run/trouble/slow.md
+          runbook: docs/troubleshooting/high-latency.md
       - alert: HyperCacheEventLoopLags
         expr: avg_over_time(hypercache_dist_event_loop_lag_seconds[2m]) > 0.1
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: The node is overloaded.
-          runbook: docs/run/trouble/slow.md
+          runbook: docs/troubleshooting/high-latency.md
       - alert: HyperCacheLimitReached
         expr: rate(hypercache_dist_limit_shed_total{limit!~"evaluated-scripts|open-spans"}[2m]) > 0
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: Work is delayed, refused or dropped because a resource limit was reached.
-          runbook: docs/run/limits.md
+          runbook: docs/reference/limits.md
       - alert: HyperCacheTombstonesDropped
         expr: increase(hypercache_dist_tombstones_gone_total{result="dropped"}[10m]) > 0
         labels: { severity: warning }
         annotations:
           summary: Tombstones were purged early because too many keys were deleted.
-          runbook: docs/run/limits.md
+          runbook: docs/reference/limits.md
       - alert: HyperCacheCopyMissing
         expr: increase(hypercache_dist_entries_oversized_total[10m]) > 0
         labels: { severity: warning }
         annotations:
           summary: A collection is too large to be sent to another owner.
-          runbook: docs/run/limits.md
+          runbook: docs/reference/limits.md
       - alert: HyperCacheClockSkew
         expr: abs(hypercache_dist_clock_skew_seconds) > 1
         for: 1m
         labels: { severity: warning }
         annotations:
           summary: The clock of a node differs from the others, so keys expire early or late while it is their primary.
-          runbook: docs/run/trouble/clock-skew.md
+          runbook: docs/troubleshooting/clock-skew.md
       - alert: HyperCacheCertificateExpires
         expr: hypercache_dist_certificate_days_left < 7
         labels: { severity: warning }
         annotations:
           summary: A certificate expires in less than a week.
-          runbook: docs/run/tls.md
+          runbook: docs/operations/tls.md
       - alert: HyperCacheCertificateNotReloaded
         expr: hypercache_dist_certificate_reload_failed == 1
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: The new certificate cannot be used, so the old one is still in use.
-          runbook: docs/run/tls.md
+          runbook: docs/operations/tls.md
       - alert: HyperCacheDiskTrouble
         expr: hypercache_dist_disk_trouble == 1
         for: 1m
         labels: { severity: critical }
         annotations:
           summary: The disk is nearly full, has corrupt files, or a snapshot has failed.
-          runbook: docs/run/disk.md
+          runbook: docs/operations/persistence.md
       - alert: HyperCacheDiskSlow
         expr: rate(hypercache_dist_disk_sync_seconds_total[2m]) / ignoring (event) rate(hypercache_dist_disk_events_total{event="sync"}[2m]) > 0.1
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: A sync takes more than 100 ms, and so does a write.
-          runbook: docs/run/disk.md
+          runbook: docs/operations/persistence.md
       - alert: HyperCacheCopiesDiffer
         expr: hypercache_dist_scrub_unresolved_keys > 0
         labels: { severity: critical }
         annotations:
           summary: Copies of a key have different values, and the scrub cannot repair them automatically.
-          runbook: docs/run/trouble/corrupt-copy.md
+          runbook: docs/troubleshooting/corrupt-copy.md
       - alert: HyperCacheCorruptCopyReplaced
         expr: increase(hypercache_dist_scrub_mismatches_total{result="replica-replaced"}[1h]) > 0
         labels: { severity: warning }
         annotations:
           summary: The scrub has replaced a corrupt replica. See this node's log for its location.
-          runbook: docs/run/trouble/corrupt-copy.md
+          runbook: docs/troubleshooting/corrupt-copy.md

@@ -14,6 +14,7 @@ import { Candidates } from './candidates.ts'
 import { AGREEMENT_DEFAULTS, type AgreementConfig } from './config.ts'
 import { isConvergedBy, mayBeUnreachable } from './convergence.ts'
 import { type AgreementCounters, newCounters } from './counters.ts'
+import { Disseminator, type Peer } from './disseminator.ts'
 import { type AgreementEvent, memberEvents, reachabilityEvents } from './events.ts'
 import { Exchange, History } from './exchange.ts'
 import { leaderBy } from './leader.ts'
@@ -34,9 +35,8 @@ import { newRow } from './observers.ts'
 import { unreachableSubjects, withRow } from './reachability.ts'
 import { SeenSet } from './seen-set.ts'
 import { type AgreementSnapshot, snapshotOf } from './snapshot.ts'
-import { type Peer, Disseminator } from './disseminator.ts'
 import { type Envelope, RECORDS_COUNT_MAX } from './state-codec.ts'
-import { increment, generationKey } from './vector-clock.ts'
+import { generationKey, increment } from './vector-clock.ts'
 
 export interface AgreementHooks {
   emit(event: AgreementEvent): void
@@ -116,7 +116,10 @@ export class Agreement {
       isReachable: (id: string) => hooks.isReachable(id),
       sendStatus: (to: string) => this.#exchange.sendStatus(to),
     }
-    this.#leaveTracker = new LeaveTracker(ports, { ...sharedHooks, advanceLeaves: () => this.#advanceLeaves() })
+    this.#leaveTracker = new LeaveTracker(ports, {
+      ...sharedHooks,
+      advanceLeaves: () => this.#advanceLeaves(),
+    })
     this.#handover = new LeaderHandover((state) => this.#leaderIn(state))
     this.#candidates = new Candidates(this.#config.candidatesCountMax, this.counters)
     this.#outbox = new Outbox((event) => hooks.emit(event))
@@ -321,7 +324,8 @@ export class Agreement {
   #onEnvelope(envelope: Envelope): void {
     const { state: remote, digest, seenBits } = envelope
     const before = this.state
-    if (before.members.size === 0 && (this.#hooks.hasAbandoned(remote) || this.#refuteStaleMembers(remote))) return
+    if (before.members.size === 0 && (this.#hooks.hasAbandoned(remote) || this.#refuteStaleMembers(remote)))
+      return
     const removals = expireRemovals(remote.removals, removalExpiryTimeMs(this.#ports))
     const merged = mergeContent(before, { ...remote, removals }, this.#config.pool)
     const recordsCount = merged.state.reachability.length

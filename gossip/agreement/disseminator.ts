@@ -140,7 +140,8 @@ export function chooseTarget(
     const peer = drawPeer()
     if (peer === undefined) break
     const member = state.members.get(peer.id)
-    const isInTargetDc = dcs.size <= 1 || member === undefined || (memberDc(member) !== settings.dc) === wantsRemoteDc
+    const isInTargetDc =
+      dcs.size <= 1 || member === undefined || (memberDc(member) !== settings.dc) === wantsRemoteDc
     if (isInTargetDc && !(wantsUnseen && state.seen.has(peer.id))) return peer
     if (fallback === undefined || (isInTargetDc && !isFallbackInTargetDc)) {
       fallback = peer

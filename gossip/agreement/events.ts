@@ -97,7 +97,8 @@ export function memberEvents(
     if (member === undefined) continue
     if (!isSameGeneration) emit({ type: 'member_joined', member })
     const hasAdvanced = statusRank(member.status) > (isSameGeneration ? statusRank(former.status) : 0)
-    if (hasAdvanced) emit({ type: EVENT_OF_STATUS[member.status as Exclude<MemberStatus, 'removed'>], member })
+    if (hasAdvanced)
+      emit({ type: EVENT_OF_STATUS[member.status as Exclude<MemberStatus, 'removed'>], member })
   }
 }
 

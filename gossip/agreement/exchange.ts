@@ -15,7 +15,7 @@
  * Replies use the transport of the request, so a node reachable only by stream gets its replies by stream. The full
  * state is requested by stream, because a stream verifies the sender's address and a datagram does not.
  */
-import { sendVia, type Message, type Messenger, type Sender, type Route } from '../messages.ts'
+import { type Message, type Messenger, type Route, type Sender, sendVia } from '../messages.ts'
 import type { AgreementCounters } from './counters.ts'
 import { EMPTY_STATE, hasGenerationEnded, type Touched } from './merge.ts'
 import type { MeshState, Removal, StateMember, VectorClock } from './mesh-state.ts'
@@ -204,7 +204,9 @@ export class Exchange {
    */
   #endedIn(clock: VectorClock): string[] {
     const { state } = this.#history
-    return Array.from(clock.keys(), parseGenerationKey).flatMap((generation) => (hasGenerationEnded(state, generation) ? generation.id : []))
+    return Array.from(clock.keys(), parseGenerationKey).flatMap((generation) =>
+      hasGenerationEnded(state, generation) ? generation.id : [],
+    )
   }
 
   #sendDelta(to: Route, base: number, delta: Delta): void {

@@ -10,7 +10,7 @@ import { memberDc } from '../datacenter.ts'
 import type { MemberRecord } from '../member.ts'
 import { compareAges } from './ages.ts'
 import { isConvergedBy, unreachableInDc } from './convergence.ts'
-import { pickLeader, leaderBy, globalLeader, leaderOfDc } from './leader.ts'
+import { globalLeader, leaderBy, leaderOfDc, pickLeader } from './leader.ts'
 import { canTransition, nextStatus, type RuleSet } from './lifecycle.ts'
 import { isRemoved, limitRemovals, type Merged, removalOf, withMembers } from './merge.ts'
 import type { MeshState, ReachabilityStatus, Removal, StateMember } from './mesh-state.ts'
@@ -144,7 +144,12 @@ export function weaklyUpActions(state: MeshState, selfId: string, dc: string): M
  * True if this node is responsible for admitting nodes to `dc` and downing their previous generations. Using local
  * knowledge of restarts is safe: two nodes that admit the same node make the same change.
  */
-function mayAdmit(state: MeshState, selfId: string, dc: string, hasRestarted: (id: string) => boolean): boolean {
+function mayAdmit(
+  state: MeshState,
+  selfId: string,
+  dc: string,
+  hasRestarted: (id: string) => boolean,
+): boolean {
   const unreachable = unreachableInDc(state, dc)
   const isReachable = (id: string) => id === selfId || (!unreachable.has(id) && !hasRestarted(id))
   const leader = pickLeader(membersOfDc(state.members, dc), isReachable)

@@ -83,7 +83,12 @@ export function electLeaderAtomr(
 }
 
 /** Falls back to Pekko's order when atomr's yields no leader, as in a mesh with no up members. */
-export function leaderBy(ruleSet: RuleSet, state: MeshState, dc: string, selfId?: string): string | undefined {
+export function leaderBy(
+  ruleSet: RuleSet,
+  state: MeshState,
+  dc: string,
+  selfId?: string,
+): string | undefined {
   const unreachable = unreachableInDc(state, dc)
   const elected =
     ruleSet === 'atomr'

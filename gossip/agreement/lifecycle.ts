@@ -53,12 +53,17 @@ export function statusAfterLeave(status: MemberStatus, ruleSet: RuleSet = 'pekko
 
 /** The status after downing; undefined if it changes nothing. */
 export function statusAfterDown(status: MemberStatus, ruleSet: RuleSet = 'pekko'): MemberStatus | undefined {
-  const isAllowed = ruleSet === 'pekko' ? canTransition(status, 'down') : ['up', 'weakly-up', 'leaving'].includes(status)
+  const isAllowed =
+    ruleSet === 'pekko' ? canTransition(status, 'down') : ['up', 'weakly-up', 'leaving'].includes(status)
   return isAllowed ? 'down' : undefined
 }
 
 /** Returns copies of the given members with status `down`, omitting those that would not change. */
-export function markDown(members: MeshState['members'], ids: Iterable<string>, ruleSet: RuleSet): StateMember[] {
+export function markDown(
+  members: MeshState['members'],
+  ids: Iterable<string>,
+  ruleSet: RuleSet,
+): StateMember[] {
   const down: StateMember[] = []
   for (const id of new Set(ids)) {
     const member = members.get(id)

@@ -136,7 +136,9 @@ export function isAllReachable(records: Records): boolean {
 export function keepSubjects(row: Records, isKept: (subjectId: string) => boolean): Records {
   if (row.every((entry) => isKept(entry.subjectId))) return row
   const first = row[0]!
-  const kept = new Map(row.filter((entry) => isKept(entry.subjectId)).map((entry) => [entry.subjectId, entry.status]))
+  const kept = new Map(
+    row.filter((entry) => isKept(entry.subjectId)).map((entry) => [entry.subjectId, entry.status]),
+  )
   return makeRow(first.observerId, first.version, kept)
 }
 
@@ -157,6 +159,8 @@ export function isSameRow(a: Records, b: Records): boolean {
   if (a.length !== b.length) return false
   return a.every((entry, at) => {
     const other = b[at]!
-    return entry.subjectId === other.subjectId && entry.status === other.status && entry.version === other.version
+    return (
+      entry.subjectId === other.subjectId && entry.status === other.status && entry.version === other.version
+    )
   })
 }

@@ -9,7 +9,7 @@ import { memberDc } from '../datacenter.ts'
 import { ringOrder } from '../heartbeats/watch-ring.ts'
 import { compareAges } from './ages.ts'
 import type { StateMember } from './mesh-state.ts'
-import { addDigests, memberHash, membersDigest, cacheMembersDigest, subtractDigests } from './state-digest.ts'
+import { addDigests, cacheMembersDigest, memberHash, membersDigest, subtractDigests } from './state-digest.ts'
 
 export type Members = ReadonlyMap<string, StateMember>
 

@@ -4,7 +4,7 @@
  * Nodes with the same version have the same id list, so ids need not be sent. Five thousand members fit in a datagram,
  * and a union is a bitwise OR.
  */
-import { type Members, indexOfId, sortedIds } from './roster.ts'
+import { indexOfId, type Members, sortedIds } from './roster.ts'
 import { hashBytes } from './state-digest.ts'
 
 /**

@@ -14,10 +14,10 @@ import { nextRoundMs } from '../rounds.ts'
 import {
   beatsInRound,
   type MonitorConfig,
-  validateMonitorConfig,
   type Stage,
   stageOf,
   stepDown,
+  validateMonitorConfig,
 } from './heartbeat-stages.ts'
 
 const NO_ROLES: HasRoles = { roles: [] }
@@ -30,7 +30,9 @@ export const BEAT = 41
 
 export type Beat = readonly [kind: typeof BEAT, birth: number, incarnation: number]
 
-export const HEARTBEAT_MESSAGE_SPECS: readonly MessageSpec[] = [{ kind: BEAT, name: 'beat', fields: [isCount, isU32] }]
+export const HEARTBEAT_MESSAGE_SPECS: readonly MessageSpec[] = [
+  { kind: BEAT, name: 'beat', fields: [isCount, isU32] },
+]
 
 export interface MonitorSelf {
   readonly clusterName: string

@@ -161,7 +161,9 @@ function mismatches(settings: SplitBrainSettings, options: SplitBrainOptions): r
   for (const name of Object.keys(options)) {
     if (COMMON.includes(name) || spec.options.some((candidate) => candidate === name)) continue
     const owners = STRATEGIES.filter((candidate) => candidate.options.some((option) => option === name))
-    errors.push(`${name}: applies to ${owners.map((candidate) => candidate.name).join(', ')}, not to ${strategy}`)
+    errors.push(
+      `${name}: applies to ${owners.map((candidate) => candidate.name).join(', ')}, not to ${strategy}`,
+    )
   }
   for (const name of spec.required) {
     const hasDefault = name === 'quorum-size' && compat === 'atomr'

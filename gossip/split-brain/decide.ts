@@ -8,8 +8,8 @@
 import type { MemberStatus } from '../agreement/mesh-state.ts'
 import { memberDc } from '../datacenter.ts'
 import { atomrSidesOf } from './atomr-sides.ts'
-import { type Decision, type DowningAction, type Outcome, NO_PARTITION } from './decision.ts'
-import { withoutIndirectRecords, hasCleanPartition, indirectlyConnected } from './indirect.ts'
+import { type Decision, type DowningAction, NO_PARTITION, type Outcome } from './decision.ts'
+import { hasCleanPartition, indirectlyConnected, withoutIndirectRecords } from './indirect.ts'
 import { isDownable, type Partition, partitionOf } from './partition.ts'
 import type { SplitBrainSettings } from './settings.ts'
 import { findStrategy, type StrategySpec } from './strategies.ts'
@@ -51,12 +51,15 @@ export function isPartitioned(view: PartitionView, settings: SplitBrainSettings)
   if (self === undefined) return false
   const dc = memberDc(self)
   return view.members.some(
-    (member) => !member.isReachable && member !== self && needsDecision(member.status) && memberDc(member) === dc,
+    (member) =>
+      !member.isReachable && member !== self && needsDecision(member.status) && memberDc(member) === dc,
   )
 }
 
 function hasUnreachableMembers({ members, unreachable }: Partition): boolean {
-  return unreachable.size > 0 && members.some(({ id, status }) => needsDecision(status) && unreachable.has(id))
+  return (
+    unreachable.size > 0 && members.some(({ id, status }) => needsDecision(status) && unreachable.has(id))
+  )
 }
 
 /** Members that are already down need no decision. */
@@ -101,7 +104,9 @@ function idsFor(
     }
     case 'down-indirectly-connected': {
       const indirect = indirectlyConnected(partition)
-      const rest = hasCleanPartition(partition) ? idsOfRest(withoutIndirectRecords(partition), strategy, settings) : []
+      const rest = hasCleanPartition(partition)
+        ? idsOfRest(withoutIndirectRecords(partition), strategy, settings)
+        : []
       if (rest === undefined) return undefined
       const others = new Set(rest)
       return selectIds(partition, (id) => indirect.has(id) || others.has(id))

@@ -6,7 +6,7 @@
  * malformed response counts as "not held", and a grant with an unknown outcome is revoked. Lease operations never
  * throw.
  */
-import type { LeaseResult, LeasePort } from './lease.ts'
+import type { LeasePort, LeaseResult } from './lease.ts'
 
 export interface EtcdLeaseOptions {
   /** `http://host:2379`, tried in turn, beginning with the last that replied; at most ENDPOINTS_COUNT_MAX. */

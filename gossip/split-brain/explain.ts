@@ -9,12 +9,12 @@ import { atomrSidesOf } from './atomr-sides.ts'
 import { isPartitioned } from './decide.ts'
 import type { Decision } from './decision.ts'
 import { indirectlyConnected } from './indirect.ts'
+import { dependsOnLaggingMembers, laggingMembers } from './lagging-members.ts'
 import { decideConservatively } from './lost-observers.ts'
 import { AS_KNOWN, isCounted, partitionOf } from './partition.ts'
 import type { SplitBrainSettings } from './settings.ts'
 import type { Deadlines } from './stability.ts'
 import { findStrategy } from './strategies.ts'
-import { dependsOnLaggingMembers, laggingMembers } from './lagging-members.ts'
 import type { PartitionView, ViewedMember } from './view.ts'
 
 /** Longer lists are truncated. */
@@ -40,7 +40,9 @@ export function explain(
   const decision = decideConservatively(view, settings)
   lines.push(...decisionLines(decision))
   if (settings.compat === 'pekko' && dependsOnLaggingMembers(view, self, settings, decision)) {
-    lines.push(`Waiting for: ${formatList(laggingMembers(view, self))}, reachable, whose view has not arrived yet.`)
+    lines.push(
+      `Waiting for: ${formatList(laggingMembers(view, self))}, reachable, whose view has not arrived yet.`,
+    )
   }
   if (deadlines !== undefined) lines.push(...timeLines(deadlines, nowMs))
   return lines.join('\n')

@@ -13,11 +13,11 @@
  */
 import { decide, decideDownAll } from './decide.ts'
 import type { Decision } from './decision.ts'
-import type { LeaseResult, LeasePort } from './lease.ts'
+import { dependsOnLaggingMembers } from './lagging-members.ts'
+import type { LeasePort, LeaseResult } from './lease.ts'
 import { decideConservatively } from './lost-observers.ts'
 import type { SplitBrainSettings } from './settings.ts'
 import { type Deadlines, StabilityTracker } from './stability.ts'
-import { dependsOnLaggingMembers } from './lagging-members.ts'
 import type { PartitionView, ViewedMember } from './view.ts'
 
 /** Maximum time a decision waits for lagging members. The instability limit may end the wait sooner. */
@@ -145,7 +145,10 @@ export class SplitBrainResolver {
     if (!shouldAct || !watch.isDue(nowMs, settings)) return undefined
     const decision = decideConservatively(view, settings)
     const { decidesAtMs } = watch.deadlines(settings)
-    if (nowMs < decidesAtMs! + LAGGING_WAIT_MS_MAX && dependsOnLaggingMembers(view, self, settings, decision)) {
+    if (
+      nowMs < decidesAtMs! + LAGGING_WAIT_MS_MAX &&
+      dependsOnLaggingMembers(view, self, settings, decision)
+    ) {
       this.counters.waitsForLagging++
       return undefined
     }
@@ -174,7 +177,8 @@ export class SplitBrainResolver {
     if (decision.lease === undefined) return this.finalize(view, decision, nowMs)
     const births = new Map<string, number>()
     for (const member of view.members) births.set(member.id, member.birth)
-    if (this.lease!.heldEpoch(nowMs) !== undefined) return this.finalizeUnderLease(view, decision, births, nowMs)
+    if (this.lease!.heldEpoch(nowMs) !== undefined)
+      return this.finalizeUnderLease(view, decision, births, nowMs)
     const { delayMs } = decision.lease
     this.leaseWait = { decision, dueAtMs: nowMs + delayMs, isRequested: false, births }
     if (delayMs === 0) this.requestLease(this.leaseWait, self, nowMs)
@@ -258,7 +262,11 @@ function losesQuorum(decision: Decision, selfId: string, settings: SplitBrainSet
 }
 
 /** Drops members that were removed, downed or restarted since the decision was made. */
-function withCurrentMembers(decision: Decision, view: PartitionView, births: ReadonlyMap<string, number>): Decision {
+function withCurrentMembers(
+  decision: Decision,
+  view: PartitionView,
+  births: ReadonlyMap<string, number>,
+): Decision {
   const present = new Set<string>()
   for (const member of view.members) {
     if (member.status !== 'down' && births.get(member.id) === member.birth) present.add(member.id)
@@ -408,7 +416,8 @@ class LeaseHolder {
   private onLateReply(result: LeaseResult): void {
     if (!result.isHeld) return
     this.counters.leasesLate++
-    if (this.pendingRequest === undefined && this.holding?.epoch !== result.epoch) this.port.release(result.epoch)
+    if (this.pendingRequest === undefined && this.holding?.epoch !== result.epoch)
+      this.port.release(result.epoch)
   }
 
   private renew(holding: HeldLease, nowMs: number): void {

@@ -88,7 +88,8 @@ export class ViewCache {
   take(state: MeshState, ruleSet: RuleSet = 'pekko'): PartitionView {
     const { state: last, view } = this
     const isSameMesh = last?.members === state.members && last?.reachability === state.reachability
-    if (view === undefined || !isSameMesh || ruleSet !== this.ruleSet) this.view = viewOf(state, this.selfId, ruleSet)
+    if (view === undefined || !isSameMesh || ruleSet !== this.ruleSet)
+      this.view = viewOf(state, this.selfId, ruleSet)
     else if (last?.seen !== state.seen) this.view = { ...view, seen: state.seen }
     this.state = state
     this.ruleSet = ruleSet

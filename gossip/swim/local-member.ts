@@ -7,7 +7,7 @@
  * The loser stops announcing itself and notifies the application.
  */
 import { compareAddresses, type MemberRecord } from '../member.ts'
-import { sendVia, type Sender } from '../messages.ts'
+import { type Sender, sendVia } from '../messages.ts'
 import type { SwimContext } from './context.ts'
 import type { SelfChange } from './events.ts'
 import { aliveOf, deadOf } from './messages.ts'

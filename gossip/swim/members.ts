@@ -178,6 +178,7 @@ export class Members {
 
   #shuffle(): void {
     this.#cursor = 0
-    for (let index = this.#probeOrder.length - 1; index > 0; index--) this.#swap(index, this.#randomIndex(index + 1))
+    for (let index = this.#probeOrder.length - 1; index > 0; index--)
+      this.#swap(index, this.#randomIndex(index + 1))
   }
 }

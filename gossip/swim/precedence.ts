@@ -29,7 +29,12 @@ export function isGone(liveness: Liveness): boolean {
 }
 
 /** True if `liveness` at (birth, incarnation) overrides the known state. */
-export function supersedes(liveness: Liveness, birth: number, incarnation: number, known: KnownState): boolean {
+export function supersedes(
+  liveness: Liveness,
+  birth: number,
+  incarnation: number,
+  known: KnownState,
+): boolean {
   const order = birth - known.record.birth || incarnation - known.record.incarnation
   if (order < 0) return false
   if (order === 0) return LIVENESS_RANK[liveness] > LIVENESS_RANK[known.liveness]

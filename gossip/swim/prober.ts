@@ -77,7 +77,13 @@ export class Prober {
   /** Probes a member out of turn, at most once per interval. */
   probeNow(id: string): void {
     const member = this.#context.members.get(id)
-    if (member === undefined || member.probeIndex < 0 || isGone(member.liveness) || this.#probedOutOfTurn.has(id)) return
+    if (
+      member === undefined ||
+      member.probeIndex < 0 ||
+      isGone(member.liveness) ||
+      this.#probedOutOfTurn.has(id)
+    )
+      return
     this.#probedOutOfTurn.add(id)
     this.#begin(member)
   }

@@ -5,7 +5,7 @@
  * rebroadcast and any other is dropped, so gossip terminates. Updates about the local node go to `LocalMember`.
  */
 import { compareRecordVersions, type MemberRecord } from '../member.ts'
-import { sendVia, type Message, type Sender, type Route } from '../messages.ts'
+import { type Message, type Route, type Sender, sendVia } from '../messages.ts'
 import type { Address } from '../ports.ts'
 import type { SwimContext } from './context.ts'
 import type { LocalMember } from './local-member.ts'
@@ -46,7 +46,10 @@ export class Rumors {
     const { members, counters } = this.#context
     const known = members.get(id)
     if (known === undefined) {
-      this.#onUnknownMember(recordOf(id, birth, incarnation, address, roles, meta, members.self.record), sender)
+      this.#onUnknownMember(
+        recordOf(id, birth, incarnation, address, roles, meta, members.self.record),
+        sender,
+      )
     } else if (known === members.self) {
       this.#localMember.onAlive(recordOf(id, birth, incarnation, address, roles, meta, known.record), sender)
     } else if (isIncarnationJump(birth, incarnation, known)) {
@@ -363,7 +366,8 @@ export function recordOf(
     incarnation,
     address: address === template.address ? template.address : address,
     roles: isSameList(roles, template.roles) ? template.roles : [...roles],
-    meta: meta.length === 0 ? NO_BYTES : isSameList(meta, template.meta) ? template.meta : Uint8Array.from(meta),
+    meta:
+      meta.length === 0 ? NO_BYTES : isSameList(meta, template.meta) ? template.meta : Uint8Array.from(meta),
   }
 }
 

@@ -9,7 +9,7 @@ import { isAddress, isMeta, isRoles, type Message, type Sender } from '../messag
 import type { Address, RandomSource, Timing } from '../ports.ts'
 import { nextRoundMs } from '../rounds.ts'
 import { Broadcasts } from './broadcasts.ts'
-import { validateSwimConfig, type SwimConfig } from './config.ts'
+import { type SwimConfig, validateSwimConfig } from './config.ts'
 import type { SwimContext } from './context.ts'
 import { SwimCounters, type SwimEvents } from './events.ts'
 import { Awareness, lagDelta, nackAfterMs, transmitsMax } from './lifeguard.ts'
@@ -395,7 +395,9 @@ export class Swim {
     this.#pushPull.onTick()
     // Without datagrams no gossip arrives, so push/pull is the only source of updates.
     const isSlow = !this.#context.udpPaths.isAnyBlocked
-    const intervalMs = isSlow ? config.pushPullIntervalMs : config.pushPullIntervalMs / UDP_BLOCKED_SYNC_FACTOR
+    const intervalMs = isSlow
+      ? config.pushPullIntervalMs
+      : config.pushPullIntervalMs / UDP_BLOCKED_SYNC_FACTOR
     timers.after(intervalMs, () => this.#onPushPullTick())
   }
 
@@ -492,7 +494,9 @@ class Gossiper {
 
   #isGossipTarget = (member: Member): boolean => {
     if (member.liveness === 'alive' || member.liveness === 'suspect') return true
-    return member.liveness === 'dead' && this.#roundMs - member.changedMs < this.#context.config.gossipToDeadMs
+    return (
+      member.liveness === 'dead' && this.#roundMs - member.changedMs < this.#context.config.gossipToDeadMs
+    )
   }
 
   #deliver(address: string, id: string, messages: readonly Message[]): void {

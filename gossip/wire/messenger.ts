@@ -37,11 +37,11 @@ import {
   DATAGRAM_BYTES_ACCEPTED_MAX,
   DATAGRAM_BYTES_MAX,
   type DropReason,
-  newMessengerCounters,
   MESSENGER_LIMITS,
   type MessengerCounters,
   type MessengerHooks,
   type MessengerLimits,
+  newMessengerCounters,
   STREAM_BYTES_MAX,
 } from './wire-ports.ts'
 
@@ -158,7 +158,9 @@ export class WireMessenger implements Messenger {
     }
     const isUnknownPeer = this.#isUnknownPeer(to)
     const broadcasts =
-      isUnknownPeer || freeBytes === 0 ? NO_MESSAGES : this.#hooks.takeBroadcasts(freeBytes, this.#codec.sizeOf)
+      isUnknownPeer || freeBytes === 0
+        ? NO_MESSAGES
+        : this.#hooks.takeBroadcasts(freeBytes, this.#codec.sizeOf)
     if (broadcasts.length === 0) {
       this.#sendDatagram(to, [message], isUnknownPeer)
       return
@@ -231,10 +233,13 @@ export class WireMessenger implements Messenger {
     const receiverId = key === undefined ? undefined : this.#hooks.receiverAt?.(to)
     const frontBytes = headerBytes(this.#selfId) + (key === undefined ? 0 : SEAL_FRONT_BYTES)
     const packet = asBuffer(this.#codec.encode(messages, frontBytes))
-    const sealFlags = (key === undefined ? 0 : FLAG_SEALED) | (receiverId === undefined ? 0 : FLAG_RECEIVER_BOUND)
+    const sealFlags =
+      (key === undefined ? 0 : FLAG_SEALED) | (receiverId === undefined ? 0 : FLAG_RECEIVER_BOUND)
     writeHeader(packet, flags | sealFlags, key?.hint ?? 0, this.#label, this.#selfId)
     writeIdentity(packet, this.#hooks.identity?.() ?? NO_IDENTITY)
-    return asUint8Array(key === undefined ? packet : this.#sealing.seal(packet, this.#selfId, key, receiverId))
+    return asUint8Array(
+      key === undefined ? packet : this.#sealing.seal(packet, this.#selfId, key, receiverId),
+    )
   }
 
   /** Replies with the key that opened the received packet, because its sender may have no other. */
@@ -304,7 +309,12 @@ export class WireMessenger implements Messenger {
   }
 
   #openSealed(sender: Sender, packet: Buffer): void {
-    const opened = this.#sealing.open(packet, bodyAt(packet), sender.id, isReceiverBound(packet) ? this.#selfId : '')
+    const opened = this.#sealing.open(
+      packet,
+      bodyAt(packet),
+      sender.id,
+      isReceiverBound(packet) ? this.#selfId : '',
+    )
     if (opened === undefined) return this.#drop('sealed')
     if (isHandshake(opened)) return this.#onHandshake(sender, opened)
     const sealed = { ...opened, sender, identity: identityOf(packet) }
@@ -351,7 +361,12 @@ export class WireMessenger implements Messenger {
     return messages
   }
 
-  #deliver(sender: Sender, identity: MeshIdentity, messages: readonly Message[], isUnverifiedRequest: boolean): void {
+  #deliver(
+    sender: Sender,
+    identity: MeshIdentity,
+    messages: readonly Message[],
+    isUnverifiedRequest: boolean,
+  ): void {
     this.#unknownSender = isUnverifiedRequest ? sender.address : ''
     try {
       for (const message of messages) this.#hooks.receive(sender, message, identity)

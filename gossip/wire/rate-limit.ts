@@ -62,7 +62,11 @@ export class RateLimit {
   constructor(limits: RateLimits, nowMs: number) {
     this.#limits = limits
     this.#all = new Bucket(limits.perSecond, limits.perSecond, nowMs)
-    this.#unknownSources = new Bucket(limits.unknownPeerPacketsPerSecond, limits.unknownPeerPacketsPerSecond, nowMs)
+    this.#unknownSources = new Bucket(
+      limits.unknownPeerPacketsPerSecond,
+      limits.unknownPeerPacketsPerSecond,
+      nowMs,
+    )
     const refillMs = (limits.perSourceBurst / limits.perSourcePerSecond) * 1000
     this.#sources = new GenerationalCache(refillMs, limits.sourcesCountMax)
     this.counters = { refusedAll: 0, refusedStrangers: 0, refusedSource: 0 }

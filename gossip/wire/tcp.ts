@@ -12,7 +12,7 @@ import { monotonicMs } from '../clock.ts'
 import { isAddress } from '../messages.ts'
 import type { Address, Streams } from '../ports.ts'
 import { FrameReader, framed } from './frame-reader.ts'
-import { replyAddress, joinAddress, splitAddress } from './socket-address.ts'
+import { joinAddress, replyAddress, splitAddress } from './socket-address.ts'
 import { decodeHello, encodeHello, HELLO_BYTES_MAX } from './tcp-hello.ts'
 import { newTcpCounters, TCP_LIMITS, type TcpCounters, type TcpLimits } from './tcp-limits.ts'
 

@@ -4,7 +4,7 @@
  */
 import type { CommandArgument } from './api.ts'
 import { CacheError } from './cache-error.ts'
-import { type Access, textOf, type CommandArgs } from './request.ts'
+import { type Access, type CommandArgs, textOf } from './request.ts'
 
 interface KeySpec {
   readonly begin_search: { readonly spec: { readonly index?: number; readonly keyword?: string } }

@@ -11,7 +11,7 @@ import type net from 'node:net'
 import { type Failure, failureOf } from './outcomes.ts'
 import { clearInterval, setImmediate, setInterval } from './real-time.ts'
 import { ErrorReply, type ReplyListener, ReplyReader } from './reply-reader.ts'
-import { payloadOf, type Request, type CommandArgs } from './request.ts'
+import { type CommandArgs, payloadOf, type Request } from './request.ts'
 import { addressOf, type Endpoint, type Settings } from './settings.ts'
 
 /** Node timeouts are counted in ticks, so that a stall of this process is not mistaken for an unresponsive node. */
@@ -152,8 +152,7 @@ export class Connection implements ReplyListener {
       this.#first = 0
     }
     if (request !== null) {
-      if (reply instanceof ErrorReply)
-        this.#deps.requests.onFailure(request, this.#failureOf(request, reply))
+      if (reply instanceof ErrorReply) this.#deps.requests.onFailure(request, this.#failureOf(request, reply))
       else this.#deps.requests.onReply(request, reply)
       if (request.replyCount > 1) this.#replies = []
     }
@@ -192,7 +191,8 @@ export class Connection implements ReplyListener {
     this.#replies = []
     const nodeId = typeof reply === 'string' ? reply : ''
     // Behind NAT, an announced address such as 127.0.0.1:6379 may lead to a node of another mesh.
-    if (!NODE_ID.test(nodeId) || nodeId !== (this.#deps.endpoint.id ?? nodeId)) return this.#onConnectionLost(OTHER_NODE)
+    if (!NODE_ID.test(nodeId) || nodeId !== (this.#deps.endpoint.id ?? nodeId))
+      return this.#onConnectionLost(OTHER_NODE)
     if (this.#awaitsId) {
       this.#awaitsId = false
       return void this.#socket.write(payloadOf(this.#handshake))
@@ -236,7 +236,9 @@ export class Connection implements ReplyListener {
   /** The node may just be busy, so writes keep waiting. Reads are hedged to another node, and the first reply wins. */
   #onUnresponsive(): void {
     const message = this.#describe('the node is unresponsive')
-    const reads = this.#awaitingReply().filter(({ access, hedgesLeft }) => access === 'read' && hedgesLeft > 0)
+    const reads = this.#awaitingReply().filter(
+      ({ access, hedgesLeft }) => access === 'read' && hedgesLeft > 0,
+    )
     for (const read of reads) read.hedgesLeft--
     this.#markDownAndRetire(message)
     this.#fail(reads, message, false)

@@ -18,7 +18,7 @@ import {
   setTimeout,
 } from './real-time.ts'
 import { ReplicaReads } from './replica-reads.ts'
-import { checkLength, type LengthLimits, NO_SLOT, Request, type CommandArgs } from './request.ts'
+import { type CommandArgs, checkLength, type LengthLimits, NO_SLOT, Request } from './request.ts'
 import { type NodePool, Ring } from './ring.ts'
 import { levelsOf, positive, type Settings } from './settings.ts'
 import { commandsOf, VIEW_REQUESTS, type View, viewOf } from './view.ts'
@@ -61,7 +61,9 @@ export class Dispatcher implements RequestListener {
       queueMicrotask(() => settings.onError(new CacheError(message)))
     }
     this.#settings = settings
-    this.#replicaReads = settings.usesReplicas ? new ReplicaReads((read) => this.#rerouteToPrimary(read)) : undefined
+    this.#replicaReads = settings.usesReplicas
+      ? new ReplicaReads((read) => this.#rerouteToPrimary(read))
+      : undefined
     this.ring = new Ring({ settings, requests: this, connections: this.#connections, onDown })
     this.discovery = new Discovery(this.ring, (pool, args) => this.#request(pool, args), settings)
   }
@@ -220,7 +222,8 @@ export class Dispatcher implements RequestListener {
       else if (this.#replicaReads?.has(request)) this.#rerouteToPrimary(request)
       else this.#send(request)
     }
-    for (const request of this.#discoveryRequests) if (this.#tickedMs >= request.dueMs) this.#reject(request, TIMEOUT_MESSAGE)
+    for (const request of this.#discoveryRequests)
+      if (this.#tickedMs >= request.dueMs) this.#reject(request, TIMEOUT_MESSAGE)
     let isIdle = this.#pending.size + this.#discoveryRequests.size === 0
     for (const connection of this.#connections) {
       connection.tick()

@@ -5,7 +5,7 @@
 import type { CommandArgument, Outcome, RequestOptions } from './api.ts'
 import { CacheError } from './cache-error.ts'
 import type { Dispatcher } from './dispatcher.ts'
-import { type Access, textOf, type CommandArgs } from './request.ts'
+import { type Access, type CommandArgs, textOf } from './request.ts'
 
 interface Part {
   readonly args: CommandArgument[]
@@ -54,7 +54,7 @@ export async function fanOut<T>(
   wantsBytes = false,
 ): Promise<T> {
   const { ring } = dispatcher
-  const { access, join, canRunOnReplica = false, argsPerKey: argsPerKey } = splitOf(args)!
+  const { access, join, canRunOnReplica = false, argsPerKey } = splitOf(args)!
   const byNode = new Map<unknown, Part>()
   for (let at = 1; at < args.length; at += argsPerKey) {
     // Use each key's normal route even if its primary is unavailable. Otherwise it could overtake an earlier call.

@@ -1,5 +1,5 @@
 /**
- * Entry point of the Node.js SDK (docs/use/sdk.md). The client's methods build commands, which the dispatcher sends to
+ * Entry point of the Node.js SDK (docs/clients/sdk.md). The client's methods build commands, which the dispatcher sends to
  * the primary of their key.
  */
 /// <reference types="node" preserve="true" />
@@ -17,7 +17,7 @@ import type {
   WrapOptions,
 } from './api.ts'
 import { CacheError } from './cache-error.ts'
-import { type ValueCodec, codecOf, decode, encode } from './codecs.ts'
+import { codecOf, decode, encode, type ValueCodec } from './codecs.ts'
 import { CommandSpecs } from './command-specs.ts'
 import { Dispatcher } from './dispatcher.ts'
 import { allWrites, canFanOut, fanOut } from './fan-out.ts'
@@ -79,9 +79,7 @@ class MeshClient implements CacheClient {
         throw new CacheError('INVALID onlyIf must be absent or present')
       args.push(CONDITIONS[options.onlyIf])
     }
-    return (
-      (await this.#dispatcher.submit([args], { access: 'write', key, isOneKey: true }, options)) !== null
-    )
+    return (await this.#dispatcher.submit([args], { access: 'write', key, isOneKey: true }, options)) !== null
   }
 
   async del(keys: string | readonly string[], options?: RequestOptions): Promise<number> {

@@ -23,11 +23,15 @@ const BEFORE_SCRIPT =
 export function failureOf(error: string, access: Access): Failure {
   const message = error.startsWith(DISCARDED) ? error.slice(DISCARDED.length) : error
   const mayHaveRun =
-    access === 'script' ? !isBeforeScript(error) : UNKNOWN_OUTCOME.test(message) || message.endsWith(refusals.PARTIAL_FAILURE_SUFFIX)
+    access === 'script'
+      ? !isBeforeScript(error)
+      : UNKNOWN_OUTCOME.test(message) || message.endsWith(refusals.PARTIAL_FAILURE_SUFFIX)
   return { message, mayHaveRun, isTransient: TRANSIENT.test(message) }
 }
 
 function isBeforeScript(error: string): boolean {
-  const isMeshError = Object.values(refusals).some((refusal) => refusal === error || String(refusal) === `-${error}\r\n`)
+  const isMeshError = Object.values(refusals).some(
+    (refusal) => refusal === error || String(refusal) === `-${error}\r\n`,
+  )
   return isMeshError ? !UNKNOWN_OUTCOME.test(error) : BEFORE_SCRIPT.test(error)
 }

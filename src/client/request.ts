@@ -61,9 +61,7 @@ export function checkLength(commands: readonly CommandArgs[], bytes: number, lim
   const argBytesMax = Number(limits['proto-max-bulk-len'])
   if (bytes <= argBytesMax) return
   if (
-    commands
-      .flat()
-      .some((arg) => Buffer.byteLength(typeof arg === 'object' ? arg : `${arg}`) > argBytesMax)
+    commands.flat().some((arg) => Buffer.byteLength(typeof arg === 'object' ? arg : `${arg}`) > argBytesMax)
   )
     throw new CacheError("INVALID a value is longer than the server's proto-max-bulk-len")
 }

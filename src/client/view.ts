@@ -5,7 +5,7 @@
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
 import { CacheError } from './cache-error.ts'
 import type { CommandInfo } from './command-specs.ts'
-import type { LengthLimits, CommandArgs } from './request.ts'
+import type { CommandArgs, LengthLimits } from './request.ts'
 import type { Endpoint } from './settings.ts'
 
 export interface Shard {

@@ -48,7 +48,8 @@ export function refusesGrowth(call: GrowthContext, ref: number, extraBytes = 0):
 
 /** Like `refusesGrowth`, for a stream that may gain a consumer and `count` pending entries. */
 export function refusesDeliveries(call: GrowthContext, ref: number, count: number): boolean {
-  const extraBytes = count * PENDING_ENTRY_BYTES - call.budget.limits.collectionBytesMax * PENDING_ENTRIES_HEADROOM
+  const extraBytes =
+    count * PENDING_ENTRY_BYTES - call.budget.limits.collectionBytesMax * PENDING_ENTRIES_HEADROOM
   return refusesGrowth(call, ref, extraBytes)
 }
 

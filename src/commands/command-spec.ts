@@ -8,18 +8,18 @@ import {
   ADMIN,
   BLOCKING,
   type Command,
+  type CrossNodeStrategy,
   FAST,
   type Gather,
   type Group,
+  type IndirectKeyFinder,
   type KeyFinder,
   type KeyRange,
   MAY_WRITE,
   MOVABLE_KEYS,
-  type IndirectKeyFinder,
   NO_KEYS,
   NO_MANDATORY_KEYS,
   type ScriptName,
-  type CrossNodeStrategy,
   WRITE,
 } from './command.ts'
 
@@ -97,7 +97,8 @@ export class CommandSpec {
     this.complexity = command.complexity
     this.syntax = command.syntax
     this.isSelfEffect = command.effect === 'self'
-    this.isTimedInBatches = (command.flags & FAST) !== 0 || this.fullName === 'set' || this.fullName === 'mset'
+    this.isTimedInBatches =
+      (command.flags & FAST) !== 0 || this.fullName === 'set' || this.fullName === 'mset'
     const hasSeveralKeys = this.keys.first !== this.keys.last || this.findKeys !== undefined
     this.maySpanSlots = (hasSeveralKeys && this.crossNode !== 'by-slot') || this.fullName === 'exec'
     this.handler = command.run ?? command.serve ?? noHandler

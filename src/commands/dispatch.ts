@@ -262,7 +262,8 @@ export class Dispatch {
 
   /** ACL and configuration changes are also rejected while loading, because the disk may hold newer values. */
   #admitWhileLoading(disk: NodeDisk, session: Session, spec: CommandSpec): CommandSpec | null {
-    const isChange = spec.fullName === 'config|set' || spec.fullName.startsWith('acl|') || spec.name === 'debug'
+    const isChange =
+      spec.fullName === 'config|set' || spec.fullName.startsWith('acl|') || spec.name === 'debug'
     return (spec.flags & LOADING) !== 0 && !isChange ? spec : this.#reject(session, spec, disk.loadingError)
   }
 
@@ -393,7 +394,11 @@ export class Dispatch {
     if (isGrowth && this.#lacksCapacity(scripting.isMemoryFull, spec, args)) {
       return this.#reject(session, spec, outOfSpaceError(this.#node))
     }
-    if (session.transaction !== null && spec.name === 'exec' && this.#lacksCapacityAtExec(session.transaction))
+    if (
+      session.transaction !== null &&
+      spec.name === 'exec' &&
+      this.#lacksCapacityAtExec(session.transaction)
+    )
       return this.#reject(session, spec, outOfSpaceError(this.#node))
     const mayRefuse = (disk !== null || this.#node.replicasMin !== 0) && this.#node.router === null
     if (mayRefuse && this.#refusesWrite(session, spec, args)) return null
@@ -598,7 +603,8 @@ function printable(args: Args, i: number, lengthMax: number): string {
 
 function hasQueued(transaction: Transaction, predicate: (spec: CommandSpec, args: Args) => boolean): boolean {
   let queued = transaction.next()
-  while (queued !== undefined && !predicate(queued.row as CommandSpec, queued.args)) queued = transaction.next()
+  while (queued !== undefined && !predicate(queued.row as CommandSpec, queued.args))
+    queued = transaction.next()
   transaction.rewind()
   return queued !== undefined
 }

@@ -127,7 +127,8 @@ export class Executor {
     if (tracking.isOn) tracking.writer = session.caller ?? session
     if (spec.maySpanSlots || isNested) this.#node.guard?.onCommand(session, spec, args, isNested)
     try {
-      if (spec.isTimedInBatches && this.#depth === 0 && this.#isSmall(args)) this.#executeBatchTimed(call, spec, args)
+      if (spec.isTimedInBatches && this.#depth === 0 && this.#isSmall(args))
+        this.#executeBatchTimed(call, spec, args)
       else if (
         session.caller !== null &&
         this.#isSmall(args) &&
@@ -139,7 +140,8 @@ export class Executor {
       if (!this.replyLimit.handleAbort(error, before)) throw error
       if (isNested && spec.mayWrite(args)) call.budget.isExceeded = true
     }
-    if (writer.length > before && writer.bytes[before] === ERROR_PREFIX) this.#countError(spec, session, before)
+    if (writer.length > before && writer.bytes[before] === ERROR_PREFIX)
+      this.#countError(spec, session, before)
     if (tracking.isOn) this.#track(session.caller ?? session, spec, args)
     return !call.isBlocked
   }
@@ -172,7 +174,9 @@ export class Executor {
    * denied.
    */
   admitsQueued(session: Session, spec: CommandSpec, args: Args): boolean {
-    const refusal = session.user.isUnrestricted ? undefined : aclErrorOf(this.call, session, spec, args, 'exec')
+    const refusal = session.user.isUnrestricted
+      ? undefined
+      : aclErrorOf(this.call, session, spec, args, 'exec')
     if (refusal !== undefined) session.writer.error(refusal)
     return refusal === undefined
   }

@@ -46,7 +46,9 @@ export function runOnPeers(call: Call, start: number, merge: Merge = keepLocalRe
     const merged = new ReplyWriter(new SlabPool(0, 256))
     merged.protocol = protocol
     // A local error only means that the target client is not connected to this node.
-    const compatible = replies.filter((peerReply) => (localReply[0] === MINUS ? peerReply[0] !== MINUS : peerReply[0] === localReply[0]))
+    const compatible = replies.filter((peerReply) =>
+      localReply[0] === MINUS ? peerReply[0] !== MINUS : peerReply[0] === localReply[0],
+    )
     merge([localReply, ...compatible], merged)
     if (merged.bytes[0] === MINUS) node.statistics.countErrorReply(merged.bytes, 0, merged.length)
     connection.fillReply(placeholder, merged.detach())

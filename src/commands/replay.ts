@@ -11,8 +11,8 @@
  */
 
 import { Args, DiscardingWriter, SlabPool } from '../../resp/index.ts'
-import type { NodeState } from '../session/node-state.ts'
 import { createInternalSession } from '../session/internal-session.ts'
+import type { NodeState } from '../session/node-state.ts'
 import { replayLimits } from '../session/request-limits.ts'
 import { ByteReader } from '../store/byte-writer.ts'
 import { decide, type Incoming, supersedes } from '../store/conflict-rule.ts'
@@ -35,10 +35,10 @@ import type { Journal } from '../store/journal.ts'
 import { KeyState } from '../store/key-state.ts'
 import type { Keyspace } from '../store/keyspace.ts'
 import type { KeyspaceObserver } from '../store/keyspace-observer.ts'
+import { tombstoneMovedEntry } from '../store/moved-entry.ts'
 import { applyPlain } from '../store/plain-string.ts'
 import { addsEntry, applyEdits, areValidEdits } from '../store/streams/stream-codec.ts'
 import { STRING_FLAGS, writeString } from '../store/strings/string.ts'
-import { tombstoneMovedEntry } from '../store/moved-entry.ts'
 import { Call } from './call.ts'
 import { DENYOOM, WRITE } from './command.ts'
 import type { CommandTable } from './command-table.ts'
@@ -299,7 +299,8 @@ export class Replay {
     const { entries } = space
     const at = starts[2]!
     const source = space.peek(bytes[at + 12]! % DATABASE_COUNT, bytes, starts[1]!, ends[1]!)
-    const isSourceCurrent = source !== 0 && source !== ref && entries.versionOf(source) === bytes.readDoubleLE(at)
+    const isSourceCurrent =
+      source !== 0 && source !== ref && entries.versionOf(source) === bytes.readDoubleLE(at)
     if (!isSourceCurrent || entries.termOf(source) !== bytes.readUInt32LE(at + 8)) return this.#refuse('gap')
     if (ref !== 0) space.remove(ref)
     const { database, keyEnd, keyStart } = this

@@ -31,7 +31,13 @@ function formerly(alias: string, directive: Directive): Directive {
   return { ...directive, aliases: [alias] }
 }
 
-function directive(name: string, type: DirectiveType, value: string, doc: string, overrides: Overrides = {}): Directive {
+function directive(
+  name: string,
+  type: DirectiveType,
+  value: string,
+  doc: string,
+  overrides: Overrides = {},
+): Directive {
   return { name, type, default: value, isMutable: true, doc, ...overrides }
 }
 
@@ -108,7 +114,9 @@ export const localCompatDirectives: readonly Directive[] = [
   ]),
   ...withoutEffect(NO_PROCESS, [
     immutable(bool('daemonize', 'no', 'Run in the background.')),
-    immutable(choice('supervised', ['upstart', 'systemd', 'auto', 'no'], 'Which supervisor to notify.', 'no')),
+    immutable(
+      choice('supervised', ['upstart', 'systemd', 'auto', 'no'], 'Which supervisor to notify.', 'no'),
+    ),
     immutable(text('pidfile', '', 'File with the process id.')),
     immutable(bool('set-proc-title', 'yes', 'Change the title of the process.')),
     text('proc-title-template', '{title} {listen-addr} {server-mode}', 'The title of the process.'),

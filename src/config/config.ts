@@ -7,9 +7,10 @@
  */
 
 import { takesMultipleArgs } from './assignment.ts'
+import { constraintViolations, isConstrained } from './constraints.ts'
 import { maxmemoryWithin, nodeMemory, shareOf } from './container-memory.ts'
 import { supportLevel } from './describe.ts'
-import { isReplicatedDirective, type Directive } from './directive.ts'
+import { type Directive, isReplicatedDirective } from './directive.ts'
 import {
   type BooleanName,
   type DirectiveName,
@@ -23,9 +24,8 @@ import {
 import { matchesName } from './glob.ts'
 import { formatMemory } from './memory-units.ts'
 import { type ClientClass, type OutputLimit, outputLimit, parseValue } from './parse-value.ts'
-import { isConstrained, constraintViolations } from './constraints.ts'
-import type { Parsed, Value } from './value.ts'
 import { quoteToken, splitTokens } from './tokens.ts'
+import type { Parsed, Value } from './value.ts'
 
 /** In increasing order of precedence. `runtime` (CONFIG SET) always replaces the previous value. */
 export type Source = 'default' | 'container' | 'file' | 'environment' | 'flag' | 'secret-file' | 'runtime'
@@ -77,7 +77,9 @@ export class Config {
   constructor(containerBytes?: number) {
     this.containerBytes = containerBytes
     this.entries = new Map()
-    defaults ??= directives.map((directive) => validValue(parseValue(directive, directive.default, undefined)))
+    defaults ??= directives.map((directive) =>
+      validValue(parseValue(directive, directive.default, undefined)),
+    )
     defaults.forEach((value, i) => {
       const directive = directives[i]!
       const startup = { value, source: 'default' } as const
@@ -182,10 +184,12 @@ export class Config {
    */
   adopt(texts: ReadonlyMap<Directive, string>): string | undefined {
     const changes = [...texts].map(
-      ([directive, text]) => [this.entries.get(directive.name)!, validValue(parseValue(directive, text, undefined))] as const,
+      ([directive, text]) =>
+        [this.entries.get(directive.name)!, validValue(parseValue(directive, text, undefined))] as const,
     )
     const problem = this.change(new Map(changes))
-    if (problem !== undefined) this.change(new Map(changes.filter(([{ directive }]) => !isConstrained(directive.name))))
+    if (problem !== undefined)
+      this.change(new Map(changes.filter(([{ directive }]) => !isConstrained(directive.name))))
     return problem
   }
 
@@ -200,7 +204,9 @@ export class Config {
 
   /** Reverts these directives to their startup values. Returns an error if that would violate a constraint. */
   revert(selected: readonly Directive[]): string | undefined {
-    const entries = selected.map(({ name }) => this.entries.get(name)!).filter(({ source }) => source === 'runtime')
+    const entries = selected
+      .map(({ name }) => this.entries.get(name)!)
+      .filter(({ source }) => source === 'runtime')
     return this.change(new Map(entries.map((entry) => [entry, entry.startup.value])), true)
   }
 
@@ -219,13 +225,18 @@ export class Config {
 
   /** Names of the directives whose configured value is overridden by a persisted CONFIG SET value. */
   get overridden(): string[] {
-    const selected = this.changedDirectives.filter((directive) => this.isOnDisk(directive) && this.configured(directive) !== undefined)
+    const selected = this.changedDirectives.filter(
+      (directive) => this.isOnDisk(directive) && this.configured(directive) !== undefined,
+    )
     return selected.map(({ name }) => name)
   }
 
   private get changedDirectives(): Directive[] {
     return [...this.entries.values()]
-      .filter(({ directive, startup, value }) => supportLevel(directive) === 'used' && value.text !== startup.value.text)
+      .filter(
+        ({ directive, startup, value }) =>
+          supportLevel(directive) === 'used' && value.text !== startup.value.text,
+      )
       .map(({ directive }) => directive)
   }
 
@@ -372,7 +383,8 @@ export class Config {
       if (directive === undefined) return `Unknown option or number of arguments for CONFIG SET - '${name}'`
       const isUnchanged =
         directive.restartHint !== undefined && pairs[at + 1]!.toLowerCase() === this.find(name)!.value.text
-      if (!directive.isMutable && !isUnchanged) return failed(name, directive.restartHint ?? "can't set immutable config")
+      if (!directive.isMutable && !isUnchanged)
+        return failed(name, directive.restartHint ?? "can't set immutable config")
       if (directive.isProtected && !this.mayChangeProtected(isLocal))
         return failed(name, "can't set protected config")
       if (seen.has(name.toLowerCase())) return failed(name, 'duplicate parameter')
@@ -421,7 +433,8 @@ function rewriteFile(text: string, settings: readonly Setting[]): string {
   const lines: string[] = []
   for (const line of splitLines(text)) {
     const tokens = splitTokens(line.trim()) ?? []
-    const directive = line.trim().startsWith('#') || tokens.length === 0 ? undefined : findSpelling(tokens[0]!)
+    const directive =
+      line.trim().startsWith('#') || tokens.length === 0 ? undefined : findSpelling(tokens[0]!)
     const setting = directive === undefined ? undefined : byDirective.get(directive)
     if (setting === undefined) {
       lines.push(line)
@@ -432,7 +445,8 @@ function rewriteFile(text: string, settings: readonly Setting[]): string {
     lines.push(parsesToCurrentValue(setting, tokens.slice(1).join(' ')) ? line : formatLine(setting))
   }
   const missing = settings.filter(
-    ({ directive, value, needsLine }) => !written.has(directive) && (needsLine || value.text !== directive.default),
+    ({ directive, value, needsLine }) =>
+      !written.has(directive) && (needsLine || value.text !== directive.default),
   )
   if (missing.length > 0 && !lines.includes(HEADING)) {
     if (lines.length > 0) lines.push('')

@@ -8,7 +8,7 @@ import type { ReadFile } from './read-file.ts'
 const MEBIBYTE = 1_048_576
 /**
  * Non-data memory of a fully loaded node: heap, buffers and unused parts of segments. See
- * test/bench/container-limit.ts.
+ * test/perf/bench/container-limit.ts.
  */
 const PROCESS_BYTES = 256 * MEBIBYTE
 /**

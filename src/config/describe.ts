@@ -1,8 +1,8 @@
 /**
- * Generates `--help` and docs/run/configuration.md from the directive definitions. A test checks that the committed
+ * Generates `--help` and docs/reference/configuration.md from the directive definitions. A test checks that the committed
  * page is up to date.
  */
-import { isReplicatedDirective, type Directive } from './directive.ts'
+import { type Directive, isReplicatedDirective } from './directive.ts'
 import { directives, supportedDirectives } from './directives.ts'
 
 const HELP_COLUMNS = 100
@@ -106,12 +106,12 @@ const CHANGES = [
   'Some directives must have the same value on every node, and are marked accordingly. If they differ, `hypercache status` reports them.',
 ]
 
-/** The text of docs/run/configuration.md. */
+/** The text of docs/reference/configuration.md. */
 export function configurationPage(): string {
   const page = [
     '# Configuration',
     '',
-    'This page is generated from the tables in `src/config/`; `test/config` fails when they differ.',
+    'This page is generated from the tables in `src/config/`; `test/unit/config` fails when they differ.',
     '',
     'A directive is given as a flag (`--maxmemory 1gb` or `--maxmemory=1gb`), as an environment variable',
     '(`HYPERCACHE_MAXMEMORY=1gb`, dashes become underscores) or as a line of a file in the style of `redis.conf`',

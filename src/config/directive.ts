@@ -1,6 +1,6 @@
 /**
  * The definition of a configuration directive. It is the single source for CONFIG GET, SET and REWRITE, files,
- * environment variables, flags, `--help` and docs/run/configuration.md.
+ * environment variables, flags, `--help` and docs/reference/configuration.md.
  */
 export type DirectiveType =
   | 'int'

@@ -3,8 +3,8 @@
  * directives have separate name types, so a misspelled or misused name is a compile error.
  */
 
-import { networkCompatDirectives, localCompatDirectives } from './compatibility.ts'
-import { isReplicatedDirective, type Directive } from './directive.ts'
+import { localCompatDirectives, networkCompatDirectives } from './compatibility.ts'
+import { type Directive, isReplicatedDirective } from './directive.ts'
 import { diskDirectives } from './disk-directives.ts'
 import { httpDirectives } from './http-directives.ts'
 import { membershipDirectives } from './membership-directives.ts'

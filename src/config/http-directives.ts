@@ -80,13 +80,13 @@ export const httpDirectives = [
     values: ['single', 'all', 'no'],
     default: 'single',
     isMutable: true,
-    doc: 'Which HTTP responses of 4 KiB and more are compressed for a client that accepts br or gzip. single: not those with the replies to several commands, because their length can reveal secrets (see docs/use/http.md).',
+    doc: 'Which HTTP responses of 4 KiB and more are compressed for a client that accepts br or gzip. single: not those with the replies to several commands, because their length can reveal secrets (see docs/clients/http.md).',
   },
   {
     name: 'http-items',
     type: 'bool',
     default: 'no',
     isMutable: false,
-    doc: 'Serve keys with their versions as JSON: /internal/set, /internal/get and /internal/del (see docs/use/http-items.md).',
+    doc: 'Serve keys with their versions as JSON: /internal/set, /internal/get and /internal/del (see docs/clients/http-items.md).',
   },
 ] as const satisfies readonly Directive[]

@@ -3,15 +3,16 @@
  * precedence. All errors are collected so that a single startup attempt reports them together. The caller provides the
  * I/O.
  */
+
+import { TUNING_VARIABLE } from '../tuning/switch.ts'
 import { type Assignment, emptyParsedSource, type ParsedSource, takesMultipleArgs } from './assignment.ts'
 import { Config, type Source } from './config.ts'
+import { constraintViolations } from './constraints.ts'
 import { containerNotice, maxmemoryWithin } from './container-memory.ts'
 import type { Directive } from './directive.ts'
 import { findDirective, findSpelling, suggestion } from './directives.ts'
 import { type ReadFile, readConfigFile } from './read-file.ts'
-import { constraintViolations } from './constraints.ts'
 import { fromLatin1, toLatin1 } from './tokens.ts'
-import { TUNING_VARIABLE } from '../tuning/switch.ts'
 
 export interface Sources {
   /** The arguments after the command: `hypercache start <argv>`. */
@@ -60,7 +61,11 @@ export function loadConfig(sources: Sources): Loaded {
   assign(environment, 'environment')
   assign(flags, 'flag')
   if (errors.length === 0) errors.push(...constraintViolations(config))
-  const notices = [...(file?.notices ?? []), ...environment.notices, ...ignoredDirectiveNotices(config, locations)]
+  const notices = [
+    ...(file?.notices ?? []),
+    ...environment.notices,
+    ...ignoredDirectiveNotices(config, locations),
+  ]
   const containerBytes = config.source('maxmemory') === 'default' ? sources.containerBytes : undefined
   if (containerBytes !== undefined) {
     config.assign(findDirective('maxmemory')!, maxmemoryWithin(containerBytes, 1), 'container')
@@ -79,7 +84,10 @@ function assignAll(
   for (const { directive, text, location } of assignments) {
     const error = config.assign(directive, text, source)
     if (error === undefined) locations.set(directive, location)
-    else errors.push(location.startsWith('--') ? `${location}: ${error}` : `${location}: ${directive.name}: ${error}`)
+    else
+      errors.push(
+        location.startsWith('--') ? `${location}: ${error}` : `${location}: ${directive.name}: ${error}`,
+      )
   }
 }
 
@@ -224,7 +232,8 @@ function readEnvironment(environment: Environment): ParsedSource {
   const seen = new Map<Directive, Assignment>()
   for (const variable of Object.keys(environment).sort()) {
     const text = environment[variable]
-    if (!variable.startsWith(ENVIRONMENT_PREFIX) || [CONFIG_VARIABLE, TUNING_VARIABLE].includes(variable)) continue
+    if (!variable.startsWith(ENVIRONMENT_PREFIX) || [CONFIG_VARIABLE, TUNING_VARIABLE].includes(variable))
+      continue
     if (text === undefined || text === '') continue
     const name = variable.slice(ENVIRONMENT_PREFIX.length).toLowerCase().replaceAll('_', '-')
     const directive = findSpelling(name)

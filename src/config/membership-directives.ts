@@ -100,7 +100,7 @@ export const membershipDirectives = [
     default: 'keep-majority',
     isMutable: false,
     isMeshWide: true,
-    doc: 'Which nodes survive a network partition: see docs/inside/gossip.md, which also explains what each strategy means for acknowledged writes.',
+    doc: 'Which nodes survive a network partition: see docs/internals/gossip.md, which also explains what each strategy means for acknowledged writes.',
   },
   {
     ...text,

@@ -41,7 +41,7 @@ export const memoryDirectives = [
     isMutable: true,
     doc:
       'Bytes of keys and values to keep; above it maxmemory-policy decides. 0 is no limit. If it is not set, it follows the memory limit of the container ' +
-      '(see docs/run/deploy.md). Leave 256 MB and half of the rest for buffers and the process itself. In a mesh copies count too: a full node evicts keys ' +
+      '(see docs/operations/deployment.md). Leave 256 MB and half of the rest for buffers and the process itself. In a mesh copies count too: a full node evicts keys ' +
       'it is the primary of, and asks other primaries to evict their own keys. At 1.25 times the limit it refuses further copies.',
   },
   {

@@ -115,7 +115,7 @@ export const meshDirectives = [
     type: 'bool',
     default: 'no',
     isMutable: false,
-    doc: 'Tell clients that auto-detect the server mode, such as StackExchange.Redis, that this is a cluster. no: they see a standalone Redis. The mesh and cluster clients work with either value (see docs/use/clients.md).',
+    doc: 'Tell clients that auto-detect the server mode, such as StackExchange.Redis, that this is a cluster. no: they see a standalone Redis. The mesh and cluster clients work with either value (see docs/clients/README.md).',
   },
   {
     name: 'sentinel-master-names',
@@ -194,7 +194,7 @@ export const meshDirectives = [
     patternText:
       'each pattern must be 1 to 64 printable characters without braces, must not begin with * and must not contain **',
     isMutable: false,
-    doc: `Up to ${PATTERNS_MAX} patterns for keys that belong in one slot. If a key begins with a match that holds no hash tag, only the matched part is hashed (see docs/use/several-keys.md). The word presets stands for the patterns of known libraries: \`${PRESETS.join(' ')}\`. Empty: no rules. A node whose value differs from the mesh's is refused.`,
+    doc: `Up to ${PATTERNS_MAX} patterns for keys that belong in one slot. If a key begins with a match that holds no hash tag, only the matched part is hashed (see docs/clients/transactions.md). The word presets stands for the patterns of known libraries: \`${PRESETS.join(' ')}\`. Empty: no rules. A node whose value differs from the mesh's is refused.`,
   },
   {
     ...level,

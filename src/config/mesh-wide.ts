@@ -44,12 +44,15 @@ export function differingDirectives(fingerprints: string, others: string): strin
     ...own.filter((fingerprint) => !theirs.includes(fingerprint)),
     ...theirs.filter((fingerprint) => !own.includes(fingerprint)),
   ]
-  const names = mismatched.map((fingerprint) => NAMES.get(Buffer.from(fingerprint, 'base64').readUInt16BE(0) >>> 4))
+  const names = mismatched.map((fingerprint) =>
+    NAMES.get(Buffer.from(fingerprint, 'base64').readUInt16BE(0) >>> 4),
+  )
   return [...new Set(names.filter((name) => name !== undefined))]
 }
 
 function split(fingerprints: string): string[] {
   const found: string[] = []
-  for (let at = 0; at < fingerprints.length; at += FINGERPRINT_LENGTH) found.push(fingerprints.slice(at, at + FINGERPRINT_LENGTH))
+  for (let at = 0; at < fingerprints.length; at += FINGERPRINT_LENGTH)
+    found.push(fingerprints.slice(at, at + FINGERPRINT_LENGTH))
   return found
 }

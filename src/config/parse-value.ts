@@ -12,12 +12,14 @@ const TOO_LONG = `argument must be at most ${TEXT_LENGTH_MAX} bytes long`
 
 /** `current` is needed by directives that allow partial updates. Pass undefined to parse a value from scratch. */
 export function parseValue(directive: Directive, text: string, current: Value | undefined): Parsed {
-  if ((directive.isMultiline ? /\0/ : /[\r\n\0]/).test(text)) return refusal('argument must not contain CR, LF or NUL')
+  if ((directive.isMultiline ? /\0/ : /[\r\n\0]/).test(text))
+    return refusal('argument must not contain CR, LF or NUL')
   if (text.length > TEXT_LENGTH_MAX) return refusal(TOO_LONG)
   const parsed = parseByType(directive, text, current)
   // Peers and the configuration file receive the canonical text, which may be longer than the input.
   if (!('error' in parsed) && parsed.value.text.length > TEXT_LENGTH_MAX) return refusal(TOO_LONG)
-  if (directive.refusal === undefined || 'error' in parsed || parsed.value.text === directive.default) return parsed
+  if (directive.refusal === undefined || 'error' in parsed || parsed.value.text === directive.default)
+    return parsed
   return refusal(directive.refusal)
 }
 
@@ -122,7 +124,9 @@ function matches(directive: Directive, text: string): boolean {
 function parseList(directive: Directive, text: string): Parsed {
   const tokens = text.split(directive.separator === ',' ? /[, ]+/ : / +/).filter((token) => token !== '')
   if (directive.wordsMax !== undefined && tokens.length > directive.wordsMax) {
-    return refusal(directive.name === 'bind' ? 'Too many bind addresses specified.' : 'wrong number of arguments')
+    return refusal(
+      directive.name === 'bind' ? 'Too many bind addresses specified.' : 'wrong number of arguments',
+    )
   }
   if (!tokens.every((token) => matches(directive, token))) return refusal(directive.patternText!)
   return accepted(tokens.join(directive.separator ?? ' '), 0, tokens)

@@ -21,7 +21,13 @@ export function readConfigFile(path: string, readFile: ReadFile): ParsedSource {
   return parsed
 }
 
-function readInto(into: ParsedSource, path: string, readFile: ReadFile, location: string, depth: number): void {
+function readInto(
+  into: ParsedSource,
+  path: string,
+  readFile: ReadFile,
+  location: string,
+  depth: number,
+): void {
   let text: string
   try {
     text = readFile(path)
@@ -102,7 +108,12 @@ function readLine(
 }
 
 /** The `user` lines of all files are combined into one multi-line value. */
-function addUser({ assignments }: ParsedSource, directive: Directive, tokens: readonly string[], location: string): void {
+function addUser(
+  { assignments }: ParsedSource,
+  directive: Directive,
+  tokens: readonly string[],
+  location: string,
+): void {
   const at = assignments.findIndex((assignment) => assignment.directive === directive)
   const before = at === -1 ? '' : `${assignments.splice(at, 1)[0]!.text}\n`
   assignments.push({ directive, text: before + tokens.slice(1).map(quoteToken).join(' '), location })

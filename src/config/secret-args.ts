@@ -33,9 +33,9 @@ export function withoutSecrets(argv: readonly string[]): SanitizedCommandLine {
     environment[ENVIRONMENT_PREFIX + directive.name.toUpperCase().replaceAll('-', '_')] = text
   // Also remove the matching secret-file flag. The removed flag took precedence over it, but an environment variable
   // would not.
-  const isReplaced = ({ directive }: Flag): boolean => secrets.some((secret) => secret.directive.name === directive.contentOf)
-  for (const flag of flags.reverse())
-    if (isSecret(flag) || isReplaced(flag)) args.splice(flag.at, flag.count)
+  const isReplaced = ({ directive }: Flag): boolean =>
+    secrets.some((secret) => secret.directive.name === directive.contentOf)
+  for (const flag of flags.reverse()) if (isSecret(flag) || isReplaced(flag)) args.splice(flag.at, flag.count)
   return { args, environment }
 }
 

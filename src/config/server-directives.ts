@@ -83,7 +83,7 @@ export const serverDirectives = [
     isMutable: true,
     doc:
       'Bytes of unfinished request one client may have; above it the client is closed. Must exceed the largest value you store. ' +
-      'If it is not set, it is at most 3/64 of the memory of the node (see docs/run/deploy.md).',
+      'If it is not set, it is at most 3/64 of the memory of the node (see docs/operations/deployment.md).',
   },
   {
     name: 'client-output-buffer-limit',
@@ -140,7 +140,7 @@ export const serverDirectives = [
     isMutable: true,
     doc:
       'The longest reply to a command that only reads. A command that would exceed it is stopped, and the client gets an error. ' +
-      'If it is not set, it is at most a sixteenth of the memory of the node (see docs/run/deploy.md), but a single value can always be read.',
+      'If it is not set, it is at most a sixteenth of the memory of the node (see docs/operations/deployment.md), but a single value can always be read.',
   },
   {
     name: 'protected-mode',

@@ -12,7 +12,7 @@ export const tlsDirectives = [
   {
     name: 'tls-port',
     ...port,
-    doc: 'The TCP port for Redis clients with TLS (see docs/run/tls.md). 0: no TLS. With port 0, clients and HTTP have only TLS.',
+    doc: 'The TCP port for Redis clients with TLS (see docs/operations/tls.md). 0: no TLS. With port 0, clients and HTTP have only TLS.',
   },
   {
     name: 'cluster-announce-tls-port',

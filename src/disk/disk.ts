@@ -1,6 +1,6 @@
 /**
  * Manages the files of a node with `appendonly yes`: verifies and loads them at startup, then compacts the log and
- * monitors free space. See docs/inside/disk.md for the design.
+ * monitors free space. See docs/internals/disk-format.md for the design.
  *
  *   read manifest -> verify all records -> truncate torn tail or quarantine damaged files -> replay -> sync -> serve
  *
@@ -15,8 +15,9 @@ import type { NodeState } from '../session/node-state.ts'
 import type { Session, SessionConnection } from '../session/session.ts'
 import { ByteReader } from '../store/byte-writer.ts'
 import type { EffectLog } from '../store/effects/effect-log.ts'
-import { DiskFailure, type DataDirectory } from './data-directory.ts'
+import { type DataDirectory, DiskFailure } from './data-directory.ts'
 import {
+  canRecoverFromPeers,
   DAMAGED_PREFIX,
   type DiskOwner,
   filesOf,
@@ -24,11 +25,10 @@ import {
   logName,
   type Manifest,
   ManifestCopies,
-  canRecoverFromPeers,
 } from './manifest.ts'
 import { applyOperations, type Section } from './operations.ts'
 import { HEADER_BYTES, type RecordReader, RecordWriter } from './records.ts'
-import { truncateLog, type ScanResult, scan } from './scan.ts'
+import { type ScanResult, scan, truncateLog } from './scan.ts'
 import { type CatalogCodec, catalogSection, databasesSection, expiriesSection } from './sections.ts'
 import { Snapshot } from './snapshot.ts'
 import { WriteAheadLog } from './write-ahead-log.ts'
@@ -97,7 +97,11 @@ export class Disk implements NodeDisk {
   readonly #snapshotRequests = { made: 0, served: 0 }
   #isSnapshotPostponed = false
   /** Replies held by `holdReply`, with the LSN each one is waiting for. */
-  readonly #held = { connections: [] as SessionConnection[], placeholders: [] as number[], lsns: [] as number[] }
+  readonly #held = {
+    connections: [] as SessionConnection[],
+    placeholders: [] as number[],
+    lsns: [] as number[],
+  }
 
   constructor(node: StoredNode, ports: DiskPorts) {
     const { config, pause, scripting, space, users } = node.state

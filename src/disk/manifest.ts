@@ -8,7 +8,7 @@
  * either is tolerated, and the manifest can be updated on a full disk.
  */
 import { hashBytes } from '../store/xxhash.ts'
-import { DiskFailure, type DiskFile, type DataDirectory } from './data-directory.ts'
+import { type DataDirectory, DiskFailure, type DiskFile } from './data-directory.ts'
 import type { Roster } from './roster.ts'
 
 /** Format version of all files in the directory, including the encoding of effects and full entries. */

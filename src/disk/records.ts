@@ -1,5 +1,5 @@
 /**
- * On-disk record framing for snapshots and logs (docs/inside/disk.md).
+ * On-disk record framing for snapshots and logs (docs/internals/disk-format.md).
  *
  *   u32 MAGIC | u32 length | f64 number | f64 synced | u32 hash of the body | u32 hash of these 28 bytes | body
  *

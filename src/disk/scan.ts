@@ -84,7 +84,12 @@ function* scanLogs(directory: DataDirectory, { logs, salt, snapshot }: Manifest)
 }
 
 /** Truncates the log and calls `done` once that is synced, so discarded records cannot reappear after new ones. */
-export function truncateLog(directory: DataDirectory, { logs }: Manifest, { name, position }: TruncationPoint, done: () => void): void {
+export function truncateLog(
+  directory: DataDirectory,
+  { logs }: Manifest,
+  { name, position }: TruncationPoint,
+  done: () => void,
+): void {
   const names = logs.map(logName)
   const files = names.slice(names.indexOf(name)).map((fileName) => directory.open(fileName)!)
   const truncateLast = (): void => {

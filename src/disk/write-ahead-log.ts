@@ -378,7 +378,8 @@ export class WriteAheadLog implements Journal, EffectRoute {
 
   #advance(): void {
     const limit = this.#holds.length === 0 ? NEVER : this.#holds[0]! - 1
-    const isLagging = this.#oldestMs !== NEVER && this.#deps.monotonicMs() - this.#oldestMs > UNSYNCED_AGE_MS_MAX
+    const isLagging =
+      this.#oldestMs !== NEVER && this.#deps.monotonicMs() - this.#oldestMs > UNSYNCED_AGE_MS_MAX
     if (isLagging && !this.#isDelaying) this.counters.delays++
     this.#isDelaying = isLagging
     const committable = this.syncsAlways || isLagging ? this.#onDisk : this.#written

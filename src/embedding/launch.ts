@@ -11,7 +11,7 @@ import type { MeshNode } from '../mesh/node.ts'
 import { isPortTaken, RunningNode } from '../process/running-node.ts'
 import { authenticatorOf } from './authenticator.ts'
 import { freePorts } from './free-ports.ts'
-import { toOptionsError, flagsOf, type NodeOptions } from './options.ts'
+import { flagsOf, type NodeOptions, toOptionsError } from './options.ts'
 
 export interface LaunchRequest {
   readonly count: number
@@ -84,7 +84,11 @@ function makeNode({ config }: Loaded, { authenticate, log }: NodeOptions): Runni
   return running
 }
 
-async function untilReady(nodes: readonly RunningNode[], request: LaunchRequest, timeoutMs: number): Promise<void> {
+async function untilReady(
+  nodes: readonly RunningNode[],
+  request: LaunchRequest,
+  timeoutMs: number,
+): Promise<void> {
   const members = nodes.flatMap(({ mesh }) => mesh?.mesh ?? [])
   const endMs = monotonicMs() + timeoutMs
   while (!members.every((member) => isSettled(member, members))) {

@@ -24,7 +24,9 @@ type ValueOf<R extends KnownDirective> = R extends { type: 'enum'; values: reado
     ? ValueByType[R['type']]
     : string | readonly string[]
 
-export type DirectiveOptions = { readonly [R in KnownDirective as CamelCase<R['name']>]?: ValueOf<R> | undefined }
+export type DirectiveOptions = {
+  readonly [R in KnownDirective as CamelCase<R['name']>]?: ValueOf<R> | undefined
+}
 
 /**
  * Verifies a password or HTTP token that matches no user. `user` is `default` if the client gave none. Returns the ACL

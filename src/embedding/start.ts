@@ -17,7 +17,11 @@ export async function startNode(options: NodeOptions): Promise<EmbeddedNode> {
   checkIsObject(options)
   await xxhashReady
   const isNewMesh = !options.seeds?.length && !options.busPort
-  const [running] = await launch({ count: 1, plan: (freePort) => [withAddresses(options, freePort)], isNewMesh })
+  const [running] = await launch({
+    count: 1,
+    plan: (freePort) => [withAddresses(options, freePort)],
+    isNewMesh,
+  })
   return new NodeHandle(running!)
 }
 
@@ -181,7 +185,9 @@ class MeshHandle implements EmbeddedMesh<number> {
     const index = this.#nextIndex++
     const added = launch({
       count: 1,
-      plan: (freePort) => [withAddresses({ ...optionsForNode(this.#options, index), seeds, ...own }, freePort)],
+      plan: (freePort) => [
+        withAddresses({ ...optionsForNode(this.#options, index), seeds, ...own }, freePort),
+      ],
       isCancelled: () => this.#closing !== undefined,
     }).then(([running]) => {
       this.nodes.push(new NodeHandle(running!))

@@ -9,7 +9,7 @@ import { Buffer } from 'node:buffer'
 import type { Guard } from '../assertion.ts'
 import type { Config } from '../config/index.ts'
 import { type Coding, codingOf } from './protocol/negotiation.ts'
-import type { HttpResponse, HttpHead, Respond } from './route.ts'
+import type { HttpHead, HttpResponse, Respond } from './route.ts'
 
 /** Compressing this much takes less than a millisecond. */
 export const SYNC_BYTES_MAX = 32_768

@@ -1,7 +1,14 @@
 /**
  * Routes for load balancers, probes and Prometheus: liveness, readiness, primary status and metrics.
  */
-import { errorResponse, type HttpContext, INTERNAL, type Respond, type Route, type HttpRequest } from './route.ts'
+import {
+  errorResponse,
+  type HttpContext,
+  type HttpRequest,
+  INTERNAL,
+  type Respond,
+  type Route,
+} from './route.ts'
 
 export const HEALTH_ROUTES: readonly Route[] = [
   { method: 'GET', path: '/healthz', access: 'public', serve: health },
@@ -15,7 +22,11 @@ function health(_context: HttpContext, _request: HttpRequest, respond: Respond):
 }
 
 /** The status is 200 if load balancers may send client requests to this node. */
-function readiness({ isDraining, node: { state } }: HttpContext, _request: HttpRequest, respond: Respond): void {
+function readiness(
+  { isDraining, node: { state } }: HttpContext,
+  _request: HttpRequest,
+  respond: Respond,
+): void {
   if (isDraining || state.isShuttingDown) respond({ status: 503, json: { status: 'draining' } })
   else if (!state.mesh.isReady) respond({ status: 503, json: { status: 'not ready' } })
   else respond({ status: 200, json: { status: 'ready' } })

@@ -15,7 +15,7 @@ import {
   type TlsClient,
   TlsSink,
 } from '../../resp/index.ts'
-import { TLS_ON_PLAINTEXT_PORT, type OnRefused, tlsRefusals } from '../log/tls-refusals.ts'
+import { type OnRefused, TLS_ON_PLAINTEXT_PORT, tlsRefusals } from '../log/tls-refusals.ts'
 import type { TimerGroup } from '../scheduling/timers.ts'
 import { ConnectionLimiter } from '../transport/connection-limiter.ts'
 import { isOwnAddress } from '../transport/own-addresses.ts'

@@ -51,7 +51,11 @@ const NO_FETCH_METADATA = problem(
   'FORBIDDEN',
   'a browser that sends no Sec-Fetch-Site must send an Authorization header: use localhost, or HTTPS and a current browser',
 )
-const NOT_LOCAL = problem(403, 'FORBIDDEN', 'only local clients are allowed: start the node with --http-token')
+const NOT_LOCAL = problem(
+  403,
+  'FORBIDDEN',
+  'only local clients are allowed: start the node with --http-token',
+)
 const UNTRUSTED_HOST = problem(
   403,
   'FORBIDDEN',
@@ -96,7 +100,10 @@ export function requesterOf(
     return checkLocalRequest(head, node) ?? ambientRequester(head, users.default, 'local')
   if (token === '') return UNAUTHORIZED
   return users.isKnown
-    ? tryAuthenticator(candidates[0] ?? { user: DEFAULT_USER, password: token, address: head.remoteAddress }, node)
+    ? tryAuthenticator(
+        candidates[0] ?? { user: DEFAULT_USER, password: token, address: head.remoteAddress },
+        node,
+      )
     : loading(node)
 }
 
@@ -193,7 +200,11 @@ export function checkPageAccess(head: HttpHead, node: NodeState): Problem | unde
   return requiresToken(node) ? undefined : checkLocalRequest(head, node)
 }
 
-export function checkRouteAccess(requester: Requester, route: Route, { users }: NodeState): Problem | undefined {
+export function checkRouteAccess(
+  requester: Requester,
+  route: Route,
+  { users }: NodeState,
+): Problem | undefined {
   const needed = route.access as Access
   const refusal = checkAccess(requester, needed)
   if (refusal !== undefined) return refusal

@@ -8,10 +8,10 @@ import { NO_CERTIFICATE } from '../log/tls-refusals.ts'
 import { HEALTH_ROUTES } from './health-routes.ts'
 import {
   BAD_SIGNATURE,
-  type Outcome,
   checkAccess,
   checkPageAccess,
   checkRouteAccess,
+  type Outcome,
   requesterOf,
   revalidated,
   TOKEN_PARAMETER,
@@ -23,9 +23,9 @@ import type { HttpRequestProcessor } from './protocol/http-connection.ts'
 import { REST_HEADERS, REST_METHODS, type RestSession } from './rest/rest-session.ts'
 import {
   errorResponse,
-  type HttpResponse,
   type HttpContext,
   type HttpHead,
+  type HttpResponse,
   type Pending,
   type Requester,
   type Respond,

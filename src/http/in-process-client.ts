@@ -8,8 +8,8 @@ import {
   Args,
   Connection,
   type Endpoints,
-  type Sink,
   RequestScan,
+  type Sink,
   slabsForClients,
   TurnQueue,
 } from '../../resp/index.ts'

@@ -6,14 +6,14 @@ import { type Problem, problem } from './item-port.ts'
 import { messagePackTypeOf } from './protocol/negotiation.ts'
 import {
   errorResponse,
-  type HttpResponse,
   type HttpContext,
   type HttpHead,
+  type HttpRequest,
+  type HttpResponse,
   jsonOf,
   type Requester,
   type Respond,
   type Route,
-  type HttpRequest,
 } from './route.ts'
 
 export const ITEM_ROUTES: readonly Route[] = [
@@ -60,7 +60,11 @@ function get({ items, node }: HttpContext, { head, query, requester }: HttpReque
     .get(request, (outcome) => respond(outcomeResponse(outcome, request, head)))
 }
 
-function remove({ items, node }: HttpContext, { head, query, requester }: HttpRequest, respond: Respond): void {
+function remove(
+  { items, node }: HttpContext,
+  { head, query, requester }: HttpRequest,
+  respond: Respond,
+): void {
   const request = permitted(readRemove(query), node, requester!)
   if (isProblem(request)) return respond(errorResponse(request))
   items

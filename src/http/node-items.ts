@@ -12,6 +12,7 @@ import type { ApplyResult } from '../replication/writes/replica.ts'
 import { ByteWriter } from '../store/byte-writer.ts'
 import { wallMsOf } from '../store/hybrid-logical-clock.ts'
 import { KeyState } from '../store/key-state.ts'
+import type { InProcessClient, InProcessReplies, InProcessRequest } from './in-process-client.ts'
 import {
   badRequest,
   type Found,
@@ -26,7 +27,6 @@ import {
   type Stamp,
   type Stored,
 } from './item-port.ts'
-import type { InProcessClient, InProcessReplies, InProcessRequest } from './in-process-client.ts'
 
 /** Applies replica writes through the same path as data from other owners. */
 export interface ReplicaPort {
@@ -132,7 +132,8 @@ export class NodeItems {
     if (this.#replica === undefined) return STANDALONE
     if (this.#node.state.pause.isOn) return BUSY
     // A write with a term that no primary was granted would win against every later write.
-    if (stamp.term > this.#replica.termOf(this.#node.space.groups.slotOf(key, 0, key.length))) return UNKNOWN_TERM
+    if (stamp.term > this.#replica.termOf(this.#node.space.groups.slotOf(key, 0, key.length)))
+      return UNKNOWN_TERM
     if (!isSelectable(database, this.#node.state.config)) return NO_DATABASE
     const { space, state } = this.#node
     const wallMs = state.ports.wallMs()
@@ -164,7 +165,9 @@ export class NodeItems {
     if (level !== undefined) setupRequests.push(['MESH', 'CONSISTENCY', 'READ', level, 'WRITE', level])
     if (database !== 0) setupRequests.push(['SELECT', String(database)])
     if (traceparent !== undefined) setupRequests.push(['MESH', 'TRACE', traceparent])
-    this.#client.request(remote, [...setupRequests, ...commands], (replies) => done(lastReplyOrProblem(replies)))
+    this.#client.request(remote, [...setupRequests, ...commands], (replies) =>
+      done(lastReplyOrProblem(replies)),
+    )
   }
 }
 

@@ -11,10 +11,10 @@ import type { UsedSignatures } from '../mesh/used-signatures.ts'
 import type { Exposition } from '../metrics/metrics.ts'
 import type { Node } from '../node/node.ts'
 import type { User } from '../users/user.ts'
+import type { InProcessClient } from './in-process-client.ts'
 import type { Json } from './item-json.ts'
 import { type Problem, problem } from './item-port.ts'
 import type { NodeItems } from './node-items.ts'
-import type { InProcessClient } from './in-process-client.ts'
 
 /** What a token allows. Each level includes the levels before it. */
 export const ACCESS_LEVELS = ['metrics', 'read', 'write', 'admin'] as const

@@ -2,7 +2,7 @@
  * Logs a per-minute summary of dropped gossip packets, if there are any. The breakdown by reason distinguishes an
  * attack from a mismatched secret or a network that duplicates packets.
  */
-import { pluralize, type OperatorLog } from './operator-log.ts'
+import { type OperatorLog, pluralize } from './operator-log.ts'
 
 /** Counts by reason since process start. */
 export type DropCounts = Readonly<Record<string, number>>

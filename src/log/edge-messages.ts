@@ -1,7 +1,7 @@
 /**
  * Log messages about edge nodes, used by both edge and data nodes.
  */
-import { pluralize, formatDuration } from './operator-log.ts'
+import { formatDuration, pluralize } from './operator-log.ts'
 
 export const IS_EDGE =
   'this is an edge node: it stores no data, is not a member of the mesh, and opens no bus port'

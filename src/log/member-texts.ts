@@ -1,7 +1,7 @@
 /**
  * Text of the membership log messages: which nodes, what happened, and the effect on key availability.
  */
-import { pluralize, formatDuration, formatList } from './operator-log.ts'
+import { formatDuration, formatList, pluralize } from './operator-log.ts'
 
 /**
  * - `ready`: serving

@@ -1,6 +1,6 @@
 /**
  * The Lua engine: compiles scripts and function libraries and runs them for a host (redis/host.ts). Loaded lazily on a
- * node's first script. See docs/inside/lua.md.
+ * node's first script. See docs/internals/lua.md.
  */
 import type { Args, ReplyWriter } from '../../resp/index.ts'
 import { compile } from './compiler/compile.ts'

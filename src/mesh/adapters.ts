@@ -285,7 +285,11 @@ export function reachableHost(bindHosts: readonly string[]): string {
   return '127.0.0.1'
 }
 
-async function leave(mesh: MeshNode, timers: TimerGroup, afterHandover: () => Promise<unknown>): Promise<void> {
+async function leave(
+  mesh: MeshNode,
+  timers: TimerGroup,
+  afterHandover: () => Promise<unknown>,
+): Promise<void> {
   // There is no other node to hand over to or notify.
   if (!mesh.members.hasOthers && mesh.membership.generation.swim.aliveCount <= 1) return
   await new Promise<void>((resolve) => {
@@ -307,7 +311,11 @@ async function leave(mesh: MeshNode, timers: TimerGroup, afterHandover: () => Pr
   })
 }
 
-async function resign(mesh: MeshNode, timers: TimerGroup, afterHandover: () => Promise<unknown>): Promise<void> {
+async function resign(
+  mesh: MeshNode,
+  timers: TimerGroup,
+  afterHandover: () => Promise<unknown>,
+): Promise<void> {
   const { batches, forwards, members, peerStatuses, replication, roles } = mesh
   const hasSuccessor = (): boolean =>
     roles.table.members.some((id) => id !== mesh.settings.id && peerStatuses.mayBePrimary(id))
@@ -317,7 +325,10 @@ async function resign(mesh: MeshNode, timers: TimerGroup, afterHandover: () => P
   const isNeeded = (): boolean => batches.waitingCount + forwards.count > 0 || roles.roles.some(isHolder)
   if (members.isReady && roles.hasPeers && hasSuccessor()) {
     timers.guard(() => members.resign())()
-    for (const untilMs = monotonicMs() + LEAVE_TIMEOUT_MS; monotonicMs() < untilMs && hasSuccessor() && isNeeded(); )
+    for (
+      const untilMs = monotonicMs() + LEAVE_TIMEOUT_MS;
+      monotonicMs() < untilMs && hasSuccessor() && isNeeded();
+    )
       await new Promise<void>((resolve) => timers.after(RESIGN_POLL_MS, resolve))
   }
   await afterHandover()
@@ -363,6 +374,7 @@ function seedNames({ bindHosts, seeds, timers }: OpenMeshOptions, busPort: numbe
       )
     },
     onResolveFailed: (name, why) => log.warning(NO_SEED, { name, why }),
-    onResolveRecovered: (name, addresses) => log.notice('seed resolved', { name, addresses: addresses.join() }),
+    onResolveRecovered: (name, addresses) =>
+      log.notice('seed resolved', { name, addresses: addresses.join() }),
   })
 }

@@ -24,8 +24,8 @@ import {
 } from '../transport/busy-notice.ts'
 import { PausableClock } from '../transport/pausable-clock.ts'
 import type { MeshDatagrams } from './datagrams.ts'
-import type { EdgeLinks } from './edge/edge-links.ts'
 import type { MeshDeps } from './deps.ts'
+import type { EdgeLinks } from './edge/edge-links.ts'
 
 /** The thread that sends busy notices while the event loop of this node is blocked. */
 export interface BusyPort {
@@ -109,7 +109,11 @@ export class MeshBusy {
       this.#isNoticeDue = false
       if (!node.state.pause.isOn || clock.monotonicMs() - this.clock.tickDueMs > limitMs) return
       this.#notifiedMs += NOTICE_INTERVAL_MS
-      const notice = encodeBusyNotice({ id: settings.id, generation: birth, sentMs: Math.floor(clock.monotonicMs()) })
+      const notice = encodeBusyNotice({
+        id: settings.id,
+        generation: birth,
+        sentMs: Math.floor(clock.monotonicMs()),
+      })
       for (const { address } of skippedPeers) datagrams.send(address, notice)
       this.#notifySoon()
     })

@@ -19,7 +19,7 @@ import { disconnect } from '../session/logins.ts'
 import type { Session } from '../session/session.ts'
 import type { Invalidation, Tracking, TrackingPeers } from '../session/tracking.ts'
 import { ByteReader, ByteWriter } from '../store/byte-writer.ts'
-import { type IncomingFrame, type PeerChannel, EMPTY_BODY, type Outcome } from '../transport/link-ports.ts'
+import { EMPTY_BODY, type IncomingFrame, type Outcome, type PeerChannel } from '../transport/link-ports.ts'
 import { verbs } from '../transport/verbs.ts'
 import { mayReadKey } from '../users/user.ts'
 import type { MeshDeps } from './deps.ts'
@@ -224,19 +224,26 @@ export class ChangedKeys implements TrackingPeers {
   #request(peerId: string, subscription: Subscription): void {
     const { pool, wake } = this.#deps
     const { hasReply, number } = subscription
-    pool.request(peerId, verbs.changedKeys, [number, !hasReply, false], EMPTY_BODY, DEADLINE_MS, (outcome) => {
-      const isReply = outcome.kind === 'answer'
-      this.#onOutcome(outcome, hasReply)
-      subscription.hasReply = isReply
-      const isAwaited = this.#waiting.size > 0
-      if (isReply) this.#waits.onLateReply(peerId)
-      for (const { onEnded } of [...this.#waiting]) onEnded(peerId)
-      const isWanted =
-        (isAwaited || this.#tracking.sessions.size > 0) &&
-        this.#primaries.all().some(({ id }) => id === peerId)
-      if (isReply && isWanted) this.#request(peerId, subscription)
-      else this.#subscriptions.delete(peerId)
-    })
+    pool.request(
+      peerId,
+      verbs.changedKeys,
+      [number, !hasReply, false],
+      EMPTY_BODY,
+      DEADLINE_MS,
+      (outcome) => {
+        const isReply = outcome.kind === 'answer'
+        this.#onOutcome(outcome, hasReply)
+        subscription.hasReply = isReply
+        const isAwaited = this.#waiting.size > 0
+        if (isReply) this.#waits.onLateReply(peerId)
+        for (const { onEnded } of [...this.#waiting]) onEnded(peerId)
+        const isWanted =
+          (isAwaited || this.#tracking.sessions.size > 0) &&
+          this.#primaries.all().some(({ id }) => id === peerId)
+        if (isReply && isWanted) this.#request(peerId, subscription)
+        else this.#subscriptions.delete(peerId)
+      },
+    )
     wake()
   }
 

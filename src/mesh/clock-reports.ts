@@ -1,7 +1,7 @@
 /**
  * Exchanges clock reports. Each data node sends its peers its wall time, its mesh time, and the slots for which it is
  * the acting primary. A report is sent when a link comes up, when the wall clock steps or the slots change, and every
- * ten seconds. The receiver uses it for three things (docs/inside/clocks.md):
+ * ten seconds. The receiver uses it for three things (docs/internals/clocks.md):
  *
  * - Mesh time never lags behind a peer's (mesh-time.ts).
  * - A replica expires keys by their acting primary's clock, and not at all while it knows of no acting primary.
@@ -22,8 +22,8 @@ import { SLOT_COUNT } from '../store/index/hash-slot.ts'
 import type { ExpiryClock } from '../store/keyspace.ts'
 import type { IncomingFrame, PeerChannel } from '../transport/link-ports.ts'
 import { verbs } from '../transport/verbs.ts'
-import { CLOCK_ADVICE, SKEW_MS_MAX, skewText } from './management/health.ts'
 import type { MeshDeps } from './deps.ts'
+import { CLOCK_ADVICE, SKEW_MS_MAX, skewText } from './management/health.ts'
 
 export interface ClockReportsDeps extends MeshDeps {
   readonly eventLog: OperatorLog

@@ -31,7 +31,7 @@
  *      key.
  */
 import type { MeshState } from '../../gossip/index.ts'
-import { type RemovedMember, type Holder, type Roster, parseRoster } from '../disk/roster.ts'
+import { type Holder, parseRoster, type RemovedMember, type Roster } from '../disk/roster.ts'
 import { formatList } from '../log/operator-log.ts'
 import { verbs } from '../transport/verbs.ts'
 import type { MeshDeps } from './deps.ts'
@@ -236,7 +236,8 @@ export class ColdStartRecovery {
     const ahead = replies.filter(([id, { roll, stage }]) =>
       stage === 'calling' ? id < settings.id : roll !== null,
     )
-    if (nowMs - this.#completeSinceMs >= DISCOVERY_DELAY_MS + STAGGER_MS * ahead.length) this.#bootstrap(rolls)
+    if (nowMs - this.#completeSinceMs >= DISCOVERY_DELAY_MS + STAGGER_MS * ahead.length)
+      this.#bootstrap(rolls)
   }
 
   /**

@@ -109,10 +109,13 @@ export class MeshDirectives implements DirectivePeers {
     for (const override of this.catalog.changedSince(0).filter((entry) => !isRecord(entry))) {
       const directive = directiveOf(override)!
       // An import renews its directive every few seconds, and no configuration sets it.
-      if (directive.name !== 'import-until' && this.#updateRecord(directive, override).ignoresOverride) ignored.push(directive)
+      if (directive.name !== 'import-until' && this.#updateRecord(directive, override).ignoresOverride)
+        ignored.push(directive)
       else texts.set(directive, override.source!)
     }
-    const names = [...texts].filter(([directive, text]) => config.requested(directive) !== text).map(([{ name }]) => name)
+    const names = [...texts]
+      .filter(([directive, text]) => config.requested(directive) !== text)
+      .map(([{ name }]) => name)
     const problem = config.adopt(texts) ?? config.revert(ignored)
     // An import has log lines of its own.
     if (names.some((name) => name !== 'import-until')) log.notice(cause, { directives: names.join(' ') })
@@ -174,7 +177,9 @@ export class MeshDirectives implements DirectivePeers {
   #onSuperseded(directive: Directive, override: CatalogEntry): void {
     const { clock, node } = this.#deps
     const { config, log, users } = node.state
-    log.notice('the configuration has changed and overrides an older CONFIG SET', { directive: directive.name })
+    log.notice('the configuration has changed and overrides an older CONFIG SET', {
+      directive: directive.name,
+    })
     if (directive.name !== 'requirepass' || config.text('requirepass') === '') return
     // If the default user has ACL rules of its own, CONFIG SET has put the old password there too.
     if (checkPassword(users.default, Buffer.from(override.source!, 'latin1')))

@@ -66,7 +66,7 @@ type StoredTail = Pick<Tail, 'term' | 'committed' | 'last'>
 
 /**
  * Persists the tails, without which a node would mistake part of an uncommitted transaction for committed keys
- * (docs/inside/atomic-writes.md). A tail's keys are not listed: they are those with its term and a version in
+ * (docs/internals/atomic-writes.md). A tail's keys are not listed: they are those with its term and a version in
  * (`committed`, `last`].
  *
  *   { u16 scope | u32 served term | f64 last; 0: no tail | f64 committed }*

@@ -7,18 +7,18 @@
  * primary's own vote for a batch (batch.ts).
  */
 import { type MeshState, NO_MESH_ID } from '../../gossip/index.ts'
-import type { Disk } from '../disk/disk.ts'
 import { DiskFailure } from '../disk/data-directory.ts'
+import type { Disk } from '../disk/disk.ts'
 import type { DiskOwner } from '../disk/manifest.ts'
-import { REMOVED_MEMBERS_MAX, HOLDERS_MAX, type Holder, type Roster } from '../disk/roster.ts'
+import { HOLDERS_MAX, type Holder, REMOVED_MEMBERS_MAX, type Roster } from '../disk/roster.ts'
 import { removalsSection } from '../disk/sections.ts'
 import type { Catalog } from '../scripting/catalog.ts'
 import type { Tombstones } from '../store/tombstones.ts'
 import type { OutputGate } from '../transport/link-ports.ts'
+import { type ColdStartRecovery, isReleased, toGossipState } from './cold-start-recovery.ts'
+import type { MeshDeps } from './deps.ts'
 import { tailsSection, termsSection } from './disk-sections.ts'
 import type { MeshEventLog } from './event-log.ts'
-import type { MeshDeps } from './deps.ts'
-import { isReleased, type ColdStartRecovery, toGossipState } from './cold-start-recovery.ts'
 import { StoredSecrets } from './stored-secrets.ts'
 
 export interface MeshDiskDeps extends MeshDeps {
@@ -162,7 +162,7 @@ export class MeshDisk implements OutputGate {
 
   /** Must be called whenever the members may have changed, before slot recovery is notified. */
   refreshRoster(): void {
-    const { members, membership, node, coldStart: coldStart, settings } = this.#deps
+    const { members, membership, node, coldStart, settings } = this.#deps
     const { agreement } = membership.generation
     const { state, status } = agreement
     if (this.disk.isLoading || (status !== 'up' && status !== 'leaving' && status !== 'exiting')) return
@@ -203,7 +203,7 @@ export class MeshDisk implements OutputGate {
 
   /** Implements rule 3 of cold-start recovery (cold-start-recovery.ts). */
   #onJoined(otherIds: readonly string[]): void {
-    const { membership, replication, coldStart: coldStart, settings } = this.#deps
+    const { membership, replication, coldStart, settings } = this.#deps
     this.#hasJoined = true
     coldStart.end()
     membership.mayFound = true
@@ -237,7 +237,10 @@ export class MeshDisk implements OutputGate {
       this.#isShrinking = false
       const isGone = (holder: Holder): boolean =>
         gone.some(({ birth, id }) => id === holder.id && birth === holder.birth)
-      this.#patchRoster((current) => ({ isDamaged: false, holders: current.holders.filter((item) => !isGone(item)) }))
+      this.#patchRoster((current) => ({
+        isDamaged: false,
+        holders: current.holders.filter((item) => !isGone(item)),
+      }))
     })
   }
 
@@ -246,7 +249,7 @@ export class MeshDisk implements OutputGate {
    * that node.
    */
   #release(id: string): boolean {
-    const { clock, meshTime, coldStart: coldStart } = this.#deps
+    const { clock, meshTime, coldStart } = this.#deps
     const holder = [...coldStart.holders, ...(this.#roster?.holders ?? [])].find((item) => item.id === id)
     if (holder === undefined) return false
     const removal = {
@@ -270,7 +273,7 @@ export class MeshDisk implements OutputGate {
 
   /** The previous mesh's keys are being dropped. Clearing the roster makes a restart drop any that remain on disk. */
   onMeshChanged(): void {
-    const { membership, coldStart: coldStart } = this.#deps
+    const { membership, coldStart } = this.#deps
     this.#hasJoined = false
     this.#rosterInputs = []
     coldStart.end()

@@ -17,8 +17,8 @@ import { NO_PRIMARY, RECOVERING } from '../replication/ownership/slot-roles.ts'
 import type { MeshEvent } from '../session/mesh-interface.ts'
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
 import type { MeshBusy } from './busy.ts'
-import { NodeNames } from './node-names.ts'
 import type { MeshDeps } from './deps.ts'
+import { NodeNames } from './node-names.ts'
 
 export interface EventLogDeps extends MeshDeps {
   readonly busy: MeshBusy
@@ -116,7 +116,8 @@ export class MeshEventLog implements OperatorLog {
 
   onTick(nowMs: number): void {
     this.#dropped.onTick(() => this.dropCounts, nowMs)
-    const isDue = this.#hasChanges || (nowMs - this.#lastPollMs >= POLL_INTERVAL_MS && this.memberMessages.isWaiting)
+    const isDue =
+      this.#hasChanges || (nowMs - this.#lastPollMs >= POLL_INTERVAL_MS && this.memberMessages.isWaiting)
     // A leaving node does not report changes in other members.
     if (!isDue || this.#mesh.members.decommission.state !== 'staying') return
     this.#hasChanges = false
@@ -191,7 +192,8 @@ export class MeshEventLog implements OperatorLog {
       isEdge: this.#mesh.settings.isEdge,
       others: this.#others(),
       ...this.#unavailableKeys(),
-      isRecovered: !roles.hasQuorumLoss && !roles.roles.includes(RECOVERING) && !roles.roles.includes(NO_PRIMARY),
+      isRecovered:
+        !roles.hasQuorumLoss && !roles.roles.includes(RECOVERING) && !roles.roles.includes(NO_PRIMARY),
       serversFor: (ids) => this.#serversFor(ids),
       keysReceived: sent.keysIn + replication.exchangeCounters.keysPulled,
       keysSent: this.keysSent,

@@ -7,9 +7,9 @@
  * `forget` was running all along.
  */
 import { returnedAfterForget } from '../log/member-texts.ts'
+import type { MeshDeps } from './deps.ts'
 import type { MeshEventLog } from './event-log.ts'
 import { type Management, outputOf } from './management/management.ts'
-import type { MeshDeps } from './deps.ts'
 import type { MeshReadiness } from './readiness.ts'
 
 export interface ForgottenNodesDeps extends MeshDeps {

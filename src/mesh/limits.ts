@@ -1,6 +1,6 @@
 /**
  * Lists everything in a mesh node that can grow at run time, with its current size, its limit, how often the limit was
- * hit, and what happens then. This is the source of MESH LIMITS, the INFO limits and docs/run/limits.md.
+ * hit, and what happens then. This is the source of MESH LIMITS, the INFO limits and docs/reference/limits.md.
  *
  * Every entry has a limit. Growable state that is missing here is a bug.
  */
@@ -21,7 +21,10 @@ interface LimitDefinition {
   read(mesh: MeshNode): Reading
 }
 
-function maxOverLinks(mesh: MeshNode, measure: (link: { queuedBytes: number; waitingCount: number }) => number): number {
+function maxOverLinks(
+  mesh: MeshNode,
+  measure: (link: { queuedBytes: number; waitingCount: number }) => number,
+): number {
   return mesh.pool.describe().reduce((most, link) => Math.max(most, measure(link)), 0)
 }
 
@@ -169,7 +172,11 @@ const LIMITS: readonly LimitDefinition[] = [
     beyond: 'effects become hints, messages are dropped, requests fail: -TRYAGAIN',
     read: (mesh) => {
       const { counters, limits } = mesh.pool.context
-      return [maxOverLinks(mesh, ({ queuedBytes }) => queuedBytes), limits.outputBytesMax, counters.framesShed]
+      return [
+        maxOverLinks(mesh, ({ queuedBytes }) => queuedBytes),
+        limits.outputBytesMax,
+        counters.framesShed,
+      ]
     },
   },
   {
@@ -192,7 +199,11 @@ const LIMITS: readonly LimitDefinition[] = [
     beyond: 'they fail without having run: forwards with -TRYAGAIN, repair pauses',
     read: (mesh) => {
       const { counters, limits } = mesh.pool.context
-      return [maxOverLinks(mesh, ({ waitingCount }) => waitingCount), limits.pendingCountMax, counters.requestsShed]
+      return [
+        maxOverLinks(mesh, ({ waitingCount }) => waitingCount),
+        limits.pendingCountMax,
+        counters.requestsShed,
+      ]
     },
   },
   {

@@ -12,7 +12,7 @@ import type { MeshBusy } from './busy.ts'
 import type { ClockReports } from './clock-reports.ts'
 import type { MeshDatagrams } from './datagrams.ts'
 import type { EdgeLinks } from './edge/edge-links.ts'
-import type { EdgeNode, EdgeDeps } from './edge/edge-node.ts'
+import type { EdgeDeps, EdgeNode } from './edge/edge-node.ts'
 import { edgePolicyOf } from './edge/edge-policy.ts'
 import { linkCompression } from './link-compression.ts'
 import type { MeshPubsub } from './pubsub.ts'
@@ -52,7 +52,8 @@ export function makePool(mesh: LinkDeps, ports: MeshPorts, wires: Wires, zlib: Z
     },
     log: mesh.node.state.log,
     isBusy: (peerId) => mesh.busy.isBusy(peerId),
-    hasHeartbeat: (peerId) => mesh.clock.monotonicMs() - mesh.members.lastHeartbeatMs(peerId) < IDLE_PEER_TIMEOUT_MS,
+    hasHeartbeat: (peerId) =>
+      mesh.clock.monotonicMs() - mesh.members.lastHeartbeatMs(peerId) < IDLE_PEER_TIMEOUT_MS,
     onFault: (error) => {
       throw error
     },

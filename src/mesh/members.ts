@@ -18,8 +18,8 @@ import type { OnError } from '../assertion.ts'
 import { differingDirectives } from '../config/index.ts'
 import type { Node } from '../node/node.ts'
 import { phaseOf } from '../placement/epoch.ts'
-import { PlacementCache } from '../placement/placement-cache.ts'
 import { Placement } from '../placement/placement.ts'
+import { PlacementCache } from '../placement/placement-cache.ts'
 import { planOf } from '../placement/plan.ts'
 import { REPLICATION_MAX } from '../placement/ring.ts'
 import { Decommission } from '../replication/rebalance/decommission.ts'
@@ -175,7 +175,9 @@ export class MeshMembers {
   }
 
   get replicationFactor(): number {
-    return this.#edgeMemberList?.replicationFactor ?? this.#factorOf(FACTOR) ?? this.#settings.replicationFactor
+    return (
+      this.#edgeMemberList?.replicationFactor ?? this.#factorOf(FACTOR) ?? this.#settings.replicationFactor
+    )
   }
 
   get targetFactor(): number {
@@ -254,7 +256,14 @@ export class MeshMembers {
       const { id } = member
       const record = id === this.#settings.id ? membership.self : peerStatuses.get(id)?.record
       const eligibility = { mayHold: peerStatuses.mayHold(id), mayBePrimary: peerStatuses.mayBePrimary(id) }
-      return { incarnation: 0, meta: new Uint8Array(0), ...member, ...record, roles: member.roles, ...eligibility }
+      return {
+        incarnation: 0,
+        meta: new Uint8Array(0),
+        ...member,
+        ...record,
+        roles: member.roles,
+        ...eligibility,
+      }
     })
   }
 
@@ -312,7 +321,8 @@ export class MeshMembers {
     this.#stepFactor()
     const { members } = this.membership.generation.agreement.state
     // Ownership can depend on member age, and no event fires when a gossip merge changes an age.
-    if ((this.#hasOneGroup || this.ringSize > 0) && members !== this.#previousMembers) this.#updatePlacementIfChanged()
+    if ((this.#hasOneGroup || this.ringSize > 0) && members !== this.#previousMembers)
+      this.#updatePlacementIfChanged()
     this.#previousMembers = members
   }
 
@@ -385,7 +395,10 @@ export class MeshMembers {
 
   /** Time of the last heartbeat or frame received from the peer. */
   #lastSeenMs(id: string): number {
-    return Math.max(this.lastHeartbeatMs(id), this.#deps.pool.to(id)?.lastReceivedAtMs ?? Number.NEGATIVE_INFINITY)
+    return Math.max(
+      this.lastHeartbeatMs(id),
+      this.#deps.pool.to(id)?.lastReceivedAtMs ?? Number.NEGATIVE_INFINITY,
+    )
   }
 
   #nodeMeta(): Buffer {
@@ -408,7 +421,8 @@ export class MeshMembers {
 
   #compareSettings(id: string): void {
     const { marks, name } = this.peerStatuses.get(id)!.nodeMeta
-    if (marks === undefined || marks === (this.#peerConfigHashes.get(id) ?? this.#settings.configHashes)) return
+    if (marks === undefined || marks === (this.#peerConfigHashes.get(id) ?? this.#settings.configHashes))
+      return
     this.#peerConfigHashes.set(id, marks)
     const directives = differingDirectives(this.#settings.configHashes, marks)
     if (directives.length > 0) this.#deps.eventLog.onSettingsMismatch(name || id, directives)
@@ -495,7 +509,8 @@ export class MeshMembers {
       return statuses.includes(status) && (id !== self.id || birth === self.birth)
     })
     const { replicationFactor } = this
-    if (isSinglePrimary || ringSize > 0) owning.sort((a, b) => a.upNumber - b.upNumber || (a.id < b.id ? -1 : 1))
+    if (isSinglePrimary || ringSize > 0)
+      owning.sort((a, b) => a.upNumber - b.upNumber || (a.id < b.id ? -1 : 1))
     if (!isSinglePrimary && ringSize > 0) owning.splice(Math.max(ringSize, replicationFactor))
     const members = owning.map(({ id, roles }) => ({
       id,

@@ -1,6 +1,6 @@
 /**
  * Implements mesh time, the clock used for versions and for the age of tombstones and removal records. See
- * docs/inside/clocks.md for the design.
+ * docs/internals/clocks.md for the design.
  *
  *   1. It starts at the wall time of the first node that serves a slot. Every other node learns it from its peers.
  *   2. It advances with the monotonic clock, slewed by up to 10% toward the wall clock. It never follows a clock step.

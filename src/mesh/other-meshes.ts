@@ -15,9 +15,9 @@ import type { Holder } from '../disk/roster.ts'
 import { OTHER_MESH } from '../routing/forwarding/refusals.ts'
 import type { OtherMesh } from '../session/mesh-interface.ts'
 import type { MeshCheck, PeerIdentity, PeerMesh } from '../transport/link-ports.ts'
+import type { MeshDeps } from './deps.ts'
 import type { MeshEventLog } from './event-log.ts'
 import { twoMeshes } from './management/health.ts'
-import type { MeshDeps } from './deps.ts'
 
 export interface OtherMeshesDeps extends MeshDeps {
   readonly eventLog: MeshEventLog
@@ -81,7 +81,8 @@ export class OtherMeshes implements MeshCheck {
     if (settings.isEdge) return { ...NO_IDENTITY, demand: 'none' }
     const { identity } = membership
     const shouldDissolve = this.#foreignNodes.get(peer.id)?.meshId === this.#meshToDissolve.meshId
-    if (shouldDissolve && clock.monotonicMs() < this.#meshToDissolve.untilMs) return { ...identity, demand: 'dissolve' }
+    if (shouldDissolve && clock.monotonicMs() < this.#meshToDissolve.untilMs)
+      return { ...identity, demand: 'dissolve' }
     if (readiness.hasQuorum && this.#isRecentMember(peer)) return { ...identity, demand: 'stop' }
     return {
       ...identity,
@@ -148,7 +149,8 @@ export class OtherMeshes implements MeshCheck {
     // Unless both meshes have data, one is about to join the other.
     if (mesh.stage !== 'written' || membership.identity.stage !== 'written') return
     const isFirstContact = this.#foreignNodes.size === 0
-    const demand = mesh.demand === 'stop-if-unknown' && !this.#isRecentMember({ address, id }) ? 'stop' : mesh.demand
+    const demand =
+      mesh.demand === 'stop-if-unknown' && !this.#isRecentMember({ address, id }) ? 'stop' : mesh.demand
     if (this.#foreignNodes.size < FOREIGN_NODES_MAX || this.#foreignNodes.has(id))
       this.#foreignNodes.set(id, { ...mesh, demand, address, lastSeenMs: clock.monotonicMs() })
     const ownMeshId = meshIdText(membership.identity.meshId)

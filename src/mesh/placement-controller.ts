@@ -14,16 +14,16 @@
  * could be served, and requests would stall for seconds.
  */
 import type { MeshState } from '../../gossip/index.ts'
-import { needsOnePrimary, tooLargeForSinglePrimary, placementText } from '../log/placement-messages.ts'
+import { needsOnePrimary, placementText, tooLargeForSinglePrimary } from '../log/placement-messages.ts'
 import { FIRST_SPREAD_EPOCH, phaseOf } from '../placement/epoch.ts'
 import { SERVING } from '../replication/ownership/slot-roles.ts'
 import { type Example, PlacementGuard } from '../routing/placement-guard.ts'
 import type { NamedNode, PlacementMode, PlacementStatus } from '../session/mesh-interface.ts'
+import type { MeshDeps } from './deps.ts'
 import type { MeshEventLog } from './event-log.ts'
 import { type ExpectedNodes, encodeExpectedNodes, updateExpectedNodes } from './expected-nodes.ts'
 import { type Management, outputOf, type Replies } from './management/management.ts'
 import { BOOTSTRAP_MODE, CONSOLIDATION_EPOCH, MODE, RING_SIZE } from './members.ts'
-import type { MeshDeps } from './deps.ts'
 import { weightOf } from './settings.ts'
 
 export interface PlacementDeps extends MeshDeps {
@@ -130,7 +130,8 @@ export class PlacementController {
     const reports = nodes.map(({ id, name }) => ({ id, name, figures: outputOf(replies.get(id))?.figures }))
     const unresponsive = reports.find(({ figures: stats }) => stats === undefined)
     if (unresponsive !== undefined) return `${unresponsive.name} does not respond: wait until the mesh is ok`
-    const bytes = reports.reduce((sum, { figures: stats }) => sum + stats!.usedBytes, 0) / members.placement.copies
+    const bytes =
+      reports.reduce((sum, { figures: stats }) => sum + stats!.usedBytes, 0) / members.placement.copies
     const ownerIds = members.singlePrimaryOwnerIds
     const undersized = reports.filter(
       ({ figures: stats, id }) => ownerIds.includes(id) && stats!.maxBytes > 0 && stats!.maxBytes < bytes,
@@ -272,7 +273,10 @@ export class PlacementController {
       node.state.pause.run('data', () => {
         const conditions = owners.map(({ id }) => outputOf(replies.get(id))?.condition)
         const { fingerprint } = node.state.mesh
-        if (conditions.every((condition) => condition?.fingerprint === fingerprint && !condition.isRecovering)) run()
+        if (
+          conditions.every((condition) => condition?.fingerprint === fingerprint && !condition.isRecovering)
+        )
+          run()
       }),
     )
   }
@@ -281,9 +285,15 @@ export class PlacementController {
   get #shardingDueMs(): number | undefined {
     const { members, node } = this.#deps
     if (this.#hasDataSinceMs === undefined || this.#outgrownSinceMs === undefined) return undefined
-    if (members.placementMode !== 'auto' || this.#pendingExample !== undefined || this.#detections !== undefined)
+    if (
+      members.placementMode !== 'auto' ||
+      this.#pendingExample !== undefined ||
+      this.#detections !== undefined
+    )
       return undefined
-    return Math.max(this.#hasDataSinceMs, this.#outgrownSinceMs) + 1000 * node.state.config.number('spread-after')
+    return (
+      Math.max(this.#hasDataSinceMs, this.#outgrownSinceMs) + 1000 * node.state.config.number('spread-after')
+    )
   }
 
   /** Excludes unreachable and leaving nodes, so that adding a replacement does not count as growth. */
@@ -320,7 +330,8 @@ export class PlacementController {
     const isNeeded = isNewExample || timeMs - lastMs >= LONG_COOLDOWN_MS
     if (isNeeded && !membership.generation.agreement.set(ONE_PRIMARY, value)) return
     this.#pendingExample = undefined
-    this.#cooldownUntilMs = nowMs + (++this.#detectionCount < SHORT_COOLDOWN_COUNT ? SHORT_COOLDOWN_MS : LONG_COOLDOWN_MS)
+    this.#cooldownUntilMs =
+      nowMs + (++this.#detectionCount < SHORT_COOLDOWN_COUNT ? SHORT_COOLDOWN_MS : LONG_COOLDOWN_MS)
   }
 
   /** Logs when the placement changes, and when the plan for the standby nodes changes. */
@@ -328,7 +339,8 @@ export class PlacementController {
     const { eventLog, members, replication, roles } = this.#deps
     const { epoch, isSealed } = replication.placementSwitch
     const standbyPlan =
-      this.#outgrownSinceMs && `${members.placementMode} ${this.#shardingDueMs !== undefined} ${!this.#detections}`
+      this.#outgrownSinceMs &&
+      `${members.placementMode} ${this.#shardingDueMs !== undefined} ${!this.#detections}`
     const step = `${epoch.term} ${!roles.isSinglePrimary && members.ringSize > 0} `
     const state = step + standbyPlan
     if (isSealed || state === this.#logged || !members.isReady || roles.primaryId(0) === undefined) return

@@ -20,9 +20,9 @@ import { ByteReader } from '../store/byte-writer.ts'
 import { EMPTY_BODY } from '../transport/link-ports.ts'
 import { verbs } from '../transport/verbs.ts'
 import { mayAccessChannel } from '../users/user.ts'
+import type { MeshDeps } from './deps.ts'
 import type { EdgeLinks } from './edge/edge-links.ts'
 import type { MembershipMessage } from './membership-message.ts'
-import type { MeshDeps } from './deps.ts'
 
 export interface MeshPubsubPorts extends MeshDeps {
   readonly edgeLinks: EdgeLinks
@@ -74,7 +74,11 @@ export class MeshPubsub {
       const { fields } = arrival
       const body = this.#filterAllowed(from.peer.id, arrival.body, true)
       if (from.peer.isEdge)
-        this.#relayToEdges(countsOf(fields[0] as number, new ByteReader(body, 0, body.length)), body, from.peer.id)
+        this.#relayToEdges(
+          countsOf(fields[0] as number, new ByteReader(body, 0, body.length)),
+          body,
+          from.peer.id,
+        )
       else this.relay.onMessages(fields[0] as number, body, 0, body.length)
     })
     ports.handlers.bind('delivered', (from, { correlation }) => {
@@ -203,7 +207,8 @@ export class MeshChannel {
     const lastSeenMs = new Map<string, number>()
     for (const peer of heartbeats.peers()) {
       lastSeenMs.set(peer.id, peer.lastSeenMs)
-      if (peer.lastSeenMs > (this.#lastSeenMs.get(peer.id) ?? peer.lastSeenMs)) this.#publish('heartbeat', peer.id)
+      if (peer.lastSeenMs > (this.#lastSeenMs.get(peer.id) ?? peer.lastSeenMs))
+        this.#publish('heartbeat', peer.id)
     }
     this.#lastSeenMs = lastSeenMs
   }

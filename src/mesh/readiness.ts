@@ -10,13 +10,13 @@
 import { meshIdText } from '../../gossip/index.ts'
 import { NO_PRIMARY, SERVING, type SlotRoles } from '../replication/ownership/slot-roles.ts'
 import { NO_OWNERS } from '../routing/forwarding/parking.ts'
-import type { NamedNode, LocalMeshView } from '../session/mesh-interface.ts'
+import type { LocalMeshView, NamedNode } from '../session/mesh-interface.ts'
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
+import type { ColdStartRecovery } from './cold-start-recovery.ts'
+import type { MeshDeps } from './deps.ts'
 import type { MeshEventLog } from './event-log.ts'
 import { discoveryText, waitingFor } from './management/health.ts'
 import type { OtherMeshes } from './other-meshes.ts'
-import type { MeshDeps } from './deps.ts'
-import type { ColdStartRecovery } from './cold-start-recovery.ts'
 
 export interface ReadinessDeps extends MeshDeps {
   readonly edge: { readonly isLinking: boolean; readonly silentSeeds: readonly string[] } | undefined
@@ -60,7 +60,9 @@ export class MeshReadiness {
   get hasQuorum(): boolean {
     const { roles } = this.#deps
     return (
-      areAllServed(roles) && !roles.hasQuorumLoss && roles.lists.all.every((owners) => this.#quorumMargin(owners) >= 0)
+      areAllServed(roles) &&
+      !roles.hasQuorumLoss &&
+      roles.lists.all.every((owners) => this.#quorumMargin(owners) >= 0)
     )
   }
 
@@ -73,7 +75,7 @@ export class MeshReadiness {
     const { edge, eventLog, members, membership, peerStatuses, replication, roles } = this.#deps
     const { agreement } = membership.generation
     const named = (id: string): NamedNode => ({ id, name: eventLog.names.of(id) })
-    const { coldStart: coldStart } = this.#deps
+    const { coldStart } = this.#deps
     const holders = coldStart.awaited
     if (holders.length > 0)
       return holders.map(({ id, name }) => ({ id, name, ...(coldStart.hasReplied(id) && { isEmpty: true }) }))
@@ -130,7 +132,7 @@ export class MeshReadiness {
 
   /** Called when peer statuses, owners or slot states may have changed. */
   refresh(): void {
-    const { edge, members, otherMeshes, roles, coldStart: coldStart, routing } = this.#deps
+    const { edge, members, otherMeshes, roles, coldStart, routing } = this.#deps
     const { router } = routing
     const wasClosed = router.isClosed
     this.#knowsOwners ||= edge === undefined ? areAllServed(roles) : members.isReady

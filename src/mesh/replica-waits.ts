@@ -87,7 +87,9 @@ export class ReplicaWaits implements ReplicaCounter {
     const { batches, roles, settings } = this.#deps
     const isOnlyPrimary = this.#primaries.all().every(({ id }) => id === settings.id)
     const { lastSent } = batches
-    return isOnlyPrimary ? this.#minReplicaCount((id) => roles.mayBePrimary(id) && this.#hasReplicated(id, lastSent)) : 0
+    return isOnlyPrimary
+      ? this.#minReplicaCount((id) => roles.mayBePrimary(id) && this.#hasReplicated(id, lastSent))
+      : 0
   }
 
   countInSync(lagMs: number): number {
@@ -96,7 +98,9 @@ export class ReplicaWaits implements ReplicaCounter {
     if (nowMs - this.#inSyncCache.countedMs >= TICK_MS)
       this.#inSyncCache = {
         countedMs: nowMs,
-        count: this.#minReplicaCount((id) => roles.mayBePrimary(id) && nowMs - peerStatuses.lastSeenMs(id) <= lagMs),
+        count: this.#minReplicaCount(
+          (id) => roles.mayBePrimary(id) && nowMs - peerStatuses.lastSeenMs(id) <= lagMs,
+        ),
       }
     return this.#inSyncCache.count
   }
@@ -203,14 +207,22 @@ export class ReplicaWaits implements ReplicaCounter {
     const holders = new Set<string>()
     let remaining = peerIds.size
     for (const id of peerIds) {
-      pool.request(id, verbs.isComplete, [fingerprint, isSynced], EMPTY_BODY, REPLICA_DEADLINE_MS, (outcome) => {
-        if (remaining === 0) return
-        if (outcome.kind === 'answer' && outcome.fields[0] === true && this.#hasReplicated(id, lastSent))
-          holders.add(id)
-        const count = fingerprint === this.#fingerprint ? this.#minReplicaCount((peerId) => holders.has(peerId)) : 0
-        remaining = count >= wanted ? 0 : remaining - 1
-        if (remaining === 0) done(count)
-      })
+      pool.request(
+        id,
+        verbs.isComplete,
+        [fingerprint, isSynced],
+        EMPTY_BODY,
+        REPLICA_DEADLINE_MS,
+        (outcome) => {
+          if (remaining === 0) return
+          if (outcome.kind === 'answer' && outcome.fields[0] === true && this.#hasReplicated(id, lastSent))
+            holders.add(id)
+          const count =
+            fingerprint === this.#fingerprint ? this.#minReplicaCount((peerId) => holders.has(peerId)) : 0
+          remaining = count >= wanted ? 0 : remaining - 1
+          if (remaining === 0) done(count)
+        },
+      )
     }
   }
 

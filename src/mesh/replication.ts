@@ -116,7 +116,11 @@ export class MeshReplication {
     this.repairs = new PushQueue(deps, baseDeps.waitingSlots)
     this.contents = new SlotStreamSource(deps)
     const capacity = new ImportCapacity({ ...context, log: node.log })
-    this.importing = new ImportingSlots(this.exchange, { ...clock, capacity, waitingSlots: baseDeps.waitingSlots })
+    this.importing = new ImportingSlots(this.exchange, {
+      ...clock,
+      capacity,
+      waitingSlots: baseDeps.waitingSlots,
+    })
     this.migrating = new MigratingSlots(deps)
     this.rebalance = new Rebalance(deps)
     this.uncommitted = new UncommittedWrites(deps)
@@ -177,9 +181,7 @@ export class MeshReplication {
     })
   }
 
-  #makeReadIndex(
-    deps: Omit<ReadIndexDeps, 'orphans' | 'readRepair' | 'resolvePossiblyDeleted'>,
-  ): ReadIndex {
+  #makeReadIndex(deps: Omit<ReadIndexDeps, 'orphans' | 'readRepair' | 'resolvePossiblyDeleted'>): ReadIndex {
     return new ReadIndex({
       ...deps,
       orphans: this.orphans,

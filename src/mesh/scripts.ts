@@ -63,7 +63,11 @@ export class MeshScripts implements ScriptPeers {
   }
 
   /** Builds a permission check from the command that an edge key's user needs for each kind of change. */
-  #permissionCheck(put: string, remove: string, flush: string): (peerId: string, kind: ChangeKind) => boolean {
+  #permissionCheck(
+    put: string,
+    remove: string,
+    flush: string,
+  ): (peerId: string, kind: ChangeKind) => boolean {
     return (peerId, kind) => this.#allows(peerId, { put, remove, flush }[kind])
   }
 

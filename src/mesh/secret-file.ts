@@ -72,7 +72,9 @@ export class SecretFile {
     const all: MeshKey[] = []
     for (const line of secretLines(text))
       all.push(
-        this.#keys.all[known.indexOf(line)] ?? edgeKeyFromLine(line) ?? meshKeyOf(await deriveRootKey(line, config)),
+        this.#keys.all[known.indexOf(line)] ??
+          edgeKeyFromLine(line) ??
+          meshKeyOf(await deriveRootKey(line, config)),
       )
     if (all[0]!.edgeUser !== this.#keys.first!.edgeUser)
       throw new Error('it would give this node the permissions of another user, which needs a restart')

@@ -35,7 +35,9 @@ export function meshSecret(config: Config): MeshSecret {
   const deriveKey = (text: string): MeshKey => meshKeyOf(scryptSync(...scryptArgs(text, config)))
   const passwords = [meshPassword(config)].filter((password) => password !== '')
   const all =
-    lines.length > 0 ? lines.map((line) => edgeKeyFromLine(line) ?? deriveKey(line)) : passwords.map(deriveKey)
+    lines.length > 0
+      ? lines.map((line) => edgeKeyFromLine(line) ?? deriveKey(line))
+      : passwords.map(deriveKey)
   const hasCertificates = config.is('tls-cluster')
   const allowsRemotePeers = lines.length > 0 || hasCertificates
   return { keys: new MeshKeys(all), edgeUser: all[0]?.edgeUser, hasCertificates, allowsRemotePeers }

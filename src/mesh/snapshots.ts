@@ -14,7 +14,7 @@ import { type SnapshotReader, type SnapshotSource, THIS_NODE } from '../node/sna
 import { SERVING } from '../replication/ownership/slot-roles.ts'
 import { isSinglePrimary } from '../routing/forwarding/slot-rule.ts'
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
-import { type IncomingFrame, type PeerChannel, type Failed, EMPTY_BODY } from '../transport/link-ports.ts'
+import { EMPTY_BODY, type Failed, type IncomingFrame, type PeerChannel } from '../transport/link-ports.ts'
 import { verbs } from '../transport/verbs.ts'
 import type { MeshDeps } from './deps.ts'
 

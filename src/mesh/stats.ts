@@ -4,7 +4,7 @@
  */
 import { metrics } from '../metrics/mesh-metrics.ts'
 import { SERVING } from '../replication/ownership/slot-roles.ts'
-import type { Stat, StatMetric, MeshInterface } from '../session/mesh-interface.ts'
+import type { MeshInterface, Stat, StatMetric } from '../session/mesh-interface.ts'
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
 import type { MeshNode } from './node.ts'
 
@@ -219,11 +219,7 @@ function scrubStats({ replication: { scrub } }: MeshNode): Stat[] {
   ]
 }
 
-function statsByReason(
-  name: string,
-  counts: Readonly<Record<string, number>>,
-  metric: StatMetric,
-): Stat[] {
+function statsByReason(name: string, counts: Readonly<Record<string, number>>, metric: StatMetric): Stat[] {
   return Object.entries(counts).map(([reason, count]) => [`${name}_${reason}`, count, metric, reason])
 }
 

@@ -11,6 +11,7 @@ import { SlotRanges } from '../routing/slot-ranges.ts'
 import { hostnameOf } from '../session/announced-address.ts'
 import type {
   LinkStatus,
+  LocalMeshView,
   MeshInterface,
   MeshNode,
   NodeHealth,
@@ -18,7 +19,6 @@ import type {
   PlacementStatus,
   RebalanceStatus,
   RepairState,
-  LocalMeshView,
   SlotRange,
   SlotState,
   SlotStatus,
@@ -27,12 +27,12 @@ import { ReplyPlaceholder } from '../session/reply-placeholder.ts'
 import type { Session } from '../session/session.ts'
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
 import type { Faults } from '../transport/fault-injection.ts'
-import { statsOf, countSlotsWithRole } from './stats.ts'
 import { limitsOf } from './limits.ts'
 import { meshHealthOf } from './management/health.ts'
 import type { MeshNode as MeshNodeMachine } from './node.ts'
 import { rebalanceStatusOf, slotStateOf } from './rebalance-status.ts'
 import { DEFAULT_VIRTUAL_NODES, weightOf } from './settings.ts'
+import { countSlotsWithRole, statsOf } from './stats.ts'
 
 const NOT_A_MEMBER = 'an edge node is not a member of the mesh'
 

@@ -41,7 +41,8 @@ export class UsedSignatures {
   /** `done` may be called synchronously. */
   use(timeMs: number, signature: Buffer, done: (result: ReplayCheckResult) => void): void {
     const mesh = this.#mesh
-    const localResult = timeMs < this.#startedMs || !isCount(timeMs) ? 'untimely' : this.#record(timeMs, signature)
+    const localResult =
+      timeMs < this.#startedMs || !isCount(timeMs) ? 'untimely' : this.#record(timeMs, signature)
     if (mesh === undefined || localResult !== 'new') return done(localResult)
     const { catalogs, pool, wake } = mesh
     const recordedBy = new Set<string>()

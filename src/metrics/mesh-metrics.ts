@@ -4,7 +4,7 @@
  */
 import { DROP_REASONS } from '../log/dropped-packets.ts'
 import type { StatMetric } from '../session/mesh-interface.ts'
-import { type Metric, singleSample, labeledSamples } from './metric.ts'
+import { labeledSamples, type Metric, singleSample } from './metric.ts'
 
 /** Listed in output order. Names ending in `_total` are counters, and all others are gauges. */
 export const metrics = {
@@ -173,7 +173,7 @@ export const meshMetrics: readonly Metric[] = [
   {
     name: 'limit_now',
     kind: 'gauge',
-    help: 'Current size of each bounded resource (docs/run/limits.md).',
+    help: 'Current size of each bounded resource (docs/reference/limits.md).',
     read: limitSamples('now'),
   },
   { name: 'limit_most', kind: 'gauge', help: 'Limit of each bounded resource.', read: limitSamples('most') },

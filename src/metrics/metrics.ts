@@ -19,7 +19,11 @@ export async function scrape(node: NodeState, table: CommandTable): Promise<Expo
   const { Registry } = await import('prom-client')
   const registry = new Registry()
   const context: ScrapeContext = { node, table, memory: memoryStats(node), mesh: node.mesh.stats() }
-  const definitions = [...nodeMetrics, ...(node.disk ? diskMetrics : []), ...(node.mesh.isOn ? meshMetrics : [])]
+  const definitions = [
+    ...nodeMetrics,
+    ...(node.disk ? diskMetrics : []),
+    ...(node.mesh.isOn ? meshMetrics : []),
+  ]
   for (const definition of definitions) registry.registerMetric(toRegistryMetric(definition, context))
   return { contentType: registry.contentType, text: await registry.metrics() }
 }

@@ -5,11 +5,11 @@
 
 import { ADMIN } from '../commands/command.ts'
 import { VERSION } from '../config/version.ts'
-import { TIMED_COMMANDS } from '../session/response-times.ts'
 import type { DiskStats } from '../session/disk.ts'
 import { boundUs } from '../session/latency-buckets.ts'
+import { TIMED_COMMANDS } from '../session/response-times.ts'
 import { DAY_MS } from '../transport/certificate-problems.ts'
-import { type Metric, singleSample, labeledSamples, type Sample, type ScrapeContext } from './metric.ts'
+import { labeledSamples, type Metric, type Sample, type ScrapeContext, singleSample } from './metric.ts'
 
 /** A subset of the internal histogram's bucket bounds, each about 16 times the previous one. */
 const COMMAND_BUCKETS_US: readonly number[] = [66, 1056, 16_908]
@@ -239,7 +239,8 @@ export const nodeMetrics: readonly Metric[] = [
     name: 'http_connections_total',
     kind: 'counter',
     help: 'Idle HTTP connections closed to admit new ones, or refused at the connection limit.',
-    read: ({ node }) => labeledSamples('result', Object.entries(node.httpAdmissionStats ?? { displaced: 0, refused: 0 })),
+    read: ({ node }) =>
+      labeledSamples('result', Object.entries(node.httpAdmissionStats ?? { displaced: 0, refused: 0 })),
   },
   {
     name: 'http_responses_total',
@@ -253,7 +254,10 @@ export const nodeMetrics: readonly Metric[] = [
     kind: 'counter',
     help: 'Bytes from and to clients.',
     read: ({ node: { connectionStats } }) =>
-      labeledSamples('direction', Object.entries({ in: connectionStats.bytesIn, out: connectionStats.bytesOut })),
+      labeledSamples(
+        'direction',
+        Object.entries({ in: connectionStats.bytesIn, out: connectionStats.bytesOut }),
+      ),
   },
   {
     name: 'clients_dropped_total',

@@ -30,15 +30,15 @@ import type { Log } from '../log/log.ts'
 import { MemoryMessages } from '../log/memory-messages.ts'
 import { type BackgroundStep, BackgroundSteps, dueMs } from '../scheduling/background-steps.ts'
 import { IDLE_CYCLE_MS } from '../scheduling/idle-mode.ts'
-import { ResponseTimer } from '../session/response-times.ts'
 import { ClientConnection } from '../session/client-connection.ts'
 import { useConfiguredLevels } from '../session/consistency.ts'
 import { createNodeState } from '../session/create-node-state.ts'
+import { createInternalSession } from '../session/internal-session.ts'
 import { beginLogin } from '../session/logins.ts'
 import type { NodePorts, NodeState } from '../session/node-state.ts'
-import { createInternalSession } from '../session/internal-session.ts'
 import { ReplyTally } from '../session/reply-tally.ts'
 import { requestFields } from '../session/request-fields.ts'
+import { ResponseTimer } from '../session/response-times.ts'
 import { Session } from '../session/session.ts'
 import { EffectLog } from '../store/effects/effect-log.ts'
 import { Eviction } from '../store/eviction/eviction.ts'
@@ -126,12 +126,21 @@ export class Node {
     for (const { flags, number } of this.table.byNumber)
       this.state.statistics.mayBlock[number] = Number((flags & BLOCKING) !== 0)
     const { effects, space, state, table } = this
-    const call = new Call(state, space, effects, createInternalSession(), table.specs[0]!, table, state.requestLimits)
+    const call = new Call(
+      state,
+      space,
+      effects,
+      createInternalSession(),
+      table.specs[0]!,
+      table,
+      state.requestLimits,
+    )
     this.executor = new Executor(this.state, call)
     this.dispatch = new Dispatch(this.state, this.table, this.executor, this.eviction)
     this.replay = new Replay(this.state, this.table)
     this.snapshotSource = this.snapshots = new Snapshots(this.state)
-    this.state.runNested = (session, spec, args) => this.executor.executeQueued(session, spec as CommandSpec, args)
+    this.state.runNested = (session, spec, args) =>
+      this.executor.executeQueued(session, spec as CommandSpec, args)
     const scripts = new ScriptRunner(this.executor)
     this.state.scripting.run = (script, keyCount) => scripts.run(script, keyCount)
     log.setRequestFields(() => (this.executor.isInCommand ? requestFields(call.session) : undefined))
@@ -164,7 +173,12 @@ export class Node {
     session.isNodeScope = state.config.text('command-scope') === 'node'
     useConfiguredLevels(session, state.config)
     state.clients.add(session)
-    const timer = new ResponseTimer(session, connection, state.statistics.responseTimes, state.ports.monotonicUs)
+    const timer = new ResponseTimer(
+      session,
+      connection,
+      state.statistics.responseTimes,
+      state.ports.monotonicUs,
+    )
     client.timer = timer
     client.tally = new ReplyTally(state, session, connection)
     return new ClientHandler(session, state, space.lookAhead, dispatch, executor, timer)
@@ -239,7 +253,8 @@ export class Node {
   #evictClients(): void {
     const { clients, config, connectionStats, log } = this.state
     const configured = config.number('maxmemory-clients')
-    const limitBytes = configured < 0 ? (-configured * this.eviction.settings.maxmemoryBytes) / 100 : configured
+    const limitBytes =
+      configured < 0 ? (-configured * this.eviction.settings.maxmemoryBytes) / 100 : configured
     if (limitBytes === 0) return
     const evicted = clients.selectForEviction(Math.max(limitBytes, CLIENTS_BYTES_MIN))
     if (evicted.length === 0) return

@@ -2,7 +2,7 @@
  * Maps directives to the components that use them. Values are applied at startup and after each CONFIG SET, so hot
  * paths never read the configuration.
  */
-import { pooledBytesMax, limitLargePool, type OutputLimits, type ServerLimits } from '../../resp/index.ts'
+import { limitLargePool, type OutputLimits, pooledBytesMax, type ServerLimits } from '../../resp/index.ts'
 import { shareOf } from '../config/container-memory.ts'
 import type { Config, DirectiveName } from '../config/index.ts'
 import type { LogLevel } from '../log/log.ts'

@@ -87,7 +87,11 @@ export class TracedConnection extends ClientConnection implements SessionTracer 
     return distance
   }
 
-  override replaceReplies(placeholder: number, distances: readonly number[], replies: readonly Buffer[]): void {
+  override replaceReplies(
+    placeholder: number,
+    distances: readonly number[],
+    replies: readonly Buffer[],
+  ): void {
     for (const request of this.#byPlaceholder.get(placeholder) ?? []) {
       const reply = replies[distances.indexOf(request.distance)]
       if (reply !== undefined) request.error = errorOf(reply)

@@ -23,7 +23,11 @@ const ES_MODULE = {
   logLevel: 'warning',
   // msgpackr's optional native add-on is never loaded.
   external: [...EXTERNAL_PACKAGES, 'msgpackr-extract'],
-  define: { 'process.env.MSGPACKR_NATIVE_ACCELERATION_DISABLED': '"true"', BUILD_SLOT_COUNT: 'undefined', BUILD_SEGMENT_BYTES: 'undefined' },
+  define: {
+    'process.env.MSGPACKR_NATIVE_ACCELERATION_DISABLED': '"true"',
+    BUILD_SLOT_COUNT: 'undefined',
+    BUILD_SEGMENT_BYTES: 'undefined',
+  },
 }
 const COMMON_JS = {
   ...ES_MODULE,

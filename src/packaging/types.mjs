@@ -11,9 +11,12 @@ const PUBLIC = 'dist/types'
 
 for (const directory of [ALL, PUBLIC]) rmSync(directory, { recursive: true, force: true })
 execSync(`tsc -p tsconfig.build.json --outDir ${ALL}`, { stdio: 'inherit' })
-const reachable = execSync(`tsc --ignoreConfig --listFilesOnly ${ALL}/src/index.d.ts ${ALL}/gossip/index.d.ts`, {
-  encoding: 'utf8',
-})
+const reachable = execSync(
+  `tsc --ignoreConfig --listFilesOnly ${ALL}/src/index.d.ts ${ALL}/gossip/index.d.ts`,
+  {
+    encoding: 'utf8',
+  },
+)
 for (const line of reachable.trim().split('\n')) {
   const path = relative(ALL, line.trim())
   if (!path.startsWith('..')) cpSync(join(ALL, path), join(PUBLIC, path))

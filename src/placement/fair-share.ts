@@ -47,7 +47,9 @@ function evenShares(sizes: readonly number[], weights: readonly number[], count:
   const fraction = count - whole
   const level = evenLevel(sizes, whole)
   const levelAbove = evenLevel(sizes, whole + 1)
-  const low = sizes.map((size) => interpolate(Math.min(size, level - 1), Math.min(size, levelAbove - 1), fraction))
+  const low = sizes.map((size) =>
+    interpolate(Math.min(size, level - 1), Math.min(size, levelAbove - 1), fraction),
+  )
   const high = sizes.map((size) => interpolate(Math.min(size, level), Math.min(size, levelAbove), fraction))
   return sharesByWeight(weights, low, high, count)
 }

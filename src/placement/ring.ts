@@ -13,12 +13,12 @@
  * ranges. Choosing a primary moves no data, so adjacent slots can share one, which keeps CLUSTER NODES short.
  */
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
-import { type HashRing, buildHashRing } from './hash-ring.ts'
 import { fairShares } from './fair-share.ts'
-import { Placement, type PlacementMember } from './placement.ts'
-import { Runs } from './runs.ts'
+import { buildHashRing, type HashRing } from './hash-ring.ts'
 import { OwnerSelector } from './owner-selector.ts'
-import { type RingRanges, mergeChunks, fullyReplicatedRanges } from './ring-ranges.ts'
+import { Placement, type PlacementMember } from './placement.ts'
+import { fullyReplicatedRanges, mergeChunks, type RingRanges } from './ring-ranges.ts'
+import { Runs } from './runs.ts'
 import { singlePrimaryPlacement } from './single-primary.ts'
 import { type Topology, topologyOf } from './topology.ts'
 
@@ -90,7 +90,12 @@ function rankedInRuns(ranges: RingRanges, topology: Topology): Placement {
   return new Placement(topology.ids, copies, table)
 }
 
-function selectBalancedOwners(ring: HashRing, topology: Topology, copies: number, loadBound: number): OwnerSelector {
+function selectBalancedOwners(
+  ring: HashRing,
+  topology: Topology,
+  copies: number,
+  loadBound: number,
+): OwnerSelector {
   const selector = new OwnerSelector(ring, topology, copies)
   const shares = fairShares(topology, copies)
   // Distances are roughly exponentially distributed. When a member's factor grows by 1%, its load therefore falls by
@@ -195,7 +200,13 @@ function adjustOutliers(model: BalanceModel, factors: Float64Array): void {
  * Raises the factor above 1 for a member over the target range, lowers it below 1 for one under it, and otherwise moves
  * it toward 1.
  */
-function nextFactor(model: BalanceModel, member: number, factor: number, step: number, target: number): number {
+function nextFactor(
+  model: BalanceModel,
+  member: number,
+  factor: number,
+  step: number,
+  target: number,
+): number {
   const excess = model.loads[member]! / model.shares[member]! - 1
   const stepHere = step / model.slopes[member]!
   const toUpperEdge = factor * changeBy(stepHere * (excess - target))
@@ -292,7 +303,8 @@ class Successors {
    * fewest.
    */
   #assignSuccessor(primary: number, start: number, slotCount: number): void {
-    const keepsSuccessor = primary === this.#primary && this.#remainingQuota > 0 && this.#isOwner(this.#successor, start)
+    const keepsSuccessor =
+      primary === this.#primary && this.#remainingQuota > 0 && this.#isOwner(this.#successor, start)
     this.#primary = primary
     if (!keepsSuccessor) this.#choose(start)
     const pair = this.#pairOf(this.#successor)

@@ -11,7 +11,10 @@ import { SLOT_COUNT } from '../store/index/hash-slot.ts'
 import { Placement, type PlacementMember } from './placement.ts'
 
 /** `members` must be ordered oldest first. */
-export function singlePrimaryPlacement(members: readonly PlacementMember[], replicationFactor: number): Placement {
+export function singlePrimaryPlacement(
+  members: readonly PlacementMember[],
+  replicationFactor: number,
+): Placement {
   const ranked = members.filter(({ weight }) => weight > 0).sort((a, b) => priorityOf(a) - priorityOf(b))
   const copies = Math.min(replicationFactor, ranked.length)
   const chosen: PlacementMember[] = []

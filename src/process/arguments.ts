@@ -5,7 +5,7 @@
 import { readFileSync } from 'node:fs'
 import { totalmem } from 'node:os'
 import { containerLimit } from '../config/container-memory.ts'
-import { helpText, redactArgs, type Loaded, loadConfig } from '../config/index.ts'
+import { helpText, type Loaded, loadConfig, redactArgs } from '../config/index.ts'
 import { VERSION } from '../config/version.ts'
 
 /**

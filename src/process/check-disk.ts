@@ -9,16 +9,16 @@ import { unguarded } from '../assertion.ts'
 import { humanBytes } from '../commands/server/memory-stats.ts'
 import { DiskFailure } from '../disk/data-directory.ts'
 import {
+  canRecoverFromPeers,
   DAMAGED_PREFIX,
   logName,
   MANIFEST_NAMES,
   type Manifest,
   ManifestCopies,
-  canRecoverFromPeers,
 } from '../disk/manifest.ts'
-import { type TruncationPoint, truncateLog, type ScanResult, scan } from '../disk/scan.ts'
-import { pluralize, formatList } from '../log/operator-log.ts'
-import { reportErrors, printLine } from './arguments.ts'
+import { type ScanResult, scan, type TruncationPoint, truncateLog } from '../disk/scan.ts'
+import { formatList, pluralize } from '../log/operator-log.ts'
+import { printLine, reportErrors } from './arguments.ts'
 import { RealDirectory } from './disk-directory.ts'
 
 const FIX = '--fix'
@@ -90,6 +90,8 @@ async function fix(directory: RealDirectory, manifest: Manifest, cut: Truncation
   for (const name of manifest.logs.map(logName))
     copyFileSync(join(directory.path, name), join(directory.path, DAMAGED_PREFIX + name))
   await new Promise<void>((done) => truncateLog(directory, manifest, cut, done))
-  printLine(`The log was truncated before the corruption. The original is saved in the files ${DAMAGED_PREFIX}*.`)
+  printLine(
+    `The log was truncated before the corruption. The original is saved in the files ${DAMAGED_PREFIX}*.`,
+  )
   return true
 }

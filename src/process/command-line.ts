@@ -8,7 +8,7 @@ import { containerNotice } from '../config/container-memory.ts'
 import { EDGE_USER } from '../config/secret-lines.ts'
 import { edgeKeyLine, meshSecret } from '../mesh/secret.ts'
 import { xxhashReady } from '../store/xxhash.ts'
-import { hideSecrets, readArguments, readFile, reportErrors, printLine, printVersion } from './arguments.ts'
+import { hideSecrets, printLine, printVersion, readArguments, readFile, reportErrors } from './arguments.ts'
 import { checkDisk } from './check-disk.ts'
 import {
   COMMANDS,
@@ -52,7 +52,8 @@ export async function runCommand([command = 'mesh', ...rest]: readonly string[])
   if (isOperatorCommand(name)) return runOnMesh(name, rest)
   if (name === 'import' || name === 'export') return transfer(name, rest)
   // `mesh` has its own, longer help text.
-  if (name !== 'mesh' && COMMANDS.help.aliases.some((flag) => rest.includes(flag))) return printLine(helpOf(name))
+  if (name !== 'mesh' && COMMANDS.help.aliases.some((flag) => rest.includes(flag)))
+    return printLine(helpOf(name))
   await RUNNERS[name](rest)
 }
 

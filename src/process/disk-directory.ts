@@ -12,7 +12,7 @@ import { connect, createServer, type Server } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import type { Guard } from '../assertion.ts'
-import { DiskFailure, type DiskFile, type DataDirectory } from '../disk/data-directory.ts'
+import { type DataDirectory, DiskFailure, type DiskFile } from '../disk/data-directory.ts'
 
 const NO_SPACE_CODES = ['ENOSPC', 'EDQUOT', 'EFBIG']
 /** Owner-only access, because the files contain all data and the password hashes. */
@@ -107,7 +107,8 @@ class RealFile implements DiskFile {
     }
     this.#syncCount++
     this.#unsyncedBytes = 0
-    if (isUrgent && isSmall && this.#syncMs < INLINE_SYNC_MS_MAX) process.nextTick(syncInline, this.#descriptor, onEnd)
+    if (isUrgent && isSmall && this.#syncMs < INLINE_SYNC_MS_MAX)
+      process.nextTick(syncInline, this.#descriptor, onEnd)
     else fs.fdatasync(this.#descriptor, onEnd)
   }
 

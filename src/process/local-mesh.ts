@@ -85,7 +85,8 @@ export function planLocalMesh(argv: readonly string[], loaded: Loaded, isTermina
     const name = `${config.text('id') || 'node'}-${i + 1}`
     const ports = firstPorts(config).flatMap(([flag, port]) => [`--${flag}`, `${port + i}`])
     const nodeFlags = ['--id', name, ...ports, ...(isTlsOnly(config) ? ['--port', '0'] : []), '--mesh', 'yes']
-    const seeds = externalSeeds.length === 0 ? buses : [...externalSeeds, ...buses.filter((address) => address !== bus)]
+    const seeds =
+      externalSeeds.length === 0 ? buses : [...externalSeeds, ...buses.filter((address) => address !== bus)]
     const dir = isPersistent(config) ? ['--dir', `${fromLatin1(config.text('dir'))}/${name}`] : []
     if (dir.length > 0 && !config.is('appendonly')) dir.push('--appendonly', 'yes')
     const argv = ['start', ...shared, ...nodeFlags, ...dir, '--seeds', seeds.join(',')]

@@ -34,7 +34,7 @@ export class OpenTelemetryTracer implements TracerPort {
   constructor(log: Log) {
     this.#log = log
     if (providerOf(this.#api) === undefined)
-      log.warning('tracing is on, but no OpenTelemetry SDK is registered: see docs/run/tracing.md')
+      log.warning('tracing is on, but no OpenTelemetry SDK is registered: see docs/operations/tracing.md')
   }
 
   random(): number {

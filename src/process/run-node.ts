@@ -8,12 +8,12 @@ import { lostLinesText } from '../log/line-sink.ts'
 import { Log, type LogLevel } from '../log/log.ts'
 import { hasSecretFile } from '../mesh/secret-file.ts'
 import { xxhashReady } from '../store/xxhash.ts'
+import { limitHeapGrowth } from '../tuning/heap.ts'
 import { hideSecrets, readArguments } from './arguments.ts'
 import { READY } from './local-mesh.ts'
 import { flushSpans } from './opentelemetry.ts'
 import { RunningNode } from './running-node.ts'
 import { standardSink } from './standard-output.ts'
-import { limitHeapGrowth } from '../tuning/heap.ts'
 
 /** EX_SOFTWARE from sysexits.h. */
 const EXIT_INTERNAL_ERROR = 70

@@ -11,11 +11,11 @@ import { AssertionFailure, guardOf, type OnError } from '../assertion.ts'
 import { upstashVariables } from '../config/http-tokens.ts'
 import type { Config } from '../config/index.ts'
 import { isTlsOnly, portsOf } from '../config/ports.ts'
+import { fromLatin1 } from '../config/tokens.ts'
 import { VERSION } from '../config/version.ts'
 import { publishedSecrets } from '../config/weaknesses.ts'
-import { fromLatin1 } from '../config/tokens.ts'
-import { Disk } from '../disk/disk.ts'
 import { DiskFailure } from '../disk/data-directory.ts'
+import { Disk } from '../disk/disk.ts'
 import { openHttp, type RunningHttp, refusalResponse } from '../http/open-http.ts'
 import type { Log } from '../log/log.ts'
 import { TLS_ON_PLAINTEXT_PORT, tlsRefusals } from '../log/tls-refusals.ts'
@@ -73,7 +73,12 @@ export class RunningNode {
   /** `ports` overrides the default system ports. */
   constructor(config: Config, log: Log, ports: Partial<NodePorts> = {}) {
     const system = systemPorts((reason) => void this.stop(reason), this.timers, this.#lua)
-    this.node = new Node(config, log, { ...system, onLeaving: () => this.#onLeaving(), ...ports }, generateId())
+    this.node = new Node(
+      config,
+      log,
+      { ...system, onLeaving: () => this.#onLeaving(), ...ports },
+      generateId(),
+    )
     this.node.state.onError = this.#onError
     this.#transfers = new NodeTransfers(this.node, this.timers, (error) => this.#onError('request', error))
     this.node.state.transfers = this.#transfers
@@ -127,7 +132,10 @@ export class RunningNode {
   async #openDisk(): Promise<void> {
     const { config, ports } = this.node.state
     const { after, guard, soon } = this.timers
-    const directory = new RealDirectory(fromLatin1(join(config.text('dir'), config.text('appenddirname'))), guard)
+    const directory = new RealDirectory(
+      fromLatin1(join(config.text('dir'), config.text('appenddirname'))),
+      guard,
+    )
     this.#directory = directory
     directory.make()
     await directory.lock()
@@ -370,7 +378,8 @@ function continueWithoutPort(
   port: number,
   error: PortError,
 ): undefined {
-  if (state.config.number(name) !== 0) rethrowWithAdvice(`for HTTP: choose another --${name}, or --http no`)(error)
+  if (state.config.number(name) !== 0)
+    rethrowWithAdvice(`for HTTP: choose another --${name}, or --http no`)(error)
   state.log.warning('HTTP listener disabled', { port, error: error.message })
 }
 

@@ -9,8 +9,8 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { performance } from 'node:perf_hooks'
 import type { Config } from '../config/index.ts'
 import { type LineSink, lostLinesText } from '../log/line-sink.ts'
-import { actionAfterExit, isEarlyExit, isMeshFormed, type PlannedNode, READY } from './local-mesh.ts'
 import { MALLOC_ENVIRONMENT } from '../tuning/malloc.ts'
+import { actionAfterExit, isEarlyExit, isMeshFormed, type PlannedNode, READY } from './local-mesh.ts'
 import { standardSink } from './standard-output.ts'
 import { connectToNode } from './tls-client.ts'
 
@@ -160,7 +160,9 @@ class Supervisor {
   }
 
   #finishIfAllExited(): void {
-    const haveAllExited = this.#children.every((child) => child.process === undefined && child.restart === undefined)
+    const haveAllExited = this.#children.every(
+      (child) => child.process === undefined && child.restart === undefined,
+    )
     if (haveAllExited) this.#onFinished(this.#code)
   }
 

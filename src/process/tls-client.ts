@@ -42,7 +42,8 @@ export async function connectTls(
   // The configured CA may only cover client certificates, so also accept a node that presents the configured
   // certificate itself.
   const configuredCert = options.cert === undefined ? undefined : new X509Certificate(options.cert)
-  if (socket.authorized || configuredCert?.raw.equals(socket.getPeerCertificate().raw ?? Buffer.alloc(0))) return socket
+  if (socket.authorized || configuredCert?.raw.equals(socket.getPeerCertificate().raw ?? Buffer.alloc(0)))
+    return socket
   socket.destroy()
   throw new UntrustedNode(`the certificate at ${host} is not trusted (${socket.authorizationError})`)
 }

@@ -13,7 +13,12 @@ import { corrupt } from './rdb-bytes.ts'
 
 export type PackedFormat = 'listpack' | 'ziplist' | 'intset' | 'zipmap'
 
-const HEADER_BYTES: Readonly<Record<PackedFormat, number>> = { listpack: 6, ziplist: 10, intset: 8, zipmap: 1 }
+const HEADER_BYTES: Readonly<Record<PackedFormat, number>> = {
+  listpack: 6,
+  ziplist: 10,
+  intset: 8,
+  zipmap: 1,
+}
 const END_MARK = 255
 /** Marks a five-byte length in a ziplist or zipmap. */
 const LONG_LENGTH = 254

@@ -212,7 +212,8 @@ export class RdbFileReader {
   #readEnd(input: RdbReader): RdbRecord {
     const at = input.take(CHECKSUM_BYTES)
     const isOmitted = input.bytes.readBigUInt64LE(at) === 0n
-    if (isOmitted || this.#checksum.add(input.bytes, at - 1, at).matchesAt(input.bytes, at)) return { kind: 'end' }
+    if (isOmitted || this.#checksum.add(input.bytes, at - 1, at).matchesAt(input.bytes, at))
+      return { kind: 'end' }
     return corrupt('the checksum is wrong, so the data')
   }
 }

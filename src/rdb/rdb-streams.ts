@@ -224,7 +224,9 @@ function writeNode(node: StreamNode, out: ByteWriter): void {
     reader.read(node, at)
     if (reader.isDeleted) continue
     const id = idOf(reader.id)
-    const args = Array.from({ length: 2 * reader.openPairs() }, (_, index) => reader.readerAt(index).readString())
+    const args = Array.from({ length: 2 * reader.openPairs() }, (_, index) =>
+      reader.readerAt(index).readString(),
+    )
     const pairCount = args.length / 2
     if (first === undefined) {
       first = { id, args }

@@ -6,7 +6,7 @@
 import type { ByteWriter } from '../store/byte-writer.ts'
 import { TYPE_HASH, TYPE_JSON, TYPE_LIST, TYPE_SET, TYPE_SORTED_SET, TYPE_STRING } from '../store/entry.ts'
 import { HASH_ENCODING } from '../store/hashes/hash.ts'
-import { PackedReader, type PackedFormat } from './packed-encodings.ts'
+import { type PackedFormat, PackedReader } from './packed-encodings.ts'
 import { corrupt, RdbError, type RdbReader, VALKEY_VERSION } from './rdb-bytes.ts'
 import { readStream } from './rdb-streams.ts'
 import { JSON_MODULE_ID, MODULE_ITEM, moduleNameOf, RDB } from './rdb-types.ts'
@@ -36,7 +36,11 @@ const COLLECTIONS: Readonly<Record<number, CollectionSpec>> = {
   [RDB.hashZipmap]: [TYPE_HASH, HASH_ENCODING.packed, packed('zipmap', copyElements)],
   [RDB.hashZiplist]: [TYPE_HASH, HASH_ENCODING.packed, packed('ziplist', copyElements)],
   [RDB.hashListpack]: [TYPE_HASH, HASH_ENCODING.packed, packed('listpack', copyElements)],
-  [RDB.valkeyExpiringHash]: [TYPE_HASH, HASH_ENCODING.expiring, counted(numbered(copyStrings, readFieldExpiry))],
+  [RDB.valkeyExpiringHash]: [
+    TYPE_HASH,
+    HASH_ENCODING.expiring,
+    counted(numbered(copyStrings, readFieldExpiry)),
+  ],
   [RDB.expiringHash]: [TYPE_HASH, HASH_ENCODING.expiring, readExpiringFields],
   [RDB.expiringHashListpack]: [TYPE_HASH, HASH_ENCODING.expiring, readExpiringListpack],
 }
@@ -189,7 +193,9 @@ function readTextScore(input: RdbReader): number {
 }
 
 function nextScore(reader: PackedReader): number {
-  return reader.expect().integer === undefined ? scoreOf(reader.bytes, reader.start, reader.stop) : reader.number
+  return reader.expect().integer === undefined
+    ? scoreOf(reader.bytes, reader.start, reader.stop)
+    : reader.number
 }
 
 function scoreOf(bytes: Buffer, start: number, end: number): number {

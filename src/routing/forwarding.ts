@@ -22,8 +22,8 @@ import { ByteWriter } from '../store/byte-writer.ts'
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
 import { errorOf } from '../tracing/spans.ts'
 import { slowestBytesPerMs } from '../transport/frame.ts'
-import { SequenceMap } from '../transport/sequence-map.ts'
 import { Correlations, isAfter } from '../transport/pending-requests.ts'
+import { SequenceMap } from '../transport/sequence-map.ts'
 import { ClientOrder } from './forwarding/client-order.ts'
 import { ALL_SLOTS, type Fences, type IssuedPermit, PERMIT_WINDOW_MS } from './forwarding/fencing.ts'
 import { FlowControl } from './forwarding/flow-control.ts'
@@ -60,8 +60,8 @@ import {
 } from './forwarding/refusals.ts'
 import {
   type FetcherPorts,
-  type ForwardReply,
   type ForwardOutcome,
+  type ForwardReply,
   ReplyFetcher,
 } from './forwarding/reply-fetcher.ts'
 import { isNotPrimary, isSignal, takeSignal } from './forwarding/signals.ts'
@@ -331,7 +331,11 @@ export class Forwards {
     // The peer did not accept this frame, so the next frame must not name it as its predecessor. The exception is a
     // frame that is already being filled: it must be rejected too, or its requests would overtake these.
     const wasRejected = outcome.kind === 'failed' && !outcome.mayHaveRun
-    if (wasRejected && this.#lastFrameByPeer.get(peerId) === number && this.#openFrameFor(peerId) === undefined)
+    if (
+      wasRejected &&
+      this.#lastFrameByPeer.get(peerId) === number &&
+      this.#openFrameFor(peerId) === undefined
+    )
       this.#lastFrameByPeer.set(peerId, frame.previous)
     if (outcome.kind === 'out-of-order') this.#resend(frame, outcome.lastAccepted)
     else if (outcome.kind === 'failed' && outcome.mayHaveRun) this.#onInDoubt(frame, outcome)
@@ -545,7 +549,7 @@ export class Forwards {
   }
 
   #fill(frame: Frame, item: ForwardItem, replies: Buffer, start: number, end: number): void {
-    const { receiver: receiver, placeholder: placeholder } = item
+    const { receiver, placeholder } = item
     const wasSignal = takeSignal(replies, start)
     item.trace?.span?.end(errorOf(replies, start, end))
     if (replies[start] === PLUS && isOk(replies, start, end)) receiver.fillReply(placeholder, OK)
@@ -585,9 +589,11 @@ export class Forwards {
 
   /** The write must be fenced by now. */
   #failWithUnknownOutcome(item: ForwardItem): void {
-    const { placeholder: placeholder, receiver: receiver } = item
+    const { placeholder, receiver } = item
     this.counters.failed++
-    this.reportUnknownOutcome(clientOf(item.clientFlags), () => receiver.fillReply(placeholder, OUTCOME_UNKNOWN))
+    this.reportUnknownOutcome(clientOf(item.clientFlags), () =>
+      receiver.fillReply(placeholder, OUTCOME_UNKNOWN),
+    )
   }
 
   /**
@@ -646,10 +652,11 @@ export class Forwards {
 
   #sendAgain(item: ForwardItem, raw: Buffer): void {
     const peerId = this.#ports.primaryId(item.slot)
-    const { crashedId: crashedId } = item.tries
+    const { crashedId } = item.tries
     if (this.#disconnected.has(clientOf(item.clientFlags))) this.#fail(item, UNREACHABLE)
     // A refused connection may also come from a firewall. In that case the process is alive and may have run the write.
-    else if (crashedId !== undefined && (peerId ?? crashedId) === crashedId) this.#failWithUnknownOutcome(item)
+    else if (crashedId !== undefined && (peerId ?? crashedId) === crashedId)
+      this.#failWithUnknownOutcome(item)
     else if (item.receiver.reroute !== undefined) item.receiver.reroute(item.placeholder, item.tries, raw)
     else if (peerId === undefined) this.#fail(item, UNREACHABLE)
     else if (!this.#ports.divide?.(item, raw)) this.#add(peerId, item, raw, 0, raw.length)

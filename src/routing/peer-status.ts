@@ -101,7 +101,11 @@ export class PeerStatuses {
   readonly #lastHeartbeatMs: (id: string) => number | undefined
 
   /** `lastHeartbeatMs` returns the monotonic time of a peer's last heartbeat. */
-  constructor(selfId: string, isSelfReady: () => boolean, lastHeartbeatMs: (id: string) => number | undefined) {
+  constructor(
+    selfId: string,
+    isSelfReady: () => boolean,
+    lastHeartbeatMs: (id: string) => number | undefined,
+  ) {
     this.#selfId = selfId
     this.#isSelfReady = isSelfReady
     this.#lastHeartbeatMs = lastHeartbeatMs
@@ -119,7 +123,12 @@ export class PeerStatuses {
     const known = this.#byId.get(record.id)
     const nodeMeta = decodeNodeMeta(record.meta)
     if (known === undefined) {
-      const initial = { isLinkUp: false, isLost: false, lastSeenMs: Number.NEGATIVE_INFINITY, readyRecord: null }
+      const initial = {
+        isLinkUp: false,
+        isLost: false,
+        lastSeenMs: Number.NEGATIVE_INFINITY,
+        readyRecord: null,
+      }
       this.#byId.set(record.id, { id: record.id, record, nodeMeta, isAlive, ...initial })
       return
     }

@@ -27,7 +27,7 @@ import type { BlockingRequests } from './blocking/blocking-requests.ts'
 import { clientFlagsOf, clientOf } from './forwarding/forward-codec.ts'
 import { writePermitOf } from './forwarding/forwarded-requests.ts'
 import { LeaseReads, type LeaseReadsDeps } from './forwarding/lease-reads.ts'
-import { tryAwaitPrimary, EARLIER, NO_OWNERS, NO_CAPACITY, POSTPONED } from './forwarding/parking.ts'
+import { EARLIER, NO_CAPACITY, NO_OWNERS, POSTPONED, tryAwaitPrimary } from './forwarding/parking.ts'
 import {
   crossSlot,
   DOWN,
@@ -46,13 +46,13 @@ import {
   isOneSlot,
   isSimpleCommand,
   isSinglePrimary,
-  referencesOtherSlots,
   needsOneSlot,
   readsRelatedKeys,
+  referencesOtherSlots,
 } from './forwarding/slot-rule.ts'
 import { populateItem, TurnBarriers, type TurnBarriersDeps } from './forwarding/turn-barriers.ts'
 import { wrapRequest } from './forwarding/user-wrapper.ts'
-import { isPublishCommand, checkShardChannels } from './pubsub/shard-channels.ts'
+import { checkShardChannels, isPublishCommand } from './pubsub/shard-channels.ts'
 import type { ScatterGather } from './scatter-gather.ts'
 import { ScriptRouting } from './scripts.ts'
 
@@ -150,7 +150,8 @@ export class Router implements RequestRouter {
     }
     if (first === 0 && spec.findKeys === undefined) return this.#admitKeyless(session, spec, args)
     return (
-      this.#admitKeys(session, spec, args) && (spec.script === undefined || !parking.tryPostpone(session, args))
+      this.#admitKeys(session, spec, args) &&
+      (spec.script === undefined || !parking.tryPostpone(session, args))
     )
   }
 
@@ -168,7 +169,9 @@ export class Router implements RequestRouter {
   /** Can a request for the slot run here now, whatever its command is? */
   #isServed({ readLevel, writeLevel }: Session, slot: number): boolean {
     const { roles } = this.#deps
-    return roles.roles[slot] === SERVING && !roles.hasQuorumLoss && readLevel !== 'all' && writeLevel !== 'all'
+    return (
+      roles.roles[slot] === SERVING && !roles.hasQuorumLoss && readLevel !== 'all' && writeLevel !== 'all'
+    )
   }
 
   /** Like `#isServed`, for all slots. */
@@ -331,7 +334,8 @@ export class Router implements RequestRouter {
       node.relay?.onForwarded(session, args, roles.primaryId(0)!)
       return this.#forwardToPrimary(session, spec, args, 0)
     }
-    const mayOvertake = session.isProxied && parking.count > 0 && (roles.isInTransition || !roles.hasQuorumLoss)
+    const mayOvertake =
+      session.isProxied && parking.count > 0 && (roles.isInTransition || !roles.hasQuorumLoss)
     return !mayOvertake || this.#park(session, args, 0)
   }
 
@@ -343,7 +347,12 @@ export class Router implements RequestRouter {
     if (this.#servesAll(session)) return true
     const { call, roles, scatterGather, space } = this.#deps
     const mayReadHere = acceptsStaleReads(session)
-    if (spec.crossNode === 'by-slot' && roles.isSinglePrimary && roles.roles[0] === ELSEWHERE && !mayReadHere) {
+    if (
+      spec.crossNode === 'by-slot' &&
+      roles.isSinglePrimary &&
+      roles.roles[0] === ELSEWHERE &&
+      !mayReadHere
+    ) {
       const slot = space.lookAhead.slotOf(args.bytes, args.starts[1]!, args.ends[1]!)
       return this.#admitSlot(session, spec, args, slot)
     }
@@ -426,7 +435,9 @@ export class Router implements RequestRouter {
 
   #admitChannels(session: Session, spec: CommandSpec, args: Args): boolean {
     if (!this.#mayRedirect(session, spec, args))
-      return isPublishCommand(spec) ? this.#admitPublish(session, spec, args) : !this.#parkBehindEarlier(session, args)
+      return isPublishCommand(spec)
+        ? this.#admitPublish(session, spec, args)
+        : !this.#parkBehindEarlier(session, args)
     const refusal = checkShardChannels(spec, args, this.#keys, this.#deps.roles, this.settings, session)
     return refusal === undefined || this.#refuse(session, refusal)
   }
@@ -479,12 +490,20 @@ export class Router implements RequestRouter {
       return parking.park(session, args, NO_CAPACITY) ? false : this.#refuse(session, OVERLOADED)
     }
     if (spec.mayWait(args)) {
-      if (this.#parkBehindEarlier(session, args) || waits.beginElsewhere(session, spec, args, this.#keys.slots))
+      if (
+        this.#parkBehindEarlier(session, args) ||
+        waits.beginElsewhere(session, spec, args, this.#keys.slots)
+      )
         return false
     }
     if (spec.script !== undefined) this.#scripts.prepare(spec, args)
     // Treat a publish as a write, so that retries cannot deliver it twice.
-    const item = populateItem(forwards.items.take(), session, slot, isPublishCommand(spec) || spec.mayWrite(args))
+    const item = populateItem(
+      forwards.items.take(),
+      session,
+      slot,
+      isPublishCommand(spec) || spec.mayWrite(args),
+    )
     item.isOneKey = spec.keys.first !== 0 && spec.keys.first === spec.keys.last && spec.findKeys === undefined
     // In sharded mode, `#keys` is already loaded for any multi-key request.
     item.isOneSlot = !item.isOneKey && !roles.isSinglePrimary && isOneSlot(this.#keys.slots, slot)
@@ -504,7 +523,9 @@ export class Router implements RequestRouter {
   }
 
   #park(session: Session, args: Args, slot: number): false {
-    return this.#deps.parking.park(session, args, slot) ? false : this.#refuseAndDiscard(session, TOO_MANY_WAITING)
+    return this.#deps.parking.park(session, args, slot)
+      ? false
+      : this.#refuseAndDiscard(session, TOO_MANY_WAITING)
   }
 
   /**

@@ -27,11 +27,11 @@ import type { RoutingDeps } from './forwarding/routing-deps.ts'
 import {
   isReadOnlyRequest,
   isSinglePrimary,
-  referencesOtherSlots,
   needsOneSlot,
   readsRelatedKeys,
+  referencesOtherSlots,
 } from './forwarding/slot-rule.ts'
-import { type SubRequestDeps, SubRequestSender, parseRequest } from './forwarding/sub-request-sender.ts'
+import { parseRequest, type SubRequestDeps, SubRequestSender } from './forwarding/sub-request-sender.ts'
 import type { InternalCommands } from './internal-commands/internal-commands.ts'
 import { AllNodes, Primaries } from './scatter/all-nodes.ts'
 import { FlushAndSwap } from './scatter/flush-and-swap.ts'
@@ -77,7 +77,8 @@ export class ScatterGather {
     const isSplit = spec.crossNode === 'by-slot'
     // An incomplete key-value pair: the command itself replies with the error.
     if (isSplit && (args.count - 1) % spec.keys.step !== 0) return true
-    const canReadLocally = acceptsStaleReads(session) && isRead && !readsRelatedKeys(spec, keys, this.#deps.roles)
+    const canReadLocally =
+      acceptsStaleReads(session) && isRead && !readsRelatedKeys(spec, keys, this.#deps.roles)
     if (canReadLocally && keys.slots.every((slot) => roles.rankOf(slot, selfId) >= 0)) return true
     const unserved = keys.slots.find((slot) => roles.primaries[slot] === NO_MEMBER)
     if (unserved !== undefined)
@@ -99,7 +100,8 @@ export class ScatterGather {
     keys.read(spec, args)
     const mayUseOtherSlots =
       keys.count > 0 && !isSinglePrimary(roles) && referencesOtherSlots(spec, call, args, keys.slots[0]!)
-    const spansPrimaries = mayUseOtherSlots || new Set(keys.slots.map((slot) => roles.primaries[slot])).size > 1
+    const spansPrimaries =
+      mayUseOtherSlots || new Set(keys.slots.map((slot) => roles.primaries[slot])).size > 1
     // Any primary refuses a request that needs one slot.
     if (!spansPrimaries || needsOneSlot(spec, keys)) return false
     const fill = (reply: Buffer | readonly Buffer[]): void =>

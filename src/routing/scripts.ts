@@ -10,10 +10,10 @@ import { SERVING } from '../replication/ownership/slot-roles.ts'
 import { memoryOf } from '../scripting/catalog.ts'
 import type { ScriptScope } from '../session/request-router.ts'
 import { acceptsStaleReads, type Session } from '../session/session.ts'
-import { SINGLE_PRIMARY_ADVICE, SINGLE_SLOT_ADVICE, quoted } from './forwarding/refusals.ts'
+import { quoted, SINGLE_PRIMARY_ADVICE, SINGLE_SLOT_ADVICE } from './forwarding/refusals.ts'
 import { RequestKeys } from './forwarding/request-keys.ts'
 import type { RoutingDeps } from './forwarding/routing-deps.ts'
-import { isSinglePrimary, slotOfScan, findCrossSlotPattern } from './forwarding/slot-rule.ts'
+import { findCrossSlotPattern, isSinglePrimary, slotOfScan } from './forwarding/slot-rule.ts'
 
 const NOT_LOCAL = 'ERR Script attempted to access a non local key in a cluster node'
 const NO_QUORUM = 'ERR Script attempted to execute a command while the cluster is down'
@@ -64,7 +64,8 @@ export class ScriptRouting {
       const refusal = this.#checkSlot(session, spec, keys.slots[i]!, script, args, keys.positions[i]!)
       if (refusal !== undefined) return refusal
     }
-    const pattern = hasAllKeys || keys.count === 0 ? 0 : findCrossSlotPattern(spec, call, args, keys.slots[0]!)
+    const pattern =
+      hasAllKeys || keys.count === 0 ? 0 : findCrossSlotPattern(spec, call, args, keys.slots[0]!)
     return pattern === 0 ? undefined : crossSlotError(args.copy(pattern), script)
   }
 

@@ -61,7 +61,8 @@ export class SlotRanges {
     const { primaries, table } = this.#roles
     const slotOwners = [...table.owners.subarray(slot * table.copies, (slot + 1) * table.copies)]
     const first = primaries[slot]!
-    const ranked = first === NO_MEMBER ? slotOwners : [first, ...slotOwners.filter((owner) => owner !== first)]
+    const ranked =
+      first === NO_MEMBER ? slotOwners : [first, ...slotOwners.filter((owner) => owner !== first)]
     const indexes = ranked
       .filter((owner) => owner !== NO_MEMBER)
       .map((o) => this.#ids.indexOf(table.members[o]!))

@@ -168,7 +168,8 @@ export class FunctionLibraries {
     const { memoryBytesMax } = this.#limits
     const failure = this.#failures.get(name)
     if (failure?.memoryBytesMax === memoryBytesMax) return failure.error
-    const library = contents.keptBytes > this.#keptBytesMax ? LIBRARY_MEMORY_EXCEEDED : this.#load(source, contents)
+    const library =
+      contents.keptBytes > this.#keptBytesMax ? LIBRARY_MEMORY_EXCEEDED : this.#load(source, contents)
     if (typeof library !== 'string') return this.#keep(library)
     this.#log.warning('cannot load a function library of another node', { library: name, error: library })
     this.#failures.set(name, { error: library, memoryBytesMax })

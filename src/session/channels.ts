@@ -158,7 +158,9 @@ export class Channels {
   /** Returns the names with local subscribers (on any node if `withRemote`), optionally filtered by `pattern`. */
   active(kind: Kind, pattern: Uint8Array | undefined, withRemote = false): Buffer[] {
     const local = this.#listeners[kind]
-    const all = withRemote ? new Map<string, { name: Buffer }>([...local, ...this.remote.byName[kind]]) : local
+    const all = withRemote
+      ? new Map<string, { name: Buffer }>([...local, ...this.remote.byName[kind]])
+      : local
     const names: Buffer[] = []
     for (const { name } of all.values()) {
       const isWanted =
@@ -192,7 +194,9 @@ export class Channels {
       if (this.#isExcluded?.(session)) continue
       this.gate?.hold(session)
       if (session.connection.isReplying) {
-        session.connection.sendShared(encodeMessage(session.writer.protocol, header, message.subarray(start, end)))
+        session.connection.sendShared(
+          encodeMessage(session.writer.protocol, header, message.subarray(start, end)),
+        )
         continue
       }
       const writer = session.writer

@@ -3,8 +3,8 @@
  * CLIENT LIST shows a number derived from the connection id.
  */
 import type { Connection, OutputLimits } from '../../resp/index.ts'
-import type { ResponseTimer } from './response-times.ts'
 import type { ReplyTally } from './reply-tally.ts'
+import type { ResponseTimer } from './response-times.ts'
 import type { SessionConnection } from './session.ts'
 
 export interface OutputClasses {
@@ -48,7 +48,8 @@ export class ClientConnection implements SessionConnection {
     this.timer?.onDirty()
   }
   reserveReply(length?: number): number {
-    const placeholder = length === undefined ? this.connection.reserveReply() : this.connection.pending.open(length)
+    const placeholder =
+      length === undefined ? this.connection.reserveReply() : this.connection.pending.open(length)
     this.tally?.onReserved(placeholder, length === undefined)
     return placeholder
   }

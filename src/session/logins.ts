@@ -3,7 +3,14 @@
  */
 
 import { isOwnAddress } from '../transport/own-addresses.ts'
-import { checkPassword, DEFAULT_USER, isPasswordless, mayAccessChannel, denyAllUser, type User } from '../users/user.ts'
+import {
+  checkPassword,
+  DEFAULT_USER,
+  denyAllUser,
+  isPasswordless,
+  mayAccessChannel,
+  type User,
+} from '../users/user.ts'
 import { hostIn } from './announced-address.ts'
 import type { Credentials, NodeState } from './node-state.ts'
 import type { Session } from './session.ts'
@@ -31,7 +38,10 @@ export function coldStartError(
 ): string | undefined {
   if (!router?.refusal?.startsWith('LOADING')) return undefined
   const user = users.lastKnown(credentials?.user ?? DEFAULT_USER) ?? UNDECIDED
-  const maySeeDetails = credentials === undefined ? isPasswordless(user) : checkPassword(user, Buffer.from(credentials.password, 'latin1'))
+  const maySeeDetails =
+    credentials === undefined
+      ? isPasswordless(user)
+      : checkPassword(user, Buffer.from(credentials.password, 'latin1'))
   return maySeeDetails ? `${router.refusal} on the machine of this node` : COLD_START_ERROR
 }
 
@@ -50,7 +60,11 @@ export function beginLogin({ users }: NodeState, session: Session): void {
 }
 
 /** Returns the user if the credentials are valid. `isLocal` reports whether the client is on this machine. */
-export function verifyCredentials({ users }: NodeState, credentials: Credentials, isLocal: () => boolean): User | undefined {
+export function verifyCredentials(
+  { users }: NodeState,
+  credentials: Credentials,
+  isLocal: () => boolean,
+): User | undefined {
   const user = users.get(credentials.user)
   // Check the password even for an unknown user, so that timing does not reveal which names exist.
   const isValid = checkPassword(user ?? UNDECIDED, Buffer.from(credentials.password, 'latin1'))
@@ -61,12 +75,7 @@ export function verifyCredentials({ users }: NodeState, credentials: Credentials
  * The log is rate-limited to ten lines per second. Only existing user names are logged, because people type passwords
  * into the wrong field.
  */
-export function logFailedLogin(
-  node: NodeState,
-  userName: string,
-  address: string,
-  clientInfo: string,
-): void {
+export function logFailedLogin(node: NodeState, userName: string, address: string, clientInfo: string): void {
   const { log, ports, users } = node
   const atMs = ports.wallMs()
   users.log.add({ reason: 'auth', context: 'toplevel', object: 'AUTH', userName, clientInfo, atMs })
@@ -90,7 +99,9 @@ export function revalidateSessions(node: NodeState, wasKnown: boolean): void {
     // this node was offline.
     const needsSameLogin = session.isHttp || (!wasKnown && session.isAuthenticated)
     const mustDisconnect =
-      user === undefined || (needsSameLogin && !acceptsOldCredentials(old, user)) || !mayStayConnected(node, session, user)
+      user === undefined ||
+      (needsSameLogin && !acceptsOldCredentials(old, user)) ||
+      !mayStayConnected(node, session, user)
     session.user = mustDisconnect ? denyAllUser(old.name) : user
     // A user may have deleted itself, alone or in a transaction.
     if (mustDisconnect)

@@ -9,12 +9,12 @@ import { hostnameOf } from './announced-address.ts'
 import { hexIdOf } from './hex-id.ts'
 import type {
   LinkStatus,
+  LocalMeshView,
   MeshInterface,
   MeshNode,
   PlacementStatus,
   RebalanceStatus,
   RepairState,
-  LocalMeshView,
   SlotRange,
   SlotState,
   SlotStatus,

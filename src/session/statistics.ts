@@ -2,8 +2,9 @@
  * Counters for INFO, LATENCY and metrics. They are typed arrays indexed by command number, so the hot path only does
  * additions. Cheap commands are timed in batches: consecutive calls of one command share a pair of clock reads.
  */
-import { ResponseTimes } from './response-times.ts'
+
 import { type HistogramStep, LatencyBuckets } from './latency-buckets.ts'
+import { ResponseTimes } from './response-times.ts'
 
 /** Below this rate, requests come from operators and monitoring only. */
 const SERVING_PER_SECOND_MIN = 100

@@ -108,7 +108,18 @@ export class Waiters<Spec = unknown> {
     if (this.#bySession.has(session)) return
     const deadlineMs = timeoutMs > 0 ? this.#clock.monotonicUs() / 1000 + timeoutMs : Number.POSITIVE_INFINITY
     const copy = keepArgs(options.rewritten ?? args)
-    const waiter = { session, spec: spec, args: copy, first, last, type, options, onTimeout, deadlineMs, database }
+    const waiter = {
+      session,
+      spec: spec,
+      args: copy,
+      first,
+      last,
+      type,
+      options,
+      onTimeout,
+      deadlineMs,
+      database,
+    }
     this.#bySession.set(session, waiter)
     this.count++
     this.#space.watcherCount++
@@ -222,7 +233,7 @@ export class Waiters<Spec = unknown> {
 
   /** Removes the waiters that match `predicate` without replying. The caller becomes responsible for their clients. */
   detach(predicate: (spec: Spec, args: Args) => boolean): readonly DetachedWaiter<Spec>[] {
-    const taken = [...this.#bySession.values()].filter(({ spec: spec, args }) => predicate(spec, args))
+    const taken = [...this.#bySession.values()].filter(({ spec, args }) => predicate(spec, args))
     for (const waiter of taken) this.#remove(waiter)
     return taken
   }

@@ -6,8 +6,8 @@
 import {
   copyBytes,
   decimalWidth,
-  releaseLarge,
   largeBytesMin,
+  releaseLarge,
   takeLarge,
   viewOf,
   withView,

@@ -6,9 +6,9 @@
 import { copyBytes } from '../../resp/index.ts'
 import type { LargeValue } from './collections/large-value.ts'
 import * as E from './entry.ts'
-import { OUT_OF_LINE_OVERHEAD_BYTES, OutOfLineValues } from './memory/out-of-line-values.ts'
 import { type Arena, CELL_BYTES_MAX, SEGMENT_MASK, SEGMENT_SHIFT } from './memory/arena.ts'
 import { LargeValues } from './memory/large-values.ts'
+import { OUT_OF_LINE_OVERHEAD_BYTES, OutOfLineValues } from './memory/out-of-line-values.ts'
 import type { Span } from './span.ts'
 
 const INLINE_VALUE_MAX = CELL_BYTES_MAX - E.HEADER_BYTES - E.KEY_INLINE_MAX

@@ -46,7 +46,14 @@ export function copyEntry(
   end: number,
 ): number {
   writeEntry(space, ref, scratch)
-  const created = readEntry(space, database, key, start, end, new ByteReader(scratch.bytes, 0, scratch.length))
+  const created = readEntry(
+    space,
+    database,
+    key,
+    start,
+    end,
+    new ByteReader(scratch.bytes, 0, scratch.length),
+  )
   scratch.clear()
   if (created === 0) throw new Error('copy: a copied entry could not be read')
   return created

@@ -3,7 +3,7 @@
  * float64 integer: (milliseconds since 2024) * 4096 + counter. Ties between nodes are broken by the term stored with
  * the version.
  *
- * In a mesh, the physical component is the mesh time (docs/inside/clocks.md), which is immune to wall clock jumps.
+ * In a mesh, the physical component is the mesh time (docs/internals/clocks.md), which is immune to wall clock jumps.
  * Commands already have the wall time, so it is used instead, clamped to a short window starting at the mesh time of
  * the last tick.
  */

@@ -122,7 +122,8 @@ export class PurgeMarks {
   clear(slot: number): void {
     if (this.#newest.versions[slot] === 0) return
     if (this.versions[slot] !== 0) this.changedSlots?.add(slot)
-    for (const slotVersions of [this.#marks, this.#newest, this.#purged, this.#caughtUp]) slotVersions.clear(slot)
+    for (const slotVersions of [this.#marks, this.#newest, this.#purged, this.#caughtUp])
+      slotVersions.clear(slot)
   }
 
   /** Disables marks when keys are lost on purpose (DEBUG LOSE), so other owners never treat those keys as deleted. */

@@ -83,7 +83,12 @@ export class Spans {
   }
 
   /** Starts a span for an operation involving one peer. */
-  startPeerSpan(peerId: string, name: string, kind: SpanKind, parent: Traceparent | null = null): Span | null {
+  startPeerSpan(
+    peerId: string,
+    name: string,
+    kind: SpanKind,
+    parent: Traceparent | null = null,
+  ): Span | null {
     return this.start(name, kind, parent, { 'mesh.peer': this.peerName(peerId) })
   }
 

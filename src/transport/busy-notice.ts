@@ -73,7 +73,10 @@ export class BusyPeers {
   /** Returns false for a stale or replayed notice. */
   onNotice({ generation, id, sentMs }: BusyNotice, nowMs: number): boolean {
     const last = this.#byId.get(id)
-    if (last !== undefined && (generation < last.generation || (generation === last.generation && sentMs <= last.sentMs))) {
+    if (
+      last !== undefined &&
+      (generation < last.generation || (generation === last.generation && sentMs <= last.sentMs))
+    ) {
       this.counters.noticesRefused++
       return false
     }

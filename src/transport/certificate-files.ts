@@ -117,7 +117,10 @@ function protocolOptions(config: Config, tls: Tls): SecureContextOptions {
   // Node.js uses one cipher list for both TLS versions and recognizes TLS 1.3 suites by name.
   const defaultCiphers = (isSuite: boolean): string[] =>
     tls.DEFAULT_CIPHERS.split(':').filter((name) => name.startsWith('TLS_') === isSuite)
-  const ciphers = [config.text('tls-ciphersuites') || defaultCiphers(true), config.text('tls-ciphers') || defaultCiphers(false)]
+  const ciphers = [
+    config.text('tls-ciphersuites') || defaultCiphers(true),
+    config.text('tls-ciphers') || defaultCiphers(false),
+  ]
   const hasTickets = config.is('tls-session-caching') && config.number('tls-session-cache-timeout') > 0
   return {
     minVersion: protocols.includes('1.2') ? 'TLSv1.2' : 'TLSv1.3',

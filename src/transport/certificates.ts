@@ -8,9 +8,9 @@ import type { Log } from '../log/log.ts'
 import type { TimerGroup } from '../scheduling/timers.ts'
 import {
   type Credentials,
+  fingerprintFiles,
   needsCertificates,
   readCredentials,
-  fingerprintFiles,
   type Tls,
 } from './certificate-files.ts'
 import { DAY_MS, expiryProblems } from './certificate-problems.ts'
@@ -66,7 +66,8 @@ export class Certificates {
   }
 
   poll(nowMs: number): void {
-    const failure = fingerprintFiles(this.#config) === this.#filesFingerprint ? '' : (this.#reload(nowMs) ?? '')
+    const failure =
+      fingerprintFiles(this.#config) === this.#filesFingerprint ? '' : (this.#reload(nowMs) ?? '')
     // A key and its certificate are often not replaced atomically, so report a failure only when it is seen twice.
     if (failure === '') this.problem = ''
     else if (failure === this.#lastFailure && failure !== this.problem) {

@@ -68,7 +68,8 @@ export class ConnectionLimiter<Connection> {
   }
 
   #longestIdle(host: string): Connection | undefined {
-    for (const [connection, from] of this.#hosts) if (from === host && this.#isIdle(connection)) return connection
+    for (const [connection, from] of this.#hosts)
+      if (from === host && this.#isIdle(connection)) return connection
     return undefined
   }
 

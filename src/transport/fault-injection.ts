@@ -6,7 +6,16 @@
  * connection breaks. With no faults active, the overhead is one comparison per write.
  */
 import { Buffer } from 'node:buffer'
-import type { AcceptWire, Address, TimerPort, MeshPorts, Wire, WireCloseReason, WireEvents, Wires } from './wires.ts'
+import type {
+  AcceptWire,
+  Address,
+  MeshPorts,
+  TimerPort,
+  Wire,
+  WireCloseReason,
+  WireEvents,
+  Wires,
+} from './wires.ts'
 
 export interface Fault {
   /** Fraction of outgoing packets lost, from 0 to 1. A loss drops a datagram or stalls a stream. */
@@ -116,7 +125,8 @@ export class Faults {
   }
 
   #onChange(): void {
-    this.isOn = !isFaultFree(this.#forAll) || [...this.#byAddress.values()].some((fault) => !isFaultFree(fault))
+    this.isOn =
+      !isFaultFree(this.#forAll) || [...this.#byAddress.values()].some((fault) => !isFaultFree(fault))
     // Deferred, because ports must never invoke callbacks synchronously.
     this.ports.after(0, () => {
       for (const wire of [...this.wires]) wire.onFaultsChanged()

@@ -11,7 +11,7 @@ import { expandFrame } from './compression.ts'
 import { headerLengthBytes } from './frame.ts'
 import type { Exchange } from './frame-exchange.ts'
 import type { LinkClose } from './link-close.ts'
-import { type PeerChannel, type GoodbyeReason, EMPTY_BODY } from './link-ports.ts'
+import { EMPTY_BODY, type GoodbyeReason, type PeerChannel } from './link-ports.ts'
 import { isOpenToEdgeKeys, linkVerbNumberMax, verbs } from './verbs.ts'
 
 /** The link on which a frame has arrived (link.ts). */
@@ -101,7 +101,11 @@ function dispatchVerb(
   if (link.peer.edgeUser !== undefined && !isOpenToEdgeKeys(spec))
     return `an edge key (user ${link.peer.edgeUser}) is not permitted to send ${spec.name}`
   const isRequest = spec.reply !== undefined || number === verbs.failure.number
-  if (!areFields(spec.fields, fields) || end - bodyAt > spec.bodyBytesMax || isRequest !== (correlation !== 0))
+  if (
+    !areFields(spec.fields, fields) ||
+    end - bodyAt > spec.bodyBytesMax ||
+    isRequest !== (correlation !== 0)
+  )
     return `malformed ${spec.name} frame`
   // 7. Handle the link-level verbs: failure, mesh, fencing-token, ping and goodbye.
   if (handler === undefined) {
@@ -118,7 +122,8 @@ function dispatchVerb(
   if (spec.isRoutine !== true) counters.workFrames++
   // 8. Refuse a request if the peer has too many in flight or is not reading its replies.
   if (correlation !== 0) {
-    if (exchange.inboundRequests.has(correlation)) return 'duplicate number of a request that is still pending'
+    if (exchange.inboundRequests.has(correlation))
+      return 'duplicate number of a request that is still pending'
     if (!exchange.admitRequest(correlation, spec)) return ''
   }
   // 9. Call the verb's handler, which validates the body and consumes any preceding trace contexts.

@@ -23,9 +23,9 @@ import {
   writeLengths,
 } from './frame.ts'
 import type { FlushableLink, LinkContext } from './link-context.ts'
-import { type Callback, type FailReason, type LinkLimits, EMPTY_BODY } from './link-ports.ts'
-import { SequenceMap } from './sequence-map.ts'
+import { type Callback, EMPTY_BODY, type FailReason, type LinkLimits } from './link-ports.ts'
 import { type PendingRequest, PendingRequests } from './pending-requests.ts'
+import { SequenceMap } from './sequence-map.ts'
 import { detailLengthMax, isOpenToEdgeKeys, linkVerbNumberMax, type VerbSpec, verbs } from './verbs.ts'
 import type { Wire } from './wires.ts'
 
@@ -270,7 +270,10 @@ export class Exchange {
   /** Returns true if the request was admitted and must be replied to, or false if it was refused. */
   admitRequest(correlation: number, verb: VerbSpec): boolean {
     const { counters, limits } = this.context
-    if (this.inboundRequests.size >= limits.inboundCountMax || this.output.queuedBytes > limits.outputBytesMax) {
+    if (
+      this.inboundRequests.size >= limits.inboundCountMax ||
+      this.output.queuedBytes > limits.outputBytesMax
+    ) {
       counters.requestsRefused++
       this.putFailure(correlation, 'overload', 'too many requests are waiting')
       return false

@@ -154,7 +154,9 @@ const fixedFieldsMax = 8
 /** Sentinel field count: the fields are encoded as one MessagePack array. */
 const PACKED = 255
 /** Template arrays to copy, indexed by length. Their elements kind can hold any value. */
-const FIELD_TEMPLATES = Array.from({ length: fixedFieldsMax + 1 }, (_, length): unknown[] => Array.from({ length }))
+const FIELD_TEMPLATES = Array.from({ length: fixedFieldsMax + 1 }, (_, length): unknown[] =>
+  Array.from({ length }),
+)
 
 /**
  * Returns the header length in the fixed-width encoding (numbers and booleans only, as in all frequent frames), or 0 if

@@ -19,10 +19,10 @@ import { areFields } from '../../gossip/index.ts'
 import { isAgreed, offerOf } from './compression.ts'
 import {
   type EdgePolicy,
+  EMPTY_BODY,
   type LinkLimits,
   type MeshCheck,
   type NodeIdentity,
-  EMPTY_BODY,
   type PeerIdentity,
   type PeerMesh,
   type Refusal,
@@ -96,7 +96,11 @@ export class Handshake {
   #challenge: Uint8Array
   #awaited: VerbSpec | undefined
 
-  constructor(self: NodeIdentity, options: HandshakeOptions, admits: (peer: PeerIdentity) => Refusal | undefined) {
+  constructor(
+    self: NodeIdentity,
+    options: HandshakeOptions,
+    admits: (peer: PeerIdentity) => Refusal | undefined,
+  ) {
     this.peer = undefined
     this.key = self.keys.first
     this.theirProtocol = PROTOCOL
@@ -177,8 +181,20 @@ export class Handshake {
       return 'version'
     }
     if (!areFields(awaited.fields, fields)) return 'malformed'
-    const [, cluster, id, generation, address, linkSerial, keyId, user, claimsEdge, isTracing, isRenewal, offer] =
-      fields as unknown as Introduction
+    const [
+      ,
+      cluster,
+      id,
+      generation,
+      address,
+      linkSerial,
+      keyId,
+      user,
+      claimsEdge,
+      isTracing,
+      isRenewal,
+      offer,
+    ] = fields as unknown as Introduction
     if (cluster !== this.#self.cluster) return 'cluster'
     const { expectedId, side } = this.#options
     const edgeUser = user === '' ? undefined : user

@@ -18,6 +18,8 @@ export class LinkClose {
   }
 
   isDone(waitingCount: number, inboundCount: number, isOutputEmpty: boolean): boolean {
-    return this.hasReply && this.isGoodbyeReceived && waitingCount === 0 && inboundCount === 0 && isOutputEmpty
+    return (
+      this.hasReply && this.isGoodbyeReceived && waitingCount === 0 && inboundCount === 0 && isOutputEmpty
+    )
   }
 }

@@ -15,18 +15,18 @@ import { EdgeInput } from './edge-input.ts'
 import { frameBytesMax, HeaderCodec } from './frame.ts'
 import { NO_GENERATION } from './link-fencing.ts'
 import {
-  PeerReply,
-  IncomingFrame,
   type Callback,
   defaultLinkLimits,
   type EdgePolicy,
   type FailReason,
+  IncomingFrame,
   type LinkCounters,
   type LinkLimits,
   type MeshCheck,
   type NodeIdentity,
   newLinkCounters,
   type OutputGate,
+  PeerReply,
 } from './link-ports.ts'
 import { Correlations, type PendingRequest } from './pending-requests.ts'
 import type { Verbs } from './verb-handlers.ts'
@@ -187,7 +187,10 @@ export class LinkContext {
     if (this.gate !== null) return
     let last = this.acceptedFrames.get(id)
     if (last === undefined)
-      this.acceptedFrames.set(id, (last = { fields: [generation, number], id: Buffer.from(id, 'latin1'), count: 0 }))
+      this.acceptedFrames.set(
+        id,
+        (last = { fields: [generation, number], id: Buffer.from(id, 'latin1'), count: 0 }),
+      )
     last.fields[0] = generation
     last.fields[1] = number
     last.count = ++this.acceptedCount

@@ -105,7 +105,10 @@ export function refusalFor(context: LinkContext, remote: string): Buffer | undef
   const { host } = splitAddress(remote)
   counters.refusals.secret++
   if (!repeats.shouldLog(`stranger ${host}`, ports.monotonicMs())) return undefined
-  log.report('warning', 'turned-away', joinRefusedText(host, NO_SECRET), { address: remote, reason: 'secret' })
+  log.report('warning', 'turned-away', joinRefusedText(host, NO_SECRET), {
+    address: remote,
+    reason: 'secret',
+  })
   return frameOf(headers.encode(verbs.refusal.number, 0, ['secret']))
 }
 

@@ -11,7 +11,7 @@ import type { Circuit } from './circuit-breaker.ts'
 import { FrameReader, frameBytesMax, frameOf, slowestBytesPerMs, TLS_HANDSHAKE } from './frame.ts'
 import { dispatchFrame, type ReceivingLink } from './frame-dispatch.ts'
 import { Exchange } from './frame-exchange.ts'
-import { type HandshakeMessage, Handshake, HandshakeDeadline, peerMeshOf } from './handshake.ts'
+import { Handshake, HandshakeDeadline, type HandshakeMessage, peerMeshOf } from './handshake.ts'
 import { LinkClose } from './link-close.ts'
 import type { LinkContext } from './link-context.ts'
 import { LinkFencing } from './link-fencing.ts'
@@ -19,10 +19,10 @@ import { LinkLog } from './link-log.ts'
 import {
   type Callback,
   type CloseReason,
+  EMPTY_BODY,
   type GoodbyeReason,
   type LinkOwner,
   noPeer,
-  EMPTY_BODY,
   type PeerIdentity,
   type Refusal,
 } from './link-ports.ts'
@@ -334,7 +334,8 @@ export class Link implements ReceivingLink, WireEvents {
     if (this.#isCloseDeferred) return this.context.pause.run('data', () => this.onClosed(end, detail))
     this.#wire = undefined
     this.#reportTls(end, detail)
-    const isDrained = this.gracefulClose.isGoodbyeSent && this.gracefulClose.isGoodbyeReceived && this.waitingCount === 0
+    const isDrained =
+      this.gracefulClose.isGoodbyeSent && this.gracefulClose.isGoodbyeReceived && this.waitingCount === 0
     this.#end(end === 'closed' && isDrained ? 'retired' : end)
   }
 
@@ -481,7 +482,10 @@ export class Link implements ReceivingLink, WireEvents {
   /** True if the peer's heartbeats are arriving and the connection has carried data recently. */
   #isAliveByHeartbeat(nowMs: number): boolean {
     const { limits } = this.context
-    return nowMs - this.#timeout.lastReceivedAtMs < limits.keepalivePingMs && this.context.hasHeartbeat(this.peer.id)
+    return (
+      nowMs - this.#timeout.lastReceivedAtMs < limits.keepalivePingMs &&
+      this.context.hasHeartbeat(this.peer.id)
+    )
   }
 
   onProtocolError(why: string): void {

@@ -255,7 +255,8 @@ interface LinkCandidate {
  * 4. If one side dialed both, the later dial wins.
  */
 export function supersedes(candidate: LinkCandidate, current: LinkCandidate, selfId: string): boolean {
-  if (candidate.peer.generation !== current.peer.generation) return candidate.peer.generation > current.peer.generation
+  if (candidate.peer.generation !== current.peer.generation)
+    return candidate.peer.generation > current.peer.generation
   if (current.gracefulClose.isGoodbyeReceived) return true
   const isOurs = candidate.direction === 'to'
   if (candidate.direction === current.direction) {

@@ -14,8 +14,8 @@ import { LinkContext, type LinkContextOptions } from './link-context.ts'
 import {
   type Callback,
   type CloseReason,
-  type LinkOwner,
   EMPTY_BODY,
+  type LinkOwner,
   type PeerIdentity,
   type Refusal,
 } from './link-ports.ts'
@@ -237,7 +237,8 @@ export class Pool implements PeerHost, LinkOwner<Link> {
     for (const peer of [...this.#allPeers()]) {
       if (!this.#isLeaving) peer.onTick(nowMs)
       if (peer.isMember) continue
-      if (peer.hasNoLinks || (!peer.isEdge && nowMs - peer.sinceMs >= this.limits.nonMemberTtlMs)) this.#remove(peer)
+      if (peer.hasNoLinks || (!peer.isEdge && nowMs - peer.sinceMs >= this.limits.nonMemberTtlMs))
+        this.#remove(peer)
     }
     this.flush()
   }

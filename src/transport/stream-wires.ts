@@ -128,7 +128,9 @@ export class StreamWires implements Wires {
       ),
     })
     if (
-      ![endpoint?.connect, endpoint?.sendDatagram, endpoint?.close].every((method) => typeof method === 'function')
+      ![endpoint?.connect, endpoint?.sendDatagram, endpoint?.close].every(
+        (method) => typeof method === 'function',
+      )
     )
       throw new TypeError('transport: open must return the functions connect, sendDatagram and close')
     this.#endpoint = endpoint

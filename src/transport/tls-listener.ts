@@ -89,7 +89,8 @@ export class TlsListener {
     const onFailed = timers.guard((error: NodeJS.ErrnoException, socket: TLSSocket) => {
       // The addresses are gone if the client has disconnected, and then its TCP socket is closed too.
       const tcpSocket = this.#byEndpoints.get(endpointsOf(socket))
-      if (tcpSocket !== undefined) this.#drop(tcpSocket, `the handshake has failed (${error.code ?? error.message})`)
+      if (tcpSocket !== undefined)
+        this.#drop(tcpSocket, `the handshake has failed (${error.code ?? error.message})`)
       socket.destroy()
     })
     return certificates.tls
@@ -103,10 +104,16 @@ export class TlsListener {
     socket.on('error', () => socket.destroy()).on('close', () => this.#forget(socket))
     if (!this.#limiter.tryAdmit(host, () => false)) return void socket.destroy()
     this.#limiter.add(socket, host)
-    const onTimeout = (): void => this.#drop(socket, `the handshake took longer than ${limits.handshakeMs} ms`)
+    const onTimeout = (): void =>
+      this.#drop(socket, `the handshake took longer than ${limits.handshakeMs} ms`)
     const endpoints = endpointsOf(socket)
     this.#byEndpoints.set(endpoints, socket)
-    this.#handshakes.set(socket, { host, endpoints, deadline: timers.after(limits.handshakeMs, onTimeout), isRefused: false })
+    this.#handshakes.set(socket, {
+      host,
+      endpoints,
+      deadline: timers.after(limits.handshakeMs, onTimeout),
+      isRefused: false,
+    })
     socket.once(
       'readable',
       timers.guard(() => this.#onFirstBytes(socket)),
@@ -164,9 +171,9 @@ export class TlsListener {
   #forget(socket: Socket): void {
     const handshake = this.#handshakes.get(socket)
     if (handshake !== undefined) {
-this.#options.timers.cancel(handshake.deadline)
-this.#byEndpoints.delete(handshake.endpoints)
-}
+      this.#options.timers.cancel(handshake.deadline)
+      this.#byEndpoints.delete(handshake.endpoints)
+    }
     this.#handshakes.delete(socket)
     this.#limiter.remove(socket)
   }

@@ -33,7 +33,8 @@ export class Verbs {
 
   bind(name: string, handler: VerbHandler): void {
     const spec = this.#byName.get(name)
-    if (spec === undefined || spec.number <= linkVerbNumberMax) throw new Error(`verb ${name} cannot be bound`)
+    if (spec === undefined || spec.number <= linkVerbNumberMax)
+      throw new Error(`verb ${name} cannot be bound`)
     if (this.#handlers[spec.number] !== undefined) throw new Error(`verb ${name} is bound twice`)
     this.#handlers[spec.number] = handler
   }

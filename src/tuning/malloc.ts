@@ -12,4 +12,6 @@ export const GLIBC_TUNABLES = [
   `glibc.malloc.mmap_threshold=${128 * 1024}`,
 ].join(':')
 
-export const MALLOC_ENVIRONMENT: Readonly<Record<string, string>> = IS_TUNING_ENABLED ? { GLIBC_TUNABLES } : {}
+export const MALLOC_ENVIRONMENT: Readonly<Record<string, string>> = IS_TUNING_ENABLED
+  ? { GLIBC_TUNABLES }
+  : {}

@@ -56,7 +56,9 @@ export class Selector {
 
   get keysText(): string {
     const prefixes = ['', '%R', '%W', '']
-    return this.hasAllKeys ? '~*' : this.#keys.map(({ text, access }) => `${prefixes[access]}~${text}`).join(' ')
+    return this.hasAllKeys
+      ? '~*'
+      : this.#keys.map(({ text, access }) => `${prefixes[access]}~${text}`).join(' ')
   }
 
   get channelsText(): string {

@@ -177,7 +177,9 @@ export function mayRun(user: User, command: number, onAllKeys = false): boolean 
 export function mayAccessChannel(user: User, channel: string, isPattern: boolean): boolean {
   if (user.isUnrestricted) return true
   const bytes = Buffer.from(channel, 'latin1')
-  const isAllowed = user.selectors.some((selector) => selector.allowsChannel(bytes, 0, bytes.length, isPattern))
+  const isAllowed = user.selectors.some((selector) =>
+    selector.allowsChannel(bytes, 0, bytes.length, isPattern),
+  )
   return isAllowed && (user.bound === null || mayAccessChannel(user.bound, channel, isPattern))
 }
 

@@ -15,23 +15,23 @@
 
 import { assertionFailed } from '../assertion.ts'
 import type { Config } from '../config/index.ts'
-import type { AclSummary } from '../config/weaknesses.ts'
 import { fromLatin1, splitTokens } from '../config/tokens.ts'
+import type { AclSummary } from '../config/weaknesses.ts'
 import { bytesOf, Catalog, type CatalogEntry } from '../scripting/catalog.ts'
 import { wallMsOf } from '../store/hybrid-logical-clock.ts'
 import { AclLog } from './acl-log.ts'
 import { type CommandNames, SPACE } from './selector.ts'
 import {
   DEFAULT_USER,
+  denyAllUser,
   isPasswordless,
   mayRun,
-  denyAllUser,
   RULES_MAX,
+  restrictUser,
   TOO_MANY_RULES,
   textOf,
   type User,
   userOf,
-  restrictUser,
 } from './user.ts'
 
 /**
@@ -326,7 +326,8 @@ export class Users {
     const hasCertificates = this.#config.text('tls-auth-clients-user') !== 'off'
     const canLogIn = (user: User): boolean =>
       hasCertificates || user.needsNoPassword || user.passwords.length > 0
-    const canAdminister = (user: User): boolean => user.isOn && canLogIn(user) && this.may(user, 'acl|setuser')
+    const canAdminister = (user: User): boolean =>
+      user.isOn && canLogIn(user) && this.may(user, 'acl|setuser')
     return [...this.#all.values()].some(canAdminister) && ![...users.values()].some(canAdminister)
   }
 

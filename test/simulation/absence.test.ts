@@ -58,7 +58,7 @@ function absence(seed: number, goAway: (mesh: DataMesh, address: string) => () =
   mesh.world.runUntil(() => clients.every(({ isDone }) => isDone), 10_000)
   const failed = history.filter(({ outcome }) => outcome !== 'done')
   assert.deepEqual(failed, [], 'two of three owners are a quorum')
-  const missed = new Set(history.filter(({ args: args }) => args[0] === 'SET').map(({ key }) => key)).size
+  const missed = new Set(history.filter(({ args }) => args[0] === 'SET').map(({ key }) => key)).size
   assert.ok(sumOf(mesh, ({ count }) => count) >= missed, `hints for all of ${missed} keys`)
 
   comeBack()

@@ -275,7 +275,10 @@ test('malformed frames about tails change nothing', (t) => {
     pool.request(id, verbs.collectTails, [], body, 1000, ({ kind }) => outcomes.add(kind))
   }
   assert.equal(scenario.transfer(primary, 's0', 's1', 500).outcome, 'done')
-  assert.deepEqual([[...outcomes], scenario.mesh.faults, scenario.mesh.slotsThatDiffer()], [['failed'], [], []])
+  assert.deepEqual(
+    [[...outcomes], scenario.mesh.faults, scenario.mesh.slotsThatDiffer()],
+    [['failed'], [], []],
+  )
 })
 
 test('an importing replica accepts a tail even after a later claim, because the claimant may be waiting for its copy', (t) => {

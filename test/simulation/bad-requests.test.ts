@@ -6,8 +6,8 @@ import { Args } from '../../resp/index.ts'
 import { AssertionFailure } from '../../src/assertion.ts'
 import type { Call } from '../../src/commands/call.ts'
 import { slotOf } from '../../src/store/index/hash-slot.ts'
-import { DataMesh } from './data-mesh.ts'
 import { keyAt, repeat, replyOf, runUntil, runUntilStable, SPREAD, send, threeNodes } from './data-helpers.ts'
+import { DataMesh } from './data-mesh.ts'
 
 /** Until the test ends, the command calls `run` first. All nodes of a process share their commands. */
 function before(t: TestContext, mesh: DataMesh, name: string, run: (call: Call) => void): void {
@@ -91,7 +91,12 @@ test('a failed assertion in a forwarded command still stops the node', (t) => {
  * Kills each node that runs the command on key `k` before it can reply. Returns the reply and the number of nodes
  * killed.
  */
-function sendPoisonRequest(t: TestContext, mesh: DataMesh, request: string, deathsMax = Infinity): [string, number] {
+function sendPoisonRequest(
+  t: TestContext,
+  mesh: DataMesh,
+  request: string,
+  deathsMax = Infinity,
+): [string, number] {
   const owners = mesh.up[0]!.mesh.roles.ownersOf(slotOf(Buffer.from('k'), 0, 1))
   const coordinator = mesh.nodes.findIndex((node) => node!.mesh.settings.id === owners.at(-1))
   let deaths = 0

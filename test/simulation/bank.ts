@@ -7,15 +7,29 @@
  */
 import type { Reply } from '../support/reply.ts'
 import { SimulatedRandom } from '../support/simulated-random.ts'
-import { Accounts, type RandomFn, checkBalances, LOAD_SCRIPTS, ledgerIn, ledgerLineOf, pick } from './bank-accounts.ts'
+import {
+  Accounts,
+  checkBalances,
+  LOAD_SCRIPTS,
+  ledgerIn,
+  ledgerLineOf,
+  pick,
+  type RandomFn,
+} from './bank-accounts.ts'
 import { BankMonitor } from './bank-monitor.ts'
 import { type RunOptions, type RunReport, runData } from './data.ts'
 import { transactionOf } from './data-client.ts'
 import type { DataMesh } from './data-mesh.ts'
 import type { DataNode } from './data-node.ts'
 import { formatOperation, type Operation } from './history.ts'
+import {
+  BUSY_FAULTS,
+  DEFAULT_FAULTS,
+  LINK_STALL_FAULTS,
+  MEMBERSHIP_FAULTS,
+  withSwitches,
+} from './random-faults.ts'
 import { drawPlacement } from './run-configuration.ts'
-import { MEMBERSHIP_FAULTS, BUSY_FAULTS, LINK_STALL_FAULTS, DEFAULT_FAULTS, withSwitches } from './random-faults.ts'
 import type { Request, Workload } from './workload.ts'
 
 const SETUP_SALT = -11
@@ -45,7 +59,11 @@ export function runBank(options: RunOptions): RunReport {
 export function runSwitchingBank(options: RunOptions): RunReport {
   const rng = new SimulatedRandom(options.seed, SETUP_SALT)
   const kinds = withSwitches(pick(FAULT_MIXES, () => rng.random()) ?? DEFAULT_FAULTS)
-  const bank = new Bank({ isSinglePrimary: true, switches: true, hasSmallFrames: rng.chance(SMALL_FRAMES_SHARE) })
+  const bank = new Bank({
+    isSinglePrimary: true,
+    switches: true,
+    hasSmallFrames: rng.chance(SMALL_FRAMES_SHARE),
+  })
   // The first requests open accounts in several slots.
   if (options.placement === 'spread')
     throw new Error('The switches simulation cannot begin with --placement spread')
@@ -65,7 +83,9 @@ export class Bank implements Workload {
     const { isSinglePrimary, switches } = options
     this.#options = options
     this.directives = switches || !isSinglePrimary ? { 'key-groups': 'bank:*' } : {}
-    this.branches = ['bank:north:', isSinglePrimary ? 'south:' : '{south}:'].map((prefix) => new Accounts(prefix))
+    this.branches = ['bank:north:', isSinglePrimary ? 'south:' : '{south}:'].map(
+      (prefix) => new Accounts(prefix),
+    )
     this.firstRequests = [...LOAD_SCRIPTS, ...this.branches.map(({ opening }) => opening)]
     this.lastRequests = this.branches.map(({ audit }) => audit)
     // In sharded mode a cross-slot command would run non-atomically. Wrap it in a transaction, which is refused
@@ -132,7 +152,8 @@ export function violationIn(history: readonly Operation[]): string | undefined {
     const { isOrdered, isWrite, invokedMs, outcome, reply, returnedMs, args } = operation
     const transfer = ledgerLineOf(args)
     if (transfer !== undefined && outcome === 'failed') refused.add(transfer)
-    else if (transfer !== undefined) knownMs.set(transfer, Math.min(returnedMs, knownMs.get(transfer) ?? returnedMs))
+    else if (transfer !== undefined)
+      knownMs.set(transfer, Math.min(returnedMs, knownMs.get(transfer) ?? returnedMs))
     if (isWrite || outcome !== 'done') continue
     if (reply!.type !== 'array') return `a reader gets no balances: ${formatOperation(operation)}`
     const problem = checkBalances(reply!.value as Reply[])

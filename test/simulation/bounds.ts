@@ -129,9 +129,7 @@ export function readsAreCurrent(history: readonly Operation[]): Violation {
     if (read.outcome !== 'done' || !read.isOrdered || read.args[0] !== 'GET') continue
     const { type, value } = read.reply!
     const isNil = type === 'nil' || type === 'null'
-    const endMs = isNil
-      ? Number.NEGATIVE_INFINITY
-      : (endsMs.get(value as string) ?? Number.POSITIVE_INFINITY)
+    const endMs = isNil ? Number.NEGATIVE_INFINITY : (endsMs.get(value as string) ?? Number.POSITIVE_INFINITY)
     const missed = writes.find(
       ({ invokedMs, returnedMs }) => invokedMs > endMs && returnedMs < read.invokedMs,
     )

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { seeded } from '../support/seeded.ts'
 import { runData } from './data.ts'
 import { formatFailure } from './data-report.ts'
-import { MEMBERSHIP_FAULTS, type FaultKind } from './random-faults.ts'
+import { type FaultKind, MEMBERSHIP_FAULTS } from './random-faults.ts'
 
 const CHAOS_MS = 30_000
 
@@ -16,4 +16,8 @@ function runWith(kinds: readonly FaultKind[]): (seed: number) => void {
 }
 
 seeded('all guarantees hold while nodes join and leave', [1, 2, 3], runWith(['join', 'leave']))
-seeded('all guarantees hold with membership changes, crashes and link failures combined', [1, 2, 3, 4], runWith(MEMBERSHIP_FAULTS))
+seeded(
+  'all guarantees hold with membership changes, crashes and link failures combined',
+  [1, 2, 3, 4],
+  runWith(MEMBERSHIP_FAULTS),
+)

@@ -11,7 +11,7 @@ import {
   readsAreCurrent,
   setKeepsMembers,
 } from './bounds.ts'
-import { recordReply, type Operation } from './history.ts'
+import { type Operation, recordReply } from './history.ts'
 import { checkLinearizability, type Result } from './linearizability.ts'
 import { modelOf } from './models.ts'
 
@@ -86,15 +86,9 @@ test('a counter: every increment returns the sum of all increments up to it', ()
 
 test('SET NX on an existing key and HSETNX on an existing field write nothing', () => {
   const first = op(0, 10, 'SET d a NX', OK)
-  assert.equal(
-    resultOf(first, op(20, 30, 'SET d b NX', NIL), op(40, 50, 'GET d', bulk('a'))),
-    'linearizable',
-  )
+  assert.equal(resultOf(first, op(20, 30, 'SET d b NX', NIL), op(40, 50, 'GET d', bulk('a'))), 'linearizable')
   assert.equal(resultOf(first, op(20, 30, 'SET d b NX', OK)), 'impossible')
-  assert.equal(
-    resultOf(first, op(20, 30, 'DEL d', integer(1)), op(40, 50, 'SET d b NX', NIL)),
-    'impossible',
-  )
+  assert.equal(resultOf(first, op(20, 30, 'DEL d', integer(1)), op(40, 50, 'SET d b NX', NIL)), 'impossible')
   const field = op(0, 10, 'HSETNX f a 1', integer(1))
   const other = op(5, 15, 'HSETNX f b 2', integer(1))
   const known = op(20, 30, 'HSETNX f b 3', integer(0))
@@ -159,10 +153,7 @@ test('a read misses no earlier write', () => {
   const writes = [op(0, 10, 'SET r a', OK), op(20, 30, 'SET r b', OK)]
   assert.equal(readsAreCurrent([...writes, op(25, 40, 'GET r', bulk('a'))]), undefined)
   assert.equal(readsAreCurrent([...writes, op(35, 40, 'GET r', bulk('b'))]), undefined)
-  assert.equal(
-    readsAreCurrent([...writes, op(31, 0, 'SET r c'), op(35, 40, 'GET r', bulk('c'))]),
-    undefined,
-  )
+  assert.equal(readsAreCurrent([...writes, op(31, 0, 'SET r c'), op(35, 40, 'GET r', bulk('c'))]), undefined)
   assert.match(readsAreCurrent([...writes, op(35, 40, 'GET r', bulk('a'))])!, /b is missed/)
   assert.match(readsAreCurrent([...writes, op(15, 18, 'GET r', NIL)])!, /a is missed/)
 })

@@ -26,7 +26,9 @@ export function checkHistory(history: readonly Operation[]): CheckResult {
     const { stuckAt, result } = checkLinearizability(model, ordered)
     if (result === 'undecided') undecided.push(key)
     if (result !== 'impossible') continue
-    violations.push(`${key}: no order explains its history, at the latest at ${stuckAt && formatOperation(stuckAt)}`)
+    violations.push(
+      `${key}: no order explains its history, at the latest at ${stuckAt && formatOperation(stuckAt)}`,
+    )
   }
   return { violations, undecided }
 }

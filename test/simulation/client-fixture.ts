@@ -3,9 +3,9 @@
  */
 import { SERVING } from '../../src/replication/ownership/slot-roles.ts'
 import { encodeRequest, ReplyParser, show } from '../support/reply.ts'
+import { runUntil, runUntilStable } from './data-helpers.ts'
 import { DataMesh } from './data-mesh.ts'
 import { CLIENTS_PORT, type DataNode } from './data-node.ts'
-import { runUntil, runUntilStable } from './data-helpers.ts'
 
 export type Directives = Record<string, string>
 

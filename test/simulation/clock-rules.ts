@@ -1,5 +1,5 @@
 /*
- * Mutations that each disable one rule of docs/inside/clocks.md on a node. Every mutation must make some seed of the
+ * Mutations that each disable one rule of docs/internals/clocks.md on a node. Every mutation must make some seed of the
  * data simulator fail (rule-seeds.ts): `npm run sim -- data --kinds clock,kill --without RULE`.
  */
 import { wallMsOf } from '../../src/store/hybrid-logical-clock.ts'

@@ -1,13 +1,13 @@
 /*
- * Tests wall clock steps on full nodes (docs/inside/clocks.md). Unless a test says otherwise, the mesh has three nodes
+ * Tests wall clock steps on full nodes (docs/internals/clocks.md). Unless a test says otherwise, the mesh has three nodes
  * and the default `placement auto`.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { membersOf, overviewOf } from '../../src/mesh/management/overview.ts'
 import { connect } from './client-fixture.ts'
-import { DataMesh } from './data-mesh.ts'
 import { isPrimary, ownerCountAt, runUntil, runUntilStable, send } from './data-helpers.ts'
+import { DataMesh } from './data-mesh.ts'
 
 const HOUR_MS = 3_600_000
 const YEAR_MS = 365 * 24 * HOUR_MS

@@ -4,7 +4,7 @@
  */
 import { TAKE_THRESHOLD_BYTES } from '../../src/store/effects/effect-log.ts'
 import type { Reply } from '../support/reply.ts'
-import { type RandomFn, pick } from './bank-accounts.ts'
+import { pick, type RandomFn } from './bank-accounts.ts'
 import { transactionOf } from './data-client.ts'
 import type { DataMesh } from './data-mesh.ts'
 import { formatOperation, type Operation } from './history.ts'
@@ -79,7 +79,9 @@ export class ColdKeys implements Workload {
       return latest.change
     }
     if (kind !== 'delete') return this.#create(tag, kind)
-    const lifecycle = this.#lifecycles.get(tag)!.find((entry) => entry.kind === 'set' && !entry.removal && random() < 0.7)
+    const lifecycle = this.#lifecycles
+      .get(tag)!
+      .find((entry) => entry.kind === 'set' && !entry.removal && random() < 0.7)
     if (lifecycle === undefined) return this.#create(tag, 'set')
     lifecycle.removal = ['DEL', lifecycle.key]
     return lifecycle.removal
@@ -110,7 +112,8 @@ export class ColdKeys implements Workload {
     for (const entry of history) {
       const { client, outcome, reply, args } = entry
       if (outcome !== 'done') {
-        if (client.startsWith('reader')) violations.push(`not done though all is calm: ${formatOperation(entry)}`)
+        if (client.startsWith('reader'))
+          violations.push(`not done though all is calm: ${formatOperation(entry)}`)
       } else if (args[0] === 'MGET') violations.push(...this.#violationsIn(entry, sent, flushes))
       else if (args[0] === 'EXISTS' && reply!.value !== '1')
         violations.push(`a renamed value is lost or doubled: ${formatOperation(entry)}`)
@@ -132,7 +135,8 @@ export class ColdKeys implements Workload {
       const found = value === CHANGED ? 1 : Number(value)
       const listed = ledger.filter((key) => key === lifecycle.key).length
       const mayBeGone =
-        mayBeVisible(removal) || flushes.some((entry) => mayBeVisible(entry) && entry.returnedMs > write.invokedMs)
+        mayBeVisible(removal) ||
+        flushes.some((entry) => mayBeVisible(entry) && entry.returnedMs > write.invokedMs)
       const isGone =
         (mustBeVisible(removal) && removal.reply!.value === '1') ||
         flushes.some((entry) => mustBeVisible(entry) && entry.invokedMs > write.returnedMs)

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { isReplicatedDirective, type Directive } from '../../src/config/directive.ts'
+import { type Directive, isReplicatedDirective } from '../../src/config/directive.ts'
 import { directives as ROWS } from '../../src/config/directives.ts'
 import { FORMER_RECORDS_MAX } from '../../src/mesh/directives.ts'
 import { StoredSecrets } from '../../src/mesh/stored-secrets.ts'
@@ -98,7 +98,11 @@ test('doctor warns of an overridden password, and restarting all nodes with a ne
   for (const rules of [[], ['ACL SETUSER default -flushall']]) {
     const directives: Directives = { ...MESH_SECRET, requirepass: 'the-first-password' }
     const scenario = new DiskFixture({ directives })
-    scenario.call('AUTH the-first-password', ...rules, 'CONFIG SET requirepass the-leaked-password timeout 50')
+    scenario.call(
+      'AUTH the-first-password',
+      ...rules,
+      'CONFIG SET requirepass the-leaked-password timeout 50',
+    )
     scenario.restart()
     assert.equal(scenario.at(0).call('AUTH the-leaked-password'), '+OK')
     assert.deepEqual(warningsOf(scenario.mesh, 0), [

@@ -10,7 +10,7 @@ import { encodeRequest, type Reply, ReplyParser } from '../support/reply.ts'
 import type { SimulatedWires } from '../support/simulated-wires.ts'
 import type { SimulatedWorld } from '../support/simulated-world.ts'
 import { CLIENTS_PORT } from './data-node.ts'
-import { recordReply, type Operation } from './history.ts'
+import { type Operation, recordReply } from './history.ts'
 
 export interface ClientOptions {
   readonly name: string
@@ -149,8 +149,7 @@ export class DataClient {
     this.#connectionId++
     this.#wire?.close()
     this.#wire = undefined
-    if (this.#options.resendsLike !== undefined)
-      this.#toResend.push(...this.#pending.map(({ args }) => args))
+    if (this.#options.resendsLike !== undefined) this.#toResend.push(...this.#pending.map(({ args }) => args))
     this.#pending = []
     this.#after(RECONNECT_MS, () => this.#connect())
   }
@@ -191,7 +190,8 @@ export class DataClient {
 
   #request(): void {
     // Requests left over from a closed connection are sent on the next one, once its consistency levels are set.
-    if (this.isStopped || !this.#isHandshakeDone || this.#wire === undefined || this.#pending.length > 0) return
+    if (this.isStopped || !this.#isHandshakeDone || this.#wire === undefined || this.#pending.length > 0)
+      return
     const { resendsLike } = this.#options
     const batch = this.#toResend.length > 0 ? this.#toResend.splice(0) : this.#nextRequests()
     const requests = batch.map((args) => this.#begin(args))

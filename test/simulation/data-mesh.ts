@@ -175,7 +175,9 @@ export class DataMesh {
         : (seedsOf?.(number) ??
           this.addresses.slice(0, this.options.hasSameSeeds ? size : Math.max(size, number + 1))),
       resolve: (hostname) => {
-        const listed = this.nodes.filter((node, other) => node && deployment!.namesOf(other).includes(hostname))
+        const listed = this.nodes.filter(
+          (node, other) => node && deployment!.namesOf(other).includes(hostname),
+        )
         return listed.map((node) => splitAddress(node!.address).host)
       },
       onLine: onLine && ((line) => onLine(name, line)),
@@ -279,7 +281,8 @@ export class DataMesh {
       const { mode, phase } = mesh.placementController.status
       const isSwitching = mesh.replication.placementSwitch.isSealed || (mode !== 'auto' && mode !== phase)
       if (replicationFactor !== wantedFactor || isSwitching) return false
-      if (!mesh.isReady || mesh.roles.hasQuorumLoss || mesh.placement.members.length !== ownerCount) return false
+      if (!mesh.isReady || mesh.roles.hasQuorumLoss || mesh.placement.members.length !== ownerCount)
+        return false
       if (mesh.placement.fingerprint !== first!.mesh.placement.fingerprint) return false
       if (mesh.placement !== mesh.roles.table || mesh.replication.recovery.pendingCount > 0) return false
     }

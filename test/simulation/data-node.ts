@@ -8,10 +8,10 @@
 
 import zlib from 'node:zlib'
 import type { Address, GossipPorts, LeasePort } from '../../gossip/index.ts'
-import { Args, Connection, type Sink, RequestScan, SlabPool, TurnQueue } from '../../resp/index.ts'
+import { Args, Connection, RequestScan, type Sink, SlabPool, TurnQueue } from '../../resp/index.ts'
 import { type Config, loadConfig } from '../../src/config/index.ts'
-import { Disk } from '../../src/disk/disk.ts'
 import { DiskFailure } from '../../src/disk/data-directory.ts'
+import { Disk } from '../../src/disk/disk.ts'
 import { Log } from '../../src/log/log.ts'
 import { scriptEngine } from '../../src/lua/index.ts'
 import { MeshNode } from '../../src/mesh/node.ts'
@@ -221,7 +221,11 @@ export class DataNode {
     const { birth, limitMs, peers } = this.#plan
     this.#busyNoticeMs = busyMs
     if (busyMs > limitMs) return
-    const notice = encodeBusyNotice({ id: this.mesh.settings.id, generation: birth, sentMs: this.#ports.monotonicMs() })
+    const notice = encodeBusyNotice({
+      id: this.mesh.settings.id,
+      generation: birth,
+      sentMs: this.#ports.monotonicMs(),
+    })
     for (const { address, key } of peers) {
       const bytes = key && sealDatagram(notice, key, this.#ports.randomBytes(SALT_BYTES), CIPHERS)
       this.#ports.sendDatagram(address, bytes ?? notice)
@@ -285,11 +289,22 @@ function configOf(directives: Readonly<Record<string, string>>): Config {
 function tightenFlow({ forwards, routing }: MeshNode): () => void {
   const { chunkBytesMax: pieceBytesMax, chunkBytesMin: pieceBytesMin, totalBytes } = forwards.fetcher.limits
   const replies = { replyBytes: 8, replyFrameBytes: 16, longBytes: 4 }
-  routing.requests.backlog.limits = { ...replies, runMs: 20, queuedBytes: 1e6, heldBytes: 64, idleTimeoutMs: 5000 }
+  routing.requests.backlog.limits = {
+    ...replies,
+    runMs: 20,
+    queuedBytes: 1e6,
+    heldBytes: 64,
+    idleTimeoutMs: 5000,
+  }
   const chunks = { totalBytes: 64, chunkBytesMin: 8, chunkBytesMax: 16, pendingMax: 2 }
   forwards.fetcher.limits = { ...chunks, unsentBytes: 64, waitingBytes: 64, heldBytes: 64 }
   forwards.flow.limits = { totalBytes: 2000, clientBytes: 500, startBytes: 500, longBytes: 40 }
-  return () => Object.assign(forwards.fetcher.limits, { chunkBytesMax: pieceBytesMax, chunkBytesMin: pieceBytesMin, totalBytes })
+  return () =>
+    Object.assign(forwards.fetcher.limits, {
+      chunkBytesMax: pieceBytesMax,
+      chunkBytesMin: pieceBytesMin,
+      totalBytes,
+    })
 }
 
 function sinkOf(wire: Wire, remote: string): Sink {

@@ -15,10 +15,10 @@ import { disableRule } from './disk-rules.ts'
 import { EdgeNodes } from './edge-nodes.ts'
 import { formatOperation, type Operation } from './history.ts'
 import { Operator } from './operator.ts'
+import { DEFAULT_FAULTS, FAST_PACING, type FaultKind, type Pacing, RandomFaults } from './random-faults.ts'
 import { drawPersistence, drawPlacement, type PlacementMode } from './run-configuration.ts'
 import { type Scenario, ScriptedFaults } from './scenarios.ts'
 import { directivesFor, type SimulatedStrategyName } from './strategies.ts'
-import { type Pacing, FAST_PACING, DEFAULT_FAULTS, type FaultKind, RandomFaults } from './random-faults.ts'
 import { type Request, SingleKeys, type Workload } from './workload.ts'
 
 export interface RunOptions {
@@ -46,7 +46,7 @@ export interface RunOptions {
   /** Directives for all nodes, in addition to the workload's. */
   readonly directives?: Readonly<Record<string, string>>
   readonly onNode?: ((node: DataNode) => void) | undefined
-  /** Joining nodes use the same seeds as the initial nodes, as docs/run/nodes.md instructs. */
+  /** Joining nodes use the same seeds as the initial nodes, as docs/operations/scaling.md instructs. */
   readonly hasSameSeeds?: boolean
   /** Replaces the default random fault injector. */
   readonly createInjector?: (mesh: DataMesh, addClient: AddClient) => FaultInjector
@@ -198,7 +198,8 @@ class DataRun {
       this.#world.runFor(Math.min(STEP_MS, endMs - this.#world.nowMs))
       this.#edges.maybeInjectFault()
       const { splitBrainPair } = this.mesh
-      if (splitBrainPair !== undefined) this.#addViolation(`${splitBrainPair} have buried each other and both go on`)
+      if (splitBrainPair !== undefined)
+        this.#addViolation(`${splitBrainPair} have buried each other and both go on`)
       if (injector.isBusy !== undefined) endMs = this.#world.nowMs + (injector.isBusy ? STEP_MS : 0)
       if (this.#world.nowMs < endMs || !(injector instanceof Operator)) continue
       endMs = injector.stopActing()
@@ -214,7 +215,8 @@ class DataRun {
     const { deployment, kinds, pace, scenario, createInjector } = this.#options
     if (createInjector !== undefined) return createInjector(this.mesh, this.#addClient)
     if (scenario !== undefined) return new ScriptedFaults(this.mesh, scenario)
-    if (deployment === undefined) return new RandomFaults(this.mesh, kinds ?? this.#kinds(), pace ?? FAST_PACING)
+    if (deployment === undefined)
+      return new RandomFaults(this.mesh, kinds ?? this.#kinds(), pace ?? FAST_PACING)
     return new Operator(this.mesh)
   }
 
@@ -229,13 +231,14 @@ class DataRun {
     const healedMs = this.#world.nowMs
     let stableSinceMs = Number.NaN
     // Slots may wait for a node that will never return, until an operator runs CLUSTER FORGET
-    // (docs/run/trouble/clusterdown.md).
+    // (docs/troubleshooting/clusterdown.md).
     this.#world.at(healedMs + STABILIZE_TIMEOUT_MS / 2, () => {
       if (!this.mesh.isStable) this.mesh.forgetUncleanDepartures()
     })
     const isStable = this.#waitFor('calm after the troubles', STABILIZE_TIMEOUT_MS, () => {
       // Membership decisions may still be in flight, so the mesh must stay stable for a while.
-      if (!this.mesh.isStable || !this.mesh.isFullyConnected || !this.#edges.areStable) stableSinceMs = Number.NaN
+      if (!this.mesh.isStable || !this.mesh.isFullyConnected || !this.#edges.areStable)
+        stableSinceMs = Number.NaN
       else if (Number.isNaN(stableSinceMs)) stableSinceMs = this.#world.nowMs
       return this.#world.nowMs - stableSinceMs >= STABLE_PERIOD_MS
     })
@@ -315,7 +318,8 @@ class DataRun {
   #checkHistory(): void {
     const operator = this.#injector instanceof Operator ? this.#injector : undefined
     this.#violations.push(...(operator?.violations ?? []))
-    if (operator?.allowedLossReason !== undefined) return void this.#undecided.push(operator.allowedLossReason)
+    if (operator?.allowedLossReason !== undefined)
+      return void this.#undecided.push(operator.allowedLossReason)
     const { violations, undecided } = this.#workload.check(this.#history)
     this.#violations.push(...violations)
     this.#undecided.push(...undecided)

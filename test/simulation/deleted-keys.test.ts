@@ -5,7 +5,6 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { slotOf } from '../../src/store/index/hash-slot.ts'
-import { DataMesh } from './data-mesh.ts'
 import {
   isPrimary,
   keyAt,
@@ -16,7 +15,8 @@ import {
   send,
   threeNodes,
 } from './data-helpers.ts'
-import { SHORT_RETENTION, LONG_EVICT_TIMEOUT } from './forgetting.ts'
+import { DataMesh } from './data-mesh.ts'
+import { LONG_EVICT_TIMEOUT, SHORT_RETENTION } from './forgetting.ts'
 
 function setOld(mesh: DataMesh, ...keys: readonly string[]): void {
   for (const key of keys) assert.equal(send(mesh, 0, `SET ${key} 100`), 'OK')

@@ -24,10 +24,10 @@ function extract(file: string, pattern: RegExp): string {
 }
 
 const THREE_MACHINES = {
-  seeds: extract('docs/run/three-machines.md', /^seeds (.+)$/m),
+  seeds: extract('docs/getting-started/three-machines.md', /^seeds (.+)$/m),
   'mesh-secret': 'as in the file that the page names',
 }
-const SYSTEMD = extract('docs/run/deploy.md', /hypercache\.conf\nseeds (.+)$/m)
+const SYSTEMD = extract('docs/operations/deployment.md', /hypercache\.conf\nseeds (.+)$/m)
 const COMPOSE = extract('examples/deploy/compose.yaml', /HYPERCACHE_SEEDS: (.+)$/m)
 const KUBERNETES = extract(
   'examples/deploy/chart/templates/stateful-set.yaml',
@@ -37,7 +37,7 @@ const FLY = {
   seeds: extract('examples/deploy/fly.toml', /--seeds (\S+)"/).replace('$FLY_APP_NAME', 'my-cache'),
   'bootstrap-expect': extract('examples/deploy/fly.toml', /HYPERCACHE_BOOTSTRAP_EXPECT = "(\d+)"/),
 }
-const RENDER = extract('docs/run/deploy.md', /`HYPERCACHE_SEEDS=(dns:[^`]+)`/)
+const RENDER = extract('docs/operations/deployment.md', /`HYPERCACHE_SEEDS=(dns:[^`]+)`/)
 
 const cache = (number: number): string => `cache-${number + 1}`
 

@@ -10,9 +10,9 @@ import { SERVING } from '../../src/replication/ownership/slot-roles.ts'
 import { Catalog } from '../../src/scripting/catalog.ts'
 import { Verbs } from '../../src/transport/verb-handlers.ts'
 import { verbs } from '../../src/transport/verbs.ts'
-import { connect, type Directives, createClientFixture } from './client-fixture.ts'
-import { DataMesh } from './data-mesh.ts'
+import { connect, createClientFixture, type Directives } from './client-fixture.ts'
 import { runUntil, runUntilStable } from './data-helpers.ts'
+import { DataMesh } from './data-mesh.ts'
 import { EdgeNodes } from './edge-nodes.ts'
 import { status, warningsOf } from './operator.ts'
 
@@ -176,7 +176,9 @@ test('cross-dc-connections and cross-dc-gossip-percent set how many nodes monito
 
 test('a new password applies on all nodes, and a node can join with its old or its rewritten config file', () => {
   let files: Record<number, Directives> = {}
-  const { at, mesh, other, primary, replica } = createClientFixture((number) => files[number] ?? { requirepass: 'old' })
+  const { at, mesh, other, primary, replica } = createClientFixture(
+    (number) => files[number] ?? { requirepass: 'old' },
+  )
   const client = at(replica)
   client.call('AUTH old')
   assert.equal(client.call('CONFIG SET requirepass new'), '+OK')
@@ -202,7 +204,9 @@ test('a new password applies on all nodes, and a node can join with its old or i
 })
 
 test('doctor reports each value that a full restart would revert, and a full restart reverts it', () => {
-  const { at, mesh, replica, valuesOf } = createClientFixture((number) => (number === 0 ? { timeout: '500' } : {}))
+  const { at, mesh, replica, valuesOf } = createClientFixture((number) =>
+    number === 0 ? { timeout: '500' } : {},
+  )
   assert.deepEqual(warningsOf(mesh, replica), [])
   at(replica).call('CONFIG SET timeout 500 maxmemory-policy allkeys-lru maxmemory-samples 5')
   assert.deepEqual(warningsOf(mesh, replica).sort(), [

@@ -3,9 +3,9 @@
  */
 import { SERVING } from '../../src/replication/ownership/slot-roles.ts'
 import { connect, type Directives } from './client-fixture.ts'
+import { runUntil, runUntilStable } from './data-helpers.ts'
 import { DataMesh } from './data-mesh.ts'
 import type { DataNode } from './data-node.ts'
-import { runUntil, runUntilStable } from './data-helpers.ts'
 
 export interface DiskFixtureOptions {
   readonly size?: number

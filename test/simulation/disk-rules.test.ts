@@ -5,8 +5,8 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { TAKE_THRESHOLD_BYTES } from '../../src/store/effects/effect-log.ts'
 import { runUntil, runUntilStable } from './data-helpers.ts'
-import { type DISK_RULES, disableRule } from './disk-rules.ts'
 import { DiskFixture, type DiskFixtureOptions } from './disk-fixture.ts'
+import { type DISK_RULES, disableRule } from './disk-rules.ts'
 
 type Scenario = (createScenario: (options?: DiskFixtureOptions) => DiskFixture) => void
 type Role = 'primary' | 'replica' | 'other'
@@ -200,7 +200,9 @@ const SCENARIOS: Readonly<Record<keyof typeof DISK_RULES, Scenario>> = {
       mesh,
       'all are holders',
       () =>
-        scenario.numbers.every((number) => scenario.diskOf(number).manifest.current?.roll?.holders.length === 5),
+        scenario.numbers.every(
+          (number) => scenario.diskOf(number).manifest.current?.roll?.holders.length === 5,
+        ),
       1,
     )
     scenario.runFor(20)

@@ -1,5 +1,5 @@
 /*
- * Mutations that each disable one durability rule of docs/inside/disk.md on a node. Every mutation must fail its
+ * Mutations that each disable one durability rule of docs/internals/disk-format.md on a node. Every mutation must fail its
  * scenario in disk-rules.test.ts, and also some random seed (rule-seeds.ts).
  */
 import type { Section } from '../../src/disk/operations.ts'

@@ -155,7 +155,10 @@ test('while the mesh waits for a machine, errors name it, and forget proceeds wi
   scenario.losePower()
   scenario.start([0, 1])
   scenario.runFor(120_000)
-  assert.match(scenario.at(0).call('GET a'), new RegExp(`LOADING the mesh is waiting for the data of ${name}:`))
+  assert.match(
+    scenario.at(0).call('GET a'),
+    new RegExp(`LOADING the mesh is waiting for the data of ${name}:`),
+  )
   assert.match(scenario.at(1).call('SET a 2'), /LOADING/)
   for (const { node } of scenario.mesh.up) node.state.mesh.forget(id)
   runUntil(scenario.mesh, 'both are ready', () => scenario.mesh.up.every(({ mesh }) => mesh.isReady))
@@ -189,7 +192,10 @@ test('during cold-start recovery, a node with an empty disk also reports the mis
   scenario.runFor(10_000)
   const startMs = scenario.mesh.world.nowMs
   assert.match(scenario.at(0).call('AUTH secret'), /^-LOADING the mesh is waiting for the data of n2:/)
-  assert.match(scenario.at(0).call('AUTH wrong'), /^-LOADING the mesh is waiting for nodes that hold its data/)
+  assert.match(
+    scenario.at(0).call('AUTH wrong'),
+    /^-LOADING the mesh is waiting for nodes that hold its data/,
+  )
   assert.ok(scenario.mesh.world.nowMs - startMs < 1000)
   scenario.start([2])
   runUntilStable(scenario.mesh)
@@ -244,7 +250,9 @@ test('corrupt files are quarantined, and the node resyncs from its peers', () =>
   scenario.start([1])
   runUntilStable(scenario.mesh)
   assert.deepEqual(scenario.diskOf(1).stats.damagedFiles(), ['damaged.log.1'])
-  assert.ok(scenario.lines.some((line) => /log.1 is corrupt at byte \d+: the files are quarantined/.test(line)))
+  assert.ok(
+    scenario.lines.some((line) => /log.1 is corrupt at byte \d+: the files are quarantined/.test(line)),
+  )
   runUntil(scenario.mesh, 'it has both keys', () => scenario.mesh.nodes[1]!.node.space.keyCount[0] === 2)
 })
 
@@ -282,7 +290,9 @@ test('a node that starts with a full disk waits for free space', () => {
   disk.capacityBytes = disk.usedBytes
   scenario.start()
   scenario.runFor(5000)
-  assert.ok(scenario.diskOf(0).isLoading && scenario.lines.some((line) => line.includes('the disk is nearly full')))
+  assert.ok(
+    scenario.diskOf(0).isLoading && scenario.lines.some((line) => line.includes('the disk is nearly full')),
+  )
   disk.capacityBytes = 2 ** 40
   runUntilStable(scenario.mesh)
   assert.deepEqual(scenario.call('GET a'), ['"1"'])

@@ -39,12 +39,18 @@ export class EarlyExpiry {
 
   violationsIn(history: readonly Operation[]): string[] {
     return [...this.#samples].flatMap(([key, samples]) => {
-      const acknowledged = history.filter((operation) => operation.key === key && operation.outcome === 'done')
+      const acknowledged = history.filter(
+        (operation) => operation.key === key && operation.outcome === 'done',
+      )
       const miss = acknowledged.find((read) => {
         if (read.isWrite || !read.isOrdered || !['nil', 'null'].includes(read.reply!.type)) return false
-        const write = acknowledged.findLast(({ isWrite, returnedMs }) => isWrite && returnedMs < read.invokedMs)
+        const write = acknowledged.findLast(
+          ({ isWrite, returnedMs }) => isWrite && returnedMs < read.invokedMs,
+        )
         if (write === undefined) return false
-        return clockSpanMs(samples, write.invokedMs - REPORT_TTL_MS, read.returnedMs + SAMPLE_MS) < LONG_TTL_MS
+        return (
+          clockSpanMs(samples, write.invokedMs - REPORT_TTL_MS, read.returnedMs + SAMPLE_MS) < LONG_TTL_MS
+        )
       })
       return miss === undefined ? [] : `${key}: expired by no clock of a primary: ${formatOperation(miss)}`
     })

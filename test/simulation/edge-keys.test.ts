@@ -6,7 +6,7 @@ import test from 'node:test'
 import { Args } from '../../resp/index.ts'
 import { LOCAL_PERMIT } from '../../src/routing/forwarding/write-permit.ts'
 import { verbs } from '../../src/transport/verbs.ts'
-import { connect, type Directives, createClientFixture } from './client-fixture.ts'
+import { connect, createClientFixture, type Directives } from './client-fixture.ts'
 import { runUntil, runUntilStable } from './data-helpers.ts'
 import { EdgeNodes } from './edge-nodes.ts'
 
@@ -14,7 +14,10 @@ const MB = 2 ** 20
 
 /** Three data nodes with the users `shop` and `bank`. The edge nodes get the key of `shop`. */
 function shopScenario(directives: Directives = {}) {
-  const scenario = createClientFixture(() => ({ 'mesh-secret': 'a secret of the simulated mesh', ...directives }))
+  const scenario = createClientFixture(() => ({
+    'mesh-secret': 'a secret of the simulated mesh',
+    ...directives,
+  }))
   const { mesh } = scenario
   const admin = scenario.at(scenario.replica)
   admin.call('ACL SETUSER shop on >of-the-shop ~shop:* +@all -@dangerous')

@@ -1,5 +1,5 @@
 /*
- * Tests the edge node guarantees of docs/run/edge-nodes.md in a simulated mesh, in virtual time. SIM=500 runs more
+ * Tests the edge node guarantees of docs/operations/edge-nodes.md in a simulated mesh, in virtual time. SIM=500 runs more
  * histories.
  */
 import assert from 'node:assert/strict'
@@ -8,12 +8,12 @@ import { decodeMemberList, encodeMembers } from '../../src/mesh/edge/member-list
 import { encodeRequest, ReplyParser, show } from '../support/reply.ts'
 import { seeded } from '../support/seeded.ts'
 import { runData } from './data.ts'
+import { SPREAD } from './data-helpers.ts'
 import { DataMesh } from './data-mesh.ts'
 import { CLIENTS_PORT, type DataNode } from './data-node.ts'
 import { formatFailure } from './data-report.ts'
-import { SPREAD } from './data-helpers.ts'
 import { EdgeNodes } from './edge-nodes.ts'
-import { MEMBERSHIP_FAULTS, BUSY_FAULTS, LINK_STALL_FAULTS } from './random-faults.ts'
+import { BUSY_FAULTS, LINK_STALL_FAULTS, MEMBERSHIP_FAULTS } from './random-faults.ts'
 
 /** A few round trips, and less than any timeout. */
 const IMMEDIATE_MS = 50
@@ -342,7 +342,8 @@ test('edge nodes that vanish leave no links, waits or membership changes, and fe
 
 test('edge nodes beyond the limit are refused, and data nodes still join', () => {
   const { edges, mesh, until } = createScenario(2)
-  for (const node of mesh.up) Object.assign(node.mesh.pool.limits, { edgesCountMax: 2, nonMembersCountMax: 2 })
+  for (const node of mesh.up)
+    Object.assign(node.mesh.pool.limits, { edgesCountMax: 2, nonMembersCountMax: 2 })
   const surplus = edges.start(2, [...mesh.addresses])
   mesh.addNode()
   until(() => mesh.isStable)

@@ -4,7 +4,6 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import type { DataMesh } from './data-mesh.ts'
 import {
   keyAt,
   ownerCountAt,
@@ -15,6 +14,7 @@ import {
   send,
   threeNodes,
 } from './data-helpers.ts'
+import type { DataMesh } from './data-mesh.ts'
 
 /** Longer than the tombstone of an expired key lives while no owner is away (src/store/tombstones.ts). */
 const ABSENCE_MS = 60_000

@@ -7,13 +7,19 @@ import { firstSeeds, seeded } from '../support/seeded.ts'
 import { sized } from '../support/thorough.ts'
 import { createClientFixture } from './client-fixture.ts'
 import { runData } from './data.ts'
+import { runUntil, runUntilStable } from './data-helpers.ts'
 import type { DataMesh } from './data-mesh.ts'
 import type { DataNode } from './data-node.ts'
 import { formatFailure } from './data-report.ts'
-import { runUntil, runUntilStable } from './data-helpers.ts'
 import { EdgeNodes } from './edge-nodes.ts'
 import { ExportedBank, SimulatedExport } from './exports.ts'
-import { MEMBERSHIP_FAULTS, BUSY_FAULTS, LINK_STALL_FAULTS, DEFAULT_FAULTS, withSwitches } from './random-faults.ts'
+import {
+  BUSY_FAULTS,
+  DEFAULT_FAULTS,
+  LINK_STALL_FAULTS,
+  MEMBERSHIP_FAULTS,
+  withSwitches,
+} from './random-faults.ts'
 
 const KEYS = Array.from({ length: 30 }, (_, at) => `key:${at}`)
 const setAll = (value: string): string[] => ['MSET', ...KEYS.flatMap((key) => [key, value])]
@@ -118,7 +124,9 @@ test('the primary drops the snapshot of a client that has vanished or stalls, or
 })
 
 test('the user of an edge key needs SYNC and all keys to export', () => {
-  const { at, mesh, primary } = createClientFixture(() => ({ 'mesh-secret': 'a secret of the simulated mesh' }))
+  const { at, mesh, primary } = createClientFixture(() => ({
+    'mesh-secret': 'a secret of the simulated mesh',
+  }))
   const admin = at(primary)
   admin.call(setAll('old'))
   admin.call('ACL SETUSER lambda on')

@@ -1,9 +1,9 @@
 /* Exports in a simulated mesh, and a bank workload whose exports are audited like any other read. */
 import { QUEUED_BYTES_MAX, SnapshotExport } from '../../src/node/snapshot-export.ts'
-import { NodeHarness } from '../commands/node-harness.ts'
-import { type LoadedFile, loadFile } from '../rdb/loaded-file.ts'
 import { type Reply, ReplyParser } from '../support/reply.ts'
 import { SimulatedRandom } from '../support/simulated-random.ts'
+import { NodeHarness } from '../unit/commands/node-harness.ts'
+import { type LoadedFile, loadFile } from '../unit/rdb/loaded-file.ts'
 import { Bank } from './bank.ts'
 import { type Accounts, checkBalances, ledgerIn, ledgerLineOf, pick } from './bank-accounts.ts'
 import type { DataMesh } from './data-mesh.ts'

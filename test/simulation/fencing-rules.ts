@@ -1,5 +1,5 @@
 /*
- * Mutations that each disable one rule of docs/inside/fencing.md on a node: `npm run sim -- data --without RULE`.
+ * Mutations that each disable one rule of docs/internals/fencing.md on a node: `npm run sim -- data --without RULE`.
  * fencing.test.ts shows that every rule is needed.
  */
 import type { DataNode } from './data-node.ts'

@@ -1,14 +1,14 @@
 /*
- * Tests that an abandoned write never overwrites a later one, wherever its frame was delayed (docs/inside/fencing.md).
+ * Tests that an abandoned write never overwrites a later one, wherever its frame was delayed (docs/internals/fencing.md).
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { PERMIT_WINDOW_MS } from '../../src/routing/forwarding/fencing.ts'
 import { encodeRequest } from '../support/reply.ts'
-import { connect, type Directives, createClientFixture } from './client-fixture.ts'
+import { connect, createClientFixture, type Directives } from './client-fixture.ts'
 import { runData } from './data.ts'
-import type { DataMesh } from './data-mesh.ts'
 import { isPrimary, keyAt, runUntil, runUntilStable } from './data-helpers.ts'
+import type { DataMesh } from './data-mesh.ts'
 import { EdgeNodes } from './edge-nodes.ts'
 import { FENCING_RULES } from './fencing-rules.ts'
 

@@ -8,7 +8,7 @@ import type { ReplyType } from '../support/reply.ts'
 import { firstSeeds, seeded } from '../support/seeded.ts'
 import { sized } from '../support/thorough.ts'
 import { checkFlushes, runFlushes } from './flushes.ts'
-import { recordReply, type Operation } from './history.ts'
+import { type Operation, recordReply } from './history.ts'
 
 const SEEDS = firstSeeds(sized(2, 10))
 

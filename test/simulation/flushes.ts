@@ -44,7 +44,12 @@ export function runFlushes(seed: number, offsetMs: number): readonly string[] {
   const until = (what: string, condition: () => boolean): void => {
     if (!world.runUntil(condition, LIMIT_MS, 1)) violations.push(`not within ${LIMIT_MS / 1000} s: ${what}`)
   }
-  const addClient = (name: string, node: number, thinkMsMax: number, next: (iteration: number) => Command) => {
+  const addClient = (
+    name: string,
+    node: number,
+    thinkMsMax: number,
+    next: (iteration: number) => Command,
+  ) => {
     let iteration = 0
     return new DataClient(world, wires, history, {
       ...{ name, readLevel: 'quorum', thinkMsMin: 0, thinkMsMax, pipeline: 1 },
@@ -107,7 +112,8 @@ export function checkFlushes(history: readonly Operation[]): readonly string[] {
   for (const operation of increments) {
     // The sum must exclude increments acknowledged before a flush that completed before this operation began.
     const since = increments.filter((other) => !flushedBetween(other.returnedMs, operation.invokedMs))
-    if (Number(operation.reply?.value) > since.length) violations.push(`too much: ${formatOperation(operation)}`)
+    if (Number(operation.reply?.value) > since.length)
+      violations.push(`too much: ${formatOperation(operation)}`)
   }
   return violations
 }

@@ -16,7 +16,12 @@ export const LONG_EVICT_TIMEOUT = { 'evict-timeout': '600000' }
 
 const SETUP_SALT = -12
 const CHAOS_MS = 240_000
-const ABSENCES: Pacing = { gapMsMax: 60_000, durationMsMin: 5000, durationMsMax: 200_000, pauseMsMax: 200_000 }
+const ABSENCES: Pacing = {
+  gapMsMax: 60_000,
+  durationMsMin: 5000,
+  durationMsMax: 200_000,
+  pauseMsMax: 200_000,
+}
 const FEW_TOMBSTONES = 16
 
 export function runForgetting(options: RunOptions): RunReport {

@@ -14,8 +14,8 @@ import { sized } from '../support/thorough.ts'
 import { Bank } from './bank.ts'
 import { DataClient } from './data-client.ts'
 import { DataMesh } from './data-mesh.ts'
-import { drawPlacement } from './run-configuration.ts'
 import { FAST_PACING, RandomFaults } from './random-faults.ts'
+import { drawPlacement } from './run-configuration.ts'
 import { SingleKeys } from './workload.ts'
 
 const FUZZ_MS = 10_000

@@ -5,7 +5,7 @@ import { firstSeeds, seeded } from '../support/seeded.ts'
 import { sized } from '../support/thorough.ts'
 import { runData } from './data.ts'
 import { formatFailure } from './data-report.ts'
-import { LINK_STALL_FAULTS, type FaultKind } from './random-faults.ts'
+import { type FaultKind, LINK_STALL_FAULTS } from './random-faults.ts'
 
 const SEEDS = firstSeeds(sized(2, 20))
 
@@ -21,4 +21,8 @@ function runWith(kinds: readonly FaultKind[]): (seed: number) => void {
 }
 
 seeded('all guarantees hold while links stall, and almost no requests fail', SEEDS, runWith(['frames']))
-seeded('all guarantees hold with stalls, crashes and link failures combined', SEEDS, runWith(LINK_STALL_FAULTS))
+seeded(
+  'all guarantees hold with stalls, crashes and link failures combined',
+  SEEDS,
+  runWith(LINK_STALL_FAULTS),
+)

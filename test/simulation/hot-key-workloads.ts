@@ -62,7 +62,9 @@ export const HOT_KEY_WORKLOADS: Readonly<Record<string, HotKeyWorkload>> = {
     key: 'f',
     before: (key) => EXISTING_MEMBERS.map((name) => ['HSETNX', key, name, 'first']),
     next: (key, iteration) =>
-      iteration.number % 2 === 0 ? ['HSETNX', key, member(iteration), iteration.tag] : ['HGET', key, existingMember(iteration)],
+      iteration.number % 2 === 0
+        ? ['HSETNX', key, member(iteration), iteration.tag]
+        : ['HGET', key, existingMember(iteration)],
   },
   'a value of 100 KB, PEXPIRE and SET NX that finds it': {
     key: 'x',

@@ -5,8 +5,8 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { statusText } from '../../src/process/operator/views.ts'
-import type { DataMesh } from './data-mesh.ts'
 import { ownerCountAt, runUntil, runUntilStable, send, threeNodes } from './data-helpers.ts'
+import type { DataMesh } from './data-mesh.ts'
 import { status } from './operator.ts'
 
 function loneNode(placement: string): DataMesh {

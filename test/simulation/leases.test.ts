@@ -1,11 +1,11 @@
-// Tests leased reads on replicas. The numbers refer to the counterexamples in docs/inside/leases.md. P is the primary;
+// Tests leased reads on replicas. The numbers refer to the counterexamples in docs/internals/leases.md. P is the primary;
 // A and C hold leases.
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { LEASE_MS } from '../../src/replication/ownership/failover-timing.ts'
 import { encodeRequest } from '../support/reply.ts'
-import { type Directives, createClientFixture } from './client-fixture.ts'
+import { createClientFixture, type Directives } from './client-fixture.ts'
 import { isPrimary, keyAt, runUntil, SPREAD, threeNodes } from './data-helpers.ts'
 import { grantEagerly, runLeases } from './leases.ts'
 
@@ -15,7 +15,13 @@ const OLD = '"old"'
 const NEW = '"new"'
 
 function scenarioWith(directives: Directives = {}, size = 3, replicationFactor = 3) {
-  const { at, mesh, other: C, primary: P, replica: A } = createClientFixture(() => directives, size, replicationFactor)
+  const {
+    at,
+    mesh,
+    other: C,
+    primary: P,
+    replica: A,
+  } = createClientFixture(() => directives, size, replicationFactor)
   const { addresses, world } = mesh
   const nodeOf = (number: number) => mesh.nodes[number]!.mesh
   const every = (intervalMs: number, run: () => void): void => {

@@ -16,7 +16,7 @@ import type { DataMesh } from './data-mesh.ts'
 import type { DataNode } from './data-node.ts'
 import { byKey, formatOperation, type Operation } from './history.ts'
 import { readOf } from './models.ts'
-import { MEMBERSHIP_FAULTS, type Pacing, type FaultKind } from './random-faults.ts'
+import { type FaultKind, MEMBERSHIP_FAULTS, type Pacing } from './random-faults.ts'
 import type { Request, Workload } from './workload.ts'
 
 const SETUP_SALT = -13

@@ -42,7 +42,11 @@ interface Frame {
   readonly taken: number
 }
 
-export function checkLinearizability(model: Model, operations: readonly Operation[], stepsMax = STEPS_MAX): SearchResult {
+export function checkLinearizability(
+  model: Model,
+  operations: readonly Operation[],
+  stepsMax = STEPS_MAX,
+): SearchResult {
   return new Search(model, operations).run(stepsMax)
 }
 
@@ -59,8 +63,10 @@ class Search {
   constructor(model: Model, operations: readonly Operation[]) {
     this.#model = model
     const relevant = operations.filter(({ outcome }) => outcome !== 'failed')
-    const isKept = (operation: Operation): boolean => operation.outcome === 'done' || (operation.isWrite && !isUnobservable(operation))
-    const isUnobservable = (operation: Operation): boolean => model.isUnobservable?.(operation, relevant) ?? false
+    const isKept = (operation: Operation): boolean =>
+      operation.outcome === 'done' || (operation.isWrite && !isUnobservable(operation))
+    const isUnobservable = (operation: Operation): boolean =>
+      model.isUnobservable?.(operation, relevant) ?? false
     this.#all = relevant.filter(isKept).sort((a, b) => a.invokedMs - b.invokedMs)
     this.#isPlaced = new Uint8Array(this.#all.length)
     this.#kinds = this.#all.map(({ outcome, args }) => (outcome === 'open' ? args.join(' ') : ''))
@@ -130,7 +136,8 @@ class Search {
       if (outcome === 'done') completed.push(at)
       else if (this.#fencedMs(at) >= lastWriteMs) {
         const equal = indeterminate.get(this.#kinds[at]!)
-        if (equal === undefined || this.#fencedMs(at) < this.#fencedMs(equal)) indeterminate.set(this.#kinds[at]!, at)
+        if (equal === undefined || this.#fencedMs(at) < this.#fencedMs(equal))
+          indeterminate.set(this.#kinds[at]!, at)
         firstFenceMs = Math.min(firstFenceMs, this.#fencedMs(at))
       }
     }

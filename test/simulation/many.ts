@@ -11,7 +11,7 @@ import { spawn } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 import { ALL_SLOTS, bundleSources } from '../support/source-bundle.ts'
-import { mergedSummary, type Summary, formatSummary } from './data-report.ts'
+import { formatSummary, mergedSummary, type Summary } from './data-report.ts'
 
 /** Batches are large because JIT warm-up makes the first 200 seeds of a process take twice as long. */
 const BATCH_SIZE_MAX = 2500
@@ -53,7 +53,8 @@ async function runInWorkers(
       const output = await run(file, [...args, '--from', `${from}`, '--seeds', `${next - from}`], true)
       const lines = output.trimEnd().split('\n')
       const summary = lines.pop()!
-      if (!summary.startsWith('{"runs"')) throw new Error(`seeds ${from} to ${next - 1} ended early: ${output}`)
+      if (!summary.startsWith('{"runs"'))
+        throw new Error(`seeds ${from} to ${next - 1} ended early: ${output}`)
       summaries.push(JSON.parse(summary) as Summary)
       lines.pop()
       if (lines.length > 1) process.stdout.write(`${lines.slice(1).join('\n')}\n`)

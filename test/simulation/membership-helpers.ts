@@ -32,7 +32,12 @@ export function awaitConverged(mesh: SimulatedMesh, size: number, limitMs = 60_0
   }
 }
 
-export function awaitCondition(mesh: SimulatedMesh, what: string, condition: () => boolean, limitMs = 60_000): void {
+export function awaitCondition(
+  mesh: SimulatedMesh,
+  what: string,
+  condition: () => boolean,
+  limitMs = 60_000,
+): void {
   if (!mesh.world.runUntil(condition, limitMs, STEP_MS)) {
     assert.fail(`not within ${limitMs} ms: ${what}; ${peerStatuses(mesh)}`)
   }

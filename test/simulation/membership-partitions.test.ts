@@ -10,12 +10,12 @@ import {
   addressOf,
   awaitCondition,
   awaitConverged,
-  generationsOf,
   count,
   formMesh,
-  preformedMesh,
+  generationsOf,
   idOf,
   isSideConverged,
+  preformedMesh,
   SimulatedMesh,
 } from './membership-helpers.ts'
 
@@ -84,15 +84,11 @@ seeded('keep-oldest: the side with the oldest member survives, even if it is sma
   checkPartition(mesh, [0, 1], [0, 1], [2, 3, 4])
 })
 
-seeded(
-  'static-quorum: the side with a quorum survives, and no side does if none has one',
-  [1],
-  (seed) => {
-    const splitBrain = settings({ strategy: 'static-quorum', quorumSize: 3 })
-    checkPartition(meshWithHeartbeats(seed, 5, splitBrain), [1, 3, 4], [0, 2], [1, 3, 4])
-    checkPartition(meshWithHeartbeats(seed, 5, splitBrain), [], [0, 1], [2, 3], [4])
-  },
-)
+seeded('static-quorum: the side with a quorum survives, and no side does if none has one', [1], (seed) => {
+  const splitBrain = settings({ strategy: 'static-quorum', quorumSize: 3 })
+  checkPartition(meshWithHeartbeats(seed, 5, splitBrain), [1, 3, 4], [0, 2], [1, 3, 4])
+  checkPartition(meshWithHeartbeats(seed, 5, splitBrain), [], [0, 1], [2, 3], [4])
+})
 
 seeded('down-all: all members down themselves and bootstrap a new mesh', [1], (seed) => {
   const mesh = meshWithHeartbeats(seed, 4, settings({ strategy: 'down-all' }))
@@ -137,7 +133,11 @@ seeded('a partition that heals before the deadline downs no member', [1, 2], (se
   mesh.world.runFor(10_000)
   assert.ok(count(mesh, 'peer_dead') > 0)
   mesh.world.heal()
-  awaitCondition(mesh, 'all are in reach again', () => mesh.isConverged && count(mesh, 'member_reachable') > 0)
+  awaitCondition(
+    mesh,
+    'all are in reach again',
+    () => mesh.isConverged && count(mesh, 'member_reachable') > 0,
+  )
   assert.deepEqual(generationsOf(mesh, [0, 3, 5, 9]), births)
   assert.equal(count(mesh, 'member_downed', 'self_reborn'), 0)
 })
@@ -156,17 +156,21 @@ seeded(
   },
 )
 
-seeded('a member reachable from only one peer gets at most two members downed, never the whole mesh', [1, 2, 3], (seed) => {
-  const mesh = preformedMesh(seed, 6)
-  const births = generationsOf(mesh, [0, 1, 2, 3, 4, 5])
-  for (const index of [0, 1, 2, 3]) mesh.cut(index, 5)
-  mesh.world.runFor(60_000)
-  mesh.world.heal()
-  awaitConverged(mesh, 6)
-  const rejoined = generationsOf(mesh, [0, 1, 2, 3, 4, 5]).filter((birth, index) => birth !== births[index])
-  // The resolver's rule for indirectly connected members downs those that report each other.
-  assert.equal(rejoined.length <= 2, true, `${rejoined.length} were given up`)
-})
+seeded(
+  'a member reachable from only one peer gets at most two members downed, never the whole mesh',
+  [1, 2, 3],
+  (seed) => {
+    const mesh = preformedMesh(seed, 6)
+    const births = generationsOf(mesh, [0, 1, 2, 3, 4, 5])
+    for (const index of [0, 1, 2, 3]) mesh.cut(index, 5)
+    mesh.world.runFor(60_000)
+    mesh.world.heal()
+    awaitConverged(mesh, 6)
+    const rejoined = generationsOf(mesh, [0, 1, 2, 3, 4, 5]).filter((birth, index) => birth !== births[index])
+    // The resolver's rule for indirectly connected members downs those that report each other.
+    assert.equal(rejoined.length <= 2, true, `${rejoined.length} were given up`)
+  },
+)
 
 seeded(
   'a node that was removed without notice, and has removed others itself, learns of its removal and joins again',
@@ -293,19 +297,15 @@ seeded('no member is declared dead at 10% packet loss or evicted at 30%', [1, 2,
   }
 })
 
-seeded(
-  'a mesh forms, loses a member and readmits it at 20% packet loss',
-  [1, 2],
-  (seed) => {
-    const links = { lossRate: 0.2, duplicateRate: 0.1, latencyMsMin: 1, latencyMsMax: 80 }
-    const mesh = formMesh(seed, 10, { links, startsPerSecond: 10 })
-    mesh.crash(4)
-    awaitConverged(mesh, 9, 120_000)
-    mesh.start(4)
-    awaitConverged(mesh, 10, 120_000)
-    assert.equal(count(mesh, 'self_reborn'), 0)
-  },
-)
+seeded('a mesh forms, loses a member and readmits it at 20% packet loss', [1, 2], (seed) => {
+  const links = { lossRate: 0.2, duplicateRate: 0.1, latencyMsMin: 1, latencyMsMax: 80 }
+  const mesh = formMesh(seed, 10, { links, startsPerSecond: 10 })
+  mesh.crash(4)
+  awaitConverged(mesh, 9, 120_000)
+  mesh.start(4)
+  awaitConverged(mesh, 10, 120_000)
+  assert.equal(count(mesh, 'self_reborn'), 0)
+})
 
 seeded('corrupted, duplicated and delayed encrypted packets change nothing', [1], (seed) => {
   const links = { corruptRate: 0.2, duplicateRate: 0.2, latencyMsMax: 100 }
@@ -317,21 +317,25 @@ seeded('corrupted, duplicated and delayed encrypted packets change nothing', [1]
   assert.ok(dropped.sealed > 0 && dropped.replayed > 0, JSON.stringify(dropped))
 })
 
-seeded('the mesh stays intact when links are clogged one by one and cleared in a different order', [1, 2, 3], (seed) => {
-  const mesh = preformedMesh(seed, 7)
-  const { rng } = mesh.world
-  const order = Array.from({ length: 7 }, (_, index) => [rng.random(), index] as const).sort()
-  for (const [, index] of order) {
-    for (let other = 0; other < 7; other++) if (other !== index && rng.chance(0.5)) mesh.cut(index, other)
-    mesh.world.runFor(3000)
-  }
-  for (const [, index] of order.reverse()) {
-    for (let other = 0; other < 7; other++) {
-      mesh.world.mend(addressOf(index), addressOf(other))
-      mesh.world.mend(addressOf(other), addressOf(index))
+seeded(
+  'the mesh stays intact when links are clogged one by one and cleared in a different order',
+  [1, 2, 3],
+  (seed) => {
+    const mesh = preformedMesh(seed, 7)
+    const { rng } = mesh.world
+    const order = Array.from({ length: 7 }, (_, index) => [rng.random(), index] as const).sort()
+    for (const [, index] of order) {
+      for (let other = 0; other < 7; other++) if (other !== index && rng.chance(0.5)) mesh.cut(index, other)
+      mesh.world.runFor(3000)
     }
-    mesh.world.runFor(2000)
-  }
-  mesh.world.heal()
-  awaitConverged(mesh, 7, 120_000)
-})
+    for (const [, index] of order.reverse()) {
+      for (let other = 0; other < 7; other++) {
+        mesh.world.mend(addressOf(index), addressOf(other))
+        mesh.world.mend(addressOf(other), addressOf(index))
+      }
+      mesh.world.runFor(2000)
+    }
+    mesh.world.heal()
+    awaitConverged(mesh, 7, 120_000)
+  },
+)

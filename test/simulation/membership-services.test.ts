@@ -12,9 +12,9 @@ import {
   awaitConverged,
   count,
   formMesh,
-  preformedMesh,
   idOf,
   others,
+  preformedMesh,
   SimulatedMesh,
 } from './membership-helpers.ts'
 
@@ -120,7 +120,8 @@ seeded(
     assert.equal(count(mesh, 'member_downed', 'member_removed', 'self_reborn'), 0)
     // Events inside one of the sides are resolved there meanwhile.
     mesh.crash(7)
-    const hasLeft = (index: number): boolean => !mesh.at(index).generation.agreement.state.members.has(idOf(7))
+    const hasLeft = (index: number): boolean =>
+      !mesh.at(index).generation.agreement.state.members.has(idOf(7))
     awaitCondition(mesh, 'it is removed in its data centre', () => [4, 5, 6].every(hasLeft))
     assert.equal(hasLeft(0), false)
     mesh.world.heal()
@@ -129,18 +130,22 @@ seeded(
   },
 )
 
-seeded('a partition within a data center is resolved locally, regardless of the other data center', [1], (seed) => {
-  const mesh = preformedMesh(seed, 8, { rolesOf, seedsOf: () => [addressOf(0), addressOf(4)] })
-  const births = [0, 1, 2, 4, 5, 6, 7].map((index) => mesh.at(index).self.birth)
-  mesh.partition([3], [0, 1, 2, 4, 5, 6, 7])
-  awaitCondition(mesh, 'it gives up', () => !mesh.at(3).generation.agreement.isMember, 90_000)
-  mesh.world.heal()
-  awaitConverged(mesh, 8, 120_000)
-  assert.deepEqual(
-    [0, 1, 2, 4, 5, 6, 7].map((index) => mesh.at(index).self.birth),
-    births,
-  )
-})
+seeded(
+  'a partition within a data center is resolved locally, regardless of the other data center',
+  [1],
+  (seed) => {
+    const mesh = preformedMesh(seed, 8, { rolesOf, seedsOf: () => [addressOf(0), addressOf(4)] })
+    const births = [0, 1, 2, 4, 5, 6, 7].map((index) => mesh.at(index).self.birth)
+    mesh.partition([3], [0, 1, 2, 4, 5, 6, 7])
+    awaitCondition(mesh, 'it gives up', () => !mesh.at(3).generation.agreement.isMember, 90_000)
+    mesh.world.heal()
+    awaitConverged(mesh, 8, 120_000)
+    assert.deepEqual(
+      [0, 1, 2, 4, 5, 6, 7].map((index) => mesh.at(index).self.birth),
+      births,
+    )
+  },
+)
 
 seeded(
   'with heartbeats enabled, every member sends to every other, and SWIM probes any that go silent',
@@ -176,30 +181,30 @@ seeded('heartbeats to a sample of the peers eventually reach all of them', [1], 
   }
 })
 
-seeded("a member's update about itself reaches all members and is not treated as a suspicion", [1], (seed) => {
-  const mesh = formMesh(seed, 6)
-  assert.equal(mesh.at(2).updateSelf({ meta: Buffer.from('zone=7') }), true)
-  const metaAt = (index: number): string => textOf(mesh.at(index).generation.swim.get(idOf(2))!.record.meta)
-  awaitCondition(mesh, 'all know it', () => others(6, 2).every((index) => metaAt(index) === 'zone=7'), 5000)
-  assert.equal(mesh.eventsOf('peer_updated', idOf(2)).length, 5)
-  assert.equal(mesh.at(2).updateSelf({ meta: new Uint8Array(513) }), false)
-  assert.equal(count(mesh, 'peer_suspect'), 0)
-})
-
 seeded(
-  "a member's lost update about itself is requested after its next heartbeat",
-  [1, 2],
+  "a member's update about itself reaches all members and is not treated as a suspicion",
+  [1],
   (seed) => {
-    const mesh = formMesh(seed, 3, { membership: { heartbeats: {} } })
-    const { generation } = mesh.at(2)
-    mesh.at(2).updateSelf({ meta: Buffer.from('ready') })
-    // As if every datagram with this event had been lost.
-    while (generation.swim.takeBroadcasts(1400).length > 0);
+    const mesh = formMesh(seed, 6)
+    assert.equal(mesh.at(2).updateSelf({ meta: Buffer.from('zone=7') }), true)
     const metaAt = (index: number): string => textOf(mesh.at(index).generation.swim.get(idOf(2))!.record.meta)
-    awaitCondition(mesh, 'all know it', () => metaAt(0) === 'ready' && metaAt(1) === 'ready', 3000)
+    awaitCondition(mesh, 'all know it', () => others(6, 2).every((index) => metaAt(index) === 'zone=7'), 5000)
+    assert.equal(mesh.eventsOf('peer_updated', idOf(2)).length, 5)
+    assert.equal(mesh.at(2).updateSelf({ meta: new Uint8Array(513) }), false)
     assert.equal(count(mesh, 'peer_suspect'), 0)
   },
 )
+
+seeded("a member's lost update about itself is requested after its next heartbeat", [1, 2], (seed) => {
+  const mesh = formMesh(seed, 3, { membership: { heartbeats: {} } })
+  const { generation } = mesh.at(2)
+  mesh.at(2).updateSelf({ meta: Buffer.from('ready') })
+  // As if every datagram with this event had been lost.
+  while (generation.swim.takeBroadcasts(1400).length > 0);
+  const metaAt = (index: number): string => textOf(mesh.at(index).generation.swim.get(idOf(2))!.record.meta)
+  awaitCondition(mesh, 'all know it', () => metaAt(0) === 'ready' && metaAt(1) === 'ready', 3000)
+  assert.equal(count(mesh, 'peer_suspect'), 0)
+})
 
 seeded(
   'two processes with the same ID do not refute each other forever: one is notified that it lost',

@@ -8,9 +8,9 @@ import {
   addressOf,
   awaitCondition,
   awaitConverged,
-  generationsOf,
   count,
   formMesh,
+  generationsOf,
   idOf,
   isSideConverged,
   others,
@@ -64,7 +64,8 @@ test('restarted nodes bootstrap a new mesh if only a dead joining member remains
   // While a member is frozen, the leader neither promotes a joining member to up nor removes a member.
   mesh.pause(1)
   mesh.start(3)
-  const knowsNewcomer = (index: number) => () => mesh.at(index).generation.agreement.state.members.has(idOf(3))
+  const knowsNewcomer = (index: number) => () =>
+    mesh.at(index).generation.agreement.state.members.has(idOf(3))
   awaitCondition(mesh, 'the leader lists the newcomer', knowsNewcomer(0))
   // No node can prove that the newcomer is dead, so none may take the mesh over (gossip/agreement/agreement.ts).
   mesh.crash(3)
@@ -98,7 +99,11 @@ test('a member that was frozen while its mesh was re-bootstrapped must join as a
   const [first, last] = generationsOf(mesh, [0, 2])
   for (const index of [0, 2]) mesh.at(index).generation.agreement.down([0, 1, 2].map(idOf))
   const isRejoining = (): boolean => mesh.at(0).self.birth > first! && mesh.at(2).self.birth > last!
-  awaitCondition(mesh, 'the others have founded the mesh again', () => isRejoining() && isSideConverged(mesh, [0, 2]))
+  awaitCondition(
+    mesh,
+    'the others have founded the mesh again',
+    () => isRejoining() && isSideConverged(mesh, [0, 2]),
+  )
   mesh.resume(1)
   awaitConverged(mesh, 3)
   assert.ok(mesh.at(1).self.birth > birth!)
@@ -149,17 +154,21 @@ seeded('every node reports a suspected member as dead before reporting it as dow
   }
 })
 
-seeded('when the leader crashes, the next one takes over, removes it and admits new members', [1, 2], (seed) => {
-  const mesh = formMesh(seed, 5, { seedsOf: () => [addressOf(0), addressOf(1)] })
-  mesh.crash(0)
-  awaitConverged(mesh, mesh.running.length, 60_000)
-  for (const one of mesh.running) assert.equal(one.snapshot().leader, idOf(1))
-  const primariesLost = mesh.eventsOf('leader_changed').filter((each) => each.by === idOf(4))
-  const last = primariesLost.at(-1)!.event
-  assert.deepEqual(last, { type: 'leader_changed', from: idOf(0), to: idOf(1) })
-  mesh.start(5)
-  awaitConverged(mesh, 5, 30_000)
-})
+seeded(
+  'when the leader crashes, the next one takes over, removes it and admits new members',
+  [1, 2],
+  (seed) => {
+    const mesh = formMesh(seed, 5, { seedsOf: () => [addressOf(0), addressOf(1)] })
+    mesh.crash(0)
+    awaitConverged(mesh, mesh.running.length, 60_000)
+    for (const one of mesh.running) assert.equal(one.snapshot().leader, idOf(1))
+    const primariesLost = mesh.eventsOf('leader_changed').filter((each) => each.by === idOf(4))
+    const last = primariesLost.at(-1)!.event
+    assert.deepEqual(last, { type: 'leader_changed', from: idOf(0), to: idOf(1) })
+    mesh.start(5)
+    awaitConverged(mesh, 5, 30_000)
+  },
+)
 
 seeded('a leaving member is removed without suspicion, and learns of its removal last', [1, 2], (seed) => {
   for (const leaver of [0, 3]) {
@@ -195,14 +204,18 @@ seeded(
   },
 )
 
-seeded('when all members leave simultaneously, none waits for members that have already left', [1, 2, 3, 4, 5], (seed) => {
-  for (const size of [2, 3, 5]) {
-    const mesh = formMesh(seed, size)
-    mesh.world.runFor(seed * 370)
-    for (let index = 0; index < size; index++) mesh.at(index).leave()
-    awaitCondition(mesh, `all ${size} have left`, () => mesh.running.length === 0, 1500)
-  }
-})
+seeded(
+  'when all members leave simultaneously, none waits for members that have already left',
+  [1, 2, 3, 4, 5],
+  (seed) => {
+    for (const size of [2, 3, 5]) {
+      const mesh = formMesh(seed, size)
+      mesh.world.runFor(seed * 370)
+      for (let index = 0; index < size; index++) mesh.at(index).leave()
+      awaitCondition(mesh, `all ${size} have left`, () => mesh.running.length === 0, 1500)
+    }
+  },
+)
 
 seeded('the last member can leave, and a new single-node mesh can be bootstrapped', [1], (seed) => {
   const mesh = formMesh(seed, 1)
@@ -213,37 +226,37 @@ seeded('the last member can leave, and a new single-node mesh can be bootstrappe
   awaitConverged(mesh, 1, 10_000)
 })
 
-seeded('an immediately restarted process joins as a new generation, and the old one is removed', [1, 2, 3], (seed) => {
-  for (const size of [3, 10]) {
-    const mesh = formMesh(seed, size)
-    for (const index of [1, 0]) {
-      const former = mesh.at(index).self.birth
-      const restarted = mesh.start(index, [addressOf(0), addressOf(2)])
-      assert.equal(restarted.self.birth > former, true)
-      awaitConverged(mesh, mesh.running.length, 60_000)
-      const removed = mesh.eventsOf('member_removed', idOf(index))
-      assert.equal(new Set(removed.map((each) => each.by)).size >= size - 1, true)
-    }
-    assert.equal(count(mesh, 'peer_dead'), 0, 'nobody was taken for dead')
-  }
-})
-
 seeded(
-  'a removed node that returns is alive and up again with a higher generation',
-  [1, 2],
+  'an immediately restarted process joins as a new generation, and the old one is removed',
+  [1, 2, 3],
   (seed) => {
-    const mesh = formMesh(seed, 5)
-    const { birth } = mesh.at(4).self
-    mesh.crash(4)
-    awaitConverged(mesh, mesh.running.length, 60_000)
-    mesh.start(4)
-    awaitConverged(mesh, 5, 30_000)
-    for (const one of mesh.running) {
-      assert.equal(one.generation.swim.get(idOf(4))!.record.birth > birth, true)
-      assert.equal(one.generation.agreement.state.members.get(idOf(4))!.birth > birth, true)
+    for (const size of [3, 10]) {
+      const mesh = formMesh(seed, size)
+      for (const index of [1, 0]) {
+        const former = mesh.at(index).self.birth
+        const restarted = mesh.start(index, [addressOf(0), addressOf(2)])
+        assert.equal(restarted.self.birth > former, true)
+        awaitConverged(mesh, mesh.running.length, 60_000)
+        const removed = mesh.eventsOf('member_removed', idOf(index))
+        assert.equal(new Set(removed.map((each) => each.by)).size >= size - 1, true)
+      }
+      assert.equal(count(mesh, 'peer_dead'), 0, 'nobody was taken for dead')
     }
   },
 )
+
+seeded('a removed node that returns is alive and up again with a higher generation', [1, 2], (seed) => {
+  const mesh = formMesh(seed, 5)
+  const { birth } = mesh.at(4).self
+  mesh.crash(4)
+  awaitConverged(mesh, mesh.running.length, 60_000)
+  mesh.start(4)
+  awaitConverged(mesh, 5, 30_000)
+  for (const one of mesh.running) {
+    assert.equal(one.generation.swim.get(idOf(4))!.record.birth > birth, true)
+    assert.equal(one.generation.agreement.state.members.get(idOf(4))!.birth > birth, true)
+  }
+})
 
 seeded('the mesh recovers when all but one member restart simultaneously', [1, 2, 3], (seed) => {
   for (const survivor of [0, 5]) {
@@ -253,13 +266,17 @@ seeded('the mesh recovers when all but one member restart simultaneously', [1, 2
   }
 })
 
-seeded('the mesh recovers when all but one member crash, stay down and then restart simultaneously', [1, 2, 3], (seed) => {
-  const mesh = formMesh(seed, 10, { seedsOf: () => [addressOf(0), addressOf(5)] })
-  for (const index of others(10, 5)) mesh.crash(index)
-  mesh.world.runFor(seed * 5000)
-  for (const index of others(10, 5)) mesh.start(index)
-  awaitConverged(mesh, 10, 120_000)
-})
+seeded(
+  'the mesh recovers when all but one member crash, stay down and then restart simultaneously',
+  [1, 2, 3],
+  (seed) => {
+    const mesh = formMesh(seed, 10, { seedsOf: () => [addressOf(0), addressOf(5)] })
+    for (const index of others(10, 5)) mesh.crash(index)
+    mesh.world.runFor(seed * 5000)
+    for (const index of others(10, 5)) mesh.start(index)
+    awaitConverged(mesh, 10, 120_000)
+  },
+)
 
 seeded('a rolling restart never breaks membership agreement', [1, 2], (seed) => {
   const mesh = formMesh(seed, 6, { seedsOf: () => [addressOf(0), addressOf(1), addressOf(2)] })

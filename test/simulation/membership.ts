@@ -109,7 +109,13 @@ export interface FaultStats {
 
 /** Runs a mesh with datagram loss on every link. */
 export function measureLoss(size: number, lossRate: number, minutes: number, seed: number): FaultStats {
-  const mesh = new SimulatedMesh({ seed, size, isPreformed: true, links: { lossRate }, pool: new MembersPool() })
+  const mesh = new SimulatedMesh({
+    seed,
+    size,
+    isPreformed: true,
+    links: { lossRate },
+    pool: new MembersPool(),
+  })
   mesh.world.runFor(minutes * 60_000)
   return faultStatsOf(mesh, seed)
 }

@@ -7,9 +7,9 @@ import test from 'node:test'
 import zlib from 'node:zlib'
 import { verbs } from '../../src/transport/verbs.ts'
 import { encodeRequest, ReplyParser, show } from '../support/reply.ts'
+import { keyAt, runUntil, runUntilStable, SPREAD, threeNodes } from './data-helpers.ts'
 import type { DataMesh } from './data-mesh.ts'
 import { CLIENTS_PORT, type DataNode } from './data-node.ts'
-import { keyAt, runUntil, runUntilStable, SPREAD, threeNodes } from './data-helpers.ts'
 import { EdgeNodes } from './edge-nodes.ts'
 
 const SECRET = { 'mesh-secret': 'of the simulated mesh' }

@@ -55,7 +55,8 @@ export const expiringRegister: Model = {
   step(state, operation) {
     const [name, , value] = operation.args
     if (name === 'SET') return value!
-    if (name === 'GET') return replyMatches(operation, state) ? state : replyMatches(operation, NONE) ? NONE : undefined
+    if (name === 'GET')
+      return replyMatches(operation, state) ? state : replyMatches(operation, NONE) ? NONE : undefined
     return replyMatches(operation, '0') || (state !== NONE && replyMatches(operation, '1')) ? NONE : undefined
   },
 }

@@ -7,9 +7,9 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { verbs } from '../../src/transport/verbs.ts'
 import { encodeRequest, type Reply, ReplyParser, show } from '../support/reply.ts'
+import { isPrimary, runUntil, runUntilStable } from './data-helpers.ts'
 import { DataMesh } from './data-mesh.ts'
 import { CLIENTS_PORT, type DataNode } from './data-node.ts'
-import { isPrimary, runUntil, runUntilStable } from './data-helpers.ts'
 import { EdgeNodes } from './edge-nodes.ts'
 
 /** Some round trips, and less than any timeout. */
@@ -181,7 +181,10 @@ withEitherPlacement(
   'an event is relayed from the reply of SUBSCRIBE on, and only while it has a subscriber',
   (scenario) => {
     configure(scenario, 'notify-keyspace-events', 'KEA')
-    const [writer, listener] = [scenario.connect(scenario.primary), scenario.connect(scenario.replica, 'SUBSCRIBE other')]
+    const [writer, listener] = [
+      scenario.connect(scenario.primary),
+      scenario.connect(scenario.replica, 'SUBSCRIBE other'),
+    ]
     const before = scenario.relayedCount
     writer.call('SET k unheard')
     const [from, to] = [scenario.replica.address, scenario.primary.address]
@@ -252,7 +255,13 @@ withEitherPlacement('PUBSUB, PUBLISH and SPUBLISH count the subscribers of all n
   }
   scenario.pass()
   for (const listener of listeners) assert.equal(listener.messages().length, 18)
-  const client = scenario.connect(scenario.replica, 'MULTI', 'SET {shard} v', 'PUBLISH news c', 'SPUBLISH shard d')
+  const client = scenario.connect(
+    scenario.replica,
+    'MULTI',
+    'SET {shard} v',
+    'PUBLISH news c',
+    'SPUBLISH shard d',
+  )
   assert.equal(client.call('EXEC'), '[+OK, :12, :6]')
   assert.equal(client.call("EVAL return~redis.call('pubsub','numsub','news') 1 k"), '["news", :6]')
   for (const listener of listeners) listener.close()
@@ -475,43 +484,51 @@ withEitherPlacement(
   },
 )
 
-withEitherPlacement('after MESH SCOPE NODE a client observes and administers only its own node', (scenario) => {
-  configure(scenario, 'notify-keyspace-events', 'KA')
-  const { primary, replica } = scenario
-  const far = scenario.connect(primary, 'CLIENT SETNAME far')
-  const farListener = scenario.connect(primary, 'SUBSCRIBE news', 'PSUBSCRIBE n*')
-  const client = scenario.connect(replica, 'CLIENT SETNAME near', 'MESH SCOPE NODE')
-  assert.equal(client.call('MESH SCOPE'), '"node"')
-  assert.equal(client.call('MESH SCOPE ALL'), '-ERR syntax error')
-  const pubsub = ['NUMSUB news', 'NUMPAT', 'CHANNELS'].map((args) => client.call(`PUBSUB ${args}`))
-  assert.deepEqual(pubsub, ['["news", :0]', ':0', '[]'])
-  assert.deepEqual(namesIn(client.text('CLIENT LIST')), ['near'])
-  assert.equal(client.call('CLIENT KILL TYPE pubsub'), ':0')
-  const observers = ['MONITOR', 'SUBSCRIBE __keyspace@0__:k'].map((one) =>
-    scenario.connect(replica, 'MESH SCOPE NODE', one),
-  )
-  client.call('CLIENT PAUSE 60000')
-  primary.node.state.slowLog.thresholdUs = 0
-  scenario.pass()
-  observers[0]!.replies.length = 0
-  assert.equal(far.call('SET k v'), '+OK')
-  primary.node.state.slowLog.thresholdUs = -1
-  scenario.pass()
-  assert.deepEqual([...observers.map(({ replies }) => replies.length), farListener.isClosed], [0, 0, false])
-  client.call('CLIENT UNPAUSE')
-  assert.equal(client.call('SLOWLOG LEN'), ':0')
-  client.call('RESET')
-  assert.equal(client.call('SLOWLOG LEN'), ':1')
-  configure(scenario, 'command-scope', 'node')
-  assert.equal(scenario.connect(replica).call('PUBSUB NUMPAT'), ':0')
-  configure(scenario, 'command-scope', 'mesh')
-})
+withEitherPlacement(
+  'after MESH SCOPE NODE a client observes and administers only its own node',
+  (scenario) => {
+    configure(scenario, 'notify-keyspace-events', 'KA')
+    const { primary, replica } = scenario
+    const far = scenario.connect(primary, 'CLIENT SETNAME far')
+    const farListener = scenario.connect(primary, 'SUBSCRIBE news', 'PSUBSCRIBE n*')
+    const client = scenario.connect(replica, 'CLIENT SETNAME near', 'MESH SCOPE NODE')
+    assert.equal(client.call('MESH SCOPE'), '"node"')
+    assert.equal(client.call('MESH SCOPE ALL'), '-ERR syntax error')
+    const pubsub = ['NUMSUB news', 'NUMPAT', 'CHANNELS'].map((args) => client.call(`PUBSUB ${args}`))
+    assert.deepEqual(pubsub, ['["news", :0]', ':0', '[]'])
+    assert.deepEqual(namesIn(client.text('CLIENT LIST')), ['near'])
+    assert.equal(client.call('CLIENT KILL TYPE pubsub'), ':0')
+    const observers = ['MONITOR', 'SUBSCRIBE __keyspace@0__:k'].map((one) =>
+      scenario.connect(replica, 'MESH SCOPE NODE', one),
+    )
+    client.call('CLIENT PAUSE 60000')
+    primary.node.state.slowLog.thresholdUs = 0
+    scenario.pass()
+    observers[0]!.replies.length = 0
+    assert.equal(far.call('SET k v'), '+OK')
+    primary.node.state.slowLog.thresholdUs = -1
+    scenario.pass()
+    assert.deepEqual([...observers.map(({ replies }) => replies.length), farListener.isClosed], [0, 0, false])
+    client.call('CLIENT UNPAUSE')
+    assert.equal(client.call('SLOWLOG LEN'), ':0')
+    client.call('RESET')
+    assert.equal(client.call('SLOWLOG LEN'), ':1')
+    configure(scenario, 'command-scope', 'node')
+    assert.equal(scenario.connect(replica).call('PUBSUB NUMPAT'), ':0')
+    configure(scenario, 'command-scope', 'mesh')
+  },
+)
 
 withEitherPlacement(
   'inside MULTI, CLIENT KILL acts on all nodes, and its reply is that of this node',
   (scenario) => {
     const listeners = scenario.atEach('SUBSCRIBE news')
-    const client = scenario.connect(scenario.replica, 'MULTI', 'PUBSUB NUMSUB news', 'CLIENT KILL TYPE pubsub')
+    const client = scenario.connect(
+      scenario.replica,
+      'MULTI',
+      'PUBSUB NUMSUB news',
+      'CLIENT KILL TYPE pubsub',
+    )
     assert.equal(client.call('EXEC'), '[["news", :6], :1]')
     scenario.until(() => listeners.every(({ isClosed }) => isClosed))
   },

@@ -5,7 +5,7 @@
  * red, the operator follows the suggested fix: `forget` for a node that will not return, `dissolve` for the newer of
  * two meshes.
  *
- * Without persistence, two events may lose writes (docs/inside/promises.md, "Not promised"). After either one the
+ * Without persistence, two events may lose writes (docs/internals/guarantees.md, "Not promised"). After either one the
  * history is not checked, but the mesh must still heal. Two meshes must stay separate, and no node may discard its keys
  * without an operator command.
  */
@@ -15,9 +15,9 @@ import { OverviewFeed } from '../../src/mesh/management/overview-feed.ts'
 import type { Overview } from '../../src/mesh/management/reports.ts'
 import { NO_PRIMARY } from '../../src/replication/ownership/slot-roles.ts'
 import type { SimulatedWorld } from '../support/simulated-world.ts'
+import { runUntil } from './data-helpers.ts'
 import { type DataMesh, nameOf } from './data-mesh.ts'
 import type { DataNode } from './data-node.ts'
-import { runUntil } from './data-helpers.ts'
 
 const POLL_INTERVAL_MS = 700
 /** How long health must be red before the operator applies the suggested fix. */
@@ -175,7 +175,11 @@ export class Operator {
   #onRed(queried: DataNode, { awaited, meshId, otherMesh }: Overview): void {
     const { nowMs } = this.#world
     this.#redSinceMs ??= nowMs
-    if (nowMs - this.#redSinceMs < INTERVENE_AFTER_MS || this.#undo.size > 0 || !this.#mesh.up.includes(queried))
+    if (
+      nowMs - this.#redSinceMs < INTERVENE_AFTER_MS ||
+      this.#undo.size > 0 ||
+      !this.#mesh.up.includes(queried)
+    )
       return
     const { management } = queried.mesh
     if (otherMesh !== null) {
@@ -239,7 +243,8 @@ export class Operator {
       )
         this.#allowLoss('a node without seeds has restarted out of reach')
     }
-    if (method === 'SIGTERM') mesh.terminate(number, () => this.#scheduleUndo(this.#isOver ? 0 : awayMs, start))
+    if (method === 'SIGTERM')
+      mesh.terminate(number, () => this.#scheduleUndo(this.#isOver ? 0 : awayMs, start))
     else {
       mesh.crash(number, method === 'power')
       this.#scheduleUndo(awayMs, start)

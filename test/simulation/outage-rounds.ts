@@ -14,7 +14,7 @@ import type { AddClient } from './data.ts'
 import type { DataClient } from './data-client.ts'
 import { type DataMesh, nameOf } from './data-mesh.ts'
 import { HAZARDS, type Hazard, type Theme } from './outage-themes.ts'
-import { acceptEmptyDisks, isFullyRecovered, damageDisk } from './power-losses.ts'
+import { acceptEmptyDisks, damageDisk, isFullyRecovered } from './power-losses.ts'
 
 /** Yields the milliseconds to wait. */
 type Steps = Generator<number, void>

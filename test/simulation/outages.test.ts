@@ -4,8 +4,8 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { SLOT_COUNT } from '../../src/store/index/hash-slot.ts'
 import { DataClient } from './data-client.ts'
-import { DataMesh } from './data-mesh.ts'
 import { isPrimary, replyOf, runUntilStable, SPREAD, threeNodes } from './data-helpers.ts'
+import { DataMesh } from './data-mesh.ts'
 import type { Operation } from './history.ts'
 
 const KEYS = Array.from({ length: 200 }, (_, i) => `k${i}`)

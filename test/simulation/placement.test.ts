@@ -10,8 +10,8 @@ import { verbs } from '../../src/transport/verbs.ts'
 import { show } from '../support/reply.ts'
 import { connect } from './client-fixture.ts'
 import { DataClient, transactionOf } from './data-client.ts'
-import { DataMesh, type DataMeshOptions } from './data-mesh.ts'
 import { ownerCountAt, repeat, runUntil, runUntilStable, send } from './data-helpers.ts'
+import { DataMesh, type DataMeshOptions } from './data-mesh.ts'
 import { status, warningsOf } from './operator.ts'
 
 const DAY_MS = 86_400_000
@@ -86,9 +86,9 @@ test('a cache scales from three nodes to five and back without an operator comma
   const history = clients.flatMap((client) => client.history)
   assert.deepEqual(new Set(history.map(({ outcome }) => outcome)), new Set(['done']))
   assert.ok(history.every(({ invokedMs, returnedMs }) => returnedMs - invokedMs < 1000))
-  const replies = history.filter(({ args: args }) => args[0] === 'MGET').map(({ reply }) => show(reply))
+  const replies = history.filter(({ args }) => args[0] === 'MGET').map(({ reply }) => show(reply))
   assert.deepEqual(new Set(replies), new Set(['["1", "2", "3", "4"]']))
-  assert.equal(send(mesh, 4, 'GET n'), String(history.filter(({ args: args }) => args[0] === 'INCR').length))
+  assert.equal(send(mesh, 4, 'GET n'), String(history.filter(({ args }) => args[0] === 'INCR').length))
   runUntil(mesh, 'all five are owners', () => ownerCountAt(mesh, 0) === 5 && mesh.isStable)
   assert.match(lines.join('\n'), /stands? by.*\n(?:.*\n)*.*The keys are sharded across all nodes/)
   for (const number of late) {

@@ -41,7 +41,11 @@ export class PowerLosses {
     this.#mesh = mesh
     this.#slowMsMax = slowMsMax
     this.#gapMsMax = Math.min(7000, chaosMs / 2)
-    this.#defaultFaults = new RandomFaults(mesh, kinds, { gapMsMax: this.#gapMsMax, durationMsMin: 300, durationMsMax: 16_000 })
+    this.#defaultFaults = new RandomFaults(mesh, kinds, {
+      gapMsMax: this.#gapMsMax,
+      durationMsMin: 300,
+      durationMsMax: 16_000,
+    })
     this.#scheduleNext()
   }
 
@@ -167,7 +171,9 @@ export class PowerLosses {
   }
 
   #damageDisk(number: number): void {
-    this.#isDiskLost = damageDisk(this.#mesh, number, this.#backups.get(number), (text) => this.#logEvent(text))
+    this.#isDiskLost = damageDisk(this.#mesh, number, this.#backups.get(number), (text) =>
+      this.#logEvent(text),
+    )
   }
 }
 
@@ -195,7 +201,12 @@ export function acceptEmptyDisks(all: DataMesh, logEvent: LogEvent): void {
 }
 
 /** Damages the node's disk in a random way. Returns false if the disk was left unchanged. */
-export function damageDisk(mesh: DataMesh, number: number, backup: DiskImage | undefined, logEvent: LogEvent): boolean {
+export function damageDisk(
+  mesh: DataMesh,
+  number: number,
+  backup: DiskImage | undefined,
+  logEvent: LogEvent,
+): boolean {
   const { rng } = mesh.world
   const disk = mesh.disks[number]!
   const { image } = disk

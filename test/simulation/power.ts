@@ -10,8 +10,8 @@ import { hotAndDeletedKeys, SHORT_RETENTION } from './forgetting.ts'
 import { OutageRounds } from './outage-rounds.ts'
 import { THEMES } from './outage-themes.ts'
 import { PowerLosses } from './power-losses.ts'
+import { DEFAULT_FAULTS, type FaultKind, MEMBERSHIP_FAULTS, withSwitches } from './random-faults.ts'
 import { drawPlacement } from './run-configuration.ts'
-import { MEMBERSHIP_FAULTS, DEFAULT_FAULTS, type FaultKind, withSwitches } from './random-faults.ts'
 import type { Workload } from './workload.ts'
 
 const SETUP_SALT = -13
@@ -21,7 +21,12 @@ const STEADY_EVERY = 5
 const SWITCHES_SHARE = 1 / 6
 /** Triggers a snapshot after a few dozen writes. */
 const FREQUENT_SNAPSHOTS = { 'auto-aof-rewrite-min-size': '4000' }
-const FAULT_MIXES: readonly (readonly FaultKind[])[] = [['slow'], ['join', 'leave'], MEMBERSHIP_FAULTS, DEFAULT_FAULTS]
+const FAULT_MIXES: readonly (readonly FaultKind[])[] = [
+  ['slow'],
+  ['join', 'leave'],
+  MEMBERSHIP_FAULTS,
+  DEFAULT_FAULTS,
+]
 
 export function runPower(options: RunOptions): RunReport {
   if (options.isPersistent === false) throw new Error('The power simulation needs --appendonly yes')
@@ -40,7 +45,7 @@ function runRounds(options: RunOptions, rng: SimulatedRandom): RunReport {
       size,
       placement: options.placement ?? drawPlacement(options.seed, singlePrimaryShare),
       // Otherwise new nodes could form a majority of their own seeds and bootstrap a second mesh
-      // (docs/inside/promises.md).
+      // (docs/internals/guarantees.md).
       hasSameSeeds: true,
       // A snapshot can mask data missing from the WAL, so most seeds take one only as an injected hazard.
       directives: { ...SHORT_RETENTION, ...(rng.chance(0.2) && FREQUENT_SNAPSHOTS) },
@@ -55,7 +60,8 @@ function runSteady(options: RunOptions, rng: SimulatedRandom): RunReport {
   const mix = options.kinds ?? FAULT_MIXES[rng.below(FAULT_MIXES.length)]!
   const switches = rng.chance(SWITCHES_SHARE) && options.placement !== 'spread'
   const placement = options.placement ?? drawPlacement(options.seed, switches ? 1 : undefined)
-  const bank = (isSinglePrimary: boolean) => new Bank({ isSinglePrimary, switches, hasSmallFrames: rng.chance(0.5) })
+  const bank = (isSinglePrimary: boolean) =>
+    new Bank({ isSinglePrimary, switches, hasSmallFrames: rng.chance(0.5) })
   const workloads = [
     () => bank(placement !== 'spread'),
     () => bank(placement !== 'spread'),
@@ -72,7 +78,8 @@ function runSteady(options: RunOptions, rng: SimulatedRandom): RunReport {
       chaosMs,
       directives: FREQUENT_SNAPSHOTS,
       // With everysec, an fsync that overruns the current second would extend the loss window.
-      createInjector: (mesh) => new PowerLosses(mesh, kinds, chaosMs, workload instanceof ColdKeys ? 200 : 1500),
+      createInjector: (mesh) =>
+        new PowerLosses(mesh, kinds, chaosMs, workload instanceof ColdKeys ? 200 : 1500),
     },
     workload,
   )

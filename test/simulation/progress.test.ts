@@ -27,4 +27,8 @@ function join(seed: number): void {
   assert.deepEqual(runJoin(seed).violations, [])
 }
 
-seeded('no client gets an error while slots change owners, at startup or when a fourth node joins', [1, 2], join)
+seeded(
+  'no client gets an error while slots change owners, at startup or when a fourth node joins',
+  [1, 2],
+  join,
+)

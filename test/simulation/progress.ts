@@ -201,8 +201,12 @@ class ProgressRun {
       violations: [
         ...this.#violations,
         ...this.mesh.faults.map((fault) => `a fault of a node: ${fault}`),
-        ...this.#clients.flatMap(({ errors: clientErrors, name }) => clientErrors.map((error) => `${name}: ${error}`)),
-        ...Object.entries(errors).map(([errorCode, count]) => `${count} of ${operations} operations: ${errorCode}`),
+        ...this.#clients.flatMap(({ errors: clientErrors, name }) =>
+          clientErrors.map((error) => `${name}: ${error}`),
+        ),
+        ...Object.entries(errors).map(
+          ([errorCode, count]) => `${count} of ${operations} operations: ${errorCode}`,
+        ),
         ...failures,
         ...violations,
       ],

@@ -71,7 +71,13 @@ export const MEMBERSHIP_FAULTS: readonly FaultKind[] = ['join', 'leave', 'join',
 export const BUSY_FAULTS: readonly FaultKind[] = ['busy', 'busy', 'busy', 'busy', ...DEFAULT_FAULTS]
 
 /** The default faults plus link stalls. */
-export const LINK_STALL_FAULTS: readonly FaultKind[] = ['frames', 'frames', 'frames', 'frames', ...DEFAULT_FAULTS]
+export const LINK_STALL_FAULTS: readonly FaultKind[] = [
+  'frames',
+  'frames',
+  'frames',
+  'frames',
+  ...DEFAULT_FAULTS,
+]
 
 /** Adds placement switches, so that they make up about a third of the result. */
 export function withSwitches(kinds: readonly FaultKind[]): FaultKind[] {
@@ -158,7 +164,9 @@ export class RandomFaults {
 
   #switch(number: number): void {
     const { rng } = this.#world
-    const placing = this.#mesh.isPaused(number) ? undefined : this.#mesh.nodes[number]?.mesh.placementController
+    const placing = this.#mesh.isPaused(number)
+      ? undefined
+      : this.#mesh.nodes[number]?.mesh.placementController
     const mode = placing?.status.mode === 'spread' ? 'together' : 'spread'
     if (!placing?.setMode(mode)) return
     this.#logEvent(`placement ${mode} at ${nameOf(number)}`)

@@ -6,8 +6,8 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { TIMED_COMMANDS } from '../../src/session/response-times.ts'
 import { DataClient } from './data-client.ts'
-import { DataMesh } from './data-mesh.ts'
 import { isPrimary } from './data-helpers.ts'
+import { DataMesh } from './data-mesh.ts'
 import type { Operation } from './history.ts'
 
 const LATENCY_MS = 25

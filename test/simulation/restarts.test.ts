@@ -6,8 +6,8 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { BEACON_TARGETS_MAX } from '../../gossip/beacons.ts'
 import { FOREIGN_NODES_MAX } from '../../src/mesh/other-meshes.ts'
-import { DataMesh, type DataMeshOptions } from './data-mesh.ts'
 import { runUntil, runUntilStable, send, threeNodes } from './data-helpers.ts'
+import { DataMesh, type DataMeshOptions } from './data-mesh.ts'
 import { type DeploymentName, deploymentNamed } from './deployments.ts'
 import { EdgeNodes } from './edge-nodes.ts'
 import { status } from './operator.ts'
@@ -258,7 +258,15 @@ test('the number of beacon addresses and of tracked nodes from other meshes is b
     const address = `10.9.0.${number}:16379`
     membership.meet(address)
     otherMeshes.admits(
-      { id: address, address, generation: 1, linkSerial: 1, isTracing: false, isEdge: false, edgeUser: undefined },
+      {
+        id: address,
+        address,
+        generation: 1,
+        linkSerial: 1,
+        isTracing: false,
+        isEdge: false,
+        edgeUser: undefined,
+      },
       younger,
     )
   }

@@ -19,26 +19,20 @@ import { execFileSync } from 'node:child_process'
 import { parseArgs } from 'node:util'
 import { runBank, runSwitchingBank } from './bank.ts'
 import { type RunOptions, type RunReport, runData } from './data.ts'
-import { TABLE_HEADER, formatRun, runToJson, formatSummary, formatFailure, summaryOf } from './data-report.ts'
+import { formatFailure, formatRun, formatSummary, runToJson, summaryOf, TABLE_HEADER } from './data-report.ts'
 import { deploymentOf } from './deployments.ts'
 import { hotAndDeletedKeys, runForgetting } from './forgetting.ts'
 import { HOT_KEY_WORKLOADS } from './hot-key-workloads.ts'
 import { runLeases } from './leases.ts'
-import {
-  measureLoss,
-  measurePause,
-  measureSize,
-  type SizeStats,
-  type FaultStats,
-} from './membership.ts'
+import { type FaultStats, measureLoss, measurePause, measureSize, type SizeStats } from './membership.ts'
 import { runPower } from './power.ts'
 import { type ProgressReport, runHotKey, runJoin } from './progress.ts'
+import { isFaultKind, SLOW_PACING } from './random-faults.ts'
 import { runRuleSeeds } from './rule-seeds.ts'
 import { isPlacementMode } from './run-configuration.ts'
 import { isScenario, scenarioOf, scenarioOptions } from './scenarios.ts'
 import { isSimulatedStrategy } from './strategies.ts'
 import { runTracking } from './tracking.ts'
-import { isFaultKind, SLOW_PACING } from './random-faults.ts'
 
 /** Enough for 5,000 members that each keep a list of 5,000 members. */
 const HEAP_MEGABYTES_MAX = 14_000
@@ -102,7 +96,9 @@ function printFaultRow(title: string, name: string, runs: readonly FaultStats[])
   const total = (pick: (run: FaultStats) => number): number =>
     runs.reduce((sum, result) => sum + pick(result), 0)
   const worst = Math.max(...runs.map((result) => result.suspicionMsMax))
-  const bad = runs.filter((result) => result.falseDeaths + result.falseEvictions > 0).map((result) => result.seed)
+  const bad = runs
+    .filter((result) => result.falseDeaths + result.falseEvictions > 0)
+    .map((result) => result.seed)
   print(
     row(
       title,

@@ -10,9 +10,9 @@ import { shaOf } from '../../src/scripting/script-cache.ts'
 import type { Verbs } from '../../src/transport/verb-handlers.ts'
 import { verbs } from '../../src/transport/verbs.ts'
 import { DataClient, transactionOf } from './data-client.ts'
+import { keyAt, repeat, runUntil, runUntilStable, send, threeNodes } from './data-helpers.ts'
 import type { DataMesh } from './data-mesh.ts'
 import type { DataNode } from './data-node.ts'
-import { keyAt, repeat, runUntil, runUntilStable, send, threeNodes } from './data-helpers.ts'
 
 /** Requests are split at spaces, so the scripts have tabs. */
 const LOOP = 'while\ttrue\tdo\tend'
@@ -223,7 +223,10 @@ test('a blocked reader does not treat a stream discarded by a rollback as delete
   scenario.say(0, `XGROUP CREATE ${stream} group $ MKSTREAM`)
   const reader = scenario.begin(0, `XREADGROUP GROUP group reader BLOCK 4000 STREAMS ${stream} >`)
   scenario.mesh.world.runFor(100)
-  assert.match(scenario.say(0, `EVAL redis.call('xadd',KEYS[1],'*','a',1)${LOOP} 1 ${stream}`)[0]!, ROLLED_BACK)
+  assert.match(
+    scenario.say(0, `EVAL redis.call('xadd',KEYS[1],'*','a',1)${LOOP} 1 ${stream}`)[0]!,
+    ROLLED_BACK,
+  )
   scenario.repliesOf(reader)
   assert.equal(reader.history[0]!.reply?.type, 'nil-array')
 })

@@ -191,7 +191,8 @@ export const SCENARIOS = {
     faults.after(1000, () => {
       for (const number of faults.numbers) faults.freeze(number)
     })
-    for (const number of faults.shuffled()) faults.after(faults.between(5000, 14_000), () => faults.thaw(number))
+    for (const number of faults.shuffled())
+      faults.after(faults.between(5000, 14_000), () => faults.thaw(number))
   },
 
   /** Clocks are nearly two minutes apart, and jump. */
@@ -228,7 +229,11 @@ const SIZES: Partial<Record<Scenario, readonly [nodes: number, copies: number]>>
 }
 
 /** Returns the `runData` options for a scenario. */
-export function scenarioOptions(scenario: Scenario): { scenario: Scenario; size: number; replicationFactor: number } {
+export function scenarioOptions(scenario: Scenario): {
+  scenario: Scenario
+  size: number
+  replicationFactor: number
+} {
   const [size, replicationFactor] = SIZES[scenario] ?? [3, 3]
   return { scenario, size, replicationFactor }
 }

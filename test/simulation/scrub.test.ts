@@ -12,9 +12,9 @@ import { DELIVERY_COUNT } from '../../src/store/streams/consumer-group.ts'
 import { streamOf } from '../../src/store/streams/stream.ts'
 import { StreamId } from '../../src/store/streams/stream-id.ts'
 import { connect, type Directives } from './client-fixture.ts'
+import { isPrimary, repeat, runUntil, runUntilStable } from './data-helpers.ts'
 import { DataMesh } from './data-mesh.ts'
 import type { DataNode } from './data-node.ts'
-import { isPrimary, repeat, runUntil, runUntilStable } from './data-helpers.ts'
 import { keysWithDifferentValues } from './value-oracle.ts'
 
 type Damage = (space: Keyspace, ref: number) => void
@@ -199,7 +199,12 @@ test('a corrupt byte at a replica does not reach clients after a failover', () =
 for (const placement of ['together', 'spread'])
   for (const appendonly of ['no', 'yes'])
     test(`each type is repaired at a replica and at the primary: ${placement}, appendonly ${appendonly}`, () => {
-      const scenario = new ScrubScenario({ ...ON_DEMAND, placement, appendonly, 'enable-debug-command': 'yes' })
+      const scenario = new ScrubScenario({
+        ...ON_DEMAND,
+        placement,
+        appendonly,
+        'enable-debug-command': 'yes',
+      })
       const { mesh } = scenario
       writeCases(scenario)
       const healthy = digestsOf(scenario)
@@ -246,7 +251,10 @@ test('different encodings, idle times and early expiry raise no alarm', () => {
   }
   const large = { 'hash-max-listpack-entries': '5000', 'zset-max-listpack-entries': '5000' }
   for (const first of [0, 1, 2]) {
-    const scenario = new ScrubScenario((number) => ({ ...ON_DEMAND, ...[small, large, {}][(first + number) % 3] }))
+    const scenario = new ScrubScenario((number) => ({
+      ...ON_DEMAND,
+      ...[small, large, {}][(first + number) % 3],
+    }))
     writeCases(scenario)
     scenario.call('GET string', 'XREADGROUP GROUP b two STREAMS pending 0', 'SET brief v PX 4000')
     const { space } = scenario.replicasOf('brief')[0]!.node
@@ -352,7 +360,10 @@ test('a simulation fails on divergent values and on an unexpected alarm', () => 
 
 test('a scrub does not overflow a running export, and a key that it repairs stays in the export', () => {
   const scenario = new ScrubScenario(ON_DEMAND)
-  scenario.call('SET repaired original', ...Array.from({ length: 10 }, (_, index) => `SET long${index} ${LONG}`))
+  scenario.call(
+    'SET repaired original',
+    ...Array.from({ length: 10 }, (_, index) => `SET long${index} ${LONG}`),
+  )
   scenario.corrupt(scenario.replicasOf('repaired')[0]!, 'repaired')
   const primary = scenario.primaryOf('repaired')
   const { snapshots } = primary.node

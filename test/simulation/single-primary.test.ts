@@ -8,9 +8,9 @@ import { SERVING } from '../../src/replication/ownership/slot-roles.ts'
 import type { Wire } from '../../src/transport/wires.ts'
 import { encodeRequest, type Reply, ReplyParser, show } from '../support/reply.ts'
 import { createClientFixture } from './client-fixture.ts'
+import { runUntil, runUntilStable } from './data-helpers.ts'
 import { DataMesh } from './data-mesh.ts'
 import { CLIENTS_PORT, type DataNode } from './data-node.ts'
-import { runUntil, runUntilStable } from './data-helpers.ts'
 
 let clientCount = 0
 
@@ -139,7 +139,11 @@ class Pusher {
 }
 
 /** A client of each node but the primary pushes until 300 ms after `isOver`. None may get an error. */
-function pushAround({ mesh, replica, standby, successor }: Scenario, change: () => void, isOver: () => boolean) {
+function pushAround(
+  { mesh, replica, standby, successor }: Scenario,
+  change: () => void,
+  isOver: () => boolean,
+) {
   const { world } = mesh
   const pushers = [successor, replica, standby].map((number) => new Pusher(mesh, number))
   const pushFor = (ms: number): void => {
@@ -273,7 +277,8 @@ test('pipelines stay in order across switches to sharded mode and back', () => {
       runUntilStable(mesh)
     }
     const order = (): void => operator.send(`MESH PLACEMENT ${phase}`)
-    const isOver = (): boolean => mesh.up.every((node) => node.mesh.placementController.status.phase === phase)
+    const isOver = (): boolean =>
+      mesh.up.every((node) => node.mesh.placementController.status.phase === phase)
     assert.equal(pushAround(scenario, order, isOver).closedCount, 0)
   }
 })

@@ -6,8 +6,8 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { slotOf } from '../../src/store/index/hash-slot.ts'
 import { connect, createClientFixture } from './client-fixture.ts'
-import { DataMesh } from './data-mesh.ts'
 import { isPrimary, repeat, replyOf, runUntil, runUntilStable } from './data-helpers.ts'
+import { DataMesh } from './data-mesh.ts'
 
 /** Shorter than the failure detection timeout. */
 const STALL_MS = 1000

@@ -5,8 +5,8 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { INSUFFICIENT_CAPACITY_MESSAGE } from '../../src/replication/rebalance/import-capacity.ts'
 import { DataClient } from './data-client.ts'
-import { DataMesh } from './data-mesh.ts'
 import { runUntil, runUntilStable, send } from './data-helpers.ts'
+import { DataMesh } from './data-mesh.ts'
 import { status } from './operator.ts'
 
 const MB = 2 ** 20

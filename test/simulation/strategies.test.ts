@@ -6,8 +6,8 @@ import assert from 'node:assert/strict'
 import { seeded } from '../support/seeded.ts'
 import { runData } from './data.ts'
 import { formatFailure } from './data-report.ts'
-import { SIMULATED_STRATEGIES, type SimulatedStrategyName } from './strategies.ts'
 import { SLOW_PACING } from './random-faults.ts'
+import { SIMULATED_STRATEGIES, type SimulatedStrategyName } from './strategies.ts'
 
 const CHAOS_MS = 45_000
 const NAMES = Object.keys(SIMULATED_STRATEGIES) as SimulatedStrategyName[]

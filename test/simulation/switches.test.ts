@@ -5,8 +5,8 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { SLOT_COUNT } from '../../src/store/index/hash-slot.ts'
 import { DataClient } from './data-client.ts'
-import { DataMesh } from './data-mesh.ts'
 import { SPREAD } from './data-helpers.ts'
+import { DataMesh } from './data-mesh.ts'
 import type { Operation } from './history.ts'
 
 const KEYS = 300
@@ -39,7 +39,7 @@ function request(mesh: DataMesh, command: 'GET' | 'SET', name: string): readonly
   })
   awaits(mesh, () => client.isDone, 60_000)
   assert.deepEqual(client.errors, [])
-  for (const { outcome, args: args } of history) assert.equal(outcome, 'done', args.join(' '))
+  for (const { outcome, args } of history) assert.equal(outcome, 'done', args.join(' '))
   assert.equal(history.length, KEYS)
   return history
 }

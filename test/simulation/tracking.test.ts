@@ -8,7 +8,7 @@ import test from 'node:test'
 import { PREFIX_BYTES_MAX, PREFIXES_MAX } from '../../src/commands/connection/client-tracking.ts'
 import { FEED_BYTES_MAX } from '../../src/mesh/changed-keys.ts'
 import { encodeRequest } from '../support/reply.ts'
-import { connect, type Directives, createClientFixture } from './client-fixture.ts'
+import { connect, createClientFixture, type Directives } from './client-fixture.ts'
 import { runUntil, runUntilStable } from './data-helpers.ts'
 import { EdgeNodes } from './edge-nodes.ts'
 import { runTracking } from './tracking.ts'
@@ -60,7 +60,9 @@ test('a client gets the message for its own write with the reply, and none with 
 
 for (const isPipelined of [false, true]) {
   test(`NOLOOP does not hide a write that the client made before${isPipelined ? ', in a pipeline' : ''}`, () => {
-    const { client, mesh, writer } = cachedScenario('BCAST PREFIX k PREFIX other', { 'replica-leases': 'yes' })
+    const { client, mesh, writer } = cachedScenario('BCAST PREFIX k PREFIX other', {
+      'replica-leases': 'yes',
+    })
     for (let i = 0; i < 300; i++) client.call('GET k')
     // Invalidations wait for the lease holder, so they arrive after the replies.
     writer.send('SET other 1')

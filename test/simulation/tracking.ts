@@ -14,7 +14,7 @@ import { type RunOptions, type RunReport, runData } from './data.ts'
 import type { DataMesh } from './data-mesh.ts'
 import { CLIENTS_PORT } from './data-node.ts'
 import { grantEagerly } from './leases.ts'
-import { MEMBERSHIP_FAULTS, type Pacing, type FaultKind } from './random-faults.ts'
+import { type FaultKind, MEMBERSHIP_FAULTS, type Pacing } from './random-faults.ts'
 import type { Request, Workload } from './workload.ts'
 
 const SETUP_SALT = -14

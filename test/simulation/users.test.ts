@@ -16,9 +16,9 @@ import { Verbs } from '../../src/transport/verb-handlers.ts'
 import { isOpenToEdgeKeys, type VerbSpec, verbs } from '../../src/transport/verbs.ts'
 import { textOf } from '../../src/users/user.ts'
 import { connect, createClientFixture } from './client-fixture.ts'
+import { runUntil, runUntilStable } from './data-helpers.ts'
 import type { DataMesh } from './data-mesh.ts'
 import type { DataNode } from './data-node.ts'
-import { runUntil, runUntilStable } from './data-helpers.ts'
 import { EdgeNodes } from './edge-nodes.ts'
 
 const NO_COMMAND = /no permissions to run the '|can't run this command|no permission to execute/
@@ -112,7 +112,9 @@ test('a change at any node reaches all nodes, ends the sessions of a deleted use
 })
 
 test('a node that restarts with an old file admits no deleted user, even before it has synced with the mesh', () => {
-  const { at, mesh, other, replica } = createClientFixture(() => ({ user: 'old on >p +@all ~*\nkept on >p +ping' }))
+  const { at, mesh, other, replica } = createClientFixture(() => ({
+    user: 'old on >p +@all ~*\nkept on >p +ping',
+  }))
   at(replica).call('ACL DELUSER old')
   mesh.crash(other, false)
   mesh.isolate(mesh.addresses[other]!, true)

@@ -372,7 +372,9 @@ test('a restart ends the former process and starts the next in one step', () => 
 // Streams
 
 test('streams between two processes keep their order and lose nothing, whatever the packet loss', () => {
-  const { world, ports, texts } = createSimulation({ links: { latencyMsMin: 1, latencyMsMax: 50, lossRate: 0.3 } })
+  const { world, ports, texts } = createSimulation({
+    links: { latencyMsMin: 1, latencyMsMax: 50, lossRate: 0.3 },
+  })
   const sent: string[] = []
   for (let at = 0; at < 300; at++) {
     const bytes = bytesOf(String(at))

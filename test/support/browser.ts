@@ -16,9 +16,14 @@ const DEADLINE_MS = 60_000
  * Launches a browser that closes with the test and resolves `*.test` to localhost. If Chromium is not installed, skips
  * the test and returns undefined.
  */
-export async function browserFor(context: TestContext, location?: NodeLocation): Promise<Browser | undefined> {
+export async function browserFor(
+  context: TestContext,
+  location?: NodeLocation,
+): Promise<Browser | undefined> {
   const directories = (process.env.PATH ?? '').split(delimiter)
-  const executablePath = NAMES.flatMap((name) => directories.map((directory) => join(directory, name))).find(existsSync)
+  const executablePath = NAMES.flatMap((name) => directories.map((directory) => join(directory, name))).find(
+    existsSync,
+  )
   if (executablePath === undefined) return void context.skip('SKIPPED: chromium is not installed')
   const args = [
     '--no-proxy-server',

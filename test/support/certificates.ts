@@ -99,7 +99,12 @@ function identity(options: CertificateOptions, signer: Signer | undefined): Iden
   }
 }
 
-function certificate(options: CertificateOptions, publicKey: KeyObject, signer: Signer, extensions: Buffer[]): string {
+function certificate(
+  options: CertificateOptions,
+  publicKey: KeyObject,
+  signer: Signer,
+  extensions: Buffer[],
+): string {
   const ecdsaWithSha256 = sequence(der(0x06, hex('2a8648ce3d040302')))
   const body = sequence(
     der(0xa0, der(0x02, hex('02'))),

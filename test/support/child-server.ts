@@ -140,7 +140,8 @@ async function answersPing(host: string, port: number): Promise<boolean> {
 export async function freePorts(count: number): Promise<number> {
   const first = await (reservedBlock ??= claimPorts())
   for (let tries = 0; tries < PORTS_PER_BLOCK; tries++) {
-    if ((takenCount % PORTS_PER_BLOCK) + count > PORTS_PER_BLOCK) takenCount += PORTS_PER_BLOCK - (takenCount % PORTS_PER_BLOCK)
+    if ((takenCount % PORTS_PER_BLOCK) + count > PORTS_PER_BLOCK)
+      takenCount += PORTS_PER_BLOCK - (takenCount % PORTS_PER_BLOCK)
     const from = first + (takenCount % PORTS_PER_BLOCK)
     takenCount += count
     const all = Array.from({ length: count }, (_, i) => isFree(from + i))

@@ -153,7 +153,10 @@ function isNear(ours: Reply, theirs: Reply, tolerance: number): boolean {
   if (typeof ours.value !== 'string' || typeof theirs.value !== 'string') {
     const others = theirs.value as readonly Reply[]
     const members = ours.value as readonly Reply[]
-    return members.length === others.length && members.every((element, at) => isNear(element, others[at]!, tolerance))
+    return (
+      members.length === others.length &&
+      members.every((element, at) => isNear(element, others[at]!, tolerance))
+    )
   }
   const areCounts = /^\d+$/.test(ours.value) && /^\d+$/.test(theirs.value)
   if (!areCounts) return ours.value === theirs.value
@@ -167,7 +170,9 @@ function missingField(ours: Reply, theirs: Reply, fields: readonly string[]): st
   const missingInOurs = fields.filter((field) => !mine.has(field))
   if (missingInOurs.length > 0) return `ours has no ${missingInOurs.join(', ')}`
   const missingInOracle = fields.filter((field) => !other.has(field))
-  return missingInOracle.length > 0 ? `the oracle has no ${missingInOracle.join(', ')}: mend the script` : undefined
+  return missingInOracle.length > 0
+    ? `the oracle has no ${missingInOracle.join(', ')}: mend the script`
+    : undefined
 }
 
 /** Splits all strings in the reply into tokens at whitespace, `,`, `:` and `=`. */

@@ -5,7 +5,7 @@
  * whose reply arrives late or never.
  */
 import type { Timing } from '../../gossip/ports.ts'
-import type { LeaseResult, LeasePort } from '../../gossip/split-brain/lease.ts'
+import type { LeasePort, LeaseResult } from '../../gossip/split-brain/lease.ts'
 
 /** Network faults between a node and the lease service, evaluated once per request. */
 export interface LeaseFaults {

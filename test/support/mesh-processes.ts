@@ -89,7 +89,16 @@ export class MeshMember {
   /** Starts the process and waits until it replies to PING. It may not have discovered its peers yet. */
   async start(seeds: readonly string[]): Promise<void> {
     const { host, name, port } = this
-    const baseFlags = ['--port', String(port), '--bind', this.#location.bind ?? host, '--id', name, '--mesh', 'yes']
+    const baseFlags = [
+      '--port',
+      String(port),
+      '--bind',
+      this.#location.bind ?? host,
+      '--id',
+      name,
+      '--mesh',
+      'yes',
+    ]
     const args = [...nodeCommand(), 'start', ...baseFlags, '--seeds', seeds.join(','), ...this.#flags]
     const [command, argv] = this.#location.launch(process.execPath, args)
     const environment = { ...process.env, ...this.#environment }

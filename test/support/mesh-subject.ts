@@ -7,7 +7,7 @@
  * - a replica in a mesh with default settings.
  */
 import assert from 'node:assert/strict'
-import { primariesOf } from '../process/primaries.ts'
+import { primariesOf } from '../system/process/primaries.ts'
 import { BROKER_FLAGS, MeshProcesses, SPREAD_FLAGS, until } from './mesh-processes.ts'
 import type { Reply } from './reply.ts'
 import type { RespSocket } from './resp-socket.ts'

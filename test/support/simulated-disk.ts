@@ -4,7 +4,7 @@
  * A write is durable only once a sync that started after it has completed. A power loss keeps an arbitrary subset of
  * the unsynced sectors and directory changes. Killing a process loses nothing.
  */
-import type { DiskFile, DataDirectory } from '../../src/disk/data-directory.ts'
+import type { DataDirectory, DiskFile } from '../../src/disk/data-directory.ts'
 import type { SimulatedRandom } from './simulated-random.ts'
 
 /** Far smaller than a real sector, so that even short records can be torn. */
@@ -180,7 +180,8 @@ export class SimulatedDisk {
         inode.cached.bytes.copy(into, 0, position, position + length) >= 0,
       write: (bytes, length, position) => {
         const available = inode.cached.size + Math.max(0, this.capacityBytes - this.usedBytes) - position
-        if (available > 0) change({ position, bytes: Buffer.from(bytes.subarray(0, Math.min(length, available))) })
+        if (available > 0)
+          change({ position, bytes: Buffer.from(bytes.subarray(0, Math.min(length, available))) })
         return length <= available
       },
       truncate: (position) => change({ position }),

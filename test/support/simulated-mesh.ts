@@ -6,7 +6,7 @@
  */
 import { EMPTY_STATE } from '../../gossip/agreement/merge.ts'
 import type { MeshState, StateMember } from '../../gossip/agreement/mesh-state.ts'
-import { increment, generationKey } from '../../gossip/agreement/vector-clock.ts'
+import { generationKey, increment } from '../../gossip/agreement/vector-clock.ts'
 import {
   type Address,
   type GossipEvent,
@@ -69,7 +69,9 @@ export class SimulatedMesh {
   /** Members that are running and not paused. */
   get running(): Membership[] {
     return [...this.members.entries()]
-      .filter(([address, member]) => member.isRunning && this.world.isUp(address) && !this.world.isPaused(address))
+      .filter(
+        ([address, member]) => member.isRunning && this.world.isUp(address) && !this.world.isPaused(address),
+      )
       .map(([, membership]) => membership)
   }
 

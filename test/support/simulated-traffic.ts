@@ -38,7 +38,12 @@ export interface SimulationContext {
   readonly limits: TrafficLimits
 }
 
-export function setTimer(sim: SimulationContext, proc: SimulatedProcess, delayMs: number, run: () => void): void {
+export function setTimer(
+  sim: SimulationContext,
+  proc: SimulatedProcess,
+  delayMs: number,
+  run: () => void,
+): void {
   if (proc.isEnded) return
   sim.queue.push(sim.nowMs + (delayMs > 0 ? delayMs : 0), new TimerDue(proc, run))
 }
@@ -159,8 +164,7 @@ class DatagramArrival implements SimulatedEvent {
       to.counters.undelivered++
     } else if (proc.isPaused) {
       const chargedBytes = this.bytes.length + DATAGRAM_OVERHEAD_BYTES
-      if (!proc.holdDatagram(this, chargedBytes, sim.limits.datagramBufferBytesMax))
-        to.counters.overflowed++
+      if (!proc.holdDatagram(this, chargedBytes, sim.limits.datagramBufferBytesMax)) to.counters.overflowed++
     } else this.deliver()
   }
 

@@ -6,7 +6,14 @@
  * is down. Data for a frozen process is buffered in its kernel. When a process is killed, its kernel resets its
  * connections; a powered-off machine stays silent until it is back.
  */
-import type { AcceptWire, Address, Wire, WireCloseReason, WireEvents, Wires } from '../../src/transport/wires.ts'
+import type {
+  AcceptWire,
+  Address,
+  Wire,
+  WireCloseReason,
+  WireEvents,
+  Wires,
+} from '../../src/transport/wires.ts'
 import type { SimulatedEvent, SimulatedHost, SimulatedProcess } from './simulated-host.ts'
 import { type LinkProfile, retransmitDelayMs } from './simulated-network.ts'
 import { type SimulationContext, setTimer } from './simulated-traffic.ts'
@@ -243,7 +250,8 @@ class Endpoint implements Wire {
     const { sim } = this.wires
     const { network, nowMs } = sim
     // Once the link stops losing packets, the next retransmission succeeds, however many losses were sampled.
-    if (this.#sendQueue[0]!.isLostUntil(nowMs, network.profileOf(this.proc.host, to))) return this.#transmitNext(to)
+    if (this.#sendQueue[0]!.isLostUntil(nowMs, network.profileOf(this.proc.host, to)))
+      return this.#transmitNext(to)
     const isOpen = this.isPrivate || network.isOpen(this.proc.host, to)
     if (!isOpen || this.wires.isPoweredOff(to) || !this.#sendQueue[0]!.arrive(sim.nowMs)) {
       const retryMs = Math.min(RETRY_MS_MAX, RETRY_MS * 2 ** Math.min(this.#tries++, 8))

@@ -43,7 +43,10 @@ export class SmallMesh {
     const directories = [1, 2, 3].map((number) => mkdtempSync(join(root, `${number}-`)))
     const flags = ['--placement', placement, '--maxmemory', '128mb', '--appendonly', 'yes']
     const nodeFlags = directories.map((directory) => ['--dir', directory])
-    const small = new SmallMesh(await MeshProcesses.start(3, flags, nodeFlags, MALLOC_ENVIRONMENT), directories)
+    const small = new SmallMesh(
+      await MeshProcesses.start(3, flags, nodeFlags, MALLOC_ENVIRONMENT),
+      directories,
+    )
     t.after(async () => {
       small.watcher.stop()
       await small.mesh.kill()

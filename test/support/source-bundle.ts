@@ -50,6 +50,9 @@ export async function bundleSources(entries: string[], directory: string, slotCo
     ignoreAnnotations: true,
     logLevel: 'warning',
     plugins: [sourceUrls],
-define: { BUILD_SLOT_COUNT: String(slotCount), BUILD_SEGMENT_BYTES: String(slotCount <= TINY_SLOTS ? TINY_SEGMENT_BYTES : undefined) },
+    define: {
+      BUILD_SLOT_COUNT: String(slotCount),
+      BUILD_SEGMENT_BYTES: String(slotCount <= TINY_SLOTS ? TINY_SEGMENT_BYTES : undefined),
+    },
   })
 }

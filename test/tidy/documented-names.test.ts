@@ -1,7 +1,7 @@
 /*
  * Every route, sub-command and directive that the documents name exists, and every route is documented. The complete lists of
- * commands and of directives are made from their tables (test/commands/docs.test.ts, test/config/pages.test.ts), and
- * test/management/commands.test.ts checks the commands of the command line.
+ * commands and of directives are made from their tables (test/unit/commands/docs.test.ts, test/unit/config/pages.test.ts), and
+ * test/system/management/commands.test.ts checks the commands of the command line.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
@@ -17,7 +17,7 @@ import { filesBelow, readText } from './source.ts'
 
 const PAGES = [
   'README.md',
-  ...['docs/use', 'docs/run', 'examples'].flatMap((folder) => filesBelow(folder, '.md')),
+  ...['docs/clients', 'docs/operations', 'examples'].flatMap((folder) => filesBelow(folder, '.md')),
 ]
 const read = (file: string): string => readFileSync(new URL(`../../${file}`, import.meta.url), 'utf8')
 
@@ -66,7 +66,9 @@ test('the documents name exactly the routes that exist', () => {
 
 test('each sub-command in the documents exists', () => {
   const table = new CommandTable(families)
-  const containers = table.specs.filter(({ subcommandsByName: subrows }) => subrows.size > 0).map(({ upperName }) => upperName)
+  const containers = table.specs
+    .filter(({ subcommandsByName: subrows }) => subrows.size > 0)
+    .map(({ upperName }) => upperName)
   const commands = named(new RegExp(`\\b((?:${containers.join('|')}) [A-Z][A-Z_-]+)\\b`, 'g'))
   assert.deepEqual(
     commands.filter((name) => table.named(name.replace(' ', '|')) === undefined),
@@ -77,7 +79,7 @@ test('each sub-command in the documents exists', () => {
 test('each flag, environment variable and CONFIG SET in the documents is a directive', () => {
   const others = [
     ...Object.values(OTHER_FLAGS).join(' ').split(' '),
-    ...read('docs/run/command-line.md').match(/(?<=--)[a-z][a-z-]+/g)!,
+    ...read('docs/reference/cli.md').match(/(?<=--)[a-z][a-z-]+/g)!,
   ]
   const names = [
     ...named(/(?<=[\s`])--([a-z][a-z-]+)/g).filter((name) => !others.includes(name)),

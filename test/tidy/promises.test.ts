@@ -1,5 +1,5 @@
 /**
- * Tests that every guarantee in docs/inside/promises.md and docs/run/edge-nodes.md names a test, and that this test exists.
+ * Tests that every guarantee in docs/internals/guarantees.md and docs/operations/edge-nodes.md names a test, and that this test exists.
  */
 import assert from 'node:assert/strict'
 import { existsSync } from 'node:fs'
@@ -7,7 +7,9 @@ import path from 'node:path'
 import test from 'node:test'
 import { ROOT, readText } from './source.ts'
 
-const TEXT = ['docs/inside/promises.md', 'docs/run/edge-nodes.md'].map((page) => readText(page)).join('\n')
+const TEXT = ['docs/internals/guarantees.md', 'docs/operations/edge-nodes.md']
+  .map((page) => readText(page))
+  .join('\n')
 /** Matches `file` "test name". The name may continue on the next line. */
 const NAMED = /`(test\/[a-z0-9/-]+\.test\.ts)`\s+"([^"]+)"/g
 

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { parse } from 'yaml'
 import { VERSION } from '../../src/config/version.ts'
-import { TIERS } from '../tiers/table.ts'
+import { TIERS } from '../support/tiers/table.ts'
 import { filesBelow, readText } from './source.ts'
 
 test('the package, the documents and the examples name the version of the program', () => {

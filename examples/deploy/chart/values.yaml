@@ -1,4 +1,4 @@
-# More: docs/run/deploy.md
+# More: docs/operations/deployment.md
 
 # At least 3. Change it with Helm, not with "kubectl scale": a hook lets surplus pods hand over their keys first.
 replicas: 3
@@ -16,7 +16,7 @@ imagePullSecrets: []
 # Set it if a tool such as Argo CD runs "helm template", which cannot read the secret that it generated earlier.
 existingSecret: ""
 
-# Directives (docs/run/configuration.md). A full mesh refuses writes: for a cache, set "maxmemory-policy: allkeys-lru".
+# Directives (docs/reference/configuration.md). A full mesh refuses writes: for a cache, set "maxmemory-policy: allkeys-lru".
 config: {}
 
 # maxmemory follows the memory limit. There is no CPU limit, because a throttled node delays its quorums.

@@ -66,7 +66,11 @@ function hasOneArgumentAtMost({ args, reply }: Call): boolean {
 }
 
 /** Runs `apply` once a majority is reachable. `replyOf` builds the reply from the number of users changed. */
-function changeUsers(call: Call, apply: (nowMs: number) => UsersChange, replyOf: (count: number) => string): void {
+function changeUsers(
+  call: Call,
+  apply: (nowMs: number) => UsersChange,
+  replyOf: (count: number) => string,
+): void {
   const { node, reply, session } = call
   if (node.userPeers !== null) return node.userPeers.change(session, apply, replyOf, call.mayBlock)
   const entries = apply(call.nowMs)

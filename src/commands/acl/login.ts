@@ -6,9 +6,9 @@
 import type { Args } from '../../../resp/index.ts'
 import { clientLine } from '../../session/client-line.ts'
 import {
+  coldStartError,
   isFromThisMachine,
   logFailedLogin,
-  coldStartError,
   UNDECIDED,
   usersUnknownError,
   verifyCredentials,
@@ -31,7 +31,11 @@ const authResults = new WeakMap<Session, string | undefined | null>()
 const heldSinceMs = new WeakMap<Session, number>()
 
 /** Returns undefined unless the request is an AUTH or HELLO with a password. */
-function credentialsOf(session: Session, row: Pick<CommandSpec, 'name'>, args: Args): Credentials | undefined {
+function credentialsOf(
+  session: Session,
+  row: Pick<CommandSpec, 'name'>,
+  args: Args,
+): Credentials | undefined {
   let at = row.name === 'auth' && args.count <= 3 ? args.count - 1 : 0
   for (let i = 2; row.name === 'hello' && i + 2 < args.count; i += 2) if (args.is(i, 'AUTH')) at = ++i + 1
   if (at === 0) return undefined
@@ -53,7 +57,9 @@ export function mustWait(
   const { authenticator, ports, users } = node
   if (users.isKnown && authenticator === null) return false
   const credentials = credentialsOf(session, row, args)
-  const isWrong = credentials !== undefined && verifyCredentials(node, credentials, () => isFromThisMachine(session)) === undefined
+  const isWrong =
+    credentials !== undefined &&
+    verifyCredentials(node, credentials, () => isFromThisMachine(session)) === undefined
   if (
     !users.isKnown &&
     (isWrong || (credentials === undefined && session.user === UNDECIDED && !NEED_NO_USERS.has(row.name)))
@@ -80,7 +86,9 @@ export function mustWait(
 export function logIn({ args, node, nowMs, reply, spec: row, session }: Call): boolean {
   const credentials = credentialsOf(session, row, args)!
   const named = node.users.get(authResults.get(session) ?? ' ')
-  const user = verifyCredentials(node, credentials, () => isFromThisMachine(session)) ?? (named?.isOn ? named : undefined)
+  const user =
+    verifyCredentials(node, credentials, () => isFromThisMachine(session)) ??
+    (named?.isOn ? named : undefined)
   if (user === undefined) {
     logFailedLogin(node, credentials.user, credentials.address, clientLine(session, nowMs))
     reply.error(WRONG_PASSWORD)

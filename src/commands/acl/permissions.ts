@@ -43,7 +43,8 @@ export function checkPermissions(call: Call, user: User, spec: CommandSpec, args
   let denial = COMMAND_DENIED
   for (const selector of user.selectors) {
     const found = checkSelector(selector, call, spec, args)
-    if (found === undefined) return user.bound === null ? undefined : checkPermissions(call, user.bound, spec, args)
+    if (found === undefined)
+      return user.bound === null ? undefined : checkPermissions(call, user.bound, spec, args)
     // Report the denial of the selector that accepted the most arguments; it is the most specific.
     if (found.at > denial.at) denial = found
   }
@@ -52,7 +53,8 @@ export function checkPermissions(call: Call, user: User, spec: CommandSpec, args
 
 function checkSelector(selector: Selector, call: Call, spec: CommandSpec, args: Args): Denial | undefined {
   if (selector.commands[spec.number] === 0) {
-    const allowed = args.count > 1 && selector.firstArguments.get(spec.number)?.has(args.text(1).toLowerCase())
+    const allowed =
+      args.count > 1 && selector.firstArguments.get(spec.number)?.has(args.text(1).toLowerCase())
     if (allowed !== true) return COMMAND_DENIED
   }
   const { bytes, ends, starts } = args
@@ -67,7 +69,9 @@ function checkSelector(selector: Selector, call: Call, spec: CommandSpec, args: 
   spec.keysOf(call, args, positions)
   for (let i = 0; i < positions.length; i++) {
     const at = positions[i]!
-    if (!selector.allowsKey(bytes, starts[at]!, ends[at]!, requiredPermissions(keyAccessFlags(spec, args, i))))
+    if (
+      !selector.allowsKey(bytes, starts[at]!, ends[at]!, requiredPermissions(keyAccessFlags(spec, args, i)))
+    )
       return { reason: 'key', at }
   }
   return spec.namedByValues === undefined || selector.readsAllKeys ? undefined : sortDenial(args)
@@ -123,7 +127,8 @@ export function aclErrorOf(
   origin: keyof typeof ERRORS,
 ): string | undefined {
   const { user } = session
-  const denial = user === UNDECIDED && spec.name === 'ping' ? undefined : checkPermissions(call, user, spec, args)
+  const denial =
+    user === UNDECIDED && spec.name === 'ping' ? undefined : checkPermissions(call, user, spec, args)
   if (denial === undefined) return undefined
   const { at, reason } = denial
   if (reason === 'BY' || reason === 'GET') return sortError(reason)

@@ -19,7 +19,9 @@ export const NO_NODE = -1
 
 /** Returns one entry per node, in the order of `mesh.nodes()`. */
 export function layoutOf(mesh: MeshInterface): NodeLayout[] {
-  const layouts = mesh.nodes().map((node): NodeLayout => ({ node, slots: [], replicas: [], replicaOf: NO_NODE }))
+  const layouts = mesh
+    .nodes()
+    .map((node): NodeLayout => ({ node, slots: [], replicas: [], replicaOf: NO_NODE }))
   for (const { first, last, owners } of mesh.ranges()) {
     const primary = owners[0]
     if (primary === undefined) continue

@@ -212,7 +212,12 @@ function replicaLines(mesh: MeshInterface, primary: number, session: Session): s
   })
 }
 
-function nodeLine(layouts: readonly NodeLayout[], layout: NodeLayout, replicaOf: number, session: Session): string {
+function nodeLine(
+  layouts: readonly NodeLayout[],
+  layout: NodeLayout,
+  replicaOf: number,
+  session: Session,
+): string {
   const { node, slots } = layout
   const primary = replicaOf === NO_NODE ? node : layouts[replicaOf]!.node
   const hostname = node.hostname === '' ? '' : `,${node.hostname}`
@@ -271,7 +276,7 @@ function infoText(mesh: MeshInterface): string {
 
 /** Redis Cluster does not have these lines; they appear only while slots move. */
 function rebalanceLines(mesh: MeshInterface): string[] {
-  const { stats: stats, state } = mesh.rebalanceStatus()
+  const { stats, state } = mesh.rebalanceStatus()
   if (state === 'idle') return []
   const shown = ['slots-planned', 'slots-done', 'keys', 'keys-per-second', 'eta-ms', 'slots-handing-over']
   const lines = stats.filter(([name]) => shown.includes(name))
@@ -352,7 +357,12 @@ const HEALTH_NAMES: Readonly<Record<NodeHealth, string>> = {
   loading: 'loading',
 }
 
-function writeMember(reply: ReplyWriter, { node }: NodeLayout, role: 'master' | 'replica', session: Session): void {
+function writeMember(
+  reply: ReplyWriter,
+  { node }: NodeLayout,
+  role: 'master' | 'replica',
+  session: Session,
+): void {
   const host = hostOf(node, session)
   const hasName = node.hostname !== ''
   const ports = Object.entries({ port: node.port, 'tls-port': node.tlsPort }).filter(([, port]) => port !== 0)
@@ -464,10 +474,13 @@ function isOnlyDatabase(call: Call): boolean {
 // CLUSTER subcommands for manual cluster setup. In a mesh, the ring assigns slots and gossip manages membership, so
 // each is rejected with an explanation after the arity check.
 
-const REASON_RING_PLACEMENT = 'slots are assigned by the hash ring, based on the known nodes and their weights'
+const REASON_RING_PLACEMENT =
+  'slots are assigned by the hash ring, based on the known nodes and their weights'
 const REASON_GOSSIP_EPOCHS = 'the nodes agree on epochs by gossip'
-const REASON_NO_CONFIG_FILE = 'membership is not stored in a file: a node rediscovers the mesh through its seeds'
-const REASON_PER_SLOT_ROLES = 'every node is the primary of some slots and a replica of others, as assigned by the hash ring'
+const REASON_NO_CONFIG_FILE =
+  'membership is not stored in a file: a node rediscovers the mesh through its seeds'
+const REASON_PER_SLOT_ROLES =
+  'every node is the primary of some slots and a replica of others, as assigned by the hash ring'
 
 function refusal(
   name: string,

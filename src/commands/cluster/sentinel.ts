@@ -72,7 +72,9 @@ function masters(call: Call): void {
 }
 
 function sentinels(call: Call): void {
-  const others = call.node.mesh.nodes().filter((member) => !member.isSelf && portOf(member, call.session) !== 0)
+  const others = call.node.mesh
+    .nodes()
+    .filter((member) => !member.isSelf && portOf(member, call.session) !== 0)
   call.reply.array(others.length)
   for (const node of others) writeInstance(call, node, node.id, 'sentinel')
 }

@@ -79,7 +79,11 @@ function tracking(call: Call): void {
   const isOn = args.is(2, 'ON')
   if (isRemoteTarget && !(mayWait && isOn && node.others !== null && redirectId > 0 && redirectId < 2 ** 53))
     return reply.error(NO_TARGET)
-  const refusal = isOn ? validateOptions(session.tracker, options) : args.is(2, 'OFF') ? undefined : SYNTAX_ERROR
+  const refusal = isOn
+    ? validateOptions(session.tracker, options)
+    : args.is(2, 'OFF')
+      ? undefined
+      : SYNTAX_ERROR
   if (refusal !== undefined) return reply.error(refusal)
   if (isOn && mayWait) return enableTrackingInMesh(call, options, isRemoteTarget)
   if (isOn) enableTracking(call, session, options, undefined)
@@ -112,7 +116,12 @@ function enableTrackingInMesh(call: Call, options: Options, isRemoteTarget: bool
   else start()
 }
 
-function enableTracking({ node }: Call, session: Session, options: Options, peerId: string | undefined): void {
+function enableTracking(
+  { node }: Call,
+  session: Session,
+  options: Options,
+  peerId: string | undefined,
+): void {
   const { prefixes, redirectId, switches } = options
   const tracker = node.tracking.begin(
     session,

@@ -12,7 +12,7 @@ import { NOT_AN_INTEGER, SYNTAX_ERROR } from '../arguments.ts'
 import type { Call } from '../call.ts'
 import { ADMIN, type Command, LOADING, NOSCRIPT, STALE } from '../command.ts'
 import { subcommandSyntaxError, writeHelp } from '../help-lines.ts'
-import { sumReplies, runsOnAllNodes, runOnPeers } from '../mesh-scope.ts'
+import { runOnPeers, runsOnAllNodes, sumReplies } from '../mesh-scope.ts'
 import { trackingSubcommands } from './client-tracking.ts'
 
 /** As in Redis, a pause whose deadline overflows int64 milliseconds ends immediately. */

@@ -11,7 +11,7 @@ import { commandTableOf } from '../command-table.ts'
 import { writeHelp } from '../help-lines.ts'
 import { writeCommandDocs } from './command-docs.ts'
 import { ACL_CATEGORIES, categoriesOf, writeCommandInfo, writeStatusSet } from './command-info.ts'
-import { type KeySpec, keySpecsOf, keyAccessFlags } from './key-specs.ts'
+import { type KeySpec, keyAccessFlags, keySpecsOf } from './key-specs.ts'
 
 const HELP: readonly string[] = [
   '(no subcommand)',

@@ -194,7 +194,9 @@ export function parseSyntax(syntax: string, command: string): ArgumentDocs[] {
 function applyTypeOverrides(command: string, arg: ArgumentDocs): ArgumentDocs {
   const type = TYPE_OVERRIDES.get(`${command} ${arg.name}`)
   if (type !== undefined) return { ...arg, type }
-  return arg.parts.length === 0 ? arg : { ...arg, parts: arg.parts.map((part) => applyTypeOverrides(command, part)) }
+  return arg.parts.length === 0
+    ? arg
+    : { ...arg, parts: arg.parts.map((part) => applyTypeOverrides(command, part)) }
 }
 
 class SyntaxReader {

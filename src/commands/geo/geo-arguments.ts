@@ -5,7 +5,7 @@ import { decimalWidth, type ReplyWriter, writeDecimal } from '../../../resp/inde
 import { findMember, scoreOf } from '../../store/sorted-sets/sorted-set.ts'
 import { NOT_A_FLOAT } from '../arguments.ts'
 import type { Call } from '../call.ts'
-import { LATITUDE_MAX, LONGITUDE_MAX, type GeoPoint } from './geohash.ts'
+import { type GeoPoint, LATITUDE_MAX, LONGITUDE_MAX } from './geohash.ts'
 
 const digits = Buffer.alloc(32)
 const POINT = 46

@@ -252,7 +252,11 @@ const COMMON = {
 } as const
 
 function radiusCommands(name: string, form: Form, center: string): Command[] {
-  const spec = { ...COMMON, arity: -OPTIONS_AT[form], syntax: `key ${center} radius ${UNIT} ${WITH} ${ORDER}` }
+  const spec = {
+    ...COMMON,
+    arity: -OPTIONS_AT[form],
+    syntax: `key ${center} radius ${UNIT} ${WITH} ${ORDER}`,
+  }
   const around = `the members within a radius of ${form === 'member' ? 'a member' : 'a point'}`
   return [
     {

@@ -108,7 +108,8 @@ export class Area {
         overlapsNeighbor(latitude + up * latitudeExtent, row, up, LATITUDE_MAX, step) &&
         overlapsNeighbor(longitude + right * longitudeExtent, column, right, LONGITUDE_MAX, step)
       if (!isNeeded) continue
-      const first = scoreOfCell(neighborIndex(row, up, step), neighborIndex(column, right, step)) * this.cellSize
+      const first =
+        scoreOfCell(neighborIndex(row, up, step), neighborIndex(column, right, step)) * this.cellSize
       // On a 2x2 grid, some neighbors wrap around to the same cell.
       if (this.cellCount === 0 || this.cells.lastIndexOf(first, this.cellCount - 1) === -1)
         this.cells[this.cellCount++] = first

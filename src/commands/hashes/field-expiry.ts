@@ -21,8 +21,8 @@ import {
   EXPIRY_EXAT,
   EXPIRY_PX,
   EXPIRY_PXAT,
-  readExpiryMode,
   readExpiry,
+  readExpiryMode,
 } from '../keys/expiry-arguments.ts'
 import { INVALID_CONDITIONS, meetsExpiryConditions, readConditions, replyExpiry } from '../keys/ttl.ts'
 import { checkPoppedBytes, reserveReply } from '../reply-limit.ts'
@@ -273,7 +273,10 @@ function readOptions(call: Call, allowed: number, argsPerField: number): boolean
   request.options = request.expiryMode = 0
   for (let i = 2; i < fieldsAt; i++) {
     const expiryMode = i + 1 < fieldsAt ? readExpiryMode(args, i) : 0
-    const isValid = expiryMode === 0 ? takeOption(args, i, allowed) : request.expiryMode === 0 || request.expiryMode === expiryMode
+    const isValid =
+      expiryMode === 0
+        ? takeOption(args, i, allowed)
+        : request.expiryMode === 0 || request.expiryMode === expiryMode
     if (expiryMode !== 0) {
       request.expiryMode = expiryMode
       request.timeAt = ++i

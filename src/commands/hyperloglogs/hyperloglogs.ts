@@ -227,8 +227,13 @@ function pfselftest({ node, reply }: Call): void {
         ? estimate(registers)
         : 0
     })
-    if (sparseEstimate !== denseEstimate || Math.abs(sparseEstimate! - count) > 2 + (count * 6 * 1.04) / Math.sqrt(REGISTER_COUNT))
-      return reply.error(`ERR TESTFAILED ${count} elements were counted as ${sparseEstimate} and as ${denseEstimate}`)
+    if (
+      sparseEstimate !== denseEstimate ||
+      Math.abs(sparseEstimate! - count) > 2 + (count * 6 * 1.04) / Math.sqrt(REGISTER_COUNT)
+    )
+      return reply.error(
+        `ERR TESTFAILED ${count} elements were counted as ${sparseEstimate} and as ${denseEstimate}`,
+      )
   }
   reply.ok()
 }

@@ -69,7 +69,12 @@ function insert(request: JsonRequest, hasIndex: boolean): Result {
   const requestedIndex = hasIndex ? request.integer(3) : undefined
   return request.each(request.document(), request.path(2), ['array'], (document, array) => {
     const children = document.childrenOf(array)
-    const index = requestedIndex === undefined ? children.length : requestedIndex < 0 ? requestedIndex + children.length : requestedIndex
+    const index =
+      requestedIndex === undefined
+        ? children.length
+        : requestedIndex < 0
+          ? requestedIndex + children.length
+          : requestedIndex
     if (index < 0 || index > children.length) throw new JsonError('ERR index out of bounds')
     // Insert right after the previous element, so the offset cannot collide with a change to the next one.
     const at = index === 0 ? array.start + 1 : children[index - 1]!.end
@@ -215,10 +220,24 @@ export const jsonEditCommands: readonly Command[] = [
   ),
   jsonCommand('arrindex', -4, READONLY, arrindex, 'key path value [start [stop]]', 'Finds a value in arrays'),
   jsonCommand('arrlen', -2, READONLY, readHandler('array', countOf), PATH, 'Returns the lengths of arrays'),
-  jsonCommand('arrpop', -2, WRITE, arrpop, 'key [path [index]]', 'Removes an element from arrays and returns it'),
+  jsonCommand(
+    'arrpop',
+    -2,
+    WRITE,
+    arrpop,
+    'key [path [index]]',
+    'Removes an element from arrays and returns it',
+  ),
   jsonCommand('arrtrim', 5, WRITE, arrtrim, 'key path start stop', 'Keeps only a range of arrays'),
   jsonCommand('objkeys', -2, READONLY, readHandler('object', namesOf), PATH, 'Returns the keys of objects'),
-  jsonCommand('objlen', -2, READONLY, readHandler('object', countOf), PATH, 'Returns the number of keys in objects'),
+  jsonCommand(
+    'objlen',
+    -2,
+    READONLY,
+    readHandler('object', countOf),
+    PATH,
+    'Returns the number of keys in objects',
+  ),
   jsonCommand('strappend', -3, GROWS, strappend, 'key [path] value', 'Appends to strings'),
   jsonCommand(
     'strlen',
@@ -228,7 +247,14 @@ export const jsonEditCommands: readonly Command[] = [
     PATH,
     'Returns the lengths of strings in bytes',
   ),
-  jsonCommand('numincrby', 4, WRITE, (request) => calculate(request, false), 'key path value', 'Adds to numbers'),
+  jsonCommand(
+    'numincrby',
+    4,
+    WRITE,
+    (request) => calculate(request, false),
+    'key path value',
+    'Adds to numbers',
+  ),
   jsonCommand(
     'nummultby',
     4,

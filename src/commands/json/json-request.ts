@@ -96,7 +96,8 @@ export class JsonRequest {
   ): Result {
     if (document === undefined) throw new JsonError(NO_KEY)
     const matches = document.find(path.steps)
-    const hasExpectedType = (match: Match): boolean => types.length === 0 || types.includes(document.typeOf(match))
+    const hasExpectedType = (match: Match): boolean =>
+      types.length === 0 || types.includes(document.typeOf(match))
     if (path.isLegacy && matches.length === 0) throw new JsonError(noSuchPath(path))
     if (path.isLegacy && !matches.some(hasExpectedType))
       throw new JsonError(
@@ -105,7 +106,8 @@ export class JsonRequest {
     // `$[0,0]` matches the same value twice, but it must be modified only once.
     const resultsByOffset = new Map<number, Result>()
     const results = (path.isLegacy ? matches.filter(hasExpectedType) : matches).map((match) => {
-      if (!resultsByOffset.has(match.start)) resultsByOffset.set(match.start, hasExpectedType(match) ? visit(document, match) : null)
+      if (!resultsByOffset.has(match.start))
+        resultsByOffset.set(match.start, hasExpectedType(match) ? visit(document, match) : null)
       return resultsByOffset.get(match.start)!
     })
     if (document.isChanged) {

@@ -61,7 +61,9 @@ function addMember(document: JsonDocument, { steps }: JsonPath, { bytes, depth }
   )
     throw new JsonError('ERR array index out of range')
   if (last.kind !== 'name' || isDeep || selectors.length > 1) return
-  for (const parent of new Map(document.find(steps.slice(0, -1)).map((child) => [child.start, child])).values()) {
+  for (const parent of new Map(
+    document.find(steps.slice(0, -1)).map((child) => [child.start, child]),
+  ).values()) {
     if (document.typeOf(parent) !== 'object') continue
     const comma = Buffer.from(parent.end - parent.start > 2 ? ',' : '')
     document.splice(
@@ -77,7 +79,10 @@ function addMember(document: JsonDocument, { steps }: JsonPath, { bytes, depth }
 function mset(request: JsonRequest): Result {
   const { args, database, effects } = request.call
   if (args.count % 3 !== 1) throw new JsonError("ERR wrong number of arguments for 'json.mset' command")
-  const updates = new Map<string, { readonly at: number; readonly text: Buffer; readonly isRepeated: boolean }>()
+  const updates = new Map<
+    string,
+    { readonly at: number; readonly text: Buffer; readonly isRepeated: boolean }
+  >()
   for (let at = 1; at < args.count; at += 3) {
     const earlier = updates.get(args.text(at))
     const path = request.path(at + 1)
@@ -122,7 +127,12 @@ function merge(request: JsonRequest): Result {
 }
 
 /** JSON Merge Patch, RFC 7396: objects are merged by name, null removes a member, and any other value replaces. */
-function applyMergePatch(patch: JsonDocument, change: Match, document?: JsonDocument, target?: Match): Buffer {
+function applyMergePatch(
+  patch: JsonDocument,
+  change: Match,
+  document?: JsonDocument,
+  target?: Match,
+): Buffer {
   if (patch.typeOf(change) !== 'object') return patch.bytesOf(change)
   const before = document && target && document.typeOf(target) === 'object' ? document.childrenOf(target) : []
   const targets = new Map(before.map((child) => [document!.nameOf(child).toString('latin1'), child]))
@@ -135,7 +145,11 @@ function applyMergePatch(patch: JsonDocument, change: Match, document?: JsonDocu
     else
       members.set(
         name,
-        Buffer.concat([patch.nameOf(child), COLON, applyMergePatch(patch, child, document, targets.get(name))]),
+        Buffer.concat([
+          patch.nameOf(child),
+          COLON,
+          applyMergePatch(patch, child, document, targets.get(name)),
+        ]),
       )
   }
   return joinWithCommas('{', [...members.values()], '}')
@@ -162,7 +176,9 @@ function get(request: JsonRequest): Result {
   const named = (path: JsonPath): Buffer =>
     Buffer.concat([Buffer.from(JSON.stringify(path.text), 'latin1'), COLON, valueAt(path)])
   const text =
-    paths.length > 1 ? joinWithCommas('{', paths.map(named), '}') : valueAt(paths[0] ?? request.path(args.count))
+    paths.length > 1
+      ? joinWithCommas('{', paths.map(named), '}')
+      : valueAt(paths[0] ?? request.path(args.count))
   if (Object.values(layout).every(({ length }) => length === 0)) return text
   return (
     prettyPrint(text, layout as unknown as JsonLayout, Math.min(replyBytesMax(call), FORMATTED_BYTES_MAX)) ??

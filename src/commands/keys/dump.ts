@@ -222,7 +222,12 @@ function sync({ node, reply, session }: Call): void {
   else node.transfers.sendSnapshot(session)
 }
 
-const KEY_SPEC = { group: 'generic', keys: FIRST_KEY, since: '2.6.0', complexity: 'O(N) for N bytes' } as const
+const KEY_SPEC = {
+  group: 'generic',
+  keys: FIRST_KEY,
+  since: '2.6.0',
+  complexity: 'O(N) for N bytes',
+} as const
 const DANGEROUS = { ...KEY_SPEC, categories: ['keyspace', 'dangerous'], effect: 'declared' } as const
 const RESTORE_SPEC = {
   ...DANGEROUS,
@@ -243,7 +248,12 @@ export const dumpCommands: readonly Command[] = [
     summary: 'Returns a value in the RDB format',
     syntax: 'key',
   },
-  { ...RESTORE_SPEC, name: 'restore', flags: WRITE | DENYOOM, summary: 'Creates a key from the reply to DUMP' },
+  {
+    ...RESTORE_SPEC,
+    name: 'restore',
+    flags: WRITE | DENYOOM,
+    summary: 'Creates a key from the reply to DUMP',
+  },
   {
     ...RESTORE_SPEC,
     name: 'restore-asking',

@@ -9,11 +9,11 @@ import { ALL_KEYS, type Command, FAST, FIRST_KEY, READONLY, WRITE } from '../com
 import { sortCommands } from '../sort/sort.ts'
 import { databaseCommands } from './databases.ts'
 import { dumpCommands } from './dump.ts'
+import { findNoTouch } from './no-touch-lookup.ts'
 import { objectCommand } from './object.ts'
 import { renameCommands } from './rename.ts'
-import { timeToLiveCommands } from './ttl.ts'
-import { findNoTouch } from './no-touch-lookup.ts'
 import { scanKeysCommands } from './scan-keys.ts'
+import { timeToLiveCommands } from './ttl.ts'
 
 function remove(call: Call): void {
   let removed = 0

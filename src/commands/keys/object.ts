@@ -68,7 +68,9 @@ function frequency(call: Call): void {
   const ref = find(call)
   if (ref === 0) return
   if (!policyOf(call).endsWith('lfu')) {
-    call.reply.error(`ERR An LFU maxmemory policy is not selected, access frequency not tracked. ${POLICY_SWITCH_NOTE}`)
+    call.reply.error(
+      `ERR An LFU maxmemory policy is not selected, access frequency not tracked. ${POLICY_SWITCH_NOTE}`,
+    )
     return
   }
   const decayMinutes = call.node.config.number('lfu-decay-time')

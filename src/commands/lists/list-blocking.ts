@@ -8,7 +8,7 @@ import { TYPE_LIST } from '../../store/entry.ts'
 import { ListCursor, listCreate, listDrop, listLength, listPush } from '../../store/lists/list.ts'
 import { reusable } from '../../store/reusable.ts'
 import { SYNTAX_ERROR } from '../arguments.ts'
-import { findOrWait, found, NEVER_BLOCKS, pop, INVALID_TIMEOUT, readPop, readTimeoutMs } from '../blocking.ts'
+import { findOrWait, found, INVALID_TIMEOUT, NEVER_BLOCKS, pop, readPop, readTimeoutMs } from '../blocking.ts'
 import { type Call, NOTIFY_LIST, WRONG_TYPE_REF } from '../call.ts'
 import { refusesGrowth } from '../collection-limit.ts'
 import {

@@ -58,7 +58,8 @@ export function chaos(call: Call): void {
   const { faults } = node.mesh
   if (faults === null) return reply.error(STANDALONE_ERROR)
   const subcommand = SUBCOMMANDS.get(args.text(2).toUpperCase())
-  if (subcommand === undefined || !acceptsArgCount(subcommand, args.count)) return reply.error(subcommandSyntaxError('MESH', 'CHAOS'))
+  if (subcommand === undefined || !acceptsArgCount(subcommand, args.count))
+    return reply.error(subcommandSyntaxError('MESH', 'CHAOS'))
   const addresses: Address[] = []
   for (let i = subcommand.fixedArgCount; i < args.count; i++) {
     const address = addressOf(call, args.text(i))
@@ -75,7 +76,9 @@ function acceptsArgCount({ peers, fixedArgCount }: Subcommand, count: number): b
 
 /** Resolves a peer's name or id to its bus address. */
 function addressOf({ node }: Call, name: string): Address | undefined {
-  const peer = node.mesh.nodes().find((member) => !member.isSelf && (member.name === name || member.id === name))
+  const peer = node.mesh
+    .nodes()
+    .find((member) => !member.isSelf && (member.name === name || member.id === name))
   return peer === undefined ? undefined : joinAddress(peer.busHost, peer.busPort)
 }
 

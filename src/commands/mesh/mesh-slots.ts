@@ -25,7 +25,7 @@ function rebalance(call: Call): void {
     reply.error(SYNTAX_ERROR)
     return
   }
-  const { stats: stats, ranges, state } = node.mesh.rebalanceStatus()
+  const { stats, ranges, state } = node.mesh.rebalanceStatus()
   reply.map(stats.length + 2)
   reply.bulkText('state')
   reply.bulkText(state)

@@ -377,7 +377,7 @@ function repair(call: Call): void {
 }
 
 function status({ node, reply }: Call): void {
-  const { cycleTimes, stats: stats, owners } = node.mesh.repairState()
+  const { cycleTimes, stats, owners } = node.mesh.repairState()
   const names = new Map(node.mesh.nodes().map(({ id, name }) => [id, name]))
   reply.map(stats.length + 2)
   for (const [name, value] of stats) {

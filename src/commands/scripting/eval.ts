@@ -28,7 +28,8 @@ function run(call: Call, lookupBy: ScriptName): void {
   // Monitors see the script before its commands.
   if (node.monitors.isWatched && isShownHere(session)) node.monitors.feed(session, args, call.nowMs)
   const keyCount = call.integer(KEY_COUNT_AT)
-  if (!(keyCount >= 0 && keyCount < args.count - KEY_COUNT_AT)) return reply.error(keyCountError(call, lookupBy))
+  if (!(keyCount >= 0 && keyCount < args.count - KEY_COUNT_AT))
+    return reply.error(keyCountError(call, lookupBy))
   const script = resolveScript(node.scripting, lookupBy, args)
   if (script === NO_SCRIPT) session.isSignalling = true
   if (typeof script === 'string') reply.error(script)
@@ -41,11 +42,18 @@ function keyCountError(call: Call, lookupBy: ScriptName): string {
   const found = lookupBy === 'function' ? resolveScript(call.node.scripting, lookupBy, call.args) : undefined
   if (typeof found === 'string') return found
   const keyCount = call.bigInteger(KEY_COUNT_AT)
-  if (keyCount === undefined) return lookupBy === 'function' ? 'ERR Bad number of keys provided' : NOT_AN_INTEGER
+  if (keyCount === undefined)
+    return lookupBy === 'function' ? 'ERR Bad number of keys provided' : NOT_AN_INTEGER
   return `ERR Number of keys can't be ${keyCount < 0 ? 'negative' : 'greater than number of args'}`
 }
 
-function withReadOnlyVariant(name: string, lookupBy: ScriptName, first: string, since: string, summary: string): Command[] {
+function withReadOnlyVariant(
+  name: string,
+  lookupBy: ScriptName,
+  first: string,
+  since: string,
+  summary: string,
+): Command[] {
   const flags = NOSCRIPT | STALE | SKIP_MONITOR | NO_MANDATORY_KEYS | MOVABLE_KEYS
   const common = {
     arity: -3,

@@ -11,7 +11,11 @@ import type { CommandSpec } from '../command-spec.ts'
 export const NO_SCRIPT = 'NOSCRIPT No matching script. Please use EVAL.'
 
 /** Compiles and caches the script if necessary. A string result is an error reply. */
-export function resolveScript({ cache, libraries }: Scripting, lookupBy: ScriptName, args: Args): Script | string {
+export function resolveScript(
+  { cache, libraries }: Scripting,
+  lookupBy: ScriptName,
+  args: Args,
+): Script | string {
   if (lookupBy === 'function') return libraries.findFunction(args.text(1)) ?? 'ERR Function not found'
   const cached = lookupBy === 'sha' ? (cache.find(args, 1) ?? NO_SCRIPT) : cache.add(args.text(1))
   return typeof cached === 'string' ? cached : cache.use(cached)

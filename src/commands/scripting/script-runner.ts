@@ -21,6 +21,7 @@ import { READONLY } from '../command.ts'
 import type { CommandSpec } from '../command-spec.ts'
 import type { Executor } from '../execute.ts'
 import { outOfSpaceError } from '../write-refusals.ts'
+import { LongScript } from './long-script.ts'
 import {
   ROLLED_BACK,
   ROLLED_BACK_OVER_BUDGET,
@@ -28,7 +29,6 @@ import {
   rollBackIfOverBudget,
   timeoutMsOf,
 } from './runaway-script.ts'
-import { LongScript } from './long-script.ts'
 import { ScriptCalls } from './script-calls.ts'
 
 const MAIN_THREAD_US = 100_000
@@ -87,7 +87,10 @@ export class ScriptRunner implements ScriptHost {
     this.#startUs = startUs
     this.#deadlineUs =
       startUs +
-      Math.min(this.#canMoveToWorker ? MAIN_THREAD_US : 1000 * timeoutMsOf(this.#node), 1000 * scripting.busyAfterMs)
+      Math.min(
+        this.#canMoveToWorker ? MAIN_THREAD_US : 1000 * timeoutMsOf(this.#node),
+        1000 * scripting.busyAfterMs,
+      )
     this.#callCount = 0
     this.#graceCount = 0
     this.#hasTicked = false
@@ -152,7 +155,11 @@ export class ScriptRunner implements ScriptHost {
     const { router, scripting } = this.#node
     const { busyAfterMs, peers } = scripting
     const allowanceUs = MAIN_THREAD_US + this.#callCount * US_PER_CALL
-    const limitUs = Math.min(allowanceUs, router === null ? STANDALONE_US_MAX : IN_MESH_US_MAX, 1000 * busyAfterMs)
+    const limitUs = Math.min(
+      allowanceUs,
+      router === null ? STANDALONE_US_MAX : IN_MESH_US_MAX,
+      1000 * busyAfterMs,
+    )
     return nowUs - this.#startUs < limitUs && !peers?.rollback.hasTooManyEffects
   }
 

@@ -43,7 +43,8 @@ function set(call: Call): void {
     return node.directivePeers.set(session, pairs, isLocal, call.mayBlock && !session.isProxied)
   const refusal = node.config.setMany(pairs, isLocal)
   if (refusal !== undefined) return call.reply.error(`ERR ${refusal}`)
-  if (replicatedDirectivesOf(pairs).some(({ name }) => name === 'requirepass')) node.users.followRequirepass(call.nowMs)
+  if (replicatedDirectivesOf(pairs).some(({ name }) => name === 'requirepass'))
+    node.users.followRequirepass(call.nowMs)
   call.reply.ok()
 }
 

@@ -354,7 +354,8 @@ function latencyStats(call: Call): string[] {
     if (statistics.calls[spec.number] === 0) continue
     const fields = percentiles.map((percentile) => {
       const quantile = Number(percentile) / 100
-      const measured = router === null ? undefined : statistics.responseTimes.percentileUs(spec.fullName, quantile)
+      const measured =
+        router === null ? undefined : statistics.responseTimes.percentileUs(spec.fullName, quantile)
       const us = measured ?? statistics.percentileUs(spec.number, quantile)
       return `p${percentile}=${us.toFixed(3)}`
     })

@@ -67,7 +67,8 @@ function waitForSync(call: Call): void {
     reply.array(2)
     reply.integer(Number(isSynced))
     reply.integer(isSynced && node.config.text('appendfsync') === 'always' ? (replicas?.countNow() ?? 0) : 0)
-  } else if (replicas !== null) replicas.wait(session, replicaCount > 0 ? replicaCount + 1 : local, timeoutMs, true)
+  } else if (replicas !== null)
+    replicas.wait(session, replicaCount > 0 ? replicaCount + 1 : local, timeoutMs, true)
   else {
     const placeholder = new ReplyPlaceholder(session)
     placeholder.hold()
@@ -129,7 +130,8 @@ export function persistenceLines({ node, nowMs, space }: Call): string[] {
       loading_total_bytes: loading.totalBytes,
       loading_loaded_bytes: loading.bytes,
       loading_loaded_perc: (100 * loadedFraction).toFixed(2),
-      loading_eta_seconds: loadedFraction === 0 ? 1 : Math.ceil(((nowMs - loading.sinceMs) / 1000) * (1 / loadedFraction - 1)),
+      loading_eta_seconds:
+        loadedFraction === 0 ? 1 : Math.ceil(((nowMs - loading.sinceMs) / 1000) * (1 / loadedFraction - 1)),
     }),
   }
   return Object.entries(fields).map(([name, value]) => `${name}:${value}`)

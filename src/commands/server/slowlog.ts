@@ -6,7 +6,7 @@ import type { SlowLogEntry } from '../../session/slow-log.ts'
 import type { Call } from '../call.ts'
 import { ADMIN, type Command, LOADING, STALE } from '../command.ts'
 import { subcommandSyntaxError, writeHelp } from '../help-lines.ts'
-import { runsOnAllNodes, numberAt, runOnPeers } from '../mesh-scope.ts'
+import { numberAt, runOnPeers, runsOnAllNodes } from '../mesh-scope.ts'
 
 const COUNT_DEFAULT = 10
 
@@ -69,7 +69,11 @@ function writeEntries(entries: readonly SlowLogEntry[], hasMeshIds: boolean, rep
 function writeLatest(replies: readonly Buffer[], countMax: number, merged: ReplyWriter): void {
   const entries: { readonly id: number; readonly bytes: Buffer }[] = []
   for (const reply of replies) {
-    for (let at = reply.indexOf('\n') + 1, remaining = numberAt(reply, 0); remaining > 0 && at < reply.length; remaining--) {
+    for (
+      let at = reply.indexOf('\n') + 1, remaining = numberAt(reply, 0);
+      remaining > 0 && at < reply.length;
+      remaining--
+    ) {
       const bytes = reply.subarray(at, (at = replyEnd(reply, at)))
       entries.push({ id: numberAt(bytes, bytes.indexOf('\n') + 1), bytes })
     }

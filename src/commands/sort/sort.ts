@@ -20,9 +20,9 @@ import {
   type Command,
   DENYOOM,
   FIRST_KEY,
+  type IndirectKeyFinder,
   type KeyFinder,
   MOVABLE_KEYS,
-  type IndirectKeyFinder,
   READONLY,
   WRITE,
 } from '../command.ts'
@@ -356,7 +356,9 @@ const patternKeyFinder: IndirectKeyFinder = {
     let shouldContinue = true
     for (let i = 0; shouldContinue && i < elements.count; i++) {
       const [start, end] = [elements.startOf(i), elements.endOf(i)]
-      shouldContinue = patterns.every((pattern) => visit(keyByPattern(call, pattern, elements.bytes, start, end)!))
+      shouldContinue = patterns.every((pattern) =>
+        visit(keyByPattern(call, pattern, elements.bytes, start, end)!),
+      )
     }
     elements.clear()
   },

@@ -6,7 +6,7 @@ import { reusable } from '../../store/reusable.ts'
 import { countMembers, removeRange } from '../../store/sorted-sets/sorted-set.ts'
 import { SortedSetWalk } from '../../store/sorted-sets/sorted-set-walk.ts'
 import { MUST_BE_POSITIVE, SYNTAX_ERROR } from '../arguments.ts'
-import { findOrWait, found, pop, INVALID_TIMEOUT, readPop, readTimeoutMs } from '../blocking.ts'
+import { findOrWait, found, INVALID_TIMEOUT, pop, readPop, readTimeoutMs } from '../blocking.ts'
 import { type Call, NOTIFY_GENERIC, NOTIFY_SORTED_SET, WRONG_TYPE_REF } from '../call.ts'
 import {
   BLOCKING,

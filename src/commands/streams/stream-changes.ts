@@ -59,7 +59,12 @@ export function wholeMs(call: Call): number {
  * Writes an error reply and returns false if memory is full and the consumer is new. Existing consumers are exempt so
  * that a full stream can be drained, and scripts are exempt so that they do not fail halfway.
  */
-export function checkMemoryForConsumer(call: Call, ref: number, group: ConsumerGroup, consumerAt: number): boolean {
+export function checkMemoryForConsumer(
+  call: Call,
+  ref: number,
+  group: ConsumerGroup,
+  consumerAt: number,
+): boolean {
   const { args, node, session, space } = call
   const isFull = node.scripting.isMemoryFull || node.router?.isFullAt(space.slotOfRef(ref)) === true
   if (!isFull || session.caller !== null || group.consumers.has(nameAt(args, consumerAt))) return true

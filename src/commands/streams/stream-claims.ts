@@ -19,7 +19,14 @@ import { type Command, FAST, FIRST_KEY, WRITE } from '../command.ts'
 import { isReplyFull } from '../reply-limit.ts'
 import { groupOfCommand } from './group-lookup.ts'
 import { checkName, isId, parseId, quoted, readBound, readId } from './stream-arguments.ts'
-import { assign, checkMemoryForConsumer, commitQuietly, editsOf, touchConsumer, wholeMs } from './stream-changes.ts'
+import {
+  assign,
+  checkMemoryForConsumer,
+  commitQuietly,
+  editsOf,
+  touchConsumer,
+  wholeMs,
+} from './stream-changes.ts'
 import { cursor, writeEntry, writeId } from './stream-replies.ts'
 
 const CONSUMER_AT = 3
@@ -93,7 +100,11 @@ function xclaim(call: Call): void {
   const { args, reply } = call
   const ref = call.findTyped(1, TYPE_STREAM)
   const group = groupOfCommand(call, ref)
-  if (group === undefined || !checkName(call, CONSUMER_AT) || !checkMemoryForConsumer(call, ref, group, CONSUMER_AT))
+  if (
+    group === undefined ||
+    !checkName(call, CONSUMER_AT) ||
+    !checkMemoryForConsumer(call, ref, group, CONSUMER_AT)
+  )
     return
   const claim = new Claim(call, ref, group)
   claim.minIdleMs = call.integer(4)
@@ -184,7 +195,11 @@ function claimFrom(
   const idle: StreamId[] = []
   const deleted: StreamId[] = []
   let hasEntry = pending.seek(start)
-  for (let attempts = 0; hasEntry && attempts < count * ATTEMPTS_PER_ENTRY; attempts++, hasEntry = pending.next()) {
+  for (
+    let attempts = 0;
+    hasEntry && attempts < count * ATTEMPTS_PER_ENTRY;
+    attempts++, hasEntry = pending.next()
+  ) {
     if (idle.length + deleted.length === count) break
     const id = pending.readId(new StreamId())
     if (!claim.exists(id)) deleted.push(id)

@@ -12,7 +12,7 @@ import { refusesDeliveries } from '../collection-limit.ts'
 import { type Command, DENYOOM, LOADING, SECOND_KEY, STALE, WRITE } from '../command.ts'
 import { subcommandSyntaxError, writeHelp } from '../help-lines.ts'
 import { groupAt, groupOfSubcommand } from './group-lookup.ts'
-import { checkName, counterAt, parseMinOrMaxId, nameAt, readId } from './stream-arguments.ts'
+import { checkName, counterAt, nameAt, parseMinOrMaxId, readId } from './stream-arguments.ts'
 import { commit, commitQuietly, createStream, editsOf, touchConsumer } from './stream-changes.ts'
 
 const NEEDS_KEY =

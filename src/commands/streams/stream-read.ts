@@ -21,7 +21,14 @@ import { BLOCKING, type Command, MOVABLE_KEYS, READONLY, WRITE } from '../comman
 import { isReplyFull } from '../reply-limit.ts'
 import { groupAt, noKeyOrGroup } from './group-lookup.ts'
 import { checkName, nameAt, parseId, readId } from './stream-arguments.ts'
-import { assign, checkMemoryForConsumer, commitQuietly, editsOf, touchConsumer, wholeMs } from './stream-changes.ts'
+import {
+  assign,
+  checkMemoryForConsumer,
+  commitQuietly,
+  editsOf,
+  touchConsumer,
+  wholeMs,
+} from './stream-changes.ts'
 import { cursor, writeEntry, writeId, writeRange } from './stream-replies.ts'
 
 const DOLLAR_IN_GROUP =

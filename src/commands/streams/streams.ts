@@ -31,7 +31,11 @@ function xlen(call: Call): void {
 function range(call: Call, direction: 1 | -1): void {
   const { args, reply } = call
   const isAscending = direction === 1
-  if (!readBound(call, isAscending ? 2 : 3, 'start', start) || !readBound(call, isAscending ? 3 : 2, 'end', end)) return
+  if (
+    !readBound(call, isAscending ? 2 : 3, 'start', start) ||
+    !readBound(call, isAscending ? 3 : 2, 'end', end)
+  )
+    return
   let count = Number.POSITIVE_INFINITY
   for (let i = 4; i < args.count; i += 2) {
     if (!args.is(i, 'COUNT') || i + 1 === args.count) return reply.error(SYNTAX_ERROR)
@@ -42,7 +46,15 @@ function range(call: Call, direction: 1 | -1): void {
   if (ref === WRONG_TYPE_REF) return
   if (ref === 0) reply.array(0)
   else if (count <= 0) reply.nilArray()
-  else writeRange(reply, streamOf(call.space, ref), isAscending ? start : end, isAscending ? end : start, direction, count)
+  else
+    writeRange(
+      reply,
+      streamOf(call.space, ref),
+      isAscending ? start : end,
+      isAscending ? end : start,
+      direction,
+      count,
+    )
 }
 
 function xsetid(call: Call): void {

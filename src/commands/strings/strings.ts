@@ -20,7 +20,7 @@ import {
   READONLY,
   WRITE,
 } from '../command.ts'
-import { EXPIRY_EX, EXPIRY_PX, readExpiryMode, readExpiry } from '../keys/expiry-arguments.ts'
+import { EXPIRY_EX, EXPIRY_PX, readExpiry, readExpiryMode } from '../keys/expiry-arguments.ts'
 import { counterCommands } from './counters.ts'
 import { lcsCommands } from './lcs.ts'
 import { stringRangeCommands } from './string-ranges.ts'
@@ -131,7 +131,8 @@ function setWithOptions(call: Call): void {
   if (isGet && replyCurrent(call) === WRONG_TYPE_REF) return
   const ref = comparedAt === 0 ? call.findForWrite(1) : call.findTypedForWrite(1, TYPE_STRING)
   if (ref === WRONG_TYPE_REF) return
-  const isRefused = comparedAt === 0 ? failsExistenceCheck(options, ref) : !meetsComparison(call, ref, comparedAt)
+  const isRefused =
+    comparedAt === 0 ? failsExistenceCheck(options, ref) : !meetsComparison(call, ref, comparedAt)
   if (!isRefused) storeAt(call, ref, 2, expiryMs, (options & OPTION_KEEPTTL) !== 0)
   if (isGet) return
   if (isRefused) call.reply.nil()

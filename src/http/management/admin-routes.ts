@@ -12,11 +12,11 @@ import {
 import { outputOf } from '../../mesh/management/management.ts'
 import { membersOf, riskOfFactor, riskOfLeaving } from '../../mesh/management/overview.ts'
 import {
-  perNodeResults,
   DEPARTURE,
   MESSAGE,
   type NodeOverview,
   type Overview,
+  perNodeResults,
 } from '../../mesh/management/reports.ts'
 import {
   between,

@@ -9,7 +9,6 @@ import { lookUpOwners } from '../../mesh/management/key-owners.ts'
 import { outputOf } from '../../mesh/management/management.ts'
 import { membersOf } from '../../mesh/management/overview.ts'
 import {
-  perNodeResults,
   DIAGNOSIS,
   HEALTH,
   HISTORY,
@@ -17,6 +16,7 @@ import {
   MEMBERS,
   NODE_NAME,
   OVERVIEW,
+  perNodeResults,
   TOP,
 } from '../../mesh/management/reports.ts'
 import { count, flag, listOf, number, object, orNull, text } from '../../mesh/management/schema.ts'

@@ -76,7 +76,8 @@ function keyPageOf(
     const slot = Math.floor(cursor / HASH_RANGE)
     const refs: number[] = []
     const wanted = limit - keys.length
-    const hash = space.index.countOf(slot) === 0 ? 0 : space.index.walk(slot, cursor % HASH_RANGE, wanted, refs)
+    const hash =
+      space.index.countOf(slot) === 0 ? 0 : space.index.walk(slot, cursor % HASH_RANGE, wanted, refs)
     cursor = slot * HASH_RANGE + (hash || HASH_RANGE)
     visits += hash === 0 ? refs.length : Math.max(refs.length, VISITS_PER_WALK_MIN)
     for (const ref of refs) {
@@ -124,7 +125,9 @@ const hints = operation('GET', '/dist/hints', 'read', {
   }),
   run: ({ mesh, node }, _input, done) => {
     const rows = node.state.mesh.hints()
-    done({ nodes: rows.map(({ nodeId: id, ...entry }) => ({ id, name: mesh!.eventLog.names.of(id), ...entry })) })
+    done({
+      nodes: rows.map(({ nodeId: id, ...entry }) => ({ id, name: mesh!.eventLog.names.of(id), ...entry })),
+    })
   },
 })
 
@@ -201,7 +204,9 @@ const commands = operation('GET', '/internal/commands', 'read', {
     done({
       commands: node.table.byNumber
         .filter(
-          (entry) => (entry.run ?? entry.serve) !== undefined && !['stream', 'unavailable'].includes(requiredAccess(entry)),
+          (entry) =>
+            (entry.run ?? entry.serve) !== undefined &&
+            !['stream', 'unavailable'].includes(requiredAccess(entry)),
         )
         .map(({ fullName, summary, syntax }) => ({
           name: fullName.toUpperCase().replace('|', ' '),

@@ -6,7 +6,14 @@ import { closed, mismatchOf, type Schema } from '../../mesh/management/schema.ts
 import { isProblem, type Json } from '../item-json.ts'
 import { badRequest, type Problem } from '../item-port.ts'
 import { BUSY } from '../node-items.ts'
-import { errorResponse, type HttpContext, type HttpHead, jsonOf, type Route, type HttpRequest } from '../route.ts'
+import {
+  errorResponse,
+  type HttpContext,
+  type HttpHead,
+  type HttpRequest,
+  jsonOf,
+  type Route,
+} from '../route.ts'
 
 /** A route's OpenAPI description. */
 export interface Description<Input = unknown, Output = unknown> {

@@ -48,7 +48,9 @@ function readFiles(): Map<string, HttpResponse> {
 
 const serve: Route['serve'] = (_context, { parameter }, respond) => {
   files ??= readFiles()
-  respond(files.get(parameter || INDEX) ?? errorResponse(problem(404, 'NOT_FOUND', 'the page has no such file')))
+  respond(
+    files.get(parameter || INDEX) ?? errorResponse(problem(404, 'NOT_FOUND', 'the page has no such file')),
+  )
 }
 
 export const PAGE_ROUTES: readonly Route[] = [

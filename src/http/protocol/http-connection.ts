@@ -13,8 +13,8 @@ import { overloaded, type Problem, problem } from '../item-port.ts'
 import {
   errorResponse,
   type Handler,
-  type HttpResponse,
   type HttpHead,
+  type HttpResponse,
   INTERNAL,
   type Pending,
   type Respond,
@@ -94,12 +94,7 @@ export class HttpConnection {
   #isPaused = false
   #hasEnded = false
 
-  constructor(
-    context: HttpConnectionContext,
-    sink: Sink,
-    origin: Origin,
-    processor: HttpRequestProcessor,
-  ) {
+  constructor(context: HttpConnectionContext, sink: Sink, origin: Origin, processor: HttpRequestProcessor) {
     this.#context = context
     this.#sink = sink
     this.#origin = origin
@@ -158,9 +153,11 @@ export class HttpConnection {
       return
     }
     this.#stateMs += tickMs
-    const hasTimedOut = (state: State, limitMs: number): boolean => this.#state === state && this.#stateMs > limitMs
+    const hasTimedOut = (state: State, limitMs: number): boolean =>
+      this.#state === state && this.#stateMs > limitMs
     if (hasTimedOut('head', limits.headMs) || hasTimedOut('body', limits.bodyMs)) this.#refuse(TOO_SLOW)
-    else if (hasTimedOut('serving', limits.servingMs) && !this.#processor.isStillAuthorized()) this.abortBlockedRequest()
+    else if (hasTimedOut('serving', limits.servingMs) && !this.#processor.isStillAuthorized())
+      this.abortBlockedRequest()
     else if (this.#state === 'streaming' && !this.#processor.isStillAuthorized()) this.#close()
     else if (hasTimedOut('streaming', limits.heartbeatMs)) this.#sendEvent(HEARTBEAT)
     else if (
@@ -309,7 +306,8 @@ export class HttpConnection {
     this.#enter('serving')
     handler(body, (given) => {
       const response = withBody(given, head)
-      if ((response.body?.length ?? 0) < this.#context.limits.compressedBytesMin) this.#onResponse(head, response)
+      if ((response.body?.length ?? 0) < this.#context.limits.compressedBytesMin)
+        this.#onResponse(head, response)
       else this.#context.compress(response, head, (compressed) => this.#onResponse(head, compressed))
     })
   }

@@ -8,7 +8,7 @@ import { ADMIN, READONLY } from '../../commands/command.ts'
 import type { CommandSpec } from '../../commands/command-spec.ts'
 import type { CommandTable } from '../../commands/command-table.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
-import { allows, accessHint } from '../http-admission.ts'
+import { accessHint, allows } from '../http-admission.ts'
 import type { Access, Requester } from '../route.ts'
 import { ARRAY, BULK } from './reply-collector.ts'
 
@@ -112,7 +112,9 @@ const EXCEPTIONS: readonly (readonly [RequiredAccess, string])[] = [
   ['unavailable', 'ssubscribe unsubscribe punsubscribe sunsubscribe readonly readwrite asking'],
   ['unavailable', 'client|no-evict mesh|consistency mesh|scope mesh|trace'],
 ]
-const ACCESS_BY_COMMAND = new Map(EXCEPTIONS.flatMap(([required, names]) => names.split(' ').map((name) => [name, required])))
+const ACCESS_BY_COMMAND = new Map(
+  EXCEPTIONS.flatMap(([required, names]) => names.split(' ').map((name) => [name, required])),
+)
 
 export function requiredAccess({ flags, fullName, group }: CommandSpec): RequiredAccess {
   const exception = ACCESS_BY_COMMAND.get(fullName)
@@ -123,9 +125,15 @@ export function requiredAccess({ flags, fullName, group }: CommandSpec): Require
 }
 
 /** The error reply, or undefined if the command may run. */
-export function checkCommandAccess(name: string, required: RequiredAccess, requester: Requester): string | undefined {
+export function checkCommandAccess(
+  name: string,
+  required: RequiredAccess,
+  requester: Requester,
+): string | undefined {
   if (required === 'unavailable')
     return `ERR '${name}' is not available over REST: it needs a dedicated connection`
   if (required === 'stream') return `ERR '${name}' is an event stream over REST: use the path /${name}`
-  return allows(requester.access, required) ? undefined : `NOPERM '${name}' needs ${accessHint(required, requester)}`
+  return allows(requester.access, required)
+    ? undefined
+    : `NOPERM '${name}' needs ${accessHint(required, requester)}`
 }

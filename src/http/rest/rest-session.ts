@@ -14,7 +14,7 @@ import { LEVELS, type Level } from '../../session/consistency-level.ts'
 import { parseTraceparent } from '../../tracing/traceparent.ts'
 import type { InProcessConnection, ReplyListener } from '../in-process-client.ts'
 import { messagePackTypeOf } from '../protocol/negotiation.ts'
-import type { Handler, HttpResponse, HttpContext, HttpHead, Requester, Respond } from '../route.ts'
+import type { Handler, HttpContext, HttpHead, HttpResponse, Requester, Respond } from '../route.ts'
 import type { CommandBatch, Refusal } from './command-batch.ts'
 import {
   ARGUMENT_ENCODING,
@@ -24,7 +24,7 @@ import {
   type Endpoint,
   pathArgs,
 } from './endpoints.ts'
-import { openStream, checkStreamRequest, STREAM_PATH } from './event-streams.ts'
+import { checkStreamRequest, openStream, STREAM_PATH } from './event-streams.ts'
 import { JSON_BYTES_MAX, JsonReplies } from './json-replies.ts'
 import { packReplies } from './message-pack-replies.ts'
 import { ReplyCollector } from './reply-collector.ts'

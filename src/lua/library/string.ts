@@ -253,10 +253,13 @@ function convert(conversion: Conversion, args: Value[], i: number): string {
   }
   if (RADIXES.has(letter)) return convertInteger(conversion, numberAt(args, i))
   if (letter === 'q') return `"${escaped(textAt(args, i), QUOTED_BY_CODE)}"`
-  if (letter !== 'c' && !/[eEfgG]/.test(letter)) fail(`invalid option '%${truncateAtNul(letter)}' to 'format'`)
+  if (letter !== 'c' && !/[eEfgG]/.test(letter))
+    fail(`invalid option '%${truncateAtNul(letter)}' to 'format'`)
   const x = numberAt(args, i)
   if (letter === 'c')
-    return truncateAtNul(padded(conversion, '', String.fromCharCode(Math.abs(x) < 2 ** 31 ? x & 255 : 0), false))
+    return truncateAtNul(
+      padded(conversion, '', String.fromCharCode(Math.abs(x) < 2 ** 31 ? x & 255 : 0), false),
+    )
   const digits = formatFloat(Math.abs(x), letter.toLowerCase(), precision ?? 6, flags.includes('#'))
   return padded(
     conversion,
@@ -270,7 +273,10 @@ function convertInteger(conversion: Conversion, x: number): string {
   const { flags, letter, precision } = conversion
   const isSigned = letter === 'd' || letter === 'i'
   const magnitude = isSigned ? BigInt(Math.abs(truncate64(x))) : unsigned64(x)
-  const digits = (magnitude === 0n ? '' : magnitude.toString(RADIXES.get(letter))).padStart(precision ?? 1, '0')
+  const digits = (magnitude === 0n ? '' : magnitude.toString(RADIXES.get(letter))).padStart(
+    precision ?? 1,
+    '0',
+  )
   let prefix = isSigned ? signOf(flags, truncate64(x) < 0) : ''
   if (flags.includes('#') && letter === 'o' && digits[0] !== '0') prefix = '0'
   if (flags.includes('#') && RADIXES.get(letter) === 16 && magnitude !== 0n) prefix = `0${letter}`

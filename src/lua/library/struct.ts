@@ -98,7 +98,9 @@ function pack(...args: Value[]): string {
       if (text.length < size) failArgument(i, 'string too short')
       out.add(size === 0 ? text : text.slice(0, size))
     } else if (option !== 'x')
-      out.add(withEndianness((isFloat(option) ? packFloat : packInteger)(numberAt(values, i++), size), member))
+      out.add(
+        withEndianness((isFloat(option) ? packFloat : packInteger)(numberAt(values, i++), size), member),
+      )
     if (option === 's' || option === 'x') out.add('\0')
   }
   return out.text()
@@ -131,7 +133,12 @@ function unpack(...args: Value[]): Value[] {
       values.push(end === -1 ? fail('unfinished string in data') : take(end + 1 - at).slice(0, -1))
     } else if (option !== 'x')
       values.push(
-        (isFloat(option) ? unpackFloat : unpackInteger)(withEndianness(bytes, member), 0, size, option >= 'a'),
+        (isFloat(option) ? unpackFloat : unpackInteger)(
+          withEndianness(bytes, member),
+          0,
+          size,
+          option >= 'a',
+        ),
       )
   }
   return [...values, at + 1]

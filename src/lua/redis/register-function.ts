@@ -34,7 +34,8 @@ function readFields(fields: Table): Registration {
   for (const cursor = new TableCursor(fields); cursor.advance(); ) {
     const { value } = cursor
     const key =
-      toText(cursor.key)?.toLowerCase() ?? raiseError(`named argument key given to ${API_NAME} is not a string`)
+      toText(cursor.key)?.toLowerCase() ??
+      raiseError(`named argument key given to ${API_NAME} is not a string`)
     const wrongType = (type: string): never =>
       raiseError(`${key} argument given to ${API_NAME} must be a ${type}`)
     if (key === 'function_name') found.name = toText(value) ?? wrongType('string')

@@ -19,7 +19,9 @@ export function readNumber(text: string): [value: number, length: number] | unde
   const decimal = DECIMAL.exec(text)
   if (decimal !== null) return [Number(decimal[0]), decimal[0].length]
   const special = INF_OR_NAN.exec(text)
-  return special === null ? undefined : [special[1] === undefined ? Number.NaN : sign * Infinity, special[0].length]
+  return special === null
+    ? undefined
+    : [special[1] === undefined ? Number.NaN : sign * Infinity, special[0].length]
 }
 
 /** Parses the entire text as a number, allowing surrounding whitespace. */
@@ -64,7 +66,12 @@ export function numberText(x: number, precision = 14): string {
 }
 
 /** Formats a nonnegative number as `%e`, `%f` or `%g`. `keepsPoint` is the `#` flag. */
-export function formatFloat(magnitude: number, style: string, precision: number, keepsPoint: boolean): string {
+export function formatFloat(
+  magnitude: number,
+  style: string,
+  precision: number,
+  keepsPoint: boolean,
+): string {
   if (!Number.isFinite(magnitude)) return Number.isNaN(magnitude) ? 'nan' : 'inf'
   const withPoint = (digits: string, decimals: number): string => {
     const padded = digits.padStart(decimals + 1, '0')

@@ -122,7 +122,8 @@ export class EdgeLinks {
     for (const [id, link] of this.#links) {
       if (id === fromId) continue
       const body = bodyFor(id)
-      const hasCapacity = link.queuedBytes < shareBytes && hasCapacityFor(body.length, totalBytes, 2 * messageBytes)
+      const hasCapacity =
+        link.queuedBytes < shareBytes && hasCapacityFor(body.length, totalBytes, 2 * messageBytes)
       if (hasCapacity) totalBytes += body.length
       onSent(hasCapacity && link.send(verbs.edgePublish, fields, body))
     }

@@ -17,9 +17,9 @@ import type { Link } from '../../transport/link.ts'
 import { EMPTY_BODY } from '../../transport/link-ports.ts'
 import type { PoolEvents } from '../../transport/pool-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
+import type { MeshDeps } from '../deps.ts'
 import type { MeshEventLog } from '../event-log.ts'
 import type { MeshObservers } from '../observers.ts'
-import type { MeshDeps } from '../deps.ts'
 import type { MeshScripts } from '../scripts.ts'
 import { bestOf, decodeMemberList, type MemberList } from './member-list.ts'
 
@@ -173,7 +173,9 @@ export class EdgeNode implements MemberLiveness, PoolEvents {
     this.#discoveryAttempts = 0
     if (this.#resumedMs === undefined || this.isLinking) return
     const ms = Math.round(nowMs - this.#resumedMs)
-    this.#mesh.eventLog.report('notice', 'edge-thawed', messages.resumedAfterPause(ms, this.linkedCount), { ms })
+    this.#mesh.eventLog.report('notice', 'edge-thawed', messages.resumedAfterPause(ms, this.linkedCount), {
+      ms,
+    })
     this.#resumedMs = undefined
   }
 
@@ -222,7 +224,8 @@ export class EdgeNode implements MemberLiveness, PoolEvents {
       pool.onMembers([])
     }
     if (nowMs < this.#nextDiscoveryMs) return
-    this.#nextDiscoveryMs = nowMs + backoffMs(this.#discoveryAttempts++, pool.limits.backoff, pool.ports.random())
+    this.#nextDiscoveryMs =
+      nowMs + backoffMs(this.#discoveryAttempts++, pool.limits.backoff, pool.ports.random())
     for (const address of this.seeds) pool.linkToAddress(address)
     for (const { address } of this.#currentList?.members.values() ?? []) pool.linkToAddress(address)
   }
@@ -240,7 +243,8 @@ export class EdgeNode implements MemberLiveness, PoolEvents {
     this.#awaited.clear()
     for (const id of this.#lists.keys()) {
       const link = pool.to(id)
-      if (link !== undefined) this.#verifyLink(link, frozenMs < LONG_FREEZE_MS ? PING_TIMEOUT_MS : READ_GRACE_MS)
+      if (link !== undefined)
+        this.#verifyLink(link, frozenMs < LONG_FREEZE_MS ? PING_TIMEOUT_MS : READ_GRACE_MS)
     }
     return true
   }

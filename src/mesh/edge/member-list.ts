@@ -66,7 +66,10 @@ export function decodeMemberList(rules: PlacementRules, body: Buffer): MemberLis
     return undefined
   }
   if (rules.replicationFactor < 1 || !Array.isArray(plain) || !plain.every(isMember)) return undefined
-  const members: ListedMember[] = plain.map((encoded) => ({ ...encoded, meta: Buffer.from(encoded.meta, 'base64') }))
+  const members: ListedMember[] = plain.map((encoded) => ({
+    ...encoded,
+    meta: Buffer.from(encoded.meta, 'base64'),
+  }))
   const owners = members.filter(({ status }) => status === 'up')
   return {
     ...rules,

@@ -16,8 +16,8 @@ import { wallMsOf } from '../../store/hybrid-logical-clock.ts'
 import { KeyState } from '../../store/key-state.ts'
 import { certificateProblems } from '../../transport/certificate-problems.ts'
 import { verbs } from '../../transport/verbs.ts'
-import type { MeshEventLog } from '../event-log.ts'
 import type { MeshDeps } from '../deps.ts'
+import type { MeshEventLog } from '../event-log.ts'
 import type { MeshReadiness } from '../readiness.ts'
 import type { AgentMethods, InputOf, OutputOf } from './agent-requests.ts'
 import { KeySizeWalk, LISTED_MAX } from './key-sizes.ts'
@@ -86,7 +86,8 @@ export class Agent implements AgentMethods {
 
   #condition(): NodeCondition {
     const mesh = this.#mesh
-    const isChangingFactor = mesh !== undefined && mesh.members.targetFactor !== mesh.members.replicationFactor
+    const isChangingFactor =
+      mesh !== undefined && mesh.members.targetFactor !== mesh.members.replicationFactor
     return {
       fingerprint: this.#node.mesh.fingerprint,
       isRecovering: isChangingFactor || mesh?.replication.hasRecovered === false,

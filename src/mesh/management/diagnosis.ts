@@ -3,13 +3,13 @@
  * Cumulative counters produce only warnings, because their cause may have been resolved.
  */
 import { factorMismatch, returnedAfterForget } from '../../log/member-texts.ts'
-import { pluralize, formatDuration, formatList } from '../../log/operator-log.ts'
+import { formatDuration, formatList, pluralize } from '../../log/operator-log.ts'
 import { placementMismatch, placementText } from '../../log/placement-messages.ts'
 import type { OutputOf } from './agent-requests.ts'
+import { CLOCK_ADVICE, namesOf, SKEW_MS_MAX } from './health.ts'
 import { type Management, outputOf, type Reply } from './management.ts'
 import { membersOf } from './overview.ts'
 import type { Finding, Member, Overview } from './reports.ts'
-import { namesOf, CLOCK_ADVICE, SKEW_MS_MAX } from './health.ts'
 
 type Problem = readonly [level: 'warning' | 'problem', text: string, advice: string]
 
@@ -59,7 +59,8 @@ const CHECKS: readonly Check[] = [
   {
     check: 'clocks',
     problems: clocks,
-    okText: (nodes) => (nodes.length < 2 ? NO_PEERS_TEXT : `The clocks differ by about ${spreadMsOf(nodes)} ms.`),
+    okText: (nodes) =>
+      nodes.length < 2 ? NO_PEERS_TEXT : `The clocks differ by about ${spreadMsOf(nodes)} ms.`,
   },
   {
     check: 'versions',
@@ -376,7 +377,11 @@ export function collectDiagnostics(management: Management, done: (diagnostics: D
   const clocks = new Map<string, ClockReading>()
   const collect = (): void =>
     management.requestAll(members, 'facts', { withinMs: clock.monotonicMs() - startedMs }, (replies) => {
-      const diagnostics = { examined: [] as ExaminedNode[], silent: [] as Member[], unsupported: [] as Member[] }
+      const diagnostics = {
+        examined: [] as ExaminedNode[],
+        silent: [] as Member[],
+        unsupported: [] as Member[],
+      }
       for (const member of members) {
         const [facts, reading] = [replies.get(member.id)!, clocks.get(member.id)]
         if (typeof facts === 'string') diagnostics[facts].push(member)

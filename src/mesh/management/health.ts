@@ -8,10 +8,10 @@
  * `down` can be determined from local state alone. The nodes' reports add the causes and most `degraded` conditions.
  */
 import { differingDirectives } from '../../config/index.ts'
-import { pluralize, formatDuration, formatList } from '../../log/operator-log.ts'
-import type { OtherMesh, LocalMeshView } from '../../session/mesh-interface.ts'
+import { formatDuration, formatList, pluralize } from '../../log/operator-log.ts'
+import type { LocalMeshView, OtherMesh } from '../../session/mesh-interface.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
-import type { NodeCondition, NodeOverview, Overview, HealthProblem } from './reports.ts'
+import type { HealthProblem, NodeCondition, NodeOverview, Overview } from './reports.ts'
 
 export interface NodeHealthInput extends Pick<NodeOverview, 'name' | 'state' | 'virtualNodes' | 'figures'> {
   readonly condition: NodeCondition | undefined

@@ -72,14 +72,21 @@ export class Management {
       this.#overdue.add(id)
       done('silent')
     })
-    pool.request(id, verbs.manage, [name], Buffer.from(JSON.stringify(input)), ADMIN_TIMEOUT_MS, (outcome) => {
-      this.#overdue.delete(id)
-      if (isSettled) return
-      isSettled = true
-      if (outcome.kind === 'failed') done(outcome.reason === 'refused' ? 'unsupported' : 'silent')
-      else if (outcome.body.length === 0) done('silent')
-      else done(readJson(output as Schema<OutputOf<Name>>, outcome.body.toString()) ?? 'unsupported')
-    })
+    pool.request(
+      id,
+      verbs.manage,
+      [name],
+      Buffer.from(JSON.stringify(input)),
+      ADMIN_TIMEOUT_MS,
+      (outcome) => {
+        this.#overdue.delete(id)
+        if (isSettled) return
+        isSettled = true
+        if (outcome.kind === 'failed') done(outcome.reason === 'refused' ? 'unsupported' : 'silent')
+        else if (outcome.body.length === 0) done('silent')
+        else done(readJson(output as Schema<OutputOf<Name>>, outcome.body.toString()) ?? 'unsupported')
+      },
+    )
   }
 
   /** Queries the nodes in parallel. `onReply` is called for each reply as it arrives. */

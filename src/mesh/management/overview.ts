@@ -6,11 +6,11 @@ import { splitAddress } from '../../../gossip/index.ts'
 import { BUS_OFFSET } from '../../config/ports.ts'
 import { compareNames } from '../../log/member-messages.ts'
 import { placementText } from '../../log/placement-messages.ts'
-import type { MeshInterface, MeshNode, LocalMeshView } from '../../session/mesh-interface.ts'
+import type { LocalMeshView, MeshInterface, MeshNode } from '../../session/mesh-interface.ts'
 import type { NodeState } from '../../session/node-state.ts'
+import { meshHealthOf } from './health.ts'
 import { outputOf, type Replies, type Reply } from './management.ts'
 import type { Member, NodeOverview, Overview } from './reports.ts'
-import { meshHealthOf } from './health.ts'
 
 const EVENTS_SHOWN = 20
 const STATE_OF_STATUS: Readonly<Record<string, NodeOverview['state']>> = {
@@ -66,10 +66,16 @@ export function overviewOf({ config, mesh, ports }: NodeState, reports: Replies<
     return { ...member, state: stateOf(member, report), figures: outputOf(report)?.figures ?? null }
   })
   const situation = mesh.localView()
-  const nodesWithCondition = nodes.map((node) => ({ ...node, condition: outputOf(reports.get(node.id))?.condition }))
+  const nodesWithCondition = nodes.map((node) => ({
+    ...node,
+    condition: outputOf(reports.get(node.id))?.condition,
+  }))
   // A node that has just started knows nothing about its mesh, so include the nodes that its peers are waiting for.
   const awaitedByPeers = situation.peerIds.flatMap((id) => outputOf(reports.get(id))?.condition.awaited ?? [])
-  const meshHealth = meshHealthOf({ ...situation, awaited: [...situation.awaited, ...awaitedByPeers] }, nodesWithCondition)
+  const meshHealth = meshHealthOf(
+    { ...situation, awaited: [...situation.awaited, ...awaitedByPeers] },
+    nodesWithCondition,
+  )
   const placement = mesh.placement()
   const showsPlacement =
     meshHealth.state !== 'down' && (placement.standbys.length > 0 || placement.phase === 'gathering')
@@ -144,7 +150,8 @@ export function riskOfFactor(
   const owners = nodes.filter(({ virtualNodes }) => virtualNodes > 0)
   const growth = Math.min(factor, owners.length) / Math.min(replicationFactor, owners.length)
   for (const { figures, name, state: nodeState } of owners) {
-    if (nodeState !== 'serving' || figures === null) return `${name} is not serving (${nodeState}): wait until it is`
+    if (nodeState !== 'serving' || figures === null)
+      return `${name} is not serving (${nodeState}): wait until it is`
     if (growth > 1 && figures.maxBytes > 0 && figures.usedBytes * growth > figures.maxBytes)
       return `${name} has no capacity for more copies: raise maxmemory, or add nodes`
   }

@@ -34,7 +34,10 @@ export function between(minimum: number, maximum: number, description: string): 
   return { ...count(description), minimum, maximum }
 }
 
-export function oneOf<const Literal extends string>(values: readonly Literal[], description?: string): Schema<Literal> {
+export function oneOf<const Literal extends string>(
+  values: readonly Literal[],
+  description?: string,
+): Schema<Literal> {
   return described({ type: 'string', enum: values }, description)
 }
 
@@ -81,7 +84,8 @@ function fieldMismatchOf(schema: Schema, value: object): string | undefined {
   if (missing !== undefined) return `${missing} is missing`
   for (const [name, field] of Object.entries(value)) {
     const fieldSchema = Object.hasOwn(properties, name) ? properties[name]! : additionalProperties
-    const mismatch = fieldSchema === false ? `'${name.slice(0, 64)}' is unknown` : mismatchOf(fieldSchema, field, name)
+    const mismatch =
+      fieldSchema === false ? `'${name.slice(0, 64)}' is unknown` : mismatchOf(fieldSchema, field, name)
     if (mismatch !== undefined) return mismatch
   }
   return undefined

@@ -33,7 +33,8 @@ export class UdpProbes {
     const text = bytes.length === PROBE_BYTES ? String.fromCharCode(...bytes) : ''
     if (!text.startsWith(PREFIX)) return false
     const id = text.slice(PREFIX.length)
-    if (this.#mesh.peerStatuses.get(id) !== undefined) this.#lastSeenMs.set(id, this.#mesh.clock.monotonicMs())
+    if (this.#mesh.peerStatuses.get(id) !== undefined)
+      this.#lastSeenMs.set(id, this.#mesh.clock.monotonicMs())
     return true
   }
 

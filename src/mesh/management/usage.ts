@@ -64,7 +64,13 @@ export function historyOf(members: readonly Member[], replies: Replies<'history'
     (outputOf(replies.get(id))?.points ?? []).map((point) => ({ ...point, slotsOwned })),
   )
   const slowestFirst = all.sort((a, b) => b.p99Ms - a.p99Ms)
-  return sumById(slowestFirst, ({ atMs }) => atMs, [...COUNTERS, 'keys', 'clients', 'usedBytes', 'slotsOwned'])
+  return sumById(slowestFirst, ({ atMs }) => atMs, [
+    ...COUNTERS,
+    'keys',
+    'clients',
+    'usedBytes',
+    'slotsOwned',
+  ])
     .map(({ keys, slotsOwned, ...point }) => {
       return { ...point, keys: Math.round((keys * SLOT_COUNT) / (slotsOwned || SLOT_COUNT)) }
     })

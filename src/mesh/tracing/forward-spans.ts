@@ -3,7 +3,12 @@
  * `Execute`, lasts from the frame's arrival until the replies are sent.
  */
 
-import { EARLY_BYTES, parseEarlyPrefix, frameNumberOf, replyEndsOf } from '../../routing/forwarding/forward-codec.ts'
+import {
+  EARLY_BYTES,
+  frameNumberOf,
+  parseEarlyPrefix,
+  replyEndsOf,
+} from '../../routing/forwarding/forward-codec.ts'
 import type {
   ForwardItem,
   ForwardTracer,
@@ -69,7 +74,8 @@ class TracedFrame implements FrameTracer {
   }
 
   onReplies(body: Buffer | undefined, length: number): void {
-    const ends = body && replyEndsOf(body, parseEarlyPrefix(body, 0, length) ? EARLY_BYTES : 0, length, this.#count)
+    const ends =
+      body && replyEndsOf(body, parseEarlyPrefix(body, 0, length) ? EARLY_BYTES : 0, length, this.#count)
     for (const [index, span] of this.#byIndex)
       span.end(
         body && ends ? errorOrSignalOf(body.subarray(ends[index], ends[index + 1])) : 'malformed_frame',

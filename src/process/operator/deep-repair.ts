@@ -3,7 +3,7 @@
  * finish, and reports the results. It only succeeds if every key was compared on all its owners and no differences
  * remain.
  */
-import { pluralize, formatList } from '../../log/operator-log.ts'
+import { formatList, pluralize } from '../../log/operator-log.ts'
 import { AGENT_REQUESTS } from '../../mesh/management/agent-requests.ts'
 import { perNodeResults } from '../../mesh/management/reports.ts'
 import { mismatchText, SCRUB_STATUS, type ScrubRunReport } from '../../mesh/management/scrub-reports.ts'

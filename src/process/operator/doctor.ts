@@ -42,7 +42,9 @@ async function checkMesh(api: NodeApi): Promise<readonly Finding[]> {
   const { members } = await api.request('/cluster/members', MEMBERS)
   const localFindings = (await Promise.all(members.map((member) => checkAccess(api, member)))).flat()
   if (localFindings.length === 0)
-    localFindings.push(finding('ok', 'ports', 'This machine can reach the client and HTTP ports of each node.'))
+    localFindings.push(
+      finding('ok', 'ports', 'This machine can reach the client and HTTP ports of each node.'),
+    )
   return [...localFindings, ...findings]
 }
 
@@ -74,7 +76,8 @@ async function checkAccess(api: NodeApi, member: Member): Promise<Finding[]> {
     )
   const response =
     http ?? (await api.at(member, CONNECT_TIMEOUT_MS).request('/cluster/members', MEMBERS).catch(failureOf))
-  if (typeof response === 'string') reportUnreachable('HTTP', httpPort, response, 'Check the firewall and --http.')
+  if (typeof response === 'string')
+    reportUnreachable('HTTP', httpPort, response, 'Check the firewall and --http.')
   else if (response instanceof Failure && response.code === 'UNTRUSTED')
     findings.push(
       finding(
@@ -101,7 +104,12 @@ async function checkAccess(api: NodeApi, member: Member): Promise<Finding[]> {
       'Check that the node is not frozen, and that no other process uses its --http-port.',
     )
   else if (response instanceof Failure || response.members.find(({ isSelf }) => isSelf)?.id !== id)
-    reportUnreachable('HTTP', httpPort, 'another program or version is listening', 'Give the node a free --http-port.')
+    reportUnreachable(
+      'HTTP',
+      httpPort,
+      'another program or version is listening',
+      'Give the node a free --http-port.',
+    )
   return findings
 }
 

@@ -6,7 +6,7 @@ import { joinAddress } from '../../../gossip/index.ts'
 import { type Config, loadConfig, type Sources } from '../../config/index.ts'
 import { portsOf } from '../../config/ports.ts'
 import { bindHosts } from '../bind-hosts.ts'
-import { COMMANDS, type CommandName, type CliCommandSpec, usageOf } from '../command-table.ts'
+import { type CliCommandSpec, COMMANDS, type CommandName, usageOf } from '../command-table.ts'
 import { EXIT, Failure, NodeApi } from './node-api.ts'
 
 /** A command's environment and output streams. Results go to `out`, progress and errors to `err`. */

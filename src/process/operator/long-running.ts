@@ -4,17 +4,17 @@
  * continues if the command is interrupted.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { pluralize, formatList } from '../../log/operator-log.ts'
+import { formatList, pluralize } from '../../log/operator-log.ts'
 import { placementText } from '../../log/placement-messages.ts'
 import { AGENT_REQUESTS } from '../../mesh/management/agent-requests.ts'
+import { MOVING } from '../../mesh/management/health.ts'
 import {
-  perNodeResults,
   DEPARTURE,
   MESSAGE,
   type NodeStats,
   type Overview,
+  perNodeResults,
 } from '../../mesh/management/reports.ts'
-import { MOVING } from '../../mesh/management/health.ts'
 import type { Invocation, Output, Result } from './invocation.ts'
 import { EXIT, Failure, failureOf, type NodeApi } from './node-api.ts'
 import { printable } from './views.ts'
@@ -65,7 +65,12 @@ export async function repair({ api, flags, terminal }: Invocation): Promise<Resu
       latest.set(node.id, stats.repair)
       first.set(node.id, first.get(node.id) ?? stats.repair)
     }
-    const json = { comparisons, keysRepaired: increaseOf('keysRepaired'), failed: increaseOf('failed'), missed }
+    const json = {
+      comparisons,
+      keysRepaired: increaseOf('keysRepaired'),
+      failed: increaseOf('failed'),
+      missed,
+    }
     const repaired = `${pluralize(json.keysRepaired, 'key')} sent to owners that were behind`
     const left = (name: 'pending' | 'slotsLeft'): number =>
       sumOf([...working], ({ id }) => latest.get(id)?.[name])
@@ -187,7 +192,12 @@ const COMPLETE: HandoverOutcome = { what: 'is drained', slots: 0 }
  * The mesh removes a node that crashes during handover just like one that finished. The difference is that a node that
  * finished is never unresponsive while others are still fetching its slots.
  */
-function handoverOutcomeOf(before: HandoverOutcome, { nodes }: Overview, id: string, isLate: boolean): HandoverOutcome {
+function handoverOutcomeOf(
+  before: HandoverOutcome,
+  { nodes }: Overview,
+  id: string,
+  isLate: boolean,
+): HandoverOutcome {
   const { figures: stats, health, state } = nodes.find((node) => node.id === id) ?? {}
   if (stats && state === 'draining')
     return isLate ? { what: 'timed out', slots: stats.slotsMigrating } : COMPLETE

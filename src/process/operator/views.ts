@@ -4,14 +4,14 @@
 import { Buffer, isUtf8 } from 'node:buffer'
 import { joinAddress } from '../../../gossip/index.ts'
 import { humanBytes } from '../../commands/server/memory-stats.ts'
-import { pluralize, formatDuration, formatList } from '../../log/operator-log.ts'
+import { formatDuration, formatList, pluralize } from '../../log/operator-log.ts'
 import { placementText } from '../../log/placement-messages.ts'
 import type {
   Finding,
   KeyOwners,
   Member,
-  NodeStats,
   NodeOverview,
+  NodeStats,
   Overview,
   SizedKey,
   Top,

@@ -23,9 +23,9 @@ import {
   ENDED,
   ENDED_WITH_COUNTED_ERROR,
   encodeArgs,
+  GET_INTERRUPT_REASON,
   INTERRUPTION,
   ScriptChannel,
-  GET_INTERRUPT_REASON,
   WORKER,
 } from './channel.ts'
 
@@ -65,7 +65,8 @@ class ReplayHost implements ScriptHost {
   }
 
   interruption(): string | undefined {
-    if (this.error === undefined && channel.isInterrupted) this.#request(GET_INTERRUPT_REASON, Buffer.alloc(0))
+    if (this.error === undefined && channel.isInterrupted)
+      this.#request(GET_INTERRUPT_REASON, Buffer.alloc(0))
     return this.error
   }
 

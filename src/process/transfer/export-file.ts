@@ -8,7 +8,7 @@ import { type FileHandle, rename, rm } from 'node:fs/promises'
 import type { Socket } from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { encodeRequests, ReplyError } from '../../../resp/index.ts'
-import { pluralize, formatDuration } from '../../log/operator-log.ts'
+import { formatDuration, pluralize } from '../../log/operator-log.ts'
 import { VALKEY_VERSION, writeFooter } from '../../rdb/rdb-bytes.ts'
 import {
   CONSISTENCY_FIELD,
@@ -25,7 +25,7 @@ import { UntrustedNode } from '../tls-client.ts'
 import { keysOfFile, openFile } from './files.ts'
 import { sum } from './key-pages.ts'
 import type { Progress } from './progress.ts'
-import { type Address, loginOf, isTransientError, nameOf, openSocket, TransferError } from './server.ts'
+import { type Address, isTransientError, loginOf, nameOf, openSocket, TransferError } from './server.ts'
 
 /** Descriptions of the RDB types that some servers cannot load. */
 const NEWER_TYPES: Readonly<Record<number, (count: number) => string>> = {

@@ -3,7 +3,7 @@
  */
 import { type FileHandle, open } from 'node:fs/promises'
 import { pluralize } from '../../log/operator-log.ts'
-import { type DumpedKey, type FileKey, type RdbRecord, formatKeyName } from '../../rdb/rdb-file.ts'
+import { type DumpedKey, type FileKey, formatKeyName, type RdbRecord } from '../../rdb/rdb-file.ts'
 import { DATABASE_COUNT } from '../../store/entry.ts'
 import type { Progress } from './progress.ts'
 import { Input, keysOf } from './rdb-input.ts'

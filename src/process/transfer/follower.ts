@@ -17,13 +17,13 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { encodeRequests, type Reply, ReplyError } from '../../../resp/index.ts'
 import type { RdbRecord } from '../../rdb/rdb-file.ts'
 import { DATABASE_COUNT } from '../../store/entry.ts'
-import { CHUNK_BYTES, TruncatedInput, Input, keysOf } from './rdb-input.ts'
+import { CHUNK_BYTES, Input, keysOf, TruncatedInput } from './rdb-input.ts'
 import {
   type Address,
-  forEachConcurrently,
   fieldsOf,
-  loginOf,
+  forEachConcurrently,
   isTransientError,
+  loginOf,
   nameOf,
   openClient,
   openSocket,
@@ -104,7 +104,8 @@ export class Follower {
       this.#log(`The connection to ${this.#source.name} was lost.`)
       await sleep(RETRY_MS)
       await this.#source.retry(() => this.#findPrimary())
-      if (this.#replicationId !== '?' && !this.isLoaded) throw new RestartRequired('the snapshot of the source was truncated')
+      if (this.#replicationId !== '?' && !this.isLoaded)
+        throw new RestartRequired('the snapshot of the source was truncated')
     }
   }
 
@@ -125,7 +126,8 @@ export class Follower {
   }
 
   markDirty(name: Buffer): void {
-    if (this.dirty.size === NAMES_MAX) throw new RestartRequired(`more than ${NAMES_MAX} keys have missed a write`)
+    if (this.dirty.size === NAMES_MAX)
+      throw new RestartRequired(`more than ${NAMES_MAX} keys have missed a write`)
     this.dirty.add(name.toString('latin1'))
   }
 
@@ -222,7 +224,10 @@ export class Follower {
       }
       const byteCount = input.position - start
       if (byteCount > 0) await this.#apply(commands)
-      else if (!(await input.more(IDLE_TIMEOUT_MS)) && (this.#socket!.destroyed || (await this.#isConnectionDead())))
+      else if (
+        !(await input.more(IDLE_TIMEOUT_MS)) &&
+        (this.#socket!.destroyed || (await this.#isConnectionDead()))
+      )
         return
       this.#offset += byteCount
       if (commands.some(([name]) => name!.toString('latin1', 0, 9) === 'REPLCONF')) this.#acknowledge()
@@ -300,7 +305,9 @@ export class Follower {
       if (fields?.get('role') !== 'master') continue
       const runId = fields.get('run_id')!
       // A restarted source may be empty, in which case the mesh has the only copy of the data.
-      const hasOurHistory = [fields.get('master_replid'), fields.get('master_replid2')].includes(this.#replicationId)
+      const hasOurHistory = [fields.get('master_replid'), fields.get('master_replid2')].includes(
+        this.#replicationId,
+      )
       hasRestarted ||= runId !== this.#runId && !hasOurHistory && this.#replicationId !== '?'
       if (hasRestarted) continue
       if (nameOf(address) !== this.#source.name) this.#source.moveTo(address)
@@ -317,7 +324,9 @@ export class Follower {
 
 async function infoOf(address: Address): Promise<Map<string, string> | undefined> {
   const client = await openClient(address).catch(() => undefined)
-  const replies = await client?.pipeline([['INFO']], { deadlineMs: IDLE_TIMEOUT_MS / 3 }).catch(() => undefined)
+  const replies = await client
+    ?.pipeline([['INFO']], { deadlineMs: IDLE_TIMEOUT_MS / 3 })
+    .catch(() => undefined)
   client?.destroy(new Error('done'))
   return replies && fieldsOf(replies[0]!)
 }
@@ -325,7 +334,9 @@ async function infoOf(address: Address): Promise<Map<string, string> | undefined
 /** Extracts key positions from a COMMAND reply. Container commands such as XGROUP list none. */
 function rangesOf(reply: Reply): Map<string, KeyRange> {
   const specs = (Array.isArray(reply) ? reply : []) as [Buffer, number, Buffer[], number, number, number][]
-  const fixed = specs.filter(([, , flags, first]) => first !== 0 && !flags.map(String).includes('movablekeys'))
+  const fixed = specs.filter(
+    ([, , flags, first]) => first !== 0 && !flags.map(String).includes('movablekeys'),
+  )
   return new Map(
     fixed.map(([name, , , first, last, step]) => [String(name).toLowerCase(), [first, last, step]]),
   )

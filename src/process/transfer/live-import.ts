@@ -12,7 +12,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type Reply, ReplyError } from '../../../resp/index.ts'
-import { pluralize, formatDuration } from '../../log/operator-log.ts'
+import { formatDuration, pluralize } from '../../log/operator-log.ts'
 import { type DumpedKey, formatKeyName } from '../../rdb/rdb-file.ts'
 import { DATABASE_COUNT } from '../../store/entry.ts'
 import { Follower } from './follower.ts'
@@ -263,19 +263,22 @@ export class LiveImport {
   async #removeExtra(): Promise<number> {
     const { mesh } = this.#target
     let count = 0
-    await forEachConcurrently(pagesOf(mesh, (await sizesOfMesh(mesh)).keys(), true), async ({ database, names }) => {
-      // In a cluster, every primary except the key's owner replies MOVED.
-      for (const { server } of this.#primaries) {
-        const replies = await server.send([['SELECT', database], ...names.map((name) => ['EXISTS', name])])
-        names = names.filter((_, at) => replies[at + 1] !== 1)
-        const refusal = replies.find((reply) => reply instanceof ReplyError && reply.code !== 'MOVED')
-        server.expect(refusal ?? null, 'EXISTS')
-      }
-      const removals = names.map((name) => ({ database, name, expiryMs: 0, payload: ABSENT }))
-      const liveCount = (await this.#target.differing(removals)).length
-      count += liveCount
-      await this.#target.write(removals)
-    })
+    await forEachConcurrently(
+      pagesOf(mesh, (await sizesOfMesh(mesh)).keys(), true),
+      async ({ database, names }) => {
+        // In a cluster, every primary except the key's owner replies MOVED.
+        for (const { server } of this.#primaries) {
+          const replies = await server.send([['SELECT', database], ...names.map((name) => ['EXISTS', name])])
+          names = names.filter((_, at) => replies[at + 1] !== 1)
+          const refusal = replies.find((reply) => reply instanceof ReplyError && reply.code !== 'MOVED')
+          server.expect(refusal ?? null, 'EXISTS')
+        }
+        const removals = names.map((name) => ({ database, name, expiryMs: 0, payload: ABSENT }))
+        const liveCount = (await this.#target.differing(removals)).length
+        count += liveCount
+        await this.#target.write(removals)
+      },
+    )
     return count
   }
 

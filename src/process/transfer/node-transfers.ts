@@ -43,7 +43,8 @@ export class NodeTransfers implements KeyTransfers {
     placeholder.hold()
     this.#run(
       session,
-      async (local, clients) => placeholder.fill(await this.#migrate(local, clients, session.database, migration)),
+      async (local, clients) =>
+        placeholder.fill(await this.#migrate(local, clients, session.database, migration)),
       (error) => placeholder.fill(errorReply(error instanceof ReplyError ? error.message : IO_ERROR)),
     )
   }

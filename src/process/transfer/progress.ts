@@ -1,7 +1,7 @@
 /**
  * Displays the progress, rate and estimated remaining time of a transfer step.
  */
-import { pluralize, formatDuration } from '../../log/operator-log.ts'
+import { formatDuration, pluralize } from '../../log/operator-log.ts'
 import type { Output } from '../operator/invocation.ts'
 import { printable } from '../operator/views.ts'
 

@@ -47,7 +47,10 @@ export function isTransientError(reply: Reply): boolean {
   return reply instanceof ReplyError && TRANSIENT_ERROR.test(reply.message)
 }
 
-export async function openSocket({ host, port, tls }: Address, timeoutMs = CONNECT_TIMEOUT_MS): Promise<net.Socket> {
+export async function openSocket(
+  { host, port, tls }: Address,
+  timeoutMs = CONNECT_TIMEOUT_MS,
+): Promise<net.Socket> {
   const signal = AbortSignal.timeout(timeoutMs)
   if (tls !== undefined) return (await connectTls(tls, host, port, signal)).setNoDelay()
   const socket = net.connect({ host, port, noDelay: true })
@@ -68,7 +71,9 @@ export async function openClient(address: Address, timeoutMs = CONNECT_TIMEOUT_M
   const [reply] = await client.pipeline([loginOf(address), ['CLIENT', 'NO-TOUCH', 'ON']])
   if (!(reply instanceof ReplyError)) return client
   client.destroy(reply)
-  throw isTransientError(reply) ? reply : new TransferError(`${nameOf(address)} refuses the login: ${reply.message}`)
+  throw isTransientError(reply)
+    ? reply
+    : new TransferError(`${nameOf(address)} refuses the login: ${reply.message}`)
 }
 
 /** Without credentials, PING reveals whether the server requires a password. */
@@ -93,9 +98,10 @@ async function openPrimary(address: Address): Promise<Client> {
   const primaries = Array.isArray(ranges) ? ranges.map((range) => (range as Reply[][])[2]!.map(String)) : []
   const [host, port, id] = primaries[0] ?? []
   if (id === undefined || id === String(entryId) || primaries.some((node) => node[2] !== id)) return entry
-  const primary = await openClient({ ...address, host: host!, port: Number(port) }, PRIMARY_CONNECT_TIMEOUT_MS).catch(
-    () => undefined,
-  )
+  const primary = await openClient(
+    { ...address, host: host!, port: Number(port) },
+    PRIMARY_CONNECT_TIMEOUT_MS,
+  ).catch(() => undefined)
   const isFound = String(await primary?.call('CLUSTER', 'MYID').catch(() => '')) === id
   const [used, unused] = isFound ? [primary!, entry] : [entry, primary]
   unused?.destroy(new Error('the connection is not needed'))

@@ -16,7 +16,7 @@ import {
 import { pluralize } from '../../log/operator-log.ts'
 import { EntryElements } from '../../rdb/entry-elements.ts'
 import { FOOTER_BYTES, plainStringOf } from '../../rdb/rdb-bytes.ts'
-import { type DumpedKey, FileKey, type RdbRecord, formatKeyName } from '../../rdb/rdb-file.ts'
+import { type DumpedKey, FileKey, formatKeyName, type RdbRecord } from '../../rdb/rdb-file.ts'
 import { RDB } from '../../rdb/rdb-types.ts'
 import { digestOf, entryOfPayload } from '../../rdb/value-digest.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
@@ -147,7 +147,8 @@ export class Target {
     const nowMs = Date.now()
     return keys.filter(
       (key, at) =>
-        !isEqual(key, meshKeys[at]!, nowMs, toleranceMs) && !this.skipped.names.has(key.name.toString('latin1')),
+        !isEqual(key, meshKeys[at]!, nowMs, toleranceMs) &&
+        !this.skipped.names.has(key.name.toString('latin1')),
     )
   }
 

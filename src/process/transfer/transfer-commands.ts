@@ -11,7 +11,7 @@ import { EXIT, Failure } from '../operator/node-api.ts'
 import { printable } from '../operator/views.ts'
 import { exportFile } from './export-file.ts'
 import { checkFile, importFile } from './files.ts'
-import { RestartRequired, ReplicationRefused } from './follower.ts'
+import { ReplicationRefused, RestartRequired } from './follower.ts'
 import { millisecondsOf, sizesOfMesh, sum } from './key-pages.ts'
 import { LiveImport, type LiveOptions } from './live-import.ts'
 import { Progress } from './progress.ts'
@@ -115,7 +115,8 @@ async function runImport(invocation: Invocation, progress: Progress): Promise<st
       waitForCutover: flags.has('switch') ? undefined : waitForCutover,
     }
     return await whileSuspended(control, stopping, async () => {
-      if (source !== undefined) return runLiveImport(address, { ...options, source }, progress, stopping.signal)
+      if (source !== undefined)
+        return runLiveImport(address, { ...options, source }, progress, stopping.signal)
       const result = await importFile(operand, total, target, progress)
       target.skipped.assertAllowed(skips)
       return withSkipped(result, target)

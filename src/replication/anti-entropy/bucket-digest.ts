@@ -6,7 +6,7 @@
  * Both owners compute their digests as of the same time, given in the request. Both exclude data that is in flux, even
  * if one of them has already seen the change: versions recent enough that their effects may be in flight, entries about
  * to expire, and tombstones old enough to be purged. The time is mesh time, like the versions. Expiries use wall time,
- * so the request also carries the primary's wall time (docs/inside/clocks.md).
+ * so the request also carries the primary's wall time (docs/internals/clocks.md).
  */
 import type { Entries } from '../../store/entries.ts'
 import { wallMsOf } from '../../store/hybrid-logical-clock.ts'
@@ -76,8 +76,10 @@ export function addToDigest(
 ): void {
   const hash = keyHash(entries, ref)
   const version = entries.versionOf(ref)
-  const versionBits = (version % 0x100000000) ^ Math.imul(entries.termOf(ref), 0x165667b1) ^ (isEntry ? 0 : REMOVED)
-  let word = Math.imul(versionBits ^ hash, 0x85ebca6b) ^ Math.imul(Math.floor(version / 0x100000000), 0x9e3779b1)
+  const versionBits =
+    (version % 0x100000000) ^ Math.imul(entries.termOf(ref), 0x165667b1) ^ (isEntry ? 0 : REMOVED)
+  let word =
+    Math.imul(versionBits ^ hash, 0x85ebca6b) ^ Math.imul(Math.floor(version / 0x100000000), 0x9e3779b1)
   word = Math.imul(word ^ (word >>> 15), 0xc2b2ae35)
   const at = (first + bucketOf(hash, bits)) << 1
   sums[at] = (sums[at]! + word) | 0

@@ -18,10 +18,10 @@ import { SlotSummary } from '../owner-queries/slot-summary.ts'
 import { type KeyName, nameOf } from '../peer-port.ts'
 import { VersionList } from '../writes/entry-transfer.ts'
 import { isPossiblyDeleted } from '../writes/zombie-rule.ts'
-import { bitsFor, RECENT_WRITE_MS, isOldEnough } from './bucket-digest.ts'
+import { bitsFor, isOldEnough, RECENT_WRITE_MS } from './bucket-digest.ts'
 import { BucketList, bucketDigestOf } from './bucket-scan.ts'
 import { KeyBuckets } from './key-buckets.ts'
-import { keysIn, type MerkleReplyDeps, applyHeader, writeHeader } from './merkle-replies.ts'
+import { applyHeader, keysIn, type MerkleReplyDeps, writeHeader } from './merkle-replies.ts'
 import { childrenOf, LEAF_LEVEL, leafParentOf, MerkleTree } from './merkle-tree.ts'
 
 /** Long enough for scans of the largest slots. */

@@ -18,7 +18,7 @@ import { KeyState } from '../../store/key-state.ts'
 import type { Keyspace } from '../../store/keyspace.ts'
 import type { IncomingFrame, PeerChannel } from '../../transport/link-ports.ts'
 import type { OwnerDeps } from '../owner-queries/key-pull.ts'
-import { SlotSummary, applyFlushMarks, writeFlushMarks } from '../owner-queries/slot-summary.ts'
+import { applyFlushMarks, SlotSummary, writeFlushMarks } from '../owner-queries/slot-summary.ts'
 import { VersionList } from '../writes/entry-transfer.ts'
 import type { Replica } from '../writes/replica.ts'
 import { isDeleted, isPossiblyDeleted } from '../writes/zombie-rule.ts'
@@ -42,7 +42,8 @@ export function writeHeader(space: Keyspace, out: ByteWriter): void {
 
 /** Reads the header and applies its marks. Returns false if any is invalid. */
 export function applyHeader(input: ByteReader, space: Keyspace, replica: Replica, nowMs: number): boolean {
-  if (!applyFlushMarks(input, space, (database, version) => replica.onFlush(database, version, nowMs))) return false
+  if (!applyFlushMarks(input, space, (database, version) => replica.onFlush(database, version, nowMs)))
+    return false
   const purgedUpTo = input.f64()
   if (input.isBroken || !Number.isSafeInteger(purgedUpTo)) return false
   if (!isPossibleVersion(purgedUpTo)) return false

@@ -151,7 +151,8 @@ export class AntiEntropy {
     if (owners === this.#owners) return
     this.#owners = owners
     for (const id of this.#schedules.keys()) if (!ids.has(id)) this.#schedules.delete(id)
-    for (const peerId of ids) if (!this.#schedules.has(peerId)) this.#schedules.set(peerId, newSchedule(peerId))
+    for (const peerId of ids)
+      if (!this.#schedules.has(peerId)) this.#schedules.set(peerId, newSchedule(peerId))
     this.#scheduleAllSoon()
   }
 

@@ -13,7 +13,7 @@ import { supersedes } from '../../store/conflict-rule.ts'
 import { KeyState } from '../../store/key-state.ts'
 import { type OwnerDeps, pullKeys } from '../owner-queries/key-pull.ts'
 import { type OwnedKey, pushTo, queryVersions } from '../owner-queries/key-versions.ts'
-import { KEY_STATE_ENTRY, KEY_STATE_TOMBSTONE, KEY_STATE_ABSENT } from '../owner-queries/owner-replies.ts'
+import { KEY_STATE_ABSENT, KEY_STATE_ENTRY, KEY_STATE_TOMBSTONE } from '../owner-queries/owner-replies.ts'
 import type { KeyName } from '../peer-port.ts'
 
 /** Limit on keys checked concurrently. The rest are found again by the next comparison. */
@@ -51,14 +51,17 @@ export class ZombieCheck {
    * query.
    */
   resolve(keys: readonly KeyName[], done: (areHeld: boolean) => void = () => {}): void {
-    const candidates = keys.slice(0, KEYS_MAX - this.#queriedCount).flatMap((name) => this.#candidateFor(name) ?? [])
+    const candidates = keys
+      .slice(0, KEYS_MAX - this.#queriedCount)
+      .flatMap((name) => this.#candidateFor(name) ?? [])
     if (candidates.length === 0) return done(false)
     this.#queriedCount += candidates.length
     this.counters.queried += candidates.length
     queryVersions(this.#deps.exchange.peers, candidates, noteVersion, () => {
       this.#decide(candidates)
       done(
-        candidates.length === keys.length && candidates.every((key) => key.holders >= key.quorum && key.newerAt === ''),
+        candidates.length === keys.length &&
+          candidates.every((key) => key.holders >= key.quorum && key.newerAt === ''),
       )
     })
   }
@@ -132,7 +135,13 @@ export class ZombieCheck {
   }
 }
 
-function noteVersion(key: PossibleZombie, peerId: string, state: number, version: number, term: number): void {
+function noteVersion(
+  key: PossibleZombie,
+  peerId: string,
+  state: number,
+  version: number,
+  term: number,
+): void {
   const isKnown = state === KEY_STATE_ABSENT || state === KEY_STATE_ENTRY || state === KEY_STATE_TOMBSTONE
   if (!isKnown) return
   if (--key.unknown < 0) assertionFailed('An owner must be counted only once per key.', { peerId })

@@ -1,7 +1,7 @@
 /**
  * Keeps the writes of a transaction or script atomic across replicas and failovers. This facade creates the components
  * in this directory and implements the hooks called by batches, the replica and entry transfers
- * (docs/inside/atomic-writes.md).
+ * (docs/internals/atomic-writes.md).
  */
 import type { ByteWriter } from '../../store/byte-writer.ts'
 import { pullKeys } from '../owner-queries/key-pull.ts'

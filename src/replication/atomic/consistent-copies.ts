@@ -10,7 +10,7 @@
  */
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
-import type { IncomingFrame, Callback, PeerChannel } from '../../transport/link-ports.ts'
+import type { Callback, IncomingFrame, PeerChannel } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
 import { ELSEWHERE, SERVING } from '../ownership/slot-roles.ts'
 import { DEADLINE_MS, type TailDeps } from './tail-deps.ts'

@@ -40,7 +40,7 @@ import {
   switchCountOf,
 } from '../../placement/epoch.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
-import { type IncomingFrame, type PeerChannel, EMPTY_BODY } from '../../transport/link-ports.ts'
+import { EMPTY_BODY, type IncomingFrame, type PeerChannel } from '../../transport/link-ports.ts'
 import type { Pool } from '../../transport/pool.ts'
 import { verbs } from '../../transport/verbs.ts'
 import type { OwnerDeps } from '../owner-queries/key-pull.ts'

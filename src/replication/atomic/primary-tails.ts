@@ -172,7 +172,8 @@ export class PrimaryTails implements BatchMarker {
   /** Opens a tail on a command's second write to the same scope. `before` is the last version preceding the command. */
   #tailOf(scope: number, term: number, before: number): Tail | undefined {
     const { tails } = this.#deps
-    if (!tails.isSinglePrimary && this.#writers.get(scope) !== before) return void this.#writers.set(scope, before)
+    if (!tails.isSinglePrimary && this.#writers.get(scope) !== before)
+      return void this.#writers.set(scope, before)
     const tail = tails.open(scope, term, before)
     this.#ownTails.add(tail)
     return tail

@@ -159,7 +159,8 @@ export class ReplicaTails {
     for (const mark of marks.length === 1 ? marks : bySlot(marks).values()) {
       if (mark.slot !== tails.scopeOf(mark.slot)) return undefined
       if (this.#isSuperseded(mark.slot, mark.term)) refused.push(mark.slot)
-      else additions.push({ mark, effects: new EffectPrecheck(space, this.#keyState, start), isRefused: false })
+      else
+        additions.push({ mark, effects: new EffectPrecheck(space, this.#keyState, start), isRefused: false })
     }
     const byScope = tails.isSinglePrimary ? null : new Map(additions.map((item) => [item.mark.slot, item]))
     const admittedTerm = writes.admittedTermOf(sender)

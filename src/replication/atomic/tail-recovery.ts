@@ -15,7 +15,7 @@ import { DATABASE_COUNT } from '../../store/entry.ts'
 import { isPossibleVersion } from '../../store/hybrid-logical-clock.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { KeyState } from '../../store/key-state.ts'
-import type { IncomingFrame, PeerChannel, Outcome } from '../../transport/link-ports.ts'
+import type { IncomingFrame, Outcome, PeerChannel } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
 import type { DigestReply } from '../owner-queries/digest-query-codec.ts'
 import { keyNameOf } from '../peer-port.ts'
@@ -193,7 +193,9 @@ export class TailRecovery implements RecoveredTails {
     )
     const committed = isOutdated ? [...peerVersions.keys()].filter((name) => !tail.keys.has(name)) : []
     const late = this.#deps.tails.late.entriesOf(scope)
-    return snapshots.write(scope, tail, newerKeys, out, 0, late) && snapshots.write(scope, tail, committed, out)
+    return (
+      snapshots.write(scope, tail, newerKeys, out, 0, late) && snapshots.write(scope, tail, committed, out)
+    )
   }
 
   /**

@@ -9,7 +9,7 @@
 import { ByteWriter } from '../../store/byte-writer.ts'
 import { isPossibleVersion } from '../../store/hybrid-logical-clock.ts'
 import { KeyState } from '../../store/key-state.ts'
-import type { IncomingFrame, PeerChannel, Outcome } from '../../transport/link-ports.ts'
+import type { IncomingFrame, Outcome, PeerChannel } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
 import { keyNameOf } from '../peer-port.ts'
 import { EffectReader } from '../writes/effect-reader.ts'

@@ -1,6 +1,6 @@
 /**
  * Tracks the uncommitted tail of each slot on this node: the keys of writes that a quorum may not hold yet and that
- * must survive or be lost as a unit. See docs/inside/atomic-writes.md for the full protocol.
+ * must survive or be lost as a unit. See docs/internals/atomic-writes.md for the full protocol.
  *
  * Owners merge their copies key by key. That is correct for committed writes, because a new primary finds all their
  * keys in any quorum, but an uncommitted multi-key write could survive partially. Such a write therefore opens a tail,

@@ -10,7 +10,7 @@
  */
 import { ByteWriter } from '../../store/byte-writer.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
-import { type IncomingFrame, EMPTY_BODY, type Outcome } from '../../transport/link-ports.ts'
+import { EMPTY_BODY, type IncomingFrame, type Outcome } from '../../transport/link-ports.ts'
 import type { Pool } from '../../transport/pool.ts'
 import { verbs } from '../../transport/verbs.ts'
 import type { ConsistentCopies } from '../atomic/consistent-copies.ts'

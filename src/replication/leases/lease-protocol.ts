@@ -17,7 +17,10 @@ export type LeaseReply = readonly [generation: number, last: number, stable: num
 export const REFUSED: LeaseReply = [0, 0, 0, 0]
 
 /** Leases are opt-in in sharded mode, because with multiple primaries they can expose a pipeline's writes out of order. */
-export function usesLeases(config: Config, { isSinglePrimary }: { readonly isSinglePrimary: boolean }): boolean {
+export function usesLeases(
+  config: Config,
+  { isSinglePrimary }: { readonly isSinglePrimary: boolean },
+): boolean {
   const setting = config.text('replica-leases')
   return setting === 'yes' || (setting === 'auto' && isSinglePrimary)
 }

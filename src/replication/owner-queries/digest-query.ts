@@ -10,7 +10,7 @@
  */
 import { assertionFailed } from '../../assertion.ts'
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
-import type { PeerReply, Outcome } from '../../transport/link-ports.ts'
+import type { Outcome, PeerReply } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
 import { DigestReply, writeQuery } from './digest-query-codec.ts'
 import type { ExchangeDeps } from './key-pull.ts'

@@ -15,7 +15,13 @@ export interface OwnedKey extends KeyName {
 }
 
 /** `state` is one of the KEY_STATE_ constants (owner-replies.ts). */
-export type VersionCallback<Key> = (key: Key, peerId: string, state: number, version: number, term: number) => void
+export type VersionCallback<Key> = (
+  key: Key,
+  peerId: string,
+  state: number,
+  version: number,
+  term: number,
+) => void
 
 /** Calls `done` once, asynchronously, when no reply is outstanding. */
 export function queryVersions<Key extends OwnedKey>(

@@ -26,13 +26,13 @@ import { isDeleted, isPossiblyDeleted } from '../writes/zombie-rule.ts'
 import { DigestReplyWriter, QueryReader } from './digest-query-codec.ts'
 import type { OwnerDeps } from './key-pull.ts'
 import {
+  applyFlushMarks,
   COMPLETE,
   GRANTED,
   HELD,
   NEEDS_PAST,
   OWNED,
   SlotSummary,
-  applyFlushMarks,
   writeFlushMarks,
 } from './slot-summary.ts'
 
@@ -136,7 +136,8 @@ export class OwnerReplies {
     if (completeSlots.missing > 0 || space.keyCount.every((count) => count === 0)) return 0
     if (completeSlots.ownedCount === SLOT_COUNT) return space.usedBytes() / SLOT_COUNT
     const nowMs = clock.monotonicMs()
-    if (nowMs >= this.#mean.untilMs) this.#mean = { bytes: this.#measureSlots(), untilMs: nowMs + MEAN_SIZE_CACHE_MS }
+    if (nowMs >= this.#mean.untilMs)
+      this.#mean = { bytes: this.#measureSlots(), untilMs: nowMs + MEAN_SIZE_CACHE_MS }
     return this.#mean.bytes
   }
 
@@ -249,8 +250,7 @@ export class OwnerReplies {
       else this.#writeEntryOf(names)
     }
     if (names.isBroken) return from.fail(correlation, 'not a list of keys')
-    if (flags !== READ_VERSIONS)
-      this.#deps.replica.tails?.attach(this.#out, (flags & READ_AS_CLAIMANT) !== 0)
+    if (flags !== READ_VERSIONS) this.#deps.replica.tails?.attach(this.#out, (flags & READ_AS_CLAIMANT) !== 0)
     from.reply(correlation, [count], this.#out.bytes, 0, this.#out.length)
   }
 

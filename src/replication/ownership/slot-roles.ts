@@ -14,7 +14,7 @@ import { assertionFailed } from '../../assertion.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { RESUME_GRACE_MS } from '../../transport/pausable-clock.ts'
 import { isUniform } from './columns.ts'
-import { TRANSITION_MS, PRESENCE_INTERVAL_MS } from './failover-timing.ts'
+import { PRESENCE_INTERVAL_MS, TRANSITION_MS } from './failover-timing.ts'
 import { type Group, NO_MEMBER, NO_TABLE, OwnerLists, type OwnersTable } from './owners-table.ts'
 
 export const ELSEWHERE = 0
@@ -177,7 +177,8 @@ export class SlotRoles {
 
   #hasSeenQuorum({ acksForQuorum, peerIds }: Group, oldestMs: number): boolean {
     let seen = 0
-    for (const id of peerIds) if (this.#liveness.mayHold(id) && this.#liveness.lastSeenMs(id) >= oldestMs) seen++
+    for (const id of peerIds)
+      if (this.#liveness.mayHold(id) && this.#liveness.lastSeenMs(id) >= oldestMs) seen++
     return seen >= acksForQuorum
   }
 

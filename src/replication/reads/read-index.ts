@@ -22,7 +22,7 @@ import { empty } from '../../scheduling/reused-lists.ts'
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { KeyState } from '../../store/key-state.ts'
-import type { PeerReply, Outcome } from '../../transport/link-ports.ts'
+import type { Outcome, PeerReply } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
 import { applyFlushMarks, writeFlushMarks } from '../owner-queries/slot-summary.ts'
 import type { Claims } from '../ownership/claims.ts'
@@ -178,7 +178,12 @@ export class ReadIndex {
     const slots = this.#slots
     const slot = slots[0]!
     const isServed = roles.roles[slot] === SERVING && claims.termOf(slot) === space.terms[slot]
-    if (!isServed || this.#wantsAll || this.#possiblyDeleted.length > 0 || (!roles.isSinglePrimary && slots.length > 1))
+    if (
+      !isServed ||
+      this.#wantsAll ||
+      this.#possiblyDeleted.length > 0 ||
+      (!roles.isSinglePrimary && slots.length > 1)
+    )
       return false
     const { acksForQuorum, peerIds } = roles.groups[roles.groupOf[slot]!]!
     const hasVote = voterId !== undefined && acksForQuorum === 1 && peerIds.includes(voterId)
@@ -269,7 +274,14 @@ export class ReadIndex {
     }
   }
 
-  #ensureCurrentTerm(database: number, key: Buffer, start: number, end: number, slot: number, isWrite: boolean): void {
+  #ensureCurrentTerm(
+    database: number,
+    key: Buffer,
+    start: number,
+    end: number,
+    slot: number,
+    isWrite: boolean,
+  ): void {
     const { effects, space } = this.#deps
     const { tombstones } = space
     const keyState = this.#keyState
@@ -352,7 +364,16 @@ export class ReadIndex {
     const needsAll = wantsAll || peerIds.some((id) => this.#lacksMarks(id) && this.#deps.isPeerAlive(id))
     const backups = owners.splice(needsAll ? owners.length : group.acksForQuorum)
     const sinceMs = this.#deps.clock.monotonicMs()
-    const round: Round = { group, wantsAll, reads, sinceMs, backups, replyCount: 0, failures: 0, isReplicated: false }
+    const round: Round = {
+      group,
+      wantsAll,
+      reads,
+      sinceMs,
+      backups,
+      replyCount: 0,
+      failures: 0,
+      isReplicated: false,
+    }
     this.#rounds.add(round)
     if (!wantsAll) this.#inFlight.set(group, round)
     for (const peerId of owners) this.#send(peerId, round)
@@ -428,7 +449,8 @@ export class ReadIndex {
     const outstanding = group.peerIds.length - replyCount - failures
     if (2 * needed < group.peerIds.length)
       assertionFailed('A read needs the votes of a majority.', { needed })
-    if (outstanding < backups.length) assertionFailed('An owner votes once in a round.', { answers: replyCount, failures })
+    if (outstanding < backups.length)
+      assertionFailed('An owner votes once in a round.', { answers: replyCount, failures })
     for (const read of reads) {
       if (read.barriers.length === 0) continue
       const votes = replyCount - read.refusals

@@ -45,8 +45,15 @@ export class ReadRepair {
     const keys = this.#next
     this.#next = []
     const behind = new Map<string, KeyName[]>()
-    const onVersion = (key: OwnedKey, peerId: string, peerState: number, version: number, term: number): void => {
-      if (peerState < KEY_STATE_UNKNOWN && this.#isNewer(key, peerState, version, term)) pushTo(behind, peerId, key)
+    const onVersion = (
+      key: OwnedKey,
+      peerId: string,
+      peerState: number,
+      version: number,
+      term: number,
+    ): void => {
+      if (peerState < KEY_STATE_UNKNOWN && this.#isNewer(key, peerState, version, term))
+        pushTo(behind, peerId, key)
     }
     queryVersions(this.#deps.peers, keys, onVersion, () => {
       this.count -= keys.length
@@ -62,7 +69,8 @@ export class ReadRepair {
   #isNewer({ database, key }: KeyName, peerState: number, version: number, term: number): boolean {
     const own = this.#keyState
     own.load(database, key, 0, key.length)
-    if (own.presence === 'nothing' || (own.presence === 'tombstone' && peerState !== KEY_STATE_ENTRY)) return false
+    if (own.presence === 'nothing' || (own.presence === 'tombstone' && peerState !== KEY_STATE_ENTRY))
+      return false
     return own.isNewerThan(version, term)
   }
 }

@@ -62,6 +62,9 @@ export class ImportCapacity {
     if (this.#hasWarned || this.missingBytes === 0) return
     this.#hasWarned = true
     const maxmemory = this.#deps.eviction.settings.maxmemoryBytes
-    this.#deps.log.warning(INSUFFICIENT_CAPACITY_MESSAGE, { maxmemory, needed: maxmemory + this.missingBytes })
+    this.#deps.log.warning(INSUFFICIENT_CAPACITY_MESSAGE, {
+      maxmemory,
+      needed: maxmemory + this.missingBytes,
+    })
   }
 }

@@ -66,7 +66,8 @@ export class Rebalance {
       if (lost.includes(selfId)) this.counters.copiesLost += end - start + 1
     }
     // Slots from an earlier change are still being imported, unless this node has lost them again.
-    const isSettled = (slot: number): boolean => completeSlots.isComplete(slot) || isReassigned(plan, slot, selfId)
+    const isSettled = (slot: number): boolean =>
+      completeSlots.isComplete(slot) || isReassigned(plan, slot, selfId)
     const kept = this.#gains.flatMap((range) => remainders(range, isSettled))
     const gained = plan.ranges.filter((range) => range.gained.includes(selfId))
     if (kept.length === 0) {

@@ -120,7 +120,8 @@ export class LeadershipTransfer {
     peers.request(id, verbs.yield, fields, EMPTY_BODY, YIELD_MS, (outcome) => {
       const hasRefused = outcome.kind === 'failed' && outcome.reason === 'refused'
       // A node that is not ready cannot be primary under any placement, so do not retry it.
-      if (hasRefused && remainingMs > RETRY_INTERVAL_MS && roles.mayBePrimary(id)) clock.after(RETRY_INTERVAL_MS, retry)
+      if (hasRefused && remainingMs > RETRY_INTERVAL_MS && roles.mayBePrimary(id))
+        clock.after(RETRY_INTERVAL_MS, retry)
       else done()
     })
   }

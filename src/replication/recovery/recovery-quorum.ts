@@ -23,7 +23,7 @@ import type { DigestReply } from '../owner-queries/digest-query-codec.ts'
 import { COMPLETE, NEEDS_PAST, OWNED, type SlotSummary } from '../owner-queries/slot-summary.ts'
 import type { OwnerContext } from '../ownership/context.ts'
 import type { Group } from '../ownership/owners-table.ts'
-import { REPLIED, REPLIED_COMPLETE, REPLIED_RECOVERED, NO_REPLY } from '../ownership/past-owners.ts'
+import { NO_REPLY, REPLIED, REPLIED_COMPLETE, REPLIED_RECOVERED } from '../ownership/past-owners.ts'
 import type { PendingSlots } from '../rebalance/pending-slots.ts'
 
 export interface RecoveryQuorumDeps extends Pick<OwnerContext, 'selfId' | 'roles' | 'past' | 'isPeerAlive'> {
@@ -225,7 +225,12 @@ export class RecoveryQuorum {
   }
 
   /** Does a quorum of owners, this node included, hold exactly the same entries? */
-  quorumHasSameEntries(slot: number, replyCount: readonly DigestReply[], index: number, own: SlotSummary): boolean {
+  quorumHasSameEntries(
+    slot: number,
+    replyCount: readonly DigestReply[],
+    index: number,
+    own: SlotSummary,
+  ): boolean {
     let sameCount = 0
     for (let at = 0; at < replyCount.length; at++)
       if (replyCount[at]!.isOwner(index) && replyCount[at]!.hasSameEntries(index, own)) sameCount++

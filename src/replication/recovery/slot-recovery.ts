@@ -67,7 +67,7 @@ import type { CompleteSlots } from '../ownership/complete-slots.ts'
 import { CLAIMS_FIRST_MS } from '../ownership/failover-timing.ts'
 import { ELSEWHERE, RECOVERING, SERVING } from '../ownership/slot-roles.ts'
 import type { ImportingSlots } from '../rebalance/importing-slots.ts'
-import { DUE, FINISHED, PendingSlots, QUERIED, READY, DELAYED } from '../rebalance/pending-slots.ts'
+import { DELAYED, DUE, FINISHED, PendingSlots, QUERIED, READY } from '../rebalance/pending-slots.ts'
 import type { PushQueue } from '../rebalance/slot-push.ts'
 import { TAKE_OVER_MS } from './leadership-transfer.ts'
 import { RecoveryQuorum, type RecoveryQuorumDeps } from './recovery-quorum.ts'
@@ -247,7 +247,8 @@ export class SlotRecovery implements DigestQueryEvents {
     this.#expected = { term: claims.termOf(0), untilMs: nowMs + this.limits.claimsFirstMs }
     const isPendingUniform = this.#pending.count === 0 || this.#pending.areUniform
     const wereAllOwned = this.completeSlots.ownedCount === SLOT_COUNT
-    const count = isPendingUniform && wereAllOwned && claims.haveOneHolder && this.#areUniform ? SLOT_COUNT : 1
+    const count =
+      isPendingUniform && wereAllOwned && claims.haveOneHolder && this.#areUniform ? SLOT_COUNT : 1
     for (let slot = 0; slot < SLOT_COUNT; slot += count) {
       const isOwned = roles.owns(slot)
       const isNew = this.completeSlots.setOwned(slot, isOwned)
@@ -309,7 +310,8 @@ export class SlotRecovery implements DigestQueryEvents {
   /** The old primary has finished its work on these slots, or does not reply: their owners can be queried. */
   onTakenOver(slots: readonly number[]): void {
     const pending = this.#pending
-    if (pending.areUniform && pending.phases[0] === DELAYED && slots.length >= SLOT_COUNT) this.#setAllPhases(DUE)
+    if (pending.areUniform && pending.phases[0] === DELAYED && slots.length >= SLOT_COUNT)
+      this.#setAllPhases(DUE)
     else
       for (let at = 0; at < slots.length; at++)
         if (pending.phases[slots[at]!] === DELAYED) pending.setPhase(slots[at]!, DUE)
@@ -377,7 +379,8 @@ export class SlotRecovery implements DigestQueryEvents {
     const { claims, past, roles } = this.#deps
     if (!roles.isSinglePrimary || !roles.ownsAll || roles.lists.all.length > 1 || roles.table.copies === 1)
       return false
-    const isCompletenessUniform = this.completeSlots.missing === 0 || this.completeSlots.missing === SLOT_COUNT
+    const isCompletenessUniform =
+      this.completeSlots.missing === 0 || this.completeSlots.missing === SLOT_COUNT
     return (
       isCompletenessUniform &&
       claims.haveOneTerm &&
@@ -632,7 +635,8 @@ export class SlotRecovery implements DigestQueryEvents {
     // Check all replies again after each pull. It may have brought an old value of a key that expired at another owner.
     // That owner's digest was equal before, because digests leave out the tombstones of expired keys.
     for (let at = 0; at < replyCount.length; at++)
-      if (replyCount[at]!.hasDataToPull(index, this.#localSummary, this.isComplete(slot))) return this.#pull(slot, replyCount[at]!)
+      if (replyCount[at]!.hasDataToPull(index, this.#localSummary, this.isComplete(slot)))
+        return this.#pull(slot, replyCount[at]!)
     for (let at = 0; at < replyCount.length; at++)
       if (this.#needsCheck(slot, replyCount[at]!, index)) return this.#check(slot, replyCount[at]!, index)
     const behind =
@@ -799,7 +803,10 @@ export class SlotRecovery implements DigestQueryEvents {
     if (!wasComplete && isClaim[slot] === 0) return
     const index = queryIndexes[slot]!
     this.#offer(slot, index, replyCount)
-    this.completeSlots.noteShared(slot, this.#recoveryQuorum.quorumHasSameEntries(slot, replyCount, index, this.#localSummary))
+    this.completeSlots.noteShared(
+      slot,
+      this.#recoveryQuorum.quorumHasSameEntries(slot, replyCount, index, this.#localSummary),
+    )
   }
 
   /** `term` is the claim's term, or 0 if this node is not the primary. */

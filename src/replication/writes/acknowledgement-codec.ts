@@ -8,7 +8,7 @@
 import { ByteReader, type ByteWriter } from '../../store/byte-writer.ts'
 import { DATABASE_COUNT } from '../../store/entry.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
-import { type Acknowledgement, type Refusal, type RefusalReason, cleanAckUpTo } from './received-batches.ts'
+import { type Acknowledgement, cleanAckUpTo, type Refusal, type RefusalReason } from './received-batches.ts'
 
 const REASONS: readonly RefusalReason[] = [
   ...(['gap', 'ahead', 'outranked', 'skewed', 'broken', 'full', 'late', 'flushed'] as const),

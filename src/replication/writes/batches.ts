@@ -486,7 +486,8 @@ export class Batches {
       if (other === peerId) isBefore = false
       else {
         const otherAcknowledged = this.#windowOf(other).acknowledged
-        if (otherAcknowledged > acknowledged || (otherAcknowledged === acknowledged && isBefore)) quickerCount++
+        if (otherAcknowledged > acknowledged || (otherAcknowledged === acknowledged && isBefore))
+          quickerCount++
       }
     }
     return quickerCount < acksForQuorum

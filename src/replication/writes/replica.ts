@@ -6,7 +6,7 @@
  *
  * On a gap (the effect's base version is missing), the replica requests the full entry from the sender once. The batch
  * is reported as waiting until the entry arrives, and is then acknowledged again. Versions are never compared with the
- * wall clock (docs/inside/clocks.md): `skewed` refuses only versions and terms that no node could have produced.
+ * wall clock (docs/internals/clocks.md): `skewed` refuses only versions and terms that no node could have produced.
  * `admit` promises the slot to the sender unless it has a primary with a higher term.
  */
 import { assertionFailed } from '../../assertion.ts'
@@ -23,10 +23,10 @@ import { nameOf } from '../peer-port.ts'
 import { writeRemoval } from './entry-transfer.ts'
 import {
   type Acknowledgement,
+  cleanAckUpTo,
   ReceivedBatches,
   type Refusal,
   type RefusalReason,
-  cleanAckUpTo,
 } from './received-batches.ts'
 import type { TailHooks } from './tail-hooks.ts'
 import { isDeleted, isPossiblyDeleted } from './zombie-rule.ts'

@@ -6,7 +6,7 @@
 import { ByteWriter } from '../../store/byte-writer.ts'
 import { KeyState } from '../../store/key-state.ts'
 import { payloadBytesMax } from '../../transport/frame.ts'
-import type { IncomingFrame, PeerChannel, Outcome } from '../../transport/link-ports.ts'
+import type { IncomingFrame, Outcome, PeerChannel } from '../../transport/link-ports.ts'
 import { type VerbSpec, verbs } from '../../transport/verbs.ts'
 import type { MeshContext } from '../ownership/context.ts'
 import type { KeyName } from '../peer-port.ts'

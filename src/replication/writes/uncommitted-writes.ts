@@ -81,7 +81,8 @@ export class UncommittedWrites {
    */
   onRewriting(names: ReadonlySet<string>, term: number): void {
     for (const { writes } of this.#uncommitted)
-      for (const write of writes) if (names.has(write.name) && this.#isInCurrentState(write)) write.term = term
+      for (const write of writes)
+        if (names.has(write.name) && this.#isInCurrentState(write)) write.term = term
   }
 
   #renew(pending: UncommittedBatch): void {

@@ -34,10 +34,7 @@ export class BlockingRequests {
   constructor(deps: RoutingDeps, heartbeats: PeerHeartbeats) {
     const writer = new RequestWriter()
     const sender = new SubRequestSender(deps)
-    this.undelivered = new UndeliveredPops(
-      { ...deps, groups: deps.space.groups, sender, writer },
-      heartbeats,
-    )
+    this.undelivered = new UndeliveredPops({ ...deps, groups: deps.space.groups, sender, writer }, heartbeats)
     this.served = new LocalWaits(deps, this.undelivered)
     this.remote = new RemoteWaits({
       ...deps,
@@ -96,7 +93,7 @@ export class BlockingRequests {
     for (const waiter of taken) this.#restart(waiter as DetachedWaiter<CommandSpec>)
   }
 
-  #restart({ args, deadlineMs, spec: spec, session }: DetachedWaiter<CommandSpec>): void {
+  #restart({ args, deadlineMs, spec, session }: DetachedWaiter<CommandSpec>): void {
     const { clock, run } = this.#deps
     if (!session.isProxied) {
       this.#keys.read(spec, args)

@@ -144,7 +144,13 @@ export class LocalWaits {
         this.#remove(peerId, waitId)
         if (failure !== 'closed' || wait.isDelivered || isRead(head)) return
         const caller = { database: databaseOf(head), clientFlags: withoutClient(clientFlags) }
-        this.#undelivered.keep(peerId, { generation, waitId, caller, request: body.subarray(rawRequestsOffset(body)), reply })
+        this.#undelivered.keep(peerId, {
+          generation,
+          waitId,
+          caller,
+          request: body.subarray(rawRequestsOffset(body)),
+          reply,
+        })
       })
     })
     wait.onServing = () => {
@@ -295,7 +301,8 @@ export class LocalWaits {
     peers.request(peerId, verbs.woken, [waitId, true, 0], reply, DEADLINE_MS, (outcome) => {
       if (outcome.kind === 'answer') done()
       else if (outcome.reason === 'closed' || tries === TRIES_MAX) done(outcome.reason)
-      else clock.after(RETRY_DELAY_MS, () => this.#sendReply(peerId, waitId, OUTCOME_UNKNOWN, done, tries + 1))
+      else
+        clock.after(RETRY_DELAY_MS, () => this.#sendReply(peerId, waitId, OUTCOME_UNKNOWN, done, tries + 1))
     })
   }
 }

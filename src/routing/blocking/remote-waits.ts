@@ -326,7 +326,8 @@ export class RemoteWaits {
       if (reason === 'overload' && tries < TRIES_MAX) {
         clock.after(RETRY_DELAY_MS, () => this.#sendUnwait(peerId, waitId, tries + 1))
       } else if (wait !== undefined && reason === 'closed') this.#onLinkLost(wait)
-      else if (wait !== undefined && reason !== '' && (wait.isServed || !wait.isWrite)) this.#onUnknownOutcome(wait)
+      else if (wait !== undefined && reason !== '' && (wait.isServed || !wait.isWrite))
+        this.#onUnknownOutcome(wait)
     })
   }
 
@@ -334,7 +335,9 @@ export class RemoteWaits {
     if (!wait.isWrite) return this.#onRefused(wait)
     this.#unregister(wait)
     this.#bySession.delete(wait.session)
-    this.#deps.forwards.reportUnknownOutcome(clientOf(wait.clientFlags), () => wait.placeholder.fill(OUTCOME_UNKNOWN))
+    this.#deps.forwards.reportUnknownOutcome(clientOf(wait.clientFlags), () =>
+      wait.placeholder.fill(OUTCOME_UNKNOWN),
+    )
   }
 
   /** Unregisters the wait, so that later messages about it are ignored. */

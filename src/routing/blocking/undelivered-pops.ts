@@ -16,9 +16,9 @@
 import { elementsOf } from '../forwarding/merge-replies.ts'
 import {
   type Caller,
+  parseRequest,
   type SubRequestDeps,
   sendSubRequest,
-  parseRequest,
 } from '../forwarding/sub-request-sender.ts'
 
 /** A blocking request and its committed reply. */
@@ -104,7 +104,8 @@ export class UndeliveredPops {
 
   onLinkUp(peerId: string, generation: number): void {
     const hasRefused = this.#refusing.delete(peerId)
-    if (hasRefused && this.#restorable.get(peerId)?.every((pop) => pop.generation !== generation)) this.#putBack(peerId)
+    if (hasRefused && this.#restorable.get(peerId)?.every((pop) => pop.generation !== generation))
+      this.#putBack(peerId)
     else this.#take(peerId)
   }
 

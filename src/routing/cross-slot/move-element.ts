@@ -75,7 +75,12 @@ export class CrossNodeListMove {
   }
 
   /** Sends a sub-request for the command's key at `keyIndex`. The key is inserted after the command name. */
-  #sendRequest(isWrite: boolean, keyIndex: number, [name, ...rest]: readonly string[], onReply: ReplyCallback): void {
+  #sendRequest(
+    isWrite: boolean,
+    keyIndex: number,
+    [name, ...rest]: readonly string[],
+    onReply: ReplyCallback,
+  ): void {
     runOnKey(this.#deps, this.#request, isWrite, keyIndex, name!, rest, onReply)
   }
 }

@@ -22,7 +22,9 @@ const HANDLERS: Partial<Record<CrossNodeStrategy, MultiStepHandler>> = {
   'to-last': storeResult,
   rename: (deps, request) => new CrossNodeRename(deps, request),
   element: (deps, request) =>
-    request.spec.name === 'smove' ? new CrossNodeSetMove(deps, request) : new CrossNodeListMove(deps, request),
+    request.spec.name === 'smove'
+      ? new CrossNodeSetMove(deps, request)
+      : new CrossNodeListMove(deps, request),
   'first-of': popFromFirst,
 }
 

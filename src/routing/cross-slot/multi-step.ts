@@ -66,6 +66,9 @@ export function fetchSources(
   const keys = [...names].map((name) => Buffer.from(name, 'latin1'))
   const { database, clientFlags } = request
   fetchAllEntries(deps, { name, keys, database, clientFlags }, request, (error, entries) => {
-    onFetched(error !== undefined && isUnknownOutcome(error) ? errorReply(UNCOMMITTED_SOURCE) : error, entries)
+    onFetched(
+      error !== undefined && isUnknownOutcome(error) ? errorReply(UNCOMMITTED_SOURCE) : error,
+      entries,
+    )
   })
 }

@@ -102,7 +102,8 @@ export class CrossNodeRename {
     const events = [scratch.eventsOf(source), scratch.eventsOf(target)] as const
     scratch.clear()
     if (isError(reply)) return this.#onSourceMissing(reply)
-    if (entry.length > FETCHED_BYTES_MAX) return this.#request.refuse(this.#tries > 1 ? PARTIAL_MOVE_ERROR : TOO_LARGE)
+    if (entry.length > FETCHED_BYTES_MAX)
+      return this.#request.refuse(this.#tries > 1 ? PARTIAL_MOVE_ERROR : TOO_LARGE)
     this.#write(target.key, this.#condition, entry, events[1], (outcome) =>
       this.#onStored(outcome, source.key, token, events[0], reply),
     )

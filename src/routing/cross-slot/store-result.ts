@@ -25,7 +25,10 @@ export function storeResult(deps: GatherDeps, request: MultiStepRequest): void {
   const { scratch } = deps
   const { args, database, protocol, spec } = request
   const isFirst = spec.crossNode === 'to-first'
-  const target: ScratchKey = { ...request.keyAt(isFirst ? 0 : -1), database: databaseOf(spec, args, database) }
+  const target: ScratchKey = {
+    ...request.keyAt(isFirst ? 0 : -1),
+    database: databaseOf(spec, args, database),
+  }
   const sources = isFirst ? request.keys.slice(1) : request.keys.slice(0, -1)
   fetchSources(deps, request, sources, (error, entries) => {
     if (error !== undefined) return request.reply(error)

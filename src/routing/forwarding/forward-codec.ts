@@ -132,7 +132,11 @@ export function isRepeatable(head: number): boolean {
 
 /** Whether any request in the frame is repeatable. The frame must be well-formed. */
 export function hasRepeatable(body: Buffer, start: number, end: number): boolean {
-  for (let at = rawRequestsOffset(body, start, end) - HEAD_BYTES; at >= start + PREFIX_BYTES; at -= HEAD_BYTES)
+  for (
+    let at = rawRequestsOffset(body, start, end) - HEAD_BYTES;
+    at >= start + PREFIX_BYTES;
+    at -= HEAD_BYTES
+  )
     if (isRepeatable(body[at]!)) return true
   return false
 }

@@ -8,7 +8,7 @@
  * - `fetch`: the coordinator requests large replies that the primary has deferred (reply-backlog.ts).
  */
 
-import { Args, SlabPool, ObjectPool } from '../../../resp/index.ts'
+import { Args, ObjectPool, SlabPool } from '../../../resp/index.ts'
 import type { Dispatch } from '../../commands/dispatch.ts'
 import type { Executor } from '../../commands/execute.ts'
 import type { GrantedLeases } from '../../replication/leases/granted-leases.ts'
@@ -23,27 +23,27 @@ import type { RequestRouter } from '../../session/request-router.ts'
 import type { Session } from '../../session/session.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
 import {
-  type IncomingFrame,
   type Callback,
-  type PeerChannel,
   EMPTY_BODY,
+  type IncomingFrame,
   type Outcome,
+  type PeerChannel,
 } from '../../transport/link-ports.ts'
 import type { Pool } from '../../transport/pool.ts'
 import type { Verbs } from '../../transport/verb-handlers.ts'
 import { verbs } from '../../transport/verbs.ts'
-import { denyAllUser, TRUSTED, type User, restrictUser } from '../../users/user.ts'
+import { denyAllUser, restrictUser, TRUSTED, type User } from '../../users/user.ts'
 import { Forwards } from '../forwarding.ts'
 import { RefusedClients } from './client-order.ts'
 import { EarlyReplies } from './early-replies.ts'
 import { Fencing, type IssuedPermit } from './fencing.ts'
 import {
   EARLY_BYTES,
-  parseEarlyPrefix,
   frameNumberOf,
   hasRepeatable,
   idOfClient,
   lastAcceptedOf,
+  parseEarlyPrefix,
   rawRequestsOffset,
   writeOutOfOrder,
 } from './forward-codec.ts'
@@ -59,7 +59,7 @@ import { InDoubtFrames } from './in-doubt-frames.ts'
 import { ReplyBacklog } from './reply-backlog.ts'
 import type { ForwardOutcome } from './reply-fetcher.ts'
 import { MALFORMED_FRAME, NO_LEASE, ServedFrame } from './served-frame.ts'
-import { tryParseRequest, parseRequest } from './sub-request-sender.ts'
+import { parseRequest, tryParseRequest } from './sub-request-sender.ts'
 import { unwrapRequest } from './user-wrapper.ts'
 import { LOCAL_PERMIT, WritePermit } from './write-permit.ts'
 

@@ -9,12 +9,12 @@
 import {
   Args,
   defaultParserLimits,
+  ObjectPool,
   READY,
   ReplyWriter,
   RequestParser,
   RequestScan,
   SlabPool,
-  ObjectPool,
 } from '../../../resp/index.ts'
 import { assertionFailed } from '../../assertion.ts'
 import type { GrantedLeases } from '../../replication/leases/granted-leases.ts'
@@ -254,7 +254,8 @@ export class Forwarded implements SessionConnection, BarrierOwner {
    * bytes.
    */
   replyEarly(number: number, send: (body: Buffer, length: number) => void): void {
-    if (this.#isSentEarly || this.#isFinished) assertionFailed('A frame gets its replies only once.', { number })
+    if (this.#isSentEarly || this.#isFinished)
+      assertionFailed('A frame gets its replies only once.', { number })
     if (this.#sharedBatch === 0) assertionFailed('Early replies identify the batch that commits them.')
     this.#isSentEarly = true
     response.clear()

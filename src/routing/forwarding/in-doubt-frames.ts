@@ -69,7 +69,8 @@ export class InDoubtFrames {
     this.#deps = deps
     deps.handlers.bind('taken', ({ peer }, { bytes, end, fields, start }) => {
       const id = bytes.toString('latin1', start, end)
-      if (!peer.isEdge) this.#onAccepted(peer.id, peer.generation, id, fields[0] as number, fields[1] as number)
+      if (!peer.isEdge)
+        this.#onAccepted(peer.id, peer.generation, id, fields[0] as number, fields[1] as number)
     })
     deps.handlers.bind('last-taken', (from, { correlation, fields }) => {
       const [primaryId, generation] = fields as [string, number]
@@ -122,7 +123,13 @@ export class InDoubtFrames {
     for (const { byCoordinator } of this.#reports.values()) byCoordinator.delete(id)
   }
 
-  #onAccepted(primaryId: string, primaryGeneration: number, id: string, generation: number, number: number): void {
+  #onAccepted(
+    primaryId: string,
+    primaryGeneration: number,
+    id: string,
+    generation: number,
+    number: number,
+  ): void {
     let report = this.#reports.get(primaryId)
     if (report?.generation !== primaryGeneration) {
       report = { generation: primaryGeneration, byCoordinator: new Map(), hasExited: false }
@@ -157,7 +164,14 @@ export class InDoubtFrames {
       inquiry.lastAccepted = laterOf(inquiry.lastAccepted, number)
       if (--inquiry.pendingCount! === 0) this.#end(inquiry, inquiry.lastAccepted)
     }
-    pool.request(id, verbs.lastTaken, [inquiry.primaryId, generation], EMPTY_BODY, INQUIRY_TIMEOUT_MS, onOutcome)
+    pool.request(
+      id,
+      verbs.lastTaken,
+      [inquiry.primaryId, generation],
+      EMPTY_BODY,
+      INQUIRY_TIMEOUT_MS,
+      onOutcome,
+    )
   }
 
   #end(inquiry: Inquiry, lastAccepted: number | undefined): void {
@@ -169,7 +183,10 @@ export class InDoubtFrames {
 }
 
 /** Returns 0 if the primary has reported nothing about this generation of the coordinator. */
-function lastAcceptedOf({ byCoordinator }: Report, { generation, id }: { id: string; generation: number }): number {
+function lastAcceptedOf(
+  { byCoordinator }: Report,
+  { generation, id }: { id: string; generation: number },
+): number {
   const last = byCoordinator.get(id)
   return last?.generation === generation ? last.number : 0
 }

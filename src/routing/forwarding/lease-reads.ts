@@ -101,7 +101,8 @@ export class LeaseReads {
     const fieldExpiryMs = ref === 0 ? 0 : firstFieldExpiry(space, ref)
     if (fieldExpiryMs !== 0 && fieldExpiryMs - nowMs <= granted.expiryMarginMs) return false
     if (session.tracker !== null && (expiryMs !== 0 || fieldExpiryMs !== 0)) return false
-    if (touches && ref !== 0 && this.#shouldReportAccess(ref)) held.touch(granted, database, bytes, start, end)
+    if (touches && ref !== 0 && this.#shouldReportAccess(ref))
+      held.touch(granted, database, bytes, start, end)
     return true
   }
 

@@ -155,7 +155,11 @@ export class ReplyFetcher {
     const { heldBytes, pendingMax } = this.limits
     while (this.#pendingCount < pendingMax && this.#queued.length > 0)
       this.#request(this.#queued.shift()!, false)
-    while (this.#pendingCount < pendingMax && this.#awaitingCapacity.length > 0 && this.budget.isBelow(heldBytes))
+    while (
+      this.#pendingCount < pendingMax &&
+      this.#awaitingCapacity.length > 0 &&
+      this.budget.isBelow(heldBytes)
+    )
       this.#request(this.#awaitingCapacity.shift()!, true)
     // There is no event for a client draining its output, so poll.
     if (this.#awaitingCapacity.length > 0) this.#schedulePoll()
@@ -192,7 +196,8 @@ export class ReplyFetcher {
 
   /** Returns false if the next fetch should back off. */
   #onOutcome(fetch: Fetch, outcome: ForwardOutcome, isClientClosed: boolean, lengthMax: number): boolean {
-    if (!isClientClosed && wasNotDelivered(outcome) && ++fetch.undeliveredCount <= UNDELIVERED_MAX) return false
+    if (!isClientClosed && wasNotDelivered(outcome) && ++fetch.undeliveredCount <= UNDELIVERED_MAX)
+      return false
     fetch.undeliveredCount = 0
     fetch.nextBytes = 0
     if (outcome.kind !== 'answer' || outcome.end === outcome.start)
@@ -242,7 +247,8 @@ export class ReplyFetcher {
       this.#isPollScheduled = false
       this.#queued.push(...this.#delayed)
       this.#delayed = []
-      if (this.#awaitingCapacity.length > 0 && !this.budget.isBelow(this.limits.heldBytes)) this.budget.closeStuck()
+      if (this.#awaitingCapacity.length > 0 && !this.budget.isBelow(this.limits.heldBytes))
+        this.budget.closeStuck()
       this.sendFetches()
     })
   }
@@ -261,7 +267,9 @@ export class ReplyFetcher {
       const isTooLong = offset === fetch.partialBytes && length > (fetch.partial?.length ?? length)
       if (at > end || offset + at - chunkStart > length || isTooLong) return this.#failFetch(fetch, MAYBE_RUN)
       const isWhole = at - chunkStart === length && fetch.partial === null
-      const reply = isWhole ? bytes.subarray(chunkStart, at) : appendChunk(fetch, length, offset, bytes, chunkStart, at)
+      const reply = isWhole
+        ? bytes.subarray(chunkStart, at)
+        : appendChunk(fetch, length, offset, bytes, chunkStart, at)
       const item = frame?.items[index]
       if (reply === undefined || frame === undefined || item === undefined || item.isDone) continue
       this.counters.fetched++

@@ -14,7 +14,7 @@ import { NO_MEMBER } from '../../replication/ownership/owners-table.ts'
 import { NO_TRIES, type Tries } from './forward-frame.ts'
 import { arrayHeader, errorAmong, isError } from './merge-replies.ts'
 import { MALFORMED, UNREACHABLE } from './refusals.ts'
-import { type SubRequestDeps, type SubRequestReceiver, parseRequest } from './sub-request-sender.ts'
+import { parseRequest, type SubRequestDeps, type SubRequestReceiver } from './sub-request-sender.ts'
 
 /** What all sub-requests have in common. */
 export interface SplitOptions {
@@ -119,7 +119,8 @@ export class SplitRequest implements SubRequestReceiver {
   }
 
   fillReply(index: number, reply: Buffer): void {
-    if (this.#subs[index]!.reply !== null) assertionFailed('Each sub-request gets one reply.', { place: index })
+    if (this.#subs[index]!.reply !== null)
+      assertionFailed('Each sub-request gets one reply.', { place: index })
     this.#subs[index]!.reply = reply
     this.#hasError ||= isError(reply)
     if (--this.#pendingCount < 0) assertionFailed('A split request ends only once.', { place: index })

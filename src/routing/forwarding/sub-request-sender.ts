@@ -59,7 +59,13 @@ export class SubRequestSender {
    * Returns false if the sub-request was parked locally, in which case the client's next requests must wait for it. The
    * reply may be delivered synchronously.
    */
-  send(nodeId: string, request: SubRequest, receiver: SubRequestReceiver, index: number, tries: Tries): boolean {
+  send(
+    nodeId: string,
+    request: SubRequest,
+    receiver: SubRequestReceiver,
+    index: number,
+    tries: Tries,
+  ): boolean {
     const { forwards, selfId } = this.#deps
     // A paused client may still have earlier requests queued in a frame for this node.
     if (nodeId === selfId && !forwards.order.holds(clientOf(request.clientFlags)))
@@ -90,7 +96,12 @@ export class SubRequestSender {
       const reply = response === undefined ? undefined : replyOf(response, length)
       if (reply === undefined) receiver.fillReply(index, request.isWrite ? OUTCOME_UNKNOWN : UNREACHABLE)
       else if (!takeSignal(reply) || !isNotPrimary(reply)) receiver.fillReply(index, reply)
-      else forwards.retry(this.#itemOf(request, receiver, index, tries), selfId, body.subarray(rawRequestsOffset(body)))
+      else
+        forwards.retry(
+          this.#itemOf(request, receiver, index, tries),
+          selfId,
+          body.subarray(rawRequestsOffset(body)),
+        )
     })
     forwarded.begin(selfId, body).run()
     return forwarded.hasRun

@@ -149,7 +149,12 @@ export class TurnBarriers {
 }
 
 /** Populates an item from the client's current request. The caller sets the reply's destination. */
-export function populateItem(item: ForwardItem, session: Session, slot: number, isWrite: boolean): ForwardItem {
+export function populateItem(
+  item: ForwardItem,
+  session: Session,
+  slot: number,
+  isWrite: boolean,
+): ForwardItem {
   item.slot = slot
   item.isWrite = isWrite
   item.database = session.database

@@ -3,7 +3,7 @@
  */
 import { MALFORMED } from '../forwarding/refusals.ts'
 import { SplitRequest } from '../forwarding/split-request.ts'
-import { type SubRequestDeps, parseRequest } from '../forwarding/sub-request-sender.ts'
+import { parseRequest, type SubRequestDeps } from '../forwarding/sub-request-sender.ts'
 
 /** Limit on the total size of the entries fetched for one request. */
 export const FETCHED_BYTES_MAX = 63 * 1024 * 1024

@@ -45,7 +45,7 @@ import {
 import { RequestKeys } from '../forwarding/request-keys.ts'
 import type { RoutingDeps } from '../forwarding/routing-deps.ts'
 import { isSignalError, refuseOrSignal } from '../forwarding/signals.ts'
-import { isSinglePrimary, findCrossSlotPattern } from '../forwarding/slot-rule.ts'
+import { findCrossSlotPattern, isSinglePrimary } from '../forwarding/slot-rule.ts'
 import { isSubscribing } from '../pubsub/shard-channels.ts'
 import { ConditionalStore, STORE, TAKE } from './conditional-store.ts'
 import { FETCHED_BYTES_MAX, TOO_LARGE } from './fetch-keys.ts'
@@ -81,7 +81,10 @@ const EQUIVALENTS = (
     [TAKE, [...READ_ANY_TYPE, 'DEL'], 3, 3],
     [TRANSACTION, ['MULTI', 'EXEC'], 0, 0],
   ] as const
-).map(([name, requests, first, last]) => [name, requests.map((request) => request.split(' ')), first, last] as const)
+).map(
+  ([name, requests, first, last]) =>
+    [name, requests.map((request) => request.split(' ')), first, last] as const,
+)
 
 export class InternalCommands {
   readonly queued: QueuedKeys

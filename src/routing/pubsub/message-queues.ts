@@ -104,7 +104,8 @@ export class MessageQueues {
       session.connection.release()
     }
     if (!this.#isFull) while (this.#waiting.length > 0) this.#waiting.shift()!()
-    if (this.#held.size + this.#waiting.length > 0) for (const queue of this.#queues.values()) queue.requestAckNow()
+    if (this.#held.size + this.#waiting.length > 0)
+      for (const queue of this.#queues.values()) queue.requestAckNow()
   }
 }
 
@@ -219,7 +220,8 @@ class MessageQueue {
   onTick(nowMs: number): void {
     this.#nowMs = nowMs
     if (this.#unackedBytes === 0) this.#lastAckMs = nowMs
-    else if (!this.#isWindowOpen && nowMs - this.#lastAckMs > this.#limits.timeoutMs) this.#isUnresponsive = true
+    else if (!this.#isWindowOpen && nowMs - this.#lastAckMs > this.#limits.timeoutMs)
+      this.#isUnresponsive = true
     this.#maybeRequestAck()
     this.#pump()
   }
@@ -263,7 +265,9 @@ class MessageQueue {
   }
 
   /** An unresponsive peer is queried immediately, so that its recovery is detected. */
-  #maybeRequestAck(bytesMin = this.#isUnresponsive && this.#pendingAcks === 0 ? 1 : ACK_INTERVAL_BYTES): void {
+  #maybeRequestAck(
+    bytesMin = this.#isUnresponsive && this.#pendingAcks === 0 ? 1 : ACK_INTERVAL_BYTES,
+  ): void {
     if (this.#bytesSinceAckRequest < bytesMin) return
     const bytes = this.#bytesSinceAckRequest
     this.#bytesSinceAckRequest = 0

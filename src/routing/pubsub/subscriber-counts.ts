@@ -141,7 +141,8 @@ export class SubscriberCounts {
     this.#needsFlush = false
     if (this.#held.length > 0) this.#beginWait()
     for (const peer of this.#linked.values()) {
-      while (this.#hasUpdates(peer) && peer.inFlightFrames < IN_FLIGHT_FRAMES_MAX && !peer.hasFailed) this.#send(peer)
+      while (this.#hasUpdates(peer) && peer.inFlightFrames < IN_FLIGHT_FRAMES_MAX && !peer.hasFailed)
+        this.#send(peer)
     }
   }
 
@@ -231,7 +232,11 @@ export class SubscriberCounts {
   }
 
   /** Applies a frame. Returns false if it is malformed, in which case the counts before the error are still applied. */
-  #applyFrame(peer: LinkedNode, [isFullSync, requestsResync, isRelay]: readonly boolean[], body: Buffer): boolean {
+  #applyFrame(
+    peer: LinkedNode,
+    [isFullSync, requestsResync, isRelay]: readonly boolean[],
+    body: Buffer,
+  ): boolean {
     const wantsEdges = peer.isEdge && isRelay === true
     const isChanged = wantsEdges !== peer.wantsEdges
     peer.wantsEdges = wantsEdges

@@ -14,7 +14,7 @@ import { randomIndex } from '../../store/collections/random-choice.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { clientFlagsOf } from '../forwarding/forward-codec.ts'
 import { NO_TRIES, type Tries } from '../forwarding/forward-frame.ts'
-import { concatOf, errorAmong, integerOf, isNil, sumOf, checkReplySize } from '../forwarding/merge-replies.ts'
+import { checkReplySize, concatOf, errorAmong, integerOf, isNil, sumOf } from '../forwarding/merge-replies.ts'
 import {
   DOWN,
   errorReply,

@@ -205,7 +205,11 @@ export class FlushAndSwap {
     )
   }
 
-  #broadcastFlushVersion(session: Session, database: number, flushVersions: ReadonlyMap<string, number>): void {
+  #broadcastFlushVersion(
+    session: Session,
+    database: number,
+    flushVersions: ReadonlyMap<string, number>,
+  ): void {
     const version = Math.max(...flushVersions.values())
     this.#flushLocal(database, version)
     const { selfId } = this.#deps
@@ -221,7 +225,10 @@ export class FlushAndSwap {
   #end(session: Session, reached: ReadonlySet<string>): void {
     const { leases, node, roles } = this.#deps
     const reply = (): void =>
-      this.#reply(session, hasEnoughOwners(roles.table, reached, session.writeLevel) ? undefined : UNKNOWN_OUTCOME_ERROR)
+      this.#reply(
+        session,
+        hasEnoughOwners(roles.table, reached, session.writeLevel) ? undefined : UNKNOWN_OUTCOME_ERROR,
+      )
     // The holder of a lease may be among the nodes that were not reached.
     if (node.disk === null) leases.whenStable(reply)
     else node.disk.whenSynced(() => leases.whenStable(reply))

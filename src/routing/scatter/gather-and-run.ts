@@ -20,9 +20,9 @@ import type { RequestKeys } from '../forwarding/request-keys.ts'
 import type { SplitRequest } from '../forwarding/split-request.ts'
 import type { SubRequestDeps } from '../forwarding/sub-request-sender.ts'
 import {
-  type KeyQueryCallback,
   FETCHED_BYTES_MAX,
   type KeyQuery,
+  type KeyQueryCallback,
   queryKeys,
   TOO_LARGE,
 } from '../internal-commands/fetch-keys.ts'

@@ -51,8 +51,7 @@ export class ScanWalk implements SubRequestReceiver {
     this.#rangeCount++
     // A primary stops within its own slots only when it has visited as many keys as COUNT allows.
     const hasReachedCount = this.#primaryAt(next) === this.#primaryAt(this.#cursor)
-    if (!isEmpty || hasReachedCount || next === 0 || this.#rangeCount >= RANGES_MAX)
-      return this.#done(reply)
+    if (!isEmpty || hasReachedCount || next === 0 || this.#rangeCount >= RANGES_MAX) return this.#done(reply)
     this.#cursor = next
     this.reroute(0, NO_TRIES)
   }

@@ -8,7 +8,7 @@ import { ReplyPlaceholder } from '../../session/reply-placeholder.ts'
 import type { Session } from '../../session/session.ts'
 import { clientFlagsOf } from '../forwarding/forward-codec.ts'
 import { NO_TRIES, type Tries } from '../forwarding/forward-frame.ts'
-import { OK, sumOf, checkReplySize } from '../forwarding/merge-replies.ts'
+import { checkReplySize, OK, sumOf } from '../forwarding/merge-replies.ts'
 import { SplitRequest } from '../forwarding/split-request.ts'
 import type { Caller, SubRequestDeps } from '../forwarding/sub-request-sender.ts'
 

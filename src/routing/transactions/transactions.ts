@@ -34,9 +34,9 @@ import type { SubRequest, SubRequestDeps, SubRequestReceiver } from '../forwardi
 import { wrapRequest } from '../forwarding/user-wrapper.ts'
 import { queryKeys } from '../internal-commands/fetch-keys.ts'
 import {
+  execAbortError,
   type InternalCommands,
   type QueuedKeys,
-  execAbortError,
   TRANSACTION,
   VERSIONS,
 } from '../internal-commands/internal-commands.ts'
@@ -87,7 +87,8 @@ export class Transactions {
     const watched = session.watches?.remote ?? []
     for (const { key } of watched) queued.addSlot(groups.slotOf(key, 0, key.length))
     // Such a command runs only where all slots have one primary, so any slot leads to it.
-    if (queued.allNodesCommand !== undefined || (queued.hasUndeclaredKeys && isSinglePrimary(roles))) queued.addSlot(0)
+    if (queued.allNodesCommand !== undefined || (queued.hasUndeclaredKeys && isSinglePrimary(roles)))
+      queued.addSlot(0)
     if (queued.followsWrites && roles.isSinglePrimary && roles.roles[0] === ELSEWHERE) queued.addSlot(0)
     const refusal = remote.checkCrossSlot(session, slots, () => [
       ...node.watches.keysOf(session).map(([, key]) => key),
@@ -227,7 +228,9 @@ class ForwardedTransaction implements SubRequestReceiver {
       slot,
       isWrite: mayWrite(transaction),
       isOneSlot: !isSinglePrimary(deps.roles),
-      isPlain: (transaction.commands as CommandSpec[]).every((spec) => isSimpleCommand(spec) && !isPublishCommand(spec)),
+      isPlain: (transaction.commands as CommandSpec[]).every(
+        (spec) => isSimpleCommand(spec) && !isPublishCommand(spec),
+      ),
       database: session.database,
       clientFlags: clientFlagsOf(session),
     }
@@ -245,7 +248,10 @@ class ForwardedTransaction implements SubRequestReceiver {
    */
   #complete(transaction: Transaction, reply: Buffer): Buffer {
     const remoteReplies = splitArray(reply)
-    if (remoteReplies?.length !== transaction.commands.filter((spec) => (spec as CommandSpec).isForwardable).length)
+    if (
+      remoteReplies?.length !==
+      transaction.commands.filter((spec) => (spec as CommandSpec).isForwardable).length
+    )
       return MALFORMED
     const chunks = [arrayHeader(transaction.count)]
     let next = 0

@@ -86,7 +86,15 @@ export class ElementTable {
     }
     const name = this.nameBuffer(ref)
     const start = this.nameStart(ref)
-    const moved = this.#allocate(name, start, start + nameLength, value, valueStart, valueEnd, this.scoreOf(ref))
+    const moved = this.#allocate(
+      name,
+      start,
+      start + nameLength,
+      value,
+      valueStart,
+      valueEnd,
+      this.scoreOf(ref),
+    )
     this.#index.locate(this.table, this.#ahead.hashOfName(name, start, start + nameLength), ref)
     this.#index.moveFound(moved)
     this.#free(ref)

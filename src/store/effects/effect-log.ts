@@ -94,7 +94,14 @@ export class EffectLog {
    * Like `self`, but replaces argument `timeAt` with an absolute time in milliseconds, and argument `keywordAt` with
    * the matching keyword.
    */
-  selfAt(database: number, args: Args, keywordAt: number, word: string, timeAt: number, timeMs: number): void {
+  selfAt(
+    database: number,
+    args: Args,
+    keywordAt: number,
+    word: string,
+    timeAt: number,
+    timeMs: number,
+  ): void {
     if (!this.isOn) return
     this.#selectWriter(args.bytes, args.starts[1]!, args.ends[1]!)
     this.#header(EFFECT_RUN, database, args.count)
@@ -235,7 +242,8 @@ export class EffectLog {
   }
 
   #selectWriter(key: Uint8Array, start: number, end: number): void {
-    if (this.route !== null) this.#setWriter(this.route.writerFor(this.#space.lookAhead.slotOf(key, start, end)))
+    if (this.route !== null)
+      this.#setWriter(this.route.writerFor(this.#space.lookAhead.slotOf(key, start, end)))
   }
 
   #headerAndKey(verb: number, ref: number, argumentCount: number): void {

@@ -86,7 +86,9 @@ export class Eviction {
     this.#random32 = random32
     this.#servedSlots = servedSlots
     this.#allSlots = new SlotSampler((slot) => (this.#isEvictableSlot(slot) ? space.index.countOf(slot) : 0))
-    this.#volatileSlots = new SlotSampler((slot) => (this.#isEvictableSlot(slot) ? space.expiries.perSlot[slot]! : 0))
+    this.#volatileSlots = new SlotSampler((slot) =>
+      this.#isEvictableSlot(slot) ? space.expiries.perSlot[slot]! : 0,
+    )
     this.#heldSlots = new SlotSampler((slot) =>
       this.#isVolatileOnly ? space.expiries.perSlot[slot]! : space.index.countOf(slot),
     )
@@ -231,7 +233,10 @@ export class Eviction {
 
   #evictOne(): boolean {
     const { nowMs } = this.#space
-    if (!this.#hasCandidates() || (nowMs < this.#backoffUntilMs && nowMs >= this.#backoffUntilMs - EMPTY_BACKOFF_MS))
+    if (
+      !this.#hasCandidates() ||
+      (nowMs < this.#backoffUntilMs && nowMs >= this.#backoffUntilMs - EMPTY_BACKOFF_MS)
+    )
       return false
     if (this.#criterion === 'random') {
       const slot = this.#drawSlot()

@@ -66,7 +66,8 @@ export class ExpiryCycle {
         removed += count
         const isOverBudget = this.#monotonicUs() - startUs > budgetUs
         // Stay on this slot while it has more to remove.
-        if (this.#hash === 0 && (isOverBudget || count === 0 || bounds.nextMs[slot]! > untilMs)) this.#advance()
+        if (this.#hash === 0 && (isOverBudget || count === 0 || bounds.nextMs[slot]! > untilMs))
+          this.#advance()
         if (this.#slot !== slot) visited++
         if (!isOverBudget) continue
         this.timeLimitReached++

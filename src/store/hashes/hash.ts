@@ -166,7 +166,13 @@ function exceedsPackedLimit(space: Keyspace, ref: number): boolean {
 
 function write(space: Keyspace, ref: number, out: ByteWriter): void {
   const isExpiring = hasFieldExpiry(space, ref)
-  out.u8(isExpiring ? HASH_ENCODING.expiring : space.entries.isLarge(ref) ? HASH_ENCODING.table : HASH_ENCODING.packed)
+  out.u8(
+    isExpiring
+      ? HASH_ENCODING.expiring
+      : space.entries.isLarge(ref)
+        ? HASH_ENCODING.table
+        : HASH_ENCODING.packed,
+  )
   out.u32(countElements(space, ref))
   const writePair: ElementVisitor = (bytes, fieldStart, fieldEnd, valueStart, valueEnd) => {
     out.sized(bytes, fieldStart, fieldEnd)
@@ -203,7 +209,8 @@ const read: ValueType['read'] = (space, database, key, start, end, input) => {
   const length = isSmall ? draftElements(input, count, 2, space.limits.hashListpackValueBytes) : 0
   if (length > 0) return createFromDraft(space, database, TYPE_HASH, key, start, end, length)
   let ref = space.create(database, TYPE_HASH, key, start, end, 0)
-  if (form !== HASH_ENCODING.packed) ref = isExpiring ? allowFieldExpiry(space, ref) : convertToTable(space, ref)
+  if (form !== HASH_ENCODING.packed)
+    ref = isExpiring ? allowFieldExpiry(space, ref) : convertToTable(space, ref)
   const outcome: PutOutcome = { isNew: false, element: 0 }
   const { bytes } = input
   for (let i = 0; i < count; i++) {

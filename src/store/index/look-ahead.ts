@@ -15,7 +15,7 @@ import type { ElementTable } from '../collections/element-table.ts'
 import type { Entries } from '../entries.ts'
 import { SEGMENT_MASK, SEGMENT_SHIFT } from '../memory/arena.ts'
 import type { HashIndex } from './hash-index.ts'
-import { type HashSecret, hashOf, hashKeys } from './hash-slot.ts'
+import { type HashSecret, hashKeys, hashOf } from './hash-slot.ts'
 import type { KeyGroups } from './key-groups.ts'
 
 const CACHED_BYTES = 1 << 18

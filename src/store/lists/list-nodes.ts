@@ -7,7 +7,7 @@
  */
 import type { LargeValue } from '../collections/large-value.ts'
 import { type Arena, CELL_BYTES_MAX, SEGMENT_MASK, SEGMENT_SHIFT } from '../memory/arena.ts'
-import { absorb, removeFromNode, type ListNode, moveRun, nodeSeek, createListNode } from './list-node.ts'
+import { absorb, createListNode, type ListNode, moveRun, nodeSeek, removeFromNode } from './list-node.ts'
 import { runErase, runNext, runPut, runSize } from './list-run.ts'
 
 /** Heap cost of a node, and of a chain without nodes. */

@@ -13,8 +13,8 @@
  * they serve no new allocations while their live cells are moved elsewhere.
  */
 import { assertionFailed } from '../../assertion.ts'
-import { FIRST_SEGMENT_BYTES, PAGE_BYTES, Pages, SEGMENT_MASK, SEGMENT_SHIFT, UNIT_BYTES } from './pages.ts'
 import { growTypedArray } from './grow-typed-array.ts'
+import { FIRST_SEGMENT_BYTES, PAGE_BYTES, Pages, SEGMENT_MASK, SEGMENT_SHIFT, UNIT_BYTES } from './pages.ts'
 
 /** For code that reads cells by their ref. */
 export { ARENA_BYTES_MAX, PAGE_BYTES, SEGMENT_MASK, SEGMENT_SHIFT, UNIT_BYTES } from './pages.ts'

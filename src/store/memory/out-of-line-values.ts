@@ -7,8 +7,8 @@
  */
 import { assertionFailed } from '../../assertion.ts'
 import type { EvacuationStats } from './evacuation.ts'
-import { Pages } from './pages.ts'
 import { growTypedArray } from './grow-typed-array.ts'
+import { Pages } from './pages.ts'
 
 /** Out-of-line values are rarely shorter than four pages. */
 const PAGE_BYTES = 8192

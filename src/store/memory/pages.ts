@@ -83,7 +83,8 @@ export class Pages {
 
   /** Allocates `count` contiguous, uninitialized pages (at most a segment) and returns the first. */
   allocate(count: number): number {
-    if (!(count >= 1 && count < this.#pagesPerSegment)) assertionFailed('A run fits into a segment.', { count })
+    if (!(count >= 1 && count < this.#pagesPerSegment))
+      assertionFailed('A run fits into a segment.', { count })
     // Created lazily: the small first segment comes from the malloc heap, where it uses memory even if untouched.
     if (this.reservedBytes === 0 && this.#firstSegmentBytes > 0) this.#add(0, this.#firstSegmentBytes)
     let page = count === 1 ? this.#state.indexOf(FREE, this.#firstFree) : this.#findRun(count)
@@ -107,7 +108,10 @@ export class Pages {
   /** The memory of adjacent pages. */
   viewOf(page: number, count: number): Buffer {
     const start = (page % this.#pagesPerSegment) * this.pageBytes
-    return this.bytes[Math.floor(page / this.#pagesPerSegment)]!.subarray(start, start + count * this.pageBytes)
+    return this.bytes[Math.floor(page / this.#pagesPerSegment)]!.subarray(
+      start,
+      start + count * this.pageBytes,
+    )
   }
 
   free(page: number, count: number): void {
@@ -167,7 +171,8 @@ export class Pages {
       this.#isClosed[segment] = 0
       const first = segment * this.#pagesPerSegment
       const end = first + this.bytes[segment]!.length / this.pageBytes
-      for (let page = first; page < end; page++) if (this.#state[page] === UNAVAILABLE) this.#state[page] = FREE
+      for (let page = first; page < end; page++)
+        if (this.#state[page] === UNAVAILABLE) this.#state[page] = FREE
       this.#noteFree(first)
     }
   }

@@ -350,7 +350,13 @@ export class RankedTree {
   #cutAt(score: number, ref: number, isInclusive: boolean): void {
     const elements = this.#elements
     const start = elements.nameStart(ref)
-    scratchCut.atElement(score, elements.nameBuffer(ref), start, start + elements.nameLength(ref), isInclusive)
+    scratchCut.atElement(
+      score,
+      elements.nameBuffer(ref),
+      start,
+      start + elements.nameLength(ref),
+      isInclusive,
+    )
   }
 }
 

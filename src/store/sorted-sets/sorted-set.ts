@@ -279,7 +279,8 @@ function packMembers(input: ByteReader, count: number, bytesMax: number): number
 const read: ValueType['read'] = (space, database, key, start, end, input) => {
   const wasLarge = input.u8()
   const count = input.u32()
-  if (wasLarge > 1 || count === 0 || count * SERIALIZED_ELEMENT_BYTES_MIN > input.end - input.position) return 0
+  if (wasLarge > 1 || count === 0 || count * SERIALIZED_ELEMENT_BYTES_MIN > input.end - input.position)
+    return 0
   const { position } = input
   const isSmall = wasLarge === 0 && count <= space.limits.sortedSetListpackEntries
   const length = isSmall ? packMembers(input, count, space.limits.sortedSetListpackValueBytes) : 0

@@ -95,7 +95,8 @@ const KINDS: Readonly<Record<number, EditKind>> = {
   },
   [EDIT.consumer]: {
     read: (input) => readCounts(input.f64()) && readName(input),
-    apply: () => edit.group !== null && select(edit.group, edit.group.touchConsumer(edit.args.text(0), edit.number)),
+    apply: () =>
+      edit.group !== null && select(edit.group, edit.group.touchConsumer(edit.args.text(0), edit.number)),
   },
   [EDIT.removeConsumer]: {
     read: () => true,

@@ -2,8 +2,9 @@
  * Holds a stream's nodes in ID order and manages their memory. Nodes are appended at the end and mostly removed from
  * the front, so a sorted array with a moving start offset suffices as the index.
  */
-import { OUT_OF_LINE_OVERHEAD_BYTES } from '../memory/out-of-line-values.ts'
+
 import { type Arena, CELL_BYTES_MAX, classOf, SEGMENT_MASK, SEGMENT_SHIFT } from '../memory/arena.ts'
+import { OUT_OF_LINE_OVERHEAD_BYTES } from '../memory/out-of-line-values.ts'
 import type { StreamId } from './stream-id.ts'
 import { NO_NODE, StreamNode } from './stream-node.ts'
 

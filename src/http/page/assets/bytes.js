@@ -28,7 +28,8 @@ function textOf(raw, isTruncated) {
 
 export function readable(raw, bytesMax = 200, isTruncated = raw.length > bytesMax) {
   const shown = raw.slice(0, bytesMax)
-  const text = textOf(shown, isTruncated)?.replace(/[^\P{Cc}\n\t]/gu, escaped) ?? shown.replace(/[^ -~]/g, escaped)
+  const text =
+    textOf(shown, isTruncated)?.replace(/[^\P{Cc}\n\t]/gu, escaped) ?? shown.replace(/[^ -~]/g, escaped)
   return isTruncated ? `${text}…` : text
 }
 
@@ -54,9 +55,7 @@ export function splitArgs(line) {
     const [, double, single, bare] = argPattern.exec(raw) ?? []
     if ((double ?? single ?? bare) === undefined) return undefined
     const unescaped = (all, letter) => (letter.length > 1 ? withHexEscapes(all) : (ESCAPES[letter] ?? letter))
-    args.push(
-      double?.replace(/\\(x[0-9a-fA-F]{2}|.)/gs, unescaped) ?? single?.replaceAll("\\'", "'") ?? bare,
-    )
+    args.push(double?.replace(/\\(x[0-9a-fA-F]{2}|.)/gs, unescaped) ?? single?.replaceAll("\\'", "'") ?? bare)
   }
   return args
 }

@@ -4,7 +4,8 @@
 export const NONE = '–'
 
 export const number = (value) => value.toLocaleString('en')
-export const counted = (count, singular, plural = `${singular}s`) => `${number(count)} ${count === 1 ? singular : plural}`
+export const counted = (count, singular, plural = `${singular}s`) =>
+  `${number(count)} ${count === 1 ? singular : plural}`
 export const percent = (part, whole) => `${Math.round((100 * part) / whole)} %`
 export const milliseconds = (ms) => `${number(Number(ms.toPrecision(2)))} ms`
 export const sentence = (text) => (text.endsWith('.') ? text : `${text}.`)

@@ -14,7 +14,7 @@ const SCAN_COUNT = 100
 const SCAN_COUNT_MAX = 1000
 const KEYS_PER_MS = 50
 /**
- * Above this load, the faster scan rate raises client p99 latency by a third. test/bench/browsing.ts measures the
+ * Above this load, the faster scan rate raises client p99 latency by a third. test/perf/bench/browsing.ts measures the
  * slower rate.
  */
 const BUSY_OPS_PER_SECOND = 2000
@@ -57,7 +57,15 @@ async function find() {
   const database = Number(byId('database').value)
   const pattern = GLOB.test(text) ? text : `${text.replaceAll('\\', '\\\\')}*`
   const type = byId('type').value
-  const state = { database, pattern, type, cursor: '0', count: SCAN_COUNT, keys: new Set(), groups: new Map() }
+  const state = {
+    database,
+    pattern,
+    type,
+    cursor: '0',
+    count: SCAN_COUNT,
+    keys: new Set(),
+    groups: new Map(),
+  }
   search = state
   byId('key-list').replaceChildren()
   scan(state)

@@ -1,0 +1,60 @@
+/**
+ * Tests that the KPI report keeps earlier results and lists every KPI.
+ */
+import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
+import test from 'node:test'
+import { definitionOf, definitionsOn, lineOf, pageWith } from './report.ts'
+import type { Kpi, KpiResult } from './row.ts'
+import { allKpis } from './table.ts'
+
+const EMPTY = 'before\n<!-- kpi -->\n<!-- /kpi -->\nafter\n'
+
+function row(name: string, placements: Kpi['placements'] = ['together', 'spread']): Kpi {
+  return {
+    name,
+    question: `How is ${name}?`,
+    target: '< 2',
+    placements,
+    measure: () => Promise.reject(new Error('no')),
+  }
+}
+
+function found(value: number, holds = true): KpiResult {
+  return { values: { 'wait, s': value }, holds }
+}
+
+test('the report keeps results for KPIs and placements that were not remeasured', () => {
+  const [first, second] = [row('first'), row('second', ['spread'])]
+  const once = pageWith(
+    EMPTY,
+    [first, second],
+    [{ row: first, placement: 'spread', result: found(1.234), seconds: 1 }],
+  )
+  assert.match(once, /^before\n/)
+  assert.match(once, /\| target \| together \| spread \|\n/)
+  assert.match(once, /\| `first` \| How is first\? \| < 2 \| not measured yet \| wait: 1\.23 s \|\n/)
+  assert.match(once, /\| `second` \| How is second\? \| < 2 \| - \| not measured yet \|\n/)
+  const twice = pageWith(
+    once,
+    [first, second],
+    [{ row: first, placement: 'together', result: found(5, false), seconds: 1 }],
+  )
+  assert.match(twice, /\| < 2 \| \*\*Missed\.\*\* wait: 5 s \| wait: 1\.23 s \|\n/)
+  assert.match(twice, /after\n$/)
+})
+
+test('a line has the placement, the result, the target, and whether it is met', () => {
+  const finding: KpiResult = { values: { lost: 0, kills: 20 }, holds: true, note: 'seed 1' }
+  assert.equal(
+    lineOf({ row: row('kills'), placement: 'spread', result: finding, seconds: 9.6 }),
+    'holds  kills (spread): lost: 0; kills: 20; target < 2; 10 s (seed 1)',
+  )
+})
+
+test('docs/benchmarks.md lists every KPI with its question and target', async () => {
+  const rows = await allKpis()
+  assert.equal(new Set(rows.map(({ name }) => name)).size, rows.length, 'names are unique')
+  const page = readFileSync(new URL('../../../docs/benchmarks.md', import.meta.url), 'utf8')
+  assert.deepEqual(definitionsOn(page), rows.map(definitionOf), 'npm run kpi -- --list --write')
+})

@@ -1,0 +1,101 @@
+/**
+ * Formats KPI results as a text line, a JSON record, or the table in docs/benchmarks.md.
+ *
+ * The page keeps the latest result for every KPI and placement, so one KPI can be remeasured on its own. The text
+ * between the kpi markers is generated; do not edit it by hand.
+ */
+import { PLACEMENTS, type Placement } from '../../support/mesh-processes.ts'
+import type { Kpi, KpiResult } from './row.ts'
+
+export interface Measured {
+  readonly row: Kpi
+  readonly placement: Placement
+  readonly result: KpiResult
+  readonly seconds: number
+}
+
+const [BEGIN, END] = ['<!-- kpi -->', '<!-- /kpi -->']
+const NOT_YET = 'not measured yet'
+const NOT_APPLICABLE = '-'
+
+export function lineOf({ result, placement, row, seconds }: Measured): string {
+  const outcome = result.holds ? 'holds' : 'FAILS'
+  const note = result.note === undefined ? '' : ` (${result.note})`
+  return `${outcome}  ${row.name} (${placement}): ${formatValues(result)}; target ${row.target}; ${seconds.toFixed(0)} s${note}`
+}
+
+export function recordOf({ result, placement, row, seconds }: Measured): object {
+  return { name: row.name, placement, target: row.target, ...result, seconds: Math.round(seconds) }
+}
+
+export function tableOf(measured: readonly Measured[]): string {
+  const rows = [...new Set(measured.map(({ row }) => row))]
+  return [...HEADER, ...rows.map((row) => tableLine(row, measured, []))].join('\n')
+}
+
+/** Returns the page with the new results. Rows that were not measured keep their earlier results. */
+export function pageWith(page: string, rows: readonly Kpi[], measured: readonly Measured[]): string {
+  const [before, inside, after] = partsOf(page)
+  const old = new Map(inside.split('\n').map((line) => [nameIn(line), resultCells(line)]))
+  const lines = rows.map((row) => tableLine(row, measured, old.get(row.name) ?? []))
+  return `${before}${BEGIN}\n${[...HEADER, ...lines].join('\n')}\n${END}${after}`
+}
+
+/** The name, question and target of each row on the page, without the results. */
+export function definitionsOn(page: string): string[] {
+  const lines = partsOf(page)[1].split('\n')
+  return lines.filter((line) => nameIn(line) !== '').map((line) => cellsOf(line).slice(0, 3).join(' | '))
+}
+
+export function definitionOf(row: Kpi): string {
+  return [`\`${row.name}\``, row.question, row.target].join(' | ')
+}
+
+const HEADER = [`| row | what | target | ${PLACEMENTS.join(' | ')} |`, '|---|---|---|---|---|']
+
+/** `earlier` holds the row's existing cells, one per placement. */
+function tableLine(row: Kpi, measured: readonly Measured[], earlier: readonly string[]): string {
+  const cells = PLACEMENTS.map((placement, at) => {
+    if (!row.placements.includes(placement)) return NOT_APPLICABLE
+    const latest = measured.find((one) => one.row.name === row.name && one.placement === placement)
+    return latest === undefined ? (earlier[at] ?? NOT_YET) : cellOf(latest.result)
+  })
+  return `| ${definitionOf(row)} | ${cells.join(' | ')} |`
+}
+
+function cellOf(result: KpiResult): string {
+  const note = result.note === undefined ? '' : ` (${result.note})`
+  return `${result.holds ? '' : '**Missed.** '}${formatValues(result)}${note}`
+}
+
+function formatValues({ values }: KpiResult): string {
+  const parts = Object.entries(values).map(([label, value]) => {
+    const [name, ...unit] = label.split(', ')
+    return [`${name}:`, numberText(value), ...unit].join(' ')
+  })
+  return parts.join('; ')
+}
+
+function numberText(value: number): string {
+  if (!Number.isFinite(value)) return 'never'
+  if (Number.isInteger(value) || Math.abs(value) >= 1000) return Math.round(value).toLocaleString('en-US')
+  return String(Number(value.toPrecision(3)))
+}
+
+function partsOf(page: string): readonly [before: string, inside: string, after: string] {
+  const [from, to] = [page.indexOf(BEGIN), page.indexOf(END)]
+  if (from === -1 || to < from) throw new Error(`the page has no ${BEGIN} ... ${END}`)
+  return [page.slice(0, from), page.slice(from + BEGIN.length, to), page.slice(to + END.length)]
+}
+
+function cellsOf(line: string): string[] {
+  return line.split(' | ').map((cell) => cell.replace(/^\| | \|$/g, ''))
+}
+
+function nameIn(line: string): string {
+  return /^\| `([a-z0-9-]+)` \|/.exec(line)?.[1] ?? ''
+}
+
+function resultCells(line: string): string[] {
+  return cellsOf(line).slice(3)
+}

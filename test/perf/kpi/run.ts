@@ -1,0 +1,90 @@
+/**
+ * Checks whether the mesh meets its KPI targets on this machine.
+ *
+ *   npm run kpi [-- --only name,...] [--except name,...] [--placement together|spread|both]
+ *               [--quick] [--seed n] [--list] [--write]
+ *
+ * Without --placement, each KPI uses the default placement if it supports it. Prints one line per KPI, then a table,
+ * then one line of JSON. Exits with 1 if any target is missed. --write updates docs/benchmarks.md. --list lists the
+ * KPIs without running them.
+ */
+import { readFileSync, writeFileSync } from 'node:fs'
+import { cpus } from 'node:os'
+import { parseArgs } from 'node:util'
+import { PLACEMENTS, type Placement } from '../../support/mesh-processes.ts'
+import { lineOf, type Measured, pageWith, recordOf, tableOf } from './report.ts'
+import type { Kpi, KpiResult } from './row.ts'
+import { allKpis } from './table.ts'
+
+const PAGE = new URL('../../../docs/benchmarks.md', import.meta.url)
+
+const { values: flags } = parseArgs({
+  options: {
+    only: { type: 'string', default: '' },
+    except: { type: 'string', default: '' },
+    placement: { type: 'string' },
+    quick: { type: 'boolean', default: false },
+    seed: { type: 'string', default: '1' },
+    list: { type: 'boolean', default: false },
+    write: { type: 'boolean', default: false },
+  },
+})
+process.env.HYPERCACHE_NODE ??= 'dist'
+
+const rows = await allKpis()
+const namesIn = (list: string): string[] => list.split(',').filter((name) => name !== '')
+const [only, except] = [namesIn(flags.only), namesIn(flags.except)]
+const unknownNames = [...only, ...except].filter((name) => rows.every((row) => row.name !== name))
+if (unknownNames.length > 0) {
+  console.error(`no row ${unknownNames.join(', ')}; there are ${rows.map(({ name }) => name).join(', ')}`)
+  process.exit(2)
+}
+
+if (flags.placement !== undefined && ![...PLACEMENTS, 'both'].includes(flags.placement)) {
+  console.error(`--placement must be together, spread or both, not ${flags.placement}`)
+  process.exit(2)
+}
+
+function placementsOf({ placements }: Kpi): readonly Placement[] {
+  if (flags.placement === undefined) return placements.slice(0, 1)
+  return placements.filter((placement) => flags.placement === 'both' || flags.placement === placement)
+}
+
+async function measureOne(row: Kpi, placement: Placement): Promise<Measured> {
+  const startMs = performance.now()
+  const log = (line: string): void => console.error(`  ${row.name} (${placement}): ${line}`)
+  const result = await row
+    .measure({ isQuick: flags.quick, placement, seed: Number(flags.seed), log })
+    .catch((error: Error): KpiResult => {
+      console.error(error)
+      return { values: {}, holds: false, note: `it broke: ${error.message.split('\n', 1)[0]}` }
+    })
+  return { row, placement, result, seconds: (performance.now() - startMs) / 1000 }
+}
+
+async function measureAll(wanted: readonly Kpi[]): Promise<readonly Measured[]> {
+  const done: Measured[] = []
+  for (const row of wanted) {
+    if (placementsOf(row).length === 0)
+      console.log(`skipped  ${row.name}: it cannot measure ${flags.placement}`)
+    for (const placement of placementsOf(row)) {
+      done.push(await measureOne(row, placement))
+      console.log(lineOf(done.at(-1)!))
+    }
+  }
+  return done
+}
+
+const isWanted = ({ name }: Kpi): boolean =>
+  (only.length === 0 || only.includes(name)) && !except.includes(name)
+const wanted = flags.list ? [] : rows.filter(isWanted)
+const done = await measureAll(wanted)
+if (flags.list) for (const { name, question, target } of rows) console.log(`${name}: ${question} (${target})`)
+else {
+  console.log(`\n${tableOf(done)}\n`)
+  const machine = { node: process.version, cores: cpus().length, seed: Number(flags.seed) }
+  console.log(JSON.stringify({ ...machine, isQuick: flags.quick, rows: done.map(recordOf) }))
+}
+if (flags.write && !flags.quick) writeFileSync(PAGE, pageWith(readFileSync(PAGE, 'utf8'), rows, done))
+// Exit explicitly: a failed KPI may have leaked sockets or timers that keep the process alive.
+process.exit(done.every(({ result }) => result.holds) ? 0 : 1)

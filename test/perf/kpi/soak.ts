@@ -1,0 +1,53 @@
+/**
+ * Soak KPI: runs a mesh for half an hour under load and faults.
+ */
+
+import { PLACEMENTS } from '../../support/mesh-processes.ts'
+import { formatReport, hasPassed } from '../soak/report.ts'
+import { soak } from '../soak/soak.ts'
+import type { Kpi, KpiResult, Task } from './row.ts'
+
+const RATE = 5000
+
+async function measure({ isQuick, placement, log, seed }: Task): Promise<KpiResult> {
+  const report = await soak({
+    minutes: isQuick ? 1 : 30,
+    ratePerSecond: RATE,
+    seed,
+    placement,
+    log,
+    hasTls: true,
+    hasDisks: true,
+  })
+  for (const violation of report.violations) log(violation)
+  log(formatReport(report))
+  return {
+    values: {
+      'growth, MB/h': report.slopeMegabytesPerHour,
+      'its error, MB/h': report.slopeError,
+      'growth with garbage, MB/h': report.slopeOfAll.perHour / 1e6,
+      'sent, requests/s': (report.sending.sent / report.wanted) * report.wantedPerSecond,
+      'done, requests/s': report.donePerSecond,
+      'failed, %': report.failedShare * 100,
+      'queues left over': report.leftOver.length,
+      'limits reached': Object.values(report.limits).filter(({ most, now }) => now >= most).length,
+      lost: report.lost,
+      resurrected: report.resurrected,
+      unread: report.unread,
+      faults: Object.values(report.faults).reduce((sum, one) => sum + one, 0),
+    },
+    holds: hasPassed(report),
+    note: `${report.minutes} minutes, seed ${report.seed}`,
+  }
+}
+
+export const rows: readonly Kpi[] = [
+  {
+    name: 'soak',
+    question:
+      '30-minute soak at 5,000 operations/s with TLS, disks and faults: RSS slope after warm-up, unbounded queues',
+    target: '< 2 MB/h; none',
+    placements: PLACEMENTS,
+    measure,
+  },
+]

@@ -1,0 +1,304 @@
+/*
+ * Defines the test tiers and assigns every test file to one. CONTRIBUTING.md explains when each tier runs.
+ */
+import { createHash } from 'node:crypto'
+import { availableParallelism } from 'node:os'
+import { BUSY_FAULTS, MEMBERSHIP_FAULTS } from '../../simulation/random-faults.ts'
+import { filesBelow, readText } from '../../tidy/source.ts'
+import { sized } from '../thorough.ts'
+
+export type TierName = 'quick' | 'system' | 'seeds' | 'long'
+
+/** Maps a script name to its arguments for `node --import tsx`. */
+type Scripts = Readonly<Record<string, readonly string[]>>
+
+interface Tier {
+  readonly command: string
+  /** Concurrent jobs per core. Above 1 for tiers whose tests mostly wait for other processes. */
+  readonly lanesPerCore: number
+  /** A hung job is killed after this long, so that its output gets printed. */
+  readonly jobMinutesMax: number
+  scripts(): Scripts
+}
+
+export interface TestGroup {
+  readonly tier: TierName
+  /**
+   * - `folder`: all files in a directory share one bundle and one process.
+   * - `file`: each file gets its own bundle and process.
+   * - `tsx`: each file runs from source, which is required if it has computed imports.
+   */
+  readonly mode: 'folder' | 'file' | 'tsx'
+  readonly slotCount?: number
+  /** Run in a separate network namespace, if the user is allowed to create one. */
+  readonly hasOwnNetwork?: true
+  /** Directories and files. An entry for a file overrides the entry for its directory. */
+  readonly paths: readonly string[]
+}
+
+/** Most simulation work is per hash slot, even for empty slots. Using fewer halves the run time. */
+const FEW_SLOTS = 1024
+const FEWEST_SLOTS = 256
+
+const SIMULATIONS: readonly (readonly [name: string, argv: string, seedsCi: number, seedsLong: number])[] = [
+  ['data', 'data', 30, 1500],
+  ['bank', 'bank', 6, 300],
+  ['switches', 'switches', 6, 300],
+  ['scenarios', 'data --scenario all', 6, 150],
+  ['changes', `data --chaos 30 --kinds ${MEMBERSHIP_FAULTS}`, 4, 60],
+  ['busy', `data --kinds ${BUSY_FAULTS}`, 6, 100],
+  ['operator', 'data --operator --chaos 40', 10, 200],
+  ['forgetting', 'forgetting', 2, 60],
+  ['leases', 'leases', 20, 400],
+  ['tracking', 'tracking', 10, 200],
+  ['edges', 'data --edges 4', 4, 60],
+  ['power', 'power', 8, 200],
+]
+
+/** These KPIs target speeds and slopes at full size, so a quick run cannot evaluate them. */
+const FULL_SIZE_KPIS = 'collapses,hand-off-speed,repair-clean,soak'
+
+/** Derives a seed from the sources, so that CI failures are reproducible while every code change gets new seeds. */
+function seedOfSources(): number {
+  const hash = createHash('sha256')
+  for (const directory of ['src', 'gossip', 'resp'])
+    for (const file of filesBelow(directory, '.ts')) hash.update(`${file}\0${readText(file)}\0`)
+  return hash.digest().readUInt32BE() >>> 2
+}
+
+function simulations(firstSeed: number, isLong: boolean): Scripts {
+  const common = `--brief --slots ${isLong ? sized(FEWEST_SLOTS, FEW_SLOTS) : FEW_SLOTS} --workers ${availableParallelism()}`
+  const scripts: Record<string, string[]> = {}
+  let from = firstSeed
+  for (const [name, argv, seedsCi, seedsLong] of SIMULATIONS) {
+    const count = isLong ? sized(seedsLong, 3 * seedsLong) : seedsCi
+    scripts[name] = `test/simulation/many.ts ${argv} ${common} --from ${from} --seeds ${count}`.split(' ')
+    from += count
+  }
+  return scripts
+}
+
+export const TIERS: Readonly<Record<TierName, Tier>> = {
+  quick: { command: 'npm test', lanesPerCore: 1, jobMinutesMax: 30, scripts: () => ({}) },
+  system: { command: 'npm run test:system', lanesPerCore: 1.5, jobMinutesMax: 25, scripts: () => ({}) },
+  seeds: {
+    command: 'npm run test:seeds',
+    lanesPerCore: 1,
+    jobMinutesMax: 15,
+    scripts: () => simulations(seedOfSources(), false),
+  },
+  // Must finish within an hour, so that it can run before a replication change lands. `--thorough` takes several hours.
+  long: {
+    command: 'npm run test:long',
+    lanesPerCore: 1,
+    jobMinutesMax: 300,
+    scripts: () => ({
+      ...(process.env.THOROUGH && {
+        quick: ['test/support/tiers/run.ts', 'quick', '--thorough'],
+        system: ['test/support/tiers/run.ts', 'system', '--thorough'],
+        'disk-bytes': ['test/perf/soak/disk-bytes.ts'],
+      }),
+      ...simulations(Math.floor(Math.random() * 2 ** 30), true),
+      rules: ['test/simulation/many.ts', 'rules', '--slots', '32'],
+      kpi: [
+        'test/perf/kpi/run.ts',
+        ...(process.env.THOROUGH ? ['--placement=both'] : ['--quick', `--except=${FULL_SIZE_KPIS}`]),
+      ],
+      soak: ['test/perf/soak/run.ts', `--minutes=${sized(5, 30)}`],
+      'soak:tls-disk': ['test/perf/soak/run.ts', `--minutes=${sized(2, 30)}`, '--tls', '--disk'],
+      'soak:spread': ['test/perf/soak/run.ts', `--minutes=${sized(2, 30)}`, '--placement=spread'],
+      'soak:bullmq': ['test/perf/soak/bullmq.ts', `--minutes=${sized(3, 10)}`],
+      blackouts: ['test/perf/soak/bullmq.ts', `--blackouts=${sized(10, 100)}`],
+    }),
+  },
+}
+
+export const TEST_GROUPS: readonly TestGroup[] = [
+  {
+    tier: 'quick',
+    mode: 'folder',
+    paths: [
+      'test/unit/commands/',
+      'test/unit/config/',
+      'test/unit/gossip/',
+      'test/unit/log/',
+      'test/unit/lua/',
+      'test/unit/node/',
+      'test/unit/placement/',
+      'test/unit/rdb/',
+      'test/unit/replication/',
+      'test/unit/resp/',
+      'test/unit/routing/',
+      'test/unit/scripting/',
+      'test/unit/session/',
+      'test/perf/soak/',
+      'test/unit/store/',
+      'test/support/',
+      'test/tidy/',
+      'test/support/tiers/',
+      'test/unit/transport/',
+      'test/unit/users/',
+      'test/system/client/reply-reader.test.ts',
+      'test/system/http/item-json.test.ts',
+    ],
+  },
+  { tier: 'quick', mode: 'folder', slotCount: FEW_SLOTS, paths: ['test/simulation/'] },
+  { tier: 'quick', mode: 'file', paths: ['test/system/process/three-nodes.test.ts'] },
+  {
+    tier: 'system',
+    mode: 'file',
+    paths: [
+      'test/system/client/',
+      'test/system/conformance/',
+      'test/system/deploy/',
+      'test/system/embedding/',
+      'test/system/frameworks/',
+      'test/system/fuzz/',
+      'test/system/http/',
+      'test/system/libraries/',
+      'test/system/management/',
+      'test/system/metrics/',
+      'test/system/namespaces/',
+      'test/system/process/',
+      'test/system/tracing/',
+      'test/system/transfer/',
+      // These need redis-server, etcd or processes of their own.
+      'test/unit/config/oracle.test.ts',
+      'test/unit/gossip/split-brain-etcd.test.ts',
+      'test/unit/lua/memory.test.ts',
+      'test/unit/lua/random-scripts.test.ts',
+    ],
+  },
+  // The namespace tests add addresses to this machine, which makes Chromium abort requests with ERR_NETWORK_CHANGED.
+  { tier: 'system', mode: 'file', hasOwnNetwork: true, paths: ['test/system/page/'] },
+  { tier: 'system', mode: 'tsx', paths: ['test/perf/kpi/', 'test/system/conformance/coverage.test.ts'] },
+  // Too slow for `npm test`. With fewer slots, one scenario in owner-changes would pass even without its fix.
+  {
+    tier: 'system',
+    mode: 'file',
+    paths: [
+      'test/unit/commands/keys.test.ts',
+      'test/unit/commands/request-budget.test.ts',
+      'test/unit/gossip/swim-network.test.ts',
+      'test/unit/log/simulated-meshes.test.ts',
+      'test/unit/placement/ring.test.ts',
+      'test/unit/replication/hand-off.test.ts',
+      'test/unit/replication/schedule.test.ts',
+      'test/unit/replication/slot-recovery.test.ts',
+      'test/unit/replication/takeover.test.ts',
+      'test/simulation/atomic-writes.test.ts',
+      'test/simulation/owner-changes.test.ts',
+      'test/simulation/switches.test.ts',
+      'test/unit/store/defragmentation.test.ts',
+      'test/unit/store/hash-slot.test.ts',
+    ],
+  },
+  {
+    tier: 'system',
+    mode: 'file',
+    slotCount: FEW_SLOTS,
+    paths: [
+      'test/simulation/bank.test.ts',
+      'test/simulation/config-precedence.test.ts',
+      'test/simulation/directives.test.ts',
+      'test/simulation/edge-nodes.test.ts',
+      'test/simulation/exports.test.ts',
+      'test/simulation/flushes.test.ts',
+      'test/simulation/mesh-keys.test.ts',
+      'test/simulation/frames.test.ts',
+      'test/simulation/frame-fuzzer.test.ts',
+      'test/simulation/single-primary.test.ts',
+      'test/simulation/placement.test.ts',
+      'test/simulation/restarts.test.ts',
+      'test/simulation/scrub.test.ts',
+      'test/simulation/slow-handovers.test.ts',
+      'test/simulation/membership.test.ts',
+      'test/simulation/membership-partitions.test.ts',
+      'test/simulation/concurrent-bootstrap.test.ts',
+      'test/simulation/progress.test.ts',
+    ],
+  },
+  {
+    tier: 'system',
+    mode: 'file',
+    slotCount: FEWEST_SLOTS,
+    paths: [
+      'test/simulation/bootstrap.test.ts',
+      'test/simulation/disk.test.ts',
+      'test/simulation/disk-rules.test.ts',
+    ],
+  },
+  {
+    tier: 'long',
+    mode: 'file',
+    paths: ['test/system/process/memory-attacks.test.ts', 'test/system/transfer/largest-values.test.ts'],
+  },
+  // It starts a mesh 1,500 times.
+  { tier: 'long', mode: 'file', slotCount: 32, paths: ['test/simulation/disk-bytes.test.ts'] },
+  // Fixed-seed runs of simulations that CI already covers with new seeds.
+  {
+    tier: 'long',
+    mode: 'file',
+    paths: ['test/simulation/changes.test.ts', 'test/simulation/scenarios.test.ts'],
+  },
+  // Partitions and outages that last minutes.
+  {
+    tier: 'long',
+    mode: 'file',
+    slotCount: FEW_SLOTS,
+    paths: [
+      'test/simulation/absence.test.ts',
+      'test/simulation/busy.test.ts',
+      'test/simulation/healed.test.ts',
+      'test/simulation/long-partitions.test.ts',
+      'test/simulation/strategies.test.ts',
+    ],
+  },
+  // Long load tests on real meshes. CI covers the same faults in the simulator and in shorter real-mesh tests.
+  {
+    tier: 'long',
+    mode: 'file',
+    paths: [
+      'test/system/client/node-failures.test.ts',
+      'test/system/frameworks/changes.test.ts',
+      'test/system/process/fresh-meshes.test.ts',
+      'test/system/process/frozen-primary-long.test.ts',
+      'test/system/process/mesh-absence.test.ts',
+      'test/system/process/mesh-busy.test.ts',
+      'test/system/process/mesh-churn.test.ts',
+      'test/system/process/mesh-eviction.test.ts',
+      'test/system/process/mesh-kills.test.ts',
+      'test/system/process/mesh-memory-limit.test.ts',
+      'test/system/process/mesh-repair.test.ts',
+      'test/system/transfer/backup-failovers.test.ts',
+    ],
+  },
+]
+
+/** These jobs start first, in this order, so that no long job is left running alone at the end. */
+export const LONGEST_FIRST: readonly string[] = [
+  'test/unit/replication/',
+  'test/simulation/',
+  'test/unit/store/',
+  'test/unit/routing/',
+  'test/unit/commands/',
+  'test/unit/gossip/',
+  'test/unit/placement/',
+  'test/system/conformance/mesh.test.ts',
+  'test/system/conformance/single-primary.test.ts',
+  'test/system/namespaces/readme.test.ts',
+  'test/system/libraries/libraries.test.ts',
+  'test/system/frameworks/frameworks.test.ts',
+  'test/system/process/mesh-failures.test.ts',
+  'test/system/process/mesh-rebalance.test.ts',
+  'test/system/namespaces/mesh.test.ts',
+  'test/system/page/data.test.ts',
+  'test/system/page/mesh.test.ts',
+  'test/system/process/examples.test.ts',
+  'test/system/process/mesh-chaos.test.ts',
+  'test/system/process/mesh-scripts.test.ts',
+  'test/system/process/rolling-restart.test.ts',
+  'test/system/process/waiting.test.ts',
+  'test/simulation/progress.test.ts',
+  'test/system/embedding/package.test.ts',
+]

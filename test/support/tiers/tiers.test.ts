@@ -1,0 +1,63 @@
+/*
+ * Checks that every test belongs to a tier, and that the runner cannot report a failure as a success.
+ */
+import assert from 'node:assert/strict'
+import { spawnSync } from 'node:child_process'
+import { existsSync } from 'node:fs'
+import test from 'node:test'
+import { ROOT, readText } from '../../tidy/source.ts'
+import { groupsOf, jobsOf, reportOf, testFiles } from './jobs.ts'
+import { LONGEST_FIRST, TEST_GROUPS, TIERS, type TierName } from './table.ts'
+
+test('every test file is in exactly one job of one tier', () => {
+  const files = (Object.keys(TIERS) as TierName[]).flatMap((tier) => {
+    const jobs = jobsOf(tier, [], 'unused')
+    if (typeof jobs === 'string') assert.fail(jobs)
+    return jobs.flatMap(({ bundle, isScript: isPart, name }) => (isPart ? [] : (bundle?.files ?? [name])))
+  })
+  assert.deepEqual(files.sort(), testFiles())
+})
+
+test('every path in the table of tiers exists', () => {
+  const paths = [...TEST_GROUPS.flatMap((row) => row.paths), ...LONGEST_FIRST]
+  assert.deepEqual(
+    paths.filter((path) => !existsSync(ROOT + path)),
+    [],
+  )
+})
+
+test('no file of npm test needs redis-server', () => {
+  const quick = testFiles().filter((file) => groupsOf(file)[0]?.tier === 'quick')
+  assert.deepEqual(
+    quick.filter((file) => /^import .*\/real-redis\.ts'$/m.test(readText(file))),
+    [],
+  )
+})
+
+test('a selection that matches nothing is an error that suggests a fix', () => {
+  assert.match(String(jobsOf('quick', ['test/system/conformance'], 'unused')), /npm run test:system -- /)
+  assert.match(String(jobsOf('long', ['nothing'], 'unused')), /Choose from: .*kpi/)
+})
+
+/** Runs the program in this version of Node.js, because the runner reads the text of its reporter. */
+function reportOfProgram(program: string) {
+  const argv = ['--test-reporter=spec', '--eval', `const { test } = require('node:test'); ${program}`]
+  const env = { ...process.env, NODE_TEST_CONTEXT: undefined, FORCE_COLOR: undefined }
+  const { status, stdout } = spawnSync(process.execPath, argv, { encoding: 'utf8', env })
+  return reportOf({ isScript: false }, stdout, status === 0 ? undefined : `exit code ${status}`)
+}
+
+test('the report of a job counts tests, failures and skips, and keeps the cause of a failure', () => {
+  const { details, failed, skipped, skips, tests } = reportOfProgram(
+    `test('a', () => {}); test('b', (t) => t.skip('why')); test('c', () => { throw new Error('the cause') })`,
+  )
+  assert.deepEqual({ tests, failed, skipped }, { tests: 3, failed: 1, skipped: 1 })
+  assert.match(skips.join(), /^b .*why$/)
+  assert.match(details.join('\n'), /Error: the cause/)
+})
+
+test('a job fails if it runs no test, or if its process fails after the tests have passed', () => {
+  assert.equal(reportOfProgram('').error, 'it ran no test')
+  const late = `test('a', () => {}); process.on('exit', () => { process.exitCode = 3 })`
+  assert.equal(reportOfProgram(late).error, 'exit code 3')
+})

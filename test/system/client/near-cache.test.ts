@@ -1,0 +1,69 @@
+/*
+ * Tests the SDK's near cache against a real mesh. test/simulation/tracking.ts exercises its logic under fault
+ * injection.
+ */
+import assert from 'node:assert/strict'
+import test, { after } from 'node:test'
+import { UNREAD_BYTES_MAX } from '../../../src/session/tracking.ts'
+import { eventually } from '../../support/eventually.ts'
+import { MeshProcesses } from '../../support/mesh-processes.ts'
+import { clientOf, keysOf } from './clients.ts'
+import { Relay } from './relay.ts'
+
+const mesh = await MeshProcesses.start(3)
+after(() => mesh.kill())
+
+test('a key is read once, until any client changes it', async (t) => {
+  const relay = await Relay.to(t, mesh.at(0))
+  const near = await clientOf(t, relay, { direct: false, nearCache: true })
+  const writer = await clientOf(t, mesh.at(1))
+  await writer.set('price', { euros: 1 })
+  await eventually('a read stays in the process', async () => {
+    const before = relay.count('price')
+    assert.deepEqual(await near.get('price'), { euros: 1 })
+    return relay.count('price') === before
+  })
+  assert.notEqual(await near.get('price'), await near.get('price'))
+  await writer.set('price', 2)
+  await eventually('the change is seen', async () => (await near.get('price')) === 2)
+  await near.set('price', 3)
+  assert.equal(await near.get('price'), 3)
+  await writer.call(['FLUSHALL'])
+  await eventually('the flush is seen', async () => (await near.get('price')) === null)
+})
+
+test('the cache keeps no more keys than its limit', async (t) => {
+  const relay = await Relay.to(t, mesh.at(0))
+  const near = await clientOf(t, relay, { direct: false, nearCache: { maxKeys: 10 } })
+  for (const key of [...keysOf('few', 11), 'few:0']) await near.get(key)
+  assert.equal(relay.count('few:0'), 2)
+})
+
+test('a change while the connection is down is seen', async (t) => {
+  const near = await clientOf(t, mesh.at(0), { nearCache: true })
+  const admin = await mesh.at(1).connect()
+  t.after(() => admin.destroy())
+  await admin.call('SET', 'gap', '1')
+  assert.equal(await near.get('gap'), 1)
+  await admin.call('CLIENT', 'KILL', 'TYPE', 'normal')
+  await admin.call('SET', 'gap', '2')
+  await eventually('the change is seen', async () => (await near.get('gap').catch(() => 0)) === 2)
+})
+
+test('a client that never reads its invalidations is disconnected, and the writer is unaffected', async (t) => {
+  const [deaf, writer] = await Promise.all([mesh.at(0).connect(), mesh.at(0).connect()])
+  t.after(() => [deaf, writer].map((socket) => socket.destroy()))
+  await deaf.call('HELLO', '3')
+  await deaf.call('CLIENT', 'TRACKING', 'ON', 'BCAST')
+  const id = String((await deaf.call('CLIENT', 'ID')).value)
+  deaf.pauseReading()
+  const key = 'k'.repeat(60_000)
+  let sentBytes = 0
+  while ((await writer.call('CLIENT', 'LIST', 'ID', id)).value !== '') {
+    // Kernel socket buffers hold a few megabytes on top of the limit.
+    assert.ok(sentBytes < 2 * UNREAD_BYTES_MAX, `the client is still there after ${sentBytes} bytes`)
+    for (let i = 0; i < 20; i++, sentBytes += key.length)
+      assert.equal((await writer.call('SET', key, '1')).value, 'OK')
+  }
+  assert.ok(sentBytes > UNREAD_BYTES_MAX, `the client was disconnected after only ${sentBytes} bytes`)
+})

@@ -1,0 +1,23 @@
+/*
+ * Tests the CLI commands that track long-running operations, using a scripted sequence of overviews.
+ */
+import assert from 'node:assert/strict'
+import test from 'node:test'
+import { MOVING } from '../../../src/mesh/management/health.ts'
+import type { Invocation } from '../../../src/process/operator/invocation.ts'
+import { changeFactor } from '../../../src/process/operator/long-running.ts'
+
+test('a replication factor change completes only when all nodes report it done and all keys are served', async () => {
+  const serving = { state: 'serving', figures: { slotsImporting: 0 } }
+  const done = { replicationFactor: 2, state: 'degraded', summary: 'Done.', troubles: [], nodes: [serving] }
+  const overviews = [
+    { ...done, summary: 'Slow.', nodes: [serving, { state: 'slow', figures: null }] },
+    { ...done, summary: 'Down.', state: 'down' },
+    { ...done, summary: 'Moving.', troubles: [{ text: MOVING }] },
+    done,
+  ]
+  const api = { request: async () => ({}), overview: async () => overviews.shift() }
+  const invocation = { api, operand: '2', terminal: { err: { write() {} } } }
+  const { isOk, text } = await changeFactor(invocation as unknown as Invocation)
+  assert.deepEqual([isOk, text], [true, 'The replication factor is 2. Done.'])
+})

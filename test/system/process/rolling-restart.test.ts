@@ -1,0 +1,230 @@
+/*
+ * Three nodes are restarted one after the other while standard clients that know one address use them. An application
+ * counts its acknowledged increments, and the counter must match.
+ */
+import assert from 'node:assert/strict'
+import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import test from 'node:test'
+import { Redis } from 'ioredis'
+import { createClient } from 'redis'
+import { HTTP_OFFSET } from '../../../src/config/ports.ts'
+import { isDataFile } from '../../../src/disk/manifest.ts'
+import { PROTOCOL } from '../../../src/transport/verbs.ts'
+import { eventually } from '../../support/eventually.ts'
+import { compileCommit, lastReleaseCommit, peerProtocolOf } from '../../support/last-release.ts'
+import {
+  MeshProcesses,
+  type NodeLocation,
+  SPREAD_FLAGS,
+  until as untilReply,
+  withMesh,
+} from '../../support/mesh-processes.ts'
+import { get, hypercache, until } from '../management/operator.ts'
+
+const LOOPS = 20
+/** Only a guard against hangs: under load, a node of five needs 20 s to fetch all slots on a busy machine. */
+const REJOIN_MS = 90_000
+
+async function restartAll(mesh: MeshProcesses): Promise<void> {
+  for (const member of mesh.members) {
+    assert.equal(await member.server.stop(), 0)
+    await mesh.restart(member)
+    await mesh.formed(mesh.members.length, REJOIN_MS)
+  }
+}
+
+/** Runs `work` while an application writes through the first node. It must see no error, and lose no write. */
+async function underLoad(mesh: MeshProcesses, work: () => Promise<void>): Promise<void> {
+  const client = createClient({ url: `redis://127.0.0.1:${mesh.at(0).port}` })
+  const errors: string[] = []
+  client.on('error', (error: Error) => errors.push(`event: ${error.message}`))
+  await client.connect()
+  const keys: string[] = []
+  let isOver = false
+  const write = async (_: unknown, loop: number): Promise<void> => {
+    for (let round = 0; !isOver; round++) {
+      await client.incr('counter')
+      const key = `${loop}:${round}`
+      keys.push(key)
+      await client.set(key, round)
+      assert.equal(await client.get(key), String(round))
+    }
+  }
+  const loops = Promise.all(Array.from({ length: LOOPS }, write)).catch((error) => errors.push(`${error}`))
+  try {
+    await work()
+    isOver = true
+    await loops
+    assert.deepEqual(errors, [])
+    assert.equal(await client.get('counter'), String(keys.length))
+    assert.equal(await client.exists(keys), keys.length)
+  } finally {
+    isOver = true
+    client.destroy()
+  }
+}
+
+test(
+  'node-redis 6 sees no error during a rolling restart, and its counter is exact',
+  { timeout: 180_000 },
+  () => withMesh(3, [], (mesh) => underLoad(mesh, () => restartAll(mesh))),
+)
+
+const TOKEN = 'a-token-that-no-file-may-show'
+
+/** A write and a read command for each kind of state that a node persists. */
+const KEPT: readonly (readonly [write: string, read: string])[] = [
+  ['SET|string|v|EX|100000', 'PEXPIRETIME|string'],
+  ['HSETEX|hash|EX|100000|FIELDS|1|f|v', 'HPEXPIRETIME|hash|FIELDS|1|f'],
+  ['RPUSH|list|a|b', 'LRANGE|list|0|-1'],
+  ['SADD|set|a', 'SMEMBERS|set'],
+  ['ZADD|zset|1.5|a', 'ZSCORE|zset|a'],
+  ['XADD|stream|*|f|v', 'XRANGE|stream|-|+'],
+  ['XGROUP|CREATE|stream|group|0', 'XPENDING|stream|group'],
+  ['JSON.SET|json|$|{"a":[1]}', 'JSON.GET|json'],
+  ['ACL|SETUSER|reader|on|>password|~*|+get', 'ACL|LIST'],
+  ['CONFIG|SET|slowlog-max-len|77', 'CONFIG|GET|slowlog-max-len'],
+  [`CONFIG|SET|http-read-token|${TOKEN}`, 'CONFIG|GET|http-read-token'],
+  ['FUNCTION|LOAD|#!lua name=l\nredis.register_function("f", function() return 7 end)', 'FCALL|f|0'],
+]
+
+/** Sends the writes or the reads of KEPT, and returns the replies. An error reply is thrown. */
+async function sendKept(mesh: MeshProcesses, column: 0 | 1): Promise<unknown[]> {
+  const client = await createClient({ url: `redis://127.0.0.1:${mesh.at(0).port}` }).connect()
+  return Promise.all(KEPT.map((row) => client.sendCommand(row[column].split('|')))).finally(() =>
+    client.destroy(),
+  )
+}
+
+function hasPlainToken(dir: string): boolean {
+  const directory = join(dir, 'appendonlydir')
+  const names = readdirSync(directory).filter(isDataFile)
+  try {
+    return names.some((name) => readFileSync(join(directory, name)).includes(TOKEN))
+  } catch (error) {
+    // A snapshot has just removed one of the files.
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return true
+    throw error
+  }
+}
+
+async function stopAllAndStart(mesh: MeshProcesses): Promise<void> {
+  const { members } = mesh
+  assert.deepEqual(await Promise.all(members.map(({ server }) => server.stop())), [0, 0, 0])
+  const seeds = members.map(({ bus }) => bus)
+  await Promise.all(members.map((member) => member.start(seeds)))
+  await mesh.formed(members.length)
+}
+
+/** Starts one more node, which runs the last release. Both sides must log why it cannot join. */
+async function assertOldPeerIsRefused(mesh: MeshProcesses, dir: string, oldProtocol: number): Promise<void> {
+  const peer = await mesh.add(['--dir', dir])
+  const logs = (): string => mesh.members.map(({ server }) => server.output).join('\n')
+  const reason = `speaks version ${oldProtocol} of the peer protocol, this node version ${PROTOCOL}`
+  await eventually(logs, () => logs().includes(`${reason}. Upgrade that node.`))
+  await eventually(logs, () =>
+    /speaks (a different )?version.* of the peer protocol/.test(peer.server.output),
+  )
+  await peer.kill()
+  await mesh.formed(3)
+}
+
+/**
+ * The upgrade is a rolling one whenever the last release speaks the peer protocol of this build. Otherwise it is a full stop and
+ * start, followed by a rolling restart of this build.
+ */
+test('a persistent mesh is upgraded from the last release', { timeout: 400_000 }, async (context) => {
+  const directory = mkdtempSync(join(tmpdir(), 'hypercache-upgrade-'))
+  const commit = lastReleaseCommit()
+  const oldProtocol = peerProtocolOf(commit)
+  context.diagnostic(`the upgrade begins at ${commit}, with peer protocol ${oldProtocol}`)
+  const oldProgram = compileCommit(commit, join(directory, 'release'))
+  let startsOldProgram = true
+  const place: NodeLocation = {
+    host: '127.0.0.1',
+    launch: (command, argv) => [
+      command,
+      startsOldProgram ? [oldProgram, ...argv.slice(argv.indexOf('start'))] : [...argv],
+    ],
+  }
+  const flags = ['--appendonly', 'yes', '--mesh-secret', 'the secret of this upgrade']
+  const disks = ['1', '2', '3'].map((name) => ['--dir', join(directory, name)])
+  const mesh = await MeshProcesses.start(3, flags, disks, {}, () => place)
+  context.after(() => mesh.kill().then(() => rmSync(directory, { recursive: true })))
+  await sendKept(mesh, 0)
+  const kept = await sendKept(mesh, 1)
+  // The new build must read both a snapshot and a log.
+  for (const member of mesh.members) await untilReply(member, ['SAVE'], ({ value }) => value === 'OK')
+  await untilReply(mesh.at(0), ['SET', 'logged', 'after the snapshot'], ({ value }) => value === 'OK')
+
+  startsOldProgram = false
+  const isRolling = oldProtocol === PROTOCOL
+  if (isRolling) await underLoad(mesh, () => restartAll(mesh))
+  else await stopAllAndStart(mesh)
+  assert.deepEqual(await sendKept(mesh, 1), kept)
+  await untilReply(mesh.at(0), ['GET', 'logged'], ({ value }) => value === 'after the snapshot')
+  // A node that cannot read its files refills from the others, which would hide a change of the format.
+  for (const { server } of mesh.members) assert.match(server.output, /data loaded from disk.*"keys":[1-9]/)
+  for (const [, path] of disks)
+    assert.doesNotMatch(readdirSync(join(path!, 'appendonlydir')).join(), /damaged/)
+  await eventually(
+    'no file has the token in plain text',
+    () => !disks.some(([, path]) => hasPlainToken(path!)),
+  )
+  if (isRolling) return
+
+  await underLoad(mesh, () => restartAll(mesh))
+  startsOldProgram = true
+  await assertOldPeerIsRefused(mesh, join(directory, '4'), oldProtocol)
+  assert.deepEqual(await sendKept(mesh, 1), kept)
+})
+
+test(
+  'the replication factor goes from 3 to 5 and back under load, and survives a rolling restart',
+  { timeout: 400_000 },
+  () =>
+    withMesh(5, [...SPREAD_FLAGS, '--replication-factor', '3'], (mesh) =>
+      underLoad(mesh, async () => {
+        const asked = { httpUrl: `http://127.0.0.1:${mesh.at(1).port + HTTP_OFFSET}` }
+        const change = async (factor: number): Promise<void> => {
+          // The command is refused while a node is busy, and says to wait.
+          const { code, err, out } = await until(
+            () => hypercache(asked, `replication-factor ${factor}`),
+            ({ err }) => !/wait until it is/.test(err),
+          )
+          assert.equal(code, 0, err + out)
+          await mesh.formed(5, REJOIN_MS)
+        }
+        const ownersCount = async () => (await get(asked, '/cluster/owners/counter')).owners.length
+        await change(5)
+        await restartAll(mesh)
+        assert.equal(await ownersCount(), 5)
+        await change(3)
+        assert.equal(await ownersCount(), 3)
+      }),
+    ),
+)
+
+test('a client without handoff support gets replies to all writes that a stopping node has forwarded', () =>
+  withMesh(3, [], async (mesh) => {
+    const [primary, stopping] = await mesh.primaryAndReplicas()
+    const keys = Array.from({ length: LOOPS }, (_, loop) => `counter:${loop}`)
+    const counts = keys.map(() => 0)
+    const work = async (key: string, loop: number): Promise<string> => {
+      const client = new Redis(stopping.port, { retryStrategy: null }).on('error', () => {})
+      try {
+        for (;;) counts[loop] = await client.incr(key)
+      } catch (error) {
+        client.disconnect()
+        return (error as Error).message
+      }
+    }
+    const loops = Promise.all(keys.map(work))
+    await eventually('all clients write', () => counts.every((count) => count > 0))
+    assert.equal(await stopping.server.stop(), 0)
+    assert.deepEqual(new Set(await loops), new Set(['Connection is closed.']))
+    const reader = new Redis(primary.port)
+    assert.deepEqual(await reader.mget(keys).finally(() => reader.disconnect()), counts.map(String))
+  }))

@@ -1,0 +1,250 @@
+// Tests reply flow control: large forwarded replies are delivered as fast as the client reads them, without delaying
+// other clients.
+
+import assert from 'node:assert/strict'
+import test from 'node:test'
+import type { HarnessClient } from './harness-client.ts'
+import { type HarnessNode, keyOf, MeshHarness } from './mesh-harness.ts'
+
+const LONG = 'x'.repeat(1000)
+
+const [BIG, SMALL] = [keyOf(1, 'big', 2), keyOf(1, 'small', 2)]
+
+/** Two nodes. Clients of the first request keys on the second, which sends replies in small chunks. */
+function setup(): { mesh: MeshHarness; near: HarnessNode; far: HarnessNode } {
+  const mesh = new MeshHarness(2)
+  const [near, far] = mesh.nodes as [HarnessNode, HarnessNode]
+  far.backlog.limits = {
+    replyBytes: 1500,
+    replyFrameBytes: 2500,
+    longBytes: 500,
+    runMs: 20,
+    queuedBytes: 1e6,
+    heldBytes: 1e6,
+    idleTimeoutMs: 300_000,
+  }
+  near.forwards.fetcher.limits = {
+    totalBytes: 1400,
+    chunkBytesMin: 700,
+    chunkBytesMax: 1400,
+    pendingMax: 2,
+    unsentBytes: 1000,
+    waitingBytes: 2000,
+    heldBytes: 1e6,
+  }
+  return { mesh, near, far }
+}
+
+function requireNothingLeft(near: HarnessNode, far: HarnessNode): void {
+  assert.deepEqual([far.backlog.count, far.backlog.heldBytes], [0, 0])
+  assert.deepEqual([near.forwards.count, near.forwards.bytes, near.forwards.fetcher.count], [0, 0, 0])
+}
+
+test('many large replies arrive intact and in order, interleaved with small ones', () => {
+  const { far, near } = setup()
+  const client = near.client()
+  client.request(`SET ${BIG} ${LONG}`, `SET ${SMALL} 0`)
+  const rounds = Array.from({ length: 20 }, (_, i) => i + 1)
+  const replies = client.request(...rounds.flatMap(() => [`GET ${BIG}`, `INCR ${SMALL}`, `GET ${SMALL}`]))
+  const expected = rounds.map((i) => `$1000\r\n${LONG}\r\n:${i}\r\n$${String(i).length}\r\n${i}\r\n`)
+  assert.equal(replies, expected.join(''))
+  assert.ok(far.backlog.counters.deferred > 0)
+  requireNothingLeft(near, far)
+})
+
+test("a client does not wait for other clients' large replies in the same frame", () => {
+  const { far, near } = setup()
+  const [greedy, modest] = [near.client(), near.client()]
+  greedy.request(`SET ${BIG} ${LONG}`)
+  greedy.unsentBytes = 5000
+  greedy.send(...new Array<string>(50).fill(`GET ${BIG}`))
+  assert.equal(modest.request(`SET ${SMALL} 1`), '+OK\r\n')
+  assert.equal(greedy.hasReply, false)
+  greedy.unsentBytes = 0
+  assert.equal(greedy.request('PING'), `${`$1000\r\n${LONG}\r\n`.repeat(50)}+PONG\r\n`)
+  requireNothingLeft(near, far)
+})
+
+test('a large reply is fetched in several chunks', () => {
+  const { far, near } = setup()
+  const client = near.client()
+  const value = 'abcdefg'.repeat(2000)
+  client.request(`SET ${BIG} ${value}`)
+  assert.equal(client.request(`GET ${BIG}`, `STRLEN ${BIG}`), `$14000\r\n${value}\r\n:14000\r\n`)
+  assert.equal(near.forwards.fetcher.counters.fetched, 2)
+  requireNothingLeft(near, far)
+})
+
+test('after a client has disconnected, its deferred reads do not run and its writes do', () => {
+  const { far, mesh, near } = setup()
+  const client = near.client()
+  client.request(`SET ${BIG} ${LONG}`, `SET ${SMALL} 0`)
+  client.unsentBytes = 5000
+  client.send(...Array.from({ length: 30 }, () => [`GET ${BIG}`, `INCR ${SMALL}`]).flat())
+  const other = near.client()
+  assert.equal(other.request(`GET ${SMALL}`), '$1\r\n1\r\n')
+  client.disconnect()
+  mesh.settle()
+  assert.equal(other.request(`GET ${SMALL}`), '$2\r\n30\r\n')
+  assert.ok(far.backlog.counters.cancelled > 20)
+  requireNothingLeft(near, far)
+})
+
+test('deferred requests are kept for five minutes: then writes run, and reads run only if they are still fetched', () => {
+  const { far, mesh, near } = setup()
+  const [client, other] = [near.client(), near.client()]
+  client.request(`SET ${BIG} ${LONG}`, `SET ${SMALL} 0`)
+  client.unsentBytes = 5000
+  client.send(...Array.from({ length: 30 }, () => [`GET ${BIG}`, `INCR ${SMALL}`]).flat())
+  other.request('PING')
+  const nowMs = far.backlog.clock.monotonicMs()
+  far.backlog.onTick(nowMs + far.backlog.limits.idleTimeoutMs - 1)
+  assert.ok(far.backlog.count > 0)
+  far.backlog.onTick(nowMs + far.backlog.limits.idleTimeoutMs)
+  mesh.settle()
+  assert.deepEqual([far.backlog.count, far.backlog.heldBytes], [0, 0])
+  assert.equal(other.request(`GET ${SMALL}`), '$2\r\n30\r\n')
+  client.unsentBytes = 0
+  const replies = client.request('PING')
+  assert.equal(replies.split(LONG).length - 1, 30)
+  assert.ok(replies.endsWith('+PONG\r\n'))
+  requireNothingLeft(near, far)
+})
+
+test('when a node with deferred replies fails, reads are retried and the outcome of writes is unknown', () => {
+  const { far, near } = setup()
+  const client = near.client()
+  client.request(`SET ${BIG} ${LONG}`, `SET ${SMALL} 0`)
+  client.unsentBytes = 5000
+  client.send(...new Array<string>(5).fill(`GET ${BIG}`), `INCR ${SMALL}`)
+  near.client().request('PING')
+  far.backlog.forget(near.id)
+  client.unsentBytes = 0
+  const open = '-TIMEOUT no reply from the primary of the slot: the write may or may not have been run\r\n'
+  assert.equal(client.request('PING'), `${`$1000\r\n${LONG}\r\n`.repeat(5)}${open}+PONG\r\n`)
+  requireNothingLeft(near, far)
+})
+
+test('backpressure applies to a client that forwards heavily, and to other clients once capacity runs out', () => {
+  const { far, mesh, near } = setup()
+  near.forwards.flow.limits = { totalBytes: 4000, clientBytes: 2500, startBytes: 2500, longBytes: 500 }
+  const [greedy, other] = [near.client(), near.client()]
+  greedy.send(...new Array<string>(10).fill(`APPEND ${BIG} ${LONG}`))
+  assert.ok(near.forwards.count < 4)
+  near.client().send(...new Array<string>(3).fill(`APPEND ${BIG} ${LONG}`))
+  near.client().send(`APPEND ${BIG} ${LONG}`)
+  assert.equal(other.request(`SET ${SMALL} 1`), '+OK\r\n')
+  mesh.settle()
+  assert.equal(greedy.request(`STRLEN ${BIG}`).split('\r\n').at(-2), ':14000')
+  assert.equal(near.forwards.flow.bytes, 0)
+  requireNothingLeft(near, far)
+})
+
+test('when the reply backlog is full, reads are rerun when their replies are fetched', () => {
+  const { far, mesh, near } = setup()
+  far.backlog.limits = { ...far.backlog.limits, replyBytes: 500, replyFrameBytes: 500, heldBytes: 5000 }
+  near.client().request(`SET ${BIG} ${LONG}`)
+  const clients = Array.from({ length: 30 }, () => near.client())
+  for (const client of clients) {
+    client.unsentBytes = 5000
+    client.send(`GET ${BIG}`)
+  }
+  near.client().request('PING')
+  assert.ok(far.backlog.heldBytes <= 6100, `${far.backlog.heldBytes}`)
+  assert.ok(far.backlog.counters.takenBack > 20)
+  for (const client of clients) client.unsentBytes = 0
+  mesh.settle()
+  for (const client of clients) assert.equal(client.read(), `$1000\r\n${LONG}\r\n`)
+  requireNothingLeft(near, far)
+})
+
+const HUGE = 'y'.repeat(10_000)
+
+/** Thirty clients request the same value concurrently, and do not read the reply until the test allows it. */
+function stalledClients(near: HarnessNode): HarnessClient[] {
+  near.client().request(`SET ${BIG} ${HUGE}`, `SET ${SMALL} 0`)
+  const clients = Array.from({ length: 30 }, () => near.client())
+  for (const client of clients) {
+    const fill = client.fillReply.bind(client)
+    client.fillReply = (place, reply) => {
+      client.unsentBytes += reply.length
+      fill(place, reply)
+    }
+    client.send(`GET ${BIG}`)
+  }
+  return clients
+}
+
+test('a primary builds only a few of the large replies that many clients fetch concurrently', () => {
+  const { far, mesh, near } = setup()
+  far.backlog.limits.heldBytes = 25_000
+  const clients = stalledClients(near)
+  let bytesMax = 0
+  const hold = far.backlog.hold.bind(far.backlog)
+  far.backlog.hold = (...args) => {
+    hold(...args)
+    bytesMax = Math.max(bytesMax, far.backlog.heldBytes)
+  }
+  mesh.settle(() => clients.every(({ hasReply }) => hasReply))
+  assert.ok(bytesMax <= 60_000, `${bytesMax}`)
+  for (const client of clients) assert.ok(client.read() === `$10000\r\n${HUGE}\r\n`)
+  requireNothingLeft(near, far)
+  assert.deepEqual([far.backlog.runningBytes, near.forwards.fetcher.budget.reservedBytes], [0, 0])
+})
+
+test('replies awaiting votes from other owners also count toward the limit', () => {
+  const { far, mesh, near } = setup()
+  far.backlog.limits.heldBytes = 25_000
+  near.client().request(`SET ${BIG} ${HUGE}`)
+  far.dropsFramesTo.add(near.id)
+  for (let i = 0; i < 30; i++) {
+    const client = near.client()
+    client.session.readLevel = 'quorum'
+    client.send(`GET ${BIG}`)
+    mesh.settle(() => true)
+  }
+  assert.equal(far.backlog.counters.takenBack >= 27, true, `${far.backlog.counters.takenBack}`)
+})
+
+test('large replies wait for buffer space at the coordinator, and small ones do not', () => {
+  const { far, mesh, near } = setup()
+  near.forwards.fetcher.limits.heldBytes = 25_000
+  const clients = stalledClients(near)
+  const served = (): HarnessClient[] => clients.filter(({ hasReply }) => hasReply)
+  const untilMs = mesh.nowMs + 100
+  mesh.settle(() => mesh.nowMs > untilMs)
+  assert.deepEqual([served().length, clients[2]!.hasReply], [3, true])
+  const short = `$1\r\n0\r\n`.repeat(500)
+  assert.equal(near.client().request(...new Array<string>(500).fill(`GET ${SMALL}`)), short)
+  assert.equal(served().length, 3)
+  mesh.settle(() => {
+    for (const client of clients) client.unsentBytes = 0
+    return served().length === 30
+  })
+  assert.equal(served().length, 30)
+  requireNothingLeft(near, far)
+})
+
+test('a client that reads nothing for ten seconds while others need its buffer space is closed, but a slow one is not', () => {
+  const { mesh, near } = setup()
+  near.forwards.fetcher.limits.heldBytes = 15_000
+  const [stuck, slow, next] = stalledClients(near) as [HarnessClient, HarnessClient, HarnessClient]
+  const startMs = mesh.nowMs
+  mesh.settle(() => {
+    if (slow.hasReply) slow.unsentBytes = 10_000 - Math.floor((mesh.nowMs - startMs) / 1000)
+    return next.hasReply
+  })
+  assert.ok(mesh.nowMs - startMs >= 10_000)
+  assert.deepEqual(
+    [next.hasReply, near.clients.includes(stuck), near.clients.includes(slow)],
+    [true, false, true],
+  )
+})
+
+test('a large reply to a write reaches its client even if its frame is released before the write commits', () => {
+  const { far, near } = setup()
+  const client = near.client()
+  client.request(`SET ${BIG} ${HUGE}`)
+  assert.equal(client.request(`GETDEL ${BIG}`).slice(0, 10), '$10000\r\nyy')
+  requireNothingLeft(near, far)
+})

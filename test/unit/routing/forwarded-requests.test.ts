@@ -1,0 +1,68 @@
+// Tests buffer management for forwarded requests. Peers send thousands of frames, so each frame must reuse or release
+// its buffers.
+
+import assert from 'node:assert/strict'
+import test from 'node:test'
+import { Args, SlabPool } from '../../../resp/index.ts'
+import { requestBody } from '../../../src/routing/forwarding/forward-codec.ts'
+import { Forwarded, type ForwardedHost } from '../../../src/routing/forwarding/forwarded-requests.ts'
+import { keepArgs } from '../../../src/session/kept-args.ts'
+import { TRUSTED } from '../../../src/users/user.ts'
+import { recordAllocations } from '../../support/buffer-allocations.ts'
+import { NO_LEASES } from '../../support/no-leases.ts'
+
+test('a frame reuses the buffers of the previous one', () => {
+  const host: ForwardedHost = {
+    monotonicMs: () => 0,
+    slabs: new SlabPool(),
+    leases: NO_LEASES,
+    userOf: () => TRUSTED,
+    onRequest: ({ writer }) => writer.ok(),
+    onTurnStart: () => {},
+    onTurnEnd: () => {},
+  }
+  const body = requestBody(0, 0, Buffer.from('*1\r\n$4\r\nPING\r\n'))
+  const replies: string[] = []
+  const serve = (): void => {
+    const respond = (bytes: Buffer | undefined, length: number): void => {
+      replies.push(bytes!.toString('latin1', 8, length))
+    }
+    new Forwarded(host, 0, respond).begin('p', body).run()
+  }
+  serve()
+  const made = recordAllocations(() => {
+    for (let i = 0; i < 100; i++) serve()
+  })
+  assert.deepEqual(made, [])
+  assert.deepEqual(replies, new Array(101).fill('+OK\r\n'))
+})
+
+test('bytes after the last request of a frame are not mistaken for the start of the next', () => {
+  const names: string[] = []
+  const host: ForwardedHost = {
+    monotonicMs: () => 0,
+    slabs: new SlabPool(),
+    leases: NO_LEASES,
+    userOf: () => TRUSTED,
+    onRequest: ({ writer }, args) => {
+      names.push(args.text(0))
+      writer.ok()
+    },
+    onTurnStart: () => {},
+    onTurnEnd: () => {},
+  }
+  for (const raw of ['*1\r\n$4\r\nPING\r\n*1\r\n$5\r\nWRO', '*1\r\n$4\r\nECHO\r\n']) {
+    const body = requestBody(0, 0, Buffer.from(raw))
+    new Forwarded(host, 0, () => {}).begin('p', body).run()
+  }
+  assert.deepEqual(names, ['PING', 'ECHO'])
+})
+
+test('a short request that is kept is copied to the heap', () => {
+  const args = Args.from('SET', 'key', 'value')
+  const before = process.memoryUsage().arrayBuffers
+  const kept = Array.from({ length: 10_000 }, () => keepArgs(args))
+  const grown = process.memoryUsage().arrayBuffers - before
+  assert.ok(grown < 1_000_000, `${kept.length} of them take ${grown} bytes`)
+  assert.equal(kept[9999]!.text(2), 'value')
+})

@@ -1,0 +1,86 @@
+// Tests the fast path for replicated plain strings whose keys do not exist locally, and the cases that need the normal
+// path.
+
+import assert from 'node:assert/strict'
+import test from 'node:test'
+import { TYPE_SET } from '../../../src/store/entry.ts'
+import { hashSecret, slotOf } from '../../../src/store/index/hash-slot.ts'
+import { Keyspace } from '../../../src/store/keyspace.ts'
+import { applyPlain } from '../../../src/store/plain-string.ts'
+import { Tombstones } from '../../../src/store/tombstones.ts'
+import { Prng } from '../../support/prng.ts'
+
+const NOW_MS = 1_800_000_000_000
+const VERSION = 4096 * 1_000_000
+
+function freshSpace(): Keyspace {
+  const random = new Prng(1)
+  const space = new Keyspace(hashSecret(() => random.bits()))
+  space.tombstones = new Tombstones(space, () => 0)
+  space.nowMs = NOW_MS
+  space.accessClock = 77
+  return space
+}
+
+function bear(space: Keyspace, name: string, value: Buffer, expiryMs = 0): boolean {
+  const bytes = Buffer.concat([Buffer.from(name), value])
+  const put = { database: 3, version: VERSION, term: 5, expiryMs, keyStart: 0, keyEnd: name.length }
+  return applyPlain(space, put, bytes, name.length, bytes.length)
+}
+
+function peek(space: Keyspace, name: string): number {
+  return space.peek(3, Buffer.from(name), 0, name.length)
+}
+
+test('the fast path for SET creates the same entry as the normal path, byte for byte', () => {
+  for (const length of [0, 1, 100, 256, 257, 4096]) {
+    const value = Buffer.from(new Prng(length).bytes(length))
+    const [short, long] = [freshSpace(), freshSpace()]
+    assert.equal(bear(short, 'name', value), true)
+    long.forcedVersion = VERSION
+    long.forcedTerm = 5
+    long.setString(3, Buffer.from('name'), 0, 4, value, 0, length, false)
+    const [ref, expected] = [peek(short, 'name'), peek(long, 'name')]
+    const { entries } = short
+    const start = entries.valueStart(ref)
+    assert.deepEqual(entries.valueBuffer(ref).subarray(start, start + length), value)
+    assert.equal(entries.metaOf(ref), long.entries.metaOf(expected))
+    assert.deepEqual(
+      [entries.versionOf(ref), entries.termOf(ref), entries.accessOf(ref), entries.expiryOf(ref)],
+      [VERSION, 5, 77, 0],
+    )
+    assert.deepEqual(short.digest.sums, long.digest.sums)
+    assert.deepEqual(short.keyCount, long.keyCount)
+    assert.equal(short.index.countOf(slotOf(Buffer.from('name'), 0, 4)), 1)
+    assert.deepEqual(
+      [short.changes, short.baseVersion, short.newVersion, short.newTerm, short.newSlot],
+      [long.changes, long.baseVersion, long.newVersion, long.newTerm, long.newSlot],
+    )
+  }
+})
+
+test("the fast path keeps a key's expiry and registers it with the slot", () => {
+  const space = freshSpace()
+  assert.equal(bear(space, 'name', Buffer.from('v'), NOW_MS + 50), true)
+  assert.equal(space.entries.expiryOf(peek(space, 'name')), NOW_MS + 50)
+  assert.equal(space.expiries.nextMs[slotOf(Buffer.from('name'), 0, 4)], NOW_MS + 50)
+})
+
+test('the fast path does nothing if the key or its slot needs the normal path', () => {
+  const value = Buffer.from('v')
+  const name = Buffer.from('name')
+  const held = freshSpace()
+  held.changed(held.create(3, TYPE_SET, name, 0, 4, 0))
+  const removed = freshSpace()
+  removed.tombstones!.addTombstone(3, name, 0, 4, VERSION - 1, 1, NOW_MS)
+  const flushed = freshSpace()
+  flushed.tombstones!.onFlush(3, VERSION)
+  const watched = freshSpace()
+  watched.watcherCount = 1
+  for (const space of [held, removed, flushed, watched]) {
+    const before = [space.changes, space.keyCount[3], ...space.digest.sums]
+    assert.equal(bear(space, 'name', value), false)
+    assert.deepEqual([space.changes, space.keyCount[3], ...space.digest.sums], before)
+  }
+  assert.equal(bear(freshSpace(), 'n'.repeat(70_000), value), false)
+})
