@@ -11,10 +11,10 @@
  */
 
 import type { Args } from '../../resp/index.ts'
-import { NAME_BYTES_MAX, SLOW_US } from '../session/hot-keys.ts'
 import { isShownHere } from '../session/monitors.ts'
 import type { NodeState } from '../session/node-state.ts'
 import type { Session } from '../session/session.ts'
+import { NAME_BYTES_MAX, SLOW_US } from '../stats/hot-keys.ts'
 import { aclErrorOf } from './acl/permissions.ts'
 import type { Call } from './call.ts'
 import { ADMIN, MAY_WRITE, SKIP_MONITOR, SKIP_SLOWLOG, WRITE } from './command.ts'

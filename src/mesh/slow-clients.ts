@@ -6,7 +6,7 @@ import { NOTHING } from '../routing/forwarding/merge-replies.ts'
 import { BriefWaits } from '../routing/pubsub/brief-waits.ts'
 import type { Clock } from '../scheduling/clock.ts'
 import type { Session } from '../session/session.ts'
-import type { SlowLogEntry } from '../session/slow-log.ts'
+import type { SlowLogEntry } from '../stats/slow-log.ts'
 import { verbs } from '../transport/verbs.ts'
 import type { MeshDeps } from './deps.ts'
 

@@ -6,8 +6,8 @@
 import { ADMIN } from '../commands/command.ts'
 import { VERSION } from '../config/version.ts'
 import type { DiskStats } from '../session/disk.ts'
-import { boundUs } from '../session/latency-buckets.ts'
-import { TIMED_COMMANDS } from '../session/response-times.ts'
+import { boundUs } from '../stats/latency-buckets.ts'
+import { TIMED_COMMANDS } from '../stats/response-times.ts'
 import { DAY_MS } from '../transport/certificate-problems.ts'
 import { labeledSamples, type Metric, type Sample, type ScrapeContext, singleSample } from './metric.ts'
 

@@ -4,7 +4,7 @@
  * lines while another node has a monitor.
  */
 import type { Args } from '../../resp/index.ts'
-import { isSecretArgument, REDACTED } from './secret-arguments.ts'
+import { isSecretArgument, REDACTED } from '../stats/secret-arguments.ts'
 import type { Session } from './session.ts'
 
 export class Monitors {

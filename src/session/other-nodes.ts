@@ -3,8 +3,8 @@
  * (mesh/observers.ts).
  */
 import type { Args } from '../../resp/index.ts'
+import type { SlowLogEntry } from '../stats/slow-log.ts'
 import type { Session } from './session.ts'
-import type { SlowLogEntry } from './slow-log.ts'
 
 export interface OtherNodes {
   /**

@@ -3,7 +3,7 @@
  * the configurations that operators actually copy.
  */
 import assert from 'node:assert/strict'
-import { readText } from '../tidy/source.ts'
+import { readText } from '../support/repository.ts'
 
 export interface Deployment {
   readonly name: string

@@ -13,7 +13,7 @@ import { directives, findDirective } from '../../src/config/directives.ts'
 import { ENDPOINTS } from '../../src/http/rest/endpoints.ts'
 import { STREAM_PATH } from '../../src/http/rest/event-streams.ts'
 import { ROUTES } from '../../src/http/routes.ts'
-import { filesBelow, readText } from './source.ts'
+import { filesBelow, readText } from '../support/repository.ts'
 
 const PAGES = [
   'README.md',

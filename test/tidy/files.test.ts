@@ -6,8 +6,15 @@ import { execFileSync } from 'node:child_process'
 import { existsSync, statSync } from 'node:fs'
 import path from 'node:path'
 import test from 'node:test'
+import {
+  filesBelow,
+  functionsOf,
+  ROOT,
+  readSource,
+  readText,
+  type SourceFile,
+} from '../support/repository.ts'
 import { BANNED_NAMES, BANNED_TEXTS, FILE_LINES_MAX, FUNCTION_LINES_MAX, TOP_LEVEL } from './house.ts'
-import { filesBelow, functionsOf, ROOT, readSource, readText, type SourceFile } from './source.ts'
 
 const sources: readonly SourceFile[] = ['src', 'resp', 'gossip']
   .flatMap((directory) => filesBelow(directory, '.ts'))

@@ -14,7 +14,7 @@ export const LAYERS: readonly (readonly string[])[] = [
   ['src/store/', 'src/transport/'],
   ['src/rdb/'],
   ['src/placement/', 'src/scripting/'],
-  ['src/users/'],
+  ['src/users/', 'src/stats/'],
   ['src/session/'],
   ['src/commands/'],
   ['src/routing/peer-status.ts', 'src/replication/peer-port.ts'],

@@ -3,6 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import { filesBelow, readSource, readText, type SourceFile } from '../support/repository.ts'
 import {
   ADAPTER_WORDS,
   ADAPTERS,
@@ -12,7 +13,6 @@ import {
   HARMLESS_MODULES,
   LAYERS,
 } from './house.ts'
-import { filesBelow, readSource, readText, type SourceFile } from './source.ts'
 
 const sources: readonly SourceFile[] = ['src', 'resp', 'gossip']
   .flatMap((directory) => filesBelow(directory, '.ts'))

@@ -4,8 +4,8 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { parse } from 'yaml'
 import { VERSION } from '../../src/config/version.ts'
+import { filesBelow, readText } from '../support/repository.ts'
 import { TIERS } from '../support/tiers/table.ts'
-import { filesBelow, readText } from './source.ts'
 
 test('the package, the documents and the examples name the version of the program', () => {
   for (const file of ['package.json', 'package-lock.json'])

@@ -1,9 +1,9 @@
 /**
- * Tests for the small lexer in source.ts, on which the tidy tests depend.
+ * Tests for the small lexer in repository.ts, on which the tidy tests depend.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { blank, functionsOf } from './source.ts'
+import { blank, functionsOf } from '../support/repository.ts'
 
 function words(code: string): string {
   return code.replace(/\s+/g, ' ').trim()

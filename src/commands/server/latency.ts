@@ -2,7 +2,7 @@
  * LATENCY: reports latency spikes (session/latency-monitor) and per-command latency histograms (session/statistics).
  */
 
-import type { LatencyEvent, LatencyMonitor, LatencySample } from '../../session/latency-monitor.ts'
+import type { LatencyEvent, LatencyMonitor, LatencySample } from '../../stats/latency-monitor.ts'
 import type { Call } from '../call.ts'
 import { ADMIN, type Command, LOADING, NOSCRIPT, STALE } from '../command.ts'
 import type { CommandSpec } from '../command-spec.ts'

@@ -2,7 +2,7 @@
  * SLOWLOG: reports recent slow requests from all nodes. session/slow-log decides which requests are logged.
  */
 import { ReplyWriter, replyEnd, SlabPool } from '../../../resp/index.ts'
-import type { SlowLogEntry } from '../../session/slow-log.ts'
+import type { SlowLogEntry } from '../../stats/slow-log.ts'
 import type { Call } from '../call.ts'
 import { ADMIN, type Command, LOADING, STALE } from '../command.ts'
 import { subcommandSyntaxError, writeHelp } from '../help-lines.ts'

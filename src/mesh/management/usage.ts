@@ -1,8 +1,8 @@
 /**
  * Merges the nodes' top-key reports and one-hour histories into mesh-wide reports.
  */
-import { COUNTERS, type HistoryPoint } from '../../session/history.ts'
-import { costOf, identityOf } from '../../session/hot-keys.ts'
+import { COUNTERS, type HistoryPoint } from '../../stats/history.ts'
+import { costOf, identityOf } from '../../stats/hot-keys.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { LISTED_MAX } from './key-sizes.ts'
 import { outputOf, type Replies } from './management.ts'

@@ -3,7 +3,7 @@
  */
 import { writeFileSync } from 'node:fs'
 import path from 'node:path'
-import { filesBelow, ROOT, readText } from '../../tidy/source.ts'
+import { filesBelow, ROOT, readText } from '../repository.ts'
 import { ALL_SLOTS, bundleSources } from '../source-bundle.ts'
 import { sized } from '../thorough.ts'
 import { LONGEST_FIRST, TEST_GROUPS, type TestGroup, TIERS, type TierName } from './table.ts'

@@ -9,7 +9,7 @@ import { execFileSync, spawn, spawnSync } from 'node:child_process'
 import { closeSync, mkdirSync, openSync, readFileSync, rmSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
 import { parseArgs } from 'node:util'
-import { ROOT } from '../../tidy/source.ts'
+import { ROOT } from '../repository.ts'
 import { compile, type Job, jobsOf, reportOf, type Totals } from './jobs.ts'
 import { TIERS, type TierName } from './table.ts'
 

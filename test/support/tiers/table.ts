@@ -4,7 +4,7 @@
 import { createHash } from 'node:crypto'
 import { availableParallelism } from 'node:os'
 import { BUSY_FAULTS, MEMBERSHIP_FAULTS } from '../../simulation/random-faults.ts'
-import { filesBelow, readText } from '../../tidy/source.ts'
+import { filesBelow, readText } from '../repository.ts'
 import { sized } from '../thorough.ts'
 
 export type TierName = 'quick' | 'system' | 'seeds' | 'long'
@@ -132,6 +132,7 @@ export const TEST_GROUPS: readonly TestGroup[] = [
       'test/unit/scripting/',
       'test/unit/session/',
       'test/perf/soak/',
+      'test/unit/stats/',
       'test/unit/store/',
       'test/support/',
       'test/tidy/',

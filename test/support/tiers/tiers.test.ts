@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import test from 'node:test'
-import { ROOT, readText } from '../../tidy/source.ts'
+import { ROOT, readText } from '../repository.ts'
 import { groupsOf, jobsOf, reportOf, testFiles } from './jobs.ts'
 import { LONGEST_FIRST, TEST_GROUPS, TIERS, type TierName } from './table.ts'
 

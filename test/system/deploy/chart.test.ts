@@ -16,7 +16,7 @@ import { Service } from 'kubernetes-models/v1/Service'
 import { parse } from 'yaml'
 import { loadConfig } from '../../../src/config/index.ts'
 import { VERSION } from '../../../src/config/version.ts'
-import { readText } from '../../tidy/source.ts'
+import { readText } from '../../support/repository.ts'
 import { helm, NAME, NEEDS_HELM, rendered } from './helm.ts'
 
 const MODELS = { CronJob, Job, NetworkPolicy, PodDisruptionBudget, Secret, Service, StatefulSet }

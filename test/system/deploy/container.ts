@@ -21,7 +21,7 @@ import https from 'node:https'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import type { NodeLocation } from '../../support/mesh-processes.ts'
-import { ROOT, readText } from '../../tidy/source.ts'
+import { ROOT, readText } from '../../support/repository.ts'
 import { instruction, type NodeSpec, type Probe } from './deployments.ts'
 
 /** Runs the Dockerfile's steps in `image`. Steps that would download packages use the repository's packages instead. */

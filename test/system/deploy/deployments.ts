@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { parse } from 'yaml'
-import { readText } from '../../tidy/source.ts'
+import { readText } from '../../support/repository.ts'
 
 export const SECRETS = { MESH_SECRET: '5f0c7a1e94d2b86350ae17cf', CACHE_PASSWORD: 'a-long-password' }
 export const SECRET_FILES: Readonly<Record<string, string>> = {

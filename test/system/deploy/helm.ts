@@ -3,7 +3,7 @@
 import { execFile, spawnSync } from 'node:child_process'
 import { promisify } from 'node:util'
 import { parseAllDocuments } from 'yaml'
-import { ROOT } from '../../tidy/source.ts'
+import { ROOT } from '../../support/repository.ts'
 
 export const NEEDS_HELM = {
   skip: spawnSync('helm', ['version']).error !== undefined && 'SKIPPED: helm is not installed',

@@ -5,7 +5,7 @@ import { spawnSync } from 'node:child_process'
 import test from 'node:test'
 import { loadConfig } from '../../../src/config/index.ts'
 import { GLIBC_TUNABLES } from '../../../src/tuning/malloc.ts'
-import { ROOT } from '../../tidy/source.ts'
+import { ROOT } from '../../support/repository.ts'
 import { compose, SECRET_FILES, systemd } from './deployments.ts'
 
 for (const [program, ...argv] of [

@@ -18,7 +18,7 @@ import {
 } from '../../../src/process/command-table.ts'
 import { freePort } from '../../support/child-server.ts'
 import { eventually } from '../../support/eventually.ts'
-import { filesBelow } from '../../tidy/source.ts'
+import { filesBelow } from '../../support/repository.ts'
 import { preferCurrentBuild } from '../process/current-build.ts'
 import { Launched } from '../process/launched.ts'
 import {

@@ -8,7 +8,7 @@ import { RecentLatency } from '../../../src/mesh/management/agent.ts'
 import { collectDiagnostics, diagnose } from '../../../src/mesh/management/diagnosis.ts'
 import { OverviewFeed } from '../../../src/mesh/management/overview-feed.ts'
 import type { Overview } from '../../../src/mesh/management/reports.ts'
-import { LatencyBuckets } from '../../../src/session/latency-buckets.ts'
+import { LatencyBuckets } from '../../../src/stats/latency-buckets.ts'
 import { verbs } from '../../../src/transport/verbs.ts'
 import { DataMesh } from '../../simulation/data-mesh.ts'
 

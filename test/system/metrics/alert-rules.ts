@@ -2,7 +2,7 @@
  * Loads the alert rules in examples/monitoring/alerts.yml, for their test and for the monitoring page.
  */
 import { parse } from 'yaml'
-import { readText } from '../../tidy/source.ts'
+import { readText } from '../../support/repository.ts'
 
 export interface Alert {
   readonly alert: string

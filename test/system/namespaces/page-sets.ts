@@ -6,7 +6,7 @@
 import type { TestContext } from 'node:test'
 import type { NodeLocation } from '../../support/mesh-processes.ts'
 import { hasRealRedis } from '../../support/real-redis.ts'
-import { filesBelow, readText } from '../../tidy/source.ts'
+import { filesBelow, readText } from '../../support/repository.ts'
 import { namespacesFor } from './namespaces.ts'
 import { copyOfTree, PageRunner, removeTree } from './page-runner.ts'
 

@@ -1,7 +1,7 @@
 /* Runs the examples of the README and the user guides. */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { readText } from '../../tidy/source.ts'
+import { readText } from '../../support/repository.ts'
 import { blocksOf, REASONS } from './page-runner.ts'
 import { PAGE_SET_TIMEOUT_MS, PAGE_SETS, runPages } from './page-sets.ts'
 

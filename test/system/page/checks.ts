@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import axe from 'axe-core'
 import type { Page } from 'playwright-core'
-import { ROOT } from '../../tidy/source.ts'
+import { ROOT } from '../../support/repository.ts'
 
 export const DESKTOP = { width: 1100, height: 700 }
 export const PHONE = { width: 360, height: 940 }

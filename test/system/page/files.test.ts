@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { basename } from 'node:path'
 import test from 'node:test'
 import { startNode } from '../../../src/index.ts'
-import { filesBelow, readText } from '../../tidy/source.ts'
+import { filesBelow, readText } from '../../support/repository.ts'
 
 const FROM_ELSEWHERE = { headers: { 'x-forwarded-for': '192.0.2.1' } }
 

@@ -8,7 +8,7 @@ import { fileURLToPath } from 'node:url'
 import { ChildServer } from '../../support/child-server.ts'
 import { eventually } from '../../support/eventually.ts'
 import { nodeCommand } from '../../support/our-node.ts'
-import { readText } from '../../tidy/source.ts'
+import { readText } from '../../support/repository.ts'
 
 const PRELOAD = fileURLToPath(new URL('preloaded-sdk.cjs', import.meta.url))
 

@@ -5,7 +5,7 @@ import test from 'node:test'
 import { containerLimit, maxmemoryWithin } from '../../../src/config/container-memory.ts'
 import { Config, loadConfig } from '../../../src/config/index.ts'
 import { OWN_FLAGS, planLocalMesh } from '../../../src/process/local-mesh.ts'
-import { readText } from '../../tidy/source.ts'
+import { readText } from '../../support/repository.ts'
 
 const MB = 2 ** 20
 const V1_UNLIMITED = '9223372036854771282'

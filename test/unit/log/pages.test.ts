@@ -26,7 +26,7 @@ import {
   refusedByPeerText,
 } from '../../../src/transport/link-log.ts'
 import { PROTOCOL } from '../../../src/transport/verbs.ts'
-import { filesBelow, ROOT, readText } from '../../tidy/source.ts'
+import { filesBelow, ROOT, readText } from '../../support/repository.ts'
 
 const PAGES = filesBelow('docs/operations', '.md')
 const QUOTING = /^(```\w+ not-run (?:log|reply) )([\w -]+)\n([\s\S]*?)^```$/gm

@@ -8,7 +8,7 @@ import { findDirective } from '../../../src/config/directives.ts'
 import { Config, loadConfig } from '../../../src/config/index.ts'
 import { weaknessesOf } from '../../../src/config/weaknesses.ts'
 import { edgeKeyLine, meshSecret, passwordNotice } from '../../../src/mesh/secret.ts'
-import { filesBelow, readText } from '../../tidy/source.ts'
+import { filesBelow, readText } from '../../support/repository.ts'
 
 const SECRET = 'of this very test'
 

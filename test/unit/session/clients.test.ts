@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Args } from '../../../resp/index.ts'
 import { escapeBytes, monitorLine } from '../../../src/session/monitors.ts'
-import { isSecretArgument } from '../../../src/session/secret-arguments.ts'
+import { isSecretArgument } from '../../../src/stats/secret-arguments.ts'
 import { SessionHarness } from './session-harness.ts'
 
 const WRONG_PASSWORD = '-WRONGPASS invalid username-password pair or user is disabled.'

@@ -4,7 +4,6 @@
  */
 
 import type { Keyspace } from '../store/keyspace.ts'
-import type { Clients } from './clients.ts'
 import type { LatencyBuckets } from './latency-buckets.ts'
 import type { Statistics } from './statistics.ts'
 
@@ -28,14 +27,14 @@ export interface HistoryPoint extends Counts {
 export class History {
   readonly #space: Keyspace
   readonly #statistics: Statistics
-  readonly #clients: Clients
+  readonly #clients: { readonly count: number }
   readonly #points: HistoryPoint[] = []
   /** Start of the current interval, and the totals at that time. */
   #atMs = 0
   #before: Counts
   #latencyBefore: LatencyBuckets | undefined
 
-  constructor(space: Keyspace, statistics: Statistics, clients: Clients) {
+  constructor(space: Keyspace, statistics: Statistics, clients: { readonly count: number }) {
     this.#clients = clients
     this.#space = space
     this.#statistics = statistics

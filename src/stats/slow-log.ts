@@ -6,7 +6,6 @@
  */
 import type { Args } from '../../resp/index.ts'
 import { isSecretArgument, REDACTED } from './secret-arguments.ts'
-import type { Session } from './session.ts'
 
 const ARGS_MAX = 32
 const ARG_BYTES_MAX = 128
@@ -26,6 +25,13 @@ export interface SlowLogEntry {
   /** For a forwarded request, these are filled in once the coordinator has identified the client. */
   address: string
   clientName: string
+}
+
+/** The fields of a session that identify the client in an entry. */
+interface SlowLogClient {
+  readonly name: string
+  readonly isProxied: boolean
+  readonly connection: { readonly remoteAddress: string }
 }
 
 export class SlowLog {
@@ -49,7 +55,12 @@ export class SlowLog {
   }
 
   /** Logs the request if it reached the threshold, and returns the new entry. */
-  recordIfSlow(elapsedUs: number, session: Session, args: Args, nowMs: number): SlowLogEntry | undefined {
+  recordIfSlow(
+    elapsedUs: number,
+    client: SlowLogClient,
+    args: Args,
+    nowMs: number,
+  ): SlowLogEntry | undefined {
     if (this.thresholdUs < 0 || elapsedUs < this.thresholdUs) return undefined
     const id = this.#nextId++
     this.#meshId = Math.max(this.#meshId + 1, Math.floor(nowMs) * 1000 + this.offsetUs)
@@ -59,8 +70,8 @@ export class SlowLog {
       unixSeconds: Math.floor(nowMs / 1000),
       elapsedUs: Math.floor(elapsedUs),
       words: truncateArgs(args),
-      address: session.isProxied ? UNKNOWN_ADDRESS : session.connection.remoteAddress,
-      clientName: session.name,
+      address: client.isProxied ? UNKNOWN_ADDRESS : client.connection.remoteAddress,
+      clientName: client.name,
     })
     while (this.#entries.size > this.entriesMax) this.#entries.delete(this.#oldestId++)
     return this.#entries.get(id)

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { existsSync } from 'node:fs'
 import path from 'node:path'
 import test from 'node:test'
-import { ROOT, readText } from './source.ts'
+import { ROOT, readText } from '../support/repository.ts'
 
 const TEXT = ['docs/internals/guarantees.md', 'docs/operations/edge-nodes.md']
   .map((page) => readText(page))

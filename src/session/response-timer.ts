@@ -1,45 +1,4 @@
 /**
- * Records response times for the main cache commands, from reading a request until its reply can be sent. This includes
- * waiting for a quorum, for other nodes, and for anything else.
- */
-
-import type { Connection } from '../../resp/index.ts'
-import { type HistogramStep, LatencyBuckets } from './latency-buckets.ts'
-import type { Session } from './session.ts'
-
-/** Full command names. */
-export const TIMED_COMMANDS: readonly string[] = ['get', 'set', 'del']
-
-export class ResponseTimes {
-  readonly microseconds = new Float64Array(TIMED_COMMANDS.length)
-  readonly buckets = new LatencyBuckets(TIMED_COMMANDS.length)
-
-  /** `kind` is an index into TIMED_COMMANDS. */
-  add(kind: number, microseconds: number): void {
-    this.microseconds[kind]! += microseconds
-    this.buckets.add(kind, 1, microseconds)
-  }
-
-  /** Returns undefined if the command is not timed or was never called. */
-  histogramOf(command: string): { readonly calls: number; readonly steps: HistogramStep[] } | undefined {
-    const kind = TIMED_COMMANDS.indexOf(command)
-    if (kind < 0 || this.buckets.counts[kind] === 0) return undefined
-    return { calls: this.buckets.counts[kind]!, steps: this.buckets.histogram(kind) }
-  }
-
-  /** Returns an upper bound in microseconds for the quantile (0..1), or undefined if there are no samples. */
-  percentileUs(command: string, quantile: number): number | undefined {
-    const kind = TIMED_COMMANDS.indexOf(command)
-    return kind < 0 || this.buckets.counts[kind] === 0 ? undefined : this.buckets.percentileUs(kind, quantile)
-  }
-
-  reset(): void {
-    this.microseconds.fill(0)
-    this.buckets.reset()
-  }
-}
-
-/**
  * Measures one client's response times. In a pipeline only the last request is timed, since its reply is sent after all
  * the others. While that reply is pending, no other request from this client is timed.
  *
@@ -48,6 +7,10 @@ export class ResponseTimes {
  * - with a reply pending, it is recorded when that reply is sent
  * - if the request itself is parked, the check is repeated after it has run
  */
+import type { Connection } from '../../resp/index.ts'
+import { type ResponseTimes, TIMED_COMMANDS } from '../stats/response-times.ts'
+import type { Session } from './session.ts'
+
 export class ResponseTimer {
   readonly #session: Session
   readonly #connection: Connection

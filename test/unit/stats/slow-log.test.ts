@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Args } from '../../../resp/index.ts'
 import { createInternalSession } from '../../../src/session/internal-session.ts'
-import { SlowLog } from '../../../src/session/slow-log.ts'
+import { SlowLog } from '../../../src/stats/slow-log.ts'
 
 const session = createInternalSession()
 const NOW_MS = 1_700_000_000_500
