@@ -6,7 +6,7 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 import type { EmbeddedMesh, EmbeddedNode } from './embedding/handles.ts'
 import type { Authenticator, MeshOptions, NodeOptions } from './embedding/options.ts'
-import type { MembershipMessage } from './mesh/membership-message.ts'
+import type { MembershipMessage } from './membership/membership-message.ts'
 
 export type * from './client/api.ts'
 export { CacheError, createClient } from './client/index.ts'

@@ -1,6 +1,6 @@
 /**
  * The roster: the mesh membership that a node persists across restarts. It is stored in the manifest (as `roll`) and
- * exchanged between nodes during cold-start recovery (mesh/cold-start-recovery.ts).
+ * exchanged between nodes during cold-start recovery (disk/cold-start-recovery.ts).
  */
 import {
   type Address,

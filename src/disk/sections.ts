@@ -1,5 +1,5 @@
 /**
- * The state other than keys that every node persists. mesh/disk-sections.ts adds the sections specific to mesh members.
+ * The state other than keys that every node persists. disk/mesh-sections.ts adds the sections specific to mesh members.
  */
 import { decodeEntries, encodeEntries } from '../replication/catalog-sync.ts'
 import { Catalog, type CatalogEntry } from '../scripting/catalog.ts'

@@ -1,7 +1,7 @@
 /**
  * Public interfaces of the nodes and meshes that an application runs in-process.
  */
-import type { MembershipMessage } from '../mesh/membership-message.ts'
+import type { MembershipMessage } from '../membership/membership-message.ts'
 import type { NodeOptions } from './options.ts'
 
 export interface EmbeddedNode extends AsyncDisposable {

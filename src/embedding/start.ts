@@ -4,7 +4,7 @@
  */
 import { joinAddress } from '../../gossip/index.ts'
 import { fromLatin1 } from '../config/tokens.ts'
-import type { MembershipMessage } from '../mesh/membership-message.ts'
+import type { MembershipMessage } from '../membership/membership-message.ts'
 import { hostOf, LOOPBACK, NODES_MAX } from '../process/local-mesh.ts'
 import type { RunningNode } from '../process/running-node.ts'
 import { generateId } from '../process/system.ts'

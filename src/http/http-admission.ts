@@ -7,8 +7,9 @@
  * address or a client certificate. So cross-origin requests are refused, and a GET with only ambient credentials is
  * read-only.
  */
+
+import { SIGNATURE_WINDOW_MS, type UsedSignatures } from '../catalogs/used-signatures.ts'
 import { hasTokens, TOKENS } from '../config/http-tokens.ts'
-import { SIGNATURE_WINDOW_MS, type UsedSignatures } from '../mesh/used-signatures.ts'
 import { logFailedLogin, usersUnknownError, verifyCredentials } from '../session/logins.ts'
 import type { Credentials, NodeState } from '../session/node-state.ts'
 import { checkPassword, DEFAULT_USER, isPasswordless, trustedUser, type User } from '../users/user.ts'

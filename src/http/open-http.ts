@@ -4,10 +4,10 @@
 
 import { monotonicMs } from '../../gossip/index.ts'
 import type { TlsClient } from '../../resp/index.ts'
+import { UsedSignatures } from '../catalogs/used-signatures.ts'
 import { Management } from '../mesh/management/management.ts'
 import { OverviewFeed } from '../mesh/management/overview-feed.ts'
 import type { MeshNode } from '../mesh/node.ts'
-import { UsedSignatures } from '../mesh/used-signatures.ts'
 import { scrape } from '../metrics/metrics.ts'
 import type { Node } from '../node/node.ts'
 import type { TimerGroup } from '../scheduling/timers.ts'

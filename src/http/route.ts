@@ -3,11 +3,11 @@
  */
 
 import type { Buffer } from 'node:buffer'
+import type { UsedSignatures } from '../catalogs/used-signatures.ts'
 import type { TOKENS } from '../config/http-tokens.ts'
 import type { Management } from '../mesh/management/management.ts'
 import type { OverviewFeed } from '../mesh/management/overview-feed.ts'
 import type { MeshNode } from '../mesh/node.ts'
-import type { UsedSignatures } from '../mesh/used-signatures.ts'
 import type { Exposition } from '../metrics/metrics.ts'
 import type { Node } from '../node/node.ts'
 import type { User } from '../users/user.ts'

@@ -7,7 +7,7 @@
  *          `name:value` for each of SIGNED_HEADERS that the request has
  *
  * The body is read only after the signature has been verified and the mesh has confirmed that it is recent and unused
- * (mesh/used-signatures.ts). The body hash is compared last.
+ * (catalogs/used-signatures.ts). The body hash is compared last.
  */
 import { createHash, createHmac, timingSafeEqual } from 'node:crypto'
 import type { HttpHead } from './route.ts'

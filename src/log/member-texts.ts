@@ -106,7 +106,7 @@ export function unreachable(names: Names, consequence: string): string {
   return consequence === '' ? message : `${message}: ${consequence}`
 }
 
-/** The new primaries serve only after a recovery, which may stall. mesh/readiness.ts reports that. */
+/** The new primaries serve only after a recovery, which may stall. control/readiness.ts reports that. */
 export function failingOverTo(primaries: Names): string {
   return primaries.length === 0 ? '' : `failing over to ${formatList(primaries)}`
 }

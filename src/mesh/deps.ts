@@ -4,21 +4,21 @@
  */
 
 import type { Membership } from '../../gossip/index.ts'
+import type { MeshMembers } from '../membership/members.ts'
+import type { MeshSettings } from '../membership/settings.ts'
 import type { Node } from '../node/node.ts'
+import type { MeshTime } from '../replication/clocks/mesh-time.ts'
 import type { RoleEvents, SlotRoles } from '../replication/ownership/slot-roles.ts'
 import type { Batches } from '../replication/writes/batches.ts'
+import type { MeshEviction } from '../replication/writes/remote-eviction.ts'
 import type { Forwards } from '../routing/forwarding.ts'
 import type { PeerStatuses } from '../routing/peer-status.ts'
 import type { MeshClock } from '../scheduling/clock.ts'
 import { IDLE_PEER_TIMEOUT_MS } from '../scheduling/idle-mode.ts'
 import type { Pool } from '../transport/pool.ts'
 import type { Verbs } from '../transport/verb-handlers.ts'
-import type { MeshEviction } from './eviction.ts'
-import type { MeshMembers } from './members.ts'
-import type { MeshTime } from './mesh-time.ts'
 import type { MeshReplication } from './replication.ts'
 import type { MeshRouting } from './routing.ts'
-import type { MeshSettings } from './settings.ts'
 
 /** A constructor may only read components that were created before it. */
 export interface MeshDeps {

@@ -6,6 +6,7 @@
 
 import type { Buffer } from 'node:buffer'
 import { viewOf } from '../../resp/index.ts'
+import { dcOf, type MeshSettings } from '../membership/settings.ts'
 import { EARLY_BYTES, parseEarlyPrefix, rawRequestsOffset } from '../routing/forwarding/forward-codec.ts'
 import {
   argumentCountAt,
@@ -18,7 +19,6 @@ import { STRING_HEAD_BYTES } from '../store/effects/effect-log.ts'
 import { TYPE_STRING } from '../store/entry.ts'
 import type { Compression, FindValues, Zlib } from '../transport/compression.ts'
 import { type VerbSpec, verbs } from '../transport/verbs.ts'
-import { dcOf, type MeshSettings } from './settings.ts'
 
 type OnValue = Parameters<FindValues>[1]
 

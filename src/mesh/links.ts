@@ -2,20 +2,20 @@
  * Creates a node's link pool and dispatches link up and down events to its components.
  */
 
+import type { MeshBusy } from '../membership/busy.ts'
+import type { ClockReports } from '../replication/clocks/clock-reports.ts'
+import type { MeshPubsub } from '../routing/mesh-wide/pubsub.ts'
 import { IDLE_PEER_TIMEOUT_MS } from '../scheduling/idle-mode.ts'
 import type { Zlib } from '../transport/compression.ts'
+import type { MeshDatagrams } from '../transport/datagrams.ts'
 import type { MeshCheck } from '../transport/link-ports.ts'
 import { Pool } from '../transport/pool.ts'
 import type { PoolEvents } from '../transport/pool-ports.ts'
 import type { MeshPorts, Wires } from '../transport/wires.ts'
-import type { MeshBusy } from './busy.ts'
-import type { ClockReports } from './clock-reports.ts'
-import type { MeshDatagrams } from './datagrams.ts'
 import type { EdgeLinks } from './edge/edge-links.ts'
 import type { EdgeDeps, EdgeNode } from './edge/edge-node.ts'
 import { edgePolicyOf } from './edge/edge-policy.ts'
 import { linkCompression } from './link-compression.ts'
-import type { MeshPubsub } from './pubsub.ts'
 
 interface LinkDeps extends EdgeDeps {
   readonly busAddress: string

@@ -4,6 +4,8 @@
  */
 import type { Args } from '../../resp/index.ts'
 import { policyRules, shareOf } from '../config/index.ts'
+import type { MeshMembers } from '../membership/members.ts'
+import { type LeaseDeps, ReadLease } from '../replication/leases/read-lease.ts'
 import { RECOVERING, type SlotRoles } from '../replication/ownership/slot-roles.ts'
 import { BlockingRequests } from '../routing/blocking/blocking-requests.ts'
 import { ForwardProtocol, type ProtocolDeps } from '../routing/forwarding/forward-protocol.ts'
@@ -19,8 +21,6 @@ import { ConsistencyPolicy } from '../session/consistency-policy.ts'
 import type { NodeState } from '../session/node-state.ts'
 import type { Session } from '../session/session.ts'
 import { verbs } from '../transport/verbs.ts'
-import type { MeshMembers } from './members.ts'
-import { type LeaseDeps, ReadLease } from './read-lease.ts'
 import { ForwardSpans } from './tracing/forward-spans.ts'
 import { FrameContexts } from './tracing/frame-contexts.ts'
 

@@ -1,6 +1,6 @@
 /**
  * Defines the mesh metrics, as seen by one node. Most expose MESH INFO stats under a stable name, and each stat
- * declares its metric in src/mesh/stats.ts. Related stats share one metric and are distinguished by a label.
+ * declares its metric in src/mesh/status/stats.ts. Related stats share one metric and are distinguished by a label.
  */
 import { DROP_REASONS } from '../log/dropped-packets.ts'
 import type { StatMetric } from '../session/mesh-interface.ts'

@@ -6,8 +6,8 @@
 import { ReplyError } from '../../resp/index.ts'
 import { containerNotice } from '../config/container-memory.ts'
 import { EDGE_USER } from '../config/secret-lines.ts'
-import { edgeKeyLine, meshSecret } from '../mesh/secret.ts'
 import { xxhashReady } from '../store/xxhash.ts'
+import { edgeKeyLine, meshSecret } from '../transport/secret.ts'
 import { hideSecrets, printLine, printVersion, readArguments, readFile, reportErrors } from './arguments.ts'
 import { checkDisk } from './check-disk.ts'
 import {

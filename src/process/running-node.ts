@@ -19,6 +19,7 @@ import { Disk } from '../disk/disk.ts'
 import { openHttp, type RunningHttp, refusalResponse } from '../http/open-http.ts'
 import type { Log } from '../log/log.ts'
 import { TLS_ON_PLAINTEXT_PORT, tlsRefusals } from '../log/tls-refusals.ts'
+import { meshSettings } from '../membership/settings.ts'
 import {
   addressesOf,
   type OpenMeshOptions,
@@ -26,7 +27,6 @@ import {
   type RunningMesh,
   reachableHost,
 } from '../mesh/adapters.ts'
-import { meshSettings } from '../mesh/settings.ts'
 import { Node } from '../node/node.ts'
 import { TimerGroup } from '../scheduling/timers.ts'
 import type { NodePorts } from '../session/node-state.ts'

@@ -1,6 +1,6 @@
 /**
  * Detects requests that need a single primary for keys in several slots, meaning those that sharded mode would refuse
- * or run in steps. Such requests make `placement auto` keep the mesh in single-primary mode (mesh/placement-controller.ts).
+ * or run in steps. Such requests make `placement auto` keep the mesh in single-primary mode (control/placement-controller.ts).
  *
  * The guard sees the commands that run on this node, even on a standalone node without a router. MGET, MSET, DEL and
  * similar commands do not count, because a cache that uses them can be sharded.

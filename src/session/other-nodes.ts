@@ -1,6 +1,6 @@
 /**
  * The interface through which client monitoring and administration commands reach the rest of the mesh
- * (mesh/observers.ts).
+ * (mesh-wide/observers.ts).
  */
 import type { Args } from '../../resp/index.ts'
 import type { SlowLogEntry } from '../stats/slow-log.ts'

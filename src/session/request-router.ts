@@ -20,7 +20,7 @@ export interface RequestGuard {
   onWatched(keys: readonly Buffer[]): void
 }
 
-/** WAIT: how many replicas have the writes so far (mesh/replica-waits.ts). */
+/** WAIT: how many replicas have the writes so far (mesh-wide/replica-waits.ts). */
 export interface ReplicaCounter {
   /** Returns the count from local state, without querying other nodes. */
   countNow(): number

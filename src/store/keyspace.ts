@@ -30,7 +30,7 @@ import type { Tombstones } from './tombstones.ts'
 /** Size of the per-slot arrays: table heads (doubled for growth), digest, expiry count and bound, term. */
 const FIXED_BYTES = SLOT_COUNT * (2 * 16 + 8 + 4 + 8 + 4)
 
-/** In a mesh: the clock by which this node may remove the expired keys of a slot (mesh/clock-reports.ts). */
+/** In a mesh: the clock by which this node may remove the expired keys of a slot (clocks/clock-reports.ts). */
 export interface ExpiryClock {
   /** Returns the wall time of the slot's acting primary, or -Infinity if there is none. `wallMs` is the local wall time. */
   timeIn(slot: number, wallMs: number, isCommand: boolean): number

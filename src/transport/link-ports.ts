@@ -356,7 +356,7 @@ export function newLinkCounters(): LinkCounters {
   }
 }
 
-/** Holds frames back until the changes they reveal are durable (mesh/disk.ts). All positions are WAL LSNs. */
+/** Holds frames back until the changes they reveal are durable (disk/mesh-disk.ts). All positions are WAL LSNs. */
 export interface OutputGate {
   /** Frames up to this LSN may be sent. */
   readonly synced: number

@@ -263,7 +263,7 @@ export const verbs = {
     reply: { fields: [isU32], bodyBytesMax: 0 },
   },
   /**
-   * Polls for changed keys (mesh/changed-keys.ts). Fields: subscription number, whether this starts the subscription,
+   * Polls for changed keys (mesh-wide/changed-keys.ts). Fields: subscription number, whether this starts the subscription,
    * whether to reply immediately. The reply field says whether there was a gap.
    */
   changedKeys: {
@@ -589,7 +589,7 @@ export const verbs = {
     reply: empty,
   },
   /**
-   * A command about clients or the slow log (mesh/observers.ts). Fields: whether to use RESP3, whether to include edge
+   * A command about clients or the slow log (mesh-wide/observers.ts). Fields: whether to use RESP3, whether to include edge
    * nodes. Reply: raw replies.
    */
   nodeCommand: {
@@ -661,7 +661,7 @@ export const verbs = {
     reply: { fields: [], bodyBytesMax: 2 ** 18 },
   },
   /**
-   * Opens a point-in-time snapshot (mesh/snapshots.ts). Body: a byte for each slot, 1 if it is wanted. Reply: the id of the snapshot,
+   * Opens a point-in-time snapshot (node/mesh-snapshots.ts). Body: a byte for each slot, 1 if it is wanted. Reply: the id of the snapshot,
    * and its slots in the same form.
    */
   snapshotOpen: {
@@ -685,7 +685,7 @@ export const verbs = {
   },
   snapshotClose: { ...notice, number: 115, name: 'snapshot-close', isForEdgeKeys: true, fields: [isU32] },
   /**
-   * Cold-start recovery (mesh/cold-start-recovery.ts). Body: names of the missing nodes, once the sender is refusing requests
+   * Cold-start recovery (disk/cold-start-recovery.ts). Body: names of the missing nodes, once the sender is refusing requests
    * because of them. Reply: whether the receiver knows of a mesh, and its persisted membership record as JSON.
    */
   rollCall: {
@@ -696,7 +696,7 @@ export const verbs = {
     reply: { fields: [isOneOf('member', 'seeking', 'calling')], bodyBytesMax },
   },
   /**
-   * mesh/clock-reports.ts: the sender's wall time, its mesh time (0: unknown), and how far the receiver's wall clock is ahead of
+   * clocks/clock-reports.ts: the sender's wall time, its mesh time (0: unknown), and how far the receiver's wall clock is ahead of
    * its own. Body: the slots for which it is the acting primary.
    */
   clock: {
@@ -767,16 +767,16 @@ export const verbs = {
     bodyBytesMax: 0,
     reply: undefined,
   },
-  /** With tls-cluster (mesh/datagrams.ts): the key for datagrams to the sender, and gossip for a peer whose key is unknown. */
+  /** With tls-cluster (transport/datagrams.ts): the key for datagrams to the sender, and gossip for a peer whose key is unknown. */
   datagramKey: { ...notice, number: 101, name: 'datagram-key', isRoutine: true, fields: [isBytes(32)] },
   datagram: { ...notice, number: 102, name: 'datagram', isRoutine: true, fields: [], bodyBytesMax: 2 ** 16 },
   /** Pub/sub messages for edge nodes, which a data node only relays. Field: message count. */
   edgePublish: { ...long, number: 92, name: 'edge-publish', isForEdgeKeys: true, fields: [isU32] },
-  /** Mesh-wide values set with CONFIG SET (mesh/directives.ts). */
+  /** Mesh-wide values set with CONFIG SET (catalogs/directives.ts). */
   directives: { ...catalog, number: 93, name: 'directives' },
-  /** The ACL users (mesh/users.ts). */
+  /** The ACL users (catalogs/users.ts). */
   users: { ...catalog, number: 94, name: 'users' },
-  /** The time and the signature of a signed HTTP request (mesh/used-signatures.ts). Reply: whether it is new to the receiver. */
+  /** The time and the signature of a signed HTTP request (catalogs/used-signatures.ts). Reply: whether it is new to the receiver. */
   signature: {
     ...notice,
     number: 95,

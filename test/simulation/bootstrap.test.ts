@@ -4,7 +4,11 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { FORGOTTEN_MAX, ForgottenNodes, type ForgottenNodesDeps } from '../../src/mesh/forgotten-nodes.ts'
+import {
+  FORGOTTEN_MAX,
+  ForgottenNodes,
+  type ForgottenNodesDeps,
+} from '../../src/mesh/control/forgotten-nodes.ts'
 import { dissolveProgress } from '../../src/process/operator/long-running.ts'
 import { connect, type Directives } from './client-fixture.ts'
 import { runUntil, runUntilStable } from './data-helpers.ts'

@@ -2,7 +2,7 @@
  * Runs edge nodes next to a simulated mesh and injects faults into them. They accept no peer connections and all
  * advertise the same address, as if behind NAT.
  */
-import { edgeKeyLine } from '../../src/mesh/secret.ts'
+import { edgeKeyLine } from '../../src/transport/secret.ts'
 import type { DataMesh } from './data-mesh.ts'
 import { DataNode } from './data-node.ts'
 

@@ -31,7 +31,7 @@ test('the last remaining node runs no command in a slot that it has not recovere
   assert.equal(send(mesh, 0, `INCR ${key}`), '2')
 })
 
-// Guards src/mesh/members.ts: the placement leaves out a former process of this node. The mesh may have removed that
+// Guards src/membership/members.ts: the placement leaves out a former process of this node. The mesh may have removed that
 // process already, and a node that missed the removal would count the new one for its quorums.
 test('a restarted node owns no slots while the mesh still lists its former process', () => {
   const mesh = threeNodes({ 'evict-timeout': '600000' })

@@ -1,5 +1,5 @@
 /**
- * Implements the ACL command. Changes require a majority and are replicated to all nodes (mesh/users.ts). The user
+ * Implements the ACL command. Changes require a majority and are replicated to all nodes (catalogs/users.ts). The user
  * model is in src/users.
  */
 import { Args, replyEnd } from '../../../resp/index.ts'

@@ -5,13 +5,13 @@
  * An edge node may be frozen at any time, so nothing here waits for one, and its state is dropped with its link.
  */
 import { edgesChanged } from '../../log/edge-messages.ts'
+import { encodeMembers } from '../../membership/member-list.ts'
 import type { BusyNotice } from '../../transport/busy-notice.ts'
 import { hasCapacityFor } from '../../transport/frame.ts'
 import type { Link } from '../../transport/link.ts'
 import { EMPTY_BODY } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
 import type { MeshDeps } from '../deps.ts'
-import { encodeMembers } from './member-list.ts'
 
 /** Minimum interval between log lines, because edge nodes may connect and disconnect constantly. */
 const LOG_INTERVAL_MS = 10_000

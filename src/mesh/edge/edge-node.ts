@@ -9,19 +9,19 @@
  * a process freeze until each link has replied to a ping or been replaced.
  */
 import type { Address } from '../../../gossip/index.ts'
+import type { MeshScripts } from '../../catalogs/scripts.ts'
 import * as messages from '../../log/edge-messages.ts'
+import type { MeshEventLog } from '../../membership/event-log.ts'
+import { bestOf, decodeMemberList, type MemberList } from '../../membership/member-list.ts'
 import { PAUSE_MS } from '../../replication/ownership/failover-timing.ts'
 import type { MemberLiveness } from '../../replication/ownership/slot-roles.ts'
+import type { MeshObservers } from '../../routing/mesh-wide/observers.ts'
 import { backoffMs } from '../../transport/backoff.ts'
 import type { Link } from '../../transport/link.ts'
 import { EMPTY_BODY } from '../../transport/link-ports.ts'
 import type { PoolEvents } from '../../transport/pool-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
 import type { MeshDeps } from '../deps.ts'
-import type { MeshEventLog } from '../event-log.ts'
-import type { MeshObservers } from '../observers.ts'
-import type { MeshScripts } from '../scripts.ts'
-import { bestOf, decodeMemberList, type MemberList } from './member-list.ts'
 
 export interface EdgeDeps extends MeshDeps {
   readonly eventLog: MeshEventLog

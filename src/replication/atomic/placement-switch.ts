@@ -21,7 +21,7 @@
  *    ownership change.
  *
  * Switching back has an extra first step: all slots move to the same owners while the mesh keeps serving
- * (mesh/placement-controller.ts).
+ * (control/placement-controller.ts).
  *
  * Example: A, B and C are in single-primary mode. A is partitioned away with a term 7 transaction that no other owner
  * has.

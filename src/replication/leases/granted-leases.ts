@@ -46,7 +46,7 @@ import { databaseOrderOf, type LeaseReply, type LeaseRequest, REFUSED, usesLease
 
 export interface GrantedLeasesDeps extends MeshContext {
   readonly batches: Batches
-  /** Whether this process just stalled long enough that it may have been replaced (mesh/read-lease.ts). */
+  /** Whether this process just stalled long enough that it may have been replaced (leases/read-lease.ts). */
   mayBeReplaced(): boolean
 }
 

@@ -170,7 +170,7 @@ export class PastOwners {
 
   /**
    * Adds an oldest interval in which these nodes own every slot, because any slot may be on their disks
-   * (mesh/cold-start-recovery.ts).
+   * (disk/cold-start-recovery.ts).
    */
   addEarliest(ids: readonly string[]): void {
     const owners = new Uint16Array(SLOT_COUNT * ids.length)

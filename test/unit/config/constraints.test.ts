@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { loadConfig } from '../../../src/config/index.ts'
-import { membershipSettings } from '../../../src/mesh/settings.ts'
+import { membershipSettings } from '../../../src/membership/settings.ts'
 
 function load(...argv: string[]) {
   return loadConfig({ argv, environment: {}, readFile: () => '' })

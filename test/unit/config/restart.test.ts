@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { type Config, loadConfig } from '../../../src/config/index.ts'
 import { weaknessesOf } from '../../../src/config/weaknesses.ts'
-import { meshPassword } from '../../../src/mesh/secret.ts'
+import { meshPassword } from '../../../src/transport/secret.ts'
 
 function load(file: string, ...flags: string[]): Config {
   const { config, errors } = loadConfig({ argv: ['a.conf', ...flags], environment: {}, readFile: () => file })

@@ -15,9 +15,9 @@ import type { MemberView, SeenNode } from '../../../src/log/member-texts.ts'
 import * as messages from '../../../src/log/member-texts.ts'
 import { MemoryMessages } from '../../../src/log/memory-messages.ts'
 import { NO_SEED } from '../../../src/mesh/adapters.ts'
+import { NOT_SERVING } from '../../../src/mesh/control/readiness.ts'
 import { discoveryText, twoMeshes, waitingFor } from '../../../src/mesh/management/health.ts'
 import { type MismatchReport, mismatchText } from '../../../src/mesh/management/scrub-reports.ts'
-import { NOT_SERVING } from '../../../src/mesh/readiness.ts'
 import * as refusals from '../../../src/routing/forwarding/refusals.ts'
 import {
   joinRefusedText,

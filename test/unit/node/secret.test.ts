@@ -7,7 +7,7 @@ import test from 'node:test'
 import { findDirective } from '../../../src/config/directives.ts'
 import { Config, loadConfig } from '../../../src/config/index.ts'
 import { weaknessesOf } from '../../../src/config/weaknesses.ts'
-import { edgeKeyLine, meshSecret, passwordNotice } from '../../../src/mesh/secret.ts'
+import { edgeKeyLine, meshSecret, passwordNotice } from '../../../src/transport/secret.ts'
 import { filesBelow, readText } from '../../support/repository.ts'
 
 const SECRET = 'of this very test'

@@ -4,8 +4,8 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { EventBus, type GossipEvent, type Membership, type MonitorPeer } from '../../../gossip/index.ts'
-import type { MembershipMessage } from '../../../src/mesh/membership-message.ts'
-import { MeshChannel } from '../../../src/mesh/pubsub.ts'
+import type { MembershipMessage } from '../../../src/membership/membership-message.ts'
+import { MeshChannel } from '../../../src/routing/mesh-wide/pubsub.ts'
 import { encodeNodeMeta } from '../../../src/routing/peer-status.ts'
 import { Channels } from '../../../src/session/channels.ts'
 

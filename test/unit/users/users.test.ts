@@ -5,9 +5,9 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import { UsedSignatures } from '../../../src/catalogs/used-signatures.ts'
 import { loadConfig } from '../../../src/config/index.ts'
 import { weaknessesOf } from '../../../src/config/weaknesses.ts'
-import { UsedSignatures } from '../../../src/mesh/used-signatures.ts'
 import { beginLogin } from '../../../src/session/logins.ts'
 import { RULES_MAX } from '../../../src/users/user.ts'
 import { NodeHarness } from '../commands/node-harness.ts'

@@ -1,0 +1,184 @@
+/**
+ * Makes SCRIPT and FUNCTION apply to the whole mesh: loaded scripts and libraries are replicated to every node, and
+ * KILL and STATS locate the node that is running a long script. Script effects are replicated like those of any
+ * command. A runaway script is rolled back and then refused by all nodes.
+ */
+
+import { Args } from '../../resp/index.ts'
+import type { MeshBusy } from '../membership/busy.ts'
+import type { MeshDeps } from '../mesh/deps.ts'
+import { ScriptRollback } from '../replication/atomic/script-rollback.ts'
+import type { ChangeKind } from '../replication/catalog-sync.ts'
+import type { MeshContext } from '../replication/ownership/context.ts'
+import { NOTHING } from '../routing/forwarding/merge-replies.ts'
+import { errorReply, TOO_FEW_OWNERS, UNCOMMITTED } from '../routing/forwarding/refusals.ts'
+import { decodeNodeMeta } from '../routing/peer-status.ts'
+import type { Catalog, CatalogEntry } from '../scripting/catalog.ts'
+import { idOf, REFUSED_MS } from '../scripting/refused-scripts.ts'
+import type { Script } from '../scripting/script.ts'
+import { shaOf } from '../scripting/script-cache.ts'
+import { readLibraryShebang } from '../scripting/shebang.ts'
+import { createInternalSession } from '../session/internal-session.ts'
+import { ReplyPlaceholder } from '../session/reply-placeholder.ts'
+import type { PendingReply, ScriptPeers } from '../session/scripting.ts'
+import type { IncomingFrame, PeerChannel } from '../transport/link-ports.ts'
+import { verbs } from '../transport/verbs.ts'
+import type { MeshCatalogs } from './catalogs.ts'
+
+export interface MeshScriptsDeps extends MeshDeps {
+  readonly busy: MeshBusy
+  readonly catalogs: MeshCatalogs
+}
+
+/** The only commands that a peer may run through the `running-script` verb, identified by index. */
+const RUNNING_SCRIPT_COMMANDS = ['SCRIPT KILL', 'FUNCTION KILL', 'FUNCTION STATS']
+const DEADLINE_MS = 2000
+const REPAIR_INTERVAL_MS = 1000
+
+export class MeshScripts implements ScriptPeers {
+  readonly rollback: ScriptRollback
+  readonly #deps: MeshScriptsDeps
+  readonly #linked = new Set<string>()
+  #repairedMs = 0
+
+  constructor(deps: MeshScriptsDeps, context: MeshContext) {
+    const { batches, handlers, pool: peers } = deps
+    const { atomic, recovery } = deps.replication
+    this.#deps = deps
+    const { cache, libraries, refused } = deps.node.state.scripting
+    deps.catalogs.add(libraries.catalog, {
+      verb: verbs.libraries,
+      isValid: isLibrary,
+      mayChange: this.#permissionCheck('function|load', 'function|delete', 'function|flush'),
+    })
+    deps.catalogs.add(cache.catalog, {
+      verb: verbs.scripts,
+      isValid: isScript,
+      mayChange: this.#permissionCheck('evalsha', 'script|flush', 'script|flush'),
+    })
+    handlers.bind('running-script', (from, arrival) => this.#onRunningScript(from, arrival))
+    handlers.bind('refused-script', (_from, { fields }) => refused.add(...(fields as [string, number])))
+    const isUpToDate = (peerId: string): boolean => this.#isUpToDate(peerId)
+    this.rollback = new ScriptRollback({ ...context, atomic, batches, isUpToDate, pool: peers, recovery })
+  }
+
+  /** Builds a permission check from the command that an edge key's user needs for each kind of change. */
+  #permissionCheck(
+    put: string,
+    remove: string,
+    flush: string,
+  ): (peerId: string, kind: ChangeKind) => boolean {
+    return (peerId, kind) => this.#allows(peerId, { put, remove, flush }[kind])
+  }
+
+  #allows(peerId: string, command: string): boolean {
+    const { node, routing } = this.#deps
+    return node.state.users.may(routing.requests.userOf(peerId), command)
+  }
+
+  /** Reads gossip directly, because peer statuses are not updated while a long script pauses the node. */
+  #isUpToDate(peerId: string): boolean {
+    const { membership, replication } = this.#deps
+    const member = membership.generation.swim.get(peerId)
+    const isReady = member?.liveness === 'alive' && decodeNodeMeta(member.record.meta).isReady
+    return isReady && !replication.hints.isBehind(peerId)
+  }
+
+  refuse(script: Script): void {
+    const { node, pool, wake } = this.#deps
+    const fields = [idOf(script), REFUSED_MS] as const
+    node.state.scripting.refused.add(...fields)
+    for (const peerId of this.#linked) pool.send(peerId, verbs.refusedScript, fields, NOTHING)
+    wake()
+  }
+
+  onLinkUp(peerId: string, isEdge = false): void {
+    if (!isEdge) this.#linked.add(peerId)
+    this.#deps.catalogs.onLinkUp(peerId, isEdge)
+    const { node, pool } = this.#deps
+    for (const fields of node.state.scripting.refused.list())
+      pool.send(peerId, verbs.refusedScript, fields, NOTHING)
+  }
+
+  onLinkDown(peerId: string): void {
+    this.#linked.delete(peerId)
+    this.#deps.catalogs.onLinkDown(peerId)
+  }
+
+  onTick(nowMs: number): void {
+    if (nowMs - this.#repairedMs < REPAIR_INTERVAL_MS) return
+    this.#repairedMs = nowMs
+    this.#deps.catalogs.repair()
+    this.#deps.node.state.scripting.refused.dropOld()
+  }
+
+  refusesLibraryChange(): string | undefined {
+    return this.#deps.catalogs.hasMajority ? undefined : TOO_FEW_OWNERS
+  }
+
+  share(catalog: Catalog, entries: readonly CatalogEntry[], reply: PendingReply | null): void {
+    const { catalogs, node } = this.#deps
+    const release = reply === null || this.#linked.size === 0 ? undefined : deferReply(reply)
+    // Scripts are a cache: a client that gets -NOSCRIPT sends its script again.
+    const isCache = catalog === node.state.scripting.cache.catalog
+    catalogs.share(catalog, entries, (isCommitted) =>
+      release?.(isCache || isCommitted ? undefined : UNCOMMITTED),
+    )
+  }
+
+  queryRunning(command: string, reply: PendingReply): void {
+    if (this.#linked.size === 0) return
+    const { busy, members, pool } = this.#deps
+    const fields = [RUNNING_SCRIPT_COMMANDS.indexOf(command), reply.session.protocol === 3]
+    const release = deferReply(reply)
+    let found: Buffer | undefined
+    let failure: Buffer | undefined
+    let pendingCount = this.#linked.size
+    for (const peerId of this.#linked) {
+      pool.request(peerId, verbs.runningScript, fields, NOTHING, DEADLINE_MS, (outcome) => {
+        if (outcome.kind === 'answer' && outcome.body.length > 0) found ??= Buffer.from(outcome.body)
+        else if (outcome.kind !== 'answer' && busy.isBusy(peerId)) {
+          const address = members.clientAddressOf(peerId, reply.session) ?? peerId
+          failure = errorReply(
+            `TIMEOUT the busy node ${address} does not reply: send ${command} to that node`,
+          )
+        }
+        if (--pendingCount === 0) release(found ?? failure)
+      })
+    }
+  }
+
+  #onRunningScript(from: PeerChannel, { correlation, fields }: IncomingFrame): void {
+    const { executor, state, table } = this.#deps.node
+    const tokens = RUNNING_SCRIPT_COMMANDS[fields[0] as number]?.split(' ')
+    if (tokens === undefined || !this.#allows(from.peer.id, tokens.join('|').toLowerCase()))
+      return from.fail(correlation, 'unknown command')
+    const session = createInternalSession()
+    session.writer.protocol = fields[1] === true ? 3 : 2
+    if (state.scripting.long !== null)
+      executor.execute(session, table.named(tokens.join('|'))!, Args.from(...tokens), false)
+    from.reply(correlation, [], session.writer.detach())
+  }
+}
+
+/**
+ * Removes the reply from the output buffer and blocks the client. The returned function sends that reply or a
+ * replacement.
+ */
+function deferReply({ session, start }: PendingReply): (replacement: Buffer | undefined) => void {
+  const original = session.writer.cut(start)
+  const placeholder = new ReplyPlaceholder(session)
+  placeholder.hold()
+  return (replacement) => placeholder.fill(replacement ?? original)
+}
+
+function isScript({ name, source }: CatalogEntry): boolean {
+  return source !== null && shaOf(source) === name
+}
+
+function isLibrary({ contents, name, source }: CatalogEntry): boolean {
+  const shebang = source === null ? { name } : readLibraryShebang(source)
+  return (
+    typeof shebang !== 'string' && shebang.name === name && (source === null) === (contents === undefined)
+  )
+}

@@ -1,0 +1,86 @@
+/**
+ * Replay protection for signed HTTP requests (http/signed-requests.ts): refuses a signature that any node has already
+ * seen. A signature is valid for a minute and is remembered until it expires. The receiving node records it locally and
+ * on all connected data nodes. It is accepted if a majority replies and no node has seen it before. The set is lost on
+ * restart, so a node refuses requests signed before it started.
+ */
+import { isCount } from '../../gossip/index.ts'
+import type { MeshDeps } from '../mesh/deps.ts'
+import { EMPTY_BODY } from '../transport/link-ports.ts'
+import { verbs } from '../transport/verbs.ts'
+import type { MeshCatalogs } from './catalogs.ts'
+
+/** Maximum difference between a signature's timestamp and the node's clock. */
+export const SIGNATURE_WINDOW_MS = 60_000
+const DEADLINE_MS = 1000
+
+export type ReplayCheckResult = 'new' | 'used' | 'untimely' | 'unknown'
+
+export class UsedSignatures {
+  /** Each signature takes about 60 bytes. */
+  countMax = 1_000_000
+  count = 0
+  /** Signatures bucketed by timestamp in seconds. */
+  readonly #bySecond = new Map<number, Set<string>>()
+  readonly #wallMs: () => number
+  readonly #startedMs: number
+  readonly #mesh: (MeshDeps & { readonly catalogs: MeshCatalogs }) | undefined
+
+  constructor(wallMs: () => number, mesh?: MeshDeps & { readonly catalogs: MeshCatalogs }) {
+    this.#wallMs = wallMs
+    // Signature timestamps have one-second resolution.
+    this.#startedMs = Math.floor(wallMs() / 1000) * 1000
+    this.#mesh = mesh
+    mesh?.handlers.bind('signature', (from, { correlation, fields }) => {
+      const result = this.#record(fields[0] as number, Buffer.from(fields[1] as Uint8Array))
+      if (result === 'new' || result === 'used') from.reply(correlation, [result === 'new'])
+      else from.fail(correlation, 'the signature cannot be recorded')
+    })
+  }
+
+  /** `done` may be called synchronously. */
+  use(timeMs: number, signature: Buffer, done: (result: ReplayCheckResult) => void): void {
+    const mesh = this.#mesh
+    const localResult =
+      timeMs < this.#startedMs || !isCount(timeMs) ? 'untimely' : this.#record(timeMs, signature)
+    if (mesh === undefined || localResult !== 'new') return done(localResult)
+    const { catalogs, pool, wake } = mesh
+    const recordedBy = new Set<string>()
+    let pendingCount = catalogs.linked.size + 1
+    let isUsed = false
+    const onOutcome = (): void => {
+      if (--pendingCount === 0) done(isUsed ? 'used' : catalogs.isMajority(recordedBy) ? 'new' : 'unknown')
+    }
+    for (const id of catalogs.linked) {
+      pool.request(id, verbs.signature, [timeMs, signature], EMPTY_BODY, DEADLINE_MS, (outcome) => {
+        if (outcome.kind === 'answer') recordedBy.add(id)
+        isUsed ||= outcome.kind === 'answer' && outcome.fields[0] === false
+        onOutcome()
+      })
+    }
+    wake()
+    onOutcome()
+  }
+
+  #record(timeMs: number, signature: Buffer): ReplayCheckResult {
+    const nowMs = this.#wallMs()
+    if (Math.abs(timeMs - nowMs) > SIGNATURE_WINDOW_MS) return 'untimely'
+    const second = Math.floor(timeMs / 1000)
+    if (!this.#bySecond.has(second) || this.count >= this.countMax) this.#pruneExpired(nowMs)
+    const known = this.#bySecond.get(second) ?? new Set()
+    const key = signature.toString('latin1', 0, 16)
+    if (known.has(key)) return 'used'
+    if (this.count >= this.countMax) return 'unknown'
+    this.#bySecond.set(second, known.add(key))
+    this.count++
+    return 'new'
+  }
+
+  #pruneExpired(nowMs: number): void {
+    for (const [second, known] of this.#bySecond) {
+      if ((second + 1) * 1000 + SIGNATURE_WINDOW_MS > nowMs) continue
+      this.count -= known.size
+      this.#bySecond.delete(second)
+    }
+  }
+}

@@ -1,0 +1,99 @@
+/**
+ * Replicates the ACL users to all nodes (users/users.ts). They are stored in a catalog, so a change needs a majority,
+ * and they are sent on every new link before any data.
+ *
+ * A starting node considers its users up to date once a majority of nodes have sent their catalogs. Some of those nodes
+ * may have missed a change, so it briefly waits for the remaining live nodes too.
+ */
+
+import type { MeshDeps } from '../mesh/deps.ts'
+import { errorReply } from '../routing/forwarding/refusals.ts'
+import type { CatalogEntry } from '../scripting/catalog.ts'
+import type { UserPeers } from '../session/node-state.ts'
+import type { Session } from '../session/session.ts'
+import { verbs } from '../transport/verbs.ts'
+import type { UsersChange } from '../users/users.ts'
+import type { MeshCatalogs } from './catalogs.ts'
+
+export interface UsersDeps extends MeshDeps {
+  readonly catalogs: MeshCatalogs
+}
+
+const STRAGGLER_WAIT_MS = 2000
+
+export class MeshUsers implements UserPeers {
+  readonly #deps: UsersDeps
+  readonly #receivedFrom = new Set<string>()
+  #majorityMs = Number.POSITIVE_INFINITY
+
+  constructor(deps: UsersDeps) {
+    const { catalogs, node, pool, settings } = deps
+    const { users } = node.state
+    this.#deps = deps
+    users.isKnown = false
+    users.edgeUser = settings.edgeUser
+    // Edge instances start frequently, always with the files from their image, so those files must not override the
+    // mesh's users.
+    users.restart(node.state.startedMs, !settings.isEdge)
+    catalogs.add(users.catalog, {
+      verb: verbs.users,
+      isValid: (entry) => users.isValid(entry),
+      filterForPeer: (peerId, entry) =>
+        pool.isTrusted(peerId) ? entry : users.redactedFor(pool.edgeUserOf(peerId), entry),
+      onMerged: () => users.refresh(),
+      onReceived: (peerId) => {
+        if (!users.isKnown) this.#receivedFrom.add(peerId)
+        this.checkSynced()
+      },
+    })
+  }
+
+  /** Called at each tick, and when members or links have changed. */
+  checkSynced(): void {
+    const { catalogs, clock, members, node, peerStatuses, settings } = this.#deps
+    const { users } = node.state
+    if (users.isKnown) return
+    const owners = members.placement.members
+    const isMember = settings.isEdge ? owners.length > 0 : members.isUp
+    if (!isMember || !catalogs.isMajority(this.#receivedFrom)) return
+    this.#majorityMs = Math.min(this.#majorityMs, clock.monotonicMs())
+    const isAwaited = (id: string): boolean =>
+      id !== settings.id && !this.#receivedFrom.has(id) && peerStatuses.mayHold(id)
+    if (owners.some(isAwaited) && clock.monotonicMs() < this.#majorityMs + STRAGGLER_WAIT_MS) return
+    this.#receivedFrom.clear()
+    users.isKnown = true
+    const entries = users.supersedeFutureFile(clock.wallMs())
+    users.refresh()
+    clock.after(0, () => {
+      this.share(entries)
+      node.dispatch.releaseLogins()
+    })
+  }
+
+  /** The users of the former mesh must not reach the new one. */
+  onMeshChanged(nowMs: number): void {
+    this.#deps.node.state.users.restart(nowMs, false)
+  }
+
+  change(
+    session: Session,
+    make: (nowMs: number) => UsersChange,
+    replyOf: (count: number) => string,
+    mayWait: boolean,
+  ): void {
+    const { catalogs, clock, node } = this.#deps
+    const { users } = node.state
+    const request = { session, name: 'ACL', mayWait, isReady: () => users.isKnown }
+    catalogs.change(request, users.catalog, () => {
+      const entries = make(clock.wallMs())
+      if (typeof entries === 'string') return errorReply(`ERR ${entries.replace(/[\r\n]/g, ' ')}`)
+      return { entries, reply: Buffer.from(replyOf(entries.length)) }
+    })
+  }
+
+  /** Replicates entries without waiting for acknowledgment. */
+  share(entries: readonly CatalogEntry[]): void {
+    const { catalogs, node } = this.#deps
+    if (entries.length > 0) catalogs.share(node.state.users.catalog, entries, () => {})
+  }
+}

@@ -1,0 +1,282 @@
+/**
+ * Cold-start recovery: restores a mesh from its disks after all of its nodes have stopped.
+ *
+ * PROBLEM. A node's disk may be arbitrarily stale: the node may have been removed while the others ran on for a week. A
+ * majority of the members listed on it proves nothing. Suppose A and B were removed one after the other, C continued
+ * with D and E, and now A and B start first. A node with persisted state therefore never bootstraps a mesh by the usual
+ * rules. It joins a running mesh or, if there is none, runs this protocol.
+ *
+ * RULES.
+ *   1. Each node stores a list of data HOLDERS in its manifest: all members, plus former members until the node has
+ *      recovered its slots without them. A new member is persisted before the node acknowledges any further write. A
+ *      former member is dropped once the recovery is synced to disk.
+ *   2. The mesh is bootstrapped again, with its previous id, settings and member age order, only when every holder is
+ *      present: those in this node's list, those in their lists, and so on. From any stale disk, this chain leads to
+ *      the latest members.
+ *   3. No disk is trusted to be complete, since it may be truncated or an old backup. Each slot is therefore recovered
+ *      from all holders, unless an owner with a complete copy replies. The holders count as past owners of every slot
+ *      (past-owners.ts).
+ *   4. A holder with an empty or corrupt disk counts as present. If there are enough of them to form a quorum for some
+ *      slot, the mesh waits for the operator, who may have a better disk.
+ *
+ * `hypercache forget` removes a holder from the lists. Stale values need no special rule: tombstones and purge marks
+ * are persisted too, and recovery drops the values they cover, as it does after a long partition.
+ *
+ * EXAMPLE. The lists are A: A B C; B: B C; C, D and E: C D E.
+ *   1. A and B start. Both report that they are waiting for C.
+ *   2. C starts. Its list includes D and E, so all three wait for them.
+ *   3. D and E start. A has the lowest id and bootstraps the mesh with all five. C, D and E rank as the oldest members,
+ *      so they become the owners.
+ *   4. C requests the copies of D and E, and also of A and B. It starts serving once it has the newest version of each
+ *      key.
+ */
+import type { MeshState } from '../../gossip/index.ts'
+import { formatList } from '../log/operator-log.ts'
+import type { MeshDeps } from '../mesh/deps.ts'
+import { verbs } from '../transport/verbs.ts'
+import { type Holder, parseRoster, type RemovedMember, type Roster } from './roster.ts'
+
+/**
+ * - `member`: the node has the state of a running mesh.
+ * - `seeking`: it is in normal discovery, and may bootstrap a mesh or wait for one.
+ * - `calling`: it is in cold-start recovery.
+ */
+type Stage = 'member' | 'seeking' | 'calling'
+
+interface Reply {
+  readonly stage: Stage
+  /** Null if the node has no persistence or its disk is empty. */
+  readonly roll: Roster | null
+  readonly atMs: number
+}
+
+export interface HolderPresence {
+  readonly holders: readonly Holder[]
+  readonly absent: readonly Holder[]
+  /** Holders that are present but have lost their data. Empty unless there are enough to block recovery (rule 4). */
+  readonly emptied: readonly Holder[]
+  /** The latest removal record of each node. */
+  readonly ended: ReadonlyMap<string, RemovedMember>
+}
+
+/** True if the holder has handed off its data, or an operator has abandoned it. */
+export function isReleased({ birth }: Holder, ended: Omit<RemovedMember, 'id'> | undefined): boolean {
+  return ended !== undefined && ended.birth >= birth && (ended.hasLeft || ended.address === '')
+}
+
+/**
+ * Determines which holders are required and which are missing, from the persisted lists of all present nodes, including
+ * this one.
+ */
+function holderPresenceOf(selfId: string, rolls: ReadonlyMap<string, Roster | null>): HolderPresence {
+  const all = [...rolls.values()].filter((roll) => roll !== null)
+  const rank = ({ address, birth }: RemovedMember): number => 2 * birth + Number(address === '')
+  const records = all.flatMap((roll) => roll.ended).sort((a, b) => rank(a) - rank(b))
+  const ended = new Map(records.map((record) => [record.id, record]))
+  const holders = new Map<string, Holder>()
+  const visited = new Set([selfId])
+  for (const id of visited) {
+    const roll = rolls.get(id)
+    if (!roll) continue
+    // If other nodes list a later generation of this node, its disk is an old backup and may list nodes that are long
+    // gone. Use their lists instead.
+    const later = [...rolls].filter(([, other]) =>
+      other?.holders.some((candidate) => candidate.id === id && candidate.birth > roll.birth),
+    )
+    for (const [other] of later) visited.add(other)
+    for (const holder of later.length > 0 ? [] : roll.holders) {
+      if (isReleased(holder, ended.get(holder.id))) continue
+      if (holder.birth >= (holders.get(holder.id)?.birth ?? 0)) holders.set(holder.id, holder)
+      visited.add(holder.id)
+    }
+  }
+  const list = [...holders.values()]
+  const emptied = list.filter(({ id }) => rolls.get(id) === null || rolls.get(id)?.isDamaged)
+  const factor = Math.max(...[...visited].map((id) => rolls.get(id)?.replicationFactor ?? 0))
+  const copies = Math.min(factor, list.length)
+  const areTooMany = emptied.length > copies >> 1 && all.some(({ isWritten }) => isWritten)
+  return {
+    holders: list,
+    absent: list.filter(({ id }) => !rolls.has(id)),
+    emptied: areTooMany ? emptied : [],
+    ended,
+  }
+}
+
+export interface ColdStartPorts {
+  /** Returns the membership state stored in the manifest. */
+  roll(): Roster | null
+}
+
+const POLL_INTERVAL_MS = 200
+const REPLY_TIMEOUT_MS = 2000
+/**
+ * Delay before bootstrapping: time to discover a mesh that is still running, plus a stagger for each node that takes
+ * precedence.
+ */
+const [DISCOVERY_DELAY_MS, STAGGER_MS] = [300, 1000]
+/** Requests are parked for this long before being refused, because the other nodes may be about to start. */
+const REFUSE_AFTER_MS = 5000
+
+export class ColdStartRecovery {
+  /** True from startup with persisted membership until this node is a member again. */
+  isActive = false
+  readonly #deps: MeshDeps
+  readonly #ports: ColdStartPorts
+  readonly #replies = new Map<string, Reply>()
+  readonly #pending = new Set<string>()
+  #presence: HolderPresence | undefined
+  /** The missing nodes as reported by a peer. A node with an empty disk cannot determine them itself. */
+  #reported: { readonly names: string; readonly atMs: number } | undefined
+  #startedMs = 0
+  #completeSinceMs = Number.POSITIVE_INFINITY
+
+  /** Registers the handler on every data node, even one without persistence. */
+  constructor(deps: MeshDeps, ports: ColdStartPorts) {
+    this.#deps = deps
+    this.#ports = ports
+    deps.handlers.bind('roll-call', (from, { bytes, correlation, end, start }) => {
+      if (end > start)
+        this.#reported = { names: bytes.toString('utf8', start, end), atMs: deps.clock.monotonicMs() }
+      from.reply(correlation, [this.#stage], Buffer.from(JSON.stringify(ports.roll())))
+    })
+  }
+
+  get #stage(): Stage {
+    if (this.#deps.members.agreed.size > 0) return 'member'
+    return this.isActive ? 'calling' : 'seeking'
+  }
+
+  get holders(): readonly Holder[] {
+    return this.#presence?.holders ?? []
+  }
+
+  /** The holders that are blocking recovery. */
+  get awaited(): readonly Holder[] {
+    const { absent = [], emptied = [] } = this.#presence ?? {}
+    return absent.length > 0 ? absent : emptied
+  }
+
+  hasReplied(id: string): boolean {
+    return this.#replies.has(id) || id === this.#deps.settings.id
+  }
+
+  /** The error to return for requests with keys, or undefined if they should wait. */
+  get refusal(): string | undefined {
+    const names = this.#missingNames
+    if (names === '') return undefined
+    return `LOADING the mesh is waiting for the data of ${names.replace(/[^ -~]/g, '?')}: run hypercache status`
+  }
+
+  /** Empty while requests should wait instead of being refused. */
+  get #missingNames(): string {
+    const { clock } = this.#deps
+    if (this.#reported !== undefined && this.#stage === 'seeking')
+      return clock.monotonicMs() - this.#reported.atMs < REPLY_TIMEOUT_MS ? this.#reported.names : ''
+    const { awaited } = this
+    if (awaited.length === 0 || clock.monotonicMs() - this.#startedMs < REFUSE_AFTER_MS) return ''
+    return formatList(awaited.map(({ name }) => name).sort())
+  }
+
+  begin(): void {
+    this.isActive = true
+    this.#startedMs = this.#deps.clock.monotonicMs()
+    this.#poll()
+  }
+
+  /** Called when this node is a member again or has abandoned its mesh. */
+  end(): void {
+    this.isActive = false
+    this.#presence = undefined
+    this.#replies.clear()
+  }
+
+  readonly #poll = (): void => {
+    if (!this.isActive) return
+    const { clock, membership, peerStatuses } = this.#deps
+    clock.after(POLL_INTERVAL_MS, this.#poll)
+    if (this.#stage === 'calling')
+      for (const { id, isAlive } of peerStatuses.all()) if (isAlive) this.#request(id)
+    this.#evaluate()
+    for (const { address } of this.#presence?.absent ?? []) membership.meet(address)
+  }
+
+  #request(peerId: string): void {
+    const { clock, pool } = this.#deps
+    if (this.#pending.has(peerId)) return
+    this.#pending.add(peerId)
+    const body = Buffer.from(this.#missingNames).subarray(0, verbs.rollCall.bodyBytesMax)
+    pool.request(peerId, verbs.rollCall, [], body, REPLY_TIMEOUT_MS, (outcome) => {
+      this.#pending.delete(peerId)
+      this.#replies.delete(peerId)
+      if (outcome.kind !== 'answer' || !this.isActive) return
+      const text = outcome.body.toString()
+      const roll = text === 'null' ? null : parseRoster(text)
+      if (roll !== undefined)
+        this.#replies.set(peerId, { stage: outcome.fields[0] as Stage, roll, atMs: clock.monotonicMs() })
+    })
+  }
+
+  #evaluate(): void {
+    const { clock, peerStatuses, settings } = this.#deps
+    const nowMs = clock.monotonicMs()
+    for (const [id, { atMs }] of this.#replies)
+      if (nowMs - atMs > REPLY_TIMEOUT_MS || !peerStatuses.mayHold(id)) this.#replies.delete(id)
+    const replies = [...this.#replies]
+    const rolls = new Map([
+      ...replies.map(([id, { roll }]) => [id, roll] as const),
+      [settings.id, this.#ports.roll()],
+    ])
+    this.#presence = this.#stage === 'calling' ? holderPresenceOf(settings.id, rolls) : undefined
+    const isMeshRunning = this.#stage === 'member' || replies.some(([, { stage }]) => stage === 'member')
+    const isComplete = !isMeshRunning && this.awaited.length === 0
+    this.#completeSinceMs = isComplete ? Math.min(this.#completeSinceMs, nowMs) : Number.POSITIVE_INFINITY
+    // A node that was removed while running also takes precedence: it may bootstrap the mesh by the rules in
+    // discovery.ts.
+    const ahead = replies.filter(([id, { roll, stage }]) =>
+      stage === 'calling' ? id < settings.id : roll !== null,
+    )
+    if (nowMs - this.#completeSinceMs >= DISCOVERY_DELAY_MS + STAGGER_MS * ahead.length)
+      this.#bootstrap(rolls)
+  }
+
+  /**
+   * Bootstraps the mesh again. Adds removal records for all previous generations, which fence off a suspended process
+   * that still considers itself a member.
+   */
+  #bootstrap(rolls: ReadonlyMap<string, Roster | null>): void {
+    const { clock, membership, meshTime, replication } = this.#deps
+    const removedWallMs = meshTime.nowMs() ?? clock.wallMs()
+    const { ended, holders } = this.#presence!
+    const removals = new Map(ended)
+    for (const { address, birth, id } of holders) {
+      const hasRestarted = birth < (membership.generation.swim.get(id)?.record.birth ?? 0)
+      if (hasRestarted && birth > (removals.get(id)?.birth ?? -1))
+        removals.set(id, { id, address, birth, hasLeft: false, removedWallMs })
+    }
+    const localHolders = this.#ports.roll()!.holders
+    for (const holder of localHolders)
+      if (isReleased(holder, ended.get(holder.id))) replication.markDataLost(holder.id)
+    const stored = [...rolls.values()].flatMap((roll) => roll?.settings ?? [])
+    stored.sort((a, b) => a.version - b.version || (a.value < b.value ? -1 : 1))
+    const byAge = holders.toSorted((a, b) => a.upNumber - b.upNumber)
+    // Nodes that were still members at shutdown come first, so that they become the owners again.
+    const wasRemoved = ({ birth, id }: Holder): boolean => birth <= (ended.get(id)?.birth ?? -1)
+    const oldestFirst = [...byAge.filter((candidate) => !wasRemoved(candidate)), ...byAge.filter(wasRemoved)]
+    membership.rebootstrap(
+      toGossipState(stored, removals.values()),
+      oldestFirst.map(({ id }) => id),
+    )
+  }
+}
+
+/** Converts persisted settings and removal records to gossip state. If a setting appears twice, the later entry wins. */
+export function toGossipState(
+  settings: Roster['settings'],
+  ended: Iterable<RemovedMember>,
+): Pick<MeshState, 'removals' | 'settings'> {
+  return {
+    settings: new Map(settings.map(({ name, ...setting }) => [name, setting])),
+    removals: new Map(Array.from(ended, ({ id, ...removal }) => [id, removal])),
+  }
+}

@@ -1,0 +1,283 @@
+/**
+ * Integrates persistence with the mesh. Maintains the roster in the manifest (cold-start-recovery.ts), and holds back frames that
+ * depend on state which is not synced yet.
+ *
+ * A held frame also blocks the later frames on its link, which to the protocols looks like a slow network. Effects are
+ * not held, so that all owners sync in parallel. Acknowledgments wait outside the link (effect-frames.ts), as does the
+ * primary's own vote for a batch (batch.ts).
+ */
+import { type MeshState, NO_MESH_ID } from '../../gossip/index.ts'
+import type { MeshEventLog } from '../membership/event-log.ts'
+import type { MeshDeps } from '../mesh/deps.ts'
+import type { Catalog } from '../scripting/catalog.ts'
+import type { Tombstones } from '../store/tombstones.ts'
+import type { OutputGate } from '../transport/link-ports.ts'
+import { type ColdStartRecovery, isReleased, toGossipState } from './cold-start-recovery.ts'
+import { DiskFailure } from './data-directory.ts'
+import type { Disk } from './disk.ts'
+import type { DiskOwner } from './manifest.ts'
+import { tailsSection, termsSection } from './mesh-sections.ts'
+import { HOLDERS_MAX, type Holder, REMOVED_MEMBERS_MAX, type Roster } from './roster.ts'
+import { removalsSection } from './sections.ts'
+import { StoredSecrets } from './stored-secrets.ts'
+
+export interface MeshDiskDeps extends MeshDeps {
+  readonly tombstones: Tombstones
+  readonly coldStart: ColdStartRecovery
+  readonly eventLog: MeshEventLog
+  readonly busAddress: string
+  readonly directives: { readonly catalog: Catalog; adopt(cause: string): void }
+}
+
+/** How long a node whose address has changed probes its previous address. */
+const [PROBE_MS, PROBE_POLL_MS] = [1000, 20]
+
+export class MeshDisk implements OutputGate {
+  readonly disk: Disk
+  readonly #deps: MeshDiskDeps
+  /** Whether this node has joined the mesh since it started. */
+  #hasJoined = false
+  /** The inputs from which the roster was last built. */
+  #rosterInputs: readonly unknown[] = []
+  #isShrinking = false
+  /** Until this record is synced, all frames wait. */
+  #recoveredLsn = 0
+
+  constructor(deps: MeshDiskDeps, disk: Disk) {
+    const { batches, directives, members, node, pool, replication, roles, tombstones } = deps
+    this.#deps = deps
+    this.disk = disk
+    disk.sections.push(removalsSection(node.space, tombstones))
+    disk.sections.push(termsSection(deps))
+    disk.sections.push(tailsSection(replication.atomic, node.space))
+    const { config, log, ports } = node.state
+    const { keys } = deps.settings
+    const secrets = new StoredSecrets({
+      keys,
+      log,
+      secret32: () => ports.secret32(),
+      requestSnapshot: () => disk.requestSnapshot(),
+    })
+    config.canStoreSecrets = keys.first !== undefined
+    disk.addCatalog(
+      'directives',
+      directives.catalog,
+      () => directives.adopt('restored CONFIG SET values from disk'),
+      secrets,
+    )
+    disk.hasPeers = () => roles.hasPeers
+    disk.onFullChanged = disk.log.onWake = () => deps.wake()
+    disk.log.onSynced = () => pool.context.onGateOpen()
+    batches.log = disk.log
+    pool.context.gate = this
+    pool.isAccepting = false
+    replication.migrating.isJoining = () => !this.#hasJoined
+    members.onReleased = (id) => this.#release(id)
+  }
+
+  get synced(): number {
+    return this.disk.log.synced
+  }
+
+  get syncing(): number {
+    return this.disk.log.syncing
+  }
+
+  /**
+   * Returns the LSN that a frame must wait for. Without a router there is no reply barrier for forwarded requests, so
+   * all frames wait. During a long script no record can be closed, so none do.
+   */
+  lsnFor(waitsForDisk: boolean): number {
+    const { pause, router } = this.#deps.node.state
+    if (pause.isOn) return 0
+    return waitsForDisk || router === null ? this.disk.log.requestSync() : this.#recoveredLsn
+  }
+
+  /**
+   * Slot recovery counted this primary's own copy of the pulled keys toward the quorum, so replies must wait until that
+   * copy is synced.
+   */
+  onRecovered(): void {
+    this.#recoveredLsn = this.disk.log.requestSync()
+  }
+
+  get #roster(): Roster | null {
+    return this.disk.manifest.current?.roll ?? null
+  }
+
+  /** The nodes that hold data of this node's mesh, according to its disk. */
+  get holders(): readonly Holder[] {
+    return this.#roster?.holders ?? []
+  }
+
+  /** Loads the disk. Peer links are refused until `done` is called. */
+  load(done: () => void): void {
+    const { busAddress: address, node, pool, settings, tombstones } = this.#deps
+    const { hasTombstones, owner: former } = this.disk.manifest.current ?? {}
+    const owner: DiskOwner = { id: settings.id, name: settings.name, address, layout: settings.layout }
+    if (hasTombstones) node.space.tombstones = tombstones
+    const load = (): void =>
+      this.disk.load(owner, () => {
+        this.#restore()
+        pool.isAccepting = true
+        done()
+      })
+    if (former?.id !== owner.id || former.address === address) load()
+    else this.#unlessRunningAt(former.address, load)
+  }
+
+  /** Detects a cloned disk, which has the original node's id and would push that node out of the mesh. */
+  #unlessRunningAt(address: string, run: () => void): void {
+    const { clock, pool } = this.#deps
+    const link = pool.probe(address)
+    const untilMs = clock.monotonicMs() + PROBE_MS
+    const poll = (): void => {
+      if (link.peerRefusal === 'identity')
+        throw new DiskFailure(
+          `the files in ${this.disk.stats.path} are a copy of those of the node at ${address}, which is running: give a new node an empty directory`,
+        )
+      if (link.state !== 'closed' && clock.monotonicMs() < untilMs) return clock.after(PROBE_POLL_MS, poll)
+      link.close('dropped')
+      run()
+    }
+    poll()
+  }
+
+  #restore(): void {
+    const { eventLog, membership, node } = this.#deps
+    const roster = this.#roster
+    if (roster === null) {
+      // The node stopped before its first roster was saved, so it has acknowledged none of these keys.
+      if (node.space.keyCount.some((count) => count > 0)) node.space.reset()
+      return
+    }
+    for (const { id, name } of roster.holders) eventLog.names.remember(id, name)
+    membership.restore(roster, toGossipState(roster.settings, roster.ended))
+  }
+
+  /** Called once gossip has started. */
+  onStarted(): void {
+    if (this.#roster !== null) this.#deps.coldStart.begin()
+  }
+
+  /** Must be called whenever the members may have changed, before slot recovery is notified. */
+  refreshRoster(): void {
+    const { members, membership, node, coldStart, settings } = this.#deps
+    const { agreement } = membership.generation
+    const { state, status } = agreement
+    if (this.disk.isLoading || (status !== 'up' && status !== 'leaving' && status !== 'exiting')) return
+    const { meshId, stage } = membership.identity
+    const inputs = [state.members, state.removals, state.settings, stage]
+    if (meshId === NO_MESH_ID || inputs.every((item, at) => item === this.#rosterInputs[at])) return
+    this.#rosterInputs = inputs
+    const present = this.#membersOf(state)
+    const former = [...(this.#roster?.holders ?? []), ...coldStart.holders].filter(
+      (holder) =>
+        !present.some(({ id }) => id === holder.id) && !isReleased(holder, state.removals.get(holder.id)),
+    )
+    const holders = [...present, ...new Map(former.map((item) => [item.id, item])).values()].slice(
+      0,
+      HOLDERS_MAX,
+    )
+    if (!this.#hasJoined) this.#onJoined(holders.map(({ id }) => id).filter((id) => id !== settings.id))
+    const ended = Array.from(state.removals, ([id, removal]) => ({ id, ...removal }))
+    const roster: Roster = {
+      meshId,
+      isWritten: stage === 'written',
+      birth: membership.self.birth,
+      replicationFactor: members.replicationFactor,
+      isDamaged: this.#roster?.isDamaged === true,
+      holders,
+      ended: ended.sort((a, b) => b.removedWallMs - a.removedWallMs).slice(0, REMOVED_MEMBERS_MAX),
+      settings: Array.from(state.settings, ([name, setting]) => ({ name, ...setting })),
+    }
+    const hasTombstones = members.hasOthers || node.space.tombstones !== null
+    const { manifest, log } = this.disk
+    if (
+      hasTombstones === manifest.current!.hasTombstones &&
+      JSON.stringify(roster) === JSON.stringify(this.#roster)
+    )
+      return
+    manifest.save({ roll: roster, hasTombstones }, log.hold())
+  }
+
+  /** Implements rule 3 of cold-start recovery (cold-start-recovery.ts). */
+  #onJoined(otherIds: readonly string[]): void {
+    const { membership, replication, coldStart, settings } = this.#deps
+    this.#hasJoined = true
+    coldStart.end()
+    membership.mayFound = true
+    if (otherIds.length > 0) replication.past.addEarliest([settings.id, ...otherIds])
+  }
+
+  #membersOf({ members }: MeshState): Holder[] {
+    const { names } = this.#deps.eventLog
+    return [...members.values()]
+      .filter(({ status, upNumber }) => upNumber > 0 && status !== 'down')
+      .map(({ address, birth, id, upNumber }) => ({
+        id,
+        name: names.of(id, address),
+        address,
+        birth,
+        upNumber,
+      }))
+  }
+
+  onTick(): void {
+    this.refreshRoster()
+    const { members, replication } = this.#deps
+    const roster = this.#roster
+    if (roster === null || this.#isShrinking || !members.isUp || !members.isReady) return
+    const isMember = ({ id }: Holder): boolean => members.isMember(id)
+    if (!roster.isDamaged && roster.holders.every(isMember)) return
+    if (!replication.hasRecovered || replication.atomic.tails.late.byScope.size > 0) return
+    const gone = roster.holders.filter((holder) => !isMember(holder))
+    this.#isShrinking = true
+    this.disk.log.whenSynced(() => {
+      this.#isShrinking = false
+      const isGone = (holder: Holder): boolean =>
+        gone.some(({ birth, id }) => id === holder.id && birth === holder.birth)
+      this.#patchRoster((current) => ({
+        isDamaged: false,
+        holders: current.holders.filter((item) => !isGone(item)),
+      }))
+    })
+  }
+
+  /**
+   * Called when an operator abandons the data of node `id`. Returns false if cold-start recovery does not depend on
+   * that node.
+   */
+  #release(id: string): boolean {
+    const { clock, meshTime, coldStart } = this.#deps
+    const holder = [...coldStart.holders, ...(this.#roster?.holders ?? [])].find((item) => item.id === id)
+    if (holder === undefined) return false
+    const removal = {
+      id,
+      birth: holder.birth,
+      removedWallMs: meshTime.nowMs() ?? clock.wallMs(),
+      address: '',
+      hasLeft: false,
+    } as const
+    this.#patchRoster(({ ended, holders }) => ({
+      holders: holders.filter((item) => item.id !== id),
+      ended: [removal, ...ended.filter((item) => item.id !== id)].slice(0, REMOVED_MEMBERS_MAX),
+    }))
+    return true
+  }
+
+  #patchRoster(changeOf: (roster: Roster) => Partial<Roster>): void {
+    const roster = this.#roster
+    if (roster !== null) this.disk.manifest.save({ roll: { ...roster, ...changeOf(roster) } }, () => {})
+  }
+
+  /** The previous mesh's keys are being dropped. Clearing the roster makes a restart drop any that remain on disk. */
+  onMeshChanged(): void {
+    const { membership, coldStart } = this.#deps
+    this.#hasJoined = false
+    this.#rosterInputs = []
+    coldStart.end()
+    membership.mayFound = true
+    this.disk.manifest.save({ roll: null }, this.disk.log.hold())
+  }
+}

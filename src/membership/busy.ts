@@ -1,0 +1,158 @@
+/**
+ * Distinguishes a node whose event loop is blocked by a long command from a dead one, so that clients wait instead of
+ * getting an error, as in Redis.
+ *
+ *   event loop -> heartbeats -> watchdog thread -> busy notices -> peers
+ *
+ * Peers that receive busy notices neither suspect the node nor close its link, and they pause the deadlines of requests
+ * waiting for it.
+ *
+ * A long script stops the ticks but not the event loop, so the loop itself notifies the peers that the thread skips:
+ * those in the same process and those behind a custom transport. Starting a thread at that point could be too late.
+ *
+ * After `busy-timeout` the notices stop, and peers treat the node like any other unresponsive node.
+ */
+import { isGone } from '../../gossip/index.ts'
+import type { MeshDeps } from '../mesh/deps.ts'
+import type { EdgeLinks } from '../mesh/edge/edge-links.ts'
+import type { Clock } from '../scheduling/clock.ts'
+import {
+  type BusyNotice,
+  BusyPeers,
+  type BusyPlan,
+  decodeBusyNotice,
+  encodeBusyNotice,
+  NOTICE_INTERVAL_MS,
+} from '../transport/busy-notice.ts'
+import type { MeshDatagrams } from '../transport/datagrams.ts'
+import { PausableClock } from '../transport/pausable-clock.ts'
+
+/** The thread that sends busy notices while the event loop of this node is blocked. */
+export interface BusyPort {
+  /** Signals that the event loop is running and will run again within `nextMs`. */
+  beat(nextMs: number): void
+  /** How long the thread has been awake since the last beat. Time in which the whole process was stopped does not count. */
+  awakeMs(): number
+  configure(plan: BusyPlan): void
+  /** Whether the thread sends notices to this peer. */
+  notifies(address: string): boolean
+}
+
+export interface MeshBusyDeps extends MeshDeps {
+  readonly datagrams: MeshDatagrams
+  readonly edgeLinks: EdgeLinks
+}
+
+export class MeshBusy {
+  readonly peers = new BusyPeers()
+  readonly clock: PausableClock
+  readonly #deps: MeshBusyDeps
+  readonly #notifier: BusyPort
+  readonly #isEdge: boolean
+  /** Unlike the timers of `deps.clock`, these run during a long script. */
+  readonly #after: Clock['after']
+  #plan: BusyPlan = { peers: [], birth: 0, limitMs: 0 }
+  /** How long busy notices were being sent between the last two ticks. */
+  #awakeMs = 0
+  /** How long the event loop itself has been sending them since the last tick. */
+  #notifiedMs = 0
+  #isNoticeDue = false
+
+  constructor(deps: MeshBusyDeps, notifier: BusyPort, after: Clock['after']) {
+    const { isEdge } = deps.settings
+    this.#isEdge = isEdge
+    this.#notifier = notifier
+    this.#deps = deps
+    this.#after = after
+    deps.node.state.pause.onStart = () => this.#notifySoon()
+    this.clock = new PausableClock(deps.clock.monotonicMs)
+    deps.node.state.config.onChange('busy-timeout', () => this.onMembers())
+    if (!isEdge) return
+    deps.handlers.bind('busy-notice', (_from, { fields }) => {
+      const [id, birth, sentMs] = fields as [string, number, number]
+      this.#onNotice({ id, generation: birth, sentMs })
+    })
+  }
+
+  /** Returns false if the datagram is not a busy notice. */
+  onDatagram(bytes: Uint8Array): boolean {
+    const notice = decodeBusyNotice(bytes)
+    if (notice !== undefined) this.#onNotice(notice)
+    return notice !== undefined
+  }
+
+  #onNotice(notice: BusyNotice): void {
+    const { clock, edgeLinks, membership, pool } = this.#deps
+    // A busy notice does not revive a member that is dead or gone: the member has to refute that itself.
+    if (this.#liveGenerationOf(notice.id) !== notice.generation) return
+    if (!this.peers.onNotice(notice, clock.monotonicMs())) return
+    membership.onPeerActivity(notice.id)
+    pool.onPeerActivity(notice.id)
+    edgeLinks.relayBusyNotice(notice)
+  }
+
+  #liveGenerationOf(id: string): number | undefined {
+    const { membership, peerStatuses } = this.#deps
+    // The data node that relays a notice has checked the liveness.
+    if (this.#isEdge) return peerStatuses.get(id)?.record.birth
+    const member = membership.generation.swim.get(id)
+    return member === undefined || isGone(member.liveness) ? undefined : member.record.birth
+  }
+
+  #notifySoon(): void {
+    const { birth, limitMs, peers } = this.#plan
+    const skippedPeers = peers.filter(({ address }) => !this.#notifier.notifies(address))
+    if (this.#isNoticeDue || skippedPeers.length === 0) return
+    this.#isNoticeDue = true
+    this.#after(NOTICE_INTERVAL_MS, () => {
+      const { clock, datagrams, node, settings } = this.#deps
+      this.#isNoticeDue = false
+      if (!node.state.pause.isOn || clock.monotonicMs() - this.clock.tickDueMs > limitMs) return
+      this.#notifiedMs += NOTICE_INTERVAL_MS
+      const notice = encodeBusyNotice({
+        id: settings.id,
+        generation: birth,
+        sentMs: Math.floor(clock.monotonicMs()),
+      })
+      for (const { address } of skippedPeers) datagrams.send(address, notice)
+      this.#notifySoon()
+    })
+  }
+
+  /** Whether busy notices were sent for at least half of this pause. */
+  wasReportedBusy(pauseMs: number): boolean {
+    return Math.max(this.#awakeMs, this.#notifiedMs, this.#notifier.awakeMs()) >= pauseMs / 2
+  }
+
+  isBusy(id: string): boolean {
+    return this.peers.isBusy(id, this.#deps.clock.monotonicMs())
+  }
+
+  onTick(nowMs: number): void {
+    this.#awakeMs = Math.max(this.#notifiedMs, this.#notifier.awakeMs())
+    this.#notifiedMs = 0
+    this.clock.onTick(nowMs, this.peers.isAnyBusy(nowMs))
+  }
+
+  expectTick(dueMs: number): void {
+    this.clock.tickDueMs = dueMs
+    this.#notifier.beat(dueMs - this.#deps.clock.monotonicMs())
+  }
+
+  /** Called when the live peers, their keys or `busy-timeout` have changed. */
+  onMembers(): void {
+    // No node waits for an edge node.
+    if (this.#isEdge) return
+    const { datagrams, peerStatuses, membership } = this.#deps
+    const peers = [...peerStatuses.all()]
+      .filter(({ isAlive }) => isAlive)
+      .map(({ id, record }) => ({ address: record.address, key: datagrams.keyFor(id) }))
+      .filter(({ key }) => key !== undefined || !datagrams.areSealed)
+    const limitMs = this.#deps.node.state.config.number('busy-timeout') * 1000
+    const { birth } = membership.self
+    const plan = { peers, birth, limitMs }
+    if (JSON.stringify(plan) === JSON.stringify(this.#plan)) return
+    this.#plan = plan
+    this.#notifier.configure(plan)
+  }
+}

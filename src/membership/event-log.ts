@@ -1,0 +1,323 @@
+/**
+ * Reports mesh events in the log and through MESH EVENTS. It builds this node's view of the mesh, and
+ * log/member-messages.ts decides which changes to report. It does no work while the mesh is stable.
+ */
+
+import { type GossipEvent, meshIdText, NO_MESH_ID } from '../../gossip/index.ts'
+import { type DropCounts, DroppedPackets } from '../log/dropped-packets.ts'
+import type { LogFields } from '../log/log.ts'
+import { MemberMessages } from '../log/member-messages.ts'
+import type { MemberState, MemberView, SeenNode } from '../log/member-texts.ts'
+import * as messages from '../log/member-texts.ts'
+import type { MessageLevel, OperatorLog } from '../log/operator-log.ts'
+import { placementMismatch } from '../log/placement-messages.ts'
+import type { MeshDeps } from '../mesh/deps.ts'
+import { PAUSE_MS } from '../replication/ownership/failover-timing.ts'
+import { NO_MEMBER, type OwnerLists } from '../replication/ownership/owners-table.ts'
+import { NO_PRIMARY, RECOVERING } from '../replication/ownership/slot-roles.ts'
+import type { MeshEvent } from '../session/mesh-interface.ts'
+import { SLOT_COUNT } from '../store/index/hash-slot.ts'
+import type { MeshBusy } from './busy.ts'
+import { NodeNames } from './node-names.ts'
+
+export interface EventLogDeps extends MeshDeps {
+  readonly busy: MeshBusy
+}
+
+const EVENTS_MAX = 256
+/** Poll interval while a change is waiting to be reported. */
+const POLL_INTERVAL_MS = 250
+/** Minimum interval between reports of a busy event loop. */
+const BUSY_LOG_INTERVAL_MS = 60_000
+/** Events that only an operator can fix. */
+const WARNINGS: ReadonlySet<string> = new Set(['id_conflict', 'key_worn'])
+const JOINING: ReadonlySet<string> = new Set(['joining', 'weakly-up'])
+
+export class MeshEventLog implements OperatorLog {
+  /** Datagrams dropped because their host is not allowed to connect. */
+  disallowedDatagramCount = 0
+  readonly names: NodeNames
+  readonly memberMessages: MemberMessages = new MemberMessages(this)
+  readonly #dropped = new DroppedPackets(this)
+  readonly #mesh: EventLogDeps
+  readonly #events: MeshEvent[] = []
+  /** Members whose removal was decided on this node, mapped to who decided: the split-brain resolver or an operator. */
+  readonly #locallyRemoved = new Map<string, string>()
+  #factor: number | undefined
+  #hasMode = false
+  #hasChanges = true
+  #lastPollMs = 0
+  #busyLoggedMs = Number.NEGATIVE_INFINITY
+  #lists: OwnerLists | undefined
+  #slotCounts: readonly number[] = []
+
+  constructor(mesh: EventLogDeps) {
+    this.#mesh = mesh
+    this.names = new NodeNames(mesh.settings, mesh.peerStatuses)
+    mesh.membership.events.subscribe((event) => this.#onGossip(event))
+  }
+
+  /** Newest last. */
+  get events(): readonly MeshEvent[] {
+    return this.#events
+  }
+
+  report(level: MessageLevel, event: string, message: string, fields?: LogFields): void {
+    this.#recordEvent(message, level === 'verbose')
+    this.#mesh.node.state.log.report(level, event, message, fields)
+  }
+
+  /** Called when anything about the members has changed. */
+  onMembersChanged(): void {
+    this.#hasChanges = true
+  }
+
+  onSettingsMismatch(name: string, directives: readonly string[]): void {
+    const fields = { nodes: [name], directives }
+    this.report('warning', 'other-settings', messages.settingsMismatch(name, directives), fields)
+  }
+
+  /** Called with the mesh's replication factor. */
+  onFactor(factor: number): void {
+    const former = this.#factor
+    const own = this.#mesh.settings.replicationFactor
+    this.#factor = factor
+    if (factor === (former ?? own)) return
+    const message =
+      former === undefined ? messages.factorMismatch('this node', own, factor) : messages.newFactor(factor)
+    this.report(former === undefined ? 'warning' : 'notice', 'replication-factor', message, { factor })
+  }
+
+  /** Called with the mesh's placement mode. Only the first value is compared with the local directive. */
+  onMode(mode: string): void {
+    const own = this.#mesh.settings.placement
+    if (this.#hasMode) return
+    this.#hasMode = true
+    if (own !== 'auto' && own !== mode)
+      this.report('warning', 'placement', placementMismatch('this node', own, mode))
+  }
+
+  onLag(lagMs: number): void {
+    // A starting node is busy, and no client waits for it yet.
+    if (lagMs < PAUSE_MS || !this.#mesh.isReady) return
+    const nowMs = this.#mesh.clock.monotonicMs()
+    const isBusy = this.#mesh.busy.wasReportedBusy(lagMs)
+    if (isBusy && nowMs - this.#busyLoggedMs < BUSY_LOG_INTERVAL_MS) return
+    if (isBusy) this.#busyLoggedMs = nowMs
+    this.report(isBusy ? 'notice' : 'warning', 'stood-still', messages.stalled(lagMs, isBusy), {
+      ms: Math.round(lagMs),
+    })
+  }
+
+  /** Gossip packets that this node dropped, by reason. */
+  get dropCounts(): DropCounts {
+    return { ...this.#mesh.membership.messenger.counters.dropped, stranger: this.disallowedDatagramCount }
+  }
+
+  onTick(nowMs: number): void {
+    this.#dropped.onTick(() => this.dropCounts, nowMs)
+    const isDue =
+      this.#hasChanges || (nowMs - this.#lastPollMs >= POLL_INTERVAL_MS && this.memberMessages.isWaiting)
+    // A leaving node does not report changes in other members.
+    if (!isDue || this.#mesh.members.decommission.state !== 'staying') return
+    this.#hasChanges = false
+    this.#lastPollMs = nowMs
+    this.memberMessages.poll(this.#buildView(), nowMs)
+  }
+
+  /** Keys sent since the process started, to nodes that missed them or own them now. */
+  get keysSent(): number {
+    const { contents, transfers } = this.#mesh.replication
+    return transfers.counters.keysOut + contents.counters.entries
+  }
+
+  /** Logs a leaving node's final line. `keysSentBefore` is the value of `keysSent` when it started to leave. */
+  logDeparture(keysSentBefore: number): void {
+    const slots = this.#mesh.members.decommission.abandonedCount
+    const keys = this.keysSent - keysSentBefore
+    this.report(slots > 0 ? 'warning' : 'notice', 'goodbye', messages.goodbye(keys, slots), { keys, slots })
+  }
+
+  #onGossip(event: GossipEvent): void {
+    this.#hasChanges = true
+    if (event.type === 'split_brain_decided') {
+      for (const id of event.decision.ids) this.#locallyRemoved.set(id, this.#mesh.settings.name)
+    }
+    if (event.type === 'member_forgotten' && this.#mesh.peerStatuses.get(event.id))
+      this.#locallyRemoved.set(event.id, 'an operator')
+    if (event.type === 'mesh_changed') this.#onMeshChanged(event.meshId, event.formerMeshId)
+    if (event.type === 'member_downed' || (event.type === 'member_removed' && this.#wasNotDowned(event)))
+      this.memberMessages.onRemoved(event.member.id, this.#deciderOf(event.member.id))
+    if (event.type === 'member_removed') this.#locallyRemoved.delete(event.member.id)
+    if ('record' in event && event.record !== undefined) this.names.learn(event.record.id)
+    const text = gossipText(event, this.names)
+    if (text === undefined) return
+    this.#recordEvent(text, !WARNINGS.has(event.type))
+    this.#mesh.node.state.log.report(WARNINGS.has(event.type) ? 'warning' : 'verbose', event.type, text)
+  }
+
+  #onMeshChanged(meshId: number, formerMeshId: number): void {
+    const fields = { mesh: meshIdText(meshId) }
+    this.#factor = undefined
+    if (formerMeshId !== NO_MESH_ID) {
+      const message = messages.leftMesh(meshIdText(formerMeshId))
+      this.report('notice', 'mesh-left', message, fields)
+    }
+    if (this.#mesh.membership.identity.stage !== 'joining')
+      this.report('notice', 'mesh-founded', messages.bootstrapped(fields.mesh), fields)
+  }
+
+  /** Detects forced removals that skip the `down` status: a forgotten member, or an exiting member that died. */
+  #wasNotDowned({ member, previous }: { member: { id: string }; previous: string }): boolean {
+    if (previous !== 'down' && this.#locallyRemoved.get(member.id) === 'an operator') return true
+    return previous === 'exiting' && this.#mesh.membership.generation.swim.get(member.id)?.liveness === 'dead'
+  }
+
+  /** All other removals are decisions of the mesh leader (as in Pekko), which is the same on all nodes. */
+  #deciderOf(id: string): string {
+    const { leaderId } = this.#mesh.membership.generation.agreement
+    return this.#locallyRemoved.get(id) ?? (leaderId === undefined ? 'the mesh' : this.names.of(leaderId))
+  }
+
+  #recordEvent(text: string, isVerbose: boolean): void {
+    if (this.#events.length === EVENTS_MAX) this.#events.shift()
+    this.#events.push({ atMs: this.#mesh.clock.wallMs(), text, isVerbose })
+  }
+
+  #buildView(): MemberView {
+    const { replication, members, roles } = this.#mesh
+    const { counters: sent } = replication.transfers
+    return {
+      isReady: (members.isReady || members.hasResigned) && members.isUp,
+      isEdge: this.#mesh.settings.isEdge,
+      others: this.#others(),
+      ...this.#unavailableKeys(),
+      isRecovered:
+        !roles.hasQuorumLoss && !roles.roles.includes(RECOVERING) && !roles.roles.includes(NO_PRIMARY),
+      serversFor: (ids) => this.#serversFor(ids),
+      keysReceived: sent.keysIn + replication.exchangeCounters.keysPulled,
+      keysSent: this.keysSent,
+    }
+  }
+
+  #others(): SeenNode[] {
+    const { peerStatuses, settings } = this.#mesh
+    const members = this.#mesh.members.agreed
+    const others: SeenNode[] = []
+    for (const { birth, id, status } of members.values()) {
+      if (id === settings.id || status === 'down' || JOINING.has(status)) continue
+      others.push({ id, birth, name: this.names.of(id), state: this.#stateOf(id, status) })
+    }
+    // A restarted node is briefly not a member although it was not removed, so report it as joining.
+    for (const { id, record } of peerStatuses.all()) {
+      const status = members.get(id)?.status ?? 'down'
+      const isJoining = (status === 'down' || JOINING.has(status)) && peerStatuses.mayHold(id)
+      if (isJoining) others.push({ id, birth: record.birth, name: this.names.of(id), state: 'joining' })
+    }
+    return others
+  }
+
+  #stateOf(id: string, status: string): MemberState {
+    const { peerStatuses, replication, membership } = this.#mesh
+    if (status !== 'up') return 'leaving'
+    if (!peerStatuses.mayHold(id)) return 'away'
+    if (membership.generation.swim.get(id)?.liveness === 'suspect') return 'suspect'
+    return peerStatuses.mayBePrimary(id) && !replication.hints.isBehind(id) ? 'ready' : 'catching-up'
+  }
+
+  /** Counts the slots without a reachable quorum of owners. This ignores primaries, so all nodes count the same way. */
+  #unavailableKeys(): Pick<MemberView, 'lostShare' | 'missingCount'> {
+    const { peerStatuses, roles } = this.#mesh
+    const counts = this.#countSlots(roles.lists)
+    let lostCount = 0
+    let missingCount = Number.POSITIVE_INFINITY
+    roles.lists.all.forEach((owners, list) => {
+      const quorum = (owners.length >> 1) + 1
+      const missing = quorum - owners.filter((id) => peerStatuses.mayHold(id)).length
+      if (missing <= 0) return
+      lostCount += counts[list]!
+      missingCount = Math.min(missingCount, missing)
+    })
+    return { lostShare: lostCount / SLOT_COUNT, missingCount: lostCount === 0 ? 0 : missingCount }
+  }
+
+  #countSlots(lists: OwnerLists): readonly number[] {
+    if (lists === this.#lists) return this.#slotCounts
+    const counts = lists.all.map(() => 0)
+    lists.forEachRange((start, end, list) => {
+      counts[list]! += end - start
+    })
+    this.#lists = lists
+    this.#slotCounts = counts
+    return counts
+  }
+
+  /** Names of the current primaries of the slots for which these nodes rank first. */
+  #serversFor(ids: readonly string[]): string[] {
+    const { primaries, table } = this.#mesh.roles
+    const { copies, members, owners } = table
+    const absent = new Set(ids.map((id) => members.indexOf(id)))
+    const servers = new Set<number>()
+    for (let slot = 0; slot < SLOT_COUNT; slot++) {
+      if (absent.has(owners[slot * copies]!) && primaries[slot] !== NO_MEMBER) servers.add(primaries[slot]!)
+    }
+    return [...servers].map((server) => this.names.of(members[server]!)).sort()
+  }
+}
+
+const PEER_EVENT_TEXTS: Readonly<Record<string, string>> = {
+  peer_joined: 'was discovered',
+  peer_alive: 'is alive again',
+  peer_suspect: 'is suspected to have failed',
+  peer_dead: 'is considered dead',
+  peer_left: 'has announced that it is leaving',
+  peer_updated: 'has updated its record',
+  peer_evicted: 'is forgotten',
+  member_forgotten: 'was declared permanently lost by an operator',
+  udp_blocked: 'cannot be reached over UDP: TCP is used instead',
+  udp_restored: 'can be reached over UDP again',
+}
+
+const MEMBER_EVENT_TEXTS: Readonly<Record<string, string>> = {
+  member_joined: 'is joining the mesh',
+  member_weakly_up: 'is admitted while other nodes are unreachable',
+  member_up: 'is a member of the mesh',
+  member_left: 'is leaving the mesh',
+  member_exited: 'has handed over its slots',
+  member_downed: 'is marked as down by the mesh',
+  member_removed: 'is no longer a member',
+  member_unreachable: 'is unreachable for at least one member',
+  member_reachable: 'is reachable for all members again',
+}
+
+/**
+ * Describes a gossip event for MESH EVENTS and the verbose log. Returns undefined for events that operators need not
+ * see.
+ */
+function gossipText(event: GossipEvent, names: NodeNames): string | undefined {
+  if ('member' in event) return `${names.of(event.member.id)} ${MEMBER_EVENT_TEXTS[event.type]}`
+  if ('id' in event) return `${names.of(event.id)} ${PEER_EVENT_TEXTS[event.type]}`
+  switch (event.type) {
+    case 'leader_changed':
+      return event.to === undefined
+        ? 'the mesh has no leader'
+        : `${names.of(event.to)} is the leader of the mesh`
+    case 'split_brain_decided':
+      return names.replaceIds(
+        `this node has resolved the partition: ${event.decision.action}, because ${event.decision.reason}`,
+      )
+    case 'self_downed':
+    case 'self_removed':
+      return 'the mesh has removed this node'
+    case 'self_reborn':
+      return 'this node is rejoining'
+    case 'self_left':
+      return 'this node has left the mesh'
+    case 'id_conflict':
+      return `another process at ${event.record.address} has the same name as this node: give each node its own --id`
+    case 'key_worn':
+      return 'the gossip key has encrypted too many packets: change it'
+    default:
+      return undefined
+  }
+}

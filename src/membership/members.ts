@@ -1,0 +1,548 @@
+/**
+ * Tracks mesh membership and this node's view of each peer, and derives the slot placement from them.
+ *
+ * Slot ownership depends only on the agreed membership, so it is the same on all nodes. The choice of primary depends
+ * on this node's local view of its peers.
+ */
+import {
+  type Address,
+  type GossipEvent,
+  type GossipPorts,
+  type LeasePort,
+  type MemberStatus,
+  Membership,
+  NO_MESH_ID,
+  type StateMember,
+} from '../../gossip/index.ts'
+import type { OnError } from '../assertion.ts'
+import { differingDirectives } from '../config/index.ts'
+import type { MeshReplication } from '../mesh/replication.ts'
+import type { Node } from '../node/node.ts'
+import { phaseOf } from '../placement/epoch.ts'
+import { Placement } from '../placement/placement.ts'
+import { PlacementCache } from '../placement/placement-cache.ts'
+import { planOf } from '../placement/plan.ts'
+import { REPLICATION_MAX } from '../placement/ring.ts'
+import { Decommission } from '../replication/rebalance/decommission.ts'
+import { encodeNodeMeta, type NodeMeta, PeerStatuses } from '../routing/peer-status.ts'
+import { hostOf, portOf } from '../session/announced-address.ts'
+import { PLACEMENT_MODES, type PlacementMode } from '../session/mesh-interface.ts'
+import type { Session } from '../session/session.ts'
+import type { Pool } from '../transport/pool.ts'
+import type { Verbs } from '../transport/verb-handlers.ts'
+import { verbs } from '../transport/verbs.ts'
+import type { ListedMember, MemberList } from './member-list.ts'
+import { dcOf, gossipLabel, type MeshSettings, priorityOf, weightOf, zoneOf } from './settings.ts'
+
+export interface MembersPorts extends Omit<GossipPorts, 'sendStream'> {
+  /** External lease that picks the surviving side of a partition, if the split-brain strategy uses one. */
+  readonly lease?: LeasePort | undefined
+  /** Maps equivalent addresses to one value, since a machine has several. By default all addresses are distinct. */
+  readonly placeOf?: (address: Address) => string
+  /** True if `host` is an address of this machine. Defaults to false. */
+  isThisMachine?(host: string): boolean
+  readonly onError: OnError
+}
+
+/** The pool and replication are created after the members, and are not read before gossip starts. */
+export interface MembersDeps {
+  readonly datagrams: { readonly gossipKeys: Uint8Array[]; readonly send: GossipPorts['sendDatagram'] }
+  readonly meshTime: { nowMs(): number | undefined }
+  readonly node: Node
+  readonly settings: MeshSettings
+  readonly busAddress: Address
+  readonly handlers: Verbs
+  readonly pool: Pool
+  readonly replication: MeshReplication
+  readonly eventLog: {
+    onSettingsMismatch(name: string, directives: readonly string[]): void
+    onFactor(factor: number): void
+    onMode(mode: PlacementMode): void
+  }
+  readonly placementController: { onSettings(): void }
+  readonly forgotten: { onForget(id: string): void }
+  wake(): void
+  /** `canDialChanged`: the peers or their addresses have changed, not only their statuses. */
+  onMembers(canDialChanged: boolean): void
+  /** Called when a peer is permanently evicted, to drop all state kept for it. */
+  onGone(id: string): void
+  forgetMesh(): void
+  readonly edgeLinks: { onMembers(): void }
+  readonly otherMeshes: { readonly refusal: string | undefined }
+}
+
+/** Mesh-wide settings: the effective replication factor, and the target that an operator requested. */
+const [FACTOR, TARGET_FACTOR] = ['replication-factor', 'wanted-replication-factor']
+
+/** Mesh-wide settings: the requested placement mode, and the mode at bootstrap. */
+export const [MODE, BOOTSTRAP_MODE] = ['placement', 'founding-placement']
+export const RING_SIZE = 'ring-size'
+/** The placement epoch in which a mesh with `placement auto` returns to `together`. */
+export const CONSOLIDATION_EPOCH = 'gathering-epoch'
+
+/** Shared by all nodes of one process. */
+const placements = new PlacementCache()
+
+export class MeshMembers {
+  readonly membership: Membership
+  readonly peerStatuses: PeerStatuses
+  placement = new Placement([], 0, new Uint16Array(0))
+  /** True once this node has caught up: it may be a primary, and its votes count. */
+  isReady = false
+  hasResigned = false
+  readonly decommission: Decommission
+  /** Counts peers that this node suspected or declared dead, and members that left or were removed. */
+  readonly counters = { suspected: 0, dead: 0, removed: 0 }
+  /**
+   * With persistence, called when an operator abandons a node's data. Returns false if the node is not a data holder
+   * (cold-start-recovery.ts).
+   */
+  onReleased: (id: string) => boolean = () => false
+  readonly #settings: MeshSettings
+  readonly #deps: MembersDeps
+  readonly #ports: MembersPorts
+  /** Last seen configuration hashes of peers whose configuration differed from ours, so each mismatch is reported once. */
+  readonly #peerConfigHashes = new Map<string, string>()
+  #isStalled = false
+  /** The agreed members at the last tick. */
+  #previousMembers: unknown
+  /** The member list received from a data node. Only set on edge nodes, which do not run gossip. */
+  #edgeMemberList: MemberList | undefined
+
+  constructor(deps: MembersDeps, ports: MembersPorts) {
+    const { busAddress: address, handlers, node, settings } = deps
+    const { idleMode, pause } = node.state
+    this.#deps = deps
+    this.#ports = ports
+    this.#settings = settings
+    const { id, membership, roles } = settings
+    this.membership = new Membership(
+      { id, address, roles, meta: this.#nodeMeta() },
+      {
+        cluster: gossipLabel(settings),
+        keys: deps.datagrams.gossipKeys,
+        lease: ports.lease,
+        expectedCount: settings.expectedCount,
+        needsAllSeeds: settings.needsAllSeeds,
+        settings: bootstrapSettings(settings),
+        holdsData: () =>
+          node.space.keyCount.some((count) => count > 0) || node.state.scripting.libraries.count > 0,
+        isBusy: () => pause.isOn,
+        seedless: () =>
+          [...this.peerStatuses.all()].flatMap(({ isAlive, nodeMeta, record }) =>
+            isAlive && nodeMeta.isSeedless ? record.address : [],
+          ),
+        receiverAt: (peerAddress) => deps.pool.idAt(peerAddress),
+        onListenerError: (error) => ports.onError('a gossip event', error),
+        onHeartbeatMissed: () => idleMode.end(),
+        ...(ports.placeOf && { placeOf: ports.placeOf }),
+        ...membership,
+      },
+      {
+        ...ports,
+        sharedTimeMs: () => deps.meshTime.nowMs(),
+        sendDatagram: deps.datagrams.send,
+        sendStream: (to, bytes) => {
+          // Copy the bytes: all packers share one buffer, and the frame header is packed before the body is read.
+          deps.pool.sendToAddress(to, verbs.gossip, [], Buffer.from(bytes))
+          deps.wake()
+        },
+      },
+    )
+    handlers.bind('gossip', (from, { body }) => this.membership.onStream(from.peer.address, body))
+    this.peerStatuses = new PeerStatuses(
+      id,
+      () => this.isReady,
+      (peerId) => this.#lastSeenMs(peerId),
+    )
+    this.decommission = new Decommission({
+      monotonicMs: ports.monotonicMs,
+      leave: () => this.membership.leave(true),
+      exit: () => this.membership.go(),
+      isOwner: () => this.placement.numberOf(id) >= 0,
+      pendingCount: () => deps.replication.migrating.pendingCount,
+    })
+    // Gossip continues during a long script, but its events must not change ownership until the script ends.
+    this.membership.events.subscribe((event) => {
+      if (event.type === 'mesh_changed' && event.formerMeshId === NO_MESH_ID)
+        deps.pool.announceMesh(this.membership.identity)
+      pause.run('data', () => this.#onGossip(event))
+    })
+  }
+
+  get agreed(): ReadonlyMap<string, StateMember> {
+    return (this.#edgeMemberList ?? this.membership.generation.agreement.state).members
+  }
+
+  get replicationFactor(): number {
+    return (
+      this.#edgeMemberList?.replicationFactor ?? this.#factorOf(FACTOR) ?? this.#settings.replicationFactor
+    )
+  }
+
+  get targetFactor(): number {
+    return this.#factorOf(TARGET_FACTOR) ?? this.replicationFactor
+  }
+
+  /** Returns false if this node is not a member. */
+  setReplicationFactor(factor: number): boolean {
+    return this.membership.generation.agreement.set(TARGET_FACTOR, String(factor))
+  }
+
+  get placementMode(): PlacementMode {
+    const modeName = this.#edgeMemberList?.placementMode ?? this.setting(MODE)
+    return PLACEMENT_MODES.find((mode) => mode === modeName) ?? this.#settings.placement
+  }
+
+  /** The placement mode, or `together` while a mesh in `auto` mode is returning to single-primary mode. */
+  get targetPlacement(): PlacementMode {
+    const mode = this.placementMode
+    const { number } = this.#deps.replication.placementSwitch.epoch
+    return mode === 'auto' && this.setting(CONSOLIDATION_EPOCH) === String(number) ? 'together' : mode
+  }
+
+  /** True if all slots have the same owners. When returning to single-primary mode, this holds before the epoch changes. */
+  get #hasOneGroup(): boolean {
+    return (
+      phaseOf(this.#deps.replication.placementSwitch.epoch) !== 'spread' ||
+      this.targetPlacement === 'together'
+    )
+  }
+
+  /** The nodes that would own the slots in single-primary mode. */
+  get singlePrimaryOwnerIds(): readonly string[] {
+    return this.#placementOf(['up'], true).members
+  }
+
+  /** If positive, only this many of the oldest members are on the ring, and the rest are standbys (placement-controller.ts). */
+  get ringSize(): number {
+    return this.#edgeMemberList?.ringSize ?? Number(this.setting(RING_SIZE)) >>> 0
+  }
+
+  /** Precomputes the ring of the given size, so that requests do not have to wait for it later. */
+  prepareRing(ringSize: number): void {
+    this.#placementOf(['up'], false, ringSize)
+  }
+
+  setting(name: string): string | undefined {
+    return this.membership.generation.agreement.state.settings.get(name)?.value
+  }
+
+  #factorOf(name: string): number | undefined {
+    const factor = Number(this.setting(name))
+    return Number.isInteger(factor) && factor >= 1 && factor <= REPLICATION_MAX ? factor : undefined
+  }
+
+  /**
+   * The leader changes the factor in steps of one, each after all members have seen the previous step. A lagging node's
+   * quorum therefore always overlaps the other nodes' quorums, as in Raft membership changes (thesis, 4.1).
+   */
+  #stepFactor(): void {
+    const { agreement } = this.membership.generation
+    const step = Math.sign(this.targetFactor - this.replicationFactor)
+    if (step === 0 || agreement.leaderId !== this.#settings.id) return
+    const isSeen = agreement.state.seen.size === agreement.state.members.size
+    const areReady = this.placement.members.every((id) => this.peerStatuses.mayBePrimary(id))
+    if (isSeen && areReady && this.#deps.replication.hasRecovered)
+      agreement.set(FACTOR, String(this.replicationFactor + step))
+  }
+
+  /** Returns the member list to send to edge nodes. Empty while this node is not a member itself. */
+  listMembers(): ListedMember[] {
+    const { membership, peerStatuses } = this
+    const isMember = (membership.generation.agreement.status ?? 'down') !== 'down'
+    if (!isMember || this.#deps.otherMeshes.refusal !== undefined) return []
+    return [...this.agreed.values()].map((member) => {
+      const { id } = member
+      const record = id === this.#settings.id ? membership.self : peerStatuses.get(id)?.record
+      const eligibility = { mayHold: peerStatuses.mayHold(id), mayBePrimary: peerStatuses.mayBePrimary(id) }
+      return {
+        incarnation: 0,
+        meta: new Uint8Array(0),
+        ...member,
+        ...record,
+        roles: member.roles,
+        ...eligibility,
+      }
+    })
+  }
+
+  /** Applies a member list from a data node. On an edge node this replaces all gossip events. */
+  applyMemberList(list: MemberList): void {
+    for (const id of this.agreed.keys()) if (!list.members.has(id)) this.#onEvicted(id)
+    this.#edgeMemberList = list
+    this.#deps.replication.placementSwitch.follow({ number: list.epoch, term: 0 })
+    for (const member of list.members.values()) this.peerStatuses.onGossip(member, member.mayHold)
+    this.onAgreed()
+  }
+
+  /**
+   * Declares a node permanently gone: the operator accepts losing any data that only it had. Returns false if the node
+   * is unknown.
+   */
+  forget(id: string): boolean {
+    this.#deps.forgotten.onForget(id)
+    const wasAwaited = this.#deps.replication.markDataLost(id)
+    const wasHolder = this.onReleased(id)
+    return this.membership.forget(id) || wasAwaited || wasHolder
+  }
+
+  #onEvicted(id: string): void {
+    this.peerStatuses.forget(id)
+    this.#peerConfigHashes.delete(id)
+    this.#deps.onGone(id)
+  }
+
+  get isUp(): boolean {
+    return this.#edgeMemberList !== undefined || this.membership.generation.agreement.status === 'up'
+  }
+
+  /**
+   * True if this node is the only owner of every slot. Having no effects to replicate does not imply this: the same is
+   * true of a node without slots, and of any node when the replication factor is 1.
+   */
+  get isAlone(): boolean {
+    const { members } = this.placement
+    return this.isReady && this.isUp && members.length === 1 && members[0] === this.#settings.id
+  }
+
+  get hasOthers(): boolean {
+    return [...this.agreed.keys()].some((id) => id !== this.#settings.id)
+  }
+
+  /** Includes nodes that are leaving, but not nodes that are awaiting admission. */
+  isMember(id: string): boolean {
+    const status = this.agreed.get(id)?.status
+    return id === this.#settings.id || status === 'up' || status === 'leaving' || status === 'exiting'
+  }
+
+  onTick(nowMs: number): void {
+    this.decommission.onTick(nowMs)
+    this.#stepFactor()
+    const { members } = this.membership.generation.agreement.state
+    // Ownership can depend on member age, and no event fires when a gossip merge changes an age.
+    if ((this.#hasOneGroup || this.ringSize > 0) && members !== this.#previousMembers)
+      this.#updatePlacementIfChanged()
+    this.#previousMembers = members
+  }
+
+  #updatePlacementIfChanged(): void {
+    if (this.#placementOf(['up']).fingerprint !== this.placement.fingerprint) this.onAgreed()
+  }
+
+  /** Announces that this node has caught up with the other owners of its slots. Returns false if it is not a member yet. */
+  becomeReady(): boolean {
+    if (this.isReady || !this.isUp || this.hasResigned) return this.isReady
+    this.isReady = true
+    if (!this.#settings.isEdge) this.membership.updateSelf({ meta: this.#nodeMeta() })
+    this.#deps.onMembers(false)
+    return true
+  }
+
+  /** Steps down before a shutdown with persistence. This node remains an owner, but other owners become the primaries. */
+  resign(): void {
+    this.hasResigned = true
+    this.isReady = false
+    this.membership.updateSelf({ meta: this.#nodeMeta() })
+    this.#deps.onMembers(false)
+  }
+
+  /** Announces whether this node is failing to serve slots for which it is the primary. */
+  announceStalled(isStalled: boolean): void {
+    if (isStalled === this.#isStalled) return
+    this.#isStalled = isStalled
+    this.membership.updateSelf({ meta: this.#nodeMeta() })
+    this.#deps.edgeLinks.onMembers()
+  }
+
+  /** The address `host:port` at which clients reach the node. */
+  clientAddressOf(id: string, session: Session): string | undefined {
+    const nodeMeta = this.peerStatuses.get(id)?.nodeMeta
+    if (nodeMeta === undefined) return undefined
+    const { clientPort, host, tlsPort = 0 } = nodeMeta
+    const port = portOf({ port: clientPort, tlsPort }, session)
+    if (port === 0) return undefined
+    return `${hostOf({ host, listensOnAll: this.listensOnAll(nodeMeta) }, session)}:${port}`
+  }
+
+  /** Returns 0 for a node on another machine, which cannot be reached through this machine's addresses. */
+  listensOnAll({ host, listensOnAll = 0 }: NodeMeta): number {
+    return listensOnAll !== 0 && this.#ports.isThisMachine?.(host) ? listensOnAll : 0
+  }
+
+  /** Reachable peers that can accept replicated data. */
+  get reachableIds(): string[] {
+    return [...this.peerStatuses.all()].map(({ id }) => id).filter((id) => this.peerStatuses.mayHold(id))
+  }
+
+  get isAnyUnavailable(): boolean {
+    return [...this.peerStatuses.all()].some(({ id }) => !this.peerStatuses.mayBePrimary(id))
+  }
+
+  /**
+   * True if a member is unreachable, or if a node was removed without leaving gracefully and so may return with its
+   * data.
+   */
+  get isAnyMissing(): boolean {
+    const isUnreachable = [...this.peerStatuses.all()].some(({ id }) => !this.peerStatuses.mayHold(id))
+    return isUnreachable || this.membership.generation.agreement.formerMembers.some(({ hasLeft }) => !hasLeft)
+  }
+
+  /** When the last heartbeat of the peer arrived. */
+  lastHeartbeatMs(id: string): number {
+    return this.membership.heartbeats?.peer(id)?.lastSeenMs ?? Number.NEGATIVE_INFINITY
+  }
+
+  /** Time of the last heartbeat or frame received from the peer. */
+  #lastSeenMs(id: string): number {
+    return Math.max(
+      this.lastHeartbeatMs(id),
+      this.#deps.pool.to(id)?.lastReceivedAtMs ?? Number.NEGATIVE_INFINITY,
+    )
+  }
+
+  #nodeMeta(): Buffer {
+    const { client, httpPort, httpsPort, configHashes: marks, name } = this.#settings
+    return encodeNodeMeta({
+      clientPort: client.port || this.#deps.node.state.port,
+      httpPort,
+      tlsPort: client.tlsPort,
+      httpsPort,
+      isReady: this.isReady,
+      isStalled: this.#isStalled,
+      isSeedless: this.isReady && !this.membership.hasSeeds,
+      host: client.host,
+      name,
+      marks,
+      listensOnAll: client.listensOnAll,
+      hostname: client.hostname === client.host ? '' : client.hostname,
+    })
+  }
+
+  #compareSettings(id: string): void {
+    const { marks, name } = this.peerStatuses.get(id)!.nodeMeta
+    if (marks === undefined || marks === (this.#peerConfigHashes.get(id) ?? this.#settings.configHashes))
+      return
+    this.#peerConfigHashes.set(id, marks)
+    const directives = differingDirectives(this.#settings.configHashes, marks)
+    if (directives.length > 0) this.#deps.eventLog.onSettingsMismatch(name || id, directives)
+  }
+
+  #onGossip(event: GossipEvent): void {
+    if (event.type === 'peer_suspect') this.counters.suspected++
+    else if (event.type === 'peer_dead') this.counters.dead++
+    else if (event.type === 'member_removed') this.counters.removed++
+    switch (event.type) {
+      case 'peer_joined':
+      case 'peer_alive':
+      case 'peer_updated':
+        this.peerStatuses.onGossip(event.record!, true)
+        this.#compareSettings(event.id)
+        return this.#deps.onMembers(true)
+      case 'peer_suspect':
+      case 'peer_dead':
+      case 'peer_left':
+        if (event.record !== undefined)
+          this.peerStatuses.onGossip(event.record, event.type === 'peer_suspect')
+        return this.#deps.onMembers(false)
+      case 'peer_evicted':
+        this.#onEvicted(event.id)
+        return this.#deps.onMembers(true)
+      case 'member_joined':
+        // The new member will soon own slots. Compute that placement now, so that requests wait less at the change.
+        return void this.#placementOf(['up', 'joining'])
+      case 'member_up':
+      case 'member_left':
+      case 'member_downed':
+        return this.onAgreed()
+      case 'member_exited':
+        this.onAgreed()
+        return void this.#deps.replication.markDataLost(event.member.id)
+      case 'member_removed':
+        this.onAgreed()
+        if (event.previous === 'exiting') this.#deps.replication.markDataLost(event.member.id)
+        return
+      case 'settings_changed':
+        this.#deps.eventLog.onFactor(this.replicationFactor)
+        this.#deps.eventLog.onMode(this.placementMode)
+        return this.onAgreed()
+      case 'member_forgotten':
+        return void this.#deps.replication.markDataLost(event.id)
+      case 'mesh_changed':
+        return event.formerMeshId === NO_MESH_ID ? undefined : this.#forgetMesh()
+      case 'self_downed':
+      case 'self_removed':
+        this.isReady = false
+        this.#deps.replication.onSelfRemoved()
+        return this.onAgreed()
+      case 'self_reborn':
+        this.membership.updateSelf({ meta: this.#nodeMeta() })
+        return this.onAgreed()
+      default:
+    }
+  }
+
+  #forgetMesh(): void {
+    const { pool, replication } = this.#deps
+    this.isReady = false
+    for (const { id } of [...this.peerStatuses.all()]) {
+      if (this.membership.generation.swim.get(id) !== undefined) continue
+      replication.markDataLost(id)
+      this.#onEvicted(id)
+    }
+    this.onAgreed()
+    pool.closeLinks()
+    this.#deps.forgetMesh()
+  }
+
+  /** The placement of all members with one of these statuses. */
+  #placementOf(
+    statuses: readonly MemberStatus[],
+    isSinglePrimary = this.#hasOneGroup,
+    ringSize = this.ringSize,
+  ): Placement {
+    const { self } = this.membership
+    // A leaving member owns no slots: it hands off its data first. A restarted node does not inherit the slots of its
+    // previous generation until it is readmitted. Otherwise both the nodes that removed it and those that missed the
+    // removal would count it.
+    const owning = [...this.agreed.values()].filter(({ birth, id, status }) => {
+      return statuses.includes(status) && (id !== self.id || birth === self.birth)
+    })
+    const { replicationFactor } = this
+    if (isSinglePrimary || ringSize > 0)
+      owning.sort((a, b) => a.upNumber - b.upNumber || (a.id < b.id ? -1 : 1))
+    if (!isSinglePrimary && ringSize > 0) owning.splice(Math.max(ringSize, replicationFactor))
+    const members = owning.map(({ id, roles }) => ({
+      id,
+      weight: weightOf(roles),
+      priority: priorityOf(roles),
+      zone: zoneOf(roles),
+      dc: dcOf(roles),
+    }))
+    return placements.of(members, {
+      replicationFactor,
+      isSinglePrimary,
+      keyGroups: this.#settings.keyGroups,
+      epoch: this.#deps.replication.placementSwitch.epoch.number,
+    })
+  }
+
+  /** Recomputes slot ownership after a change to the agreed members, the settings or the epoch. */
+  onAgreed(): void {
+    this.#deps.placementController.onSettings()
+    const placement = this.#placementOf(['up'])
+    if (placement.fingerprint !== this.placement.fingerprint) {
+      const { past, rebalance } = this.#deps.replication
+      for (const { id, record } of this.peerStatuses.all()) past.onGeneration(id, record.birth)
+      rebalance.onPlaced(planOf(this.placement, placement))
+      this.placement = placement
+    }
+    // A node without slots has nothing to catch up with.
+    if (placement.numberOf(this.#settings.id) === -1 && placement.copies > 0) this.becomeReady()
+    this.#deps.onMembers(true)
+  }
+}
+
+function bootstrapSettings({ placement, replicationFactor }: MeshSettings): Record<string, string> {
+  return { [FACTOR]: String(replicationFactor), [MODE]: placement, [BOOTSTRAP_MODE]: placement }
+}

@@ -1,0 +1,178 @@
+/**
+ * Handles contact with another mesh that has the same name and secret but a different id (gossip/mesh-identity.ts).
+ *
+ * Two meshes never establish a link, but the handshake reveals each to the other. If both have data, they remain
+ * separate until an operator dissolves one. Meanwhile clients would get different replies from different nodes. A node
+ * therefore stops serving if the other mesh is older and lists it as a member, which means that it restarted while
+ * partitioned.
+ *
+ * To stop a node, the older mesh needs either a quorum or a disk that lists the node. In the latter case it has data to
+ * recover even if only one of its nodes is running. However, a disk alone cannot stop a mesh that the disk's node has
+ * been a member of: that node was merely started with a stale data directory.
+ */
+import {
+  type Address,
+  type MeshIdentity,
+  meshIdText,
+  NO_IDENTITY,
+  NO_MESH_ID,
+} from '../../../gossip/index.ts'
+import type { Holder } from '../../disk/roster.ts'
+import type { MeshEventLog } from '../../membership/event-log.ts'
+import { OTHER_MESH } from '../../routing/forwarding/refusals.ts'
+import type { OtherMesh } from '../../session/mesh-interface.ts'
+import type { MeshCheck, PeerIdentity, PeerMesh } from '../../transport/link-ports.ts'
+import type { MeshDeps } from '../deps.ts'
+import { twoMeshes } from '../management/health.ts'
+
+export interface OtherMeshesDeps extends MeshDeps {
+  readonly eventLog: MeshEventLog
+  readonly readiness: { readonly hasQuorum: boolean }
+  readonly disk: { readonly holders: readonly Holder[] } | undefined
+  soon(run: () => void): void
+  /** Tells the other members to dissolve this mesh too. */
+  onDissolving(meshId: string): void
+}
+
+type NodeName = Pick<Holder, 'address' | 'id'>
+
+interface ForeignNode extends PeerMesh {
+  readonly address: Address
+  readonly lastSeenMs: number
+}
+
+/** How long a foreign node is remembered. Members try to contact a missing node every two seconds. */
+const RETENTION_MS = 30_000
+export const FOREIGN_NODES_MAX = 64
+/** Gives the other members time to receive the dissolve request before their links are closed. */
+const DISSOLVE_DELAY_MS = 1000
+
+export class OtherMeshes implements MeshCheck {
+  readonly #deps: OtherMeshesDeps
+  /** Members of other meshes that will not merge with this one, keyed by node id. */
+  readonly #foreignNodes = new Map<string, ForeignNode>()
+  /** Another mesh that an operator has dissolved through a node of this one. */
+  #meshToDissolve = { meshId: NO_MESH_ID, untilMs: 0 }
+  #dissolveAtMs: number | undefined
+  #wasStopped = false
+
+  constructor(deps: OtherMeshesDeps) {
+    this.#deps = deps
+  }
+
+  get count(): number {
+    return this.#foreignNodes.size
+  }
+
+  /** The error to return for all requests with keys, or undefined if this node may serve. */
+  get refusal(): string | undefined {
+    if (this.#dissolveAtMs !== undefined) return OTHER_MESH
+    if (this.#foreignNodes.size === 0) return undefined
+    const ownMeshId = this.#deps.membership.identity.meshId
+    const mustStop = ({ demand, meshId }: ForeignNode): boolean => demand === 'stop' && meshId < ownMeshId
+    return [...this.#foreignNodes.values()].some(mustStop) ? OTHER_MESH : undefined
+  }
+
+  /** One of the other meshes, with the bus addresses of its known nodes. */
+  get first(): OtherMesh | null {
+    const all = [...this.#foreignNodes.values()]
+    if (all.length === 0) return null
+    const { meshId } = all[0]!
+    const addresses = all.filter((node) => node.meshId === meshId).map(({ address }) => address)
+    return { meshId: meshIdText(meshId), addresses }
+  }
+
+  describeTo(peer: PeerIdentity): PeerMesh {
+    const { clock, disk, membership, readiness, settings } = this.#deps
+    if (settings.isEdge) return { ...NO_IDENTITY, demand: 'none' }
+    const { identity } = membership
+    const shouldDissolve = this.#foreignNodes.get(peer.id)?.meshId === this.#meshToDissolve.meshId
+    if (shouldDissolve && clock.monotonicMs() < this.#meshToDissolve.untilMs)
+      return { ...identity, demand: 'dissolve' }
+    if (readiness.hasQuorum && this.#isRecentMember(peer)) return { ...identity, demand: 'stop' }
+    return {
+      ...identity,
+      demand: disk !== undefined && isAmong(peer, disk.holders) ? 'stop-if-unknown' : 'none',
+    }
+  }
+
+  /** True if the node is a current or recent member of this mesh. */
+  #isRecentMember(node: NodeName): boolean {
+    const { formerMembers, state } = this.#deps.membership.generation.agreement
+    return isAmong(node, [...state.members.values(), ...formerMembers])
+  }
+
+  admits(peer: PeerIdentity, mesh: PeerMesh): boolean {
+    const { membership, settings, soon } = this.#deps
+    if (settings.isEdge || peer.isEdge) return true
+    if (membership.isOtherMesh(mesh)) {
+      // Deferred, because switching to another mesh closes all links.
+      soon(() => this.#onOtherMesh(peer, mesh))
+      return false
+    }
+    if (this.#foreignNodes.delete(peer.id)) soon(() => this.#deps.onMembers(false))
+    return membership.onMeshDiscovered(peer.address, mesh)
+  }
+
+  /** Discards the data of this mesh or another one at an operator's request. Returns false if the mesh id is unknown. */
+  dissolve(targetMeshId: string): boolean {
+    const { clock, membership } = this.#deps
+    const isTarget = ({ meshId }: MeshIdentity): boolean => meshIdText(meshId) === targetMeshId
+    if (isTarget(membership.identity)) {
+      this.#dissolveAtMs ??= clock.monotonicMs() + DISSOLVE_DELAY_MS
+      this.#deps.onMembers(false)
+      return true
+    }
+    const meshId = [...this.#foreignNodes.values()].find(isTarget)?.meshId
+    if (meshId !== undefined) this.#meshToDissolve = { meshId, untilMs: clock.monotonicMs() + RETENTION_MS }
+    return meshId !== undefined
+  }
+
+  onTick(nowMs: number): void {
+    if (this.#foreignNodes.size === 0 && this.#dissolveAtMs === undefined) return
+    const { batches, forwards, membership, replication } = this.#deps
+    for (const [id, { lastSeenMs }] of this.#foreignNodes) {
+      if (nowMs - lastSeenMs > RETENTION_MS && this.#foreignNodes.delete(id)) this.#deps.onMembers(false)
+    }
+    // Wait for in-flight writes, which would otherwise carry over into the next mesh.
+    const isQuiet = batches.waitingCount + forwards.count + replication.uncommitted.size === 0
+    if (!isQuiet || nowMs < (this.#dissolveAtMs ?? Number.POSITIVE_INFINITY)) return
+    const addresses = [...this.#foreignNodes.values()].map(({ address }) => address)
+    this.#dissolveAtMs = undefined
+    membership.dissolve()
+    for (const address of addresses) membership.meet(address)
+  }
+
+  /** Also cancels a pending dissolve, which applied to the previous mesh. */
+  onMeshChanged(): void {
+    this.#foreignNodes.clear()
+    this.#dissolveAtMs = undefined
+  }
+
+  #onOtherMesh({ address, id }: PeerIdentity, mesh: PeerMesh): void {
+    const { clock, eventLog, membership } = this.#deps
+    if (membership.onMeshDiscovered(address, mesh)) return
+    // Unless both meshes have data, one is about to join the other.
+    if (mesh.stage !== 'written' || membership.identity.stage !== 'written') return
+    const isFirstContact = this.#foreignNodes.size === 0
+    const demand =
+      mesh.demand === 'stop-if-unknown' && !this.#isRecentMember({ address, id }) ? 'stop' : mesh.demand
+    if (this.#foreignNodes.size < FOREIGN_NODES_MAX || this.#foreignNodes.has(id))
+      this.#foreignNodes.set(id, { ...mesh, demand, address, lastSeenMs: clock.monotonicMs() })
+    const ownMeshId = meshIdText(membership.identity.meshId)
+    const isStopped = this.refusal !== undefined
+    if (isFirstContact || isStopped !== this.#wasStopped) {
+      const { advice, text } = twoMeshes(ownMeshId, this.first!)
+      const consequence = isStopped ? ' This node has stopped serving.' : ''
+      eventLog.report('warning', 'other-mesh', `${text}${consequence} ${advice}`, { address })
+      this.#wasStopped = isStopped
+      this.#deps.onMembers(false)
+    }
+    if (mesh.demand !== 'dissolve' || this.#dissolveAtMs !== undefined) return
+    this.#deps.onDissolving(ownMeshId)
+  }
+}
+
+function isAmong(node: NodeName, nodes: readonly NodeName[]): boolean {
+  return nodes.some(({ address, id }) => id === node.id || address === node.address)
+}

@@ -1,0 +1,357 @@
+/**
+ * Decides when the mesh switches between single-primary mode (`together`) and sharded mode (`spread`).
+ * placement-switch.ts performs the switch.
+ *
+ * The mode is a mesh-wide setting, taken from the bootstrapping node's configuration or from the latest operator
+ * command. With `auto`, a mesh starts in single-primary mode and shards once it has more data nodes than its
+ * replication factor, unless the placement guard has detected a request that needs a single primary. Detections are
+ * stored in a mesh-wide setting too, so every later primary sees them. Only the primary of all slots starts a switch.
+ * The mesh returns to single-primary mode when graceful departures leave no more data nodes than the replication factor
+ * (expected-nodes.ts).
+ *
+ * The switch itself moves no keys, because the ring initially contains only the previous owners. Standbys are then
+ * added one at a time, like joining nodes. If they were added together, many slots would have to be copied before they
+ * could be served, and requests would stall for seconds.
+ */
+import type { MeshState } from '../../../gossip/index.ts'
+import { needsOnePrimary, placementText, tooLargeForSinglePrimary } from '../../log/placement-messages.ts'
+import type { MeshEventLog } from '../../membership/event-log.ts'
+import {
+  type ExpectedNodes,
+  encodeExpectedNodes,
+  updateExpectedNodes,
+} from '../../membership/expected-nodes.ts'
+import { BOOTSTRAP_MODE, CONSOLIDATION_EPOCH, MODE, RING_SIZE } from '../../membership/members.ts'
+import { weightOf } from '../../membership/settings.ts'
+import { FIRST_SPREAD_EPOCH, phaseOf } from '../../placement/epoch.ts'
+import { SERVING } from '../../replication/ownership/slot-roles.ts'
+import { type Example, PlacementGuard } from '../../routing/placement-guard.ts'
+import type { NamedNode, PlacementMode, PlacementStatus } from '../../session/mesh-interface.ts'
+import type { MeshDeps } from '../deps.ts'
+import { type Management, outputOf, type Replies } from '../management/management.ts'
+
+export interface PlacementDeps extends MeshDeps {
+  readonly eventLog: MeshEventLog
+  readonly management: Management
+  readonly readiness: { readonly isReady: boolean }
+}
+
+/** Mesh-wide setting: the time of the guard's last detection, followed by example requests. */
+const ONE_PRIMARY = 'needs-one-primary'
+/** Mesh-wide setting (see expected-nodes.ts). */
+const EXPECTED_NODES = 'expected-nodes'
+
+/** Longer than a month, so that monthly jobs count. */
+const DETECTION_TTL_MS = 35 * 86_400_000
+const EXAMPLES_MAX = 5
+/**
+ * The guard is disabled after each detection: briefly at first, while examples are being collected, and later for an
+ * hour.
+ */
+const [SHORT_COOLDOWN_COUNT, SHORT_COOLDOWN_MS, LONG_COOLDOWN_MS] = [30, 1000, 3_600_000]
+const POLL_INTERVAL_MS = 250
+const NOT_A_MEMBER = 'this node is not a member of the mesh: send the request to a data node'
+
+interface Detections {
+  readonly lastMs: number
+  readonly examples: readonly Example[]
+}
+
+export class PlacementController {
+  readonly #deps: PlacementDeps
+  readonly #guard: PlacementGuard
+  /** An example detected locally that is not yet stored in the mesh-wide setting. */
+  #pendingExample: Example | undefined
+  #detectionCount = 0
+  #cooldownUntilMs = 0
+  /** When this node first saw that the mesh has data, and that it has more data nodes than the replication factor. */
+  #hasDataSinceMs: number | undefined
+  #outgrownSinceMs: number | undefined
+  /** Leader only: the expected nodes, cached per gossip state, and the time at which the mesh was scaled down. */
+  #expected: { readonly state: MeshState; readonly nodes: ExpectedNodes } | undefined
+  #scaledDownMs: number | undefined
+  #queriedMs = Number.NEGATIVE_INFINITY
+  #preparedSize = -1
+  #logged = ''
+
+  constructor(deps: PlacementDeps) {
+    this.#deps = deps
+    this.#guard = new PlacementGuard(deps.node.executor.call, (example) => {
+      this.#pendingExample ??= example.map((arg) => arg.replace(/[^!-~]|[|,]/g, '?') || '?')
+      deps.node.state.guard = null
+    })
+  }
+
+  get status(): PlacementStatus {
+    const { clock, eventLog, members, replication, roles } = this.#deps
+    const phase = phaseOf(replication.placementSwitch.epoch)
+    const mode = members.placementMode
+    const primaryId = roles.isSinglePrimary ? roles.primaryId(0) : undefined
+    const standbyIds = this.#dataNodeIds.filter((id) => members.placement.numberOf(id) < 0)
+    const dueMs = this.#shardingDueMs
+    return {
+      mode,
+      phase:
+        phase !== 'spread'
+          ? phase
+          : members.targetPlacement === 'together'
+            ? 'gathering'
+            : members.ringSize > 0
+              ? 'spreading'
+              : phase,
+      primary: primaryId === undefined ? null : eventLog.names.of(primaryId),
+      standbys: standbyIds.map((id) => eventLog.names.of(id)).sort(),
+      spreadsInMs: dueMs === undefined ? null : Math.max(0, Math.round(dueMs - clock.monotonicMs())),
+      requests: (this.#detections?.examples ?? []).map((example) => example.join(' ')),
+      lastRequestAtMs: this.#detections?.lastMs ?? 0,
+    }
+  }
+
+  /**
+   * Handles an operator's request to change the mode. `done` receives the reason if it is refused, and may be called
+   * synchronously.
+   */
+  request(mode: PlacementMode, isForced: boolean, done: (refusal: string | undefined) => void): void {
+    const { management, node, readiness, roles, settings } = this.#deps
+    const { requests } = this.status
+    const applyMode = (): void => done(this.setMode(mode) ? undefined : NOT_A_MEMBER)
+    if (settings.isEdge) return done(NOT_A_MEMBER)
+    if (!readiness.isReady) return done('this node is not ready: see hypercache status')
+    if (mode === 'spread' && roles.isSinglePrimary && requests.length > 0 && !isForced)
+      return done(needsOnePrimary(requests))
+    if (mode !== 'together' || roles.isSinglePrimary) return applyMode()
+    const members = node.state.mesh.nodes().filter(({ weight }) => weight > 0)
+    management.requestAll(members, 'report', {}, (replies) => {
+      const refusal = this.#checkConsolidation(members, replies)
+      if (refusal === undefined) applyMode()
+      else done(refusal)
+    })
+  }
+
+  /** Checks that each future owner has enough memory for all keys. Returns an error message if not. */
+  #checkConsolidation(nodes: readonly NamedNode[], replies: Replies<'report'>): string | undefined {
+    const { members } = this.#deps
+    const reports = nodes.map(({ id, name }) => ({ id, name, figures: outputOf(replies.get(id))?.figures }))
+    const unresponsive = reports.find(({ figures: stats }) => stats === undefined)
+    if (unresponsive !== undefined) return `${unresponsive.name} does not respond: wait until the mesh is ok`
+    const bytes =
+      reports.reduce((sum, { figures: stats }) => sum + stats!.usedBytes, 0) / members.placement.copies
+    const ownerIds = members.singlePrimaryOwnerIds
+    const undersized = reports.filter(
+      ({ figures: stats, id }) => ownerIds.includes(id) && stats!.maxBytes > 0 && stats!.maxBytes < bytes,
+    )
+    if (undersized.length === 0) return undefined
+    return tooLargeForSinglePrimary(
+      bytes,
+      undersized.map(({ figures: stats, name }) => ({ name, missingBytes: bytes - stats!.maxBytes })),
+    )
+  }
+
+  /** Sets the mesh-wide mode. Returns false if this node is not a member. */
+  setMode(mode: PlacementMode): boolean {
+    const { members, membership } = this.#deps
+    const { agreement } = membership.generation
+    // Cancel any automatic return to `together`, so that it does not resume if the mode is later set to `auto`.
+    if (mode === 'spread' && members.setting(CONSOLIDATION_EPOCH) !== undefined)
+      agreement.set(CONSOLIDATION_EPOCH, 'none')
+    return agreement.set(MODE, mode)
+  }
+
+  /** Called when the mesh-wide settings first become known, and when they change. */
+  onSettings(): void {
+    const { members, replication } = this.#deps
+    if (members.setting(BOOTSTRAP_MODE) === 'spread') replication.placementSwitch.learn(FIRST_SPREAD_EPOCH)
+    this.#updateGuard()
+  }
+
+  onMeshChanged(): void {
+    this.#pendingExample = this.#hasDataSinceMs = this.#outgrownSinceMs = undefined
+    this.#detectionCount = this.#cooldownUntilMs = 0
+  }
+
+  onTick(nowMs: number): void {
+    const { members, membership, replication, roles, settings } = this.#deps
+    if (settings.isEdge || !members.isUp) return
+    if (this.#pendingExample !== undefined) this.#record(this.#pendingExample, nowMs)
+    this.#updateGuard()
+    if (membership.identity.stage === 'written') this.#hasDataSinceMs ??= nowMs
+    const isOutgrown = roles.isSinglePrimary && this.#dataNodeIds.length > members.targetFactor
+    this.#outgrownSinceMs = isOutgrown ? (this.#outgrownSinceMs ?? nowMs) : undefined
+    this.#log()
+    const { placementSwitch } = replication
+    const phase = phaseOf(placementSwitch.epoch)
+    const mode = members.targetPlacement
+    const isLeader = membership.generation.agreement.leaderId === settings.id
+    if (isLeader && phase === 'together' && isOutgrown) this.#setRingSize(members.targetFactor)
+    if (isLeader && phase === 'spread' && mode === 'auto') this.#consolidateIfScaledDown(nowMs)
+    else this.#scaledDownMs = this.#expected = undefined
+    const isGrowing = phase === 'spread' && mode !== 'together' && members.ringSize > 0
+    if (isGrowing || this.#shardingDueMs !== undefined) this.#prepareRings(nowMs)
+    if (isGrowing && isLeader) this.#growRing(nowMs)
+    if (phase === 'spread' && mode === 'together') this.#sealIfConsolidated(nowMs)
+    const isDue = mode === 'spread' || nowMs >= (this.#shardingDueMs ?? Number.POSITIVE_INFINITY)
+    if (phase === 'together' && isDue && this.#maySeal) placementSwitch.seal()
+  }
+
+  /** Waits for `spread-after`, because a node without persistence also leaves gracefully when it is only restarting. */
+  #consolidateIfScaledDown(nowMs: number): void {
+    const { members, membership, node, replication } = this.#deps
+    const { agreement } = membership.generation
+    const { state } = agreement
+    const epoch = replication.placementSwitch.epoch.number
+    if (this.#expected?.state !== state) {
+      const stored = members.setting(EXPECTED_NODES)
+      this.#expected = { state, nodes: updateExpectedNodes(stored, epoch, state) }
+      const updated = encodeExpectedNodes(epoch, this.#expected.nodes)
+      if (updated !== stored) return void agreement.set(EXPECTED_NODES, updated)
+    }
+    const { hasShrunk, ids } = this.#expected.nodes
+    // A failed node is still expected but is not counted as a data node, so a failure is not a scale-down.
+    const isScaledDown =
+      hasShrunk && ids.length <= members.targetFactor && ids.length === this.#dataNodeIds.length
+    this.#scaledDownMs = isScaledDown ? (this.#scaledDownMs ?? nowMs) : undefined
+    if (nowMs - (this.#scaledDownMs ?? nowMs) >= 1000 * node.state.config.number('spread-after'))
+      agreement.set(CONSOLIDATION_EPOCH, String(epoch))
+  }
+
+  /** Requires all members to be available, because the ring would otherwise assign slots to an unavailable one. */
+  get #maySeal(): boolean {
+    const { members, peerStatuses, roles } = this.#deps
+    if (roles.roles[0] !== SERVING || roles.roles.some((role) => role !== SERVING)) return false
+    return [...members.agreed.values()].every(
+      ({ id, status }) => status !== 'up' || peerStatuses.mayBePrimary(id),
+    )
+  }
+
+  /** Sealing blocks requests, so it is delayed until the owners have all slots. */
+  #sealIfConsolidated(nowMs: number): void {
+    const { members, replication, roles } = this.#deps
+    if (!this.#maySeal) return
+    this.#ifOwnersRecovered(nowMs, () => {
+      const isWanted = members.targetPlacement === 'together' && !roles.isSinglePrimary
+      if (isWanted && this.#maySeal) replication.placementSwitch.seal()
+    })
+  }
+
+  /** 0 means that the ring includes all members. */
+  get #nextRingSize(): number {
+    const { agreed, ringSize } = this.#deps.members
+    return ringSize + 1 < agreed.size ? ringSize + 1 : 0
+  }
+
+  /**
+   * Precomputes the rings, but only while roles are stable: right after a change, requests depend on every node's
+   * progress.
+   */
+  #prepareRings(nowMs: number): void {
+    const { members, roles } = this.#deps
+    if (roles.isInTransition || members.ringSize === 0 || members.ringSize === this.#preparedSize) return
+    this.#preparedSize = members.ringSize
+    // The other nodes are computing the same rings about now. Delay the next step until they are done.
+    this.#queriedMs = nowMs
+    members.prepareRing(members.ringSize)
+    members.prepareRing(this.#nextRingSize)
+  }
+
+  #growRing(nowMs: number): void {
+    const { members, node, replication, roles } = this.#deps
+    const [size, next] = [members.ringSize, this.#nextRingSize]
+    // Clients would wait while all nodes compute the next ring.
+    if (roles.isInTransition && node.state.statistics.isServing) return
+    if (replication.hasRecovered)
+      this.#ifOwnersRecovered(nowMs, () => members.ringSize === size && this.#setRingSize(next))
+  }
+
+  #setRingSize(size: number): void {
+    const { members, membership } = this.#deps
+    if (members.ringSize !== size) membership.generation.agreement.set(RING_SIZE, String(size))
+  }
+
+  /** Polls the owners, at a limited rate. Calls `run` if they all use this placement and have recovered their slots. */
+  #ifOwnersRecovered(nowMs: number, run: () => void): void {
+    const { management, node, roles } = this.#deps
+    if (nowMs - this.#queriedMs < POLL_INTERVAL_MS) return
+    this.#queriedMs = nowMs
+    const owners = roles.table.members.map((id) => ({ id }))
+    management.requestAll(owners, 'report', {}, (replies) =>
+      node.state.pause.run('data', () => {
+        const conditions = owners.map(({ id }) => outputOf(replies.get(id))?.condition)
+        const { fingerprint } = node.state.mesh
+        if (
+          conditions.every((condition) => condition?.fingerprint === fingerprint && !condition.isRecovering)
+        )
+          run()
+      }),
+    )
+  }
+
+  /** When the mesh will shard automatically, or undefined if it will not under current conditions. */
+  get #shardingDueMs(): number | undefined {
+    const { members, node } = this.#deps
+    if (this.#hasDataSinceMs === undefined || this.#outgrownSinceMs === undefined) return undefined
+    if (
+      members.placementMode !== 'auto' ||
+      this.#pendingExample !== undefined ||
+      this.#detections !== undefined
+    )
+      return undefined
+    return (
+      Math.max(this.#hasDataSinceMs, this.#outgrownSinceMs) + 1000 * node.state.config.number('spread-after')
+    )
+  }
+
+  /** Excludes unreachable and leaving nodes, so that adding a replacement does not count as growth. */
+  get #dataNodeIds(): string[] {
+    const { members, peerStatuses } = this.#deps
+    return [...members.agreed.values()]
+      .filter(
+        ({ id, roles, status }) => status === 'up' && weightOf(roles) > 0 && peerStatuses.mayBePrimary(id),
+      )
+      .map(({ id }) => id)
+  }
+
+  get #detections(): Detections | undefined {
+    const [last, ...examples] = this.#deps.members.setting(ONE_PRIMARY)?.split('|') ?? []
+    const lastMs = Number(last)
+    if (!((this.#deps.meshTime.nowMs() ?? lastMs) - lastMs < DETECTION_TTL_MS)) return undefined
+    return { lastMs, examples: examples.map((example) => example.split(',')) }
+  }
+
+  /** The guard also runs with `placement together`, because an operator may want to shard the mesh later. */
+  #updateGuard(): void {
+    const { clock, node, roles } = this.#deps
+    const isCoolingDown = this.#pendingExample !== undefined || clock.monotonicMs() < this.#cooldownUntilMs
+    node.state.guard = roles.isSinglePrimary && !isCoolingDown ? this.#guard : null
+  }
+
+  /** Keeps one example of each command. */
+  #record(example: Example, nowMs: number): void {
+    const { clock, membership } = this.#deps
+    const { examples = [], lastMs = 0 } = this.#detections ?? {}
+    const isNewExample = examples.length < EXAMPLES_MAX && examples.every(([name]) => name !== example[0])
+    const timeMs = this.#deps.meshTime.nowMs() ?? Math.floor(clock.wallMs())
+    const value = [timeMs, ...examples, ...(isNewExample ? [example] : [])].join('|').slice(0, 256)
+    const isNeeded = isNewExample || timeMs - lastMs >= LONG_COOLDOWN_MS
+    if (isNeeded && !membership.generation.agreement.set(ONE_PRIMARY, value)) return
+    this.#pendingExample = undefined
+    this.#cooldownUntilMs =
+      nowMs + (++this.#detectionCount < SHORT_COOLDOWN_COUNT ? SHORT_COOLDOWN_MS : LONG_COOLDOWN_MS)
+  }
+
+  /** Logs when the placement changes, and when the plan for the standby nodes changes. */
+  #log(): void {
+    const { eventLog, members, replication, roles } = this.#deps
+    const { epoch, isSealed } = replication.placementSwitch
+    const standbyPlan =
+      this.#outgrownSinceMs &&
+      `${members.placementMode} ${this.#shardingDueMs !== undefined} ${!this.#detections}`
+    const step = `${epoch.term} ${!roles.isSinglePrimary && members.ringSize > 0} `
+    const state = step + standbyPlan
+    if (isSealed || state === this.#logged || !members.isReady || roles.primaryId(0) === undefined) return
+    const hasSwitched = this.#logged !== '' && !this.#logged.startsWith(step)
+    this.#logged = state
+    if (!hasSwitched && !standbyPlan) return
+    const { advice, text } = placementText(this.status)
+    eventLog.report('notice', 'placement', `${text} ${advice}`.trimEnd())
+  }
+}

@@ -1,0 +1,348 @@
+/**
+ * Lists everything in a mesh node that can grow at run time, with its current size, its limit, how often the limit was
+ * hit, and what happens then. This is the source of MESH LIMITS, the INFO limits and docs/reference/limits.md.
+ *
+ * Every entry has a limit. Growable state that is missing here is a bug.
+ */
+import type { Catalog } from '../../scripting/catalog.ts'
+import { REFUSED_COUNT_MAX } from '../../scripting/refused-scripts.ts'
+import { EVICTABLE_COUNT_MAX } from '../../scripting/script-cache.ts'
+import type { ResourceLimit } from '../../session/mesh-interface.ts'
+import { OPEN_SPANS_MAX } from '../../tracing/spans.ts'
+import type { MeshNode } from '../node.ts'
+
+/** Current size, limit, and number of refusals. */
+type Reading = readonly [now: number, most: number, shed: number]
+
+interface LimitDefinition {
+  readonly name: string
+  /** What happens beyond the limit. */
+  readonly beyond: string
+  read(mesh: MeshNode): Reading
+}
+
+function maxOverLinks(
+  mesh: MeshNode,
+  measure: (link: { queuedBytes: number; waitingCount: number }) => number,
+): number {
+  return mesh.pool.describe().reduce((most, link) => Math.max(most, measure(link)), 0)
+}
+
+function readCatalog({ bytes, bytesMax, refusedCount }: Catalog): Reading {
+  return [bytes, bytesMax, refusedCount]
+}
+
+const LIMITS: readonly LimitDefinition[] = [
+  {
+    name: 'parked-requests',
+    beyond: 'refused with -TRYAGAIN before anything is run',
+    read: ({ routing: { parking } }) => [parking.count, parking.limits.countMax, parking.counters.refused],
+  },
+  {
+    name: 'parked-bytes',
+    beyond: 'refused with -TRYAGAIN before anything is run',
+    read: ({ routing: { parking } }) => [parking.bytes, parking.limits.bytesMax, parking.counters.refused],
+  },
+  {
+    name: 'forwards',
+    beyond: 'waits for capacity; after a few seconds refused with -TRYAGAIN before anything is run',
+    read: ({ forwards }) => [forwards.count, forwards.limits.countMax, forwards.counters.delayed],
+  },
+  {
+    name: 'forward-bytes',
+    beyond: 'waits for capacity; after a few seconds refused with -TRYAGAIN before anything is run',
+    read: ({ forwards }) => [forwards.bytes, forwards.limits.bytesMax, forwards.counters.delayed],
+  },
+  {
+    name: 'forward-long-bytes',
+    beyond: 'waits for capacity; a client with many long requests in flight waits earlier',
+    read: ({ forwards }) => [forwards.flow.bytes, forwards.flow.limits.totalBytes, forwards.counters.delayed],
+  },
+  {
+    name: 'deferred-replies-bytes',
+    beyond: 'reads run when their replies are fetched',
+    read: ({ routing }) => {
+      const { counters, heldBytes, limits } = routing.requests.backlog
+      return [heldBytes, limits.heldBytes, counters.takenBack]
+    },
+  },
+  {
+    name: 'fetched-replies-bytes',
+    beyond:
+      'long replies wait at their primaries; a client that reads nothing for 10 s meanwhile is disconnected',
+    read: ({ forwards: { fetcher } }) => [
+      fetcher.budget.bytes,
+      fetcher.limits.heldBytes,
+      fetcher.counters.delayed,
+    ],
+  },
+  {
+    name: 'snapshots',
+    beyond: 'another export waits for up to 30 s, and then fails',
+    read: ({ node: { snapshots } }) => [
+      snapshots.count,
+      snapshots.limits.countMax,
+      snapshots.counters.refused,
+    ],
+  },
+  {
+    name: 'snapshot-bytes',
+    beyond: 'an export that falls too far behind the writers fails; writers never wait',
+    read: ({ node: { snapshots } }) => [
+      snapshots.heldBytes,
+      snapshots.limits.bytesMax,
+      snapshots.counters.overflowed,
+    ],
+  },
+  {
+    name: 'evaluated-scripts',
+    beyond: 'scripts that were not used recently are evicted',
+    read: ({ node }) => {
+      const { cache } = node.state.scripting
+      return [cache.evictableCount, EVICTABLE_COUNT_MAX, cache.evictedCount]
+    },
+  },
+  {
+    name: 'loaded-scripts-bytes',
+    beyond: 'SCRIPT LOAD is refused with -OOM',
+    read: ({ node }) => readCatalog(node.state.scripting.cache.catalog),
+  },
+  {
+    name: 'function-libraries-bytes',
+    beyond: 'FUNCTION LOAD is refused with -OOM',
+    read: ({ node }) => readCatalog(node.state.scripting.libraries.catalog),
+  },
+  {
+    name: 'long-script-held-bytes',
+    beyond: 'links are not read until the script has finished',
+    read: ({ node }) => {
+      const { pause } = node.state
+      return [pause.bytes, pause.bytesMax, pause.overflowCount]
+    },
+  },
+  {
+    name: 'refused-scripts',
+    beyond: 'the oldest blocklisted script is allowed to run again',
+    read: ({ node }) => {
+      const { refused } = node.state.scripting
+      return [refused.list().length, REFUSED_COUNT_MAX, refused.droppedCount]
+    },
+  },
+  {
+    name: 'waits-elsewhere',
+    beyond: 'refused instead of blocking',
+    read: ({ routing: { waits } }) => {
+      const { remote } = waits
+      return [remote.count, remote.limits.countMax, remote.counters.refused]
+    },
+  },
+  {
+    name: 'waits-served-per-peer',
+    beyond: 'refused instead of blocking',
+    read: ({ routing: { waits } }) => {
+      const { served } = waits
+      return [served.countOfBusiest, served.limits.perPeerMax, served.counters.refused]
+    },
+  },
+  {
+    name: 'undelivered-pop-bytes',
+    beyond: 'a popped element whose reply was not acknowledged is neither delivered again nor put back',
+    read: ({ routing: { waits } }) => {
+      const { undelivered } = waits
+      return [undelivered.byteCount, undelivered.limits.bytesMax, undelivered.counters.refused]
+    },
+  },
+  {
+    name: 'uncommitted-keys',
+    beyond:
+      'the keys of a transaction or script are repaired one by one: if its primary fails at that moment, it may be partially applied',
+    read: ({ atomic: { tails } }) => [tails.keyCount, tails.limits.keysMax, tails.counters.givenUp],
+  },
+  {
+    name: 'waiting-batch-bytes',
+    beyond: 'the batches count as lost, and become hints at their primary',
+    read: ({ atomic: { incoming } }) => [
+      incoming.waitingBytes,
+      incoming.limits.waitingBytesMax,
+      incoming.counters.lost,
+    ],
+  },
+  {
+    name: 'link-output-bytes',
+    beyond: 'effects become hints, messages are dropped, requests fail: -TRYAGAIN',
+    read: (mesh) => {
+      const { counters, limits } = mesh.pool.context
+      return [
+        maxOverLinks(mesh, ({ queuedBytes }) => queuedBytes),
+        limits.outputBytesMax,
+        counters.framesShed,
+      ]
+    },
+  },
+  {
+    name: 'message-bytes-per-peer',
+    beyond: 'dropped for this peer; clients that publish faster than messages can be sent wait earlier',
+    read: ({ pubsub: { relay } }) => [
+      relay.queues.queuedBytes,
+      relay.queues.limits.queueBytes,
+      relay.counters.dropped,
+    ],
+  },
+  {
+    name: 'remote-subscriptions-bytes',
+    beyond:
+      'PUBLISH and PUBSUB do not count further names of other nodes; their messages and keyspace events still arrive',
+    read: ({ observers: { counts } }) => [counts.bytes, counts.limits.bytesMax, counts.refusedCount],
+  },
+  {
+    name: 'link-asks',
+    beyond: 'they fail without having run: forwards with -TRYAGAIN, repair pauses',
+    read: (mesh) => {
+      const { counters, limits } = mesh.pool.context
+      return [
+        maxOverLinks(mesh, ({ waitingCount }) => waitingCount),
+        limits.pendingCountMax,
+        counters.requestsShed,
+      ]
+    },
+  },
+  {
+    name: 'links',
+    beyond: 'not accepted',
+    read: ({ pool }) => [pool.linksCount, pool.limits.linksCountMax, pool.counters.turnedDown],
+  },
+  {
+    name: 'strangers',
+    beyond: 'refused: capacity',
+    read: ({ pool }) => [
+      pool.nonMembersCount,
+      pool.limits.nonMembersCountMax,
+      pool.context.counters.refusals.capacity,
+    ],
+  },
+  {
+    name: 'edge-nodes',
+    beyond: 'refused: capacity',
+    read: ({ edgeLinks, pool }) => [edgeLinks.count, pool.limits.edgesCountMax, pool.counters.edgesRefused],
+  },
+  {
+    name: 'edge-input-bytes',
+    beyond: 'the link with the longest incomplete frame is closed',
+    read: ({ pool: { context } }) => [
+      context.edgeInput.bytes,
+      context.edgePolicy.inputBytesMax(),
+      context.edgeInput.closedCount,
+    ],
+  },
+  {
+    name: 'unconfirmed-bytes-per-peer',
+    beyond: 'the peer gets hints instead',
+    read: ({ batches }) => [
+      batches.unconfirmedBytes,
+      batches.limits.unconfirmedBytesMax,
+      batches.counters.overflowed,
+    ],
+  },
+  {
+    name: 'hints',
+    beyond: 'dropped: the slots of the unreachable owner are compared when it is back',
+    read: ({ replication: { hints } }) => [hints.count, hints.limits.countMax, hints.counters.hintedDropped],
+  },
+  {
+    name: 'hint-bytes',
+    beyond: 'dropped: the slots of the unreachable owner are compared when it is back',
+    read: ({ replication: { hints } }) => [hints.bytes, hints.limits.bytesMax, hints.counters.hintedDropped],
+  },
+  {
+    name: 'pulls',
+    beyond: 'the effect is refused: its sender keeps a hint',
+    read: ({ replica: { pulls } }) => [pulls.size, pulls.limits.pullsMax, pulls.counters.refused],
+  },
+  {
+    name: 'effects-waiting-for-pulls',
+    beyond: 'the effect is refused: its sender keeps a hint',
+    read: ({ replica: { pulls } }) => [pulls.waitCount, pulls.limits.waitsMax, pulls.counters.refused],
+  },
+  {
+    name: 'replies-waiting-for-read-index',
+    beyond: 'refused, as nothing was changed: -TRYAGAIN',
+    read: ({ replication: { readIndex } }) => [
+      readIndex.waiting,
+      readIndex.limits.waitingMax,
+      readIndex.counters.overflowed,
+    ],
+  },
+  {
+    name: 'keys-in-doubt',
+    beyond: 'the outcome stays unknown: -TIMEOUT',
+    read: ({ replication: { uncommitted: unconfirmed } }) => [
+      unconfirmed.size,
+      unconfirmed.limits.keysMax,
+      unconfirmed.counters.dropped,
+    ],
+  },
+  {
+    name: 'repair-queue',
+    beyond: 'dropped: the next comparison finds it again',
+    read: ({ replication: { repairs } }) => [
+      repairs.queuedCount,
+      repairs.limits.queuedMax,
+      repairs.counters.pushesDropped,
+    ],
+  },
+  {
+    name: 'scrub-unresolved',
+    beyond: 'counted, and found again by the next pass',
+    read: ({ replication: { scrub } }) => [
+      scrub.unresolvedCount,
+      scrub.limits.unresolvedMax,
+      scrub.counters.unresolvedDropped,
+    ],
+  },
+  {
+    name: 'tombstones',
+    beyond: 'the oldest are dropped and counted',
+    read: ({ tombstones }) => [tombstones.count, tombstones.limits.countMax, tombstones.counters.dropped],
+  },
+  {
+    name: 'tombstone-bytes',
+    beyond: 'the oldest are dropped and counted',
+    read: ({ tombstones }) => [
+      tombstones.usedBytes(),
+      tombstones.limits.bytesMax,
+      tombstones.counters.dropped,
+    ],
+  },
+  {
+    name: 'open-spans',
+    beyond: 'requests are served without a span',
+    read: ({ node: { state } }) => [
+      state.spans?.openCount ?? 0,
+      OPEN_SPANS_MAX,
+      state.spans?.droppedCount ?? 0,
+    ],
+  },
+  {
+    name: 'gossip-members',
+    beyond: 'unknown nodes are refused',
+    read: ({ membership }) => {
+      const { config, counters, size } = membership.generation.swim
+      return [size, config.membersMax, counters.membersRefused]
+    },
+  },
+  {
+    name: 'gossip-rumours',
+    beyond: 'the most often sent rumor is dropped',
+    read: ({ membership }) => {
+      const { broadcastsWaiting, config, counters } = membership.generation.swim
+      return [broadcastsWaiting, config.broadcastsMax, counters.broadcastsDropped]
+    },
+  },
+]
+
+export function limitsOf(mesh: MeshNode): readonly ResourceLimit[] {
+  return LIMITS.map(({ beyond, name, read }) => {
+    const [now, most, shed] = read(mesh)
+    return { name, now, most, shed, beyond }
+  })
+}

@@ -1,0 +1,243 @@
+/**
+ * Defines the stats of a mesh node. Each entry has its name in INFO and MESH INFO, its value, and the metric that
+ * exports it. String values and counters of rare internal steps have no metric.
+ */
+import { metrics } from '../../metrics/mesh-metrics.ts'
+import { SERVING } from '../../replication/ownership/slot-roles.ts'
+import type { MeshInterface, Stat, StatMetric } from '../../session/mesh-interface.ts'
+import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
+import type { MeshNode } from '../node.ts'
+
+export function statsOf(mesh: MeshNode, status: MeshInterface): readonly Stat[] {
+  const { edge, edgeLinks, members, peerStatuses, readiness, roles, settings } = mesh
+  const snapshot = mesh.membership.snapshot()
+  const peersAlive = [...peerStatuses.all()].filter(({ isAlive }) => isAlive).length
+  const { pressure } = mesh.node.state
+  return [
+    ['mesh_enabled', 1],
+    ['mesh_state', status.state],
+    ['mesh_name', settings.cluster],
+    ['mesh_node_id', settings.id],
+    ['mesh_node_name', settings.name],
+    ['mesh_ready', readiness.isReady ? 1 : 0, metrics.ready],
+    ['mesh_nodes', members.agreed.size, metrics.nodes, 'known'],
+    ['mesh_nodes_alive', peersAlive + (settings.isEdge ? 0 : 1), metrics.nodes, 'alive'],
+    ['mesh_edge_nodes', edgeLinks.count, metrics.edge_nodes],
+    ['mesh_leader', snapshot.leader ?? ''],
+    ['mesh_converged', (edge?.isConverged ?? snapshot.isConverged) ? 1 : 0, metrics.converged],
+    ['mesh_epoch', status.epoch, metrics.membership_epoch],
+    ['mesh_fingerprint', status.fingerprint],
+    ['mesh_replication_factor', members.replicationFactor, metrics.replication_factor],
+    ['mesh_slots_acting', countSlotsWithRole(roles.roles, SERVING), metrics.slots, 'acting'],
+    ['mesh_slots_unsettled', status.slotsSuspect, metrics.slots, 'unsettled'],
+    ...writeStats(mesh),
+    ...failureStats(mesh),
+    ...rebalanceStats(mesh),
+    ...requestStats(mesh),
+    ...repairStats(mesh),
+    ...scrubStats(mesh),
+    ...status
+      .limits()
+      .map(
+        ({ most, name, now, shed }): Stat => [
+          `mesh_limit_${name.replaceAll('-', '_')}`,
+          `now=${now},most=${most},shed=${shed}`,
+        ],
+      ),
+    ['mesh_awareness', snapshot.awarenessScore, metrics.awareness],
+    ['mesh_clock_skew_seconds', mesh.clockReports.skewMs / 1000, metrics.clock_skew_seconds],
+    ['loop_lag_ms', Math.round(pressure.lagMs)],
+    ['loop_lag_ms_max', Math.round(pressure.lagMsMax)],
+    ['loop_late_cycles', pressure.counters.lateCycles],
+    ['background_budgets_cut', pressure.counters.budgetsCut],
+  ]
+}
+
+function writeStats(mesh: MeshNode): Stat[] {
+  const { atomic, batches, replica } = mesh
+  const { dropped, leftOpen, opened, overwritten, renewed } = mesh.replication.uncommitted.counters
+  return [
+    ['mesh_batches_sent', batches.counters.batches, metrics.batches_sent_total],
+    ['mesh_batches_unconfirmed', batches.counters.expired, metrics.batches_unconfirmed_total, 'expired'],
+    ['mesh_effects_applied', replica.counters.applied, metrics.effects_applied_total],
+    ['mesh_effects_gaps', replica.counters.gaps, metrics.effects_gaps_total],
+    ...statsByReason('mesh_effects_refused', replica.counters.refused, metrics.effects_refused_total),
+    ['mesh_promised', promisesOf(mesh)],
+    ['mesh_batches_refused', batches.counters.refusals, metrics.batches_unconfirmed_total, 'refused'],
+    ['mesh_batches_missed', batches.counters.missed, metrics.batches_unconfirmed_total, 'missed'],
+    ['mesh_batches_waited', atomic.incoming.counters.waited],
+    ['mesh_tails_adopted', atomic.tails.counters.adopted],
+    ['mesh_tails_rolled_back', atomic.tails.counters.rolledBack],
+    ['mesh_doubts_opened', opened],
+    ['mesh_doubts_confirmed', renewed, metrics.doubts_total, 'confirmed'],
+    ['mesh_doubts_left_open', leftOpen + overwritten + dropped, metrics.doubts_total, 'open'],
+  ]
+}
+
+function failureStats({ eventLog, members, membership, pool, replication }: MeshNode): Stat[] {
+  const heartbeats = membership.heartbeats!.counters
+  const { hintedDropped, hintedExpired, hintedQueued, hintedReplayed } = replication.hints.counters
+  const { compared, repaired } = replication.readRepair.counters
+  return [
+    ['mesh_heartbeats_sent', heartbeats.peersBeaten, metrics.heartbeats_total, 'sent'],
+    ['mesh_heartbeats_received', heartbeats.heartbeatsReceived, metrics.heartbeats_total, 'received'],
+    ['mesh_heartbeats_missed', heartbeats.heartbeatsMissed, metrics.heartbeats_total, 'missed'],
+    ['mesh_members_suspected', members.counters.suspected, metrics.member_failures_total, 'suspect'],
+    ['mesh_members_dead', members.counters.dead, metrics.member_failures_total, 'dead'],
+    ['mesh_members_removed', members.counters.removed, metrics.member_failures_total, 'removed'],
+    ['mesh_hints_queued', hintedQueued, metrics.hints_total, 'queued'],
+    ['mesh_hints_replayed', hintedReplayed, metrics.hints_total, 'replayed'],
+    ['mesh_hints_expired', hintedExpired, metrics.hints_total, 'expired'],
+    ['mesh_hints_dropped', hintedDropped, metrics.hints_total, 'dropped'],
+    ['mesh_read_repairs_compared', compared, metrics.read_repairs_total, 'compared'],
+    ['mesh_read_repairs_repaired', repaired, metrics.read_repairs_total, 'repaired'],
+    ...statsByReason('mesh_packets_dropped', eventLog.dropCounts, metrics.gossip_packets_dropped_total),
+    [
+      'mesh_connections_displaced',
+      pool.handshakes.counters.displaced,
+      metrics.bus_connections_displaced_total,
+    ],
+  ]
+}
+
+function rebalanceStats({ replication }: MeshNode): Stat[] {
+  const { ownerReplies: answers, contents, importing, migrating, recovery, transfers } = replication
+  const { bytesPulled, keysPulled, keysPushed } = replication.exchange.counters
+  const { completed, completedMs, lastMs, copiesGained, copiesLost, plans } = replication.rebalance.counters
+  const [throttledMs, yieldedMs] = [Math.round(importing.throttle.waitedMs), Math.round(importing.yieldedMs)]
+  const oversized = contents.counters.oversized + answers.counters.oversized + transfers.counters.oversized
+  return [
+    ['mesh_rebalance_plans', plans],
+    ['mesh_rebalance_completed', completed, metrics.rebalances_total],
+    ['mesh_rebalance_completed_ms', completedMs, metrics.rebalance_seconds_total],
+    ['mesh_rebalance_last_ms', lastMs, metrics.rebalance_last_seconds],
+    ['mesh_rebalance_places_gained', copiesGained, metrics.rebalance_places_total, 'gained'],
+    ['mesh_rebalance_places_lost', copiesLost, metrics.rebalance_places_total, 'lost'],
+    ['mesh_rebalance_slots_missing', recovery.missingCount, metrics.slots, 'missing'],
+    ['mesh_rebalance_keys_in', keysPulled, metrics.rebalance_keys_total, 'in'],
+    ['mesh_rebalance_bytes_in', bytesPulled, metrics.rebalance_bytes_total, 'in'],
+    ['mesh_rebalance_keys_pushed', keysPushed, metrics.rebalance_keys_total, 'pushed'],
+    ['mesh_rebalance_keys_out', contents.counters.entries, metrics.rebalance_keys_total, 'out'],
+    ['mesh_rebalance_bytes_out', contents.counters.bytes, metrics.rebalance_bytes_total, 'out'],
+    ['mesh_rebalance_succeeded', importing.counters.succeeded, metrics.rebalance_slots_total, 'succeeded'],
+    ['mesh_rebalance_failed', importing.counters.failed, metrics.rebalance_slots_total, 'failed'],
+    ['mesh_rebalance_retries', recovery.counters.retries, metrics.rebalance_slots_total, 'retried'],
+    ['mesh_rebalance_dropped', importing.counters.dropped, metrics.rebalance_slots_total, 'dropped'],
+    ['mesh_rebalance_throttled_ms', throttledMs, metrics.rebalance_waited_milliseconds_total, 'throttle'],
+    ['mesh_rebalance_yielded_ms', yieldedMs, metrics.rebalance_waited_milliseconds_total, 'clients'],
+    ['mesh_slots_recovered', recovery.counters.recovered],
+    ['mesh_slots_handing_over', migrating.pendingCount, metrics.slots, 'handing_over'],
+    ['mesh_slots_dropped', migrating.counters.dropped],
+    ['mesh_keys_dropped', migrating.counters.keysDropped],
+    ['mesh_entries_oversized', oversized, metrics.entries_oversized_total],
+  ]
+}
+
+function requestStats({ eviction, forwards, pool, pubsub, replication, routing }: MeshNode): Stat[] {
+  const { held, leases } = replication
+  const { counters: messages } = pubsub.relay
+  const { circuitsOpened, silentLinks } = pool.context.counters
+  return [
+    ['mesh_requests_forwarded', forwards.counters.forwarded, metrics.requests_forwarded_total, 'forwarded'],
+    ['mesh_requests_rerouted', forwards.counters.rerouted, metrics.requests_forwarded_total, 'rerouted'],
+    ['mesh_requests_fenced', forwards.counters.fenced, metrics.requests_forwarded_total, 'fenced'],
+    ['mesh_requests_failed', forwards.counters.failed, metrics.requests_forwarded_total, 'failed'],
+    ['mesh_lease_reads', routing.router.leaseReads.count, metrics.lease_reads_total],
+    ['mesh_leases_held', held.count, metrics.leases, 'held'],
+    ['mesh_leases_granted', leases.count, metrics.leases, 'granted'],
+    ['mesh_lease_grants', leases.counters.granted, metrics.lease_events_total, 'granted'],
+    ['mesh_lease_refusals', leases.counters.refused, metrics.lease_events_total, 'refused'],
+    ['mesh_lease_revocations', leases.counters.revoked, metrics.lease_events_total, 'revoked'],
+    ['mesh_lease_penalties', leases.counters.late, metrics.lease_events_total, 'late'],
+    ['mesh_requests_parked', routing.parking.count, metrics.requests_parked],
+    ['mesh_waits_elsewhere', routing.waits.remote.count, metrics.waits, 'elsewhere'],
+    ['mesh_waits_served', routing.waits.served.count, metrics.waits, 'here'],
+    ['mesh_evictions_requested', eviction.counters.requested, metrics.evictions_requested_total],
+    ['mesh_nodes_full', eviction.fullCount, metrics.nodes_full],
+    ['mesh_messages_sent', messages.sent + messages.shardSent, metrics.messages_total, 'sent'],
+    [
+      'mesh_messages_received',
+      messages.received + messages.shardReceived,
+      metrics.messages_total,
+      'received',
+    ],
+    ['mesh_messages_dropped', messages.dropped, metrics.messages_total, 'dropped'],
+    ['mesh_circuits_open', pool.openCircuitsCount, metrics.circuits_open],
+    ['mesh_circuits_opened', circuitsOpened, metrics.circuits_opened_total],
+    ['mesh_links_silent', silentLinks, metrics.links_silent_total],
+  ]
+}
+
+function repairStats({ node, replication }: MeshNode): Stat[] {
+  const { antiEntropy, zombieCheck } = replication.repair
+  const { counters } = antiEntropy
+  const { tombstones } = node.space
+  return [
+    ['mesh_repair_cycles', counters.cycles],
+    ['mesh_repair_cycles_clean', counters.clean, metrics.repair_cycles_total, 'clean'],
+    ['mesh_repair_cycles_moving', counters.moving, metrics.repair_cycles_total, 'moving'],
+    ['mesh_repair_cycles_dirty', counters.dirty, metrics.repair_cycles_total, 'dirty'],
+    ['mesh_repair_cycles_failed', counters.failed, metrics.repair_cycles_total, 'failed'],
+    ['mesh_repair_slots_compared', counters.slotsCompared],
+    ['mesh_repair_slots_differing', counters.slotsDiffering],
+    ['mesh_repair_keys_listed', counters.keysListed],
+    ['mesh_repair_keys_pulled', counters.keysPulled, metrics.repair_keys_total, 'in'],
+    ['mesh_repair_keys_pushed', counters.keysPushed, metrics.repair_keys_total, 'out'],
+    ['mesh_repair_bytes', counters.bytes, metrics.repair_bytes_total],
+    ['mesh_repair_last_ms', counters.lastMs, metrics.repair_last_seconds],
+    ['mesh_late_asked', zombieCheck.counters.queried],
+    ['mesh_late_confirmed', zombieCheck.counters.confirmed],
+    ['mesh_late_removed', zombieCheck.counters.removed],
+    ['mesh_late_undecided', zombieCheck.counters.undecided],
+    ['mesh_tombstones', tombstones?.count ?? 0, metrics.tombstones],
+    [
+      'mesh_tombstones_collected',
+      tombstones?.counters.collected ?? 0,
+      metrics.tombstones_gone_total,
+      'collected',
+    ],
+    ['mesh_tombstones_dropped', tombstones?.counters.dropped ?? 0, metrics.tombstones_gone_total, 'dropped'],
+  ]
+}
+
+function scrubStats({ replication: { scrub } }: MeshNode): Stat[] {
+  const { counters, mismatchCounts, unresolvedCount } = scrub
+  return [
+    ['mesh_scrub_passes', counters.passes, metrics.scrub_passes_total],
+    ['mesh_scrub_last_pass_ms', counters.lastPassMs, metrics.scrub_last_pass_seconds],
+    ['mesh_scrub_keys_equal', counters.keysEqual, metrics.scrub_keys_total, 'equal'],
+    ['mesh_scrub_keys_skipped', counters.keysSkipped, metrics.scrub_keys_total, 'skipped'],
+    ...Object.entries(mismatchCounts).map(
+      ([result, count]): Stat => [
+        `mesh_scrub_${result.replace('-', '_')}`,
+        count,
+        metrics.scrub_mismatches_total,
+        result,
+      ],
+    ),
+    ['mesh_scrub_unresolved', unresolvedCount, metrics.scrub_unresolved_keys],
+  ]
+}
+
+function statsByReason(name: string, counts: Readonly<Record<string, number>>, metric: StatMetric): Stat[] {
+  return Object.entries(counts).map(([reason, count]) => [`${name}_${reason}`, count, metric, reason])
+}
+
+/** The number of slots that this node has promised to each primary, as `name=slots`. */
+function promisesOf({ eventLog, replication }: MeshNode): string {
+  const counts = new Map<string, number>()
+  const { claims } = replication
+  // Clients call INFO on connect, and a loop over all slots takes milliseconds until V8 optimizes it.
+  const step = claims.haveOneHolder ? SLOT_COUNT : 1
+  for (let slot = 0; slot < SLOT_COUNT; slot += step) {
+    const holder = claims.holderOf(slot)
+    if (holder !== '') counts.set(holder, (counts.get(holder) ?? 0) + step)
+  }
+  return [...counts].map(([id, slots]) => `${eventLog.names.of(id)}=${slots}`).join(',')
+}
+
+export function countSlotsWithRole(roles: Uint8Array, role: number): number {
+  let total = 0
+  for (let slot = 0; slot < SLOT_COUNT; slot++) if (roles[slot] === role) total++
+  return total
+}

@@ -1,0 +1,153 @@
+/**
+ * Opens and reads point-in-time snapshots at the primaries of a mesh, for an export that runs on any node (node/snapshot-export.ts).
+ *
+ * A snapshot is a read of many keys, and is confirmed like a read at QUORUM. The primary opens it first, which fixes its contents.
+ * It hands out the snapshot only when:
+ *   1. a quorum has voted, after that moment, that this node is still the primary (read-index.ts). So no other node has acknowledged
+ *      a write that the snapshot lacks.
+ *   2. a quorum holds every write that the snapshot contains: the batches in flight are acknowledged, and no earlier batch is still
+ *      waiting for hinted handoff. So a failover cannot roll one back.
+ * From then on the snapshot does not depend on the role of this node. It survives a leadership transfer, a placement switch and
+ * rebalancing, because it copies each entry before anything changes or drops it. It is lost only with the node or its link.
+ */
+
+import type { MeshDeps } from '../mesh/deps.ts'
+import { SERVING } from '../replication/ownership/slot-roles.ts'
+import { isSinglePrimary } from '../routing/forwarding/slot-rule.ts'
+import { SLOT_COUNT } from '../store/index/hash-slot.ts'
+import { EMPTY_BODY, type Failed, type IncomingFrame, type PeerChannel } from '../transport/link-ports.ts'
+import { verbs } from '../transport/verbs.ts'
+import { type SnapshotReader, type SnapshotSource, THIS_NODE } from './snapshots.ts'
+
+/** A snapshot on this node. */
+interface LocalSnapshot {
+  readonly id: number
+  readonly slots: Uint8Array
+}
+
+const OPEN_DEADLINE_MS = 5000
+/** A read may have to encode a very large value. */
+const READ_DEADLINE_MS = 30_000
+const NO_PRIMARY = 'a slot has no primary that is serving: run hypercache status'
+const NO_QUORUM = 'the primary cannot confirm that a quorum has its writes: run hypercache status'
+const NO_PERMISSION = 'NOPERM the user of the edge key must be allowed to run SYNC and to access all keys'
+
+export class MeshSnapshots implements SnapshotSource {
+  readonly #deps: MeshDeps
+
+  constructor(deps: MeshDeps) {
+    this.#deps = deps
+    const { handlers, node } = deps
+    handlers.bind('snapshot-open', (from, arrival) => this.#onOpen(from, arrival))
+    handlers.bind('snapshot-read', (from, { correlation, fields }) => {
+      const [id, offset] = fields as [number, number]
+      const chunk = node.snapshots.read(id, from.peer.id, offset)
+      if (typeof chunk === 'string') from.fail(correlation, chunk)
+      else from.reply(correlation, [chunk.isLast], chunk.bytes)
+    })
+    handlers.bind('snapshot-close', (from, { fields }) =>
+      node.snapshots.close(fields[0] as number, from.peer.id),
+    )
+  }
+
+  open(wanted: Uint8Array, done: (reader: SnapshotReader | string) => void): void {
+    const { node, roles, settings } = this.#deps
+    node.state.pause.run('data', () => {
+      const refusal = node.state.router?.refusal
+      const primaryId = roles.primaryId(wanted.indexOf(1))
+      if (refusal !== undefined || primaryId === undefined) return done(refusal ?? NO_PRIMARY)
+      if (primaryId !== settings.id) return this.#openRemote(primaryId, wanted, done)
+      this.#openLocal(wanted, THIS_NODE, (local) =>
+        done(typeof local === 'string' ? local : node.snapshots.localReader(local.id, local.slots)),
+      )
+    })
+  }
+
+  #openRemote(peerId: string, wanted: Uint8Array, done: (reader: SnapshotReader | string) => void): void {
+    const { pool, wake } = this.#deps
+    pool.request(peerId, verbs.snapshotOpen, [], Buffer.from(wanted), OPEN_DEADLINE_MS, (outcome) => {
+      if (outcome.kind !== 'answer') return done(describeFailure(outcome))
+      const slots = Uint8Array.from(outcome.bytes.subarray(outcome.start, outcome.end))
+      const isValid = slots.includes(1) && slots.every((isIncluded, slot) => isIncluded <= wanted[slot]!)
+      if (slots.length !== SLOT_COUNT || !isValid) return done('the primary has sent a malformed reply')
+      done(this.#remoteReader(peerId, outcome.fields[0] as number, slots))
+    })
+    wake()
+  }
+
+  #remoteReader(peerId: string, id: number, slots: Uint8Array): SnapshotReader {
+    const { pool, wake } = this.#deps
+    let offset = 0
+    return {
+      slots,
+      read(done) {
+        pool.request(peerId, verbs.snapshotRead, [id, offset], EMPTY_BODY, READ_DEADLINE_MS, (outcome) => {
+          if (outcome.kind !== 'answer') return done(describeFailure(outcome))
+          const bytes = outcome.bytes.subarray(outcome.start, outcome.end)
+          offset += bytes.length
+          done({ bytes, isLast: outcome.fields[0] === true })
+        })
+        wake()
+      },
+      close() {
+        pool.send(peerId, verbs.snapshotClose, [id], EMPTY_BODY)
+        wake()
+      },
+    }
+  }
+
+  #onOpen(from: PeerChannel, { body, correlation }: IncomingFrame): void {
+    const { node, routing, wake } = this.#deps
+    const user = routing.requests.userOf(from.peer.id)
+    if (!node.state.users.may(user, 'sync', true)) return from.fail(correlation, NO_PERMISSION)
+    if (body.length !== SLOT_COUNT || !body.includes(1)) return from.fail(correlation, 'not a set of slots')
+    this.#openLocal(body, from.peer.id, (local) => {
+      if (typeof local === 'string') from.fail(correlation, local)
+      else from.reply(correlation, [local.id], Buffer.from(local.slots))
+      wake()
+    })
+  }
+
+  #openLocal(wanted: Uint8Array, readerId: string, done: (local: LocalSnapshot | string) => void): void {
+    const { node, replication, roles } = this.#deps
+    const slots = this.#servedAmong(wanted)
+    if (slots === undefined) return done(node.state.router?.refusal ?? NO_PRIMARY)
+    const id = node.snapshots.begin(slots, !wanted.includes(0), readerId)
+    if (typeof id === 'string') return done(id)
+    if (node.state.router === null) return done({ id, slots })
+    // In single-primary mode all slots share one term and the same owners, so checking one slot is enough.
+    const slotsToConfirm = roles.isSinglePrimary
+      ? [slots.indexOf(1)]
+      : [...slots.keys()].filter((slot) => slots[slot] === 1)
+    const groups = [...new Set(slotsToConfirm.map((slot) => roles.groups[roles.groupOf[slot]!]!))]
+    replication.readIndex.confirm(slotsToConfirm, (isConfirmed) => {
+      const isReplicated = groups.every(
+        ({ acksForQuorum, peerIds }) =>
+          peerIds.filter((peerId) => !replication.hints.isBehind(peerId)).length >= acksForQuorum,
+      )
+      if (isConfirmed && isReplicated) return done({ id, slots })
+      node.snapshots.close(id, readerId)
+      done(NO_QUORUM)
+    })
+  }
+
+  /**
+   * Returns the requested slots that this node serves. Returns undefined if it does not serve the first one or, in
+   * single-primary mode, all of them.
+   */
+  #servedAmong(wanted: Uint8Array): Uint8Array | undefined {
+    const { node, roles } = this.#deps
+    if (node.state.router?.refusal !== undefined) return undefined
+    const slots = new Uint8Array(SLOT_COUNT)
+    for (let slot = 0; slot < SLOT_COUNT; slot++) {
+      if (wanted[slot] !== 1) continue
+      if (roles.roles[slot] === SERVING && !roles.isQuorumLost(slot)) slots[slot] = 1
+      else if (isSinglePrimary(roles)) return undefined
+    }
+    return slots[wanted.indexOf(1)] === 1 ? slots : undefined
+  }
+}
+
+function describeFailure({ detail, reason }: Failed): string {
+  return reason === 'refused' ? detail : `the primary did not reply (${reason})`
+}

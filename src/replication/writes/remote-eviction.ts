@@ -1,0 +1,181 @@
+/**
+ * Frees memory on a node that is filled with replicas of other primaries' keys.
+ *
+ * Above maxmemory, candidates are sampled from all local keys (store/eviction/eviction.ts). If a candidate has another
+ * primary, that node is asked to evict the same number of bytes, in small batches, until usage is below the limit.
+ *
+ * If nothing can be evicted, or the disk is full, peers are notified. Primaries then refuse writes that would grow this
+ * node, because a replica that cannot store a write would leave it uncommitted.
+ */
+
+import type { Eviction, RemoteEvictor } from '../../store/eviction/eviction.ts'
+import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
+import { EMPTY_BODY } from '../../transport/link-ports.ts'
+import { verbs } from '../../transport/verbs.ts'
+import type { MeshContext } from '../ownership/context.ts'
+
+/** Several owners may ask a primary to free the same memory concurrently. Small batches limit over-eviction. */
+const BATCH_BYTES_MIN = 65_536
+const BATCH_BYTES_MAX = 2 ** 20
+const BATCH_FRACTION = 1 / 128
+const DEADLINE_MS = 1000
+/** Delay before retrying a primary that evicted nothing or did not reply. */
+const RETRY_MS = 100
+
+interface EvictionDebt {
+  /** Bytes still to be requested, and bytes in the in-flight request. */
+  dueBytes: number
+  pendingBytes: number
+  retryAtMs: number
+}
+
+export class MeshEviction implements RemoteEvictor {
+  readonly counters = { requested: 0 }
+  pendingBytes = 0
+  readonly #eviction: Eviction
+  readonly #deps: MeshContext
+  readonly #debts = new Map<string, EvictionDebt>()
+  /** Peers that have reported being full. The value is true if their disk is full. */
+  readonly #full = new Map<string, boolean>()
+  /** All linked peers are notified, because any of them may become an owner later. */
+  readonly #linked = new Set<string>()
+  #isFull = false
+  #isDiskFull = false
+
+  constructor(eviction: Eviction, deps: MeshContext) {
+    this.#eviction = eviction
+    this.#deps = deps
+    deps.handlers.bind('evict', (from, { correlation, fields }) => {
+      const slots = this.#slotsSharedWith(from.peer.id)
+      from.reply(correlation, [eviction.evictFor(slots, fields[0] as number)])
+    })
+    deps.handlers.bind('full', (from, { correlation, fields }) => {
+      if (fields[0] === true) this.#full.set(from.peer.id, fields[1] === true)
+      else this.#full.delete(from.peer.id)
+      this.#onFullPeers()
+      from.reply(correlation, [])
+    })
+  }
+
+  request(slot: number, bytes: number): boolean {
+    const id = this.#deps.roles.primaryId(slot)
+    if (id === undefined) return false
+    const debt = this.#debtOf(id)
+    if (this.#deps.clock.monotonicMs() < debt.retryAtMs) return false
+    debt.dueBytes += bytes
+    this.pendingBytes += bytes
+    this.#deps.wake()
+    return true
+  }
+
+  /** This node has no memory left, and can evict nothing. */
+  get isFull(): boolean {
+    return this.#isFull
+  }
+
+  get fullCount(): number {
+    return this.#full.size
+  }
+
+  /** True if another owner of this slot is full. */
+  isFullAt(slot: number): boolean {
+    return this.#full.size !== 0 && this.#deps.roles.peersOf(slot).some((id) => this.#full.has(id))
+  }
+
+  onLinkUp(peerId: string): void {
+    this.#linked.add(peerId)
+    if (this.#isFull || this.#isDiskFull) this.#notifyPeer(peerId)
+  }
+
+  onPeerGone(peerId: string): void {
+    this.#linked.delete(peerId)
+    this.#full.delete(peerId)
+    this.#onFullPeers()
+  }
+
+  #onFullPeers(): void {
+    const { disk } = this.#deps.node
+    if (disk !== null) disk.isPeerFull = [...this.#full.values()].includes(true)
+  }
+
+  /** Called when the peer is permanently removed. Any request to it has already failed. */
+  forget(peerId: string): void {
+    const debt = this.#debts.get(peerId)
+    if (debt !== undefined) this.#drop(debt)
+    this.#debts.delete(peerId)
+  }
+
+  /** Called at the end of each event loop iteration. */
+  flush(): void {
+    const eviction = this.#eviction
+    const isOver = eviction.isOverLimit()
+    this.#setFull(isOver && !eviction.reclaimMemory())
+    if (this.pendingBytes === 0) return
+    for (const [id, debt] of this.#debts) {
+      // Back below the limit, so cancel what has not been requested yet.
+      if (!isOver) this.#drop(debt)
+      else if (debt.pendingBytes === 0 && debt.dueBytes > 0) this.#requestEviction(id, debt)
+    }
+  }
+
+  #setFull(isFull: boolean): void {
+    const isDiskFull = this.#deps.node.disk?.isFull === true
+    if (isFull === this.#isFull && isDiskFull === this.#isDiskFull) return
+    this.#isFull = isFull
+    this.#isDiskFull = isDiskFull
+    for (const id of this.#linked) this.#notifyPeer(id)
+  }
+
+  /** The notice is lost if the link drops; `onLinkUp` resends it. */
+  #notifyPeer(id: string): void {
+    const fields = [this.#isFull || this.#isDiskFull, this.#isDiskFull]
+    this.#deps.peers.request(id, verbs.full, fields, EMPTY_BODY, DEADLINE_MS, () => {})
+  }
+
+  #requestEviction(id: string, debt: EvictionDebt): void {
+    const { maxmemoryBytes } = this.#eviction.settings
+    const batchBytes = Math.min(BATCH_BYTES_MAX, Math.max(BATCH_BYTES_MIN, maxmemoryBytes * BATCH_FRACTION))
+    const bytes = Math.ceil(Math.min(debt.dueBytes, batchBytes))
+    debt.dueBytes = Math.max(0, debt.dueBytes - bytes)
+    debt.pendingBytes = bytes
+    this.counters.requested++
+    this.#deps.peers.request(id, verbs.evict, [bytes], EMPTY_BODY, DEADLINE_MS, (outcome) => {
+      const hasEvicted = outcome.kind === 'answer' && (outcome.fields[0] as number) > 0
+      this.#endRequest(debt, hasEvicted)
+    })
+  }
+
+  /** The primary has replied to the request, or the request has failed. */
+  #endRequest(debt: EvictionDebt, hasEvicted: boolean): void {
+    this.pendingBytes -= debt.pendingBytes
+    debt.pendingBytes = 0
+    if (!hasEvicted) {
+      this.#drop(debt)
+      debt.retryAtMs = this.#deps.clock.monotonicMs() + RETRY_MS
+    }
+    this.#deps.wake()
+  }
+
+  #drop(debt: EvictionDebt): void {
+    this.pendingBytes -= debt.dueBytes
+    debt.dueBytes = 0
+  }
+
+  #debtOf(id: string): EvictionDebt {
+    let debt = this.#debts.get(id)
+    if (debt === undefined) {
+      debt = { dueBytes: 0, pendingBytes: 0, retryAtMs: 0 }
+      this.#debts.set(id, debt)
+    }
+    return debt
+  }
+
+  /** Returns a mask of the slots that the peer also owns, or null if it owns all of this node's slots. */
+  #slotsSharedWith(id: string): Uint8Array | null {
+    const { groupOf, groups } = this.#deps.roles
+    // Slots that this node does not own have a group without peers.
+    const isShared = groups.map(({ peerIds }) => peerIds.length === 0 || peerIds.includes(id))
+    if (isShared.every(Boolean)) return null
+    return Uint8Array.from({ length: SLOT_COUNT }, (_, slot) => (isShared[groupOf[slot]!] === true ? 1 : 0))
+  }
+}

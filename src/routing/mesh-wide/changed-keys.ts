@@ -1,0 +1,292 @@
+/**
+ * Implements CLIENT TRACKING across the mesh. A node with tracking clients subscribes to every primary and receives the
+ * names of all keys that change there. Only a client's own node knows which keys it has read (session/tracking.ts).
+ *
+ * Subscriptions use long polling: the subscriber always has one request pending, and the primary replies when it has
+ * names. A lost reply therefore shows up as a failed request. Each of the following is a gap, on which the subscriber
+ * invalidates all keys of all its clients:
+ * - A request failed. The next one starts a new subscription.
+ * - The first reply of a subscription arrived. Reads may have run before it.
+ * - The buffer of names overflowed because the subscriber was slow.
+ * - A flush ran, or either side saw a slot change its primary or lose its quorum.
+ *
+ *   reply   { u32 number of the subscriber's client that wrote, or 0 | u32 length | name }*
+ */
+
+import type { MeshDeps } from '../../mesh/deps.ts'
+import { disconnect } from '../../session/logins.ts'
+import type { Session } from '../../session/session.ts'
+import type { Invalidation, Tracking, TrackingPeers } from '../../session/tracking.ts'
+import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
+import { EMPTY_BODY, type IncomingFrame, type Outcome, type PeerChannel } from '../../transport/link-ports.ts'
+import { verbs } from '../../transport/verbs.ts'
+import { mayReadKey } from '../../users/user.ts'
+import { CLIENTS } from '../forwarding/forward-codec.ts'
+import { BriefWaits } from '../pubsub/brief-waits.ts'
+import { Primaries } from '../scatter/all-nodes.ts'
+
+export interface ChangedKeysDeps extends MeshDeps {
+  readonly observers: { readonly linkedIds: readonly string[] }
+}
+
+/** A primary's state for one subscriber. */
+interface Feed {
+  readonly number: number
+  readonly names: ByteWriter
+  hasGap: boolean
+  /** The pending long poll. */
+  request: { readonly from: PeerChannel; readonly correlation: number } | undefined
+  /** When the last request arrived or was replied to. */
+  sinceMs: number
+}
+
+interface Subscription {
+  readonly number: number
+  hasReply: boolean
+}
+
+export const FEED_BYTES_MAX = 2 ** 20
+/** An idle long poll gets an empty reply after this time, so a timeout means that the primary is unresponsive. */
+const HOLD_MS = 3000
+const DEADLINE_MS = 3 * HOLD_MS
+/** How long CLIENT TRACKING waits for an unresponsive node. */
+const WAIT_MS = 1000
+
+export class ChangedKeys implements TrackingPeers {
+  readonly #deps: ChangedKeysDeps
+  readonly #tracking: Tracking
+  readonly #primaries: Primaries
+  readonly #waits: BriefWaits
+  readonly #feeds = new Map<string, Feed>()
+  readonly #subscriptions = new Map<string, Subscription>()
+  /** `subscribe` calls that are waiting for first replies. */
+  readonly #waiting = new Set<{ onEnded(peerId: string): void }>()
+  #lastNumber = 0
+  #lapseCount = 0
+
+  constructor(deps: ChangedKeysDeps) {
+    const { clock, handlers, node, roles } = deps
+    this.#deps = deps
+    this.#tracking = node.state.tracking
+    this.#primaries = new Primaries(roles)
+    this.#waits = new BriefWaits(clock.after)
+    handlers.bind('changed-keys', (from, arrival) => this.#onRequest(from, arrival))
+    handlers.bind('invalidate', (from, { body, correlation, fields }) => {
+      const messages = decodeInvalidations(new ByteReader(body, 0, body.length))
+      from.reply(correlation, [this.#tracking.sendRedirected(fields[0] as number, messages)])
+    })
+  }
+
+  onChanged(key: Buffer, start: number, end: number, writer: Session | null): void {
+    const { pool, routing, wake } = this.#deps
+    for (const [peerId, feed] of this.#feeds) {
+      feed.hasGap ||= feed.names.length + end - start > FEED_BYTES_MAX - 8
+      if (feed.hasGap) continue
+      const isRestricted = !pool.isTrusted(peerId)
+      if (isRestricted && !mayReadKey(routing.requests.userOf(peerId), key.subarray(start, end))) continue
+      feed.names.u32(
+        writer?.isProxied && writer.connection.remoteAddress === peerId ? writer.clientNumber : 0,
+      )
+      feed.names.sized(key, start, end)
+    }
+    wake()
+  }
+
+  onGap(): void {
+    for (const feed of this.#feeds.values()) feed.hasGap = true
+    if (this.#tracking.isOn) this.#deps.wake()
+  }
+
+  subscribe(done: () => void): void {
+    const awaited = this.#subscribeToAll().filter((id) => !this.#subscriptions.get(id)!.hasReply)
+    const waiter = { onEnded(_peerId: string): void {} }
+    this.#waiting.add(waiter)
+    waiter.onEnded = this.#waits.begin(awaited, WAIT_MS, () => {
+      this.#waiting.delete(waiter)
+      done()
+    })
+  }
+
+  /**
+   * Requests an immediate reply from each primary. Replies are ordered, so once it arrives, all earlier writes have
+   * been reported.
+   */
+  catchUp(done: () => void): void {
+    const { pool, wake } = this.#deps
+    let pendingCount = this.#subscriptions.size
+    if (pendingCount === 0) done()
+    for (const [peerId, { number }] of [...this.#subscriptions]) {
+      pool.request(peerId, verbs.changedKeys, [number, false, true], EMPTY_BODY, DEADLINE_MS, (outcome) => {
+        this.#onOutcome(outcome, true)
+        if (--pendingCount === 0) done()
+      })
+    }
+    wake()
+  }
+
+  findClient(publicId: number, done: (peerId: string | undefined) => void): void {
+    const { observers, pool } = this.#deps
+    const peerIds = observers.linkedIds
+    let found: string | undefined
+    const onEnded = this.#waits.begin(peerIds, WAIT_MS, () => done(found))
+    for (const id of peerIds) {
+      pool.request(id, verbs.invalidate, [publicId], EMPTY_BODY, DEADLINE_MS, (outcome) => {
+        if (outcome.kind === 'answer' && outcome.fields[0] === true) found = id
+        onEnded(id)
+      })
+    }
+  }
+
+  /** If the messages may be lost, the client is disconnected: that is the only way left to make it drop its cache. */
+  redirect(session: Session, messages: readonly Invalidation[]): void {
+    const { node, pool, replication } = this.#deps
+    const { redirectId, redirectPeerId } = session.tracker!
+    const body = encodeInvalidations(messages)
+    const onOutcome = (outcome: Outcome): void => {
+      if (node.state.clients.get(session.id) !== session) return
+      if (outcome.kind !== 'answer') disconnect(node.state, session, false)
+      else if (outcome.fields[0] !== true) this.#tracking.onRedirectBroken(session)
+    }
+    replication.leases.whenStable(() =>
+      pool.request(redirectPeerId!, verbs.invalidate, [redirectId], body, DEADLINE_MS, onOutcome),
+    )
+  }
+
+  onPrimariesChanged(): void {
+    this.#tracking.onGap()
+    if (this.#tracking.sessions.size > 0) this.#subscribeToAll()
+  }
+
+  onTick(nowMs: number): void {
+    const { lapses } = this.#deps.roles.counters
+    if (lapses !== this.#lapseCount) this.#tracking.onGap()
+    this.#lapseCount = lapses
+    if (this.#tracking.sessions.size > 0) this.#subscribeToAll()
+    for (const [peerId, feed] of this.#feeds) {
+      if (feed.request !== undefined && nowMs - feed.sinceMs >= HOLD_MS) this.#completePoll(feed)
+      else if (nowMs - feed.sinceMs >= DEADLINE_MS) this.#feeds.delete(peerId)
+    }
+    this.#tracking.setSubscribed(this.#feeds.size > 0)
+  }
+
+  /** Called at the end of each event loop iteration, after the batches are sent. */
+  flush(): void {
+    if (!this.#tracking.isOn) return
+    this.#tracking.flush()
+    for (const feed of this.#feeds.values())
+      if (feed.request !== undefined && (feed.hasGap || feed.names.length > 0)) this.#completePoll(feed)
+  }
+
+  #onRequest(from: PeerChannel, { correlation, fields }: IncomingFrame): void {
+    const [number, isFirst, isUrgent] = fields as [number, boolean, boolean]
+    let feed = this.#feeds.get(from.peer.id)
+    if (isUrgent)
+      return feed?.number === number ? this.#send(feed, from, correlation) : from.reply(correlation, [true])
+    if (feed?.request !== undefined)
+      feed.request.from.fail(feed.request.correlation, 'superseded by a later request')
+    if (feed?.number !== number || isFirst) {
+      feed = { number, names: new ByteWriter(), hasGap: true, request: undefined, sinceMs: 0 }
+      this.#feeds.set(from.peer.id, feed)
+      this.#tracking.setSubscribed(true)
+    }
+    feed.request = { from, correlation }
+    feed.sinceMs = this.#deps.clock.monotonicMs()
+    this.#deps.wake()
+  }
+
+  #completePoll(feed: Feed): void {
+    const { correlation, from } = feed.request!
+    feed.request = undefined
+    feed.sinceMs = this.#deps.clock.monotonicMs()
+    this.#send(feed, from, correlation)
+  }
+
+  /** A client that gets the message may read the key again at a replica, which must have the write by then. */
+  #send(feed: Feed, from: PeerChannel, correlation: number): void {
+    const { hasGap, names } = feed
+    const body = hasGap ? EMPTY_BODY : names.copy()
+    names.clear()
+    feed.hasGap = false
+    this.#deps.replication.leases.whenStable(() => from.reply(correlation, [hasGap], body))
+  }
+
+  /** Returns the other primaries. */
+  #subscribeToAll(): string[] {
+    const ids = this.#primaries.all().flatMap(({ id }) => (id === this.#deps.settings.id ? [] : id))
+    for (const id of ids) {
+      if (this.#subscriptions.has(id)) continue
+      const subscription = { number: ++this.#lastNumber, hasReply: false }
+      this.#subscriptions.set(id, subscription)
+      this.#request(id, subscription)
+    }
+    return ids
+  }
+
+  #request(peerId: string, subscription: Subscription): void {
+    const { pool, wake } = this.#deps
+    const { hasReply, number } = subscription
+    pool.request(
+      peerId,
+      verbs.changedKeys,
+      [number, !hasReply, false],
+      EMPTY_BODY,
+      DEADLINE_MS,
+      (outcome) => {
+        const isReply = outcome.kind === 'answer'
+        this.#onOutcome(outcome, hasReply)
+        subscription.hasReply = isReply
+        const isAwaited = this.#waiting.size > 0
+        if (isReply) this.#waits.onLateReply(peerId)
+        for (const { onEnded } of [...this.#waiting]) onEnded(peerId)
+        const isWanted =
+          (isAwaited || this.#tracking.sessions.size > 0) &&
+          this.#primaries.all().some(({ id }) => id === peerId)
+        if (isReply && isWanted) this.#request(peerId, subscription)
+        else this.#subscriptions.delete(peerId)
+      },
+    )
+    wake()
+  }
+
+  #onOutcome(outcome: Outcome, isFailureGap: boolean): void {
+    const isReply = outcome.kind === 'answer'
+    if (isReply ? outcome.fields[0] === true : isFailureGap) this.#tracking.invalidateAll()
+    else if (isReply) this.#onNames(new ByteReader(outcome.body, 0, outcome.body.length))
+    this.#tracking.flush()
+  }
+
+  #onNames(input: ByteReader): void {
+    const { clients } = this.#deps.node.state
+    while (!input.isAtEnd) {
+      const number = input.u32()
+      input.sized()
+      // Pick the newest client with that number, so that an older one does not miss a write because of NOLOOP.
+      const id = clients.latestId - ((((clients.latestId - number) % CLIENTS) + CLIENTS) % CLIENTS)
+      const writer = (number !== 0 && clients.get(id)) || null
+      this.#tracking.onChanged(input.bytes.toString('latin1', input.start, input.stop), writer, true)
+    }
+  }
+}
+
+/** { u32 number of names, 0: all keys | { u32 length | name }* }* */
+function encodeInvalidations(messages: readonly Invalidation[]): Buffer {
+  const out = new ByteWriter()
+  for (const names of messages) {
+    out.u32(names?.length ?? 0)
+    for (const name of names ?? []) out.sizedText(name)
+  }
+  return out.length > FEED_BYTES_MAX ? encodeInvalidations([null]) : out.copy()
+}
+
+function decodeInvalidations(input: ByteReader): Invalidation[] {
+  const messages: Invalidation[] = []
+  while (!input.isAtEnd) {
+    const names: string[] = []
+    for (let left = input.u32(); left > 0 && !input.isBroken; left--) {
+      input.sized()
+      names.push(input.bytes.toString('latin1', input.start, input.stop))
+    }
+    messages.push(names.length === 0 ? null : names)
+  }
+  return messages
+}

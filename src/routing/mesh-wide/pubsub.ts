@@ -1,0 +1,251 @@
+/**
+ * Pub/sub across the mesh. Relays messages between publishers and subscribers on different nodes, and publishes this
+ * node's view of each member on the membership channels.
+ */
+
+import { type GossipEvent, heartbeatChannel, type Membership } from '../../../gossip/index.ts'
+import { shareOf } from '../../config/index.ts'
+import type { MembershipMessage } from '../../membership/membership-message.ts'
+import type { MeshDeps } from '../../mesh/deps.ts'
+import type { EdgeLinks } from '../../mesh/edge/edge-links.ts'
+import type { Clock } from '../../scheduling/clock.ts'
+import type { Channels } from '../../session/channels.ts'
+import { ByteReader } from '../../store/byte-writer.ts'
+import { EMPTY_BODY } from '../../transport/link-ports.ts'
+import { verbs } from '../../transport/verbs.ts'
+import { mayAccessChannel } from '../../users/user.ts'
+import { decodeNodeMeta } from '../peer-status.ts'
+import { HeldMessages } from '../pubsub/held-messages.ts'
+import {
+  type DeliveryStatus,
+  type MessageCounts,
+  type MessageFrame,
+  QUEUE_BYTES_MAX,
+} from '../pubsub/message-queues.ts'
+import { countsOf, filterMessages, PubsubRelay } from '../pubsub/pubsub-relay.ts'
+
+export interface MeshPubsubPorts extends MeshDeps {
+  readonly edgeLinks: EdgeLinks
+  readonly edge: { readonly relayId: string | undefined } | undefined
+}
+
+export class MeshPubsub {
+  readonly relay: PubsubRelay
+  readonly channel: MeshChannel
+  readonly #held: HeldMessages
+  readonly #ports: MeshPubsubPorts
+
+  constructor(ports: MeshPubsubPorts) {
+    this.#ports = ports
+    const { peerStatuses, membership, pool, settings } = ports
+    const { channels } = ports.node.state
+    const { leases } = ports.replication
+    channels.gate = this.#held = new HeldMessages(leases)
+    this.relay = new PubsubRelay(ports.node.state, {
+      leases,
+      peers: () => this.#peers(),
+      send: (peerId, { bytes, count, length }) =>
+        pool.to(peerId)?.send(verbs.publish, [count], bytes, 0, length) ?? false,
+      requestAck: (peerId, callback) => this.#requestDeliveryAck(peerId, callback),
+      toEdges: (frame) => this.#sendToEdges(frame),
+      wake: ports.wake,
+    })
+    const { config } = ports.node.state
+    const applyMemoryLimit = (): void => {
+      this.relay.queues.limits.queueBytes = shareOf(config.memoryBytes, 1 / 8, QUEUE_BYTES_MAX)
+    }
+    applyMemoryLimit()
+    config.onChange('maxmemory', applyMemoryLimit)
+    this.channel = new MeshChannel({
+      cluster: settings.cluster,
+      selfId: settings.id,
+      channels,
+      membership,
+      nameOf: (id) => (id === settings.id ? settings.name : peerStatuses.get(id)?.nodeMeta.name || id),
+      clock: ports.clock,
+    })
+    ports.handlers.bind('publish', (from, { body, bytes, end, fields, start }) => {
+      if (from.peer.edgeUser === undefined)
+        return this.relay.onMessages(fields[0] as number, bytes, start, end)
+      const allowed = this.#filterAllowed(from.peer.id, body, true)
+      this.relay.onMessages(fields[0] as number, allowed, 0, allowed.length)
+    })
+    ports.handlers.bind('edge-publish', (from, arrival) => {
+      const { fields } = arrival
+      const body = this.#filterAllowed(from.peer.id, arrival.body, true)
+      if (from.peer.isEdge)
+        this.#relayToEdges(
+          countsOf(fields[0] as number, new ByteReader(body, 0, body.length)),
+          body,
+          from.peer.id,
+        )
+      else this.relay.onMessages(fields[0] as number, body, 0, body.length)
+    })
+    ports.handlers.bind('delivered', (from, { correlation }) => {
+      this.#whenDelivered(() => from.reply(correlation, []))
+    })
+  }
+
+  /** Called when the peers have changed. Without peers, publishing needs no relay and is as cheap as on a standalone node. */
+  onMembers(): void {
+    const isAlone = this.#ports.peerStatuses.all().next().done === true && this.#ports.edgeLinks.count === 0
+    this.#ports.node.state.relay = isAlone ? null : this.relay
+  }
+
+  /** Called at the end of each event loop iteration, after the batches were sent. */
+  flush(): void {
+    this.relay.flush()
+    this.#held.flush()
+  }
+
+  onTick(nowMs: number): void {
+    this.relay.onTick(nowMs)
+    this.channel.onTick(nowMs)
+  }
+
+  /**
+   * In single-primary mode the primary publishes on behalf of all nodes' clients, so it also propagates backpressure
+   * from the nodes it relays to.
+   */
+  #whenDelivered(done: () => void): void {
+    const { node, roles, settings } = this.#ports
+    const isPublisher = roles.isSinglePrimary && roles.primaryId(0) === settings.id
+    node.state.channels.slow.whenCaughtUp(() => (isPublisher ? this.relay.queues.whenWritable(done) : done()))
+  }
+
+  /** Edge nodes have no links to each other, so a data node relays their messages. */
+  #sendToEdges(frame: MessageFrame): void {
+    const { bytes, count, length } = frame
+    const { edge, edgeLinks, pool } = this.#ports
+    const relayId = edge?.relayId
+    if (relayId !== undefined) pool.send(relayId, verbs.edgePublish, [count], bytes, 0, length)
+    else if (edgeLinks.count > 0) this.#relayToEdges(frame, bytes.subarray(0, length), '')
+  }
+
+  #relayToEdges(counts: MessageCounts, body: Buffer, fromId: string): void {
+    const bodyFor = (id: string): Buffer => this.#filterAllowed(id, body, false)
+    this.#ports.edgeLinks.publish([counts.count], bodyFor, fromId, (isAccepted) =>
+      this.relay.onSent(counts, isAccepted),
+    )
+  }
+
+  /**
+   * Filters messages to those that the edge key's user may publish or receive. Only data nodes may originate keyspace
+   * events and MONITOR lines.
+   */
+  #filterAllowed(peerId: string, body: Buffer, isFromPeer: boolean): Buffer {
+    const { node, pool, routing } = this.#ports
+    if (pool.isTrusted(peerId)) return body
+    const user = routing.requests.userOf(peerId)
+    const may = (command: string): boolean => node.state.users.may(user, command)
+    return filterMessages(body, (kind, channel) => {
+      if (kind === 'line') return !isFromPeer && may('monitor')
+      if (!mayAccessChannel(user, channel, false)) return false
+      if (isFromPeer) return kind !== 'event' && may(kind === 'shard' ? 'spublish' : 'publish')
+      return kind === 'shard' ? may('ssubscribe') : may('subscribe') || may('psubscribe')
+    })
+  }
+
+  *#peers(): Iterable<string> {
+    for (const { id, isAlive } of this.#ports.peerStatuses.all()) if (isAlive) yield id
+  }
+
+  /**
+   * Asks the peer to reply once its subscribers have received all earlier messages. Relies on frames being processed in
+   * order.
+   */
+  #requestDeliveryAck(peerId: string, callback: (result: DeliveryStatus) => void): void {
+    this.#ports.pool.request(peerId, verbs.delivered, [], EMPTY_BODY, Number.POSITIVE_INFINITY, (outcome) => {
+      if (outcome.kind === 'answer') callback('heard')
+      else callback(outcome.reason === 'overload' ? 'later' : 'gone')
+    })
+  }
+}
+
+export interface MeshChannelDeps {
+  readonly cluster: string
+  readonly selfId: string
+  readonly channels: Channels
+  readonly membership: Membership
+  /** The name given by the operator, or the node id. */
+  nameOf(id: string): string
+  readonly clock: Clock
+}
+
+/** Minimum time between two published heartbeats of a member. */
+const HEARTBEAT_MS = 1000
+/** Only patterns that begin with this prefix match, because subscribers of `*` want client messages only. */
+const PREFIX = '__system.'
+
+/**
+ * Publishes what this node sees of each member to its own subscribers. Each member has a channel,
+ * `__system.membership.<mesh>.<id of the member>`, with one heartbeat a second and all events of the member.
+ *
+ * Every node publishes only its own view, and nothing is sent to other nodes. So subscribers at different nodes may see
+ * different events, on purpose. Without subscribers it costs nothing.
+ */
+export class MeshChannel {
+  /** Listener for the embedding application. Receives all events except heartbeats. */
+  onEvent: ((message: MembershipMessage) => void) | undefined
+  readonly #deps: MeshChannelDeps
+  /** Each member's last-seen time as of the previous heartbeat message. */
+  #lastSeenMs = new Map<string, number>()
+  #sentMs = Number.NEGATIVE_INFINITY
+
+  constructor(deps: MeshChannelDeps) {
+    this.#deps = deps
+    deps.membership.events.subscribe((event) => this.#onGossip(event))
+  }
+
+  onTick(nowMs: number): void {
+    const { channels, membership, selfId } = this.#deps
+    const { heartbeats } = membership
+    if (!channels.hasListeners || nowMs - this.#sentMs < HEARTBEAT_MS) return
+    if (heartbeats === undefined || !heartbeats.isRunning) return
+    this.#sentMs = nowMs
+    this.#publish('heartbeat', selfId)
+    const lastSeenMs = new Map<string, number>()
+    for (const peer of heartbeats.peers()) {
+      lastSeenMs.set(peer.id, peer.lastSeenMs)
+      if (peer.lastSeenMs > (this.#lastSeenMs.get(peer.id) ?? peer.lastSeenMs))
+        this.#publish('heartbeat', peer.id)
+    }
+    this.#lastSeenMs = lastSeenMs
+  }
+
+  #onGossip(event: GossipEvent): void {
+    if (!this.#deps.channels.hasListeners && this.onEvent === undefined) return
+    if ('member' in event) {
+      const { id, birth, status } = event.member
+      this.#publish(event.type, id, { birth, status: event.type === 'member_removed' ? 'removed' : status })
+    } else if ('record' in event && event.record !== undefined) {
+      const { id, birth, meta } = event.record
+      this.#publish(event.type, id, { birth, name: decodeNodeMeta(meta).name || this.#deps.nameOf(id) })
+    } else if ('id' in event) {
+      this.#publish(event.type, event.id)
+    } else if (event.type === 'leader_changed') {
+      if (event.to !== undefined) this.#publish('leader_changed', event.to)
+    } else if (event.type.startsWith('self_')) {
+      this.#publish(event.type, this.#deps.selfId)
+    }
+  }
+
+  #publish(event: MembershipMessage['event'], node: string, known: Partial<MembershipMessage> = {}): void {
+    const { channels, cluster, membership } = this.#deps
+    const { agreement, swim } = membership.generation
+    const localView = swim.get(node)
+    const agreed = agreement.state.members.get(node)
+    const message: MembershipMessage = {
+      event,
+      node,
+      name: known.name ?? this.#deps.nameOf(node),
+      status: known.status ?? agreed?.status ?? 'removed',
+      liveness: event === 'peer_evicted' ? 'evicted' : (localView?.liveness ?? 'evicted'),
+      birth: known.birth ?? localView?.record.birth ?? agreed?.birth ?? 0,
+      at: Math.floor(this.#deps.clock.wallMs()),
+    }
+    if (event !== 'heartbeat') this.onEvent?.(message)
+    const bytes = Buffer.from(JSON.stringify(message), 'utf8')
+    channels.publish(heartbeatChannel(cluster, node), bytes, 0, bytes.length, PREFIX)
+  }
+}

@@ -1,0 +1,246 @@
+/**
+ * Implements WAIT and WAITAOF across the mesh. As in Redis, a replica counts once it has everything that its primary
+ * had written when the command arrived. In sharded mode every primary is queried, and the result is the minimum over
+ * all slots.
+ *
+ * - The coordinator waits for the client's earlier requests to complete (router.ts), then requests one more replica
+ *   than it has counted so far.
+ * - The primary queries its replicas after sending its latest effects. It replies once it reaches the requested count
+ *   or all replicas have responded.
+ * - Each replica acknowledges those effects and reports whether its copies are complete.
+ *
+ * Counting incrementally means that a timeout returns the count reached so far, even if a replica hangs. WAITAOF works
+ * the same way, except that each node fsyncs before replying and the primary counts as the first copy.
+ */
+
+import type { MeshDeps } from '../../mesh/deps.ts'
+import { ReplyPlaceholder } from '../../session/reply-placeholder.ts'
+import type { ReplicaCounter } from '../../session/request-router.ts'
+import type { Session } from '../../session/session.ts'
+import { UNBLOCKED_ERROR } from '../../session/waiters.ts'
+import { EMPTY_BODY } from '../../transport/link-ports.ts'
+import { verbs } from '../../transport/verbs.ts'
+import { errorReply } from '../forwarding/refusals.ts'
+import { Primaries } from '../scatter/all-nodes.ts'
+
+interface Wait {
+  readonly session: Session
+  readonly placeholder: ReplyPlaceholder
+  readonly wanted: number
+  readonly isSynced: boolean
+  readonly untilMs: number
+  /** Time of the next retry, or Infinity while a request is in flight. */
+  dueMs: number
+  count: number
+}
+
+const REPLICA_DEADLINE_MS = 1500
+const PRIMARY_DEADLINE_MS = 2000
+const TICK_MS = 10
+const RETRY_INTERVAL_MS = 100
+const NEVER = Number.POSITIVE_INFINITY
+
+export class ReplicaWaits implements ReplicaCounter {
+  readonly #deps: MeshDeps
+  readonly #primaries: Primaries
+  readonly #waits = new Map<Session, Wait>()
+  /** Clients that have completed a WAIT since the last primary change. */
+  #waitedSinceChange = new WeakSet<Session>()
+  /** Clients with ids up to this one connected before that change. */
+  #lastIdBeforeChange = 0
+  #isTicking = false
+  /** Cached, because every write needs the count and computing it scans all slot ranges. */
+  #inSyncCache = { countedMs: -NEVER, count: 0 }
+
+  constructor(deps: MeshDeps) {
+    const { handlers, replication, roles } = deps
+    this.#deps = deps
+    this.#primaries = new Primaries(roles)
+    handlers.bind('count-replicas', (from, { correlation, fields }) => {
+      const sendCount = (count: number): void => {
+        from.reply(correlation, [count])
+        deps.wake()
+      }
+      if (fields[0] === this.#fingerprint) this.#count(fields[1] as number, fields[2] === true, sendCount)
+      else sendCount(0)
+    })
+    handlers.bind('is-complete', (from, { correlation, fields }) => {
+      replication.writes.acknowledge(from.peer.id)
+      const { disk } = deps.node.state
+      const qualifies = fields[0] === this.#fingerprint && replication.recovery.missingCount === 0
+      if (disk === null) from.reply(correlation, [qualifies && fields[1] === false])
+      else if (fields[1] === true) disk.whenSynced(() => from.reply(correlation, [qualifies]))
+      else disk.whenCommitted(() => from.reply(correlation, [qualifies]))
+    })
+  }
+
+  get #fingerprint(): number {
+    return this.#deps.members.placement.fingerprint
+  }
+
+  onPrimariesChanged(): void {
+    this.#waitedSinceChange = new WeakSet()
+    this.#lastIdBeforeChange = this.#deps.node.state.clients.latestId
+  }
+
+  countNow(): number {
+    const { batches, roles, settings } = this.#deps
+    const isOnlyPrimary = this.#primaries.all().every(({ id }) => id === settings.id)
+    const { lastSent } = batches
+    return isOnlyPrimary
+      ? this.#minReplicaCount((id) => roles.mayBePrimary(id) && this.#hasReplicated(id, lastSent))
+      : 0
+  }
+
+  countInSync(lagMs: number): number {
+    const { clock, peerStatuses, roles } = this.#deps
+    const nowMs = clock.monotonicMs()
+    if (nowMs - this.#inSyncCache.countedMs >= TICK_MS)
+      this.#inSyncCache = {
+        countedMs: nowMs,
+        count: this.#minReplicaCount(
+          (id) => roles.mayBePrimary(id) && nowMs - peerStatuses.lastSeenMs(id) <= lagMs,
+        ),
+      }
+    return this.#inSyncCache.count
+  }
+
+  wait(session: Session, wanted: number, timeoutMs: number, isSynced = false): void {
+    const { clock, node, soon } = this.#deps
+    const placeholder = new ReplyPlaceholder(session)
+    const untilMs = timeoutMs > 0 ? clock.monotonicMs() + timeoutMs : NEVER
+    const wait = { session, placeholder, wanted, isSynced, untilMs, dueMs: NEVER, count: 0 }
+    placeholder.hold()
+    this.#waits.set(session, wait)
+    this.#scheduleTick()
+    // Deferred, because the current batch must stay open for the connection's replies that are yet to be attached to
+    // it.
+    soon(() => node.state.pause.run('data', () => this.#request(wait)))
+  }
+
+  unblock(session: Session, withError: boolean): boolean {
+    const wait = this.#waits.get(session)
+    if (wait !== undefined) this.#end(wait, withError ? errorReply(UNBLOCKED_ERROR) : undefined)
+    return wait !== undefined
+  }
+
+  #request(wait: Wait): void {
+    const { pool, settings, wake } = this.#deps
+    const primaries = this.#primaries.isComplete ? this.#primaries.all() : []
+    const next = wait.count + 1
+    let [remaining, minCount] = [primaries.length, NEVER]
+    const onCount = (count: number): void => {
+      minCount = Math.min(minCount, count)
+      if (--remaining <= 0) this.#onCount(wait, minCount)
+    }
+    wait.dueMs = NEVER
+    if (remaining === 0) onCount(0)
+    for (const { id } of primaries) {
+      if (id === settings.id) this.#count(next, wait.isSynced, onCount)
+      else {
+        pool.request(
+          id,
+          verbs.countReplicas,
+          [this.#fingerprint, next, wait.isSynced],
+          EMPTY_BODY,
+          PRIMARY_DEADLINE_MS,
+          (outcome) => onCount(outcome.kind === 'answer' ? (outcome.fields[0] as number) : 0),
+        )
+      }
+    }
+    wake()
+  }
+
+  #onCount(wait: Wait, count: number): void {
+    const { session } = wait
+    if (this.#waits.get(session) !== wait) return
+    // A write at level ONE was not committed by a quorum, so the new primary may not have it.
+    const hasSeenChange = session.id <= this.#lastIdBeforeChange && !this.#waitedSinceChange.has(session)
+    if (session.writeLevel === 'one' && hasSeenChange) return this.#end(wait)
+    const hasGrown = count > wait.count
+    if (hasGrown) wait.count = count
+    if (wait.count >= wait.wanted) this.#end(wait)
+    else if (hasGrown) this.#request(wait)
+    else wait.dueMs = this.#deps.clock.monotonicMs() + RETRY_INTERVAL_MS
+  }
+
+  #end({ count, isSynced, placeholder, session }: Wait, error?: Buffer): void {
+    this.#waits.delete(session)
+    this.#waitedSinceChange.add(session)
+    const reply = isSynced
+      ? `*2\r\n:${Math.min(count, 1)}\r\n:${Math.max(count - 1, 0)}\r\n`
+      : `:${count}\r\n`
+    placeholder.fill(error ?? Buffer.from(reply, 'latin1'))
+  }
+
+  /** Uses a dedicated timer, because an idle single node rarely ticks. */
+  #scheduleTick(): void {
+    if (this.#isTicking || this.#waits.size === 0) return
+    const { clock, node } = this.#deps
+    this.#isTicking = true
+    clock.after(TICK_MS, () => {
+      const nowMs = clock.monotonicMs()
+      for (const [session, wait] of this.#waits) {
+        if (nowMs >= wait.untilMs || node.state.clients.get(session.id) !== session) this.#end(wait)
+        else if (nowMs >= wait.dueMs) this.#request(wait)
+      }
+      this.#isTicking = false
+      this.#scheduleTick()
+    })
+  }
+
+  /** Calls `done` exactly once, possibly synchronously. */
+  #count(wanted: number, isSynced: boolean, done: (count: number) => void): void {
+    const { disk } = this.#deps.node.state
+    if (!isSynced) this.#countReplicas(wanted, false, done)
+    else if (disk === null) done(0)
+    else disk.whenSynced(() => this.#countReplicas(wanted - 1, true, (count) => done(count + 1)))
+  }
+
+  #countReplicas(wanted: number, isSynced: boolean, done: (count: number) => void): void {
+    const { batches, pool, roles } = this.#deps
+    const peerIds = new Set(roles.groups.flatMap((group) => group.peerIds))
+    if (peerIds.size === 0 || wanted <= 0) return done(0)
+    batches.flush()
+    const { lastSent } = batches
+    const fingerprint = this.#fingerprint
+    const holders = new Set<string>()
+    let remaining = peerIds.size
+    for (const id of peerIds) {
+      pool.request(
+        id,
+        verbs.isComplete,
+        [fingerprint, isSynced],
+        EMPTY_BODY,
+        REPLICA_DEADLINE_MS,
+        (outcome) => {
+          if (remaining === 0) return
+          if (outcome.kind === 'answer' && outcome.fields[0] === true && this.#hasReplicated(id, lastSent))
+            holders.add(id)
+          const count =
+            fingerprint === this.#fingerprint ? this.#minReplicaCount((peerId) => holders.has(peerId)) : 0
+          remaining = count >= wanted ? 0 : remaining - 1
+          if (remaining === 0) done(count)
+        },
+      )
+    }
+  }
+
+  /** True if the peer has all writes up to `batch`. Writes that it refused or missed remain as hints until delivered. */
+  #hasReplicated(peerId: string, batch: number): boolean {
+    const { batches, replication } = this.#deps
+    return !batches.awaits(peerId, batch) && !replication.hints.isBehind(peerId)
+  }
+
+  /** Returns the minimum number of matching replicas over all slots for which this node is the primary. */
+  #minReplicaCount(qualifies: (peerId: string) => boolean): number {
+    const { roles, settings } = this.#deps
+    let minCount = NEVER
+    if (roles.recoveringSlot !== -1) return 0
+    roles.lists.forEachRange((slot) => {
+      if (roles.primaryId(slot) === settings.id)
+        minCount = Math.min(minCount, roles.peersOf(slot).filter(qualifies).length)
+    })
+    return minCount === NEVER ? 0 : minCount
+  }
+}
