@@ -3,8 +3,8 @@
  * CLIENT LIST shows a number derived from the connection id.
  */
 import type { Connection, OutputLimits } from '../../resp/index.ts'
-import type { ResponseTimer } from '../stats/response-times.ts'
 import type { ReplyTally } from './reply-tally.ts'
+import type { ResponseTimer } from './response-timer.ts'
 import type { SessionConnection } from './session.ts'
 
 export interface OutputClasses {
