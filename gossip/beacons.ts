@@ -18,7 +18,9 @@ import type { PackingMessenger } from './swim/messages.ts'
 
 export const BEACON = 42
 
-export const BEACON_MESSAGE_SPECS: readonly MessageSpec[] = [{ kind: BEACON, name: 'call', fields: [isFlag] }]
+export const BEACON_MESSAGE_SPECS: readonly MessageSpec[] = [
+  { kind: BEACON, name: 'beacon', fields: [isFlag] },
+]
 
 export interface BeaconPorts extends Timing, Pick<RandomSource, 'random'> {
   readonly messenger: PackingMessenger
@@ -77,7 +79,7 @@ export class Beacons {
     )
       return
     this.#isArmed = true
-    this.#ports.after(this.#timings.callMs, () => {
+    this.#ports.after(this.#timings.beaconIntervalMs, () => {
       this.#isArmed = false
       this.#sendBeacons()
       this.schedule()

@@ -16,14 +16,14 @@ import { isGone } from './swim/precedence.ts'
 
 export interface DiscoveryPorts extends Pick<Timing, 'monotonicMs' | 'after'> {
   /** Maps an address to a canonical name, so that several addresses of one machine compare equal. */
-  placeOf(address: Address): string
+  canonicalAddress(address: Address): string
   /** When a member of a mesh that this node would join was last seen. */
   memberSeenMs(): number
-  found(): void
+  bootstrap(): void
 }
 
 /** What a node is waiting for before it can join or bootstrap a mesh. */
-export interface Awaited {
+export interface BootstrapWait {
   /** Unreachable members of its mesh. */
   readonly members: readonly Pick<StateMember, 'id' | 'address'>[]
   readonly seeds: readonly Address[]
@@ -59,15 +59,15 @@ export class Discovery {
 
   /** All seeds except this node itself. */
   seedsExcept(self: Address): Address[] {
-    const position = this.#ports.placeOf(self)
-    return this.#seeds.filter((seed) => this.#ports.placeOf(seed) !== position)
+    const canonicalSelf = this.#ports.canonicalAddress(self)
+    return this.#seeds.filter((seed) => this.#ports.canonicalAddress(seed) !== canonicalSelf)
   }
 
   silentSeeds({ swim }: Generation): Address[] {
     const present = new Set<string>()
     for (const view of swim.members())
-      if (isPresent(view)) present.add(this.#ports.placeOf(view.record.address))
-    return this.#seeds.filter((seed) => !present.has(this.#ports.placeOf(seed)))
+      if (isPresent(view)) present.add(this.#ports.canonicalAddress(view.record.address))
+    return this.#seeds.filter((seed) => !present.has(this.#ports.canonicalAddress(seed)))
   }
 
   /** Runs until this generation has a mesh state or ends. */
@@ -92,10 +92,10 @@ export class Discovery {
   bootstrapIfDue(generation: Generation): void {
     const { agreement } = generation
     if (agreement.state.members.size > 0) return
-    if (this.bootstrap.isDue(this.#ports.monotonicMs(), this.#viewOf(generation))) this.#ports.found()
+    if (this.bootstrap.isDue(this.#ports.monotonicMs(), this.#viewOf(generation))) this.#ports.bootstrap()
   }
 
-  awaited(generation: Generation): Awaited {
+  awaited(generation: Generation): BootstrapWait {
     const { agreement, swim } = generation
     const { members } = agreement.state
     const known =
@@ -127,13 +127,13 @@ export class Discovery {
   #viewOf({ swim }: Generation): DiscoveryView {
     const { address, id } = swim.self
     const seeds = this.#seeds.length === 0 ? [address] : this.#seeds
-    const canonicalSeeds = new Set(seeds.map((seed) => this.#ports.placeOf(seed)))
+    const canonicalSeeds = new Set(seeds.map((seed) => this.#ports.canonicalAddress(seed)))
     const alive = [...swim.members()].filter(isPresent).map(({ record }) => record)
-    const present = alive.filter((record) => canonicalSeeds.has(this.#ports.placeOf(record.address)))
+    const present = alive.filter((record) => canonicalSeeds.has(this.#ports.canonicalAddress(record.address)))
     present.sort((a, b) => compareAddresses(a.address, b.address))
     return {
       selfId: id,
-      isFirstSeed: this.#ports.placeOf(seeds[0]!) === this.#ports.placeOf(address),
+      isFirstSeed: this.#ports.canonicalAddress(seeds[0]!) === this.#ports.canonicalAddress(address),
       aliveIds: alive.map((record) => record.id),
       seedIds: present.map((record) => record.id),
       seedsCount: canonicalSeeds.size,
@@ -324,21 +324,21 @@ export class BootstrapPolicy {
   #isInitialBootstrapDue(nowMs: number, view: DiscoveryView): boolean {
     const { aliveIds, expectedCount, memberSeenMs, seedIds, seedsCount, selfId } = view
     const { abandonedMsMax, soloBootstrapMs, seedsSeenMs, seedTimeoutMs, discoveryMs } = this.#timings
-    const position = seedIds.indexOf(selfId)
+    const canonicalSelf = seedIds.indexOf(selfId)
     const seedsNeeded = view.needsAllSeeds ? seedsCount : (seedsCount >> 1) + 1
     const areEnough = seedIds.length >= seedsNeeded && aliveIds.length >= expectedCount
-    if (position < 0 || !areEnough) this.#tooFewMs = nowMs
-    if (position < 0 || !areEnough || nowMs - memberSeenMs < abandonedMsMax) return false
+    if (canonicalSelf < 0 || !areEnough) this.#tooFewMs = nowMs
+    if (canonicalSelf < 0 || !areEnough || nowMs - memberSeenMs < abandonedMsMax) return false
     const waitedMs = nowMs - this.#waitingSinceMs
     if (seedsCount === 1) return waitedMs >= soloBootstrapMs
     if (!this.#areIdle(nowMs, view)) return false
-    if (position === 0 && seedIds.length === seedsCount) return waitedMs >= seedsSeenMs
+    if (canonicalSelf === 0 && seedIds.length === seedsCount) return waitedMs >= seedsSeenMs
     // Give earlier seeds their turn first, with enough time to discover a mesh they bootstrap. If the nodes waited a
     // long time for each other, all those turns have already expired, so also stagger by short turns from the moment
     // enough nodes are present.
     return (
-      waitedMs >= seedTimeoutMs * (1 + position) &&
-      nowMs - this.#tooFewMs >= POLLS_PER_TURN * discoveryMs * position
+      waitedMs >= seedTimeoutMs * (1 + canonicalSelf) &&
+      nowMs - this.#tooFewMs >= POLLS_PER_TURN * discoveryMs * canonicalSelf
     )
   }
 }

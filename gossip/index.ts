@@ -26,10 +26,10 @@ export { HeartbeatSender } from './heartbeats/heartbeat-sender.ts'
 export { MONITOR_DEFAULTS, type MonitorConfig } from './heartbeats/heartbeat-stages.ts'
 export { type Liveness, type MemberRecord, ROLES_COUNT_MAX } from './member.ts'
 export {
+  type InitialState,
   Membership,
   type MembershipOptions,
   type MembershipSnapshot,
-  type Remembered,
 } from './membership.ts'
 export type { GossipEvent } from './membership-events.ts'
 export { MEMBERSHIP_TIMINGS, type MembershipTimings } from './membership-timings.ts'

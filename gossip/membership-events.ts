@@ -40,7 +40,7 @@ export interface IdConflictEvent {
 
 /** The encryption key has reached its safe usage limit and should be rotated. */
 export interface KeyExhaustedEvent {
-  readonly type: 'key_worn'
+  readonly type: 'key_exhausted'
   readonly keyId: string
 }
 

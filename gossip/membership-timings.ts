@@ -16,7 +16,7 @@ export interface MembershipTimings {
   /** How long a node with no other seeds listens for beacons from an existing mesh before bootstrapping. */
   readonly soloBootstrapMs: number
   /** Interval between beacons to missing nodes. At most half of `soloBootstrapMs`. */
-  readonly callMs: number
+  readonly beaconIntervalMs: number
   /** Time to wait for an existing mesh and for missing seeds. */
   readonly seedTimeoutMs: number
   /** Interval at which a node without a mesh queries known nodes for theirs. */
@@ -36,7 +36,7 @@ export const MEMBERSHIP_TIMINGS: MembershipTimings = {
   fastTickMs: 500,
   seedsSeenMs: 1100,
   soloBootstrapMs: 205,
-  callMs: 100,
+  beaconIntervalMs: 100,
   seedTimeoutMs: 3000,
   discoveryMs: 200,
   leaveTimeoutMs: 10_000,

@@ -10,7 +10,7 @@ import type { MeshState } from './agreement/mesh-state.ts'
 import { AGREEMENT_MESSAGE_SPECS } from './agreement/messages.ts'
 import type { AgreementSnapshot } from './agreement/snapshot.ts'
 import { BEACON, BEACON_MESSAGE_SPECS, Beacons } from './beacons.ts'
-import { type Awaited, Discovery } from './discovery.ts'
+import { type BootstrapWait, Discovery } from './discovery.ts'
 import { EventBus } from './events.ts'
 import { Generation, type GenerationSettings } from './generation.ts'
 import {
@@ -60,7 +60,7 @@ export interface MembershipOptions {
    * Maps an address to a canonical name, so that several addresses of one machine compare equal. Default: the address
    * itself.
    */
-  readonly placeOf?: (address: Address) => string
+  readonly canonicalAddress?: (address: Address) => string
   /** Minimum number of nodes needed to bootstrap a mesh. Default: 1. */
   readonly expectedCount?: number
   /** Bootstrap only when every seed is present. By default a majority is enough. */
@@ -93,14 +93,14 @@ const [MEET_MS, LINK_DOWN_MS] = [60_000, 5000]
 export type NewMember = Pick<MemberRecord, 'id' | 'address'> & Partial<Pick<MemberRecord, 'roles' | 'meta'>>
 
 /** State to start from before any peer has been contacted. */
-export interface Remembered {
+export interface InitialState {
   /** Assumed alive until a probe fails. */
   readonly records: Iterable<MemberRecord>
   /** An agreed state that contains this generation, for simulations that start with a running mesh. */
   readonly state?: MeshState
 }
 
-const REMEMBERED_MESH_ID = 1
+const INITIAL_STATE_MESH_ID = 1
 
 export interface MembershipSnapshot extends AgreementSnapshot {
   readonly self: MemberRecord
@@ -126,12 +126,12 @@ export class Membership {
     userSent: 0,
     userReceived: 0,
     userRefused: 0,
-    rebirths: 0,
+    newGenerations: 0,
     messagesUnknown: 0,
-    ofOtherMeshes: 0,
+    messagesFromOtherMeshes: 0,
   }
   /** If false, this node bootstraps a mesh only through `rebootstrap`. */
-  mayFound = true
+  mayBootstrap = true
   readonly #ports: GossipPorts
   #settings: GenerationSettings
   readonly #options: MembershipOptions
@@ -157,7 +157,9 @@ export class Membership {
     this.#ports = ports
     this.timings = { ...MEMBERSHIP_TIMINGS, ...timings }
     this.events = new EventBus(options)
-    this.keyring = new Keyring({ onKeyExhausted: (keyId) => this.events.emit({ type: 'key_worn', keyId }) })
+    this.keyring = new Keyring({
+      onKeyExhausted: (keyId) => this.events.emit({ type: 'key_exhausted', keyId }),
+    })
     for (const key of options.keys ?? []) {
       const result = this.keyring.install(key)
       if (!result.isDone) throw new Error(result.why)
@@ -231,7 +233,7 @@ export class Membership {
   }
 
   /** What this node is waiting for. Meaningful only while it is not a member. */
-  get awaited(): Awaited {
+  get awaited(): BootstrapWait {
     return this.#discovery.awaited(this.#generation)
   }
 
@@ -244,31 +246,31 @@ export class Membership {
    * True if unreachable seeds may be keeping this node from joining, or may soon be numerous enough to bootstrap a
    * second mesh.
    */
-  get areSeedsMissed(): boolean {
+  get areSeedsMissing(): boolean {
     const count = this.silentSeeds.length
     if (count === 0 || !this.isRunning) return false
     return !this.#generation.agreement.isMember || 2 * count >= this.#discovery.seeds.length
   }
 
   /** Contacts the seeds, then joins or bootstraps a mesh (discovery.ts). */
-  start(seeds: readonly Address[] = [], remembered?: Remembered): void {
+  start(seeds: readonly Address[] = [], initial?: InitialState): void {
     if (this.#phase !== 'new') return
     this.#phase = 'running'
     this.#discovery.seeds = seeds
-    this.#begin(remembered)
+    this.#begin(initial)
     this.heartbeats?.start()
     this.#scheduleTick()
   }
 
   /** Immediately bootstraps a mesh from all nodes known to be alive. The caller must know that no mesh exists. */
-  found(): void {
+  bootstrap(): void {
     const { agreement } = this.#generation
-    if (agreement.state.members.size > 0 || this.#generation.isOver || !this.mayFound) return
-    const { bootstrap: founding } = this.#discovery
-    if (founding.isRebootstrap)
+    if (agreement.state.members.size > 0 || this.#generation.isOver || !this.mayBootstrap) return
+    const { bootstrap } = this.#discovery
+    if (bootstrap.isRebootstrap)
       return void agreement.form(
         this.#formerState.settings,
-        founding.removalsAfter(this.#formerState, removalTimeMs(this.#ports)),
+        bootstrap.removalsAfter(this.#formerState, removalTimeMs(this.#ports)),
       )
     const formerMeshId = this.#mesh.meshId
     this.#mesh.enter(newMeshId(this.#ports.wallMs(), this.#ports.random()), this.#ports.monotonicMs())
@@ -292,7 +294,7 @@ export class Membership {
     this.#mesh.onPeerSeen({ meshId, stage: isWritten ? 'written' : 'member' }, nowMs)
     this.#mesh.isMember = true
     this.#formerState = { ...EMPTY_STATE, ...former }
-    this.mayFound = false
+    this.mayBootstrap = false
     // The wall clock may have moved backward.
     if (this.self.birth <= birth) this.#generation = this.#newGeneration({ ...this.self, birth: birth + 1 })
   }
@@ -363,7 +365,7 @@ export class Membership {
 
   /**
    * Leaves gracefully: the node goes through leaving, exiting and removed, then sends a leave message. `self_left` is
-   * the last event. With `defersRemoval`, it stays exiting (reachable but non-voting) until `go` is called.
+   * the last event. With `defersRemoval`, it stays exiting (reachable but non-voting) until `completeLeave` is called.
    */
   leave(defersRemoval = false): void {
     if (this.#phase !== 'running') return
@@ -372,12 +374,12 @@ export class Membership {
     // Between generations there are no peers to notify and no timers running.
     if (this.#generation.isOver) this.#onLeft()
     else if (swim.aliveCount <= 1 || !agreement.leave(defersRemoval)) swim.leave()
-    else if (!defersRemoval) this.go()
+    else if (!defersRemoval) this.completeLeave()
   }
 
-  go(): void {
+  completeLeave(): void {
     if (this.#phase !== 'leaving') return
-    this.#generation.agreement.go()
+    this.#generation.agreement.completeLeave()
     this.#ports.after(this.timings.leaveTimeoutMs, () => {
       if (this.#phase === 'leaving' && !this.#generation.isOver) this.#generation.swim.leave()
     })
@@ -471,7 +473,7 @@ export class Membership {
   #receive(sender: Sender, message: Message, identity: MeshIdentity): void {
     const isOurs = this.onMeshDiscovered(sender.address, identity)
     if (message[0] === BEACON) this.#onBeacon(sender, message[1] === true, isOurs)
-    else if (!isOurs) this.counters.ofOtherMeshes++
+    else if (!isOurs) this.counters.messagesFromOtherMeshes++
     else if (message[0] === BEAT) this.#onBeat(sender, message as unknown as Beat)
     else if (message[0] === USER) {
       this.counters.userReceived++
@@ -538,16 +540,16 @@ export class Membership {
     this.events.emit(event)
   }
 
-  #begin(remembered?: Remembered, known: readonly Address[] = []): void {
+  #begin(initial?: InitialState, known: readonly Address[] = []): void {
     const { swim, agreement } = this.#generation
     const others = [...this.#discovery.seedsExcept(this.self.address), ...known]
     swim.start()
     this.#discovery.begin(this.#generation)
-    if (remembered?.state !== undefined && agreement.resume(remembered.state)) {
-      this.#mesh.enter(REMEMBERED_MESH_ID, this.#ports.monotonicMs())
+    if (initial?.state !== undefined && agreement.resume(initial.state)) {
+      this.#mesh.enter(INITIAL_STATE_MESH_ID, this.#ports.monotonicMs())
       this.#mesh.isMember = true
     }
-    if (remembered !== undefined) swim.assume(remembered.records)
+    if (initial !== undefined) swim.assume(initial.records)
     if (others.length > 0) swim.join(others)
   }
 
@@ -590,7 +592,7 @@ export class Membership {
     const latest = Math.max(last.birth, latestBirthOf(former.agreement.state, last.id))
     const birth = Math.max(Math.floor(this.#ports.wallMs()), latest + 1)
     const record: MemberRecord = { ...last, birth, incarnation: 0 }
-    this.counters.rebirths++
+    this.counters.newGenerations++
     this.#generation = this.#newGeneration(record)
     if (cause !== undefined) this.events.emit(cause)
     this.events.emit({ type: 'self_reborn', record })
@@ -598,14 +600,14 @@ export class Membership {
   }
 
   #makeDiscovery(): Discovery {
-    const { expectedCount = 1, placeOf = (address) => address } = this.#options
+    const { expectedCount = 1, canonicalAddress = (address) => address } = this.#options
     const discovery = new Discovery(
       {
         monotonicMs: () => this.#ports.monotonicMs(),
         after: (delayMs, run) => this.#ports.after(delayMs, run),
-        placeOf,
+        canonicalAddress,
         memberSeenMs: () => this.#mesh.lastSeenMs,
-        found: () => this.found(),
+        bootstrap: () => this.bootstrap(),
       },
       this.timings,
     )

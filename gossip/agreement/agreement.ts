@@ -66,7 +66,7 @@ const SETTLED_TICKS = 5
 
 export class Agreement {
   readonly counters: AgreementCounters
-  /** While set, an exiting node does not mark the state as seen, so the leader cannot remove it until `go()`. */
+  /** While set, an exiting node does not mark the state as seen, so the leader cannot remove it until `completeLeave()`. */
   #defersRemoval = false
   readonly #self: MemberRecord
   readonly #selfKey: string
@@ -218,14 +218,14 @@ export class Agreement {
     return true
   }
 
-  /** With `defersRemoval`, the node stays `exiting` until `go()` is called. */
+  /** With `defersRemoval`, the node stays `exiting` until `completeLeave()` is called. */
   leave(defersRemoval = false): boolean {
     this.#defersRemoval = defersRemoval
     return this.isMember && this.leaveOf(this.#self.id)
   }
 
   /** Lets the leader remove this node after a `leave` that deferred removal. */
-  go(): void {
+  completeLeave(): void {
     this.#defersRemoval = false
     this.#markSeen()
     this.#checkSelfStatus()
@@ -525,12 +525,12 @@ function initialState(
   nowWallMs: number,
 ): Merged {
   const { id, birth, address, roles } = self
-  const founder: StateMember = { id, birth, address, roles, status: 'joining', upNumber: 0 }
+  const first: StateMember = { id, birth, address, roles, status: 'joining', upNumber: 0 }
   // No other node holds this state yet, so it is converged once this node has seen it.
   const markSeen = (state: MeshState): MeshState => ({ ...state, seen: SeenSet.of(state.members, [id]) })
   const applyLeaderActions = (state: MeshState): MeshState =>
     markSeen(leaderActions(state, id, settings, nowWallMs)?.state ?? state)
-  const alone = applyLeaderActions(markSeen(withMembers(before, [founder], []).state))
+  const alone = applyLeaderActions(markSeen(withMembers(before, [first], []).state))
   const all = admit(alone, id, candidates, settings.membersCountMax)?.state ?? alone
   const state = applyLeaderActions(markSeen(all))
   return { state, touched: { members: [...state.members.keys()], removals: [], observers: [] } }

@@ -6,7 +6,7 @@ export interface AgreementCounters {
   /** Sent envelopes that contained a complete state. */
   fullStatesSent: number
   /** Envelopes whose base version is unknown here. The next status message restarts the exchange. */
-  envelopesUnbased: number
+  deltasWithoutBase: number
   /** Malformed messages. */
   messagesRefused: number
   /** Versions made by this node. */
@@ -25,7 +25,7 @@ export interface AgreementCounters {
 export function newCounters(): AgreementCounters {
   return {
     fullStatesSent: 0,
-    envelopesUnbased: 0,
+    deltasWithoutBase: 0,
     messagesRefused: 0,
     changesMade: 0,
     changesMerged: 0,

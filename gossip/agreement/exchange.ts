@@ -159,7 +159,7 @@ export class Exchange {
 
   #onEnvelope(message: EnvelopeMessage): void {
     if (!this.#history.hasHeld(message[1])) {
-      this.#counters.envelopesUnbased++
+      this.#counters.deltasWithoutBase++
       return
     }
     const envelope = decodeEnvelope(message)

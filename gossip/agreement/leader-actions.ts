@@ -43,15 +43,15 @@ export function leaderActions(
   const unreachable = unreachableInDc(state, settings.dc)
   const put = new Map<string, StateMember>()
   const drop = orphans(state, selfId)
-  const newcomers: StateMember[] = []
+  const promoted: StateMember[] = []
   for (const member of membersOfDc(state.members, settings.dc)) {
     const next = nextStatus(member.status, { isConverged: true, isWeaklyUpDue: false }, settings.ruleSet)
-    if (next === 'up') newcomers.push(member)
+    if (next === 'up') promoted.push(member)
     else if (next === 'removed') {
       if (isRemovable(state, member, unreachable)) drop.push(member.id)
     } else if (next !== undefined) put.set(member.id, { ...member, status: next })
   }
-  assignUpNumbers(state, settings, newcomers, drop, put)
+  assignUpNumbers(state, settings, promoted, drop, put)
   if (put.size === 0 && drop.length === 0) return undefined
   return removeMembers(state, [...put.values()], drop, nowWallMs)
 }
@@ -80,7 +80,7 @@ function isRemovable(
 function assignUpNumbers(
   state: MeshState,
   settings: LeaderSettings,
-  newcomers: StateMember[],
+  promoted: StateMember[],
   drop: readonly string[],
   put: Map<string, StateMember>,
 ): void {
@@ -95,9 +95,9 @@ function assignUpNumbers(
     if (member.upNumber !== aged[at - 1]!.upNumber) continue
     put.set(member.id, { ...(put.get(member.id) ?? member), upNumber: ++highest })
   }
-  if (aged.length + newcomers.length < settings.membersCountMin) return
-  newcomers.sort(compareAges)
-  for (const member of newcomers) {
+  if (aged.length + promoted.length < settings.membersCountMin) return
+  promoted.sort(compareAges)
+  for (const member of promoted) {
     const upNumber = member.upNumber > 0 ? member.upNumber : ++highest
     put.set(member.id, { ...member, status: 'up', upNumber })
   }

@@ -76,7 +76,7 @@ export class HeartbeatMonitor {
   readonly counters = {
     heartbeatsSent: 0,
     /** Heartbeats sent, counted once per recipient. */
-    peersBeaten: 0,
+    peerHeartbeatsSent: 0,
     /** Heartbeats that were due from a peer and did not arrive. */
     heartbeatsMissed: 0,
     /** Heartbeats accepted from other nodes of this cluster. */
@@ -256,7 +256,7 @@ export class HeartbeatMonitor {
     const due = round.filter((entry) => this.isDue(entry, nowMs))
     for (const entry of due) entry.beatMs = nowMs
     this.counters.heartbeatsSent++
-    this.counters.peersBeaten += due.length
+    this.counters.peerHeartbeatsSent += due.length
     this.ports.beat(this.channel, due)
     this.scan(nowMs)
     if (run === this.run) this.scheduleNextBeat()

@@ -7,7 +7,7 @@
 import { PHI_DEFAULTS, type PhiConfig, PhiDetector } from './phi.ts'
 
 export interface HeartbeatSenderPorts {
-  /** Requests a heartbeat; the reply comes as `onAnswer` with the same sequence. */
+  /** Requests a heartbeat; the reply comes as `onReply` with the same sequence. */
   requestBeat(id: string, sequence: number): void
   onUnavailable(id: string): void
   onAvailable(id: string): void
@@ -24,7 +24,7 @@ export interface PeerHeartbeat {
 }
 
 export class HeartbeatSender {
-  readonly counters = { requests: 0, replies: 0, answersIgnored: 0, unavailable: 0, available: 0 }
+  readonly counters = { requests: 0, replies: 0, repliesIgnored: 0, unavailable: 0, available: 0 }
   private readonly config: PhiConfig
   private readonly ports: HeartbeatSenderPorts
   private readonly watched = new Map<string, Watched>()
@@ -69,11 +69,11 @@ export class HeartbeatSender {
   }
 
   /** Replies from unwatched peers, and replies without a request, are ignored and counted. */
-  onAnswer(id: string, sequence: number, nowMs: number): void {
+  onReply(id: string, sequence: number, nowMs: number): void {
     const peer = this.watched.get(id)
     // Count each request at most once, and ignore a late reply once a newer one has arrived.
     if (peer === undefined || sequence <= peer.replySequence || sequence > peer.requestCount) {
-      this.counters.answersIgnored++
+      this.counters.repliesIgnored++
       return
     }
     this.counters.replies++

@@ -178,7 +178,7 @@ export const SWIM_CONFIG_SPECS: readonly SwimConfigSpec[] = [
     'evictAfterMs',
     [0, 0, 0],
     [0, DAY_MS * 365],
-    'Members that died or left are forgotten after this; 0: only when the embedder removes them.',
+    'Members that died or left are forgotten after this; 0: only when the application removes them.',
   ),
   setting(
     'membersMax',

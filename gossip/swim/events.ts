@@ -10,7 +10,7 @@ import type { MemberRecord } from '../member.ts'
  * Why the local record changed: a rumor was refuted, the application updated it, or its generation was raised above one
  * that peers still remember.
  */
-export type SelfChange = 'refuted' | 'updated' | 'reborn'
+export type SelfChange = 'refuted' | 'updated' | 'new-generation'
 
 export interface SwimEvents {
   /** Called once when a new member joins, or a member that left returns as a new generation. */
@@ -52,14 +52,14 @@ export class SwimCounters {
   suspicions = 0
   confirmations = 0
   /** Reminders sent to suspects shortly before their suspicion expires. */
-  lastCalls = 0
+  remindersSent = 0
   deaths = 0
   /** Rumors refuted by raising our incarnation, and stale rumors answered with our current record. */
   refutations = 0
-  rumoursStale = 0
+  staleRumors = 0
   /** Accusations sent to members believed dead, so that they can refute them. */
   accusationsSent = 0
-  rebirths = 0
+  newGenerations = 0
   jumpsRefused = 0
   idConflicts = 0
   membersRefused = 0

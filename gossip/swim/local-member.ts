@@ -64,8 +64,8 @@ export class LocalMember {
       return
     }
     this.isSuperseded = false
-    this.#context.counters.rebirths++
-    this.#change({ ...this.record, birth: birth + 1, incarnation: 0 }, 'reborn')
+    this.#context.counters.newGenerations++
+    this.#change({ ...this.record, birth: birth + 1, incarnation: 0 }, 'new-generation')
   }
 
   /** Handles a rumor that we are suspect or dead, and replies directly to its sender. */
@@ -82,7 +82,7 @@ export class LocalMember {
     if (birth > record.birth) this.raiseBirthAbove(birth)
     else if (this.isSuperseded) return
     else if (birth === record.birth && incarnation >= record.incarnation) this.#refuteRumor(incarnation)
-    else counters.rumoursStale++
+    else counters.staleRumors++
     if (sender !== undefined) sendVia(messenger, sender, aliveOf(this.record))
   }
 

@@ -254,7 +254,7 @@ export class Rumors {
   #onReminder(id: string, accuserId: string, isFirst: boolean): void {
     const { members, messenger, counters } = this.#context
     const { record } = members.get(id)!
-    counters.lastCalls++
+    counters.remindersSent++
     if (isFirst) this.reprobe(id)
     sendVia(messenger, this.#routeTo(id, record.address), suspectOf(record, accuserId))
   }

@@ -57,7 +57,7 @@ export class RateLimit {
   readonly #all: Bucket
   readonly #unknownSources: Bucket
   readonly #sources: GenerationalCache<Bucket>
-  readonly counters: { refusedAll: number; refusedStrangers: number; refusedSource: number }
+  readonly counters: { refusedAll: number; refusedUnknown: number; refusedSource: number }
 
   constructor(limits: RateLimits, nowMs: number) {
     this.#limits = limits
@@ -69,7 +69,7 @@ export class RateLimit {
     )
     const refillMs = (limits.perSourceBurst / limits.perSourcePerSecond) * 1000
     this.#sources = new GenerationalCache(refillMs, limits.sourcesCountMax)
-    this.counters = { refusedAll: 0, refusedStrangers: 0, refusedSource: 0 }
+    this.counters = { refusedAll: 0, refusedUnknown: 0, refusedSource: 0 }
   }
 
   get sourcesCount(): number {
@@ -86,7 +86,7 @@ export class RateLimit {
       return false
     }
     if (!isKnown && !this.#unknownSources.hasToken(nowMs)) {
-      this.counters.refusedStrangers++
+      this.counters.refusedUnknown++
       return false
     }
     let bucket = this.#sources.get(source, nowMs)

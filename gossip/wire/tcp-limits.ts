@@ -69,7 +69,7 @@ export interface TcpCounters {
   closedIdle: number
   framesReceived: number
   bytesReceived: number
-  dialled: number
+  dialed: number
   dialsFailed: number
   framesSent: number
   bytesSent: number
@@ -93,7 +93,7 @@ export function newTcpCounters(): TcpCounters {
     closedIdle: 0,
     framesReceived: 0,
     bytesReceived: 0,
-    dialled: 0,
+    dialed: 0,
     dialsFailed: 0,
     framesSent: 0,
     bytesSent: 0,

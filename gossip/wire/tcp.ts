@@ -83,7 +83,7 @@ export class TcpAdapter implements Streams {
     this.#partialFrameBytes = 0
     this.#closing = undefined
     this.#inboundEvents = {
-      greet: (hello, remoteHost) => this.#onHello(hello, remoteHost),
+      onHello: (hello, remoteHost) => this.#onHello(hello, remoteHost),
       onFrame: (from, frame) => this.#onFrame(from, frame),
       onHeld: (deltaBytes) => (this.#partialFrameBytes += deltaBytes) <= limits.halfFramesBytesMax,
       onClosed: (inbound) => this.#onClosed(inbound),
@@ -324,7 +324,7 @@ class TcpOutbound {
   }
 
   #dial(nowMs: number): void {
-    this.#counters.dialled++
+    this.#counters.dialed++
     this.#dialedMs = nowMs
     const { host, port } = splitAddress(this.#to)
     const socket = net.connect({ host, port, noDelay: true })
@@ -378,7 +378,7 @@ class TcpOutbound {
 
 interface InboundEvents {
   /** The address on which the peer listens; undefined to reject the connection. */
-  greet(hello: Buffer, remoteHost: string): Address | undefined
+  onHello(hello: Buffer, remoteHost: string): Address | undefined
   onFrame(from: Address, frame: Buffer): void
   /**
    * Reports a change in the memory held for a partial frame. Returns false if the total across connections is over the
@@ -470,7 +470,7 @@ class TcpInbound {
       this.#events.onFrame(this.#from, frame)
       return !this.#socket.destroyed
     }
-    this.#from = this.#events.greet(frame, this.remoteHost)
+    this.#from = this.#events.onHello(frame, this.remoteHost)
     if (this.#from === undefined) return false
     this.#reader.frameBytesMax = this.#limits.frameBytesMax
     return true

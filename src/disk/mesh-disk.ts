@@ -206,7 +206,7 @@ export class MeshDisk implements OutputGate {
     const { membership, replication, coldStart, settings } = this.#deps
     this.#hasJoined = true
     coldStart.end()
-    membership.mayFound = true
+    membership.mayBootstrap = true
     if (otherIds.length > 0) replication.past.addEarliest([settings.id, ...otherIds])
   }
 
@@ -277,7 +277,7 @@ export class MeshDisk implements OutputGate {
     this.#hasJoined = false
     this.#rosterInputs = []
     coldStart.end()
-    membership.mayFound = true
+    membership.mayBootstrap = true
     this.disk.manifest.save({ roll: null }, this.disk.log.hold())
   }
 }

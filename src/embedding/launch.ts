@@ -102,8 +102,8 @@ async function untilReady(
       throw new Error(`not ready after ${timeoutMs} ms${why}`)
     }
     // Even with a new name, a node may have loaded an existing mesh from disk.
-    const isNew = request.isNewMesh && members.every(({ membership }) => membership.mayFound)
-    if (isNew && silentSeeds.length === 0) members[0]!.membership.found()
+    const isNew = request.isNewMesh && members.every(({ membership }) => membership.mayBootstrap)
+    if (isNew && silentSeeds.length === 0) members[0]!.membership.bootstrap()
     await new Promise((resolve) => setTimeout(resolve, POLL_INTERVAL_MS))
   }
 }

@@ -38,7 +38,7 @@ export interface MembersPorts extends Omit<GossipPorts, 'sendStream'> {
   /** External lease that picks the surviving side of a partition, if the split-brain strategy uses one. */
   readonly lease?: LeasePort | undefined
   /** Maps equivalent addresses to one value, since a machine has several. By default all addresses are distinct. */
-  readonly placeOf?: (address: Address) => string
+  readonly canonicalAddress?: (address: Address) => string
   /** True if `host` is an address of this machine. Defaults to false. */
   isThisMachine?(host: string): boolean
   readonly onError: OnError
@@ -135,7 +135,7 @@ export class MeshMembers {
         receiverAt: (peerAddress) => deps.pool.idAt(peerAddress),
         onListenerError: (error) => ports.onError('a gossip event', error),
         onHeartbeatMissed: () => idleMode.end(),
-        ...(ports.placeOf && { placeOf: ports.placeOf }),
+        ...(ports.canonicalAddress && { canonicalAddress: ports.canonicalAddress }),
         ...membership,
       },
       {
@@ -158,7 +158,7 @@ export class MeshMembers {
     this.decommission = new Decommission({
       monotonicMs: ports.monotonicMs,
       leave: () => this.membership.leave(true),
-      exit: () => this.membership.go(),
+      exit: () => this.membership.completeLeave(),
       isOwner: () => this.placement.numberOf(id) >= 0,
       pendingCount: () => deps.replication.migrating.pendingCount,
     })

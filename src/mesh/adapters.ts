@@ -111,7 +111,7 @@ export async function openMesh(
     zlib: settings.compression === 'no' ? undefined : await import('node:zlib'),
     lease: leaseOf(node.state.config, settings.cluster, guard),
     isThisMachine: isOwnAddress,
-    placeOf: (address) => canonicalAddress(address, settings.host),
+    canonicalAddress: (address) => canonicalAddress(address, settings.host),
   })
   node.state.mesh = new MeshStatus(mesh, faults)
   logNewPassword(node)
@@ -350,7 +350,7 @@ async function startWith(mesh: MeshNode, seeds: SeedNames, guard: Guard): Promis
   seeds.watch(
     () => membership.generation.swim.aliveCount,
     (addresses) => membership.useSeeds(addresses),
-    () => membership.areSeedsMissed,
+    () => membership.areSeedsMissing,
   )
 }
 

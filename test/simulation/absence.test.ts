@@ -74,8 +74,8 @@ function absence(seed: number, goAway: (mesh: DataMesh, address: string) => () =
   const lost = sumOf(mesh, ({ counters }) => counters.hintedExpired + counters.hintedDropped)
   assert.deepEqual([replayed, lost], [queued, 0])
   assert.ok(replayed >= missed)
-  const rebirths = mesh.up.map(({ mesh: node }) => node.membership.counters.rebirths)
-  assert.deepEqual(rebirths, [0, 0, 0], 'nobody was given up')
+  const newGenerations = mesh.up.map(({ mesh: node }) => node.membership.counters.newGenerations)
+  assert.deepEqual(newGenerations, [0, 0, 0], 'nobody was given up')
   assert.deepEqual(mesh.faults, [])
 }
 

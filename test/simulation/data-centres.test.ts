@@ -16,7 +16,8 @@ test('a node sends three heartbeats within its data center for each one to a rem
     mesh.world.runUntil(() => mesh.isStable, 60_000, 250),
     mesh.describe(),
   )
-  const counted = (): number[] => mesh.up.map((node) => node.mesh.membership.heartbeats!.counters.peersBeaten)
+  const counted = (): number[] =>
+    mesh.up.map((node) => node.mesh.membership.heartbeats!.counters.peerHeartbeatsSent)
   const before = counted()
   mesh.world.runFor(MINUTES * 60_000)
   const [east, , west] = counted().map((count, number) => (count - before[number]!) / MINUTES)

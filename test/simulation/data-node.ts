@@ -211,7 +211,7 @@ export class DataNode {
       names.watch(
         () => membership.generation.swim.aliveCount,
         (addresses) => membership.useSeeds(addresses),
-        () => membership.areSeedsMissed,
+        () => membership.areSeedsMissing,
       )
     })
   }

@@ -135,7 +135,7 @@ test('heartbeats, probes and the acceptable pause between data centers follow CO
   const { at, mesh } = inTwoDataCentres()
   const { heartbeats, generation } = mesh.nodes[2]!.mesh.membership
   const inAMinute = (): number[] => {
-    const read = () => [heartbeats!.counters.peersBeaten, generation.swim.counters.acks]
+    const read = () => [heartbeats!.counters.peerHeartbeatsSent, generation.swim.counters.acks]
     const before = read()
     mesh.world.runFor(60_000)
     return read().map((count, i) => count - before[i]!)

@@ -314,12 +314,12 @@ seeded('a process that was paused until it was evicted rejoins as a new member',
   mesh.resume(3)
   awaitConverged(mesh, mesh.running.length, 60_000)
   assert.equal(mesh.at(3).self.birth > birth, true)
-  assert.equal(mesh.at(3).counters.rebirths, 1)
+  assert.equal(mesh.at(3).counters.newGenerations, 1)
   const own = mesh.events.filter((each) => each.by === idOf(3)).map((each) => each.event.type)
   const ended = own.findIndex((type) => type === 'self_removed' || type === 'self_downed')
   assert.equal(ended !== -1 && own.indexOf('self_reborn') > ended, true)
   assert.equal(
-    mesh.running.every((one) => one === mesh.at(3) || one.counters.rebirths === 0),
+    mesh.running.every((one) => one === mesh.at(3) || one.counters.newGenerations === 0),
     true,
   )
 })
@@ -387,7 +387,7 @@ seeded(
     mesh.start(4)
     awaitConverged(mesh, 5)
     assert.ok(mesh.at(4).self.birth > buried)
-    assert.ok(mesh.at(4).counters.rebirths <= 1, `${mesh.at(4).counters.rebirths} rebirths`)
+    assert.ok(mesh.at(4).counters.newGenerations <= 1, `${mesh.at(4).counters.newGenerations} newGenerations`)
   },
 )
 

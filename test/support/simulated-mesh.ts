@@ -11,12 +11,12 @@ import {
   type Address,
   type GossipEvent,
   type GossipPorts,
+  type InitialState,
   type MemberRecord,
   Membership,
   type MembershipOptions,
   type MembershipTimings,
   type MembersPool,
-  type Remembered,
 } from '../../gossip/index.ts'
 import { type ClockSkew, type LinkProfile, SimulatedWorld } from './simulated-world.ts'
 
@@ -192,7 +192,7 @@ export function subjectOf(event: GossipEvent): string | undefined {
 }
 
 /** Builds the initial state of a fully formed mesh, with all members up. */
-export function preformedState(records: readonly MemberRecord[]): Remembered {
+export function preformedState(records: readonly MemberRecord[]): InitialState {
   const members = new Map<string, StateMember>()
   for (const [at, { id, birth, address, roles }] of records.entries()) {
     members.set(id, { id, birth, address, roles, status: 'up', upNumber: at + 1 })

@@ -113,12 +113,12 @@ const heartbeat = operation('GET', '/cluster/heartbeat', 'read', {
     const {
       heartbeatsMissed = 0,
       heartbeatsReceived = 0,
-      peersBeaten = 0,
+      peerHeartbeatsSent = 0,
     } = mesh?.membership.heartbeats?.counters ?? {}
     const { dead = 0, removed = 0, suspected = 0 } = mesh?.members.counters ?? {}
     const peers = node.state.mesh.nodes().filter(({ isSelf }) => !isSelf)
     done({
-      heartbeats: { sent: peersBeaten, received: heartbeatsReceived, missed: heartbeatsMissed },
+      heartbeats: { sent: peerHeartbeatsSent, received: heartbeatsReceived, missed: heartbeatsMissed },
       members: { suspected, dead, removed },
       peers: peers.map(({ answerMs, health, id, isLinkUp, name, pongReceivedMs }) => {
         return { id, name, health, isLinkUp, answerMs, heardAtMs: pongReceivedMs || null }

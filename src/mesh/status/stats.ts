@@ -79,7 +79,7 @@ function failureStats({ eventLog, members, membership, pool, replication }: Mesh
   const { hintedDropped, hintedExpired, hintedQueued, hintedReplayed } = replication.hints.counters
   const { compared, repaired } = replication.readRepair.counters
   return [
-    ['mesh_heartbeats_sent', heartbeats.peersBeaten, metrics.heartbeats_total, 'sent'],
+    ['mesh_heartbeats_sent', heartbeats.peerHeartbeatsSent, metrics.heartbeats_total, 'sent'],
     ['mesh_heartbeats_received', heartbeats.heartbeatsReceived, metrics.heartbeats_total, 'received'],
     ['mesh_heartbeats_missed', heartbeats.heartbeatsMissed, metrics.heartbeats_total, 'missed'],
     ['mesh_members_suspected', members.counters.suspected, metrics.member_failures_total, 'suspect'],

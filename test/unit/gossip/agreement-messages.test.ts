@@ -375,7 +375,7 @@ test('an envelope that builds on an unknown version is refused', () => {
   const sender = { id: 'x1', address: 'x:1', isStream: true }
   left.exchange.onMessage(sender, envelopeOf(stateOf([member('z1')]), 4711))
   assert.equal(left.history.state, before)
-  assert.equal(left.counters.envelopesUnbased, 1)
+  assert.equal(left.counters.deltasWithoutBase, 1)
 })
 
 // Untrusted input

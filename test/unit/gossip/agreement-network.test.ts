@@ -133,7 +133,7 @@ test('a member can stay exiting until it is finished, and the others continue wi
     mesh.runUntil(() => left.isOver, 30_000),
     false,
   )
-  left.agreement.go()
+  left.agreement.completeLeave()
   assert.ok(mesh.runUntil(() => left.isOver, 60_000))
 })
 

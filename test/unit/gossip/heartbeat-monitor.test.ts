@@ -257,7 +257,7 @@ test('a peer in another data center gets every third heartbeat, and may be silen
   clock.advance(8900)
   const beaten = clock.beats.map(({ to }) => to.join(' '))
   assert.deepEqual(beaten, ['b far', 'b', 'b', 'b far', 'b', 'b', 'b far', 'b', 'b'])
-  assert.equal(monitor.counters.peersBeaten, 12)
+  assert.equal(monitor.counters.peerHeartbeatsSent, 12)
   assert.ok(!events.includes('peer_suspect far'))
   clock.advance(1200)
   assert.ok(events.includes('peer_suspect far'))

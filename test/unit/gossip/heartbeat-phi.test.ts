@@ -134,15 +134,15 @@ test('the sender pings each watched peer every interval, and reports failure and
   sender.watch(['b', 'c'])
   for (let second = 0; second < 60; second++) {
     sender.onTick(second * 1000)
-    sender.onAnswer('b', second + 1, second * 1000 + 5)
-    if (second < 20 || second >= 40) sender.onAnswer('c', second + 1, second * 1000 + 5)
+    sender.onReply('b', second + 1, second * 1000 + 5)
+    if (second < 20 || second >= 40) sender.onReply('c', second + 1, second * 1000 + 5)
   }
   assert.deepEqual(requests.slice(0, 4), ['b 1', 'c 1', 'b 2', 'c 2'])
   assert.deepEqual(reported, ['c unavailable', 'c available'])
   assert.deepEqual(sender.counters, {
     requests: 120,
     replies: 100,
-    answersIgnored: 0,
+    repliesIgnored: 0,
     unavailable: 1,
     available: 1,
   })
@@ -161,14 +161,14 @@ test('a peer that never replies is detected', () => {
 test('replies from unknown peers, duplicates and unsolicited replies are ignored and counted', () => {
   const { sender } = senderOf()
   sender.watch(['b'])
-  sender.onAnswer('b', 1, 0)
+  sender.onReply('b', 1, 0)
   sender.onTick(0)
-  sender.onAnswer('b', 1, 10)
-  sender.onAnswer('b', 1, 20)
-  sender.onAnswer('b', 99, 30)
-  sender.onAnswer('x', 1, 40)
+  sender.onReply('b', 1, 10)
+  sender.onReply('b', 1, 20)
+  sender.onReply('b', 99, 30)
+  sender.onReply('x', 1, 40)
   assert.equal(sender.counters.replies, 1)
-  assert.equal(sender.counters.answersIgnored, 4)
+  assert.equal(sender.counters.repliesIgnored, 4)
 })
 
 test('a new set of watched peers keeps the histories of those that stay and drops the others', () => {
@@ -176,7 +176,7 @@ test('a new set of watched peers keeps the histories of those that stay and drop
   sender.watch(['b', 'c'])
   for (let second = 0; second < 5; second++) {
     sender.onTick(second * 1000)
-    sender.onAnswer('b', second + 1, second * 1000)
+    sender.onReply('b', second + 1, second * 1000)
   }
   sender.watch(['b', 'd'])
   assert.equal(sender.peer('b')?.detector.samplesCount, 4)

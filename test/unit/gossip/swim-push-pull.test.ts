@@ -113,7 +113,7 @@ test('a list with a later incarnation of this member makes it choose an even lat
   for (const rank of [0, 2, 3]) {
     const harness = SwimHarness.withPeers(2)
     harness.receive('n2', reply(entryOf(recordOf('n0', { birth: 5000 }), rank)), true)
-    assert.deepEqual(harness.events, ['self reborn 5001.0'])
+    assert.deepEqual(harness.events, ['self new-generation 5001.0'])
   }
 })
 

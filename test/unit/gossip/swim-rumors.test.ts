@@ -45,7 +45,7 @@ test('an outdated suspicion causes only a reply to its sender', () => {
   harness.receive('n1', [DEAD, 'n0', 400, 9, 'n2'])
   assert.equal(harness.swim.self.incarnation, 6)
   assert.equal(harness.swim.awarenessScore, 1)
-  assert.equal(harness.swim.counters.rumoursStale, 2)
+  assert.equal(harness.swim.counters.staleRumors, 2)
   assert.equal(harness.sent(ALIVE).length, 2)
   assert.deepEqual(harness.events, [])
 })
@@ -56,8 +56,8 @@ test('a death report about a later incarnation of this member makes it choose an
   assert.equal(harness.swim.self.birth, 1000, 'a suspect may be a namesake that still lives')
   harness.receive('n1', [DEAD, 'n0', 2000, 3, 'n2'])
   assert.deepEqual([harness.swim.self.birth, harness.swim.self.incarnation], [2001, 0])
-  assert.deepEqual(harness.events, ['self reborn 2001.0'])
-  assert.equal(harness.swim.counters.rebirths, 1)
+  assert.deepEqual(harness.events, ['self new-generation 2001.0'])
+  assert.equal(harness.swim.counters.newGenerations, 1)
 })
 
 test('a ping to a later generation of this member makes it choose an even later one', () => {
@@ -364,6 +364,6 @@ test('a member reclaims its id when the conflicting process dies', () => {
   harness.receiveAlive(recordOf('n0', { birth: 2000, address: '10.0.0.9:7000' }), senderOf('n1'))
   harness.clearRecorded()
   harness.receive('n1', [DEAD, 'n0', 2000, 0, 'n1'])
-  assert.deepEqual(harness.events, ['self reborn 2001.0'])
+  assert.deepEqual(harness.events, ['self new-generation 2001.0'])
   assert.deepEqual(broadcastsOf(harness), [aliveOf(recordOf('n0', { birth: 2001 }))])
 })

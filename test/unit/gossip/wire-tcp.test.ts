@@ -108,7 +108,7 @@ test("messages arrive intact and in order, with the sender's listen address", as
   b.tcp.sendStream(b.heard[0]!.from, Uint8Array.of(1))
   await a.until(() => a.heard.length === 1)
   assert.equal(a.heard[0]!.from, b.address)
-  assert.equal(a.tcp.counters.dialled, 1)
+  assert.equal(a.tcp.counters.dialed, 1)
   assert.equal(b.tcp.counters.accepted, 1)
   assert.equal(b.tcp.counters.framesReceived, messages.length)
 })
@@ -152,7 +152,7 @@ test('a failed peer is redialed after a backoff', async (t) => {
   a.tcp.sendStream(gone.address, Uint8Array.of(2))
   assert.equal(a.failed.length, 1)
   await a.until(() => a.failed.length === 2)
-  assert.deepEqual([a.tcp.counters.dialled, a.tcp.counters.framesRefused], [1, 1])
+  assert.deepEqual([a.tcp.counters.dialed, a.tcp.counters.framesRefused], [1, 1])
 
   const back = await Opened.open(t, {}, { port: gone.tcp.port })
   while (back.heard.length === 0) {
@@ -173,7 +173,7 @@ test('a restarted peer is reached over a new connection', async (t) => {
     a.tcp.sendStream(again.address, Uint8Array.of(2))
     await new Promise((resolve) => setTimeout(resolve, 5))
   }
-  assert.ok(a.tcp.counters.dialled >= 2)
+  assert.ok(a.tcp.counters.dialed >= 2)
 })
 
 test('an unsendable message is refused and reported', async (t) => {
@@ -184,7 +184,7 @@ test('an unsendable message is refused and reported', async (t) => {
   await a.until(() => a.failed.length === 3)
   assert.deepEqual(a.failed, ['127.0.0.1:1', 'nonsense', '127.0.0.1:70000'])
   assert.equal(a.tcp.counters.framesRefused, 3)
-  assert.equal(a.tcp.counters.dialled, 0)
+  assert.equal(a.tcp.counters.dialed, 0)
 })
 
 /** A peer that accepts and never reads. */
