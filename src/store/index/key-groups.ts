@@ -7,6 +7,7 @@
  * the end of the key. Matching therefore never backtracks. The first matching pattern wins. Each node has its own
  * instance, because nodes in one process may belong to meshes with different patterns.
  */
+// biome-ignore lint/style/noRestrictedImports: the only caller of the plain hash slot function
 import { hasTag, type KeyHashBatch, slotOf } from './hash-slot.ts'
 
 const STAR = 42
