@@ -137,7 +137,8 @@ function metricFromStats([name, metric]: [string, StatMetric]): Metric {
     values.sort(([a], [b]) => sequence.indexOf(a) - sequence.indexOf(b))
     return label === undefined ? singleSample(values[0]![1]) : labeledSamples(label, values)
   }
-  return { name, kind: name.endsWith('_total') ? 'counter' : 'gauge', help, read }
+  const labelNames = label === undefined ? [] : [label]
+  return { name, labelNames, kind: name.endsWith('_total') ? 'counter' : 'gauge', help, read }
 }
 
 function limitSamples(pick: 'now' | 'most' | 'shed'): Metric['read'] {
@@ -161,25 +162,35 @@ export const meshMetrics: readonly Metric[] = [
   {
     name: 'hints',
     kind: 'gauge',
+    labelNames: ['node'],
     help: 'Hints for unreachable owners, by the name of the owner.',
     read: hintsByOwner('count'),
   },
   {
     name: 'hint_bytes',
     kind: 'gauge',
+    labelNames: ['node'],
     help: 'Size of the stored hints.',
     read: hintsByOwner('bytes'),
   },
   {
     name: 'limit_now',
     kind: 'gauge',
+    labelNames: ['limit'],
     help: 'Current size of each bounded resource (docs/reference/limits.md).',
     read: limitSamples('now'),
   },
-  { name: 'limit_most', kind: 'gauge', help: 'Limit of each bounded resource.', read: limitSamples('most') },
+  {
+    name: 'limit_most',
+    kind: 'gauge',
+    labelNames: ['limit'],
+    help: 'Limit of each bounded resource.',
+    read: limitSamples('most'),
+  },
   {
     name: 'limit_shed_total',
     kind: 'counter',
+    labelNames: ['limit'],
     help: 'How often the limit was reached and something was refused or dropped.',
     read: limitSamples('shed'),
   },

@@ -22,6 +22,7 @@ export interface Metric {
   readonly name: string
   readonly kind: 'counter' | 'gauge' | 'histogram'
   readonly help: string
+  readonly labelNames?: readonly string[]
   readonly read: (context: ScrapeContext) => readonly Sample[]
 }
 

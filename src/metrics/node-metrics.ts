@@ -107,6 +107,7 @@ export const nodeMetrics: readonly Metric[] = [
   {
     name: 'info',
     kind: 'gauge',
+    labelNames: ['version', 'node'],
     help: 'Always 1; the labels give the version and the node name.',
     read: ({ node }) => [{ value: 1, labels: { version: VERSION, node: node.mesh.nodes()[0]!.name } }],
   },
@@ -119,6 +120,7 @@ export const nodeMetrics: readonly Metric[] = [
   {
     name: 'certificate_days_left',
     kind: 'gauge',
+    labelNames: ['certificate'],
     help: 'Days until the certificate that is in use expires (node), and until the last CA does (ca). Only with TLS.',
     read: certificateDays,
   },
@@ -132,36 +134,42 @@ export const nodeMetrics: readonly Metric[] = [
   {
     name: 'command_duration_seconds',
     kind: 'histogram',
+    labelNames: ['command'],
     help: 'Command execution time, excluding admin commands. For a forwarded command: the time until its reply.',
     read: durations,
   },
   {
     name: 'request_duration_seconds',
     kind: 'histogram',
+    labelNames: ['command'],
     help: 'Client latency of GET, SET and DEL, including the quorum and other nodes; for pipelined requests only the last one.',
     read: requestDurations,
   },
   {
     name: 'commands_failed_total',
     kind: 'counter',
+    labelNames: ['command'],
     help: 'Commands that ran and ended with an error.',
     read: perCommand(({ node }) => node.statistics.failedCalls),
   },
   {
     name: 'commands_rejected_total',
     kind: 'counter',
+    labelNames: ['command'],
     help: 'Commands that were refused before they ran.',
     read: perCommand(({ node }) => node.statistics.rejectedCalls),
   },
   {
     name: 'errors_total',
     kind: 'counter',
+    labelNames: ['code'],
     help: 'Error replies by error code.',
     read: ({ node }) => labeledSamples('code', node.statistics.errors),
   },
   {
     name: 'keys',
     kind: 'gauge',
+    labelNames: ['database'],
     help: 'Keys held here, copies for other nodes included.',
     read: ({ node }) =>
       [...node.space.keyCount].flatMap((value, database) =>
@@ -195,6 +203,7 @@ export const nodeMetrics: readonly Metric[] = [
   {
     name: 'memory_bytes',
     kind: 'gauge',
+    labelNames: ['kind'],
     help: 'Memory by kind; used: compared with maxmemory; resident: of the whole process.',
     read: memoryKinds,
   },
@@ -207,6 +216,7 @@ export const nodeMetrics: readonly Metric[] = [
   {
     name: 'cpu_seconds_total',
     kind: 'counter',
+    labelNames: ['mode'],
     help: 'CPU time of the process.',
     read: ({ node }) => {
       const { cpuSystemSeconds, cpuUserSeconds } = node.ports.readProcess()
@@ -216,6 +226,7 @@ export const nodeMetrics: readonly Metric[] = [
   {
     name: 'clients',
     kind: 'gauge',
+    labelNames: ['state'],
     help: 'Connected clients, and how many of them are blocked or subscribed.',
     read: ({ node }) => {
       const { blocked, connected, subscribed } = node.clients.stats()
@@ -225,6 +236,7 @@ export const nodeMetrics: readonly Metric[] = [
   {
     name: 'connections_total',
     kind: 'counter',
+    labelNames: ['result'],
     help: 'Client connections, accepted and refused.',
     read: ({ node: { connectionStats } }) =>
       labeledSamples(
@@ -238,6 +250,7 @@ export const nodeMetrics: readonly Metric[] = [
   {
     name: 'http_connections_total',
     kind: 'counter',
+    labelNames: ['result'],
     help: 'Idle HTTP connections closed to admit new ones, or refused at the connection limit.',
     read: ({ node }) =>
       labeledSamples('result', Object.entries(node.httpAdmissionStats ?? { displaced: 0, refused: 0 })),
@@ -245,6 +258,7 @@ export const nodeMetrics: readonly Metric[] = [
   {
     name: 'http_responses_total',
     kind: 'counter',
+    labelNames: ['status'],
     help: 'Responses on the HTTP port by status. 401 is a wrong token, and 400 includes the errors of single REST commands.',
     read: ({ node }) =>
       labeledSamples('status', Object.entries({ 200: 0, ...Object.fromEntries(node.httpResponses) })),
@@ -252,6 +266,7 @@ export const nodeMetrics: readonly Metric[] = [
   {
     name: 'client_bytes_total',
     kind: 'counter',
+    labelNames: ['direction'],
     help: 'Bytes from and to clients.',
     read: ({ node: { connectionStats } }) =>
       labeledSamples(
@@ -262,6 +277,7 @@ export const nodeMetrics: readonly Metric[] = [
   {
     name: 'clients_dropped_total',
     kind: 'counter',
+    labelNames: ['limit'],
     help: 'Clients disconnected, by the limit they reached.',
     read: ({ node: { connectionStats } }) =>
       labeledSamples(
@@ -291,6 +307,7 @@ export const diskMetrics: readonly Metric[] = [
   {
     name: 'disk_bytes',
     kind: 'gauge',
+    labelNames: ['part'],
     help: 'Size of the snapshot and the log, and free disk space.',
     read: fromDiskStats((disk) =>
       labeledSamples(
@@ -302,6 +319,7 @@ export const diskMetrics: readonly Metric[] = [
   {
     name: 'disk_trouble',
     kind: 'gauge',
+    labelNames: ['kind'],
     help: '1 while the disk is nearly full, corrupt files are quarantined, or the last snapshot has failed.',
     read: fromDiskStats(({ damagedFiles, failuresInARow, isFull }) =>
       labeledSamples(
@@ -317,6 +335,7 @@ export const diskMetrics: readonly Metric[] = [
   {
     name: 'disk_events_total',
     kind: 'counter',
+    labelNames: ['event'],
     help: 'Syncs of the log, snapshots, and the times that everysec has held replies back for a slow disk.',
     read: fromDiskStats(({ delays, saves, syncs }) =>
       labeledSamples('event', Object.entries({ sync: syncs, snapshot: saves, delay: delays })),
