@@ -82,11 +82,11 @@ export function findSpelling(name: string): Directive | undefined {
 }
 
 /** ` (did you mean 'maxmemory'?)`, or an empty string when no name is similar. */
-export function suggestion(name: string): string {
+export function suggestion(name: string, otherNames: readonly string[] = []): string {
   const wanted = name.toLowerCase().slice(0, 64)
   let nearest = ''
   let minDistance = Math.min(4, Math.ceil(wanted.length / 3) + 1)
-  for (const known of bySpelling.keys()) {
+  for (const known of [...otherNames, ...bySpelling.keys()]) {
     const distance = editDistance(wanted, known, minDistance)
     if (distance < minDistance) {
       minDistance = distance

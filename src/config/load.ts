@@ -189,7 +189,7 @@ function readFlag(
   const values = equals === -1 ? followingValues(argv, start, directive) : [arg.slice(equals + 1)]
   const next = equals === -1 ? start + values.length : start
   if (directive === undefined && !isOwn) {
-    flags.errors.push(`${location}: unknown flag${suggestion(name)}`)
+    flags.errors.push(`${location}: unknown flag${suggestion(name, ownNames)}`)
     return next
   }
   const key = directive ?? name

@@ -42,14 +42,21 @@ export function withoutSecrets(argv: readonly string[]): SanitizedCommandLine {
 /** Returns the arguments with secrets redacted, or undefined if they contain none. */
 export function redactArgs(argv: readonly string[]): readonly string[] | undefined {
   const secrets = flagsIn(argv).filter(isSecret)
-  // The source of an import may have a password in its URL.
-  const args = argv.map((arg) => arg.replace(/^((?:redis|valkey)s?:\/\/).*@/s, `$1${HIDDEN}@`))
+  const args = argv.map((arg, at) => redactClientPassword(arg, argv[at - 1]))
   if (secrets.length === 0 && args.every((arg, at) => arg === argv[at])) return undefined
   for (const { at, count, directive } of secrets) {
     if (count === 2) args[at + 1] = HIDDEN
     else args[at] = `--${directive.name}=${HIDDEN}`
   }
   return args
+}
+
+/** Redacts the passwords that the CLI accepts in the style of redis-cli: with -a or --pass, or in a URL. */
+function redactClientPassword(arg: string, previous: string | undefined): string {
+  if (previous === '-a' || previous === '--pass') return HIDDEN
+  return arg
+    .replace(/^(-a|--pass=).+/s, `$1${HIDDEN}`)
+    .replace(/^((?:-u|--url=)?(?:redis|valkey)s?:\/\/).*@/s, `$1${HIDDEN}@`)
 }
 
 function isSecret({ directive }: Flag): boolean {

@@ -9,17 +9,13 @@ import { helpText, type Loaded, loadConfig, redactArgs } from '../config/index.t
 import { VERSION } from '../config/version.ts'
 
 /**
- * Returns the loaded configuration, or undefined after printing help, the version or usage errors. `help` is the
- * command's help text, and `ownFlags` lists its command-specific flags.
+ * Returns the loaded configuration, or undefined after printing help, the version or usage errors. `ownFlags` lists
+ * the command's flags that are not directives.
  */
-export function readArguments(
-  argv: readonly string[],
-  help?: string,
-  ownFlags: readonly string[] = [],
-): Loaded | undefined {
+export function readArguments(argv: readonly string[], ownFlags: readonly string[] = []): Loaded | undefined {
   const containerBytes = containerLimit(readFile, totalmem())
   const loaded = loadConfig({ argv, environment: process.env, readFile, ownFlags, containerBytes })
-  if (loaded.action === 'help') printLine(help ?? helpText())
+  if (loaded.action === 'help') printLine(helpText())
   else if (loaded.action === 'version') printVersion()
   else if (loaded.errors.length > 0) reportErrors(loaded.errors)
   else return loaded

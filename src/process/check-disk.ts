@@ -2,6 +2,7 @@
  * Implements `hypercache check PATH`, which verifies a node's files offline using the same checks as startup
  * (disk/scan.ts).
  */
+
 import { copyFileSync, existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { meshIdText } from '../../gossip/index.ts'
@@ -18,24 +19,20 @@ import {
 } from '../disk/manifest.ts'
 import { type ScanResult, scan, type TruncationPoint, truncateLog } from '../disk/scan.ts'
 import { formatList, pluralize } from '../log/operator-log.ts'
-import { printLine, reportErrors } from './arguments.ts'
+import { printLine } from './arguments.ts'
 import { RealDirectory } from './disk-directory.ts'
+import { EXIT, Failure } from './operator/node-api.ts'
 
-const FIX = '--fix'
-
-/** Sets the exit code to 0 if a node would start with all of its acknowledged writes intact. */
-export async function checkDisk(argv: readonly string[]): Promise<void> {
-  const [pathArg, ...rest] = argv.filter((arg) => arg !== FIX)
-  if (pathArg === undefined || pathArg.startsWith('--') || rest.length > 0)
-    return reportErrors([`usage: hypercache check PATH [${FIX}]`])
+/** Returns the exit code, which is 0 if a node would start with all of its acknowledged writes intact. */
+export async function checkDisk(pathArg: string, mayFix: boolean): Promise<number> {
   const hasManifest = (path: string): boolean => MANIFEST_NAMES.some((name) => existsSync(join(path, name)))
   const path = [pathArg, join(pathArg, 'appendonlydir')].find(hasManifest)
-  if (path === undefined) return reportErrors([`${pathArg} holds no manifest: specify the dir of one node`])
-  const mayFix = argv.includes(FIX)
+  if (path === undefined)
+    throw new Failure(`${pathArg} holds no manifest: specify the dir of one node`, EXIT.usage)
   const directory = new RealDirectory(path, unguarded, !mayFix)
   try {
     if (mayFix) await directory.lock()
-    process.exitCode = (await check(directory, mayFix)) ? 0 : 1
+    return (await check(directory, mayFix)) ? EXIT.ok : EXIT.problem
   } finally {
     directory.close()
   }
@@ -62,7 +59,7 @@ async function check(directory: RealDirectory, mayFix: boolean): Promise<boolean
     printLine('Start the node: it quarantines these files and fetches its keys from the others.')
   else if (cut === undefined)
     printLine('Move the directory away, start the node, and restore a backup with hypercache import.')
-  else printLine(`To discard all writes from that point on, run: hypercache check ${directory.path} ${FIX}`)
+  else printLine(`To discard all writes from that point on, run: hypercache check ${directory.path} --fix`)
   return false
 }
 

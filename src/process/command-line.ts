@@ -3,77 +3,100 @@
  * generating a secret and printing help.
  */
 
-import { ReplyError } from '../../resp/index.ts'
+import { CommanderError } from 'commander'
+import { connect, ReplyError } from '../../resp/index.ts'
 import { containerNotice } from '../config/container-memory.ts'
 import { EDGE_USER } from '../config/secret-lines.ts'
 import { xxhashReady } from '../store/xxhash.ts'
 import { edgeKeyLine, meshSecret } from '../transport/secret.ts'
 import { hideSecrets, printLine, printVersion, readArguments, readFile, reportErrors } from './arguments.ts'
 import { checkDisk } from './check-disk.ts'
-import {
-  COMMANDS,
-  type CommandName,
-  commandNamed,
-  commandsHelp,
-  helpOf,
-  isOperatorCommand,
-  type OperatorCommand,
-} from './command-table.ts'
-import { MESH_HELP, OWN_FLAGS, planLocalMesh, readyText } from './local-mesh.ts'
-import { localHostOf } from './operator/invocation.ts'
+import type { CommandArguments } from './cli-command.ts'
+import { type CommandName, createProgram } from './command-table.ts'
+import { OWN_FLAGS, planLocalMesh, readyText } from './local-mesh.ts'
+import { respAddressOf } from './operator/connection.ts'
+import { type CommandContext, loadContext, type Terminal } from './operator/invocation.ts'
+import { EXIT, Failure, failureOf } from './operator/node-api.ts'
 import { runOperatorCommand } from './operator/operator-commands.ts'
+import { printable } from './operator/views.ts'
 import { supervise } from './supervise.ts'
 import { generateSecret } from './system.ts'
-import { connectToNode } from './tls-client.ts'
+import { connectTls } from './tls-client.ts'
 import { runTransfer } from './transfer/transfer-commands.ts'
 
-/** `start` is a separate bundle, which main.ts runs. */
-const RUNNERS: Readonly<
-  Record<
-    Exclude<CommandName, 'start' | 'import' | 'export' | OperatorCommand>,
-    (argv: readonly string[]) => unknown
-  >
-> = {
-  mesh: startMesh,
-  check: checkDisk,
-  ping,
-  secret,
-  version: printVersion,
-  help: () => printLine(commandsHelp()),
-}
+const PING_TIMEOUT_MS = 2000
 
-export async function runCommand([command = 'mesh', ...rest]: readonly string[]): Promise<void> {
+/** Runs a command with the environment and streams of this process, and sets its exit code. */
+export async function runCommand(args: readonly string[]): Promise<void> {
   hideSecrets()
   await xxhashReady
-  const name = commandNamed(command)
-  if (name === undefined && command.startsWith('--')) return startMesh([command, ...rest])
-  if (name === undefined || name === 'start')
-    return reportErrors([`unknown command '${command.slice(0, 64)}': hypercache --help lists the commands`])
-  if (isOperatorCommand(name)) return runOnMesh(name, rest)
-  if (name === 'import' || name === 'export') return transfer(name, rest)
-  // `mesh` has its own, longer help text.
-  if (name !== 'mesh' && COMMANDS.help.aliases.some((flag) => rest.includes(flag)))
-    return printLine(helpOf(name))
-  await RUNNERS[name](rest)
+  const { env: environment, stderr: err, stdout: out } = process
+  const hasCommand = args[0] !== undefined && /^(?!--)|^--(?:help|version)$/.test(args[0])
+  const argv = hasCommand ? args : ['mesh', ...args]
+  // EPIPE only means that the reader has exited, as in `hypercache status --watch | head`. A mesh outlives its reader.
+  if (argv[0] !== 'mesh')
+    out.on('error', ({ code }: NodeJS.ErrnoException) =>
+      process.exit(code === 'EPIPE' ? process.exitCode : 1),
+    )
+  const exitCode = await execute(argv, { environment, readFile, out, err })
+  process.exitCode ??= exitCode
+  // An interrupted transfer may leave sockets open, and a live import may still be reading stdin.
+  if (argv[0] === 'import' || argv[0] === 'export') out.write('', () => process.exit())
 }
 
-async function runOnMesh(name: OperatorCommand, argv: readonly string[]): Promise<void> {
-  const { env: environment, stderr: err, stdout: out } = process
-  // EPIPE only means that the reader has exited, as in `hypercache status --watch | head`.
-  out.on('error', ({ code }: NodeJS.ErrnoException) => process.exit(code === 'EPIPE' ? 0 : 1))
-  process.exitCode = await runOperatorCommand(name, argv, { environment, readFile, out, err })
+/** Parses and runs a command line. Resolves with the exit code. */
+export async function execute(argv: readonly string[], terminal: Terminal): Promise<number> {
+  let exitCode: number = EXIT.ok
+  const program = createProgram(terminal, async (name, args) => {
+    if (name === 'mesh') await startMesh(argv.slice(1))
+    else exitCode = await dispatch(name, args, terminal)
+  })
+  try {
+    await program.parseAsync(argv, { from: 'user' })
+    return exitCode
+  } catch (error) {
+    if (error instanceof CommanderError) return error.exitCode === 0 ? EXIT.ok : EXIT.usage
+    const failure = failureOf(error)
+    terminal.err.write(`hypercache: ${printable(failure.message)}\n`)
+    return failure.exitCode
+  }
 }
 
-/** Exits explicitly, because a live import may still be listening on stdin. */
-async function transfer(name: 'import' | 'export', argv: readonly string[]): Promise<void> {
-  const { env: environment, stderr: err, stdout: out } = process
-  const exitCode = await runTransfer(name, argv, { environment, readFile, out, err })
-  out.write('', () => process.exit(exitCode))
+async function dispatch(
+  name: Exclude<CommandName, 'mesh'>,
+  args: CommandArguments,
+  terminal: Terminal,
+): Promise<number> {
+  switch (name) {
+    case 'version':
+      printVersion()
+      return EXIT.ok
+    case 'secret':
+      terminal.out.write(`${secret(withConfigFile(args), terminal)}\n`)
+      return EXIT.ok
+    case 'ping':
+      terminal.out.write(`${await ping(loadContext(withConfigFile(args), terminal))}\n`)
+      return EXIT.ok
+    case 'check':
+      return checkDisk(args.operand, args.flags.has('fix'))
+    case 'import':
+    case 'export':
+      return runTransfer(name, loadContext(args, terminal))
+    default:
+      return runOperatorCommand(name, loadContext(args, terminal))
+  }
+}
+
+/** Treats the operand as a config file, as `hypercache start` does. */
+function withConfigFile(args: CommandArguments): CommandArguments {
+  return args.operand === ''
+    ? args
+    : { ...args, configArgs: [`--config=${args.operand}`, ...args.configArgs] }
 }
 
 /** `hypercache mesh`: runs several nodes on this machine, one process each. */
 async function startMesh(argv: readonly string[]): Promise<void> {
-  const loaded = readArguments(argv, MESH_HELP.trimEnd(), OWN_FLAGS)
+  const loaded = readArguments(argv, OWN_FLAGS)
   if (loaded === undefined) return
   const { nodes, environment, errors } = planLocalMesh(argv, loaded, process.stdout.isTTY === true)
   if (errors.length > 0) return reportErrors(errors)
@@ -83,29 +106,34 @@ async function startMesh(argv: readonly string[]): Promise<void> {
   process.exit(await supervise(nodes, loaded.config, readyText(nodes, loaded.config)))
 }
 
-function secret(argv: readonly string[]): void {
-  if (argv.length === 0) return printLine(generateSecret())
-  const loaded = readArguments(argv, undefined, ['edge'])
-  if (loaded === undefined) return
-  const user = loaded.own.get('edge') ?? ''
+function secret(args: CommandArguments, terminal: Terminal): string {
+  if (args.flags.size === 0 && args.configArgs.length === 0) return generateSecret()
+  const { config, flags } = loadContext(args, terminal)
+  const user = flags.get('edge') ?? ''
   if (!EDGE_USER.test(user))
-    return reportErrors(['--edge: specify an ACL user, with 1 to 64 printable characters and no space'])
-  const key = loaded.config.text('mesh-secret') === '' ? undefined : meshSecret(loaded.config).keys.first
+    throw new Failure(
+      '--edge: specify an ACL user, with 1 to 64 printable characters and no space',
+      EXIT.usage,
+    )
+  const key = config.text('mesh-secret') === '' ? undefined : meshSecret(config).keys.first
   if (key === undefined || key.edgeUser !== undefined)
-    return reportErrors([
+    throw new Failure(
       'an edge key is derived from the mesh-secret: pass --config, --mesh-secret-file or HYPERCACHE_MESH_SECRET',
-    ])
-  printLine(edgeKeyLine(key, user))
+      EXIT.usage,
+    )
+  return edgeKeyLine(key, user)
 }
 
-async function ping(argv: readonly string[]): Promise<void> {
-  const loaded = readArguments(argv)
-  if (loaded === undefined) return
-  const { config } = loaded
-  const port = config.number('port') || config.number('tls-port')
-  const client = await connectToNode(config, localHostOf(config), port, 2000)
-  const reply = await client.call('PING')
+async function ping(context: CommandContext): Promise<string> {
+  const { config } = context
+  // A health check should not depend on certificates, so prefer the plaintext port unless only --tls-port was passed.
+  const prefersTls = config.source('tls-port') === 'flag' && config.source('port') !== 'flag'
+  const { credentials, host, port, tls } = respAddressOf(context, prefersTls)
+  const socket = tls && (await connectTls(tls, host, port, AbortSignal.timeout(PING_TIMEOUT_MS)))
+  const client = await connect({ host, port, deadlineMs: PING_TIMEOUT_MS, ...(socket && { socket }) })
+  const login = credentials.length === 0 ? [] : [['AUTH', ...credentials]]
+  const replies = await client.pipeline([...login, ['PING']])
   await client.close()
-  if (reply instanceof ReplyError) throw reply
-  printLine(String(reply))
+  for (const reply of replies) if (reply instanceof ReplyError) throw new Failure(reply.message, EXIT.problem)
+  return printable(String(replies.at(-1)))
 }

@@ -1,188 +1,193 @@
 /**
- * Defines the `hypercache` subcommands. Help text is generated from these definitions, and a test checks the
- * documentation against them.
+ * Declares the `hypercache` subcommands and their options. commander derives parsing, help and suggestions from these
+ * declarations, and a test checks docs/reference/cli.md against them.
  */
-export interface CliCommandSpec {
-  /** The positional argument, in brackets if optional. */
-  readonly operand?: string
-  readonly summary: string
-  readonly aliases?: readonly string[]
-  /** Maps each flag's usage string to its description. A flag takes a value if its usage string includes one. */
-  readonly flags?: Readonly<Record<string, string>>
+import { findSpelling, suggestion } from '../config/directives.ts'
+import { helpText } from '../config/index.ts'
+import { VERSION } from '../config/version.ts'
+import { CliCommand, type CommandArguments, ConfigOption } from './cli-command.ts'
+import { NODES_DEFAULT, NODES_MAX } from './local-mesh.ts'
+import type { Terminal } from './operator/invocation.ts'
+import type { OperatorCommand } from './operator/operator-commands.ts'
+import { printable } from './operator/views.ts'
+
+type RespCommand = 'import' | 'export' | 'ping'
+export type CommandName = OperatorCommand | RespCommand | 'mesh' | 'check' | 'secret' | 'version'
+type Run = (name: CommandName, args: CommandArguments) => Promise<void>
+type AddCommand = (name: CommandName, description: string) => CliCommand
+
+const PROGRAM_NOTES = `
+Without a command, hypercache mesh runs. Use hypercache COMMAND --help for the
+options of a command, and hypercache start --help for all directives.`
+
+const MESH_NOTES = `
+Runs one process per node, named node-1, node-2 and so on. Each node's ports are
+one higher than the previous node's, and its output is prefixed with its name.
+
+All other directives, the environment and the config file are passed to every
+node: see hypercache start --help. --maxmemory is per node. Without it, the nodes
+share the container's memory limit.
+
+Ctrl-C or SIGTERM drains all nodes and exits with 0; a second Ctrl-C kills them.
+A node that crashes or is killed is restarted with backoff. A node that exits on
+request (SHUTDOWN, SIGTERM) is not restarted.`
+
+const EXIT_CODES = `
+Exit codes: 0 success, 1 problem in the mesh, 2 invalid arguments, 3 no access to the node.`
+
+/** Instead of exiting, the program throws a CommanderError after it has printed help or a usage error. */
+export function createProgram({ err, out }: Pick<Terminal, 'out' | 'err'>, run: Run): CliCommand {
+  const program = new CliCommand('hypercache')
+    .description('A quorum-replicated, Redis-compatible cache')
+    .version(`hypercache ${VERSION}`, '-v, --version', 'Print the version')
+    .helpOption('-h, --help', 'Show this help')
+    .addHelpText('after', PROGRAM_NOTES)
+    .enablePositionalOptions()
+    .exitOverride()
+    .configureHelp({
+      subcommandTerm: (command) => `${command.name()}${command.usage().replace('[options]', '')}`,
+    })
+    .configureOutput({
+      writeOut: (text) => out.write(text),
+      writeErr: (text) => err.write(text),
+      outputError: (text, write) => write(`hypercache: ${usageError(text.trimEnd())}\n`),
+    })
+  const add: AddCommand = (name, description) => {
+    const command = program.command(name).description(description)
+    return command.action(() => run(name, command.parsedArguments()))
+  }
+  program.commandsGroup('Run nodes:')
+  addMeshCommand(add)
+  // main.ts runs `start` without loading this module. It is declared here for help and suggestions.
+  const start = program.command('start [FILE]').description('Start one node')
+  start.configureHelp({ formatHelp: helpText }).action(() => start.help({ error: true }))
+  program.commandsGroup('Inspect a mesh:')
+  addInspectionCommands(add)
+  program.commandsGroup('Change a mesh:')
+  addManagementCommands(add)
+  program.commandsGroup('Back up and migrate:')
+  addDataCommands(add)
+  program.commandsGroup('Other commands:')
+  add('secret', 'Print a random secret or token, or the key of an edge node')
+    .argument('[FILE]', 'Same as --config')
+    .option('--edge <USER>', 'Print the edge key of this ACL user, derived from the first mesh-secret')
+    .addOption(
+      new ConfigOption('--config <FILE>', "Read mesh-secret and mesh-name from a node's config file"),
+    )
+    .acceptDirectives()
+  add('version', 'Print the version')
+  return program.helpCommand('help [COMMAND]', 'Show the help of a command')
 }
 
-/** Commands that talk to a running mesh (operator/). */
-const OPERATOR_COMMANDS = {
-  status: {
-    summary: 'Show the state and stats of all nodes',
-    flags: { '--watch': 'Refresh every second' },
-  },
-  members: { summary: 'List the nodes with their addresses and ids' },
-  top: {
-    summary: 'Show the hot keys, the largest keys, and the memory of each prefix',
-    flags: { '--watch': 'Keep sampling and refreshing' },
-  },
-  explain: {
-    operand: 'KEY',
-    summary: 'Show the owners of a key, and the version that each has',
-    flags: { '--database NUMBER': 'As in SELECT [0]' },
-  },
-  repair: {
-    summary: 'Compare the copies of all keys now, and repair differences',
-    flags: {
-      '--slot NUMBER': 'Only the keys of this slot',
-      '--deep': 'Also compare the values, and replace copies that a majority outvotes',
-    },
-  },
-  drain: {
-    operand: 'NODE',
-    summary: "Hand over a node's keys and stop it",
-    flags: {
-      '--force': 'Proceed even if keys may be lost',
-      '--handover-timeout SECONDS': 'Stop after this time, even with keys left [600]',
-      '--keep-running': 'Leave the mesh but do not stop, so that no supervisor restarts the node',
-    },
-  },
-  forget: {
-    operand: 'NODE',
-    summary: 'Continue without a node that will not return',
-    flags: { '--dry-run': 'Only report what may be lost' },
-  },
-  dissolve: { operand: 'MESH', summary: 'Make one of two meshes drop its keys and join the other' },
-  'replication-factor': { operand: 'NUMBER', summary: 'Change how many copies each key has' },
-  placement: {
-    operand: '[auto|together|spread]',
-    summary: 'Show whether one node is the primary of all keys, or switch',
-    flags: {
-      '--force': 'Switch to sharded mode even if clients have sent requests that need a single primary',
-    },
-  },
-  doctor: {
-    summary: 'Check keys, memory, disks, ports, UDP, clocks, versions, settings, secrets, TLS',
-    flags: { '--before-start': 'Check whether a node could start here, without contacting any' },
-  },
-} as const satisfies Record<string, CliCommandSpec>
-
-const OPERATOR_FLAGS = {
-  '--json': 'Print the result as JSON, on one line',
-  '--host HOST': 'The node to query [this machine]',
-  '--port PORT': 'Its client port [6379]; its HTTP port is 2000 higher',
-  '--http-port PORT': 'Its HTTP port, if not the default',
-  '--tls-port PORT': 'Its port with TLS: use HTTPS, which is 2000 higher',
-  '--tls-ca-cert-file FILE': 'The CA of the nodes; also --tls-cert-file, --tls-key-file',
-  '--url URL': 'Connect only to this address, such as a proxy with TLS',
-  '--config FILE': "Read the ports and the token from a node's config file",
-  '--http-admin-token TOKEN': 'Safer: the variable HYPERCACHE_HTTP_ADMIN_TOKEN',
-  '--http-read-token TOKEN': 'Enough for status, members and explain',
+/** commander only suggests options that the help lists. If it has found none, this tries the directives. */
+function usageError(message: string): string {
+  const name = /unknown option '--(.*)'$/.exec(message)?.[1]
+  const hint = name === undefined || findSpelling(name) !== undefined ? '' : suggestion(name)
+  return printable(message.replace(/^error: /, '')) + hint
 }
 
-const TRANSFER_FLAGS = {
-  '--host HOST': 'A node of the mesh [this machine]',
-  '--port PORT': 'Its client port [6379]',
-  '--tls-port PORT': 'Its port with TLS; also --tls-ca-cert-file, --tls-cert-file, --tls-key-file',
-  '--config FILE': "Read the port and the password from a node's config file",
+/** The arguments of `mesh` are forwarded to `start`, so the config loader parses them in redis-server's syntax. */
+function addMeshCommand(add: AddCommand): void {
+  add('mesh', 'Start several nodes on this machine')
+    .argument('[FILE]', 'Config file for all nodes')
+    .option('--nodes <COUNT>', `Number of nodes, 1 to ${NODES_MAX} (default: ${NODES_DEFAULT})`)
+    .option('--dir <PATH>', 'Persist data, in one subdirectory per node')
+    .option('--id <PREFIX>', 'Prefix of the node names (default: node)')
+    .option('--seeds <LIST>', 'Join an existing mesh instead of bootstrapping one')
+    .optionsGroup('Ports of the first node:')
+    .option('--port <PORT>', 'Client port (default: 6379)')
+    .option('--bus-port <PORT>', 'Cluster bus port (default: client port + 10000)')
+    .option('--http-port <PORT>', 'HTTP port (default: client port + 2000)')
+    .option('--tls-port <PORT>', 'TLS client port')
+    .option('--https-port <PORT>', 'HTTPS port (default: TLS port + 2000)')
+    .addHelpText('after', MESH_NOTES)
+    .allowUnknownOption()
+    .allowExcessArguments()
 }
 
-const AS_USER = { '--as USER': 'An ACL user. The variable REDISCLI_AUTH has the password' }
-
-export const COMMANDS = {
-  mesh: { summary: 'Start a mesh of several nodes on this machine (the default command)' },
-  start: { operand: '[FILE]', summary: 'Start one node' },
-  ...OPERATOR_COMMANDS,
-  import: {
-    operand: 'FILE|URL',
-    summary: 'Copy an RDB file, or follow a running Redis (redis://HOST:PORT) until cutover',
-    flags: {
-      '--switch': 'Cut over as soon as the mesh is in sync, without waiting for Enter',
-      '--scan': 'Read the source with SCAN instead of replicating from it',
-      '--skip': 'Skip the keys that the mesh cannot hold',
-      '--force': 'Copy a file into a mesh that has keys',
-      ...AS_USER,
-    },
-  },
-  export: {
-    operand: 'FILE',
-    summary: 'Write a point-in-time snapshot to an RDB file',
-    flags: {
-      '--valkey': 'Write field expiry in the format of Valkey 9 instead of Redis 7.4',
-      ...AS_USER,
-    },
-  },
-  check: {
-    operand: 'PATH',
-    summary: 'Verify the files in the dir of a node, without starting it',
-    flags: { '--fix': 'Truncate a corrupt log before the corruption, discarding later writes' },
-  },
-  ping: {
-    summary: 'Send PING to a node on this machine',
-    flags: {
-      '--port PORT': 'Its client port [6379]',
-      '--config FILE': "Read the port and the password from a node's config file",
-    },
-  },
-  secret: {
-    summary: 'Print a random secret or token, or the key of an edge node',
-    flags: {
-      '--edge USER': 'Print the edge key of this ACL user, derived from the first mesh-secret',
-      '--config FILE': "Read mesh-secret and mesh-name from a data node's config file",
-    },
-  },
-  version: { summary: 'Print the version', aliases: ['--version', '-v'] },
-  help: { summary: 'Print this list', aliases: ['--help', '-h'] },
-} as const satisfies Record<string, CliCommandSpec>
-
-export type CommandName = keyof typeof COMMANDS
-export type OperatorCommand = keyof typeof OPERATOR_COMMANDS
-
-export function isOperatorCommand(name: CommandName): name is OperatorCommand {
-  return name in OPERATOR_COMMANDS
+function addInspectionCommands(add: AddCommand): void {
+  overHttp(add('status', 'Show the state and stats of all nodes')).option('--watch', 'Refresh every second')
+  overHttp(add('members', 'List the nodes with their addresses and IDs'))
+  overHttp(add('top', 'Show hot keys, large keys and memory by prefix')).option('--watch', 'Keep sampling')
+  overHttp(add('explain', "Show a key's owners and their versions"))
+    .argument('<KEY>')
+    .option('--database <NUMBER>', 'Database of the key (default: 0)')
+  overHttp(add('doctor', 'Diagnose problems and suggest fixes')).option(
+    '--before-start',
+    'Check whether a node could start on this machine',
+  )
+  overResp(add('ping', 'Send PING to a node')).argument('[FILE]', 'Same as --config')
 }
 
-function commandSpecs(): [CommandName, CliCommandSpec][] {
-  return Object.entries(COMMANDS) as [CommandName, CliCommandSpec][]
+function addManagementCommands(add: AddCommand): void {
+  overHttp(add('repair', 'Compare all replicas and repair differences'))
+    .option('--slot <NUMBER>', 'Repair only this slot')
+    .option('--deep', 'Also compare values, and replace copies that differ from the majority')
+  overHttp(add('drain', "Hand over a node's keys and stop it"))
+    .argument('<NODE>')
+    .option('--force', 'Proceed even if keys may be lost')
+    .option('--handover-timeout <SECONDS>', 'Stop after this time, even with keys left (default: 600)')
+    .option('--keep-running', 'Leave the mesh but do not exit, so that no supervisor restarts the node')
+  overHttp(add('forget', 'Remove a node that will not return'))
+    .argument('<NODE>')
+    .option('--dry-run', 'Only report what may be lost')
+  overHttp(add('dissolve', 'Make one of two meshes drop its keys and join the other')).argument('<MESH>')
+  overHttp(add('replication-factor', 'Change the number of copies of each key')).argument('<NUMBER>')
+  overHttp(add('placement', 'Show or change the placement mode'))
+    .argument('[MODE]', 'auto, together (single primary) or spread (sharded)')
+    .option('--force', 'Switch to sharded mode even if clients have sent requests that need a single primary')
 }
 
-export function commandNamed(arg: string): CommandName | undefined {
-  return commandSpecs().find(([name, { aliases }]) => name === arg || aliases?.includes(arg))?.[0]
+function addDataCommands(add: AddCommand): void {
+  overResp(add('import', 'Import an RDB file or a running Redis'))
+    .argument('<FILE|URL>', 'An RDB file, or a Redis to follow until cutover (redis://HOST:PORT)')
+    .option('--switch', 'Cut over as soon as the mesh is in sync, without waiting for Enter')
+    .option('--scan', 'Read the source with SCAN instead of replicating from it')
+    .option('--skip', 'Skip keys that the mesh cannot store')
+    .option('--force', 'Import a file into a mesh that is not empty')
+  overResp(add('export', 'Write a point-in-time snapshot to an RDB file'))
+    .argument('<FILE>')
+    .option('--valkey', 'Write field expiry in the format of Valkey 9 instead of Redis 7.4')
+  add('check', "Verify a node's data directory offline")
+    .argument('<PATH>')
+    .option('--fix', 'Truncate a corrupt log before the corruption, discarding later writes')
 }
 
-export function commandsHelp(): string {
-  return [
-    'Usage: hypercache COMMAND [flags]',
-    '',
-    ...helpLines(commandSpecs().map(([name, { summary }]) => [usageOf(name), summary])),
-    '',
-    'hypercache COMMAND --help shows the flags of a command; hypercache start --help shows all directives.',
-  ].join('\n')
+/** Adds the options of commands that use the management API. */
+function overHttp(command: CliCommand): CliCommand {
+  command.option('--json', 'Print the result as one line of JSON').addHelpText('after', EXIT_CODES)
+  return addConnectionOptions(
+    command,
+    'redis[s]://[:PASSWORD@]HOST[:PORT], or an http[s]:// URL to use exclusively',
+  )
+    .addOption(new ConfigOption('--http-port <PORT>', 'HTTP port (default: client port + 2000)'))
+    .addOption(
+      new ConfigOption('--http-admin-token <TOKEN>', 'Admin token (safer: HYPERCACHE_HTTP_ADMIN_TOKEN)'),
+    )
+    .addOption(
+      new ConfigOption('--http-read-token <TOKEN>', 'Read-only token for status, members and explain'),
+    )
+    .optionsGroup('Options:')
 }
 
-export function usageOf(name: CommandName): string {
-  const { operand }: CliCommandSpec = COMMANDS[name]
-  return operand === undefined ? `hypercache ${name}` : `hypercache ${name} ${operand}`
+/** Adds the options of commands that connect as a Redis client. */
+function overResp(command: CliCommand): CliCommand {
+  return addConnectionOptions(command, 'redis[s]://[[USER:]PASSWORD@]HOST[:PORT]')
+    .option('--as, --user <USER>', 'ACL user')
+    .optionsGroup('Options:')
 }
 
-/** `shared` lists common flags to show in addition to the command's own. */
-export function helpOf(name: CommandName, shared: CliCommandSpec['flags'] = {}): string {
-  const { flags, summary }: CliCommandSpec = COMMANDS[name]
-  const lines = helpLines(Object.entries({ ...flags, ...shared }))
-  const usage = `Usage: ${usageOf(name)}${lines.length > 0 ? ' [flags]' : ''}`
-  return [usage, '', `${summary}.`, '', ...lines].join('\n').trimEnd()
-}
-
-export function operatorHelp(name: OperatorCommand): string {
-  return [
-    helpOf(name, OPERATOR_FLAGS),
-    '',
-    'Exit code 0: success; 1: problem in the mesh; 2: invalid arguments; 3: no access to the node.',
-  ].join('\n')
-}
-
-export function transferHelp(name: 'import' | 'export'): string {
-  return helpOf(name, TRANSFER_FLAGS)
-}
-
-/** Two aligned columns. */
-function helpLines(entries: readonly (readonly [usage: string, description: string])[]): string[] {
-  const width = Math.max(...entries.map(([usage]) => usage.length))
-  return entries.map(([usage, description]) => `  ${usage.padEnd(width)}  ${description}`)
+function addConnectionOptions(command: CliCommand, urlFormat: string): CliCommand {
+  return command
+    .acceptDirectives()
+    .optionsGroup('Connection options:')
+    .option('-h, --host <HOST>', 'Host of any node (default: this machine)')
+    .addOption(new ConfigOption('-p, --port <PORT>', 'Client port (default: 6379)'))
+    .option('-a, --pass <PASSWORD>', 'Password (safer: REDISCLI_AUTH)')
+    .option('-u, --url <URL>', urlFormat)
+    .addOption(new ConfigOption('--config <FILE>', "Read ports and credentials from a node's config file"))
+    .addOption(new ConfigOption('--tls-port <PORT>', 'TLS client port; enables TLS'))
+    .addOption(new ConfigOption('--tls-ca-cert-file <FILE>', 'CA certificate to trust'))
+    .addOption(new ConfigOption('--tls-cert-file <FILE>', 'Client certificate'))
+    .addOption(new ConfigOption('--tls-key-file <FILE>', 'Private key of the client certificate'))
 }

@@ -31,7 +31,7 @@ const PER_NODE_FLAGS: readonly string[] = [
   'mesh',
   'dir',
 ]
-const NODES_DEFAULT = '3'
+export const NODES_DEFAULT = '3'
 export const NODES_MAX = 64
 const PORT_MAX = 65535
 export const LOOPBACK = '127.0.0.1'
@@ -209,26 +209,3 @@ export function readyText(nodes: readonly PlannedNode[], config: Config): string
     'Ctrl-C stops all nodes',
   ].join('\n')
 }
-
-export const MESH_HELP = `Usage: hypercache mesh [--nodes 3] [--port 6379] [file] [--name value ...]
-
-Runs a mesh on this machine: one process per node, named node-1, node-2 and so on. Node i listens on port + i - 1, and
-likewise on the bus port (port + 10000) and the HTTP port (port + 2000). The output of each node is prefixed with its name.
-
-  --nodes <int>  [${NODES_DEFAULT}]
-      How many nodes, 1 to ${NODES_MAX}.
-  --port, --bus-port, --http-port, --tls-port, --https-port <int>
-      The ports of the first node.
-  --dir <path>
-      Keep the data between runs: each node gets a directory in it, and appendonly yes.
-  --id <text>  [node]
-      Prefix of the node names.
-  --seeds <list>
-      Join the mesh that these belong to, instead of bootstrapping one.
-
-Every other flag, the environment and the file are passed to each node: see hypercache start --help. --maxmemory is
-per node. Without it, the nodes share the memory limit of the container. \`hypercache\` without a command runs a mesh too.
-
-Ctrl-C or SIGTERM drains all nodes and exits with 0; a second Ctrl-C kills them. A node that is killed or crashes is
-restarted, immediately at first and then with backoff; one that exits on request (SHUTDOWN, SIGTERM) is not restarted.
-`

@@ -29,7 +29,7 @@ const RESPONSE_BYTES_MAX = 16 * 2 ** 20
 const REFUSAL = object({ error: text(), code: text() })
 const USE_TLS = ": specify the node's config file with --config, or pass --tls-port and --tls-ca-cert-file"
 const NO_TOKEN =
-  "the token is wrong or missing: set HYPERCACHE_HTTP_ADMIN_TOKEN, or specify the node's config file with --config"
+  "the token is wrong or missing: pass -a, set HYPERCACHE_HTTP_ADMIN_TOKEN, or specify the node's config file with --config"
 
 export class NodeApi {
   readonly url: string

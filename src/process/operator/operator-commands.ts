@@ -4,10 +4,10 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { KEY_OWNERS, MEMBERS, MESSAGE, TOP } from '../../mesh/management/reports.ts'
-import { type OperatorCommand, operatorHelp } from '../command-table.ts'
+import { nodeApiOf, parseRedisUrl } from './connection.ts'
 import { deepRepair } from './deep-repair.ts'
 import { doctor } from './doctor.ts'
-import { type Invocation, type Result, readInvocation, type Terminal } from './invocation.ts'
+import type { CommandContext, Invocation, Result } from './invocation.ts'
 import { changeFactor, dissolve, drain, placement, repair } from './long-running.ts'
 import { EXIT, failureOf } from './node-api.ts'
 import { membersText, ownersText, printable, printableJson, statusText, topText } from './views.ts'
@@ -17,7 +17,7 @@ const WATCH_MS = 1000
 const [TOP_SECONDS_MIN, TOP_SECONDS_MAX] = [3, 15]
 const ERASE_SCREEN = '\x1b[H\x1b[J'
 
-const RUNNERS: Readonly<Record<OperatorCommand, (invocation: Invocation) => Promise<Result>>> = {
+const RUNNERS = {
   status,
   members,
   top,
@@ -29,34 +29,22 @@ const RUNNERS: Readonly<Record<OperatorCommand, (invocation: Invocation) => Prom
   'replication-factor': changeFactor,
   placement,
   doctor,
-}
+} satisfies Record<string, (invocation: Invocation) => Promise<Result>>
+
+export type OperatorCommand = keyof typeof RUNNERS
 
 /** Resolves with the exit code. */
-export async function runOperatorCommand(
-  name: OperatorCommand,
-  args: readonly string[],
-  terminal: Terminal,
-): Promise<number> {
-  try {
-    const invocation = readInvocation(name, args, terminal)
-    if (invocation === 'help') {
-      terminal.out.write(`${operatorHelp(name)}\n`)
-      return EXIT.ok
-    }
-    let result = await RUNNERS[name](invocation)
+export async function runOperatorCommand(name: OperatorCommand, context: CommandContext): Promise<number> {
+  const invocation = { ...context, api: nodeApiOf(context) }
+  let result = await RUNNERS[name](invocation)
+  print(invocation, result)
+  while (invocation.flags.has('watch')) {
+    await sleep(WATCH_MS)
+    // The node may be restarting, so show the failure and keep watching.
+    result = await RUNNERS[name](invocation).catch(resultOfFailure)
     print(invocation, result)
-    while (invocation.flags.has('watch')) {
-      await sleep(WATCH_MS)
-      // The node may be restarting, so show the failure and keep watching.
-      result = await RUNNERS[name](invocation).catch(resultOfFailure)
-      print(invocation, result)
-    }
-    return result.isOk ? EXIT.ok : EXIT.problem
-  } catch (error) {
-    const { exitCode, message } = failureOf(error)
-    terminal.err.write(`hypercache: ${printable(message)}\n`)
-    return exitCode
   }
+  return result.isOk ? EXIT.ok : EXIT.problem
 }
 
 function resultOfFailure(error: unknown): Result {
@@ -91,7 +79,8 @@ async function top({ api, flags }: Invocation): Promise<Result> {
 }
 
 async function explain({ api, flags, operand }: Invocation): Promise<Result> {
-  const query = new URLSearchParams({ key: operand, database: flags.get('database') ?? '0' })
+  const database = flags.get('database') ?? String(parseRedisUrl(flags.get('url'))?.database ?? 0)
+  const query = new URLSearchParams({ key: operand, database })
   const json = await api.request(`/dist/owners?${query}`, KEY_OWNERS)
   return { json, text: ownersText(json), isOk: json.isAgreed }
 }

@@ -4,9 +4,10 @@
  */
 import { createInterface } from 'node:readline'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { toLatin1 } from '../../config/tokens.ts'
 import { pluralize } from '../../log/operator-log.ts'
-import { transferHelp } from '../command-table.ts'
-import { type Invocation, localHostOf, readInvocation, type Terminal } from '../operator/invocation.ts'
+import { credentialsOf, parseRedisUrl, respAddressOf } from '../operator/connection.ts'
+import type { CommandContext } from '../operator/invocation.ts'
 import { EXIT, Failure } from '../operator/node-api.ts'
 import { printable } from '../operator/views.ts'
 import { exportFile } from './export-file.ts'
@@ -24,18 +25,11 @@ const SETTLE_MS = 1000
 const INCOMPLETE = 'The mesh may hold a part of the data. Empty it with FLUSHALL before the next import.'
 
 /** Returns the exit code. */
-export async function runTransfer(
-  name: 'import' | 'export',
-  args: readonly string[],
-  terminal: Terminal,
-): Promise<number> {
-  const progress = new Progress(terminal.err)
+export async function runTransfer(name: 'import' | 'export', context: CommandContext): Promise<number> {
+  const progress = new Progress(context.terminal.err)
   try {
-    const invocation = readInvocation(name, args, terminal)
     const run = name === 'import' ? runImport : runExport
-    terminal.out.write(
-      `${printable(invocation === 'help' ? transferHelp(name) : await run(invocation, progress))}\n`,
-    )
+    context.terminal.out.write(`${printable(await run(context, progress))}\n`)
     return EXIT.ok
   } catch (error) {
     const isExpected =
@@ -48,37 +42,24 @@ export async function runTransfer(
   }
 }
 
-function addressOfMesh({ config, flags, terminal }: Invocation): Address {
-  const tlsPort = config.number('tls-port')
-  const password = terminal.environment.REDISCLI_AUTH ?? Buffer.from(config.text('requirepass'), 'latin1')
-  const credentials = password.length === 0 ? [] : [flags.get('as') ?? [], password].flat()
-  const host = flags.get('host') ?? localHostOf(config)
-  return {
-    host,
-    port: tlsPort || config.number('port'),
-    credentials,
-    tls: tlsPort === 0 ? undefined : config,
-  }
+function addressOfMesh(context: CommandContext): Address {
+  if (parseRedisUrl(context.flags.get('url'))?.database)
+    throw new Failure('all databases are transferred: remove the database from the URL', EXIT.usage)
+  return respAddressOf(context, true)
 }
 
 /** Parses the source URL. Returns undefined if the operand is a file path. */
-function addressOfSource({ config, operand, terminal }: Invocation): Address | undefined {
+function addressOfSource({ config, operand, terminal }: CommandContext): Address | undefined {
   if (!/^\w+:\/\//.test(operand)) return undefined
-  const usage = new Failure(
-    'specify the source as redis://HOST:PORT or redis://USER:PASSWORD@HOST:PORT; rediss:// uses TLS. All databases are imported',
-    EXIT.usage,
-  )
-  if (!/^(?:redis|valkey)s?:\/\/[^/?#]+(?:\/0?)?$/.test(operand) || !URL.canParse(operand)) throw usage
-  const { hostname, password, port, protocol, username } = new URL(operand)
-  const decoded = (text: string): Buffer =>
-    Buffer.from(
-      text.replace(/%([\da-f]{2})/gi, (_, hex) => String.fromCharCode(Number.parseInt(hex, 16))),
-      'latin1',
+  const url = parseRedisUrl(operand)
+  if (url === undefined || url.database !== 0)
+    throw new Failure(
+      'specify the source as redis://HOST:PORT or redis://USER:PASSWORD@HOST:PORT; rediss:// uses TLS. All databases are imported',
+      EXIT.usage,
     )
-  const secret = password === '' ? terminal.environment.SOURCE_PASSWORD : decoded(password)
-  const credentials = secret === undefined ? [] : username === '' ? [secret] : [decoded(username), secret]
-  const tls = protocol === 'rediss:' || protocol === 'valkeys:' ? config : undefined
-  return { host: hostname.replace(/^\[|\]$/g, ''), port: Number(port || 6379), credentials, tls }
+  const password = url.password || toLatin1(terminal.environment.SOURCE_PASSWORD ?? '')
+  const credentials = credentialsOf(url.username, password)
+  return { host: url.host, port: url.port, credentials, tls: url.isTls ? config : undefined }
 }
 
 /** Returns a promise that never resolves, and rejects on SIGINT or SIGTERM. Call `end` to remove the handlers. */
@@ -91,18 +72,18 @@ function interruption(): { readonly signalled: Promise<never>; end(): void } {
   return { signalled, end: () => void process.off('SIGINT', onSignal).off('SIGTERM', onSignal) }
 }
 
-async function runExport(invocation: Invocation, progress: Progress): Promise<string> {
+async function runExport(context: CommandContext, progress: Progress): Promise<string> {
   const { end, signalled } = interruption()
   const stopping = new AbortController()
   // The export then fails, and removes its file.
   signalled.catch((error) => stopping.abort(error))
-  const options = { isForValkey: invocation.flags.has('valkey'), signal: stopping.signal }
-  return exportFile(invocation.operand, addressOfMesh(invocation), options, progress).finally(end)
+  const options = { isForValkey: context.flags.has('valkey'), signal: stopping.signal }
+  return exportFile(context.operand, addressOfMesh(context), options, progress).finally(end)
 }
 
-async function runImport(invocation: Invocation, progress: Progress): Promise<string> {
-  const { flags, operand } = invocation
-  const [address, source, skips] = [addressOfMesh(invocation), addressOfSource(invocation), flags.has('skip')]
+async function runImport(context: CommandContext, progress: Progress): Promise<string> {
+  const { flags, operand } = context
+  const [address, source, skips] = [addressOfMesh(context), addressOfSource(context), flags.has('skip')]
   const [control, target] = [Server.at(address), new Target(Server.ofMesh(address))]
   const stopping = new AbortController()
   try {

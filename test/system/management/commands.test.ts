@@ -8,14 +8,7 @@ import test from 'node:test'
 import { connect } from '../../../resp/index.ts'
 import { startMesh, startNode } from '../../../src/index.ts'
 import type { Overview } from '../../../src/mesh/management/reports.ts'
-import {
-  COMMANDS,
-  type CommandName,
-  commandsHelp,
-  helpOf,
-  isOperatorCommand,
-  operatorHelp,
-} from '../../../src/process/command-table.ts'
+import { createProgram } from '../../../src/process/command-table.ts'
 import { freePort } from '../../support/child-server.ts'
 import { eventually } from '../../support/eventually.ts'
 import { filesBelow } from '../../support/repository.ts'
@@ -235,13 +228,13 @@ test('exits with 2 for invalid arguments and 3 if the node cannot be queried', a
   const reader = { HYPERCACHE_HTTP_READ_TOKEN: httpReadToken }
   const cases: [line: string, code: number, text: RegExp][] = [
     [`status --url ${node.httpUrl}/`, 0, /is ok/],
-    ['drain --help', 0, /^Usage: hypercache drain NODE[\s\S]*--force/],
+    ['drain --help', 0, /^Usage: hypercache drain \[options\] <NODE>[\s\S]*--force/],
     [`drain nobody\x1b --http-admin-token ${httpAdminToken}`, 1, /no node has the name or id 'nobody\?'/],
     ['explain a\x9b2J --json', 0, /^\{"key":"a\\u009b2J"/],
-    ['explain', 2, /usage: hypercache explain KEY/],
-    ['members --watch', 2, /--watch: unknown flag/],
+    ['explain', 2, /missing required argument 'KEY'/],
+    ['members --watch', 2, /unknown option '--watch'/],
     ['explain k --database 16', 2, /at most 15/],
-    ['status --url redis://host', 2, /--url http/],
+    ['status --url ftp://host', 2, /--url http/],
     ['repair', 3, /--http-admin-token/],
     ['status --http-read-token another-token-than-that', 3, /token is wrong/],
     [`status --url http://127.0.0.1:${node.port}`, 3, /no node responds/],
@@ -269,31 +262,36 @@ test('status --watch --json prints one line per poll, and keeps running after th
   assert.ok(!watch.hasExited)
 })
 
+const program = createProgram({ out: process.stdout, err: process.stderr }, async () => {})
+/** The help of `start` lists the directives, which have their own reference page. */
+const helpTexts = [program, ...program.commands]
+  .filter((command) => command.name() !== 'start')
+  .map((command) => command.helpInformation())
+
 test('every documented command exists, and the CLI reference lists every command and flag', () => {
   const read = (file: string): string => readFileSync(new URL(`../../../${file}`, import.meta.url), 'utf8')
   const commandsIn = (text: string): string[] =>
     [...text.matchAll(/(?:(?:^ *|`|\$ |npx (?:-y )?)hypercache(?:-mesh)?|main\.js) ([a-z][a-z-]*)\b/gm)].map(
       ([, word]) => word!,
     )
-  const names = Object.keys(COMMANDS) as CommandName[]
+  const names = program
+    .createHelp()
+    .visibleCommands(program)
+    .map((command) => command.name())
   for (const file of ['README.md', ...filesBelow('docs', '.md'), ...filesBelow('examples', '.md')])
     assert.deepEqual(
-      commandsIn(read(file)).filter((word) => !Object.hasOwn(COMMANDS, word)),
+      commandsIn(read(file)).filter((word) => !names.includes(word)),
       [],
       file,
     )
   const page = read('docs/reference/cli.md')
-  for (const text of [page, commandsHelp()]) assert.deepEqual(new Set(commandsIn(text)), new Set(names))
+  assert.deepEqual(new Set(commandsIn(page)), new Set(names))
   const flagsIn = (text: string): Set<string> => new Set(text.match(/(?<![\w-])--[a-z][a-z-]*/g))
-  assert.deepEqual(
-    flagsIn(page),
-    flagsIn(commandsHelp() + helpOf('secret') + names.filter(isOperatorCommand).map(operatorHelp).join()),
-  )
+  assert.deepEqual(flagsIn(page), flagsIn(helpTexts.join()))
 })
 
 test('the help separates each command and flag from its description', () => {
-  const texts = [commandsHelp(), ...(Object.keys(COMMANDS) as CommandName[]).map((name) => helpOf(name))]
-  const rows = texts.flatMap((text) => text.split('\n')).filter((line) => line.startsWith('  '))
+  const rows = helpTexts.flatMap((text) => text.split('\n')).filter((line) => /^ {2}\S/.test(line))
   assert.ok(rows.length > 20)
   for (const row of rows) assert.match(row, /^ {2}\S.* {2}\S/)
 })

@@ -7,8 +7,7 @@ import { Ajv2020 } from 'ajv/dist/2020.js'
 import { type EmbeddedMesh, type EmbeddedNode, startNode } from '../../../src/index.ts'
 import type { KeyOwners, Overview } from '../../../src/mesh/management/reports.ts'
 import { readFile } from '../../../src/process/arguments.ts'
-import type { OperatorCommand } from '../../../src/process/command-table.ts'
-import { runOperatorCommand } from '../../../src/process/operator/operator-commands.ts'
+import { execute } from '../../../src/process/command-line.ts'
 import { eventually } from '../../support/eventually.ts'
 import { RespSocket } from '../../support/resp-socket.ts'
 
@@ -183,6 +182,6 @@ export async function hypercache(node: Target | undefined, line: string, environ
   const printed = { out: '', err: '' }
   const into = (stream: 'out' | 'err') => ({ write: (text: string) => (printed[stream] += text) })
   const terminal = { environment, readFile, out: into('out'), err: into('err') }
-  const code = await runOperatorCommand(name as OperatorCommand, [...port, ...args], terminal)
+  const code = await execute([name!, ...port, ...args], terminal)
   return { code, ...printed }
 }

@@ -290,6 +290,11 @@ test('with port 0, hypercache mesh and hypercache ping use only TLS', async (t) 
   )
   assert.match(output, new RegExp(`redis-cli --tls -p ${tlsPort}[^]*https://127.0.0.1:${tlsPort + 2000}/`))
   assert.doesNotMatch(output, /http:|"port":[1-9]/)
+  for (const command of ['ping', 'members']) {
+    const line = `${command} -u rediss://127.0.0.1:${tlsPort} ${files.flags.join(' ')}`
+    const { code, err } = await hypercache(undefined, line)
+    assert.equal(code, 0, err)
+  }
   assert.equal(
     (await promisify(execFile)(process.execPath, [...nodeCommand(), 'ping', ...flags])).stdout,
     'PONG\n',

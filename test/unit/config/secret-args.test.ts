@@ -49,6 +49,20 @@ test('the visible command line of a process contains no secret', () => {
   assert.equal(redactArgs(['main.js', 'start', '--port', '1']), undefined)
 })
 
+test('passwords passed with -a or in a URL are hidden in every spelling', () => {
+  const urls = [
+    '-u redis://:PW@host',
+    '-urediss://user:PW@host',
+    '--url=redis://PW@host',
+    'valkey://:PW@host',
+  ]
+  for (const line of ['-a PW', '-aPW', '-a --PW', '--pass PW', '--pass=PW', ...urls]) {
+    const title = redactArgs(`main.js ping ${line} -p 1`.split(' '))!.join(' ')
+    assert.match(title, /^main\.js ping .*\(hidden\).* -p 1$/, line)
+    assert.doesNotMatch(title, /PW/, line)
+  }
+})
+
 test('the nodes of hypercache mesh get the secrets, but not as arguments', () => {
   const argv = [
     '--nodes',
