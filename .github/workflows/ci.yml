@@ -15,11 +15,27 @@ concurrency:
   cancel-in-progress: true
 
 jobs:
+  # Covers the packages that users install, including those that are inlined into the bundles.
+  audit:
+    runs-on: ubuntu-latest
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - run: npm audit --omit=dev
+
   ci:
     strategy:
       fail-fast: false
       matrix:
         node: [20, 22, 24, 26]
+        tuning: ['yes']
+        include:
+          # Uses only public Node.js APIs: docs/internals/runtime-tuning.md.
+          - node: 24
+            tuning: 'no'
+    env:
+      HYPERCACHE_TUNING: ${{ matrix.tuning }}
     runs-on: ubuntu-latest
     timeout-minutes: 90
     # Debian 12 has redis-server 7.0, with which the tests compare replies. Network namespaces need the privileges.
@@ -38,5 +54,5 @@ jobs:
       - if: failure()
         uses: actions/upload-artifact@v4
         with:
-          name: logs-node-${{ matrix.node }}
+          name: logs-node-${{ matrix.node }}-tuning-${{ matrix.tuning }}
           path: dist/tests/*/*.log

@@ -44,11 +44,12 @@ jobs:
           persist-credentials: false
       - uses: docker/setup-qemu-action@v3
       - uses: docker/setup-buildx-action@v3
-      - name: A node starts in the image
+      - name: A node starts in the image and finds its dependencies
         run: |
           $BUILD --load --tag candidate .
           docker run --detach --name node candidate
           timeout 60 sh -c 'until docker exec node hypercache ping; do sleep 1; done'
+          docker exec node node -e "fetch('http://127.0.0.1:8379/metrics').then((r) => process.exit(r.ok ? 0 : 1))"
       - name: Publish the image
         env:
           IMAGE_USER: ${{ secrets.IMAGE_USER }}

@@ -1,12 +1,15 @@
 /*
  * Builds the npm package as users receive it. Packs a copy of the sources in a temporary directory, to leave the
- * repository's dist untouched while other tests run nodes from it. Needs no network.
+ * repository's dist untouched while other tests run nodes from it. Needs no network: the dependencies come from an npm
+ * cache that is filled from the repository's node_modules.
  */
+
 import { execFileSync } from 'node:child_process'
 import { cpSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { cleanEnvironment } from './environment.ts'
 
 export const ROOT = fileURLToPath(new URL('../../', import.meta.url))
 const SOURCES = [
@@ -26,7 +29,7 @@ export interface Packed {
   readonly tarball: string
   readonly files: readonly string[]
   /**
-   * Environment for npm and npx: offline, with an empty cache, and without settings inherited from npm or the test
+   * Environment for npm and npx: offline, with its own cache, and without settings inherited from npm or the test
    * runner.
    */
   readonly env: NodeJS.ProcessEnv
@@ -40,11 +43,8 @@ export interface Packed {
 
 export function pack(): Packed {
   const directory = mkdtempSync(join(tmpdir(), 'hypercache-pack-'))
-  const inherited = Object.entries(process.env).filter(
-    ([name]) => !/^(?:npm_|NODE_TEST_|HYPERCACHE_)/i.test(name),
-  )
-  const env = {
-    ...Object.fromEntries(inherited),
+  const env: NodeJS.ProcessEnv = {
+    ...cleanEnvironment(),
     npm_config_offline: 'true',
     npm_config_cache: join(directory, 'cache'),
   }
@@ -71,6 +71,8 @@ export function pack(): Packed {
   )
   rmSync(source, { recursive: true })
   const tarball = join(directory, packResult.filename)
+  const fillCache = [join(ROOT, 'test/support/fill-npm-cache.mjs'), tarball]
+  env.npm_config_registry = execFileSync(process.execPath, fillCache, { env, encoding: 'utf8' }).trim()
   return {
     tarball,
     files: packResult.files.map(({ path }: { path: string }) => path),

@@ -3,6 +3,7 @@
  * environment, and with test-defined volumes, DNS names and memory limit. The limit is only a fake cgroup file here;
  * test/perf/bench/container-limit.ts tests a kernel-enforced one.
  */
+
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import {
@@ -20,6 +21,7 @@ import http from 'node:http'
 import https from 'node:https'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
+import { TUNING_ENVIRONMENT } from '../../support/environment.ts'
 import type { NodeLocation } from '../../support/mesh-processes.ts'
 import { ROOT, readText } from '../../support/repository.ts'
 import { instruction, type NodeSpec, type Probe } from './deployments.ts'
@@ -100,7 +102,11 @@ export class Container {
     // Another container may be reading the same file.
     for (const [name, text] of Object.entries(spec.files ?? {}))
       if (!existsSync(join(image, name))) writeFileSync(join(image, name), text)
-    const variables = Object.entries({ ...spec.environment, PATH: `${image}/bin:/usr/bin:/bin` })
+    const variables = Object.entries({
+      ...TUNING_ENVIRONMENT,
+      ...spec.environment,
+      PATH: `${image}/bin:/usr/bin:/bin`,
+    })
     const [command, argv] = place.launch('unshare', [
       ...['--pid', '--mount-proc', '--kill-child'],
       ...[

@@ -7,6 +7,7 @@ import { once } from 'node:events'
 import test from 'node:test'
 import { connect } from '../../../resp/index.ts'
 import { startMesh } from '../../../src/index.ts'
+import { TUNING_ENVIRONMENT } from '../../support/environment.ts'
 import { eventually } from '../../support/eventually.ts'
 import { SECRETS } from './deployments.ts'
 
@@ -21,6 +22,7 @@ test('a function loses its connections while frozen, and its next invocation suc
   const instance = fork(new URL('lambda-function.ts', import.meta.url), {
     execArgv: ['--import', 'tsx'],
     env: {
+      ...TUNING_ENVIRONMENT,
       CACHE_URL: first.url,
       UPSTASH_REDIS_REST_URL: first.httpUrl,
       UPSTASH_REDIS_REST_TOKEN: password,

@@ -8,16 +8,17 @@ import test, { after } from 'node:test'
 import { buildSync } from 'esbuild'
 import { pack, ROOT } from '../../support/packed.ts'
 import { sized } from '../../support/thorough.ts'
-import { BUNDLED_PACKAGES } from '../../tidy/house.ts'
 import { blocksOf } from '../namespaces/page-runner.ts'
 import { assertOutput, PACKAGE_EXAMPLES } from '../process/example-outputs.ts'
 import { consumerProject, VITEST } from './consumer-project.ts'
+
+const BUNDLED_PACKAGES = ['dgram-as-promised', 'msgpackr', 'redis-errors', 'redis-parser', 'xxhash-wasm']
 
 const packed = pack()
 after(() => packed.remove())
 const { directory, installed, run } = consumerProject(packed)
 
-test('the package has few files, no sources, no native code, no bytecode and no dependencies', () => {
+test('the package has few files, no sources, no native code and no bytecode', () => {
   assert.ok(
     packed.files.filter((path) => !path.startsWith('dist/types/gossip/')).length <= 70,
     packed.files.join(' '),
@@ -26,8 +27,28 @@ test('the package has few files, no sources, no native code, no bytecode and no 
     packed.files.filter((path) => /\.(?:map|node|cache)$|(?<!\.d)\.ts$/.test(path)),
     [],
   )
+})
+
+test('installing the package adds its dependencies and nothing else', () => {
   const { packages } = JSON.parse(readFileSync(join(directory, 'package-lock.json'), 'utf8'))
-  assert.deepEqual(Object.keys(packages), ['', 'node_modules/hypercache-mesh'])
+  const external = ['@opentelemetry/api', 'bintrees', 'commander', 'prom-client', 'tdigest']
+  assert.deepEqual(
+    new Set(Object.keys(packages).filter((path) => path !== '' && !packages[path].optional)),
+    new Set(['hypercache-mesh', ...BUNDLED_PACKAGES, ...external].map((name) => `node_modules/${name}`)),
+  )
+})
+
+test('hypercache start loads no other package, and the CLI loads only commander', () => {
+  writeFileSync(
+    join(directory, 'list-modules.cjs'),
+    "process.on('exit', () => console.log(...Object.keys(require.cache)))",
+  )
+  const loadedBy = (...args: string[]): Set<string> => {
+    const output = run(['--require', './list-modules.cjs', installed('dist/src/main.js'), ...args])
+    return new Set(output.match(/(?<=node_modules\/)[^/]+/g))
+  }
+  assert.deepEqual(loadedBy('start', '--version'), new Set(['hypercache-mesh']))
+  assert.deepEqual(loadedBy('version'), new Set(['hypercache-mesh', 'commander']))
 })
 
 test('includes the license of every bundled package', () => {

@@ -48,6 +48,7 @@ test('it takes under a minute from running the tarball with npx to reading a val
     'npm_config_offline=true',
     'npm_config_ignore_scripts=true',
     `npm_config_cache=${packed.env.npm_config_cache}`,
+    `npm_config_registry=${packed.env.npm_config_registry}`,
   ]
   const place: NodeLocation = {
     ...machine,

@@ -13,12 +13,14 @@
  * Commands run in a copy of the source tree, as it is after `npm ci`. Commands that report node state, which changes
  * over time, are retried until their output matches the page.
  */
+
 import assert from 'node:assert/strict'
 import { type ChildProcess, spawn } from 'node:child_process'
 import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { cleanEnvironment } from '../../support/environment.ts'
 import { eventually } from '../../support/eventually.ts'
 import type { NodeLocation } from '../../support/mesh-processes.ts'
 
@@ -103,11 +105,13 @@ class Terminal {
       '-c',
       command.replace(/^hypercache /, 'node dist/src/main.js '),
     ])
-    const inherited = Object.entries(process.env).filter(([name]) => !/^(?:HYPERCACHE|npm)_/.test(name))
-    // The machines share a working directory, so give each its own data directory.
-    inherited.push(['HYPERCACHE_APPENDDIRNAME', host.host])
-    // Makes redis-cli format its output as it would on a terminal.
-    const env = { ...Object.fromEntries(inherited), FAKETTY: '1' }
+    const env = {
+      ...cleanEnvironment(),
+      // The machines share a working directory, so give each its own data directory.
+      HYPERCACHE_APPENDDIRNAME: host.host,
+      // Makes redis-cli format its output as it would on a terminal.
+      FAKETTY: '1',
+    }
     // Use a separate process group, so Ctrl-C reaches every process, as in a real terminal.
     this.#child = spawn(program, argv, {
       cwd: directory,

@@ -18,7 +18,9 @@ const CHANNELS = 50_000
 
 function printed(child: string): unknown {
   const path = fileURLToPath(new URL(child, import.meta.url))
-  return JSON.parse(execFileSync(process.execPath, ['--import', 'tsx', path], { encoding: 'utf8' }))
+  // These programs test the tuning itself, so it stays on even if the test run has turned it off.
+  const env = { ...process.env, HYPERCACHE_TUNING: 'yes' }
+  return JSON.parse(execFileSync(process.execPath, ['--import', 'tsx', path], { encoding: 'utf8', env }))
 }
 
 test('longer-lived garbage is collected before the heap is three times as large as its live data', () => {

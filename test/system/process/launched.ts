@@ -4,7 +4,9 @@
  * Unlike test/support/child-server.ts, it does not require the server to come up, because some tests check that the
  * command refuses to start. The child is killed when the test process exits.
  */
+
 import { type ChildProcess, spawn } from 'node:child_process'
+import { cleanEnvironment } from '../../support/environment.ts'
 import { eventually } from '../../support/eventually.ts'
 import { nodeCommand } from '../../support/our-node.ts'
 import { RespSocket } from '../../support/resp-socket.ts'
@@ -22,9 +24,8 @@ export class Launched {
   #hasExited = false
 
   constructor(argv: readonly string[], environment: Readonly<Record<string, string>> = {}) {
-    const inherited = Object.entries(process.env).filter(([name]) => !/^HYPERCACHE_/.test(name))
     // Default to standalone, since the bus port may be in use.
-    const env = { ...Object.fromEntries(inherited), HYPERCACHE_MESH: 'no', ...environment }
+    const env = { ...cleanEnvironment(), HYPERCACHE_MESH: 'no', ...environment }
     const child = spawn(process.execPath, [...nodeCommand(), ...argv], {
       env,
       stdio: ['ignore', 'pipe', 'pipe'],
