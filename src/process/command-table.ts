@@ -45,7 +45,7 @@ export function createProgram({ err, out }: Pick<Terminal, 'out' | 'err'>, run: 
     .enablePositionalOptions()
     .exitOverride()
     .configureHelp({
-      subcommandTerm: (command) => `${command.name()}${command.usage().replace('[options]', '')}`,
+      subcommandTerm: (command) => `${command.name()} ${command.usage()}`.replace(' [options]', ''),
     })
     .configureOutput({
       writeOut: (text) => out.write(text),

@@ -60,7 +60,12 @@ test('-h, -p, -a and -u select the node and authenticate as in redis-cli', async
   const address = `-h ${node.host} -p ${port}`
   const authority = `${encodeURIComponent(requirepass)}@${node.host}:${port}`
   const wrong = { REDISCLI_AUTH: 'wrong', HYPERCACHE_HTTP_ADMIN_TOKEN: 'a-token-that-is-wrong' }
-  const commands = { ping: /PONG/, status: /is ok/, [`export ${dump}`]: /keys/, [`import ${dump}`]: /keys/ }
+  const commands = {
+    ping: /PONG/,
+    status: /is ok/,
+    [`export ${dump}`]: /snapshot/,
+    [`import ${dump}`]: /keys/,
+  }
   for (const [command, output] of Object.entries(commands))
     await assertCases([
       [`${command} ${address} -a ${requirepass}`, 0, output, wrong],
