@@ -10,7 +10,11 @@ import { ADDRESS_BYTES_MAX, ID_BYTES_MAX, META_BYTES_MAX, ROLE_BYTES_MAX, ROLES_
 /** `[kind, ...fields]`. Each protocol narrows this type with labeled tuples. */
 export type Message = readonly [kind: number, ...fields: unknown[]]
 
-export type FieldCheck = (value: unknown) => boolean
+export interface FieldCheck<T = unknown> {
+  (value: unknown): boolean
+  /** Never set; it carries the type of valid values. A type predicate would wrongly imply that every `T` is valid. */
+  readonly validType?: T
+}
 
 export interface MessageSpec {
   /** Unique across protocols: SWIM uses 1-19, agreement 20-39, and other messages 40-59. */
@@ -19,34 +23,34 @@ export interface MessageSpec {
   readonly fields: readonly FieldCheck[]
 }
 
-export const isU32: FieldCheck = (value) =>
+export const isU32: FieldCheck<number> = (value) =>
   typeof value === 'number' && Number.isInteger(value) && value >= 0 && value <= 0xffffffff
 
 /** A non-negative safe integer, such as a timestamp, generation or counter. */
-export const isCount: FieldCheck = (value) => Number.isSafeInteger(value) && (value as number) >= 0
+export const isCount: FieldCheck<number> = (value) => Number.isSafeInteger(value) && (value as number) >= 0
 
-export const isFlag: FieldCheck = (value) => typeof value === 'boolean'
+export const isFlag: FieldCheck<boolean> = (value) => typeof value === 'boolean'
 
 /** Printable ASCII without spaces. */
 const NAME = /^[!-~]+$/
 
 export const isName =
-  (bytesMax: number): FieldCheck =>
+  (bytesMax: number): FieldCheck<string> =>
   (value) =>
     typeof value === 'string' && value.length <= bytesMax && NAME.test(value)
 
-export const isId: FieldCheck = isName(ID_BYTES_MAX)
+export const isId: FieldCheck<string> = isName(ID_BYTES_MAX)
 
 const ADDRESS = /^(?:\[[0-9a-fA-F:.%]+\]|[A-Za-z0-9._-]+):([0-9]{1,5})$/
 
-export const isAddress: FieldCheck = (value) => {
+export const isAddress: FieldCheck<string> = (value) => {
   if (typeof value !== 'string' || value.length > ADDRESS_BYTES_MAX) return false
   const port = Number(ADDRESS.exec(value)?.[1] ?? 0)
   return port >= 1 && port <= 65535
 }
 
 export const isBytes =
-  (bytesMax: number): FieldCheck =>
+  (bytesMax: number): FieldCheck<Uint8Array> =>
   (value) =>
     value instanceof Uint8Array && value.length <= bytesMax
 
@@ -61,9 +65,9 @@ export const isTupleOf =
     Array.isArray(value) && areFields(checks, value)
 
 export const isOneOf =
-  (...allowed: unknown[]): FieldCheck =>
+  <const T>(...allowed: T[]): FieldCheck<T> =>
   (value) =>
-    allowed.includes(value)
+    allowed.includes(value as T)
 
 /** True if the values from index `first` match `checks` one to one. */
 export function areFields(checks: readonly FieldCheck[], values: readonly unknown[], first = 0): boolean {

@@ -21,7 +21,7 @@ import { readLibraryShebang } from '../scripting/shebang.ts'
 import { createInternalSession } from '../session/internal-session.ts'
 import { ReplyPlaceholder } from '../session/reply-placeholder.ts'
 import type { PendingReply, ScriptPeers } from '../session/scripting.ts'
-import type { IncomingFrame, PeerChannel } from '../transport/link-ports.ts'
+import type { FrameOf, PeerChannel } from '../transport/link-ports.ts'
 import { verbs } from '../transport/verbs.ts'
 import type { MeshCatalogs } from './catalogs.ts'
 
@@ -56,8 +56,8 @@ export class MeshScripts implements ScriptPeers {
       isValid: isScript,
       mayChange: this.#permissionCheck('evalsha', 'script|flush', 'script|flush'),
     })
-    handlers.bind('running-script', (from, arrival) => this.#onRunningScript(from, arrival))
-    handlers.bind('refused-script', (_from, { fields }) => refused.add(...(fields as [string, number])))
+    handlers.bind('running-script', (from, frame) => this.#onRunningScript(from, frame))
+    handlers.bind('refused-script', (_from, { fields }) => refused.add(...fields))
     const isUpToDate = (peerId: string): boolean => this.#isUpToDate(peerId)
     this.rollback = new ScriptRollback({ ...context, atomic, batches, isUpToDate, pool: peers, recovery })
   }
@@ -129,15 +129,15 @@ export class MeshScripts implements ScriptPeers {
   queryRunning(command: string, reply: PendingReply): void {
     if (this.#linked.size === 0) return
     const { busy, members, pool } = this.#deps
-    const fields = [RUNNING_SCRIPT_COMMANDS.indexOf(command), reply.session.protocol === 3]
+    const fields = [RUNNING_SCRIPT_COMMANDS.indexOf(command), reply.session.protocol === 3] as const
     const release = deferReply(reply)
     let found: Buffer | undefined
     let failure: Buffer | undefined
     let pendingCount = this.#linked.size
     for (const peerId of this.#linked) {
       pool.request(peerId, verbs.runningScript, fields, NOTHING, DEADLINE_MS, (outcome) => {
-        if (outcome.kind === 'answer' && outcome.body.length > 0) found ??= Buffer.from(outcome.body)
-        else if (outcome.kind !== 'answer' && busy.isBusy(peerId)) {
+        if (outcome.kind === 'reply' && outcome.body.length > 0) found ??= Buffer.from(outcome.body)
+        else if (outcome.kind !== 'reply' && busy.isBusy(peerId)) {
           const address = members.clientAddressOf(peerId, reply.session) ?? peerId
           failure = errorReply(
             `TIMEOUT the busy node ${address} does not reply: send ${command} to that node`,
@@ -148,13 +148,14 @@ export class MeshScripts implements ScriptPeers {
     }
   }
 
-  #onRunningScript(from: PeerChannel, { correlation, fields }: IncomingFrame): void {
+  #onRunningScript(from: PeerChannel, { correlation, fields }: FrameOf<'running-script'>): void {
+    const [commandIndex, isResp3] = fields
     const { executor, state, table } = this.#deps.node
-    const tokens = RUNNING_SCRIPT_COMMANDS[fields[0] as number]?.split(' ')
+    const tokens = RUNNING_SCRIPT_COMMANDS[commandIndex]?.split(' ')
     if (tokens === undefined || !this.#allows(from.peer.id, tokens.join('|').toLowerCase()))
       return from.fail(correlation, 'unknown command')
     const session = createInternalSession()
-    session.writer.protocol = fields[1] === true ? 3 : 2
+    session.writer.protocol = isResp3 ? 3 : 2
     if (state.scripting.long !== null)
       executor.execute(session, table.named(tokens.join('|'))!, Args.from(...tokens), false)
     from.reply(correlation, [], session.writer.detach())

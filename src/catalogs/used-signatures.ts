@@ -32,7 +32,8 @@ export class UsedSignatures {
     this.#startedMs = Math.floor(wallMs() / 1000) * 1000
     this.#mesh = mesh
     mesh?.handlers.bind('signature', (from, { correlation, fields }) => {
-      const result = this.#record(fields[0] as number, Buffer.from(fields[1] as Uint8Array))
+      const [timeMs, signature] = fields
+      const result = this.#record(timeMs, Buffer.from(signature))
       if (result === 'new' || result === 'used') from.reply(correlation, [result === 'new'])
       else from.fail(correlation, 'the signature cannot be recorded')
     })
@@ -53,8 +54,8 @@ export class UsedSignatures {
     }
     for (const id of catalogs.linked) {
       pool.request(id, verbs.signature, [timeMs, signature], EMPTY_BODY, DEADLINE_MS, (outcome) => {
-        if (outcome.kind === 'answer') recordedBy.add(id)
-        isUsed ||= outcome.kind === 'answer' && outcome.fields[0] === false
+        if (outcome.kind === 'reply') recordedBy.add(id)
+        isUsed ||= outcome.kind === 'reply' && !outcome.fields[0]
         onOutcome()
       })
     }

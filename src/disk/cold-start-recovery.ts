@@ -33,18 +33,16 @@
 import type { MeshState } from '../../gossip/index.ts'
 import { formatList } from '../log/operator-log.ts'
 import type { MeshDeps } from '../mesh/deps.ts'
-import { verbs } from '../transport/verbs.ts'
+import { type ColdStartStage, verbs } from '../transport/verbs.ts'
 import { type Holder, parseRoster, type RemovedMember, type Roster } from './roster.ts'
 
-/**
- * - `member`: the node has the state of a running mesh.
- * - `seeking`: it is in normal discovery, and may bootstrap a mesh or wait for one.
- * - `calling`: it is in cold-start recovery.
- */
-type Stage = 'member' | 'seeking' | 'calling'
-
 interface Reply {
-  readonly stage: Stage
+  /**
+   * - `member`: the node has the state of a running mesh.
+   * - `discovering`: it is in normal discovery, and may bootstrap a mesh or wait for one.
+   * - `recovering`: it is in cold-start recovery.
+   */
+  readonly stage: ColdStartStage
   /** Null if the node has no persistence or its disk is empty. */
   readonly roll: Roster | null
   readonly atMs: number
@@ -135,16 +133,16 @@ export class ColdStartRecovery {
   constructor(deps: MeshDeps, ports: ColdStartPorts) {
     this.#deps = deps
     this.#ports = ports
-    deps.handlers.bind('roll-call', (from, { bytes, correlation, end, start }) => {
+    deps.handlers.bind('cold-start', (from, { bytes, correlation, end, start }) => {
       if (end > start)
         this.#reported = { names: bytes.toString('utf8', start, end), atMs: deps.clock.monotonicMs() }
       from.reply(correlation, [this.#stage], Buffer.from(JSON.stringify(ports.roll())))
     })
   }
 
-  get #stage(): Stage {
+  get #stage(): ColdStartStage {
     if (this.#deps.members.agreed.size > 0) return 'member'
-    return this.isActive ? 'calling' : 'seeking'
+    return this.isActive ? 'recovering' : 'discovering'
   }
 
   get holders(): readonly Holder[] {
@@ -171,7 +169,7 @@ export class ColdStartRecovery {
   /** Empty while requests should wait instead of being refused. */
   get #missingNames(): string {
     const { clock } = this.#deps
-    if (this.#reported !== undefined && this.#stage === 'seeking')
+    if (this.#reported !== undefined && this.#stage === 'discovering')
       return clock.monotonicMs() - this.#reported.atMs < REPLY_TIMEOUT_MS ? this.#reported.names : ''
     const { awaited } = this
     if (awaited.length === 0 || clock.monotonicMs() - this.#startedMs < REFUSE_AFTER_MS) return ''
@@ -195,7 +193,7 @@ export class ColdStartRecovery {
     if (!this.isActive) return
     const { clock, membership, peerStatuses } = this.#deps
     clock.after(POLL_INTERVAL_MS, this.#poll)
-    if (this.#stage === 'calling')
+    if (this.#stage === 'recovering')
       for (const { id, isAlive } of peerStatuses.all()) if (isAlive) this.#request(id)
     this.#evaluate()
     for (const { address } of this.#presence?.absent ?? []) membership.meet(address)
@@ -205,15 +203,15 @@ export class ColdStartRecovery {
     const { clock, pool } = this.#deps
     if (this.#pending.has(peerId)) return
     this.#pending.add(peerId)
-    const body = Buffer.from(this.#missingNames).subarray(0, verbs.rollCall.bodyBytesMax)
-    pool.request(peerId, verbs.rollCall, [], body, REPLY_TIMEOUT_MS, (outcome) => {
+    const body = Buffer.from(this.#missingNames).subarray(0, verbs.coldStart.bodyBytesMax)
+    pool.request(peerId, verbs.coldStart, [], body, REPLY_TIMEOUT_MS, (outcome) => {
       this.#pending.delete(peerId)
       this.#replies.delete(peerId)
-      if (outcome.kind !== 'answer' || !this.isActive) return
+      if (outcome.kind !== 'reply' || !this.isActive) return
       const text = outcome.body.toString()
       const roll = text === 'null' ? null : parseRoster(text)
       if (roll !== undefined)
-        this.#replies.set(peerId, { stage: outcome.fields[0] as Stage, roll, atMs: clock.monotonicMs() })
+        this.#replies.set(peerId, { stage: outcome.fields[0], roll, atMs: clock.monotonicMs() })
     })
   }
 
@@ -227,14 +225,14 @@ export class ColdStartRecovery {
       ...replies.map(([id, { roll }]) => [id, roll] as const),
       [settings.id, this.#ports.roll()],
     ])
-    this.#presence = this.#stage === 'calling' ? holderPresenceOf(settings.id, rolls) : undefined
+    this.#presence = this.#stage === 'recovering' ? holderPresenceOf(settings.id, rolls) : undefined
     const isMeshRunning = this.#stage === 'member' || replies.some(([, { stage }]) => stage === 'member')
     const isComplete = !isMeshRunning && this.awaited.length === 0
     this.#completeSinceMs = isComplete ? Math.min(this.#completeSinceMs, nowMs) : Number.POSITIVE_INFINITY
     // A node that was removed while running also takes precedence: it may bootstrap the mesh by the rules in
     // discovery.ts.
     const ahead = replies.filter(([id, { roll, stage }]) =>
-      stage === 'calling' ? id < settings.id : roll !== null,
+      stage === 'recovering' ? id < settings.id : roll !== null,
     )
     if (nowMs - this.#completeSinceMs >= DISCOVERY_DELAY_MS + STAGGER_MS * ahead.length)
       this.#bootstrap(rolls)

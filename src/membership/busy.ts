@@ -69,7 +69,7 @@ export class MeshBusy {
     deps.node.state.config.onChange('busy-timeout', () => this.onMembers())
     if (!isEdge) return
     deps.handlers.bind('busy-notice', (_from, { fields }) => {
-      const [id, birth, sentMs] = fields as [string, number, number]
+      const [id, birth, sentMs] = fields
       this.#onNotice({ id, generation: birth, sentMs })
     })
   }

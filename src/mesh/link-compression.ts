@@ -39,7 +39,7 @@ export function linkCompression(
       [verbs.forward, (body, onValue) => findValuesInResp(body, rawRequestsOffset(body), onValue)],
       [verbs.effects, findValuesInEffects],
       [verbs.transfer, findValuesInEffects],
-      [verbs.confirmed, findValuesInEffects],
+      [verbs.transferCommitted, findValuesInEffects],
     ]),
     inReplies: new Map<VerbSpec, FindValues>([
       [verbs.forward, findValuesInReplies],

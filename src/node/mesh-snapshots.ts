@@ -15,7 +15,7 @@ import type { MeshDeps } from '../mesh/deps.ts'
 import { SERVING } from '../replication/ownership/slot-roles.ts'
 import { isSinglePrimary } from '../routing/forwarding/slot-rule.ts'
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
-import { EMPTY_BODY, type Failed, type IncomingFrame, type PeerChannel } from '../transport/link-ports.ts'
+import { EMPTY_BODY, type Failed, type FrameOf, type PeerChannel } from '../transport/link-ports.ts'
 import { verbs } from '../transport/verbs.ts'
 import { type SnapshotReader, type SnapshotSource, THIS_NODE } from './snapshots.ts'
 
@@ -38,16 +38,17 @@ export class MeshSnapshots implements SnapshotSource {
   constructor(deps: MeshDeps) {
     this.#deps = deps
     const { handlers, node } = deps
-    handlers.bind('snapshot-open', (from, arrival) => this.#onOpen(from, arrival))
+    handlers.bind('snapshot-open', (from, frame) => this.#onOpen(from, frame))
     handlers.bind('snapshot-read', (from, { correlation, fields }) => {
-      const [id, offset] = fields as [number, number]
+      const [id, offset] = fields
       const chunk = node.snapshots.read(id, from.peer.id, offset)
       if (typeof chunk === 'string') from.fail(correlation, chunk)
       else from.reply(correlation, [chunk.isLast], chunk.bytes)
     })
-    handlers.bind('snapshot-close', (from, { fields }) =>
-      node.snapshots.close(fields[0] as number, from.peer.id),
-    )
+    handlers.bind('snapshot-close', (from, { fields }) => {
+      const [id] = fields
+      node.snapshots.close(id, from.peer.id)
+    })
   }
 
   open(wanted: Uint8Array, done: (reader: SnapshotReader | string) => void): void {
@@ -66,11 +67,11 @@ export class MeshSnapshots implements SnapshotSource {
   #openRemote(peerId: string, wanted: Uint8Array, done: (reader: SnapshotReader | string) => void): void {
     const { pool, wake } = this.#deps
     pool.request(peerId, verbs.snapshotOpen, [], Buffer.from(wanted), OPEN_DEADLINE_MS, (outcome) => {
-      if (outcome.kind !== 'answer') return done(describeFailure(outcome))
+      if (outcome.kind !== 'reply') return done(describeFailure(outcome))
       const slots = Uint8Array.from(outcome.bytes.subarray(outcome.start, outcome.end))
       const isValid = slots.includes(1) && slots.every((isIncluded, slot) => isIncluded <= wanted[slot]!)
       if (slots.length !== SLOT_COUNT || !isValid) return done('the primary has sent a malformed reply')
-      done(this.#remoteReader(peerId, outcome.fields[0] as number, slots))
+      done(this.#remoteReader(peerId, outcome.fields[0], slots))
     })
     wake()
   }
@@ -82,10 +83,10 @@ export class MeshSnapshots implements SnapshotSource {
       slots,
       read(done) {
         pool.request(peerId, verbs.snapshotRead, [id, offset], EMPTY_BODY, READ_DEADLINE_MS, (outcome) => {
-          if (outcome.kind !== 'answer') return done(describeFailure(outcome))
+          if (outcome.kind !== 'reply') return done(describeFailure(outcome))
           const bytes = outcome.bytes.subarray(outcome.start, outcome.end)
           offset += bytes.length
-          done({ bytes, isLast: outcome.fields[0] === true })
+          done({ bytes, isLast: outcome.fields[0] })
         })
         wake()
       },
@@ -96,7 +97,7 @@ export class MeshSnapshots implements SnapshotSource {
     }
   }
 
-  #onOpen(from: PeerChannel, { body, correlation }: IncomingFrame): void {
+  #onOpen(from: PeerChannel, { body, correlation }: FrameOf<'snapshot-open'>): void {
     const { node, routing, wake } = this.#deps
     const user = routing.requests.userOf(from.peer.id)
     if (!node.state.users.may(user, 'sync', true)) return from.fail(correlation, NO_PERMISSION)

@@ -14,15 +14,17 @@
 import { isCount } from '../../gossip/index.ts'
 import { bytesOf, type Catalog, type CatalogEntry, type LibraryContents } from '../scripting/catalog.ts'
 import { ByteReader, ByteWriter } from '../store/byte-writer.ts'
-import type { IncomingFrame, PeerChannel } from '../transport/link-ports.ts'
+import type { FrameOf, PeerChannel } from '../transport/link-ports.ts'
 import type { Verbs } from '../transport/verb-handlers.ts'
-import type { VerbSpec } from '../transport/verbs.ts'
+import type { Verb } from '../transport/verbs.ts'
 import type { PeerPort } from './peer-port.ts'
+
+type CatalogVerb = 'scripts' | 'libraries' | 'directives' | 'users'
 
 export interface CatalogSyncPorts {
   readonly peers: PeerPort
   readonly handlers: Verbs
-  readonly verb: VerbSpec
+  readonly verb: Verb<CatalogVerb>
   /** Entries beyond this size are sent sequentially in further frames. By default, all go in one frame. */
   readonly frameBytes?: number
   /** Whether the entry's name matches its source. */
@@ -61,7 +63,7 @@ export class CatalogSync {
   constructor(catalog: Catalog, ports: CatalogSyncPorts) {
     this.catalog = catalog
     this.#ports = ports
-    ports.handlers.bind(ports.verb.name, (from, arrival) => this.#onEntries(from, arrival))
+    ports.handlers.bind(ports.verb.name, (from, frame) => this.#onEntries(from, frame))
   }
 
   onLinkUp(peerId: string): void {
@@ -95,23 +97,24 @@ export class CatalogSync {
     const first = entries.slice(0, countWithin(entries, frameBytes))
     const body = encodeEntries(shownTo ? first.flatMap((entry) => shownTo(peerId, entry) ?? []) : first)
     peers.request(peerId, verb, [this.catalog.flushVersion], body, DEADLINE_MS, (outcome) => {
-      if (outcome.kind !== 'answer') callback(undefined)
+      if (outcome.kind !== 'reply') callback(undefined)
       else if (first.length < entries.length) this.send(peerId, entries.slice(first.length), callback)
-      else callback(outcome.fields[0] as number)
+      else callback(outcome.fields[0])
     })
   }
 
-  #onEntries(from: PeerChannel, { body, correlation, fields }: IncomingFrame): void {
+  #onEntries(from: PeerChannel, { body, correlation, fields }: FrameOf<CatalogVerb>): void {
+    const [flushVersion] = fields
     const { catalog } = this
     const entries = decodeEntries(body)
     if (!entries?.every(this.#ports.isValid)) return from.fail(correlation, 'malformed catalog entries')
-    const newest = entries.reduce((max, { version }) => Math.max(max, version), fields[0] as number)
+    const newest = entries.reduce((max, { version }) => Math.max(max, version), flushVersion)
     if (this.#ports.isTooNew?.(newest, from.peer.edgeUser === undefined))
       return from.fail(correlation, 'a version is far ahead of the clock')
-    if (from.peer.edgeUser !== undefined && !this.#isAuthorized(from.peer.id, entries, fields[0] as number))
+    if (from.peer.edgeUser !== undefined && !this.#isAuthorized(from.peer.id, entries, flushVersion))
       return from.fail(correlation, 'the user of this edge key may not make this change')
     const { changeCount } = catalog
-    catalog.mergeFlush(fields[0] as number)
+    catalog.mergeFlush(flushVersion)
     const refused = entries.filter((entry) => !catalog.merge(entry))
     if (catalog.changeCount !== changeCount) this.#ports.onMerged?.()
     if (refused.length === 0) this.#ports.onReceived?.(from.peer.id)

@@ -6,18 +6,19 @@
  */
 import { ByteReader, type ByteWriter } from '../store/byte-writer.ts'
 import { DATABASE_COUNT } from '../store/entry.ts'
-import type { Callback } from '../transport/link-ports.ts'
+import type { CallbackOf } from '../transport/link-ports.ts'
+import type { FieldsOf } from '../transport/verb-spec.ts'
 import type { VerbSpec } from '../transport/verbs.ts'
 
 export interface PeerPort {
   /** Does not retain `body`. Calls `callback` exactly once, asynchronously. */
-  request(
+  request<Spec extends VerbSpec>(
     peerId: string,
-    verb: VerbSpec,
-    fields: readonly unknown[],
+    verb: Spec,
+    fields: FieldsOf<Spec>,
     body: Buffer,
     deadlineMs: number,
-    callback: Callback,
+    callback: CallbackOf<Spec>,
     start?: number,
     end?: number,
   ): void

@@ -472,7 +472,7 @@ export class Forwards {
     const { items } = frame
     const pooledEnds = this.#ends.take()
     const ends =
-      outcome.kind === 'answer'
+      outcome.kind === 'reply'
         ? replyEndsOf(outcome.bytes, outcome.start, outcome.end, items.length, pooledEnds)
         : undefined
     frame.hasReply = true
@@ -574,7 +574,7 @@ export class Forwards {
   }
 
   #onNoReply(frame: Frame, item: ForwardItem, outcome: ForwardOutcome): void {
-    const mayHaveRun = outcome.kind === 'answer' || (outcome.kind === 'failed' && outcome.mayHaveRun)
+    const mayHaveRun = outcome.kind === 'reply' || (outcome.kind === 'failed' && outcome.mayHaveRun)
     if (item.isWrite && mayHaveRun) return this.#failWithUnknownOutcome(item)
     if (mayHaveRun) {
       const isLong = item.end - item.start > RETRY_BYTES_MAX

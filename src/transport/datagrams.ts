@@ -44,7 +44,8 @@ export class MeshDatagrams {
     if (!settings.hasCertificates) return
     handlers.bind('datagram-key', ({ peer }, { fields }) => {
       if (!deps.pool.isUp(peer.id)) return
-      this.#peerKeys!.set(peer.id, fields[0] as Uint8Array)
+      const [key] = fields
+      this.#peerKeys!.set(peer.id, key)
       deps.onDatagramKeys()
     })
     handlers.bind('datagram', ({ peer }, { body }) => {
@@ -94,7 +95,7 @@ export class MeshDatagrams {
   }
 
   onLinkUp(link: PeerChannel): void {
-    if (this.#peerKeys !== undefined) link.send(verbs.datagramKey, [this.#keys[0]])
+    if (this.#peerKeys !== undefined) link.send(verbs.datagramKey, [this.#keys[0]!])
   }
 
   onLinkDown(peerId: string): void {

@@ -12,7 +12,8 @@ import { headerLengthBytes } from './frame.ts'
 import type { Exchange } from './frame-exchange.ts'
 import type { LinkClose } from './link-close.ts'
 import { EMPTY_BODY, type GoodbyeReason, type PeerChannel } from './link-ports.ts'
-import { isOpenToEdgeKeys, linkVerbNumberMax, verbs } from './verbs.ts'
+import type { Fields, FieldsOf } from './verb-spec.ts'
+import { isOpenToEdgeKeys, linkVerbNumberMax, type VerbFields, type VerbSpec, verbs } from './verbs.ts'
 
 /** The link on which a frame has arrived (link.ts). */
 export interface ReceivingLink extends PeerChannel {
@@ -22,7 +23,7 @@ export interface ReceivingLink extends PeerChannel {
   holdFrame(kind: InputKind, frame: Buffer): void
   onHandshakeFrame(number: number, fields: readonly unknown[], header: Buffer): void
   onGoodbye(reason: GoodbyeReason): void
-  onMesh(fields: readonly unknown[]): void
+  onMesh(fields: VerbFields<'mesh'>): void
   /** Logs the error and closes the link. */
   onProtocolError(error: string): void
 }
@@ -88,7 +89,7 @@ function dispatchVerb(
 ): string {
   const { arrival, counters, verbs: handlers } = exchange.context
   // 4. Validate a reply against its request's verb and pass it to the request's callback.
-  if (number === verbs.answer.number) return exchange.onReply(correlation, fields, bytes, bodyAt, end)
+  if (number === verbs.reply.number) return exchange.onReply(correlation, fields, bytes, bodyAt, end)
   // 5. Refuse verbs that have no handler, but keep the link open.
   const spec = handlers.specOf(number)
   const handler = handlers.handlerOf(number)
@@ -108,17 +109,7 @@ function dispatchVerb(
   )
     return `malformed ${spec.name} frame`
   // 7. Handle the link-level verbs: failure, mesh, fencing-token, ping and goodbye.
-  if (handler === undefined) {
-    if (number === verbs.failure.number)
-      exchange.onFailure(correlation, fields[0] as number, fields[1] as string)
-    else if (number === verbs.mesh.number) link.onMesh(fields)
-    else if (number === verbs.fencingToken.number)
-      link.fencing.onToken(fields[0] as number, fields[1] as number, exchange.context.ports.monotonicMs())
-    else if (spec.reply === undefined) return `${spec.name} frame after the handshake`
-    else exchange.put(verbs.answer, correlation, [], EMPTY_BODY, 0, 0)
-    if (number === verbs.goodbye.number) link.onGoodbye(fields[0] === 'leaving' ? 'leaving' : 'duplicate')
-    return ''
-  }
+  if (handler === undefined) return handleLinkVerb(link, exchange, spec, correlation, fields)
   if (spec.isRoutine !== true) counters.workFrames++
   // 8. Refuse a request if the peer has too many in flight or is not reading its replies.
   if (correlation !== 0) {
@@ -131,4 +122,35 @@ function dispatchVerb(
   handler(link, arrival)
   arrival.clear()
   return ''
+}
+
+/** Returns an error message, or an empty string on success. `fields` must have been validated against `spec`. */
+function handleLinkVerb(
+  link: ReceivingLink,
+  exchange: Exchange,
+  spec: VerbSpec,
+  correlation: number,
+  fields: Fields,
+): string {
+  if (isVerb(verbs.failure, spec, fields)) exchange.onFailure(correlation, ...fields)
+  else if (isVerb(verbs.mesh, spec, fields)) link.onMesh(fields)
+  else if (isVerb(verbs.fencingToken, spec, fields)) {
+    const [generation, peerMs] = fields
+    link.fencing.onToken(generation, peerMs, exchange.context.ports.monotonicMs())
+  } else if (spec.reply === undefined) return `${spec.name} frame after the handshake`
+  else exchange.put(verbs.reply, correlation, [], EMPTY_BODY, 0, 0)
+  if (isVerb(verbs.goodbye, spec, fields)) {
+    const [reason] = fields
+    link.onGoodbye(reason === 'leaving' ? 'leaving' : 'duplicate')
+  }
+  return ''
+}
+
+/** Narrows the type of fields that were validated against `actual`. */
+function isVerb<Spec extends VerbSpec>(
+  expected: Spec,
+  actual: VerbSpec,
+  _fields: Fields,
+): _fields is FieldsOf<Spec> {
+  return actual.number === expected.number
 }

@@ -24,9 +24,10 @@ import {
 } from './frame.ts'
 import type { FlushableLink, LinkContext } from './link-context.ts'
 import { type Callback, EMPTY_BODY, type FailReason, type LinkLimits } from './link-ports.ts'
+import { detailLengthMax } from './link-verbs.ts'
 import { type PendingRequest, PendingRequests } from './pending-requests.ts'
 import { SequenceMap } from './sequence-map.ts'
-import { detailLengthMax, isOpenToEdgeKeys, linkVerbNumberMax, type VerbSpec, verbs } from './verbs.ts'
+import { isOpenToEdgeKeys, linkVerbNumberMax, type VerbSpec, verbs } from './verbs.ts'
 import type { Wire } from './wires.ts'
 
 /** Added to the size of every request, however short, when limits are checked. */
@@ -139,7 +140,7 @@ export class Exchange {
       this.context.counters.repliesWithheld++
       this.putFailure(correlation, 'unanswered', 'the peer is not reading its replies')
     } else {
-      this.put(verbs.answer, correlation, fields, body, start, end, findValues, request!.waitsForDisk)
+      this.put(verbs.reply, correlation, fields, body, start, end, findValues, request!.waitsForDisk)
     }
   }
 
@@ -201,7 +202,7 @@ export class Exchange {
     const sentCount = this.#sentAcceptedCount
     this.#sentAcceptedCount = this.context.acceptedCount
     for (const { count, fields, id } of this.context.acceptedFrames.values())
-      if (count > sentCount) this.put(verbs.taken, 0, fields, id, 0, id.length)
+      if (count > sentCount) this.put(verbs.frameAccepted, 0, fields, id, 0, id.length)
   }
 
   /** Schedules the link for the next flush, unless its output may be delayed to batch more frames. */

@@ -15,7 +15,6 @@
  */
 import { Buffer } from 'node:buffer'
 import { createHmac, timingSafeEqual } from 'node:crypto'
-import { areFields } from '../../gossip/index.ts'
 import { isAgreed, offerOf } from './compression.ts'
 import {
   type EdgePolicy,
@@ -28,7 +27,8 @@ import {
   type Refusal,
 } from './link-ports.ts'
 import { derive, edgeIdOf, type MeshKey } from './mesh-keys.ts'
-import { PROTOCOL, type VerbSpec, verbs } from './verbs.ts'
+import { areFieldsOf } from './verb-spec.ts'
+import { PROTOCOL, type VerbFields, type VerbSpec, verbs } from './verbs.ts'
 
 export interface HandshakeMessage {
   readonly verb: VerbSpec
@@ -45,22 +45,6 @@ export interface HandshakeStep {
   /** The reason given by the peer, if it refused this node. */
   readonly peerRefusal?: string
 }
-
-type Introduction = readonly [
-  protocol: number,
-  cluster: string,
-  id: string,
-  generation: number,
-  address: string,
-  linkSerial: number,
-  keyId: string,
-  edgeUser: string,
-  isEdge: boolean,
-  isTracing: boolean,
-  isRenewal: boolean,
-  compression: string,
-  nonce: Uint8Array,
-]
 
 /** Local parameters of one handshake. */
 export interface HandshakeOptions {
@@ -126,13 +110,13 @@ export class Handshake {
 
   /** `header` copies the frame's header; called only if the proof needs it. */
   onFrame(verbNumber: number, fields: readonly unknown[], header: () => Uint8Array): HandshakeStep {
-    if (verbNumber === verbs.refusal.number && areFields(verbs.refusal.fields, fields))
-      return { peerRefusal: fields[0] as string }
+    if (verbNumber === verbs.refusal.number && areFieldsOf(verbs.refusal, fields))
+      return { peerRefusal: fields[0] }
     const awaited = this.#awaited
     if (awaited === undefined || verbNumber !== awaited.number) return malformed
     this.#awaited = undefined
     if (awaited === verbs.hello || awaited === verbs.challenge) {
-      const refusal = this.#onIntroduction(awaited, fields)
+      const refusal = this.#onIntroduction(fields)
       if (refusal !== undefined) return { refusal }
       if (awaited === verbs.hello) this.#hello = header()
       else this.#challenge = header()
@@ -143,24 +127,25 @@ export class Handshake {
 
   #onProof(awaited: VerbSpec, fields: readonly unknown[]): HandshakeStep {
     const isAcceptor = awaited === verbs.proof
-    if (!areFields(awaited.fields, fields)) return malformed
-    if (!isValidProof(this.#proof(isAcceptor ? 'dialler' : 'acceptor'), fields[0] as Uint8Array))
+    if (!areFieldsOf(isAcceptor ? verbs.proof : verbs.welcome, fields)) return malformed
+    const [peerProof, peerLayout, ...peerMesh] = fields
+    if (!isValidProof(this.#proof(isAcceptor ? 'dialler' : 'acceptor'), peerProof))
       return { refusal: 'secret' }
     // Only after the proof, so that nobody without the key learns which users exist.
     const { edgeUser } = this.peer!
     const refusal = edgeUser === undefined ? undefined : this.#options.edgePolicy?.refusalOf(edgeUser)
     if (refusal !== undefined) return { refusal, detail: `The user is '${edgeUser}'.` }
     const { layout } = this.#self
-    const detail = `That node has ${fields[1]}; this node has ${layout}.`
+    const detail = `That node has ${peerLayout}; this node has ${layout}.`
     let step: HandshakeStep = { isDone: true }
-    if (fields[1] !== layout) step = { refusal: 'layout', detail }
-    else if (!this.#options.meshes.admits(this.peer!, peerMeshOf(fields.slice(2)))) step = { refusal: 'mesh' }
+    if (peerLayout !== layout) step = { refusal: 'layout', detail }
+    else if (!this.#options.meshes.admits(this.peer!, peerMeshOf(peerMesh))) step = { refusal: 'mesh' }
     // A refused dialer also gets the welcome, so it can log our key layout and mesh ID.
     if (!isAcceptor) return step
     return { ...step, send: { verb: verbs.welcome, fields: this.#proofFields('acceptor') } }
   }
 
-  #proofFields(side: Side): unknown[] {
+  #proofFields(side: Side): VerbFields<'proof'> {
     return [this.#proof(side), this.#self.layout, ...meshFields(this.#options.meshes.describeTo(this.peer!))]
   }
 
@@ -174,13 +159,13 @@ export class Handshake {
     return { send: { verb: verbs.proof, fields: this.#proofFields('dialler') } }
   }
 
-  #onIntroduction(awaited: VerbSpec, fields: readonly unknown[]): Refusal | undefined {
+  #onIntroduction(fields: readonly unknown[]): Refusal | undefined {
     const protocol = fields[0]
     if (typeof protocol === 'number' && protocol !== PROTOCOL) {
       this.theirProtocol = protocol
       return 'version'
     }
-    if (!areFields(awaited.fields, fields)) return 'malformed'
+    if (!areFieldsOf(verbs.hello, fields)) return 'malformed'
     const [
       ,
       cluster,
@@ -194,7 +179,7 @@ export class Handshake {
       isTracing,
       isRenewal,
       offer,
-    ] = fields as unknown as Introduction
+    ] = fields
     if (cluster !== this.#self.cluster) return 'cluster'
     const { expectedId, side } = this.#options
     const edgeUser = user === '' ? undefined : user
@@ -211,7 +196,7 @@ export class Handshake {
     return this.#admits(this.peer)
   }
 
-  #introduction(): Introduction {
+  #introduction(): VerbFields<'hello'> {
     const { cluster, id, generation, address, isEdge, isTracing } = this.#self
     const { nonce, serial, side } = this.#options
     const key = [this.key?.id ?? '', (side === 'dialler' && this.key?.edgeUser) || ''] as const
@@ -238,13 +223,12 @@ export class Handshake {
   }
 }
 
-export function meshFields({ demand, meshId, stage }: PeerMesh): unknown[] {
+export function meshFields({ demand, meshId, stage }: PeerMesh): VerbFields<'mesh'> {
   return [meshId, stage, demand]
 }
 
-/** The fields must already be validated. */
-export function peerMeshOf([meshId, stage, demand]: readonly unknown[]): PeerMesh {
-  return { meshId, stage, demand } as PeerMesh
+export function peerMeshOf([meshId, stage, demand]: VerbFields<'mesh'>): PeerMesh {
+  return { meshId, stage, demand }
 }
 
 /**

@@ -67,7 +67,7 @@ interface Failure {
 }
 
 interface AcceptedFrame {
-  /** Fields of the `acceptedFrames` verb. */
+  /** Fields of the `frame-accepted` verb. */
   readonly fields: [generation: number, number: number]
   readonly id: Buffer
   /** The value of `acceptedCount` after this frame was accepted. */

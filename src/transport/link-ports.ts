@@ -8,8 +8,10 @@ import type { BreakerLimits } from './circuit-breaker.ts'
 import type { Compression } from './compression.ts'
 import { bodyBytesMax } from './frame.ts'
 import type { LinkFencing } from './link-fencing.ts'
+import type { DEMANDS } from './link-verbs.ts'
 import type { MeshKeys } from './mesh-keys.ts'
-import type { DEMANDS, VerbSpec } from './verbs.ts'
+import type { Fields, FieldsOf, ReplyFieldsOf } from './verb-spec.ts'
+import type { ReplyFields, VerbFields, VerbName, VerbSpec } from './verbs.ts'
 import type { Address } from './wires.ts'
 
 /** The identity this node presents in every handshake. */
@@ -81,12 +83,15 @@ export const noPeer: PeerIdentity = {
 }
 
 export const EMPTY_BODY: Buffer = Buffer.alloc(0)
-const noFields: readonly unknown[] = []
+const noFields: Fields = []
+
+/** Identifies an incoming request. `replyType` is never set; it lets the compiler check the fields of the reply. */
+export type Correlation<Reply extends Fields> = number & { readonly replyType?: Reply }
 
 /** An incoming frame, valid only during the handler call. */
 export class IncomingFrame {
   correlation: number
-  fields: readonly unknown[]
+  fields: Fields
   /** The body is `bytes` from `start` to `end`; copy it to keep it. */
   bytes: Buffer
   start: number
@@ -104,7 +109,7 @@ export class IncomingFrame {
     return this.bytes.subarray(this.start, this.end)
   }
 
-  set(correlation: number, fields: readonly unknown[], bytes: Buffer, start: number, end: number): void {
+  set(correlation: number, fields: Fields, bytes: Buffer, start: number, end: number): void {
     this.correlation = correlation
     this.fields = fields
     this.bytes = bytes
@@ -117,9 +122,15 @@ export class IncomingFrame {
   }
 }
 
+/** An incoming frame whose fields the link has validated against this verb. */
+export interface FrameOf<Name extends VerbName> extends IncomingFrame {
+  readonly correlation: Correlation<ReplyFields<Name>>
+  readonly fields: VerbFields<Name>
+}
+
 /** A reply to a request, valid only during the callback. */
 export class PeerReply extends IncomingFrame {
-  readonly kind = 'answer'
+  readonly kind = 'reply'
 }
 
 /** After `refused` and `overload` the request was not executed. After the others it may have been. */
@@ -131,28 +142,51 @@ export interface Failed {
   readonly detail: string
 }
 
-export type Outcome = PeerReply | Failed
+interface ValidReply<Reply extends Fields> extends PeerReply {
+  readonly fields: Reply
+}
+
+export type Outcome<Reply extends Fields = Fields> = ValidReply<Reply> | Failed
+export type OutcomeOf<Name extends VerbName> = Outcome<ReplyFields<Name>>
 
 /** Called exactly once per request, never synchronously. */
-export type Callback = (outcome: Outcome) => void
+export type Callback<Reply extends Fields = Fields> = (outcome: Outcome<Reply>) => void
+
+/**
+ * The callback for a request with this verb. As a conditional type it widens to `Callback` inside the transport, which
+ * validates every reply against its verb at run time.
+ */
+export type CallbackOf<Spec extends VerbSpec> = Spec extends unknown ? Callback<ReplyFieldsOf<Spec>> : never
 
 /** The view of a link that verb handlers use. */
 export interface PeerChannel {
   readonly peer: PeerIdentity
   readonly fencing: LinkFencing
   /** Returns false if the frame was dropped. */
-  send(verb: VerbSpec, fields: readonly unknown[], body?: Buffer, start?: number, end?: number): boolean
-  request(
-    verb: VerbSpec,
-    fields: readonly unknown[],
+  send<Spec extends VerbSpec>(
+    verb: Spec,
+    fields: FieldsOf<Spec>,
+    body?: Buffer,
+    start?: number,
+    end?: number,
+  ): boolean
+  request<Spec extends VerbSpec>(
+    verb: Spec,
+    fields: FieldsOf<Spec>,
     body: Buffer,
     deadlineMs: number,
-    callback: Callback,
+    callback: CallbackOf<Spec>,
     start?: number,
     end?: number,
   ): void
   /** Call once per incoming request. Has no effect if the link is closed. */
-  reply(correlation: number, fields: readonly unknown[], body?: Buffer, start?: number, end?: number): void
+  reply<Reply extends Fields = never>(
+    correlation: Correlation<Reply>,
+    fields: NoInfer<Reply>,
+    body?: Buffer,
+    start?: number,
+    end?: number,
+  ): void
   /** Set `mayHaveExecuted` if the request may have been partially executed. */
   fail(correlation: number, detail: string, mayHaveExecuted?: boolean): void
   /** Writes queued output immediately instead of at the next scheduled flush. */

@@ -17,7 +17,7 @@ import type { LinkContext } from './link-context.ts'
 import { LinkFencing } from './link-fencing.ts'
 import { LinkLog } from './link-log.ts'
 import {
-  type Callback,
+  type CallbackOf,
   type CloseReason,
   EMPTY_BODY,
   type GoodbyeReason,
@@ -26,7 +26,9 @@ import {
   type PeerIdentity,
   type Refusal,
 } from './link-ports.ts'
-import { nonceBytes, type VerbSpec, verbs } from './verbs.ts'
+import { nonceBytes } from './link-verbs.ts'
+import type { FieldsOf } from './verb-spec.ts'
+import { type VerbFields, type VerbSpec, verbs } from './verbs.ts'
 import type { Wire, WireCloseReason, WireEvents } from './wires.ts'
 
 export type LinkState = 'opening' | 'greeting' | 'up' | 'closed'
@@ -171,7 +173,13 @@ export class Link implements ReceivingLink, WireEvents {
     return this.#exchange.output.allocatedBytes
   }
 
-  send(verb: VerbSpec, fields: readonly unknown[], body = EMPTY_BODY, start = 0, end = body.length): boolean {
+  send<Spec extends VerbSpec>(
+    verb: Spec,
+    fields: FieldsOf<Spec>,
+    body = EMPTY_BODY,
+    start = 0,
+    end = body.length,
+  ): boolean {
     return this.#exchange.send(verb, fields, body, start, end)
   }
 
@@ -184,12 +192,12 @@ export class Link implements ReceivingLink, WireEvents {
   }
 
   /** `deadlineMs` is relative to now. Infinity waits until the link closes. */
-  request(
-    verb: VerbSpec,
-    fields: readonly unknown[],
+  request<Spec extends VerbSpec>(
+    verb: Spec,
+    fields: FieldsOf<Spec>,
     body: Buffer,
     deadlineMs: number,
-    callback: Callback,
+    callback: CallbackOf<Spec>,
     start = 0,
     end = body.length,
   ): void {
@@ -380,7 +388,7 @@ export class Link implements ReceivingLink, WireEvents {
     this.owner.onGoodbye(this, reason)
   }
 
-  onMesh(fields: readonly unknown[]): void {
+  onMesh(fields: VerbFields<'mesh'>): void {
     if (!this.context.meshes.admits(this.peer, peerMeshOf(fields))) this.close('mesh')
   }
 

@@ -12,7 +12,7 @@ import { meshFields } from './handshake.ts'
 import { Link } from './link.ts'
 import { LinkContext, type LinkContextOptions } from './link-context.ts'
 import {
-  type Callback,
+  type CallbackOf,
   type CloseReason,
   EMPTY_BODY,
   type LinkOwner,
@@ -29,6 +29,7 @@ import {
   type PoolEvents,
   type PoolLimits,
 } from './pool-ports.ts'
+import type { FieldsOf } from './verb-spec.ts'
 import { type VerbSpec, verbs } from './verbs.ts'
 import type { Address, MeshPorts, Wire, WireEvents, Wires } from './wires.ts'
 
@@ -160,10 +161,10 @@ export class Pool implements PeerHost, LinkOwner<Link> {
   }
 
   /** Returns true if the frame was queued, on a link that is up or being dialed for the first time. */
-  send(
+  send<Spec extends VerbSpec>(
     id: string,
-    verb: VerbSpec,
-    fields: readonly unknown[],
+    verb: Spec,
+    fields: FieldsOf<Spec>,
     body = EMPTY_BODY,
     start = 0,
     end = body.length,
@@ -175,13 +176,13 @@ export class Pool implements PeerHost, LinkOwner<Link> {
   }
 
   /** `callback` is called exactly once, no earlier than the next flush. */
-  request(
+  request<Spec extends VerbSpec>(
     id: string,
-    verb: VerbSpec,
-    fields: readonly unknown[],
+    verb: Spec,
+    fields: FieldsOf<Spec>,
     body: Buffer,
     deadlineMs: number,
-    callback: Callback,
+    callback: CallbackOf<Spec>,
     start = 0,
     end = body.length,
   ): void {
@@ -193,10 +194,10 @@ export class Pool implements PeerHost, LinkOwner<Link> {
   /**
    * For callers that know only the address of a peer. A failed dial is reported by `onUnreachable`; a success is not reported.
    */
-  sendToAddress(
+  sendToAddress<Spec extends VerbSpec>(
     address: Address,
-    verb: VerbSpec,
-    fields: readonly unknown[],
+    verb: Spec,
+    fields: FieldsOf<Spec>,
     body = EMPTY_BODY,
     start = 0,
     end = body.length,

@@ -2,8 +2,8 @@
  * Registry of verb handlers, shared by all links of a node. Each verb has at most one handler; link-level verbs have
  * none.
  */
-import type { IncomingFrame, PeerChannel } from './link-ports.ts'
-import { linkVerbNumberMax, type VerbSpec, verbNumberMax, verbs } from './verbs.ts'
+import type { FrameOf, IncomingFrame, PeerChannel } from './link-ports.ts'
+import { linkVerbNumberMax, type VerbName, type VerbSpec, verbNumberMax, verbs } from './verbs.ts'
 
 /**
  * `frame` is valid only during the call. A handler that replies later must save the `correlation` and copy any bytes it
@@ -31,12 +31,13 @@ export class Verbs {
     }
   }
 
-  bind(name: string, handler: VerbHandler): void {
+  bind<Name extends VerbName>(name: Name, handler: (from: PeerChannel, frame: FrameOf<Name>) => void): void {
     const spec = this.#byName.get(name)
     if (spec === undefined || spec.number <= linkVerbNumberMax)
       throw new Error(`verb ${name} cannot be bound`)
     if (this.#handlers[spec.number] !== undefined) throw new Error(`verb ${name} is bound twice`)
-    this.#handlers[spec.number] = handler
+    // frame-dispatch.ts validates each frame against `spec` before it calls the handler.
+    this.#handlers[spec.number] = handler as VerbHandler
   }
 
   specOf(number: number): VerbSpec | undefined {

@@ -3,53 +3,24 @@
  *
  * Each definition declares what a link validates before a handler sees the frame: its fields, its maximum body size and
  * the shape of its reply. The component that owns a verb binds a handler to its name in its constructor. To add a verb,
- * define it with an unused number and call `bind` once.
+ * define it with an unused number and call `bind` once. The compiler checks senders and handlers against the same
+ * definitions (verb-spec.ts).
  */
-import {
-  type FieldCheck,
-  isAddress,
-  isBytes,
-  isCount,
-  isFlag,
-  isId,
-  isName,
-  isOneOf,
-  isU32,
-  STAGES,
-} from '../../gossip/index.ts'
-import type { InputKind } from '../scheduling/pause.ts'
+import { isBytes, isCount, isFlag, isId, isName, isOneOf, isU32 } from '../../gossip/index.ts'
 import { bodyBytesMax, longBodyBytesMax } from './frame.ts'
+import { linkVerbs } from './link-verbs.ts'
+import {
+  empty,
+  type FieldsOf,
+  isText,
+  long,
+  notice,
+  type ReplyFieldsOf,
+  tuple,
+  type VerbSpec,
+} from './verb-spec.ts'
 
-export interface ReplyShape {
-  readonly fields: readonly FieldCheck[]
-  readonly bodyBytesMax: number
-}
-
-export interface VerbSpec {
-  /** Unique and below 128. 1 to 15 are reserved for link-level verbs. */
-  readonly number: number
-  readonly name: string
-  readonly fields: readonly FieldCheck[]
-  readonly bodyBytesMax: number
-  /**
-   * The deadline pauses while a peer is busy (pausable-clock.ts). Set for replies that clients wait on, and for replies
-   * with whole entries: encoding a large collection can take seconds, and every retry would repeat that work.
-   */
-  readonly isPausable?: boolean
-  /** Periodic background traffic, which does not count as activity on an idle node. */
-  readonly isRoutine?: boolean
-  /**
-   * With persistence enabled, the frame and its reply are held until all earlier changes are synced, because the
-   * receiver relies on them.
-   */
-  readonly waitsForDisk?: boolean
-  /** Determines whether the frame is deferred while a long script runs. The default, `data`, is deferred. */
-  readonly kind?: InputKind
-  /** May be sent by a node that has only an edge key. The handler checks the request against that key's user. */
-  readonly isForEdgeKeys?: boolean
-  /** The shape of the reply, or undefined for a one-way verb. */
-  readonly reply: ReplyShape | undefined
-}
+export type { VerbSpec }
 
 /** Peer protocol version. Peers with a different version are refused. */
 export const PROTOCOL = 2
@@ -58,98 +29,28 @@ export const verbNumberMax = 127
 /** Verbs up to this number are handled by the link itself. */
 export const linkVerbNumberMax = 15
 
-export const nonceBytes = 16
-const proofBytes = 32
-const layoutLengthMax = 3000
-export const detailLengthMax = 200
+const COLD_START_STAGES = ['member', 'discovering', 'recovering'] as const
+export type ColdStartStage = (typeof COLD_START_STAGES)[number]
 
-/** Human-readable text of limited length. */
-const isText =
-  (lengthMax: number): FieldCheck =>
-  (value) =>
-    typeof value === 'string' && value.length <= lengthMax
-const isNonce: FieldCheck = (value) => value instanceof Uint8Array && value.length === nonceBytes
 const isFingerprint = isCount
-const empty: ReplyShape = { fields: [], bodyBytesMax: 0 }
-const bytesOnly: ReplyShape = { fields: [], bodyBytesMax }
-const long = { bodyBytesMax: longBodyBytesMax, reply: undefined }
-const contexts = { fields: [isCount], bodyBytesMax, reply: undefined }
-const notice = { kind: 'control', bodyBytesMax: 0, reply: undefined } as const
-const values: ReplyShape = { fields: [], bodyBytesMax: longBodyBytesMax }
+const bytesOnly = { fields: [], bodyBytesMax } as const
+const contexts = { fields: tuple<[number: number]>(isCount), bodyBytesMax, reply: undefined }
+const values = { fields: [], bodyBytesMax: longBodyBytesMax } as const
 /** Catalog entries (catalog-sync.ts). Field: version of the catalog's last flush. Reply: the receiver's digest. */
 const catalog = {
   waitsForDisk: true,
   kind: 'control',
-  fields: [isCount],
+  fields: tuple<[flushVersion: number]>(isCount),
   bodyBytesMax: longBodyBytesMax,
-  reply: { fields: [isU32], bodyBytesMax: 0 },
+  reply: { fields: tuple<[digest: number]>(isU32), bodyBytesMax: 0 },
 } as const
-
-/**
- * A node's identity. The protocol version must always remain the first field, so future versions can be distinguished
- * from malformed frames.
- */
-const introduction: readonly FieldCheck[] = [
-  isU32, // protocol
-  isName(64), // mesh name
-  isId,
-  isCount, // process generation
-  isAddress, // listen address
-  isCount, // sender's serial number for this link
-  isText(8), // ID of the dialer's key; empty without a secret
-  isText(64), // edge key user; empty without an edge key
-  isFlag, // whether it is an edge node
-  isFlag, // whether it reads trace contexts
-  isFlag, // whether this link replaces one that still works
-  isText(80), // compression offer (compression.ts)
-  isNonce,
-]
-/**
- * What a mesh requires of a node from another mesh: nothing, to stop serving, or to drop its keys and join
- * (other-meshes.ts).
- */
-export const DEMANDS = ['none', 'stop', 'stop-if-unknown', 'dissolve'] as const
-/** The id of the sender's mesh, its stage there, and what it demands of a receiver in another mesh. */
-const mesh: readonly FieldCheck[] = [isCount, isOneOf(...STAGES), isOneOf(...DEMANDS)]
-/** Proof of the secret (empty if there is none), the key layout, and the mesh fields. */
-const proof: readonly FieldCheck[] = [isBytes(proofBytes), isText(layoutLengthMax), ...mesh]
 
 export function isOpenToEdgeKeys({ isForEdgeKeys, number }: VerbSpec): boolean {
   return isForEdgeKeys === true || number <= linkVerbNumberMax
 }
 
 export const verbs = {
-  hello: { number: 1, name: 'hello', fields: introduction, bodyBytesMax: 0, reply: undefined },
-  challenge: { number: 2, name: 'challenge', fields: introduction, bodyBytesMax: 0, reply: undefined },
-  /** The dialer's proof. */
-  proof: { number: 3, name: 'proof', fields: proof, bodyBytesMax: 0, reply: undefined },
-  /** The acceptor's proof. */
-  welcome: { number: 4, name: 'welcome', fields: proof, bodyBytesMax: 0, reply: undefined },
-  /** Why the handshake was refused. */
-  refusal: { number: 5, name: 'refusal', fields: [isName(32)], bodyBytesMax: 0, reply: undefined },
-  /**
-   * The sender will issue no new requests on this link. The reply confirms that everything sent earlier has been
-   * processed.
-   */
-  goodbye: { number: 6, name: 'goodbye', fields: [isName(32)], bodyBytesMax: 0, reply: empty },
-  /** A reply. Its fields and body are defined by the request's verb. */
-  answer: { number: 7, name: 'answer', fields: [], bodyBytesMax: longBodyBytesMax, reply: undefined },
-  /** Sent instead of a reply. Fields: reason code (FAILURES), message. */
-  failure: {
-    number: 8,
-    name: 'failure',
-    fields: [isU32, isText(detailLengthMax)],
-    bodyBytesMax: 0,
-    reply: undefined,
-  },
-  ping: { number: 9, name: 'ping', fields: [], bodyBytesMax: 0, reply: empty },
-  /** The sender has joined or bootstrapped a mesh since the handshake. All subsequent frames belong to that mesh. */
-  mesh: { number: 10, name: 'mesh', kind: 'control', fields: mesh, bodyBytesMax: 0, reply: undefined },
-  /** Body: another frame, with its long values compressed (compression.ts). */
-  compressed: { ...long, number: 11, name: 'compressed', fields: [] },
-  /** The sender's fencing token (routing/forwarding/fencing.ts): its generation, and its monotonic clock in milliseconds. */
-  fencingToken: { ...notice, number: 12, name: 'fencing-token', fields: [isCount, isCount] },
-
+  ...linkVerbs,
   /** Body: one gossip packet. */
   gossip: {
     number: 16,
@@ -174,9 +75,11 @@ export const verbs = {
     isForEdgeKeys: true,
     kind: 'request',
     isPausable: true,
-    fields: [isFingerprint, isU32, isCount, isCount],
+    fields: tuple<
+      [fingerprint: number, previousFrame: number, permitGeneration: number, permitDeadlineMs: number]
+    >(isFingerprint, isU32, isCount, isCount),
     bodyBytesMax: longBodyBytesMax,
-    reply: { ...values, fields: [isCount, isCount] },
+    reply: { ...values, fields: tuple<[lastBatch: number, stableBatch: number]>(isCount, isCount) },
   },
   /**
    * Fetches more of the replies that `forward` deferred. Fields: client number, byte count (0 if the client
@@ -190,7 +93,16 @@ export const verbs = {
     name: 'fetch',
     isForEdgeKeys: true,
     isPausable: true,
-    fields: [isU32, isU32, isU32, isU32, isCount, isCount],
+    fields: tuple<
+      [
+        client: number,
+        bytes: number,
+        lengthMax: number,
+        abandonedFrame: number,
+        permitGeneration: number,
+        permitDeadlineMs: number,
+      ]
+    >(isU32, isU32, isU32, isU32, isCount, isCount),
     bodyBytesMax: 0,
     reply: values,
   },
@@ -223,7 +135,7 @@ export const verbs = {
     number: 57,
     name: 'outcome',
     isPausable: true,
-    fields: [isCount],
+    fields: tuple<[earlyNumber: number]>(isCount),
     bodyBytesMax: 0,
     reply: values,
   },
@@ -231,36 +143,30 @@ export const verbs = {
    * Reports the last frame with retryable writes that the sender accepted (in-doubt-frames.ts). Fields: coordinator's
    * generation, frame number. Body: coordinator's ID.
    */
-  taken: {
+  frameAccepted: {
     ...notice,
     number: 60,
-    name: 'taken',
+    name: 'frame-accepted',
     isRoutine: true,
-    fields: [isCount, isU32],
+    fields: tuple<[generation: number, frameNumber: number]>(isCount, isU32),
     bodyBytesMax: 256,
   },
-  /**
-   * Asks for the last of the sender's frames that a dead primary accepted. Fields: that primary's ID and generation.
-   * Reply: the frame number, or 0 if unknown.
-   */
-  lastTaken: {
+  /** Asks for the last of the sender's frames that a dead primary accepted. Reply: the frame number, or 0 if unknown. */
+  lastAccepted: {
     number: 61,
-    name: 'last-taken',
-    fields: [isId, isCount],
+    name: 'last-accepted',
+    fields: tuple<[primaryId: string, generation: number]>(isId, isCount),
     bodyBytesMax: 0,
-    reply: { fields: [isU32], bodyBytesMax: 0 },
+    reply: { fields: tuple<[frameNumber: number]>(isU32), bodyBytesMax: 0 },
   },
-  /**
-   * WAIT, sent to a primary (replica-waits.ts). Fields: placement fingerprint, required replica count, whether it is
-   * WAITAOF. Reply: how many replicas have the primary's writes.
-   */
+  /** WAIT, sent to a primary (replica-waits.ts). Reply: how many replicas have the primary's writes. */
   countReplicas: {
     number: 58,
     name: 'count-replicas',
     isForEdgeKeys: true,
-    fields: [isFingerprint, isU32, isFlag],
+    fields: tuple<[fingerprint: number, requiredCount: number, isAof: boolean]>(isFingerprint, isU32, isFlag),
     bodyBytesMax: 0,
-    reply: { fields: [isU32], bodyBytesMax: 0 },
+    reply: { fields: tuple<[count: number]>(isU32), bodyBytesMax: 0 },
   },
   /**
    * Polls for changed keys (mesh-wide/changed-keys.ts). Fields: subscription number, whether this starts the subscription,
@@ -272,29 +178,29 @@ export const verbs = {
     isForEdgeKeys: true,
     isPausable: true,
     isRoutine: true,
-    fields: [isCount, isFlag, isFlag],
+    fields: tuple<[number: number, isFirst: boolean, isUrgent: boolean]>(isCount, isFlag, isFlag),
     bodyBytesMax: 0,
-    reply: { fields: [isFlag], bodyBytesMax },
+    reply: { fields: tuple<[hasGap: boolean]>(isFlag), bodyBytesMax },
   },
   /** Invalidation messages for the client with this public ID. Reply: whether that client is connected to the receiver. */
   invalidate: {
     number: 63,
     name: 'invalidate',
     isPausable: true,
-    fields: [isCount],
+    fields: tuple<[publicId: number]>(isCount),
     bodyBytesMax,
-    reply: { fields: [isFlag], bodyBytesMax: 0 },
+    reply: { fields: tuple<[isConnected: boolean]>(isFlag), bodyBytesMax: 0 },
   },
   /**
-   * WAIT, from a primary to a replica. Fields: placement fingerprint, whether it is WAITAOF. The reply follows an
-   * acknowledgment and says whether all of the replica's copies count toward WAIT.
+   * WAIT, from a primary to a replica. The reply follows an acknowledgment and says whether all of the replica's copies
+   * count toward WAIT.
    */
   isComplete: {
     number: 59,
     name: 'is-complete',
-    fields: [isFingerprint, isFlag],
+    fields: tuple<[fingerprint: number, isAof: boolean]>(isFingerprint, isFlag),
     bodyBytesMax: 0,
-    reply: { fields: [isFlag], bodyBytesMax: 0 },
+    reply: { fields: tuple<[qualifies: boolean]>(isFlag), bodyBytesMax: 0 },
   },
   /**
    * A batch of command effects, followed by tail marks (tail-codec.ts). Fields: batch number, previous batch on this
@@ -304,7 +210,9 @@ export const verbs = {
     ...long,
     number: 18,
     name: 'effects',
-    fields: [isCount, isCount, isCount, isFlag, isU32, isCount],
+    fields: tuple<
+      [number: number, previous: number, floor: number, isAwaited: boolean, length: number, stable: number]
+    >(isCount, isCount, isCount, isFlag, isU32, isCount),
   },
   /** Trace contexts for the `forward` or `effects` frame that follows (frame-contexts.ts). Each has the kind of that frame. */
   forwardContexts: {
@@ -319,7 +227,14 @@ export const verbs = {
    * Asks the primary whether the tails with these marks are committed. Field: whether to send those that are not.
    * Reply: snapshots.
    */
-  tails: { number: 81, name: 'tails', waitsForDisk: true, fields: [isFlag], bodyBytesMax, reply: values },
+  tails: {
+    number: 81,
+    name: 'tails',
+    waitsForDisk: true,
+    fields: tuple<[wantsEntries: boolean]>(isFlag),
+    bodyBytesMax,
+    reply: values,
+  },
   /** A new primary collects the tails of the slots that it has claimed (tail-recovery.ts). */
   collectTails: {
     ...long,
@@ -335,15 +250,23 @@ export const verbs = {
     name: 'slot-digests',
     fields: [],
     bodyBytesMax,
-    reply: { fields: [isCount], bodyBytesMax },
+    reply: { fields: tuple<[wallMs: number]>(isCount), bodyBytesMax },
   },
   /** A replica requests a lease, or renews it (lease-protocol.ts). */
   lease: {
     number: 88,
     name: 'lease',
-    fields: [isCount, isCount, isU32],
+    fields: tuple<[reads: number, roundTripMs: number, databaseOrder: number]>(isCount, isCount, isU32),
     bodyBytesMax: 0,
-    reply: { fields: [isCount, isCount, isCount, isCount], bodyBytesMax: 0 },
+    reply: {
+      fields: tuple<[generation: number, last: number, stable: number, wallMs: number]>(
+        isCount,
+        isCount,
+        isCount,
+        isCount,
+      ),
+      bodyBytesMax: 0,
+    },
   },
   /** The reply confirms that the receiver no longer uses the sender's lease. */
   revoke: { number: 89, name: 'revoke', fields: [], bodyBytesMax: 0, reply: empty },
@@ -355,24 +278,27 @@ export const verbs = {
     name: 'epoch',
     waitsForDisk: true,
     isForEdgeKeys: true,
-    fields: [isU32, isU32],
+    fields: tuple<[number: number, term: number]>(isU32, isU32),
     bodyBytesMax: 0,
     reply: undefined,
   },
-  /**
-   * A sealed primary asks the owners to record that it served requests in its term (placement-switch.ts). Fields:
-   * placement fingerprint, term.
-   */
+  /** A sealed primary asks the owners to record that it served requests in its term (placement-switch.ts). */
   seal: {
     number: 86,
     name: 'seal',
     waitsForDisk: true,
-    fields: [isFingerprint, isU32],
+    fields: tuple<[fingerprint: number, term: number]>(isFingerprint, isU32),
     bodyBytesMax: 0,
     reply: empty,
   },
   /** All batches up to this number are applied. Body: the exceptions. */
-  acknowledge: { number: 19, name: 'acknowledge', fields: [isCount], bodyBytesMax, reply: undefined },
+  acknowledge: {
+    number: 19,
+    name: 'acknowledge',
+    fields: tuple<[upTo: number]>(isCount),
+    bodyBytesMax,
+    reply: undefined,
+  },
   /**
    * Reads the keys in the body. Field: 0 for versions only, otherwise whole entries. The reply field is the number of
    * keys covered.
@@ -382,16 +308,16 @@ export const verbs = {
     name: 'read',
     waitsForDisk: true,
     isPausable: true,
-    fields: [isU32],
+    fields: tuple<[flags: number]>(isU32),
     bodyBytesMax,
-    reply: { fields: [isU32], bodyBytesMax: longBodyBytesMax },
+    reply: { fields: tuple<[count: number]>(isU32), bodyBytesMax: longBodyBytesMax },
   },
-  /** Requests digests of the slots in the body. Field: placement fingerprint. */
+  /** Requests digests of the slots in the body. */
   digests: {
     number: 22,
     name: 'digests',
     waitsForDisk: true,
-    fields: [isFingerprint],
+    fields: tuple<[fingerprint: number]>(isFingerprint),
     bodyBytesMax,
     reply: bytesOnly,
   },
@@ -405,18 +331,20 @@ export const verbs = {
     name: 'stream',
     waitsForDisk: true,
     isPausable: true,
-    fields: [isCount, isCount, isFlag],
+    fields: tuple<[startCursor: number, afterVersion: number, isClaimant: boolean]>(isCount, isCount, isFlag),
     bodyBytesMax,
-    reply: { fields: [isU32, isCount, isFlag], bodyBytesMax: longBodyBytesMax },
+    reply: {
+      fields: tuple<[sentCount: number, cursor: number, isServing: boolean]>(isU32, isCount, isFlag),
+      bodyBytesMax: longBodyBytesMax,
+    },
   },
   /**
-   * Notifies a stale primary that the sender has promised these slots to another node. Field: placement fingerprint.
-   * Body: { u16 slot | u32 term }*.
+   * Notifies a stale primary that the sender has promised these slots to another node. Body: { u16 slot | u32 term }*.
    */
   stalePrimaries: {
     number: 51,
     name: 'stale-primaries',
-    fields: [isFingerprint],
+    fields: tuple<[fingerprint: number]>(isFingerprint),
     bodyBytesMax,
     reply: empty,
   },
@@ -426,40 +354,42 @@ export const verbs = {
    * Body: { u16 slot | u32 term }*.
    * Reply: the slots for which the owner withholds its vote, as { u16 index | u32 promised term }*.
    */
-  readIndex: { number: 52, name: 'read-index', fields: [isFlag], bodyBytesMax, reply: bytesOnly },
+  readIndex: {
+    number: 52,
+    name: 'read-index',
+    fields: tuple<[hasFlushMarks: boolean]>(isFlag),
+    bodyBytesMax,
+    reply: bytesOnly,
+  },
   /**
-   * Leadership transfer: the sender is about to query slots and, if ready, claim those for which it ranks first.
-   * Fields: placement fingerprint, whether it is ready. The receiver replies once all work it started as their primary
-   * has finished.
+   * Leadership transfer: the sender is about to query slots and, if ready, claim those for which it ranks first. The
+   * receiver replies once all work it started as their primary has finished.
    */
   yield: {
     number: 53,
     name: 'yield',
     isPausable: true,
-    fields: [isFingerprint, isFlag],
+    fields: tuple<[fingerprint: number, isReady: boolean]>(isFingerprint, isFlag),
     bodyBytesMax: 0,
     reply: empty,
   },
-  /** Pub/sub messages for the receiver's subscribers. Field: message count. */
+  /** Pub/sub messages for the receiver's subscribers. */
   publish: {
     number: 23,
     name: 'publish',
     isForEdgeKeys: true,
-    fields: [isU32],
+    fields: tuple<[count: number]>(isU32),
     bodyBytesMax: longBodyBytesMax,
     reply: undefined,
   },
-  /**
-   * Requests a page of a slot's versions. Fields: slot, cursor. The reply field is the next cursor, or 0 after the last
-   * page.
-   */
+  /** Requests a page of a slot's versions. The reply field is the next cursor, or 0 after the last page. */
   versions: {
     number: 25,
     name: 'versions',
     waitsForDisk: true,
-    fields: [isU32, isCount],
+    fields: tuple<[slot: number, cursor: number]>(isU32, isCount),
     bodyBytesMax: 0,
-    reply: { fields: [isCount], bodyBytesMax },
+    reply: { fields: tuple<[nextCursor: number]>(isCount), bodyBytesMax },
   },
   /** Body: a page of versions that the sender has. The reply lists, by index, those that are new to the receiver. */
   offer: { number: 26, name: 'offer', waitsForDisk: true, fields: [], bodyBytesMax, reply: bytesOnly },
@@ -472,36 +402,49 @@ export const verbs = {
     waitsForDisk: true,
     fields: [],
     bodyBytesMax: longBodyBytesMax,
-    reply: { fields: [isU32, isU32, isU32, isU32], bodyBytesMax: 0 },
+    reply: {
+      fields: tuple<[applied: number, outdated: number, late: number, refused: number]>(
+        isU32,
+        isU32,
+        isU32,
+        isU32,
+      ),
+      bodyBytesMax: 0,
+    },
   },
   /** Like `transfer`, for entries held by a quorum of their owners. */
-  confirmed: {
+  transferCommitted: {
     number: 28,
-    name: 'confirmed',
+    name: 'transfer-committed',
     waitsForDisk: true,
     fields: [],
     bodyBytesMax: longBodyBytesMax,
-    reply: { fields: [isU32, isU32, isU32, isU32], bodyBytesMax: 0 },
+    reply: {
+      fields: tuple<[applied: number, outdated: number, late: number, refused: number]>(
+        isU32,
+        isU32,
+        isU32,
+        isU32,
+      ),
+      bodyBytesMax: 0,
+    },
   },
-  /**
-   * Requests nodes of the Merkle tree over the slots two owners share. Fields: placement fingerprint, level. Body: the
-   * parent nodes.
-   */
+  /** Requests nodes of the Merkle tree over the slots two owners share. Body: the parent nodes. */
   tree: {
     number: 29,
     name: 'tree',
     waitsForDisk: true,
     isRoutine: true,
-    fields: [isFingerprint, isU32],
+    fields: tuple<[fingerprint: number, level: number]>(isFingerprint, isU32),
     bodyBytesMax,
     reply: bytesOnly,
   },
-  /** Requests point-in-time bucket digests for some slots. Field: placement fingerprint. */
+  /** Requests point-in-time bucket digests for some slots. */
   bucketDigests: {
     number: 30,
     name: 'bucket-digests',
     waitsForDisk: true,
-    fields: [isFingerprint],
+    fields: tuple<[fingerprint: number]>(isFingerprint),
     bodyBytesMax,
     reply: bytesOnly,
   },
@@ -510,7 +453,7 @@ export const verbs = {
     number: 31,
     name: 'compare',
     waitsForDisk: true,
-    fields: [isFingerprint],
+    fields: tuple<[fingerprint: number]>(isFingerprint),
     bodyBytesMax,
     reply: bytesOnly,
   },
@@ -524,36 +467,44 @@ export const verbs = {
     name: 'flush',
     waitsForDisk: true,
     isPausable: true,
-    fields: [isU32, isCount, isCount, isCount],
+    fields: tuple<[number: number, version: number, permitGeneration: number, permitDeadlineMs: number]>(
+      isU32,
+      isCount,
+      isCount,
+      isCount,
+    ),
     bodyBytesMax: 0,
-    reply: { fields: [isCount], bodyBytesMax: 0 },
+    reply: { fields: tuple<[version: number]>(isCount), bodyBytesMax: 0 },
   },
   /** The logical-to-physical database mapping, one byte per database. Field: version of the mapping. */
-  order: {
+  databaseOrder: {
     number: 33,
-    name: 'order',
+    name: 'database-order',
     waitsForDisk: true,
     isPausable: true,
-    fields: [isCount],
+    fields: tuple<[version: number]>(isCount),
     bodyBytesMax: 16,
     reply: empty,
   },
-  /**
-   * Asks a primary to evict keys because the sender, a replica, is low on memory. Field: bytes to free. Reply: bytes
-   * freed.
-   */
+  /** Asks a primary to evict keys because the sender, a replica, is low on memory. */
   evict: {
     number: 54,
     name: 'evict',
-    fields: [isCount],
+    fields: tuple<[bytes: number]>(isCount),
     bodyBytesMax: 0,
-    reply: { fields: [isCount], bodyBytesMax: 0 },
+    reply: { fields: tuple<[freedBytes: number]>(isCount), bodyBytesMax: 0 },
   },
   /**
    * Fields: whether the sender is out of space, and whether that is disk space. While it is, the receiver refuses
    * writes that need space there.
    */
-  full: { number: 55, name: 'full', fields: [isFlag, isFlag], bodyBytesMax: 0, reply: empty },
+  outOfSpace: {
+    number: 55,
+    name: 'out-of-space',
+    fields: tuple<[isFull: boolean, isDiskFull: boolean]>(isFlag, isFlag),
+    bodyBytesMax: 0,
+    reply: empty,
+  },
   /** The receiver replies once all of its earlier writes have committed or no longer can. */
   drain: {
     number: 34,
@@ -585,7 +536,7 @@ export const verbs = {
     name: 'subscribers',
     isForEdgeKeys: true,
     kind: 'control',
-    fields: [isFlag, isFlag, isFlag],
+    fields: tuple<[isFullSync: boolean, requestsResync: boolean, isRelay: boolean]>(isFlag, isFlag, isFlag),
     reply: empty,
   },
   /**
@@ -598,7 +549,7 @@ export const verbs = {
     name: 'node-command',
     isForEdgeKeys: true,
     kind: 'control',
-    fields: [isFlag, isFlag],
+    fields: tuple<[isResp3: boolean, shouldRelay: boolean]>(isFlag, isFlag),
     reply: values,
   },
   /** Looks up one of the receiver's clients by number. Reply: its address and name, empty if it has disconnected. */
@@ -606,12 +557,12 @@ export const verbs = {
     ...notice,
     number: 66,
     name: 'client-name',
-    fields: [isU32],
-    reply: { fields: [isText(256), isText(256)], bodyBytesMax: 0 },
+    fields: tuple<[clientNumber: number]>(isU32),
+    reply: { fields: tuple<[address: string, name: string]>(isText(256), isText(256)), bodyBytesMax: 0 },
   },
   /**
    * A blocking request with no deadline. Fields: the sender's wait number (increasing), request header, client flags,
-   * write permit. The reply says whether the wait was admitted; the client's reply follows in a `woken` frame.
+   * write permit. The reply says whether the wait was admitted; the client's reply follows in a `wait-result` frame.
    */
   wait: {
     number: 44,
@@ -619,17 +570,19 @@ export const verbs = {
     isForEdgeKeys: true,
     kind: 'request',
     isPausable: true,
-    fields: [isCount, isU32, isU32, isCount, isCount],
+    fields: tuple<
+      [waitId: number, head: number, clientFlags: number, permitGeneration: number, permitDeadlineMs: number]
+    >(isCount, isU32, isU32, isCount, isCount),
     bodyBytesMax: longBodyBytesMax,
-    reply: { fields: [isFlag], bodyBytesMax: 0 },
+    reply: { fields: tuple<[isAccepted: boolean]>(isFlag), bodyBytesMax: 0 },
   },
   /** Cancels the sender's waits in an inclusive range of wait numbers. Those still blocked get a nil reply. */
-  unwait: {
+  cancelWaits: {
     number: 45,
-    name: 'unwait',
+    name: 'cancel-waits',
     isForEdgeKeys: true,
     isPausable: true,
-    fields: [isCount, isCount],
+    fields: tuple<[first: number, last: number]>(isCount, isCount),
     bodyBytesMax: 0,
     reply: empty,
   },
@@ -638,25 +591,22 @@ export const verbs = {
    * means the result is being committed, and one with a body carries the rewritten form in which the request is
    * blocked. The last field is a batch the receiver must have applied, or 0.
    */
-  woken: {
+  waitResult: {
     number: 46,
-    name: 'woken',
+    name: 'wait-result',
     isPausable: true,
-    fields: [isCount, isFlag, isCount],
+    fields: tuple<[waitId: number, isFinal: boolean, batch: number]>(isCount, isFlag, isCount),
     bodyBytesMax: longBodyBytesMax,
     reply: empty,
   },
-  /**
-   * A management request (mesh/management/). Field: its name. Body and reply are JSON; an empty reply means the
-   * receiver is busy.
-   */
+  /** A management request (mesh/management/). Body and reply are JSON; an empty reply means the receiver is busy. */
   manage: {
     number: 100,
     name: 'manage',
     kind: 'control',
     isRoutine: true,
     isPausable: true,
-    fields: [isName(32)],
+    fields: tuple<[name: string]>(isName(32)),
     bodyBytesMax: 2 ** 18,
     reply: { fields: [], bodyBytesMax: 2 ** 18 },
   },
@@ -671,7 +621,7 @@ export const verbs = {
     isPausable: true,
     fields: [],
     bodyBytesMax: 2 ** 14,
-    reply: { fields: [isU32], bodyBytesMax: 2 ** 14 },
+    reply: { fields: tuple<[id: number]>(isU32), bodyBytesMax: 2 ** 14 },
   },
   /** The id of a snapshot, and the number of bytes read so far. Reply: whether this is the last chunk, and its bytes. */
   snapshotRead: {
@@ -679,21 +629,27 @@ export const verbs = {
     name: 'snapshot-read',
     isForEdgeKeys: true,
     isPausable: true,
-    fields: [isU32, isCount],
+    fields: tuple<[id: number, offset: number]>(isU32, isCount),
     bodyBytesMax: 0,
-    reply: { fields: [isFlag], bodyBytesMax },
+    reply: { fields: tuple<[isLast: boolean]>(isFlag), bodyBytesMax },
   },
-  snapshotClose: { ...notice, number: 115, name: 'snapshot-close', isForEdgeKeys: true, fields: [isU32] },
+  snapshotClose: {
+    ...notice,
+    number: 115,
+    name: 'snapshot-close',
+    isForEdgeKeys: true,
+    fields: tuple<[id: number]>(isU32),
+  },
   /**
    * Cold-start recovery (disk/cold-start-recovery.ts). Body: names of the missing nodes, once the sender is refusing requests
    * because of them. Reply: whether the receiver knows of a mesh, and its persisted membership record as JSON.
    */
-  rollCall: {
+  coldStart: {
     number: 103,
-    name: 'roll-call',
+    name: 'cold-start',
     fields: [],
     bodyBytesMax: 1024,
-    reply: { fields: [isOneOf('member', 'seeking', 'calling')], bodyBytesMax },
+    reply: { fields: tuple<[stage: ColdStartStage]>(isOneOf(...COLD_START_STAGES)), bodyBytesMax },
   },
   /**
    * clocks/clock-reports.ts: the sender's wall time, its mesh time (0: unknown), and how far the receiver's wall clock is ahead of
@@ -704,32 +660,40 @@ export const verbs = {
     number: 104,
     name: 'clock',
     isRoutine: true,
-    fields: [isCount, isCount, isCount],
+    fields: tuple<[wallMs: number, meshTimeMs: number, leadMs: number]>(isCount, isCount, isCount),
     bodyBytesMax: 2 ** 16,
   },
   scripts: { ...catalog, number: 70, name: 'scripts', isForEdgeKeys: true },
   libraries: { ...catalog, number: 71, name: 'libraries', isForEdgeKeys: true },
-  /**
-   * A script KILL or STATS command. Fields: command number, whether to use RESP3. Reply: the command's reply, or empty
-   * if no script is running.
-   */
+  /** A script KILL or STATS command. Reply: the command's reply, or empty if no script is running. */
   runningScript: {
     number: 72,
     name: 'running-script',
     isForEdgeKeys: true,
     kind: 'control',
-    fields: [isU32, isFlag],
+    fields: tuple<[commandIndex: number, isResp3: boolean]>(isU32, isFlag),
     bodyBytesMax: 0,
     reply: values,
   },
-  /** Makes every node refuse a script (refused-scripts.ts). Fields: script ID, duration in ms. */
-  refusedScript: { ...notice, number: 73, name: 'refused-script', fields: [isName(40), isU32] },
+  /** Makes every node refuse a script (refused-scripts.ts). */
+  refusedScript: {
+    ...notice,
+    number: 73,
+    name: 'refused-script',
+    fields: tuple<[scriptId: string, durationMs: number]>(isName(40), isU32),
+  },
   /**
-   * Asks whether the receiver holds the keys in the body (script-rollback.ts). Field: query number. The confirmation is
-   * a separate verb, because the sender is paused and ordinary replies are deferred during a pause.
+   * Asks whether the receiver holds the keys in the body (script-rollback.ts). The confirmation is a separate verb,
+   * because the sender is paused and ordinary replies are deferred during a pause.
    */
-  holdsKeys: { ...notice, number: 74, name: 'holds-keys', fields: [isCount], bodyBytesMax },
-  keysHeld: { ...notice, number: 75, name: 'keys-held', fields: [isCount] },
+  holdsKeys: {
+    ...notice,
+    number: 74,
+    name: 'holds-keys',
+    fields: tuple<[queryId: number]>(isCount),
+    bodyBytesMax,
+  },
+  keysHeld: { ...notice, number: 75, name: 'keys-held', fields: tuple<[queryId: number]>(isCount) },
   /** Digests of chunks of values (scrub-protocol.ts). */
   scrubDigests: {
     ...long,
@@ -739,39 +703,57 @@ export const verbs = {
     fields: [],
     reply: bytesOnly,
   },
-  /** The whole value of one key, for an outvoted primary. Reply: its version and term. */
+  /** The whole value of one key, for an outvoted primary. */
   scrubValue: {
     ...long,
     number: 77,
     name: 'scrub-value',
     isPausable: true,
     fields: [],
-    reply: { fields: [isCount, isU32], bodyBytesMax: longBodyBytesMax },
+    reply: { fields: tuple<[version: number, term: number]>(isCount, isU32), bodyBytesMax: longBodyBytesMax },
   },
-  /**
-   * Membership update for an edge node. Fields: replication factor, version and bytes of `order`, epoch, placement
-   * mode, ring size. Body: the members.
-   */
+  /** Membership update for an edge node. Body: the members. */
   members: {
     number: 90,
     name: 'members',
-    fields: [isU32, isCount, isBytes(16), isU32, isName(16), isU32],
+    fields: tuple<
+      [
+        replicationFactor: number,
+        orderVersion: number,
+        order: Uint8Array,
+        epoch: number,
+        placementMode: string,
+        ringSize: number,
+      ]
+    >(isU32, isCount, isBytes(16), isU32, isName(16), isU32),
     bodyBytesMax,
     reply: empty,
   },
-  /** Relays a busy notice to an edge node, which receives no datagrams. Fields: node ID, generation, send time. */
+  /** Relays a busy notice to an edge node, which receives no datagrams. */
   busyNotice: {
     number: 91,
     name: 'busy-notice',
-    fields: [isId, isCount, isCount],
+    fields: tuple<[id: string, generation: number, sentMs: number]>(isId, isCount, isCount),
     bodyBytesMax: 0,
     reply: undefined,
   },
   /** With tls-cluster (transport/datagrams.ts): the key for datagrams to the sender, and gossip for a peer whose key is unknown. */
-  datagramKey: { ...notice, number: 101, name: 'datagram-key', isRoutine: true, fields: [isBytes(32)] },
+  datagramKey: {
+    ...notice,
+    number: 101,
+    name: 'datagram-key',
+    isRoutine: true,
+    fields: tuple<[key: Uint8Array]>(isBytes(32)),
+  },
   datagram: { ...notice, number: 102, name: 'datagram', isRoutine: true, fields: [], bodyBytesMax: 2 ** 16 },
-  /** Pub/sub messages for edge nodes, which a data node only relays. Field: message count. */
-  edgePublish: { ...long, number: 92, name: 'edge-publish', isForEdgeKeys: true, fields: [isU32] },
+  /** Pub/sub messages for edge nodes, which a data node only relays. */
+  edgePublish: {
+    ...long,
+    number: 92,
+    name: 'edge-publish',
+    isForEdgeKeys: true,
+    fields: tuple<[count: number]>(isU32),
+  },
   /** Mesh-wide values set with CONFIG SET (catalogs/directives.ts). */
   directives: { ...catalog, number: 93, name: 'directives' },
   /** The ACL users (catalogs/users.ts). */
@@ -782,7 +764,13 @@ export const verbs = {
     number: 95,
     name: 'signature',
     isForEdgeKeys: true,
-    fields: [isCount, isBytes(32)],
-    reply: { fields: [isFlag], bodyBytesMax: 0 },
+    fields: tuple<[timeMs: number, signature: Uint8Array]>(isCount, isBytes(32)),
+    reply: { fields: tuple<[isNew: boolean]>(isFlag), bodyBytesMax: 0 },
   },
 } as const satisfies Record<string, VerbSpec>
+
+type VerbsByName = { [Spec in (typeof verbs)[keyof typeof verbs] as Spec['name']]: Spec }
+export type VerbName = keyof VerbsByName
+export type Verb<Name extends VerbName> = VerbsByName[Name]
+export type VerbFields<Name extends VerbName> = FieldsOf<Verb<Name>>
+export type ReplyFields<Name extends VerbName> = ReplyFieldsOf<Verb<Name>>

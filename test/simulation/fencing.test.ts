@@ -4,6 +4,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { PERMIT_WINDOW_MS } from '../../src/routing/forwarding/fencing.ts'
+import type { VerbSpec } from '../../src/transport/verbs.ts'
 import { encodeRequest } from '../support/reply.ts'
 import { connect, createClientFixture, type Directives } from './client-fixture.ts'
 import { runData } from './data.ts'
@@ -246,7 +247,7 @@ test("a deferred write from an abandoned frame is not run by its client's later 
   pool.request = (id, verb, fields, body, deadlineMs, callback, ...range) => {
     if (verb.name === 'forward') pool.request = request
     const lose = () => callback({ kind: 'failed', reason: 'deadline', detail: '' })
-    request(id, verb, fields, body, deadlineMs, verb.name === 'forward' ? lose : callback, ...range)
+    request<VerbSpec>(id, verb, fields, body, deadlineMs, verb.name === 'forward' ? lose : callback, ...range)
   }
   client.write(
     Buffer.concat([`GETSET ${long} y`, `SET ${key} old`].map((line) => encodeRequest(line.split(' ')))),

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import zlib from 'node:zlib'
-import { verbs } from '../../src/transport/verbs.ts'
+import { type VerbSpec, verbs } from '../../src/transport/verbs.ts'
 import { encodeRequest, ReplyParser, show } from '../support/reply.ts'
 import { keyAt, runUntil, runUntilStable, SPREAD, threeNodes } from './data-helpers.ts'
 import type { DataMesh } from './data-mesh.ts'
@@ -87,10 +87,15 @@ test('a catalog or database order version far ahead of the clock is refused', ()
   const kinds: string[] = []
   for (const [verb, body] of [
     [verbs.libraries, Buffer.alloc(0)],
-    [verbs.order, order],
+    [verbs.databaseOrder, order],
   ] as const)
-    sender.mesh.pool.request(receiver.mesh.settings.id, verb, [2 ** 53 - 1], body, 1000, ({ kind }) =>
-      kinds.push(kind),
+    sender.mesh.pool.request<VerbSpec>(
+      receiver.mesh.settings.id,
+      verb,
+      [2 ** 53 - 1],
+      body,
+      1000,
+      ({ kind }) => kinds.push(kind),
     )
   mesh.world.runFor(500)
   assert.deepEqual(kinds, ['failed', 'failed'])

@@ -619,5 +619,5 @@ test('a peer cannot run other commands through the verb for CLIENT and SLOWLOG q
     )
   }
   scenario.until(() => outcomes.length === 6, 2000)
-  assert.deepEqual(outcomes, ['answer', ...Array<string>(5).fill('failed')])
+  assert.deepEqual(outcomes, ['reply', ...Array<string>(5).fill('failed')])
 })

@@ -200,7 +200,7 @@ function forge(
 ): string {
   let reply: string | undefined
   edge.mesh.pool.request(to, verb, fields, body, 2000, (outcome) => {
-    reply = outcome.kind === 'answer' ? outcome.body.toString('latin1') : 'failed'
+    reply = outcome.kind === 'reply' ? outcome.body.toString('latin1') : 'failed'
   })
   edge.mesh.wake()
   runUntil(mesh, 'the reply', () => reply !== undefined)
@@ -283,7 +283,7 @@ test('data nodes check every request of a link with an edge key against its user
     runUntil(mesh, 'the outcome', () => isTaken !== undefined)
     assert.equal(isTaken, false, verb.name)
   }
-  for (const verb of [verbs.users, verbs.flush, verbs.order, verbs.outcome, verbs.clientName])
+  for (const verb of [verbs.users, verbs.flush, verbs.databaseOrder, verbs.outcome, verbs.clientName])
     assert.equal(isOpenToEdgeKeys(verb), false, verb.name)
 })
 

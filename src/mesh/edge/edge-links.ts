@@ -10,7 +10,7 @@ import type { BusyNotice } from '../../transport/busy-notice.ts'
 import { hasCapacityFor } from '../../transport/frame.ts'
 import type { Link } from '../../transport/link.ts'
 import { EMPTY_BODY } from '../../transport/link-ports.ts'
-import { verbs } from '../../transport/verbs.ts'
+import { type VerbFields, verbs } from '../../transport/verbs.ts'
 import type { MeshDeps } from '../deps.ts'
 
 /** Minimum interval between log lines, because edge nodes may connect and disconnect constantly. */
@@ -68,7 +68,7 @@ export class EdgeLinks {
     const { members, replication, routing } = this.#mesh
     const { order } = routing.scatterGather.databases
     const epoch = replication.placementSwitch.epoch.number
-    const fields = [
+    const fields: VerbFields<'members'> = [
       members.replicationFactor,
       order.version,
       order.bytes(),
@@ -109,7 +109,7 @@ export class EdgeLinks {
 
   /** Sends a frame of messages to all edge nodes but its publisher. `onSent` is called for each of them. */
   publish(
-    fields: readonly unknown[],
+    fields: VerbFields<'edge-publish'>,
     bodyFor: (id: string) => Buffer,
     fromId: string,
     onSent: (isAccepted: boolean) => void,

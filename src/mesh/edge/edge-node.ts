@@ -63,14 +63,7 @@ export class EdgeNode implements MemberLiveness, PoolEvents {
     this.#lastRunMs = mesh.clock.monotonicMs()
     this.#lastRunWallMs = mesh.clock.wallMs()
     mesh.handlers.bind('members', (from, { body, correlation, fields }) => {
-      const [replicationFactor, orderVersion, order, epoch, placementMode, ringSize] = fields as [
-        number,
-        number,
-        Uint8Array,
-        number,
-        string,
-        number,
-      ]
+      const [replicationFactor, orderVersion, order, epoch, placementMode, ringSize] = fields
       const list = decodeMemberList({ replicationFactor, epoch, placementMode, ringSize }, body)
       if (list === undefined) return from.fail(correlation, 'malformed member list')
       from.reply(correlation, [])
@@ -255,7 +248,7 @@ export class EdgeNode implements MemberLiveness, PoolEvents {
     let hasReply = false
     this.#unverified.add(id)
     link.request(verbs.ping, [], EMPTY_BODY, Number.POSITIVE_INFINITY, (outcome) => {
-      hasReply = outcome.kind === 'answer'
+      hasReply = outcome.kind === 'reply'
       if (hasReply && this.#unverified.delete(id)) this.refresh()
     })
     this.#mesh.clock.after(waitMs, () => this.#mesh.soon(() => hasReply || link.close('dropped')))

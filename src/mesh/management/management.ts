@@ -44,10 +44,9 @@ export class Management {
     this.#mesh = mesh
     this.#agent = new Agent(node, mesh, clock)
     mesh?.handlers.bind('manage', (from, { body, correlation, fields }) => {
-      const name = fields[0] as RequestName
-      const input = Object.hasOwn(AGENT_REQUESTS, name)
-        ? readJson<InputOf<RequestName>>(AGENT_REQUESTS[name].input, body.toString())
-        : undefined
+      const [name] = fields
+      if (!isRequestName(name)) return from.fail(correlation, 'unknown management request')
+      const input = readJson<InputOf<RequestName>>(AGENT_REQUESTS[name].input, body.toString())
       if (input === undefined) return from.fail(correlation, 'unknown management request')
       const output = this.#serve(name, input)
       from.reply(correlation, [], Buffer.from(output === 'silent' ? '' : JSON.stringify(output)))
@@ -128,4 +127,8 @@ export class Management {
 
 export function outputOf<Output extends object>(reply: Output | string | undefined): Output | undefined {
   return typeof reply === 'object' ? reply : undefined
+}
+
+function isRequestName(name: string): name is RequestName {
+  return Object.hasOwn(AGENT_REQUESTS, name)
 }

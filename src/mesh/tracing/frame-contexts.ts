@@ -9,7 +9,7 @@ import { isSampled, parseTraceparent, type Traceparent } from '../../tracing/tra
 import type { PeerIdentity } from '../../transport/link-ports.ts'
 import type { Pool } from '../../transport/pool.ts'
 import type { Verbs } from '../../transport/verb-handlers.ts'
-import type { VerbSpec } from '../../transport/verbs.ts'
+import type { Verb } from '../../transport/verbs.ts'
 
 /** Keyed by request index. */
 export type Contexts = ReadonlyMap<number, Traceparent>
@@ -19,15 +19,16 @@ const ENTRY_BYTES = INDEX_BYTES + 55
 
 export class FrameContexts {
   readonly #pool: Pool
-  readonly #verb: VerbSpec
+  readonly #verb: Verb<'forward-contexts' | 'effect-contexts'>
   /** Only the latest contexts of each link are kept, and they go away with the link. */
   readonly #received = new WeakMap<PeerIdentity, { readonly number: number; readonly contexts: Contexts }>()
 
-  constructor(pool: Pool, table: Verbs, verb: VerbSpec) {
+  constructor(pool: Pool, table: Verbs, verb: Verb<'forward-contexts' | 'effect-contexts'>) {
     this.#pool = pool
     this.#verb = verb
     table.bind(verb.name, (from, { body, fields }) => {
-      this.#received.set(from.peer, { number: fields[0] as number, contexts: decode(body) })
+      const [number] = fields
+      this.#received.set(from.peer, { number, contexts: decode(body) })
     })
   }
 

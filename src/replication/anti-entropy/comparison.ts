@@ -12,6 +12,7 @@ import { assertionFailed } from '../../assertion.ts'
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import { KeyState } from '../../store/key-state.ts'
 import type { Outcome } from '../../transport/link-ports.ts'
+import type { FieldsOf } from '../../transport/verb-spec.ts'
 import { type VerbSpec, verbs } from '../../transport/verbs.ts'
 import { pullKeys } from '../owner-queries/key-pull.ts'
 import { SlotSummary } from '../owner-queries/slot-summary.ts'
@@ -28,7 +29,6 @@ import { childrenOf, LEAF_LEVEL, leafParentOf, MerkleTree } from './merkle-tree.
 const DEADLINE_MS = 30_000
 const BATCH_KEYS = 16_384
 const BATCH_SLOTS = 1024
-const NO_FIELDS: readonly number[] = []
 
 export interface ComparisonDeps extends MerkleReplyDeps {
   /**
@@ -125,7 +125,9 @@ export class Comparison {
     const body = new ByteWriter()
     writeHeader(this.#deps.exchange.space, body)
     for (const parent of parents) body.u16(parent)
-    this.#request(verbs.tree, [level], body, (input) => this.#onTree(level, parents, input))
+    this.#request(verbs.tree, [this.#fingerprint, level], body, (input) =>
+      this.#onTree(level, parents, input),
+    )
   }
 
   #onTree(level: number, parents: readonly number[], input: ByteReader): boolean {
@@ -197,7 +199,9 @@ export class Comparison {
       body.f64(this.#asOfMs)
       body.f64(expiredUpToMs)
       buckets.writeQuery(body)
-      this.#request(verbs.bucketDigests, NO_FIELDS, body, (input) => this.#onBucketDigests(buckets, input))
+      this.#request(verbs.bucketDigests, [this.#fingerprint], body, (input) =>
+        this.#onBucketDigests(buckets, input),
+      )
     }
     if (!scans.start(bucketDigestOf(space, buckets, this.#asOfMs, expiredUpToMs, onDigested))) this.#fail()
   }
@@ -224,7 +228,9 @@ export class Comparison {
       body.f64(this.#asOfMs)
       buckets.writeChosen(body)
       body.raw(list.out.bytes, 0, list.out.length)
-      this.#request(verbs.compare, NO_FIELDS, body, (input) => this.#onCompared(buckets, list, input))
+      this.#request(verbs.compare, [this.#fingerprint], body, (input) =>
+        this.#onCompared(buckets, list, input),
+      )
     }
     if (!scans.start(list.walk(onListed))) this.#fail()
   }
@@ -309,9 +315,9 @@ export class Comparison {
 
   // Requests, one at a time
 
-  #request(
-    verb: VerbSpec,
-    fields: readonly number[],
+  #request<Spec extends VerbSpec>(
+    verb: Spec,
+    fields: FieldsOf<Spec>,
     body: ByteWriter,
     read: (input: ByteReader) => boolean,
   ): void {
@@ -322,10 +328,10 @@ export class Comparison {
       this.#countBytes(outcome.end - outcome.start)
       if (!read(new ByteReader(outcome.bytes, outcome.start, outcome.end))) this.#fail()
     }
-    const requestFields = [this.#fingerprint, ...fields]
     // Tree requests need no scan, so an urgent repair uses a short deadline to detect an unreachable peer quickly.
-    const deadlineMs = this.#deps.isUrgent && verb === verbs.tree ? exchange.deadlineMs() : DEADLINE_MS
-    exchange.peers.request(this.peerId, verb, requestFields, body.bytes, deadlineMs, done, 0, body.length)
+    const deadlineMs =
+      this.#deps.isUrgent && verb.number === verbs.tree.number ? exchange.deadlineMs() : DEADLINE_MS
+    exchange.peers.request<VerbSpec>(this.peerId, verb, fields, body.bytes, deadlineMs, done, 0, body.length)
   }
 
   #countBytes(bytes: number): void {

@@ -16,7 +16,7 @@ import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import { isPossibleVersion } from '../../store/hybrid-logical-clock.ts'
 import { KeyState } from '../../store/key-state.ts'
 import type { Keyspace } from '../../store/keyspace.ts'
-import type { IncomingFrame, PeerChannel } from '../../transport/link-ports.ts'
+import type { FrameOf, PeerChannel } from '../../transport/link-ports.ts'
 import type { OwnerDeps } from '../owner-queries/key-pull.ts'
 import { applyFlushMarks, SlotSummary, writeFlushMarks } from '../owner-queries/slot-summary.ts'
 import { VersionList } from '../writes/entry-transfer.ts'
@@ -61,15 +61,15 @@ export class MerkleReplies {
   constructor(deps: MerkleReplyDeps) {
     this.#deps = deps
     this.#keyState = new KeyState(deps.space)
-    deps.handlers.bind('tree', (from, arrival) => this.#onTree(from, arrival))
-    deps.handlers.bind('bucket-digests', (from, arrival) => this.#onBucketDigests(from, arrival))
-    deps.handlers.bind('compare', (from, arrival) => this.#onCompare(from, arrival))
+    deps.handlers.bind('tree', (from, frame) => this.#onTree(from, frame))
+    deps.handlers.bind('bucket-digests', (from, frame) => this.#onBucketDigests(from, frame))
+    deps.handlers.bind('compare', (from, frame) => this.#onCompare(from, frame))
   }
 
-  #onTree(from: PeerChannel, { correlation, fields, bytes, start, end }: IncomingFrame): void {
-    if (fields[0] !== this.#deps.fingerprint()) return from.fail(correlation, 'placement differs')
+  #onTree(from: PeerChannel, { correlation, fields, bytes, start, end }: FrameOf<'tree'>): void {
+    const [fingerprint, level] = fields
+    if (fingerprint !== this.#deps.fingerprint()) return from.fail(correlation, 'placement differs')
     const { replica, roles, space } = this.#deps
-    const level = fields[1] as number
     const input = new ByteReader(bytes, start, end)
     if (!applyHeader(input, space, replica, this.#deps.clock.wallMs()))
       return from.fail(correlation, 'invalid flush marks')
@@ -107,8 +107,12 @@ export class MerkleReplies {
     this.#out.u32(keysIn(this.#deps.space, slot))
   }
 
-  #onBucketDigests(from: PeerChannel, { correlation, fields, bytes, start, end }: IncomingFrame): void {
-    if (fields[0] !== this.#deps.fingerprint()) return from.fail(correlation, 'placement differs')
+  #onBucketDigests(
+    from: PeerChannel,
+    { correlation, fields, bytes, start, end }: FrameOf<'bucket-digests'>,
+  ): void {
+    const [fingerprint] = fields
+    if (fingerprint !== this.#deps.fingerprint()) return from.fail(correlation, 'placement differs')
     const input = new ByteReader(bytes, start, end)
     const asOfMs = input.f64()
     const expiredUpToMs = input.f64()
@@ -124,8 +128,9 @@ export class MerkleReplies {
       from.fail(correlation, 'too many comparisons')
   }
 
-  #onCompare(from: PeerChannel, { correlation, fields, bytes, start, end }: IncomingFrame): void {
-    if (fields[0] !== this.#deps.fingerprint()) return from.fail(correlation, 'placement differs')
+  #onCompare(from: PeerChannel, { correlation, fields, bytes, start, end }: FrameOf<'compare'>): void {
+    const [fingerprint] = fields
+    if (fingerprint !== this.#deps.fingerprint()) return from.fail(correlation, 'placement differs')
     const input = new ByteReader(bytes, start, end)
     const asOfMs = input.f64()
     const buckets = KeyBuckets.readChosen(input)

@@ -10,7 +10,7 @@
  */
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
-import type { Callback, IncomingFrame, PeerChannel } from '../../transport/link-ports.ts'
+import type { FrameOf, OutcomeOf, PeerChannel } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
 import { ELSEWHERE, SERVING } from '../ownership/slot-roles.ts'
 import { DEADLINE_MS, type TailDeps } from './tail-deps.ts'
@@ -27,7 +27,7 @@ export class ConsistentCopies {
 
   constructor(deps: TailDeps) {
     this.#deps = deps
-    deps.handlers.bind('slot-digests', (from, arrival) => this.#onRequest(from, arrival))
+    deps.handlers.bind('slot-digests', (from, frame) => this.#onRequest(from, frame))
   }
 
   /** Whether every slot in this slot's tail scope is consistent. */
@@ -76,9 +76,9 @@ export class ConsistentCopies {
     const body = new ByteWriter()
     for (const slot of slots) body.u16(slot)
     const { table } = roles
-    const onOutcome: Callback = (outcome) => {
+    const onOutcome = (outcome: OutcomeOf<'slot-digests'>): void => {
       if (outcome.kind === 'failed' || table !== roles.table) return
-      this.#expire(Math.min(outcome.fields[0] as number, this.#deps.clock.wallMs()))
+      this.#expire(Math.min(outcome.fields[0], this.#deps.clock.wallMs()))
       const input = new ByteReader(outcome.bytes, outcome.start, outcome.end)
       const { sums } = space.digest
       for (const slot of slots) {
@@ -92,7 +92,7 @@ export class ConsistentCopies {
     peers.request(primaryId, verbs.slotDigests, [], body.bytes, DEADLINE_MS, onOutcome, 0, body.length)
   }
 
-  #onRequest(from: PeerChannel, { bytes, correlation, end, start }: IncomingFrame): void {
+  #onRequest(from: PeerChannel, { bytes, correlation, end, start }: FrameOf<'slot-digests'>): void {
     const { batches, clock, roles, space } = this.#deps
     if (end - start > 2 * SLOT_COUNT) return from.fail(correlation, 'not a list of slots')
     const nowMs = clock.wallMs()

@@ -40,7 +40,7 @@ import {
   switchCountOf,
 } from '../../placement/epoch.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
-import { EMPTY_BODY, type IncomingFrame, type PeerChannel } from '../../transport/link-ports.ts'
+import { EMPTY_BODY, type FrameOf, type PeerChannel } from '../../transport/link-ports.ts'
 import type { Pool } from '../../transport/pool.ts'
 import { verbs } from '../../transport/verbs.ts'
 import type { OwnerDeps } from '../owner-queries/key-pull.ts'
@@ -76,9 +76,9 @@ export class PlacementSwitch {
 
   constructor(deps: SwitchDeps) {
     this.#deps = deps
-    deps.handlers.bind('seal', (from, arrival) => this.#onSeal(from, arrival))
+    deps.handlers.bind('seal', (from, frame) => this.#onSeal(from, frame))
     deps.handlers.bind('epoch', (from, { fields }) => {
-      const [number, term] = fields as [number, number]
+      const [number, term] = fields
       // An edge node takes its epoch from the member list instead, which also works after the mesh is bootstrapped
       // again.
       if (!from.peer.isEdge && !deps.isEdge && term <= PEER_TERM_MAX) this.learn({ number, term })
@@ -154,15 +154,15 @@ export class PlacementSwitch {
     attempt.votes = 0
     for (const id of peerIds) {
       peers.request(id, verbs.seal, [fingerprint(), attempt.term], EMPTY_BODY, ATTEMPT_MS, (outcome) => {
-        if (outcome.kind === 'answer') attempt.votes!++
+        if (outcome.kind === 'reply') attempt.votes!++
         wake()
       })
     }
   }
 
-  #onSeal(from: PeerChannel, { correlation, fields }: IncomingFrame): void {
+  #onSeal(from: PeerChannel, { correlation, fields }: FrameOf<'seal'>): void {
     const { atomic, fingerprint } = this.#deps
-    const [peerFingerprint, term] = fields as [number, number]
+    const [peerFingerprint, term] = fields
     if (!this.isSealed || peerFingerprint !== fingerprint() || !this.#isPromised(from.peer.id, term))
       return from.fail(correlation, 'the slots are not promised under this term')
     atomic.tails.noteAllServed(term)

@@ -77,7 +77,8 @@ export class ScriptRollback implements Rollback {
       deps.wake()
     })
     deps.handlers.bind('keys-held', (from, { fields }) => {
-      this.#queries.get(fields[0] as number)?.holders.add(from.peer.id)
+      const [queryId] = fields
+      this.#queries.get(queryId)?.holders.add(from.peer.id)
     })
   }
 

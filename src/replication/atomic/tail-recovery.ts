@@ -15,7 +15,7 @@ import { DATABASE_COUNT } from '../../store/entry.ts'
 import { isPossibleVersion } from '../../store/hybrid-logical-clock.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { KeyState } from '../../store/key-state.ts'
-import type { IncomingFrame, Outcome, PeerChannel } from '../../transport/link-ports.ts'
+import type { FrameOf, Outcome, PeerChannel } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
 import type { DigestReply } from '../owner-queries/digest-query-codec.ts'
 import { keyNameOf } from '../peer-port.ts'
@@ -57,7 +57,7 @@ export class TailRecovery implements RecoveredTails {
   constructor(deps: TailRecoveryDeps) {
     this.#deps = deps
     this.#keyState = new KeyState(deps.space)
-    deps.handlers.bind('collect-tails', (from, arrival) => this.#onRequest(from, arrival))
+    deps.handlers.bind('collect-tails', (from, frame) => this.#onRequest(from, frame))
   }
 
   collect(
@@ -84,11 +84,11 @@ export class TailRecovery implements RecoveredTails {
       this.#writeQuery(tails.scopeOf(slots[index]!), servedTerms[index]!, body),
     )
     const onEnd = (outcome: Outcome): void =>
-      done(outcome.kind === 'answer' && this.#storeReply(reply, queries, Buffer.from(outcome.body)))
+      done(outcome.kind === 'reply' && this.#storeReply(reply, queries, Buffer.from(outcome.body)))
     peers.request(peerId, verbs.collectTails, [], body.bytes, DEADLINE_MS, onEnd, 0, body.length)
   }
 
-  #onRequest(from: PeerChannel, { bytes, correlation, end, start }: IncomingFrame): void {
+  #onRequest(from: PeerChannel, { bytes, correlation, end, start }: FrameOf<'collect-tails'>): void {
     this.#deps.primary.update()
     const input = new ByteReader(bytes, start, end)
     const out = new ByteWriter()

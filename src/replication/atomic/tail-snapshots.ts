@@ -9,7 +9,7 @@
 import { ByteWriter } from '../../store/byte-writer.ts'
 import { isPossibleVersion } from '../../store/hybrid-logical-clock.ts'
 import { KeyState } from '../../store/key-state.ts'
-import type { IncomingFrame, Outcome, PeerChannel } from '../../transport/link-ports.ts'
+import type { FrameOf, Outcome, PeerChannel } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
 import { keyNameOf } from '../peer-port.ts'
 import { EffectReader } from '../writes/effect-reader.ts'
@@ -36,7 +36,7 @@ export class TailSnapshots {
     this.#deps = deps
     this.#primary = primary
     this.#keyState = new KeyState(deps.space)
-    deps.handlers.bind('tails', (from, arrival) => this.#onRequest(from, arrival))
+    deps.handlers.bind('tails', (from, frame) => this.#onRequest(from, frame))
   }
 
   /** Replaces the frame's entries that belong to tails with snapshots of those tails. */
@@ -134,7 +134,7 @@ export class TailSnapshots {
     const body = new ByteWriter()
     for (const mark of marks) writeMark(mark, tails, body)
     const onEnd = (outcome: Outcome): void => {
-      const frame = outcome.kind === 'answer' ? readSnapshots(outcome.body, tails) : undefined
+      const frame = outcome.kind === 'reply' ? readSnapshots(outcome.body, tails) : undefined
       const accepted = frame?.snapshots.filter((snapshot) => this.#accept(snapshot)) ?? []
       replica.onTransfer(Buffer.concat(accepted.map(({ entries }) => entries)), clock.wallMs())
       done(accepted)
@@ -142,12 +142,13 @@ export class TailSnapshots {
     peers.request(primaryId, verbs.tails, [wantsEntries], body.bytes, DEADLINE_MS, onEnd, 0, body.length)
   }
 
-  #onRequest(from: PeerChannel, { body, correlation, fields }: IncomingFrame): void {
+  #onRequest(from: PeerChannel, { body, correlation, fields }: FrameOf<'tails'>): void {
+    const [wantsEntries] = fields
     const marks = readMarks(body, this.#deps.tails)
     if (marks === undefined) return from.fail(correlation, 'not a list of marks')
     this.#primary.update()
     const out = new ByteWriter()
-    for (const mark of marks) this.#writeReply(mark, fields[0] === true, out)
+    for (const mark of marks) this.#writeReply(mark, wantsEntries, out)
     from.reply(correlation, [], out.bytes, 0, out.length)
     out.clear()
   }

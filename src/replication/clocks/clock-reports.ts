@@ -20,7 +20,7 @@ import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import { PHYSICAL_MS_MAX } from '../../store/hybrid-logical-clock.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import type { ExpiryClock } from '../../store/keyspace.ts'
-import type { IncomingFrame, PeerChannel } from '../../transport/link-ports.ts'
+import type { FrameOf, PeerChannel } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
 import { PAUSE_MS } from '../ownership/failover-timing.ts'
 import { SERVING } from '../ownership/slot-roles.ts'
@@ -59,7 +59,7 @@ export class ClockReports implements ExpiryClock {
   constructor(deps: ClockReportsDeps) {
     this.#deps = deps
     this.#offsetMs = deps.clock.wallMs() - deps.clock.monotonicMs()
-    deps.handlers.bind('clock', (from, arrival) => this.#onReport(from, arrival))
+    deps.handlers.bind('clock', (from, frame) => this.#onReport(from, frame))
   }
 
   onLinkUp(peerId: string): void {
@@ -158,7 +158,7 @@ export class ClockReports implements ExpiryClock {
       if (reportedMs !== undefined) continue
       body ??= this.#encodeActingSlots()
       const leadMs = this.#leadOf(peerId)
-      const fields = [Math.max(0, Math.floor(clock.wallMs())), meshTime.nowMs() ?? 0, leadMs]
+      const fields = [Math.max(0, Math.floor(clock.wallMs())), meshTime.nowMs() ?? 0, leadMs] as const
       if (pool.send(peerId, verbs.clock, fields, body)) this.#reportedLeads.set(peerId, leadMs)
     }
   }
@@ -179,9 +179,9 @@ export class ClockReports implements ExpiryClock {
     return out.copy()
   }
 
-  #onReport({ peer }: PeerChannel, { bytes, end, fields, start }: IncomingFrame): void {
+  #onReport({ peer }: PeerChannel, { bytes, end, fields, start }: FrameOf<'clock'>): void {
     const { clock, meshTime } = this.#deps
-    const [wallMs, meshTimeMs, ownLeadMs] = fields as [number, number, number]
+    const [wallMs, meshTimeMs, ownLeadMs] = fields
     if (peer.isEdge) return
     if (meshTimeMs !== 0) meshTime.observe(Math.min(meshTimeMs, PHYSICAL_MS_MAX))
     // An edge node stores no keys and sends no reports, so it needs only the mesh time.

@@ -35,14 +35,14 @@
 import { assertionFailed } from '../../assertion.ts'
 import { empty } from '../../scheduling/reused-lists.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
-import { EMPTY_BODY, type IncomingFrame, type PeerChannel } from '../../transport/link-ports.ts'
+import { EMPTY_BODY, type FrameOf, type PeerChannel } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
 import type { MeshContext, StableWrites } from '../ownership/context.ts'
 import { LEASE_MS, PRESENCE_MS, TRANSITION_MS } from '../ownership/failover-timing.ts'
 import { SERVING } from '../ownership/slot-roles.ts'
 import type { Batches, LeaseHolders } from '../writes/batches.ts'
 import { Barrier } from '../writes/reply-barrier.ts'
-import { databaseOrderOf, type LeaseReply, type LeaseRequest, REFUSED, usesLeases } from './lease-protocol.ts'
+import { databaseOrderOf, type LeaseReply, REFUSED, usesLeases } from './lease-protocol.ts'
 
 export interface GrantedLeasesDeps extends MeshContext {
   readonly batches: Batches
@@ -112,7 +112,7 @@ export class GrantedLeases implements LeaseHolders, StableWrites {
     this.#deps = deps
     // This node may have granted leases before it restarted.
     this.#linkLostMs = deps.clock.monotonicMs()
-    deps.handlers.bind('lease', (from, arrival) => this.#onRequest(from, arrival))
+    deps.handlers.bind('lease', (from, frame) => this.#onRequest(from, frame))
   }
 
   /** Number of lease holders. While it is 0, every batch is stable. */
@@ -192,7 +192,7 @@ export class GrantedLeases implements LeaseHolders, StableWrites {
     this.counters.revoked++
     const { untilMs } = holder
     this.#deps.peers.request(peerId, verbs.revoke, [], EMPTY_BODY, LEASE_MS, ({ kind }) => {
-      if (kind === 'answer' && holder.untilMs === untilMs) this.#end(holder)
+      if (kind === 'reply' && holder.untilMs === untilMs) this.#end(holder)
     })
   }
 
@@ -337,9 +337,9 @@ export class GrantedLeases implements LeaseHolders, StableWrites {
     this.#isReleasing = false
   }
 
-  #onRequest(from: PeerChannel, { correlation, fields }: IncomingFrame): void {
+  #onRequest(from: PeerChannel, { correlation, fields }: FrameOf<'lease'>): void {
     const { batches, clock, space } = this.#deps
-    const [reads, roundTripMs, databaseOrder] = fields as LeaseRequest
+    const [reads, roundTripMs, databaseOrder] = fields
     const { id } = from.peer
     // Must run first, because it may revoke leases.
     const mayGrant = this.#mayGrant(id) && databaseOrder === databaseOrderOf(space)

@@ -10,7 +10,7 @@
  */
 import { ByteWriter } from '../../store/byte-writer.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
-import { EMPTY_BODY, type IncomingFrame, type Outcome } from '../../transport/link-ports.ts'
+import { EMPTY_BODY, type FrameOf, type OutcomeOf } from '../../transport/link-ports.ts'
 import type { Pool } from '../../transport/pool.ts'
 import { verbs } from '../../transport/verbs.ts'
 import type { ConsistentCopies } from '../atomic/consistent-copies.ts'
@@ -19,7 +19,7 @@ import { LEASE_MS } from '../ownership/failover-timing.ts'
 import { SERVING } from '../ownership/slot-roles.ts'
 import { KeyNames } from '../peer-port.ts'
 import type { Replica } from '../writes/replica.ts'
-import { databaseOrderOf, type LeaseReply, type LeaseRequest, usesLeases } from './lease-protocol.ts'
+import { databaseOrderOf, type LeaseRequest, usesLeases } from './lease-protocol.ts'
 
 export interface HeldLeasesDeps extends OwnerContext {
   readonly pool: Pick<Pool, 'send'>
@@ -184,10 +184,10 @@ export class HeldLeases {
     })
   }
 
-  #onReply(lease: HeldLease, outcome: Outcome, sentMs: number, sentWallMs: number): void {
+  #onReply(lease: HeldLease, outcome: OutcomeOf<'lease'>, sentMs: number, sentWallMs: number): void {
     if (outcome.kind === 'failed') return
     const { clock } = this.#deps
-    const [generation, last, stable, primaryWallMs] = outcome.fields as LeaseReply
+    const [generation, last, stable, primaryWallMs] = outcome.fields
     lease.roundTripMs = Math.min(lease.roundTripMs, clock.monotonicMs() - sentMs)
     // Back off only after a refused renewal. Without a lease, the read count overstates the benefit because it includes
     // constantly written slots.
@@ -221,7 +221,7 @@ export class HeldLeases {
     touched.clear()
   }
 
-  #onTouched({ bytes, end, start }: IncomingFrame): void {
+  #onTouched({ bytes, end, start }: FrameOf<'touched'>): void {
     const { clock, roles, space } = this.#deps
     const names = new KeyNames(bytes, start, end)
     space.nowMs = clock.wallMs()

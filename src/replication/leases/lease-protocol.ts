@@ -3,15 +3,16 @@
  */
 import type { Config } from '../../config/index.ts'
 import type { Keyspace } from '../../store/keyspace.ts'
+import type { ReplyFields, VerbFields } from '../../transport/verbs.ts'
 
 /**
  * The reads a lease saved (or would have) since the last request, the minimum round-trip time, and the
  * `databaseOrderOf` hash.
  */
-export type LeaseRequest = readonly [reads: number, roundTripMs: number, databaseOrder: number]
+export type LeaseRequest = VerbFields<'lease'>
 
 /** `last`: the last batch that the primary has sent to the replica. */
-export type LeaseReply = readonly [generation: number, last: number, stable: number, wallMs: number]
+export type LeaseReply = ReplyFields<'lease'>
 
 /** Generation 0 is never granted, so it signals a refusal. */
 export const REFUSED: LeaseReply = [0, 0, 0, 0]

@@ -174,7 +174,7 @@ export class DigestQuery {
     writeQuery(this.slots, this.#claimTerms, owner.indexes, body)
     const done = (outcome: Outcome) => this.#onOutcome(owner, nowMs, outcome)
     const deadlineMs = this.#endMs - nowMs
-    const fields = [this.#fingerprint]
+    const fields = [this.#fingerprint] as const
     peers.request(owner.peerId, verbs.digests, fields, body.bytes, deadlineMs, done, 0, body.length)
   }
 
@@ -194,7 +194,7 @@ export class DigestQuery {
 
   #onOutcome(owner: PeerRequest, sentMs: number, outcome: Outcome): void {
     const { peerId, indexes } = owner
-    const reply = outcome.kind === 'answer' ? this.#read(peerId, indexes, outcome) : undefined
+    const reply = outcome.kind === 'reply' ? this.#read(peerId, indexes, outcome) : undefined
     if (outcome.kind === 'failed' && outcome.reason === 'refused') this.#onRefusal(owner, sentMs)
     if (reply === undefined || this.#events.prepare === undefined) this.#finishRequest(reply)
     else this.#events.prepare(this, reply, (isDone) => this.#finishRequest(isDone ? reply : undefined))

@@ -4,7 +4,7 @@
 import { ByteWriter } from '../../store/byte-writer.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import type { Keyspace } from '../../store/keyspace.ts'
-import type { Outcome } from '../../transport/link-ports.ts'
+import type { OutcomeOf } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
 import type { OwnerContext } from '../ownership/context.ts'
 import { type KeyName, type PeerPort, READ_AS_CLAIMANT, READ_ENTRIES, writeKeyName } from '../peer-port.ts'
@@ -77,7 +77,7 @@ class KeyPull {
     const { deadlineMs, peers, replica } = this.#deps
     const body = new ByteWriter()
     for (let at = this.#next; at < this.#keys.length; at++) writeKeyName(this.#keys[at]!, body)
-    const done = (outcome: Outcome) => this.#onEntries(outcome)
+    const done = (outcome: OutcomeOf<'read'>) => this.#onEntries(outcome)
     const flags = READ_ENTRIES | (replica.tails?.isJointClaimant === true ? READ_AS_CLAIMANT : 0)
     peers.request(this.#peerId, verbs.read, [flags], body.bytes, deadlineMs(), done, 0, body.length)
   }
@@ -87,10 +87,10 @@ class KeyPull {
     this.#done(this.#pulled)
   }
 
-  #onEntries(outcome: Outcome): void {
+  #onEntries(outcome: OutcomeOf<'read'>): void {
     if (outcome.kind === 'failed') return this.#fail()
     const { counters, replica, wallMs } = this.#deps
-    const count = outcome.fields[0] as number
+    const [count] = outcome.fields
     if (count === 0 || count > this.#keys.length - this.#next) return this.#fail()
     const { applied, refusals } = replica.onTransfer(outcome.body, wallMs())
     const bytes = outcome.end - outcome.start

@@ -38,7 +38,7 @@ export function queryVersions<Key extends OwnedKey>(
     const body = new ByteWriter()
     for (const key of peerKeys) writeKeyName(key, body)
     const onEnd = (outcome: Outcome): void => {
-      if (outcome.kind === 'answer') {
+      if (outcome.kind === 'reply') {
         const input = new ByteReader(outcome.bytes, outcome.start, outcome.end)
         for (const key of peerKeys) {
           const [state, version, term] = [input.u8(), input.f64(), input.u32()]

@@ -12,7 +12,7 @@ import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { KeyState } from '../../store/key-state.ts'
 import type { Keyspace } from '../../store/keyspace.ts'
 import { payloadBytesMax } from '../../transport/frame.ts'
-import type { IncomingFrame, PeerChannel } from '../../transport/link-ports.ts'
+import type { FrameOf, PeerChannel } from '../../transport/link-ports.ts'
 import type { StableWrites } from '../ownership/context.ts'
 import { KeyNames, READ_AS_CLAIMANT, READ_AUTHORITATIVE, READ_VERSIONS } from '../peer-port.ts'
 import {
@@ -76,15 +76,16 @@ export class OwnerReplies {
   constructor(deps: OwnerRepliesDeps) {
     this.#deps = deps
     this.#keyState = new KeyState(deps.space)
-    deps.handlers.bind('digests', (from, arrival) => this.#onDigests(from, arrival))
-    deps.handlers.bind('versions', (from, arrival) => this.#onVersions(from, arrival))
-    deps.handlers.bind('offer', (from, arrival) => this.#onOffer(from, arrival))
-    deps.handlers.bind('removed', (from, arrival) => this.#onRemoved(from, arrival))
-    deps.handlers.bind('read', (from, arrival) => this.#onRead(from, arrival))
+    deps.handlers.bind('digests', (from, frame) => this.#onDigests(from, frame))
+    deps.handlers.bind('versions', (from, frame) => this.#onVersions(from, frame))
+    deps.handlers.bind('offer', (from, frame) => this.#onOffer(from, frame))
+    deps.handlers.bind('removed', (from, frame) => this.#onRemoved(from, frame))
+    deps.handlers.bind('read', (from, frame) => this.#onRead(from, frame))
   }
 
-  #onDigests(from: PeerChannel, { correlation, fields, bytes, start, end }: IncomingFrame): void {
-    if (fields[0] !== this.#deps.fingerprint()) return from.fail(correlation, 'placement differs')
+  #onDigests(from: PeerChannel, { correlation, fields, bytes, start, end }: FrameOf<'digests'>): void {
+    const [fingerprint] = fields
+    if (fingerprint !== this.#deps.fingerprint()) return from.fail(correlation, 'placement differs')
     const { claims, replica, space } = this.#deps
     const nowMs = this.#begin()
     const input = new ByteReader(bytes, start, end)
@@ -192,16 +193,16 @@ export class OwnerReplies {
     return this.#isAccepted
   }
 
-  #onVersions(from: PeerChannel, { correlation, fields }: IncomingFrame): void {
-    const slot = fields[0] as number
+  #onVersions(from: PeerChannel, { correlation, fields }: FrameOf<'versions'>): void {
+    const [slot, cursor] = fields
     if (slot >= SLOT_COUNT) return from.fail(correlation, 'no such slot')
-    if ((fields[1] as number) > CURSOR_MAX) return from.fail(correlation, 'no such cursor')
+    if (cursor > CURSOR_MAX) return from.fail(correlation, 'no such cursor')
     const nowMs = this.#begin()
-    const next = writePage(this.#deps.space, slot, fields[1] as number, nowMs, this.#out)
+    const next = writePage(this.#deps.space, slot, cursor, nowMs, this.#out)
     from.reply(correlation, [next], this.#out.bytes, 0, this.#out.length)
   }
 
-  #onOffer(from: PeerChannel, { correlation, bytes, start, end }: IncomingFrame): void {
+  #onOffer(from: PeerChannel, { correlation, bytes, start, end }: FrameOf<'offer'>): void {
     this.#begin()
     const list = new VersionList(new ByteReader(bytes, start, end))
     for (let index = 0; list.next(); index++) {
@@ -212,7 +213,7 @@ export class OwnerReplies {
     from.reply(correlation, [], this.#out.bytes, 0, this.#out.length)
   }
 
-  #onRemoved(from: PeerChannel, { correlation, bytes, start, end }: IncomingFrame): void {
+  #onRemoved(from: PeerChannel, { correlation, bytes, start, end }: FrameOf<'removed'>): void {
     this.#begin()
     const { space } = this.#deps
     const list = new VersionList(new ByteReader(bytes, start, end))
@@ -237,9 +238,9 @@ export class OwnerReplies {
     )
   }
 
-  #onRead(from: PeerChannel, { correlation, fields, bytes, start, end }: IncomingFrame): void {
+  #onRead(from: PeerChannel, { correlation, fields, bytes, start, end }: FrameOf<'read'>): void {
+    const [flags] = fields
     this.#begin()
-    const flags = fields[0] as number
     const names = new KeyNames(bytes, start, end)
     let count = 0
     for (; this.#out.length < this.limits.entriesBytes && names.next(); count++) {

@@ -408,7 +408,7 @@ export class ReadIndex {
       body.u32(term)
     }
     const done = (outcome: Outcome): void => {
-      const isValidReply = outcome.kind === 'answer' && this.#readRefusals(round, outcome)
+      const isValidReply = outcome.kind === 'reply' && this.#readRefusals(round, outcome)
       if (isValidReply && hasMarks) this.#marksSent.set(peerId, mark)
       if (isValidReply) {
         round.replyCount++
@@ -500,8 +500,9 @@ function bindVotes({ admitEffects, claims, clock, handlers, replica, roles, spac
   const onFlush = (database: number, version: number) => replica.onFlush(database, version, clock.wallMs())
   const refused = new ByteWriter()
   handlers.bind('read-index', (from, { bytes, correlation, end, fields, start }) => {
+    const hasFlushMarks = fields[0]
     const input = new ByteReader(bytes, start, end)
-    const isValid = fields[0] !== true || applyFlushMarks(input, space, onFlush)
+    const isValid = !hasFlushMarks || applyFlushMarks(input, space, onFlush)
     refused.clear()
     for (let index = 0; !input.isAtEnd && !input.isBroken; index++) {
       const slot = input.u16()

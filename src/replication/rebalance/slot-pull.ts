@@ -9,7 +9,7 @@
  */
 import { ByteReader } from '../../store/byte-writer.ts'
 import { KeyState } from '../../store/key-state.ts'
-import { EMPTY_BODY, type Outcome } from '../../transport/link-ports.ts'
+import { EMPTY_BODY, type OutcomeOf } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
 import { type ExchangeDeps, type PulledKeys, pullKeys } from '../owner-queries/key-pull.ts'
 import type { KeyName } from '../peer-port.ts'
@@ -49,16 +49,16 @@ export class SlotPull {
   #fetchPage(): void {
     const { counters, deadlineMs, peers } = this.#deps
     counters.pages++
-    const fields = [this.slot, this.#cursor]
+    const fields = [this.slot, this.#cursor] as const
     peers.request(this.peerId, verbs.versions, fields, EMPTY_BODY, deadlineMs(), (outcome) =>
       this.#onPage(outcome),
     )
   }
 
-  #onPage(outcome: Outcome): void {
+  #onPage(outcome: OutcomeOf<'versions'>): void {
     if (outcome.kind === 'failed') return this.#done(false)
     const { bytes, start, end } = outcome
-    const cursor = outcome.fields[0] as number
+    const [cursor] = outcome.fields
     if (cursor !== 0 && cursor <= this.#cursor) return this.#done(false)
     this.#cursor = cursor
     this.#deps.space.nowMs = this.#deps.wallMs()

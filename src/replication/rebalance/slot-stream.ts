@@ -9,7 +9,7 @@ import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { expiryTimeOf } from '../../store/tombstones.ts'
 import { payloadBytesMax } from '../../transport/frame.ts'
-import type { IncomingFrame, Outcome, PeerChannel } from '../../transport/link-ports.ts'
+import type { FrameOf, OutcomeOf, PeerChannel } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
 import type { ExchangeDeps, OwnerDeps } from '../owner-queries/key-pull.ts'
 import { REMOVALS } from '../owner-queries/owner-replies.ts'
@@ -64,7 +64,7 @@ export class SlotStream {
     counters.pages++
     const body = new ByteWriter()
     for (let at = this.#next; at < this.#slots.length; at++) body.u16(this.#slots[at]!)
-    const done = (outcome: Outcome) => this.#onReply(outcome)
+    const done = (outcome: OutcomeOf<'stream'>) => this.#onReply(outcome)
     peers.request(
       this.peerId,
       verbs.stream,
@@ -77,11 +77,11 @@ export class SlotStream {
     )
   }
 
-  #onReply(outcome: Outcome): void {
+  #onReply(outcome: OutcomeOf<'stream'>): void {
     if (!this.#isPending) assertionFailed('A slot stream gets one result for each request.')
     this.#isPending = false
     if (outcome.kind === 'failed') return this.#fail()
-    const [sentCount, cursor, isServing] = outcome.fields as [number, number, boolean]
+    const [sentCount, cursor, isServing] = outcome.fields
     const left = this.#slots.length - this.#next
     const hasProgressed = sentCount > 0 || cursor > this.#cursor
     if (sentCount > left || (sentCount === left && cursor !== 0) || !hasProgressed) return this.#fail()
@@ -146,18 +146,19 @@ export class SlotStreamSource {
 
   constructor(deps: OwnerDeps) {
     this.#deps = deps
-    deps.handlers.bind('stream', (from, arrival) => this.#onStream(from, arrival))
+    deps.handlers.bind('stream', (from, frame) => this.#onStream(from, frame))
   }
 
-  #onStream(from: PeerChannel, { correlation, fields, bytes, start, end }: IncomingFrame): void {
+  #onStream(from: PeerChannel, { correlation, fields, bytes, start, end }: FrameOf<'stream'>): void {
+    const [startCursor, afterVersion, isClaimant] = fields
     const { frameSlots } = this.limits
-    this.#afterVersion = fields[1] as number
+    this.#afterVersion = afterVersion
     this.#skippedCount = 0
     const out = this.#out
     out.clear()
     this.#deps.space.nowMs = this.#deps.clock.wallMs()
     const input = new ByteReader(bytes, start, end)
-    let cursor = fields[0] as number
+    let cursor = startCursor
     if (cursor >= 2 * REMOVALS) return from.fail(correlation, 'no such cursor')
     let sentCount = 0
     while (!input.isAtEnd && sentCount < frameSlots && this.#hasBudget) {
@@ -166,7 +167,7 @@ export class SlotStreamSource {
       cursor = this.#write(slot, cursor)
       if (cursor === 0) sentCount++
     }
-    this.#deps.replica.tails?.attach(out, fields[2] === true)
+    this.#deps.replica.tails?.attach(out, isClaimant)
     this.counters.bytes += out.length
     from.reply(correlation, [sentCount, cursor, this.#deps.isServing()], out.bytes, 0, out.length)
   }

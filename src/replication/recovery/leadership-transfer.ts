@@ -52,12 +52,13 @@ export class LeadershipTransfer {
   constructor(deps: LeadershipTransferDeps) {
     this.#deps = deps
     deps.handlers.bind('yield', (from, { correlation, fields }) => {
+      const [fingerprint, isReady] = fields
       const { id } = from.peer
       // The sender reports its readiness ahead of gossip, so two nodes that become ready simultaneously do not both
       // claim a slot.
-      if (fields[1] === true) this.#deps.onReady(id)
-      if (fields[0] !== this.#deps.fingerprint()) return from.fail(correlation, 'placement differs')
-      if (fields[1] === true) this.#yieldTo(id)
+      if (isReady) this.#deps.onReady(id)
+      if (fingerprint !== this.#deps.fingerprint()) return from.fail(correlation, 'placement differs')
+      if (isReady) this.#yieldTo(id)
       const reply = (): void => from.reply(correlation, [])
       this.#drain(() => deps.leases.whenStable(reply))
     })
@@ -116,7 +117,7 @@ export class LeadershipTransfer {
   #request(id: string, remainingMs: number, done: () => void): void {
     const retry = (): void => this.#request(id, remainingMs - RETRY_INTERVAL_MS, done)
     const { clock, fingerprint, peers, roles, selfId } = this.#deps
-    const fields = [fingerprint(), roles.mayBePrimary(selfId)]
+    const fields = [fingerprint(), roles.mayBePrimary(selfId)] as const
     peers.request(id, verbs.yield, fields, EMPTY_BODY, YIELD_MS, (outcome) => {
       const hasRefused = outcome.kind === 'failed' && outcome.reason === 'refused'
       // A node that is not ready cannot be primary under any placement, so do not retry it.

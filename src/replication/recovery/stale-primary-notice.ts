@@ -42,8 +42,9 @@ export class StalePrimaryNotices {
   constructor(deps: OwnerContext) {
     this.#deps = deps
     deps.handlers.bind('stale-primaries', (from, { correlation, bytes, end, fields, start }) => {
+      const [fingerprint] = fields
       // A notice under another placement is ignored: its sender may have been removed.
-      if (fields[0] !== this.#deps.fingerprint()) from.fail(correlation, 'placement differs')
+      if (fingerprint !== this.#deps.fingerprint()) from.fail(correlation, 'placement differs')
       else if (this.#onNotice(new ByteReader(bytes, start, end))) from.reply(correlation, [])
       else from.fail(correlation, 'not a list of terms')
     })
@@ -107,7 +108,7 @@ export class StalePrimaryNotices {
       body.u32(term)
     }
     const done = (outcome: Outcome): void => {
-      if (outcome.kind === 'answer' || table !== this.#table) return
+      if (outcome.kind === 'reply' || table !== this.#table) return
       for (const slot of slots) if (this.#sentTo[slot] === primary) this.#sentTo[slot] = NO_MEMBER
       this.#isDue = true
       this.#retryAtMs = nowMs + this.limits.retryDelayMs

@@ -212,7 +212,7 @@ export class ScrubPass {
     let pendingCount = requests.size
     for (const [peerId, request] of requests) {
       const onOutcome = (outcome: Outcome): void => {
-        if (outcome.kind === 'answer') readDigests(outcome.body, peerId, request.chunks)
+        if (outcome.kind === 'reply') readDigests(outcome.body, peerId, request.chunks)
         if (--pendingCount > 0 || this.isDone) return
         this.#isWaiting = false
         for (const chunk of chunks) this.#onChunk(chunk)

@@ -11,7 +11,7 @@ import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import { writeEntry } from '../../store/entry-codec.ts'
 import type { Keyspace } from '../../store/keyspace.ts'
 import { StreamId } from '../../store/streams/stream-id.ts'
-import type { IncomingFrame, PeerChannel } from '../../transport/link-ports.ts'
+import type { FrameOf, PeerChannel } from '../../transport/link-ports.ts'
 import type { MeshContext } from '../ownership/context.ts'
 import { type KeyName, KeyNames, writeKeyName } from '../peer-port.ts'
 import { type Chunk, ChunkDigester } from './chunk-digest.ts'
@@ -92,11 +92,11 @@ export class ScrubReplies {
   constructor({ handlers, space }: Pick<MeshContext, 'handlers' | 'space'>) {
     this.#space = space
     this.#digester = new ChunkDigester(space)
-    handlers.bind('scrub-digests', (from, arrival) => this.#onDigests(from, arrival))
-    handlers.bind('scrub-value', (from, arrival) => this.#onValue(from, arrival))
+    handlers.bind('scrub-digests', (from, frame) => this.#onDigests(from, frame))
+    handlers.bind('scrub-value', (from, frame) => this.#onValue(from, frame))
   }
 
-  #onDigests(from: PeerChannel, { bytes, correlation, end, start }: IncomingFrame): void {
+  #onDigests(from: PeerChannel, { bytes, correlation, end, start }: FrameOf<'scrub-digests'>): void {
     const { entries } = this.#space
     const input = new ByteReader(bytes, start, end)
     const out = new ByteWriter()
@@ -116,7 +116,7 @@ export class ScrubReplies {
     from.reply(correlation, [], out.bytes, 0, out.length)
   }
 
-  #onValue(from: PeerChannel, { bytes, correlation, end, start }: IncomingFrame): void {
+  #onValue(from: PeerChannel, { bytes, correlation, end, start }: FrameOf<'scrub-value'>): void {
     const names = new KeyNames(bytes, start, end)
     if (!names.next()) return from.fail(correlation, 'not a key')
     const space = this.#space
@@ -124,7 +124,7 @@ export class ScrubReplies {
     if (ref === 0) return from.fail(correlation, 'no such key')
     const out = new ByteWriter()
     writeEntry(space, ref, out)
-    const stamp = [space.entries.versionOf(ref), space.entries.termOf(ref)]
+    const stamp = [space.entries.versionOf(ref), space.entries.termOf(ref)] as const
     from.reply(correlation, stamp, out.bytes, 0, out.length)
     out.clear()
   }

@@ -8,7 +8,7 @@ import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import { readEntry } from '../../store/entry-codec.ts'
 import type { Keyspace } from '../../store/keyspace.ts'
 import { payloadBytesMax } from '../../transport/frame.ts'
-import type { Outcome } from '../../transport/link-ports.ts'
+import type { OutcomeOf } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
 import type { MeshContext } from '../ownership/context.ts'
 import { SERVING } from '../ownership/slot-roles.ts'
@@ -69,7 +69,7 @@ export class ScrubRepair {
     const { batches, peers, space } = this.#context
     const body = new ByteWriter()
     writeKeyName(name, body)
-    const onOutcome = (outcome: Outcome): void => {
+    const onOutcome = (outcome: OutcomeOf<'scrub-value'>): void => {
       if (outcome.kind === 'failed') return done({ refusal: 'the replica did not send its value' })
       const ref = this.#findWritable(name)
       if (ref === 0) return done({ refusal: NOT_WRITABLE })

@@ -13,7 +13,7 @@ import { empty } from '../../scheduling/reused-lists.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
 import type { Eviction } from '../../store/eviction/eviction.ts'
 import type { Span } from '../../tracing/spans.ts'
-import type { Callback, IncomingFrame } from '../../transport/link-ports.ts'
+import type { Callback, FrameOf } from '../../transport/link-ports.ts'
 import type { Pool } from '../../transport/pool.ts'
 import { verbs } from '../../transport/verbs.ts'
 import type { OwnerContext } from '../ownership/context.ts'
@@ -117,29 +117,32 @@ export class EffectFrames {
       isComplete: (slot) => completeSlots.isComplete(slot),
       isFull: () => eviction.isOverCeiling(),
     })
-    handlers.bind('effects', (from, arrival) => this.#onEffects(from.peer.id, arrival))
+    handlers.bind('effects', (from, frame) => this.#onEffects(from.peer.id, frame))
     handlers.bind('acknowledge', (from, { bytes, end, fields, start }) => {
-      const acknowledgement = decodeAcknowledgement(fields[0] as number, bytes, start, end)
+      const upTo = fields[0]
+      const acknowledgement = decodeAcknowledgement(upTo, bytes, start, end)
       if (acknowledgement !== undefined) this.batches.onAcknowledged(from.peer.id, acknowledgement)
     })
   }
 
-  #onEffects(sender: string, { bytes, end: marksEnd, fields, start }: IncomingFrame): void {
-    const end = start + (fields[4] as number)
+  #onEffects(sender: string, { bytes, end: marksEnd, fields, start }: FrameOf<'effects'>): void {
+    // Array destructuring would create an iterator for every batch.
+    const { 0: number, 1: previous, 2: floor, 3: isAwaited, 4: length, 5: stable } = fields
+    const end = start + length
     // Skip a malformed batch. The next one reveals the gap.
     if (end > marksEnd) return
     const batch = {
       sender,
-      number: fields[0] as number,
-      previous: fields[1] as number,
-      floor: fields[2] as number,
-      isAwaited: fields[3] as boolean,
+      number,
+      previous,
+      floor,
+      isAwaited,
       bytes,
       start,
       end,
     }
     const { atomic, held } = this.#listeners
-    held.onBatchProgress(sender, fields[5] as number)
+    held.onBatchProgress(sender, stable)
     if (end === marksEnd && !atomic.isWaiting(sender)) this.apply(batch, null)
     else atomic.onBatch(batch, marksEnd)
   }
@@ -210,9 +213,9 @@ export class EffectFrames {
     const names = this.#names
     names.clear()
     writeKeyName({ database, key }, names)
-    const fields = [READ_ENTRIES | READ_AUTHORITATIVE]
+    const fields = [READ_ENTRIES | READ_AUTHORITATIVE] as const
     const done: Callback = (outcome) =>
-      this.replica.onPulled(database, key, outcome.kind === 'answer' ? outcome.body : null, clock.wallMs())
+      this.replica.onPulled(database, key, outcome.kind === 'reply' ? outcome.body : null, clock.wallMs())
     peers.request(owner, verbs.read, fields, names.bytes, PULL_DEADLINE_MS, done, 0, names.length)
   }
 
@@ -230,7 +233,7 @@ export class EffectFrames {
     const link = this.#deps.pool.to(peerId)
     context.isFlushDelayed = !isUrgent
     this.#listeners.tracer?.beforeSend(peerId, number)
-    const fields = [number, previous, floor, isAwaited, length, frame.stable]
+    const fields = [number, previous, floor, isAwaited, length, frame.stable] as const
     const isSent = link?.send(verbs.effects, fields, bytes, 0, length + marksLength) ?? false
     context.isFlushDelayed = false
     if (isSent && !isUrgent) {

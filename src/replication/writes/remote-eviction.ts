@@ -46,11 +46,13 @@ export class MeshEviction implements RemoteEvictor {
     this.#eviction = eviction
     this.#deps = deps
     deps.handlers.bind('evict', (from, { correlation, fields }) => {
+      const [bytes] = fields
       const slots = this.#slotsSharedWith(from.peer.id)
-      from.reply(correlation, [eviction.evictFor(slots, fields[0] as number)])
+      from.reply(correlation, [eviction.evictFor(slots, bytes)])
     })
-    deps.handlers.bind('full', (from, { correlation, fields }) => {
-      if (fields[0] === true) this.#full.set(from.peer.id, fields[1] === true)
+    deps.handlers.bind('out-of-space', (from, { correlation, fields }) => {
+      const [isFull, isDiskFull] = fields
+      if (isFull) this.#full.set(from.peer.id, isDiskFull)
       else this.#full.delete(from.peer.id)
       this.#onFullPeers()
       from.reply(correlation, [])
@@ -128,8 +130,8 @@ export class MeshEviction implements RemoteEvictor {
 
   /** The notice is lost if the link drops; `onLinkUp` resends it. */
   #notifyPeer(id: string): void {
-    const fields = [this.#isFull || this.#isDiskFull, this.#isDiskFull]
-    this.#deps.peers.request(id, verbs.full, fields, EMPTY_BODY, DEADLINE_MS, () => {})
+    const fields = [this.#isFull || this.#isDiskFull, this.#isDiskFull] as const
+    this.#deps.peers.request(id, verbs.outOfSpace, fields, EMPTY_BODY, DEADLINE_MS, () => {})
   }
 
   #requestEviction(id: string, debt: EvictionDebt): void {
@@ -140,7 +142,7 @@ export class MeshEviction implements RemoteEvictor {
     debt.pendingBytes = bytes
     this.counters.requested++
     this.#deps.peers.request(id, verbs.evict, [bytes], EMPTY_BODY, DEADLINE_MS, (outcome) => {
-      const hasEvicted = outcome.kind === 'answer' && (outcome.fields[0] as number) > 0
+      const hasEvicted = outcome.kind === 'reply' && outcome.fields[0] > 0
       this.#endRequest(debt, hasEvicted)
     })
   }

@@ -6,8 +6,8 @@
 import { ByteWriter } from '../../store/byte-writer.ts'
 import { KeyState } from '../../store/key-state.ts'
 import { payloadBytesMax } from '../../transport/frame.ts'
-import type { IncomingFrame, Outcome, PeerChannel } from '../../transport/link-ports.ts'
-import { type VerbSpec, verbs } from '../../transport/verbs.ts'
+import type { FrameOf, OutcomeOf, PeerChannel } from '../../transport/link-ports.ts'
+import { type Verb, verbs } from '../../transport/verbs.ts'
 import type { MeshContext } from '../ownership/context.ts'
 import type { KeyName } from '../peer-port.ts'
 import { dropIfOversized, writeKeyState } from './entry-transfer.ts'
@@ -42,7 +42,7 @@ interface Transfer {
   readonly keys: readonly KeyName[]
   readonly result: TransferResult
   readonly done: (result: TransferResult) => void
-  readonly verb: VerbSpec
+  readonly verb: Verb<'transfer' | 'transfer-committed'>
   next: number
 }
 
@@ -66,8 +66,8 @@ export class Transfers {
     this.#deps = deps
     this.#replica = replica
     this.#keyState = new KeyState(deps.space)
-    deps.handlers.bind('transfer', (from, arrival) => this.#onTransfer(from, arrival, false))
-    deps.handlers.bind('confirmed', (from, arrival) => this.#onTransfer(from, arrival, true))
+    deps.handlers.bind('transfer', (from, frame) => this.#onTransfer(from, frame, false))
+    deps.handlers.bind('transfer-committed', (from, frame) => this.#onTransfer(from, frame, true))
   }
 
   /**
@@ -80,14 +80,14 @@ export class Transfers {
 
   /** Like `send`, for entries that a quorum is known to hold. The peer accepts them regardless of age. */
   sendConfirmed(peerId: string, keys: readonly KeyName[], done: (result: TransferResult) => void): void {
-    this.#send(peerId, keys, done, verbs.confirmed)
+    this.#send(peerId, keys, done, verbs.transferCommitted)
   }
 
   #send(
     peerId: string,
     keys: readonly KeyName[],
     done: (result: TransferResult) => void,
-    verb: VerbSpec,
+    verb: Verb<'transfer' | 'transfer-committed'>,
   ): void {
     const result = { isDone: true, bytes: 0, absent: 0, outdated: 0, late: 0, refused: 0 }
     this.#sendNext({ peerId, keys, result, done, verb, next: 0 })
@@ -109,7 +109,7 @@ export class Transfers {
     this.counters.bytesOut += out.length
     result.bytes += out.length
     const { deadlineMs } = this.limits
-    const done = (outcome: Outcome) => this.#onOutcome(transfer, outcome)
+    const done = (outcome: OutcomeOf<'transfer'>) => this.#onOutcome(transfer, outcome)
     this.#deps.peers.request(peerId, transfer.verb, [], out.bytes, deadlineMs, done, 0, out.length)
   }
 
@@ -126,20 +126,21 @@ export class Transfers {
     return false
   }
 
-  #onOutcome(transfer: Transfer, outcome: Outcome): void {
+  #onOutcome(transfer: Transfer, outcome: OutcomeOf<'transfer'>): void {
     const { result } = transfer
     if (outcome.kind === 'failed') {
       this.counters.failed++
       result.isDone = false
       return transfer.done(result)
     }
-    result.outdated += outcome.fields[1] as number
-    result.late += outcome.fields[2] as number
-    result.refused += outcome.fields[3] as number
+    const [, outdated, late, refused] = outcome.fields
+    result.outdated += outdated
+    result.late += late
+    result.refused += refused
     this.#sendNext(transfer)
   }
 
-  #onTransfer(from: PeerChannel, { correlation, body }: IncomingFrame, isConfirmed: boolean): void {
+  #onTransfer(from: PeerChannel, { correlation, body }: FrameOf<'transfer'>, isConfirmed: boolean): void {
     const nowMs = this.#deps.clock.wallMs()
     const { applied, refusals } = this.#replica.onTransfer(body, nowMs, isConfirmed ? 'confirmed' : 'sent')
     const countOf = (wanted: RefusalReason): number =>

@@ -7,7 +7,7 @@
  *
  * The notice that a wait is being served is sent before the effects. If this process dies without sending it, no other
  * owner has the pop, so the coordinator can safely retry elsewhere. Unserved waits end when their link closes. A reply
- * is retained until acknowledged, so that `unwait` on a later link can fetch it again (undelivered-pops.ts).
+ * is retained until acknowledged, so that `cancel-waits` on a later link can fetch it again (undelivered-pops.ts).
  *
  * If the coordinator is an owner, it also gets the reply directly after the effects (early-replies.ts). Otherwise a
  * crash of this node could leave it with the pop applied but the element undelivered, and a job queue would lose that
@@ -90,13 +90,13 @@ export class LocalWaits {
     this.#deps = deps
     this.#host = withSmallBuffers(deps.host)
     deps.handlers.bind('wait', (from, { body, correlation, fields }) => {
-      const [waitId, head, clientFlags] = fields as [number, number, number]
-      const permit = new WritePermit().set(from.fencing, fields[3] as number, fields[4] as number)
+      const [waitId, head, clientFlags, permitGeneration, permitDeadlineMs] = fields
+      const permit = new WritePermit().set(from.fencing, permitGeneration, permitDeadlineMs)
       const isAccepted = this.begin(from.peer, waitId, head, clientFlags, body, permit)
       from.reply(correlation, [isAccepted])
     })
-    deps.handlers.bind('unwait', (from, { correlation, fields }) => {
-      const [first, last] = fields as [number, number]
+    deps.handlers.bind('cancel-waits', (from, { correlation, fields }) => {
+      const [first, last] = fields
       this.end(from.peer.id, first, last)
       from.reply(correlation, [])
     })
@@ -214,12 +214,12 @@ export class LocalWaits {
       if (sharedBatch === 0 || length > EARLY_BYTES_MAX) continue
       this.#deps.peers.request(
         remoteAddress,
-        verbs.woken,
+        verbs.waitResult,
         [waitId, true, sharedBatch],
         bytes,
         DEADLINE_MS,
         (outcome) => {
-          wait.isDelivered ||= outcome.kind === 'answer'
+          wait.isDelivered ||= outcome.kind === 'reply'
         },
         0,
         length,
@@ -250,7 +250,7 @@ export class LocalWaits {
 
   onLinkUp(peerId: string): void {
     if (!this.#peersToNotify.delete(peerId)) return
-    this.#deps.peers.request(peerId, verbs.woken, [EVERY_WAIT, true, 0], NOTHING, DEADLINE_MS, () => {})
+    this.#deps.peers.request(peerId, verbs.waitResult, [EVERY_WAIT, true, 0], NOTHING, DEADLINE_MS, () => {})
   }
 
   #waitsOf(peerId: string): Map<number, ServedWait> {
@@ -273,8 +273,8 @@ export class LocalWaits {
     const { clock, peers, selfId } = this.#deps
     if (request === null) return
     if (peerId === selfId) return this.#woken(waitId, false, request.bytes)
-    peers.request(peerId, verbs.woken, [waitId, false, 0], request.bytes, DEADLINE_MS, (outcome) => {
-      if (outcome.kind === 'answer' || outcome.reason === 'closed' || tries === TRIES_MAX) return
+    peers.request(peerId, verbs.waitResult, [waitId, false, 0], request.bytes, DEADLINE_MS, (outcome) => {
+      if (outcome.kind === 'reply' || outcome.reason === 'closed' || tries === TRIES_MAX) return
       clock.after(RETRY_DELAY_MS, () => this.#sendRewritten(peerId, waitId, request, tries + 1))
     })
   }
@@ -282,7 +282,7 @@ export class LocalWaits {
   #sendServing(peerId: string, waitId: number): void {
     const { peers, selfId } = this.#deps
     if (peerId === selfId) this.#woken(waitId, false, NOTHING)
-    else peers.request(peerId, verbs.woken, [waitId, false, 0], NOTHING, DEADLINE_MS, () => {})
+    else peers.request(peerId, verbs.waitResult, [waitId, false, 0], NOTHING, DEADLINE_MS, () => {})
   }
 
   /** If the reply cannot be delivered but the link stays open, falls back to reporting an unknown outcome. */
@@ -298,8 +298,8 @@ export class LocalWaits {
       done()
       return this.#woken(waitId, true, reply)
     }
-    peers.request(peerId, verbs.woken, [waitId, true, 0], reply, DEADLINE_MS, (outcome) => {
-      if (outcome.kind === 'answer') done()
+    peers.request(peerId, verbs.waitResult, [waitId, true, 0], reply, DEADLINE_MS, (outcome) => {
+      if (outcome.kind === 'reply') done()
       else if (outcome.reason === 'closed' || tries === TRIES_MAX) done(outcome.reason)
       else
         clock.after(RETRY_DELAY_MS, () => this.#sendReply(peerId, waitId, OUTCOME_UNKNOWN, done, tries + 1))

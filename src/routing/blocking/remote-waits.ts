@@ -13,7 +13,7 @@
  * pop with the other replica. Such a wait is in doubt, and its client stays blocked, even past its timeout, until one
  * of these happens:
  *
- * - A new link is up: `unwait` fetches the reply or confirms that nothing was popped.
+ * - A new link is up: `cancel-waits` fetches the reply or confirms that nothing was popped.
  * - The primary was killed: once a quorum confirms its successor, the request moves there unless a pop was announced.
  * - An unresponsive primary is replaced: it may have popped, so the outcome is reported as unknown.
  * - WAIT_MS_MAX elapses: the outcome is reported as unknown.
@@ -25,8 +25,8 @@ import { ReplyPlaceholder } from '../../session/reply-placeholder.ts'
 import type { Session } from '../../session/session.ts'
 import { UNBLOCKED_ERROR } from '../../session/waiters.ts'
 import { NO_GENERATION } from '../../transport/link-fencing.ts'
-import type { Callback } from '../../transport/link-ports.ts'
-import { verbs } from '../../transport/verbs.ts'
+import type { OutcomeOf } from '../../transport/link-ports.ts'
+import { type VerbFields, verbs } from '../../transport/verbs.ts'
 import { clientFlagsOf, clientOf, headOf } from '../forwarding/forward-codec.ts'
 import { NOTHING } from '../forwarding/merge-replies.ts'
 import { errorReply, OUTCOME_UNKNOWN, UNREACHABLE } from '../forwarding/refusals.ts'
@@ -105,15 +105,15 @@ export class RemoteWaits {
     this.#deps = deps
     this.#firstId = Math.floor(deps.clock.wallMs()) * IDS_PER_MS
     this.#lastId = this.#firstId
-    deps.served.listen((waitId, isFinal, reply) => this.#onWoken(deps.selfId, waitId, isFinal, reply))
-    deps.handlers.bind('woken', (from, { body, correlation, fields }) => {
-      const [waitId, isFinal, batch] = fields as [number, boolean, number]
+    deps.served.listen((waitId, isFinal, reply) => this.#onResult(deps.selfId, waitId, isFinal, reply))
+    deps.handlers.bind('wait-result', (from, { body, correlation, fields }) => {
+      const [waitId, isFinal, batch] = fields
       if (batch !== 0 && !deps.replica.hasApplied(from.peer.id, batch))
         return from.fail(correlation, 'the batch of this early reply was not applied')
       from.reply(correlation, [])
       // The ack must be sent before the client gets the reply. See undelivered-pops.ts.
       if (isFinal && this.#byId.has(waitId)) from.flush()
-      this.#onWoken(from.peer.id, waitId, isFinal, Buffer.from(body), from.holdsOutput)
+      this.#onResult(from.peer.id, waitId, isFinal, Buffer.from(body), from.holdsOutput)
     })
   }
 
@@ -169,7 +169,7 @@ export class RemoteWaits {
     this.#bySession.delete(session)
     const { waitId, peerId } = wait
     this.#unregister(wait)
-    if (waitId !== 0) this.#sendUnwait(peerId, waitId)
+    if (waitId !== 0) this.#sendCancel(peerId, waitId)
   }
 
   onTick(nowMs: number): void {
@@ -193,11 +193,11 @@ export class RemoteWaits {
   /** Cancels waits that the peer still holds from closed links or from before this node restarted. */
   onLinkUp(peerId: string): void {
     const last = this.#lastStaleIds.get(peerId) ?? this.#firstId
-    const unwait = (range: readonly number[]): void =>
-      this.#deps.peers.request(peerId, verbs.unwait, range, NOTHING, DEADLINE_MS, () => {})
-    unwait([0, last])
+    const cancel = (range: VerbFields<'cancel-waits'>): void =>
+      this.#deps.peers.request(peerId, verbs.cancelWaits, range, NOTHING, DEADLINE_MS, () => {})
+    cancel([0, last])
     // If the wall clock was set back, the previous process used higher IDs.
-    if (!this.#lastStaleIds.delete(peerId)) unwait([this.#lastId + 1, Number.MAX_SAFE_INTEGER])
+    if (!this.#lastStaleIds.delete(peerId)) cancel([this.#lastId + 1, Number.MAX_SAFE_INTEGER])
   }
 
   #request(wait: Wait): void {
@@ -215,13 +215,13 @@ export class RemoteWaits {
     this.#byId.set(waitId, wait)
     if (peerId !== selfId) {
       const { deadlineMs, generation } = this.#deps.fences.issue(peerId)
-      const fields = [waitId, head, clientFlags, generation, deadlineMs]
+      const fields = [waitId, head, clientFlags, generation, deadlineMs] as const
       wait.mayPop = wait.isWrite && generation !== NO_GENERATION
-      const done: Callback = (outcome) => {
+      const done = (outcome: OutcomeOf<'wait'>): void => {
         if (this.#byId.get(waitId) !== wait) return
-        if (outcome.kind === 'answer') this.#onRegistered(wait, outcome.fields[0] === true)
+        if (outcome.kind === 'reply') this.#onRegistered(wait, outcome.fields[0])
         // The wait may still start on the primary. Cancel it and let the primary report the outcome.
-        else if (outcome.reason === 'deadline') this.#sendUnwait(peerId, waitId)
+        else if (outcome.reason === 'deadline') this.#sendCancel(peerId, waitId)
         else if (outcome.reason === 'closed') this.#onLinkLost(wait)
         else this.#onRefused(wait)
       }
@@ -249,7 +249,7 @@ export class RemoteWaits {
       if (reason === 'byTerm') return this.#onPrimaryReplaced(waitId)
       if (reason === 'byDeadline') return this.#onUnknownOutcome(wait)
       wait.doubt = 'fetching'
-      this.#sendUnwait(peerId, waitId)
+      this.#sendCancel(peerId, waitId)
     })
   }
 
@@ -284,7 +284,7 @@ export class RemoteWaits {
     })
   }
 
-  #onWoken(peerId: string, waitId: number, isFinal: boolean, reply: Buffer, isAckHeld = false): void {
+  #onResult(peerId: string, waitId: number, isFinal: boolean, reply: Buffer, isAckHeld = false): void {
     if (waitId === EVERY_WAIT) return this.#onForgotten(peerId)
     const wait = this.#byId.get(waitId)
     if (wait === undefined || wait.peerId !== peerId) return
@@ -303,7 +303,7 @@ export class RemoteWaits {
   /** The peer has lost a link, possibly unnoticed by this node. Requests the outcome of each wait on that peer. */
   #onForgotten(peerId: string): void {
     for (const { waitId, peerId: targetId } of [...this.#byId.values()]) {
-      if (targetId === peerId) this.#sendUnwait(peerId, waitId)
+      if (targetId === peerId) this.#sendCancel(peerId, waitId)
     }
   }
 
@@ -313,18 +313,18 @@ export class RemoteWaits {
     wait.cancelReply = cancelReply
     wait.dueMs = this.#deps.clock.monotonicMs() + CANCEL_TIMEOUT_MS
     this.#scheduleCheck(wait.dueMs)
-    this.#sendUnwait(wait.peerId, wait.waitId)
+    this.#sendCancel(wait.peerId, wait.waitId)
   }
 
-  /** Asks the primary to cancel the wait. The outcome arrives as a normal `woken` message. */
-  #sendUnwait(peerId: string, waitId: number, tries = 0): void {
+  /** Asks the primary to cancel the wait. The outcome arrives as a normal `wait-result` message. */
+  #sendCancel(peerId: string, waitId: number, tries = 0): void {
     const { clock, peers, selfId, served } = this.#deps
     if (peerId === selfId) return served.end(selfId, waitId, waitId)
-    peers.request(peerId, verbs.unwait, [waitId, waitId], NOTHING, DEADLINE_MS, (outcome) => {
+    peers.request(peerId, verbs.cancelWaits, [waitId, waitId], NOTHING, DEADLINE_MS, (outcome) => {
       const reason = outcome.kind === 'failed' ? outcome.reason : ''
       const wait = this.#byId.get(waitId)
       if (reason === 'overload' && tries < TRIES_MAX) {
-        clock.after(RETRY_DELAY_MS, () => this.#sendUnwait(peerId, waitId, tries + 1))
+        clock.after(RETRY_DELAY_MS, () => this.#sendCancel(peerId, waitId, tries + 1))
       } else if (wait !== undefined && reason === 'closed') this.#onLinkLost(wait)
       else if (wait !== undefined && reason !== '' && (wait.isServed || !wait.isWrite))
         this.#onUnknownOutcome(wait)

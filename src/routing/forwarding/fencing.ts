@@ -42,9 +42,9 @@ import type { ReadIndex } from '../../replication/reads/read-index.ts'
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { NO_GENERATION } from '../../transport/link-fencing.ts'
-import { EMPTY_BODY, type IncomingFrame, type PeerChannel } from '../../transport/link-ports.ts'
+import { type Correlation, EMPTY_BODY, type FrameOf, type PeerChannel } from '../../transport/link-ports.ts'
 import type { Pool } from '../../transport/pool.ts'
-import { verbs } from '../../transport/verbs.ts'
+import { type ReplyFields, verbs } from '../../transport/verbs.ts'
 import type { WritePermit } from './write-permit.ts'
 
 /** How long a write may take to start: longer than a request stays parked, and shorter than the timeout of its frame. */
@@ -116,7 +116,7 @@ export class Fencing {
     this.#deps = deps
     this.#nextGeneration()
     deps.handlers.bind('revoke-permits', (from, { correlation }) => this.#onRevoke(from, correlation))
-    deps.handlers.bind('confirm-primary', (from, arrival) => this.#onConfirmPrimary(from, arrival))
+    deps.handlers.bind('confirm-primary', (from, frame) => this.#onConfirmPrimary(from, frame))
   }
 
   onTick(nowMs: number): void {
@@ -249,7 +249,7 @@ export class Fencing {
     queried.add(peerId)
     this.#deps.pool.request(peerId, verbs.revokePermits, [], EMPTY_BODY, timeoutMs, (outcome) => {
       queried.delete(peerId)
-      if (outcome.kind === 'answer') this.#finish(probe, 'byLink')
+      if (outcome.kind === 'reply') this.#finish(probe, 'byLink')
     })
   }
 
@@ -267,7 +267,7 @@ export class Fencing {
     const body = new ByteWriter()
     for (const slot of slots) body.u16(slot)
     pool.request(primaryId, verbs.confirmPrimary, [], body.copy(), timeoutMs, (outcome) =>
-      onResult(outcome.kind === 'answer'),
+      onResult(outcome.kind === 'reply'),
     )
   }
 
@@ -282,14 +282,14 @@ export class Fencing {
     })
   }
 
-  #onRevoke(from: PeerChannel, correlation: number): void {
+  #onRevoke(from: PeerChannel, correlation: Correlation<ReplyFields<'revoke-permits'>>): void {
     if (this.#deps.pool.linkCountTo(from.peer.id) > 1)
       return from.fail(correlation, 'another link to this peer is still open')
     from.fencing.minGeneration = this.#nextGeneration()
     from.reply(correlation, [])
   }
 
-  #onConfirmPrimary(from: PeerChannel, { bytes, correlation, end, start }: IncomingFrame): void {
+  #onConfirmPrimary(from: PeerChannel, { bytes, correlation, end, start }: FrameOf<'confirm-primary'>): void {
     const input = new ByteReader(bytes, start, end)
     const slots: number[] = []
     while (!input.isAtEnd && !input.isBroken) slots.push(input.u16())

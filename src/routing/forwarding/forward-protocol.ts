@@ -25,13 +25,13 @@ import { ByteWriter } from '../../store/byte-writer.ts'
 import {
   type Callback,
   EMPTY_BODY,
-  type IncomingFrame,
-  type Outcome,
+  type FrameOf,
+  type OutcomeOf,
   type PeerChannel,
 } from '../../transport/link-ports.ts'
 import type { Pool } from '../../transport/pool.ts'
 import type { Verbs } from '../../transport/verb-handlers.ts'
-import { verbs } from '../../transport/verbs.ts'
+import { type ReplyFields, verbs } from '../../transport/verbs.ts'
 import { denyAllUser, restrictUser, TRUSTED, type User } from '../../users/user.ts'
 import { Forwards } from '../forwarding.ts'
 import { RefusedClients } from './client-order.ts'
@@ -92,7 +92,7 @@ export interface RequestListeners {
 interface FrameCall {
   peerId: string
   callback: ((outcome: ForwardOutcome) => void) | null
-  readonly onOutcome: Callback
+  readonly onOutcome: Callback<ReplyFields<'forward'>>
 }
 
 const POOL_SIZE_MAX = 64
@@ -166,9 +166,9 @@ export class ForwardProtocol {
     }
     this.backlog = new ReplyBacklog({
       clock,
-      queuedBytesTo: ({ generation: birth, id }) => {
+      queuedBytesTo: ({ generation, id }) => {
         const link = pool.linkHealth(id)
-        return link?.peer.generation === birth ? link.queuedBytes : undefined
+        return link?.peer.generation === generation ? link.queuedBytes : undefined
       },
       run: (peerId, body, flow, permit, done) => this.#serve(peerId, body, done, permit, flow),
       give: (buffer) => this.host.slabs.give(buffer),
@@ -194,7 +194,14 @@ export class ForwardProtocol {
         else this.#request(peerId, previous, body, length, callback, permit)
       },
       fetchReplies: (peerId, client, bytes, lengthMax, callback, permit, abandonedFrame) => {
-        const fields = [client, bytes, lengthMax, abandonedFrame, permit.generation, permit.deadlineMs]
+        const fields = [
+          client,
+          bytes,
+          lengthMax,
+          abandonedFrame,
+          permit.generation,
+          permit.deadlineMs,
+        ] as const
         pool.request(peerId, verbs.fetch, fields, EMPTY_BODY, DEADLINE_MS, relayTo(callback))
         deps.wake()
       },
@@ -267,30 +274,31 @@ export class ForwardProtocol {
   #bind(table: Verbs): void {
     table.bind('forward', (from, arrival) => {
       const { bytes, correlation, end, fields, start } = arrival
-      const { generation: birth, id } = from.peer
+      const previousFrame = fields[1]
+      const { generation, id } = from.peer
       if (rawRequestsOffset(bytes, start, end) < 0) return from.fail(correlation, MALFORMED_FRAME, true)
       const number = frameNumberOf(bytes, start)
-      if (this.#order.tryAccept(id, birth, fields[1] as number, number)) {
+      if (this.#order.tryAccept(id, generation, previousFrame, number)) {
         if (!from.peer.isEdge && hasRepeatable(bytes, start, end))
-          this.#deps.pool.context.recordAcceptedFrame(id, birth, number)
+          this.#deps.pool.context.recordAcceptedFrame(id, generation, number)
         return this.#onForward(from, arrival)
       }
       this.#outOfOrder.clear()
-      writeOutOfOrder(this.#order.lastOf(id, birth), this.#outOfOrder)
+      writeOutOfOrder(this.#order.lastOf(id, generation), this.#outOfOrder)
       from.reply(correlation, NO_LEASE, this.#outOfOrder.bytes, 0, this.#outOfOrder.length)
       this.#deps.wake()
     })
     table.bind('outcome', (from, { correlation, fields }) => {
-      this.#early.awaitOutcome(fields[0] as number, (body, length) => {
+      const [earlyNumber] = fields
+      this.#early.awaitOutcome(earlyNumber, (body, length) => {
         if (body === undefined) from.fail(correlation, 'the outcome is no longer known', true)
         else from.reply(correlation, [], body, 0, length)
         this.#deps.wake()
       })
     })
-    table.bind('fetch', (from, arrival) => {
-      const { correlation, fields } = arrival
-      const [client, bytes, lengthMax, abandonedFrame] = fields as [number, number, number, number]
-      const permit = new WritePermit().set(from.fencing, fields[4] as number, fields[5] as number)
+    table.bind('fetch', (from, { correlation, fields }) => {
+      const [client, bytes, lengthMax, abandonedFrame, permitGeneration, permitDeadlineMs] = fields
+      const permit = new WritePermit().set(from.fencing, permitGeneration, permitDeadlineMs)
       this.backlog.serve(
         from.peer.id,
         client,
@@ -315,7 +323,7 @@ export class ForwardProtocol {
     dropFirst(this.#toSend, count)
   }
 
-  #onForward(from: PeerChannel, arrival: IncomingFrame): void {
+  #onForward(from: PeerChannel, arrival: FrameOf<'forward'>): void {
     const frame = this.#frames.take()
     if (frame.run(from, arrival)) this.#toSend.push(frame)
   }
@@ -331,24 +339,25 @@ export class ForwardProtocol {
     const call = this.#calls.take()
     call.peerId = peerId
     call.callback = callback
-    const fields = [this.#deps.fingerprint(), previous, permit.generation, permit.deadlineMs]
+    const fields = [this.#deps.fingerprint(), previous, permit.generation, permit.deadlineMs] as const
     this.#deps.pool.request(peerId, verbs.forward, fields, body, DEADLINE_MS, call.onOutcome, 0, length)
   }
 
-  #onOutcome(call: FrameCall, outcome: Outcome): void {
+  #onOutcome(call: FrameCall, outcome: OutcomeOf<'forward'>): void {
     const { peerId } = call
     const callback = call.callback!
     call.callback = null
     this.#calls.give(call)
     if (outcome.kind === 'failed') return relayTo(callback)(outcome)
     const { bytes, end, fields } = outcome
-    if (fields[0] !== 0) this.#deps.held.onBatchProgress(peerId, fields[1] as number, fields[0] as number)
+    const { 0: lastBatch, 1: stableBatch } = fields
+    if (lastBatch !== 0) this.#deps.held.onBatchProgress(peerId, stableBatch, lastBatch)
     const lastAccepted = lastAcceptedOf(bytes, outcome.start, end)
     if (lastAccepted !== undefined) return callback({ kind: 'out-of-order', lastAccepted })
     const early = parseEarlyPrefix(bytes, outcome.start, end)
     const start = early === undefined ? outcome.start : outcome.start + EARLY_BYTES
     if (early === undefined || this.#deps.replica.hasApplied(peerId, early.batch))
-      callback({ kind: 'answer', bytes, start, end })
+      callback({ kind: 'reply', bytes, start, end })
     else this.#awaitOutcome(peerId, early.number, Buffer.from(bytes.subarray(start, end)), callback)
   }
 
@@ -370,9 +379,9 @@ export class ForwardProtocol {
     callback: (outcome: ForwardOutcome) => void,
   ): void {
     const onOutcome = relayTo((outcome) => {
-      if (outcome.kind !== 'answer') callback({ kind: 'failed', mayHaveRun: true, isOverloaded: false })
+      if (outcome.kind !== 'reply') callback({ kind: 'failed', mayHaveRun: true, isOverloaded: false })
       else if (outcome.start < outcome.end) callback(outcome)
-      else callback({ kind: 'answer', bytes: early, start: 0, end: early.length })
+      else callback({ kind: 'reply', bytes: early, start: 0, end: early.length })
     })
     this.#deps.pool.request(peerId, verbs.outcome, [number], EMPTY_BODY, DEADLINE_MS, onOutcome)
   }
@@ -382,7 +391,7 @@ export class ForwardProtocol {
     const copy = Buffer.from(body.subarray(0, length))
     const respond: RespondForwarded = (bytes, end) => {
       if (bytes === undefined) callback({ kind: 'failed', mayHaveRun: true, isOverloaded: false })
-      else callback({ kind: 'answer', bytes, start: 0, end })
+      else callback({ kind: 'reply', bytes, start: 0, end })
     }
     this.#deps.soon(() => this.#serve(this.#deps.selfId, copy, respond, LOCAL_PERMIT))
   }
@@ -403,9 +412,9 @@ export class ForwardProtocol {
 
 function relayTo(callback: (outcome: ForwardOutcome) => void): Callback {
   return (outcome) => {
-    if (outcome.kind === 'answer') {
+    if (outcome.kind === 'reply') {
       const { bytes, end, start } = outcome
-      return callback({ kind: 'answer', bytes, start, end })
+      return callback({ kind: 'reply', bytes, start, end })
     }
     const isOverloaded = outcome.reason === 'overload'
     const mayHaveRun = outcome.reason !== 'refused' && !isOverloaded

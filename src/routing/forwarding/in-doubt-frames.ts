@@ -23,7 +23,7 @@
  *            the next primary.
  */
 import type { MeshContext } from '../../replication/ownership/context.ts'
-import { EMPTY_BODY, type Outcome } from '../../transport/link-ports.ts'
+import { EMPTY_BODY, type OutcomeOf } from '../../transport/link-ports.ts'
 import { isAfter } from '../../transport/pending-requests.ts'
 import type { Pool } from '../../transport/pool.ts'
 import { verbs } from '../../transport/verbs.ts'
@@ -67,13 +67,13 @@ export class InDoubtFrames {
 
   constructor(deps: InDoubtDeps) {
     this.#deps = deps
-    deps.handlers.bind('taken', ({ peer }, { bytes, end, fields, start }) => {
+    deps.handlers.bind('frame-accepted', ({ peer }, { bytes, end, fields, start }) => {
+      const { 0: generation, 1: frameNumber } = fields
       const id = bytes.toString('latin1', start, end)
-      if (!peer.isEdge)
-        this.#onAccepted(peer.id, peer.generation, id, fields[0] as number, fields[1] as number)
+      if (!peer.isEdge) this.#onAccepted(peer.id, peer.generation, id, generation, frameNumber)
     })
-    deps.handlers.bind('last-taken', (from, { correlation, fields }) => {
-      const [primaryId, generation] = fields as [string, number]
+    deps.handlers.bind('last-accepted', (from, { correlation, fields }) => {
+      const [primaryId, generation] = fields
       const report = this.#reports.get(primaryId)
       if (report?.hasExited === false) return from.fail(correlation, 'the process may still be running')
       from.reply(correlation, [report?.generation === generation ? lastAcceptedOf(report, from.peer) : 0])
@@ -156,17 +156,17 @@ export class InDoubtFrames {
   #query(inquiry: Inquiry, id: string, generation: number): void {
     if (this.#statusQueries.get(inquiry.primaryId) !== inquiry) return
     const { clock, pool } = this.#deps
-    const onOutcome = (outcome: Outcome): void => {
+    const onOutcome = (outcome: OutcomeOf<'last-accepted'>): void => {
       if (outcome.kind === 'failed' && outcome.reason === 'refused')
         return void clock.after(RETRY_INTERVAL_MS, () => this.#query(inquiry, id, generation))
-      const number = outcome.kind === 'answer' ? (outcome.fields[0] as number) : 0
+      const number = outcome.kind === 'reply' ? outcome.fields[0] : 0
       if (number === 0) return this.#end(inquiry, undefined)
       inquiry.lastAccepted = laterOf(inquiry.lastAccepted, number)
       if (--inquiry.pendingCount! === 0) this.#end(inquiry, inquiry.lastAccepted)
     }
     pool.request(
       id,
-      verbs.lastTaken,
+      verbs.lastAccepted,
       [inquiry.primaryId, generation],
       EMPTY_BODY,
       INQUIRY_TIMEOUT_MS,

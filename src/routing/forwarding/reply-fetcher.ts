@@ -19,7 +19,7 @@ import type { ForwardItem, Frame } from './forward-frame.ts'
 import { ReplyBudget } from './reply-budget.ts'
 
 export interface ForwardReply {
-  readonly kind: 'answer'
+  readonly kind: 'reply'
   readonly bytes: Buffer
   readonly start: number
   readonly end: number
@@ -200,7 +200,7 @@ export class ReplyFetcher {
       return false
     fetch.undeliveredCount = 0
     fetch.nextBytes = 0
-    if (outcome.kind !== 'answer' || outcome.end === outcome.start)
+    if (outcome.kind !== 'reply' || outcome.end === outcome.start)
       this.#failFetch(fetch, isClientClosed ? undefined : MAYBE_RUN)
     else if (outcome.end - outcome.start !== LENGTH_BYTES)
       this.#onChunks(fetch, outcome.bytes, outcome.start, outcome.end)

@@ -6,7 +6,8 @@
 import type { ObjectPool } from '../../../resp/index.ts'
 import type { GrantedLeases } from '../../replication/leases/granted-leases.ts'
 import type { MeshContext } from '../../replication/ownership/context.ts'
-import type { IncomingFrame, PeerChannel } from '../../transport/link-ports.ts'
+import type { Correlation, FrameOf, PeerChannel } from '../../transport/link-ports.ts'
+import type { ReplyFields } from '../../transport/verbs.ts'
 import type { RefusedClients } from './client-order.ts'
 import type { EarlyReplies } from './early-replies.ts'
 import { frameNumberOf } from './forward-codec.ts'
@@ -17,7 +18,7 @@ import { WritePermit } from './write-permit.ts'
 
 export const MALFORMED_FRAME = 'malformed forward frame'
 /** The reply fields used while no replica holds a lease. */
-export const NO_LEASE = [0, 0]
+export const NO_LEASE: ReplyFields<'forward'> = [0, 0]
 
 interface ServedFrameDeps extends Pick<MeshContext, 'clock'> {
   readonly host: ForwardedHost
@@ -34,7 +35,7 @@ export class ServedFrame {
   readonly #forwarded: Forwarded
   #flow: FrameFlowControl | undefined
   #from: PeerChannel | null = null
-  #correlation = 0
+  #correlation: Correlation<ReplyFields<'forward'>> = 0
   #traced: FrameTracer | null = null
   /** The number by which the coordinator can query the outcome of early replies, or 0 if none were sent. */
   #earlyNumber = 0
@@ -54,8 +55,9 @@ export class ServedFrame {
   }
 
   /** Runs a well-formed frame. If this returns true, call `replyEarly` once this iteration's effects have been sent. */
-  run(from: PeerChannel, arrival: IncomingFrame): boolean {
+  run(from: PeerChannel, arrival: FrameOf<'forward'>): boolean {
     const { bytes, end, fields, start } = arrival
+    const { 2: permitGeneration, 3: permitDeadlineMs } = fields
     const { id } = from.peer
     const forwarded = this.#forwarded
     const { session } = forwarded
@@ -66,7 +68,7 @@ export class ServedFrame {
     this.#flow = this.#deps.backlog.flowOf(from.peer, frameNumberOf(bytes, start), this.#flow)
     this.#isInUse = session.maySuspend = true
     session.tracer = this.#traced
-    forwarded.permit.set(from.fencing, fields[2] as number, fields[3] as number)
+    forwarded.permit.set(from.fencing, permitGeneration, permitDeadlineMs)
     forwarded.begin(id, bytes, start, end, this.#flow).run()
     session.maySuspend = false
     if (forwarded.sharedBatch !== 0) return true
@@ -90,7 +92,8 @@ export class ServedFrame {
     if (replies === undefined) return from.fail(this.#correlation, MALFORMED_FRAME, true)
     const { leases } = this.#deps
     const { id } = from.peer
-    const fields = leases.count === 0 ? NO_LEASE : [leases.lastBatchFor(id), leases.stableFor(id)]
+    const fields: ReplyFields<'forward'> =
+      leases.count === 0 ? NO_LEASE : [leases.lastBatchFor(id), leases.stableFor(id)]
     from.reply(this.#correlation, fields, replies, 0, length)
   }
 

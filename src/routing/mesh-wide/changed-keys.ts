@@ -18,8 +18,14 @@ import { disconnect } from '../../session/logins.ts'
 import type { Session } from '../../session/session.ts'
 import type { Invalidation, Tracking, TrackingPeers } from '../../session/tracking.ts'
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
-import { EMPTY_BODY, type IncomingFrame, type Outcome, type PeerChannel } from '../../transport/link-ports.ts'
-import { verbs } from '../../transport/verbs.ts'
+import {
+  type Correlation,
+  EMPTY_BODY,
+  type FrameOf,
+  type OutcomeOf,
+  type PeerChannel,
+} from '../../transport/link-ports.ts'
+import { type ReplyFields, verbs } from '../../transport/verbs.ts'
 import { mayReadKey } from '../../users/user.ts'
 import { CLIENTS } from '../forwarding/forward-codec.ts'
 import { BriefWaits } from '../pubsub/brief-waits.ts'
@@ -35,7 +41,9 @@ interface Feed {
   readonly names: ByteWriter
   hasGap: boolean
   /** The pending long poll. */
-  request: { readonly from: PeerChannel; readonly correlation: number } | undefined
+  request:
+    | { readonly from: PeerChannel; readonly correlation: Correlation<ReplyFields<'changed-keys'>> }
+    | undefined
   /** When the last request arrived or was replied to. */
   sinceMs: number
 }
@@ -70,10 +78,11 @@ export class ChangedKeys implements TrackingPeers {
     this.#tracking = node.state.tracking
     this.#primaries = new Primaries(roles)
     this.#waits = new BriefWaits(clock.after)
-    handlers.bind('changed-keys', (from, arrival) => this.#onRequest(from, arrival))
+    handlers.bind('changed-keys', (from, frame) => this.#onRequest(from, frame))
     handlers.bind('invalidate', (from, { body, correlation, fields }) => {
+      const [publicId] = fields
       const messages = decodeInvalidations(new ByteReader(body, 0, body.length))
-      from.reply(correlation, [this.#tracking.sendRedirected(fields[0] as number, messages)])
+      from.reply(correlation, [this.#tracking.sendRedirected(publicId, messages)])
     })
   }
 
@@ -131,7 +140,7 @@ export class ChangedKeys implements TrackingPeers {
     const onEnded = this.#waits.begin(peerIds, WAIT_MS, () => done(found))
     for (const id of peerIds) {
       pool.request(id, verbs.invalidate, [publicId], EMPTY_BODY, DEADLINE_MS, (outcome) => {
-        if (outcome.kind === 'answer' && outcome.fields[0] === true) found = id
+        if (outcome.kind === 'reply' && outcome.fields[0]) found = id
         onEnded(id)
       })
     }
@@ -142,10 +151,10 @@ export class ChangedKeys implements TrackingPeers {
     const { node, pool, replication } = this.#deps
     const { redirectId, redirectPeerId } = session.tracker!
     const body = encodeInvalidations(messages)
-    const onOutcome = (outcome: Outcome): void => {
+    const onOutcome = (outcome: OutcomeOf<'invalidate'>): void => {
       if (node.state.clients.get(session.id) !== session) return
-      if (outcome.kind !== 'answer') disconnect(node.state, session, false)
-      else if (outcome.fields[0] !== true) this.#tracking.onRedirectBroken(session)
+      if (outcome.kind !== 'reply') disconnect(node.state, session, false)
+      else if (!outcome.fields[0]) this.#tracking.onRedirectBroken(session)
     }
     replication.leases.whenStable(() =>
       pool.request(redirectPeerId!, verbs.invalidate, [redirectId], body, DEADLINE_MS, onOutcome),
@@ -177,8 +186,8 @@ export class ChangedKeys implements TrackingPeers {
       if (feed.request !== undefined && (feed.hasGap || feed.names.length > 0)) this.#completePoll(feed)
   }
 
-  #onRequest(from: PeerChannel, { correlation, fields }: IncomingFrame): void {
-    const [number, isFirst, isUrgent] = fields as [number, boolean, boolean]
+  #onRequest(from: PeerChannel, { correlation, fields }: FrameOf<'changed-keys'>): void {
+    const [number, isFirst, isUrgent] = fields
     let feed = this.#feeds.get(from.peer.id)
     if (isUrgent)
       return feed?.number === number ? this.#send(feed, from, correlation) : from.reply(correlation, [true])
@@ -202,7 +211,7 @@ export class ChangedKeys implements TrackingPeers {
   }
 
   /** A client that gets the message may read the key again at a replica, which must have the write by then. */
-  #send(feed: Feed, from: PeerChannel, correlation: number): void {
+  #send(feed: Feed, from: PeerChannel, correlation: Correlation<ReplyFields<'changed-keys'>>): void {
     const { hasGap, names } = feed
     const body = hasGap ? EMPTY_BODY : names.copy()
     names.clear()
@@ -232,7 +241,7 @@ export class ChangedKeys implements TrackingPeers {
       EMPTY_BODY,
       DEADLINE_MS,
       (outcome) => {
-        const isReply = outcome.kind === 'answer'
+        const isReply = outcome.kind === 'reply'
         this.#onOutcome(outcome, hasReply)
         subscription.hasReply = isReply
         const isAwaited = this.#waiting.size > 0
@@ -248,9 +257,9 @@ export class ChangedKeys implements TrackingPeers {
     wake()
   }
 
-  #onOutcome(outcome: Outcome, isFailureGap: boolean): void {
-    const isReply = outcome.kind === 'answer'
-    if (isReply ? outcome.fields[0] === true : isFailureGap) this.#tracking.invalidateAll()
+  #onOutcome(outcome: OutcomeOf<'changed-keys'>, isFailureGap: boolean): void {
+    const isReply = outcome.kind === 'reply'
+    if (isReply ? outcome.fields[0] : isFailureGap) this.#tracking.invalidateAll()
     else if (isReply) this.#onNames(new ByteReader(outcome.body, 0, outcome.body.length))
     this.#tracking.flush()
   }

@@ -14,7 +14,7 @@ import { createInternalSession } from '../../session/internal-session.ts'
 import type { OtherNodes } from '../../session/other-nodes.ts'
 import type { Session } from '../../session/session.ts'
 import type { SlowLogEntry } from '../../stats/slow-log.ts'
-import type { IncomingFrame, PeerChannel } from '../../transport/link-ports.ts'
+import type { FrameOf, PeerChannel } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
 import { mayRun, type User } from '../../users/user.ts'
 import { RequestWriter } from '../forwarding/request-writer.ts'
@@ -52,7 +52,7 @@ export class MeshObservers implements OtherNodes {
     this.#waits = new BriefWaits(after)
     const relayId = (): string | undefined => edge?.relayId
     this.counts = new SubscriberCounts({ node: node.state, peers: pool, handlers, after, relayId, wake })
-    handlers.bind('node-command', (from, arrival) => this.#onCommand(from, arrival))
+    handlers.bind('node-command', (from, frame) => this.#onCommand(from, frame))
     this.#slowClients = new SlowClients(deps, after)
   }
 
@@ -107,15 +107,15 @@ export class MeshObservers implements OtherNodes {
         request,
         DEADLINE_MS,
         (outcome) => {
-          if (outcome.kind === 'answer') byPeer[at] = splitReplies(Buffer.from(outcome.body))
+          if (outcome.kind === 'reply') byPeer[at] = splitReplies(Buffer.from(outcome.body))
           onEnded(id)
         },
       )
     }
   }
 
-  #onCommand(from: PeerChannel, { body, correlation, fields }: IncomingFrame): void {
-    const [isResp3, shouldRelay] = fields as [boolean, boolean]
+  #onCommand(from: PeerChannel, { body, correlation, fields }: FrameOf<'node-command'>): void {
+    const [isResp3, shouldRelay] = fields
     const awaitLocalReply = this.#runLocally(body, isResp3, this.#deps.routing.requests.userOf(from.peer.id))
     if (awaitLocalReply === undefined) return from.fail(correlation, 'unknown command')
     // Forward the requests that local clients sent before a CLIENT PAUSE before acknowledging the pause.

@@ -65,21 +65,18 @@ export class MeshPubsub {
       clock: ports.clock,
     })
     ports.handlers.bind('publish', (from, { body, bytes, end, fields, start }) => {
-      if (from.peer.edgeUser === undefined)
-        return this.relay.onMessages(fields[0] as number, bytes, start, end)
+      const count = fields[0]
+      if (from.peer.edgeUser === undefined) return this.relay.onMessages(count, bytes, start, end)
       const allowed = this.#filterAllowed(from.peer.id, body, true)
-      this.relay.onMessages(fields[0] as number, allowed, 0, allowed.length)
+      this.relay.onMessages(count, allowed, 0, allowed.length)
     })
     ports.handlers.bind('edge-publish', (from, arrival) => {
       const { fields } = arrival
+      const [count] = fields
       const body = this.#filterAllowed(from.peer.id, arrival.body, true)
       if (from.peer.isEdge)
-        this.#relayToEdges(
-          countsOf(fields[0] as number, new ByteReader(body, 0, body.length)),
-          body,
-          from.peer.id,
-        )
-      else this.relay.onMessages(fields[0] as number, body, 0, body.length)
+        this.#relayToEdges(countsOf(count, new ByteReader(body, 0, body.length)), body, from.peer.id)
+      else this.relay.onMessages(count, body, 0, body.length)
     })
     ports.handlers.bind('delivered', (from, { correlation }) => {
       this.#whenDelivered(() => from.reply(correlation, []))
@@ -156,7 +153,7 @@ export class MeshPubsub {
    */
   #requestDeliveryAck(peerId: string, callback: (result: DeliveryStatus) => void): void {
     this.#ports.pool.request(peerId, verbs.delivered, [], EMPTY_BODY, Number.POSITIVE_INFINITY, (outcome) => {
-      if (outcome.kind === 'answer') callback('heard')
+      if (outcome.kind === 'reply') callback('heard')
       else callback(outcome.reason === 'overload' ? 'later' : 'gone')
     })
   }

@@ -57,19 +57,21 @@ export class ReplicaWaits implements ReplicaCounter {
     this.#deps = deps
     this.#primaries = new Primaries(roles)
     handlers.bind('count-replicas', (from, { correlation, fields }) => {
+      const [fingerprint, requiredCount, isAof] = fields
       const sendCount = (count: number): void => {
         from.reply(correlation, [count])
         deps.wake()
       }
-      if (fields[0] === this.#fingerprint) this.#count(fields[1] as number, fields[2] === true, sendCount)
+      if (fingerprint === this.#fingerprint) this.#count(requiredCount, isAof, sendCount)
       else sendCount(0)
     })
     handlers.bind('is-complete', (from, { correlation, fields }) => {
+      const [fingerprint, isAof] = fields
       replication.writes.acknowledge(from.peer.id)
       const { disk } = deps.node.state
-      const qualifies = fields[0] === this.#fingerprint && replication.recovery.missingCount === 0
-      if (disk === null) from.reply(correlation, [qualifies && fields[1] === false])
-      else if (fields[1] === true) disk.whenSynced(() => from.reply(correlation, [qualifies]))
+      const qualifies = fingerprint === this.#fingerprint && replication.recovery.missingCount === 0
+      if (disk === null) from.reply(correlation, [qualifies && !isAof])
+      else if (isAof) disk.whenSynced(() => from.reply(correlation, [qualifies]))
       else disk.whenCommitted(() => from.reply(correlation, [qualifies]))
     })
   }
@@ -144,7 +146,7 @@ export class ReplicaWaits implements ReplicaCounter {
           [this.#fingerprint, next, wait.isSynced],
           EMPTY_BODY,
           PRIMARY_DEADLINE_MS,
-          (outcome) => onCount(outcome.kind === 'answer' ? (outcome.fields[0] as number) : 0),
+          (outcome) => onCount(outcome.kind === 'reply' ? outcome.fields[0] : 0),
         )
       }
     }
@@ -215,7 +217,7 @@ export class ReplicaWaits implements ReplicaCounter {
         REPLICA_DEADLINE_MS,
         (outcome) => {
           if (remaining === 0) return
-          if (outcome.kind === 'answer' && outcome.fields[0] === true && this.#hasReplicated(id, lastSent))
+          if (outcome.kind === 'reply' && outcome.fields[0] && this.#hasReplicated(id, lastSent))
             holders.add(id)
           const count =
             fingerprint === this.#fingerprint ? this.#minReplicaCount((peerId) => holders.has(peerId)) : 0

@@ -7,7 +7,7 @@ import type { MeshDeps } from '../../mesh/deps.ts'
 import type { Clock } from '../../scheduling/clock.ts'
 import type { Session } from '../../session/session.ts'
 import type { SlowLogEntry } from '../../stats/slow-log.ts'
-import { verbs } from '../../transport/verbs.ts'
+import { type ReplyFields, verbs } from '../../transport/verbs.ts'
 import { NOTHING } from '../forwarding/merge-replies.ts'
 import { BriefWaits } from '../pubsub/brief-waits.ts'
 
@@ -34,7 +34,8 @@ export class SlowClients {
     this.#deps = deps
     this.#waits = new BriefWaits(after)
     deps.handlers.bind('client-name', (from, { correlation, fields }) => {
-      from.reply(correlation, this.#addressAndNameOf(fields[0] as number))
+      const [clientNumber] = fields
+      from.reply(correlation, this.#addressAndNameOf(clientNumber))
     })
   }
 
@@ -54,7 +55,7 @@ export class SlowClients {
     // The lookup is sent before the reply to the slow request, so the client is still connected.
     pool.request(peerId, verbs.clientName, [clientNumber], NOTHING, DEADLINE_MS, (outcome) => {
       this.#lookups.delete(key)
-      if (outcome.kind === 'answer') for (const logEntry of lookup.entries) fillIn(logEntry, outcome.fields)
+      if (outcome.kind === 'reply') for (const logEntry of lookup.entries) fillIn(logEntry, outcome.fields)
       for (const onEnded of lookup.listeners) onEnded(key)
     })
   }
@@ -75,6 +76,6 @@ export class SlowClients {
   }
 }
 
-function fillIn(entry: SlowLogEntry, [address, clientName]: readonly unknown[]): void {
+function fillIn(entry: SlowLogEntry, [address, clientName]: ReplyFields<'client-name'>): void {
   if (address !== '') Object.assign(entry, { address, clientName })
 }

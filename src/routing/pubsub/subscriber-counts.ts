@@ -15,7 +15,7 @@ import type { NodeState } from '../../session/node-state.ts'
 import type { Kind, Session } from '../../session/session.ts'
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import type { Verbs } from '../../transport/verb-handlers.ts'
-import { verbs } from '../../transport/verbs.ts'
+import { type VerbFields, verbs } from '../../transport/verbs.ts'
 import { NOTHING } from '../forwarding/merge-replies.ts'
 import { BriefWaits } from './brief-waits.ts'
 import { FRAME_BYTES } from './pubsub-relay.ts'
@@ -93,7 +93,7 @@ export class SubscriberCounts {
     monitors.onChange = () => this.#onChange(MONITORS)
     deps.handlers.bind('subscribers', (from, { body, correlation, fields }) => {
       const peer = this.#linked.get(from.peer.id)
-      const isApplied = peer !== undefined && this.#applyFrame(peer, fields as boolean[], body)
+      const isApplied = peer !== undefined && this.#applyFrame(peer, fields, body)
       if (isApplied) from.reply(correlation, [])
       else from.fail(correlation, 'the counts are malformed, or their link has closed')
     })
@@ -201,13 +201,13 @@ export class SubscriberCounts {
     const waiting = peer.changed.size === 0 ? peer.waiting.splice(0) : []
     peer.isRelay = peer.id === this.#deps.relayId()
     const { requestsResync } = peer
-    const fields = [peer.isFullSync, requestsResync, peer.isRelay]
+    const fields = [peer.isFullSync, requestsResync, peer.isRelay] as const
     peer.isFullSync = peer.requestsResync = false
     peer.inFlightFrames++
     const onOutcome = ({ kind }: { readonly kind: string }): void => {
       if (peer.inFlightFrames-- === IN_FLIGHT_FRAMES_MAX) this.#wake()
       this.#release(peer, waiting)
-      if (kind === 'answer') return
+      if (kind === 'reply') return
       peer.hasFailed = true
       peer.requestsResync ||= requestsResync
       this.#release(peer, peer.waiting.splice(0))
@@ -234,7 +234,7 @@ export class SubscriberCounts {
   /** Applies a frame. Returns false if it is malformed, in which case the counts before the error are still applied. */
   #applyFrame(
     peer: LinkedNode,
-    [isFullSync, requestsResync, isRelay]: readonly boolean[],
+    [isFullSync, requestsResync, isRelay]: VerbFields<'subscribers'>,
     body: Buffer,
   ): boolean {
     const wantsEdges = peer.isEdge && isRelay === true

@@ -62,11 +62,10 @@ export class FlushAndSwap {
   constructor(deps: RoutingDeps) {
     this.#deps = deps
     this.order = new DatabaseOrder(deps.node, deps.onDatabasesSwapped)
-    deps.handlers.bind('flush', (from, arrival) => {
-      const [number, version] = arrival.fields as [number, number]
-      if (number > DATABASE_COUNT) return from.fail(arrival.correlation, 'no such database')
-      const { correlation, fields } = arrival
-      const permit = new WritePermit().set(from.fencing, fields[2] as number, fields[3] as number)
+    deps.handlers.bind('flush', (from, { correlation, fields }) => {
+      const [number, version, permitGeneration, permitDeadlineMs] = fields
+      if (number > DATABASE_COUNT) return from.fail(correlation, 'no such database')
+      const permit = new WritePermit().set(from.fencing, permitGeneration, permitDeadlineMs)
       // "Everything present now" is an action, not a result: run late, it would remove writes that followed the flush.
       if (version === 0 && !permit.isValidAt(deps.clock.monotonicMs())) return from.fail(correlation, FENCED)
       const flushVersion = this.#flushLocal(number - 1, version)
@@ -77,10 +76,9 @@ export class FlushAndSwap {
       if (long !== null) from.fail(correlation, long.busyError)
       else this.#drainLocal(() => from.reply(correlation, []))
     })
-    deps.handlers.bind('order', (from, arrival) => {
-      const version = arrival.fields[0] as number
-      const isAccepted = isPossibleVersion(version) && this.order.offer(arrival.body, version)
-      const { correlation } = arrival
+    deps.handlers.bind('database-order', (from, { body, correlation, fields }) => {
+      const [version] = fields
+      const isAccepted = isPossibleVersion(version) && this.order.offer(body, version)
       if (isAccepted) deps.leases.whenStable(() => from.reply(correlation, []))
       else from.fail(correlation, 'malformed database order')
       this.#deps.space.hlc.observe(isAccepted ? version : 0)
@@ -295,9 +293,9 @@ export class FlushAndSwap {
   ): void {
     const { clock, fences, peers } = this.#deps
     const { deadlineMs, expiresMs, generation } = fences.issue(peerId)
-    const fields = [database + 1, version, generation, deadlineMs]
+    const fields = [database + 1, version, generation, deadlineMs] as const
     peers.request(peerId, verbs.flush, fields, NOTHING, DEADLINE_MS, (outcome) => {
-      if (outcome.kind === 'answer') callback(outcome.fields[0] as number)
+      if (outcome.kind === 'reply') callback(outcome.fields[0])
       else if (outcome.detail === FENCED && attempt < FLUSH_ATTEMPTS_MAX)
         this.#sendFlush(peerId, database, version, callback, attempt + 1)
       else if (version !== 0 || outcome.reason === 'refused' || outcome.reason === 'overload') callback(0)
@@ -308,8 +306,13 @@ export class FlushAndSwap {
 
   #sendOrder(peerId: string, callback: (version: number) => void): void {
     const { version } = this.order
-    this.#deps.peers.request(peerId, verbs.order, [version], this.order.bytes(), DEADLINE_MS, (outcome) =>
-      callback(outcome.kind === 'answer' ? version : 0),
+    this.#deps.peers.request(
+      peerId,
+      verbs.databaseOrder,
+      [version],
+      this.order.bytes(),
+      DEADLINE_MS,
+      (outcome) => callback(outcome.kind === 'reply' ? version : 0),
     )
   }
 

@@ -73,7 +73,7 @@ test('a peer refuses unknown and malformed requests', () => {
     ['copy', '{"key":1,"database":0}'],
   ]) {
     const reason = within(100, (done) =>
-      pool.request(peer.mesh.settings.id, verbs.manage, [name], Buffer.from(body!), 1000, (outcome) =>
+      pool.request(peer.mesh.settings.id, verbs.manage, [name!], Buffer.from(body!), 1000, (outcome) =>
         done(outcome.kind === 'failed' && outcome.reason),
       ),
     )

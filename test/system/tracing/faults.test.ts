@@ -7,7 +7,6 @@ import test from 'node:test'
 import { Log } from '../../../src/log/log.ts'
 import { OpenTelemetryTracer } from '../../../src/process/opentelemetry.ts'
 import { OPEN_SPANS_MAX } from '../../../src/tracing/spans.ts'
-import { verbs } from '../../../src/transport/verbs.ts'
 import { DataClient } from '../../simulation/data-client.ts'
 import { keyAt, SPREAD } from '../../simulation/data-helpers.ts'
 import { DataMesh } from '../../simulation/data-mesh.ts'
@@ -179,7 +178,7 @@ test('a malformed context from a peer loses only its span', () => {
   ]
   for (const damage of damages) {
     link.send = (verb, fields, body, ...range) =>
-      sendFrame(verb, fields, verb === verbs.forwardContexts ? damage(body!) : body, ...range)
+      sendFrame(verb, fields, verb.name === 'forward-contexts' ? damage(body!) : body, ...range)
     const trace = new Trace()
     assert.deepEqual(send(mesh, [`SET ${keyAt(mesh, 1)} v`], trace), ['+OK'])
     assert.deepEqual(trace.tree(), ['Set n0', '  Forward n0'])

@@ -175,7 +175,7 @@ test('a claim under an impossible term is not granted', () => {
       writeFlushMarks(first.space, out)
       writeQuery([slot], [term], [0], out)
     })
-    assert.equal(request(first, verbs.digests, [world.fingerprint], body), 'answer')
+    assert.equal(request(first, verbs.digests, [world.fingerprint], body), 'reply')
     return third.claims.termOf(slot)
   })
   assert.deepEqual(terms, [promised, promised, promised + 1])
@@ -270,12 +270,12 @@ test('a request for more tails than there are slots is refused', () => {
   const parts = { handlers, space, tails, primary: { update() {} }, snapshots: { write: () => true } }
   new TailRecovery(parts as unknown as TailRecoveryDeps)
   const results: string[] = []
-  const from = { reply: () => results.push('answer'), fail: () => results.push('failed') }
+  const from = { reply: () => results.push('reply'), fail: () => results.push('failed') }
   for (const count of [SLOT_COUNT, SLOT_COUNT + 1]) {
     const arrival = new IncomingFrame()
     const body = Buffer.alloc(11 * count)
     arrival.set(1, [], body, 0, body.length)
     handlers.handlerOf(verbs.collectTails.number)!(from as unknown as PeerChannel, arrival)
   }
-  assert.deepEqual(results, ['answer', 'failed'])
+  assert.deepEqual(results, ['reply', 'failed'])
 })

@@ -127,7 +127,7 @@ function replyAfter(harness: Harness, tookMs: number, isServing: boolean): void 
   harness.nowMs += tookMs
   const body = Buffer.alloc(1)
   const fields = [1, 0, isServing]
-  harness.requests.at(-1)!({ kind: 'answer', fields, body, bytes: body, start: 0, end: 1 } as never)
+  harness.requests.at(-1)!({ kind: 'reply', fields, body, bytes: body, start: 0, end: 1 } as never)
 }
 
 test('a stream pauses between frames when client latency rises at its source, except for slots with waiting requests', () => {

@@ -272,7 +272,7 @@ export class SimulatedOwner implements PeerPort {
     writeKeyName({ database, key }, body)
     const fields = [READ_ENTRIES | READ_AUTHORITATIVE]
     this.request(owner, verbs.read, fields, body.copy(), 200, (outcome) => {
-      const bytes = outcome.kind === 'answer' ? outcome.body : null
+      const bytes = outcome.kind === 'reply' ? outcome.body : null
       this.replica.onPulled(database, key, bytes, this.wallMs())
     })
   }

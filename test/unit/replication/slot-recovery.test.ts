@@ -530,7 +530,7 @@ test('malformed requests are refused without effect', () => {
   }
   world.run(300)
   assert.equal(outcomes.length, 2000)
-  assert.equal(outcomes.includes('failed') && outcomes.includes('answer'), true)
+  assert.equal(outcomes.includes('failed') && outcomes.includes('reply'), true)
   assert.deepEqual(dump(second.space), before)
 })
 
@@ -550,7 +550,7 @@ test('only a recovered owner serves an authoritative read', () => {
   request(READ_AUTHORITATIVE | READ_ENTRIES)
   request(READ_ENTRIES)
   world.run(100)
-  assert.deepEqual(outcomes, ['answer', 'failed', 'answer'])
+  assert.deepEqual(outcomes, ['reply', 'failed', 'reply'])
 })
 
 test('a primary that receives an entry of a higher term claims the slot again before it writes', () => {

@@ -128,7 +128,7 @@ test('notices with a different placement, malformed terms or impossible terms ar
   const high = slot >> 8
   assert.deepEqual(notify([low]), ['failed'])
   assert.deepEqual(notify([0xff, 0xff, 9, 0, 0, 0]), ['failed'])
-  assert.deepEqual(notify([low, high, 0xff, 0xff, 0xff, 0xff]), ['answer'])
+  assert.deepEqual(notify([low, high, 0xff, 0xff, 0xff, 0xff]), ['reply'])
   assert.deepEqual(notify([low, high, 9, 0, 0, 0], world.fingerprint + 1), ['failed'], 'of another placement')
   assert.deepEqual([first.claims.termOf(slot), first.serves(key)], [term, true])
 })

@@ -211,7 +211,7 @@ test('the memory of completed requests is reused', () => {
   const sendAndAnswer = (): void => {
     send('INCR a')
     forwards.flush()
-    requests.shift()!.callback({ kind: 'answer', bytes, start: 0, end: bytes.length })
+    requests.shift()!.callback({ kind: 'reply', bytes, start: 0, end: bytes.length })
   }
   sendAndAnswer()
   const made = recordAllocations(() => {

@@ -36,7 +36,7 @@ function lossyPair(lossShare: number, seed: number) {
           const numbers = [...own.toString('latin1', rawRequestsOffset(own)).matchAll(/k\r\n\$\d+\r\n(\d+)/g)]
           ran.push(...numbers.map((match) => Number(match[1])))
           const bytes = repliesTo(numbers.length)
-          clock.after(1, () => callback({ kind: 'answer', bytes, start: 0, end: bytes.length }))
+          clock.after(1, () => callback({ kind: 'reply', bytes, start: 0, end: bytes.length }))
         } else {
           const lastTaken = order.lastOf('a', BIRTH)
           clock.after(1, () => callback({ kind: 'out-of-order', lastAccepted: lastTaken }))

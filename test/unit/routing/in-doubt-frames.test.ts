@@ -30,9 +30,9 @@ function harness() {
     frames,
     links,
     taken: (id: string, number: number, peer: object = PRIMARY) =>
-      receive(peer, verbs.taken, [1, number], id),
+      receive(peer, verbs.frameAccepted, [1, number], id),
     lastTaken: (id: string, birth = 1, primary = PRIMARY) =>
-      receive({ id, birth }, verbs.lastTaken, [primary.id, primary.birth]),
+      receive({ id, birth }, verbs.lastAccepted, [primary.id, primary.birth]),
   }
 }
 

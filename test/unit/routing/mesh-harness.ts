@@ -567,7 +567,7 @@ export class HarnessNode {
     const bytes = body === undefined ? undefined : Buffer.from(body.subarray(0, length))
     this.#harness.deliver(() => {
       if (bytes === undefined) callback({ kind: 'failed', mayHaveRun: false, isOverloaded: false })
-      else callback({ kind: 'answer', bytes, start: 0, end: bytes.length })
+      else callback({ kind: 'reply', bytes, start: 0, end: bytes.length })
     })
   }
 

@@ -37,7 +37,7 @@ function setup() {
       for (const value of [0, place, length, offset]) body.u32(value)
       body.sizedText(text)
     }
-    requests.shift()!({ kind: 'answer', bytes: body.copy(), start: 0, end: body.length })
+    requests.shift()!({ kind: 'reply', bytes: body.copy(), start: 0, end: body.length })
   }
   const add = (place: number): void => {
     fetcher.add('p', CLIENT, frame, frame.items[place]!)
@@ -83,7 +83,7 @@ test('a malformed chunk ends the fetch, and the outcome of its request is unknow
     const body = new ByteWriter()
     for (const value of [0, 0, 3, 0]) body.u32(value)
     body.sizedText('abc')
-    return { kind: 'answer', bytes: body.copy().subarray(0, end), start: 0, end }
+    return { kind: 'reply', bytes: body.copy().subarray(0, end), start: 0, end }
   }
   const cases: ((one: ReturnType<typeof setup>) => void)[] = [
     ({ requests }) => requests.shift()!(cut(10)),

@@ -87,7 +87,7 @@ test('a peer that replies only to pings gets single requests, and all requests o
   })
   const outcomes: string[] = []
   const note = (outcome: Outcome) =>
-    outcomes.push(outcome.kind === 'answer' ? 'answer' : `${outcome.reason}: ${outcome.detail}`)
+    outcomes.push(outcome.kind === 'reply' ? 'reply' : `${outcome.reason}: ${outcome.detail}`)
   const request = () => a.pool.request('b', verbs.forward, [1, 0, 0, 0], Buffer.alloc(1), 500, note)
   for (let second = 0; second < 20; second++) {
     for (let i = 0; i < 10; i++) request()
@@ -103,7 +103,7 @@ test('a peer that replies only to pings gets single requests, and all requests o
     request()
     world.run(1000)
   }
-  assert.equal(outcomes.at(-1), 'answer')
+  assert.equal(outcomes.at(-1), 'reply')
   assert.equal(a.pool.linkHealth('b')?.circuit, 'closed')
 })
 

@@ -12,8 +12,8 @@ import { TransportHarness } from './transport-harness.ts'
 const body = Buffer.from('hello')
 
 function textOf(outcome: Outcome): string {
-  return outcome.kind === 'answer'
-    ? `answer ${outcome.body.toString('latin1')}`
+  return outcome.kind === 'reply'
+    ? `reply ${outcome.body.toString('latin1')}`
     : `${outcome.reason}: ${outcome.detail}`
 }
 
@@ -58,10 +58,10 @@ test('each request gets exactly one reply, in any order and at any time', () => 
   assert.deepEqual(outcomes, [])
   world.run(40)
   assert.deepEqual(outcomes, [
-    '0 answer at once',
-    '10 answer after 10',
-    '20 answer after 20',
-    '30 answer after 30',
+    '0 reply at once',
+    '10 reply after 10',
+    '20 reply after 20',
+    '30 reply after 30',
   ])
   assert.equal(a.pool.to('b')!.waitingCount, 0)
   assert.equal(b.pool.to('a')!.inboundCount, 0)
@@ -105,7 +105,7 @@ test('a request fails at its deadline, and a later reply is only counted', () =>
   world.run(60)
   assert.deepEqual(outcomes, ['short deadline: no reply in time'])
   world.run(300)
-  assert.equal(outcomes[1], 'long answer hello')
+  assert.equal(outcomes[1], 'long reply hello')
   assert.equal(a.pool.context.counters.lateAnswers, 1)
   assert.equal(a.pool.context.counters.requestsFailed.deadline, 1)
 })
@@ -157,16 +157,16 @@ test('pending requests are limited in count and bytes', () => {
   world.run(10)
   assert.deepEqual(outcomes.splice(0), [
     '4 overload: too many requests are waiting',
-    '1 answer hello',
-    '2 answer hello',
-    '3 answer hello',
+    '1 reply hello',
+    '2 reply hello',
+    '3 reply hello',
   ])
   request('x'.repeat(5000))
   request('y'.repeat(500))
   world.run(10)
   assert.deepEqual(outcomes.splice(0), [
     'yyyyyyyy overload: too many bytes are waiting',
-    'xxxxxxxx answer hello',
+    'xxxxxxxx reply hello',
   ])
   const { requestsFailed, requestsShed } = a.pool.context.counters
   assert.deepEqual([requestsFailed.overload, requestsShed], [2, 2])
@@ -183,8 +183,8 @@ test('an oversized request is sent if earlier ones are within the limit, with a 
   world.run(400)
   assert.deepEqual(outcomes.splice(0), [
     'yyyyyyyy overload: too many bytes are waiting',
-    '1 answer hello',
-    'xxxxxxxx answer hello',
+    '1 reply hello',
+    'xxxxxxxx reply hello',
   ])
 })
 
@@ -277,7 +277,7 @@ test('after its own pause a node does not treat its peers as silent', () => {
   link.onTick(world.clock.nowMs)
   assert.ok(link.isUp)
   world.run(100)
-  assert.deepEqual(outcomes, ['x answer hello'])
+  assert.deepEqual(outcomes, ['x reply hello'])
 })
 
 test('a handler that throws closes only its own link', () => {
@@ -326,7 +326,7 @@ test('replies without a request are only counted', () => {
   const node = world.node('a')
   const unknownPeer = new RawPeer(world, 'a')
   world.run(10)
-  unknownPeer.send(verbs.answer.number, 12345, [], body)
+  unknownPeer.send(verbs.reply.number, 12345, [], body)
   unknownPeer.send(verbs.failure.number, 12345, [0, 'so there'])
   world.run(10)
   assert.equal(node.pool.context.counters.lateAnswers, 2)
@@ -337,7 +337,7 @@ test('garbage after the handshake only closes the link', () => {
   for (let seed = 1; seed <= 150; seed++) {
     const world = new TransportHarness(undefined, seed)
     const node = world.node('a')
-    for (const name of ['publish', 'effects', 'gossip']) node.verbs.bind(name, () => {})
+    for (const name of ['publish', 'effects', 'gossip'] as const) node.verbs.bind(name, () => {})
     node.verbs.bind('forward', (from, { correlation }) => from.reply(correlation, [0, 0]))
     const unknownPeer = new RawPeer(world, 'a')
     world.run(5)

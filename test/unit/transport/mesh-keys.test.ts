@@ -104,7 +104,7 @@ for (const [name, id, before, after] of [
     }
     world.run(100)
     assert.deepEqual(served, [...Array(700).keys()])
-    assert.deepEqual(outcomes, Array(700).fill('answer'))
+    assert.deepEqual(outcomes, Array(700).fill('reply'))
     assert.deepEqual([data.events, dialler.events, data.pool.linksCount], [[`up ${id}`], ['up data'], 1])
   })
 

@@ -229,7 +229,7 @@ test('a leaving node replies to pending requests, sends no new ones, and is not 
   assert.equal(b.pool.send('a', verbs.gossip, [], body), false)
   assert.equal(b.pool.linksCount, 1)
   world.run(300)
-  assert.deepEqual(outcomes, ['answer'])
+  assert.deepEqual(outcomes, ['reply'])
   assert.equal(b.pool.linksCount, 0)
   assert.equal(a.pool.linksCount, 0)
   assert.equal(a.pool.counters.dials, 1)
@@ -260,6 +260,7 @@ test('verbs are declared once and bound once, except those of the link itself', 
   table.bind('gossip', () => {})
   assert.throws(() => table.bind('gossip', () => {}), /twice/)
   assert.throws(() => table.bind('hello', () => {}), /cannot be bound/)
+  // @ts-expect-error: no such verb
   assert.throws(() => table.bind('nonsense', () => {}), /cannot be bound/)
 })
 

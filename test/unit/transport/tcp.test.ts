@@ -114,8 +114,8 @@ test('requests of every size get replies over TCP, with both sides dialing', asy
       for (const size of sizes) {
         const sent = Buffer.alloc(size, size % 251)
         from.pool.request(to, verbs.forward, [1, 0, 0, 0], sent, 15000, (outcome) => {
-          assert.equal(outcome.kind, 'answer')
-          if (outcome.kind === 'answer') assert.ok(outcome.body.equals(sent))
+          assert.equal(outcome.kind, 'reply')
+          if (outcome.kind === 'reply') assert.ok(outcome.body.equals(sent))
           doneCount++
         })
       }
@@ -161,7 +161,7 @@ test('leaving over TCP loses no reply', async () => {
     })
     let bytes = 0
     a.pool.request('b', verbs.forward, [1, 0, 0, 0], Buffer.from('x'), 10000, (outcome) => {
-      bytes = outcome.kind === 'answer' ? outcome.end - outcome.start : -1
+      bytes = outcome.kind === 'reply' ? outcome.end - outcome.start : -1
     })
     await until(() => b.pool.isUp('a') && b.pool.to('a')!.inboundCount === 1)
     b.pool.leave()

@@ -96,7 +96,7 @@ test('requests of every size come back unchanged over TLS, in their order', asyn
       [0, 0, 0, 0],
       body,
       1000,
-      (outcome) => outcome.kind === 'answer' && replies.push(Buffer.from(outcome.body)),
+      (outcome) => outcome.kind === 'reply' && replies.push(Buffer.from(outcome.body)),
     )
   await eventually('all replies come', () => replies.length === bodies.length)
   assert.ok(replies.every((reply, at) => reply.equals(bodies[at]!)))

@@ -1,0 +1,122 @@
+/** The verbs that a link handles itself: the handshake, replies and connection management. All others are in verbs.ts. */
+import {
+  type FieldCheck,
+  isAddress,
+  isBytes,
+  isCount,
+  isFlag,
+  isId,
+  isName,
+  isOneOf,
+  isU32,
+  STAGES,
+} from '../../gossip/index.ts'
+import { longBodyBytesMax } from './frame.ts'
+import { empty, isText, long, notice, tuple } from './verb-spec.ts'
+
+export const nonceBytes = 16
+const proofBytes = 32
+const layoutLengthMax = 3000
+export const detailLengthMax = 200
+
+const isNonce: FieldCheck<Uint8Array> = (value) => value instanceof Uint8Array && value.length === nonceBytes
+
+type Introduction = readonly [
+  protocol: number,
+  cluster: string,
+  id: string,
+  generation: number,
+  address: string,
+  linkSerial: number,
+  keyId: string,
+  edgeUser: string,
+  isEdge: boolean,
+  isTracing: boolean,
+  isRenewal: boolean,
+  compression: string,
+  nonce: Uint8Array,
+]
+
+/**
+ * A node's identity. The protocol version must always remain the first field, so future versions can be distinguished
+ * from malformed frames.
+ */
+const introduction = tuple<Introduction>(
+  isU32, // protocol
+  isName(64), // mesh name
+  isId,
+  isCount, // process generation
+  isAddress, // listen address
+  isCount, // sender's serial number for this link
+  isText(8), // ID of the dialer's key; empty without a secret
+  isText(64), // edge key user; empty without an edge key
+  isFlag, // whether it is an edge node
+  isFlag, // whether it reads trace contexts
+  isFlag, // whether this link replaces one that still works
+  isText(80), // compression offer (compression.ts)
+  isNonce,
+)
+/**
+ * What a mesh requires of a node from another mesh: nothing, to stop serving, or to drop its keys and join
+ * (other-meshes.ts).
+ */
+export const DEMANDS = ['none', 'stop', 'stop-if-unknown', 'dissolve'] as const
+type MeshFields = [meshId: number, stage: (typeof STAGES)[number], demand: (typeof DEMANDS)[number]]
+/** The id of the sender's mesh, its stage there, and what it demands of a receiver in another mesh. */
+const mesh = tuple<MeshFields>(isCount, isOneOf(...STAGES), isOneOf(...DEMANDS))
+/** Proof of the secret (empty if there is none), the key layout, and the mesh fields. */
+const proof = tuple<[proof: Uint8Array, layout: string, ...MeshFields]>(
+  isBytes(proofBytes),
+  isText(layoutLengthMax),
+  ...mesh,
+)
+
+export const linkVerbs = {
+  hello: { number: 1, name: 'hello', fields: introduction, bodyBytesMax: 0, reply: undefined },
+  challenge: { number: 2, name: 'challenge', fields: introduction, bodyBytesMax: 0, reply: undefined },
+  /** The dialer's proof. */
+  proof: { number: 3, name: 'proof', fields: proof, bodyBytesMax: 0, reply: undefined },
+  /** The acceptor's proof. */
+  welcome: { number: 4, name: 'welcome', fields: proof, bodyBytesMax: 0, reply: undefined },
+  /** Why the handshake was refused. */
+  refusal: {
+    number: 5,
+    name: 'refusal',
+    fields: tuple<[reason: string]>(isName(32)),
+    bodyBytesMax: 0,
+    reply: undefined,
+  },
+  /**
+   * The sender will issue no new requests on this link. The reply confirms that everything sent earlier has been
+   * processed.
+   */
+  goodbye: {
+    number: 6,
+    name: 'goodbye',
+    fields: tuple<[reason: string]>(isName(32)),
+    bodyBytesMax: 0,
+    reply: empty,
+  },
+  /** A reply. Its fields and body are defined by the request's verb. */
+  reply: { number: 7, name: 'reply', fields: [], bodyBytesMax: longBodyBytesMax, reply: undefined },
+  /** Sent instead of a reply. Fields: reason code (FAILURES), message. */
+  failure: {
+    number: 8,
+    name: 'failure',
+    fields: tuple<[reason: number, detail: string]>(isU32, isText(detailLengthMax)),
+    bodyBytesMax: 0,
+    reply: undefined,
+  },
+  ping: { number: 9, name: 'ping', fields: [], bodyBytesMax: 0, reply: empty },
+  /** The sender has joined or bootstrapped a mesh since the handshake. All subsequent frames belong to that mesh. */
+  mesh: { number: 10, name: 'mesh', kind: 'control', fields: mesh, bodyBytesMax: 0, reply: undefined },
+  /** Body: another frame, with its long values compressed (compression.ts). */
+  compressed: { ...long, number: 11, name: 'compressed', fields: [] },
+  /** The sender's fencing token (routing/forwarding/fencing.ts): its generation, and its monotonic clock in milliseconds. */
+  fencingToken: {
+    ...notice,
+    number: 12,
+    name: 'fencing-token',
+    fields: tuple<[generation: number, monotonicMs: number]>(isCount, isCount),
+  },
+} as const
