@@ -48,7 +48,9 @@ export class SteadyLoad {
         client.command('GET', `${prefix}:${pairs % KEYS_PER_CLIENT}`)
         expected.push('OK', `value ${pairs}`)
       }
-      for (const [at, reply] of (await client.take(expected.length)).entries()) {
+      const replies = await client.take(expected.length)
+      if (replies.length < expected.length) throw new Error('the connection closed or timed out')
+      for (const [at, reply] of replies.entries()) {
         if (reply.type !== 'error' && String(reply.value) === expected[at]) this.doneCount++
         else this.failures.push(`${show(reply)} instead of ${expected[at]}`)
       }

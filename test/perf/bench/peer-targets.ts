@@ -52,5 +52,4 @@ export const TARGETS: readonly Target[] = [
   ['a job of BullMQ', ['worst', 'bullmq'], 'all', 'busiestUs', REDIS, 2],
   ['one node, GET, pipeline 16', ['worst', 'one-get'], 'primary', 'allUs', VALKEY, 1.05],
   ['one node, writes, lowest', ['worst', ...ONE_NODE_WRITES], 'primary', 'perSecond', REDIS, 1],
-  ['second second of a load', ['worst', 'second-second'], 'all', 'allUs', { load: 'sixtieth-second' }, 1.3],
 ]

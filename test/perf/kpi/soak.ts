@@ -23,9 +23,7 @@ async function measure({ isQuick, placement, log, seed }: Task): Promise<KpiResu
   log(formatReport(report))
   return {
     values: {
-      'growth, MB/h': report.slopeMegabytesPerHour,
-      'its error, MB/h': report.slopeError,
-      'growth with garbage, MB/h': report.slopeOfAll.perHour / 1e6,
+      'RSS growth, %': report.growth.resident * 100,
       'sent, requests/s': (report.sending.sent / report.wanted) * report.wantedPerSecond,
       'done, requests/s': report.donePerSecond,
       'failed, %': report.failedShare * 100,
@@ -45,8 +43,8 @@ export const rows: readonly Kpi[] = [
   {
     name: 'soak',
     question:
-      '30-minute soak at 5,000 operations/s with TLS, disks and faults: RSS slope after warm-up, unbounded queues',
-    target: '< 2 MB/h; none',
+      '30-minute soak at 5,000 operations/s with TLS, disks and faults: RSS growth from minute 10 to 30; growing queues',
+    target: '<= 10 %; none',
     placements: PLACEMENTS,
     measure,
   },

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { formatReport, hasPassed, type SoakReport } from './report.ts'
 
-const LEVEL = { perHour: 0, error: 0, minutes: 40 }
+const residentGrowth = (resident: number) => ({ resident, anonymous: 0, heap: 0, external: 0, store: 0 })
 const NOTHING = { resident: {}, anonymous: {}, heap: {}, external: {}, store: {} }
 
 const GOOD: SoakReport = {
@@ -15,8 +15,8 @@ const GOOD: SoakReport = {
   ...{ wantedPerSecond: 5000, donePerSecond: 4500, failedShare: 0.05, clientCpuShare: 0.2 },
   ...{ failures: {}, failuresAtTheEnd: {}, phases: { calm: { seconds: 2, figures: { done: 900 } } } },
   ...{ lost: 0, resurrected: 0, unread: 0, violations: [], leftOver: [], largest: {} },
-  ...{ slopeMegabytesPerHour: 1.5, slopeError: 0.5, slopeOfAll: LEVEL, megabytes: NOTHING },
-  slopes: { resident: LEVEL, anonymous: LEVEL, heap: LEVEL, external: LEVEL, store: LEVEL },
+  megabytes: NOTHING,
+  growth: residentGrowth(0.09),
   ...{ residentMegabytesMax: 150, limits: { hints: { now: 10, most: 100, shed: 2 } } },
 }
 
@@ -33,9 +33,8 @@ test('a soak fails for each single violation', () => {
     { violations: ['r:1 holds none of'] },
     { unread: 1 },
     { leftOver: ['node-1/7 hints 0 900'] },
-    { slopeMegabytesPerHour: 2.1 },
-    { slopeError: 2.1 },
-    { slopeMegabytesPerHour: Number.NaN, slopeError: Number.NaN },
+    { growth: residentGrowth(0.11) },
+    { growth: residentGrowth(Number.NaN) },
     { sending: { sent: 700, unsentNoLine: 0, unsentNoKey: 0, unsentLate: 300 } },
     { limits: { hints: { now: 100, most: 100, shed: 0 } } },
   ]
@@ -43,7 +42,7 @@ test('a soak fails for each single violation', () => {
 })
 
 test('a soak too short to estimate memory growth is judged by the other criteria', () => {
-  const short = { ...GOOD, minutes: 5, slopeMegabytesPerHour: Number.NaN, slopeError: Number.NaN }
+  const short = { ...GOOD, minutes: 5, growth: residentGrowth(Number.NaN) }
   assert.ok(hasPassed(short))
   assert.ok(!hasPassed({ ...short, unread: 1 }))
 })

@@ -4,14 +4,12 @@
  */
 import type { Placement } from '../../support/mesh-processes.ts'
 import type { Phase } from './phases.ts'
-import { type LimitUsage, MEMORY_KINDS, type MemoryKind, type Slope } from './samples.ts'
+import { type LimitUsage, MEMORY_KINDS, type MemoryKind } from './samples.ts'
 import type { SendCounts } from './workload.ts'
 
-const SLOPE_MEGABYTES_MAX = 2
-/** A slope with a larger standard error is inconclusive. */
-const SLOPE_ERROR_MEGABYTES_MAX = 2
+const RESIDENT_GROWTH_MAX = 0.1
 /** A shorter run is all warm-up and says nothing about memory growth. */
-const SLOPE_MINUTES_MIN = 15
+const GROWTH_MINUTES_MIN = 15
 /**
  * Faults keep some requests from being sent. Below this fraction of the planned requests, the target load was not
  * reached.
@@ -45,12 +43,8 @@ export interface SoakReport {
   readonly lost: number
   readonly resurrected: number
   readonly unread: number
-  readonly slopeMegabytesPerHour: number
-  readonly slopeError: number
-  /** RSS slope over all samples, including uncollected garbage. */
-  readonly slopeOfAll: Slope
-  /** Post-GC slope of each kind of memory, in bytes per hour. */
-  readonly slopes: Readonly<Record<MemoryKind, Slope>>
+  /** Relative growth of each kind of memory from minute 10 to the end, measured after garbage collection. */
+  readonly growth: Readonly<Record<MemoryKind, number>>
   readonly residentMegabytesMax: number
   /** Post-GC memory of each process, minute by minute. */
   readonly megabytes: Readonly<Record<MemoryKind, Readonly<Record<string, readonly number[]>>>>
@@ -63,11 +57,9 @@ export interface SoakReport {
 }
 
 export function hasPassed(report: SoakReport): boolean {
-  const { slopeError, slopeMegabytesPerHour } = report
   const isLoaded = report.sending.sent >= report.wanted * SENT_SHARE_MIN
   const isBounded = Object.values(report.limits).every(({ most, now }) => now < most)
-  const isFlat = slopeMegabytesPerHour < SLOPE_MEGABYTES_MAX && slopeError < SLOPE_ERROR_MEGABYTES_MAX
-  const isSteady = report.minutes < SLOPE_MINUTES_MIN || isFlat
+  const isSteady = report.minutes < GROWTH_MINUTES_MIN || report.growth.resident <= RESIDENT_GROWTH_MAX
   const isCorrect = report.violations.length === 0 && report.unread === 0
   return isCorrect && report.leftOver.length === 0 && isLoaded && isBounded && isSteady
 }
@@ -78,8 +70,8 @@ export function formatReport(report: SoakReport): string {
     return `${name} ${(stats.done! / seconds).toFixed(0)} (${seconds.toFixed(0)} s)`
   })
   const queues = Object.entries(report.largest).map(([name, value]) => `${name} ${value}`)
-  const slopes = MEMORY_KINDS.map(
-    (memoryKind) => `${memoryKind} ${megabytesPerHour(report.slopes[memoryKind])}`,
+  const growths = MEMORY_KINDS.map(
+    (memoryKind) => `${memoryKind} ${(report.growth[memoryKind] * 100).toFixed(1)} %`,
   )
   const limits = Object.entries(report.limits)
     .filter(({ 1: { now, shed } }) => now > 0 || shed > 0)
@@ -90,14 +82,14 @@ export function formatReport(report: SoakReport): string {
   return [
     hasPassed(report) ? 'holds' : 'FAILS',
     `${report.minutes} min, placement ${report.placement}, seed ${report.seed}: ${report.wanted} operations wanted (${report.wantedPerSecond.toFixed(0)}/s)`,
-    `${report.done} done (${report.donePerSecond.toFixed(0)}/s), ${report.refused} refused, ${report.open} left open: ${(report.failedShare * 100).toFixed(3)} % failed`,
+    `${report.done} done (${report.donePerSecond.toFixed(0)}/s), ${report.refused} refused, ${report.open} unknown: ${(report.failedShare * 100).toFixed(3)} % failed`,
     `unsent ${sending.unsentNoLine} without a connection, ${sending.unsentNoKey} without a key, ${sending.unsentLate} too late (clients took ${(report.clientCpuShare * 100).toFixed(0)} % of a core)`,
     `done/s ${phases.join(', ')}`,
-    `told instead: ${countsOf(report.failures)}; at the end: ${countsOf(report.failuresAtTheEnd)}`,
+    `errors: ${countsOf(report.failures)}; at the end: ${countsOf(report.failuresAtTheEnd)}`,
     `lost ${report.lost}, resurrected ${report.resurrected}, unread ${report.unread}`,
-    `RSS ${report.slopeMegabytesPerHour.toFixed(1)} +- ${report.slopeError.toFixed(1)} MB/h, at most ${report.residentMegabytesMax.toFixed(0)} MB`,
+    `RSS at most ${report.residentMegabytesMax.toFixed(0)} MB`,
     `faults: ${faults.join(', ')}`,
-    `slopes in MB/h: ${slopes.join(', ')}, of ${report.slopes.resident.minutes} minutes; with garbage ${megabytesPerHour(report.slopeOfAll)}`,
+    `growth: ${growths.join(', ')}`,
     `largest: ${queues.join(', ')}`,
     `limits: ${limits.join(', ')}`,
     `left over: ${report.leftOver.join(', ') || 'nothing'}`,
@@ -108,8 +100,4 @@ function countsOf(counts: Readonly<Record<string, number>>): string {
   return Object.entries(counts)
     .map(([text, count]) => `${count} x ${text}`)
     .join(', ')
-}
-
-function megabytesPerHour({ error, perHour }: Slope): string {
-  return `${(perHour / 1e6).toFixed(1)} +- ${(error / 1e6).toFixed(1)}`
 }

@@ -1,10 +1,8 @@
 /*
  * Analyzes periodic node samples to decide whether memory or a queue is growing.
  *
- * A restart resets memory, so each process is compared only with itself, excluding its warm-up. Garbage and the young
- * generation fluctuate by tens of megabytes, so the analysis takes the lowest sample of each minute and then the median
- * of all pairwise slopes. Samples taken right after a GC contain no garbage, so fewer are needed. The breakdown into
- * heap, buffers and store shows where growth comes from.
+ * A restart resets memory, so each process is compared only with itself. The breakdown into heap, buffers and store shows
+ * where growth comes from.
  */
 
 /** The first two are reported by the OS, the others by the process itself. All are in bytes. */
@@ -30,36 +28,26 @@ export interface Sample {
   readonly limits: ReadonlyMap<string, LimitUsage>
 }
 
-export interface Slope {
-  readonly perHour: number
-  /** Standard error: the true slope is within this distance about two times in three. */
-  readonly error: number
-  /** The number of minutes it is based on. */
-  readonly minutes: number
-}
-
 const MINUTE_MS = 60_000
-const HOUR_MS = 60 * MINUTE_MS
 
-/** Theil-Sen slope estimate over all processes, with the error from Kendall's variance. NaN if there is too little data. */
-export function slopeOf(samples: readonly Sample[], warmUpMs: number, kind: MemoryKind = 'resident'): Slope {
-  const slopes: number[] = []
-  let [minutes, variance] = [0, 0]
+/**
+ * Returns the largest relative growth of any process between `baselineMs` after the start of the run and the end. Processes that did
+ * not run for that whole time are ignored. NaN if there is none.
+ */
+export function growthOf(
+  samples: readonly Sample[],
+  baselineMs: number,
+  kind: MemoryKind = 'resident',
+): number {
+  const growths: number[] = []
   for (const series of groupByProcess(samples).values()) {
-    const minima = minuteMinima(series, kind).filter(({ atMs }) => atMs - series[0]!.atMs >= warmUpMs)
-    const count = minima.length
-    minutes += count
-    variance += (count * (count - 1) * (2 * count + 5)) / 18
-    for (const [at, from] of minima.entries()) {
-      for (const to of minima.slice(at + 1)) slopes.push(perHourBetween(from, to, kind))
-    }
+    const baseline = series.findLast(({ atMs }) => atMs - samples[0]!.atMs <= baselineMs)
+    const last = series.at(-1)!
+    const ranToEnd = samples.at(-1)!.atMs - last.atMs <= MINUTE_MS
+    if (baseline !== undefined && baseline !== last && ranToEnd)
+      growths.push(last.bytes[kind] / baseline.bytes[kind] - 1)
   }
-  slopes.sort((a, b) => a - b)
-  const at = (rank: number): number =>
-    slopes[Math.max(0, Math.min(slopes.length - 1, Math.round(rank)))] ?? NaN
-  const [middle, spread] = [(slopes.length - 1) / 2, Math.sqrt(variance) / 2]
-  const perHour = (at(Math.floor(middle)) + at(Math.ceil(middle))) / 2
-  return { perHour, error: (at(middle + spread) - at(middle - spread)) / 2, minutes }
+  return growths.length === 0 ? Number.NaN : Math.max(...growths)
 }
 
 /** Returns the peak of each gauge and of the open handle count. */
@@ -126,8 +114,4 @@ function minuteMinima(series: readonly Sample[], kind: MemoryKind): Sample[] {
   }
   lowest.delete(minuteOf(series.at(-1)!, series))
   return [...lowest.values()]
-}
-
-function perHourBetween(from: Sample, to: Sample, kind: MemoryKind): number {
-  return ((to.bytes[kind] - from.bytes[kind]) / (to.atMs - from.atMs)) * HOUR_MS
 }

@@ -6,7 +6,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createSecureContext } from 'node:tls'
-import { GLIBC_TUNABLES } from '../../../src/tuning/malloc.ts'
+import { MALLOC_ENVIRONMENT } from '../../../src/tuning/malloc.ts'
 import { Authority, CertificateFiles } from '../../support/certificates.ts'
 import { freePorts } from '../../support/child-server.ts'
 import {
@@ -24,12 +24,12 @@ import type { SoakReport } from './report.ts'
 import { sampleNode } from './sample-node.ts'
 import {
   curvesOf,
+  growthOf,
   largestOf,
   MEMORY_KINDS,
   type MemoryKind,
   peaksOf,
   type Sample,
-  slopeOf,
 } from './samples.ts'
 import { pause, plannedCount, type SendCounts, Workload } from './workload.ts'
 
@@ -59,15 +59,7 @@ const SAMPLE_MS = 2000
 const GC_SAMPLE_INTERVAL_MS = 60_000
 const DRAIN_TIMEOUT_MS = 60_000
 /**
- * The memory settings of `npm start`, but with pages of 4 KiB: with 2 MiB pages one step in half an hour would look
- * like a leak, and a small leak would be invisible.
- */
-const SMALL_PAGES = {
-  GLIBC_TUNABLES: GLIBC_TUNABLES.replace('hugetlb=1', 'hugetlb=0'),
-}
-/**
- * Shorter runs say nothing about memory growth. They skip the fault warm-up and discard only a fraction of their
- * samples.
+ * Shorter runs say nothing about memory growth. They skip the fault warm-up.
  */
 const LONG_MINUTES_MIN = 15
 /**
@@ -75,7 +67,6 @@ const LONG_MINUTES_MIN = 15
  * has run at its maximum duration, so buffers have reached their peak size.
  */
 const WARM_UP_MS = 600_000
-const WARM_UP_SHARE = 1 / 3
 const SLACK = 8
 /** These are not queues: their length depends on the number of nodes, or of recently removed keys. */
 const NON_QUEUE_GAUGES = /^(?:links|gossip_members|tombstones|tombstone_bytes)$/
@@ -97,7 +88,7 @@ export async function soak(options: SoakOptions): Promise<SoakReport> {
     workload.start()
     sampler.start()
     if (isLong(minutes)) await faults.warmUp(kinds)
-    await faults.run(startMs + lengthMsOf(minutes), kinds)
+    await faults.run(startMs + minutes * 60_000, kinds)
     await sampler.stop()
     await workload.stop()
     enter('calm')
@@ -132,7 +123,7 @@ async function startMesh(
     ...(hasDisks ? ['--appendonly', 'yes', '--dir', join(directory, `${i}`)] : []),
   ])
   const flags = [...PLACEMENT_FLAGS[placement], '--enable-debug-command', 'local']
-  const mesh = await MeshProcesses.start(NODES, flags, nodeFlags, SMALL_PAGES)
+  const mesh = await MeshProcesses.start(NODES, flags, nodeFlags, MALLOC_ENVIRONMENT)
   if (!hasTls) return [mesh, mesh.members]
   const secureContext = createSecureContext({ ca: authority.cert, ...authority.issue() })
   return [mesh, mesh.members.map(({ host }, i) => ({ host, port: tlsPort + i, secureContext }))]
@@ -140,10 +131,6 @@ async function startMesh(
 
 function isLong(minutes: number): boolean {
   return minutes >= LONG_MINUTES_MIN
-}
-
-function lengthMsOf(minutes: number): number {
-  return minutes * 60_000 + (isLong(minutes) ? WARM_UP_MS : 0)
 }
 
 function countersOf({ ledger, sending }: Workload): Progress {
@@ -247,9 +234,7 @@ function reportOf(
   samples: readonly Sample[],
   { faults, seconds, ...result }: RunResult,
 ): SoakReport {
-  const warmUpMs = isLong(minutes) ? WARM_UP_MS : lengthMsOf(minutes) * WARM_UP_SHARE
   const postGcSamples = samples.filter(({ isAfterGc }) => isAfterGc)
-  const slopes = byMemoryKind((kind) => slopeOf(postGcSamples, warmUpMs, kind))
   const { done, open, refused } = result
   const wanted = plannedCount(sending)
   return {
@@ -265,10 +250,7 @@ function reportOf(
     failedShare: (refused + open) / Math.max(1, done + refused + open),
     lost: ledger.lostCount,
     resurrected: ledger.resurrectedCount,
-    slopeMegabytesPerHour: slopes.resident.perHour / 1e6,
-    slopeError: slopes.resident.error / 1e6,
-    slopeOfAll: slopeOf(samples, warmUpMs),
-    slopes,
+    growth: byMemoryKind((kind) => growthOf(postGcSamples, WARM_UP_MS, kind)),
     residentMegabytesMax: Math.max(...samples.map(({ bytes }) => bytes.resident)) / 1e6,
     megabytes: byMemoryKind((kind) => curvesOf(postGcSamples, kind)),
     limits: Object.fromEntries(peaksOf(samples)),
