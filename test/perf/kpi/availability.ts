@@ -48,7 +48,7 @@ async function measureGaps(
   return {
     values: { 'worst, ms': worstMs, 'mean, ms': meanMs, runs: gapsMs.length, 'failed, %': failedMax * 100 },
     holds: worstMs < gapMsMax,
-    note: 'the longest wait of any key of the victim',
+    note: 'maximum over the keys of the failed node',
   }
 }
 
@@ -109,28 +109,28 @@ async function withLoss(task: Task): Promise<KpiResult> {
 export const rows: readonly Kpi[] = [
   {
     name: 'gap-kill',
-    question: 'How long keys of a node cannot be written after kill -9',
+    question: 'Write unavailability after kill -9',
     target: '< 1 s',
     placements: PLACEMENTS,
     measure: (task) => measureGaps(task, KILL_GAP_MS, (victim) => victim.kill()),
   },
   {
     name: 'gap-freeze',
-    question: 'How long keys of a node cannot be written after SIGSTOP',
+    question: 'Write unavailability after SIGSTOP',
     target: '< 3 s',
     placements: PLACEMENTS,
     measure: (task) => measureGaps(task, FREEZE_GAP_MS, (victim) => victim.freeze()),
   },
   {
     name: 'one-down',
-    question: 'QUORUM operations failing with one of three nodes down, from its kill on',
+    question: 'QUORUM error rate after one of three nodes is killed',
     target: '< 1 %',
     placements: PLACEMENTS,
     measure: withOneDown,
   },
   {
     name: 'packet-loss',
-    question: 'QUORUM operations failing while every tenth packet between three nodes is lost',
+    question: 'QUORUM error rate with 10 % packet loss between three nodes',
     target: '< 1 %',
     placements: PLACEMENTS,
     measure: withLoss,

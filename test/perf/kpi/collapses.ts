@@ -82,7 +82,7 @@ async function measure({ isQuick, log }: Task): Promise<KpiResult> {
   return {
     values: {
       errors: failed,
-      'longest wait of others against redis-server': worst,
+      'maximum latency of other clients / redis-server': worst,
       'slower than allowed': slow,
       scenes: scenarios.length + races.length,
     },
@@ -104,7 +104,7 @@ export const rows: readonly Kpi[] = [
   {
     name: 'collapses',
     question:
-      'Large values, long commands, full memory on a healthy mesh: errors that redis-server does not give, and waits of others',
+      'Large values, long commands, full memory on a healthy mesh: errors that redis-server does not give, and latency for other clients',
     target: '0; <= 2x',
     placements: ['spread'],
     measure,

@@ -101,7 +101,7 @@ async function measure({ isQuick, placement, log }: Task): Promise<KpiResult> {
     )
     return {
       values: {
-        'whole, s': recoveredMs / 1000,
+        'caught up, s': recoveredMs / 1000,
         'hints gone, s': drainedMs / 1000,
         written,
         hinted,
@@ -119,7 +119,7 @@ export const rows: readonly Kpi[] = [
   {
     name: 'hint-drain',
     question:
-      'How long an owner lacks what it missed in five minutes away at 2,000 writes/s, with `evict-timeout` at ten minutes',
+      'Catch-up time after a five-minute outage at 2,000 writes/s, with `evict-timeout` at ten minutes',
     target: '< 30 s',
     placements: PLACEMENTS,
     measure,

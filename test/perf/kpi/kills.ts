@@ -50,7 +50,7 @@ async function measure({ isQuick, placement, log, seed }: Task): Promise<KpiResu
         'failed, %': failedShare * 100,
         kills,
         operations: doneCount,
-        'longest until whole, s': longestMs / 1000,
+        'longest recovery, s': longestMs / 1000,
       },
       holds: ledger.violations.length === 0 && unread === 0,
     }

@@ -239,7 +239,7 @@ async function frozenLeaseHolder(task: Task): Promise<KpiResult> {
 export const rows: readonly Kpi[] = [
   {
     name: 'growth',
-    question: 'A cache of 1 M keys under load grows from 3 nodes to 5 and back, without an order',
+    question: 'A cache of 1 M keys under load grows from 3 nodes to 5 and back, with automatic placement',
     target: '0 failed, 0 wrong nils, wait < 1 s, balance <= 2 %',
     placements: ['together'],
     measure: (task) => withCache(task, 3, task.isQuick ? ['--spread-after', '1'] : [], growth),
@@ -247,28 +247,28 @@ export const rows: readonly Kpi[] = [
   {
     name: 'failovers',
     question:
-      'Together, with 1 M keys under load: the longest wait when the primary dies, in a rolling restart, and for a successor that has missed a tenth of the keys',
+      'Maximum latency with 1 M keys under load when the primary dies, in a rolling restart, and for a successor that has missed a tenth of the keys',
     target: '< 300 ms, < 300 ms, < 1.5 s',
     placements: ['together'],
     measure: (task) => withCache(task, 3, [], failovers),
   },
   {
     name: 'second-node',
-    question: 'The longest wait when one node with 1 M keys under load gets a second one',
+    question: 'Maximum latency when a second node joins a loaded node with 1 M keys',
     target: '< 300 ms, 0 failed',
     placements: ['together'],
     measure: (task) => withCache(task, 1, [], secondNode),
   },
   {
     name: 'frozen-holder',
-    question: 'The longest wait of a write when a replica with a lease freezes, and how many writes wait',
+    question: 'Maximum write latency when a replica with a lease freezes, and how many writes wait',
     target: '<= 110 ms, once',
     placements: ['together'],
     measure: frozenLeaseHolder,
   },
   {
     name: 'full-mesh',
-    question: 'Together and full: errors and claims while 1 M new keys evict the old ones',
+    question: 'Errors and elections at maxmemory while 1 M new keys evict the old ones',
     target: '0 failed, 0 claimed',
     placements: ['together'],
     measure: (task) => {

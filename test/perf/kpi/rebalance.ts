@@ -116,7 +116,7 @@ function joinOf(task: Task): Promise<Join> {
 export const rows = [
   {
     name: 'join',
-    question: 'What do clients notice of the join of a fourth node with 1 M keys under load?',
+    question: 'Client impact when a fourth node joins, with 1 M keys under load',
     target: '0 failed, 0 wrong nils',
     placements: ['spread'],
     async measure(task: Task) {
@@ -134,7 +134,7 @@ export const rows = [
   {
     name: 'hand-off-speed',
     question:
-      'How fast does a newcomer get its keys, unthrottled, with values of 100 bytes; and beside clients, for whom it gives way, what do they notice?',
+      'Rebalancing throughput for 100-byte values, idle and under load, and its effect on client latency',
     target: '>= 200,000 keys/s, p99 < 3x',
     placements: ['spread'],
     async measure(task: Task) {
@@ -144,7 +144,7 @@ export const rows = [
       return {
         values: {
           'alone, keys/s': Math.round(idle.keysPerSecond),
-          'beside clients, keys/s': Math.round(keysPerSecond),
+          'under load, keys/s': Math.round(keysPerSecond),
           'p99 before, ms': before.p99Ms,
           'p99 ratio': ratio,
         },
@@ -154,13 +154,12 @@ export const rows = [
   },
   {
     name: 'join-balance',
-    question:
-      'How evenly do primaries lie after a join, and how many copies moved against the fewest possible?',
+    question: 'Primary balance after a join, and copies moved relative to the minimum',
     target: '<= 2 %, <= 1.15x',
     placements: ['spread'],
     async measure(task: Task) {
       const { imbalance, movedRatio } = await joinOf(task)
-      const values = { 'imbalance, %': imbalance, 'moved against the fewest': movedRatio }
+      const values = { 'imbalance, %': imbalance, 'moved / minimum': movedRatio }
       return { values, holds: imbalance <= 2 && movedRatio <= 1.15 }
     },
   },

@@ -121,7 +121,7 @@ function diverged(task: Task): Promise<KpiResult> {
     return {
       values: {
         'time, s': seconds,
-        'transferred against diverged': ratio,
+        'transferred / diverged': ratio,
         diverged: lost,
         'versions listed': after.listed - before.listed,
         bytes: after.bytes - before.bytes,
@@ -150,7 +150,7 @@ function clean(task: Task): Promise<KpiResult> {
     const bytes = (after.bytes - before.bytes) / CLEAN_CYCLES
     const areClean = after.clean - before.clean === CLEAN_CYCLES
     return {
-      values: { 'processor time of both owners, ms': Math.max(0, cycleMs), 'bytes on the wire': bytes },
+      values: { 'CPU time of both owners, ms': Math.max(0, cycleMs), 'bytes on the wire': bytes },
       holds: areClean && cycleMs < CLEAN_CPU_MS && bytes < CLEAN_BYTES,
       note: `${keys.toLocaleString('en-US')} keys, mean of ${CLEAN_CYCLES} cycles`,
     }
@@ -160,14 +160,14 @@ function clean(task: Task): Promise<KpiResult> {
 export const rows: readonly Kpi[] = [
   {
     name: 'repair-diverged',
-    question: '1 % of 1 M keys diverged by hand: time to equal digests; keys transferred against diverged',
+    question: 'Repair time with 1 % of 1 M keys diverged; keys transferred per diverged key',
     target: '< 30 s (the sync interval); <= 1.2',
     placements: ['spread'],
     measure: diverged,
   },
   {
     name: 'repair-clean',
-    question: 'Clean cycle of two equal owners with 1 M keys',
+    question: 'Cost of an anti-entropy cycle between two identical replicas with 1 M keys',
     target: '< 5 ms CPU, < 1 KiB on the wire',
     placements: ['spread'],
     measure: clean,

@@ -38,7 +38,7 @@ async function measure(
     log(`${partitions} partitions in ${runs} runs, ${operations} operations, ${failed.length} runs failed`)
   }
   return {
-    values: { 'runs with a broken promise': failed.length, runs, partitions, operations },
+    values: { 'runs with a violation': failed.length, runs, partitions, operations },
     holds: failed.length === 0,
     note: `seeds ${seed} to ${seed + runs - 1}${failed.length === 0 ? '' : `, failed: ${failed.join(' ')}`}`,
   }
@@ -60,14 +60,15 @@ export const rows: readonly Kpi[] = [
   },
   {
     name: 'lasting-splits',
-    question: 'The same: 40 splits of five nodes that last until the smaller side is given up, five copies',
+    question:
+      'Writes lost, deletes undone: 40 partitions of five nodes that last until the minority is evicted, five copies',
     target: '0',
     placements: PLACEMENTS,
     measure: (task) => measureLongPartitions(task, 5, 5),
   },
   {
     name: 'lasting-splits-three-copies',
-    question: 'The same with three copies, where both others of a copy may be given up at once',
+    question: 'As above with three copies, so that two owners of a slot may be evicted together',
     target: '0',
     placements: PLACEMENTS,
     measure: (task) => measureLongPartitions(task, 5, 3),

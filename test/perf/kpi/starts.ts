@@ -35,14 +35,15 @@ async function measure({ isQuick, log }: Task): Promise<KpiResult> {
     }
   }
   const values = { failed, 'failed before': failedBefore, writes, starts }
-  const slowest = { 'slowest, ms': readyMs.quiet, 'slowest beside busy processes, ms': readyMs.busy }
+  const slowest = { 'slowest, ms': readyMs.quiet, 'slowest under CPU contention, ms': readyMs.busy }
   return { values: { ...values, ...slowest }, holds: failed === 0 }
 }
 
 export const rows: readonly Kpi[] = [
   {
     name: 'starts',
-    question: 'Three nodes started at the same moment: writes refused or left open after the first "ready"',
+    question:
+      'Three nodes started at the same moment: writes refused or with an unknown outcome after the first "ready"',
     target: '0',
     placements: ['together'],
     measure,
