@@ -20,17 +20,3 @@ export function compareAges(a: Aged, b: Aged): number {
   }
   return compareAddresses(a.address, b.address)
 }
-
-/** atomr's order compares the bare numbers, so a member that was never up counts as the oldest. */
-export function compareAgesAtomr(a: Aged, b: Aged): number {
-  return a.upNumber - b.upNumber || compareAddresses(a.address, b.address)
-}
-
-export function oldest<M extends Aged>(
-  members: Iterable<M>,
-  compare: (a: Aged, b: Aged) => number = compareAges,
-): M | undefined {
-  let found: M | undefined
-  for (const member of members) if (found === undefined || compare(member, found) < 0) found = member
-  return found
-}

@@ -3,8 +3,7 @@
  *
  * Statuses, generations, reachability rows and removal records all grow monotonically. The merge is their least upper
  * bound, so it is commutative, associative and idempotent, and a stale peer cannot undo anything. A partial state
- * merges like a full one, provided it contains the members it references. The seen set applies to one exact version, so
- * only members that have seen the merged result stay in it.
+ * merges like a full one, provided it contains the members it references.
  */
 
 import type { GenerationId } from '../member.ts'
@@ -14,14 +13,7 @@ import type { MeshState, Removal, StateMember, VectorClock } from './mesh-state.
 import { isSameRow, keepSubjects, newerRow, type Records, rowEnd } from './reachability.ts'
 import { changeMembers, type Members, type MembersPool } from './roster.ts'
 import { SeenSet } from './seen-set.ts'
-import {
-  addDigests,
-  cacheRecordsDigest,
-  recordHash,
-  recordsDigest,
-  stateDigest,
-  subtractDigests,
-} from './state-digest.ts'
+import { addDigests, cacheRecordsDigest, recordHash, recordsDigest, subtractDigests } from './state-digest.ts'
 import { EMPTY_CLOCK, mergeClocks, prune } from './vector-clock.ts'
 
 export type Removals = ReadonlyMap<string, Removal>
@@ -53,14 +45,6 @@ export interface Touched {
 export interface Merged {
   readonly state: MeshState
   readonly touched: Touched
-}
-
-/** Returns the least upper bound of both states, with a merged seen set. Commutative. */
-export function merge(a: MeshState, b: MeshState): MeshState {
-  const { state } = mergeContent(a, b)
-  const digest = stateDigest(state)
-  const seen = [...(stateDigest(a) === digest ? a.seen : []), ...(stateDigest(b) === digest ? b.seen : [])]
-  return { ...state, seen: SeenSet.of(state.members, seen) }
 }
 
 /** Merges a state, or a part of one, into the local one. The caller updates the seen set. */

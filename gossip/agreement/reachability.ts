@@ -77,32 +77,6 @@ export function withRow(records: Records, observerId: string, row: Records): Rec
   return [...records.slice(0, start), ...row, ...records.slice(end)]
 }
 
-/** The observer's status for one subject; reachable if it has no record. */
-export function statusSeenBy(records: Records, observerId: string, subjectId: string): ReachabilityStatus {
-  return rowOf(records, observerId).find((entry) => entry.subjectId === subjectId)?.status ?? 'reachable'
-}
-
-/** Adds one observation. Returns the same table if nothing changes, or if the subject is terminated, which is final. */
-export function observe(
-  records: Records,
-  observerId: string,
-  subjectId: string,
-  status: ReachabilityStatus,
-): Records {
-  const statuses = new Map(rowOf(records, observerId).map((entry) => [entry.subjectId, entry.status]))
-  const former = statuses.get(subjectId) ?? 'reachable'
-  if (former === status || former === 'terminated') return records
-  statuses.set(subjectId, status)
-  return withRow(records, observerId, makeRow(observerId, rowVersion(records, observerId) + 1, statuses))
-}
-
-/** The worst status that any observer reports for the subject. */
-export function subjectStatus(records: Records, subjectId: string): ReachabilityStatus {
-  let worst: ReachabilityStatus = 'reachable'
-  for (const entry of records) if (entry.subjectId === subjectId) worst = worseStatus(worst, entry.status)
-  return worst
-}
-
 /** All members that are not reachable according to the accepted observers. */
 export function unreachableSubjects(
   records: Records,
@@ -114,12 +88,6 @@ export function unreachableSubjects(
     subjects.set(entry.subjectId, worseStatus(subjects.get(entry.subjectId) ?? 'reachable', entry.status))
   }
   return subjects
-}
-
-export function unreachableFrom(records: Records, observerId: string): readonly string[] {
-  return rowOf(records, observerId)
-    .filter((entry) => entry.status !== 'reachable')
-    .map((entry) => entry.subjectId)
 }
 
 export function observersOf(records: Records, subjectId: string): readonly string[] {

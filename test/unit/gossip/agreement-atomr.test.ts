@@ -2,9 +2,10 @@
  * Tests atomr-compatible mode against the specification. Each row of the specification's tables is one test, for easy
  * comparison with the original.
  */
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { compareAges, compareAgesAtomr, oldest } from '../../../gossip/agreement/ages.ts'
+import { compareAges } from '../../../gossip/agreement/ages.ts'
 import { LeaderHandover } from '../../../gossip/agreement/agreement.ts'
 import { isConvergedAtomr } from '../../../gossip/agreement/convergence.ts'
 import { pickGossipTarget } from '../../../gossip/agreement/disseminator.ts'
@@ -17,17 +18,17 @@ import {
   statusAfterLeave,
 } from '../../../gossip/agreement/lifecycle.ts'
 import type { MemberStatus, MeshState } from '../../../gossip/agreement/mesh-state.ts'
+import { isAllReachable, observersOf } from '../../../gossip/agreement/reachability.ts'
+import { increment, mergeClocks, relation } from '../../../gossip/agreement/vector-clock.ts'
+import { AgreementMesh } from './agreement-mesh.ts'
 import {
-  isAllReachable,
+  member,
   observe,
-  observersOf,
+  stateOf,
   statusSeenBy,
   subjectStatus,
   unreachableFrom,
-} from '../../../gossip/agreement/reachability.ts'
-import { increment, mergeClocks, relation } from '../../../gossip/agreement/vector-clock.ts'
-import { AgreementMesh } from './agreement-mesh.ts'
-import { member, stateOf } from './agreement-scenarios.ts'
+} from './agreement-scenarios.ts'
 
 const clock = (entries: Record<string, number>) => new Map(Object.entries(entries))
 const everyone = () => true
@@ -119,27 +120,25 @@ test('reachability: terminated is final for the observer that reported it', () =
 // Ordering
 
 test('ordering: the lower up number is older', () => {
-  assert.ok(compareAgesAtomr({ upNumber: 1, address: 'z:9' }, { upNumber: 2, address: 'a:1' }) < 0)
+  assert.ok(compareAges({ upNumber: 1, address: 'z:9' }, { upNumber: 2, address: 'a:1' }) < 0)
 })
 
 test('ordering: equal numbers are ordered by host', () => {
-  assert.ok(compareAgesAtomr({ upNumber: 1, address: 'a:9' }, { upNumber: 1, address: 'b:1' }) < 0)
+  assert.ok(compareAges({ upNumber: 1, address: 'a:9' }, { upNumber: 1, address: 'b:1' }) < 0)
 })
 
 test('ordering: equal hosts are ordered by the port as a number', () => {
-  assert.ok(compareAgesAtomr({ upNumber: 1, address: 'a:900' }, { upNumber: 1, address: 'a:1000' }) < 0)
+  assert.ok(compareAges({ upNumber: 1, address: 'a:900' }, { upNumber: 1, address: 'a:1000' }) < 0)
 })
 
 test('ordering: the oldest member is the minimum', () => {
   const members = [member('b1', 'up', { upNumber: 3 }), member('a1', 'up', { upNumber: 2 })]
-  assert.equal(oldest(members, compareAgesAtomr)?.id, 'a1')
-  assert.equal(oldest([], compareAgesAtomr), undefined)
+  assert.equal(members.sort(compareAges)[0]?.id, 'a1')
 })
 
-test('ordering: a member that was never up is the oldest for atomr and the youngest for Pekko', () => {
+test('ordering: a member that was never up is the youngest', () => {
   const members = [member('a1', 'joining'), member('b1', 'up', { upNumber: 1 })]
-  assert.equal(oldest(members, compareAgesAtomr)?.id, 'a1')
-  assert.equal(oldest(members, compareAges)?.id, 'b1')
+  assert.equal(members.sort(compareAges)[0]?.id, 'b1')
 })
 
 // Membership

@@ -2,6 +2,7 @@
  * Property tests for merging: states, clocks, reachability rows and seen sets converge regardless of merge order or
  * repetition.
  */
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import fc from 'fast-check'
@@ -9,13 +10,12 @@ import { STATUSES, statusRank } from '../../../gossip/agreement/lifecycle.ts'
 import {
   expireRemovals,
   limitRemovals,
-  merge,
   mergeContent,
   mergeMember,
   REMOVAL_RETENTION_MS,
 } from '../../../gossip/agreement/merge.ts'
 import type { MeshState, Removal, StateMember } from '../../../gossip/agreement/mesh-state.ts'
-import { makeRow, type Records, rowVersion, subjectStatus } from '../../../gossip/agreement/reachability.ts'
+import { makeRow, type Records, rowVersion } from '../../../gossip/agreement/reachability.ts'
 import { changeMembers, MembersPool, membersByAddress, sortedIds } from '../../../gossip/agreement/roster.ts'
 import { SeenSet } from '../../../gossip/agreement/seen-set.ts'
 import { membersDigest, recordsDigest, stateDigest } from '../../../gossip/agreement/state-digest.ts'
@@ -27,7 +27,7 @@ import {
   prune,
   relation,
 } from '../../../gossip/agreement/vector-clock.ts'
-import { member, stateOf } from './agreement-scenarios.ts'
+import { member, merge, stateOf, subjectStatus } from './agreement-scenarios.ts'
 
 const IDS = ['a1', 'a2', 'b1', 'b2', 'c1']
 const RUNS = { numRuns: 400 }

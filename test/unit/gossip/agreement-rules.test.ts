@@ -2,6 +2,7 @@
  * Tests the membership agreement rules, which follow Pekko: lifecycle, convergence, leader selection and actions,
  * observers, gossip targets and events.
  */
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { compareAges } from '../../../gossip/agreement/ages.ts'
@@ -25,11 +26,11 @@ import {
 } from '../../../gossip/agreement/lifecycle.ts'
 import type { MemberStatus, MeshState, ReachabilityStatus } from '../../../gossip/agreement/mesh-state.ts'
 import { newRow, watchedMembers } from '../../../gossip/agreement/observers.ts'
-import { rowOf, rowVersion, unreachableFrom, withRow } from '../../../gossip/agreement/reachability.ts'
+import { rowOf, rowVersion, withRow } from '../../../gossip/agreement/reachability.ts'
 import { DEFAULT_DC } from '../../../gossip/datacenter.ts'
 import type { MemberRecord } from '../../../gossip/member.ts'
 import { Prng } from '../../support/prng.ts'
-import { member, recordOf, type Scenario, stateOf } from './agreement-scenarios.ts'
+import { member, recordOf, type Scenario, stateOf, unreachableFrom } from './agreement-scenarios.ts'
 
 const SETTINGS = { dc: DEFAULT_DC, ruleSet: 'pekko' as const, membersCountMin: 1 }
 const east = { roles: ['dc-east'] }

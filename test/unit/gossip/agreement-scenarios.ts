@@ -1,19 +1,29 @@
 /*
- * Shorthand builders for members and states in the agreement tests.
+ * Shorthand builders and queries for members and states in the agreement tests.
  *
  * A test specifies only what it needs (ID, status, up-number), and the rest is derived from the ID: `a3` has the
  * address a:1003. States are not validated.
  */
-import { EMPTY_STATE } from '../../../gossip/agreement/merge.ts'
+
+import { EMPTY_STATE, mergeContent } from '../../../gossip/agreement/merge.ts'
 import type {
   MemberStatus,
   MeshState,
   ReachabilityRecord,
+  ReachabilityStatus,
   Removal,
   StateMember,
 } from '../../../gossip/agreement/mesh-state.ts'
-import { observe } from '../../../gossip/agreement/reachability.ts'
+import {
+  makeRow,
+  type Records,
+  rowOf,
+  rowVersion,
+  unreachableSubjects,
+  withRow,
+} from '../../../gossip/agreement/reachability.ts'
 import { SeenSet } from '../../../gossip/agreement/seen-set.ts'
+import { stateDigest } from '../../../gossip/agreement/state-digest.ts'
 import { generationKey } from '../../../gossip/agreement/vector-clock.ts'
 import type { MemberRecord } from '../../../gossip/member.ts'
 
@@ -62,4 +72,41 @@ export function stateOf(members: readonly StateMember[], scenario: Scenario = {}
     version: clock,
     seen: SeenSet.of(byId, scenario.seen ?? byId.keys()),
   }
+}
+
+/** The observer's status for one subject; reachable if it has no record. */
+export function statusSeenBy(records: Records, observerId: string, subjectId: string): ReachabilityStatus {
+  return rowOf(records, observerId).find((entry) => entry.subjectId === subjectId)?.status ?? 'reachable'
+}
+
+/** Adds one observation. Returns the same table if nothing changes, or if the subject is terminated, which is final. */
+export function observe(
+  records: Records,
+  observerId: string,
+  subjectId: string,
+  status: ReachabilityStatus,
+): Records {
+  const statuses = new Map(rowOf(records, observerId).map((entry) => [entry.subjectId, entry.status]))
+  const former = statuses.get(subjectId) ?? 'reachable'
+  if (former === status || former === 'terminated') return records
+  statuses.set(subjectId, status)
+  return withRow(records, observerId, makeRow(observerId, rowVersion(records, observerId) + 1, statuses))
+}
+
+export function unreachableFrom(records: Records, observerId: string): readonly string[] {
+  return rowOf(records, observerId)
+    .filter((entry) => entry.status !== 'reachable')
+    .map((entry) => entry.subjectId)
+}
+
+/** Returns the least upper bound of both states, with a merged seen set. Commutative. */
+export function merge(a: MeshState, b: MeshState): MeshState {
+  const { state } = mergeContent(a, b)
+  const digest = stateDigest(state)
+  const seen = [...(stateDigest(a) === digest ? a.seen : []), ...(stateDigest(b) === digest ? b.seen : [])]
+  return { ...state, seen: SeenSet.of(state.members, seen) }
+}
+
+export function subjectStatus(records: Records, subjectId: string): ReachabilityStatus {
+  return unreachableSubjects(records).get(subjectId) ?? 'reachable'
 }

@@ -2,13 +2,13 @@
  * Guards against membership bugs in the predecessor project (peers-and-rules 1.1.8, items 6 and 9). Each test checks
  * the correct behavior and shows that the buggy logic fails on the same history.
  */
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { merge } from '../../../gossip/agreement/merge.ts'
 import { DEAD, SUSPECT } from '../../../gossip/swim/messages.ts'
 import { supersedes } from '../../../gossip/swim/precedence.ts'
 import { SimulatedMesh, addressOf as simulatedAddressOf } from '../../support/simulated-mesh.ts'
-import { member, stateOf } from './agreement-scenarios.ts'
+import { member, merge, stateOf } from './agreement-scenarios.ts'
 import { SwimHarness } from './swim-harness.ts'
 
 test('bug 6: a removed member is not resurrected by a peer that missed the removal', () => {
