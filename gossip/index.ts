@@ -50,7 +50,6 @@ export {
 } from './messages.ts'
 export type { Address, GossipPorts } from './ports.ts'
 export { nextRoundMs } from './rounds.ts'
-export { type ParsedSettings, parseSplitBrain } from './split-brain/config.ts'
 export { EtcdLease, type EtcdLeaseOptions } from './split-brain/etcd-lease.ts'
 export type { LeasePort } from './split-brain/lease.ts'
 export { ATOMR_DEFAULTS, PEKKO_DEFAULTS, type SplitBrainSettings } from './split-brain/settings.ts'

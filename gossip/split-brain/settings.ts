@@ -1,6 +1,6 @@
 /**
- * Validated split-brain resolver settings, as one flat record for all strategies. strategies.ts lists the settings each
- * strategy uses, and config.ts parses them.
+ * Split-brain resolver settings, as one flat record for all strategies. Start from `PEKKO_DEFAULTS` or
+ * `ATOMR_DEFAULTS`, and set the fields of the chosen strategy.
  */
 
 export type StrategyName =

@@ -1,5 +1,5 @@
 /**
- * Implements the split-brain strategies under both Pekko's and atomr's rules. Parsing, deciding and explaining are all
+ * Implements the split-brain strategies under both Pekko's and atomr's rules. Deciding and explaining are both
  * driven by `STRATEGIES`, so a new strategy needs only its functions and an entry there.
  */
 
@@ -31,106 +31,63 @@ import {
 } from './partition.ts'
 import type { SplitBrainSettings, StrategyName } from './settings.ts'
 
-/** Operator-facing option names. config.ts parses their values. */
-export type OptionName =
-  | 'role'
-  | 'quorum-size'
-  | 'down-if-alone'
-  | 'referee'
-  | 'down-all-if-less-than'
-  | 'role-weights'
-  | 'min-weight'
-  | 'acquire-lease-delay-for-minority'
-  | 'release-after'
-  | 'lease-ttl'
-  | 'lease-timeout'
-  | 'lease-acquired'
-
 export interface StrategySpec {
   readonly name: StrategyName
   readonly summary: string
-  readonly options: readonly OptionName[]
-  /** The strategy cannot decide without these. */
-  readonly required: readonly OptionName[]
   decide(partition: Partition, settings: SplitBrainSettings): Outcome
   decideAtomr(sides: AtomrSides, settings: SplitBrainSettings): Outcome
 }
 
-export const STRATEGIES: readonly StrategySpec[] = [
+const STRATEGIES: readonly StrategySpec[] = [
   {
     name: 'keep-majority',
     summary: 'The side with more members survives; a tie goes to the side of the lowest address.',
-    options: ['role'],
-    required: [],
     decide: keepMajority,
     decideAtomr: keepMajorityAtomr,
   },
   {
     name: 'keep-oldest',
     summary: 'The side of the oldest member survives, unless the oldest is alone there.',
-    options: ['role', 'down-if-alone'],
-    required: [],
     decide: keepOldest,
     decideAtomr: keepOldestAtomr,
   },
   {
     name: 'keep-referee',
     summary: 'The side that reaches one named member survives, if it is large enough.',
-    options: ['role', 'referee', 'down-all-if-less-than'],
-    required: ['referee'],
     decide: keepReferee,
     decideAtomr: keepRefereeAtomr,
   },
   {
     name: 'static-quorum',
     summary: 'A side of at least quorum-size members survives; never grow beyond 2 x quorum-size - 1.',
-    options: ['role', 'quorum-size'],
-    required: ['quorum-size'],
     decide: staticQuorum,
     decideAtomr: staticQuorumAtomr,
   },
   {
     name: 'lease-majority',
     summary: 'The side that gets an external lease survives; the smaller side requests it later.',
-    options: [
-      'role',
-      'acquire-lease-delay-for-minority',
-      'release-after',
-      'lease-ttl',
-      'lease-timeout',
-      'lease-acquired',
-    ],
-    required: [],
     decide: leaseMajority,
     decideAtomr: leaseMajorityAtomr,
   },
   {
     name: 'role-weighted-quorum',
     summary: 'A side survives if the role weights of its members add up to at least min-weight.',
-    options: ['role', 'role-weights', 'min-weight'],
-    required: ['role-weights', 'min-weight'],
     decide: roleWeightedQuorum,
     decideAtomr: roleWeightedQuorumAtomr,
   },
   {
     name: 'down-all',
     summary: 'On any partition all members go down.',
-    options: [],
-    required: [],
     decide: downEveryone,
     decideAtomr: downEveryoneAtomr,
   },
   {
     name: 'none',
     summary: 'No decision is made; both sides survive.',
-    options: [],
-    required: [],
     decide: noDowning,
     decideAtomr: noDowning,
   },
 ]
-
-export const STRATEGY_NAMES: readonly StrategyName[] = STRATEGIES.map((spec) => spec.name)
 
 const BY_NAME: ReadonlyMap<string, StrategySpec> = new Map(STRATEGIES.map((spec) => [spec.name, spec]))
 

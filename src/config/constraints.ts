@@ -4,7 +4,7 @@
  */
 import type { DirectiveValues, NumberName } from './directives.ts'
 import { secretProblem } from './secret-lines.ts'
-import { splitBrainSettings } from './split-brain.ts'
+import { splitBrainProblems } from './split-brain.ts'
 
 /** Time for both sides of a partition to converge on nearly the same membership view. Neither side may decide earlier. */
 const VIEW_CONVERGENCE_MS = 2000
@@ -75,6 +75,5 @@ export function constraintViolations(config: DirectiveValues): string[] {
   if (config.is('appendonly') && config.number('virtual-nodes') === 0)
     problems.push('appendonly: a node with virtual-nodes 0 has no data to keep. Use appendonly no')
   if (problems.length > 0) return problems
-  const splitBrain = splitBrainSettings(config)
-  return 'errors' in splitBrain ? [...splitBrain.errors] : []
+  return splitBrainProblems(config)
 }

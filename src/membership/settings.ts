@@ -160,8 +160,6 @@ export function membershipSettings(config: Config): MembershipSettings {
   const heartbeatMs = config.number('heartbeat-interval')
   const suspectMs = config.number('suspect-timeout')
   const crossDcMs = config.number('cross-dc-heartbeat-interval')
-  const splitBrain = splitBrainSettings(config)
-  if ('errors' in splitBrain) throw new Error(splitBrain.errors.join('; '))
   return {
     swim: {
       probeIntervalMs: heartbeatMs,
@@ -183,7 +181,7 @@ export function membershipSettings(config: Config): MembershipSettings {
       crossDcMonitoredCount: config.number('cross-dc-connections'),
       crossDcProbability: config.number('cross-dc-gossip-percent') / 100,
     },
-    splitBrain: splitBrain.settings,
+    splitBrain: splitBrainSettings(config),
   }
 }
 

@@ -1,14 +1,19 @@
 /*
  * Tests that individually valid but conflicting directives are rejected at startup and by CONFIG SET.
  */
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import { PEKKO_DEFAULTS, type SplitBrainSettings } from '../../../gossip/index.ts'
 import { loadConfig } from '../../../src/config/index.ts'
 import { membershipSettings } from '../../../src/membership/settings.ts'
 
 function load(...argv: string[]) {
   return loadConfig({ argv, environment: {}, readFile: () => '' })
 }
+
+const WEIGHTED =
+  '--split-brain-strategy role-weighted-quorum --split-brain-min-weight 6 --split-brain-role-weights'
 
 const REFUSED: readonly (readonly [flags: string, error: RegExp])[] = [
   ['--suspect-timeout 6000', /dead-timeout \(5000 ms\) must be longer than suspect-timeout \(6000 ms\)/],
@@ -24,6 +29,14 @@ const REFUSED: readonly (readonly [flags: string, error: RegExp])[] = [
     /tombstones-min-age \(14400 s\) must be longer than repair-interval \(20000 s\)/,
   ],
   ['--split-brain-quorum-size 2', /split-brain-quorum-size: applies to static-quorum, not to keep-majority/],
+  ['--split-brain-strategy none --split-brain-role data', /split-brain-role: applies to .*, not to none/],
+  [
+    `--split-brain-strategy keep-referee --split-brain-referee ${'h'.repeat(300)}:1`,
+    /split-brain-referee: expected an address/,
+  ],
+  [`${WEIGHTED} a=1,a=2`, /split-brain-role-weights: expected distinct roles/],
+  [`${WEIGHTED} a=1000001`, /split-brain-role-weights: .* up to 1000000/],
+  [`${WEIGHTED} ${Array.from({ length: 65 }, (_, at) => `r${at}=1`)}`, /must be role=weight/],
   ['--split-brain-strategy static-quorum', /split-brain-quorum-size: required by static-quorum/],
   ['--split-brain-strategy keep-referee', /split-brain-referee: required by keep-referee/],
   ['--split-brain-strategy lease-majority', /split-brain-lease: required by lease-majority/],
@@ -89,4 +102,32 @@ test('directive defaults match the gossip library defaults', () => {
   const { splitBrain } = membershipSettings(load().config)
   const { downAllWhenUnstableMs, stableAfterMs, strategy } = splitBrain
   assert.deepEqual([strategy, stableAfterMs, downAllWhenUnstableMs], ['keep-majority', undefined, 'derived'])
+})
+
+test('every split-brain directive reaches the resolver, and the defaults are those of Pekko', () => {
+  const cases: [strategy: SplitBrainSettings['strategy'], flags: string, Partial<SplitBrainSettings>][] = [
+    ['keep-majority', '--role data', { role: 'data' }],
+    ['keep-oldest', '--down-if-alone no', { downIfAlone: false }],
+    ['keep-referee', '--referee a:1 --down-all-if-less-than 2', { referee: 'a:1', downAllIfLessThan: 2 }],
+    ['static-quorum', '--quorum-size 3', { quorumSize: 3 }],
+    [
+      'role-weighted-quorum',
+      '--role-weights a=10,b=1 --min-weight 6',
+      { roleWeights: new Map(Object.entries({ a: 10, b: 1 })), minWeight: 6 },
+    ],
+    [
+      'lease-majority',
+      '--lease http://a --lease-minority-delay 1 --lease-release-after 2 --lease-ttl 3000 --lease-timeout 400',
+      { minorityDelayMs: 1, releaseAfterMs: 2, leaseTtlMs: 3000, leaseReplyMsMax: 400 },
+    ],
+    ['down-all', '--down-all-when-unstable on', {}],
+    ['none', '--down-all-when-unstable off', { downAllWhenUnstableMs: 0 }],
+  ]
+  assert.deepEqual(membershipSettings(load().config).splitBrain, PEKKO_DEFAULTS)
+  for (const [strategy, flags, expected] of cases) {
+    const argv = `--strategy ${strategy} ${flags}`.replaceAll('--', '--split-brain-').split(' ')
+    const { config, errors } = load(...argv)
+    assert.deepEqual(errors, [])
+    assert.deepEqual(membershipSettings(config).splitBrain, { ...PEKKO_DEFAULTS, strategy, ...expected })
+  }
 })
