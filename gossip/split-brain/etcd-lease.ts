@@ -26,6 +26,7 @@ const QUEUED_OPERATIONS_MAX = 8
 
 const REQUEST_MS_MAX = 1500
 const NOT_HELD: LeaseResult = { isHeld: false, epoch: 0 }
+const UNKNOWN: LeaseResult = { ...NOT_HELD, isUnknown: true }
 
 type Json = Readonly<Record<string, unknown>>
 
@@ -80,15 +81,15 @@ export class EtcdLease implements LeasePort {
   }
 
   renew(epoch: number, callback: (result: LeaseResult) => void): void {
-    void this.enqueue(() => this.tryRenew(epoch)).then(callback)
+    void this.enqueue(() => this.tryRenew(epoch), UNKNOWN).then(callback)
   }
 
   release(epoch: number): void {
     void this.enqueue(() => this.revoke(epoch))
   }
 
-  private enqueue(operation: () => Promise<LeaseResult>): Promise<LeaseResult> {
-    if (this.queuedCount >= QUEUED_OPERATIONS_MAX) return Promise.resolve(NOT_HELD)
+  private enqueue(operation: () => Promise<LeaseResult>, resultIfFull = NOT_HELD): Promise<LeaseResult> {
+    if (this.queuedCount >= QUEUED_OPERATIONS_MAX) return Promise.resolve(resultIfFull)
     this.queuedCount++
     const pending = this.queue.then(operation).finally(() => this.queuedCount--)
     this.queue = pending
@@ -130,8 +131,11 @@ export class EtcdLease implements LeasePort {
     const { grant } = this
     if (grant === undefined || grant.epoch !== epoch) return NOT_HELD
     const alive = objectOf((await this.post('/v3/lease/keepalive', { ID: grant.leaseId }))?.result)
-    if (Number(alive?.TTL ?? 0) <= 0 || alive?.ID !== grant.leaseId) return NOT_HELD
-    const entry = entryOf(await this.post('/v3/kv/range', { key: this.key }))
+    if (alive === undefined) return UNKNOWN
+    if (Number(alive.TTL ?? 0) <= 0 || alive.ID !== grant.leaseId) return NOT_HELD
+    const range = await this.post('/v3/kv/range', { key: this.key })
+    if (range === undefined) return UNKNOWN
+    const entry = entryOf(range)
     return entry?.epoch === epoch && entry.leaseId === grant.leaseId ? { isHeld: true, epoch } : NOT_HELD
   }
 

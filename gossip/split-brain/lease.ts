@@ -11,6 +11,8 @@ export interface LeaseResult {
   readonly isHeld: boolean
   /** The epoch of the grant. Meaningless if the lease is not held. */
   readonly epoch: number
+  /** Set if a renewal failed without being refused, as on a network error. The grant is still valid until its TTL. */
+  readonly isUnknown?: boolean
 }
 
 export interface LeasePort {

@@ -374,9 +374,11 @@ class LeaseHolder {
     return 'held'
   }
 
-  /** Stops waiting for the reply. A grant that arrives later is released immediately. */
+  /** Stops waiting for the reply. A grant is released, whether it has already arrived or arrives later. */
   abandonRequest(): void {
+    const reply = this.pendingRequest?.reply
     this.pendingRequest = undefined
+    if (reply !== undefined) this.onLateReply(reply)
   }
 
   /** Holds the lease until `releaseAfterMs` after all of these generations (keyed by id) have been removed. */
@@ -423,7 +425,7 @@ class LeaseHolder {
   private renew(holding: HeldLease, nowMs: number): void {
     holding.renewAtMs = nowMs + holding.ttlMs * RENEW_FRACTION
     this.port.renew(holding.epoch, (result) => {
-      if (this.holding !== holding) return
+      if (this.holding !== holding || result.isUnknown) return
       if (!result.isHeld || result.epoch !== holding.epoch) this.lose(holding)
       else holding.endsMs = Math.max(holding.endsMs, nowMs + holding.ttlMs)
     })

@@ -223,6 +223,28 @@ test('after a lost reply, the client recognizes its own transaction at the next 
   })
 })
 
+test('a renewal has an unknown outcome if etcd fails to respond, and is refused if the lease has expired', async () => {
+  const replies: Record<string, unknown> = {
+    '/v3/lease/grant': GRANT,
+    '/v3/kv/txn': { succeeded: true, header: { revision: '5' } },
+  }
+  const listener: RequestListener = (request, response) => {
+    if (replies[request.url!] === undefined) request.socket.destroy()
+    else response.end(JSON.stringify(replies[request.url!]))
+  }
+  await serving(listener, async (url) => {
+    const lease = new EtcdLease({ endpoints: [url], key: 'k' })
+    await acquire(lease, 'a/1', 1000)
+    // In the last case the keepalive succeeds, and reading the key fails.
+    for (const reply of [undefined, { error: { message: 'no leader' } }, { result: GRANT }]) {
+      replies['/v3/lease/keepalive'] = reply
+      assert.deepEqual(await renew(lease, 5), { isHeld: false, epoch: 0, isUnknown: true })
+    }
+    replies['/v3/lease/keepalive'] = { result: { ID: GRANT.ID } }
+    assert.deepEqual(await renew(lease, 5), { isHeld: false, epoch: 0 })
+  })
+})
+
 const BAD_SERVERS: Readonly<Record<string, RequestListener>> = {
   refuses: (_, response) => response.writeHead(503).end('{"ID":"1"}'),
   'does not speak JSON': (_, response) => response.end('<html>'),

@@ -318,3 +318,30 @@ test("under atomr's rules, the lease breaks a tie", () => {
   assert.deepEqual(said2(20_001, true), ['nothing', 'nothing'])
   assert.deepEqual(said2(20_002, true), ['down-unreachable c d', 'down-all d a b c'])
 })
+
+test('a grant that arrived just before its request was canceled is released', () => {
+  const world = new World()
+  const lease = leaseIn(world)
+  const node = new Node(world, lease)
+  node.tick(0, 'a b | c')
+  node.tick(20_000, 'a b | c')
+  world.runTo(20_500)
+  assert.equal(lease.currentHolder(), 'a/1')
+  node.tick(21_000, 'a/down b | c')
+  assert.equal(lease.currentHolder(), undefined)
+})
+
+test('a renewal is retried after a network error, but not after a refusal', (t) => {
+  for (const isUnknown of [true, false]) {
+    const world = new World()
+    const lease = leaseIn(world)
+    const node = new Node(world, lease)
+    const fail: MemoryLease['renew'] = (_epoch, callback) =>
+      world.after(0, () => callback({ isHeld: false, epoch: 0, isUnknown }))
+    t.mock.method(lease, 'renew', fail, { times: 1 })
+    for (const second of [0, 20, 21]) node.tick(second * 1000, 'a b | c')
+    for (let second = 22; second < 300; second++) node.tick(second * 1000, 'a b | c/down')
+    assert.equal(lease.currentHolder(), isUnknown ? 'a/1' : undefined)
+    assert.equal(node.resolver.counters.leasesLost, isUnknown ? 0 : 1)
+  }
+})
