@@ -53,6 +53,11 @@ export interface MembershipOptions {
   readonly onHeartbeatMissed?: (id: string) => void
   /** Keys of 16, 24 or 32 bytes. The first is used to encrypt. Without keys, only the mesh name keeps unknown peers out. */
   readonly keys?: readonly Uint8Array[]
+  /**
+   * Set this instead of `keys` if the ports encrypt and authenticate every datagram and stream. Packets are still bound
+   * to their receiver and checked for replays.
+   */
+  readonly isTransportSecure?: boolean
   /** See MessengerHooks. */
   readonly receiverAt?: (address: Address) => string | undefined
   readonly sink?: MessageSink
@@ -165,7 +170,7 @@ export class Membership {
       if (!result.isDone) throw new Error(result.why)
     }
     this.messenger = new WireMessenger(
-      { selfId: self.id, label: options.cluster },
+      { selfId: self.id, label: options.cluster, isTransportSecure: options.isTransportSecure },
       new Codec(MESSAGE_SPECS),
       ports,
       this.keyring,

@@ -18,7 +18,7 @@ const LAG_INTERVAL_MS = 100
 /** Attempts to find a port number that is free for both UDP and TCP. */
 const FREE_PORT_TRIES = 8
 
-export interface SystemOptions extends MembershipOptions {
+export interface SystemOptions extends Omit<MembershipOptions, 'isTransportSecure'> {
   readonly id: string
   /** The bind address, also advertised to peers unless `advertise` is set. */
   readonly host: string

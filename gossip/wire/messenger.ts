@@ -49,6 +49,8 @@ export interface MessengerIdentity {
   readonly selfId: string
   /** The name of the mesh: packets of other meshes are dropped. */
   readonly label: string
+  /** See MembershipOptions. */
+  readonly isTransportSecure?: boolean | undefined
 }
 
 /** Enables encryption per direction, so that a running mesh can turn it on in two rolling changes. */
@@ -109,7 +111,7 @@ export class WireMessenger implements Messenger {
     this.#hooks = hooks
     this.#limits = limits
     this.#codec = codec
-    this.#sealing = new Sealing(keyring, this.#label, ports)
+    this.#sealing = new Sealing(keyring, this.#label, ports, identity.isTransportSecure === true)
     this.#amplificationLimiter = new AmplificationLimiter(limits.unknownPeersMax)
     this.#verification = { verifyIncoming: true, verifyOutgoing: true }
     this.#turnStartedMs = Number.POSITIVE_INFINITY
@@ -131,12 +133,12 @@ export class WireMessenger implements Messenger {
   }
 
   get #isSealing(): boolean {
-    return this.#verification.verifyOutgoing && this.#keyring.primary !== undefined
+    return this.#verification.verifyOutgoing && this.#sealing.isEnabled
   }
 
   /** True if only authenticated packets are accepted. */
   get #requiresAuth(): boolean {
-    return this.#verification.verifyIncoming && this.#keyring.primary !== undefined
+    return this.#verification.verifyIncoming && this.#sealing.isEnabled
   }
 
   /** Senders whose replay windows were evicted early because the cache was full. */
@@ -229,17 +231,15 @@ export class WireMessenger implements Messenger {
 
   /** The packet may be in the codec's buffer: it is valid until the next packet. */
   #pack(to: Address, messages: readonly Message[], flags: number): Uint8Array {
-    const key = this.#isSealing ? this.#keyring.primary : undefined
-    const receiverId = key === undefined ? undefined : this.#hooks.receiverAt?.(to)
-    const frontBytes = headerBytes(this.#selfId) + (key === undefined ? 0 : SEAL_FRONT_BYTES)
+    const isSealed = this.#isSealing
+    const key = isSealed ? this.#keyring.primary : undefined
+    const receiverId = isSealed ? this.#hooks.receiverAt?.(to) : undefined
+    const frontBytes = headerBytes(this.#selfId) + (isSealed ? SEAL_FRONT_BYTES : 0)
     const packet = asBuffer(this.#codec.encode(messages, frontBytes))
-    const sealFlags =
-      (key === undefined ? 0 : FLAG_SEALED) | (receiverId === undefined ? 0 : FLAG_RECEIVER_BOUND)
+    const sealFlags = (isSealed ? FLAG_SEALED : 0) | (receiverId === undefined ? 0 : FLAG_RECEIVER_BOUND)
     writeHeader(packet, flags | sealFlags, key?.hint ?? 0, this.#label, this.#selfId)
     writeIdentity(packet, this.#hooks.identity?.() ?? NO_IDENTITY)
-    return asUint8Array(
-      key === undefined ? packet : this.#sealing.seal(packet, this.#selfId, key, receiverId),
-    )
+    return asUint8Array(isSealed ? this.#sealing.seal(packet, this.#selfId, key, receiverId) : packet)
   }
 
   /** Replies with the key that opened the received packet, because its sender may have no other. */
@@ -250,7 +250,7 @@ export class WireMessenger implements Messenger {
   ): void {
     const packet = encodeHandshake(kind, stamp, headerBytes(this.#selfId) + SEAL_FRONT_BYTES)
     const flags = FLAG_SEALED | FLAG_RECEIVER_BOUND | (isStream ? FLAG_STREAM : 0)
-    writeHeader(packet, flags, key.hint, this.#label, this.#selfId)
+    writeHeader(packet, flags, key?.hint ?? 0, this.#label, this.#selfId)
     writeIdentity(packet, NO_IDENTITY)
     const sealed = asUint8Array(this.#sealing.seal(packet, this.#selfId, key, id, true))
     this.counters.handshakesSent++

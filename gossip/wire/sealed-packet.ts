@@ -7,9 +7,16 @@
  * label and the receiver, if known. An attacker without the key therefore cannot change a packet's sender, receiver,
  * mesh or transport. Each sender uses its own key derived from the shared one, so the limit of 2^32 random nonces
  * applies per sender rather than per mesh.
+ *
+ * If the transport already encrypts and authenticates whole packets, they are only stamped:
+ *
+ *   header | hash of the additional data 12 | stamp | messages
+ *
+ * The hash needs no key, since the transport protects it. It keeps a recorded packet from being redirected to another
+ * member.
  */
-import type { Buffer } from 'node:buffer'
-import { createCipheriv, createDecipheriv, createHmac } from 'node:crypto'
+import { Buffer } from 'node:buffer'
+import { createCipheriv, createDecipheriv, createHash, createHmac } from 'node:crypto'
 
 const CIPHER = 'aes-256-gcm'
 
@@ -91,4 +98,25 @@ export function unseal(
     return undefined
   }
   return opened
+}
+
+/** The counterpart of `seal` for a secure transport. `packet` already contains the header, stamp and messages. */
+export function writeBinding(packet: Buffer, headerBytes: number, additionalData: Uint8Array): void {
+  packet.set(bindingOf(additionalData), headerBytes)
+}
+
+/** The counterpart of `unseal`. Returns a copy, because the packet may have to wait for a handshake. */
+export function readBound(
+  packet: Buffer,
+  headerBytes: number,
+  additionalData: Uint8Array,
+): Buffer | undefined {
+  const stampAt = headerBytes + NONCE_BYTES
+  if (packet.length <= stampAt + STAMP_BYTES) return undefined
+  if (!bindingOf(additionalData).equals(packet.subarray(headerBytes, stampAt))) return undefined
+  return Buffer.from(packet.subarray(stampAt))
+}
+
+function bindingOf(additionalData: Uint8Array): Buffer {
+  return createHash('sha256').update(additionalData).digest().subarray(0, NONCE_BYTES)
 }

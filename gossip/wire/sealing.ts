@@ -21,6 +21,7 @@ import { headerBytes, keyHintOf, type PacketLabel } from './packet-header.ts'
 import { type Freshness, ReplayGuard } from './replay-guard.ts'
 import {
   NONCE_BYTES,
+  readBound,
   readStamp,
   SESSION_BYTES,
   STAMP_BYTES,
@@ -28,6 +29,7 @@ import {
   seal,
   TAG_BYTES,
   unseal,
+  writeBinding,
   writeStamp,
 } from './sealed-packet.ts'
 
@@ -44,25 +46,36 @@ export const HANDSHAKE_BYTES = 1 + STAMP_BYTES
 export interface Unsealed {
   readonly stamp: Stamp
   readonly body: Buffer
-  /** The key that decrypted it. */
-  readonly key: GossipKey
+  /** The key that decrypted it, or undefined if the transport did. */
+  readonly key: GossipKey | undefined
 }
 
 export class Sealing {
   readonly #keyring: Keyring
   readonly #label: PacketLabel
   readonly #ports: Timing & RandomSource
+  readonly #isTransportSecure: boolean
   readonly #guard = new ReplayGuard(SESSIONS_COUNT_MAX)
   readonly #startedMs: number
   /** Generated when the first packet is sealed. */
   #session: number | undefined
   #counter = HANDSHAKE_COUNTER
 
-  constructor(keyring: Keyring, label: PacketLabel, ports: Timing & RandomSource) {
+  constructor(
+    keyring: Keyring,
+    label: PacketLabel,
+    ports: Timing & RandomSource,
+    isTransportSecure: boolean,
+  ) {
     this.#keyring = keyring
     this.#label = label
     this.#ports = ports
+    this.#isTransportSecure = isTransportSecure
     this.#startedMs = ports.monotonicMs()
+  }
+
+  get isEnabled(): boolean {
+    return this.#isTransportSecure || this.#keyring.primary !== undefined
   }
 
   get sendersForgottenEarlyCount(): number {
@@ -71,24 +84,34 @@ export class Sealing {
 
   /**
    * Seals a packet whose header is followed by `SEAL_FRONT_BYTES` of free space. Only `receiverId` can open it or, if
-   * that is empty, any node with the key.
+   * that is empty, any node with the key. Without a key, encryption is left to the transport.
    */
-  seal(packet: Buffer, senderId: string, key: GossipKey, receiverId = '', isHandshake = false): Buffer {
+  seal(
+    packet: Buffer,
+    senderId: string,
+    key: GossipKey | undefined,
+    receiverId = '',
+    isHandshake = false,
+  ): Buffer {
     const bodyAt = headerBytes(senderId)
+    this.#session ??= Buffer.from(this.#ports.randomBytes(SESSION_BYTES)).readUIntBE(0, SESSION_BYTES)
+    const counter = isHandshake ? HANDSHAKE_COUNTER : ++this.#counter
+    writeStamp(packet, bodyAt + NONCE_BYTES, { session: this.#session, seconds: this.#seconds, counter })
+    const additionalData = this.#additionalData(packet, bodyAt, receiverId)
+    if (key === undefined) {
+      writeBinding(packet, bodyAt, additionalData)
+      return packet
+    }
     const nowMs = this.#ports.monotonicMs()
     let senderKey = key.senderKeys.get(senderId, nowMs)
     if (senderKey === undefined) {
       senderKey = key.senderKey(this.#label.bytes, senderId, nowMs)
       key.senderKeys.set(senderId, senderKey, nowMs)
     }
-    this.#session ??= Buffer.from(this.#ports.randomBytes(SESSION_BYTES)).readUIntBE(0, SESSION_BYTES)
-    const counter = isHandshake ? HANDSHAKE_COUNTER : ++this.#counter
-    writeStamp(packet, bodyAt + NONCE_BYTES, { session: this.#session, seconds: this.#seconds, counter })
     const sealed = Buffer.allocUnsafe(packet.length + TAG_BYTES)
     packet.copy(sealed, 0, 0, bodyAt)
     const nonce = this.#ports.randomBytes(NONCE_BYTES)
     const stampAndMessages = packet.subarray(bodyAt + NONCE_BYTES)
-    const additionalData = this.#additionalData(packet, bodyAt, receiverId)
     seal(sealed, bodyAt, senderKey, additionalData, nonce, stampAndMessages)
     this.#keyring.onSealed(key)
     return sealed
@@ -98,6 +121,10 @@ export class Sealing {
   open(packet: Buffer, bodyAt: number, senderId: string, receiverId = ''): Unsealed | undefined {
     const nowMs = this.#ports.monotonicMs()
     const additionalData = this.#additionalData(packet, bodyAt, receiverId)
+    if (this.#isTransportSecure && this.#keyring.primary === undefined) {
+      const bound = readBound(packet, bodyAt, additionalData)
+      return bound && { stamp: readStamp(bound, 0), body: bound.subarray(STAMP_BYTES), key: undefined }
+    }
     const hint = keyHintOf(packet)
     for (const key of this.#keyring.keys) {
       if (key.hint !== hint) continue

@@ -30,7 +30,7 @@ const POLL_INTERVAL_MS = 250
 /** Minimum interval between reports of a busy event loop. */
 const BUSY_LOG_INTERVAL_MS = 60_000
 /** Events that only an operator can fix. */
-const WARNINGS: ReadonlySet<string> = new Set(['id_conflict', 'key_exhausted'])
+const WARNINGS: ReadonlySet<string> = new Set(['id_conflict'])
 const JOINING: ReadonlySet<string> = new Set(['joining', 'weakly-up'])
 
 export class MeshEventLog implements OperatorLog {
@@ -315,8 +315,6 @@ function gossipText(event: GossipEvent, names: NodeNames): string | undefined {
       return 'this node has left the mesh'
     case 'id_conflict':
       return `another process at ${event.record.address} has the same name as this node: give each node its own --id`
-    case 'key_exhausted':
-      return 'the gossip key has encrypted too many packets: change it'
     default:
       return undefined
   }

@@ -46,7 +46,7 @@ export interface MembersPorts extends Omit<GossipPorts, 'sendStream'> {
 
 /** The pool and replication are created after the members, and are not read before gossip starts. */
 export interface MembersDeps {
-  readonly datagrams: { readonly gossipKeys: Uint8Array[]; readonly send: GossipPorts['sendDatagram'] }
+  readonly datagrams: { readonly areSealed: boolean; readonly send: GossipPorts['sendDatagram'] }
   readonly meshTime: { nowMs(): number | undefined }
   readonly node: Node
   readonly settings: MeshSettings
@@ -120,7 +120,8 @@ export class MeshMembers {
       { id, address, roles, meta: this.#nodeMeta() },
       {
         cluster: gossipLabel(settings),
-        keys: deps.datagrams.gossipKeys,
+        // Links use TLS whenever datagrams are encrypted.
+        isTransportSecure: deps.datagrams.areSealed,
         lease: ports.lease,
         expectedCount: settings.expectedCount,
         needsAllSeeds: settings.needsAllSeeds,

@@ -4,12 +4,14 @@
  * - With a mesh secret, its first key encrypts and any of its keys decrypts.
  * - With `tls-cluster yes`, each process generates a random key and sends it over its links. Peers encrypt with the
  *   receiver's key, and tunnel their gossip over the link until they have it.
+ * - With both, the two keys are combined, so a peer whose secret was removed cannot use a key that it received earlier.
  * - With neither, datagrams are plaintext.
  *
- * Gossip has its own inner encryption layer, which binds a packet to its receiver and refuses replays. But that layer's
- * header is in the clear and identifies the sender.
+ * This is the only encryption layer. Inside it, gossip binds each packet to its receiver and refuses replays.
  */
+
 import { Buffer } from 'node:buffer'
+import { createHmac } from 'node:crypto'
 import type { Address, GossipPorts } from '../../gossip/index.ts'
 import type { MeshDeps } from '../mesh/deps.ts'
 import type { PeerChannel } from './link-ports.ts'
@@ -30,7 +32,11 @@ export class MeshDatagrams {
   readonly #deps: DatagramsDeps
   readonly #ports: Ports
   /** Decryption keys. */
-  #keys: readonly Uint8Array[]
+  #keys: readonly Uint8Array[] = []
+  /** One key for each mesh secret. */
+  #secretKeys: readonly Uint8Array[] = []
+  /** With tls-cluster: the random key of this process. */
+  readonly #processKey: Uint8Array | undefined
   /** With tls-cluster: the keys of the linked peers, by id. */
   readonly #peerKeys: Map<string, Uint8Array> | undefined
 
@@ -39,7 +45,8 @@ export class MeshDatagrams {
     this.#deps = deps
     this.#ports = ports
     this.#peerKeys = settings.hasCertificates ? new Map() : undefined
-    this.#keys = settings.hasCertificates ? [ports.randomBytes(KEY_BYTES)] : this.#derived('datagrams')
+    this.#processKey = settings.hasCertificates ? ports.randomBytes(KEY_BYTES) : undefined
+    this.#deriveKeys()
     settings.keys.onChange(() => this.#onKeys())
     if (!settings.hasCertificates) return
     handlers.bind('datagram-key', ({ peer }, { fields }) => {
@@ -54,22 +61,15 @@ export class MeshDatagrams {
     })
   }
 
-  /**
-   * Keys for gossip's inner layer. With certificates alone, an all-zero key suffices, since the layer only has to
-   * refuse replays.
-   */
-  get gossipKeys(): Uint8Array[] {
-    const keys = this.#derived('gossip')
-    return keys.length === 0 && this.#peerKeys !== undefined ? [new Uint8Array(KEY_BYTES)] : keys
-  }
-
   get areSealed(): boolean {
     return this.#keys.length > 0
   }
 
   /** Returns undefined if datagrams are plaintext or the peer has not sent its key yet. */
   keyFor(peerId: string | undefined): Uint8Array | undefined {
-    return this.#peerKeys === undefined ? this.#keys[0] : this.#peerKeys.get(peerId ?? '')
+    if (this.#peerKeys === undefined) return this.#keys[0]
+    const peerKey = this.#peerKeys.get(peerId ?? '')
+    return peerKey && this.#withSecrets(peerKey)[0]
   }
 
   readonly send = (to: Address, bytes: Uint8Array): void => {
@@ -95,27 +95,26 @@ export class MeshDatagrams {
   }
 
   onLinkUp(link: PeerChannel): void {
-    if (this.#peerKeys !== undefined) link.send(verbs.datagramKey, [this.#keys[0]!])
+    if (this.#processKey !== undefined) link.send(verbs.datagramKey, [this.#processKey])
   }
 
   onLinkDown(peerId: string): void {
     if (this.#peerKeys?.delete(peerId)) this.#deps.onDatagramKeys()
   }
 
-  #derived(purpose: 'datagrams' | 'gossip'): Uint8Array[] {
-    return this.#deps.settings.keys.all.map(({ root }) => derive(root, purpose))
+  #deriveKeys(): void {
+    const processKey = this.#processKey
+    this.#secretKeys = this.#deps.settings.keys.all.map(({ root }) => derive(root, 'datagrams'))
+    this.#keys = processKey === undefined ? this.#secretKeys : this.#withSecrets(processKey)
+  }
+
+  #withSecrets(processKey: Uint8Array): Uint8Array[] {
+    if (this.#secretKeys.length === 0) return [processKey]
+    return this.#secretKeys.map((key) => createHmac('sha256', key).update(processKey).digest())
   }
 
   #onKeys(): void {
-    const { keyring } = this.#deps.membership
-    const ids = this.gossipKeys.map((key) => {
-      const result = keyring.install(key)
-      if (!result.isDone) throw new Error(result.why)
-      return result.id
-    })
-    keyring.use(ids[0]!)
-    for (const { id } of keyring.list()) if (!ids.includes(id)) keyring.remove(id)
-    if (this.#peerKeys === undefined) this.#keys = this.#derived('datagrams')
+    this.#deriveKeys()
     this.#deps.onDatagramKeys()
   }
 }

@@ -2,7 +2,7 @@
  * The keys a node uses for authentication and encryption. It uses the first and accepts all, which allows rotation
  * without downtime.
  *
- *   secret --scrypt--> root --HKDF--> id | TLS PSK | handshake proof | datagrams | gossip | stored secrets
+ *   secret --scrypt--> root --HKDF--> id | TLS PSK | handshake proof | datagrams | stored secrets
  *                        `---HKDF(user)--> edge key root --HKDF--> TLS PSK | handshake proof
  *
  * Every derivation is one-way: an edge key does not reveal the secret, the datagram keys or another user's key. Data
@@ -19,7 +19,7 @@ export interface MeshKey {
   readonly root: Buffer
 }
 
-type Purpose = 'id' | 'tls' | 'proof' | 'datagrams' | 'gossip' | 'stored secrets' | `edge ${string}`
+type Purpose = 'id' | 'tls' | 'proof' | 'datagrams' | 'stored secrets' | `edge ${string}`
 
 export function derive(root: Buffer, purpose: Purpose): Buffer {
   return Buffer.from(hkdfSync('sha256', root, '', `hypercache-mesh 1 ${purpose}`, 32))

@@ -89,7 +89,7 @@ export class WireHarness implements GossipPorts {
     for (const key of options.keys ?? []) this.keyring.install(key)
     this.#rng = rngOf(id.length * 7919 + id.charCodeAt(0) + (options.restarts ?? 0) * 104_729)
     this.messenger = new WireMessenger(
-      { selfId: id, label: options.label ?? 'mesh' },
+      { selfId: id, label: options.label ?? 'mesh', isTransportSecure: options.isTransportSecure },
       codec,
       this,
       this.keyring,
@@ -183,6 +183,7 @@ export class WireHarness implements GossipPorts {
 export interface WireHarnessOptions {
   readonly label?: string
   readonly keys?: readonly Uint8Array[]
+  readonly isTransportSecure?: boolean
   readonly limits?: Partial<MessengerLimits>
   readonly wallMs?: number
   /** Restart count. Each process of the same node gets different random numbers. */
