@@ -5,6 +5,7 @@
  * an event emitted from a listener is queued until the current one has been fully delivered. A listener may subscribe,
  * dispose, emit or throw without affecting other listeners.
  */
+import { AssertionFailure } from './assertion.ts'
 import type { MemberRecord } from './member.ts'
 
 export type MembershipEventType =
@@ -116,6 +117,8 @@ export class EventBus<E> {
       try {
         if (subscriber.filter === undefined || subscriber.filter(event)) subscriber.listener(event)
       } catch (error) {
+        // The listener called back into the library, whose state is now corrupt.
+        if (error instanceof AssertionFailure) throw error
         this.counters.listenerErrors++
         this.onListenerError?.(error, event)
       }

@@ -5,10 +5,12 @@
  * mesh id) and starts a new generation when the mesh downs or removes the current one. All I/O goes through ports, and
  * every change is emitted on the event bus.
  */
+
 import { EMPTY_STATE, latestBirthOf, limitRemovals, removalTimeMs } from './agreement/merge.ts'
 import type { MeshState } from './agreement/mesh-state.ts'
 import { AGREEMENT_MESSAGE_SPECS } from './agreement/messages.ts'
 import type { AgreementSnapshot } from './agreement/snapshot.ts'
+import { assertionFailed } from './assertion.ts'
 import { BEACON, BEACON_MESSAGE_SPECS, Beacons } from './beacons.ts'
 import { type BootstrapWait, Discovery } from './discovery.ts'
 import { EventBus } from './events.ts'
@@ -592,6 +594,7 @@ export class Membership {
 
   #startNextGeneration(former: Generation, known: readonly Address[], cause?: GossipEvent): void {
     if (this.#phase !== 'running' || this.#generation !== former) return
+    if (!former.isOver) assertionFailed('A generation must end before the next one starts.')
     const last = former.swim.self
     // The wall clock may have moved backward since an earlier generation that peers still remember.
     const latest = Math.max(last.birth, latestBirthOf(former.agreement.state, last.id))

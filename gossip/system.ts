@@ -4,7 +4,9 @@
  * Intended for applications without their own transport. A HyperCache node supplies its own ports instead. Also
  * measures event loop lag, since a local stall would otherwise look like unresponsive peers.
  */
+
 import { randomBytes } from 'node:crypto'
+import { AssertionFailure } from './assertion.ts'
 import { monotonicMs } from './clock.ts'
 import { Membership, type MembershipOptions } from './membership.ts'
 import type { GossipEvent } from './membership-events.ts'
@@ -31,6 +33,7 @@ export interface SystemOptions extends Omit<MembershipOptions, 'isTransportSecur
   readonly timings?: Partial<MembershipTimings>
   /** Receives every event, including those emitted before `startMembership` resolves. */
   readonly onEvent?: (event: GossipEvent) => void
+  /** Receives socket and packet handler errors. A failed assertion becomes an uncaught exception instead. */
   readonly onError?: (what: string, error: unknown) => void
 }
 
@@ -98,7 +101,11 @@ async function openAdapters(options: SystemOptions): Promise<Adapters> {
   for (let tries = 1; ; tries++) {
     const adapters = { owner: undefined } as { owner: Membership | undefined; address: Address }
     const { host, cluster } = options
-    const onError = options.onError ?? (() => {})
+    const onError = (what: string, error: unknown): void => {
+      if (!(error instanceof AssertionFailure)) return options.onError?.(what, error)
+      adapters.owner?.stop()
+      throw error
+    }
     const udp = await openUdp({
       host,
       port: options.port,

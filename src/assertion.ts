@@ -19,6 +19,11 @@ export class AssertionFailure extends Error {
   override readonly name = 'AssertionFailure'
 }
 
+/** Also true for failures in the gossip library, which has its own class. */
+export function isAssertionFailure(error: unknown): boolean {
+  return error instanceof Error && error.name === 'AssertionFailure'
+}
+
 /** `invariant` describes what should have been true. */
 export function assertionFailed(invariant: string, state: AssertionState = {}): never {
   throw new AssertionFailure(`${invariant} State: ${JSON.stringify(state)}`)

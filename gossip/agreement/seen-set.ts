@@ -4,6 +4,7 @@
  * Nodes with the same version have the same id list, so ids need not be sent. Five thousand members fit in a datagram,
  * and a union is a bitwise OR.
  */
+import { assertionFailed } from '../assertion.ts'
 import { indexOfId, type Members, sortedIds } from './roster.ts'
 import { hashBytes } from './state-digest.ts'
 
@@ -65,6 +66,11 @@ export class SeenSet implements Iterable<string> {
 
   /** Both sets must be over the same members. Returns the same set if nothing is added. */
   union(other: SeenSet): SeenSet {
+    if (other.ids.length !== this.ids.length)
+      assertionFailed('Merged seen sets must cover the same members.', {
+        own: this.ids.length,
+        other: other.ids.length,
+      })
     let bits: Uint8Array | undefined
     for (let at = 0; at < this.bits.length; at++) {
       const both = this.bits[at]! | other.bits[at]!

@@ -11,6 +11,7 @@
  * that depends on lagging members (which seem reachable but have not seen the current version) waits until they reply
  * or are reported unreachable. The resolver only returns ids. The caller downs them.
  */
+import { assertionFailed } from '../assertion.ts'
 import { decide, decideDownAll } from './decide.ts'
 import type { Decision } from './decision.ts'
 import { dependsOnLaggingMembers } from './lagging-members.ts'
@@ -217,7 +218,8 @@ export class SplitBrainResolver {
     nowMs: number,
   ): Decision | undefined {
     const { action, reason } = planned
-    const epoch = this.lease!.heldEpoch(nowMs)!
+    const epoch = this.lease!.heldEpoch(nowMs)
+    if (epoch === undefined) assertionFailed('A decision that needs the lease must be made while it is held.')
     const { ids } = withCurrentMembers(planned, view, births)
     const generations = new Map(ids.map((id) => [id, births.get(id)!]))
     this.lease!.keepFor(generations, this.settings.releaseAfterMs)
@@ -334,7 +336,7 @@ class LeaseHolder {
   }
 
   request(holderId: string, nowMs: number, ttlMs: number): void {
-    if (this.pendingRequest !== undefined) throw new Error('the lease has already been requested')
+    if (this.pendingRequest !== undefined) assertionFailed('Only one lease request may be pending.')
     const pendingRequest: LeaseRequest = { sentMs: nowMs, ttlMs, reply: undefined }
     this.pendingRequest = pendingRequest
     this.counters.leaseRequests++
@@ -347,7 +349,7 @@ class LeaseHolder {
   /** Polls the pending request. Any result other than `waiting` completes it. */
   outcome(nowMs: number, timeoutMs: number): LeaseOutcome {
     const { pendingRequest } = this
-    if (pendingRequest === undefined) throw new Error('the lease has not been requested')
+    if (pendingRequest === undefined) assertionFailed('The lease must be requested before it is polled.')
     const { sentMs, ttlMs, reply: result } = pendingRequest
     if (result === undefined) {
       if (nowMs - sentMs < timeoutMs) return 'waiting'
@@ -383,7 +385,7 @@ class LeaseHolder {
 
   /** Holds the lease until `releaseAfterMs` after all of these generations (keyed by id) have been removed. */
   keepFor(generations: ReadonlyMap<string, number>, releaseAfterMs: number): void {
-    if (this.holding === undefined) throw new Error('the lease is not held')
+    if (this.holding === undefined) assertionFailed('Only a held lease can be kept.')
     for (const [id, birth] of generations) this.holding.awaited.set(id, birth)
     this.holding.releaseAfterMs = releaseAfterMs
     this.holding.releaseAtMs = undefined

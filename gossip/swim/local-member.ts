@@ -6,6 +6,7 @@
  * processes with the same id must not outbid each other forever, so the higher generation wins, then the lower address.
  * The loser stops announcing itself and notifies the application.
  */
+import { assertionFailed } from '../assertion.ts'
 import { compareAddresses, type MemberRecord } from '../member.ts'
 import { type Sender, sendVia } from '../messages.ts'
 import type { SwimContext } from './context.ts'
@@ -128,6 +129,11 @@ export class LocalMember {
   }
 
   #refute(incarnation: number): void {
+    if (incarnation < this.record.incarnation)
+      assertionFailed('A refutation must supersede the current record.', {
+        incarnation,
+        current: this.record.incarnation,
+      })
     this.#context.counters.refutations++
     this.#change({ ...this.record, ...this.#nextVersion(incarnation) }, 'refuted')
   }
@@ -154,6 +160,8 @@ export class LocalMember {
   #change(record: MemberRecord, reason: SelfChange): void {
     const { members, timers, events } = this.#context
     const former = this.record
+    if (record.birth < former.birth)
+      assertionFailed('The local generation must not decrease.', { from: former.birth, to: record.birth })
     members.change(members.self, record, members.self.liveness, timers.nowMs())
     this.announce()
     events.onSelfChanged(record, former, reason)

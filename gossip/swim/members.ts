@@ -5,6 +5,7 @@
  * members are inserted at a random position. Random selection samples the same array, which avoids scanning the whole
  * list.
  */
+import { assertionFailed } from '../assertion.ts'
 import type { Liveness, MemberRecord } from '../member.ts'
 import { BUCKET_COUNT, bucketOf, hashOfId, hashOfVersion } from './digest.ts'
 import { isGone } from './precedence.ts'
@@ -85,6 +86,7 @@ export class Members {
   }
 
   add(record: MemberRecord, nowMs: number): Member {
+    if (this.#byId.has(record.id)) assertionFailed('A member must be added only once.', { id: record.id })
     const index = this.#probeOrder.length
     const member = new Member(record, index, nowMs)
     this.#byId.set(record.id, member)
@@ -95,6 +97,8 @@ export class Members {
   }
 
   change(member: Member, record: MemberRecord, liveness: Liveness, nowMs: number): void {
+    if (this.#byId.get(record.id) !== member)
+      assertionFailed('Only a listed member may change, and it must keep its id.', { id: record.id })
     if (!isGone(member.liveness)) this.#updateDigest(member.record, -1)
     if (!isGone(liveness)) this.#updateDigest(record, 1)
     if (liveness !== member.liveness) {
@@ -107,6 +111,8 @@ export class Members {
   }
 
   remove(member: Member): void {
+    if (this.#probeOrder[member.probeIndex] !== member)
+      assertionFailed('Only a peer in the probe order may be removed.', { id: member.record.id })
     if (!isGone(member.liveness)) this.#updateDigest(member.record, -1)
     this.#gone.delete(member)
     this.#byId.delete(member.record.id)

@@ -4,6 +4,7 @@
  * All updates pass through here, whether from gossip, push/pull or local probes. An update that takes precedence is
  * rebroadcast and any other is dropped, so gossip terminates. Updates about the local node go to `LocalMember`.
  */
+import { assertionFailed } from '../assertion.ts'
 import { compareRecordVersions, type MemberRecord } from '../member.ts'
 import { type Message, type Route, type Sender, sendVia } from '../messages.ts'
 import type { Address } from '../ports.ts'
@@ -253,7 +254,13 @@ export class Rumors {
 
   #onReminder(id: string, accuserId: string, isFirst: boolean): void {
     const { members, messenger, counters } = this.#context
-    const { record } = members.get(id)!
+    const member = members.get(id)
+    if (member?.liveness !== 'suspect')
+      assertionFailed('A suspicion must end when its member is no longer suspect.', {
+        id,
+        liveness: member?.liveness,
+      })
+    const { record } = member
     counters.remindersSent++
     if (isFirst) this.reprobe(id)
     sendVia(messenger, this.#routeTo(id, record.address), suspectOf(record, accuserId))

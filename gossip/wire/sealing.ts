@@ -14,7 +14,9 @@
  *
  *   handshake body: u8 1 = challenge, 0 = response | echoed stamp
  */
+
 import { Buffer } from 'node:buffer'
+import { assertionFailed } from '../assertion.ts'
 import type { RandomSource, Timing } from '../ports.ts'
 import type { GossipKey, Keyring } from './keyring.ts'
 import { headerBytes, keyHintOf, type PacketLabel } from './packet-header.ts'
@@ -99,6 +101,8 @@ export class Sealing {
     writeStamp(packet, bodyAt + NONCE_BYTES, { session: this.#session, seconds: this.#seconds, counter })
     const additionalData = this.#additionalData(packet, bodyAt, receiverId)
     if (key === undefined) {
+      if (!this.#isTransportSecure)
+        assertionFailed('Only a secure transport may carry a sealed packet without a key.')
       writeBinding(packet, bodyAt, additionalData)
       return packet
     }

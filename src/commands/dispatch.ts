@@ -4,7 +4,7 @@
  */
 
 import type { Args } from '../../resp/index.ts'
-import { AssertionFailure } from '../assertion.ts'
+import { isAssertionFailure } from '../assertion.ts'
 import { refusesWhileSubscribed } from '../session/channels.ts'
 import type { Resume } from '../session/clients.ts'
 import type { NodeDisk } from '../session/disk.ts'
@@ -137,7 +137,7 @@ export class Dispatch {
 
   /** Reports and counts an internal error. Assertion failures are rethrown, because nothing may run after one. */
   report(error: unknown): void {
-    if (error instanceof AssertionFailure) throw error
+    if (isAssertionFailure(error)) throw error
     this.#node.onError('request', error)
     this.#node.connectionStats.internalErrors++
   }

@@ -7,7 +7,9 @@
  * tail. The header hash is seeded with the file's salt and the offset, so a record from another file, or one embedded
  * in a client's value, never validates.
  */
+
 import { withView } from '../../resp/index.ts'
+import { assertionFailed } from '../assertion.ts'
 import type { ByteWriter } from '../store/byte-writer.ts'
 import { hashBytes, hashText } from '../store/xxhash.ts'
 import type { DiskFile } from './data-directory.ts'
@@ -52,6 +54,9 @@ export class RecordWriter {
    * offset.
    */
   append({ bytes, length, view }: ByteWriter, number: number, synced: number): boolean {
+    if (length < HEADER_BYTES) assertionFailed('A record must have space for its header.', { length })
+    if (synced >= number)
+      assertionFailed('A record may report only earlier records as synced.', { number, synced })
     MAGIC.copy(bytes)
     view.setUint32(4, length - HEADER_BYTES, true)
     view.setFloat64(8, number, true)

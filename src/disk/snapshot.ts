@@ -7,6 +7,7 @@
  * There is no fork and no copy-on-write. The snapshot is fuzzy, and replaying the log from the start of the scan makes
  * it consistent (operations.ts). After a power loss at any step, the files in the manifest form a consistent state.
  */
+import { assertionFailed } from '../assertion.ts'
 import { writeLiveEntry, writeRemovalOf } from '../replication/writes/entry-transfer.ts'
 import { empty } from '../scheduling/reused-lists.ts'
 import { ByteWriter } from '../store/byte-writer.ts'
@@ -159,6 +160,16 @@ export class Snapshot {
     const [generation, firstRecord, recordCount] = [this.#generation, this.#firstRecord, this.#recordCount]
     const commit = (): void => {
       const { logs, snapshot: previous } = manifest.current!
+      if (log.synced < lastRecord)
+        assertionFailed('The log must be synced before its snapshot is committed.', {
+          synced: log.synced,
+          lastRecord,
+        })
+      if (logs[1] !== generation)
+        assertionFailed('A snapshot may replace only the log before its own.', {
+          generation,
+          logs: logs.join(),
+        })
       const snapshot = { generation, recordCount, bytes, savedMs: wallMs(), firstRecord, lastRecord }
       manifest.save({ snapshot, logs: [generation] }, () => {
         if (previous !== null) directory.remove(snapshotName(previous.generation))

@@ -98,6 +98,7 @@ export class WriteAheadLog implements Journal, EffectRoute {
 
   /** All records up to `lastRecord` are synced. */
   begin(writer: RecordWriter, lastRecord: number): void {
+    if (this.#writer !== undefined) assertionFailed('The log must be opened only once.')
     this.#writer = writer
     this.#closed = this.#lastChange = this.#recordedSyncLsn = this.#onDisk = lastRecord
     this.committed = this.synced = this.syncing = lastRecord
@@ -251,8 +252,11 @@ export class WriteAheadLog implements Journal, EffectRoute {
    */
   hold(): () => void {
     this.onChanged()
-    this.#holds.push(this.lsn)
+    const { lsn } = this
+    this.#holds.push(lsn)
     return () => {
+      if (this.#holds[0] !== lsn)
+        assertionFailed('Holds must be released once, oldest first.', { lsn, oldest: this.#holds[0] })
       this.#holds.shift()
       this.#advance()
     }
@@ -322,6 +326,7 @@ export class WriteAheadLog implements Journal, EffectRoute {
 
   #close(): void {
     if (this.isStuck) assertionFailed('Records must be written in order.')
+    if (this.#deps.pause.isOn) assertionFailed('A record must not end in the middle of a script.')
     this.copyEffects()
     const record = this.#open
     if (this.#takenKeys.size > 0) this.#writeTakenKeys()
@@ -354,6 +359,8 @@ export class WriteAheadLog implements Journal, EffectRoute {
   }
 
   #sync(upTo: number): void {
+    if (upTo < this.#onDisk)
+      assertionFailed('The synced LSN must not decrease.', { upTo, onDisk: this.#onDisk })
     const [retired, { file }] = [this.#retired, this.#writer!]
     this.syncing = upTo
     this.#syncStartedMs = this.#deps.monotonicMs()
@@ -367,6 +374,7 @@ export class WriteAheadLog implements Journal, EffectRoute {
   }
 
   readonly #onSyncEnd = (): void => {
+    if (this.#syncStartedMs === NEVER) assertionFailed('Only a running sync may complete.')
     this.counters.syncs++
     this.counters.syncSeconds += (this.#deps.monotonicMs() - this.#syncStartedMs) / 1000
     this.#syncStartedMs = NEVER
@@ -377,6 +385,11 @@ export class WriteAheadLog implements Journal, EffectRoute {
   }
 
   #advance(): void {
+    if (this.#onDisk > this.#written)
+      assertionFailed('A record must be written before it counts as synced.', {
+        onDisk: this.#onDisk,
+        written: this.#written,
+      })
     const limit = this.#holds.length === 0 ? NEVER : this.#holds[0]! - 1
     const isLagging =
       this.#oldestMs !== NEVER && this.#deps.monotonicMs() - this.#oldestMs > UNSYNCED_AGE_MS_MAX
@@ -410,6 +423,8 @@ class LsnWaiters {
   }
 
   add(lsn: number, run: () => void): void {
+    if (!this.isEmpty && lsn < this.#lsns[this.#lsns.length - 1]!)
+      assertionFailed('Waiters must be queued in LSN order.', { lsn })
     this.#lsns.push(lsn)
     this.#callbacks.push(run)
   }

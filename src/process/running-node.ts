@@ -7,7 +7,7 @@ import { isIP } from 'node:net'
 import { join } from 'node:path'
 import { joinAddress, monotonicMs } from '../../gossip/index.ts'
 import { emptyLargePool, type RunningServer, startServer } from '../../resp/index.ts'
-import { AssertionFailure, guardOf, type OnError } from '../assertion.ts'
+import { guardOf, isAssertionFailure, type OnError } from '../assertion.ts'
 import { upstashVariables } from '../config/http-tokens.ts'
 import type { Config } from '../config/index.ts'
 import { isTlsOnly, portsOf } from '../config/ports.ts'
@@ -238,7 +238,7 @@ export class RunningNode {
 
   /** An exception in a request only closes that connection, unless it indicates that the node's state is corrupt. */
   readonly #onError: OnError = (what, error) => {
-    if (error instanceof AssertionFailure || error instanceof DiskFailure) return this.#fail(error)
+    if (isAssertionFailure(error) || error instanceof DiskFailure) return this.#fail(error)
     const text = error instanceof Error ? error.stack : String(error)
     this.node.state.log.warning('unexpected error', { what, error: text })
   }

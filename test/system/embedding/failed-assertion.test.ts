@@ -2,11 +2,14 @@
  * Checks that a failed assertion stops its node from every event loop entry point, while the host application and other
  * nodes keep running.
  */
+
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import test from 'node:test'
 import { fileURLToPath } from 'node:url'
+import { assertionFailed as gossipAssertionFailed } from '../../../gossip/assertion.ts'
+import { Membership } from '../../../gossip/index.ts'
 import { connect } from '../../../resp/index.ts'
 import { AssertionFailure, assertionFailed } from '../../../src/assertion.ts'
 import { type EmbeddedNode, startMesh } from '../../../src/index.ts'
@@ -66,6 +69,16 @@ for (const [where, prototype, method, trigger] of ENTRIES) {
     await eventually('the others serve', async () => (await call(other, 'GET', 'confirmed')) === 'yes')
   })
 }
+
+test('an assertion that fails in the gossip library closes its node', async (t) => {
+  const mesh = await startMesh({ nodes: 2 })
+  t.after(() => mesh.close())
+  t.mock.method(Membership.prototype, 'onDatagram', () => gossipAssertionFailed('Injected by the test.'), {
+    times: 1,
+  })
+  const failed = await Promise.race(mesh.nodes.map((node) => node.closed.then(() => node)))
+  assert.match(String(failed.error), /AssertionFailure: Injected by the test/)
+})
 
 test('other exceptions in a forwarded request do not stop any node', async (t) => {
   const mesh = await startMesh({ nodes: 3, placement: 'together' })

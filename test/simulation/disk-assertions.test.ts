@@ -1,0 +1,22 @@
+/*
+ * Tests that the assertions of the write-ahead log and of snapshots fire when their invariants are broken.
+ */
+import assert from 'node:assert/strict'
+import test from 'node:test'
+import { DiskFixture } from './disk-fixture.ts'
+
+test('releasing log holds out of order fails an assertion', () => {
+  const fixture = new DiskFixture({})
+  const { log } = fixture.diskOf(0)
+  log.hold()
+  fixture.runFor(200)
+  assert.throws(log.hold(), /AssertionFailure: Holds must be released once, oldest first/)
+})
+
+test('committing a snapshot before its log is synced fails an assertion', () => {
+  const fixture = new DiskFixture({})
+  const { log } = fixture.diskOf(0)
+  log.hold()
+  log.whenSynced = (run) => run()
+  assert.throws(() => fixture.save(0), /The log must be synced before its snapshot is committed/)
+})
