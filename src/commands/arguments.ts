@@ -125,3 +125,13 @@ function readHexFloat(text: string): number {
 function latin1(bytes: Uint8Array, start: number, end: number): string {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('latin1', start, end)
 }
+
+/** Resolves the first index of an inclusive range. A negative index counts from the end. */
+export function rangeStart(index: number, length: number): number {
+  return Math.max(index < 0 ? index + length : index, 0)
+}
+
+/** Resolves the last index of an inclusive range. The range is empty if the result is below its start. */
+export function rangeStop(index: number, length: number): number {
+  return Math.min(index < 0 ? index + length : index, length - 1)
+}

@@ -26,50 +26,51 @@ export function readTimeoutMs(call: Call, i: number): number {
   return INVALID_TIMEOUT
 }
 
-/** The arguments of the running LMPOP, BLMPOP, ZMPOP or BZMPOP; all calls share one object. */
-export const pop = { firstKey: 0, lastKey: 0, isAtFirstEnd: false, count: 0, timeoutMs: 0 }
-
-/**
- * Parses `[timeout] numkeys key [key ...] END [COUNT count]` into `pop`. `at` is the index of `numkeys`; END is
- * `firstEnd` or `lastEnd`. Writes an error reply and returns false if invalid.
- */
-export function readPop(call: Call, at: number, firstEnd: string, lastEnd: string): boolean {
-  const args = call.args
-  const keyCount = call.integer(at)
-  const end = at + keyCount + 1
-  const hasCount = args.count > end + 1
-  pop.count = 1
-  let error = ''
-  if (!(keyCount >= 1)) error = 'ERR numkeys should be greater than 0'
-  else if (end >= args.count || !(args.is(end, firstEnd) || args.is(end, lastEnd))) error = SYNTAX_ERROR
-  else if (hasCount && (!args.is(end + 1, 'COUNT') || args.count === end + 2)) error = SYNTAX_ERROR
-  else {
-    if (hasCount) pop.count = call.integer(end + 2)
-    if (!(pop.count >= 1)) error = 'ERR count should be greater than 0'
-    else if (args.count > end + 3) error = SYNTAX_ERROR
-  }
-  if (error !== '') {
-    call.reply.error(error)
-    return false
-  }
-  pop.firstKey = at + 1
-  pop.lastKey = end - 1
-  pop.isAtFirstEnd = args.is(end, firstEnd)
-  pop.timeoutMs = at === 1 ? NEVER_BLOCKS : readTimeoutMs(call, 1)
-  return pop.timeoutMs !== INVALID_TIMEOUT
+/** The type-specific part of the multi-key pops. The callbacks write the reply and pop from `ref`, the key at argument i. */
+export interface Poppable {
+  readonly type: number
+  /** The keywords for the two ends, such as LEFT and RIGHT. */
+  readonly head: string
+  readonly tail: string
+  popOne(call: Call, ref: number, i: number, atHead: boolean): void
+  popMany(call: Call, ref: number, i: number, atHead: boolean, countMax: number): void
 }
 
 /** Out parameter of `findOrWait`: the entry it found. */
-export const found = { ref: 0 }
+const found = { ref: 0 }
+
+/** Runs `key [key ...] timeout`: BLPOP, BRPOP, BZPOPMIN and BZPOPMAX. */
+export function blockingPop(call: Call, collection: Poppable, atHead: boolean): void {
+  const lastKey = call.args.count - 2
+  const timeoutMs = readTimeoutMs(call, lastKey + 1)
+  if (timeoutMs === INVALID_TIMEOUT) return
+  const i = findOrWait(call, 1, lastKey, collection.type, timeoutMs)
+  if (i !== 0) collection.popOne(call, found.ref, i, atHead)
+}
+
+/** Runs `[timeout] numkeys key [key ...] END [COUNT count]`: LMPOP, BLMPOP, ZMPOP and BZMPOP. */
+export function multiPop(call: Call, collection: Poppable, isBlocking: boolean): void {
+  const { args, reply } = call
+  const firstKey = isBlocking ? 3 : 2
+  const keyCount = call.integer(firstKey - 1)
+  if (!(keyCount >= 1)) return reply.error('ERR numkeys should be greater than 0')
+  const end = firstKey + keyCount
+  if (end >= args.count) return reply.error(SYNTAX_ERROR)
+  const atHead = args.is(end, collection.head)
+  if (!atHead && !args.is(end, collection.tail)) return reply.error(SYNTAX_ERROR)
+  const hasCount = args.count > end + 1
+  if (hasCount && (!args.is(end + 1, 'COUNT') || args.count === end + 2)) return reply.error(SYNTAX_ERROR)
+  const count = hasCount ? call.integer(end + 2) : 1
+  if (!(count >= 1)) return reply.error('ERR count should be greater than 0')
+  if (args.count > end + 3) return reply.error(SYNTAX_ERROR)
+  const timeoutMs = isBlocking ? readTimeoutMs(call, 1) : NEVER_BLOCKS
+  if (timeoutMs === INVALID_TIMEOUT) return
+  const i = findOrWait(call, firstKey, end - 1, collection.type, timeoutMs)
+  if (i !== 0) collection.popMany(call, found.ref, i, atHead, count)
+}
 
 /** Returns the argument index of the first key that holds `type`, or 0 after blocking the client or writing a reply. */
-export function findOrWait(
-  call: Call,
-  firstKey: number,
-  lastKey: number,
-  type: number,
-  timeoutMs: number,
-): number {
+function findOrWait(call: Call, firstKey: number, lastKey: number, type: number, timeoutMs: number): number {
   for (let i = firstKey; i <= lastKey; i++) {
     if (!call.node.waiters.mayConsume(call.args, i)) continue
     found.ref = call.findTypedForWrite(i, type)

@@ -141,7 +141,8 @@ export class Call {
   removeEntry(ref: number, i: number): void {
     const args = this.args
     this.space.remove(ref)
-    this.effects.remove(this.database, args.bytes, args.starts[i]!, args.ends[i]!)
+    if (!this.spec.isSelfEffect)
+      this.effects.remove(this.database, args.bytes, args.starts[i]!, args.ends[i]!)
     this.notify(NOTIFY_GENERIC, 'del', i)
   }
 

@@ -8,7 +8,14 @@ import { TYPE_LIST } from '../../store/entry.ts'
 import { ListCursor, listCreate, listDrop, listLength, listPush } from '../../store/lists/list.ts'
 import { reusable } from '../../store/reusable.ts'
 import { SYNTAX_ERROR } from '../arguments.ts'
-import { findOrWait, found, INVALID_TIMEOUT, NEVER_BLOCKS, pop, readPop, readTimeoutMs } from '../blocking.ts'
+import {
+  blockingPop,
+  INVALID_TIMEOUT,
+  multiPop,
+  NEVER_BLOCKS,
+  type Poppable,
+  readTimeoutMs,
+} from '../blocking.ts'
 import { type Call, NOTIFY_LIST, WRONG_TYPE_REF } from '../call.ts'
 import { refusesGrowth } from '../collection-limit.ts'
 import {
@@ -124,41 +131,24 @@ function rotate(
   call.notify(NOTIFY_LIST, fromHead ? 'lpop' : 'rpop', 1)
 }
 
-function blpop(call: Call): void {
-  blockingPop(call, true)
-}
-function brpop(call: Call): void {
-  blockingPop(call, false)
-}
-
-function blockingPop(call: Call, atHead: boolean): void {
-  const lastKey = call.args.count - 2
-  const timeoutMs = readTimeoutMs(call, lastKey + 1)
-  if (timeoutMs === INVALID_TIMEOUT) return
-  const i = findOrWait(call, 1, lastKey, TYPE_LIST, timeoutMs)
-  if (i === 0) return
-  call.reply.array(2)
-  call.reply.bulk(call.args.bytes, call.args.starts[i]!, call.args.ends[i]!)
-  takeFromEnd(call, found.ref, i, atHead, 1)
-}
-
-function lmpop(call: Call): void {
-  popFromFirst(call, 1)
-}
-function blmpop(call: Call): void {
-  popFromFirst(call, 2)
-}
-
-function popFromFirst(call: Call, at: number): void {
-  const { args, reply } = call
-  if (!readPop(call, at, 'LEFT', 'RIGHT')) return
-  const i = findOrWait(call, pop.firstKey, pop.lastKey, TYPE_LIST, pop.timeoutMs)
-  if (i === 0) return
-  const count = Math.min(pop.count, listLength(call.space, found.ref))
-  reply.array(2)
-  reply.bulk(args.bytes, args.starts[i]!, args.ends[i]!)
-  reply.array(count)
-  takeFromEnd(call, found.ref, i, pop.isAtFirstEnd, count)
+const LIST: Poppable = {
+  type: TYPE_LIST,
+  head: 'LEFT',
+  tail: 'RIGHT',
+  popOne(call, ref, i, atHead) {
+    const { args, reply } = call
+    reply.array(2)
+    reply.bulk(args.bytes, args.starts[i]!, args.ends[i]!)
+    takeFromEnd(call, ref, i, atHead, 1)
+  },
+  popMany(call, ref, i, atHead, countMax) {
+    const { args, reply } = call
+    const count = Math.min(countMax, listLength(call.space, ref))
+    reply.array(2)
+    reply.bulk(args.bytes, args.starts[i]!, args.ends[i]!)
+    reply.array(count)
+    takeFromEnd(call, ref, i, atHead, count)
+  },
 }
 
 export const listBlockingCommands: readonly Command[] = [
@@ -199,7 +189,7 @@ export const listBlockingCommands: readonly Command[] = [
     findKeys: (call, into) => keysAfterCount(call, 1, into),
     crossNode: 'first-of',
     isBulkPop: true,
-    run: lmpop,
+    run: (call) => multiPop(call, LIST, false),
     summary: 'Removes and returns elements from an end of the first list that has any',
     since: '7.0.0',
     complexity: 'O(N+M) where N is the number of keys and M the number of elements removed',
@@ -214,7 +204,7 @@ export const listBlockingCommands: readonly Command[] = [
     group: 'list',
     effect: 'declared',
     crossNode: 'one-slot',
-    run: blpop,
+    run: (call) => blockingPop(call, LIST, true),
     summary: 'Removes and returns the first element of the first list that has any, or waits for one',
     since: '2.0.0',
     complexity: 'O(N) where N is the number of keys',
@@ -229,7 +219,7 @@ export const listBlockingCommands: readonly Command[] = [
     group: 'list',
     effect: 'declared',
     crossNode: 'one-slot',
-    run: brpop,
+    run: (call) => blockingPop(call, LIST, false),
     summary: 'Removes and returns the last element of the first list that has any, or waits for one',
     since: '2.0.0',
     complexity: 'O(N) where N is the number of keys',
@@ -275,7 +265,7 @@ export const listBlockingCommands: readonly Command[] = [
     findKeys: (call, into) => keysAfterCount(call, 2, into),
     crossNode: 'one-slot',
     isBulkPop: true,
-    run: blmpop,
+    run: (call) => multiPop(call, LIST, true),
     summary: 'Removes and returns elements from an end of the first list that has any, or waits for one',
     since: '7.0.0',
     complexity: 'O(N+M) where N is the number of keys and M the number of elements removed',

@@ -5,7 +5,7 @@ import { TYPE_LIST } from '../../store/entry.ts'
 import { ListCursor, listErase, listInsert, listLength, listSet } from '../../store/lists/list.ts'
 import { reusable } from '../../store/reusable.ts'
 import { INT64_MIN, NO_SUCH_KEY, NOT_AN_INTEGER, SYNTAX_ERROR } from '../arguments.ts'
-import { type Call, NOTIFY_GENERIC, NOTIFY_LIST, WRONG_TYPE_REF } from '../call.ts'
+import { type Call, NOTIFY_LIST, WRONG_TYPE_REF } from '../call.ts'
 import { type Command, DENYOOM, FIRST_KEY, READONLY, WRITE } from '../command.ts'
 
 const RANK_IS_ZERO =
@@ -78,10 +78,7 @@ function lrem(call: Call): void {
   if (erased > 0) {
     call.notify(NOTIFY_LIST, 'lrem', 1)
     if (erased < before) space.changed(remaining)
-    else {
-      space.remove(remaining)
-      call.notify(NOTIFY_GENERIC, 'del', 1)
-    }
+    else call.removeEntry(remaining, 1)
   }
   call.reply.integer(erased)
 }

@@ -4,7 +4,7 @@
  */
 import { ListCursor, listDrop, listLength } from '../../store/lists/list.ts'
 import { reusable } from '../../store/reusable.ts'
-import { type Call, NOTIFY_GENERIC, NOTIFY_LIST } from '../call.ts'
+import { type Call, NOTIFY_LIST } from '../call.ts'
 
 const cursor = reusable(new ListCursor())
 
@@ -24,17 +24,11 @@ export function takeFromEnd(call: Call, ref: number, i: number, atHead: boolean,
 /** Removes `count` (1..length) elements, and deletes the key if the list becomes empty. */
 export function dropFromEnd(call: Call, ref: number, i: number, atHead: boolean, count: number): void {
   const space = call.space
-  const isDeclared = call.spec.effect === 'declared'
   call.notify(NOTIFY_LIST, atHead ? 'lpop' : 'rpop', i)
-  if (count < listLength(space, ref)) {
-    space.changed(listDrop(space, ref, atHead, count))
-    if (!isDeclared || !call.effects.isOn) return
-    const command = atHead ? 'LPOP' : 'RPOP'
-    if (count === 1) call.effects.run(call.database, command, call.args, i)
-    else call.effects.run(call.database, command, call.args, i, String(count))
-  } else if (isDeclared) call.removeEntry(ref, i)
-  else {
-    space.remove(ref)
-    call.notify(NOTIFY_GENERIC, 'del', i)
-  }
+  if (count >= listLength(space, ref)) return call.removeEntry(ref, i)
+  space.changed(listDrop(space, ref, atHead, count))
+  if (call.spec.isSelfEffect || !call.effects.isOn) return
+  const command = atHead ? 'LPOP' : 'RPOP'
+  if (count === 1) call.effects.run(call.database, command, call.args, i)
+  else call.effects.run(call.database, command, call.args, i, String(count))
 }

@@ -5,8 +5,8 @@
 import { TYPE_LIST } from '../../store/entry.ts'
 import { ListCursor, listCreate, listDrop, listLength, listPush } from '../../store/lists/list.ts'
 import { reusable } from '../../store/reusable.ts'
-import { MUST_BE_POSITIVE, NOT_AN_INTEGER } from '../arguments.ts'
-import { type Call, NOTIFY_GENERIC, NOTIFY_LIST, WRONG_TYPE_REF } from '../call.ts'
+import { MUST_BE_POSITIVE, NOT_AN_INTEGER, rangeStart, rangeStop } from '../arguments.ts'
+import { type Call, NOTIFY_LIST, WRONG_TYPE_REF } from '../call.ts'
 import { type Command, DENYOOM, FAST, FIRST_KEY, READONLY, WRITE } from '../command.ts'
 import { listBlockingCommands } from './list-blocking.ts'
 import { listEditCommands } from './list-edits.ts'
@@ -104,8 +104,8 @@ function lrange(call: Call): void {
   if (ref === WRONG_TYPE_REF) return
   const reply = call.reply
   const length = ref === 0 ? 0 : listLength(call.space, ref)
-  if (first < 0) first = Math.max(first + length, 0)
-  last = Math.min(last < 0 ? last + length : last, length - 1)
+  first = rangeStart(first, length)
+  last = rangeStop(last, length)
   if (first > last) return reply.array(0)
   let remaining = last - first + 1
   reply.array(remaining)
@@ -126,12 +126,11 @@ function ltrim(call: Call): void {
   if (ref === 0) return call.reply.ok()
   const space = call.space
   const length = listLength(space, ref)
-  if (first < 0) first = Math.max(first + length, 0)
-  last = Math.min(last < 0 ? last + length : last, length - 1)
+  first = rangeStart(first, length)
+  last = rangeStop(last, length)
   call.notify(NOTIFY_LIST, 'ltrim', 1)
   if (first > last) {
-    space.remove(ref)
-    call.notify(NOTIFY_GENERIC, 'del', 1)
+    call.removeEntry(ref, 1)
     return call.reply.ok()
   }
   if (first > 0) ref = listDrop(space, ref, true, first)

@@ -6,8 +6,8 @@ import { reusable } from '../../store/reusable.ts'
 import { countMembers, removeRange } from '../../store/sorted-sets/sorted-set.ts'
 import { SortedSetWalk } from '../../store/sorted-sets/sorted-set-walk.ts'
 import { MUST_BE_POSITIVE, SYNTAX_ERROR } from '../arguments.ts'
-import { findOrWait, found, INVALID_TIMEOUT, pop, readPop, readTimeoutMs } from '../blocking.ts'
-import { type Call, NOTIFY_GENERIC, NOTIFY_SORTED_SET, WRONG_TYPE_REF } from '../call.ts'
+import { blockingPop, multiPop, type Poppable } from '../blocking.ts'
+import { type Call, NOTIFY_SORTED_SET, WRONG_TYPE_REF } from '../call.ts'
 import {
   BLOCKING,
   type Command,
@@ -48,95 +48,55 @@ function popFromOne(call: Call, isMax: boolean): void {
     reply.array(0)
     return
   }
-  const length = countMembers(space, ref)
-  const count = Math.min(requested, length)
+  const count = Math.min(requested, countMembers(space, ref))
   const areNested = hasCount && reply.protocol === 3
   reply.array(areNested ? count : count * 2)
-  replyEnd(call, ref, length, count, isMax, areNested)
-  call.notify(NOTIFY_SORTED_SET, eventOf(isMax), 1)
-  if (count === length) {
-    space.remove(ref)
-    call.notify(NOTIFY_GENERIC, 'del', 1)
-  } else space.changed(removeRange(space, ref, isMax ? length - count : 0, count))
+  takeFromEnd(call, ref, 1, isMax, count, areNested)
 }
 
-function bzpopmin(call: Call): void {
-  blockingPop(call, false)
+const SORTED_SET: Poppable = {
+  type: TYPE_SORTED_SET,
+  head: 'MIN',
+  tail: 'MAX',
+  popOne(call, ref, i, isMin) {
+    const { args, reply } = call
+    reply.array(3)
+    reply.bulk(args.bytes, args.starts[i]!, args.ends[i]!)
+    takeFromEnd(call, ref, i, !isMin, 1, false)
+  },
+  popMany(call, ref, i, isMin, countMax) {
+    const { args, reply } = call
+    const count = Math.min(countMax, countMembers(call.space, ref))
+    reply.array(2)
+    reply.bulk(args.bytes, args.starts[i]!, args.ends[i]!)
+    reply.array(count)
+    takeFromEnd(call, ref, i, !isMin, count, true)
+  },
 }
 
-function bzpopmax(call: Call): void {
-  blockingPop(call, true)
-}
-
-function blockingPop(call: Call, isMax: boolean): void {
-  const lastKey = call.args.count - 2
-  const timeoutMs = readTimeoutMs(call, lastKey + 1)
-  if (timeoutMs === INVALID_TIMEOUT) return
-  const i = findOrWait(call, 1, lastKey, TYPE_SORTED_SET, timeoutMs)
-  if (i !== 0) popFound(call, found.ref, i, isMax, 1, false)
-}
-
-function zmpop(call: Call): void {
-  popFromSeveral(call, 1)
-}
-
-function bzmpop(call: Call): void {
-  popFromSeveral(call, 2)
-}
-
-function popFromSeveral(call: Call, at: number): void {
-  if (!readPop(call, at, 'MIN', 'MAX')) return
-  const i = findOrWait(call, pop.firstKey, pop.lastKey, TYPE_SORTED_SET, pop.timeoutMs)
-  if (i !== 0) popFound(call, found.ref, i, !pop.isAtFirstEnd, pop.count, true)
-}
-
-/** Pops from the key at argument i. Records an effect for that key alone, since the request may list several. */
-function popFound(
+/** Writes `count` (1..length) members of the set at argument i to the reply, outermost first, and removes them. */
+function takeFromEnd(
   call: Call,
   ref: number,
   i: number,
   isMax: boolean,
-  requested: number,
+  count: number,
   areNested: boolean,
 ): void {
   const { args, space, reply, effects } = call
   const length = countMembers(space, ref)
-  const count = Math.min(requested, length)
-  reply.array(areNested ? 2 : 3)
-  reply.bulk(args.bytes, args.starts[i]!, args.ends[i]!)
-  if (areNested) reply.array(count)
-  replyEnd(call, ref, length, count, isMax, areNested)
-  call.notify(NOTIFY_SORTED_SET, eventOf(isMax), i)
-  if (count === length) {
-    call.removeEntry(ref, i)
-    return
-  }
-  space.changed(removeRange(space, ref, isMax ? length - count : 0, count))
-  if (effects.isOn) {
-    effects.run(call.database, isMax ? 'ZPOPMAX' : 'ZPOPMIN', args, i, String(count))
-  }
-}
-
-/** Writes the `count` members at one end, outermost first. */
-function replyEnd(
-  call: Call,
-  ref: number,
-  length: number,
-  count: number,
-  isMax: boolean,
-  areNested: boolean,
-): void {
-  const reply = call.reply
-  walk.open(call.space, ref, isMax ? length - 1 : 0, count, isMax)
+  walk.open(space, ref, isMax ? length - 1 : 0, count, isMax)
   while (walk.next()) {
     if (areNested) reply.array(2)
     reply.bulk(walk.buffer, walk.start, walk.end)
     reply.double(walk.score)
   }
-}
-
-function eventOf(isMax: boolean): string {
-  return isMax ? 'zpopmax' : 'zpopmin'
+  call.notify(NOTIFY_SORTED_SET, isMax ? 'zpopmax' : 'zpopmin', i)
+  if (count === length) return call.removeEntry(ref, i)
+  space.changed(removeRange(space, ref, isMax ? length - count : 0, count))
+  if (call.spec.isSelfEffect || !effects.isOn) return
+  // The request may list several keys, so replicate a pop from this key alone.
+  effects.run(call.database, isMax ? 'ZPOPMAX' : 'ZPOPMIN', args, i, String(count))
 }
 
 const POP_COST = 'O(M*log(N)) with N members, of which M are removed'
@@ -179,7 +139,7 @@ export const sortedSetPopCommands: readonly Command[] = [
     group: 'sorted-set',
     effect: 'declared',
     crossNode: 'one-slot',
-    run: bzpopmin,
+    run: (call) => blockingPop(call, SORTED_SET, true),
     summary:
       'Removes and returns the member with the lowest score of the first sorted set that has any, or waits for one',
     since: '5.0.0',
@@ -195,7 +155,7 @@ export const sortedSetPopCommands: readonly Command[] = [
     group: 'sorted-set',
     effect: 'declared',
     crossNode: 'one-slot',
-    run: bzpopmax,
+    run: (call) => blockingPop(call, SORTED_SET, false),
     summary:
       'Removes and returns the member with the highest score of the first sorted set that has any, or waits for one',
     since: '5.0.0',
@@ -211,7 +171,7 @@ export const sortedSetPopCommands: readonly Command[] = [
     findKeys: (call, into) => keysAfterCount(call, 1, into),
     crossNode: 'first-of',
     isBulkPop: true,
-    run: zmpop,
+    run: (call) => multiPop(call, SORTED_SET, false),
     summary: 'Removes and returns members from an end of the first sorted set that has any',
     since: '7.0.0',
     complexity: 'O(K) + O(M*log(N)) with K keys and N members, of which M are removed',
@@ -227,7 +187,7 @@ export const sortedSetPopCommands: readonly Command[] = [
     findKeys: (call, into) => keysAfterCount(call, 2, into),
     crossNode: 'one-slot',
     isBulkPop: true,
-    run: bzmpop,
+    run: (call) => multiPop(call, SORTED_SET, true),
     summary: 'Removes and returns members from an end of the first sorted set that has any, or waits for one',
     since: '7.0.0',
     complexity: 'O(K) + O(M*log(N)) with K keys and N members, of which M are removed',

@@ -9,8 +9,16 @@ import { Cut } from '../../store/sorted-sets/cut.ts'
 import { LargeSortedSet } from '../../store/sorted-sets/large-sorted-set.ts'
 import { countBelow, countMembers, removeRange } from '../../store/sorted-sets/sorted-set.ts'
 import { SortedSetWalk } from '../../store/sorted-sets/sorted-set-walk.ts'
-import { NOT_AN_INTEGER, readFloat, readInteger, readPlainFloat, SYNTAX_ERROR } from '../arguments.ts'
-import { type Call, NOTIFY_GENERIC, NOTIFY_SORTED_SET, WRONG_TYPE_REF } from '../call.ts'
+import {
+  NOT_AN_INTEGER,
+  rangeStart,
+  rangeStop,
+  readFloat,
+  readInteger,
+  readPlainFloat,
+  SYNTAX_ERROR,
+} from '../arguments.ts'
+import { type Call, NOTIFY_SORTED_SET, WRONG_TYPE_REF } from '../call.ts'
 import { type Command, DENYOOM, FAST, FIRST_KEY, READONLY, TWO_KEYS, WRITE } from '../command.ts'
 import { storeSortedSet } from './sorted-set-store.ts'
 
@@ -80,8 +88,8 @@ class SortedSetRange {
   resolve(space: Keyspace, ref: number): void {
     if (this.kind === BY_RANK) {
       const count = countMembers(space, ref)
-      const start = Math.max(0, this.#startRank < 0 ? this.#startRank + count : this.#startRank)
-      const stop = Math.min(count - 1, this.#stopRank < 0 ? this.#stopRank + count : this.#stopRank)
+      const start = rangeStart(this.#startRank, count)
+      const stop = rangeStop(this.#stopRank, count)
       this.elementCount = Math.max(0, stop - start + 1)
       this.firstRank = this.isReverse ? count - 1 - start : start
       return
@@ -278,39 +286,9 @@ function countRange(call: Call, givenKind: number): void {
   call.reply.integer(ref === 0 ? 0 : range.elementCount)
 }
 
-function zremrangebyrank(call: Call): void {
-  removeByRange(call, BY_RANK, 'zremrangebyrank')
-}
-
-function zremrangebyscore(call: Call): void {
-  removeByRange(call, BY_SCORE, 'zremrangebyscore')
-}
-
-function removeByRange(call: Call, givenKind: number, event: string): void {
-  const { space, reply } = call
-  if (!range.readBounds(call, givenKind)) return
-  const ref = call.findTypedForWrite(1, TYPE_SORTED_SET)
-  if (ref === WRONG_TYPE_REF) return
-  if (ref !== 0) range.resolve(space, ref)
-  if (ref === 0 || range.elementCount === 0) {
-    reply.integer(0)
-    return
-  }
-  call.notify(NOTIFY_SORTED_SET, event, 1)
-  if (range.elementCount === countMembers(space, ref)) {
-    space.remove(ref)
-    call.notify(NOTIFY_GENERIC, 'del', 1)
-  } else space.changed(removeRange(space, ref, range.firstRank, range.elementCount))
-  reply.integer(range.elementCount)
-}
-
-/**
- * Replicated as ZREMRANGEBYRANK: when scores differ, the members in a lexicographic range depend on the local encoding,
- * whereas ranks do not.
- */
-function zremrangebylex(call: Call): void {
+function removeByRange(call: Call, kind: number): void {
   const { space, reply, effects } = call
-  if (!range.readBounds(call, BY_MEMBER)) return
+  if (!range.readBounds(call, kind)) return
   const ref = call.findTypedForWrite(1, TYPE_SORTED_SET)
   if (ref === WRONG_TYPE_REF) return
   if (ref !== 0) range.resolve(space, ref)
@@ -318,11 +296,12 @@ function zremrangebylex(call: Call): void {
     reply.integer(0)
     return
   }
-  call.notify(NOTIFY_SORTED_SET, 'zremrangebylex', 1)
+  call.notify(NOTIFY_SORTED_SET, call.spec.name, 1)
   if (range.elementCount === countMembers(space, ref)) call.removeEntry(ref, 1)
   else {
     space.changed(removeRange(space, ref, range.firstRank, range.elementCount))
-    if (effects.isOn) {
+    // Replicate by rank: when scores differ, the members in a lexicographic range depend on the local encoding.
+    if (kind === BY_MEMBER && effects.isOn) {
       const last = String(range.firstRank + range.elementCount - 1)
       effects.run(call.database, 'ZREMRANGEBYRANK', call.args, 1, String(range.firstRank), last)
     }
@@ -450,7 +429,7 @@ export const sortedSetRangeCommands: readonly Command[] = [
     keys: FIRST_KEY,
     group: 'sorted-set',
     effect: 'self',
-    run: zremrangebyrank,
+    run: (call) => removeByRange(call, BY_RANK),
     summary: 'Removes a range of members by rank',
     since: '2.0.0',
     complexity: 'O(M*log(N)) with N members, of which M are removed',
@@ -463,7 +442,7 @@ export const sortedSetRangeCommands: readonly Command[] = [
     keys: FIRST_KEY,
     group: 'sorted-set',
     effect: 'self',
-    run: zremrangebyscore,
+    run: (call) => removeByRange(call, BY_SCORE),
     summary: 'Removes members within a range of scores',
     since: '1.2.0',
     complexity: 'O(M*log(N)) with N members, of which M are removed',
@@ -476,7 +455,7 @@ export const sortedSetRangeCommands: readonly Command[] = [
     keys: FIRST_KEY,
     group: 'sorted-set',
     effect: 'declared',
-    run: zremrangebylex,
+    run: (call) => removeByRange(call, BY_MEMBER),
     summary: 'Removes members within a lexicographical range',
     since: '2.8.9',
     complexity: 'O(M*log(N)) with N members, of which M are removed',

@@ -21,7 +21,7 @@ import {
 } from '../../store/sorted-sets/sorted-set.ts'
 import { SortedSetWalk } from '../../store/sorted-sets/sorted-set-walk.ts'
 import { NOT_A_FLOAT, SYNTAX_ERROR } from '../arguments.ts'
-import { type Call, NOTIFY_GENERIC, NOTIFY_SORTED_SET, WRONG_TYPE_REF } from '../call.ts'
+import { type Call, NOTIFY_SORTED_SET, WRONG_TYPE_REF } from '../call.ts'
 import { type Command, DENYOOM, FAST, FIRST_KEY, READONLY, WRITE } from '../command.ts'
 import { ElementScan } from '../element-scan.ts'
 import { readCountAndOption, replyDraws } from '../random-count.ts'
@@ -197,10 +197,8 @@ function zrem(call: Call): void {
   }
   if (removed > 0) {
     call.notify(NOTIFY_SORTED_SET, 'zrem', 1)
-    if (isEmpty) {
-      space.remove(ref)
-      call.notify(NOTIFY_GENERIC, 'del', 1)
-    } else space.changed(ref)
+    if (isEmpty) call.removeEntry(ref, 1)
+    else space.changed(ref)
   }
   reply.integer(removed)
 }

@@ -37,7 +37,7 @@ function incrby(call: Call): void {
   const amount = call.integer(2)
   if (Number.isNaN(amount)) call.reply.error(NOT_AN_INTEGER)
   else if (Number.isSafeInteger(amount)) add(call, amount)
-  else addBigInt(call, call.bigInteger(2)!)
+  else add(call, call.bigInteger(2)!)
 }
 
 function decrby(call: Call): void {
@@ -47,28 +47,22 @@ function decrby(call: Call): void {
   else {
     const exact = call.bigInteger(2)!
     if (exact === INT64_MIN) call.reply.error('ERR decrement would overflow')
-    else addBigInt(call, -exact)
+    else add(call, -exact)
   }
 }
 
-/** `amount` must be a safe integer. */
-function add(call: Call, amount: number): void {
+/** `amount` must be a bigint unless it is a safe integer. */
+function add(call: Call, amount: number | bigint): void {
   const entries = call.space.entries
   const ref = call.findTypedForWrite(1, TYPE_STRING)
   if (ref === WRONG_TYPE_REF) return
+  if (typeof amount === 'bigint') return addBigInt(call, ref, amount)
   let sum = amount
   if (ref !== 0) {
     const start = entries.valueStart(ref)
     const old = readInteger(entries.valueBuffer(ref), start, start + entries.valueLength(ref))
-    if (Number.isNaN(old)) {
-      call.reply.error(NOT_AN_INTEGER)
-      return
-    }
     sum = old + amount
-    if (!Number.isSafeInteger(sum) || !Number.isSafeInteger(old)) {
-      addBigInt(call, BigInt(amount))
-      return
-    }
+    if (!Number.isSafeInteger(sum) || !Number.isSafeInteger(old)) return addBigInt(call, ref, BigInt(amount))
   }
   const width = decimalWidth(sum)
   const stored = createOrResize(call, ref, width)
@@ -79,10 +73,9 @@ function add(call: Call, amount: number): void {
   call.reply.integer(sum === 0 ? 0 : sum)
 }
 
-function addBigInt(call: Call, amount: bigint): void {
+/** The slow path, which also reports invalid values and overflow. */
+function addBigInt(call: Call, ref: number, amount: bigint): void {
   const entries = call.space.entries
-  const ref = call.findTypedForWrite(1, TYPE_STRING)
-  if (ref === WRONG_TYPE_REF) return
   let sum = amount
   if (ref !== 0) {
     const start = entries.valueStart(ref)
