@@ -32,7 +32,8 @@ export {
 export type { ConnectionLimits, ConnectionStats, OutputLimits } from './limits.ts'
 export { defaultConnectionLimits, newConnectionStats, unlimitedOutput } from './limits.ts'
 export { ObjectPool } from './object-pool.ts'
-export { longReplyBytesMin, replyEnd } from './pending-replies.ts'
+export { longReplyBytesMin } from './pending-replies.ts'
+export { ReplyToken, replyEnd, splitArray, splitReplies } from './reply-token.ts'
 export { decimalWidth, formatDouble, type GrowthLimit, ReplyWriter, writeDecimal } from './reply-writer.ts'
 export {
   defaultParserLimits,

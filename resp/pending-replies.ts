@@ -5,7 +5,9 @@
  * stream. Later commands keep running and write to the connection's writer as usual. Output before the first open
  * placeholder can be sent, with the replies of filled placeholders spliced in. Everything after it waits.
  */
+
 import { Buffer } from 'node:buffer'
+import { replyEnd } from './reply-token.ts'
 import { ReplyWriter } from './reply-writer.ts'
 import { type SlabPool, slabBytes } from './slab-pool.ts'
 
@@ -274,55 +276,4 @@ export class PendingReplies {
     this.#starts = starts
     this.#ends = ends
   }
-}
-
-const CR = 13
-const MINUS = 45
-
-/**
- * Returns the index just past the reply that begins at `start`. Follows the length prefixes iteratively at any nesting
- * depth. The bytes are our own replies, so invalid input is a bug.
- */
-export function replyEnd(bytes: Uint8Array, start: number): number {
-  let at = start
-  for (let left = 1; left > 0; left--) {
-    const marker = bytes[at]
-    const lineEnd = endOfLine(bytes, at)
-    switch (marker) {
-      case 36: // $ bulk string
-      case 61: // = verbatim string
-      case 33: // ! bulk error
-        at = bytes[at + 1] === MINUS ? lineEnd : lineEnd + numberAt(bytes, at + 1) + 2
-        break
-      case 42: // * array
-      case 126: // ~ set
-      case 62: // > push
-        if (bytes[at + 1] !== MINUS) left += numberAt(bytes, at + 1)
-        at = lineEnd
-        break
-      case 37: // % map
-      case 124: // | attributes, which precede a reply
-        left += numberAt(bytes, at + 1) * 2 + (marker === 124 ? 1 : 0)
-        at = lineEnd
-        break
-      default:
-        at = lineEnd
-    }
-  }
-  return at
-}
-
-function endOfLine(bytes: Uint8Array, at: number): number {
-  while (bytes[at] !== CR) if (++at >= bytes.length) throw new Error('these bytes are not a reply')
-  return at + 2
-}
-
-function numberAt(bytes: Uint8Array, at: number): number {
-  let value = 0
-  for (let byte = bytes[at]!; byte !== CR; byte = bytes[++at]!) {
-    // A negative length would jump backward and loop forever.
-    if (!(byte >= 48 && byte <= 57)) throw new Error('these bytes are not a reply')
-    value = value * 10 + byte - 48
-  }
-  return value
 }

@@ -2,7 +2,7 @@
  * Implements the ACL command. Changes require a majority and are replicated to all nodes (catalogs/users.ts). The user
  * model is in src/users.
  */
-import { Args, replyEnd } from '../../../resp/index.ts'
+import { Args, splitArray } from '../../../resp/index.ts'
 import { fromLatin1 } from '../../config/tokens.ts'
 import type { Selector } from '../../users/selector.ts'
 import { flagsOf, textOf, type User } from '../../users/user.ts'
@@ -217,10 +217,7 @@ function mergeNewest(count: number): Merge {
   const ageOf = (entry: Buffer): number =>
     Number(/.*\r\nage-seconds\r\n(?:,|\$\d+\r\n)([^\r]*)/s.exec(entry.toString('latin1'))?.[1])
   return (replies, merged) => {
-    const entries: Buffer[] = []
-    for (const reply of replies)
-      for (let at = reply.indexOf('\n') + 1; at < reply.length; )
-        entries.push(reply.subarray(at, (at = replyEnd(reply, at))))
+    const entries = replies.flatMap((reply) => splitArray(reply) ?? [])
     const kept = entries.sort((a, b) => ageOf(a) - ageOf(b)).slice(0, count)
     merged.array(kept.length)
     for (const entry of kept) merged.raw(entry, 0, entry.length)

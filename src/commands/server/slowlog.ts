@@ -1,7 +1,7 @@
 /**
  * SLOWLOG: reports recent slow requests from all nodes. session/slow-log decides which requests are logged.
  */
-import { ReplyWriter, replyEnd, SlabPool } from '../../../resp/index.ts'
+import { ReplyWriter, SlabPool, splitArray } from '../../../resp/index.ts'
 import type { SlowLogEntry } from '../../stats/slow-log.ts'
 import type { Call } from '../call.ts'
 import { ADMIN, type Command, LOADING, STALE } from '../command.ts'
@@ -67,17 +67,9 @@ function writeEntries(entries: readonly SlowLogEntry[], hasMeshIds: boolean, rep
 }
 
 function writeLatest(replies: readonly Buffer[], countMax: number, merged: ReplyWriter): void {
-  const entries: { readonly id: number; readonly bytes: Buffer }[] = []
-  for (const reply of replies) {
-    for (
-      let at = reply.indexOf('\n') + 1, remaining = numberAt(reply, 0);
-      remaining > 0 && at < reply.length;
-      remaining--
-    ) {
-      const bytes = reply.subarray(at, (at = replyEnd(reply, at)))
-      entries.push({ id: numberAt(bytes, bytes.indexOf('\n') + 1), bytes })
-    }
-  }
+  const entries = replies
+    .flatMap((reply) => splitArray(reply) ?? [])
+    .map((bytes) => ({ id: numberAt(bytes, bytes.indexOf('\n') + 1), bytes }))
   const latest = entries.sort((a, b) => b.id - a.id).slice(0, countMax)
   merged.array(latest.length)
   for (const { bytes } of latest) merged.raw(bytes, 0, bytes.length)

@@ -10,7 +10,8 @@ import type { CommandTable } from '../../commands/command-table.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
 import { accessHint, allows } from '../http-admission.ts'
 import type { Access, Requester } from '../route.ts'
-import { ARRAY, BULK } from './reply-collector.ts'
+
+const [BULK, ARRAY] = [36, 42]
 
 /** The error for an omitted command. `position` is the number of commands sent before it. */
 export interface Refusal {

@@ -6,13 +6,14 @@
  * off-heap in chunks.
  */
 import { Buffer } from 'node:buffer'
-import { ARRAY, BULK, ERROR, INTEGER, lengthOf, lineEndOf } from './reply-collector.ts'
+import { ReplyToken } from '../../../resp/index.ts'
 
 export const JSON_BYTES_MAX = 64 * 2 ** 20
 /** A multiple of three, so that base64 needs no padding between chunks. */
 export const CHUNK_BYTES = 3 * 2 ** 14
 
-const [LETTER_K, LETTER_O] = [75, 79]
+const [MINUS, LETTER_K, LETTER_O] = [45, 75, 79]
+const token = new ReplyToken()
 
 /** Undefined if the JSON would exceed `JSON_BYTES_MAX`. */
 type Body = string | Buffer | undefined
@@ -32,7 +33,7 @@ export class JsonReplies {
   }
 
   get isError(): boolean {
-    return this.#bytes[this.#at] === ERROR
+    return this.#bytes[this.#at] === MINUS
   }
 
   /** The replies that were neither read nor skipped. */
@@ -61,7 +62,7 @@ export class JsonReplies {
 
   /** Skips a status reply, or the header of an array. */
   skipLine(): void {
-    this.#at = lineEndOf(this.#bytes, this.#at, this.#bytes.length) + 2
+    this.#at = token.read(this.#bytes, this.#at).next
   }
 
   #reply(): void {
@@ -89,32 +90,22 @@ export class JsonReplies {
   /** Adds a value, or only the start of an array. Returns the number of elements that must follow. */
   #value(isTop: boolean): number {
     const bytes = this.#bytes
-    const marker = bytes[this.#at]
-    const start = this.#at + 1
-    this.skipLine()
-    const end = this.#at - 2
-    if (marker === INTEGER) this.#add(bytes.toString('latin1', start, end))
-    else if (marker === ERROR) {
+    const { type, start, end, childCount, next } = token.read(bytes, this.#at)
+    this.#at = next
+    if (type === 'nil') this.#add('null')
+    else if (type === 'aggregate') this.#add(childCount === 0 ? '[]' : '[')
+    else if (type === 'integer') this.#add(bytes.toString('latin1', start, end))
+    else if (type === 'error') {
       this.#add('{"error":')
       this.#string(start, end, false)
       this.#add('}')
-    } else if (marker !== BULK && marker !== ARRAY) {
-      // The Upstash SDK accepts a plain OK only at the top level. Inside an array it would decode OK as base64.
-      const isOk = isTop && end - start === 2 && bytes[start] === LETTER_O && bytes[start + 1] === LETTER_K
-      if (isOk) this.#add('"OK"')
-      else this.#string(start, end, this.#isBase64)
     } else {
-      const length = lengthOf(bytes, start, end)
-      if (length === -1) this.#add('null')
-      else if (marker === ARRAY) {
-        this.#add(length === 0 ? '[]' : '[')
-        return length
-      } else {
-        this.#at += length + 2
-        this.#string(end + 2, end + 2 + length, this.#isBase64)
-      }
+      // The Upstash SDK accepts a plain OK only at the top level. Inside an array it would decode OK as base64.
+      const isOk = end - start === 2 && bytes[start] === LETTER_O && bytes[start + 1] === LETTER_K
+      if (isOk && isTop && type === 'simple') this.#add('"OK"')
+      else this.#string(start, end, this.#isBase64)
     }
-    return 0
+    return childCount
   }
 
   #string(start: number, end: number, isBase64: boolean): void {

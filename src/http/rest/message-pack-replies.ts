@@ -3,8 +3,10 @@
  * so their type does not depend on their content. Status replies and errors are `str`.
  */
 import type { Buffer } from 'node:buffer'
+import { ReplyToken, replyEnd } from '../../../resp/index.ts'
 import { MessagePackWriter } from '../protocol/message-pack.ts'
-import { ARRAY, BULK, ERROR, INTEGER, lengthOf, lineEndOf } from './reply-collector.ts'
+
+const token = new ReplyToken()
 
 /** The next reply, or an array of all remaining replies. */
 export function packReplies(replies: Buffer, isList: boolean): Buffer {
@@ -12,39 +14,28 @@ export function packReplies(replies: Buffer, isList: boolean): Buffer {
   if (!isList) packReply(replies, 0, writer)
   else {
     let count = 0
-    for (let at = 0; at < replies.length; count++) at = packReply(replies, at)
+    for (let at = 0; at < replies.length; count++) at = replyEnd(replies, at)
     writer.array(count)
     for (let at = 0; at < replies.length; ) at = packReply(replies, at, writer)
   }
   return writer.bytes
 }
 
-/** Returns the end offset of the reply. Iterative, because a script can nest its reply deeper than the stack allows. */
-function packReply(bytes: Buffer, first: number, writer?: MessagePackWriter): number {
-  if (bytes[first] !== ERROR) {
-    writer?.map(1)
-    writer?.text('result')
+/** Returns the end offset of the reply. */
+function packReply(bytes: Buffer, first: number, writer: MessagePackWriter): number {
+  if (token.read(bytes, first).type !== 'error') {
+    writer.map(1)
+    writer.text('result')
   }
-  let at = first
-  for (let remaining = 1; remaining > 0; remaining--) {
-    const marker = bytes[at]
-    const start = at + 1
-    const end = lineEndOf(bytes, start, bytes.length)
-    at = end + 2
-    if (marker === INTEGER) writer?.number(BigInt(bytes.toString('latin1', start, end)))
-    else if (marker === ERROR) writer?.value({ error: bytes.toString('utf8', start, end) })
-    else if (marker !== BULK && marker !== ARRAY) writer?.text(bytes.toString('utf8', start, end))
-    else {
-      const length = lengthOf(bytes, start, end)
-      if (length === -1) writer?.value(null)
-      else if (marker === ARRAY) {
-        writer?.array(length)
-        remaining += length
-      } else {
-        writer?.binary(bytes, at, at + length)
-        at += length + 2
-      }
-    }
+  const last = replyEnd(bytes, first)
+  for (let at = first; at < last; at = token.next) {
+    const { type, start, end, childCount } = token.read(bytes, at)
+    if (type === 'nil') writer.value(null)
+    else if (type === 'aggregate') writer.array(childCount)
+    else if (type === 'bulk') writer.binary(bytes, start, end)
+    else if (type === 'integer') writer.number(BigInt(bytes.toString('latin1', start, end)))
+    else if (type === 'error') writer.value({ error: bytes.toString('utf8', start, end) })
+    else writer.text(bytes.toString('utf8', start, end))
   }
-  return at
+  return last
 }

@@ -3,10 +3,9 @@
  * arrive in a single chunk are not copied.
  */
 import type { Buffer } from 'node:buffer'
-import { InputBuffer } from '../../../resp/index.ts'
+import { InputBuffer, ReplyToken } from '../../../resp/index.ts'
 
-export const [BULK, ARRAY, ERROR, INTEGER] = [36, 42, 45, 58]
-const [CR, MINUS, ZERO] = [13, 45, 48]
+const token = new ReplyToken()
 
 export class ReplyCollector {
   readonly #input = new InputBuffer()
@@ -28,34 +27,12 @@ export class ReplyCollector {
     const input = this.#input
     input.append(chunk, 0)
     const { bytes, end } = input
-    for (; this.#remaining > 0; this.#remaining--) {
-      const start = this.#at
-      const lineEnd = lineEndOf(bytes, start, end)
-      if (lineEnd >= end) break
-      this.#at = lineEnd + 2
-      const length =
-        bytes[start] === BULK || bytes[start] === ARRAY ? lengthOf(bytes, start + 1, lineEnd) : -1
-      if (length === -1) continue
-      if (bytes[start] === BULK) this.#at += length + 2
-      else this.#remaining += length
+    while (this.#remaining > 0 && token.tryRead(bytes, this.#at, end)) {
+      this.#at = token.next
+      this.#remaining += token.childCount - 1
     }
     if (this.#remaining === 0 && this.#at <= end) return bytes === chunk ? chunk : bytes.subarray(0, end)
     input.settle()
     return undefined
   }
-}
-
-/** The index of the next carriage return, or at least `end`. */
-export function lineEndOf(bytes: Buffer, start: number, end: number): number {
-  let at = start
-  while (at < end && bytes[at] !== CR) at++
-  return at
-}
-
-/** Parses a RESP length. Returns -1 for null. */
-export function lengthOf(bytes: Buffer, start: number, end: number): number {
-  if (bytes[start] === MINUS) return -1
-  let length = 0
-  for (let at = start; at < end; at++) length = length * 10 + bytes[at]! - ZERO
-  return length
 }

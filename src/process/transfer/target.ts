@@ -12,6 +12,7 @@ import {
   type Reply,
   ReplyError,
   replyEnd,
+  splitArray,
 } from '../../../resp/index.ts'
 import { pluralize } from '../../log/operator-log.ts'
 import { EntryElements } from '../../rdb/entry-elements.ts'
@@ -233,9 +234,7 @@ function restoreOf(name: Buffer | ByteRange, payload: Buffer | ByteRange, expiry
 
 /** Decodes the key of an encoded request, with payload and expiry for RESTORE. The request may be too large for the RESP parser. */
 function keyOf(request: Buffer, database: number): DumpedKey {
-  const args: Buffer[] = []
-  for (let at = request.indexOf('$'); at < request.length; at = replyEnd(request, at))
-    args.push(request.subarray(request.indexOf('\n', at) + 1, replyEnd(request, at) - 2))
+  const args = splitArray(request)!.map((bulk) => bulk.subarray(bulk.indexOf('\n') + 1, -2))
   const name = args[1]!
   if (String(args[0]) !== 'RESTORE') return { database, name, expiryMs: 0, payload: ABSENT }
   return { database, name, expiryMs: Number(String(args[2])), payload: args[3]! }

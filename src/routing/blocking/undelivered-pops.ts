@@ -13,7 +13,7 @@
  * A refused connection alone does not prove that the process died, because firewalls refuse connections too. Its
  * heartbeats must also stop, or a new process must appear under its ID.
  */
-import { elementsOf } from '../forwarding/merge-replies.ts'
+import { ReplyToken } from '../../../resp/index.ts'
 import {
   type Caller,
   parseRequest,
@@ -39,7 +39,6 @@ const REPLY_RETENTION_MS = 30_000
 /** A heartbeat that arrives this soon after the refusal may have been sent before it. */
 const IN_FLIGHT_MS = 300
 const ARRAY = '*'.charCodeAt(0)
-const BULK = '$'.charCodeAt(0)
 
 export interface PeerHeartbeats {
   /** When the last heartbeat of the peer arrived, on the monotonic clock. */
@@ -181,11 +180,15 @@ function inverseOf({ reply, request }: Pop): [string, Buffer, ...(string | Buffe
 /** Flattens a reply into its strings and doubles. */
 function valuesOf(reply: Buffer): Buffer[] {
   const values: Buffer[] = []
-  for (let start = 0; start < reply.length; ) {
-    const { at, count } = elementsOf(reply, start)
-    if (reply[start] === BULK) values.push(reply.subarray(at, at + count))
-    else if (reply[start] !== ARRAY) values.push(reply.subarray(start + 1, at - 2))
-    start = reply[start] === BULK ? at + count + 2 : at
+  const token = new ReplyToken()
+  try {
+    for (let at = 0; at < reply.length; at = token.next) {
+      const { type, start, end } = token.read(reply, at)
+      if (type !== 'aggregate' && type !== 'nil') values.push(reply.subarray(start, end))
+    }
+  } catch {
+    // The reply came from a peer.
+    return []
   }
   return values
 }

@@ -4,7 +4,7 @@
  * edge node reaches other edge nodes through the data node that relays its messages.
  */
 
-import { type Args, replyEnd } from '../../../resp/index.ts'
+import { type Args, splitReplies } from '../../../resp/index.ts'
 import { Call } from '../../commands/call.ts'
 import { numberAt } from '../../commands/mesh-scope.ts'
 import { slowLogReply } from '../../commands/server/slowlog.ts'
@@ -107,7 +107,7 @@ export class MeshObservers implements OtherNodes {
         request,
         DEADLINE_MS,
         (outcome) => {
-          if (outcome.kind === 'reply') byPeer[at] = splitReplies(Buffer.from(outcome.body))
+          if (outcome.kind === 'reply') byPeer[at] = splitReplies(Buffer.from(outcome.body)) ?? []
           onEnded(id)
         },
       )
@@ -154,16 +154,4 @@ export class MeshObservers implements OtherNodes {
     const entries = state.slowLog.latest(numberAt(reply, 0))
     return (done) => this.#slowClients.awaitNames(() => done(slowLogReply(entries)))
   }
-}
-
-/** Splits concatenated replies. Returns an empty array if they are malformed. */
-function splitReplies(bytes: Buffer): Buffer[] {
-  const replies: Buffer[] = []
-  let at = 0
-  try {
-    while (at < bytes.length) replies.push(bytes.subarray(at, (at = replyEnd(bytes, at))))
-  } catch {
-    return []
-  }
-  return at === bytes.length ? replies : []
 }

@@ -12,7 +12,7 @@
  * right positions.
  */
 
-import { type Args, replyEnd } from '../../../resp/index.ts'
+import { type Args, splitArray } from '../../../resp/index.ts'
 import { readInteger } from '../../commands/arguments.ts'
 import type { CommandSpec } from '../../commands/command-spec.ts'
 import { recycleTransaction } from '../../commands/transactions/transactions.ts'
@@ -24,7 +24,7 @@ import type { Transaction } from '../../session/transaction.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
 import { clientFlagsOf } from '../forwarding/forward-codec.ts'
 import { NO_TRIES, type Tries } from '../forwarding/forward-frame.ts'
-import { arrayHeader, elementsOf, isError, isNil, OK } from '../forwarding/merge-replies.ts'
+import { arrayHeader, isError, isNil, OK } from '../forwarding/merge-replies.ts'
 import { tryAwaitPrimary } from '../forwarding/parking.ts'
 import { allNodesError, crossSlot, MALFORMED, NOT_SERVED, UNREACHABLE } from '../forwarding/refusals.ts'
 import type { RequestKeys } from '../forwarding/request-keys.ts'
@@ -275,18 +275,6 @@ class ForwardedTransaction implements SubRequestReceiver {
     if (id === undefined) return this.#placeholder.fill(UNREACHABLE)
     if (!sender.send(id, this.#request, this, 0, tries)) this.#placeholder.hold()
   }
-}
-
-/** Returns the elements of an array reply, or undefined if it is malformed. */
-function splitArray(reply: Buffer): Buffer[] | undefined {
-  const elements: Buffer[] = []
-  let { at } = elementsOf(reply)
-  try {
-    while (at < reply.length) elements.push(reply.subarray(at, (at = replyEnd(reply, at))))
-  } catch {
-    return undefined
-  }
-  return at === reply.length ? elements : undefined
 }
 
 function mayWrite(transaction: Transaction): boolean {

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { ReplyWriter, SlabPool } from '../../../resp/index.ts'
-import { replyEnd } from '../../../resp/pending-replies.ts'
+import { replyEnd } from '../../../resp/reply-token.ts'
 
 function written(protocol: 2 | 3, write: (writer: ReplyWriter) => void): Buffer {
   const writer = new ReplyWriter(new SlabPool())
