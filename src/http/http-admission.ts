@@ -13,8 +13,8 @@ import { hasTokens, TOKENS } from '../config/http-tokens.ts'
 import { logFailedLogin, usersUnknownError, verifyCredentials } from '../session/logins.ts'
 import type { Credentials, NodeState } from '../session/node-state.ts'
 import { checkPassword, DEFAULT_USER, isPasswordless, trustedUser, type User } from '../users/user.ts'
-import { type Problem, problem } from './item-port.ts'
 import { percentDecoded } from './json-bytes.ts'
+import { type Problem, problem } from './problem.ts'
 import {
   ACCESS_LEVELS,
   type Access,

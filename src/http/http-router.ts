@@ -17,8 +17,8 @@ import {
   TOKEN_PARAMETER,
   UNAUTHORIZED,
 } from './http-admission.ts'
-import { badRequest, type Problem, problem } from './item-port.ts'
 import { percentDecoded, readQuery } from './json-bytes.ts'
+import { badRequest, type Problem, problem } from './problem.ts'
 import type { HttpRequestProcessor } from './protocol/http-connection.ts'
 import { REST_HEADERS, REST_METHODS, type RestSession } from './rest/rest-session.ts'
 import {

@@ -10,20 +10,46 @@
  */
 import { Buffer } from 'node:buffer'
 import { LEVELS, type Level } from '../session/consistency-level.ts'
-import {
-  badRequest,
-  type Found,
-  type GetRequest,
-  type Problem,
-  type Removed,
-  type RemoveRequest,
-  type SetRequest,
-  type Stamp,
-  type Stored,
-} from './item-port.ts'
 import { decodeBytes, encodeBytes, isEncoding } from './json-bytes.ts'
+import { badRequest, isProblem, type Problem } from './problem.ts'
 
 export type Json = Readonly<Record<string, unknown>>
+
+export interface Stamp {
+  readonly version: number
+  readonly term: number
+}
+
+export interface ItemRequest {
+  readonly key: Buffer
+  readonly database: number
+  /** Defaults to the node's configured level. */
+  readonly level: Level | undefined
+}
+
+export interface SetRequest extends ItemRequest {
+  readonly value: Buffer
+  /** Relative to when the request runs; 0 means no TTL. */
+  readonly ttlMs: number
+  /** Unix time in ms; 0 means no absolute expiry. */
+  readonly expiresAtMs: number
+  readonly stamp: Stamp | undefined
+}
+
+export interface GetRequest extends ItemRequest {
+  /** Allows a local read if this node is an owner. */
+  readonly isOwnCopyEnough: boolean
+}
+
+export interface RemoveRequest extends ItemRequest {
+  readonly stamp: Stamp | undefined
+}
+
+export interface Item extends Stamp {
+  readonly value: Buffer
+  /** 0 means no expiry. */
+  readonly expiresAtMs: number
+}
 
 const U32_MAX = 4294967295
 const DATABASE_MAX = 15
@@ -74,28 +100,10 @@ export function readRemove(query: ReadonlyMap<string, string>): RemoveRequest | 
 }
 
 /** `hasBytes` means the output format has a binary type, so bytes need no encoding. */
-export function outcomeJson(
-  outcome: Stored | Found | Removed | Problem,
-  request: { key: Buffer },
-  hasBytes = false,
-): Json {
-  switch (outcome.kind) {
-    case 'problem':
-      return { error: outcome.error, code: outcome.code }
-    case 'stored':
-      return { ...outcome.current }
-    case 'removed':
-      return { removed: outcome.count, ...outcome.current }
-    case 'found': {
-      if (outcome.item === undefined) return { found: false }
-      const { expiresAtMs, term, value, version } = outcome.item
-      const expiry = expiresAtMs === 0 ? {} : { expires_at: expiresAtMs }
-      const bytes = hasBytes
-        ? { key: request.key, value }
-        : { ...bytesJson('key', request.key), ...bytesJson('value', value) }
-      return { found: true, item: { ...bytes, ...expiry, version, term } }
-    }
-  }
+export function itemJson(key: Buffer, { expiresAtMs, term, value, version }: Item, hasBytes = false): Json {
+  const expiry = expiresAtMs === 0 ? {} : { expires_at: expiresAtMs }
+  const bytes = hasBytes ? { key, value } : { ...bytesJson('key', key), ...bytesJson('value', value) }
+  return { found: true, item: { ...bytes, ...expiry, version, term } }
 }
 
 export function bytesJson(name: string, bytes: Buffer): Json {
@@ -105,10 +113,6 @@ export function bytesJson(name: string, bytes: Buffer): Json {
 
 export function isJson(json: unknown): json is Json {
   return typeof json === 'object' && json !== null && !Array.isArray(json)
-}
-
-export function isProblem(value: unknown): value is Problem {
-  return isJson(value) && value.kind === 'problem'
 }
 
 export function isCount(value: unknown): value is number {

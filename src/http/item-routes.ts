@@ -1,20 +1,50 @@
 /**
  * JSON routes for keys and their versions. Disabled unless the operator sets `http-items yes`.
+ *
+ * A request without a version is translated into Redis commands at the requested consistency level. A request with a
+ * version is a replica write: only this node applies it, under the same conflict rule as data from other owners.
  */
-import { isProblem, outcomeJson, readGet, readRemove, readSet } from './item-json.ts'
-import { type Problem, problem } from './item-port.ts'
+import { Buffer } from 'node:buffer'
+import { isSelectable } from '../commands/connection/connection.ts'
+import { writeRemoval, writeStringEntry } from '../replication/writes/entry-transfer.ts'
+import { ByteWriter } from '../store/byte-writer.ts'
+import { wallMsOf } from '../store/hybrid-logical-clock.ts'
+import { KeyState } from '../store/key-state.ts'
+import type { InProcessRequest } from './in-process-client.ts'
+import {
+  type GetRequest,
+  type ItemRequest,
+  itemJson,
+  type Json,
+  type RemoveRequest,
+  readGet,
+  readRemove,
+  readSet,
+  type SetRequest,
+  type Stamp,
+} from './item-json.ts'
+import { BUSY, badRequest, isProblem, outcomeUnknown, type Problem, problem } from './problem.ts'
 import { messagePackTypeOf } from './protocol/negotiation.ts'
 import {
   errorResponse,
   type HttpContext,
   type HttpHead,
   type HttpRequest,
-  type HttpResponse,
   jsonOf,
-  type Requester,
-  type Respond,
   type Route,
 } from './route.ts'
+
+/** A parsed and authorized request. */
+interface ItemCall<Request = ItemRequest> {
+  readonly context: HttpContext
+  readonly head: HttpHead
+  readonly request: Request
+  readonly done: (result: Json | Problem) => void
+}
+
+const set = handler(({ body }) => readSet(jsonOf(body)), setItem)
+const get = handler(({ query }) => readGet(query), getItem)
+const remove = handler(({ query }) => readRemove(query), removeItem)
 
 export const ITEM_ROUTES: readonly Route[] = [
   { method: 'POST', path: '/internal/set', access: 'write', keysCommand: 'set', refuses, serve: set },
@@ -29,54 +59,135 @@ const NO_SELECT = problem(
   "NOPERM this request needs permission to run the 'select' command",
 )
 const NOT_JSON = problem(415, 'UNSUPPORTED_MEDIA_TYPE', 'send Content-Type: application/json')
+/** Maps the prefix of an error reply to an HTTP status and a machine-readable code. */
+const PROBLEMS: ReadonlyMap<string, readonly [status: number, code: string]> = new Map([
+  ['TIMEOUT', [504, 'OUTCOME_UNKNOWN']],
+  ['NOREPLICAS', [503, 'NOT_DONE']],
+  ['CLUSTERDOWN', [503, 'NOT_DONE']],
+  ['TRYAGAIN', [503, 'NOT_DONE']],
+  ['LOADING', [503, 'NOT_DONE']],
+  ['BUSY', [503, 'NOT_DONE']],
+  ['OOM', [507, 'OUT_OF_MEMORY']],
+  ['WRONGTYPE', [409, 'WRONG_TYPE']],
+])
+const WRONG_TYPE = problem(409, 'WRONG_TYPE', 'the value of this key is not a string')
+const NO_DATABASE = badRequest('ERR DB index is out of range')
+const STANDALONE = problem(409, 'NO_MESH', 'this node is standalone and accepts no copies')
+const UNKNOWN_TERM = problem(409, 'VERSION_REFUSED', 'this node does not know that term')
+/** Replica writes come from clients, which must not be able to push mesh time far ahead. */
+const VERSION_LEAD_MS_MAX = 120_000
+const SKEWED = problem(409, 'VERSION_REFUSED', 'the version is too far ahead of the clock of this node')
 
 function refuses({ node }: HttpContext, { headers, method }: HttpHead): Problem | undefined {
   if (!node.state.config.is('http-items')) return DISABLED
   return method === 'POST' && !JSON_TYPE.test(headers.get('content-type') ?? '') ? NOT_JSON : undefined
 }
 
-/** As in the REST API, a database other than 0 requires permission to run SELECT. */
-function permitted<Request extends { readonly database: number }>(
-  request: Request | Problem,
-  { state }: HttpContext['node'],
-  { user }: Requester,
-): Request | Problem {
-  return isProblem(request) || request.database === 0 || state.users.may(user, 'select') ? request : NO_SELECT
+function handler<Request extends ItemRequest>(
+  parse: (http: HttpRequest) => Request | Problem,
+  run: (call: ItemCall<Request>) => void,
+): Route['serve'] {
+  return (context, http, respond) => {
+    const done: ItemCall['done'] = (result) =>
+      respond(isProblem(result) ? errorResponse(result) : { status: 200, json: result })
+    const request = parse(http)
+    if (isProblem(request)) return done(request)
+    const { config, users } = context.node.state
+    // As in the REST API, a database other than 0 requires permission to run SELECT.
+    if (request.database !== 0 && !users.may(http.requester!.user, 'select')) return done(NO_SELECT)
+    // If SELECT failed, the commands would run in database 0.
+    if (!isSelectable(request.database, config)) return done(NO_DATABASE)
+    run({ context, head: http.head, request, done })
+  }
 }
 
-function set({ items, node }: HttpContext, { body, head, requester }: HttpRequest, respond: Respond): void {
-  const request = permitted(readSet(jsonOf(body)), node, requester!)
-  if (isProblem(request)) return respond(errorResponse(request))
-  items
-    .portFor(head.remoteAddress, head.headers.get('traceparent'))
-    .set(request, (outcome) => respond(outcomeResponse(outcome, request, head)))
+function setItem(call: ItemCall<SetRequest>): void {
+  const { expiresAtMs, key, stamp, ttlMs, value } = call.request
+  if (stamp !== undefined) {
+    const current = applyReplicaWrite(call, stamp, (database, writer) =>
+      writeStringEntry(database, key, value, expiresAtMs, stamp.version, stamp.term, writer),
+    )
+    return call.context.client.soon(() => call.done({ ...current }))
+  }
+  const args: (string | Buffer)[] = ['SET', key, value]
+  if (ttlMs !== 0) args.push('PX', String(ttlMs))
+  if (expiresAtMs !== 0) args.push('PXAT', String(expiresAtMs))
+  runCommands(call, [args], () => ({}))
 }
 
-function get({ items, node }: HttpContext, { head, query, requester }: HttpRequest, respond: Respond): void {
-  const request = permitted(readGet(query), node, requester!)
-  if (isProblem(request)) return respond(errorResponse(request))
-  items
-    .portFor(head.remoteAddress, head.headers.get('traceparent'))
-    .get(request, (outcome) => respond(outcomeResponse(outcome, request, head)))
+function getItem(call: ItemCall<GetRequest>): void {
+  const { isOwnCopyEnough, key } = call.request
+  const commands: InProcessRequest[] = [['MESH', 'ITEM', key]]
+  if (isOwnCopyEnough) commands.unshift(['READONLY'])
+  runCommands(call, commands, (reply) => {
+    if (!Array.isArray(reply)) return { found: false }
+    const fields = new Map<string, unknown>()
+    for (let i = 0; i < reply.length; i += 2) fields.set(String(reply[i]), reply[i + 1])
+    const value = fields.get('value')
+    if (!Buffer.isBuffer(value)) return WRONG_TYPE
+    const item = {
+      value,
+      version: Number(fields.get('version')),
+      term: Number(fields.get('term')),
+      expiresAtMs: Number(fields.get('expires-at')),
+    }
+    return itemJson(key, item, messagePackTypeOf(call.head) !== undefined)
+  })
 }
 
-function remove(
-  { items, node }: HttpContext,
-  { head, query, requester }: HttpRequest,
-  respond: Respond,
+function removeItem(call: ItemCall<RemoveRequest>): void {
+  const { key, stamp } = call.request
+  if (stamp === undefined) return runCommands(call, [['DEL', key]], (reply) => ({ removed: Number(reply) }))
+  const current = applyReplicaWrite(call, stamp, (database, writer) =>
+    writeRemoval(database, key, 0, key.length, stamp.version, stamp.term, writer),
+  )
+  call.context.client.soon(() => call.done(isProblem(current) ? current : { removed: 0, ...current }))
+}
+
+/** Returns the key's version afterwards: the given one or a newer one. */
+function applyReplicaWrite(
+  { context, request }: ItemCall,
+  stamp: Stamp,
+  encode: (physicalDatabase: number, writer: ByteWriter) => void,
+): Stamp | Problem {
+  const { mesh, node } = context
+  const { database, key } = request
+  const { space, state } = node
+  if (mesh === undefined) return STANDALONE
+  if (state.pause.isOn) return BUSY
+  const slot = space.groups.slotOf(key, 0, key.length)
+  // A write with a term that no primary was granted would win against every later write.
+  if (stamp.term > Math.max(mesh.replication.claims.termOf(slot), space.terms[slot]!)) return UNKNOWN_TERM
+  const wallMs = state.ports.wallMs()
+  if (wallMsOf(stamp.version) > Math.max(wallMs + VERSION_LEAD_MS_MAX, space.hlc.timeMs(wallMs)))
+    return SKEWED
+  const physical = space.databaseMap[database]!
+  const writer = new ByteWriter()
+  encode(physical, writer)
+  const { refusals } = mesh.replica.onTransfer(writer.copy(), wallMs)
+  if (refusals.some(({ reason }) => reason === 'skewed')) return SKEWED
+  const current = new KeyState(space)
+  current.load(physical, key, 0, key.length)
+  return current.version === 0 ? stamp : { version: current.version, term: current.term }
+}
+
+/** Runs the commands at the request's consistency level, and responds with the first error or the converted last reply. */
+function runCommands(
+  { context, head, request, done }: ItemCall,
+  commands: readonly InProcessRequest[],
+  convert: (reply: unknown) => Json | Problem,
 ): void {
-  const request = permitted(readRemove(query), node, requester!)
-  if (isProblem(request)) return respond(errorResponse(request))
-  items
-    .portFor(head.remoteAddress, head.headers.get('traceparent'))
-    .remove(request, (outcome) => respond(outcomeResponse(outcome, request, head)))
-}
-
-function outcomeResponse(
-  outcome: Parameters<typeof outcomeJson>[0],
-  request: Parameters<typeof outcomeJson>[1],
-  head: HttpHead,
-): HttpResponse {
-  const status = outcome.kind === 'problem' ? outcome.status : 200
-  return { status, json: outcomeJson(outcome, request, messagePackTypeOf(head) !== undefined) }
+  const { database, level } = request
+  const traceparent = head.headers.get('traceparent')
+  const setup: InProcessRequest[] = []
+  if (level !== undefined) setup.push(['MESH', 'CONSISTENCY', 'READ', level, 'WRITE', level])
+  if (database !== 0) setup.push(['SELECT', String(database)])
+  if (traceparent !== undefined) setup.push(['MESH', 'TRACE', traceparent])
+  context.client.request(head.remoteAddress, [...setup, ...commands], (replies) => {
+    if (replies === undefined) return done(outcomeUnknown)
+    const error = replies.find((reply) => reply instanceof Error)
+    if (error === undefined) return done(convert(replies.at(-1)))
+    const [status, code] = PROBLEMS.get(error.message.split(' ', 1)[0]!) ?? [400, 'BAD_REQUEST']
+    done(problem(status, code, error.message))
+  })
 }

@@ -13,7 +13,6 @@ import type { Node } from '../node/node.ts'
 import type { TimerGroup } from '../scheduling/timers.ts'
 import { HttpAdapter } from './http-adapter.ts'
 import { InProcessClient } from './in-process-client.ts'
-import { NodeItems } from './node-items.ts'
 import { defaultHttpLimits, type HttpLimits } from './protocol/limits.ts'
 import type { HttpContext } from './route.ts'
 
@@ -53,10 +52,6 @@ export async function openHttp(
   const { onError, timers } = options
   const { after, soon } = timers
   const client = new InProcessClient(node, { wallMs: () => ports.wallMs(), after, onError, soon })
-  const replica = mesh && {
-    apply: (bytes: Buffer) => mesh.replica.onTransfer(bytes, ports.wallMs()),
-    termOf: (slot: number) => Math.max(mesh.replication.claims.termOf(slot), node.space.terms[slot]!),
-  }
   const management =
     mesh?.management ??
     new Management(node.state, undefined, { monotonicMs, after, wallMs: () => ports.wallMs() })
@@ -65,7 +60,6 @@ export async function openHttp(
     mesh,
     client,
     signatures: mesh?.signatures ?? new UsedSignatures(() => ports.wallMs()),
-    items: new NodeItems(node, client, replica),
     scrape: (callback) =>
       void scrape(node.state, node.table).then(callback, (error) => {
         onError(error)

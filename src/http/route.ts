@@ -13,8 +13,7 @@ import type { Node } from '../node/node.ts'
 import type { User } from '../users/user.ts'
 import type { InProcessClient } from './in-process-client.ts'
 import type { Json } from './item-json.ts'
-import { type Problem, problem } from './item-port.ts'
-import type { NodeItems } from './node-items.ts'
+import { type Problem, problem } from './problem.ts'
 
 /** What a token allows. Each level includes the levels before it. */
 export const ACCESS_LEVELS = ['metrics', 'read', 'write', 'admin'] as const
@@ -108,7 +107,6 @@ export interface HttpContext {
   /** Undefined with `mesh no`. */
   readonly mesh: MeshNode | undefined
   readonly client: InProcessClient
-  readonly items: NodeItems
   readonly signatures: UsedSignatures
   /** Calls `callback` once with all metrics, or with undefined if collection failed. */
   readonly scrape: (callback: (exposition: Exposition | undefined) => void) => void

@@ -1,5 +1,5 @@
 /**
- * An HTTP client for the /internal/set, get and del routes. Implements ItemPort over JSON.
+ * An HTTP client for the /internal/set, get and del routes.
  *
  * A refused connection means the request had no effect. If the connection breaks later, the outcome is unknown.
  */
@@ -7,28 +7,36 @@ import { Buffer } from 'node:buffer'
 import { Agent, request as httpRequest, type IncomingMessage } from 'node:http'
 import {
   bytesJson,
+  type GetRequest,
+  type Item,
   isCount,
   isJson,
-  isProblem,
   type Json,
+  type RemoveRequest,
   readBytes,
   readCount,
-} from '../../src/http/item-json.ts'
-import {
-  type Found,
-  type GetRequest,
-  type ItemPort,
-  outcomeUnknown,
-  overloaded,
-  type Problem,
-  problem,
-  type Removed,
-  type RemoveRequest,
   type SetRequest,
   type Stamp,
-  type Stored,
-} from '../../src/http/item-port.ts'
+} from '../../src/http/item-json.ts'
+import { isProblem, outcomeUnknown, overloaded, type Problem, problem } from '../../src/http/problem.ts'
 import type { Level } from '../../src/session/consistency-level.ts'
+
+/** `current` is the key's version after a replica write: the given one or a newer one. Undefined for client requests. */
+export interface Stored {
+  readonly kind: 'stored'
+  readonly current: Stamp | undefined
+}
+
+export interface Found {
+  readonly kind: 'found'
+  readonly item: Item | undefined
+}
+
+export interface Removed {
+  readonly kind: 'removed'
+  readonly count: number
+  readonly current: Stamp | undefined
+}
 
 export interface HttpItemsOptions {
   readonly host: string
@@ -49,7 +57,7 @@ const RESPONSE_BYTES_MAX = 16 * 2 ** 20
 const UNREACHABLE = problem(503, 'NOT_DONE', 'the node cannot be reached')
 const BAD_RESPONSE = problem(502, 'BAD_ANSWER', 'the node sent an unexpected reply')
 
-export class HttpItems implements ItemPort {
+export class HttpItems {
   readonly #options: HttpItemsOptions
   readonly #agent: Agent
   #waiting = 0

@@ -29,8 +29,7 @@ import {
 } from '../../mesh/management/schema.ts'
 import { REPLICATION_MAX } from '../../placement/ring.ts'
 import { type NamedNode, PLACEMENT_MODES } from '../../session/mesh-interface.ts'
-import { badRequest, outcomeUnknown, type Problem, problem } from '../item-port.ts'
-import { BUSY } from '../node-items.ts'
+import { BUSY, badRequest, outcomeUnknown, type Problem, problem } from '../problem.ts'
 import type { HttpContext } from '../route.ts'
 import { type DescribedRoute, operation } from './operation.ts'
 

@@ -3,9 +3,8 @@
  * route in the OpenAPI document.
  */
 import { closed, mismatchOf, type Schema } from '../../mesh/management/schema.ts'
-import { isProblem, type Json } from '../item-json.ts'
-import { badRequest, type Problem } from '../item-port.ts'
-import { BUSY } from '../node-items.ts'
+import type { Json } from '../item-json.ts'
+import { BUSY, badRequest, isProblem, type Problem } from '../problem.ts'
 import {
   errorResponse,
   type HttpContext,

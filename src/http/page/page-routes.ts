@@ -5,7 +5,7 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { dirname, extname, join } from 'node:path'
-import { problem } from '../item-port.ts'
+import { problem } from '../problem.ts'
 import { errorResponse, type HttpResponse, type Route } from '../route.ts'
 
 const INDEX = 'index.html'

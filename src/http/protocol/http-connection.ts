@@ -9,7 +9,7 @@
 import { Buffer } from 'node:buffer'
 import { InputBuffer, type Sink } from '../../../resp/index.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
-import { overloaded, type Problem, problem } from '../item-port.ts'
+import { overloaded, type Problem, problem } from '../problem.ts'
 import {
   errorResponse,
   type Handler,

@@ -5,7 +5,7 @@
  *
  * node:http is not used, because even with an empty handler it costs more than three GETs over RESP.
  */
-import { badRequest, type Problem, problem } from '../item-port.ts'
+import { badRequest, type Problem, problem } from '../problem.ts'
 import type { HttpHead } from '../route.ts'
 
 export interface RequestHead extends HttpHead {

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import http from 'node:http'
 import test from 'node:test'
-import type { GetRequest, ItemPort, SetRequest } from '../../../src/http/item-port.ts'
+import type { GetRequest, SetRequest } from '../../../src/http/item-json.ts'
 import { HttpItems } from '../../support/http-items.ts'
 import { RespSocket } from '../../support/resp-socket.ts'
 import { type HttpHarness, withHarness } from './http-harness.ts'
@@ -12,12 +12,12 @@ import { type HttpHarness, withHarness } from './http-harness.ts'
 const HOST = 'host: 127.0.0.1'
 const REQUEST = { database: 0, level: undefined } as const
 
-function set(items: ItemPort, request: Partial<SetRequest>): Promise<unknown> {
+function set(items: HttpItems, request: Partial<SetRequest>): Promise<unknown> {
   const whole = { ...REQUEST, key: Buffer.from('k'), value: Buffer.from('v'), ttlMs: 0, expiresAtMs: 0 }
   return new Promise((resolve) => items.set({ ...whole, stamp: undefined, ...request }, resolve))
 }
 
-function get(items: ItemPort, request: Partial<GetRequest> = {}): Promise<Record<string, unknown>> {
+function get(items: HttpItems, request: Partial<GetRequest> = {}): Promise<Record<string, unknown>> {
   const whole = { ...REQUEST, key: Buffer.from('k'), isOwnCopyEnough: false, ...request }
   return new Promise((resolve) => items.get(whole, (outcome) => resolve(outcome as never)))
 }
@@ -47,26 +47,20 @@ test('a key can be set, read with version and expiry, and removed over HTTP', ()
     })
   }))
 
-test('in-process and HTTP requests get the same results', () =>
+test('a standalone node serves binary keys and refuses replica writes', () =>
   withHarness({}, {}, async (harness) => {
-    const far = new HttpItems({ host: '127.0.0.1', port: harness.http.port })
-    const near = harness.http.context.items.portFor('here')
+    const items = new HttpItems({ host: '127.0.0.1', port: harness.http.port })
     const key = Buffer.from([255, 0, 37])
-    for (const [items, other] of [
-      [near, far],
-      [far, near],
-    ] as const) {
-      assert.deepEqual(await set(items, { key }), { kind: 'stored', current: undefined })
-      assert.deepEqual(await get(other, { key }), await get(items, { key }))
-      const removed = (by: ItemPort) =>
-        new Promise((resolve) => by.remove({ ...REQUEST, key, stamp: undefined }, resolve))
-      assert.deepEqual(await removed(other), { kind: 'removed', count: 1, current: undefined })
-      assert.deepEqual(await removed(items), { kind: 'removed', count: 0, current: undefined })
-      const copy = await set(items, { stamp: { version: 5, term: 1 } })
-      assert.equal((copy as { code?: string }).code, 'NO_MESH')
-      assert.equal(((await get(items, { database: 15 })) as { kind: string }).kind, 'found')
-    }
-    far.close()
+    assert.deepEqual(await set(items, { key }), { kind: 'stored', current: undefined })
+    assert.deepEqual(((await get(items, { key })).item as { value: Buffer }).value, Buffer.from('v'))
+    const remove = () =>
+      new Promise((resolve) => items.remove({ ...REQUEST, key, stamp: undefined }, resolve))
+    assert.deepEqual(await remove(), { kind: 'removed', count: 1, current: undefined })
+    assert.deepEqual(await remove(), { kind: 'removed', count: 0, current: undefined })
+    const copy = await set(items, { stamp: { version: 5, term: 1 } })
+    assert.equal((copy as { code?: string }).code, 'NO_MESH')
+    assert.equal((await get(items, { database: 15 })).kind, 'found')
+    items.close()
   }))
 
 test('Redis errors carry a code in the response', () =>

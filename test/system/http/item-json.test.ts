@@ -4,8 +4,8 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { outcomeJson, readGet, readRemove, readSet } from '../../../src/http/item-json.ts'
-import type { GetRequest, RemoveRequest, SetRequest } from '../../../src/http/item-port.ts'
+import type { GetRequest, RemoveRequest, SetRequest } from '../../../src/http/item-json.ts'
+import { itemJson, readGet, readRemove, readSet } from '../../../src/http/item-json.ts'
 import { decodeBytes, encodeBytes, readQuery } from '../../../src/http/json-bytes.ts'
 import { foundOf, getQuery, removeQuery, setJson } from '../../support/http-items.ts'
 
@@ -53,7 +53,7 @@ test('a key in a query string keeps its bytes, even if it looks like a number', 
 
 test('a found item round-trips through JSON', () => {
   const item = { value: BINARY, version: 2 ** 48, term: 5, expiresAtMs: 1.8e12 }
-  const json = outcomeJson({ kind: 'found', item }, { key: BINARY })
+  const json = itemJson(BINARY, item)
   assert.deepEqual(foundOf(JSON.parse(JSON.stringify(json))), { kind: 'found', item })
   assert.deepEqual(foundOf({ found: false }), { kind: 'found', item: undefined })
   assert.match(errorOf(foundOf({ found: true, item: {} })), /unexpected reply/)

@@ -6,18 +6,11 @@
 import assert from 'node:assert/strict'
 import net from 'node:net'
 import test from 'node:test'
-import type {
-  Found,
-  GetRequest,
-  Item,
-  Problem,
-  Removed,
-  SetRequest,
-  Stored,
-} from '../../../src/http/item-port.ts'
+import type { GetRequest, Item, SetRequest } from '../../../src/http/item-json.ts'
+import type { Problem } from '../../../src/http/problem.ts'
 import type { Level } from '../../../src/session/consistency-level.ts'
 import { eventually } from '../../support/eventually.ts'
-import { HttpItems } from '../../support/http-items.ts'
+import { type Found, HttpItems, type Removed, type Stored } from '../../support/http-items.ts'
 import { type MeshMember, type MeshProcesses, withMesh } from '../../support/mesh-processes.ts'
 import { show } from '../../support/reply.ts'
 
