@@ -21,7 +21,7 @@ export interface SlowLogEntry {
   readonly unixSeconds: number
   readonly elapsedUs: number
   /** The arguments as latin1 strings. */
-  readonly words: readonly string[]
+  readonly args: readonly string[]
   /** For a forwarded request, these are filled in once the coordinator has identified the client. */
   address: string
   clientName: string
@@ -69,7 +69,7 @@ export class SlowLog {
       meshId: this.#meshId,
       unixSeconds: Math.floor(nowMs / 1000),
       elapsedUs: Math.floor(elapsedUs),
-      words: truncateArgs(args),
+      args: truncateArgs(args),
       address: client.isProxied ? UNKNOWN_ADDRESS : client.connection.remoteAddress,
       clientName: client.name,
     })

@@ -59,8 +59,8 @@ function writeEntries(entries: readonly SlowLogEntry[], hasMeshIds: boolean, rep
     reply.integer(hasMeshIds ? entry.meshId : entry.id)
     reply.integer(entry.unixSeconds)
     reply.integer(entry.elapsedUs)
-    reply.array(entry.words.length)
-    for (const arg of entry.words) reply.bulkText(arg)
+    reply.array(entry.args.length)
+    for (const arg of entry.args) reply.bulkText(arg)
     reply.bulkText(entry.address)
     reply.bulkText(entry.clientName)
   }

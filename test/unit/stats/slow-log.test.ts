@@ -29,7 +29,7 @@ test('the newest entries come first, the oldest are dropped, and ids continue af
   const log = logOf(0, 3)
   for (let i = 0; i < 5; i++) log.recordIfSlow(10.7, session, Args.from('GET', `k${i}`), NOW_MS)
   assert.deepEqual(
-    log.latest(2).map(({ id, words: args }) => [id, args[1]]),
+    log.latest(2).map(({ id, args }) => [id, args[1]]),
     [
       [4, 'k4'],
       [3, 'k3'],
@@ -64,13 +64,13 @@ test('a smaller limit applies with the next entry', () => {
 test('long requests are shortened: only 31 arguments and 128 bytes of each are kept, and the rest is counted', () => {
   const log = logOf(0)
   log.recordIfSlow(1, session, Args.from('MSET', ...Array.from({ length: 40 }, (_, i) => `w${i}`)), NOW_MS)
-  const args = log.latest(1)[0]!.words
+  const args = log.latest(1)[0]!.args
   assert.equal(args.length, 32)
   assert.equal(args[31], '... (10 more arguments)')
   log.recordIfSlow(1, session, Args.from('SET', 'k', 'x'.repeat(300)), NOW_MS)
-  assert.equal(log.latest(1)[0]!.words[2], `${'x'.repeat(128)}... (172 more bytes)`)
+  assert.equal(log.latest(1)[0]!.args[2], `${'x'.repeat(128)}... (172 more bytes)`)
   log.recordIfSlow(1, session, Args.from('MSET', ...Array.from({ length: 31 }, (_, i) => `w${i}`)), NOW_MS)
-  assert.equal(log.latest(1)[0]!.words[31], 'w30')
+  assert.equal(log.latest(1)[0]!.args[31], 'w30')
 })
 
 test('the slow log never contains passwords', () => {
@@ -84,7 +84,7 @@ test('the slow log never contains passwords', () => {
   ]
   for (const request of requests) {
     log.recordIfSlow(1, session, Args.from(...request), NOW_MS)
-    const args = log.latest(1)[0]!.words.join(' ')
+    const args = log.latest(1)[0]!.args.join(' ')
     assert.ok(!args.includes('hush') && args.includes('(redacted)'), args)
   }
 })
