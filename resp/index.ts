@@ -7,16 +7,14 @@
 
 export { Args } from './args.ts'
 export { copyBytes, IS_BIG_ENDIAN, moveBytes, viewOf, withView, wordAt } from './bytes.ts'
-export type { Argument, ByteRange, CallOptions, ConnectOptions, EncodedRequests, Reply } from './client.ts'
+export type { Argument, ByteRange, EncodedRequests, Reply } from './client.ts'
 export { Client, connect, encodeRequests, ReplyError } from './client.ts'
 export {
   type CloseReason,
   Connection,
-  type ConnectionContext,
   type ConnectionHandler,
   type Endpoints,
   type Sink,
-  type TurnScheduler,
 } from './connection.ts'
 export { DiscardingWriter } from './discarding-writer.ts'
 export {
@@ -29,7 +27,7 @@ export {
   releaseLarge,
   takeLarge,
 } from './large-buffers.ts'
-export type { ConnectionLimits, ConnectionStats, OutputLimits } from './limits.ts'
+export type { ConnectionStats, OutputLimits } from './limits.ts'
 export { defaultConnectionLimits, newConnectionStats, unlimitedOutput } from './limits.ts'
 export { ObjectPool } from './object-pool.ts'
 export { longReplyBytesMin } from './pending-replies.ts'
@@ -37,11 +35,8 @@ export { ReplyToken, replyEnd, splitArray, splitReplies } from './reply-token.ts
 export { decimalWidth, formatDouble, type GrowthLimit, ReplyWriter, writeDecimal } from './reply-writer.ts'
 export {
   defaultParserLimits,
-  FAILED,
   InputBuffer,
   NEED_MORE,
-  type ParseResult,
-  type ParserLimits,
   READY,
   RequestParser,
 } from './request-parser.ts'

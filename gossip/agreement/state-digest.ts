@@ -85,7 +85,7 @@ export function subtractDigests(a: number, b: number): number {
  * Two FNV-1a hashes with different constants, each passed through murmur3's finalizer, since sums need 52 well-mixed
  * bits.
  */
-export function hashText(text: string): number {
+function hashText(text: string): number {
   let low = 0x811c9dc5
   let high = 0x9e3779b9
   for (let at = 0; at < text.length; at++) {

@@ -20,7 +20,7 @@ export interface EtcdLeaseOptions {
 }
 
 const ENDPOINTS_COUNT_MAX = 9
-export const RESPONSE_BYTES_MAX = 64 * 1024
+const RESPONSE_BYTES_MAX = 64 * 1024
 /** When this many operations are queued, a new one immediately returns "not held". */
 const QUEUED_OPERATIONS_MAX = 8
 

@@ -19,7 +19,7 @@ const BYTES_MIN = 9
 /** A datagram counts as full after this many rumors have failed to fit. */
 const MISSES_MAX = 8
 
-export const NO_MESSAGES: readonly Message[] = []
+const NO_MESSAGES: readonly Message[] = []
 
 export class Broadcasts {
   readonly #onAdded: () => void

@@ -6,7 +6,7 @@
  */
 import { Buffer } from 'node:buffer'
 
-export const LENGTH_BYTES = 4
+const LENGTH_BYTES = 4
 const INITIAL_BUFFER_BYTES = 4096
 
 export class FrameReader {

@@ -15,7 +15,7 @@ import { isCount } from '../messages.ts'
 
 /** The only byte that never starts a MessagePack value. */
 export const MAGIC = 0xc1
-export const VERSION = 1
+const VERSION = 1
 
 export const FLAG_SEALED = 1
 /** A packet sent as a datagram cannot be replayed as a stream, nor the other way round. */

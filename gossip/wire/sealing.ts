@@ -42,7 +42,7 @@ const HANDSHAKE_COUNTER = 0
 /** Older echoes are refused, because the estimate of the peer's clock could lag by the echo's age. */
 const ECHO_AGE_SECONDS_MAX = 10
 
-export const HANDSHAKE_BYTES = 1 + STAMP_BYTES
+const HANDSHAKE_BYTES = 1 + STAMP_BYTES
 
 /** An authentic packet, which may still be a replay. */
 export interface Unsealed {

@@ -6,7 +6,7 @@
 import { INT64_MIN, NOT_AN_INTEGER, OUT_OF_RANGE, SYNTAX_ERROR } from './arguments.ts'
 import type { Call } from './call.ts'
 
-export const DRAWS_MAX = 1 << 24
+const DRAWS_MAX = 1 << 24
 const DRAWN_BYTES_MAX = 1 << 29
 
 /** Parses the count at argument i. Writes an error reply and returns NaN if invalid. */

@@ -22,7 +22,7 @@ export interface Topology {
 }
 
 /** A member's number has to fit 16 bits, and the highest value means no member. */
-export const MEMBERS_MAX = 65535
+const MEMBERS_MAX = 65535
 
 export function topologyOf(allMembers: readonly PlacementMember[]): Topology {
   for (const { id, weight } of allMembers) {

@@ -18,7 +18,7 @@ export interface Timer {
 
 const buckets = new Map<number, TimerBucket>()
 
-export function after(delayMs: number, run: () => void): Timer {
+function after(delayMs: number, run: () => void): Timer {
   const dueMs = Math.round(monotonicMs() + delayMs)
   const timer = { dueMs, run }
   const bucket = buckets.get(dueMs)
@@ -31,7 +31,7 @@ export function after(delayMs: number, run: () => void): Timer {
 }
 
 /** Cancels the timer, if it has not run yet. */
-export function cancel(timer: Timer): void {
+function cancel(timer: Timer): void {
   const bucket = buckets.get(timer.dueMs)
   if (bucket === undefined || !bucket.timers.delete(timer) || bucket.timers.size > 0) return
   clearTimeout(bucket.timeout)

@@ -28,7 +28,7 @@ import { parse, TOO_DEEP } from './parser.ts'
 import { extractSites } from './sites.ts'
 import { Statements } from './statements.ts'
 
-export const SOURCE_BYTES_MAX = 16 * 2 ** 20
+const SOURCE_BYTES_MAX = 16 * 2 ** 20
 /** Lua shows more of a chunk's name in compile errors than in other errors. */
 const NAME_LENGTH_MAX = 80
 

@@ -33,7 +33,7 @@ import { type Stream, streamOf } from '../../store/streams/stream.ts'
 import { LOWEST_ID, StreamId } from '../../store/streams/stream-id.ts'
 import { fingerprintOf } from '../../store/xxhash.ts'
 
-export const CHUNK_BYTES = 64 * 1024
+const CHUNK_BYTES = 64 * 1024
 /** Fixed overhead per element, as the number of bytes that could be hashed in the same time. */
 const ELEMENT_COST_BYTES = 64
 const TABLE_STEP = 4

@@ -14,8 +14,8 @@ export const JSON_DEPTH_MAX = 128
 export const JSON_TOO_LARGE = 'ERR the JSON document would be larger than 16 MiB: split it over several keys'
 export const JSON_TOO_DEEP = `ERR the JSON document would be nested deeper than ${JSON_DEPTH_MAX} levels`
 
-export const [QUOTE, COMMA, COLON, BACKSLASH] = [34, 44, 58, 92]
-export const [OPEN_ARRAY, CLOSE_ARRAY, OPEN_OBJECT, CLOSE_OBJECT] = [91, 93, 123, 125]
+export const [COMMA, OPEN_ARRAY, OPEN_OBJECT] = [44, 91, 123]
+const [QUOTE, COLON, BACKSLASH, CLOSE_ARRAY, CLOSE_OBJECT] = [34, 58, 92, 93, 125]
 const SCALAR = /^(?:true|false|null|-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?)$/
 const SCALAR_BYTES_MAX = 512
 

@@ -17,7 +17,7 @@ import { growTypedArray } from './grow-typed-array.ts'
 import { FIRST_SEGMENT_BYTES, PAGE_BYTES, Pages, SEGMENT_MASK, SEGMENT_SHIFT, UNIT_BYTES } from './pages.ts'
 
 /** For code that reads cells by their ref. */
-export { ARENA_BYTES_MAX, PAGE_BYTES, SEGMENT_MASK, SEGMENT_SHIFT, UNIT_BYTES } from './pages.ts'
+export { PAGE_BYTES, SEGMENT_MASK, SEGMENT_SHIFT, UNIT_BYTES } from './pages.ts'
 
 export const CELL_BYTES_MAX = 1 << 15
 

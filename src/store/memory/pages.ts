@@ -18,7 +18,7 @@ export const PAGE_BYTES = 1 << 17
 export const UNIT_BYTES = 16
 export const SEGMENT_SHIFT = 22
 export const SEGMENT_MASK = (1 << SEGMENT_SHIFT) - 1
-export const ARENA_BYTES_MAX = 2 ** 35
+const ARENA_BYTES_MAX = 2 ** 35
 
 /** Larger than any block that malloc serves from its own heap, which may retain freed memory. */
 const SEGMENT_BYTES = (1 << SEGMENT_SHIFT) * UNIT_BYTES
