@@ -82,7 +82,10 @@ const token = new ReplyToken()
 /** Returns the offset just past the reply that begins at `start`. Throws if the reply is malformed. */
 export function replyEnd(bytes: Uint8Array, start: number): number {
   let at = start
-  for (let remaining = 1; remaining > 0; remaining += token.childCount - 1) at = token.read(bytes, at).next
+  for (let remaining = 1; remaining > 0; remaining--) {
+    at = token.read(bytes, at).next
+    remaining += token.childCount
+  }
   return at
 }
 

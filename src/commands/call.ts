@@ -141,7 +141,7 @@ export class Call {
   removeEntry(ref: number, i: number): void {
     const args = this.args
     this.space.remove(ref)
-    if (!this.spec.isSelfEffect)
+    if (this.spec.effect !== 'self')
       this.effects.remove(this.database, args.bytes, args.starts[i]!, args.ends[i]!)
     this.notify(NOTIFY_GENERIC, 'del', i)
   }

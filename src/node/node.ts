@@ -147,6 +147,10 @@ export class Node {
     this.space.expiryTimer = this.state.latency.timerOf('expire-del', ports)
     this.#observeKeys()
     applySettings(this)
+    this.#startBackgroundSteps(ports)
+  }
+
+  #startBackgroundSteps(ports: NodePorts): void {
     const steps = new BackgroundSteps(this.#backgroundSteps(), () => ports.monotonicUs() / 1000)
     const isPaused = (): boolean => this.state.pause.isOn || this.state.disk?.isLoading === true
     const reschedule = ports.every(

@@ -27,7 +27,7 @@ export function dropFromEnd(call: Call, ref: number, i: number, atHead: boolean,
   call.notify(NOTIFY_LIST, atHead ? 'lpop' : 'rpop', i)
   if (count >= listLength(space, ref)) return call.removeEntry(ref, i)
   space.changed(listDrop(space, ref, atHead, count))
-  if (call.spec.isSelfEffect || !call.effects.isOn) return
+  if (call.spec.effect === 'self' || !call.effects.isOn) return
   const command = atHead ? 'LPOP' : 'RPOP'
   if (count === 1) call.effects.run(call.database, command, call.args, i)
   else call.effects.run(call.database, command, call.args, i, String(count))

@@ -94,7 +94,7 @@ function takeFromEnd(
   call.notify(NOTIFY_SORTED_SET, isMax ? 'zpopmax' : 'zpopmin', i)
   if (count === length) return call.removeEntry(ref, i)
   space.changed(removeRange(space, ref, isMax ? length - count : 0, count))
-  if (call.spec.isSelfEffect || !effects.isOn) return
+  if (call.spec.effect === 'self' || !effects.isOn) return
   // The request may list several keys, so replicate a pop from this key alone.
   effects.run(call.database, isMax ? 'ZPOPMAX' : 'ZPOPMIN', args, i, String(count))
 }

@@ -58,14 +58,13 @@ async function checkAccess(api: NodeApi, member: Member): Promise<Finding[]> {
   const host = api.hostOf(member)
   const [client, http] = await Promise.all([connectError(host, port), connectError(host, httpPort)])
   const findings: Finding[] = []
+  const warn = (check: Parameters<typeof finding>[1], message: string, advice: string): unknown =>
+    findings.push(finding('warning', check, message, advice))
   const reportUnreachable = (label: string, portNumber: number, reason: string, advice: string): unknown =>
-    findings.push(
-      finding(
-        'warning',
-        'ports',
-        `This machine cannot reach the ${label} port of ${name} at ${joinAddress(host, portNumber)} (${reason}).`,
-        advice,
-      ),
+    warn(
+      'ports',
+      `This machine cannot reach the ${label} port of ${name} at ${joinAddress(host, portNumber)} (${reason}).`,
+      advice,
     )
   if (client !== undefined)
     reportUnreachable(
@@ -79,23 +78,9 @@ async function checkAccess(api: NodeApi, member: Member): Promise<Finding[]> {
   if (typeof response === 'string')
     reportUnreachable('HTTP', httpPort, response, 'Check the firewall and --http.')
   else if (response instanceof Failure && response.code === 'UNTRUSTED')
-    findings.push(
-      finding(
-        'warning',
-        'certificates',
-        `This machine does not trust ${name}.`,
-        `Because ${response.message}.`,
-      ),
-    )
+    warn('certificates', `This machine does not trust ${name}.`, `Because ${response.message}.`)
   else if (response instanceof Failure && ['UNAUTHORIZED', 'FORBIDDEN'].includes(response.code))
-    findings.push(
-      finding(
-        'warning',
-        'secrets',
-        `${name} does not accept the same token.`,
-        'Give all nodes the same tokens and password.',
-      ),
-    )
+    warn('secrets', `${name} does not accept the same token.`, 'Give all nodes the same tokens and password.')
   else if (response instanceof Failure && response.code === 'NO_ANSWER')
     reportUnreachable(
       'HTTP',
