@@ -64,12 +64,12 @@ import type { OwnerDeps } from '../owner-queries/key-pull.ts'
 import { COMPLETE, GRANTED, OWNED, SlotSummary } from '../owner-queries/slot-summary.ts'
 import { isUniform } from '../ownership/columns.ts'
 import type { CompleteSlots } from '../ownership/complete-slots.ts'
-import { CLAIMS_FIRST_MS } from '../ownership/failover-timing.ts'
 import { ELSEWHERE, RECOVERING, SERVING } from '../ownership/slot-roles.ts'
 import type { ImportingSlots } from '../rebalance/importing-slots.ts'
 import { DELAYED, DUE, FINISHED, PendingSlots, QUERIED, READY } from '../rebalance/pending-slots.ts'
 import type { PushQueue } from '../rebalance/slot-push.ts'
 import { TAKE_OVER_MS } from './leadership-transfer.ts'
+import { RECOVERY_LIMITS } from './recovery-limits.ts'
 import { RecoveryQuorum, type RecoveryQuorumDeps } from './recovery-quorum.ts'
 
 const NO_REPLIES: readonly DigestReply[] = []
@@ -114,54 +114,6 @@ export interface RecoveredTails {
   mayAdopt(slot: number, replyCount: readonly DigestReply[]): boolean
   /** Called just before this node serves the slot (all slots, after a joint claim) under its new term. */
   adopt(slot: number, replyCount: readonly DigestReply[]): void
-}
-
-interface RecoveryLimits {
-  /** Maximum digest queries in flight. A reply for 512 slots costs each side about a millisecond. */
-  queriesMax: number
-  /**
-   * Once this many slots await replies, new queries include only slots that block requests, to keep their round trips
-   * short. An owner may be unresponsive, so the restriction lifts `queriedMs` after the last query.
-   */
-  queriedMax: number
-  queriedMs: number
-  slotsPerQuery: number
-  /** Replaces `queriedMax` and `slotsPerQuery` while requests are blocked or this node is serving clients. */
-  queriedWhileServingMax: number
-  /** Slots being pulled or pushed at the same time. Within this limit, `ImportingSlots` and `PushQueue` queue them. */
-  pullsMax: number
-  /** Attempts after which a slot stops waiting for an unresponsive former owner that is considered alive. */
-  formerAttemptsMax: number
-  /**
-   * Attempts to wait for an unresponsive owner that probably has the whole slot, before pushing it to an incomplete
-   * owner.
-   */
-  copyAttemptsMax: number
-  /** Bounds of the exponential backoff after a failure. */
-  backoffMsMin: number
-  backoffMsMax: number
-  /**
-   * Minimum time between two claims of a slot. Two owners that consider each other dead keep preempting each other. The
-   * delay lets each serve for a while until they regain contact.
-   */
-  reclaimMs: number
-  /** How long queries that block no request are deferred after an ownership change. */
-  claimsFirstMs: number
-}
-
-const RECOVERY_LIMITS: RecoveryLimits = {
-  queriesMax: 16,
-  queriedMax: 1024,
-  queriedMs: 100,
-  slotsPerQuery: 512,
-  queriedWhileServingMax: 128,
-  pullsMax: SLOT_COUNT,
-  formerAttemptsMax: 14,
-  copyAttemptsMax: 2,
-  backoffMsMin: 20,
-  backoffMsMax: 500,
-  reclaimMs: 100,
-  claimsFirstMs: CLAIMS_FIRST_MS,
 }
 
 interface Exchange {
