@@ -3,13 +3,18 @@
  * majority. Each component registers its catalog in its constructor, with its own verb.
  */
 
-import type { MeshDeps } from '../mesh/deps.ts'
+import type { MeshServices } from '../membership/services.ts'
 import { CatalogSync, type CatalogSyncPorts } from '../replication/catalog-sync.ts'
 import { errorReply } from '../routing/forwarding/refusals.ts'
 import type { Catalog, CatalogEntry } from '../scripting/catalog.ts'
 import { ReplyPlaceholder } from '../session/reply-placeholder.ts'
 import type { Session } from '../session/session.ts'
 import { isPossibleVersion, wallMsOf } from '../store/hybrid-logical-clock.ts'
+
+export type CatalogsDeps = Pick<
+  MeshServices,
+  'clock' | 'forwards' | 'handlers' | 'members' | 'meshTime' | 'node' | 'pool' | 'settings' | 'wake'
+>
 
 /** A client's request that changes a catalog. */
 export interface ChangeRequest {
@@ -34,14 +39,14 @@ const EDGE_FRAME_BYTES = 2 ** 20
 const EDGE_LEAD_MS_MAX = 120_000
 
 export class MeshCatalogs {
-  readonly #deps: MeshDeps
+  readonly #deps: CatalogsDeps
   readonly #syncs = new Map<Catalog, CatalogSync>()
   /** Linked data nodes. */
   readonly linked = new Set<string>()
   /** Linked edge nodes: they get every change, but no reply waits for them. */
   readonly #edges = new Set<string>()
 
-  constructor(deps: MeshDeps) {
+  constructor(deps: CatalogsDeps) {
     this.#deps = deps
   }
 
@@ -94,7 +99,7 @@ export class MeshCatalogs {
       sync.send(peerId, entries, (digest) => {
         if (digest !== undefined) acked.add(peerId)
         if (--pendingCount > 0) return
-        const { disk, pause } = this.#deps.node.state
+        const { disk, pause } = this.#deps.node
         if (disk === null || pause.isOn) done(this.isMajority(acked))
         else disk.whenSynced(() => done(this.isMajority(acked)))
       })
@@ -134,7 +139,7 @@ export class MeshCatalogs {
           ),
         )
       // Stop if the client has disconnected: it may have sent a newer change on another connection.
-      else clock.after(POLL_INTERVAL_MS, () => node.state.clients.get(session.id) === session && attempt())
+      else clock.after(POLL_INTERVAL_MS, () => node.clients.get(session.id) === session && attempt())
     }
     attempt()
     if (hasReplied) return

@@ -12,8 +12,8 @@ import { createHash, scryptSync } from 'node:crypto'
 import type { Directive } from '../config/directive.ts'
 import { replicatedDirectivesOf } from '../config/directives.ts'
 import { parseValue } from '../config/parse-value.ts'
+import type { MeshServices } from '../membership/services.ts'
 import { membershipSettings } from '../membership/settings.ts'
-import type { MeshDeps } from '../mesh/deps.ts'
 import { OK } from '../routing/forwarding/merge-replies.ts'
 import { errorReply } from '../routing/forwarding/refusals.ts'
 import { Catalog, type CatalogEntry } from '../scripting/catalog.ts'
@@ -24,11 +24,12 @@ import { verbs } from '../transport/verbs.ts'
 import { checkPassword } from '../users/user.ts'
 import type { MeshCatalogs } from './catalogs.ts'
 import { type ConfigRecord, decodeRecord, encodeRecord, nextRecord, UNSET } from './config-precedence.ts'
-import type { MeshUsers } from './users.ts'
 
-export interface DirectivesDeps extends MeshDeps {
+export interface DirectivesDeps
+  extends Pick<MeshServices, 'clock' | 'members' | 'membership' | 'node' | 'pool' | 'settings'> {
   readonly catalogs: MeshCatalogs
-  readonly users: MeshUsers
+  /** Replicates the ACL entries that a new `requirepass` has changed. */
+  shareUsers(entries: readonly CatalogEntry[]): void
 }
 
 const MEMBERSHIP_TIMES = [
@@ -54,7 +55,7 @@ export class MeshDirectives implements DirectivePeers {
   readonly #versionsAtStart = new Map<Directive, number>()
 
   constructor(deps: DirectivesDeps) {
-    const { config } = deps.node.state
+    const { config } = deps.node
     this.#deps = deps
     this.#meshPassword = meshPassword(config)
     deps.catalogs.add(this.catalog, {
@@ -69,8 +70,8 @@ export class MeshDirectives implements DirectivePeers {
   }
 
   set(session: Session, pairs: readonly string[], isLocal: boolean, mayWait: boolean): void {
-    const { catalogs, clock, node, users } = this.#deps
-    const { config } = node.state
+    const { catalogs, clock, node, shareUsers } = this.#deps
+    const { config } = node
     catalogs.change({ session, name: 'CONFIG SET', mayWait }, this.catalog, () => {
       const refusal = config.setMany(pairs, isLocal)
       if (refusal !== undefined) return errorReply(`ERR ${refusal.replace(/[\r\n]/g, ' ')}`)
@@ -79,7 +80,7 @@ export class MeshDirectives implements DirectivePeers {
       )
       this.adopt()
       if (entries.some(({ name }) => name === 'requirepass'))
-        users.share(node.state.users.followRequirepass(clock.wallMs()))
+        shareUsers(node.users.followRequirepass(clock.wallMs()))
       return { entries, reply: OK }
     })
   }
@@ -87,22 +88,22 @@ export class MeshDirectives implements DirectivePeers {
   onRewrite(): void {
     const { members, node } = this.#deps
     // A node without peers cannot lock itself out, so after its next start the new password also protects the bus port.
-    if (members.hasOthers) node.state.config.keepMeshPassword(this.#meshPassword)
+    if (members.hasOthers) node.config.keepMeshPassword(this.#meshPassword)
   }
 
   /** The values of the former mesh must not reach the new one. */
   onMeshChanged(nowMs: number): void {
     this.catalog.clear(nowMs)
-    this.#deps.node.state.config.revertMeshDirectives()
+    this.#deps.node.config.revertMeshDirectives()
   }
 
   onTick(): void {
-    if (this.#hasUnsavedRecords && this.#deps.node.state.users.isKnown) this.adopt()
+    if (this.#hasUnsavedRecords && this.#deps.node.users.isKnown) this.adopt()
   }
 
   /** Applies all overrides every time, so a value that depends on another is applied once both have arrived. */
   adopt(cause = 'directives changed by CONFIG SET on another node'): void {
-    const { config, log } = this.#deps.node.state
+    const { config, log } = this.#deps.node
     const texts = new Map<Directive, string>()
     const ignored: Directive[] = []
     this.#hasUnsavedRecords = false
@@ -128,7 +129,7 @@ export class MeshDirectives implements DirectivePeers {
 
   #updateRecord(directive: Directive, override: CatalogEntry): ConfigRecord {
     const { node, settings } = this.#deps
-    const { config, users } = node.state
+    const { config, users } = node
     const entries = this.catalog
       .changedSince(0)
       .filter(({ name, source }) => name.startsWith(`${directive.name} `) && source !== null)
@@ -176,19 +177,19 @@ export class MeshDirectives implements DirectivePeers {
 
   #onSuperseded(directive: Directive, override: CatalogEntry): void {
     const { clock, node } = this.#deps
-    const { config, log, users } = node.state
+    const { config, log, users } = node
     log.notice('the configuration has changed and overrides an older CONFIG SET', {
       directive: directive.name,
     })
     if (directive.name !== 'requirepass' || config.text('requirepass') === '') return
     // If the default user has ACL rules of its own, CONFIG SET has put the old password there too.
     if (checkPassword(users.default, Buffer.from(override.source!, 'latin1')))
-      this.#deps.users.share(users.followRequirepass(clock.wallMs()))
+      this.#deps.shareUsers(users.followRequirepass(clock.wallMs()))
   }
 
   /** Records are persisted, so secrets use the same key stretching as the mesh key. */
   #hashOf(directive: Directive): string {
-    const { config } = this.#deps.node.state
+    const { config } = this.#deps.node
     const text = config.configured(directive)
     if (text === undefined) return UNSET
     const cached = this.#hashes.get(directive)

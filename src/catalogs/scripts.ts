@@ -5,8 +5,10 @@
  */
 
 import { Args } from '../../resp/index.ts'
+import type { CommandTable } from '../commands/command-table.ts'
+import type { Executor } from '../commands/execute.ts'
 import type { MeshBusy } from '../membership/busy.ts'
-import type { MeshDeps } from '../mesh/deps.ts'
+import type { MeshServices } from '../membership/services.ts'
 import { ScriptRollback } from '../replication/atomic/script-rollback.ts'
 import type { ChangeKind } from '../replication/catalog-sync.ts'
 import type { MeshContext } from '../replication/ownership/context.ts'
@@ -25,9 +27,16 @@ import type { FrameOf, PeerChannel } from '../transport/link-ports.ts'
 import { verbs } from '../transport/verbs.ts'
 import type { MeshCatalogs } from './catalogs.ts'
 
-export interface MeshScriptsDeps extends MeshDeps {
+export interface MeshScriptsDeps
+  extends MeshContext,
+    Pick<
+      MeshServices,
+      'atomic' | 'batches' | 'hints' | 'members' | 'membership' | 'pool' | 'recovery' | 'requests'
+    > {
   readonly busy: MeshBusy
   readonly catalogs: MeshCatalogs
+  readonly executor: Executor
+  readonly table: CommandTable
 }
 
 /** The only commands that a peer may run through the `running-script` verb, identified by index. */
@@ -41,11 +50,10 @@ export class MeshScripts implements ScriptPeers {
   readonly #linked = new Set<string>()
   #repairedMs = 0
 
-  constructor(deps: MeshScriptsDeps, context: MeshContext) {
-    const { batches, handlers, pool: peers } = deps
-    const { atomic, recovery } = deps.replication
+  constructor(deps: MeshScriptsDeps) {
+    const { handlers } = deps
     this.#deps = deps
-    const { cache, libraries, refused } = deps.node.state.scripting
+    const { cache, libraries, refused } = deps.node.scripting
     deps.catalogs.add(libraries.catalog, {
       verb: verbs.libraries,
       isValid: isLibrary,
@@ -59,7 +67,7 @@ export class MeshScripts implements ScriptPeers {
     handlers.bind('running-script', (from, frame) => this.#onRunningScript(from, frame))
     handlers.bind('refused-script', (_from, { fields }) => refused.add(...fields))
     const isUpToDate = (peerId: string): boolean => this.#isUpToDate(peerId)
-    this.rollback = new ScriptRollback({ ...context, atomic, batches, isUpToDate, pool: peers, recovery })
+    this.rollback = new ScriptRollback({ ...deps, isUpToDate })
   }
 
   /** Builds a permission check from the command that an edge key's user needs for each kind of change. */
@@ -72,22 +80,22 @@ export class MeshScripts implements ScriptPeers {
   }
 
   #allows(peerId: string, command: string): boolean {
-    const { node, routing } = this.#deps
-    return node.state.users.may(routing.requests.userOf(peerId), command)
+    const { node, requests } = this.#deps
+    return node.users.may(requests.userOf(peerId), command)
   }
 
   /** Reads gossip directly, because peer statuses are not updated while a long script pauses the node. */
   #isUpToDate(peerId: string): boolean {
-    const { membership, replication } = this.#deps
+    const { hints, membership } = this.#deps
     const member = membership.generation.swim.get(peerId)
     const isReady = member?.liveness === 'alive' && decodeNodeMeta(member.record.meta).isReady
-    return isReady && !replication.hints.isBehind(peerId)
+    return isReady && !hints.isBehind(peerId)
   }
 
   refuse(script: Script): void {
     const { node, pool, wake } = this.#deps
     const fields = [idOf(script), REFUSED_MS] as const
-    node.state.scripting.refused.add(...fields)
+    node.scripting.refused.add(...fields)
     for (const peerId of this.#linked) pool.send(peerId, verbs.refusedScript, fields, NOTHING)
     wake()
   }
@@ -96,7 +104,7 @@ export class MeshScripts implements ScriptPeers {
     if (!isEdge) this.#linked.add(peerId)
     this.#deps.catalogs.onLinkUp(peerId, isEdge)
     const { node, pool } = this.#deps
-    for (const fields of node.state.scripting.refused.list())
+    for (const fields of node.scripting.refused.list())
       pool.send(peerId, verbs.refusedScript, fields, NOTHING)
   }
 
@@ -109,7 +117,7 @@ export class MeshScripts implements ScriptPeers {
     if (nowMs - this.#repairedMs < REPAIR_INTERVAL_MS) return
     this.#repairedMs = nowMs
     this.#deps.catalogs.repair()
-    this.#deps.node.state.scripting.refused.dropOld()
+    this.#deps.node.scripting.refused.dropOld()
   }
 
   refusesLibraryChange(): string | undefined {
@@ -120,7 +128,7 @@ export class MeshScripts implements ScriptPeers {
     const { catalogs, node } = this.#deps
     const release = reply === null || this.#linked.size === 0 ? undefined : deferReply(reply)
     // Scripts are a cache: a client that gets -NOSCRIPT sends its script again.
-    const isCache = catalog === node.state.scripting.cache.catalog
+    const isCache = catalog === node.scripting.cache.catalog
     catalogs.share(catalog, entries, (isCommitted) =>
       release?.(isCache || isCommitted ? undefined : UNCOMMITTED),
     )
@@ -150,13 +158,13 @@ export class MeshScripts implements ScriptPeers {
 
   #onRunningScript(from: PeerChannel, { correlation, fields }: FrameOf<'running-script'>): void {
     const [commandIndex, isResp3] = fields
-    const { executor, state, table } = this.#deps.node
+    const { executor, node, table } = this.#deps
     const tokens = RUNNING_SCRIPT_COMMANDS[commandIndex]?.split(' ')
     if (tokens === undefined || !this.#allows(from.peer.id, tokens.join('|').toLowerCase()))
       return from.fail(correlation, 'unknown command')
     const session = createInternalSession()
     session.writer.protocol = isResp3 ? 3 : 2
-    if (state.scripting.long !== null)
+    if (node.scripting.long !== null)
       executor.execute(session, table.named(tokens.join('|'))!, Args.from(...tokens), false)
     from.reply(correlation, [], session.writer.detach())
   }

@@ -5,10 +5,14 @@
  * restart, so a node refuses requests signed before it started.
  */
 import { isCount } from '../../gossip/index.ts'
-import type { MeshDeps } from '../mesh/deps.ts'
+import type { MeshServices } from '../membership/services.ts'
 import { EMPTY_BODY } from '../transport/link-ports.ts'
 import { verbs } from '../transport/verbs.ts'
 import type { MeshCatalogs } from './catalogs.ts'
+
+export interface SignaturesDeps extends Pick<MeshServices, 'handlers' | 'pool' | 'wake'> {
+  readonly catalogs: MeshCatalogs
+}
 
 /** Maximum difference between a signature's timestamp and the node's clock. */
 export const SIGNATURE_WINDOW_MS = 60_000
@@ -24,9 +28,9 @@ export class UsedSignatures {
   readonly #bySecond = new Map<number, Set<string>>()
   readonly #wallMs: () => number
   readonly #startedMs: number
-  readonly #mesh: (MeshDeps & { readonly catalogs: MeshCatalogs }) | undefined
+  readonly #mesh: SignaturesDeps | undefined
 
-  constructor(wallMs: () => number, mesh?: MeshDeps & { readonly catalogs: MeshCatalogs }) {
+  constructor(wallMs: () => number, mesh?: SignaturesDeps) {
     this.#wallMs = wallMs
     // Signature timestamps have one-second resolution.
     this.#startedMs = Math.floor(wallMs() / 1000) * 1000

@@ -6,7 +6,8 @@
  * may have missed a change, so it briefly waits for the remaining live nodes too.
  */
 
-import type { MeshDeps } from '../mesh/deps.ts'
+import type { Dispatch } from '../commands/dispatch.ts'
+import type { MeshServices } from '../membership/services.ts'
 import { errorReply } from '../routing/forwarding/refusals.ts'
 import type { CatalogEntry } from '../scripting/catalog.ts'
 import type { UserPeers } from '../session/node-state.ts'
@@ -15,8 +16,10 @@ import { verbs } from '../transport/verbs.ts'
 import type { UsersChange } from '../users/users.ts'
 import type { MeshCatalogs } from './catalogs.ts'
 
-export interface UsersDeps extends MeshDeps {
+export interface UsersDeps
+  extends Pick<MeshServices, 'clock' | 'members' | 'node' | 'peerStatuses' | 'pool' | 'settings'> {
   readonly catalogs: MeshCatalogs
+  readonly dispatch: Dispatch
 }
 
 const STRAGGLER_WAIT_MS = 2000
@@ -28,13 +31,13 @@ export class MeshUsers implements UserPeers {
 
   constructor(deps: UsersDeps) {
     const { catalogs, node, pool, settings } = deps
-    const { users } = node.state
+    const { users } = node
     this.#deps = deps
     users.isKnown = false
     users.edgeUser = settings.edgeUser
     // Edge instances start frequently, always with the files from their image, so those files must not override the
     // mesh's users.
-    users.restart(node.state.startedMs, !settings.isEdge)
+    users.restart(node.startedMs, !settings.isEdge)
     catalogs.add(users.catalog, {
       verb: verbs.users,
       isValid: (entry) => users.isValid(entry),
@@ -50,8 +53,8 @@ export class MeshUsers implements UserPeers {
 
   /** Called at each tick, and when members or links have changed. */
   checkSynced(): void {
-    const { catalogs, clock, members, node, peerStatuses, settings } = this.#deps
-    const { users } = node.state
+    const { catalogs, clock, dispatch, members, node, peerStatuses, settings } = this.#deps
+    const { users } = node
     if (users.isKnown) return
     const owners = members.placement.members
     const isMember = settings.isEdge ? owners.length > 0 : members.isUp
@@ -66,13 +69,13 @@ export class MeshUsers implements UserPeers {
     users.refresh()
     clock.after(0, () => {
       this.share(entries)
-      node.dispatch.releaseLogins()
+      dispatch.releaseLogins()
     })
   }
 
   /** The users of the former mesh must not reach the new one. */
   onMeshChanged(nowMs: number): void {
-    this.#deps.node.state.users.restart(nowMs, false)
+    this.#deps.node.users.restart(nowMs, false)
   }
 
   change(
@@ -82,7 +85,7 @@ export class MeshUsers implements UserPeers {
     mayWait: boolean,
   ): void {
     const { catalogs, clock, node } = this.#deps
-    const { users } = node.state
+    const { users } = node
     const request = { session, name: 'ACL', mayWait, isReady: () => users.isKnown }
     catalogs.change(request, users.catalog, () => {
       const entries = make(clock.wallMs())
@@ -94,6 +97,6 @@ export class MeshUsers implements UserPeers {
   /** Replicates entries without waiting for acknowledgment. */
   share(entries: readonly CatalogEntry[]): void {
     const { catalogs, node } = this.#deps
-    if (entries.length > 0) catalogs.share(node.state.users.catalog, entries, () => {})
+    if (entries.length > 0) catalogs.share(node.users.catalog, entries, () => {})
   }
 }

@@ -32,9 +32,26 @@
  */
 import type { MeshState } from '../../gossip/index.ts'
 import { formatList } from '../log/operator-log.ts'
-import type { MeshDeps } from '../mesh/deps.ts'
+import type { MeshServices } from '../membership/services.ts'
 import { type ColdStartStage, verbs } from '../transport/verbs.ts'
 import { type Holder, parseRoster, type RemovedMember, type Roster } from './roster.ts'
+
+export interface ColdStartDeps
+  extends Pick<
+    MeshServices,
+    | 'clock'
+    | 'handlers'
+    | 'members'
+    | 'membership'
+    | 'meshTime'
+    | 'past'
+    | 'peerStatuses'
+    | 'pool'
+    | 'settings'
+  > {
+  /** Returns the membership state stored in the manifest. */
+  storedRoster(): Roster | null
+}
 
 interface Reply {
   /**
@@ -44,7 +61,7 @@ interface Reply {
    */
   readonly stage: ColdStartStage
   /** Null if the node has no persistence or its disk is empty. */
-  readonly roll: Roster | null
+  readonly roster: Roster | null
   readonly atMs: number
 }
 
@@ -66,44 +83,39 @@ export function isReleased({ birth }: Holder, ended: Omit<RemovedMember, 'id'> |
  * Determines which holders are required and which are missing, from the persisted lists of all present nodes, including
  * this one.
  */
-function holderPresenceOf(selfId: string, rolls: ReadonlyMap<string, Roster | null>): HolderPresence {
-  const all = [...rolls.values()].filter((roll) => roll !== null)
+function holderPresenceOf(selfId: string, rosters: ReadonlyMap<string, Roster | null>): HolderPresence {
+  const all = [...rosters.values()].filter((roster) => roster !== null)
   const rank = ({ address, birth }: RemovedMember): number => 2 * birth + Number(address === '')
-  const records = all.flatMap((roll) => roll.ended).sort((a, b) => rank(a) - rank(b))
+  const records = all.flatMap((roster) => roster.ended).sort((a, b) => rank(a) - rank(b))
   const ended = new Map(records.map((record) => [record.id, record]))
   const holders = new Map<string, Holder>()
   const visited = new Set([selfId])
   for (const id of visited) {
-    const roll = rolls.get(id)
-    if (!roll) continue
+    const roster = rosters.get(id)
+    if (!roster) continue
     // If other nodes list a later generation of this node, its disk is an old backup and may list nodes that are long
     // gone. Use their lists instead.
-    const later = [...rolls].filter(([, other]) =>
-      other?.holders.some((candidate) => candidate.id === id && candidate.birth > roll.birth),
+    const later = [...rosters].filter(([, other]) =>
+      other?.holders.some((candidate) => candidate.id === id && candidate.birth > roster.birth),
     )
     for (const [other] of later) visited.add(other)
-    for (const holder of later.length > 0 ? [] : roll.holders) {
+    for (const holder of later.length > 0 ? [] : roster.holders) {
       if (isReleased(holder, ended.get(holder.id))) continue
       if (holder.birth >= (holders.get(holder.id)?.birth ?? 0)) holders.set(holder.id, holder)
       visited.add(holder.id)
     }
   }
   const list = [...holders.values()]
-  const emptied = list.filter(({ id }) => rolls.get(id) === null || rolls.get(id)?.isDamaged)
-  const factor = Math.max(...[...visited].map((id) => rolls.get(id)?.replicationFactor ?? 0))
+  const emptied = list.filter(({ id }) => rosters.get(id) === null || rosters.get(id)?.isDamaged)
+  const factor = Math.max(...[...visited].map((id) => rosters.get(id)?.replicationFactor ?? 0))
   const copies = Math.min(factor, list.length)
   const areTooMany = emptied.length > copies >> 1 && all.some(({ isWritten }) => isWritten)
   return {
     holders: list,
-    absent: list.filter(({ id }) => !rolls.has(id)),
+    absent: list.filter(({ id }) => !rosters.has(id)),
     emptied: areTooMany ? emptied : [],
     ended,
   }
-}
-
-export interface ColdStartPorts {
-  /** Returns the membership state stored in the manifest. */
-  roll(): Roster | null
 }
 
 const POLL_INTERVAL_MS = 200
@@ -119,8 +131,7 @@ const REFUSE_AFTER_MS = 5000
 export class ColdStartRecovery {
   /** True from startup with persisted membership until this node is a member again. */
   isActive = false
-  readonly #deps: MeshDeps
-  readonly #ports: ColdStartPorts
+  readonly #deps: ColdStartDeps
   readonly #replies = new Map<string, Reply>()
   readonly #pending = new Set<string>()
   #presence: HolderPresence | undefined
@@ -130,13 +141,12 @@ export class ColdStartRecovery {
   #completeSinceMs = Number.POSITIVE_INFINITY
 
   /** Registers the handler on every data node, even one without persistence. */
-  constructor(deps: MeshDeps, ports: ColdStartPorts) {
+  constructor(deps: ColdStartDeps) {
     this.#deps = deps
-    this.#ports = ports
     deps.handlers.bind('cold-start', (from, { bytes, correlation, end, start }) => {
       if (end > start)
         this.#reported = { names: bytes.toString('utf8', start, end), atMs: deps.clock.monotonicMs() }
-      from.reply(correlation, [this.#stage], Buffer.from(JSON.stringify(ports.roll())))
+      from.reply(correlation, [this.#stage], Buffer.from(JSON.stringify(deps.storedRoster())))
     })
   }
 
@@ -209,9 +219,9 @@ export class ColdStartRecovery {
       this.#replies.delete(peerId)
       if (outcome.kind !== 'reply' || !this.isActive) return
       const text = outcome.body.toString()
-      const roll = text === 'null' ? null : parseRoster(text)
-      if (roll !== undefined)
-        this.#replies.set(peerId, { stage: outcome.fields[0], roll, atMs: clock.monotonicMs() })
+      const roster = text === 'null' ? null : parseRoster(text)
+      if (roster !== undefined)
+        this.#replies.set(peerId, { stage: outcome.fields[0], roster, atMs: clock.monotonicMs() })
     })
   }
 
@@ -221,29 +231,29 @@ export class ColdStartRecovery {
     for (const [id, { atMs }] of this.#replies)
       if (nowMs - atMs > REPLY_TIMEOUT_MS || !peerStatuses.mayHold(id)) this.#replies.delete(id)
     const replies = [...this.#replies]
-    const rolls = new Map([
-      ...replies.map(([id, { roll }]) => [id, roll] as const),
-      [settings.id, this.#ports.roll()],
+    const rosters = new Map([
+      ...replies.map(([id, { roster }]) => [id, roster] as const),
+      [settings.id, this.#deps.storedRoster()],
     ])
-    this.#presence = this.#stage === 'recovering' ? holderPresenceOf(settings.id, rolls) : undefined
+    this.#presence = this.#stage === 'recovering' ? holderPresenceOf(settings.id, rosters) : undefined
     const isMeshRunning = this.#stage === 'member' || replies.some(([, { stage }]) => stage === 'member')
     const isComplete = !isMeshRunning && this.awaited.length === 0
     this.#completeSinceMs = isComplete ? Math.min(this.#completeSinceMs, nowMs) : Number.POSITIVE_INFINITY
     // A node that was removed while running also takes precedence: it may bootstrap the mesh by the rules in
     // discovery.ts.
-    const ahead = replies.filter(([id, { roll, stage }]) =>
-      stage === 'recovering' ? id < settings.id : roll !== null,
+    const ahead = replies.filter(([id, { roster, stage }]) =>
+      stage === 'recovering' ? id < settings.id : roster !== null,
     )
     if (nowMs - this.#completeSinceMs >= DISCOVERY_DELAY_MS + STAGGER_MS * ahead.length)
-      this.#bootstrap(rolls)
+      this.#bootstrap(rosters)
   }
 
   /**
    * Bootstraps the mesh again. Adds removal records for all previous generations, which fence off a suspended process
    * that still considers itself a member.
    */
-  #bootstrap(rolls: ReadonlyMap<string, Roster | null>): void {
-    const { clock, membership, meshTime, replication } = this.#deps
+  #bootstrap(rosters: ReadonlyMap<string, Roster | null>): void {
+    const { clock, membership, meshTime, past } = this.#deps
     const removedWallMs = meshTime.nowMs() ?? clock.wallMs()
     const { ended, holders } = this.#presence!
     const removals = new Map(ended)
@@ -252,10 +262,10 @@ export class ColdStartRecovery {
       if (hasRestarted && birth > (removals.get(id)?.birth ?? -1))
         removals.set(id, { id, address, birth, hasLeft: false, removedWallMs })
     }
-    const localHolders = this.#ports.roll()!.holders
+    const localHolders = this.#deps.storedRoster()!.holders
     for (const holder of localHolders)
-      if (isReleased(holder, ended.get(holder.id))) replication.markDataLost(holder.id)
-    const stored = [...rolls.values()].flatMap((roll) => roll?.settings ?? [])
+      if (isReleased(holder, ended.get(holder.id))) past.markDataLost(holder.id)
+    const stored = [...rosters.values()].flatMap((roster) => roster?.settings ?? [])
     stored.sort((a, b) => a.version - b.version || (a.value < b.value ? -1 : 1))
     const byAge = holders.toSorted((a, b) => a.upNumber - b.upNumber)
     // Nodes that were still members at shutdown come first, so that they become the owners again.

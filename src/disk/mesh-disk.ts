@@ -8,7 +8,8 @@
  */
 import { type MeshState, NO_MESH_ID } from '../../gossip/index.ts'
 import type { MeshEventLog } from '../membership/event-log.ts'
-import type { MeshDeps } from '../mesh/deps.ts'
+import type { MeshServices } from '../membership/services.ts'
+import type { MigratingSlots } from '../replication/rebalance/migrating-slots.ts'
 import type { Catalog } from '../scripting/catalog.ts'
 import type { Tombstones } from '../store/tombstones.ts'
 import type { OutputGate } from '../transport/link-ports.ts'
@@ -16,17 +17,34 @@ import { type ColdStartRecovery, isReleased, toGossipState } from './cold-start-
 import { DiskFailure } from './data-directory.ts'
 import type { Disk } from './disk.ts'
 import type { DiskOwner } from './manifest.ts'
+import type { TermsDeps } from './mesh-sections.ts'
 import { tailsSection, termsSection } from './mesh-sections.ts'
 import { HOLDERS_MAX, type Holder, REMOVED_MEMBERS_MAX, type Roster } from './roster.ts'
 import { removalsSection } from './sections.ts'
 import { StoredSecrets } from './stored-secrets.ts'
 
-export interface MeshDiskDeps extends MeshDeps {
+export interface MeshDiskDeps
+  extends TermsDeps,
+    Pick<
+      MeshServices,
+      | 'batches'
+      | 'clock'
+      | 'members'
+      | 'membership'
+      | 'meshTime'
+      | 'node'
+      | 'past'
+      | 'roles'
+      | 'settings'
+      | 'wake'
+    > {
   readonly tombstones: Tombstones
   readonly coldStart: ColdStartRecovery
   readonly eventLog: MeshEventLog
   readonly busAddress: string
   readonly directives: { readonly catalog: Catalog; adopt(cause: string): void }
+  readonly migrating: MigratingSlots
+  readonly replication: { readonly hasRecovered: boolean }
 }
 
 /** How long a node whose address has changed probes its previous address. */
@@ -44,13 +62,13 @@ export class MeshDisk implements OutputGate {
   #recoveredLsn = 0
 
   constructor(deps: MeshDiskDeps, disk: Disk) {
-    const { batches, directives, members, node, pool, replication, roles, tombstones } = deps
+    const { atomic, batches, directives, migrating, node, pool, roles, tombstones } = deps
     this.#deps = deps
     this.disk = disk
     disk.sections.push(removalsSection(node.space, tombstones))
     disk.sections.push(termsSection(deps))
-    disk.sections.push(tailsSection(replication.atomic, node.space))
-    const { config, log, ports } = node.state
+    disk.sections.push(tailsSection(atomic, node.space))
+    const { config, log, ports } = node
     const { keys } = deps.settings
     const secrets = new StoredSecrets({
       keys,
@@ -71,8 +89,7 @@ export class MeshDisk implements OutputGate {
     batches.log = disk.log
     pool.context.gate = this
     pool.isAccepting = false
-    replication.migrating.isJoining = () => !this.#hasJoined
-    members.onReleased = (id) => this.#release(id)
+    migrating.isJoining = () => !this.#hasJoined
   }
 
   get synced(): number {
@@ -88,7 +105,7 @@ export class MeshDisk implements OutputGate {
    * all frames wait. During a long script no record can be closed, so none do.
    */
   lsnFor(waitsForDisk: boolean): number {
-    const { pause, router } = this.#deps.node.state
+    const { pause, router } = this.#deps.node
     if (pause.isOn) return 0
     return waitsForDisk || router === null ? this.disk.log.requestSync() : this.#recoveredLsn
   }
@@ -203,11 +220,11 @@ export class MeshDisk implements OutputGate {
 
   /** Implements rule 3 of cold-start recovery (cold-start-recovery.ts). */
   #onJoined(otherIds: readonly string[]): void {
-    const { membership, replication, coldStart, settings } = this.#deps
+    const { coldStart, membership, past, settings } = this.#deps
     this.#hasJoined = true
     coldStart.end()
     membership.mayBootstrap = true
-    if (otherIds.length > 0) replication.past.addEarliest([settings.id, ...otherIds])
+    if (otherIds.length > 0) past.addEarliest([settings.id, ...otherIds])
   }
 
   #membersOf({ members }: MeshState): Holder[] {
@@ -225,12 +242,12 @@ export class MeshDisk implements OutputGate {
 
   onTick(): void {
     this.refreshRoster()
-    const { members, replication } = this.#deps
+    const { atomic, members, replication } = this.#deps
     const roster = this.#roster
     if (roster === null || this.#isShrinking || !members.isUp || !members.isReady) return
     const isMember = ({ id }: Holder): boolean => members.isMember(id)
     if (!roster.isDamaged && roster.holders.every(isMember)) return
-    if (!replication.hasRecovered || replication.atomic.tails.late.byScope.size > 0) return
+    if (!replication.hasRecovered || atomic.tails.late.byScope.size > 0) return
     const gone = roster.holders.filter((holder) => !isMember(holder))
     this.#isShrinking = true
     this.disk.log.whenSynced(() => {
@@ -248,7 +265,7 @@ export class MeshDisk implements OutputGate {
    * Called when an operator abandons the data of node `id`. Returns false if cold-start recovery does not depend on
    * that node.
    */
-  #release(id: string): boolean {
+  release(id: string): boolean {
     const { clock, meshTime, coldStart } = this.#deps
     const holder = [...coldStart.holders, ...(this.#roster?.holders ?? [])].find((item) => item.id === id)
     if (holder === undefined) return false

@@ -5,24 +5,30 @@
  * copies as incomplete and learns the rest through slot recovery.
  */
 
-import type { MeshDeps } from '../mesh/deps.ts'
+import type { MeshServices } from '../membership/services.ts'
 import { hasJointTail } from '../placement/epoch.ts'
 import type { AtomicWrites } from '../replication/atomic/atomic-writes.ts'
 import type { Tail } from '../replication/atomic/tail.ts'
+import type { Claims } from '../replication/ownership/claims.ts'
 import { writeRemovalOf } from '../replication/writes/entry-transfer.ts'
+import type { DatabaseOrder } from '../routing/scatter/flush-and-swap.ts'
 import { ByteWriter } from '../store/byte-writer.ts'
 import type { Entries } from '../store/entries.ts'
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
 import type { Keyspace } from '../store/keyspace.ts'
 import type { Section } from './operations.ts'
 
+export interface TermsDeps extends Pick<MeshServices, 'atomic' | 'placementSwitch' | 'pool'> {
+  readonly claims: Claims
+  readonly databaseOrder: DatabaseOrder
+}
+
 /**
  * The highest term that this node has promised, the placement epoch, and the version of the database order. Terms must
  * not be reused after a full restart, or an old uncommitted write could win over the new primary's writes.
  */
-export function termsSection({ pool, replication, routing }: MeshDeps): Section {
-  const { atomic, claims, placementSwitch } = replication
-  const { order } = routing.scatterGather.databases
+export function termsSection(deps: TermsDeps): Section {
+  const { atomic, claims, databaseOrder: order, placementSwitch, pool } = deps
   const current = () => ({
     highestTerm: claims.highestTerm,
     epoch: placementSwitch.epoch,

@@ -13,8 +13,6 @@
  * After `busy-timeout` the notices stop, and peers treat the node like any other unresponsive node.
  */
 import { isGone } from '../../gossip/index.ts'
-import type { MeshDeps } from '../mesh/deps.ts'
-import type { EdgeLinks } from '../mesh/edge/edge-links.ts'
 import type { Clock } from '../scheduling/clock.ts'
 import {
   type BusyNotice,
@@ -25,7 +23,8 @@ import {
   NOTICE_INTERVAL_MS,
 } from '../transport/busy-notice.ts'
 import type { MeshDatagrams } from '../transport/datagrams.ts'
-import { PausableClock } from '../transport/pausable-clock.ts'
+import type { PausableClock } from '../transport/pausable-clock.ts'
+import type { MeshServices } from './services.ts'
 
 /** The thread that sends busy notices while the event loop of this node is blocked. */
 export interface BusyPort {
@@ -38,14 +37,18 @@ export interface BusyPort {
   notifies(address: string): boolean
 }
 
-export interface MeshBusyDeps extends MeshDeps {
+export interface MeshBusyDeps
+  extends Pick<
+    MeshServices,
+    'clock' | 'handlers' | 'membership' | 'node' | 'peerStatuses' | 'pool' | 'settings'
+  > {
   readonly datagrams: MeshDatagrams
-  readonly edgeLinks: EdgeLinks
+  readonly pausableClock: PausableClock
+  readonly edgeLinks: { relayBusyNotice(notice: BusyNotice): void }
 }
 
 export class MeshBusy {
   readonly peers = new BusyPeers()
-  readonly clock: PausableClock
   readonly #deps: MeshBusyDeps
   readonly #notifier: BusyPort
   readonly #isEdge: boolean
@@ -64,9 +67,8 @@ export class MeshBusy {
     this.#notifier = notifier
     this.#deps = deps
     this.#after = after
-    deps.node.state.pause.onStart = () => this.#notifySoon()
-    this.clock = new PausableClock(deps.clock.monotonicMs)
-    deps.node.state.config.onChange('busy-timeout', () => this.onMembers())
+    deps.node.pause.onStart = () => this.#notifySoon()
+    deps.node.config.onChange('busy-timeout', () => this.onMembers())
     if (!isEdge) return
     deps.handlers.bind('busy-notice', (_from, { fields }) => {
       const [id, birth, sentMs] = fields
@@ -107,7 +109,7 @@ export class MeshBusy {
     this.#after(NOTICE_INTERVAL_MS, () => {
       const { clock, datagrams, node, settings } = this.#deps
       this.#isNoticeDue = false
-      if (!node.state.pause.isOn || clock.monotonicMs() - this.clock.tickDueMs > limitMs) return
+      if (!node.pause.isOn || clock.monotonicMs() - this.#deps.pausableClock.tickDueMs > limitMs) return
       this.#notifiedMs += NOTICE_INTERVAL_MS
       const notice = encodeBusyNotice({
         id: settings.id,
@@ -131,11 +133,11 @@ export class MeshBusy {
   onTick(nowMs: number): void {
     this.#awakeMs = Math.max(this.#notifiedMs, this.#notifier.awakeMs())
     this.#notifiedMs = 0
-    this.clock.onTick(nowMs, this.peers.isAnyBusy(nowMs))
+    this.#deps.pausableClock.onTick(nowMs, this.peers.isAnyBusy(nowMs))
   }
 
   expectTick(dueMs: number): void {
-    this.clock.tickDueMs = dueMs
+    this.#deps.pausableClock.tickDueMs = dueMs
     this.#notifier.beat(dueMs - this.#deps.clock.monotonicMs())
   }
 
@@ -148,7 +150,7 @@ export class MeshBusy {
       .filter(({ isAlive }) => isAlive)
       .map(({ id, record }) => ({ address: record.address, key: datagrams.keyFor(id) }))
       .filter(({ key }) => key !== undefined || !datagrams.areSealed)
-    const limitMs = this.#deps.node.state.config.number('busy-timeout') * 1000
+    const limitMs = this.#deps.node.config.number('busy-timeout') * 1000
     const { birth } = membership.self
     const plan = { peers, birth, limitMs }
     if (JSON.stringify(plan) === JSON.stringify(this.#plan)) return

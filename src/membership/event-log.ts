@@ -11,17 +11,29 @@ import type { MemberState, MemberView, SeenNode } from '../log/member-texts.ts'
 import * as messages from '../log/member-texts.ts'
 import type { MessageLevel, OperatorLog } from '../log/operator-log.ts'
 import { placementMismatch } from '../log/placement-messages.ts'
-import type { MeshDeps } from '../mesh/deps.ts'
 import { PAUSE_MS } from '../replication/ownership/failover-timing.ts'
 import { NO_MEMBER, type OwnerLists } from '../replication/ownership/owners-table.ts'
 import { NO_PRIMARY, RECOVERING } from '../replication/ownership/slot-roles.ts'
+import type { SlotStreamSource } from '../replication/rebalance/slot-stream.ts'
+import type { Transfers } from '../replication/writes/transfers.ts'
 import type { MeshEvent } from '../session/mesh-interface.ts'
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
 import type { MeshBusy } from './busy.ts'
 import { NodeNames } from './node-names.ts'
+import type { MeshServices } from './services.ts'
 
-export interface EventLogDeps extends MeshDeps {
+export interface EventLogDeps
+  extends Pick<
+    MeshServices,
+    'clock' | 'hints' | 'members' | 'membership' | 'node' | 'peerStatuses' | 'roles' | 'settings'
+  > {
   readonly busy: MeshBusy
+  /** The sources of the counts of transferred keys. */
+  readonly replication: {
+    readonly contents: SlotStreamSource
+    readonly transfers: Transfers
+    readonly exchangeCounters: { readonly keysPulled: number }
+  }
 }
 
 const EVENTS_MAX = 256
@@ -37,9 +49,9 @@ export class MeshEventLog implements OperatorLog {
   /** Datagrams dropped because their host is not allowed to connect. */
   disallowedDatagramCount = 0
   readonly names: NodeNames
-  readonly memberMessages: MemberMessages = new MemberMessages(this)
-  readonly #dropped = new DroppedPackets(this)
-  readonly #mesh: EventLogDeps
+  readonly memberMessages: MemberMessages
+  readonly #dropped: DroppedPackets
+  readonly #deps: EventLogDeps
   readonly #events: MeshEvent[] = []
   /** Members whose removal was decided on this node, mapped to who decided: the split-brain resolver or an operator. */
   readonly #locallyRemoved = new Map<string, string>()
@@ -51,10 +63,13 @@ export class MeshEventLog implements OperatorLog {
   #lists: OwnerLists | undefined
   #slotCounts: readonly number[] = []
 
-  constructor(mesh: EventLogDeps) {
-    this.#mesh = mesh
-    this.names = new NodeNames(mesh.settings, mesh.peerStatuses)
-    mesh.membership.events.subscribe((event) => this.#onGossip(event))
+  constructor(deps: EventLogDeps) {
+    this.#deps = deps
+    const log: OperatorLog = { report: (...args) => this.report(...args) }
+    this.memberMessages = new MemberMessages(log)
+    this.#dropped = new DroppedPackets(log)
+    this.names = new NodeNames(deps.settings, deps.peerStatuses)
+    deps.membership.events.subscribe((event) => this.#onGossip(event))
   }
 
   /** Newest last. */
@@ -64,7 +79,7 @@ export class MeshEventLog implements OperatorLog {
 
   report(level: MessageLevel, event: string, message: string, fields?: LogFields): void {
     this.#recordEvent(message, level === 'verbose')
-    this.#mesh.node.state.log.report(level, event, message, fields)
+    this.#deps.node.log.report(level, event, message, fields)
   }
 
   /** Called when anything about the members has changed. */
@@ -80,7 +95,7 @@ export class MeshEventLog implements OperatorLog {
   /** Called with the mesh's replication factor. */
   onFactor(factor: number): void {
     const former = this.#factor
-    const own = this.#mesh.settings.replicationFactor
+    const own = this.#deps.settings.replicationFactor
     this.#factor = factor
     if (factor === (former ?? own)) return
     const message =
@@ -90,7 +105,7 @@ export class MeshEventLog implements OperatorLog {
 
   /** Called with the mesh's placement mode. Only the first value is compared with the local directive. */
   onMode(mode: string): void {
-    const own = this.#mesh.settings.placement
+    const own = this.#deps.settings.placement
     if (this.#hasMode) return
     this.#hasMode = true
     if (own !== 'auto' && own !== mode)
@@ -99,9 +114,9 @@ export class MeshEventLog implements OperatorLog {
 
   onLag(lagMs: number): void {
     // A starting node is busy, and no client waits for it yet.
-    if (lagMs < PAUSE_MS || !this.#mesh.isReady) return
-    const nowMs = this.#mesh.clock.monotonicMs()
-    const isBusy = this.#mesh.busy.wasReportedBusy(lagMs)
+    if (lagMs < PAUSE_MS || !this.#deps.members.isReady) return
+    const nowMs = this.#deps.clock.monotonicMs()
+    const isBusy = this.#deps.busy.wasReportedBusy(lagMs)
     if (isBusy && nowMs - this.#busyLoggedMs < BUSY_LOG_INTERVAL_MS) return
     if (isBusy) this.#busyLoggedMs = nowMs
     this.report(isBusy ? 'notice' : 'warning', 'stood-still', messages.stalled(lagMs, isBusy), {
@@ -111,7 +126,7 @@ export class MeshEventLog implements OperatorLog {
 
   /** Gossip packets that this node dropped, by reason. */
   get dropCounts(): DropCounts {
-    return { ...this.#mesh.membership.messenger.counters.dropped, stranger: this.disallowedDatagramCount }
+    return { ...this.#deps.membership.messenger.counters.dropped, stranger: this.disallowedDatagramCount }
   }
 
   onTick(nowMs: number): void {
@@ -119,7 +134,7 @@ export class MeshEventLog implements OperatorLog {
     const isDue =
       this.#hasChanges || (nowMs - this.#lastPollMs >= POLL_INTERVAL_MS && this.memberMessages.isWaiting)
     // A leaving node does not report changes in other members.
-    if (!isDue || this.#mesh.members.decommission.state !== 'staying') return
+    if (!isDue || this.#deps.members.decommission.state !== 'staying') return
     this.#hasChanges = false
     this.#lastPollMs = nowMs
     this.memberMessages.poll(this.#buildView(), nowMs)
@@ -127,13 +142,13 @@ export class MeshEventLog implements OperatorLog {
 
   /** Keys sent since the process started, to nodes that missed them or own them now. */
   get keysSent(): number {
-    const { contents, transfers } = this.#mesh.replication
+    const { contents, transfers } = this.#deps.replication
     return transfers.counters.keysOut + contents.counters.entries
   }
 
   /** Logs a leaving node's final line. `keysSentBefore` is the value of `keysSent` when it started to leave. */
   logDeparture(keysSentBefore: number): void {
-    const slots = this.#mesh.members.decommission.abandonedCount
+    const slots = this.#deps.members.decommission.abandonedCount
     const keys = this.keysSent - keysSentBefore
     this.report(slots > 0 ? 'warning' : 'notice', 'goodbye', messages.goodbye(keys, slots), { keys, slots })
   }
@@ -141,9 +156,9 @@ export class MeshEventLog implements OperatorLog {
   #onGossip(event: GossipEvent): void {
     this.#hasChanges = true
     if (event.type === 'split_brain_decided') {
-      for (const id of event.decision.ids) this.#locallyRemoved.set(id, this.#mesh.settings.name)
+      for (const id of event.decision.ids) this.#locallyRemoved.set(id, this.#deps.settings.name)
     }
-    if (event.type === 'member_forgotten' && this.#mesh.peerStatuses.get(event.id))
+    if (event.type === 'member_forgotten' && this.#deps.peerStatuses.get(event.id))
       this.#locallyRemoved.set(event.id, 'an operator')
     if (event.type === 'mesh_changed') this.#onMeshChanged(event.meshId, event.formerMeshId)
     if (event.type === 'member_downed' || (event.type === 'member_removed' && this.#wasNotDowned(event)))
@@ -153,7 +168,7 @@ export class MeshEventLog implements OperatorLog {
     const text = gossipText(event, this.names)
     if (text === undefined) return
     this.#recordEvent(text, !WARNINGS.has(event.type))
-    this.#mesh.node.state.log.report(WARNINGS.has(event.type) ? 'warning' : 'verbose', event.type, text)
+    this.#deps.node.log.report(WARNINGS.has(event.type) ? 'warning' : 'verbose', event.type, text)
   }
 
   #onMeshChanged(meshId: number, formerMeshId: number): void {
@@ -163,33 +178,33 @@ export class MeshEventLog implements OperatorLog {
       const message = messages.leftMesh(meshIdText(formerMeshId))
       this.report('notice', 'mesh-left', message, fields)
     }
-    if (this.#mesh.membership.identity.stage !== 'joining')
+    if (this.#deps.membership.identity.stage !== 'joining')
       this.report('notice', 'mesh-founded', messages.bootstrapped(fields.mesh), fields)
   }
 
   /** Detects forced removals that skip the `down` status: a forgotten member, or an exiting member that died. */
   #wasNotDowned({ member, previous }: { member: { id: string }; previous: string }): boolean {
     if (previous !== 'down' && this.#locallyRemoved.get(member.id) === 'an operator') return true
-    return previous === 'exiting' && this.#mesh.membership.generation.swim.get(member.id)?.liveness === 'dead'
+    return previous === 'exiting' && this.#deps.membership.generation.swim.get(member.id)?.liveness === 'dead'
   }
 
   /** All other removals are decisions of the mesh leader (as in Pekko), which is the same on all nodes. */
   #deciderOf(id: string): string {
-    const { leaderId } = this.#mesh.membership.generation.agreement
+    const { leaderId } = this.#deps.membership.generation.agreement
     return this.#locallyRemoved.get(id) ?? (leaderId === undefined ? 'the mesh' : this.names.of(leaderId))
   }
 
   #recordEvent(text: string, isVerbose: boolean): void {
     if (this.#events.length === EVENTS_MAX) this.#events.shift()
-    this.#events.push({ atMs: this.#mesh.clock.wallMs(), text, isVerbose })
+    this.#events.push({ atMs: this.#deps.clock.wallMs(), text, isVerbose })
   }
 
   #buildView(): MemberView {
-    const { replication, members, roles } = this.#mesh
+    const { replication, members, roles } = this.#deps
     const { counters: sent } = replication.transfers
     return {
       isReady: (members.isReady || members.hasResigned) && members.isUp,
-      isEdge: this.#mesh.settings.isEdge,
+      isEdge: this.#deps.settings.isEdge,
       others: this.#others(),
       ...this.#unavailableKeys(),
       isRecovered:
@@ -201,8 +216,8 @@ export class MeshEventLog implements OperatorLog {
   }
 
   #others(): SeenNode[] {
-    const { peerStatuses, settings } = this.#mesh
-    const members = this.#mesh.members.agreed
+    const { peerStatuses, settings } = this.#deps
+    const members = this.#deps.members.agreed
     const others: SeenNode[] = []
     for (const { birth, id, status } of members.values()) {
       if (id === settings.id || status === 'down' || JOINING.has(status)) continue
@@ -218,16 +233,16 @@ export class MeshEventLog implements OperatorLog {
   }
 
   #stateOf(id: string, status: string): MemberState {
-    const { peerStatuses, replication, membership } = this.#mesh
+    const { hints, membership, peerStatuses } = this.#deps
     if (status !== 'up') return 'leaving'
     if (!peerStatuses.mayHold(id)) return 'away'
     if (membership.generation.swim.get(id)?.liveness === 'suspect') return 'suspect'
-    return peerStatuses.mayBePrimary(id) && !replication.hints.isBehind(id) ? 'ready' : 'catching-up'
+    return peerStatuses.mayBePrimary(id) && !hints.isBehind(id) ? 'ready' : 'catching-up'
   }
 
   /** Counts the slots without a reachable quorum of owners. This ignores primaries, so all nodes count the same way. */
   #unavailableKeys(): Pick<MemberView, 'lostShare' | 'missingCount'> {
-    const { peerStatuses, roles } = this.#mesh
+    const { peerStatuses, roles } = this.#deps
     const counts = this.#countSlots(roles.lists)
     let lostCount = 0
     let missingCount = Number.POSITIVE_INFINITY
@@ -254,7 +269,7 @@ export class MeshEventLog implements OperatorLog {
 
   /** Names of the current primaries of the slots for which these nodes rank first. */
   #serversFor(ids: readonly string[]): string[] {
-    const { primaries, table } = this.#mesh.roles
+    const { primaries, table } = this.#deps.roles
     const { copies, members, owners } = table
     const absent = new Set(ids.map((id) => members.indexOf(id)))
     const servers = new Set<number>()

@@ -16,20 +16,20 @@ import {
 } from '../../gossip/index.ts'
 import type { OnError } from '../assertion.ts'
 import { differingDirectives } from '../config/index.ts'
-import type { MeshReplication } from '../mesh/replication.ts'
-import type { Node } from '../node/node.ts'
+import type { Epoch } from '../placement/epoch.ts'
 import { phaseOf } from '../placement/epoch.ts'
 import { Placement } from '../placement/placement.ts'
 import { PlacementCache } from '../placement/placement-cache.ts'
-import { planOf } from '../placement/plan.ts'
 import { REPLICATION_MAX } from '../placement/ring.ts'
+import type { MeshTime } from '../replication/clocks/mesh-time.ts'
+import type { MeshContext } from '../replication/ownership/context.ts'
 import { Decommission } from '../replication/rebalance/decommission.ts'
 import { encodeNodeMeta, type NodeMeta, PeerStatuses } from '../routing/peer-status.ts'
 import { hostOf, portOf } from '../session/announced-address.ts'
 import { PLACEMENT_MODES, type PlacementMode } from '../session/mesh-interface.ts'
 import type { Session } from '../session/session.ts'
+import type { MeshDatagrams } from '../transport/datagrams.ts'
 import type { Pool } from '../transport/pool.ts'
-import type { Verbs } from '../transport/verb-handlers.ts'
 import { verbs } from '../transport/verbs.ts'
 import type { ListedMember, MemberList } from './member-list.ts'
 import { dcOf, gossipLabel, type MeshSettings, priorityOf, weightOf, zoneOf } from './settings.ts'
@@ -44,31 +44,42 @@ export interface MembersPorts extends Omit<GossipPorts, 'sendStream'> {
   readonly onError: OnError
 }
 
-/** The pool and replication are created after the members, and are not read before gossip starts. */
-export interface MembersDeps {
-  readonly datagrams: { readonly areSealed: boolean; readonly send: GossipPorts['sendDatagram'] }
-  readonly meshTime: { nowMs(): number | undefined }
-  readonly node: Node
-  readonly settings: MeshSettings
-  readonly busAddress: Address
-  readonly handlers: Verbs
-  readonly pool: Pool
-  readonly replication: MeshReplication
-  readonly eventLog: {
-    onSettingsMismatch(name: string, directives: readonly string[]): void
-    onFactor(factor: number): void
-    onMode(mode: PlacementMode): void
-  }
-  readonly placementController: { onSettings(): void }
-  readonly forgotten: { onForget(id: string): void }
-  wake(): void
+/** Calls from membership to the components that are built on it. None is made before gossip starts. */
+export interface MembersCallbacks {
+  epoch(): Epoch
+  /** True if no slot of this node is recovering or being copied. */
+  hasRecovered(): boolean
+  /** The number of slots that this node has yet to hand over. */
+  migratingCount(): number
+  /** True while a conflict with another mesh keeps this node from serving. */
+  hasMeshConflict(): boolean
+  /** Stops waiting for a node's data. Returns false if no slot was waiting for it. */
+  markDataLost(id: string): boolean
+  /** An operator has abandoned a node's data. Returns false if nothing depended on that node. */
+  onForget(id: string): boolean
+  /** On an edge node: the epoch of the latest member list. */
+  onListedEpoch(epoch: Epoch): void
+  /** Called before the placement is recomputed. May advance the epoch. */
+  beforePlacement(): void
+  /** Called just before a different placement takes effect. */
+  onPlacement(previous: Placement, next: Placement): void
   /** `canDialChanged`: the peers or their addresses have changed, not only their statuses. */
   onMembers(canDialChanged: boolean): void
   /** Called when a peer is permanently evicted, to drop all state kept for it. */
   onGone(id: string): void
+  onSelfRemoved(): void
+  onStalledChanged(): void
+  onSettingsChanged(replicationFactor: number, mode: PlacementMode): void
+  onSettingsMismatch(name: string, directives: readonly string[]): void
   forgetMesh(): void
-  readonly edgeLinks: { onMembers(): void }
-  readonly otherMeshes: { readonly refusal: string | undefined }
+}
+
+export interface MembersDeps extends MembersCallbacks, Pick<MeshContext, 'handlers' | 'node' | 'wake'> {
+  readonly busAddress: Address
+  readonly datagrams: MeshDatagrams
+  readonly meshTime: MeshTime
+  readonly pool: Pool
+  readonly settings: MeshSettings
 }
 
 /** Mesh-wide settings: the effective replication factor, and the target that an operator requested. */
@@ -93,11 +104,6 @@ export class MeshMembers {
   readonly decommission: Decommission
   /** Counts peers that this node suspected or declared dead, and members that left or were removed. */
   readonly counters = { suspected: 0, dead: 0, removed: 0 }
-  /**
-   * With persistence, called when an operator abandons a node's data. Returns false if the node is not a data holder
-   * (cold-start-recovery.ts).
-   */
-  onReleased: (id: string) => boolean = () => false
   readonly #settings: MeshSettings
   readonly #deps: MembersDeps
   readonly #ports: MembersPorts
@@ -111,7 +117,7 @@ export class MeshMembers {
 
   constructor(deps: MembersDeps, ports: MembersPorts) {
     const { busAddress: address, handlers, node, settings } = deps
-    const { idleMode, pause } = node.state
+    const { idleMode, pause } = node
     this.#deps = deps
     this.#ports = ports
     this.#settings = settings
@@ -126,8 +132,7 @@ export class MeshMembers {
         expectedCount: settings.expectedCount,
         needsAllSeeds: settings.needsAllSeeds,
         settings: bootstrapSettings(settings),
-        holdsData: () =>
-          node.space.keyCount.some((count) => count > 0) || node.state.scripting.libraries.count > 0,
+        holdsData: () => node.space.keyCount.some((count) => count > 0) || node.scripting.libraries.count > 0,
         isBusy: () => pause.isOn,
         seedless: () =>
           [...this.peerStatuses.all()].flatMap(({ isAlive, nodeMeta, record }) =>
@@ -161,7 +166,7 @@ export class MeshMembers {
       leave: () => this.membership.leave(true),
       exit: () => this.membership.completeLeave(),
       isOwner: () => this.placement.numberOf(id) >= 0,
-      pendingCount: () => deps.replication.migrating.pendingCount,
+      pendingCount: () => deps.migratingCount(),
     })
     // Gossip continues during a long script, but its events must not change ownership until the script ends.
     this.membership.events.subscribe((event) => {
@@ -198,16 +203,13 @@ export class MeshMembers {
   /** The placement mode, or `together` while a mesh in `auto` mode is returning to single-primary mode. */
   get targetPlacement(): PlacementMode {
     const mode = this.placementMode
-    const { number } = this.#deps.replication.placementSwitch.epoch
+    const { number } = this.#deps.epoch()
     return mode === 'auto' && this.setting(CONSOLIDATION_EPOCH) === String(number) ? 'together' : mode
   }
 
   /** True if all slots have the same owners. When returning to single-primary mode, this holds before the epoch changes. */
   get #hasOneGroup(): boolean {
-    return (
-      phaseOf(this.#deps.replication.placementSwitch.epoch) !== 'spread' ||
-      this.targetPlacement === 'together'
-    )
+    return phaseOf(this.#deps.epoch()) !== 'spread' || this.targetPlacement === 'together'
   }
 
   /** The nodes that would own the slots in single-primary mode. */
@@ -244,7 +246,7 @@ export class MeshMembers {
     if (step === 0 || agreement.leaderId !== this.#settings.id) return
     const isSeen = agreement.state.seen.size === agreement.state.members.size
     const areReady = this.placement.members.every((id) => this.peerStatuses.mayBePrimary(id))
-    if (isSeen && areReady && this.#deps.replication.hasRecovered)
+    if (isSeen && areReady && this.#deps.hasRecovered())
       agreement.set(FACTOR, String(this.replicationFactor + step))
   }
 
@@ -252,7 +254,7 @@ export class MeshMembers {
   listMembers(): ListedMember[] {
     const { membership, peerStatuses } = this
     const isMember = (membership.generation.agreement.status ?? 'down') !== 'down'
-    if (!isMember || this.#deps.otherMeshes.refusal !== undefined) return []
+    if (!isMember || this.#deps.hasMeshConflict()) return []
     return [...this.agreed.values()].map((member) => {
       const { id } = member
       const record = id === this.#settings.id ? membership.self : peerStatuses.get(id)?.record
@@ -272,7 +274,7 @@ export class MeshMembers {
   applyMemberList(list: MemberList): void {
     for (const id of this.agreed.keys()) if (!list.members.has(id)) this.#onEvicted(id)
     this.#edgeMemberList = list
-    this.#deps.replication.placementSwitch.follow({ number: list.epoch, term: 0 })
+    this.#deps.onListedEpoch({ number: list.epoch, term: 0 })
     for (const member of list.members.values()) this.peerStatuses.onGossip(member, member.mayHold)
     this.onAgreed()
   }
@@ -282,10 +284,8 @@ export class MeshMembers {
    * is unknown.
    */
   forget(id: string): boolean {
-    this.#deps.forgotten.onForget(id)
-    const wasAwaited = this.#deps.replication.markDataLost(id)
-    const wasHolder = this.onReleased(id)
-    return this.membership.forget(id) || wasAwaited || wasHolder
+    const wasNeeded = this.#deps.onForget(id)
+    return this.membership.forget(id) || wasNeeded
   }
 
   #onEvicted(id: string): void {
@@ -353,7 +353,7 @@ export class MeshMembers {
     if (isStalled === this.#isStalled) return
     this.#isStalled = isStalled
     this.membership.updateSelf({ meta: this.#nodeMeta() })
-    this.#deps.edgeLinks.onMembers()
+    this.#deps.onStalledChanged()
   }
 
   /** The address `host:port` at which clients reach the node. */
@@ -405,7 +405,7 @@ export class MeshMembers {
   #nodeMeta(): Buffer {
     const { client, httpPort, httpsPort, configHashes: marks, name } = this.#settings
     return encodeNodeMeta({
-      clientPort: client.port || this.#deps.node.state.port,
+      clientPort: client.port || this.#deps.node.port,
       httpPort,
       tlsPort: client.tlsPort,
       httpsPort,
@@ -426,7 +426,7 @@ export class MeshMembers {
       return
     this.#peerConfigHashes.set(id, marks)
     const directives = differingDirectives(this.#settings.configHashes, marks)
-    if (directives.length > 0) this.#deps.eventLog.onSettingsMismatch(name || id, directives)
+    if (directives.length > 0) this.#deps.onSettingsMismatch(name || id, directives)
   }
 
   #onGossip(event: GossipEvent): void {
@@ -458,23 +458,22 @@ export class MeshMembers {
         return this.onAgreed()
       case 'member_exited':
         this.onAgreed()
-        return void this.#deps.replication.markDataLost(event.member.id)
+        return void this.#deps.markDataLost(event.member.id)
       case 'member_removed':
         this.onAgreed()
-        if (event.previous === 'exiting') this.#deps.replication.markDataLost(event.member.id)
+        if (event.previous === 'exiting') this.#deps.markDataLost(event.member.id)
         return
       case 'settings_changed':
-        this.#deps.eventLog.onFactor(this.replicationFactor)
-        this.#deps.eventLog.onMode(this.placementMode)
+        this.#deps.onSettingsChanged(this.replicationFactor, this.placementMode)
         return this.onAgreed()
       case 'member_forgotten':
-        return void this.#deps.replication.markDataLost(event.id)
+        return void this.#deps.markDataLost(event.id)
       case 'mesh_changed':
         return event.formerMeshId === NO_MESH_ID ? undefined : this.#forgetMesh()
       case 'self_downed':
       case 'self_removed':
         this.isReady = false
-        this.#deps.replication.onSelfRemoved()
+        this.#deps.onSelfRemoved()
         return this.onAgreed()
       case 'self_reborn':
         this.membership.updateSelf({ meta: this.#nodeMeta() })
@@ -484,11 +483,11 @@ export class MeshMembers {
   }
 
   #forgetMesh(): void {
-    const { pool, replication } = this.#deps
+    const { markDataLost, pool } = this.#deps
     this.isReady = false
     for (const { id } of [...this.peerStatuses.all()]) {
       if (this.membership.generation.swim.get(id) !== undefined) continue
-      replication.markDataLost(id)
+      markDataLost(id)
       this.#onEvicted(id)
     }
     this.onAgreed()
@@ -524,18 +523,16 @@ export class MeshMembers {
       replicationFactor,
       isSinglePrimary,
       keyGroups: this.#settings.keyGroups,
-      epoch: this.#deps.replication.placementSwitch.epoch.number,
+      epoch: this.#deps.epoch().number,
     })
   }
 
   /** Recomputes slot ownership after a change to the agreed members, the settings or the epoch. */
   onAgreed(): void {
-    this.#deps.placementController.onSettings()
+    this.#deps.beforePlacement()
     const placement = this.#placementOf(['up'])
     if (placement.fingerprint !== this.placement.fingerprint) {
-      const { past, rebalance } = this.#deps.replication
-      for (const { id, record } of this.peerStatuses.all()) past.onGeneration(id, record.birth)
-      rebalance.onPlaced(planOf(this.placement, placement))
+      this.#deps.onPlacement(this.placement, placement)
       this.placement = placement
     }
     // A node without slots has nothing to catch up with.

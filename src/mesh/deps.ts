@@ -1,86 +1,93 @@
 /**
- * The dependencies shared by a mesh node's components (node.ts creates them and passes itself), plus helpers that span
- * several components: role change notifications and idle detection.
+ * Builds the sets of dependencies that node.ts passes to a mesh node's components. Each set holds only finished objects.
  */
 
-import type { Membership } from '../../gossip/index.ts'
-import type { MeshMembers } from '../membership/members.ts'
+import { joinAddress } from '../../gossip/index.ts'
+import type { MeshServices } from '../membership/services.ts'
 import type { MeshSettings } from '../membership/settings.ts'
 import type { Node } from '../node/node.ts'
-import type { MeshTime } from '../replication/clocks/mesh-time.ts'
-import type { RoleEvents, SlotRoles } from '../replication/ownership/slot-roles.ts'
-import type { Batches } from '../replication/writes/batches.ts'
-import type { MeshEviction } from '../replication/writes/remote-eviction.ts'
-import type { Forwards } from '../routing/forwarding.ts'
-import type { PeerStatuses } from '../routing/peer-status.ts'
-import type { MeshClock } from '../scheduling/clock.ts'
-import { IDLE_PEER_TIMEOUT_MS } from '../scheduling/idle-mode.ts'
-import type { Pool } from '../transport/pool.ts'
-import type { Verbs } from '../transport/verb-handlers.ts'
+import { MeshTime } from '../replication/clocks/mesh-time.ts'
+import type { MeshContext } from '../replication/ownership/context.ts'
+import type { Clock, MeshClock } from '../scheduling/clock.ts'
+import { Tombstones } from '../store/tombstones.ts'
+import { PausableClock } from '../transport/pausable-clock.ts'
+import { Verbs } from '../transport/verb-handlers.ts'
 import type { MeshReplication } from './replication.ts'
 import type { MeshRouting } from './routing.ts'
 
-/** A constructor may only read components that were created before it. */
-export interface MeshDeps {
-  readonly node: Node
-  readonly settings: MeshSettings
-  readonly membership: Membership
-  readonly members: MeshMembers
-  readonly peerStatuses: PeerStatuses
-  readonly roles: SlotRoles
-  readonly pool: Pool
-  readonly handlers: Verbs
-  readonly eviction: MeshEviction
-  readonly batches: Batches
-  readonly replication: MeshReplication
-  readonly routing: MeshRouting
-  readonly forwards: Forwards
-  readonly isReady: boolean
-  readonly clock: MeshClock
-  readonly meshTime: MeshTime
-  /** Requests a flush at the end of the current event loop iteration. Safe to call unbound. */
-  wake(): void
-  /** Calls `run` at the end of the current event loop iteration. */
-  soon(run: () => void): void
-  /** The status of a peer has changed. `canDialChanged`: the peers or their addresses have changed too. */
-  onMembers(canDialChanged: boolean): void
-}
-
-/**
- * True if the mesh has no work for this node: all peers are alive and ready, no client is waiting for another node, and
- * no slot is changing owners. One tick per second is then enough (idle-mode.ts).
- */
-export function isQuiescent(mesh: MeshDeps): boolean {
-  const { peerStatuses, replication, members } = mesh
-  if (hasPendingRequests(mesh)) return false
-  for (const { id, isAlive, isLinkUp } of peerStatuses.all()) {
-    const isResponsive =
-      isAlive && isLinkUp && mesh.clock.monotonicMs() - peerStatuses.lastSeenMs(id) < IDLE_PEER_TIMEOUT_MS
-    if (!isResponsive || !peerStatuses.mayBePrimary(id)) return false
-  }
-  return members.decommission.state === 'staying' && replication.hasRecovered
-}
-
-/** True if a request, a client or a reply is waiting for other nodes. */
-export function hasPendingRequests({ batches, forwards, routing }: MeshDeps): boolean {
-  return forwards.count + routing.parking.count + routing.waits.remote.count + batches.waitingCount > 0
-}
-
-/** Returns callbacks that notify the components when this node gains or loses the primary role for slots. */
-export function roleEvents(mesh: MeshDeps): RoleEvents {
+/** The components of the standalone node, and the state that depends on no other mesh component. */
+export function createBase(node: Node, settings: MeshSettings, ports: Clock & Pick<MeshServices, 'soon'>) {
+  const { dispatch, effects, executor, snapshots, space, state, table } = node
+  const { monotonicMs, soon, wallMs } = ports
+  const pausableClock = new PausableClock(monotonicMs)
+  const after = state.pause.timers('data', ports.after)
+  const clock: MeshClock = { after, monotonicMs, wallMs, pausableMs: () => pausableClock.nowMs() }
+  const tombstones = new Tombstones(space, () => monotonicMs() * 1000)
+  tombstones.keepsExpired = true
+  tombstones.limits.ageMsMin = state.config.number('tombstones-min-age') * 1000
   return {
-    onRecovering: (slots) => {
-      mesh.node.state.tracking.onGap()
-      mesh.replication.leases.revokeAll()
-      mesh.replication.recovery.onRecovering(slots)
-      mesh.routing.waits.onSlots(slots)
-    },
-    onLost: (slots) => {
-      mesh.node.state.tracking.onGap()
-      mesh.replication.leases.revokeAll()
-      mesh.replication.recovery.onLost(slots)
-      mesh.routing.release(slots)
-      mesh.routing.waits.onSlots(slots)
-    },
+    node: state,
+    dispatch,
+    effects,
+    executor,
+    snapshots,
+    space,
+    table,
+    settings,
+    busAddress: joinAddress(settings.host, settings.announcedBusPort),
+    handlers: new Verbs(),
+    clock,
+    pausableClock,
+    meshTime: new MeshTime(clock, space.hlc),
+    soon,
+    tombstones,
+  }
+}
+
+type ContextDeps = Pick<
+  MeshServices,
+  'clock' | 'effects' | 'handlers' | 'members' | 'node' | 'pool' | 'roles' | 'settings' | 'space' | 'wake'
+>
+
+export function createContext(deps: ContextDeps): MeshContext {
+  const { clock, effects, handlers, members, node, pool, roles, settings, space, wake } = deps
+  return {
+    selfId: settings.id,
+    isEdge: settings.isEdge,
+    node,
+    space,
+    effects,
+    roles,
+    peers: pool,
+    handlers,
+    clock,
+    wake,
+    fingerprint: () => members.placement.fingerprint,
+    isPeerAlive: (peerId) => members.peerStatuses.mayHold(peerId),
+    isServing: () => node.statistics.isServing,
+  }
+}
+
+/** The replication and routing components that mesh-wide features use. */
+export function dataPathOf(replication: MeshReplication, routing: MeshRouting) {
+  return {
+    replication,
+    atomic: replication.atomic,
+    batches: replication.writes.batches,
+    claims: replication.claims,
+    hints: replication.hints,
+    leases: replication.leases,
+    migrating: replication.migrating,
+    past: replication.past,
+    placementSwitch: replication.placementSwitch,
+    readIndex: replication.readIndex,
+    recovery: replication.recovery,
+    uncommitted: replication.uncommitted,
+    writes: replication.writes,
+    routing,
+    databaseOrder: routing.scatterGather.databases.order,
+    forwards: routing.requests.forwards,
+    lease: routing.lease,
+    requests: routing.requests,
   }
 }

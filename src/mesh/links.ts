@@ -2,122 +2,169 @@
  * Creates a node's link pool and dispatches link up and down events to its components.
  */
 
-import type { MeshBusy } from '../membership/busy.ts'
+import type { MeshScripts } from '../catalogs/scripts.ts'
+import type { MeshServices } from '../membership/services.ts'
 import type { ClockReports } from '../replication/clocks/clock-reports.ts'
+import type { MeshEviction } from '../replication/writes/remote-eviction.ts'
+import type { MeshObservers } from '../routing/mesh-wide/observers.ts'
 import type { MeshPubsub } from '../routing/mesh-wide/pubsub.ts'
 import { IDLE_PEER_TIMEOUT_MS } from '../scheduling/idle-mode.ts'
 import type { Zlib } from '../transport/compression.ts'
 import type { MeshDatagrams } from '../transport/datagrams.ts'
-import type { MeshCheck } from '../transport/link-ports.ts'
+import type { PoolOptions } from '../transport/pool.ts'
 import { Pool } from '../transport/pool.ts'
 import type { PoolEvents } from '../transport/pool-ports.ts'
 import type { MeshPorts, Wires } from '../transport/wires.ts'
 import type { EdgeLinks } from './edge/edge-links.ts'
-import type { EdgeDeps, EdgeNode } from './edge/edge-node.ts'
+import type { EdgeNode } from './edge/edge-node.ts'
 import { edgePolicyOf } from './edge/edge-policy.ts'
 import { linkCompression } from './link-compression.ts'
+import type { MeshReplication } from './replication.ts'
+import type { MeshRouting } from './routing.ts'
 
-interface LinkDeps extends EdgeDeps {
+export type PoolCallbacks = Required<Pick<PoolOptions, 'events' | 'isBusy' | 'meshes'>> & {
+  lastHeartbeatMs(peerId: string): number
+}
+
+interface PoolDeps
+  extends PoolCallbacks,
+    Pick<MeshServices, 'clock' | 'handlers' | 'node' | 'settings' | 'wake'> {
   readonly busAddress: string
-  readonly busy: MeshBusy
+}
+
+interface EdgeLinkDeps extends Pick<MeshServices, 'clock' | 'peerStatuses'> {
+  readonly observers: MeshObservers
+  readonly routing: MeshRouting
+  readonly scripts: MeshScripts
+}
+
+interface LinkDeps extends EdgeLinkDeps, Pick<MeshServices, 'batches' | 'membership' | 'onMembers'> {
   readonly clockReports: ClockReports
   readonly datagrams: MeshDatagrams
   readonly edge: EdgeNode | undefined
   readonly edgeLinks: EdgeLinks
-  readonly otherMeshes: MeshCheck
+  readonly eviction: MeshEviction
   readonly pubsub: MeshPubsub
+  readonly replication: MeshReplication
 }
 
-export function makePool(mesh: LinkDeps, ports: MeshPorts, wires: Wires, zlib: Zlib | undefined): Pool {
-  const { cluster, id, isEdge, keys, layout } = mesh.settings
+export function makePool(deps: PoolDeps, ports: MeshPorts, wires: Wires, zlib: Zlib | undefined): Pool {
+  const { cluster, id, isEdge, keys, layout } = deps.settings
   return new Pool({
     ports,
     wires,
-    meshes: mesh.otherMeshes,
-    edgePolicy: edgePolicyOf(mesh.node.state),
-    verbs: mesh.handlers,
-    pause: mesh.node.state.pause,
-    pausableMs: mesh.clock.pausableMs,
-    wake: mesh.wake,
+    meshes: deps.meshes,
+    edgePolicy: edgePolicyOf(deps.node),
+    verbs: deps.handlers,
+    pause: deps.node.pause,
+    pausableMs: deps.clock.pausableMs,
+    wake: deps.wake,
     identity: {
       cluster,
       id,
-      generation: mesh.node.state.startedMs,
-      address: mesh.busAddress,
+      generation: deps.node.startedMs,
+      address: deps.busAddress,
       isEdge,
-      isTracing: mesh.node.state.spans !== null,
+      isTracing: deps.node.spans !== null,
       keys,
-      compression: linkCompression(mesh.settings, zlib),
+      compression: linkCompression(deps.settings, zlib),
       layout,
     },
-    log: mesh.node.state.log,
-    isBusy: (peerId) => mesh.busy.isBusy(peerId),
-    hasHeartbeat: (peerId) =>
-      mesh.clock.monotonicMs() - mesh.members.lastHeartbeatMs(peerId) < IDLE_PEER_TIMEOUT_MS,
+    log: deps.node.log,
+    isBusy: deps.isBusy,
+    hasHeartbeat: (peerId) => deps.clock.monotonicMs() - deps.lastHeartbeatMs(peerId) < IDLE_PEER_TIMEOUT_MS,
     onFault: (error) => {
       throw error
     },
-    events: mesh.edge ?? linkEvents(mesh),
+    events: deps.events,
   })
 }
 
-/** A data node's link handlers. Gossip and replication are never notified of edge node links. */
-function linkEvents(mesh: LinkDeps): PoolEvents {
+export function linkEvents(deps: LinkDeps): PoolEvents {
+  return deps.edge === undefined ? dataNodeEvents(deps) : edgeNodeEvents(deps.edge, deps)
+}
+
+function edgeNodeEvents(edge: EdgeNode, deps: EdgeLinkDeps): PoolEvents {
+  const { clock, observers, peerStatuses, routing, scripts } = deps
   return {
     onLinkUp: (peerId, link) => {
-      mesh.clockReports.onLinkUp(peerId)
-      // Scripts first: an edge node serves as soon as it has the member list.
-      mesh.scripts.onLinkUp(peerId, link.peer.isEdge)
-      mesh.observers.onLinkUp(peerId, link.peer.isEdge === true)
-      if (link.peer.isEdge) {
-        mesh.edgeLinks.onLinkUp(link)
-        return mesh.pubsub.onMembers()
-      }
-      mesh.datagrams.onLinkUp(link)
-      mesh.routing.requests.inDoubt.onLinkUp(peerId)
-      mesh.replication.past.onLinkUp(peerId, link.peer.generation)
-      mesh.peerStatuses.onLinkUp(peerId, mesh.clock.monotonicMs())
-      mesh.onMembers(false)
-      mesh.replication.hints.onPeerUp(peerId)
-      mesh.eviction.onLinkUp(peerId)
-      mesh.routing.scatterGather.databases.onLinkUp(peerId)
-      mesh.routing.waits.onLinkUp(peerId, link.peer.generation)
+      peerStatuses.onLinkUp(peerId, clock.monotonicMs())
+      scripts.onLinkUp(peerId)
+      observers.onLinkUp(peerId, false)
+      routing.waits.onLinkUp(peerId, link.peer.generation)
     },
-    onLinkReplaced: (_peerId, link) => link.peer.isEdge && mesh.edgeLinks.onLinkReplaced(link),
-    onLinkDown: (peerId, isLost) => {
-      mesh.clockReports.onLinkDown(peerId)
-      mesh.observers.onLinkDown(peerId)
-      if (mesh.edgeLinks.has(peerId)) {
-        mesh.edgeLinks.onLinkDown(peerId)
-        mesh.scripts.onLinkDown(peerId)
-        mesh.routing.requests.backlog.forget(peerId)
-        mesh.routing.waits.served.forget(peerId)
-        return mesh.pubsub.onMembers()
+    onLinkDown: (peerId) => {
+      edge.onLinkDown(peerId)
+      peerStatuses.onLinkDown(peerId, false)
+      scripts.onLinkDown(peerId)
+      observers.onLinkDown(peerId)
+      routing.waits.onLinkDown(peerId)
+      edge.reconnect(peerId)
+    },
+    // Failed dials are retried. Only the time without a link determines whether a node is unreachable.
+    onUnreachable: (_address, peerId, wasRefused) => {
+      if (wasRefused && peerId !== '') routing.waits.undelivered.onRefused(peerId)
+    },
+  }
+}
+
+/** A data node's link handlers. Gossip and replication are never notified of edge node links. */
+function dataNodeEvents(deps: LinkDeps): PoolEvents {
+  return {
+    onLinkUp: (peerId, link) => {
+      deps.clockReports.onLinkUp(peerId)
+      // Scripts first: an edge node serves as soon as it has the member list.
+      deps.scripts.onLinkUp(peerId, link.peer.isEdge)
+      deps.observers.onLinkUp(peerId, link.peer.isEdge === true)
+      if (link.peer.isEdge) {
+        deps.edgeLinks.onLinkUp(link)
+        return deps.pubsub.onMembers()
       }
-      mesh.datagrams.onLinkDown(peerId)
-      mesh.peerStatuses.onLinkDown(peerId, isLost)
-      mesh.replication.leases.onLinkDown(peerId)
-      mesh.replication.held.end(peerId)
-      mesh.batches.onPeerGone(peerId)
-      mesh.eviction.onPeerGone(peerId)
-      mesh.replication.atomic.incoming.onPeerGone(peerId)
-      mesh.replication.hints.onPeerDown(peerId)
-      mesh.routing.requests.backlog.forget(peerId)
-      mesh.routing.waits.onLinkDown(peerId)
-      mesh.scripts.onLinkDown(peerId)
-      mesh.membership.onLinkDown(peerId)
-      mesh.onMembers(false)
+      deps.datagrams.onLinkUp(link)
+      deps.routing.requests.inDoubt.onLinkUp(peerId)
+      deps.replication.past.onLinkUp(peerId, link.peer.generation)
+      deps.peerStatuses.onLinkUp(peerId, deps.clock.monotonicMs())
+      deps.onMembers(false)
+      deps.replication.hints.onPeerUp(peerId)
+      deps.eviction.onLinkUp(peerId)
+      deps.routing.scatterGather.databases.onLinkUp(peerId)
+      deps.routing.waits.onLinkUp(peerId, link.peer.generation)
+    },
+    onLinkReplaced: (_peerId, link) => link.peer.isEdge && deps.edgeLinks.onLinkReplaced(link),
+    onLinkDown: (peerId, isLost) => {
+      deps.clockReports.onLinkDown(peerId)
+      deps.observers.onLinkDown(peerId)
+      if (deps.edgeLinks.has(peerId)) {
+        deps.edgeLinks.onLinkDown(peerId)
+        deps.scripts.onLinkDown(peerId)
+        deps.routing.requests.backlog.forget(peerId)
+        deps.routing.waits.served.forget(peerId)
+        return deps.pubsub.onMembers()
+      }
+      deps.datagrams.onLinkDown(peerId)
+      deps.peerStatuses.onLinkDown(peerId, isLost)
+      deps.replication.leases.onLinkDown(peerId)
+      deps.replication.held.end(peerId)
+      deps.batches.onPeerGone(peerId)
+      deps.eviction.onPeerGone(peerId)
+      deps.replication.atomic.incoming.onPeerGone(peerId)
+      deps.replication.hints.onPeerDown(peerId)
+      deps.routing.requests.backlog.forget(peerId)
+      deps.routing.waits.onLinkDown(peerId)
+      deps.scripts.onLinkDown(peerId)
+      deps.membership.onLinkDown(peerId)
+      deps.onMembers(false)
     },
     onUnreachable: (address, peerId, wasRefused) => {
-      mesh.membership.onStreamFailed(address)
+      deps.membership.onStreamFailed(address)
       if (peerId === '') return
-      mesh.peerStatuses.onLinkDown(peerId, wasRefused)
+      deps.peerStatuses.onLinkDown(peerId, wasRefused)
       if (wasRefused) {
-        mesh.membership.onLinkDown(peerId)
-        mesh.routing.waits.undelivered.onRefused(peerId)
-        mesh.routing.requests.inDoubt.onRefused(peerId)
+        deps.membership.onLinkDown(peerId)
+        deps.routing.waits.undelivered.onRefused(peerId)
+        deps.routing.requests.inDoubt.onRefused(peerId)
       }
-      mesh.onMembers(false)
+      deps.onMembers(false)
     },
   }
 }

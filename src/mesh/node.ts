@@ -5,11 +5,14 @@
  *   gossip -> peer statuses + agreed members -> placement -> slot roles -> router <- client requests
  *   command effects -> batches -> links -> replicas -> acknowledgments -> barriers -> replies
  *
+ * A component receives only components that are already constructed, so the compiler rejects a wrong order. Calls in
+ * the other direction go through the callbacks at the end of this file, which no constructor may invoke.
+ *
  * Each event loop iteration ends with `flush`, which sends batches, forwarded requests and acknowledgments. The
  * simulator and the real server build the same mesh node.
  */
 
-import { type Address, joinAddress, type Membership } from '../../gossip/index.ts'
+import type { Address, Membership } from '../../gossip/index.ts'
 import { MeshCatalogs } from '../catalogs/catalogs.ts'
 import { MeshDirectives } from '../catalogs/directives.ts'
 import { MeshScripts } from '../catalogs/scripts.ts'
@@ -20,16 +23,19 @@ import type { Disk } from '../disk/disk.ts'
 import { MeshDisk } from '../disk/mesh-disk.ts'
 import { type BusyPort, MeshBusy } from '../membership/busy.ts'
 import { MeshEventLog } from '../membership/event-log.ts'
+import type { MembersCallbacks } from '../membership/members.ts'
 import { type MembersPorts, MeshMembers } from '../membership/members.ts'
 import type { MeshSettings } from '../membership/settings.ts'
 import { MeshSnapshots } from '../node/mesh-snapshots.ts'
 import type { Node } from '../node/node.ts'
 import type { Placement } from '../placement/placement.ts'
+import { planOf } from '../placement/plan.ts'
 import type { AtomicWrites } from '../replication/atomic/atomic-writes.ts'
 import { ClockReports } from '../replication/clocks/clock-reports.ts'
-import { MeshTime } from '../replication/clocks/mesh-time.ts'
+import type { MeshTime } from '../replication/clocks/mesh-time.ts'
 import type { MeshContext } from '../replication/ownership/context.ts'
 import { PRESENCE_MS } from '../replication/ownership/failover-timing.ts'
+import type { RoleEvents } from '../replication/ownership/slot-roles.ts'
 import { SlotRoles } from '../replication/ownership/slot-roles.ts'
 import type { Batches } from '../replication/writes/batches.ts'
 import { MeshEviction } from '../replication/writes/remote-eviction.ts'
@@ -44,22 +50,26 @@ import type { PeerStatuses } from '../routing/peer-status.ts'
 import { dueMs } from '../scheduling/background-steps.ts'
 import type { MeshClock } from '../scheduling/clock.ts'
 import { GroupCommit } from '../scheduling/group-commit.ts'
-import { IDLE_INTERVAL_MS } from '../scheduling/idle-mode.ts'
+import { IDLE_INTERVAL_MS, IDLE_PEER_TIMEOUT_MS } from '../scheduling/idle-mode.ts'
 import { ALL_DATABASES } from '../store/entry.ts'
-import { Tombstones } from '../store/tombstones.ts'
+import type { Tombstones } from '../store/tombstones.ts'
 import type { Zlib } from '../transport/compression.ts'
+import type { DatagramCallbacks } from '../transport/datagrams.ts'
 import { MeshDatagrams } from '../transport/datagrams.ts'
 import type { Pool } from '../transport/pool.ts'
-import { Verbs } from '../transport/verb-handlers.ts'
+import type { PoolEvents } from '../transport/pool-ports.ts'
+import type { Verbs } from '../transport/verb-handlers.ts'
 import type { Wires } from '../transport/wires.ts'
 import { ForgottenNodes } from './control/forgotten-nodes.ts'
 import { OtherMeshes } from './control/other-meshes.ts'
 import { PlacementController } from './control/placement-controller.ts'
 import { MeshReadiness } from './control/readiness.ts'
-import { hasPendingRequests, isQuiescent, type MeshDeps, roleEvents } from './deps.ts'
+import { createBase, createContext, dataPathOf } from './deps.ts'
 import { EdgeLinks } from './edge/edge-links.ts'
+import type { EdgeCallbacks } from './edge/edge-node.ts'
 import { EdgeNode } from './edge/edge-node.ts'
-import { makePool } from './links.ts'
+import type { PoolCallbacks } from './links.ts'
+import { linkEvents, makePool } from './links.ts'
 import { Management } from './management/management.ts'
 import { UdpProbes } from './management/udp-probes.ts'
 import { MeshReplication } from './replication.ts'
@@ -81,16 +91,17 @@ const TICK_MS = 50
 const IDLE_TICK_MS = 200
 const IDLE_AFTER_MS = 1000
 
-export class MeshNode implements MeshDeps {
+export class MeshNode {
   readonly node: Node
   readonly settings: MeshSettings
+  readonly busAddress: Address
   readonly datagrams: MeshDatagrams
   readonly members: MeshMembers
   /** Undefined on a data node. */
   readonly edge: EdgeNode | undefined
-  readonly edgeLinks: EdgeLinks = new EdgeLinks(this)
-  readonly otherMeshes: OtherMeshes = new OtherMeshes(this)
-  readonly forgotten: ForgottenNodes = new ForgottenNodes(this)
+  readonly edgeLinks: EdgeLinks
+  readonly otherMeshes: OtherMeshes
+  readonly forgotten: ForgottenNodes
   readonly busy: MeshBusy
   readonly pool: Pool
   readonly roles: SlotRoles
@@ -99,7 +110,7 @@ export class MeshNode implements MeshDeps {
   readonly routing: MeshRouting
   readonly pubsub: MeshPubsub
   readonly observers: MeshObservers
-  readonly catalogs: MeshCatalogs = new MeshCatalogs(this)
+  readonly catalogs: MeshCatalogs
   readonly directives: MeshDirectives
   readonly users: MeshUsers
   readonly signatures: UsedSignatures
@@ -117,10 +128,11 @@ export class MeshNode implements MeshDeps {
   readonly clock: MeshClock
   readonly meshTime: MeshTime
   readonly clockReports: ClockReports
-  readonly handlers = new Verbs()
+  readonly handlers: Verbs
   readonly tombstones: Tombstones
   readonly soon: MeshNodePorts['soon']
-  readonly #announcer = new PrimaryAnnouncer(this)
+  readonly #announcer: PrimaryAnnouncer
+  readonly #linkEvents: PoolEvents
   #isStopped = false
   #workFrames = 0
   #lastActiveMs = 0
@@ -131,58 +143,59 @@ export class MeshNode implements MeshDeps {
   #earliestTickMs = Number.POSITIVE_INFINITY
 
   constructor(node: Node, settings: MeshSettings, ports: MeshNodePorts) {
+    const base = { ...createBase(node, settings, ports), wake: this.wake, onMembers: this.onMembers }
     this.node = node
     this.settings = settings
     this.soon = ports.soon
-    const { monotonicMs, wallMs } = ports
-    const after = node.state.pause.timers('data', ports.after)
-    this.clock = { after, monotonicMs, wallMs, pausableMs: () => this.busy.clock.nowMs() }
-    this.meshTime = new MeshTime(this.clock, node.space.hlc)
-    this.clockReports = new ClockReports(this)
-    this.tombstones = new Tombstones(node.space, () => monotonicMs() * 1000)
-    this.tombstones.keepsExpired = true
-    this.tombstones.limits.ageMsMin = node.state.config.number('tombstones-min-age') * 1000
-    this.datagrams = new MeshDatagrams(this, ports)
-    this.members = new MeshMembers(this, ports)
-    this.edge = settings.isEdge ? new EdgeNode(this) : undefined
-    const peerView = this.edge ?? this.peerStatuses
-    this.roles = new SlotRoles(settings.id, peerView, roleEvents(this), () => PRESENCE_MS, true)
-    this.busy = new MeshBusy(this, ports.busyNotifier, ports.after)
-    this.pool = makePool(this, ports, ports.wires, ports.zlib)
-    const context: MeshContext = {
-      selfId: settings.id,
-      isEdge: settings.isEdge,
-      node: node.state,
-      space: node.space,
-      effects: node.effects,
-      roles: this.roles,
-      peers: this.pool,
-      handlers: this.handlers,
-      clock: this.clock,
-      wake: this.wake,
-      fingerprint: () => this.placement.fingerprint,
-      isPeerAlive: (peerId) => this.peerStatuses.mayHold(peerId),
-      isServing: () => node.state.statistics.isServing,
-    }
-    this.eviction = new MeshEviction(node.eviction, context)
-    this.replication = this.#makeReplication(context)
-    this.routing = this.#makeRouting(context)
-    this.pubsub = new MeshPubsub(this)
-    this.observers = new MeshObservers(this, ports.after)
+    this.busAddress = base.busAddress
+    this.clock = base.clock
+    this.handlers = base.handlers
+    this.meshTime = base.meshTime
+    this.tombstones = base.tombstones
+
+    const pool = (this.pool = makePool({ ...base, ...this.#poolCallbacks() }, ports, ports.wires, ports.zlib))
+    this.datagrams = new MeshDatagrams({ ...base, pool, ...this.#datagramCallbacks() }, ports)
+    const network = { ...base, pool, datagrams: this.datagrams }
+    const members = (this.members = new MeshMembers({ ...network, ...this.#memberCallbacks() }, ports))
+    const view = { ...network, members, membership: members.membership, peerStatuses: members.peerStatuses }
+    this.edge = settings.isEdge ? new EdgeNode({ ...view, ...this.#edgeCallbacks() }) : undefined
+    const liveness = this.edge ?? members.peerStatuses
+    this.roles = new SlotRoles(settings.id, liveness, this.#roleEvents(), () => PRESENCE_MS, true)
+
+    const context = createContext({ ...view, roles: this.roles })
+    const eviction = (this.eviction = new MeshEviction(node.eviction, context))
+    const replication = (this.replication = this.#makeReplication(node, context, pool, members))
+    this.routing = this.#makeRouting(node, context, { edge: this.edge, eviction, members, pool, replication })
+    const deps = { ...view, ...context, ...dataPathOf(replication, this.routing), edge: this.edge, eviction }
+
+    const edgeLinks = (this.edgeLinks = new EdgeLinks(deps))
+    const busy = (this.busy = new MeshBusy({ ...deps, edgeLinks }, ports.busyNotifier, ports.after))
+    const pubsub = (this.pubsub = new MeshPubsub({ ...deps, edgeLinks }))
+    const observers = (this.observers = new MeshObservers(deps, ports.after))
+    const catalogs = (this.catalogs = new MeshCatalogs(deps))
     // Catalogs are sent in this order: configuration before ACLs, so a peer never has users without requirepass.
-    this.directives = new MeshDirectives(this)
-    this.users = new MeshUsers(this)
-    this.signatures = new UsedSignatures(wallMs, this)
-    this.scripts = new MeshScripts(this, context)
-    this.replicaWaits = new ReplicaWaits(this)
-    this.changedKeys = new ChangedKeys(this)
-    this.eventLog = new MeshEventLog(this)
-    this.udpProbes = new UdpProbes(this, { sendDatagram: this.datagrams.send })
-    this.management = new Management(node.state, this, ports)
-    this.readiness = new MeshReadiness(this)
-    this.placementController = new PlacementController(this)
-    this.coldStart = new ColdStartRecovery(this, { roll: () => ports.disk?.manifest.current?.roll ?? null })
-    this.disk = ports.disk && new MeshDisk(this, ports.disk)
+    this.directives = new MeshDirectives({ ...deps, catalogs, shareUsers: (acl) => this.users.share(acl) })
+    this.users = new MeshUsers({ ...deps, catalogs })
+    this.signatures = new UsedSignatures(ports.wallMs, { ...deps, catalogs })
+    const scripts = (this.scripts = new MeshScripts({ ...deps, busy, catalogs }))
+    this.replicaWaits = new ReplicaWaits(deps)
+    this.changedKeys = new ChangedKeys({ ...deps, observers })
+    this.#announcer = new PrimaryAnnouncer(deps)
+
+    const eventLog = (this.eventLog = new MeshEventLog({ ...deps, busy }))
+    const clockReports = (this.clockReports = new ClockReports({ ...deps, eventLog }))
+    const udpProbes = (this.udpProbes = new UdpProbes(deps))
+    const storedRoster = () => ports.disk?.manifest.current?.roll ?? null
+    const coldStart = (this.coldStart = new ColdStartRecovery({ ...deps, storedRoster }))
+    const control = { ...deps, clockReports, coldStart, eventLog, udpProbes, ...this.#controlCallbacks() }
+    this.disk = ports.disk && new MeshDisk({ ...control, directives: this.directives }, ports.disk)
+    const otherMeshes = (this.otherMeshes = new OtherMeshes({ ...control, disk: this.disk }))
+    const readiness = (this.readiness = new MeshReadiness({ ...control, otherMeshes }))
+    this.management = new Management(node.state, { ...control, otherMeshes, readiness }, ports)
+    this.forgotten = new ForgottenNodes({ ...control, management: this.management, readiness })
+    this.placementController = new PlacementController({ ...control, management: this.management, readiness })
+    this.#linkEvents = linkEvents({ ...deps, clockReports, edgeLinks, observers, pubsub, scripts })
+    node.snapshotSource = new MeshSnapshots(deps)
     this.#attach()
   }
 
@@ -203,7 +216,6 @@ export class MeshNode implements MeshDeps {
     state.slowLog.offsetUs = state.clients.idBase % 1000
     state.directivePeers = this.directives
     state.userPeers = this.users
-    this.node.snapshotSource = new MeshSnapshots(this)
     pause.onEnd = () => this.flush()
     if (spans !== null) {
       spans.nodeName = this.settings.name
@@ -254,18 +266,10 @@ export class MeshNode implements MeshDeps {
     return this.routing.requests.forwards
   }
 
-  get busAddress(): Address {
-    return joinAddress(this.settings.host, this.settings.announcedBusPort)
-  }
-
   onDatagram(from: Address, datagram: Uint8Array): void {
     const bytes = this.datagrams.open(datagram)
     if (bytes === undefined || this.udpProbes.onDatagram(bytes)) return
     if (!this.busy.onDatagram(bytes)) this.membership.onDatagram(from, bytes)
-  }
-
-  onDatagramKeys(): void {
-    this.busy.onMembers()
   }
 
   start(seeds: readonly Address[]): void {
@@ -313,7 +317,7 @@ export class MeshNode implements MeshDeps {
 
   /** Ends idle mode if there is work, or brings the next tick forward while anti-entropy is running. */
   #checkIdleMode(): void {
-    if (this.#hasActivity || hasPendingRequests(this)) this.node.state.idleMode.end()
+    if (this.#hasActivity || this.#hasPendingRequests) this.node.state.idleMode.end()
     else if (this.#usesLongTick && this.replication.repair.isActive) this.#scheduleTick(IDLE_TICK_MS)
   }
 
@@ -370,8 +374,25 @@ export class MeshNode implements MeshDeps {
     this.clock.after(tickMs - nowMs, () => tickMs === this.#nextTickMs && this.#tick())
   }
 
+  /**
+   * True if the mesh has no work for this node: all peers are alive and ready, no client is waiting for another node,
+   * and no slot is changing owners. One tick per second is then enough (idle-mode.ts).
+   */
   get #isQuiescent(): boolean {
-    return !this.eventLog.memberMessages.isWaiting && isQuiescent(this) && this.readiness.isReady
+    const { decommission, peerStatuses } = this.members
+    if (this.eventLog.memberMessages.isWaiting || this.#hasPendingRequests) return false
+    for (const { id, isAlive, isLinkUp } of peerStatuses.all()) {
+      const isResponsive =
+        isAlive && isLinkUp && this.clock.monotonicMs() - peerStatuses.lastSeenMs(id) < IDLE_PEER_TIMEOUT_MS
+      if (!isResponsive || !peerStatuses.mayBePrimary(id)) return false
+    }
+    return decommission.state === 'staying' && this.replication.hasRecovered && this.readiness.isReady
+  }
+
+  /** True if a request, a client or a reply is waiting for other nodes. */
+  get #hasPendingRequests(): boolean {
+    const { parking, waits } = this.routing
+    return this.forwards.count + parking.count + waits.remote.count + this.batches.waitingCount > 0
   }
 
   /** True if the links carried anything other than keepalives since the last tick. */
@@ -386,7 +407,7 @@ export class MeshNode implements MeshDeps {
     monotonicMs: () => this.clock.monotonicMs(),
   }).wake
 
-  onGone(id: string): void {
+  #onGone(id: string): void {
     this.replica.forget(id)
     this.eviction.forget(id)
     this.busy.peers.forget(id)
@@ -394,15 +415,11 @@ export class MeshNode implements MeshDeps {
     this.routing.requests.inDoubt.forget(id)
   }
 
-  onDissolving(meshId: string): void {
-    this.management.requestAll(this.node.state.mesh.nodes(), 'dissolve', { meshId }, () => {})
-  }
-
   /**
    * Clears all state, as a restart would. The node no longer owns any slots, and only has keys if its mesh was
    * dissolved.
    */
-  forgetMesh(): void {
+  #forgetMesh(): void {
     const { space, state } = this.node
     const nowMs = this.clock.wallMs()
     this.replication.forgetMesh()
@@ -420,7 +437,7 @@ export class MeshNode implements MeshDeps {
     this.readiness.onMeshChanged()
   }
 
-  onMembers(canDialChanged: boolean): void {
+  readonly onMembers = (canDialChanged: boolean): void => {
     if (canDialChanged) {
       this.roles.onTopologyChange(this.clock.monotonicMs())
       const peers = [...this.peerStatuses.all()].map(({ id, record }) => ({ id, address: record.address }))
@@ -467,15 +484,114 @@ export class MeshNode implements MeshDeps {
       this.disk.disk.log.route = isAlone ? null : (replication.tracer ?? this.batches)
   }
 
-  #makeReplication(context: MeshContext): MeshReplication {
+  // The methods below run during construction, so they use `this` only inside callbacks.
+
+  #poolCallbacks(): PoolCallbacks {
+    return {
+      events: {
+        onLinkUp: (peerId, link) => this.#linkEvents.onLinkUp(peerId, link),
+        onLinkReplaced: (peerId, link) => this.#linkEvents.onLinkReplaced?.(peerId, link),
+        onLinkDown: (peerId, isLost) => this.#linkEvents.onLinkDown(peerId, isLost),
+        onUnreachable: (...args) => this.#linkEvents.onUnreachable(...args),
+      },
+      meshes: {
+        describeTo: (peer) => this.otherMeshes.describeTo(peer),
+        admits: (peer, mesh) => this.otherMeshes.admits(peer, mesh),
+      },
+      isBusy: (peerId) => this.busy.isBusy(peerId),
+      lastHeartbeatMs: (peerId) => this.members.lastHeartbeatMs(peerId),
+    }
+  }
+
+  #datagramCallbacks(): DatagramCallbacks {
+    return {
+      onTunneled: (from, bytes) => {
+        this.membership.onTurn()
+        this.membership.onDatagram(from, bytes)
+      },
+      onDropped: (reason) => this.membership.messenger.counters.dropped[reason]++,
+      onDatagramKeys: () => this.busy.onMembers(),
+    }
+  }
+
+  #memberCallbacks(): MembersCallbacks {
+    return {
+      epoch: () => this.replication.placementSwitch.epoch,
+      hasRecovered: () => this.replication.hasRecovered,
+      migratingCount: () => this.replication.migrating.pendingCount,
+      hasMeshConflict: () => this.otherMeshes.refusal !== undefined,
+      markDataLost: (id) => this.replication.markDataLost(id),
+      onForget: (id) => {
+        this.forgotten.onForget(id)
+        const wasAwaited = this.replication.markDataLost(id)
+        const wasHolder = this.disk?.release(id) === true
+        return wasAwaited || wasHolder
+      },
+      onListedEpoch: (epoch) => this.replication.placementSwitch.follow(epoch),
+      beforePlacement: () => this.placementController.onSettings(),
+      onPlacement: (previous, next) => {
+        const { past, rebalance } = this.replication
+        for (const { id, record } of this.peerStatuses.all()) past.onGeneration(id, record.birth)
+        rebalance.onPlaced(planOf(previous, next))
+      },
+      onMembers: (canDialChanged) => this.onMembers(canDialChanged),
+      onGone: (id) => this.#onGone(id),
+      onSelfRemoved: () => this.replication.onSelfRemoved(),
+      onStalledChanged: () => this.edgeLinks.onMembers(),
+      onSettingsChanged: (replicationFactor, mode) => {
+        this.eventLog.onFactor(replicationFactor)
+        this.eventLog.onMode(mode)
+      },
+      onSettingsMismatch: (name, directives) => this.eventLog.onSettingsMismatch(name, directives),
+      forgetMesh: () => this.#forgetMesh(),
+    }
+  }
+
+  #edgeCallbacks(): EdgeCallbacks {
+    return {
+      report: (...args) => this.eventLog.report(...args),
+      onDatabaseOrder: (order) => this.routing.scatterGather.databases.order.follow(order),
+      onMemberListed: (id) => this.eventLog.names.learn(id),
+      onMemberRemoved: (id) => this.eventLog.memberMessages.onRemoved(id, 'the mesh'),
+    }
+  }
+
+  #roleEvents(): RoleEvents {
+    return {
+      onRecovering: (slots) => {
+        this.node.state.tracking.onGap()
+        this.replication.leases.revokeAll()
+        this.replication.recovery.onRecovering(slots)
+        this.routing.waits.onSlots(slots)
+      },
+      onLost: (slots) => {
+        this.node.state.tracking.onGap()
+        this.replication.leases.revokeAll()
+        this.replication.recovery.onLost(slots)
+        this.routing.release(slots)
+        this.routing.waits.onSlots(slots)
+      },
+    }
+  }
+
+  #controlCallbacks() {
+    return {
+      hasQuorum: (): boolean => this.readiness.hasQuorum,
+      returnedAfterForget: (): readonly string[] => this.forgotten.returned,
+      onDissolving: (meshId: string): void =>
+        this.management.requestAll(this.node.state.mesh.nodes(), 'dissolve', { meshId }, () => {}),
+    }
+  }
+
+  #makeReplication(node: Node, context: MeshContext, pool: Pool, members: MeshMembers): MeshReplication {
     return new MeshReplication({
       ...context,
-      pool: this.pool,
-      replay: this.node.replay,
-      eviction: this.node.eviction,
-      isAnyUnreachable: () => this.members.isAnyUnavailable,
-      isAnyMissing: () => this.members.isAnyMissing,
-      isMember: (id) => this.members.isMember(id),
+      pool,
+      replay: node.replay,
+      eviction: node.eviction,
+      isAnyUnreachable: () => members.isAnyUnavailable,
+      isAnyMissing: () => members.isAnyMissing,
+      isMember: (id) => members.isMember(id),
       isWritten: () => this.membership.identity.stage === 'written',
       onReady: (peerId) => this.peerStatuses.onReady(peerId) && this.onMembers(false),
       waitingSlots: () => this.routing.awaitedSlots,
@@ -483,7 +599,7 @@ export class MeshNode implements MeshDeps {
         this.routing.lease.check()
         return this.routing.lease.isExpired
       },
-      onEpoch: () => this.members.onAgreed(),
+      onEpoch: () => members.onAgreed(),
       onRecovered: (slots) => {
         const { placementSwitch } = this.replication
         this.meshTime.start()
@@ -497,13 +613,18 @@ export class MeshNode implements MeshDeps {
         this.routing.release(slots)
         this.#updateRouting()
       },
-      onAllComplete: () => this.members.becomeReady(),
+      onAllComplete: () => members.becomeReady(),
     })
   }
 
-  #makeRouting(context: MeshContext): MeshRouting {
-    const { batches, edge, eviction, members, pool, replica } = this
-    const { dispatch, executor, state } = this.node
+  #makeRouting(
+    node: Node,
+    context: MeshContext,
+    components: Pick<MeshNode, 'edge' | 'eviction' | 'members' | 'pool' | 'replication'>,
+  ): MeshRouting {
+    const { edge, eviction, members, pool, replication } = components
+    const { batches, replica } = replication.writes
+    const { dispatch, executor, state } = node
     return new MeshRouting({
       ...context,
       batches,
@@ -515,12 +636,12 @@ export class MeshNode implements MeshDeps {
       pool,
       replica,
       memberIds: () => [...members.agreed.keys(), ...members.reachableIds],
-      claims: this.replication.claims,
-      readIndex: this.replication.readIndex,
-      copies: this.atomic.copies,
-      leases: this.replication.leases,
-      held: this.replication.held,
-      evictionSettings: this.node.eviction.settings,
+      claims: replication.claims,
+      readIndex: replication.readIndex,
+      copies: replication.atomic.copies,
+      leases: replication.leases,
+      held: replication.held,
+      evictionSettings: node.eviction.settings,
       soon: (run) => this.soon(() => state.pause.run('data', run)),
       wasReportedBusy: (pauseMs) => this.busy.wasReportedBusy(pauseMs),
       onDatabasesSwapped: () => this.edgeLinks.onMembers(),

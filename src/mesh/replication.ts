@@ -29,6 +29,7 @@ import { LeadershipTransfer } from '../replication/recovery/leadership-transfer.
 import { type RecoveryDeps, SlotRecovery } from '../replication/recovery/slot-recovery.ts'
 import { StalePrimaryNotices } from '../replication/recovery/stale-primary-notice.ts'
 import { Scrubber } from '../replication/scrub/scrubber.ts'
+import type { WriteListeners } from '../replication/writes/effect-frames.ts'
 import { EffectFrames, type EffectFramesDeps } from '../replication/writes/effect-frames.ts'
 import { Hints } from '../replication/writes/hinted-handoff.ts'
 import { Transfers } from '../replication/writes/transfers.ts'
@@ -102,7 +103,7 @@ export class MeshReplication {
       noteTerm: (slot: number, term: number) => this.noteTerm(slot, term),
       onPreempted: (slots: readonly number[]) => this.recovery.onPreempted(slots),
     }
-    this.writes = new EffectFrames(context, this)
+    this.writes = new EffectFrames(context, this.#writeListeners())
     const { batches, replica } = this.writes
     this.tracer =
       node.spans &&
@@ -135,15 +136,15 @@ export class MeshReplication {
       // Coarse but safe: while any effect waits for a pulled entry, all slots count as waiting.
       hasPulls: () => replica.pulls.size > 0,
     })
-    this.atomic = this.#makeAtomicWrites(deps)
+    this.atomic = this.#makeAtomicWrites(deps, this.writes, this.uncommitted, this.migrating)
     this.held = new HeldLeases({ ...deps, copies: this.atomic.copies })
     space.onUnreplicated = (slot) => this.#onUnreplicated(slot)
-    this.recovery = this.#makeRecovery(deps)
+    this.recovery = this.#makeRecovery(deps, this.repairs, this.importing, this.atomic)
     this.placementSwitch = new PlacementSwitch({ ...deps, atomic: this.atomic, recovery: this.recovery })
-    this.repair = this.#makeRepair(deps)
+    this.repair = this.#makeRepair(deps, this.recovery)
     this.scrub = new Scrubber(deps)
     this.orphans = this.#makeOrphans(baseDeps)
-    this.readIndex = this.#makeReadIndex(deps)
+    this.readIndex = this.#makeReadIndex({ ...deps, orphans: this.orphans, readRepair: this.readRepair })
     this.transfer = new LeadershipTransfer({
       ...deps,
       readIndex: this.readIndex,
@@ -152,24 +153,66 @@ export class MeshReplication {
     this.#watchConfig(node.config)
   }
 
-  #makeAtomicWrites(deps: ReplicationDeps & OwnerDeps): AtomicWrites {
+  // The next methods run during construction, so they use `this` only inside callbacks.
+
+  #writeListeners(): WriteListeners {
+    return {
+      atomic: {
+        marker: {
+          update: () => this.atomic.marker.update(),
+          mark: (batch) => this.atomic.marker.mark(batch),
+        },
+        isJointClaimant: () => this.atomic.isJointClaimant(),
+        attach: (frame, omitSuperseded) => this.atomic.attach(frame, omitSuperseded),
+        admit: (frame) => this.atomic.admit(frame),
+        onEntry: (slot, term) => this.atomic.onEntry(slot, term),
+        onApplied: () => this.atomic.onApplied(),
+        stateOf: (slot) => this.atomic.stateOf(slot),
+        hasLate: (slot) => this.atomic.hasLate(slot),
+        isWaiting: (sender) => this.atomic.isWaiting(sender),
+        onBatch: (batch, marksEnd) => this.atomic.onBatch(batch, marksEnd),
+        onEffect: (slot, term) => this.atomic.onEffect(slot, term),
+        hasServed: (term) => this.atomic.hasServed(term),
+        onGap: () => this.atomic.onGap(),
+      },
+      onMissed: (peerId, bytes, length) => this.hints.remember(peerId, bytes, length),
+      onKeyMissed: (peerId, database, key) => this.hints.rememberKey(peerId, database, key),
+      onUncommitted: (...args) => this.uncommitted.open(...args),
+      onLost: (bytes, length) => this.readIndex.onLost(bytes, length),
+      onBatchProgress: (primaryId, stable) => this.held.onBatchProgress(primaryId, stable),
+      beforeSend: (peerId, batch) => this.tracer?.beforeSend(peerId, batch),
+      beforeApply: (peerId, batch) => this.tracer?.beforeApply(peerId, batch),
+    }
+  }
+
+  #makeAtomicWrites(
+    deps: ReplicationDeps & OwnerDeps,
+    writes: EffectFrames,
+    uncommitted: UncommittedWrites,
+    migrating: MigratingSlots,
+  ): AtomicWrites {
     return new AtomicWrites({
       ...deps,
-      writes: this.writes,
-      batches: this.writes.batches,
-      uncommitted: this.uncommitted,
-      migrating: this.migrating,
+      writes,
+      batches: writes.batches,
+      uncommitted,
+      migrating,
       isImporting: (slot, term) => this.recovery.isImporting(slot, term),
       onRolledBack: (scope) => this.recovery.onRolledBack(scope),
     })
   }
 
-  #makeRecovery(deps: ReplicationDeps & OwnerDeps): SlotRecovery {
+  #makeRecovery(
+    deps: ReplicationDeps & OwnerDeps,
+    repairs: PushQueue,
+    importing: ImportingSlots,
+    atomic: AtomicWrites,
+  ): SlotRecovery {
     return new SlotRecovery({
       ...deps,
-      repairs: this.repairs,
-      importing: this.importing,
-      tails: this.atomic.recovery,
+      repairs,
+      importing,
+      tails: atomic.recovery,
       hasOnlyCommitted: (slot) => {
         const { tails } = this.atomic
         const scope = tails.scopeOf(slot)
@@ -181,11 +224,9 @@ export class MeshReplication {
     })
   }
 
-  #makeReadIndex(deps: Omit<ReadIndexDeps, 'orphans' | 'readRepair' | 'resolvePossiblyDeleted'>): ReadIndex {
+  #makeReadIndex(deps: Omit<ReadIndexDeps, 'resolvePossiblyDeleted'>): ReadIndex {
     return new ReadIndex({
       ...deps,
-      orphans: this.orphans,
-      readRepair: this.readRepair,
       resolvePossiblyDeleted: (key, done) => this.repair.zombieCheck.resolve([key], done),
     })
   }
@@ -198,11 +239,11 @@ export class MeshReplication {
     })
   }
 
-  #makeRepair(deps: ReplicationDeps & OwnerDeps): MeshAntiEntropy {
+  #makeRepair(deps: ReplicationDeps & OwnerDeps, recovery: SlotRecovery): MeshAntiEntropy {
     const { claims, isAnyUnreachable, node, roles } = deps
     return new MeshAntiEntropy({
       ...deps,
-      recovery: this.recovery,
+      recovery,
       intervalMs: () => (node.config.is('repair') ? node.config.number('repair-interval') * 1000 : 0),
       isAnyBehind: () => isAnyUnreachable() || this.hints.rows().length > 0,
       followsPrimary: (slot) =>

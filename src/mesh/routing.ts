@@ -8,6 +8,7 @@ import type { MeshMembers } from '../membership/members.ts'
 import { type LeaseDeps, ReadLease } from '../replication/leases/read-lease.ts'
 import { RECOVERING, type SlotRoles } from '../replication/ownership/slot-roles.ts'
 import { BlockingRequests } from '../routing/blocking/blocking-requests.ts'
+import type { RequestListeners } from '../routing/forwarding/forward-protocol.ts'
 import { ForwardProtocol, type ProtocolDeps } from '../routing/forwarding/forward-protocol.ts'
 import { NO_OWNERS, Parking, timeoutErrorFor } from '../routing/forwarding/parking.ts'
 import type { RouterSettings } from '../routing/forwarding/router-settings.ts'
@@ -75,7 +76,7 @@ export class MeshRouting {
     this.#roles = roles
     const tracer =
       node.spans && new ForwardSpans(node.spans, new FrameContexts(pool, handlers, verbs.forwardContexts))
-    this.requests = new ForwardProtocol({ ...baseDeps, tracer }, this)
+    this.requests = new ForwardProtocol({ ...baseDeps, tracer }, this.#requestListeners())
     const run = (session: Session, args: Args): void => this.requests.resume(session, args)
     this.parking = new Parking(
       run,
@@ -126,6 +127,17 @@ export class MeshRouting {
     this.router = new Router({ ...deps, lease, scatterGather, waits })
     this.#applyMemoryLimits(node.config.memoryBytes)
     node.config.onChange('maxmemory', () => this.#applyMemoryLimits(node.config.memoryBytes))
+  }
+
+  #requestListeners(): RequestListeners {
+    return {
+      onTurnStart: () => this.router.onTurnStart(),
+      onTurnEnd: (session) => this.router.onTurnEnd(session),
+      onCapacity: () => this.router.onCapacity(),
+      divide: (item, request) => this.scatterGather.divide(item, request),
+      tryHandle: (session, args) => this.internal.tryHandle(session, args),
+      refusalOf: (args, error) => this.internal.refusalOf(args, error),
+    }
   }
 
   /**

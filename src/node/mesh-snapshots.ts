@@ -11,13 +11,24 @@
  * rebalancing, because it copies each entry before anything changes or drops it. It is lost only with the node or its link.
  */
 
-import type { MeshDeps } from '../mesh/deps.ts'
+import type { MeshServices } from '../membership/services.ts'
 import { SERVING } from '../replication/ownership/slot-roles.ts'
+import type { ReadIndex } from '../replication/reads/read-index.ts'
 import { isSinglePrimary } from '../routing/forwarding/slot-rule.ts'
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
 import { EMPTY_BODY, type Failed, type FrameOf, type PeerChannel } from '../transport/link-ports.ts'
 import { verbs } from '../transport/verbs.ts'
+import type { Snapshots } from './snapshots.ts'
 import { type SnapshotReader, type SnapshotSource, THIS_NODE } from './snapshots.ts'
+
+export interface MeshSnapshotsDeps
+  extends Pick<
+    MeshServices,
+    'handlers' | 'hints' | 'node' | 'pool' | 'requests' | 'roles' | 'selfId' | 'wake'
+  > {
+  readonly readIndex: ReadIndex
+  readonly snapshots: Snapshots
+}
 
 /** A snapshot on this node. */
 interface LocalSnapshot {
@@ -33,33 +44,33 @@ const NO_QUORUM = 'the primary cannot confirm that a quorum has its writes: run 
 const NO_PERMISSION = 'NOPERM the user of the edge key must be allowed to run SYNC and to access all keys'
 
 export class MeshSnapshots implements SnapshotSource {
-  readonly #deps: MeshDeps
+  readonly #deps: MeshSnapshotsDeps
 
-  constructor(deps: MeshDeps) {
+  constructor(deps: MeshSnapshotsDeps) {
     this.#deps = deps
-    const { handlers, node } = deps
+    const { handlers, snapshots } = deps
     handlers.bind('snapshot-open', (from, frame) => this.#onOpen(from, frame))
     handlers.bind('snapshot-read', (from, { correlation, fields }) => {
       const [id, offset] = fields
-      const chunk = node.snapshots.read(id, from.peer.id, offset)
+      const chunk = snapshots.read(id, from.peer.id, offset)
       if (typeof chunk === 'string') from.fail(correlation, chunk)
       else from.reply(correlation, [chunk.isLast], chunk.bytes)
     })
     handlers.bind('snapshot-close', (from, { fields }) => {
       const [id] = fields
-      node.snapshots.close(id, from.peer.id)
+      snapshots.close(id, from.peer.id)
     })
   }
 
   open(wanted: Uint8Array, done: (reader: SnapshotReader | string) => void): void {
-    const { node, roles, settings } = this.#deps
-    node.state.pause.run('data', () => {
-      const refusal = node.state.router?.refusal
+    const { node, roles, selfId, snapshots } = this.#deps
+    node.pause.run('data', () => {
+      const refusal = node.router?.refusal
       const primaryId = roles.primaryId(wanted.indexOf(1))
       if (refusal !== undefined || primaryId === undefined) return done(refusal ?? NO_PRIMARY)
-      if (primaryId !== settings.id) return this.#openRemote(primaryId, wanted, done)
+      if (primaryId !== selfId) return this.#openRemote(primaryId, wanted, done)
       this.#openLocal(wanted, THIS_NODE, (local) =>
-        done(typeof local === 'string' ? local : node.snapshots.localReader(local.id, local.slots)),
+        done(typeof local === 'string' ? local : snapshots.localReader(local.id, local.slots)),
       )
     })
   }
@@ -98,9 +109,9 @@ export class MeshSnapshots implements SnapshotSource {
   }
 
   #onOpen(from: PeerChannel, { body, correlation }: FrameOf<'snapshot-open'>): void {
-    const { node, routing, wake } = this.#deps
-    const user = routing.requests.userOf(from.peer.id)
-    if (!node.state.users.may(user, 'sync', true)) return from.fail(correlation, NO_PERMISSION)
+    const { node, requests, wake } = this.#deps
+    const user = requests.userOf(from.peer.id)
+    if (!node.users.may(user, 'sync', true)) return from.fail(correlation, NO_PERMISSION)
     if (body.length !== SLOT_COUNT || !body.includes(1)) return from.fail(correlation, 'not a set of slots')
     this.#openLocal(body, from.peer.id, (local) => {
       if (typeof local === 'string') from.fail(correlation, local)
@@ -110,24 +121,24 @@ export class MeshSnapshots implements SnapshotSource {
   }
 
   #openLocal(wanted: Uint8Array, readerId: string, done: (local: LocalSnapshot | string) => void): void {
-    const { node, replication, roles } = this.#deps
+    const { hints, node, readIndex, roles, snapshots } = this.#deps
     const slots = this.#servedAmong(wanted)
-    if (slots === undefined) return done(node.state.router?.refusal ?? NO_PRIMARY)
-    const id = node.snapshots.begin(slots, !wanted.includes(0), readerId)
+    if (slots === undefined) return done(node.router?.refusal ?? NO_PRIMARY)
+    const id = snapshots.begin(slots, !wanted.includes(0), readerId)
     if (typeof id === 'string') return done(id)
-    if (node.state.router === null) return done({ id, slots })
+    if (node.router === null) return done({ id, slots })
     // In single-primary mode all slots share one term and the same owners, so checking one slot is enough.
     const slotsToConfirm = roles.isSinglePrimary
       ? [slots.indexOf(1)]
       : [...slots.keys()].filter((slot) => slots[slot] === 1)
     const groups = [...new Set(slotsToConfirm.map((slot) => roles.groups[roles.groupOf[slot]!]!))]
-    replication.readIndex.confirm(slotsToConfirm, (isConfirmed) => {
+    readIndex.confirm(slotsToConfirm, (isConfirmed) => {
       const isReplicated = groups.every(
         ({ acksForQuorum, peerIds }) =>
-          peerIds.filter((peerId) => !replication.hints.isBehind(peerId)).length >= acksForQuorum,
+          peerIds.filter((peerId) => !hints.isBehind(peerId)).length >= acksForQuorum,
       )
       if (isConfirmed && isReplicated) return done({ id, slots })
-      node.snapshots.close(id, readerId)
+      snapshots.close(id, readerId)
       done(NO_QUORUM)
     })
   }
@@ -138,7 +149,7 @@ export class MeshSnapshots implements SnapshotSource {
    */
   #servedAmong(wanted: Uint8Array): Uint8Array | undefined {
     const { node, roles } = this.#deps
-    if (node.state.router?.refusal !== undefined) return undefined
+    if (node.router?.refusal !== undefined) return undefined
     const slots = new Uint8Array(SLOT_COUNT)
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
       if (wanted[slot] !== 1) continue

@@ -13,15 +13,27 @@
 import { Buffer } from 'node:buffer'
 import { createHmac } from 'node:crypto'
 import type { Address, GossipPorts } from '../../gossip/index.ts'
-import type { MeshDeps } from '../mesh/deps.ts'
 import type { PeerChannel } from './link-ports.ts'
+import type { MeshKeys } from './mesh-keys.ts'
 import { derive } from './mesh-keys.ts'
+import type { Pool } from './pool.ts'
 import { CIPHERS, isSealedDatagram, openDatagram, SALT_BYTES, sealDatagram } from './sealed-datagram.ts'
+import type { Verbs } from './verb-handlers.ts'
 import { verbs } from './verbs.ts'
 
-export interface DatagramsDeps extends MeshDeps {
+export interface DatagramCallbacks {
+  /** Receives a gossip datagram that arrived over a link. */
+  onTunneled(from: Address, bytes: Uint8Array): void
+  onDropped(reason: 'plain' | 'sealed'): void
   /** Called when `keyFor` has changed. */
   onDatagramKeys(): void
+}
+
+export interface DatagramsDeps extends DatagramCallbacks {
+  readonly handlers: Verbs
+  readonly pool: Pool
+  readonly settings: { readonly hasCertificates: boolean; readonly keys: MeshKeys }
+  wake(): void
 }
 
 type Ports = Pick<GossipPorts, 'randomBytes' | 'sendDatagram'>
@@ -55,10 +67,7 @@ export class MeshDatagrams {
       this.#peerKeys!.set(peer.id, key)
       deps.onDatagramKeys()
     })
-    handlers.bind('datagram', ({ peer }, { body }) => {
-      deps.membership.onTurn()
-      deps.membership.onDatagram(peer.address, body)
-    })
+    handlers.bind('datagram', ({ peer }, { body }) => deps.onTunneled(peer.address, body))
   }
 
   get areSealed(): boolean {
@@ -89,8 +98,7 @@ export class MeshDatagrams {
   open(bytes: Uint8Array): Uint8Array | undefined {
     const isSealed = isSealedDatagram(bytes)
     const content = this.areSealed || isSealed ? openDatagram(bytes, this.#keys) : bytes
-    if (content === undefined)
-      this.#deps.membership.messenger.counters.dropped[isSealed ? 'sealed' : 'plain']++
+    if (content === undefined) this.#deps.onDropped(isSealed ? 'sealed' : 'plain')
     return content
   }
 

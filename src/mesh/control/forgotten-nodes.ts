@@ -8,11 +8,11 @@
  */
 import { returnedAfterForget } from '../../log/member-texts.ts'
 import type { MeshEventLog } from '../../membership/event-log.ts'
-import type { MeshDeps } from '../deps.ts'
+import type { MeshServices } from '../../membership/services.ts'
 import { type Management, outputOf } from '../management/management.ts'
 import type { MeshReadiness } from './readiness.ts'
 
-export interface ForgottenNodesDeps extends MeshDeps {
+export interface ForgottenNodesDeps extends Pick<MeshServices, 'clock' | 'pool'> {
   readonly eventLog: MeshEventLog
   readonly management: Management
   readonly readiness: Pick<MeshReadiness, 'awaited'>

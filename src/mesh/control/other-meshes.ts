@@ -19,17 +19,23 @@ import {
 } from '../../../gossip/index.ts'
 import type { Holder } from '../../disk/roster.ts'
 import type { MeshEventLog } from '../../membership/event-log.ts'
+import type { MeshServices } from '../../membership/services.ts'
+import type { UncommittedWrites } from '../../replication/writes/uncommitted-writes.ts'
 import { OTHER_MESH } from '../../routing/forwarding/refusals.ts'
 import type { OtherMesh } from '../../session/mesh-interface.ts'
 import type { MeshCheck, PeerIdentity, PeerMesh } from '../../transport/link-ports.ts'
-import type { MeshDeps } from '../deps.ts'
 import { twoMeshes } from '../management/health.ts'
 
-export interface OtherMeshesDeps extends MeshDeps {
+export interface OtherMeshesDeps
+  extends Pick<
+    MeshServices,
+    'batches' | 'clock' | 'forwards' | 'membership' | 'onMembers' | 'settings' | 'soon'
+  > {
   readonly eventLog: MeshEventLog
-  readonly readiness: { readonly hasQuorum: boolean }
   readonly disk: { readonly holders: readonly Holder[] } | undefined
-  soon(run: () => void): void
+  readonly uncommitted: UncommittedWrites
+  /** True if every slot has a primary and a reachable quorum. */
+  hasQuorum(): boolean
   /** Tells the other members to dissolve this mesh too. */
   onDissolving(meshId: string): void
 }
@@ -83,13 +89,13 @@ export class OtherMeshes implements MeshCheck {
   }
 
   describeTo(peer: PeerIdentity): PeerMesh {
-    const { clock, disk, membership, readiness, settings } = this.#deps
+    const { clock, disk, hasQuorum, membership, settings } = this.#deps
     if (settings.isEdge) return { ...NO_IDENTITY, demand: 'none' }
     const { identity } = membership
     const shouldDissolve = this.#foreignNodes.get(peer.id)?.meshId === this.#meshToDissolve.meshId
     if (shouldDissolve && clock.monotonicMs() < this.#meshToDissolve.untilMs)
       return { ...identity, demand: 'dissolve' }
-    if (readiness.hasQuorum && this.#isRecentMember(peer)) return { ...identity, demand: 'stop' }
+    if (hasQuorum() && this.#isRecentMember(peer)) return { ...identity, demand: 'stop' }
     return {
       ...identity,
       demand: disk !== undefined && isAmong(peer, disk.holders) ? 'stop-if-unknown' : 'none',
@@ -130,12 +136,12 @@ export class OtherMeshes implements MeshCheck {
 
   onTick(nowMs: number): void {
     if (this.#foreignNodes.size === 0 && this.#dissolveAtMs === undefined) return
-    const { batches, forwards, membership, replication } = this.#deps
+    const { batches, forwards, membership, uncommitted } = this.#deps
     for (const [id, { lastSeenMs }] of this.#foreignNodes) {
       if (nowMs - lastSeenMs > RETENTION_MS && this.#foreignNodes.delete(id)) this.#deps.onMembers(false)
     }
     // Wait for in-flight writes, which would otherwise carry over into the next mesh.
-    const isQuiet = batches.waitingCount + forwards.count + replication.uncommitted.size === 0
+    const isQuiet = batches.waitingCount + forwards.count + uncommitted.size === 0
     if (!isQuiet || nowMs < (this.#dissolveAtMs ?? Number.POSITIVE_INFINITY)) return
     const addresses = [...this.#foreignNodes.values()].map(({ address }) => address)
     this.#dissolveAtMs = undefined

@@ -14,6 +14,7 @@
  * could be served, and requests would stall for seconds.
  */
 import type { MeshState } from '../../../gossip/index.ts'
+import type { Executor } from '../../commands/execute.ts'
 import { needsOnePrimary, placementText, tooLargeForSinglePrimary } from '../../log/placement-messages.ts'
 import type { MeshEventLog } from '../../membership/event-log.ts'
 import {
@@ -22,18 +23,32 @@ import {
   updateExpectedNodes,
 } from '../../membership/expected-nodes.ts'
 import { BOOTSTRAP_MODE, CONSOLIDATION_EPOCH, MODE, RING_SIZE } from '../../membership/members.ts'
+import type { MeshServices } from '../../membership/services.ts'
 import { weightOf } from '../../membership/settings.ts'
 import { FIRST_SPREAD_EPOCH, phaseOf } from '../../placement/epoch.ts'
 import { SERVING } from '../../replication/ownership/slot-roles.ts'
 import { type Example, PlacementGuard } from '../../routing/placement-guard.ts'
 import type { NamedNode, PlacementMode, PlacementStatus } from '../../session/mesh-interface.ts'
-import type { MeshDeps } from '../deps.ts'
 import { type Management, outputOf, type Replies } from '../management/management.ts'
 
-export interface PlacementDeps extends MeshDeps {
+export interface PlacementDeps
+  extends Pick<
+    MeshServices,
+    | 'clock'
+    | 'members'
+    | 'membership'
+    | 'meshTime'
+    | 'node'
+    | 'peerStatuses'
+    | 'placementSwitch'
+    | 'roles'
+    | 'settings'
+  > {
   readonly eventLog: MeshEventLog
   readonly management: Management
   readonly readiness: { readonly isReady: boolean }
+  readonly replication: { readonly hasRecovered: boolean }
+  readonly executor: Executor
 }
 
 /** Mesh-wide setting: the time of the guard's last detection, followed by example requests. */
@@ -76,15 +91,15 @@ export class PlacementController {
 
   constructor(deps: PlacementDeps) {
     this.#deps = deps
-    this.#guard = new PlacementGuard(deps.node.executor.call, (example) => {
+    this.#guard = new PlacementGuard(deps.executor.call, (example) => {
       this.#pendingExample ??= example.map((arg) => arg.replace(/[^!-~]|[|,]/g, '?') || '?')
-      deps.node.state.guard = null
+      deps.node.guard = null
     })
   }
 
   get status(): PlacementStatus {
-    const { clock, eventLog, members, replication, roles } = this.#deps
-    const phase = phaseOf(replication.placementSwitch.epoch)
+    const { clock, eventLog, members, placementSwitch, roles } = this.#deps
+    const phase = phaseOf(placementSwitch.epoch)
     const mode = members.placementMode
     const primaryId = roles.isSinglePrimary ? roles.primaryId(0) : undefined
     const standbyIds = this.#dataNodeIds.filter((id) => members.placement.numberOf(id) < 0)
@@ -120,7 +135,7 @@ export class PlacementController {
     if (mode === 'spread' && roles.isSinglePrimary && requests.length > 0 && !isForced)
       return done(needsOnePrimary(requests))
     if (mode !== 'together' || roles.isSinglePrimary) return applyMode()
-    const members = node.state.mesh.nodes().filter(({ weight }) => weight > 0)
+    const members = node.mesh.nodes().filter(({ weight }) => weight > 0)
     management.requestAll(members, 'report', {}, (replies) => {
       const refusal = this.#checkConsolidation(members, replies)
       if (refusal === undefined) applyMode()
@@ -159,8 +174,8 @@ export class PlacementController {
 
   /** Called when the mesh-wide settings first become known, and when they change. */
   onSettings(): void {
-    const { members, replication } = this.#deps
-    if (members.setting(BOOTSTRAP_MODE) === 'spread') replication.placementSwitch.learn(FIRST_SPREAD_EPOCH)
+    const { members, placementSwitch } = this.#deps
+    if (members.setting(BOOTSTRAP_MODE) === 'spread') placementSwitch.learn(FIRST_SPREAD_EPOCH)
     this.#updateGuard()
   }
 
@@ -170,7 +185,7 @@ export class PlacementController {
   }
 
   onTick(nowMs: number): void {
-    const { members, membership, replication, roles, settings } = this.#deps
+    const { members, membership, placementSwitch, roles, settings } = this.#deps
     if (settings.isEdge || !members.isUp) return
     if (this.#pendingExample !== undefined) this.#record(this.#pendingExample, nowMs)
     this.#updateGuard()
@@ -178,7 +193,6 @@ export class PlacementController {
     const isOutgrown = roles.isSinglePrimary && this.#dataNodeIds.length > members.targetFactor
     this.#outgrownSinceMs = isOutgrown ? (this.#outgrownSinceMs ?? nowMs) : undefined
     this.#log()
-    const { placementSwitch } = replication
     const phase = phaseOf(placementSwitch.epoch)
     const mode = members.targetPlacement
     const isLeader = membership.generation.agreement.leaderId === settings.id
@@ -195,10 +209,10 @@ export class PlacementController {
 
   /** Waits for `spread-after`, because a node without persistence also leaves gracefully when it is only restarting. */
   #consolidateIfScaledDown(nowMs: number): void {
-    const { members, membership, node, replication } = this.#deps
+    const { members, membership, node, placementSwitch } = this.#deps
     const { agreement } = membership.generation
     const { state } = agreement
-    const epoch = replication.placementSwitch.epoch.number
+    const epoch = placementSwitch.epoch.number
     if (this.#expected?.state !== state) {
       const stored = members.setting(EXPECTED_NODES)
       this.#expected = { state, nodes: updateExpectedNodes(stored, epoch, state) }
@@ -210,7 +224,7 @@ export class PlacementController {
     const isScaledDown =
       hasShrunk && ids.length <= members.targetFactor && ids.length === this.#dataNodeIds.length
     this.#scaledDownMs = isScaledDown ? (this.#scaledDownMs ?? nowMs) : undefined
-    if (nowMs - (this.#scaledDownMs ?? nowMs) >= 1000 * node.state.config.number('spread-after'))
+    if (nowMs - (this.#scaledDownMs ?? nowMs) >= 1000 * node.config.number('spread-after'))
       agreement.set(CONSOLIDATION_EPOCH, String(epoch))
   }
 
@@ -225,11 +239,11 @@ export class PlacementController {
 
   /** Sealing blocks requests, so it is delayed until the owners have all slots. */
   #sealIfConsolidated(nowMs: number): void {
-    const { members, replication, roles } = this.#deps
+    const { members, placementSwitch, roles } = this.#deps
     if (!this.#maySeal) return
     this.#ifOwnersRecovered(nowMs, () => {
       const isWanted = members.targetPlacement === 'together' && !roles.isSinglePrimary
-      if (isWanted && this.#maySeal) replication.placementSwitch.seal()
+      if (isWanted && this.#maySeal) placementSwitch.seal()
     })
   }
 
@@ -257,7 +271,7 @@ export class PlacementController {
     const { members, node, replication, roles } = this.#deps
     const [size, next] = [members.ringSize, this.#nextRingSize]
     // Clients would wait while all nodes compute the next ring.
-    if (roles.isInTransition && node.state.statistics.isServing) return
+    if (roles.isInTransition && node.statistics.isServing) return
     if (replication.hasRecovered)
       this.#ifOwnersRecovered(nowMs, () => members.ringSize === size && this.#setRingSize(next))
   }
@@ -274,9 +288,9 @@ export class PlacementController {
     this.#queriedMs = nowMs
     const owners = roles.table.members.map((id) => ({ id }))
     management.requestAll(owners, 'report', {}, (replies) =>
-      node.state.pause.run('data', () => {
+      node.pause.run('data', () => {
         const conditions = owners.map(({ id }) => outputOf(replies.get(id))?.condition)
-        const { fingerprint } = node.state.mesh
+        const { fingerprint } = node.mesh
         if (
           conditions.every((condition) => condition?.fingerprint === fingerprint && !condition.isRecovering)
         )
@@ -295,9 +309,7 @@ export class PlacementController {
       this.#detections !== undefined
     )
       return undefined
-    return (
-      Math.max(this.#hasDataSinceMs, this.#outgrownSinceMs) + 1000 * node.state.config.number('spread-after')
-    )
+    return Math.max(this.#hasDataSinceMs, this.#outgrownSinceMs) + 1000 * node.config.number('spread-after')
   }
 
   /** Excludes unreachable and leaving nodes, so that adding a replacement does not count as growth. */
@@ -321,7 +333,7 @@ export class PlacementController {
   #updateGuard(): void {
     const { clock, node, roles } = this.#deps
     const isCoolingDown = this.#pendingExample !== undefined || clock.monotonicMs() < this.#cooldownUntilMs
-    node.state.guard = roles.isSinglePrimary && !isCoolingDown ? this.#guard : null
+    node.guard = roles.isSinglePrimary && !isCoolingDown ? this.#guard : null
   }
 
   /** Keeps one example of each command. */
@@ -340,8 +352,8 @@ export class PlacementController {
 
   /** Logs when the placement changes, and when the plan for the standby nodes changes. */
   #log(): void {
-    const { eventLog, members, replication, roles } = this.#deps
-    const { epoch, isSealed } = replication.placementSwitch
+    const { eventLog, members, placementSwitch, roles } = this.#deps
+    const { epoch, isSealed } = placementSwitch
     const standbyPlan =
       this.#outgrownSinceMs &&
       `${members.placementMode} ${this.#shardingDueMs !== undefined} ${!this.#detections}`

@@ -10,19 +10,26 @@
 import { meshIdText } from '../../../gossip/index.ts'
 import type { ColdStartRecovery } from '../../disk/cold-start-recovery.ts'
 import type { MeshEventLog } from '../../membership/event-log.ts'
+import type { MeshServices } from '../../membership/services.ts'
 import { NO_PRIMARY, SERVING, type SlotRoles } from '../../replication/ownership/slot-roles.ts'
 import { NO_OWNERS } from '../../routing/forwarding/parking.ts'
 import type { LocalMeshView, NamedNode } from '../../session/mesh-interface.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
-import type { MeshDeps } from '../deps.ts'
 import { discoveryText, waitingFor } from '../management/health.ts'
+import type { MeshRouting } from '../routing.ts'
 import type { OtherMeshes } from './other-meshes.ts'
 
-export interface ReadinessDeps extends MeshDeps {
+export interface ReadinessDeps
+  extends Pick<
+    MeshServices,
+    'members' | 'membership' | 'node' | 'past' | 'peerStatuses' | 'recovery' | 'roles' | 'selfId'
+  > {
   readonly edge: { readonly isLinking: boolean; readonly silentSeeds: readonly string[] } | undefined
   readonly eventLog: MeshEventLog
   readonly coldStart: Pick<ColdStartRecovery, 'awaited' | 'hasReplied' | 'refusal'>
   readonly otherMeshes: Pick<OtherMeshes, 'refusal' | 'first'>
+  readonly replication: { readonly hasRecovered: boolean }
+  readonly routing: Pick<MeshRouting, 'release' | 'router'>
 }
 
 /** Delay before logging which nodes this node is waiting for. Until then they may still be starting. */
@@ -50,7 +57,7 @@ export class MeshReadiness {
 
   get isReady(): boolean {
     const { members, node, otherMeshes } = this.#deps
-    const isResponsive = !node.state.scripting.long?.isOverdue && otherMeshes.refusal === undefined
+    const isResponsive = !node.scripting.long?.isOverdue && otherMeshes.refusal === undefined
     return (
       this.#hasBeenReady && isResponsive && members.isReady && this.hasQuorum && this.#stalledIds.length === 0
     )
@@ -72,7 +79,7 @@ export class MeshReadiness {
 
   /** The absent nodes without which this node cannot join its mesh, or cannot recover some slot. */
   get awaited(): LocalMeshView['awaited'] {
-    const { edge, eventLog, members, membership, peerStatuses, replication, roles } = this.#deps
+    const { edge, eventLog, members, membership, past, peerStatuses, roles } = this.#deps
     const { agreement } = membership.generation
     const named = (id: string): NamedNode => ({ id, name: eventLog.names.of(id) })
     const { coldStart } = this.#deps
@@ -85,7 +92,7 @@ export class MeshReadiness {
     }
     const owners = roles.lists.all.filter((list) => this.#quorumMargin(list) < 0).flat()
     const isWaiting = this.isStalled || !members.isReady
-    const recovering = isWaiting ? [...replication.past.awaitedIds, ...roles.table.members] : []
+    const recovering = isWaiting ? [...past.awaitedIds, ...roles.table.members] : []
     return [...new Set([...owners, ...recovering])].filter((id) => !peerStatuses.mayHold(id)).map(named)
   }
 
@@ -139,7 +146,7 @@ export class MeshReadiness {
     router.refusal = otherMeshes.refusal ?? coldStart.refusal
     router.isClosed = !this.#knowsOwners || edge?.isLinking === true || router.refusal !== undefined
     if (wasClosed && !router.isClosed) routing.release([NO_OWNERS])
-    if (this.#hasBeenReady || router.isClosed || !this.#deps.node.state.users.isKnown) return
+    if (this.#hasBeenReady || router.isClosed || !this.#deps.node.users.isKnown) return
     // Not ready while local slots are still recovering, because requests for them would block.
     if (!members.isReady || !this.#deps.replication.hasRecovered || !this.hasQuorum) return
     this.#hasBeenReady = true
@@ -147,8 +154,8 @@ export class MeshReadiness {
   }
 
   onTick(nowMs: number): void {
-    const { members, replication, roles } = this.#deps
-    const { recovered } = replication.recovery.counters
+    const { members, recovery, roles } = this.#deps
+    const { recovered } = recovery.counters
     const isLapsed =
       roles.hasQuorumLoss && roles.roles.some((role, slot) => role === SERVING && roles.isQuorumLost(slot))
     const isServing = roles.recoveringSlot === -1 && !isLapsed
@@ -180,9 +187,9 @@ export class MeshReadiness {
   }
 
   get #stalledIds(): string[] {
-    const { peerStatuses, roles, settings } = this.#deps
+    const { peerStatuses, roles, selfId } = this.#deps
     const isStalled = (id: string): boolean =>
-      id === settings.id
+      id === selfId
         ? this.isStalled
         : peerStatuses.mayBePrimary(id) && peerStatuses.get(id)!.nodeMeta.isStalled === true
     return roles.table.members.filter(isStalled)

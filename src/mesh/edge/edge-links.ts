@@ -6,12 +6,17 @@
  */
 import { edgesChanged } from '../../log/edge-messages.ts'
 import { encodeMembers } from '../../membership/member-list.ts'
+import type { MeshServices } from '../../membership/services.ts'
+import type { DatabaseOrder } from '../../routing/scatter/flush-and-swap.ts'
 import type { BusyNotice } from '../../transport/busy-notice.ts'
 import { hasCapacityFor } from '../../transport/frame.ts'
 import type { Link } from '../../transport/link.ts'
 import { EMPTY_BODY } from '../../transport/link-ports.ts'
 import { type VerbFields, verbs } from '../../transport/verbs.ts'
-import type { MeshDeps } from '../deps.ts'
+
+export interface EdgeLinksDeps extends Pick<MeshServices, 'members' | 'node' | 'placementSwitch'> {
+  readonly databaseOrder: DatabaseOrder
+}
 
 /** Minimum interval between log lines, because edge nodes may connect and disconnect constantly. */
 const LOG_INTERVAL_MS = 10_000
@@ -19,7 +24,7 @@ const LOG_INTERVAL_MS = 10_000
 export class EdgeLinks {
   /** Limits on queued message bytes, per edge node and in total. Large messages may use up to twice the total. */
   readonly limits = { messageBytesEach: 32 * 2 ** 20, messageBytes: 256 * 2 ** 20 }
-  readonly #mesh: MeshDeps
+  readonly #deps: EdgeLinksDeps
   readonly #links = new Map<string, Link>()
   /** Links that do not have the current member list yet. */
   readonly #staleLinks = new Set<Link>()
@@ -29,8 +34,8 @@ export class EdgeLinks {
   #unlogged = { connected: 0, gone: 0 }
   #loggedMs = Number.NEGATIVE_INFINITY
 
-  constructor(mesh: MeshDeps) {
-    this.#mesh = mesh
+  constructor(deps: EdgeLinksDeps) {
+    this.#deps = deps
   }
 
   get count(): number {
@@ -65,9 +70,8 @@ export class EdgeLinks {
    */
   onMembers(): void {
     if (this.count === 0) return this.#staleLinks.clear()
-    const { members, replication, routing } = this.#mesh
-    const { order } = routing.scatterGather.databases
-    const epoch = replication.placementSwitch.epoch.number
+    const { databaseOrder: order, members, placementSwitch } = this.#deps
+    const epoch = placementSwitch.epoch.number
     const fields: VerbFields<'members'> = [
       members.replicationFactor,
       order.version,
@@ -93,12 +97,12 @@ export class EdgeLinks {
 
   onTick(nowMs: number): void {
     // Not every change to the agreed members emits an event.
-    if (this.#staleLinks.size > 0 || (this.count > 0 && this.#agreed !== this.#mesh.members.agreed))
+    if (this.#staleLinks.size > 0 || (this.count > 0 && this.#agreed !== this.#deps.members.agreed))
       this.onMembers()
     const { connected, gone } = this.#unlogged
     if (connected + gone === 0 || nowMs - this.#loggedMs < LOG_INTERVAL_MS) return
     const fields = { connected, gone, count: this.count }
-    this.#mesh.node.state.log.report('notice', 'edge-nodes', edgesChanged(fields), fields)
+    this.#deps.node.log.report('notice', 'edge-nodes', edgesChanged(fields), fields)
     this.#unlogged = { connected: 0, gone: 0 }
     this.#loggedMs = nowMs
   }

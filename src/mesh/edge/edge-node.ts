@@ -9,27 +9,30 @@
  * a process freeze until each link has replied to a ping or been replaced.
  */
 import type { Address } from '../../../gossip/index.ts'
-import type { MeshScripts } from '../../catalogs/scripts.ts'
 import * as messages from '../../log/edge-messages.ts'
-import type { MeshEventLog } from '../../membership/event-log.ts'
+import type { OperatorLog } from '../../log/operator-log.ts'
 import { bestOf, decodeMemberList, type MemberList } from '../../membership/member-list.ts'
+import type { MeshServices } from '../../membership/services.ts'
 import { PAUSE_MS } from '../../replication/ownership/failover-timing.ts'
 import type { MemberLiveness } from '../../replication/ownership/slot-roles.ts'
-import type { MeshObservers } from '../../routing/mesh-wide/observers.ts'
 import { backoffMs } from '../../transport/backoff.ts'
 import type { Link } from '../../transport/link.ts'
 import { EMPTY_BODY } from '../../transport/link-ports.ts'
-import type { PoolEvents } from '../../transport/pool-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
-import type { MeshDeps } from '../deps.ts'
 
-export interface EdgeDeps extends MeshDeps {
-  readonly eventLog: MeshEventLog
-  readonly observers: MeshObservers
-  readonly scripts: MeshScripts
-  /** Calls `run` after the current event loop iteration has read its input. */
-  soon(run: () => void): void
+export interface EdgeCallbacks extends OperatorLog {
+  /** Receives the latest database order that any data node has sent. */
+  onDatabaseOrder(order: Uint8Array): void
+  onMemberListed(id: string): void
+  /** The mesh has removed an unreachable member. */
+  onMemberRemoved(id: string): void
 }
+
+export type EdgeDeps = EdgeCallbacks &
+  Pick<
+    MeshServices,
+    'clock' | 'handlers' | 'members' | 'node' | 'onMembers' | 'peerStatuses' | 'pool' | 'soon'
+  >
 
 /** How long requests wait for a link. After that only the keys of that node are refused. */
 const LINK_WAIT_MS = 1500
@@ -38,11 +41,11 @@ const PING_TIMEOUT_MS = 500
 /** After a freeze this long, the data nodes have closed the links, so wait only long enough to read buffered input. */
 const [LONG_FREEZE_MS, READ_GRACE_MS] = [5000, 10]
 
-export class EdgeNode implements MemberLiveness, PoolEvents {
+export class EdgeNode implements MemberLiveness {
   seeds: readonly Address[] = []
   /** Requests are parked while this is true. */
   isLinking = false
-  readonly #mesh: EdgeDeps
+  readonly #deps: EdgeDeps
   /** The latest member list from each linked data node, oldest link first. */
   readonly #lists = new Map<string, MemberList & { orderVersion: number; order: Uint8Array }>()
   /** Data nodes whose links have not replied to a ping since a freeze. */
@@ -58,11 +61,11 @@ export class EdgeNode implements MemberLiveness, PoolEvents {
   #lastRunWallMs: number
   #resumedMs: number | undefined
 
-  constructor(mesh: EdgeDeps) {
-    this.#mesh = mesh
-    this.#lastRunMs = mesh.clock.monotonicMs()
-    this.#lastRunWallMs = mesh.clock.wallMs()
-    mesh.handlers.bind('members', (from, { body, correlation, fields }) => {
+  constructor(deps: EdgeDeps) {
+    this.#deps = deps
+    this.#lastRunMs = deps.clock.monotonicMs()
+    this.#lastRunWallMs = deps.clock.wallMs()
+    deps.handlers.bind('members', (from, { body, correlation, fields }) => {
       const [replicationFactor, orderVersion, order, epoch, placementMode, ringSize] = fields
       const list = decodeMemberList({ replicationFactor, epoch, placementMode, ringSize }, body)
       if (list === undefined) return from.fail(correlation, 'malformed member list')
@@ -103,44 +106,31 @@ export class EdgeNode implements MemberLiveness, PoolEvents {
   }
 
   mayHold(id: string): boolean {
-    return this.#mesh.peerStatuses.mayHold(id)
+    return this.#deps.peerStatuses.mayHold(id)
   }
 
   lastSeenMs(id: string): number {
-    return this.#mesh.peerStatuses.lastSeenMs(id)
+    return this.#deps.peerStatuses.lastSeenMs(id)
   }
 
   start(seeds: readonly Address[]): void {
-    const { log } = this.#mesh.node.state
+    const { log } = this.#deps.node
     this.seeds = seeds
     log.notice(messages.IS_EDGE, { seeds: seeds.join(', ') })
     if (seeds.length === 0) log.warning(messages.NO_SEEDS)
   }
 
-  onLinkUp(id: string, link: Link): void {
-    const { clock, peerStatuses, routing, scripts } = this.#mesh
-    peerStatuses.onLinkUp(id, clock.monotonicMs())
-    scripts.onLinkUp(id)
-    this.#mesh.observers.onLinkUp(id, false)
-    routing.waits.onLinkUp(id, link.peer.generation)
-  }
-
   onLinkDown(id: string): void {
-    const { clock, peerStatuses, pool, routing, scripts } = this.#mesh
     this.#lists.delete(id)
     this.#unverified.delete(id)
-    peerStatuses.onLinkDown(id, false)
-    scripts.onLinkDown(id)
-    this.#mesh.observers.onLinkDown(id)
-    routing.waits.onLinkDown(id)
+  }
+
+  /** Called after all components have been notified that the link is down. */
+  reconnect(id: string): void {
+    const { clock, pool } = this.#deps
     this.refresh()
     // Requests are waiting, so dial as soon as the backoff ends rather than on the following tick.
     clock.after(pool.limits.backoff.firstMs, () => pool.to(id))
-  }
-
-  /** Failed dials are retried. Only the time without a link determines whether a node is unreachable. */
-  onUnreachable(_address: string, id: string, wasRefused: boolean): void {
-    if (wasRefused && id !== '') this.#mesh.routing.waits.undelivered.onRefused(id)
   }
 
   /** Called before each turn: requests may arrive before the first tick after a freeze. */
@@ -150,10 +140,10 @@ export class EdgeNode implements MemberLiveness, PoolEvents {
 
   /** Called at each tick, and when lists or links have changed. */
   refresh(): void {
-    const nowMs = this.#mesh.clock.monotonicMs()
+    const nowMs = this.#deps.clock.monotonicMs()
     this.#detectResume()
     const [latest] = [...this.#lists.values()].sort((a, b) => b.orderVersion - a.orderVersion)
-    if (latest !== undefined) this.#mesh.routing.scatterGather.databases.order.follow(latest.order)
+    if (latest !== undefined) this.#deps.onDatabaseOrder(latest.order)
     const best = bestOf(this.#lists.values())
     const former = this.#currentList
     // A restarted seed may briefly be a one-node mesh, so wait for the other members' lists first.
@@ -161,27 +151,26 @@ export class EdgeNode implements MemberLiveness, PoolEvents {
     if (best !== undefined && !isEarly) this.#currentList = best
     const hasChanged = this.#checkLinks(nowMs)
     if (this.#currentList !== former) this.#applyList(this.#currentList!, former)
-    else if (hasChanged) this.#mesh.onMembers(false)
+    else if (hasChanged) this.#deps.onMembers(false)
     if (best === undefined) return this.#discover(nowMs)
     this.#discoveryAttempts = 0
     if (this.#resumedMs === undefined || this.isLinking) return
     const ms = Math.round(nowMs - this.#resumedMs)
-    this.#mesh.eventLog.report('notice', 'edge-thawed', messages.resumedAfterPause(ms, this.linkedCount), {
+    this.#deps.report('notice', 'edge-thawed', messages.resumedAfterPause(ms, this.linkedCount), {
       ms,
     })
     this.#resumedMs = undefined
   }
 
   #applyList(list: MemberList, former: MemberList | undefined): void {
-    const { eventLog, members } = this.#mesh
+    const { members, onMemberListed, onMemberRemoved } = this.#deps
     for (const { id, mayHold, status } of former?.members.values() ?? []) {
-      if (!mayHold && status === 'up' && list.members.get(id)?.status !== 'up')
-        eventLog.memberMessages.onRemoved(id, 'the mesh')
+      if (!mayHold && status === 'up' && list.members.get(id)?.status !== 'up') onMemberRemoved(id)
     }
     this.#isCutOff = false
     members.applyMemberList(list)
-    for (const id of list.members.keys()) eventLog.names.learn(id)
-    for (const id of this.#awaited.keys()) this.#mesh.pool.to(id)
+    for (const id of list.members.keys()) onMemberListed(id)
+    for (const id of this.#awaited.keys()) this.#deps.pool.to(id)
   }
 
   /** Returns true if `isLinking` or the set of unreachable members changed. */
@@ -192,14 +181,14 @@ export class EdgeNode implements MemberLiveness, PoolEvents {
     for (const { id, mayBePrimary, mayHold } of this.#currentList?.members.values() ?? []) {
       if (this.#lists.has(id) && !this.#unverified.has(id)) continue
       // Dial even members listed as dead: the list may come from the minority side of a partition.
-      this.#mesh.pool.to(id)
+      this.#deps.pool.to(id)
       if (!mayHold) continue
       const untilMs = this.#awaited.get(id) ?? nowMs + LINK_WAIT_MS
       awaited.set(id, untilMs)
       if (nowMs < untilMs) isLinking ||= mayBePrimary
       else unreachable.add(id)
     }
-    for (const id of unreachable) this.#mesh.peerStatuses.onLinkDown(id, true)
+    for (const id of unreachable) this.#deps.peerStatuses.onLinkDown(id, true)
     const hasChanged =
       isLinking !== this.isLinking || String([...unreachable]) !== String([...this.#unreachable])
     this.#awaited = awaited
@@ -210,7 +199,7 @@ export class EdgeNode implements MemberLiveness, PoolEvents {
 
   /** Runs when no linked node is in a mesh. Dials the seeds and the addresses of the last known members. */
   #discover(nowMs: number): void {
-    const { pool } = this.#mesh
+    const { pool } = this.#deps
     if (!this.isLinking && !this.#isCutOff) {
       this.#isCutOff = true
       // Restarted nodes may have other ids, and a dial for a member accepts only that member.
@@ -225,7 +214,7 @@ export class EdgeNode implements MemberLiveness, PoolEvents {
 
   /** Detects resumption from a freeze. Also checks the wall clock, because the monotonic clock stops in a suspended VM. */
   #detectResume(): boolean {
-    const { clock, pool } = this.#mesh
+    const { clock, pool } = this.#deps
     const nowMs = clock.monotonicMs()
     const wallMs = clock.wallMs()
     const frozenMs = Math.max(nowMs - this.#lastRunMs, wallMs - this.#lastRunWallMs)
@@ -251,6 +240,6 @@ export class EdgeNode implements MemberLiveness, PoolEvents {
       hasReply = outcome.kind === 'reply'
       if (hasReply && this.#unverified.delete(id)) this.refresh()
     })
-    this.#mesh.clock.after(waitMs, () => this.#mesh.soon(() => hasReply || link.close('dropped')))
+    this.#deps.clock.after(waitMs, () => this.#deps.soon(() => hasReply || link.close('dropped')))
   }
 }

@@ -8,6 +8,7 @@ import { meshWideFingerprints } from '../../config/index.ts'
 import { VERSION } from '../../config/version.ts'
 import { weaknessesOf } from '../../config/weaknesses.ts'
 import type { MeshEventLog } from '../../membership/event-log.ts'
+import type { MeshServices } from '../../membership/services.ts'
 import type { Clock } from '../../scheduling/clock.ts'
 import type { OtherMesh } from '../../session/mesh-interface.ts'
 import type { NodeState } from '../../session/node-state.ts'
@@ -18,20 +19,24 @@ import { KeyState } from '../../store/key-state.ts'
 import { certificateProblems } from '../../transport/certificate-problems.ts'
 import { verbs } from '../../transport/verbs.ts'
 import type { MeshReadiness } from '../control/readiness.ts'
-import type { MeshDeps } from '../deps.ts'
+import type { MeshReplication } from '../replication.ts'
 import type { AgentMethods, InputOf, OutputOf } from './agent-requests.ts'
 import { KeySizeWalk, LISTED_MAX } from './key-sizes.ts'
 import type { KeyCopy, NodeCondition, NodeStats } from './reports.ts'
 import { logMismatch, runIdOf, runReportOf } from './scrub-reports.ts'
 import type { UdpProbes } from './udp-probes.ts'
 
-export interface ManagedMesh extends MeshDeps {
+export interface ManagedMesh
+  extends Pick<MeshServices, 'clock' | 'handlers' | 'members' | 'membership' | 'pool' | 'roles'> {
   readonly clockReports: { readonly skewMs: number }
   readonly readiness: MeshReadiness
   readonly eventLog: MeshEventLog
   readonly otherMeshes: { readonly first: OtherMesh | null; dissolve(meshId: string): boolean }
   readonly udpProbes: UdpProbes
-  readonly forgotten: { readonly returned: readonly string[] }
+  readonly eviction: { readonly isFull: boolean }
+  readonly replication: MeshReplication
+  /** The names of the nodes that were still running when an operator forgot them. */
+  returnedAfterForget(): readonly string[]
 }
 
 const PROBE_TIMEOUT_MS = 5000
@@ -192,7 +197,7 @@ export class Agent implements AgentMethods {
       placement: mesh === undefined ? 'together' : this.#node.config.text('placement'),
       unsaved: this.#node.config.unsaved,
       overridden: this.#node.config.overridden,
-      returnedAfterForget: mesh?.forgotten.returned ?? [],
+      returnedAfterForget: mesh?.returnedAfterForget() ?? [],
       weaknesses: weaknessesOf(this.#node.config, this.#node.users.facts),
       certificate: this.#certificate(),
       keyIds: mesh?.pool.context.identity.keys.ids ?? [],

@@ -2,11 +2,13 @@
  * The checks of `hypercache doctor`. Each reports either problems with advice, or a summary of what it verified.
  * Cumulative counters produce only warnings, because their cause may have been resolved.
  */
+
+import { CLOCK_ADVICE, SKEW_MS_MAX } from '../../log/clock-messages.ts'
 import { factorMismatch, returnedAfterForget } from '../../log/member-texts.ts'
 import { formatDuration, formatList, pluralize } from '../../log/operator-log.ts'
 import { placementMismatch, placementText } from '../../log/placement-messages.ts'
 import type { OutputOf } from './agent-requests.ts'
-import { CLOCK_ADVICE, namesOf, SKEW_MS_MAX } from './health.ts'
+import { namesOf } from './health.ts'
 import { type Management, outputOf, type Reply } from './management.ts'
 import { membersOf } from './overview.ts'
 import type { Finding, Member, Overview } from './reports.ts'

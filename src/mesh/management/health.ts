@@ -8,7 +8,8 @@
  * `down` can be determined from local state alone. The nodes' reports add the causes and most `degraded` conditions.
  */
 import { differingDirectives } from '../../config/index.ts'
-import { formatDuration, formatList, pluralize } from '../../log/operator-log.ts'
+import { CLOCK_ADVICE, SKEW_MS_MAX, skewText } from '../../log/clock-messages.ts'
+import { formatList, pluralize } from '../../log/operator-log.ts'
 import type { LocalMeshView, OtherMesh } from '../../session/mesh-interface.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import type { HealthProblem, NodeCondition, NodeOverview, Overview } from './reports.ts'
@@ -51,10 +52,6 @@ const RULES: readonly Rule[] = [
 ]
 
 export const MOVING = 'Slots are being rebalanced.'
-
-/** Keys and locks expire by their primary's clock, so after a failover they expire early or late by the skew. */
-export const SKEW_MS_MAX = 1000
-export const CLOCK_ADVICE = 'Run NTP on all machines: keys expire by the clock of their primary.'
 
 /** Tolerance for limits derived from container memory, which differ slightly. */
 const LIMITS_RATIO_MAX = 1.25
@@ -265,10 +262,6 @@ function skewedClocks({ nodes }: Mesh): Text | undefined {
     return Math.abs(skewMs) > SKEW_MS_MAX ? [`The clock of ${name} ${skewText(skewMs)}.`] : []
   })
   return texts.length === 0 ? undefined : { text: texts.join(' '), advice: CLOCK_ADVICE }
-}
-
-export function skewText(skewMs: number): string {
-  return `is ${formatDuration(Math.abs(skewMs))} ${skewMs > 0 ? 'ahead of' : 'behind'} the other nodes`
 }
 
 function withoutSeeds({ nodes }: Mesh): Text | undefined {

@@ -5,27 +5,29 @@
  *   "probe from " | sender id
  */
 import { Buffer } from 'node:buffer'
-import type { GossipPorts } from '../../../gossip/index.ts'
-import type { MeshDeps } from '../deps.ts'
+import type { MeshServices } from '../../membership/services.ts'
+import type { MeshDatagrams } from '../../transport/datagrams.ts'
+
+export interface UdpProbesDeps extends Pick<MeshServices, 'clock' | 'peerStatuses' | 'selfId'> {
+  readonly datagrams: MeshDatagrams
+}
 
 const PREFIX = 'probe from '
 const PROBE_BYTES = PREFIX.length + 40
 
 export class UdpProbes {
-  readonly #mesh: MeshDeps
-  readonly #ports: Pick<GossipPorts, 'sendDatagram'>
+  readonly #deps: UdpProbesDeps
   /** Tracks only known peers, so unknown senders cannot grow it. */
   readonly #lastSeenMs = new Map<string, number>()
 
-  constructor(mesh: MeshDeps, ports: Pick<GossipPorts, 'sendDatagram'>) {
-    this.#mesh = mesh
-    this.#ports = ports
+  constructor(deps: UdpProbesDeps) {
+    this.#deps = deps
   }
 
   sendTo(ids: ReadonlySet<string>): void {
-    const probe = Buffer.from(PREFIX + this.#mesh.settings.id)
-    for (const { id, record } of this.#mesh.peerStatuses.all())
-      if (ids.has(id)) this.#ports.sendDatagram(record.address, probe)
+    const probe = Buffer.from(PREFIX + this.#deps.selfId)
+    for (const { id, record } of this.#deps.peerStatuses.all())
+      if (ids.has(id)) this.#deps.datagrams.send(record.address, probe)
   }
 
   /** Returns false if the datagram is not a probe. */
@@ -33,14 +35,14 @@ export class UdpProbes {
     const text = bytes.length === PROBE_BYTES ? String.fromCharCode(...bytes) : ''
     if (!text.startsWith(PREFIX)) return false
     const id = text.slice(PREFIX.length)
-    if (this.#mesh.peerStatuses.get(id) !== undefined)
-      this.#lastSeenMs.set(id, this.#mesh.clock.monotonicMs())
+    if (this.#deps.peerStatuses.get(id) !== undefined)
+      this.#lastSeenMs.set(id, this.#deps.clock.monotonicMs())
     return true
   }
 
   seenSince(sinceMs: number): string[] {
     for (const id of this.#lastSeenMs.keys())
-      if (this.#mesh.peerStatuses.get(id) === undefined) this.#lastSeenMs.delete(id)
+      if (this.#deps.peerStatuses.get(id) === undefined) this.#lastSeenMs.delete(id)
     return [...this.#lastSeenMs].flatMap(([id, lastSeenMs]) => (lastSeenMs >= sinceMs ? id : []))
   }
 }

@@ -84,7 +84,7 @@ export class AtomicWrites implements TailHooks, BatchHooks {
     this.copies.forget()
   }
 
-  get isJointClaimant(): boolean {
+  isJointClaimant(): boolean {
     return this.tails.isSinglePrimary && this.#deps.roles.roles[0] === RECOVERING
   }
 

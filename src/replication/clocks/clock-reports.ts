@@ -13,20 +13,27 @@
  *
  *   body: { u16 first slot | u16 end slot }*
  */
+
+import { CLOCK_ADVICE, SKEW_MS_MAX, skewText } from '../../log/clock-messages.ts'
 import { formatDuration, type OperatorLog } from '../../log/operator-log.ts'
-import type { MeshDeps } from '../../mesh/deps.ts'
-import { CLOCK_ADVICE, SKEW_MS_MAX, skewText } from '../../mesh/management/health.ts'
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import { PHYSICAL_MS_MAX } from '../../store/hybrid-logical-clock.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import type { ExpiryClock } from '../../store/keyspace.ts'
 import type { FrameOf, PeerChannel } from '../../transport/link-ports.ts'
+import type { Pool } from '../../transport/pool.ts'
 import { verbs } from '../../transport/verbs.ts'
+import type { ReadLease } from '../leases/read-lease.ts'
+import type { MeshContext } from '../ownership/context.ts'
 import { PAUSE_MS } from '../ownership/failover-timing.ts'
 import { SERVING } from '../ownership/slot-roles.ts'
+import type { MeshTime } from './mesh-time.ts'
 
-export interface ClockReportsDeps extends MeshDeps {
+export interface ClockReportsDeps extends Pick<MeshContext, 'clock' | 'handlers' | 'roles'> {
   readonly eventLog: OperatorLog
+  readonly lease: ReadLease
+  readonly meshTime: MeshTime
+  readonly pool: Pool
 }
 
 const REPORT_INTERVAL_MS = 10_000
@@ -95,11 +102,11 @@ export class ClockReports implements ExpiryClock {
   }
 
   onTick(nowMs: number): void {
-    const { meshTime, roles, routing } = this.#deps
+    const { lease, meshTime, roles } = this.#deps
     meshTime.advance()
     this.reportStep()
     const { changes, recoveries } = roles.counters
-    const state = `${changes} ${recoveries} ${routing.lease.isExpired} ${meshTime.isKnown}`
+    const state = `${changes} ${recoveries} ${lease.isExpired} ${meshTime.isKnown}`
     if (state !== this.#reportedRoles || nowMs >= this.#dueMs) {
       this.#reportedRoles = state
       this.#dueMs = nowMs + REPORT_INTERVAL_MS
@@ -140,8 +147,8 @@ export class ClockReports implements ExpiryClock {
   }
 
   #wasPaused(): boolean {
-    const { clock, routing } = this.#deps
-    return routing.lease.isExpired || clock.monotonicMs() - routing.lease.lastCheckMs > PAUSE_MS
+    const { clock, lease } = this.#deps
+    return lease.isExpired || clock.monotonicMs() - lease.lastCheckMs > PAUSE_MS
   }
 
   // Reports

@@ -68,7 +68,7 @@ export class SlotStream {
     peers.request(
       this.peerId,
       verbs.stream,
-      [this.#cursor, this.#afterVersion, replica.tails?.isJointClaimant === true],
+      [this.#cursor, this.#afterVersion, replica.tails?.isJointClaimant() === true],
       body.bytes,
       deadlineMs(),
       done,

@@ -38,17 +38,17 @@ export interface EffectFramesDeps extends OwnerContext {
   readonly eviction: Eviction
 }
 
-/** Components that depend on the batches or the replica and so are created later. Not accessed before the first write. */
+/** Calls to the components that are built on the batches and the replica. None is made before the first write. */
 export interface WriteListeners {
-  readonly hints: Hints
-  readonly uncommitted: UncommittedWrites
-  readonly readIndex: { onLost(bytes: Buffer, length: number): void }
   readonly atomic: TailHooks & BatchHooks
-  readonly held: { onBatchProgress(primaryId: string, stable: number): void }
-  readonly tracer: {
-    beforeSend(peerId: string, batch: number): void
-    beforeApply(peerId: string, batch: number): readonly Span[] | undefined
-  } | null
+  readonly onMissed: Hints['remember']
+  readonly onKeyMissed: Hints['rememberKey']
+  readonly onUncommitted: UncommittedWrites['open']
+  onLost(bytes: Buffer, length: number): void
+  onBatchProgress(primaryId: string, stable: number): void
+  beforeSend(peerId: string, batch: number): void
+  /** Returns the spans to end once the batch is applied, if it is traced. */
+  beforeApply(peerId: string, batch: number): readonly Span[] | undefined
 }
 
 /** Hooks that keep uncommitted multi-key writes atomic during replication (atomic/atomic-writes.ts). */
@@ -103,9 +103,9 @@ export class EffectFrames {
       sendEffects: (peerId, frame) => this.#send(peerId, frame),
       expedite: () => this.#sendUnsent(),
       onRefused: (peerId, refusal) => this.onRefused(peerId, refusal),
-      onMissed: (peerId, bytes, length) => listeners.hints.remember(peerId, bytes, length),
-      onUnconfirmed: (...args) => listeners.uncommitted.open(...args),
-      onLost: (bytes, length) => listeners.readIndex.onLost(bytes, length),
+      onMissed: listeners.onMissed,
+      onUnconfirmed: listeners.onUncommitted,
+      onLost: listeners.onLost,
     })
     this.replica = new Replica(space, replay, {
       noteTerm,
@@ -141,8 +141,8 @@ export class EffectFrames {
       start,
       end,
     }
-    const { atomic, held } = this.#listeners
-    held.onBatchProgress(sender, stable)
+    const { atomic, onBatchProgress } = this.#listeners
+    onBatchProgress(sender, stable)
     if (end === marksEnd && !atomic.isWaiting(sender)) this.apply(batch, null)
     else atomic.onBatch(batch, marksEnd)
   }
@@ -167,13 +167,13 @@ export class EffectFrames {
 
   /** Applies and acknowledges the batch. Effects in slots matching `isRefused` are refused as `outranked`. */
   apply(batch: ArrivedBatch, isRefused: ((slot: number) => boolean) | null): void {
-    const { atomic, tracer } = this.#listeners
+    const { atomic, beforeApply } = this.#listeners
     this.#sender = batch.sender
     this.#isRefused = isRefused
     const admittedTerm = isRefused === null ? this.admittedTermOf(batch.sender) : 0
     const { counters } = this.replica
     const { lostBatches } = counters
-    const spans = tracer?.beforeApply(batch.sender, batch.number)
+    const spans = beforeApply(batch.sender, batch.number)
     const { refusals, waiting } = this.replica.onEffects(
       batch,
       this.#admit,
@@ -203,7 +203,7 @@ export class EffectFrames {
     if (reason === 'full') return void this.#deps.eviction.relievePressure()
     if (slot < 0 || reason === 'skewed') return
     // A hint is always safe: it sends the entry's state at replay time, and the newer version wins.
-    this.#listeners.hints.rememberKey(peerId, database, key)
+    this.#listeners.onKeyMissed(peerId, database, key)
     if (reason !== 'gap') this.#deps.roles.demote(slot)
   }
 
@@ -232,7 +232,7 @@ export class EffectFrames {
     const { context } = this.#deps.pool
     const link = this.#deps.pool.to(peerId)
     context.isFlushDelayed = !isUrgent
-    this.#listeners.tracer?.beforeSend(peerId, number)
+    this.#listeners.beforeSend(peerId, number)
     const fields = [number, previous, floor, isAwaited, length, frame.stable] as const
     const isSent = link?.send(verbs.effects, fields, bytes, 0, length + marksLength) ?? false
     context.isFlushDelayed = false

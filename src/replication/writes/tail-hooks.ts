@@ -6,7 +6,7 @@ import type { ByteWriter } from '../../store/byte-writer.ts'
 
 export interface TailHooks {
   /** This node is claiming all slots, and collects their shared tail with a separate request. */
-  readonly isJointClaimant: boolean
+  isJointClaimant(): boolean
   /**
    * Adds to an outgoing frame of full entries those that must be sent with them. With `omitSuperseded`, keys in tails
    * that predate the latest claim are left out, because the receiver does not need them.

@@ -78,14 +78,13 @@ export interface ProtocolDeps extends MeshContext {
   soon(run: () => void): void
 }
 
-/** Components that depend on `Forwards` and are therefore created later. Not accessed before the first request. */
-export interface RequestListeners {
-  readonly router: Pick<RequestRouter, 'onTurnStart' | 'onTurnEnd'> & { onCapacity(): void }
-  readonly scatterGather: { divide(item: ForwardItem, request: Buffer): boolean }
-  readonly internal: {
-    tryHandle(session: Session, args: Args): boolean
-    refusalOf(args: Args, error: string): string
-  }
+/** Calls to the components that are built on `Forwards`. None is made before the first request. */
+export interface RequestListeners extends Pick<RequestRouter, 'onTurnStart' | 'onTurnEnd'> {
+  onCapacity(): void
+  divide(item: ForwardItem, request: Buffer): boolean
+  /** Returns false if the request is not an internal command. */
+  tryHandle(session: Session, args: Args): boolean
+  refusalOf(args: Args, error: string): string
 }
 
 /** A frame that waits for its reply. */
@@ -146,7 +145,7 @@ export class ForwardProtocol {
     this.refused = new RefusedClients(roles, clock.pausableMs)
     this.inDoubt = new InDoubtFrames(deps)
     this.fencing = new Fencing(deps)
-    this.forwards = this.#makeForwards()
+    this.forwards = this.#makeForwards(deps, this.inDoubt, this.fencing)
     this.host = {
       slabs: new SlabPool(SLABS_MAX, SLAB_BYTES, new SlabPool(SLABS_MAX, SMALL_SLAB_BYTES)),
       leases,
@@ -157,7 +156,7 @@ export class ForwardProtocol {
       monotonicMs: clock.monotonicMs,
       onTurnStart: () => {
         executor.beginTurn(clock.wallMs())
-        listeners.router.onTurnStart()
+        listeners.onTurnStart()
       },
       onTurnEnd: () => {
         executor.endTurn()
@@ -176,13 +175,12 @@ export class ForwardProtocol {
     this.#bind(deps.handlers)
   }
 
-  #makeForwards(): Forwards {
-    const deps = this.#deps
+  #makeForwards(deps: ProtocolDeps, inDoubt: InDoubtFrames, fences: Fencing): Forwards {
     const { claims, node, pool, roles, selfId } = deps
     return new Forwards({
       ...deps,
-      inDoubt: this.inDoubt,
-      fences: this.fencing,
+      inDoubt,
+      fences,
       // In sharded mode, every node would have to broadcast which frames it has accepted from every other node.
       mayRepeat: () => roles.isSinglePrimary && !pool.context.identity.isEdge,
       votesFor: (peerId, slot) =>
@@ -208,12 +206,12 @@ export class ForwardProtocol {
       connectionOf: (client) => this.sessionOf(client)?.connection,
       primaryId: (slot) => roles.primaryId(slot),
       withScript: (request) => withScript(node.scripting.cache, request),
-      divide: (item, request) => this.#listeners.scatterGather.divide(item, request),
+      divide: (item, request) => this.#listeners.divide(item, request),
       connectionToClose: (client) => {
         const session = roles.isSinglePrimary ? this.sessionOf(client) : undefined
         return session?.isHttp === false ? session.connection : undefined
       },
-      onCapacity: () => this.#listeners.router.onCapacity(),
+      onCapacity: () => this.#listeners.onCapacity(),
     })
   }
 
@@ -232,7 +230,7 @@ export class ForwardProtocol {
   #onRequest(session: Session, args: Args): void {
     const { long } = this.#deps.node.scripting
     if (long === null) this.#dispatch(session, args)
-    else session.writer.error(this.#listeners.internal.refusalOf(args, long.busyError))
+    else session.writer.error(this.#listeners.refusalOf(args, long.busyError))
   }
 
   /**
@@ -257,7 +255,7 @@ export class ForwardProtocol {
     if (session.isProxied) this.#onRequest(session, args)
     else this.#dispatch(session, args)
     this.host.onTurnEnd(session)
-    this.#listeners.router.onTurnEnd(session)
+    this.#listeners.onTurnEnd(session)
   }
 
   /** Internal commands are kept out of the command table so that clients cannot call them. */
@@ -265,7 +263,7 @@ export class ForwardProtocol {
     const { dispatch } = this.#deps
     const { length } = session.writer
     try {
-      if (!this.#listeners.internal.tryHandle(session, args)) dispatch.onRequest(session, args)
+      if (!this.#listeners.tryHandle(session, args)) dispatch.onRequest(session, args)
     } catch (error) {
       dispatch.onFault(session, length, error)
     }

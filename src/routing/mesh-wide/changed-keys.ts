@@ -13,7 +13,7 @@
  *   reply   { u32 number of the subscriber's client that wrote, or 0 | u32 length | name }*
  */
 
-import type { MeshDeps } from '../../mesh/deps.ts'
+import type { MeshServices } from '../../membership/services.ts'
 import { disconnect } from '../../session/logins.ts'
 import type { Session } from '../../session/session.ts'
 import type { Invalidation, Tracking, TrackingPeers } from '../../session/tracking.ts'
@@ -31,7 +31,11 @@ import { CLIENTS } from '../forwarding/forward-codec.ts'
 import { BriefWaits } from '../pubsub/brief-waits.ts'
 import { Primaries } from '../scatter/all-nodes.ts'
 
-export interface ChangedKeysDeps extends MeshDeps {
+export interface ChangedKeysDeps
+  extends Pick<
+    MeshServices,
+    'clock' | 'handlers' | 'leases' | 'node' | 'pool' | 'requests' | 'roles' | 'selfId' | 'wake'
+  > {
   readonly observers: { readonly linkedIds: readonly string[] }
 }
 
@@ -75,7 +79,7 @@ export class ChangedKeys implements TrackingPeers {
   constructor(deps: ChangedKeysDeps) {
     const { clock, handlers, node, roles } = deps
     this.#deps = deps
-    this.#tracking = node.state.tracking
+    this.#tracking = node.tracking
     this.#primaries = new Primaries(roles)
     this.#waits = new BriefWaits(clock.after)
     handlers.bind('changed-keys', (from, frame) => this.#onRequest(from, frame))
@@ -87,12 +91,12 @@ export class ChangedKeys implements TrackingPeers {
   }
 
   onChanged(key: Buffer, start: number, end: number, writer: Session | null): void {
-    const { pool, routing, wake } = this.#deps
+    const { pool, requests, wake } = this.#deps
     for (const [peerId, feed] of this.#feeds) {
       feed.hasGap ||= feed.names.length + end - start > FEED_BYTES_MAX - 8
       if (feed.hasGap) continue
       const isRestricted = !pool.isTrusted(peerId)
-      if (isRestricted && !mayReadKey(routing.requests.userOf(peerId), key.subarray(start, end))) continue
+      if (isRestricted && !mayReadKey(requests.userOf(peerId), key.subarray(start, end))) continue
       feed.names.u32(
         writer?.isProxied && writer.connection.remoteAddress === peerId ? writer.clientNumber : 0,
       )
@@ -148,15 +152,15 @@ export class ChangedKeys implements TrackingPeers {
 
   /** If the messages may be lost, the client is disconnected: that is the only way left to make it drop its cache. */
   redirect(session: Session, messages: readonly Invalidation[]): void {
-    const { node, pool, replication } = this.#deps
+    const { leases, node, pool } = this.#deps
     const { redirectId, redirectPeerId } = session.tracker!
     const body = encodeInvalidations(messages)
     const onOutcome = (outcome: OutcomeOf<'invalidate'>): void => {
-      if (node.state.clients.get(session.id) !== session) return
-      if (outcome.kind !== 'reply') disconnect(node.state, session, false)
+      if (node.clients.get(session.id) !== session) return
+      if (outcome.kind !== 'reply') disconnect(node, session, false)
       else if (!outcome.fields[0]) this.#tracking.onRedirectBroken(session)
     }
-    replication.leases.whenStable(() =>
+    leases.whenStable(() =>
       pool.request(redirectPeerId!, verbs.invalidate, [redirectId], body, DEADLINE_MS, onOutcome),
     )
   }
@@ -216,12 +220,12 @@ export class ChangedKeys implements TrackingPeers {
     const body = hasGap ? EMPTY_BODY : names.copy()
     names.clear()
     feed.hasGap = false
-    this.#deps.replication.leases.whenStable(() => from.reply(correlation, [hasGap], body))
+    this.#deps.leases.whenStable(() => from.reply(correlation, [hasGap], body))
   }
 
   /** Returns the other primaries. */
   #subscribeToAll(): string[] {
-    const ids = this.#primaries.all().flatMap(({ id }) => (id === this.#deps.settings.id ? [] : id))
+    const ids = this.#primaries.all().flatMap(({ id }) => (id === this.#deps.selfId ? [] : id))
     for (const id of ids) {
       if (this.#subscriptions.has(id)) continue
       const subscription = { number: ++this.#lastNumber, hasReply: false }
@@ -265,7 +269,7 @@ export class ChangedKeys implements TrackingPeers {
   }
 
   #onNames(input: ByteReader): void {
-    const { clients } = this.#deps.node.state
+    const { clients } = this.#deps.node
     while (!input.isAtEnd) {
       const number = input.u32()
       input.sized()

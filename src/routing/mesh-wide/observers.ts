@@ -6,9 +6,11 @@
 
 import { type Args, splitReplies } from '../../../resp/index.ts'
 import { Call } from '../../commands/call.ts'
+import type { CommandTable } from '../../commands/command-table.ts'
+import type { Dispatch } from '../../commands/dispatch.ts'
 import { numberAt } from '../../commands/mesh-scope.ts'
 import { slowLogReply } from '../../commands/server/slowlog.ts'
-import type { MeshDeps } from '../../mesh/deps.ts'
+import type { MeshServices } from '../../membership/services.ts'
 import type { Clock } from '../../scheduling/clock.ts'
 import { createInternalSession } from '../../session/internal-session.ts'
 import type { OtherNodes } from '../../session/other-nodes.ts'
@@ -21,10 +23,15 @@ import { RequestWriter } from '../forwarding/request-writer.ts'
 import { tryParseRequest } from '../forwarding/sub-request-sender.ts'
 import { BriefWaits } from '../pubsub/brief-waits.ts'
 import { SubscriberCounts } from '../pubsub/subscriber-counts.ts'
+import type { SlowClientsDeps } from './slow-clients.ts'
 import { SlowClients } from './slow-clients.ts'
 
-export interface MeshObserversDeps extends MeshDeps {
+export interface MeshObserversDeps
+  extends SlowClientsDeps,
+    Pick<MeshServices, 'clock' | 'effects' | 'forwards' | 'space' | 'wake'> {
   readonly edge: { readonly relayId: string | undefined } | undefined
+  readonly dispatch: Dispatch
+  readonly table: CommandTable
 }
 
 type AwaitReply = (done: (reply: Buffer) => void) => void
@@ -51,7 +58,7 @@ export class MeshObservers implements OtherNodes {
     this.#deps = deps
     this.#waits = new BriefWaits(after)
     const relayId = (): string | undefined => edge?.relayId
-    this.counts = new SubscriberCounts({ node: node.state, peers: pool, handlers, after, relayId, wake })
+    this.counts = new SubscriberCounts({ node, peers: pool, handlers, after, relayId, wake })
     handlers.bind('node-command', (from, frame) => this.#onCommand(from, frame))
     this.#slowClients = new SlowClients(deps, after)
   }
@@ -63,13 +70,13 @@ export class MeshObservers implements OtherNodes {
   onLinkUp(peerId: string, isEdge: boolean): void {
     this.#linked.set(peerId, isEdge)
     this.counts.onLinkUp(peerId, isEdge)
-    this.#deps.node.state.others = this
+    this.#deps.node.others = this
   }
 
   onLinkDown(peerId: string): void {
     this.#linked.delete(peerId)
     this.counts.onLinkDown(peerId)
-    if (this.#linked.size === 0) this.#deps.node.state.others = null
+    if (this.#linked.size === 0) this.#deps.node.others = null
   }
 
   awaitCounts(session: Session, start: number): void {
@@ -116,7 +123,7 @@ export class MeshObservers implements OtherNodes {
 
   #onCommand(from: PeerChannel, { body, correlation, fields }: FrameOf<'node-command'>): void {
     const [isResp3, shouldRelay] = fields
-    const awaitLocalReply = this.#runLocally(body, isResp3, this.#deps.routing.requests.userOf(from.peer.id))
+    const awaitLocalReply = this.#runLocally(body, isResp3, this.#deps.requests.userOf(from.peer.id))
     if (awaitLocalReply === undefined) return from.fail(correlation, 'unknown command')
     // Forward the requests that local clients sent before a CLIENT PAUSE before acknowledging the pause.
     this.#deps.forwards.flush()
@@ -132,7 +139,7 @@ export class MeshObservers implements OtherNodes {
    * allowed.
    */
   #runLocally(request: Buffer, isResp3: boolean, user: User): AwaitReply | undefined {
-    const { dispatch, effects, space, state, table } = this.#deps.node
+    const { dispatch, effects, node, space, table } = this.#deps
     const args = tryParseRequest(request)
     if (args === undefined || args.count < 2) return undefined
     const spec = table.find(args)?.subcommandsByName.get(args.text(1).toLowerCase())
@@ -142,16 +149,16 @@ export class MeshObservers implements OtherNodes {
     const session = createInternalSession()
     session.isProxied = true
     session.writer.protocol = isResp3 ? 3 : 2
-    const call = new Call(state, space, effects, session, spec, table)
+    const call = new Call(node, space, effects, session, spec, table)
     call.args = args
     call.nowMs = this.#deps.clock.wallMs()
-    state.idleMode.end()
+    node.idleMode.end()
     spec.handler(call)
     // During a long script, the client pause is lifted by the first maintenance cycle after the script instead.
-    if (spec.name === 'unpause' && !state.pause.isOn) dispatch.endPause()
+    if (spec.name === 'unpause' && !node.pause.isOn) dispatch.endPause()
     const reply = session.writer.detach()
     if (spec.fullName !== 'slowlog|get') return (done) => done(reply)
-    const entries = state.slowLog.latest(numberAt(reply, 0))
+    const entries = node.slowLog.latest(numberAt(reply, 0))
     return (done) => this.#slowClients.awaitNames(() => done(slowLogReply(entries)))
   }
 }

@@ -3,9 +3,14 @@
  * notifies its own subscribers. Nothing is published in sharded mode.
  */
 
-import type { MeshDeps } from '../../mesh/deps.ts'
+import type { MeshServices } from '../../membership/services.ts'
 import { SERVING } from '../../replication/ownership/slot-roles.ts'
 import type { MeshNode } from '../../session/mesh-interface.ts'
+
+export type PrimaryAnnouncerDeps = Pick<
+  MeshServices,
+  'members' | 'node' | 'peerStatuses' | 'roles' | 'selfId'
+>
 
 const CHANNEL = '+switch-master'
 /**
@@ -15,26 +20,26 @@ const CHANNEL = '+switch-master'
 const PREFIX = '+'
 
 export class PrimaryAnnouncer {
-  readonly #deps: MeshDeps
+  readonly #deps: PrimaryAnnouncerDeps
   /** Includes the address, because the node may have been removed from the mesh by the time it is needed. */
   #primary: MeshNode | undefined
   #candidate: { readonly id: string | undefined; readonly sinceMs: number } = { id: undefined, sinceMs: 0 }
 
-  constructor(deps: MeshDeps) {
+  constructor(deps: PrimaryAnnouncerDeps) {
     this.#deps = deps
   }
 
   onTick(nowMs: number): void {
-    const { isReady, node, peerStatuses, roles, settings } = this.#deps
+    const { members, node, peerStatuses, roles, selfId } = this.#deps
     const id = roles.isSinglePrimary ? roles.primaryId(0) : undefined
     if (id !== this.#candidate.id) this.#candidate = { id, sinceMs: nowMs }
-    if (id === undefined || id === this.#primary?.id || !isReady) return
+    if (id === undefined || id === this.#primary?.id || !members.isReady) return
     // A partitioned node assumes each owner in turn to be the primary, and must not direct clients to it without
     // evidence.
     const isVerified =
-      id === settings.id ? roles.roles[0] === SERVING : peerStatuses.lastSeenMs(id) > this.#candidate.sinceMs
+      id === selfId ? roles.roles[0] === SERVING : peerStatuses.lastSeenMs(id) > this.#candidate.sinceMs
     if (!isVerified) return
-    const { channels, config, mesh } = node.state
+    const { channels, config, mesh } = node
     const primary = mesh.nodes().find((member) => member.id === id)
     if (primary === undefined) return
     const former = this.#primary

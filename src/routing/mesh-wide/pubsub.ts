@@ -6,12 +6,12 @@
 import { type GossipEvent, heartbeatChannel, type Membership } from '../../../gossip/index.ts'
 import { shareOf } from '../../config/index.ts'
 import type { MembershipMessage } from '../../membership/membership-message.ts'
-import type { MeshDeps } from '../../mesh/deps.ts'
-import type { EdgeLinks } from '../../mesh/edge/edge-links.ts'
+import type { MeshServices } from '../../membership/services.ts'
 import type { Clock } from '../../scheduling/clock.ts'
 import type { Channels } from '../../session/channels.ts'
 import { ByteReader } from '../../store/byte-writer.ts'
 import { EMPTY_BODY } from '../../transport/link-ports.ts'
+import type { VerbFields } from '../../transport/verbs.ts'
 import { verbs } from '../../transport/verbs.ts'
 import { mayAccessChannel } from '../../users/user.ts'
 import { decodeNodeMeta } from '../peer-status.ts'
@@ -24,8 +24,30 @@ import {
 } from '../pubsub/message-queues.ts'
 import { countsOf, filterMessages, PubsubRelay } from '../pubsub/pubsub-relay.ts'
 
-export interface MeshPubsubPorts extends MeshDeps {
-  readonly edgeLinks: EdgeLinks
+export interface MeshPubsubDeps
+  extends Pick<
+    MeshServices,
+    | 'clock'
+    | 'handlers'
+    | 'leases'
+    | 'membership'
+    | 'node'
+    | 'peerStatuses'
+    | 'pool'
+    | 'requests'
+    | 'roles'
+    | 'settings'
+    | 'wake'
+  > {
+  readonly edgeLinks: {
+    readonly count: number
+    publish(
+      fields: VerbFields<'edge-publish'>,
+      bodyFor: (id: string) => Buffer,
+      fromId: string,
+      onSent: (isAccepted: boolean) => void,
+    ): void
+  }
   readonly edge: { readonly relayId: string | undefined } | undefined
 }
 
@@ -33,24 +55,23 @@ export class MeshPubsub {
   readonly relay: PubsubRelay
   readonly channel: MeshChannel
   readonly #held: HeldMessages
-  readonly #ports: MeshPubsubPorts
+  readonly #deps: MeshPubsubDeps
 
-  constructor(ports: MeshPubsubPorts) {
-    this.#ports = ports
-    const { peerStatuses, membership, pool, settings } = ports
-    const { channels } = ports.node.state
-    const { leases } = ports.replication
+  constructor(deps: MeshPubsubDeps) {
+    this.#deps = deps
+    const { leases, membership, peerStatuses, pool, settings } = deps
+    const { channels } = deps.node
     channels.gate = this.#held = new HeldMessages(leases)
-    this.relay = new PubsubRelay(ports.node.state, {
+    this.relay = new PubsubRelay(deps.node, {
       leases,
       peers: () => this.#peers(),
       send: (peerId, { bytes, count, length }) =>
         pool.to(peerId)?.send(verbs.publish, [count], bytes, 0, length) ?? false,
       requestAck: (peerId, callback) => this.#requestDeliveryAck(peerId, callback),
       toEdges: (frame) => this.#sendToEdges(frame),
-      wake: ports.wake,
+      wake: deps.wake,
     })
-    const { config } = ports.node.state
+    const { config } = deps.node
     const applyMemoryLimit = (): void => {
       this.relay.queues.limits.queueBytes = shareOf(config.memoryBytes, 1 / 8, QUEUE_BYTES_MAX)
     }
@@ -62,15 +83,15 @@ export class MeshPubsub {
       channels,
       membership,
       nameOf: (id) => (id === settings.id ? settings.name : peerStatuses.get(id)?.nodeMeta.name || id),
-      clock: ports.clock,
+      clock: deps.clock,
     })
-    ports.handlers.bind('publish', (from, { body, bytes, end, fields, start }) => {
+    deps.handlers.bind('publish', (from, { body, bytes, end, fields, start }) => {
       const count = fields[0]
       if (from.peer.edgeUser === undefined) return this.relay.onMessages(count, bytes, start, end)
       const allowed = this.#filterAllowed(from.peer.id, body, true)
       this.relay.onMessages(count, allowed, 0, allowed.length)
     })
-    ports.handlers.bind('edge-publish', (from, arrival) => {
+    deps.handlers.bind('edge-publish', (from, arrival) => {
       const { fields } = arrival
       const [count] = fields
       const body = this.#filterAllowed(from.peer.id, arrival.body, true)
@@ -78,15 +99,15 @@ export class MeshPubsub {
         this.#relayToEdges(countsOf(count, new ByteReader(body, 0, body.length)), body, from.peer.id)
       else this.relay.onMessages(count, body, 0, body.length)
     })
-    ports.handlers.bind('delivered', (from, { correlation }) => {
+    deps.handlers.bind('delivered', (from, { correlation }) => {
       this.#whenDelivered(() => from.reply(correlation, []))
     })
   }
 
   /** Called when the peers have changed. Without peers, publishing needs no relay and is as cheap as on a standalone node. */
   onMembers(): void {
-    const isAlone = this.#ports.peerStatuses.all().next().done === true && this.#ports.edgeLinks.count === 0
-    this.#ports.node.state.relay = isAlone ? null : this.relay
+    const isAlone = this.#deps.peerStatuses.all().next().done === true && this.#deps.edgeLinks.count === 0
+    this.#deps.node.relay = isAlone ? null : this.relay
   }
 
   /** Called at the end of each event loop iteration, after the batches were sent. */
@@ -105,15 +126,15 @@ export class MeshPubsub {
    * from the nodes it relays to.
    */
   #whenDelivered(done: () => void): void {
-    const { node, roles, settings } = this.#ports
+    const { node, roles, settings } = this.#deps
     const isPublisher = roles.isSinglePrimary && roles.primaryId(0) === settings.id
-    node.state.channels.slow.whenCaughtUp(() => (isPublisher ? this.relay.queues.whenWritable(done) : done()))
+    node.channels.slow.whenCaughtUp(() => (isPublisher ? this.relay.queues.whenWritable(done) : done()))
   }
 
   /** Edge nodes have no links to each other, so a data node relays their messages. */
   #sendToEdges(frame: MessageFrame): void {
     const { bytes, count, length } = frame
-    const { edge, edgeLinks, pool } = this.#ports
+    const { edge, edgeLinks, pool } = this.#deps
     const relayId = edge?.relayId
     if (relayId !== undefined) pool.send(relayId, verbs.edgePublish, [count], bytes, 0, length)
     else if (edgeLinks.count > 0) this.#relayToEdges(frame, bytes.subarray(0, length), '')
@@ -121,7 +142,7 @@ export class MeshPubsub {
 
   #relayToEdges(counts: MessageCounts, body: Buffer, fromId: string): void {
     const bodyFor = (id: string): Buffer => this.#filterAllowed(id, body, false)
-    this.#ports.edgeLinks.publish([counts.count], bodyFor, fromId, (isAccepted) =>
+    this.#deps.edgeLinks.publish([counts.count], bodyFor, fromId, (isAccepted) =>
       this.relay.onSent(counts, isAccepted),
     )
   }
@@ -131,10 +152,10 @@ export class MeshPubsub {
    * events and MONITOR lines.
    */
   #filterAllowed(peerId: string, body: Buffer, isFromPeer: boolean): Buffer {
-    const { node, pool, routing } = this.#ports
+    const { node, pool, requests } = this.#deps
     if (pool.isTrusted(peerId)) return body
-    const user = routing.requests.userOf(peerId)
-    const may = (command: string): boolean => node.state.users.may(user, command)
+    const user = requests.userOf(peerId)
+    const may = (command: string): boolean => node.users.may(user, command)
     return filterMessages(body, (kind, channel) => {
       if (kind === 'line') return !isFromPeer && may('monitor')
       if (!mayAccessChannel(user, channel, false)) return false
@@ -144,7 +165,7 @@ export class MeshPubsub {
   }
 
   *#peers(): Iterable<string> {
-    for (const { id, isAlive } of this.#ports.peerStatuses.all()) if (isAlive) yield id
+    for (const { id, isAlive } of this.#deps.peerStatuses.all()) if (isAlive) yield id
   }
 
   /**
@@ -152,7 +173,7 @@ export class MeshPubsub {
    * order.
    */
   #requestDeliveryAck(peerId: string, callback: (result: DeliveryStatus) => void): void {
-    this.#ports.pool.request(peerId, verbs.delivered, [], EMPTY_BODY, Number.POSITIVE_INFINITY, (outcome) => {
+    this.#deps.pool.request(peerId, verbs.delivered, [], EMPTY_BODY, Number.POSITIVE_INFINITY, (outcome) => {
       if (outcome.kind === 'reply') callback('heard')
       else callback(outcome.reason === 'overload' ? 'later' : 'gone')
     })

@@ -13,7 +13,8 @@
  * the same way, except that each node fsyncs before replying and the primary counts as the first copy.
  */
 
-import type { MeshDeps } from '../../mesh/deps.ts'
+import type { MeshServices } from '../../membership/services.ts'
+import type { EffectFrames } from '../../replication/writes/effect-frames.ts'
 import { ReplyPlaceholder } from '../../session/reply-placeholder.ts'
 import type { ReplicaCounter } from '../../session/request-router.ts'
 import type { Session } from '../../session/session.ts'
@@ -22,6 +23,26 @@ import { EMPTY_BODY } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
 import { errorReply } from '../forwarding/refusals.ts'
 import { Primaries } from '../scatter/all-nodes.ts'
+
+export interface ReplicaWaitsDeps
+  extends Pick<
+    MeshServices,
+    | 'batches'
+    | 'clock'
+    | 'handlers'
+    | 'hints'
+    | 'members'
+    | 'node'
+    | 'peerStatuses'
+    | 'pool'
+    | 'recovery'
+    | 'roles'
+    | 'selfId'
+    | 'soon'
+    | 'wake'
+  > {
+  readonly writes: EffectFrames
+}
 
 interface Wait {
   readonly session: Session
@@ -41,7 +62,7 @@ const RETRY_INTERVAL_MS = 100
 const NEVER = Number.POSITIVE_INFINITY
 
 export class ReplicaWaits implements ReplicaCounter {
-  readonly #deps: MeshDeps
+  readonly #deps: ReplicaWaitsDeps
   readonly #primaries: Primaries
   readonly #waits = new Map<Session, Wait>()
   /** Clients that have completed a WAIT since the last primary change. */
@@ -52,8 +73,8 @@ export class ReplicaWaits implements ReplicaCounter {
   /** Cached, because every write needs the count and computing it scans all slot ranges. */
   #inSyncCache = { countedMs: -NEVER, count: 0 }
 
-  constructor(deps: MeshDeps) {
-    const { handlers, replication, roles } = deps
+  constructor(deps: ReplicaWaitsDeps) {
+    const { handlers, recovery, roles, writes } = deps
     this.#deps = deps
     this.#primaries = new Primaries(roles)
     handlers.bind('count-replicas', (from, { correlation, fields }) => {
@@ -67,9 +88,9 @@ export class ReplicaWaits implements ReplicaCounter {
     })
     handlers.bind('is-complete', (from, { correlation, fields }) => {
       const [fingerprint, isAof] = fields
-      replication.writes.acknowledge(from.peer.id)
-      const { disk } = deps.node.state
-      const qualifies = fingerprint === this.#fingerprint && replication.recovery.missingCount === 0
+      writes.acknowledge(from.peer.id)
+      const { disk } = deps.node
+      const qualifies = fingerprint === this.#fingerprint && recovery.missingCount === 0
       if (disk === null) from.reply(correlation, [qualifies && !isAof])
       else if (isAof) disk.whenSynced(() => from.reply(correlation, [qualifies]))
       else disk.whenCommitted(() => from.reply(correlation, [qualifies]))
@@ -82,12 +103,12 @@ export class ReplicaWaits implements ReplicaCounter {
 
   onPrimariesChanged(): void {
     this.#waitedSinceChange = new WeakSet()
-    this.#lastIdBeforeChange = this.#deps.node.state.clients.latestId
+    this.#lastIdBeforeChange = this.#deps.node.clients.latestId
   }
 
   countNow(): number {
-    const { batches, roles, settings } = this.#deps
-    const isOnlyPrimary = this.#primaries.all().every(({ id }) => id === settings.id)
+    const { batches, roles, selfId } = this.#deps
+    const isOnlyPrimary = this.#primaries.all().every(({ id }) => id === selfId)
     const { lastSent } = batches
     return isOnlyPrimary
       ? this.#minReplicaCount((id) => roles.mayBePrimary(id) && this.#hasReplicated(id, lastSent))
@@ -117,7 +138,7 @@ export class ReplicaWaits implements ReplicaCounter {
     this.#scheduleTick()
     // Deferred, because the current batch must stay open for the connection's replies that are yet to be attached to
     // it.
-    soon(() => node.state.pause.run('data', () => this.#request(wait)))
+    soon(() => node.pause.run('data', () => this.#request(wait)))
   }
 
   unblock(session: Session, withError: boolean): boolean {
@@ -127,7 +148,7 @@ export class ReplicaWaits implements ReplicaCounter {
   }
 
   #request(wait: Wait): void {
-    const { pool, settings, wake } = this.#deps
+    const { pool, selfId, wake } = this.#deps
     const primaries = this.#primaries.isComplete ? this.#primaries.all() : []
     const next = wait.count + 1
     let [remaining, minCount] = [primaries.length, NEVER]
@@ -138,7 +159,7 @@ export class ReplicaWaits implements ReplicaCounter {
     wait.dueMs = NEVER
     if (remaining === 0) onCount(0)
     for (const { id } of primaries) {
-      if (id === settings.id) this.#count(next, wait.isSynced, onCount)
+      if (id === selfId) this.#count(next, wait.isSynced, onCount)
       else {
         pool.request(
           id,
@@ -183,7 +204,7 @@ export class ReplicaWaits implements ReplicaCounter {
     clock.after(TICK_MS, () => {
       const nowMs = clock.monotonicMs()
       for (const [session, wait] of this.#waits) {
-        if (nowMs >= wait.untilMs || node.state.clients.get(session.id) !== session) this.#end(wait)
+        if (nowMs >= wait.untilMs || node.clients.get(session.id) !== session) this.#end(wait)
         else if (nowMs >= wait.dueMs) this.#request(wait)
       }
       this.#isTicking = false
@@ -193,7 +214,7 @@ export class ReplicaWaits implements ReplicaCounter {
 
   /** Calls `done` exactly once, possibly synchronously. */
   #count(wanted: number, isSynced: boolean, done: (count: number) => void): void {
-    const { disk } = this.#deps.node.state
+    const { disk } = this.#deps.node
     if (!isSynced) this.#countReplicas(wanted, false, done)
     else if (disk === null) done(0)
     else disk.whenSynced(() => this.#countReplicas(wanted - 1, true, (count) => done(count + 1)))
@@ -230,17 +251,17 @@ export class ReplicaWaits implements ReplicaCounter {
 
   /** True if the peer has all writes up to `batch`. Writes that it refused or missed remain as hints until delivered. */
   #hasReplicated(peerId: string, batch: number): boolean {
-    const { batches, replication } = this.#deps
-    return !batches.awaits(peerId, batch) && !replication.hints.isBehind(peerId)
+    const { batches, hints } = this.#deps
+    return !batches.awaits(peerId, batch) && !hints.isBehind(peerId)
   }
 
   /** Returns the minimum number of matching replicas over all slots for which this node is the primary. */
   #minReplicaCount(qualifies: (peerId: string) => boolean): number {
-    const { roles, settings } = this.#deps
+    const { roles, selfId } = this.#deps
     let minCount = NEVER
     if (roles.recoveringSlot !== -1) return 0
     roles.lists.forEachRange((slot) => {
-      if (roles.primaryId(slot) === settings.id)
+      if (roles.primaryId(slot) === selfId)
         minCount = Math.min(minCount, roles.peersOf(slot).filter(qualifies).length)
     })
     return minCount === NEVER ? 0 : minCount

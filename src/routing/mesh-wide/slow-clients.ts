@@ -3,13 +3,15 @@
  * looks up the address and name at the coordinator and adds them to the slow log entry.
  */
 
-import type { MeshDeps } from '../../mesh/deps.ts'
+import type { MeshServices } from '../../membership/services.ts'
 import type { Clock } from '../../scheduling/clock.ts'
 import type { Session } from '../../session/session.ts'
 import type { SlowLogEntry } from '../../stats/slow-log.ts'
 import { type ReplyFields, verbs } from '../../transport/verbs.ts'
 import { NOTHING } from '../forwarding/merge-replies.ts'
 import { BriefWaits } from '../pubsub/brief-waits.ts'
+
+export type SlowClientsDeps = Pick<MeshServices, 'handlers' | 'node' | 'pool' | 'requests' | 'selfId'>
 
 /** Well below the time that another node waits for this node's slow log. */
 const WAIT_MS = 250
@@ -25,12 +27,12 @@ interface Lookup {
 }
 
 export class SlowClients {
-  readonly #deps: MeshDeps
+  readonly #deps: SlowClientsDeps
   readonly #waits: BriefWaits
   /** Keyed by coordinator and client, so that pipelined requests share one lookup. */
   readonly #lookups = new Map<string, Lookup>()
 
-  constructor(deps: MeshDeps, after: Clock['after']) {
+  constructor(deps: SlowClientsDeps, after: Clock['after']) {
     this.#deps = deps
     this.#waits = new BriefWaits(after)
     deps.handlers.bind('client-name', (from, { correlation, fields }) => {
@@ -40,13 +42,13 @@ export class SlowClients {
   }
 
   identify({ clientNumber, connection }: Session, entry: SlowLogEntry): void {
-    const { node, pool, settings } = this.#deps
+    const { node, pool, selfId } = this.#deps
     const peerId = connection.remoteAddress
-    if (peerId === settings.id) return fillIn(entry, this.#addressAndNameOf(clientNumber))
+    if (peerId === selfId) return fillIn(entry, this.#addressAndNameOf(clientNumber))
     const key = `${peerId} ${clientNumber}`
     const pending = this.#lookups.get(key)
     if (pending !== undefined) {
-      if (pending.entries.push(entry) > node.state.slowLog.entriesMax) pending.entries.shift()
+      if (pending.entries.push(entry) > node.slowLog.entriesMax) pending.entries.shift()
       return
     }
     if (clientNumber === 0 || this.#lookups.size === LOOKUPS_MAX) return
@@ -67,7 +69,7 @@ export class SlowClients {
   }
 
   #addressAndNameOf(clientNumber: number): [string, string] {
-    const session = this.#deps.routing.requests.sessionOf(clientNumber)
+    const session = this.#deps.requests.sessionOf(clientNumber)
     if (session === undefined) return ['', '']
     return [
       session.connection.remoteAddress.slice(0, NAME_LENGTH_MAX),

@@ -389,7 +389,7 @@ function indexAt(args: Args, i: number): number {
  * The mesh-wide mapping from logical to physical databases. SWAPDB creates a new order with a higher version. A node
  * applies a newer order as a series of swaps, so that watches and blocked clients are notified as on a standalone node.
  */
-class DatabaseOrder {
+export class DatabaseOrder {
   /** 0 for the initial order. */
   version = 0
   /** The order as of `version`. */

@@ -1,0 +1,43 @@
+/**
+ * The components that most mesh-wide features are built on. mesh/node.ts collects them once they are all constructed,
+ * and each feature picks the ones that it uses.
+ */
+
+import type { Membership } from '../../gossip/index.ts'
+import type { AtomicWrites } from '../replication/atomic/atomic-writes.ts'
+import type { PlacementSwitch } from '../replication/atomic/placement-switch.ts'
+import type { MeshTime } from '../replication/clocks/mesh-time.ts'
+import type { GrantedLeases } from '../replication/leases/granted-leases.ts'
+import type { MeshContext } from '../replication/ownership/context.ts'
+import type { PastOwners } from '../replication/ownership/past-owners.ts'
+import type { SlotRecovery } from '../replication/recovery/slot-recovery.ts'
+import type { Batches } from '../replication/writes/batches.ts'
+import type { Hints } from '../replication/writes/hinted-handoff.ts'
+import type { ForwardProtocol } from '../routing/forwarding/forward-protocol.ts'
+import type { Forwards } from '../routing/forwarding.ts'
+import type { PeerStatuses } from '../routing/peer-status.ts'
+import type { Pool } from '../transport/pool.ts'
+import type { MeshMembers } from './members.ts'
+import type { MeshSettings } from './settings.ts'
+
+export interface MeshServices extends MeshContext {
+  readonly settings: MeshSettings
+  readonly pool: Pool
+  readonly meshTime: MeshTime
+  readonly members: MeshMembers
+  readonly membership: Membership
+  readonly peerStatuses: PeerStatuses
+  readonly atomic: AtomicWrites
+  readonly batches: Batches
+  readonly hints: Hints
+  readonly leases: GrantedLeases
+  readonly past: PastOwners
+  readonly placementSwitch: PlacementSwitch
+  readonly recovery: SlotRecovery
+  readonly forwards: Forwards
+  readonly requests: ForwardProtocol
+  /** Calls `run` at the end of the current event loop iteration. */
+  soon(run: () => void): void
+  /** Reports that the status of a peer has changed. `canDialChanged`: the peers or their addresses have changed too. */
+  onMembers(canDialChanged: boolean): void
+}
