@@ -25,7 +25,28 @@ async function use(member: MeshMember, signal: AbortSignal): Promise<void> {
   client.destroy()
 }
 
-test('web UI on a mesh', { timeout: 600_000 }, async (context) => {
+test('the overview of a default mesh shows one primary and two replicas', { timeout: 600_000 }, async (context) => {
+  const browser = await browserFor(context)
+  if (browser === undefined) return
+  const mesh = await MeshProcesses.start(3, ['--maxmemory', '256mb'])
+  context.after(() => mesh.kill())
+  const page = await openPage(browser, urlOf(mesh.at(0)), { viewport: DESKTOP })
+  const load = new AbortController()
+  const clients = mesh.members.map((member) => use(member, load.signal))
+  try {
+    const [primary, ...replicas] = await mesh.byRank()
+    await shows(page, rowOf(primary!.name), /1,000 keys100 % of slots\s+1,000 keys100 % of slots/)
+    for (const { name } of replicas) await shows(page, rowOf(name), /keys0 % of slots\s+1,000 keys100 % of slots/)
+    // Let the charts fill before taking the README's screenshot.
+    if (process.env.UPDATE_DOCS) await sleep(60_000)
+    await screenshot(page, 'page', true)
+  } finally {
+    load.abort()
+    await Promise.all(clients)
+  }
+})
+
+test('web UI on a sharded mesh', { timeout: 600_000 }, async (context) => {
   const browser = await browserFor(context)
   if (browser === undefined) return
   const mesh = await MeshProcesses.start(3, [...SPREAD_FLAGS, ...FLAGS])
@@ -68,8 +89,6 @@ test('web UI on a mesh', { timeout: 600_000 }, async (context) => {
       await page.reload()
       await shows(page, '#span', 'The charts show the last')
       await assertAccessible(page)
-      if (process.env.UPDATE_DOCS) await sleep(60_000)
-      await screenshot(page, 'page', true)
     },
   )
 
