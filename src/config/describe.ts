@@ -3,7 +3,7 @@
  * page is up to date.
  */
 import { type Directive, isReplicatedDirective } from './directive.ts'
-import { directives, supportedDirectives } from './directives.ts'
+import { directives, findDirective, supportedDirectives } from './directives.ts'
 
 const HELP_COLUMNS = 100
 const PAGE_COLUMNS = 126
@@ -84,26 +84,81 @@ function acceptedLines(): string[] {
   })
 }
 
+const ESSENTIAL_DIRECTIVES: Readonly<Record<string, string>> = {
+  port: 'The client port. By default, HTTP uses this port plus 2000, and the cluster bus this port plus 10000.',
+  bind: 'The addresses to listen on.',
+  advertise: 'The address at which peers and clients reach this node. Set it in containers and behind NAT.',
+  seeds: 'The bus addresses used to discover the mesh. Use the same list on every node.',
+  'mesh-secret':
+    'Authenticates peers and encrypts their traffic. Set it when nodes run on different machines.',
+  requirepass: 'The password of the default user. Set it to accept remote clients.',
+  'http-token': 'The token that applications use for the [REST API](../clients/rest.md).',
+  'tls-port': 'Enables [TLS](../operations/tls.md) for clients on this port.',
+  maxmemory:
+    "The memory limit for each node's data. If unset, it is derived from the container's limit, if any.",
+  'maxmemory-policy':
+    'The eviction policy. The default refuses writes when memory is full. Use `allkeys-lru` for a cache.',
+  appendonly:
+    'Enables [persistence](../operations/persistence.md), so that data survives a restart of all nodes.',
+  dir: 'The data directory for persistence. Each node needs its own.',
+  'replication-factor':
+    'The number of copies of each key. Three tolerate one node failure, and five tolerate two.',
+  placement:
+    'Selects single-primary mode (`together`) or [sharded mode](../operations/sharding.md) (`spread`).',
+  'read-consistency': 'Set it to `quorum` for [linearizable reads](../consistency.md#linearizable-reads).',
+}
+
+function essentialRows(): string[] {
+  return Object.entries(ESSENTIAL_DIRECTIVES).map(
+    ([name, purpose]) => `| ${code(name)} | ${code(findDirective(name)!.default)} | ${purpose} |`,
+  )
+}
+
+const SYNTAX = [
+  '## Setting directives',
+  '',
+  'You can set a directive in three ways, listed from highest to lowest precedence:',
+  '',
+  '1. A command-line flag: `--maxmemory 1gb` or `--maxmemory=1gb`.',
+  '2. An environment variable, with underscores instead of dashes: `HYPERCACHE_MAXMEMORY=1gb`.',
+  '3. A line in a configuration file: `maxmemory 1gb`. Pass the file with `--config file`, with `HYPERCACHE_CONFIG`, or as the',
+  '   first argument after `start`.',
+  '',
+  'Files use the `redis.conf` format: `#` starts a comment, and `include other.conf` reads another file at that position.',
+  'A directive can appear only once per file, but can override a value from an included file. Unknown directives are errors.',
+  '',
+  'In sizes, `1k` is 1000 bytes and `1kb` is 1024 bytes. The same applies to `m`, `mb`, `g` and `gb`.',
+]
+
 const CHANGES = [
   '## Changing a running mesh',
   '',
-  'The column "Changed" says what `CONFIG SET` does:',
+  'Use `CONFIG SET` to change a directive at runtime, and `CONFIG GET` to read it. Passwords are returned as `(hidden)`.',
+  'The "Scope" column under [All directives](#all-directives) shows the effect of `CONFIG SET`:',
   '',
-  '- **mesh**: the directive is mesh-wide. `CONFIG SET` on any node changes all nodes, including those that join or return later.',
-  '- **node**: it changes only the node that receives it.',
-  '- **start**: it is refused. The value is read at start.',
+  '- **mesh**: it changes all nodes, including those that join or reconnect later.',
+  '- **node**: it changes only the node that receives the command.',
+  '- **start**: it is refused, because the directive is read only at startup.',
   '',
-  '**A value set mesh-wide by `CONFIG SET` overrides the file**, the environment and the flags of every node, even after',
-  'a restart. **The exception is a value that has changed in the configuration since**: the node that restarts with it uses it, and',
-  'so do nodes that join with the same value. Until a directive is set by `CONFIG SET`, each node follows its own configuration. Without [persistence](disk.md), a restart of all nodes undoes the',
-  'change, and `hypercache doctor` reports each such value. To keep it, change the configuration of each node, or send each one',
-  '`CONFIG REWRITE`, which writes the current values to its file. Each node lowers `maxmemory` to its `memory-cap`.',
+  '| Reply to a mesh-wide change | Meaning |',
+  '|---|---|',
+  '| `OK` | A majority of the nodes that own slots have the change |',
+  '| `-NOREPLICAS` | No majority was reachable within three seconds. Nothing has changed |',
+  '| `-TIMEOUT` | Some nodes have the change, and will propagate it when they reach the others |',
   '',
-  '`OK` means that a majority of the nodes that own slots have the change. Without a reachable majority the reply is `-NOREPLICAS`',
-  'after three seconds, and nothing has changed. After `-TIMEOUT` some nodes have the change, and pass it on when they reach the',
-  'others. Inside `MULTI` the reply does not wait for the other nodes. If two changes are concurrent, the later one wins everywhere.',
+  'Inside `MULTI`, the reply does not wait for other nodes. If two changes are concurrent, the later one wins on all nodes.',
+  'Each node limits `maxmemory` to its own `memory-cap`.',
   '',
-  'Some directives must have the same value on every node, and are marked accordingly. If they differ, `hypercache status` reports them.',
+  '### Precedence after a restart',
+  '',
+  'Each node follows its own configuration until a directive is changed with `CONFIG SET`. From then on, **the mesh-wide value',
+  'overrides files, environment variables and flags**, even after a node restarts.',
+  '',
+  '**The exception is a value that you edit in the configuration afterwards.** A node that restarts with the edited value uses',
+  'it, and so do nodes that join with the same value.',
+  '',
+  'Without [persistence](../operations/persistence.md), runtime changes are lost when all nodes stop, and `hypercache doctor`',
+  'reports the affected values. To keep them, update each configuration file, or send `CONFIG REWRITE` to each node.',
 ]
 
 /** The text of docs/reference/configuration.md. */
@@ -111,38 +166,41 @@ export function configurationPage(): string {
   const page = [
     '# Configuration',
     '',
-    'This page is generated from the tables in `src/config/`; `test/unit/config` fails when they differ.',
+    '<!-- Generated by src/config/describe.ts. Do not edit. -->',
     '',
-    'A directive is given as a flag (`--maxmemory 1gb` or `--maxmemory=1gb`), as an environment variable',
-    '(`HYPERCACHE_MAXMEMORY=1gb`, dashes become underscores) or as a line of a file in the style of `redis.conf`',
-    '(`maxmemory 1gb`; name the file with `--config file`, `HYPERCACHE_CONFIG` or as the first argument after `start`).',
-    'Flags override the environment, which overrides the file, which overrides the defaults.',
+    '## Essential directives',
     '',
-    'Memory: `1k` is 1000 bytes, `1kb` is 1024; `m`, `mb`, `g`, `gb` likewise. In a file, `include other.conf` reads',
-    'another file at that position, `#` begins a comment, and a directive may be set only once per file (an included',
-    'file may be overridden). An unknown directive is an error that suggests the nearest known name. `CONFIG GET` returns',
-    `\`(hidden)\` for a password that is set.`,
+    'As in Redis, settings are called directives. Start with these 15, and leave [the rest](#all-directives) at their defaults',
+    'until you need them. For a complete file, see [Deploying on three machines](../getting-started/three-machines.md).',
+    '',
+    '| Directive | Default | Purpose |',
+    '|---|---|---|',
+    ...essentialRows(),
+    '',
+    ...SYNTAX,
     '',
     ...CHANGES,
     '',
-    '## Directives',
+    '## All directives',
     '',
-    '| Name | Value | Default | Changed | Meaning |',
+    'Some directives must have the same value on every node, as noted below. `hypercache status` reports any mismatch.',
+    '',
+    '| Directive | Type | Default | Scope | Description |',
     '|---|---|---|---|---|',
     ...directives.filter((directive) => supportLevel(directive) === 'used').map(formatTableRow),
     '',
-    '## Accepted for compatibility',
+    '## Ignored Redis directives',
     '',
-    'These may be in a file that comes from Redis. `CONFIG GET` returns their value, and they have no effect; a value',
-    'other than the default is logged once at start.',
+    'These directives are accepted so that you can reuse a `redis.conf`, but have no effect. `CONFIG GET` returns their values,',
+    'and non-default values are logged once at startup.',
     '',
     ...acceptedLines(),
     '',
-    '## Refused',
+    '## Unsupported Redis directives',
     '',
-    'It would be dangerous to ignore these, so any value but the default is an error.',
+    'Ignoring these directives would be unsafe, so any non-default value is an error.',
     '',
-    '| Name | Why |',
+    '| Directive | Reason |',
     '|---|---|',
     ...directives
       .filter((directive) => supportLevel(directive) === 'refused')

@@ -13,12 +13,10 @@ import { directives, findDirective } from '../../src/config/directives.ts'
 import { ENDPOINTS } from '../../src/http/rest/endpoints.ts'
 import { STREAM_PATH } from '../../src/http/rest/event-streams.ts'
 import { ROUTES } from '../../src/http/routes.ts'
+import { GUIDES } from '../support/guides.ts'
 import { filesBelow, readText } from '../support/repository.ts'
 
-const PAGES = [
-  'README.md',
-  ...['docs/clients', 'docs/operations', 'examples'].flatMap((folder) => filesBelow(folder, '.md')),
-]
+const PAGES = [...GUIDES, ...filesBelow('examples', '.md')]
 const read = (file: string): string => readFileSync(new URL(`../../${file}`, import.meta.url), 'utf8')
 
 /** Sub-commands that the pages name to say that they are missing. */
@@ -103,7 +101,7 @@ test('no document or example prints a secret, or fetches the package by a name t
 
 test('some code reads each directive that the documents give an effect', () => {
   const code = filesBelow('src', '.ts')
-    .filter((file) => !file.endsWith('-rows.ts'))
+    .filter((file) => !file.endsWith('-directives.ts'))
     .map(readText)
     .join()
   const names = directives.filter((row) => supportLevel(row) === 'used').map(({ name }) => name)

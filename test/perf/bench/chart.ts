@@ -57,12 +57,12 @@ export function chartOf(all: readonly Series[]): string {
   })
   return [
     `<svg xmlns="http://www.w3.org/2000/svg" width="${WIDTH}" height="${HEIGHT}" viewBox="0 0 ${WIDTH} ${HEIGHT}" font-family="sans-serif" font-size="12" fill="#222">`,
-    '<title>The speed of the mesh beside Redis and Valkey</title>',
+    '<title>Throughput compared with Redis and Valkey</title>',
     box(0, 0, WIDTH, HEIGHT, '#fff'),
     text(
       MARGIN,
       22,
-      'Requests per second, divided by those of Redis. Each side has three copies.',
+      `Throughput relative to Redis (three copies each, Node.js ${process.versions.node.split('.')[0]})`,
       'font-weight="bold"',
     ),
     ...legend(),

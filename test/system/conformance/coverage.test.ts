@@ -120,7 +120,7 @@ test('every unsupported redis-server 7.0 command is documented as missing', {
   )
   socket.destroy()
   const page = readFileSync(new URL('../../../docs/reference/redis-compatibility.md', here), 'utf8')
-  const section = /## Commands that are missing(.*?)\n## /s.exec(page)![1]!
+  const section = /## Unsupported commands(.*?)\n## /s.exec(page)![1]!
   const named = [...section.matchAll(/^\| (`.*?) \|/gm)].flatMap(([, cell]) =>
     cell!.toLowerCase().replaceAll('`', '').split(', '),
   )

@@ -18,11 +18,11 @@ export interface Framework {
 }
 
 const PROGRAMS_DIR = fileURLToPath(new URL('programs/', import.meta.url))
+export const PYTHON = process.env.HYPERCACHE_PYTHON ?? 'python3'
 
 function inPython(title: string, name: string, module = name): Framework {
-  const command = process.env.HYPERCACHE_PYTHON ?? 'python3'
   const probe = ['-c', `import importlib.util as u; assert u.find_spec('${module}') and u.find_spec('redis')`]
-  return { title, command, file: `with_${name}.py`, probe }
+  return { title, command: PYTHON, file: `with_${name}.py`, probe }
 }
 
 export const CELERY = inPython('Celery', 'celery')
@@ -43,7 +43,7 @@ export const FRAMEWORKS: readonly Framework[] = [
 ]
 
 /** Returns the reason to skip the framework's tests, or false if it is installed. */
-export function skipReason({ command, probe, title }: Framework): string | false {
+export function skipReason({ command, probe, title }: Omit<Framework, 'file'>): string | false {
   return spawnSync(command, probe).status !== 0 && `${title} is not installed`
 }
 

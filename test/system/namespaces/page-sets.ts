@@ -1,21 +1,31 @@
 /*
  * Runs every command and program in a set of documentation pages, inside network namespaces. The pages are split across
  * several test files, because together they exceed one job's time limit on a slow machine.
- * HYPERCACHE_PAGES=trouble/slow,nodes selects pages.
+ * HYPERCACHE_PAGES=high-latency,scaling selects pages.
  */
 import type { TestContext } from 'node:test'
+import { GUIDES } from '../../support/guides.ts'
 import type { NodeLocation } from '../../support/mesh-processes.ts'
 import { hasRealRedis } from '../../support/real-redis.ts'
-import { filesBelow, readText } from '../../support/repository.ts'
+import { readText } from '../../support/repository.ts'
 import { namespacesFor } from './namespaces.ts'
 import { copyOfTree, PageRunner, removeTree } from './page-runner.ts'
 
 export const PAGE_SET_TIMEOUT_MS = 1_200_000
 const MACHINES = 3
-const TROUBLESHOOTING = filesBelow('docs/troubleshooting', '.md')
+const guidesAt = (...prefixes: string[]): string[] =>
+  prefixes.flatMap((prefix) => GUIDES.filter((file) => file.startsWith(prefix)))
+const USERS = guidesAt(
+  'README.md',
+  'docs/getting-started/README.md',
+  'docs/getting-started/installation.md',
+  'docs/consistency.md',
+  'docs/clients/',
+)
+const TROUBLESHOOTING = guidesAt('docs/troubleshooting/')
 export const PAGE_SETS = {
-  users: ['README.md', ...filesBelow('docs/clients', '.md')],
-  operators: filesBelow('docs/operations', '.md').filter((file) => !TROUBLESHOOTING.includes(file)),
+  users: USERS,
+  operators: GUIDES.filter((file) => !USERS.includes(file) && !TROUBLESHOOTING.includes(file)),
   troubleshooting: TROUBLESHOOTING,
 }
 const WANTED = (process.env.HYPERCACHE_PAGES ?? '').split(',')

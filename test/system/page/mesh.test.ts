@@ -25,7 +25,9 @@ async function use(member: MeshMember, signal: AbortSignal): Promise<void> {
   client.destroy()
 }
 
-test('the overview of a default mesh shows one primary and two replicas', { timeout: 600_000 }, async (context) => {
+test('the overview of a default mesh shows one primary and two replicas', {
+  timeout: 600_000,
+}, async (context) => {
   const browser = await browserFor(context)
   if (browser === undefined) return
   const mesh = await MeshProcesses.start(3, ['--maxmemory', '256mb'])
@@ -36,7 +38,8 @@ test('the overview of a default mesh shows one primary and two replicas', { time
   try {
     const [primary, ...replicas] = await mesh.byRank()
     await shows(page, rowOf(primary!.name), /1,000 keys100 % of slots\s+1,000 keys100 % of slots/)
-    for (const { name } of replicas) await shows(page, rowOf(name), /keys0 % of slots\s+1,000 keys100 % of slots/)
+    for (const { name } of replicas)
+      await shows(page, rowOf(name), /keys0 % of slots\s+1,000 keys100 % of slots/)
     // Let the charts fill before taking the README's screenshot.
     if (process.env.UPDATE_DOCS) await sleep(60_000)
     await screenshot(page, 'page', true)

@@ -9,17 +9,17 @@ import { deprecationOf } from '../../../src/commands/documentation/command-tips.
 
 const TITLES: readonly (readonly [group: Group, title: string])[] = [
   ['string', 'Strings'],
-  ['bitmap', 'Bits'],
+  ['bitmap', 'Bitmaps'],
   ['hash', 'Hashes'],
   ['list', 'Lists'],
   ['set', 'Sets'],
   ['sorted-set', 'Sorted sets'],
   ['stream', 'Streams'],
   ['hyperloglog', 'HyperLogLogs'],
-  ['geo', 'Geo'],
+  ['geo', 'Geospatial indexes'],
   ['json', 'JSON'],
   ['generic', 'Keys'],
-  ['pubsub', 'Publish and subscribe'],
+  ['pubsub', 'Pub/Sub'],
   ['transactions', 'Transactions'],
   ['scripting', 'Scripts and functions'],
   ['connection', 'Connections'],
@@ -29,18 +29,20 @@ const TITLES: readonly (readonly [group: Group, title: string])[] = [
 
 export function commandsPage(table: CommandTable): string {
   const lines = [
-    '# Commands',
+    '# Command reference',
     '',
-    'This page is generated from the tables in `src/commands/`; `test/unit/commands/docs.test.ts` fails when they differ.',
+    '<!-- Generated from the definitions in src/commands. Do not edit. -->',
     '',
-    'Commands answer as Redis 7.0.15 answers them, and newer ones as [Valkey 9 or Redis 8](redis-compatibility.md). "Since" is the version of Redis that brought',
-    'the command; of MESH, which is ours, the version of HyperCache. How to add a command is told in',
-    '[adding-a-command.md](../inside/adding-a-command.md).',
+    'This page lists every supported command. Replies match Redis 7.0.15, or Valkey 9 and Redis 8 for newer commands. See',
+    '[Redis compatibility](redis-compatibility.md) for differences and unsupported commands.',
+    '',
+    '"Since" is the Redis or Valkey version that introduced the command, or the HyperCache version for `MESH` commands.',
+    'To implement another command, see [Adding a command](../internals/adding-a-command.md).',
   ]
   for (const [group, title] of TITLES) {
     const rows = table.specs.filter((spec) => spec.group === group).sort((a, b) => (a.name < b.name ? -1 : 1))
     if (rows.length === 0) continue
-    lines.push('', `## ${title}`, '', '| Command | What it does | Cost | Since |', '|---|---|---|---|')
+    lines.push('', `## ${title}`, '', '| Command | Description | Complexity | Since |', '|---|---|---|---|')
     for (const spec of rows) lines.push(...linesOf(spec))
   }
   return `${lines.join('\n')}\n`
@@ -57,8 +59,7 @@ function lineOf(spec: CommandSpec): string {
   const commandName = spec.fullName.toUpperCase().replace('|', ' ')
   const call = spec.syntax === '' ? commandName : `${commandName} ${spec.syntax}`
   const replaced = deprecationOf(spec.fullName)?.replacedBy.replace('`!GET`', '`GET`')
-  const summary =
-    replaced === undefined ? spec.summary : `${spec.summary}. Kept for old clients: use ${replaced}`
+  const summary = replaced === undefined ? spec.summary : `${spec.summary}. Deprecated: use ${replaced}`
   return `| \`${call.replaceAll('|', '\\|')}\` | ${cell(summary)} | ${cell(spec.complexity)} | ${spec.since} |`
 }
 

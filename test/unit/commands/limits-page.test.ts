@@ -1,5 +1,5 @@
 /*
- * Checks that docs/reference/limits.md matches the code and names a test that hits each limit.
+ * Checks that docs/reference/limits.md matches the code and that a test hits each limit.
  *
  * Mesh limits are read from a real node. Limits common to all nodes and gossip limits are listed here with their
  * constants. `UPDATE_DOCS=1` regenerates the page.
@@ -34,384 +34,393 @@ const PAGE = new URL('../../../docs/reference/limits.md', import.meta.url)
 const MARKS = ['<!-- limits -->', '<!-- end of limits -->'] as const
 const ROOT = new URL('../../../', import.meta.url)
 
-type Reached = readonly [file: string, title: string]
+type TestReference = readonly [file: string, title: string]
 
 /** Maps each MESH LIMITS entry to the test that hits it. */
-const REACHED: Readonly<Record<string, Reached>> = {
-  'evaluated-scripts': ['scripting/limits', 'scripts of EVAL are evicted, and loaded scripts stay'],
-  'loaded-scripts-bytes': ['scripting/limits', 'loading is refused above script-cache-limit'],
-  'function-libraries-bytes': ['scripting/limits', 'loading is refused above script-cache-limit'],
-  'long-script-held-bytes': ['scripting/limits', 'a pause reports when it is full'],
-  'refused-scripts': ['scripting/limits', 'the list of refused scripts drops the oldest'],
-  snapshots: ['node/snapshots', 'a fifth snapshot is refused, and snapshots that nobody reads are dropped'],
+const MESH_LIMIT_TESTS: Readonly<Record<string, TestReference>> = {
+  'evaluated-scripts': ['unit/scripting/limits', 'scripts of EVAL are evicted, and loaded scripts stay'],
+  'loaded-scripts-bytes': ['unit/scripting/limits', 'loading is refused above script-cache-limit'],
+  'function-libraries-bytes': ['unit/scripting/limits', 'loading is refused above script-cache-limit'],
+  'long-script-held-bytes': ['unit/scripting/limits', 'a pause reports when it is full'],
+  'refused-scripts': ['unit/scripting/limits', 'the list of refused scripts drops the oldest'],
+  snapshots: [
+    'unit/node/snapshots',
+    'a fifth snapshot is refused, and snapshots that nobody reads are dropped',
+  ],
   'snapshot-bytes': [
-    'node/snapshots',
-    'a snapshot fails and frees its memory when the old values exceed the limit, and writes go on',
+    'unit/node/snapshots',
+    'a snapshot fails and frees its memory when preserved old values exceed the limit, and writes continue',
   ],
   'parked-requests': [
-    'routing/parking',
-    'a request above the limit is refused and counted, and a free place is used again',
+    'unit/routing/parking',
+    'a request over the limit is refused and counted, and freed capacity is reused',
   ],
   'parked-bytes': [
-    'routing/parking',
+    'unit/routing/parking',
     'the bytes of all parked requests are limited, but a single long one is always accepted',
   ],
   forwards: [
-    'routing/forwards',
-    'forwarded requests are counted until their replies arrive, and above the limit there is no room',
+    'unit/routing/forwards',
+    'forwarded requests count against the limit until their replies arrive',
   ],
   'forward-bytes': [
-    'routing/forwards',
-    'the bytes of forwarded requests are counted as well, also while they wait for a retry',
+    'unit/routing/forwards',
+    'the bytes of forwarded requests are also counted, including while they await a retry',
   ],
   'forward-long-bytes': [
-    'routing/deferred-replies',
-    'a client that sends much to another node waits for it, and without room other clients wait too',
+    'unit/routing/deferred-replies',
+    'backpressure applies to a client that forwards heavily, and to other clients once capacity runs out',
   ],
   'deferred-replies-bytes': [
-    'routing/deferred-replies',
-    'when too many replies wait, reads run again once their replies are fetched',
+    'unit/routing/deferred-replies',
+    'when the reply backlog is full, reads are rerun when their replies are fetched',
   ],
   'fetched-replies-bytes': [
-    'routing/deferred-replies',
-    'long replies wait for room at the node of their clients, and short ones do not',
+    'unit/routing/deferred-replies',
+    'large replies wait for buffer space at the coordinator, and small ones do not',
   ],
   'waits-elsewhere': [
-    'routing/blocking-requests',
+    'unit/routing/blocking-requests',
     "blocking requests above the limits are refused, at the client's node and at the primary",
   ],
   'waits-served-per-peer': [
-    'routing/blocking-requests',
+    'unit/routing/blocking-requests',
     "blocking requests above the limits are refused, at the client's node and at the primary",
   ],
-  'undelivered-pop-bytes': ['simulation/one-redis', 'elements are put back only up to a limit of bytes'],
+  'undelivered-pop-bytes': ['simulation/single-primary', 'elements are restored only up to a byte limit'],
   'uncommitted-keys': [
     'simulation/atomic-writes',
-    'beyond the limit of uncommitted keys half of a transfer can last, and both checks of the bank notice',
+    'over the uncommitted key limit a partial transfer can persist, and both bank checks detect it',
   ],
   'waiting-batch-bytes': [
     'simulation/atomic-writes',
-    'writes are still confirmed when a tail is too long for a frame, or too many batches wait',
+    'writes still commit when a tail is too large for a frame or too many batches are pending',
   ],
-  'link-output-bytes': ['transport/link', 'output for a peer that does not read is limited'],
+  'link-output-bytes': ['unit/transport/link', 'output for a peer that does not read is limited'],
   'message-bytes-per-peer': [
-    'routing/message-queues',
+    'unit/routing/message-queues',
     'the queue for one node is limited, and further messages are dropped',
   ],
   'remote-subscriptions-bytes': [
     'simulation/observers',
     'the counts of other nodes are limited, and keyspace events still reach their subscribers',
   ],
-  'link-asks': ['transport/link', 'the number and the bytes of open requests are limited'],
-  links: ['transport/pool', 'the numbers of unknown nodes and of links are limited'],
-  strangers: ['transport/pool', 'the numbers of unknown nodes and of links are limited'],
+  'link-asks': ['unit/transport/link', 'pending requests are limited in count and bytes'],
+  links: ['unit/transport/pool', 'the numbers of unknown nodes and of links are limited'],
+  strangers: ['unit/transport/pool', 'the numbers of unknown nodes and of links are limited'],
   'unconfirmed-bytes-per-peer': [
-    'replication/batches',
-    'a replica that confirms nothing gets hints instead of more bytes',
+    'unit/replication/batches',
+    'a replica that acks nothing gets hints instead of more data',
   ],
-  hints: ['replication/hinted-handoff', 'hints above the limits of all owners together are dropped as well'],
-  'hint-bytes': [
-    'replication/hinted-handoff',
-    'hints above the limits of all owners together are dropped as well',
-  ],
+  hints: ['unit/replication/hinted-handoff', 'hints over the global limits are also dropped'],
+  'hint-bytes': ['unit/replication/hinted-handoff', 'hints over the global limits are also dropped'],
   pulls: [
-    'replication/replica',
+    'unit/replication/replica',
     'above its limits the replica refuses effects, or reports whole batches as lost',
   ],
   'effects-waiting-for-pulls': [
-    'replication/replica',
+    'unit/replication/replica',
     'above its limits the replica refuses effects, or reports whole batches as lost',
   ],
   'replies-waiting-for-read-index': [
-    'routing/read-index',
-    'replies above the limit are refused at once, and their commands run again when there is room',
+    'unit/routing/read-index',
+    'replies over the limit are refused immediately, and their commands are rerun when capacity is available',
   ],
   'keys-in-doubt': [
-    'replication/unconfirmed-writes',
-    'above the limit of keys the outcome is unknown at once',
+    'unit/replication/uncommitted-writes',
+    'over the key limit, the outcome is immediately unknown',
   ],
   'scrub-unresolved': ['simulation/scrub', 'the keys that are remembered, listed and saved are limited'],
   'repair-queue': [
-    'replication/slot-recovery',
-    'the queue of pushes is limited, and a push that does not fit is made when it is offered again',
+    'unit/replication/slot-recovery',
+    'the push queue is bounded, and a rejected push succeeds when retried',
   ],
   tombstones: [
-    'store/tombstones',
+    'unit/store/tombstones',
     'above the limit of count or bytes the oldest tombstones are purged and counted',
   ],
   'tombstone-bytes': [
-    'store/tombstones',
+    'unit/store/tombstones',
     'above the limit of count or bytes the oldest tombstones are purged and counted',
   ],
-  'open-spans': ['tracing/faults', 'above the limit of open spans, requests are served without spans'],
+  'open-spans': ['system/tracing/faults', 'above the limit of open spans, requests are served without spans'],
   'gossip-members': [
-    'gossip/swim-limits',
-    'a full list of members refuses and counts new ones; an eviction makes room',
+    'unit/gossip/swim-limits',
+    'a full member list rejects and counts new members until an eviction frees capacity',
   ],
   'edge-nodes': [
     'simulation/edge-nodes',
     'edge nodes beyond the limit are refused, and data nodes still join',
   ],
-  'edge-input-bytes': ['simulation/edge-keys', 'the incomplete frames of all edge nodes have a common limit'],
-  'gossip-rumours': ['gossip/swim-limits', 'the queue of broadcasts is limited and counts what it drops'],
+  'edge-input-bytes': ['simulation/edge-keys', 'incomplete frames from all edge nodes share one limit'],
+  'gossip-rumours': ['unit/gossip/swim-limits', 'the broadcast queue is bounded and counts dropped entries'],
 }
 
 const CONNECTION = defaultConnectionLimits()
-const CALLED_AND_REMEMBERED: Reached = [
+const DISCOVERY_LIMITS_TEST: TestReference = [
   'simulation/restarts',
-  'the addresses that a node calls, and the nodes of other meshes that it remembers, are limited',
+  'the number of beacon addresses and of tracked nodes from other meshes is bounded',
 ]
 
 /** Limits that apply to every node, in addition to those in MESH LIMITS. */
-const OTHERS: readonly (readonly [name: string, most: number | string, beyond: string, ...Reached])[] = [
+const OTHERS: readonly (readonly [name: string, most: number | string, beyond: string, ...TestReference])[] =
   [
-    'clients',
-    '`maxclients`',
-    'told so and closed',
-    'resp/server',
-    'a client above the limit gets an error, and one after a disconnect is accepted',
-  ],
-  [
-    'output of a client',
-    '`client-output-buffer-limit`',
-    'closed',
-    'resp/server',
-    'clients that never read cost no more than the output limit',
-  ],
-  [
-    'output of a client that may still grow while it is served',
-    CONNECTION.outputPauseBytes,
-    'its requests wait',
-    'resp/connection',
-    'a connection whose output is not read stops, and continues when the output drains',
-  ],
-  [
-    'minutes in which a client takes nothing of its output',
-    CONNECTION.stuckOutputMs / 60_000,
-    'closed',
-    'resp/connection',
-    'a client that reads nothing of much output for a minute is disconnected, a slow reader is not',
-  ],
-  [
-    'reply to a command that only reads',
-    '`proto-max-reply-len`',
-    'stopped while it is built, and told so',
-    'routing/long-requests',
-    'a read command is stopped when its reply grows too long, on any node; a pop is not',
-  ],
-  [
-    'memory that a command, transaction or script allocates',
-    '`request-memory-limit`',
-    'refused; a mesh rolls back the earlier writes of a transaction or script',
-    'commands/request-budget',
-    'no command exceeds the limits with huge offsets and counts or repeated arguments, alone or repeated',
-  ],
-  [
-    'effects or replies of the requests in one forwarded frame',
-    '`request-memory-limit`',
-    'further writes of the frame are refused with -TRYAGAIN',
-    'routing/long-requests',
-    'writes of a forwarded pipeline are refused once the earlier ones have used up the budget',
-  ],
-  [
-    'size of a collection',
-    '`collection-size-limit`',
-    'refused',
-    'commands/collection-limit',
-    'every way to grow a collection is refused before its encoding is too long for a frame',
-  ],
-  [
-    'subscriptions of a client',
-    SUBSCRIPTIONS_MAX,
-    'refused',
-    'session/pub-sub',
-    'the subscriptions of one client are limited',
-  ],
-  [
-    'queue of a transaction',
-    '`client-query-buffer-limit`',
-    'refused, and EXEC says so',
-    'session/transaction',
-    'a transaction above the size limit is refused, with an error at EXEC',
-  ],
-  [
-    'keys that clients track',
-    '`tracking-table-max-keys`',
-    'the oldest is invalidated',
-    'simulation/tracking',
-    'a full table invalidates its oldest key',
-  ],
-  [
-    'prefixes that a client tracks',
-    PREFIXES_MAX,
-    'refused',
-    'simulation/tracking',
-    'the number and the length of prefixes are limited',
-  ],
-  [
-    'bytes of unread invalidations',
-    UNREAD_BYTES_MAX,
-    'closed',
-    'client/near-cache',
-    'a client that never reads its invalidations is disconnected, and the writer goes on',
-  ],
-  [
-    'bytes of a JSON document',
-    JSON_BYTES_MAX,
-    'refused',
-    'commands/json',
-    'a document that is too deep or too large is refused, and changes nothing',
-  ],
-  [
-    'bytes of changes that wait for the disk',
-    BACKLOG_BYTES_MAX,
-    'refused with -MISCONF',
-    'simulation/disk',
-    'writes are refused while too many changes wait for the disk',
-  ],
-  [
-    'slow log',
-    new SlowLog().entriesMax,
-    'the oldest goes',
-    'session/slow-log',
-    'a smaller limit applies with the next entry',
-  ],
-  ['points of the history', POINTS_MAX, 'the oldest goes', 'session/history', 'the history keeps one hour'],
-  [
-    'keys that `top` counts calls for',
-    HOT_KEYS_MAX,
-    'the colder half goes',
-    'session/hot-keys',
-    'above the limit the colder half of the keys is dropped',
-  ],
-  [
-    'prefixes that `top` counts apart',
-    SIZED_PREFIXES_MAX,
-    'counted together',
-    'management/top',
-    'keys with a prefix above the limit are counted together',
-  ],
-  ['kinds of latency events', 64, 'not kept', 'session/latency-monitor', 'the number of events is limited'],
-  [
-    'kinds of errors counted apart',
-    128,
-    'counted together',
-    'session/statistics',
-    'the number of error types with separate counters is limited',
-  ],
-  [
-    'bytes of buffers kept for long values',
-    pooledBytesMax,
-    'left to the collector',
-    'resp/large-buffers',
-    'kept buffers are limited in bytes, and small ones are not kept',
-  ],
-  [
-    'buffers kept for long values',
-    pooledCountMax,
-    'left to the collector',
-    'resp/large-buffers',
-    'kept buffers are limited in number',
-  ],
-  [
-    'keys that a read repair compares',
-    4096,
-    'left to the next read',
-    'replication/read-repair',
-    'keys above the limit are repaired at the next read',
-  ],
-  [
-    'hints for one owner',
-    1_000_000,
-    'dropped: its slots are compared when it is back',
-    'replication/hinted-handoff',
-    'hints above the limits of one owner are dropped and counted, and a repair replaces them',
-  ],
-  [
-    'exceptions told to one sender',
-    1024,
-    'told more coarsely, never left out',
-    'replication/replica',
-    'exceptions above the limit are reported for larger ranges, never omitted',
-  ],
-  [
-    'asks of a peer that are owed an answer',
-    8192,
-    'refused as not done',
-    'transport/link',
-    'requests above the limit of open replies fail, and so do replies that the peer does not read',
-  ],
-  [
-    'peers whose frames are taken in order',
-    new FrameOrder(() => true).limits.peersMax,
-    'the first that has no link is forgotten',
-    'routing/frame-order',
-    'above the limit of remembered peers the first one without a link is forgotten',
-  ],
-  [
-    'links that have not said who they are',
-    defaultPoolLimits().handshakes.countMax,
-    'the one that has been silent longest makes room',
-    'transport/tcp',
-    'silent connections never keep a node out, however many there are',
-  ],
-  [
-    'members that have left, remembered',
-    LAN_CONFIG.departedMax,
-    'the oldest is forgotten',
-    'gossip/swim-limits',
-    'the memory of evicted members is limited and counts what it forgets',
-  ],
-  [
-    'probes in flight',
-    LAN_CONFIG.probesMax,
-    'not begun',
-    'gossip/swim-limits',
-    'probes in flight are limited',
-  ],
-  [
-    'pings on behalf of others',
-    LAN_CONFIG.relaysMax,
-    'refused',
-    'gossip/swim-limits',
-    'pings on behalf of others are limited, and finished ones make room',
-  ],
-  ['seeds', SEEDS_MAX, 'ignored', 'gossip/swim-limits', 'seeds are limited'],
-  ['addresses of missing nodes that are called', BEACON_TARGETS_MAX, 'not called', ...CALLED_AND_REMEMBERED],
-  ['nodes of other meshes, remembered', FOREIGN_NODES_MAX, 'not listed', ...CALLED_AND_REMEMBERED],
-  [
-    'forgotten nodes whose return is reported',
-    FORGOTTEN_MAX,
-    'the oldest is dropped',
-    'simulation/bootstrap',
-    'only the latest forgotten nodes are watched',
-  ],
-  [
-    'former members whose configuration is remembered, per directive',
-    FORMER_RECORDS_MAX,
-    'the oldest is dropped',
-    'simulation/config-precedence',
-    'the records of nodes that are no longer members are limited',
-  ],
-]
+    [
+      'client connections',
+      '`maxclients`',
+      'the new connection receives an error and is closed',
+      'unit/resp/server',
+      'a client above the limit gets an error, and one after a disconnect is accepted',
+    ],
+    [
+      'output buffer per client',
+      '`client-output-buffer-limit`',
+      'the connection is closed',
+      'unit/resp/server',
+      'clients that never read cost no more than the output limit',
+    ],
+    [
+      'buffered output bytes per client before backpressure',
+      CONNECTION.outputPauseBytes,
+      'request processing pauses for that client',
+      'unit/resp/connection',
+      'a connection whose output is not read stops, and continues when the output drains',
+    ],
+    [
+      'minutes that a client can leave a large output buffer unread',
+      CONNECTION.stuckOutputMs / 60_000,
+      'the connection is closed',
+      'unit/resp/connection',
+      'a client that leaves a large backlog unread for a minute is disconnected, but a slow reader is not',
+    ],
+    [
+      'reply size of a read-only command',
+      '`proto-max-reply-len`',
+      'the command is aborted with an error',
+      'unit/routing/long-requests',
+      'a read command is stopped when its reply grows too long, on any node; a pop is not',
+    ],
+    [
+      'memory that a command, transaction or script allocates',
+      '`request-memory-limit`',
+      'refused; a mesh rolls back the earlier writes of a transaction or script',
+      'unit/commands/request-budget',
+      'no command exceeds the limits with huge offsets and counts or repeated arguments, alone or repeated',
+    ],
+    [
+      'effects or replies of the requests in one forwarded frame',
+      '`request-memory-limit`',
+      'further writes of the frame are refused with -TRYAGAIN',
+      'unit/routing/long-requests',
+      'writes of a forwarded pipeline are refused once the earlier ones have used up the budget',
+    ],
+    [
+      'size of a collection',
+      '`collection-size-limit`',
+      'refused',
+      'unit/commands/collection-limit',
+      'every way to grow a collection is refused before its encoding is too long for a frame',
+    ],
+    [
+      'subscriptions per client',
+      SUBSCRIPTIONS_MAX,
+      'refused',
+      'unit/session/pub-sub',
+      'the subscriptions of one client are limited',
+    ],
+    [
+      'queued bytes per transaction',
+      '`client-query-buffer-limit`',
+      'the command is refused, and EXEC fails',
+      'unit/session/transaction',
+      'a transaction above the size limit is refused, with an error at EXEC',
+    ],
+    [
+      'keys tracked for client-side caching',
+      '`tracking-table-max-keys`',
+      'the oldest is invalidated',
+      'simulation/tracking',
+      'a full table invalidates its oldest key',
+    ],
+    [
+      'tracked prefixes per client',
+      PREFIXES_MAX,
+      'refused',
+      'simulation/tracking',
+      'the number and the length of prefixes are limited',
+    ],
+    [
+      'bytes of unread invalidations',
+      UNREAD_BYTES_MAX,
+      'the connection is closed',
+      'system/client/near-cache',
+      'a client that never reads its invalidations is disconnected, and the writer is unaffected',
+    ],
+    [
+      'bytes of a JSON document',
+      JSON_BYTES_MAX,
+      'refused',
+      'unit/commands/json',
+      'a document that is too deep or too large is refused, and changes nothing',
+    ],
+    [
+      'bytes waiting to be written to disk',
+      BACKLOG_BYTES_MAX,
+      'refused with -MISCONF',
+      'simulation/disk',
+      'writes are refused while too many changes wait for the disk',
+    ],
+    [
+      'slow log entries',
+      new SlowLog().entriesMax,
+      'the oldest is dropped',
+      'unit/stats/slow-log',
+      'a smaller limit applies with the next entry',
+    ],
+    [
+      'data points in the metrics history',
+      POINTS_MAX,
+      'the oldest is dropped',
+      'unit/stats/history',
+      'the history keeps one hour',
+    ],
+    [
+      'hot keys tracked by `top`',
+      HOT_KEYS_MAX,
+      'the less frequently used half is dropped',
+      'unit/stats/hot-keys',
+      'above the limit the colder half of the keys is dropped',
+    ],
+    [
+      'key prefixes tracked by `top`',
+      SIZED_PREFIXES_MAX,
+      'the rest are aggregated',
+      'system/management/top',
+      'prefixes beyond the limit are aggregated',
+    ],
+    [
+      'latency event types',
+      64,
+      'not recorded',
+      'unit/stats/latency-monitor',
+      'the number of events is limited',
+    ],
+    [
+      'error types with their own counter',
+      128,
+      'the rest are aggregated',
+      'unit/stats/statistics',
+      'the number of error types with separate counters is limited',
+    ],
+    [
+      'bytes in the large-buffer pool',
+      pooledBytesMax,
+      'extra buffers are garbage-collected',
+      'unit/resp/large-buffers',
+      'the pool has a byte limit and does not retain small buffers',
+    ],
+    [
+      'buffers in the large-buffer pool',
+      pooledCountMax,
+      'extra buffers are garbage-collected',
+      'unit/resp/large-buffers',
+      'the pool has a limit on the number of buffers',
+    ],
+    [
+      'keys pending read repair',
+      4096,
+      'repair is deferred to the next read',
+      'unit/replication/read-repair',
+      'keys above the limit are repaired at the next read',
+    ],
+    [
+      'hints per node',
+      1_000_000,
+      'dropped; anti-entropy repairs the node when it returns',
+      'unit/replication/hinted-handoff',
+      'hints over the per-owner limits are dropped and counted, and a repair replaces them',
+    ],
+    [
+      'unapplied writes that a replica reports individually to one primary',
+      1024,
+      'reported as larger ranges, never omitted',
+      'unit/replication/replica',
+      'acknowledgment exceptions over the limit are merged into larger ranges, never omitted',
+    ],
+    [
+      'pending incoming requests per peer',
+      8192,
+      'refused without being executed',
+      'unit/transport/link',
+      'requests over the pending reply limit fail, as do replies that the peer does not read',
+    ],
+    [
+      'peers tracked for frame ordering',
+      new FrameOrder(() => true).limits.peersMax,
+      'the first disconnected peer is dropped',
+      'unit/routing/frame-order',
+      'over the limit of tracked peers, the first disconnected one is evicted',
+    ],
+    [
+      'peer connections with an incomplete handshake',
+      defaultPoolLimits().handshakes.countMax,
+      'the longest-idle connection is closed',
+      'unit/transport/tcp',
+      'silent connections never keep a node out, however many there are',
+    ],
+    [
+      'records of departed members',
+      LAN_CONFIG.departedMax,
+      'the oldest is dropped',
+      'unit/gossip/swim-limits',
+      'the evicted member history is bounded and counts dropped entries',
+    ],
+    [
+      'probes in flight',
+      LAN_CONFIG.probesMax,
+      'the probe is skipped',
+      'unit/gossip/swim-limits',
+      'probes in flight are limited',
+    ],
+    [
+      'indirect probes relayed for peers',
+      LAN_CONFIG.relaysMax,
+      'refused',
+      'unit/gossip/swim-limits',
+      'indirect pings are limited, and completed ones free capacity',
+    ],
+    ['seeds', SEEDS_MAX, 'ignored', 'unit/gossip/swim-limits', 'seeds are limited'],
+    ['addresses of missing nodes to contact', BEACON_TARGETS_MAX, 'not contacted', ...DISCOVERY_LIMITS_TEST],
+    ['known nodes of other meshes', FOREIGN_NODES_MAX, 'not listed', ...DISCOVERY_LIMITS_TEST],
+    [
+      'forgotten nodes whose return is reported',
+      FORGOTTEN_MAX,
+      'the oldest is dropped',
+      'simulation/bootstrap',
+      'only the most recently forgotten nodes are tracked',
+    ],
+    [
+      'former members whose configuration is remembered, per directive',
+      FORMER_RECORDS_MAX,
+      'the oldest is dropped',
+      'simulation/config-precedence',
+      'the records of nodes that are no longer members are limited',
+    ],
+  ]
 
-function stat(most: number | string): string {
-  return typeof most === 'string' ? most : most.toLocaleString('en-US')
-}
-
-function rowOf(name: string, most: number | string, beyond: string, [file, title]: Reached): string {
-  return `| ${name} | ${stat(most)} | ${beyond} | [${file}](../../test/${file}.test.ts): ${title} |`
+function rowOf(name: string, limit: number | string, whenExceeded: string): string {
+  return `| ${name} | ${limit.toLocaleString('en-US')} | ${whenExceeded} |`
 }
 
 function table(): string {
   const { nodes } = new DataMesh({ seed: 1, size: 1, replicationFactor: 3, areDatagramsBlocked: false })
   const bounds = limitsOf(nodes[0]!.mesh)
-  assert.deepEqual(bounds.map(({ name }) => name).sort(), Object.keys(REACHED).sort())
+  assert.deepEqual(bounds.map(({ name }) => name).sort(), Object.keys(MESH_LIMIT_TESTS).sort())
   const rows = [
-    ...bounds.map(({ beyond, most, name }) => rowOf(`\`${name}\``, most, beyond, REACHED[name]!)),
-    ...OTHERS.map(([name, most, beyond, ...reached]) => rowOf(name, most, beyond, reached)),
+    ...bounds.map(({ beyond, most, name }) => rowOf(`\`${name}\``, most, beyond)),
+    ...OTHERS.map(([name, most, beyond]) => rowOf(name, most, beyond)),
   ]
-  return `| what | at most | what becomes of more | reached by |\n|---|---|---|---|\n${rows.join('\n')}`
+  return `| Resource | Limit | When exceeded |\n|---|---|---|\n${rows.join('\n')}`
 }
 
 function pageOf(page: string): string {
@@ -426,7 +435,10 @@ test('docs/reference/limits.md matches the code (UPDATE_DOCS=1 writes it)', () =
 })
 
 test('the test named for each limit exists', () => {
-  const reached = [...Object.values(REACHED), ...OTHERS.map(([, , , file, title]) => [file, title] as const)]
+  const reached = [
+    ...Object.values(MESH_LIMIT_TESTS),
+    ...OTHERS.map(([, , , file, title]) => [file, title] as const),
+  ]
   for (const [file, title] of reached) {
     const source = readFileSync(new URL(`test/${file}.test.ts`, ROOT), 'utf8')
     assert.ok(source.includes(title), `${file}: ${title}`)

@@ -26,9 +26,9 @@ import {
   refusedByPeerText,
 } from '../../../src/transport/link-log.ts'
 import { PROTOCOL } from '../../../src/transport/verbs.ts'
-import { filesBelow, ROOT, readText } from '../../support/repository.ts'
+import { GUIDES } from '../../support/guides.ts'
+import { ROOT, readText } from '../../support/repository.ts'
 
-const PAGES = filesBelow('docs/operations', '.md')
 const QUOTING = /^(```\w+ not-run (?:log|reply) )([\w -]+)\n([\s\S]*?)^```$/gm
 const UNKNOWN_PEER = '10.0.0.4'
 
@@ -113,7 +113,7 @@ function quote(name: string): string {
 
 test('log lines and error replies in the docs match the code (UPDATE_DOCS=1 writes them)', () => {
   let count = 0
-  for (const file of PAGES) {
+  for (const file of GUIDES) {
     const page = readText(file)
     const right = page.replace(QUOTING, (_, head: string, names: string) => {
       count++
