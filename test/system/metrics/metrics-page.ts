@@ -2,6 +2,7 @@
  * Generates the monitoring documentation page from the metric definitions. A test compares the output with the
  * checked-in file.
  */
+import { posix } from 'node:path'
 import { meshMetrics } from '../../../src/metrics/mesh-metrics.ts'
 import { METRIC_PREFIX, type Metric } from '../../../src/metrics/metric.ts'
 import { diskMetrics, nodeMetrics } from '../../../src/metrics/node-metrics.ts'
@@ -10,13 +11,13 @@ import { ALERTS, type Alert } from './alert-rules.ts'
 export function metricsPage(): string {
   return `# Monitoring
 
-Five things tell how a mesh is doing:
+Every node exposes health checks and Prometheus metrics on its HTTP port (the client port + 2000). For interactive
+diagnosis, see the [web UI](web-ui.md), [tracing](tracing.md) and [Troubleshooting](../troubleshooting/README.md).
 
-- **[The web page](web-ui.md)** of any node shows the whole mesh.
-- **Health over HTTP**: \`/readyz\` answers 200 when the node serves clients ([HTTP](../use/http.md)). Use it for load balancers and containers.
-- **Metrics** for Prometheus: this page.
-- **Traces** of single requests across the nodes: [tracing](tracing.md).
-- **Commands and the log**, when you look for a cause: [when something is wrong](troubleshooting/README.md).
+## Health checks
+
+\`/readyz\` returns 200 when the node is ready to serve clients. Use it for load balancers and readiness probes, but note
+the [known limitations](high-availability.md#known-limitations). [HTTP](../clients/http.md) describes the other endpoints.
 
 \`\`\`console
 $ curl -s localhost:8379/readyz
@@ -29,8 +30,10 @@ hypercache_dist_ready 1
 
 ## Prometheus
 
-\`GET /metrics\` on the HTTP port (port + 2000) answers in the text format of Prometheus. If the node has a token or a password,
-Prometheus has to send the \`http-metrics-token\`, as here. Otherwise Prometheus has to run on the same machine.
+Scrape \`GET /metrics\` on every node. Each node reports only its own metrics, so aggregate them in your queries.
+
+If the node has a token or password, Prometheus must send the \`http-metrics-token\`, as shown below. Otherwise the
+endpoint accepts only local connections.
 
 \`\`\`yaml not-run prometheus
 scrape_configs:
@@ -40,30 +43,29 @@ scrape_configs:
       - targets: [cache-1:8379, cache-2:8379, cache-3:8379]
 \`\`\`
 
-Each node reports itself. Sums over the mesh are made in Prometheus. All names begin with \`${METRIC_PREFIX}\`, which is left out
-in the tables below.
+## Grafana dashboard
 
-## Dashboard
+In Grafana, choose **Dashboards > New > Import** and upload [dashboard.json](../../examples/monitoring/dashboard.json). It
+shows requests, nodes and replication for one Prometheus job. Its queries are tested, but it has not been tried in Grafana.
 
-In Grafana, choose Dashboards, New, Import, and upload [dashboard.json](../../../examples/monitoring/dashboard.json). It shows
-requests, nodes and replication of one Prometheus job. Its queries are tested; it has not been opened in Grafana yet.
+## Alerts
 
-## What deserves an alert
+Add [alerts.yml](../../examples/monitoring/alerts.yml) to \`rule_files\`, as in the example
+[prometheus.yml](../../examples/monitoring/prometheus.yml). Each alert below links to its runbook.
 
-Add [alerts.yml](../../../examples/monitoring/alerts.yml) to the \`rule_files\` of Prometheus, as
-[prometheus.yml](../../../examples/monitoring/prometheus.yml) does. Each name below links to the page that says what to do.
-
-| Alert | Severity | After | Means |
+| Alert | Severity | Fires after | Description |
 |---|---|---|---|
 ${ALERTS.map(alertLine).join('\n')}
 
-The tables are made from \`src/metrics/\`, and \`test/system/metrics/metrics.test.ts\` fails when they differ.
+## Metrics reference
 
-## Every node
+All metric names have the prefix \`${METRIC_PREFIX}\`, which the tables omit.
+
+### Node metrics
 
 ${tableOf([...nodeMetrics, ...diskMetrics])}
 
-## Nodes of a mesh
+### Cluster and replication metrics
 
 ${tableOf(meshMetrics)}
 `
@@ -71,9 +73,9 @@ ${tableOf(meshMetrics)}
 
 function tableOf(metrics: readonly Metric[]): string {
   const lines = metrics.map(({ help, kind, name }) => `| \`${name}\` | ${kind} | ${help} |`)
-  return ['| Name | Kind | What it says |', '|---|---|---|', ...lines].join('\n')
+  return ['| Name | Type | Description |', '|---|---|---|', ...lines].join('\n')
 }
 
 function alertLine({ alert, annotations: { runbook, summary }, for: duration, labels }: Alert): string {
-  return `| [${alert}](${runbook.replace('docs/operations/', '')}) | ${labels.severity} | ${duration ?? 'at once'} | ${summary} |`
+  return `| [${alert}](${posix.relative('docs/operations', runbook)}) | ${labels.severity} | ${duration ?? 'no delay'} | ${summary} |`
 }
