@@ -1,10 +1,9 @@
 /*
- * Every route, sub-command and directive that the documents name exists, and every route is documented. The complete lists of
- * commands and of directives are made from their tables (test/unit/commands/docs.test.ts, test/unit/config/pages.test.ts), and
- * test/system/management/commands.test.ts checks the commands of the command line.
+ * Every route, subcommand and directive that the documents name exists, and every route is documented. The complete lists of
+ * commands and of directives are generated (test/unit/commands/docs.test.ts, test/unit/config/pages.test.ts), and
+ * test/system/management/commands.test.ts checks the CLI commands.
  */
 import assert from 'node:assert/strict'
-import { readFileSync } from 'node:fs'
 import test from 'node:test'
 import { CommandTable } from '../../src/commands/command-table.ts'
 import { families } from '../../src/commands/families.ts'
@@ -17,9 +16,8 @@ import { GUIDES } from '../support/guides.ts'
 import { filesBelow, readText } from '../support/repository.ts'
 
 const PAGES = [...GUIDES, ...filesBelow('examples', '.md')]
-const read = (file: string): string => readFileSync(new URL(`../../${file}`, import.meta.url), 'utf8')
 
-/** Sub-commands that the pages name to say that they are missing. */
+/** Subcommands that are documented as unsupported. */
 const MISSING_COMMANDS: readonly string[] = [
   'MODULE LOAD',
   'MODULE LOADEX',
@@ -27,7 +25,7 @@ const MISSING_COMMANDS: readonly string[] = [
   'SCRIPT DEBUG',
   'SENTINEL MONITOR',
 ]
-/** Flags that are no directives, by their program. */
+/** Flags that are not directives, grouped by program. */
 const OTHER_FLAGS: Readonly<Record<string, string>> = {
   'hypercache mesh': 'nodes',
   'hypercache check': 'fix',
@@ -41,7 +39,7 @@ const OTHER_FLAGS: Readonly<Record<string, string>> = {
 
 /** The first group of each match in all pages. */
 function named(pattern: RegExp): string[] {
-  const names = new Set(PAGES.flatMap((file) => [...read(file).matchAll(pattern)].map((match) => match[1]!)))
+  const names = new Set(PAGES.flatMap((file) => [...readText(file).matchAll(pattern)].map((match) => match[1]!)))
   assert.ok(names.size > 0, `no page matches ${pattern}`)
   return [...names].sort()
 }
@@ -62,10 +60,10 @@ test('the documents name exactly the routes that exist', () => {
   )
 })
 
-test('each sub-command in the documents exists', () => {
+test('each subcommand in the documents exists', () => {
   const table = new CommandTable(families)
   const containers = table.specs
-    .filter(({ subcommandsByName: subrows }) => subrows.size > 0)
+    .filter(({ subcommandsByName }) => subcommandsByName.size > 0)
     .map(({ upperName }) => upperName)
   const commands = named(new RegExp(`\\b((?:${containers.join('|')}) [A-Z][A-Z_-]+)\\b`, 'g'))
   assert.deepEqual(
@@ -77,7 +75,7 @@ test('each sub-command in the documents exists', () => {
 test('each flag, environment variable and CONFIG SET in the documents is a directive', () => {
   const others = [
     ...Object.values(OTHER_FLAGS).join(' ').split(' '),
-    ...read('docs/reference/cli.md').match(/(?<=--)[a-z][a-z-]+/g)!,
+    ...readText('docs/reference/cli.md').match(/(?<=--)[a-z][a-z-]+/g)!,
   ]
   const names = [
     ...named(/(?<=[\s`])--([a-z][a-z-]+)/g).filter((name) => !others.includes(name)),
@@ -99,12 +97,12 @@ test('no document or example prints a secret, or fetches the package by a name t
   )
 })
 
-test('some code reads each directive that the documents give an effect', () => {
+test('every directive documented as having an effect is read by the code', () => {
   const code = filesBelow('src', '.ts')
     .filter((file) => !file.endsWith('-directives.ts'))
     .map(readText)
     .join()
-  const names = directives.filter((row) => supportLevel(row) === 'used').map(({ name }) => name)
+  const names = directives.filter((spec) => supportLevel(spec) === 'used').map(({ name }) => name)
   // The file of a secret is read through the directive that it fills.
   const isRead = (name: string): boolean =>
     code.includes(`'${name}'`) || code.includes(`'${name.replace(/-file$/, '')}'`)

@@ -32,7 +32,7 @@ test('every test that a guarantee or threat names exists', () => {
   const named = [...TEXT.matchAll(NAMED)]
   const missing = named.filter(([, file, name]) => {
     const text = existsSync(path.join(ROOT, file!)) ? withoutBreaks(readText(file!)) : ''
-    // A test that runs once for each placement has the placement behind its name.
+    // A test that runs once for each placement has the placement appended to its title.
     const title = withoutBreaks(name!)
     return ![`'${title}'`, `"${title}"`, `\`${title}: $`].some((literal) => text.includes(literal))
   })
