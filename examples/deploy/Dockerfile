@@ -11,8 +11,8 @@ COPY src src
 COPY resp resp
 COPY gossip gossip
 RUN npm run bundle && npm pack
-# Also installs the dependencies. The only optional one is a native add-on of msgpackr, which is never loaded.
-RUN npm install --global --ignore-scripts --omit=optional --prefix /installed ./hypercache-mesh-*.tgz
+# Also installs the dependencies, some of which are loaded at run time.
+RUN npm install --global --ignore-scripts --prefix /installed ./hypercache-mesh-*.tgz
 
 FROM $BASE
 COPY --from=build /installed /usr/local

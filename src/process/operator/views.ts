@@ -57,7 +57,7 @@ export function statusText({
       // Keys without a primary are not counted, and would look lost.
       ...(state === 'down'
         ? []
-        : [`${pluralize(keys, 'key')}, ${pluralize(opsPerSecond, 'operation')} a second.`]),
+        : [`${pluralize(keys, 'key')}, ${pluralize(opsPerSecond, 'operation')} per second.`]),
     ],
     table,
     nodes.flatMap(pendingWorkLines),
