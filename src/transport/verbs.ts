@@ -391,10 +391,18 @@ export const verbs = {
     bodyBytesMax: 0,
     reply: { fields: tuple<[nextCursor: number]>(isCount), bodyBytesMax },
   },
-  /** Body: a page of versions that the sender has. The reply lists, by index, those that are new to the receiver. */
-  offer: { number: 26, name: 'offer', waitsForDisk: true, fields: [], bodyBytesMax, reply: bytesOnly },
-  /** Body: a page of versions, as in `offer`. Reply: the entries that the receiver's purge marks show to be deleted. */
-  removed: { number: 84, name: 'removed', waitsForDisk: true, fields: [], bodyBytesMax, reply: bytesOnly },
+  /**
+   * Body: a page of the sender's versions (slot-exchange.ts). Reply: the indexes of the rows that the receiver wants,
+   * or of those that its purge marks show to be deleted.
+   */
+  offer: {
+    number: 26,
+    name: 'offer',
+    waitsForDisk: true,
+    fields: tuple<[select: 'wanted' | 'deleted']>(isOneOf('wanted', 'deleted')),
+    bodyBytesMax,
+    reply: bytesOnly,
+  },
   /** Whole entries and tombstones that an owner missed. Reply: how many were applied, outdated, late, refused. */
   transfer: {
     number: 27,

@@ -138,7 +138,7 @@ export class DigestReplyWriter {
 export interface PurgeMark {
   readonly version: number
   readonly term: number
-  /** Local only: the requester has checked its entries against that node since its last pull (rebalance/slot-check.ts). */
+  /** Local only: the requester has checked its entries against that node since its last pull (rebalance/slot-exchange.ts). */
   isChecked: boolean
 }
 

@@ -79,7 +79,6 @@ export class OwnerReplies {
     deps.handlers.bind('digests', (from, frame) => this.#onDigests(from, frame))
     deps.handlers.bind('versions', (from, frame) => this.#onVersions(from, frame))
     deps.handlers.bind('offer', (from, frame) => this.#onOffer(from, frame))
-    deps.handlers.bind('removed', (from, frame) => this.#onRemoved(from, frame))
     deps.handlers.bind('read', (from, frame) => this.#onRead(from, frame))
   }
 
@@ -202,32 +201,28 @@ export class OwnerReplies {
     from.reply(correlation, [next], this.#out.bytes, 0, this.#out.length)
   }
 
-  #onOffer(from: PeerChannel, { correlation, bytes, start, end }: FrameOf<'offer'>): void {
+  #onOffer(from: PeerChannel, { correlation, fields, bytes, start, end }: FrameOf<'offer'>): void {
+    const [select] = fields
     this.#begin()
     const list = new VersionList(new ByteReader(bytes, start, end))
     for (let index = 0; list.next(); index++) {
-      const isNewer = list.isNewerThanLocal(this.#keyState)
-      if (isNewer && this.#isWanted(list)) this.#out.u32(index)
+      const isSelected = select === 'deleted' ? this.#isDeleted(list) : this.#isWanted(list)
+      if (isSelected) this.#out.u32(index)
     }
     if (list.isBroken) return from.fail(correlation, 'not a list of versions')
     from.reply(correlation, [], this.#out.bytes, 0, this.#out.length)
   }
 
-  #onRemoved(from: PeerChannel, { correlation, bytes, start, end }: FrameOf<'removed'>): void {
-    this.#begin()
+  #isDeleted({ bytes, database, end, isEntry, start, term, version }: VersionList): boolean {
     const { space } = this.#deps
-    const list = new VersionList(new ByteReader(bytes, start, end))
-    while (list.next()) {
-      const slot = space.groups.slotOf(bytes, list.start, list.end)
-      this.#keyState.load(list.database, bytes, list.start, list.end)
-      if (list.isEntry && isDeleted(space, this.#keyState, slot, list.version, list.term))
-        list.copyTo(this.#out)
-    }
-    if (list.isBroken) return from.fail(correlation, 'not a list of versions')
-    from.reply(correlation, [], this.#out.bytes, 0, this.#out.length)
+    const slot = space.groups.slotOf(bytes, start, end)
+    this.#keyState.load(database, bytes, start, end)
+    return isEntry && isDeleted(space, this.#keyState, slot, version, term)
   }
 
-  #isWanted({ bytes, end, start, isEntry, version }: VersionList): boolean {
+  #isWanted(list: VersionList): boolean {
+    if (!list.isNewerThanLocal(this.#keyState)) return false
+    const { bytes, end, start, isEntry, version } = list
     const { roles, space } = this.#deps
     const slot = this.#deps.space.groups.slotOf(bytes, start, end)
     if (!roles.owns(slot)) return false

@@ -16,8 +16,7 @@ import type { Clock } from '../../scheduling/clock.ts'
 import { slowestBytesPerMs } from '../../transport/frame.ts'
 import { type ExchangeDeps, urgentSlotsMax } from '../owner-queries/key-pull.ts'
 import type { ImportCapacity } from './import-capacity.ts'
-import { SlotCheck } from './slot-check.ts'
-import { SlotPull } from './slot-pull.ts'
+import { SlotExchange } from './slot-exchange.ts'
 import { SlotStream } from './slot-stream.ts'
 
 export interface ImportPorts extends Pick<Clock, 'monotonicMs' | 'after'> {
@@ -331,14 +330,13 @@ export class ImportingSlots {
     const { peerId, slot } = slotImport
     const done = (isDone: boolean): void => {
       if (--this.#comparisons < 0) assertionFailed('A slot pull must complete only once.', { slot })
-      this.throttle.onMoved(pull.bytes)
+      this.throttle.onMoved(exchange.bytes)
       this.#onDone(slotImport, isDone)
       this.pump()
     }
-    const pull: SlotCheck | SlotPull = slotImport.isCheck
-      ? new SlotCheck(this.#deps, peerId, slot, done)
-      : new SlotPull(this.#deps, peerId, slot, done, () => this.#hasCapacity(slotImport))
-    pull.start()
+    const exchange = new SlotExchange(this.#deps, peerId, slot, done)
+    if (slotImport.isCheck) exchange.check()
+    else exchange.pull(() => this.#hasCapacity(slotImport))
   }
 
   #onDone(slotImport: SlotImport, isDone: boolean): void {

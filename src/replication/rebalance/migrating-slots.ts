@@ -18,7 +18,7 @@ import type { OwnerDeps } from '../owner-queries/key-pull.ts'
 import { NEEDS_PAST, SlotSummary } from '../owner-queries/slot-summary.ts'
 import { CLAIMS_FIRST_MS } from '../ownership/failover-timing.ts'
 import { DUE, EXCHANGING, PendingSlots, QUERIED, READY } from './pending-slots.ts'
-import { SlotPush } from './slot-push.ts'
+import { SlotExchange } from './slot-exchange.ts'
 
 export interface MigrationLimits {
   queriesMax: number
@@ -375,9 +375,9 @@ export class MigratingSlots {
     const { exchange, transfers } = this.#deps
     this.#pending.setPhase(slot, EXCHANGING)
     this.#pushesInFlight++
-    const push: SlotPush = new SlotPush(exchange, transfers, peerId, slot, (isDone) => {
+    const slotExchange: SlotExchange = new SlotExchange(exchange, peerId, slot, (isDone) => {
       if (--this.#pushesInFlight < 0) assertionFailed('A push must complete only once.', { slot })
-      const isComplete = isDone && push.refused === 0
+      const isComplete = isDone && slotExchange.refused === 0
       if (isComplete) handoff.agreed.add(peerId)
       if (this.#handoffs.get(slot) === handoff) {
         if (handoff.behind.length > 0) this.#pending.setPhase(slot, READY)
@@ -385,7 +385,7 @@ export class MigratingSlots {
       }
       this.#pump()
     })
-    push.start()
+    slotExchange.push(transfers)
   }
 
   #finishHandoff(slot: number, { agreed, own }: Handoff): void {

@@ -126,7 +126,7 @@ const SKIPPED_KEYS_MAX = 8192
 /**
  * Streams the full contents of slots to a node that has gained them: first entries, then removals, with their versions
  * and terms. Nothing is compared, because the receiver's copy is nearly empty. A receiver with a nearly complete copy
- * compares versions instead (slot-pull.ts).
+ * compares versions instead (slot-exchange.ts).
  *
  *   request  { u16 slot }*, a cursor into the first slot, and a version up to which keys are skipped
  *   reply    the number of slots completed, the next cursor, and whether this node is serving clients

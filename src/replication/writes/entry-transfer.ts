@@ -193,7 +193,6 @@ export class VersionList {
   readonly bytes: Buffer
   readonly #input: ByteReader
   #isBroken = false
-  #rowStart = 0
 
   constructor(input: ByteReader) {
     this.#input = input
@@ -207,7 +206,6 @@ export class VersionList {
   next(): boolean {
     const input = this.#input
     if (this.#isBroken || input.isAtEnd) return false
-    this.#rowStart = input.position
     const kind = input.u8()
     this.isEntry = kind === 1
     this.database = input.u8()
@@ -219,11 +217,6 @@ export class VersionList {
     const isValid = kind <= 1 && this.database < DATABASE_COUNT && Number.isSafeInteger(this.version)
     this.#isBroken = input.isBroken || !isValid || this.version <= 0
     return !this.#isBroken
-  }
-
-  /** Writes the current row into another list. */
-  copyTo(out: ByteWriter): void {
-    out.raw(this.bytes, this.#rowStart, this.end)
   }
 
   /** Whether the listed version is newer than the local one and must be pulled. */

@@ -19,7 +19,7 @@ import { Claims, TERM_MAX } from '../../../src/replication/ownership/claims.ts'
 import { RECOVERING } from '../../../src/replication/ownership/slot-roles.ts'
 import type { PeerPort } from '../../../src/replication/peer-port.ts'
 import { PendingSlots } from '../../../src/replication/rebalance/pending-slots.ts'
-import { SlotPull } from '../../../src/replication/rebalance/slot-pull.ts'
+import { SlotExchange } from '../../../src/replication/rebalance/slot-exchange.ts'
 import { ByteWriter } from '../../../src/store/byte-writer.ts'
 import { SLOT_COUNT } from '../../../src/store/index/hash-slot.ts'
 import {
@@ -46,7 +46,7 @@ function bytesOf(fill: (out: ByteWriter) => void): Buffer {
   return out.copy()
 }
 
-/** Sends one request to the third node, and returns the reason of its refusal or `answer`. */
+/** Sends one request to the third node, and returns the reason of its refusal or `reply`. */
 function request(from: SimulatedOwner, verb: VerbSpec, fields: readonly unknown[], body: Buffer): string {
   let result = ''
   from.request('n2', verb, fields, body, 200, (outcome) => {
@@ -211,7 +211,9 @@ test('a vote for a slot that does not exist promises no other slot', () => {
 test("a slot pull fails if the peer's cursor does not advance", () => {
   const { callbacks, peers } = heldRequests()
   const results: boolean[] = []
-  new SlotPull({ ...loneNode().exchange, peers }, 'a', 7, (isDone) => void results.push(isDone)).start()
+  new SlotExchange({ ...loneNode().exchange, peers }, 'a', 7, (isDone) => void results.push(isDone)).pull(
+    () => true,
+  )
   for (const page of [0, 1]) callbacks[page]!(replyOf([9], NOTHING))
   assert.deepEqual([results, callbacks.length], [[false], 2])
 })

@@ -524,8 +524,9 @@ test('malformed requests are refused without effect', () => {
   for (let i = 0; i < 2000; i++) {
     const verb = random.pick(rows)
     const body = random.bytes(random.below(verb.name === 'digests' ? 300 : 60))
-    const fields = verb.fields.map(() => random.below(20_000))
+    const fields: unknown[] = verb.fields.map(() => random.below(20_000))
     if (verb.name === 'digests') fields[0] = world.fingerprint
+    if (verb.name === 'offer') fields[0] = random.pick(['wanted', 'deleted'])
     first.request('n1', verb, fields, body, 200, ({ kind }) => void outcomes.push(kind))
   }
   world.run(300)

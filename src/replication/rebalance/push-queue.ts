@@ -1,92 +1,8 @@
-/**
- * The counterpart of a slot pull: offers one slot's versions to another owner page by page, and sends the entries and
- * removals that it lacks. One request is in flight at a time.
- */
+/** Schedules slot pushes (slot-exchange.ts) and limits how many run concurrently. */
 import { assertionFailed } from '../../assertion.ts'
-import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
-import type { Outcome } from '../../transport/link-ports.ts'
-import { verbs } from '../../transport/verbs.ts'
 import { type ExchangeDeps, type OwnerDeps, urgentSlotsMax } from '../owner-queries/key-pull.ts'
-import { writePage } from '../owner-queries/owner-replies.ts'
-import type { KeyName } from '../peer-port.ts'
-import { VersionList } from '../writes/entry-transfer.ts'
-import type { TransferResult, Transfers } from '../writes/transfers.ts'
-
-export class SlotPush {
-  readonly slot: number
-  readonly peerId: string
-  /** Number of keys that the peer refused. */
-  refused = 0
-  readonly #deps: ExchangeDeps
-  readonly #transfers: Transfers
-  readonly #done: (isDone: boolean) => void
-  readonly #page = new ByteWriter()
-  #cursor = 0
-
-  constructor(
-    deps: ExchangeDeps,
-    transfers: Transfers,
-    peerId: string,
-    slot: number,
-    done: (isDone: boolean) => void,
-  ) {
-    this.#deps = deps
-    this.#transfers = transfers
-    this.peerId = peerId
-    this.slot = slot
-    this.#done = done
-  }
-
-  start(): void {
-    this.#offer()
-  }
-
-  #offer(): void {
-    const { counters, deadlineMs, peers, space, wallMs } = this.#deps
-    const page = this.#page
-    page.clear()
-    const nowMs = wallMs()
-    space.nowMs = nowMs
-    const next = writePage(space, this.slot, this.#cursor, nowMs, page)
-    if (next !== 0 && next <= this.#cursor)
-      assertionFailed('A cursor must only advance.', { slot: this.slot, next })
-    this.#cursor = next
-    if (page.length === 0) return this.#done(true)
-    counters.pages++
-    const done = (outcome: Outcome) => this.#onReply(outcome)
-    peers.request(this.peerId, verbs.offer, [], page.bytes, deadlineMs(), done, 0, page.length)
-  }
-
-  #onReply(outcome: Outcome): void {
-    if (outcome.kind === 'failed') return this.#done(false)
-    const keys = this.#requestedKeys(new ByteReader(outcome.bytes, outcome.start, outcome.end))
-    if (keys === undefined) return this.#done(false)
-    this.#transfers.send(this.peerId, keys, (result) => this.#onSent(result, keys.length))
-  }
-
-  /** Resolves the ascending page indexes requested by the peer to keys. Returns undefined if they are malformed. */
-  #requestedKeys(indexes: ByteReader): KeyName[] | undefined {
-    const keys: KeyName[] = []
-    const list = new VersionList(new ByteReader(this.#page.bytes, 0, this.#page.length))
-    let index = -1
-    while (!indexes.isAtEnd) {
-      const wanted = indexes.u32()
-      if (indexes.isBroken || wanted <= index) return undefined
-      for (; index < wanted; index++) if (!list.next()) return undefined
-      const key = Buffer.from(list.bytes.subarray(list.start, list.end))
-      keys.push({ database: list.database, key })
-    }
-    return keys
-  }
-
-  #onSent(result: TransferResult, count: number): void {
-    if (!result.isDone) return this.#done(false)
-    this.refused += result.refused
-    this.#deps.counters.keysPushed += count - result.absent - result.refused
-    if (this.#cursor === 0) this.#done(true)
-    else this.#offer()
-  }
-}
+import type { Transfers } from '../writes/transfers.ts'
+import { SlotExchange } from './slot-exchange.ts'
 
 interface PushLimits {
   /** Maximum concurrent background pushes. */
@@ -197,6 +113,6 @@ export class PushQueue {
   }
 
   #push({ peerId, slot }: Push, done: (isDone: boolean) => void): void {
-    new SlotPush(this.#exchange, this.#transfers, peerId, slot, done).start()
+    new SlotExchange(this.#exchange, peerId, slot, done).push(this.#transfers)
   }
 }
