@@ -55,7 +55,10 @@ export class MeshCatalogs {
     return this.isMajority(this.linked)
   }
 
-  add(catalog: Catalog, ports: Omit<CatalogSyncPorts, 'peers' | 'handlers'>): void {
+  add(
+    catalog: Catalog,
+    ports: Omit<CatalogSyncPorts, 'peers' | 'handlers' | 'frameBytes' | 'isTooNew'>,
+  ): void {
     const { clock, handlers, meshTime, pool: peers } = this.#deps
     catalog.meshTimeMs = () => meshTime.nowMs()
     const isTooNew = (version: number, isTrusted: boolean): boolean => {

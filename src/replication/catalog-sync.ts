@@ -25,12 +25,12 @@ export interface CatalogSyncPorts {
   readonly peers: PeerPort
   readonly handlers: Verbs
   readonly verb: Verb<CatalogVerb>
-  /** Entries beyond this size are sent sequentially in further frames. By default, all go in one frame. */
-  readonly frameBytes?: number
+  /** Entries beyond this size are sent sequentially in further frames. */
+  readonly frameBytes: number
   /** Whether the entry's name matches its source. */
   isValid(entry: CatalogEntry): boolean
   /** Whether a version is so far in the future that later changes could not supersede it. */
-  isTooNew?(version: number, isTrusted: boolean): boolean
+  isTooNew(version: number, isTrusted: boolean): boolean
   /** Called when all entries of a frame are merged, if they have changed the catalog. */
   onMerged?(): void
   /** Called after each accepted frame. If set, a frame is sent on every new link even when the catalog is empty. */
@@ -93,9 +93,11 @@ export class CatalogSync {
     entries: readonly CatalogEntry[],
     callback: (digest: number | undefined) => void,
   ): void {
-    const { frameBytes = Number.POSITIVE_INFINITY, peers, filterForPeer: shownTo, verb } = this.#ports
+    const { frameBytes, peers, filterForPeer, verb } = this.#ports
     const first = entries.slice(0, countWithin(entries, frameBytes))
-    const body = encodeEntries(shownTo ? first.flatMap((entry) => shownTo(peerId, entry) ?? []) : first)
+    const body = encodeEntries(
+      filterForPeer ? first.flatMap((entry) => filterForPeer(peerId, entry) ?? []) : first,
+    )
     peers.request(peerId, verb, [this.catalog.flushVersion], body, DEADLINE_MS, (outcome) => {
       if (outcome.kind !== 'reply') callback(undefined)
       else if (first.length < entries.length) this.send(peerId, entries.slice(first.length), callback)
@@ -109,7 +111,7 @@ export class CatalogSync {
     const entries = decodeEntries(body)
     if (!entries?.every(this.#ports.isValid)) return from.fail(correlation, 'malformed catalog entries')
     const newest = entries.reduce((max, { version }) => Math.max(max, version), flushVersion)
-    if (this.#ports.isTooNew?.(newest, from.peer.edgeUser === undefined))
+    if (this.#ports.isTooNew(newest, from.peer.edgeUser === undefined))
       return from.fail(correlation, 'a version is far ahead of the clock')
     if (from.peer.edgeUser !== undefined && !this.#isAuthorized(from.peer.id, entries, flushVersion))
       return from.fail(correlation, 'the user of this edge key may not make this change')

@@ -13,7 +13,7 @@ import { sealDatagram } from './sealed-datagram.ts'
 export interface BusyThreadSettings {
   readonly id: string
   /** True for a peer in the same event loop: it is blocked whenever this node is, and needs no notice from the thread. */
-  sharesLoop?(address: string): boolean
+  sharesLoop(address: string): boolean
   /** The thread bypasses fault injection, so it sends nothing while any fault is active. */
   isSilent(): boolean
   /** Not fatal, although without the thread a long command may cause this node's slots to fail over. */
@@ -78,7 +78,7 @@ export class BusyThread {
   }
 
   notifies(address: string): boolean {
-    return !this.#isClosed && !this.#settings.sharesLoop?.(address)
+    return !this.#isClosed && !this.#settings.sharesLoop(address)
   }
 
   async close(): Promise<void> {

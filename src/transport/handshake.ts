@@ -55,9 +55,9 @@ export interface HandshakeOptions {
   readonly serial: number
   readonly nonce: Uint8Array
   readonly meshes: MeshCheck
-  readonly edgePolicy?: EdgePolicy
+  readonly edgePolicy: EdgePolicy
   /** See `Wire.binding`. */
-  binding?(): Uint8Array | undefined
+  binding(): Uint8Array | undefined
 }
 
 const malformed: HandshakeStep = { refusal: 'malformed' }
@@ -133,7 +133,7 @@ export class Handshake {
       return { refusal: 'secret' }
     // Only after the proof, so that nobody without the key learns which users exist.
     const { edgeUser } = this.peer!
-    const refusal = edgeUser === undefined ? undefined : this.#options.edgePolicy?.refusalOf(edgeUser)
+    const refusal = edgeUser === undefined ? undefined : this.#options.edgePolicy.refusalOf(edgeUser)
     if (refusal !== undefined) return { refusal, detail: `The user is '${edgeUser}'.` }
     const { layout } = this.#self
     const detail = `That node has ${peerLayout}; this node has ${layout}.`
@@ -219,7 +219,7 @@ export class Handshake {
   #proof(side: Side): Uint8Array {
     return this.key === undefined
       ? EMPTY_BODY
-      : proofOf(this.key, side, this.#hello, this.#challenge, this.#options.binding?.() ?? EMPTY_BODY)
+      : proofOf(this.key, side, this.#hello, this.#challenge, this.#options.binding() ?? EMPTY_BODY)
   }
 }
 

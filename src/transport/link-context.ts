@@ -6,13 +6,12 @@
  * owner to schedule that flush.
  */
 import { Buffer } from 'node:buffer'
-import { NO_IDENTITY } from '../../gossip/index.ts'
 import { SlabPool } from '../../resp/index.ts'
 import type { Log } from '../log/log.ts'
 import { RepeatLimit } from '../log/repeat-limit.ts'
-import { Pause } from '../scheduling/pause.ts'
+import type { Pause } from '../scheduling/pause.ts'
 import { EdgeInput } from './edge-input.ts'
-import { frameBytesMax, HeaderCodec } from './frame.ts'
+import { HeaderCodec } from './frame.ts'
 import { NO_GENERATION } from './link-fencing.ts'
 import {
   type Callback,
@@ -34,22 +33,20 @@ import type { MeshPorts } from './wires.ts'
 
 export interface LinkContextOptions {
   readonly identity: NodeIdentity
-  /** Default: this node has no mesh, and admits all. */
-  readonly meshes?: MeshCheck
-  /** Default: every valid edge key is accepted, with frames of any legal length. */
-  readonly edgePolicy?: EdgePolicy
+  readonly meshes: MeshCheck
+  readonly edgePolicy: EdgePolicy
   readonly ports: MeshPorts
   readonly verbs: Verbs
   readonly log: Log
   readonly linkLimits?: Partial<LinkLimits>
-  /** Defers frames and link closures while a long script runs. Default: never paused. */
-  readonly pause?: Pause
-  /** The clock for requests that clients wait for (pausable-clock.ts). Default: the monotonic clock. */
-  pausableMs?(): number
-  /** Whether the peer has reported being busy. Default: false. */
-  isBusy?(id: string): boolean
-  /** Whether heartbeats are arriving from the peer. Default: false. */
-  hasHeartbeat?(id: string): boolean
+  /** Defers frames and link closures while a long script runs. */
+  readonly pause: Pause
+  /** The clock for requests that clients wait for (pausable-clock.ts). */
+  pausableMs(): number
+  /** Whether the peer has reported being busy. */
+  isBusy(id: string): boolean
+  /** Whether heartbeats are arriving from the peer. */
+  hasHeartbeat(id: string): boolean
   /** Requests a call to `flush`. Not called again until that flush has run. */
   wake(): void
   /** A handler or a callback has thrown; its link is closed. */
@@ -72,17 +69,6 @@ interface AcceptedFrame {
   readonly id: Buffer
   /** The value of `acceptedCount` after this frame was accepted. */
   count: number
-}
-
-export const ANY_MESH: MeshCheck = {
-  describeTo: () => ({ ...NO_IDENTITY, demand: 'none' }),
-  admits: () => true,
-}
-
-const ANY_EDGE: EdgePolicy = {
-  refusalOf: () => undefined,
-  frameBytesMax: () => frameBytesMax,
-  inputBytesMax: () => Number.POSITIVE_INFINITY,
 }
 
 export class LinkContext {
@@ -131,6 +117,9 @@ export class LinkContext {
   /** Links with frames waiting for a WAL sync. */
   readonly gated = new Set<FlushableLink>()
   readonly pause: Pause
+  readonly pausableMs: LinkContextOptions['pausableMs']
+  readonly isBusy: LinkContextOptions['isBusy']
+  readonly hasHeartbeat: LinkContextOptions['hasHeartbeat']
   readonly #options: LinkContextOptions
   #linksCount: number
   readonly #dirty: FlushableLink[]
@@ -139,12 +128,15 @@ export class LinkContext {
 
   constructor(options: LinkContextOptions) {
     this.identity = options.identity
-    this.meshes = options.meshes ?? ANY_MESH
-    this.edgePolicy = options.edgePolicy ?? ANY_EDGE
+    this.meshes = options.meshes
+    this.edgePolicy = options.edgePolicy
     this.edgeInput = new EdgeInput(this.edgePolicy)
     this.ports = options.ports
     this.limits = { ...defaultLinkLimits(), ...options.linkLimits }
-    this.pause = options.pause ?? new Pause()
+    this.pause = options.pause
+    this.pausableMs = options.pausableMs
+    this.isBusy = options.isBusy
+    this.hasHeartbeat = options.hasHeartbeat
     this.verbs = options.verbs
     this.log = options.log
     this.counters = newLinkCounters()
@@ -159,18 +151,6 @@ export class LinkContext {
     this.#dirty = []
     this.#failures = []
     this.#isAwake = false
-  }
-
-  pausableMs(): number {
-    return this.#options.pausableMs?.() ?? this.ports.monotonicMs()
-  }
-
-  isBusy(id: string): boolean {
-    return this.#options.isBusy?.(id) ?? false
-  }
-
-  hasHeartbeat(id: string): boolean {
-    return this.#options.hasHeartbeat?.(id) ?? false
   }
 
   onGateOpen(): void {

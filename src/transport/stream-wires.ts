@@ -172,8 +172,8 @@ export class StreamWires implements Wires {
     const wire = new StreamWire(this.#guard, this.#open)
     if (!wire.attach(stream) || listener === undefined) return wire.destroy('closed')
     this.#guard(() => {
-      if (listener.mayEnter?.(splitAddress(from).host) === false) {
-        const refusal = listener.refusalFor?.(from)
+      if (!listener.mayEnter(splitAddress(from).host)) {
+        const refusal = listener.refusalFor(from)
         if (refusal !== undefined) wire.write(refusal)
         wire.close()
       } else if (this.#encryption === undefined) wire.events = listener.accept(wire, from)

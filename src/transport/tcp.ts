@@ -25,10 +25,9 @@ export interface ListenOptions {
   readonly port: number
   readonly accept: AcceptWire
   /** Whether connections from this address are accepted at all. */
-  mayEnter?(remoteAddress: string): boolean
+  mayEnter(remoteAddress: string): boolean
   /** Returns the bytes to send to a rejected peer, or undefined to close without a reply. */
-  refusalFor?(remote: string): Buffer | undefined
-  onError?(error: unknown): void
+  refusalFor(remote: string): Buffer | undefined
 }
 
 export interface Listening {
@@ -140,7 +139,8 @@ export class TcpWires implements Wires {
         )
         servers.push(server)
         port = await listening(server, host, port)
-        server.on('error', (error) => options.onError?.(error))
+        // A failed accept must not end the process. The peer dials again.
+        server.on('error', () => {})
       }
     } catch (error) {
       close()
@@ -166,8 +166,8 @@ export class TcpWires implements Wires {
     // A peer that has already disconnected has no address any more.
     if (remoteAddress === undefined) return void socket.destroy()
     const remote = joinAddress(remoteAddress, remotePort!)
-    if (options.mayEnter?.(remoteAddress) === false) {
-      const refusal = options.refusalFor?.(remote)
+    if (!options.mayEnter(remoteAddress)) {
+      const refusal = options.refusalFor(remote)
       if (refusal === undefined) return void socket.destroy()
       socket.on('error', () => {}).write(refusal)
       return endSocket(socket.resume())

@@ -252,7 +252,14 @@ test('an empty mesh that joins another discards its own values', () => {
 test('a peer can set only mesh-wide directives, and only to valid values', () => {
   const { mesh, primary, replica } = createClientFixture()
   const { pool } = mesh.nodes[replica]!.mesh
-  const ports = { peers: pool, handlers: new Verbs(), verb: verbs.directives, isValid: () => true }
+  const ports = {
+    peers: pool,
+    handlers: new Verbs(),
+    verb: verbs.directives,
+    isValid: () => true,
+    isTooNew: () => false,
+    frameBytes: Number.POSITIVE_INFINITY,
+  }
   const sync = new CatalogSync(new Catalog({ onChanged() {} }), ports)
   const isTaken = (name: string, source: string | null): boolean => {
     const digests: (number | undefined)[] = []

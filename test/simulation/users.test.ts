@@ -276,6 +276,8 @@ test('data nodes check every request of a link with an edge key against its user
       handlers: new Verbs(),
       verb,
       isValid: () => true,
+      isTooNew: () => false,
+      frameBytes: Number.POSITIVE_INFINITY,
     })
     catalog.flush(edge.mesh.clock.wallMs())
     let isTaken: boolean | undefined

@@ -44,7 +44,7 @@ export class Claims {
   /** The highest term across all slots. */
   highestTerm = 0
 
-  constructor(onInformed: OnInformed = () => {}) {
+  constructor(onInformed: OnInformed) {
     this.#onInformed = onInformed
   }
 

@@ -73,7 +73,7 @@ function loneNode(): SimulatedOwner {
 }
 
 test('a term is promised once, only increases, and does not overflow', () => {
-  const claims = new Claims()
+  const claims = new Claims(() => {})
   claims.promise(5, 'a', 3)
   fails(() => claims.promise(5, 'b', 3), 'A new promise has a higher term.')
   fails(() => claims.promise(5, 'a', 2), 'A new promise has a higher term.')
@@ -158,7 +158,7 @@ test('a tail can be rolled back only after it has ended, and then accepts no wri
 })
 
 test('peers cannot raise a term so far that the next local claim overflows', () => {
-  const claims = new Claims()
+  const claims = new Claims(() => {})
   assert.deepEqual([claims.mayGrant(5, 2 ** 25), claims.mayGrant(5, TERM_MAX)], [true, false])
   for (let step = 0; step < 5000; step++) claims.learn(5, claims.termOf(5) + 2 ** 20)
   assert.equal(claims.termOf(5), 2 ** 30)

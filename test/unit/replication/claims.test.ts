@@ -5,7 +5,7 @@ import test from 'node:test'
 import { Claims } from '../../../src/replication/ownership/claims.ts'
 
 test('promises stay correct when node names outnumber the available name indexes', () => {
-  const claims = new Claims()
+  const claims = new Claims(() => {})
   claims.promise(5, 'kept', 3)
   for (let i = 0; i < 70_000; i++) claims.promise(6, `n${i}`, i + 1)
   assert.deepEqual([claims.holderOf(5), claims.holderOf(6), claims.holderOf(7)], ['kept', 'n69999', ''])
@@ -20,7 +20,7 @@ test('promises stay correct when node names outnumber the available name indexes
 })
 
 test('effects are accepted under the promised term or a higher one, which then binds like a promise', () => {
-  const claims = new Claims()
+  const claims = new Claims(() => {})
   claims.promise(5, 'a', 3)
   assert.deepEqual(
     [
@@ -37,14 +37,14 @@ test('effects are accepted under the promised term or a higher one, which then b
 })
 
 test('a primary writing under a term that another owner failed to claim is not refused forever', () => {
-  const claims = new Claims()
+  const claims = new Claims(() => {})
   claims.promise(5, 'self', 3)
   assert.equal(claims.promiseIfCurrent(5, 'other', 3), true)
   assert.equal(claims.holderOf(5), 'other')
 })
 
 test('an impossibly high term is refused in every message', () => {
-  const claims = new Claims()
+  const claims = new Claims(() => {})
   claims.promise(5, 'a', 3)
   assert.deepEqual(
     [claims.promiseIfCurrent(5, 'b', 2 ** 31), claims.learn(5, 2 ** 31), claims.termOf(5)],
@@ -53,7 +53,7 @@ test('an impossibly high term is refused in every message', () => {
 })
 
 test('a term promised by other owners is also binding, in favor of the primary that uses it', () => {
-  const claims = new Claims()
+  const claims = new Claims(() => {})
   claims.learn(5, 7)
   claims.learn(5, 6)
   assert.deepEqual([claims.holderOf(5), claims.termOf(5)], ['', 7])

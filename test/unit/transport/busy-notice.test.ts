@@ -80,6 +80,7 @@ test('while the event loop is blocked, a thread sends busy notices', async () =>
   const errors: unknown[] = []
   const thread = new BusyThread({
     id: NOTICE.id,
+    sharesLoop: () => false,
     isSilent: () => false,
     onError: (error) => errors.push(error),
   })
@@ -115,7 +116,12 @@ test('while the event loop is blocked, a thread sends busy notices', async () =>
 test('an idle node sends few heartbeats, and the thread waits longer before it sends a notice', async () => {
   const socket = dgram.createSocket('udp4')
   await new Promise<void>((resolve) => socket.bind(0, '127.0.0.1', resolve))
-  const thread = new BusyThread({ id: NOTICE.id, isSilent: () => false, onError: assert.fail })
+  const thread = new BusyThread({
+    id: NOTICE.id,
+    sharesLoop: () => false,
+    isSilent: () => false,
+    onError: assert.fail,
+  })
   try {
     thread.configure({
       peers: [{ address: `127.0.0.1:${socket.address().port}`, key: KEY }],

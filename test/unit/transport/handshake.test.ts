@@ -8,11 +8,17 @@ import { Buffer } from 'node:buffer'
 import test from 'node:test'
 import { HeaderCodec } from '../../../src/transport/frame.ts'
 import { Handshake, type HandshakeStep } from '../../../src/transport/handshake.ts'
-import { ANY_MESH } from '../../../src/transport/link-context.ts'
 import type { NodeIdentity, Refusal } from '../../../src/transport/link-ports.ts'
 import { linkVerbNumberMax, PROTOCOL, type VerbSpec, verbs } from '../../../src/transport/verbs.ts'
 import { headerIn } from '../../support/frame-header.ts'
-import { identityOf, type NodeOptions, rngOf, TransportHarness } from './transport-harness.ts'
+import {
+  ANY_EDGE,
+  ANY_MESH,
+  identityOf,
+  type NodeOptions,
+  rngOf,
+  TransportHarness,
+} from './transport-harness.ts'
 
 const codec = new HeaderCodec()
 const random = rngOf(5)
@@ -20,7 +26,15 @@ let serial = 0
 
 function partOf(side: 'dialler' | 'acceptor', expectedId = '') {
   const nonce = Buffer.from(Array.from({ length: 16 }, () => Math.floor(random() * 256)))
-  return { side, expectedId, serial: ++serial, nonce, meshes: ANY_MESH }
+  return {
+    side,
+    expectedId,
+    serial: ++serial,
+    nonce,
+    meshes: ANY_MESH,
+    edgePolicy: ANY_EDGE,
+    binding: () => undefined,
+  }
 }
 
 interface Message {

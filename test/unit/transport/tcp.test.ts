@@ -12,7 +12,7 @@ import { type Listening, TcpWires } from '../../../src/transport/tcp.ts'
 import { Verbs } from '../../../src/transport/verb-handlers.ts'
 import { verbs } from '../../../src/transport/verbs.ts'
 import { RespSocket } from '../../support/resp-socket.ts'
-import { keysOf } from './transport-harness.ts'
+import { keysOf, openPoolOptions } from './transport-harness.ts'
 
 interface RealNode {
   pool: Pool
@@ -32,10 +32,12 @@ async function startNode(id: string, secret = 'shh'): Promise<RealNode> {
     hosts: ['127.0.0.1'],
     port: 0,
     accept: (wire, remote) => pool!.accept(wire, remote),
+    refusalFor: () => undefined,
     mayEnter: (address) => address === '127.0.0.1',
   })
   const address = `127.0.0.1:${listening.port}`
   pool = new Pool({
+    ...openPoolOptions(() => performance.now()),
     identity: {
       cluster: 'test',
       id,

@@ -18,7 +18,7 @@ import { Verbs } from '../../../src/transport/verb-handlers.ts'
 import { verbs } from '../../../src/transport/verbs.ts'
 import { Authority, type Identity, selfSigned } from '../../support/certificates.ts'
 import { eventually } from '../../support/eventually.ts'
-import { identityOf } from './transport-harness.ts'
+import { identityOf, openPoolOptions } from './transport-harness.ts'
 
 const [OLD, NEW] = [meshKeyOf(randomBytes(32)), meshKeyOf(randomBytes(32))]
 const AUTHORITY = new Authority()
@@ -42,6 +42,8 @@ async function startNode(context: TestContext, id: string, proofs: Proofs) {
     isPlain ? undefined : new TlsEncryption(tls, keys, certificates, unguarded),
   )
   const listening = await wires.listen({
+    mayEnter: () => true,
+    refusalFor: () => undefined,
     hosts: [HOST],
     port: 0,
     accept: (wire, remote) => pool.accept(wire, remote),
@@ -52,6 +54,7 @@ async function startNode(context: TestContext, id: string, proofs: Proofs) {
   let nowMs = 1
   handlers.bind('forward', (from, { body, correlation }) => from.reply(correlation, [0, 0], body))
   const pool: Pool = new Pool({
+    ...openPoolOptions(() => nowMs),
     identity: { ...identityOf(id, { keys }), address },
     wires,
     verbs: handlers,

@@ -3,9 +3,13 @@
  *
  * Events run only inside `run`, ordered by time and then by scheduling order, so tests are deterministic.
  */
+
+import { NO_IDENTITY } from '../../../gossip/index.ts'
 import { Log } from '../../../src/log/log.ts'
+import { Pause } from '../../../src/scheduling/pause.ts'
 import { Faults } from '../../../src/transport/fault-injection.ts'
-import type { LinkLimits, NodeIdentity } from '../../../src/transport/link-ports.ts'
+import { frameBytesMax } from '../../../src/transport/frame.ts'
+import type { EdgePolicy, LinkLimits, MeshCheck, NodeIdentity } from '../../../src/transport/link-ports.ts'
 import { MeshKeys } from '../../../src/transport/mesh-keys.ts'
 import { Pool } from '../../../src/transport/pool.ts'
 import type { PoolLimits } from '../../../src/transport/pool-ports.ts'
@@ -99,6 +103,29 @@ export function keysOf(secret = ''): MeshKeys {
   )
 }
 
+export const ANY_MESH: MeshCheck = {
+  describeTo: () => ({ ...NO_IDENTITY, demand: 'none' }),
+  admits: () => true,
+}
+
+export const ANY_EDGE: EdgePolicy = {
+  refusalOf: () => undefined,
+  frameBytesMax: () => frameBytesMax,
+  inputBytesMax: () => Number.POSITIVE_INFINITY,
+}
+
+/** Options for a pool that admits every peer, is never paused and receives no datagrams. */
+export function openPoolOptions(pausableMs: () => number) {
+  return {
+    meshes: ANY_MESH,
+    edgePolicy: ANY_EDGE,
+    pause: new Pause(),
+    pausableMs,
+    isBusy: () => false,
+    hasHeartbeat: () => false,
+  }
+}
+
 export class MeshNode {
   readonly id: string
   readonly pool: Pool
@@ -127,7 +154,7 @@ export class MeshNode {
       },
       ...(options.limits === undefined ? {} : { limits: options.limits }),
       ...(options.linkLimits === undefined ? {} : { linkLimits: options.linkLimits }),
-      pausableMs: options.pausableMs ?? ports.monotonicMs,
+      ...openPoolOptions(options.pausableMs ?? ports.monotonicMs),
       hasHeartbeat: () => options.isBeating?.() ?? false,
       wake: () => harness.clock.after(0, () => this.pool.flush()),
       onFault: (error) => void this.faultsSeen.push(error),
