@@ -53,6 +53,6 @@ export class Progress {
     await run().finally(() => clearInterval(waiting))
     this.stop()
     const time = formatDuration(performance.now() - startMs)
-    this.log(`${verb} ${pluralize(count(), 'key')} in ${time}, ${pluralize(rate(), 'key')} a second.`)
+    this.log(`${verb} ${pluralize(count(), 'key')} in ${time}, ${pluralize(rate(), 'key')} per second.`)
   }
 }
