@@ -6,7 +6,7 @@ import test from 'node:test'
 import { DiskFixture } from './disk-fixture.ts'
 
 test('releasing log holds out of order fails an assertion', () => {
-  const fixture = new DiskFixture({})
+  const fixture = new DiskFixture({ size: 1 })
   const { log } = fixture.diskOf(0)
   log.hold()
   fixture.runFor(200)
@@ -14,9 +14,11 @@ test('releasing log holds out of order fails an assertion', () => {
 })
 
 test('committing a snapshot before its log is synced fails an assertion', () => {
-  const fixture = new DiskFixture({})
+  const fixture = new DiskFixture({ size: 1 })
   const { log } = fixture.diskOf(0)
   log.hold()
   log.whenSynced = (run) => run()
-  assert.throws(() => fixture.save(0), /The log must be synced before its snapshot is committed/)
+  fixture.diskOf(0).save()
+  fixture.runFor(5000)
+  assert.match(String(fixture.mesh.faults), /The log must be synced before its snapshot is committed/)
 })
