@@ -7,7 +7,7 @@ import { type InDoubtDeps, InDoubtFrames } from '../../../src/routing/forwarding
 import { Verbs } from '../../../src/transport/verb-handlers.ts'
 import { type VerbSpec, verbs } from '../../../src/transport/verbs.ts'
 
-const PRIMARY = { id: 'primary', birth: 5 }
+const PRIMARY = { id: 'primary', generation: 5 }
 
 function harness() {
   const handlers = new Verbs()
@@ -31,8 +31,8 @@ function harness() {
     links,
     taken: (id: string, number: number, peer: object = PRIMARY) =>
       receive(peer, verbs.frameAccepted, [1, number], id),
-    lastTaken: (id: string, birth = 1, primary = PRIMARY) =>
-      receive({ id, birth }, verbs.lastAccepted, [primary.id, primary.birth]),
+    lastTaken: (id: string, generation = 1, primary = PRIMARY) =>
+      receive({ id, generation }, verbs.lastAccepted, [primary.id, primary.generation]),
   }
 }
 
@@ -55,7 +55,7 @@ test('a node reports nothing for a different generation of the primary or the co
   const { frames, lastTaken, taken } = harness()
   taken('c', 8)
   frames.onRefused(PRIMARY.id)
-  assert.deepEqual([lastTaken('c', 2), lastTaken('c', 1, { ...PRIMARY, birth: 6 })], [0, 0])
+  assert.deepEqual([lastTaken('c', 2), lastTaken('c', 1, { ...PRIMARY, generation: 6 })], [0, 0])
 })
 
 test('a node tracks frames for 1024 coordinators, and ignores frames reported by an edge node', () => {
