@@ -208,14 +208,14 @@ export class RecoveryQuorum {
    */
   firstBehind(
     slot: number,
-    { replies: replyCount }: DigestQuery,
+    { replies }: DigestQuery,
     index: number,
     own: SlotSummary,
   ): DigestReply | undefined {
     let holding = 0
     let behind: DigestReply | undefined
-    for (let at = 0; at < replyCount.length; at++) {
-      const reply = replyCount[at]!
+    for (let at = 0; at < replies.length; at++) {
+      const reply = replies[at]!
       if (!reply.isOwner(index)) continue
       if (own.hasNoEntriesOrRemovals || reply.holdsAll(index) || reply.isEqual(index, own)) holding++
       else if (behind === undefined || (reply.isCompleteOwner(index) && !behind.isCompleteOwner(index)))
@@ -227,13 +227,13 @@ export class RecoveryQuorum {
   /** Does a quorum of owners, this node included, hold exactly the same entries? */
   quorumHasSameEntries(
     slot: number,
-    replyCount: readonly DigestReply[],
+    replies: readonly DigestReply[],
     index: number,
     own: SlotSummary,
   ): boolean {
     let sameCount = 0
-    for (let at = 0; at < replyCount.length; at++)
-      if (replyCount[at]!.isOwner(index) && replyCount[at]!.hasSameEntries(index, own)) sameCount++
+    for (let at = 0; at < replies.length; at++)
+      if (replies[at]!.isOwner(index) && replies[at]!.hasSameEntries(index, own)) sameCount++
     return sameCount >= this.#groupOf(slot).acksForQuorum
   }
 

@@ -111,9 +111,9 @@ export interface RecoveredTails {
     done: (isDone: boolean) => void,
   ): void
   /** Returns false if the owners must be queried again. */
-  mayAdopt(slot: number, replyCount: readonly DigestReply[]): boolean
+  mayAdopt(slot: number, replies: readonly DigestReply[]): boolean
   /** Called just before this node serves the slot (all slots, after a joint claim) under its new term. */
-  adopt(slot: number, replyCount: readonly DigestReply[]): void
+  adopt(slot: number, replies: readonly DigestReply[]): void
 }
 
 interface Exchange {
@@ -374,11 +374,11 @@ export class SlotRecovery implements DigestQueryEvents {
    * Queues a push of the recovered slot to each complete owner whose digest differs. `#localSummary` must hold this
    * slot's summary.
    */
-  #offer(slot: number, index: number, replyCount: readonly DigestReply[]): void {
+  #offer(slot: number, index: number, replies: readonly DigestReply[]): void {
     const { repairs } = this.#deps
-    for (let at = 0; at < replyCount.length; at++)
-      if (!replyCount[at]!.isEqual(index, this.#localSummary) && replyCount[at]!.isCompleteOwner(index))
-        repairs.offer(replyCount[at]!.peerId, slot)
+    for (let at = 0; at < replies.length; at++)
+      if (!replies[at]!.isEqual(index, this.#localSummary) && replies[at]!.isCompleteOwner(index))
+        repairs.offer(replies[at]!.peerId, slot)
   }
 
   onEnd(query: DigestQuery): void {
@@ -579,18 +579,18 @@ export class SlotRecovery implements DigestQueryEvents {
   /** Pulls, drops removed entries, pushes what a quorum lacks, then finishes. `isHot`: requests wait for the slot. */
   #advance(slot: number, isHot: boolean): void {
     const { isClaim, queryIndexes, queries } = this.#pending
-    const { replies: replyCount } = queries[slot]!
+    const { replies } = queries[slot]!
     const index = queryIndexes[slot]!
     if (queries[slot]!.slots[index] !== slot)
       assertionFailed('A slot reads its own replies.', { slot, place: index })
     this.#localSummary.measure(this.#deps.exchange.space, slot)
     // Check all replies again after each pull. It may have brought an old value of a key that expired at another owner.
     // That owner's digest was equal before, because digests leave out the tombstones of expired keys.
-    for (let at = 0; at < replyCount.length; at++)
-      if (replyCount[at]!.hasDataToPull(index, this.#localSummary, this.isComplete(slot)))
-        return this.#pull(slot, replyCount[at]!)
-    for (let at = 0; at < replyCount.length; at++)
-      if (this.#needsCheck(slot, replyCount[at]!, index)) return this.#check(slot, replyCount[at]!, index)
+    for (let at = 0; at < replies.length; at++)
+      if (replies[at]!.hasDataToPull(index, this.#localSummary, this.isComplete(slot)))
+        return this.#pull(slot, replies[at]!)
+    for (let at = 0; at < replies.length; at++)
+      if (this.#needsCheck(slot, replies[at]!, index)) return this.#check(slot, replies[at]!, index)
     const behind =
       isClaim[slot] === 1
         ? this.#recoveryQuorum.firstBehind(slot, queries[slot]!, index, this.#localSummary)
@@ -675,11 +675,11 @@ export class SlotRecovery implements DigestQueryEvents {
   }
 
   /** Call only at the end of recovery, because a mark asserts that no earlier committed write is missing. */
-  #adoptPurgeMarks(slot: number, replyCount: readonly DigestReply[], index: number): void {
+  #adoptPurgeMarks(slot: number, replies: readonly DigestReply[], index: number): void {
     const { space } = this.#deps
-    for (let at = 0; at < replyCount.length; at++) {
-      const mark = this.#laterMark(slot, replyCount[at]!, index)
-      if (mark === undefined || this.#needsCheck(slot, replyCount[at]!, index)) continue
+    for (let at = 0; at < replies.length; at++) {
+      const mark = this.#laterMark(slot, replies[at]!, index)
+      if (mark === undefined || this.#needsCheck(slot, replies[at]!, index)) continue
       space.hlc.observe(mark.version)
       space.tombstones!.purgeMarks.adopt(slot, mark.version, mark.term)
     }
@@ -722,10 +722,10 @@ export class SlotRecovery implements DigestQueryEvents {
 
   #finish(slot: number): void {
     const { counts, isClaim, queries } = this.#pending
-    const { replies: replyCount } = queries[slot]!
-    if (isClaim[slot] === 0) return this.#end(slot, replyCount)
+    const { replies } = queries[slot]!
+    if (isClaim[slot] === 0) return this.#end(slot, replies)
     this.#pending.setPhase(slot, FINISHED)
-    if (!this.#isJoint || counts[FINISHED] === this.#pending.count) this.#finishClaim(slot, replyCount)
+    if (!this.#isJoint || counts[FINISHED] === this.#pending.count) this.#finishClaim(slot, replies)
   }
 
   #finishClaim(slot: number, replyCount: readonly DigestReply[]): void {
@@ -743,21 +743,21 @@ export class SlotRecovery implements DigestQueryEvents {
     for (const each of scopes) tails?.adopt(each, replyCount)
   }
 
-  #end(slot: number, replyCount: readonly DigestReply[]): void {
+  #end(slot: number, replies: readonly DigestReply[]): void {
     const { isClaim, queryIndexes, terms } = this.#pending
     const term = terms[slot]!
     const wasComplete = this.isComplete(slot)
     this.#localSummary.measure(this.#deps.space, slot)
-    this.#adoptPurgeMarks(slot, replyCount, queryIndexes[slot]!)
+    this.#adoptPurgeMarks(slot, replies, queryIndexes[slot]!)
     this.#pending.drop(slot)
     this.#noteRecovered(slot, term)
     // A replica that has just imported the slot has nothing to offer its sources.
     if (!wasComplete && isClaim[slot] === 0) return
     const index = queryIndexes[slot]!
-    this.#offer(slot, index, replyCount)
+    this.#offer(slot, index, replies)
     this.completeSlots.noteShared(
       slot,
-      this.#recoveryQuorum.quorumHasSameEntries(slot, replyCount, index, this.#localSummary),
+      this.#recoveryQuorum.quorumHasSameEntries(slot, replies, index, this.#localSummary),
     )
   }
 
