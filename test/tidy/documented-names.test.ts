@@ -39,7 +39,9 @@ const OTHER_FLAGS: Readonly<Record<string, string>> = {
 
 /** The first group of each match in all pages. */
 function named(pattern: RegExp): string[] {
-  const names = new Set(PAGES.flatMap((file) => [...readText(file).matchAll(pattern)].map((match) => match[1]!)))
+  const names = new Set(
+    PAGES.flatMap((file) => [...readText(file).matchAll(pattern)].map((match) => match[1]!)),
+  )
   assert.ok(names.size > 0, `no page matches ${pattern}`)
   return [...names].sort()
 }

@@ -35,7 +35,7 @@ const TOP_LEVEL = [
 ]
 
 /** A registry host in the lockfile, or an absolute path, would tie the repository to one environment. */
-const REGISTRY_HOST = /\bregistry\.(?:[a-z0-9-]+\.)*[a-z]{2,}\b|npmjs\.(?:com|org)/
+const REGISTRY_HOST = /\bregistry\.(?:[a-z0-9-]+\.)*[a-z]{2,}\b(?!\()|npmjs\.(?:com|org)/
 const LOCAL_PATH = /(?:^|[\s'"`(=])\/(?:home|root|work|Users)\/[A-Za-z.]/m
 const TEXT_FILE = /\.(?:ts|js|mjs|json|md|yml|yaml|conf|sh)$|^\.ci\/|^[^/]+$/
 
