@@ -137,7 +137,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: A sync takes more than 100 ms, and so does a write.
+          summary: Disk syncs take more than 100 ms, which delays writes.
           runbook: docs/operations/persistence.md
       - alert: HyperCacheCopiesDiffer
         expr: hypercache_dist_scrub_unresolved_keys > 0

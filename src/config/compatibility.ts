@@ -81,15 +81,14 @@ function savePoints(name: string, doc: string): Directive {
 const NO_DISK = 'the files use a different format, and are written only with appendonly yes'
 const NO_PROCESS = 'the process is managed by what starts it: systemd, a container, a shell'
 const NO_LOG_FILE = 'logs go to standard output; redirect it'
-const NO_ALLOCATOR =
-  'one thread and a custom arena serve the data: there are no jemalloc and no I/O threads to configure'
+const NO_ALLOCATOR = 'one thread and a custom arena serve the data: neither jemalloc nor I/O threads are used'
 
 /**
  * Redis directives about disk, process, log files and allocator. They are accepted so that an existing redis.conf works and
  * CONFIG GET returns them. They have no effect; each group says why.
  */
 export const localCompatDirectives: readonly Directive[] = [
-  ...withoutEffect('the log records every write, and a snapshot is taken when it has grown', [
+  ...withoutEffect('the log records every write, and a snapshot is taken when the log grows large', [
     savePoints('save', 'Snapshot points. They are refused without appendonly yes.'),
   ]),
   ...withoutEffect(NO_DISK, [
@@ -249,7 +248,7 @@ export const networkCompatDirectives: readonly Directive[] = [
   ...withoutEffect('there are no modules', [
     immutable(choice('enable-module-command', ['no', 'yes', 'local'], 'Which clients may load modules.')),
   ]),
-  ...withoutEffect('a node has one certificate, that of tls-cert-file', [
+  ...withoutEffect('a node also uses tls-cert-file for outgoing connections', [
     text('tls-client-cert-file', '', 'The certificate for outgoing connections.'),
     text('tls-client-key-file', '', 'Its key.'),
     secret('tls-client-key-file-pass', 'The passphrase of that key.'),

@@ -67,7 +67,7 @@ function escapeCell(text: string): string {
 }
 
 function formatTableRow(directive: Directive): string {
-  const older = directive.aliases === undefined ? '' : ` Also \`${directive.aliases.join('`, `')}\`.`
+  const older = directive.aliases === undefined ? '' : ` Alias: \`${directive.aliases.join('`, `')}\`.`
   const when = isReplicatedDirective(directive) ? 'mesh' : directive.isMutable ? 'node' : 'start'
   const scope = directive.isMeshWide ? ' **Must be the same on every node.**' : ''
   return `| \`${directive.name}\` | ${kind(directive)} | ${code(directive.default)} | ${when} | ${escapeCell(directive.doc)}${scope}${older} |`
@@ -161,6 +161,16 @@ const CHANGES = [
   'reports the affected values. To keep them, update each configuration file, or send `CONFIG REWRITE` to each node.',
 ]
 
+const TERMS = [
+  'The descriptions use these terms:',
+  '',
+  '- A **mesh** is a cluster. Its **data nodes** store keys, while [edge nodes](../operations/edge-nodes.md) only forward requests.',
+  '- The **owners** of a key or hash slot are the nodes that store it: one primary and its replicas. A **quorum** is a majority of them.',
+  '- In **single-primary mode**, one node is the primary of all keys. In **sharded mode**, the slots are divided among the nodes.',
+  '- A **hint** records a write that an unreachable owner missed. **Anti-entropy repair** finds missed writes by comparing the owners.',
+  "- A node's **[memory budget](../operations/deployment.md#memory)** is 256 MB plus twice `maxmemory`, capped by its container's limit.",
+]
+
 /** The text of docs/reference/configuration.md. */
 export function configurationPage(): string {
   const page = [
@@ -184,6 +194,8 @@ export function configurationPage(): string {
     '## All directives',
     '',
     'Some directives must have the same value on every node, as noted below. `hypercache status` reports any mismatch.',
+    '',
+    ...TERMS,
     '',
     '| Directive | Type | Default | Scope | Description |',
     '|---|---|---|---|---|',

@@ -12,14 +12,14 @@ export const diskDirectives = [
     isMutable: false,
     restartHint: 'it can only be set at startup: do a rolling restart with the new value',
     isMeshWide: true,
-    doc: 'Keep a log and a snapshot on the disk, so that acknowledged writes survive the loss of all nodes. no: no file is written.',
+    doc: 'Keep a write-ahead log and a snapshot on disk, so that acknowledged writes survive a restart of all nodes. With `no`, the node writes no files.',
   },
   {
     name: 'dir',
     type: 'text',
     default: '.',
     isMutable: false,
-    doc: 'With appendonly yes: the directory for the files of this node. It is created if it is missing. Each node needs its own.',
+    doc: 'The data directory, used with `appendonly yes`. It is created if it is missing. Each node needs its own.',
   },
   {
     name: 'appenddirname',
@@ -28,7 +28,7 @@ export const diskDirectives = [
     pattern: /^(?!\.\.?$)[^/\\]+$/,
     patternText: 'argument must be a name, not a path',
     isMutable: false,
-    doc: 'The name of the directory within dir that holds these files.',
+    doc: 'The subdirectory of `dir` that holds the write-ahead log and snapshots.',
   },
   {
     name: 'appendfsync',
@@ -36,7 +36,7 @@ export const diskDirectives = [
     values: ['everysec', 'always', 'no'],
     default: 'always',
     isMutable: true,
-    doc: 'always: a write is acknowledged when a quorum has synced it. everysec: when a quorum has written it, so the last second may be lost if all machines lose power. no acts as everysec.',
+    doc: 'When a write is acknowledged. With `always`, a quorum must have synced it to disk. With `everysec`, a quorum must have written it to the log, so the last second of writes may be lost if all machines lose power. The value `no` is treated as `everysec`.',
   },
   {
     name: 'auto-aof-rewrite-percentage',
@@ -46,7 +46,7 @@ export const diskDirectives = [
     max: INT_MAX,
     unit: 'percent',
     isMutable: true,
-    doc: 'A snapshot is taken when the log has grown to this percentage of the last snapshot. 0: only on request, and when the disk is nearly full.',
+    doc: "Take a snapshot when the write-ahead log reaches this percentage of the last snapshot's size. With `0`, snapshots are taken only on request or when the disk is nearly full.",
   },
   {
     name: 'auto-aof-rewrite-min-size',

@@ -11,7 +11,7 @@ const lazyFree = {
   notice: 'large values are always freed incrementally',
 } as const
 
-const ALWAYS_INCREMENTAL = 'this work is always done in short steps'
+const ALWAYS_INCREMENTAL = 'this work is always done incrementally'
 
 const entriesMax = { type: 'int', min: 0, max: INT64_MAX, isMutable: true } as const
 const valueBytesMax = { type: 'bytes', min: 0, max: INT64_MAX, isMutable: true } as const
@@ -39,19 +39,14 @@ export const memoryDirectives = [
     type: 'bytes',
     default: '0',
     isMutable: true,
-    doc:
-      'Bytes of keys and values to keep; above it maxmemory-policy decides. 0 is no limit. If it is not set, it follows the memory limit of the container ' +
-      '(see docs/operations/deployment.md). Leave 256 MB and half of the rest for buffers and the process itself. In a mesh copies count too: a full node evicts keys ' +
-      'it is the primary of, and asks other primaries to evict their own keys. At 1.25 times the limit it refuses further copies.',
+    doc: "The memory limit for keys and values on each node, including those stored as a replica. At the limit, `maxmemory-policy` applies. `0` means no limit. If unset, it is derived from the container's memory limit (see docs/operations/deployment.md). To leave space for buffers and the process, use at most (available memory - 256 MB) / 2. A node evicts only keys for which it is the primary, and asks other primaries to evict theirs. At 1.25 times the limit, it refuses further replicated data.",
   },
   {
     name: 'memory-cap',
     type: 'bytes',
     default: '0',
     isMutable: false,
-    doc:
-      'The highest maxmemory that this node accepts from CONFIG SET; a higher one, or 0, is lowered to it. 0: what the ' +
-      'memory limit of the container allows, or the maxmemory that the node was started with if that is more.',
+    doc: "The highest `maxmemory` that CONFIG SET can set on this node. Higher or unlimited values are reduced to this cap. With `0`, the cap is derived from the container's memory limit, but is never below the node's `maxmemory` at startup.",
   },
   {
     name: 'maxmemory-policy',
@@ -69,9 +64,7 @@ export const memoryDirectives = [
     ],
     isMutable: true,
     isMeshWide: true,
-    doc:
-      'What to remove when maxmemory is reached: the least recently or least frequently used, a random one, or the one that expires soonest; among all ' +
-      'keys or only those with a TTL. noeviction rejects writes with an error instead. A pure cache should use allkeys-lru or allkeys-lfu.',
+    doc: 'Which keys to evict at `maxmemory`: the least recently used (`lru`), the least frequently used (`lfu`), random keys (`random`) or those that expire soonest (`ttl`). The `allkeys` policies consider every key, and the `volatile` policies only keys with a TTL. With `noeviction`, writes are refused instead. For a pure cache, use `allkeys-lru` or `allkeys-lfu`.',
   },
   {
     name: 'maxmemory-samples',
@@ -109,7 +102,7 @@ export const memoryDirectives = [
     max: INT_MAX,
     unit: 'minutes',
     isMutable: true,
-    doc: 'Minutes after which an unused LFU counter is decremented. 0 disables decay.',
+    doc: 'Minutes after which an unused LFU counter is decremented. `0` disables decay.',
   },
   {
     ...lazyFree,
@@ -176,9 +169,7 @@ export const memoryDirectives = [
     type: 'bool',
     default: 'yes',
     isMutable: true,
-    doc:
-      'Compact sparsely used pages, so that their memory can be reused for other sizes or returned to the ' +
-      'system. On by default, unlike in Redis: memory is returned only in whole segments.',
+    doc: 'Compact sparsely used memory pages, so that they can be reused or returned to the operating system. Unlike in Redis, this is on by default, because memory can be returned only in completely empty 64 MB segments.',
   },
   {
     name: 'active-defrag-ignore-bytes',
@@ -188,9 +179,7 @@ export const memoryDirectives = [
     min: 1,
     max: INT64_MAX,
     isMutable: true,
-    doc:
-      'Minimum wasted memory to start defragmentation. Lower than the 100mb of Redis because the cost is ' +
-      'proportional to the gain: sparse pages are tracked, so no keyspace scan is needed.',
+    doc: 'The minimum amount of wasted memory that starts defragmentation. The default is lower than in Redis (100 MB), because defragmentation needs no keyspace scan and is cheap for small amounts.',
   },
   {
     ...wastePercent,
@@ -202,35 +191,33 @@ export const memoryDirectives = [
     ...wastePercent,
     name: 'active-defrag-threshold-upper',
     default: '25',
-    doc:
-      'Fragmentation at which defragmentation uses its highest share of the CPU. Less than the 100 of Redis, because memory that is not freed in ' +
-      'time must be taken from the system: so resident memory stays within a third of maxmemory even while all values change in size.',
+    doc: 'The fragmentation percentage at which defragmentation runs at maximum effort. The default is lower than in Redis (100 percent), to limit the growth of resident memory when many values change size.',
   },
   {
     ...effortPercent,
     name: 'active-defrag-cycle-min',
     default: '1',
-    doc: 'Share of the CPU that defragmentation takes at the lower threshold.',
+    doc: 'The percentage of CPU time used for defragmentation when fragmentation is at `active-defrag-threshold-lower`.',
   },
   {
     ...effortPercent,
     name: 'active-defrag-cycle-max',
     default: '25',
-    doc: 'Share of the CPU that defragmentation takes at the upper threshold.',
+    doc: 'The percentage of CPU time used for defragmentation when fragmentation reaches `active-defrag-threshold-upper`.',
   },
   {
     ...entriesMax,
     name: 'hash-max-listpack-entries',
     default: '512',
     aliases: ['hash-max-ziplist-entries'],
-    doc: 'Hashes with more fields are converted from the compact encoding.',
+    doc: 'The maximum number of fields in a hash that uses the compact encoding.',
   },
   {
     ...valueBytesMax,
     name: 'hash-max-listpack-value',
     default: '64',
     aliases: ['hash-max-ziplist-value'],
-    doc: 'Hashes with a longer field or value are converted from the compact encoding.',
+    doc: 'The maximum length of a field or value in a hash that uses the compact encoding.',
   },
   {
     name: 'list-max-listpack-size',
@@ -256,21 +243,21 @@ export const memoryDirectives = [
     ...entriesMax,
     name: 'set-max-intset-entries',
     default: '512',
-    doc: 'Sets of integers with more members are converted from the compact encoding.',
+    doc: 'The maximum number of members in a set of integers that uses the compact encoding.',
   },
   {
     ...entriesMax,
     name: 'zset-max-listpack-entries',
     default: '128',
     aliases: ['zset-max-ziplist-entries'],
-    doc: 'Sorted sets with more members are converted from the compact encoding.',
+    doc: 'The maximum number of members in a sorted set that uses the compact encoding.',
   },
   {
     ...valueBytesMax,
     name: 'zset-max-listpack-value',
     default: '64',
     aliases: ['zset-max-ziplist-value'],
-    doc: 'Sorted sets with a longer member are converted from the compact encoding.',
+    doc: 'The maximum length of a member in a sorted set that uses the compact encoding.',
   },
   {
     ...valueBytesMax,
@@ -282,13 +269,13 @@ export const memoryDirectives = [
     ...valueBytesMax,
     name: 'stream-node-max-bytes',
     default: '4096',
-    doc: 'The maximum size of a stream node, in bytes. 0 is no limit.',
+    doc: 'The maximum size of a stream node, in bytes. `0` means no limit.',
   },
   {
     ...entriesMax,
     name: 'stream-node-max-entries',
     default: '100',
-    doc: 'The maximum size of a stream node, in entries. 0 is no limit.',
+    doc: 'The maximum size of a stream node, in entries. `0` means no limit.',
   },
   {
     name: 'tracking-table-max-keys',
@@ -297,6 +284,6 @@ export const memoryDirectives = [
     min: 0,
     max: INT64_MAX,
     isMutable: true,
-    doc: 'How many keys CLIENT TRACKING tracks; above it some clients receive invalidations for keys that did not change. 0 is no limit.',
+    doc: 'How many keys CLIENT TRACKING tracks; above it some clients receive invalidations for keys that did not change. `0` means no limit.',
   },
 ] as const satisfies readonly Directive[]

@@ -18,7 +18,7 @@ export const meshDirectives = [
     pattern: /^[A-Za-z0-9._-]{0,64}$/,
     patternText: 'argument must be at most 64 letters, digits, dots, dashes or underscores',
     isMutable: false,
-    doc: 'The name of this node, unique in the mesh. Empty: the node is known by its address, so it is the same node after a restart at that address.',
+    doc: 'The name of this node, which must be unique in the mesh. If empty, the node is identified by its address, and keeps its identity when it restarts at that address.',
   },
   {
     name: 'bus-port',
@@ -27,7 +27,7 @@ export const meshDirectives = [
     min: 0,
     max: 65535,
     isMutable: false,
-    doc: 'The port for other nodes, UDP and TCP on the same number. 0 is port + 10000.',
+    doc: 'The cluster bus port, used for TCP and UDP traffic between nodes. With `0`, the node uses `port` + 10000.',
   },
   {
     name: 'advertise',
@@ -36,7 +36,7 @@ export const meshDirectives = [
     pattern: HOST,
     patternText: HOST_TEXT,
     isMutable: false,
-    doc: 'The host name or address at which peers and clients reach this node. Empty: the address it binds to. Set it behind NAT and in containers.',
+    doc: 'The host name or address at which peers and clients reach this node. If empty, the bind address is used. Set it behind NAT and in containers.',
   },
   {
     name: 'cluster-announce-ip',
@@ -45,7 +45,7 @@ export const meshDirectives = [
     pattern: HOST,
     patternText: HOST_TEXT,
     isMutable: false,
-    doc: 'The address at which clients reach this node, if it differs from advertise: for example an address of the host that is mapped into a container. Without advertise, other nodes use it too.',
+    doc: "The address at which clients reach this node, if it differs from `advertise`, such as the address of a container's host. If `advertise` is unset, peers also use this address.",
   },
   {
     name: 'cluster-announce-port',
@@ -54,7 +54,7 @@ export const meshDirectives = [
     min: 0,
     max: 65535,
     isMutable: false,
-    doc: 'The port at which clients reach this node. 0: the port it listens on.',
+    doc: 'The port at which clients reach this node. With `0`, the listening port is announced.',
   },
   {
     name: 'cluster-announce-bus-port',
@@ -63,7 +63,7 @@ export const meshDirectives = [
     min: 0,
     max: 65535,
     isMutable: false,
-    doc: 'The port at which peers reach this node, UDP and TCP. 0: the bus port it listens on.',
+    doc: 'The TCP and UDP port at which peers reach this node. With `0`, the listening bus port is announced.',
   },
   {
     name: 'cluster-announce-hostname',
@@ -83,7 +83,7 @@ export const meshDirectives = [
     pattern: SEED,
     patternText: 'argument must be a list of host:busport or dns://name[:busport] separated by commas',
     isMutable: false,
-    doc: "Nodes through which this one joins the mesh at start, as host:busport separated by commas, or dns://name[:busport] for all addresses of a name (without a port: this node's bus port). Give all nodes the same list. One reachable seed is enough to join; a new mesh is bootstrapped by a majority of them, or with appendonly yes by all of them (see bootstrap-expect). Names are resolved again regularly, more often while this node has no peers or has lost one. Empty: this node bootstraps its own mesh, unless a mesh that it belonged to contacts it first.",
+    doc: "A comma-separated list of nodes to contact in order to join the mesh. Each is `host:busport`, or `dns://name[:busport]` for all addresses of a DNS name (the port defaults to this node's bus port). Use the same list on all nodes. Joining needs one reachable seed. Bootstrapping a new mesh needs a majority of the seeds, or all of them with `appendonly yes` (see `bootstrap-expect`). Names are re-resolved periodically. If the list is empty, the node bootstraps its own mesh, unless its previous mesh contacts it first.",
   },
   {
     name: 'bootstrap-expect',
@@ -92,14 +92,14 @@ export const meshDirectives = [
     min: 0,
     max: 64,
     isMutable: false,
-    doc: 'A new mesh is bootstrapped only when this many nodes have discovered each other. Set it to the number of nodes if seeds is a dns:// name. 0: 3 with such a name, else 1. With appendonly yes, a new mesh also needs all seeds; setting this directive lowers that to a majority of them, unless a seed is a dns:// name.',
+    doc: 'How many nodes must discover each other before they bootstrap a new mesh. If `seeds` contains a `dns://` name, set this to the number of nodes. The value `0` means 3 nodes with a `dns://` seed, and 1 otherwise. With `appendonly yes`, bootstrapping normally also requires all seeds; setting this directive makes a majority sufficient, unless there is a `dns://` seed.',
   },
   {
     name: 'mesh',
     type: 'bool',
     default: 'yes',
     isMutable: false,
-    doc: 'Take part in a mesh, even if it has only one node that others may join. no: the bus port stays closed and this node runs standalone.',
+    doc: 'Enable clustering, so that this node can join or be joined by others. With `no`, the bus port stays closed and the node runs standalone.',
   },
   {
     name: 'mesh-name',
@@ -115,7 +115,7 @@ export const meshDirectives = [
     type: 'bool',
     default: 'no',
     isMutable: false,
-    doc: 'Tell clients that auto-detect the server mode, such as StackExchange.Redis, that this is a cluster. no: they see a standalone Redis. The mesh and cluster clients work with either value (see docs/clients/README.md).',
+    doc: 'Report cluster mode to clients that auto-detect the server type, such as StackExchange.Redis. With `no`, they see a standalone Redis. Replication and cluster clients work with either value (see docs/clients/README.md).',
   },
   {
     name: 'sentinel-master-names',
@@ -126,7 +126,7 @@ export const meshDirectives = [
     pattern: /^[!-~]{1,128}$/,
     patternText: 'argument must be a list of names separated by commas',
     isMutable: true,
-    doc: 'The names, separated by commas, under which SENTINEL MASTERS lists the primary and +switch-master announces a new one. Empty: SENTINEL MASTERS is refused.',
+    doc: 'The comma-separated master names used in SENTINEL MASTERS replies and `+switch-master` events. If empty, SENTINEL MASTERS is refused.',
   },
   {
     name: 'redirect',
@@ -134,7 +134,7 @@ export const meshDirectives = [
     values: ['never', 'moved'],
     default: 'never',
     isMutable: true,
-    doc: 'What happens to a request for keys whose primary is another node: never forwards it and returns the reply, moved replies -MOVED as Redis Cluster does.',
+    doc: 'Whether to redirect clients when another node is the primary of a key. With `never`, this node forwards the request and relays the reply. With `moved`, it returns a -MOVED redirect, as Redis Cluster does.',
   },
   {
     name: 'command-scope',
@@ -142,7 +142,7 @@ export const meshDirectives = [
     values: ['mesh', 'node'],
     default: 'mesh',
     isMutable: true,
-    doc: 'What PUBSUB, CLIENT, SLOWLOG, MONITOR and keyspace events cover for new connections: the whole mesh, or only the node of the client, as in Redis Cluster. Choose node for cluster clients that query every node and add up the replies. MESH SCOPE changes it for one connection.',
+    doc: 'Whether PUBSUB, CLIENT, SLOWLOG, MONITOR and keyspace notifications cover all nodes (`mesh`) or only the connected node (`node`), as in Redis Cluster. Use `node` for cluster clients that query every node and sum the replies. It applies to new connections, which can override it with MESH SCOPE.',
   },
   {
     name: 'allow-stale-reads',
@@ -157,7 +157,7 @@ export const meshDirectives = [
     values: ['auto', 'yes', 'no'],
     default: 'auto',
     isMutable: true,
-    doc: 'Let replicas serve reads at level ONE, never with an older value than the primary. auto does so in single-primary mode, yes also in sharded mode.',
+    doc: "Let replicas serve reads at consistency level `one` under a short lease, which guarantees that their values are as recent as the primary's. With `auto`, leases are used only in single-primary mode. With `yes`, they are also used in sharded mode.",
   },
   {
     name: 'replication-factor',
@@ -166,7 +166,7 @@ export const meshDirectives = [
     min: 1,
     max: 7,
     isMutable: false,
-    doc: "How many nodes keep each key. With 3 and quorum, any one node may fail. It applies when the mesh is bootstrapped; later nodes adopt the mesh's value, which hypercache replication-factor changes.",
+    doc: "How many nodes store each key. With 3 copies and quorum writes, any one node may fail. This directive applies only at bootstrap, and nodes that join later adopt the mesh's value. To change a running mesh, use `hypercache replication-factor`.",
   },
   {
     name: 'placement',
@@ -174,7 +174,7 @@ export const meshDirectives = [
     values: ['auto', 'together', 'spread'],
     default: 'auto',
     isMutable: false,
-    doc: "together (single-primary mode): one node is the primary of all keys and the others hold copies, so transactions and scripts may use any keys. spread (sharded mode): the slots are divided among all nodes, and the keys of a transaction or script must hash to one slot. auto: together, until there are more data nodes than copies and no request has needed a single primary; together again when planned departures have left no more data nodes than copies. It applies when the mesh is bootstrapped; later nodes adopt the mesh's value, which hypercache placement changes.",
+    doc: 'How keys are assigned to nodes. With `together` (single-primary mode), one node is the primary of all keys, so transactions and scripts may use any keys. With `spread` (sharded mode), slots are divided among the nodes, and the keys of a transaction or script must hash to one slot. With `auto`, the mesh starts in single-primary mode and shards once it has more data nodes than `replication-factor`, unless clients have sent requests that need atomic access to several slots. It switches back if you scale down to `replication-factor` nodes or fewer. This directive applies only at bootstrap. To change a running mesh, use `hypercache placement`.',
   },
   {
     name: 'spread-after',
@@ -183,7 +183,7 @@ export const meshDirectives = [
     min: 1,
     max: 35 * 86_400,
     isMutable: true,
-    doc: 'With placement auto: for how many seconds a mesh must have had data, and more data nodes than copies, before it switches to sharded mode. A mesh that has shrunk by planned departures waits equally long before it returns to single-primary mode.',
+    doc: 'With `placement auto`, how many seconds to wait before switching to sharded mode, once the mesh holds data and has more data nodes than `replication-factor`. The same delay applies before it returns to single-primary mode after being scaled down.',
   },
   {
     name: 'key-groups',
@@ -194,13 +194,13 @@ export const meshDirectives = [
     patternText:
       'each pattern must be 1 to 64 printable characters without braces, must not begin with * and must not contain **',
     isMutable: false,
-    doc: `Up to ${PATTERNS_MAX} patterns for keys that belong in one slot. If a key begins with a match that holds no hash tag, only the matched part is hashed (see docs/clients/transactions.md). The word presets stands for the patterns of known libraries: \`${PRESETS.join(' ')}\`. Empty: no rules. A node whose value differs from the mesh's is refused.`,
+    doc: `Up to ${PATTERNS_MAX} prefix patterns that map related keys to one hash slot. If a key matches, only the matched prefix is hashed, unless it contains a hash tag (see docs/clients/transactions.md). The value \`presets\` expands to patterns for common libraries: \`${PRESETS.join(' ')}\`. An empty value disables grouping. A node whose value differs from the mesh's cannot join.`,
   },
   {
     ...level,
     name: 'write-consistency',
     default: 'quorum',
-    doc: 'How many owners must have a write before the client gets the reply.',
+    doc: "How many of a key's owners must store a write before it is acknowledged: the primary (`one`), a majority (`quorum`) or every owner (`all`).",
   },
   {
     name: 'import-until',
@@ -209,7 +209,7 @@ export const meshDirectives = [
     min: 0,
     max: Number.MAX_SAFE_INTEGER,
     isMutable: true,
-    doc: 'Until this Unix time in milliseconds no key or field expires, and none is evicted. hypercache import renews it while it runs.',
+    doc: 'Suspend expiration and eviction until this Unix time in milliseconds. The `hypercache import` command keeps extending it while it runs.',
   },
   {
     name: 'min-replicas-to-write',
@@ -220,7 +220,7 @@ export const meshDirectives = [
     max: INT_MAX,
     isMutable: true,
     isMeshWide: true,
-    doc: 'A primary refuses writes while fewer of its replicas are alive and caught up. 0: only write-consistency counts.',
+    doc: 'The minimum number of live, caught-up replicas that a primary needs to accept writes. With `0`, only `write-consistency` applies.',
   },
   {
     name: 'min-replicas-max-lag',
@@ -231,20 +231,20 @@ export const meshDirectives = [
     max: INT_MAX,
     isMutable: true,
     isMeshWide: true,
-    doc: 'Seconds within which such a replica must have been seen. 0 turns min-replicas-to-write off.',
+    doc: 'A replica counts toward `min-replicas-to-write` only if it was seen within this many seconds. `0` disables `min-replicas-to-write`.',
   },
   {
     ...level,
     name: 'read-consistency',
     default: 'one',
-    doc: 'How many owners must agree before a read is served. one: only the primary of the key.',
+    doc: "How many of a key's owners take part in a read: one, normally the primary (`one`), a majority (`quorum`) or every owner (`all`).",
   },
   {
     name: 'consistency-policy',
     type: 'consistency-policy',
     default: '',
     isMutable: true,
-    doc: 'Per-key consistency levels: rules separated by commas, each a glob pattern with READ one|quorum|all, WRITE one|quorum|all or both. The first pattern that matches a key applies; requests with several keys, and transactions, use the strictest level of their keys. Levels that a connection has set with MESH CONSISTENCY take precedence.',
+    doc: 'Per-key consistency levels, as comma-separated rules. Each rule is a glob pattern followed by a READ level, a WRITE level or both, such as `account:* READ quorum WRITE all`. The first matching rule applies. Multi-key requests and transactions use the strictest level among their keys. Levels set with MESH CONSISTENCY take precedence.',
   },
   {
     name: 'rebalance-rate',
@@ -252,7 +252,7 @@ export const meshDirectives = [
     type: 'bytes',
     default: '0',
     isMutable: true,
-    doc: 'The maximum bytes per second this node fetches while it imports slots. Slots that requests wait for are exempt. 0 is no limit.',
+    doc: 'The maximum bytes per second that this node fetches during rebalancing. Slots with waiting client requests are exempt. `0` means no limit.',
   },
   {
     name: 'rebalance-concurrency',
@@ -262,7 +262,7 @@ export const meshDirectives = [
     min: 1,
     max: 64,
     isMutable: true,
-    doc: 'How many frames of importing slots may be in flight to this node at the same time.',
+    doc: 'How many batches of data this node may fetch concurrently during rebalancing.',
   },
   {
     name: 'rebalance-yield',
@@ -270,7 +270,7 @@ export const meshDirectives = [
     type: 'bool',
     default: 'yes',
     isMutable: true,
-    doc: 'Whether slot imports yield to client traffic on the source nodes: slower while they are busy, at full speed while they are idle.',
+    doc: 'Slow down rebalancing while the nodes that supply the data are busy with client traffic.',
   },
   {
     name: 'busy-timeout',
@@ -280,7 +280,7 @@ export const meshDirectives = [
     max: 86400,
     unit: 'seconds',
     isMutable: true,
-    doc: 'How long a command may block this node before the other nodes declare it dead. Until then they wait for it, as clients of Redis do. 0: they never wait. A script that runs longer is killed, and its writes are rolled back.',
+    doc: 'How long one command may block this node before its peers treat it as failed. With `0`, peers make no allowance for long commands. A script that exceeds the timeout is killed, and its writes are rolled back.',
   },
   {
     name: 'repair-interval',
@@ -290,7 +290,7 @@ export const meshDirectives = [
     max: 86400,
     unit: 'seconds',
     isMutable: true,
-    doc: 'Maximum time between two comparisons (anti-entropy) of this node with each other owner of its keys; after a fault or a difference they come sooner. They find and repair differences that neither writes nor hints have covered; without differences a comparison costs one short request. 0: only when MESH REPAIR requests it.',
+    doc: "The maximum interval between anti-entropy runs, which compare this node's keys with each other owner and repair differences. Runs are more frequent after a failure or a detected difference. If nothing differs, a run costs one short request. `0` disables periodic runs, but MESH REPAIR still works.",
   },
   {
     name: 'virtual-nodes',
@@ -299,7 +299,7 @@ export const meshDirectives = [
     min: 0,
     max: 4096,
     isMutable: false,
-    doc: 'Points of this node on the ring: its share of the keys relative to other nodes. 0: an edge node, without data.',
+    doc: 'The number of points that this node has on the consistent hash ring, which determines its relative share of the keys. `0` makes it an edge node, which stores no data and only forwards requests.',
   },
   {
     name: 'replica-priority',
@@ -309,7 +309,7 @@ export const meshDirectives = [
     min: 0,
     max: 2 ** 31 - 1,
     isMutable: false,
-    doc: 'The owner of a key with the lowest priority is its primary, and the next one takes over when that fails; 0 comes last. Set 1 at the node that all clients are connected to, and no request is forwarded. Owners with equal priority share the keys.',
+    doc: "Among a key's owners, the node with the lowest value is preferred as the primary, except that `0` ranks last. If all clients connect to one node, set `1` there to avoid forwarding. In sharded mode, nodes with equal values divide the primary role among themselves.",
   },
   {
     name: 'roles',
@@ -320,7 +320,7 @@ export const meshDirectives = [
     pattern: /^[A-Za-z0-9._-]{1,64}$/,
     patternText: 'argument must be a list of names separated by commas',
     isMutable: false,
-    doc: 'The roles of this node, separated by commas; dc-<name> puts it into a data center.',
+    doc: 'Comma-separated labels for this node, which split-brain strategies can refer to. The role `dc-NAME` assigns the node to data center NAME.',
   },
   {
     name: 'mesh-secret',
@@ -331,7 +331,7 @@ export const meshDirectives = [
     isMultiline: true,
     pattern: /^(|.{16,}(\r?\n.*)*)$/,
     patternText: 'argument must have at least 16 characters: hypercache secret prints a random one',
-    doc: 'The secret with which the nodes of a mesh authenticate each other and encrypt all their traffic, at least 16 characters: hypercache secret prints a random one. An edge node may have an edge key instead. Without it only nodes on this machine are accepted, and if requirepass is set, only those that were started with the same password.',
+    doc: "The shared secret that authenticates nodes and encrypts traffic between them. It must have at least 16 characters; generate one with `hypercache secret`. On an edge node, you can instead use a key from `hypercache secret --edge USER`, which grants only that ACL user's permissions. Without a secret, only nodes on the same machine can join, and they must have been started with the same `requirepass`.",
   },
   {
     name: 'mesh-password',
@@ -339,7 +339,7 @@ export const meshDirectives = [
     default: '',
     isMutable: false,
     isSecret: true,
-    doc: 'Without a mesh-secret: the password with which nodes authenticate each other. If it is not set, that is the requirepass with which the node starts. When requirepass changes, set this to the previous one, or to "" if there was none; CONFIG REWRITE does so.',
+    doc: 'The password that nodes use to authenticate each other when there is no `mesh-secret`. It defaults to the value of `requirepass` at startup. When you change `requirepass`, set this to the old password (or to `""` if there was none), so that restarted nodes can rejoin. CONFIG REWRITE does this automatically.',
   },
   {
     name: 'mesh-secret-file',
@@ -347,7 +347,7 @@ export const meshDirectives = [
     default: '',
     contentOf: 'mesh-secret',
     isMutable: false,
-    doc: 'A file that holds the mesh-secret, or up to four secrets, one on each line: the first is used, and all are accepted. It is reloaded when it changes, and at SIGHUP.',
+    doc: 'A file from which to read `mesh-secret`. For rotation, it can list up to four secrets, one per line: the node uses the first, and accepts any of them from peers. The file is reloaded when it changes, and on SIGHUP.',
   },
   {
     name: 'link-compression',
@@ -355,13 +355,13 @@ export const meshDirectives = [
     values: ['no', 'between-data-centres', 'all'],
     default: 'no',
     isMutable: false,
-    doc: 'On which links values of 1 KB and more are compressed, each value separately. A link compresses only if both its nodes enable it. A role dc-<name> gives a node its data center.',
+    doc: 'Compress values of 1 KB or more on all connections between nodes (`all`), only between data centers as defined by `roles` (`between-data-centres`), or never (`no`). Both ends of a connection must enable it.',
   },
   {
     name: 'tls-cluster',
     type: 'bool',
     default: 'no',
     isMutable: false,
-    doc: 'Nodes authenticate each other and encrypt their traffic with tls-cert-file and tls-ca-cert-file, and then need no mesh-secret. If they have one, or a requirepass, it is verified too. Otherwise every certificate of the CA may join the mesh.',
+    doc: 'Use mutual TLS between nodes, with `tls-cert-file` and `tls-ca-cert-file`. This makes `mesh-secret` optional. If `mesh-secret` or `requirepass` is set, it is also verified. Otherwise any node with a certificate issued by the CA can join.',
   },
 ] as const satisfies readonly Directive[]

@@ -12,7 +12,7 @@ export const repairDirectives = [
   {
     ...toggle,
     name: 'hinted-handoff',
-    doc: 'Hinted handoff: remember which keys an unreachable owner has missed, and send them when it is back. no: its slots are compared instead, which takes longer.',
+    doc: 'Record which keys an unreachable owner has missed, and send them when it returns. With `no`, it catches up through anti-entropy repair, which takes longer.',
   },
   {
     name: 'hints-max-age',
@@ -22,13 +22,13 @@ export const repairDirectives = [
     max: 2_592_000,
     unit: 'seconds',
     isMutable: true,
-    doc: 'How long hints are kept for an unreachable owner; after that its slots are compared when it is back. A node that is removed from the mesh loses its hints immediately: see evict-timeout. Cassandra calls this max_hint_window.',
+    doc: 'How long hints are kept for an unreachable owner, like `max_hint_window` in Cassandra. After a longer outage, it catches up through anti-entropy repair. Hints for a node are dropped as soon as it is removed from the mesh (see `evict-timeout`).',
   },
   {
     ...count,
     name: 'hints-max-count-per-node',
     default: '1000000',
-    doc: 'The maximum number of hinted keys for one unreachable owner. More are dropped, and its slots are compared when it is back.',
+    doc: 'The maximum number of hints for one unreachable owner. Further hints are dropped, and the owner catches up through anti-entropy repair.',
   },
   {
     ...bytes,
@@ -46,7 +46,7 @@ export const repairDirectives = [
     ...bytes,
     name: 'hints-max-bytes',
     default: '268435456',
-    doc: 'Memory limit for all hints. Not counted toward maxmemory.',
+    doc: 'Memory limit for all hints. Not counted toward `maxmemory`.',
   },
   {
     name: 'tombstones-min-age',
@@ -57,17 +57,17 @@ export const repairDirectives = [
     unit: 'seconds',
     isMutable: false,
     isMeshWide: true,
-    doc: 'Minimum time to keep the tombstone of a deleted key, so that an owner that was unreachable cannot bring the key back. Longer than hints-max-age and repair-interval. Cassandra calls this gc_grace_seconds.',
+    doc: "The minimum time to keep a deleted key's tombstone, so that an owner that missed the deletion cannot resurrect the key. Keep it longer than `hints-max-age` and `repair-interval`. Cassandra calls this `gc_grace_seconds`.",
   },
   {
     ...toggle,
     name: 'read-repair',
-    doc: 'Read repair: after a read at ALL, send the newest value to owners that have an older one.',
+    doc: 'After a read at consistency level `all`, send the newest value to owners that have an older one.',
   },
   {
     ...toggle,
     name: 'repair',
-    doc: 'Anti-entropy: compare keys with their other owners, every repair-interval and after outages that hints do not cover, and repair differences. no: only when MESH REPAIR requests it.',
+    doc: 'Run anti-entropy repair automatically: every `repair-interval`, and after outages for which hints are incomplete. With `no`, it runs only on MESH REPAIR.',
   },
   {
     name: 'scrub-interval',
@@ -77,18 +77,18 @@ export const repairDirectives = [
     max: 2_592_000,
     unit: 'seconds',
     isMutable: true,
-    doc: 'Time between the starts of two passes of the scrub, which compares the values of all copies and replaces corrupt replicas. 0: only hypercache repair --deep compares values.',
+    doc: 'How often to start a scrub, a background scan that compares the values of all copies and replaces corrupt ones on replicas. With `0`, values are compared only by `hypercache repair --deep`.',
   },
   {
     ...bytes,
     name: 'scrub-rate',
     default: '655360',
-    doc: 'Bytes per second that the background scrub of a primary reads. A key counts as at least 1 KiB, so the default covers a million small keys in 26 minutes.',
+    doc: 'How many bytes per second a primary reads during a scrub, the background scan for corrupt copies. A key counts as at least 1 KiB, so the default covers a million small keys in 26 minutes.',
   },
   {
     ...toggle,
     name: 'rebalance',
     isPerNode: true,
-    doc: 'Fetch the slots that this node has gained when nodes have joined, left or been removed. no: only slots that requests wait for are fetched, and former owners keep serving the others. Use it for busy hours only: until the slots are fetched, a key may have fewer copies.',
+    doc: 'Fetch the data of slots that are assigned to this node after a membership change. With `no`, the node fetches only slots with waiting client requests, and the rest stay on their former owners. Disable it only temporarily, such as during peak load, because keys may have fewer copies until rebalancing completes.',
   },
 ] as const satisfies readonly Directive[]

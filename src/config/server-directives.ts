@@ -12,7 +12,7 @@ export const serverDirectives = [
     min: 0,
     max: 65535,
     isMutable: false,
-    doc: 'The TCP port for Redis clients. 0 lets the system choose a free one, which is then logged; but with a tls-port, 0 closes this port.',
+    doc: 'The TCP port for Redis clients. With `0`, the operating system chooses a free port, which is logged. If `tls-port` is set, `0` disables the plaintext port instead.',
   },
   {
     name: 'bind',
@@ -20,9 +20,7 @@ export const serverDirectives = [
     default: '* -::*',
     wordsMax: 16,
     isMutable: false,
-    doc:
-      'The addresses to listen on, separated by spaces. A leading "-" means: start even if this one is missing. ' +
-      '"*" is every IPv4 address, "::*" every IPv6 one. Bind to loopback or set a password.',
+    doc: 'The space-separated addresses to listen on. `*` means all IPv4 addresses, and `::*` all IPv6 addresses. An address prefixed with `-` is skipped if it is unavailable. Bind to loopback or set a password.',
   },
   {
     name: 'tcp-backlog',
@@ -42,7 +40,7 @@ export const serverDirectives = [
     max: INT_MAX,
     unit: 'seconds',
     isMutable: true,
-    doc: 'Seconds of inactivity after which the kernel probes a client, so that lost connections are detected. 0 turns it off.',
+    doc: 'Seconds of inactivity after which the kernel probes a client, so that lost connections are detected. `0` turns it off.',
   },
   {
     name: 'timeout',
@@ -52,7 +50,7 @@ export const serverDirectives = [
     max: INT_MAX,
     unit: 'seconds',
     isMutable: true,
-    doc: 'Seconds after which an idle client is closed. 0 never closes. Blocked clients and subscribers are not idle.',
+    doc: 'Close a client connection after it has been idle for this many seconds. `0` disables the timeout. Blocked clients and subscribers are exempt.',
   },
   {
     name: 'maxclients',
@@ -62,7 +60,7 @@ export const serverDirectives = [
     min: 1,
     max: UINT32_MAX,
     isMutable: true,
-    doc: 'How many clients may be connected. A further client gets an error and is closed, unless some have not authenticated yet: then the oldest of these is closed instead. Keep it below the limit of open files.',
+    doc: 'The maximum number of client connections. At the limit, a new connection replaces the oldest unauthenticated one, or is refused with an error if there is none. Keep it below the open file limit.',
   },
   {
     name: 'maxmemory-clients',
@@ -70,7 +68,7 @@ export const serverDirectives = [
     type: 'bytes-or-percent',
     default: '0',
     isMutable: true,
-    doc: 'Memory limit for all client buffers combined, as bytes or as a percentage of maxmemory. Above it the largest clients are closed, except those with CLIENT NO-EVICT. The node checks that hz times a second. 0 is no limit.',
+    doc: 'The memory limit for all client buffers combined, in bytes or as a percentage of `maxmemory`. Above it, the clients that use the most memory are disconnected, except those with CLIENT NO-EVICT. It is checked `hz` times per second. `0` means no limit.',
   },
   {
     name: 'client-query-buffer-limit',
@@ -81,19 +79,14 @@ export const serverDirectives = [
     min: 1048576,
     max: INT64_MAX,
     isMutable: true,
-    doc:
-      'Bytes of unfinished request one client may have; above it the client is closed. Must exceed the largest value you store. ' +
-      'If it is not set, it is at most 3/64 of the memory of the node (see docs/operations/deployment.md).',
+    doc: "The maximum size of one client's input buffer. A client that exceeds it is disconnected, so it must be larger than the largest value that you store. The default is capped at 3/64 of the node's memory budget.",
   },
   {
     name: 'client-output-buffer-limit',
     type: 'output-limits',
     default: 'normal 0 0 0 slave 268435456 67108864 60 pubsub 33554432 8388608 60',
     isMutable: true,
-    doc:
-      'Per class of client (normal, replica, pubsub): hard limit, soft limit, seconds. A client with more unread output than the hard ' +
-      'limit, or more than the soft limit for that many seconds, is closed. 0 is no limit. Requests of a client ' +
-      'with 32 MB of unread output wait, and a client that has read nothing of it for a minute is closed.',
+    doc: 'Output buffer limits, as `CLASS HARD SOFT SECONDS` for each client class (`normal`, `replica` or `pubsub`). A client is disconnected if its unread output exceeds HARD bytes, or exceeds SOFT bytes for SECONDS. `0` means no limit. In addition, a client with 32 MB of unread output has its requests paused, and is disconnected if it then reads nothing for a minute.',
   },
   {
     name: 'proto-max-bulk-len',
@@ -103,7 +96,7 @@ export const serverDirectives = [
     min: 1048576,
     max: INT64_MAX,
     isMutable: true,
-    doc: 'The longest single argument of a request, and so the largest string value. If it is not set, it is at most 1/32 of the memory of the node.',
+    doc: "The maximum size of a request argument, and therefore of a string value. The default is capped at 1/32 of the node's memory budget.",
   },
   {
     name: 'collection-size-limit',
@@ -114,9 +107,7 @@ export const serverDirectives = [
     // A collection must fit in a single frame to be sent to another node.
     max: 600 * 2 ** 20,
     isMutable: true,
-    doc:
-      'The largest list, set, sorted set, hash or stream. A write that would make one larger is refused, because snapshots and transfers ' +
-      'to other nodes copy a key as a whole. If it is not set, it is at most an eighth of the memory of the node.',
+    doc: "The maximum size of a list, set, sorted set, hash or stream. Writes that would exceed it are refused, because snapshots and transfers between nodes copy each key whole. The default is capped at 1/8 of the node's memory budget.",
   },
   {
     name: 'request-memory-limit',
@@ -126,9 +117,7 @@ export const serverDirectives = [
     min: 0,
     max: INT64_MAX,
     isMutable: true,
-    doc:
-      'Memory that one command, transaction or script may allocate for new values and intermediate results. A request that needs more ' +
-      'gets an error. 0 is no limit. If it is not set, it is a sixteenth of the memory of the node, if that is limited.',
+    doc: 'How much memory one command, transaction or script may allocate for new values and intermediate results before it fails. `0` means no limit. On a node with a memory budget, the default is 1/16 of that budget.',
   },
   {
     name: 'proto-max-reply-len',
@@ -138,9 +127,7 @@ export const serverDirectives = [
     min: 1048576,
     max: INT64_MAX,
     isMutable: true,
-    doc:
-      'The longest reply to a command that only reads. A command that would exceed it is stopped, and the client gets an error. ' +
-      'If it is not set, it is at most a sixteenth of the memory of the node (see docs/operations/deployment.md), but a single value can always be read.',
+    doc: "The maximum reply size for a read-only command. A command that would exceed it fails, but a single value can always be read. The default is capped at 1/16 of the node's memory budget.",
   },
   {
     name: 'protected-mode',
@@ -155,7 +142,7 @@ export const serverDirectives = [
     default: '',
     isMutable: true,
     isSecret: true,
-    doc: 'The password of the default user. Clients must AUTH before anything else. Make it long: a client may try many per second. Without a mesh-secret, nodes join each other only if they were started with the same password: see mesh-password.',
+    doc: 'The password of the default user, which clients must send with AUTH. Choose a long one, because login attempts are not rate-limited. Without `mesh-secret`, nodes also use it to authenticate each other (see `mesh-password`).',
   },
   {
     name: 'requirepass-file',
@@ -163,7 +150,7 @@ export const serverDirectives = [
     default: '',
     contentOf: 'requirepass',
     isMutable: false,
-    doc: 'A file that holds the password and nothing else, as Docker and Kubernetes mount secrets. Flags are visible to every user of the machine in the list of processes, files are not. If requirepass itself is set in the same source, it takes precedence.',
+    doc: 'A file from which to read `requirepass`, such as a Docker or Kubernetes secret. Unlike a flag, this keeps the password out of the process list. If both directives are set in the same way (for example, both as flags), `requirepass` takes precedence.',
   },
   {
     name: 'enable-debug-command',
@@ -171,7 +158,7 @@ export const serverDirectives = [
     default: 'no',
     values: ['no', 'yes', 'local'],
     isMutable: false,
-    doc: 'Which clients may use DEBUG: none, all, or only those on this machine.',
+    doc: 'Which clients may use DEBUG: none (`no`), all (`yes`), or only those on this machine (`local`).',
   },
   {
     name: 'enable-protected-configs',
@@ -179,7 +166,7 @@ export const serverDirectives = [
     default: 'no',
     values: ['no', 'yes', 'local'],
     isMutable: false,
-    doc: 'Which clients may CONFIG SET the directives that name files: none, all, or only those on this machine.',
+    doc: 'Which clients may change file path directives with CONFIG SET: none (`no`), all (`yes`), or only those on this machine (`local`).',
   },
   {
     name: 'acllog-max-len',
@@ -197,14 +184,14 @@ export const serverDirectives = [
     default: '',
     isMutable: false,
     isSecret: true,
-    doc: 'A user with its rules, as ACL SETUSER takes them. A file may have many such lines. As a flag, a variable or an option it has one line for each user.',
+    doc: 'Defines an ACL user, in the syntax of ACL SETUSER. In a configuration file, repeat the directive for each user. In a flag, environment variable or embedding option, separate users with newlines.',
   },
   {
     name: 'aclfile',
     type: 'text',
     default: '',
     isMutable: false,
-    doc: 'A file with users, in place of the directive user. ACL LOAD applies its users to all nodes, and ACL SAVE writes it.',
+    doc: 'A file that defines ACL users, as an alternative to the `user` directive. ACL LOAD applies it to all nodes, and ACL SAVE writes it.',
   },
   {
     name: 'acl-pubsub-default',
@@ -212,7 +199,7 @@ export const serverDirectives = [
     default: 'resetchannels',
     values: ['allchannels', 'resetchannels'],
     isMutable: true,
-    doc: 'Whether a new user may use all channels or none.',
+    doc: 'Whether a new ACL user can access all Pub/Sub channels (`allchannels`) or none (`resetchannels`).',
   },
   {
     name: 'databases',
@@ -221,7 +208,7 @@ export const serverDirectives = [
     min: 1,
     max: 16,
     isMutable: false,
-    doc: 'How many databases SELECT can reach. At most 16: an entry keeps its database in four bits.',
+    doc: 'The number of databases available to SELECT. The storage format allows at most 16.',
   },
   {
     name: 'busy-reply-threshold',
@@ -232,7 +219,7 @@ export const serverDirectives = [
     unit: 'milliseconds',
     isMutable: true,
     aliases: ['lua-time-limit'],
-    doc: 'Milliseconds a script may run before other clients get -BUSY instead of waiting. 0: they always wait.',
+    doc: 'How long a script may run before other clients get -BUSY instead of waiting. With `0`, they always wait.',
   },
   {
     name: 'lua-memory-limit',
@@ -242,7 +229,7 @@ export const serverDirectives = [
     min: 2 ** 20,
     max: 2 ** 30,
     isMutable: true,
-    doc: 'Memory that a running script may use. A script that needs more ends with an error. If it is not set, it is at most an eighth of the memory of the node.',
+    doc: "How much memory a running script may use before it fails. The default is capped at 1/8 of the node's memory budget.",
   },
   {
     name: 'script-cache-limit',
@@ -251,7 +238,7 @@ export const serverDirectives = [
     min: 2 ** 16,
     max: 2 ** 29,
     isMutable: true,
-    doc: 'Memory for the scripts of SCRIPT LOAD, and as much again for function libraries. Above it, loading is refused.',
+    doc: 'The memory limit for scripts loaded with SCRIPT LOAD. Function libraries have a separate limit of the same size. At the limit, loading is refused.',
   },
   {
     name: 'notify-keyspace-events',
@@ -259,7 +246,7 @@ export const serverDirectives = [
     default: '',
     isMutable: true,
     isMeshWide: true,
-    doc: 'Which changes are published: K (keyspace) or E (keyevent) and classes g$lshzxetdmn, A for most of them. Empty publishes nothing and costs nothing.',
+    doc: 'Which keyspace notifications to publish, with the same flags as in Redis. Combine `K` (keyspace channels) or `E` (keyevent channels) with event classes: `g` generic, `$` string, `l` list, `s` set, `h` hash, `z` sorted set, `x` expired, `e` evicted, `t` stream, `d` module, `m` key miss, `n` new key, or `A` for all except `m` and `n`. If empty, notifications are disabled.',
   },
   {
     name: 'slowlog-log-slower-than',
@@ -269,7 +256,7 @@ export const serverDirectives = [
     max: INT64_MAX,
     unit: 'microseconds',
     isMutable: true,
-    doc: 'Microseconds a command must take to be kept in the slow log. 0 keeps all, -1 none.',
+    doc: 'The minimum execution time for a command to be recorded in the slow log. `0` records every command, and `-1` disables the log.',
   },
   {
     name: 'slowlog-max-len',
@@ -288,7 +275,7 @@ export const serverDirectives = [
     max: INT64_MAX,
     unit: 'milliseconds',
     isMutable: true,
-    doc: 'Milliseconds an event must take to appear in LATENCY HISTORY. 0 turns the monitor off.',
+    doc: 'Milliseconds an event must take to appear in LATENCY HISTORY. `0` turns the monitor off.',
   },
   {
     name: 'latency-tracking',
@@ -320,7 +307,7 @@ export const serverDirectives = [
     default: 'auto',
     values: ['auto', 'json', 'pretty'],
     isMutable: false,
-    doc: 'One JSON object per line, or human-readable lines. auto is pretty on a terminal and JSON elsewhere.',
+    doc: 'Log one JSON object per line (`json`) or human-readable text (`pretty`). The value `auto` selects `pretty` on a terminal and `json` otherwise.',
   },
   {
     name: 'tracing',
@@ -337,7 +324,7 @@ export const serverDirectives = [
     min: 0,
     max: INT_MAX,
     isMutable: true,
-    doc: 'Of the requests without a traceparent, one in this many is traced. 1: all; 0: none. A request with a traceparent is traced if its sampled flag is set.',
+    doc: 'Trace one in this many requests that have no W3C `traceparent`. Use `1` to trace all of them, or `0` for none. A request with a `traceparent` is traced if its sampled flag is set.',
   },
   {
     name: 'shutdown-timeout',
@@ -348,6 +335,6 @@ export const serverDirectives = [
     max: INT_MAX,
     unit: 'seconds',
     isMutable: true,
-    doc: 'Seconds a stopping node may spend on handing over its slots and the writes that only it has.',
+    doc: 'How long a node may spend handing off its slots and unreplicated writes during shutdown.',
   },
 ] as const satisfies readonly Directive[]

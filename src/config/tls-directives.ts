@@ -12,29 +12,34 @@ export const tlsDirectives = [
   {
     name: 'tls-port',
     ...port,
-    doc: 'The TCP port for Redis clients with TLS (see docs/operations/tls.md). 0: no TLS. With port 0, clients and HTTP have only TLS.',
+    doc: 'The TLS port for Redis clients (see docs/operations/tls.md). `0` disables it. To require TLS for both Redis clients and HTTP, also set `port 0`.',
   },
   {
     name: 'cluster-announce-tls-port',
     ...port,
-    doc: 'The port at which clients with TLS reach this node. 0: tls-port.',
+    doc: 'The port at which TLS clients reach this node. With `0`, `tls-port` is announced.',
   },
   {
     name: 'https-port',
     ...port,
-    doc: 'The port for HTTPS. 0 is tls-port + 2000, if tls-port is set and that port is free.',
+    doc: 'The HTTPS port. With `0`, the node uses `tls-port` + 2000, provided that TLS is enabled and that port is free.',
   },
   {
     name: 'tls-cert-file',
     ...text,
     doc: 'The certificate of this node, followed by its intermediate certificates, in PEM format. All TLS files are reloaded when they change.',
   },
-  { name: 'tls-key-file', ...text, doc: 'The private key of that certificate, in PEM format.' },
-  { name: 'tls-key-file-pass', ...text, isSecret: true, doc: 'The passphrase of that key, if it has one.' },
+  { name: 'tls-key-file', ...text, doc: 'The private key for `tls-cert-file`, in PEM format.' },
+  {
+    name: 'tls-key-file-pass',
+    ...text,
+    isSecret: true,
+    doc: 'The passphrase for `tls-key-file`, if the key is encrypted.',
+  },
   {
     name: 'tls-ca-cert-file',
     ...text,
-    doc: 'The certificates of the authorities (CAs) whose certificates this node accepts, in PEM format. It trusts no others.',
+    doc: 'The certificate authorities (CAs) that this node trusts, in PEM format. The system CAs are not used.',
   },
   { name: 'tls-ca-cert-dir', ...text, doc: 'A directory of additional CA certificate files.' },
   {
@@ -43,7 +48,7 @@ export const tlsDirectives = [
     default: 'yes',
     values: ['no', 'yes', 'optional'],
     ...perNode,
-    doc: 'yes: a client must present a certificate of one of these CAs. optional: a certificate is verified if presented. no: none is requested.',
+    doc: 'Whether a client certificate issued by a trusted CA is required (`yes`), verified only if presented (`optional`), or not requested (`no`).',
   },
   {
     name: 'tls-auth-clients-user',
@@ -51,24 +56,24 @@ export const tlsDirectives = [
     default: 'off',
     values: ['off', 'CN'],
     ...perNode,
-    doc: 'CN: a client is logged in as the user whose name is the common name of its certificate, if there is such a user.',
+    doc: "With `CN`, a client is logged in as the ACL user that matches its certificate's common name, if that user exists. With `off`, certificates do not select a user.",
   },
   {
     name: 'tls-protocols',
     ...text,
     pattern: /^(TLSv1\.[23]( +|$))*$/i,
     patternText: 'argument must be "TLSv1.2", "TLSv1.3" or both: older versions are not safe',
-    doc: 'The versions of TLS that clients may use. Empty is "TLSv1.2 TLSv1.3".',
+    doc: 'The TLS versions that clients may use. If empty, `TLSv1.2 TLSv1.3` is used.',
   },
   {
     name: 'tls-ciphers',
     ...text,
-    doc: 'The ciphers for TLS 1.2, in the format of OpenSSL. Empty: those of Node.js.',
+    doc: 'The ciphers for TLS 1.2, in OpenSSL format. If empty, the Node.js defaults are used.',
   },
   {
     name: 'tls-ciphersuites',
     ...text,
-    doc: 'The cipher suites for TLS 1.3, separated by colons. Empty: those of Node.js.',
+    doc: 'The colon-separated cipher suites for TLS 1.3. If empty, the Node.js defaults are used.',
   },
   {
     name: 'tls-prefer-server-ciphers',

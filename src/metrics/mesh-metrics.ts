@@ -16,17 +16,17 @@ export const metrics = {
   replication_factor: { help: 'Number of copies of each key.' },
   slots: {
     label: 'state',
-    help: 'Slots of this node. acting: it is their primary; unsettled: it is their primary and recovers them; missing: importing; handing_over: migrating.',
+    help: 'Hash slots by state: this node is their primary (`acting`), is catching up before serving them as primary (`unsettled`), is importing them (`missing`), or is migrating them to other nodes (`handing_over`).',
   },
-  clock_skew_seconds: { help: 'The wall clock of this node minus the median of the data nodes.' },
+  clock_skew_seconds: { help: "Offset of this node's wall clock from the median clock of all data nodes." },
   heartbeats_total: {
     label: 'result',
-    help: 'Heartbeats to and from other nodes; missed: they did not arrive in time.',
+    help: 'Heartbeats exchanged with other nodes. The `missed` result counts those that did not arrive in time.',
   },
   gossip_packets_dropped_total: {
     label: 'reason',
     sequence: DROP_REASONS,
-    help: 'Gossip packets that this node dropped: from unknown nodes, corrupt, repeated, or too many.',
+    help: 'Gossip packets dropped because they came from unknown nodes, were corrupt or duplicated, or exceeded the rate limit.',
   },
   member_failures_total: {
     label: 'became',
@@ -34,7 +34,7 @@ export const metrics = {
   },
   hints_total: {
     label: 'result',
-    help: 'Hinted handoff: keys recorded for unreachable owners, by outcome; dropped: limit reached, or refused by the owner.',
+    help: 'Hints recorded for unreachable owners, by result. The `dropped` result means that a limit was reached or the owner refused the write.',
   },
   read_repairs_total: {
     label: 'result',
@@ -46,14 +46,14 @@ export const metrics = {
   batches_sent_total: { help: 'Batches of writes sent to other owners.' },
   batches_unconfirmed_total: {
     label: 'result',
-    help: 'Batches that an owner did not acknowledge: too late, refused in part, or not sent because it was unreachable.',
+    help: 'Batches of writes that a replica did not acknowledge, because it timed out, refused some of the writes or was unreachable.',
   },
   effects_applied_total: { help: 'Replicated writes applied on this node.' },
   effects_gaps_total: { help: 'Replicated writes that depend on a write this node is missing.' },
   effects_refused_total: { label: 'reason', help: 'Replicated writes refused by this node.' },
   doubts_total: {
     label: 'result',
-    help: 'Writes not committed in time: committed later, or failed with -TIMEOUT.',
+    help: 'Writes that did not reach a quorum in time, by whether they committed later or failed with -TIMEOUT.',
   },
   requests_forwarded_total: {
     label: 'result',
@@ -62,13 +62,13 @@ export const metrics = {
   lease_reads_total: { help: 'Reads that this node has served as a replica, under a lease.' },
   leases: {
     label: 'role',
-    help: 'Leases that this node holds as a replica, and that it has granted as a primary.',
+    help: 'Read leases that this node holds as a replica or has granted as a primary.',
   },
   lease_events_total: {
     label: 'event',
-    help: 'Requests for a lease that this primary has granted or refused, leases that it has revoked, and holders that made writes wait too long.',
+    help: 'Read leases that this primary granted, refused or revoked, and occasions when a lease holder delayed writes for too long.',
   },
-  requests_parked: { help: 'Requests that wait until their key has a primary.' },
+  requests_parked: { help: 'Requests queued until a primary is available for their keys.' },
   waits: {
     label: 'where',
     help: 'Clients of this node that are blocked on keys of other nodes, and clients of other nodes that are blocked on keys of this one.',
@@ -78,38 +78,43 @@ export const metrics = {
     help: 'How often this node, above maxmemory, has asked another primary to evict keys.',
   },
   nodes_full: {
-    help: 'Other nodes at maxmemory where nothing can be evicted: writes to their slots are refused.',
+    help: 'Other nodes that have reached `maxmemory` and cannot evict keys. Writes to the slots that they store are refused.',
   },
   circuits_open: {
-    help: 'Nodes with an open circuit breaker: they get no requests for now, as they did not reply.',
+    help: 'Peers whose circuit breaker is open, so that requests to them are suspended after repeated timeouts.',
   },
   circuits_opened_total: { help: 'How often a circuit breaker opened.' },
   links_silent_total: { help: 'Links closed because the other node was unresponsive.' },
   rebalance_keys_total: {
     label: 'direction',
     sequence: ['in', 'out', 'pushed'],
-    help: 'Keys moved because owners changed; in: includes keys fetched by repair.',
+    help: 'Keys transferred by rebalancing. The `in` direction also counts keys fetched by repair.',
   },
   rebalance_bytes_total: {
     label: 'direction',
-    help: 'Bytes moved because owners changed; in: includes bytes fetched by repair.',
+    help: 'Bytes transferred by rebalancing. The `in` direction also counts bytes fetched by repair.',
   },
   rebalance_slots_total: { label: 'result', help: 'Slots fetched from other owners, by result.' },
   entries_oversized_total: {
     help: 'Entries too large to send to another owner. Writes that would create one are refused, so a nonzero value indicates a bug.',
   },
-  rebalances_total: { help: 'Rebalances in which this node has received all slots it had gained.' },
+  rebalances_total: {
+    help: 'Completed rebalances, in which this node imported all of its newly assigned slots.',
+  },
   rebalance_seconds_total: { scale: 0.001, help: 'Total duration of completed rebalances.' },
   rebalance_last_seconds: { scale: 0.001, help: 'Duration of the last rebalance.' },
-  rebalance_places_total: { label: 'place', help: 'Slots that this node has gained and lost as an owner.' },
+  rebalance_places_total: { label: 'place', help: 'Slots assigned to or taken from this node.' },
   rebalance_waited_milliseconds_total: {
     label: 'why',
     help: 'Time for which rebalancing paused: at the rate limit, or to yield to clients.',
   },
   repair_cycles_total: { label: 'result', help: 'Comparisons with another owner (anti-entropy), by result.' },
-  repair_keys_total: { label: 'direction', help: 'Keys repaired here, and at other owners.' },
-  repair_bytes_total: { help: 'Bytes sent and received for comparisons.' },
-  repair_last_seconds: { scale: 0.001, help: 'How long the latest comparison took.' },
+  repair_keys_total: {
+    label: 'direction',
+    help: 'Keys repaired by anti-entropy, on this node and on other owners.',
+  },
+  repair_bytes_total: { help: 'Bytes sent and received for anti-entropy comparisons.' },
+  repair_last_seconds: { scale: 0.001, help: 'Duration of the latest anti-entropy comparison.' },
   scrub_passes_total: { help: 'Completed passes of the background scrub over the keys of this primary.' },
   scrub_last_pass_seconds: { scale: 0.001, help: 'How long the latest pass of the scrub took.' },
   scrub_keys_total: {
@@ -118,9 +123,11 @@ export const metrics = {
   },
   scrub_mismatches_total: {
     label: 'result',
-    help: 'Keys whose copies had different values under one version, by what the scrub did.',
+    help: 'Keys whose copies had the same version but different values, by the action that the scrub took.',
   },
-  scrub_unresolved_keys: { help: 'Keys whose copies still differ, and need an operator.' },
+  scrub_unresolved_keys: {
+    help: 'Keys with differing copies that the scrub could not repair. They require operator action.',
+  },
   tombstones: { help: 'Tombstones kept for deleted keys.' },
   tombstones_gone_total: {
     label: 'result',
@@ -191,7 +198,7 @@ export const meshMetrics: readonly Metric[] = [
     name: 'limit_shed_total',
     kind: 'counter',
     labelNames: ['limit'],
-    help: 'How often the limit was reached and something was refused or dropped.',
+    help: 'How often work was refused or dropped at the limit of each bounded resource.',
     read: limitSamples('shed'),
   },
 ]

@@ -121,13 +121,13 @@ export const nodeMetrics: readonly Metric[] = [
     name: 'certificate_days_left',
     kind: 'gauge',
     labelNames: ['certificate'],
-    help: 'Days until the certificate that is in use expires (node), and until the last CA does (ca). Only with TLS.',
+    help: 'Days until expiry of the node certificate (label value `node`) and of the longest-valid CA certificate (`ca`). Reported only with TLS.',
     read: certificateDays,
   },
   {
     name: 'certificate_reload_failed',
     kind: 'gauge',
-    help: '1: the TLS files have changed and cannot be used, so the old certificate is still in use. Only with TLS.',
+    help: '1 if changed TLS files could not be loaded, so that the old certificate is still in use. Reported only with TLS.',
     read: ({ node: { certificates } }) =>
       certificates === undefined ? [] : singleSample(Number(certificates.problem !== '')),
   },
@@ -135,14 +135,14 @@ export const nodeMetrics: readonly Metric[] = [
     name: 'command_duration_seconds',
     kind: 'histogram',
     labelNames: ['command'],
-    help: 'Command execution time, excluding admin commands. For a forwarded command: the time until its reply.',
+    help: 'Command execution time, excluding admin commands. Forwarded commands are timed until their reply arrives.',
     read: durations,
   },
   {
     name: 'request_duration_seconds',
     kind: 'histogram',
     labelNames: ['command'],
-    help: 'Client latency of GET, SET and DEL, including the quorum and other nodes; for pipelined requests only the last one.',
+    help: 'Client latency of GET, SET and DEL, including time spent waiting for other nodes. In a pipeline, only the last request is measured.',
     read: requestDurations,
   },
   {
@@ -170,7 +170,7 @@ export const nodeMetrics: readonly Metric[] = [
     name: 'keys',
     kind: 'gauge',
     labelNames: ['database'],
-    help: 'Keys held here, copies for other nodes included.',
+    help: 'Keys stored on this node, as a primary or a replica.',
     read: ({ node }) =>
       [...node.space.keyCount].flatMap((value, database) =>
         value === 0 && database !== 0 ? [] : [{ value, labels: { database: `${database}` } }],
@@ -204,13 +204,13 @@ export const nodeMetrics: readonly Metric[] = [
     name: 'memory_bytes',
     kind: 'gauge',
     labelNames: ['kind'],
-    help: 'Memory by kind; used: compared with maxmemory; resident: of the whole process.',
+    help: 'Memory usage by kind. The `used` kind counts toward `maxmemory`, and `resident` is the RSS of the process.',
     read: memoryKinds,
   },
   {
     name: 'memory_most_bytes',
     kind: 'gauge',
-    help: 'maxmemory; 0: no limit.',
+    help: 'The `maxmemory` setting, or 0 if there is no limit.',
     read: ({ node }) => singleSample(node.config.number('maxmemory')),
   },
   {
@@ -259,7 +259,7 @@ export const nodeMetrics: readonly Metric[] = [
     name: 'http_responses_total',
     kind: 'counter',
     labelNames: ['status'],
-    help: 'Responses on the HTTP port by status. 401 is a wrong token, and 400 includes the errors of single REST commands.',
+    help: 'HTTP responses by status. Status 401 means an invalid token, and 400 includes command errors in single-command REST requests.',
     read: ({ node }) =>
       labeledSamples('status', Object.entries({ 200: 0, ...Object.fromEntries(node.httpResponses) })),
   },
@@ -336,7 +336,7 @@ export const diskMetrics: readonly Metric[] = [
     name: 'disk_events_total',
     kind: 'counter',
     labelNames: ['event'],
-    help: 'Syncs of the log, snapshots, and the times that everysec has held replies back for a slow disk.',
+    help: 'Write-ahead log syncs, snapshots, and occasions when a slow disk delayed replies under `appendfsync everysec`.',
     read: fromDiskStats(({ delays, saves, syncs }) =>
       labeledSamples('event', Object.entries({ sync: syncs, snapshot: saves, delay: delays })),
     ),
@@ -344,7 +344,7 @@ export const diskMetrics: readonly Metric[] = [
   {
     name: 'disk_sync_seconds_total',
     kind: 'counter',
-    help: 'Time spent in syncs of the log.',
+    help: 'Time spent syncing the write-ahead log.',
     read: fromDiskStats(({ syncSeconds }) => singleSample(syncSeconds)),
   },
 ]

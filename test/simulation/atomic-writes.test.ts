@@ -153,7 +153,7 @@ for (const placement of ['spread', 'together']) {
   })
 }
 
-test('over the uncommitted key limit a partial transfer can persist, and both bank checks detect it', (t) => {
+test('over the uncommitted key limit a partial transfer can persist, and the invariant checks detect it', (t) => {
   const scenario = new Scenario(t)
   const { tails } = scenario.primary.mesh.atomic
   tails.limits.keysMax = 2

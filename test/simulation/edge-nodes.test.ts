@@ -177,7 +177,7 @@ test('a freeze visible only on the wall clock is also detected', () => {
   assert.equal(atEdge.call('INCR n', 100), ':1')
 })
 
-test('a thawed node runs neither the write of a client that has gone nor a flush from before the freeze', () => {
+test('a resumed node discards writes from disconnected clients and flushes requested before the freeze', () => {
   const { atData, atEdge, connect, edge, edges, world } = createScenario(1)
   const gone = connect(edge)
   atEdge.send('FLUSHALL')
@@ -259,7 +259,7 @@ test('messages for a frozen edge node are dropped at a limit, and other edge nod
   until(() => subscriber.replies.length === 100)
 })
 
-test('a thawed node has the functions and the order of databases that it has missed', () => {
+test('a resumed node catches up on function changes and SWAPDB commands that it missed while frozen', () => {
   const { atData, atEdge, edges, world } = createScenario(1)
   edges.freeze()
   world.runFor(10_000)
@@ -315,7 +315,7 @@ test('an edge node finds the mesh again when its only seed is gone', () => {
   assert.equal(client.call('GET k'), '"v"')
 })
 
-test('edge nodes that vanish leave no links, waits or membership changes, and few log lines', () => {
+test('edge nodes that vanish leave no connections, blocked clients or membership changes, and few log lines', () => {
   const { connect, edges, lines, mesh, world } = createScenario(1)
   world.runFor(5000)
   const state = () =>

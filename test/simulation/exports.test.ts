@@ -25,7 +25,7 @@ const KEYS = Array.from({ length: 30 }, (_, at) => `key:${at}`)
 const setAll = (value: string): string[] => ['MSET', ...KEYS.flatMap((key) => [key, value])]
 
 seeded(
-  'under every fault an export has the exact sums, every acknowledged transfer, and none that is rolled back',
+  'under every fault an export has the correct total balances, every acknowledged transfer, and none that is rolled back',
   firstSeeds(sized(3, 60)),
   (seed) => {
     const [isSinglePrimary, switches] = [seed % 3 !== 0, seed % 3 === 2]

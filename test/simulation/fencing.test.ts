@@ -147,7 +147,7 @@ test('DEL of an absent key leaves a tombstone only until all owners have been co
   assert.equal(tombstonesAfter('DEL b'), 1)
 })
 
-test('a write that the network delays expires before its isolated coordinator reports it', () => {
+test('a write delayed in the network expires before its isolated coordinator reports an unknown outcome', () => {
   const valueAfter = (without?: Rule): string => {
     const { at, key, mesh, primary } = setUp({}, without)
     const edge = startEdge(mesh, without)

@@ -122,7 +122,7 @@ test('with tls-cluster, datagram keys are exchanged over links, even after a res
   )
 })
 
-test('a link compresses each large value separately in requests, replies, effects and full entries', (context) => {
+test('a link compresses each large value separately in requests, replies, replicated writes and key transfers', (context) => {
   const units: string[] = []
   const real = zlib.deflateRawSync
   context.mock.method(zlib, 'deflateRawSync', (bytes: Buffer) => {

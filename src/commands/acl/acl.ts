@@ -236,7 +236,7 @@ const names = (call: Call): string[] => call.node.users.all().map(({ name }) => 
 
 // biome-ignore format: one row a line
 const subcommands: readonly Command[] = [
-  { ...FOR_ALL, name: 'cat', arity: -2, serve: categories, syntax: '[categoryname]', summary: 'Returns the categories, or the commands of one' },
+  { ...FOR_ALL, name: 'cat', arity: -2, serve: categories, syntax: '[categoryname]', summary: 'Lists the ACL categories, or the commands in a category' },
   { ...FOR_ADMINS, name: 'deluser', arity: -3, serve: deleteUsers, syntax: 'username [username ...]', summary: 'Deletes users on all nodes, and closes their connections' },
   { ...FOR_ADMINS, name: 'dryrun', arity: -4, serve: dryRun, since: '7.0.0', complexity: 'O(1)', syntax: 'username command [arg [arg ...]]', summary: 'Returns whether a user may send a request, without running it' },
   { ...FOR_ALL, name: 'genpass', arity: -2, serve: generatePassword, syntax: '[bits]', summary: 'Returns a random password' },

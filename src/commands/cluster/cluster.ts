@@ -526,10 +526,10 @@ const PER_NODE = 'O(N) where N is the number of nodes'
 // biome-ignore format: a row a line, as in a table of contents
 const subcommands: readonly Command[] = [
   { ...READ_SPEC, name: 'help', arity: 2, flags: LOADING | STALE, serve: help, since: '5.0.0', syntax: '', summary: 'Lists the subcommands of CLUSTER' },
-  { ...READ_SPEC, name: 'info', arity: 2, serve: info, syntax: '', summary: 'Returns whether the mesh serves all slots, and statistics' },
-  { ...READ_SPEC, name: 'nodes', arity: 2, serve: nodes, complexity: PER_NODE, syntax: '', summary: 'Returns every node with its address, state and slots, as lines' },
-  { ...READ_SPEC, name: 'slots', arity: 2, serve: slots, complexity: PER_NODE, syntax: '', summary: 'Returns which nodes own which slots, range by range' },
-  { ...READ_SPEC, name: 'shards', arity: 2, serve: shards, complexity: PER_NODE, since: '7.0.0', syntax: '', summary: 'Returns which nodes own which slots, primary by primary' },
+  { ...READ_SPEC, name: 'info', arity: 2, serve: info, syntax: '', summary: 'Returns the cluster state and statistics' },
+  { ...READ_SPEC, name: 'nodes', arity: 2, serve: nodes, complexity: PER_NODE, syntax: '', summary: 'Returns every node with its address, state and slots, one per line' },
+  { ...READ_SPEC, name: 'slots', arity: 2, serve: slots, complexity: PER_NODE, syntax: '', summary: 'Returns which nodes own which slots, grouped by slot range' },
+  { ...READ_SPEC, name: 'shards', arity: 2, serve: shards, complexity: PER_NODE, since: '7.0.0', syntax: '', summary: 'Returns which nodes own which slots, grouped by primary' },
   { ...READ_SPEC, name: 'links', arity: 2, serve: links, complexity: PER_NODE, since: '7.0.0', syntax: '', summary: 'Returns the connections to other nodes' },
   { ...READ_SPEC, name: 'myid', arity: 2, serve: myId, syntax: '', summary: 'Returns the id of the node' },
   { ...READ_SPEC, name: 'myshardid', arity: 2, serve: myShardId, since: '7.2.0', syntax: '', summary: 'Returns the id of the shard the node is part of' },
@@ -541,7 +541,7 @@ const subcommands: readonly Command[] = [
   { ...READ_SPEC, name: 'count-failure-reports', arity: 3, flags: ADMIN | STALE, serve: countFailureReports, complexity: 'O(N) where N is the number of failure reports', syntax: 'node-id', summary: 'Counts the nodes that report a node as failing' },
   { ...ADMIN_SPEC, name: 'meet', arity: -4, serve: meet, syntax: 'ip port [cluster-bus-port]', summary: 'Joins the mesh of another node' },
   { ...ADMIN_SPEC, name: 'forget', arity: 3, serve: forget, syntax: 'node-id', summary: 'Removes a node from the mesh' },
-  { ...ADMIN_SPEC, name: 'failover', arity: -2, serve: failover, syntax: '[FORCE|TAKEOVER]', summary: 'Hands the slots this node is primary of over to their next owners' },
+  { ...ADMIN_SPEC, name: 'failover', arity: -2, serve: failover, syntax: '[FORCE|TAKEOVER]', summary: 'Hands over the primary role for the slots of this node to their replicas' },
   { ...ADMIN_SPEC, name: 'reset', arity: -2, flags: ADMIN | NOSCRIPT | STALE, serve: reset, complexity: 'O(N) where N is the number of keys to hand over', syntax: '[HARD|SOFT]', summary: 'Leaves the mesh' },
   ...unsupportedSubcommands,
 ]

@@ -98,14 +98,14 @@ const subcommands: readonly Command[] = [
     serve: getMasterAddrByName,
     since: '2.8.4',
     summary:
-      'Returns the address of a node for reads and writes: usually this node; in single-primary mode, the primary',
+      'Returns the master address: the primary if one node is the primary of all keys, otherwise this node',
   },
   {
     ...COMMON,
     name: 'master',
     serve: master,
     since: '2.8.4',
-    summary: 'Describes that node',
+    summary: 'Describes the node reported as the master',
   },
   {
     ...COMMON,
@@ -114,14 +114,14 @@ const subcommands: readonly Command[] = [
     syntax: '',
     serve: masters,
     since: '2.8.4',
-    summary: 'Describes that node under each name of `sentinel-master-names`',
+    summary: 'Describes the node reported as the master, once for each name in `sentinel-master-names`',
   },
   {
     ...COMMON,
     name: 'sentinels',
     serve: sentinels,
     since: '2.8.4',
-    summary: 'Describes the other nodes, which all accept the same requests',
+    summary: 'Lists the other nodes as Sentinels',
   },
   {
     ...COMMON,

@@ -242,7 +242,7 @@ export const trackingSubcommands: readonly Command[] = [
     name: 'getredir',
     arity: 2,
     serve: ({ reply, session }) => reply.integer(session.tracker?.redirectId ?? -1),
-    summary: 'Returns the client that gets the invalidations of this one',
+    summary: 'Returns the ID of the client to which invalidation messages are redirected',
   },
   {
     ...COMMON,
@@ -250,6 +250,6 @@ export const trackingSubcommands: readonly Command[] = [
     arity: 2,
     serve: trackingInfo,
     since: '6.2.0',
-    summary: 'Describes the tracking of this connection',
+    summary: 'Returns the client-side caching settings of this connection',
   },
 ]

@@ -552,7 +552,7 @@ const subcommands: readonly Command[] = [
     flags: ADMIN_FLAGS,
     group: 'connection',
     serve: unpause,
-    summary: 'Ends a pause',
+    summary: 'Resumes clients that were suspended by CLIENT PAUSE',
     since: '6.2.0',
     complexity: 'O(N) Where N is the number of paused clients',
     syntax: '',

@@ -220,7 +220,7 @@ export const connectionCommands: readonly Command[] = [
     group: 'connection',
     serve: select,
     isForwardable: true,
-    summary: 'Selects the database of the following commands',
+    summary: 'Selects the database for this connection',
     since: '1.0.0',
     complexity: 'O(1)',
     syntax: 'index',

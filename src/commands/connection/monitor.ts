@@ -26,7 +26,7 @@ export const monitorCommands: readonly Command[] = [
     flags: ADMIN | NOSCRIPT | LOADING | STALE,
     group: 'server',
     serve: monitor,
-    summary: 'Streams every request of the clients of the mesh',
+    summary: 'Streams all client commands from all nodes',
     since: '1.0.0',
     complexity: 'O(1)',
     syntax: '',

@@ -347,8 +347,8 @@ export const fieldExpiryCommands: readonly Command[] = [
   setter('hpexpire', EXPIRY_PX, 'milliseconds', 'after a number of milliseconds'),
   setter('hexpireat', EXPIRY_EXAT, 'unix-time-seconds', 'at a Unix time in seconds'),
   setter('hpexpireat', EXPIRY_PXAT, 'unix-time-milliseconds', 'at a Unix time in milliseconds'),
-  getter('httl', true, false, 'in how many seconds'),
-  getter('hpttl', false, false, 'in how many milliseconds'),
+  getter('httl', true, false, 'the number of seconds until'),
+  getter('hpttl', false, false, 'the number of milliseconds until'),
   getter('hexpiretime', true, true, 'the Unix time in seconds at which'),
   getter('hpexpiretime', false, true, 'the Unix time in milliseconds at which'),
   {
@@ -381,7 +381,7 @@ export const fieldExpiryCommands: readonly Command[] = [
     onlyReads: (args) => args.is(2, 'FIELDS'),
     run: hgetex,
     since: '8.0.0',
-    summary: 'Returns the values of fields and may change their expiry',
+    summary: 'Returns the values of fields and optionally sets their expiration',
     syntax: `key [${TIMES}|PERSIST] ${FIELDS}`,
   },
   {

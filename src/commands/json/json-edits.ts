@@ -228,7 +228,14 @@ export const jsonEditCommands: readonly Command[] = [
     'key [path [index]]',
     'Removes an element from arrays and returns it',
   ),
-  jsonCommand('arrtrim', 5, WRITE, arrtrim, 'key path start stop', 'Keeps only a range of arrays'),
+  jsonCommand(
+    'arrtrim',
+    5,
+    WRITE,
+    arrtrim,
+    'key path start stop',
+    'Trims the arrays at a path to a range of elements',
+  ),
   jsonCommand('objkeys', -2, READONLY, readHandler('object', namesOf), PATH, 'Returns the keys of objects'),
   jsonCommand(
     'objlen',
@@ -238,7 +245,7 @@ export const jsonEditCommands: readonly Command[] = [
     PATH,
     'Returns the number of keys in objects',
   ),
-  jsonCommand('strappend', -3, GROWS, strappend, 'key [path] value', 'Appends to strings'),
+  jsonCommand('strappend', -3, GROWS, strappend, 'key [path] value', 'Appends text to the strings at a path'),
   jsonCommand(
     'strlen',
     -2,
@@ -253,7 +260,7 @@ export const jsonEditCommands: readonly Command[] = [
     WRITE,
     (request) => calculate(request, false),
     'key path value',
-    'Adds to numbers',
+    'Increments the numbers at a path',
   ),
   jsonCommand(
     'nummultby',
@@ -261,7 +268,7 @@ export const jsonEditCommands: readonly Command[] = [
     WRITE,
     (request) => calculate(request, true),
     'key path value',
-    'Multiplies numbers',
+    'Multiplies the numbers at a path',
   ),
   jsonCommand('toggle', -2, WRITE, toggle, PATH, 'Toggles boolean values'),
   jsonCommand('clear', -2, WRITE, clear, PATH, 'Empties arrays and objects, and sets numbers to 0'),

@@ -260,7 +260,7 @@ export const dumpCommands: readonly Command[] = [
     flags: WRITE | DENYOOM | ASKING,
     group: 'server',
     since: '3.0.0',
-    summary: 'The form of RESTORE that MIGRATE of a Redis Cluster sends',
+    summary: 'An internal variant of RESTORE that Redis Cluster sends during MIGRATE',
   },
   {
     ...DANGEROUS,
@@ -282,7 +282,7 @@ export const dumpCommands: readonly Command[] = [
     flags: ADMIN | NOSCRIPT | LOADING | STALE | ALLOW_BUSY,
     serve: configureReplication,
     since: '3.0.0',
-    summary: 'Prepares SYNC, for redis-cli --rdb',
+    summary: 'Accepts the replication options that redis-cli --rdb sends before SYNC',
   },
   {
     ...SERVER_SPEC,
@@ -301,7 +301,7 @@ export const dumpCommands: readonly Command[] = [
     flags: ADMIN | NOSCRIPT | STALE | NO_ASYNC_LOADING,
     serve: ({ reply }) => reply.error(NO_REPLICATION),
     since: '5.0.0',
-    summary: 'Not supported: the error points to hypercache import',
+    summary: 'Not supported: use `hypercache import` to replicate from Redis',
     syntax: 'host port',
   },
 ]

@@ -90,7 +90,7 @@ const plainCommands: readonly Command[] = [
     flags: READONLY | FAST,
     run: touch,
     since: '3.2.1',
-    summary: 'Updates the last access of keys and counts those that exist',
+    summary: 'Updates the last access time of keys and counts those that exist',
   },
   {
     name: 'type',

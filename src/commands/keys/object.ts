@@ -127,14 +127,14 @@ export const objectCommand: Command = {
       name: 'idletime',
       run: idleTime,
       since: '2.2.3',
-      summary: 'Returns for how many seconds a key has not been accessed',
+      summary: 'Returns the number of seconds since a key was last accessed',
     },
     {
       ...COMMON,
       name: 'freq',
       run: frequency,
       since: '4.0.0',
-      summary: 'Returns the logarithm of how often a key is accessed',
+      summary: 'Returns the logarithmic access frequency counter of a key',
     },
     {
       name: 'help',

@@ -160,14 +160,14 @@ export const timeToLiveCommands: readonly Command[] = [
     name: 'ttl',
     run: (call) => timeToLive(call, true, false),
     since: '1.0.0',
-    summary: 'Returns in how many seconds a key expires',
+    summary: 'Returns the remaining time to live of a key, in seconds',
   },
   {
     ...GETTER,
     name: 'pttl',
     run: (call) => timeToLive(call, false, false),
     since: '2.6.0',
-    summary: 'Returns in how many milliseconds a key expires',
+    summary: 'Returns the remaining time to live of a key, in milliseconds',
   },
   {
     ...GETTER,

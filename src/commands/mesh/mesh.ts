@@ -57,7 +57,7 @@ const HELP: readonly string[] = [
   'INFO',
   '    Return statistics of the mesh.',
   'ITEM <key>',
-  '    Return the value of <key> with its version, term and expiry.',
+  '    Return the value of <key> with its version, election term and expiration time.',
   'KEYGROUPS',
   '    Return the patterns of the key groups, with the presets expanded.',
   'LIMITS',
@@ -329,7 +329,7 @@ function writeStrings(reply: ReplyWriter, name: string, values: readonly string[
   for (const text of values) reply.bulkUtf8(text)
 }
 
-// MESH ITEM: returns a key's value with its version, term and expiry, read at the connection's consistency level. The
+// MESH ITEM: returns a key's value with its version, election term and expiration time, read at the connection's consistency level. The
 // value is nil for non-string types.
 
 function item(call: Call): void {
@@ -415,7 +415,7 @@ const repairCommand: Command = {
   since: '0.1.0',
   complexity: 'O(N) where N is the number of nodes; the comparisons run in the background',
   syntax: '[ALL|slot|STATUS]',
-  summary: 'Compares this node with the other owners of its keys, or returns the comparison results',
+  summary: 'Starts anti-entropy repair with the other nodes that store the same keys, or returns its status',
 }
 
 const itemCommand: Command = {
@@ -428,7 +428,7 @@ const itemCommand: Command = {
   since: '0.1.0',
   complexity: 'O(1)',
   syntax: 'key',
-  summary: 'Returns the value of a key with its version, term and expiry',
+  summary: 'Returns the value of a key with its version, election term and expiration time',
 }
 
 const READ_SPEC = { flags: LOADING | STALE, group: 'cluster', since: '0.1.0', complexity: 'O(1)' } as const
@@ -438,18 +438,18 @@ const PER_NODE = 'O(N) where N is the number of nodes'
 const subcommands: readonly Command[] = [
   { ...READ_SPEC, name: 'members', arity: 2, serve: members, complexity: PER_NODE, syntax: '', summary: 'Returns the nodes of the mesh and their health' },
   { ...READ_SPEC, name: 'ring', arity: 2, serve: ring, complexity: 'O(N) where N is the number of slot ranges', syntax: '', summary: 'Returns which nodes own which slots' },
-  { ...READ_SPEC, name: 'placement', arity: -2, flags: ADMIN | NOSCRIPT | NO_MULTI | LOADING | STALE, serve: placement, complexity: PER_NODE, syntax: '[AUTO|TOGETHER|SPREAD [FORCE]]', summary: 'Returns or switches the placement of the keys' },
-  { ...READ_SPEC, name: 'keygroups', arity: 2, serve: keyGroups, syntax: '', summary: 'Returns the patterns of the key groups, for clients that compute slots' },
+  { ...READ_SPEC, name: 'placement', arity: -2, flags: ADMIN | NOSCRIPT | NO_MULTI | LOADING | STALE, serve: placement, complexity: PER_NODE, syntax: '[AUTO|TOGETHER|SPREAD [FORCE]]', summary: 'Returns or sets the placement mode: single-primary (TOGETHER), sharded (SPREAD) or automatic (AUTO)' },
+  { ...READ_SPEC, name: 'keygroups', arity: 2, serve: keyGroups, syntax: '', summary: 'Returns the `key-groups` prefix patterns, which map related keys to one hash slot' },
   { ...READ_SPEC, name: 'maxlengths', arity: 2, serve: maxLengths, syntax: '', summary: 'Returns the maximum request size and argument size' },
   { ...READ_SPEC, name: 'myid', arity: 2, flags: NO_AUTH | NOSCRIPT | ALLOW_BUSY | LOADING | STALE, serve: myId, syntax: '', summary: 'Returns the id of the node, so that a client can check it before it sends its password' },
-  { ...READ_SPEC, name: 'owners', arity: 3, serve: owners, syntax: 'key', summary: 'Returns the owners of a key in order of rank' },
+  { ...READ_SPEC, name: 'owners', arity: 3, serve: owners, syntax: 'key', summary: 'Returns the nodes that store a key, in order of preference for the primary role' },
   { ...READ_SPEC, name: 'explain', arity: 3, serve: explain, syntax: 'key|SPLIT', summary: 'Returns which node serves a key and why, or how a partition would be resolved' },
-  { ...READ_SPEC, name: 'hints', arity: 2, serve: hints, complexity: PER_NODE, syntax: '', summary: 'Returns the hints for unreachable nodes' },
+  { ...READ_SPEC, name: 'hints', arity: 2, serve: hints, complexity: PER_NODE, syntax: '', summary: 'Reports the missed writes (hints) recorded for unreachable nodes' },
   { ...READ_SPEC, name: 'events', arity: -2, serve: events, complexity: 'O(N) where N is the number of events', syntax: '[count]', summary: 'Returns the latest membership events' },
   { ...READ_SPEC, name: 'limits', arity: 2, serve: limits, syntax: '', summary: 'Returns the size and the limit of every bounded resource' },
   { ...READ_SPEC, name: 'info', arity: 2, serve: info, syntax: '', summary: 'Returns statistics of the mesh' },
   { ...READ_SPEC, name: 'consistency', arity: -2, serve: consistency, syntax: '[READ one|quorum|all] [WRITE one|quorum|all]', summary: 'Sets or returns the consistency levels of this connection' },
-  { ...READ_SPEC, name: 'scope', arity: -2, flags: NOSCRIPT | LOADING | STALE, serve: scope, syntax: '[MESH|NODE]', summary: 'Sets or returns whether this connection observes all nodes or only this one' },
+  { ...READ_SPEC, name: 'scope', arity: -2, flags: NOSCRIPT | LOADING | STALE, serve: scope, syntax: '[MESH|NODE]', summary: 'Sets or returns whether commands such as CLIENT LIST and MONITOR cover all nodes or only this one' },
   { ...READ_SPEC, name: 'chaos', arity: -3, flags: ADMIN | NOSCRIPT | LOADING | STALE, serve: chaos, complexity: PER_NODE, syntax: CHAOS_SYNTAX, summary: "Injects faults into this node's peer traffic, for testing" },
   { ...READ_SPEC, name: 'trace', arity: 3, flags: NOSCRIPT | LOADING | STALE, serve: trace, syntax: 'traceparent|OFF', summary: 'Sets the trace context of this connection' },
   itemCommand,

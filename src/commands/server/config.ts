@@ -115,7 +115,7 @@ export const configCommand: Command = {
       serve: get,
       complexity: 'O(N) for N directives',
       syntax: 'parameter [parameter ...]',
-      summary: 'Returns directives whose names match',
+      summary: 'Returns the configuration parameters that match the given patterns',
     },
     {
       ...COMMON,
@@ -124,7 +124,7 @@ export const configCommand: Command = {
       serve: set,
       complexity: 'O(N) for N directives',
       syntax: 'parameter value [parameter value ...]',
-      summary: 'Changes directives atomically; most apply to all nodes',
+      summary: 'Sets configuration parameters atomically; most apply to all nodes',
     },
     {
       ...COMMON,

@@ -223,7 +223,7 @@ export const latencyCommand: Command = {
       serve: history,
       complexity: 'O(1)',
       syntax: 'event',
-      summary: 'Returns the samples of an event',
+      summary: 'Returns the latency samples of an event',
     },
     {
       ...COMMON,
@@ -232,7 +232,7 @@ export const latencyCommand: Command = {
       serve: reset,
       complexity: 'O(1)',
       syntax: '[event [event ...]]',
-      summary: 'Resets the samples of events',
+      summary: 'Resets the latency samples of events',
     },
     {
       ...COMMON,
@@ -241,7 +241,7 @@ export const latencyCommand: Command = {
       serve: graph,
       complexity: 'O(1)',
       syntax: 'event',
-      summary: 'Draws the samples of an event',
+      summary: 'Returns an ASCII latency graph for an event',
     },
     {
       ...COMMON,

@@ -91,5 +91,5 @@ export const lolwutCommand: Command = {
   since: '5.0.0',
   complexity: 'O(1)',
   syntax: '[VERSION version [columns] [rows]]',
-  summary: 'Draws a mesh and returns the version',
+  summary: 'Returns computer art and the server version',
 }

@@ -210,7 +210,7 @@ export const memoryCommand: Command = {
       summary: 'Returns statistics of the allocators',
     },
     { ...COMMON, name: 'purge', serve: purge, summary: 'Returns unused memory to the system' },
-    { ...COMMON, name: 'stats', serve: stats, summary: 'Returns what memory is used for' },
+    { ...COMMON, name: 'stats', serve: stats, summary: 'Returns a breakdown of memory usage' },
     {
       ...COMMON,
       name: 'usage',

@@ -191,7 +191,8 @@ export const persistenceCommands: readonly Command[] = [
     isForwardable: true,
     since: '7.2.0',
     complexity: 'O(1)',
-    summary: 'Waits until the primary and the given number of replicas have synced the earlier writes',
+    summary:
+      'Waits until the primary and the given number of replicas have synced all preceding writes to disk',
     syntax: 'numlocal numreplicas timeout',
   },
 ]

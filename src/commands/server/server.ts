@@ -104,7 +104,7 @@ export const serverCommands: readonly Command[] = [
     isForwardable: true,
     since: '3.0.0',
     complexity: 'O(1)',
-    summary: 'Waits until the given number of replicas have the earlier writes, and returns their number',
+    summary: 'Waits until the given number of replicas have all preceding writes, and returns how many do',
     syntax: 'numreplicas timeout',
   },
   {

@@ -141,7 +141,7 @@ export const sortedSetPopCommands: readonly Command[] = [
     crossNode: 'one-slot',
     run: (call) => blockingPop(call, SORTED_SET, true),
     summary:
-      'Removes and returns the member with the lowest score of the first sorted set that has any, or waits for one',
+      'Removes and returns the member with the lowest score from the first non-empty sorted set, blocking if all are empty',
     since: '5.0.0',
     complexity: 'O(log(N)) with N members',
     syntax: 'key [key ...] timeout',
@@ -157,7 +157,7 @@ export const sortedSetPopCommands: readonly Command[] = [
     crossNode: 'one-slot',
     run: (call) => blockingPop(call, SORTED_SET, false),
     summary:
-      'Removes and returns the member with the highest score of the first sorted set that has any, or waits for one',
+      'Removes and returns the member with the highest score from the first non-empty sorted set, blocking if all are empty',
     since: '5.0.0',
     complexity: 'O(log(N)) with N members',
     syntax: 'key [key ...] timeout',
@@ -172,7 +172,7 @@ export const sortedSetPopCommands: readonly Command[] = [
     crossNode: 'first-of',
     isBulkPop: true,
     run: (call) => multiPop(call, SORTED_SET, false),
-    summary: 'Removes and returns members from an end of the first sorted set that has any',
+    summary: 'Removes and returns members from either end of the first non-empty sorted set',
     since: '7.0.0',
     complexity: 'O(K) + O(M*log(N)) with K keys and N members, of which M are removed',
     syntax: 'numkeys key [key ...] MIN|MAX [COUNT count]',
@@ -188,7 +188,8 @@ export const sortedSetPopCommands: readonly Command[] = [
     crossNode: 'one-slot',
     isBulkPop: true,
     run: (call) => multiPop(call, SORTED_SET, true),
-    summary: 'Removes and returns members from an end of the first sorted set that has any, or waits for one',
+    summary:
+      'Removes and returns members from either end of the first non-empty sorted set, blocking if all are empty',
     since: '7.0.0',
     complexity: 'O(K) + O(M*log(N)) with K keys and N members, of which M are removed',
     syntax: 'timeout numkeys key [key ...] MIN|MAX [COUNT count]',

@@ -160,7 +160,7 @@ export const streamAddCommands: readonly Command[] = [
     group: 'stream',
     effect: 'declared',
     run: xadd,
-    summary: 'Appends an entry to a stream, and may trim the stream',
+    summary: 'Appends an entry to a stream, and optionally trims it',
     since: '5.0.0',
     complexity: 'O(1), and O(N) for N entries trimmed',
     syntax:

@@ -109,7 +109,7 @@ export const streamPendingCommands: readonly Command[] = [
     group: 'stream',
     effect: 'declared',
     run: xack,
-    summary: 'Removes entries from the pending entries of a group',
+    summary: 'Acknowledges entries, removing them from the pending list of a consumer group',
     since: '5.0.0',
     complexity: 'O(log N) for each id',
     syntax: 'key group id [id ...]',

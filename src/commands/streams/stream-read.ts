@@ -294,7 +294,7 @@ export const streamReadCommands: readonly Command[] = [
     crossNode: 'one-slot',
     group: 'stream',
     run: (call) => read(call, false),
-    summary: 'Returns the entries of streams after the given ids, and may wait for them',
+    summary: 'Returns the entries of streams after the given ids, optionally blocking until entries arrive',
     since: '5.0.0',
     complexity: 'O(log N + M) for M entries returned',
     syntax: '[COUNT count] [BLOCK milliseconds] STREAMS key [key ...] id [id ...]',
@@ -309,7 +309,8 @@ export const streamReadCommands: readonly Command[] = [
     group: 'stream',
     effect: 'declared',
     run: (call) => read(call, true),
-    summary: 'Delivers new or pending entries to a consumer of a group, and may wait for them',
+    summary:
+      'Delivers new or pending entries to a consumer of a group, optionally blocking until entries arrive',
     since: '5.0.0',
     complexity: 'O(M log N) for M entries returned',
     syntax:

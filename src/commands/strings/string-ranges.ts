@@ -102,7 +102,7 @@ export const stringRangeCommands: readonly Command[] = [
     group: 'string',
     effect: 'self',
     run: append,
-    summary: 'Adds bytes to the end of a string, which is created if needed',
+    summary: 'Appends a value to a string, creating the key if needed',
     since: '2.0.0',
     complexity: 'Amortized O(1) for small appends: capacity grows in proportion to the string.',
     syntax: 'key value',

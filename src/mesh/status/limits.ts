@@ -35,32 +35,32 @@ function readCatalog({ bytes, bytesMax, refusedCount }: Catalog): Reading {
 const LIMITS: readonly LimitDefinition[] = [
   {
     name: 'parked-requests',
-    beyond: 'refused with -TRYAGAIN before anything is run',
+    beyond: 'new requests are refused with -TRYAGAIN before anything is run',
     read: ({ routing: { parking } }) => [parking.count, parking.limits.countMax, parking.counters.refused],
   },
   {
     name: 'parked-bytes',
-    beyond: 'refused with -TRYAGAIN before anything is run',
+    beyond: 'new requests are refused with -TRYAGAIN before anything is run',
     read: ({ routing: { parking } }) => [parking.bytes, parking.limits.bytesMax, parking.counters.refused],
   },
   {
     name: 'forwards',
-    beyond: 'waits for capacity; after a few seconds refused with -TRYAGAIN before anything is run',
+    beyond: 'new requests wait for a few seconds, and are then refused with -TRYAGAIN before anything is run',
     read: ({ forwards }) => [forwards.count, forwards.limits.countMax, forwards.counters.delayed],
   },
   {
     name: 'forward-bytes',
-    beyond: 'waits for capacity; after a few seconds refused with -TRYAGAIN before anything is run',
+    beyond: 'new requests wait for a few seconds, and are then refused with -TRYAGAIN before anything is run',
     read: ({ forwards }) => [forwards.bytes, forwards.limits.bytesMax, forwards.counters.delayed],
   },
   {
     name: 'forward-long-bytes',
-    beyond: 'waits for capacity; a client with many long requests in flight waits earlier',
+    beyond: 'large requests wait; a client with many of them in flight is throttled before the limit',
     read: ({ forwards }) => [forwards.flow.bytes, forwards.flow.limits.totalBytes, forwards.counters.delayed],
   },
   {
     name: 'deferred-replies-bytes',
-    beyond: 'reads run when their replies are fetched',
+    beyond: 'further reads are postponed until the forwarding node requests their replies',
     read: ({ routing }) => {
       const { counters, heldBytes, limits } = routing.requests.backlog
       return [heldBytes, limits.heldBytes, counters.takenBack]
@@ -69,7 +69,7 @@ const LIMITS: readonly LimitDefinition[] = [
   {
     name: 'fetched-replies-bytes',
     beyond:
-      'long replies wait at their primaries; a client that reads nothing for 10 s meanwhile is disconnected',
+      'further large replies stay on their primaries; a client that then reads nothing for 10 s is disconnected',
     read: ({ forwards: { fetcher } }) => [
       fetcher.budget.bytes,
       fetcher.limits.heldBytes,
@@ -114,7 +114,7 @@ const LIMITS: readonly LimitDefinition[] = [
   },
   {
     name: 'long-script-held-bytes',
-    beyond: 'links are not read until the script has finished',
+    beyond: 'the node stops reading from its peers until the script has finished',
     read: ({ node }) => {
       const { pause } = node.state
       return [pause.bytes, pause.bytesMax, pause.overflowCount]
@@ -130,7 +130,7 @@ const LIMITS: readonly LimitDefinition[] = [
   },
   {
     name: 'waits-elsewhere',
-    beyond: 'refused instead of blocking',
+    beyond: 'further blocking commands fail instead of blocking',
     read: ({ routing: { waits } }) => {
       const { remote } = waits
       return [remote.count, remote.limits.countMax, remote.counters.refused]
@@ -138,7 +138,7 @@ const LIMITS: readonly LimitDefinition[] = [
   },
   {
     name: 'waits-served-per-peer',
-    beyond: 'refused instead of blocking',
+    beyond: 'further blocking commands fail instead of blocking',
     read: ({ routing: { waits } }) => {
       const { served } = waits
       return [served.countOfBusiest, served.limits.perPeerMax, served.counters.refused]
@@ -146,7 +146,7 @@ const LIMITS: readonly LimitDefinition[] = [
   },
   {
     name: 'undelivered-pop-bytes',
-    beyond: 'a popped element whose reply was not acknowledged is neither delivered again nor put back',
+    beyond: 'further popped elements are not kept, so they are lost if their reply is lost',
     read: ({ routing: { waits } }) => {
       const { undelivered } = waits
       return [undelivered.byteCount, undelivered.limits.bytesMax, undelivered.counters.refused]
@@ -160,7 +160,7 @@ const LIMITS: readonly LimitDefinition[] = [
   },
   {
     name: 'waiting-batch-bytes',
-    beyond: 'the batches count as lost, and become hints at their primary',
+    beyond: 'further writes are dropped, and their primary stores hints for them',
     read: ({ atomic: { incoming } }) => [
       incoming.waitingBytes,
       incoming.limits.waitingBytesMax,
@@ -169,7 +169,8 @@ const LIMITS: readonly LimitDefinition[] = [
   },
   {
     name: 'link-output-bytes',
-    beyond: 'effects become hints, messages are dropped, requests fail: -TRYAGAIN',
+    beyond:
+      'replicated writes are stored as hints, Pub/Sub messages are dropped, and requests fail with -TRYAGAIN',
     read: (mesh) => {
       const { counters, limits } = mesh.pool.context
       return [
@@ -181,7 +182,7 @@ const LIMITS: readonly LimitDefinition[] = [
   },
   {
     name: 'message-bytes-per-peer',
-    beyond: 'dropped for this peer; clients that publish faster than messages can be sent wait earlier',
+    beyond: 'messages for this peer are dropped; fast publishers are throttled before the limit',
     read: ({ pubsub: { relay } }) => [
       relay.queues.queuedBytes,
       relay.queues.limits.queueBytes,
@@ -191,12 +192,12 @@ const LIMITS: readonly LimitDefinition[] = [
   {
     name: 'remote-subscriptions-bytes',
     beyond:
-      'PUBLISH and PUBSUB do not count further names of other nodes; their messages and keyspace events still arrive',
+      'PUBLISH and PUBSUB omit further remote subscriptions from their counts, but messages are still delivered',
     read: ({ observers: { counts } }) => [counts.bytes, counts.limits.bytesMax, counts.refusedCount],
   },
   {
     name: 'link-asks',
-    beyond: 'they fail without having run: forwards with -TRYAGAIN, repair pauses',
+    beyond: 'further forwarded requests fail with -TRYAGAIN without running, and repair pauses',
     read: (mesh) => {
       const { counters, limits } = mesh.pool.context
       return [
@@ -208,12 +209,12 @@ const LIMITS: readonly LimitDefinition[] = [
   },
   {
     name: 'links',
-    beyond: 'not accepted',
+    beyond: 'new connections are refused',
     read: ({ pool }) => [pool.linksCount, pool.limits.linksCountMax, pool.counters.turnedDown],
   },
   {
     name: 'strangers',
-    beyond: 'refused: capacity',
+    beyond: 'new connections are refused',
     read: ({ pool }) => [
       pool.nonMembersCount,
       pool.limits.nonMembersCountMax,
@@ -222,12 +223,12 @@ const LIMITS: readonly LimitDefinition[] = [
   },
   {
     name: 'edge-nodes',
-    beyond: 'refused: capacity',
+    beyond: 'new connections are refused',
     read: ({ edgeLinks, pool }) => [edgeLinks.count, pool.limits.edgesCountMax, pool.counters.edgesRefused],
   },
   {
     name: 'edge-input-bytes',
-    beyond: 'the link with the longest incomplete frame is closed',
+    beyond: 'the connection with the largest incomplete message is closed',
     read: ({ pool: { context } }) => [
       context.edgeInput.bytes,
       context.edgePolicy.inputBytesMax(),
@@ -236,7 +237,7 @@ const LIMITS: readonly LimitDefinition[] = [
   },
   {
     name: 'unconfirmed-bytes-per-peer',
-    beyond: 'the peer gets hints instead',
+    beyond: 'further writes for that replica are stored as hints',
     read: ({ batches }) => [
       batches.unconfirmedBytes,
       batches.limits.unconfirmedBytesMax,
@@ -245,27 +246,27 @@ const LIMITS: readonly LimitDefinition[] = [
   },
   {
     name: 'hints',
-    beyond: 'dropped: the slots of the unreachable owner are compared when it is back',
+    beyond: 'further hints are dropped; anti-entropy repairs the node when it returns',
     read: ({ replication: { hints } }) => [hints.count, hints.limits.countMax, hints.counters.hintedDropped],
   },
   {
     name: 'hint-bytes',
-    beyond: 'dropped: the slots of the unreachable owner are compared when it is back',
+    beyond: 'further hints are dropped; anti-entropy repairs the node when it returns',
     read: ({ replication: { hints } }) => [hints.bytes, hints.limits.bytesMax, hints.counters.hintedDropped],
   },
   {
     name: 'pulls',
-    beyond: 'the effect is refused: its sender keeps a hint',
+    beyond: 'the replica refuses the write, and the primary stores a hint',
     read: ({ replica: { pulls } }) => [pulls.size, pulls.limits.pullsMax, pulls.counters.refused],
   },
   {
     name: 'effects-waiting-for-pulls',
-    beyond: 'the effect is refused: its sender keeps a hint',
+    beyond: 'the replica refuses the write, and the primary stores a hint',
     read: ({ replica: { pulls } }) => [pulls.waitCount, pulls.limits.waitsMax, pulls.counters.refused],
   },
   {
     name: 'replies-waiting-for-read-index',
-    beyond: 'refused, as nothing was changed: -TRYAGAIN',
+    beyond: 'further quorum reads and no-op writes fail with -TRYAGAIN',
     read: ({ replication: { readIndex } }) => [
       readIndex.waiting,
       readIndex.limits.waitingMax,
@@ -274,7 +275,7 @@ const LIMITS: readonly LimitDefinition[] = [
   },
   {
     name: 'keys-in-doubt',
-    beyond: 'the outcome stays unknown: -TIMEOUT',
+    beyond: 'the write fails with -TIMEOUT, and its outcome is unknown',
     read: ({ replication: { uncommitted: unconfirmed } }) => [
       unconfirmed.size,
       unconfirmed.limits.keysMax,
@@ -283,7 +284,7 @@ const LIMITS: readonly LimitDefinition[] = [
   },
   {
     name: 'repair-queue',
-    beyond: 'dropped: the next comparison finds it again',
+    beyond: 'the repair is left to the next anti-entropy run',
     read: ({ replication: { repairs } }) => [
       repairs.queuedCount,
       repairs.limits.queuedMax,
@@ -292,7 +293,7 @@ const LIMITS: readonly LimitDefinition[] = [
   },
   {
     name: 'scrub-unresolved',
-    beyond: 'counted, and found again by the next pass',
+    beyond: 'further keys are only counted, and are found again by the next corruption scan',
     read: ({ replication: { scrub } }) => [
       scrub.unresolvedCount,
       scrub.limits.unresolvedMax,
@@ -332,7 +333,7 @@ const LIMITS: readonly LimitDefinition[] = [
   },
   {
     name: 'gossip-rumours',
-    beyond: 'the most often sent rumor is dropped',
+    beyond: 'the update that has been sent most often is dropped',
     read: ({ membership }) => {
       const { broadcastsWaiting, config, counters } = membership.generation.swim
       return [broadcastsWaiting, config.broadcastsMax, counters.broadcastsDropped]

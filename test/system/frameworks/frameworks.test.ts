@@ -58,7 +58,7 @@ test('docs/clients/libraries.md lists these flows (UPDATE_DOCS=1 writes it)', {
   skip: [...absences.values()].find(Boolean) ?? false,
 }, () => {
   const rows = FRAMEWORKS.map(({ title }) => `| ${title} | ${flows.get(title)?.join('; ')} |\n`)
-  const table = `| Framework | Flows that pass |\n|---|---|\n${rows.join('')}`
+  const table = `| Framework | Tested workflows |\n|---|---|\n${rows.join('')}`
   if (process.env.UPDATE_DOCS)
     writeFileSync(
       PAGE,

@@ -9,7 +9,7 @@ import test from 'node:test'
 import { startNode } from '../../../src/index.ts'
 import { Authority, CertificateFiles } from '../../support/certificates.ts'
 
-test('with a client certificate alone, a GET and a browser may only read', async () => {
+test('with a client certificate alone, GET requests and browser requests are read-only', async () => {
   const authority = new Authority()
   const files = new CertificateFiles(authority)
   await using node = await startNode({

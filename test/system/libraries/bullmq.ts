@@ -266,21 +266,22 @@ export function bullmq(dependency: string): Library {
       'repeated jobs': flow(repeat),
       priorities: flow(priorities),
       deduplication: flow(deduplication),
-      'parent and children in one queue': flow(parentAndChildren),
+      'parent and child jobs in one queue': flow(parentAndChildren),
       'rate limit': flow(rateLimit),
       'events, progress and logs': flow(events),
       'pause, list workers, clean, drain and obliterate': flow(administration),
-      'stalled job after the kill of a worker': flow((app) =>
+      'stalled job recovery after a worker is killed': flow((app) =>
         stalled(app, app.fixture.entry, (kill) => kill()),
       ),
     },
     crossSlotFlows: {
-      'parent and children in different queues': flow((app) =>
+      'parent and child jobs in different queues': flow((app) =>
         parentAndChildren(app, new Application(dependency, app.fixture, `${app.fixture.name}-children`)),
       ),
     },
     meshFlows: {
-      'stalled job after the kill of a node': (fixture, mesh) => stalledByNode(dependency, fixture, mesh),
+      'stalled job recovery after a node is killed': (fixture, mesh) =>
+        stalledByNode(dependency, fixture, mesh),
     },
   }
 }

@@ -49,7 +49,7 @@ export class Outcomes {
   /** Flows of a library with the same outcomes share a row. */
   table(): string {
     const rows = [
-      '| Library | Version | Flows tried | One node | Mesh | After `placement spread` |',
+      '| Library | Version | Tested workflows | Single node | Default mesh | Sharded mesh |',
       '|---|---|---|---|---|---|',
     ]
     for (const library of LIBRARIES) {

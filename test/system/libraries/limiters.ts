@@ -43,7 +43,7 @@ export const bottleneck: Library = {
       await Promise.all(jobs)
       assert.equal(await limiters[1]!.done(), 6)
     },
-    async 'minTime, without an id'(fixture) {
+    async 'minTime, without a limiter ID'(fixture) {
       const limiters = await bottlenecks(fixture, { minTime: 200 })
       const beganMs = Date.now()
       const starts = await Promise.all(range(4).map((i) => limiters[i % 2]!.schedule(async () => Date.now())))

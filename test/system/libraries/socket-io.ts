@@ -94,11 +94,11 @@ export const socketIo: Library = {
       await waitUntil('the missed news', () => far.news.includes('missed'))
       assert.equal(far.client.recovered, true)
     },
-    'fetchSockets and acknowledgements, servers at any nodes': (fixture) =>
+    'fetchSockets and acknowledgments, with servers connected to different nodes': (fixture) =>
       queryAllServers(fixture, [fixture.ioredis(), fixture.ioredis(fixture.other)]),
   },
   meshFlows: {
-    async 'fetchSockets and acknowledgements, cluster-aware clients with the scope node'(fixture) {
+    async 'fetchSockets and acknowledgments, with cluster clients that send `MESH SCOPE NODE`'(fixture) {
       const clients = [fixture.entry, fixture.other].map((seed) =>
         fixture.watch(new Cluster([seed]), (instance) => instance.disconnect()),
       )

@@ -140,7 +140,7 @@ export function upstashRatelimit(dependency: string): Library {
         await limiter.setDynamicLimit({ limit: 9 })
         assert.equal((await limiter.limit(name)).remaining, 8)
       },
-      'sliding window with a prefix of your own': async ({ entry, name }) => {
+      'sliding window with a custom prefix': async ({ entry, name }) => {
         const limiter = limiterAt(entry, { limiter: Limiter.slidingWindow(5, WINDOW), prefix: 'shop' })
         assert.equal((await limiter.limit(name)).remaining, 4)
       },

@@ -14,6 +14,14 @@ export function metricsPage(): string {
 Every node exposes health checks and Prometheus metrics on its HTTP port (the client port + 2000). For interactive
 diagnosis, see the [web UI](web-ui.md), [tracing](tracing.md) and [Troubleshooting](../troubleshooting/README.md).
 
+The alerts and metrics on this page use these terms:
+
+- The **owners** of a key are the nodes of the mesh (cluster) that store it: one primary and its replicas.
+- A **hint** records a write that an unreachable owner missed, so that it can be delivered later.
+- The **scrub** is a background scan that compares the values of all copies to detect corruption.
+- A **lease** lets a replica serve reads locally for a short time.
+- An **edge node** is a proxy that stores no data. All other nodes are **data nodes**.
+
 ## Health checks
 
 \`/readyz\` returns 200 when the node is ready to serve clients. Use it for load balancers and readiness probes, but note

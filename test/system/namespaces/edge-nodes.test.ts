@@ -47,7 +47,7 @@ test('edge nodes behind NAT, without UDP', { timeout: 300_000 }, async (context)
       at < DATA ? network.place(at) : network.behindNat(at),
     )
     started = mesh
-    await context.test('edge nodes with one private address and one name all join', async (own) => {
+    await context.test('edge nodes that share a private address and a name can all connect', async (own) => {
       for (let i = 1; i <= EDGES; i++) {
         const client = await (await mesh.add(EDGE_FLAGS, 'edge')).connect()
         assert.equal(await timed(own, 'first write after the first PONG', client, 'INCR joined'), `:${i}`)

@@ -33,7 +33,7 @@ async function digests(mesh: MeshProcesses): Promise<string[]> {
 }
 
 test(
-  'a key that the primary evicts is removed at all owners, which end with the same keys',
+  'a key that the primary evicts is removed from all owners, which end up with the same keys',
   { timeout: 240_000 },
   () =>
     withMesh(3, [...FLAGS, '--enable-debug-command', 'local'], async (mesh) => {

@@ -25,7 +25,7 @@ const [primary, replica] = await mesh.byRank()
 const bank = await BusyBank.open(untilEnd, [primary!, replica!], 10_000)
 
 test(
-  'hypercache export under transfers and LMOVE has the exact sum, and every job once',
+  'an export during money transfers and LMOVE has the correct total balance and each list element exactly once',
   OPTIONS,
   async (t) => {
     const [file, { acknowledgedCount }] = [scratchFile(t), bank]

@@ -37,6 +37,7 @@ export function commandsPage(table: CommandTable): string {
     '[Redis compatibility](redis-compatibility.md) for differences and unsupported commands.',
     '',
     '"Since" is the Redis or Valkey version that introduced the command, or the HyperCache version for `MESH` commands.',
+    'A *mesh* is a cluster of HyperCache nodes.',
     'To implement another command, see [Adding a command](../internals/adding-a-command.md).',
   ]
   for (const [group, title] of TITLES) {

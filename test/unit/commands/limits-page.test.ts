@@ -29,6 +29,7 @@ import { SlowLog } from '../../../src/stats/slow-log.ts'
 import { JSON_BYTES_MAX } from '../../../src/store/json/json-text.ts'
 import { defaultPoolLimits } from '../../../src/transport/pool-ports.ts'
 import { DataMesh } from '../../simulation/data-mesh.ts'
+import { LIMIT_DESCRIPTIONS } from './limit-descriptions.ts'
 
 const PAGE = new URL('../../../docs/reference/limits.md', import.meta.url)
 const MARKS = ['<!-- limits -->', '<!-- end of limits -->'] as const
@@ -90,7 +91,7 @@ const MESH_LIMIT_TESTS: Readonly<Record<string, TestReference>> = {
   'undelivered-pop-bytes': ['simulation/single-primary', 'elements are restored only up to a byte limit'],
   'uncommitted-keys': [
     'simulation/atomic-writes',
-    'over the uncommitted key limit a partial transfer can persist, and both bank checks detect it',
+    'over the uncommitted key limit a partial transfer can persist, and the invariant checks detect it',
   ],
   'waiting-batch-bytes': [
     'simulation/atomic-writes',
@@ -208,9 +209,9 @@ const OTHERS: readonly (readonly [name: string, most: number | string, beyond: s
       'no command exceeds the limits with huge offsets and counts or repeated arguments, alone or repeated',
     ],
     [
-      'effects or replies of the requests in one forwarded frame',
+      'replication data or replies produced by one batch of forwarded requests',
       '`request-memory-limit`',
-      'further writes of the frame are refused with -TRYAGAIN',
+      'the remaining writes in the batch are refused with -TRYAGAIN',
       'unit/routing/long-requests',
       'writes of a forwarded pipeline are refused once the earlier ones have used up the budget',
     ],
@@ -285,14 +286,14 @@ const OTHERS: readonly (readonly [name: string, most: number | string, beyond: s
       'the history keeps one hour',
     ],
     [
-      'hot keys tracked by `top`',
+      'hot keys tracked by `hypercache top`',
       HOT_KEYS_MAX,
       'the less frequently used half is dropped',
       'unit/stats/hot-keys',
       'above the limit the colder half of the keys is dropped',
     ],
     [
-      'key prefixes tracked by `top`',
+      'key prefixes tracked by `hypercache top`',
       SIZED_PREFIXES_MAX,
       'the rest are aggregated',
       'system/management/top',
@@ -355,7 +356,7 @@ const OTHERS: readonly (readonly [name: string, most: number | string, beyond: s
       'requests over the pending reply limit fail, as do replies that the peer does not read',
     ],
     [
-      'peers tracked for frame ordering',
+      'peers tracked to keep forwarded requests in order',
       new FrameOrder(() => true).limits.peersMax,
       'the first disconnected peer is dropped',
       'unit/routing/frame-order',
@@ -393,7 +394,7 @@ const OTHERS: readonly (readonly [name: string, most: number | string, beyond: s
     ['addresses of missing nodes to contact', BEACON_TARGETS_MAX, 'not contacted', ...DISCOVERY_LIMITS_TEST],
     ['known nodes of other meshes', FOREIGN_NODES_MAX, 'not listed', ...DISCOVERY_LIMITS_TEST],
     [
-      'forgotten nodes whose return is reported',
+      'nodes removed with `hypercache forget` that trigger a warning if they return',
       FORGOTTEN_MAX,
       'the oldest is dropped',
       'simulation/bootstrap',
@@ -416,8 +417,11 @@ function table(): string {
   const { nodes } = new DataMesh({ seed: 1, size: 1, replicationFactor: 3, areDatagramsBlocked: false })
   const bounds = limitsOf(nodes[0]!.mesh)
   assert.deepEqual(bounds.map(({ name }) => name).sort(), Object.keys(MESH_LIMIT_TESTS).sort())
+  assert.deepEqual(Object.keys(LIMIT_DESCRIPTIONS).sort(), Object.keys(MESH_LIMIT_TESTS).sort())
   const rows = [
-    ...bounds.map(({ beyond, most, name }) => rowOf(`\`${name}\``, most, beyond)),
+    ...bounds.map(({ beyond, most, name }) =>
+      rowOf(`\`${name}\`: ${LIMIT_DESCRIPTIONS[name]}`, most, beyond),
+    ),
     ...OTHERS.map(([name, most, beyond]) => rowOf(name, most, beyond)),
   ]
   return `| Resource | Limit | When exceeded |\n|---|---|---|\n${rows.join('\n')}`

@@ -36,7 +36,7 @@ function finalState(writes: readonly Write[], rule: Rule, keepsRemovals: boolean
 const put = (value: string, version: number): Write => ({ incoming: 'put', value, version })
 const remove = (version: number): Write => ({ incoming: 'remove', value: '', version })
 
-test('bug 1: a hint, repair or handoff older than the local entry changes nothing', () => {
+test('a hint, repair or handoff older than the local entry changes nothing', () => {
   const storesWhateverArrives: Rule = () => true
   const history = [put('new', 20), put('hinted long ago', 10)]
   assert.equal(finalState(history, OURS, true), 'new')
@@ -50,7 +50,7 @@ test('bug 1: a hint, repair or handoff older than the local entry changes nothin
   assert.equal(replica.run('GET k'), '$3\r\nnew\r\n')
 })
 
-test('bug 1: a SET replayed after a later DEL does not resurrect the key', () => {
+test('a SET replayed after a later DEL does not resurrect the key', () => {
   const history = [put('v', 10), remove(20), put('v', 10)]
   assert.equal(finalState(history, OURS, true), '')
   assert.equal(finalState(history, OURS, false), 'v', 'without tombstones it would')
@@ -67,7 +67,7 @@ test('bug 1: a SET replayed after a later DEL does not resurrect the key', () =>
   assert.equal(replica.run('EXISTS k'), ':1\r\n', 'the defect, injected')
 })
 
-test('bug 2: a new primary issues versions above any it has seen, even if its clock is behind', () => {
+test('a new primary issues versions above any it has seen, even if its clock is behind', () => {
   for (const hasBug of [false, true]) {
     const harness = new ReplicaHarness(3)
     const [old, young, third] = harness.owners as [Owner, Owner, Owner]
@@ -86,7 +86,7 @@ test('bug 2: a new primary issues versions above any it has seen, even if its cl
   }
 })
 
-test('bug 4: a delete carries its version, so an unreachable replica can apply it later', () => {
+test('a delete carries its version, so an unreachable replica can apply it later', () => {
   const { owners, nowMs } = new ReplicaHarness(3)
   const [primary, replica, away] = owners as [Owner, Owner, Owner]
   const set = primary.effectsOf('SET k v')
@@ -107,7 +107,7 @@ test('bug 4: a delete carries its version, so an unreachable replica can apply i
   )
 })
 
-test('bug 4: a replica that never had the key still records the delete', () => {
+test('a replica that never had the key still records the delete', () => {
   const { owners, nowMs } = new ReplicaHarness(3)
   const [primary, replica, late] = owners as [Owner, Owner, Owner]
   late.applyEffects({ bytes: primary.effectsOf('SET k v') })
@@ -119,7 +119,7 @@ test('bug 4: a replica that never had the key still records the delete', () => {
   assert.equal(late.run('EXISTS k'), ':0\r\n')
 })
 
-test('bug 8: an acknowledgment reports whether each effect is applied, refused or pending', () => {
+test('an acknowledgment reports whether each effect is applied, refused or pending', () => {
   const { owners } = new ReplicaHarness(2)
   const [primary, replica] = owners as [Owner, Owner]
   primary.effectsOf('RPUSH l a')

@@ -202,7 +202,7 @@ test("nodes with different placements refuse each other's queries", () => {
   assert.deepEqual([before, second.serves(key)], [false, true])
 })
 
-test('an owner that has granted a claim refuses effects from other nodes, so they cannot commit a write', () => {
+test('an owner that has voted for a new primary refuses writes from other nodes, so they cannot commit', () => {
   const { simulation: world, nodes, key } = threeOwners()
   const [first, second, third] = nodes
   // The first node is only slow, but the others consider it dead.

@@ -100,7 +100,7 @@ test('a primary detects that it cannot reach a quorum before it serves', () => {
   assert.equal(roles.hasQuorumLoss, false)
 })
 
-test('a primary that had lost its quorum recovers its slots again before it serves them', () => {
+test('a primary that loses its quorum serves only stale reads, and must catch up before it serves normally again', () => {
   const { roles, lastSeenMs, recovering, update } = house('a')
   lastSeenMs.set('b', 1000)
   update(1000)
@@ -109,7 +109,7 @@ test('a primary that had lost its quorum recovers its slots again before it serv
   assert.equal(
     roles.roles[0],
     SERVING,
-    'while it lapses, its copy may be read by clients that allow stale reads',
+    'a primary that has lost its quorum still serves clients that allow stale reads',
   )
   lastSeenMs.set('c', 5000)
   roles.checkQuorums(5000)

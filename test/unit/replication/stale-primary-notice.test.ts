@@ -49,7 +49,7 @@ function overtakenCount({ nodes, table }: OwnersSimulation): number {
   return count
 }
 
-test('after two sides considered each other dead, every slot is claimed above the promised terms, even without client requests', () => {
+test('after two sides considered each other dead, every slot elects a primary in a higher term, even without client requests', () => {
   const world = afterBridge()
   assert.ok(overtakenCount(world) > 5000, `${overtakenCount(world)} slots are promised away`)
   world.run(1000)

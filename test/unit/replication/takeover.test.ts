@@ -51,7 +51,7 @@ test('when only one former owner remains, the new owners wait for replies from t
   assert.equal(third.get(key), 'confirmed')
 })
 
-test('an owner that still waits for former owners does not count towards the recovery quorum of another one', () => {
+test('an owner that is still waiting for former owners does not count toward the quorum that a new owner recovers from', () => {
   const { world, key, third, fourth } = committedByTwoFailedOwners()
   // Only the third node remains. Then a new node joins that has no former owners to wait for.
   world.replace(tableOf([third], 1))

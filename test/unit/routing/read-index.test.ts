@@ -1,5 +1,5 @@
 // Tests the read index, which decides when a command that changed nothing (a quorum read or a no-op write) may reply.
-// The numbered tests are the counterexamples that motivated the rule in read-index.ts. Random seeds rarely find most of
+// Many of the tests are counterexamples that motivated the rule in read-index.ts. Random seeds rarely find most of
 // them.
 
 import assert from 'node:assert/strict'
@@ -64,7 +64,7 @@ function reclaim({ stage: harness }: Scenario, term: number): void {
   }
 }
 
-test('the reply to a command that changed nothing waits until a quorum has voted for the primary', () => {
+test('the reply to a command that changed nothing waits until a quorum has confirmed the primary', () => {
   const { client, primary, second, stage: harness, third } = scenario(`SADD ${KEY} m`)
   silence(primary, second, third)
   client.send(`SREM ${KEY} other`, `SET ${OTHER} v XX`, `SISMEMBER ${KEY} m`)
@@ -96,7 +96,7 @@ test('errors and reads at ONE reply immediately', () => {
   assert.equal(client.request(`SISMEMBER ${KEY} m`, `SREM ${KEY} other`), ':1\r\n:0\r\n')
 })
 
-test('reads in a transaction wait for votes like all others', () => {
+test('reads in a transaction also wait for a quorum to confirm the primary', () => {
   const { client, primary, second, stage: harness, third } = scenario(`SET ${KEY} v`)
   silence(primary, second, third)
   client.send('MULTI', `GET ${KEY}`, 'EXEC')
@@ -164,7 +164,7 @@ test('replies over the limit are refused immediately, and their commands are rer
   assert.equal(primary.readIndex.waiting, 0)
 })
 
-test('1: a primary that does not know it was deposed serves no reads', () => {
+test('a primary that does not know it was deposed serves no reads', () => {
   const { client, primary, second, stage: harness, third } = scenario(`SET ${KEY} old`)
   for (const owner of [second, third]) owner.promised.set(SLOT, 99)
   client.send(`GET ${KEY}`, 'PING')
@@ -173,7 +173,7 @@ test('1: a primary that does not know it was deposed serves no reads', () => {
   assert.equal(primary.promised.get(SLOT), 99, 'and it has heard of that')
 })
 
-test('1: an acknowledgment sent before the command ran does not count as a vote', () => {
+test('an acknowledgment sent before the command ran does not count as a vote', () => {
   const { client, second, stage: harness, third } = scenario(`SET ${KEY} old`)
   client.send(`SET ${KEY} own`)
   harness.settle(() => client.hasReply)
@@ -183,7 +183,7 @@ test('1: an acknowledgment sent before the command ran does not count as a vote'
   assert.doesNotMatch(client.read(), /\$-1/)
 })
 
-test('2: a read returns a write of another client at ONE only once a quorum has it', () => {
+test('a quorum read returns a value written at level ONE only after a quorum has stored it', () => {
   const { client, primary, second, stage: harness, third } = scenario(`SET ${KEY} v1`)
   const writer = primary.client()
   writer.session.writeLevel = 'one'
@@ -194,7 +194,7 @@ test('2: a read returns a write of another client at ONE only once a quorum has 
   assert.equal(client.read(), '', 'v2 is nowhere else')
 })
 
-test('3: a write whose batch was lost is sent again before a read returns it', () => {
+test('a write whose batch was lost is sent again before a read returns it', () => {
   const { client, primary, second, third } = scenario(`SET ${KEY} v1`)
   const writer = primary.client()
   writer.session.writeLevel = 'one'
@@ -206,7 +206,7 @@ test('3: a write whose batch was lost is sent again before a read returns it', (
   assert.equal([second, third].filter((owner) => valueAt(owner) === 'v2').length >= 1, true)
 })
 
-test('4: an entry from an earlier term gets the current term before a read returns it, so no intermediate primary can replace it', () => {
+test('an entry from an earlier term is rewritten in the current term before a read returns it', () => {
   const all = scenario(`SET ${KEY} v`)
   const { client, primary, second, third } = all
   reclaim(all, 99)
@@ -219,7 +219,7 @@ test('4: an entry from an earlier term gets the current term before a read retur
   }
 })
 
-test('4: a tombstone from an earlier term also gets the current term', () => {
+test('a tombstone from an earlier term is rewritten in the current term', () => {
   const all = scenario(`SET ${KEY} v`, `DEL ${KEY}`)
   reclaim(all, 99)
   assert.equal(all.client.request(`GET ${KEY}`), '$-1\r\n')
@@ -229,7 +229,7 @@ test('4: a tombstone from an earlier term also gets the current term', () => {
   }
 })
 
-test("5: an entry that arrives late as a hint gets the primary's term at the first read", () => {
+test("an entry that arrives late as a hint gets the primary's term at the first read", () => {
   const all = scenario()
   const { client, primary, second, third } = all
   const { space } = second.node
@@ -245,7 +245,7 @@ test("5: an entry that arrives late as a hint gets the primary's term at the fir
   assert.equal(valueAt(third), 'late')
 })
 
-test('6: a possibly deleted value is returned only after querying the other owners', () => {
+test('a possibly deleted value is returned only after querying the other owners', () => {
   const all = scenario(`SET ${KEY} v`)
   const { client, primary, stage: harness } = all
   reclaim(all, 99)
@@ -272,7 +272,7 @@ test('a primary that loses the slot while checking a possibly deleted value neit
   assert.doesNotMatch(client.read(), /^\$/)
 })
 
-test('7: an owner that does not know its promises does not vote', () => {
+test('an owner that does not know its promises does not vote', () => {
   const { client, primary, second, stage: harness, third } = scenario(`SET ${KEY} v`)
   second.uninformed.add(SLOT)
   silence(primary, third)
@@ -284,7 +284,7 @@ test('7: an owner that does not know its promises does not vote', () => {
   assert.equal(client.read(), '$1\r\nv\r\n')
 })
 
-test('8: a read reports a key as expired only once a quorum has its expiry', () => {
+test('a read reports a key as expired only once a quorum has its expiry', () => {
   const { client, primary, second, stage: harness, third } = scenario(`SET ${KEY} v PX 5000`)
   for (const { node } of harness.nodes) node.space.tombstones!.keepsExpired = true
   primary.skewMs = 60_000
@@ -295,7 +295,7 @@ test('8: a read reports a key as expired only once a quorum has its expiry', () 
   assert.equal(primary.readIndex.counters.renewed, renewed, 'once is enough')
 })
 
-test('9: an owner that missed a flush learns of it with the vote request', () => {
+test('an owner that missed a flush learns of it with the vote request', () => {
   const { client, primary, second, third } = scenario(`SET ${KEY} v`)
   const { hlc } = primary.node.space
   assert.equal(primary.replica.onFlush(-1, hlc.last, primary.wallMs()), true)
@@ -303,7 +303,7 @@ test('9: an owner that missed a flush learns of it with the vote request', () =>
   assert.equal([second, third].filter((owner) => valueAt(owner) === undefined).length >= 1, true)
 })
 
-test('10: votes are counted with the owners and the term at which the command ran', () => {
+test('votes are counted with the owners and the term at which the command ran', () => {
   const all = scenario(`SET ${KEY} v`)
   const { client, primary, second, stage: harness, third } = all
   silence(primary, second, third)
@@ -315,7 +315,7 @@ test('10: votes are counted with the owners and the term at which the command ra
   assert.match(client.read(), /^-TRYAGAIN .*\r\n\+PONG\r\n$/)
 })
 
-test('10: a retried reply from an old term does not displace a reply from the new term', () => {
+test('a retried reply from an old term does not displace a reply from the new term', () => {
   const all = scenario(`SET ${KEY} v`)
   const { primary, second, stage: harness, third } = all
   const { readIndex } = primary
@@ -333,7 +333,7 @@ test('10: a retried reply from an old term does not displace a reply from the ne
   assert.deepEqual(results, ['old false', 'new true'])
 })
 
-test('11: a command does not run again if its client has written after it', () => {
+test('a command does not run again if its client has written after it', () => {
   const { client, second, stage: harness, third } = scenario(`SET ${KEY} old`)
   for (const owner of [second, third]) owner.promised.set(SLOT, 99)
   client.send(`GET ${KEY}`, `SET ${KEY} new`, `GET ${KEY}`)
@@ -342,7 +342,7 @@ test('11: a command does not run again if its client has written after it', () =
   assert.match(first!, /^-TRYAGAIN /)
 })
 
-test('11: a command is rerun on the new primary if its client has sent nothing since, whichever node the client uses', () => {
+test('a command is rerun on the new primary if its client has sent nothing since, whichever node the client uses', () => {
   for (const entry of [0, 1]) {
     const { second, stage: harness, third } = scenario(`SET ${KEY} old`)
     const client = harness.nodes[entry]!.client()

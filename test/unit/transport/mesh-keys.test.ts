@@ -53,7 +53,7 @@ test('an edge key cannot pass as the mesh secret or impersonate another user or 
   }
 })
 
-test('a link with an edge key is closed on any verb not allowed for edge nodes, and its real address is logged', () => {
+test('a link with an edge key is closed on any message type not allowed for edge nodes, and its real address is logged', () => {
   const closed = Object.values(verbs).filter((row) => !isOpenToEdgeKeys(row))
   for (const row of [
     verbs.manage,

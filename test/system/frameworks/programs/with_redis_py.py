@@ -20,7 +20,7 @@ passed("WATCH of several keys")
 
 other.rpush("py:low", "job")
 assert client.blpop(["py:high", "py:low"], 5) == ("py:low", "job")
-passed("waiting for several keys")
+passed("blocking on several keys")
 
 assert client.register_script("return #redis.call('keys', ARGV[1])")(args=["py:[bc]"]) == 2
 with client.lock("py:lock", timeout=30):

@@ -17,7 +17,7 @@ with python_process("-m", "rq.cli", "worker", "--with-scheduler", "--url", url(O
     jobs = [queue.enqueue(operator.add, 1, 2), urgent.enqueue(operator.mul, 2, 3)]
     wait_until(lambda: [job.return_value(refresh=True) for job in jobs] == [3, 6])
     assert len(Worker.all(connection=connection)) == 1
-    passed("a worker of two queues")
+    passed("one worker on two queues")
     first = queue.enqueue_in(timedelta(seconds=0), operator.add, 1, 1)
     second = queue.enqueue(operator.add, 2, 2, depends_on=first)
     wait_until(lambda: second.return_value(refresh=True) == 4)

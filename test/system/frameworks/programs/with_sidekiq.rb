@@ -33,7 +33,7 @@ def run_flows
   Note.set(queue: 'critical').perform_async('critical')
   Sidekiq::Client.push_bulk('class' => Note, 'args' => [['one'], ['two']])
   wait_until { noted?('usual', 'critical', 'one', 'two') }
-  puts 'passed: jobs of two queues'
+  puts 'passed: jobs in two queues'
   wait_until { Sidekiq::ProcessSet.new.size == 1 && Sidekiq::Stats.new.enqueued.zero? }
   puts 'passed: heartbeat and statistics'
   Note.perform_async('fail')
