@@ -130,12 +130,7 @@ export class MeshReplication {
       ...deps,
       repair: (peerId, done) => this.#repairPeer(peerId, done),
     })
-    this.ownerReplies = new OwnerReplies({
-      ...deps,
-      migrating: this.migrating,
-      // Coarse but safe: while any effect waits for a pulled entry, all slots count as waiting.
-      hasPulls: () => replica.pulls.size > 0,
-    })
+    this.ownerReplies = new OwnerReplies({ ...deps, migrating: this.migrating })
     this.atomic = this.#makeAtomicWrites(deps, this.writes, this.uncommitted, this.migrating)
     this.held = new HeldLeases({ ...deps, copies: this.atomic.copies })
     space.onUnreplicated = (slot) => this.#onUnreplicated(slot)

@@ -72,7 +72,7 @@ export class MeshRouting {
   #resumeCount = 0
 
   constructor(baseDeps: MeshRoutingDeps) {
-    const { clock, edge, executor, handlers, members, node, pool, roles } = baseDeps
+    const { clock, executor, handlers, members, node, pool, roles } = baseDeps
     this.#roles = roles
     const tracer =
       node.spans && new ForwardSpans(node.spans, new FrameContexts(pool, handlers, verbs.forwardContexts))
@@ -94,8 +94,8 @@ export class MeshRouting {
       },
       clock.pausableMs,
       () => [...roles.roles.keys()].filter((slot) => roles.roles[slot] === RECOVERING),
+      () => baseDeps.soon(() => this.parking.releasePostponed(node.pause)),
     )
-    this.parking.onPostponed = () => baseDeps.soon(() => this.parking.releasePostponed(node.pause))
     const settings: RouterSettings = {
       redirects: false,
       allowsStaleReads: false,
@@ -106,7 +106,6 @@ export class MeshRouting {
     watchConfig(node, settings)
     const deps = {
       ...baseDeps,
-      isEdge: edge !== undefined,
       call: executor.call,
       forwards: this.requests.forwards,
       fences: this.requests.fencing,

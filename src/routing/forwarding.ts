@@ -25,7 +25,7 @@ import { slowestBytesPerMs } from '../transport/frame.ts'
 import { Correlations, isAfter } from '../transport/pending-requests.ts'
 import { SequenceMap } from '../transport/sequence-map.ts'
 import { ClientOrder } from './forwarding/client-order.ts'
-import { ALL_SLOTS, type Fences, type IssuedPermit, PERMIT_WINDOW_MS } from './forwarding/fencing.ts'
+import { ALL_SLOTS, type Fencing, type IssuedPermit, PERMIT_WINDOW_MS } from './forwarding/fencing.ts'
 import { FlowControl } from './forwarding/flow-control.ts'
 import {
   clientOf,
@@ -77,13 +77,13 @@ export interface ForwardLimits {
 }
 
 export interface ForwardPorts extends Pick<FetcherPorts, 'clock' | 'connectionOf'> {
-  readonly fences: Pick<Fences, 'issue' | 'whenFenced'>
-  readonly tracer?: ForwardTracer | null
-  readonly inDoubt?: Pick<InDoubtFrames, 'decide' | 'isDeciding'>
+  readonly fences: Pick<Fencing, 'issue' | 'whenFenced'>
+  readonly tracer: ForwardTracer | null
+  readonly inDoubt: Pick<InDoubtFrames, 'decide' | 'isDeciding'>
   /** Whether a write forwarded now may be retried on the next primary. */
-  mayRepeat?(): boolean
+  mayRepeat(): boolean
   /** Whether this node owns the slot and knows that it has promised it to this peer. */
-  votesFor?(peerId: string, slot: number): boolean
+  votesFor(peerId: string, slot: number): boolean
   /**
    * Sends a frame of requests. `body` is copied before this returns. `callback` is called exactly once, never
    * synchronously. `previous` is the number of the frame that the peer must accept before this one, or 0.
@@ -111,12 +111,12 @@ export interface ForwardPorts extends Pick<FetcherPorts, 'clock' | 'connectionOf
   /** Converts an EVALSHA to the equivalent EVAL. Returns undefined if this node does not have the script either. */
   withScript(request: Buffer): Buffer | undefined
   /** Takes over the request and returns true if its keys now span several primaries. */
-  divide?(item: ForwardItem, request: Buffer): boolean
+  divide(item: ForwardItem, request: Buffer): boolean
   /**
    * Returns the connection to close in order to report an unknown outcome, or undefined if the client needs an error
    * reply.
    */
-  connectionToClose?(client: number): SessionConnection | undefined
+  connectionToClose(client: number): SessionConnection | undefined
   wake(): void
   /** Called when capacity becomes available after `hasCapacity` has returned false. */
   onCapacity(): void
@@ -304,7 +304,7 @@ export class Forwards {
     const number = this.#numbers.next()
     frame.number = number
     // Sending now would overtake the in-doubt frames.
-    if (this.#ports.inDoubt?.isDeciding(peerId)) return this.#onOutcome(peerId, frame, NOT_RUN)
+    if (this.#ports.inDoubt.isDeciding(peerId)) return this.#onOutcome(peerId, frame, NOT_RUN)
     frame.previous = this.#lastFrameByPeer.get(peerId) ?? 0
     this.#lastFrameByPeer.set(peerId, number)
     this.#sent.add(number, frame)
@@ -371,7 +371,7 @@ export class Forwards {
     }
     this.#fence(frame, writes, conclude)
     if (repeatable.length === 0) return
-    this.#ports.inDoubt!.decide(peerId, (lastAccepted) => {
+    this.#ports.inDoubt.decide(peerId, (lastAccepted) => {
       hadNoEffect = lastAccepted !== undefined && isAfter(number, lastAccepted)
       conclude()
     })
@@ -451,7 +451,7 @@ export class Forwards {
     frame.permitWindowMs = Math.max(frame.permitWindowMs, permitWindowOf(item))
     const isFirstRetry = item.tries.order !== undefined && this.order.isFirstRetryTo(peerId)
     const head = headOf(item.database, item.isWrite, isFailover(item.tries, peerId), isFirstRetry)
-    const vote = this.#ports.votesFor?.(peerId, item.slot) === true ? HAS_VOTE : 0
+    const vote = this.#ports.votesFor(peerId, item.slot) ? HAS_VOTE : 0
     writeHead(head | vote | (this.#mayRepeat(item) ? IS_REPEATABLE : 0), item.clientFlags, frame.heads)
     item.order = ++this.#lastOrder
     frame.items.push(item)
@@ -465,7 +465,7 @@ export class Forwards {
 
   #mayRepeat({ end, isPlain, isWrite, start, tries }: ForwardItem): boolean {
     const isEligible = isWrite && isPlain && end - start <= RETRY_BYTES_MAX && tries.crashedId === undefined
-    return isEligible && this.#ports.mayRepeat?.() === true
+    return isEligible && this.#ports.mayRepeat()
   }
 
   #onOutcome(peerId: string, frame: Frame, outcome: ForwardOutcome): void {
@@ -602,7 +602,7 @@ export class Forwards {
    * so it stays open until each has completed or is fenced.
    */
   reportUnknownOutcome(client: number, fillReply: () => void): void {
-    const connection = this.#ports.connectionToClose?.(client)
+    const connection = this.#ports.connectionToClose(client)
     if (connection === undefined) return fillReply()
     this.#disconnected.add(client)
     this.order.afterReplies(client, () => {
@@ -659,7 +659,7 @@ export class Forwards {
       this.#failWithUnknownOutcome(item)
     else if (item.receiver.reroute !== undefined) item.receiver.reroute(item.placeholder, item.tries, raw)
     else if (peerId === undefined) this.#fail(item, UNREACHABLE)
-    else if (!this.#ports.divide?.(item, raw)) this.#add(peerId, item, raw, 0, raw.length)
+    else if (!this.#ports.divide(item, raw)) this.#add(peerId, item, raw, 0, raw.length)
     this.#remove(raw.length)
   }
 

@@ -50,7 +50,7 @@ import {
   readsRelatedKeys,
   referencesOtherSlots,
 } from './forwarding/slot-rule.ts'
-import { populateItem, TurnBarriers, type TurnBarriersDeps } from './forwarding/turn-barriers.ts'
+import { populateItem, TurnBarriers } from './forwarding/turn-barriers.ts'
 import { wrapRequest } from './forwarding/user-wrapper.ts'
 import { checkShardChannels, isPublishCommand } from './pubsub/shard-channels.ts'
 import type { ScatterGather } from './scatter-gather.ts'
@@ -65,8 +65,8 @@ export interface FullOwners {
   isFullAt(slot: number): boolean
 }
 
-export interface RouterDeps extends TurnBarriersDeps, Pick<LeaseReadsDeps, 'held' | 'evictionSettings'> {
-  readonly claims: Pick<Claims, 'termOf'>
+export interface RouterDeps extends LeaseReadsDeps {
+  readonly claims: Claims
   readonly eviction: FullOwners
   readonly scatterGather: ScatterGather
   readonly waits: BlockingRequests

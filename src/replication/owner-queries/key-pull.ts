@@ -78,7 +78,7 @@ class KeyPull {
     const body = new ByteWriter()
     for (let at = this.#next; at < this.#keys.length; at++) writeKeyName(this.#keys[at]!, body)
     const done = (outcome: OutcomeOf<'read'>) => this.#onEntries(outcome)
-    const flags = READ_ENTRIES | (replica.tails?.isJointClaimant() === true ? READ_AS_CLAIMANT : 0)
+    const flags = READ_ENTRIES | (replica.tails.isJointClaimant() ? READ_AS_CLAIMANT : 0)
     peers.request(this.#peerId, verbs.read, [flags], body.bytes, deadlineMs(), done, 0, body.length)
   }
 

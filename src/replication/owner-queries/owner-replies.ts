@@ -57,8 +57,6 @@ export interface OwnerRepliesDeps extends OwnerDeps {
   readonly leases: StableWrites
   /** The slots that this node no longer owns (rebalance/migrating-slots.ts). */
   readonly migrating: { isHeld(slot: number): boolean; neededPastOwners(slot: number): boolean }
-  /** Whether effects on this slot are waiting for a full entry to be pulled. */
-  hasPulls(slot: number): boolean
 }
 
 export class OwnerReplies {
@@ -106,9 +104,9 @@ export class OwnerReplies {
       else if (claimTerm !== 0) flags |= this.#grant(slot, from.peer.id, claimTerm, preempted)
       // Must run after the claim is handled, because raising the term first would refuse it.
       if ((flags & GRANTED) === 0) this.#fenceFormerOwner(slot)
-      if (claimTerm === 0 && replica.tails?.hasLate(slot)) flags &= ~COMPLETE
+      if (claimTerm === 0 && replica.tails.hasLate(slot)) flags &= ~COMPLETE
       this.#summary.measure(space, slot)
-      const tailState = replica.tails?.stateOf(slot) ?? 0
+      const tailState = replica.tails.stateOf(slot)
       writer.add(
         flags,
         claims.termOf(slot),
@@ -180,7 +178,8 @@ export class OwnerReplies {
     const isOurs = claims.holderOf(slot) === selfId
     claims.promise(slot, claimant, term)
     if (isOurs && roles.primaryId(slot) === selfId) preempted.push(slot)
-    if (this.#deps.hasPulls(slot)) return 0
+    // Coarse but safe: while any effect waits for a pulled entry, all slots count as waiting.
+    if (this.#deps.replica.pulls.size > 0) return 0
     return GRANTED
   }
 
@@ -246,13 +245,13 @@ export class OwnerReplies {
       else this.#writeEntryOf(names)
     }
     if (names.isBroken) return from.fail(correlation, 'not a list of keys')
-    if (flags !== READ_VERSIONS) this.#deps.replica.tails?.attach(this.#out, (flags & READ_AS_CLAIMANT) !== 0)
+    if (flags !== READ_VERSIONS) this.#deps.replica.tails.attach(this.#out, (flags & READ_AS_CLAIMANT) !== 0)
     from.reply(correlation, [count], this.#out.bytes, 0, this.#out.length)
   }
 
   #isKnown(names: KeyNames): boolean {
     const slot = this.#deps.space.groups.slotOf(names.bytes, names.start, names.end)
-    return (this.#ownershipOf(slot) & COMPLETE) !== 0 && !this.#deps.replica.tails?.hasLate(slot)
+    return (this.#ownershipOf(slot) & COMPLETE) !== 0 && !this.#deps.replica.tails.hasLate(slot)
   }
 
   #writeVersionOf(names: KeyNames, isKnown: boolean): void {

@@ -27,7 +27,7 @@ export interface StableWrites {
 /** The methods do not use `this` and can be destructured. */
 export interface MeshContext {
   readonly selfId: string
-  readonly isEdge?: boolean
+  readonly isEdge: boolean
   readonly node: NodeState
   readonly space: Keyspace
   readonly effects: EffectLog

@@ -24,28 +24,22 @@ import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { KeyState } from '../../store/key-state.ts'
 import type { Outcome, PeerReply } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
+import type { OwnerDeps } from '../owner-queries/key-pull.ts'
 import { applyFlushMarks, writeFlushMarks } from '../owner-queries/slot-summary.ts'
-import type { Claims } from '../ownership/claims.ts'
-import type { CompleteSlots } from '../ownership/complete-slots.ts'
-import type { MeshContext, OwnerContext } from '../ownership/context.ts'
 import type { Group } from '../ownership/owners-table.ts'
 import { SERVING } from '../ownership/slot-roles.ts'
 import type { KeyName } from '../peer-port.ts'
 import type { Batches } from '../writes/batches.ts'
 import { EffectReader } from '../writes/effect-reader.ts'
-import type { Replica } from '../writes/replica.ts'
 import { Barrier } from '../writes/reply-barrier.ts'
 import { predatesPurgeHorizon } from '../writes/zombie-rule.ts'
 import type { OrphanedWrites } from './orphaned-writes.ts'
 import type { ReadRepair } from './read-repair.ts'
 
-export interface ReadIndexDeps extends VoteDeps {
-  readonly batches: Pick<Batches, 'hasTouched' | 'forgetTouched' | 'joinWaiting' | 'touchUncommitted'>
-  readonly completeSlots: Pick<CompleteSlots, 'isShared'>
-  readonly orphans: Pick<OrphanedWrites, 'mayExist'>
-  readonly readRepair: Pick<ReadRepair, 'compare'>
-  /** An owner has promised the slot under this term. */
-  noteTerm(slot: number, term: number): void
+export interface ReadIndexDeps extends OwnerDeps {
+  readonly batches: Batches
+  readonly orphans: OrphanedWrites
+  readonly readRepair: ReadRepair
   /** Checks a possibly deleted key (zombie-check.ts). Calls `done` asynchronously. */
   resolvePossiblyDeleted(key: KeyName, done: (isAlive: boolean) => void): void
 }
@@ -487,16 +481,11 @@ export class ReadIndex {
   }
 }
 
-interface VoteDeps extends MeshContext, Pick<OwnerContext, 'admitEffects'> {
-  readonly claims: Pick<Claims, 'isInformed' | 'termOf'>
-  readonly replica: Replica
-}
-
 /**
  * Binds the handler for vote requests. The reply lists the slots for which this owner refuses to confirm the requester
  * as primary, each with its promised term.
  */
-function bindVotes({ admitEffects, claims, clock, handlers, replica, roles, space }: VoteDeps): void {
+function bindVotes({ admitEffects, claims, clock, handlers, replica, roles, space }: OwnerDeps): void {
   const onFlush = (database: number, version: number) => replica.onFlush(database, version, clock.wallMs())
   const refused = new ByteWriter()
   handlers.bind('read-index', (from, { bytes, correlation, end, fields, start }) => {

@@ -22,7 +22,7 @@ import { SlotStream } from './slot-stream.ts'
 export interface ImportPorts extends Pick<Clock, 'monotonicMs' | 'after'> {
   /** Slots that requests wait for. */
   waitingSlots(): Iterable<number>
-  readonly capacity?: ImportCapacity
+  readonly capacity: ImportCapacity
 }
 
 export interface ImportLimits {
@@ -117,12 +117,12 @@ export class ImportingSlots {
 
   /** Estimated `maxmemory` shortfall for this node's slots. 0 if they fit or have all been imported. */
   get missingBytes(): number {
-    return this.#ports.capacity?.missingBytes ?? 0
+    return this.#ports.capacity.missingBytes
   }
 
   /** Records the mean slot size reported by another owner. */
   expect(meanSlotBytes: number): void {
-    this.#ports.capacity?.expect(meanSlotBytes)
+    this.#ports.capacity.expect(meanSlotBytes)
   }
 
   get #comparisonsMax(): number {
@@ -177,7 +177,7 @@ export class ImportingSlots {
   }
 
   onTick(): void {
-    this.#ports.capacity?.onTick()
+    this.#ports.capacity.onTick()
     for (const stream of [...this.#throttled]) resume(this.#throttled, stream)
     for (const stream of [...this.#yielding]) if (this.#isAwaited(stream)) resume(this.#yielding, stream)
     this.pump()
@@ -192,7 +192,7 @@ export class ImportingSlots {
   }
 
   #hasCapacity({ needsCapacity }: SlotImport): boolean {
-    return !needsCapacity || (this.#ports.capacity?.admit() ?? true)
+    return !needsCapacity || this.#ports.capacity.admit()
   }
 
   #drop(slotImport: SlotImport): void {

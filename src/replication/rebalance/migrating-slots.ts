@@ -342,7 +342,7 @@ export class MigratingSlots {
     // gets those only through its own recovery.
     if ((reply.flags[position]! & NEEDS_PAST) !== 0) {
       const { exchange, replica } = this.#deps
-      if ((replica.tails?.stateOf(slot) ?? 0) % 2 === 1) return
+      if (replica.tails.stateOf(slot) % 2 === 1) return
       const hasMark = (exchange.space.tombstones?.purgeMarks.versions[slot] ?? 0) > 0
       if (hasMark && !reply.hasSameEntries(position, own)) return
     }

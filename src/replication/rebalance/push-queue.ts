@@ -42,7 +42,7 @@ export class PushQueue {
   #awaitedInFlight = 0
 
   /** `waitingSlots` returns the slots that block client requests. They are pushed first. */
-  constructor({ exchange, transfers }: OwnerDeps, waitingSlots: () => Iterable<number> = () => []) {
+  constructor({ exchange, transfers }: OwnerDeps, waitingSlots: () => Iterable<number>) {
     this.#waitingSlots = waitingSlots
     this.#exchange = exchange
     this.#transfers = transfers

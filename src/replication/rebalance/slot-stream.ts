@@ -68,7 +68,7 @@ export class SlotStream {
     peers.request(
       this.peerId,
       verbs.stream,
-      [this.#cursor, this.#afterVersion, replica.tails?.isJointClaimant() === true],
+      [this.#cursor, this.#afterVersion, replica.tails.isJointClaimant()],
       body.bytes,
       deadlineMs(),
       done,
@@ -167,7 +167,7 @@ export class SlotStreamSource {
       cursor = this.#write(slot, cursor)
       if (cursor === 0) sentCount++
     }
-    this.#deps.replica.tails?.attach(out, isClaimant)
+    this.#deps.replica.tails.attach(out, isClaimant)
     this.counters.bytes += out.length
     from.reply(correlation, [sentCount, cursor, this.#deps.isServing()], out.bytes, 0, out.length)
   }

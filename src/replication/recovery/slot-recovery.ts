@@ -77,17 +77,17 @@ const NO_REPLIES: readonly DigestReply[] = []
 export interface RecoveryDeps extends OwnerDeps, Pick<RecoveryQuorumDeps, 'isMember'> {
   readonly repairs: PushQueue
   readonly importing: ImportingSlots
-  readonly tails?: RecoveredTails
+  readonly tails: RecoveredTails
   /**
    * Asks `servers` (possibly including this node) to yield a range of slots. `onTakenOver` is called once they have
    * drained.
    */
   takeOver(start: number, end: number, servers: readonly string[]): void
-  isYielding?(holder: string): boolean
+  isYielding(holder: string): boolean
   /** Whether this node was the last to serve the slot and all its writes are committed. */
-  hasOnlyCommitted?(slot: number): boolean
+  hasOnlyCommitted(slot: number): boolean
   /** Has any client written to this mesh? */
-  isWritten?(): boolean
+  isWritten(): boolean
   /** Slots that commands wait for: they are recovered first. */
   waitingSlots(): Iterable<number>
   /** This primary has recovered these slots, and no older primary can commit writes to them. */
@@ -292,13 +292,12 @@ export class SlotRecovery implements DigestQueryEvents {
   /** A claim deposes the old primary. So does any query, if that node no longer owns the slot (owner-replies.ts). */
   readonly #awaitsYield = (slot: number): boolean => {
     const { attempts, holders, isClaim } = this.#pending
-    if (attempts[slot] !== 0 || !this.#deps.isYielding?.(holders[slot]!)) return false
+    if (attempts[slot] !== 0 || !this.#deps.isYielding(holders[slot]!)) return false
     return isClaim[slot] === 1 || !this.#deps.roles.peersOf(slot).includes(holders[slot]!)
   }
 
   prepare(query: DigestQuery, reply: DigestReply, done: (isDone: boolean) => void): void {
     const { isClaim, queries } = this.#pending
-    if (this.#deps.tails === undefined) return done(true)
     this.#deps.tails.collect(
       query.slots,
       reply,
@@ -403,7 +402,7 @@ export class SlotRecovery implements DigestQueryEvents {
     // There is no node to query, so this is the only copy.
     if (isCovered) {
       this.#noteRecovered(slot, isClaim ? this.#claim(slot, nowMs) : 0)
-      return isClaim ? this.#deps.tails?.adopt(slot, NO_REPLIES) : undefined
+      return isClaim ? this.#deps.tails.adopt(slot, NO_REPLIES) : undefined
     }
     const dueMs = isClaim ? this.#claimedMs[slot]! + this.limits.reclaimMs : 0
     const holder = this.#deps.claims.holderOf(slot)
@@ -447,7 +446,7 @@ export class SlotRecovery implements DigestQueryEvents {
     const { term, untilMs } = this.#expected
     if (!roles.isSinglePrimary) return nowMs < untilMs && this.#pending.counts[DELAYED]! > 0
     const isReplica = roles.roles[0] === ELSEWHERE
-    return isReplica && nowMs < untilMs && (claims.termOf(0) === term || isWritten?.() === true)
+    return isReplica && nowMs < untilMs && (claims.termOf(0) === term || isWritten())
   }
 
   #backOff(
@@ -606,7 +605,7 @@ export class SlotRecovery implements DigestQueryEvents {
    * only committed writes, and an incomplete copy counts in no recovery until it has been imported from here.
    */
   #isOnlyCopy(slot: number, query: DigestQuery, index: number): boolean {
-    if (!this.#isJoint || !this.isComplete(slot) || !this.#deps.hasOnlyCommitted?.(slot)) return false
+    if (!this.#isJoint || !this.isComplete(slot) || !this.#deps.hasOnlyCommitted(slot)) return false
     const importingCount = query.countOf(index, OWNED) - query.countOf(index, OWNED | COMPLETE)
     return importingCount === this.#deps.roles.peersOf(slot).length
   }
@@ -736,11 +735,10 @@ export class SlotRecovery implements DigestQueryEvents {
       (each) => claims.holderOf(each) === selfId && claims.termOf(each) === terms[each],
     )
     const { tails } = this.#deps
-    const scopes = tails?.isJoint ? [slot] : slots
-    if (!areHeld || scopes.some((each) => tails?.mayAdopt(each, replyCount) === false))
-      return this.#backOff(slot)
+    const scopes = tails.isJoint ? [slot] : slots
+    if (!areHeld || scopes.some((each) => !tails.mayAdopt(each, replyCount))) return this.#backOff(slot)
     for (let at = 0; at < slots.length; at++) this.#end(slots[at]!, replyCount)
-    for (const each of scopes) tails?.adopt(each, replyCount)
+    for (const each of scopes) tails.adopt(each, replyCount)
   }
 
   #end(slot: number, replies: readonly DigestReply[]): void {

@@ -79,7 +79,7 @@ export interface BatchLog {
 }
 
 export interface BatchPorts extends Pick<Clock, 'monotonicMs'> {
-  marker?(): BatchMarker
+  readonly marker: BatchMarker
   /** Returns false if the frame was not sent. Batches below `frame.floor` no longer need an ack. */
   sendEffects(peerId: string, frame: EffectFrame): boolean
   /** The peer refused to apply this effect. */
@@ -300,7 +300,7 @@ export class Batches {
   }
 
   #sendOpen(): void {
-    this.#ports.marker?.().update()
+    this.#ports.marker.update()
     this.log?.copyEffects()
     empty(this.#touched)
     const nowMs = this.#ports.monotonicMs()
@@ -424,7 +424,7 @@ export class Batches {
     this.counters.bytes += batch.writer.length
     const { isAwaited, writer } = batch
     const { length } = writer
-    this.#ports.marker?.().mark(batch)
+    this.#ports.marker.mark(batch)
     const marksLength = writer.length - length
     writer.length = length
     for (const peerId of group.peerIds) {

@@ -23,7 +23,7 @@ import { decodeAcknowledgement, encodeExceptions } from './acknowledgement-codec
 import { Batches, type BatchLog, type BatchMarker, type EffectFrame } from './batches.ts'
 import type { Hints } from './hinted-handoff.ts'
 import type { Acknowledgement, Refusal } from './received-batches.ts'
-import { type EffectBatch, Replica } from './replica.ts'
+import { type ApplyResult, type EffectBatch, Replica } from './replica.ts'
 import type { TailHooks } from './tail-hooks.ts'
 import type { UncommittedWrites } from './uncommitted-writes.ts'
 
@@ -99,7 +99,7 @@ export class EffectFrames {
     this.batches = new Batches({
       monotonicMs: clock.pausableMs,
       wake,
-      marker: () => listeners.atomic.marker,
+      marker: listeners.atomic.marker,
       sendEffects: (peerId, frame) => this.#send(peerId, frame),
       expedite: () => this.#sendUnsent(),
       onRefused: (peerId, refusal) => this.onRefused(peerId, refusal),
@@ -109,7 +109,7 @@ export class EffectFrames {
     })
     this.replica = new Replica(space, replay, {
       noteTerm,
-      tails: () => listeners.atomic,
+      tails: listeners.atomic,
       pull: (owner, _slot, database, key) => this.#pull(owner, database, key),
       acknowledge: (sender) => this.#scheduleAck(sender),
       promisedTerm: (slot) => claims.termOf(slot),
@@ -166,7 +166,7 @@ export class EffectFrames {
   }
 
   /** Applies and acknowledges the batch. Effects in slots matching `isRefused` are refused as `outranked`. */
-  apply(batch: ArrivedBatch, isRefused: ((slot: number) => boolean) | null): void {
+  apply(batch: ArrivedBatch, isRefused: ((slot: number) => boolean) | null): ApplyResult {
     const { atomic, beforeApply } = this.#listeners
     this.#sender = batch.sender
     this.#isRefused = isRefused
@@ -174,18 +174,15 @@ export class EffectFrames {
     const { counters } = this.replica
     const { lostBatches } = counters
     const spans = beforeApply(batch.sender, batch.number)
-    const { refusals, waiting } = this.replica.onEffects(
-      batch,
-      this.#admit,
-      this.#deps.clock.wallMs(),
-      admittedTerm,
-    )
+    const result = this.replica.onEffects(batch, this.#admit, this.#deps.clock.wallMs(), admittedTerm)
+    const { refusals, waiting } = result
     if (spans !== undefined) for (const span of spans) span.end(refusals[0]?.reason)
     const isInOrder = batch.previous !== 0 && counters.lostBatches === lostBatches
     if (!isInOrder || waiting > 0 || refusals.length > 0) atomic.onGap()
     atomic.onApplied()
     if (batch.isAwaited) this.#scheduleAck(batch.sender)
     else this.#scheduleDelayedAck(batch.sender)
+    return result
   }
 
   /** Reports the batch as lost in the next ack. */

@@ -34,7 +34,7 @@ import { isDeleted, isPossiblyDeleted } from './zombie-rule.ts'
 const NO_KEY = Buffer.alloc(0)
 
 interface ReplicaPorts {
-  tails?(): TailHooks
+  readonly tails: TailHooks
   /** Requests the full entry from this owner. Must result in exactly one asynchronous `onPulled` call. */
   pull(owner: string, slot: number, database: number, key: Buffer): void
   /**
@@ -44,17 +44,14 @@ interface ReplicaPorts {
   noteTerm(slot: number, term: number): boolean
   /** The state of earlier batches has changed: send `acknowledgementFor(sender)` again. */
   acknowledge(sender: string): void
-  /** The term that this owner has promised in the slot. Default: 0. */
-  promisedTerm?(slot: number): number
-  /**
-   * Whether this owner has recovered its promised term for the slot, which it needs before acknowledging effects.
-   * Default: true.
-   */
-  isInformed?(slot: number): boolean
-  /** Does this node have a complete copy of the slot? Default: false. */
-  isComplete?(slot: number): boolean
-  /** Is there no memory left for more data? Default: false. */
-  isFull?(): boolean
+  /** The term that this owner has promised in the slot. */
+  promisedTerm(slot: number): number
+  /** Whether this owner has recovered its promised term for the slot, which it needs before acknowledging effects. */
+  isInformed(slot: number): boolean
+  /** Does this node have a complete copy of the slot? */
+  isComplete(slot: number): boolean
+  /** Is there no memory left for more data? */
+  isFull(): boolean
 }
 
 interface ReplicaLimits {
@@ -91,6 +88,7 @@ type Origin = 'pulled' | 'sent' | 'confirmed'
 
 export class Replica {
   readonly limits: ReplicaLimits = { exceptionsMax: 1024 }
+  readonly tails: TailHooks
   readonly pulls = new MissingEntries()
   /** The last batch from the primary that changed each slot (leases/held-leases.ts). */
   readonly batchOf = new Float64Array(SLOT_COUNT)
@@ -119,11 +117,8 @@ export class Replica {
     this.#space = space
     this.#replay = replay
     this.#ports = ports
+    this.tails = ports.tails
     this.#keyState = new KeyState(space)
-  }
-
-  get tails(): TailHooks | undefined {
-    return this.#ports.tails?.()
   }
 
   /**
@@ -150,7 +145,7 @@ export class Replica {
       if (reason === null) {
         result.applied++
         this.batchOf[this.#slot] = batch.number
-        if (admittedTerm === 0 && this.#ports.isInformed?.(this.#slot) === false)
+        if (admittedTerm === 0 && !this.#ports.isInformed(this.#slot))
           this.#withheld.add(this.#slot, batch.sender, received, batch.number, this.#replay.term)
       } else if (reason === 'gap' && this.#waitForEntry(batch, received, index)) result.waiting++
       else {
@@ -268,12 +263,12 @@ export class Replica {
     this.#slot = slot
     if (term !== admittedTerm || term === 0) {
       // Read first: a primary that `admit` deposes may claim a higher term within the call.
-      const promised = this.#ports.promisedTerm?.(slot) ?? 0
+      const promised = this.#ports.promisedTerm(slot)
       if (!admit(slot, term)) return 'outranked'
       if (term < promised) assertionFailed('No effect below a promise is applied.', { slot, term, promised })
     }
     // Refuse only effects that need memory, since removals and shorter TTLs free it. Full entries bypass this check.
-    if (this.#ports.isFull?.() === true && replay.isGrowth) return 'full'
+    if (this.#ports.isFull() && replay.isGrowth) return 'full'
     const reason = this.#applyCurrent(input.bytes, nowMs)
     if (reason !== 'ahead') return reason
     if (replay.version <= (this.#space.tombstones?.flushVersion[replay.database] ?? 0)) return 'flushed'
@@ -348,7 +343,7 @@ export class Replica {
   }
 
   #applyTransfer(frame: Buffer, nowMs: number, origin: Origin): ApplyResult {
-    const bytes = this.tails?.admit(frame) ?? frame
+    const bytes = this.tails.admit(frame)
     const replay = this.#replay
     const result: ApplyResult = { applied: 0, waiting: 0, refusals: [] }
     const input = new ByteReader(bytes, 0, bytes.length)
@@ -370,7 +365,7 @@ export class Replica {
     }
     ahead.forget()
     this.#replay.release()
-    this.tails?.onApplied()
+    this.tails.onApplied()
     return result
   }
 
@@ -382,7 +377,7 @@ export class Replica {
     const refusal = this.#refuseZombie(slot, bytes, nowMs, origin)
     if (refusal !== null) return refusal
     if (!this.#ports.noteTerm(slot, term)) return 'skewed'
-    this.tails?.onEntry(slot, term)
+    this.tails.onEntry(slot, term)
     this.#space.onUnreplicated?.(slot)
     return this.#applyCurrent(bytes, nowMs)
   }
@@ -396,7 +391,7 @@ export class Replica {
     const keyState = this.#keyState
     space.nowMs = nowMs
     keyState.load(database, bytes, keyStart, keyEnd)
-    if (mayBeLate && isPossiblyDeleted(space, keyState, version) && this.#ports.isComplete?.(slot))
+    if (mayBeLate && isPossiblyDeleted(space, keyState, version) && this.#ports.isComplete(slot))
       return 'late'
     return isDeleted(space, keyState, slot, version, term) ? 'ahead' : null
   }

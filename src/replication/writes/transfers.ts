@@ -103,7 +103,7 @@ export class Transfers {
       if (this.#write(keys[transfer.next++]!, result)) count++
     }
     if (count === 0) return transfer.done(result)
-    this.#replica.tails?.attach(out, true)
+    this.#replica.tails.attach(out, true)
     this.counters.framesOut++
     this.counters.keysOut += count
     this.counters.bytesOut += out.length

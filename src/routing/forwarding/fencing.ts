@@ -68,12 +68,6 @@ export interface IssuedPermit {
   expiresMs: number
 }
 
-/** The subset of `Fencing` used by components that forward or admit writes. */
-export type Fences = Pick<
-  Fencing,
-  'issue' | 'whenFenced' | 'whenReachedOrReplaced' | 'isStale' | 'admitsSlot'
->
-
 /** Which condition of rule 4 was met. */
 type FenceReason = 'byDeadline' | 'byLink' | 'byTerm'
 type FenceCallback = (reason: FenceReason) => void

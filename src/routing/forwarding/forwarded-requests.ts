@@ -59,8 +59,8 @@ export interface ForwardedHost {
   userOf(peerId: string): User
   onRequest(session: Session, args: Args): void
   /** Whether to pass upcoming requests to `onAhead`. This is only an optimization hint. */
-  wantsScan?(): boolean
-  onAhead?(scan: RequestScan): void
+  wantsScan(): boolean
+  onAhead(scan: RequestScan): void
   monotonicMs(): number
   onTurnStart(): void
   onTurnEnd(session: Session): void
@@ -270,7 +270,7 @@ export class Forwarded implements SessionConnection, BarrierOwner {
     this.#isRunning = true
     this.#host.onTurnStart()
     this.#isPermitValid = this.permit.isValidAt(this.#host.monotonicMs())
-    const wantsScan = this.#count > 1 && this.#host.wantsScan?.() === true
+    const wantsScan = this.#count > 1 && this.#host.wantsScan()
     while (!this.#isWaiting && this.#ends.length < this.#count) if (!this.#runNext(wantsScan)) break
     this.#host.onTurnEnd(this.session)
     this.#isRunning = false
@@ -402,7 +402,7 @@ export class Forwarded implements SessionConnection, BarrierOwner {
   #runNext(wantsScan: boolean): boolean {
     const { session } = this
     const { args, parser, scan } = this.#reader!
-    if (wantsScan && parser.position >= scan.until && parser.lookAhead(scan)) this.#host.onAhead?.(scan)
+    if (wantsScan && parser.position >= scan.until && parser.lookAhead(scan)) this.#host.onAhead(scan)
     if (parser.next(args, true) !== READY) return false
     const i = this.#ends.length
     const start = session.writer.length

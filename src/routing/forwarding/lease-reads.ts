@@ -10,17 +10,16 @@
  */
 
 import type { Args } from '../../../resp/index.ts'
-import type { Call } from '../../commands/call.ts'
 import { READONLY } from '../../commands/command.ts'
 import type { CommandSpec } from '../../commands/command-spec.ts'
 import { commandTableOf } from '../../commands/command-table.ts'
 import type { HeldLeases } from '../../replication/leases/held-leases.ts'
-import { ELSEWHERE, type SlotRoles } from '../../replication/ownership/slot-roles.ts'
+import { ELSEWHERE } from '../../replication/ownership/slot-roles.ts'
 import type { Session } from '../../session/session.ts'
 import type { Eviction } from '../../store/eviction/eviction.ts'
 import { firstFieldExpiry } from '../../store/hashes/field-expiry.ts'
-import type { Forwards } from '../forwarding.ts'
 import { clientFlagsOf, clientOf } from './forward-codec.ts'
+import type { TurnBarriersDeps } from './turn-barriers.ts'
 
 const PRIMARY_ONLY = 0
 const TOUCHES = 1
@@ -39,14 +38,9 @@ const KINDS: readonly (readonly [kind: number, names: RegExp])[] = [
 /** Unless LRU eviction depends on it, the access time behind OBJECT IDLETIME may lag by up to 2^IDLE_SHIFT seconds. */
 const IDLE_SHIFT = 3
 
-export interface LeaseReadsDeps {
-  readonly call: Call
-  readonly roles: SlotRoles
-  readonly forwards: Pick<Forwards, 'mayHavePending' | 'isWriting'>
-  readonly held: Pick<HeldLeases, 'isOn' | 'admit' | 'touch'>
+export interface LeaseReadsDeps extends TurnBarriersDeps {
+  readonly held: HeldLeases
   readonly evictionSettings: Eviction['settings']
-  /** The monotonic time at the start of the turn, and whether this process has just stalled. */
-  readonly lease: { readonly lastCheckMs: number; readonly isExpired: boolean }
 }
 
 export class LeaseReads {

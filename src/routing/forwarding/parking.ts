@@ -50,8 +50,8 @@ export interface ParkingLimits {
 export class Parking {
   limits: ParkingLimits = { waitMs: 3000, startMs: 10_000, countMax: 65_536, bytesMax: 256 * 2 ** 20 }
   readonly counters = { refused: 0 }
-  /** Schedules `releasePostponed` for the end of the event loop iteration. If null, scripts are not postponed. */
-  onPostponed: (() => void) | null = null
+  /** Schedules `releasePostponed` for the end of the event loop iteration. */
+  readonly #onPostponed: () => void
   #hasPostponed = false
   /** The most recently resumed postponed session. The rest of its frame runs ahead of the other sessions. */
   #first: Session | null = null
@@ -69,8 +69,10 @@ export class Parking {
     run: (session: Session, args: Args) => void,
     onExpired: (session: Session, slot: number, refusal?: string) => void,
     nowMs: () => number,
-    recoveringSlots: () => Iterable<number> = () => [],
+    recoveringSlots: () => Iterable<number>,
+    onPostponed: () => void,
   ) {
+    this.#onPostponed = onPostponed
     this.#recoveringSlots = recoveringSlots
     this.#nowMs = nowMs
     this.#run = run
@@ -124,8 +126,8 @@ export class Parking {
 
   /** Postpones a request that runs a script. Returns false if it should run now. */
   tryPostpone(session: Session, args: Args): boolean {
-    if (session.maySuspend || this.onPostponed === null || !this.park(session, args, POSTPONED)) return false
-    if (!this.#hasPostponed) this.onPostponed()
+    if (session.maySuspend || !this.park(session, args, POSTPONED)) return false
+    if (!this.#hasPostponed) this.#onPostponed()
     this.#hasPostponed = true
     return true
   }

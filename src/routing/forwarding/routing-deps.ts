@@ -5,6 +5,7 @@
 import type { Args } from '../../../resp/index.ts'
 import type { Call } from '../../commands/call.ts'
 import type { Dispatch } from '../../commands/dispatch.ts'
+import type { ConsistentCopies } from '../../replication/atomic/consistent-copies.ts'
 import type { GrantedLeases } from '../../replication/leases/granted-leases.ts'
 import type { MeshContext } from '../../replication/ownership/context.ts'
 import type { ReadIndex } from '../../replication/reads/read-index.ts'
@@ -12,23 +13,21 @@ import type { Batches } from '../../replication/writes/batches.ts'
 import type { Replica } from '../../replication/writes/replica.ts'
 import type { Session } from '../../session/session.ts'
 import type { Forwards } from '../forwarding.ts'
-import type { Fences } from './fencing.ts'
+import type { Fencing } from './fencing.ts'
 import type { ForwardedHost } from './forwarded-requests.ts'
 import type { Parking } from './parking.ts'
 import type { RouterSettings } from './router-settings.ts'
-import type { ReplicaCopies } from './slot-rule.ts'
 
 export interface RoutingDeps extends MeshContext {
-  readonly isEdge: boolean
   readonly call: Call
   readonly dispatch: Dispatch
   readonly batches: Batches
   readonly replica: Replica
   readonly readIndex: ReadIndex
   readonly leases: GrantedLeases
-  readonly copies: ReplicaCopies
+  readonly copies: ConsistentCopies
   readonly forwards: Forwards
-  readonly fences: Fences
+  readonly fences: Fencing
   readonly parking: Parking
   /** Runs sub-requests here as if another node had forwarded them. */
   readonly host: ForwardedHost

@@ -33,11 +33,6 @@ export function isReadOnlyRequest(spec: CommandSpec, keys: RequestKeys): boolean
   return (spec.flags & READONLY) !== 0 || (spec.namedByValues !== undefined && keys.count === 1)
 }
 
-export interface ReplicaCopies {
-  /** Is this replica's copy of the slot in a state that the primary once had? */
-  admitRead(slot: number): boolean
-}
-
 /** Whether this read could observe a partial transaction. Scripts and SORT may read undeclared keys. */
 export function readsRelatedKeys(spec: CommandSpec, { slots }: RequestKeys, roles: SlotRoles): boolean {
   if (spec.crossNode === 'one-slot' || spec.namedByValues !== undefined) return true

@@ -22,7 +22,7 @@ export interface RelayPorts extends MessageQueuePorts {
   /** Other nodes that are alive, reachable or not. */
   peers(): Iterable<string>
   /** Sends the frame to edge nodes as well, without flow control. */
-  toEdges?(frame: MessageFrame): void
+  toEdges(frame: MessageFrame): void
   readonly leases: StableWrites
   wake(): void
 }
@@ -152,7 +152,7 @@ export class PubsubRelay implements MessageRelay {
 
   #offer(frame: MessageFrame): void {
     this.queues.offer(this.#ports.peers(), frame)
-    this.#ports.toEdges?.(frame)
+    this.#ports.toEdges(frame)
   }
 }
 

@@ -36,6 +36,7 @@ function createFixture(groups: readonly (readonly string[])[]) {
     },
     onLost: (bytes, length) => void lost.push(bytes.toString('latin1', 0, length)),
     wake() {},
+    marker: { update() {}, mark() {} },
     expedite: () => void hurried.push(sent.length),
   }
   const batches = new Batches(ports)

@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import type { ExchangeDeps } from '../../../src/replication/owner-queries/key-pull.ts'
+import type { ImportCapacity } from '../../../src/replication/rebalance/import-capacity.ts'
 import { ImportingSlots } from '../../../src/replication/rebalance/importing-slots.ts'
 import type { Callback } from '../../../src/transport/link-ports.ts'
 import type { VerbSpec } from '../../../src/transport/verbs.ts'
@@ -34,10 +35,11 @@ class Harness {
       wallMs: () => 0,
       deadlineMs: () => 1000,
       counters: { pages: 0, keysPulled: 0, keysPushed: 0, bytesPulled: 0 },
-      replica: { onTransfer: () => ({ applied: 0, refusals: [] }) },
+      replica: { tails: { isJointClaimant: () => false }, onTransfer: () => ({ applied: 0, refusals: [] }) },
     }
     this.importing = new ImportingSlots(parts as unknown as ExchangeDeps, {
       monotonicMs: () => this.nowMs,
+      capacity: { missingBytes: 0, admit: () => true, expect() {}, onTick() {} } as unknown as ImportCapacity,
       waitingSlots: () => this.waiting,
       after: (delayMs, run) => void this.later.push({ delayMs, run }),
     })

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { ReadRepair } from '../../../src/replication/reads/read-repair.ts'
+import type { ReadRepair } from '../../../src/replication/reads/read-repair.ts'
 import { type ThreeNodes, threeOwners, write } from './owners-scenarios.ts'
 import type { OwnersSimulation } from './owners-simulation.ts'
 
@@ -14,7 +14,7 @@ function scenario(): {
   read(...keys: string[]): void
 } {
   const { key, nodes, simulation: world } = threeOwners()
-  const repair = new ReadRepair(nodes[0].deps)
+  const repair = nodes[0].replication.readRepair
   const read = (...keys: string[]): void => {
     for (const one of keys) repair.compare({ database: 0, key: Buffer.from(one) }, ['n1', 'n2'])
     repair.flush()

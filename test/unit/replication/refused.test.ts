@@ -4,35 +4,11 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { MeshReplication } from '../../../src/mesh/replication.ts'
 import type { RefusalReason } from '../../../src/replication/writes/received-batches.ts'
-import type { Pool } from '../../../src/transport/pool.ts'
-import { Verbs } from '../../../src/transport/verb-handlers.ts'
 import { OwnersSimulation, slotOfKey } from './owners-simulation.ts'
 
-function healingOf(): MeshReplication {
-  const [first] = OwnersSimulation.recovered(2).nodes
-  return new MeshReplication({
-    ...first!.deps,
-    handlers: new Verbs(),
-    pool: {} as Pool,
-    replay: first!.node.replay,
-    eviction: first!.node.eviction,
-    isAnyMissing: () => false,
-    isWritten: () => true,
-    isAnyUnreachable: () => false,
-    onReady: () => {},
-    waitingSlots: () => [],
-    onEpoch: () => {},
-    onRecovered: () => {},
-    onAllComplete: () => true,
-    isMember: () => true,
-    mayBeReplaced: () => false,
-  })
-}
-
 function hintsAfter(reason: RefusalReason): number {
-  const replication = healingOf()
+  const { replication } = OwnersSimulation.recovered(2).nodes[0]!
   const key = Buffer.from('k')
   replication.writes.onRefused('n1', { batch: 1, index: 0, slot: slotOfKey('k'), database: 0, key, reason })
   return replication.hints.count

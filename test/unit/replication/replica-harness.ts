@@ -1,6 +1,6 @@
 /*
- * Test harness with several owners of the same slots and no network. Each owner is a full node with a replica and
- * tombstones. The test delivers effects, pulls and entries between them and controls time.
+ * Fixture for unit tests of `Replica` alone: the test supplies each of its ports, and delivers effects, pulls and
+ * entries in any order, including orders that the protocol rules out. Protocol tests use owners-simulation.ts.
  */
 import { Args } from '../../../resp/index.ts'
 import { Config } from '../../../src/config/index.ts'
@@ -14,6 +14,7 @@ import {
   writeRemoval,
 } from '../../../src/replication/writes/entry-transfer.ts'
 import { type ApplyResult, type EffectBatch, Replica } from '../../../src/replication/writes/replica.ts'
+import type { TailHooks } from '../../../src/replication/writes/tail-hooks.ts'
 import { createInternalSession } from '../../../src/session/internal-session.ts'
 import type { NodePorts } from '../../../src/session/node-state.ts'
 import { ByteReader, ByteWriter } from '../../../src/store/byte-writer.ts'
@@ -24,6 +25,17 @@ import { Tombstones } from '../../../src/store/tombstones.ts'
 import { Prng } from '../../support/prng.ts'
 
 export const ANY_SLOT = (_slot: number): boolean => true
+
+/** These batches carry no tail marks. */
+const EMPTY_TAILS: TailHooks = {
+  isJointClaimant: () => false,
+  attach() {},
+  admit: (frame) => frame,
+  onEntry() {},
+  onApplied() {},
+  stateOf: () => 0,
+  hasLate: () => false,
+}
 
 export interface PullRequest {
   owner: string
@@ -73,6 +85,8 @@ export class Owner {
     this.keyState = new KeyState(this.space)
     this.replica = new Replica(this.space, this.node.replay, {
       pull: (owner, slot, database, key) => this.requests.push({ owner, slot, database, key }),
+      tails: EMPTY_TAILS,
+      isComplete: () => false,
       noteTerm: () => true,
       promisedTerm: () => this.promisedTerm,
       acknowledge: (sender) => this.acknowledged.push(sender),

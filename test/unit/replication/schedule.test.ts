@@ -192,7 +192,7 @@ test('a difference is repaired within the interval, even after an hour without a
   const [first, , third] = world.nodes as [SimulatedOwner, SimulatedOwner, SimulatedOwner]
   for (let i = 0; i < 10_000; i++) write(world, `SET k${i} v`)
   const intervalMs = 30_000
-  for (const node of world.nodes) node.repairIntervalMs = intervalMs
+  for (const node of world.nodes) node.configure('repair-interval', intervalMs / 1000)
   world.run(3_600_000)
   const { bytes, clean, cycles } = first.repair.antiEntropy.counters
   assert.equal(clean, cycles, 'nothing has differed')
@@ -208,7 +208,7 @@ test('a difference is repaired within the interval, even after an hour without a
 test('a placement change triggers an early comparison', () => {
   const world = OwnersSimulation.recovered(2)
   const [first] = world.nodes as [SimulatedOwner, SimulatedOwner]
-  first.repairIntervalMs = 60_000
+  first.configure('repair-interval', 60)
   world.run(35_000)
   const rowOf = () => first.repair.antiEntropy.rows()[0]!
   assert.ok(rowOf().dueInMs > 20_000)
@@ -228,7 +228,7 @@ test('a difference or failure triggers an early comparison, then comparisons bac
     })
   const isLongest = (seconds: number): boolean => seconds >= 60 && seconds <= 80
   write(world, 'SET k v')
-  first.repairIntervalMs = 100_000
+  first.configure('repair-interval', 100)
   world.run(300_000)
   assert.ok(nextPauses(2).every(isLongest))
 

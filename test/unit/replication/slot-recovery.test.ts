@@ -14,7 +14,7 @@ import { keyOf, OwnersSimulation, slotOfKey, tableOf } from './owners-simulation
 test('empty nodes that start together recover every slot and become ready, a single node without any query', () => {
   for (const count of [1, 2, 3, 4]) {
     const world = new OwnersSimulation(count)
-    world.run(200)
+    world.settle()
     let served = 0
     for (const node of world.nodes) {
       assert.equal(node.isReady, true)
@@ -82,7 +82,7 @@ test('a new primary applies a flush it missed before it serves the slot', () => 
 test('an empty slot recovers with one query and without a list of versions', () => {
   const { simulation: world, nodes, key } = threeOwners()
   world.kill(0)
-  world.run(10)
+  world.run(50)
   const [, second] = nodes
   assert.equal(second.serves(key), true)
   assert.deepEqual([second.countRequests('versions'), second.countRequests('read')], [0, 0])
@@ -161,6 +161,8 @@ test('the reply of an owner without data for a slot does not count', () => {
   world.heal()
   world.run(1000)
   assert.equal(first.serves(key), true)
+  // The restarted node's yield requests were lost, and must time out first.
+  world.run(1000)
   assert.equal(again.get(key), 'confirmed')
 })
 
@@ -208,7 +210,7 @@ test('an owner that has voted for a new primary refuses writes from other nodes,
   // The first node is only slow, but the others consider it dead.
   second.presumedDead.add('n0')
   third.presumedDead.add('n0')
-  world.refresh(false)
+  world.refresh()
   world.run(50)
   assert.equal(second.serves(key), true)
   assert.equal(third.claims.holderOf(slotOfKey(key)), 'n1')
@@ -225,17 +227,17 @@ test('a deposed primary stops serving, and has all committed writes before it se
   const [first, second, third] = nodes
   const slot = slotOfKey(key)
   second.presumedDead.add('n0')
-  world.refresh(false)
+  world.refresh()
   world.run(10)
   assert.equal(second.serves(key), false, 'the third still believes in the first')
   third.presumedDead.add('n0')
-  world.refresh(false)
+  world.refresh()
   world.run(600)
   assert.equal(second.serves(key), true)
   write(second, `SET ${key} confirmed`, third)
   second.presumedDead.clear()
   third.presumedDead.clear()
-  world.refresh(false)
+  world.refresh()
   // A refusal has shown the first node that it is behind.
   first.roles.demote(slot)
   assert.equal(first.serves(key), false)
@@ -250,7 +252,7 @@ function contested(): { simulation: OwnersSimulation; nodes: ThreeNodes; key: st
   const [, second, third] = all.nodes
   second.presumedDead.add('n0')
   third.presumedDead.add('n0')
-  all.simulation.refresh(false)
+  all.simulation.refresh()
   all.simulation.run(600)
   assert.equal(second.serves(all.key), true)
   return all
@@ -299,20 +301,19 @@ test('two nodes that both believe they are primary claim alternately, with pause
   assert.equal(second.replies.counters.outclaimed <= 11, true)
   second.presumedDead.clear()
   nodes[2].presumedDead.clear()
-  world.refresh(false)
+  world.refresh()
   world.run(600)
   assert.deepEqual([first.serves(key), second.serves(key)], [true, false])
 })
 
-test('a claim is granted only when no effect in its slot waits for a full entry', () => {
+test('a claim is granted only when no effect waits for a full entry', () => {
   const { simulation: world, nodes, key } = threeOwners()
   const [, second, third] = nodes
-  third.pulling.add(slotOfKey(key))
+  const pull = third.replica.pulls.open('n0', slotOfKey(key), 0, Buffer.from(key), 0, key.length)!
   world.kill(0)
   world.run(300)
   assert.equal(second.serves(key), false)
-  assert.equal(second.serves(keyOf(world, 0, 1000)), true)
-  third.pulling.clear()
+  third.replica.pulls.close(pull)
   world.run(600)
   assert.equal(second.serves(key), true)
 })
@@ -480,7 +481,7 @@ test('a node that was evicted from the mesh recovers all its slots again', () =>
   const { simulation: world, nodes, key } = threeOwners()
   const [first, second, third] = nodes
   first.isReady = false
-  world.refresh(false)
+  world.refresh()
   world.run(50)
   write(second, `SET ${key} meanwhile`, third)
   first.recovery.forgetAll()

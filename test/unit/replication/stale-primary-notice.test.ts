@@ -25,7 +25,7 @@ function afterBridge(): OwnersSimulation {
   world.run(1000)
   for (const node of world.nodes) node.presumedDead.clear()
   world.heal()
-  world.refresh(false)
+  world.refresh()
   return world
 }
 
@@ -35,7 +35,7 @@ function addTombstone(world: OwnersSimulation): void {
     world.nodes[a]!.presumedDead.add(`n${b}`)
     world.nodes[b]!.presumedDead.add(`n${a}`)
   }
-  world.refresh(false)
+  world.refresh()
 }
 
 /** Counts the slots that an owner has promised to a node other than the primary, under a higher term than the primary's. */
@@ -79,7 +79,7 @@ test('a notice that could not be delivered is sent again, and a delivered one is
   const slot = slotOfKey(keyOf(world, 0))
   world.cut(0, 2)
   third.claims.promise(slot, third.id, 7)
-  world.refresh(false)
+  world.refresh()
   world.run(2000)
   assert.ok(first.claims.termOf(slot) < 7)
   assert.ok(third.countRequests('stale-primaries') > 0)
@@ -88,11 +88,11 @@ test('a notice that could not be delivered is sent again, and a delivered one is
   assert.deepEqual([first.claims.termOf(slot), third.claims.termOf(slot)], [8, 8])
   assert.deepEqual([third.claims.holderOf(slot), first.serves(keyOf(world, 0))], [first.id, true])
   third.claims.promiseIfCurrent(slot, third.id, 8)
-  world.refresh(false)
+  world.refresh()
   world.run(CLAIMS_FIRST_MS + 100)
   const sent = third.countRequests('stale-primaries')
   for (let i = 0; i < 10; i++) {
-    world.refresh(false)
+    world.refresh()
     world.run(100)
   }
   assert.equal(third.countRequests('stale-primaries'), sent)
@@ -105,7 +105,7 @@ test('no notice is sent while promises match the primaries', () => {
   world.revive(0)
   world.run(1000)
   for (const node of nodes) node.requests.length = 0
-  world.refresh(false)
+  world.refresh()
   world.run(1000)
   for (const node of nodes) assert.equal(node.countRequests('stale-primaries'), 0)
 })

@@ -71,7 +71,6 @@ test('a former primary may never have served, so the owners before it must reply
   const [first, second, third] = nodes
   write(first, `SET ${key} confirmed`, second)
   const newcomers = [world.add(), world.add()]
-  for (const node of newcomers) node.onOwners()
   world.run(500)
   for (const number of [0, 1]) world.kill(number)
   world.replace(tableOf([third], 1))
@@ -95,7 +94,7 @@ test('a node that is no longer primary keeps querying the former owners, because
   assert.equal(third.past.areNeeded(slotOfKey(key)), true)
   // The third node was primary until the fourth became ready.
   fourth.isReady = true
-  world.refresh(false)
+  world.refresh()
   for (const number of [0, 1]) world.revive(number)
   world.run(3000)
   assert.equal(third.past.areNeeded(slotOfKey(key)), false)

@@ -4,6 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import { SLOT_COUNT } from '../../../src/store/index/hash-slot.ts'
 import type { HarnessClient } from './harness-client.ts'
 import { MeshHarness } from './mesh-harness.ts'
 
@@ -140,7 +141,7 @@ test('DBSIZE waits for a node that is recovering, instead of omitting its keys',
   harness.settle(() => true)
   assert.equal(client.read(), '')
   for (const number of [0, 2])
-    harness.nodes[number]!.recoverSlots(Array.from({ length: 16384 }, (_, at) => at))
+    harness.nodes[number]!.recoverSlots(Array.from({ length: SLOT_COUNT }, (_, at) => at))
   harness.settle(() => client.hasReply)
   assert.equal(client.read(), `:${COUNT}\r\n`)
 })

@@ -4,6 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import { SLOT_COUNT } from '../../../src/store/index/hash-slot.ts'
 import { roundRobinOwners } from '../../support/round-robin-owners.ts'
 import type { HarnessClient } from './harness-client.ts'
 import { keyOf, MeshHarness } from './mesh-harness.ts'
@@ -159,7 +160,7 @@ test('a single node keeps the order of its blocked clients when the roles of its
   const waiting = begin(harness, 1, `BLPOP ${B} 0`)
   const { state } = harness.nodes[1]!.node
   state.router = null
-  harness.nodes[1]!.waits.onSlots([...Array(16384).keys()])
+  harness.nodes[1]!.waits.onSlots([...Array(SLOT_COUNT).keys()])
   harness.settle(() => true)
   assert.equal(state.waiters.count, 1)
   assert.equal(harness.nodes[1]!.waits.remote.count, 0)
@@ -174,7 +175,7 @@ test('a blocked client gets an element that arrived while its node recovered the
   harness.nodes[1]!.roles.recoverAll()
   harness.settle(() => harness.nodes[1]!.parking.count === 2)
   harness.isRecoveryHeld = false
-  harness.nodes[1]!.recoverSlots([...Array(16384).keys()])
+  harness.nodes[1]!.recoverSlots([...Array(SLOT_COUNT).keys()])
   assert.equal(harness.nodes[1]!.client().request(`RPUSH ${B} x y`), ':2\r\n')
   assert.deepEqual(after(harness, ...clients).sort(), [POPPED(B, 'x'), POPPED(B, 'y')])
 })
@@ -188,7 +189,6 @@ const MOVES: readonly (readonly [what: string, entries: number[], move: (harness
     'its slot moves',
     [0, 1, 2],
     (harness) => {
-      // The harness has no claims: each node has a fixed term, and the new primary needs a higher one than the old.
       harness.table = roundRobinOwners(['node-0', 'node-2', 'node-1'], 3)
       harness.update()
     },
@@ -273,6 +273,7 @@ test('waits on a node that dies without closing its link move to the next primar
   const waiting = begin(harness, 0, `BLPOP ${B} 0`)
   harness.settle(() => harness.nowMs > startMs + 3000)
   harness.alive.delete('node-1')
+  harness.nodes[0]!.waits.undelivered.onRefused('node-1')
   harness.update()
   harness.nodes[2]!.client().request(`RPUSH ${B} x`)
   assert.deepEqual(after(harness, waiting), [POPPED(B, 'x')])
@@ -327,7 +328,8 @@ test('a slot without a primary does not block its clients forever', () => {
   const waiting = begin(harness, 0, `BLPOP ${B} 0`)
   for (const number of [1, 2]) harness.kill(number)
   harness.nodes[0]!.roles.primaries.fill(0xffff)
-  assert.match(after(harness, waiting)[0]!, /^-CLUSTERDOWN /)
+  // Without a quorum the old primary cannot be fenced, so the outcome is unknown.
+  assert.match(after(harness, waiting)[0]!, /^-TIMEOUT /)
 })
 
 test('requests pipelined after a blocking one run after it, in their order', () => {

@@ -90,7 +90,7 @@ test('after a client has disconnected, its deferred reads do not run and its wri
   requireNothingLeft(near, far)
 })
 
-test('deferred requests are kept for five minutes: then writes run, and reads run only if they are still fetched', () => {
+test('deferred requests are kept for five minutes: then writes without a permit fail, and reads run only if they are still fetched', () => {
   const { far, mesh, near } = setup()
   const [client, other] = [near.client(), near.client()]
   client.request(`SET ${BIG} ${LONG}`, `SET ${SMALL} 0`)
@@ -103,11 +103,12 @@ test('deferred requests are kept for five minutes: then writes run, and reads ru
   far.backlog.onTick(nowMs + far.backlog.limits.idleTimeoutMs)
   mesh.settle()
   assert.deepEqual([far.backlog.count, far.backlog.heldBytes], [0, 0])
-  assert.equal(other.request(`GET ${SMALL}`), '$2\r\n30\r\n')
+  assert.equal(other.request(`GET ${SMALL}`), '$1\r\n1\r\n', 'no write runs without a permit')
   client.unsentBytes = 0
   const replies = client.request('PING')
   assert.equal(replies.split(LONG).length - 1, 30)
   assert.ok(replies.endsWith('+PONG\r\n'))
+  assert.equal(replies.split('-TIMEOUT ').length - 1, 29)
   requireNothingLeft(near, far)
 })
 
@@ -197,6 +198,8 @@ test('replies awaiting votes from other owners also count toward the limit', () 
   far.backlog.limits.heldBytes = 25_000
   near.client().request(`SET ${BIG} ${HUGE}`)
   far.dropsFramesTo.add(near.id)
+  // Otherwise the coordinator would vote with its request.
+  near.claims.isInformed = () => false
   for (let i = 0; i < 30; i++) {
     const client = near.client()
     client.session.readLevel = 'quorum'
@@ -235,10 +238,7 @@ test('a client that reads nothing for ten seconds while others need its buffer s
     return next.hasReply
   })
   assert.ok(mesh.nowMs - startMs >= 10_000)
-  assert.deepEqual(
-    [next.hasReply, near.clients.includes(stuck), near.clients.includes(slow)],
-    [true, false, true],
-  )
+  assert.deepEqual([next.hasReply, stuck.isConnected, slow.isConnected], [true, false, true])
 })
 
 test('a large reply to a write reaches its client even if its frame is released before the write commits', () => {

@@ -66,6 +66,8 @@ function serve(batches: readonly number[], { wantsAll = false, isWrite = true } 
     monotonicMs: () => 0,
     slabs: new SlabPool(),
     leases: NO_LEASES,
+    wantsScan: () => false,
+    onAhead: () => {},
     userOf: () => TRUSTED,
     onRequest: ({ writer }) => {
       for (const batch of batches) {

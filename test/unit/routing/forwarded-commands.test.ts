@@ -5,7 +5,6 @@
 
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { SlabPool } from '../../../resp/index.ts'
 import { ADMIN, NO_AUTH } from '../../../src/commands/command.ts'
 import type { CommandSpec } from '../../../src/commands/command-spec.ts'
 import { requestBody } from '../../../src/routing/forwarding/forward-codec.ts'
@@ -13,8 +12,6 @@ import { Forwarded } from '../../../src/routing/forwarding/forwarded-requests.ts
 import { RequestWriter } from '../../../src/routing/forwarding/request-writer.ts'
 import { STORE, TAKE } from '../../../src/routing/internal-commands/conditional-store.ts'
 import { TRANSACTION, VERSIONS } from '../../../src/routing/internal-commands/internal-commands.ts'
-import { TRUSTED } from '../../../src/users/user.ts'
-import { NO_LEASES } from '../../support/no-leases.ts'
 import { type HarnessNode, keyOf, MeshHarness } from './mesh-harness.ts'
 
 const NOT_FOR_PEERS = '-ERR this command is only for clients of this node, not for other nodes\r\n'
@@ -22,19 +19,7 @@ const KEY = keyOf(0, 'key')
 
 /** The reply to one request in a frame of the verb `forward`. */
 function forward(harnessNode: HarnessNode, args: readonly string[]): string {
-  const { node, router } = harnessNode
-  const host = {
-    slabs: new SlabPool(),
-    leases: NO_LEASES,
-    monotonicMs: () => 0,
-    userOf: () => TRUSTED,
-    onRequest: harnessNode.serve.bind(harnessNode),
-    onTurnStart: () => {
-      node.executor.beginTurn(node.state.ports.wallMs())
-      router.onTurnStart()
-    },
-    onTurnEnd: () => node.executor.endTurn(),
-  }
+  const { host } = harnessNode.routing.requests
   const body = requestBody(0, 0, rawOf(args))
   let reply = ''
   new Forwarded(host, 0, (bytes, length) => {

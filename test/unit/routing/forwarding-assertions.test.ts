@@ -38,7 +38,13 @@ test('a second reply, outcome or parked request fails an assertion', () => {
   const place = new ReplyPlaceholder(createInternalSession())
   const early = new EarlyReplies(1000)
   const number = early.open()
-  const parking = new Parking(ignore, ignore, nowMs)
+  const parking = new Parking(
+    ignore,
+    ignore,
+    nowMs,
+    () => [],
+    () => {},
+  )
   const session = createInternalSession()
   const flow = new FlowControl(() => undefined, nowMs)
   flow.add(1, 8192)

@@ -9,7 +9,7 @@ import { Frame, newItem } from '../../../src/routing/forwarding/forward-frame.ts
 import type { ForwardOutcome } from '../../../src/routing/forwarding/reply-fetcher.ts'
 import { type ForwardPorts, Forwards } from '../../../src/routing/forwarding.ts'
 import { recordAllocations } from '../../support/buffer-allocations.ts'
-import { NO_FENCING } from '../../support/no-fencing.ts'
+import { COORDINATOR_PORTS } from './forward-ports.ts'
 
 const SHED: ForwardOutcome = { kind: 'failed', mayHaveRun: false, isOverloaded: true }
 
@@ -26,7 +26,7 @@ function harness(ports: Partial<ForwardPorts> = {}) {
   const rooms: number[] = []
   const due: { delayMs: number; run: () => void }[] = []
   const forwards: Forwards = new Forwards({
-    fences: NO_FENCING,
+    ...COORDINATOR_PORTS,
     request: (peerId, previous, body, bytes, callback) => {
       const values = [...body.toString('latin1', 0, bytes).matchAll(/\nv(\d)\r/g)]
         .map((found) => found[1])

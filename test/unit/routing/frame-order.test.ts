@@ -8,8 +8,8 @@ import { frameNumberOf, rawRequestsOffset } from '../../../src/routing/forwardin
 import { NO_TRIES, newItem } from '../../../src/routing/forwarding/forward-frame.ts'
 import { FrameOrder } from '../../../src/routing/forwarding/frame-order.ts'
 import { Forwards } from '../../../src/routing/forwarding.ts'
-import { NO_FENCING } from '../../support/no-fencing.ts'
 import { Clock, rngOf } from '../transport/transport-harness.ts'
+import { COORDINATOR_PORTS } from './forward-ports.ts'
 
 const BIRTH = 1
 
@@ -22,7 +22,7 @@ function lossyPair(lossShare: number, seed: number) {
   const replies: string[] = []
   let isBreaking = false
   const forwards: Forwards = new Forwards({
-    fences: NO_FENCING,
+    ...COORDINATOR_PORTS,
     request: (_peerId, previous, body, length, callback) => {
       const own = Buffer.from(body.subarray(0, length))
       if (isBreaking) {

@@ -32,8 +32,9 @@ export class HarnessClient implements SessionConnection {
     const slabs = new SlabPool()
     const writer = new ReplyWriter(slabs)
     this.#pending = new PendingReplies(writer, slabs)
-    this.session = new Session(node.clients.push(this), writer, this, harness.nowMs)
+    this.session = new Session(node.node.state.clients.nextId, writer, this, harness.nowMs)
     this.session.isAuthenticated = true
+    node.node.state.clients.add(this.session)
   }
 
   /** Sends commands without waiting for replies. Each line is split into arguments at spaces. */
@@ -50,9 +51,13 @@ export class HarnessClient implements SessionConnection {
   }
 
   disconnect(): void {
-    const { clients, router } = this.#node
-    clients[clients.indexOf(this)] = undefined
+    const { node, router } = this.#node
+    node.state.clients.remove(this.session)
     router.forget(this.session)
+  }
+
+  get isConnected(): boolean {
+    return this.#node.node.state.clients.get(this.session.id) !== undefined
   }
 
   get queuedBytes(): number {

@@ -52,7 +52,7 @@ test('in a mesh a string cannot grow beyond what fits into a frame', () => {
 
 test('a read command is stopped when its reply grows too long, on any node; a pop is not', () => {
   const harness = new MeshHarness(3)
-  for (const node of harness.nodes) node.settings.replyBytesMax = 2 ** 20
+  for (const node of harness.nodes) node.configure('proto-max-reply-len', 2 ** 20)
   const client = harness.nodes[0]!.client()
   for (const node of harness.nodes) node.client().request('CONFIG SET proto-max-reply-len 1mb')
   const long = 'y'.repeat(300_000)

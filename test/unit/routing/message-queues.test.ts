@@ -42,6 +42,7 @@ class Harness {
         requestAck: (peerId, callback) => void this.#questions.push({ peerId, callback }),
         wake() {},
         leases: NO_LEASES,
+        toEdges: () => {},
       },
     )
     this.relay.queues.limits.windowBytes = WINDOW * MESSAGE.length

@@ -107,11 +107,11 @@ test('RENAME moves the latest value if it changes meanwhile', () => {
     const harness = new MeshHarness(3)
     const client = harness.nodes[0]!.client()
     client.request(`SET ${A} old`)
-    const primary = harness.nodes[1]!
-    const onRequest = primary.serve.bind(primary)
-    primary.serve = (session, args) => {
+    const { host } = harness.nodes[1]!.routing.requests
+    const { onRequest } = host
+    host.onRequest = (session, args) => {
       if (args.is(0, 'MESH-STORE') && args.is(3, '') === false) {
-        primary.serve = onRequest
+        host.onRequest = onRequest
         runConcurrently(harness, 0, 'SET', A, 'new')
       }
       onRequest(session, args)
@@ -131,9 +131,9 @@ function onRequests(
   name: string,
   run: (words: string[]) => void,
 ): void {
-  const primary = harness.nodes[number]!
-  const onRequest = primary.serve.bind(primary)
-  primary.serve = (session, args) => {
+  const { host } = harness.nodes[number]!.routing.requests
+  const { onRequest } = host
+  host.onRequest = (session, args) => {
     if (args.is(0, name)) run(Array.from({ length: args.count }, (_, i) => args.text(i)))
     onRequest(session, args)
   }
@@ -143,10 +143,10 @@ test('RENAME has an unknown outcome if it has written the new key and its second
   const harness = new MeshHarness(3)
   const client = harness.nodes[0]!.client()
   client.request(`SET ${A} old`)
-  const primary = harness.nodes[1]!
-  const onRequest = primary.serve.bind(primary)
+  const { host } = harness.nodes[1]!.routing.requests
+  const { onRequest } = host
   let stores = 0
-  primary.serve = (session, args) => {
+  host.onRequest = (session, args) => {
     if (args.is(0, 'MESH-STORE')) {
       if (++stores > 1) return session.writer.error('OOM no room')
       runConcurrently(harness, 0, 'SET', A, 'new')
@@ -192,10 +192,10 @@ test('a large value need not be sent to an owner that learns of the new key slig
   const harness = new MeshHarness(3)
   const client = harness.nodes[0]!.client()
   const [, target, third] = harness.nodes
-  const take = third!.onEffects.bind(third)
-  third!.onEffects = (from, batch) => {
-    if (from === target) harness.after(3, () => take(from, batch))
-    else take(from, batch)
+  const transmit = harness.transmit.bind(harness)
+  harness.transmit = (from, to, verb, arrive) => {
+    if (from === target!.id && to === third!.id && verb?.name === 'effects') harness.after(3, arrive)
+    else transmit(from, to, verb, arrive)
   }
   client.request(`SADD ${A} ${LONG.join(' ')}`)
   assert.equal(client.request(`RENAME ${A} ${B}`, `SCARD ${B}`), `+OK\r\n:${LONG.length}\r\n`)
@@ -245,9 +245,9 @@ test('if the old key cannot be removed, the value stays under both keys, and the
   const harness = new MeshHarness(3)
   const client = harness.nodes[0]!.client()
   client.request(`SET ${B} x`)
-  const primary = harness.nodes[2]!
-  const onRequest = primary.serve.bind(primary)
-  primary.serve = (session, args) => {
+  const { host } = harness.nodes[2]!.routing.requests
+  const { onRequest } = host
+  host.onRequest = (session, args) => {
     if (args.is(0, 'MESH-STORE')) harness.nodes[0]!.dropsFramesTo.add('node-1')
     onRequest(session, args)
   }

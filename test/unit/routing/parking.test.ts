@@ -20,6 +20,8 @@ test('a request over the limit is refused and counted, and freed capacity is reu
     (session) => void run.push(session),
     (session) => void expired.push(session),
     () => nowMs,
+    () => [],
+    () => {},
   )
   Object.assign(parking.limits, { countMax: 2, waitMs: 1000 })
   const [a, b, c] = [someone(), someone(), someone()]
@@ -39,6 +41,8 @@ test('the bytes of all parked requests are limited, but a single long one is alw
     () => {},
     () => {},
     () => 0,
+    () => [],
+    () => {},
   )
   parking.limits.bytesMax = 100
   const park = (session: Session, length: number) =>
@@ -60,6 +64,8 @@ test('requests wait longer while the node starts, without delaying the timeouts 
     () => {},
     (session) => void expired.push(session),
     () => nowMs,
+    () => [],
+    () => {},
   )
   const [early, late] = [someone(), someone()]
   parking.park(early, Args.from('GET', 'k'), NO_OWNERS)
@@ -83,6 +89,8 @@ test('a request is not resumed when an earlier one has closed its session or has
     },
     () => {},
     () => 0,
+    () => [],
+    () => {},
   )
   for (const session of sessions) parking.park(session, Args.from('INCR', 'k'), 1)
   parking.release(new Set([1]))

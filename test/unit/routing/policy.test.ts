@@ -1,7 +1,6 @@
 /* Consistency levels by key pattern: for local and forwarded requests, over several nodes, and in a transaction. */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { ConsistencyPolicy } from '../../../src/session/consistency-policy.ts'
 import { keyOf, MeshHarness } from './mesh-harness.ts'
 
 const [A, B] = [0, 1].map((number) => keyOf(number, 'strict:')) as [string, string]
@@ -11,8 +10,7 @@ const REFUSED = '-NOREPLICAS Not enough good replicas to write.\r\n'
 /** One of three owners is dead, so writes at ALL are refused. */
 function setup() {
   const harness = new MeshHarness(3)
-  const rule = { pattern: 'strict:*', read: undefined, write: 'all' } as const
-  harness.nodes[0]!.settings.policy = new ConsistencyPolicy([rule], 'one', 'quorum')
+  harness.nodes[0]!.configure('consistency-policy', 'strict:* WRITE all')
   harness.kill(2)
   return { stage: harness, client: harness.nodes[0]!.client() }
 }

@@ -52,6 +52,7 @@ test('channels and messages can contain any bytes', () => {
   const odd = Buffer.from([0, 255, 13, 10, 128])
   there.session.writer.reset(false)
   harness.nodes[1]!.turn(there.session, Args.from('SUBSCRIBE', odd, ''))
+  harness.settle(() => there.hasReply)
   there.read()
   harness.nodes[0]!.turn(here.session, Args.from('PUBLISH', odd, odd))
   harness.nodes[0]!.turn(here.session, Args.from('PUBLISH', '', ''))
@@ -107,7 +108,7 @@ test('a client can subscribe to shard channels of several slots, and unsubscribe
 test("with redirects on, SSUBSCRIBE replies -MOVED with the primary of the channel's slot", () => {
   const harness = new MeshHarness(3)
   const node = harness.nodes[0]!
-  node.settings.redirects = true
+  node.configure('redirect', 'moved')
   const client = node.client()
   for (const line of [`SSUBSCRIBE ${B}`, `SPUBLISH ${B} x`, `SSUBSCRIBE ${B} ${B}`]) {
     assert.match(client.request(line), /^-MOVED \d+ node-1:6379\r\n$/)
@@ -189,6 +190,7 @@ function relayInto(sizes: number[]): PubsubRelay {
       requestAck() {},
       wake() {},
       leases: NO_LEASES,
+      toEdges: () => {},
     },
   )
 }
@@ -225,6 +227,7 @@ test('a malformed frame delivers the messages that precede the corruption', () =
       requestAck() {},
       wake() {},
       leases: NO_LEASES,
+      toEdges: () => {},
     },
   )
   const sound = Buffer.from([0, 0, 0, 0, 1, 0, 0, 0, 97, 1, 0, 0, 0, 120])

@@ -3,7 +3,7 @@
 // them.
 
 import assert from 'node:assert/strict'
-import test from 'node:test'
+import test, { mock } from 'node:test'
 import { ELSEWHERE } from '../../../src/replication/ownership/slot-roles.ts'
 import { slotOf } from '../../../src/store/index/hash-slot.ts'
 import { roundRobinOwners } from '../../support/round-robin-owners.ts'
@@ -57,11 +57,24 @@ function bounds({ entries }: HarnessNode['node']['space'], ref: number): [number
 }
 
 /** The primary has claimed the slot again, without another primary in between: its entries are of a former term. */
-function reclaim({ stage: harness }: Scenario, term: number): void {
-  for (const { node, promised } of harness.nodes) {
-    node.space.terms[SLOT] = term
-    promised.set(SLOT, term)
-  }
+function reclaim({ primary, stage: harness }: Scenario, term: number): void {
+  primary.node.space.terms[SLOT] = term
+  for (const { claims } of harness.nodes) claims.promise(SLOT, primary.id, term)
+}
+
+/** Makes the owner act as if it had not recovered its promises, until the returned function is called. */
+function forgetPromises({ claims }: HarnessNode): () => void {
+  const isInformed = mock.method(claims, 'isInformed', () => false)
+  return () => isInformed.mock.restore()
+}
+
+/** Intercepts the checks for possibly deleted keys, and returns their callbacks. */
+function holdZombieChecks({ replication }: HarnessNode): ((isAlive: boolean) => void)[] {
+  const callbacks: ((isAlive: boolean) => void)[] = []
+  // Keys need no check in a slot that recovery found equal on a quorum.
+  replication.recovery.completeSlots.isShared = () => false
+  replication.repair.zombieCheck.resolve = (_keys, done) => void callbacks.push(done!)
+  return callbacks
 }
 
 test('the reply to a command that changed nothing waits until a quorum has confirmed the primary', () => {
@@ -166,18 +179,20 @@ test('replies over the limit are refused immediately, and their commands are rer
 
 test('a primary that does not know it was deposed serves no reads', () => {
   const { client, primary, second, stage: harness, third } = scenario(`SET ${KEY} old`)
-  for (const owner of [second, third]) owner.promised.set(SLOT, 99)
+  harness.isRecoveryHeld = true
+  for (const owner of [second, third]) owner.claims.learn(SLOT, 99)
   client.send(`GET ${KEY}`, 'PING')
   advance(harness, 3000)
   assert.match(client.read(), /^-TRYAGAIN .*\r\n\+PONG\r\n$/)
-  assert.equal(primary.promised.get(SLOT), 99, 'and it has heard of that')
+  assert.ok(primary.claims.termOf(SLOT) >= 99, 'the primary has learned the higher term')
 })
 
 test('an acknowledgment sent before the command ran does not count as a vote', () => {
   const { client, second, stage: harness, third } = scenario(`SET ${KEY} old`)
   client.send(`SET ${KEY} own`)
   harness.settle(() => client.hasReply)
-  for (const owner of [second, third]) owner.promised.set(SLOT, 99)
+  harness.isRecoveryHeld = true
+  for (const owner of [second, third]) owner.claims.learn(SLOT, 99)
   client.send(`SADD ${KEY}`, `SET ${KEY} other NX`)
   advance(harness, 3000)
   assert.doesNotMatch(client.read(), /\$-1/)
@@ -249,11 +264,12 @@ test('a possibly deleted value is returned only after querying the other owners'
   const all = scenario(`SET ${KEY} v`)
   const { client, primary, stage: harness } = all
   reclaim(all, 99)
-  harness.nowMs += 5 * 3600 * 1000
+  const zombieChecks = holdZombieChecks(primary)
+  for (const node of harness.nodes) node.skewMs = 5 * 3600 * 1000
   client.send(`GET ${KEY}`)
   advance(harness, 100)
-  assert.deepEqual([client.read(), primary.zombieChecks.length], ['', 1])
-  primary.zombieChecks[0]!.done(true)
+  assert.deepEqual([client.read(), zombieChecks.length], ['', 1])
+  zombieChecks[0]!(true)
   harness.settle(() => client.hasReply)
   assert.equal(client.read(), '$1\r\nv\r\n')
 })
@@ -262,11 +278,12 @@ test('a primary that loses the slot while checking a possibly deleted value neit
   const all = scenario(`SET ${KEY} v`)
   const { client, primary, stage: harness } = all
   reclaim(all, 99)
-  harness.nowMs += 5 * 3600 * 1000
+  const zombieChecks = holdZombieChecks(primary)
+  for (const node of harness.nodes) node.skewMs = 5 * 3600 * 1000
   client.send(`GET ${KEY}`)
   advance(harness, 100)
   primary.roles.roles[SLOT] = ELSEWHERE
-  primary.zombieChecks[0]!.done(true)
+  zombieChecks[0]!(true)
   assert.equal(primary.batches.hasTouched, false)
   advance(harness, 100)
   assert.doesNotMatch(client.read(), /^\$/)
@@ -274,19 +291,18 @@ test('a primary that loses the slot while checking a possibly deleted value neit
 
 test('an owner that does not know its promises does not vote', () => {
   const { client, primary, second, stage: harness, third } = scenario(`SET ${KEY} v`)
-  second.uninformed.add(SLOT)
+  const restorePromises = forgetPromises(second)
   silence(primary, third)
   client.send(`GET ${KEY}`)
   advance(harness)
   assert.equal(client.read(), '')
-  second.uninformed.clear()
+  restorePromises()
   advance(harness, 1200)
   assert.equal(client.read(), '$1\r\nv\r\n')
 })
 
-test('a read reports a key as expired only once a quorum has its expiry', () => {
-  const { client, primary, second, stage: harness, third } = scenario(`SET ${KEY} v PX 5000`)
-  for (const { node } of harness.nodes) node.space.tombstones!.keepsExpired = true
+test('8: a read reports a key as expired only once a quorum has its expiry', () => {
+  const { client, primary, second, third } = scenario(`SET ${KEY} v PX 5000`)
   primary.skewMs = 60_000
   assert.equal(client.request(`GET ${KEY}`), '$-1\r\n')
   assert.deepEqual([valueAt(second), valueAt(third)], [undefined, undefined])
@@ -322,10 +338,10 @@ test('a retried reply from an old term does not displace a reply from the new te
   const results: string[] = []
   const request = (name: string): void =>
     readIndex.confirm([SLOT], (isConfirmed) => results.push(`${name} ${isConfirmed}`))
-  for (const owner of [second, third]) owner.uninformed.add(SLOT)
+  const restorers = [second, third].map(forgetPromises)
   request('old')
   harness.settle(() => true)
-  for (const owner of [second, third]) owner.uninformed.clear()
+  for (const restore of restorers) restore()
   reclaim(all, 99)
   request('new')
   readIndex.onTick(harness.nowMs)
@@ -335,7 +351,8 @@ test('a retried reply from an old term does not displace a reply from the new te
 
 test('a command does not run again if its client has written after it', () => {
   const { client, second, stage: harness, third } = scenario(`SET ${KEY} old`)
-  for (const owner of [second, third]) owner.promised.set(SLOT, 99)
+  harness.isRecoveryHeld = true
+  for (const owner of [second, third]) owner.claims.learn(SLOT, 99)
   client.send(`GET ${KEY}`, `SET ${KEY} new`, `GET ${KEY}`)
   advance(harness, 5000)
   const [first] = client.read().split('\r\n')
@@ -347,13 +364,14 @@ test('a command is rerun on the new primary if its client has sent nothing since
     const { second, stage: harness, third } = scenario(`SET ${KEY} old`)
     const client = harness.nodes[entry]!.client()
     client.session.readLevel = 'quorum'
-    for (const owner of [second, third]) owner.promised.set(SLOT, 99)
+    harness.isRecoveryHeld = true
+    for (const owner of [second, third]) owner.claims.learn(SLOT, 99)
     client.send(`GET ${KEY}`)
-    harness.settle(() => harness.nodes[0]!.promised.has(SLOT))
+    harness.settle(() => harness.nodes[0]!.claims.termOf(SLOT) >= 99)
     // The second node has claimed the slot and written to it.
+    harness.isRecoveryHeld = false
     harness.table = roundRobinOwners(['node-1', 'node-2', 'node-0'], 3)
     harness.update()
-    second.node.space.terms[SLOT] = 99
     second.client().request(`SET ${KEY} new`)
     harness.settle(() => client.hasReply)
     assert.equal(client.read(), '$3\r\nnew\r\n', `from node ${entry}`)

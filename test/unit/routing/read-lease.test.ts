@@ -21,13 +21,13 @@ interface Scenario {
   readonly client: HarnessClient
 }
 
-function scenario(isSpokenFor: boolean): Scenario {
+function scenario(sendsBusyNotices: boolean): Scenario {
   const harness = new MeshHarness(3)
   const primary = harness.nodes.find(({ id }) => id === harness.nodes[0]!.roles.primaryId(SLOT))!
   const client = primary.client()
   client.session.readLevel = 'one'
   client.request(`SET ${KEY} old`)
-  primary.sendsBusyNotices = isSpokenFor
+  primary.sendsBusyNotices = sendsBusyNotices
   return { stage: harness, primary, others: harness.nodes.filter((node) => node !== primary), client }
 }
 
@@ -47,7 +47,7 @@ test('after a long stall, a primary serves reads once the other owners have vote
 test('a primary that was replaced during a stall recovers the slot before it serves reads', () => {
   const { client, others, primary, stage: harness } = scenario(true)
   harness.isRecoveryHeld = true
-  for (const owner of others) owner.promised.set(SLOT, 99)
+  for (const owner of others) owner.claims.learn(SLOT, 99)
   harness.nowMs += PAUSE_MS
   client.send(`GET ${KEY}`)
   harness.settle(() => client.hasReply)

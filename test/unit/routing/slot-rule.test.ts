@@ -3,7 +3,6 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { singlePrimaryPlacement } from '../../../src/placement/single-primary.ts'
 import { SLOT_COUNT, slotOf } from '../../../src/store/index/hash-slot.ts'
 import { keyOf, MeshHarness } from './mesh-harness.ts'
 
@@ -11,14 +10,7 @@ const ALL_SLOTS = Array.from({ length: SLOT_COUNT }, (_, slot) => slot)
 const MAIL_SLOT = slotOf(Buffer.from('bull:mail'), 0, 9)
 
 function singlePrimaryHarness(): MeshHarness {
-  const harness = new MeshHarness(4, 3)
-  harness.table = singlePrimaryPlacement(
-    harness.nodes.map(({ id }) => ({ id, weight: 1, zone: '', dc: '' })),
-    3,
-  )
-  for (const { roles } of harness.nodes) roles.isSinglePrimary = true
-  harness.update()
-  return harness
+  return new MeshHarness(4, 3, { isSinglePrimary: true })
 }
 
 /** Sends each kind of atomic multi-key request through each node and returns the replies. */
@@ -147,7 +139,7 @@ test('keys of a group that were written one by one are found by the look-ahead o
 
 test('a client gets no -MOVED for a key whose slot it cannot compute', () => {
   const node = new MeshHarness(3).nodes[(MAIL_SLOT + 1) % 3]!
-  node.settings.redirects = true
+  node.configure('redirect', 'moved')
   const lines = [
     'RPUSH bull:mail:1 a',
     'BLPOP bull:mail:2 bull:mail:1 0',

@@ -1,6 +1,7 @@
 /* Requests over keys of several nodes: split, run at the primaries, and merged into one reply. */
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import { SLOT_COUNT } from '../../../src/store/index/hash-slot.ts'
 import { keyOf, MeshHarness } from './mesh-harness.ts'
 
 const [A, B, C] = [0, 1, 2].map((number) => keyOf(number, 'key'))
@@ -57,12 +58,12 @@ test('a parked part makes the client wait, and no later request overtakes it', (
   const slot = [...node.roles.roles.keys()].find((at) => at % 3 === 0)!
   const client = node.client()
   client.request(`MSET ${A} 1 ${B} 1`)
-  for (let at = slot; at < 16384; at += 3) node.roles.demote(at)
+  for (let at = slot; at < SLOT_COUNT; at += 3) node.roles.demote(at)
   client.send(`MGET ${A} ${B}`, `SET ${B} 2`)
   assert.equal(client.read(), '')
   harness.settle(() => true)
   assert.equal(client.hasReply, false)
-  node.recoverSlots(Array.from({ length: 16384 }, (_, at) => at))
+  node.recoverSlots(Array.from({ length: SLOT_COUNT }, (_, at) => at))
   harness.settle(() => client.hasReply)
   assert.equal(client.read(), '*2\r\n$1\r\n1\r\n$1\r\n1\r\n+OK\r\n')
 })

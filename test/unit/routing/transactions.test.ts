@@ -7,6 +7,8 @@ import { Args } from '../../../resp/index.ts'
 import { Parking } from '../../../src/routing/forwarding/parking.ts'
 import { createInternalSession } from '../../../src/session/internal-session.ts'
 import { ReplyPlaceholder } from '../../../src/session/reply-placeholder.ts'
+import { SLOT_COUNT } from '../../../src/store/index/hash-slot.ts'
+import { roundRobinOwners } from '../../support/round-robin-owners.ts'
 import { keyOf, MeshHarness } from './mesh-harness.ts'
 
 const [A, B, C] = [0, 1, 2].map((number) => keyOf(number, 'key'))
@@ -190,7 +192,8 @@ test('a transaction follows its slots to their new primary', () => {
   const client = harness.nodes[0]!.client()
   client.request(`SET ${B} 1`)
   client.send('MULTI', `INCR ${B}`, 'EXEC')
-  harness.kill(1)
+  harness.table = roundRobinOwners(['node-0', 'node-2', 'node-1'], 3)
+  harness.update()
   harness.settle(() => client.hasReply)
   assert.equal(client.read(), '+OK\r\n+QUEUED\r\n*1\r\n:2\r\n')
 })
@@ -200,7 +203,7 @@ test('a transaction waits until its slot has recovered', () => {
   const client = harness.nodes[0]!.client()
   client.request(`WATCH ${B}`)
   harness.isRecoveryHeld = true
-  const all = Array.from({ length: 16384 }, (_, at) => at)
+  const all = Array.from({ length: SLOT_COUNT }, (_, at) => at)
   for (const slot of all) harness.nodes[1]!.roles.demote(slot)
   client.send('MULTI', `INCR ${B}`, `INCR ${B}`, 'EXEC')
   harness.settle(() => true)
@@ -228,7 +231,7 @@ test('clients cannot use the internal commands between nodes', () => {
 
 test('cluster clients get -MOVED when they queue a command', () => {
   const harness = new MeshHarness(3)
-  harness.nodes[0]!.settings.redirects = true
+  harness.nodes[0]!.configure('redirect', 'moved')
   const client = harness.nodes[0]!.client()
   assert.match(client.request('MULTI', `SET ${B} 1`, 'EXEC'), /^\+OK\r\n-MOVED \d+ node-1:6379\r\n-EXECABORT/)
 })
@@ -241,6 +244,8 @@ test('a transaction that is routed again does not release a later request that i
     () => {},
     () => {},
     () => 0,
+    () => [],
+    () => {},
   ).park(session, Args.from('GET', 'key'), 0)
   transaction.hold()
   transaction.fill(Buffer.from('*0\r\n'))
