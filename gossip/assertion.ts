@@ -1,6 +1,7 @@
 /**
  * Assertions for the library's invariants. A member with a corrupt view could down healthy nodes, so the application
- * must stop it after a failure. Never assert on packets or the wall clock: one bad rumor would stop every member.
+ * must stop it after a failure. Never assert on packets or the wall clock: one bad gossip message would stop every
+ * member.
  */
 
 /** The library cannot import src/assertion.ts, which recognizes this error by its name. */

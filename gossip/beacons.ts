@@ -24,10 +24,10 @@ export const BEACON_MESSAGE_SPECS: readonly MessageSpec[] = [
 
 export interface BeaconPorts extends Timing, Pick<RandomSource, 'random'> {
   readonly messenger: PackingMessenger
-  /** The current generation, or undefined if this node is not running. */
+  /** The membership components of this node's current generation, or undefined if this node is not running. */
   generation(): Generation | undefined
   silentSeeds(): readonly Address[]
-  seedless(): readonly Address[]
+  seedlessMembers(): readonly Address[]
 }
 
 export const BEACON_TARGETS_MAX = 16
@@ -75,7 +75,7 @@ export class Beacons {
     const generation = this.#ports.generation()
     if (
       generation === undefined ||
-      this.#missing(generation).length + this.#seedless(generation).length === 0
+      this.#missing(generation).length + this.#seedlessMembers(generation).length === 0
     )
       return
     this.#isArmed = true
@@ -90,8 +90,9 @@ export class Beacons {
     const { messenger } = this.#ports
     const generation = this.#ports.generation()
     if (generation === undefined) return
-    const share = SENDERS_MAX / generation.swim.aliveCount
-    if (share < 1 && this.#temporaryTargets.size === 0 && this.#ports.random() > share) return
+    const sendProbability = SENDERS_MAX / generation.swim.aliveCount
+    if (sendProbability < 1 && this.#temporaryTargets.size === 0 && this.#ports.random() > sendProbability)
+      return
     const nowMs = this.#ports.monotonicMs()
     const isStream = this.areStreamsNeeded || nowMs - this.#streamedMs >= STREAM_INTERVAL_MS
     if (isStream) this.#streamedMs = nowMs
@@ -101,11 +102,11 @@ export class Beacons {
       messenger.sendPacked(address, [[BEACON, false]])
       if (isStream) messenger.sendReliably(address, [BEACON, false])
     }
-    for (const address of this.#seedless(generation)) messenger.sendPacked(address, [[BEACON, true]])
+    for (const address of this.#seedlessMembers(generation)) messenger.sendPacked(address, [[BEACON, true]])
   }
 
-  #seedless({ agreement }: Generation): readonly Address[] {
-    return agreement.isMember ? this.#ports.seedless().slice(0, BEACON_TARGETS_MAX) : []
+  #seedlessMembers({ agreement }: Generation): readonly Address[] {
+    return agreement.isMember ? this.#ports.seedlessMembers().slice(0, BEACON_TARGETS_MAX) : []
   }
 
   #missing({ agreement, swim }: Generation): Address[] {

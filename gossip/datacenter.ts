@@ -1,6 +1,8 @@
 /**
  * Data center helpers for placement, heartbeats and gossip. A member's data center is given by its `dc-<name>` role,
  * since member records have no location field.
+ *
+ * Pekko (the Apache fork of Akka) and atomr are the actor frameworks whose cluster rules this library follows.
  */
 
 export const DC_ROLE_PREFIX = 'dc-'

@@ -1,9 +1,11 @@
 /**
  * Implements mesh discovery and bootstrap. A node without a mesh queries every node it knows, and bootstraps a new mesh
- * if none exists and its turn has come.
+ * if none exists and it is next in the bootstrap order.
  *
  * Members reply with their mesh state and other nodes reply that they have none. A node therefore learns quickly
  * whether a mesh exists, and seeds that start together need not wait for a timeout.
+ *
+ * `birth` is a node's generation number, which increases each time it restarts or rejoins.
  */
 import { expireRemovals, limitRemovals, type Removals, removalOf } from './agreement/merge.ts'
 import type { MeshState, StateMember } from './agreement/mesh-state.ts'
@@ -165,12 +167,12 @@ export interface DiscoveryView {
 /** Maximum number of nodes to query. If none of them has a mesh, the others are assumed to have none either. */
 const QUERIED_PEERS_MAX = 64
 
-/** Enough query rounds to discover a mesh bootstrapped by the node whose turn came before. */
+/** Enough query rounds to discover a mesh bootstrapped by the previous node in the bootstrap order. */
 const POLLS_PER_TURN = 3
 
 const NEVER = Number.NEGATIVE_INFINITY
 
-/** What is known about a member's generation. `over` means that a later generation has been seen. */
+/** What is known about a member's generation. `seen`: alive. `unseen`: unknown or dead. `over`: it has restarted. */
 type GenerationStatus = 'seen' | 'unseen' | 'over'
 
 /**
@@ -178,7 +180,7 @@ type GenerationStatus = 'seen' | 'unseen' | 'over'
  *
  * An empty node cannot distinguish a first start from a restart, so only a group that cannot exist on both sides of a
  * partition may bootstrap:
- * - If all seeds are present and idle (not in a mesh), the one with the lowest address bootstraps.
+ * - If all seeds are present and none is in a mesh, the one with the lowest address bootstraps.
  * - If seeds are missing, the wait is longer and a majority must be present. With persistence (`needsAllSeeds`) a
  *   majority is not enough, because a missing seed may have the only disk that still holds the data.
  * - DNS lists only running nodes, so at least `expectedCount` nodes must be present (as in Consul).
@@ -206,7 +208,7 @@ export class BootstrapPolicy {
   #tooFewMs = NEVER
   #abandonedSinceMs = 0
   /** When each peer last reported that it has no mesh. */
-  readonly #idleMs = new Map<string, number>()
+  readonly #noMeshReportedMs = new Map<string, number>()
   /** The members of the last mesh that ended. */
   #ended: MeshState['members'] = new Map()
 
@@ -246,16 +248,17 @@ export class BootstrapPolicy {
   }
 
   onNewGeneration(nowMs: number): void {
-    this.#idleMs.clear()
+    this.#noMeshReportedMs.clear()
     this.#waitingSinceMs = nowMs
     this.#abandonedSinceMs = nowMs
   }
 
   /** Records that a peer has no mesh either. */
-  onIdle(id: string, nowMs: number): void {
-    this.#idleMs.delete(id)
-    this.#idleMs.set(id, nowMs)
-    if (this.#idleMs.size > QUERIED_PEERS_MAX) this.#idleMs.delete(this.#idleMs.keys().next().value!)
+  onPeerWithoutMesh(id: string, nowMs: number): void {
+    this.#noMeshReportedMs.delete(id)
+    this.#noMeshReportedMs.set(id, nowMs)
+    if (this.#noMeshReportedMs.size > QUERIED_PEERS_MAX)
+      this.#noMeshReportedMs.delete(this.#noMeshReportedMs.keys().next().value!)
   }
 
   onSelfRemoved({ members }: MeshState): void {
@@ -305,40 +308,40 @@ export class BootstrapPolicy {
     const aheadCount = aliveIds.filter((id) => id < selfId).length
     const waitedMs = nowMs - this.#waitingSinceMs
     // If all former members are present and report no mesh, there is no mesh to wait for.
-    const areAllIdle =
-      this.#areIdle(nowMs, view) && this.formerMembers.every(({ id }) => aliveIds.includes(id))
-    if (areAllIdle && waitedMs >= seedsSeenMs + POLLS_PER_TURN * discoveryMs * aheadCount) return true
+    const allReportNoMesh =
+      this.#allReportNoMesh(nowMs, view) && this.formerMembers.every(({ id }) => aliveIds.includes(id))
+    if (allReportNoMesh && waitedMs >= seedsSeenMs + POLLS_PER_TURN * discoveryMs * aheadCount) return true
     return waitedMs >= rebootstrapAfterMs * (isFirstSeed ? 1 : 2 + aheadCount)
   }
 
-  #areIdle(nowMs: number, { aliveIds, selfId }: DiscoveryView): boolean {
+  #allReportNoMesh(nowMs: number, { aliveIds, selfId }: DiscoveryView): boolean {
     // On a busy machine replies take longer, so an older reply counts too.
     const sinceMs = nowMs - this.#timings.seedTimeoutMs
-    const idleCount = aliveIds.filter(
-      (id) => id !== selfId && (this.#idleMs.get(id) ?? NEVER) >= sinceMs,
+    const noMeshCount = aliveIds.filter(
+      (id) => id !== selfId && (this.#noMeshReportedMs.get(id) ?? NEVER) >= sinceMs,
     ).length
-    return idleCount >= Math.min(aliveIds.length - 1, QUERIED_PEERS_MAX)
+    return noMeshCount >= Math.min(aliveIds.length - 1, QUERIED_PEERS_MAX)
   }
 
   /** True if this node should perform the initial bootstrap now. */
   #isInitialBootstrapDue(nowMs: number, view: DiscoveryView): boolean {
     const { aliveIds, expectedCount, memberSeenMs, seedIds, seedsCount, selfId } = view
     const { abandonedMsMax, soloBootstrapMs, seedsSeenMs, seedTimeoutMs, discoveryMs } = this.#timings
-    const canonicalSelf = seedIds.indexOf(selfId)
+    const seedRank = seedIds.indexOf(selfId)
     const seedsNeeded = view.needsAllSeeds ? seedsCount : (seedsCount >> 1) + 1
     const areEnough = seedIds.length >= seedsNeeded && aliveIds.length >= expectedCount
-    if (canonicalSelf < 0 || !areEnough) this.#tooFewMs = nowMs
-    if (canonicalSelf < 0 || !areEnough || nowMs - memberSeenMs < abandonedMsMax) return false
+    if (seedRank < 0 || !areEnough) this.#tooFewMs = nowMs
+    if (seedRank < 0 || !areEnough || nowMs - memberSeenMs < abandonedMsMax) return false
     const waitedMs = nowMs - this.#waitingSinceMs
     if (seedsCount === 1) return waitedMs >= soloBootstrapMs
-    if (!this.#areIdle(nowMs, view)) return false
-    if (canonicalSelf === 0 && seedIds.length === seedsCount) return waitedMs >= seedsSeenMs
+    if (!this.#allReportNoMesh(nowMs, view)) return false
+    if (seedRank === 0 && seedIds.length === seedsCount) return waitedMs >= seedsSeenMs
     // Give earlier seeds their turn first, with enough time to discover a mesh they bootstrap. If the nodes waited a
     // long time for each other, all those turns have already expired, so also stagger by short turns from the moment
     // enough nodes are present.
     return (
-      waitedMs >= seedTimeoutMs * (1 + canonicalSelf) &&
-      nowMs - this.#tooFewMs >= POLLS_PER_TURN * discoveryMs * canonicalSelf
+      waitedMs >= seedTimeoutMs * (1 + seedRank) &&
+      nowMs - this.#tooFewMs >= POLLS_PER_TURN * discoveryMs * seedRank
     )
   }
 }

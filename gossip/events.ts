@@ -85,7 +85,7 @@ export class EventBus<E> {
       this.counters.subscribersRefused++
       throw new Error(`more than ${this.subscribersCountMax} subscribers: one is probably never disposed`)
     }
-    const subscriber = new Subscriber(listener, options.filter, () => this.forget())
+    const subscriber = new Subscriber(listener, options.filter, () => this.removeDisposed())
     // A copy, because `deliver` may be iterating over the current array.
     this.subscribers = [...this.subscribers, subscriber]
     this.activeCount++
@@ -125,7 +125,7 @@ export class EventBus<E> {
     }
   }
 
-  private forget(): void {
+  private removeDisposed(): void {
     this.subscribers = this.subscribers.filter((one) => one.isActive)
     this.activeCount = this.subscribers.length
   }

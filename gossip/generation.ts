@@ -1,9 +1,9 @@
 /**
  * One generation of the local node, with its own SWIM instance, membership agreement and split-brain resolver.
  *
- * A node that was downed or removed can rejoin only as a new member with a higher `birth`, so these components and all
- * their state are discarded when the generation ends. Information flows from SWIM to the agreement and on to the
- * resolver. Removals flow back.
+ * A node that was downed or removed can rejoin only as a new member with a higher generation number (`birth`), so these
+ * components and all their state are discarded when the generation ends. Information flows from SWIM to the agreement
+ * and on to the resolver. Removals flow back.
  */
 import { Agreement } from './agreement/agreement.ts'
 import type { AgreementConfig } from './agreement/config.ts'

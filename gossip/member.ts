@@ -2,9 +2,9 @@
  * Defines the member record and how two records of the same member are ordered.
  *
  * `id` identifies a node permanently. `birth` is its generation number, which increases on every restart or rejoin.
- * `incarnation` counts the rumors it has refuted within that generation. Only the member itself increases these two, so
- * the higher pair is always newer. Liveness (whether others can reach it) and status (its lifecycle stage in the agreed
- * state) are tracked separately.
+ * `incarnation` counts the reports of its failure that it has refuted within that generation. Only the member itself
+ * increases these two, so the higher pair is always newer. Liveness (whether others can reach it) and status (its
+ * lifecycle stage in the agreed state) are tracked separately.
  */
 import type { Address } from './ports.ts'
 
@@ -17,7 +17,7 @@ export interface MemberRecord {
   readonly id: string
   /** Generation number: the wall-clock start time in milliseconds, raised above every known earlier generation. */
   readonly birth: number
-  /** Incremented only by the member itself, to refute a rumor. */
+  /** Incremented only by the member itself, to refute a report that it is suspect or dead. */
   readonly incarnation: number
   readonly address: Address
   /** Sorted and distinct. A `dc-<name>` role sets the data center. */

@@ -13,7 +13,10 @@ export interface MembershipTimings {
    * Longer than the heartbeat interval, so that non-seed members are detected too.
    */
   readonly seedsSeenMs: number
-  /** How long a node with no other seeds listens for beacons from an existing mesh before bootstrapping. */
+  /**
+   * How long a node with no other seeds listens for beacons (periodic announcements) from an existing mesh before
+   * bootstrapping.
+   */
   readonly soloBootstrapMs: number
   /** Interval between beacons to missing nodes. At most half of `soloBootstrapMs`. */
   readonly beaconIntervalMs: number

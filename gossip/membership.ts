@@ -4,6 +4,8 @@
  * A Membership outlives the node's generations. It owns the long-lived state (messenger and keys, event bus, seeds,
  * mesh id) and starts a new generation when the mesh downs or removes the current one. All I/O goes through ports, and
  * every change is emitted on the event bus.
+ *
+ * `birth` is a node's generation number, which increases each time it restarts or rejoins.
  */
 
 import { EMPTY_STATE, latestBirthOf, limitRemovals, removalTimeMs } from './agreement/merge.ts'
@@ -78,7 +80,7 @@ export interface MembershipOptions {
   readonly holdsData?: () => boolean
   /** True while the application cannot switch meshes, even if the current one is empty. */
   readonly isBusy?: () => boolean
-  /** The addresses of other members without seeds (beacons.ts). Default: none. */
+  /** Members without seeds. They get beacons (periodic announcements) to find the mesh after a restart. Default: none. */
   readonly seedless?: () => readonly Address[]
   /** Whether to rejoin as a new generation after being downed or removed. Default: true. */
   readonly isRejoining?: boolean
@@ -283,13 +285,13 @@ export class Membership {
     this.#mesh.enter(newMeshId(this.#ports.wallMs(), this.#ports.random()), this.#ports.monotonicMs())
     this.#mesh.isMember = true
     this.events.emit({ type: 'mesh_changed', meshId: this.#mesh.meshId, formerMeshId })
-    const given = Object.entries(this.#options.settings ?? {})
-    agreement.form(new Map(given.map(([name, value]) => [name, { value, version: 1 }])))
+    const initialSettings = Object.entries(this.#options.settings ?? {})
+    agreement.form(new Map(initialSettings.map(([name, value]) => [name, { value, version: 1 }])))
   }
 
   /**
    * Call before `start` if this node was a member of the given mesh, as generation `birth`, before it restarted. The
-   * node will rejoin that mesh and never bootstrap one automatically.
+   * node will rejoin that mesh and never bootstrap one automatically. `isWritten` means that the mesh has held data.
    */
   restore(
     { birth, isWritten, meshId }: { meshId: number; isWritten: boolean; birth: number },
@@ -346,18 +348,18 @@ export class Membership {
    * nodes remain in different meshes.
    */
   onMeshDiscovered(address: Address, identity: MeshIdentity): boolean {
-    const own = this.#mesh
+    const localMesh = this.#mesh
     const { meshId } = identity
     if (meshId === NO_MESH_ID) return true
     const nowMs = this.#ports.monotonicMs()
-    const formerMeshId = own.meshId
-    if (own.isOther(identity)) {
+    const formerMeshId = localMesh.meshId
+    if (localMesh.isOther(identity)) {
       const { isBusy, isRejoining = true } = this.#options
-      if (this.#phase !== 'running' || !isRejoining || isBusy?.() || !own.prefers(identity, nowMs))
+      if (this.#phase !== 'running' || !isRejoining || isBusy?.() || !localMesh.prefers(identity, nowMs))
         return false
     }
-    if (meshId !== formerMeshId) own.enter(meshId, nowMs)
-    own.onPeerSeen(identity, nowMs)
+    if (meshId !== formerMeshId) localMesh.enter(meshId, nowMs)
+    localMesh.onPeerSeen(identity, nowMs)
     if (formerMeshId === NO_MESH_ID) this.events.emit({ type: 'mesh_changed', meshId, formerMeshId })
     else if (meshId !== formerMeshId) this.#startOver(formerMeshId, [address])
     return true
@@ -429,7 +431,7 @@ export class Membership {
     if (this.isRunning) this.#generation.swim.onStreamFailed(to)
   }
 
-  /** Called before the first datagram of an event loop turn. */
+  /** Called before the first datagram of an event loop iteration. */
   onTurn(): void {
     this.messenger.onTurn()
   }
@@ -478,9 +480,9 @@ export class Membership {
   }
 
   #receive(sender: Sender, message: Message, identity: MeshIdentity): void {
-    const isOurs = this.onMeshDiscovered(sender.address, identity)
-    if (message[0] === BEACON) this.#onBeacon(sender, message[1] === true, isOurs)
-    else if (!isOurs) this.counters.messagesFromOtherMeshes++
+    const isSameMesh = this.onMeshDiscovered(sender.address, identity)
+    if (message[0] === BEACON) this.#onBeacon(sender, message[1] === true, isSameMesh)
+    else if (!isSameMesh) this.counters.messagesFromOtherMeshes++
     else if (message[0] === BEAT) this.#onBeat(sender, message as unknown as Beat)
     else if (message[0] === USER) {
       this.counters.userReceived++
@@ -492,11 +494,11 @@ export class Membership {
    * The beacon's sender initiates the member list sync, because a newly started node does not open streams to unknown
    * peers.
    */
-  #onBeacon(sender: Sender, isReply: boolean, isOurs: boolean): void {
+  #onBeacon(sender: Sender, isReply: boolean, isSameMesh: boolean): void {
     if (!isReply) {
       if (sender.isStream) this.messenger.sendReliably(sender.address, [BEACON, true])
       else this.messenger.sendPacked(sender.address, [[BEACON, true]])
-    } else if (isOurs) {
+    } else if (isSameMesh) {
       const { agreement, swim } = this.#generation
       const isRoutine = !this.hasSeeds && agreement.isMember && !this.#beacons.isBeaconTarget(sender.address)
       if (isRoutine && swim.get(sender.id)?.liveness === 'alive') return
@@ -529,7 +531,7 @@ export class Membership {
       emit: (event) => this.#emit(event),
       isOver: (state) => this.#discovery.bootstrap.hasEnded(state),
       formerState: () => this.#formerState,
-      onPeerEmpty: (id) => this.#discovery.bootstrap.onIdle(id, this.#ports.monotonicMs()),
+      onPeerEmpty: (id) => this.#discovery.bootstrap.onPeerWithoutMesh(id, this.#ports.monotonicMs()),
       onEnded: () => this.#onEnded(generation),
     })
     return generation
@@ -636,7 +638,7 @@ export class Membership {
         messenger: this.messenger,
         generation: () => (this.#phase === 'running' ? this.#generation : undefined),
         silentSeeds: () => this.silentSeeds.filter((seed) => !isLinked(seed)),
-        seedless: () => this.#options.seedless?.() ?? [],
+        seedlessMembers: () => this.#options.seedless?.() ?? [],
       },
       this.timings,
     )

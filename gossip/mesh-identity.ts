@@ -14,8 +14,8 @@
  *   not yet a member               also if both have data and the other is older, or its own is unresponsive
  *
  * Example: A, B and C form mesh 17. A has no seeds, restarts while partitioned, and bootstraps mesh 58. When the
- * partition heals, B's beacon reaches A. If no client has written to A in the meantime, A joins mesh 17. Otherwise the
- * meshes stay separate.
+ * partition heals, B's beacon (a periodic announcement to missing nodes) reaches A. If no client has written to A in
+ * the meantime, A joins mesh 17. Otherwise the meshes stay separate.
  */
 
 export const NO_MESH_ID = 0

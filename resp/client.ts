@@ -266,8 +266,8 @@ function writeText(bytes: Buffer, start: number, text: string): number {
   return endLine(bytes, at + text.length)
 }
 
-function writeHeader(bytes: Buffer, at: number, mark: number, count: number): number {
-  bytes[at] = mark
+function writeHeader(bytes: Buffer, at: number, typeByte: number, count: number): number {
+  bytes[at] = typeByte
   const end = at + 1 + decimalWidth(count)
   writeDecimal(bytes, end, count)
   return endLine(bytes, end)

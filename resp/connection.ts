@@ -21,9 +21,9 @@ import type { RequestScan } from './request-scan.ts'
 import { type SlabPool, slabBytes } from './slab-pool.ts'
 
 const BLOCKED = 1
-const OUTPUT = 2
-const TURN = 4
-const PENDING = 8
+const OUTPUT_FULL = 2
+const TURN_EXHAUSTED = 4
+const PENDING_FULL = 8
 const CLOSING = 16
 const HELD = 32
 /** The clock is checked once per this many requests. */
@@ -223,7 +223,7 @@ export class Connection {
   onTurn(nowMs: number): void {
     this.#nowMs = nowMs
     this.#isScheduled = false
-    this.#pauseFlags &= ~TURN
+    this.#pauseFlags &= ~TURN_EXHAUSTED
     if (this.#pauseFlags === 0) this.#run()
     else this.#updateReading()
   }
@@ -319,7 +319,7 @@ export class Connection {
   sendReply(placeholder: number, reply: Buffer, start: number, end: number): void {
     if (this.isClosed) return
     this.#pending.writeThrough(placeholder, reply, start, end)
-    // Flush a long reply immediately, so that the next one can reuse the slab.
+    // Flush a long reply immediately, so that the next one can reuse the pooled output buffer (slab).
     if (end - start >= longReplyBytesMin && !this.isRunning) this.flush()
     else this.markDirty()
   }
@@ -400,10 +400,10 @@ export class Connection {
     this.#checkOutputLimits()
     if (this.isClosed) return
     const limits = this.#context.limits
-    if ((this.#pauseFlags & PENDING) !== 0 && this.#pending.count <= limits.pendingMax >> 1)
-      this.#clearPauseFlag(PENDING)
-    if ((this.#pauseFlags & OUTPUT) !== 0 && this.queuedBytes < limits.outputResumeBytes)
-      this.#clearPauseFlag(OUTPUT)
+    if ((this.#pauseFlags & PENDING_FULL) !== 0 && this.#pending.count <= limits.pendingMax >> 1)
+      this.#clearPauseFlag(PENDING_FULL)
+    if ((this.#pauseFlags & OUTPUT_FULL) !== 0 && this.queuedBytes < limits.outputResumeBytes)
+      this.#clearPauseFlag(OUTPUT_FULL)
     if (this.isClosing && !this.isRunning && !this.#isSinkClosed && !this.#pending.isInUse) {
       this.#isSinkClosed = true
       this.#sink.close()
@@ -429,7 +429,7 @@ export class Connection {
     const wantsScan = handler.wantsScan?.() === true
     while (this.#pauseFlags === 0) {
       if (budget-- === 0 || (budget % REQUESTS_PER_CLOCK_CHECK === 0 && clock.nowMs() >= turnEndMs)) {
-        if (parser.pendingBytes > 0) this.#pauseFlags |= TURN
+        if (parser.pendingBytes > 0) this.#pauseFlags |= TURN_EXHAUSTED
         break
       }
       if (wantsScan && parser.position >= scan.until && parser.lookAhead(scan)) handler.onLookahead?.(scan)
@@ -443,22 +443,22 @@ export class Connection {
       handler.onRequest(args)
       if (this.#afterReply !== null) this.#endReply(this.#afterReply)
       if (writer.length > limits.flushBytes) this.flush()
-      if (this.#pending.count >= limits.pendingMax) this.#pauseFlags |= PENDING
+      if (this.#pending.count >= limits.pendingMax) this.#pauseFlags |= PENDING_FULL
     }
     this.isRunning = false
     handler.onTurnEnd?.()
     args.clear()
-    scan.forget()
+    scan.clear()
     parser.endOfChunk()
     stats.requests += this.requests - requestsBefore
-    this.#slowRequestDetector.note(
+    this.#slowRequestDetector.recordProgress(
       limits,
       parser.pendingBytes,
       this.requests !== requestsBefore,
       this.bytesIn,
       this.#nowMs,
     )
-    if ((this.#pauseFlags & TURN) !== 0) this.#schedule()
+    if ((this.#pauseFlags & TURN_EXHAUSTED) !== 0) this.#schedule()
     else if (this.#hasEnded && this.#pauseFlags === 0) this.closeAfterFlush('client')
     if (this.#pauseFlags === 0 && this.#sinkBytes === 0) this.markDirty()
     else this.flush()
@@ -493,8 +493,8 @@ export class Connection {
       this.destroy('output-buffer-limit')
       return
     }
-    if (queued <= this.#context.limits.outputPauseBytes || (this.#pauseFlags & OUTPUT) !== 0) return
-    this.#pauseFlags |= OUTPUT
+    if (queued <= this.#context.limits.outputPauseBytes || (this.#pauseFlags & OUTPUT_FULL) !== 0) return
+    this.#pauseFlags |= OUTPUT_FULL
     this.#updateReading()
   }
 
@@ -509,7 +509,7 @@ export class Connection {
     const pauseFlags = this.#pauseFlags
     const shouldPause =
       (pauseFlags & CLOSING) === 0 &&
-      ((pauseFlags & (OUTPUT | TURN | PENDING | HELD)) !== 0 ||
+      ((pauseFlags & (OUTPUT_FULL | TURN_EXHAUSTED | PENDING_FULL | HELD)) !== 0 ||
         ((pauseFlags & BLOCKED) !== 0 && this.#parser.pendingBytes > this.#context.limits.inputPauseBytes))
     if (shouldPause === this.#isReadingPaused) return
     this.#isReadingPaused = shouldPause
@@ -554,7 +554,13 @@ class SlowRequestDetector {
   }
 
   /** Call after each chunk of input. `isNew` means that the pending request began in this chunk. */
-  note(limits: ConnectionLimits, pendingBytes: number, isNew: boolean, bytesIn: number, nowMs: number): void {
+  recordProgress(
+    limits: ConnectionLimits,
+    pendingBytes: number,
+    isNew: boolean,
+    bytesIn: number,
+    nowMs: number,
+  ): void {
     if (pendingBytes === 0) {
       this.#sinceMs = -1
       return
@@ -593,18 +599,11 @@ function timeoutReason(
   limits: ConnectionLimits,
   nowMs: number,
 ): 'slow-request' | 'idle' | 'output-buffer-limit' | undefined {
-  const {
-    handler,
-    isBlocked,
-    isIdleExempt,
-    lastAuthenticatedMs: knownMs,
-    lastActiveMs,
-    requests,
-  } = connection
+  const { handler, isBlocked, isIdleExempt, lastAuthenticatedMs, lastActiveMs, requests } = connection
   const isStuck = nowMs - connection.outputProgressMs > limits.stuckOutputMs
   if (isStuck && connection.unsentBytes > limits.outputPauseBytes) return 'output-buffer-limit'
   const authTimeoutMs = requests === 0 ? limits.unauthenticatedMs : limits.authenticationMs
-  if (!handler.isAuthenticated && nowMs - knownMs > authTimeoutMs) return 'slow-request'
+  if (!handler.isAuthenticated && nowMs - lastAuthenticatedMs > authTimeoutMs) return 'slow-request'
   if (limits.idleTimeoutMs === 0 || isIdleExempt || isBlocked) return undefined
   return nowMs - lastActiveMs > limits.idleTimeoutMs ? 'idle' : undefined
 }

@@ -12,7 +12,7 @@ export interface ConnectionLimits {
   commandsPerTurnMax: number
   /** Time that one connection may run before the others get their turn; slow requests reach this limit first. */
   turnMsMax: number
-  /** Output is flushed mid-turn once it exceeds this size. */
+  /** Output is flushed in the middle of a pipeline once it exceeds this size. */
   flushBytes: number
   /** High and low watermarks for unsent output, at which reading and running requests pauses and resumes. */
   outputPauseBytes: number

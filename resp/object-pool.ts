@@ -38,7 +38,7 @@ export class ObjectPool<Item> {
   }
 
   /** Returns an item to the pool. No references to it may remain. */
-  give(item: Item): void {
+  release(item: Item): void {
     if (this.#items.length < this.#countMax) this.#items.push(item)
   }
 

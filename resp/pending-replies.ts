@@ -131,8 +131,8 @@ export class PendingReplies {
   }
 
   /**
-   * True if this is the first placeholder and the reply fits in a slab, where copying is cheaper than a separate
-   * buffer.
+   * True if this is the first placeholder and the reply fits in one pooled output buffer, where copying is cheaper than
+   * a separate buffer.
    */
   canWriteThrough(placeholder: number, length: number): boolean {
     if (placeholder !== this.#first || this.count === 0 || length === 0) return false

@@ -252,7 +252,7 @@ export class ReplyWriter {
 
   /** Empties the writer. Pass `canReuse` only if the socket no longer references the slab. */
   reset(canReuse: boolean): void {
-    if (canReuse) this.#slabs.give(this.bytes)
+    if (canReuse) this.#slabs.release(this.bytes)
     this.bytes = EMPTY_BUFFER
     this.length = 0
   }
@@ -273,7 +273,7 @@ export class ReplyWriter {
     this.bytes = bigger
     if (old.length === 0) return
     old.copy(bigger, 0, 0, this.length)
-    this.#slabs.give(old)
+    this.#slabs.release(old)
   }
 
   #takeLarge(needed: number): Buffer {
@@ -408,7 +408,7 @@ export function formatDouble(x: number): string {
   if (x === -Infinity) return '-inf'
   const [digits, exponent] = seventeenDigits(Math.abs(x))
   const sign = x < 0 ? '-' : ''
-  return sign + layOut(trimZeros(digits), exponent)
+  return sign + formatDigits(trimZeros(digits), exponent)
 }
 
 /** The digits d.ddd... of a positive double and its decimal exponent. */
@@ -432,7 +432,7 @@ function trimZeros(digits: string): string {
   return digits.slice(0, end)
 }
 
-function layOut(digits: string, exponent: number): string {
+function formatDigits(digits: string, exponent: number): string {
   if (exponent < -4 || exponent >= 17) {
     const fraction = digits.length > 1 ? `.${digits.slice(1)}` : ''
     const size = Math.abs(exponent)

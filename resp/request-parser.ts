@@ -522,7 +522,7 @@ const ownBytesMin = 1024
 /**
  * Buffers a connection's unread input.
  *
- * Chunks are parsed in place. Only what remains unread at the end of the turn is copied, so a few bytes never pin a
+ * Chunks are parsed in place. Only what remains unread after a batch of requests is copied, so a few bytes never pin a
  * whole socket chunk. Copying is amortized linear: the buffer doubles, and is compacted only when at least as many
  * bytes have been consumed as remain.
  */
@@ -563,7 +563,7 @@ export class InputBuffer {
     return moved
   }
 
-  /** Ends the turn, releasing the chunk and any excess memory. Returns how far the unread bytes moved toward the front. */
+  /** Releases the chunk and any excess memory. Returns how far the unread bytes moved toward the front. */
   settle(): number {
     const live = this.end - this.start
     if (live === 0) {

@@ -59,7 +59,7 @@ export class RequestScan {
   }
 
   /** Clears the result. */
-  forget(): void {
+  clear(): void {
     this.bytes = null
     this.count = 0
     this.until = 0

@@ -1,5 +1,6 @@
 /**
  * The RESP listener. Creates a Connection for each socket and limits the impact one client can have on others.
+ * Connections take turns, each running a bounded batch of requests.
  *
  * Each chunk costs one clock read and one try/catch. Output is flushed once per event loop iteration, because a write
  * between two reads wakes the client immediately and costs twice as much. A single sweep every 500 ms checks all
@@ -57,7 +58,7 @@ export interface RunningServer {
   readonly connections: ReadonlyMap<number, Connection>
   /** Takes over a client that completed its TLS handshake on another port. */
   adopt(client: TlsClient): void
-  /** Sends output written outside of requests now, instead of at the end of this event loop turn. */
+  /** Sends output written outside of requests now, instead of at the end of this event loop iteration. */
   flush(): void
   /** Stops accepting, sends all pending replies, and disconnects remaining clients after `graceMs`. With 0 nothing is sent. */
   close(graceMs?: number): Promise<void>

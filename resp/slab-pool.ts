@@ -39,10 +39,10 @@ export class SlabPool {
   }
 
   /** Returns a slab or a larger buffer to its pool; slabs beyond the limit are left to the garbage collector. */
-  give(slab: Buffer): void {
-    if (this.#smaller !== null && slab.length < this.bytes) this.#smaller.give(slab)
+  release(slab: Buffer): void {
+    if (this.#smaller !== null && slab.length < this.bytes) this.#smaller.release(slab)
     else if (slab.length !== this.bytes) releaseLarge(slab)
-    else this.#free.give(slab)
+    else this.#free.release(slab)
   }
 }
 

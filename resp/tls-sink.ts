@@ -66,7 +66,7 @@ export class TlsSink implements ClientSink {
   write(buffer: Buffer, length: number): number {
     if (this.socket.destroyed) return this.queuedBytes
     const bytes = buffer.subarray(0, length)
-    // Short output counts as sent. Otherwise each reply would cost its connection a new slab.
+    // Short output counts as sent. Otherwise each reply would cost its connection a new output buffer.
     if (this.queuedBytes === 0 && this.socket.writableLength + bytes.length <= slabBytes) {
       this.socket.write(this.#io.encryptsSynchronously(this.socket) ? bytes : Buffer.from(bytes))
       return 0

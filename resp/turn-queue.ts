@@ -1,15 +1,19 @@
 /**
- * Schedules connections round-robin when they exhaust their turn, and flushes output at the end of each event loop
- * iteration.
+ * Schedules connections round-robin when they exhaust their turn (a bounded batch of requests), and flushes output at
+ * the end of each event loop iteration.
  *
  * One waiting connection runs between network polls, so a pipeline of a million commands delays other clients by at
- * most one turn. A connection awaiting replies from other nodes is briefly corked, so that a pipeline's replies go out
- * in one write. Timers are injected: `wake` schedules `onWake`, and `wakeSoon` schedules `onCorkTimeout`.
+ * most one turn. A connection awaiting replies from other nodes is briefly corked (its output is held back), so that a
+ * pipeline's replies go out in one write. Timers are injected: `wake` schedules `onWake`, and `wakeSoon` schedules
+ * `onCorkTimeout`.
  */
 
 import type { Schedulable, TurnScheduler } from './connection.ts'
 
-/** Every dirty connection holds a slab, so a message to thousands of clients is flushed in batches. */
+/**
+ * Every connection with unflushed output holds a pooled buffer, so a message to thousands of clients is flushed in
+ * batches.
+ */
 const dirtyMax = 256
 
 export class TurnQueue<Conn extends Schedulable> implements TurnScheduler {

@@ -9,7 +9,7 @@
  * While the invariant holds, this costs one comparison and does not allocate.
  *
  * Never assert on input from a client or peer, including terms. Validate and refuse it instead: every replica receives
- * the same request or effect, so an assertion would stop all of them.
+ * the same request or replicated change, so an assertion would stop all of them.
  */
 
 /** Diagnostic values for a failure. They are logged, so never include client keys or values. */

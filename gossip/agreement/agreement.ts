@@ -1,10 +1,12 @@
 /**
  * Implements the local node's side of the membership agreement protocol.
  *
- * Every input (a peer's envelope, a restarted node, an unreachable member, a command) is a state transition computed by
- * pure functions. Events are derived by diffing the two states. Once a second the node updates its row of the
- * reachability table, runs the leader actions if it is the leader, and gossips its version to a peer. Liveness and
- * split-brain decisions are supplied by generation.ts.
+ * Every input (a peer's state update, or "envelope", a restarted node, an unreachable member, a command) is a state
+ * transition computed by pure functions. Events are derived by diffing the two states. Once a second the node updates
+ * its row of the reachability table, runs the leader actions if it is the leader, and gossips its version to a peer.
+ * Liveness and split-brain decisions are supplied by generation.ts.
+ *
+ * `birth` is a node's generation number, which increases each time it restarts or rejoins.
  */
 import { memberDc } from '../datacenter.ts'
 import { compareAddresses, type MemberRecord } from '../member.ts'
@@ -81,7 +83,7 @@ export class Agreement {
   readonly #candidates: Candidates
   readonly #outbox: Outbox
   readonly #disseminator: Disseminator
-  #end: 'none' | 'downed' | 'removed' = 'none'
+  #endReason: 'none' | 'downed' | 'removed' = 'none'
   #ticks = 0
   #unconvergedSinceMs: number | undefined
   #wasConverged = false
@@ -126,7 +128,7 @@ export class Agreement {
     this.#disseminator = new Disseminator(this.#config, { id: self.id, dc: this.#dc }, ports, {
       ...sharedHooks,
       isSeenByAll: () => this.isConverged && this.#leaveTracker.isSeen,
-      drawPeer: () => hooks.pickPeer(),
+      pickPeer: () => hooks.pickPeer(),
     })
   }
 
@@ -181,7 +183,7 @@ export class Agreement {
     removals = this.state.removals,
     oldestIds: readonly string[] = [],
   ): boolean {
-    if (this.state.members.size > 0 || this.#end !== 'none') return false
+    if (this.state.members.size > 0 || this.#endReason !== 'none') return false
     const config = { ...this.#config, dc: this.#dc }
     const { byId } = this.#candidates
     const first = initialState(
@@ -191,7 +193,9 @@ export class Agreement {
       config,
       removalTimeMs(this.#ports),
     )
-    this.#change(oldestIds.length === 0 ? first : { ...first, state: withAges(first.state, oldestIds) })
+    this.#change(
+      oldestIds.length === 0 ? first : { ...first, state: withOldestFirst(first.state, oldestIds) },
+    )
     this.#announce()
     return true
   }
@@ -201,7 +205,7 @@ export class Agreement {
    * can be proven, and is otherwise an operator's last resort. Returns false if this node is already a member.
    */
   takeOver(): boolean {
-    if (this.isMember || this.state.members.size === 0 || this.#end !== 'none') return false
+    if (this.isMember || this.state.members.size === 0 || this.#endReason !== 'none') return false
     this.#addSelf()
     return true
   }
@@ -212,7 +216,7 @@ export class Agreement {
    */
   resume(state: MeshState): boolean {
     const containsSelf = state.members.get(this.#self.id)?.birth === this.#self.birth
-    if (!containsSelf || this.state.members.size > 0 || this.#end !== 'none') return false
+    if (!containsSelf || this.state.members.size > 0 || this.#endReason !== 'none') return false
     this.#history.advance(state, { members: [], removals: [], observers: [] })
     this.#history.seen = SeenSet.of(this.state.members, state.seen).with(this.#self.id)
     return true
@@ -254,7 +258,8 @@ export class Agreement {
    * false if the node is unknown.
    */
   forget(id: string): boolean {
-    const merged = this.#end === 'none' ? forgetNode(this.state, id, removalTimeMs(this.#ports)) : undefined
+    const merged =
+      this.#endReason === 'none' ? forgetNode(this.state, id, removalTimeMs(this.#ports)) : undefined
     this.#changeIfAny(merged)
     return merged !== undefined
   }
@@ -297,8 +302,8 @@ export class Agreement {
   onTick(isSettled = false): void {
     this.#ticks++
     const { state } = this
-    const isFull = this.#ticks % SETTLED_TICKS === 0
-    if (isSettled && !isFull && state === this.#idleState && this.#candidates.byId.size === 0) return
+    const isFullTick = this.#ticks % SETTLED_TICKS === 0
+    if (isSettled && !isFullTick && state === this.#idleState && this.#candidates.byId.size === 0) return
     if (this.#ticks % PURGE_TICKS === 0) this.#purgeRemovals()
     if (!this.isMember && isAbandoned(this.state, this.#self, this.#candidates.byId)) {
       if (hasLowestAddress(this.#self, this.#candidates.byId)) this.takeOver()
@@ -309,7 +314,7 @@ export class Agreement {
       this.#lead()
     }
     this.#announce()
-    if (!isSettled || isFull) this.#disseminator.onTick()
+    if (!isSettled || isFullTick) this.#disseminator.onTick()
     this.#idleState = isSettled && this.state === state ? state : undefined
   }
 
@@ -410,18 +415,18 @@ export class Agreement {
   #checkSelfStatus(): void {
     const isLast = this.status === 'exiting' && !this.#defersRemoval && this.#leaveTracker.areAllExiting()
     if (isLast || hasGenerationEnded(this.state, this.#self)) {
-      if (this.#end !== 'removed') this.#outbox.put({ type: 'self_removed' })
-      this.#end = 'removed'
-    } else if (this.#end === 'none' && this.status === 'down') {
+      if (this.#endReason !== 'removed') this.#outbox.put({ type: 'self_removed' })
+      this.#endReason = 'removed'
+    } else if (this.#endReason === 'none' && this.status === 'down') {
       this.#outbox.put({ type: 'self_downed' })
-      this.#end = 'downed'
+      this.#endReason = 'downed'
     }
     this.#outbox.flush()
   }
 
   /** A downed or removed node makes no changes. It only relays the state it holds. */
   #mayChange(): boolean {
-    return this.#end === 'none' && this.isMember
+    return this.#endReason === 'none' && this.isMember
   }
 
   // Periodic work
@@ -536,13 +541,13 @@ function initialState(
   return { state, touched: { members: [...state.members.keys()], removals: [], observers: [] } }
 }
 
-function withAges(state: MeshState, oldestIds: readonly string[]): MeshState {
-  const aged = [...state.members.values()].filter(({ upNumber }) => upNumber > 0)
+function withOldestFirst(state: MeshState, oldestIds: readonly string[]): MeshState {
+  const numbered = [...state.members.values()].filter(({ upNumber }) => upNumber > 0)
   const upNumberOf = ({ id, upNumber }: StateMember): number =>
     oldestIds.indexOf(id) + 1 || oldestIds.length + upNumber
   return withMembers(
     state,
-    aged.map((member) => ({ ...member, upNumber: upNumberOf(member) })),
+    numbered.map((member) => ({ ...member, upNumber: upNumberOf(member) })),
     [],
   ).state
 }

@@ -1,6 +1,8 @@
 /**
  * Tracks live nodes that are not yet members. Only the latest generation of each id is kept, and it is dropped once it
- * is admitted or has a removal record.
+ * is admitted or recorded as removed.
+ *
+ * `birth` is a node's generation number, which increases each time it restarts or rejoins.
  */
 import type { MemberRecord } from '../member.ts'
 import type { AgreementCounters } from './counters.ts'
@@ -33,7 +35,7 @@ export class Candidates {
     this.byId.set(record.id, record)
   }
 
-  /** Drops the candidates in `touched` that have been admitted or removed. */
+  /** Drops the candidates among the changed ids (`touched`) that have been admitted or removed. */
   prune(touched: Touched, state: MeshState): void {
     if (this.byId.size === 0) return
     for (const id of touched.members) this.#pruneOne(id, state)

@@ -21,7 +21,10 @@ export interface AgreementConfig {
   /** Interval and fan-out of the fast gossip rounds that run until all members have seen a new version. */
   readonly spreadIntervalMs: number
   readonly spreadFanOut: number
-  /** Time without convergence after which joining members become weakly up. Infinity disables this. */
+  /**
+   * Time without convergence after which joining members become "weakly up" (usable, but without a vote). Infinity
+   * disables this.
+   */
   readonly weaklyUpAfterMs: number
   /** Minimum number of members before any is promoted to `up` (Pekko's min-nr-of-members). */
   readonly membersCountMin: number

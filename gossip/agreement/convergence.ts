@@ -3,6 +3,8 @@
  *
  * A leader may act only on a converged state, because no member can contradict it anymore. An unreachable member blocks
  * convergence until it is down or exiting. Each data center converges independently.
+ *
+ * Pekko (the Apache fork of Akka) and atomr are the actor frameworks whose cluster rules this library follows.
  */
 import { memberDc } from '../datacenter.ts'
 import type { RuleSet } from './lifecycle.ts'

@@ -3,9 +3,9 @@
  */
 
 export interface AgreementCounters {
-  /** Sent envelopes that contained a complete state. */
+  /** Sent state updates that contained a complete state. */
   fullStatesSent: number
-  /** Envelopes whose base version is unknown here. The next status message restarts the exchange. */
+  /** Received deltas whose base version is unknown here. The next status message restarts the exchange. */
   deltasWithoutBase: number
   /** Malformed messages. */
   messagesRefused: number
@@ -15,9 +15,12 @@ export interface AgreementCounters {
   changesMerged: number
   /** States or joining nodes refused because of a size limit. */
   refusedFull: number
-  /** Candidates dropped because of `candidatesCountMax`. */
+  /** Nodes awaiting admission that were dropped because of `candidatesCountMax`. */
   candidatesDropped: number
-  /** Live nodes whose generation has a removal record. They must rejoin with a new generation. */
+  /**
+   * Live nodes whose generation (process lifetime) was already removed from the mesh. They must rejoin with a new
+   * generation.
+   */
   candidatesRemoved: number
   removalsExpired: number
 }

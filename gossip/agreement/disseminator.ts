@@ -4,6 +4,8 @@
  * One random peer per tick is enough to find every difference eventually. But the leader can act only on a version that
  * all members have seen, so a new version triggers fast rounds to several peers until it converges. The number of
  * rounds is capped so that unreachable members do not cause endless traffic.
+ *
+ * Pekko (the Apache fork of Akka) and atomr are the actor frameworks whose cluster rules this library follows.
  */
 
 import { memberDc } from '../datacenter.ts'
@@ -17,11 +19,14 @@ export interface DisseminatorHooks {
   /** All members that must see the version have seen it, as far as this node knows. */
   readonly isSeenByAll: () => boolean
   readonly isReachable: (id: string) => boolean
-  readonly drawPeer: () => Peer | undefined
+  readonly pickPeer: () => Peer | undefined
   readonly sendStatus: (to: string) => void
 }
 
-/** Rounds beyond the log2(n) needed to reach all members, to allow for message loss and for seen sets to propagate back. */
+/**
+ * Rounds beyond the log2(n) needed to reach all members, to allow for message loss and for acknowledgments to propagate
+ * back.
+ */
 const EXTRA_ROUNDS = 5
 /** Send a new version almost immediately, because nodes disagree on slot ownership until they all have it. */
 const FIRST_ROUND_MS = 10
@@ -85,8 +90,8 @@ export class Disseminator {
   }
 
   #sendToOne(): void {
-    const { state, drawPeer, isReachable, sendStatus } = this.#hooks
-    const peer = chooseTarget(state(), this.#ports, drawPeer, isReachable, this.#settings)
+    const { state, pickPeer, isReachable, sendStatus } = this.#hooks
+    const peer = chooseTarget(state(), this.#ports, pickPeer, isReachable, this.#settings)
     if (peer !== undefined) sendStatus(peer.address)
   }
 }
@@ -127,7 +132,7 @@ export function pickGossipTarget(peers: readonly string[], self: string, cursor:
 export function chooseTarget(
   state: MeshState,
   rng: RandomSource,
-  drawPeer: () => Peer | undefined,
+  pickPeer: () => Peer | undefined,
   isReachable: (id: string) => boolean,
   settings: TargetSettings,
 ): Peer | undefined {
@@ -137,7 +142,7 @@ export function chooseTarget(
   let fallback: Peer | undefined
   let isFallbackInTargetDc = false
   for (let draw = 0; draw < DRAWS_MAX; draw++) {
-    const peer = drawPeer()
+    const peer = pickPeer()
     if (peer === undefined) break
     const member = state.members.get(peer.id)
     const isInTargetDc =

@@ -1,5 +1,6 @@
 /**
- * Implements the protocol that synchronizes the membership state between two nodes.
+ * Implements the protocol that synchronizes the membership state between two nodes. A status carries digests of the
+ * state and of its seen set (the members known to have this version). An envelope carries a full state or a delta.
  *
  *   status  --->   same digests: no reply (the common case)
  *           --->   neither node has a state: echo the status, so that both know
@@ -14,6 +15,8 @@
  *
  * Replies use the transport of the request, so a node reachable only by stream gets its replies by stream. The full
  * state is requested by stream, because a stream verifies the sender's address and a datagram does not.
+ *
+ * Pekko (the Apache fork of Akka) and atomr are the actor frameworks whose cluster rules this library follows.
  */
 import { type Message, type Messenger, type Route, type Sender, sendVia } from '../messages.ts'
 import type { AgreementCounters } from './counters.ts'
@@ -256,7 +259,10 @@ function isWellFormed(message: Message): boolean {
   return spec.fields.every((check, at) => check(message[at + 1]))
 }
 
-/** Builds a partial state from the changed entries, all members referenced by changed rows, and the newer clock entries. */
+/**
+ * Builds a partial state from the changed entries, all members referenced by changed reachability rows, and the newer
+ * clock entries.
+ */
 function partialState(state: MeshState, { touched, known }: Delta): Omit<MeshState, 'seen'> {
   const ids = new Set(touched.members)
   const reachability: Records[number][] = []

@@ -2,9 +2,12 @@
  * Computes the status transitions that the leader applies to the members of its data center.
  *
  * Each member advances one status at a time, and only on a converged state. Joining members are promoted and given an
- * up number, leaving members are moved to `exiting` and then replaced by a removal record, and duplicate up numbers are
- * reassigned. Admitting a node needs no convergence, because a new id cannot conflict with anything. A returning node
- * waits until its previous generation, or the previous member at its address, has been removed.
+ * up number (their rank by age), leaving members are moved to `exiting` and then replaced by a removal record
+ * (tombstone), and duplicate up numbers are reassigned. Admitting a node needs no convergence, because a new id cannot
+ * conflict with anything. A returning node waits until its previous generation, or the previous member at its address,
+ * has been removed.
+ *
+ * `birth` is a node's generation number, which increases each time it restarts or rejoins.
  */
 import { memberDc } from '../datacenter.ts'
 import type { MemberRecord } from '../member.ts'
@@ -87,15 +90,15 @@ function assignUpNumbers(
   let highest = 0
   for (const member of state.members.values()) highest = Math.max(highest, member.upNumber)
   // Skip members removed in this step: re-adding one alongside its removal record would make states diverge.
-  const isAged = (member: StateMember) => member.upNumber > 0 && !drop.includes(member.id)
-  const aged = membersOfDc(state.members, settings.dc).filter(isAged)
-  aged.sort(compareAges)
-  for (let at = 1; at < aged.length; at++) {
-    const member = aged[at]!
-    if (member.upNumber !== aged[at - 1]!.upNumber) continue
+  const hasUpNumber = (member: StateMember) => member.upNumber > 0 && !drop.includes(member.id)
+  const numbered = membersOfDc(state.members, settings.dc).filter(hasUpNumber)
+  numbered.sort(compareAges)
+  for (let at = 1; at < numbered.length; at++) {
+    const member = numbered[at]!
+    if (member.upNumber !== numbered[at - 1]!.upNumber) continue
     put.set(member.id, { ...(put.get(member.id) ?? member), upNumber: ++highest })
   }
-  if (aged.length + promoted.length < settings.membersCountMin) return
+  if (numbered.length + promoted.length < settings.membersCountMin) return
   promoted.sort(compareAges)
   for (const member of promoted) {
     const upNumber = member.upNumber > 0 ? member.upNumber : ++highest

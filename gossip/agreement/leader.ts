@@ -3,6 +3,8 @@
  *
  * All nodes with the same state pick the same leader: the reachable member with the lowest address. A leader acts only
  * on versions that all members have seen, so two leaders never act on the same version.
+ *
+ * Pekko (the Apache fork of Akka) and atomr are the actor frameworks whose cluster rules this library follows.
  */
 import { unreachableInDc } from './convergence.ts'
 import type { RuleSet } from './lifecycle.ts'

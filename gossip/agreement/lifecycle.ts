@@ -5,8 +5,11 @@
  *      |            |          |        |           |            ^
  *      +------------+----------+--------+-----------+--> down ---+
  *
- * Within a generation the status only advances, so the higher rank is always newer and wins a merge. leader-actions.ts
- * decides when transitions happen.
+ * A weakly up member is usable, but has no vote until all members have seen it join. Within a generation (one process
+ * lifetime) the status only advances, so the higher rank is always newer and wins a merge. leader-actions.ts decides
+ * when transitions happen.
+ *
+ * Pekko (the Apache fork of Akka) and atomr are the actor frameworks whose cluster rules this library follows.
  */
 import type { MemberStatus, MeshState, StateMember } from './mesh-state.ts'
 

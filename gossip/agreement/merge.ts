@@ -4,6 +4,8 @@
  * Statuses, generations, reachability rows and removal records all grow monotonically. The merge is their least upper
  * bound, so it is commutative, associative and idempotent, and a stale peer cannot undo anything. A partial state
  * merges like a full one, provided it contains the members it references.
+ *
+ * `birth` is a node's generation number, which increases each time it restarts or rejoins.
  */
 
 import type { GenerationId } from '../member.ts'
@@ -47,7 +49,10 @@ export interface Merged {
   readonly touched: Touched
 }
 
-/** Merges a state, or a part of one, into the local one. The caller updates the seen set. */
+/**
+ * Merges a state, or a part of one, into the local one. The caller updates the set of members that have seen this
+ * version.
+ */
 export function mergeContent(local: MeshState, remote: MeshState, pool?: MembersPool): Merged {
   const touched: Touched = { members: [], removals: [], observers: [] }
   const removals = mergeRemovals(local.removals, remote.removals, touched.removals)
@@ -170,8 +175,8 @@ export function isRemoved(generation: GenerationId, removals: Removals): boolean
 }
 
 /**
- * The later generation wins outright. Within a generation, the status rank and the up number each take the maximum, so
- * a stale message cannot undo the leader's reassignment of a duplicate up number.
+ * The later generation wins outright. Within a generation, the status rank and the up number (rank by age) each take
+ * the maximum, so a stale message cannot undo the leader's reassignment of a duplicate up number.
  */
 export function mergeMember(a: StateMember, b: StateMember): StateMember {
   if (a.birth !== b.birth) return a.birth > b.birth ? a : b

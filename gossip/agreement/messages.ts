@@ -3,6 +3,8 @@
  *
  * A status message carries two digests and is sent periodically. All other messages follow from it, and only if the
  * digests differ. Only list lengths are validated here. List contents are validated during decoding.
+ *
+ * `birth` is a node's generation number, which increases each time it restarts or rejoins.
  */
 import {
   type FieldCheck,
@@ -22,7 +24,7 @@ export const MERGE = 22
 export const ENVELOPE = 23
 export const SEEN = 24
 
-/** Applies separately to the members, removal records and observers in an envelope. */
+/** Applies separately to the members, removal records and observers in an envelope (a full state or a delta). */
 export const ENVELOPE_COUNT_MAX = 16_384
 
 export const SETTINGS_COUNT_MAX = 32
@@ -48,7 +50,7 @@ export type WireSetting = readonly [name: string, version: number, value: string
 /** The unreachable subjects: `id, isTerminated` for each. */
 export type WireRow = readonly [observerId: string, version: number, subjects: readonly (string | boolean)[]]
 
-/** Advertises the digests of the sender's state and seen set. */
+/** Advertises the digests of the sender's state and seen set (the members known to have this version). */
 export type StatusMessage = readonly [
   kind: typeof STATUS,
   digest: number,

@@ -32,7 +32,7 @@ function viewsOf(members: Members): CachedViews {
   return views
 }
 
-/** Sorted lexicographically. An id's index is its bit position in a seen set. */
+/** Sorted lexicographically. An id's index is its bit position in a SeenSet. */
 export function sortedIds(members: Members): readonly string[] {
   const views = viewsOf(members)
   views.ids ??= [...members.keys()].sort()
@@ -97,7 +97,7 @@ export function ringOf(members: Members, dc: string): readonly string[] {
   return ring
 }
 
-/** The members of a data center that have an up number, oldest first. */
+/** The members of a data center that have ever been `up`, oldest first. */
 export function dcMembersByAge(members: Members, dc: string): readonly StateMember[] {
   const views = viewsOf(members)
   views.agedByDc ??= new Map()

@@ -1,9 +1,11 @@
 /**
  * Encodes and decodes full or partial membership states as positional arrays.
  *
- * Decoding returns undefined for any invalid content, such as a duplicate id, a row about an unknown member or an
- * out-of-range number, so every decoded state is safe to merge. A partial state includes every member its rows
- * reference, so it can be merged on its own.
+ * Decoding returns undefined for any invalid content, such as a duplicate id, a reachability row about an unknown
+ * member or an out-of-range number, so every decoded state is safe to merge. A partial state includes every member its
+ * rows reference, so it can be merged on its own.
+ *
+ * `birth` is a node's generation number, which increases each time it restarts or rejoins.
  */
 import { isAddress, isCount, isFlag, isId, isRoles, isU32 } from '../messages.ts'
 import { STATUSES, statusRank } from './lifecycle.ts'
@@ -37,7 +39,7 @@ const RANK_REMOVED = statusRank('removed')
 export interface Envelope {
   readonly base: number
   readonly digest: number
-  /** Its seen set is empty: the bits only make sense together with the members of the merged state. */
+  /** `state.seen` (the members that have this version) is empty, because `seenBits` indexes the merged member list. */
   readonly state: MeshState
   readonly seenBits: Uint8Array
 }

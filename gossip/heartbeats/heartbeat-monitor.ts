@@ -4,6 +4,8 @@
  * Every node sends heartbeats on its own channel and records each peer's last heartbeat using the local clock, never
  * the sender's. After each send, a scan demotes silent peers one stage at a time, so the events arrive in order even
  * after a long pause. A heartbeat makes a peer alive again. No probes or agreement are needed.
+ *
+ * `birth` is a node's generation number, which increases each time it restarts or rejoins.
  */
 import { type HasRoles, heartbeatIntervalFor, isSameDc } from '../datacenter.ts'
 import { EventBus, type MembershipEvent, type MembershipEventType, type Subscription } from '../events.ts'
@@ -14,9 +16,9 @@ import { nextRoundMs } from '../rounds.ts'
 import {
   beatsInRound,
   type MonitorConfig,
+  nextStage,
   type Stage,
   stageOf,
-  stepDown,
   validateMonitorConfig,
 } from './heartbeat-stages.ts'
 
@@ -241,7 +243,7 @@ export class HeartbeatMonitor {
       // A callback may revive or remove the peer, so check again at each step; there are only three stages below alive.
       for (let step = 0; step < 3; step++) {
         const ageMs = Math.max(0, nowMs - entry.lastSeenMs) / tolerance
-        const next = stepDown(entry.stage, stageOf(ageMs, this.current))
+        const next = nextStage(entry.stage, stageOf(ageMs, this.current))
         if (next === undefined || this.entries.get(entry.id) !== entry) break
         this.demote(entry, next)
       }
@@ -254,7 +256,7 @@ export class HeartbeatMonitor {
     const count = this.current.sampleCount
     const round = count === 0 ? this.rounds.all : this.rounds.next(count)
     const due = round.filter((entry) => this.isDue(entry, nowMs))
-    for (const entry of due) entry.beatMs = nowMs
+    for (const entry of due) entry.lastSentMs = nowMs
     this.counters.heartbeatsSent++
     this.counters.peerHeartbeatsSent += due.length
     this.ports.beat(this.channel, due)
@@ -264,7 +266,7 @@ export class HeartbeatMonitor {
 
   private isDue(entry: Entry, nowMs: number): boolean {
     const { heartbeatMs } = this.current
-    return nowMs - entry.beatMs > this.intervalFor(entry) - heartbeatMs / 2
+    return nowMs - entry.lastSentMs > this.intervalFor(entry) - heartbeatMs / 2
   }
 
   private memberOf(id: string): HasRoles {
@@ -346,7 +348,7 @@ class Entry implements MonitorPeer, Indexed {
   stage: Stage = 'alive'
   at = 0
   /** When this node last sent a heartbeat to the peer. */
-  beatMs = Number.NEGATIVE_INFINITY
+  lastSentMs = Number.NEGATIVE_INFINITY
   /** Heartbeats missed since the last one that arrived. */
   missedCount = 0
 

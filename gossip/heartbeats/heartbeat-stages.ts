@@ -81,7 +81,7 @@ export function stageOf(
 }
 
 /** Returns the stage after `from`, or undefined if `to` is not more severe than `from`. */
-export function stepDown(from: Stage, to: Stage): Stage | undefined {
+export function nextStage(from: Stage, to: Stage): Stage | undefined {
   const at = STAGES.indexOf(from)
   return STAGES.indexOf(to) > at ? STAGES[at + 1] : undefined
 }

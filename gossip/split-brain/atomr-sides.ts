@@ -4,6 +4,8 @@
  * atomr has no notion of data centers, roles or uncertain members, and a node counts itself as unreachable if others
  * report it so. This is separate from the Pekko logic so that each follows its own specification (atomr-cluster,
  * sbr_runtime).
+ *
+ * Pekko (the Apache fork of Akka) and atomr are the actor frameworks whose cluster rules this library follows.
  */
 import type { StateMember } from '../agreement/mesh-state.ts'
 import type { PartitionView } from './view.ts'

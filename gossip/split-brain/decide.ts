@@ -1,9 +1,11 @@
 /**
  * Computes a split-brain decision from a partition view: which members to down, and why.
  *
- * The strategy returns an outcome, which this file resolves to member ids. Indirectly connected members are downed
- * first, and the strategy is then run again on the remainder. If that still contains indirectly connected members, all
- * members are downed. resolver.ts handles deadlines, leadership and the lease.
+ * The strategy returns an outcome, which this file resolves to member ids. Indirectly connected members (reachable from
+ * only part of the mesh) are downed first, and the strategy is then run again on the remainder. If that still contains
+ * indirectly connected members, all members are downed. resolver.ts handles deadlines, leadership and the lease.
+ *
+ * Pekko (the Apache fork of Akka) and atomr are the actor frameworks whose cluster rules this library follows.
  */
 import type { MemberStatus } from '../agreement/mesh-state.ts'
 import { memberDc } from '../datacenter.ts'

@@ -3,6 +3,8 @@
  *
  * An outcome identifies a group of members, and only decide.ts resolves groups to ids, so a strategy cannot down
  * arbitrary members. Groups are relative to the deciding node: `down-reachable` means that its own side goes down.
+ *
+ * Pekko (the Apache fork of Akka) and atomr are the actor frameworks whose cluster rules this library follows.
  */
 
 export type DowningAction =
@@ -12,7 +14,7 @@ export type DowningAction =
   | 'down-all'
   /** Used by atomr, where each node on the losing side downs itself. */
   | 'down-self'
-  /** Downs the indirectly connected members, then applies the strategy to the remainder. */
+  /** Downs the members that only part of the mesh can reach, then applies the strategy to the remainder. */
   | 'down-indirectly-connected'
   /** Used if the lease for `down-indirectly-connected` is denied. */
   | 'down-reachable-and-indirectly-connected'

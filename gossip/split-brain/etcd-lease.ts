@@ -2,9 +2,9 @@
  * Implements the split-brain lease on etcd, using its JSON gateway (etcd 3.4 and later).
  *
  * The lease is a key attached to an etcd lease, created by a transaction only if it does not exist. The key's create
- * revision serves as the epoch, because etcd revisions are monotonic. Every request has a deadline. A failed, late or
- * malformed response counts as "not held", and a grant with an unknown outcome is revoked. Lease operations never
- * throw.
+ * revision serves as the epoch (fencing token), because etcd revisions are monotonic. Every request has a deadline. A
+ * failed, late or malformed response counts as "not held", and a grant with an unknown outcome is revoked. Lease
+ * operations never throw.
  */
 import type { LeasePort, LeaseResult } from './lease.ts'
 

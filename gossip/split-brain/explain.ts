@@ -3,6 +3,8 @@
  *
  * It calls the same functions as the resolver, so the text always matches the real decision. It has no side effects and
  * works on any node with any settings.
+ *
+ * Pekko (the Apache fork of Akka) and atomr are the actor frameworks whose cluster rules this library follows.
  */
 import { memberDc } from '../datacenter.ts'
 import { atomrSidesOf } from './atomr-sides.ts'

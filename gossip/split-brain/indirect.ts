@@ -1,10 +1,11 @@
 /**
  * Detects indirectly connected members, which some members cannot reach but others can.
  *
- * In a clean partition or a crash, the observers are on one side and the unreachable members on the other. A member is
- * indirectly connected if it is both an observer and a subject, or if it is reported unreachable but has seen the
- * current version. Such members make counting two sides unreliable, so they are downed first and the decision for the
- * others ignores their records. See Pekko's DowningStrategy.indirectlyConnected.
+ * Each record says that one member (the observer) cannot reach another (the subject). In a clean partition or a crash,
+ * the observers are on one side and the unreachable members on the other. A member is indirectly connected if it is
+ * both an observer and a subject, or if it is reported unreachable but has seen the current version. Such members make
+ * counting two sides unreliable, so they are downed first and the decision for the others ignores their records. See
+ * Pekko's DowningStrategy.indirectlyConnected.
  */
 import { isDownable, type Partition } from './partition.ts'
 

@@ -1,9 +1,10 @@
 /**
  * Prevents stale records from unreachable observers from keeping a minority alive.
  *
- * A reachability row remains until its observer updates it, and updates from a partitioned observer never arrive. If a
- * second partition occurs before the rows from the first are cleared, the minority sees the majority's members as
- * indirectly connected. It would down them all and survive, while the majority correctly survives too.
+ * A reachability row lists the members that one node, its observer, cannot reach. It remains until its observer updates
+ * it, and updates from a partitioned observer never arrive. If a second partition occurs before the rows from the first
+ * are cleared, the minority sees the majority's members as indirectly connected (reachable from only part of the mesh).
+ * It would down them all and survive, while the majority correctly survives too.
  *
  * So if this side would survive by downing indirectly connected members, decide again without the rows of lost
  * observers: those that a reachable member cannot reach and that have not seen this version. If that decision downs

@@ -71,7 +71,7 @@ export function isCounted(member: StateMember, role: string | undefined, assumpt
 
 export interface Tally {
   /** Counted reachable members. */
-  readonly here: number
+  readonly thisSide: number
   /** Counted unreachable members. */
   readonly otherSide: number
 }
@@ -79,29 +79,29 @@ export interface Tally {
 /** Each side can be counted under its own assumption. */
 export function tally(
   partition: Partition,
-  assumedHere: Assumption,
-  assumedOtherSide: Assumption = assumedHere,
+  assumedThisSide: Assumption,
+  assumedOtherSide: Assumption = assumedThisSide,
 ): Tally {
-  let here = 0
-  let there = 0
+  let thisSide = 0
+  let otherSide = 0
   for (const member of partition.members) {
     if (partition.unreachable.has(member.id)) {
-      if (isCounted(member, partition.role, assumedOtherSide)) there++
-    } else if (isCounted(member, partition.role, assumedHere)) here++
+      if (isCounted(member, partition.role, assumedOtherSide)) otherSide++
+    } else if (isCounted(member, partition.role, assumedThisSide)) thisSide++
   }
-  return { here, otherSide: there }
+  return { thisSide, otherSide: otherSide }
 }
 
 /** The first counted member in the given order. */
 export function firstMember(
   partition: Partition,
   compare: (a: StateMember, b: StateMember) => number,
-  assumedHere: Assumption,
-  assumedOtherSide: Assumption = assumedHere,
+  assumedThisSide: Assumption,
+  assumedOtherSide: Assumption = assumedThisSide,
 ): StateMember | undefined {
   let first: StateMember | undefined
   for (const member of partition.members) {
-    const assumption = partition.unreachable.has(member.id) ? assumedOtherSide : assumedHere
+    const assumption = partition.unreachable.has(member.id) ? assumedOtherSide : assumedThisSide
     if (!isCounted(member, partition.role, assumption)) continue
     if (first === undefined || compare(member, first) < 0) first = member
   }

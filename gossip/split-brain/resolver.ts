@@ -10,6 +10,9 @@
  * A decision waiting for the lease applies only to the members it was computed for. Under Pekko's rules, a decision
  * that depends on lagging members (which seem reachable but have not seen the current version) waits until they reply
  * or are reported unreachable. The resolver only returns ids. The caller downs them.
+ *
+ * `birth` is a node's generation number, which increases each time it restarts or rejoins. Pekko (the Apache fork of
+ * Akka) and atomr are the actor frameworks whose cluster rules this library follows.
  */
 import { assertionFailed } from '../assertion.ts'
 import { decide, decideDownAll } from './decide.ts'
@@ -63,7 +66,7 @@ export class SplitBrainResolver {
 
   private settings: SplitBrainSettings
   private readonly ports: ResolverPorts
-  private readonly watch: StabilityTracker
+  private readonly stability: StabilityTracker
   private readonly lease: LeaseHolder | undefined
   private leaseWait: LeaseWait | undefined
   private hasLostQuorum: boolean
@@ -86,7 +89,7 @@ export class SplitBrainResolver {
     }
     this.settings = settings
     this.ports = ports
-    this.watch = new StabilityTracker()
+    this.stability = new StabilityTracker()
     this.lease = ports.lease && new LeaseHolder(ports.lease, this.counters)
     this.leaseWait = undefined
     this.hasLostQuorum = false
@@ -97,7 +100,7 @@ export class SplitBrainResolver {
   configure(settings: SplitBrainSettings): void {
     this.checkLease(settings)
     this.settings = settings
-    this.watch.onSettings()
+    this.stability.onSettings()
     this.dropLeaseWait()
   }
 
@@ -106,8 +109,8 @@ export class SplitBrainResolver {
    * undefined if this node has nothing to do.
    */
   onTick(view: PartitionView, nowMs: number, shouldAct: boolean): Decision | undefined {
-    if (this.watch.onView(view, nowMs, this.settings)) this.counters.deadlineRestarts++
-    this.lease?.onTick(nowMs, (id, birth) => this.watch.isMember(id, birth))
+    if (this.stability.onView(view, nowMs, this.settings)) this.counters.deadlineRestarts++
+    this.lease?.onTick(nowMs, (id, birth) => this.stability.isMember(id, birth))
     const self = view.members.find((member) => member.id === view.selfId)
     if (self === undefined || self.status === 'down') {
       this.dropLeaseWait()
@@ -123,11 +126,11 @@ export class SplitBrainResolver {
 
   /** True if all members are reachable or the partition has been unchanged for long enough. */
   isStable(nowMs: number): boolean {
-    return !this.watch.isPartitioned || this.watch.isDue(nowMs, this.settings)
+    return !this.stability.isPartitioned || this.stability.isDue(nowMs, this.settings)
   }
 
   deadlines(): Deadlines {
-    return this.watch.deadlines(this.settings)
+    return this.stability.deadlines(this.settings)
   }
 
   private tickPekko(
@@ -137,15 +140,15 @@ export class SplitBrainResolver {
     shouldAct: boolean,
   ): Decision | undefined {
     if (this.leaseWait !== undefined) return this.advanceLeaseWait(view, self, nowMs, shouldAct)
-    const { settings, watch } = this
-    if (settings.strategy !== 'none' && watch.isUnstableTooLong(nowMs, settings)) {
+    const { settings, stability } = this
+    if (settings.strategy !== 'none' && stability.isUnstableTooLong(nowMs, settings)) {
       this.counters.unstableDecisions++
-      const reason = `the partition was still unstable after ${watch.reachabilityChanges} reachability changes`
+      const reason = `the partition was still unstable after ${stability.reachabilityChanges} reachability changes`
       return this.finalize(view, decideDownAll(view, settings, reason), nowMs)
     }
-    if (!shouldAct || !watch.isDue(nowMs, settings)) return undefined
+    if (!shouldAct || !stability.isDue(nowMs, settings)) return undefined
     const decision = decideConservatively(view, settings)
-    const { decidesAtMs } = watch.deadlines(settings)
+    const { decidesAtMs } = stability.deadlines(settings)
     if (
       nowMs < decidesAtMs! + LAGGING_WAIT_MS_MAX &&
       dependsOnLaggingMembers(view, self, settings, decision)
@@ -163,7 +166,7 @@ export class SplitBrainResolver {
     shouldAct: boolean,
   ): Decision | undefined {
     if (this.leaseWait !== undefined) return this.advanceLeaseWait(view, self, nowMs, shouldAct)
-    if (!this.watch.isDue(nowMs, this.settings)) return undefined
+    if (!this.stability.isDue(nowMs, this.settings)) return undefined
     const decision = decide(view, this.settings)
     if (decision.lease !== undefined && !shouldAct) return undefined
     return this.finalizeOrAwaitLease(view, self, decision, nowMs)
@@ -194,7 +197,7 @@ export class SplitBrainResolver {
   ): Decision | undefined {
     const wait = this.leaseWait!
     if (!wait.isRequested) {
-      if (!shouldAct || !this.watch.isDue(nowMs, this.settings)) this.dropLeaseWait()
+      if (!shouldAct || !this.stability.isDue(nowMs, this.settings)) this.dropLeaseWait()
       else if (nowMs >= wait.dueAtMs) this.requestLease(wait, self, nowMs)
       return undefined
     }
@@ -230,7 +233,7 @@ export class SplitBrainResolver {
     if (decision.ids.length === 0) return undefined
     this.counters.decisions++
     this.counters.membersDowned += decision.ids.length
-    if (this.settings.compat === 'pekko') this.watch.onDecided(nowMs)
+    if (this.settings.compat === 'pekko') this.stability.onDecided(nowMs)
     if (losesQuorum(decision, view.selfId, this.settings) && !this.hasLostQuorum) {
       this.hasLostQuorum = true
       this.counters.quorumLosses++
@@ -240,7 +243,7 @@ export class SplitBrainResolver {
   }
 
   private checkQuorumRegained(decision: Decision | undefined): void {
-    if (decision !== undefined || this.watch.isPartitioned || !this.hasLostQuorum) return
+    if (decision !== undefined || this.stability.isPartitioned || !this.hasLostQuorum) return
     this.hasLostQuorum = false
     this.ports.onQuorumRegained?.()
   }
@@ -330,7 +333,7 @@ class LeaseHolder {
     this.holding = undefined
   }
 
-  /** The epoch of the lease while it is held. */
+  /** The epoch (fencing token) of the lease while it is held. */
   heldEpoch(nowMs: number): number | undefined {
     return this.holding !== undefined && nowMs < this.holding.endsMs ? this.holding.epoch : undefined
   }

@@ -1,6 +1,8 @@
 /**
  * Split-brain resolver settings, as one flat record for all strategies. Start from `PEKKO_DEFAULTS` or
  * `ATOMR_DEFAULTS`, and set the fields of the chosen strategy.
+ *
+ * Pekko (the Apache fork of Akka) and atomr are the actor frameworks whose cluster rules this library follows.
  */
 
 export type StrategyName =
@@ -21,7 +23,10 @@ export interface SplitBrainSettings {
   readonly compat: RuleSet
   /** How long membership and reachability must be unchanged before a decision. If undefined, derived from the mesh size. */
   readonly stableAfterMs: number | undefined
-  /** How long beyond `stableAfterMs` a partition may be unstable before all members go down. 0 means no limit. */
+  /**
+   * How long beyond `stableAfterMs` a partition may be unstable before all members go down. 0 means no limit, and
+   * 'derived' means 3/4 of `stableAfterMs`, but at least 4 s.
+   */
   readonly downAllWhenUnstableMs: number | 'derived'
   /** If set, only members with this role are counted. Pekko's rules only. */
   readonly role: string | undefined

@@ -1,6 +1,8 @@
 /**
- * Implements the split-brain strategies under both Pekko's and atomr's rules. Deciding and explaining are both
- * driven by `STRATEGIES`, so a new strategy needs only its functions and an entry there.
+ * Implements the split-brain strategies under both Pekko's and atomr's rules. Deciding and explaining are both driven
+ * by `STRATEGIES`, so a new strategy needs only its functions and an entry there.
+ *
+ * Pekko (the Apache fork of Akka) and atomr are the actor frameworks whose cluster rules this library follows.
  */
 
 import type { StateMember } from '../agreement/mesh-state.ts'
@@ -105,12 +107,13 @@ export function findStrategy(name: string): StrategySpec | undefined {
 function keepMajority(partition: Partition): Outcome {
   if (hasIndirectlyConnected(partition)) return downIndirectlyConnected()
   const counts = tally(partition, AS_KNOWN)
-  if (counts.here + counts.otherSide === 0) return downAll('no member counts for the decision')
+  if (counts.thisSide + counts.otherSide === 0) return downAll('no member counts for the decision')
   const known = majority(partition, counts, AS_KNOWN, AS_KNOWN)
   if (known.action !== 'down-unreachable') return known
-  // The other side may have seen a later leader action, so recount with the fewest possible members here and the most
-  // possible there. Its joining members also count for the tie-break, because the one with the lowest address may be up
-  // by now. (Pekko omits them, so both sides can survive if a role is configured that the leader does not have.)
+  // The other side may have seen a later status change by the leader, so recount with the fewest possible members here
+  // and the most possible there. Its joining members also count for the tie-break, because the one with the lowest
+  // address may be up by now. (Pekko omits them, so both sides can survive if a role is configured that the leader does
+  // not have.)
   const worstCase = majority(partition, tally(partition, AT_LEAST, AT_MOST), AT_LEAST, AFTER_LEADER_ACTION)
   if (worstCase.action === 'down-unreachable') return known
   return downAll(`${known.reason}, but if members join or leave on the other side now, ${worstCase.reason}`)
@@ -119,14 +122,14 @@ function keepMajority(partition: Partition): Outcome {
 /** A tie is decided by the lowest address among the members counted. */
 function majority(
   partition: Partition,
-  { here, otherSide: there }: Tally,
-  assumedHere: Assumption,
+  { thisSide, otherSide }: Tally,
+  assumedThisSide: Assumption,
   assumedOtherSide: Assumption,
 ): Outcome {
-  const count = `${here} reachable against ${there}`
-  if (here > there) return downUnreachable(`the majority is on this side: ${count}`)
-  if (here < there) return downReachable(`the majority is on the other side: ${count}`)
-  const lowest = firstMember(partition, compareByAddress, assumedHere, assumedOtherSide)
+  const count = `${thisSide} reachable against ${otherSide}`
+  if (thisSide > otherSide) return downUnreachable(`the majority is on this side: ${count}`)
+  if (thisSide < otherSide) return downReachable(`the majority is on the other side: ${count}`)
+  const lowest = firstMember(partition, compareByAddress, assumedThisSide, assumedOtherSide)
   if (lowest === undefined) return downReachable('no counted member is left')
   return partition.unreachable.has(lowest.id)
     ? downReachable(`a tie, and ${lowest.address}, the lowest address, is on the other side: ${count}`)
@@ -134,11 +137,11 @@ function majority(
 }
 
 function keepMajorityAtomr(sides: AtomrSides): Outcome {
-  const here = countUp(sides.reachable)
-  const there = countUp(sides.unreachable)
-  const count = `${here} up and reachable against ${there}`
-  if (here > there) return downUnreachable(`the majority is on this side: ${count}`)
-  if (here < there) return downSelf(`the majority is on the other side: ${count}`)
+  const thisSide = countUp(sides.reachable)
+  const otherSide = countUp(sides.unreachable)
+  const count = `${thisSide} up and reachable against ${otherSide}`
+  if (thisSide > otherSide) return downUnreachable(`the majority is on this side: ${count}`)
+  if (thisSide < otherSide) return downSelf(`the majority is on the other side: ${count}`)
   return downAll(`a tie: ${count}`)
 }
 
@@ -154,17 +157,17 @@ function leaseMajority(partition: Partition, settings: SplitBrainSettings): Outc
     const lease = { delayMs: 0, whenDenied: 'down-reachable-and-indirectly-connected' } as const
     return { ...downIndirectlyConnected(), lease }
   }
-  const { here, otherSide: there } = tally(partition, AS_KNOWN)
-  const isSmaller = isMinority(partition, here, there)
+  const { thisSide, otherSide } = tally(partition, AS_KNOWN)
+  const isSmaller = isMinority(partition, thisSide, otherSide)
   const delayMs = isSmaller ? settings.minorityDelayMs : 0
   const part = isSmaller ? 'this side is the smaller one' : 'this side is not the smaller one'
-  const outcome = downUnreachable(`${part}: ${here} reachable against ${there}`)
+  const outcome = downUnreachable(`${part}: ${thisSide} reachable against ${otherSide}`)
   return { ...outcome, lease: { delayMs, whenDenied: 'down-reachable' } }
 }
 
 /** Without any counted member no side is the minority. */
-function isMinority(partition: Partition, here: number, there: number): boolean {
-  if (here !== there) return there > here
+function isMinority(partition: Partition, thisSide: number, otherSide: number): boolean {
+  if (thisSide !== otherSide) return otherSide > thisSide
   const lowest = firstMember(partition, compareByAddress, AS_KNOWN)
   return lowest !== undefined && partition.unreachable.has(lowest.id)
 }
@@ -184,23 +187,23 @@ function leaseMajorityAtomr(sides: AtomrSides, settings: SplitBrainSettings): Ou
  */
 function staticQuorum(partition: Partition, settings: SplitBrainSettings): Outcome {
   const { quorumSize } = settings
-  const { here, otherSide: there } = tally(partition, AS_KNOWN)
+  const { thisSide, otherSide } = tally(partition, AS_KNOWN)
   const countMax = quorumSize * 2 - 1
-  if (here + there > countMax) {
-    return downAll(`${here + there} members are more than ${countMax}: two sides could have a quorum`)
+  if (thisSide + otherSide > countMax) {
+    return downAll(`${thisSide + otherSide} members are more than ${countMax}: two sides could have a quorum`)
   }
   if (hasIndirectlyConnected(partition)) return downIndirectlyConnected()
-  return here >= quorumSize
-    ? downUnreachable(`${here} reachable members reach the quorum of ${quorumSize}`)
-    : downReachable(`${here} reachable members are below the quorum of ${quorumSize}`)
+  return thisSide >= quorumSize
+    ? downUnreachable(`${thisSide} reachable members reach the quorum of ${quorumSize}`)
+    : downReachable(`${thisSide} reachable members are below the quorum of ${quorumSize}`)
 }
 
 function staticQuorumAtomr(sides: AtomrSides, settings: SplitBrainSettings): Outcome {
   const { quorumSize } = settings
-  const here = sides.reachable.length
-  return here >= quorumSize
-    ? downUnreachable(`${here} reachable members reach the quorum of ${quorumSize}`)
-    : downSelf(`${here} reachable members are below the quorum of ${quorumSize}`)
+  const thisSide = sides.reachable.length
+  return thisSide >= quorumSize
+    ? downUnreachable(`${thisSide} reachable members reach the quorum of ${quorumSize}`)
+    : downSelf(`${thisSide} reachable members are below the quorum of ${quorumSize}`)
 }
 
 /**
@@ -212,31 +215,31 @@ function staticQuorumAtomr(sides: AtomrSides, settings: SplitBrainSettings): Out
  */
 function roleWeightedQuorum(partition: Partition, settings: SplitBrainSettings): Outcome {
   const { roleWeights, minWeight } = settings
-  let here = 0
+  let thisSide = 0
   let total = 0
   for (const member of partition.members) {
     if (!isCounted(member, partition.role, AS_KNOWN)) continue
     const weight = weightOf(member, roleWeights)
     total += weight
-    if (!partition.unreachable.has(member.id)) here += weight
+    if (!partition.unreachable.has(member.id)) thisSide += weight
   }
   const weightMax = minWeight * 2 - 1
   if (total > weightMax) {
     return downAll(`a weight of ${total} is more than ${weightMax}: two sides could both have enough weight`)
   }
   if (hasIndirectlyConnected(partition)) return downIndirectlyConnected()
-  return here >= minWeight
-    ? downUnreachable(`a reachable weight of ${here} reaches the minimum of ${minWeight}`)
-    : downReachable(`a reachable weight of ${here} is below the minimum of ${minWeight}`)
+  return thisSide >= minWeight
+    ? downUnreachable(`a reachable weight of ${thisSide} reaches the minimum of ${minWeight}`)
+    : downReachable(`a reachable weight of ${thisSide} is below the minimum of ${minWeight}`)
 }
 
 function roleWeightedQuorumAtomr(sides: AtomrSides, settings: SplitBrainSettings): Outcome {
   const { roleWeights, minWeight } = settings
-  let here = 0
-  for (const member of sides.reachable) if (member.status === 'up') here += weightOf(member, roleWeights)
-  return here >= minWeight
-    ? downUnreachable(`a reachable weight of ${here} reaches the minimum of ${minWeight}`)
-    : downSelf(`a reachable weight of ${here} is below the minimum of ${minWeight}`)
+  let thisSide = 0
+  for (const member of sides.reachable) if (member.status === 'up') thisSide += weightOf(member, roleWeights)
+  return thisSide >= minWeight
+    ? downUnreachable(`a reachable weight of ${thisSide} reaches the minimum of ${minWeight}`)
+    : downSelf(`a reachable weight of ${thisSide} is below the minimum of ${minWeight}`)
 }
 
 export function weightOf(member: StateMember, roleWeights: ReadonlyMap<string, number>): number {
@@ -251,10 +254,10 @@ export function weightOf(member: StateMember, roleWeights: ReadonlyMap<string, n
 /**
  * The side with the oldest member survives.
  *
- * Only one side has the oldest member. With down-if-alone an oldest member that is cut off from at least two others goes
- * down, and the others survive (Pekko); of two members the oldest always stays. atomr downs the whole mesh if the oldest is
- * alone, and compares the lowest up-numbers whatever the status. If these are equal, both sides survive: a gap in its rules
- * while up-numbers are not assigned.
+ * Only one side has the oldest member. With down-if-alone an oldest member that is cut off from at least two others
+ * goes down, and the others survive (Pekko); of two members the oldest always stays. atomr downs the whole mesh if the
+ * oldest is alone, and compares the lowest up-numbers (ranks by age) whatever the status. If these are equal, both
+ * sides survive: a gap in its rules while up-numbers are not assigned.
  */
 function keepOldest(partition: Partition, settings: SplitBrainSettings): Outcome {
   if (hasIndirectlyConnected(partition)) return downIndirectlyConnected()
@@ -276,28 +279,28 @@ function keepOldest(partition: Partition, settings: SplitBrainSettings): Outcome
 function sideOfOldest(
   partition: Partition,
   oldest: StateMember,
-  { here, otherSide: there }: Tally,
+  { thisSide, otherSide }: Tally,
   downIfAlone: boolean,
 ): Outcome {
   const name = `${oldest.id}, the oldest,`
   if (partition.unreachable.has(oldest.id)) {
-    return downIfAlone && there === 1 && here >= 2
+    return downIfAlone && otherSide === 1 && thisSide >= 2
       ? downUnreachable(`${name} is alone on the other side`)
       : downReachable(`${name} is on the other side`)
   }
-  return downIfAlone && here === 1 && there >= 2
+  return downIfAlone && thisSide === 1 && otherSide >= 2
     ? downReachable(`${name} is alone on this side`)
     : downUnreachable(`${name} is on this side`)
 }
 
 function keepOldestAtomr(sides: AtomrSides, settings: SplitBrainSettings): Outcome {
-  const here = lowestUpNumber(sides.reachable)
-  const there = lowestUpNumber(sides.unreachable)
-  if (here === undefined)
-    return there === undefined ? stay('no member is left') : downSelf('no member is reachable')
-  if (there === undefined) return downUnreachable('no member is unreachable')
-  const numbers = `lowest up-number ${here} reachable, ${there} unreachable`
-  if (here > there) return downSelf(`the oldest is on the other side: ${numbers}`)
+  const thisSide = lowestUpNumber(sides.reachable)
+  const otherSide = lowestUpNumber(sides.unreachable)
+  if (thisSide === undefined)
+    return otherSide === undefined ? stay('no member is left') : downSelf('no member is reachable')
+  if (otherSide === undefined) return downUnreachable('no member is unreachable')
+  const numbers = `lowest up-number ${thisSide} reachable, ${otherSide} unreachable`
+  if (thisSide > otherSide) return downSelf(`the oldest is on the other side: ${numbers}`)
   if (settings.downIfAlone && sides.reachable.length === 1) return downAll(`the oldest is alone: ${numbers}`)
   return downUnreachable(`the oldest is on this side: ${numbers}`)
 }
@@ -320,8 +323,8 @@ function lowestUpNumber(members: readonly StateMember[]): number | undefined {
 function keepReferee(partition: Partition, settings: SplitBrainSettings): Outcome {
   if (hasIndirectlyConnected(partition)) return downIndirectlyConnected()
   const { referee, downAllIfLessThan } = settings
-  const { here, otherSide: there } = tally(partition, AS_KNOWN)
-  if (here + there === 0) return downAll('no member counts for the decision')
+  const { thisSide, otherSide } = tally(partition, AS_KNOWN)
+  if (thisSide + otherSide === 0) return downAll('no member counts for the decision')
   const isHere = partition.members.some(
     (member) =>
       member.address === referee &&
@@ -329,7 +332,7 @@ function keepReferee(partition: Partition, settings: SplitBrainSettings): Outcom
       !partition.unreachable.has(member.id),
   )
   if (!isHere) return downReachable(`the referee ${referee} is not reachable`)
-  if (here < downAllIfLessThan) return downAll(tooFew(here, downAllIfLessThan))
+  if (thisSide < downAllIfLessThan) return downAll(tooFew(thisSide, downAllIfLessThan))
   return downUnreachable(`the referee ${referee} is on this side`)
 }
 
@@ -338,13 +341,13 @@ function keepRefereeAtomr(sides: AtomrSides, settings: SplitBrainSettings): Outc
   if (!sides.reachable.some((member) => member.address === referee)) {
     return downSelf(`the referee ${referee} is not reachable`)
   }
-  const here = sides.reachable.length
-  if (here < downAllIfLessThan) return downAll(tooFew(here, downAllIfLessThan))
+  const thisSide = sides.reachable.length
+  if (thisSide < downAllIfLessThan) return downAll(tooFew(thisSide, downAllIfLessThan))
   return downUnreachable(`the referee ${referee} is on this side`)
 }
 
-function tooFew(here: number, needed: number): string {
-  return `the referee is on this side, but with only ${here} of the ${needed} members it needs`
+function tooFew(thisSide: number, needed: number): string {
+  return `the referee is on this side, but with only ${thisSide} of the ${needed} members it needs`
 }
 
 /**

@@ -5,6 +5,8 @@
  * data. Under Pekko's rules, a node always considers itself reachable, and records from downed observers or across data
  * centers are ignored. atomr accepts every record. Unchanged reachable members keep their object identity between
  * views.
+ *
+ * Pekko (the Apache fork of Akka) and atomr are the actor frameworks whose cluster rules this library follows.
  */
 import type { MeshState, ReachabilityRecord, StateMember } from '../agreement/mesh-state.ts'
 import { memberDc } from '../datacenter.ts'

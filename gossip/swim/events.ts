@@ -7,8 +7,8 @@
 import type { MemberRecord } from '../member.ts'
 
 /**
- * Why the local record changed: a rumor was refuted, the application updated it, or its generation was raised above one
- * that peers still remember.
+ * Why the local record changed: a report of this node's failure was refuted, the application updated it, or its
+ * generation was raised above one that peers still remember.
  */
 export type SelfChange = 'refuted' | 'updated' | 'new-generation'
 
@@ -57,7 +57,7 @@ export class SwimCounters {
   /** Rumors refuted by raising our incarnation, and stale rumors answered with our current record. */
   refutations = 0
   staleRumors = 0
-  /** Accusations sent to members believed dead, so that they can refute them. */
+  /** `dead` messages sent to members believed dead, so that they can refute them. */
   accusationsSent = 0
   newGenerations = 0
   jumpsRefused = 0

@@ -35,7 +35,10 @@ export function pushPullScale(memberCount: number): number {
   return Math.ceil(Math.log2(memberCount) - Math.log2(PUSH_PULL_SCALE_FROM)) + 1
 }
 
-/** A relay sends its nack early enough to arrive before the requester's deadline (Lifeguard 4.1). */
+/**
+ * A relay (a member that pings on another's behalf) sends its nack early enough to arrive before the requester's
+ * deadline (Lifeguard 4.1).
+ */
 const NACK_SHARE = 0.8
 
 export function nackAfterMs(pingTimeoutMs: number): number {

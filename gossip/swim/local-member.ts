@@ -1,10 +1,12 @@
 /**
  * Manages the local node's member record, whose generation and incarnation only this node may increase.
  *
- * A rumor that we are suspect or dead is refuted with a higher incarnation. If a peer remembers a later generation of
- * this node, we move to a higher one. The refutation is broadcast and also sent directly to the rumor's sender. Two
- * processes with the same id must not outbid each other forever, so the higher generation wins, then the lower address.
- * The loser stops announcing itself and notifies the application.
+ * A rumor (gossip update) that we are suspect or dead is refuted with a higher incarnation. If a peer remembers a later
+ * generation of this node, we move to a higher one. The refutation is broadcast and also sent directly to the rumor's
+ * sender. Two processes with the same id must not outbid each other forever, so the higher generation wins, then the
+ * lower address. The loser stops announcing itself and notifies the application.
+ *
+ * `birth` is a node's generation number, which increases each time it restarts or rejoins.
  */
 import { assertionFailed } from '../assertion.ts'
 import { compareAddresses, type MemberRecord } from '../member.ts'
@@ -94,7 +96,7 @@ export class LocalMember {
     const isSameAddress = received.address === record.address
     if (received.birth > record.birth) {
       if (isSameAddress) this.raiseBirthAbove(received.birth)
-      else this.#yield(received)
+      else this.#yieldIdTo(received)
     } else if (received.birth === record.birth) {
       this.#onAliveInSameGeneration(received, isSameAddress)
     } else if (sender !== undefined && !this.isSuperseded && sender.id !== record.id) {
@@ -114,7 +116,7 @@ export class LocalMember {
     if (isIncarnationJump(received.birth, received.incarnation, this.#context.members.self)) {
       this.#context.counters.jumpsRefused++
     } else if (!isSameAddress && received.incarnation >= record.incarnation) {
-      if (compareAddresses(record.address, received.address) > 0) this.#yield(received)
+      if (compareAddresses(record.address, received.address) > 0) this.#yieldIdTo(received)
       else this.#refuteRumor(received.incarnation)
     } else if (received.incarnation > record.incarnation) {
       this.#refuteRumor(received.incarnation)
@@ -146,7 +148,7 @@ export class LocalMember {
       : { birth: birth + 1, incarnation: 0 }
   }
 
-  #yield(rival: MemberRecord): void {
+  #yieldIdTo(rival: MemberRecord): void {
     const { counters, broadcasts, events } = this.#context
     const name = `${rival.birth} ${rival.address}`
     if (this.isSuperseded && name === this.#rival) return

@@ -4,6 +4,8 @@
  * As in SWIM 4.3, peers are kept in a shuffled array that is traversed in order, so each is probed once per round. New
  * members are inserted at a random position. Random selection samples the same array, which avoids scanning the whole
  * list.
+ *
+ * `birth` is a node's generation number, which increases each time it restarts or rejoins.
  */
 import { assertionFailed } from '../assertion.ts'
 import type { Liveness, MemberRecord } from '../member.ts'
@@ -24,7 +26,7 @@ export class Member implements MemberView {
   liveness: Liveness = 'alive'
   lastSeenMs: number
   changedMs: number
-  /** When it was last sent an accusation that it has to refute. */
+  /** When it was last notified that it is considered dead, so that it can refute that. */
   accusedMs = -1
   /** When its last heartbeat arrived. */
   beatMs = Number.NEGATIVE_INFINITY

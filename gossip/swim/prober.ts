@@ -5,6 +5,8 @@
  * relays and a stream ping are sent in parallel. The probe fails at the end of the interval, scaled by the local health
  * score at its start. A suspect receives the suspicion along with the ping so that it can refute immediately (buddy
  * system). Members unreachable by datagram are pinged by stream first.
+ *
+ * `birth` is a node's generation number, which increases each time it restarts or rejoins.
  */
 import { isSameDc } from '../datacenter.ts'
 import type { MemberRecord } from '../member.ts'
@@ -148,7 +150,8 @@ export class Prober {
     if (probe.isStreamFirst) {
       if (member.liveness === 'suspect') messenger.sendReliably(record.address, suspectOf(record, accuserId))
       messenger.sendReliably(record.address, ping)
-      if (udpPaths.isRetryDue(record.id, config.udpRetryEvery)) messenger.send(record.address, ping)
+      if (udpPaths.countProbeAndCheckRetry(record.id, config.udpRetryEvery))
+        messenger.send(record.address, ping)
     } else if (member.liveness === 'suspect') {
       messenger.sendPacked(record.address, [suspectOf(record, accuserId), ping])
     } else {

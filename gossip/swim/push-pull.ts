@@ -1,11 +1,13 @@
 /**
  * Implements periodic push/pull anti-entropy between member lists.
  *
- * A node streams its digest to a random member. If the digests differ, that member replies with all records in the
- * differing buckets, and the initiator sends back those that the member is missing or has stale. Joining is the same
- * exchange with a seed. A death learned this way is only a suspicion, because the other list may be stale, and does not
- * count as a confirmation. Large meshes sync less often, except that a node that received updates syncs again on the
- * next interval.
+ * A node streams its digest (one checksum per hash bucket of members) to a random member. If the digests differ, that
+ * member replies with all records in the differing buckets, and the initiator sends back those that the member is
+ * missing or has stale. Joining is the same exchange with a seed. A death learned this way is only a suspicion, because
+ * the other list may be stale, and does not count as a confirmation. Large meshes sync less often, except that a node
+ * that received updates syncs again on the next interval.
+ *
+ * `birth` is a node's generation number, which increases each time it restarts or rejoins.
  */
 import type { Message, Sender } from '../messages.ts'
 import type { Address } from '../ports.ts'
@@ -100,7 +102,7 @@ export class PushPullExchange {
     }
     if (differing === 0) {
       counters.syncsEqual++
-    } else if (!this.#mayReply()) {
+    } else if (!this.#tryAcquireReplyQuota()) {
       counters.syncsRefused++
     } else {
       counters.syncsServed++
@@ -115,9 +117,9 @@ export class PushPullExchange {
       this.hasJoined = true
       this.#sendMissing(sender.address, buckets, entries)
     }
-    this.#rumors.isQuiet = isJoin
+    this.#rumors.suppressesBroadcasts = isJoin
     for (const entry of entries) this.#merge(entry, sender)
-    this.#rumors.isQuiet = false
+    this.#rumors.suppressesBroadcasts = false
   }
 
   /** Starts a push/pull with the node at `address`. */
@@ -195,7 +197,7 @@ export class PushPullExchange {
   }
 
   /** Rate-limits replies. A node that gets no reply retries later. */
-  #mayReply(): boolean {
+  #tryAcquireReplyQuota(): boolean {
     const { timers, config } = this.#context
     const nowMs = timers.nowMs()
     if (nowMs - this.#windowStartMs >= 1000) {

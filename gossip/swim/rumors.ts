@@ -3,6 +3,8 @@
  *
  * All updates pass through here, whether from gossip, push/pull or local probes. An update that takes precedence is
  * rebroadcast and any other is dropped, so gossip terminates. Updates about the local node go to `LocalMember`.
+ *
+ * `birth` is a node's generation number, which increases each time it restarts or rejoins.
  */
 import { assertionFailed } from '../assertion.ts'
 import { compareRecordVersions, type MemberRecord } from '../member.ts'
@@ -19,7 +21,7 @@ export class Rumors {
   readonly suspicions: Suspicions
   readonly departed = new Departed()
   /** While set, accepted updates are not rebroadcast, because they are new only to this node. */
-  isQuiet = false
+  suppressesBroadcasts = false
   /** Set by the prober: probes a suspect once more through relays and by stream, since our datagrams may not reach it. */
   reprobe: (id: string) => void = () => {}
   readonly #context: SwimContext
@@ -278,7 +280,7 @@ export class Rumors {
   }
 
   #broadcast(subjectId: string, message: Message): void {
-    if (this.isQuiet) return this.#context.broadcasts.drop(subjectId)
+    if (this.suppressesBroadcasts) return this.#context.broadcasts.drop(subjectId)
     const { broadcasts, config, counters } = this.#context
     if (!broadcasts.add(subjectId, message, config.broadcastsMax)) counters.broadcastsDropped++
   }
@@ -334,17 +336,17 @@ export class Departed {
 
   /**
    * Returns the (birth, incarnation) that a refused member must exceed to return, or undefined if it cannot return or
-   * was notified within `pauseMs`. A generation below the evicted one may be a new process whose wall clock was set
+   * was notified within `intervalMs`. A generation below the evicted one may be a new process whose wall clock was set
    * back.
    */
   versionToExceed(
     id: string,
     birth: number,
     nowMs: number,
-    pauseMs: number,
+    intervalMs: number,
   ): { birth: number; incarnation: number } | undefined {
     const departure = this.#departures.get(id)
-    if (departure === undefined || nowMs - departure.accusedMs < pauseMs) return undefined
+    if (departure === undefined || nowMs - departure.accusedMs < intervalMs) return undefined
     const incarnation = birth < departure.birth ? 0 : departure.incarnation
     if (!Number.isFinite(incarnation)) return undefined
     departure.accusedMs = nowMs

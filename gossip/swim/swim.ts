@@ -3,6 +3,8 @@
  *
  * The components (prober, relays, gossiper, push/pull, rumors, local member) share one context. This class owns their
  * timers and dispatches messages, which the codec has already validated. An instance cannot be restarted after `stop`.
+ *
+ * `birth` is a node's generation number, which increases each time it restarts or rejoins.
  */
 import type { MemberRecord } from '../member.ts'
 import { isAddress, isMeta, isRoles, type Message, type Sender } from '../messages.ts'
@@ -107,7 +109,7 @@ export class Swim {
     return this.#context.members.size
   }
 
-  /** 0 is healthy. See Awareness. */
+  /** Lifeguard's local health score. 0 is healthy. */
   get awarenessScore(): number {
     return this.#context.awareness.score
   }
@@ -394,8 +396,8 @@ export class Swim {
     const { timers, config } = this.#context
     this.#pushPull.onTick()
     // Without datagrams no gossip arrives, so push/pull is the only source of updates.
-    const isSlow = !this.#context.udpPaths.isAnyBlocked
-    const intervalMs = isSlow
+    const isUdpWorking = !this.#context.udpPaths.isAnyBlocked
+    const intervalMs = isUdpWorking
       ? config.pushPullIntervalMs
       : config.pushPullIntervalMs / UDP_BLOCKED_SYNC_FACTOR
     timers.after(intervalMs, () => this.#onPushPullTick())

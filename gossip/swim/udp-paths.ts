@@ -48,8 +48,8 @@ export class UdpPaths {
     return wasBlocked
   }
 
-  /** Called once per probe of a blocked member. */
-  isRetryDue(id: string, every: number): boolean {
+  /** Called once per probe of a blocked member. Returns true if this probe should also try a datagram. */
+  countProbeAndCheckRetry(id: string, every: number): boolean {
     const path = this.#paths.get(id)
     return path !== undefined && ++path.probes % every === 0
   }

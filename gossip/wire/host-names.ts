@@ -9,15 +9,15 @@ export interface HostNameLimits {
   readonly namesCountMax: number
   /** Maximum number of datagrams queued per name. Further ones are dropped. */
   readonly waitingCountMax: number
-  readonly foundMs: number
-  readonly notFoundMs: number
+  readonly positiveTtlMs: number
+  readonly negativeTtlMs: number
 }
 
 export const HOST_NAME_LIMITS: HostNameLimits = {
   namesCountMax: 1024,
   waitingCountMax: 16,
-  foundMs: 30_000,
-  notFoundMs: 2000,
+  positiveTtlMs: 30_000,
+  negativeTtlMs: 2000,
 }
 
 interface KnownName {
@@ -74,7 +74,7 @@ export class HostNames {
     const { waiting } = known
     known.isResolving = false
     known.waiting = []
-    known.expiresMs = nowMs + (host === undefined ? this.#limits.notFoundMs : this.#limits.foundMs)
+    known.expiresMs = nowMs + (host === undefined ? this.#limits.negativeTtlMs : this.#limits.positiveTtlMs)
     if (host !== undefined) {
       known.host = host
       return waiting

@@ -1,5 +1,6 @@
 /**
- * Holds the mesh's shared encryption keys. The primary key seals packets, and any key can open them.
+ * Holds the mesh's shared encryption keys. The primary key seals (encrypts and authenticates) packets, and any key can
+ * open (decrypt) them.
  *
  * Keys are rotated without downtime in three steps, each done on all nodes: install, use, remove. Members can decrypt
  * each other's packets at every step. A key is identified by a prefix of its hash and never exposed. Each key counts

@@ -1,5 +1,6 @@
 /**
- * Converts between gossip messages and network packets.
+ * Converts between gossip messages and network packets. A sealed packet is encrypted and authenticated, and carries a
+ * stamp (session, time and counter) for replay protection.
  *
  * All validation of untrusted input happens here, cheapest check first: size, magic, rate limit, time budget, header,
  * authentication, replay, fields. Each stage counts its drops. An outgoing message is sent as a datagram if it fits,

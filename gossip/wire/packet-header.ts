@@ -1,11 +1,14 @@
 /**
- * Reads and writes the cleartext header of every gossip packet, whether plain or sealed, datagram or stream frame:
+ * Reads and writes the cleartext header of every gossip packet, whether plain or sealed (encrypted), datagram or stream
+ * frame:
  *
  *   magic 1 | version 1 | flags 1 | key hint 1 | label fingerprint 8 | mesh id 8 | stage 1 |
  *   id length 1 | sender id 1-64 | body
  *
- * Foreign packets are detected at fixed offsets before anything is allocated, so two meshes that reach each other by
- * accident do not mix. The fingerprint is not secret. A sealed packet also authenticates the full label.
+ * The label is the mesh name, and its fingerprint a truncated SHA-256. The key hint is the first byte of the key's id.
+ * The stage says whether the sender has joined its mesh and whether that mesh has held data. Foreign packets are
+ * detected at fixed offsets before anything is allocated, so two meshes that reach each other by accident do not mix.
+ * The fingerprint is not secret. A sealed packet also authenticates the full label.
  */
 import type { Buffer } from 'node:buffer'
 import { createHash } from 'node:crypto'

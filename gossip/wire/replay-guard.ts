@@ -1,5 +1,6 @@
 /**
- * Detects replays of authentic packets. sealing.ts describes the protocol.
+ * Detects replays of authentic packets. Each carries a stamp: the sender's session (a random number per process), clock
+ * and packet counter. sealing.ts describes the protocol.
  *
  * For each sender session it stores the offset of the sender's monotonic clock and an IPsec anti-replay window (RFC
  * 4303 3.4.3): the highest counter plus one bit for each of the last 1,024. Datagrams and streams have separate

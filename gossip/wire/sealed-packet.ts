@@ -1,12 +1,13 @@
 /**
- * Encrypts and authenticates a packet's stamp and messages with AES-256-GCM. The header stays in cleartext.
+ * Encrypts and authenticates a packet's stamp (session, time and counter, against replays) and messages with
+ * AES-256-GCM. The header stays in cleartext.
  *
  *   header | nonce 12 | ( session 6 | monotonic seconds 4 | counter 6 | messages ) encrypted | tag 16
  *
- * The additional authenticated data is the header (version, flags, label fingerprint, sender id), the full cluster
- * label and the receiver, if known. An attacker without the key therefore cannot change a packet's sender, receiver,
- * mesh or transport. Each sender uses its own key derived from the shared one, so the limit of 2^32 random nonces
- * applies per sender rather than per mesh.
+ * The additional authenticated data is the header (version, flags, hash of the mesh name, sender id), the full mesh
+ * name (`label`) and the receiver, if known. An attacker without the key therefore cannot change a packet's sender,
+ * receiver, mesh or transport. Each sender uses its own key derived from the shared one, so the limit of 2^32 random
+ * nonces applies per sender rather than per mesh.
  *
  * If the transport already encrypts and authenticates whole packets, they are only stamped:
  *

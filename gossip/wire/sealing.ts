@@ -1,5 +1,6 @@
 /**
- * Encrypts and decrypts a node's packets, with replay protection that does not depend on wall clocks.
+ * Seals (encrypts and authenticates) and opens a node's packets, with replay protection that does not depend on wall
+ * clocks.
  *
  * Each process picks a random session number. Its packets carry a stamp: the session, its monotonic clock in seconds,
  * and a counter. A receiver accepts each counter once, and only within 30 s of the send time. For that check it learns

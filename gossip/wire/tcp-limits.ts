@@ -1,8 +1,9 @@
 /**
  * Limits and counters for gossip TCP connections.
  *
- * Before its hello, a peer can consume only a socket and a few hundred bytes for a few seconds. After it, the peer can
- * consume the memory for one frame. The total memory for partial frames is also capped.
+ * Before its hello (the first frame, which identifies it), a peer can consume only a socket and a few hundred bytes for
+ * a few seconds. After it, the peer can consume the memory for one frame. The total memory for partial frames is also
+ * capped.
  */
 import { STREAM_BYTES_MAX } from './wire-ports.ts'
 
@@ -19,13 +20,16 @@ export interface TcpLimits {
    * Total size of partial frames across all connections. Must exceed `frameBytesMax`. The connection that crosses the
    * limit is closed.
    */
-  readonly halfFramesBytesMax: number
+  readonly partialFramesBytesMax: number
   /** Must exceed `outboundIdleMs`, so that the sender closes first and no frame is lost. */
   readonly inboundIdleMs: number
   readonly outboundCountMax: number
   readonly outboundIdleMs: number
   readonly dialMs: number
-  /** From `send` until the kernel has the frame; must stay below the 30 s after which a sealed frame is stale. */
+  /**
+   * From `send` until the kernel has the frame; must stay below the 30 s after which replay protection refuses an
+   * encrypted frame.
+   */
   readonly deliveryMs: number
   /** Maximum number of frames queued per peer. */
   readonly queueCountMax: number
@@ -44,7 +48,7 @@ export const TCP_LIMITS: TcpLimits = {
   helloMs: 5000,
   frameMs: 10_000,
   frameBytesMax: STREAM_BYTES_MAX,
-  halfFramesBytesMax: 4 * STREAM_BYTES_MAX,
+  partialFramesBytesMax: 4 * STREAM_BYTES_MAX,
   inboundIdleMs: 90_000,
   outboundCountMax: 1024,
   outboundIdleMs: 30_000,
@@ -65,7 +69,7 @@ export interface TcpCounters {
   closedBadHello: number
   closedBadFrame: number
   closedSlowFrame: number
-  closedHalfFrames: number
+  closedPartialFrames: number
   closedIdle: number
   framesReceived: number
   bytesReceived: number
@@ -89,7 +93,7 @@ export function newTcpCounters(): TcpCounters {
     closedBadHello: 0,
     closedBadFrame: 0,
     closedSlowFrame: 0,
-    closedHalfFrames: 0,
+    closedPartialFrames: 0,
     closedIdle: 0,
     framesReceived: 0,
     bytesReceived: 0,

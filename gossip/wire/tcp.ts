@@ -3,7 +3,7 @@
  *
  * The sender dials, then sends a hello followed by length-prefixed frames. Replies use a separate connection in the
  * other direction. One peer's frames never block another's, and an unknown peer can consume few resources before its
- * hello. If keys are installed, each frame is a sealed packet, which the messenger handles.
+ * hello. If keys are installed, each frame is an encrypted packet, which the messenger handles.
  */
 
 import type { Buffer } from 'node:buffer'
@@ -62,7 +62,7 @@ export class TcpAdapter implements Streams {
   readonly #inbounds: Set<TcpInbound>
   readonly #inboundsPerHost: Map<string, number>
   readonly #outbounds: Map<Address, TcpOutbound>
-  /** Addresses whose frames were refused in this turn; reported in the next one. */
+  /** Addresses whose frames were refused in this event loop iteration; reported in the next one. */
   readonly #refused: Set<Address>
   readonly #sweeper: NodeJS.Timeout
   readonly #inboundEvents: InboundEvents
@@ -85,12 +85,13 @@ export class TcpAdapter implements Streams {
     this.#inboundEvents = {
       onHello: (hello, remoteHost) => this.#onHello(hello, remoteHost),
       onFrame: (from, frame) => this.#onFrame(from, frame),
-      onHeld: (deltaBytes) => (this.#partialFrameBytes += deltaBytes) <= limits.halfFramesBytesMax,
+      onPartialBytesChanged: (deltaBytes) =>
+        (this.#partialFrameBytes += deltaBytes) <= limits.partialFramesBytesMax,
       onClosed: (inbound) => this.#onClosed(inbound),
     }
     this.#outboundEvents = {
       hello: () => framed(encodeHello(options.label, options.listeningAddress())),
-      onFailed: (to) => this.#guard('a failed delivery', () => options.onFailed(to)),
+      onFailed: (to) => this.#runHandler('a failed delivery', () => options.onFailed(to)),
     }
     server.on('connection', (socket) => this.#accept(socket))
     server.on('drop', () => {
@@ -197,10 +198,10 @@ export class TcpAdapter implements Streams {
   }
 
   #onFrame(from: Address, frame: Buffer): void {
-    this.#guard('a stream frame', () => this.#options.onStream(from, frame))
+    this.#runHandler('a stream frame', () => this.#options.onStream(from, frame))
   }
 
-  #guard(what: string, run: () => void): void {
+  #runHandler(what: string, run: () => void): void {
     try {
       run()
     } catch (error) {
@@ -384,11 +385,11 @@ interface InboundEvents {
    * Reports a change in the memory held for a partial frame. Returns false if the total across connections is over the
    * limit.
    */
-  onHeld(deltaBytes: number): boolean
+  onPartialBytesChanged(deltaBytes: number): boolean
   onClosed(inbound: TcpInbound): void
 }
 
-type CloseReason = 'NoHello' | 'BadHello' | 'BadFrame' | 'SlowFrame' | 'HalfFrames' | 'Idle'
+type CloseReason = 'NoHello' | 'BadHello' | 'BadFrame' | 'SlowFrame' | 'PartialFrames' | 'Idle'
 
 /**
  * An accepted connection, which carries a hello and then frames until either side closes it. The first frame is limited
@@ -460,7 +461,7 @@ class TcpInbound {
     const { heldBytes } = this.#reader
     const deltaBytes = heldBytes - this.#heldBytes
     this.#heldBytes = heldBytes
-    if (deltaBytes !== 0 && !this.#events.onHeld(deltaBytes)) this.#close('HalfFrames')
+    if (deltaBytes !== 0 && !this.#events.onPartialBytesChanged(deltaBytes)) this.#close('PartialFrames')
   }
 
   #handleFrame(frame: Buffer): boolean {
@@ -489,7 +490,7 @@ class TcpInbound {
   }
 
   #release(): void {
-    if (this.#heldBytes !== 0) this.#events.onHeld(-this.#heldBytes)
+    if (this.#heldBytes !== 0) this.#events.onPartialBytesChanged(-this.#heldBytes)
     this.#heldBytes = 0
   }
 }

@@ -22,7 +22,7 @@ export interface UdpOptions {
   /** 0 takes any free port. */
   readonly port: number
   onDatagram(from: Address, bytes: Uint8Array): void
-  /** Called before the first datagram of an event loop turn. */
+  /** Called before the first datagram of an event loop iteration. */
   onTurn?(): void
   /** Errors of the socket, and errors thrown by the owner's handlers. */
   onError?(what: string, error: unknown): void

@@ -1,6 +1,8 @@
 /**
  * Hooks, limits and counters for the messenger. Every received packet increments exactly one of `packetsOpened`,
- * `handshakesReceived` or a drop counter, so the totals add up, except for packets waiting for a handshake.
+ * `handshakesReceived` or a drop counter, so the totals add up, except for packets waiting for a handshake. The less
+ * obvious drop reasons are `budget` (out of time), `label` (wrong mesh name), `own` (sent by this node), `plain` (not
+ * encrypted), `sealed` (decryption failed) and `stale` (not provably recent).
  */
 import type { MeshIdentity } from '../mesh-identity.ts'
 import type { Message, Sender } from '../messages.ts'
@@ -21,7 +23,10 @@ export interface MessengerHooks {
   takeBroadcasts(bytesLeft: number, sizeOf: (message: Message) => number): readonly Message[]
   /** True if a member is known at this address. */
   isKnownAddress(address: Address): boolean
-  /** The id of the member at this address, if it understands packets sealed for one receiver. Default: no member does. */
+  /**
+   * The id of the member at this address, if it understands packets encrypted for one receiver. Default: no member
+   * does.
+   */
   receiverAt?(to: Address): string | undefined
 }
 

@@ -1,6 +1,8 @@
 /**
- * Keeps this node's catalogs (scripting/catalog.ts) in sync with its peers, and reports whether a change has reached a
- * majority. Each component registers its catalog in its constructor, with its own verb.
+ * Keeps this node's catalogs (last-writer-wins maps of scripts, users or settings; see scripting/catalog.ts) in sync
+ * with its peers, and reports whether a change has reached a majority. Each component registers its catalog in its
+ * constructor, with its own message type (verb). Edge nodes, which only forward requests and store no keys, get the
+ * catalogs too.
  */
 
 import type { MeshServices } from '../membership/services.ts'
@@ -35,14 +37,17 @@ const [WAIT_MS, POLL_INTERVAL_MS] = [3000, 100]
 
 /** The whole script catalog may exceed the frame limit for edge nodes (edge/edge-policy.ts). */
 const EDGE_FRAME_BYTES = 2 ** 20
-/** How far versions from a node with only an edge key may be ahead of the mesh time, which it gets from the data nodes. */
+/**
+ * How far a version's timestamp may be ahead of the cluster-wide clock (mesh time) if its sender has only an edge key,
+ * the restricted credential for edge nodes.
+ */
 const EDGE_LEAD_MS_MAX = 120_000
 
 export class MeshCatalogs {
   readonly #deps: CatalogsDeps
   readonly #syncs = new Map<Catalog, CatalogSync>()
   /** Linked data nodes. */
-  readonly linked = new Set<string>()
+  readonly linkedDataNodes = new Set<string>()
   /** Linked edge nodes: they get every change, but no reply waits for them. */
   readonly #edges = new Set<string>()
 
@@ -52,7 +57,7 @@ export class MeshCatalogs {
 
   /** True if a change could reach a majority now. */
   get hasMajority(): boolean {
-    return this.isMajority(this.linked)
+    return this.isMajority(this.linkedDataNodes)
   }
 
   add(
@@ -72,12 +77,12 @@ export class MeshCatalogs {
 
   onLinkUp(peerId: string, isEdge: boolean): void {
     if (isEdge) this.#edges.add(peerId)
-    else this.linked.add(peerId)
+    else this.linkedDataNodes.add(peerId)
     for (const sync of this.#syncs.values()) sync.onLinkUp(peerId)
   }
 
   onLinkDown(peerId: string): void {
-    this.linked.delete(peerId)
+    this.linkedDataNodes.delete(peerId)
     this.#edges.delete(peerId)
     for (const sync of this.#syncs.values()) sync.onLinkDown(peerId)
   }
@@ -93,12 +98,12 @@ export class MeshCatalogs {
   share(catalog: Catalog, entries: readonly CatalogEntry[], done: (isCommitted: boolean) => void): void {
     const sync = this.#syncs.get(catalog)!
     for (const peerId of this.#edges) sync.send(peerId, entries, () => {})
-    if (this.linked.size === 0) return done(this.hasMajority)
+    if (this.linkedDataNodes.size === 0) return done(this.hasMajority)
     // Earlier requests of a pipeline must reach their primary before the change does.
     this.#deps.forwards.flush()
     const acked = new Set<string>()
-    let pendingCount = this.linked.size
-    for (const peerId of this.linked) {
+    let pendingCount = this.linkedDataNodes.size
+    for (const peerId of this.linkedDataNodes) {
       sync.send(peerId, entries, (digest) => {
         if (digest !== undefined) acked.add(peerId)
         if (--pendingCount > 0) return

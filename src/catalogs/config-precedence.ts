@@ -1,21 +1,24 @@
 /**
  * Decides whether a node uses the value of CONFIG SET (the override), or the value of its own configuration.
  *
- * PROBLEM. An override must survive restarts, or a node that restarts would undo it. But if it always won, a new Helm value or a
- * rotated password would have no effect. So the later of the two changes wins, and no clock is needed to find it.
+ * PROBLEM. An override must survive restarts, or a node that restarts would undo it. But if it always won, a new Helm
+ * value or a rotated password would have no effect. So the later of the two changes wins, and no clock is needed to
+ * find it.
  *
- * RULES. When a data node gets an override, it records a hash of its configured value. The record is an entry in the same catalog as
- * the override, so a node with a disk finds it there, and one without gets it back from its peers.
- *   1. If the configured value differs from the record, the node ignores this override from now on. Removing the directive from
- *      the configuration is a change too. A new CONFIG SET has a new version, and wins again.
- *   2. A node also ignores the override if another node has changed to the value that this node has configured. That covers nodes
- *      which have no record of the old configuration: new members and edge nodes. It does not apply to a node that was already
- *      running with that value when the override was set.
+ * RULES. When a data node gets an override, it records a hash of its configured value. The record is an entry in the
+ * same catalog (replicated map) as the override, so a node with a disk finds it there, and one without gets it back
+ * from its peers.
+ *   1. If the configured value differs from the record, the node ignores this override from now on. Removing the
+ *      directive from the configuration is a change too. A new CONFIG SET has a new version, and wins again.
+ *   2. A node also ignores the override if another node has changed to the value that this node has configured. That
+ *      covers nodes which have no record of the old configuration: new members and forwarding-only nodes. It does not
+ *      apply to a node that was already running with that value when the override was set.
  *   3. A configuration that has changed to the value of the override (CONFIG REWRITE) supersedes nothing.
  * The override stays in the catalog. A node that still runs with the old configuration must not fall back to that.
  *
- * EXAMPLE. A, B and C have maxmemory 256mb in their files, and CONFIG SET makes it 500mb. The files are changed to 2gb. A restarts,
- * and uses 2gb (rule 1). B and C keep 500mb until they restart too. D joins with the new file, and uses 2gb (rule 2).
+ * EXAMPLE. A, B and C have maxmemory 256mb in their files, and CONFIG SET makes it 500mb. The files are changed to 2gb.
+ * A restarts, and uses 2gb (rule 1). B and C keep 500mb until they restart too. D joins with the new file, and uses 2gb
+ * (rule 2).
  */
 
 /** Stands in for the hash of a directive that the configuration does not set. */

@@ -1,8 +1,8 @@
 /**
- * Replicates CONFIG SET to all nodes. The values are stored in a catalog, so they are synced on every new link before
- * any data, and the last writer wins. The catalog holds only directives changed by CONFIG SET. A node uses its own
- * configuration for the others, and for any that were reconfigured since (config-precedence.ts). There are two kinds of
- * entries:
+ * Replicates CONFIG SET to all nodes. The values are stored in a catalog (a replicated map), so they are synced on
+ * every new link before any data, and the last writer wins. The catalog holds only directives changed by CONFIG SET. A
+ * node uses its own configuration for the others, and for any that were reconfigured since (config-precedence.ts).
+ * There are two kinds of entries:
  *
  *   DIRECTIVE           the CONFIG SET value (the override)
  *   DIRECTIVE NODE-ID   the record of what that node has configured
@@ -87,7 +87,8 @@ export class MeshDirectives implements DirectivePeers {
 
   onRewrite(): void {
     const { members, node } = this.#deps
-    // A node without peers cannot lock itself out, so after its next start the new password also protects the bus port.
+    // A node without peers cannot lock itself out, so after its next start the new password also protects the
+    // inter-node port.
     if (members.hasOthers) node.config.keepMeshPassword(this.#meshPassword)
   }
 
@@ -109,7 +110,7 @@ export class MeshDirectives implements DirectivePeers {
     this.#hasUnsavedRecords = false
     for (const override of this.catalog.changedSince(0).filter((entry) => !isRecord(entry))) {
       const directive = directiveOf(override)!
-      // An import renews its directive every few seconds, and no configuration sets it.
+      // A running data import renews `import-until` every few seconds, and no configuration sets it.
       if (directive.name !== 'import-until' && this.#updateRecord(directive, override).ignoresOverride)
         ignored.push(directive)
       else texts.set(directive, override.source!)
@@ -118,7 +119,7 @@ export class MeshDirectives implements DirectivePeers {
       .filter(([directive, text]) => config.requested(directive) !== text)
       .map(([{ name }]) => name)
     const problem = config.adopt(texts) ?? config.revert(ignored)
-    // An import has log lines of its own.
+    // A data import does its own logging.
     if (names.some((name) => name !== 'import-until')) log.notice(cause, { directives: names.join(' ') })
     if (problem !== undefined && names.length + ignored.length > 0)
       log.warning(

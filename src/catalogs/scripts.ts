@@ -1,7 +1,7 @@
 /**
- * Makes SCRIPT and FUNCTION apply to the whole mesh: loaded scripts and libraries are replicated to every node, and
- * KILL and STATS locate the node that is running a long script. Script effects are replicated like those of any
- * command. A runaway script is rolled back and then refused by all nodes.
+ * Makes SCRIPT and FUNCTION apply to the whole mesh: loaded scripts and libraries are replicated to every node in
+ * catalogs (last-writer-wins maps), and KILL and STATS locate the node that is running a long script. A script's writes
+ * are replicated like those of any command. A runaway script is rolled back and then refused by all nodes.
  */
 
 import { Args } from '../../resp/index.ts'
@@ -70,7 +70,10 @@ export class MeshScripts implements ScriptPeers {
     this.rollback = new ScriptRollback({ ...deps, isUpToDate })
   }
 
-  /** Builds a permission check from the command that an edge key's user needs for each kind of change. */
+  /**
+   * Builds the permission check for edge (forwarding-only) nodes whose credential limits them to one ACL user. Each
+   * argument names the command that this user must be allowed to run for that kind of change.
+   */
   #permissionCheck(
     put: string,
     remove: string,
@@ -120,7 +123,7 @@ export class MeshScripts implements ScriptPeers {
     this.#deps.node.scripting.refused.dropOld()
   }
 
-  refusesLibraryChange(): string | undefined {
+  libraryChangeError(): string | undefined {
     return this.#deps.catalogs.hasMajority ? undefined : TOO_FEW_OWNERS
   }
 

@@ -43,7 +43,10 @@ export class UsedSignatures {
     })
   }
 
-  /** `done` may be called synchronously. */
+  /**
+   * Records a signature. The result is `new` (accepted), `used` (a replay), `untimely` (timestamp out of range) or
+   * `unknown` (no majority replied, or the set is full). `done` may be called synchronously.
+   */
   use(timeMs: number, signature: Buffer, done: (result: ReplayCheckResult) => void): void {
     const mesh = this.#mesh
     const localResult =
@@ -51,12 +54,12 @@ export class UsedSignatures {
     if (mesh === undefined || localResult !== 'new') return done(localResult)
     const { catalogs, pool, wake } = mesh
     const recordedBy = new Set<string>()
-    let pendingCount = catalogs.linked.size + 1
+    let pendingCount = catalogs.linkedDataNodes.size + 1
     let isUsed = false
     const onOutcome = (): void => {
       if (--pendingCount === 0) done(isUsed ? 'used' : catalogs.isMajority(recordedBy) ? 'new' : 'unknown')
     }
-    for (const id of catalogs.linked) {
+    for (const id of catalogs.linkedDataNodes) {
       pool.request(id, verbs.signature, [timeMs, signature], EMPTY_BODY, DEADLINE_MS, (outcome) => {
         if (outcome.kind === 'reply') recordedBy.add(id)
         isUsed ||= outcome.kind === 'reply' && !outcome.fields[0]

@@ -1,6 +1,6 @@
 /**
- * Replicates the ACL users to all nodes (users/users.ts). They are stored in a catalog, so a change needs a majority,
- * and they are sent on every new link before any data.
+ * Replicates the ACL users to all nodes (users/users.ts). They are stored in a catalog (a replicated last-writer-wins
+ * map). A change needs a majority, and the users are sent on every new link before any data.
  *
  * A starting node considers its users up to date once a majority of nodes have sent their catalogs. Some of those nodes
  * may have missed a change, so it briefly waits for the remaining live nodes too.
@@ -35,8 +35,8 @@ export class MeshUsers implements UserPeers {
     this.#deps = deps
     users.isKnown = false
     users.edgeUser = settings.edgeUser
-    // Edge instances start frequently, always with the files from their image, so those files must not override the
-    // mesh's users.
+    // Edge (forwarding-only) nodes start frequently, always with the files from their image, so those files must not
+    // override the mesh's users.
     users.restart(node.startedMs, !settings.isEdge)
     catalogs.add(users.catalog, {
       verb: verbs.users,

@@ -1,5 +1,6 @@
 /**
- * The client's error type. Describes why a call failed and whether it may have changed data.
+ * The client's error type. Describes why a call failed and whether it may have changed data: `outcome` is `not-done` if
+ * it had no effect, and `open` if that is unknown.
  */
 import type { Outcome } from './api.ts'
 

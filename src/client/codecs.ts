@@ -28,7 +28,7 @@ const CODECS: readonly ValueCodec[] = [
   },
   { name: 'msgpack', encode: (value) => msgpack().pack(value), decode: (bytes) => msgpack().unpack(bytes) },
   { name: 'text', encode: unchanged, decode: (bytes) => bytes.toString() },
-  // Copy, so that callers sharing one `wrap` result do not share a buffer.
+  // Copy, so that callers sharing the result of one `client.wrap()` computation do not share a buffer.
   { name: 'bytes', encode: unchanged, decode: (bytes) => Buffer.from(bytes) },
 ]
 

@@ -30,9 +30,9 @@ export interface CommandTraits {
   readonly blockMs?: number
   /** True if `key` is the command's only key. */
   readonly isOneKey?: boolean
-  /** True for a read that any owner of its keys can answer. */
+  /** True for a read that a replica can serve. */
   readonly canRunOnReplica?: boolean
-  /** True if the near cache keeps the reply. */
+  /** True if the client-side cache keeps the reply. */
   readonly isCached?: boolean
 }
 

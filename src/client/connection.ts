@@ -58,7 +58,7 @@ export class Connection implements ReplyListener {
   #traceparent: string | undefined
   #silentTicks = 0
   #isNodeLeaving = false
-  /** The near cache may have values that only this connection would invalidate. */
+  /** The near cache (client-side cache) may have values that only this connection would invalidate. */
   #hasCached = false
 
   constructor(deps: ConnectionDeps) {

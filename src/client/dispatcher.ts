@@ -2,7 +2,8 @@
  * Manages each client request from submission to completion: admission limits, deadline, retries and outcome.
  *
  * A request is retried only if it has definitely not run, is read-only, or was declared idempotent. A single timer
- * drives all deadlines and retries, and runs only while requests are pending.
+ * drives all deadlines and retries, and runs only while requests are pending. A failed request's outcome is `not-done`
+ * (no effect) or `open` (unknown).
  */
 import type { RequestOptions } from './api.ts'
 import { CacheError } from './cache-error.ts'
@@ -32,7 +33,7 @@ const REFRESH_WHILE_FORWARDED_MS = 1000
  * down much later.
  */
 const REPLICA_WAIT_MS = 200
-const ABOVE_ONE = /READ (?:quorum|all)/
+const QUORUM_OR_ALL_READ = /READ (?:quorum|all)/
 
 export class Dispatcher implements RequestListener {
   readonly ring: Ring
@@ -47,7 +48,7 @@ export class Dispatcher implements RequestListener {
   #tickedMs = 0
   #pendingBytes = 0
   #blockingCount = 0
-  #lastDown = ''
+  #lastDownMessage = ''
   #timer: NodeJS.Timeout | undefined
   /** Set when the client closes. */
   #onEmpty: (() => void) | undefined
@@ -55,7 +56,7 @@ export class Dispatcher implements RequestListener {
   constructor(settings: Settings) {
     const onDown = (message: string, lostId: string | undefined): void => {
       if (lostId !== undefined) this.ring.markDown(lostId)
-      this.#lastDown = message
+      this.#lastDownMessage = message
       this.discovery.refreshIn(REFRESH_AFTER_FAILURE_MS)
       // Defer the callback, so that application code does not run in the middle of a state change.
       queueMicrotask(() => settings.onError(new CacheError(message)))
@@ -177,7 +178,7 @@ export class Dispatcher implements RequestListener {
     const pool = this.ring.route(slot, failures)
     request.retryMs = Number.POSITIVE_INFINITY
     if (pool === undefined)
-      return this.onFailure(request, { message: this.#lastDown, mayHaveRun: false, isTransient: true })
+      return this.onFailure(request, { message: this.#lastDownMessage, mayHaveRun: false, isTransient: true })
     if (this.#settings.isDirect && slot !== NO_SLOT && pool !== this.ring.primaryOf(slot))
       this.discovery.refreshIn(REFRESH_WHILE_FORWARDED_MS)
     pool.send(request)
@@ -185,7 +186,12 @@ export class Dispatcher implements RequestListener {
 
   #tryReplica(read: Request): boolean {
     const { blockMs, dueMs, levels, slot } = read
-    if (!this.#replicaReads?.allows(read) || slot === NO_SLOT || blockMs > 0 || ABOVE_ONE.test(levels))
+    if (
+      !this.#replicaReads?.allows(read) ||
+      slot === NO_SLOT ||
+      blockMs > 0 ||
+      QUORUM_OR_ALL_READ.test(levels)
+    )
       return false
     const replica = this.ring.nextReplicaOf(slot)
     if (replica === undefined) return false
@@ -264,8 +270,8 @@ const QUERIED_MAX = 3
 type Send = (pool: NodePool, args: CommandArgs) => Promise<unknown>
 
 /**
- * Loads the ring from the first seed that replies, then refreshes it periodically from any known node, so the client
- * keeps working after all its seeds are gone. Each refresh also probes the nodes that are down.
+ * Loads the ring (the slot-to-node map) from the first seed that replies, then refreshes it periodically from any known
+ * node, so the client keeps working after all its seeds are gone. Each refresh also probes the nodes that are down.
  */
 class Discovery {
   hasRing = false
@@ -277,7 +283,7 @@ class Discovery {
   #timer: NodeJS.Timeout | undefined
   /** The shortest delay that was asked for since the last refresh began. */
   #delayMs = Number.POSITIVE_INFINITY
-  #isReading = false
+  #isRefreshing = false
   #isClosed = false
 
   constructor(ring: Ring, send: Send, { isTls, refreshMs }: Settings) {
@@ -297,7 +303,7 @@ class Discovery {
       const refusal = errors.find(({ code }) => code !== 'UNREACHABLE')
       throw refusal ?? new CacheError(errors.map(({ message }) => message).join('; '))
     })
-    this.#use(view)
+    this.#applyView(view)
     this.refreshIn(view.isOk ? this.#refreshMs : 0)
     return commands
   }
@@ -321,20 +327,20 @@ class Discovery {
       pool.trim()
       if (pool.state === 'down') pool.probe()
     }
-    if (this.#isReading) return
-    this.#isReading = true
+    if (this.#isRefreshing) return
+    this.#isRefreshing = true
     for (const pool of this.#ring.roundRobin().slice(0, QUERIED_MAX)) {
       // The pool already reports unreachable nodes.
       const view = await this.#viewOf(pool).catch(() => undefined)
       if (this.#isClosed) return
       if (!view?.isOk) continue
-      this.#use(view)
+      this.#applyView(view)
       break
     }
-    this.#isReading = false
+    this.#isRefreshing = false
   }
 
-  #use({ keyGroups, limits, shards }: View): void {
+  #applyView({ keyGroups, limits, shards }: View): void {
     this.hasRing = true
     this.limits = limits
     this.#ring.update(shards, keyGroups)

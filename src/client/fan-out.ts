@@ -23,9 +23,9 @@ interface Split {
 const sum: Split['join'] = (replies) => (replies as number[]).reduce((total, count) => total + count, 0)
 
 const inKeyOrder: Split['join'] = (replies, parts) => {
-  const values = new Array(parts.reduce((count, { keyIndexes: places }) => count + places.length, 0))
-  for (const [i, { keyIndexes: places }] of parts.entries()) {
-    for (const [at, keyIndex] of places.entries()) values[keyIndex] = (replies[i] as unknown[])[at]
+  const values = new Array(parts.reduce((count, { keyIndexes }) => count + keyIndexes.length, 0))
+  for (const [i, { keyIndexes }] of parts.entries()) {
+    for (const [at, keyIndex] of keyIndexes.entries()) values[keyIndex] = (replies[i] as unknown[])[at]
   }
   return values
 }
@@ -74,7 +74,10 @@ export async function fanOut<T>(
   return join(await (access === 'read' ? Promise.all(replies) : allWrites(replies, keysOf)), parts) as T
 }
 
-/** Waits for every part. On failure, the overall outcome is `not-done` only if every part's is. */
+/**
+ * Waits for every part. On failure, the outcome is `not-done` if no part had any effect, and otherwise `open`
+ * (unknown).
+ */
 export async function allWrites(
   parts: readonly Promise<unknown>[],
   keysOf: (part: number) => string[],

@@ -66,7 +66,7 @@ class MeshClient implements CacheClient {
   async get<T>(key: string, options?: ValueOptions): Promise<T | null> {
     const codec = this.#codecOf(options)
     if (this.#nearCache !== undefined && options?.consistency === undefined && typeof key === 'string')
-      return decoded(codec, await this.#getNear(this.#nearCache, key, options))
+      return decoded(codec, await this.#getThroughNearCache(this.#nearCache, key, options))
     const traits = { access: 'read', key, isOneKey: true, canRunOnReplica: true } as const
     return decoded(codec, await this.#dispatcher.submit([['GET', key]], traits, options, true))
   }
@@ -150,7 +150,11 @@ class MeshClient implements CacheClient {
     return this.#closed
   }
 
-  async #getNear(cache: NearCache, key: string, options: ValueOptions | undefined): Promise<Buffer | null> {
+  async #getThroughNearCache(
+    cache: NearCache,
+    key: string,
+    options: ValueOptions | undefined,
+  ): Promise<Buffer | null> {
     const cached = this.#closed === undefined ? cache.get(key, performance.now()) : undefined
     if (cached !== undefined) return cached && Buffer.from(cached)
     const entry = cache.expect(key, performance.now())

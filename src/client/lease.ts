@@ -8,12 +8,15 @@
  */
 
 /** The first byte never occurs in valid UTF-8. */
-const MARK = '\xc1hypercache-wrap'
+const LEASE_MARKER = '\xc1hypercache-wrap'
 const LEASE_BYTES = 80
 const TIME_BYTES = 16
 export const TOKEN_BYTES = 32
 
-/** `stored`: the key has a value that needs no computation. `taken`: another client has the lease. */
+/**
+ * `stored`: the key has a value that needs no computation. `taken`: another client has the lease. `lost`: the caller no
+ * longer has it.
+ */
 export type LeaseReply = 'ok' | 'stored' | 'taken' | 'lost'
 export type LeaseStep = 'acquire' | 'renew' | 'store' | 'release'
 
@@ -23,7 +26,7 @@ export type LeaseStep = 'acquire' | 'renew' | 'store' | 'release'
  */
 export const LEASE_SCRIPT = `
 local key, step, token, ms = KEYS[1], ARGV[1], ARGV[2], ARGV[3]
-local mark = '\\193${MARK.slice(1)}'
+local mark = '\\193${LEASE_MARKER.slice(1)}'
 local lease = redis.call('GETRANGE', key, -80, -1)
 local isLeased = lease:sub(65) == mark
 local isMine = isLeased and lease:sub(1, 32) == token
@@ -51,11 +54,11 @@ end
 return 'ok'`
 
 export function isLeased(stored: Buffer): boolean {
-  const at = stored.length - MARK.length
+  const at = stored.length - LEASE_MARKER.length
   return (
     stored.length >= LEASE_BYTES &&
-    stored[at] === MARK.charCodeAt(0) &&
-    stored.toString('latin1', at) === MARK
+    stored[at] === LEASE_MARKER.charCodeAt(0) &&
+    stored.toString('latin1', at) === LEASE_MARKER
   )
 }
 
@@ -65,7 +68,7 @@ export function isLeased(stored: Buffer): boolean {
  */
 export function stripLease(stored: Buffer | null, wallMs: () => number): Buffer | null {
   if (stored === null || !isLeased(stored)) return stored
-  const end = stored.length - MARK.length
+  const end = stored.length - LEASE_MARKER.length
   return Number(stored.toString('latin1', end - TIME_BYTES, end)) > wallMs()
     ? stored.subarray(0, -LEASE_BYTES)
     : null

@@ -25,7 +25,7 @@ export class Request {
   traceparent: string | undefined
   wantsBytes = false
   isIdempotent = false
-  /** The near cache keeps its reply. */
+  /** True if the reply is stored in the client-side cache. */
   isCached = false
   /** How long the command may block at the node. Above 0 it needs a connection of its own. */
   blockMs = 0
@@ -51,7 +51,7 @@ export class Request {
   }
 }
 
-/** As MESH MAXLENGTHS returns them. */
+/** The server's request size limits, as returned by MESH MAXLENGTHS. */
 export type LengthLimits = Readonly<Record<'client-query-buffer-limit' | 'proto-max-bulk-len', string>>
 
 /** A node closes the connection when these limits are exceeded, which would leave the outcome of other writes unknown. */

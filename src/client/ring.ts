@@ -1,6 +1,7 @@
 /**
  * The client's routing table: the nodes, the owners of each slot and the connection pools. Any node can forward any
- * request, so a stale table adds latency but never produces a wrong result.
+ * request, so a stale table adds latency but never produces a wrong result. Key groups are patterns that map related
+ * keys to one slot, like implicit hash tags.
  */
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
 import { KeyGroups } from '../store/index/key-groups.ts'
@@ -24,8 +25,8 @@ export class Ring {
   /** By slot; the primary comes first. */
   readonly #owners = new Array<readonly (NodePool | undefined)[]>(SLOT_COUNT).fill([])
   #members = new Map<string, NodePool>()
-  #turn = 0
-  #readTurn = 0
+  #rotation = 0
+  #readRotation = 0
 
   constructor(deps: PoolDeps) {
     this.#deps = deps
@@ -75,7 +76,7 @@ export class Ring {
   /** Picks a slot's owners round-robin. Returns undefined if that yields the primary or a replica not known to be up. */
   nextReplicaOf(slot: number): NodePool | undefined {
     const owners = this.#owners[slot]!
-    const rank = this.#readTurn++ % owners.length
+    const rank = this.#readRotation++ % owners.length
     const replica = rank > 0 ? owners[rank] : undefined
     if (replica?.state === 'untried') replica.probe()
     return replica?.state === 'up' ? replica : undefined
@@ -89,11 +90,11 @@ export class Ring {
 
   /** Returns the nodes that are not down, rotated on each call. Members come before seeds. */
   roundRobin(): NodePool[] {
-    const turn = this.#turn++
+    const rotation = this.#rotation++
     const members = this.pools.slice(0, -this.seeds.length)
     return [members, this.seeds].flatMap((pools) => {
       const alive = pools.filter(({ state }) => state !== 'down')
-      return alive.map((_, i) => alive[(turn + i) % alive.length]!)
+      return alive.map((_, i) => alive[(rotation + i) % alive.length]!)
     })
   }
 

@@ -111,7 +111,7 @@ function parseWrapOptions({
   const wholeStaleMs = staleMs === 0 ? 0 : positive('staleMs', staleMs)
   return {
     request: { consistency, timeoutMs, idempotent: true },
-    lifeMs: ttlMs === undefined ? 0 : positive('ttlMs', ttlMs) + wholeStaleMs,
+    totalTtlMs: ttlMs === undefined ? 0 : positive('ttlMs', ttlMs) + wholeStaleMs,
     staleMs: wholeStaleMs,
     leaseMs: delay('leaseMs', leaseMs),
     waitMs: delay('waitMs', waitMs),
@@ -127,7 +127,7 @@ interface FlightPlan {
   readonly codec: ValueCodec
   readonly request: RequestOptions
   /** The key's TTL, including the stale window. 0 means no expiry. */
-  readonly lifeMs: number
+  readonly totalTtlMs: number
   readonly staleMs: number
   readonly leaseMs: number
   readonly waitMs: number
@@ -149,6 +149,7 @@ interface FlightResult {
  *
  * A caller may have invalidated the key just before calling, so a result is valid only for callers that joined before
  * the step that proves it current: the read, the successful store, or failing that the start of the computation.
+ * Acquiring the lease returns 'ok' (acquired), 'taken' (another client holds it) or 'stored' (the value exists).
  */
 class Flight {
   callers = 0
@@ -178,7 +179,7 @@ class Flight {
         if (last !== undefined) return last
         throw new CacheError(`TIMEOUT another client has not computed the value within ${waitMs} ms`)
       }
-      if (lease === 'taken') await this.#pause(pollMs * (0.5 + Math.random() / 2))
+      if (lease === 'taken') await this.#sleep(pollMs * (0.5 + Math.random() / 2))
     }
     return this.#computeAndStore().catch(async (error) => {
       await this.#tryStep('release')
@@ -191,7 +192,7 @@ class Flight {
     const lease = await this.#step('acquire', this.#plan.leaseMs, this.#plan.staleMs)
     if (lease === 'ok') await this.#computeAndStore()
     // Back off: this client starts no other revalidation of the key during the pause.
-    else if (lease === 'taken') await this.#pause(POLL_MS_MAX)
+    else if (lease === 'taken') await this.#sleep(POLL_MS_MAX)
   }
 
   abort(): void {
@@ -214,14 +215,14 @@ class Flight {
   }
 
   async #computeAndStore(): Promise<FlightResult> {
-    const { codec, lifeMs } = this.#plan
+    const { codec, totalTtlMs } = this.#plan
     const callersAtStart = this.callers
     const computed = await this.#compute()
     const value = computed === undefined ? undefined : Buffer.from(encode(codec, computed))
     const { callers } = this
     const lease = await (value === undefined
       ? this.#tryStep('release')
-      : this.#tryStep('store', lifeMs, value))
+      : this.#tryStep('store', totalTtlMs, value))
     return { value, callers: lease === 'ok' ? callers : callersAtStart, isStale: false }
   }
 
@@ -240,7 +241,7 @@ class Flight {
     }
   }
 
-  #pause(ms: number): Promise<unknown> {
+  #sleep(ms: number): Promise<unknown> {
     let timer: NodeJS.Timeout | undefined
     const sleep = () => new Promise((resolve) => (timer = setTimeout(resolve, ms)))
     return this.#interruptible(sleep).finally(() => clearTimeout(timer))

@@ -1,6 +1,6 @@
 /**
  * Validates and parses a node's topology replies. They are used in timer callbacks, where an exception would crash the
- * application, so any unexpected shape is refused here.
+ * application, so any unexpected shape is refused here. Key groups are patterns that map related keys to one slot.
  */
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
 import { CacheError } from './cache-error.ts'
@@ -23,7 +23,7 @@ export interface View {
   readonly isOk: boolean
 }
 
-/** None of them is an administrative command. */
+/** The requests that fetch the topology. None of them needs admin permissions. */
 export const VIEW_REQUESTS: readonly CommandArgs[] = [
   ['MESH', 'KEYGROUPS'],
   ['CLUSTER', 'SHARDS'],

@@ -1,7 +1,7 @@
 /**
  * The execution context passed to command handlers. The executor reuses one instance per node to avoid per-command
- * allocation. Handlers read `args`, modify `space`, write `reply` and declare their `effects`. They never deal with
- * sockets, peers or promises.
+ * allocation. Handlers read `args`, modify the keyspace (`space`), write `reply` and record `effects`, the changes to
+ * replicate. They never deal with sockets, peers or promises. A `ref` is the integer handle of a stored entry.
  */
 
 import { Args, type ReplyWriter } from '../../resp/index.ts'
@@ -16,7 +16,7 @@ import type { WaitOptions } from '../session/waiters.ts'
 import type { EffectLog } from '../store/effects/effect-log.ts'
 import type { Keyspace } from '../store/keyspace.ts'
 import { readBigInteger, readFloat, readInteger, WRONG_TYPE } from './arguments.ts'
-import { refusesGrowth } from './collection-limit.ts'
+import { rejectIfTooLarge } from './collection-limit.ts'
 import { RequestBudget } from './request-budget.ts'
 
 export {
@@ -33,7 +33,10 @@ export {
 /** Result of `findTyped` if the key holds another type; the error reply is already written. */
 export const WRONG_TYPE_REF = -1
 
-/** The subset of its spec that a running command can access (command-spec.ts). */
+/**
+ * The part of the command spec that handlers can access. `effect` is 'self' if the request is replicated verbatim, and
+ * 'declared' if the handler records its own effects.
+ */
 export interface RunningSpec {
   readonly name: string
   readonly flags: number
@@ -128,7 +131,7 @@ export class Call {
    */
   findToGrow(i: number, type: number): number {
     const ref = this.findTypedForWrite(i, type)
-    return ref === WRONG_TYPE_REF || refusesGrowth(this, ref) ? WRONG_TYPE_REF : ref
+    return ref === WRONG_TYPE_REF || rejectIfTooLarge(this, ref) ? WRONG_TYPE_REF : ref
   }
 
   /** Creates the key at argument i after a lookup miss. The caller must write the value, then call `space.changed`. */

@@ -38,7 +38,7 @@ export const TOO_LARGE =
  * Writes an error reply and returns true if adding the request's arguments plus `extraBytes` would exceed the limit.
  * `ref` is 0 for a new key.
  */
-export function refusesGrowth(call: GrowthContext, ref: number, extraBytes = 0): boolean {
+export function rejectIfTooLarge(call: GrowthContext, ref: number, extraBytes = 0): boolean {
   const { args, space } = call
   const availableBytes = bytesMaxOf(call) - extraBytes - bytesOfRequest(args)
   if (ref === 0 ? availableBytes >= 0 : fits(space, ref, availableBytes)) return false
@@ -46,17 +46,17 @@ export function refusesGrowth(call: GrowthContext, ref: number, extraBytes = 0):
   return true
 }
 
-/** Like `refusesGrowth`, for a stream that may gain a consumer and `count` pending entries. */
-export function refusesDeliveries(call: GrowthContext, ref: number, count: number): boolean {
+/** Like `rejectIfTooLarge`, for a stream that may gain a consumer and `count` pending entries. */
+export function rejectIfTooManyPending(call: GrowthContext, ref: number, count: number): boolean {
   const extraBytes =
     count * PENDING_ENTRY_BYTES - call.budget.limits.collectionBytesMax * PENDING_ENTRIES_HEADROOM
-  return refusesGrowth(call, ref, extraBytes)
+  return rejectIfTooLarge(call, ref, extraBytes)
 }
 
-/** Like `refusesGrowth`, for a result that will replace a key. Releases the result if it is refused. */
-export function refusesResult(call: GrowthContext, result: LargeValue): boolean {
+/** Like `rejectIfTooLarge`, for a result that will replace a key. Releases the result if it is refused. */
+export function rejectIfResultTooLarge(call: GrowthContext, result: LargeValue): boolean {
   call.budget.checkResult(result)
-  const isRefused = refusesGrowth(call, 0, result.bytes + result.arenaBytes)
+  const isRefused = rejectIfTooLarge(call, 0, result.bytes + result.arenaBytes)
   if (isRefused) result.release()
   return isRefused
 }

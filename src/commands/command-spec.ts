@@ -1,6 +1,7 @@
 /**
  * A command definition normalized for the hot path: every field is present, names are precomputed, and each command has
- * a number for statistics. Invalid definitions throw at startup.
+ * a number for statistics. Invalid definitions throw at startup. `effect` says how a write is replicated: verbatim
+ * ('self'), or as changes that the handler records ('declared'). See command.ts for the other fields.
  */
 import type { Args } from '../../resp/index.ts'
 import type { Call } from './call.ts'
@@ -35,7 +36,7 @@ export class CommandSpec {
   readonly flags: number
   readonly keys: KeyRange
   readonly findKeys: KeyFinder | undefined
-  readonly namedByValues: IndirectKeyFinder | undefined
+  readonly indirectKeys: IndirectKeyFinder | undefined
   readonly group: Group
   readonly categories: readonly string[]
   readonly effect: 'self' | 'declared' | undefined
@@ -75,7 +76,7 @@ export class CommandSpec {
     this.flags = command.flags
     this.keys = command.keys ?? NO_KEYS
     this.findKeys = command.findKeys
-    this.namedByValues = command.namedByValues
+    this.indirectKeys = command.indirectKeys
     this.group = command.group
     this.categories = command.categories ?? []
     this.effect = command.effect

@@ -3,10 +3,10 @@
  * these definitions.
  *
  * A data command has `run` and executes where its keys are stored. A session command has `serve` and executes on the
- * node the client is connected to. Flags and categories use the Redis names. A write command also specifies how it is
- * replicated:
- * - `self`: the request is deterministic given the previous value, so the request itself is the effect.
- * - `declared`: the handler declares the effects, one per key.
+ * node the client is connected to. Flags and categories use the Redis names. A write command's `effect` specifies what
+ * is sent to replicas:
+ * - `self`: the request itself, which is deterministic given the previous value.
+ * - `declared`: the changes that the handler records, one per key.
  */
 import type { Args } from '../../resp/index.ts'
 import type { Call } from './call.ts'
@@ -111,7 +111,8 @@ export type Group =
 
 /**
  * How a command executes when it involves several nodes.
- * - by-slot, all-nodes: the request is split and the replies are merged.
+ * - by-slot, all-nodes: the request is split and the replies are merged as `Gather` specifies: summed, required to be
+ *   all OK, put in key order, concatenated, picked from any one node, or paged with a cursor.
  * - to-first, to-last: the result is stored under the first or last key.
  * - rename, element: a value or an element moves from the first key to the second.
  * - first-of: the keys are tried in order.
@@ -140,7 +141,7 @@ export interface Command {
   readonly flags: number
   readonly keys?: KeyRange
   readonly findKeys?: KeyFinder
-  readonly namedByValues?: IndirectKeyFinder
+  readonly indirectKeys?: IndirectKeyFinder
   readonly group: Group
   /** ACL categories that do not follow from flags and group, e.g. 'keyspace', 'dangerous' ('slow' is derived). */
   readonly categories?: readonly string[]

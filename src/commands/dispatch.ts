@@ -1,11 +1,12 @@
 /**
  * The entry point for every request: looks up the command, validates the request, then runs, queues, parks or rejects
- * it. Checks run in the same order as in Redis so that the same error takes precedence.
+ * it. Checks run in the same order as in Redis so that the same error takes precedence. A turn is the batch of requests
+ * that one connection executes before it flushes its replies.
  */
 
 import type { Args } from '../../resp/index.ts'
 import { isAssertionFailure } from '../assertion.ts'
-import { refusesWhileSubscribed } from '../session/channels.ts'
+import { subscribedModeError } from '../session/channels.ts'
 import type { Resume } from '../session/clients.ts'
 import type { NodeDisk } from '../session/disk.ts'
 import type { NodeState } from '../session/node-state.ts'
@@ -16,7 +17,7 @@ import type { Session, SessionTracer } from '../session/session.ts'
 import type { Transaction } from '../session/transaction.ts'
 import type { Eviction } from '../store/eviction/eviction.ts'
 import { payloadBytesMax } from '../transport/frame.ts'
-import { clearAuthResult, mustWait } from './acl/login.ts'
+import { checkLoginState, clearAuthResult } from './acl/login.ts'
 import { aclErrorOf } from './acl/permissions.ts'
 import {
   ALLOW_BUSY,
@@ -63,7 +64,7 @@ export class Dispatch {
   readonly #table: CommandTable
   readonly #executor: Executor
   readonly #eviction: Eviction
-  /** True if held requests are already scheduled for release by the long-script pause. */
+  /** True if held requests are already scheduled for release when the running long script stops blocking them. */
   #isReleaseScheduled = false
 
   constructor(node: NodeState, table: CommandTable, executor: Executor, eviction: Eviction) {
@@ -103,7 +104,7 @@ export class Dispatch {
       if (session.transaction !== null && !RUNS_INSIDE_MULTI.has(spec.name)) this.#queue(session, spec, args)
       else this.#run(session, spec, args)
     }
-    if (session.replyMode !== 'on') this.#mute(session, spec, before)
+    if (session.replyMode !== 'on') this.#suppressReply(session, spec, before)
     if (session.tracker !== null) endCaching(session, spec)
   }
 
@@ -127,7 +128,8 @@ export class Dispatch {
     session.replyStart = start
     this.#executor.beginTurn(this.#node.ports.wallMs())
     try {
-      if (this.#executor.admitsQueued(session, spec, args)) this.#executor.execute(session, spec, args, false)
+      if (this.#executor.authorizeQueued(session, spec, args))
+        this.#executor.execute(session, spec, args, false)
     } catch (error) {
       this.onFault(session, start, error)
     }
@@ -176,7 +178,7 @@ export class Dispatch {
    * Returns true if CLIENT PAUSE holds this peer request, which has no command spec. `resume` is called with it when
    * the pause ends.
    */
-  holds(session: Session, args: Args, isWrite: boolean, resume: Resume): boolean {
+  holdIfPaused(session: Session, args: Args, isWrite: boolean, resume: Resume): boolean {
     const node = this.#node
     if (node.pausedUntilMs === 0) return false
     const nowMs = node.ports.monotonicUs() / 1000
@@ -229,9 +231,10 @@ export class Dispatch {
     const { router } = node
     const { length } = session.writer
     if (router !== null && !this.#route(router, session, spec, args)) return
-    if (session.isProxied && router !== null && this.#refusesInFullFrame(router, session, spec, args)) return
+    if (session.isProxied && router !== null && this.#rejectIfFrameOverBudget(router, session, spec, args))
+      return
     const mayRefuse = router !== null && (node.disk !== null || node.replicasMin !== 0)
-    if (mayRefuse && this.#refusesWrite(session, spec, args)) return
+    if (mayRefuse && this.#rejectIfNotWritable(session, spec, args)) return
     space.keepsExpired = node.pausedUntilMs !== 0 && (spec.flags & READONLY) !== 0
     this.#executor.serve(session, spec, args, true)
     space.keepsExpired = false
@@ -243,7 +246,7 @@ export class Dispatch {
    * Rejects a write if `writeRefusal` returns an error, and returns true if so. Scripts are instead rejected at their
    * first write.
    */
-  #refusesWrite(session: Session, spec: CommandSpec, args: Args): boolean {
+  #rejectIfNotWritable(session: Session, spec: CommandSpec, args: Args): boolean {
     const flags = spec.name === 'exec' ? (session.transaction?.flags ?? 0) : spec.flags
     const refusal =
       (flags & WRITE) === 0 || spec.onlyReads?.(args) === true ? undefined : writeRefusal(this.#node)
@@ -252,7 +255,7 @@ export class Dispatch {
   }
 
   /** Rejects a forwarded write, and returns true, if earlier requests in its frame have exhausted the memory budget. */
-  #refusesInFullFrame(router: RequestRouter, session: Session, spec: CommandSpec, args: Args): boolean {
+  #rejectIfFrameOverBudget(router: RequestRouter, session: Session, spec: CommandSpec, args: Args): boolean {
     const bytesMax = this.#node.requestLimits.memoryBytesMax
     if (router.turnEffectBytes <= bytesMax && session.writer.length <= bytesMax) return false
     const isRefused = spec.name === 'exec' || spec.mayWrite(args)
@@ -311,8 +314,11 @@ export class Dispatch {
     }
   }
 
-  /** Returns an error message if memory or disk is full. If `slot` is given, also checks the slot's other owners. */
-  refusesMemory(slot?: number): string | undefined {
+  /**
+   * Evicts keys if needed, and returns an error message if memory or disk is still full. If `slot` is given, also
+   * checks the slot's other owners.
+   */
+  ensureCapacity(slot?: number): string | undefined {
     const { disk } = this.#node
     const isFull = (this.#eviction.isOverLimit() && !this.#tryFreeMemory()) || disk?.isFull === true
     const isFullElsewhere = slot !== undefined && this.#node.router?.isFullAt(slot) === true
@@ -352,12 +358,12 @@ export class Dispatch {
 
   /** Feeds a forwarded request to MONITOR clients. For a transaction, the queued commands precede the EXEC. */
   #feedMonitors(session: Session, spec: CommandSpec, args: Args, transaction: Transaction | null): void {
-    // When an edge key is in use, the executing node feeds the monitors instead.
+    // On a forwarding-only (edge) node with restricted credentials, the executing node feeds the monitors instead.
     if (this.#node.users.edgeUser !== undefined) return
     if (spec.name === 'exec' && transaction !== null) {
       transaction.rewind()
       for (let queued = transaction.next(); queued !== undefined; queued = transaction.next()) {
-        this.#executor.feedMonitors(session, queued.row as CommandSpec, queued.args)
+        this.#executor.feedMonitors(session, queued.spec as CommandSpec, queued.args)
       }
     }
     this.#executor.feedMonitors(session, spec, args)
@@ -377,7 +383,7 @@ export class Dispatch {
     }
     const flags = spec.flags
     const needsAclCheck = !session.isAuthenticated || !session.user.isUnrestricted || (flags & NO_AUTH) !== 0
-    if (needsAclCheck && !this.#admitsUser(session, spec, args)) return null
+    if (needsAclCheck && !this.#authorize(session, spec, args)) return null
     if (session.isProxied && !spec.isForwardable) return this.#reject(session, spec, NOT_FOR_PEERS)
     if (args.requestEnd - args.requestStart > SHORT_REQUEST_BYTES) {
       const refusal = this.#checkLength(session, spec, args)
@@ -389,7 +395,7 @@ export class Dispatch {
     const { disk, scripting } = this.#node
     if (disk?.isLoading === true) return this.#admitWhileLoading(disk, session, spec)
     if (scripting.long !== null) return this.#admitDuringScript(scripting.long, session, spec, args)
-    scripting.isMemoryFull = this.refusesMemory() !== undefined
+    scripting.isMemoryFull = this.ensureCapacity() !== undefined
     const isGrowth = (flags & DENYOOM) !== 0 || (session.transaction !== null && !ENDS_MULTI.has(spec.name))
     if (isGrowth && this.#lacksCapacity(scripting.isMemoryFull, spec, args)) {
       return this.#reject(session, spec, outOfSpaceError(this.#node))
@@ -401,9 +407,9 @@ export class Dispatch {
     )
       return this.#reject(session, spec, outOfSpaceError(this.#node))
     const mayRefuse = (disk !== null || this.#node.replicasMin !== 0) && this.#node.router === null
-    if (mayRefuse && this.#refusesWrite(session, spec, args)) return null
+    if (mayRefuse && this.#rejectIfNotWritable(session, spec, args)) return null
     if (session.subscriptions !== null) {
-      const refusal = refusesWhileSubscribed(session, spec.fullName)
+      const refusal = subscribedModeError(session, spec.fullName)
       if (refusal !== undefined) return this.#reject(session, spec, refusal)
     }
     if (session.isMonitor && (flags & (READONLY | WRITE | MAY_REPLICATE)) !== 0) {
@@ -441,14 +447,14 @@ export class Dispatch {
   }
 
   /** Checks authentication and ACLs. Returns false if the request was rejected or held. */
-  #admitsUser(session: Session, spec: CommandSpec, args: Args): boolean {
-    const waits = mustWait(this.#node, session, spec, args, this.releaseLogins)
-    if (waits === true) {
+  #authorize(session: Session, spec: CommandSpec, args: Args): boolean {
+    const loginState = checkLoginState(this.#node, session, spec, args, this.releaseLogins)
+    if (loginState === true) {
       this.#node.clients.hold(session, args, this.#resume)
       keepSkip(session)
       return false
     }
-    let refusal = waits || undefined
+    let refusal = loginState || undefined
     if (!session.isAuthenticated && (spec.flags & NO_AUTH) === 0) refusal ??= NO_AUTH_ERROR
     // A forwarded transaction was already checked when its coordinator queued it. EXEC rechecks its commands.
     if (!session.isProxied || session.transaction === null || spec.name === 'exec')
@@ -485,7 +491,7 @@ export class Dispatch {
   #lacksCapacity(isFull: boolean, spec: CommandSpec, args: Args): boolean {
     const { router } = this.#node
     if (router === null) return isFull
-    return isFull ? !router.hasKeysElsewhere(spec, args) : router.growsFullOwner(spec, args)
+    return isFull ? !router.hasKeysElsewhere(spec, args) : router.writesToFullOwner(spec, args)
   }
 
   /**
@@ -529,7 +535,7 @@ export class Dispatch {
   #queue(session: Session, spec: CommandSpec, args: Args): void {
     session.lastCommand = spec.fullName
     const refusal =
-      this.#node.router?.refusesQueued(session, spec, args) ?? session.transaction!.queue(spec, args)
+      this.#node.router?.admitQueued(session, spec, args) ?? session.transaction!.queue(spec, args)
     if (refusal === undefined) session.writer.queued()
     else this.#reject(session, spec, refusal)
   }
@@ -544,7 +550,7 @@ export class Dispatch {
     if (spec.name === 'client' || spec.fullName.startsWith('client|') || spec.name === 'quit') return false
     if (spec.fullName === 'mesh|scope') return false
     if (session.isProxied && nowMs < node.pausesPeersFromMs) return false
-    // A forwarded transaction is held as a whole (`holds`).
+    // A forwarded transaction is held as a whole (`holdIfPaused`).
     if (!node.pausesWritesOnly) return !session.isProxied || spec.name !== 'multi'
     return spec.name === 'exec' ? this.#mayReplicateAny(session.transaction) : this.#mayReplicate(spec, args)
   }
@@ -561,7 +567,7 @@ export class Dispatch {
   }
 
   /** CLIENT REPLY OFF and SKIP: removes the reply to this request from the buffer. */
-  #mute(session: Session, spec: CommandSpec | null, before: number): void {
+  #suppressReply(session: Session, spec: CommandSpec | null, before: number): void {
     // Subscription acknowledgments are push messages, not replies.
     if (spec !== null && (spec.flags & PUBSUB) !== 0 && spec.name !== 'publish' && spec.name !== 'spublish')
       return
@@ -603,7 +609,7 @@ function printable(args: Args, i: number, lengthMax: number): string {
 
 function hasQueued(transaction: Transaction, predicate: (spec: CommandSpec, args: Args) => boolean): boolean {
   let queued = transaction.next()
-  while (queued !== undefined && !predicate(queued.row as CommandSpec, queued.args))
+  while (queued !== undefined && !predicate(queued.spec as CommandSpec, queued.args))
     queued = transaction.next()
   transaction.rewind()
   return queued !== undefined

@@ -1,7 +1,7 @@
 /**
- * Executes one command for a session and does the surrounding bookkeeping: statistics, slow log, `self` effects, error
- * counts, reply limit and memory budget. The only other callers of command handlers are replay.ts and the scratch
- * store.
+ * Executes one command for a session and does the surrounding bookkeeping: statistics, slow log, error counts, reply
+ * limit, memory budget and effects (the changes to replicate; a "self" effect is the request itself). The only other
+ * callers of command handlers are replay.ts and scratch-store.ts.
  *
  * Cheap constant-time commands are timed in batches (two clock reads for a whole pipeline of SETs). All others are
  * timed individually for the slow log and latency monitor. Short calls inside scripts are sampled.
@@ -21,7 +21,7 @@ import { ADMIN, MAY_WRITE, SKIP_MONITOR, SKIP_SLOWLOG, WRITE } from './command.t
 import type { CommandSpec } from './command-spec.ts'
 import { trackRead } from './connection/client-tracking.ts'
 import { removeExpiredFieldsOf } from './hashes/expired-fields.ts'
-import { isStoppable, ReplyLimit } from './reply-limit.ts'
+import { isAbortable, ReplyLimit } from './reply-limit.ts'
 import { hasLongerArgument, STRING_TOO_LONG, stringBytesMax } from './strings/string-limit.ts'
 
 const TIMING_BATCH_CALLS_MAX = 256
@@ -36,7 +36,7 @@ const SENT_BYTES_PER_US = 20
 export class Executor {
   readonly call: Call
   readonly replyLimit: ReplyLimit
-  /** The first clock reading of the client's turn (0 if none yet), and the latest one. */
+  /** The first (0 if none yet) and latest clock readings of the current turn: one batch of a client's requests. */
   firstUs = 0
   lastUs = 0
   readonly #node: NodeState
@@ -48,7 +48,7 @@ export class Executor {
   #depth = 0
   /** True if the script that just ended returned an error from one of its commands, which has already been counted. */
   #isErrorCounted = false
-  /** Start of the effects of the request that is suspended on a long script. */
+  /** The effect count and version from before the request that is now suspended on a long script. */
   #suspended: { readonly effectCount: number; readonly version: number } | null = null
 
   constructor(node: NodeState, call: Call) {
@@ -173,7 +173,7 @@ export class Executor {
    * Rechecks ACLs, which may have changed since the request was queued. Writes an error reply and returns false if
    * denied.
    */
-  admitsQueued(session: Session, spec: CommandSpec, args: Args): boolean {
+  authorizeQueued(session: Session, spec: CommandSpec, args: Args): boolean {
     const refusal = session.user.isUnrestricted
       ? undefined
       : aclErrorOf(this.call, session, spec, args, 'exec')
@@ -185,9 +185,9 @@ export class Executor {
    * Checks the budget before each command of a transaction or script. Writes an error reply and returns false if it is
    * exhausted. Reads are exempt because the reply limit bounds them.
    */
-  #fitsBudget(session: Session, spec: CommandSpec, args: Args): boolean {
+  #checkBudget(session: Session, spec: CommandSpec, args: Args): boolean {
     const { budget } = this.call
-    if (budget.admitsNextCommand() || isStoppable(spec, args)) return true
+    if (budget.checkBeforeCommand() || isAbortable(spec, args)) return true
     budget.isExceeded = true
     session.writer.error(budget.error)
     return false
@@ -198,11 +198,11 @@ export class Executor {
     const call = this.call
     const { args: outerArgs, spec: outerSpec } = call
     const before = session.writer.length
-    if (this.admitsQueued(session, spec, args) && this.#fitsBudget(session, spec, args))
+    if (this.authorizeQueued(session, spec, args) && this.#checkBudget(session, spec, args))
       this.serve(session, spec, args, false)
     const changesLibrary = spec.group === 'scripting' && (spec.flags & WRITE) !== 0
     if (changesLibrary && session.writer.bytes[before] !== ERROR_PREFIX) call.budget.isReversible = false
-    if (!isStoppable(spec, args)) call.budget.countOutput(session.writer.length - before)
+    if (!isAbortable(spec, args)) call.budget.countOutput(session.writer.length - before)
     call.args = outerArgs
     call.spec = outerSpec
     call.mayBlock = true
@@ -212,7 +212,7 @@ export class Executor {
   /** Runs a command issued by a script and feeds it to this node's monitors. */
   executeForScript(session: Session, spec: CommandSpec, args: Args): void {
     session.replyStart = session.writer.length
-    if (!this.#fitsBudget(session, spec, args)) return
+    if (!this.#checkBudget(session, spec, args)) return
     // These arguments bypassed the parser's length checks. RESTORE checks the value in its payload itself.
     if (!this.#isSmall(args) && spec.name !== 'restore' && hasLongerArgument(args, stringBytesMax(this.call)))
       return session.writer.error(STRING_TOO_LONG)
@@ -322,7 +322,8 @@ export class Executor {
       if (spec.isSelfEffect && call.effects.isOn) this.#recordSelfEffect(call, spec, args)
       // Passing a version allocates: commands with one effect skip the call.
       else if (call.effects.count - effectsBefore > 1) call.effects.endCommand(effectsBefore, versionBefore)
-      // A write to several keys may have left some of them unchanged, as DEL does with absent ones.
+      // A multi-key write may leave some keys unchanged, as DEL does with absent ones. They still need a new version if
+      // an uncommitted (orphaned) write to them may exist on another node.
       if (spec.keys.first !== spec.keys.last && this.#node.router?.mayHaveOrphans === true)
         this.#node.router.onUnchanged(call.session, spec, args)
       return

@@ -6,8 +6,8 @@
 import { INT64_MIN, NOT_AN_INTEGER, OUT_OF_RANGE, SYNTAX_ERROR } from './arguments.ts'
 import type { Call } from './call.ts'
 
-const DRAWS_MAX = 1 << 24
-const DRAWN_BYTES_MAX = 1 << 29
+const SAMPLES_MAX = 1 << 24
+const SAMPLED_BYTES_MAX = 1 << 29
 
 /** Parses the count at argument i. Writes an error reply and returns NaN if invalid. */
 export function readRandomCount(call: Call, i: number): number {
@@ -32,15 +32,20 @@ export function readCountAndOption(call: Call, option: string): number {
   return Number.NaN
 }
 
-/** Writes `draws` elements by calling `draw`. If the reply exceeds the limits, an error replaces all of it. */
-export function replyDraws(call: Call, draws: number, header: number, draw: () => void): void {
+/** Calls `writeSample` `sampleCount` times. If the reply exceeds the limits, an error replaces all of it. */
+export function replySamples(
+  call: Call,
+  sampleCount: number,
+  arrayLength: number,
+  writeSample: () => void,
+): void {
   const reply = call.reply
   const mark = reply.mark()
-  if (draws <= DRAWS_MAX) {
-    reply.array(header)
-    let remaining = draws
-    while (remaining > 0 && reply.length - mark <= DRAWN_BYTES_MAX) {
-      draw()
+  if (sampleCount <= SAMPLES_MAX) {
+    reply.array(arrayLength)
+    let remaining = sampleCount
+    while (remaining > 0 && reply.length - mark <= SAMPLED_BYTES_MAX) {
+      writeSample()
       remaining--
     }
     if (remaining === 0) return

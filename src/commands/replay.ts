@@ -1,6 +1,7 @@
 /**
- * Applies effects (effect-log.ts) to a store, reproducing the values, versions and expiries of the store that recorded
- * them. conflict-rule.ts decides whether an effect may be applied. Outcomes:
+ * Applies effects (replicated changes to one key, from a base version to a new one; see effect-log.ts) to a store,
+ * reproducing the values, versions and expiries of the store that recorded them. conflict-rule.ts decides whether an
+ * effect may be applied. Outcomes:
  *
  *   applied         applied now or previously
  *   base-mismatch   not applied; `refusal` says whether the base version is missing or the local version is newer
@@ -51,14 +52,17 @@ export type ReplayRefusal = 'gap' | 'ahead'
 
 /** Fixed bytes at the start of an entry's body: type and expiry. */
 const HEAD_BYTES = 9
-/** Encoded size of an Origin (effect-log.ts), which identifies the source of a TAKE effect. */
+/** Encoded size of an Origin (effect-log.ts): the source key of a TAKE effect, which moves or copies a value. */
 const ORIGIN_BYTES = 14
 /** Suffix of the temporary key that holds a new value until it is fully validated. */
 export const STAGING_SUFFIX = Buffer.from('\0staging', 'latin1')
 
 const NO_VIEW: DataView = new DataView(new ArrayBuffer(0))
 
-/** The kind of change for conflict-rule.ts, by verb. */
+/**
+ * Maps an effect's verb (opcode) to its kind in conflict-rule.ts. RUN re-executes a request, EDIT modifies a stream,
+ * and PUT replaces the whole entry.
+ */
 const INCOMING: Incoming[] = []
 INCOMING[EFFECT_RUN] = 'run'
 INCOMING[EFFECT_EDIT] = 'run'
@@ -84,7 +88,7 @@ export class Replay {
   readonly #table: CommandTable
   readonly #call: Call
   readonly #args = new Args()
-  readonly #head = new EffectHeader()
+  readonly #header = new EffectHeader()
   readonly #keyState: KeyState
   readonly #watchObserver: KeyspaceObserver
   #base = 0
@@ -211,19 +215,19 @@ export class Replay {
 
   /** Reads the header and arguments. Returns the verb, or 0 if the effect is malformed. */
   #readEffect(input: ByteReader): number {
-    const head = this.#head
+    const header = this.#header
     const at = input.position
     const args = this.#args
     args.reuse()
     if (!input.skip(EFFECT_HEADER_BYTES)) return 0
-    head.read(input.view, at)
-    const verb = head.verb
-    const count = head.argumentCount
-    this.database = head.database
-    this.#base = head.base
-    this.#baseTerm = head.baseTerm
-    this.version = head.version
-    this.term = head.term
+    header.read(input.view, at)
+    const verb = header.verb
+    const count = header.argumentCount
+    this.database = header.database
+    this.#base = header.base
+    this.#baseTerm = header.baseTerm
+    this.version = header.version
+    this.term = header.term
     if (args.bytes !== input.bytes) {
       args.bytes = input.bytes
       this.#view = input.view
@@ -256,7 +260,7 @@ export class Replay {
     const ref = this.#peekLive(verb)
     const keyState = this.#keyState
     keyState.loadRef(ref, this.database, this.#args.bytes, this.keyStart, this.keyEnd)
-    const { presence: here, version, term } = keyState
+    const { presence, version, term } = keyState
     if (this.version <= keyState.flushed) return this.#refuse('ahead')
     const incoming = INCOMING[verb]!
     const decision = decide(
@@ -265,7 +269,7 @@ export class Replay {
       this.#baseTerm,
       this.version,
       this.term,
-      here,
+      presence,
       version,
       term,
     )

@@ -9,7 +9,7 @@ import { ADMIN, READONLY, WRITE } from './command.ts'
 import { CommandStopped } from './request-budget.ts'
 
 export const REPLY_TOO_LONG = 'ERR the reply would be longer than proto-max-reply-len allows'
-/** Lower limit for HTTP clients (on whichever node the request runs) and for reads that have failed over. */
+/** A reduced limit for HTTP clients (on whichever node the request runs) and for reads that have failed over. */
 export const SHORT_REPLY_BYTES_MAX = 32 * 2 ** 20
 const RESPONSE_TOO_LONG = `ERR max response size exceeded (${SHORT_REPLY_BYTES_MAX} bytes): request less at a time`
 const TOO_LONG_TO_RETRY =
@@ -37,14 +37,14 @@ export class ReplyLimit implements GrowthLimit {
     const call = this.#call
     const { args, budget, node, reply, spec, session } = call
     if (spec.isBulkPop) return checkPoppedBytes(call, neededLength - session.replyStart)
-    if (!isStoppable(spec, args)) return
+    if (!isAbortable(spec, args)) return
     // Any value that can be stored must be readable, unless the operator has set the limit explicitly.
     const valueBytesMax = Math.max(budget.limits.stringBytesMax, budget.limits.collectionBytesMax)
     const isOneValue =
       reply.length === session.replyStart && neededLength - reply.length <= valueBytesMax + MARGIN_BYTES
-    if (isOneValue && node.config.source('proto-max-reply-len') === 'default' && !hasShortReplies(call))
+    if (isOneValue && node.config.source('proto-max-reply-len') === 'default' && !hasReducedReplyLimit(call))
       return
-    stopReply(call)
+    abortReply(call)
   }
 
   /** If `error` is a reply-limit or budget abort, replaces the partial reply with its message and returns true. */
@@ -62,23 +62,23 @@ export class ReplyLimit implements GrowthLimit {
  * True if the request has no side effects. This includes commands such as INFO and COMMAND DOCS, which lack the
  * READONLY flag.
  */
-export function isStoppable(spec: RunningSpec, args: Args): boolean {
+export function isAbortable(spec: RunningSpec, args: Args): boolean {
   if ((spec.flags & WRITE) !== 0) return !spec.mayWrite(args)
   return (spec.flags & READONLY) !== 0 || (spec.group === 'server' && (spec.flags & ADMIN) === 0)
 }
 
-function hasShortReplies({ session }: Call): boolean {
+function hasReducedReplyLimit({ session }: Call): boolean {
   return session.hasFailedOver || (session.caller ?? session).isHttp
 }
 
 export function replyBytesMax(call: Call): number {
   const bytes = call.node.config.number('proto-max-reply-len')
-  return hasShortReplies(call) ? Math.min(bytes, SHORT_REPLY_BYTES_MAX) : bytes
+  return hasReducedReplyLimit(call) ? Math.min(bytes, SHORT_REPLY_BYTES_MAX) : bytes
 }
 
 /** Aborts the command with the reply-limit error. The command must not have changed anything yet. */
-export function stopReply(call: Call): never {
-  const isShort = hasShortReplies(call) && replyBytesMax(call) === SHORT_REPLY_BYTES_MAX
+export function abortReply(call: Call): never {
+  const isShort = hasReducedReplyLimit(call) && replyBytesMax(call) === SHORT_REPLY_BYTES_MAX
   if (!isShort) throw new CommandStopped(REPLY_TOO_LONG)
   throw new CommandStopped(call.session.hasFailedOver ? TOO_LONG_TO_RETRY : RESPONSE_TOO_LONG)
 }
@@ -88,7 +88,7 @@ export function stopReply(call: Call): never {
  * their first change.
  */
 export function reserveReply(call: Call, bytes: number): void {
-  if (bytes > MARGIN_BYTES && !call.isReplay && bytes > replyBytesMax(call)) stopReply(call)
+  if (bytes > MARGIN_BYTES && !call.isReplay && bytes > replyBytesMax(call)) abortReply(call)
 }
 
 /** Stops a pop, before its first change, if its reply exceeds the memory budget. A single element always fits. */

@@ -13,9 +13,9 @@
  *    calls `reserve` before its first change. If the budget is exceeded, `reserve` throws and the executor replies with
  *    an error.
  * 4. A transaction or script is one request. Before each of its commands, the executor measures usage so far as the
- *    largest of: store growth, effects awaiting replication, and output (published messages and replies that rule 2
- *    could not abort). Once one write is refused, so are all later ones, and a mesh rolls the request back if that is
- *    safe (scripting/runaway-script.ts).
+ *    largest of: store growth, effects (change records awaiting replication), and output (published messages and
+ *    replies that rule 2 could not abort). Once one write is refused, so are all later ones, and a mesh rolls the
+ *    request back if that is safe (scripting/runaway-script.ts).
  * 5. Requests forwarded in one frame run back to back, with no flush in between. Once their effects or replies exceed
  *    the same limit, the frame's remaining writes get -TRYAGAIN (dispatch.ts).
  * 6. Only the primary enforces limits. Replicas and log replay have none and build no replies (replay.ts).
@@ -23,8 +23,8 @@
  * Example with a 32 MB budget: MULTI, ten `COPY big copy:N` of 10 MB each, EXEC. The fourth COPY finds 30 MB used and
  * cannot reserve another 10 MB. It changes nothing, the remaining six do not run, and the first three are rolled back.
  *
- * test/unit/commands/memory-attacks.ts generates attacks from the command table, so a new command that violates rule 3 fails
- * a test.
+ * test/unit/commands/memory-attacks.ts generates attacks from the command table, so a new command that violates rule 3
+ * fails a test.
  */
 import type { RequestLimits } from '../session/request-limits.ts'
 import type { LargeValue } from '../store/collections/large-value.ts'
@@ -95,7 +95,7 @@ export class RequestBudget {
   }
 
   /** Call before each command of a transaction or script. Returns false if the budget is exhausted. */
-  admitsNextCommand(): boolean {
+  checkBeforeCommand(): boolean {
     if (this.limits.memoryBytesMax === Number.POSITIVE_INFINITY) return true
     const growthBytes = this.#space.usedBytes() - this.#storeBytesAtStart
     const effectBytes = this.#effects.recordedBytes - this.#effectBytesAtStart

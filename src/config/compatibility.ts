@@ -27,7 +27,7 @@ function immutable(directive: Directive): Directive {
 }
 
 /** `alias` is the name from before Redis replaced `slave` and `ziplist`. */
-function formerly(alias: string, directive: Directive): Directive {
+function withAlias(alias: string, directive: Directive): Directive {
   return { ...directive, aliases: [alias] }
 }
 
@@ -70,8 +70,8 @@ function secret(name: string, doc: string): Directive {
   return directive(name, 'text', '', doc, { isSecret: true })
 }
 
-function list(name: string, value: string, wordsMax: number, doc: string): Directive {
-  return directive(name, 'list', value, doc, { wordsMax })
+function list(name: string, value: string, itemsMax: number, doc: string): Directive {
+  return directive(name, 'list', value, doc, { itemsMax })
 }
 
 function savePoints(name: string, doc: string): Directive {
@@ -176,22 +176,22 @@ export const networkCompatDirectives: readonly Directive[] = [
   ...withoutEffect(NO_REPLICAOF, [
     secret('masterauth', 'Password of the primary.'),
     text('masteruser', '', 'User at the primary.'),
-    formerly(
+    withAlias(
       'slave-serve-stale-data',
       bool('replica-serve-stale-data', 'yes', 'Serve reads without a link to the primary.'),
     ),
-    formerly('slave-read-only', bool('replica-read-only', 'yes', 'Refuse writes on a replica.')),
-    formerly(
+    withAlias('slave-read-only', bool('replica-read-only', 'yes', 'Refuse writes on a replica.')),
+    withAlias(
       'slave-lazy-flush',
       bool('replica-lazy-flush', 'no', 'Free in the background before a full sync.'),
     ),
-    formerly(
+    withAlias(
       'slave-ignore-maxmemory',
       bool('replica-ignore-maxmemory', 'yes', 'Leave eviction to the primary.'),
     ),
     bool('replica-ignore-disk-write-errors', 'no', 'Continue when the disk is full.'),
-    formerly('slave-announce-ip', text('replica-announce-ip', '', 'Address announced to the primary.')),
-    formerly(
+    withAlias('slave-announce-ip', text('replica-announce-ip', '', 'Address announced to the primary.')),
+    withAlias(
       'slave-announce-port',
       int('replica-announce-port', 0, [0, 65535], 'Port announced to the primary.'),
     ),
@@ -200,7 +200,7 @@ export const networkCompatDirectives: readonly Directive[] = [
     int('repl-diskless-sync-delay', 5, [0, INT_MAX], 'Wait for more replicas.'),
     int('repl-diskless-sync-max-replicas', 0, [0, INT_MAX], 'Replicas to wait for.'),
     choice('repl-diskless-load', ['disabled', 'on-empty-db', 'swapdb'], 'Diskless full sync on the replica.'),
-    formerly(
+    withAlias(
       'repl-ping-slave-period',
       int('repl-ping-replica-period', 10, [1, INT_MAX], 'Seconds between pings.'),
     ),
@@ -228,7 +228,7 @@ export const networkCompatDirectives: readonly Directive[] = [
     bool('cluster-allow-pubsubshard-when-down', 'yes', 'Publish without a majority.'),
     bool('cluster-allow-replica-migration', 'yes', 'Move replicas to primaries without any.'),
     int('cluster-migration-barrier', 1, [0, INT_MAX], 'Replicas that stay with their primary.'),
-    formerly(
+    withAlias(
       'cluster-slave-validity-factor',
       int(
         'cluster-replica-validity-factor',
@@ -237,7 +237,7 @@ export const networkCompatDirectives: readonly Directive[] = [
         'How outdated a replica may be to become primary.',
       ),
     ),
-    formerly('cluster-slave-no-failover', bool('cluster-replica-no-failover', 'no', 'Never fail over.')),
+    withAlias('cluster-slave-no-failover', bool('cluster-replica-no-failover', 'no', 'Never fail over.')),
     bytes('cluster-link-sendbuf-limit', 0, [0, UINT64_MAX], 'Unsent bytes of a link.'),
   ]),
   ...withoutEffect(NO_NETWORK, [
@@ -266,6 +266,6 @@ export const networkCompatDirectives: readonly Directive[] = [
   ),
   refused(
     'there is no primary to replicate from: join a mesh with seeds',
-    formerly('slaveof', immutable(text('replicaof', '', 'The primary to replicate from.'))),
+    withAlias('slaveof', immutable(text('replicaof', '', 'The primary to replicate from.'))),
   ),
 ]

@@ -309,23 +309,23 @@ export class Config {
   private change(requested: ReadonlyMap<ConfigEntry, Value>, isUndo = false): string | undefined {
     const changed = [...requested]
       .map(([entry, value]) => ({
-        slot: entry,
-        former: entry.value,
+        entry: entry,
+        previous: entry.value,
         value: isUndo ? value : this.capped(entry, value),
       }))
-      .filter(({ former: previous, value }) => previous.text !== value.text)
-    for (const { slot: entry, value } of changed) entry.value = value
+      .filter(({ previous, value }) => previous.text !== value.text)
+    for (const { entry, value } of changed) entry.value = value
     let [problem] = changed.length === 0 ? [] : constraintViolations(this)
     for (const apply of new Set([...requested.keys()].map((entry) => entry.apply))) problem ??= apply?.()
     if (problem !== undefined) {
-      for (const { former: previous, slot: entry } of changed) entry.value = previous
+      for (const { previous, entry } of changed) entry.value = previous
       return problem
     }
     for (const [entry, { text }] of requested) {
       entry.source = isUndo ? entry.startup.source : 'runtime'
       entry.requested = text
     }
-    for (const entry of [...changed.map((change) => change.slot), ...this.updateMemoryDefaults()]) {
+    for (const entry of [...changed.map((change) => change.entry), ...this.updateMemoryDefaults()]) {
       for (const listener of entry.listeners) listener()
     }
     return undefined

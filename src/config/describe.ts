@@ -67,10 +67,10 @@ function escapeCell(text: string): string {
 }
 
 function formatTableRow(directive: Directive): string {
-  const older = directive.aliases === undefined ? '' : ` Alias: \`${directive.aliases.join('`, `')}\`.`
+  const aliasNote = directive.aliases === undefined ? '' : ` Alias: \`${directive.aliases.join('`, `')}\`.`
   const when = isReplicatedDirective(directive) ? 'mesh' : directive.isMutable ? 'node' : 'start'
   const scope = directive.isMeshWide ? ' **Must be the same on every node.**' : ''
-  return `| \`${directive.name}\` | ${kind(directive)} | ${code(directive.default)} | ${when} | ${escapeCell(directive.doc)}${scope}${older} |`
+  return `| \`${directive.name}\` | ${kind(directive)} | ${code(directive.default)} | ${when} | ${escapeCell(directive.doc)}${scope}${aliasNote} |`
 }
 
 /** Lists the ignored directives, grouped by reason. */

@@ -32,7 +32,7 @@ export interface Directive {
   readonly clamp?: readonly [low: number, high: number]
   readonly values?: readonly string[]
   readonly unit?: Unit
-  readonly wordsMax?: number
+  readonly itemsMax?: number
   readonly separator?: ','
   readonly pattern?: RegExp
   /** The error when `pattern` does not match. */

@@ -99,16 +99,16 @@ export function suggestion(name: string, otherNames: readonly string[] = []): st
 /** Levenshtein distance, computed one row of the matrix at a time; returns `limit` when the distance is not below it. */
 function editDistance(a: string, b: string, limit: number): number {
   if (Math.abs(a.length - b.length) >= limit) return limit
-  let above = Array.from({ length: b.length + 1 }, (_, column) => column)
+  let previousRow = Array.from({ length: b.length + 1 }, (_, column) => column)
   for (let i = 1; i <= a.length; i++) {
     const entry = [i]
     for (let j = 1; j <= b.length; j++) {
-      const replaced = above[j - 1]! + (a[i - 1] === b[j - 1] ? 0 : 1)
-      entry.push(Math.min(replaced, above[j]! + 1, entry[j - 1]! + 1))
+      const replaced = previousRow[j - 1]! + (a[i - 1] === b[j - 1] ? 0 : 1)
+      entry.push(Math.min(replaced, previousRow[j]! + 1, entry[j - 1]! + 1))
     }
-    above = entry
+    previousRow = entry
   }
-  return above[b.length]!
+  return previousRow[b.length]!
 }
 
 /** The subset of `Config` needed for cross-directive validation. */

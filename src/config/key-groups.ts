@@ -1,6 +1,7 @@
 /**
- * The patterns that `presets` expands to in the `key-groups` directive. Each keeps all keys of one queue or rate
- * limiter in a single slot, as the library's scripts require.
+ * The patterns that `presets` expands to in the `key-groups` directive. A key group is an implicit hash tag: if a key's
+ * prefix matches a pattern, only that prefix is hashed. Each preset keeps all keys of one queue or rate limiter in a
+ * single slot, as the library's scripts require.
  */
 export const PRESETS_KEYWORD = 'presets'
 export const PATTERNS_MAX = 32

@@ -138,10 +138,10 @@ interface Flags extends ParsedSource {
 /**
  * Converts arguments such as `file.conf --maxmemory 1gb --seeds=a:1,b:2 --dynamic-hz` to assignments. Every directive
  * is a flag, and boolean flags need no value. As with redis-server, a first argument without dashes is the
- * configuration file. Errors never quote a stray argument, since it may be part of a password. Each flag in `ownNames`
+ * configuration file. Errors never quote a stray argument, since it may be part of a password. Each flag in `commandFlagNames`
  * takes one value, which is returned unchanged.
  */
-function readFlags(argv: readonly string[], ownNames: readonly string[] = []): Flags {
+function readFlags(argv: readonly string[], commandFlagNames: readonly string[] = []): Flags {
   const flags: Flags = { ...emptyParsedSource(), action: 'start', configFile: '', own: new Map() }
   const seen = new Set<Directive | string>()
   let at = 0
@@ -155,7 +155,7 @@ function readFlags(argv: readonly string[], ownNames: readonly string[] = []): F
     if (arg === '--help' || arg === '-h') flags.action = 'help'
     else if (arg === '--version' || arg === '-v') flags.action = 'version'
     else if (!arg.startsWith('--')) flags.errors.push(strayArgumentError(arg))
-    else at = readFlag(flags, seen, ownNames, argv, at, arg)
+    else at = readFlag(flags, seen, commandFlagNames, argv, at, arg)
   }
   return flags
 }
@@ -176,7 +176,7 @@ function strayArgumentError(arg: string): string {
 function readFlag(
   flags: Flags,
   seen: Set<Directive | string>,
-  ownNames: readonly string[],
+  commandFlagNames: readonly string[],
   argv: readonly string[],
   start: number,
   arg: string,
@@ -185,11 +185,11 @@ function readFlag(
   const name = arg.slice(2, equals === -1 ? undefined : equals).toLowerCase()
   const location = `--${name.slice(0, 64)}`
   const directive = findSpelling(name)
-  const isOwn = name === 'config' || ownNames.includes(name)
+  const isCommandFlag = name === 'config' || commandFlagNames.includes(name)
   const values = equals === -1 ? followingValues(argv, start, directive) : [arg.slice(equals + 1)]
   const next = equals === -1 ? start + values.length : start
-  if (directive === undefined && !isOwn) {
-    flags.errors.push(`${location}: unknown flag${suggestion(name, ownNames)}`)
+  if (directive === undefined && !isCommandFlag) {
+    flags.errors.push(`${location}: unknown flag${suggestion(name, commandFlagNames)}`)
     return next
   }
   const key = directive ?? name
@@ -201,7 +201,7 @@ function readFlag(
   if (values.length === 0 && directive?.type === 'bool') values.push('yes')
   if (values.length === 0) flags.errors.push(`${location}: needs a value`)
   else if (name === 'config') flags.configFile = values[0]!
-  else if (isOwn) flags.own.set(name, values[0]!)
+  else if (isCommandFlag) flags.own.set(name, values[0]!)
   else flags.assignments.push({ directive: directive!, text: toLatin1(values.join(' ')), location })
   return next
 }

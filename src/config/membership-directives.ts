@@ -169,7 +169,7 @@ export const membershipDirectives = [
     type: 'list',
     default: '',
     separator: ',',
-    wordsMax: 9,
+    itemsMax: 9,
     pattern: /^https?:\/\/(\[[0-9a-fA-F:.]+\]|[A-Za-z0-9._-]+)(:[0-9]{1,5})?\/?$/,
     patternText: 'argument must be a list of http://host:port separated by commas',
     isMutable: false,

@@ -1,6 +1,9 @@
 /**
  * Directives for node identity, peer addresses, replication, consistency levels and rebalancing. Most do not exist in
  * Redis, and most are fixed at startup.
+ *
+ * An edge node stores no data and only forwards requests. An edge key is a restricted substitute for the mesh-secret,
+ * which limits such a node to the permissions of one ACL user.
  */
 import { type Directive, INT_MAX } from './directive.ts'
 import { GROUP_PATTERN, PATTERNS_MAX, PRESETS, PRESETS_KEYWORD } from './key-groups.ts'
@@ -79,7 +82,7 @@ export const meshDirectives = [
     type: 'list',
     default: '',
     separator: ',',
-    wordsMax: 64,
+    itemsMax: 64,
     pattern: SEED,
     patternText: 'argument must be a list of host:busport or dns://name[:busport] separated by commas',
     isMutable: false,
@@ -122,7 +125,7 @@ export const meshDirectives = [
     type: 'list',
     default: 'mymaster',
     separator: ',',
-    wordsMax: 32,
+    itemsMax: 32,
     pattern: /^[!-~]{1,128}$/,
     patternText: 'argument must be a list of names separated by commas',
     isMutable: true,
@@ -189,7 +192,7 @@ export const meshDirectives = [
     name: 'key-groups',
     type: 'list',
     default: PRESETS_KEYWORD,
-    wordsMax: PATTERNS_MAX,
+    itemsMax: PATTERNS_MAX,
     pattern: GROUP_PATTERN,
     patternText:
       'each pattern must be 1 to 64 printable characters without braces, must not begin with * and must not contain **',
@@ -316,7 +319,7 @@ export const meshDirectives = [
     type: 'list',
     default: '',
     separator: ',',
-    wordsMax: 32,
+    itemsMax: 32,
     pattern: /^[A-Za-z0-9._-]{1,64}$/,
     patternText: 'argument must be a list of names separated by commas',
     isMutable: false,

@@ -1,7 +1,7 @@
 /**
  * Detects mismatches in directives that must be identical on every node. Each node publishes a four-character
  * fingerprint per non-default directive, so most nodes publish nothing. Gossip carries the startup fingerprints and
- * therefore covers only immutable directives; the health check requests all of them.
+ * therefore covers only immutable ('fixed') directives; the health check requests all of them.
  *
  *   fingerprint = base64(12-bit hash of the name | 12-bit hash of the value)
  */

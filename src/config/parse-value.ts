@@ -123,7 +123,7 @@ function matches(directive: Directive, text: string): boolean {
 
 function parseList(directive: Directive, text: string): Parsed {
   const tokens = text.split(directive.separator === ',' ? /[, ]+/ : / +/).filter((token) => token !== '')
-  if (directive.wordsMax !== undefined && tokens.length > directive.wordsMax) {
+  if (directive.itemsMax !== undefined && tokens.length > directive.itemsMax) {
     return refusal(
       directive.name === 'bind' ? 'Too many bind addresses specified.' : 'wrong number of arguments',
     )

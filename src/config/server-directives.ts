@@ -18,7 +18,7 @@ export const serverDirectives = [
     name: 'bind',
     type: 'list',
     default: '* -::*',
-    wordsMax: 16,
+    itemsMax: 16,
     isMutable: false,
     doc: 'The space-separated addresses to listen on. `*` means all IPv4 addresses, and `::*` all IPv6 addresses. An address prefixed with `-` is skipped if it is unavailable. Bind to loopback or set a password.',
   },

@@ -3,7 +3,7 @@
  *
  * - `text`: the canonical form that CONFIG GET prints.
  * - `number`: the integer, byte count, boolean (1 or 0), enum index or event flags. A percentage is stored negated.
- * - `words`: the items of a list.
+ * - `list`: the items of a list.
  */
 export interface Value {
   readonly text: string
@@ -13,10 +13,10 @@ export interface Value {
 
 export type Parsed = { readonly value: Value } | { readonly error: string }
 
-const NO_WORDS: readonly string[] = []
+const EMPTY_LIST: readonly string[] = []
 
-export function accepted(text: string, number: number, words: readonly string[] = NO_WORDS): Parsed {
-  return { value: { text, number, list: words } }
+export function accepted(text: string, number: number, list: readonly string[] = EMPTY_LIST): Parsed {
+  return { value: { text, number, list: list } }
 }
 
 export function refusal(error: string): Parsed {

@@ -7,20 +7,20 @@
  * rules. It joins a running mesh or, if there is none, runs this protocol.
  *
  * RULES.
- *   1. Each node stores a list of data HOLDERS in its manifest: all members, plus former members until the node has
- *      recovered its slots without them. A new member is persisted before the node acknowledges any further write. A
- *      former member is dropped once the recovery is synced to disk.
+ *   1. Each node stores a list (`Roster`) of HOLDERS, the nodes whose disks may have data: all members, plus former
+ *      members until the node has recovered its slots without them. A new member is persisted before the node
+ *      acknowledges any further write. A former member is dropped once the recovery is synced to disk.
  *   2. The mesh is bootstrapped again, with its previous id, settings and member age order, only when every holder is
  *      present: those in this node's list, those in their lists, and so on. From any stale disk, this chain leads to
  *      the latest members.
  *   3. No disk is trusted to be complete, since it may be truncated or an old backup. Each slot is therefore recovered
- *      from all holders, unless an owner with a complete copy replies. The holders count as past owners of every slot
- *      (past-owners.ts).
+ *      from all holders, unless an owner known to have all of the slot's data replies. The holders count as past owners
+ *      of every slot (past-owners.ts).
  *   4. A holder with an empty or corrupt disk counts as present. If there are enough of them to form a quorum for some
  *      slot, the mesh waits for the operator, who may have a better disk.
  *
- * `hypercache forget` removes a holder from the lists. Stale values need no special rule: tombstones and purge marks
- * are persisted too, and recovery drops the values they cover, as it does after a long partition.
+ * `hypercache forget` removes a holder from the lists. Stale values need no special rule: tombstones and their garbage
+ * collection watermarks are persisted too, and recovery drops the values they cover, as it does after a long partition.
  *
  * EXAMPLE. The lists are A: A B C; B: B C; C, D and E: C D E.
  *   1. A and B start. Both report that they are waiting for C.
@@ -74,7 +74,10 @@ export interface HolderPresence {
   readonly ended: ReadonlyMap<string, RemovedMember>
 }
 
-/** True if the holder has handed off its data, or an operator has abandoned it. */
+/**
+ * True if the holder has handed off its data, or an operator has abandoned it. `birth` is a node's generation number,
+ * which increases on each restart.
+ */
 export function isReleased({ birth }: Holder, ended: Omit<RemovedMember, 'id'> | undefined): boolean {
   return ended !== undefined && ended.birth >= birth && (ended.hasLeft || ended.address === '')
 }
@@ -109,11 +112,11 @@ function holderPresenceOf(selfId: string, rosters: ReadonlyMap<string, Roster | 
   const emptied = list.filter(({ id }) => rosters.get(id) === null || rosters.get(id)?.isDamaged)
   const factor = Math.max(...[...visited].map((id) => rosters.get(id)?.replicationFactor ?? 0))
   const copies = Math.min(factor, list.length)
-  const areTooMany = emptied.length > copies >> 1 && all.some(({ isWritten }) => isWritten)
+  const areTooManyEmpty = emptied.length > copies >> 1 && all.some(({ isWritten }) => isWritten)
   return {
     holders: list,
     absent: list.filter(({ id }) => !rosters.has(id)),
-    emptied: areTooMany ? emptied : [],
+    emptied: areTooManyEmpty ? emptied : [],
     ended,
   }
 }
@@ -241,16 +244,17 @@ export class ColdStartRecovery {
     this.#completeSinceMs = isComplete ? Math.min(this.#completeSinceMs, nowMs) : Number.POSITIVE_INFINITY
     // A node that was removed while running also takes precedence: it may bootstrap the mesh by the rules in
     // discovery.ts.
-    const ahead = replies.filter(([id, { roster, stage }]) =>
+    const precedingNodes = replies.filter(([id, { roster, stage }]) =>
       stage === 'recovering' ? id < settings.id : roster !== null,
     )
-    if (nowMs - this.#completeSinceMs >= DISCOVERY_DELAY_MS + STAGGER_MS * ahead.length)
+    if (nowMs - this.#completeSinceMs >= DISCOVERY_DELAY_MS + STAGGER_MS * precedingNodes.length)
       this.#bootstrap(rosters)
   }
 
   /**
    * Bootstraps the mesh again. Adds removal records for all previous generations, which fence off a suspended process
-   * that still considers itself a member.
+   * that still considers itself a member. The records are timestamped with the cluster-wide clock (`meshTime`), if it
+   * is known.
    */
   #bootstrap(rosters: ReadonlyMap<string, Roster | null>): void {
     const { clock, membership, meshTime, past } = this.#deps

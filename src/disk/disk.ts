@@ -5,6 +5,9 @@
  *   read manifest -> verify all records -> truncate torn tail or quarantine damaged files -> replay -> sync -> serve
  *
  * Verification comes first, so a node never partially loads a damaged disk.
+ *
+ * The log holds effects (per-key change records) and sections (other state, such as the catalogs: replicated maps of
+ * scripts, functions and users). The manifest's `roll` is the persisted membership. `pause` is on during a long script.
  */
 import type { Replay } from '../commands/replay.ts'
 import type { Clock } from '../scheduling/clock.ts'
@@ -418,8 +421,9 @@ export class Disk implements NodeDisk {
   }
 
   /**
-   * A snapshot copies each key as a whole. Requests cannot take a node this far above `maxmemory`, but files that were written under
-   * higher limits can, with a single value. Its copy would get the node killed at every start, before anyone could delete the key.
+   * A snapshot copies each key as a whole. Requests cannot take a node this far above `maxmemory`, but one huge value
+   * loaded from files written under higher limits can. Copying it would get the node OOM-killed at every start, before
+   * anyone could delete the key.
    */
   #hasMemoryForSnapshot(): boolean {
     const { config, log, space } = this.#node.state

@@ -1,10 +1,12 @@
 /**
- * Integrates persistence with the mesh. Maintains the roster in the manifest (cold-start-recovery.ts), and holds back frames that
- * depend on state which is not synced yet.
+ * Integrates persistence with the mesh. Maintains the roster, the membership stored in the manifest (as `roll`) for
+ * cold-start-recovery.ts. It lists the holders: the nodes whose disks may have data, each with its generation number
+ * (`birth`).
  *
- * A held frame also blocks the later frames on its link, which to the protocols looks like a slow network. Effects are
- * not held, so that all owners sync in parallel. Acknowledgments wait outside the link (effect-frames.ts), as does the
- * primary's own vote for a batch (batch.ts).
+ * Also holds back frames that depend on state which is not synced yet. A held frame blocks the later frames on its
+ * link, which to the protocols looks like a slow network. Replicated writes are not held, so that all owners sync in
+ * parallel. Acknowledgments wait outside the link (effect-frames.ts), as does the primary's own vote for a batch
+ * (batch.ts).
  */
 import { type MeshState, NO_MESH_ID } from '../../gossip/index.ts'
 import type { MeshEventLog } from '../membership/event-log.ts'
@@ -57,7 +59,7 @@ export class MeshDisk implements OutputGate {
   #hasJoined = false
   /** The inputs from which the roster was last built. */
   #rosterInputs: readonly unknown[] = []
-  #isShrinking = false
+  #isPruningRoster = false
   /** Until this record is synced, all frames wait. */
   #recoveredLsn = 0
 
@@ -101,8 +103,9 @@ export class MeshDisk implements OutputGate {
   }
 
   /**
-   * Returns the LSN that a frame must wait for. Without a router there is no reply barrier for forwarded requests, so
-   * all frames wait. During a long script no record can be closed, so none do.
+   * Returns the LSN that a frame must wait for. Without a router, nothing else delays replies to forwarded requests
+   * until they are durable, so all frames wait. During a long script (`pause`) no log record can be closed, so no frame
+   * waits.
    */
   lsnFor(waitsForDisk: boolean): number {
     const { pause, router } = this.#deps.node
@@ -177,7 +180,10 @@ export class MeshDisk implements OutputGate {
     if (this.#roster !== null) this.#deps.coldStart.begin()
   }
 
-  /** Must be called whenever the members may have changed, before slot recovery is notified. */
+  /**
+   * Must be called whenever the members may have changed, before slot recovery is notified. The stage 'written' means
+   * that the mesh has accepted at least one write.
+   */
   refreshRoster(): void {
     const { members, membership, node, coldStart, settings } = this.#deps
     const { agreement } = membership.generation
@@ -218,7 +224,10 @@ export class MeshDisk implements OutputGate {
     manifest.save({ roll: roster, hasTombstones }, log.hold())
   }
 
-  /** Implements rule 3 of cold-start recovery (cold-start-recovery.ts). */
+  /**
+   * No disk is trusted to be complete, so all holders count as past owners of every slot (cold-start-recovery.ts, rule
+   * 3).
+   */
   #onJoined(otherIds: readonly string[]): void {
     const { coldStart, membership, past, settings } = this.#deps
     this.#hasJoined = true
@@ -244,14 +253,14 @@ export class MeshDisk implements OutputGate {
     this.refreshRoster()
     const { atomic, members, replication } = this.#deps
     const roster = this.#roster
-    if (roster === null || this.#isShrinking || !members.isUp || !members.isReady) return
+    if (roster === null || this.#isPruningRoster || !members.isUp || !members.isReady) return
     const isMember = ({ id }: Holder): boolean => members.isMember(id)
     if (!roster.isDamaged && roster.holders.every(isMember)) return
     if (!replication.hasRecovered || atomic.tails.late.byScope.size > 0) return
     const gone = roster.holders.filter((holder) => !isMember(holder))
-    this.#isShrinking = true
+    this.#isPruningRoster = true
     this.disk.log.whenSynced(() => {
-      this.#isShrinking = false
+      this.#isPruningRoster = false
       const isGone = (holder: Holder): boolean =>
         gone.some(({ birth, id }) => id === holder.id && birth === holder.birth)
       this.#patchRoster((current) => ({

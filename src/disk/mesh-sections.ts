@@ -1,12 +1,12 @@
 /**
  * The replication state that a member persists in its log alongside its keys (disk/operations.ts).
  *
- * Per-slot promises, hints and copy completeness are not persisted. With or without a disk, a restarted node treats its
- * copies as incomplete and learns the rest through slot recovery.
+ * Per-slot election votes and hints are not persisted, nor is whether a slot's copy has all its data. With or without a
+ * disk, a restarted node assumes that it has missed writes, and learns the rest through slot recovery.
  */
 
 import type { MeshServices } from '../membership/services.ts'
-import { hasJointTail } from '../placement/epoch.ts'
+import { hasAllSlotsTail } from '../placement/epoch.ts'
 import type { AtomicWrites } from '../replication/atomic/atomic-writes.ts'
 import type { Tail } from '../replication/atomic/tail.ts'
 import type { Claims } from '../replication/ownership/claims.ts'
@@ -24,15 +24,16 @@ export interface TermsDeps extends Pick<MeshServices, 'atomic' | 'placementSwitc
 }
 
 /**
- * The highest term that this node has promised, the placement epoch, and the version of the database order. Terms must
+ * Persists the highest term that this node has voted for in a primary election (`claims`), the epoch that counts the
+ * steps between single-primary and sharded mode, and the version of the SWAPDB mapping (`databaseOrder`). Terms must
  * not be reused after a full restart, or an old uncommitted write could win over the new primary's writes.
  */
 export function termsSection(deps: TermsDeps): Section {
-  const { atomic, claims, databaseOrder: order, placementSwitch, pool } = deps
+  const { atomic, claims, databaseOrder, placementSwitch, pool } = deps
   const current = () => ({
     highestTerm: claims.highestTerm,
     epoch: placementSwitch.epoch,
-    version: order.version,
+    version: databaseOrder.version,
   })
   let written = current()
   let stored: typeof written | undefined
@@ -42,7 +43,7 @@ export function termsSection(deps: TermsDeps): Section {
       const { epoch, highestTerm, version } = written
       const { number, term } = placementSwitch.epoch
       const isSameEpoch = number === epoch.number && term === epoch.term
-      return !isSameEpoch || highestTerm !== claims.highestTerm || version !== order.version
+      return !isSameEpoch || highestTerm !== claims.highestTerm || version !== databaseOrder.version
     },
     write(out) {
       written = current()
@@ -61,8 +62,8 @@ export function termsSection(deps: TermsDeps): Section {
         claims.restore(stored.highestTerm)
         placementSwitch.follow(stored.epoch)
         pool.announceEpoch(stored.epoch)
-        atomic.tails.isSinglePrimary = hasJointTail(stored.epoch)
-        order.restore(stored.version)
+        atomic.tails.isSinglePrimary = hasAllSlotsTail(stored.epoch)
+        databaseOrder.restore(stored.version)
       }
       written = current()
     },
@@ -72,9 +73,11 @@ export function termsSection(deps: TermsDeps): Section {
 type StoredTail = Pick<Tail, 'term' | 'committed' | 'last'>
 
 /**
- * Persists the tails, without which a node would mistake part of an uncommitted transaction for committed keys
- * (docs/internals/atomic-writes.md). A tail's keys are not listed: they are those with its term and a version in
- * (`committed`, `last`].
+ * Persists the tails: the uncommitted writes of multi-key commands, which are kept or rolled back as a unit. Without
+ * them a node would mistake part of an uncommitted transaction for committed keys (docs/internals/atomic-writes.md). A
+ * tail's keys are not listed: they are those with its term and a version in (`committed`, `last`]. Its scope is one
+ * slot, or all slots in single-primary mode. The served term is the highest term in which a primary is known to have
+ * served that scope.
  *
  *   { u16 scope | u32 served term | f64 last; 0: no tail | f64 committed }*
  */
@@ -117,7 +120,7 @@ export function tailsSection({ marker, tails }: AtomicWrites, space: Keyspace): 
   }
 }
 
-/** Builds a placeholder effect for each key in the tail, which needs only their names and versions. */
+/** Builds a placeholder change record for each key in the tail, which needs only their names and versions. */
 function writesOf(space: Keyspace, slots: Iterable<number>, { committed, last, term }: StoredTail) {
   const { index, tombstones } = space
   const out = new ByteWriter()

@@ -1,7 +1,8 @@
 /**
  * The operations in a record body, and their replay at startup.
  *
- *   an effect, in the replication format (store/effects/effect-log.ts); its first byte is below 64
+ *   an effect (a change to one key), in the replication format (store/effects/effect-log.ts); its first byte is below
+ *   64
  *   FORGET     u8 database | u32 length | key
  *   DROP_SLOT  u16 slot
  *   FLUSH      u8 database + 1 | f64 version
@@ -9,8 +10,8 @@
  *   SECTION    u8 number | u32 length | bytes (sections.ts)
  *
  * Snapshots are fuzzy: commands keep running, so each key is captured at a different point after the start of the
- * snapshot's log. The log contains only what was applied, in order, so it is replayed verbatim rather than through the
- * conflict rule:
+ * snapshot's log. The log contains only what was applied, in order, so it is replayed verbatim rather than through
+ * version-based conflict resolution:
  * - An effect that sets the whole key replaces the current value, even a newer one. Later records recreate that value.
  * - An incremental effect is applied if its base version is present. Otherwise the snapshot already has its result, or
  *   a later record removes the key.
@@ -27,7 +28,7 @@ export const FLUSH = 66
 export const RESET = 67
 const SECTION = 68
 
-/** The numbers are part of the stored format. */
+/** The numbers are part of the stored format. `tails` holds the uncommitted writes of multi-key commands. */
 const SECTION_NUMBERS = {
   databases: 1,
   removals: 2,

@@ -18,7 +18,10 @@ export interface Holder {
   readonly id: string
   readonly name: string
   readonly address: Address
-  /** Its last generation as a member, and its position in join order. */
+  /**
+   * `birth` is its last generation number as a member (it increases on restart). `upNumber` is its position in join
+   * order.
+   */
   readonly birth: number
   readonly upNumber: number
 }

@@ -1,9 +1,11 @@
 /**
- * Keeps the secrets of CONFIG SET (requirepass, the HTTP tokens) off the disk in plain text.
+ * Keeps the secrets of CONFIG SET (requirepass, the HTTP tokens) off the disk in plain text. Each `CatalogEntry` is one
+ * replicated setting, with its value in `source`.
  *
- * A hash would not do, because signed HTTP requests need the token itself. So a secret is encrypted with a key that is derived from
- * the mesh-secret, or without one from the password with which the node was started. A node that has neither stores only the fact
- * that there was a value. Files of 0.1.0 have plain secrets: they load, and a snapshot then replaces them.
+ * A hash would not do, because signed HTTP requests need the token itself. So a secret is encrypted with a key that is
+ * derived from the mesh-secret, or without one from the password with which the node was started. A node that has
+ * neither stores only the fact that there was a value. Files of 0.1.0 have plain secrets: they load, and a snapshot
+ * then replaces them.
  */
 import { findDirective } from '../config/directives.ts'
 import type { Log } from '../log/log.ts'

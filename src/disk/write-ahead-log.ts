@@ -7,7 +7,8 @@
  * One sync runs at a time and covers all earlier records. Callers wait on an LSN: the number of the record that
  * contains the latest change. There are two durability levels:
  *
- * - synced: required before other nodes depend on a change, to drop a copy, purge a tombstone or rely on a promise.
+ * - synced: required before other nodes depend on a change, to drop a copy, purge a tombstone or count an election
+ *   vote.
  * - committed: required to reply to a write. With `appendfsync always` this equals synced. With `everysec` a written
  *   record suffices, but only while no unsynced record is older than a second; otherwise a slow disk would put more
  *   than a second of writes at risk.
@@ -43,7 +44,10 @@ const NEVER = Number.POSITIVE_INFINITY
 
 export class WriteAheadLog implements Journal, EffectRoute {
   syncsAlways = true
-  /** The destination of effects while this node replicates to others. The log copies them from there. */
+  /**
+   * The destination of effects (per-key change records) while this node replicates to others. The log copies them from
+   * there.
+   */
   route: EffectRoute | null = null
   /** True while a snapshot is scanning the keys. */
   isSnapshotScanning = false
@@ -57,7 +61,7 @@ export class WriteAheadLog implements Journal, EffectRoute {
    * Called when there is something to flush. A mesh flushes when it sends the effects, so that all owners sync in
    * parallel.
    */
-  onWake = (): void => this.#deps.soon(this.#onRoundEnd)
+  onWake = (): void => this.#deps.soon(this.#onIterationEnd)
   readonly counters = { bytes: 0, syncs: 0, syncSeconds: 0, delays: 0 }
   readonly #deps: LogDeps
   #writer: RecordWriter | undefined
@@ -88,8 +92,8 @@ export class WriteAheadLog implements Journal, EffectRoute {
   /** The replication batch with effects not yet copied to the log, and the offset at which they start. */
   #batch: ByteWriter | null = null
   #batchFrom = 0
-  /** Keys passed to `onAcked` during the open record, each prefixed with its database number as one character. */
-  readonly #takenKeys = new Set<string>()
+  /** Keys passed to `onValueMoved` during the open record, each prefixed with its database number as one character. */
+  readonly #movedKeys = new Set<string>()
 
   constructor(deps: LogDeps) {
     this.#deps = deps
@@ -171,21 +175,21 @@ export class WriteAheadLog implements Journal, EffectRoute {
     const { entries } = this.#deps.space
     const start = entries.keyStart(ref)
     const key = entries.keyBuffer(ref).toString('latin1', start, start + entries.keyLength(ref))
-    this.#takenKeys.add(String.fromCharCode(entries.databaseOf(ref)) + key)
+    this.#movedKeys.add(String.fromCharCode(entries.databaseOf(ref)) + key)
     this.onChanged()
   }
 
-  #writeTakenKeys(): void {
+  #writeMovedKeys(): void {
     const { space } = this.#deps
     const keyState = new KeyState(space)
-    for (const name of this.#takenKeys) {
+    for (const name of this.#movedKeys) {
       const bytes = Buffer.from(name, 'latin1')
       keyState.load(bytes[0]!, bytes, 1, bytes.length)
       // The key may have expired since, and the snapshot may have an older value of it.
       if (!writeKeyState(space, keyState, bytes[0]!, bytes, 1, bytes.length, this.#open))
         this.onForgotten(bytes[0]!, bytes, 1, bytes.length)
     }
-    this.#takenKeys.clear()
+    this.#movedKeys.clear()
   }
 
   onForgotten(database: number, key: Uint8Array, start: number, end: number): void {
@@ -320,8 +324,8 @@ export class WriteAheadLog implements Journal, EffectRoute {
     this.onWake()
   }
 
-  /** Waits for any long script, whose partial changes are in the open record. */
-  readonly #onRoundEnd = (): void => this.#deps.pause.run('data', this.#flush)
+  /** `pause` defers the flush until any long script has ended, because its partial changes are in the open record. */
+  readonly #onIterationEnd = (): void => this.#deps.pause.run('data', this.#flush)
   readonly #flush = (): void => this.flush()
 
   #close(): void {
@@ -329,7 +333,7 @@ export class WriteAheadLog implements Journal, EffectRoute {
     if (this.#deps.pause.isOn) assertionFailed('A record must not end in the middle of a script.')
     this.copyEffects()
     const record = this.#open
-    if (this.#takenKeys.size > 0) this.#writeTakenKeys()
+    if (this.#movedKeys.size > 0) this.#writeMovedKeys()
     for (const section of this.#deps.sections) if (section.hasChanged) writeSection(section, record, false)
     this.#closed++
     if (this.#isDirty) this.#lastChange = this.#closed

@@ -108,7 +108,7 @@ async function untilReady(
   }
 }
 
-/** Whether the node is ready and no slot is about to move to another of these nodes. */
+/** Whether the node is ready and no slot is about to move to another of these nodes. Edge nodes (proxies) own no slots. */
 function isSettled({ peerStatuses, readiness, replication }: MeshNode, all: readonly MeshNode[]): boolean {
   return (
     readiness.isReady &&

@@ -47,7 +47,7 @@ export async function startMesh(meshOptions: MeshOptions): Promise<EmbeddedMesh<
   return new MeshHandle(options, await launch({ count, plan, isNewMesh }))
 }
 
-/** `startMesh(5)` must not start three nodes. */
+/** Rejects a call such as `startMesh(5)`, which would otherwise silently start the default three nodes. */
 function checkIsObject(options: unknown): void {
   if (typeof options !== 'object' || options === null) throw new TypeError('the options must be an object')
 }

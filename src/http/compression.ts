@@ -3,7 +3,7 @@
  *
  * Responses never queue for compression. Small bodies are compressed synchronously and large ones in the thread pool.
  * At the concurrency limit, a large body is sent uncompressed. This bounds memory and keeps threads free for DNS
- * lookups.
+ * lookups. `guard` wraps callbacks so that an exception stops only the node, not its host process.
  */
 import { Buffer } from 'node:buffer'
 import type { Guard } from '../assertion.ts'

@@ -3,6 +3,8 @@
  *
  * Unauthenticated connections have their own limit. When it is reached, an idle one is evicted to admit a new one, so
  * health checks and clients with a token can still connect.
+ *
+ * `guard` wraps callbacks so that an exception stops only the node, not its host process.
  */
 import { Buffer } from 'node:buffer'
 import { once } from 'node:events'

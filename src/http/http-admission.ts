@@ -75,7 +75,7 @@ const COMMANDS: Readonly<Record<Access, string>> = {
 
 export type Outcome = Requester | Problem
 
-/** Needs only the head, so that no body is buffered for a client whose credentials are invalid. */
+/** Needs only the request line and headers, so that no body is buffered for a client whose credentials are invalid. */
 export function requesterOf(
   head: HttpHead,
   node: NodeState,

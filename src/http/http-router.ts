@@ -48,7 +48,7 @@ const NO_BODY = badRequest('this path takes no body')
 
 /** A route, or the REST API, that needs credentials. */
 interface ProtectedEndpoint {
-  refuses(requester: Requester): Problem | undefined
+  checkPermission(requester: Requester): Problem | undefined
   route(requester: Requester): Routed
   errorResponse(refusal: Problem): HttpResponse
 }
@@ -56,16 +56,19 @@ interface ProtectedEndpoint {
 export class HttpRouter implements HttpRequestProcessor {
   readonly #context: HttpContext
   readonly #rest: RestSession
-  readonly #admitsClient: () => boolean
+  readonly #tryAdmitClient: () => boolean
   /** The current request, or undefined if it needs no credentials. */
   #admitted: { readonly endpoint: ProtectedEndpoint; requester: Requester } | undefined
   #isClosed = false
 
-  /** `admitsClient` is called for each request with valid credentials, and returns false if the client limit is reached. */
-  constructor(context: HttpContext, rest: RestSession, admitsClient: () => boolean) {
+  /**
+   * `tryAdmitClient` is called for each request with valid credentials, and returns false if the client limit is
+   * reached.
+   */
+  constructor(context: HttpContext, rest: RestSession, tryAdmitClient: () => boolean) {
     this.#context = context
     this.#rest = rest
-    this.#admitsClient = admitsClient
+    this.#tryAdmitClient = tryAdmitClient
   }
 
   route(head: HttpHead): Routed | Pending<Routed> {
@@ -97,7 +100,7 @@ export class HttpRouter implements HttpRequestProcessor {
     const requester = revalidated(admitted.requester, this.#context.node.state)
     if (requester === undefined) return false
     if (requester === admitted.requester) return true
-    if (admitted.endpoint.refuses(requester) !== undefined) return false
+    if (admitted.endpoint.checkPermission(requester) !== undefined) return false
     admitted.requester = requester
     return true
   }
@@ -105,7 +108,7 @@ export class HttpRouter implements HttpRequestProcessor {
   #routeRest(head: HttpHead): Routed | Pending<Routed> {
     if (!REST_METHODS.includes(head.method)) return withRestHeaders(wrongMethod(REST_METHODS))
     return this.#authenticate(head, {
-      refuses: (requester) => checkAccess(requester, 'read'),
+      checkPermission: (requester) => checkAccess(requester, 'read'),
       route: (requester) => this.#rest.route(head, requester),
       errorResponse: (refusal) => withRestHeaders(errorResponse(refusal)),
     })
@@ -125,7 +128,7 @@ export class HttpRouter implements HttpRequestProcessor {
 
   #onAuthenticated(head: HttpHead, endpoint: ProtectedEndpoint, outcome: Outcome): Routed {
     if (!('user' in outcome)) return endpoint.errorResponse(outcome)
-    if (!this.#admitsClient()) return endpoint.errorResponse(TOO_MANY_CLIENTS)
+    if (!this.#tryAdmitClient()) return endpoint.errorResponse(TOO_MANY_CLIENTS)
     const routed = this.#authorize(endpoint, outcome)
     if (typeof routed !== 'function' || (head.bodyLength === 0 && outcome.coversBody === undefined))
       return routed
@@ -139,7 +142,7 @@ export class HttpRouter implements HttpRequestProcessor {
   }
 
   #authorize(endpoint: ProtectedEndpoint, requester: Requester): Routed {
-    const refusal = endpoint.refuses(requester)
+    const refusal = endpoint.checkPermission(requester)
     if (refusal !== undefined) return endpoint.errorResponse(refusal)
     this.#admitted = { endpoint, requester }
     return endpoint.route(requester)
@@ -149,7 +152,7 @@ export class HttpRouter implements HttpRequestProcessor {
     const { state } = this.#context.node
     if (route.access !== 'public' && route.access !== 'page')
       return this.#authenticate(head, {
-        refuses: (requester) => checkRouteAccess(requester, route, state),
+        checkPermission: (requester) => checkRouteAccess(requester, route, state),
         route: (requester) => this.#handlerOf(route, head, requester),
         errorResponse,
       })
@@ -160,7 +163,7 @@ export class HttpRouter implements HttpRequestProcessor {
   }
 
   #handlerOf(route: Route, head: HttpHead, requester?: Requester): Routed {
-    const refusal = route.refuses?.(this.#context, head)
+    const refusal = route.precheck?.(this.#context, head)
     if (refusal !== undefined) return errorResponse(refusal)
     const query = readQuery(head.query)
     const parameter = percentDecoded(head.path.slice(prefixOf(route.path).length))

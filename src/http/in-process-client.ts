@@ -1,6 +1,8 @@
 /**
- * An in-process client of this node. Requests are fed in as RESP bytes, so routing, quorum, parking and limits apply as
+ * An in-process client of this node. Requests are fed in as RESP bytes, so routing, quorum, queuing and limits apply as
  * usual. The session starts out authenticated, because the caller has already checked the token.
+ *
+ * Connections are scheduled in turns: each turn runs a batch of one connection's requests and then flushes the replies.
  */
 
 import RedisParser from 'redis-parser'
@@ -45,7 +47,7 @@ export type InProcessRequest = readonly (string | Buffer)[]
 /** As returned by redis-parser: errors are Errors and strings are Buffers. */
 export type InProcessReplies = readonly unknown[]
 
-/** Exceeds the longest time a request can be parked for its slot and then wait for another node's reply. */
+/** Exceeds the longest time a request can wait for its slot to become available and then wait for another node's reply. */
 const DEADLINE_MS = 10_000
 const DEADLINE_CHECK_INTERVAL_MS = 1000
 

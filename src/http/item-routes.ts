@@ -47,9 +47,9 @@ const get = handler(({ query }) => readGet(query), getItem)
 const remove = handler(({ query }) => readRemove(query), removeItem)
 
 export const ITEM_ROUTES: readonly Route[] = [
-  { method: 'POST', path: '/internal/set', access: 'write', keysCommand: 'set', refuses, serve: set },
-  { method: 'GET', path: '/internal/get', access: 'read', keysCommand: 'get', refuses, serve: get },
-  { method: 'DELETE', path: '/internal/del', access: 'write', keysCommand: 'del', refuses, serve: remove },
+  { method: 'POST', path: '/internal/set', access: 'write', keysCommand: 'set', precheck, serve: set },
+  { method: 'GET', path: '/internal/get', access: 'read', keysCommand: 'get', precheck, serve: get },
+  { method: 'DELETE', path: '/internal/del', access: 'write', keysCommand: 'del', precheck, serve: remove },
 ]
 const JSON_TYPE = /^application\/json\s*(?:;.*)?$/i
 const DISABLED = problem(403, 'FORBIDDEN', 'this route is disabled: start this node with --http-items yes')
@@ -74,11 +74,11 @@ const WRONG_TYPE = problem(409, 'WRONG_TYPE', 'the value of this key is not a st
 const NO_DATABASE = badRequest('ERR DB index is out of range')
 const STANDALONE = problem(409, 'NO_MESH', 'this node is standalone and accepts no copies')
 const UNKNOWN_TERM = problem(409, 'VERSION_REFUSED', 'this node does not know that term')
-/** Replica writes come from clients, which must not be able to push mesh time far ahead. */
+/** Replica writes come from clients, which must not be able to push the cluster-wide version clock far ahead. */
 const VERSION_LEAD_MS_MAX = 120_000
 const SKEWED = problem(409, 'VERSION_REFUSED', 'the version is too far ahead of the clock of this node')
 
-function refuses({ node }: HttpContext, { headers, method }: HttpHead): Problem | undefined {
+function precheck({ node }: HttpContext, { headers, method }: HttpHead): Problem | undefined {
   if (!node.state.config.is('http-items')) return DISABLED
   return method === 'POST' && !JSON_TYPE.test(headers.get('content-type') ?? '') ? NOT_JSON : undefined
 }
@@ -144,7 +144,7 @@ function removeItem(call: ItemCall<RemoveRequest>): void {
   call.context.client.soon(() => call.done(isProblem(current) ? current : { removed: 0, ...current }))
 }
 
-/** Returns the key's version afterwards: the given one or a newer one. */
+/** Returns the key's version afterwards: the given one or a newer one. Fails during a long script (`pause`). */
 function applyReplicaWrite(
   { context, request }: ItemCall,
   stamp: Stamp,
@@ -156,7 +156,7 @@ function applyReplicaWrite(
   if (mesh === undefined) return STANDALONE
   if (state.pause.isOn) return BUSY
   const slot = space.groups.slotOf(key, 0, key.length)
-  // A write with a term that no primary was granted would win against every later write.
+  // A write with a term that no election (`claims`) has reached would win against every later write.
   if (stamp.term > Math.max(mesh.replication.claims.termOf(slot), space.terms[slot]!)) return UNKNOWN_TERM
   const wallMs = state.ports.wallMs()
   if (wallMsOf(stamp.version) > Math.max(wallMs + VERSION_LEAD_MS_MAX, space.hlc.timeMs(wallMs)))

@@ -130,7 +130,7 @@ export interface Route {
   /** For routes that read or change keys: the command that the ACL user must be allowed to run on all keys. */
   readonly keysCommand?: string
   /** A further check before the body is read. */
-  readonly refuses?: (context: HttpContext, head: HttpHead) => Problem | undefined
+  readonly precheck?: (context: HttpContext, head: HttpHead) => Problem | undefined
   /** Calls `respond` once. */
   readonly serve: (context: HttpContext, request: HttpRequest, respond: Respond) => void
 }

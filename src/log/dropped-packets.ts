@@ -22,7 +22,10 @@ const REASONS: Readonly<Record<string, string>> = {
   decode: 'not gossip packets',
   oversize: 'too long',
 }
-/** Expected even in a healthy mesh: packets that a node sent to itself, and bursts whose content later gossip repeats. */
+/**
+ * Expected even in a healthy mesh: packets that a node sent to itself ('own'), and excess packets in a burst
+ * ('budget'), whose content later gossip repeats.
+ */
 const ROUTINE: ReadonlySet<string> = new Set(['own', 'budget'])
 
 export const DROP_REASONS: readonly string[] = [...Object.keys(REASONS), ...ROUTINE]

@@ -1,5 +1,6 @@
 /**
- * Log messages about edge nodes, used by both edge and data nodes.
+ * Log messages about edge nodes, which store no data and only forward requests. Used by both edge and data nodes. A
+ * pause is a period in which the process was suspended.
  */
 import { formatDuration, pluralize } from './operator-log.ts'
 

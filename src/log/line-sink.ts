@@ -6,7 +6,10 @@
  */
 import { Buffer } from 'node:buffer'
 
-/** One or two thousand lines. The first lines of an incident are kept, because they explain more than the last ones. */
+/**
+ * Enough for one or two thousand lines. The first lines of an incident are kept, because they explain more than the
+ * last ones.
+ */
 export const QUEUED_BYTES_MAX = 262_144
 
 export interface LineSinkPorts {

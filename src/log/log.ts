@@ -109,7 +109,7 @@ export class Log {
   report(level: LogLevel, event: string, message: string, fields: LogFields = {}): void {
     if (!this.isOn(level)) return
     const now = this.output.nowMs()
-    if (!this.admits(level, event, now)) return
+    if (!this.tryAdmit(level, event, now)) return
     const isPretty = this.output.format === 'pretty'
     this.print(level, this.component, now, message, isPretty ? {} : { event, ...fields })
   }
@@ -128,10 +128,10 @@ export class Log {
   private write(level: LogLevel, message: string, fields: LogFields | undefined): void {
     if (LEVEL_NUMBERS[level] < this.output.threshold) return
     const now = this.output.nowMs()
-    if (this.admits(level, message, now)) this.print(level, this.component, now, message, fields)
+    if (this.tryAdmit(level, message, now)) this.print(level, this.component, now, message, fields)
   }
 
-  private admits(level: LogLevel, message: string, now: number): boolean {
+  private tryAdmit(level: LogLevel, message: string, now: number): boolean {
     const { windows } = this.output
     let key = `${this.component} ${message}`
     let window = windows.get(key)

@@ -3,12 +3,14 @@
  * the differences, and logs one message for all nodes with the same change.
  *
  * So thirty nodes starting, or half of them failing, takes a few lines, and an idle mesh logs nothing.
+ *
+ * `birth` is a node's generation number, which changes on restart. Events named `...-here` are about this node itself.
  */
 import * as messages from './member-texts.ts'
 import { type MemberView, membersCount, type SeenNode } from './member-texts.ts'
 import type { OperatorLog } from './operator-log.ts'
 
-/** The last reported state of a node. `met` means nothing has been reported yet. */
+/** The last reported state of a node. `met`: nothing has been reported yet. `here`: ready. `away`: unreachable. */
 type State = 'met' | 'here' | 'suspected' | 'away' | 'removed' | 'left'
 type Change = Exclude<State, 'met'>
 
@@ -57,7 +59,7 @@ export class MemberMessages {
   #keysReceivedBefore = 0
   /** The last reported fraction of unavailable keys, and when they became unavailable. */
   #lostShare = 0
-  #lostMs = 0
+  #quorumLostAtMs = 0
   #quorumChangedMs = Number.POSITIVE_INFINITY
 
   constructor(operatorLog: OperatorLog) {
@@ -101,7 +103,7 @@ export class MemberMessages {
   #pollWhileNotReady(view: MemberView, nowMs: number): void {
     if (this.#isMember === true) {
       this.#isMember = false
-      this.#excludedSinceMs = this.#lostShare > 0 ? this.#lostMs : nowMs
+      this.#excludedSinceMs = this.#lostShare > 0 ? this.#quorumLostAtMs : nowMs
       // Redundant if all keys were already reported as unavailable.
       if (this.#lostShare < 1) this.#operatorLog.report('warning', 'removed-here', messages.selfRemoved())
       this.#contactMs = 0
@@ -256,13 +258,13 @@ export class MemberMessages {
     const [event, message] =
       lostShare > 0
         ? ['quorum-lost', messages.lostQuorum(view)]
-        : ['quorum-back', messages.quorumRestored(this.#quorumChangedMs - this.#lostMs)]
+        : ['quorum-back', messages.quorumRestored(this.#quorumChangedMs - this.#quorumLostAtMs)]
     this.#operatorLog.report('warning', event!, message!, { lostShare })
     this.#noteQuorum(lostShare, this.#quorumChangedMs)
   }
 
   #noteQuorum(lostShare: number, sinceMs: number): void {
-    if (this.#lostShare === 0) this.#lostMs = sinceMs
+    if (this.#lostShare === 0) this.#quorumLostAtMs = sinceMs
     this.#lostShare = lostShare
     this.#quorumChangedMs = Number.POSITIVE_INFINITY
   }

@@ -42,7 +42,7 @@ export interface MemberView {
   readonly keysSent: number
 }
 
-/** Includes this node unless it is an edge node. */
+/** Includes this node unless it is an edge node, which only forwards requests and is not a member. */
 export function membersCount({ isEdge, others }: MemberView): number {
   return others.filter(({ state }) => state !== 'joining').length + (isEdge ? 0 : 1)
 }
@@ -81,7 +81,7 @@ export function stalled(ms: number, isBusy: boolean): string {
 }
 
 /** `slotsLeft`: slots that no other node took over in time. */
-export function goodbye(keys: number, slotsLeft: number): string {
+export function shuttingDown(keys: number, slotsLeft: number): string {
   if (slotsLeft > 0)
     return `shutting down, but ${pluralize(slotsLeft, 'slot')} could not be handed over in time`
   return keys === 0
@@ -145,13 +145,13 @@ export function quorumRestored(lostMs: number): string {
   return `all keys can be read and written again, after ${formatDuration(lostMs)}`
 }
 
-export interface Return {
+export interface RejoinDetails {
   readonly awayMs: number
   readonly caughtUp: CaughtUp
   readonly isQuorumBack: boolean
 }
 
-export function back(names: Names, { awayMs, caughtUp, isQuorumBack }: Return): string {
+export function back(names: Names, { awayMs, caughtUp, isQuorumBack }: RejoinDetails): string {
   const { keys, ms } = caughtUp
   const message = `${subject(names, 'is', 'are')} back after ${formatDuration(awayMs)}`
   const sent = `this node sent ${names.length === 1 ? 'it' : 'them'} ${pluralize(keys, 'key')} in ${formatDuration(ms)}`

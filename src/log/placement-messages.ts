@@ -1,5 +1,8 @@
 /**
  * Messages about a mesh's placement, shared by the log, the web page, `status` and `doctor`.
+ *
+ * The placement is `together` (single-primary mode) or `spread` (sharded mode). The phase `spreading` is the switch to
+ * sharded mode, and `gathering` is the switch back.
  */
 import { formatDuration, formatList } from './operator-log.ts'
 
@@ -26,12 +29,12 @@ const PHASE_TEXTS = {
 export function placementText(status: PlacementFacts): { text: string; advice: string } {
   const { mode, phase, primary, requests, spreadsInMs, standbys } = status
   if (phase !== 'together') return { text: PHASE_TEXTS[phase], advice: '' }
-  const together =
+  const singlePrimaryText =
     primary === null
       ? 'The mesh is in single-primary mode.'
       : `The mesh is in single-primary mode, and ${primary} is the primary.`
-  if (standbys.length === 0) return { text: together, advice: '' }
-  const text = `${together} ${formatList(standbys)} ${standbys.length === 1 ? 'stands' : 'stand'} by`
+  if (standbys.length === 0) return { text: singlePrimaryText, advice: '' }
+  const text = `${singlePrimaryText} ${formatList(standbys)} ${standbys.length === 1 ? 'stands' : 'stand'} by`
   if (mode === 'together')
     return {
       text: `${text}, because the placement is set to together.`,

@@ -1,6 +1,9 @@
 /**
  * The Lua engine: compiles scripts and function libraries and runs them for a host (redis/host.ts). Loaded lazily on a
  * node's first script. See docs/internals/lua.md.
+ *
+ * `meter` counts a run's steps (units of work) and memory, and checks the limits periodically, at each tick.
+ * `connection.fingerprint` is a hash of the Redis calls that the run has made so far.
  */
 import type { Args, ReplyWriter } from '../../resp/index.ts'
 import { compile } from './compiler/compile.ts'

@@ -4,11 +4,12 @@
  *
  *   event loop -> heartbeats -> watchdog thread -> busy notices -> peers
  *
- * Peers that receive busy notices neither suspect the node nor close its link, and they pause the deadlines of requests
- * waiting for it.
+ * Peers that receive busy notices neither suspect the node nor close its link, and they stop `pausableClock`, the clock
+ * that request deadlines use. Each notice carries the sender's process generation number (`birth`).
  *
- * A long script stops the ticks but not the event loop, so the loop itself notifies the peers that the thread skips:
- * those in the same process and those behind a custom transport. Starting a thread at that point could be too late.
+ * A long script suspends the periodic ticks (`node.pause`) but not the event loop, so the loop itself notifies the
+ * peers that the thread skips: those in the same process and those behind a custom transport. Starting a thread at that
+ * point could be too late.
  *
  * After `busy-timeout` the notices stop, and peers treat the node like any other unresponsive node.
  */
@@ -95,7 +96,8 @@ export class MeshBusy {
 
   #liveGenerationOf(id: string): number | undefined {
     const { membership, peerStatuses } = this.#deps
-    // The data node that relays a notice has checked the liveness.
+    // An edge node (a proxy that stores no data) does not gossip. The data node that relayed the notice checked
+    // liveness.
     if (this.#isEdge) return peerStatuses.get(id)?.record.birth
     const member = membership.generation.swim.get(id)
     return member === undefined || isGone(member.liveness) ? undefined : member.record.birth
@@ -141,7 +143,7 @@ export class MeshBusy {
     this.#notifier.beat(dueMs - this.#deps.clock.monotonicMs())
   }
 
-  /** Called when the live peers, their keys or `busy-timeout` have changed. */
+  /** Called when the live peers, their encryption keys or `busy-timeout` have changed. */
   onMembers(): void {
     // No node waits for an edge node.
     if (this.#isEdge) return

@@ -124,7 +124,7 @@ export class MeshEventLog implements OperatorLog {
     })
   }
 
-  /** Gossip packets that this node dropped, by reason. */
+  /** Gossip packets that this node dropped, by reason. `stranger` counts those from disallowed hosts. */
   get dropCounts(): DropCounts {
     return { ...this.#deps.membership.messenger.counters.dropped, stranger: this.disallowedDatagramCount }
   }
@@ -150,7 +150,10 @@ export class MeshEventLog implements OperatorLog {
   logDeparture(keysSentBefore: number): void {
     const slots = this.#deps.members.decommission.abandonedCount
     const keys = this.keysSent - keysSentBefore
-    this.report(slots > 0 ? 'warning' : 'notice', 'goodbye', messages.goodbye(keys, slots), { keys, slots })
+    this.report(slots > 0 ? 'warning' : 'notice', 'goodbye', messages.shuttingDown(keys, slots), {
+      keys,
+      slots,
+    })
   }
 
   #onGossip(event: GossipEvent): void {
@@ -223,7 +226,8 @@ export class MeshEventLog implements OperatorLog {
       if (id === settings.id || status === 'down' || JOINING.has(status)) continue
       others.push({ id, birth, name: this.names.of(id), state: this.#stateOf(id, status) })
     }
-    // A restarted node is briefly not a member although it was not removed, so report it as joining.
+    // A restarted node (same id, new process generation in `birth`) is briefly not a member although it was not
+    // removed, so report it as joining. `mayHold` means that it is reachable and can accept replicated data.
     for (const { id, record } of peerStatuses.all()) {
       const status = members.get(id)?.status ?? 'down'
       const isJoining = (status === 'down' || JOINING.has(status)) && peerStatuses.mayHold(id)

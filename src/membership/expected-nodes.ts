@@ -3,7 +3,7 @@
  * scale-down from a failure.
  *
  * The member count is not enough: once a failed node is removed, it looks as if it had been drained. But a replacement
- * may be coming, and returning to `together` would move the primaries twice. So the leader keeps a list:
+ * may be coming, and returning to single-primary mode would move the primaries twice. So the leader keeps a list:
  *
  *   a new node joins                 it is added, replacing one failed node if there is any
  *   a node leaves gracefully         it is removed
@@ -12,7 +12,7 @@
  * The list is a mesh setting, so it survives leader changes and, with persistence, a restart of all nodes.
  *
  * Example with replication factor 3: the list is A B C D E. E fails and D is drained: A B C E, so the mesh stays
- * sharded. F joins: A B C F. A is drained: B C F, so the mesh returns to `together`.
+ * sharded. F joins: A B C F. A is drained: B C F, so the mesh returns to single-primary mode.
  */
 import type { MeshState } from '../../gossip/index.ts'
 import { weightOf } from './settings.ts'
@@ -31,7 +31,7 @@ export interface ExpectedNodes {
 const ID_LENGTH = 6
 const IDS_MAX = 32
 
-/** The list is scoped to a placement epoch, so each switch to sharded mode starts a new one. */
+/** `epoch` advances with every placement mode switch, so each switch to sharded mode starts a new list. */
 export function encodeExpectedNodes(epoch: number, { hasShrunk, ids }: ExpectedNodes): string {
   return `${epoch}:${hasShrunk ? 'shrunk' : 'grown'}:${ids.join(',')}`
 }

@@ -1,6 +1,7 @@
 /**
- * The member list that data nodes send to edge nodes, and the choice between conflicting lists. A list is only a
- * routing hint. A wrong one adds latency but cannot break consistency, because each primary checks its own role.
+ * The member list that data nodes send to edge nodes (proxies that store no data and do not gossip), and the choice
+ * between conflicting lists. A list is only a routing hint. A wrong one adds latency but cannot break consistency,
+ * because each primary checks its own role.
  */
 import {
   areFields,
@@ -17,7 +18,7 @@ import {
 } from '../../gossip/index.ts'
 
 export interface ListedMember extends StateMember, MemberRecord {
-  /** The sender's view of the member (peer-status.ts). */
+  /** Whether the sender considers the member reachable and able to accept replicated data (peer-status.ts). */
   readonly mayHold: boolean
   readonly mayBePrimary: boolean
 }
@@ -32,7 +33,7 @@ export interface PlacementRules {
 export interface MemberList extends PlacementRules {
   /** Empty if the sender is not in a mesh. */
   readonly members: ReadonlyMap<string, ListedMember>
-  /** Equal for lists that lead to the same primaries. */
+  /** A comparison key that is equal for lists that yield the same primaries. */
   readonly routing: string
   /** Members that may be primaries. */
   readonly servingCount: number
@@ -51,7 +52,7 @@ const CHECKS = {
   mayBePrimary: isFlag,
 } satisfies Record<keyof ListedMember, unknown>
 
-/** JSON, so that later releases can add fields. */
+/** Encodes as JSON, so that later releases can add fields. The `birth` field is the member's process generation number. */
 export function encodeMembers(members: readonly ListedMember[]): Buffer {
   const plain = members.map((member) => ({ ...member, meta: Buffer.from(member.meta).toString('base64') }))
   return Buffer.from(JSON.stringify(plain))

@@ -2,7 +2,8 @@
  * Tracks mesh membership and this node's view of each peer, and derives the slot placement from them.
  *
  * Slot ownership depends only on the agreed membership, so it is the same on all nodes. The choice of primary depends
- * on this node's local view of its peers.
+ * on this node's local view of its peers. The placement is either single-primary (`together`) or sharded (`spread`),
+ * and its epoch advances with each switch between the two.
  */
 import {
   type Address,
@@ -57,7 +58,7 @@ export interface MembersCallbacks {
   markDataLost(id: string): boolean
   /** An operator has abandoned a node's data. Returns false if nothing depended on that node. */
   onForget(id: string): boolean
-  /** On an edge node: the epoch of the latest member list. */
+  /** On an edge node (a proxy that stores no data): receives the epoch of the latest member list. */
   onListedEpoch(epoch: Epoch): void
   /** Called before the placement is recomputed. May advance the epoch. */
   beforePlacement(): void
@@ -208,7 +209,7 @@ export class MeshMembers {
   }
 
   /** True if all slots have the same owners. When returning to single-primary mode, this holds before the epoch changes. */
-  get #hasOneGroup(): boolean {
+  get #hasUniformOwners(): boolean {
     return phaseOf(this.#deps.epoch()) !== 'spread' || this.targetPlacement === 'together'
   }
 
@@ -217,7 +218,7 @@ export class MeshMembers {
     return this.#placementOf(['up'], true).members
   }
 
-  /** If positive, only this many of the oldest members are on the ring, and the rest are standbys (placement-controller.ts). */
+  /** If positive, only this many of the oldest members are on the hash ring, and the rest own no slots yet. */
   get ringSize(): number {
     return this.#edgeMemberList?.ringSize ?? Number(this.setting(RING_SIZE)) >>> 0
   }
@@ -299,7 +300,7 @@ export class MeshMembers {
   }
 
   /**
-   * True if this node is the only owner of every slot. Having no effects to replicate does not imply this: the same is
+   * True if this node is the only owner of every slot. Having no writes to replicate does not imply this: the same is
    * true of a node without slots, and of any node when the replication factor is 1.
    */
   get isAlone(): boolean {
@@ -322,7 +323,7 @@ export class MeshMembers {
     this.#stepFactor()
     const { members } = this.membership.generation.agreement.state
     // Ownership can depend on member age, and no event fires when a gossip merge changes an age.
-    if ((this.#hasOneGroup || this.ringSize > 0) && members !== this.#previousMembers)
+    if ((this.#hasUniformOwners || this.ringSize > 0) && members !== this.#previousMembers)
       this.#updatePlacementIfChanged()
     this.#previousMembers = members
   }
@@ -366,7 +367,10 @@ export class MeshMembers {
     return `${hostOf({ host, listensOnAll: this.listensOnAll(nodeMeta) }, session)}:${port}`
   }
 
-  /** Returns 0 for a node on another machine, which cannot be reached through this machine's addresses. */
+  /**
+   * The IP families on which the node binds a wildcard address. Returns 0 for a node on another machine, which cannot
+   * be reached through this machine's addresses.
+   */
   listensOnAll({ host, listensOnAll = 0 }: NodeMeta): number {
     return listensOnAll !== 0 && this.#ports.isThisMachine?.(host) ? listensOnAll : 0
   }
@@ -403,7 +407,7 @@ export class MeshMembers {
   }
 
   #nodeMeta(): Buffer {
-    const { client, httpPort, httpsPort, configHashes: marks, name } = this.#settings
+    const { client, httpPort, httpsPort, configHashes, name } = this.#settings
     return encodeNodeMeta({
       clientPort: client.port || this.#deps.node.port,
       httpPort,
@@ -414,18 +418,21 @@ export class MeshMembers {
       isSeedless: this.isReady && !this.membership.hasSeeds,
       host: client.host,
       name,
-      marks,
+      marks: configHashes,
       listensOnAll: client.listensOnAll,
       hostname: client.hostname === client.host ? '' : client.hostname,
     })
   }
 
   #compareSettings(id: string): void {
-    const { marks, name } = this.peerStatuses.get(id)!.nodeMeta
-    if (marks === undefined || marks === (this.#peerConfigHashes.get(id) ?? this.#settings.configHashes))
+    const { marks: configHashes, name } = this.peerStatuses.get(id)!.nodeMeta
+    if (
+      configHashes === undefined ||
+      configHashes === (this.#peerConfigHashes.get(id) ?? this.#settings.configHashes)
+    )
       return
-    this.#peerConfigHashes.set(id, marks)
-    const directives = differingDirectives(this.#settings.configHashes, marks)
+    this.#peerConfigHashes.set(id, configHashes)
+    const directives = differingDirectives(this.#settings.configHashes, configHashes)
     if (directives.length > 0) this.#deps.onSettingsMismatch(name || id, directives)
   }
 
@@ -498,13 +505,13 @@ export class MeshMembers {
   /** The placement of all members with one of these statuses. */
   #placementOf(
     statuses: readonly MemberStatus[],
-    isSinglePrimary = this.#hasOneGroup,
+    isSinglePrimary = this.#hasUniformOwners,
     ringSize = this.ringSize,
   ): Placement {
     const { self } = this.membership
     // A leaving member owns no slots: it hands off its data first. A restarted node does not inherit the slots of its
-    // previous generation until it is readmitted. Otherwise both the nodes that removed it and those that missed the
-    // removal would count it.
+    // previous process generation (`birth`) until it is readmitted. Otherwise both the nodes that removed it and those
+    // that missed the removal would count it.
     const owning = [...this.agreed.values()].filter(({ birth, id, status }) => {
       return statuses.includes(status) && (id !== self.id || birth === self.birth)
     })

@@ -77,7 +77,7 @@ export interface MeshSettings extends MeshSecret {
   readonly needsAllSeeds: boolean
   /** The initial mode if this node bootstraps the mesh. */
   readonly placement: PlacementMode
-  /** The patterns of `key-groups`. */
+  /** The glob patterns of `key-groups`, which map related keys to the same slot without hash tags. */
   readonly keyGroups: readonly string[]
   /** Describes how keys map to slots. Two nodes only connect if their layouts match. */
   readonly layout: string
@@ -112,7 +112,7 @@ export function meshSettings(
   const client = clientAddress(config, boundHost, bindHosts)
   const host = plainHost(config.text('advertise') || config.text('cluster-announce-ip') || boundHost)
   const announcedBusPort = config.number('cluster-announce-bus-port') || busPort
-  const hasDnsSeed = config.list('seeds').some((seed) => readSeed(seed, busPort).isSet)
+  const hasDnsSeed = config.list('seeds').some((seed) => readSeed(seed, busPort).usesAllAddresses)
   const keyGroups = groupPatterns(config.list('key-groups'))
   const secret = meshSecret(config)
   const edgeId = secret.edgeUser === undefined ? nodeId : edgeIdOf(nodeId, secret.edgeUser)

@@ -1,6 +1,7 @@
 /**
  * Connects a mesh node to the OS: opens its bus port (UDP gossip and TCP links on the same port number) and supplies
- * clocks, timers, DNS lookups and the split-brain lease.
+ * clocks, timers, DNS lookups and the split-brain lease. Edge nodes (proxies that store no data) open no port.
+ * Callbacks are wrapped in `guard`, which passes their exceptions to the node's error handler.
  */
 
 import { randomBytes } from 'node:crypto'
@@ -97,7 +98,7 @@ export async function openMesh(
   const faults = node.state.config.text('enable-debug-command') === 'no' ? null : new Faults(timing)
   const datagrams = faults === null ? null : new DatagramFaults(faults, sendDatagram)
   const busyNotifier = createBusyThread(settings, node.state.log, faults)
-  // The busy-notice thread supports only UDP.
+  // The thread that notifies peers when this event loop is blocked supports only UDP.
   if (transport) void busyNotifier.close()
   const mesh = new MeshNode(node, settings, {
     ...timing,
@@ -209,15 +210,15 @@ async function openTransport(
   const mayEnter = (remote: string): boolean => mesh.settings.allowsRemotePeers || isOwnAddress(remote)
   const accept: AcceptWire = (wire, remote) => mesh.pool.accept(wire, remote)
   const onDatagram = datagramsFor(mesh, mayEnter, datagrams)
-  let isInTurn = false
+  let isInLoopIteration = false
   const listener: BusListener = {
     accept: faults?.wrapAccept(accept) ?? accept,
     mayEnter,
     refusalFor: (remote) => refusalFor(mesh.pool.context, remote),
     onDatagram(from, bytes) {
-      if (!isInTurn) {
-        isInTurn = true
-        timers.soon(() => (isInTurn = false))
+      if (!isInLoopIteration) {
+        isInLoopIteration = true
+        timers.soon(() => (isInLoopIteration = false))
         mesh.membership.onTurn()
       }
       onDatagram(from, bytes)
@@ -319,10 +320,11 @@ async function resign(
   const { batches, forwards, members, peerStatuses, replication, roles } = mesh
   const hasSuccessor = (): boolean =>
     roles.table.members.some((id) => id !== mesh.settings.id && peerStatuses.mayBePrimary(id))
-  // Until the successors have claimed the slots, their coordinators may still send requests here.
-  const isHolder = (_role: number, slot: number): boolean =>
+  // Until the successors have been elected as primaries, coordinators may still send requests here.
+  const isElectedPrimary = (_role: number, slot: number): boolean =>
     replication.claims.holderOf(slot) === mesh.settings.id
-  const isNeeded = (): boolean => batches.waitingCount + forwards.count > 0 || roles.roles.some(isHolder)
+  const isNeeded = (): boolean =>
+    batches.waitingCount + forwards.count > 0 || roles.roles.some(isElectedPrimary)
   if (members.isReady && roles.hasPeers && hasSuccessor()) {
     timers.guard(() => members.resign())()
     for (

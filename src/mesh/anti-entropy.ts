@@ -65,14 +65,15 @@ export class MeshAntiEntropy {
     return {
       stats: stats.map(([name, value]) => [toKebabCase(name), value] as const),
       cycleTimes: durations.steps(),
-      owners: this.antiEntropy.rows(),
+      owners: this.antiEntropy.statuses(),
     }
   }
 
   /**
-   * Purges old tombstones incrementally. A delete's tombstone goes once all owners of the slot have been compared since
-   * the delete. An expired key's tombstone goes when no owner is behind, because each owner sees the expiry itself.
-   * Both require that a purge mark can replace the tombstone.
+   * Purges old tombstones incrementally. A deleted key's tombstone is purged once all owners of the slot have been
+   * compared since the delete. An expired key's tombstone is purged when no owner is behind, because each owner sees
+   * the expiry itself. In both cases this copy must have caught up, so that the slot's GC watermark (`purgeMarks`) can
+   * replace the tombstone.
    */
   #purgeTombstones(): void {
     const { tombstones } = this.#deps.space

@@ -1,5 +1,6 @@
 /**
- * Builds the sets of dependencies that node.ts passes to a mesh node's components. Each set holds only finished objects.
+ * Builds the sets of dependencies that node.ts passes to a mesh node's components. Each set holds only fully
+ * constructed objects.
  */
 
 import { joinAddress } from '../../gossip/index.ts'
@@ -15,7 +16,11 @@ import { Verbs } from '../transport/verb-handlers.ts'
 import type { MeshReplication } from './replication.ts'
 import type { MeshRouting } from './routing.ts'
 
-/** The components of the standalone node, and the state that depends on no other mesh component. */
+/**
+ * The components of the standalone node, and the state that depends on no other mesh component. `pausableClock`
+ * measures request deadlines and stops while a node is busy; `meshTime` is the cluster-wide clock behind write
+ * versions.
+ */
 export function createBase(node: Node, settings: MeshSettings, ports: Clock & Pick<MeshServices, 'soon'>) {
   const { dispatch, effects, executor, snapshots, space, state, table } = node
   const { monotonicMs, soon, wallMs } = ports
@@ -68,7 +73,10 @@ export function createContext(deps: ContextDeps): MeshContext {
   }
 }
 
-/** The replication and routing components that mesh-wide features use. */
+/**
+ * The replication and routing components that mesh-wide features use. `claims` runs primary elections, `past` tracks
+ * former slot owners, and `databaseOrder` is the SWAPDB mapping.
+ */
 export function dataPathOf(replication: MeshReplication, routing: MeshRouting) {
   return {
     replication,

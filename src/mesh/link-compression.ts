@@ -67,7 +67,10 @@ function findValuesInResp(body: Buffer, from: number, onValue: OnValue): void {
   }
 }
 
-/** Stops at the first bytes that are not an effect, such as tail marks and tail snapshots. */
+/**
+ * Scans a sequence of effects (replicated change records). Stops at the first bytes that are something else, such as
+ * the metadata of uncommitted multi-key writes.
+ */
 function findValuesInEffects(body: Buffer, onValue: OnValue): void {
   for (let at = 0; at + EFFECT_HEADER_BYTES <= body.length; ) {
     const [verb, count] = [body[at]!, argumentCountAt(viewOf(body), at)]

@@ -3,13 +3,14 @@
  * wires them together.
  *
  *   gossip -> peer statuses + agreed members -> placement -> slot roles -> router <- client requests
- *   command effects -> batches -> links -> replicas -> acknowledgments -> barriers -> replies
+ *   effects (change records of commands) -> batches -> links -> replicas -> acknowledgments -> client replies
  *
  * A component receives only components that are already constructed, so the compiler rejects a wrong order. Calls in
  * the other direction go through the callbacks at the end of this file, which no constructor may invoke.
  *
  * Each event loop iteration ends with `flush`, which sends batches, forwarded requests and acknowledgments. The
- * simulator and the real server build the same mesh node.
+ * simulator and the real server build the same mesh node. `meshTime` is the cluster-wide clock behind write versions,
+ * `claims` runs primary elections, and an epoch is sealed (serves no requests) while the placement mode switches.
  */
 
 import type { Address, Membership } from '../../gossip/index.ts'
@@ -97,7 +98,7 @@ export class MeshNode {
   readonly busAddress: Address
   readonly datagrams: MeshDatagrams
   readonly members: MeshMembers
-  /** Undefined on a data node. */
+  /** Set only on an edge node: a proxy that stores no data and is not a member. */
   readonly edge: EdgeNode | undefined
   readonly edgeLinks: EdgeLinks
   readonly otherMeshes: OtherMeshes
@@ -123,7 +124,10 @@ export class MeshNode {
   readonly readiness: MeshReadiness
   readonly placementController: PlacementController
   readonly coldStart: ColdStartRecovery
-  /** Undefined if persistence is off. */
+  /**
+   * Persists the data and the roster (the nodes that hold data, for cold-start recovery). Undefined if persistence is
+   * off.
+   */
   readonly disk: MeshDisk | undefined
   readonly clock: MeshClock
   readonly meshTime: MeshTime
@@ -173,7 +177,8 @@ export class MeshNode {
     const pubsub = (this.pubsub = new MeshPubsub({ ...deps, edgeLinks }))
     const observers = (this.observers = new MeshObservers(deps, ports.after))
     const catalogs = (this.catalogs = new MeshCatalogs(deps))
-    // Catalogs are sent in this order: configuration before ACLs, so a peer never has users without requirepass.
+    // Catalogs (replicated last-writer-wins maps) are sent in this order: configuration before ACLs, so a peer never
+    // has users without requirepass.
     this.directives = new MeshDirectives({ ...deps, catalogs, shareUsers: (acl) => this.users.share(acl) })
     this.users = new MeshUsers({ ...deps, catalogs })
     this.signatures = new UsedSignatures(ports.wallMs, { ...deps, catalogs })
@@ -293,7 +298,7 @@ export class MeshNode {
   flush(): void {
     this.observers.counts.flush()
     this.pubsub.relay.flushLines()
-    // The effects of a long script are sent together once it ends.
+    // `pause` is on while a long script runs. Its effects are sent together once it ends.
     if (this.node.state.pause.isOn) return this.pool.flush()
     if (this.node.state.idleMode.isOn) this.#checkIdleMode()
     this.pool.context.expectFlush()
@@ -524,8 +529,8 @@ export class MeshNode {
       onForget: (id) => {
         this.forgotten.onForget(id)
         const wasAwaited = this.replication.markDataLost(id)
-        const wasHolder = this.disk?.release(id) === true
-        return wasAwaited || wasHolder
+        const wasInRoster = this.disk?.release(id) === true
+        return wasAwaited || wasInRoster
       },
       onListedEpoch: (epoch) => this.replication.placementSwitch.follow(epoch),
       beforePlacement: () => this.placementController.onSettings(),

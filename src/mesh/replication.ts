@@ -1,7 +1,10 @@
 /**
- * Wires together the components that keep a slot's copies consistent: write replication, claims and slot recovery for
- * new primaries, hinted handoff, quorum reads, read repair, rebalancing, anti-entropy, and the handlers for other
- * owners' requests.
+ * Wires together the components that keep a slot's copies consistent: write replication, primary elections (`claims`),
+ * slot recovery for new primaries, hinted handoff, quorum reads, read repair, rebalancing, anti-entropy, and the
+ * handlers for other owners' requests.
+ *
+ * Writes are replicated as batches of effects (per-key change records). A tail is the set of uncommitted writes of
+ * multi-key commands, which is kept or rolled back as a unit; batches carry marks that describe it.
  */
 
 import type { Config, DirectiveName } from '../config/index.ts'
@@ -157,7 +160,7 @@ export class MeshReplication {
           update: () => this.atomic.marker.update(),
           mark: (batch) => this.atomic.marker.mark(batch),
         },
-        isJointClaimant: () => this.atomic.isJointClaimant(),
+        isClaimingAllSlots: () => this.atomic.isClaimingAllSlots(),
         attach: (frame, omitSuperseded) => this.atomic.attach(frame, omitSuperseded),
         admit: (frame) => this.atomic.admit(frame),
         onEntry: (slot, term) => this.atomic.onEntry(slot, term),
@@ -215,7 +218,7 @@ export class MeshReplication {
         return isQuiet && deps.space.terms[slot]! >= Math.max(1, tails.servedTerms[scope]!)
       },
       takeOver: (start, end, servers) => this.transfer.takeOver(start, end, servers),
-      isYielding: (holder) => this.transfer.isYielding(holder),
+      isYielding: (primaryId) => this.transfer.isYielding(primaryId),
     })
   }
 
@@ -240,7 +243,7 @@ export class MeshReplication {
       ...deps,
       recovery,
       intervalMs: () => (node.config.is('repair') ? node.config.number('repair-interval') * 1000 : 0),
-      isAnyBehind: () => isAnyUnreachable() || this.hints.rows().length > 0,
+      isAnyBehind: () => isAnyUnreachable() || this.hints.statuses().length > 0,
       followsPrimary: (slot) =>
         claims.holderOf(slot) === roles.primaryId(slot) && this.atomic.copies.admitRead(slot),
     })
@@ -281,7 +284,7 @@ export class MeshReplication {
     for (const name of WATCHED_DIRECTIVES) config.onChange(name, apply)
   }
 
-  /** True if no slot of this node is recovering or being copied. */
+  /** True if no slot of this node is recovering or being copied, and no placement mode switch is blocking requests. */
   get hasRecovered(): boolean {
     return this.recovery.pendingCount === 0 && !this.placementSwitch.isSealed
   }
@@ -355,13 +358,13 @@ export class MeshReplication {
   }
 
   /**
-   * Returns whether the sender's term is current. If it is and this node was the slot's primary, the slot is recovered
-   * again.
+   * Returns whether the sender's term is current. If so, this node promises to reject older terms, as in Paxos, and
+   * recovers the slot again if it was the primary.
    */
   admitEffects(slot: number, senderId: string, term: number): boolean {
-    const isOurs = this.#deps.roles.roles[slot] === SERVING
+    const isLocalPrimary = this.#deps.roles.roles[slot] === SERVING
     if (!this.claims.promiseIfCurrent(slot, senderId, term)) return false
-    if (isOurs) this.recovery.onPreempted([slot])
+    if (isLocalPrimary) this.recovery.onPreempted([slot])
     return true
   }
 

@@ -6,7 +6,10 @@ import { DROP_REASONS } from '../log/dropped-packets.ts'
 import type { StatMetric } from '../session/mesh-interface.ts'
 import { labeledSamples, type Metric, singleSample } from './metric.ts'
 
-/** Listed in output order. Names ending in `_total` are counters, and all others are gauges. */
+/**
+ * Listed in output order. Names ending in `_total` are counters, and all others are gauges. Edge nodes are proxies that
+ * store no data.
+ */
 export const metrics = {
   ready: { help: '1 when this node serves clients.' },
   nodes: { label: 'state', help: 'Nodes of the mesh as this node sees it.' },
@@ -159,7 +162,9 @@ function limitSamples(pick: 'now' | 'most' | 'shed'): Metric['read'] {
 function hintsByOwner(pick: 'count' | 'bytes'): Metric['read'] {
   return ({ node }) => {
     const names = new Map(node.mesh.nodes().map(({ id, name }) => [id, name]))
-    const values = node.mesh.hints().map((row) => [names.get(row.nodeId) ?? row.nodeId, row[pick]] as const)
+    const values = node.mesh
+      .hints()
+      .map((hintStats) => [names.get(hintStats.nodeId) ?? hintStats.nodeId, hintStats[pick]] as const)
     return labeledSamples('node', values)
   }
 }

@@ -1,14 +1,17 @@
 /**
- * Opens and reads point-in-time snapshots at the primaries of a mesh, for an export that runs on any node (node/snapshot-export.ts).
+ * Opens and reads point-in-time snapshots at the primaries of a mesh, for an export that runs on any node
+ * (node/snapshot-export.ts).
  *
- * A snapshot is a read of many keys, and is confirmed like a read at QUORUM. The primary opens it first, which fixes its contents.
- * It hands out the snapshot only when:
- *   1. a quorum has voted, after that moment, that this node is still the primary (read-index.ts). So no other node has acknowledged
- *      a write that the snapshot lacks.
- *   2. a quorum holds every write that the snapshot contains: the batches in flight are acknowledged, and no earlier batch is still
- *      waiting for hinted handoff. So a failover cannot roll one back.
- * From then on the snapshot does not depend on the role of this node. It survives a leadership transfer, a placement switch and
- * rebalancing, because it copies each entry before anything changes or drops it. It is lost only with the node or its link.
+ * A snapshot is a read of many keys, and is confirmed like a read at QUORUM. The primary opens it first, after any long
+ * script has ended (`pause.run`), which fixes its contents. It returns the snapshot only when:
+ * 1. a quorum has since confirmed that this node is still the primary (Raft's ReadIndex), so no other node has
+ *    acknowledged a write that the snapshot lacks.
+ * 2. a quorum has every write that the snapshot contains, so a failover cannot roll one back: the batches in flight are
+ *    acknowledged, and no earlier batch is still waiting for hinted handoff.
+ *
+ * From then on the snapshot does not depend on the role of this node. It survives a leadership transfer, a placement
+ * switch and rebalancing, because it copies each entry before anything changes or drops it. It is lost only with the
+ * node or its link.
  */
 
 import type { MeshServices } from '../membership/services.ts'

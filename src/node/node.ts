@@ -73,7 +73,7 @@ export class Node {
   readonly table: CommandTable
   readonly executor: Executor
   readonly dispatch: Dispatch
-  /** Applies effects that another node recorded. */
+  /** Applies effects (replicated change records) from another node. */
   readonly replay: Replay
   readonly eviction: Eviction
   readonly expiry: ExpiryCycle
@@ -365,7 +365,7 @@ export class Node {
 class ClientHandler implements ConnectionHandler {
   readonly #session: Session
   readonly #state: NodeState
-  readonly #ahead: LookAhead
+  readonly #lookAhead: LookAhead
   readonly #dispatch: Dispatch
   readonly #executor: Executor
   readonly #timer: ResponseTimer
@@ -373,14 +373,14 @@ class ClientHandler implements ConnectionHandler {
   constructor(
     session: Session,
     state: NodeState,
-    ahead: LookAhead,
+    lookAhead: LookAhead,
     dispatch: Dispatch,
     executor: Executor,
     timer: ResponseTimer,
   ) {
     this.#session = session
     this.#state = state
-    this.#ahead = ahead
+    this.#lookAhead = lookAhead
     this.#dispatch = dispatch
     this.#executor = executor
     this.#timer = timer
@@ -403,7 +403,7 @@ class ClientHandler implements ConnectionHandler {
   onTurnEnd(): void {
     this.#session.maySuspend = false
     this.#executor.endTurn()
-    this.#ahead.forget()
+    this.#lookAhead.forget()
     this.#state.router?.onTurnEnd(this.#session)
     this.#timer.onTurnEnd(this.#executor.firstUs, this.#executor.lastUs)
     const { scripting, tracking } = this.#state
@@ -411,11 +411,11 @@ class ClientHandler implements ConnectionHandler {
   }
 
   wantsScan(): boolean {
-    return this.#ahead.shouldScan()
+    return this.#lookAhead.shouldScan()
   }
 
   onLookahead(scan: RequestScan): void {
-    this.#ahead.expect(scan)
+    this.#lookAhead.expect(scan)
   }
 
   onRequest(args: Args): void {

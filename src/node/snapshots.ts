@@ -79,7 +79,7 @@ export class Snapshots implements SnapshotHooks, SnapshotSource {
     return [...this.#open.values()].reduce((sum, { snapshot }) => sum + snapshot.heldBytes, 0)
   }
 
-  /** For a standalone node, which owns all slots. */
+  /** Opens a snapshot on a standalone node, which owns all slots. `pause.run` waits for any long script to end. */
   open(wanted: Uint8Array, done: (reader: SnapshotReader | string) => void): void {
     this.#node.pause.run('data', () => {
       const id = this.begin(wanted.slice(), !wanted.includes(0), THIS_NODE)

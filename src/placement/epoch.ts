@@ -1,6 +1,7 @@
 /**
  * The placement epoch tracks a mesh's switches between single-primary and sharded mode (placement-switch.ts). Its
- * number increases monotonically and cycles through four phases.
+ * number increases monotonically and cycles through four phases: single-primary (`together`), switching to sharded
+ * (`spreading`), sharded (`spread`), and switching back (`gathering`).
  */
 export const PHASES = ['together', 'spreading', 'spread', 'gathering'] as const
 
@@ -13,7 +14,7 @@ export interface Epoch {
 }
 
 export const FIRST_EPOCH: Epoch = { number: 0, term: 0 }
-export const FIRST_SPREAD_EPOCH: Epoch = { number: PHASES.indexOf('spread'), term: 0 }
+export const FIRST_SHARDED_EPOCH: Epoch = { number: PHASES.indexOf('spread'), term: 0 }
 
 export function phaseOf({ number }: Epoch): Phase {
   return PHASES[number % PHASES.length]!
@@ -24,8 +25,11 @@ export function isSealed({ number }: Epoch): boolean {
   return number % 2 === 1
 }
 
-/** True if all slots share one tail of uncommitted writes. A sealed epoch keeps the tails of the preceding mode. */
-export function hasJointTail({ number }: Epoch): boolean {
+/**
+ * True if all slots share one tail: the uncommitted writes of multi-key commands, which are kept or rolled back as a
+ * unit. During a switch, the preceding mode still applies.
+ */
+export function hasAllSlotsTail({ number }: Epoch): boolean {
   return number % PHASES.length < PHASES.indexOf('spread')
 }
 

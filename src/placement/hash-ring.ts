@@ -85,7 +85,7 @@ class RingBuilder {
   readonly #next: Int32Array
   readonly #previous: Int32Array
   /** Position of each member's next point. */
-  readonly #ahead: Float64Array
+  readonly #nextPositions: Float64Array
   readonly #zoneLimits: Uint16Array
   readonly #dcLimit: number
   readonly #zoneFill: Uint16Array
@@ -107,7 +107,7 @@ class RingBuilder {
     this.#previous = Int32Array.from({ length: memberCount + 1 }, (_, at) =>
       at === 0 ? memberCount : at - 1,
     )
-    this.#ahead = new Float64Array(memberCount)
+    this.#nextPositions = new Float64Array(memberCount)
     this.#dcLimit = Math.floor(wanted / Math.min(topology.dcSizes.length, copies))
     this.#zoneLimits = zoneLimits(topology, copies, this.#dcLimit)
     this.#zoneFill = new Uint16Array(topology.zoneSizes.length)
@@ -160,7 +160,7 @@ class RingBuilder {
     const previous = this.#previous
     const member = this.#points.members[point]!
     const head = next.length - 1
-    this.#ahead[member] = this.#points.positions[point]! + wrapOffset
+    this.#nextPositions[member] = this.#points.positions[point]! + wrapOffset
     next[previous[member]!] = next[member]!
     previous[next[member]!] = previous[member]!
     const first = next[head]!
@@ -186,7 +186,7 @@ class RingBuilder {
       this.#zoneFill[zone]!++
       this.#dcFill[dc]!++
       this.#candidates[at] = member
-      this.#distances[at] = this.#ahead[member]! - middle
+      this.#distances[at] = this.#nextPositions[member]! - middle
       at++
     }
   }

@@ -1,7 +1,7 @@
 /**
- * Selects the owners of each ring chunk from its candidates. Each copy goes to the data center with the fewest copies
- * of that chunk, then to the zone with the fewest, then to the nearest member. Distances are scaled by a per-member
- * factor, so a member with a factor above 1 appears farther away and owns less.
+ * Selects the owners of each chunk of the hash ring (a few consecutive slots) from its candidates. Each copy goes to
+ * the data center with the fewest copies of that chunk, then to the zone with the fewest, then to the nearest member.
+ * Distances are scaled by a per-member factor, so a member with a factor above 1 appears farther away and owns less.
  */
 import type { HashRing } from './hash-ring.ts'
 import { evenLevel, type Topology, zonesOfDc } from './topology.ts'

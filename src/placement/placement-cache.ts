@@ -8,7 +8,7 @@ import { placementOf, type RingOptions, withRules } from './ring.ts'
 const ENTRIES_MAX = 16
 
 export class PlacementCache {
-  readonly counters = { known: 0, made: 0 }
+  readonly counters = { hits: 0, misses: 0 }
   /** Least recently used first. */
   readonly #byKey = new Map<string, Placement>()
 
@@ -16,13 +16,14 @@ export class PlacementCache {
     const key = JSON.stringify([{ ...options, epoch: options.epoch ?? 0 }, members])
     let placement = this.#byKey.get(key)
     if (placement === undefined) {
-      this.counters.made++
-      // The epoch does not affect the owners, so a ring computed before a switch is reused after it.
+      this.counters.misses++
+      // The epoch only tracks placement mode switches and does not affect the owners, so a ring computed before a
+      // switch is reused after it.
       placement = options.epoch
         ? withRules(this.of(members, { ...options, epoch: 0 }), options)
         : placementOf(members, options)
     } else {
-      this.counters.known++
+      this.counters.hits++
       this.#byKey.delete(key)
     }
     this.#byKey.set(key, placement)

@@ -36,7 +36,10 @@ export class Placement {
   readonly copies: number
   /** Member numbers: the owner of rank r of slot s is at s * copies + r. */
   readonly owners: Uint16Array
-  /** Additional fingerprint input that nodes must agree on: the key groups and the epoch. */
+  /**
+   * Additional fingerprint input that nodes must agree on: the patterns that map keys to slots (`key-groups`), and the
+   * counter of placement mode switches (epoch.ts).
+   */
   readonly #rules: string
   #fingerprint: number | undefined
   readonly #numbers: ReadonlyMap<string, number>

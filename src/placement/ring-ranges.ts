@@ -1,5 +1,6 @@
 /**
- * Merges consecutive ring chunks that have the same owners into ranges, which reduces the work of choosing primaries.
+ * Merges adjacent chunks of the hash ring (a few slots each) that have the same owners into ranges, which reduces the
+ * work of choosing primaries.
  */
 import { SLOT_COUNT } from '../store/index/hash-slot.ts'
 import type { HashRing } from './hash-ring.ts'

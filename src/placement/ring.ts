@@ -29,9 +29,12 @@ export interface RingOptions {
   readonly virtualNodes?: number
   /** If true, all slots have the same owners (single-primary.ts), and the members must be ordered oldest first. */
   readonly isSinglePrimary?: boolean
-  /** The `key-groups` patterns. They only affect the fingerprint. */
+  /**
+   * Patterns that map related keys to one slot. They only affect the fingerprint, the hash by which nodes compare
+   * placements.
+   */
   readonly keyGroups?: readonly string[]
-  /** The epoch number (epoch.ts). It only affects the fingerprint. */
+  /** The counter of placement mode switches (epoch.ts). It only affects the fingerprint. */
   readonly epoch?: number
 }
 
@@ -40,7 +43,7 @@ const ARCS_PER_MEMBER = 672
 /** How far a member's number of copies may be from its fair share, as a fraction of it. */
 const LOAD_BOUND = 0.05
 const PRIMARY_BOUND = 0.02
-/** Balancing targets this fraction of the bound, leaving slack because chunks are assigned whole. */
+/** Balancing targets this fraction of the bound, leaving slack because slots are assigned in whole chunks. */
 const TARGET_FRACTION = 0.92
 
 /**
@@ -237,13 +240,13 @@ function evenOutPrimaries(
     const excess = loads[primary]! - shares[primary]!
     if (excess <= 0) continue
     let chosenRank = 0
-    let mostNeeded = 0
+    let largestDeficit = 0
     for (let rank = 1; rank < copies; rank++) {
       const owner = table[slot * copies + rank]!
-      const needed = (shares[owner]! - loads[owner]!) / tolerances[owner]!
-      if (needed <= mostNeeded || (needed <= 1 && excess <= tolerances[primary]!)) continue
+      const deficit = (shares[owner]! - loads[owner]!) / tolerances[owner]!
+      if (deficit <= largestDeficit || (deficit <= 1 && excess <= tolerances[primary]!)) continue
       chosenRank = rank
-      mostNeeded = needed
+      largestDeficit = deficit
     }
     if (chosenRank > 0) promote(table, slot * copies, chosenRank, loads)
   }
@@ -318,13 +321,13 @@ class Successors {
   }
 
   #choose(start: number): void {
-    let least = Infinity
+    let minAssigned = Infinity
     for (let at = start; at < start + this.#copies; at++) {
       const owner = this.#owners[at]!
       if (owner === this.#primary) continue
       const assigned = this.#assigned.get(this.#pairOf(owner)) ?? 0
-      if (assigned > least || (assigned === least && owner > this.#successor)) continue
-      least = assigned
+      if (assigned > minAssigned || (assigned === minAssigned && owner > this.#successor)) continue
+      minAssigned = assigned
       this.#successor = owner
     }
     this.#remainingQuota = this.#loads[this.#primary]! / (this.#loads.length - 1)

@@ -208,13 +208,13 @@ export class Runs {
   #leastLoadedOwner(range: number): number {
     const donor = this.#primaryOf(range)
     let leastLoaded = NO_MEMBER
-    let least = this.#excessOf(donor) > SPLIT_TOLERANCE ? 0 : -SPLIT_TOLERANCE
+    let minExcess = this.#excessOf(donor) > SPLIT_TOLERANCE ? 0 : -SPLIT_TOLERANCE
     for (let at = range * this.#copies; at < (range + 1) * this.#copies; at++) {
       const owner = this.#owners[at]!
       const excess = this.#excessOf(owner)
-      if (excess >= least || this.#indexIfHasCapacity(owner, range) === NO_INDEX) continue
+      if (excess >= minExcess || this.#indexIfHasCapacity(owner, range) === NO_INDEX) continue
       leastLoaded = owner
-      least = excess
+      minExcess = excess
     }
     return leastLoaded
   }

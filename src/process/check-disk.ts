@@ -1,6 +1,6 @@
 /**
  * Implements `hypercache check PATH`, which verifies a node's files offline using the same checks as startup
- * (disk/scan.ts).
+ * (disk/scan.ts). It also prints the mesh's data nodes, as recorded in the manifest (`roll.holders`).
  */
 
 import { copyFileSync, existsSync } from 'node:fs'
@@ -44,30 +44,30 @@ async function check(directory: RealDirectory, mayFix: boolean): Promise<boolean
     throw new DiskFailure(`both copies of the manifest in ${directory.path} are corrupt: restore a backup`)
   printLine(ownerText(directory.path, manifest))
   for (const name of unreadable) printLine(`${name} is missing or corrupt. The next start rewrites it.`)
-  const { cut, damage } = readAll(directory, manifest)
+  const { cut: truncationPoint, damage } = readAll(directory, manifest)
   if (damage === undefined) {
     printLine(
-      cut?.isTorn
-        ? `${cut.name} has a torn tail, with no synced write in it. The next start truncates it.`
+      truncationPoint?.isTorn
+        ? `${truncationPoint.name} has a torn tail, with no synced write in it. The next start truncates it.`
         : 'The files are intact.',
     )
     return true
   }
   printLine(`Damage: ${damage}.`)
-  if (mayFix && cut !== undefined) return fix(directory, manifest, cut)
+  if (mayFix && truncationPoint !== undefined) return fix(directory, manifest, truncationPoint)
   if (canRecoverFromPeers(manifest))
     printLine('Start the node: it quarantines these files and fetches its keys from the others.')
-  else if (cut === undefined)
+  else if (truncationPoint === undefined)
     printLine('Move the directory away, start the node, and restore a backup with hypercache import.')
   else printLine(`To discard all writes from that point on, run: hypercache check ${directory.path} --fix`)
   return false
 }
 
-function ownerText(path: string, { owner, roll }: Manifest): string {
+function ownerText(path: string, { owner, roll: storedMesh }: Manifest): string {
   const node = owner.id === '' ? 'a standalone node' : owner.name
   const mesh =
-    roll &&
-    ` Its mesh ${meshIdText(roll.meshId)} has data at ${formatList(roll.holders.map(({ name }) => name))}.`
+    storedMesh &&
+    ` Its mesh ${meshIdText(storedMesh.meshId)} has data at ${formatList(storedMesh.holders.map(({ name }) => name))}.`
   return `${path} has the files of ${node}.${mesh ?? ''}`
 }
 
@@ -83,10 +83,14 @@ function readAll(directory: RealDirectory, manifest: Manifest): ScanResult {
   }
 }
 
-async function fix(directory: RealDirectory, manifest: Manifest, cut: TruncationPoint): Promise<boolean> {
+async function fix(
+  directory: RealDirectory,
+  manifest: Manifest,
+  truncationPoint: TruncationPoint,
+): Promise<boolean> {
   for (const name of manifest.logs.map(logName))
     copyFileSync(join(directory.path, name), join(directory.path, DAMAGED_PREFIX + name))
-  await new Promise<void>((done) => truncateLog(directory, manifest, cut, done))
+  await new Promise<void>((done) => truncateLog(directory, manifest, truncationPoint, done))
   printLine(
     `The log was truncated before the corruption. The original is saved in the files ${DAMAGED_PREFIX}*.`,
   )

@@ -1,6 +1,6 @@
 /**
  * Dispatches all `hypercache` subcommands except `start`, such as starting a local mesh, querying a running mesh,
- * generating a secret and printing help.
+ * printing help, and generating a secret or an edge key (the credential of a proxy node that stores no data).
  */
 
 import { CommanderError } from 'commander'

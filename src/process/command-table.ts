@@ -1,6 +1,7 @@
 /**
  * Declares the `hypercache` subcommands and their options. commander derives parsing, help and suggestions from these
- * declarations, and a test checks docs/reference/cli.md against them.
+ * declarations, and a test checks docs/reference/cli.md against them. An edge key is the credential of an edge node, a
+ * proxy that stores no data.
  */
 import { findSpelling, suggestion } from '../config/directives.ts'
 import { helpText } from '../config/index.ts'

@@ -143,7 +143,7 @@ export class RealDirectory implements DataDirectory {
   #lock: { readonly server: Server; readonly path: string } | undefined
   #isClosed = false
 
-  /** `guard` wraps each callback. */
+  /** `guard` wraps each callback, so that its exceptions reach the node's error handler. */
   constructor(path: string, guard: Guard, isReadOnly = false) {
     this.path = resolve(path)
     this.#flags = isReadOnly ? 'r' : 'r+'

@@ -50,7 +50,7 @@ export interface PlannedNode {
   /** Undefined with `--http no`. */
   readonly httpUrl: string | undefined
   readonly argv: readonly string[]
-  /** How many primaries the node sees once the mesh has formed. */
+  /** How many primaries the node sees once the mesh has formed: one, or all nodes in sharded mode (`placement spread`). */
   readonly primaryCount: number
 }
 

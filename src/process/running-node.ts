@@ -52,7 +52,10 @@ export class RunningNode {
   readonly node: Node
   /** Resolves once all of the node's ports, timers and threads are closed, whatever triggered the shutdown. */
   readonly closed: Promise<void>
-  /** The fatal error that stopped the node: a failed assertion, a disk failure, or an exception outside a request. */
+  /**
+   * The fatal error that stopped the node: a failed assertion, a disk failure, or an exception outside a request, which
+   * the `guard` wrapper around callbacks catches.
+   */
   failure: Error | undefined
   mesh: RunningMesh | undefined
   http: RunningHttp | undefined

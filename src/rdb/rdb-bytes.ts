@@ -255,9 +255,9 @@ export class Checksum {
       high = HIGH[a]! ^ HIGH[b]! ^ HIGH[c]! ^ HIGH[d]! ^ HIGH[e]! ^ HIGH[f]! ^ HIGH[g]! ^ HIGH[h]!
     }
     for (; at < end; at++) {
-      const row = (low ^ bytes[at]!) & 255
-      low = ((low >>> 8) | (high << 24)) ^ LOW[row]!
-      high = (high >>> 8) ^ HIGH[row]!
+      const index = (low ^ bytes[at]!) & 255
+      low = ((low >>> 8) | (high << 24)) ^ LOW[index]!
+      high = (high >>> 8) ^ HIGH[index]!
     }
     this.#low = low
     this.#high = high
@@ -275,14 +275,14 @@ export class Checksum {
 }
 
 function fillTables(): void {
-  for (let row = 0; row < 2048; row++) {
-    let [low, high] = [row & 255, 0]
-    for (let bit = 8 + 8 * (row >> 8); bit > 0; bit--) {
+  for (let index = 0; index < 2048; index++) {
+    let [low, high] = [index & 255, 0]
+    for (let bit = 8 + 8 * (index >> 8); bit > 0; bit--) {
       const mask = -(low & 1)
       low = ((low >>> 1) | (high << 31)) ^ (0xac4bc9b5 & mask)
       high = (high >>> 1) ^ (0x95ac9329 & mask)
     }
-    LOW[row] = low
-    HIGH[row] = high
+    LOW[index] = low
+    HIGH[index] = high
   }
 }

@@ -120,8 +120,8 @@ export class RdbFileReader {
   }
 
   /**
-   * Reads the next record, which shares memory with the input. On a `short` error nothing is consumed, so the call can
-   * be repeated with more bytes.
+   * Reads the next record, which shares memory with the input. On a `short` error (truncated input) nothing is
+   * consumed, so the call can be repeated with more bytes.
    */
   next(input: RdbReader): RdbRecord | RdbError {
     const start = input.position
@@ -141,7 +141,7 @@ export class RdbFileReader {
     this.#version = Number(/^(?:REDIS\d|VALKEY)(\d{3})$/.exec(header)?.[1] ?? 0)
     if (this.#version === 0)
       throw new RdbError('corrupt', 'this is not an RDB file: it does not begin with REDIS or VALKEY')
-    // Otherwise a single corrupt version byte would disable the checksum.
+    // Reject it as unsupported ('foreign'). Otherwise a single corrupt version byte would disable the checksum.
     if (this.#version < FIRST_VERSION_WITH_CHECKSUM)
       throw new RdbError(
         'foreign',

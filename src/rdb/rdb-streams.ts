@@ -52,7 +52,7 @@ const scratch = new ByteWriter()
 export function readStream(input: RdbReader, type: number, out: ByteWriter, isForDigest: boolean): void {
   out.u8(TYPE_STREAM)
   out.f64(0)
-  const mark = out.beginSized()
+  const lengthOffset = out.beginSized()
   const edits = new EditWriter(out)
   for (let left = input.length(); left > 0; left--) readNode(input, edits, isForDigest)
   const counters = { entriesAdded: input.length(), lastId: readId(input), maxDeletedId: LOWEST_ID }
@@ -64,7 +64,7 @@ export function readStream(input: RdbReader, type: number, out: ByteWriter, isFo
   edits.counters(isForDigest ? { ...counters, entriesAdded: 0, maxDeletedId: LOWEST_ID } : counters)
   for (let left = input.length(); left > 0; left--) readGroup(input, type, edits, isForDigest)
   if (type >= RDB.streamWithProducers) skipProducers(input)
-  out.endSized(mark)
+  out.endSized(lengthOffset)
 }
 
 function readNode(input: RdbReader, edits: EditWriter, isForDigest: boolean): void {

@@ -62,8 +62,9 @@ const STREAMS: readonly number[] = [
 ]
 
 /**
- * Writes an entry without expiry to `out`, which must be empty. Throws RdbError. `isForDigest` omits details that can
- * differ between equal streams. For an unsupported module type, skips the value and returns a description of it.
+ * Writes an entry without expiry to `out`, which must be empty. Throws RdbError, with the fault 'foreign' for an
+ * unsupported RDB type. `isForDigest` omits details that can differ between equal streams. For an unsupported module
+ * type, skips the value and returns a description of it.
  */
 export function readValue(
   input: RdbReader,

@@ -1,5 +1,6 @@
 /**
- * Synchronizes one catalog (loaded scripts, function libraries, users or directives) across all nodes.
+ * Synchronizes one catalog across all nodes. A catalog is a last-writer-wins map of loaded scripts, function libraries,
+ * users or configuration directives.
  *
  * A node broadcasts its own changes immediately. To cover nodes that join or were offline, and senders that die
  * mid-broadcast, each node also compares digests with every peer that has not acknowledged its latest change. If they
@@ -37,7 +38,10 @@ export interface CatalogSyncPorts {
   onReceived?(peerId: string): void
   /** Returns the entry as this peer should see it, or undefined to withhold it. */
   filterForPeer?(peerId: string, entry: CatalogEntry): CatalogEntry | undefined
-  /** Authorizes a change from a peer authenticated with an edge key. If omitted, all such changes are denied. */
+  /**
+   * Authorizes a change from a peer authenticated with an edge key, the restricted credential of an edge
+   * (forwarding-only) node. If omitted, all such changes are denied.
+   */
   mayChange?(peerId: string, kind: ChangeKind): boolean
 }
 

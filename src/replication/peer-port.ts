@@ -27,9 +27,12 @@ export interface PeerPort {
 /** Flags of the verb `read`. */
 export const READ_VERSIONS = 0
 export const READ_ENTRIES = 1
-/** Read only from a complete copy, so that a missing entry in the reply proves the key does not exist. */
+/**
+ * Read only from a fully recovered copy of the slot, so that a missing entry in the reply proves the key does not
+ * exist.
+ */
 export const READ_AUTHORITATIVE = 2
-/** The reader has collected the uncommitted tail with its claim (atomic/tail-recovery.ts). */
+/** The reader is becoming primary and has already collected the uncommitted multi-key writes (atomic/tail-recovery.ts). */
 export const READ_AS_CLAIMANT = 4
 
 /** A key in a physical database; `key` holds its own copy of the bytes. */

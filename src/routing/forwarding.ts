@@ -4,13 +4,14 @@
  *
  * A node that is not the primary refuses the requests without running them. They are rerouted in order, a limited
  * number of times (client-order.ts). If no reply arrives, a write may have run, and the client is notified of the
- * unknown outcome once the write can no longer start (fencing.ts). A read is rerouted, but it may be what crashed its
- * primary. It is therefore retried on at most one other node, only if it is small, and with a failover flag. For
- * flagged requests, that node runs only simple reads (router.ts) and limits the reply size (reply-limit.ts).
+ * unknown outcome once the write can no longer start: each frame carries a permit, a deadline and fencing token for its
+ * writes (fencing.ts). A read is rerouted, but it may be what crashed its primary. It is therefore retried on at most
+ * one other node, only if it is small, and with a failover flag. For flagged requests, that node runs only simple reads
+ * (router.ts) and limits the reply size (reply-limit.ts).
  *
  * In single-primary mode, the connection is closed when a write's outcome is unknown, as a crashed Redis would. Every
  * client library handles that, whereas an unfamiliar error kills a Celery worker. Before closing, the coordinator
- * checks whether the write's effects reached any other node (in-doubt-frames.ts). If not, the write is retried like a
+ * checks whether the write was replicated to any other node (in-doubt-frames.ts). If not, the write is retried like a
  * read: on at most one other node, and only if it is simple and small.
  */
 
@@ -82,7 +83,10 @@ export interface ForwardPorts extends Pick<FetcherPorts, 'clock' | 'connectionOf
   readonly inDoubt: Pick<InDoubtFrames, 'decide' | 'isDeciding'>
   /** Whether a write forwarded now may be retried on the next primary. */
   mayRepeat(): boolean
-  /** Whether this node owns the slot and knows that it has promised it to this peer. */
+  /**
+   * Whether this node owns the slot and recognizes the peer as its elected primary. If so, the request doubles as this
+   * node's ReadIndex confirmation.
+   */
   votesFor(peerId: string, slot: number): boolean
   /**
    * Sends a frame of requests. `body` is copied before this returns. `callback` is called exactly once, never
@@ -324,7 +328,7 @@ export class Forwards {
     const { frame, number } = attempt
     if (frame === null) assertionFailed('A frame that was sent has one outcome.', { number })
     attempt.frame = null
-    this.#attempts.give(attempt)
+    this.#attempts.release(attempt)
     // If the frame was sent again under another number, only the outcome of that attempt counts.
     if (frame.number !== number || this.#sent.get(number) !== frame) return
     const { peerId } = frame
@@ -343,8 +347,8 @@ export class Forwards {
   }
 
   /**
-   * Reroutes reads immediately. Writes stay pending until they are fenced and it is known whether their effects reached
-   * another node.
+   * Reroutes reads immediately. Writes stay pending until they are fenced and it is known whether they were replicated
+   * to another node.
    */
   #onInDoubt(frame: Frame, outcome: ForwardOutcome): void {
     const { heads, items, number, peerId } = frame
@@ -502,12 +506,15 @@ export class Forwards {
       }
       this.#complete(item, frame)
     }
-    this.#ends.give(pooledEnds)
+    this.#ends.release(pooledEnds)
     this.#finish(frame)
     this.fetcher.sendFetches()
   }
 
-  /** Tries to write the reply directly to the client's output, and returns whether it did. */
+  /**
+   * Tries to write the reply directly to the client's output, and returns whether it did. Errors that ask for a retry
+   * (signals) are never written directly.
+   */
   #trySendDirect(item: ForwardItem, replies: Buffer, start: number, end: number): boolean {
     if (item.trace !== undefined || isSignal(replies, start)) return false
     return item.receiver.sendSpan?.(item.placeholder, replies, start, end) === true
@@ -542,10 +549,10 @@ export class Forwards {
     this.#sent.take(frame.number)
     for (const item of frame.items) {
       clearItem(item)
-      this.items.give(item)
+      this.items.release(item)
     }
     frame.clear()
-    this.#framePool.give(frame)
+    this.#framePool.release(frame)
   }
 
   #fill(frame: Frame, item: ForwardItem, replies: Buffer, start: number, end: number): void {
@@ -579,7 +586,7 @@ export class Forwards {
     if (mayHaveRun) {
       const isLong = item.end - item.start > RETRY_BYTES_MAX
       if (isLong || isFailover(item.tries, frame.peerId)) return this.#fail(item, NOT_RETRIED_REPLY)
-      return this.#retryItem(frame, { ...item, tries: { ...item.tries, silentId: frame.peerId } })
+      return this.#retryItem(frame, { ...item, tries: { ...item.tries, unresponsiveId: frame.peerId } })
     }
     const isOverloaded = outcome.kind === 'failed' && outcome.isOverloaded
     if (!isOverloaded || item.tries.count < OVERLOADED_TRIES_MAX) return this.#retryItem(frame, item)

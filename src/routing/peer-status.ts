@@ -3,7 +3,8 @@
  * (when the peer was last seen).
  *
  * Each node's gossip metadata announces its client address and whether it is ready. A newly started node stores the
- * writes it receives, but does not become a primary or vote until it has caught up.
+ * writes it receives, but does not become a primary or vote until it has caught up. A member record's `birth` is its
+ * process generation, which increases on restart.
  */
 import type { MemberRecord } from '../../gossip/index.ts'
 import { areFingerprints } from '../config/index.ts'
@@ -20,7 +21,7 @@ export interface NodeMeta {
   readonly isSeedless?: boolean
   readonly host: string
   readonly name: string
-  /** Fingerprints of the directives that must match on all nodes (config/mesh-wide.ts), if known. */
+  /** Hashes of the config directives that must match on all nodes (config/mesh-wide.ts), if known. */
   readonly marks?: string | undefined
   /** Which of its machine's addresses the node listens on in addition to `host` (session/announced-address.ts). */
   readonly listensOnAll?: number

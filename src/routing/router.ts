@@ -8,7 +8,7 @@
  *   no primary, or the primary has no quorum     -> refuse without side effects
  *
  * Dispatch also reports each request that wrote, or whose reply depends on a quorum (read-index.ts). The router holds
- * that reply behind a barrier (turn-barriers.ts).
+ * that reply behind a barrier, one per turn: the requests that a connection runs in one go (turn-barriers.ts).
  */
 
 import type { Args } from '../../resp/index.ts'
@@ -74,7 +74,10 @@ export interface RouterDeps extends LeaseReadsDeps {
 
 export class Router implements RequestRouter {
   readonly settings: RouterSettings
-  /** True while this node is starting or an edge node is connecting. Requests that need slot owners are parked. */
+  /**
+   * True while this node is starting or a forwarding-only (edge) node is connecting. Requests that need slot owners are
+   * parked.
+   */
   isClosed = false
   /**
    * Briefly true after this process was suspended. Requests are parked as for `isClosed`, and dropped if their client
@@ -155,7 +158,10 @@ export class Router implements RequestRouter {
     )
   }
 
-  /** Was a slot of this forwarded write recovered after its permit was issued (fencing.ts)? A transaction is checked as a whole. */
+  /**
+   * Was a slot of this forwarded write recovered after its fencing token (`permit`) was issued (fencing.ts)? A
+   * transaction is checked as a whole.
+   */
   #isFencedByTerm(session: Session, spec: CommandSpec, args: Args): boolean {
     const { fences, roles } = this.#deps
     const permit = writePermitOf(session)
@@ -192,7 +198,7 @@ export class Router implements RequestRouter {
     return this.#keys.slots.some((slot) => roles.roles[slot] === ELSEWHERE && !roles.owns(slot))
   }
 
-  growsFullOwner(spec: CommandSpec, args: Args): boolean {
+  writesToFullOwner(spec: CommandSpec, args: Args): boolean {
     const { eviction } = this.#deps
     if (eviction.fullCount === 0) return false
     this.#keys.read(spec, args)
@@ -204,7 +210,7 @@ export class Router implements RequestRouter {
     return roles.roles[slot] === SERVING && eviction.isFullAt(slot)
   }
 
-  refusesQueued(session: Session, spec: CommandSpec, args: Args): string | undefined {
+  admitQueued(session: Session, spec: CommandSpec, args: Args): string | undefined {
     if (session.hasFailedOver && !isSimpleCommand(spec)) return NOT_RETRIED
     if (spec.script !== undefined && !session.isProxied) this.#scripts.prepare(spec, args)
     const { policy } = this.settings
@@ -214,10 +220,15 @@ export class Router implements RequestRouter {
       transaction.readLevel = stricter(transaction.readLevel, session.readLevel)
       transaction.writeLevel = stricter(transaction.writeLevel, session.writeLevel)
     }
-    return this.#deps.scatterGather.transactions.refusesQueued(session, spec, args)
+    return this.#deps.scatterGather.transactions.admitQueued(session, spec, args)
   }
 
-  refusesInScript(session: Session, spec: CommandSpec, args: Args, script: ScriptScope): string | undefined {
+  checkScriptCommand(
+    session: Session,
+    spec: CommandSpec,
+    args: Args,
+    script: ScriptScope,
+  ): string | undefined {
     return this.#scripts.refusalOf(session, spec, args, script)
   }
 
@@ -246,7 +257,7 @@ export class Router implements RequestRouter {
 
   /**
    * A transaction, script or blocked request may lose its slot after it was routed, in which case replicas refuse its
-   * effects. Commands with `findKeys` are also exempt, because their keys depend on client input, which must never
+   * writes. Commands with `findKeys` are also exempt, because their keys depend on client input, which must never
    * trigger an assertion.
    */
   #assertExempt(slot: number): void {
@@ -326,7 +337,7 @@ export class Router implements RequestRouter {
   #admitPublish(session: Session, spec: CommandSpec, args: Args): boolean {
     const { node, parking, roles } = this.#deps
     const role = roles.roles[0]
-    // A subscriber may read from a lease holder and expect to see this client's earlier writes.
+    // A subscriber may read from a replica with a read lease and expect to see this client's earlier writes.
     if (!roles.isSinglePrimary) return !this.#deps.held.isOn || !this.#parkBehindEarlier(session, args)
     if (role === SERVING || role === NO_PRIMARY) return true
     if (role === ELSEWHERE) {
@@ -408,15 +419,18 @@ export class Router implements RequestRouter {
     return true
   }
 
-  /** If `isRelated`, a replica may serve the read only from a consistent copy. */
+  /**
+   * `isRelated` means that the read could observe a partial transaction, so a replica may serve it only from a
+   * consistent copy.
+   */
   #admitSlot(session: Session, spec: CommandSpec, args: Args, slot: number, isRelated = false): boolean {
     const { roles } = this.#deps
     const role = roles.roles[slot]!
     if ((spec.flags & PUBSUB) !== 0) return this.#admitChannels(session, spec, args)
     if (role === SERVING) return this.#admitServed(session, spec, args, slot)
     if (acceptsStaleReads(session) && (spec.flags & READONLY) !== 0 && !session.isProxied) {
-      // Replicated effects do not wake blocked clients, so blocking reads go to the primary. So do reads that the
-      // client caches.
+      // Replicated writes do not wake blocked clients, so blocking reads go to the primary. So do reads that the client
+      // caches.
       const { call, copies, space } = this.#deps
       const canReadLocally =
         roles.owns(slot) &&
@@ -485,15 +499,12 @@ export class Router implements RequestRouter {
       const address = this.settings.clientAddressOf(peerId, session)
       if (address !== undefined) return this.#refuse(session, `MOVED ${slot} ${address}`)
     }
-    if (!session.isReadonly && this.leaseReads.admits(session, spec, args)) return true
+    if (!session.isReadonly && this.leaseReads.tryAdmit(session, spec, args)) return true
     if (!forwards.hasCapacity(args.requestEnd - args.requestStart)) {
       return parking.park(session, args, NO_CAPACITY) ? false : this.#refuse(session, OVERLOADED)
     }
     if (spec.mayWait(args)) {
-      if (
-        this.#parkBehindEarlier(session, args) ||
-        waits.beginElsewhere(session, spec, args, this.#keys.slots)
-      )
+      if (this.#parkBehindEarlier(session, args) || waits.beginRemote(session, spec, args, this.#keys.slots))
         return false
     }
     if (spec.script !== undefined) this.#scripts.prepare(spec, args)
@@ -558,6 +569,6 @@ function mustFollowEarlierRequests({ flags, fullName, group, name }: CommandSpec
 }
 
 /** False for commands without keys, such as PING, INFO and CONFIG. */
-function needsOwners({ findKeys, keys, name, crossNode: spread }: CommandSpec): boolean {
-  return keys.first !== 0 || findKeys !== undefined || name === 'exec' || spread === 'all-nodes'
+function needsOwners({ findKeys, keys, name, crossNode }: CommandSpec): boolean {
+  return keys.first !== 0 || findKeys !== undefined || name === 'exec' || crossNode === 'all-nodes'
 }

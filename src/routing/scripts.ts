@@ -39,7 +39,7 @@ export class ScriptRouting {
     const script = spec.script === 'sha' ? cache.find(args, 1) : undefined
     if (script === undefined || script.isLoaded) return
     script.useCount++
-    // The other half of the catalog is kept for SCRIPT LOAD.
+    // Use at most half of the replicated script store (`catalog`), leaving the rest for SCRIPT LOAD.
     if (2 * (cache.catalog.bytes + memoryOf(script.source)) > cache.catalog.bytesMax) return
     peers?.share(cache.catalog, [cache.catalog.put(script.sha, script.source, nowMs)], null)
   }
@@ -54,7 +54,8 @@ export class ScriptRouting {
     }
     const hasAllKeys = isSinglePrimary(roles) && roles.roles[0] === SERVING
     if (spec.crossNode === 'all-nodes') {
-      // Libraries use KEYS and SCAN to find the keys of their own key group, all of which are on this primary.
+      // Libraries use KEYS and SCAN to find their own keys. If a hash tag or a configured prefix (key group) maps the
+      // pattern to the script's slot, all matches are on this primary.
       const isInSlot = roles.roles[script.slot] === SERVING && slotOfScan(call, spec, args) === script.slot
       return hasAllKeys || isInSlot ? undefined : allNodesError(spec)
     }

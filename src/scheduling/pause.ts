@@ -2,8 +2,8 @@
  * Queues a node's inputs while a long-running script executes on a worker thread, and runs them in order afterward.
  *
  * The store may contain the script's partial writes, so no other code may read or modify data. To replication, a pause
- * looks like a blocked event loop: frames, timers and membership changes are delayed, and the script's effects are sent
- * in one iteration. Inputs that do not access data keep running.
+ * looks like a blocked event loop: frames, timers and membership changes are delayed, and the script's writes are
+ * replicated in one iteration. Inputs that do not access data keep running.
  */
 import type { Clock } from './clock.ts'
 

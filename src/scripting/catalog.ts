@@ -48,7 +48,10 @@ export class Catalog {
   clearCount = 0
   /** Change hook for persistence. */
   onChanged: () => void = () => {}
-  /** Returns the mesh time, which replaces wall-clock time in versions, or undefined while it is unknown. */
+  /**
+   * Returns the cluster-wide clock's time, which replaces wall-clock time in versions, or undefined while it is
+   * unknown.
+   */
   meshTimeMs: () => number | undefined = () => undefined
   /** Order-independent hash of all entries, used to compare replicas. */
   digest = 0

@@ -32,7 +32,10 @@ export function encodeFunctionDump(sources: readonly string[]): Buffer {
   return out.copy()
 }
 
-/** The source texts, or an error reply. `bytesMax` limits their memory, as the catalog counts it. */
+/**
+ * Returns the source texts, or an error reply. `bytesMax` limits their estimated memory in the replicated library store
+ * (the catalog).
+ */
 export function decodeFunctionDump(payload: Buffer, bytesMax: number): string[] | string {
   const end = payload.length - FOOTER_BYTES
   if (end > bytesMax) return CATALOG_FULL

@@ -1,10 +1,11 @@
 /**
  * Manages the libraries installed by FUNCTION LOAD. Methods return error replies as strings.
  *
- * The catalog stores each library's source, its functions, and the memory it retains after its code has run. A library
- * replicated from another node can therefore be loaded lazily, when one of its functions is called. All libraries
- * together may retain half of `lua-memory-limit`, and a running script gets whatever they do not use. Values that
- * functions add later show up only in the heap size. If the heap grows too much, all libraries are unloaded.
+ * The catalog, a last-writer-wins map replicated to all nodes, stores each library's source, its functions, and the
+ * memory it retains after its code has run. A library replicated from another node can therefore be loaded lazily, when
+ * one of its functions is called. All libraries together may retain half of `lua-memory-limit`, and a running script
+ * gets whatever they do not use. Values that functions add later show up only in the heap size. If the heap grows too
+ * much, all libraries are unloaded.
  */
 import type { Log } from '../log/log.ts'
 import type { Collection, RegisteredFunction, ScriptLimits } from '../lua/redis/host.ts'
@@ -42,7 +43,10 @@ const RESTORE_TIMEOUT =
   'ERR FUNCTION RESTORE timeout: the libraries take too long to load, and none was restored. Send them one by one with FUNCTION LOAD.'
 const LIBRARY_MEMORY_EXCEEDED =
   "OOM command not allowed when function libraries would keep more than half of 'lua-memory-limit'. Keep large values in keys, or raise the limit."
-/** A run too short to reach an engine tick allocates little, so the heap is checked less often. */
+/**
+ * A run too short to reach the Lua engine's periodic interrupt check allocates little, so the heap is checked less
+ * often.
+ */
 const SMALL_RUNS_PER_CHECK = 16
 /** Allowance for garbage before a collection is forced to measure the live heap. */
 const GARBAGE_BYTES = 32 * 2 ** 20

@@ -27,7 +27,7 @@ export interface ScriptJob extends Pick<Script, 'kind' | 'name' | 'body'> {
   readonly protocol: 2 | 3
   readonly limits: ScriptLimits
   readonly randomState: number
-  /** The replies to all calls so far, and the fingerprint of these calls. */
+  /** The replies to all of the script's calls so far, and a hash of those calls that detects a diverging replay. */
   readonly journal: Uint8Array
   readonly fingerprint: number
 }

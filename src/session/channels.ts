@@ -256,7 +256,7 @@ const ALLOWED_WHILE_SUBSCRIBED = new Set([
  * The error for a command that a subscribed RESP2 client may not run, or undefined. RESP2 does not
  * mark messages, so only commands whose replies differ from messages are allowed.
  */
-export function refusesWhileSubscribed(session: Session, commandName: string): string | undefined {
+export function subscribedModeError(session: Session, commandName: string): string | undefined {
   if (session.subscriptions === null || session.protocol === 3) return undefined
   if (ALLOWED_WHILE_SUBSCRIBED.has(commandName)) return undefined
   return (

@@ -1,6 +1,6 @@
 /**
- * Creates a session without a client, used for replaying effects and as the executor's idle session. The caller
- * discards its output.
+ * Creates a session without a client, used for replaying replicated changes and as the executor's idle session. The
+ * caller discards its output.
  */
 import { ReplyWriter, SlabPool } from '../../resp/index.ts'
 import { Session, type SessionConnection } from './session.ts'

@@ -77,13 +77,13 @@ export interface SlotStatus {
   readonly explanation: string
 }
 
-/** This node's role for a slot, and whether its copy is complete. */
+/** This node's role for a slot, and whether it has all of the slot's data. */
 export const SLOT_STATES = [
   /** Primary, recovered: serves clients. */
   'serving',
   /** Primary, recovering: compares the slot with the other owners while requests wait. */
   'settling',
-  /** Replica with a complete copy. */
+  /** Replica with all of the slot's data. */
   'copy',
   /** Importing: a new owner that is fetching its copy. */
   'learning',
@@ -129,7 +129,7 @@ export interface RepairState {
   }[]
 }
 
-/** A resource that can grow, and its limit. */
+/** A resource that can grow, with its current usage (`now`) and its limit (`most`). The names match the command output. */
 export interface ResourceLimit {
   readonly name: string
   readonly now: number
@@ -188,11 +188,14 @@ export interface LocalMeshView {
   readonly meshId: string
   /** Number of slots without a primary or a reachable quorum. */
   readonly unservedSlots: number
-  /** Ids of primaries that report not serving their slots. */
+  /**
+   * Ids of primaries that report not serving their slots. `awaited` lists the absent nodes without which some keys
+   * cannot be served.
+   */
   readonly stalled: readonly string[]
   readonly awaited: readonly (NamedNode & { readonly isEmpty?: boolean })[]
   /** Until this node is a member: the unresponsive seeds, and how many more nodes are needed to bootstrap a mesh. */
-  readonly seeking:
+  readonly discovery:
     | { readonly seeds: readonly string[]; readonly count: number; readonly needsAllSeeds?: boolean }
     | undefined
   /** The nodes that can be queried while this node is not a member. */
@@ -230,7 +233,10 @@ export interface MeshInterface {
   explainSlot(slot: number): SlotStatus
   slotState(slot: number): SlotState
   rebalanceStatus(): RebalanceStatus
-  /** Fingerprint of the placement, as 16 hex characters. */
+  /**
+   * Hash of the slot placement, as 16 hex characters. `epoch` is the highest `upNumber`, shown as the Redis cluster
+   * epoch.
+   */
   readonly fingerprint: string
   readonly epoch: number
   /** Pending hints for absent owners, one row for each peer. */
@@ -260,7 +266,10 @@ export interface MeshInterface {
   meet(host: string, busPort: number): string | undefined
   forget(nodeId: string): string | undefined
   leave(): string | undefined
-  /** Implements MESH PLACEMENT with a mode. May reply asynchronously, after querying the memory of the other nodes. */
+  /**
+   * Implements MESH PLACEMENT with a mode: `together` (single-primary), `spread` (sharded) or `auto`. May reply
+   * asynchronously, after querying the memory of the other nodes.
+   */
   setPlacement(session: Session, mode: PlacementMode, isForced: boolean): void
   /** CLUSTER FAILOVER: always an error. The primary of a slot is the first owner that is ready, so no manual failover exists. */
   failover(): string | undefined

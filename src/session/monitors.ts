@@ -60,8 +60,9 @@ export class Monitors {
 }
 
 /**
- * A node reports its own clients' requests, wherever they run. A node with an edge key could forge lines, however, so
- * its requests are reported by the data node that runs them, with the edge node's id as the address.
+ * A node reports its own clients' requests, wherever they run. A forwarding-only (edge) node with a restricted
+ * credential (edge key) could forge lines, however, so its requests are reported by the data node that runs them, with
+ * the edge node's id as the address.
  */
 export function isShownHere({ isFromEdgeKey, isProxied }: Session): boolean {
   return !isProxied || isFromEdgeKey

@@ -171,7 +171,10 @@ export interface NodeState {
   directivePeers: DirectivePeers | null
   /** Decides on which node a request runs; null on a single node. */
   router: RequestRouter | null
-  /** Null while no request could affect the switch to sharded mode. */
+  /**
+   * Detects cross-slot requests that would break in sharded mode. Null while no request could affect the switch to that
+   * mode.
+   */
   guard: RequestGuard | null
   /** Null on a node without a mesh. */
   replicas: ReplicaCounter | null

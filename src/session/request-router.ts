@@ -27,10 +27,10 @@ export interface ReplicaCounter {
   /** Counts this primary's replicas that are caught up and were last seen within `lagMs`. */
   countInSync(lagMs: number): number
   /**
-   * Blocks the client until `wanted` replicas have the writes or the timeout expires (0 waits forever). `isSynced`
+   * Blocks the client until `wanted` replicas have the writes or the timeout expires (0 waits forever). `needsFsync`
    * selects WAITAOF, where the primary counts too.
    */
-  wait(session: Session, wanted: number, timeoutMs: number, isSynced?: boolean): void
+  wait(session: Session, wanted: number, timeoutMs: number, needsFsync?: boolean): void
   /** Implements CLIENT UNBLOCK. Returns false if the session is not waiting. */
   unblock(session: Session, withError: boolean): boolean
 }
@@ -48,7 +48,12 @@ export interface RequestRouter {
   /** Whether all slots are guaranteed to have the same primary. */
   readonly isSinglePrimary: boolean
   /** Returns an error if a command called from a script cannot run on this node now. */
-  refusesInScript(session: Session, spec: RoutedCommand, args: Args, script: ScriptScope): string | undefined
+  checkScriptCommand(
+    session: Session,
+    spec: RoutedCommand,
+    args: Args,
+    script: ScriptScope,
+  ): string | undefined
   /** Returns true if the request should run locally now, or false if it was forwarded, parked, split or refused. */
   route(session: Session, spec: RoutedCommand, args: Args): boolean
   /**
@@ -59,24 +64,30 @@ export interface RequestRouter {
   /** Whether any key of the request is stored only on other nodes. */
   hasKeysElsewhere(spec: RoutedCommand, args: Args): boolean
   /** Whether this request would write a local key that has another owner that is out of memory. */
-  growsFullOwner(spec: RoutedCommand, args: Args): boolean
+  writesToFullOwner(spec: RoutedCommand, args: Args): boolean
   /** Is this node the primary of the slot while another owner has no memory left? */
   isFullAt(slot: number): boolean
   /** Returns an error if the request cannot be queued in the session's transaction. */
-  refusesQueued(session: Session, spec: RoutedCommand, args: Args): string | undefined
+  admitQueued(session: Session, spec: RoutedCommand, args: Args): string | undefined
   /** Called when the session's last request wrote or its reply depends on a quorum. The reply begins at `replyOffset`. */
   onWritten(session: Session, replyOffset: number): void
   /** Must even reads at level ONE be confirmed by other owners at the moment? */
   readonly confirmsReads: boolean
-  /** Must a write leave a version even on the keys that it does not change (orphaned-writes.ts)? */
+  /**
+   * Whether a deposed primary may have left unacknowledged writes on other nodes. If so, a write must also bump the
+   * version of keys that it does not change, to supersede them (orphaned-writes.ts).
+   */
   readonly mayHaveOrphans: boolean
   /** Called when a local command left some or all of its keys unchanged. */
   onUnchanged(session: Session, spec: RoutedCommand, args: Args): void
-  /** Are there new effects, or replies that may have to wait for other owners, since the last call of `onWritten`? */
+  /** Are there new writes, or replies that may have to wait for other owners, since the last call of `onWritten`? */
   readonly hasWritten: boolean
   /** Stops tracking writes that no reply waits for (expiry, eviction, or an unblocked client that has disconnected). */
   forgetWritten(): void
-  /** Size of the effects recorded since `onTurnStart`. */
+  /**
+   * Size of the changes recorded for replication in this turn (the requests that one connection runs before flushing
+   * its replies).
+   */
   readonly turnEffectBytes: number
   onTurnStart(): void
   onTurnEnd(session: Session): void

@@ -54,7 +54,7 @@ export interface PendingReply {
  * the request.
  */
 export interface Rollback {
-  /** The request's buffered effects exceed the memory budget or the frame size limit. */
+  /** The request's changes buffered for replication exceed the memory budget or the frame size limit. */
   readonly hasTooManyEffects: boolean
   /** Enough owners have replied to `queryOwners` that they hold the keys. */
   readonly areKeysHeld: boolean
@@ -69,8 +69,8 @@ export interface ScriptPeers {
   /** Makes all nodes temporarily refuse this script. */
   refuse(script: Script): void
   /** Returns an error if a library change could not reach a majority of the nodes. */
-  refusesLibraryChange(): string | undefined
-  /** Sends changes of this node to all peers. */
+  libraryChangeError(): string | undefined
+  /** Sends local changes to a catalog (the replicated map of scripts or libraries) to all peers. */
   share(catalog: Catalog, entries: readonly CatalogEntry[], reply: PendingReply | null): void
   /** Passes a KILL or STATS request to all peers. If a peer runs a script, its reply replaces that of this node. */
   queryRunning(command: string, reply: PendingReply): void

@@ -21,7 +21,7 @@ export interface SessionConnection {
    */
   hold(): void
   release(): void
-  /** Output was written outside this client's own request: flush it at the end of the turn. */
+  /** Schedules a flush of output that was written outside this client's own request. */
   markDirty(): void
   /**
    * Reserves a placeholder for a reply that is not known yet, or in front of one written at offset `length`. Later
@@ -119,7 +119,7 @@ export class Session {
   isReadonly = false
   /** Requests forwarded by another node for its client: run here or refused, never forwarded again. */
   isProxied = false
-  /** Forwarded by a node that has only an edge key. */
+  /** Forwarded by a proxy-only (edge) node whose credential restricts it to one ACL user's permissions. */
   isFromEdgeKey = false
   /** For a forwarded request, the client's number on its coordinator. Otherwise 0. */
   clientNumber = 0

@@ -1,6 +1,7 @@
 /**
  * Implements `MeshInterface` for a standalone node: one member that owns every slot. Values are read from the
- * configuration on each call.
+ * configuration on each call. The placement is always `together` (single-primary mode), and its hash (`fingerprint`)
+ * never changes.
  */
 import type { Config } from '../config/index.ts'
 import { portsOf } from '../config/ports.ts'
@@ -58,7 +59,7 @@ export class SingleNodeMesh implements MeshInterface {
       isOn: false,
       meshId: '',
       unservedSlots: 0,
-      seeking: undefined,
+      discovery: undefined,
       otherMesh: null,
       ...none,
       ...copies,

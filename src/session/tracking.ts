@@ -3,10 +3,10 @@
  * invalidation messages.
  *
  * A key is recorded when its read runs locally or is forwarded. Every later change to the key reaches this node, either
- * from its own store or from the primary (mesh-wide/changed-keys.ts). Invalidations are sent after the turn, behind all
- * replies pending at that point, so they never overtake the value they invalidate. Whenever a change may have been
- * missed, all keys are invalidated: a spurious invalidation costs one read, but a missing one leaves a stale value
- * cached forever.
+ * from its own store or from the primary (mesh-wide/changed-keys.ts). Invalidations are sent after the current batch of
+ * requests, behind all replies pending at that point, so they never overtake the value they invalidate. Whenever a
+ * change may have been missed, all keys are invalidated: a spurious invalidation costs one read, but a missing one
+ * leaves a stale value cached forever.
  *
  * Example: the primary runs SET k and then our client's GET k. The change notification arrives while the GET is still
  * in flight, and consumes the tracking entry. The invalidation follows the reply, so the client drops a value that was
@@ -69,7 +69,10 @@ export class Tracking {
   #prefixLengths: number[] = []
   #bytes = 0
   #hasSubscribers = false
-  /** Invalidations queued until the end of the turn. Broadcasts also record each key's writer, for NOLOOP. */
+  /**
+   * Invalidations queued until the end of the current batch of requests. Broadcasts also record each key's writer, for
+   * NOLOOP.
+   */
   readonly #pending = new Map<Session, Invalidation[]>()
   readonly #broadcasts = new Map<string, Map<string, Session | null>>()
   #invalidatesAll = false

@@ -42,7 +42,7 @@ export class Transaction {
   bytesMax: number
   readonly #writeFlags: number
   /** The request that `next` returned last. */
-  readonly #next = { row: NO_COMMAND, args: new Args() }
+  readonly #next = { spec: NO_COMMAND, args: new Args() }
   #bytes: Buffer = withView(Buffer.allocUnsafe(INITIAL_BYTES))
   #used = 0
   /** For each request: its start and end, the number of arguments, then start and end of each argument. */
@@ -90,7 +90,7 @@ export class Transaction {
   }
 
   /** The next queued request, or undefined after the last. It is valid until the next call. */
-  next(): { readonly row: QueuedCommand; readonly args: Args } | undefined {
+  next(): { readonly spec: QueuedCommand; readonly args: Args } | undefined {
     if (this.#readIndex === this.commands.length) return undefined
     const offsets = this.#offsets
     const next = this.#next
@@ -102,7 +102,7 @@ export class Transaction {
     args.requestEnd = offsets[at++]!
     for (let left = offsets[at++]!; left > 0; left--) args.push(offsets[at++]!, offsets[at++]!)
     this.#offsetsReadIndex = at
-    next.row = this.commands[this.#readIndex++]!
+    next.spec = this.commands[this.#readIndex++]!
     return next
   }
 

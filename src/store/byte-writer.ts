@@ -1,7 +1,7 @@
 /**
- * A growable binary writer and its reader, for the formats used by effects and entry bodies: little-endian numbers and
- * length-prefixed byte strings. The reader never throws on truncated input. It returns zeros and sets `isBroken`, which
- * the caller checks once at the end.
+ * A growable binary writer and its reader, for the formats used by replicated changes and serialized entries:
+ * little-endian numbers and length-prefixed byte strings. The reader never throws on truncated input. It returns zeros
+ * and sets `isBroken`, which the caller checks once at the end.
  */
 import {
   copyBytes,
@@ -97,8 +97,8 @@ export class ByteWriter {
     else this.length = 0
   }
   /**
-   * Clears the writer and returns any large buffer to its pool. Pooled writers need this: each fault reshuffles them,
-   * so most would soon hold a large buffer for a short message.
+   * Clears the writer and returns any large buffer to its pool. Pooled writers need this: each node or link failure
+   * changes the order in which they are reused, so most would soon hold a large buffer for a short message.
    */
   release(): void {
     this.length = 0

@@ -1,7 +1,8 @@
 /**
- * Creates, reads, resizes and frees entry cells (see entry.ts for the layout). Short strings and small collections are
- * stored inline in the cell. Longer strings are stored out of line, in buffers that are reused while the value fits.
- * Large collections are objects referenced by a handle. Indexing, key counts and expiry are handled by the keyspace.
+ * Creates, reads, resizes and frees entry cells (see entry.ts for the layout). A cell is a block of arena memory, and a
+ * `ref` is its address. Short strings and small collections are stored inline in the cell. Longer strings are stored
+ * out of line, in buffers that are reused while the value fits. Large collections are objects referenced by a handle.
+ * Indexing, key counts and expiry are handled by the keyspace.
  */
 import { copyBytes } from '../../resp/index.ts'
 import type { LargeValue } from './collections/large-value.ts'

@@ -1,5 +1,5 @@
 /**
- * Serializes whole entries for effects, repair, and cross-database COPY and RENAME. The body starts with its type,
+ * Serializes whole entries for replication, repair, and cross-database COPY and RENAME. The body starts with its type,
  * which selects the decoder from the table below.
  *
  *   u8 type | f64 expiry | value as written by its type's `write`
@@ -36,7 +36,7 @@ export function valueTypeOf(space: Keyspace, ref: number): ValueType {
 
 const scratch = new ByteWriter()
 
-/** Copies value and expiry to a key that has no entry; returns its ref. The caller stamps the change. */
+/** Copies value and expiry to a key that has no entry; returns its ref. The caller assigns the new version. */
 export function copyEntry(
   space: Keyspace,
   ref: number,

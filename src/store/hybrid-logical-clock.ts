@@ -3,9 +3,9 @@
  * float64 integer: (milliseconds since 2024) * 4096 + counter. Ties between nodes are broken by the term stored with
  * the version.
  *
- * In a mesh, the physical component is the mesh time (docs/internals/clocks.md), which is immune to wall clock jumps.
- * Commands already have the wall time, so it is used instead, clamped to a short window starting at the mesh time of
- * the last tick.
+ * In a mesh, the physical component is the mesh time, a cluster-wide clock (docs/internals/clocks.md) that is immune to
+ * wall clock jumps. To save a clock read, each command approximates it by its own wall time, clamped to a short window
+ * that starts at the mesh time of the last timer tick.
  */
 export const EPOCH_MS = Date.UTC(2024, 0, 1)
 const COUNTER_RANGE = 4096

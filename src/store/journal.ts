@@ -1,21 +1,22 @@
 /**
- * Listener that receives, in order, every keyspace change that is not an effect of this node's own commands. With
- * persistence enabled, these are written to the WAL (disk/write-ahead-log.ts). Buffers are valid only during the call.
+ * Listener that receives, in order, every keyspace change other than those that this node's own commands record for
+ * replication. With persistence enabled, these are written to the WAL (disk/write-ahead-log.ts). Buffers are valid only
+ * during the call.
  *
  * Expirations need no ordering and are logged separately (disk/sections.ts).
  */
 export interface Journal {
-  /** An effect from another node, or a full entry, was applied. */
+  /** A replicated change from another node, or a full entry, was applied. */
   onApplied(bytes: Uint8Array, start: number, end: number): void
-  /** Another key's value was moved into this entry, and the effect has been emitted. */
+  /** Another key's value was moved into this entry, and the move has been recorded for replication. */
   onValueMoved(ref: number): void
   /** The key's entry or tombstone was dropped without leaving a tombstone. */
   onForgotten(database: number, key: Uint8Array, start: number, end: number): void
   onSlotDropped(slot: number): void
   /** Everything up to `version` was deleted from a physical database, or from all if `database` is -1. */
   onFlushed(database: number, version: number): void
-  /** All entries, tombstones and flush marks were dropped. */
+  /** All entries, tombstones and recorded FLUSHDB versions were dropped. */
   onReset(): void
-  /** Something else has changed that a reply may depend on, such as the order of the databases. */
+  /** Something else has changed that a reply may depend on, such as the SWAPDB mapping. */
   onChanged(): void
 }

@@ -1,7 +1,7 @@
 /**
- * The local state of one key (an entry, a tombstone or nothing) with its version and term. Incoming effects are
- * compared against it, other owners query it, and it is sent to owners that missed a write. Flushes are tracked
- * separately: a flush covers every version up to its own, regardless of term.
+ * The local state of one key (an entry, a tombstone or nothing) with its version and term. Replicated changes are
+ * compared against it, other owners query it, and it is sent to owners that missed a write. FLUSHDB is tracked
+ * separately: it has a version too, and deletes all entries up to that version, regardless of term.
  */
 import { type LocalState, supersedes } from './conflict-rule.ts'
 import type { Keyspace } from './keyspace.ts'

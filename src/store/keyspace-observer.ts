@@ -7,7 +7,7 @@ export interface KeyspaceObserver {
   /** A key was created; its value is not filled in yet. Null while no client needs this. */
   onCreated: ((database: number, ref: number) => void) | null
   onChanged(database: number, ref: number): void
-  /** `reason`: by command, expired, evicted, or moved to other nodes. The entry is still readable. */
+  /** Called while the entry is still readable. The reason `moved` means that the key has migrated to other nodes. */
   onRemoved(database: number, ref: number, reason: RemoveReason): void
 }
 

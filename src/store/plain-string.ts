@@ -178,7 +178,7 @@ export function overwritePlain(
   return ref
 }
 
-/** A `put` effect for a string, made by another node. */
+/** A string write replicated from another node. */
 export interface PlainPut {
   readonly database: number
   readonly version: number

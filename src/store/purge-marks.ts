@@ -1,12 +1,12 @@
 /**
- * A purge mark is a per-slot (version, term) that stands in for all purged tombstones, much as a snapshot replaces the
- * prefix of a Raft log. It asserts that this copy includes every committed write up to the mark. A value at or below
- * the mark whose key is unknown here was therefore deleted or never committed, however long the node holding it was
- * offline.
+ * A purge mark is a tombstone GC watermark: a per-slot (version, term) that stands in for all purged tombstones, much
+ * as a snapshot replaces the prefix of a Raft log. It asserts that this node's copy of the slot includes every
+ * committed write up to the mark. A value at or below the mark whose key is unknown here was therefore deleted or never
+ * committed, however long the node holding it was offline.
  *
  * This holds only for a copy that has missed no writes. The mark is therefore the lower of the newest purged tombstone
- * and the newest tombstone present when the copy was last known to be caught up. Slot recovery propagates marks to
- * other owners.
+ * and the newest tombstone present when the copy was last known to be caught up. Slot recovery, which a new primary
+ * runs before serving, propagates marks to other owners.
  */
 import { supersedes } from './conflict-rule.ts'
 import { wallMsOf } from './hybrid-logical-clock.ts'

@@ -7,12 +7,13 @@
  *
  *    0 f64 version | 8 f64 removed ms | 16 u32 term | 20 u32 newer | 24 u32 older | 28 u32 meta | key bytes
  *
- * A key has an entry or a tombstone, never both. A flush leaves one mark per database instead of tombstones: all
- * versions up to the mark are deleted. When a limit is exceeded, the oldest tombstones are dropped and counted.
+ * A key has an entry or a tombstone, never both. FLUSHDB creates no tombstones. Its version is recorded per database,
+ * and all entries up to that version count as deleted. When a limit is exceeded, the oldest tombstones are dropped and
+ * counted.
  *
  * `purgedUpTo` is the newest version among purged deletions: at or below it, a missing tombstone does not prove that a
- * key was never deleted. `purgeMarks` define the range in which an unknown key must have been deleted. `mayPurge`
- * decides when a tombstone is no longer needed.
+ * key was never deleted. `purgeMarks` are per-slot GC watermarks: if a peer holds a version below the watermark for a
+ * key that is unknown here, that key must have been deleted. `mayPurge` decides when a tombstone is no longer needed.
  */
 
 import { supersedes } from './conflict-rule.ts'
@@ -121,19 +122,19 @@ export class Tombstones {
   }
 
   /**
-   * True for a tombstone created by expiry. A deletion is dated at its version, an expiry later (`expiryTimeOf`), both
-   * in mesh time.
+   * True for a tombstone created by expiry. The removal time encodes this: for an explicit deletion it equals the
+   * timestamp in the version, and for an expiry it is always later (`expiryTimeOf`).
    */
   hasExpired(ref: number): boolean {
     return this.removedMsOf(ref) > wallMsOf(this.entries.versionOf(ref))
   }
 
-  /** The time of the expiry; 0 for a removal. */
+  /** Returns when the key expired, or 0 if it was deleted explicitly. */
   expiredMsOf(ref: number): number {
     return this.hasExpired(ref) ? this.removedMsOf(ref) : 0
   }
 
-  /** Sets `version` and `term` to those of the key's tombstone; false if there is none. Flush marks are not considered. */
+  /** Sets `version` and `term` to those of the key's tombstone; false if there is none. Ignores `flushVersion`. */
   lookup(database: number, key: Uint8Array, start: number, end: number): boolean {
     const ref = this.find(database, key, start, end)
     if (ref === 0) return false
@@ -247,10 +248,11 @@ export class Tombstones {
 
   /** Deletes everything up to this version in a physical database (-1: in all). */
   onFlush(database: number, version: number): void {
-    const marks = this.flushVersion
+    const flushVersions = this.flushVersion
     for (let other = 0; other < DATABASE_COUNT; other++)
-      if ((database === -1 || database === other) && version > marks[other]!) marks[other] = version
-    // If the marks cover every tombstone, drop all at once; otherwise `collect` finds the covered ones.
+      if ((database === -1 || database === other) && version > flushVersions[other]!)
+        flushVersions[other] = version
+    // If the flush covers every tombstone, drop all at once; otherwise `collect` finds the covered ones.
     if (database === -1 && version >= this.#versionMax) this.#reset()
     else this.#recomputeSums()
   }
@@ -315,7 +317,7 @@ export class Tombstones {
     return this.#groups.slotOf(this.entries.keyBuffer(ref), start, start + this.entries.keyLength(ref))
   }
 
-  /** True if a flush mark covers this tombstone. */
+  /** True if a later FLUSHDB or FLUSHALL has made this tombstone redundant. */
   isFlushed(ref: number): boolean {
     return this.entries.versionOf(ref) <= this.flushVersion[this.entries.databaseOf(ref)]!
   }
@@ -434,7 +436,7 @@ export class Tombstones {
 
 /**
  * Returns the tombstone time for an entry with this version that expires now. The entry's own expiry is unsuitable: it
- * is a wall time, which may be far from the mesh time by which tombstones age, or even precede the version.
+ * is a wall time, which may be far from the cluster-wide clock by which tombstones age, or even precede the version.
  */
 export function expiryTimeOf(
   { hlc, nowMs }: Pick<ChangingKeyspace, 'hlc' | 'nowMs'>,

@@ -1,6 +1,6 @@
 /**
- * xxHash for values that all nodes must compute identically: ring points, fingerprints and disk checksums. It is not keyed, so it
- * detects accidental differences but authenticates nothing.
+ * xxHash for values that all nodes must compute identically: hash ring positions, fingerprints for comparing state, and
+ * disk checksums. It is not keyed, so it detects accidental differences but authenticates nothing.
  */
 import xxhash, { type XXHashAPI } from 'xxhash-wasm'
 

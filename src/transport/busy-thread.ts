@@ -1,5 +1,5 @@
 /**
- * Watchdog thread that sends busy notices while the node's event loop is blocked.
+ * Watchdog thread that sends busy notices ("still alive" datagrams) while the node's event loop is blocked.
  *
  * The event loop increments a counter in shared memory. When the counter stops advancing, the thread sends busy notices
  * to all known peers until the node is considered hung. A stopped or dead process sends none, because its threads stop
@@ -99,7 +99,7 @@ export class BusyThread {
   }
 }
 
-/** Entry point of the thread. Must be self-contained. */
+/** Entry point of the thread. Must be self-contained. `seal` encrypts and authenticates a datagram. */
 function runWatchdog(load: NodeJS.Require, encode: typeof encodeBusyNotice, seal: typeof sealDatagram): void {
   const { parentPort, workerData } = load('node:worker_threads') as typeof import('node:worker_threads')
   const dgram = load('node:dgram') as typeof import('node:dgram')
@@ -127,14 +127,14 @@ function runWatchdog(load: NodeJS.Require, encode: typeof encodeBusyNotice, seal
   /** `expectedMs` is the intended sleep duration. */
   const poll = (expectedMs: number): void => {
     const nowMs = performance.now()
-    const counted = Atomics.load(beats, 0)
+    const tickCount = Atomics.load(beats, 0)
     const sleptMs = nowMs - polledAtMs
     polledAtMs = nowMs
     // If the whole process was paused, the event loop has not had a chance to run yet.
     const wasPaused = sleptMs > expectedMs + 3 * pollMs
     Atomics.add(beats, 1, Math.round(wasPaused ? pollMs : sleptMs))
-    if (counted !== beat || wasPaused) sinceMs = nowMs
-    beat = counted
+    if (tickCount !== beat || wasPaused) sinceMs = nowMs
+    beat = tickCount
   }
   const isBlocked = (): boolean => polledAtMs - sinceMs >= blockedThresholdMs + Atomics.load(beats, 3)
   setInterval(() => {

@@ -76,12 +76,12 @@ export class ConnectionLimiter<Connection> {
   /** The address with the most idle connections. */
   #hostWithMostIdle(): string {
     const idle = new Map<string, number>()
-    let most = ''
+    let topHost = ''
     for (const [connection, host] of this.#hosts) {
       if (!this.#isIdle(connection)) continue
       idle.set(host, (idle.get(host) ?? 0) + 1)
-      if (idle.get(host)! > (idle.get(most) ?? 0)) most = host
+      if (idle.get(host)! > (idle.get(topHost) ?? 0)) topHost = host
     }
-    return most
+    return topHost
   }
 }

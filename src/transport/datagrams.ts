@@ -1,5 +1,5 @@
 /**
- * Selects the keys that encrypt and decrypt this node's datagrams (transport/sealed-datagram.ts).
+ * Selects the keys that encrypt (seal) and decrypt (open) this node's datagrams (transport/sealed-datagram.ts).
  *
  * - With a mesh secret, its first key encrypts and any of its keys decrypts.
  * - With `tls-cluster yes`, each process generates a random key and sends it over its links. Peers encrypt with the

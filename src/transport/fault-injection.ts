@@ -73,7 +73,7 @@ export class Faults {
   }
 
   /** Lists the default setting, followed by the per-peer overrides. */
-  rows(): (readonly [address: Address, fault: Fault])[] {
+  list(): (readonly [address: Address, fault: Fault])[] {
     return [[anyAddress, this.#forAll], ...this.#byAddress]
   }
 
@@ -254,9 +254,9 @@ class FaultyWire implements Wire, WireEvents {
     this.#pump()
   }
 
-  onClosed(end: WireCloseReason, detail?: string): void {
+  onClosed(reason: WireCloseReason, detail?: string): void {
     this.#isEnded = true
-    const finish = () => this.#finish(this.#isBroken ? 'reset' : end, detail)
+    const finish = () => this.#finish(this.#isBroken ? 'reset' : reason, detail)
     if (this.#isClosing) finish()
     else this.#receive(finish)
   }
@@ -282,9 +282,9 @@ class FaultyWire implements Wire, WireEvents {
     else this.#in.push(run)
   }
 
-  #finish(end: WireCloseReason, detail?: string): void {
+  #finish(reason: WireCloseReason, detail?: string): void {
     this.faults.wires.delete(this)
-    this.events?.onClosed(end, detail)
+    this.events?.onClosed(reason, detail)
   }
 
   #writeThrough(bytes: Buffer): boolean {

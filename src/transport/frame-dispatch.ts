@@ -71,7 +71,8 @@ export function dispatchFrame(
   }
   const error = dispatchVerb(link, exchange, number, correlation, fields, bytes, bodyAt, end)
   if (error !== '') link.onProtocolError(error)
-  // This frame may have completed the last request keeping a retiring link open. The next flush checks for that.
+  // This frame may have completed the last request keeping a gracefully closing link open. The next flush checks for
+  // that.
   if (link.gracefulClose.isGoodbyeSent) exchange.scheduleFlush()
   return true
 }
@@ -98,7 +99,8 @@ function dispatchVerb(
     if (correlation !== 0) exchange.putFailure(correlation, 'refused', 'unknown verb')
     return ''
   }
-  // 6. Check the peer's permissions, the fields and the body length against the verb's definition (verbs.ts).
+  // 6. Check the peer's permissions, the fields and the body length against the verb's definition (verbs.ts). An edge
+  //    key is the restricted credential of a proxy node, tied to one ACL user.
   if (link.peer.edgeUser !== undefined && !isOpenToEdgeKeys(spec))
     return `an edge key (user ${link.peer.edgeUser}) is not permitted to send ${spec.name}`
   const isRequest = spec.reply !== undefined || number === verbs.failure.number

@@ -56,12 +56,15 @@ export class Exchange {
   /** Whether new frames may be queued. */
   isAccepting: boolean
   readonly #link: FlushableLink
-  /** With an edge key, sending a restricted verb would make the peer close the link. */
+  /**
+   * True if this node has only the restricted credential of a proxy (edge) node. Sending a verb that it does not permit
+   * would make the peer close the link.
+   */
   readonly #hasEdgeKey: boolean
   #isFlushScheduled: boolean
-  /** The last placement epoch sent on this link. */
+  /** The last placement epoch sent on this link. It advances on switches between single-primary and sharded mode. */
   #sentEpoch = 0
-  /** The value of `context.acceptedCount` when accepted frames were last reported on this link. */
+  /** The value of `context.acceptedCount` when this link last reported which forwarded frames this node has accepted. */
   #sentAcceptedCount = 0
   /** The serial number of the last fencing token sent on this link. */
   #sentTokenSerial = 0
@@ -113,7 +116,7 @@ export class Exchange {
       return
     }
     const bytes = end - start + overheadBytes
-    const error = this.#refusal(verb, bytes, deadlineMs)
+    const error = this.#admitOutgoing(verb, bytes, deadlineMs)
     if (error !== '') {
       this.context.fail(callback, 'overload', error)
       return
@@ -291,7 +294,7 @@ export class Exchange {
     const request = this.pending.take(correlation)
     const nowMs = this.context.ports.monotonicMs()
     if (request === undefined) {
-      this.context.counters.lateAnswers++
+      this.context.counters.lateReplies++
       this.breaker.onLateReply(nowMs)
       return undefined
     }
@@ -300,7 +303,7 @@ export class Exchange {
     return request
   }
 
-  #refusal(verb: VerbSpec, bytes: number, deadlineMs: number): string {
+  #admitOutgoing(verb: VerbSpec, bytes: number, deadlineMs: number): string {
     const { limits, ports } = this.context
     if (bytes - overheadBytes > verb.bodyBytesMax) return 'the body is too long'
     const overloadReason = this.#overloadReason(bytes, limits)
@@ -502,6 +505,6 @@ class Output {
 
   #finish(chunk: OutputChunk): void {
     this.queuedBytes -= chunk.length
-    this.#slabs.give(chunk.bytes)
+    this.#slabs.release(chunk.bytes)
   }
 }

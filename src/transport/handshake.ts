@@ -11,7 +11,10 @@
  * reason, which is the same for every kind of invalid proof. The acceptor reveals its names and addresses only to
  * dialers of the same mesh.
  *
- * Key layouts and mesh IDs are sent with the proofs, so only a peer that knows the secret learns them.
+ * The key-to-slot settings (`layout`) and the mesh identity are sent with the proofs, so only a peer that knows the
+ * secret learns them. That identity is the mesh ID, how far the sender has joined (`stage`), and what it requires of a
+ * node from another mesh (`demand`). An edge node (a proxy that stores no data) may use an edge key instead of the
+ * secret: a derived key limited to one ACL user.
  */
 import { Buffer } from 'node:buffer'
 import { createHmac, timingSafeEqual } from 'node:crypto'
@@ -56,7 +59,7 @@ export interface HandshakeOptions {
   readonly nonce: Uint8Array
   readonly meshes: MeshCheck
   readonly edgePolicy: EdgePolicy
-  /** See `Wire.binding`. */
+  /** The TLS channel binding, if any (`Wire.binding`). */
   binding(): Uint8Array | undefined
 }
 

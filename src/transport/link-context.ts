@@ -98,8 +98,8 @@ export class LinkContext {
   /** The node is idle, so ticks are rare. */
   isIdle = false
   /**
-   * This node's placement epoch. A peer must learn the epoch before it reads any frame sent in it
-   * (placement-switch.ts).
+   * This node's placement epoch, which advances on switches between single-primary and sharded mode. A peer must learn
+   * the epoch before it reads any frame sent in it (placement-switch.ts).
    */
   epoch = { number: 0, term: 0 }
   /**
@@ -112,7 +112,7 @@ export class LinkContext {
   fencingGeneration = NO_GENERATION
   /** When this number has changed, each link sends a new token before its next frame. */
   fencingTokenSerial = 0
-  /** Null if persistence is disabled. */
+  /** Holds frames back until the WAL is synced. Null if persistence is disabled. */
   gate: OutputGate | null = null
   /** Links with frames waiting for a WAL sync. */
   readonly gated = new Set<FlushableLink>()

@@ -1,7 +1,8 @@
 /**
- * The fencing state of one link. The protocol is described in routing/forwarding/fencing.ts.
+ * The fencing state of one link. A forwarded write carries a token issued by its receiver, so that the receiver can
+ * reject it if it arrives too late. The protocol is described in routing/forwarding/fencing.ts.
  *
- * It belongs to the link and not to the peer, because a token is meaningful only to the process that issued it.
+ * The state belongs to the link and not to the peer, because a token is meaningful only to the process that issued it.
  */
 
 /** The generation of a link that has not received a token yet. No write is admitted with it. */

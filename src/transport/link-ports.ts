@@ -39,11 +39,11 @@ export interface PeerIdentity {
   readonly linkSerial: number
   /** The peer reads trace contexts (mesh/tracing/). */
   readonly isTracing: boolean
-  /** A node without data, whose address may be unreachable or that of another node. */
+  /** True for an edge node: a proxy that stores no data. Its address may be unreachable or belong to another node. */
   readonly isEdge: boolean
   /**
-   * The ACL user whose edge key the peer authenticated with, and whose permissions apply. Undefined for a fully trusted
-   * peer.
+   * Set if the peer authenticated with an edge key, a credential limited to this ACL user's permissions. Undefined for
+   * a fully trusted peer.
    */
   readonly edgeUser: string | undefined
 }
@@ -54,7 +54,7 @@ export interface PeerMesh extends MeshIdentity {
 
 /**
  * Restricts links to nodes of the same mesh. A node without a mesh may link with any node, and notifies its peers once
- * it has one.
+ * it has one. `PeerMesh.demand` is what the sender requires of a node from another mesh, such as to stop serving.
  */
 export interface MeshCheck {
   describeTo(peer: PeerIdentity): PeerMesh
@@ -133,7 +133,10 @@ export class PeerReply extends IncomingFrame {
   readonly kind = 'reply'
 }
 
-/** After `refused` and `overload` the request was not executed. After the others it may have been. */
+/**
+ * After `refused` and `overload` the request was not executed. After the others it may have been. `unanswered` means
+ * that the peer accepted the request but could not return its result.
+ */
 export type FailReason = 'deadline' | 'closed' | 'refused' | 'overload' | 'unanswered'
 
 export interface Failed {
@@ -208,7 +211,10 @@ export interface LinkOwner<Link> {
   onClosed(link: Link, reason: CloseReason): void
 }
 
-/** Why a peer was not accepted; sent to the peer. */
+/**
+ * Why a peer was not accepted; sent to the peer. Most values name a mismatch: protocol `version`, `cluster` name, node
+ * `identity`, key-to-slot `layout` or `mesh` ID.
+ */
 export type Refusal =
   | 'version'
   | 'cluster'
@@ -228,7 +234,7 @@ export type CloseReason =
   | Refusal
   /** The other side refused this node. */
   | 'turned-away'
-  /** The handshake took too long. */
+  /** The handshake took too long. (`silent`: an established link timed out. `fault`: a handler threw.) */
   | 'deadline'
   | 'silent'
   | 'overload'
@@ -240,7 +246,7 @@ export type CloseReason =
   | 'replaced'
   /** The owner no longer needs the link. */
   | 'dropped'
-  /** The underlying connection ended. */
+  /** The underlying connection ended. `damaged` means that a TLS integrity check failed. */
   | 'closed'
   | 'refused'
   | 'reset'
@@ -326,7 +332,7 @@ export interface LinkCounters {
   refusals: Record<Refusal, number>
   /** How often other nodes refused this node. */
   turnedAway: number
-  greetingsLate: number
+  handshakeTimeouts: number
   silentLinks: number
   badFrames: number
   faults: number
@@ -337,7 +343,7 @@ export interface LinkCounters {
   /** How often a circuit opened because the peer did not reply. */
   circuitsOpened: number
   /** Replies to requests that had already failed. */
-  lateAnswers: number
+  lateReplies: number
   /** Incoming requests refused because of overload. */
   requestsRefused: number
   /** Replies that were replaced by a failure because the peer does not read. */
@@ -373,7 +379,7 @@ export function newLinkCounters(): LinkCounters {
       malformed: 0,
     },
     turnedAway: 0,
-    greetingsLate: 0,
+    handshakeTimeouts: 0,
     silentLinks: 0,
     badFrames: 0,
     faults: 0,
@@ -381,7 +387,7 @@ export function newLinkCounters(): LinkCounters {
     requests: 0,
     requestsFailed: { deadline: 0, closed: 0, refused: 0, overload: 0, unanswered: 0 },
     circuitsOpened: 0,
-    lateAnswers: 0,
+    lateReplies: 0,
     requestsRefused: 0,
     repliesWithheld: 0,
     framesDropped: 0,

@@ -1,4 +1,7 @@
-/** The verbs that a link handles itself: the handshake, replies and connection management. All others are in verbs.ts. */
+/**
+ * The verbs (message types) that a link handles itself: the handshake, replies and connection management. All others
+ * are in verbs.ts.
+ */
 import {
   type FieldCheck,
   isAddress,
@@ -49,22 +52,25 @@ const introduction = tuple<Introduction>(
   isAddress, // listen address
   isCount, // sender's serial number for this link
   isText(8), // ID of the dialer's key; empty without a secret
-  isText(64), // edge key user; empty without an edge key
-  isFlag, // whether it is an edge node
+  isText(64), // ACL user that the key is limited to; empty if unrestricted
+  isFlag, // whether it is an edge node (a proxy that stores no data)
   isFlag, // whether it reads trace contexts
   isFlag, // whether this link replaces one that still works
   isText(80), // compression offer (compression.ts)
   isNonce,
 )
 /**
- * What a mesh requires of a node from another mesh: nothing, to stop serving, or to drop its keys and join
- * (other-meshes.ts).
+ * What a mesh requires of a node from another mesh (other-meshes.ts). `stop`: stop serving. `stop-if-unknown`: stop
+ * unless the sender was recently a member of the receiver's mesh. `dissolve`: drop all keys and join the sender's mesh.
  */
 export const DEMANDS = ['none', 'stop', 'stop-if-unknown', 'dissolve'] as const
 type MeshFields = [meshId: number, stage: (typeof STAGES)[number], demand: (typeof DEMANDS)[number]]
-/** The id of the sender's mesh, its stage there, and what it demands of a receiver in another mesh. */
+/**
+ * The ID of the sender's mesh, how far the sender has joined it (`stage`), and what it requires of a node from another
+ * mesh.
+ */
 const mesh = tuple<MeshFields>(isCount, isOneOf(...STAGES), isOneOf(...DEMANDS))
-/** Proof of the secret (empty if there is none), the key layout, and the mesh fields. */
+/** Proof of the secret (empty if there is none), the key-to-slot settings, and the mesh fields. */
 const proof = tuple<[proof: Uint8Array, layout: string, ...MeshFields]>(
   isBytes(proofBytes),
   isText(layoutLengthMax),

@@ -3,7 +3,7 @@
  *
  * Frames are sent in order and at most once. Every request completes exactly once, with a reply, a failure, a timeout
  * or the link closing. Malformed input can at worst close the link. Frames may be queued while the link is still
- * connecting.
+ * connecting (state `opening`) or in its handshake (`greeting`).
  */
 import { Buffer } from 'node:buffer'
 import type { InputKind } from '../scheduling/pause.ts'
@@ -118,7 +118,7 @@ export class Link implements ReceivingLink, WireEvents {
     return this.#handshake.peer?.id
   }
 
-  /** True if this node dialed the link with a key that is no longer its first key. */
+  /** True if this node dialed the link with a key that is no longer its preferred key, after a key rotation. */
   get isOutdated(): boolean {
     return this.direction === 'to' && this.#handshake.key?.id !== this.context.identity.keys.first?.id
   }
@@ -296,7 +296,7 @@ export class Link implements ReceivingLink, WireEvents {
     if (this.state === 'up') {
       if (!this.#isCorked) this.#checkLiveness(nowMs)
     } else if (this.state !== 'closed' && this.deadline.isExpired(nowMs)) {
-      counters.greetingsLate++
+      counters.handshakeTimeouts++
       this.close('deadline')
     }
   }
@@ -454,7 +454,10 @@ export class Link implements ReceivingLink, WireEvents {
     this.close('secret')
   }
 
-  /** Enforcing this only on ticks is safe, because handlers apply ACL changes immediately. */
+  /**
+   * Applies the frame size limit and ACL user check for edge nodes (proxies that store no data). Doing this only on
+   * ticks is safe, because handlers apply ACL changes immediately.
+   */
   #applyEdgePolicy(): void {
     const { edgePolicy } = this.context
     const { edgeUser } = this.peer

@@ -43,9 +43,12 @@ export class Peer implements LinkOwner<Link> {
   id: string
   address: Address
   isMember: boolean
-  /** An edge node is never dialed, and remains a peer only while it has a link. */
+  /** An edge node (a proxy that stores no data) is never dialed, and remains a peer only while it has a link. */
   isEdge = false
-  /** Retained after the current link closes, because a retiring link may still deliver requests. */
+  /**
+   * The ACL user that the peer's credential is limited to, if any. Retained after the current link closes, because a
+   * retiring link may still deliver requests.
+   */
   edgeUser: string | undefined = undefined
   /** When `isMember` last changed. */
   sinceMs: number

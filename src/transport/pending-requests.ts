@@ -14,7 +14,10 @@ export interface PendingRequest {
   readonly verb: VerbSpec
   readonly bytes: number
   readonly sentAtMs: number
-  /** Absolute deadline, on the pausable clock if the verb `isPausable`. Infinity waits until the link closes. */
+  /**
+   * Absolute deadline. If the verb `isPausable`, it is on the pausable clock, which stops while a peer is busy or this
+   * process is stalled. Infinity waits until the link closes.
+   */
   readonly deadlineAtMs: number
   readonly callback: Callback
 }

@@ -36,7 +36,10 @@ export interface PoolLimits {
   readonly linksCountMax: number
   /** Accepted links whose peers have not identified themselves yet. */
   readonly handshakes: ConnectionLimiterLimits
-  /** Peers outside the membership: nodes that want to join, and nodes that do not know yet that they were removed. */
+  /**
+   * Peers outside the membership: nodes that want to join, and nodes that do not know yet that they were removed. Edge
+   * nodes (proxies that store no data) are limited separately.
+   */
   readonly nonMembersCountMax: number
   readonly edgesCountMax: number
   /** How long a peer outside the membership keeps its links. */
@@ -64,12 +67,12 @@ export interface LinkDescription {
   readonly waitingCount: number
 }
 
-/** The other end responded with a refusal. */
+/** True if the other end refused or reset the connection, or is the wrong node (`identity`) or in another `mesh`. */
 export function isRefusal(reason: CloseReason): boolean {
   return reason === 'refused' || reason === 'reset' || reason === 'identity' || reason === 'mesh'
 }
 
-/** Requests to this peer cannot succeed until it has been reached again. */
+/** Requests to this peer cannot succeed until it has been reached again. `silent` is a link timeout. */
 export function isLoss(reason: CloseReason): boolean {
   return reason === 'silent' || isRefusal(reason)
 }

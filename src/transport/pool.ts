@@ -3,7 +3,8 @@
  * Sending to an unreachable peer fails immediately.
  *
  * A node that dials in and completes the handshake also becomes a peer. If it is not a member, it is kept for a limited
- * time so that it can join. Edge nodes are a separate category: they are known only by ID and have their own limit.
+ * time so that it can join. Edge nodes (proxies that store no data) are a separate category: they are known only by ID
+ * and have their own limit.
  */
 import type { Buffer } from 'node:buffer'
 import { type MeshIdentity, splitAddress } from '../../gossip/index.ts'
@@ -47,7 +48,7 @@ export class Pool implements PeerHost, LinkOwner<Link> {
   readonly selfId: string
   readonly limits: PoolLimits
   readonly ports: MeshPorts
-  readonly counters = { dials: 0, accepted: 0, turnedDown: 0, dialsFailed: 0, edgesRefused: 0 }
+  readonly counters = { dials: 0, accepted: 0, rejected: 0, dialsFailed: 0, edgesRefused: 0 }
   /** False while the node is loading its data from disk. */
   isAccepting = true
   readonly #wires: Wires
@@ -105,7 +106,7 @@ export class Pool implements PeerHost, LinkOwner<Link> {
     const host = splitAddress(remote).host
     const canAccept = this.isAccepting && !this.#isLeaving && this.#links.size < this.limits.linksCountMax
     if (!canAccept || !this.handshakes.tryAdmit(host, () => this.#isKnownHost(host))) {
-      this.counters.turnedDown++
+      this.counters.rejected++
       wire.close()
       return NOOP_EVENTS
     }
@@ -128,8 +129,8 @@ export class Pool implements PeerHost, LinkOwner<Link> {
   }
 
   /**
-   * The ACL user of the peer's edge key. Undefined both for trusted and for unknown peers, so use `isTrusted` for
-   * access checks.
+   * The ACL user of the peer's edge key, a credential limited to that user's permissions. Undefined both for trusted
+   * and for unknown peers, so use `isTrusted` for access checks.
    */
   edgeUserOf(id: string): string | undefined {
     return this.#peers.get(id)?.edgeUser

@@ -17,7 +17,10 @@ const NONCE = new Uint8Array(12)
 
 export const CIPHERS = { createCipheriv, createHmac }
 
-/** Passed to the busy thread as source text, so it may use only its arguments and JavaScript built-ins. */
+/**
+ * Passed to the watchdog thread (busy-thread.ts) as source text, so it may use only its arguments and JavaScript
+ * built-ins.
+ */
 export function sealDatagram(
   content: Uint8Array,
   key: Uint8Array,

@@ -18,7 +18,10 @@ import { edgeKeyOf, type MeshKey, MeshKeys, meshKeyOf } from './mesh-keys.ts'
 
 export interface MeshSecret {
   readonly keys: MeshKeys
-  /** The ACL user of this node's edge key, or undefined if this node is trusted like a data node. */
+  /**
+   * Set if this node has only an edge key: a proxy node's credential, limited to this ACL user. Undefined if it is
+   * fully trusted.
+   */
   readonly edgeUser: string | undefined
   /** True with `tls-cluster yes`: peers authenticate with a certificate, in addition to any key. */
   readonly hasCertificates: boolean

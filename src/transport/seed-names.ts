@@ -51,7 +51,7 @@ const SEED_TIMINGS: SeedTimings = {
 }
 
 interface Seed {
-  readonly isSet: boolean
+  readonly usesAllAddresses: boolean
   readonly host: string
   readonly port: number
 }
@@ -82,10 +82,10 @@ export class SeedNames {
 
   /** The current addresses of all seeds, in seed order. */
   get addresses(): Address[] {
-    const all = this.#seeds.flatMap(({ host, isSet, port }) => {
+    const all = this.#seeds.flatMap(({ host, usesAllAddresses, port }) => {
       const found = isLiteral(host) ? [host] : (this.#found.get(host) ?? [])
       if (found.length === 0) return [joinAddress(host, port)]
-      return (isSet ? [...found].sort() : found.slice(0, 1)).map((ip) => joinAddress(ip, port))
+      return (usesAllAddresses ? [...found].sort() : found.slice(0, 1)).map((ip) => joinAddress(ip, port))
     })
     return [...new Set(all)]
   }
@@ -168,10 +168,10 @@ export class SeedNames {
 }
 
 export function readSeed(spec: string, busPort: number): Seed {
-  const isSet = spec.startsWith(DNS)
-  const rest = isSet ? spec.slice(DNS.length) : spec
-  if (isSet && !/:[0-9]+$/.test(rest)) return { isSet, host: rest, port: busPort }
-  return { isSet, ...splitAddress(rest) }
+  const usesAllAddresses = spec.startsWith(DNS)
+  const rest = usesAllAddresses ? spec.slice(DNS.length) : spec
+  if (usesAllAddresses && !/:[0-9]+$/.test(rest)) return { usesAllAddresses, host: rest, port: busPort }
+  return { usesAllAddresses, ...splitAddress(rest) }
 }
 
 function isLiteral(host: string): boolean {

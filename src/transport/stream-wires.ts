@@ -2,14 +2,15 @@
  * Carries links and datagrams over an application-supplied transport (custom-transport.ts).
  *
  * The transport receives copies of all bytes and is called only from microtasks. It may therefore deliver
- * synchronously, even to a node in the same process, and its exceptions never unwind through node code.
+ * synchronously, even to a node in the same process, and its exceptions never unwind through node code. A `Wire` is one
+ * connection. `guard` wraps callbacks so that an exception stops only the node, not its host process.
  */
 import { Buffer } from 'node:buffer'
 import type { Duplex } from 'node:stream'
 import { isAddress, splitAddress } from '../../gossip/index.ts'
 import type { Guard, OnError } from '../assertion.ts'
 import type { Transport, TransportEndpoint } from './custom-transport.ts'
-import { type Encryption, endOf, type ListenOptions } from './tcp.ts'
+import { closeReasonOf, type Encryption, type ListenOptions } from './tcp.ts'
 import { WireStream } from './wire-stream.ts'
 import type { Address, Wire, WireCloseReason, WireEvents, Wires } from './wires.ts'
 
@@ -39,7 +40,7 @@ class StreamWire implements Wire {
 
   /** Returns false if this connection or the stream has already closed. */
   attach(stream: Duplex): boolean {
-    stream.on('error', (error) => this.destroy(endOf(error)))
+    stream.on('error', (error) => this.destroy(closeReasonOf(error)))
     this.#stream = stream
     if (this.#isClosed || stream.destroyed) this.destroy('closed')
     else {
@@ -80,11 +81,11 @@ class StreamWire implements Wire {
     this.#stream?.resume()
   }
 
-  destroy(end: WireCloseReason): void {
+  destroy(reason: WireCloseReason): void {
     this.#isClosed = true
     clearTimeout(this.#linger)
     this.#defer((stream) => stream.destroy())
-    if (this.#open.delete(this)) queueMicrotask(this.#guard(() => this.events?.onClosed(end)))
+    if (this.#open.delete(this)) queueMicrotask(this.#guard(() => this.events?.onClosed(reason)))
   }
 
   #defer(use: (stream: Duplex) => void): void {
@@ -92,7 +93,7 @@ class StreamWire implements Wire {
       try {
         if (this.#stream?.destroyed === false) use(this.#stream)
       } catch (error) {
-        if (this.#open.has(this)) this.destroy(endOf(error))
+        if (this.#open.has(this)) this.destroy(closeReasonOf(error))
       }
     })
   }
@@ -114,7 +115,7 @@ export class StreamWires implements Wires {
     this.#onError = (error) => onError('the custom transport', error)
   }
 
-  /** Without a listener, as on an edge node, all incoming traffic is dropped. */
+  /** Without a listener, as on a proxy-only node, all incoming traffic is dropped. */
   async open(address: Address, listener: BusListener | undefined): Promise<void> {
     const listenerFor = (from: string): BusListener | undefined => {
       if (isAddress(from)) return this.#endpoint && listener
@@ -147,7 +148,7 @@ export class StreamWires implements Wires {
     Promise.resolve()
       .then(() => this.#endpoint!.connect(address))
       .then((stream) => wire.attach(stream) && this.#guard(() => events.onOpen())())
-      .catch((error) => wire.destroy(endOf(error ?? {})))
+      .catch((error) => wire.destroy(closeReasonOf(error ?? {})))
     return wire
   }
 

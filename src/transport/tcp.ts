@@ -2,7 +2,8 @@
  * TCP transport for peer links.
  *
  * As with client connections, all sockets read into one shared buffer instead of allocating per read, and write through
- * a SocketWriter. Connect timeouts, silent peers and authentication are handled by the links.
+ * a SocketWriter. Connect timeouts, silent peers and authentication are handled by the links. A `Wire` is one
+ * connection. `guard` wraps callbacks so that an exception stops only the node, not its host process.
  */
 import { Buffer } from 'node:buffer'
 import net from 'node:net'
@@ -47,23 +48,23 @@ class TcpWire implements Wire {
   readonly #writer: SocketWriter
   events: WireEvents | undefined
   #isClosed: boolean
-  #end: WireCloseReason
+  #closeReason: WireCloseReason
 
   constructor(socket: net.Socket, guard: Guard) {
     this.#socket = socket
     this.events = undefined
     this.#isClosed = false
-    this.#end = 'closed'
+    this.#closeReason = 'closed'
     const onWritten = guard(() => {
       if (!this.#isClosed) this.events?.onDrain()
     })
     this.#writer = new SocketWriter(socket, socketIo, onWritten)
     socket.on('error', (error) => {
-      this.#end = endOf(error)
+      this.#closeReason = closeReasonOf(error)
     })
     const onClose = guard(() => {
       this.#isClosed = true
-      this.events?.onClosed(this.#end)
+      this.events?.onClosed(this.#closeReason)
     })
     socket.on('close', onClose)
   }
@@ -214,7 +215,7 @@ function listening(server: net.Server, host: string, port: number): Promise<numb
   })
 }
 
-export function endOf(error: unknown): WireCloseReason {
+export function closeReasonOf(error: unknown): WireCloseReason {
   switch ((error as NodeJS.ErrnoException).code) {
     case 'ECONNREFUSED':
       return 'refused'

@@ -3,9 +3,10 @@
  * with a certificate under `tls-cluster yes`. Handshakes provide forward secrecy: a secret leaked later cannot decrypt
  * recorded traffic.
  *
- * The `Wire` is created together with its socket, so the pool's limits and deadlines also cover the TLS handshake. Each
- * accepted socket gets its own TLS server, which has only the current keys and certificates and cannot resume earlier
- * sessions.
+ * The `Wire` (the connection as the link sees it) is created together with its socket, so the pool's limits and
+ * deadlines also cover the TLS handshake. Each accepted socket gets its own TLS server, which has only the current keys
+ * and certificates and cannot resume earlier sessions. `guard` wraps callbacks so that an exception stops only the
+ * node, not its host process.
  */
 import { Buffer } from 'node:buffer'
 import { constants } from 'node:crypto'
@@ -18,7 +19,7 @@ import type { Credentials, Tls } from './certificate-files.ts'
 import { frameOf, HeaderCodec, TLS_HANDSHAKE } from './frame.ts'
 import { EMPTY_BODY } from './link-ports.ts'
 import { derive, type MeshKeys, pskIdentityOf } from './mesh-keys.ts'
-import { type Encryption, endOf, endSocket } from './tcp.ts'
+import { closeReasonOf, type Encryption, endSocket } from './tcp.ts'
 import { verbs } from './verbs.ts'
 import type { Wire, WireCloseReason, WireEvents } from './wires.ts'
 
@@ -167,7 +168,7 @@ class TlsWire implements Wire {
   /** The close reason to report if the handshake fails. */
   readonly #failure: WireCloseReason
   #socket: TLSSocket | undefined
-  #end: WireCloseReason | undefined
+  #closeReason: WireCloseReason | undefined
   #writesCount = 0
 
   constructor(raw: Duplex, guard: Guard, failure: WireCloseReason) {
@@ -177,7 +178,7 @@ class TlsWire implements Wire {
     raw.on('error', this.onError)
     const onClose = (): void => {
       this.isClosed = true
-      this.events?.onClosed(this.#end ?? 'closed', this.detail)
+      this.events?.onClosed(this.#closeReason ?? 'closed', this.detail)
     }
     raw.on('close', guard(onClose))
   }
@@ -192,11 +193,11 @@ class TlsWire implements Wire {
 
   readonly onError = (error: NodeJS.ErrnoException): void => {
     const isOpen = this.#socket !== undefined
-    const end = endOf(error)
+    const end = closeReasonOf(error)
     if (error.code?.startsWith('ERR_SSL') || 'library' in error)
-      this.#end ??= isOpen ? 'damaged' : this.#failure
+      this.#closeReason ??= isOpen ? 'damaged' : this.#failure
     // Callers treat a reset as evidence that the process exited, but a live peer may also abort a handshake.
-    else this.#end ??= end === 'reset' && !isOpen ? 'closed' : end
+    else this.#closeReason ??= end === 'reset' && !isOpen ? 'closed' : end
     this.#raw.destroy()
   }
 
@@ -212,7 +213,7 @@ class TlsWire implements Wire {
 
   /** Sends a refusal frame with the reason and closes the connection. */
   refuse(socket: Duplex, end: WireCloseReason, detail: string): void {
-    this.#end = end
+    this.#closeReason = end
     this.detail = detail
     this.isClosed = true
     if (end !== 'malformed') socket.write(frameOf(new HeaderCodec().encode(verbs.refusal.number, 0, [end])))

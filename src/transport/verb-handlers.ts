@@ -1,6 +1,6 @@
 /**
- * Registry of verb handlers, shared by all links of a node. Each verb has at most one handler; link-level verbs have
- * none.
+ * Registry of handlers for verbs (peer message types), shared by all links of a node. Each verb has at most one
+ * handler; link-level verbs have none.
  */
 import type { FrameOf, IncomingFrame, PeerChannel } from './link-ports.ts'
 import { linkVerbNumberMax, type VerbName, type VerbSpec, verbNumberMax, verbs } from './verbs.ts'

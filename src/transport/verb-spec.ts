@@ -1,4 +1,6 @@
-/** The form of a verb definition (verbs.ts), and the field types that the compiler derives from it. */
+/**
+ * The definition of a verb (a peer message type, see verbs.ts), and the field types that the compiler derives from it.
+ */
 import { areFields, type FieldCheck } from '../../gossip/index.ts'
 import type { InputKind } from '../scheduling/pause.ts'
 import { longBodyBytesMax } from './frame.ts'
@@ -28,7 +30,10 @@ export interface VerbSpec {
   readonly waitsForDisk?: boolean
   /** Determines whether the frame is deferred while a long script runs. The default, `data`, is deferred. */
   readonly kind?: InputKind
-  /** May be sent by a node that has only an edge key. The handler checks the request against that key's user. */
+  /**
+   * May be sent by a node that has only an edge key: a proxy node's credential, limited to one ACL user. The handler
+   * checks the request against that key's user.
+   */
   readonly isForEdgeKeys?: boolean
   /** The shape of the reply, or undefined for a one-way verb. */
   readonly reply: ReplyShape | undefined

@@ -5,6 +5,9 @@
  * the shape of its reply. The component that owns a verb binds a handler to its name in its constructor. To add a verb,
  * define it with an unused number and call `bind` once. The compiler checks senders and handlers against the same
  * definitions (verb-spec.ts).
+ *
+ * A `fingerprint` field is a hash of the sender's slot-to-node assignment. An edge node is a proxy that stores no data;
+ * `isForEdgeKeys` marks the verbs allowed with its restricted credential.
  */
 import { isBytes, isCount, isFlag, isId, isName, isOneOf, isU32 } from '../../gossip/index.ts'
 import { bodyBytesMax, longBodyBytesMax } from './frame.ts'
@@ -36,7 +39,10 @@ const isFingerprint = isCount
 const bytesOnly = { fields: [], bodyBytesMax } as const
 const contexts = { fields: tuple<[number: number]>(isCount), bodyBytesMax, reply: undefined }
 const values = { fields: [], bodyBytesMax: longBodyBytesMax } as const
-/** Catalog entries (catalog-sync.ts). Field: version of the catalog's last flush. Reply: the receiver's digest. */
+/**
+ * Entries of a catalog, a replicated last-writer-wins map (catalog-sync.ts). Field: version of the catalog's last
+ * flush. Reply: the receiver's digest.
+ */
 const catalog = {
   waitsForDisk: true,
   kind: 'control',
@@ -63,11 +69,11 @@ export const verbs = {
   },
   /**
    * Forwards raw requests to their slots' primary. Fields: placement fingerprint, number of the previous frame (0 =
-   * none), and the write permit's generation and deadline (fencing.ts).
+   * none), and the write permit: a fencing token generation and a deadline for starting writes (fencing.ts).
    *
    * Reply: the raw replies. If the previous frame has not arrived, nothing is executed and the reply identifies the
-   * last frame received. The reply fields are for lease holders: the last batch they must have applied, and the last
-   * stable batch.
+   * last frame received. The reply fields are for replicas with a read lease: the last replication batch they must have
+   * applied, and the last stable batch (the newest whose writes they may serve).
    */
   forward: {
     number: 17,
@@ -128,8 +134,8 @@ export const verbs = {
     reply: empty,
   },
   /**
-   * Queries the outcome of early replies, identified by number. Reply: the final replies, or empty if the early ones
-   * were correct.
+   * Queries the outcome of early replies (sent before their writes committed), identified by number. Reply: the final
+   * replies, or empty if the early ones were correct.
    */
   outcome: {
     number: 57,
@@ -192,8 +198,8 @@ export const verbs = {
     reply: { fields: tuple<[isConnected: boolean]>(isFlag), bodyBytesMax: 0 },
   },
   /**
-   * WAIT, from a primary to a replica. The reply follows an acknowledgment and says whether all of the replica's copies
-   * count toward WAIT.
+   * WAIT, from a primary to a replica. The replica first acknowledges pending writes, then replies whether its copies
+   * of the slots are complete enough to count toward WAIT.
    */
   isComplete: {
     number: 59,
@@ -203,8 +209,10 @@ export const verbs = {
     reply: { fields: tuple<[qualifies: boolean]>(isFlag), bodyBytesMax: 0 },
   },
   /**
-   * A batch of command effects, followed by tail marks (tail-codec.ts). Fields: batch number, previous batch on this
-   * link, oldest outstanding batch, whether a reply is waiting on it, length of the effects, last stable batch.
+   * A batch of effects (replicated changes), followed by tail marks (tail-codec.ts). A tail is the uncommitted writes
+   * of multi-key commands, kept or rolled back as a unit; a mark gives its version range. Fields: batch number,
+   * previous batch on this link, oldest outstanding batch, whether a reply is waiting on it, length of the effects,
+   * last stable batch.
    */
   effects: {
     ...long,
@@ -235,7 +243,7 @@ export const verbs = {
     bodyBytesMax,
     reply: values,
   },
-  /** A new primary collects the tails of the slots that it has claimed (tail-recovery.ts). */
+  /** A new primary collects the tails of the slots for which it was elected (tail-recovery.ts). */
   collectTails: {
     ...long,
     number: 82,
@@ -252,7 +260,7 @@ export const verbs = {
     bodyBytesMax,
     reply: { fields: tuple<[wallMs: number]>(isCount), bodyBytesMax },
   },
-  /** A replica requests a lease, or renews it (lease-protocol.ts). */
+  /** A replica requests or renews a read lease (lease-protocol.ts). `databaseOrder` identifies its SWAPDB mapping. */
   lease: {
     number: 88,
     name: 'lease',
@@ -272,7 +280,10 @@ export const verbs = {
   revoke: { number: 89, name: 'revoke', fields: [], bodyBytesMax: 0, reply: empty },
   /** Body: keys that the holder of a lease has read. */
   touched: { ...long, number: 96, name: 'touched', fields: [] },
-  /** The number and the term of the sender's placement epoch. A link sends it before the first frame of that epoch. */
+  /**
+   * The number and the term of the sender's placement epoch, which advances on switches between single-primary and
+   * sharded mode. A link sends it before the first frame of that epoch.
+   */
   epoch: {
     number: 85,
     name: 'epoch',
@@ -282,7 +293,10 @@ export const verbs = {
     bodyBytesMax: 0,
     reply: undefined,
   },
-  /** A sealed primary asks the owners to record that it served requests in its term (placement-switch.ts). */
+  /**
+   * A primary that has stopped serving for such a mode switch asks the owners to record that it served requests in its
+   * term (placement-switch.ts).
+   */
   seal: {
     number: 86,
     name: 'seal',
@@ -291,7 +305,7 @@ export const verbs = {
     bodyBytesMax: 0,
     reply: empty,
   },
-  /** All batches up to this number are applied. Body: the exceptions. */
+  /** All batches up to this number are applied. Body: any effects in them that were not applied. */
   acknowledge: {
     number: 19,
     name: 'acknowledge',
@@ -323,8 +337,8 @@ export const verbs = {
   },
   /**
    * Streams the entries and tombstones of the slots in the body. Fields: cursor within the first slot, exclusive lower
-   * version bound, whether the requester is a claimant that has the tail. Reply fields: number of completed slots,
-   * cursor within the next slot, whether the responder is serving clients.
+   * version bound, whether the requester is a candidate for primary that already has the tail. Reply fields: number of
+   * completed slots, cursor within the next slot, whether the responder is serving clients.
    */
   stream: {
     number: 50,
@@ -339,7 +353,8 @@ export const verbs = {
     },
   },
   /**
-   * Notifies a stale primary that the sender has promised these slots to another node. Body: { u16 slot | u32 term }*.
+   * Notifies a stale primary that the sender has voted for another node as primary of these slots. Body: { u16 slot |
+   * u32 term }*.
    */
   stalePrimaries: {
     number: 51,
@@ -349,10 +364,10 @@ export const verbs = {
     reply: empty,
   },
   /**
-   * Checks that the sender is still primary of these slots (read-index.ts). Field: whether the body starts with flush
-   * marks.
+   * Checks that the sender is still primary of these slots (read-index.ts). Field: whether the body starts with each
+   * database's last FLUSHDB version.
    * Body: { u16 slot | u32 term }*.
-   * Reply: the slots for which the owner withholds its vote, as { u16 index | u32 promised term }*.
+   * Reply: the slots that the receiver does not confirm, as { u16 index | u32 promised term }*.
    */
   readIndex: {
     number: 52,
@@ -362,8 +377,8 @@ export const verbs = {
     reply: bytesOnly,
   },
   /**
-   * Leadership transfer: the sender is about to query slots and, if ready, claim those for which it ranks first. The
-   * receiver replies once all work it started as their primary has finished.
+   * Leadership transfer: the sender is about to query slots and, if ready, start elections for those whose preferred
+   * primary it is. The receiver replies once all work it started as their primary has finished.
    */
   yield: {
     number: 53,
@@ -403,7 +418,10 @@ export const verbs = {
     bodyBytesMax,
     reply: bytesOnly,
   },
-  /** Whole entries and tombstones that an owner missed. Reply: how many were applied, outdated, late, refused. */
+  /**
+   * Whole entries and tombstones that an owner missed. Reply: how many were applied, outdated, late (possibly deleted
+   * since), refused.
+   */
   transfer: {
     number: 27,
     name: 'transfer',
@@ -711,7 +729,7 @@ export const verbs = {
     fields: [],
     reply: bytesOnly,
   },
-  /** The whole value of one key, for an outvoted primary. */
+  /** The whole value of one key, for a primary whose copy differs from the majority's. */
   scrubValue: {
     ...long,
     number: 77,
@@ -737,7 +755,7 @@ export const verbs = {
     bodyBytesMax,
     reply: empty,
   },
-  /** Relays a busy notice to an edge node, which receives no datagrams. */
+  /** Relays a busy notice (a blocked node's "still alive" datagram) to an edge node, which receives no datagrams. */
   busyNotice: {
     number: 91,
     name: 'busy-notice',

@@ -1,5 +1,6 @@
 /**
- * Adapts a `Wire` to a Node.js Duplex stream, so TLS can run over an application-supplied transport (stream-wires.ts).
+ * Adapts a `Wire` (a byte stream to a peer) to a Node.js Duplex stream, so TLS can run over an application-supplied
+ * transport (stream-wires.ts).
  */
 import { Buffer } from 'node:buffer'
 import { Duplex } from 'node:stream'
@@ -35,12 +36,12 @@ export class WireStream extends Duplex implements WireEvents {
     done?.()
   }
 
-  onClosed(end: WireCloseReason): void {
+  onClosed(reason: WireCloseReason): void {
     this.#hasEnded = true
     this.onDrain()
     // Let buffered input be read first, since it may contain the reason for a refusal.
-    if (end === 'closed' && this.listenerCount('data') > 0) this.push(null)
-    else this.destroy(Object.assign(new Error(end), { code: CODES[end] }))
+    if (reason === 'closed' && this.listenerCount('data') > 0) this.push(null)
+    else this.destroy(Object.assign(new Error(reason), { code: CODES[reason] }))
   }
 
   override _read(): void {

@@ -50,7 +50,7 @@ export interface WireEvents {
   onBytes(chunk: Buffer, length?: number): void
   onDrain(): void
   /** Called exactly once, even after `close`, as the final event. `detail` is a message for the log. */
-  onClosed(end: WireCloseReason, detail?: string): void
+  onClosed(reason: WireCloseReason, detail?: string): void
 }
 
 export interface Wires {

@@ -1,6 +1,6 @@
 /**
- * This node's view of the mesh-wide ACL users. They are stored in a catalog and replicated like functions and
- * directives. A user's definition comes from the first of these sources that has it:
+ * This node's view of the mesh-wide ACL users. They are stored in a catalog (a replicated last-writer-wins map), like
+ * functions and directives. A user's definition comes from the first of these sources that has it:
  *
  * 1. The user's own catalog entry, written by ACL SETUSER or ACL LOAD, or its tombstone if it was deleted.
  * 2. The catalog entry that holds all users from a file. Every node with users in its files writes this entry at
@@ -55,7 +55,10 @@ export class Users {
   readonly log = new AclLog()
   /** False until this node has received the mesh's users. */
   isKnown = true
-  /** The user of this node's edge key, if any. All clients of the node are limited to that user's permissions. */
+  /**
+   * Set if this node is a proxy that authenticates with an edge key, a credential tied to this ACL user. All clients of
+   * the node are limited to that user's permissions.
+   */
   edgeUser: string | undefined = undefined
   /** Set if the users in this node's files are invalid, in which case the node must not start. */
   readonly startError: string | undefined
@@ -125,10 +128,10 @@ export class Users {
     this.#savedText = fileTextOf(this.toSave())
   }
 
-  get facts(): AclSummary {
-    const openNames = this.all().flatMap((user) => (isPasswordless(user) ? user.name : []))
+  get summary(): AclSummary {
+    const passwordlessNames = this.all().flatMap((user) => (isPasswordless(user) ? user.name : []))
     return {
-      passwordlessNames: openNames,
+      passwordlessNames: passwordlessNames,
       areSaved: this.edgeUser !== undefined || fileTextOf(this.toSave()) === this.#savedText,
     }
   }

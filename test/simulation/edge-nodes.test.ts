@@ -321,7 +321,7 @@ test('edge nodes that vanish leave no connections, blocked clients or membership
   const state = () =>
     mesh.up.map(({ mesh: { edgeLinks, membership, pool, replication, routing } }) => [
       ...[edgeLinks.count, pool.linksCount, pool.nonMembersCount, routing.waits.served.count],
-      ...[membership.snapshot(), replication.hints.rows()],
+      ...[membership.snapshot(), replication.hints.statuses()],
     ])
   const before = state()
   // The limit is below the total number of edge nodes that connect, so each must release its connection slot.

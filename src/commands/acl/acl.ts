@@ -60,7 +60,7 @@ function writeTexts({ reply }: Call, texts: readonly string[]): void {
 }
 
 /** Writes an error reply and returns false if the subcommand has more than one argument. */
-function hasOneArgumentAtMost({ args, reply }: Call): boolean {
+function checkAtMostOneArgument({ args, reply }: Call): boolean {
   if (args.count > 3) reply.error(subcommandSyntaxError('ACL', args.text(1)))
   return args.count <= 3
 }
@@ -145,7 +145,7 @@ function getUser(call: Call): void {
 
 function categories(call: Call): void {
   const { args, reply } = call
-  if (!hasOneArgumentAtMost(call)) return
+  if (!checkAtMostOneArgument(call)) return
   if (args.count === 2) return writeTexts(call, ACL_CATEGORIES)
   const category = args.text(2).toLowerCase()
   if (!ACL_CATEGORIES.includes(category))
@@ -159,7 +159,7 @@ function categories(call: Call): void {
 
 function generatePassword(call: Call): void {
   const { args, node, reply } = call
-  if (!hasOneArgumentAtMost(call)) return
+  if (!checkAtMostOneArgument(call)) return
   const bits = args.count === 2 ? 256 : call.integer(2)
   if (Number.isNaN(bits)) return reply.error(NOT_AN_INTEGER)
   if (bits <= 0 || bits > 4096) return reply.error(BAD_BITS)
@@ -188,7 +188,7 @@ function showLog(call: Call): void {
   const { args, node, nowMs, reply } = call
   const { log } = node.users
   const start = reply.mark()
-  if (!hasOneArgumentAtMost(call)) return
+  if (!checkAtMostOneArgument(call)) return
   if (args.count === 3 && args.is(2, 'RESET')) {
     log.entries = []
     reply.ok()
@@ -234,7 +234,7 @@ const FOR_ADMINS = { ...FOR_ALL, flags: FOR_ALL.flags | ADMIN, complexity: 'O(N)
 
 const names = (call: Call): string[] => call.node.users.all().map(({ name }) => name)
 
-// biome-ignore format: one row a line
+// biome-ignore format: one definition per line
 const subcommands: readonly Command[] = [
   { ...FOR_ALL, name: 'cat', arity: -2, serve: categories, syntax: '[categoryname]', summary: 'Lists the ACL categories, or the commands in a category' },
   { ...FOR_ADMINS, name: 'deluser', arity: -3, serve: deleteUsers, syntax: 'username [username ...]', summary: 'Deletes users on all nodes, and closes their connections' },

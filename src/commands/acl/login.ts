@@ -33,11 +33,11 @@ const heldSinceMs = new WeakMap<Session, number>()
 /** Returns undefined unless the request is an AUTH or HELLO with a password. */
 function credentialsOf(
   session: Session,
-  row: Pick<CommandSpec, 'name'>,
+  spec: Pick<CommandSpec, 'name'>,
   args: Args,
 ): Credentials | undefined {
-  let at = row.name === 'auth' && args.count <= 3 ? args.count - 1 : 0
-  for (let i = 2; row.name === 'hello' && i + 2 < args.count; i += 2) if (args.is(i, 'AUTH')) at = ++i + 1
+  let at = spec.name === 'auth' && args.count <= 3 ? args.count - 1 : 0
+  for (let i = 2; spec.name === 'hello' && i + 2 < args.count; i += 2) if (args.is(i, 'AUTH')) at = ++i + 1
   if (at === 0) return undefined
   const user = at === 1 ? DEFAULT_USER : args.text(at - 1)
   return { user, password: args.text(at), address: session.connection.remoteAddress }
@@ -45,24 +45,25 @@ function credentialsOf(
 
 /**
  * Returns true to hold the request, false to run it, or an error message to refuse it. `release` redispatches held
- * requests.
+ * requests. A session's user is UNDECIDED until this node has received the mesh's users.
  */
-export function mustWait(
+export function checkLoginState(
   node: NodeState,
   session: Session,
-  row: CommandSpec,
+  spec: CommandSpec,
   args: Args,
   release: () => void,
 ): boolean | string {
   const { authenticator, ports, users } = node
   if (users.isKnown && authenticator === null) return false
-  const credentials = credentialsOf(session, row, args)
-  const isWrong =
+  const credentials = credentialsOf(session, spec, args)
+  const hasInvalidCredentials =
     credentials !== undefined &&
     verifyCredentials(node, credentials, () => isFromThisMachine(session)) === undefined
   if (
     !users.isKnown &&
-    (isWrong || (credentials === undefined && session.user === UNDECIDED && !NEED_NO_USERS.has(row.name)))
+    (hasInvalidCredentials ||
+      (credentials === undefined && session.user === UNDECIDED && !NEED_NO_USERS.has(spec.name)))
   ) {
     const refusal = coldStartError(node, credentials)
     if (refusal !== undefined) return refusal
@@ -72,7 +73,7 @@ export function mustWait(
     return nowMs - heldSinceMs.get(session)! < WAIT_MS || usersUnknownError(node)
   }
   // Replies cannot be deferred inside a transaction.
-  if (!isWrong || authenticator === null || session.transaction !== null) return false
+  if (!hasInvalidCredentials || authenticator === null || session.transaction !== null) return false
   if (authResults.has(session)) return authResults.get(session) === null
   authResults.set(session, null)
   authenticator(credentials, (name) => {
@@ -83,12 +84,12 @@ export function mustWait(
 }
 
 /** Authenticates the session from the current AUTH or HELLO. On failure, writes the error reply and returns false. */
-export function logIn({ args, node, nowMs, reply, spec: row, session }: Call): boolean {
-  const credentials = credentialsOf(session, row, args)!
-  const named = node.users.get(authResults.get(session) ?? ' ')
+export function logIn({ args, node, nowMs, reply, spec, session }: Call): boolean {
+  const credentials = credentialsOf(session, spec, args)!
+  const externalUser = node.users.get(authResults.get(session) ?? ' ')
   const user =
     verifyCredentials(node, credentials, () => isFromThisMachine(session)) ??
-    (named?.isOn ? named : undefined)
+    (externalUser?.isOn ? externalUser : undefined)
   if (user === undefined) {
     logFailedLogin(node, credentials.user, credentials.address, clientLine(session, nowMs))
     reply.error(WRONG_PASSWORD)

@@ -3,7 +3,8 @@
  * depends on the context (plain request, EXEC or script).
  *
  * The coordinator checks each request once. Only commands inside a script or transaction are checked where they run, so
- * those requests carry the user's ACL rules when forwarded (routing/forwarding/user-wrapper.ts).
+ * those requests carry the user's ACL rules when forwarded (routing/forwarding/user-wrapper.ts). If a user is limited
+ * by a second user's permissions, both are checked.
  */
 
 import type { Args } from '../../../resp/index.ts'
@@ -74,12 +75,13 @@ function checkSelector(selector: Selector, call: Call, spec: CommandSpec, args: 
     )
       return { reason: 'key', at }
   }
-  return spec.namedByValues === undefined || selector.readsAllKeys ? undefined : sortDenial(args)
+  return spec.indirectKeys === undefined || selector.readsAllKeys ? undefined : sortDenial(args)
 }
 
-function requiredPermissions(uses: readonly string[]): number {
-  const writes = uses.includes('update') || uses.includes('insert') || uses.includes('delete')
-  return (uses.includes('access') ? READS : 0) | (writes ? WRITES : 0)
+function requiredPermissions(accessFlags: readonly string[]): number {
+  const writes =
+    accessFlags.includes('update') || accessFlags.includes('insert') || accessFlags.includes('delete')
+  return (accessFlags.includes('access') ? READS : 0) | (writes ? WRITES : 0)
 }
 
 function sortDenial(args: Args): Denial | undefined {
@@ -155,10 +157,10 @@ export function commandNamesOf(table: CommandTable): CommandNames {
       const category = ACL_CATEGORIES.find((candidate) => candidate === categoryName)
       if (category === undefined) return undefined
       if (!byCategory.has(category)) {
-        const rows = table.byNumber.filter((spec) => categoriesOf(spec).includes(category))
+        const specs = table.byNumber.filter((spec) => categoriesOf(spec).includes(category))
         byCategory.set(
           category,
-          rows.map(({ number }) => number),
+          specs.map(({ number }) => number),
         )
       }
       return byCategory.get(category)

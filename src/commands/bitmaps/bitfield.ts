@@ -2,6 +2,8 @@
  * BITFIELD and BITFIELD_RO: access a string as integers of arbitrary width and offset. All operations are parsed and
  * validated before the first one runs. The string is then grown once, and each operation appends its reply. Arithmetic
  * uses BigInt, so a simple comparison detects overflow.
+ *
+ * `effect: 'self'` means that the request is replicated verbatim.
  */
 import type { Args } from '../../../resp/index.ts'
 import { TYPE_STRING } from '../../store/entry.ts'
@@ -23,7 +25,7 @@ type Opcode = 'get' | 'set' | 'incrby'
 type Overflow = 'wrap' | 'sat' | 'fail'
 
 interface Operation {
-  readonly verb: Opcode
+  readonly opcode: Opcode
   readonly isSigned: boolean
   readonly bits: number
   readonly offset: number
@@ -50,7 +52,7 @@ function bitfieldReadonly(call: Call): void {
 function lastBitWritten(operations: readonly Operation[]): number {
   let last = -1
   for (const operation of operations) {
-    if (operation.verb !== 'get') last = Math.max(last, operation.offset + operation.bits - 1)
+    if (operation.opcode !== 'get') last = Math.max(last, operation.offset + operation.bits - 1)
   }
   return last
 }
@@ -73,15 +75,15 @@ function readOperations(call: Call): Operation[] | undefined {
       i += 2
       continue
     }
-    const verb = readOpcode(call, i, remaining)
-    if (verb === undefined) {
+    const opcode = readOpcode(call, i, remaining)
+    if (opcode === undefined) {
       call.reply.error(SYNTAX_ERROR)
       return undefined
     }
-    const operation = readOperation(call, i, verb, overflow)
+    const operation = readOperation(call, i, opcode, overflow)
     if (operation === undefined) return undefined
     operations.push(operation)
-    i += verb === 'get' ? 3 : 4
+    i += opcode === 'get' ? 3 : 4
   }
   return operations
 }
@@ -100,7 +102,7 @@ function readOverflow(call: Call, i: number): Overflow | undefined {
   return args.is(i, 'FAIL') ? 'fail' : undefined
 }
 
-function readOperation(call: Call, i: number, verb: Opcode, overflow: Overflow): Operation | undefined {
+function readOperation(call: Call, i: number, opcode: Opcode, overflow: Overflow): Operation | undefined {
   const args = call.args
   const start = args.starts[i + 1]!
   const letter = start < args.ends[i + 1]! ? args.bytes[start] : 0
@@ -112,12 +114,12 @@ function readOperation(call: Call, i: number, verb: Opcode, overflow: Overflow):
   }
   const offset = readBitOffset(call, i + 2, bits)
   if (Number.isNaN(offset)) return undefined
-  const amount = verb === 'get' ? 0n : call.bigInteger(i + 3)
+  const amount = opcode === 'get' ? 0n : call.bigInteger(i + 3)
   if (amount === undefined) {
     call.reply.error(NOT_AN_INTEGER)
     return undefined
   }
-  return { verb, isSigned, bits, offset, amount, overflow }
+  return { opcode, isSigned, bits, offset, amount, overflow }
 }
 
 function read(call: Call, operations: readonly Operation[]): void {
@@ -142,7 +144,7 @@ function write(call: Call, operations: readonly Operation[], lastBit: number): v
   call.reply.array(operations.length)
   let isWritten = false
   for (const operation of operations) {
-    if (operation.verb === 'get') call.reply.integerBig(currentValue(call, ref, operation))
+    if (operation.opcode === 'get') call.reply.integerBig(currentValue(call, ref, operation))
     else if (apply(call, ref, operation, hasGrown)) isWritten = true
   }
   if (hasGrown || isWritten) space.changed(ref)
@@ -151,12 +153,12 @@ function write(call: Call, operations: readonly Operation[], lastBit: number): v
 
 /** Runs SET or INCRBY and replies. Returns whether it counts as a change. */
 function apply(call: Call, ref: number, operation: Operation, hasGrown: boolean): boolean {
-  const { verb, isSigned, bits, amount, overflow } = operation
+  const { opcode, isSigned, bits, amount, overflow } = operation
   const entries = call.space.entries
   const old = currentValue(call, ref, operation)
   // An unsigned SET reads a negative number as the unsigned number with the same 64 bits.
   const given = isSigned ? amount : BigInt.asUintN(64, amount)
-  const wanted = verb === 'set' ? given : old + amount
+  const wanted = opcode === 'set' ? given : old + amount
   const wrapped = isSigned ? BigInt.asIntN(bits, wanted) : BigInt.asUintN(bits, wanted)
   let value = wrapped
   if (wrapped !== wanted) {
@@ -164,10 +166,10 @@ function apply(call: Call, ref: number, operation: Operation, hasGrown: boolean)
       call.reply.nil()
       return false
     }
-    const isUpper = wanted > 0n || (verb === 'set' && wrapsToUpperLimit(isSigned, bits, wanted))
+    const isUpper = wanted > 0n || (opcode === 'set' && wrapsToUpperLimit(isSigned, bits, wanted))
     if (overflow === 'sat') value = limitOf(isSigned, bits, isUpper)
   }
-  call.reply.integerBig(verb === 'set' ? old : value)
+  call.reply.integerBig(opcode === 'set' ? old : value)
   writeField(entries.valueBuffer(ref), entries.valueStart(ref), operation.offset, bits, value)
   return hasGrown || old !== value
 }

@@ -2,6 +2,9 @@
  * Bitmap commands: SETBIT, GETBIT, BITCOUNT, BITPOS and BITOP. This file validates offsets and ranges; the bit
  * manipulation is in store/strings/bits.ts. BITOP computes its result in a separate buffer because the destination may
  * also be a source.
+ *
+ * `effect` selects what is replicated: the request ('self') or the changes that the handler records ('declared'). For
+ * keys on different nodes, 'to-first' stores the result in the first key.
  */
 import { FLAG_RAW, TYPE_STRING } from '../../store/entry.ts'
 import { countBits, findBit } from '../../store/strings/bits.ts'

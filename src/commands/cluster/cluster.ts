@@ -15,7 +15,7 @@ import type { Call } from '../call.ts'
 import { ADMIN, type Command, FAST, LOADING, NO_ASYNC_LOADING, NOSCRIPT, STALE } from '../command.ts'
 import { subcommandSyntaxError, writeHelp } from '../help-lines.ts'
 import { isJoiningWithoutSlots, layoutOf, NO_NODE, type NodeLayout } from './cluster-layout.ts'
-import { refusesTopologyQuery } from './server-mode.ts'
+import { rejectIfTopologyHidden } from './server-mode.ts'
 
 const BUS_PORT_OFFSET = 10000
 const HOST = /^[A-Za-z0-9._:-]{1,255}$/
@@ -67,11 +67,11 @@ function info(call: Call): void {
 }
 
 function nodes(call: Call): void {
-  if (!refusesTopologyQuery(call)) call.reply.verbatim('txt', nodesText(call.node.mesh, call.session))
+  if (!rejectIfTopologyHidden(call)) call.reply.verbatim('txt', nodesText(call.node.mesh, call.session))
 }
 
 function slots(call: Call): void {
-  if (!refusesTopologyQuery(call)) writeSlots(call.reply, call.node.mesh, call.session)
+  if (!rejectIfTopologyHidden(call)) writeSlots(call.reply, call.node.mesh, call.session)
 }
 
 function shards(call: Call): void {
@@ -523,7 +523,7 @@ const READ_SPEC = { flags: STALE, group: 'cluster', since: '3.0.0', complexity: 
 const ADMIN_SPEC = { ...READ_SPEC, flags: ADMIN | STALE | NO_ASYNC_LOADING } as const
 const PER_NODE = 'O(N) where N is the number of nodes'
 
-// biome-ignore format: a row a line, as in a table of contents
+// biome-ignore format: one definition per line
 const subcommands: readonly Command[] = [
   { ...READ_SPEC, name: 'help', arity: 2, flags: LOADING | STALE, serve: help, since: '5.0.0', syntax: '', summary: 'Lists the subcommands of CLUSTER' },
   { ...READ_SPEC, name: 'info', arity: 2, serve: info, syntax: '', summary: 'Returns the cluster state and statistics' },

@@ -1,8 +1,8 @@
 /**
  * The SENTINEL subcommands that clients use to discover the primary. Any node serves any key, so each node returns its
  * own address regardless of the requested master name. A leaving node returns a node that is staying. When a node
- * fails, its clients try the next address in their list. In single-primary mode, nodes return the primary while it is
- * healthy, which avoids forwarding.
+ * fails, its clients try the next address in their list. In single-primary mode ('together'), nodes return the primary
+ * while it is healthy, which avoids forwarding.
  *
  * The other nodes are listed as sentinels so that clients learn their addresses. None is listed as a replica, because
  * clients expect replicas to reject writes.

@@ -26,7 +26,7 @@ export function clusterLines(call: Call): string[] {
  * StackExchange.Redis treats any server that lists its nodes as a cluster, regardless of INFO. For that client in
  * standalone mode, writes an error reply and returns true.
  */
-export function refusesTopologyQuery(call: Call): boolean {
+export function rejectIfTopologyHidden(call: Call): boolean {
   const { libName, name } = call.session
   const isHidden =
     modeOf(call) === 'standalone' && (libName.startsWith('SE.Redis') || name.includes('(SE.Redis'))

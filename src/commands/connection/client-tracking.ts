@@ -47,7 +47,7 @@ export function trackForwarded(
   if (spec.name === 'exec' && transaction !== null) {
     transaction.rewind()
     for (let queued = transaction.next(); queued !== undefined; queued = transaction.next())
-      trackForwarded(call, session, queued.row as CommandSpec, queued.args, null)
+      trackForwarded(call, session, queued.spec as CommandSpec, queued.args, null)
     return transaction.rewind()
   }
   const { tracking } = call.node

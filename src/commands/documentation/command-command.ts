@@ -121,7 +121,7 @@ function getKeysAndFlags(call: Call): void {
   for (const key of keys) {
     call.reply.array(2)
     writeArgument(call, key.at + 2)
-    writeStatusSet(call.reply, key.uses)
+    writeStatusSet(call.reply, key.accessFlags)
   }
 }
 
@@ -162,13 +162,13 @@ function help(call: Call): void {
 interface UsedKey {
   /** Argument index. */
   readonly at: number
-  readonly uses: readonly string[]
+  readonly accessFlags: readonly string[]
 }
 
 const NOT_A_KEY = 'not_key'
 
 function hasKeys(command: CommandSpec): boolean {
-  return keySpecsOf(command).some((spec) => !spec.uses.includes(NOT_A_KEY))
+  return keySpecsOf(command).some((spec) => !spec.accessFlags.includes(NOT_A_KEY))
 }
 
 /**
@@ -184,7 +184,7 @@ function keyPositions(call: Call, command: CommandSpec): UsedKey[] | undefined {
   for (const spec of specs) {
     const keys = keysOfSpec(call.args, spec)
     if (keys === undefined) return undefined
-    for (const at of keys) found.push({ at, uses: keyAccessFlags(command, call.args, found.length) })
+    for (const at of keys) found.push({ at, accessFlags: keyAccessFlags(command, call.args, found.length) })
   }
   return found
 }
@@ -192,7 +192,7 @@ function keyPositions(call: Call, command: CommandSpec): UsedKey[] | undefined {
 function keysFromFinder(call: Call, command: CommandSpec): UsedKey[] {
   const positions: number[] = []
   command.findKeys?.(call, positions)
-  return positions.map((at, i) => ({ at, uses: keyAccessFlags(command, call.args, i) }))
+  return positions.map((at, i) => ({ at, accessFlags: keyAccessFlags(command, call.args, i) }))
 }
 
 function keysOfSpec(args: Args, spec: KeySpec): number[] | undefined {

@@ -60,7 +60,7 @@ function writeKeySpec(reply: ReplyWriter, spec: KeySpec): void {
     reply.bulkText(spec.notes)
   }
   reply.bulkText('flags')
-  writeStatusSet(reply, spec.uses)
+  writeStatusSet(reply, spec.accessFlags)
   reply.bulkText('begin_search')
   if (spec.kind === 'unknown') writeStep(reply, 'unknown', [])
   else if (spec.keyword !== undefined)

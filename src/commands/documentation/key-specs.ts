@@ -25,7 +25,7 @@ export interface KeySpec {
   readonly step: number
   /** The keyword that precedes the keys. The search for it starts at `index`. */
   readonly keyword?: string
-  readonly uses: readonly string[]
+  readonly accessFlags: readonly string[]
   readonly notes: string | undefined
 }
 
@@ -137,20 +137,20 @@ for (const [line, names] of KEY_SPEC_TABLE) {
 export function keySpecsOf(command: CommandSpec): readonly KeySpec[] {
   const known = SPECS.get(command.fullName)
   if (known !== undefined) return known
-  const uses = (command.flags & READONLY) === 0 ? ['RW', 'access', 'update'] : ['RO', 'access']
+  const accessFlags = (command.flags & READONLY) === 0 ? ['RW', 'access', 'update'] : ['RO', 'access']
   const { first, last, step } = command.keys
   if (first !== 0) {
     const span = last < 0 ? last : last - first
-    return [{ kind: 'range', index: first, last: span, step, uses, notes: undefined }]
+    return [{ kind: 'range', index: first, last: span, step, accessFlags, notes: undefined }]
   }
   if (command.findKeys === undefined) return []
-  return [{ kind: 'unknown', index: 0, last: 0, step: 1, uses, notes: undefined }]
+  return [{ kind: 'unknown', index: 0, last: 0, step: 1, accessFlags, notes: undefined }]
 }
 
 /** Returns the access flags of the request's i-th key. The first key uses the first spec; all others use the last. */
 export function keyAccessFlags(command: CommandSpec, args: Args, i: number): readonly string[] {
-  const { uses } = keySpecsOf(command).at(i === 0 ? 0 : -1)!
-  return uses.includes('variable_flags') ? resolveVariableFlags(args, command) : uses
+  const { accessFlags } = keySpecsOf(command).at(i === 0 ? 0 : -1)!
+  return accessFlags.includes('variable_flags') ? resolveVariableFlags(args, command) : accessFlags
 }
 
 /** SET also reads if GET is given. BITFIELD writes only with SET or INCRBY. */
@@ -166,8 +166,8 @@ function resolveVariableFlags(args: Args, command: CommandSpec): readonly string
 }
 
 function readSpec(text: string, notes: string | undefined): KeySpec {
-  const [position, ...uses] = text.split(' ')
-  if (position === '?') return { kind: 'unknown', index: 0, last: 0, step: 1, uses, notes }
+  const [position, ...accessFlags] = text.split(' ')
+  if (position === '?') return { kind: 'unknown', index: 0, last: 0, step: 1, accessFlags, notes }
   const [from, keyword] = position!.split('>')
   if (keyword !== undefined)
     return {
@@ -176,12 +176,12 @@ function readSpec(text: string, notes: string | undefined): KeySpec {
       last: keyword.startsWith('STORE') ? 0 : -1,
       step: 1,
       keyword,
-      uses,
+      accessFlags,
       notes,
     }
   const parts = /^(\d+)(#)?(?:\.\.(-?\d+))?(?:\/(\d+))?$/.exec(position!)
   if (parts === null) throw new Error(`invalid key spec '${text}'`)
   const [, index, counted, last, step] = parts
   const kind = counted === undefined ? 'range' : 'counted'
-  return { kind, index: Number(index), last: Number(last ?? 0), step: Number(step ?? 1), uses, notes }
+  return { kind, index: Number(index), last: Number(last ?? 0), step: Number(step ?? 1), accessFlags, notes }
 }

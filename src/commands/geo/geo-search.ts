@@ -1,5 +1,8 @@
 /**
  * Radius and box searches: GEOSEARCH, GEOSEARCHSTORE and the four legacy GEORADIUS commands.
+ *
+ * `effect: 'declared'` means that the handler records the changes to replicate. For keys on different nodes, 'to-first'
+ * stores the result in the first key and 'to-last' stores the result in the last key.
  */
 import type { Args } from '../../../resp/index.ts'
 import { TYPE_SORTED_SET } from '../../store/entry.ts'
@@ -15,7 +18,10 @@ import { storeSortedSet } from '../sorted-sets/sorted-set-store.ts'
 import { findPoint, readPoint, readUnit, writeDistance, writePoint } from './geo-arguments.ts'
 import { Area, GeoPoint } from './geohash.ts'
 
-/** How a command specifies its search area: with options, or with positional arguments after the key. */
+/**
+ * How a command specifies its search area: with options (GEOSEARCH, GEOSEARCHSTORE), or positionally, as coordinates
+ * (GEORADIUS) or a member (GEORADIUSBYMEMBER).
+ */
 type Form = 'search' | 'search-store' | 'coordinates' | 'member'
 const OPTIONS_AT: Readonly<Record<Form, number>> = { search: 2, 'search-store': 3, coordinates: 6, member: 5 }
 
@@ -40,7 +46,7 @@ const RETAINED_RESULTS_MAX = 4096
 const request = { options: 0, order: 0, count: 0, storeAt: 0, unit: 1 }
 const area = new Area()
 const point = new GeoPoint()
-const cut = new Cut()
+const lowerBound = new Cut()
 const walk = reusable(new SortedSetWalk())
 
 /** The matches: their ranks in the sorted set and their distances in meters. */
@@ -69,8 +75,8 @@ function collect({ space }: Call, ref: number): number {
   area.cover()
   for (let cell = 0; cell < area.cellCount; cell++) {
     const end = area.cells[cell]! + area.cellSize
-    cut.atScore(area.cells[cell]!, false)
-    let rank = countBelow(space, ref, cut)
+    lowerBound.atScore(area.cells[cell]!, false)
+    let rank = countBelow(space, ref, lowerBound)
     walk.open(space, ref, rank, length - rank, false)
     for (; count < countMax && walk.nextScore() && walk.score < end; rank++) {
       const distance = area.distanceIfInside(point.setScore(walk.score))

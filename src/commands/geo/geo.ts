@@ -1,5 +1,7 @@
 /**
  * GEOADD, GEOPOS, GEOHASH and GEODIST. Area searches are in geo-search.ts.
+ *
+ * `effect: 'self'` means that the request is replicated verbatim.
  */
 import { TYPE_SORTED_SET } from '../../store/entry.ts'
 import { SYNTAX_ERROR } from '../arguments.ts'

@@ -18,9 +18,9 @@ import { type Call, NOTIFY_GENERIC, NOTIFY_HASH } from '../call.ts'
 import type { CommandSpec } from '../command-spec.ts'
 import { isServed } from '../keys/served-slots.ts'
 
-/** Approximate number of fields per HDEL effect. */
+/** Approximate number of fields per effect, that is, per HDEL sent to the replicas. */
 const FIELDS_PER_EFFECT = 1024
-/** Field ranges examined per step of the expiry cycle. */
+/** Fields are indexed for expiry in ranges. One step of the expiry cycle examines this many. */
 export const RANGES_PER_STEP = 128
 /** Redis publishes field expiry in the hash event class, Valkey in the expired class. */
 const EVENT_CLASSES = NOTIFY_HASH | EVENT_EXPIRED

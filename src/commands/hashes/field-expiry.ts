@@ -4,6 +4,8 @@
  *
  * These requests replicate with an absolute time. A time in the past removes the field immediately and replicates as 0,
  * so that the result does not depend on the replica's clock.
+ *
+ * `effect` selects what is replicated: the request ('self') or the changes that the handler records ('declared').
  */
 import type { Args } from '../../../resp/index.ts'
 import { hasNoElements, removeElement } from '../../store/collections/elements.ts'

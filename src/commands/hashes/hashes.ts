@@ -1,5 +1,7 @@
 /**
  * Hash commands. The storage format is in store/hashes/.
+ *
+ * `effect` selects what is replicated: the request ('self') or the changes that the handler records ('declared').
  */
 
 import {
@@ -27,7 +29,7 @@ import { NOT_A_FLOAT, NOT_AN_INTEGER } from '../arguments.ts'
 import { type Call, NOTIFY_HASH, WRONG_TYPE_REF } from '../call.ts'
 import { type Command, DENYOOM, FAST, FIRST_KEY, READONLY, WRITE } from '../command.ts'
 import { eachRandomElement, removeElements, scanElements } from '../elements.ts'
-import { readCountAndOption, replyDraws } from '../random-count.ts'
+import { readCountAndOption, replySamples } from '../random-count.ts'
 import { fieldExpiryCommands } from './field-expiry.ts'
 
 const PREALLOCATED_BYTES_MAX = 512
@@ -301,7 +303,7 @@ function hrandfield(call: Call): void {
   else if (count > 0) replyDistinct(call, ref, count, withValues)
   else {
     const header = withValues && reply.protocol === 2 ? -count * 2 : -count
-    replyDraws(call, -count, header, createSampler(call, ref, fieldWriter(call, withValues)))
+    replySamples(call, -count, header, createSampler(call, ref, fieldWriter(call, withValues)))
   }
 }
 
@@ -361,13 +363,13 @@ const hashRandomCommands: readonly Command[] = [
 ]
 
 const FAST_READ = READONLY | FAST
-const FAST_GROWTH = WRITE | DENYOOM | FAST
+const FAST_WRITE_DENYOOM = WRITE | DENYOOM | FAST
 
 export const hashCommands: readonly Command[] = [
   {
     name: 'hset',
     arity: -4,
-    flags: FAST_GROWTH,
+    flags: FAST_WRITE_DENYOOM,
     keys: FIRST_KEY,
     group: 'hash',
     effect: 'self',
@@ -380,7 +382,7 @@ export const hashCommands: readonly Command[] = [
   {
     name: 'hmset',
     arity: -4,
-    flags: FAST_GROWTH,
+    flags: FAST_WRITE_DENYOOM,
     keys: FIRST_KEY,
     group: 'hash',
     effect: 'self',
@@ -393,7 +395,7 @@ export const hashCommands: readonly Command[] = [
   {
     name: 'hsetnx',
     arity: 4,
-    flags: FAST_GROWTH,
+    flags: FAST_WRITE_DENYOOM,
     keys: FIRST_KEY,
     group: 'hash',
     effect: 'self',

@@ -1,5 +1,8 @@
 /**
  * HyperLogLog commands (PF*). The encoding is in store/strings/hyperloglog.ts.
+ *
+ * `effect` selects what is replicated: the request ('self') or the changes that the handler records ('declared'). For
+ * keys on different nodes, 'to-first' stores the result in the first key.
  */
 import { FLAG_RAW, TYPE_STRING } from '../../store/entry.ts'
 import { Keyspace } from '../../store/keyspace.ts'

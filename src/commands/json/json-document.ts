@@ -228,7 +228,7 @@ export class JsonDocument {
     if (test.kind === 'compare') {
       const others = this.#valuesOf(test.right, current)
       return this.#valuesOf(test.left, current).some((item) =>
-        others.some((other) => this.compares(item, test.operator, other)),
+        others.some((other) => this.evaluateComparison(item, test.operator, other)),
       )
     }
     if (test.kind === 'and') return test.tests.every((item) => this.#passes(item, current))
@@ -243,7 +243,7 @@ export class JsonDocument {
   }
 
   /** Numbers compare by value and strings bytewise. Other types only support equality. */
-  compares(item: Buffer, operator: string, other: Buffer): boolean {
+  evaluateComparison(item: Buffer, operator: string, other: Buffer): boolean {
     this.#work.add(4 * WORK_PER_VALUE + item.length + other.length)
     const order = compareValues(item, other)
     if (operator === '!=') return order !== 0

@@ -91,7 +91,7 @@ function arrindex(request: JsonRequest): Result {
     const children = document.childrenOf(array)
     const found = children
       .slice(from, to || undefined)
-      .find((child) => document.compares(document.bytesOf(child), '==', bytes))
+      .find((child) => document.evaluateComparison(document.bytesOf(child), '==', bytes))
     return found === undefined ? -1 : children.indexOf(found)
   })
 }
@@ -198,14 +198,14 @@ function clear(request: JsonRequest): Result {
   return count
 }
 
-export const GROWS = WRITE | DENYOOM
+export const WRITE_DENYOOM = WRITE | DENYOOM
 export const PATH = 'key [path]'
 
 export const jsonEditCommands: readonly Command[] = [
   jsonCommand(
     'arrappend',
     -4,
-    GROWS,
+    WRITE_DENYOOM,
     (request) => insert(request, false),
     'key path value [value ...]',
     'Appends values to arrays',
@@ -213,7 +213,7 @@ export const jsonEditCommands: readonly Command[] = [
   jsonCommand(
     'arrinsert',
     -5,
-    GROWS,
+    WRITE_DENYOOM,
     (request) => insert(request, true),
     'key path index value [value ...]',
     'Inserts values into arrays',
@@ -245,7 +245,14 @@ export const jsonEditCommands: readonly Command[] = [
     PATH,
     'Returns the number of keys in objects',
   ),
-  jsonCommand('strappend', -3, GROWS, strappend, 'key [path] value', 'Appends text to the strings at a path'),
+  jsonCommand(
+    'strappend',
+    -3,
+    WRITE_DENYOOM,
+    strappend,
+    'key [path] value',
+    'Appends text to the strings at a path',
+  ),
   jsonCommand(
     'strlen',
     -2,

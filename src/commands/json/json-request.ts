@@ -151,8 +151,8 @@ function writeResult(reply: ReplyWriter, result: Result): void {
 }
 
 /**
- * Defines a JSON command. Writes replicate as the request rather than the whole document, unless they were expensive to
- * run (execute.ts).
+ * Defines a JSON command. Writes replicate as the request (`effect: 'self'`) rather than the whole document, unless
+ * they were expensive to run (execute.ts).
  */
 export function jsonCommand(
   name: string,

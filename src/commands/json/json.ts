@@ -3,6 +3,9 @@
  *
  * No JSON-capable server is available as a test oracle. Replies follow the public RedisJSON and valkey-json
  * documentation and what node-redis and @upstash/redis expect. The error messages are our own.
+ *
+ * `effect: 'declared'` means that the handler records the changes to replicate. For keys on different nodes, 'one-slot'
+ * requires a single slot in sharded mode.
  */
 import { EVENT_MODULE } from '../../config/keyspace-events.ts'
 import { TYPE_JSON } from '../../store/entry.ts'
@@ -11,9 +14,9 @@ import { type Json, type JsonLayout, prettyPrint } from '../../store/json/json-t
 import { SYNTAX_ERROR } from '../arguments.ts'
 import { type Command, KEYS_BUT_LAST, READONLY, SECOND_KEY, WRITE } from '../command.ts'
 import { writeHelp } from '../help-lines.ts'
-import { replyBytesMax, stopReply } from '../reply-limit.ts'
+import { abortReply, replyBytesMax } from '../reply-limit.ts'
 import { JsonDocument, type Match, unquoted } from './json-document.ts'
-import { GROWS, joinWithCommas, jsonEditCommands, NULL, numberOf, PATH } from './json-edits.ts'
+import { joinWithCommas, jsonEditCommands, NULL, numberOf, PATH, WRITE_DENYOOM } from './json-edits.ts'
 import { JsonError, type JsonPath } from './json-path.ts'
 import { type JsonRequest, jsonCommand, noSuchPath, type Result } from './json-request.ts'
 
@@ -182,7 +185,7 @@ function get(request: JsonRequest): Result {
   if (Object.values(layout).every(({ length }) => length === 0)) return text
   return (
     prettyPrint(text, layout as unknown as JsonLayout, Math.min(replyBytesMax(call), FORMATTED_BYTES_MAX)) ??
-    stopReply(call)
+    abortReply(call)
   )
 }
 
@@ -263,12 +266,19 @@ const MEMORY = jsonCommand('memory', -3, READONLY, memory, PATH, 'Returns the si
 const { since, complexity, group } = MEMORY
 
 export const jsonCommands: readonly Command[] = [
-  jsonCommand('set', -4, GROWS, set, 'key path value [NX|XX]', 'Sets a JSON document, or values in it'),
+  jsonCommand(
+    'set',
+    -4,
+    WRITE_DENYOOM,
+    set,
+    'key path value [NX|XX]',
+    'Sets a JSON document, or values in it',
+  ),
   {
     ...jsonCommand(
       'mset',
       -4,
-      GROWS,
+      WRITE_DENYOOM,
       mset,
       'key path value [key path value ...]',
       'Sets values in several documents atomically',
@@ -280,7 +290,7 @@ export const jsonCommands: readonly Command[] = [
   jsonCommand(
     'merge',
     4,
-    GROWS,
+    WRITE_DENYOOM,
     merge,
     'key path value',
     'Merges a value into a document, by the rules of RFC 7396',

@@ -1,6 +1,6 @@
 /**
- * DBSIZE, FLUSHDB, FLUSHALL and SWAPDB. Every node runs them on its own keys, so they record no effects, except for a
- * flush or swap inside a transaction or script.
+ * DBSIZE, FLUSHDB, FLUSHALL and SWAPDB. Every node runs them on its own keys. Only a flush or swap inside a transaction
+ * or script is replicated, as per-key changes (effects) that the handler records (`effect: 'declared'`).
  */
 
 import type { Args } from '../../../resp/index.ts'
@@ -96,20 +96,20 @@ function swapEach(call: Call, first: number, second: number): void {
 function refsIn(
   { node, reply, space }: Call,
   databases: { includes(database: number): boolean },
-  verb: 'flush' | 'swap',
+  operation: 'flush' | 'swap',
 ): number[] | undefined {
   const { entries } = space
   const refs: number[] = []
   let bytes = 0
   const collect = (_hash: number, ref: number): void => {
     if (!databases.includes(entries.databaseOf(ref))) return
-    bytes += BYTES_PER_EFFECT + entries.keyLength(ref) + (verb === 'swap' ? entries.bytesOf(ref) : 0)
+    bytes += BYTES_PER_EFFECT + entries.keyLength(ref) + (operation === 'swap' ? entries.bytesOf(ref) : 0)
     if (bytes <= EFFECTS_BYTES_MAX) refs.push(ref)
   }
   for (let slot = 0; slot < SLOT_COUNT && bytes <= EFFECTS_BYTES_MAX; slot++)
     if (isServed(node.servedSlots, slot)) space.index.each(slot, collect)
   if (bytes <= EFFECTS_BYTES_MAX) return refs
-  reply.error(`ERR too many keys to ${verb} inside a transaction or script: send the command on its own`)
+  reply.error(`ERR too many keys to ${operation} inside a transaction or script: send the command on its own`)
   return undefined
 }
 

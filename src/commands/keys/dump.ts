@@ -1,6 +1,8 @@
 /**
  * DUMP and RESTORE, which transfer values in RDB format (src/rdb/), and the commands that transfer keys over a
  * dedicated connection: MIGRATE, and SYNC for `redis-cli --rdb`.
+ *
+ * `effect: 'declared'` means that the handler records the changes to replicate.
  */
 
 import { EntryElements } from '../../rdb/entry-elements.ts'

@@ -1,6 +1,9 @@
 /**
  * Generic key commands: DEL, UNLINK, EXISTS, TOUCH and TYPE. Also aggregates the expiry, RENAME, DUMP, SCAN, SORT,
  * OBJECT and database commands from their own files.
+ *
+ * `effect: 'declared'` means that the handler records the changes to replicate. For keys on different nodes, 'by-slot'
+ * splits the request by slot.
  */
 
 import { TYPE_NAMES } from '../../store/entry.ts'

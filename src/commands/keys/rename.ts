@@ -1,6 +1,9 @@
 /**
  * RENAME, RENAMENX, MOVE and COPY. A moved value is transferred without copying, both locally and on replicas. The full
  * entry is sent only to an owner that lacks the value.
+ *
+ * `effect: 'declared'` means that the handler records the changes to replicate. For keys on different nodes, 'to-last'
+ * stores the result in the last key and 'rename' moves the value.
  */
 import type { Origin } from '../../store/effects/effect-log.ts'
 import { copyEntry } from '../../store/entry-codec.ts'
@@ -58,15 +61,15 @@ function moveEntry(call: Call, source: number, from: number, toDatabase: number,
   effects.remove(call.database, args.bytes, args.starts[from]!, args.ends[from]!)
 }
 
-/** The key at argument i with its current version and term. */
+/** Identifies the source of a move or copy for replicas: the key at argument i with its current version and term. */
 function originOf(
   { args, database, space: { entries } }: Call,
   ref: number,
   i: number,
-  stays: boolean,
+  isCopy: boolean,
 ): Origin {
   const [key, start, end] = [args.bytes, args.starts[i]!, args.ends[i]!]
-  return { database, key, start, end, version: entries.versionOf(ref), term: entries.termOf(ref), stays }
+  return { database, key, start, end, version: entries.versionOf(ref), term: entries.termOf(ref), isCopy }
 }
 
 function move(call: Call): void {

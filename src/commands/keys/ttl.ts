@@ -1,6 +1,8 @@
 /**
  * Key expiry commands: the EXPIRE and TTL families, and PERSIST. Expiries are always stored and replicated as absolute
  * times. An expiry in the past deletes the key.
+ *
+ * `effect: 'declared'` means that the handler records the changes to replicate.
  */
 import { INT64_MAX } from '../arguments.ts'
 import { type Call, NOTIFY_GENERIC } from '../call.ts'

@@ -1,6 +1,9 @@
 /**
  * Multi-key list commands: popping from the first non-empty list and moving elements between lists, with their blocking
  * variants (session/waiters.ts).
+ *
+ * `effect: 'declared'` means that the handler records the changes to replicate. For keys on different nodes, 'element'
+ * moves one element, 'first-of' tries the keys in order and 'one-slot' requires a single slot in sharded mode.
  */
 
 import { copyBytes } from '../../../resp/index.ts'
@@ -17,7 +20,7 @@ import {
   readTimeoutMs,
 } from '../blocking.ts'
 import { type Call, NOTIFY_LIST, WRONG_TYPE_REF } from '../call.ts'
-import { refusesGrowth } from '../collection-limit.ts'
+import { rejectIfTooLarge } from '../collection-limit.ts'
 import {
   BLOCKING,
   type Command,
@@ -81,7 +84,7 @@ function move(call: Call, fromHead: boolean, toHead: boolean, timeoutMs: number)
   const element = length <= SCRATCH_BYTES ? scratch : Buffer.allocUnsafeSlow(length)
   copyBytes(cursor.buffer, cursor.start, cursor.end, element, 0)
   cursor.release()
-  if (!isSameKey && refusesGrowth(call, target, length)) return
+  if (!isSameKey && rejectIfTooLarge(call, target, length)) return
   if (isSameKey) rotate(call, source, fromHead, toHead, element, length)
   else {
     pushMoved(call, target, toHead, element, length)

@@ -1,5 +1,7 @@
 /**
  * LSET, LINSERT, LREM and LPOS: commands that operate on arbitrary positions in a list.
+ *
+ * `effect: 'self'` means that the request is replicated verbatim.
  */
 import { TYPE_LIST } from '../../store/entry.ts'
 import { ListCursor, listErase, listInsert, listLength, listSet } from '../../store/lists/list.ts'

@@ -1,6 +1,7 @@
 /**
  * Pops elements from one end of a list, for LPOP, LMPOP, BLPOP and similar commands. Writes the reply first, then
- * applies the change, emits events and, for `declared` commands, records effects.
+ * applies the change, emits events and records the pop for replication, unless the request is replicated verbatim
+ * (`effect` is 'self').
  */
 import { ListCursor, listDrop, listLength } from '../../store/lists/list.ts'
 import { reusable } from '../../store/reusable.ts'

@@ -1,6 +1,8 @@
 /**
  * Basic list commands: push, pop, trim and reads by index. Searches and in-place edits are in list-edits.ts; moves and
  * blocking commands are in list-blocking.ts.
+ *
+ * `effect: 'self'` means that the request is replicated verbatim.
  */
 import { TYPE_LIST } from '../../store/entry.ts'
 import { ListCursor, listCreate, listDrop, listLength, listPush } from '../../store/lists/list.ts'

@@ -25,9 +25,9 @@ interface Subcommand {
 const SUBCOMMANDS: ReadonlyMap<string, Subcommand> = new Map<string, Subcommand>([
   ['DROP', { fixedArgCount: 4, peers: 'all or some', run: drop }],
   ['DELAY', { fixedArgCount: 5, peers: 'all or some', run: delay }],
-  ['PARTITION', { fixedArgCount: 3, peers: 'some', run: cut({ isCutIn: true, isCutOut: true }) }],
-  ['DEAFEN', { fixedArgCount: 3, peers: 'some', run: cut({ isCutIn: true }) }],
-  ['MUTE', { fixedArgCount: 3, peers: 'some', run: cut({ isCutOut: true }) }],
+  ['PARTITION', { fixedArgCount: 3, peers: 'some', run: blockTraffic({ isCutIn: true, isCutOut: true }) }],
+  ['DEAFEN', { fixedArgCount: 3, peers: 'some', run: blockTraffic({ isCutIn: true }) }],
+  ['MUTE', { fixedArgCount: 3, peers: 'some', run: blockTraffic({ isCutOut: true }) }],
   ['PAUSE', { fixedArgCount: 3, peers: 'none', run: pause }],
   ['CLEAR', { fixedArgCount: 3, peers: 'none', run: clear }],
   ['STATUS', { fixedArgCount: 3, peers: 'none', run: status }],
@@ -102,7 +102,7 @@ function delay({ args, reply }: Call, faults: Faults, addresses: readonly Addres
   reply.ok()
 }
 
-function cut(changes: Partial<Fault>): Subcommand['run'] {
+function blockTraffic(changes: Partial<Fault>): Subcommand['run'] {
   return ({ reply }, faults, addresses) => {
     injectFault(faults, addresses, changes)
     reply.ok()
@@ -125,7 +125,7 @@ function status(call: Call, faults: Faults): void {
   const nameOf = (address: Address): string =>
     nodes.find(({ busPort, host }) => joinAddress(host, busPort) === address)?.name ?? address
   const { stalls, wiresBroken, writesHeld } = faults.counters
-  const entries = faults.rows()
+  const entries = faults.list()
   reply.map(5)
   reply.bulkText('on')
   reply.bulkText(faults.isOn ? 'yes' : 'no')

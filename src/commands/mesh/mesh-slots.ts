@@ -35,14 +35,14 @@ function rebalance(call: Call): void {
   }
   reply.bulkText('ranges')
   reply.array(ranges.length)
-  for (const { first, from, last, slotsDone, state: stage } of ranges) {
+  for (const { first, from, last, slotsDone, state: rangeState } of ranges) {
     reply.map(5)
     reply.bulkText('first')
     reply.integer(first)
     reply.bulkText('last')
     reply.integer(last)
     reply.bulkText('state')
-    reply.bulkText(stage)
+    reply.bulkText(rangeState)
     reply.bulkText('slots-done')
     reply.integer(slotsDone)
     reply.bulkText('from')

@@ -2,6 +2,11 @@
  * The MESH command, for features with no Redis Cluster equivalent: member status, key ownership, hints, limits and
  * per-connection consistency levels. Replies are meant to be human-readable, so they use maps with descriptive field
  * names.
+ *
+ * Terms in the replies:
+ * - Placement is `together` (one primary for all keys; spare nodes are standbys) or `spread` (sharded).
+ * - A key group is a pattern that maps related keys to one slot. The ring's fingerprint is a hash of the placement.
+ * - In LIMITS, `now` is the usage, `most` the limit, `shed` how often it was hit, and `beyond` what happens then.
  */
 import type { ReplyWriter } from '../../../resp/index.ts'
 import { placementText } from '../../log/placement-messages.ts'
@@ -434,7 +439,7 @@ const itemCommand: Command = {
 const READ_SPEC = { flags: LOADING | STALE, group: 'cluster', since: '0.1.0', complexity: 'O(1)' } as const
 const PER_NODE = 'O(N) where N is the number of nodes'
 
-// biome-ignore format: a row a line, as in a table of contents
+// biome-ignore format: one definition per line
 const subcommands: readonly Command[] = [
   { ...READ_SPEC, name: 'members', arity: 2, serve: members, complexity: PER_NODE, syntax: '', summary: 'Returns the nodes of the mesh and their health' },
   { ...READ_SPEC, name: 'ring', arity: 2, serve: ring, complexity: 'O(N) where N is the number of slot ranges', syntax: '', summary: 'Returns which nodes own which slots' },

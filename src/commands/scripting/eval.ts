@@ -1,5 +1,7 @@
 /**
  * EVAL, EVALSHA, FCALL and their read-only variants.
+ *
+ * For keys on different nodes, 'one-slot' requires a single slot in sharded mode.
  */
 
 import { SHA_LENGTH } from '../../scripting/script-cache.ts'

@@ -1,5 +1,6 @@
 /**
- * FUNCTION and its subcommands, which manage function libraries across all nodes.
+ * FUNCTION and its subcommands, which manage function libraries across all nodes. Libraries are stored in a catalog: a
+ * last-writer-wins map that is replicated to every node.
  */
 import type { ReplyWriter } from '../../../resp/index.ts'
 import { matchesName } from '../../config/glob.ts'
@@ -20,7 +21,7 @@ const POLICIES: readonly InstallPolicy[] = ['APPEND', 'REPLACE', 'FLUSH']
 /** Libraries are mesh-wide state, so a minority partition must not change them. */
 function withMajority(change: (call: Call) => void): (call: Call) => void {
   return (call) => {
-    const refusal = call.node.scripting.peers?.refusesLibraryChange()
+    const refusal = call.node.scripting.peers?.libraryChangeError()
     if (refusal === undefined) change(call)
     else call.reply.error(refusal)
   }
@@ -175,7 +176,7 @@ const COMMON = {
 } as const
 const PER_FUNCTION = 'O(N) for N functions'
 
-// biome-ignore format: one row a line
+// biome-ignore format: one definition per line
 const SUBCOMMANDS: readonly Command[] = [
   { ...COMMON, name: 'load', arity: -3, flags: WRITE | DENYOOM | NOSCRIPT, serve: withMajority(load), isForwardable: true, complexity: 'O(N) for code of N bytes', syntax: '[REPLACE] function-code', summary: 'Creates a library on all nodes' },
   { ...COMMON, name: 'delete', arity: 3, flags: WRITE | NOSCRIPT, serve: withMajority(remove), isForwardable: true, syntax: 'library-name', summary: 'Removes a library from all nodes' },

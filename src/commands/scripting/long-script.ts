@@ -2,9 +2,11 @@
  * Runs a long script on a worker thread while the main thread executes its commands and keeps the node responsive.
  * Other data access is paused (scheduling/pause.ts), so the script stays atomic.
  *
- *   initially                      other requests wait
- *   after busy-reply-threshold     other requests get -BUSY
+ *   initially                      other requests wait ('waiting')
+ *   after busy-reply-threshold     other requests get -BUSY ('busy')
  *   after busy-timeout, in a mesh  the script is killed or, if it has written, rolled back as soon as that is safe
+ *
+ * The worker restarts the script and replays its earlier calls from a journal. `fingerprint` is a hash of those calls.
  */
 import type { Args } from '../../../resp/index.ts'
 import type { LogFields } from '../../log/log.ts'
@@ -29,8 +31,8 @@ import type { ScriptCalls } from './script-calls.ts'
 const KILLED = 'ERR Script killed by user with SCRIPT KILL...'
 const TIMED_OUT = "ERR Script killed: it ran longer than 'busy-timeout'"
 /**
- * How long the script is suspended while the other owners are queried. Long enough for gossip to suspect an owner that
- * just died.
+ * How long the script is suspended (held) while the other owners are asked whether they have the keys needed for a
+ * rollback. Long enough for gossip to suspect an owner that just died.
  */
 const QUERY_MS = 3000
 const QUERY_INTERVAL_MS = 10_000
@@ -149,18 +151,18 @@ export class LongScript implements RunningScript, ScriptThreadEvents {
   #tryRollback(ms: number): void {
     const peers = this.#node.scripting.peers!
     const { rollback } = peers
-    const after = this.#executor.call.versionBeforeRequest
+    const versionBeforeRequest = this.#executor.call.versionBeforeRequest
     this.isOverdue = true
     if (!this.isHeld) {
       if (ms < this.#queriedMs + QUERY_INTERVAL_MS) return
       this.#queriedMs = ms
       this.isHeld = true
       peers.refuse(this.script)
-      rollback.queryOwners(after)
+      rollback.queryOwners(versionBeforeRequest)
     }
     if (!rollback.areKeysHeld && ms < this.#queriedMs + QUERY_MS) return
     this.isHeld = false
-    this.#isRollingBack = rollback.areKeysHeld || rollback.areOwnersUpToDate(after)
+    this.#isRollingBack = rollback.areKeysHeld || rollback.areOwnersUpToDate(versionBeforeRequest)
     if (this.#isRollingBack) return this.#kill(ROLLED_BACK)
     this.#node.log.warning(
       'a script has written data and is still running, and too few other owners are known to hold its keys for a rollback: bring them back, or stop this node with SHUTDOWN NOSAVE',

@@ -53,7 +53,10 @@ export class ScriptCalls implements ScriptScope {
     this.hasWritten = false
   }
 
-  /** Adds one reply to `replies`. */
+  /**
+   * Handles one call and appends its reply to `replies`. `kind` is 'log' (redis.log), 'check' (redis.acl_check_cmd), or
+   * the RESP version in which to run a command.
+   */
   run(kind: HostCall, args: Args): void {
     if (kind === 'log') return this.#log(args)
     const spec = this.#table.specOf(args)
@@ -99,14 +102,15 @@ export class ScriptCalls implements ScriptScope {
     }
     const { router, scripting } = this.#node
     const isWrite = (flags & WRITE) !== 0
-    // Disk errors apply even after the first write; otherwise a runaway script's effects would grow without bound.
+    // Disk errors apply even after the first write; otherwise a runaway script's unlogged writes would grow without
+    // bound.
     const refusal = this.hasWritten ? this.#node.disk?.writeRefusal : isWrite && writeRefusal(this.#node)
     if (isWrite && refusal) return refusal
     // Check memory only before the first write; failing later would leave the script half applied.
     const needsMemory = (flags & DENYOOM) !== 0 && !this.hasWritten && (this.flags & NO_SHEBANG) !== 0
-    if (needsMemory && (scripting.isMemoryFull || router?.growsFullOwner(spec, args)))
+    if (needsMemory && (scripting.isMemoryFull || router?.writesToFullOwner(spec, args)))
       return outOfSpaceError(this.#node)
-    return router?.refusesInScript(this.#session, spec, args, this)
+    return router?.checkScriptCommand(this.#session, spec, args, this)
   }
 
   #refuse(error: string): void {

@@ -3,8 +3,8 @@
  *
  * A slow script would block the event loop, so the runner abandons it and restarts it on a worker thread
  * (long-script.ts). The replies so far form a journal from which the worker replays the initial calls, so no command
- * runs twice. Each call from the worker costs two thread handoffs, so a script that makes many calls may stay on the
- * main thread longer.
+ * runs twice. A hash of those calls (the fingerprint) detects a replay that diverges. Each call from the worker costs
+ * two thread handoffs, so a script that makes many calls may stay on the main thread longer.
  */
 import { type Args, type ReplyWriter, slabBytes } from '../../../resp/index.ts'
 import {
@@ -35,8 +35,8 @@ const MAIN_THREAD_US = 100_000
 /** Each call extends the main-thread allowance by roughly what it would cost from the worker on a busy machine. */
 const US_PER_CALL = 100
 /**
- * Must stay below the default `suspect-timeout`, `PRESENCE_MS` and the minimum `busy-timeout`, because some peers may
- * not receive busy notices.
+ * Must stay below the peers' failure timeouts (the default `suspect-timeout`, `PRESENCE_MS` and the minimum
+ * `busy-timeout`), because some peers may not learn that this node is only busy.
  */
 const IN_MESH_US_MAX = 800_000
 /** Must stay below the 5 s timeout of the health checks in examples/deploy, whose failures lead to a restart. */
@@ -175,7 +175,7 @@ export class ScriptRunner implements ScriptHost {
   #checkFlags(flags: number, spec: CommandSpec, args: Args): string | undefined {
     const { router, scripting } = this.#node
     const needsMemory = (flags & (NO_WRITES | ALLOW_OOM)) === 0
-    if (needsMemory && (scripting.isMemoryFull || router?.growsFullOwner(spec, args)))
+    if (needsMemory && (scripting.isMemoryFull || router?.writesToFullOwner(spec, args)))
       return outOfSpaceError(this.#node)
     if ((flags & NO_CLUSTER) !== 0 && router?.isSinglePrimary === false)
       return "ERR Can not run script on cluster, 'no-cluster' flag is set."

@@ -1,5 +1,6 @@
 /**
- * SCRIPT and its subcommands, which manage the mesh-wide script cache and kill long scripts.
+ * SCRIPT and its subcommands, which manage the mesh-wide script cache and kill long scripts. Loaded scripts are stored
+ * in a catalog: a last-writer-wins map that is replicated to every node.
  */
 import type { Call } from '../call.ts'
 import { ALLOW_BUSY, type Command, LOADING, NOSCRIPT, STALE } from '../command.ts'
@@ -46,7 +47,7 @@ const COMMON = {
   syntax: '',
 } as const
 
-// biome-ignore format: one row a line
+// biome-ignore format: one definition per line
 const SUBCOMMANDS: readonly Command[] = [
   { ...COMMON, name: 'load', arity: 3, flags: NOSCRIPT | STALE, serve: load, isForwardable: true, complexity: 'O(N) for a script of N bytes', syntax: 'script', summary: 'Puts a script into the caches of all nodes' },
   { ...COMMON, name: 'exists', arity: -3, serve: exists, isForwardable: true, complexity: 'O(N) for N scripts', syntax: 'sha1 [sha1 ...]', summary: 'Returns which scripts are in the cache' },

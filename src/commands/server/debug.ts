@@ -79,7 +79,8 @@ const UINT32_RANGE = 0x100000000
 
 /**
  * DEBUG LOSE: drops a percentage of this node's keys to simulate missed writes. It leaves no tombstones and notifies no
- * other owner, so that tests can observe repair.
+ * other owner, so that tests can observe repair. Purge marks (tombstone GC watermarks) are disabled, or the missing
+ * keys would be treated as deleted.
  */
 function lose({ args, node, reply, space }: Call): void {
   const percent = Number(args.text(2))
@@ -94,7 +95,7 @@ function lose({ args, node, reply, space }: Call): void {
   reply.integer(victims.length)
 }
 
-/** Flips a bit in a local string value, to test the scrub and its alerts. */
+/** Flips a bit in a local string value, to test background corruption checks (scrubbing) and their alerts. */
 function corrupt(call: Call): void {
   const { entries } = call.space
   const ref = call.peek(2)
@@ -255,7 +256,7 @@ function mixSortedSet(digest: Buffer, space: Keyspace, ref: number): void {
 
 function foldPair(digest: Buffer, ...parts: Uint8Array[]): void {
   const pair = Buffer.alloc(DIGEST_BYTES)
-  for (const part of parts) mix(pair, part)
+  for (const subcommand of parts) mix(pair, subcommand)
   fold(digest, pair)
 }
 
@@ -297,10 +298,13 @@ function debug(call: Call): void {
     reply.error(debugDisabledError('DEBUG'))
     return
   }
-  const part = SUBCOMMANDS.get(args.text(1).toUpperCase())
-  if (part === undefined || (part.arity > 0 ? args.count !== part.arity : args.count < -part.arity)) {
+  const subcommand = SUBCOMMANDS.get(args.text(1).toUpperCase())
+  if (
+    subcommand === undefined ||
+    (subcommand.arity > 0 ? args.count !== subcommand.arity : args.count < -subcommand.arity)
+  ) {
     reply.error(subcommandSyntaxError('DEBUG', args.text(1)))
-  } else part.serve(call)
+  } else subcommand.serve(call)
 }
 
 function digest(call: Call): void {

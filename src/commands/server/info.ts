@@ -195,7 +195,10 @@ function memory({ node }: Call): string[] {
   ]
 }
 
-/** Lua has no heap of its own: the values of a running script count in mem_heap_used. */
+/**
+ * Lua has no heap of its own: the values of a running script count in mem_heap_used. The catalog is the replicated map
+ * that stores the function libraries.
+ */
 function scriptMemory({ cache, libraries }: Scripting): string[] {
   const bytes = cache.bytes + libraries.catalog.bytes
   return [
@@ -264,7 +267,7 @@ function keyStats({ node, space }: Call): string[] {
     'slave_expires_tracked_keys:0',
     `active_defrag_hits:${moved}`,
     `active_defrag_misses:${stuck}`,
-    // Each cell holds one key, and defragmentation moves every key it visits.
+    // Each allocation holds one key, and defragmentation moves every key it visits.
     `active_defrag_key_hits:${moved}`,
     'active_defrag_key_misses:0',
     `total_active_defrag_time:${Math.floor((totalUs + defragmentation.currentUs) / 1000)}`,

@@ -156,10 +156,10 @@ function age(seconds: number): string {
   return seconds < 86400 ? `${Math.floor(seconds / 3600)}h` : `${Math.floor(seconds / 86400)}d`
 }
 
-const OFF =
+const MONITOR_DISABLED =
   'The latency monitor is off. Turn it on with CONFIG SET latency-monitor-threshold <milliseconds>: events that take that ' +
   'long or longer are then recorded.\n'
-const QUIET = 'Nothing has been slow: no event reached latency-monitor-threshold.\n'
+const NO_SPIKES = 'Nothing has been slow: no event reached latency-monitor-threshold.\n'
 
 const ADVICE: readonly (readonly [event: string, advice: string])[] = [
   ['command', 'SLOWLOG GET shows the slow requests and the clients that sent them.'],
@@ -173,7 +173,7 @@ const ADVICE: readonly (readonly [event: string, advice: string])[] = [
 
 /** Builds the LATENCY DOCTOR report: statistics for each event, then advice for the events that occurred. */
 export function latencyReport(monitor: LatencyMonitor, nowSeconds: number): string {
-  if (monitor.eventCount === 0) return monitor.thresholdMs === 0 ? OFF : QUIET
+  if (monitor.eventCount === 0) return monitor.thresholdMs === 0 ? MONITOR_DISABLED : NO_SPIKES
   const events = [...monitor.events()]
   const lines = ['Latency spikes were recorded for these events:', '']
   for (const [i, event] of events.entries()) lines.push(`${i + 1}. ${summarizeEvent(event, nowSeconds)}`)

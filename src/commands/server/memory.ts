@@ -54,8 +54,8 @@ function usage(call: Call): void {
 function stats(call: Call): void {
   const { reply } = call
   const memory = memoryStats(call.node)
-  const before = pairsBefore(call, memory)
-  const after = pairsAfter(memory)
+  const before = fieldsBeforeDatabases(call, memory)
+  const after = fieldsAfterDatabases(memory)
   const databases: number[] = []
   for (let database = 0; database < DATABASE_COUNT; database++) {
     if (call.space.keyCount[call.space.databaseMap[database]!]! > 0) databases.push(database)
@@ -68,7 +68,7 @@ function stats(call: Call): void {
 
 type Pair = readonly [name: string, value: number, isRatio?: boolean]
 
-function pairsBefore(call: Call, memory: MemoryStats): Pair[] {
+function fieldsBeforeDatabases(call: Call, memory: MemoryStats): Pair[] {
   return [
     ['peak.allocated', memory.peakBytes],
     ['total.allocated', memory.usedBytes],
@@ -83,7 +83,7 @@ function pairsBefore(call: Call, memory: MemoryStats): Pair[] {
   ]
 }
 
-function pairsAfter(memory: MemoryStats): Pair[] {
+function fieldsAfterDatabases(memory: MemoryStats): Pair[] {
   const { held, usedBytes, residentBytes, datasetBytes, keyCount } = memory
   return [
     ['overhead.total', memory.overheadBytes],

@@ -1,6 +1,9 @@
 /**
  * Set intersection, union and difference, with their STORE variants. A result that must be stored or deduplicated is
  * built in a temporary table first, because the destination may also be a source.
+ *
+ * `effect: 'declared'` means that the handler records the changes to replicate. For keys on different nodes, 'to-first'
+ * stores the result in the first key.
  */
 
 import { countElements, eachElement } from '../../store/collections/elements.ts'
@@ -9,7 +12,7 @@ import { TYPE_SET } from '../../store/entry.ts'
 import { setFill, setHas, setSome } from '../../store/sets/set.ts'
 import { SYNTAX_ERROR } from '../arguments.ts'
 import { type Call, NOTIFY_SET, WRONG_TYPE_REF } from '../call.ts'
-import { refusesResult } from '../collection-limit.ts'
+import { rejectIfResultTooLarge } from '../collection-limit.ts'
 import { ALL_KEYS, type Command, DENYOOM, MOVABLE_KEYS, READONLY, WRITE } from '../command.ts'
 
 type MemberVisitor = (bytes: Buffer, start: number, end: number) => void
@@ -111,7 +114,7 @@ function storeHandler(operation: Operation, event: string): (call: Call) => void
     const refs = findSets(call, 2, call.args.count - 1)
     if (refs === null) return
     const result = gather(call, refs, operation)
-    if (refusesResult(call, result)) return
+    if (rejectIfResultTooLarge(call, result)) return
     const count = result.table.count
     let target = call.findForWrite(1)
     if (count === 0) {

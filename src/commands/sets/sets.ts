@@ -1,5 +1,8 @@
 /**
  * Single-set commands and SMOVE. Set algebra is in set-algebra.ts; the storage format is in store/sets/.
+ *
+ * `effect` selects what is replicated: the request ('self') or the changes that the handler records ('declared'). For
+ * keys on different nodes, 'element' moves one element.
  */
 
 import {
@@ -18,10 +21,10 @@ import { setAdd, setHas } from '../../store/sets/set.ts'
 import { Span } from '../../store/span.ts'
 import { MUST_BE_POSITIVE, SYNTAX_ERROR } from '../arguments.ts'
 import { type Call, NOTIFY_SET, WRONG_TYPE_REF } from '../call.ts'
-import { refusesGrowth } from '../collection-limit.ts'
+import { rejectIfTooLarge } from '../collection-limit.ts'
 import { type Command, DENYOOM, FAST, FIRST_KEY, READONLY, TWO_KEYS, WRITE } from '../command.ts'
 import { eachRandomElement, removeElements, scanElements } from '../elements.ts'
-import { readRandomCount, replyDraws } from '../random-count.ts'
+import { readRandomCount, replySamples } from '../random-count.ts'
 import { BUFFER_BYTES } from '../request-budget.ts'
 import { setAlgebraCommands } from './set-algebra.ts'
 
@@ -71,7 +74,7 @@ function smove(call: Call): void {
     reply.integer(source === target && setHas(space, source, args.bytes, start, end) ? 1 : 0)
     return
   }
-  if (refusesGrowth(call, target)) return
+  if (rejectIfTooLarge(call, target)) return
   moveOut(call, removeElement(space, source, args.bytes, start, end))
   moveIn(call, target)
   reply.integer(1)
@@ -136,8 +139,8 @@ function sscan(call: Call): void {
 // SPOP removes random members, SRANDMEMBER only returns them. SPOP is replicated as SREM.
 
 /**
- * An effect's members are passed as call arguments, so the stack limits their number. Above this, SPOP replicates the
- * remaining set instead.
+ * The members of the replicated SREM are spread as function arguments, so the stack limits their number. Above this,
+ * SPOP replicates the remaining set instead.
  */
 const EFFECT_MEMBERS_MAX = 60_000
 
@@ -216,7 +219,7 @@ function srandmember(call: Call): void {
   if (ref === WRONG_TYPE_REF) return
   if (ref === 0 && !hasCount) reply.nil()
   else if (ref === 0 || count === 0) reply.array(0)
-  else if (count < 0) replyDraws(call, -count, -count, () => replyOne(call, ref))
+  else if (count < 0) replySamples(call, -count, -count, () => replyOne(call, ref))
   else if (!hasCount) replyOne(call, ref)
   else if (count >= countElements(space, ref)) {
     reply.array(countElements(space, ref))

@@ -1,6 +1,9 @@
 /**
  * SORT and SORT_RO. Copies the elements out of the store (sort-elements.ts), looks up weights, sorts an index array,
  * and returns the requested range or stores it as a list.
+ *
+ * `effect: 'declared'` means that the handler records the changes to replicate. For keys on different nodes, 'to-last'
+ * stores the result in the last key.
  */
 
 import type { Args } from '../../../resp/index.ts'
@@ -15,7 +18,7 @@ import { makeLarge } from '../../store/sorted-sets/sorted-set.ts'
 import { Span } from '../../store/span.ts'
 import { NOT_AN_INTEGER, SYNTAX_ERROR, WRONG_TYPE } from '../arguments.ts'
 import { type Call, NOTIFY_LIST } from '../call.ts'
-import { LIST_ELEMENT_BYTES, refusesGrowth, TOO_LARGE } from '../collection-limit.ts'
+import { LIST_ELEMENT_BYTES, rejectIfTooLarge, TOO_LARGE } from '../collection-limit.ts'
 import {
   type Command,
   DENYOOM,
@@ -191,7 +194,7 @@ function store(call: Call): void {
     if (bytes === null) results.u32(0)
     else results.sized(bytes, start, end)
   })
-  if (refusesGrowth(call, 0, resultBytes)) return
+  if (rejectIfTooLarge(call, 0, resultBytes)) return
   const old = call.findForWrite(to)
   if (count === 0) {
     if (old !== 0) call.removeEntry(old, to)
@@ -367,7 +370,7 @@ const patternKeyFinder: IndirectKeyFinder = {
 const COMMON = {
   arity: -2,
   keys: FIRST_KEY,
-  namedByValues: patternKeyFinder,
+  indirectKeys: patternKeyFinder,
   group: 'generic',
   categories: ['set', 'sortedset', 'list', 'dangerous'],
   complexity: 'O(N+M*log(M)) for N elements and M returned ones',

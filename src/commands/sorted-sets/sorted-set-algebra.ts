@@ -1,6 +1,9 @@
 /**
  * ZUNION, ZINTER and ZDIFF, their STORE variants, and ZINTERCARD. The result is built as a large sorted set, which is
  * either stored or written to the reply and released.
+ *
+ * `effect: 'declared'` means that the handler records the changes to replicate. For keys on different nodes, 'to-first'
+ * stores the result in the first key.
  */
 import { LargeSortedSet } from '../../store/sorted-sets/large-sorted-set.ts'
 import { SortedSetWalk } from '../../store/sorted-sets/sorted-set-walk.ts'

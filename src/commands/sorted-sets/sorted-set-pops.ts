@@ -1,5 +1,8 @@
 /**
  * ZPOPMIN, ZPOPMAX, ZMPOP and their blocking variants.
+ *
+ * `effect` selects what is replicated: the request ('self') or the changes that the handler records ('declared'). For
+ * keys on different nodes, 'first-of' tries the keys in order and 'one-slot' requires a single slot in sharded mode.
  */
 import { TYPE_SORTED_SET } from '../../store/entry.ts'
 import { reusable } from '../../store/reusable.ts'

@@ -1,6 +1,9 @@
 /**
  * Sorted-set commands that return, count, store or remove a range by rank, score or lexicographic order. Every range is
  * resolved to a first rank and an element count.
+ *
+ * `effect` selects what is replicated: the request ('self') or the changes that the handler records ('declared'). For
+ * keys on different nodes, 'to-first' stores the result in the first key.
  */
 import { TYPE_SORTED_SET } from '../../store/entry.ts'
 import type { Keyspace } from '../../store/keyspace.ts'
@@ -31,8 +34,8 @@ const FORWARD = 0
 const REVERSE = 1
 
 /**
- * The range of a command, by rank, score or member. It is first read from the arguments, then resolved for a given set into a
- * first rank and a number of elements.
+ * The range of a command, by rank, score or member. It is first read from the arguments, then resolved for a given set
+ * into a first rank and a number of elements. A `Cut` is one bound: a position between elements in sort order.
  *
  * All commands share one instance with plain fields, so that a range allocates nothing.
  */
@@ -73,15 +76,15 @@ class SortedSetRange {
       reply.error('ERR syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX')
     } else if (this.withScores && this.kind === BY_MEMBER) {
       reply.error('ERR syntax error, WITHSCORES not supported in combination with BYLEX')
-    } else if (this.isReverse && this.kind !== BY_RANK) return this.#readBoth(call, i + 1, i)
-    else return this.#readBoth(call, i, i + 1)
+    } else if (this.isReverse && this.kind !== BY_RANK) return this.#readMinAndMax(call, i + 1, i)
+    else return this.#readMinAndMax(call, i, i + 1)
     return false
   }
 
   /** Parses `key low high` for commands without options. Writes an error reply and returns false if invalid. */
   readBounds(call: Call, givenKind: number): boolean {
     this.#begin(givenKind, FORWARD)
-    return this.#readBoth(call, 2, 3)
+    return this.#readMinAndMax(call, 2, 3)
   }
 
   /** Sets `firstRank` and `elementCount` for this set. */
@@ -117,7 +120,7 @@ class SortedSetRange {
     return false
   }
 
-  #readBoth(call: Call, lower: number, upper: number): boolean {
+  #readMinAndMax(call: Call, lower: number, upper: number): boolean {
     if (this.kind === BY_RANK) {
       this.#startRank = call.integer(lower)
       this.#stopRank = call.integer(upper)

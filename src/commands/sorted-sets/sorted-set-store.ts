@@ -6,7 +6,7 @@ import { TYPE_SORTED_SET } from '../../store/entry.ts'
 import type { LargeSortedSet } from '../../store/sorted-sets/large-sorted-set.ts'
 import { makeSortedSet } from '../../store/sorted-sets/sorted-set.ts'
 import { type Call, NOTIFY_SORTED_SET } from '../call.ts'
-import { refusesResult } from '../collection-limit.ts'
+import { rejectIfResultTooLarge } from '../collection-limit.ts'
 
 /**
  * Replaces the key at argument i with `content` and replies with the element count. An empty result deletes the key.
@@ -14,7 +14,7 @@ import { refusesResult } from '../collection-limit.ts'
  */
 export function storeSortedSet(call: Call, i: number, content: LargeSortedSet, event: string): void {
   const { space, reply } = call
-  if (refusesResult(call, content)) return
+  if (rejectIfResultTooLarge(call, content)) return
   const count = content.count
   const target = call.findForWrite(i)
   if (count === 0) {

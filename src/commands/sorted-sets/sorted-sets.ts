@@ -1,6 +1,8 @@
 /**
  * Sorted-set commands that add, remove, read, sample and scan members. Also aggregates the range, pop and algebra
  * commands from their own files.
+ *
+ * `effect: 'self'` means that the request is replicated verbatim.
  */
 
 import { formatDouble } from '../../../resp/index.ts'
@@ -24,7 +26,7 @@ import { NOT_A_FLOAT, SYNTAX_ERROR } from '../arguments.ts'
 import { type Call, NOTIFY_SORTED_SET, WRONG_TYPE_REF } from '../call.ts'
 import { type Command, DENYOOM, FAST, FIRST_KEY, READONLY, WRITE } from '../command.ts'
 import { ElementScan } from '../element-scan.ts'
-import { readCountAndOption, replyDraws } from '../random-count.ts'
+import { readCountAndOption, replySamples } from '../random-count.ts'
 import { sortedSetAlgebraCommands } from './sorted-set-algebra.ts'
 import { sortedSetPopCommands } from './sorted-set-pops.ts'
 import { sortedSetRangeCommands } from './sorted-set-ranges.ts'
@@ -275,7 +277,7 @@ function zrandmember(call: Call): void {
   else if (count > 0) replyDistinct(call, ref, Math.min(count, length), length, withScores)
   else {
     const header = withScores && reply.protocol === 2 ? -count * 2 : -count
-    replyDraws(call, -count, header, () => replyMember(call, ref, randomIndex(random, length), withScores))
+    replySamples(call, -count, header, () => replyMember(call, ref, randomIndex(random, length), withScores))
   }
 }
 

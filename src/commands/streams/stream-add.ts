@@ -1,5 +1,7 @@
 /**
  * XADD and XTRIM, which share their trimming options.
+ *
+ * `effect: 'declared'` means that the handler records the edits to replicate.
  */
 import { TYPE_STREAM } from '../../store/entry.ts'
 import { type Stream, streamOf } from '../../store/streams/stream.ts'
@@ -9,7 +11,7 @@ import { NOT_AN_INTEGER, SYNTAX_ERROR } from '../arguments.ts'
 import { type Call, NOTIFY_STREAM, refuse, WRONG_TYPE_REF } from '../call.ts'
 import { type Command, DENYOOM, FAST, FIRST_KEY, WRITE } from '../command.ts'
 import { type IdForm, INVALID_ID, parseId, readId } from './stream-arguments.ts'
-import { commit, commitQuietly, createStream, editsOf, wholeMs } from './stream-changes.ts'
+import { commit, commitMetadata, createStream, editsOf, wholeMs } from './stream-changes.ts'
 import { writeId } from './stream-replies.ts'
 
 const ID_TOO_LOW = 'ERR The ID specified in XADD is equal or smaller than the target stream top item'
@@ -55,7 +57,10 @@ function xadd(call: Call): void {
   if (removed > 0) call.notify(NOTIFY_STREAM, 'xtrim', 1)
 }
 
-/** Generates or validates the new entry's id. Ids keep increasing even if a new primary's clock is behind. */
+/**
+ * Generates or validates the new entry's id. Ids keep increasing even if a new primary's clock is behind. `form` is the
+ * id's syntax: `*` (clock), `5-*` (star), `5` (ms) or `5-1` (whole).
+ */
 function resolveId(call: Call, form: IdForm | 'clock', last: StreamId): boolean {
   if (last.isHighest)
     return refuse(call, 'ERR The stream has exhausted the last possible ID, unable to add more items')
@@ -75,7 +80,7 @@ function xtrim(call: Call): void {
   if (ref === 0 || !trimming.plan(streamOf(call.space, ref))) return call.reply.integer(0)
   const removed = trim(call, streamOf(call.space, ref))
   // The removed node may have held only deleted entries.
-  if (removed === 0) commitQuietly(call, ref)
+  if (removed === 0) commitMetadata(call, ref)
   else {
     commit(call, ref)
     call.notify(NOTIFY_STREAM, 'xtrim', 1)

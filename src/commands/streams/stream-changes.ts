@@ -1,6 +1,6 @@
 /**
  * Helpers shared by stream write commands. A command modifies the stream, records each change as an edit for
- * replication, and then commits, which combines all its edits to one key into a single effect.
+ * replication, and then commits, which combines all its edits to one key into a single effect (replication record).
  */
 import { ByteWriter } from '../../store/byte-writer.ts'
 import type { Consumer, ConsumerGroup } from '../../store/streams/consumer-group.ts'
@@ -25,7 +25,7 @@ export function commit(call: Call, ref: number): void {
 }
 
 /** Like `commit`, for metadata-only changes. As in Redis, it neither triggers WATCH nor wakes blocked clients. */
-export function commitQuietly(call: Call, ref: number): void {
+export function commitMetadata(call: Call, ref: number): void {
   const { space } = call
   const stream = streamOf(space, ref)
   space.entries.account(ref)

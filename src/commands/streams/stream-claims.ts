@@ -1,6 +1,8 @@
 /**
  * XCLAIM and XAUTOCLAIM, which transfer pending entries to another consumer, typically after a consumer has failed.
  * Both also drop pending entries that have been deleted from the stream.
+ *
+ * `effect: 'declared'` means that the handler records the edits to replicate.
  */
 
 import { TYPE_STREAM } from '../../store/entry.ts'
@@ -14,7 +16,7 @@ import { streamOf } from '../../store/streams/stream.ts'
 import { LOWEST_ID, StreamId } from '../../store/streams/stream-id.ts'
 import { SYNTAX_ERROR } from '../arguments.ts'
 import { type Call, refuse } from '../call.ts'
-import { refusesDeliveries } from '../collection-limit.ts'
+import { rejectIfTooManyPending } from '../collection-limit.ts'
 import { type Command, FAST, FIRST_KEY, WRITE } from '../command.ts'
 import { isReplyFull } from '../reply-limit.ts'
 import { groupOfCommand } from './group-lookup.ts'
@@ -22,7 +24,7 @@ import { checkName, isId, parseId, quoted, readBound, readId } from './stream-ar
 import {
   assign,
   checkMemoryForConsumer,
-  commitQuietly,
+  commitMetadata,
   editsOf,
   touchConsumer,
   wholeMs,
@@ -85,14 +87,14 @@ class Claim {
     editsOf(this.#call)?.acknowledge(id)
   }
 
-  /** Records the group and its position, which must be the first edit. */
+  /** Records the group and its position for replication. This must precede the command's other recorded edits. */
   recordGroupEdit(): void {
     if (!this.#hasChanged) editsOf(this.#call)?.group(this.#group)
     this.#hasChanged = true
   }
 
   end(): void {
-    if (this.#hasChanged) commitQuietly(this.#call, this.#ref)
+    if (this.#hasChanged) commitMetadata(this.#call, this.#ref)
   }
 }
 
@@ -114,7 +116,7 @@ function xclaim(call: Call): void {
   while (idsEnd < args.count && isId(args, idsEnd, id)) idsEnd++
   const lastId = new StreamId()
   if (!readOptions(call, idsEnd, claim, lastId)) return
-  if (refusesDeliveries(call, ref, claim.isForced ? idsEnd - 5 : 0)) return
+  if (rejectIfTooManyPending(call, ref, claim.isForced ? idsEnd - 5 : 0)) return
   if (lastId.compare(group.lastId) > 0) {
     group.lastId.copy(lastId)
     claim.recordGroupEdit()
@@ -175,7 +177,7 @@ function xautoclaim(call: Call): void {
   }
   const ref = call.findTyped(1, TYPE_STREAM)
   const group = groupOfCommand(call, ref)
-  if (group === undefined || !checkName(call, CONSUMER_AT) || refusesDeliveries(call, ref, 0)) return
+  if (group === undefined || !checkName(call, CONSUMER_AT) || rejectIfTooManyPending(call, ref, 0)) return
   if (!checkMemoryForConsumer(call, ref, group, CONSUMER_AT)) return
   const claim = new Claim(call, ref, group)
   claim.minIdleMs = minIdleMs

@@ -1,5 +1,7 @@
 /**
  * XDEL, plus XDELEX and XACKDEL from Redis 8.2, which also control what happens to pending entries.
+ *
+ * `effect: 'declared'` means that the handler records the edits to replicate.
  */
 import { TYPE_STREAM } from '../../store/entry.ts'
 import type { ConsumerGroup } from '../../store/streams/consumer-group.ts'
@@ -10,7 +12,7 @@ import { type Call, NOTIFY_STREAM, refuse, WRONG_TYPE_REF } from '../call.ts'
 import { type Command, FAST, FIRST_KEY, WRITE } from '../command.ts'
 import { groupAt } from './group-lookup.ts'
 import { checkIds, parseId, readId } from './stream-arguments.ts'
-import { commit, commitQuietly, editsOf } from './stream-changes.ts'
+import { commit, commitMetadata, editsOf } from './stream-changes.ts'
 
 /**
  * KEEPREF leaves the entry pending. DELREF removes it from every group's pending list. ACKED deletes it only if all
@@ -60,7 +62,7 @@ function deleteByPolicy(call: Call, hasGroup: boolean): void {
     else reply.integer(deleteEntry(call, stream) || hasGroup ? DELETED : NOT_FOUND)
   }
   if (stream !== undefined && stream.length < length) commitAndNotify(call, ref)
-  else if (request.hasAcknowledged) commitQuietly(call, ref)
+  else if (request.hasAcknowledged) commitMetadata(call, ref)
 }
 
 /** Returns false if the entry must be kept because some group has not yet read or acknowledged it. */

@@ -1,5 +1,7 @@
 /**
  * XGROUP and its subcommands, which manage consumer groups and their consumers.
+ *
+ * `effect: 'declared'` means that the handler records the edits to replicate.
  */
 
 import { TYPE_STREAM } from '../../store/entry.ts'
@@ -8,12 +10,12 @@ import { streamOf } from '../../store/streams/stream.ts'
 import { LOWEST_ID, StreamId } from '../../store/streams/stream-id.ts'
 import { NOT_AN_INTEGER } from '../arguments.ts'
 import { type Call, NOTIFY_STREAM, refuse, WRONG_TYPE_REF } from '../call.ts'
-import { refusesDeliveries } from '../collection-limit.ts'
+import { rejectIfTooManyPending } from '../collection-limit.ts'
 import { type Command, DENYOOM, LOADING, SECOND_KEY, STALE, WRITE } from '../command.ts'
 import { subcommandSyntaxError, writeHelp } from '../help-lines.ts'
 import { groupAt, groupOfSubcommand } from './group-lookup.ts'
 import { checkName, counterAt, nameAt, parseMinOrMaxId, readId } from './stream-arguments.ts'
-import { commit, commitQuietly, createStream, editsOf, touchConsumer } from './stream-changes.ts'
+import { commit, commitMetadata, createStream, editsOf, touchConsumer } from './stream-changes.ts'
 
 const NEEDS_KEY =
   'ERR The XGROUP subcommand requires the key to exist. Note that for CREATE you may want to use the MKSTREAM option ' +
@@ -54,7 +56,7 @@ function create(call: Call): void {
   const group = streamOf(space, ref).setGroup(nameAt(args, 3), id, options.entriesRead)
   editsOf(call)?.group(group)
   if (found === 0) commit(call, ref)
-  else commitQuietly(call, ref)
+  else commitMetadata(call, ref)
   call.notify(NOTIFY_STREAM, 'xgroup-create', 2)
   reply.ok()
 }
@@ -68,7 +70,7 @@ function setId(call: Call): void {
   if (!parseMinOrMaxId(call.args, 4, id) && !readPosition(call, ref)) return
   streamOf(call.space, ref).setGroup(group.name, id, options.entriesRead)
   editsOf(call)?.group(group)
-  commitQuietly(call, ref)
+  commitMetadata(call, ref)
   call.notify(NOTIFY_STREAM, 'xgroup-setid', 2)
   call.reply.ok()
 }
@@ -80,7 +82,7 @@ function destroy(call: Call): void {
   if (group === undefined) return call.reply.integer(0)
   streamOf(call.space, ref).removeGroup(group)
   editsOf(call)?.removeGroup(group)
-  commitQuietly(call, ref)
+  commitMetadata(call, ref)
   // Wake the consumers blocked on this group so that they receive an error.
   call.node.waiters.onKeyChanged(call.database, ref, TYPE_STREAM)
   call.notify(NOTIFY_STREAM, 'xgroup-destroy', 2)
@@ -92,10 +94,10 @@ function createConsumer(call: Call): void {
   const group = groupOfSubcommand(call, ref)
   if (group === undefined || !checkName(call, 4)) return
   if (group.consumers.has(nameAt(call.args, 4))) return call.reply.integer(0)
-  if (refusesDeliveries(call, ref, 0)) return
+  if (rejectIfTooManyPending(call, ref, 0)) return
   editsOf(call)?.group(group)
   touchConsumer(call, group, 2, 4)
-  commitQuietly(call, ref)
+  commitMetadata(call, ref)
   call.reply.integer(1)
 }
 
@@ -109,7 +111,7 @@ function removeConsumer(call: Call): void {
   group.removeConsumer(consumer)
   editsOf(call)?.group(group)
   editsOf(call)?.removeConsumer(consumer)
-  commitQuietly(call, ref)
+  commitMetadata(call, ref)
   call.notify(NOTIFY_STREAM, 'xgroup-delconsumer', 2)
   call.reply.integer(size)
 }

@@ -1,5 +1,7 @@
 /**
  * XPENDING, which lists a group's delivered but unacknowledged entries, and XACK.
+ *
+ * `effect: 'declared'` means that the handler records the edits to replicate.
  */
 import { TYPE_STREAM } from '../../store/entry.ts'
 import {
@@ -15,7 +17,7 @@ import { type Call, WRONG_TYPE_REF } from '../call.ts'
 import { type Command, FAST, FIRST_KEY, READONLY, WRITE } from '../command.ts'
 import { groupAt, groupOfCommand } from './group-lookup.ts'
 import { checkIds, nameAt, parseId, readBound } from './stream-arguments.ts'
-import { commitQuietly, editsOf, wholeMs } from './stream-changes.ts'
+import { commitMetadata, editsOf, wholeMs } from './stream-changes.ts'
 import { writeId } from './stream-replies.ts'
 
 const id = new StreamId()
@@ -34,7 +36,7 @@ function xack(call: Call): void {
     if (count++ === 0) editsOf(call)?.group(group)
     editsOf(call)?.acknowledge(id)
   }
-  if (count > 0) commitQuietly(call, ref)
+  if (count > 0) commitMetadata(call, ref)
   call.reply.integer(count)
 }
 
@@ -52,9 +54,9 @@ function xpending(call: Call): void {
   if (!readBound(call, at, 'start', id) || !readBound(call, at + 1, 'end', end)) return
   const group = groupOfCommand(call, call.findTyped(1, TYPE_STREAM))
   if (group === undefined) return
-  const holder = at + 3 < args.count ? group.consumers.get(nameAt(args, at + 3)) : group
-  if (holder === undefined) reply.array(0)
-  else list(call, group, holder.pending, minIdleMs, count)
+  const groupOrConsumer = at + 3 < args.count ? group.consumers.get(nameAt(args, at + 3)) : group
+  if (groupOrConsumer === undefined) reply.array(0)
+  else list(call, group, groupOrConsumer.pending, minIdleMs, count)
 }
 
 /** Writes the pending entries from `id` to `end`. `table` is the pending list of the group or of one consumer. */
@@ -91,9 +93,9 @@ function summarize(call: Call): void {
   }
   writeId(reply, group.pending.readId(id))
   writeId(reply, group.pending.readLastId(id))
-  const busy = byName(group.consumers).filter(({ pending }) => pending.size > 0)
-  reply.array(busy.length)
-  for (const { name, pending } of busy) {
+  const consumersWithPending = byName(group.consumers).filter(({ pending }) => pending.size > 0)
+  reply.array(consumersWithPending.length)
+  for (const { name, pending } of consumersWithPending) {
     reply.array(2)
     reply.bulkText(name)
     reply.bulkText(String(pending.size))

@@ -4,6 +4,9 @@
  * A blocked request is re-executed when one of its keys changes, or on the new primary after a failover. By then `$`
  * would resolve to a later id and the client would miss entries, so each `$` is replaced with a concrete id before
  * blocking.
+ *
+ * `effect: 'declared'` means that the handler records the edits to replicate. For keys on different nodes, 'one-slot'
+ * requires a single slot in sharded mode.
  */
 
 import { Args } from '../../../resp/index.ts'
@@ -16,7 +19,7 @@ import { type Stream, streamOf } from '../../store/streams/stream.ts'
 import { HIGHEST_ID, StreamId } from '../../store/streams/stream-id.ts'
 import { NOT_AN_INTEGER, readInteger, SYNTAX_ERROR } from '../arguments.ts'
 import { type Call, refuse, WRONG_TYPE_REF } from '../call.ts'
-import { refusesDeliveries } from '../collection-limit.ts'
+import { rejectIfTooManyPending } from '../collection-limit.ts'
 import { BLOCKING, type Command, MOVABLE_KEYS, READONLY, WRITE } from '../command.ts'
 import { isReplyFull } from '../reply-limit.ts'
 import { groupAt, noKeyOrGroup } from './group-lookup.ts'
@@ -24,7 +27,7 @@ import { checkName, nameAt, parseId, readId } from './stream-arguments.ts'
 import {
   assign,
   checkMemoryForConsumer,
-  commitQuietly,
+  commitMetadata,
   editsOf,
   touchConsumer,
   wholeMs,
@@ -181,7 +184,7 @@ function checkPendingCapacity(call: Call, ref: number): boolean {
   if (options.groupAt === 0) return true
   const { length } = streamOf(call.space, ref)
   const count = options.isNoAck ? 0 : Math.min(length, options.count * options.keyCount || length)
-  return !refusesDeliveries(call, ref, count)
+  return !rejectIfTooManyPending(call, ref, count)
 }
 
 /** Writes the key at argument i and its entries. Returns false if there is nothing to deliver. */
@@ -206,7 +209,7 @@ function readKey(call: Call, ref: number, i: number): boolean {
     const consumer = touchConsumer(call, group, i, options.groupAt + 1)
     const mark = reply.mark()
     reply.insertArray(mark, (isHistory ? deliverPending : deliverNew)(call, stream, group, consumer))
-    commitQuietly(call, ref)
+    commitMetadata(call, ref)
   }
   return true
 }

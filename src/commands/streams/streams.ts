@@ -1,5 +1,7 @@
 /**
  * XLEN, XRANGE, XREVRANGE and XSETID, plus the combined list of all stream commands.
+ *
+ * `effect: 'declared'` means that the handler records the edits to replicate.
  */
 
 import { TYPE_STREAM } from '../../store/entry.ts'
@@ -10,7 +12,7 @@ import { type Call, NOTIFY_STREAM, WRONG_TYPE_REF } from '../call.ts'
 import { type Command, DENYOOM, FAST, FIRST_KEY, READONLY, WRITE } from '../command.ts'
 import { streamAddCommands } from './stream-add.ts'
 import { counterAt, readBound, readId } from './stream-arguments.ts'
-import { commitQuietly, editsOf } from './stream-changes.ts'
+import { commitMetadata, editsOf } from './stream-changes.ts'
 import { streamClaimCommands } from './stream-claims.ts'
 import { streamDeleteCommands } from './stream-deletes.ts'
 import { streamGroupCommands } from './stream-groups.ts'
@@ -83,7 +85,7 @@ function xsetid(call: Call): void {
     return reply.error('ERR The entries_added specified in XSETID is smaller than the target stream length')
   stream.setCounters(id, maxDeleted.isZero ? stream.maxDeletedId : maxDeleted, added)
   editsOf(call)?.counters(stream)
-  commitQuietly(call, ref)
+  commitMetadata(call, ref)
   call.notify(NOTIFY_STREAM, 'xsetid', 1)
   reply.ok()
 }

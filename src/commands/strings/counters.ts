@@ -2,6 +2,8 @@
  * The INCR and DECR family. If the old value, increment and result are all safe integers, arithmetic uses doubles and
  * rewrites the digits in place; otherwise it uses BigInt. INCRBYFLOAT emulates Redis' long double and replicates the
  * resulting value.
+ *
+ * `effect` selects what is replicated: the request ('self') or the changes that the handler records ('declared').
  */
 import { decimalWidth, writeDecimal } from '../../../resp/index.ts'
 import { TYPE_STRING } from '../../store/entry.ts'

@@ -134,22 +134,22 @@ function replyRanges(call: Call, a: Text, b: Text, lengths: Uint32Array, options
   reply.bulkText('matches')
   const mark = reply.mark()
   let rangeCount = 0
-  let run = 0
+  let runLength = 0
   let i = a.length
   let j = b.length
   while (i > 0 && j > 0) {
     const isEqual = a.bytes[a.start + i - 1] === b.bytes[b.start + j - 1]
     if (isEqual) {
-      run++
+      runLength++
       i--
       j--
     }
-    const isRunOver = run > 0 && (!isEqual || i === 0 || j === 0)
-    if (isRunOver && run >= options.rangeLengthMin) {
-      replyRange(call, i, j, run, options.hasRangeLengths)
+    const isRunOver = runLength > 0 && (!isEqual || i === 0 || j === 0)
+    if (isRunOver && runLength >= options.rangeLengthMin) {
+      replyRange(call, i, j, runLength, options.hasRangeLengths)
       rangeCount++
     }
-    if (isRunOver) run = 0
+    if (isRunOver) runLength = 0
     if (isEqual) continue
     if (lengths[(i - 1) * width + j]! > lengths[i * width + j - 1]!) i--
     else j--

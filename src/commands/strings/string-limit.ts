@@ -9,7 +9,7 @@ export function stringBytesMax({ budget }: Call): number {
 }
 
 /** Writes an error reply and returns true if `byteCount` exceeds the string size limit. */
-export function refusesLength(call: Call, byteCount: number): boolean {
+export function rejectIfTooLong(call: Call, byteCount: number): boolean {
   if (byteCount <= stringBytesMax(call)) return false
   call.reply.error(STRING_TOO_LONG)
   return true

@@ -1,13 +1,15 @@
 /**
  * APPEND, STRLEN, GETRANGE and SETRANGE. A modified string switches to the `raw` encoding and keeps spare capacity, so
  * that repeated small appends do not copy the value each time.
+ *
+ * `effect: 'self'` means that a write is replicated as the command itself, which replicas run again.
  */
 import { TYPE_STRING } from '../../store/entry.ts'
 import { growString, writeString } from '../../store/strings/string.ts'
 import { NOT_AN_INTEGER } from '../arguments.ts'
 import { type Call, NOTIFY_STRING, WRONG_TYPE_REF } from '../call.ts'
 import { type Command, DENYOOM, FAST, FIRST_KEY, READONLY, WRITE } from '../command.ts'
-import { refusesLength } from './string-limit.ts'
+import { rejectIfTooLong } from './string-limit.ts'
 
 function strlen(call: Call): void {
   const ref = call.findTyped(1, TYPE_STRING)
@@ -52,7 +54,7 @@ function setrange(call: Call): void {
     call.reply.integer(oldLength)
     return
   }
-  if (refusesLength(call, offset + byteCount)) return
+  if (rejectIfTooLong(call, offset + byteCount)) return
   const length = Math.max(oldLength, offset + byteCount)
   overwrite(call, ref, offset, 3, length, 'setrange')
 }
@@ -71,7 +73,7 @@ function append(call: Call): void {
     return
   }
   const offset = call.space.entries.valueLength(ref)
-  if (refusesLength(call, offset + added)) return
+  if (rejectIfTooLong(call, offset + added)) return
   overwrite(call, ref, offset, 2, offset + added, 'append')
 }
 

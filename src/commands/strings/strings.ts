@@ -1,6 +1,10 @@
 /**
  * Whole-value string commands: SET, GET and their variants, including the multi-key ones. Also aggregates the counter,
  * range and LCS commands. Writes replicate the whole entry, so replicas never depend on the old value.
+ *
+ * `effect: 'declared'` means that the handler records the changes to replicate in `call.effects`. If the keys span
+ * nodes, a 'by-slot' command is split and its replies are merged as `gather` specifies; a 'one-slot' command is
+ * refused.
  */
 
 import type { Args } from '../../../resp/index.ts'
@@ -254,7 +258,7 @@ function mget(call: Call): void {
   }
 }
 
-function refusesUnpairedArgs(call: Call): boolean {
+function rejectIfUnpairedArgs(call: Call): boolean {
   if ((call.args.count & 1) === 1) return false
   call.reply.error(`ERR wrong number of arguments for '${call.spec.name}' command`)
   return true
@@ -267,13 +271,13 @@ function storePairs(call: Call): void {
 }
 
 function mset(call: Call): void {
-  if (refusesUnpairedArgs(call)) return
+  if (rejectIfUnpairedArgs(call)) return
   storePairs(call)
   call.reply.ok()
 }
 
 function msetnx(call: Call): void {
-  if (refusesUnpairedArgs(call)) return
+  if (rejectIfUnpairedArgs(call)) return
   const count = call.args.count
   for (let i = 1; i < count; i += 2) {
     if (call.findForWrite(i) === 0) continue

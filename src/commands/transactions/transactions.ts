@@ -31,7 +31,7 @@ const pool = new ObjectPool(64, () => new Transaction(0, WRITE | MAY_REPLICATE))
 
 /** Returns a finished transaction to the pool. No references to it may remain. */
 export function recycleTransaction(transaction: Transaction): void {
-  if (transaction.clear()) pool.give(transaction)
+  if (transaction.clear()) pool.release(transaction)
 }
 
 function multi(call: Call): void {
@@ -77,13 +77,13 @@ export function runQueue(call: Call, session: Session, transaction: Transaction,
     if (transaction.isRolledBack) break
     const before = reply.mark()
     const wasClosing = session.isClosing
-    node.runNested(session, queued.row, queued.args)
+    node.runNested(session, queued.spec, queued.args)
     // A client that killed its own connection gets no more replies, but its transaction runs to the end.
     if (wasClosing) reply.truncate(before)
     if (node.scripting.long !== null) return
   }
   session.transaction = null
-  // The next transaction reuses this buffer, with different keys at the same offsets.
+  // Clear the prefetched key lookups: the next transaction reuses this buffer, with different keys at the same offsets.
   node.space.lookAhead.forgetKeysIn(transaction.bytes)
   if (!transaction.isRolledBack && !rollBackIfOverBudget(call, session))
     return recycleTransaction(transaction)

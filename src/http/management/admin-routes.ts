@@ -1,6 +1,9 @@
 /**
  * HTTP routes that modify the mesh. Each responds with 202 once the work has started; the overview shows its progress.
  * A command that could lose keys is refused unless forced.
+ *
+ * A node with `virtualNodes` 0 is an edge node: it stores no data and only forwards requests. The reply 'silent' means
+ * that a node did not respond. `pause` is on while a long script runs.
  */
 import { isAddress, splitAddress } from '../../../gossip/index.ts'
 import {
@@ -89,9 +92,9 @@ const forget = operation('POST', '/cluster/forget', 'admin', {
       const isEmpty = awaited.find(isNamed)?.isEmpty === true
       if (!isEmpty && listed !== undefined && listed.state !== 'unreachable' && listed.state !== 'lost')
         return done(problem(409, 'UNSAFE', `${name} is still responding: stop it with hypercache drain`))
-      const isOnlyHolder =
+      const isOnlyMissingNode =
         mesh.coldStart.isActive && awaited.length === 1 && mesh.members.replicationFactor > 1
-      const loss = isOnlyHolder
+      const loss = isOnlyMissingNode
         ? `If all nodes stopped at the same time and their disks are intact, nothing will be lost. If ${name} ran longer than the others, the writes from that period may be lost.`
         : `Writes that only ${name} and other absent or wiped nodes had acknowledged will be lost. Such keys may have an older value, or reappear after deletion.`
       const partitionWarning = isEmpty

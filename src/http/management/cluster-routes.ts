@@ -1,6 +1,8 @@
 /**
  * HTTP routes that report on the whole mesh: members, ring, heartbeats, the overview and its event stream, the last
  * hour's history, hot and large keys, key owners, and diagnostics.
+ *
+ * In the JSON, `fingerprint` is a hash of the slot assignment, and `answerMs` is a peer's response time.
  */
 import { Buffer } from 'node:buffer'
 import { DATABASE } from '../../mesh/management/agent-requests.ts'
@@ -150,8 +152,8 @@ const doctor = operation('GET', '/cluster/doctor', 'admin', {
   run: ({ management, mesh, overviews }, _input, done) => {
     // A node that has left no longer gossips, which would look like blocked UDP.
     if (mesh?.members.decommission.state === 'gone') return done(HAS_LEFT)
-    collectDiagnostics(management, (checkup) =>
-      overviews.next((overview) => done({ findings: diagnose(checkup, overview) })),
+    collectDiagnostics(management, (diagnostics) =>
+      overviews.next((overview) => done({ findings: diagnose(diagnostics, overview) })),
     )
   },
 })

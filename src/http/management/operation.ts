@@ -31,7 +31,10 @@ export interface Description<Input = unknown, Output = unknown> {
 export interface DescribedRoute extends Route, Description {}
 
 interface OperationSpec<Input, Output> extends Description<Input, Output> {
-  /** The route needs keys or peer replies, which are unavailable during a long script. Defaults to true for POST. */
+  /**
+   * The route needs keys or peer replies, which are unavailable during a long script (`pause`). Defaults to true for
+   * POST.
+   */
   readonly needsData?: boolean
   readonly keysCommand?: string
   /** Calls `done` once. */

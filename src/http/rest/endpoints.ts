@@ -16,7 +16,7 @@ export interface Endpoint {
    * Skips to the replies meant for the client. Returns true if the whole request failed; the next reply is then the
    * error.
    */
-  hasFailed(replies: JsonReplies, count: number): boolean
+  skipAndCheckFailure(replies: JsonReplies, count: number): boolean
   readonly isList: boolean
   readonly hasResp2: boolean
 }
@@ -148,13 +148,13 @@ function isSpace(byte: number): boolean {
 
 const COMMAND: Endpoint = {
   read: (batch, requester, body, head) => new JsonCommands(body, batch, requester, head).readOne(),
-  hasFailed: (replies) => replies.isError,
+  skipAndCheckFailure: (replies) => replies.isError,
   isList: false,
   hasResp2: true,
 }
 const PIPELINE: Endpoint = {
   read: (batch, requester, body, head) => new JsonCommands(body, batch, requester, head).readMany(),
-  hasFailed: () => false,
+  skipAndCheckFailure: () => false,
   isList: true,
   hasResp2: true,
 }
@@ -162,7 +162,10 @@ const PIPELINE: Endpoint = {
 export const ENDPOINTS: ReadonlyMap<string, Endpoint> = new Map([
   ['/', COMMAND],
   ['/pipeline', PIPELINE],
-  ['/multi-exec', { read: readTransaction, hasFailed: isDiscarded, isList: true, hasResp2: false }],
+  [
+    '/multi-exec',
+    { read: readTransaction, skipAndCheckFailure: skipToExecResults, isList: true, hasResp2: false },
+  ],
 ])
 /** For every other path. */
 export const COMMAND_IN_PATH: Endpoint = { ...COMMAND, read: readPath }
@@ -179,8 +182,11 @@ function readTransaction(
   return error
 }
 
-/** The replies to MULTI and to the queued commands are one line each, and so is the header of the reply to EXEC. */
-function isDiscarded(replies: JsonReplies, count: number): boolean {
+/**
+ * Skips the replies to MULTI and the queued commands, and the header of the EXEC reply (one line each). Stops and
+ * returns true at the first error.
+ */
+function skipToExecResults(replies: JsonReplies, count: number): boolean {
   for (let i = 0; i < count; i++) {
     if (replies.isError) return true
     replies.skipLine()

@@ -46,13 +46,13 @@ export class JsonReplies {
   }
 
   /** The next reply. */
-  one(): Body {
+  convertNext(): Body {
     this.#reply()
     return this.#end('\n')
   }
 
   /** All remaining replies, as an array. */
-  all(): Body {
+  convertAll(): Body {
     for (let separator = '['; this.#at < this.#bytes.length && this.#isWithinLimit; separator = ',') {
       this.#add(separator)
       this.#reply()

@@ -211,7 +211,7 @@ function buildResponse(
 ): HttpResponse {
   const bytes = refusals.length === 0 ? sent : withRefusals(sent, refusals)
   const replies = new JsonReplies(bytes, format === 'base64')
-  const hasFailed = endpoint.hasFailed(replies, count)
+  const hasFailed = endpoint.skipAndCheckFailure(replies, count)
   const status = hasFailed ? 400 : 200
   const hasSeveralReplies = count > 1
   const headers = syncToken === '0' ? REST_HEADERS : { [SYNC_TOKEN]: syncToken }
@@ -228,7 +228,7 @@ function buildResponse(
     const body = packReplies(replies.remaining, isList)
     return { status, body, headers: { ...headers, 'content-type': type, vary: 'accept' }, hasSeveralReplies }
   }
-  const body = isList ? replies.all() : replies.one()
+  const body = isList ? replies.convertAll() : replies.convertNext()
   return body === undefined ? failure(JSON_TOO_LARGE) : { status, body, headers, hasSeveralReplies }
 }
 

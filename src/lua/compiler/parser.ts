@@ -200,21 +200,21 @@ class Parser {
     let lvalue = this.#scope.resolve(this.#lexer.expect('<name>'))
     while (this.#lexer.accept('.')) lvalue = this.#member(lvalue)
     const isMethod = this.#lexer.accept(':')
-    const places = [this.#asLValue(isMethod ? this.#member(lvalue) : lvalue)]
-    return { kind: 'assign', line, lvalues: places, values: [this.#function(line, isMethod)] }
+    const lvalues = [this.#asLValue(isMethod ? this.#member(lvalue) : lvalue)]
+    return { kind: 'assign', line, lvalues: lvalues, values: [this.#function(line, isMethod)] }
   }
 
   #callOrAssignment(): Statement {
     const head = this.#suffixed()
     if (head.kind === 'call') return head
-    const places = [this.#asLValue(head)]
+    const lvalues = [this.#asLValue(head)]
     while (this.#lexer.accept(',')) {
-      this.#scope.checkLimit(places.length, LEVELS_MAX - this.#levels, 'variables in assignment')
-      places.push(this.#asLValue(this.#suffixed()))
+      this.#scope.checkLimit(lvalues.length, LEVELS_MAX - this.#levels, 'variables in assignment')
+      lvalues.push(this.#asLValue(this.#suffixed()))
     }
     this.#lexer.expect('=')
     const values = this.#list()
-    return { kind: 'assign', line: this.#lexer.lastLine, lvalues: places, values }
+    return { kind: 'assign', line: this.#lexer.lastLine, lvalues: lvalues, values }
   }
 
   #asLValue(node: Expression): LValue {

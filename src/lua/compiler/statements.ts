@@ -1,6 +1,6 @@
 /**
- * Generates JavaScript for Lua functions and statements. Every function and loop body starts by charging the meter
- * (runtime/limits.ts) in proportion to its size, so no Lua code runs unmetered for long.
+ * Generates JavaScript for Lua functions and statements. Every function and loop body starts by charging the step and
+ * stack budgets in `meter` (runtime/limits.ts) in proportion to its size, so no Lua code runs unmetered for long.
  */
 import { Expressions, type GeneratorOptions, volatileLocalOf } from './expressions.ts'
 import { nameOf, site } from './sites.ts'

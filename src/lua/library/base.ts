@@ -1,5 +1,6 @@
 /**
- * The Lua 5.1 base library, as exposed by Redis. All functions are deterministic, so a run can be replayed.
+ * The Lua 5.1 base library, as exposed by Redis. All functions are deterministic, so a run can be replayed. `step` and
+ * `charge` count work and allocated bytes against the script's limits.
  */
 import { compile } from '../compiler/compile.ts'
 import { TOKENS_MAX } from '../compiler/lexer.ts'

@@ -1,6 +1,7 @@
 /**
  * The `cjson` library: encoder, decoder and settings. Settings last for one run. In Redis they persist until restart,
- * but in a mesh the next script may run on another node.
+ * but in a mesh the next script may run on another node. `step` and `charge` count work and allocated bytes against the
+ * script's limits.
  */
 import { failArgument, intAt, libraryOf, optionAt, textAt } from '../runtime/arguments.ts'
 import { fail } from '../runtime/errors.ts'
@@ -163,7 +164,7 @@ const SYMBOLS = new Map(
     '\0': 'T_END',
   }),
 )
-const WORDS = [
+const KEYWORDS = [
   ['true', 'T_BOOLEAN', true],
   ['false', 'T_BOOLEAN', false],
   ['null', 'T_NULL', JSON_NULL],
@@ -256,7 +257,7 @@ class JsonDecoder {
     }
     const rest = this.#text.slice(this.#at)
     const looksNumeric = char === '-' || (char >= '0' && char <= '9')
-    const word = looksNumeric ? undefined : WORDS.find(([text]) => rest.startsWith(text))
+    const word = looksNumeric ? undefined : KEYWORDS.find(([text]) => rest.startsWith(text))
     if (word !== undefined) {
       this.#at += word[0].length
       this.#scalar = word[2]

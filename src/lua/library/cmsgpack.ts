@@ -1,6 +1,6 @@
 /**
  * The `cmsgpack` library. As in Redis, binary and extension types are unsupported. Unlike msgpackr, it works directly
- * on Lua values and counts steps.
+ * on Lua values and counts its work (`step`), so that a script can be interrupted.
  */
 import { failArgument, intAt, libraryOf, STACK_VALUES_MAX, textAt } from '../runtime/arguments.ts'
 import { fail, raise } from '../runtime/errors.ts'

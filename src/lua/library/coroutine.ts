@@ -32,7 +32,7 @@ function resume(coroutine: Coroutine, args: Value[]): Value[] {
     running = coroutine
     coroutine.status = 'running'
     yielding.isAllowed = true
-    // Resuming pushes all of the coroutine's frames back onto the stack, unmetered.
+    // Resuming pushes all of the coroutine's frames back onto the stack, which the stack usage estimate does not count.
     meter.isStackUnknown = true
     coroutine.frames ??= resumableCall(coroutine.body, args)
     const { done, value } = resumeFrames(coroutine.frames, args)

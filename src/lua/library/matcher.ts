@@ -86,9 +86,9 @@ export class Matcher {
     return at
   }
 
-  #longest(least: number, most: number, nextItem: number): number {
+  #longest(endMin: number, endMax: number, nextItem: number): number {
     let end = NO_MATCH
-    for (let at = most; at >= least && end === NO_MATCH; at--) end = this.#match(at, nextItem)
+    for (let at = endMax; at >= endMin && end === NO_MATCH; at--) end = this.#match(at, nextItem)
     return end
   }
 
@@ -179,7 +179,10 @@ type ItemKind =
 interface Item {
   readonly kind: ItemKind
   readonly members: Uint8Array
-  /** `balance`: its two characters. `repeat`: the digit of the capture. `malformed`: the error. */
+  /**
+   * For `balance` (%bxy), the two delimiters. For `repeat` (a backreference), the capture's digit. For `malformed`, the
+   * error.
+   */
   readonly text: string
 }
 

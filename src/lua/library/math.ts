@@ -20,7 +20,7 @@ function nextRandom(): number {
   return (Math.floor(random.state / 2 ** 17) % RANDOM_MAX) / RANDOM_MAX
 }
 
-function draw(...args: Value[]): number {
+function mathRandom(...args: Value[]): number {
   const fraction = nextRandom()
   if (args.length === 0) return fraction
   if (args.length > 2) fail('wrong number of arguments')
@@ -101,7 +101,7 @@ export const mathLibrary = libraryOf({
   modf: unary((x) => [Math.trunc(x), Number.isFinite(x) ? x % 1 : 1 / x]),
   pow: binary(power),
   rad: unary((x) => x * RADIANS_PER_DEGREE),
-  random: draw,
+  random: mathRandom,
   randomseed: (...args) => {
     random.state = (intAt(args, 0) >>> 0) * 2 ** 16 + 0x330e
     return NONE

@@ -67,7 +67,7 @@ function char(...args: Value[]): string {
 
 function rep(...args: Value[]): string {
   const [text, count] = [textAt(args, 0), intAt(args, 1)]
-  // `repeat` allocates nothing yet; `joined` charges the result and builds it.
+  // `repeat` allocates nothing yet; `joined` charges the result to the memory limit and builds it.
   return count <= 0 ? '' : joined(text.repeat(count - 1), text)
 }
 
@@ -172,12 +172,12 @@ function replacementOf(replacement: string | LuaFunction | Table, matcher: Match
   }
   const out = new StringBuilder()
   let at = 0
-  for (let mark = replacement.indexOf('%'); mark !== -1; mark = replacement.indexOf('%', at)) {
-    const next = replacement[mark + 1] ?? '\0'
-    out.add(replacement.slice(at, mark))
+  for (let percentAt = replacement.indexOf('%'); percentAt !== -1; percentAt = replacement.indexOf('%', at)) {
+    const next = replacement[percentAt + 1] ?? '\0'
+    out.add(replacement.slice(at, percentAt))
     if (next >= '1' && next <= '9') out.add(String(matcher.capture(Number(next) - 1)))
     else out.add(next === '0' ? matched : next)
-    at = mark + 2
+    at = percentAt + 2
     step(1)
   }
   out.add(replacement.slice(at))
@@ -203,19 +203,23 @@ function format(...args: Value[]): string {
   const template = textAt(args, 0)
   const out = new StringBuilder()
   let at = 0
-  for (let i = 1, mark = template.indexOf('%'); mark !== -1; mark = template.indexOf('%', at)) {
-    const isPercent = template[mark + 1] === '%'
-    out.add(template.slice(at, isPercent ? mark + 1 : mark))
-    at = mark + 2
+  for (
+    let i = 1, percentAt = template.indexOf('%');
+    percentAt !== -1;
+    percentAt = template.indexOf('%', at)
+  ) {
+    const isPercent = template[percentAt + 1] === '%'
+    out.add(template.slice(at, isPercent ? percentAt + 1 : percentAt))
+    at = percentAt + 2
     if (isPercent) continue
     if (i >= args.length) failArgument(i, 'no value')
-    const plain = plainText(template[mark + 1], args[i])
+    const plain = plainText(template[percentAt + 1], args[i])
     if (plain !== undefined) {
       out.add(plain)
       i++
       continue
     }
-    CONVERSION.lastIndex = mark + 1
+    CONVERSION.lastIndex = percentAt + 1
     const [, flags = '', width, precision, letter = ''] = CONVERSION.exec(template)!
     at = CONVERSION.lastIndex
     if (flags.length > 5) fail('invalid format (repeated flags)')

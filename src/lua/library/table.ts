@@ -1,5 +1,6 @@
 /**
- * Lua's `table` library. All functions ignore metatables and count one step per element touched.
+ * Lua's `table` library. All functions ignore metatables. Each element touched counts as one execution step, so that
+ * long calls can be interrupted.
  */
 import { functionAt, intAt, libraryOf, tableAt, textAt, writable } from '../runtime/arguments.ts'
 import { callFromNative } from '../runtime/calls.ts'

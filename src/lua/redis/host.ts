@@ -16,7 +16,10 @@ export type HostCall = (typeof HOST_CALLS)[number]
 /** Result of `ScriptHost.call`: nothing was run, and `interruption` gives the reason. */
 export const INTERRUPTED = -1
 
-/** Result of `ScriptHost.interruption`: the run ends without a reply, because the host will replay it elsewhere. */
+/**
+ * Result of `ScriptHost.interruption`: the run ends without a reply, because the host will replay it on a worker
+ * thread.
+ */
 export const ABANDONED = 'abandoned'
 
 export interface ScriptLimits {
@@ -32,7 +35,10 @@ export interface ScriptHost {
   readonly replies: { readonly bytes: Buffer; readonly length: number }
   /** Returns where the reply begins in `replies`, or INTERRUPTED. `fingerprint`: a hash of the calls of this run so far. */
   call(kind: HostCall, args: Args, fingerprint: number): number
-  /** Polled every few thousand steps. Returning a string aborts the script with that error, which `pcall` cannot catch. */
+  /**
+   * Polled every few thousand execution steps. Returning a string aborts the script with that error, which `pcall`
+   * cannot catch.
+   */
   interruption(): string | undefined
 }
 

@@ -12,7 +12,10 @@ import { type HostCall, INTERRUPTED, type ScriptHost } from './host.ts'
 import { errorLine } from './lua-to-reply.ts'
 import { errorTable, replyToLua } from './reply-to-lua.ts'
 
-/** State of the current run. */
+/**
+ * State of the current run. `fingerprint` is a hash of its calls so far, used to check that a replay makes the same
+ * calls.
+ */
 export const connection = {
   host: undefined as ScriptHost | undefined,
   protocol: 'resp2' as HostCall,
@@ -20,7 +23,7 @@ export const connection = {
   isError: false,
 }
 
-const ERROR_MARK = 45
+const RESP_ERROR_PREFIX = 45
 /** Up to this length a loop is faster than a native copy. */
 const LOOP_LENGTH_MAX = 64
 const LOGGED_LENGTH_MAX = 1024
@@ -84,7 +87,7 @@ function callHost(kind: HostCall, values: Value[]): Value {
   if (request.bytes !== sharedBuffer) request.clear()
   if (start === INTERRUPTED) throw new Abort(host.interruption()!)
   const { bytes, length } = host.replies
-  connection.isError = bytes[start] === ERROR_MARK
+  connection.isError = bytes[start] === RESP_ERROR_PREFIX
   return replyToLua(bytes, start, length)
 }
 

@@ -8,7 +8,7 @@ import { allocated } from './strings.ts'
 import { type LuaFunction, metamethod, type Results, type Resumable, typeOf, type Value } from './values.ts'
 
 const NATIVE_FRAME_BYTES = 1024
-/** Finding the position of an error takes about as long as this many steps. */
+/** The cost of finding an error's source position, in execution steps (limits.ts). */
 const STEPS_PER_ERROR = 200
 
 export function native(run: LuaFunction): LuaFunction {
@@ -16,7 +16,7 @@ export function native(run: LuaFunction): LuaFunction {
   return run
 }
 
-/** `operand` is the value's index among the site's operands, or -1 if it is not one of them. */
+/** `operand` is the value's index among the operands of the failing operation, or -1 if it is not one of them. */
 export function failType(action: string, value: Value, operand: number): never {
   const type = `a ${typeOf(value)} value`
   // The hidden variable of a for loop is named only in errors about arguments.
@@ -57,7 +57,7 @@ export function caught(thrown: unknown): Value {
   const failure = failureOf(thrown)
   if (failure instanceof Abort) throw failure
   step(STEPS_PER_ERROR)
-  // A message may quote a long string of the script.
+  // Charge the message to the memory limit, because it may quote a long string from the script.
   return typeof failure.value === 'string' ? allocated(failure.value) : (failure.value as Value)
 }
 

@@ -8,7 +8,7 @@ import { joined, toNumber, toText } from './strings.ts'
 import { first, isTrue, metamethod, Table, typeOf, type Value } from './values.ts'
 
 export const READONLY_TABLE = 'Attempt to modify a readonly table'
-/** MAXTAGLOOP. */
+/** The longest `__index` or `__newindex` chain (Lua's MAXTAGLOOP). */
 const CHAIN_LENGTH_MAX = 100
 
 export function modulo(a: number, b: number): number {
@@ -65,8 +65,8 @@ function compareBy(event: string, a: Value, b: Value): boolean | undefined {
 }
 
 /**
- * Counts steps for comparing a string. This run may not have been charged for it, if it is a constant or was retained
- * by a library.
+ * Counts the cost of a string comparison toward the next interruption check. The run may not have accounted for the
+ * string's size yet, if it is a constant or was retained by a library.
  */
 function metered(text: string): string {
   step(text.length >> 8)

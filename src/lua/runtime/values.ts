@@ -36,7 +36,7 @@ export const JSON_NULL = null
 /** The empty result list. It can be shared because callers never mutate results. */
 export const NONE: Value[] = []
 
-/** The growth of a table is charged each time its size passes a multiple of this. */
+/** A growing table is checked against the memory limit each time its size reaches a multiple of 2^16. */
 const GROWTH_MASK = 2 ** 16 - 1
 /** V8 kills the process if an array gets much longer. */
 const ARRAY_LENGTH_MAX = 2 ** 26

@@ -6,9 +6,10 @@
  * therefore stops serving if the other mesh is older and lists it as a member, which means that it restarted while
  * partitioned.
  *
- * To stop a node, the older mesh needs either a quorum or a disk that lists the node. In the latter case it has data to
- * recover even if only one of its nodes is running. However, a disk alone cannot stop a mesh that the disk's node has
- * been a member of: that node was merely started with a stale data directory.
+ * The older mesh demands `stop` if it has a quorum. Otherwise it demands `stop-if-unknown` if the node is among the
+ * data owners recorded on its disk (`disk.holders`), since it has data to recover even if only one of its nodes is
+ * running. The receiver ignores that weaker demand from a current or recent member of its own mesh: such a sender was
+ * merely started with a stale data directory.
  */
 import {
   type Address,
@@ -141,8 +142,8 @@ export class OtherMeshes implements MeshCheck {
       if (nowMs - lastSeenMs > RETENTION_MS && this.#foreignNodes.delete(id)) this.#deps.onMembers(false)
     }
     // Wait for in-flight writes, which would otherwise carry over into the next mesh.
-    const isQuiet = batches.waitingCount + forwards.count + uncommitted.size === 0
-    if (!isQuiet || nowMs < (this.#dissolveAtMs ?? Number.POSITIVE_INFINITY)) return
+    const isIdle = batches.waitingCount + forwards.count + uncommitted.size === 0
+    if (!isIdle || nowMs < (this.#dissolveAtMs ?? Number.POSITIVE_INFINITY)) return
     const addresses = [...this.#foreignNodes.values()].map(({ address }) => address)
     this.#dissolveAtMs = undefined
     membership.dissolve()
@@ -158,7 +159,7 @@ export class OtherMeshes implements MeshCheck {
   #onOtherMesh({ address, id }: PeerIdentity, mesh: PeerMesh): void {
     const { clock, eventLog, membership } = this.#deps
     if (membership.onMeshDiscovered(address, mesh)) return
-    // Unless both meshes have data, one is about to join the other.
+    // Unless both meshes have data (stage `written`), one is about to join the other.
     if (mesh.stage !== 'written' || membership.identity.stage !== 'written') return
     const isFirstContact = this.#foreignNodes.size === 0
     const demand =

@@ -1,17 +1,18 @@
 /**
- * Decides when the mesh switches between single-primary mode (`together`) and sharded mode (`spread`).
- * placement-switch.ts performs the switch.
+ * Decides when the mesh switches between single-primary mode (`together`) and sharded mode (`spread`); the transitions
+ * are reported as `spreading` and `gathering`. placement-switch.ts performs the switch by sealing the current epoch,
+ * which stops requests under the old placement, and starting the next.
  *
  * The mode is a mesh-wide setting, taken from the bootstrapping node's configuration or from the latest operator
  * command. With `auto`, a mesh starts in single-primary mode and shards once it has more data nodes than its
- * replication factor, unless the placement guard has detected a request that needs a single primary. Detections are
- * stored in a mesh-wide setting too, so every later primary sees them. Only the primary of all slots starts a switch.
- * The mesh returns to single-primary mode when graceful departures leave no more data nodes than the replication factor
- * (expected-nodes.ts).
+ * replication factor, unless PlacementGuard, which inspects client requests, has detected one that needs a single
+ * primary. Detections are stored in a mesh-wide setting too, so every later primary sees them. Only the primary of all
+ * slots starts a switch. The mesh returns to single-primary mode when graceful departures leave no more data nodes than
+ * the replication factor (expected-nodes.ts).
  *
- * The switch itself moves no keys, because the ring initially contains only the previous owners. Standbys are then
- * added one at a time, like joining nodes. If they were added together, many slots would have to be copied before they
- * could be served, and requests would stall for seconds.
+ * The switch itself moves no keys, because the ring initially contains only the previous owners. Standbys (data nodes
+ * without slots) are then added one at a time, like joining nodes. If they were all added at once, many slots would
+ * have to be copied before they could be served, and requests would stall for seconds.
  */
 import type { MeshState } from '../../../gossip/index.ts'
 import type { Executor } from '../../commands/execute.ts'
@@ -25,7 +26,7 @@ import {
 import { BOOTSTRAP_MODE, CONSOLIDATION_EPOCH, MODE, RING_SIZE } from '../../membership/members.ts'
 import type { MeshServices } from '../../membership/services.ts'
 import { weightOf } from '../../membership/settings.ts'
-import { FIRST_SPREAD_EPOCH, phaseOf } from '../../placement/epoch.ts'
+import { FIRST_SHARDED_EPOCH, phaseOf } from '../../placement/epoch.ts'
 import { SERVING } from '../../replication/ownership/slot-roles.ts'
 import { type Example, PlacementGuard } from '../../routing/placement-guard.ts'
 import type { NamedNode, PlacementMode, PlacementStatus } from '../../session/mesh-interface.ts'
@@ -175,7 +176,7 @@ export class PlacementController {
   /** Called when the mesh-wide settings first become known, and when they change. */
   onSettings(): void {
     const { members, placementSwitch } = this.#deps
-    if (members.setting(BOOTSTRAP_MODE) === 'spread') placementSwitch.learn(FIRST_SPREAD_EPOCH)
+    if (members.setting(BOOTSTRAP_MODE) === 'spread') placementSwitch.learn(FIRST_SHARDED_EPOCH)
     this.#updateGuard()
   }
 
@@ -281,7 +282,10 @@ export class PlacementController {
     if (members.ringSize !== size) membership.generation.agreement.set(RING_SIZE, String(size))
   }
 
-  /** Polls the owners, at a limited rate. Calls `run` if they all use this placement and have recovered their slots. */
+  /**
+   * Polls the owners, at a limited rate. Calls `run` if they all report this placement's hash and have recovered their
+   * slots.
+   */
   #ifOwnersRecovered(nowMs: number, run: () => void): void {
     const { management, node, roles } = this.#deps
     if (nowMs - this.#queriedMs < POLL_INTERVAL_MS) return

@@ -1,7 +1,7 @@
 /**
  * Determines whether this node is ready to serve clients, for the log, metrics, /readyz and `hypercache mesh`, and
  * collects its input to the mesh health check (management/health.ts). A node is ready if it is a member, has its share
- * of the keys, and could handle a write to any key.
+ * of the keys, and could handle a write to any key. `deps.edge` is set only on a proxy node that stores no data.
  *
  * A starting node parks requests with keys only until it knows the slot owners. After that, other nodes can serve them
  * while it catches up.
@@ -83,9 +83,13 @@ export class MeshReadiness {
     const { agreement } = membership.generation
     const named = (id: string): NamedNode => ({ id, name: eventLog.names.of(id) })
     const { coldStart } = this.#deps
-    const holders = coldStart.awaited
-    if (holders.length > 0)
-      return holders.map(({ id, name }) => ({ id, name, ...(coldStart.hasReplied(id) && { isEmpty: true }) }))
+    const formerOwners = coldStart.awaited
+    if (formerOwners.length > 0)
+      return formerOwners.map(({ id, name }) => ({
+        id,
+        name,
+        ...(coldStart.hasReplied(id) && { isEmpty: true }),
+      }))
     if (edge === undefined && !agreement.isMember) {
       const { members: absent } = membership.awaited
       return absent.map(({ address, id }) => ({ id, name: eventLog.names.of(id, address) }))
@@ -96,14 +100,15 @@ export class MeshReadiness {
     return [...new Set([...owners, ...recovering])].filter((id) => !peerStatuses.mayHold(id)).map(named)
   }
 
-  get situation(): LocalMeshView {
+  get localView(): LocalMeshView {
     const { edge, eventLog, members, membership, otherMeshes, peerStatuses, roles } = this.#deps
     const { agreement } = membership.generation
     const margins = roles.lists.all.map((owners) => this.#quorumMargin(owners))
     let unservedSlots = 0
     roles.lists.forEachRange((start, end, list) => {
-      const isLapsed = roles.roles[start] === SERVING && roles.isQuorumLost(start)
-      if (margins[list]! < 0 || roles.roles[start] === NO_PRIMARY || isLapsed) unservedSlots += end - start
+      const hasLostQuorum = roles.roles[start] === SERVING && roles.isQuorumLost(start)
+      if (margins[list]! < 0 || roles.roles[start] === NO_PRIMARY || hasLostQuorum)
+        unservedSlots += end - start
     })
     const spareOwners = margins.reduce((min, margin) => Math.min(min, margin))
     const lost = agreement.formerMembers.filter(({ hasLeft }) => !hasLeft)
@@ -113,7 +118,7 @@ export class MeshReadiness {
       unservedSlots: otherMeshes.refusal === undefined ? unservedSlots : SLOT_COUNT,
       stalled: this.#stalledIds,
       awaited: this.awaited,
-      seeking: members.isUp ? undefined : edge ? { count: 0, seeds: edge.silentSeeds } : membership.awaited,
+      discovery: members.isUp ? undefined : edge ? { count: 0, seeds: edge.silentSeeds } : membership.awaited,
       peerIds: members.isUp ? [] : members.reachableIds,
       replicationFactor: members.replicationFactor,
       copies: spareOwners + (roles.table.copies >> 1) + 1,
@@ -156,9 +161,9 @@ export class MeshReadiness {
   onTick(nowMs: number): void {
     const { members, recovery, roles } = this.#deps
     const { recovered } = recovery.counters
-    const isLapsed =
+    const hasLostQuorum =
       roles.hasQuorumLoss && roles.roles.some((role, slot) => role === SERVING && roles.isQuorumLost(slot))
-    const isServing = roles.recoveringSlot === -1 && !isLapsed
+    const isServing = roles.recoveringSlot === -1 && !hasLostQuorum
     if (isServing || recovered !== this.#progress.recovered) {
       this.#progress.recovered = recovered
       this.#progress.atMs = nowMs
@@ -178,9 +183,11 @@ export class MeshReadiness {
     const { eventLog, members } = this.#deps
     this.#lastServingMs = nowMs
     if (members.decommission.state !== 'staying') return
-    const { awaited, seeking } = this.situation
+    const { awaited, discovery } = this.localView
     const reason =
-      awaited.length > 0 ? waitingFor(awaited, NOT_SERVING) : seeking && discoveryText(seeking, NOT_SERVING)
+      awaited.length > 0
+        ? waitingFor(awaited, NOT_SERVING)
+        : discovery && discoveryText(discovery, NOT_SERVING)
     if (reason === undefined || reason.text === this.#lastWarning) return
     this.#lastWarning = reason.text
     eventLog.report('warning', 'waiting', `${reason.text} ${reason.advice}`.trimEnd())

@@ -1,8 +1,9 @@
 /**
- * The data node's side of its links to edge nodes (edge-node.ts). Edge nodes do not gossip, so it sends them the member
- * list, busy notices and published messages.
+ * The data node's side of its links to edge nodes (proxies that store no data, see edge-node.ts). Edge nodes do not
+ * gossip, so it sends them the member list, notices that a peer is busy with a long command, and pub/sub messages.
  *
- * An edge node may be frozen at any time, so nothing here waits for one, and its state is dropped with its link.
+ * An edge node's process may be frozen at any time, so nothing here waits for one, and its state is dropped with its
+ * link.
  */
 import { edgesChanged } from '../../log/edge-messages.ts'
 import { encodeMembers } from '../../membership/member-list.ts'
@@ -65,17 +66,17 @@ export class EdgeLinks {
   }
 
   /**
-   * Also called when the database order changes, which edge nodes must know before the next reply that contains an
-   * entry.
+   * Sends the member list if it has changed. Also called when the SWAPDB mapping (`databaseOrder`) changes, which edge
+   * nodes must know before the next reply that contains an entry.
    */
   onMembers(): void {
     if (this.count === 0) return this.#staleLinks.clear()
-    const { databaseOrder: order, members, placementSwitch } = this.#deps
+    const { databaseOrder, members, placementSwitch } = this.#deps
     const epoch = placementSwitch.epoch.number
     const fields: VerbFields<'members'> = [
       members.replicationFactor,
-      order.version,
-      order.bytes(),
+      databaseOrder.version,
+      databaseOrder.bytes(),
       epoch,
       members.targetPlacement,
       members.ringSize,
@@ -107,8 +108,8 @@ export class EdgeLinks {
     this.#loggedMs = nowMs
   }
 
-  relayBusyNotice({ generation: birth, id, sentMs }: BusyNotice): void {
-    for (const link of this.#links.values()) link.send(verbs.busyNotice, [id, birth, sentMs])
+  relayBusyNotice({ generation, id, sentMs }: BusyNotice): void {
+    for (const link of this.#links.values()) link.send(verbs.busyNotice, [id, generation, sentMs])
   }
 
   /** Sends a frame of messages to all edge nodes but its publisher. `onSent` is called for each of them. */

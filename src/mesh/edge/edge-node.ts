@@ -21,7 +21,7 @@ import { EMPTY_BODY } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
 
 export interface EdgeCallbacks extends OperatorLog {
-  /** Receives the latest database order that any data node has sent. */
+  /** Receives the latest SWAPDB mapping of database numbers that any data node has sent. */
   onDatabaseOrder(order: Uint8Array): void
   onMemberListed(id: string): void
   /** The mesh has removed an unreachable member. */
@@ -133,7 +133,7 @@ export class EdgeNode implements MemberLiveness {
     clock.after(pool.limits.backoff.firstMs, () => pool.to(id))
   }
 
-  /** Called before each turn: requests may arrive before the first tick after a freeze. */
+  /** Called before each batch of client requests, which may arrive before the first tick after a freeze. */
   onTurn(): void {
     if (this.#detectResume()) this.refresh()
   }

@@ -16,7 +16,7 @@ const DEPARTURE = object({ from: text(), timeoutSeconds: HANDOVER_TIMEOUT })
 const SLOT_SCOPE = object({}, { slot: between(0, SLOT_COUNT - 1, 'Default: all slots.') })
 const HANDOVER = object({ timeoutSeconds: number() })
 
-/** Only `admin` requests change state. Of the read-only kinds, only `data` accesses keys. */
+/** Request kinds: `admin` changes state, `data` reads keys, and `figures` reads only stats. */
 export const AGENT_REQUESTS = {
   report: {
     kind: 'figures',

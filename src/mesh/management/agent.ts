@@ -1,6 +1,7 @@
 /**
  * Handles management requests about this node, from its own HTTP port or from a peer. The cost of each request is
- * independent of the number of keys.
+ * independent of the number of keys. In the JSON replies, `figures` are stats, `troubles` are problems, `marks` are
+ * configuration hashes, `fingerprint` is a hash of the slot placement, and `together` means single-primary mode.
  */
 
 import { Buffer } from 'node:buffer'
@@ -116,12 +117,12 @@ export class Agent implements AgentMethods {
     space.ignoresExpiry = true
     found.load(space.databaseMap[database]!, Buffer.from(key, 'latin1'), 0, key.length)
     space.ignoresExpiry = false
-    const { presence: here, ref, term, version } = found
+    const { presence, ref, term, version } = found
     const expiresAtMs = ref === 0 ? 0 : space.entries.expiryOf(ref)
     const stamp = { version, term, writtenAtMs: version && wallMsOf(version), expiresAtMs }
     if (ref !== 0 && (expiresAtMs === 0 || expiresAtMs > ports.wallMs()))
       return { state: 'present', type: TYPE_NAMES[space.entries.typeOf(ref)]!, ...stamp }
-    return { state: here === 'nothing' ? 'absent' : 'deleted', type: 'none', ...stamp }
+    return { state: presence === 'nothing' ? 'absent' : 'deleted', type: 'none', ...stamp }
   }
 
   drain({ from, timeoutSeconds }: InputOf<'drain'>): OutputOf<'drain'> {
@@ -198,7 +199,7 @@ export class Agent implements AgentMethods {
       unsaved: this.#node.config.unsaved,
       overridden: this.#node.config.overridden,
       returnedAfterForget: mesh?.returnedAfterForget() ?? [],
-      weaknesses: weaknessesOf(this.#node.config, this.#node.users.facts),
+      weaknesses: weaknessesOf(this.#node.config, this.#node.users.summary),
       certificate: this.#certificate(),
       keyIds: mesh?.pool.context.identity.keys.ids ?? [],
       otherSecrets: (refusals?.secret ?? 0) + (refusals?.certificate ?? 0) + plain + sealed + stranger,
@@ -278,7 +279,7 @@ export class Agent implements AgentMethods {
     const { failed, keysPulled, keysPushed, ordersDropped } = schedule.counters
     return {
       pending: schedule.queuedCount + Number(schedule.isRunning),
-      slotsLeft: schedule.rows().reduce((sum, { slotsLeft }) => sum + slotsLeft, 0),
+      slotsLeft: schedule.statuses().reduce((sum, { slotsLeft }) => sum + slotsLeft, 0),
       failed: failed + ordersDropped,
       keysRepaired: keysPulled + keysPushed,
     }

@@ -1,6 +1,7 @@
 /**
  * The checks of `hypercache doctor`. Each reports either problems with advice, or a summary of what it verified.
- * Cumulative counters produce only warnings, because their cause may have been resolved.
+ * Cumulative counters produce only warnings, because their cause may have been resolved. The placement values
+ * `together` and `spread` mean single-primary and sharded mode.
  */
 
 import { CLOCK_ADVICE, SKEW_MS_MAX } from '../../log/clock-messages.ts'
@@ -17,7 +18,7 @@ type Problem = readonly [level: 'warning' | 'problem', text: string, advice: str
 
 interface Check {
   readonly check: Finding['check']
-  /** Problems beyond those already in the mesh health. */
+  /** Finds problems beyond those that the mesh health check lists in `overview.troubles`. */
   readonly problems: (diagnostics: Diagnostics, overview: Overview) => Iterable<Problem>
   /** The message if there are no problems. Empty if there was nothing to check. */
   readonly okText: (nodes: readonly ExaminedNode[], overview: Overview) => string
@@ -62,7 +63,7 @@ const CHECKS: readonly Check[] = [
     check: 'clocks',
     problems: clocks,
     okText: (nodes) =>
-      nodes.length < 2 ? NO_PEERS_TEXT : `The clocks differ by about ${spreadMsOf(nodes)} ms.`,
+      nodes.length < 2 ? NO_PEERS_TEXT : `The clocks differ by about ${maxSkewMsOf(nodes)} ms.`,
   },
   {
     check: 'versions',
@@ -80,11 +81,11 @@ const CHECKS: readonly Check[] = [
 ]
 
 export function diagnose(diagnostics: Diagnostics, overview: Overview): Finding[] {
-  return CHECKS.flatMap(({ check, okText, problems: troubles }): Finding[] => {
+  return CHECKS.flatMap(({ check, okText, problems }): Finding[] => {
     const healthProblems = overview.troubles.filter((item) => item.check === check)
     const all = [
       ...healthProblems.map(({ advice, level, text }) => [level, text, advice] as const),
-      ...troubles(diagnostics, overview),
+      ...problems(diagnostics, overview),
     ]
     if (all.length > 0) return all.map(([level, text, advice]) => ({ check, level, text, advice }))
     const text = okText(diagnostics.examined, overview)
@@ -114,8 +115,8 @@ function* absentNodes({ examined }: Diagnostics, { nodes, state: health }: Overv
 }
 
 function* damagedDisks(_diagnostics: Diagnostics, { nodes }: Overview): Iterable<Problem> {
-  for (const { figures, name } of nodes)
-    if (figures?.disk?.hasDamaged)
+  for (const { figures: stats, name } of nodes)
+    if (stats?.disk?.hasDamaged)
       yield [
         'warning',
         `${name} has found corrupt files and quarantined them.`,
@@ -124,7 +125,7 @@ function* damagedDisks(_diagnostics: Diagnostics, { nodes }: Overview): Iterable
 }
 
 function disks(_nodes: readonly ExaminedNode[], { nodes }: Overview): string {
-  const count = nodes.filter(({ figures }) => figures?.disk).length
+  const count = nodes.filter(({ figures: stats }) => stats?.disk).length
   return count === 0
     ? ''
     : `The disks of ${pluralize(count, 'node')} have free space, and no corruption was found.`
@@ -142,7 +143,8 @@ function* placements(
       `The mesh is sharded, although it has no more nodes than copies. ${text}`,
       'After planned departures it returns to single-primary mode automatically, in spread-after seconds. After a failure, replace the node, or run hypercache placement together.',
     ]
-  // A full restart would lose the record of the requests that keep the mesh in single-primary mode.
+  // Standbys (data nodes without slots) stay unused because recorded requests need a single primary. A full restart
+  // would lose that record.
   if (placement.mode === 'auto' && placement.standbys.length > 0 && placement.requests.length > 0)
     yield ['warning', text, advice]
   for (const { facts, name } of dataNodesOf(examined)) {
@@ -194,7 +196,7 @@ function* udp({ examined }: Diagnostics): Iterable<Problem> {
     ]
 }
 
-/** Excludes edge nodes, which use neither UDP nor the bootstrap directives. */
+/** Excludes edge nodes (proxies that store no data), which use neither UDP nor the bootstrap directives. */
 function dataNodesOf(nodes: readonly ExaminedNode[]): ExaminedNode[] {
   return nodes.filter(({ virtualNodes }) => virtualNodes > 0)
 }
@@ -203,8 +205,8 @@ function dataNodesOf(nodes: readonly ExaminedNode[]): ExaminedNode[] {
  * Compares clocks with the median, so a wrong one is identified even if it belongs to the queried node. Unlike the mesh
  * health check, this covers edge nodes. Nodes already reported there are skipped.
  */
-function* clocks({ examined }: Diagnostics, { troubles }: Overview): Iterable<Problem> {
-  const reported = troubles.find(({ check }) => check === 'clocks')?.text ?? ''
+function* clocks({ examined }: Diagnostics, { troubles: problems }: Overview): Iterable<Problem> {
+  const reported = problems.find(({ check }) => check === 'clocks')?.text ?? ''
   const median = [...examined].sort((a, b) => a.clock.offsetMs - b.clock.offsetMs)[examined.length >> 1]!
   for (const { clock, name } of examined) {
     if (reported.includes(`The clock of ${name} is `)) continue
@@ -341,7 +343,7 @@ function levelFor({ virtualNodes }: Member): Problem[0] {
   return virtualNodes > 0 ? 'problem' : 'warning'
 }
 
-function spreadMsOf(nodes: readonly ExaminedNode[]): number {
+function maxSkewMsOf(nodes: readonly ExaminedNode[]): number {
   const offsets = nodes.map(({ clock }) => clock.offsetMs)
   return Math.round(Math.max(...offsets) - Math.min(...offsets))
 }

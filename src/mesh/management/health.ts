@@ -6,6 +6,7 @@
  *   ok         (green)    all keys are served, and any one node may fail
  *
  * `down` can be determined from local state alone. The nodes' reports add the causes and most `degraded` conditions.
+ * They carry stats (`figures`) and hashes of the slot placement (`fingerprint`) and of the configuration (`marks`).
  */
 import { differingDirectives } from '../../config/index.ts'
 import { CLOCK_ADVICE, SKEW_MS_MAX, skewText } from '../../log/clock-messages.ts'
@@ -19,7 +20,7 @@ export interface NodeHealthInput extends Pick<NodeOverview, 'name' | 'state' | '
 }
 
 interface Mesh extends LocalMeshView {
-  /** Data nodes only. Edge nodes may be frozen or unreachable at any time. */
+  /** Data nodes only. Edge nodes (proxies that store no data) may be frozen or unreachable at any time. */
   readonly nodes: readonly NodeHealthInput[]
 }
 
@@ -38,7 +39,7 @@ const RULES: readonly Rule[] = [
   },
   { state: 'down', check: 'keys', level: 'problem', find: unserved },
   { state: 'degraded', check: 'keys', level: 'warning', find: underReplicated },
-  { state: 'degraded', check: 'keys', level: 'warning', find: moving },
+  { state: 'degraded', check: 'keys', level: 'warning', find: rebalancing },
   { state: 'degraded', check: 'keys', level: 'problem', find: differingCopies },
   { state: 'degraded', check: 'memory', level: 'problem', find: tooSmall },
   { state: 'degraded', check: 'memory', level: 'problem', find: full },
@@ -57,15 +58,15 @@ export const MOVING = 'Slots are being rebalanced.'
 const LIMITS_RATIO_MAX = 1.25
 
 export function meshHealthOf(
-  situation: LocalMeshView,
+  localView: LocalMeshView,
   present: readonly NodeHealthInput[],
 ): Pick<Overview, 'state' | 'summary' | 'troubles' | 'awaited' | 'otherMesh'> {
   const nodes = present.filter(({ virtualNodes }) => virtualNodes > 0)
   const reported = nodes.flatMap(({ condition }) => condition?.awaited ?? [])
-  const awaited = [...new Map([...reported, ...situation.awaited].map((node) => [node.id, node])).values()]
+  const awaited = [...new Map([...reported, ...localView.awaited].map((node) => [node.id, node])).values()]
   const otherMesh =
-    situation.otherMesh ?? nodes.find(({ condition }) => condition?.otherMesh)?.condition?.otherMesh ?? null
-  const mesh = { ...situation, awaited, otherMesh, nodes }
+    localView.otherMesh ?? nodes.find(({ condition }) => condition?.otherMesh)?.condition?.otherMesh ?? null
+  const mesh = { ...localView, awaited, otherMesh, nodes }
   const found = RULES.flatMap(({ find, ...rule }) => {
     const text = find(mesh)
     return text ? [{ ...rule, ...text }] : []
@@ -79,14 +80,14 @@ export function meshHealthOf(
     return { state: 'down', summary, troubles: problems, awaited, otherMesh }
   }
   const isSlow = present.some(({ state }) => state === 'slow')
-  const opening =
+  const prefix =
     states === ''
       ? `${pluralize(present.length, 'node')}, all keys are served.`
       : `${isSlow ? 'Requests may be delayed:' : 'All keys are served, but'} ${states}.`
   const isOk = problems.length === 0 && nodes.every(({ state }) => state === 'serving')
   return {
     state: isOk ? 'ok' : 'degraded',
-    summary: [opening, ...texts].join(' '),
+    summary: [prefix, ...texts].join(' '),
     troubles: problems,
     awaited: [],
     otherMesh,
@@ -112,47 +113,47 @@ export function twoMeshes(ownId: string, { addresses, meshId }: OtherMesh): Text
   }
 }
 
-function unserved({ awaited, nodes, seeking, stalled, unservedSlots }: Mesh): Text | undefined {
+function unserved({ awaited, nodes, discovery, stalled, unservedSlots }: Mesh): Text | undefined {
   const isStalled = stalled.length > 0 || nodes.some(({ condition }) => condition?.isStalled)
   if (unservedSlots === 0 && !isStalled) return undefined
-  const opening = `${unservedSlots === SLOT_COUNT ? 'No keys are' : 'Not all keys are'} served`
+  const prefix = `${unservedSlots === SLOT_COUNT ? 'No keys are' : 'Not all keys are'} served`
   const loading = nodes.filter(({ figures }) => (figures?.disk?.loadedPercent ?? 100) < 100)
   if (loading.length > 0)
-    return { text: `${opening}: ${namesOf(loading)} is loading its disk.`, advice: 'Wait.' }
-  if (awaited.length > 0) return waitingFor(awaited, opening)
-  if (seeking !== undefined) return discoveryText(seeking, opening)
+    return { text: `${prefix}: ${namesOf(loading)} is loading its disk.`, advice: 'Wait.' }
+  if (awaited.length > 0) return waitingFor(awaited, prefix)
+  if (discovery !== undefined) return discoveryText(discovery, prefix)
   return {
-    text: `${opening}.`,
+    text: `${prefix}.`,
     advice: 'If this persists, run hypercache doctor: the nodes may be unable to reach each other.',
   }
 }
 
-export function waitingFor(nodes: LocalMeshView['awaited'], opening: string): Text {
+export function waitingFor(nodes: LocalMeshView['awaited'], prefix: string): Text {
   const awaited = nodes.toSorted((a, b) => (a.name < b.name ? -1 : 1))
   const commands = awaited.slice(0, 3).map(({ name }) => `hypercache forget ${name}`)
   if (awaited.every(({ isEmpty }) => isEmpty))
     return {
-      text: `${opening}: ${namesOf(awaited)} came back with an empty or corrupt disk, and may have been the only holders of some writes.`,
+      text: `${prefix}: ${namesOf(awaited)} came back with an empty or corrupt disk, and may have been the only holders of some writes.`,
       advice: `Start them with their original disks. To continue without them, run: ${commands.join('; ')}`,
     }
   return {
-    text: `${opening}: the mesh is waiting for ${namesOf(awaited)}.`,
+    text: `${prefix}: the mesh is waiting for ${namesOf(awaited)}.`,
     advice: `Start the missing nodes, or fix the network. If a node is powered off and will not return, run: ${commands.join('; ')}`,
   }
 }
 
 export function discoveryText(
-  { count, needsAllSeeds, seeds }: NonNullable<LocalMeshView['seeking']>,
-  opening: string,
+  { count, needsAllSeeds, seeds }: NonNullable<LocalMeshView['discovery']>,
+  prefix: string,
 ): Text {
   if (count > 0)
     return {
-      text: `${opening}: this node has found no mesh, and is waiting for ${count} more ${count === 1 ? 'node' : 'nodes'} to bootstrap one.`,
+      text: `${prefix}: this node has found no mesh, and is waiting for ${count} more ${count === 1 ? 'node' : 'nodes'} to bootstrap one.`,
       advice: 'Start the other nodes. For a mesh of fewer nodes, set bootstrap-expect.',
     }
   if (seeds.length === 0)
     return {
-      text: `${opening}: this node is waiting to be admitted to the mesh.`,
+      text: `${prefix}: this node is waiting to be admitted to the mesh.`,
       advice:
         'Run hypercache status on a seed: the mesh may be waiting for lost nodes. A new mesh is bootstrapped only by nodes that are among their own seeds.',
     }
@@ -160,7 +161,7 @@ export function discoveryText(
     ? 'With appendonly yes, a new mesh needs all seeds, because a missing one may hold the data. To start an empty mesh without them, remove them from seeds, or set bootstrap-expect.'
     : 'A new mesh needs a majority of the seeds.'
   return {
-    text: `${opening}: this node has found no mesh, and is waiting for the seeds ${formatList(seeds)}.`,
+    text: `${prefix}: this node has found no mesh, and is waiting for the seeds ${formatList(seeds)}.`,
     advice: `Start the nodes at these addresses, or open their bus ports. ${rule}`,
   }
 }
@@ -175,8 +176,8 @@ function underReplicated({ copies, isOn, replicationFactor, spareOwners }: Mesh)
   }
 }
 
-/** A new owner does not count until it has its copy. */
-function moving({ nodes }: Mesh): Text | undefined {
+/** Detects rebalancing, during which a new owner adds no redundancy until it has copied its slots. */
+function rebalancing({ nodes }: Mesh): Text | undefined {
   if (nodes.some(({ state }) => state !== 'serving')) return undefined
   const placements = new Set(nodes.map(({ condition }) => condition?.fingerprint))
   const isMoving = placements.size > 1 || nodes.some(({ condition }) => condition?.isRecovering)
@@ -234,10 +235,11 @@ function unequalLimits({ nodes }: Mesh): Text | undefined {
   const capacityOf = ({ figures, virtualNodes }: NodeHealthInput): number =>
     figures!.maxBytes / virtualNodes || Number.MAX_SAFE_INTEGER
   const sorted = nodes.filter(({ figures }) => figures !== null).sort((a, b) => capacityOf(a) - capacityOf(b))
-  const [least, most] = [sorted[0], sorted.at(-1)]
-  if (least === undefined || capacityOf(most!) <= capacityOf(least) * LIMITS_RATIO_MAX) return undefined
+  const [smallest, largest] = [sorted[0], sorted.at(-1)]
+  if (smallest === undefined || capacityOf(largest!) <= capacityOf(smallest) * LIMITS_RATIO_MAX)
+    return undefined
   return {
-    text: `${least.name} has a lower maxmemory for its share than ${most!.name}, and limits the whole mesh.`,
+    text: `${smallest.name} has a lower maxmemory for its share than ${largest!.name}, and limits the whole mesh.`,
     advice: 'Give all nodes the same maxmemory, or set virtual-nodes in proportion to it.',
   }
 }

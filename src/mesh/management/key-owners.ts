@@ -68,12 +68,12 @@ function diagnose(owners: Owners, expected: KeyCopy | undefined): Pick<KeyOwners
   if (newest === undefined) return { isAgreed: false, summary: 'No owner has responded.' }
   const exists = newest.state === 'present'
   const behind = namesBehind(owners, expected)
-  const silent = owners.filter(({ copy }) => copy === null).map(({ name }) => name)
-  const isAgreed = behind.length + silent.length === 0
+  const unresponsive = owners.filter(({ copy }) => copy === null).map(({ name }) => name)
+  const isAgreed = behind.length + unresponsive.length === 0
   const messages = [exists ? 'The key exists.' : 'The key does not exist.']
   if (isAgreed) messages.push('All owners agree.')
   if (behind.length > 0) messages.push(`The last write has not reached ${formatList(behind)}.`)
-  if (silent.length > 0) messages.push(`No response from ${formatList(silent)}.`)
+  if (unresponsive.length > 0) messages.push(`No response from ${formatList(unresponsive)}.`)
   return { isAgreed, summary: messages.join(' ') }
 }
 

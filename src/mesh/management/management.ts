@@ -1,6 +1,7 @@
 /**
  * Sends management requests to any node's agent, locally or over the bus, so an operator needs to reach only one node.
- * A slow node delays only one query: further read-only requests skip it until that one completes.
+ * A slow node delays only one query: further read-only requests skip it until that one completes. While a long script
+ * runs (`pause.isOn`), a node serves only stats requests (kind `figures`).
  */
 import { Buffer } from 'node:buffer'
 import type { Clock } from '../../scheduling/clock.ts'

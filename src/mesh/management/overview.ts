@@ -1,6 +1,7 @@
 /**
- * Builds the overview: combines this node's view of the members with their own reports into one state per node and one
- * for the mesh.
+ * Builds the overview: combines this node's view of the members with their own reports and stats (`figures`) into one
+ * state per node and one for the mesh. The summary mentions the placement if some data nodes own no slots (`standbys`),
+ * or if the mesh is returning to single-primary mode (`gathering`).
  */
 import { splitAddress } from '../../../gossip/index.ts'
 import { BUS_OFFSET } from '../../config/ports.ts'
@@ -65,15 +66,15 @@ export function overviewOf({ config, mesh, ports }: NodeState, reports: Replies<
     const report = reports.get(member.id)
     return { ...member, state: stateOf(member, report), figures: outputOf(report)?.figures ?? null }
   })
-  const situation = mesh.localView()
+  const localView = mesh.localView()
   const nodesWithCondition = nodes.map((node) => ({
     ...node,
     condition: outputOf(reports.get(node.id))?.condition,
   }))
   // A node that has just started knows nothing about its mesh, so include the nodes that its peers are waiting for.
-  const awaitedByPeers = situation.peerIds.flatMap((id) => outputOf(reports.get(id))?.condition.awaited ?? [])
+  const awaitedByPeers = localView.peerIds.flatMap((id) => outputOf(reports.get(id))?.condition.awaited ?? [])
   const meshHealth = meshHealthOf(
-    { ...situation, awaited: [...situation.awaited, ...awaitedByPeers] },
+    { ...localView, awaited: [...localView.awaited, ...awaitedByPeers] },
     nodesWithCondition,
   )
   const placement = mesh.placement()
@@ -81,15 +82,15 @@ export function overviewOf({ config, mesh, ports }: NodeState, reports: Replies<
     meshHealth.state !== 'down' && (placement.standbys.length > 0 || placement.phase === 'gathering')
   return {
     name: config.text('mesh-name'),
-    meshId: situation.meshId,
+    meshId: localView.meshId,
     atMs: ports.wallMs(),
     ...meshHealth,
     summary: showsPlacement ? `${meshHealth.summary} ${placementText(placement).text}` : meshHealth.summary,
     placement,
-    replicationFactor: situation.replicationFactor,
+    replicationFactor: localView.replicationFactor,
     keys: nodes.reduce((sum, { figures }) => sum + (figures?.keysServed ?? 0), 0),
     opsPerSecond: nodes.reduce((sum, { figures }) => sum + (figures?.opsPerSecond ?? 0), 0),
-    nodes: [...nodes, ...situation.lost.map(lostNode)],
+    nodes: [...nodes, ...localView.lost.map(lostNode)],
     events: mesh
       .events(Number.POSITIVE_INFINITY)
       .flatMap(({ atMs, isVerbose, text }) => (isVerbose ? [] : { atMs, text }))

@@ -1,5 +1,6 @@
 /**
- * Operator-facing scrub reports: the progress and result of a node's deep repair, and mismatch messages.
+ * Operator-facing reports of the scrub, which compares the values of each key across its owners: mismatch messages, and
+ * the progress and result of an on-demand run (`repair --deep`).
  */
 import { quoteToken } from '../../config/tokens.ts'
 import { formatList } from '../../log/operator-log.ts'

@@ -2,7 +2,8 @@
  * Lists everything in a mesh node that can grow at run time, with its current size, its limit, how often the limit was
  * hit, and what happens then. This is the source of MESH LIMITS, the INFO limits and docs/reference/limits.md.
  *
- * Every entry has a limit. Growable state that is missing here is a bug.
+ * Every entry has a limit. Growable state that is missing here is a bug. Below, effects are replicated change records,
+ * tails are the uncommitted writes of multi-key commands, and edge nodes are proxies that store no data.
  */
 import type { Catalog } from '../../scripting/catalog.ts'
 import { REFUSED_COUNT_MAX } from '../../scripting/refused-scripts.ts'
@@ -11,7 +12,7 @@ import type { ResourceLimit } from '../../session/mesh-interface.ts'
 import { OPEN_SPANS_MAX } from '../../tracing/spans.ts'
 import type { MeshNode } from '../node.ts'
 
-/** Current size, limit, and number of refusals. */
+/** Current size, limit, and number of refusals, under the names that INFO reports. */
 type Reading = readonly [now: number, most: number, shed: number]
 
 interface LimitDefinition {
@@ -210,7 +211,7 @@ const LIMITS: readonly LimitDefinition[] = [
   {
     name: 'links',
     beyond: 'new connections are refused',
-    read: ({ pool }) => [pool.linksCount, pool.limits.linksCountMax, pool.counters.turnedDown],
+    read: ({ pool }) => [pool.linksCount, pool.limits.linksCountMax, pool.counters.rejected],
   },
   {
     name: 'strangers',

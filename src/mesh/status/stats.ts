@@ -1,6 +1,11 @@
 /**
  * Defines the stats of a mesh node. Each entry has its name in INFO and MESH INFO, its value, and the metric that
  * exports it. String values and counters of rare internal steps have no metric.
+ *
+ * In the published names, `acting` and `unsettled` slots are those that this primary serves or is recovering, `effects`
+ * are replicated change records, `tails` are uncommitted multi-key writes, `doubts` are writes not committed in time,
+ * `mesh_late_*` counts checks for possibly deleted keys, `edge` nodes store no data, and `fingerprint` hashes the
+ * placement.
  */
 import { metrics } from '../../metrics/mesh-metrics.ts'
 import { SERVING } from '../../replication/ownership/slot-roles.ts'
@@ -101,11 +106,12 @@ function failureStats({ eventLog, members, membership, pool, replication }: Mesh
 }
 
 function rebalanceStats({ replication }: MeshNode): Stat[] {
-  const { ownerReplies: answers, contents, importing, migrating, recovery, transfers } = replication
+  const { ownerReplies, contents, importing, migrating, recovery, transfers } = replication
   const { bytesPulled, keysPulled, keysPushed } = replication.exchange.counters
   const { completed, completedMs, lastMs, copiesGained, copiesLost, plans } = replication.rebalance.counters
   const [throttledMs, yieldedMs] = [Math.round(importing.throttle.waitedMs), Math.round(importing.yieldedMs)]
-  const oversized = contents.counters.oversized + answers.counters.oversized + transfers.counters.oversized
+  const oversized =
+    contents.counters.oversized + ownerReplies.counters.oversized + transfers.counters.oversized
   return [
     ['mesh_rebalance_plans', plans],
     ['mesh_rebalance_completed', completed, metrics.rebalances_total],
@@ -223,15 +229,15 @@ function statsByReason(name: string, counts: Readonly<Record<string, number>>, m
   return Object.entries(counts).map(([reason, count]) => [`${name}_${reason}`, count, metric, reason])
 }
 
-/** The number of slots that this node has promised to each primary, as `name=slots`. */
+/** For each primary, the number of slots for which this node has accepted its election, as `name=slots`. */
 function promisesOf({ eventLog, replication }: MeshNode): string {
   const counts = new Map<string, number>()
   const { claims } = replication
   // Clients call INFO on connect, and a loop over all slots takes milliseconds until V8 optimizes it.
   const step = claims.haveOneHolder ? SLOT_COUNT : 1
   for (let slot = 0; slot < SLOT_COUNT; slot += step) {
-    const holder = claims.holderOf(slot)
-    if (holder !== '') counts.set(holder, (counts.get(holder) ?? 0) + step)
+    const primaryId = claims.holderOf(slot)
+    if (primaryId !== '') counts.set(primaryId, (counts.get(primaryId) ?? 0) + step)
   }
   return [...counts].map(([id, slots]) => `${eventLog.names.of(id)}=${slots}`).join(',')
 }

@@ -1,6 +1,7 @@
 /**
  * Exposes the state of the mesh to commands, computed on demand from the mesh node's components. Only operator commands
- * (such as meet, forget, leave and repair) modify anything.
+ * (such as meet, forget, leave and repair) modify anything. Edge nodes (proxies that store no data) are not members, so
+ * they refuse forget and leave.
  */
 import { joinAddress, splitAddress } from '../../../gossip/index.ts'
 import { BUS_OFFSET, HTTP_OFFSET } from '../../config/ports.ts'
@@ -59,7 +60,7 @@ export class MeshStatus implements MeshInterface {
   }
 
   localView(): LocalMeshView {
-    return this.#mesh.readiness.situation
+    return this.#mesh.readiness.localView
   }
 
   placement(): PlacementStatus {
@@ -156,7 +157,7 @@ export class MeshStatus implements MeshInterface {
   }
 
   hints(): ReturnType<MeshInterface['hints']> {
-    return this.#mesh.replication.hints.rows()
+    return this.#mesh.replication.hints.statuses()
   }
 
   repair(slot: number): number {

@@ -83,7 +83,10 @@ class TracedFrame implements FrameTracer {
   }
 }
 
-/** Works on a copy of the reply's prefix, because the reply has not been sent yet and must not be modified. */
+/**
+ * Returns the code of an error reply or of a signal (an internal error addressed to the coordinator). Works on a copy
+ * of the reply's prefix, because the reply has not been sent yet and must not be modified.
+ */
 function errorOrSignalOf(reply: Buffer): string | undefined {
   const prefix = Buffer.from(reply.subarray(0, 32))
   takeSignal(prefix)

@@ -1,7 +1,8 @@
 /**
- * Implements the long-running commands `hypercache repair`, `drain`, `dissolve`, `replication-factor` and `placement`.
- * Each sends its request and then polls the mesh overview until the work is done. The work runs on the nodes, so it
- * continues if the command is interrupted.
+ * Implements the long-running commands `hypercache repair`, `drain`, `dissolve` (discard one of two conflicting
+ * meshes), `replication-factor` and `placement` (`together` is single-primary, `spread` is sharded). Each sends its
+ * request and then polls the mesh overview, with its per-node stats (`figures`), until the work is done. The work runs
+ * on the nodes, so it continues if the command is interrupted.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { formatList, pluralize } from '../../log/operator-log.ts'
@@ -103,7 +104,7 @@ export async function drain({ api, flags, operand, terminal }: Invocation): Prom
   const { id, message, name, timeoutSeconds } = await api.request(path, DEPARTURE, input)
   terminal.err.write(`${printable(message)}\n`)
   // The node exits on timeout and cannot report it, so the outcome is inferred from its last report before then.
-  const lateMs = performance.now() + timeoutSeconds * 1000 - 3 * POLL_INTERVAL_MS
+  const deadlineMs = performance.now() + timeoutSeconds * 1000 - 3 * POLL_INTERVAL_MS
   let outcome = COMPLETE
   const resultOf = (isConfirmed: boolean, text: string): Result => ({
     json: { id, name, isConfirmed, slotsAbandoned: outcome.slots },
@@ -122,7 +123,7 @@ export async function drain({ api, flags, operand, terminal }: Invocation): Prom
         `${name} no longer responds. No other node was reachable to verify that it has all keys.`,
       )
     }
-    outcome = handoverOutcomeOf(outcome, overview, id, performance.now() > lateMs)
+    outcome = handoverOutcomeOf(outcome, overview, id, performance.now() > deadlineMs)
     return drainProgress(overview, id) ?? resultOf(true, `${name} is drained. ${overview.summary}`)
   })
 }
@@ -196,14 +197,14 @@ function handoverOutcomeOf(
   before: HandoverOutcome,
   { nodes }: Overview,
   id: string,
-  isLate: boolean,
+  isPastDeadline: boolean,
 ): HandoverOutcome {
   const { figures: stats, health, state } = nodes.find((node) => node.id === id) ?? {}
   if (stats && state === 'draining')
-    return isLate ? { what: 'timed out', slots: stats.slotsMigrating } : COMPLETE
+    return isPastDeadline ? { what: 'timed out', slots: stats.slotsMigrating } : COMPLETE
   const slots = importingCountOf(nodes)
   const isLost = stats === null && (health === 'suspect' || health === 'failed')
-  return isLost && !isLate && slots > before.slots ? { what: 'failed', slots } : before
+  return isLost && !isPastDeadline && slots > before.slots ? { what: 'failed', slots } : before
 }
 
 /** Finds a node that will still respond after the drained node has stopped. */

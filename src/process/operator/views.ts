@@ -1,5 +1,6 @@
 /**
- * Formats mesh reports as tables and messages for the terminal.
+ * Formats mesh reports as tables and messages for the terminal. The HTTP API calls stats `figures` and problems
+ * `troubles`.
  */
 import { Buffer, isUtf8 } from 'node:buffer'
 import { joinAddress } from '../../../gossip/index.ts'

@@ -3,7 +3,8 @@
  * earlier calls from the journal, and forwards all later calls to the main thread.
  *
  * The replay is deterministic, because a script's only inputs are its arguments, its replies and the state of
- * `math.random`. The exception is a library that keeps state between function calls, which the fingerprint detects.
+ * `math.random`. The exception is a library that keeps state between function calls, which is detected by comparing a
+ * hash of the calls (`fingerprint`) with that of the first run.
  */
 import { parentPort, workerData } from 'node:worker_threads'
 import { type Args, ReplyWriter, replyEnd, SlabPool } from '../../../resp/index.ts'

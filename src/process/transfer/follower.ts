@@ -43,7 +43,7 @@ export class ReplicationRefused extends TransferError {}
 const ACK_INTERVAL_MS = 1000
 /** Redis sends PING every ten seconds, but not while paused, so this timeout only triggers a liveness check. */
 const IDLE_TIMEOUT_MS = 15_000
-const MARK_BYTES = 40
+const EOF_MARK_BYTES = 40
 const BATCH_COMMANDS = 2000
 /** Commands that modify no keys. */
 const DROPPED = new Set(['multi', 'exec', 'ping', 'replconf', 'publish', 'spublish'])
@@ -207,7 +207,7 @@ export class Follower {
       if (error instanceof TruncatedInput) return false
       throw error
     }
-    const markBytes = head.startsWith('$EOF:') ? MARK_BYTES : 0
+    const markBytes = head.startsWith('$EOF:') ? EOF_MARK_BYTES : 0
     this.isLoaded = await input.has(markBytes)
     input.position += markBytes
     return this.isLoaded
@@ -359,8 +359,8 @@ async function readLine(input: Input): Promise<string | undefined> {
 function readCommand(input: Input): Buffer[] | undefined {
   const { bytes, end } = input
   let at = input.position
-  const readCount = (mark: string): number => {
-    if (at < end && bytes[at] !== mark.charCodeAt(0))
+  const readCount = (typePrefix: string): number => {
+    if (at < end && bytes[at] !== typePrefix.charCodeAt(0))
       throw new TransferError('the replication stream is corrupt')
     let count = 0
     while (++at < end && bytes[at] !== 13) count = count * 10 + ((bytes[at]! - 48) & 15)

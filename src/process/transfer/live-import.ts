@@ -8,7 +8,8 @@
  *
  * Writers therefore only wait for the dirty keys to be copied. A source that refuses replicas is read with SCAN
  * instead. Changes cannot be tracked then, because keyspace notifications are lossy, so the cutover pauses its writers
- * until all keys have been compared.
+ * until all keys have been compared. The `scans` option selects this mode, and `skips` allows skipping keys that the
+ * mesh cannot store.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type Reply, ReplyError } from '../../../resp/index.ts'

@@ -49,16 +49,19 @@ export class NodeTransfers implements KeyTransfers {
     )
   }
 
-  /** Sends `$EOF:` and a random mark, then the file, then the mark again, because the length is not known in advance. */
+  /**
+   * Sends `$EOF:` and a random delimiter, then the file, then the delimiter again, because the length is not known in
+   * advance.
+   */
   sendSnapshot(session: Session): void {
     const { connection } = session
     const { clients, log } = this.#node.state
-    const mark = randomBytes(20).toString('hex')
+    const delimiter = randomBytes(20).toString('hex')
     let hasBegun = false
     const isConnected = (): boolean => clients.get(session.id) === session
     const send = (bytes: Buffer): void => void (isConnected() && connection.sendShared(bytes))
     const write = (bytes: Buffer): void => {
-      if (!hasBegun) send(Buffer.from(`$EOF:${mark}\r\n`))
+      if (!hasBegun) send(Buffer.from(`$EOF:${delimiter}\r\n`))
       hasBegun = true
       send(bytes)
     }
@@ -69,8 +72,9 @@ export class NodeTransfers implements KeyTransfers {
         // A client that has stalled would never read the error.
         if (connection.queuedBytes > QUEUED_BYTES_MAX) return connection.destroy('error')
       }
-      // If the export fails midway, the error is sent instead of the closing mark, and `hypercache export` displays it.
-      send(Buffer.from(error === undefined ? mark : `-${SNAPSHOT_FAILED}${error}\r\n`))
+      // If the export fails midway, the error is sent instead of the closing delimiter, and `hypercache export`
+      // displays it.
+      send(Buffer.from(error === undefined ? delimiter : `-${SNAPSHOT_FAILED}${error}\r\n`))
       if (isConnected()) connection.closeAfterFlush()
     }
     session.isBlocked = true

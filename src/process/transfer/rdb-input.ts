@@ -66,7 +66,10 @@ export class Input {
 /** The input ended in the middle of the RDB data. */
 export class TruncatedInput extends TransferError {}
 
-/** Yields the keys in pages, each from a single database. Other records are passed to `onOther`. */
+/**
+ * Yields the keys in pages, each from a single database. Other records are passed to `onOther`. A 'short' parse error
+ * only means that more input is needed.
+ */
 export async function* keysOf(
   input: Input,
   onOther: (record: RdbRecord) => Promise<unknown> | undefined = () => undefined,

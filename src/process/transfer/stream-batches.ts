@@ -19,7 +19,7 @@ interface Entry {
 /** What follows the entries in the encoding of a stream. */
 interface Metadata {
   readonly groups: Request[]
-  /** Pending entries, highest id first. */
+  /** The XCLAIM requests that restore the pending entries, highest id first. */
   readonly claims: { readonly id: StreamId; readonly request: Request }[]
   readonly counters: Request[]
 }

@@ -36,10 +36,10 @@ import { CHUNK_BYTES } from './rdb-input.ts'
 import { isTransientError, type Request, type Server, TransferError } from './server.ts'
 import { streamBatchesOf } from './stream-batches.ts'
 
-/** Limit on the number of dirty keys, and of skipped keys, that an import tracks. */
+/** Limit on the number of dirty keys (those that must be copied again), and of skipped keys, that an import tracks. */
 export const NAMES_MAX = 1_000_000
 export const IN_HIGH_DATABASE = `in a database above ${DATABASE_COUNT - 1}`
-/** Duration of the import's lease. If the importer crashes, expiry resumes after this time. */
+/** How long each renewal suspends expiry in the mesh. If the importer crashes, expiry resumes after this time. */
 const SUSPENSION_MS = 15_000
 const RENEWAL_MS = 3000
 /**
@@ -132,7 +132,10 @@ export class Target {
     this.keyCount += keyCount
   }
 
-  /** Handles RDB records other than keys, including the scripts that Redis 6 sends. */
+  /**
+   * Handles RDB records other than keys, including the scripts that Redis 6 sends. A 'foreign' record is a value of an
+   * unsupported module type.
+   */
   readonly writeOther = (record: RdbRecord): Promise<unknown> | undefined => {
     if (record.kind === 'foreign') this.skipped.add(record.name, record.what)
     if (record.kind === 'library') return this.mesh.call('FUNCTION', 'LOAD', 'REPLACE', record.source)
@@ -290,8 +293,8 @@ function isEqual(key: DumpedKey, other: DumpedKey, nowMs: number, toleranceMs: n
 
 /**
  * Keeps expiry and eviction suspended in the mesh until `signal` aborts. A key that expired here would be missing if
- * the source later extended its TTL, so the import fails if the lease lapses. `onBegun` is called once the suspension
- * is in effect.
+ * the source later extended its TTL, so the import fails if the suspension lapses. `onBegun` is called once the
+ * suspension is in effect.
  */
 export async function suspendExpiry(mesh: Server, signal: AbortSignal, onBegun: () => void): Promise<void> {
   let endMs = Number.POSITIVE_INFINITY

@@ -4,9 +4,9 @@
  * in its bucket.
  *
  * Both owners compute their digests as of the same time, given in the request. Both exclude data that is in flux, even
- * if one of them has already seen the change: versions recent enough that their effects may be in flight, entries about
- * to expire, and tombstones old enough to be purged. The time is mesh time, like the versions. Expiries use wall time,
- * so the request also carries the primary's wall time (docs/internals/clocks.md).
+ * if one of them has already seen the change: versions recent enough that they may still be replicating, entries about
+ * to expire, and tombstones old enough to be purged. That time is read from the cluster-wide clock that versions are
+ * based on. Expiries use wall time, so the request also carries the primary's wall time (docs/internals/clocks.md).
  */
 import type { Entries } from '../../store/entries.ts'
 import { wallMsOf } from '../../store/hybrid-logical-clock.ts'
@@ -42,7 +42,7 @@ export function bucketOf(hash: number, bits: number): number {
   return bits === 0 ? 0 : hash >>> (32 - bits)
 }
 
-/** True if the version is old enough that every owner should have it, unless an effect was lost. */
+/** True if the version is old enough that every owner should have it, unless a replication message was lost. */
 export function isOldEnough(version: number, asOfMs: number): boolean {
   return wallMsOf(version) <= asOfMs - RECENT_WRITE_MS
 }
@@ -53,7 +53,7 @@ export function includesEntry(entries: Entries, ref: number, asOfMs: number, exp
   return isOldEnough(entries.versionOf(ref), asOfMs)
 }
 
-/** Excludes tombstones of expired keys, which each owner creates independently, and those covered by a flush mark. */
+/** Excludes tombstones of expired keys, which each owner creates independently, and those older than the last FLUSHDB. */
 export function includesTombstone(
   tombstones: Tombstones,
   ref: number,

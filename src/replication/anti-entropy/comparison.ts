@@ -40,7 +40,7 @@ export interface ComparisonDeps extends MerkleReplyDeps {
   readonly onPossiblyDeleted: (keys: readonly KeyName[]) => void
   /**
    * True if the peer is missing writes whose hints were dropped. Recent writes are then compared too. Normally they are
-   * excluded, because their effects may still be in flight.
+   * excluded, because they may still be replicating.
    */
   readonly isUrgent: boolean
 }
@@ -50,8 +50,8 @@ export interface ComparisonResult {
   isDone: boolean
   slotsCompared: number
   slotsDiffering: number
-  /** Differing slots in which only entries in flux differ. */
-  slotsMoving: number
+  /** Slots that differ only in entries in flux, such as those just written or about to expire. */
+  slotsInFlux: number
   keysListed: number
   keysPulled: number
   keysPushed: number
@@ -68,7 +68,7 @@ export class Comparison {
   readonly peerId: string
   /** The slot to compare, or -1 for all slots. */
   readonly slot: number
-  /** In mesh time, like the ages of tombstones. */
+  /** Start time on the cluster-wide clock, which also measures the age of tombstones. */
   readonly startedMs: number
   readonly tree = new MerkleTree()
   /** Slots that could not be compared or repaired. */
@@ -77,7 +77,7 @@ export class Comparison {
     isDone: true,
     slotsCompared: 0,
     slotsDiffering: 0,
-    slotsMoving: 0,
+    slotsInFlux: 0,
     keysListed: 0,
     keysPulled: 0,
     keysPushed: 0,
@@ -89,10 +89,13 @@ export class Comparison {
   readonly #deps: ComparisonDeps
   readonly #done: (repair: Comparison) => void
   readonly #keyState: KeyState
-  /** Fingerprint of the placement that determines the shared slots. A peer with a different one refuses the requests. */
+  /**
+   * Hash of the slot-to-owner assignment, which determines the shared slots. A peer with a different one refuses the
+   * requests.
+   */
   readonly #fingerprint: number
   readonly #summary = new SlotSummary()
-  readonly #theirs = new SlotSummary()
+  readonly #remoteSummary = new SlotSummary()
   #differing: DifferingSlot[] = []
   #asOfMs = 0
   #bytesSincePaced = 0
@@ -153,16 +156,16 @@ export class Comparison {
 
   #onSlots(parents: readonly number[], input: ByteReader): boolean {
     const { space } = this.#deps.exchange
-    const [mine, theirs] = [this.#summary, this.#theirs]
+    const [local, remote] = [this.#summary, this.#remoteSummary]
     for (const parent of parents) {
       const { count, first } = childrenOf(LEAF_LEVEL, parent)
       for (let slot = first; slot < first + count; slot++) {
         if (this.tree.isShared[slot] === 0) continue
         const mayCompare = input.u8() === 1 && this.#deps.mayCompare(slot)
-        theirs.read(input)
+        remote.read(input)
         const keys = Math.max(input.u32(), keysIn(space, slot))
-        mine.measure(space, slot)
-        if ((this.slot !== -1 && slot !== this.slot) || mine.isEqual(theirs)) continue
+        local.measure(space, slot)
+        if ((this.slot !== -1 && slot !== this.slot) || local.isEqual(remote)) continue
         if (mayCompare) this.#differing.push({ slot, keys })
         else this.unresolved.add(slot)
       }
@@ -216,7 +219,7 @@ export class Comparison {
 
   /** Skips slots in which only entries in flux differ. */
   #skipSlots(slotCount: number): void {
-    this.result.slotsMoving += slotCount
+    this.result.slotsInFlux += slotCount
     this.#pace(() => this.#nextBatch())
   }
 
@@ -244,14 +247,14 @@ export class Comparison {
     const pushes = new Map<string, KeyName>()
     const pulls = new Map<string, KeyName>()
     const possiblyDeleted: KeyName[] = []
-    const mine = new VersionList(new ByteReader(list.out.bytes, 0, list.out.length))
-    for (let index = 0; mine.next(); index++) {
+    const local = new VersionList(new ByteReader(list.out.bytes, 0, list.out.length))
+    for (let index = 0; local.next(); index++) {
       this.result.keysListed++
-      if (wanted.has(index)) addKey(pushes, mine)
-      else if (older.has(index)) addKey(pulls, mine)
-      else if (maybeDeleted.has(index)) possiblyDeleted.push(currentKeyOf(mine))
+      if (wanted.has(index)) addKey(pushes, local)
+      else if (older.has(index)) addKey(pulls, local)
+      else if (maybeDeleted.has(index)) possiblyDeleted.push(currentKeyOf(local))
     }
-    if (!this.#readTheirs(new VersionList(input), pushes, pulls)) return false
+    if (!this.#readRemoteVersions(new VersionList(input), pushes, pulls)) return false
     this.result.keysPossiblyDeleted += possiblyDeleted.length
     for (const { key } of possiblyDeleted)
       this.unresolved.add(this.#deps.exchange.space.groups.slotOf(key, 0, key.length))
@@ -262,7 +265,7 @@ export class Comparison {
     return true
   }
 
-  #readTheirs(list: VersionList, pushes: Map<string, KeyName>, pulls: Map<string, KeyName>): boolean {
+  #readRemoteVersions(list: VersionList, pushes: Map<string, KeyName>, pulls: Map<string, KeyName>): boolean {
     const keyState = this.#keyState
     const { space, wallMs } = this.#deps.exchange
     space.nowMs = wallMs()

@@ -10,7 +10,8 @@
  *   compare  f64 as of | selected buckets | version list
  *            -> { u32 count | { u32 index }* }*: wanted, outdated, possibly deleted | u8 truncated | version list
  *
- * Requests do not modify local state, except by applying the marks in the header.
+ * A flush mark is the version of a database's last FLUSHDB. Requests do not modify local state, except by applying the
+ * header. They are refused if their `fingerprint`, a hash of the slot-to-owner assignment, differs from ours.
  */
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import { isPossibleVersion } from '../../store/hybrid-logical-clock.ts'
@@ -40,7 +41,7 @@ export function writeHeader(space: Keyspace, out: ByteWriter): void {
   out.f64(space.tombstones?.purgedUpTo ?? 0)
 }
 
-/** Reads the header and applies its marks. Returns false if any is invalid. */
+/** Reads the header and applies its flush marks and tombstone purge version. Returns false if any is invalid. */
 export function applyHeader(input: ByteReader, space: Keyspace, replica: Replica, nowMs: number): boolean {
   if (!applyFlushMarks(input, space, (database, version) => replica.onFlush(database, version, nowMs)))
     return false

@@ -6,7 +6,7 @@
  *   level 0: all shared slots   1: groups of 512 slots   2: groups of 16   3: per-slot summaries
  *
  * Slots owned by only one of the two nodes are excluded, or the trees would always differ. Both owners must use the
- * same placement, whose fingerprint is included in each request.
+ * same slot-to-owner assignment, whose hash is included in each request.
  */
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import type { Keyspace } from '../../store/keyspace.ts'

@@ -45,7 +45,7 @@ export interface AntiEntropyDeps extends Omit<ComparisonDeps, 'pace' | 'isUrgent
   mayStart(): boolean
 }
 
-/** The comparisons with one other owner, for status reports. */
+/** The comparisons with one other owner, for status reports. `away` means that the owner is unreachable. */
 export interface ComparisonStatus {
   readonly nodeId: string
   readonly state: 'waiting' | 'running' | 'away'
@@ -53,7 +53,7 @@ export interface ComparisonStatus {
   readonly dueInMs: number
   /** Time since the last comparison ended, or -1 if there was none. */
   readonly comparedMsAgo: number
-  /** `moving` means that only entries in flux differed. */
+  /** `clean`: no differences. `moving`: only just-written or expiring entries differed. `dirty`: keys were repaired. */
   readonly outcome: 'none' | 'clean' | 'moving' | 'dirty' | 'failed'
   readonly slotsLeft: number
 }
@@ -61,8 +61,8 @@ export interface ComparisonStatus {
 interface PeerSchedule {
   readonly peerId: string
   dueMs: number
-  /** The pause after the last comparison; 0 after a change of owners. */
-  pauseMs: number
+  /** The delay after the last comparison; 0 after a change of owners. */
+  delayMs: number
   endedMs: number
   outcome: ComparisonStatus['outcome']
 }
@@ -85,7 +85,7 @@ export interface DurationStep {
 
 const DURATION_STEPS = 24
 /** A shortened delay is at least this multiple of the previous comparison's duration, since that may have read all keys. */
-const PAUSE_PER_DURATION_MIN = 4
+const DELAY_PER_DURATION_MIN = 4
 
 export class AntiEntropy {
   limits: AntiEntropyLimits = {
@@ -161,7 +161,7 @@ export class AntiEntropy {
     this.#intervalMs = this.#deps.intervalMs()
     for (const schedule of this.#schedules.values()) {
       schedule.dueMs = this.#deps.clock.monotonicMs() + this.limits.soonMs * this.#random()
-      schedule.pauseMs = 0
+      schedule.delayMs = 0
     }
   }
 
@@ -201,7 +201,7 @@ export class AntiEntropy {
     if (this.#running === null) this.#startNext(nowMs)
   }
 
-  rows(): ComparisonStatus[] {
+  statuses(): ComparisonStatus[] {
     const nowMs = this.#deps.clock.monotonicMs()
     return [...this.#schedules.values()].map(({ dueMs, endedMs, peerId, outcome }) => {
       const isRunning = this.#running?.peerId === peerId
@@ -292,10 +292,10 @@ export class AntiEntropy {
     const delayShare = delayShareMin + (delayShareMax - delayShareMin) * this.#random()
     // A failed comparison spent its time waiting, so its duration does not count.
     const workedMs = outcome === 'failed' ? 0 : nowMs - this.#startedMs
-    const shortestMs = Math.max(soonMs, PAUSE_PER_DURATION_MIN * workedMs)
-    const backoffMs = Math.max(shortestMs, isFault ? 0 : 2 * schedule.pauseMs)
-    schedule.pauseMs = Math.min(backoffMs, this.#deps.intervalMs() * delayShare)
-    schedule.dueMs = nowMs + schedule.pauseMs
+    const shortestMs = Math.max(soonMs, DELAY_PER_DURATION_MIN * workedMs)
+    const backoffMs = Math.max(shortestMs, isFault ? 0 : 2 * schedule.delayMs)
+    schedule.delayMs = Math.min(backoffMs, this.#deps.intervalMs() * delayShare)
+    schedule.dueMs = nowMs + schedule.delayMs
   }
 
   #recordStats({ result }: Comparison, tookMs: number): void {
@@ -320,11 +320,11 @@ export class AntiEntropy {
 function outcomeOf(result: ComparisonResult): ComparisonStatus['outcome'] & keyof AntiEntropy['counters'] {
   if (!result.isDone) return 'failed'
   if (result.keysPulled + result.keysPushed > 0) return 'dirty'
-  return result.slotsMoving > 0 ? 'moving' : 'clean'
+  return result.slotsInFlux > 0 ? 'moving' : 'clean'
 }
 
 function newSchedule(peerId: string): PeerSchedule {
-  return { peerId, dueMs: 0, pauseMs: 0, endedMs: Number.NEGATIVE_INFINITY, outcome: 'none' }
+  return { peerId, dueMs: 0, delayMs: 0, endedMs: Number.NEGATIVE_INFINITY, outcome: 'none' }
 }
 
 function singleSlotMask(isShared: Uint8Array, slot: number): Uint8Array {

@@ -23,7 +23,7 @@ export interface SlotScan {
 }
 
 interface Position {
-  readonly walk: SlotScan
+  readonly scan: SlotScan
   at: number
   isScanningTombstones: boolean
   hash: number
@@ -46,9 +46,9 @@ export class SlotScans {
   }
 
   /** Starts or queues a scan, whose `done` may be called synchronously. Returns false if the queue is full. */
-  start(walk: SlotScan): boolean {
+  start(scan: SlotScan): boolean {
     if (this.#waiting.length >= this.limits.scansMax) return false
-    this.#waiting.push({ walk, at: 0, isScanningTombstones: false, hash: 0 })
+    this.#waiting.push({ scan, at: 0, isScanningTombstones: false, hash: 0 })
     if (this.#waiting.length === 1) this.#run()
     return true
   }
@@ -61,26 +61,26 @@ export class SlotScans {
   #run(): void {
     while (this.#waiting.length > 0 && this.#keysLeft > 0) {
       const position = this.#waiting[0]!
-      if (position.at < position.walk.slots.length) {
+      if (position.at < position.scan.slots.length) {
         this.#step(position)
         continue
       }
       this.#waiting.shift()
-      position.walk.done()
+      position.scan.done()
     }
   }
 
   #step(position: Position): void {
-    const { at, hash, isScanningTombstones, walk } = position
+    const { at, hash, isScanningTombstones, scan } = position
     const { entries, index, tombstones } = this.#space
     const refs = this.#refs
     refs.length = 0
-    const slot = walk.slots[at]!
+    const slot = scan.slots[at]!
     const { keysPerStep } = this.limits
     if (!isScanningTombstones) position.hash = index.walk(slot, hash, keysPerStep, refs)
     else position.hash = tombstones === null ? 0 : tombstones.walk(slot, hash, keysPerStep, refs)
     const source = isScanningTombstones && tombstones !== null ? tombstones.entries : entries
-    for (const ref of refs) walk.visit(at, source, ref, !isScanningTombstones)
+    for (const ref of refs) scan.visit(at, source, ref, !isScanningTombstones)
     // A slot costs some time even if it is empty.
     this.#keysLeft -= refs.length + 1
     if (position.hash !== 0 && position.hash <= hash) assertionFailed('A scan moves forward.', { slot })

@@ -114,7 +114,7 @@ export class ZombieCheck {
       else this.counters.undecided++
     }
     const { exchange, transfers } = this.#deps
-    for (const [peerId, keys] of pushes) transfers.sendConfirmed(peerId, keys, () => {})
+    for (const [peerId, keys] of pushes) transfers.sendCommitted(peerId, keys, () => {})
     for (const [peerId, keys] of pulls) pullKeys(exchange, peerId, keys, () => {})
   }
 

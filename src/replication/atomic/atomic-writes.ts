@@ -2,6 +2,10 @@
  * Keeps the writes of a transaction or script atomic across replicas and failovers. This facade creates the components
  * in this directory and implements the hooks called by batches, the replica and entry transfers
  * (docs/internals/atomic-writes.md).
+ *
+ * A tail is a run of uncommitted writes, starting with a multi-key command, that is kept or rolled back as a unit
+ * (tails.ts). Its scope is one slot, or all slots in single-primary mode. Marks describe a tail's version range, and
+ * late tails are those that arrived after a newer election.
  */
 import type { ByteWriter } from '../../store/byte-writer.ts'
 import { pullKeys } from '../owner-queries/key-pull.ts'
@@ -84,12 +88,12 @@ export class AtomicWrites implements TailHooks, BatchHooks {
     this.copies.forget()
   }
 
-  isJointClaimant(): boolean {
+  isClaimingAllSlots(): boolean {
     return this.tails.isSinglePrimary && this.#deps.roles.roles[0] === RECOVERING
   }
 
-  attach(frame: ByteWriter, omitsPreempted = false): void {
-    this.#snapshots.attach(frame, omitsPreempted)
+  attach(frame: ByteWriter, omitSuperseded = false): void {
+    this.#snapshots.attach(frame, omitSuperseded)
   }
 
   admit(frame: Buffer): Buffer {

@@ -6,7 +6,8 @@
  *   unknown -> a client tries to read -> the primary has the same digest -> consistent
  *      ^---- a batch is lost or partly applied, a full entry arrives, the primary or the owners change
  *
- * The primary's digest follows its effects on the same link, so the digests can match even while clients are writing.
+ * The primary's digest follows its replicated writes on the same link, so the digests can match even while clients are
+ * writing.
  */
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
@@ -30,7 +31,7 @@ export class ConsistentCopies {
     deps.handlers.bind('slot-digests', (from, frame) => this.#onRequest(from, frame))
   }
 
-  /** Whether every slot in this slot's tail scope is consistent. */
+  /** Whether every slot that can share a transaction with this one (all, in single-primary mode) is consistent. */
   has(slot: number): boolean {
     return this.#deps.tails.isSinglePrimary ? this.#count === SLOT_COUNT : this.hasSlot(slot)
   }
@@ -60,7 +61,10 @@ export class ConsistentCopies {
     this.#count = 0
   }
 
-  /** Compares those slots of this primary that are not known to be consistent, or are not promised to it. */
+  /**
+   * Compares this primary's slots that are not known to be consistent, or in which this node has not yet accepted it as
+   * primary.
+   */
   compareEach(primaryId: string): void {
     const { claims, roles } = this.#deps
     const slots: number[] = []

@@ -1,9 +1,10 @@
 /**
- * Buffers tails (tails.ts) that an importing owner receives after granting a later claim.
+ * Buffers tails that an owner receives while importing a slot, after it has voted in a later primary election. A tail
+ * is a run of uncommitted writes, starting with a multi-key command, that is kept or rolled back as a unit (tails.ts).
  *
- * The owner cannot refuse such a tail: it may hold acknowledged writes, and the next claimant may need this copy. It
- * cannot apply the tail either: a claimant unaware of it may rely on the values it would overwrite, which a rollback
- * would then lose. Late tails are therefore kept outside the store. The next claimant collects them like any other
+ * The owner cannot refuse such a tail: it may hold acknowledged writes, and the next candidate may need this copy. It
+ * cannot apply the tail either: a candidate unaware of it may rely on the values it would overwrite, which a rollback
+ * would then lose. Late tails are therefore kept outside the store. The next candidate collects them like any other
  * tail, and they are dropped once a later primary has served.
  */
 import type { Keyspace } from '../../store/keyspace.ts'
@@ -16,7 +17,10 @@ interface LateEntry {
 }
 
 export class LateTails {
-  /** Entries by scope and key name. All belong to the served term of their scope. */
+  /**
+   * Entries by scope (a slot, or all slots in single-primary mode) and key name. All are from the latest term in which
+   * a primary served that scope.
+   */
   readonly byScope = new Map<number, Map<string, LateEntry>>()
   readonly #space: Keyspace
 
@@ -34,7 +38,8 @@ export class LateTails {
       if (version < (byName.get(name)?.version ?? 0)) continue
       const slot = groups.slotOf(snapshot, keyStart, keyEnd)
       byName.set(name, { slot, version, bytes: Buffer.from(snapshot.subarray(start, end)) })
-      // The key may be missing from the store even though it was never deleted.
+      // Stop treating absent keys in this slot as deleted: this one may be missing from the store only because it is
+      // buffered here.
       tombstones?.purgeMarks.suspend(slot, Number.POSITIVE_INFINITY)
     }
     if (byName.size > 0) this.byScope.set(scope, byName)

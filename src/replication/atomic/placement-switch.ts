@@ -2,20 +2,22 @@
  * Switches a running mesh between single-primary mode (`together`) and sharded mode (`spread`).
  *
  * Problem: ownership changes are routine, but the two modes keep multi-key writes atomic in different ways
- * (atomic/tails.ts). In single-primary mode, all slots share one tail and are recovered together. In sharded mode, each
- * slot has its own tail and its own recovery. If a tail spanning all slots were recovered slot by slot, half a
- * transaction could survive. The mesh therefore switches only when no adoptable tail is open, and every node can
- * determine whether a tail it still holds predates the switch.
+ * (atomic/tails.ts). Uncommitted multi-key writes form a "tail", which a new primary adopts or rolls back as a unit. In
+ * single-primary mode, all slots share one tail and are recovered together. In sharded mode, each slot has its own tail
+ * and its own recovery. If a tail spanning all slots were recovered slot by slot, half a transaction could survive. The
+ * mesh therefore switches only when no adoptable tail is open, and every node can determine whether a tail it still
+ * holds predates the switch.
  *
- * Protocol: the state is the epoch (placement/epoch.ts). A link announces a new epoch before any further frame, and a
- * node adopts any higher epoch immediately. The epoch is part of the fingerprint, so only owners in the same epoch
- * grant a claim.
+ * Protocol: the state is the epoch, a counter of mode changes (placement/epoch.ts). A link announces a new epoch before
+ * any further frame, and a node adopts any higher epoch immediately. The epoch is part of the placement hash
+ * (`fingerprint`), so only owners in the same epoch grant a claim (vote for a new primary, promising to refuse lower
+ * terms).
  * 1. Seal. The primary of all slots increments the epoch. While sealed, no node runs requests: the slots stay
  *    `recovering`.
  * 2. Claim. The primary recovers all slots under one new term T. A quorum is now sealed, so any later primary learns of
  *    the seal before it can serve. A seal is irreversible: if this primary dies, its successor continues from here.
  * 3. Drain. The primary waits until the tails it adopted are committed.
- * 4. Vote. A quorum records T as a served term, so no later primary adopts a tail older than T.
+ * 4. Vote. A quorum records that a primary has served in T, so no later primary adopts a tail older than T.
  * 5. Switch. The primary increments the epoch again and attaches T. On receiving it, each node rolls back tails older
  *    than T, which are invalid, and closes all others, which hold only committed values. The rest is an ordinary
  *    ownership change.
@@ -34,7 +36,7 @@ import { assertionFailed } from '../../assertion.ts'
 import {
   type Epoch,
   FIRST_EPOCH,
-  hasJointTail,
+  hasAllSlotsTail,
   isSealed,
   phaseOf,
   switchCountOf,
@@ -79,8 +81,8 @@ export class PlacementSwitch {
     deps.handlers.bind('seal', (from, frame) => this.#onSeal(from, frame))
     deps.handlers.bind('epoch', (from, { fields }) => {
       const [number, term] = fields
-      // An edge node takes its epoch from the member list instead, which also works after the mesh is bootstrapped
-      // again.
+      // An edge (forwarding-only) node takes its epoch from the member list instead, which also works after the mesh is
+      // bootstrapped again.
       if (!from.peer.isEdge && !deps.isEdge && term <= PEER_TERM_MAX) this.learn({ number, term })
     })
   }
@@ -99,13 +101,13 @@ export class PlacementSwitch {
   learn(epoch: Epoch): void {
     if (epoch.number <= this.epoch.number) return
     const { atomic, batches, claims, pool } = this.#deps
-    // Open batches must be sent with the tail marks of the old epoch.
+    // Open batches must be sent with the tail metadata of the old epoch.
     batches.flush()
     const hasSwitched = switchCountOf(epoch) !== switchCountOf(this.epoch)
     pool.announceEpoch(epoch)
     this.follow(epoch)
     if (hasSwitched) {
-      const term = atomic.switchScopes(hasJointTail(epoch), epoch.term)
+      const term = atomic.switchScopes(hasAllSlotsTail(epoch), epoch.term)
       if (term > 0) for (let slot = 0; slot < SLOT_COUNT; slot++) claims.learn(slot, term)
     }
     this.#deps.onEpoch()

@@ -1,10 +1,12 @@
 /**
- * The replica's side of uncommitted tails (tails.ts). writes/effect-frames.ts passes marked batches here, along with
- * any batch that arrives behind a queued one. A marked batch is applied atomically, and only on top of the entire
- * preceding tail:
+ * The replica's side of atomic multi-key writes. A tail is a run of uncommitted writes, starting with a multi-key
+ * command, that is kept or rolled back as a unit (tails.ts). A batch of effects (replicated change records) that
+ * extends a tail carries a mark with the tail's version range. writes/effect-frames.ts passes marked batches here,
+ * along with any batch that arrives behind a queued one. A marked batch is applied atomically, and only on top of the
+ * entire preceding tail:
  *
  * - If the tail is present and all effects are applicable, the batch is applied.
- * - If a later term has been promised, all its writes are refused.
+ * - If this node has accepted a later term, all its writes are refused.
  * - Otherwise this batch and later ones are queued, and the primary is queried. They are applied if the tail has since
  *   been committed or its snapshot arrives. Without a reply, they are treated as lost.
  */
@@ -151,7 +153,10 @@ export class ReplicaTails {
     return true
   }
 
-  /** Skips scopes with a superseded term and appends them to `refused`. Returns undefined if the batch is malformed. */
+  /**
+   * Skips scopes (a slot, or all slots in single-primary mode) with a superseded term and appends them to `refused`.
+   * Returns undefined if the batch is malformed.
+   */
   #additionsOf(batch: ArrivedBatch, marks: readonly Mark[], refused: number[]): Addition[] | undefined {
     const { space, tails, writes } = this.#deps
     const { bytes, end, sender, start } = batch

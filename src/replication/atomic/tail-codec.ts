@@ -1,12 +1,13 @@
 /**
- * Wire format of the marks and snapshots that describe uncommitted tails (tails.ts).
+ * Wire format of tails. A tail is a run of uncommitted writes, starting with a multi-key command, that is kept or
+ * rolled back as a unit (tails.ts). A mark gives a tail's version range and commit point. A snapshot adds its entries.
  *
  *   mark       u16 slot | u32 term | f64 committed | f64 previous | f64 last
  *   snapshot   u8 SNAPSHOT | mark | u32 length | full entries (entry-transfer.ts)
  *
  * The top bit of the slot is set if all slots share one tail. A mark whose bit does not match the local mode predates a
- * placement switch and is treated as malformed. No effect starts with the SNAPSHOT byte, so snapshots can precede the
- * other entries in a frame.
+ * placement switch and is treated as malformed. No encoded entry starts with the SNAPSHOT byte, so snapshots can
+ * precede the other entries in a frame.
  */
 import { ByteReader, type ByteWriter } from '../../store/byte-writer.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
@@ -19,7 +20,7 @@ interface Scopes {
 }
 
 export interface Mark {
-  /** A slot in the scope of the tail. */
+  /** The tail's slot, or any slot if all share one tail. */
   readonly slot: number
   readonly term: number
   committed: number

@@ -1,5 +1,6 @@
 /**
- * Dependencies shared by the classes in this directory.
+ * Dependencies shared by the classes that manage tails. A tail is a run of uncommitted writes, starting with a
+ * multi-key command, that is kept or rolled back as a unit (tails.ts).
  */
 import type { Eviction } from '../../store/eviction/eviction.ts'
 import type { OwnerDeps } from '../owner-queries/key-pull.ts'

@@ -40,7 +40,7 @@ export class Tails {
   keyCount = 0
   readonly byScope = new Map<number, Tail>()
   readonly late: LateTails
-  /** By scope: the highest term under which a primary is known to have served. A claim alone does not count. */
+  /** By scope: the highest term under which a primary is known to have served. An election alone does not count. */
   readonly servedTerms = new Uint32Array(SLOT_COUNT)
   isSinglePrimary: boolean
   /** Scopes whose tail or served term has changed since last persisted. Null without persistence. */
@@ -66,7 +66,7 @@ export class Tails {
     return this.isSinglePrimary ? 0 : this.#space.groups.slotOf(bytes, start, end)
   }
 
-  /** Whether the scope has an open or late tail. */
+  /** Whether the scope has an open tail, or one that was buffered because it arrived after a newer election. */
   has(scope: number): boolean {
     return this.byScope.has(scope) || this.late.byScope.has(scope)
   }

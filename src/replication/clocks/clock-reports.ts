@@ -1,7 +1,8 @@
 /**
- * Exchanges clock reports. Each data node sends its peers its wall time, its mesh time, and the slots for which it is
- * the acting primary. A report is sent when a link comes up, when the wall clock steps or the slots change, and every
- * ten seconds. The receiver uses it for three things (docs/internals/clocks.md):
+ * Exchanges clock reports. Each data node sends its peers its wall time, its mesh time (the cluster-wide clock behind
+ * versions), and the slots for which it is the acting primary. A report is sent when a link comes up, when the wall
+ * clock steps or the slots change, and every ten seconds. The receiver uses it for three things
+ * (docs/internals/clocks.md):
  *
  * - Mesh time never lags behind a peer's (mesh-time.ts).
  * - A replica expires keys by their acting primary's clock, and not at all while it knows of no acting primary.
@@ -80,8 +81,8 @@ export class ClockReports implements ExpiryClock {
   }
 
   /**
-   * Called before sending effects: a replica must learn of a clock step before it receives expiry times set after the
-   * step.
+   * Called before replicating writes: a replica must learn of a clock step before it receives expiry times set after
+   * the step.
    */
   reportStep(): void {
     const { clock, eventLog } = this.#deps
@@ -191,7 +192,7 @@ export class ClockReports implements ExpiryClock {
     const [wallMs, meshTimeMs, ownLeadMs] = fields
     if (peer.isEdge) return
     if (meshTimeMs !== 0) meshTime.observe(Math.min(meshTimeMs, PHYSICAL_MS_MAX))
-    // An edge node stores no keys and sends no reports, so it needs only the mesh time.
+    // An edge (forwarding-only) node stores no keys and sends no reports, so it needs only the mesh time.
     if (!this.#reportedLeads.has(peer.id)) return
     const actingSlots = start === end ? undefined : decodeSlots(new ByteReader(bytes, start, end))
     this.#peers.set(peer.id, { offsetMs: wallMs - clock.monotonicMs(), ownLeadMs, actingSlots })

@@ -1,5 +1,5 @@
 /**
- * Implements mesh time, the clock used for versions and for the age of tombstones and removal records. See
+ * Implements mesh time, the cluster-wide clock used for versions and for the age of tombstones and removal records. See
  * docs/internals/clocks.md for the design.
  *
  *   1. It starts at the wall time of the first node that serves a slot. Every other node learns it from its peers.
@@ -64,7 +64,8 @@ export class MeshTime {
       const fastestMs = this.#timeMs + elapsedMs * (1 + SLEW_RATE)
       this.#raiseTo(Math.min(Math.max(this.#clock.wallMs(), slowestMs), fastestMs))
     }
-    // Versions may lead the time by the window. Adopting that lead would push the time further ahead with every write.
+    // Versions may run up to WINDOW_MS ahead of mesh time. Adopting that lead would push the time further ahead with
+    // every write.
     this.#raiseTo(wallMsOf(this.#hlc.last) - WINDOW_MS)
   }
 

@@ -10,17 +10,17 @@
  *    time. A reply need not wait for its own coordinator's ack: it carries the last batch number, which the coordinator
  *    checks locally.
  * 2. A holder serves a slot only if the slot's last batch is stable, and its copy matched the primary's digest and has
- *    missed nothing since (held-leases.ts). An ack therefore counts even if it lists exceptions, because that holder
- *    has stopped serving.
+ *    missed nothing since (held-leases.ts). An ack therefore counts even if it lists refused or lost writes, because
+ *    that holder has stopped serving.
  * 3. The holder measures the lease from before sending its request, the primary from its arrival. Closing a link does
  *    not end a lease.
- * 4. If the primary changes keys without effects or loses a slot, it revokes all leases. Nothing is stable until each
- *    holder has replied or its lease has expired. The next grant has a new generation, which makes the holder compare
- *    digests again.
- * 5. A new primary must not write while the old primary's leases are valid. A holder stops serving when it promises the
- *    slot to another node, and an old primary replies to a claim only after its leases end. That leaves leases between
- *    two nodes that are both unreachable. Where that is possible, the new primary waits for such a lease to expire
- *    (`onRecovered`).
+ * 4. If the primary changes keys without replicating the change or loses a slot, it revokes all leases. Nothing is
+ *    stable until each holder has replied or its lease has expired. The next grant has a new generation, which makes
+ *    the holder compare digests again.
+ * 5. A new primary must not write while the old primary's leases are valid. A holder stops serving when it votes for
+ *    another primary, and an old primary replies to an election request only after its leases end. That leaves leases
+ *    between two nodes that are both unreachable. Where that is possible, the new primary waits for such a lease to
+ *    expire (`onRecovered`).
  *
  * Example: P is the primary. A and C hold leases.
  *   client -> A -> P   SET k new, in batch 8.

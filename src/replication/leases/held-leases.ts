@@ -2,9 +2,9 @@
  * The replica's side of read leases. See granted-leases.ts for the rules. A lease is requested while clients read on
  * this node, and renewed after a third of its duration. A slot is read locally if:
  *
- * - the lease from its primary is valid, and the slot is promised to that node
+ * - the lease from its primary is valid, and this node has not voted for another primary since
  * - the copy is consistent: it matched the primary's digest and has missed nothing since (consistent-copies.ts)
- * - its last batch is stable
+ * - its last batch of writes is stable: every lease holder has acknowledged it
  *
  * Only the primary evicts, based on its own LRU/LFU metadata, so keys read here are reported to it.
  */

@@ -6,8 +6,8 @@ import type { Keyspace } from '../../store/keyspace.ts'
 import type { ReplyFields, VerbFields } from '../../transport/verbs.ts'
 
 /**
- * The reads a lease saved (or would have) since the last request, the minimum round-trip time, and the
- * `databaseOrderOf` hash.
+ * Fields: the number of forwarded reads that a lease saved (or would have saved) since the last request, the minimum
+ * round-trip time, and a hash of the SWAPDB mapping (`databaseOrderOf`).
  */
 export type LeaseRequest = VerbFields<'lease'>
 

@@ -1,7 +1,7 @@
 /**
- * Decides whether this primary may serve ordinary reads without a quorum vote. It may while it stays in continuous
- * contact with a quorum of owners. After a process pause, buffered input makes the peers appear alive, so only the
- * clock reveals the pause. There are two cases:
+ * Decides whether this primary may serve ordinary reads without a quorum vote confirming that it is still the primary
+ * (Raft's ReadIndex). It may do so while it stays in continuous contact with a quorum of owners. After a process pause,
+ * buffered input makes the peers appear alive, so only the clock reveals the pause. There are two cases:
  *
  * - The whole process was suspended. Other nodes may have taken over, so all slots are recovered again.
  * - A command blocked the event loop. A background thread kept sending keepalives (busy-thread.ts), so this node is
@@ -22,7 +22,7 @@ export interface LeaseDeps {
   wasReportedBusy(pauseMs: number): boolean
   /** Called when the whole process resumes after being suspended. */
   onProcessResumed(): void
-  /** An edge node has no slots, and handles pauses by itself. */
+  /** Set on an edge (forwarding-only) node, which has no slots and detects process pauses itself in this callback. */
   readonly edge?: { onTurn(): void } | undefined
 }
 

@@ -1,6 +1,7 @@
 /**
- * Queries the other owners of a set of slots for their summaries, with one request per owner. Reports each reply as it
- * arrives, then completion. The request also claims the slots for which the requester is becoming primary.
+ * Queries the other owners of a set of slots for their per-slot checksums, with one request per owner. Reports each
+ * reply as it arrives, then completion. The request can also claim slots, that is, ask the owners to elect the
+ * requester as their primary.
  *
  *   sent -> replied | failed -> finished, once no reply is outstanding
  *     ^-- after a backoff -- refused, while other replies are outstanding
@@ -67,8 +68,8 @@ export class DigestQuery {
   #endMs = 0
 
   /** Preallocates for `slotsMax` slots, because a query covers thousands and growing would require copying. */
-  constructor(parts: ExchangeDeps, events: DigestQueryEvents, slotsMax: number) {
-    this.#deps = parts
+  constructor(deps: ExchangeDeps, events: DigestQueryEvents, slotsMax: number) {
+    this.#deps = deps
     this.#events = events
     this.#slotsMax = slotsMax
     this.slots = new Uint16Array(slotsMax)
@@ -126,8 +127,8 @@ export class DigestQuery {
       this.#lastIds = peerIds
       this.#lastPeerSlots = peerIds.map(this.#slotsFor, this)
     }
-    const parts = this.#lastPeerSlots
-    for (let at = 0; at < parts.length; at++) parts[at]!.indexes[parts[at]!.count++] = index
+    const peerSlots = this.#lastPeerSlots
+    for (let at = 0; at < peerSlots.length; at++) peerSlots[at]!.indexes[peerSlots[at]!.count++] = index
     return index
   }
 
@@ -143,7 +144,10 @@ export class DigestQuery {
     }
   }
 
-  /** Completes synchronously if there is no owner to query. If `retry` is used, `nowMs` must come from the same clock. */
+  /**
+   * Completes synchronously if there is no owner to query. If `retry` is used, `nowMs` must come from the same clock.
+   * `fingerprint` is a hash of the slot-to-owner assignment, which the owners must agree on.
+   */
   start(fingerprint: number, nowMs = 0): void {
     if (!this.isFinished) assertionFailed('A digest query starts once.')
     this.slots = this.slots.subarray(0, this.#count)

@@ -1,5 +1,6 @@
 /**
- * Fetches a list of keys from another owner, repeating the request for whatever did not fit in the previous reply.
+ * Fetches a list of keys from another owner, repeating the request for whatever did not fit in the previous reply. An
+ * entry refused as 'ahead' is not a failure: the local copy is already newer.
  */
 import { ByteWriter } from '../../store/byte-writer.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
@@ -78,7 +79,7 @@ class KeyPull {
     const body = new ByteWriter()
     for (let at = this.#next; at < this.#keys.length; at++) writeKeyName(this.#keys[at]!, body)
     const done = (outcome: OutcomeOf<'read'>) => this.#onEntries(outcome)
-    const flags = READ_ENTRIES | (replica.tails.isJointClaimant() ? READ_AS_CLAIMANT : 0)
+    const flags = READ_ENTRIES | (replica.tails.isClaimingAllSlots() ? READ_AS_CLAIMANT : 0)
     peers.request(this.#peerId, verbs.read, [flags], body.bytes, deadlineMs(), done, 0, body.length)
   }
 

@@ -2,9 +2,13 @@
  * Handles other owners' queries about this node's slots: summaries, version lists, key versions, full entries, which
  * offered keys this node lacks, and which of their entries have been deleted.
  *
- * A digest query may also claim slots. After granting a claim, this owner refuses effects from earlier claimants, so
- * the reply covers everything they can ever commit with its acknowledgment. Effects still waiting for a full entry
- * could yet be acknowledged, so a claim on their slot is granted only after that entry has arrived.
+ * A digest query may also claim slots, that is, request a vote to become their primary. After granting a claim, this
+ * owner refuses effects (replicated change records) from earlier claimants, so the reply covers everything they can
+ * ever commit with its acknowledgment. Effects still waiting for a full entry could yet be acknowledged, so a claim on
+ * their slot is granted only after that entry has arrived.
+ *
+ * Digest replies also carry flush marks (each database's last FLUSHDB version), purge marks (tombstone GC watermarks)
+ * and the state of tails (uncommitted multi-key writes). Both nodes must have the same placement hash (`fingerprint`).
  */
 
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
@@ -40,7 +44,7 @@ import {
 export const KEY_STATE_ABSENT = 0
 export const KEY_STATE_ENTRY = 1
 export const KEY_STATE_TOMBSTONE = 2
-/** This node's copy of the slot is incomplete. */
+/** This node's copy of the slot is incomplete: it has not been recovered, so it may lack committed writes. */
 export const KEY_STATE_UNKNOWN = 3
 
 /** How long the mean slot size is cached. An ownership change triggers hundreds of queries. */

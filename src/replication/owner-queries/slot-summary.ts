@@ -4,10 +4,10 @@
  *
  *   i32 low | i32 high | u32 removals | u32 expiries      (16 f64 flush marks precede a frame's first summary)
  *
- * A flush leaves a mark instead of tombstones, so the marks are sent too, and tombstones below a mark are excluded.
- * Tombstones of expired keys matter only for incomplete copies, because complete copies create their own. Owners purge
- * tombstones at different times, so summaries can differ even when nothing was missed, at the cost of exchanging a
- * version list.
+ * FLUSHDB records its version (the flush mark) instead of leaving tombstones, so the marks are sent too, and tombstones
+ * below a mark are excluded. Tombstones of expired keys matter only for copies that are still recovering, because the
+ * others create their own. Owners purge tombstones at different times, so summaries can differ even when nothing was
+ * missed, at the cost of exchanging a version list.
  */
 import type { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import { DATABASE_COUNT } from '../../store/entry.ts'
@@ -15,11 +15,11 @@ import type { Keyspace } from '../../store/keyspace.ts'
 
 /** The replying node is an owner of the slot. */
 export const OWNED = 1
-/** The replying node has a complete copy of the slot. */
+/** The replying node has a complete copy: it has recovered the slot and lost nothing since. */
 export const COMPLETE = 2
 /** The replying node still needs replies from past owners, or did when it lost the slot. */
 export const NEEDS_PAST = 32
-/** The claim is granted: the replying node now refuses effects with a term below the requester's. */
+/** The replying node has voted for the requester as primary, and now refuses writes with a lower term. */
 export const GRANTED = 4
 /** The slot has no entries or tombstones, even for expired keys, so its summary is omitted. */
 export const EMPTY = 8

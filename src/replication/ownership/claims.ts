@@ -2,14 +2,16 @@
  * Records the primary and term to which this owner has promised each of its slots.
  *
  * A new primary first claims its slots, which amounts to a Raft election per slot. It picks a term above any it has
- * seen and queries the other owners' state. An owner that grants the claim promises to refuse effects with a lower
- * term. Each term is granted to only one claimant, so there are never two primaries in the same term.
+ * seen and queries the other owners' state. An owner that grants the claim promises to refuse effects (replicated
+ * change records) with a lower term. The node it promised is the slot's "holder". Each term is granted to only one
+ * claimant, so there are never two primaries in the same term.
  *
  * Every write quorum intersects the quorum of every later claim. A recovered primary therefore has every write that was
  * or will be committed under lower terms, regardless of failure detection (in Paxos terms, the slot is the register and
  * the term is the ballot). Versions carry the term in which they were created (conflict-rule.ts).
  *
  * Promises are lost on restart, so a restarted owner acknowledges nothing until the other owners have reported theirs.
+ * From then on it is "informed".
  */
 import { assertionFailed } from '../../assertion.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
@@ -65,7 +67,7 @@ export class Claims {
   }
 
   /** Returns the term under which all slots are known to be promised to node `id`, or 0 if they are not. */
-  jointTermOf(id: string): number {
+  allSlotsTermOf(id: string): number {
     this.#isUniform ??= this.haveOneTerm && this.haveOneHolder && !this.#isInformed.includes(0)
     return this.#isUniform && this.holderOf(0) === id ? this.#terms[0]! : 0
   }
@@ -128,7 +130,7 @@ export class Claims {
   }
 
   /** Raises all slots to the highest promised term, so that one term can claim them all. */
-  levelTerms(): void {
+  equalizeTerms(): void {
     this.#isUniform = undefined
     if (!this.haveOneTerm) this.#terms.fill(this.#terms.reduce((highest, term) => Math.max(highest, term)))
   }

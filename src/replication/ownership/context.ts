@@ -35,7 +35,7 @@ export interface MeshContext {
   readonly peers: PeerPort
   readonly handlers: Verbs
   readonly clock: MeshClock
-  /** The fingerprint of the placement. Owners compare slots only if their fingerprints are equal. */
+  /** Hash of the slot-to-owner assignment. Owners compare slots only if their hashes are equal. */
   fingerprint(): number
   /** Whether the peer is considered alive. */
   isPeerAlive(peerId: string): boolean
@@ -45,12 +45,18 @@ export interface MeshContext {
   wake(): void
 }
 
-/** Adds the ownership and promise state shared by the replication components. */
+/**
+ * Adds the ownership and election state shared by the replication components. A claim is an election for a slot's
+ * primary.
+ */
 export interface OwnerContext extends MeshContext {
   readonly claims: Claims
   readonly past: PastOwners
   readonly completeSlots: CompleteSlots
-  /** Promises the slot to a primary writing under this term. Returns false if a higher term is promised. */
+  /**
+   * Accepts the sender of replicated writes as the slot's primary in this term. Returns false if a higher term is
+   * known.
+   */
   admitEffects(slot: number, senderId: string, term: number): boolean
   /**
    * Records that some node was primary under this term, deposing any primary with a lower one. Returns false if the

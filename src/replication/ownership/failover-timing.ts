@@ -21,11 +21,14 @@ export const TRANSITION_MS = 3000
 /** A node that stalled for this long may have been replaced. Longer than any stall of a healthy node. */
 export const PAUSE_MS = 1500
 
-/** Duration of a replica read lease (leases/granted-leases.ts), and so the longest a write waits for a stalled holder. */
+/**
+ * Duration of a replica read lease (leases/granted-leases.ts), and so the longest a write waits for a stalled lease
+ * holder.
+ */
 export const LEASE_MS = 90
 
 /**
- * After an ownership change, requests are blocked on the new primaries' claims, so other digest queries are deferred
+ * After an ownership change, requests are blocked on primary elections (claims), so other slot comparisons are deferred
  * for this long.
  */
 export const CLAIMS_FIRST_MS = 300

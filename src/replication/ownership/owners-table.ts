@@ -60,13 +60,13 @@ export class OwnerLists {
 
   #internList(slot: number, known: Map<string, number>): number {
     const { copies, members, owners } = this.table
-    const row = owners.subarray(slot * copies, (slot + 1) * copies)
-    const name = row.join()
+    const memberIndexes = owners.subarray(slot * copies, (slot + 1) * copies)
+    const name = memberIndexes.join()
     let index = known.get(name)
     if (index === undefined) {
       index = this.all.length
       known.set(name, index)
-      this.all.push([...row].filter((owner) => owner !== NO_MEMBER).map((owner) => members[owner]!))
+      this.all.push([...memberIndexes].filter((owner) => owner !== NO_MEMBER).map((owner) => members[owner]!))
     }
     return index
   }

@@ -7,7 +7,8 @@
  * bootstrapped again around an empty node. The period before such a change is therefore recorded as an interval until
  * this node has recovered the slot. Recovery needs replies from either:
  *
- * - enough of the interval's owners with complete copies to intersect every quorum, or
+ * - enough of the interval's owners with complete copies (recovered, and nothing lost since) to intersect every quorum,
+ *   or
  * - all of the interval's owners, complete or not, since then no other node can have more data.
  *
  * Ownership may change again before any owner has recovered the slot, and other nodes cannot know whether one did.
@@ -25,7 +26,7 @@ import { NO_TABLE, OwnerLists, type OwnersTable } from './owners-table.ts'
 export const NO_REPLY = 0
 export const REPLIED = 1
 export const REPLIED_COMPLETE = 2
-/** Complete, and recovered when it owned the slot: its copy includes all that earlier owners had. */
+/** The node has a complete copy, which also includes everything that earlier owners had. */
 export const REPLIED_RECOVERED = 3
 
 /** Each interval uses one bit. Beyond this limit, the oldest is dropped. */

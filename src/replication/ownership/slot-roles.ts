@@ -4,7 +4,7 @@
  *   ELSEWHERE    another node is the primary: forward
  *   SERVING      this node is the primary and has recovered the slot: run
  *   RECOVERING   this node is the primary but may have missed writes: recover first
- *   NOBODY       no owner can be primary: refuse
+ *   NO_PRIMARY    no owner can be primary: refuse
  *
  * The primary is the first owner in rank order that is considered alive and ready (Dynamo 4.6 has no primary; here it
  * serializes writes). A new primary starts out recovering. A primary serves only while it is in contact with a quorum
@@ -29,7 +29,10 @@ export interface MemberLiveness {
   mayBePrimary(id: string): boolean
   /** Alive, though perhaps not ready: the node stores what it is sent. */
   mayHold(id: string): boolean
-  /** The node is still primary of its slots, but unreachable from here. Only edge nodes distinguish this from a failure. */
+  /**
+   * The node is still primary of its slots, but unreachable from here. Only edge (forwarding-only) nodes distinguish
+   * this from a failure.
+   */
   isUnreachable?(id: string): boolean
   /** Monotonic time at which the node was last seen. */
   lastSeenMs(id: string): number
@@ -56,7 +59,10 @@ export class SlotRoles {
     lapses: 0,
     recoveries: 0,
   }
-  /** `placement together`: a transaction may use any slots, so the primary serves all of them or none. */
+  /**
+   * Single-primary mode (`placement together`): a transaction may use any slots, so the primary serves all of them or
+   * none.
+   */
   isSinglePrimary: boolean
   groups: readonly Group[] = []
   table: OwnersTable = NO_TABLE
@@ -257,7 +263,7 @@ export class SlotRoles {
     this.#recoverWhere((slot) => this.peersOf(slot).length > 0)
   }
 
-  /** Recovers the slot again: an owner refused this node's writes, or promised the slot under a higher term. */
+  /** Recovers the slot again: an owner refused this node's writes, or voted in a higher term. */
   demote(slot: number): void {
     if (this.roles[slot] === SERVING) this.demoteEach([slot])
   }
@@ -309,8 +315,8 @@ export class SlotRoles {
   }
 
   /**
-   * Whether this sender's effects on the slot may be applied. False while a higher-ranked owner is considered able to
-   * be primary, so two primaries can never both reach a quorum.
+   * Whether this sender's replicated writes to the slot may be applied. False while a higher-ranked owner is considered
+   * able to be primary, so two primaries can never both reach a quorum.
    */
   acceptsFrom(slot: number, senderId: string): boolean {
     const { members, copies, owners } = this.table

@@ -1,16 +1,17 @@
 /**
- * Tracks whether other nodes may hold orphaned writes: writes of a deposed primary that were never acknowledged, and that the
- * recovery of this primary has not seen. Such a write takes effect when its holder returns, unless the key has a later version.
+ * Tracks whether other nodes may hold orphaned writes: writes of a deposed primary that were never acknowledged, and
+ * that the recovery of this primary has not seen. Such a write takes effect when the node that has it returns, unless
+ * the key has a later version.
  *
- * So every acknowledged write must leave a version under the current term, even if it changes nothing. The read index does that
- * for keys that exist. For an absent key it takes a tombstone:
+ * So every acknowledged write must leave a version under the current term, even if it changes nothing. The read index
+ * does that for keys that exist. An absent key needs a tombstone:
  *
  *   client -> A   SET k v. A applies it, but is cut off, and replies -TIMEOUT.
- *   client -> B   DEL k. B is the new primary, has never heard of k, and replies 0.
+ *   client -> B   DEL k. B is the new primary, has never seen k, and replies 0.
  *   A returns     with k. Only a tombstone from B's term keeps the key deleted.
  *
- * Caches delete absent keys all the time, so these tombstones are written only while orphans may exist: from a recovery until no
- * node is missing and every other owner has been compared with this one.
+ * Caches delete absent keys all the time, so these tombstones are written only while orphans may exist: from a recovery
+ * until no node is missing and every other owner has been compared with this one.
  */
 import { SERVING, type SlotRoles } from '../ownership/slot-roles.ts'
 

@@ -1,6 +1,6 @@
 /**
- * Implements ReadIndex (Raft 6.4) for commands that produce no effects. The primary runs such a command immediately,
- * but holds the reply until three conditions are met:
+ * Implements ReadIndex (Raft 6.4) for commands that produce no effects (replicated change records). The primary runs
+ * such a command immediately, but holds the reply until three conditions are met:
  *
  * 1. A quorum of the slot's owners has every effect that the primary sent earlier.
  * 2. After the command ran, a quorum of owners voted that this node is still the slot's primary in this term.
@@ -45,7 +45,10 @@ export interface ReadIndexDeps extends OwnerDeps {
 }
 
 export interface ReadIndexLimits {
-  /** A reply that no quorum has confirmed after this long is refused. */
+  /**
+   * A reply that no quorum has confirmed after this long is refused. Measured with `pausableMs`, which excludes time in
+   * which a peer is busy with a long command.
+   */
   confirmMs: number
   /** Timeout before a vote request is retried. */
   requestMs: number
@@ -109,8 +112,8 @@ export class ReadIndex {
   #toRetry: PendingRead[] = []
   /** By slot: the newest version in a batch that will never commit. */
   readonly #uncommitted = new Map<number, number>()
-  /** By owner: the newest flush mark it was sent. */
-  readonly #marksSent = new Map<string, number>()
+  /** By owner: the newest flush mark (version of the last FLUSHDB) it was sent. */
+  readonly #flushMarksSent = new Map<string, number>()
   readonly #body = new ByteWriter()
 
   constructor(deps: ReadIndexDeps) {
@@ -183,7 +186,7 @@ export class ReadIndex {
     const hasVote = voterId !== undefined && acksForQuorum === 1 && peerIds.includes(voterId)
     if (!hasVote && !(isWrite && roles.isSinglePrimary)) return false
     for (const peerId of peerIds)
-      if (this.#lacksMarks(peerId) && (!hasVote || peerId === voterId)) return false
+      if (this.#lacksFlushMarks(peerId) && (!hasVote || peerId === voterId)) return false
     batches.touchUncommitted(slot)
     this.counters.replies++
     this.forget()
@@ -191,12 +194,12 @@ export class ReadIndex {
   }
 
   /** A flush produces no effects, so an owner that missed it learns of it from the flush marks in a vote request. */
-  #lacksMarks(peerId: string): boolean {
-    const mark = this.#latestMark
-    return mark !== 0 && mark > (this.#marksSent.get(peerId) ?? 0)
+  #lacksFlushMarks(peerId: string): boolean {
+    const mark = this.#latestFlushMark
+    return mark !== 0 && mark > (this.#flushMarksSent.get(peerId) ?? 0)
   }
 
-  get #latestMark(): number {
+  get #latestFlushMark(): number {
     const versions = this.#deps.space.tombstones?.flushVersion
     let mark = 0
     if (versions !== undefined)
@@ -260,10 +263,10 @@ export class ReadIndex {
   /** Called for local effects that will never commit. Their keys are rewritten before any client reads them. */
   onLost(bytes: Buffer, length: number): void {
     const effects = new EffectReader(bytes, length)
-    const { lookAhead: ahead } = this.#deps.space
+    const { lookAhead } = this.#deps.space
     while (effects.next()) {
-      ahead.hashKey(bytes, effects.keyStart, effects.keyEnd)
-      const { slot } = ahead
+      lookAhead.hashKey(bytes, effects.keyStart, effects.keyEnd)
+      const { slot } = lookAhead
       this.#uncommitted.set(slot, Math.max(this.#uncommitted.get(slot) ?? 0, effects.version))
     }
   }
@@ -281,10 +284,10 @@ export class ReadIndex {
     const keyState = this.#keyState
     if (space.terms[slot] === 0) assertionFailed('A slot is served only under a claimed term.', { slot })
     keyState.load(database, key, start, end)
-    const { presence: here, ref, term, version } = keyState
-    if (here === 'nothing' && !(isWrite && this.mayHaveOrphans)) return
+    const { presence, ref, term, version } = keyState
+    if (presence === 'nothing' && !(isWrite && this.mayHaveOrphans)) return
     const isCurrent = term === space.terms[slot] && version > (this.#uncommitted.get(slot) ?? 0)
-    if (here !== 'entry') {
+    if (presence !== 'entry') {
       if (isCurrent && !tombstones!.isUnreplicatedExpiry(database, key, start, end)) return
       effects.renewRemoval(database, key, start, end)
     } else if (isCurrent) return
@@ -301,9 +304,9 @@ export class ReadIndex {
     this.#deps.resolvePossiblyDeleted(name, (isAlive) => {
       const { effects, roles, space } = this.#deps
       this.#keyState.load(name.database, name.key, 0, name.key.length)
-      const { presence: here, ref } = this.#keyState
+      const { presence, ref } = this.#keyState
       const isServed = roles.roles[slot] === SERVING && space.terms[slot] === term
-      if (!isAlive || here !== 'entry' || !isServed) return barrier.onReadRefused()
+      if (!isAlive || presence !== 'entry' || !isServed) return barrier.onReadRefused()
       effects.renew(ref)
       this.#add(slot, term, barrier, wantsAll)
       barrier.onBatchConfirmed()
@@ -355,7 +358,7 @@ export class ReadIndex {
     const { peerIds } = group
     const first = peerIds.includes(this.#lastResponder) ? [this.#lastResponder] : []
     const owners = [...first, ...peerIds.filter((id) => id !== this.#lastResponder)]
-    const needsAll = wantsAll || peerIds.some((id) => this.#lacksMarks(id) && this.#deps.isPeerAlive(id))
+    const needsAll = wantsAll || peerIds.some((id) => this.#lacksFlushMarks(id) && this.#deps.isPeerAlive(id))
     const backups = owners.splice(needsAll ? owners.length : group.acksForQuorum)
     const sinceMs = this.#deps.clock.monotonicMs()
     const round: Round = {
@@ -394,8 +397,8 @@ export class ReadIndex {
   #send(peerId: string, round: Round): void {
     const body = this.#body
     body.clear()
-    const mark = this.#latestMark
-    const hasMarks = this.#lacksMarks(peerId)
+    const mark = this.#latestFlushMark
+    const hasMarks = this.#lacksFlushMarks(peerId)
     if (hasMarks) writeFlushMarks(this.#deps.space, body)
     for (const { slot, term } of round.reads) {
       body.u16(slot)
@@ -403,7 +406,7 @@ export class ReadIndex {
     }
     const done = (outcome: Outcome): void => {
       const isValidReply = outcome.kind === 'reply' && this.#readRefusals(round, outcome)
-      if (isValidReply && hasMarks) this.#marksSent.set(peerId, mark)
+      if (isValidReply && hasMarks) this.#flushMarksSent.set(peerId, mark)
       if (isValidReply) {
         round.replyCount++
         this.#lastResponder = peerId

@@ -28,7 +28,7 @@ export interface ImportPorts extends Pick<Clock, 'monotonicMs' | 'after'> {
 export interface ImportLimits {
   /** Maximum concurrent streams. Each has one frame in flight. */
   streamsMax: number
-  /** Additional streams, for slots that requests wait for. */
+  /** Additional streams for "hot" slots, which are those that client requests are waiting for. */
   hotStreamsMax: number
   slotsPerStream: number
   /** Maximum concurrent slot comparisons. Each has at most one page, or its entries, in flight. */
@@ -51,7 +51,7 @@ export interface SlotImport {
   readonly isNew: boolean
   /** If positive, only entries and removals with a higher version are fetched. */
   readonly afterVersion?: number
-  /** Fetch nothing, and check the local entries against that owner's purge mark instead. */
+  /** Fetch nothing. Instead, drop the local entries that the owner has deleted and no longer has tombstones for. */
   readonly isCheck?: boolean
   /** The slot can be served without this copy, so the import fails if this node is out of memory. */
   readonly needsCapacity?: boolean

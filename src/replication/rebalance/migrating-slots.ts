@@ -7,8 +7,9 @@
  *    ^          |  an owner lacks data: the slot is pushed to it
  *    +- backoff +  an owner has an incomplete copy, or does not reply
  *
- * An unreachable owner is skipped if a quorum has everything, since the data is then as safe as any committed write.
- * Until a slot is dropped, this node's replies still count toward other owners' recovery of it (past-owners.ts).
+ * A copy is complete if its owner has recovered the slot and lost nothing since. An unreachable owner is skipped if a
+ * quorum has everything, since the data is then as safe as any committed write. Until a slot is dropped, this node's
+ * replies still count toward other owners' recovery of it (past-owners.ts).
  */
 import { assertionFailed } from '../../assertion.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
@@ -108,8 +109,8 @@ export class MigratingSlots {
   /** This node owns no slots, so it is leaving and should migrate as fast as possible. */
   #isLeaving = false
   /**
-   * Minimum time the new owners need to import. Querying sooner would only delay the claims that requests are blocked
-   * on.
+   * Minimum time the new owners need to import. Querying sooner would only delay the primary elections (claims) that
+   * requests are blocked on.
    */
   #fetchMs = 0
   #queriesInFlight = 0
@@ -229,7 +230,7 @@ export class MigratingSlots {
     if (this.#deps.roles.ownersOf(slot).length === 0) return
     this.#pending.begin(slot, false, '', 0)
     // A new owner has no data yet, so delay the first query.
-    this.#delayFor(slot, Math.max(this.#pauseMs(0), CLAIMS_FIRST_MS))
+    this.#delayFor(slot, Math.max(this.#backoffMs(0), CLAIMS_FIRST_MS))
   }
 
   /**
@@ -265,11 +266,11 @@ export class MigratingSlots {
   #backOff(slot: number): void {
     const { attempts } = this.#pending
     this.counters.retries++
-    this.#delayFor(slot, this.#pauseMs(attempts[slot]!))
+    this.#delayFor(slot, this.#backoffMs(attempts[slot]!))
     attempts[slot] = Math.min(attempts[slot]! + 1, DOUBLINGS_MAX)
   }
 
-  #pauseMs(attempts: number): number {
+  #backoffMs(attempts: number): number {
     const { backoffMsMax, backoffMsMin } = this.limits
     return Math.min(backoffMsMax, Math.max(this.#fetchMs, backoffMsMin * 2 ** attempts))
   }
@@ -338,8 +339,8 @@ export class MigratingSlots {
     // An owner with an incomplete copy is still fetching the slot.
     if (this.#pending.queries[slot] !== query || !reply.isCompleteOwner(position)) return
     const { agreed, behind, own } = this.#handoffs.get(slot)!
-    // A push transfers neither this node's tail (and the committed writes beneath it) nor its purge mark. The owner
-    // gets those only through its own recovery.
+    // A push transfers neither this node's tail (uncommitted multi-key writes, and the committed writes beneath them)
+    // nor its purge mark (tombstone GC watermark). The owner gets those only through its own recovery.
     if ((reply.flags[position]! & NEEDS_PAST) !== 0) {
       const { exchange, replica } = this.#deps
       if (replica.tails.stateOf(slot) % 2 === 1) return

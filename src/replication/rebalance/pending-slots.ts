@@ -17,7 +17,7 @@ export const QUERIED = 3
 export const READY = 4
 /** A slot pull or push is in flight. */
 export const EXCHANGING = 5
-/** Recovered, but waiting for the other slots of a joint (all-slot) claim. */
+/** Recovered, but waiting for the other slots, because one election covers all of them. */
 export const FINISHED = 6
 
 /** The first retries use the minimum backoff, because other nodes usually learn of an ownership change moments later. */
@@ -28,11 +28,11 @@ const ATTEMPTS_COUNTED = 24
 export class PendingSlots {
   readonly phases = new Uint8Array(SLOT_COUNT)
   readonly isClaim = new Uint8Array(SLOT_COUNT)
-  /** Term of the claim, or 0. */
+  /** Term of this node's claim (its election as the slot's primary), or 0. */
   readonly terms = new Uint32Array(SLOT_COUNT)
   readonly attempts = new Uint8Array(SLOT_COUNT)
-  /** The old primary to which this owner had promised the slot. It is the best source for its own uncommitted writes. */
-  readonly holders: string[] = []
+  /** The previous primary that this owner accepted for each slot. It is the best source for its own uncommitted writes. */
+  readonly oldPrimaries: string[] = []
   readonly queries: (DigestQuery | null)[] = []
   /** Index of the slot in its digest query. */
   readonly queryIndexes = new Uint16Array(SLOT_COUNT)
@@ -78,12 +78,12 @@ export class PendingSlots {
   }
 
   /** Starts or restarts the slot, discarding any progress. */
-  begin(slot: number, isClaim: boolean, holder: string, change: number): void {
-    if (this.holders.length === 0) this.#allocate()
+  begin(slot: number, isClaim: boolean, oldPrimary: string, change: number): void {
+    if (this.oldPrimaries.length === 0) this.#allocate()
     this.drop(slot)
     this.changes[slot] = change
     this.isClaim[slot] = isClaim ? 1 : 0
-    this.holders[slot] = holder
+    this.oldPrimaries[slot] = oldPrimary
     this.terms[slot] = 0
     this.attempts[slot] = 0
     this.setPhase(slot, DUE)
@@ -91,10 +91,10 @@ export class PendingSlots {
 
   /** Copies the state of slot 0 to all slots. In the QUERIED phase, each slot's query index is its slot number. */
   copyFirst(): void {
-    const { attempts, changes, exchanges, holders, isClaim, phases, queryIndexes, queries, terms } = this
+    const { attempts, changes, exchanges, oldPrimaries, isClaim, phases, queryIndexes, queries, terms } = this
     for (const column of [attempts, changes, exchanges, isClaim, phases, terms, this.#dueMs])
       column.fill(column[0]!)
-    holders.fill(holders[0]!)
+    oldPrimaries.fill(oldPrimaries[0]!)
     queries.fill(queries[0]!)
     if (phases[0] === QUERIED) for (let slot = 0; slot < SLOT_COUNT; slot++) queryIndexes[slot] = slot
     this.counts.fill(0)[phases[0]!] = SLOT_COUNT
@@ -104,8 +104,8 @@ export class PendingSlots {
 
   /** Allocated lazily, because these two arrays live on the JS heap and a standalone node never needs them. */
   #allocate(): void {
-    this.holders.length = this.queries.length = SLOT_COUNT
-    this.holders.fill('')
+    this.oldPrimaries.length = this.queries.length = SLOT_COUNT
+    this.oldPrimaries.fill('')
     this.queries.fill(null)
   }
 

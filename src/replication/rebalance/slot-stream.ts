@@ -1,7 +1,8 @@
 /**
  * Bulk-fetches a sequence of slots from one owner when the local copies are empty or nearly so. Frames carry full
  * entries and removals, with one request in flight at a time. Each slot is reported as soon as it is complete, to
- * unblock its client requests. After a failure, the remaining slots are reported as failed.
+ * unblock its client requests. After a failure, the remaining slots are reported as failed. An entry refused as 'ahead'
+ * is not a failure: the local copy is already newer.
  */
 
 import { assertionFailed } from '../../assertion.ts'
@@ -68,7 +69,7 @@ export class SlotStream {
     peers.request(
       this.peerId,
       verbs.stream,
-      [this.#cursor, this.#afterVersion, replica.tails.isJointClaimant()],
+      [this.#cursor, this.#afterVersion, replica.tails.isClaimingAllSlots()],
       body.bytes,
       deadlineMs(),
       done,
@@ -176,7 +177,7 @@ export class SlotStreamSource {
     return this.#out.length < this.limits.frameBytes && this.#skippedCount < SKIPPED_KEYS_MAX
   }
 
-  #skips(version: number): boolean {
+  #skipIfOld(version: number): boolean {
     if (version <= this.#afterVersion) this.#skippedCount++
     return version <= this.#afterVersion
   }
@@ -197,7 +198,7 @@ export class SlotStreamSource {
     refs.length = 0
     let next = index.walk(slot, cursor, STEP_KEYS, refs)
     // Read all versions first so that the cache misses on the scattered cells overlap.
-    for (let at = 0; at < refs.length; at++) if (this.#skips(entries.versionOf(refs[at]!))) refs[at] = 0
+    for (let at = 0; at < refs.length; at++) if (this.#skipIfOld(entries.versionOf(refs[at]!))) refs[at] = 0
     for (let at = 0; at < refs.length; at++) {
       if (refs[at] !== 0) this.#writeEntry(slot, refs[at]!)
       if (this.#out.length < this.limits.frameBytes) continue
@@ -228,7 +229,7 @@ export class SlotStreamSource {
     refs.length = 0
     const next = tombstones.walk(slot, cursor - REMOVALS, STEP_KEYS, refs)
     for (const ref of refs) {
-      if (this.#skips(entries.versionOf(ref))) continue
+      if (this.#skipIfOld(entries.versionOf(ref))) continue
       writeRemovalOf(entries, ref, tombstones.expiredMsOf(ref), this.#out)
     }
     return next === 0 ? 0 : next + REMOVALS

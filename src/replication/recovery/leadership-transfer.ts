@@ -1,16 +1,17 @@
 /**
  * Implements leadership transfer (Raft thesis, 3.10), so that slots change primary without client errors. Before
- * claiming slots, the new primary asks any node that may still be serving them to yield:
+ * claiming slots (starting an election for them), the new primary asks any node that may still be serving them to
+ * yield:
  *
  *   new primary                  old primary
  *   yield -------------------->  stops serving the slots in which the new primary ranks higher
  *                                waits until its in-flight writes are committed
  *   claims the slots  <--------  done
  *
- * Without this, owners would promise the slots to the new primary and then reject the old primary's in-flight effects
- * and vote requests, and its clients would get -TIMEOUT. The claim therefore also waits for an old primary that is busy
- * or briefly stalled, since on resuming it runs the requests buffered in its sockets before learning of the change. It
- * is deposed without yielding (claims.ts) only if it becomes unreachable, or after YIELD_MS.
+ * Without this, owners would elect the new primary and then reject the old primary's in-flight writes and ReadIndex
+ * requests, and its clients would get -TIMEOUT. The claim therefore also waits for an old primary that is busy or
+ * briefly stalled, since on resuming it runs the requests buffered in its sockets before learning of the change. It is
+ * deposed without yielding (claims.ts) only if it becomes unreachable, or after YIELD_MS.
  */
 
 import { assertionFailed } from '../../assertion.ts'
@@ -26,7 +27,7 @@ export interface LeadershipTransferDeps extends OwnerContext {
   readonly leases: StableWrites
   readonly batches: Batches
   readonly readIndex: ReadIndex
-  /** This peer has complete copies of all its slots, and may become a primary. */
+  /** This peer has recovered all its slots, and may become a primary. */
   onReady(peerId: string): void
   /** The old primaries have finished with these slots, or do not reply: their owners can be queried. */
   onTakenOver(slots: readonly number[]): void

@@ -21,16 +21,16 @@ export interface RecoveryLimits {
   /** Attempts after which a slot stops waiting for an unresponsive former owner that is considered alive. */
   formerAttemptsMax: number
   /**
-   * Attempts to wait for an unresponsive owner that probably has the whole slot, before pushing it to an incomplete
-   * owner.
+   * Attempts to wait for an unresponsive owner that probably has the whole slot, before pushing it to an owner that is
+   * still importing it.
    */
   copyAttemptsMax: number
   /** Bounds of the exponential backoff after a failure. */
   backoffMsMin: number
   backoffMsMax: number
   /**
-   * Minimum time between two claims of a slot. Two owners that consider each other dead keep preempting each other. The
-   * delay lets each serve for a while until they regain contact.
+   * Minimum time between two claims of a slot (attempts to be elected its primary). Two owners that consider each other
+   * dead keep preempting each other. The delay lets each serve for a while until they regain contact.
    */
   reclaimMs: number
   /** How long queries that block no request are deferred after an ownership change. */

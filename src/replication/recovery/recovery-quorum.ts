@@ -1,6 +1,6 @@
 /**
- * Decides which nodes to query about a recovering slot, and whether their replies cover every committed write. There
- * are two conditions:
+ * Decides which nodes to query about a recovering slot, and whether their replies cover every committed write. A copy
+ * is "complete" if its node has recovered the slot and lost nothing since. There are two conditions:
  *
  * Writes from before the last ownership change are covered if enough past owners have replied (past-owners.ts), or an
  * owner with a complete copy reports that it has already recovered from them.
@@ -14,9 +14,9 @@
  * Recovery also waits a bounded time for the old primary and former owners while they are reachable, so that their
  * uncommitted writes get committed instead of being left with an unknown outcome.
  *
- * A node that has lost its last peer has every write, but still waits for another node or for the operator's `clearCache`.
- * Otherwise two successive node losses would let it acknowledge writes with a single copy, which one restart would
- * lose.
+ * A node that has lost its last peer has every write, but still waits for another node or for the operator's CLUSTER
+ * FORGET. Otherwise two successive node losses would let it acknowledge writes with a single copy, which one restart
+ * would lose.
  */
 import type { DigestQuery } from '../owner-queries/digest-query.ts'
 import type { DigestReply } from '../owner-queries/digest-query-codec.ts'
@@ -88,9 +88,9 @@ export class RecoveryQuorum {
     return former.length === 0 ? owners : [...owners, ...former]
   }
 
-  /** The nodes that may still serve the slot. `holder`: the node that this owner has promised the slot to. */
-  serversOf(slot: number, holder: string): readonly string[] {
-    return holder === this.#deps.selfId ? this.#self : this.of(slot)
+  /** The nodes that may still serve the slot. `oldPrimary` is the last primary that this owner accepted. */
+  serversOf(slot: number, oldPrimary: string): readonly string[] {
+    return oldPrimary === this.#deps.selfId ? this.#self : this.of(slot)
   }
 
   hasNoPeersToQuery(slot: number): boolean {
@@ -131,20 +131,20 @@ export class RecoveryQuorum {
   /** Whether both slots have the same current and past owners, so that the same replies suffice for both. */
   #areUniform(slot: number, last: number): boolean {
     const { past, pending, roles } = this.#deps
-    const { holders, isClaim, queries } = pending
+    const { oldPrimaries, isClaim, queries } = pending
     // The previous slot has recovered or restarted, so the cached decision belongs to another query.
     if (queries[last] !== queries[slot]) return false
-    if (isClaim[slot] !== isClaim[last] || holders[slot] !== holders[last]) return false
+    if (isClaim[slot] !== isClaim[last] || oldPrimaries[slot] !== oldPrimaries[last]) return false
     return roles.groupOf[slot] === roles.groupOf[last] && past.areUniform(slot, last)
   }
 
   #decide(slot: number, query: DigestQuery, isComplete: boolean, mayWait: boolean): boolean {
-    const { holders, isClaim, queryIndexes } = this.#deps.pending
+    const { oldPrimaries, isClaim, queryIndexes } = this.#deps.pending
     const index = queryIndexes[slot]!
     if (!this.coversPastWrites(slot, isComplete, query, index)) return false
     if (!this.#coversCurrentWrites(slot, isComplete, query, index)) return false
     if (mayWait && this.#isFormerAwaited(slot, query)) return false
-    return isClaim[slot] === 0 || !this.#isHolderAwaited(slot, holders[slot]!, query, index)
+    return isClaim[slot] === 0 || !this.#isOldPrimaryAwaited(slot, oldPrimaries[slot]!, query, index)
   }
 
   /** Whether the replies cover every write committed before the last ownership change. */
@@ -249,8 +249,8 @@ export class RecoveryQuorum {
   }
 
   /** Whether the old primary may still reply. It is the best source for the writes it executed. */
-  #isHolderAwaited(slot: number, holder: string, query: DigestQuery, index: number): boolean {
-    if (query.isFinished || query.hasRepliedAsOwner(index, holder)) return false
-    return this.#deps.roles.peersOf(slot).includes(holder) && this.#deps.isPeerAlive(holder)
+  #isOldPrimaryAwaited(slot: number, oldPrimary: string, query: DigestQuery, index: number): boolean {
+    if (query.isFinished || query.hasRepliedAsOwner(index, oldPrimary)) return false
+    return this.#deps.roles.peersOf(slot).includes(oldPrimary) && this.#deps.isPeerAlive(oldPrimary)
   }
 }

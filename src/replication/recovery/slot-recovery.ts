@@ -8,10 +8,10 @@
  *
  * Before replying to clients, a new primary must:
  * 1. Have every committed write. It sends the other owners a digest query and pulls newer entries. A deletion whose
- *    tombstone was purged cannot be pulled, so it also checks its entries against each owner with a later purge mark,
- *    drops the deleted ones, and adopts the mark (store/purge-marks.ts).
+ *    tombstone was purged cannot be pulled, so it also checks its entries against each owner with a later purge mark
+ *    (tombstone GC watermark), drops the deleted ones, and adopts the mark (store/purge-marks.ts).
  * 2. Fence older primaries. The query carries a claim, which is an election for this slot under a new, higher term. An
- *    owner that grants the claim rejects effects with lower terms from then on (claims.ts).
+ *    owner that grants the claim promises to reject writes with lower terms from then on (claims.ts).
  * 3. Replicate its own copy. The copy may hold uncommitted writes that clients are about to read, so the primary pushes
  *    them until a quorum has them.
  *
@@ -29,10 +29,10 @@
  * old primary while it is reachable, as the best source for its own uncommitted writes.
  *
  * Example: A, B and C own slot 42, in that order. A is primary in term 7. A quorum is two of the three.
- *   client -> A   SET k new. A and C have it, so it commits and the client gets OK. B misses the effect.
+ *   client -> A   SET k new. A and C have it, so it commits and the client gets OK. B misses the write.
  *   A fails       B is next in rank and becomes primary. The slot is recovering, so B parks a GET k.
  *   B -> C        digest query for slot 42, with a claim for term 8
- *   C -> B        claim granted, copy complete, digest. From now on C rejects effects from term 7.
+ *   C -> B        claim granted, copy complete, digest. From now on C rejects writes from term 7.
  *   B             B and C are a quorum with complete copies. The digests differ, so B pulls k from C.
  *   B             C has all that B has, so the slot is recovered. B serves it in term 8: GET k returns "new".
  * If A was only partitioned, it can no longer commit writes, because B and C both reject term 7. If C had restarted and
@@ -48,11 +48,11 @@
  * A replica with an incomplete copy recovers the same way, but without claiming or pushing. After recovery, the push
  * queue repairs complete owners whose digests still differ.
  *
- * Uncommitted multi-key writes are adopted atomically in the last step (atomic/tail-recovery.ts). With `placement
- * together` they span slots, so the primary makes a joint claim: one query and one term for all slots, which finish
- * together. This blocks all requests and runs too rarely to be JIT-optimized. Per-slot code therefore avoids closures
- * and iterators, and while all slots are in the same state, each step up to the digest comparison runs only for slot 0
- * and is copied to the rest.
+ * Uncommitted multi-key writes ("tails") are adopted atomically in the last step (atomic/tail-recovery.ts). In
+ * single-primary mode they span slots, so the primary makes an all-slot claim: one query and one term for all slots,
+ * which finish together. This blocks all requests and runs too rarely to be JIT-optimized. Per-slot code therefore
+ * avoids closures and iterators, and while all slots are in the same state, each step up to the digest comparison runs
+ * only for slot 0 and is copied to the rest.
  */
 
 import { assertionFailed } from '../../assertion.ts'
@@ -83,7 +83,7 @@ export interface RecoveryDeps extends OwnerDeps, Pick<RecoveryQuorumDeps, 'isMem
    * drained.
    */
   takeOver(start: number, end: number, servers: readonly string[]): void
-  isYielding(holder: string): boolean
+  isYielding(oldPrimary: string): boolean
   /** Whether this node was the last to serve the slot and all its writes are committed. */
   hasOnlyCommitted(slot: number): boolean
   /** Has any client written to this mesh? */
@@ -102,7 +102,7 @@ export interface RecoveryDeps extends OwnerDeps, Pick<RecoveryQuorumDeps, 'isMem
 /** The uncommitted tails of former primaries (atomic/tail-recovery.ts). */
 export interface RecoveredTails {
   /** All slots share one tail. */
-  readonly isJoint: boolean
+  readonly spansAllSlots: boolean
   /** Fetches the owner's tails for the claimed slots. Calls `done` once, possibly synchronously. */
   collect(
     slots: Uint16Array,
@@ -112,7 +112,7 @@ export interface RecoveredTails {
   ): void
   /** Returns false if the owners must be queried again. */
   mayAdopt(slot: number, replies: readonly DigestReply[]): boolean
-  /** Called just before this node serves the slot (all slots, after a joint claim) under its new term. */
+  /** Called just before this node serves the slot (all slots, after an all-slot claim) under its new term. */
   adopt(slot: number, replies: readonly DigestReply[]): void
 }
 
@@ -141,7 +141,7 @@ export class SlotRecovery implements DigestQueryEvents {
   #exchangesInFlight = 0
   readonly #recoveryQuorum: RecoveryQuorum
   readonly #queries = new Set<DigestQuery>()
-  /** This replica expects a joint claim above `term` until `untilMs`. */
+  /** This replica expects an all-slot claim above `term` until `untilMs`. */
   #expected = { term: 0, untilMs: 0 }
   /** The highest version that this node had seen at its last query. */
   #lastVersion = 0
@@ -172,7 +172,10 @@ export class SlotRecovery implements DigestQueryEvents {
     return this.completeSlots.isComplete(slot)
   }
 
-  /** Whether this replica is fetching the slot and no queried owner has reported a served term later than `term`. */
+  /**
+   * Whether this replica is fetching the slot and no queried owner has reported that a primary has served in a term
+   * later than `term`.
+   */
   isImporting(slot: number, term: number): boolean {
     const { isClaim, queryIndexes, queries } = this.#pending
     const isLatest = ({ servedTerms }: DigestReply): boolean => servedTerms[queryIndexes[slot]!]! <= term
@@ -237,7 +240,7 @@ export class SlotRecovery implements DigestQueryEvents {
     if (slots.length === SLOT_COUNT && this.#bootstrapStandalone(slots)) return
     const nowMs = this.#deps.clock.monotonicMs()
     // A standalone node sends no query, which is where terms are normally equalized.
-    if (this.#isJoint && this.#deps.roles.table.copies === 1) this.#deps.claims.levelTerms()
+    if (this.#isClaimingAllSlots && this.#deps.roles.table.copies === 1) this.#deps.claims.equalizeTerms()
     this.#latestChange()
     const isWhole = slots.length === SLOT_COUNT && this.#deps.claims.haveOneHolder
     if (isWhole && this.#areUniform) this.#begin(0, true, nowMs, SLOT_COUNT)
@@ -291,9 +294,9 @@ export class SlotRecovery implements DigestQueryEvents {
 
   /** A claim deposes the old primary. So does any query, if that node no longer owns the slot (owner-replies.ts). */
   readonly #awaitsYield = (slot: number): boolean => {
-    const { attempts, holders, isClaim } = this.#pending
-    if (attempts[slot] !== 0 || !this.#deps.isYielding(holders[slot]!)) return false
-    return isClaim[slot] === 1 || !this.#deps.roles.peersOf(slot).includes(holders[slot]!)
+    const { attempts, oldPrimaries, isClaim } = this.#pending
+    if (attempts[slot] !== 0 || !this.#deps.isYielding(oldPrimaries[slot]!)) return false
+    return isClaim[slot] === 1 || !this.#deps.roles.peersOf(slot).includes(oldPrimaries[slot]!)
   }
 
   prepare(query: DigestQuery, reply: DigestReply, done: (isDone: boolean) => void): void {
@@ -405,12 +408,13 @@ export class SlotRecovery implements DigestQueryEvents {
       return isClaim ? this.#deps.tails.adopt(slot, NO_REPLIES) : undefined
     }
     const dueMs = isClaim ? this.#claimedMs[slot]! + this.limits.reclaimMs : 0
-    const holder = this.#deps.claims.holderOf(slot)
-    this.#pending.begin(slot, isClaim, holder, change)
+    const oldPrimary = this.#deps.claims.holderOf(slot)
+    this.#pending.begin(slot, isClaim, oldPrimary, change)
     if (isAlone) return this.#backOff(slot, nowMs, [slot])
     this.#pending.delayUntil(slot, dueMs > nowMs ? dueMs : nowMs + TAKE_OVER_MS)
     if (count === SLOT_COUNT) this.#pending.copyFirst()
-    if (dueMs <= nowMs) this.#deps.takeOver(slot, slot + count, this.#recoveryQuorum.serversOf(slot, holder))
+    if (dueMs <= nowMs)
+      this.#deps.takeOver(slot, slot + count, this.#recoveryQuorum.serversOf(slot, oldPrimary))
   }
 
   /** Fast path of `#begin` for a node that has never had a peer or a term. `claimed` is either all slots or empty. */
@@ -432,14 +436,14 @@ export class SlotRecovery implements DigestQueryEvents {
     return true
   }
 
-  get #isJoint(): boolean {
+  get #isClaimingAllSlots(): boolean {
     return this.#deps.roles.isSinglePrimary && this.#deps.roles.recoveringSlot !== -1
   }
 
   /**
    * Whether to query only the slots that block requests. In single-primary mode, all requests are waiting for this
-   * replica's reply to a joint claim and then for its acks. In sharded mode, they are waiting for all nodes to learn
-   * the new owners and yield, and slots stay delayed until then.
+   * replica's reply to an all-slot claim and then for its acks. In sharded mode, they are waiting for all nodes to
+   * learn the new owners and yield, and slots stay delayed until then.
    */
   #shouldDeferToClaim(nowMs: number): boolean {
     const { claims, isWritten, roles } = this.#deps
@@ -452,7 +456,7 @@ export class SlotRecovery implements DigestQueryEvents {
   #backOff(
     slot: number,
     nowMs = this.#deps.clock.monotonicMs(),
-    slots = this.#isJoint ? this.#pending.slots : [slot],
+    slots = this.#isClaimingAllSlots ? this.#pending.slots : [slot],
   ): void {
     const { backoffMsMax, backoffMsMin } = this.limits
     this.counters.retries++
@@ -484,7 +488,7 @@ export class SlotRecovery implements DigestQueryEvents {
     this.#isAdvancing = true
     this.#advanceReady()
     this.#isAdvancing = false
-    this.#deps.importing.isUrgent = this.#deps.repairs.isUrgent = this.#isJoint
+    this.#deps.importing.isUrgent = this.#deps.repairs.isUrgent = this.#isClaimingAllSlots
     this.#deps.importing.pump()
     if (this.#justRecovered.length > 0) this.#deps.onRecovered(this.#justRecovered.splice(0))
     if (this.completeSlots.missing > 0 || this.completeSlots.ownedCount === 0) this.#hasReportedReady = false
@@ -505,18 +509,19 @@ export class SlotRecovery implements DigestQueryEvents {
       const isAnyDue = hasCapacity && !this.#shouldDeferToClaim(nowMs)
       if (isAnyDue) this.#queriedAtMs = nowMs
       const count = Math.max(hot.length, isAnyDue ? Math.min(limit, counts[DUE]!) : 0)
-      if (this.#isJoint ? counts[DUE]! < this.#pending.count : count === 0) return
-      this.#query(hot, this.#isJoint ? counts[DUE]! : Math.min(slotsPerQuery, count))
+      if (this.#isClaimingAllSlots ? counts[DUE]! < this.#pending.count : count === 0) return
+      this.#query(hot, this.#isClaimingAllSlots ? counts[DUE]! : Math.min(slotsPerQuery, count))
     }
   }
 
   #query(hot: readonly number[], slotsMax: number): void {
     const { areUniform, isClaim, phases } = this.#pending
-    if (this.#isJoint) this.#deps.claims.levelTerms()
+    if (this.#isClaimingAllSlots) this.#deps.claims.equalizeTerms()
     this.#lastVersion = this.#deps.space.hlc.last
     const query = new DigestQuery(this.#deps.exchange, this, slotsMax)
     const nowMs = this.#deps.clock.monotonicMs()
-    if (this.#isJoint && areUniform && isClaim[0] === 1 && this.#areUniform) this.#addAllToQuery(query, nowMs)
+    if (this.#isClaimingAllSlots && areUniform && isClaim[0] === 1 && this.#areUniform)
+      this.#addAllToQuery(query, nowMs)
     for (const slot of hot) {
       if (query.isFull) break
       if (phases[slot] === DUE) this.#addToQuery(slot, query, nowMs)
@@ -545,8 +550,8 @@ export class SlotRecovery implements DigestQueryEvents {
   #addToQuery(slot: number, query: DigestQuery, nowMs: number): void {
     const { attempts, isClaim, terms } = this.#pending
     if (isClaim[slot] === 1) terms[slot] = this.#claim(slot, nowMs)
-    const recoveryQuorum = this.#recoveryQuorum.of(slot, attempts[slot]! > 0)
-    this.#pending.markQueried(slot, query, query.add(slot, terms[slot]!, recoveryQuorum))
+    const peerIds = this.#recoveryQuorum.of(slot, attempts[slot]! > 0)
+    this.#pending.markQueried(slot, query, query.add(slot, terms[slot]!, peerIds))
   }
 
   #nextTerm(slot: number): number {
@@ -605,7 +610,8 @@ export class SlotRecovery implements DigestQueryEvents {
    * only committed writes, and an incomplete copy counts in no recovery until it has been imported from here.
    */
   #isOnlyCopy(slot: number, query: DigestQuery, index: number): boolean {
-    if (!this.#isJoint || !this.isComplete(slot) || !this.#deps.hasOnlyCommitted(slot)) return false
+    if (!this.#isClaimingAllSlots || !this.isComplete(slot) || !this.#deps.hasOnlyCommitted(slot))
+      return false
     const importingCount = query.countOf(index, OWNED) - query.countOf(index, OWNED | COMPLETE)
     return importingCount === this.#deps.roles.peersOf(slot).length
   }
@@ -627,7 +633,7 @@ export class SlotRecovery implements DigestQueryEvents {
     const isNew = attempts[slot] === 0 && exchanges[slot] === 0 && !this.isComplete(slot)
     // A lagging successor usually lacks only the latest writes. If the digests still differ after fetching those, all
     // keys are compared.
-    const mayLag = this.#isJoint && exchanges[slot] === 0 && this.isComplete(slot)
+    const mayLag = this.#isClaimingAllSlots && exchanges[slot] === 0 && this.isComplete(slot)
     const afterVersion = mayLag ? this.#lastVersion : 0
     const { done, isNeeded } = this.#exchange(slot, reply, () => {
       if (afterVersion === 0) reply.notePulled(queryIndexes[slot]!)
@@ -724,21 +730,22 @@ export class SlotRecovery implements DigestQueryEvents {
     const { replies } = queries[slot]!
     if (isClaim[slot] === 0) return this.#end(slot, replies)
     this.#pending.setPhase(slot, FINISHED)
-    if (!this.#isJoint || counts[FINISHED] === this.#pending.count) this.#finishClaim(slot, replies)
+    if (!this.#isClaimingAllSlots || counts[FINISHED] === this.#pending.count)
+      this.#finishClaim(slot, replies)
   }
 
-  #finishClaim(slot: number, replyCount: readonly DigestReply[]): void {
+  #finishClaim(slot: number, replies: readonly DigestReply[]): void {
     const { claims, selfId } = this.#deps
     const { terms } = this.#pending
-    const slots = this.#isJoint ? this.#pending.slots : [slot]
+    const slots = this.#isClaimingAllSlots ? this.#pending.slots : [slot]
     const areHeld = slots.every(
       (each) => claims.holderOf(each) === selfId && claims.termOf(each) === terms[each],
     )
     const { tails } = this.#deps
-    const scopes = tails.isJoint ? [slot] : slots
-    if (!areHeld || scopes.some((each) => !tails.mayAdopt(each, replyCount))) return this.#backOff(slot)
-    for (let at = 0; at < slots.length; at++) this.#end(slots[at]!, replyCount)
-    for (const each of scopes) tails.adopt(each, replyCount)
+    const scopes = tails.spansAllSlots ? [slot] : slots
+    if (!areHeld || scopes.some((each) => !tails.mayAdopt(each, replies))) return this.#backOff(slot)
+    for (let at = 0; at < slots.length; at++) this.#end(slots[at]!, replies)
+    for (const each of scopes) tails.adopt(each, replies)
   }
 
   #end(slot: number, replies: readonly DigestReply[]): void {

@@ -1,11 +1,11 @@
 /**
- * Notifies a primary that this owner has promised some of its slots to another node, possibly under a higher term. This
- * happens after a partition, in which each side unsuccessfully claims slots that the other side keeps serving. This
- * owner rejects the stale primary's writes until the primary reclaims the slots. Without a notice, the primary would
- * discover the conflict one slot at a time, delaying a client request each time. The owner therefore sends notices in
- * batches as soon as it knows the primary, which reclaims the slots immediately.
+ * Notifies a primary that this owner has voted for another node as primary of some of its slots, possibly in a higher
+ * term. This happens after a partition, in which each side unsuccessfully claims (runs an election for) slots that the
+ * other side keeps serving. This owner rejects the stale primary's writes until the primary reclaims the slots. Without
+ * a notice, the primary would discover the conflict one slot at a time, delaying a client request each time. The owner
+ * therefore sends notices in batches as soon as it knows the primary, which reclaims the slots immediately.
  *
- * The owner keeps its promise until a higher claim arrives (claims.ts).
+ * The owner keeps its vote until a claim with a higher term arrives (claims.ts).
  */
 import { assertionFailed } from '../../assertion.ts'
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
@@ -43,7 +43,7 @@ export class StalePrimaryNotices {
     this.#deps = deps
     deps.handlers.bind('stale-primaries', (from, { correlation, bytes, end, fields, start }) => {
       const [fingerprint] = fields
-      // A notice under another placement is ignored: its sender may have been removed.
+      // Ignore a notice whose placement hash (`fingerprint`) differs: its sender may have been removed.
       if (fingerprint !== this.#deps.fingerprint()) from.fail(correlation, 'placement differs')
       else if (this.#onNotice(new ByteReader(bytes, start, end))) from.reply(correlation, [])
       else from.fail(correlation, 'not a list of terms')

@@ -7,15 +7,15 @@
  *
  * Rules:
  * 1. The primary hashes a chunk of a value (chunk-digest.ts) and requests the replicas' digests of that chunk at the
- *    same term and version. The request follows the primary's effects on the same link, so a replica has exactly that
+ *    same term and version. The request follows the primary's writes on the same link, so a replica has exactly that
  *    version when it reads the request, even for a constantly written key.
  * 2. Each chunk is compared at the version current at that time, so writes never restart the comparison of a large
  *    value.
  * 3. A replica with a different version is retried on the next tick. After ATTEMPTS_MAX it loses its vote on this key.
  * 4. Owners vote with the sum of their chunk digests. A majority is counted over all owners, including absent ones. If
  *    the primary is in the majority, the replicas' values are replaced (scrub-repair.ts). An outvoted primary may still
- *    be right, because the replicas share the replay code, so only a deep repair replaces its value. Without a
- *    majority, nothing changes.
+ *    be right, because the replicas share the replay code, so only a deep repair (`hypercache repair --deep`) replaces
+ *    its value. Without a majority, nothing changes.
  * 5. A repaired key is compared once more.
  *
  * Example: A is the primary. `balance` is 101 on A and C but 901 on B, all at version 7.
@@ -206,7 +206,7 @@ export class ScrubPass {
 
   #send(chunks: readonly ChunkCheck[], requests: ReadonlyMap<string, PeerRequest>): void {
     const { batches, peers } = this.#context
-    // Rule 1: the effects that created these versions must be sent first.
+    // Rule 1: the writes that created these versions must be sent first.
     batches.flush()
     this.#isWaiting = true
     let pendingCount = requests.size

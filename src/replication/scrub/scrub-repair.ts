@@ -1,7 +1,7 @@
 /**
  * Replaces copies that were outvoted in a scrub. A repair is an ordinary write by the primary with a new version, so it
- * is ordered with client writes, joins an open tail, reaches the WAL, and is hinted for absent owners. A copy never
- * changes without a version change.
+ * is ordered with client writes, commits or rolls back with any uncommitted transaction before it, reaches the WAL, and
+ * is hinted for absent owners. A copy never changes without a version change.
  */
 import { writePayload } from '../../rdb/write-value.ts'
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
@@ -20,7 +20,7 @@ export interface ScrubContext extends MeshContext {
   readonly batches: Pick<Batches, 'flush' | 'forgetTouched'>
 }
 
-/** Remaining quota for backups of replaced values in one deep repair. */
+/** Remaining quota for backups of replaced values in one run of `hypercache repair --deep`. */
 export interface SaveAllowance {
   keys: number
   bytes: number

@@ -1,9 +1,14 @@
 /**
- * Wire format of the exceptions in a cumulative ack. In the usual case there are none and the body is empty.
+ * Wire format of a replica's cumulative ack. The body lists the exceptions: batches or single writes that it has not
+ * applied. In the usual case there are none and the body is empty.
  *
- *   waiting   u32 count | { f64 batch }*      (batches with effects waiting for a full entry)
+ *   waiting   u32 count | { f64 batch }*      (batches with writes waiting for a full entry)
  *   refused   u32 count | { f64 batch | u32 index | u32 slot + 1 | u8 database | u8 reason | u32 length | key }*
  *   lost      u32 count | { f64 after | f64 up to }*
+ *
+ * Refusal reasons: `gap` (base version missing), `ahead` (the replica has a newer version), `outranked` (stale
+ * primary), `skewed` (impossible version or term), `broken` (malformed), `full` (out of memory), `late` (the key may
+ * have been deleted since), `flushed` (older than the last FLUSHDB).
  */
 import { ByteReader, type ByteWriter } from '../../store/byte-writer.ts'
 import { DATABASE_COUNT } from '../../store/entry.ts'

@@ -1,5 +1,5 @@
 /**
- * Batches effects and replicates them to the other owners.
+ * Batches effects (per-key change records) and replicates them to the other owners.
  *
  * The effects of one event loop iteration are collected per group (set of owners) and sent to each owner as one frame.
  * Peers acknowledge cumulatively ("all batches up to n") and list what they refused, so an ack costs a few bytes
@@ -41,7 +41,7 @@ export interface EffectFrame {
   isUrgent: boolean
   bytes: Buffer
   length: number
-  /** Length of the tail marks that follow the effects (atomic/tail-codec.ts). */
+  /** Length of the marks after the effects, which describe uncommitted multi-key writes (atomic/tail-codec.ts). */
   marksLength: number
   /** All lease holders other than this peer have the batches up to this one. */
   stable: number
@@ -244,7 +244,10 @@ export class Batches {
     return this.#groupOf[slot] === this.#groupOf[other]
   }
 
-  /** Has anything been written since touched batches were last joined or forgotten? */
+  /**
+   * Whether any batch was touched (written to, or depended on, by a request) since the last `joinTouched` or
+   * `forgetTouched`.
+   */
   get hasTouched(): boolean {
     return this.#touched.length > 0
   }
@@ -320,7 +323,10 @@ export class Batches {
     this.#isUrgent = true
   }
 
-  /** Handles a cumulative ack: the peer has applied all batches up to a number, apart from the listed exceptions. */
+  /**
+   * Handles a cumulative ack: the peer has applied all batches up to a number, apart from those listed as waiting,
+   * refused or lost.
+   */
   onAcknowledged(peerId: string, acknowledgement: Acknowledgement): void {
     this.counters.acknowledgements++
     const window = this.#windows.get(peerId)
@@ -559,7 +565,7 @@ export class Batches {
 
   #recycle(batch: Batch): void {
     batch.writer.release()
-    this.#writerPool.give(batch.writer)
+    this.#writerPool.release(batch.writer)
   }
 }
 

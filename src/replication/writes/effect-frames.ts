@@ -1,11 +1,11 @@
 /**
- * Sends and receives the frames that replicate writes.
+ * Sends and receives the frames that replicate writes as effects (per-key change records).
  *
  *   primary   batches.ts -> `effects` -> replica   applies the batch (replica.ts)
  *             batches.ts <- `acknowledge` <-       at the end of the loop iteration, or later if no reply waits
  *
- * Only batches that have tail marks, or that arrive behind a queued batch, take the slow path through
- * atomic/replica-tails.ts.
+ * Only batches marked as part of a tail (uncommitted multi-key writes that must be applied as a unit), or that arrive
+ * behind a queued batch, take the slow path through atomic/replica-tails.ts.
  */
 
 import type { Replay } from '../../commands/replay.ts'
@@ -161,11 +161,14 @@ export class EffectFrames {
   admittedTermOf(sender: string): number {
     const { claims, roles } = this.#deps
     if (!roles.isSinglePrimary || !roles.ownsAll || roles.roles[0] !== ELSEWHERE) return 0
-    const term = claims.jointTermOf(sender)
+    const term = claims.allSlotsTermOf(sender)
     return this.#listeners.atomic.hasServed(term) ? term : 0
   }
 
-  /** Applies and acknowledges the batch. Effects in slots matching `isRefused` are refused as `outranked`. */
+  /**
+   * Applies and acknowledges the batch. Effects in slots matching `isRefused` are refused as `outranked` (stale
+   * primary).
+   */
   apply(batch: ArrivedBatch, isRefused: ((slot: number) => boolean) | null): ApplyResult {
     const { atomic, beforeApply } = this.#listeners
     this.#sender = batch.sender
@@ -193,8 +196,8 @@ export class EffectFrames {
   }
 
   /**
-   * Handles a replica's refusal of an effect, typically because it has a newer version or lacks the effect's base
-   * version.
+   * Handles a replica's refusal of an effect. 'full': it is out of memory. 'skewed': the version or term is impossible.
+   * 'gap': it lacks the effect's base version. Any other reason suggests that this primary is stale.
    */
   onRefused(peerId: string, { database, key, reason, slot }: Refusal): void {
     if (reason === 'full') return void this.#deps.eviction.relievePressure()

@@ -1,5 +1,6 @@
 /**
- * Iterates over encoded effects (effect-log.ts), reading each key and version without applying the effect.
+ * Iterates over encoded effects (replicated change records, effect-log.ts), reading each key and version without
+ * applying the effect.
  */
 import { assertionFailed } from '../../assertion.ts'
 import { ByteReader } from '../../store/byte-writer.ts'
@@ -40,7 +41,7 @@ export class EffectReader {
     return this.#name
   }
 
-  /** The source key of a TAKE effect. */
+  /** The source key of a TAKE effect, which moves or copies another key's value. */
   get origin(): Origin {
     const input = new ByteReader(this.bytes, this.keyEnd, this.end)
     input.sized()
@@ -51,7 +52,7 @@ export class EffectReader {
       input.u8() % DATABASE_COUNT,
       input.u8() === 1,
     ]
-    return { database, key: this.bytes, start: input.start, end: input.stop, version, term, stays }
+    return { database, key: this.bytes, start: input.start, end: input.stop, version, term, isCopy: stays }
   }
 
   hasKeyOf({ bytes, database, keyEnd, keyStart }: EffectReader): boolean {

@@ -1,7 +1,7 @@
 /**
- * Encodes full entries and removals for owners that missed effects. Used by pulls, hints, slot recovery and repair.
- * Each is a PUT or REMOVE effect without a base version (effect-log.ts), so replicas apply it under the usual conflict
- * rule. An empty encoding means that the key is unknown.
+ * Encodes full entries and removals for owners that missed effects (replicated change records). Used by pulls, hints,
+ * slot recovery and repair. Each is a PUT or REMOVE effect without a base version (effect-log.ts), so replicas apply it
+ * under the usual conflict rule. An empty encoding means that the key is unknown.
  *
  * Before transferring entries, owners compare version lists, which are paged in the sender's index order:
  *
@@ -45,15 +45,15 @@ export function writeKeyState(
 export function writeLiveEntry(space: Keyspace, ref: number, out: ByteWriter): void {
   const entries = space.entries
   // The base stays 0, because a full entry has no base version.
-  head.version = entries.versionOf(ref)
-  head.term = entries.termOf(ref)
-  if (writePlainPut(space.arena, ref, head, out)) return
+  header.version = entries.versionOf(ref)
+  header.term = entries.termOf(ref)
+  if (writePlainPut(space.arena, ref, header, out)) return
   const start = entries.keyStart(ref)
-  writeHead(EFFECT_PUT, entries.databaseOf(ref), 2, entries.versionOf(ref), entries.termOf(ref), out)
+  writeHeader(EFFECT_PUT, entries.databaseOf(ref), 2, entries.versionOf(ref), entries.termOf(ref), out)
   out.sized(entries.keyBuffer(ref), start, start + entries.keyLength(ref))
-  const mark = out.beginSized()
+  const lengthOffset = out.beginSized()
   writeEntry(space, ref, out)
-  out.endSized(mark)
+  out.endSized(lengthOffset)
 }
 
 /** Writes a removal for an entry's or tombstone's key, at its current version. */
@@ -87,14 +87,14 @@ export function writeStringEntry(
   term: number,
   out: ByteWriter,
 ): void {
-  writeHead(EFFECT_PUT, database, 2, version, term, out)
+  writeHeader(EFFECT_PUT, database, 2, version, term, out)
   out.sized(key, 0, key.length)
-  const mark = out.beginSized()
+  const lengthOffset = out.beginSized()
   out.u8(TYPE_STRING)
   out.f64(expiryMs)
   out.u8(0)
   out.sized(value, 0, value.length)
-  out.endSized(mark)
+  out.endSized(lengthOffset)
 }
 
 /**
@@ -111,17 +111,17 @@ export function writeRemoval(
   out: ByteWriter,
   expiredMs = 0,
 ): void {
-  writeHead(EFFECT_REMOVE, database, expiredMs === 0 ? 1 : 2, version, term, out)
+  writeHeader(EFFECT_REMOVE, database, expiredMs === 0 ? 1 : 2, version, term, out)
   out.sized(key, start, end)
   if (expiredMs === 0) return
-  const mark = out.beginSized()
+  const lengthOffset = out.beginSized()
   out.f64(expiredMs)
-  out.endSized(mark)
+  out.endSized(lengthOffset)
 }
 
-const head = new EffectHeader()
+const header = new EffectHeader()
 
-function writeHead(
+function writeHeader(
   verb: number,
   database: number,
   count: number,
@@ -130,12 +130,12 @@ function writeHead(
   out: ByteWriter,
 ): void {
   // The base stays 0, because this effect has no base version.
-  head.verb = verb
-  head.database = database
-  head.argumentCount = count
-  head.version = version
-  head.term = term
-  head.write(out)
+  header.verb = verb
+  header.database = database
+  header.argumentCount = count
+  header.version = version
+  header.term = term
+  header.write(out)
 }
 
 /** Lists about `countMax` entries of a slot, starting at `fromHash`. Returns the next hash, or 0 at the end. */

@@ -1,7 +1,7 @@
 /**
- * Implements hinted handoff for writes that unreachable owners have missed. A hint records the key, not the effect.
- * When the owner returns, it is sent the key's current entry or tombstone. A hint therefore never resurrects old data,
- * and a key that changes a thousand times needs only one.
+ * Implements hinted handoff for writes that unreachable owners have missed. A hint records the key, not the effect (the
+ * replicated change record). When the owner returns, it is sent the key's current entry or tombstone. A hint therefore
+ * never resurrects old data, and a key that changes a thousand times needs only one.
  *
  *   undelivered effects -> deduplicated keys -> owner returns -> replayed one batch at a time
  *
@@ -155,16 +155,16 @@ export class Hints {
     return this.#queues.get(peerId)?.counters
   }
 
-  rows(): HintStatus[] {
+  statuses(): HintStatus[] {
     const nowMs = this.#ports.clock.monotonicMs()
-    const rows: HintStatus[] = []
+    const statuses: HintStatus[] = []
     for (const queue of this.#queues.values()) {
       const count = countOf(queue)
       if (count === 0 && !queue.needsRepair) continue
       const oldestMs = count === 0 ? 0 : Math.round(nowMs - queue.sinceMs)
-      rows.push({ nodeId: queue.peerId, count, bytes: queue.bytes, oldestMs })
+      statuses.push({ nodeId: queue.peerId, count, bytes: queue.bytes, oldestMs })
     }
-    return rows
+    return statuses
   }
 
   /** `share` is the usable fraction of the per-tick limits. It is lower while this node is busy. */

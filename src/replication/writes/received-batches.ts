@@ -1,6 +1,7 @@
 /**
- * A replica's acknowledgment state for one sender on one link: the highest batch received, plus every exception, so
- * that the sender never counts an effect that was not applied.
+ * A replica's acknowledgment state for one sender on one link: the highest batch received, plus every exception
+ * (anything waiting, refused or lost), so that the sender never counts an effect (a replicated change) that was not
+ * applied.
  *
  * Batch numbers increase but have gaps (a batch goes only to the owners of its slots), so each batch carries its
  * predecessor's number. If the predecessor is missing, batches were lost. Acks can be lost too, so exceptions are
@@ -9,7 +10,11 @@
  */
 import { assertionFailed } from '../../assertion.ts'
 
-/** `flushed` means that this replica has flushed the database at a later version. */
+/**
+ * Why a replica did not apply an effect: `gap` (base version missing), `ahead` (the replica has a newer version),
+ * `outranked` (stale primary), `skewed` (impossible version or term), `broken` (malformed), `full` (out of memory),
+ * `late` (the key may have been deleted since), `flushed` (older than the last FLUSHDB).
+ */
 export type RefusalReason = 'gap' | 'ahead' | 'outranked' | 'skewed' | 'broken' | 'full' | 'late' | 'flushed'
 
 export interface Refusal {

@@ -1,13 +1,16 @@
 /**
- * Applies data from other owners: batches of effects from a primary, and full entries from pulls, hints and repair.
- * Every effect passes the same checks:
+ * Applies data from other owners: batches of effects (replicated change records) from a primary, and full entries from
+ * pulls, hints and repair. Every effect passes the same checks:
  *
  *   well-formed? -> sender is the slot's primary? -> version plausible? -> advance the HLC -> Replay
  *
  * On a gap (the effect's base version is missing), the replica requests the full entry from the sender once. The batch
  * is reported as waiting until the entry arrives, and is then acknowledged again. Versions are never compared with the
  * wall clock (docs/internals/clocks.md): `skewed` refuses only versions and terms that no node could have produced.
- * `admit` promises the slot to the sender unless it has a primary with a higher term.
+ * `admit` accepts the sender as primary and promises, as in Paxos, to refuse lower terms as `outranked`. Other refusals
+ * are `ahead` (the local version is newer), `late` (the key may have been deleted since), `flushed` (older than the
+ * last FLUSHDB), `full` (out of memory) and `broken` (malformed). The `tails` hooks keep uncommitted multi-key writes
+ * atomic.
  */
 import { assertionFailed } from '../../assertion.ts'
 import type { Replay, ReplayOutcome } from '../../commands/replay.ts'
@@ -134,12 +137,12 @@ export class Replica {
     const result: ApplyResult = { applied: 0, waiting: 0, refusals: [] }
     const input = new ByteReader(batch.bytes, batch.start, batch.end)
     const scan = this.#scan
-    const { lookAhead: ahead } = this.#space
-    scan.until = ahead.shouldScan() ? 0 : batch.end
+    const { lookAhead } = this.#space
+    scan.until = lookAhead.shouldScan() ? 0 : batch.end
     for (let index = 0; !input.isAtEnd; index++) {
       if (input.position >= scan.until) {
         scan.scan(input)
-        ahead.expect(scan)
+        lookAhead.expect(scan)
       }
       const reason = this.#applyEffect(input, admit, admittedTerm, nowMs)
       if (reason === null) {
@@ -155,7 +158,7 @@ export class Replica {
         if (reason === 'broken') break
       }
     }
-    ahead.forget()
+    lookAhead.forget()
     this.#replay.release()
     this.#sendDueAcks(batch.sender)
     return result
@@ -293,15 +296,15 @@ export class Replica {
     if (outcome === 'broken') return 'broken'
     if (outcome === 'base-mismatch') return replay.refusal
     this.counters.applied++
-    if (this.pulls.size !== 0) this.#heal(bytes)
+    if (this.pulls.size !== 0) this.#resolveWaits(bytes)
     return null
   }
 
   /** The current effect advanced its key's version, which resolves the waits for that version and older ones. */
-  #heal(bytes: Buffer): void {
+  #resolveWaits(bytes: Buffer): void {
     const { database, keyStart, keyEnd, version, term } = this.#replay
     const pull = this.pulls.find(database, bytes, keyStart, keyEnd)
-    if (pull !== undefined) this.counters.healed += this.pulls.heal(pull, version, term, this.#ackDue)
+    if (pull !== undefined) this.counters.healed += this.pulls.resolveWaits(pull, version, term, this.#ackDue)
   }
 
   /** Makes the current effect wait for the full entry. Returns false if too many effects are waiting. */
@@ -349,12 +352,12 @@ export class Replica {
     const input = new ByteReader(bytes, 0, bytes.length)
     const batch = { sender: '', number: 0, previous: 0, floor: 0, bytes, start: 0, end: bytes.length }
     const scan = this.#scan
-    const { lookAhead: ahead } = this.#space
+    const { lookAhead } = this.#space
     scan.until = 0
     for (let index = 0; !input.isAtEnd; index++) {
       if (input.position >= scan.until) {
         scan.scan(input)
-        ahead.expect(scan)
+        lookAhead.expect(scan)
       }
       const isComplete = replay.read(input) && (replay.verb === EFFECT_PUT || replay.verb === EFFECT_REMOVE)
       if (!isComplete) replay.keyEnd = -1
@@ -363,7 +366,7 @@ export class Replica {
       else result.refusals.push(this.#refusal(batch, index, reason))
       if (reason === 'broken') break
     }
-    ahead.forget()
+    lookAhead.forget()
     this.#replay.release()
     this.tails.onApplied()
     return result
@@ -371,9 +374,9 @@ export class Replica {
 
   #applyFullEntry(bytes: Buffer, nowMs: number, origin: Origin): RefusalReason | null {
     const { keyEnd, keyStart, term } = this.#replay
-    const { lookAhead: ahead } = this.#space
-    ahead.hashKey(bytes, keyStart, keyEnd)
-    const { slot } = ahead
+    const { lookAhead } = this.#space
+    lookAhead.hashKey(bytes, keyStart, keyEnd)
+    const { slot } = lookAhead
     const refusal = this.#refuseZombie(slot, bytes, nowMs, origin)
     if (refusal !== null) return refusal
     if (!this.#ports.noteTerm(slot, term)) return 'skewed'
@@ -417,7 +420,7 @@ export class Replica {
     this.#space.nowMs = nowMs
     keyState.load(pull.database, pull.key, 0, pull.key.length)
     const { version, term } = keyState
-    if (version !== 0) this.counters.healed += this.pulls.heal(pull, version, term, this.#ackDue)
+    if (version !== 0) this.counters.healed += this.pulls.resolveWaits(pull, version, term, this.#ackDue)
     const next = this.pulls.nextSource(pull, hasFailed)
     if (next !== undefined) this.#request(next, pull)
     else {
@@ -516,7 +519,7 @@ class MissingEntries {
   }
 
   /** The key now has this version: ends the waits for it and for older ones, and adds their senders to `ackDue`. */
-  heal(pull: Pull, version: number, term: number, ackDue: Set<string>): number {
+  resolveWaits(pull: Pull, version: number, term: number, ackDue: Set<string>): number {
     let kept = 0
     const waits = pull.waits
     for (const wait of waits) {

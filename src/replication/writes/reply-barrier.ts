@@ -2,8 +2,8 @@
  * Holds back the replies to a run of pipelined requests until enough owners have their writes and their reads are
  * confirmed as current.
  *
- * The requests may write to several owner groups, so a barrier can wait for multiple batches as well as read votes
- * (read-index.ts). It notifies its owner once, when nothing is outstanding.
+ * The requests may write to several owner groups, so a barrier can wait for multiple batches as well as ReadIndex
+ * confirmations (read-index.ts). It notifies its `BarrierOwner` once, when nothing is outstanding.
  *
  * A forwarded frame carries writes from many clients, possibly at different consistency levels. Writes at level ALL
  * therefore use a nested barrier: a quorum never releases them, and their failure never fails the others.
@@ -12,7 +12,7 @@ import { assertionFailed } from '../../assertion.ts'
 
 const IS_WRITE = 1
 const WANTS_ALL = 2
-/** A read that waits for batches instead of votes. */
+/** A read that waits for batches instead of a ReadIndex confirmation. */
 const JOINS_BATCHES = 4
 
 export interface BarrierOwner {
@@ -25,7 +25,7 @@ export class Barrier {
   readonly wantsAll: boolean
   /** Some owners may have the writes, but too few have acknowledged them. */
   hasUnknownOutcome = false
-  /** The primary cannot prove that a command without effects has read the latest data. */
+  /** The primary cannot prove that a command that changed nothing has read the latest data. */
   hasRefusedReads = false
   /** If false, the owner only needs to learn of failures, so peers may delay their acks. */
   isAwaited = true

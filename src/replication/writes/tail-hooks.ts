@@ -1,12 +1,15 @@
 /**
  * Hooks for components that transfer individual entries, so that the keys of an uncommitted multi-key write are
- * transferred atomically (atomic/tails.ts).
+ * transferred atomically (atomic/tails.ts). Such keys form their slot's "tail", which is kept or rolled back as a unit.
  */
 import type { ByteWriter } from '../../store/byte-writer.ts'
 
 export interface TailHooks {
-  /** This node is claiming all slots, and collects their shared tail with a separate request. */
-  isJointClaimant(): boolean
+  /**
+   * Whether this node is claiming (running for primary of) all slots, and collects their shared tail with a separate
+   * request.
+   */
+  isClaimingAllSlots(): boolean
   /**
    * Adds to an outgoing frame of full entries those that must be sent with them. With `omitSuperseded`, keys in tails
    * that predate the latest claim are left out, because the receiver does not need them.
@@ -18,8 +21,11 @@ export interface TailHooks {
   onEntry(slot: number, term: number): void
   /** Called after all entries have been applied. */
   onApplied(): void
-  /** For a digest reply: twice the served term of the slot, plus 1 if it has a tail. */
+  /** For a digest reply: twice the latest term in which a primary served the slot, plus 1 if it has a tail. */
   stateOf(slot: number): number
-  /** Whether the slot has a buffered late tail, which only a claimant collects (atomic/late-tails.ts). */
+  /**
+   * Whether a tail arrived after a newer election and is buffered for the next primary to collect
+   * (atomic/late-tails.ts).
+   */
   hasLate(slot: number): boolean
 }

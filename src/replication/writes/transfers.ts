@@ -1,7 +1,8 @@
 /**
  * Sends and receives full entries for owners that missed them. Hints, slot recovery and read repair specify only keys.
  * Each key's entry or tombstone is read when the frame is written, and the receiver applies those newer than its own. A
- * transfer has one frame in flight at a time, and the caller retries failures.
+ * transfer has one frame in flight at a time, and the caller retries failures. Each frame also lists the keys of
+ * uncommitted multi-key writes (`tails`), which must be kept or rolled back as a unit.
  */
 import { ByteWriter } from '../../store/byte-writer.ts'
 import { KeyState } from '../../store/key-state.ts'
@@ -29,9 +30,12 @@ export interface TransferResult {
   bytes: number
   /** Keys with no local entry or tombstone. */
   absent: number
-  /** Keys for which the peer has a newer version. */
+  /** Keys for which the peer has a newer version (refusal reason 'ahead'). */
   outdated: number
-  /** Possibly deleted keys, which the peer lacks and will not accept from a single node. */
+  /**
+   * Keys that the peer lacks and that are old enough to have been deleted there. It will not accept them from a single
+   * node.
+   */
   late: number
   /** Keys that the peer refused or that were too large for a frame. */
   refused: number
@@ -79,7 +83,7 @@ export class Transfers {
   }
 
   /** Like `send`, for entries that a quorum is known to hold. The peer accepts them regardless of age. */
-  sendConfirmed(peerId: string, keys: readonly KeyName[], done: (result: TransferResult) => void): void {
+  sendCommitted(peerId: string, keys: readonly KeyName[], done: (result: TransferResult) => void): void {
     this.#send(peerId, keys, done, verbs.transferCommitted)
   }
 
@@ -140,9 +144,9 @@ export class Transfers {
     this.#sendNext(transfer)
   }
 
-  #onTransfer(from: PeerChannel, { correlation, body }: FrameOf<'transfer'>, isConfirmed: boolean): void {
+  #onTransfer(from: PeerChannel, { correlation, body }: FrameOf<'transfer'>, isCommitted: boolean): void {
     const nowMs = this.#deps.clock.wallMs()
-    const { applied, refusals } = this.#replica.onTransfer(body, nowMs, isConfirmed ? 'confirmed' : 'sent')
+    const { applied, refusals } = this.#replica.onTransfer(body, nowMs, isCommitted ? 'confirmed' : 'sent')
     const countOf = (wanted: RefusalReason): number =>
       refusals.filter(({ reason }) => reason === wanted).length
     const [outdated, late] = [countOf('ahead'), countOf('late')]

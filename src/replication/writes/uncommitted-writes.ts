@@ -1,6 +1,6 @@
 /**
- * Retries this primary's writes that too few owners acknowledged, because a link failed or another node claimed the
- * slot. Before reporting an unknown outcome to the client, the primary:
+ * Retries this primary's writes that too few owners acknowledged, because a link failed or another node started an
+ * election for the slot. Before reporting an unknown outcome to the client, the primary:
  *
  * 1. waits until it is serving the slot (again)
  * 2. checks that the key's current state still includes the write
@@ -52,7 +52,10 @@ export class UncommittedWrites {
     this.#keyState = new KeyState(deps.space)
   }
 
-  /** Queues local effects that cannot reach a quorum as sent. Their barriers wait until `deadlineMs` at the latest. */
+  /**
+   * Queues a batch of change records (effects) that cannot reach a quorum as sent. `barriers` hold back the clients'
+   * replies, until `deadlineMs` at the latest.
+   */
   open(barriers: readonly Barrier[], bytes: Buffer, length: number, deadlineMs: number): void {
     this.counters.opened++
     const writes = writesIn(this.#deps.space, bytes, length)

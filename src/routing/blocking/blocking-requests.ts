@@ -47,7 +47,7 @@ export class BlockingRequests {
   }
 
   /** Returns false if the timeout is invalid, leaving the command itself to report the error. */
-  beginElsewhere(session: Session, spec: CommandSpec, args: Args, slots: readonly number[]): boolean {
+  beginRemote(session: Session, spec: CommandSpec, args: Args, slots: readonly number[]): boolean {
     const waitMs = readWaitMs(spec, args)
     if (waitMs === undefined) return false
     if (!this.remote.isFull) this.remote.begin(session, spec, args, slots, waitMs)
@@ -67,7 +67,7 @@ export class BlockingRequests {
     if (call.node.waiters.count === 0) return
     const isFirst = this.#movedSlots.size === 0
     for (const slot of slots) this.#movedSlots.add(slot)
-    if (isFirst) clock.after(0, () => this.#move())
+    if (isFirst) clock.after(0, () => this.#restartMovedWaiters())
   }
 
   onLinkUp(peerId: string, generation: number): void {
@@ -81,7 +81,7 @@ export class BlockingRequests {
     this.remote.onLinkDown(peerId)
   }
 
-  #move(): void {
+  #restartMovedWaiters(): void {
     const { router, waiters } = this.#deps.call.node
     // On a standalone node, all clients stay queued.
     if (router === null) return this.#movedSlots.clear()

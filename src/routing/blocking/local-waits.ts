@@ -1,17 +1,18 @@
 /**
  * The primary's side of blocking requests forwarded by other nodes.
  *
- *   wait n  ->  runs, or joins its key's wait queue  ->  (woken n: being committed)  ->  woken n: reply
- *               (woken n: the rewritten request, if the command rewrote it, as XREAD does with `$`)
- *   unwait  ->  leaves the queue with a nil reply
+ *   wait n  ->  runs, or joins its key's wait queue  ->  (wait-result n: committing)  ->  wait-result n: reply
+ *               (wait-result n: the rewritten request, if the command rewrote it, as XREAD does with `$`)
+ *   cancel-waits  ->  leaves the queue with a nil reply
  *
- * The notice that a wait is being served is sent before the effects. If this process dies without sending it, no other
- * owner has the pop, so the coordinator can safely retry elsewhere. Unserved waits end when their link closes. A reply
- * is retained until acknowledged, so that `cancel-waits` on a later link can fetch it again (undelivered-pops.ts).
+ * The notice that a wait is being served is sent before the pop is replicated. If this process dies without sending it,
+ * no other owner has the pop, so the coordinator can safely retry elsewhere. Unserved waits end when their link closes.
+ * A reply is retained until acknowledged, so that `cancel-waits` on a later link can fetch it again
+ * (undelivered-pops.ts).
  *
- * If the coordinator is an owner, it also gets the reply directly after the effects (early-replies.ts). Otherwise a
- * crash of this node could leave it with the pop applied but the element undelivered, and a job queue would lose that
- * job.
+ * If the coordinator is an owner, it also gets the reply directly after the replicated pop (early-replies.ts).
+ * Otherwise a crash of this node could leave it with the pop applied but the element undelivered, and a job queue would
+ * lose that job.
  */
 import type { Args } from '../../../resp/index.ts'
 import type { Barrier } from '../../replication/writes/reply-barrier.ts'
@@ -83,7 +84,7 @@ export class LocalWaits {
   /** The waits served in this event loop iteration. */
   readonly #served: (readonly [ServedWait, waitId: number])[] = []
   /** Listener for the waits of local clients. */
-  #woken: WakeListener = () => {}
+  #localListener: WakeListener = () => {}
 
   constructor(deps: RoutingDeps, undelivered: UndeliveredPops) {
     this.#undelivered = undelivered
@@ -116,11 +117,14 @@ export class LocalWaits {
   }
 
   /** Sets the listener for waits of this node's own clients. */
-  listen(woken: WakeListener): void {
-    this.#woken = woken
+  listen(listener: WakeListener): void {
+    this.#localListener = listener
   }
 
-  /** Returns false if the peer is at its limit or the ID is in use. Does not retain `raw`. */
+  /**
+   * Returns false if the peer is at its limit or the ID is in use. Does not retain `raw`. `permit` holds the deadline
+   * and fencing token under which the write may start.
+   */
   begin(
     { generation, id: peerId }: Pick<PeerIdentity, 'generation' | 'id'>,
     waitId: number,
@@ -205,7 +209,7 @@ export class LocalWaits {
     session.connection.markDirty()
   }
 
-  /** Sends early replies. Called after this event loop iteration's effects have been sent. */
+  /** Sends early replies. Called after this event loop iteration's writes have been sent to the replicas. */
   flush(): void {
     if (this.#served.length === 0) return
     for (const [wait, waitId] of this.#served.splice(0)) {
@@ -242,7 +246,10 @@ export class LocalWaits {
     }
   }
 
-  /** Like `onLinkDown`, for an edge node. It may never return, and needs no notice of the closed link if it does. */
+  /**
+   * Like `onLinkDown`, for an edge node (a non-member that only forwards requests). It may never return, and needs no
+   * notice of the closed link if it does.
+   */
   forget(peerId: string): void {
     this.onLinkDown(peerId)
     this.#peersToNotify.delete(peerId)
@@ -272,7 +279,7 @@ export class LocalWaits {
   #sendRewritten(peerId: string, waitId: number, request: Args | null, tries: number): void {
     const { clock, peers, selfId } = this.#deps
     if (request === null) return
-    if (peerId === selfId) return this.#woken(waitId, false, request.bytes)
+    if (peerId === selfId) return this.#localListener(waitId, false, request.bytes)
     peers.request(peerId, verbs.waitResult, [waitId, false, 0], request.bytes, DEADLINE_MS, (outcome) => {
       if (outcome.kind === 'reply' || outcome.reason === 'closed' || tries === TRIES_MAX) return
       clock.after(RETRY_DELAY_MS, () => this.#sendRewritten(peerId, waitId, request, tries + 1))
@@ -281,7 +288,7 @@ export class LocalWaits {
 
   #sendServing(peerId: string, waitId: number): void {
     const { peers, selfId } = this.#deps
-    if (peerId === selfId) this.#woken(waitId, false, NOTHING)
+    if (peerId === selfId) this.#localListener(waitId, false, NOTHING)
     else peers.request(peerId, verbs.waitResult, [waitId, false, 0], NOTHING, DEADLINE_MS, () => {})
   }
 
@@ -296,7 +303,7 @@ export class LocalWaits {
     const { clock, peers, selfId } = this.#deps
     if (peerId === selfId) {
       done()
-      return this.#woken(waitId, true, reply)
+      return this.#localListener(waitId, true, reply)
     }
     peers.request(peerId, verbs.waitResult, [waitId, true, 0], reply, DEADLINE_MS, (outcome) => {
       if (outcome.kind === 'reply') done()

@@ -5,9 +5,9 @@
  * client's timeout. If the link closes or the slots change primary, the request is resent to the current primary for
  * its remaining time. If no node accepts it within WAIT_MS_MAX, the client gets an error.
  *
- *   wait ->  sent ->   woken with a reply                            -> the client gets the reply
+ *   wait ->  sent ->   wait-result with a reply                                -> the client gets the reply
  *             |  ^---  link closed, keys moved (resent)
- *             '----->  timeout, CLIENT UNBLOCK -> unwait -> woken    -> nil, or the reply if it was in flight
+ *             '----->  timeout, CLIENT UNBLOCK -> cancel-waits -> wait-result  -> nil, or the reply if it was in flight
  *
  * A closed link does not reveal whether an element was popped: the primary may not have noticed yet, and can commit a
  * pop with the other replica. Such a wait is in doubt, and its client stays blocked, even past its timeout, until one
@@ -60,7 +60,7 @@ interface Wait {
   peerId: string
   /** An element was popped for the client, but the pop is not committed yet. */
   isServed: boolean
-  /** The request is a write, and was sent with a permit that the primary may accept. */
+  /** The request is a write, and was sent with a fencing token that the primary may accept. */
   mayPop: boolean
   /** State after the link closes: first probing for the primary or its successor, then fetching the outcome. */
   doubt: 'none' | 'probing' | 'fetching'

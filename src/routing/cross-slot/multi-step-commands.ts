@@ -1,6 +1,8 @@
 /**
  * Dispatches cross-node multi-key commands that can run in several steps. Others are refused with -CROSSSLOT: MSETNX
- * and blocking commands would need an atomic view of all their keys.
+ * and blocking commands would need an atomic view of all their keys. The strategies: 'to-first' and 'to-last' store a
+ * result under the first or last key, 'rename' and 'element' move a whole value or one element, and 'first-of' pops
+ * from the first non-empty key.
  */
 import type { Args } from '../../../resp/index.ts'
 import type { CrossNodeStrategy } from '../../commands/command.ts'

@@ -1,8 +1,9 @@
 /**
  * Implements commands that read keys on several nodes and store the result in one key: SINTERSTORE, ZUNIONSTORE, BITOP,
- * COPY, SORT with STORE and others.
+ * COPY, SORT with STORE and others. The destination is the first key for the 'to-first' strategy, and the last key
+ * otherwise.
  *
- *   fetch committed sources -> run the command in the scratch store -> send the result to the destination's primary
+ *   fetch committed sources -> run the command in a scratch keyspace -> send the result to the destination's primary
  *
  * The result replaces the destination in a single ordinary write. The sources are not a point-in-time snapshot: a write
  * to a source after it was read, but before the result is stored, is not reflected in the result.
@@ -24,12 +25,12 @@ const NONE = Buffer.from(':0\r\n', 'latin1')
 export function storeResult(deps: GatherDeps, request: MultiStepRequest): void {
   const { scratch } = deps
   const { args, database, protocol, spec } = request
-  const isFirst = spec.crossNode === 'to-first'
+  const isTargetFirst = spec.crossNode === 'to-first'
   const target: ScratchKey = {
-    ...request.keyAt(isFirst ? 0 : -1),
+    ...request.keyAt(isTargetFirst ? 0 : -1),
     database: databaseOf(spec, args, database),
   }
-  const sources = isFirst ? request.keys.slice(1) : request.keys.slice(0, -1)
+  const sources = isTargetFirst ? request.keys.slice(1) : request.keys.slice(0, -1)
   fetchSources(deps, request, sources, (error, entries) => {
     if (error !== undefined) return request.reply(error)
     const reply = scratch.run({ spec, args, entries, database, protocol })

@@ -144,8 +144,11 @@ export class ClientOrder {
 }
 
 interface Refusal {
-  readonly gainedCount: number
-  /** This node is the primary, and has rejected the permit of a write. Any later request of the client could overtake it. */
+  readonly primariesGained: number
+  /**
+   * This node is the primary, and has rejected a write's deadline or fencing token. Any later request of the client
+   * could overtake it.
+   */
   readonly isFenced: boolean
   readonly untilMs: number
 }
@@ -173,23 +176,23 @@ export class RefusedClients {
     this.#refusals.delete(key)
     if (this.count >= this.limits.countMax) return
     this.#refusals.set(key, {
-      gainedCount: earlier?.gainedCount ?? this.#roles.counters.primariesGained,
+      primariesGained: earlier?.primariesGained ?? this.#roles.counters.primariesGained,
       isFenced: isFenced || earlier?.isFenced === true,
       untilMs: this.#nowMs() + this.limits.keptMs,
     })
   }
 
   /**
-   * Whether this request could overtake a refused one. In sharded mode, that requires a rejected permit, or that this
-   * node has since become the primary of more slots.
+   * Whether this request could overtake a refused one. In sharded mode, that requires a fenced write, or that this node
+   * has since become the primary of more slots.
    */
-  refuses(peerId: string, client: number, isFirstRetry: boolean): boolean {
+  checkOvertaking(peerId: string, client: number, isFirstRetry: boolean): boolean {
     const key = `${client} ${peerId}`
     const refusal = this.#refusals.get(key)
     if (refusal === undefined) return false
     if (isFirstRetry) return !this.#refusals.delete(key)
     if (refusal.isFenced) return true
-    return this.#roles.isSinglePrimary || refusal.gainedCount !== this.#roles.counters.primariesGained
+    return this.#roles.isSinglePrimary || refusal.primariesGained !== this.#roles.counters.primariesGained
   }
 
   onTick(): void {

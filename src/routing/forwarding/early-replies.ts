@@ -1,7 +1,7 @@
 /**
  * Tracks early replies: replies to forwarded requests that the primary sends before the writes are committed.
  *
- *   coordinator -- forward --> primary -- effects, then replies "valid if batch n was applied" --> coordinator
+ *   coordinator -- forward --> primary -- batch n, then replies "valid if batch n was applied" --> coordinator
  *
  * If the coordinator owns the slots, its copy and the primary's form a quorum. It then knows immediately that the
  * writes are committed, and can reply to the client without waiting for its acknowledgment to reach the primary. A

@@ -1,37 +1,44 @@
 /**
  * Fencing keeps a forwarded write from starting after its coordinator has given it up.
  *
- * THE PROBLEM. A coordinator that gets no reply must tell its client at some point that the outcome is unknown. The client then
- * writes the key again, and that write is acknowledged. But the first request may still exist: in the socket of a frozen primary,
- * in its parking queue, or in the network. If it ran now, it would overwrite an acknowledged write.
+ * THE PROBLEM. A coordinator that gets no reply must tell its client at some point that the outcome is unknown. The
+ * client then writes the key again, and that write is acknowledged. But the first request may still exist: in the
+ * socket of a frozen primary, in its parking queue, or in the network. If it ran now, it would overwrite an
+ * acknowledged write.
  *
  * THE RULES.
- *   1. Every node sends fencing tokens on its links: its monotonic clock, and a generation that rises whenever it finishes a slot
+ *   1. Every node sends fencing tokens on its links: its monotonic clock, and a generation that rises whenever it
+ *      finishes a slot
  *      recovery. A token goes ahead of other frames, at most once a second unless the generation has changed.
- *   2. A coordinator attaches a write permit to each frame: the last generation that it has seen on that link, and a deadline on
+ *   2. A coordinator attaches a write permit to each frame: the last generation that it has seen on that link, and a
+ *      deadline on
  *      the primary's clock, extrapolated from the token. The estimate can only be early. Wall clocks play no part.
- *   3. The primary starts a write only if all of the following hold. Otherwise it replies that nothing was run, and a coordinator
- *      that still waits sends the write again with a new permit. The first two are checked once per turn, because no write of
- *      another connection can run within a turn.
+ *   3. The primary starts a write only if all of the following hold. Otherwise it replies that nothing was run, and a
+ *      coordinator
+ *      that still waits sends the write again with a new permit. The first two are checked once per run of requests, as
+ *      no write of
+ *      another connection can run in between.
  *        deadline   it has not passed
  *        link       the link on which the write arrived is open, and the coordinator has not revoked its permits
  *        term       the slots of the write were last recovered before the permit was issued
- *   4. The coordinator reports an unknown outcome only after it has made sure that one of these conditions fails for good:
+ *   4. The coordinator reports an unknown outcome only after it has made sure that one of these conditions fails for
+ *      good:
  *        deadline   the whole window of the permit has elapsed on its own clock
  *        link       the primary has acknowledged `revoke-permits`
  *        term       a quorum has confirmed other nodes as the primaries of the write's slots. The old primary can then
  *                   commit it only after a new recovery.
  *
- * The deadline needs no communication, so it works for an isolated coordinator. The other two keep failover fast, and the term
- * also protects against a suspended virtual machine, whose monotonic clock stands still.
+ * The deadline needs no communication, so it works for an isolated coordinator. The other two keep failover fast, and
+ * the term also protects against a suspended virtual machine, whose monotonic clock stands still.
  *
- * A write that has already started, or starts under the deposed term, is ordered before every later write by the conflict rule.
- * That requires the later write to leave a version even if it changes nothing: see replication/reads/orphaned-writes.ts.
+ * A write that has already started, or starts under the deposed term, is ordered before every later write by its term
+ * and version. That requires the later write to leave a version even if it changes nothing: see
+ * replication/reads/orphaned-writes.ts.
  *
  * EXAMPLE. A is the primary in generation 4, and C forwards `SET k old`.
  *   C -> A   the frame, with generation 4. A is frozen, so the frame waits in its socket.
  *   C        closes the silent link after 2 s. B takes over. The client still waits.
- *   C -> B   confirm-primary. B collects the votes of a quorum and replies. Only now C closes the client's connection.
+ *   C -> B   confirm-primary. B gets a quorum's confirmation and replies. Only now does C close the client's connection.
  *   client   reconnects, and writes `SET k new`, which B and C acknowledge.
  *   A        thaws, recovers its slots, and serves in generation 5. The frame has generation 4, so `SET k old` is refused.
  */
@@ -298,7 +305,7 @@ export class Fencing {
   #confirmOwn(slots: readonly number[], callback: (isConfirmed: boolean) => void): void {
     const { readIndex, roles } = this.#deps
     if (slots.length === 0 && !roles.isSinglePrimary) return callback(false)
-    // Under a joint claim, the votes for one slot stand for all.
+    // In single-primary mode, one election covers all slots, so confirming one slot confirms them all.
     const checked = slots.length === 0 ? [0] : slots
     if (checked.some((slot) => roles.roles[slot] !== SERVING)) {
       if (slots.length <= FEW_SLOTS_MAX)

@@ -25,9 +25,12 @@ const IS_READ = 128
 const IS_FAILOVER = 64
 /** Header flag: the first in a group of retries that one client sends to this node (client-order.ts). */
 const IS_FIRST_RETRY = 32
-/** Header flag: the write is retried on the next primary if its effects reach no other node (in-doubt-frames.ts). */
+/** Header flag: the write is retried on the next primary if it was not replicated to any node (in-doubt-frames.ts). */
 export const IS_REPEATABLE = 16
-/** Header flag: the coordinator has promised the request's slot to the receiver (read-index.ts). */
+/**
+ * Header flag: the coordinator recognizes the receiver as the slot's elected primary, which counts as a ReadIndex
+ * confirmation (read-index.ts).
+ */
 export const HAS_VOTE = 256
 const DEFERRED = 0xffffffff
 

@@ -12,20 +12,23 @@ import type { Traceparent } from '../../tracing/traceparent.ts'
 export interface Tries {
   readonly count: number
   /** The primary, if any, that stopped responding while it may have been running the request. */
-  readonly silentId: string | undefined
-  /** The primary that crashed before this write's effects reached any other node (in-doubt-frames.ts). */
+  readonly unresponsiveId: string | undefined
+  /** The primary that crashed before this write was replicated to any other node (in-doubt-frames.ts). */
   readonly crashedId?: string
-  /** How often a primary has refused the write because its permit was no longer valid (fencing.ts). */
+  /**
+   * How often a primary has refused the write because its permit (deadline and fencing token) was no longer valid
+   * (fencing.ts).
+   */
   readonly fencedCount?: number
   /** The `order` of the first attempt. Set only on retries. */
   readonly order?: number
 }
 
-export const NO_TRIES: Tries = { count: 0, silentId: undefined }
+export const NO_TRIES: Tries = { count: 0, unresponsiveId: undefined }
 
 /** Whether `nodeId` would be the second node to run a request that may have crashed the first. */
-export function isFailover({ silentId }: Tries, nodeId: string): boolean {
-  return silentId !== undefined && silentId !== nodeId
+export function isFailover({ unresponsiveId }: Tries, nodeId: string): boolean {
+  return unresponsiveId !== undefined && unresponsiveId !== nodeId
 }
 
 /** Receives the reply. Either a client connection or an object that merges several replies. */

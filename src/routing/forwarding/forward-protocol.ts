@@ -1,10 +1,12 @@
 /**
  * Implements both sides of the peer protocol that carries requests to the primary of their keys and returns the
- * replies.
+ * replies. Each frame carries a hash of the slot placement (`fingerprint`) and a write permit: the deadline and fencing
+ * token under which its writes may start.
  *
  * - `forward`: the primary accepts frames in sequence (frame-order.ts) and dispatches each request as a client
  *   connection would (forwarded-requests.ts). Replies may be sent before the commit (early-replies.ts).
- * - `outcome`: the coordinator could not apply the effects that early replies depend on, and queries their outcome.
+ * - `outcome`: the coordinator could not apply the replicated writes that early replies depend on, and queries their
+ *   outcome.
  * - `fetch`: the coordinator requests large replies that the primary has deferred (reply-backlog.ts).
  */
 
@@ -114,7 +116,7 @@ export class ForwardProtocol {
   readonly #early: EarlyReplies
   readonly #order: FrameOrder
   readonly #outOfOrder = new ByteWriter()
-  /** Frames whose early replies go out once the effects of their writes have been sent. */
+  /** Frames whose early replies go out once their writes have been sent to the replicas. */
   readonly #toSend: ServedFrame[] = []
   readonly #frames: ObjectPool<ServedFrame> = new ObjectPool(POOL_SIZE_MAX, () => {
     const { backlog, host, refused } = this
@@ -170,7 +172,7 @@ export class ForwardProtocol {
         return link?.peer.generation === generation ? link.queuedBytes : undefined
       },
       run: (peerId, body, flow, permit, done) => this.#serve(peerId, body, done, permit, flow),
-      give: (buffer) => this.host.slabs.give(buffer),
+      releaseBuffer: (buffer) => this.host.slabs.release(buffer),
     })
     this.#bind(deps.handlers)
   }
@@ -185,7 +187,7 @@ export class ForwardProtocol {
       mayRepeat: () => roles.isSinglePrimary && !pool.context.identity.isEdge,
       votesFor: (peerId, slot) =>
         roles.isSinglePrimary && roles.ownsAll
-          ? claims.jointTermOf(peerId) !== 0
+          ? claims.allSlotsTermOf(peerId) !== 0
           : roles.owns(slot) && claims.isInformed(slot) && claims.holderOf(slot) === peerId,
       request: (peerId, previous, body, length, callback, permit) => {
         if (peerId === selfId) this.#runLocally(body, length, callback)
@@ -215,7 +217,10 @@ export class ForwardProtocol {
     })
   }
 
-  /** A peer with an edge key has the permissions of that key's user. All other peers authorize their own clients. */
+  /**
+   * Returns the ACL user for a peer's requests. A forwarding-only (edge) node that authenticated with a restricted
+   * credential (edge key) gets that credential's user. All other peers authorize their own clients.
+   */
   userOf(peerId: string): User {
     const { node, pool } = this.#deps
     if (pool.isTrusted(peerId)) return TRUSTED
@@ -246,10 +251,16 @@ export class ForwardProtocol {
     return inner!
   }
 
-  /** Runs a parked request in its own turn. Without the end-of-turn hooks, a write would never get its reply. */
+  /**
+   * Runs a parked request in its own turn (an uninterrupted run of one connection's requests). Without the end-of-turn
+   * hooks, a write would never get its reply.
+   */
   resume(session: Session, args: Args): void {
     const { connection } = session
-    if (connection instanceof Forwarded && (connection.refusesResumed() || connection.tryDeferResumed(args)))
+    if (
+      connection instanceof Forwarded &&
+      (connection.rejectResumedIfStale() || connection.tryDeferResumed(args))
+    )
       return
     this.host.onTurnStart()
     if (session.isProxied) this.#onRequest(session, args)
@@ -312,8 +323,8 @@ export class ForwardProtocol {
   }
 
   /**
-   * Called after this iteration's effects have been sent, so that the coordinator applies them before it reads the
-   * early replies.
+   * Called after this iteration's writes have been sent to the replicas, so that the coordinator applies them before it
+   * reads the early replies.
    */
   flush(): void {
     const count = this.#toSend.length
@@ -345,7 +356,7 @@ export class ForwardProtocol {
     const { peerId } = call
     const callback = call.callback!
     call.callback = null
-    this.#calls.give(call)
+    this.#calls.release(call)
     if (outcome.kind === 'failed') return relayTo(callback)(outcome)
     const { bytes, end, fields } = outcome
     const { 0: lastBatch, 1: stableBatch } = fields
@@ -367,7 +378,7 @@ export class ForwardProtocol {
   }
 
   /**
-   * Queries the primary for whether its early replies are valid, because this node has not applied the effects they
+   * Queries the primary for whether its early replies are valid, because this node has not applied the writes they
    * depend on.
    */
   #awaitOutcome(
@@ -420,7 +431,7 @@ function relayTo(callback: (outcome: ForwardOutcome) => void): Callback {
   }
 }
 
-/** The EVAL that does what this raw EVALSHA asks for; undefined: it is no EVALSHA, or the script is not in the cache. */
+/** Converts a raw EVALSHA to the equivalent EVAL. Returns undefined for other commands, or if the script is not cached. */
 export function withScript(cache: ScriptCache, request: Buffer): Buffer | undefined {
   const args = parseRequest(request)
   const inner = unwrapRequest(args)

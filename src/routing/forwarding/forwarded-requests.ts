@@ -3,7 +3,8 @@
  *
  * This object acts as the client connection of its session. A request that has to wait blocks those behind it. Once all
  * have run, the replies are sent: immediately if nothing was written, otherwise after enough owners have acknowledged.
- * Replies to writes that fail to commit are replaced with errors.
+ * Replies to writes that fail to commit are replaced with errors. Errors that make the coordinator retry a request are
+ * specially marked, and are called signals.
  */
 
 import {
@@ -58,7 +59,7 @@ export interface ForwardedHost {
   /** Returns the ACL user that this peer's requests are authorized against. */
   userOf(peerId: string): User
   onRequest(session: Session, args: Args): void
-  /** Whether to pass upcoming requests to `onAhead`. This is only an optimization hint. */
+  /** Whether to pass upcoming requests to `onAhead`, which prefetches their keys. This is only an optimization hint. */
   wantsScan(): boolean
   onAhead(scan: RequestScan): void
   monotonicMs(): number
@@ -139,7 +140,7 @@ export class Forwarded implements SessionConnection, BarrierOwner {
   remoteAddress = ''
   /** Null if the requests are not part of an ordered sequence of frames. */
   refused: RefusedClients | null = null
-  /** The conditions under which the writes of this frame may start. */
+  /** The deadline and fencing token under which this frame's writes may start. */
   permit = LOCAL_PERMIT
   /**
    * Whether the replies carry the number of the last batch that the coordinator must have (rule 1 of
@@ -171,7 +172,10 @@ export class Forwarded implements SessionConnection, BarrierOwner {
   #isWaiting = false
   #isRunning = false
   #isFinished = false
-  /** Checked when the current turn began. No other client's request runs within a turn, so one check serves all its writes. */
+  /**
+   * Checked once per turn (one uninterrupted run of requests). No other client's request runs in between, so one check
+   * covers all its writes.
+   */
   #isPermitValid = false
 
   constructor(host: ForwardedHost, nowMs: number, respond: RespondForwarded) {
@@ -225,7 +229,7 @@ export class Forwarded implements SessionConnection, BarrierOwner {
     return this.#ends.length
   }
 
-  /** The coordinator's id, if the current request carries its vote. */
+  /** The coordinator's id, if the current request confirms this node as primary and so counts toward a ReadIndex quorum. */
   get voterId(): string | undefined {
     return (headAt(this.#heads, this.#ends.length) & HAS_VOTE) === 0 ? undefined : this.remoteAddress
   }
@@ -245,7 +249,8 @@ export class Forwarded implements SessionConnection, BarrierOwner {
    * sufficient.
    */
   get sharedBatch(): number {
-    const isComplete = this.hasRun && !this.#isFinished && this.#deferred.length === 0 && !this.#mayHold
+    const isComplete =
+      this.hasRun && !this.#isFinished && this.#deferred.length === 0 && !this.#mayDeferReplies
     return isComplete ? this.#sharedBatch : 0
   }
 
@@ -274,7 +279,7 @@ export class Forwarded implements SessionConnection, BarrierOwner {
     while (!this.#isWaiting && this.#ends.length < this.#count) if (!this.#runNext(wantsScan)) break
     this.#host.onTurnEnd(this.session)
     this.#isRunning = false
-    this.#reader?.scan.forget()
+    this.#reader?.scan.clear()
     if (this.#isFinished) return
     if (this.#isWaiting) return this.#copyRemaining()
     if (this.#ends.length < this.#count) return this.#end(undefined)
@@ -285,8 +290,8 @@ export class Forwarded implements SessionConnection, BarrierOwner {
   }
 
   /**
-   * Waits for lease holders, since any reply in the frame may expose any write or imply that an earlier one has
-   * completed.
+   * Waits for the replicas that hold read leases, since any reply in the frame may expose any write or imply that an
+   * earlier one has completed.
    */
   #awaitLeaseHolders(): void {
     const { leases } = this.#host
@@ -317,14 +322,14 @@ export class Forwarded implements SessionConnection, BarrierOwner {
   }
 
   /** Called before a parked request resumes. Returns true, after writing the error reply, if it must not run. */
-  refusesResumed(): boolean {
-    return this.#refuses(this.permit.isValidAt(this.#host.monotonicMs()), false)
+  rejectResumedIfStale(): boolean {
+    return this.#rejectIfStale(this.permit.isValidAt(this.#host.monotonicMs()), false)
   }
 
   /** Refuses the current request if it would overtake a refused request of its client, or if it is a write without a valid permit. */
-  #refuses(isPermitValid: boolean, isFirstRetry: boolean): boolean {
+  #rejectIfStale(isPermitValid: boolean, isFirstRetry: boolean): boolean {
     const { refused, session } = this
-    if (refused?.count && refused.refuses(this.remoteAddress, session.clientNumber, isFirstRetry))
+    if (refused?.count && refused.checkOvertaking(this.remoteAddress, session.clientNumber, isFirstRetry))
       refuseOrSignal(session, NOT_PRIMARY)
     else if (!isPermitValid && this.writePermit !== undefined) refuseOrSignal(session, FENCED)
     else return false
@@ -421,7 +426,7 @@ export class Forwarded implements SessionConnection, BarrierOwner {
     session.isHttp = isHttp(clientFlags)
     session.writeLevel = writeLevelOf(clientFlags)
     session.readLevel = readLevelOf(clientFlags)
-    if (!this.#refuses(this.#isPermitValid, isFirstRetry(head))) this.#host.onRequest(session, args)
+    if (!this.#rejectIfStale(this.#isPermitValid, isFirstRetry(head))) this.#host.onRequest(session, args)
     if (this.#isWaiting) return true
     const { length } = session.writer
     if (flow !== null && length > flow.replyBytes) {
@@ -468,7 +473,7 @@ export class Forwarded implements SessionConnection, BarrierOwner {
     reader.args.clear()
     if (reader.parser.pendingBytes > 0) return
     reader.parser.endOfChunk()
-    readers.give(reader)
+    readers.release(reader)
   }
 
   #sendReplies(): void {
@@ -477,20 +482,21 @@ export class Forwarded implements SessionConnection, BarrierOwner {
 
   #sendReplyFrame(replies: Buffer, ends: readonly number[]): void {
     if (ends.length !== this.#count) assertionFailed('Each request of a frame has one reply.')
-    const isHeld = !this.#isSentEarly && this.#mayHold && this.#hold(this.#flow!, replies, ends)
+    const isHeld =
+      !this.#isSentEarly && this.#mayDeferReplies && this.#deferReplies(this.#flow!, replies, ends)
     response.clear()
     writeReplies(replies, ends, this.#deferred, response)
     this.#end(response.bytes, response.length, isHeld && replies === this.session.writer.bytes)
   }
 
   /** Whether some replies may have to be deferred, because of their size or a full send queue. */
-  get #mayHold(): boolean {
+  get #mayDeferReplies(): boolean {
     const flow = this.#flow
     return flow !== null && (flow.isFull || this.session.writer.length > flow.replyBytes)
   }
 
   /** Offers each reply to flow control, and returns whether any was deferred. */
-  #hold(flow: ReplyFlowControl, replies: Buffer, ends: readonly number[]): boolean {
+  #deferReplies(flow: ReplyFlowControl, replies: Buffer, ends: readonly number[]): boolean {
     const deferred = this.#deferred
     const before = deferred.splice(0)
     let next = 0

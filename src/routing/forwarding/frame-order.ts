@@ -23,7 +23,7 @@ export class FrameOrder {
     this.#isLinked = isLinked
   }
 
-  /** Returns the number of the last frame accepted from this generation of the peer, or 0. */
+  /** Returns the number of the last frame accepted from this generation (process lifetime) of the peer, or 0. */
   lastOf(peerId: string, generation: number): number {
     const sequence = this.#sequences.get(peerId)
     return sequence?.generation === generation ? sequence.last : 0

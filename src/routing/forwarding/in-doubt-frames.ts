@@ -17,7 +17,7 @@
  * If a member does not reply or has no report, or a link to the primary comes back up, all outcomes remain unknown.
  *
  * EXAMPLE. A is the primary. C forwards frames 7 and 8 to it and gets no reply.
- *   A -> B   "accepted frame 7 from C", followed by the effects of frame 7. A is killed.
+ *   A -> B   "accepted frame 7 from C", followed by the writes of frame 7. A is killed.
  *   C -> B   "which of my frames did A accept?" The last report that C itself received was 6.
  *   B -> C   "7". C disconnects the clients with writes in frame 7, and sends the writes in frame 8 to B,
  *            the next primary.
@@ -34,7 +34,7 @@ export interface InDoubtDeps extends Pick<MeshContext, 'clock' | 'handlers' | 's
   memberIds(): Iterable<string>
 }
 
-/** What one generation of a primary has reported to this node on its latest link. */
+/** What one generation (process lifetime) of a primary has reported to this node on its latest link. */
 interface Report {
   readonly generation: number
   readonly byCoordinator: Map<string, { readonly generation: number; number: number }>
@@ -63,7 +63,7 @@ export class InDoubtFrames {
   readonly #deps: InDoubtDeps
   /** Both maps are keyed by primary id. */
   readonly #reports = new Map<string, Report>()
-  readonly #statusQueries = new Map<string, Inquiry>()
+  readonly #inquiries = new Map<string, Inquiry>()
 
   constructor(deps: InDoubtDeps) {
     this.#deps = deps
@@ -81,7 +81,7 @@ export class InDoubtFrames {
   }
 
   isDeciding(primaryId: string): boolean {
-    return this.#statusQueries.has(primaryId)
+    return this.#inquiries.has(primaryId)
   }
 
   /**
@@ -89,13 +89,13 @@ export class InDoubtFrames {
    * synchronously.
    */
   decide(primaryId: string, done: DecisionCallback): void {
-    const known = this.#statusQueries.get(primaryId)
+    const known = this.#inquiries.get(primaryId)
     if (known !== undefined) return void known.waiting.push(done)
     const { clock, pool } = this.#deps
     const report = this.#reports.get(primaryId)
     if (report === undefined || pool.isUp(primaryId)) return done(undefined)
     const inquiry: Inquiry = { primaryId, waiting: [done], lastAccepted: 0, pendingCount: undefined }
-    this.#statusQueries.set(primaryId, inquiry)
+    this.#inquiries.set(primaryId, inquiry)
     clock.after(INQUIRY_TIMEOUT_MS, () => this.#end(inquiry, undefined))
     if (report.hasExited) this.#queryAll(inquiry, report)
   }
@@ -105,14 +105,14 @@ export class InDoubtFrames {
     // A node that shuts down gracefully closes its port before its links.
     if (report === undefined || this.#deps.pool.linkCountTo(primaryId) > 0) return
     report.hasExited = true
-    const inquiry = this.#statusQueries.get(primaryId)
+    const inquiry = this.#inquiries.get(primaryId)
     if (inquiry !== undefined && inquiry.pendingCount === undefined) this.#queryAll(inquiry, report)
   }
 
   /** Discards the peer's report. The new link resends it, possibly from a restarted process. */
   onLinkUp(peerId: string): void {
     this.#reports.delete(peerId)
-    const inquiry = this.#statusQueries.get(peerId)
+    const inquiry = this.#inquiries.get(peerId)
     if (inquiry !== undefined) this.#end(inquiry, undefined)
   }
 
@@ -154,7 +154,7 @@ export class InDoubtFrames {
   }
 
   #query(inquiry: Inquiry, id: string, generation: number): void {
-    if (this.#statusQueries.get(inquiry.primaryId) !== inquiry) return
+    if (this.#inquiries.get(inquiry.primaryId) !== inquiry) return
     const { clock, pool } = this.#deps
     const onOutcome = (outcome: OutcomeOf<'last-accepted'>): void => {
       if (outcome.kind === 'failed' && outcome.reason === 'refused')
@@ -175,8 +175,8 @@ export class InDoubtFrames {
   }
 
   #end(inquiry: Inquiry, lastAccepted: number | undefined): void {
-    if (this.#statusQueries.get(inquiry.primaryId) !== inquiry) return
-    this.#statusQueries.delete(inquiry.primaryId)
+    if (this.#inquiries.get(inquiry.primaryId) !== inquiry) return
+    this.#inquiries.delete(inquiry.primaryId)
     for (const done of inquiry.waiting) done(lastAccepted)
     this.#deps.wake()
   }

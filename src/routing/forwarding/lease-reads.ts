@@ -57,7 +57,7 @@ export class LeaseReads {
   }
 
   /** Whether the request can be served locally now. Called when another node is the primary of all its keys. */
-  admits(session: Session, spec: CommandSpec, args: Args): boolean {
+  tryAdmit(session: Session, spec: CommandSpec, args: Args): boolean {
     const { call, forwards, held, lease } = this.#deps
     const kind = this.#kinds[spec.number]
     if (kind === PRIMARY_ONLY || !held.isOn || session.readLevel !== 'one' || lease.isExpired) return false
@@ -66,12 +66,12 @@ export class LeaseReads {
     const positions = this.#positions
     spec.keysOf(call, args, positions)
     for (let i = 0; i < positions.length; i++)
-      if (!this.#admitsKey(session, args, positions[i]!, touches, i === 0)) return false
+      if (!this.#tryAdmitKey(session, args, positions[i]!, touches, i === 0)) return false
     this.count++
     return true
   }
 
-  #admitsKey(
+  #tryAdmitKey(
     session: Session,
     { bytes, ends, starts }: Args,
     at: number,
@@ -111,7 +111,14 @@ export class LeaseReads {
   }
 }
 
-function kindOf({ findKeys, flags, fullName, keys, namedByValues, script }: CommandSpec): number {
+function kindOf({
+  findKeys,
+  flags,
+  fullName,
+  keys,
+  indirectKeys: namedByValues,
+  script,
+}: CommandSpec): number {
   const declaresAllKeys =
     (keys.first !== 0 || findKeys !== undefined) && namedByValues === undefined && script === undefined
   if ((flags & READONLY) === 0 || !declaresAllKeys) return PRIMARY_ONLY

@@ -137,7 +137,10 @@ export class Parking {
     return this.#hasPostponed && session !== this.#first
   }
 
-  /** Runs the postponed requests. Must not be called while other work is in progress. */
+  /**
+   * Runs the postponed requests. Must not be called while other work is in progress. If one starts a long-running
+   * script, `pause` delays the rest until it ends.
+   */
   releasePostponed(pause: Pause): void {
     for (const { session, slot } of this.#bySession.values()) {
       if (slot !== POSTPONED) continue

@@ -2,7 +2,8 @@
  * Error replies for requests that the mesh does not run or whose outcome is unknown.
  *
  * Clients act on the error code. After -TRYAGAIN or -CLUSTERDOWN, nothing was run and the request can be retried. After
- * -TIMEOUT, a write may have run and may still be lost.
+ * -TIMEOUT, a write may have run and may still be lost. In the advice texts, `placement together` selects
+ * single-primary mode, and a `key-groups` rule maps keys with a common prefix to one slot.
  */
 
 export function errorReply(error: string): Buffer {
@@ -65,6 +66,9 @@ export const PARTIAL_FAILURE_SUFFIX = ' (other parts of the request were run)'
 
 /** Between nodes only: the node that got the request is not the primary, and has run nothing. */
 export const NOT_PRIMARY = 'NOTPRIMARY this node is not the primary of the slot'
-/** Between nodes only: the permit of the write is no longer valid (fencing.ts), and nothing was run. */
+/**
+ * Between nodes only: the write's permit (deadline and fencing token) is no longer valid (fencing.ts), and nothing was
+ * run.
+ */
 export const FENCED = 'NOTPRIMARY the permit of this write is no longer valid'
 export const FENCED_REPLY = errorReply(FENCED)

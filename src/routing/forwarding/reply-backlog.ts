@@ -29,7 +29,7 @@ import { clientFlagsAt, clientOf, headAt, isRead, writeHead, writeRequests } fro
 import type { ReplyFlowControl } from './forwarded-requests.ts'
 import { NO_PERMIT, type WritePermit } from './write-permit.ts'
 
-/** Identifies one generation of a peer. */
+/** Identifies one generation (process lifetime) of a peer. */
 type Coordinator = Pick<PeerIdentity, 'id' | 'generation'>
 
 export interface BacklogPorts {
@@ -39,10 +39,13 @@ export interface BacklogPorts {
   /** Runs a remote client's requests as a separate frame. `done` may be called synchronously. */
   run(peerId: string, body: Buffer, flow: ReplyFlowControl, permit: WritePermit, done: () => void): void
   /** Returns a buffer to its pool. */
-  give(buffer: Buffer): void
+  releaseBuffer(buffer: Buffer): void
 }
 
-/** What a fetch allows. A deferred write may run long after its frame was sent, so it needs the permit of a fetch (fencing.ts). */
+/**
+ * The deadline and fencing token sent with a fetch. A deferred write may run long after its frame was sent, so it is
+ * checked against these instead of the frame's (fencing.ts).
+ */
 export interface FetchPermit {
   readonly permit: WritePermit
   /** The coordinator may have abandoned the frames up to this one, so the permit does not cover their writes. */
@@ -284,7 +287,7 @@ export class ReplyBacklog {
     if (isStarted(reply)) this.#startedBytes -= length
     this.heldBytes -= length
     if (--source.repliesCount < 0 || this.heldBytes < 0) assertionFailed('A reply is released only once.')
-    if (source.repliesCount === 0) this.#ports.give(source.buffer)
+    if (source.repliesCount === 0) this.#ports.releaseBuffer(source.buffer)
   }
 }
 
@@ -435,8 +438,8 @@ class TimeSlice {
     this.#requestsCount = 0
   }
 
-  /** Called before each request. */
-  isOver(): boolean {
+  /** Called before each request. Returns true if the time slice is used up. */
+  countAndCheck(): boolean {
     if (++this.#requestsCount % REQUESTS_PER_CLOCK_CHECK !== 0 || this.isEnded) return this.isEnded
     const elapsedMs = this.#backlog.clock.monotonicMs() - this.#startMs
     this.isEnded = elapsedMs > this.#backlog.limits.runMs && elapsedMs > this.#requestsCount * CHEAP_MS
@@ -480,7 +483,7 @@ export class FrameFlowControl implements ReplyFlowControl {
   }
 
   get isBehind(): boolean {
-    return this.#timeSlice.isOver() || this.#backlog.isBehind(this.#coordinator.id)
+    return this.#timeSlice.countAndCheck() || this.#backlog.isBehind(this.#coordinator.id)
   }
 
   get isFull(): boolean {
@@ -590,7 +593,7 @@ class BatchFlowControl implements ReplyFlowControl {
   }
 
   tryDefer(at: number, _heads: Buffer, ends: readonly number[]): boolean {
-    const isEnough = at > 0 && (ends[at - 1]! >= this.#bytes || this.#timeSlice.isOver())
+    const isEnough = at > 0 && (ends[at - 1]! >= this.#bytes || this.#timeSlice.countAndCheck())
     if (!isEnough) this.runCount = at + 1
     return isEnough
   }

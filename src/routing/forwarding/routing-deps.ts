@@ -32,7 +32,7 @@ export interface RoutingDeps extends MeshContext {
   /** Runs sub-requests here as if another node had forwarded them. */
   readonly host: ForwardedHost
   readonly settings: RouterSettings
-  /** Runs a previously parked request in its own turn. */
+  /** Runs a request that had to wait, with the hooks that normally surround a connection's batch of requests. */
   run(session: Session, args: Args): void
   /** Calls `run` after the current event loop iteration. */
   soon(run: () => void): void

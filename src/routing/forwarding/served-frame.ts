@@ -17,7 +17,7 @@ import type { FrameFlowControl, ReplyBacklog } from './reply-backlog.ts'
 import { WritePermit } from './write-permit.ts'
 
 export const MALFORMED_FRAME = 'malformed forward frame'
-/** The reply fields used while no replica holds a lease. */
+/** The reply fields used while no replica holds a read lease. */
 export const NO_LEASE: ReplyFields<'forward'> = [0, 0]
 
 interface ServedFrameDeps extends Pick<MeshContext, 'clock'> {
@@ -37,7 +37,10 @@ export class ServedFrame {
   #from: PeerChannel | null = null
   #correlation: Correlation<ReplyFields<'forward'>> = 0
   #traced: FrameTracer | null = null
-  /** The number by which the coordinator can query the outcome of early replies, or 0 if none were sent. */
+  /**
+   * The number by which the coordinator can query the outcome of early replies (sent before the commit), or 0 if none
+   * were sent.
+   */
   #earlyNumber = 0
   /** True while requests are running or a call to `replyEarly` is outstanding. */
   #isInUse = false
@@ -54,7 +57,10 @@ export class ServedFrame {
     this.#forwarded.permit = new WritePermit()
   }
 
-  /** Runs a well-formed frame. If this returns true, call `replyEarly` once this iteration's effects have been sent. */
+  /**
+   * Runs a well-formed frame. If this returns true, call `replyEarly` once this iteration's writes have been sent to
+   * the replicas. The frame's permit is the deadline and fencing token for its writes.
+   */
   run(from: PeerChannel, arrival: FrameOf<'forward'>): boolean {
     const { bytes, end, fields, start } = arrival
     const { 2: permitGeneration, 3: permitDeadlineMs } = fields
@@ -100,6 +106,6 @@ export class ServedFrame {
   #recycle(): void {
     if (this.#isInUse || !this.#forwarded.isReusable) return
     this.#from = this.#traced = null
-    this.#deps.framePool.give(this)
+    this.#deps.framePool.release(this)
   }
 }

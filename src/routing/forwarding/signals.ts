@@ -1,7 +1,7 @@
 /**
  * Encodes signals: errors that make a coordinator resend a request. These are -NOTPRIMARY, -NOSCRIPT, and the -TRYAGAIN
- * for a read that did not get a quorum of votes. A script could write and then return any of these strings, so within a
- * frame a signal's leading dash is replaced with a byte that cannot start a RESP reply.
+ * for a read whose primary was not confirmed by a quorum. A script could write and then return any of these strings, so
+ * within a frame a signal's leading dash is replaced with a byte that cannot start a RESP reply.
  */
 import type { Session } from '../../session/session.ts'
 import { FENCED, NOT_PRIMARY } from './refusals.ts'

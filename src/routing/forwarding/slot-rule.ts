@@ -23,19 +23,22 @@ export function isOneSlot(slots: readonly number[], slot: number): boolean {
   return true
 }
 
-/** Whether the request can be neither split by node nor run in steps. */
+/**
+ * Whether the request can be neither split by node nor run in steps. Commands marked 'one-slot' need an atomic view of
+ * their keys, whereas 'by-slot' commands such as MGET can be split.
+ */
 export function needsOneSlot(spec: CommandSpec, keys: RequestKeys): boolean {
   return spec.crossNode === 'one-slot' || (spec.crossNode === undefined && !isReadOnlyRequest(spec, keys))
 }
 
 /** Whether the request is read-only. This includes SORT without STORE, recognized by having only one key argument. */
 export function isReadOnlyRequest(spec: CommandSpec, keys: RequestKeys): boolean {
-  return (spec.flags & READONLY) !== 0 || (spec.namedByValues !== undefined && keys.count === 1)
+  return (spec.flags & READONLY) !== 0 || (spec.indirectKeys !== undefined && keys.count === 1)
 }
 
 /** Whether this read could observe a partial transaction. Scripts and SORT may read undeclared keys. */
 export function readsRelatedKeys(spec: CommandSpec, { slots }: RequestKeys, roles: SlotRoles): boolean {
-  if (spec.crossNode === 'one-slot' || spec.namedByValues !== undefined) return true
+  if (spec.crossNode === 'one-slot' || spec.indirectKeys !== undefined) return true
   return slots.length > 1 && (roles.isSinglePrimary || new Set(slots).size < slots.length)
 }
 
@@ -46,11 +49,11 @@ export function referencesOtherSlots(spec: CommandSpec, call: Call, args: Args, 
 
 /** Returns the argument index of the first pattern that can reference keys outside the slot, or 0. */
 export function findCrossSlotPattern(spec: CommandSpec, call: Call, args: Args, slot: number): number {
-  if (spec.namedByValues === undefined) return 0
+  if (spec.indirectKeys === undefined) return 0
   const patterns: number[] = []
   const savedArgs = call.args
   call.args = args
-  spec.namedByValues.patterns(call, patterns)
+  spec.indirectKeys.patterns(call, patterns)
   call.args = savedArgs
   return patterns.find((i) => call.space.groups.slotOfPrefix(args.text(i).split('*')[0]!) !== slot) ?? 0
 }
@@ -77,7 +80,11 @@ export function slotOfScan(call: Call, spec: CommandSpec, args: Args): number {
  * Whether the command costs little more than producing its reply. False for scripts, SORT, and multi-key computations
  * such as SUNION and LCS.
  */
-export function isSimpleCommand({ findKeys, keys, script, crossNode: spread }: CommandSpec): boolean {
+export function isSimpleCommand({ findKeys, keys, script, crossNode }: CommandSpec): boolean {
   if (script !== undefined) return false
-  return spread === 'by-slot' || spread === 'one-slot' || (keys.first === keys.last && findKeys === undefined)
+  return (
+    crossNode === 'by-slot' ||
+    crossNode === 'one-slot' ||
+    (keys.first === keys.last && findKeys === undefined)
+  )
 }

@@ -1,7 +1,7 @@
 /**
- * Holds back the replies to locally executed requests until a quorum has committed their writes or voted for their
- * reads (read-index.ts). All such replies in one turn (the requests that a connection serves in one go) share a
- * barrier.
+ * Holds back the replies to locally executed requests until a quorum has committed their writes or confirmed that this
+ * node is still the primary for their reads (read-index.ts). All such replies in one turn (the requests that a
+ * connection serves in one go) share a barrier.
  */
 
 import { type Args, ObjectPool } from '../../../resp/index.ts'
@@ -25,7 +25,10 @@ const RETRY_BYTES_MAX = 16_384
 const POOL_SIZE_MAX = 1024
 
 export interface TurnBarriersDeps extends RoutingDeps {
-  /** Refreshed before each turn. While the lease has expired, even reads at level ONE need votes from other owners. */
+  /**
+   * Refreshed before each turn. While the lease has expired, even reads at level ONE need confirmation from other
+   * owners.
+   */
   readonly lease: { readonly isExpired: boolean; readonly lastCheckMs: number; check(): void }
 }
 
@@ -93,9 +96,10 @@ export class TurnBarriers {
     const wantsAll = session.writeLevel === 'all'
     if (session.writeLevel === 'one') batches.forgetTouched()
     const isWrite = batches.hasTouched
-    const isVoted = readIndex.hasNoted && !wantsAll && readIndex.joinWithoutRound(isWrite, forwarded?.voterId)
+    const isReadConfirmed =
+      readIndex.hasNoted && !wantsAll && readIndex.joinWithoutRound(isWrite, forwarded?.voterId)
     if (batches.hasTouched || readIndex.hasNoted) {
-      const wait = waitOf(wantsAll, isWrite, isVoted)
+      const wait = waitOf(wantsAll, isWrite, isReadConfirmed)
       const barrier =
         forwarded === undefined
           ? this.#turnFor(session, length, !isWrite).hold(length, wait)
@@ -111,7 +115,10 @@ export class TurnBarriers {
     if (leases.count > 0) this.#awaitLeaseHolders(session, length)
   }
 
-  /** Rule 1 of granted-leases.ts. A forwarded frame waits as a whole. */
+  /**
+   * Holds the reply until every replica with a read lease has the writes that it could expose (granted-leases.ts). A
+   * forwarded frame waits as a whole.
+   */
   #awaitLeaseHolders(session: Session, length: number): void {
     const { leases } = this.#deps
     const number = this.readSlot === -1 ? leases.lastNumber : leases.batchOf[this.readSlot]!
@@ -216,7 +223,7 @@ export class HeldReplies implements BarrierOwner {
     empty(this.#distances)
     empty(this.#waits)
     this.barrier.reset()
-    this.#pool?.give(this)
+    this.#pool?.release(this)
   }
 
   onUnconfirmed(): void {

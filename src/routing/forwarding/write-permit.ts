@@ -4,7 +4,10 @@
 import { LinkFencing, NO_GENERATION } from '../../transport/link-fencing.ts'
 
 export class WritePermit {
-  /** The generation of this node that the coordinator had seen when it sent the request. */
+  /**
+   * The fencing token: this node's generation counter, which rises with each slot recovery, as last seen by the
+   * coordinator.
+   */
   generation = NO_GENERATION
   #deadlineMs = 0
   /** The fencing state of the link on which the request arrived. */

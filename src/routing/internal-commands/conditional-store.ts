@@ -54,7 +54,7 @@ export class ConditionalStore {
     const { writer } = session
     const isRemoval = args.length(ENTRY) === 0
     const slot = this.#call.space.groups.slotOf(args.bytes, args.starts[KEY]!, args.ends[KEY]!)
-    const refusal = isRemoval ? undefined : this.#dispatch.refusesMemory(slot)
+    const refusal = isRemoval ? undefined : this.#dispatch.ensureCapacity(slot)
     if (refusal !== undefined) return writer.error(refusal)
     const database = this.#call.space.databaseMap[session.database]!
     this.#loadKeyState(database, args)
@@ -86,7 +86,7 @@ export class ConditionalStore {
     const created = space.transfer(source, database, bytes, args.starts[KEY]!, args.ends[KEY]!)
     tombstoneMovedEntry(space, source, bytes, start, end)
     space.changed(created)
-    effects.take(created, { database, key: bytes, start, end, version, term, stays: false })
+    effects.take(created, { database, key: bytes, start, end, version, term, isCopy: false })
     this.#notifyEach(database, args, TAKE_EVENTS)
     this.#loadKeyState(database, args)
     writer.bulkText(this.#keyState.token)
@@ -110,18 +110,18 @@ export class ConditionalStore {
   /** After `take`, the source key is a tombstone with its old version: its removal is still allowed. */
   #meetsCondition(condition: string, isRemoval: boolean): boolean {
     if (condition === ANY) return true
-    const { presence: kind, term, version } = this.#keyState
-    if (condition === ABSENT) return kind !== 'entry'
-    const isTaken = isRemoval && kind === 'tombstone' && condition === `entry ${version} ${term}`
+    const { presence, term, version } = this.#keyState
+    if (condition === ABSENT) return presence !== 'entry'
+    const isTaken = isRemoval && presence === 'tombstone' && condition === `entry ${version} ${term}`
     return isTaken || this.#keyState.token === condition
   }
 
   #remove(database: number, args: Args): true {
     const { effects, space } = this.#call
-    const { presence: kind, ref } = this.#keyState
+    const { presence, ref } = this.#keyState
     const [key, start, end] = [args.bytes, args.starts[KEY]!, args.ends[KEY]!]
-    if (kind === 'nothing') return true
-    if (kind === 'tombstone') effects.renewRemoval(database, key, start, end)
+    if (presence === 'nothing') return true
+    if (presence === 'tombstone') effects.renewRemoval(database, key, start, end)
     else {
       space.remove(ref)
       effects.remove(database, key, start, end)

@@ -131,7 +131,7 @@ export class InternalCommands {
     return true
   }
 
-  /** Checks an edge key's user against the ACL for the equivalent client commands. Returns the error, if any. */
+  /** Checks a restricted peer's user against the ACL for the equivalent client commands. Returns the error, if any. */
   #checkAcl(session: Session, args: Args): string | undefined {
     const { call } = this.#deps
     for (const [name, requests, first, last] of EQUIVALENTS) {
@@ -154,7 +154,8 @@ export class InternalCommands {
 
   /**
    * Returns undefined if these slots can be served here now, `'parked'` if the request was parked (for slot recovery or
-   * CLIENT PAUSE, for example), and otherwise the error.
+   * CLIENT PAUSE, for example), and otherwise the error. A forwarded write also needs a current fencing token
+   * (`permit`).
    */
   checkAdmission(
     session: Session,
@@ -164,7 +165,7 @@ export class InternalCommands {
   ): string | 'parked' | undefined {
     const { dispatch, fences, parking, roles, settings } = this.#deps
     const permit = writePermitOf(session)
-    if (session.isProxied && dispatch.holds(session, args, isWrite, this.#resume)) return 'parked'
+    if (session.isProxied && dispatch.holdIfPaused(session, args, isWrite, this.#resume)) return 'parked'
     if (parking.wouldOvertake(session))
       return parking.park(session, args, POSTPONED) ? 'parked' : TOO_MANY_WAITING
     for (const slot of slots) {
@@ -172,9 +173,9 @@ export class InternalCommands {
       if (role === RECOVERING) return parking.park(session, args, slot) ? 'parked' : TOO_MANY_WAITING
       if (role !== SERVING) return NOT_PRIMARY
       if (permit !== undefined && !fences.admitsSlot(permit, slot)) return FENCED
-      const isLapsed = roles.hasQuorumLoss && roles.isQuorumLost(slot)
-      if (isLapsed && isWrite) return TOO_FEW_OWNERS
-      if (isLapsed && !settings.allowsStaleReads) return DOWN
+      const isQuorumLost = roles.hasQuorumLoss && roles.isQuorumLost(slot)
+      if (isQuorumLost && isWrite) return TOO_FEW_OWNERS
+      if (isQuorumLost && !settings.allowsStaleReads) return DOWN
       if (isWrite && session.writeLevel === 'all' && !roles.hasAll(slot)) return TOO_FEW_OWNERS
     }
     return undefined
@@ -223,8 +224,8 @@ export class InternalCommands {
     const token = this.#versionToken(database, key, start, end)
     const { ref, version } = this.#keyState
     if (ref === 0 || space.entries.typeOf(ref) !== TYPE_STREAM) return token
-    const { groupChangeVersion: quietVersion, watchedTerm, watchedVersion } = streamOf(space, ref)
-    return quietVersion === version ? `entry ${watchedVersion} ${watchedTerm}` : token
+    const { groupChangeVersion, watchedTerm, watchedVersion } = streamOf(space, ref)
+    return groupChangeVersion === version ? `entry ${watchedVersion} ${watchedTerm}` : token
   }
 
   #versionToken(database: number, key: Uint8Array, start: number, end: number): string {
@@ -232,7 +233,7 @@ export class InternalCommands {
     return this.#keyState.token
   }
 
-  /** Above level ONE the reply waits for the votes of the other owners, as the reply to MGET does. */
+  /** Above level ONE, the reply waits until the other owners confirm that this node is still the primary, as for MGET. */
   #replyToRead(session: Session, args: Args): void {
     const { dispatch, readIndex, space } = this.#deps
     const { length } = session.writer
@@ -268,7 +269,7 @@ export class InternalCommands {
   }
 
   /**
-   * Replicates without delay. The source key is removed once a quorum has this effect, so an owner that receives it
+   * Replicates without delay. The source key is removed once a quorum has this write, so an owner that receives it
    * later would have to fetch the whole value.
    */
   #take(session: Session, args: Args): void {
@@ -414,10 +415,10 @@ export class QueuedKeys {
     const keys = this.#keys
     transaction.rewind()
     for (let queued = transaction.next(); queued !== undefined; queued = transaction.next()) {
-      const spec = queued.row as CommandSpec
+      const spec = queued.spec as CommandSpec
       const { args } = queued
       if (spec.crossNode === 'all-nodes') this.allNodesCommand = spec.upperName
-      if (spec.crossNode === 'all-nodes' || spec.namedByValues !== undefined || spec.script !== undefined)
+      if (spec.crossNode === 'all-nodes' || spec.indirectKeys !== undefined || spec.script !== undefined)
         this.hasUndeclaredKeys = true
       if (!spec.isForwardable || spec.name === 'select') this.needsSession = true
       if (spec.name === 'publish' || spec.name === 'wait') this.followsWrites = true
@@ -440,7 +441,7 @@ export class QueuedKeys {
    * Returns the first key among the queued requests and `next`, followed by the first key or pattern that may be in
    * another slot.
    */
-  crossSlotKeys(transaction: Transaction, next?: { row: CommandSpec; args: Args }): Buffer[] {
+  crossSlotKeys(transaction: Transaction, next?: { spec: CommandSpec; args: Args }): Buffer[] {
     const found: Buffer[] = []
     let first = -1
     const visit = (spec: CommandSpec, args: Args): void => {
@@ -460,9 +461,9 @@ export class QueuedKeys {
       queued !== undefined && found.length < 2;
       queued = transaction.next()
     )
-      visit(queued.row as CommandSpec, queued.args)
+      visit(queued.spec as CommandSpec, queued.args)
     transaction.rewind()
-    if (next !== undefined) visit(next.row, next.args)
+    if (next !== undefined) visit(next.spec, next.args)
     return found.slice(0, 2)
   }
 }

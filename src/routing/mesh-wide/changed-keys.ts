@@ -74,7 +74,7 @@ export class ChangedKeys implements TrackingPeers {
   /** `subscribe` calls that are waiting for first replies. */
   readonly #waiting = new Set<{ onEnded(peerId: string): void }>()
   #lastNumber = 0
-  #lapseCount = 0
+  #quorumLossCount = 0
 
   constructor(deps: ChangedKeysDeps) {
     const { clock, handlers, node, roles } = deps
@@ -172,8 +172,8 @@ export class ChangedKeys implements TrackingPeers {
 
   onTick(nowMs: number): void {
     const { lapses } = this.#deps.roles.counters
-    if (lapses !== this.#lapseCount) this.#tracking.onGap()
-    this.#lapseCount = lapses
+    if (lapses !== this.#quorumLossCount) this.#tracking.onGap()
+    this.#quorumLossCount = lapses
     if (this.#tracking.sessions.size > 0) this.#subscribeToAll()
     for (const [peerId, feed] of this.#feeds) {
       if (feed.request !== undefined && nowMs - feed.sinceMs >= HOLD_MS) this.#completePoll(feed)

@@ -131,7 +131,10 @@ export class MeshPubsub {
     node.channels.slow.whenCaughtUp(() => (isPublisher ? this.relay.queues.whenWritable(done) : done()))
   }
 
-  /** Edge nodes have no links to each other, so a data node relays their messages. */
+  /**
+   * Edge nodes (non-members that only forward requests) have no links to each other, so a data node relays their
+   * messages.
+   */
   #sendToEdges(frame: MessageFrame): void {
     const { bytes, count, length } = frame
     const { edge, edgeLinks, pool } = this.#deps
@@ -148,8 +151,8 @@ export class MeshPubsub {
   }
 
   /**
-   * Filters messages to those that the edge key's user may publish or receive. Only data nodes may originate keyspace
-   * events and MONITOR lines.
+   * Filters messages to those that a restricted edge node's ACL user may publish or receive. Only data nodes may
+   * originate keyspace events and MONITOR lines.
    */
   #filterAllowed(peerId: string, body: Buffer, isFromPeer: boolean): Buffer {
     const { node, pool, requests } = this.#deps
@@ -170,7 +173,7 @@ export class MeshPubsub {
 
   /**
    * Asks the peer to reply once its subscribers have received all earlier messages. Relies on frames being processed in
-   * order.
+   * order. The result is 'heard' (delivered), 'later' (link overloaded, retry) or 'gone' (peer unreachable).
    */
   #requestDeliveryAck(peerId: string, callback: (result: DeliveryStatus) => void): void {
     this.#deps.pool.request(peerId, verbs.delivered, [], EMPTY_BODY, Number.POSITIVE_INFINITY, (outcome) => {
@@ -197,7 +200,8 @@ const PREFIX = '__system.'
 
 /**
  * Publishes what this node sees of each member to its own subscribers. Each member has a channel,
- * `__system.membership.<mesh>.<id of the member>`, with one heartbeat a second and all events of the member.
+ * `__system.membership.<mesh>.<id of the member>`, with one heartbeat a second and all events of the member. A
+ * message's `birth` is the member's process generation, which increases on restart.
  *
  * Every node publishes only its own view, and nothing is sent to other nodes. So subscribers at different nodes may see
  * different events, on purpose. Without subscribers it costs nothing.

@@ -5,12 +5,13 @@
  *
  * - The coordinator waits for the client's earlier requests to complete (router.ts), then requests one more replica
  *   than it has counted so far.
- * - The primary queries its replicas after sending its latest effects. It replies once it reaches the requested count
+ * - The primary queries its replicas after sending its latest writes. It replies once it reaches the requested count
  *   or all replicas have responded.
- * - Each replica acknowledges those effects and reports whether its copies are complete.
+ * - Each replica acknowledges those writes and reports whether it has fully synced all its slots.
  *
  * Counting incrementally means that a timeout returns the count reached so far, even if a replica hangs. WAITAOF works
- * the same way, except that each node fsyncs before replying and the primary counts as the first copy.
+ * the same way, except that each node fsyncs before replying and the primary counts as the first copy. A node counts
+ * only if it agrees on the slot placement, which is compared by hash (`fingerprint`).
  */
 
 import type { MeshServices } from '../../membership/services.ts'
@@ -48,7 +49,7 @@ interface Wait {
   readonly session: Session
   readonly placeholder: ReplyPlaceholder
   readonly wanted: number
-  readonly isSynced: boolean
+  readonly needsFsync: boolean
   readonly untilMs: number
   /** Time of the next retry, or Infinity while a request is in flight. */
   dueMs: number
@@ -128,11 +129,11 @@ export class ReplicaWaits implements ReplicaCounter {
     return this.#inSyncCache.count
   }
 
-  wait(session: Session, wanted: number, timeoutMs: number, isSynced = false): void {
+  wait(session: Session, wanted: number, timeoutMs: number, needsFsync = false): void {
     const { clock, node, soon } = this.#deps
     const placeholder = new ReplyPlaceholder(session)
     const untilMs = timeoutMs > 0 ? clock.monotonicMs() + timeoutMs : NEVER
-    const wait = { session, placeholder, wanted, isSynced, untilMs, dueMs: NEVER, count: 0 }
+    const wait = { session, placeholder, wanted, needsFsync, untilMs, dueMs: NEVER, count: 0 }
     placeholder.hold()
     this.#waits.set(session, wait)
     this.#scheduleTick()
@@ -159,12 +160,12 @@ export class ReplicaWaits implements ReplicaCounter {
     wait.dueMs = NEVER
     if (remaining === 0) onCount(0)
     for (const { id } of primaries) {
-      if (id === selfId) this.#count(next, wait.isSynced, onCount)
+      if (id === selfId) this.#count(next, wait.needsFsync, onCount)
       else {
         pool.request(
           id,
           verbs.countReplicas,
-          [this.#fingerprint, next, wait.isSynced],
+          [this.#fingerprint, next, wait.needsFsync],
           EMPTY_BODY,
           PRIMARY_DEADLINE_MS,
           (outcome) => onCount(outcome.kind === 'reply' ? outcome.fields[0] : 0),
@@ -187,10 +188,10 @@ export class ReplicaWaits implements ReplicaCounter {
     else wait.dueMs = this.#deps.clock.monotonicMs() + RETRY_INTERVAL_MS
   }
 
-  #end({ count, isSynced, placeholder, session }: Wait, error?: Buffer): void {
+  #end({ count, needsFsync, placeholder, session }: Wait, error?: Buffer): void {
     this.#waits.delete(session)
     this.#waitedSinceChange.add(session)
-    const reply = isSynced
+    const reply = needsFsync
       ? `*2\r\n:${Math.min(count, 1)}\r\n:${Math.max(count - 1, 0)}\r\n`
       : `:${count}\r\n`
     placeholder.fill(error ?? Buffer.from(reply, 'latin1'))
@@ -213,35 +214,35 @@ export class ReplicaWaits implements ReplicaCounter {
   }
 
   /** Calls `done` exactly once, possibly synchronously. */
-  #count(wanted: number, isSynced: boolean, done: (count: number) => void): void {
+  #count(wanted: number, needsFsync: boolean, done: (count: number) => void): void {
     const { disk } = this.#deps.node
-    if (!isSynced) this.#countReplicas(wanted, false, done)
+    if (!needsFsync) this.#countReplicas(wanted, false, done)
     else if (disk === null) done(0)
     else disk.whenSynced(() => this.#countReplicas(wanted - 1, true, (count) => done(count + 1)))
   }
 
-  #countReplicas(wanted: number, isSynced: boolean, done: (count: number) => void): void {
+  #countReplicas(wanted: number, needsFsync: boolean, done: (count: number) => void): void {
     const { batches, pool, roles } = this.#deps
     const peerIds = new Set(roles.groups.flatMap((group) => group.peerIds))
     if (peerIds.size === 0 || wanted <= 0) return done(0)
     batches.flush()
     const { lastSent } = batches
     const fingerprint = this.#fingerprint
-    const holders = new Set<string>()
+    const upToDateIds = new Set<string>()
     let remaining = peerIds.size
     for (const id of peerIds) {
       pool.request(
         id,
         verbs.isComplete,
-        [fingerprint, isSynced],
+        [fingerprint, needsFsync],
         EMPTY_BODY,
         REPLICA_DEADLINE_MS,
         (outcome) => {
           if (remaining === 0) return
           if (outcome.kind === 'reply' && outcome.fields[0] && this.#hasReplicated(id, lastSent))
-            holders.add(id)
+            upToDateIds.add(id)
           const count =
-            fingerprint === this.#fingerprint ? this.#minReplicaCount((peerId) => holders.has(peerId)) : 0
+            fingerprint === this.#fingerprint ? this.#minReplicaCount((peerId) => upToDateIds.has(peerId)) : 0
           remaining = count >= wanted ? 0 : remaining - 1
           if (remaining === 0) done(count)
         },

@@ -1,6 +1,7 @@
 /**
- * While replicas hold leases, delays a pub/sub message until the preceding writes are stable (granted-leases.ts). This
- * matters because applications publish that a key has changed, and the subscriber may then read it from any node.
+ * While replicas hold read leases, delays a pub/sub message until the preceding writes are stable, meaning that all
+ * those replicas have them (granted-leases.ts). This matters because applications publish that a key has changed, and
+ * the subscriber may then read it from any node.
  */
 import type { StableWrites } from '../../replication/ownership/context.ts'
 import type { Session, SessionConnection } from '../../session/session.ts'

@@ -21,7 +21,7 @@ import { type MessageCounts, MessageFrame, type MessageQueuePorts, MessageQueues
 export interface RelayPorts extends MessageQueuePorts {
   /** Other nodes that are alive, reachable or not. */
   peers(): Iterable<string>
-  /** Sends the frame to edge nodes as well, without flow control. */
+  /** Sends the frame to edge nodes (non-members that only forward requests) as well, without flow control. */
   toEdges(frame: MessageFrame): void
   readonly leases: StableWrites
   wake(): void
@@ -142,7 +142,8 @@ export class PubsubRelay implements MessageRelay {
     const frame = new MessageFrame(count, out.bytes, out.length, shardCount)
     outbox.count = outbox.shardCount = 0
     const { leases } = this.#ports
-    // Messages wait as they do for the subscribers of this node (held-messages.ts).
+    // As for local subscribers, messages wait until all replicas with read leases have the preceding writes
+    // (held-messages.ts).
     if (outbox === this.#messages && leases.isHolding) {
       frame.keep()
       leases.whenStable(() => this.#offer(frame))

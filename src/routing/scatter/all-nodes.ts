@@ -43,7 +43,10 @@ export class AllNodes {
     this.#deps = deps
   }
 
-  /** Returns true if the command should run locally, over the slots that this node serves. */
+  /**
+   * Returns true if the command should run locally, over the slots that this node serves. `gather` selects the
+   * strategy: 'cursor' for SCAN, 'any' for RANDOMKEY, 'concat' for KEYS and 'sum' for DBSIZE.
+   */
   route(session: Session, spec: CommandSpec, args: Args): boolean {
     const { gather } = spec
     const cursor = gather === 'cursor' ? readCursor(args.bytes, args.starts[1]!, args.ends[1]!) : -1
@@ -76,8 +79,8 @@ export class AllNodes {
     const role = roles.roles[slot]!
     if (role === RECOVERING) return this.#park(session, args, slot)
     if (role !== SERVING) return refuseOrSignal(session, NOT_PRIMARY)
-    const isLapsed = roles.hasQuorumLoss && roles.isQuorumLost(slot)
-    return !isLapsed || settings.allowsStaleReads || refuse(session, DOWN)
+    const isQuorumLost = roles.hasQuorumLoss && roles.isQuorumLost(slot)
+    return !isQuorumLost || settings.allowsStaleReads || refuse(session, DOWN)
   }
 
   #park(session: Session, args: Args, slot: number): false {

@@ -7,7 +7,8 @@
  * 2. Every node clears its copy and replies with the version up to which everything is deleted.
  * 3. The highest of these versions is sent to all nodes, so that no node can resurrect an older entry.
  *
- * For a swap, the primary of slot 0 decides the new database order and assigns it a version. The highest version wins.
+ * For a swap, the primary of slot 0 decides the new database order (the mapping from logical to physical databases) and
+ * assigns it a version. The highest version wins.
  *
  * The versioned messages describe a state rather than an action, so they are idempotent. The client waits until every
  * reachable node has finished, and gets OK if those include enough owners of every slot. Unreachable nodes catch up on
@@ -42,9 +43,12 @@ import { WritePermit } from '../forwarding/write-permit.ts'
 const DEADLINE_MS = 4000
 /** How long a node expects the flush after a drain. Less than DEADLINE_MS, after which the flush may go on without this node. */
 const EXPECTED_MS = 2000
-/** An edge node gives up a flush that it could not send in this time: it may have been frozen for hours. */
+/**
+ * An edge node (a non-member that only forwards requests) abandons a flush that it could not send in this time: it may
+ * have been frozen for hours.
+ */
 const LATE_MS = DEADLINE_MS + 1000
-/** A node that was busy until its permit expired is sent the flush again. */
+/** The flush is resent to a node that stayed busy until the request's permit (deadline and fencing token) expired. */
 const FLUSH_ATTEMPTS_MAX = 3
 const DECIDING_SLOT = 0
 const UNKNOWN_OUTCOME_ERROR =
@@ -66,7 +70,8 @@ export class FlushAndSwap {
       const [number, version, permitGeneration, permitDeadlineMs] = fields
       if (number > DATABASE_COUNT) return from.fail(correlation, 'no such database')
       const permit = new WritePermit().set(from.fencing, permitGeneration, permitDeadlineMs)
-      // "Everything present now" is an action, not a result: run late, it would remove writes that followed the flush.
+      // Version 0 means "delete everything present now". That is not idempotent: run late, it would remove writes that
+      // followed the flush.
       if (version === 0 && !permit.isValidAt(deps.clock.monotonicMs())) return from.fail(correlation, FENCED)
       const flushVersion = this.#flushLocal(number - 1, version)
       deps.leases.whenStable(() => from.reply(correlation, [flushVersion]))
@@ -92,8 +97,8 @@ export class FlushAndSwap {
   }
 
   /**
-   * A standalone node runs SWAPDB without the router. This propagates the resulting order to standbys and later
-   * members.
+   * A standalone node runs SWAPDB without the router. This propagates the resulting order to members that hold no data
+   * yet or join later.
    */
   onTick(): void {
     if (!this.order.adoptLocalChange(this.#deps.clock.wallMs)) return
@@ -227,7 +232,7 @@ export class FlushAndSwap {
         session,
         hasEnoughOwners(roles.table, reached, session.writeLevel) ? undefined : UNKNOWN_OUTCOME_ERROR,
       )
-    // The holder of a lease may be among the nodes that were not reached.
+    // A replica with a read lease may be among the nodes that were not reached.
     if (node.disk === null) leases.whenStable(reply)
     else node.disk.whenSynced(() => leases.whenStable(reply))
   }

@@ -1,6 +1,6 @@
 /**
  * Implements cross-node reads that cannot be split (SINTER, ZUNION, LCS and others). The complete entries are fetched
- * from their primaries, and the command runs in the scratch store.
+ * from their primaries, and the command runs in a temporary keyspace (the scratch store).
  *
  * Each entry reflects its primary's state when it was read, so together they are not a point-in-time snapshot. The
  * values must fit in one frame.
@@ -50,7 +50,7 @@ export function gatherAndRun(
   const query = { name: ENTRIES, keys, database, clientFlags: clientFlagsOf(session) }
   const work = { spec, args: keepArgs(args), database, isHttp, protocol }
   // Two rounds of reads are needed; block later commands of this client until both are done.
-  if (spec.namedByValues !== undefined) placeholder.hold()
+  if (spec.indirectKeys !== undefined) placeholder.hold()
   const fetch = fetchAllEntries(deps, query, work, (error, entries) => {
     if (error !== undefined) return placeholder.fill(error)
     const reply = scratch.run({ ...work, entries })

@@ -123,13 +123,13 @@ export class ScratchStore {
   keysReferencedBy({ args, database, entries, spec }: ScratchWork): Buffer[] | undefined {
     const call = this.#call
     const names = new Set<string>()
-    if (spec.namedByValues === undefined || !this.#load(entries)) return []
+    if (spec.indirectKeys === undefined || !this.#load(entries)) return []
     call.args = args
     call.spec = spec
     call.database = this.#space.databaseMap[database]!
     let bytes = 0
     const isWithinLimits = (): boolean => names.size <= NAMED_KEYS_MAX && bytes <= NAMES_BYTES_MAX
-    spec.namedByValues.keys(call, (key) => {
+    spec.indirectKeys.keys(call, (key) => {
       const { size } = names
       if (names.add(key.toString('latin1')).size > size) bytes += key.length
       return isWithinLimits()

@@ -56,7 +56,7 @@ export class Transactions {
   }
 
   /** Returns an error if the request cannot be queued in the transaction. */
-  refusesQueued(session: Session, spec: CommandSpec, args: Args): string | undefined {
+  admitQueued(session: Session, spec: CommandSpec, args: Args): string | undefined {
     const { call, keys, queued, roles, settings } = this.#deps
     if (session.isProxied || isSubscribing(spec)) return undefined
     const isSharded = !isSinglePrimary(roles)
@@ -68,7 +68,7 @@ export class Transactions {
     if (keys.count === 0) return undefined
     const first = transaction.slot === -1 ? keys.slots[0]! : transaction.slot
     if (isSharded && (!isOneSlot(keys.slots, first) || referencesOtherSlots(spec, call, args, first)))
-      return recordRefusal(transaction, crossSlot(queued.crossSlotKeys(transaction, { row: spec, args })))
+      return recordRefusal(transaction, crossSlot(queued.crossSlotKeys(transaction, { spec: spec, args })))
     transaction.slot = first
     return settings.redirects && !session.isHttp && !keys.hasGroupedKey(args)
       ? this.#redirection(session, first)
@@ -257,7 +257,7 @@ class ForwardedTransaction implements SubRequestReceiver {
     let next = 0
     transaction.rewind()
     for (let queued = transaction.next(); queued !== undefined; queued = transaction.next()) {
-      const spec = queued.row as CommandSpec
+      const spec = queued.spec as CommandSpec
       const { args } = queued
       if (spec.name === 'select' && !isError(remoteReplies[next]!))
         this.#session.database = readInteger(args.bytes, args.starts[1]!, args.ends[1]!)
@@ -280,7 +280,7 @@ class ForwardedTransaction implements SubRequestReceiver {
 function mayWrite(transaction: Transaction): boolean {
   transaction.rewind()
   for (let queued = transaction.next(); queued !== undefined; queued = transaction.next()) {
-    const spec = queued.row as CommandSpec
+    const spec = queued.spec as CommandSpec
     // Treat a publish as a write, so that retries cannot deliver it twice.
     if (spec.mayWrite(queued.args) || isPublishCommand(spec)) return true
   }
@@ -294,7 +294,7 @@ function encodeTransaction(writer: RequestWriter, session: Session, transaction:
   transaction.rewind()
   for (let queued = transaction.next(); queued !== undefined; queued = transaction.next()) {
     const { bytes, requestEnd, requestStart } = queued.args
-    if ((queued.row as CommandSpec).isForwardable) requests.raw(bytes, requestStart, requestEnd)
+    if ((queued.spec as CommandSpec).isForwardable) requests.raw(bytes, requestStart, requestEnd)
   }
   writer.begin(2 + watched.length * 3).text(TRANSACTION)
   for (const { database, key, token } of watched) {

@@ -1,7 +1,7 @@
 /**
- * A staging buffer (the draft) for small collections that arrive whole. They are packed here and then copied into a
- * cell of the final size, which avoids the repeated reallocation of adding elements one by one. Imports, handoffs and
- * loading from disk create millions of such collections.
+ * A staging buffer (the draft) for small collections that arrive whole. They are packed here and then copied into an
+ * arena allocation (cell) of the final size, which avoids the repeated reallocation of adding elements one by one.
+ * Imports, handoffs and loading from disk create millions of such collections.
  */
 import { copyBytes, withView } from '../../../resp/index.ts'
 import type { ByteReader } from '../byte-writer.ts'

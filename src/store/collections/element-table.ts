@@ -27,7 +27,7 @@ export interface NameLookup {
 export class ElementTable {
   readonly #arena: Arena
   readonly #index: HashIndex
-  readonly #ahead: NameLookup
+  readonly #names: NameLookup
   /** The number of this table in the hash index. */
   readonly table: number
   readonly #outOfLine = new Map<number, Buffer>()
@@ -36,10 +36,10 @@ export class ElementTable {
   /** Bytes of the elements' cells in the arena. */
   cellBytes = 0
 
-  constructor(arena: Arena, index: HashIndex, ahead: NameLookup) {
+  constructor(arena: Arena, index: HashIndex, names: NameLookup) {
     this.#arena = arena
     this.#index = index
-    this.#ahead = ahead
+    this.#names = names
     this.table = index.createTable()
   }
 
@@ -49,7 +49,7 @@ export class ElementTable {
 
   /** Ref of the element with this name, or 0. */
   find(name: Uint8Array, start: number, end: number): number {
-    let ref = this.#index.seek(this.table, this.#ahead.hashOfName(name, start, end))
+    let ref = this.#index.seek(this.table, this.#names.hashOfName(name, start, end))
     while (ref !== 0 && !this.#hasName(ref, name, start, end)) ref = this.#index.seekNext()
     return ref
   }
@@ -65,7 +65,7 @@ export class ElementTable {
     score: number,
   ): number {
     const ref = this.#allocate(name, start, end, value, valueStart, valueEnd, score)
-    this.#index.insert(this.table, this.#ahead.hashOfName(name, start, end), ref)
+    this.#index.insert(this.table, this.#names.hashOfName(name, start, end), ref)
     return ref
   }
 
@@ -95,7 +95,7 @@ export class ElementTable {
       valueEnd,
       this.scoreOf(ref),
     )
-    this.#index.locate(this.table, this.#ahead.hashOfName(name, start, start + nameLength), ref)
+    this.#index.locate(this.table, this.#names.hashOfName(name, start, start + nameLength), ref)
     this.#index.moveFound(moved)
     this.#free(ref)
     return moved
@@ -103,7 +103,7 @@ export class ElementTable {
 
   remove(ref: number): void {
     const start = this.nameStart(ref)
-    const hash = this.#ahead.hashOfName(this.nameBuffer(ref), start, start + this.nameLength(ref))
+    const hash = this.#names.hashOfName(this.nameBuffer(ref), start, start + this.nameLength(ref))
     this.#index.locate(this.table, hash, ref)
     this.#index.removeFound()
     this.#free(ref)
@@ -152,7 +152,10 @@ export class ElementTable {
     return true
   }
 
-  /** See LargeValue.vacate. Cursors are hashes. Not for elements that are also referenced elsewhere, as in sorted sets. */
+  /**
+   * Moves a batch of elements out of pages being defragmented. Cursors are hashes. Not for elements that are also
+   * referenced elsewhere, as in sorted sets.
+   */
   vacate(fromHash: number): number {
     const refs: number[] = []
     const next = this.#index.walk(this.table, fromHash, VACATE_BATCH_SIZE, refs)
@@ -164,7 +167,7 @@ export class ElementTable {
   vacateElement(ref: number): number {
     if (!this.#arena.needsRelocation(ref)) return ref
     const start = this.nameStart(ref)
-    const hash = this.#ahead.hashOfName(this.nameBuffer(ref), start, start + this.nameLength(ref))
+    const hash = this.#names.hashOfName(this.nameBuffer(ref), start, start + this.nameLength(ref))
     this.#index.locate(this.table, hash, ref)
     const buffer = this.#isOutOfLine(ref) ? this.#outOfLine.get(ref) : undefined
     const moved = this.#arena.move(ref)
@@ -229,7 +232,7 @@ export class ElementTable {
     const length = end - start
     if (this.nameLength(ref) !== length) return false
     if (this.#isOutOfLine(ref)) return this.#outOfLine.get(ref)!.compare(name, start, end, 0, length) === 0
-    return this.#ahead.isInCell(ref, HEAD_BYTES, name, start, end)
+    return this.#names.isInCell(ref, HEAD_BYTES, name, start, end)
   }
 
   #bytes(ref: number): Buffer {

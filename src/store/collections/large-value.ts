@@ -1,5 +1,5 @@
 /**
- * The interface of collections too large for a cell, used by entries, MEMORY USAGE and lazy free.
+ * The interface of collections too large for one arena allocation (cell), used by entries, MEMORY USAGE and lazy free.
  */
 import type { ElementTable } from './element-table.ts'
 

@@ -1,6 +1,6 @@
 /**
- * The operations that every value type implements, so that COPY, effects, repair, OBJECT and conversions can treat all
- * types alike. Each type's main file (list.ts, hash.ts ...) ends with its implementation.
+ * The operations that every value type implements, so that COPY, replication, repair, OBJECT and conversions can treat
+ * all types alike. Each type's main file (list.ts, hash.ts ...) ends with its implementation.
  */
 import type { ByteReader, ByteWriter } from '../byte-writer.ts'
 import type { Keyspace } from '../keyspace.ts'

@@ -52,14 +52,14 @@ export interface Origin {
   readonly end: number
   readonly version: number
   readonly term: number
-  readonly stays: boolean
+  readonly isCopy: boolean
 }
 
 export class EffectLog {
   isOn = false
   route: EffectRoute | null = null
   out = new ByteWriter()
-  /** Effects recorded since start. For commands of kind `self`, shows whether the handler recorded any. */
+  /** Effects recorded since start. Comparing it before and after a command shows whether the handler recorded any. */
   count = 0
   /** Called for each command with several effects. Their versions are those after `versionBefore`. */
   onMultipleEffects: ((versionBefore: number) => void) | null = null
@@ -72,7 +72,10 @@ export class EffectLog {
     this.#space = space
   }
 
-  /** Grows with each effect. Compare two readings only within one turn: between turns the writers are emptied. */
+  /**
+   * Grows with each effect. Readings are comparable only within one batch of requests, after which the writers are
+   * emptied.
+   */
   get recordedBytes(): number {
     return this.#recordedOffset + this.out.length
   }
@@ -153,10 +156,10 @@ export class EffectLog {
    */
   take(ref: number, origin: Origin): void {
     if (!this.isOn) return
-    const { lookAhead: ahead, entries, newSlot } = this.#space
-    const { database, end, key, start, stays, term, version } = origin
-    ahead.hashKey(key, start, end)
-    const isShared = this.route === null || this.route.haveSameOwners(newSlot, ahead.slot)
+    const { lookAhead, entries, newSlot } = this.#space
+    const { database, end, key, start, isCopy, term, version } = origin
+    lookAhead.hashKey(key, start, end)
+    const isShared = this.route === null || this.route.haveSameOwners(newSlot, lookAhead.slot)
     // Send small values in full, so that owners missing the source key do not have to fetch them.
     if (!isShared || entries.bytesOf(ref) < TAKE_THRESHOLD_BYTES) return this.put(ref)
     if (this.route !== null) this.#setWriter(this.route.writerFor(newSlot))
@@ -166,7 +169,7 @@ export class EffectLog {
     this.out.f64(version)
     this.out.u32(term)
     this.out.u8(database)
-    this.out.u8(stays ? 1 : 0)
+    this.out.u8(isCopy ? 1 : 0)
     this.out.endSized(mark)
     this.#space.journal?.onValueMoved(ref)
   }

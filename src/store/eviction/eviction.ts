@@ -22,7 +22,7 @@ const URGENT_RATIO = 1.1
 const DRAWS_MAX = 16
 /** Caps the work per remote eviction request, which blocks clients. The requester retries if it needs more. */
 const EVICTIONS_PER_REQUEST_MAX = 128
-/** Evictions per effect that a replica rejected for lack of memory. */
+/** Evictions per replicated write that a replica rejected for lack of memory. */
 const RELIEF_EVICTIONS = 2
 /** Backoff after finding nothing to evict. */
 const EMPTY_BACKOFF_MS = 100
@@ -123,7 +123,7 @@ export class Eviction {
     return this.#isOver(CEILING_RATIO)
   }
 
-  /** Evicts a few entries if the policy allows, for example when a replica has no memory for this node's effects. */
+  /** Evicts a few entries if the policy allows, for example when a replica has no memory for this node's writes. */
   relievePressure(): void {
     if (!this.#mayEvict()) return
     for (let done = 0; done < RELIEF_EVICTIONS && this.#evictOne(); done++);

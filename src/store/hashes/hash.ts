@@ -201,15 +201,15 @@ function hasFields(input: ByteReader, count: number, isExpiring: boolean): boole
 }
 
 const read: ValueType['read'] = (space, database, key, start, end, input) => {
-  const form = input.u8()
+  const encoding = input.u8()
   const count = input.u32()
-  const isExpiring = form === HASH_ENCODING.expiring
-  if (count === 0 || form > HASH_ENCODING.expiring || !hasFields(input, count, isExpiring)) return 0
-  const isSmall = form === HASH_ENCODING.packed && count <= space.limits.hashListpackEntries
+  const isExpiring = encoding === HASH_ENCODING.expiring
+  if (count === 0 || encoding > HASH_ENCODING.expiring || !hasFields(input, count, isExpiring)) return 0
+  const isSmall = encoding === HASH_ENCODING.packed && count <= space.limits.hashListpackEntries
   const length = isSmall ? draftElements(input, count, 2, space.limits.hashListpackValueBytes) : 0
   if (length > 0) return createFromDraft(space, database, TYPE_HASH, key, start, end, length)
   let ref = space.create(database, TYPE_HASH, key, start, end, 0)
-  if (form !== HASH_ENCODING.packed)
+  if (encoding !== HASH_ENCODING.packed)
     ref = isExpiring ? allowFieldExpiry(space, ref) : convertToTable(space, ref)
   const outcome: PutOutcome = { isNew: false, element: 0 }
   const { bytes } = input

@@ -33,10 +33,10 @@ function shiftedTable(table: Uint16Array): Uint16Array {
   return table.map((crc) => ((crc << 8) & 0xff00) ^ CRC_0[crc >>> 8]!)
 }
 
-const OPEN = 123
-const CLOSE = 125
+const OPEN_BRACE = 123
+const CLOSE_BRACE = 125
 
-/** The Redis Cluster slot, as clients compute it. Nodes use their key groups instead (key-groups.ts). */
+/** The Redis Cluster slot, as clients compute it. Nodes use key-groups.ts, which can hash just a configured key prefix. */
 export function slotOf(bytes: Uint8Array, start: number, end: number): number {
   let crc = 0
   let at = start
@@ -45,31 +45,31 @@ export function slotOf(bytes: Uint8Array, start: number, end: number): number {
     const second = bytes[at + 1]!
     const third = bytes[at + 2]!
     const fourth = bytes[at + 3]!
-    if (first === OPEN || second === OPEN || third === OPEN || fourth === OPEN)
+    if (first === OPEN_BRACE || second === OPEN_BRACE || third === OPEN_BRACE || fourth === OPEN_BRACE)
       return taggedSlotOf(bytes, start, end)
     crc = CRC_3[(crc >>> 8) ^ first]! ^ CRC_2[(crc & 0xff) ^ second]! ^ CRC_1[third]! ^ CRC_0[fourth]!
   }
   for (; at < end; at++) {
     const byte = bytes[at]!
-    if (byte === OPEN) return taggedSlotOf(bytes, start, end)
+    if (byte === OPEN_BRACE) return taggedSlotOf(bytes, start, end)
     crc = ((crc << 8) & 0xff00) ^ CRC_0[(crc >>> 8) ^ byte]!
   }
   return crc & (SLOT_COUNT - 1)
 }
 
 function taggedSlotOf(bytes: Uint8Array, start: number, end: number): number {
-  const open = indexOf(OPEN, bytes, start, end)
+  const open = indexOf(OPEN_BRACE, bytes, start, end)
   const close = tagEnd(bytes, open, end)
   return close === -1 ? crcSlot(bytes, start, end) : crcSlot(bytes, open + 1, close)
 }
 
 export function hasTag(bytes: Uint8Array, start: number, end: number): boolean {
-  return tagEnd(bytes, indexOf(OPEN, bytes, start, end), end) !== -1
+  return tagEnd(bytes, indexOf(OPEN_BRACE, bytes, start, end), end) !== -1
 }
 
 /** Returns the index of the closing brace, or -1 if there is none or the tag is empty. */
 function tagEnd(bytes: Uint8Array, open: number, end: number): number {
-  const close = indexOf(CLOSE, bytes, open + 1, end)
+  const close = indexOf(CLOSE_BRACE, bytes, open + 1, end)
   return close < end && close > open + 1 ? close : -1
 }
 
@@ -87,7 +87,7 @@ function crcSlot(bytes: Uint8Array, start: number, end: number): number {
 }
 
 /** `{` repeated in all four bytes of a word. */
-const OPENS = 0x7b7b7b7b
+const OPEN_BRACES = 0x7b7b7b7b
 
 /** Key offsets, plus the slots and hashes that `hashKeys` computes for them. */
 export interface KeyHashBatch {
@@ -115,7 +115,7 @@ export function hashKeys(
     const end = ends[i]!
     let at = start
     let crc = 0
-    let hasOpen = 0
+    let hasOpenBrace = 0
     let v0 = key0
     let v1 = key1
     let v2 = key0 ^ START_2
@@ -123,8 +123,8 @@ export function hashKeys(
     for (; at + 3 < end; at += 4) {
       const word = view.getInt32(at, true)
       // XOR turns each `{` into 0, which the standard zero-byte test then detects.
-      const marks = word ^ OPENS
-      hasOpen |= (marks - 0x01010101) & ~marks & 0x80808080
+      const xored = word ^ OPEN_BRACES
+      hasOpenBrace |= (xored - 0x01010101) & ~xored & 0x80808080
       crc =
         CRC_3[(crc >>> 8) ^ (word & 0xff)]! ^
         CRC_2[(crc & 0xff) ^ ((word >>> 8) & 0xff)]! ^
@@ -147,11 +147,11 @@ export function hashKeys(
     let last = (end - start) << 24
     for (let shift = 0; at < end; at++, shift += 8) {
       const byte = bytes[at]!
-      if (byte === OPEN) hasOpen = 1
+      if (byte === OPEN_BRACE) hasOpenBrace = 1
       crc = ((crc << 8) & 0xff00) ^ CRC_0[(crc >>> 8) ^ byte]!
       last |= byte << shift
     }
-    slots[i] = hasOpen === 0 ? crc & (SLOT_COUNT - 1) : taggedSlotOf(bytes, start, end)
+    slots[i] = hasOpenBrace === 0 ? crc & (SLOT_COUNT - 1) : taggedSlotOf(bytes, start, end)
     hashes[i] = finalize(v0, v1, v2, v3, last)
   }
 }

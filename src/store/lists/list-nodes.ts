@@ -1,5 +1,6 @@
 /**
- * A large list, stored as a doubly linked list of nodes (list-node.ts).
+ * A large list, stored as a doubly linked list of nodes (list-node.ts). Each holds a run: a contiguous sequence of
+ * encoded elements.
  *
  * When an end node is full, a new one is added; a full interior node is split. Nodes track their element count, so
  * seeking to an index skips whole nodes. A node is backed by a cell of up to list-max-listpack-size, or by a dedicated
@@ -15,7 +16,7 @@ const NODE_OVERHEAD_BYTES = 120
 const CHAIN_OVERHEAD_BYTES = 160
 /** The first node starts with this size and doubles: many medium-sized lists must not cost a full node each. */
 const CELL_BYTES_FIRST = 512
-/** Nodes checked per `vacate` call. Large, because resuming requires walking the list to the cursor. */
+/** Nodes checked per defragmentation step (`vacate`). Large, because resuming requires walking the list to the cursor. */
 const NODES_PER_VACATE_STEP = 1024
 
 export class ListNodes implements LargeValue {

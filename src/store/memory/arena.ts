@@ -170,7 +170,7 @@ export class Arena {
     const next = this.#pageNext
     const byLive = this.#pagesByLive
     byLive.fill(0, 0, cells + 1)
-    let holes = 0
+    let freeCellCount = 0
     for (let page = this.#classHead[sizeClass]!; page !== 0; ) {
       const nextPage = next[page]!
       const live = this.#pageLive[page]!
@@ -178,20 +178,21 @@ export class Arena {
         assertionFailed('A listed page has a free cell of its class.', { page, sizeClass, live })
       next[page] = byLive[live]!
       byLive[live] = page
-      holes += cells - live
+      freeCellCount += cells - live
       page = nextPage
     }
     for (const page of into)
-      if (this.isEvacuating(page) && this.#pageClass[page] === sizeClass) holes -= this.#pageLive[page]!
+      if (this.isEvacuating(page) && this.#pageClass[page] === sizeClass)
+        freeCellCount -= this.#pageLive[page]!
     this.#classHead[sizeClass] = 0
     for (let live = 0; live <= cells; live++) {
       for (let page = byLive[live]!; page !== 0; ) {
         const nextPage = next[page]!
-        if (count > 0 && cells <= holes && live <= cells * SPARSE_OCCUPANCY_MAX) {
+        if (count > 0 && cells <= freeCellCount && live <= cells * SPARSE_OCCUPANCY_MAX) {
           count--
           this.#markForEvacuation(page)
           into.push(page)
-          holes -= cells
+          freeCellCount -= cells
         } else this.#addToList(page, sizeClass)
         page = nextPage
       }

@@ -22,8 +22,8 @@ export function heldMemory(space: Keyspace): HeldMemory {
   for (const { pages, usedBytes } of arenasOf(space))
     activeBytes += pages.allocatedCount * pages.pageBytes - usedBytes
   let residentBytes = activeBytes
-  for (const { pageBytes, allocatedCount: takenCount, touchedCount } of pagesOf(space))
-    residentBytes += (touchedCount - takenCount) * pageBytes
+  for (const { pageBytes, allocatedCount, touchedCount } of pagesOf(space))
+    residentBytes += (touchedCount - allocatedCount) * pageBytes
   return { allocatedBytes, activeBytes, residentBytes }
 }
 

@@ -69,7 +69,7 @@ export function findElement(
   return 0
 }
 
-/** Position of the element with this rank; the end of the run if there are fewer elements. */
+/** Returns the position of the element with this rank, or `length` if there are fewer elements. */
 export function seekElement(buffer: Buffer, start: number, length: number, rank: number): number {
   const end = start + length
   let at = start + HEAD_BYTES
@@ -88,7 +88,7 @@ export function isBelow(buffer: Buffer, at: number, cut: Cut): boolean {
   return cut.isAbove(scoreAt(buffer, at), buffer, memberStart(buffer, at), memberLength(buffer, at))
 }
 
-/** Position of the first element that is not below the cut; the end of the run if all are. */
+/** Returns the position of the first element that is not below `cut` (a range boundary), or `length` if there is none. */
 export function seekCut(buffer: Buffer, start: number, length: number, cut: Cut): number {
   const end = start + length
   let at = start + HEAD_BYTES

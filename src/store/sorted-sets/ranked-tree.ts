@@ -4,7 +4,8 @@
  *
  * Each inner node entry holds the score and ref of the smallest element in its subtree, and the subtree's element
  * count. Full nodes are split on the way down and sparse ones merged on the way up. Scores are stored in the nodes, so
- * member bytes are read only to break ties. The element table owns the elements.
+ * member bytes are read only to break ties. The element table owns the elements. A `Cut` is a search boundary between
+ * two adjacent elements.
  */
 import type { ElementTable } from '../collections/element-table.ts'
 import { type Arena, SEGMENT_MASK, SEGMENT_SHIFT } from '../memory/arena.ts'
@@ -155,7 +156,10 @@ export class RankedTree {
     return this.#nodes.previous(leaf)
   }
 
-  /** See LargeValue.vacate; the cursor is a rank. Each call handles one leaf, its ancestors and its elements. */
+  /**
+   * One defragmentation step (LargeValue.vacate); the cursor is a rank. Each call handles one leaf, its ancestors and
+   * its elements.
+   */
   vacate(rank: number): number {
     if (rank >= this.count) return 0
     const nodes = this.#nodes

@@ -78,7 +78,7 @@ export function rankOf(space: Keyspace, ref: number, element: number): number {
   return packed.rankOfElement(space.entries.valueBuffer(ref), space.entries.valueStart(ref), element)
 }
 
-/** Number of members below the cut. */
+/** Number of members below `cut`, a range boundary. */
 export function countBelow(space: Keyspace, ref: number, cut: Cut): number {
   if (space.entries.isLarge(ref)) return largeOf(space, ref).tree.countBelow(cut)
   const entries = space.entries
@@ -180,7 +180,7 @@ function removePacked(space: Keyspace, ref: number, position: number, count: num
   return space.resizeValue(ref, length - size, 0)
 }
 
-/** Moves the element to its new position; the length of the run does not change. */
+/** Moves the element to its new position; the encoded length does not change. */
 function rescorePacked(space: Keyspace, ref: number, position: number, score: number): void {
   const entries = space.entries
   const buffer = entries.valueBuffer(ref)

@@ -112,7 +112,7 @@ export class IdTable {
     this.#removeBlock(this.#refs.length - 1)
   }
 
-  /** Moves the block if its page is being evacuated. */
+  /** Moves the block if defragmentation is emptying its page. */
   vacate(block: number): void {
     const { arena } = this.#memory
     if (arena.needsRelocation(this.#refs[block]!)) this.#refs[block] = arena.move(this.#refs[block]!)

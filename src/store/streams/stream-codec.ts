@@ -1,7 +1,7 @@
 /**
- * Decodes and applies stream edits (stream-edits.ts), for both effects and whole streams. The input comes from peers,
- * so all edits are parsed before the first is applied, and each is validated against the stream. No input can produce a
- * stream that commands cannot read.
+ * Decodes and applies stream edits (stream-edits.ts), for both replicated changes (EDIT effects) and whole streams. The
+ * input comes from peers, so all edits are parsed before the first is applied, and each is validated against the
+ * stream. No input can produce a stream that commands cannot read.
  */
 import { Args } from '../../../resp/index.ts'
 import { ByteReader } from '../byte-writer.ts'

@@ -90,7 +90,7 @@ export class StreamNodes {
     this.#free(ref, capacity)
   }
 
-  /** Moves the node if its page is being evacuated. */
+  /** Moves the node if defragmentation is emptying its page. */
   vacate(index: number): void {
     const { arena } = this.#memory
     const node = this.at(index)

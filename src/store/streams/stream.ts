@@ -229,7 +229,10 @@ export class Stream implements LargeValue, StreamMemory {
     return runSteps(this.#releasing, countMax)
   }
 
-  /** A number cannot identify a position among changing groups and consumers, so the stream keeps its own iterator. */
+  /**
+   * One defragmentation step. A number cannot identify a position among changing groups and consumers, so the stream
+   * keeps its own iterator.
+   */
   vacate(position: number): number {
     if (position === 0 || this.#vacating === null) this.#vacating = this.#vacateSteps()
     if (!runSteps(this.#vacating, VACATE_BATCH_SIZE)) return position + 1

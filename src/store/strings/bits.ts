@@ -45,7 +45,7 @@ export function readField(
   let at = base + byteOfBit(position)
   const skipped = position % 8
   let value = 0n
-  for (let have = 0; have < skipped + width; have += 8) {
+  for (let bitsRead = 0; bitsRead < skipped + width; bitsRead += 8) {
     value = (value << 8n) | BigInt(at < end ? bytes[at]! : 0)
     at++
   }

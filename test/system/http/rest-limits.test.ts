@@ -45,7 +45,7 @@ test('a long value encodes correctly when characters span chunk boundaries', () 
     const value = Buffer.concat([Buffer.alloc(CHUNK_BYTES - 5, 'x'), Buffer.from(parts.join(''), 'hex')])
     const reply = Buffer.concat([Buffer.from(`$${value.length}\r\n`), value, Buffer.from('\r\n')])
     for (const encoding of ['utf8', 'base64'] as const) {
-      const { result } = JSON.parse(String(new JsonReplies(reply, encoding === 'base64').one()))
+      const { result } = JSON.parse(String(new JsonReplies(reply, encoding === 'base64').convertNext()))
       assert.ok(result === value.toString(encoding), `${encoding} ${parts}`)
     }
   }

@@ -11,7 +11,7 @@ function createHarness() {
   const faults = new Faults(ports)
   const nodes = [member('a'), member('b'), member('c')]
   const harness = new Harness({ 'enable-debug-command': 'yes' }, meshOf(nodes, [], { faults }))
-  return { faults, stage: harness }
+  return { faults, harness }
 }
 
 const B = '10.0.0.2:17000'
@@ -21,7 +21,7 @@ test('MESH CHAOS is allowed if and only if DEBUG is', () => {
   const closed = new Harness({}, meshOf([member('a')], []))
   assert.match(closed.text('MESH CHAOS STATUS'), /^ERR MESH CHAOS command not allowed\. If the enable-debug-/)
   assert.match(closed.text('DEBUG SLEEP 0'), /^ERR DEBUG command not allowed\. If the enable-debug-/)
-  assert.equal(createHarness().stage.text('MESH CHAOS CLEAR'), 'OK')
+  assert.equal(createHarness().harness.text('MESH CHAOS CLEAR'), 'OK')
 })
 
 test('MESH CHAOS is refused on a standalone node', () => {
@@ -30,7 +30,7 @@ test('MESH CHAOS is refused on a standalone node', () => {
 })
 
 test('MESH CHAOS DROP and DELAY affect all nodes, or only the named ones', () => {
-  const { faults, stage: harness } = createHarness()
+  const { faults, harness } = createHarness()
   assert.equal(harness.text('MESH CHAOS DROP 12.5'), 'OK')
   assert.equal(harness.text('mesh chaos delay 5 20 node-b'), 'OK')
   assert.deepEqual([faults.of(C).dropShare, faults.of(C).delayMsMax], [0.125, 0])
@@ -38,7 +38,7 @@ test('MESH CHAOS DROP and DELAY affect all nodes, or only the named ones', () =>
 })
 
 test('MESH CHAOS PARTITION, DEAFEN and MUTE cut nodes off by name or id, in both directions or one', () => {
-  const { faults, stage: harness } = createHarness()
+  const { faults, harness } = createHarness()
   const cuts = (): boolean[] => [B, C].flatMap((at) => [faults.of(at).isCutIn, faults.of(at).isCutOut])
   assert.equal(harness.text(`MESH CHAOS PARTITION node-b ${idOf('c')}`), 'OK')
   assert.deepEqual(cuts(), [true, true, true, true])
@@ -50,13 +50,13 @@ test('MESH CHAOS PARTITION, DEAFEN and MUTE cut nodes off by name or id, in both
 })
 
 test('MESH CHAOS PAUSE stops the traffic with all nodes', () => {
-  const { faults, stage: harness } = createHarness()
+  const { faults, harness } = createHarness()
   assert.equal(harness.text('MESH CHAOS PAUSE'), 'OK')
   assert.deepEqual([faults.of(B).isCutIn, faults.of(C).isCutOut], [true, true])
 })
 
 test('MESH CHAOS STATUS returns the faults that are set', () => {
-  const { stage: harness } = createHarness()
+  const { harness } = createHarness()
   harness.run('MESH CHAOS DELAY 5 20')
   harness.run('MESH CHAOS MUTE node-c')
   const rest = ['hears', 'yes', 'is-heard'] as const
@@ -70,7 +70,7 @@ test('MESH CHAOS STATUS returns the faults that are set', () => {
 })
 
 test('a refused MESH CHAOS changes nothing', () => {
-  const { faults, stage: harness } = createHarness()
+  const { faults, harness } = createHarness()
   const misused = ['BOGUS', 'DROP', 'DELAY 5', 'PARTITION', 'PAUSE 5', 'CLEAR node-b']
   for (const args of misused)
     assert.match(harness.text(`MESH CHAOS ${args}`), /^ERR unknown subcommand or wrong number/, args)
@@ -84,7 +84,7 @@ test('a refused MESH CHAOS changes nothing', () => {
 })
 
 test('MESH HELP describes CHAOS', () => {
-  const help = String(plain(createHarness().stage.run('MESH HELP')))
+  const help = String(plain(createHarness().harness.run('MESH HELP')))
   for (const word of ['DROP', 'DELAY', 'PARTITION', 'PAUSE', 'CLEAR', 'STATUS'])
     assert.match(help, new RegExp(`CHAOS.*\\b${word}\\b`))
 })

@@ -35,7 +35,7 @@ function dueMs(
   idle: readonly string[] = [],
 ): number {
   for (let nowMs = 0; nowMs < 20 * rebootstrapAfterMs; nowMs += 100) {
-    for (const id of idle) founding.onIdle(id, nowMs)
+    for (const id of idle) founding.onPeerWithoutMesh(id, nowMs)
     if (founding.isDue(nowMs, { ...SIGHT, ...sight })) return nowMs
   }
   return Number.POSITIVE_INFINITY
@@ -124,7 +124,7 @@ test('seeds wait for a node that may be in a mesh', () => {
   assert.equal(dueMs(new BootstrapPolicy(MEMBERSHIP_TIMINGS), sight, SEEDS), NEVER)
   assert.equal(dueMs(new BootstrapPolicy(MEMBERSHIP_TIMINGS), { ...sight, isFirstSeed: true }, SEEDS), NEVER)
   const founding = new BootstrapPolicy(MEMBERSHIP_TIMINGS)
-  for (const id of [...SEEDS, 'x']) founding.onIdle(id, 0)
+  for (const id of [...SEEDS, 'x']) founding.onPeerWithoutMesh(id, 0)
   assert.equal(founding.isDue(seedsSeenMs, { ...SIGHT, ...sight }), true)
   assert.equal(
     founding.isDue(seedTimeoutMs + 1, { ...SIGHT, ...sight }),

@@ -5,9 +5,9 @@ import { BeatRounds, HeartbeatMonitor } from '../../../gossip/heartbeats/heartbe
 import {
   beatsInRound,
   MONITOR_DEFAULTS,
+  nextStage,
   STAGES,
   stageOf,
-  stepDown,
 } from '../../../gossip/heartbeats/heartbeat-stages.ts'
 import { SimulatedRandom } from '../../support/simulated-random.ts'
 import { SimulatedWorld } from '../../support/simulated-world.ts'
@@ -67,7 +67,7 @@ test('each level is reached at its timeout, and silence only lowers the level', 
   )
   for (const [high, from] of STAGES.entries())
     for (const [low, to] of STAGES.entries())
-      assert.equal(stepDown(from, to), low > high ? STAGES[high + 1] : undefined)
+      assert.equal(nextStage(from, to), low > high ? STAGES[high + 1] : undefined)
   assert.deepEqual([beatsInRound(0, 3), beatsInRound(7, 3), beatsInRound(7, 0)], [1, 3, 1])
 })
 

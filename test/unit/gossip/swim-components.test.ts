@@ -179,12 +179,12 @@ test('a path is marked blocked after consecutive misses, retried periodically, a
   )
   assert.equal(paths.isBlocked('a'), true)
   assert.deepEqual(
-    [1, 2, 3, 4, 5, 6].map(() => paths.isRetryDue('a', 3)),
+    [1, 2, 3, 4, 5, 6].map(() => paths.countProbeAndCheckRetry('a', 3)),
     [false, false, true, false, false, true],
   )
   assert.equal(paths.onDatagramAck('a'), true)
   assert.equal(paths.isBlocked('a'), false)
-  assert.equal(paths.isRetryDue('a', 1), false)
+  assert.equal(paths.countProbeAndCheckRetry('a', 1), false)
 })
 
 test('an evicted generation is refused permanently, but a forgotten one can refute', () => {

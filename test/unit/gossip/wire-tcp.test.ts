@@ -322,12 +322,12 @@ test('a partial frame times out even if bytes keep trickling in', async (t) => {
 })
 
 test('partial frame memory is bounded across all connections', async (t) => {
-  const server = await Opened.open(t, { frameBytesMax: 100_000, halfFramesBytesMax: 250_000 })
+  const server = await Opened.open(t, { frameBytesMax: 100_000, partialFramesBytesMax: 250_000 })
   const half = Buffer.concat([HELLO, framed(Buffer.alloc(100_000)).subarray(0, 90_000)])
   const sockets = await Promise.all([1, 2, 3, 4, 5].map(() => dial(t, server)))
   for (const socket of sockets) socket.write(half)
   await pollUntil(
-    () => server.tcp.counters.bytesReceived >= half.length && server.tcp.counters.closedHalfFrames >= 3,
+    () => server.tcp.counters.bytesReceived >= half.length && server.tcp.counters.closedPartialFrames >= 3,
   )
   assert.ok(server.tcp.partialFrameBytes <= 250_000)
   await stillWorks(t, server)

@@ -15,7 +15,7 @@ test('a cached placement is reused when an earlier member set recurs', () => {
   const two = known.of(members('a', 'b'), OPTIONS)
   assert.equal(known.of(members('a', 'b', 'c'), OPTIONS), all)
   assert.equal(known.of(members('a', 'b'), OPTIONS), two)
-  assert.deepEqual(known.counters, { known: 2, made: 2 })
+  assert.deepEqual(known.counters, { hits: 2, misses: 2 })
 })
 
 test('any difference in members or options yields a different placement', () => {

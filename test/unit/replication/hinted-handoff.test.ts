@@ -35,7 +35,7 @@ test('a returning owner receives each missed key once, with its current value', 
   assert.equal(second.get('a'), 'newer')
   assert.deepEqual(dump(second.space), dump(first.space))
   assert.deepEqual([first.hints.count, first.hints.bytes, first.hints.counters.hintedReplayed], [0, 0, 2])
-  assert.deepEqual(first.hints.rows(), [])
+  assert.deepEqual(first.hints.statuses(), [])
 })
 
 test('a delete is handed off as a tombstone and never resurrects an older value', () => {
@@ -114,12 +114,12 @@ test('hints expire after hints-max-age, and a repair replaces them', () => {
   miss(first, 'SET a v')
   world.run(600)
   miss(first, 'SET b v')
-  assert.deepEqual(first.hints.rows(), [
+  assert.deepEqual(first.hints.statuses(), [
     { nodeId: 'n1', count: 2, bytes: 2 * (2 + HINT_OVERHEAD_BYTES), oldestMs: 600 },
   ])
   world.run(600)
   assert.deepEqual([first.hints.count, first.hints.bytes, first.hints.counters.hintedExpired], [0, 0, 2])
-  assert.deepEqual(first.hints.rows(), [{ nodeId: 'n1', count: 0, bytes: 0, oldestMs: 0 }])
+  assert.deepEqual(first.hints.statuses(), [{ nodeId: 'n1', count: 0, bytes: 0, oldestMs: 0 }])
   miss(first, 'SET c v')
   assert.equal(first.hints.count, 1)
   first.hints.onPeerUp('n1')
@@ -203,7 +203,7 @@ test('the hints of a removed member are deleted', () => {
   miss(first, 'SET b v', 'n7')
   first.hints.forget('n1')
   first.hints.forget('n9')
-  assert.deepEqual([first.hints.count, first.hints.rows().map(({ nodeId }) => nodeId)], [1, ['n7']])
+  assert.deepEqual([first.hints.count, first.hints.statuses().map(({ nodeId }) => nodeId)], [1, ['n7']])
   first.hints.onPeerUp('n1')
   miss(first, 'SET c v')
   first.hints.forget('n1')

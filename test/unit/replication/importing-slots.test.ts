@@ -35,7 +35,10 @@ class Harness {
       wallMs: () => 0,
       deadlineMs: () => 1000,
       counters: { pages: 0, keysPulled: 0, keysPushed: 0, bytesPulled: 0 },
-      replica: { tails: { isJointClaimant: () => false }, onTransfer: () => ({ applied: 0, refusals: [] }) },
+      replica: {
+        tails: { isClaimingAllSlots: () => false },
+        onTransfer: () => ({ applied: 0, refusals: [] }),
+      },
     }
     this.importing = new ImportingSlots(parts as unknown as ExchangeDeps, {
       monotonicMs: () => this.nowMs,

@@ -100,7 +100,7 @@ test('a claim waits for the primary of its own slot, not for that of the adjacen
   harness.reply('b', [OWNED | COMPLETE, OWNED | COMPLETE, OWNED | COMPLETE])
   // The digest query is still in progress: c has not replied yet.
   Object.defineProperty(harness.query, 'isFinished', { value: false })
-  harness.pending.holders[2] = 'c'
+  harness.pending.oldPrimaries[2] = 'c'
   assert.deepEqual(harness.mayGoOn([1, 2, 3]), [true, false, true])
 })
 

@@ -28,7 +28,7 @@ export const ANY_SLOT = (_slot: number): boolean => true
 
 /** These batches carry no tail marks. */
 const EMPTY_TAILS: TailHooks = {
-  isJointClaimant: () => false,
+  isClaimingAllSlots: () => false,
   attach() {},
   admit: (frame) => frame,
   onEntry() {},

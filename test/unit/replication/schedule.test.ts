@@ -210,7 +210,7 @@ test('a placement change triggers an early comparison', () => {
   const [first] = world.nodes as [SimulatedOwner, SimulatedOwner]
   first.configure('repair-interval', 60)
   world.run(35_000)
-  const rowOf = () => first.repair.antiEntropy.rows()[0]!
+  const rowOf = () => first.repair.antiEntropy.statuses()[0]!
   assert.ok(rowOf().dueInMs > 20_000)
   world.replace(tableOf(world.nodes, 2))
   assert.ok(rowOf().dueInMs <= 2000)
@@ -224,7 +224,7 @@ test('a difference or failure triggers an early comparison, then comparisons bac
     Array.from({ length: count }, () => {
       const { cycles } = antiEntropy.counters
       while (antiEntropy.counters.cycles === cycles) world.run(50)
-      return Math.round(antiEntropy.rows()[0]!.dueInMs / 1000)
+      return Math.round(antiEntropy.statuses()[0]!.dueInMs / 1000)
     })
   const isLongest = (seconds: number): boolean => seconds >= 60 && seconds <= 80
   write(world, 'SET k v')

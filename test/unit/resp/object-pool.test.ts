@@ -8,7 +8,7 @@ const COUNT_MAX = 64
 
 function useAtOnce<Item>(pool: ObjectPool<Item>, count: number): Item[] {
   const items = Array.from({ length: count }, () => pool.take())
-  for (const item of items) pool.give(item)
+  for (const item of items) pool.release(item)
   return items
 }
 

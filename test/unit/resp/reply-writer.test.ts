@@ -122,7 +122,7 @@ test('a pool of small slabs accepts back only its own slabs', () => {
   assert.equal(writer.bytes.length, 1024)
   writer.reset(true)
   assert.equal(slabs.freeCount, 1)
-  slabs.give(Buffer.alloc(slabBytes))
+  slabs.release(Buffer.alloc(slabBytes))
   assert.equal(slabs.freeCount, 1)
 })
 

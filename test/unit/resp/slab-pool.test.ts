@@ -11,7 +11,7 @@ const CROWD = 40
 
 function crowd(pool: SlabPool, count: number): void {
   const slabs = Array.from({ length: count }, () => pool.take())
-  for (const slab of slabs) pool.give(slab)
+  for (const slab of slabs) pool.release(slab)
 }
 
 function look(pool: SlabPool, atOnce: number): void {

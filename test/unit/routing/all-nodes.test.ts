@@ -15,7 +15,7 @@ function filled(copies = 3): { stage: MeshHarness; names: string[] } {
   const client = harness.nodes[0]!.client()
   const names = Array.from({ length: COUNT }, (_, i) => `name:${i}`)
   client.request(...names.map((name) => `SET ${name} x`))
-  return { stage: harness, names: names.sort() }
+  return { harness, names: names.sort() }
 }
 
 function bulksOf(reply: string): string[] {
@@ -37,20 +37,20 @@ function scan(client: HarnessClient, ...options: string[]): { names: string[]; c
 
 test('DBSIZE counts every key once, on any node and with any number of copies', () => {
   for (const copies of [1, 2, 3]) {
-    const { stage: harness } = filled(copies)
+    const { harness } = filled(copies)
     for (const node of harness.nodes) assert.equal(node.client().request('DBSIZE'), `:${COUNT}\r\n`)
   }
 })
 
 test('each database counts only its own keys', () => {
-  const { stage: harness } = filled()
+  const { harness } = filled()
   const client = harness.nodes[1]!.client()
   client.request('SELECT 3', 'SET a 1', 'SET b 1')
   assert.equal(client.request('DBSIZE', 'SELECT 0', 'DBSIZE'), `:2\r\n+OK\r\n:${COUNT}\r\n`)
 })
 
 test('KEYS returns the keys of all nodes', () => {
-  const { names, stage: harness } = filled()
+  const { names, harness } = filled()
   const client = harness.nodes[2]!.client()
   assert.deepEqual(bulksOf(client.request('KEYS *')).sort(), names)
   assert.deepEqual(
@@ -61,7 +61,7 @@ test('KEYS returns the keys of all nodes', () => {
 })
 
 test('SCAN visits all nodes and returns every key exactly once', () => {
-  const { names, stage: harness } = filled(2)
+  const { names, harness } = filled(2)
   for (const node of harness.nodes) {
     const walk = scan(node.client(), 'COUNT', '50')
     assert.deepEqual(walk.names.sort(), names)
@@ -69,7 +69,7 @@ test('SCAN visits all nodes and returns every key exactly once', () => {
 })
 
 test('a SCAN can continue at another node at any time', () => {
-  const { names, stage: harness } = filled()
+  const { names, harness } = filled()
   const clients = harness.nodes.map((node) => node.client())
   const found: string[] = []
   let cursor = '0'
@@ -99,7 +99,7 @@ test('COUNT limits the work of a SCAN that finds nothing', () => {
 })
 
 test('an invalid cursor is refused, and one beyond the last slot ends the SCAN', () => {
-  const { stage: harness } = filled()
+  const { harness } = filled()
   const client = harness.nodes[0]!.client()
   assert.equal(client.request('SCAN nonsense'), '-ERR invalid cursor\r\n')
   assert.equal(client.request('SCAN 18446744073709551615'), '*2\r\n$1\r\n0\r\n*0\r\n')
@@ -107,7 +107,7 @@ test('an invalid cursor is refused, and one beyond the last slot ends the SCAN',
 })
 
 test('a SCAN continues when a node ahead of it is gone', () => {
-  const { names, stage: harness } = filled()
+  const { names, harness } = filled()
   const client = harness.nodes[0]!.client()
   const [cursor, ...found] = bulksOf(client.request('SCAN 0 COUNT 100'))
   harness.kill(1)
@@ -121,7 +121,7 @@ test('a SCAN continues when a node ahead of it is gone', () => {
 })
 
 test('RANDOMKEY can return a key from any node, and returns nil when there are no keys', () => {
-  const { stage: harness } = filled()
+  const { harness } = filled()
   const client = harness.nodes[0]!.client()
   const drawn = new Set<string>()
   for (let i = 0; i < 120; i++) drawn.add(bulksOf(client.request('RANDOMKEY'))[0]!)
@@ -133,7 +133,7 @@ test('RANDOMKEY can return a key from any node, and returns nil when there are n
 })
 
 test('DBSIZE waits for a node that is recovering, instead of omitting its keys', () => {
-  const { stage: harness } = filled()
+  const { harness } = filled()
   harness.isRecoveryHeld = true
   harness.kill(1)
   const client = harness.nodes[0]!.client()
@@ -147,7 +147,7 @@ test('DBSIZE waits for a node that is recovering, instead of omitting its keys',
 })
 
 test('DBSIZE starts again when a node fails in the middle of it', () => {
-  const { stage: harness } = filled()
+  const { harness } = filled()
   const client = harness.nodes[0]!.client()
   client.send('DBSIZE', 'KEYS name:1')
   harness.kill(2)
@@ -156,7 +156,7 @@ test('DBSIZE starts again when a node fails in the middle of it', () => {
 })
 
 test('DBSIZE is refused while some slots have no primary', () => {
-  const { stage: harness } = filled(1)
+  const { harness } = filled(1)
   harness.kill(1)
   const client = harness.nodes[0]!.client()
   assert.match(client.request('DBSIZE'), /^-CLUSTERDOWN /)

@@ -188,18 +188,18 @@ test('after refusing a request, a node refuses later ones from the same client u
   const refused = new RefusedClients(roles as SlotRoles, () => nowMs)
   refused.limits.countMax = 2
   for (const client of [1, 2, 3]) refused.add('p', client)
-  assert.equal(refused.refuses('p', 1, false), false, 'the slot is still elsewhere')
+  assert.equal(refused.checkOvertaking('p', 1, false), false, 'the slot is still elsewhere')
   roles.counters.primariesGained++
   assert.deepEqual(
-    [1, 2, 3].map((client) => refused.refuses('p', client, false)),
+    [1, 2, 3].map((client) => refused.checkOvertaking('p', client, false)),
     [true, true, false],
   )
-  assert.equal(refused.refuses('q', 1, false), false)
+  assert.equal(refused.checkOvertaking('q', 1, false), false)
   assert.deepEqual(
-    [false, true].map((isFirstRetry) => refused.refuses('p', 1, isFirstRetry)),
+    [false, true].map((isFirstRetry) => refused.checkOvertaking('p', 1, isFirstRetry)),
     [true, false],
   )
-  assert.equal(refused.refuses('p', 1, false), false)
+  assert.equal(refused.checkOvertaking('p', 1, false), false)
   nowMs = refused.limits.keptMs
   refused.onTick()
   assert.equal(refused.count, 0)

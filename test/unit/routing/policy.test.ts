@@ -12,7 +12,7 @@ function setup() {
   const harness = new MeshHarness(3)
   harness.nodes[0]!.configure('consistency-policy', 'strict:* WRITE all')
   harness.kill(2)
-  return { stage: harness, client: harness.nodes[0]!.client() }
+  return { harness, client: harness.nodes[0]!.client() }
 }
 
 test('a key uses the consistency level of its pattern, whichever node is its primary', () => {
@@ -52,7 +52,7 @@ test('MESH CONSISTENCY returns the levels of the connection, not those of its la
 })
 
 test('a forwarded request uses the levels that the forwarding node has chosen', () => {
-  const { stage: harness } = setup()
+  const { harness } = setup()
   const elsewhere = harness.nodes[1]!.client()
   assert.equal(
     elsewhere.request(`SET ${A} v`),

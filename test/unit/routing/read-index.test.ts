@@ -15,7 +15,7 @@ const SLOT = slotOf(Buffer.from(KEY), 0, KEY.length)
 const OTHER = keyOf(0, 'other')
 
 interface Scenario {
-  readonly stage: MeshHarness
+  readonly harness: MeshHarness
   /** The primary of KEY, and the two other owners. */
   readonly primary: HarnessNode
   readonly second: HarnessNode
@@ -30,7 +30,7 @@ function scenario(...requests: string[]): Scenario {
   const client = primary.client()
   client.session.readLevel = 'quorum'
   for (const request of requests) assert.doesNotMatch(client.request(request), /^-/)
-  return { stage: harness, primary, second, third, client }
+  return { harness, primary, second, third, client }
 }
 
 /** Delivers all frames in flight, and lets a little time pass. */
@@ -57,7 +57,7 @@ function bounds({ entries }: HarnessNode['node']['space'], ref: number): [number
 }
 
 /** The primary has claimed the slot again, without another primary in between: its entries are of a former term. */
-function reclaim({ primary, stage: harness }: Scenario, term: number): void {
+function reclaim({ primary, harness }: Scenario, term: number): void {
   primary.node.space.terms[SLOT] = term
   for (const { claims } of harness.nodes) claims.promise(SLOT, primary.id, term)
 }
@@ -78,7 +78,7 @@ function holdZombieChecks({ replication }: HarnessNode): ((isAlive: boolean) => 
 }
 
 test('the reply to a command that changed nothing waits until a quorum has confirmed the primary', () => {
-  const { client, primary, second, stage: harness, third } = scenario(`SADD ${KEY} m`)
+  const { client, primary, second, harness, third } = scenario(`SADD ${KEY} m`)
   silence(primary, second, third)
   client.send(`SREM ${KEY} other`, `SET ${OTHER} v XX`, `SISMEMBER ${KEY} m`)
   advance(harness)
@@ -110,7 +110,7 @@ test('errors and reads at ONE reply immediately', () => {
 })
 
 test('reads in a transaction also wait for a quorum to confirm the primary', () => {
-  const { client, primary, second, stage: harness, third } = scenario(`SET ${KEY} v`)
+  const { client, primary, second, harness, third } = scenario(`SET ${KEY} v`)
   silence(primary, second, third)
   client.send('MULTI', `GET ${KEY}`, 'EXEC')
   advance(harness)
@@ -121,7 +121,7 @@ test('reads in a transaction also wait for a quorum to confirm the primary', () 
 })
 
 test('a read at ALL waits for every owner, and is refused while one is unreachable', () => {
-  const { client, primary, stage: harness, third } = scenario(`SET ${KEY} v`)
+  const { client, primary, harness, third } = scenario(`SET ${KEY} v`)
   client.session.readLevel = 'all'
   silence(primary, third)
   client.send(`GET ${KEY}`)
@@ -135,7 +135,7 @@ test('a read at ALL waits for every owner, and is refused while one is unreachab
 })
 
 test('a read without a quorum of votes in time is refused, with nothing changed', () => {
-  const { client, primary, second, stage: harness, third } = scenario(`SET ${KEY} v`)
+  const { client, primary, second, harness, third } = scenario(`SET ${KEY} v`)
   silence(primary, second, third)
   client.send(`GET ${KEY}`, `GET ${OTHER}`)
   advance(harness, 1500)
@@ -152,7 +152,7 @@ test('a read without a quorum of votes in time is refused, with nothing changed'
 })
 
 test('a vote request that no reply waits for does not delay the next one', () => {
-  const { client, primary, second, stage: harness, third } = scenario(`SET ${KEY} v1`)
+  const { client, primary, second, harness, third } = scenario(`SET ${KEY} v1`)
   const writer = primary.client()
   writer.session.writeLevel = 'one'
   primary.uncommitted.limits.keysMax = 0
@@ -178,7 +178,7 @@ test('replies over the limit are refused immediately, and their commands are rer
 })
 
 test('a primary that does not know it was deposed serves no reads', () => {
-  const { client, primary, second, stage: harness, third } = scenario(`SET ${KEY} old`)
+  const { client, primary, second, harness, third } = scenario(`SET ${KEY} old`)
   harness.isRecoveryHeld = true
   for (const owner of [second, third]) owner.claims.learn(SLOT, 99)
   client.send(`GET ${KEY}`, 'PING')
@@ -188,7 +188,7 @@ test('a primary that does not know it was deposed serves no reads', () => {
 })
 
 test('an acknowledgment sent before the command ran does not count as a vote', () => {
-  const { client, second, stage: harness, third } = scenario(`SET ${KEY} old`)
+  const { client, second, harness, third } = scenario(`SET ${KEY} old`)
   client.send(`SET ${KEY} own`)
   harness.settle(() => client.hasReply)
   harness.isRecoveryHeld = true
@@ -199,7 +199,7 @@ test('an acknowledgment sent before the command ran does not count as a vote', (
 })
 
 test('a quorum read returns a value written at level ONE only after a quorum has stored it', () => {
-  const { client, primary, second, stage: harness, third } = scenario(`SET ${KEY} v1`)
+  const { client, primary, second, harness, third } = scenario(`SET ${KEY} v1`)
   const writer = primary.client()
   writer.session.writeLevel = 'one'
   for (const owner of [second, third]) primary.dropsEffectsTo.add(owner.id)
@@ -238,7 +238,7 @@ test('a tombstone from an earlier term is rewritten in the current term', () => 
   const all = scenario(`SET ${KEY} v`, `DEL ${KEY}`)
   reclaim(all, 99)
   assert.equal(all.client.request(`GET ${KEY}`), '$-1\r\n')
-  for (const { node } of all.stage.nodes) {
+  for (const { node } of all.harness.nodes) {
     assert.equal(node.space.tombstones!.lookup(0, Buffer.from(KEY), 0, KEY.length), true)
     assert.equal(node.space.tombstones!.term, 99)
   }
@@ -262,7 +262,7 @@ test("an entry that arrives late as a hint gets the primary's term at the first 
 
 test('a possibly deleted value is returned only after querying the other owners', () => {
   const all = scenario(`SET ${KEY} v`)
-  const { client, primary, stage: harness } = all
+  const { client, primary, harness } = all
   reclaim(all, 99)
   const zombieChecks = holdZombieChecks(primary)
   for (const node of harness.nodes) node.skewMs = 5 * 3600 * 1000
@@ -276,7 +276,7 @@ test('a possibly deleted value is returned only after querying the other owners'
 
 test('a primary that loses the slot while checking a possibly deleted value neither writes nor returns it', () => {
   const all = scenario(`SET ${KEY} v`)
-  const { client, primary, stage: harness } = all
+  const { client, primary, harness } = all
   reclaim(all, 99)
   const zombieChecks = holdZombieChecks(primary)
   for (const node of harness.nodes) node.skewMs = 5 * 3600 * 1000
@@ -290,7 +290,7 @@ test('a primary that loses the slot while checking a possibly deleted value neit
 })
 
 test('an owner that does not know its promises does not vote', () => {
-  const { client, primary, second, stage: harness, third } = scenario(`SET ${KEY} v`)
+  const { client, primary, second, harness, third } = scenario(`SET ${KEY} v`)
   const restorePromises = forgetPromises(second)
   silence(primary, third)
   client.send(`GET ${KEY}`)
@@ -321,7 +321,7 @@ test('an owner that missed a flush learns of it with the vote request', () => {
 
 test('votes are counted with the owners and the term at which the command ran', () => {
   const all = scenario(`SET ${KEY} v`)
-  const { client, primary, second, stage: harness, third } = all
+  const { client, primary, second, harness, third } = all
   silence(primary, second, third)
   client.send(`GET ${KEY}`, 'PING')
   advance(harness, 100)
@@ -333,7 +333,7 @@ test('votes are counted with the owners and the term at which the command ran', 
 
 test('a retried reply from an old term does not displace a reply from the new term', () => {
   const all = scenario(`SET ${KEY} v`)
-  const { primary, second, stage: harness, third } = all
+  const { primary, second, harness, third } = all
   const { readIndex } = primary
   const results: string[] = []
   const request = (name: string): void =>
@@ -350,7 +350,7 @@ test('a retried reply from an old term does not displace a reply from the new te
 })
 
 test('a command does not run again if its client has written after it', () => {
-  const { client, second, stage: harness, third } = scenario(`SET ${KEY} old`)
+  const { client, second, harness, third } = scenario(`SET ${KEY} old`)
   harness.isRecoveryHeld = true
   for (const owner of [second, third]) owner.claims.learn(SLOT, 99)
   client.send(`GET ${KEY}`, `SET ${KEY} new`, `GET ${KEY}`)
@@ -361,7 +361,7 @@ test('a command does not run again if its client has written after it', () => {
 
 test('a command is rerun on the new primary if its client has sent nothing since, whichever node the client uses', () => {
   for (const entry of [0, 1]) {
-    const { second, stage: harness, third } = scenario(`SET ${KEY} old`)
+    const { second, harness, third } = scenario(`SET ${KEY} old`)
     const client = harness.nodes[entry]!.client()
     client.session.readLevel = 'quorum'
     harness.isRecoveryHeld = true
@@ -380,7 +380,7 @@ test('a command is rerun on the new primary if its client has sent nothing since
 
 test('a read over the keys of several primaries waits for votes', () => {
   const remote = keyOf(1, 'set')
-  const { client, primary, stage: harness, third } = scenario(`SADD ${KEY} 1 2`, `SADD ${remote} 2 3`)
+  const { client, primary, harness, third } = scenario(`SADD ${KEY} 1 2`, `SADD ${remote} 2 3`)
   assert.equal(client.request(`SINTERCARD 2 ${KEY} ${remote}`), ':1\r\n')
   client.session.readLevel = 'all'
   silence(primary, third)

@@ -14,7 +14,7 @@ const SLOT = slotOf(Buffer.from(KEY), 0, KEY.length)
 const PAUSE_MS = 6000
 
 interface Scenario {
-  readonly stage: MeshHarness
+  readonly harness: MeshHarness
   readonly primary: HarnessNode
   readonly others: readonly HarnessNode[]
   /** Reads at ONE. */
@@ -28,11 +28,11 @@ function scenario(sendsBusyNotices: boolean): Scenario {
   client.session.readLevel = 'one'
   client.request(`SET ${KEY} old`)
   primary.sendsBusyNotices = sendsBusyNotices
-  return { stage: harness, primary, others: harness.nodes.filter((node) => node !== primary), client }
+  return { harness, primary, others: harness.nodes.filter((node) => node !== primary), client }
 }
 
 test('after a long stall, a primary serves reads once the other owners have voted for it', () => {
-  const { client, primary, stage: harness } = scenario(true)
+  const { client, primary, harness } = scenario(true)
   harness.nowMs += PAUSE_MS
   client.send(`GET ${KEY}`)
   assert.equal(primary.roles.roles[SLOT], SERVING)
@@ -45,7 +45,7 @@ test('after a long stall, a primary serves reads once the other owners have vote
 })
 
 test('a primary that was replaced during a stall recovers the slot before it serves reads', () => {
-  const { client, others, primary, stage: harness } = scenario(true)
+  const { client, others, primary, harness } = scenario(true)
   harness.isRecoveryHeld = true
   for (const owner of others) owner.claims.learn(SLOT, 99)
   harness.nowMs += PAUSE_MS
@@ -56,7 +56,7 @@ test('a primary that was replaced during a stall recovers the slot before it ser
 })
 
 test('a primary whose process was paused recovers its slots before it serves reads', () => {
-  const { client, primary, stage: harness } = scenario(false)
+  const { client, primary, harness } = scenario(false)
   harness.isRecoveryHeld = true
   harness.nowMs += PAUSE_MS
   client.send(`GET ${KEY}`)
@@ -65,7 +65,7 @@ test('a primary whose process was paused recovers its slots before it serves rea
 })
 
 test('a primary that is paused while requesting votes needs none after its recovery', () => {
-  const { client, primary, stage: harness } = scenario(true)
+  const { client, primary, harness } = scenario(true)
   harness.nowMs += PAUSE_MS
   client.send('PING')
   primary.sendsBusyNotices = false
@@ -80,7 +80,7 @@ test('a primary that is paused while requesting votes needs none after its recov
 })
 
 test('after a long stall, a replica serves a READONLY client without votes', () => {
-  const { others, stage: harness } = scenario(true)
+  const { others, harness } = scenario(true)
   const replica = others[0]!
   const client = replica.client()
   client.session.readLevel = 'one'

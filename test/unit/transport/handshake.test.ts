@@ -252,7 +252,7 @@ test('a connection that sends nothing or too much before the end of the handshak
   assert.equal(node.pool.context.counters.badFrames, 2)
   world.run(6000)
   assert.ok(silent.isClosed())
-  assert.equal(node.pool.context.counters.greetingsLate, 1)
+  assert.equal(node.pool.context.counters.handshakeTimeouts, 1)
   assert.equal(node.pool.linksCount, 0)
 })
 

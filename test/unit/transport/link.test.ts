@@ -106,7 +106,7 @@ test('a request fails at its deadline, and a later reply is only counted', () =>
   assert.deepEqual(outcomes, ['short deadline: no reply in time'])
   world.run(300)
   assert.equal(outcomes[1], 'long reply hello')
-  assert.equal(a.pool.context.counters.lateAnswers, 1)
+  assert.equal(a.pool.context.counters.lateReplies, 1)
   assert.equal(a.pool.context.counters.requestsFailed.deadline, 1)
 })
 
@@ -329,7 +329,7 @@ test('replies without a request are only counted', () => {
   unknownPeer.send(verbs.reply.number, 12345, [], body)
   unknownPeer.send(verbs.failure.number, 12345, [0, 'so there'])
   world.run(10)
-  assert.equal(node.pool.context.counters.lateAnswers, 2)
+  assert.equal(node.pool.context.counters.lateReplies, 2)
   assert.ok(!unknownPeer.isClosed)
 })
 

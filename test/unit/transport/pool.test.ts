@@ -206,7 +206,7 @@ test('the numbers of unknown nodes and of links are limited', () => {
   world.run(40)
   assert.equal(a.pool.describe().length, 2)
   assert.ok(a.pool.context.counters.refusals.capacity > 0)
-  assert.ok(a.pool.counters.turnedDown > 0)
+  assert.ok(a.pool.counters.rejected > 0)
   for (let at = 0; at < 10; at++) a.pool.sendToAddress(`x${at}:1`, verbs.gossip, [], body)
   assert.ok(a.pool.linksCount <= 3)
 })

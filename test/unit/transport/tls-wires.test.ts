@@ -233,7 +233,7 @@ test('a stalled TLS handshake is closed at both ends', async (context) => {
   node.tick(5100)
   await eventually('both are closed', () => sockets.every(({ closed }) => closed))
   assert.deepEqual(
-    [await dialled, node.pool.linksCount, node.pool.context.counters.greetingsLate],
+    [await dialled, node.pool.linksCount, node.pool.context.counters.handshakeTimeouts],
     ['unreachable', 0, 3],
   )
 })

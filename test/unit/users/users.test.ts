@@ -135,7 +135,7 @@ test('a certificate authenticates its client as the user of the same name, if th
 test('doctor reports users without a password, and users that a full restart would revert', () => {
   const harness = createHarness({ 'redis.conf': 'user a on >p' })
   const { config, users } = harness.node.state
-  const texts = (): string => String(weaknessesOf(config, users.facts).map(({ text }) => text))
+  const texts = (): string => String(weaknessesOf(config, users.summary).map(({ text }) => text))
   assert.equal(texts(), '')
   harness.run('ACL', 'SETUSER', 'a', 'nopass')
   harness.run('ACL', 'SETUSER', 'default', '>top')

@@ -1,5 +1,7 @@
 /**
  * The key detail view: metadata, the paginated value, a stream's consumer groups, and the copy at each owner.
+ *
+ * `on(command, ...args)` runs a command on the displayed key, and `again()` reloads the view.
  */
 import { request, run } from './api.js'
 import { pairsOf, readable } from './bytes.js'
@@ -26,7 +28,7 @@ export const groupsOf = (reply) => reply.map((flat) => Object.fromEntries(pairsO
 /** `cursors` holds the start of each page up to the current one. `onDeleted` is called after the key is deleted. */
 export function showKey(database, key, { cursors = [], onDeleted, takesFocus = false } = {}) {
   const again = (others = cursors) => showKey(database, key, { cursors: others, onDeleted, takesFocus: true })
-  const on = (command, ...words) => run(database, ...[command].flat(), key, ...words)
+  const on = (command, ...args) => run(database, ...[command].flat(), key, ...args)
   const edit = (form) =>
     openEditor({
       ...form,

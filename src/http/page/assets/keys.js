@@ -101,7 +101,7 @@ async function scanOnce(state) {
     const [next, flat] = await run(database, ...args)
     Object.assign(state, { cursor: next, isComplete: next === '0' })
     if (flat.length === 0) state.count = Math.min(count * 10, SCAN_COUNT_MAX)
-    if (search === state) for (const [key, typeName] of pairsOf(flat)) list(state, key, typeName)
+    if (search === state) for (const [key, typeName] of pairsOf(flat)) addToList(state, key, typeName)
   } catch (error) {
     // If very long key names made the response too large, retry with a smaller COUNT.
     if (!error.isTooLong || count === 1) throw error
@@ -115,7 +115,7 @@ function insertSorted(parent, child, name) {
   parent.insertBefore(child, [...parent.children].find(({ sortName }) => sortName > child.sortName) ?? null)
 }
 
-function list(state, key, typeName) {
+function addToList(state, key, typeName) {
   const { database, groups, keys } = state
   if (keys.has(key)) return
   keys.add(key)

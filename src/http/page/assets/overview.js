@@ -1,5 +1,6 @@
 /**
- * Renders the totals, nodes and events of an Overview (src/mesh/management/reports.ts).
+ * Renders the totals, nodes and events of an Overview (src/mesh/management/reports.ts). In that JSON, `troubles` lists
+ * the current problems, and `figures` holds a node's stats.
  */
 import { byId, fill, setText, showList } from './dom.js'
 import { confirmDrain } from './drain.js'

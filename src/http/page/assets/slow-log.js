@@ -1,5 +1,6 @@
 /**
- * The slow log view. SLOWLOG GET returns the slow requests of all nodes.
+ * The slow log view. SLOWLOG GET returns the slow requests of all nodes. `words` holds a request's arguments, and `us`
+ * its duration in microseconds.
  */
 import { run } from './api.js'
 import { readable } from './bytes.js'

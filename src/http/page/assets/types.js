@@ -1,6 +1,6 @@
 /**
- * Defines how the page measures, paginates and edits each value type. `on` runs a command on the key, as in `on('HDEL',
- * field)`. A page has `rows` of raw cells and `next`, the cursor of the following page.
+ * Defines how the page measures, paginates and edits each value type. `runOnKey` runs a command on the displayed key,
+ * as in `runOnKey('HDEL', field)`. A page has `rows` of raw cells and `next`, the cursor of the following page.
  */
 import { pairsOf } from './bytes.js'
 
@@ -16,15 +16,15 @@ async function ifUnchanged(change) {
   if (!(await change)) throw new Error(`Nothing was done, because ${CHANGED}`)
 }
 
-const scanned = (command, rowsOf) => async (on, cursor, size) => {
-  const [next, flat] = await on(command, cursor ?? 0, 'COUNT', size)
+const scanReader = (command, rowsOf) => async (runOnKey, cursor, size) => {
+  const [next, flat] = await runOnKey(command, cursor ?? 0, 'COUNT', size)
   return { rows: rowsOf(flat).sort(), next: next === '0' ? undefined : next }
 }
 
-const ranged = (read) => async (on, cursor, size, count) => {
+const rangeReader = (read) => async (runOnKey, cursor, size, count) => {
   const start = cursor ?? 0
   return {
-    rows: await read(on, start, start + size - 1),
+    rows: await read(runOnKey, start, start + size - 1),
     next: start + size < count ? start + size : undefined,
   }
 }
@@ -33,62 +33,66 @@ const ranged = (read) => async (on, cursor, size, count) => {
 export const TYPES = {
   string: {
     unit: ['byte'],
-    count: (on) => on('STRLEN'),
-    text: (on, start, end) => on('GETRANGE', start, end - 1),
-    write: (on, value, old) => ifUnchanged(on('SET', value, 'IFEQ', old, 'KEEPTTL')),
+    count: (runOnKey) => runOnKey('STRLEN'),
+    text: (runOnKey, start, end) => runOnKey('GETRANGE', start, end - 1),
+    write: (runOnKey, value, old) => ifUnchanged(runOnKey('SET', value, 'IFEQ', old, 'KEEPTTL')),
   },
   'ReJSON-RL': {
     name: 'JSON',
     unit: ['byte'],
-    count: async (on) => (await on('JSON.GET')).length,
-    text: async (on, start, end) => (await on('JSON.GET')).slice(start, end),
-    write: (on, value) => on('JSON.SET', '$', value),
+    count: async (runOnKey) => (await runOnKey('JSON.GET')).length,
+    text: async (runOnKey, start, end) => (await runOnKey('JSON.GET')).slice(start, end),
+    write: (runOnKey, value) => runOnKey('JSON.SET', '$', value),
   },
   list: {
     unit: ['element'],
-    count: (on) => on('LLEN'),
+    count: (runOnKey) => runOnKey('LLEN'),
     columns: ['Index', 'Element'],
-    read: ranged(async (on, start, end) =>
-      (await on('LRANGE', start, end)).map((one, at) => [`${start + at}`, one]),
+    read: rangeReader(async (runOnKey, start, end) =>
+      (await runOnKey('LRANGE', start, end)).map((one, at) => [`${start + at}`, one]),
     ),
-    add: { fields: ['Element'], run: (on, element) => on('RPUSH', element) },
-    edit: (on, row, element) => ifUnchanged(on(['EVAL', LIST_CAS_SCRIPT, 1], ...row, element)),
-    remove: (on, row) => ifUnchanged(on(['EVAL', LIST_CAS_SCRIPT, 1], ...row, `removed ${Math.random()}`, 1)),
+    add: { fields: ['Element'], run: (runOnKey, element) => runOnKey('RPUSH', element) },
+    edit: (runOnKey, row, element) => ifUnchanged(runOnKey(['EVAL', LIST_CAS_SCRIPT, 1], ...row, element)),
+    remove: (runOnKey, row) =>
+      ifUnchanged(runOnKey(['EVAL', LIST_CAS_SCRIPT, 1], ...row, `removed ${Math.random()}`, 1)),
   },
   set: {
     unit: ['member'],
-    count: (on) => on('SCARD'),
+    count: (runOnKey) => runOnKey('SCARD'),
     columns: ['Member'],
-    read: scanned('SSCAN', (members) => members.map((member) => [member])),
-    add: { fields: ['Member'], run: (on, member) => on('SADD', member) },
-    remove: (on, [member]) => on('SREM', member),
+    read: scanReader('SSCAN', (members) => members.map((member) => [member])),
+    add: { fields: ['Member'], run: (runOnKey, member) => runOnKey('SADD', member) },
+    remove: (runOnKey, [member]) => runOnKey('SREM', member),
   },
   hash: {
     unit: ['field'],
-    count: (on) => on('HLEN'),
+    count: (runOnKey) => runOnKey('HLEN'),
     columns: ['Field', 'Value'],
-    read: scanned('HSCAN', pairsOf),
-    add: { fields: ['Field', 'Value'], run: (on, field, value) => on('HSET', field, value) },
-    edit: (on, [field], value) => ifUnchanged(on('HSETEX', 'FXX', 'KEEPTTL', 'FIELDS', 1, field, value)),
-    remove: (on, [field]) => on('HDEL', field),
+    read: scanReader('HSCAN', pairsOf),
+    add: { fields: ['Field', 'Value'], run: (runOnKey, field, value) => runOnKey('HSET', field, value) },
+    edit: (runOnKey, [field], value) =>
+      ifUnchanged(runOnKey('HSETEX', 'FXX', 'KEEPTTL', 'FIELDS', 1, field, value)),
+    remove: (runOnKey, [field]) => runOnKey('HDEL', field),
   },
   zset: {
     name: 'sorted set',
     unit: ['member'],
-    count: (on) => on('ZCARD'),
+    count: (runOnKey) => runOnKey('ZCARD'),
     columns: ['Member', 'Score'],
-    read: ranged(async (on, start, end) => pairsOf(await on('ZRANGE', start, end, 'WITHSCORES'))),
-    add: { fields: ['Member', 'Score'], run: (on, member, score) => on('ZADD', score, member) },
-    edit: (on, [member], score) => on('ZADD', 'XX', score, member),
-    remove: (on, [member]) => on('ZREM', member),
+    read: rangeReader(async (runOnKey, start, end) =>
+      pairsOf(await runOnKey('ZRANGE', start, end, 'WITHSCORES')),
+    ),
+    add: { fields: ['Member', 'Score'], run: (runOnKey, member, score) => runOnKey('ZADD', score, member) },
+    edit: (runOnKey, [member], score) => runOnKey('ZADD', 'XX', score, member),
+    remove: (runOnKey, [member]) => runOnKey('ZREM', member),
   },
   stream: {
     unit: ['entry', 'entries'],
-    count: (on) => on('XLEN'),
+    count: (runOnKey) => runOnKey('XLEN'),
     columns: ['Id', 'Fields'],
     // Newest entries first, since those are usually the ones of interest.
-    read: async (on, cursor, size) => {
-      const entries = await on('XREVRANGE', cursor ?? '+', '-', 'COUNT', size + 1)
+    read: async (runOnKey, cursor, size) => {
+      const entries = await runOnKey('XREVRANGE', cursor ?? '+', '-', 'COUNT', size + 1)
       const textOf = (flat) =>
         pairsOf(flat)
           .map((pair) => pair.join(': '))
@@ -98,7 +102,7 @@ export const TYPES = {
         next: entries[size]?.[0],
       }
     },
-    add: { fields: ['Field', 'Value'], run: (on, field, value) => on('XADD', '*', field, value) },
-    remove: (on, [id]) => on('XDEL', id),
+    add: { fields: ['Field', 'Value'], run: (runOnKey, field, value) => runOnKey('XADD', '*', field, value) },
+    remove: (runOnKey, [id]) => runOnKey('XDEL', id),
   },
 }
