@@ -432,7 +432,7 @@ function relayTo(callback: (outcome: ForwardOutcome) => void): Callback {
 }
 
 /** Converts a raw EVALSHA to the equivalent EVAL. Returns undefined for other commands, or if the script is not cached. */
-export function withScript(cache: ScriptCache, request: Buffer): Buffer | undefined {
+function withScript(cache: ScriptCache, request: Buffer): Buffer | undefined {
   const args = parseRequest(request)
   const inner = unwrapRequest(args)
   if (inner !== undefined) {

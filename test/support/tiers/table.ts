@@ -128,7 +128,6 @@ export const TEST_GROUPS: readonly TestGroup[] = [
       'test/unit/rdb/',
       'test/unit/replication/',
       'test/unit/resp/',
-      'test/unit/routing/',
       'test/unit/scripting/',
       'test/unit/session/',
       'test/perf/soak/',
@@ -144,7 +143,17 @@ export const TEST_GROUPS: readonly TestGroup[] = [
     ],
   },
   { tier: 'quick', mode: 'folder', slotCount: FEW_SLOTS, paths: ['test/simulation/'] },
-  { tier: 'quick', mode: 'file', paths: ['test/system/process/three-nodes.test.ts'] },
+  // Each routing test starts with a real election for every slot.
+  { tier: 'quick', mode: 'folder', slotCount: FEWEST_SLOTS, paths: ['test/unit/routing/'] },
+  {
+    tier: 'quick',
+    mode: 'file',
+    paths: [
+      'test/system/process/three-nodes.test.ts',
+      'test/unit/routing/eviction.test.ts',
+      'test/unit/routing/slot-ranges.test.ts',
+    ],
+  },
   {
     tier: 'system',
     mode: 'file',

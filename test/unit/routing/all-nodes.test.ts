@@ -10,7 +10,7 @@ import { MeshHarness } from './mesh-harness.ts'
 
 const COUNT = 300
 
-function filled(copies = 3): { stage: MeshHarness; names: string[] } {
+function filled(copies = 3): { harness: MeshHarness; names: string[] } {
   const harness = new MeshHarness(3, copies)
   const client = harness.nodes[0]!.client()
   const names = Array.from({ length: COUNT }, (_, i) => `name:${i}`)
