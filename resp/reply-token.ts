@@ -6,7 +6,7 @@ import type { Buffer } from 'node:buffer'
 
 const CR = 13
 const MINUS = 45
-const NOT_A_REPLY = 'these bytes are not a reply'
+const NOT_A_REPLY = 'malformed RESP reply'
 
 /** A scalar, or the header of an aggregate. An instance is reused, so reading allocates nothing. */
 export class ReplyToken {

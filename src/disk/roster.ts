@@ -38,6 +38,7 @@ export interface RemovedMember {
 
 export interface Roster {
   readonly meshId: number
+  /** True once the mesh has accepted a write. */
   readonly isWritten: boolean
   /** The last generation in which this node was a member. */
   readonly birth: number

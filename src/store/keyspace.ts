@@ -73,7 +73,7 @@ export class Keyspace {
   /** The value that `lookupRead`/`lookupWrite` stamp into entries; the eviction clock sets it (LRU seconds). */
   accessClock = 0
   /** Set by LFU eviction policies: (old access word) -> new access word. */
-  accessRule: ((access: number) => number) | null = null
+  nextLfuState: ((access: number) => number) | null = null
   /** False for clients in NO-TOUCH mode and for replayed effects. */
   touchesAccess = true
   /** The term in which this node is primary of each slot (mesh only). Stored with every version it writes to that slot. */
@@ -188,7 +188,8 @@ export class Keyspace {
 
   touch(ref: number): void {
     if (!this.touchesAccess) return
-    const access = this.accessRule === null ? this.accessClock : this.accessRule(this.entries.accessOf(ref))
+    const access =
+      this.nextLfuState === null ? this.accessClock : this.nextLfuState(this.entries.accessOf(ref))
     this.entries.setAccess(ref, access)
   }
 
@@ -466,7 +467,7 @@ export class Keyspace {
     this.#hashKey(key, start, end)
     this.index.insert(this.#foundSlot, this.#foundHash, ref)
     this.keyCount[database]!++
-    this.entries.setAccess(ref, this.accessRule === null ? this.accessClock : this.accessRule(-1))
+    this.entries.setAccess(ref, this.nextLfuState === null ? this.accessClock : this.nextLfuState(-1))
     this.#foundRef = ref
     if (this.observer !== null && this.observer.onCreated !== null) this.observer.onCreated(database, ref)
   }

@@ -28,7 +28,8 @@ export interface PlainStrings {
   readonly keyCount: Float64Array
   readonly terms: Uint32Array
   readonly tombstones: Tombstones | null
-  readonly accessRule: ((access: number) => number) | null
+  /** Null unless an LFU eviction policy is set. The argument is -1 for a new entry. */
+  readonly nextLfuState: ((access: number) => number) | null
   readonly accessClock: number
   readonly watcherCount: number
   readonly forcedVersion: number
@@ -104,9 +105,9 @@ function replaceExpiry(space: PlainStrings, ref: number, database: number, { exp
   const at = ((ref & SEGMENT_MASK) << 1) + 1
   const before = doubles[at]!
   doubles[at] = expiryMs
-  // Extending an expiry, as most cache writes do, leaves the lower bound valid.
-  const isCounted = before !== 0 ? expiryMs >= before : expiryMs === 0
-  if (!isCounted) expiries.onChanged(lookAhead.slot, database, before, expiryMs)
+  // The expiry index keeps a lower bound on the earliest expiry, so extending a TTL (the common case) needs no update.
+  const isIndexCurrent = before !== 0 ? expiryMs >= before : expiryMs === 0
+  if (!isIndexCurrent) expiries.onChanged(lookAhead.slot, database, before, expiryMs)
 }
 
 /**
@@ -135,7 +136,7 @@ export function replyPlain(
   start: number,
   end: number,
 ): boolean {
-  if (space.accessRule !== null) return false
+  if (space.nextLfuState !== null) return false
   const ref = findPlain(space, database, key, start, end)
   if (ref === 0 || isExpired(space, ref)) return false
   const words = space.arena.u32[ref >>> SEGMENT_SHIFT]!
@@ -160,7 +161,7 @@ export function overwritePlain(
   valueEnd: number,
   expiring: Expiring,
 ): number {
-  if (space.forcedVersion !== 0 || space.watcherCount !== 0 || space.accessRule !== null) return 0
+  if (space.forcedVersion !== 0 || space.watcherCount !== 0 || space.nextLfuState !== null) return 0
   const ref = findPlain(space, database, key, start, end)
   if (ref === 0) return 0
   const doubles = space.arena.f64[ref >>> SEGMENT_SHIFT]!
@@ -240,7 +241,7 @@ function createPlain(
   replaceExpiry(space, ref, database, put)
   entries.arena.f64[segment]![word >> 1] = version
   words[word + 4] = term
-  words[word + 5] = space.accessRule === null ? space.accessClock : space.accessRule(-1)
+  words[word + 5] = space.nextLfuState === null ? space.accessClock : space.nextLfuState(-1)
   space.index.insert(slot, hash, ref)
   space.keyCount[database]!++
   space.digest.add(slot, words, word)

@@ -101,8 +101,9 @@ function store(call: Call, old: number, created: number, expiryMs: number): void
   const { nowMs, space } = call
   const { frequency, idleSeconds } = request
   if (old !== 0) space.remove(old)
-  if (space.accessRule !== null && frequency >= 0) space.entries.setAccess(created, lfuWord(frequency, nowMs))
-  if (space.accessRule === null && idleSeconds >= 0)
+  if (space.nextLfuState !== null && frequency >= 0)
+    space.entries.setAccess(created, lfuWord(frequency, nowMs))
+  if (space.nextLfuState === null && idleSeconds >= 0)
     space.entries.setAccess(created, lruClock(nowMs - 1000 * idleSeconds))
   space.setExpiry(created, expiryMs)
   call.effects.put(created)

@@ -1,7 +1,7 @@
 /**
  * EVAL, EVALSHA, FCALL and their read-only variants.
  *
- * For keys on different nodes, 'one-slot' requires a single slot in sharded mode.
+ * In sharded mode, all of a script's keys must hash to one slot.
  */
 
 import { SHA_LENGTH } from '../../scripting/script-cache.ts'
@@ -33,6 +33,7 @@ function run(call: Call, lookupBy: ScriptName): void {
   if (!(keyCount >= 0 && keyCount < args.count - KEY_COUNT_AT))
     return reply.error(keyCountError(call, lookupBy))
   const script = resolveScript(node.scripting, lookupBy, args)
+  // If this request was forwarded, the flag lets the forwarding node retry with its own copy of the script.
   if (script === NO_SCRIPT) session.isSignalling = true
   if (typeof script === 'string') reply.error(script)
   else node.scripting.run(script, keyCount)

@@ -15,6 +15,7 @@ type Side = typeof WORKER | typeof MAIN
 
 /** Tags of the worker's messages. Non-negative tags are indexes into HOST_CALLS. */
 export const ENDED = -1
+/** The script failed with an error that INFO errorstats has already counted. */
 export const ENDED_WITH_COUNTED_ERROR = -2
 /** The worker saw the interrupted flag and requests the error message. */
 export const GET_INTERRUPT_REASON = -3

@@ -34,7 +34,7 @@ import {
   COMPLETE,
   GRANTED,
   HELD,
-  NEEDS_PAST,
+  AWAITS_PAST_OWNERS,
   OWNED,
   SlotSummary,
   writeFlushMarks,
@@ -157,12 +157,14 @@ export class OwnerReplies {
   #ownershipOf(slot: number): number {
     if (!this.#deps.roles.owns(slot)) return 0
     const flags = this.#deps.completeSlots.isComplete(slot) ? OWNED | COMPLETE : OWNED
-    return this.#deps.past.areNeeded(slot) ? flags | NEEDS_PAST : flags
+    return this.#deps.past.areNeeded(slot) ? flags | AWAITS_PAST_OWNERS : flags
   }
 
   #formerOwnershipOf(slot: number): number {
     if (!this.#deps.migrating.isHeld(slot)) return HELD
-    return this.#deps.migrating.neededPastOwners(slot) ? HELD | COMPLETE | NEEDS_PAST : HELD | COMPLETE
+    return this.#deps.migrating.neededPastOwners(slot)
+      ? HELD | COMPLETE | AWAITS_PAST_OWNERS
+      : HELD | COMPLETE
   }
 
   /**

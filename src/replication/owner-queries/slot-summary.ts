@@ -18,7 +18,7 @@ export const OWNED = 1
 /** The replying node has a complete copy: it has recovered the slot and lost nothing since. */
 export const COMPLETE = 2
 /** The replying node still needs replies from past owners, or did when it lost the slot. */
-export const NEEDS_PAST = 32
+export const AWAITS_PAST_OWNERS = 32
 /** The replying node has voted for the requester as primary, and now refuses writes with a lower term. */
 export const GRANTED = 4
 /** The slot has no entries or tombstones, even for expired keys, so its summary is omitted. */

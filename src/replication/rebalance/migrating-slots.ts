@@ -16,7 +16,7 @@ import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { DigestQuery } from '../owner-queries/digest-query.ts'
 import type { DigestReply } from '../owner-queries/digest-query-codec.ts'
 import type { OwnerDeps } from '../owner-queries/key-pull.ts'
-import { NEEDS_PAST, SlotSummary } from '../owner-queries/slot-summary.ts'
+import { AWAITS_PAST_OWNERS, SlotSummary } from '../owner-queries/slot-summary.ts'
 import { CLAIMS_FIRST_MS } from '../ownership/failover-timing.ts'
 import { DUE, EXCHANGING, PendingSlots, QUERIED, READY } from './pending-slots.ts'
 import { SlotExchange } from './slot-exchange.ts'
@@ -142,7 +142,7 @@ export class MigratingSlots {
     return this.#wasComplete[slot] === 1
   }
 
-  /** Did the slot still need replies of past owners when this node lost it? */
+  /** True if the slot's recovery was still waiting for past owners when this node lost the slot. */
   neededPastOwners(slot: number): boolean {
     return this.#neededPastOwners[slot] === 1
   }
@@ -341,9 +341,10 @@ export class MigratingSlots {
     const { agreed, behind, own } = this.#handoffs.get(slot)!
     // A push transfers neither this node's tail (uncommitted multi-key writes, and the committed writes beneath them)
     // nor its purge mark (tombstone GC watermark). The owner gets those only through its own recovery.
-    if ((reply.flags[position]! & NEEDS_PAST) !== 0) {
+    if ((reply.flags[position]! & AWAITS_PAST_OWNERS) !== 0) {
       const { exchange, replica } = this.#deps
-      if (replica.tails.stateOf(slot) % 2 === 1) return
+      const hasUncommittedTail = replica.tails.stateOf(slot) % 2 === 1
+      if (hasUncommittedTail) return
       const hasMark = (exchange.space.tombstones?.purgeMarks.versions[slot] ?? 0) > 0
       if (hasMark && !reply.hasSameEntries(position, own)) return
     }

@@ -20,7 +20,7 @@
  */
 import type { DigestQuery } from '../owner-queries/digest-query.ts'
 import type { DigestReply } from '../owner-queries/digest-query-codec.ts'
-import { COMPLETE, NEEDS_PAST, OWNED, type SlotSummary } from '../owner-queries/slot-summary.ts'
+import { COMPLETE, AWAITS_PAST_OWNERS, OWNED, type SlotSummary } from '../owner-queries/slot-summary.ts'
 import type { OwnerContext } from '../ownership/context.ts'
 import type { Group } from '../ownership/owners-table.ts'
 import { NO_REPLY, REPLIED, REPLIED_COMPLETE, REPLIED_RECOVERED } from '../ownership/past-owners.ts'
@@ -153,13 +153,13 @@ export class RecoveryQuorum {
     if (!past.areNeeded(slot)) return true
     if (roles.peersOf(slot).length === 0 && past.hasLostOwner(slot, isMember)) return false
     const complete = query === null ? 0 : query.countOf(index, OWNED | COMPLETE)
-    if (query !== null && complete > query.countOf(index, OWNED | COMPLETE | NEEDS_PAST)) return true
+    if (query !== null && complete > query.countOf(index, OWNED | COMPLETE | AWAITS_PAST_OWNERS)) return true
     const replyOf = (id: string): number => {
       if (id === selfId) return isComplete ? REPLIED_COMPLETE : REPLIED
       const flags = query?.flagsOf(index, id) ?? 0
       if (flags === 0) return NO_REPLY
       if ((flags & COMPLETE) === 0) return REPLIED
-      return (flags & NEEDS_PAST) === 0 ? REPLIED_RECOVERED : REPLIED_COMPLETE
+      return (flags & AWAITS_PAST_OWNERS) === 0 ? REPLIED_RECOVERED : REPLIED_COMPLETE
     }
     return past.haveReplied(slot, replyOf, selfId)
   }
@@ -180,7 +180,7 @@ export class RecoveryQuorum {
   #hasCompletePastMajority(slot: number, isComplete: boolean, query: DigestQuery, index: number): boolean {
     const { past, selfId } = this.#deps
     const before = past.beforeChange(slot)
-    const needingPast = past.areNeeded(slot) ? 0 : NEEDS_PAST
+    const needingPast = past.areNeeded(slot) ? 0 : AWAITS_PAST_OWNERS
     let complete = isComplete && before.includes(selfId) ? 1 : 0
     for (const { flags, peerId } of query.replies)
       if ((flags[index]! & (COMPLETE | needingPast)) === COMPLETE && before.includes(peerId)) complete++
@@ -192,7 +192,7 @@ export class RecoveryQuorum {
    * otherwise two owners could each rely on the other's reply.
    */
   #repliesWith(slot: number, query: DigestQuery, index: number, flags: number): number {
-    const needingPast = this.#deps.past.areNeeded(slot) ? 0 : query.countOf(index, flags | NEEDS_PAST)
+    const needingPast = this.#deps.past.areNeeded(slot) ? 0 : query.countOf(index, flags | AWAITS_PAST_OWNERS)
     return query.countOf(index, flags) - needingPast
   }
 

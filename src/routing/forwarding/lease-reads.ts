@@ -103,8 +103,8 @@ export class LeaseReads {
   /** Whether this access to the entry must be reported to the primary. */
   #shouldReportAccess(ref: number): boolean {
     const { call, evictionSettings } = this.#deps
-    const { accessClock, accessRule, entries } = call.space
-    if (accessRule !== null) return true
+    const { accessClock, nextLfuState, entries } = call.space
+    if (nextLfuState !== null) return true
     const changed = entries.accessOf(ref) ^ accessClock
     if (changed === 0 || changed >>> IDLE_SHIFT !== 0) return changed !== 0
     return evictionSettings.maxmemoryBytes > 0 && evictionSettings.policy.endsWith('lru')

@@ -100,9 +100,9 @@ export class Eviction {
     space.accessClock = lruClock(nowMs)
     const { policy, lfuDecayMinutes, lfuLogFactor } = this.settings
     if (policy !== this.#policy) this.#applyPolicy(policy)
-    if (!policy.endsWith('lfu')) space.accessRule = null
-    else if (space.accessRule === null) {
-      space.accessRule = (access) =>
+    if (!policy.endsWith('lfu')) space.nextLfuState = null
+    else if (space.nextLfuState === null) {
+      space.nextLfuState = (access) =>
         lfuTouched(
           access,
           space.nowMs,

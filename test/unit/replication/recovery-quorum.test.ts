@@ -7,7 +7,7 @@ import test from 'node:test'
 import { DigestQuery } from '../../../src/replication/owner-queries/digest-query.ts'
 import { DigestReply } from '../../../src/replication/owner-queries/digest-query-codec.ts'
 import type { ExchangeDeps } from '../../../src/replication/owner-queries/key-pull.ts'
-import { COMPLETE, NEEDS_PAST, OWNED } from '../../../src/replication/owner-queries/slot-summary.ts'
+import { COMPLETE, AWAITS_PAST_OWNERS, OWNED } from '../../../src/replication/owner-queries/slot-summary.ts'
 import { PastOwners } from '../../../src/replication/ownership/past-owners.ts'
 import { SlotRoles } from '../../../src/replication/ownership/slot-roles.ts'
 import { PendingSlots } from '../../../src/replication/rebalance/pending-slots.ts'
@@ -108,11 +108,15 @@ test('a slot that needs former owners waits for them while its neighbor proceeds
   const harness = new Harness([1, 2, 3], false)
   harness.setPastOwners(2)
   harness.reply('b', [
-    OWNED | COMPLETE | NEEDS_PAST,
-    OWNED | COMPLETE | NEEDS_PAST,
-    OWNED | COMPLETE | NEEDS_PAST,
+    OWNED | COMPLETE | AWAITS_PAST_OWNERS,
+    OWNED | COMPLETE | AWAITS_PAST_OWNERS,
+    OWNED | COMPLETE | AWAITS_PAST_OWNERS,
   ])
-  harness.reply('c', [OWNED | COMPLETE, OWNED | COMPLETE | NEEDS_PAST, OWNED | COMPLETE | NEEDS_PAST])
+  harness.reply('c', [
+    OWNED | COMPLETE,
+    OWNED | COMPLETE | AWAITS_PAST_OWNERS,
+    OWNED | COMPLETE | AWAITS_PAST_OWNERS,
+  ])
   assert.deepEqual(harness.mayGoOn([1, 2, 3]), [true, false, false])
   harness.reply('d', [COMPLETE, COMPLETE, COMPLETE])
   assert.deepEqual(harness.mayGoOn([2, 3]), [false, false], 'e may reply yet')
@@ -125,7 +129,7 @@ test('the result for a recovered slot is not reused for other slots', () => {
   harness.setPastOwners(1)
   // Enough former owners have replied, but the other current owners are still waiting for theirs, so their replies do
   // not count for a slot that needs no former owners.
-  harness.reply('b', [OWNED | COMPLETE | NEEDS_PAST, OWNED | COMPLETE | NEEDS_PAST])
+  harness.reply('b', [OWNED | COMPLETE | AWAITS_PAST_OWNERS, OWNED | COMPLETE | AWAITS_PAST_OWNERS])
   harness.reply('d', [COMPLETE, COMPLETE])
   harness.reply('e', [0, 0])
   assert.deepEqual(harness.mayGoOn([1]), [true])

@@ -45,6 +45,10 @@ test('a reply of any kind ends where the next one begins, in both protocols', ()
 })
 
 test('bytes that are not a reply throw', () => {
-  assert.throws(() => replyEnd(Buffer.from('+never ends'), 0), /not a reply/)
-  assert.throws(() => replyEnd(Buffer.from('*9\r\n$*\r\n'), 0), /not a reply/, 'this length counted as -6')
+  assert.throws(() => replyEnd(Buffer.from('+never ends'), 0), /malformed RESP reply/)
+  assert.throws(
+    () => replyEnd(Buffer.from('*9\r\n$*\r\n'), 0),
+    /malformed RESP reply/,
+    'this length counted as -6',
+  )
 })
