@@ -34,7 +34,7 @@ export type Setup = (typeof SETUPS)[number]
 export type Outcome = 'yes' | 'needs one slot' | 'FAILS'
 
 export function versionOf({ dependency }: Library): string {
-  return load(`../../node_modules/${dependency}/package.json`).version.replace(/^v/, '')
+  return load(`../../../node_modules/${dependency}/package.json`).version.replace(/^v/, '')
 }
 
 /** The outcome of each flow in each setup. A failure at any entry node counts as a failure. */
