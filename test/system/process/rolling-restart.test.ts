@@ -124,9 +124,8 @@ async function assertOldPeerIsRefused(mesh: MeshProcesses, dir: string, oldProto
   const logs = (): string => mesh.members.map(({ server }) => server.output).join('\n')
   const reason = `speaks version ${oldProtocol} of the peer protocol, this node version ${PROTOCOL}`
   await eventually(logs, () => logs().includes(`${reason}. Upgrade that node.`))
-  await eventually(logs, () =>
-    /speaks (a different )?version.* of the peer protocol/.test(peer.server.output),
-  )
+  // This is the wording of the old release.
+  await eventually(logs, () => /speaks (another )?version.* of the protocol/.test(peer.server.output))
   await peer.kill()
   await mesh.formed(3)
 }
