@@ -251,7 +251,10 @@ export class Connection {
     const { limits, stats } = this.#context
     this.#checkOutputLimits()
     if (this.isClosing) {
-      if (nowMs - this.outputProgressMs > limits.closeLingerMs) this.destroy(this.#closeReason)
+      // Progress on large output is visible only every few megabytes, which can take a slow reader longer than the linger time.
+      const timeoutMs =
+        this.#sinkBytes > limits.outputPauseBytes ? limits.stuckOutputMs : limits.closeLingerMs
+      if (nowMs - this.outputProgressMs > timeoutMs) this.destroy(this.#closeReason)
       return
     }
     const isRequestTooSlow = this.#pauseFlags === 0 && this.#slowRequestDetector.isTooSlow(limits, nowMs)

@@ -20,7 +20,7 @@ export const serverDirectives = [
     default: '* -::*',
     itemsMax: 16,
     isMutable: false,
-    doc: 'The space-separated addresses to listen on. `*` means all IPv4 addresses, and `::*` all IPv6 addresses. An address prefixed with `-` is skipped if it is unavailable. Bind to loopback or set a password.',
+    doc: 'The space-separated addresses to listen on. `*` means all IPv4 addresses, and `::*` all IPv6 addresses. Unlike in Redis, an IPv6 address prefixed with `-` is skipped unless it is the only address, so the default is IPv4 only. For both families, use `::*` alone. Bind to loopback or set a password.',
   },
   {
     name: 'tcp-backlog',

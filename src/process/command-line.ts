@@ -52,6 +52,9 @@ export async function execute(argv: readonly string[], terminal: Terminal): Prom
     else exitCode = await dispatch(name, args, terminal)
   })
   try {
+    // commander would print the help and succeed, which a health check would take for a reply.
+    if (argv.length > 1 && /^-[hpau]$/.test(argv[0]!))
+      throw new Failure('options go after the command, as in: hypercache ping -h HOST', EXIT.usage)
     await program.parseAsync(argv, { from: 'user' })
     return exitCode
   } catch (error) {
@@ -67,6 +70,7 @@ async function dispatch(
   args: CommandArguments,
   terminal: Terminal,
 ): Promise<number> {
+  rejectUrl(args.flags.get('host'))
   switch (name) {
     case 'version':
       printVersion()
@@ -87,8 +91,14 @@ async function dispatch(
   }
 }
 
+/** A misplaced URL would otherwise be quoted in an error message, along with its password. */
+function rejectUrl(arg = ''): void {
+  if (arg.includes('://')) throw new Failure('pass a URL with -u', EXIT.usage)
+}
+
 /** Treats the operand as a config file, as `hypercache start` does. */
 function withConfigFile(args: CommandArguments): CommandArguments {
+  rejectUrl(args.operand)
   return args.operand === ''
     ? args
     : { ...args, configArgs: [`--config=${args.operand}`, ...args.configArgs] }
@@ -125,15 +135,20 @@ function secret(args: CommandArguments, terminal: Terminal): string {
 }
 
 async function ping(context: CommandContext): Promise<string> {
-  const { config } = context
-  // A health check should not depend on certificates, so prefer the plaintext port unless only --tls-port was passed.
-  const prefersTls = config.source('tls-port') === 'flag' && config.source('port') !== 'flag'
+  const { config, flags } = context
+  // A local health check should not depend on certificates, but a password should not cross the network in plaintext.
+  const prefersTls =
+    config.source('port') !== 'flag' && (config.source('tls-port') === 'flag' || flags.has('host'))
   const { credentials, host, port, tls } = respAddressOf(context, prefersTls)
   const socket = tls && (await connectTls(tls, host, port, AbortSignal.timeout(PING_TIMEOUT_MS)))
   const client = await connect({ host, port, deadlineMs: PING_TIMEOUT_MS, ...(socket && { socket }) })
   const login = credentials.length === 0 ? [] : [['AUTH', ...credentials]]
   const replies = await client.pipeline([...login, ['PING']])
   await client.close()
-  for (const reply of replies) if (reply instanceof ReplyError) throw new Failure(reply.message, EXIT.problem)
+  for (const reply of replies) {
+    // As with redis-cli, an unnecessary password is not a failure.
+    if (reply instanceof ReplyError && !reply.message.includes('without any password configured'))
+      throw new Failure(reply.message, EXIT.problem)
+  }
   return printable(String(replies.at(-1)))
 }

@@ -84,7 +84,8 @@ export function createProgram({ err, out }: Pick<Terminal, 'out' | 'err'>, run: 
 function usageError(message: string): string {
   const name = /unknown option '--(.*)'$/.exec(message)?.[1]
   const hint = name === undefined || findSpelling(name) !== undefined ? '' : suggestion(name)
-  return printable(message.replace(/^error: /, '')) + hint
+  const withoutCredentials = message.replace(/:\/\/.*@/, '://')
+  return printable(withoutCredentials.replace(/^error: /, '')) + hint
 }
 
 /** The arguments of `mesh` are forwarded to `start`, so the config loader parses them in redis-server's syntax. */

@@ -74,7 +74,12 @@ export function respAddressOf(context: CommandContext, prefersTls: boolean): Add
   const { port, tlsPort } = portsOf(config)
   const isTls = url?.isTls ?? (tlsPort !== 0 && (prefersTls || port === 0))
   const login = loginFromOptions(context, url)
-  const password = login.password || passwordFromEnvironment(context) || config.text('requirepass')
+  if (url?.isTls === false && config.source('tls-port') === 'flag')
+    throw new Failure('--tls-port does not apply to a URL: use rediss://HOST:PORT', EXIT.usage)
+  if (url === undefined && isTls) warnIfPortIsIgnored(context, 'tls-port')
+  const [configured, ambient] = [config.text('requirepass'), passwordFromEnvironment(context)]
+  // requirepass belongs to the default user, so for any other user it is only the last resort.
+  const password = login.password || (login.username === '' ? configured || ambient : ambient || configured)
   return {
     host: url?.host ?? flags.get('host') ?? localHostOf(config),
     port: url?.port ?? (isTls ? tlsPort : port),
@@ -100,12 +105,31 @@ export function nodeApiOf(context: CommandContext): NodeApi {
   return new NodeApi(url, tokens.find(Boolean) ?? '', pinnedUrl !== undefined, config)
 }
 
-function httpUrlOf({ config, flags }: CommandContext, url: RedisUrl | undefined): string {
+/** A configured port is not replaced by `--port`, because that could downgrade a TLS connection to plaintext. */
+function warnIfPortIsIgnored(
+  { config, terminal }: CommandContext,
+  used: 'tls-port' | 'http-port' | 'https-port',
+): void {
+  if (config.source('port') !== 'flag' || config.source(used) === 'flag' || config.number(used) === 0) return
+  terminal.err.write(
+    `hypercache: using ${used} ${config.number(used)} from the configuration, not --port: override it with --${used} or -u\n`,
+  )
+}
+
+function httpUrlOf(context: CommandContext, url: RedisUrl | undefined): string {
+  const { config, flags } = context
   if (url !== undefined) {
     const scheme = url.isTls ? 'https' : 'http'
-    return `${scheme}://${joinAddress(url.host, config.number(`${scheme}-port`) || url.port + HTTP_OFFSET)}`
+    // The HTTP port of a config file belongs to the node with that file's client port.
+    const usesConfiguredPort =
+      config.source(`${scheme}-port`) === 'flag' ||
+      url.port === config.number(url.isTls ? 'tls-port' : 'port')
+    const configuredPort = usesConfiguredPort ? config.number(`${scheme}-port`) : 0
+    return `${scheme}://${joinAddress(url.host, configuredPort || url.port + HTTP_OFFSET)}`
   }
   const { httpPort, httpsPort } = portsOf(config)
+  if (httpsPort === 0) warnIfPortIsIgnored(context, 'http-port')
+  else warnIfPortIsIgnored(context, config.number('https-port') === 0 ? 'tls-port' : 'https-port')
   const [scheme, port] = httpsPort === 0 ? ['http', httpPort] : ['https', httpsPort]
   return `${scheme}://${joinAddress(flags.get('host') ?? localHostOf(config), port)}`
 }

@@ -97,7 +97,7 @@ export class NodeApi {
       throw new Failure(`${this.url} is not a node of this version (HTTP status ${status})`, EXIT.noAccess)
     const exitCode = { 400: EXIT.usage, 401: EXIT.noAccess, 403: EXIT.noAccess }[status] ?? EXIT.problem
     const hint =
-      refusal.code === 'UNSAFE'
+      refusal.code === 'UNSAFE' && path !== '/cluster/forget'
         ? ' (--force overrides this check)'
         : refusal.error.endsWith('needs TLS')
           ? USE_TLS

@@ -2,6 +2,8 @@
  * Implements `hypercache import` and `hypercache export` as ordinary clients of the mesh. Because an import uses normal
  * writes, no node has to own all slots, any node may fail during it, and the keys are replicated as usual.
  */
+
+import { lstatSync } from 'node:fs'
 import { createInterface } from 'node:readline'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { toLatin1 } from '../../config/tokens.ts'
@@ -58,6 +60,11 @@ function addressOfSource({ config, operand, terminal }: CommandContext): Address
       EXIT.usage,
     )
   const password = url.password || toLatin1(terminal.environment.SOURCE_PASSWORD ?? '')
+  if (url.username !== '' && password === '')
+    throw new Failure(
+      'the source URL has a user but no password: use redis://:PASSWORD@HOST, or set SOURCE_PASSWORD',
+      EXIT.usage,
+    )
   const credentials = credentialsOf(url.username, password)
   return { host: url.host, port: url.port, credentials, tls: url.isTls ? config : undefined }
 }
@@ -73,6 +80,9 @@ function interruption(): { readonly signalled: Promise<never>; end(): void } {
 }
 
 async function runExport(context: CommandContext, progress: Progress): Promise<string> {
+  // The finished export is renamed into place, which would replace a device, pipe or symbolic link.
+  if (context.operand === '-' || lstatSync(context.operand, { throwIfNoEntry: false })?.isFile() === false)
+    throw new Failure('an export can only be written to a regular file', EXIT.usage)
   const { end, signalled } = interruption()
   const stopping = new AbortController()
   // The export then fails, and removes its file.
@@ -113,7 +123,7 @@ async function assertCanImport(mesh: Server, mayHaveKeys: boolean): Promise<void
   if (untilMs === undefined)
     throw new TransferError(`${mesh.name} is not a mesh node: specify one with --host and --port`)
   if (Number(untilMs) > millisecondsOf(await mesh.call('TIME')))
-    throw new TransferError('another import is running, or has died less than 15 s ago')
+    throw new TransferError('another import is running, or crashed less than 15 s ago')
   const count = sum((await sizesOfMesh(mesh)).values())
   if (count > 0 && !mayHaveKeys)
     throw new TransferError(
@@ -136,7 +146,7 @@ async function whileSuspended(
   try {
     return (await Promise.race([working, suspension, signalled])) as string
   } catch (error) {
-    if (error instanceof TransferError) error.message += `. ${INCOMPLETE}`
+    if (error instanceof TransferError) error.message = `${error.message.replace(/\.$/, '')}. ${INCOMPLETE}`
     throw error
   } finally {
     end()

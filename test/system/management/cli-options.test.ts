@@ -74,7 +74,7 @@ test('-h, -p, -a and -u select the node and authenticate as in redis-cli', async
     ])
   await assertCases([
     [`ping -u redis://${authority}`, 0, /PONG/],
-    [`ping ${config}`, 0, /PONG/],
+    [`ping ${config}`, 0, /PONG/, wrong],
     [`ping --bind ${node.host} ::1 --tracing --PORT=${port} --requirepass ${requirepass}`, 0, /PONG/],
     [`ping ${config} --user nobody`, 1, /WRONGPASS/],
     [`ping ${config} --as=nobody`, 1, /WRONGPASS/],
@@ -82,4 +82,35 @@ test('-h, -p, -a and -u select the node and authenticate as in redis-cli', async
     [`explain key -u redis://:${authority}/16`, 2, /at most 15/],
     [`explain --config ${config} -- --port`, 0, /^"--port" is in slot/],
   ])
+})
+
+const MISTAKES: readonly Case[] = [
+  ['-h 10.0.0.1 ping', 2, /options go after the command/],
+  ['ping redis://:hunter2@host', 2, /pass a URL with -u/],
+  ['ping -h redis://:hunter2@host', 2, /pass a URL with -u/],
+  ['redis://:hunter2@host', 2, /unknown command/],
+  ['ping -u redis://hunter2@127.0.0.1:1 --tls-port 7101', 2, /use rediss:/],
+  ['import redis://hunter2@host -p 1', 2, /no password/],
+  [`export ${tmpdir()} -p 1`, 2, /regular file/],
+  ['export - -p 1', 2, /regular file/],
+  ['status -u redis://127.0.0.1:1', 3, /127\.0\.0\.1:2001/, { HYPERCACHE_HTTP_PORT: '2' }],
+  ['status -p 1', 3, /using http-port 2 from the configuration/, { HYPERCACHE_HTTP_PORT: '2' }],
+]
+
+for (const mistake of MISTAKES)
+  test(`hypercache ${mistake[0]} explains the problem`, () => assertCases([mistake]))
+
+test('REDISCLI_AUTH does not break ping on a node without a password', async () => {
+  await using node = await startNode({ mesh: false })
+  await assertCases([[`ping -p ${node.port}`, 0, /PONG/, { REDISCLI_AUTH: 'unneeded' }]])
+})
+
+test('ping does not send the password to another host in plaintext if TLS is configured', async () => {
+  await using node = await startNode({ mesh: false, requirepass: 'hunter2' })
+  const environment = { HYPERCACHE_PORT: `${node.port}`, HYPERCACHE_TLS_PORT: '1' }
+  await assertCases([['ping -a hunter2', 0, /PONG/, environment]])
+  await assert.rejects(
+    hypercache(undefined, `ping -h ${node.host} -a hunter2`, environment),
+    /ECONNREFUSED .*:1$/,
+  )
 })

@@ -535,6 +535,18 @@ test('a closing connection whose output is never read is aborted', () => {
   assert.equal(sink.end, 'destroyed')
 })
 
+test('a slow reader of a large reply gets the usual output timeout after QUIT', () => {
+  const { join, limits } = createHarness()
+  const { outlet: sink, connection, say } = join()
+  sink.isTaking = false
+  say(`BIG ${2 * limits.outputPauseBytes}\r\n`)
+  connection.closeAfterFlush()
+  connection.onTick(limits.stuckOutputMs)
+  assert.equal(sink.end, 'closed')
+  connection.onTick(limits.stuckOutputMs + 1001)
+  assert.equal(sink.end, 'destroyed')
+})
+
 test('the query limit closes a connection without a reply', () => {
   const { join, limits, stats } = createHarness()
   limits.parser.queryBytesMax = 1000
