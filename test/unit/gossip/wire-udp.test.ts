@@ -14,7 +14,7 @@ const LOOPBACK = '127.0.0.1'
 interface Opened {
   readonly udp: UdpAdapter
   readonly address: string
-  readonly heard: { from: string; bytes: Uint8Array }[]
+  readonly received: { from: string; bytes: Uint8Array }[]
   /** Resolves when this many datagrams have been received in total. */
   hasHeard(count: number): Promise<void>
 }
@@ -35,7 +35,7 @@ async function open(t: TestContext, options: Partial<UdpOptions> = {}): Promise<
   const hasReceived = async (count: number) => {
     while (received.length < count) await new Promise<void>((resolve) => (wake = resolve))
   }
-  return { udp, address: `${LOOPBACK}:${udp.port}`, heard: received, hasHeard: hasReceived }
+  return { udp, address: `${LOOPBACK}:${udp.port}`, received, hasHeard: hasReceived }
 }
 
 /** A messenger on a real socket; it answers every request, without a limit for known members. */
@@ -82,7 +82,7 @@ test('a datagram arrives with the address of its sender', async (t) => {
   a.udp.sendDatagram(b.address, bytes)
   bytes.fill(9)
   await b.hasHeard(1)
-  assert.deepEqual(b.heard, [{ from: a.address, bytes: Uint8Array.of(1, 2, 3) }])
+  assert.deepEqual(b.received, [{ from: a.address, bytes: Uint8Array.of(1, 2, 3) }])
 })
 
 test('a port in use gives a clear error, and opening later succeeds', async (t) => {
@@ -141,7 +141,7 @@ test('a hostname is resolved once, and its datagrams are queued meanwhile', asyn
   for (let count = 0; count < 5; count++) a.udp.sendDatagram(`localhost:${b.udp.port}`, Uint8Array.of(count))
   await b.hasHeard(5)
   assert.deepEqual(
-    b.heard.map(({ bytes }) => bytes[0]),
+    b.received.map(({ bytes }) => bytes[0]),
     [0, 1, 2, 3, 4],
   )
   assert.equal(a.udp.names.counters.lookups, 1)
@@ -191,14 +191,14 @@ test('IPv4 and IPv6 peers reach a socket that listens on both', async (t) => {
   const v4 = await open(t)
   v4.udp.sendDatagram(`${LOOPBACK}:${dual.udp.port}`, Uint8Array.of(4))
   await dual.hasHeard(1)
-  assert.equal(dual.heard[0]!.from, v4.address)
+  assert.equal(dual.received[0]!.from, v4.address)
   dual.udp.sendDatagram(v4.address, Uint8Array.of(5))
   await v4.hasHeard(1)
   const v6 = await open(t, { host: '::1' }).catch(() => undefined)
   if (v6 === undefined) return
   v6.udp.sendDatagram(`[::1]:${dual.udp.port}`, Uint8Array.of(6))
   await dual.hasHeard(2)
-  assert.equal(dual.heard[1]!.from, `[::1]:${v6.udp.port}`)
+  assert.equal(dual.received[1]!.from, `[::1]:${v6.udp.port}`)
 })
 
 /** About 20,000 datagrams a second for `durationMs`, from several sockets, yielding to the event loop in between. */

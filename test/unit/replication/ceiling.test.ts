@@ -12,13 +12,13 @@ import { ByteWriter } from '../../../src/store/byte-writer.ts'
 import { dump } from '../commands/effect-pair.ts'
 import { type Owner, ReplicaHarness } from './replica-harness.ts'
 
-function fullOwner(): { stage: ReplicaHarness; primary: Owner; replica: Owner } {
+function fullOwner(): { harness: ReplicaHarness; primary: Owner; replica: Owner } {
   const harness = new ReplicaHarness(2)
   const [primary, replica] = harness.owners as [Owner, Owner]
   for (const [i, request] of ['SET k v', 'RPUSH l a b', 'SET x 1'].entries())
     replica.applyEffects({ number: i + 1, previous: i, bytes: primary.effectsOf(request) })
   replica.isFull = true
-  return { stage: harness, primary, replica }
+  return { harness, primary, replica }
 }
 
 test('a replica without free memory refuses effects that need memory, and counts them', () => {
@@ -51,7 +51,7 @@ test('a full replica still accepts removals, expiries and effects that make valu
 })
 
 test('a full replica still accepts repairs: full entries, and then effects that build on them', () => {
-  const { primary, replica, stage: harness } = fullOwner()
+  const { primary, replica, harness } = fullOwner()
   const missed = primary.effectsOf('SET k w')
   replica.applyEffects({ number: 4, previous: 3, bytes: missed })
   replica.replica.onTransfer(primary.entryOf('k'), harness.nowMs)

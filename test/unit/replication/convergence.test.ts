@@ -47,7 +47,7 @@ interface Latest {
  * One run: writes at any owner; effects arrive in any order, twice or not at all; then all owners pull newer entries.
  */
 class Run {
-  readonly stage: ReplicaHarness
+  readonly harness: ReplicaHarness
   readonly random: Prng
   readonly latest = new Map<string, Latest>()
   readonly acknowledged: string[] = []
@@ -55,15 +55,15 @@ class Run {
   #number = 0
 
   constructor(count: number, seed: number) {
-    this.stage = new ReplicaHarness(count, seed)
+    this.harness = new ReplicaHarness(count, seed)
     this.random = new Prng(seed)
     // Effects are lost in this test, so another owner may have an older value of an expired key.
-    for (const { tombstones } of this.stage.owners) tombstones.keepsExpired = true
+    for (const { tombstones } of this.harness.owners) tombstones.keepsExpired = true
   }
 
   write(request: string): void {
     const { random } = this
-    const sender = random.pick(this.stage.owners)
+    const sender = random.pick(this.harness.owners)
     const line = request
       .replace(/\bk\b/, random.pick(KEYS))
       .replace(/\bK\b/, random.pick(KEYS))
@@ -73,7 +73,7 @@ class Run {
     this.note(sender)
     if (bytes.length === 0) return
     this.#number++
-    for (const to of this.stage.owners) {
+    for (const to of this.harness.owners) {
       if (to === sender || random.chance(0.15)) continue
       this.#sent.push({ to, sender, number: this.#number, bytes })
       if (random.chance(0.1)) this.#sent.push({ to, sender, number: this.#number, bytes })
@@ -99,10 +99,10 @@ class Run {
       const [{ to, sender, number, bytes }] = this.#sent.splice(at, 1) as [Sent]
       to.applyEffects({ sender: sender.id, number, previous: number - 1, bytes })
     }
-    for (const owner of this.stage.owners) {
+    for (const owner of this.harness.owners) {
       while (owner.requests.length > 0 && (isAll || random.chance(0.5))) {
         const { owner: id, key } = owner.requests[0]!
-        const other = this.stage.owners.find((candidate) => candidate.id === id)!
+        const other = this.harness.owners.find((candidate) => candidate.id === id)!
         owner.onPulled(random.chance(0.2) ? null : other.entryOf(key.toString('latin1')))
       }
     }
@@ -110,16 +110,16 @@ class Run {
 
   /** Heals the owners after each has run its expiry cycle. */
   heal(): void {
-    for (const owner of this.stage.owners) owner.expireAll()
+    for (const owner of this.harness.owners) owner.expireAll()
     for (let left = 1; left > 0; ) {
       left = 0
-      for (const to of this.stage.owners)
-        for (const from of this.stage.owners) if (to !== from) left += to.pullNewerFrom(from)
+      for (const to of this.harness.owners)
+        for (const from of this.harness.owners) if (to !== from) left += to.pullNewerFrom(from)
     }
   }
 
   check(): void {
-    const { owners } = this.stage
+    const { owners } = this.harness
     const why = this.acknowledged.slice(-40).join('\n')
     for (const owner of owners) owner.expireAll()
     for (const owner of owners) {
@@ -142,7 +142,7 @@ for (const count of [2, 3]) {
       const run = new Run(count, seedOf(seed, round))
       try {
         for (let step = 0; step < STEPS; step++) {
-          run.stage.nowMs += 1 + run.random.below(3)
+          run.harness.nowMs += 1 + run.random.below(3)
           run.write(run.random.pick(REQUESTS))
           run.deliver(false)
         }
@@ -159,7 +159,7 @@ for (const count of [2, 3]) {
     const seed = seedOfRun()
     for (let round = 0; round < RUNS; round++) {
       const run = new Run(count, seedOf(seed, round))
-      const { random, stage: harness } = run
+      const { random, harness } = run
       try {
         for (let step = 0; step < STEPS; step++) {
           harness.nowMs += random.below(2)

@@ -8,11 +8,11 @@ import { type Owner, ReplicaHarness, removalOf, slotOfKey } from './replica-harn
 const NOWHERE = (): boolean => false
 
 /** A primary, and a replica that has missed the first write to the list. */
-function behind(): { stage: ReplicaHarness; primary: Owner; replica: Owner } {
+function behind(): { harness: ReplicaHarness; primary: Owner; replica: Owner } {
   const harness = new ReplicaHarness(2)
   const [primary, replica] = harness.owners as [Owner, Owner]
   primary.effectsOf('RPUSH l a')
-  return { stage: harness, primary, replica }
+  return { harness, primary, replica }
 }
 
 test('effects of the primary are applied, and acknowledged up to their batch', () => {
@@ -111,13 +111,13 @@ test('a full entry that arrives by another path also closes the gap', () => {
   assert.deepEqual(dump(replica.space), dump(primary.space))
   const again = behind()
   again.replica.applyEffects({ number: 1, bytes: again.primary.effectsOf('RPUSH l b') })
-  again.replica.replica.onTransfer(again.primary.entryOf('l'), again.stage.nowMs)
+  again.replica.replica.onTransfer(again.primary.entryOf('l'), again.harness.nowMs)
   assert.deepEqual(again.replica.acknowledged, ['owner-0'])
   assert.deepEqual(again.replica.replica.acknowledgementFor('owner-0').waiting, [])
 })
 
 test('if a key has expired on the primary, the replica drops its older value too', () => {
-  const { stage: harness, primary, replica } = behind()
+  const { harness, primary, replica } = behind()
   replica.replica.onTransfer(primary.entryOf('l'), harness.nowMs)
   primary.effectsOf('RPUSH l missed')
   const bytes = primary.effectsOf('RPUSH l b')
@@ -230,7 +230,7 @@ test('a malformed effect is refused with all effects after it, and does no harm'
 })
 
 test('effects with a base version are never mistaken for full entries', () => {
-  const { stage: harness, primary, replica } = behind()
+  const { harness, primary, replica } = behind()
   const { refusals } = replica.replica.onTransfer(primary.effectsOf('RPUSH l b'), harness.nowMs)
   assert.deepEqual(
     refusals.map(({ reason }) => reason),
@@ -401,7 +401,7 @@ test('a replayed effect wakes no blocked client, but touches watched keys', () =
 })
 
 test('a collection can be replaced whatever the names of adjacent keys are', () => {
-  const { stage: harness, primary, replica } = behind()
+  const { harness, primary, replica } = behind()
   replica.replica.onTransfer(primary.entryOf('l'), harness.nowMs)
   replica.run('SET l\0staging v')
   primary.effectsOf('RPUSH l b')

@@ -10,7 +10,7 @@ const KEY = keyOf(0, 'key')
 const SLOT = slotOf(Buffer.from(KEY), 0, KEY.length)
 
 interface Scenario {
-  readonly stage: MeshHarness
+  readonly harness: MeshHarness
   readonly primary: HarnessNode
   readonly others: readonly HarnessNode[]
   readonly client: HarnessClient
@@ -19,7 +19,7 @@ interface Scenario {
 function scenario(): Scenario {
   const harness = new MeshHarness(3)
   const [primary, ...others] = harness.nodes as [HarnessNode, ...HarnessNode[]]
-  return { stage: harness, primary, others, client: primary.client() }
+  return { harness, primary, others, client: primary.client() }
 }
 
 /** Runs the request, then drops the links to the other owners so that its effects are lost. */
@@ -50,7 +50,7 @@ test('a write lost in a link failure is rewritten and committed', () => {
     [[`SET ${KEY} v`, `DEL ${KEY}`], ':1\r\n'],
   ] as const) {
     const all = scenario()
-    const { client, others, primary, stage: harness } = all
+    const { client, others, primary, harness } = all
     for (const request of requests.slice(0, -1)) client.request(request)
     lose(all, requests.at(-1)!)
     assert.deepEqual([client.read(), primary.uncommitted.size], ['', 1])
@@ -63,7 +63,7 @@ test('a write lost in a link failure is rewritten and committed', () => {
 
 test('a write from an earlier term is rewritten under the current term, because another node may have been primary since', () => {
   const all = scenario()
-  const { client, others, primary, stage: harness } = all
+  const { client, others, primary, harness } = all
   lose(all, `SET ${KEY} v`)
   primary.dropsEffectsTo.clear()
   primary.node.space.terms[SLOT] = 99
@@ -74,7 +74,7 @@ test('a write from an earlier term is rewritten under the current term, because 
 
 test('the outcome is unknown when another node has replaced the write', () => {
   const all = scenario()
-  const { client, others, primary, stage: harness } = all
+  const { client, others, primary, harness } = all
   lose(all, `SET ${KEY} v`)
   const { space } = others[0]!.node
   space.terms[SLOT] = 99
@@ -89,7 +89,7 @@ test('the outcome is unknown when another node has replaced the write', () => {
 
 test('the outcome is unknown when this node does not serve the slot again in time', () => {
   const all = scenario()
-  const { client, primary, stage: harness } = all
+  const { client, primary, harness } = all
   lose(all, `SET ${KEY} v`)
   harness.isRecoveryHeld = true
   primary.roles.demote(SLOT)
@@ -102,7 +102,7 @@ test('the outcome is unknown when this node does not serve the slot again in tim
 
 test('a write that is lost repeatedly waits no longer than one that is lost once', () => {
   const all = scenario()
-  const { client, others, primary, stage: harness } = all
+  const { client, others, primary, harness } = all
   lose(all, `SET ${KEY} v`)
   for (let i = 0; i < 30; i++) {
     pass(harness, 100)
@@ -114,7 +114,7 @@ test('a write that is lost repeatedly waits no longer than one that is lost once
 
 test('a write removed by a later flush does not need to commit', () => {
   const all = scenario()
-  const { client, primary, stage: harness } = all
+  const { client, primary, harness } = all
   lose(all, `SET ${KEY} v`)
   primary.replica.onFlush(-1, primary.node.space.hlc.last, primary.wallMs())
   harness.settle(() => client.hasReply)

@@ -98,7 +98,7 @@ function createHarness({ keeps = false } = {}) {
       connection.onChunk(Buffer.from(text, 'latin1'), nowMs)
       turns.flush()
     }
-    return { connection, outlet: sink, places, closed, handler, say, heard: () => sink.sent.join('') }
+    return { connection, sink, places, closed, handler, say, received: () => sink.sent.join('') }
   }
   /** Runs turns until no connection waits; returns the ids in the order in which they were served. */
   const runTurns = () => {
@@ -116,7 +116,7 @@ function createHarness({ keeps = false } = {}) {
 }
 
 test('replies to a chunk of requests are sent in order in one write', () => {
-  const { outlet: sink, say } = createHarness().join()
+  const { sink, say } = createHarness().join()
   say('PING\r\nECHO a\r\n*1\r\n$4\r\nPING\r\nPI')
   say('NG\r\n')
   assert.deepEqual(sink.sent, ['+PONG\r\n$1\r\na\r\n+PONG\r\n', '+PONG\r\n'])
@@ -124,7 +124,7 @@ test('replies to a chunk of requests are sent in order in one write', () => {
 
 test('a protocol error is sent after earlier replies and closes the connection', () => {
   const { stats, join } = createHarness()
-  const { outlet: sink, say, heard: received, connection, closed } = join()
+  const { sink, say, received, connection, closed } = join()
   say('PING\r\n*1\r\n$x\r\nPING\r\n')
   assert.equal(received(), '+PONG\r\n-ERR Protocol error: invalid bulk length\r\n')
   assert.equal(sink.end, 'closed')
@@ -136,7 +136,7 @@ test('a protocol error is sent after earlier replies and closes the connection',
 })
 
 test('no request after QUIT is run', () => {
-  const { outlet: sink, say, heard: received } = createHarness().join()
+  const { sink, say, received } = createHarness().join()
   say('QUIT\r\nPING\r\n')
   assert.equal(received(), '+OK\r\n')
   assert.equal(sink.end, 'closed')
@@ -144,7 +144,7 @@ test('no request after QUIT is run', () => {
 
 test('a blocked connection runs no request until it is unblocked, then continues in a later turn', () => {
   const { join, runTurns } = createHarness()
-  const { connection, say, heard: received } = join()
+  const { connection, say, received } = join()
   say('PING\r\nBLOCK\r\nECHO b\r\n')
   say('ECHO c\r\n')
   assert.equal(received(), '+PONG\r\n')
@@ -159,7 +159,7 @@ test('a blocked connection runs no request until it is unblocked, then continues
 
 test('a blocked connection that keeps sending is no longer read after a megabyte', () => {
   const { join, runTurns } = createHarness()
-  const { connection, outlet: sink, say } = join()
+  const { connection, sink, say } = join()
   say('BLOCK\r\n')
   const chunk = 'ECHO aaaaaaaaaaaaaaaaaaaaa\r\n'.repeat(2000)
   for (let i = 0; i < 18; i++) say(chunk)
@@ -179,15 +179,15 @@ test('a pipeline of 100,000 requests does not starve other connections', () => {
   const modest = join()
   greedy.say('PING\r\n'.repeat(100000))
   assert.equal(greedy.connection.requests, 1024)
-  assert.ok(greedy.outlet.isPaused)
+  assert.ok(greedy.sink.isPaused)
   modest.say('PING\r\n'.repeat(2000))
   assert.equal(modest.connection.requests, 1024)
   const served = runTurns()
   assert.deepEqual(served.slice(0, 3), [1, 2, 1])
   assert.equal(greedy.connection.requests, 100000)
-  assert.equal(greedy.heard().length, 700000)
+  assert.equal(greedy.received().length, 700000)
   assert.equal(modest.connection.requests, 2000)
-  assert.equal(greedy.outlet.isPaused, false)
+  assert.equal(greedy.sink.isPaused, false)
 })
 
 test('a connection with slow requests yields after a few milliseconds, regardless of the request count', () => {
@@ -196,14 +196,14 @@ test('a connection with slow requests yields after a few milliseconds, regardles
   greedy.say('SLOW\r\n'.repeat(100))
   assert.ok(greedy.connection.requests < 40)
   modest.say('PING\r\n')
-  assert.equal(modest.heard(), '+PONG\r\n')
+  assert.equal(modest.received(), '+PONG\r\n')
   assert.ok(runTurns().length > 1)
   assert.equal(greedy.connection.requests, 100)
 })
 
 test('a pipeline that ends exactly with a turn needs no further turn', () => {
   const { join, runTurns } = createHarness()
-  const { say, outlet: sink } = join()
+  const { say, sink } = join()
   say('PING\r\n'.repeat(1024))
   assert.deepEqual(runTurns(), [])
   assert.equal(sink.isPaused, false)
@@ -211,7 +211,7 @@ test('a pipeline that ends exactly with a turn needs no further turn', () => {
 
 test('replies wait for earlier pending replies and are sent in order', () => {
   const { join, turns } = createHarness()
-  const { connection, places, say, heard: received } = join()
+  const { connection, places, say, received } = join()
   say('PING\r\nLATE\r\nECHO a\r\nLATE\r\nLATE\r\nECHO b\r\n')
   assert.equal(received(), '+PONG\r\n')
   connection.fillReply(places[1]!, Buffer.from('+2\r\n'))
@@ -231,7 +231,7 @@ test('replies wait for earlier pending replies and are sent in order', () => {
 
 test('forwarded replies of a pipeline are sent in one write with the replies before them', () => {
   const { turns, join, moments } = createHarness({ keeps: true })
-  const { outlet: sink, say, places, connection } = join()
+  const { sink, say, places, connection } = join()
   say('PING\r\nLATE\r\nPING\r\nLATE\r\n')
   assert.deepEqual(sink.sent, [])
   connection.fillReply(places[0]!, Buffer.from(':1\r\n'))
@@ -253,8 +253,8 @@ test('output that waits for missing replies is sent after a short delay, with on
   turns.flush()
   guests[1]!.connection.destroy('killed')
   moments.pass()
-  assert.equal(guests[0]!.heard(), '+PONG\r\n:1\r\n+PONG\r\n')
-  assert.equal(guests[1]!.heard(), '')
+  assert.equal(guests[0]!.received(), '+PONG\r\n:1\r\n+PONG\r\n')
+  assert.equal(guests[1]!.received(), '')
   guests[0]!.say('PING\r\nLATE\r\n')
   assert.equal(moments.requests, 0, 'all of it stands behind a reply that is owed')
   guests[0]!.connection.fillReply(guests[0]!.places[1]!, Buffer.from(':2\r\n'))
@@ -262,7 +262,7 @@ test('output that waits for missing replies is sent after a short delay, with on
   assert.equal(moments.requests, 1, 'the next wait is a new one')
   guests[0]!.connection.fillReply(guests[0]!.places[2]!, Buffer.from(':3\r\n'))
   turns.flush()
-  assert.equal(guests[0]!.heard(), '+PONG\r\n:1\r\n+PONG\r\n:2\r\n+PONG\r\n:3\r\n')
+  assert.equal(guests[0]!.received(), '+PONG\r\n:1\r\n+PONG\r\n:2\r\n+PONG\r\n:3\r\n')
 })
 
 test('pending replies that are filled in any order, with replies of any size between them, keep the order', () => {
@@ -272,7 +272,7 @@ test('pending replies that are filled in any order, with replies of any size bet
     return (seed >>> 8) % below
   }
   const { join, turns, runTurns } = createHarness()
-  const { connection, outlet: sink, places, say, heard: received } = join()
+  const { connection, sink, places, say, received } = join()
   let expected = ''
   const unfilled: [place: number, reply: string][] = []
   for (let i = 0; i < 3000; i++) {
@@ -309,7 +309,7 @@ test('pending replies that are filled in any order, with replies of any size bet
 test('a connection with too many pending replies is not read until half of them are sent', () => {
   const { join, limits, turns, runTurns } = createHarness()
   limits.pendingMax = 10
-  const { connection, outlet: sink, places, say } = join()
+  const { connection, sink, places, say } = join()
   say('LATE\r\n'.repeat(30))
   assert.equal(places.length, 10)
   assert.ok(sink.isPaused)
@@ -329,7 +329,7 @@ test('a connection with too many pending replies is not read until half of them 
 
 test('closing waits for pending replies', () => {
   const { join, turns } = createHarness()
-  const { connection, outlet: sink, places, say, heard: received } = join()
+  const { connection, sink, places, say, received } = join()
   say('LATE\r\nQUIT\r\n')
   assert.equal(sink.end, 'open')
   connection.fillReply(places[0]!, Buffer.from('+late\r\n'))
@@ -340,7 +340,7 @@ test('closing waits for pending replies', () => {
 
 test('a client that has closed its sending side still gets its replies', () => {
   const { join, runTurns } = createHarness()
-  const { connection, outlet: sink, say } = join()
+  const { connection, sink, say } = join()
   say('PING\r\n'.repeat(3000))
   connection.onEnd()
   assert.equal(sink.end, 'open')
@@ -350,14 +350,14 @@ test('a client that has closed its sending side still gets its replies', () => {
   const blocked = join()
   blocked.say('BLOCK\r\n')
   blocked.connection.onEnd()
-  assert.equal(blocked.outlet.end, 'destroyed')
+  assert.equal(blocked.sink.end, 'destroyed')
 })
 
 test('a connection whose output is not read stops, and continues when the output drains', () => {
   const { join, limits, runTurns } = createHarness()
   limits.outputPauseBytes = 1000000
   limits.outputResumeBytes = 1000
-  const { connection, outlet: sink, say } = join()
+  const { connection, sink, say } = join()
   sink.isTaking = false
   say('BIG 300000\r\n'.repeat(20))
   assert.ok(connection.requests < 6, `${connection.requests}`)
@@ -374,7 +374,7 @@ test('a connection whose output is not read stops, and continues when the output
 })
 
 test('a held client is neither read nor closed until every hold is released', () => {
-  const { connection, heard: received, outlet: sink, say } = createHarness().join()
+  const { connection, received, sink, say } = createHarness().join()
   connection.hold()
   connection.hold()
   say('PING\r\n')
@@ -387,7 +387,7 @@ test('a held client is neither read nor closed until every hold is released', ()
 })
 
 test('a large reply is sent in order without copying', () => {
-  const { connection, outlet: sink, say, places } = createHarness().join()
+  const { connection, sink, say, places } = createHarness().join()
   say('PING\r\nLATE\r\nPING\r\nLATE\r\nPING\r\n')
   const reply = Buffer.alloc(300_000, 120)
   connection.fillReply(places[1]!, Buffer.from('+short\r\n'))
@@ -400,7 +400,7 @@ test('a large reply is sent in order without copying', () => {
 
 test('large replies in borrowed buffers are flushed immediately, and no adjacent reply is sent twice', () => {
   const { join, turns } = createHarness()
-  const { connection, heard: received, places, say } = join()
+  const { connection, received, places, say } = join()
   say('PING\r\nLATE\r\nECHO a\r\nLATE\r\nECHO b\r\n')
   const borrowed = Buffer.alloc(100_000)
   let expected = '+PONG\r\n'
@@ -417,7 +417,7 @@ test('large replies in borrowed buffers are flushed immediately, and no adjacent
 test('a client that leaves a large backlog unread for a minute is disconnected, but a slow reader is not', () => {
   const { join, stats } = createHarness()
   const clients = [join(), join()] as const
-  for (const { outlet: sink, say } of clients) {
+  for (const { sink, say } of clients) {
     sink.isTaking = false
     say('BIG 40000000\r\n')
   }
@@ -425,12 +425,12 @@ test('a client that leaves a large backlog unread for a minute is disconnected, 
   slow.connection.onTick(60_000)
   slow.connection.onDrain(39_000_000)
   for (const { connection } of clients) connection.onTick(61_001)
-  assert.deepEqual([stuck.outlet.end, slow.outlet.end], ['destroyed', 'open'])
+  assert.deepEqual([stuck.sink.end, slow.sink.end], ['destroyed', 'open'])
   assert.equal(stats.outputLimitDisconnections, 1)
 })
 
 test('a slow client gets its output slab by slab', () => {
-  const { outlet: sink, connection, say } = createHarness().join()
+  const { sink, connection, say } = createHarness().join()
   sink.isTaking = false
   for (let i = 0; i < 1000; i++) say('PING\r\n')
   assert.equal(sink.sent.length, 1)
@@ -445,28 +445,28 @@ test('a slow client gets its output slab by slab', () => {
 test('the hard output limit closes the connection immediately, the soft limit after its grace period', () => {
   const { join, stats } = createHarness()
   const hard = join()
-  hard.outlet.isTaking = false
+  hard.sink.isTaking = false
   hard.connection.outputLimits = { hardBytes: 100000, softBytes: 0, softSeconds: 0 }
   hard.say('BIG 99000\r\n')
-  assert.equal(hard.outlet.end, 'open')
+  assert.equal(hard.sink.end, 'open')
   hard.say('BIG 99000\r\n')
-  assert.equal(hard.outlet.end, 'destroyed')
+  assert.equal(hard.sink.end, 'destroyed')
   hard.connection.onClosed('client')
   assert.deepEqual(hard.closed, ['output-buffer-limit'])
 
   const soft = join()
-  soft.outlet.isTaking = false
+  soft.sink.isTaking = false
   soft.connection.outputLimits = { hardBytes: 0, softBytes: 1000, softSeconds: 10 }
   soft.say('BIG 5000\r\n')
   soft.connection.onTick(11000)
-  assert.equal(soft.outlet.end, 'open')
-  soft.outlet.queued = 0
+  assert.equal(soft.sink.end, 'open')
+  soft.sink.queued = 0
   soft.connection.onDrain()
   soft.say('BIG 5000\r\n', 11000)
   soft.connection.onTick(21000)
-  assert.equal(soft.outlet.end, 'open')
+  assert.equal(soft.sink.end, 'open')
   soft.connection.onTick(21001)
-  assert.equal(soft.outlet.end, 'destroyed')
+  assert.equal(soft.sink.end, 'destroyed')
   assert.equal(stats.outputLimitDisconnections, 2)
 })
 
@@ -481,9 +481,9 @@ test('a partial request must keep making progress', () => {
     if (s % 10 === 0) loris.say('P', 1000 + s * 1000)
     upload.connection.onTick(1000 + s * 1000)
     loris.connection.onTick(1000 + s * 1000)
-    assert.equal(loris.outlet.end, s < 31 ? 'open' : 'destroyed')
+    assert.equal(loris.sink.end, s < 31 ? 'open' : 'destroyed')
   }
-  assert.equal(upload.outlet.end, 'open')
+  assert.equal(upload.sink.end, 'open')
   assert.equal(stats.slowRequestDisconnections, 1)
 })
 
@@ -493,13 +493,13 @@ test('a client that neither authenticates nor sends requests is disconnected aft
   const trusted = join()
   silent.handler.isAuthenticated = false
   for (const client of [silent, trusted]) client.connection.onTick(11001)
-  assert.equal(silent.outlet.end, 'destroyed')
-  assert.equal(trusted.outlet.end, 'open')
+  assert.equal(silent.sink.end, 'destroyed')
+  assert.equal(trusted.sink.end, 'open')
 })
 
 test('a client that sends requests without authenticating is disconnected after a minute, which RESET restarts', () => {
   const { join } = createHarness()
-  const { connection, handler, outlet: sink, say } = join()
+  const { connection, handler, sink, say } = join()
   say('PING\r\n')
   connection.onTick(70_000)
   handler.isAuthenticated = false
@@ -515,17 +515,17 @@ test('idle connections are closed only with a timeout, and never while blocked o
   clients[1]!.say('BLOCK\r\n')
   clients[2]!.connection.isIdleExempt = true
   for (const { connection } of clients) connection.onTick(1e9)
-  assert.ok(clients.every(({ outlet: sink }) => sink.end === 'open'))
+  assert.ok(clients.every(({ sink }) => sink.end === 'open'))
   limits.idleTimeoutMs = 5000
   for (const { connection } of clients) connection.onTick(1e9)
   assert.deepEqual(
-    clients.map(({ outlet: sink }) => sink.end),
+    clients.map(({ sink }) => sink.end),
     ['destroyed', 'open', 'open'],
   )
 })
 
 test('a closing connection whose output is never read is aborted', () => {
-  const { outlet: sink, connection, say } = createHarness().join()
+  const { sink, connection, say } = createHarness().join()
   sink.isTaking = false
   say('BIG 100000\r\nQUIT\r\n')
   assert.equal(sink.end, 'closed')
@@ -537,7 +537,7 @@ test('a closing connection whose output is never read is aborted', () => {
 
 test('a slow reader of a large reply gets the usual output timeout after QUIT', () => {
   const { join, limits } = createHarness()
-  const { outlet: sink, connection, say } = join()
+  const { sink, connection, say } = join()
   sink.isTaking = false
   say(`BIG ${2 * limits.outputPauseBytes}\r\n`)
   connection.closeAfterFlush()
@@ -550,7 +550,7 @@ test('a slow reader of a large reply gets the usual output timeout after QUIT', 
 test('the query limit closes a connection without a reply', () => {
   const { join, limits, stats } = createHarness()
   limits.parser.queryBytesMax = 1000
-  const { outlet: sink, say, heard: received } = join()
+  const { sink, say, received } = join()
   say(`*1\r\n$5000\r\n${'x'.repeat(2000)}`)
   assert.equal(received(), '')
   assert.equal(sink.end, 'destroyed')
@@ -559,7 +559,7 @@ test('the query limit closes a connection without a reply', () => {
 
 test('an exception discards the partial reply and closes only this connection', () => {
   const { join, stats } = createHarness()
-  const { connection, outlet: sink, say, heard: received } = join()
+  const { connection, sink, say, received } = join()
   assert.throws(() => say('PING\r\nTHROW\r\nPING\r\n'), /on purpose/)
   connection.onFault()
   assert.equal(received(), '+PONG\r\n-ERR internal error\r\n')
@@ -567,23 +567,23 @@ test('an exception discards the partial reply and closes only this connection', 
   assert.equal(stats.internalErrors, 1)
   const other = join()
   other.say('PING\r\n')
-  assert.equal(other.heard(), '+PONG\r\n')
+  assert.equal(other.received(), '+PONG\r\n')
 })
 
 test('a message to thousands of clients is sent in batches, and never in the middle of a reply', () => {
   const { join, turns } = createHarness()
   const listeners = Array.from({ length: 1000 }, () => join())
   let waiting = 0
-  for (const { connection, outlet: sink } of listeners) {
+  for (const { connection, sink } of listeners) {
     connection.writer.status('news')
     connection.markDirty()
     connection.markDirty()
     if (sink.sent.length === 0) waiting++
   }
   assert.ok(waiting > 900)
-  assert.ok(listeners.filter(({ outlet: sink }) => sink.sent.length === 0).length <= 256)
+  assert.ok(listeners.filter(({ sink }) => sink.sent.length === 0).length <= 256)
   turns.flush()
-  assert.ok(listeners.every(({ outlet: sink }) => sink.sent.join('') === '+news\r\n'))
+  assert.ok(listeners.every(({ sink }) => sink.sent.join('') === '+news\r\n'))
 })
 
 test('replies after several pending replies can be replaced in any order, even by longer errors', () => {
@@ -592,7 +592,7 @@ test('replies after several pending replies can be replaced in any order, even b
     [1, 0],
   ]) {
     const { join, turns } = createHarness()
-    const { connection, places, say, heard: received } = join()
+    const { connection, places, say, received } = join()
     say('LATE\r\nPING\r\nECHO a\r\nLATE\r\nPING\r\nECHO b\r\nPING\r\n')
     const distances = [[0], [0, 14]]
     for (const at of order) {
@@ -612,7 +612,7 @@ test('replies after several pending replies can be replaced in any order, even b
 
 test('replies held after a pending reply can be replaced one by one, and later ones keep their order', () => {
   const { join, turns } = createHarness()
-  const { connection, places, say, heard: received } = join()
+  const { connection, places, say, received } = join()
   say('ECHO before\r\nLATE\r\n')
   const distances: number[] = []
   distances.push(connection.pending.distanceFrom(places[0]!))

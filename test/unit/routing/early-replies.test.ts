@@ -22,12 +22,12 @@ function requesters(early: EarlyReplies) {
     early.awaitOutcome(number, (body, length) => {
       received.set(number, body === undefined ? NOBODY_KNOWS : body.toString('latin1', 0, length))
     })
-  return { heard: received, request }
+  return { received, request }
 }
 
 test('the coordinator can query whether early replies committed, both before and after the commit', () => {
   const early = new EarlyReplies(1000)
-  const { request, heard: received } = requesters(early)
+  const { request, received } = requesters(early)
   const [confirmed, failed, broken, awaited, awaitedAndFailed] = Array.from({ length: 5 }, () => early.open())
   request(awaited!)
   request(awaitedAndFailed!)
@@ -44,7 +44,7 @@ test('early replies from a previous process, or for frames whose uncommitted wri
   const former = new EarlyReplies(1000).open()
   const early = new EarlyReplies(2000)
   early.limits.uncommittedMax = 1
-  const { request, heard: received } = requesters(early)
+  const { request, received } = requesters(early)
   const numbers = Array.from({ length: 4 }, () => early.open())
   early.complete(numbers[0]!, Buffer.alloc(0), 0)
   for (const number of numbers.slice(1, 3)) early.complete(number, TRUTH, TRUTH.length)

@@ -23,7 +23,7 @@ function createHarness(...args: string[]) {
     onResolveRecovered: (name, addresses) => output.push(`${name} is ${addresses.join()}`),
   })
   const reported: string[] = []
-  const harness = { clock, ruleSet, requests, said: output, seeds, reported, alive: 1 }
+  const harness = { clock, ruleSet, requests, output, seeds, reported, alive: 1 }
   const follow = () =>
     seeds.watch(
       () => harness.alive,
@@ -66,13 +66,13 @@ test('a name resolves to its first address, and a dns:// name to all addresses i
 test('an unresolved name still counts as a seed, so the node does not bootstrap a mesh meanwhile', () => {
   const harness = createHarness('dns://many')
   assert.deepEqual(harness.begin(), ['many:16379'])
-  assert.deepEqual(harness.said, ['many: ENOTFOUND'])
+  assert.deepEqual(harness.output, ['many: ENOTFOUND'])
   harness.clock.run(20_000)
-  assert.deepEqual(harness.said, ['many: ENOTFOUND'], 'said once')
+  assert.deepEqual(harness.output, ['many: ENOTFOUND'], 'said once')
   harness.ruleSet.many = ['10.0.0.1']
   harness.clock.run(40_000)
   assert.deepEqual(harness.reported, ['10.0.0.1:16379'])
-  assert.deepEqual(harness.said.at(-1), 'many is 10.0.0.1')
+  assert.deepEqual(harness.output.at(-1), 'many is 10.0.0.1')
 })
 
 test('without peers names are resolved again with backoff, and rarely once there are peers', () => {
