@@ -216,7 +216,7 @@ test('both nodes report the one running a long script as slow, not its peer', as
   const [a, b] = mesh.nodes
   const killed = assert.rejects(send(b, ['EVAL', 'while true do end', '0']), /killed/)
   for (const node of [b, a])
-    await overviewWhen(node, ({ summary }) => summary.includes('wait: node-2 is slow.'))
+    await overviewWhen(node, ({ summary }) => summary.includes('delayed: node-2 is slow.'))
   assert.equal((await callApi(a, 'POST /cluster/drain', { node: 'node-2' })).body.code, 'BUSY')
   assert.equal((await callApi(b, 'GET /internal/keys')).body.code, 'BUSY')
   assert.match((await get(a, '/cluster/owners/k')).summary, /No response from node-2/)
