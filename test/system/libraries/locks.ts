@@ -3,7 +3,15 @@
  */
 import assert from 'node:assert/strict'
 import { MultiSemaphore, Mutex, Semaphore } from 'redis-semaphore'
-import { type Address, type FlowFixture, type Library, load, range, waitUntil } from './flow.ts'
+import {
+  type Address,
+  FLOW_DEADLINE_MS,
+  type FlowFixture,
+  type Library,
+  load,
+  range,
+  waitUntil,
+} from './flow.ts'
 
 const LOCK_MS = 100_000
 const TAKEN = /attempts to lock|already locked|applied to: 0 of/
@@ -105,7 +113,7 @@ export const redisSemaphore: Library = {
   flows: {
     mutex: (fixture) =>
       countUnderLock(fixture, (address) => {
-        const mutex = new Mutex(fixture.ioredis(address), fixture.name)
+        const mutex = new Mutex(fixture.ioredis(address), fixture.name, { acquireTimeout: FLOW_DEADLINE_MS })
         return () => mutex.acquire().then(() => () => mutex.release())
       }),
     semaphore(fixture) {

@@ -214,6 +214,8 @@ test('invalid requests get a clear error and change nothing', async () => {
 test('both nodes report the one running a long script as slow, not its peer', async () => {
   await using mesh = await startMesh({ nodes: 2, placement: 'spread', busyReplyThreshold: 100 })
   const [a, b] = mesh.nodes
+  // A node that is still joining cannot finish while the script runs.
+  for (const node of mesh.nodes) await settled(node, 2)
   const killed = assert.rejects(send(b, ['EVAL', 'while true do end', '0']), /killed/)
   for (const node of [b, a])
     await overviewWhen(node, ({ summary }) => summary.includes('delayed: node-2 is slow.'))
