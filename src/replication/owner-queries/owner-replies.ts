@@ -30,11 +30,11 @@ import { isDeleted, isPossiblyDeleted } from '../writes/zombie-rule.ts'
 import { DigestReplyWriter, QueryReader } from './digest-query-codec.ts'
 import type { OwnerDeps } from './key-pull.ts'
 import {
+  AWAITS_PAST_OWNERS,
   applyFlushMarks,
   COMPLETE,
   GRANTED,
   HELD,
-  AWAITS_PAST_OWNERS,
   OWNED,
   SlotSummary,
   writeFlushMarks,

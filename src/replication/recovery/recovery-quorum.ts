@@ -20,7 +20,7 @@
  */
 import type { DigestQuery } from '../owner-queries/digest-query.ts'
 import type { DigestReply } from '../owner-queries/digest-query-codec.ts'
-import { COMPLETE, AWAITS_PAST_OWNERS, OWNED, type SlotSummary } from '../owner-queries/slot-summary.ts'
+import { AWAITS_PAST_OWNERS, COMPLETE, OWNED, type SlotSummary } from '../owner-queries/slot-summary.ts'
 import type { OwnerContext } from '../ownership/context.ts'
 import type { Group } from '../ownership/owners-table.ts'
 import { NO_REPLY, REPLIED, REPLIED_COMPLETE, REPLIED_RECOVERED } from '../ownership/past-owners.ts'
