@@ -60,10 +60,10 @@ export interface ConnectionHandler {
   /** Called before each batch of requests. They all use `nowMs` as the current time. */
   onTurnStart?(nowMs: number): void
   onTurnEnd?(): void
-  /** Called once per turn. Return true to receive `onLookahead` calls. */
-  wantsScan?(): boolean
+  /** Called once per turn. Return true to receive `onLookAhead` calls. */
+  shouldScan?(): boolean
   /** A prefetch hint: `scan` contains the keys of the upcoming requests. */
-  onLookahead?(scan: RequestScan): void
+  onLookAhead?(scan: RequestScan): void
   onRequest(args: Args): void
   /** Called when queued output has been written to the kernel. */
   onDrain?(): void
@@ -429,13 +429,13 @@ export class Connection {
     const turnEndMs = this.#nowMs + limits.turnMsMax
     this.isRunning = true
     handler.onTurnStart?.(this.#nowMs)
-    const wantsScan = handler.wantsScan?.() === true
+    const shouldScan = handler.shouldScan?.() === true
     while (this.#pauseFlags === 0) {
       if (budget-- === 0 || (budget % REQUESTS_PER_CLOCK_CHECK === 0 && clock.nowMs() >= turnEndMs)) {
         if (parser.pendingBytes > 0) this.#pauseFlags |= TURN_EXHAUSTED
         break
       }
-      if (wantsScan && parser.position >= scan.until && parser.lookAhead(scan)) handler.onLookahead?.(scan)
+      if (shouldScan && parser.position >= scan.until && parser.lookAhead(scan)) handler.onLookAhead?.(scan)
       const result = parser.next(args, handler.isAuthenticated)
       if (result !== READY) {
         if (result === FAILED) this.#onParseError()

@@ -410,11 +410,11 @@ class ClientHandler implements ConnectionHandler {
     if (tracking.isOn && scripting.long === null) tracking.flush()
   }
 
-  wantsScan(): boolean {
+  shouldScan(): boolean {
     return this.#lookAhead.shouldScan()
   }
 
-  onLookahead(scan: RequestScan): void {
+  onLookAhead(scan: RequestScan): void {
     this.#lookAhead.expect(scan)
   }
 

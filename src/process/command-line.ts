@@ -4,7 +4,7 @@
  */
 
 import { CommanderError } from 'commander'
-import { connect, ReplyError } from '../../resp/index.ts'
+import { ReplyError } from '../../resp/index.ts'
 import { containerNotice } from '../config/container-memory.ts'
 import { EDGE_USER } from '../config/secret-lines.ts'
 import { xxhashReady } from '../store/xxhash.ts'
@@ -21,7 +21,7 @@ import { runOperatorCommand } from './operator/operator-commands.ts'
 import { printable } from './operator/views.ts'
 import { supervise } from './supervise.ts'
 import { generateSecret } from './system.ts'
-import { connectTls } from './tls-client.ts'
+import { connectToNode } from './tls-client.ts'
 import { runTransfer } from './transfer/transfer-commands.ts'
 
 const PING_TIMEOUT_MS = 2000
@@ -140,8 +140,7 @@ async function ping(context: CommandContext): Promise<string> {
   const prefersTls =
     config.source('port') !== 'flag' && (config.source('tls-port') === 'flag' || flags.has('host'))
   const { credentials, host, port, tls } = respAddressOf(context, prefersTls)
-  const socket = tls && (await connectTls(tls, host, port, AbortSignal.timeout(PING_TIMEOUT_MS)))
-  const client = await connect({ host, port, deadlineMs: PING_TIMEOUT_MS, ...(socket && { socket }) })
+  const client = await connectToNode({ host, port, deadlineMs: PING_TIMEOUT_MS }, tls)
   const login = credentials.length === 0 ? [] : [['AUTH', ...credentials]]
   const replies = await client.pipeline([...login, ['PING']])
   await client.close()

@@ -8,6 +8,8 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { performance } from 'node:perf_hooks'
 import type { Config } from '../config/index.ts'
+import { isTlsOnly } from '../config/ports.ts'
+import { fromLatin1 } from '../config/tokens.ts'
 import { type LineSink, lostLinesText } from '../log/line-sink.ts'
 import { MALLOC_ENVIRONMENT } from '../tuning/malloc.ts'
 import { actionAfterExit, isEarlyExit, isMeshFormed, type PlannedNode, READY } from './local-mesh.ts'
@@ -198,7 +200,11 @@ class Supervisor {
 /** Returns the CLUSTER INFO reply, or an empty string if the node does not respond. */
 async function clusterInfo({ host, port }: PlannedNode, config: Config): Promise<string> {
   try {
-    const client = await connectToNode(config, host, port, REPLY_TIMEOUT_MS)
+    const password = fromLatin1(config.text('requirepass'))
+    const client = await connectToNode(
+      { host, port, deadlineMs: REPLY_TIMEOUT_MS, ...(password !== '' && { password }) },
+      isTlsOnly(config) ? config : undefined,
+    )
     const reply = await client.call('CLUSTER', 'INFO')
     await client.close()
     return Buffer.isBuffer(reply) ? reply.toString('latin1') : ''

@@ -8,8 +8,6 @@ import { isIP } from 'node:net'
 import type { TLSSocket } from 'node:tls'
 import { type Client, connect } from '../../resp/index.ts'
 import type { Config } from '../config/index.ts'
-import { isTlsOnly } from '../config/ports.ts'
-import { fromLatin1 } from '../config/tokens.ts'
 import { readClientOptions } from '../transport/certificate-files.ts'
 import { isLoopback } from '../transport/own-addresses.ts'
 
@@ -48,16 +46,12 @@ export async function connectTls(
   throw new UntrustedNode(`the certificate at ${host} is not trusted (${socket.authorizationError})`)
 }
 
-/** Connects to a local node that uses this configuration. */
+/** Opens a RESP connection, over TLS if `tls` is set. */
 export async function connectToNode(
-  config: Config,
-  host: string,
-  port: number,
-  deadlineMs: number,
+  options: { host: string; port: number; deadlineMs: number; password?: string },
+  tls: Config | undefined,
 ): Promise<Client> {
-  const password = fromLatin1(config.text('requirepass'))
-  const tls = isTlsOnly(config) && {
-    socket: await connectTls(config, host, port, AbortSignal.timeout(deadlineMs)),
-  }
-  return connect({ host, port, deadlineMs, ...tls, ...(password !== '' && { password }) })
+  const { deadlineMs, host, port } = options
+  const socket = tls && (await connectTls(tls, host, port, AbortSignal.timeout(deadlineMs)))
+  return connect({ ...options, ...(socket && { socket }) })
 }

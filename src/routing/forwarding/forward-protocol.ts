@@ -153,8 +153,8 @@ export class ForwardProtocol {
       leases,
       userOf: (peerId) => this.userOf(peerId),
       onRequest: (session, args) => this.#onRequest(session, this.#unwrap(session, args)),
-      wantsScan: () => space.lookAhead.shouldScan(),
-      onAhead: (scan) => space.lookAhead.expect(scan),
+      shouldScan: () => space.lookAhead.shouldScan(),
+      onLookAhead: (scan) => space.lookAhead.expect(scan),
       monotonicMs: clock.monotonicMs,
       onTurnStart: () => {
         executor.beginTurn(clock.wallMs())

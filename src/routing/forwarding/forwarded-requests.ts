@@ -59,9 +59,9 @@ export interface ForwardedHost {
   /** Returns the ACL user that this peer's requests are authorized against. */
   userOf(peerId: string): User
   onRequest(session: Session, args: Args): void
-  /** Whether to pass upcoming requests to `onAhead`, which prefetches their keys. This is only an optimization hint. */
-  wantsScan(): boolean
-  onAhead(scan: RequestScan): void
+  /** Whether to pass upcoming requests to `onLookAhead`, which prefetches their keys. This is only an optimization hint. */
+  shouldScan(): boolean
+  onLookAhead(scan: RequestScan): void
   monotonicMs(): number
   onTurnStart(): void
   onTurnEnd(session: Session): void
@@ -275,8 +275,8 @@ export class Forwarded implements SessionConnection, BarrierOwner {
     this.#isRunning = true
     this.#host.onTurnStart()
     this.#isPermitValid = this.permit.isValidAt(this.#host.monotonicMs())
-    const wantsScan = this.#count > 1 && this.#host.wantsScan()
-    while (!this.#isWaiting && this.#ends.length < this.#count) if (!this.#runNext(wantsScan)) break
+    const shouldScan = this.#count > 1 && this.#host.shouldScan()
+    while (!this.#isWaiting && this.#ends.length < this.#count) if (!this.#runNext(shouldScan)) break
     this.#host.onTurnEnd(this.session)
     this.#isRunning = false
     this.#reader?.scan.clear()
@@ -404,10 +404,10 @@ export class Forwarded implements SessionConnection, BarrierOwner {
   }
 
   /** Runs the next request. Returns false if the frame holds fewer requests than its count says. */
-  #runNext(wantsScan: boolean): boolean {
+  #runNext(shouldScan: boolean): boolean {
     const { session } = this
     const { args, parser, scan } = this.#reader!
-    if (wantsScan && parser.position >= scan.until && parser.lookAhead(scan)) this.#host.onAhead(scan)
+    if (shouldScan && parser.position >= scan.until && parser.lookAhead(scan)) this.#host.onLookAhead(scan)
     if (parser.next(args, true) !== READY) return false
     const i = this.#ends.length
     const start = session.writer.length

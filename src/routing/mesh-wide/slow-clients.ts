@@ -13,7 +13,7 @@ import { BriefWaits } from '../pubsub/brief-waits.ts'
 
 export type SlowClientsDeps = Pick<MeshServices, 'handlers' | 'node' | 'pool' | 'requests' | 'selfId'>
 
-/** Well below the time that another node waits for this node's slow log. */
+/** How long SLOWLOG GET waits for client names. Must be well below the time that other nodes wait for its reply. */
 const WAIT_MS = 250
 /** With a shorter deadline, these requests could trip the circuit breaker and block client requests. */
 const DEADLINE_MS = 5000

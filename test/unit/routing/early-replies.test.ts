@@ -66,8 +66,8 @@ function serve(batches: readonly number[], { wantsAll = false, isWrite = true } 
     monotonicMs: () => 0,
     slabs: new SlabPool(),
     leases: NO_LEASES,
-    wantsScan: () => false,
-    onAhead: () => {},
+    shouldScan: () => false,
+    onLookAhead: () => {},
     userOf: () => TRUSTED,
     onRequest: ({ writer }) => {
       for (const batch of batches) {

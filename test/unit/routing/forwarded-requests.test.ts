@@ -16,8 +16,8 @@ test('a frame reuses the buffers of the previous one', () => {
     monotonicMs: () => 0,
     slabs: new SlabPool(),
     leases: NO_LEASES,
-    wantsScan: () => false,
-    onAhead: () => {},
+    shouldScan: () => false,
+    onLookAhead: () => {},
     userOf: () => TRUSTED,
     onRequest: ({ writer }) => writer.ok(),
     onTurnStart: () => {},
@@ -45,8 +45,8 @@ test('bytes after the last request of a frame are not mistaken for the start of 
     monotonicMs: () => 0,
     slabs: new SlabPool(),
     leases: NO_LEASES,
-    wantsScan: () => false,
-    onAhead: () => {},
+    shouldScan: () => false,
+    onLookAhead: () => {},
     userOf: () => TRUSTED,
     onRequest: ({ writer }, args) => {
       names.push(args.text(0))
