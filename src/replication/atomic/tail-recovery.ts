@@ -22,7 +22,7 @@ import type { FrameOf, Outcome, PeerChannel } from '../../transport/link-ports.t
 import { verbs } from '../../transport/verbs.ts'
 import type { DigestReply } from '../owner-queries/digest-query-codec.ts'
 import { keyNameOf } from '../peer-port.ts'
-import type { RecoveredTails } from '../recovery/slot-recovery.ts'
+import type { RecoveredTails } from '../recovery/recovery-deps.ts'
 import { EffectReader } from '../writes/effect-reader.ts'
 import type { UncommittedWrites } from '../writes/uncommitted-writes.ts'
 import type { PrimaryTails } from './primary-tails.ts'

@@ -16,6 +16,9 @@ import type { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { COMPLETE, EMPTY, HELD, OWNED, type SlotSummary } from './slot-summary.ts'
 
+/** Sent in place of a claim's term to ask whether the claim would be granted (recovery/pre-vote.ts). */
+export const PRE_VOTE = 0xffffffff
+
 /** Local flag, never sent: the owner has everything that the requester has. */
 const HOLDS_ALL = 0x80
 /** Local flag, never sent: the requester has pulled everything that the owner has. */

@@ -13,7 +13,7 @@ import { assertionFailed } from '../../assertion.ts'
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import type { Outcome, PeerReply } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
-import { DigestReply, writeQuery } from './digest-query-codec.ts'
+import { DigestReply, PRE_VOTE, writeQuery } from './digest-query-codec.ts'
 import type { ExchangeDeps } from './key-pull.ts'
 import { applyFlushMarks, writeFlushMarks } from './slot-summary.ts'
 
@@ -82,6 +82,11 @@ export class DigestQuery {
 
   get isFinished(): boolean {
     return this.#pendingCount === 0
+  }
+
+  /** The replies to a pre-vote have flags and terms, but no digests. */
+  isPreVote(index: number): boolean {
+    return this.#claimTerms[index] === PRE_VOTE
   }
 
   /** Number of owners whose reply about the slot has all of these flags. */

@@ -27,7 +27,7 @@ import {
   writeKeyState,
 } from '../writes/entry-transfer.ts'
 import { isDeleted, isPossiblyDeleted } from '../writes/zombie-rule.ts'
-import { DigestReplyWriter, QueryReader } from './digest-query-codec.ts'
+import { DigestReplyWriter, PRE_VOTE, QueryReader } from './digest-query-codec.ts'
 import type { OwnerDeps } from './key-pull.ts'
 import {
   AWAITS_PAST_OWNERS,
@@ -49,6 +49,7 @@ export const KEY_STATE_UNKNOWN = 3
 
 /** How long the mean slot size is cached. An ownership change triggers hundreds of queries. */
 const MEAN_SIZE_CACHE_MS = 250
+const NO_SUMMARY = new SlotSummary()
 
 export interface OwnerReplyLimits {
   /** Soft limit on entry bytes per reply. The requester fetches the remainder with another request. */
@@ -102,6 +103,10 @@ export class OwnerReplies {
     const marks = space.tombstones?.purgeMarks
     while (query.next()) {
       const { claimTerm, slot } = query
+      if (claimTerm === PRE_VOTE) {
+        writer.add(this.#preVote(slot, from.peer.id), claims.termOf(slot), NO_SUMMARY, 0)
+        continue
+      }
       isClaim ||= claimTerm !== 0
       let flags = this.#ownershipOf(slot)
       if (flags === 0) flags = this.#formerOwnershipOf(slot)
@@ -187,6 +192,13 @@ export class OwnerReplies {
     // Coarse but safe: while any effect waits for a pulled entry, all slots count as waiting.
     if (this.#deps.replica.pulls.size > 0) return 0
     return GRANTED
+  }
+
+  /** Returns the flags that a claim with a high enough term would get. Promises nothing. */
+  #preVote(slot: number, claimant: string): number {
+    const flags = this.#ownershipOf(slot)
+    if (flags === 0) return this.#formerOwnershipOf(slot)
+    return this.#accepts(slot, claimant) ? flags | GRANTED : flags
   }
 
   #accepts(slot: number, claimant: string): boolean {

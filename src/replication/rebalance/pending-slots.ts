@@ -28,8 +28,10 @@ const ATTEMPTS_COUNTED = 24
 export class PendingSlots {
   readonly phases = new Uint8Array(SLOT_COUNT)
   readonly isClaim = new Uint8Array(SLOT_COUNT)
-  /** Term of this node's claim (its election as the slot's primary), or 0. */
+  /** Term of this node's claim (its election as the slot's primary), PRE_VOTE, or 0. */
   readonly terms = new Uint32Array(SLOT_COUNT)
+  /** 1 if the current attempt has won its pre-vote (recovery/pre-vote.ts). */
+  readonly hasWonPreVote = new Uint8Array(SLOT_COUNT)
   readonly attempts = new Uint8Array(SLOT_COUNT)
   /** The previous primary that this owner accepted for each slot. It is the best source for its own uncommitted writes. */
   readonly oldPrimaries: string[] = []
@@ -86,13 +88,23 @@ export class PendingSlots {
     this.oldPrimaries[slot] = oldPrimary
     this.terms[slot] = 0
     this.attempts[slot] = 0
+    this.hasWonPreVote[slot] = 0
     this.setPhase(slot, DUE)
   }
 
   /** Copies the state of slot 0 to all slots. In the QUERIED phase, each slot's query index is its slot number. */
   copyFirst(): void {
     const { attempts, changes, exchanges, oldPrimaries, isClaim, phases, queryIndexes, queries, terms } = this
-    for (const column of [attempts, changes, exchanges, isClaim, phases, terms, this.#dueMs])
+    for (const column of [
+      attempts,
+      changes,
+      exchanges,
+      isClaim,
+      phases,
+      terms,
+      this.hasWonPreVote,
+      this.#dueMs,
+    ])
       column.fill(column[0]!)
     oldPrimaries.fill(oldPrimaries[0]!)
     queries.fill(queries[0]!)
@@ -132,6 +144,13 @@ export class PendingSlots {
     this.exchanges[slot] = 0
   }
 
+  /** Makes the slot due for its claim. */
+  markPreVoteWon(slot: number): void {
+    this.setPhase(slot, DUE)
+    this.queries[slot] = null
+    this.hasWonPreVote[slot] = 1
+  }
+
   /**
    * Starts a pull or push. The slot may be restarted in the meantime, so the returned function reports whether it is
    * still waiting for this one.
@@ -157,6 +176,7 @@ export class PendingSlots {
     if (!(dueMs < Number.POSITIVE_INFINITY)) assertionFailed('A pause must be finite.', { slot })
     this.setPhase(slot, DELAYED)
     this.queries[slot] = null
+    this.hasWonPreVote[slot] = 0
     this.#dueMs[slot] = dueMs
     if (dueMs < this.#nextDueMs) this.#nextDueMs = dueMs
   }

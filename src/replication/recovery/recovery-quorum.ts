@@ -19,7 +19,7 @@
  * would lose.
  */
 import type { DigestQuery } from '../owner-queries/digest-query.ts'
-import type { DigestReply } from '../owner-queries/digest-query-codec.ts'
+import { type DigestReply, PRE_VOTE } from '../owner-queries/digest-query-codec.ts'
 import { AWAITS_PAST_OWNERS, COMPLETE, OWNED, type SlotSummary } from '../owner-queries/slot-summary.ts'
 import type { OwnerContext } from '../ownership/context.ts'
 import type { Group } from '../ownership/owners-table.ts'
@@ -131,20 +131,22 @@ export class RecoveryQuorum {
   /** Whether both slots have the same current and past owners, so that the same replies suffice for both. */
   #areUniform(slot: number, last: number): boolean {
     const { past, pending, roles } = this.#deps
-    const { oldPrimaries, isClaim, queries } = pending
+    const { oldPrimaries, isClaim, queries, terms } = pending
     // The previous slot has recovered or restarted, so the cached decision belongs to another query.
     if (queries[last] !== queries[slot]) return false
     if (isClaim[slot] !== isClaim[last] || oldPrimaries[slot] !== oldPrimaries[last]) return false
+    if ((terms[slot] === PRE_VOTE) !== (terms[last] === PRE_VOTE)) return false
     return roles.groupOf[slot] === roles.groupOf[last] && past.areUniform(slot, last)
   }
 
   #decide(slot: number, query: DigestQuery, isComplete: boolean, mayWait: boolean): boolean {
-    const { oldPrimaries, isClaim, queryIndexes } = this.#deps.pending
+    const { oldPrimaries, isClaim, queryIndexes, terms } = this.#deps.pending
     const index = queryIndexes[slot]!
     if (!this.coversPastWrites(slot, isComplete, query, index)) return false
     if (!this.#coversCurrentWrites(slot, isComplete, query, index)) return false
     if (mayWait && this.#isFormerAwaited(slot, query)) return false
-    return isClaim[slot] === 0 || !this.#isOldPrimaryAwaited(slot, oldPrimaries[slot]!, query, index)
+    if (isClaim[slot] === 0 || terms[slot] === PRE_VOTE) return true
+    return !this.#isOldPrimaryAwaited(slot, oldPrimaries[slot]!, query, index)
   }
 
   /** Whether the replies cover every write committed before the last ownership change. */

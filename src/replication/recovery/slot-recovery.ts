@@ -39,7 +39,8 @@
  * lost its copy, only A could still have k, so B would wait until A replies or the operator abandons A's data (CLUSTER
  * FORGET on each node).
  *
- * Steps: the old primary is first asked to drain (leadership-transfer.ts). Then:
+ * Steps: the old primary is first asked to drain (leadership-transfer.ts). A claim that may fail is preceded by a
+ * pre-vote (pre-vote.ts), which makes the slot due again if it succeeds. Then:
  *
  *   due -> queried -> enough replies -> pull newer entries, drop deleted ones, push uncommitted ones -> recovered
  *    ^        |  too few replies, or a pull failed
@@ -59,62 +60,19 @@ import { assertionFailed } from '../../assertion.ts'
 import { isPossibleVersion } from '../../store/hybrid-logical-clock.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { DigestQuery, type DigestQueryEvents } from '../owner-queries/digest-query.ts'
-import type { DigestReply, PurgeMark } from '../owner-queries/digest-query-codec.ts'
-import type { OwnerDeps } from '../owner-queries/key-pull.ts'
+import { type DigestReply, PRE_VOTE, type PurgeMark } from '../owner-queries/digest-query-codec.ts'
 import { COMPLETE, GRANTED, OWNED, SlotSummary } from '../owner-queries/slot-summary.ts'
 import { isUniform } from '../ownership/columns.ts'
 import type { CompleteSlots } from '../ownership/complete-slots.ts'
 import { ELSEWHERE, RECOVERING, SERVING } from '../ownership/slot-roles.ts'
-import type { ImportingSlots } from '../rebalance/importing-slots.ts'
 import { DELAYED, DUE, FINISHED, PendingSlots, QUERIED, READY } from '../rebalance/pending-slots.ts'
-import type { PushQueue } from '../rebalance/push-queue.ts'
 import { TAKE_OVER_MS } from './leadership-transfer.ts'
+import { needsPreVote } from './pre-vote.ts'
+import type { RecoveryDeps } from './recovery-deps.ts'
 import { RECOVERY_LIMITS } from './recovery-limits.ts'
-import { RecoveryQuorum, type RecoveryQuorumDeps } from './recovery-quorum.ts'
+import { RecoveryQuorum } from './recovery-quorum.ts'
 
 const NO_REPLIES: readonly DigestReply[] = []
-
-export interface RecoveryDeps extends OwnerDeps, Pick<RecoveryQuorumDeps, 'isMember'> {
-  readonly repairs: PushQueue
-  readonly importing: ImportingSlots
-  readonly tails: RecoveredTails
-  /**
-   * Asks `servers` (possibly including this node) to yield a range of slots. `onTakenOver` is called once they have
-   * drained.
-   */
-  takeOver(start: number, end: number, servers: readonly string[]): void
-  isYielding(oldPrimary: string): boolean
-  /** Whether this node was the last to serve the slot and all its writes are committed. */
-  hasOnlyCommitted(slot: number): boolean
-  /** Has any client written to this mesh? */
-  isWritten(): boolean
-  /** Slots that commands wait for: they are recovered first. */
-  waitingSlots(): Iterable<number>
-  /** This primary has recovered these slots, and no older primary can commit writes to them. */
-  onRecovered(slots: readonly number[]): void
-  /**
-   * Called when all owned slots are complete, so the node can announce readiness. Returns false if it is not currently
-   * a member, in which case the call is retried.
-   */
-  onAllComplete(): boolean
-}
-
-/** The uncommitted tails of former primaries (atomic/tail-recovery.ts). */
-export interface RecoveredTails {
-  /** All slots share one tail. */
-  readonly spansAllSlots: boolean
-  /** Fetches the owner's tails for the claimed slots. Calls `done` once, possibly synchronously. */
-  collect(
-    slots: Uint16Array,
-    reply: DigestReply,
-    isClaimed: (slot: number) => boolean,
-    done: (isDone: boolean) => void,
-  ): void
-  /** Returns false if the owners must be queried again. */
-  mayAdopt(slot: number, replies: readonly DigestReply[]): boolean
-  /** Called just before this node serves the slot (all slots, after an all-slot claim) under its new term. */
-  adopt(slot: number, replies: readonly DigestReply[]): void
-}
 
 interface Exchange {
   isNeeded(): boolean
@@ -300,11 +258,11 @@ export class SlotRecovery implements DigestQueryEvents {
   }
 
   prepare(query: DigestQuery, reply: DigestReply, done: (isDone: boolean) => void): void {
-    const { isClaim, queries } = this.#pending
+    const { isClaim, queries, terms } = this.#pending
     this.#deps.tails.collect(
       query.slots,
       reply,
-      (slot) => queries[slot] === query && isClaim[slot] === 1,
+      (slot) => queries[slot] === query && isClaim[slot] === 1 && terms[slot] !== PRE_VOTE,
       done,
     )
   }
@@ -313,8 +271,8 @@ export class SlotRecovery implements DigestQueryEvents {
     this.#deps.importing.expect(reply.meanSlotBytes)
     if (!this.#isUniformForAll(query, reply)) this.#applyReplyPerSlot(query, reply)
     else if (this.#concludeQuery(0)) {
-      for (let slot = 1; slot < SLOT_COUNT; slot++) this.#deps.claims.inform(slot)
-      this.#setAllPhases(READY)
+      if (!query.isPreVote(0)) for (let slot = 1; slot < SLOT_COUNT; slot++) this.#deps.claims.inform(slot)
+      this.#pending.copyFirst()
     }
     if (!query.isFinished) this.#pump()
   }
@@ -361,14 +319,14 @@ export class SlotRecovery implements DigestQueryEvents {
       const term = isOwner ? reply.promisedTerms[index]! : (reply.purgeMarks.get(index)?.term ?? 0)
       if (claims.learn(slot, term)) roles.demote(slot)
       const hasRecovered = !this.#pending.has(slot) && roles.roles[slot] === SERVING
-      if (isOwner && hasRecovered) {
+      if (isOwner && hasRecovered && !query.isPreVote(index)) {
         this.#localSummary.measure(this.#deps.space, slot)
         this.#offer(slot, index, [reply])
       }
       if (queries[slot] !== query) continue
       // An owner that does not grant the claim counts as one that has not replied.
       if (isOwner && isClaim[slot] === 1 && (reply.flags[index]! & GRANTED) === 0) reply.flags[index] = 0
-      else if (phases[slot] === QUERIED && this.#concludeQuery(slot)) this.#pending.setPhase(slot, READY)
+      else if (phases[slot] === QUERIED) this.#concludeQuery(slot)
     }
   }
 
@@ -390,8 +348,7 @@ export class SlotRecovery implements DigestQueryEvents {
     for (let index = 0; index < query.slots.length; index++) {
       const slot = query.slots[index]!
       if (queries[slot] !== query || phases[slot] !== QUERIED) continue
-      if (this.#concludeQuery(slot)) this.#pending.setPhase(slot, READY)
-      else this.#backOff(slot, nowMs)
+      if (!this.#concludeQuery(slot)) this.#backOff(slot, nowMs)
     }
     this.#pump()
   }
@@ -468,15 +425,23 @@ export class SlotRecovery implements DigestQueryEvents {
     return this.#deps.past.follow(this.#deps.roles.table)
   }
 
-  /** Returns true if enough owners have replied, which also recovers this node's promises from before a restart. */
+  /**
+   * Moves the slot to its next phase and returns true if enough owners have replied. Except in a pre-vote, that also
+   * recovers this node's promises from before a restart.
+   */
   #concludeQuery(slot: number): boolean {
     const canProceed = this.#recoveryQuorum.canProceed(slot, this.limits.formerAttemptsMax)
     if (!canProceed) return false
+    if (this.#pending.terms[slot] === PRE_VOTE) {
+      this.#pending.markPreVoteWon(slot)
+      return true
+    }
     const replyCount = this.#pending.queries[slot]!.countOf(this.#pending.queryIndexes[slot]!, OWNED)
     const peers = this.#deps.roles.peersOf(slot).length
     if (2 * replyCount < peers)
       assertionFailed('A recovery requires replies from a majority.', { slot, replies: replyCount, peers })
     this.#deps.claims.inform(slot)
+    this.#pending.setPhase(slot, READY)
     return true
   }
 
@@ -522,13 +487,16 @@ export class SlotRecovery implements DigestQueryEvents {
     const nowMs = this.#deps.clock.monotonicMs()
     if (this.#isClaimingAllSlots && areUniform && isClaim[0] === 1 && this.#areUniform)
       this.#addAllToQuery(query, nowMs)
+    // The slots of an all-slot claim advance together, so all of them take part in a pre-vote that one needs.
+    const isPreVote =
+      this.#isClaimingAllSlots && !query.isFull && this.#pending.slots.some(this.#needsPreVote)
     for (const slot of hot) {
       if (query.isFull) break
-      if (phases[slot] === DUE) this.#addToQuery(slot, query, nowMs)
+      if (phases[slot] === DUE) this.#addToQuery(slot, query, nowMs, isPreVote)
     }
     for (let slot = this.#pending.next(DUE, 0); slot >= 0; slot = this.#pending.next(DUE, slot + 1)) {
       if (query.isFull) break
-      this.#addToQuery(slot, query, nowMs)
+      this.#addToQuery(slot, query, nowMs, isPreVote)
     }
     if (!query.isFull) assertionFailed('The count of due slots must match the queue.', { slotsMax })
     this.#queries.add(query)
@@ -536,20 +504,25 @@ export class SlotRecovery implements DigestQueryEvents {
     query.start(this.#deps.fingerprint(), nowMs)
   }
 
+  readonly #needsPreVote = (slot: number): boolean => needsPreVote(slot, this.#pending, this.#deps)
+
   #addAllToQuery(query: DigestQuery, nowMs: number): void {
     const { claims, selfId } = this.#deps
     const { attempts, terms } = this.#pending
-    terms[0] = this.#nextTerm(0)
-    claims.promiseAll(selfId, terms[0])
-    this.#claimedMs.fill(nowMs)
+    terms[0] = this.#needsPreVote(0) ? PRE_VOTE : this.#nextTerm(0)
+    if (terms[0] !== PRE_VOTE) {
+      claims.promiseAll(selfId, terms[0])
+      this.#claimedMs.fill(nowMs)
+    }
     this.#pending.markQueried(0, query, query.add(0, terms[0], this.#recoveryQuorum.of(0, attempts[0]! > 0)))
     this.#pending.copyFirst()
     query.copyFirst()
   }
 
-  #addToQuery(slot: number, query: DigestQuery, nowMs: number): void {
+  #addToQuery(slot: number, query: DigestQuery, nowMs: number, isPreVote: boolean): void {
     const { attempts, isClaim, terms } = this.#pending
-    if (isClaim[slot] === 1) terms[slot] = this.#claim(slot, nowMs)
+    if (isClaim[slot] === 1)
+      terms[slot] = isPreVote || this.#needsPreVote(slot) ? PRE_VOTE : this.#claim(slot, nowMs)
     const peerIds = this.#recoveryQuorum.of(slot, attempts[slot]! > 0)
     this.#pending.markQueried(slot, query, query.add(slot, terms[slot]!, peerIds))
   }
@@ -720,8 +693,8 @@ export class SlotRecovery implements DigestQueryEvents {
     if (!isDone && reply.hasTail[queryIndexes[slot]!] === 1) return this.#backOff(slot)
     if (isDone) onDone()
     else reply.flags[queryIndexes[slot]!] = 0
-    if (this.#concludeQuery(slot)) this.#pending.setPhase(slot, READY)
-    else if (queries[slot]!.isFinished) this.#backOff(slot)
+    if (this.#concludeQuery(slot)) return
+    if (queries[slot]!.isFinished) this.#backOff(slot)
     else this.#pending.setPhase(slot, QUERIED)
   }
 

@@ -1,7 +1,7 @@
 /**
  * Notifies a primary that this owner has voted for another node as primary of some of its slots, possibly in a higher
- * term. This happens after a partition, in which each side unsuccessfully claims (runs an election for) slots that the
- * other side keeps serving. This owner rejects the stale primary's writes until the primary reclaims the slots. Without
+ * term. This happens when a fault interrupts a claim (an election) after its pre-vote, and the old primary keeps
+ * serving the slots. This owner rejects the stale primary's writes until the primary reclaims the slots. Without
  * a notice, the primary would discover the conflict one slot at a time, delaying a client request each time. The owner
  * therefore sends notices in batches as soon as it knows the primary, which reclaims the slots immediately.
  *

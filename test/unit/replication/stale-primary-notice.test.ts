@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { CLAIMS_FIRST_MS } from '../../../src/replication/ownership/failover-timing.ts'
+import { RECOVERING } from '../../../src/replication/ownership/slot-roles.ts'
 import { verbs } from '../../../src/transport/verbs.ts'
 import { type ThreeNodes, threeOwners } from './owners-scenarios.ts'
 import { keyOf, OwnersSimulation, slotOfKey } from './owners-simulation.ts'
@@ -15,21 +16,25 @@ const SIDES: readonly (readonly [number, number])[] = [
 ]
 
 /**
- * Two sides that are connected only through the third node, until each has claimed slots of the other; then the
- * network heals.
+ * Two sides that are connected only through the third node. Each tries to claim slots of the other, and loses the
+ * pre-vote. The claims that would follow a pre-vote won just before a fault are made here; then the network heals.
  */
 function afterBridge(): OwnersSimulation {
   const world = OwnersSimulation.recovered(5, 5)
   for (const { recovery } of world.nodes) recovery.limits.queriedMax = 16_384
-  addTombstone(world)
+  cutSides(world)
   world.run(1000)
+  assert.equal(overtakenCount(world), 0, 'a lost pre-vote raises no term')
+  for (const { claims, id, roles } of world.nodes)
+    for (const [slot, role] of roles.roles.entries())
+      if (role === RECOVERING) claims.promise(slot, id, claims.termOf(slot) + 1)
   for (const node of world.nodes) node.presumedDead.clear()
   world.heal()
   world.refresh()
   return world
 }
 
-function addTombstone(world: OwnersSimulation): void {
+function cutSides(world: OwnersSimulation): void {
   for (const [a, b] of SIDES) {
     world.cut(a, b)
     world.nodes[a]!.presumedDead.add(`n${b}`)
