@@ -93,8 +93,8 @@ export function mergedSummary(parts: readonly Summary[]): Summary {
 /** Formats a summary as one human-readable line. */
 export function formatSummary(summary: Summary, first: number): string {
   const { failedSeeds, failedShare, openShare, operations, persistentRuns, runs, spreadRuns } = summary
-  const outcome = failedSeeds.length === 0 ? 'all promises kept' : `FAILED: ${failedSeeds.join(' ')}`
-  const shares = `${(failedShare * 100).toFixed(1)} % refused, ${(openShare * 100).toFixed(1)} % left open`
+  const outcome = failedSeeds.length === 0 ? 'no violations' : `FAILED: ${failedSeeds.join(' ')}`
+  const shares = `${(failedShare * 100).toFixed(1)} % refused, ${(openShare * 100).toFixed(1)} % in doubt`
   const configurations = `${runs - spreadRuns} together, ${spreadRuns} spread; ${persistentRuns} with persistence`
   return `seeds ${first} to ${first + runs - 1} (${configurations}): ${operations} operations, ${shares}; ${outcome}`
 }

@@ -15,7 +15,7 @@ function runWith(kinds: readonly FaultKind[]): (seed: number) => void {
     if (report.violations.length > 0) assert.fail(formatFailure(report))
     if (kinds.length === 1) {
       const { failed, open, operations } = report
-      assert.ok(failed + open <= operations / 50, `${failed} refused, ${open} left open of ${operations}`)
+      assert.ok(failed + open <= operations / 50, `${failed} refused, ${open} in doubt of ${operations}`)
     }
   }
 }

@@ -71,11 +71,11 @@ test(
       for (const member of mesh.members) await order(member, 'CLEAR')
       const done = counters.reduce((sum, one) => sum + one.done, 0)
       const open = counters.reduce((sum, one) => sum + one.open, 0)
-      assert.ok(open <= ROUNDS * counters.length * 0.01, `${open} left open, ${done} done`)
+      assert.ok(open <= ROUNDS * counters.length * 0.01, `${open} in doubt, ${done} done`)
       const client = await mesh.at(0).connect()
       const sums = [await client.call('GET', 'sum:0'), await client.call('GET', 'sum:1')]
       const sum = sums.reduce((total, { value }) => total + Number(value), 0)
-      assert.ok(sum >= done && sum <= done + open, `${sum}, ${done} done, ${open} left open`)
+      assert.ok(sum >= done && sum <= done + open, `${sum}, ${done} done, ${open} in doubt`)
       client.destroy()
     }),
 )
