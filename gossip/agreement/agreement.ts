@@ -276,6 +276,11 @@ export class Agreement {
     return true
   }
 
+  /** Sends the state to the node at `address` by stream, for a change that cannot wait for the next gossip round. */
+  push(address: string): void {
+    this.#exchange.sendFullState(address)
+  }
+
   // Input from peers and from SWIM
 
   /** Requests the state of the node at `address`, which replies even if it has none. */

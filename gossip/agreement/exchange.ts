@@ -122,7 +122,7 @@ export class Exchange {
       return
     }
     const delta = history.deltaSinceDigest(digest)
-    if (digest === EMPTY_DIGEST) this.#sendFullState(from.address)
+    if (digest === EMPTY_DIGEST) this.sendFullState(from.address)
     else if (delta !== undefined) this.#sendDelta(from, digest, delta)
     else if (!isReply) sendVia(this.#messenger, from, this.#status(true))
     else {
@@ -149,7 +149,7 @@ export class Exchange {
         return this.#requestMerge(from, history.state.version)
       case 'same':
         // Equal clocks but different contents: only an exchange of both complete states repairs that.
-        this.#sendFullState(from)
+        this.sendFullState(from)
         return this.#requestMerge(from, EMPTY_CLOCK)
     }
   }
@@ -197,7 +197,7 @@ export class Exchange {
   #sendChangesSince(to: string, digest: number, clock: VectorClock): void {
     const delta = clock.size === 0 ? undefined : this.#history.deltaSinceClock(clock)
     if (delta === undefined || this.#endedIn(clock).some((id) => !delta.touched.members.includes(id)))
-      this.#sendFullState(to)
+      this.sendFullState(to)
     else this.#sendDelta({ address: to, isStream: true }, digest, delta)
   }
 
@@ -214,7 +214,7 @@ export class Exchange {
 
   #sendDelta(to: Route, base: number, delta: Delta): void {
     const { state } = this.#history
-    if (delta.touched.members.length * 2 > state.members.size) return this.#sendFullState(to.address)
+    if (delta.touched.members.length * 2 > state.members.size) return this.sendFullState(to.address)
     let envelope = this.#envelopeCache().get(base)
     if (envelope === undefined) {
       envelope = encodeEnvelope(base, this.#history.digest, partialState(state, delta), this.#history.seen)
@@ -232,7 +232,7 @@ export class Exchange {
   }
 
   /** A full state is sent by stream: it does not fit in a datagram, and no part of it may be lost. */
-  #sendFullState(to: string): void {
+  sendFullState(to: string): void {
     let envelope = this.#envelopeCache().get(EMPTY_DIGEST)
     if (envelope === undefined) {
       envelope = encodeEnvelope(EMPTY_DIGEST, this.#history.digest, this.#history.state, this.#history.seen)

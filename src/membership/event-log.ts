@@ -273,12 +273,13 @@ export class MeshEventLog implements OperatorLog {
 
   /** Names of the current primaries of the slots for which these nodes rank first. */
   #serversFor(ids: readonly string[]): string[] {
-    const { primaries, table } = this.#deps.roles
+    const { preferred, primaries, table } = this.#deps.roles
     const { copies, members, owners } = table
     const absent = new Set(ids.map((id) => members.indexOf(id)))
     const servers = new Set<number>()
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
-      if (absent.has(owners[slot * copies]!) && primaries[slot] !== NO_MEMBER) servers.add(primaries[slot]!)
+      const first = preferred === -1 ? owners[slot * copies]! : preferred
+      if (absent.has(first) && primaries[slot] !== NO_MEMBER) servers.add(primaries[slot]!)
     }
     return [...servers].map((server) => this.names.of(members[server]!)).sort()
   }

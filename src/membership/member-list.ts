@@ -28,6 +28,8 @@ export interface PlacementRules {
   readonly epoch: number
   readonly placementMode: string
   readonly ringSize: number
+  /** The preferred primary, or empty if there is none. */
+  readonly preferredId: string
 }
 
 export interface MemberList extends PlacementRules {

@@ -33,6 +33,7 @@ import type { MeshDatagrams } from '../transport/datagrams.ts'
 import type { Pool } from '../transport/pool.ts'
 import { verbs } from '../transport/verbs.ts'
 import type { ListedMember, MemberList } from './member-list.ts'
+import { decodePreference, PREFERRED_PRIMARY, type Preference } from './preferred-primary.ts'
 import { dcOf, gossipLabel, type MeshSettings, priorityOf, weightOf, zoneOf } from './settings.ts'
 
 export interface MembersPorts extends Omit<GossipPorts, 'sendStream'> {
@@ -226,6 +227,18 @@ export class MeshMembers {
   /** Precomputes the ring of the given size, so that requests do not have to wait for it later. */
   prepareRing(ringSize: number): void {
     this.#placementOf(['up'], false, ringSize)
+  }
+
+  /** The preferred primary, as long as the process that it names is a member. */
+  get preference(): Preference | undefined {
+    const preference = decodePreference(this.setting(PREFERRED_PRIMARY))
+    return preference && this.agreed.get(preference.id)?.birth === preference.birth ? preference : undefined
+  }
+
+  /** The node that ranks first among the owners of all slots, or empty if the placement alone decides. */
+  get preferredId(): string {
+    if (!this.#hasUniformOwners) return ''
+    return this.#edgeMemberList?.preferredId ?? this.preference?.id ?? ''
   }
 
   setting(name: string): string | undefined {

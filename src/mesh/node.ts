@@ -69,6 +69,7 @@ import { createBase, createContext, dataPathOf } from './deps.ts'
 import { EdgeLinks } from './edge/edge-links.ts'
 import type { EdgeCallbacks } from './edge/edge-node.ts'
 import { EdgeNode } from './edge/edge-node.ts'
+import { Failover } from './failover/failover.ts'
 import type { PoolCallbacks } from './links.ts'
 import { linkEvents, makePool } from './links.ts'
 import { Management } from './management/management.ts'
@@ -123,6 +124,7 @@ export class MeshNode {
   readonly udpProbes: UdpProbes
   readonly readiness: MeshReadiness
   readonly placementController: PlacementController
+  readonly failover: Failover
   readonly coldStart: ColdStartRecovery
   /**
    * Persists the data and the roster (the nodes that hold data, for cold-start recovery). Undefined if persistence is
@@ -199,6 +201,7 @@ export class MeshNode {
     this.management = new Management(node.state, { ...control, otherMeshes, readiness }, ports)
     this.forgotten = new ForgottenNodes({ ...control, management: this.management, readiness })
     this.placementController = new PlacementController({ ...control, management: this.management, readiness })
+    this.failover = new Failover(control)
     this.#linkEvents = linkEvents({ ...deps, clockReports, edgeLinks, observers, pubsub, scripts })
     node.snapshotSource = new MeshSnapshots(deps)
     this.#attach()
@@ -454,7 +457,7 @@ export class MeshNode {
     this.disk?.refreshRoster()
     const isNewPlacement = this.placement !== this.roles.table
     const { changes } = this.roles.counters
-    this.roles.update(this.placement, this.clock.monotonicMs())
+    this.roles.update(this.placement, this.clock.monotonicMs(), this.members.preferredId)
     if (this.roles.counters.changes !== changes) {
       this.forwards.order.onPrimariesChanged()
       this.replicaWaits.onPrimariesChanged()
@@ -546,6 +549,7 @@ export class MeshNode {
       onSettingsChanged: (replicationFactor, mode) => {
         this.eventLog.onFactor(replicationFactor)
         this.eventLog.onMode(mode)
+        this.failover.onSettings()
       },
       onSettingsMismatch: (name, directives) => this.eventLog.onSettingsMismatch(name, directives),
       forgetMesh: () => this.#forgetMesh(),

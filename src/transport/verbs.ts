@@ -388,6 +388,22 @@ export const verbs = {
     bodyBytesMax: 0,
     reply: empty,
   },
+  /** Asks the receiver to become the primary (mesh/failover/failover.ts). The refusal is empty if it has. */
+  failover: {
+    number: 120,
+    name: 'failover',
+    fields: tuple<[isForced: boolean]>(isFlag),
+    bodyBytesMax: 0,
+    reply: { fields: tuple<[refusal: string]>(isText(4096)), bodyBytesMax: 0 },
+  },
+  /** Precedes a failover to the sender. Reply: whether the receiver serves as the primary, and has hints for the sender. */
+  failoverCheck: {
+    number: 121,
+    name: 'failover-check',
+    fields: [],
+    bodyBytesMax: 0,
+    reply: { fields: tuple<[isServing: boolean, isBehind: boolean]>(isFlag, isFlag), bodyBytesMax: 0 },
+  },
   /** Pub/sub messages for the receiver's subscribers. */
   publish: {
     number: 23,
@@ -750,8 +766,9 @@ export const verbs = {
         epoch: number,
         placementMode: string,
         ringSize: number,
+        preferredId: string,
       ]
-    >(isU32, isCount, isBytes(16), isU32, isName(16), isU32),
+    >(isU32, isCount, isBytes(16), isU32, isName(16), isU32, isText(256)),
     bodyBytesMax,
     reply: empty,
   },

@@ -80,6 +80,7 @@ export class EdgeLinks {
       epoch,
       members.targetPlacement,
       members.ringSize,
+      members.preferredId,
     ]
     const list = encodeMembers(members.listMembers())
     if (!list.equals(this.#list) || String(fields) !== this.#fields)

@@ -66,8 +66,8 @@ export class EdgeNode implements MemberLiveness {
     this.#lastRunMs = deps.clock.monotonicMs()
     this.#lastRunWallMs = deps.clock.wallMs()
     deps.handlers.bind('members', (from, { body, correlation, fields }) => {
-      const [replicationFactor, orderVersion, order, epoch, placementMode, ringSize] = fields
-      const list = decodeMemberList({ replicationFactor, epoch, placementMode, ringSize }, body)
+      const [replicationFactor, orderVersion, order, epoch, placementMode, ringSize, preferredId] = fields
+      const list = decodeMemberList({ replicationFactor, epoch, placementMode, ringSize, preferredId }, body)
       if (list === undefined) return from.fail(correlation, 'malformed member list')
       from.reply(correlation, [])
       this.#lists.set(from.peer.id, { ...list, orderVersion, order })

@@ -9,6 +9,8 @@
  * The primary is the first owner in rank order that is considered alive and ready (Dynamo 4.6 has no primary; here it
  * serializes writes). A new primary starts out recovering. A primary serves only while it is in contact with a quorum
  * of owners. That is checked before serving each connection's requests, so a stalled process notices before it replies.
+ *
+ * In single-primary mode, a preferred primary ranks before all other owners (mesh/failover/failover.ts).
  */
 import { assertionFailed } from '../../assertion.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
@@ -67,6 +69,8 @@ export class SlotRoles {
   groups: readonly Group[] = []
   table: OwnersTable = NO_TABLE
   lists = new OwnerLists(NO_TABLE)
+  /** Member index of the preferred primary, or -1. */
+  preferred = -1
   /** Whether this node owns every slot, as it does when the node count does not exceed the replication factor. */
   ownsAll = false
   /** Whether some group has no reachable quorum. If so, each command must check its own group. */
@@ -106,8 +110,11 @@ export class SlotRoles {
     return this.groups.some(({ peerIds }) => peerIds.length > 0)
   }
 
-  /** Recomputes roles after a change in placement or in which nodes can be primary. */
-  update(table: OwnersTable, nowMs: number): void {
+  /**
+   * Recomputes roles after a change in placement, in preference or in which nodes can be primary. `preferredId` requires
+   * that all slots have the same owners, and has no effect unless it is one of them.
+   */
+  update(table: OwnersTable, nowMs: number, preferredId = ''): void {
     this.counters.updates++
     // With new owners, each slot must be recovered again: the old owners' replies say nothing about the new ones.
     const hasNewOwners = table !== this.table
@@ -119,7 +126,11 @@ export class SlotRoles {
     const isSame = (_id: string, member: number): boolean =>
       mayBePrimary[member] === this.#mayBePrimary[member] &&
       isUnreachable[member] === this.#isUnreachable[member]
-    if (!hasNewOwners && members.every(isSame)) return this.checkQuorums(nowMs)
+    const preferred = members.indexOf(preferredId)
+    if (!hasNewOwners && preferred === this.preferred && members.every(isSame))
+      return this.checkQuorums(nowMs)
+    this.preferred = preferred
+    const isPreferredEligible = preferred !== -1 && mayBePrimary[preferred]
     this.#isUnreachable = isUnreachable
     this.#mayBePrimary = mayBePrimary
     this.onTopologyChange(nowMs)
@@ -129,7 +140,9 @@ export class SlotRoles {
     const { primaries, roles } = this
     const wasPrimary = roles.includes(SERVING) || roles.includes(RECOVERING)
     this.lists.forEachRange((start, end) => {
-      const first = firstPrimary(owners, start * copies, copies, mayBePrimary)
+      const first = isPreferredEligible
+        ? preferred
+        : firstPrimary(owners, start * copies, copies, mayBePrimary)
       const primary = first === NO_MEMBER || isUnreachable[first] ? NO_MEMBER : first
       if (!hasNewOwners && primary === primaries[start]) return
       this.counters.changes++
@@ -320,6 +333,11 @@ export class SlotRoles {
    */
   acceptsFrom(slot: number, senderId: string): boolean {
     const { members, copies, owners } = this.table
+    if (this.preferred !== -1) {
+      const preferredId = members[this.preferred]!
+      if (preferredId === senderId) return true
+      if (this.#liveness.mayBePrimary(preferredId)) return false
+    }
     for (let rank = 0; rank < copies; rank++) {
       const owner = owners[slot * copies + rank]!
       if (owner === NO_MEMBER) return false

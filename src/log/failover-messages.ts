@@ -1,0 +1,31 @@
+/** Log lines and refusals about moving the primary role. */
+
+export const FAILOVER_REFUSALS = {
+  notAMember: 'this node is not a member of the mesh: send the request to a data node',
+  sharded:
+    'the mesh is sharded (placement spread), so it has no single primary to move: run hypercache placement together first',
+  noReplica: 'no other owner is ready to become the primary: see hypercache status',
+  inProgress: 'another failover is in progress: try again when it has finished',
+  unknown: (name: string) => `${name} is not a member of the mesh: see hypercache status`,
+  standby: (name: string, owners: readonly string[]) =>
+    `${name} is a standby and has no copy of the data: choose one of ${owners.join(', ')}`,
+  notReady: (name: string) => `${name} is unreachable or not ready: see hypercache status`,
+  behind: (name: string) =>
+    `${name} is still receiving writes that it missed: try again later, or force the failover`,
+  noQuorum: (name: string) => `${name} cannot reach a quorum of the owners: run hypercache doctor`,
+  superseded: (name: string) =>
+    `another failover or a failure has interrupted the move to ${name}: see hypercache status`,
+  timedOut: (name: string) =>
+    `${name} has not confirmed the failover in time, but may still become the primary: see hypercache status`,
+}
+
+const CAUSES = {
+  manual: 'an operator requested a failover',
+  slow: 'the former primary was much slower or farther from a quorum',
+  stalled: 'the former primary could not commit writes',
+  unstable: 'the former primary has failed twice in ten minutes',
+}
+
+export function newPreferredPrimary(name: string, reason: keyof typeof CAUSES): string {
+  return `${name} is now the preferred primary, because ${CAUSES[reason]}.`
+}

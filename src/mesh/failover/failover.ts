@@ -1,0 +1,246 @@
+/**
+ * Moves the primary role between running owners in single-primary mode.
+ *
+ * Problem: the primary is the first eligible owner in rank order, and the ranks follow from age and replica-priority.
+ * Both also select the owners, so changing them would move all data. The mesh-wide setting `preferred-primary` therefore
+ * ranks one owner first without being part of the placement. Like liveness, it only decides which owner starts an
+ * election. Terms and quorums keep writes safe while nodes disagree about it.
+ *
+ * Rules:
+ * 1. Only the target writes the setting. Other nodes pass the request on, so a frozen node is never made the primary.
+ * 2. The target first needs replies from a quorum of owners. A setting written on the minority side of a partition would
+ *    take effect when the partition heals, long after the request has failed.
+ * 3. Unless the failover is forced, the target waits until the primary serves and has no hints for it, so that clients
+ *    do not wait for a long recovery. A primary that does not reply or serve cannot veto its replacement.
+ * 4. The target sends the new setting to all members over its links, ahead of its yield request. With gossip alone, the
+ *    old primary could reply to that request and keep serving, and the election would fail its writes.
+ *
+ * Example: A is the primary, and an operator asks C for a failover to B.
+ *   C -> B      failover
+ *   B -> A, C   failover-check. A serves and B has missed nothing.
+ *   B -> A, C   preferred-primary = B. Both forward new requests to B, which parks them.
+ *   B -> A      yield. A replies once its writes in flight have committed (leadership-transfer.ts).
+ *   B           wins the election, runs the parked requests and replies to C.
+ */
+import { newPreferredPrimary, FAILOVER_REFUSALS as REFUSALS } from '../../log/failover-messages.ts'
+import type { MeshEventLog } from '../../membership/event-log.ts'
+import {
+  encodePreference,
+  type FailoverReason,
+  PREFERRED_PRIMARY,
+} from '../../membership/preferred-primary.ts'
+import type { MeshServices } from '../../membership/services.ts'
+import { SERVING } from '../../replication/ownership/slot-roles.ts'
+import { EMPTY_BODY } from '../../transport/link-ports.ts'
+import { verbs } from '../../transport/verbs.ts'
+
+export interface FailoverDeps
+  extends Pick<
+    MeshServices,
+    | 'clock'
+    | 'handlers'
+    | 'hints'
+    | 'isEdge'
+    | 'members'
+    | 'membership'
+    | 'peers'
+    | 'placementSwitch'
+    | 'recovery'
+    | 'roles'
+    | 'selfId'
+    | 'wake'
+  > {
+  readonly eventLog: MeshEventLog
+}
+
+export type FailoverResult = { readonly primaryId: string } | { readonly refusal: string }
+
+interface TakeoverOptions {
+  readonly reason: FailoverReason
+  readonly streak: number
+  readonly isForced: boolean
+}
+
+/** This node's attempt to become the primary. */
+interface Takeover extends TakeoverOptions {
+  readonly startedMs: number
+  /** By owner: its latest reply to `failover-check`. */
+  readonly checks: Map<string, { readonly isServing: boolean; readonly isBehind: boolean }>
+  /** The owners whose next reply is outstanding. */
+  readonly queried: Set<string>
+  readonly done: (refusal?: string) => void
+}
+
+const POLL_INTERVAL_MS = 10
+/** Measured from the start of a takeover: the limits for the owners' replies, for hint replay, and for the election. */
+const CHECK_TIMEOUT_MS = 2000
+const CATCH_UP_TIMEOUT_MS = 4000
+const TAKEOVER_TIMEOUT_MS = 7000
+const REQUEST_TIMEOUT_MS = TAKEOVER_TIMEOUT_MS + 1000
+
+export class Failover {
+  /** How often this node has made itself the preferred primary. */
+  readonly counters: Record<FailoverReason, number> = { manual: 0, slow: 0, stalled: 0, unstable: 0 }
+  /** When this node learned of the current preference. */
+  changedMs = Number.NEGATIVE_INFINITY
+  readonly #deps: FailoverDeps
+  #setting: string | undefined
+  #isTakingOver = false
+
+  constructor(deps: FailoverDeps) {
+    const { handlers, hints, selfId } = deps
+    this.#deps = deps
+    handlers.bind('failover', (from, { correlation, fields: [isForced] }) =>
+      this.request(selfId, isForced, (result) => {
+        from.reply(correlation, ['refusal' in result ? result.refusal : ''])
+        deps.wake()
+      }),
+    )
+    handlers.bind('failover-check', (from, { correlation }) =>
+      from.reply(correlation, [this.#isServing, hints.isBehind(from.peer.id)]),
+    )
+  }
+
+  /**
+   * Handles an operator's request to make a node the primary, by default the best replica. Calls `done` once, possibly
+   * synchronously: when the target serves, or with the reason why it does not. Naming the current primary succeeds, and
+   * makes it the preferred one.
+   */
+  request(targetId: string | undefined, isForced: boolean, done: (result: FailoverResult) => void): void {
+    const { peers, selfId, wake } = this.#deps
+    const id = targetId ?? this.#bestReplicaId
+    if (id === undefined) return done({ refusal: this.#meshRefusal ?? REFUSALS.noReplica })
+    const finish = (refusal?: string): void => done(refusal ? { refusal } : { primaryId: id })
+    if (id === selfId) return this.takeOver({ reason: 'manual', streak: 0, isForced }, finish)
+    const refusal = this.#refusalFor(id)
+    if (refusal !== undefined) return finish(refusal)
+    peers.request(id, verbs.failover, [isForced], EMPTY_BODY, REQUEST_TIMEOUT_MS, (outcome) =>
+      finish(outcome.kind === 'reply' ? outcome.fields[0] : REFUSALS.timedOut(this.#nameOf(id))),
+    )
+    wake()
+  }
+
+  /** Makes this node the primary. Calls `done` once, possibly synchronously. */
+  takeOver(options: TakeoverOptions, done: (refusal?: string) => void): void {
+    if (this.#isTakingOver) return done(REFUSALS.inProgress)
+    this.#isTakingOver = true
+    this.#prepare({
+      ...options,
+      startedMs: this.#deps.clock.monotonicMs(),
+      checks: new Map(),
+      queried: new Set(),
+      done: (refusal) => {
+        this.#isTakingOver = false
+        done(refusal)
+      },
+    })
+  }
+
+  /** Called when the mesh-wide settings have changed. */
+  onSettings(): void {
+    const { clock, eventLog, members } = this.#deps
+    const setting = members.setting(PREFERRED_PRIMARY)
+    if (setting === this.#setting) return
+    this.#setting = setting
+    this.changedMs = clock.monotonicMs()
+    // A joining node receives a preference that may be old.
+    if (members.preference === undefined || !members.isReady) return
+    const { id, reason } = members.preference
+    const name = this.#nameOf(id)
+    const level = reason === 'manual' ? 'notice' : 'warning'
+    eventLog.report(level, 'failover', newPreferredPrimary(name, reason), { nodes: [name], reason })
+  }
+
+  get #bestReplicaId(): string | undefined {
+    const { roles } = this.#deps
+    return roles.ownersOf(0).find((id) => id !== roles.primaryId(0) && roles.mayBePrimary(id))
+  }
+
+  get #meshRefusal(): string | undefined {
+    const { isEdge, members, placementSwitch, roles } = this.#deps
+    if (isEdge || !members.isUp) return REFUSALS.notAMember
+    return roles.isSinglePrimary && !placementSwitch.isSealed ? undefined : REFUSALS.sharded
+  }
+
+  #refusalFor(id: string): string | undefined {
+    const { members, roles } = this.#deps
+    const name = this.#nameOf(id)
+    if (this.#meshRefusal !== undefined) return this.#meshRefusal
+    if (members.agreed.get(id)?.status !== 'up') return REFUSALS.unknown(name)
+    const ownerNames = roles.ownersOf(0).map((owner) => this.#nameOf(owner))
+    if (!roles.ownersOf(0).includes(id)) return REFUSALS.standby(name, ownerNames.sort())
+    return roles.mayBePrimary(id) ? undefined : REFUSALS.notReady(name)
+  }
+
+  /** Applies rules 2 and 3. */
+  #prepare(takeover: Takeover): void {
+    const { clock, recovery, roles, selfId } = this.#deps
+    const { checks, done, isForced, startedMs } = takeover
+    const name = this.#nameOf(selfId)
+    const refusal = this.#refusalFor(selfId)
+    if (refusal !== undefined) return done(refusal)
+    if (this.changedMs > startedMs) return done(REFUSALS.inProgress)
+    // A standby that has just become an owner is ready, but has no data yet.
+    if (recovery.missingCount > 0) return done(REFUSALS.notReady(name))
+
+    const nowMs = clock.monotonicMs()
+    const isOverdue = nowMs - startedMs >= CHECK_TIMEOUT_MS
+    const hasQuorum = 2 * checks.size >= roles.peersOf(0).length
+    const primary = checks.get(roles.primaryId(0)!)
+    if (!hasQuorum && isOverdue) return done(REFUSALS.noQuorum(name))
+    if (nowMs - startedMs >= CATCH_UP_TIMEOUT_MS)
+      return done(primary?.isBehind ? REFUSALS.behind(name) : REFUSALS.notReady(name))
+
+    const isPrimaryReady = primary?.isServing ? !primary.isBehind : isOverdue || this.#isServing
+    // Recovery skips the yield request if it follows this node's last claim too closely.
+    const mayClaim = nowMs - this.changedMs > recovery.limits.reclaimMs
+    if (hasQuorum && mayClaim && (isForced || isPrimaryReady)) return this.#preferSelf(takeover)
+    for (const id of roles.peersOf(0))
+      if (id === roles.primaryId(0) || !checks.has(id)) this.#check(id, takeover)
+    clock.after(POLL_INTERVAL_MS, () => this.#prepare(takeover))
+  }
+
+  #check(id: string, { checks, queried }: Takeover): void {
+    if (queried.has(id)) return
+    queried.add(id)
+    this.#deps.peers.request(id, verbs.failoverCheck, [], EMPTY_BODY, CHECK_TIMEOUT_MS, (outcome) => {
+      queried.delete(id)
+      if (outcome.kind === 'reply')
+        checks.set(id, { isServing: outcome.fields[0], isBehind: outcome.fields[1] })
+      else checks.delete(id)
+    })
+    this.#deps.wake()
+  }
+
+  /** Applies rule 4. The yield request follows at the end of this event loop iteration. */
+  #preferSelf(takeover: Takeover): void {
+    const { members, membership, selfId } = this.#deps
+    const { agreement } = membership.generation
+    const { reason, streak } = takeover
+    const value = encodePreference({ id: selfId, birth: membership.self.birth, reason, streak })
+    if (!agreement.set(PREFERRED_PRIMARY, value)) return takeover.done(REFUSALS.notAMember)
+    this.counters[reason]++
+    for (const { address, id } of members.agreed.values()) if (id !== selfId) agreement.push(address)
+    this.#awaitElection(takeover)
+  }
+
+  #awaitElection(takeover: Takeover): void {
+    const { clock, members, selfId } = this.#deps
+    const { done, startedMs } = takeover
+    const name = this.#nameOf(selfId)
+    if (members.preferredId !== selfId || this.#refusalFor(selfId) !== undefined)
+      done(REFUSALS.superseded(name))
+    else if (this.#isServing) done()
+    else if (clock.monotonicMs() - startedMs >= TAKEOVER_TIMEOUT_MS) done(REFUSALS.timedOut(name))
+    else clock.after(POLL_INTERVAL_MS, () => this.#awaitElection(takeover))
+  }
+
+  get #isServing(): boolean {
+    const { roles } = this.#deps
+    return roles.roles[0] === SERVING && !roles.hasQuorumLoss
+  }
+
+  #nameOf(id: string): string {
+    return this.#deps.eventLog.names.of(id)
+  }
+}
