@@ -11,13 +11,13 @@ import {
 } from './route.ts'
 
 export const HEALTH_ROUTES: readonly Route[] = [
-  { method: 'GET', path: '/healthz', access: 'public', serve: health },
+  { method: 'GET', path: '/healthz', access: 'public', serve: liveness },
   { method: 'GET', path: '/readyz', access: 'public', serve: readiness },
   { method: 'GET', path: '/primaryz', access: 'public', serve: primary },
   { method: 'GET', path: '/metrics', access: 'metrics', serve: metrics },
 ]
 
-function health(_context: HttpContext, _request: HttpRequest, respond: Respond): void {
+function liveness(_context: HttpContext, _request: HttpRequest, respond: Respond): void {
   respond({ status: 200, json: { status: 'ok' } })
 }
 
@@ -27,8 +27,11 @@ function readiness(
   _request: HttpRequest,
   respond: Respond,
 ): void {
-  if (isDraining || state.isShuttingDown) respond({ status: 503, json: { status: 'draining' } })
-  else if (!state.mesh.isReady) respond({ status: 503, json: { status: 'not ready' } })
+  const { health } = state.mesh
+  if (isDraining || state.isShuttingDown || health.isDraining)
+    respond({ status: 503, json: { status: 'draining' } })
+  else if (!health.isReady)
+    respond({ status: 503, json: { status: 'not ready', reason: health.problem?.text } })
   else respond({ status: 200, json: { status: 'ready' } })
 }
 

@@ -70,7 +70,6 @@ export interface MembersCallbacks {
   /** Called when a peer is permanently evicted, to drop all state kept for it. */
   onGone(id: string): void
   onSelfRemoved(): void
-  onStalledChanged(): void
   onSettingsChanged(replicationFactor: number, mode: PlacementMode): void
   onSettingsMismatch(name: string, directives: readonly string[]): void
   forgetMesh(): void
@@ -111,7 +110,6 @@ export class MeshMembers {
   readonly #ports: MembersPorts
   /** Last seen configuration hashes of peers whose configuration differed from ours, so each mismatch is reported once. */
   readonly #peerConfigHashes = new Map<string, string>()
-  #isStalled = false
   /** The agreed members at the last tick. */
   #previousMembers: unknown
   /** The member list received from a data node. Only set on edge nodes, which do not run gossip. */
@@ -362,14 +360,6 @@ export class MeshMembers {
     this.#deps.onMembers(false)
   }
 
-  /** Announces whether this node is failing to serve slots for which it is the primary. */
-  announceStalled(isStalled: boolean): void {
-    if (isStalled === this.#isStalled) return
-    this.#isStalled = isStalled
-    this.membership.updateSelf({ meta: this.#nodeMeta() })
-    this.#deps.onStalledChanged()
-  }
-
   /** The address `host:port` at which clients reach the node. */
   clientAddressOf(id: string, session: Session): string | undefined {
     const nodeMeta = this.peerStatuses.get(id)?.nodeMeta
@@ -427,7 +417,6 @@ export class MeshMembers {
       tlsPort: client.tlsPort,
       httpsPort,
       isReady: this.isReady,
-      isStalled: this.#isStalled,
       isSeedless: this.isReady && !this.membership.hasSeeds,
       host: client.host,
       name,

@@ -16,6 +16,7 @@ import type { PoolOptions } from '../transport/pool.ts'
 import { Pool } from '../transport/pool.ts'
 import type { PoolEvents } from '../transport/pool-ports.ts'
 import type { MeshPorts, Wires } from '../transport/wires.ts'
+import type { MeshReadiness } from './control/readiness.ts'
 import type { EdgeLinks } from './edge/edge-links.ts'
 import type { EdgeNode } from './edge/edge-node.ts'
 import { edgePolicyOf } from './edge/edge-policy.ts'
@@ -35,6 +36,7 @@ interface PoolDeps
 
 interface EdgeLinkDeps extends Pick<MeshServices, 'clock' | 'peerStatuses'> {
   readonly observers: MeshObservers
+  readonly readiness: Pick<MeshReadiness, 'reports'>
   readonly routing: MeshRouting
   readonly scripts: MeshScripts
 }
@@ -89,12 +91,14 @@ function edgeNodeEvents(edge: EdgeNode, deps: EdgeLinkDeps): PoolEvents {
   const { clock, observers, peerStatuses, routing, scripts } = deps
   return {
     onLinkUp: (peerId, link) => {
+      deps.readiness.reports.onLinkUp(peerId)
       peerStatuses.onLinkUp(peerId, clock.monotonicMs())
       scripts.onLinkUp(peerId)
       observers.onLinkUp(peerId, false)
       routing.waits.onLinkUp(peerId, link.peer.generation)
     },
     onLinkDown: (peerId) => {
+      deps.readiness.reports.onLinkDown(peerId)
       edge.onLinkDown(peerId)
       peerStatuses.onLinkDown(peerId, false)
       scripts.onLinkDown(peerId)
@@ -113,6 +117,7 @@ function edgeNodeEvents(edge: EdgeNode, deps: EdgeLinkDeps): PoolEvents {
 function dataNodeEvents(deps: LinkDeps): PoolEvents {
   return {
     onLinkUp: (peerId, link) => {
+      deps.readiness.reports.onLinkUp(peerId)
       deps.clockReports.onLinkUp(peerId)
       // Scripts first: an edge node serves as soon as it has the member list.
       deps.scripts.onLinkUp(peerId, link.peer.isEdge)
@@ -133,6 +138,7 @@ function dataNodeEvents(deps: LinkDeps): PoolEvents {
     },
     onLinkReplaced: (_peerId, link) => link.peer.isEdge && deps.edgeLinks.onLinkReplaced(link),
     onLinkDown: (peerId, isLost) => {
+      deps.readiness.reports.onLinkDown(peerId)
       deps.clockReports.onLinkDown(peerId)
       deps.observers.onLinkDown(peerId)
       if (deps.edgeLinks.has(peerId)) {

@@ -65,6 +65,7 @@ import { ForgottenNodes } from './control/forgotten-nodes.ts'
 import { OtherMeshes } from './control/other-meshes.ts'
 import { PlacementController } from './control/placement-controller.ts'
 import { MeshReadiness } from './control/readiness.ts'
+import { SentinelClients } from './control/sentinel-clients.ts'
 import { createBase, createContext, dataPathOf } from './deps.ts'
 import { EdgeLinks } from './edge/edge-links.ts'
 import type { EdgeCallbacks } from './edge/edge-node.ts'
@@ -123,6 +124,7 @@ export class MeshNode {
   readonly management: Management
   readonly udpProbes: UdpProbes
   readonly readiness: MeshReadiness
+  readonly sentinelClients: SentinelClients
   readonly placementController: PlacementController
   readonly failover: Failover
   readonly coldStart: ColdStartRecovery
@@ -198,11 +200,12 @@ export class MeshNode {
     this.disk = ports.disk && new MeshDisk({ ...control, directives: this.directives }, ports.disk)
     const otherMeshes = (this.otherMeshes = new OtherMeshes({ ...control, disk: this.disk }))
     const readiness = (this.readiness = new MeshReadiness({ ...control, otherMeshes }))
+    this.sentinelClients = new SentinelClients({ ...deps, readiness })
     this.management = new Management(node.state, { ...control, otherMeshes, readiness }, ports)
     this.forgotten = new ForgottenNodes({ ...control, management: this.management, readiness })
     this.placementController = new PlacementController({ ...control, management: this.management, readiness })
     this.failover = new Failover(control)
-    this.#linkEvents = linkEvents({ ...deps, clockReports, edgeLinks, observers, pubsub, scripts })
+    this.#linkEvents = linkEvents({ ...deps, clockReports, edgeLinks, observers, pubsub, readiness, scripts })
     node.snapshotSource = new MeshSnapshots(deps)
     this.#attach()
   }
@@ -358,6 +361,7 @@ export class MeshNode {
     this.users.checkSynced()
     this.directives.onTick()
     this.readiness.onTick(nowMs)
+    this.sentinelClients.onTick(nowMs)
     this.#announcer.onTick(nowMs)
     this.flush()
     if (this.#hasActivity) this.#lastActiveMs = nowMs
@@ -394,7 +398,7 @@ export class MeshNode {
         isAlive && isLinkUp && this.clock.monotonicMs() - peerStatuses.lastSeenMs(id) < IDLE_PEER_TIMEOUT_MS
       if (!isResponsive || !peerStatuses.mayBePrimary(id)) return false
     }
-    return decommission.state === 'staying' && this.replication.hasRecovered && this.readiness.isReady
+    return decommission.state === 'staying' && this.replication.hasRecovered && this.readiness.isSteady
   }
 
   /** True if a request, a client or a reply is waiting for other nodes. */
@@ -545,7 +549,6 @@ export class MeshNode {
       onMembers: (canDialChanged) => this.onMembers(canDialChanged),
       onGone: (id) => this.#onGone(id),
       onSelfRemoved: () => this.replication.onSelfRemoved(),
-      onStalledChanged: () => this.edgeLinks.onMembers(),
       onSettingsChanged: (replicationFactor, mode) => {
         this.eventLog.onFactor(replicationFactor)
         this.eventLog.onMode(mode)
@@ -621,6 +624,7 @@ export class MeshNode {
         this.replication.uncommitted.onTick(this.clock.pausableMs())
         this.routing.release(slots)
         this.#updateRouting()
+        if (this.roles.recoveringSlot === -1) this.readiness.onRecovered()
       },
       onAllComplete: () => members.becomeReady(),
     })

@@ -15,8 +15,6 @@ export interface NodeMeta {
   readonly tlsPort?: number
   readonly httpsPort?: number
   readonly isReady: boolean
-  /** The node is the primary of slots that it does not serve. */
-  readonly isStalled?: boolean
   /** The node would bootstrap a new mesh after a restart, so the members keep dialing it. */
   readonly isSeedless?: boolean
   readonly host: string
@@ -29,14 +27,13 @@ export interface NodeMeta {
   readonly hostname?: string
 }
 
-const [READY, STALLED, SEEDLESS] = [1, 2, 4]
+const [READY, SEEDLESS] = [1, 4]
 const NO_NODE_META: NodeMeta = { clientPort: 0, httpPort: 0, isReady: false, host: '', name: '' }
 
 /** Encodes a positional array, because the metadata must fit in one datagram with the rest of the member record. */
 export function encodeNodeMeta(nodeMeta: NodeMeta): Buffer {
   const { clientPort, host, hostname = '', httpPort, isReady, listensOnAll = 0, marks, name } = nodeMeta
-  const flags =
-    (isReady ? READY : 0) | (nodeMeta.isStalled ? STALLED : 0) | (nodeMeta.isSeedless ? SEEDLESS : 0)
+  const flags = (isReady ? READY : 0) | (nodeMeta.isSeedless ? SEEDLESS : 0)
   const fields = [1, clientPort, httpPort, flags, host, name, marks ?? '', listensOnAll, hostname]
   fields.push(nodeMeta.tlsPort ?? 0, nodeMeta.httpsPort ?? 0)
   while (fields.length > 7 && (fields.at(-1) === '' || fields.at(-1) === 0)) fields.pop()
@@ -59,7 +56,6 @@ export function decodeNodeMeta(meta: Uint8Array): NodeMeta {
       ...(isPort(tlsPort) && { tlsPort }),
       ...(isPort(httpsPort) && { httpsPort }),
       isReady: (Number(flags) & READY) !== 0,
-      isStalled: (Number(flags) & STALLED) !== 0,
       isSeedless: (Number(flags) & SEEDLESS) !== 0,
       host,
       name,

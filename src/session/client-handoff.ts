@@ -108,8 +108,8 @@ export class ClientHandoff {
 
 /** Can this client of a leaving node continue on that node? */
 export function isHandoffTarget(node: MeshNode, session: Session): boolean {
-  const { circuit, health, isLinkUp, isSelf, status } = node
-  const isHealthy = health === 'online' && isLinkUp && circuit !== 'open'
+  const { circuit, health, isLinkUp, isReady, isSelf, status } = node
+  const isHealthy = isReady && health === 'online' && isLinkUp && circuit !== 'open'
   return !isSelf && status === 'up' && isHealthy && portOf(node, session) !== 0
 }
 

@@ -35,6 +35,8 @@ export interface MeshNode {
   /** The status on which all members agree: joining, weakly-up, up, leaving, exiting, down. */
   readonly status: string
   readonly health: NodeHealth
+  /** Whether clients may be sent to the node. False for a peer to which there is no link. */
+  readonly isReady: boolean
   readonly isSelf: boolean
   readonly isLinkUp: boolean
   /** Circuit breaker for requests to the node: `open` when the node is alive but does not reply. */
@@ -181,18 +183,42 @@ export interface PlacementStatus extends PlacementFacts {
   readonly lastRequestAtMs: number
 }
 
+export const PROBLEM_CAUSES = ['starting', 'draining', 'quorum', 'link', 'disk', 'script', 'refusal'] as const
+
+export interface ServiceProblem {
+  readonly cause: (typeof PROBLEM_CAUSES)[number]
+  readonly text: string
+  readonly advice: string
+}
+
+/** The result of the health rule for one node (mesh/control/readiness.ts). */
+export interface ServiceHealth {
+  /** Requests succeed, apart from errors that every node would return. */
+  readonly isServing: boolean
+  /** The node serves, has caught up on its copies and is not draining, so clients may be sent to it. */
+  readonly isReady: boolean
+  readonly isDraining: boolean
+  /** Why the node is not ready. */
+  readonly problem: ServiceProblem | undefined
+}
+
+export const HEALTHY: ServiceHealth = {
+  isServing: true,
+  isReady: true,
+  isDraining: false,
+  problem: undefined,
+}
+
 /** A node's local view of its mesh. */
 export interface LocalMeshView {
   /** False on a standalone node. */
   readonly isOn: boolean
   readonly meshId: string
-  /** Number of slots without a primary or a reachable quorum. */
+  /** Number of slots for which requests to this node fail. */
   readonly unservedSlots: number
-  /**
-   * Ids of primaries that report not serving their slots. `awaited` lists the absent nodes without which some keys
-   * cannot be served.
-   */
-  readonly stalled: readonly string[]
+  /** Why this node is not ready. */
+  readonly problem: ServiceProblem | undefined
+  /** The absent nodes without which some keys cannot be served. */
   readonly awaited: readonly (NamedNode & { readonly isEmpty?: boolean })[]
   /** Until this node is a member: the unresponsive seeds, and how many more nodes are needed to bootstrap a mesh. */
   readonly discovery:
@@ -213,10 +239,11 @@ export interface MeshInterface {
   /** False on a standalone node. */
   readonly isOn: boolean
   readonly selfId: string
-  /** `fail` if the mesh health is `down` (mesh/management/health.ts). */
+  /** `fail` if this node does not serve, or the mesh health is `down` (mesh/management/health.ts). */
   readonly state: 'ok' | 'fail'
-  /** This node is a member, has its share of the keys, and can get requests served. */
-  readonly isReady: boolean
+  readonly health: ServiceHealth
+  /** Called when a SENTINEL reply names this node or a peer as the master. */
+  onNamedMaster?(nodeId: string): void
   localView(): LocalMeshView
   placement(): PlacementStatus
   readonly slotsServed: number

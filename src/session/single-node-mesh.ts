@@ -20,6 +20,7 @@ import type {
   SlotState,
   SlotStatus,
 } from './mesh-interface.ts'
+import { HEALTHY } from './mesh-interface.ts'
 import type { Session } from './session.ts'
 
 const PORT_MAX = 65535
@@ -31,7 +32,7 @@ export class SingleNodeMesh implements MeshInterface {
   readonly isOn = false
   readonly selfId: string
   readonly state = 'ok'
-  readonly isReady = true
+  readonly health = HEALTHY
   readonly slotsServed = SLOT_COUNT
   readonly slotsSuspect = 0
   readonly slotsFailed = 0
@@ -53,7 +54,7 @@ export class SingleNodeMesh implements MeshInterface {
   }
 
   localView(): LocalMeshView {
-    const none = { stalled: NOTHING, awaited: NOTHING, peerIds: NOTHING, lost: NOTHING }
+    const none = { problem: undefined, awaited: NOTHING, peerIds: NOTHING, lost: NOTHING }
     const copies = { replicationFactor: this.#config.number('replication-factor'), copies: 1, spareOwners: 0 }
     return {
       isOn: false,
@@ -187,6 +188,7 @@ export class SingleNodeMesh implements MeshInterface {
       roles: config.list('roles'),
       status: 'up',
       health: 'online',
+      isReady: true,
       isSelf: true,
       isLinkUp: true,
       circuit: 'none',

@@ -772,6 +772,24 @@ export const verbs = {
     bodyBytesMax,
     reply: empty,
   },
+  /** What the sender serves (control/service-reports.ts). Body: a bitmap of the slots that it serves as primary. */
+  serviceReport: {
+    number: 83,
+    name: 'service-report',
+    isRoutine: true,
+    fields: tuple<[availableCount: number, isReady: boolean]>(isU32, isFlag),
+    bodyBytesMax: 2 ** 11,
+    reply: undefined,
+  },
+  /** The sender has named the receiver as the master in a SENTINEL reply (control/sentinel-clients.ts). */
+  namedMaster: {
+    ...notice,
+    number: 84,
+    name: 'named-master',
+    isRoutine: true,
+    isForEdgeKeys: true,
+    fields: [],
+  },
   /** Relays a busy notice (a blocked node's "still alive" datagram) to an edge node, which receives no datagrams. */
   busyNotice: {
     number: 91,

@@ -46,7 +46,7 @@ for (const name of ['readme', 'kubernetes', 'fly', 'render'] as const) {
     const mend = restartCutOff(mesh, 0)
     mesh.nodes[0]!.hasLocalClients = true
     assert.equal(send(mesh, 0, 'GET k'), 'no reply', 'the request waits')
-    assert.equal(stateAt(mesh, 0).isReady, false)
+    assert.equal(stateAt(mesh, 0).health.isReady, false)
     assert.match(
       status(mesh, 0).summary,
       /^No keys are served: this node has found no mesh, and is waiting for /,
@@ -74,7 +74,7 @@ test('pods that connect before DNS lists them all form their mesh soon after it 
   mesh.world.runFor(5000)
   listedCount = 3
   mesh.world.runFor(5000)
-  assert.ok([0, 1, 2].every((number) => stateAt(mesh, number).isReady))
+  assert.ok([0, 1, 2].every((number) => stateAt(mesh, number).health.isReady))
 })
 
 test('after a long wait for DNS, pods still take turns, so only one bootstraps a mesh', () => {
@@ -144,7 +144,7 @@ for (const areDatagramsBlocked of [false, true]) {
 test('a second mesh without writes joins the older one automatically and discards its own terms', () => {
   const mesh = deployed('grown')
   const mend = restartCutOff(mesh, 0)
-  runUntil(mesh, 'a second mesh', () => stateAt(mesh, 0).isReady)
+  runUntil(mesh, 'a second mesh', () => stateAt(mesh, 0).health.isReady)
   const { claims } = mesh.nodes[0]!.mesh.replication
   claims.learn(0, 1000)
   mend()
@@ -167,7 +167,7 @@ for (const asked of [0, 1]) {
       [1, 1, 1],
     )
     assert.deepEqual(
-      [0, 1].map((at) => [stateAt(mesh, at).state, stateAt(mesh, at).isReady]),
+      [0, 1].map((at) => [stateAt(mesh, at).state, stateAt(mesh, at).health.isReady]),
       [
         ['fail', false],
         ['fail', true],
@@ -217,7 +217,7 @@ for (const awayMs of [2000, 30_000]) {
     const mesh = deployed('readme')
     for (const number of [1, 2]) mesh.crash(number, false)
     mesh.world.runFor(awayMs)
-    assert.deepEqual([stateAt(mesh, 0).state, stateAt(mesh, 0).isReady], ['fail', false])
+    assert.deepEqual([stateAt(mesh, 0).state, stateAt(mesh, 0).health.isReady], ['fail', false])
     for (const number of [1, 2]) mesh.start(number)
     assert.ok(
       mesh.world.runUntil(() => mesh.isStable, 15_000, 250),
@@ -234,7 +234,7 @@ for (const awayMs of [2000, 30_000]) {
     mesh.world.runFor(60_000)
     for (const number of [0, 1, 2]) {
       const { state, summary } = status(mesh, number)
-      assert.deepEqual([state, stateAt(mesh, number).isReady], ['down', false])
+      assert.deepEqual([state, stateAt(mesh, number).health.isReady], ['down', false])
       assert.match(summary, /the mesh is waiting for 10\.0\.0\.[23]:\d+ and 10\.0\.0\.[23]:\d+/)
     }
     for (const { id } of status(mesh, 2).awaited)
@@ -282,7 +282,7 @@ test('a lost node stays listed on every node, including later joiners, until it 
   const { nodes, state, summary } = status(mesh, 0)
   assert.equal(state, 'degraded')
   assert.match(summary, /keys have only 2 copies: one more failure/)
-  assert.deepEqual([stateAt(mesh, 0).state, stateAt(mesh, 0).isReady], ['ok', true])
+  assert.deepEqual([stateAt(mesh, 0).state, stateAt(mesh, 0).health.isReady], ['ok', true])
   const later = mesh.addNode()
   runUntil(mesh, 'the verdict is green', () => mesh.nodes[later]!.mesh.readiness.isReady)
   mesh.world.runFor(3000)
@@ -358,10 +358,8 @@ test('an edge node learns that a stalled primary serves again', () => {
   const mesh = threeNodes()
   const edges = new EdgeNodes(mesh, 1)
   runUntil(mesh, 'the edge node is ready', () => edges.areStable)
-  for (const { mesh: node } of mesh.up) {
-    node.members.announceStalled(true)
-    node.edgeLinks.onMembers()
-    mesh.world.runFor(5000)
-    assert.ok(edges.areStable)
-  }
+  for (const address of mesh.addresses) mesh.isolate(address, true)
+  runUntil(mesh, 'the edge node is not ready', () => !edges.nodes[0]!.mesh.readiness.isReady)
+  for (const address of mesh.addresses) mesh.isolate(address, false)
+  runUntil(mesh, 'the edge node is ready again', () => edges.areStable)
 })

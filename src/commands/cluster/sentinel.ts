@@ -1,8 +1,8 @@
 /**
- * The SENTINEL subcommands that clients use to discover the primary. Any node serves any key, so each node returns its
- * own address regardless of the requested master name. A leaving node returns a node that is staying. When a node
- * fails, its clients try the next address in their list. In single-primary mode ('together'), nodes return the primary
- * while it is healthy, which avoids forwarding.
+ * The SENTINEL subcommands that clients use to discover the primary. Any ready node serves any key, so each node returns
+ * its own address regardless of the requested master name. In single-primary mode ('together'), nodes return the primary
+ * while it is ready, which avoids forwarding. A node that is not ready returns a peer that is. If it has no link to one
+ * and cannot serve, it returns no master, and clients try the next address in their list.
  *
  * The other nodes are listed as sentinels so that clients learn their addresses. None is listed as a replica, because
  * clients expect replicas to reject writes.
@@ -17,18 +17,32 @@ import { type Command, LOADING, NOSCRIPT, STALE } from '../command.ts'
 /** In Redis, the number of sentinels that must agree on a failure. Here one node is enough. */
 const QUORUM = 1
 
-function primaryOf({ node, session }: Call): MeshNode {
-  const nodes = node.mesh.nodes()
-  const self = nodes.find(({ isSelf }) => isSelf)!
-  const isSinglePrimary = node.mesh.placement().phase === 'together'
-  const primary = isSinglePrimary ? nodes[node.mesh.ranges()[0]?.owners[0] ?? -1] : undefined
-  if (primary !== undefined && !primary.isSelf && isHandoffTarget(primary, session)) return primary
-  return node.handoff.isLeaving ? (nodes.find((member) => isHandoffTarget(member, session)) ?? self) : self
+function selfOf({ node }: Call): MeshNode {
+  return node.mesh.nodes().find(({ isSelf }) => isSelf)!
+}
+
+function chooseMaster(call: Call): MeshNode | undefined {
+  const { mesh } = call.node
+  const nodes = mesh.nodes()
+  const isSinglePrimary = mesh.placement().phase === 'together'
+  const primary = isSinglePrimary ? nodes[mesh.ranges()[0]?.owners[0] ?? -1] : undefined
+  if (primary !== undefined && isHandoffTarget(primary, call.session)) return primary
+  const { isReady, isServing } = mesh.health
+  const peer = isReady ? undefined : nodes.find((member) => isHandoffTarget(member, call.session))
+  return peer ?? (isServing ? selfOf(call) : undefined)
+}
+
+/** Chooses the master for a reply, and notifies it that it has Sentinel clients. */
+function nameMaster(call: Call): MeshNode | undefined {
+  const chosen = chooseMaster(call)
+  if (chosen !== undefined) call.node.mesh.onNamedMaster?.(chosen.id)
+  return chosen
 }
 
 function getMasterAddrByName(call: Call): void {
   const { reply, session } = call
-  const primary = primaryOf(call)
+  const primary = nameMaster(call)
+  if (primary === undefined) return reply.nilArray()
   reply.array(2)
   reply.bulkText(hostOf(primary, session))
   reply.bulkText(String(portOf(primary, session)))
@@ -36,13 +50,12 @@ function getMasterAddrByName(call: Call): void {
 
 function writeInstance(call: Call, node: MeshNode, name: string, flags: string): void {
   const { reply, session } = call
-  const isDown = node.health === 'failed'
   const fields: readonly (readonly [name: string, value: string])[] = [
     ['name', name],
     ['ip', hostOf(node, session)],
     ['port', String(portOf(node, session))],
     ['runid', node.id],
-    ['flags', isDown ? `s_down,${flags},disconnected` : flags],
+    ['flags', flags],
     ['config-epoch', String(call.node.mesh.epoch)],
     ['num-slaves', '0'],
     ['num-other-sentinels', String(call.node.mesh.nodes().length - 1)],
@@ -57,8 +70,17 @@ function writeField(reply: ReplyWriter, field: string, value: string): void {
   reply.bulkText(value)
 }
 
+function flagsOf(role: 'master' | 'sentinel', isDown: boolean): string {
+  return isDown ? `s_down,${role},disconnected` : role
+}
+
+function writeMaster(call: Call, name: string): void {
+  const chosen = nameMaster(call)
+  writeInstance(call, chosen ?? selfOf(call), name, flagsOf('master', chosen === undefined))
+}
+
 function master(call: Call): void {
-  writeInstance(call, primaryOf(call), call.args.text(2), 'master')
+  writeMaster(call, call.args.text(2))
 }
 
 /** The request carries no master name; the client searches the reply for the one it is configured with. */
@@ -68,7 +90,7 @@ function masters(call: Call): void {
   if (names.length === 0)
     return call.reply.error('ERR no master name is configured: set sentinel-master-names')
   call.reply.array(names.length)
-  for (const name of names) writeInstance(call, primaryOf(call), name, 'master')
+  for (const name of names) writeMaster(call, name)
 }
 
 function sentinels(call: Call): void {
@@ -76,11 +98,14 @@ function sentinels(call: Call): void {
     .nodes()
     .filter((member) => !member.isSelf && portOf(member, call.session) !== 0)
   call.reply.array(others.length)
-  for (const node of others) writeInstance(call, node, node.id, 'sentinel')
+  for (const node of others) writeInstance(call, node, node.id, flagsOf('sentinel', node.health === 'failed'))
 }
 
-function replicas({ reply }: Call): void {
-  reply.array(0)
+/** node-redis tries the next sentinel only after an error. It would keep polling one that reports the master as down. */
+function replicas(call: Call): void {
+  if (chooseMaster(call) === undefined)
+    call.reply.error('MASTERDOWN this node cannot reach a node that serves: query another sentinel')
+  else call.reply.array(0)
 }
 
 const COMMON = {

@@ -92,7 +92,7 @@ function writeHelloReply(call: Call): void {
   reply.bulkText('mode')
   reply.bulkText(modeOf(call))
   reply.bulkText('role')
-  reply.bulkText('master')
+  reply.bulkText(call.node.mesh.health.isReady ? 'master' : 'replica')
   reply.bulkText('modules')
   reply.array(0)
 }

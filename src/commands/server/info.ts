@@ -297,10 +297,20 @@ function replyStats({ node }: Call): string[] {
   ]
 }
 
-/** Every node reports itself as a master, because clients would refuse to write to a replica. */
+/** Health checks look for `role:master`, so a node that is not ready appears as a replica that has lost its master. */
+const DISCONNECTED_REPLICA = [
+  'role:slave',
+  'master_host:?',
+  'master_port:0',
+  'master_link_status:down',
+  'master_last_io_seconds_ago:-1',
+  'master_sync_in_progress:0',
+]
+
+/** Every ready node reports itself as a master, because clients would refuse to write to a replica. */
 function replication({ node }: Call): string[] {
   return [
-    'role:master',
+    ...(node.mesh.health.isReady ? ['role:master'] : DISCONNECTED_REPLICA),
     'connected_slaves:0',
     'master_failover_state:no-failover',
     `master_replid:${node.runId}`,

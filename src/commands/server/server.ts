@@ -27,8 +27,19 @@ function time(call: Call): void {
   reply.bulkText(String(Math.floor((nowMs - seconds * 1000) * 1000)))
 }
 
-/** Every node accepts writes, so to Redis clients each node is a master without replicas. */
+/** What a Redis replica replies while it has no connection to a master. */
+function writeDisconnectedRole({ reply }: Call): void {
+  reply.array(5)
+  reply.bulkText('slave')
+  reply.bulkText('?')
+  reply.integer(0)
+  reply.bulkText('connect')
+  reply.integer(-1)
+}
+
+/** Every ready node accepts writes, so to Redis clients it is a master without replicas. */
 function role(call: Call): void {
+  if (!call.node.mesh.health.isReady) return writeDisconnectedRole(call)
   const { reply } = call
   reply.array(3)
   reply.bulkText('master')

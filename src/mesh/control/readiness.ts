@@ -1,7 +1,8 @@
 /**
- * Determines whether this node is ready to serve clients, for the log, metrics, /readyz and `hypercache mesh`, and
- * collects its input to the mesh health check (management/health.ts). A node is ready if it is a member, has its share
- * of the keys, and could handle a write to any key. `deps.edge` is set only on a proxy node that stores no data.
+ * The health rule of a node, shared by /readyz, /primaryz, CLUSTER INFO, the replication role, Sentinel replies, the
+ * metrics and the mesh health check (management/health.ts). A node is ready if it serves requests (served-slots.ts), has
+ * caught up on its copies, and is not draining. Rolling updates rely on all three. `deps.edge` is set only on a proxy
+ * node that stores no data.
  *
  * A starting node parks requests with keys only until it knows the slot owners. After that, other nodes can serve them
  * while it catches up.
@@ -11,19 +12,21 @@ import { meshIdText } from '../../../gossip/index.ts'
 import type { ColdStartRecovery } from '../../disk/cold-start-recovery.ts'
 import type { MeshEventLog } from '../../membership/event-log.ts'
 import type { MeshServices } from '../../membership/services.ts'
-import { NO_PRIMARY, SERVING, type SlotRoles } from '../../replication/ownership/slot-roles.ts'
+import { NO_PRIMARY, type SlotRoles } from '../../replication/ownership/slot-roles.ts'
 import { NO_OWNERS } from '../../routing/forwarding/parking.ts'
-import type { LocalMeshView, NamedNode } from '../../session/mesh-interface.ts'
+import type { LocalMeshView, NamedNode, ServiceHealth, ServiceProblem } from '../../session/mesh-interface.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { discoveryText, waitingFor } from '../management/health.ts'
 import type { MeshRouting } from '../routing.ts'
 import type { OtherMeshes } from './other-meshes.ts'
+import { ServedSlots, type ServedSlotsDeps } from './served-slots.ts'
+import * as problems from './service-problems.ts'
+import { ServiceReports, type ServiceReportsDeps } from './service-reports.ts'
 
 export interface ReadinessDeps
-  extends Pick<
-    MeshServices,
-    'members' | 'membership' | 'node' | 'past' | 'peerStatuses' | 'recovery' | 'roles' | 'selfId'
-  > {
+  extends ServedSlotsDeps,
+    ServiceReportsDeps,
+    Pick<MeshServices, 'membership' | 'node' | 'past' | 'settings'> {
   readonly edge: { readonly isLinking: boolean; readonly silentSeeds: readonly string[] } | undefined
   readonly eventLog: MeshEventLog
   readonly coldStart: Pick<ColdStartRecovery, 'awaited' | 'hasReplied' | 'refusal'>
@@ -34,33 +37,76 @@ export interface ReadinessDeps
 
 /** Delay before logging which nodes this node is waiting for. Until then they may still be starting. */
 const WAIT_WARNING_DELAY_MS = 5000
-/** A primary counts as stalled if its recovery makes no progress for this long. Requests time out after three seconds. */
-const STALLED_MS = 2000
 export const NOT_SERVING = 'this node is not serving'
 
 export class MeshReadiness {
-  /** True if this node has been unable to serve some of its primary slots for a while. */
-  isStalled = false
+  readonly reports: ServiceReports
+  readonly #slots: ServedSlots
   readonly #deps: ReadinessDeps
   #knowsOwners = false
   #hasBeenReady = false
   #onReady: (() => void) | undefined
-  #progress = { recovered: 0, atMs: 0 }
   /** Undefined until the first tick, because a node contacts no peers while it loads data from disk. */
   #lastServingMs: number | undefined
   #lastWarning = ''
 
   constructor(deps: ReadinessDeps) {
     this.#deps = deps
+    this.reports = new ServiceReports(deps, () => this.#update())
+    this.#slots = new ServedSlots(deps, this.reports)
     deps.routing.router.isClosed = true
   }
 
+  get health(): ServiceHealth {
+    const { isReady, isServing } = this
+    return { isServing, isReady, isDraining: this.#isDraining, problem: isReady ? undefined : this.#problem }
+  }
+
+  get isServing(): boolean {
+    // Unlike with other long scripts, the peers take over from a node whose script is overdue.
+    return this.#slots.isServing && !this.#deps.node.scripting.long?.isOverdue
+  }
+
   get isReady(): boolean {
-    const { members, node, otherMeshes } = this.#deps
-    const isResponsive = !node.scripting.long?.isOverdue && otherMeshes.refusal === undefined
-    return (
-      this.#hasBeenReady && isResponsive && members.isReady && this.hasQuorum && this.#stalledIds.length === 0
-    )
+    return this.isServing && this.#hasCaughtUp && !this.#isDraining
+  }
+
+  /** The number of slots for which requests to this node fail. */
+  get unservedSlots(): number {
+    return this.#slots.unservedCount
+  }
+
+  /** True if this node is ready and no slot is unavailable, not even during a failover. */
+  get isSteady(): boolean {
+    return this.isReady && this.#slots.availableCount === SLOT_COUNT
+  }
+
+  /** Slots that are gained later do not count, or rebalancing would make all nodes unready at the same time. */
+  get #hasCaughtUp(): boolean {
+    return this.#hasBeenReady && this.#deps.members.isReady
+  }
+
+  get #isDraining(): boolean {
+    const { members, node } = this.#deps
+    const isLeaving = members.hasResigned || members.decommission.state !== 'staying'
+    return isLeaving || node.isShuttingDown || node.handoff.isLeaving
+  }
+
+  get #isServedElsewhere(): boolean {
+    return this.reports.availableCountMax > this.#slots.availableCount
+  }
+
+  /** Why this node is not ready. */
+  get #problem(): ServiceProblem {
+    const { members, node, routing, settings } = this.#deps
+    const { name } = settings
+    const { refusal } = routing.router
+    if (this.#isDraining) return problems.draining(name)
+    if (refusal !== undefined) return problems.refusing(name, refusal)
+    if (node.scripting.long?.isOverdue) return problems.overdueScript(name)
+    if (!members.isUp) return problems.notJoined(name)
+    if (this.isServing) return problems.catchingUp(name)
+    return problems.slotProblem(this.#deps, this.#slots.unavailableSlot, this.#isServedElsewhere)
   }
 
   /** True if each slot has a primary and enough reachable owners to commit a write. */
@@ -69,7 +115,7 @@ export class MeshReadiness {
     return (
       areAllServed(roles) &&
       !roles.hasQuorumLoss &&
-      roles.lists.all.every((owners) => this.#quorumMargin(owners) >= 0)
+      roles.lists.all.every((owners) => this.#slots.quorumMargin(owners) >= 0)
     )
   }
 
@@ -94,8 +140,10 @@ export class MeshReadiness {
       const { members: absent } = membership.awaited
       return absent.map(({ address, id }) => ({ id, name: eventLog.names.of(id, address) }))
     }
-    const owners = roles.lists.all.filter((list) => this.#quorumMargin(list) < 0).flat()
-    const isWaiting = this.isStalled || !members.isReady
+    // The nodes that only this one cannot reach are working, and must not be offered to `hypercache forget`.
+    if (members.isReady && this.reports.availableCountMax === SLOT_COUNT) return []
+    const owners = roles.lists.all.filter((list) => this.#slots.quorumMargin(list) < 0).flat()
+    const isWaiting = this.#slots.isStalled || !members.isReady
     const recovering = isWaiting ? [...past.awaitedIds, ...roles.table.members] : []
     return [...new Set([...owners, ...recovering])].filter((id) => !peerStatuses.mayHold(id)).map(named)
   }
@@ -103,20 +151,14 @@ export class MeshReadiness {
   get localView(): LocalMeshView {
     const { edge, eventLog, members, membership, otherMeshes, peerStatuses, roles } = this.#deps
     const { agreement } = membership.generation
-    const margins = roles.lists.all.map((owners) => this.#quorumMargin(owners))
-    let unservedSlots = 0
-    roles.lists.forEachRange((start, end, list) => {
-      const hasLostQuorum = roles.roles[start] === SERVING && roles.isQuorumLost(start)
-      if (margins[list]! < 0 || roles.roles[start] === NO_PRIMARY || hasLostQuorum)
-        unservedSlots += end - start
-    })
+    const margins = roles.lists.all.map((owners) => this.#slots.quorumMargin(owners))
     const spareOwners = margins.reduce((min, margin) => Math.min(min, margin))
     const lost = agreement.formerMembers.filter(({ hasLeft }) => !hasLeft)
     return {
       isOn: true,
       meshId: meshIdText(membership.identity.meshId),
-      unservedSlots: otherMeshes.refusal === undefined ? unservedSlots : SLOT_COUNT,
-      stalled: this.#stalledIds,
+      unservedSlots: this.unservedSlots,
+      problem: this.health.problem,
       awaited: this.awaited,
       discovery: members.isUp ? undefined : edge ? { count: 0, seeds: edge.silentSeeds } : membership.awaited,
       peerIds: members.isUp ? [] : members.reachableIds,
@@ -151,28 +193,33 @@ export class MeshReadiness {
     router.refusal = otherMeshes.refusal ?? coldStart.refusal
     router.isClosed = !this.#knowsOwners || edge?.isLinking === true || router.refusal !== undefined
     if (wasClosed && !router.isClosed) routing.release([NO_OWNERS])
-    if (this.#hasBeenReady || router.isClosed || !this.#deps.node.users.isKnown) return
-    // Not ready while local slots are still recovering, because requests for them would block.
-    if (!members.isReady || !this.#deps.replication.hasRecovered || !this.hasQuorum) return
-    this.#hasBeenReady = true
-    this.#onReady?.()
+    this.#update()
+  }
+
+  /** Called when this node has recovered the last of its primary slots, so that peers need not wait for a tick. */
+  onRecovered(): void {
+    this.#update()
+  }
+
+  #update(): void {
+    const { members, node, replication } = this.#deps
+    const slots = this.#slots
+    slots.update()
+    const { availableCount, primarySlots } = slots
+    if (availableCount < SLOT_COUNT) node.idleMode.end()
+    const hasData = members.isReady && replication.hasRecovered && node.users.isKnown
+    const isFirstReady = !this.#hasBeenReady && hasData && slots.isServing && slots.isSettled
+    this.#hasBeenReady ||= isFirstReady
+    this.reports.publish({ availableCount, primarySlots, isReady: this.isReady })
+    if (isFirstReady) this.#onReady?.()
   }
 
   onTick(nowMs: number): void {
-    const { members, recovery, roles } = this.#deps
-    const { recovered } = recovery.counters
-    const hasLostQuorum =
-      roles.hasQuorumLoss && roles.roles.some((role, slot) => role === SERVING && roles.isQuorumLost(slot))
-    const isServing = roles.recoveringSlot === -1 && !hasLostQuorum
-    if (isServing || recovered !== this.#progress.recovered) {
-      this.#progress.recovered = recovered
-      this.#progress.atMs = nowMs
-    }
-    this.isStalled = nowMs - this.#progress.atMs >= STALLED_MS
-    members.announceStalled(this.isStalled)
+    const { members } = this.#deps
     this.refresh()
     this.#lastServingMs ??= nowMs
-    if (members.isUp && members.isReady && !this.isStalled) {
+    const isCutOff = !this.isServing && this.#isServedElsewhere
+    if (members.isUp && members.isReady && !this.#slots.isStalled && !isCutOff) {
       this.#lastServingMs = nowMs
       this.#lastWarning = ''
     } else if (nowMs - this.#lastServingMs >= WAIT_WARNING_DELAY_MS) this.#logWaitReason(nowMs)
@@ -183,28 +230,17 @@ export class MeshReadiness {
     const { eventLog, members } = this.#deps
     this.#lastServingMs = nowMs
     if (members.decommission.state !== 'staying') return
-    const { awaited, discovery } = this.localView
-    const reason =
-      awaited.length > 0
-        ? waitingFor(awaited, NOT_SERVING)
-        : discovery && discoveryText(discovery, NOT_SERVING)
+    const reason = this.#waitReason
     if (reason === undefined || reason.text === this.#lastWarning) return
     this.#lastWarning = reason.text
     eventLog.report('warning', 'waiting', `${reason.text} ${reason.advice}`.trimEnd())
   }
 
-  get #stalledIds(): string[] {
-    const { peerStatuses, roles, selfId } = this.#deps
-    const isStalled = (id: string): boolean =>
-      id === selfId
-        ? this.isStalled
-        : peerStatuses.mayBePrimary(id) && peerStatuses.get(id)!.nodeMeta.isStalled === true
-    return roles.table.members.filter(isStalled)
-  }
-
-  /** Returns how many more of these owners can fail without losing quorum. */
-  #quorumMargin(owners: readonly string[]): number {
-    return owners.filter((id) => this.#deps.peerStatuses.mayHold(id)).length - (owners.length >> 1) - 1
+  get #waitReason(): Pick<ServiceProblem, 'text' | 'advice'> | undefined {
+    const { awaited, discovery, problem } = this.localView
+    if (awaited.length > 0) return waitingFor(awaited, NOT_SERVING)
+    if (discovery !== undefined) return discoveryText(discovery, NOT_SERVING)
+    return problem?.cause === 'link' ? problem : undefined
   }
 }
 

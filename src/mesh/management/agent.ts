@@ -84,10 +84,12 @@ export class Agent implements AgentMethods {
 
   get #state(): OutputOf<'report'>['state'] {
     const decommission = this.#mesh?.members.decommission.state
-    if (this.#node.isShuttingDown || decommission === 'handing-over') return 'draining'
+    if (this.#node.isShuttingDown) return 'draining'
     if (decommission === 'gone') return 'left'
+    const { isDraining, isReady } = this.#node.mesh.health
+    if (isDraining) return 'draining'
     if (this.#node.pause.isOn) return 'busy'
-    return this.#node.mesh.isReady ? 'ready' : 'not ready'
+    return isReady ? 'ready' : 'not ready'
   }
 
   #condition(): NodeCondition {
@@ -97,7 +99,7 @@ export class Agent implements AgentMethods {
     return {
       fingerprint: this.#node.mesh.fingerprint,
       isRecovering: isChangingFactor || mesh?.replication.hasRecovered === false,
-      isStalled: mesh?.readiness.isStalled === true,
+      problem: this.#node.mesh.health.problem ?? null,
       awaited: mesh?.readiness.awaited ?? [],
       isFull: mesh?.eviction.isFull === true,
       isImporting: this.#node.space.isExpirySuspended,

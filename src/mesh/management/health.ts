@@ -1,7 +1,7 @@
 /**
  * Computes the mesh health shown by `status`, `doctor`, the web page and CLUSTER INFO.
  *
- *   down       (red)      some slot is not served, or there are two meshes
+ *   down       (red)      requests for some slot fail on the queried node, or there are two meshes
  *   degraded   (yellow)   all keys are served, but one more failure would cause an outage, or a node needs attention
  *   ok         (green)    all keys are served, and any one node may fail
  *
@@ -38,6 +38,7 @@ const RULES: readonly Rule[] = [
     find: ({ meshId, otherMesh }) => otherMesh && twoMeshes(meshId, otherMesh),
   },
   { state: 'down', check: 'keys', level: 'problem', find: unserved },
+  { state: 'degraded', check: 'keys', level: 'problem', find: nodesNotServing },
   { state: 'degraded', check: 'keys', level: 'warning', find: underReplicated },
   { state: 'degraded', check: 'keys', level: 'warning', find: rebalancing },
   { state: 'degraded', check: 'keys', level: 'problem', find: differingCopies },
@@ -113,18 +114,31 @@ export function twoMeshes(ownId: string, { addresses, meshId }: OtherMesh): Text
   }
 }
 
-function unserved({ awaited, nodes, discovery, stalled, unservedSlots }: Mesh): Text | undefined {
-  const isStalled = stalled.length > 0 || nodes.some(({ condition }) => condition?.isStalled)
-  if (unservedSlots === 0 && !isStalled) return undefined
+function unserved({ awaited, nodes, discovery, problem, unservedSlots }: Mesh): Text | undefined {
+  if (unservedSlots === 0) return undefined
+  if (problem?.cause === 'link') return { text: problem.text, advice: problem.advice }
   const prefix = `${unservedSlots === SLOT_COUNT ? 'No keys are' : 'Not all keys are'} served`
   const loading = nodes.filter(({ figures }) => (figures?.disk?.loadedPercent ?? 100) < 100)
   if (loading.length > 0)
     return { text: `${prefix}: ${namesOf(loading)} is loading its disk.`, advice: 'Wait.' }
   if (awaited.length > 0) return waitingFor(awaited, prefix)
   if (discovery !== undefined) return discoveryText(discovery, prefix)
+  if (problem !== undefined) return { text: `${prefix}: ${problem.text}`, advice: problem.advice }
   return {
     text: `${prefix}.`,
     advice: 'If this persists, run hypercache doctor: the nodes may be unable to reach each other.',
+  }
+}
+
+/** Reports nodes that cannot serve although the queried node can. */
+function nodesNotServing({ nodes }: Mesh): Text | undefined {
+  const problems = nodes
+    .flatMap(({ condition }) => condition?.problem ?? [])
+    .filter(({ cause }) => cause !== 'starting' && cause !== 'draining')
+  if (problems.length === 0) return undefined
+  return {
+    text: problems.map(({ text }) => text).join(' '),
+    advice: [...new Set(problems.map(({ advice }) => advice))].join(' '),
   }
 }
 

@@ -106,7 +106,10 @@ function stateOf({ health, status }: Member, report: Reply<'report'> | undefined
   if (status in STATE_OF_STATUS) return STATE_OF_STATUS[status]!
   if (report === 'silent' || nodeState === 'busy') return 'slow'
   if (health === 'loading') return 'catching up'
-  return nodeState === 'not ready' ? 'no quorum' : 'serving'
+  const cause = outputOf(report)?.condition.problem?.cause
+  if (cause === undefined) return 'serving'
+  if (cause === 'starting') return 'catching up'
+  return cause === 'quorum' ? 'no quorum' : 'not ready'
 }
 
 function lostNode({ address, id, name }: LocalMeshView['lost'][number]): NodeOverview {

@@ -4,7 +4,7 @@
  * sharded and to single-primary mode.
  */
 import { PHASES } from '../../placement/epoch.ts'
-import { PLACEMENT_MODES } from '../../session/mesh-interface.ts'
+import { PLACEMENT_MODES, PROBLEM_CAUSES } from '../../session/mesh-interface.ts'
 import {
   count,
   flag,
@@ -72,7 +72,10 @@ const AWAITED = object(NODE_NAME, { isEmpty: flag('It is back, but without its d
 export const NODE_CONDITION = object({
   fingerprint: text("Refers to the node's current placement."),
   isRecovering: flag(),
-  isStalled: flag('It is the primary of slots that it does not serve.'),
+  problem: orNull(
+    object({ cause: oneOf(PROBLEM_CAUSES), text: text(), advice: text() }),
+    'Why it is not ready.',
+  ),
   awaited: listOf(AWAITED),
   isFull: flag(),
   isImporting: flag('hypercache import has suspended expiry and eviction.'),
@@ -127,7 +130,18 @@ export const MEMBERS = object({ replicationFactor: count(), members: listOf(obje
 const NODE_OVERVIEW = object({
   ...MEMBER,
   state: oneOf(
-    ['serving', 'joining', 'catching up', 'draining', 'left', 'no quorum', 'slow', 'unreachable', 'lost'],
+    [
+      'serving',
+      'joining',
+      'catching up',
+      'draining',
+      'left',
+      'no quorum',
+      'not ready',
+      'slow',
+      'unreachable',
+      'lost',
+    ],
     'lost: the mesh has removed it.',
   ),
   figures: orNull(NODE_STATS, 'null: the node has sent no report in time.'),

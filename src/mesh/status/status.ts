@@ -21,6 +21,7 @@ import type {
   PlacementStatus,
   RebalanceStatus,
   RepairState,
+  ServiceHealth,
   SlotRange,
   SlotState,
   SlotStatus,
@@ -52,11 +53,16 @@ export class MeshStatus implements MeshInterface {
   }
 
   get state(): 'ok' | 'fail' {
+    if (!this.#mesh.readiness.isServing) return 'fail'
     return meshHealthOf(this.localView(), []).state === 'down' ? 'fail' : 'ok'
   }
 
-  get isReady(): boolean {
-    return this.#mesh.readiness.isReady
+  get health(): ServiceHealth {
+    return this.#mesh.readiness.health
+  }
+
+  onNamedMaster(nodeId: string): void {
+    this.#mesh.sentinelClients.onNamed(nodeId)
   }
 
   localView(): LocalMeshView {
@@ -68,15 +74,15 @@ export class MeshStatus implements MeshInterface {
   }
 
   get slotsServed(): number {
-    return Math.max(0, SLOT_COUNT - this.slotsFailed - this.slotsSuspect)
+    return SLOT_COUNT - this.slotsFailed - this.slotsSuspect
   }
 
   get slotsSuspect(): number {
-    return countSlotsWithRole(this.#mesh.roles.roles, RECOVERING)
+    return Math.min(countSlotsWithRole(this.#mesh.roles.roles, RECOVERING), SLOT_COUNT - this.slotsFailed)
   }
 
   get slotsFailed(): number {
-    return this.localView().unservedSlots
+    return this.#mesh.readiness.unservedSlots
   }
 
   get fingerprint(): string {
@@ -243,6 +249,7 @@ export class MeshStatus implements MeshInterface {
       roles: settings.roles,
       status: member?.status ?? (this.#mesh.members.isUp ? 'up' : 'joining'),
       health: this.#mesh.isReady ? 'online' : 'loading',
+      isReady: this.#mesh.readiness.isReady,
       isSelf: true,
       isLinkUp: true,
       circuit: 'none',
@@ -287,6 +294,7 @@ export class MeshStatus implements MeshInterface {
       roles: member.roles,
       status: member.status,
       health: this.#healthOf(member.id),
+      isReady: this.#mesh.readiness.reports.of(member.id)?.isReady === true,
       isSelf: false,
       isLinkUp: peerStatus?.isLinkUp ?? false,
       circuit: linkHealth?.circuit ?? 'none',

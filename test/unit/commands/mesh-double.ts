@@ -11,6 +11,7 @@ import { Node } from '../../../src/node/node.ts'
 import { loadEngine } from '../../../src/process/lua.ts'
 import { createInternalSession } from '../../../src/session/internal-session.ts'
 import type { MeshInterface, MeshNode, SlotRange } from '../../../src/session/mesh-interface.ts'
+import { HEALTHY } from '../../../src/session/mesh-interface.ts'
 import type { NodePorts } from '../../../src/session/node-state.ts'
 import { Session } from '../../../src/session/session.ts'
 import { SingleNodeMesh } from '../../../src/session/single-node-mesh.ts'
@@ -37,6 +38,7 @@ export function member(letter: string, overrides: Partial<MeshNode> = {}): MeshN
     status: 'up',
     health: 'online',
     isSelf: letter === 'a',
+    isReady: true,
     isLinkUp: true,
     circuit: letter === 'a' ? 'none' : 'closed',
     answerMs: 0.25,
@@ -98,7 +100,7 @@ export function meshOf(
     isOn: true,
     selfId: nodes.find((node) => node.isSelf)!.id,
     state: 'ok',
-    isReady: true,
+    health: HEALTHY,
     localView: () => new SingleNodeMesh(new Config(), '', () => 0).localView(),
     placement: () => ({ ...new SingleNodeMesh(new Config(), '', () => 0).placement(), phase: 'spread' }),
     setPlacement: ({ writer }) => writer.ok(),

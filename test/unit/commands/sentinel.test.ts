@@ -3,6 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import { HEALTHY } from '../../../src/session/mesh-interface.ts'
 import { Harness, member, meshOf, plain } from './mesh-double.ts'
 
 function fieldsOf(flat: unknown): Record<string, unknown> {
@@ -19,9 +20,26 @@ test('a node returns itself as the primary, for any master name', () => {
 
 test('a leaving node returns a node that stays', () => {
   const nodes = [member('a'), member('b', { status: 'leaving' }), member('c', { port: 7002 })]
-  const harness = new Harness({}, meshOf(nodes, []))
-  harness.node.state.handoff.begin()
+  const harness = new Harness(
+    {},
+    meshOf(nodes, [], { health: { ...HEALTHY, isReady: false, isDraining: true } }),
+  )
   assert.deepEqual(plain(harness.run('SENTINEL GET-MASTER-ADDR-BY-NAME x')), ['10.0.0.3', '7002'])
+})
+
+const NOT_SERVING = { health: { ...HEALTHY, isServing: false, isReady: false } }
+
+test('a node that does not serve returns a peer that is ready', () => {
+  const nodes = [member('a'), member('b', { isReady: false }), member('c', { port: 7002 })]
+  const harness = new Harness({}, meshOf(nodes, [], NOT_SERVING))
+  assert.deepEqual(plain(harness.run('SENTINEL GET-MASTER-ADDR-BY-NAME x')), ['10.0.0.3', '7002'])
+})
+
+test('without a ready peer, a node that does not serve returns no master', () => {
+  const harness = new Harness({}, meshOf([member('a'), member('b', { isReady: false })], [], NOT_SERVING))
+  assert.match(harness.run('SENTINEL GET-MASTER-ADDR-BY-NAME x').type, /^nil/)
+  assert.equal(fieldsOf(plain(harness.run('SENTINEL MASTER x'))).flags, 's_down,master,disconnected')
+  assert.match(String(harness.run('SENTINEL REPLICAS x').value), /^MASTERDOWN /)
 })
 
 test('the other nodes are listed as sentinels, with a flag if they have failed, and there are no replicas', () => {

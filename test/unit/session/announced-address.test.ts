@@ -75,7 +75,6 @@ test('nodes exchange these addresses in a short form', () => {
   assert.equal(String(encodeNodeMeta(nodeMeta)), '[1,7001,9000,1,"10.0.0.1","node-1",""]')
   const full = {
     ...nodeMeta,
-    isStalled: true,
     isSeedless: true,
     listensOnAll: listensOnAllOf(['::']),
     hostname: 'a.example',

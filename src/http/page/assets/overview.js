@@ -20,6 +20,7 @@ const TONES = {
   unreachable: 'bad',
   lost: 'bad',
   'no quorum': 'bad',
+  'not ready': 'bad',
 }
 const NOT_DRAINABLE = ['draining', 'left', 'unreachable', 'lost']
 

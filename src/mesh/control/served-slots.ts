@@ -1,0 +1,170 @@
+/**
+ * Determines for which slots a request to this node would succeed, and from that, whether the node serves.
+ *
+ * THE PROBLEM. Each node chooses primaries from its own view of its peers. That view can look healthy while every
+ * request fails, because the chosen primary follows another one, has no quorum or cannot commit. Counting failed
+ * requests does not help: an idle node has none, and a node that a load balancer has removed would never recover.
+ *
+ * THE RULES.
+ *   1. A primary serves a slot if it has recovered the slot and can commit on a quorum. It reports these slots on each
+ *      of its links (service-reports.ts).
+ *   2. A slot is available through this node if the primary to which it would route a request serves the slot.
+ *   3. This node does not serve if no slot is available. If only some are, it does not serve if its clients would do
+ *      better elsewhere: a peer reports more, or most members are unreachable. Otherwise every node returns the same
+ *      errors, and failing all health checks would turn a partial outage into a total one.
+ *   4. Requests wait during a failover, so an unavailable slot counts only after a grace period. It counts immediately
+ *      if no failover is possible, and on a node that has never served. Recovery always counts immediately.
+ *
+ * EXAMPLE. A is the primary, followed by B and C in rank. C loses every route to A, and chooses B as its primary. B
+ * still follows A, so its report lists no slots, and C stops serving after the grace period. A and B are unaffected.
+ * When the link returns, A sends its report on it, and C serves again without having received a request.
+ */
+import type { MeshServices } from '../../membership/services.ts'
+import { RECOVERING } from '../../replication/ownership/slot-roles.ts'
+import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
+import { EMPTY_BODY } from '../../transport/link-ports.ts'
+import type { MeshRouting } from '../routing.ts'
+import type { ServiceReports } from './service-reports.ts'
+
+export interface ServedSlotsDeps
+  extends Pick<MeshServices, 'clock' | 'members' | 'peerStatuses' | 'recovery' | 'roles' | 'selfId'> {
+  readonly routing: Pick<MeshRouting, 'router'>
+}
+
+/** Longer than a failover, and shorter than the three seconds for which a request waits for a primary. */
+const GRACE_MS = 2000
+/** A recovery that has finished no slot for this long is not making progress. */
+const PROGRESS_MS = 1000
+
+export class ServedSlots {
+  isServing = false
+  /** The number of slots whose requests fail, by rule 4. */
+  unservedCount = SLOT_COUNT
+  /** The number of slots that are available right now, by rule 2. */
+  availableCount = 0
+  /** The first slot that is not available right now, or -1. */
+  unavailableSlot = 0
+  /** A bitmap of the slots of rule 1. It is replaced rather than modified. */
+  primarySlots = EMPTY_BODY
+  /** True if this node has failed to serve some of its primary slots for the whole grace period. */
+  isStalled = false
+  /** False while `availableCount` may still be rising. */
+  isSettled = false
+  readonly #deps: ServedSlotsDeps
+  readonly #reports: ServiceReports
+  readonly #outage = new GracePeriod()
+  readonly #partialOutage = new GracePeriod()
+  readonly #stall = new GracePeriod()
+  readonly #plateau = new GracePeriod()
+  readonly #progress = { recovered: 0, atMs: Number.NEGATIVE_INFINITY }
+  /** The sum of the change counters of the roles and the reports at the last scan. */
+  #changeCount = -1
+
+  constructor(deps: ServedSlotsDeps, reports: ServiceReports) {
+    this.#deps = deps
+    this.#reports = reports
+  }
+
+  /** Returns how many more of these owners can fail without losing quorum. */
+  quorumMargin(owners: readonly string[]): number {
+    return owners.filter((id) => this.#deps.peerStatuses.mayHold(id)).length - (owners.length >> 1) - 1
+  }
+
+  update(): void {
+    const { clock, recovery, roles, routing } = this.#deps
+    const changeCount = roles.counters.updates + this.#reports.changeCount
+    const isSteady = !routing.router.isClosed && !roles.hasQuorumLoss && roles.recoveringSlot === -1
+    if (isSteady && this.availableCount === SLOT_COUNT && changeCount === this.#changeCount) return
+    this.#changeCount = changeCount
+    // The deadlines of waiting requests use this clock too.
+    const nowMs = clock.pausableMs()
+    if (recovery.counters.recovered !== this.#progress.recovered) {
+      this.#progress.recovered = recovery.counters.recovered
+      this.#progress.atMs = nowMs
+    }
+    const previousCount = this.availableCount
+    const servesOwnSlots = this.#scanPrimarySlots(nowMs)
+    const failedCount = this.#scanAvailableSlots()
+    const missingCount = SLOT_COUNT - this.availableCount
+    this.isStalled = this.#stall.hasExpired(!servesOwnSlots, nowMs)
+    this.isSettled =
+      this.#plateau.hasExpired(this.availableCount === previousCount, nowMs) || missingCount === 0
+    this.unservedCount = this.#partialOutage.hasExpired(missingCount > 0, nowMs) ? missingCount : failedCount
+    this.isServing = !this.#outage.hasExpired(this.#shouldClientsLeave, nowMs) && failedCount < SLOT_COUNT
+    if (failedCount < SLOT_COUNT) return
+    // When the owners return, wait until they serve.
+    this.#outage.expire()
+    this.#partialOutage.expire()
+  }
+
+  /** Rule 3. */
+  get #shouldClientsLeave(): boolean {
+    const { members, peerStatuses } = this.#deps
+    if (this.availableCount === SLOT_COUNT) return false
+    if (this.availableCount === 0 || this.availableCount < this.#reports.availableCountMax) return true
+    const reachable = [...members.agreed.keys()].filter((id) => peerStatuses.mayHold(id))
+    return 2 * reachable.length < members.agreed.size
+  }
+
+  /** Rule 1. Returns true if this node serves all slots of which it is the primary. */
+  #scanPrimarySlots(nowMs: number): boolean {
+    const { roles, routing, selfId } = this.#deps
+    // In sharded mode, a slot that a request waits for is recovered ahead of the others.
+    const recoversOnDemand = !roles.isSinglePrimary && nowMs - this.#progress.atMs < PROGRESS_MS
+    const mayBeBlocked = !recoversOnDemand && roles.recoveringSlot !== -1
+    let bitmap: Buffer | undefined
+    let servesAll = true
+    roles.lists.forEachRange((start, end) => {
+      if (roles.primaryId(start) !== selfId) return
+      const isBlocked = mayBeBlocked && roles.roles.subarray(start, end).includes(RECOVERING)
+      if (isBlocked || roles.isQuorumLost(start) || routing.router.refusal !== undefined) {
+        servesAll = false
+        return
+      }
+      bitmap ??= Buffer.alloc(Math.ceil(SLOT_COUNT / 8))
+      for (let slot = start; slot < end; slot++) bitmap[slot >> 3]! |= 1 << (slot & 7)
+    })
+    this.primarySlots = bitmap ?? EMPTY_BODY
+    return servesAll
+  }
+
+  /** Rule 2. Returns the number of unavailable slots that no failover can bring back. */
+  #scanAvailableSlots(): number {
+    const { roles, routing, selfId } = this.#deps
+    const { isClosed, refusal } = routing.router
+    const margins = roles.lists.all.map((owners) => this.quorumMargin(owners))
+    let failedCount = 0
+    this.availableCount = 0
+    this.unavailableSlot = -1
+    roles.lists.forEachRange((start, end, list) => {
+      const id = roles.primaryId(start)
+      const bitmap = id === selfId ? this.primarySlots : this.#reports.of(id ?? '')?.primarySlots
+      if (!isClosed && hasBit(bitmap, start)) {
+        this.availableCount += end - start
+        return
+      }
+      if (this.unavailableSlot === -1) this.unavailableSlot = start
+      if (refusal !== undefined || id === undefined || margins[list]! < 0 || roles.isQuorumLost(start))
+        failedCount += end - start
+    })
+    return failedCount
+  }
+}
+
+function hasBit(bitmap: Buffer | undefined, slot: number): boolean {
+  return ((bitmap?.[slot >> 3] ?? 0) & (1 << (slot & 7))) !== 0
+}
+
+/** Measures how long a condition has held without interruption. One that holds from the start gets no grace. */
+class GracePeriod {
+  #sinceMs: number | undefined = Number.NEGATIVE_INFINITY
+
+  hasExpired(holds: boolean, nowMs: number): boolean {
+    this.#sinceMs = holds ? (this.#sinceMs ?? nowMs) : undefined
+    return this.#sinceMs !== undefined && nowMs - this.#sinceMs >= GRACE_MS
+  }
+
+  expire(): void {
+    this.#sinceMs = Number.NEGATIVE_INFINITY
+  }
+}

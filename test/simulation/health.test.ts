@@ -1,0 +1,226 @@
+/*
+ * Tests the health rule in both directions: a node whose requests fail attracts no client, and a node whose requests
+ * succeed is ready. Health is read before any request is sent, because it must not depend on client traffic.
+ */
+import assert from 'node:assert/strict'
+import test from 'node:test'
+import { HEALTH_ROUTES } from '../../src/http/health-routes.ts'
+import type { HttpContext, HttpRequest } from '../../src/http/route.ts'
+import { connect, createClientFixture } from './client-fixture.ts'
+import { runUntil, runUntilStable } from './data-helpers.ts'
+import type { DataMesh } from './data-mesh.ts'
+import type { DataNode } from './data-node.ts'
+import { EdgeNodes } from './edge-nodes.ts'
+import { status, warningsOf } from './operator.ts'
+import { PermanentFaults } from './permanent-faults.ts'
+
+/** Enough for an idle node to close a silent link, and for the grace period after that. */
+const DETECTION_MS = 7000
+const KEYS = Array.from({ length: 12 }, (_, i) => `key:${i}`)
+
+function passes({ node }: DataNode, path: '/readyz' | '/primaryz'): boolean {
+  let code = 0
+  const route = HEALTH_ROUTES.find((candidate) => candidate.path === path)!
+  route.serve({ node, isDraining: false } as HttpContext, {} as HttpRequest, (response) => {
+    code = response.status
+  })
+  return code === 200
+}
+
+const isReady = (node: DataNode): boolean => passes(node, '/readyz')
+const problemOf = ({ mesh }: DataNode): string => mesh.readiness.health.problem?.text ?? ''
+
+function acceptsWrites(mesh: DataMesh, node: DataNode): boolean {
+  const client = connect(mesh, node)
+  return KEYS.every((key) => {
+    client.send(`SET ${key} value`)
+    runUntil(mesh, 'the write ends', () => client.replies.length > 0 || client.state.isClosed, 5)
+    return client.replies.shift() === '+OK'
+  })
+}
+
+/** Asserts that all health checks of the node give the expected result, and that its writes agree with them. */
+function assertHealth(mesh: DataMesh, node: DataNode, isHealthy: boolean): void {
+  const readyz = isReady(node)
+  const { call } = connect(mesh, node)
+  const results = {
+    readyz,
+    info: call('INFO replication').includes('role:master'),
+    role: call('ROLE').includes('master'),
+    hello: call('HELLO 2').includes('master'),
+    cluster: call('CLUSTER INFO').includes('cluster_state:ok'),
+    metric: call('INFO mesh').includes('mesh_ready:1'),
+    writes: acceptsWrites(mesh, node),
+  }
+  const wrong = Object.entries(results).filter(([, result]) => result !== isHealthy)
+  assert.deepEqual(wrong, [], `${node.name}: ${JSON.stringify(wrong)} ${problemOf(node)}`)
+  if (!isHealthy) assert.equal(passes(node, '/primaryz'), false)
+}
+
+function masterNamedBy(mesh: DataMesh, node: DataNode): DataNode | undefined {
+  const reply = connect(mesh, node).call('SENTINEL GET-MASTER-ADDR-BY-NAME mymaster')
+  return mesh.up.find(({ address }) => reply.includes(`"${address.split(':')[0]}"`))
+}
+
+function runUntilIdle(mesh: DataMesh): void {
+  runUntil(mesh, 'all nodes are idle', () => mesh.up.every(({ node }) => node.state.idleMode.isOn))
+}
+
+function assertStayReady(mesh: DataMesh, nodes: readonly DataNode[], forMs: number): void {
+  const hasFailed = mesh.world.runUntil(() => !nodes.every(isReady), forMs, 10)
+  assert.equal(hasFailed, false, nodes.map(problemOf).join(' '))
+}
+
+for (const [role, placement, size] of [
+  ['primary', 'together', 3],
+  ['replica', 'together', 3],
+  ['standby', 'together', 4],
+  ['primary', 'spread', 3],
+] as const) {
+  test(`${placement}: an idle, isolated ${role} fails all health checks, and recovers without traffic`, () => {
+    const { mesh, ...numbers } = createClientFixture(() => ({ placement }), size)
+    const standby = mesh.up.findIndex((node) => !node.mesh.roles.owns(0))
+    const number = { ...numbers, standby }[role]
+    const isolated = mesh.nodes[number]!
+    const others = mesh.up.filter((node) => node !== isolated)
+    const faults = new PermanentFaults(mesh)
+    runUntilIdle(mesh)
+    faults.isolate(number)
+    assertStayReady(mesh, others, DETECTION_MS)
+    assert.match(problemOf(isolated), /^n\d has no link to n\d.* and n\d, and cannot reach a quorum\.$/)
+    assertHealth(mesh, isolated, false)
+    assert.equal(masterNamedBy(mesh, isolated), undefined)
+    for (const node of others) {
+      assertHealth(mesh, node, true)
+      assert.ok(others.includes(masterNamedBy(mesh, node)!))
+    }
+    faults.heal()
+    runUntil(mesh, 'the node is ready', () => isReady(isolated))
+    assert.ok(acceptsWrites(mesh, isolated))
+    runUntilIdle(mesh)
+    assertHealth(mesh, isolated, true)
+  })
+}
+
+/** Makes a node treat a working peer as lost, as when there is no route to it, not even through a relay. */
+function loseRoute(from: DataNode, to: DataNode): () => void {
+  const { peerStatuses } = from.mesh
+  const { mayHold } = peerStatuses
+  peerStatuses.mayHold = (id) => id !== to.mesh.settings.id && mayHold.call(peerStatuses, id)
+  from.mesh.onMembers(false)
+  return () => {
+    peerStatuses.mayHold = mayHold
+    from.mesh.onMembers(false)
+  }
+}
+
+for (const placement of ['together', 'spread']) {
+  for (const rank of ['replica', 'other'] as const) {
+    test(`${placement}: only the node (${rank}) without a route to a primary is unready, and the link is named`, () => {
+      const { mesh, primary, ...numbers } = createClientFixture(() => ({ placement }))
+      const cutOff = mesh.nodes[numbers[rank]]!
+      const others = mesh.up.filter((node) => node !== cutOff)
+      runUntilIdle(mesh)
+      const restore = loseRoute(cutOff, mesh.nodes[primary]!)
+      assertStayReady(mesh, others, DETECTION_MS)
+      assertHealth(mesh, cutOff, false)
+      assert.ok(others.includes(masterNamedBy(mesh, cutOff)!))
+      const link = new RegExp(`${cutOff.name} has no link to n${primary},`)
+      for (const number of mesh.nodes.keys()) {
+        const { awaited, state, summary } = status(mesh, number)
+        assert.deepEqual([state, awaited], [number === numbers[rank] ? 'down' : 'degraded', []])
+        assert.match(summary, link)
+      }
+      assert.match(warningsOf(mesh, primary, 'keys').join(), link)
+      restore()
+      runUntilIdle(mesh)
+      assertHealth(mesh, cutOff, true)
+    })
+  }
+}
+
+test('an edge node is ready exactly while it reaches a serving primary', () => {
+  const { mesh, other, primary, replica } = createClientFixture()
+  const edges = new EdgeNodes(mesh, 1)
+  const edge = edges.nodes[0]!
+  runUntil(mesh, 'the edge node is ready', () => edges.areStable)
+  for (const number of [replica, other]) mesh.world.cut(edge.address, mesh.addresses[number]!)
+  mesh.world.runFor(DETECTION_MS)
+  assertHealth(mesh, edge, true)
+  mesh.world.cut(edge.address, mesh.addresses[primary]!)
+  mesh.world.runFor(DETECTION_MS)
+  assert.match(problemOf(edge), /has no link to n0, n1 and n2/)
+  assertHealth(mesh, edge, false)
+  for (const address of mesh.addresses) mesh.world.mend(edge.address, address)
+  runUntil(mesh, 'the edge node is ready again', () => edges.areStable)
+  assertHealth(mesh, edge, true)
+  new PermanentFaults(mesh).keepOnly([])
+  mesh.world.runFor(DETECTION_MS)
+  assertHealth(mesh, edge, false)
+})
+
+test('slots that are down for every node change the status, but not readiness', () => {
+  const { mesh } = createClientFixture(() => ({ placement: 'spread' }), 5)
+  runUntilIdle(mesh)
+  for (const number of [3, 4]) mesh.crash(number, false)
+  assertStayReady(mesh, mesh.up, 4000)
+  assert.match(status(mesh, 0).summary, /^Not all keys are served: the mesh is waiting for n3 and n4/)
+})
+
+test('the minority side of a sharded mesh is not ready, although it has a quorum for some slots', () => {
+  const { mesh } = createClientFixture(() => ({ placement: 'spread' }), 5)
+  const faults = new PermanentFaults(mesh)
+  for (const a of [0, 1, 2]) for (const b of [3, 4]) faults.cut(a, b)
+  mesh.world.runFor(DETECTION_MS)
+  assert.deepEqual(mesh.up.map(isReady), [true, true, true, false, false])
+})
+
+test('nodes stay ready while memory is full or the primary is busy', () => {
+  const { at, mesh, other, primary, replica } = createClientFixture()
+  const client = at(replica)
+  assert.equal(client.call('SET k v'), '+OK')
+  assert.equal(client.call('CONFIG SET maxmemory 1'), '+OK')
+  assert.match(client.call('SET k w'), /^-OOM/)
+  assertStayReady(mesh, mesh.up, 3000)
+  client.call('GET k')
+  new PermanentFaults(mesh).block(primary)
+  assertStayReady(mesh, [mesh.nodes[replica]!, mesh.nodes[other]!], DETECTION_MS)
+})
+
+test('in a rolling restart, a node is unready from the start of its drain until it has its keys again', () => {
+  const { mesh, primary } = createClientFixture()
+  assert.ok(acceptsWrites(mesh, mesh.nodes[primary]!))
+  for (const number of mesh.nodes.keys()) {
+    const others = mesh.up.filter((node) => node !== mesh.nodes[number])
+    mesh.terminate(number, () => mesh.start(number))
+    assert.equal(isReady(mesh.nodes[number]!), false)
+    const isBack = (): boolean => {
+      assert.ok(others.every(isReady), others.map(problemOf).join(' '))
+      return isReady(mesh.nodes[number]!)
+    }
+    runUntil(mesh, 'the node is ready again', isBack, 5)
+    assert.equal(mesh.nodes[number]!.node.space.keyCount[0], KEYS.length)
+  }
+  runUntilStable(mesh)
+})
+
+for (const usesSentinel of [true, false]) {
+  test(`an isolated primary ${usesSentinel ? 'disconnects applications after' : 'keeps its clients without'} a Sentinel lookup`, () => {
+    const { at, mesh, primary, replica } = createClientFixture()
+    runUntilIdle(mesh)
+    if (usesSentinel) assert.equal(masterNamedBy(mesh, mesh.nodes[replica]!), mesh.nodes[primary])
+    const clients = ['SET k v', 'SUBSCRIBE news', 'BLPOP jobs 0', 'INFO'].map((request) => {
+      const client = at(primary)
+      client.send(request)
+      return client
+    })
+    mesh.world.runFor(100)
+    new PermanentFaults(mesh).isolate(primary)
+    mesh.world.runFor(DETECTION_MS)
+    const late = at(primary)
+    assert.match(late.call('GET k'), /^-CLUSTERDOWN/)
+    mesh.world.runFor(2000)
+    const closed = [...clients, late].map(({ state }) => state.isClosed)
+    assert.deepEqual(closed, [usesSentinel, usesSentinel, usesSentinel, false, false])
+  })
+}
