@@ -16,7 +16,7 @@ import { PermanentFaults } from './permanent-faults.ts'
 
 /** Enough for an idle node to close a silent link, and for the grace period after that. */
 const DETECTION_MS = 7000
-const KEYS = Array.from({ length: 12 }, (_, i) => `key:${i}`)
+const KEYS = Array.from({ length: 30 }, (_, i) => `${i}:key`)
 
 function passes({ node }: DataNode, path: '/readyz' | '/primaryz'): boolean {
   let code = 0
