@@ -30,6 +30,6 @@ jobs:
           persist-credentials: false
           fetch-depth: 0
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - run: apt-get update -q && apt-get install -y -q --no-install-recommends redis-server redis-tools iproute2 iptables
+      - run: apt-get update -q && apt-get install -y -q --no-install-recommends redis-server redis-tools iproute2 iptables haproxy
       - run: npm ci
       - run: npm run test:long -- --thorough ${{ matrix.part }}

@@ -14,7 +14,7 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: The node has not found its mesh, or cannot reach a quorum.
+          summary: The node is not ready. Its readiness endpoint gives the reason.
           runbook: docs/troubleshooting/clusterdown.md
       - alert: HyperCachePeerUnreachable
         expr: hypercache_dist_nodes{state="alive"} < ignoring (state) hypercache_dist_nodes{state="known"}

@@ -24,8 +24,8 @@ The alerts and metrics on this page use these terms:
 
 ## Health checks
 
-\`/readyz\` returns 200 when the node is ready to serve clients. Use it for load balancers and readiness probes, but note
-the [known limitations](high-availability.md#known-limitations). [HTTP](../clients/http.md) describes the other endpoints.
+\`/readyz\` returns 200 when the node is ready to serve clients. Use it for load balancers and readiness probes.
+[Health checks](health-checks.md) defines readiness, and [HTTP](../clients/http.md) describes the other endpoints.
 
 \`\`\`console
 $ curl -s localhost:8379/readyz

@@ -115,7 +115,7 @@ spec:
           # The service still sends new connections for a moment after the pod is deleted.
           lifecycle:
             preStop: { exec: { command: [sleep, "2"] } }
-          # Ready: the node has its keys, so an update may stop the next pod.
+          # Ready: the node serves, has its keys and is not draining, so an update may stop the next pod.
           readinessProbe:
             httpGet: { path: /readyz, port: http, scheme: {{ $scheme }} }
             periodSeconds: 2
