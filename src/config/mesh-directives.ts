@@ -276,6 +276,16 @@ export const meshDirectives = [
     doc: 'Slow down rebalancing while the nodes that supply the data are busy with client traffic.',
   },
   {
+    name: 'failover-timeout',
+    type: 'int',
+    default: '400',
+    min: 300,
+    max: 2000,
+    unit: 'milliseconds',
+    isMutable: true,
+    doc: 'How long a frozen, powered-off or unreachable node may be silent before this node treats it as failed. This is a minimum: the timeout grows with the measured round-trip time, after false alarms and between data centers, up to 2 seconds. Raise it if whole processes stall for longer, as under severe CPU throttling. Long commands fall under `busy-timeout` instead. Nodes may safely use different values.',
+  },
+  {
     name: 'busy-timeout',
     type: 'int',
     default: '30',

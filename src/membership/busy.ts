@@ -36,6 +36,8 @@ export interface BusyPort {
   configure(plan: BusyPlan): void
   /** Whether the thread sends notices to this peer. */
   notifies(address: string): boolean
+  /** Whether the thread is running and would send notices now. */
+  isWatching(): boolean
 }
 
 export interface MeshBusyDeps
@@ -89,6 +91,7 @@ export class MeshBusy {
     // A busy notice does not revive a member that is dead or gone: the member has to refute that itself.
     if (this.#liveGenerationOf(notice.id) !== notice.generation) return
     if (!this.peers.onNotice(notice, clock.monotonicMs())) return
+    if (notice.isAliveOnly) return pool.upLink(notice.id)?.detector?.onAlive(clock.monotonicMs())
     membership.onPeerActivity(notice.id)
     pool.onPeerActivity(notice.id)
     edgeLinks.relayBusyNotice(notice)
@@ -126,6 +129,14 @@ export class MeshBusy {
   /** Whether busy notices were sent for at least half of this pause. */
   wasReportedBusy(pauseMs: number): boolean {
     return Math.max(this.#awakeMs, this.#notifiedMs, this.#notifier.awakeMs()) >= pauseMs / 2
+  }
+
+  /** Whether the peer would receive notices if the event loop blocked now. */
+  hasWatchdogFor(peerId: string): boolean {
+    const address = this.#deps.peerStatuses.get(peerId)?.record.address
+    if (address === undefined || !this.#notifier.isWatching() || !this.#notifier.notifies(address))
+      return false
+    return this.#plan.peers.some((peer) => peer.address === address)
   }
 
   isBusy(id: string): boolean {

@@ -4,6 +4,7 @@
  */
 
 import type { MeshScripts } from '../catalogs/scripts.ts'
+import type { FailureDetection } from '../membership/failure-detection.ts'
 import type { MeshServices } from '../membership/services.ts'
 import type { ClockReports } from '../replication/clocks/clock-reports.ts'
 import type { MeshEviction } from '../replication/writes/remote-eviction.ts'
@@ -44,6 +45,7 @@ interface EdgeLinkDeps extends Pick<MeshServices, 'clock' | 'peerStatuses'> {
 interface LinkDeps extends EdgeLinkDeps, Pick<MeshServices, 'batches' | 'membership' | 'onMembers'> {
   readonly clockReports: ClockReports
   readonly datagrams: MeshDatagrams
+  readonly detection: FailureDetection
   readonly edge: EdgeNode | undefined
   readonly edgeLinks: EdgeLinks
   readonly eviction: MeshEviction
@@ -127,17 +129,22 @@ function dataNodeEvents(deps: LinkDeps): PoolEvents {
         return deps.pubsub.onMembers()
       }
       deps.datagrams.onLinkUp(link)
+      deps.detection.onLinkUp(link.peer)
       deps.routing.requests.inDoubt.onLinkUp(peerId)
       deps.replication.past.onLinkUp(peerId, link.peer.generation)
       deps.peerStatuses.onLinkUp(peerId, deps.clock.monotonicMs())
       deps.onMembers(false)
+      deps.routing.lease.onReconnected(peerId)
       deps.replication.hints.onPeerUp(peerId)
       deps.eviction.onLinkUp(peerId)
       deps.routing.scatterGather.databases.onLinkUp(peerId)
       deps.routing.waits.onLinkUp(peerId, link.peer.generation)
     },
-    onLinkReplaced: (_peerId, link) => link.peer.isEdge && deps.edgeLinks.onLinkReplaced(link),
-    onLinkDown: (peerId, isLost) => {
+    onLinkReplaced: (peerId, link) => {
+      if (link.peer.isEdge) deps.edgeLinks.onLinkReplaced(link)
+      else if (!link.isRenewal) deps.routing.lease.onReconnected(peerId)
+    },
+    onLinkDown: (peerId, isLost, reason) => {
       deps.readiness.reports.onLinkDown(peerId)
       deps.clockReports.onLinkDown(peerId)
       deps.observers.onLinkDown(peerId)
@@ -148,6 +155,7 @@ function dataNodeEvents(deps: LinkDeps): PoolEvents {
         deps.routing.waits.served.forget(peerId)
         return deps.pubsub.onMembers()
       }
+      if (reason === 'silent') deps.routing.requests.inDoubt.onSilent(peerId)
       deps.datagrams.onLinkDown(peerId)
       deps.peerStatuses.onLinkDown(peerId, isLost)
       deps.replication.leases.onLinkDown(peerId)
@@ -161,17 +169,20 @@ function dataNodeEvents(deps: LinkDeps): PoolEvents {
       deps.scripts.onLinkDown(peerId)
       deps.membership.onLinkDown(peerId)
       deps.onMembers(false)
+      deps.routing.lease.onDisconnected()
     },
-    onUnreachable: (address, peerId, wasRefused) => {
-      deps.membership.onStreamFailed(address)
-      if (peerId === '') return
-      deps.peerStatuses.onLinkDown(peerId, wasRefused)
-      if (wasRefused) {
-        deps.membership.onLinkDown(peerId)
-        deps.routing.waits.undelivered.onRefused(peerId)
-        deps.routing.requests.inDoubt.onRefused(peerId)
-      }
-      deps.onMembers(false)
-    },
+    onUnreachable: (address, peerId, wasRefused) => onDialFailed(deps, address, peerId, wasRefused),
   }
+}
+
+function onDialFailed(deps: LinkDeps, address: string, peerId: string, wasRefused: boolean): void {
+  deps.membership.onStreamFailed(address)
+  if (peerId === '') return
+  deps.peerStatuses.onLinkDown(peerId, wasRefused)
+  if (wasRefused) {
+    deps.membership.onLinkDown(peerId)
+    deps.routing.waits.undelivered.onRefused(peerId)
+    deps.routing.requests.inDoubt.onRefused(peerId)
+  }
+  deps.onMembers(false)
 }

@@ -24,6 +24,7 @@ import type { Disk } from '../disk/disk.ts'
 import { MeshDisk } from '../disk/mesh-disk.ts'
 import { type BusyPort, MeshBusy } from '../membership/busy.ts'
 import { MeshEventLog } from '../membership/event-log.ts'
+import { FailureDetection } from '../membership/failure-detection.ts'
 import type { MembersCallbacks } from '../membership/members.ts'
 import { type MembersPorts, MeshMembers } from '../membership/members.ts'
 import type { MeshSettings } from '../membership/settings.ts'
@@ -57,6 +58,7 @@ import type { Tombstones } from '../store/tombstones.ts'
 import type { Zlib } from '../transport/compression.ts'
 import type { DatagramCallbacks } from '../transport/datagrams.ts'
 import { MeshDatagrams } from '../transport/datagrams.ts'
+import { TICK_MS } from '../transport/failure-detector.ts'
 import type { Pool } from '../transport/pool.ts'
 import type { PoolEvents } from '../transport/pool-ports.ts'
 import type { Verbs } from '../transport/verb-handlers.ts'
@@ -89,7 +91,6 @@ export interface MeshNodePorts extends MembersPorts {
   soon(run: () => void): void
 }
 
-const TICK_MS = 50
 /** An idle mesh has little to check, and each tick wakes the process. */
 const IDLE_TICK_MS = 200
 const IDLE_AFTER_MS = 1000
@@ -106,6 +107,7 @@ export class MeshNode {
   readonly otherMeshes: OtherMeshes
   readonly forgotten: ForgottenNodes
   readonly busy: MeshBusy
+  readonly detection: FailureDetection
   readonly pool: Pool
   readonly roles: SlotRoles
   readonly replication: MeshReplication
@@ -146,6 +148,7 @@ export class MeshNode {
   #lastActiveMs = 0
   #isIdle = false
   #usesLongTick = false
+  #watchedMs = Number.NEGATIVE_INFINITY
   #nextTickMs = 0
   /** Earliest time for which the next tick was scheduled. Any delay beyond it is local and must not count against peers. */
   #earliestTickMs = Number.POSITIVE_INFINITY
@@ -178,6 +181,7 @@ export class MeshNode {
 
     const edgeLinks = (this.edgeLinks = new EdgeLinks(deps))
     const busy = (this.busy = new MeshBusy({ ...deps, edgeLinks }, ports.busyNotifier, ports.after))
+    const detection = (this.detection = new FailureDetection({ ...deps, busy }))
     const pubsub = (this.pubsub = new MeshPubsub({ ...deps, edgeLinks }))
     const observers = (this.observers = new MeshObservers(deps, ports.after))
     const catalogs = (this.catalogs = new MeshCatalogs(deps))
@@ -205,7 +209,7 @@ export class MeshNode {
     this.forgotten = new ForgottenNodes({ ...control, management: this.management, readiness })
     this.placementController = new PlacementController({ ...control, management: this.management, readiness })
     this.failover = new Failover(control)
-    this.#linkEvents = linkEvents({ ...deps, clockReports, edgeLinks, observers, pubsub, readiness, scripts })
+    this.#linkEvents = linkEvents({ ...control, detection, edgeLinks, observers, pubsub, readiness, scripts })
     node.snapshotSource = new MeshSnapshots(deps)
     this.#attach()
   }
@@ -239,9 +243,27 @@ export class MeshNode {
       this.#isIdle = false
       this.#scheduleTick(TICK_MS)
     })
+    this.#attachDetection()
     pressure.onLag = (lagMs) => {
       this.membership.onLoopLag(lagMs)
       this.eventLog.onLag(lagMs)
+    }
+  }
+
+  /** The watchdog thread notices a blocked event loop only by a missed tick, so ticks must be frequent when it matters. */
+  #attachDetection(): void {
+    if (this.settings.isEdge) return
+    const { context } = this.pool
+    context.detection = this.detection
+    context.onWork = () => {
+      if (!this.#isIdle) return
+      this.#isIdle = false
+      if (this.node.state.idleMode.isOn) this.node.state.idleMode.end()
+      else this.#scheduleTick(TICK_MS)
+    }
+    context.onWatched = () => {
+      this.#watchedMs = this.clock.monotonicMs()
+      if (this.#usesLongTick) this.#scheduleTick(IDLE_TICK_MS)
     }
   }
 
@@ -279,7 +301,7 @@ export class MeshNode {
 
   onDatagram(from: Address, datagram: Uint8Array): void {
     const bytes = this.datagrams.open(datagram)
-    if (bytes === undefined || this.udpProbes.onDatagram(bytes)) return
+    if (bytes === undefined || this.udpProbes.onDatagram(bytes) || this.detection.onDatagram(bytes)) return
     if (!this.busy.onDatagram(bytes)) this.membership.onDatagram(from, bytes)
   }
 
@@ -367,14 +389,15 @@ export class MeshNode {
     if (this.#hasActivity) this.#lastActiveMs = nowMs
     this.#workFrames = this.pool.context.counters.workFrames
     this.#isIdle = nowMs - this.#lastActiveMs >= IDLE_AFTER_MS
-    this.#scheduleTick(this.#isIdle ? IDLE_TICK_MS : TICK_MS)
+    this.#scheduleTick(this.#isIdle && !this.pool.context.isProbing ? IDLE_TICK_MS : TICK_MS)
   }
 
   #scheduleTick(intervalMs: number): void {
     const nowMs = this.clock.monotonicMs()
     const { isOn } = this.node.state.idleMode
+    const isWatched = nowMs - this.#watchedMs < IDLE_INTERVAL_MS
     // Most anti-entropy runs find no difference and end after one or two ticks, so they do not end idle mode.
-    this.#usesLongTick = isOn && !this.replication.repair.isActive
+    this.#usesLongTick = isOn && !isWatched && !this.replication.repair.isActive
     const tickMs = dueMs(nowMs, this.#usesLongTick ? IDLE_INTERVAL_MS : intervalMs)
     this.#nextTickMs = tickMs
     this.#earliestTickMs = Math.min(this.#earliestTickMs, tickMs)
@@ -423,6 +446,7 @@ export class MeshNode {
     this.replica.forget(id)
     this.eviction.forget(id)
     this.busy.peers.forget(id)
+    this.detection.forget(id)
     this.replication.onGone(id)
     this.routing.requests.inDoubt.forget(id)
   }
@@ -503,7 +527,7 @@ export class MeshNode {
       events: {
         onLinkUp: (peerId, link) => this.#linkEvents.onLinkUp(peerId, link),
         onLinkReplaced: (peerId, link) => this.#linkEvents.onLinkReplaced?.(peerId, link),
-        onLinkDown: (peerId, isLost) => this.#linkEvents.onLinkDown(peerId, isLost),
+        onLinkDown: (...args) => this.#linkEvents.onLinkDown(...args),
         onUnreachable: (...args) => this.#linkEvents.onUnreachable(...args),
       },
       meshes: {
@@ -607,10 +631,7 @@ export class MeshNode {
       isWritten: () => this.membership.identity.stage === 'written',
       onReady: (peerId) => this.peerStatuses.onReady(peerId) && this.onMembers(false),
       waitingSlots: () => this.routing.awaitedSlots,
-      mayBeReplaced: () => {
-        this.routing.lease.check()
-        return this.routing.lease.isExpired
-      },
+      mayBeReplaced: () => !this.routing.lease.outlastsReplicaLease(),
       onEpoch: () => members.onAgreed(),
       onRecovered: (slots) => {
         const { placementSwitch } = this.replication

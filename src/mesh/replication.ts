@@ -218,6 +218,7 @@ export class MeshReplication {
         const isQuiet = this.uncommitted.size + this.writes.batches.waitingCount === 0 && !tails.has(scope)
         return isQuiet && deps.space.terms[slot]! >= Math.max(1, tails.servedTerms[scope]!)
       },
+      roundTripMs: () => deps.pool.context.slowestRoundTripMs,
       takeOver: (start, end, servers) => this.transfer.takeOver(start, end, servers),
       isYielding: (primaryId) => this.transfer.isYielding(primaryId),
     })

@@ -124,7 +124,7 @@ export class MeshRouting {
     })
     this.lease = new ReadLease({ ...deps, onProcessResumed: () => this.#holdClients(baseDeps) })
     const { lease, scatterGather, waits } = this
-    this.router = new Router({ ...deps, lease, scatterGather, waits })
+    this.router = new Router({ ...deps, linkContext: pool.context, lease, scatterGather, waits })
     this.#applyMemoryLimits(node.config.memoryBytes)
     node.config.onChange('maxmemory', () => this.#applyMemoryLimits(node.config.memoryBytes))
   }

@@ -67,6 +67,7 @@ export interface FullOwners {
 
 export interface RouterDeps extends LeaseReadsDeps {
   readonly claims: Claims
+  readonly linkContext: { onWork(): void }
   readonly eviction: FullOwners
   readonly scatterGather: ScatterGather
   readonly waits: BlockingRequests
@@ -119,7 +120,8 @@ export class Router implements RequestRouter {
   }
 
   get confirmsReads(): boolean {
-    return this.#deps.lease.isExpired
+    const { lease } = this.#deps
+    return lease.isExpired || lease.hasLapsed
   }
 
   get mayHaveOrphans(): boolean {
@@ -236,6 +238,7 @@ export class Router implements RequestRouter {
     // The roles, and the record of what a long script has written, must stay as they are until it ends.
     if (this.#deps.call.node.scripting.long !== null) return
     const { call, lease, leases } = this.#deps
+    this.#deps.linkContext.onWork()
     lease.check()
     if (leases.count > 0) leases.checkClockStep(lease.lastCheckMs, call.nowMs)
     this.#barriers.readSlot = -1

@@ -15,3 +15,6 @@ export interface MeshClock extends Clock {
   /** The clock for client deadlines. It pauses while a peer is busy (pausable-clock.ts). */
   pausableMs(): number
 }
+
+/** The lowest rate of one monotonic clock relative to another: each may run 2 % too fast or too slow. */
+export const CLOCK_RATE_MIN = 0.96

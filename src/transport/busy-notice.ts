@@ -3,6 +3,10 @@
  * to its peers and would be declared dead, so a separate thread (busy-thread.ts) sends these notices. They are
  * authenticated like every datagram (sealed-datagram.ts), and replays are ignored.
  *
+ * The first notices say only that the process is alive, which satisfies the failure detector (failure-detector.ts) and
+ * has no other effect. Short stalls are common, and must not keep suspending the peers' request deadlines. The magic
+ * number distinguishes the two kinds.
+ *
  *   u32 magic | f64 sent ms | f64 generation | u8 length | id
  */
 import { Buffer } from 'node:buffer'
@@ -17,6 +21,8 @@ export interface BusyNotice {
   readonly generation: number
   /** Read from the sender's monotonic clock. It only orders the notices of one process. */
   readonly sentMs: number
+  /** The sender is alive, but does not ask its peers to wait for it. */
+  readonly isAliveOnly?: boolean
 }
 
 /** Which peers the thread notifies while this node is busy, and for how long. */
@@ -29,13 +35,14 @@ export interface BusyPlan {
 }
 
 const MAGIC = 0x48434d42
+const ALIVE_MAGIC = 0x48434d41
 const ID_AT = 21
 
 /** Passed to the thread as source text, so it may use only its arguments and JavaScript built-ins. */
-export function encodeBusyNotice({ id, generation, sentMs }: BusyNotice): Uint8Array {
+export function encodeBusyNotice({ id, generation, isAliveOnly, sentMs }: BusyNotice): Uint8Array {
   const notice = new Uint8Array(21 + id.length)
   const view = new DataView(notice.buffer)
-  view.setUint32(0, 0x48434d42)
+  view.setUint32(0, isAliveOnly ? 0x48434d41 : 0x48434d42)
   view.setFloat64(4, sentMs)
   view.setFloat64(12, generation)
   view.setUint8(20, id.length)
@@ -47,9 +54,12 @@ export function encodeBusyNotice({ id, generation, sentMs }: BusyNotice): Uint8A
 export function decodeBusyNotice(bytes: Uint8Array): BusyNotice | undefined {
   if (bytes[ID_AT - 1] !== bytes.length - ID_AT) return undefined
   const notice = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
-  if (notice.readUInt32BE(0) !== MAGIC) return undefined
+  const magic = notice.readUInt32BE(0)
+  if (magic !== MAGIC && magic !== ALIVE_MAGIC) return undefined
   const [sentMs, generation] = [Math.floor(notice.readDoubleBE(4)), notice.readDoubleBE(12)]
-  return isCount(sentMs) ? { sentMs, generation, id: notice.toString('latin1', ID_AT) } : undefined
+  if (!isCount(sentMs)) return undefined
+  const id = notice.toString('latin1', ID_AT)
+  return { sentMs, generation, id, ...(magic === ALIVE_MAGIC && { isAliveOnly: true }) }
 }
 
 /** How long a notice is valid. Notices are sent every 200 ms, so this tolerates losing two. */
@@ -71,7 +81,7 @@ export class BusyPeers {
   readonly #byId = new Map<string, ReceivedNotice>()
 
   /** Returns false for a stale or replayed notice. */
-  onNotice({ generation, id, sentMs }: BusyNotice, nowMs: number): boolean {
+  onNotice({ generation, id, isAliveOnly, sentMs }: BusyNotice, nowMs: number): boolean {
     const last = this.#byId.get(id)
     if (
       last !== undefined &&
@@ -80,7 +90,8 @@ export class BusyPeers {
       this.counters.noticesRefused++
       return false
     }
-    this.#byId.set(id, { generation, sentMs, untilMs: nowMs + NOTICE_TTL_MS })
+    const untilMs = isAliveOnly ? (last?.untilMs ?? 0) : nowMs + NOTICE_TTL_MS
+    this.#byId.set(id, { generation, sentMs, untilMs })
     return true
   }
 

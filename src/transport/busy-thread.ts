@@ -1,13 +1,15 @@
 /**
  * Watchdog thread that sends busy notices ("still alive" datagrams) while the node's event loop is blocked.
  *
- * The event loop increments a counter in shared memory. When the counter stops advancing, the thread sends busy notices
- * to all known peers until the node is considered hung. A stopped or dead process sends none, because its threads stop
- * with it. The thread polls five times a second, or once per tick while the node is idle.
+ * The event loop publishes in shared memory when its next tick is due, and the thread sleeps until just after that
+ * time. If the tick is overdue, the thread sends notices to all known peers until the node is considered hung. A
+ * stopped or dead process sends none, because its threads stop with it. The thread wakes at most once per tick, and so
+ * only once a second on an idle node.
  */
 import type { Worker } from 'node:worker_threads'
 import { splitAddress } from '../../gossip/index.ts'
 import { type BusyPlan, encodeBusyNotice, NOTICE_INTERVAL_MS } from './busy-notice.ts'
+import { TICK_MS, TIMEOUT_MS_MAX } from './failure-detector.ts'
 import { sealDatagram } from './sealed-datagram.ts'
 
 export interface BusyThreadSettings {
@@ -33,37 +35,72 @@ const RESOURCES = {
   stackSizeMb: 1,
 }
 
+/** Indexes into the shared memory. Times are readings of `sharedClockMs`. */
+const CELLS = {
+  tickDueMs: 0,
+  lastBeatMs: 1,
+  /** How long the thread has been awake since the last beat. */
+  awakeMs: 2,
+  isSilent: 3,
+  isRunning: 4,
+} as const
+
+const TIMING = {
+  /** Notices begin when a tick is this late, and repeat at this interval. */
+  pollMs: TICK_MS,
+  /** From this delay on, the node also reports itself as busy. */
+  busyAfterMs: 300,
+  busyIntervalMs: NOTICE_INTERVAL_MS,
+  /** After `busy-timeout`, the node still gets the full timeout of its links, for example to roll back a script. */
+  lingerMs: TIMEOUT_MS_MAX,
+  /** If the thread oversleeps by this much, the whole process was paused. */
+  pauseMs: 600,
+} as const
+
+interface WatchdogData {
+  readonly id: string
+  readonly shared: Int32Array
+  readonly cells: typeof CELLS
+  readonly timing: typeof TIMING
+}
+
+/** The same in all threads. It wraps around after some weeks, so differences must also be truncated to 32 bits. */
+function sharedClockMs(): number {
+  const [seconds, nanoseconds] = process.hrtime()
+  return (seconds * 1000 + nanoseconds / 1e6) | 0
+}
+
 export class BusyThread {
   readonly #settings: BusyThreadSettings
-  /**
-   * Shared state: [event loop tick count, ms the thread has been awake, 1 if it must stay silent, expected idle time in
-   * ms].
-   */
-  readonly #beats = new Int32Array(new SharedArrayBuffer(16))
+  readonly #shared = new Int32Array(new SharedArrayBuffer(4 * Object.keys(CELLS).length))
   #worker: Worker | undefined
-  /** The thread's awake time as of the last `beat`. */
-  #awakeMs = 0
   #isClosed = false
 
   constructor(settings: BusyThreadSettings) {
     this.#settings = settings
+    this.beat(0)
   }
 
   /** Called on each event loop tick. The next call is due within `nextMs`. */
   beat(nextMs: number): void {
-    Atomics.add(this.#beats, 0, 1)
-    Atomics.store(this.#beats, 2, this.#settings.isSilent() ? 1 : 0)
-    this.#awakeMs = Atomics.load(this.#beats, 1)
-    // Round up to whole polling intervals, so small changes in the idle time do not wake the thread.
-    const idleMs =
-      nextMs > NOTICE_INTERVAL_MS ? Math.ceil(nextMs / NOTICE_INTERVAL_MS) * NOTICE_INTERVAL_MS : 0
-    if (Atomics.exchange(this.#beats, 3, idleMs) > idleMs) Atomics.notify(this.#beats, 3)
+    const shared = this.#shared
+    const nowMs = sharedClockMs()
+    const dueMs = (nowMs + nextMs) | 0
+    Atomics.store(shared, CELLS.lastBeatMs, nowMs)
+    Atomics.store(shared, CELLS.awakeMs, 0)
+    Atomics.store(shared, CELLS.isSilent, this.#settings.isSilent() ? 1 : 0)
+    const previousDueMs = Atomics.exchange(shared, CELLS.tickDueMs, dueMs)
+    const isEarlier = ((dueMs - previousDueMs) | 0) < 0
+    if (isEarlier) Atomics.notify(shared, CELLS.tickDueMs)
   }
 
   /** How long the thread has been awake since the last `beat`. */
   awakeMs(): number {
-    // The 32-bit count of milliseconds wraps around after some weeks.
-    return (Atomics.load(this.#beats, 1) - this.#awakeMs) | 0
+    return Atomics.load(this.#shared, CELLS.awakeMs)
+  }
+
+  isWatching(): boolean {
+    return Atomics.load(this.#shared, CELLS.isRunning) === 1 && !this.#settings.isSilent()
   }
 
   /** Sets the peers to notify and the time limit. The thread starts as soon as there is a peer. */
@@ -88,68 +125,89 @@ export class BusyThread {
 
   #startWorker(): Worker {
     // Passed as source text, so the thread loads only Node.js built-ins regardless of this process's module loader.
-    const code = `const __name = (f) => f; (${runWatchdog.toString()})(require, ${encodeBusyNotice.toString()}, ${sealDatagram.toString()})`
+    const send = `(${createSender.toString()})(require, ${sealDatagram.toString()})`
+    const args = `require, ${sharedClockMs.toString()}, ${encodeBusyNotice.toString()}, ${send}`
+    const code = `const __name = (f) => f; (${runWatchdog.toString()})(${args})`
     const { id, onError } = this.#settings
-    const workerData = { id, beats: this.#beats, pollMs: NOTICE_INTERVAL_MS }
+    const workerData: WatchdogData = { id, shared: this.#shared, cells: CELLS, timing: TIMING }
     const { Worker } = process.getBuiltinModule('node:worker_threads')
     const worker = new Worker(code, { eval: true, execArgv: [], resourceLimits: RESOURCES, workerData })
     worker.on('error', onError)
+    worker.on('exit', () => Atomics.store(this.#shared, CELLS.isRunning, 0))
     worker.unref()
     return worker
   }
 }
 
-/** Entry point of the thread. Must be self-contained. `seal` encrypts and authenticates a datagram. */
-function runWatchdog(load: NodeJS.Require, encode: typeof encodeBusyNotice, seal: typeof sealDatagram): void {
-  const { parentPort, workerData } = load('node:worker_threads') as typeof import('node:worker_threads')
-  const dgram = load('node:dgram') as typeof import('node:dgram')
-  const { isIPv6 } = load('node:net') as typeof import('node:net')
-  const crypto = load('node:crypto') as typeof import('node:crypto')
-  const blockedThresholdMs = 250
-  const { beats, id, pollMs } = workerData as BusyThreadSettings & { beats: Int32Array; pollMs: number }
-  const sockets = new Map<string, import('node:dgram').Socket>()
-  let plan: PostedPlan = { peers: [], birth: 0, limitMs: 0 }
-  let beat = 0
-  let sinceMs = performance.now()
-  let polledAtMs = sinceMs
+type SendNotice = (notice: Uint8Array, peers: PostedPlan['peers']) => void
 
+/** Runs in the thread, and must be self-contained. `seal` encrypts and authenticates a datagram. */
+function createSender(load: NodeJS.Require, seal: typeof sealDatagram): SendNotice {
+  const dgram = load('node:dgram') as typeof import('node:dgram')
+  const crypto = load('node:crypto') as typeof import('node:crypto')
+  const sockets = new Map<string, import('node:dgram').Socket>()
   const socketFor = (host: string): import('node:dgram').Socket => {
-    const type = isIPv6(host) ? 'udp6' : 'udp4'
+    const type = host.includes(':') ? 'udp6' : 'udp4'
     const socket = sockets.get(type) ?? dgram.createSocket(type)
     if (!sockets.has(type)) socket.on('error', () => sockets.delete(type)).unref()
     sockets.set(type, socket)
     return socket
   }
-
-  parentPort!.on('message', (message: PostedPlan) => {
-    plan = message
-  })
-  /** `expectedMs` is the intended sleep duration. */
-  const poll = (expectedMs: number): void => {
-    const nowMs = performance.now()
-    const tickCount = Atomics.load(beats, 0)
-    const sleptMs = nowMs - polledAtMs
-    polledAtMs = nowMs
-    // If the whole process was paused, the event loop has not had a chance to run yet.
-    const wasPaused = sleptMs > expectedMs + 3 * pollMs
-    Atomics.add(beats, 1, Math.round(wasPaused ? pollMs : sleptMs))
-    if (tickCount !== beat || wasPaused) sinceMs = nowMs
-    beat = tickCount
-  }
-  const isBlocked = (): boolean => polledAtMs - sinceMs >= blockedThresholdMs + Atomics.load(beats, 3)
-  setInterval(() => {
-    poll(pollMs)
-    // While the node is idle, sleep until its next announced tick. If that tick does not come, the event loop is
-    // blocked.
-    for (let idleMs = Atomics.load(beats, 3); idleMs > 0 && !isBlocked(); idleMs = Atomics.load(beats, 3)) {
-      Atomics.wait(beats, 3, idleMs, idleMs)
-      poll(idleMs)
-    }
-    if (!isBlocked() || polledAtMs - sinceMs > plan.limitMs || Atomics.load(beats, 2) === 1) return
-    const notice = encode({ id, generation: plan.birth, sentMs: polledAtMs })
-    for (const { host, key, port } of plan.peers) {
+  return (notice, peers) => {
+    for (const { host, key, port } of peers) {
       const bytes = key === undefined ? notice : seal(notice, key, crypto.randomBytes(16), crypto)
       socketFor(host).send(bytes, port, host, () => {})
     }
-  }, pollMs)
+  }
+}
+
+/** Entry point of the thread. Must be self-contained. */
+function runWatchdog(
+  load: NodeJS.Require,
+  clockMs: typeof sharedClockMs,
+  encode: typeof encodeBusyNotice,
+  send: SendNotice,
+): void {
+  const threads = load('node:worker_threads') as typeof import('node:worker_threads')
+  const { cells, id, shared, timing } = threads.workerData as WatchdogData
+  let plan: PostedPlan = { peers: [], birth: 0, limitMs: 0 }
+  let wokeMs = performance.now()
+  let resumedMs = wokeMs
+  let reportedBusyMs = Number.NEGATIVE_INFINITY
+
+  const elapsedSince = (timeMs: number): number => (clockMs() - timeMs) | 0
+  const receive = () => threads.receiveMessageOnPort(threads.parentPort!)
+  const onWake = (expectedMs: number): void => {
+    const sleptMs = performance.now() - wokeMs
+    wokeMs += sleptMs
+    const sinceBeatMs = elapsedSince(Atomics.load(shared, cells.lastBeatMs))
+    if (sleptMs > expectedMs + timing.pauseMs) resumedMs = wokeMs
+    else Atomics.add(shared, cells.awakeMs, Math.round(Math.min(sleptMs, sinceBeatMs)))
+    for (let posted = receive(); posted !== undefined; posted = receive()) plan = posted.message
+  }
+  /** Returns by how much the tick is overdue. */
+  const sleepUntilOverdue = (): number => {
+    for (;;) {
+      const dueMs = Atomics.load(shared, cells.tickDueMs)
+      const lateMs = elapsedSince(dueMs)
+      if (lateMs >= timing.pollMs) return lateMs
+      Atomics.wait(shared, cells.tickDueMs, dueMs, timing.pollMs - lateMs)
+      onWake(timing.pollMs - lateMs)
+    }
+  }
+  const watch = (): void => {
+    onWake(timing.pollMs)
+    const lateMs = sleepUntilOverdue()
+    // Sockets need this thread's event loop, so the next wait must not block.
+    setTimeout(watch, timing.pollMs)
+    // While the whole process was paused, the node's event loop had no chance to run.
+    const blockedMs = Math.min(lateMs, wokeMs - resumedMs)
+    if (blockedMs > plan.limitMs + timing.lingerMs || Atomics.load(shared, cells.isSilent) === 1) return
+    const isBusy = blockedMs >= timing.busyAfterMs && blockedMs <= plan.limitMs
+    const isAliveOnly = !isBusy || wokeMs - reportedBusyMs < timing.busyIntervalMs
+    if (!isAliveOnly) reportedBusyMs = wokeMs
+    send(encode({ id, generation: plan.birth, sentMs: wokeMs, isAliveOnly }), plan.peers)
+  }
+  Atomics.store(shared, cells.isRunning, 1)
+  watch()
 }

@@ -13,7 +13,14 @@ import type { Exchange } from './frame-exchange.ts'
 import type { LinkClose } from './link-close.ts'
 import { EMPTY_BODY, type GoodbyeReason, type PeerChannel } from './link-ports.ts'
 import type { Fields, FieldsOf } from './verb-spec.ts'
-import { isOpenToEdgeKeys, linkVerbNumberMax, type VerbFields, type VerbSpec, verbs } from './verbs.ts'
+import {
+  isOpenToEdgeKeys,
+  linkVerbNumberMax,
+  type ReplyFields,
+  type VerbFields,
+  type VerbSpec,
+  verbs,
+} from './verbs.ts'
 
 /** The link on which a frame has arrived (link.ts). */
 export interface ReceivingLink extends PeerChannel {
@@ -22,6 +29,8 @@ export interface ReceivingLink extends PeerChannel {
   /** Defers a copy of the frame until its kind of input is no longer paused. */
   holdFrame(kind: InputKind, frame: Buffer): void
   onHandshakeFrame(number: number, fields: readonly unknown[], header: Buffer): void
+  /** Returns the fields of the reply. */
+  onPing(): ReplyFields<'ping'>
   onGoodbye(reason: GoodbyeReason): void
   onMesh(fields: VerbFields<'mesh'>): void
   /** Logs the error and closes the link. */
@@ -112,7 +121,10 @@ function dispatchVerb(
     return `malformed ${spec.name} frame`
   // 7. Handle the link-level verbs: failure, mesh, fencing-token, ping and goodbye.
   if (handler === undefined) return handleLinkVerb(link, exchange, spec, correlation, fields)
-  if (spec.isRoutine !== true) counters.workFrames++
+  if (spec.isRoutine !== true) {
+    counters.workFrames++
+    exchange.context.onWork()
+  }
   // 8. Refuse a request if the peer has too many in flight or is not reading its replies.
   if (correlation !== 0) {
     if (exchange.inboundRequests.has(correlation))
@@ -140,7 +152,15 @@ function handleLinkVerb(
     const [generation, peerMs] = fields
     link.fencing.onToken(generation, peerMs, exchange.context.ports.monotonicMs())
   } else if (spec.reply === undefined) return `${spec.name} frame after the handshake`
-  else exchange.put(verbs.reply, correlation, [], EMPTY_BODY, 0, 0)
+  else
+    exchange.put(
+      verbs.reply,
+      correlation,
+      spec.number === verbs.ping.number ? link.onPing() : [],
+      EMPTY_BODY,
+      0,
+      0,
+    )
   if (isVerb(verbs.goodbye, spec, fields)) {
     const [reason] = fields
     link.onGoodbye(reason === 'leaving' ? 'leaving' : 'duplicate')

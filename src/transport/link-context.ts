@@ -11,6 +11,7 @@ import type { Log } from '../log/log.ts'
 import { RepeatLimit } from '../log/repeat-limit.ts'
 import type { Pause } from '../scheduling/pause.ts'
 import { EdgeInput } from './edge-input.ts'
+import type { DetectorPorts } from './failure-detector.ts'
 import { HeaderCodec } from './frame.ts'
 import { NO_GENERATION } from './link-fencing.ts'
 import {
@@ -97,6 +98,18 @@ export class LinkContext {
   tickDueMs = Number.NEGATIVE_INFINITY
   /** The node is idle, so ticks are rare. */
   isIdle = false
+  /** Null on an edge node, whose links have no failure detectors. */
+  detection: DetectorPorts | null = null
+  /** True if a failure detector sent a probe during the last tick, and so needs the next one soon. */
+  isProbing = false
+  /** Counts the grace periods that peers have granted (link-pings.ts). */
+  graceSerial = 0
+  /** The highest `RoundTrip.timeoutMs` among the links to data nodes, as of the last tick that had such a link. */
+  slowestRoundTripMs = 0
+  /** Called before work that may block the event loop, so that an idle node can alert its watchdog thread. */
+  onWork: () => void = () => {}
+  /** Called on signs that a peer is not idle, and so expects timely notices if this node's event loop blocks. */
+  onWatched: () => void = () => {}
   /**
    * This node's placement epoch, which advances on switches between single-primary and sharded mode. A peer must learn
    * the epoch before it reads any frame sent in it (placement-switch.ts).

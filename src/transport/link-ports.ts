@@ -273,7 +273,7 @@ export interface LinkLimits {
   inboundCountMax: number
   /** When to stop sending requests to a peer that is alive but does not reply. */
   breaker: BreakerLimits
-  /** Send a ping after receiving nothing for this long. */
+  /** Send a ping after receiving nothing for this long. A link with a failure detector pings sooner. */
   pingIdleMs: number
   /** Ping threshold on an idle node. Half the tick interval, so that only one of the two peers pings. */
   idleNodePingMs: number

@@ -113,7 +113,14 @@ export const linkVerbs = {
     bodyBytesMax: 0,
     reply: undefined,
   },
-  ping: { number: 9, name: 'ping', fields: [], bodyBytesMax: 0, reply: empty },
+  /** The fields of the reply are explained in failure-detector.ts. */
+  ping: {
+    number: 9,
+    name: 'ping',
+    fields: [],
+    bodyBytesMax: 0,
+    reply: { fields: tuple<[graceMs: number, hasWatchdog: boolean]>(isU32, isFlag), bodyBytesMax: 0 },
+  },
   /** The sender has joined or bootstrapped a mesh since the handshake. All subsequent frames belong to that mesh. */
   mesh: { number: 10, name: 'mesh', kind: 'control', fields: mesh, bodyBytesMax: 0, reply: undefined },
   /** Body: another frame, with its long values compressed (compression.ts). */

@@ -8,6 +8,7 @@
 import { Buffer } from 'node:buffer'
 import type { InputKind } from '../scheduling/pause.ts'
 import type { Circuit } from './circuit-breaker.ts'
+import { FailureDetector, PING_AFTER_MS } from './failure-detector.ts'
 import { FrameReader, frameBytesMax, frameOf, slowestBytesPerMs, TLS_HANDSHAKE } from './frame.ts'
 import { dispatchFrame, type ReceivingLink } from './frame-dispatch.ts'
 import { Exchange } from './frame-exchange.ts'
@@ -16,6 +17,7 @@ import { LinkClose } from './link-close.ts'
 import type { LinkContext } from './link-context.ts'
 import { LinkFencing } from './link-fencing.ts'
 import { LinkLog } from './link-log.ts'
+import { LinkPings } from './link-pings.ts'
 import {
   type CallbackOf,
   type CloseReason,
@@ -23,12 +25,14 @@ import {
   type GoodbyeReason,
   type LinkOwner,
   noPeer,
+  type Outcome,
   type PeerIdentity,
   type Refusal,
 } from './link-ports.ts'
 import { nonceBytes } from './link-verbs.ts'
+import type { RoundTrip } from './round-trip.ts'
 import type { FieldsOf } from './verb-spec.ts'
-import { type VerbFields, type VerbSpec, verbs } from './verbs.ts'
+import { type ReplyFields, type VerbFields, type VerbSpec, verbs } from './verbs.ts'
 import type { Wire, WireCloseReason, WireEvents } from './wires.ts'
 
 export type LinkState = 'opening' | 'greeting' | 'up' | 'closed'
@@ -50,6 +54,9 @@ export class Link implements ReceivingLink, WireEvents {
   readonly gracefulClose: LinkClose
   readonly deadline: HandshakeDeadline
   readonly fencing = new LinkFencing()
+  readonly pings = new LinkPings()
+  /** Set once the link is up, unless either side is an edge node. */
+  detector: FailureDetector | undefined = undefined
   /** While true, nothing is sent, so that frames on an older link to the same peer arrive first. */
   #isCorked: boolean
   readonly #exchange: Exchange
@@ -59,7 +66,6 @@ export class Link implements ReceivingLink, WireEvents {
   #wire: Wire | undefined
   readonly #timeout: LinkTimeout
   #tickedAtMs: number
-  #pingCorrelation: number
   #isFirstChunk = true
   #keyRemovedMs: number | undefined
 
@@ -101,7 +107,6 @@ export class Link implements ReceivingLink, WireEvents {
     this.deadline = new HandshakeDeadline(nowMs, context.limits, direction === 'from')
     this.#timeout = new LinkTimeout(nowMs)
     this.#tickedAtMs = nowMs
-    this.#pingCorrelation = 0
   }
 
   /** Called once, right after the connection is dialed or accepted. */
@@ -160,6 +165,10 @@ export class Link implements ReceivingLink, WireEvents {
     return this.#exchange.replyLatencyMs
   }
 
+  get roundTrip(): RoundTrip {
+    return this.pings.roundTrip
+  }
+
   get circuit(): Circuit {
     return this.#exchange.breaker.circuit
   }
@@ -189,6 +198,37 @@ export class Link implements ReceivingLink, WireEvents {
 
   sendFencingToken(): void {
     if (this.isUp) this.#exchange.sendFencingToken()
+  }
+
+  /** Does nothing if a ping is already in flight. */
+  ping(): void {
+    if (!this.isUp || this.#isCorked || this.pings.isInFlight) return
+    const { limits, ports } = this.context
+    const nowMs = ports.monotonicMs()
+    this.#timeout.limitSilence(nowMs, limits.pingIdleMs)
+    this.pings.onSent(nowMs)
+    this.#exchange.forceRequest(verbs.ping, [], Number.POSITIVE_INFINITY, this.#onPingOutcome)
+  }
+
+  readonly #onPingOutcome = (outcome: Outcome): void => {
+    if (outcome.kind === 'failed') {
+      this.pings.isInFlight = false
+      return
+    }
+    const [graceMs, hasWatchdog] = outcome.fields as ReplyFields<'ping'>
+    const nowMs = this.context.ports.monotonicMs()
+    this.pings.onReply(nowMs, graceMs)
+    this.context.graceSerial++
+    this.detector?.onPingReply(nowMs, hasWatchdog, this.context.isIdle)
+  }
+
+  onPing(): ReplyFields<'ping'> {
+    if (this.detector === undefined) return [0, false]
+    const { limits, ports } = this.context
+    const nowMs = ports.monotonicMs()
+    if (nowMs - this.pings.receivedMs < limits.idleNodePingMs) this.context.onWatched()
+    this.pings.receivedMs = nowMs
+    return this.detector.onPing(nowMs)
   }
 
   /** `deadlineMs` is relative to now. Infinity waits until the link closes. */
@@ -267,6 +307,7 @@ export class Link implements ReceivingLink, WireEvents {
   /** Resets the silence timer on out-of-band evidence that the peer is alive. */
   onPeerActivity(nowMs: number): void {
     this.#timeout.lastReceivedAtMs = nowMs
+    this.pings.skipReply()
   }
 
   /** Writes the queued output. Called by `LinkContext.flush`. */
@@ -283,6 +324,7 @@ export class Link implements ReceivingLink, WireEvents {
     if (hasPaused) {
       this.#timeout.onPause(gapMs)
       this.deadline.onPause(gapMs)
+      this.pings.skipReply()
     }
     const { pendingBytes } = this.#reader
     // A large reply may take longer than its deadline to arrive, so requests do not time out while one is being
@@ -294,7 +336,7 @@ export class Link implements ReceivingLink, WireEvents {
     this.#checkKey(nowMs)
     if (this.state === 'up' && this.peer.isEdge) this.#applyEdgePolicy()
     if (this.state === 'up') {
-      if (!this.#isCorked) this.#checkLiveness(nowMs)
+      if (!this.#isCorked) this.#checkLiveness(nowMs, gapMs)
     } else if (this.state !== 'closed' && this.deadline.isExpired(nowMs)) {
       counters.handshakeTimeouts++
       this.close('deadline')
@@ -411,6 +453,14 @@ export class Link implements ReceivingLink, WireEvents {
     this.state = 'up'
     this.#reader.bytesMax = this.peer.isEdge ? this.context.edgePolicy.frameBytesMax() : frameBytesMax
     if (this.#handshake.isCompressed) this.#exchange.compression = this.context.identity.compression
+    const { detection } = this.context
+    if (detection !== null && !this.peer.isEdge)
+      this.detector = new FailureDetector(
+        detection,
+        this.peer,
+        this.roundTrip,
+        Math.floor(Math.abs(this.createdMs)),
+      )
     this.context.counters.linksReady++
     this.#wire!.onPeerIdentified?.(this.peer.address)
     this.#log.ready()
@@ -475,19 +525,33 @@ export class Link implements ReceivingLink, WireEvents {
   }
 
   /** Pings a quiet peer, and closes the link if it stays silent while a reply is outstanding. */
-  #checkLiveness(nowMs: number): void {
+  #checkLiveness(nowMs: number, lateMs: number): void {
     const { counters, isIdle, limits } = this.context
-    const pingIdleMs = isIdle ? limits.idleNodePingMs : limits.pingIdleMs
-    const { pending } = this.#exchange
-    if (isIdle && pending.count === 0 && this.#isAliveByHeartbeat(nowMs))
-      this.#timeout.limitSilence(nowMs, limits.pingIdleMs)
-    else if (pending.count > 0 && this.#timeout.hasTimedOut(nowMs, limits.silenceMs, this.queuedBytes)) {
+    const isWaiting = this.#exchange.pending.count > 0
+    if (isIdle && !isWaiting && this.#isAliveByHeartbeat(nowMs))
+      return this.#timeout.limitSilence(nowMs, limits.pingIdleMs)
+    const hasTimedOut = isWaiting && this.#timeout.hasTimedOut(nowMs, limits.silenceMs, this.queuedBytes)
+    if (hasTimedOut || this.#pollDetector(nowMs, lateMs)) {
       counters.silentLinks++
       this.close('silent')
-    } else if (this.#timeout.quietMs(nowMs) >= pingIdleMs && !pending.has(this.#pingCorrelation)) {
-      this.#timeout.limitSilence(nowMs, limits.pingIdleMs)
-      this.#pingCorrelation = this.#exchange.forceRequest(verbs.ping, [], Number.POSITIVE_INFINITY, ignore)
-    }
+    } else if (this.#isPingDue(nowMs)) this.ping()
+  }
+
+  #isPingDue(nowMs: number): boolean {
+    const { isIdle, limits } = this.context
+    const quietMs = this.#timeout.quietMs(nowMs)
+    if (isIdle) return quietMs >= limits.idleNodePingMs
+    return this.detector?.isPingDue(quietMs, nowMs - this.pings.sentMs) ?? quietMs >= limits.pingIdleMs
+  }
+
+  /** Returns true if the failure detector has declared the peer failed. */
+  #pollDetector(nowMs: number, lateMs: number): boolean {
+    const { context, detector, lastReceivedAtMs, pings } = this
+    const isOverdue = pings.isInFlight && nowMs - pings.sentMs > pings.roundTrip.smoothedMs
+    if (context.isIdle || !isOverdue || nowMs - lastReceivedAtMs < PING_AFTER_MS || !detector?.isArmed)
+      return false
+    context.isProbing = true
+    return detector.poll(nowMs, lastReceivedAtMs, lateMs, this.queuedBytes / slowestBytesPerMs)
   }
 
   /** True if the peer's heartbeats are arriving and the connection has carried data recently. */
@@ -525,8 +589,6 @@ export class Link implements ReceivingLink, WireEvents {
     this.owner.onClosed(this, reason)
   }
 }
-
-function ignore(): void {}
 
 /** More than the kernel buffers between two nodes hold. */
 const longFrameBytes = 16 * 1024 * 1024

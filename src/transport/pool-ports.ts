@@ -25,7 +25,7 @@ export interface PoolEvents {
    * No link to the peer remains. `isLost` means no reply can be expected: the peer timed out, or the connection was
    * refused or reset.
    */
-  onLinkDown(id: string, isLost: boolean): void
+  onLinkDown(id: string, isLost: boolean, reason: CloseReason): void
   /** A dial has failed, and the frames queued for it are lost. The id is empty when only the address was known. */
   onUnreachable(address: Address, id: string, wasRefused: boolean): void
 }

@@ -149,9 +149,33 @@ export class Pool implements PeerHost, LinkOwner<Link> {
   }
 
   /** Health stats of the link to a peer, or undefined if none is up. */
-  linkHealth(id: string): Pick<Link, 'circuit' | 'replyLatencyMs' | 'queuedBytes' | 'peer'> | undefined {
+  linkHealth(
+    id: string,
+  ): Pick<Link, 'circuit' | 'replyLatencyMs' | 'roundTrip' | 'queuedBytes' | 'peer'> | undefined {
+    return this.upLink(id)
+  }
+
+  /** Like `to`, but never dials. */
+  upLink(id: string): Link | undefined {
     const link = this.#peers.get(id)?.current
     return link?.isUp ? link : undefined
+  }
+
+  get graceSerial(): number {
+    return this.context.graceSerial
+  }
+
+  /** Monotonic time until which the peer will not declare this node failed (failure-detector.ts). */
+  graceUntilMs(id: string): number {
+    return this.upLink(id)?.pings.graceUntilMs ?? Number.NEGATIVE_INFINITY
+  }
+
+  renewGrace(id: string): void {
+    this.upLink(id)?.ping()
+  }
+
+  discardGrace(): void {
+    for (const link of this.#links) link.pings.discardGrace()
   }
 
   /** Number of links whose peer is alive but not replying. */
@@ -235,7 +259,9 @@ export class Pool implements PeerHost, LinkOwner<Link> {
   }
 
   onTick(nowMs: number): void {
+    this.context.isProbing = false
     for (const link of [...this.#links]) link.onTick(nowMs)
+    this.#updateSlowestRoundTrip()
     for (const peer of [...this.#allPeers()]) {
       if (!this.#isLeaving) peer.onTick(nowMs)
       if (peer.isMember) continue
@@ -243,6 +269,13 @@ export class Pool implements PeerHost, LinkOwner<Link> {
         this.#remove(peer)
     }
     this.flush()
+  }
+
+  #updateSlowestRoundTrip(): void {
+    let slowestMs = 0
+    for (const { peer, roundTrip } of this.#links)
+      if (!peer.isEdge) slowestMs = Math.max(slowestMs, roundTrip.timeoutMs)
+    if (slowestMs > 0) this.context.slowestRoundTripMs = slowestMs
   }
 
   /** Delivers deferred request failures and writes all queued output. */
@@ -390,7 +423,7 @@ export class Pool implements PeerHost, LinkOwner<Link> {
   }
 
   onDown(peer: Peer, reason: CloseReason): void {
-    this.#events.onLinkDown(peer.id, isLoss(reason))
+    this.#events.onLinkDown(peer.id, isLoss(reason), reason)
   }
 
   onUnreachable(peer: Peer, reason: CloseReason): void {

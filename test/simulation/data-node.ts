@@ -140,6 +140,7 @@ export class DataNode {
         },
         awakeMs: () => this.#busyNoticeMs,
         notifies: () => true,
+        isWatching: () => true,
         configure: (plan) => {
           this.#plan = plan
         },

@@ -9,7 +9,7 @@ import { connect, createClientFixture } from './client-fixture.ts'
 import { isPrimary, repeat, replyOf, runUntil, runUntilStable } from './data-helpers.ts'
 import { DataMesh } from './data-mesh.ts'
 
-/** Shorter than the failure detection timeout. */
+/** Longer than TAKE_OVER_MS, but shorter than the `failover-timeout` of these tests. */
 const STALL_MS = 1000
 const BUSY_MS = 5000
 const NOTICE_MS = 200
@@ -46,7 +46,7 @@ for (const [isOwner, stallMs] of [
   [false, STALL_MS],
 ] as const) {
   test(`a primary that ${isOwner ? 'becomes a replica' : 'loses its copy'} acknowledges its last write after ${stallMs} ms`, () => {
-    const { mesh } = createClientFixture(() => ({ placement: 'spread' }), 5, 4)
+    const { mesh } = createClientFixture(() => ({ placement: 'spread', 'failover-timeout': '2000' }), 5, 4)
     const owns = (key: string) => mesh.nodes[OLD]!.mesh.roles.owns(slotOf(Buffer.from(key), 0, key.length))
     const keys = KEYS.filter((key) => !isPrimary(mesh, OLD, key) && owns(key) === isOwner)
     setFactor(mesh, 5)

@@ -69,6 +69,11 @@ export class MessagePool extends Pool {
     else link.request(verb, fields, body, deadlineMs, callback, ...range)
   }
 
+  /** These links have no failure detectors. */
+  override graceUntilMs(): number {
+    return Number.POSITIVE_INFINITY
+  }
+
   override isUp(id: string): boolean {
     return this.to(id) !== undefined
   }

@@ -36,6 +36,8 @@ export type EdgeDeps = EdgeCallbacks &
 
 /** How long requests wait for a link. After that only the keys of that node are refused. */
 const LINK_WAIT_MS = 1500
+/** One each for TCP and TLS, and two for the handshake. */
+const LINK_ROUND_TRIPS = 4
 /** Timeout for the ping that checks a link after a freeze. */
 const PING_TIMEOUT_MS = 500
 /** After a freeze this long, the data nodes have closed the links, so wait only long enough to read buffered input. */
@@ -177,13 +179,14 @@ export class EdgeNode implements MemberLiveness {
   #checkLinks(nowMs: number): boolean {
     const awaited = new Map<string, number>()
     const unreachable = new Set<string>()
+    const waitMs = LINK_WAIT_MS + LINK_ROUND_TRIPS * this.#deps.pool.context.slowestRoundTripMs
     let isLinking = false
     for (const { id, mayBePrimary, mayHold } of this.#currentList?.members.values() ?? []) {
       if (this.#lists.has(id) && !this.#unverified.has(id)) continue
       // Dial even members listed as dead: the list may come from the minority side of a partition.
       this.#deps.pool.to(id)
       if (!mayHold) continue
-      const untilMs = this.#awaited.get(id) ?? nowMs + LINK_WAIT_MS
+      const untilMs = this.#awaited.get(id) ?? nowMs + waitMs
       awaited.set(id, untilMs)
       if (nowMs < untilMs) isLinking ||= mayBePrimary
       else unreachable.add(id)
@@ -226,7 +229,10 @@ export class EdgeNode implements MemberLiveness {
     for (const id of this.#lists.keys()) {
       const link = pool.to(id)
       if (link !== undefined)
-        this.#verifyLink(link, frozenMs < LONG_FREEZE_MS ? PING_TIMEOUT_MS : READ_GRACE_MS)
+        this.#verifyLink(
+          link,
+          frozenMs < LONG_FREEZE_MS ? PING_TIMEOUT_MS + link.roundTrip.timeoutMs : READ_GRACE_MS,
+        )
     }
     return true
   }

@@ -46,7 +46,7 @@ import { databaseOrderOf, type LeaseReply, REFUSED, usesLeases } from './lease-p
 
 export interface GrantedLeasesDeps extends MeshContext {
   readonly batches: Batches
-  /** Whether this process just stalled long enough that it may have been replaced (leases/read-lease.ts). */
+  /** Whether this primary could be replaced before a lease granted now expires (leases/read-lease.ts). */
   mayBeReplaced(): boolean
 }
 

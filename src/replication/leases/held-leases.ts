@@ -8,6 +8,7 @@
  *
  * Only the primary evicts, based on its own LRU/LFU metadata, so keys read here are reported to it.
  */
+import { CLOCK_RATE_MIN } from '../../scheduling/clock.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { EMPTY_BODY, type FrameOf, type OutcomeOf } from '../../transport/link-ports.ts'
@@ -27,8 +28,6 @@ export interface HeldLeasesDeps extends OwnerContext {
   readonly copies: ConsistentCopies
 }
 
-/** The lowest rate of one monotonic clock relative to another: each may run 2 % too fast or too slow. */
-export const CLOCK_RATE_MIN = 0.96
 const VALID_MS = LEASE_MS * CLOCK_RATE_MIN
 const RENEW_MS = LEASE_MS / 3
 /** Minimum number of recent reads that justifies requesting a lease. */

@@ -1,7 +1,28 @@
 /**
  * Decides whether this primary may serve ordinary reads without a quorum vote confirming that it is still the primary
- * (Raft's ReadIndex). It may do so while it stays in continuous contact with a quorum of owners. After a process pause,
- * buffered input makes the peers appear alive, so only the clock reveals the pause. There are two cases:
+ * (Raft's ReadIndex).
+ *
+ * THE PROBLEM. Peers replace a silent primary after 400 ms, but an idle primary hears from them only once a second. If
+ * it is cut off, it would return an old value after its successor has acknowledged a new one. Recent input from the
+ * peers is no proof either: it may have waited in a buffer during a pause, or the network may have failed in one
+ * direction only.
+ *
+ * THE RULES.
+ *   1. The reply to a ping grants a grace period, in which that peer will not declare this node failed
+ *      (transport/failure-detector.ts). It is measured from when the ping was sent.
+ *   2. The lease lasts while this node and the owners whose grace periods are running form a quorum. A primary renews
+ *      it unless it is idle.
+ *   3. While the lease has lapsed, the primary keeps serving, but the replies to ordinary reads wait for votes. The
+ *      first read after an idle period therefore costs one round trip.
+ *   4. A replica's lease (granted-leases.ts) must end within the primary's.
+ *   5. An owner that reconnects may have voted for another primary in the meantime, so its grace periods prove
+ *      nothing. Unless the lease holds without that owner, the slots are recovered again.
+ *
+ * EXAMPLE. A is an idle primary, and is cut off from B and C.
+ *   client -> B   SET k new. B and C declare A failed and elect B, which acknowledges the write.
+ *   client -> A   GET k. A has noticed nothing, but has no lease. It gets no votes, so it never sends the old value.
+ *
+ * A pause longer than PAUSE_MS also outlasts the timeouts of links and gossip. There are two cases:
  *
  * - The whole process was suspended. Other nodes may have taken over, so all slots are recovered again.
  * - A command blocked the event loop. A background thread kept sending keepalives (busy-thread.ts), so this node is
@@ -10,14 +31,18 @@
  */
 
 import type { Clock } from '../../scheduling/clock.ts'
-import { PAUSE_MS } from '../ownership/failover-timing.ts'
-import { SERVING, type SlotRoles } from '../ownership/slot-roles.ts'
+import type { IdleMode } from '../../scheduling/idle-mode.ts'
+import { LEASE_MS, PAUSE_MS } from '../ownership/failover-timing.ts'
+import { ELSEWHERE, SERVING, type SlotRoles } from '../ownership/slot-roles.ts'
 import type { ReadIndex } from '../reads/read-index.ts'
+import { type GracePeriods, quorumGraceUntilMs } from './quorum-grace.ts'
 
 export interface LeaseDeps {
   readonly roles: SlotRoles
   readonly readIndex: Pick<ReadIndex, 'confirm'>
   readonly clock: Clock
+  readonly pool: GracePeriods
+  readonly node: { readonly idleMode: IdleMode }
   /** True if the background thread sent keepalives to the peers during the pause. */
   wasReportedBusy(pauseMs: number): boolean
   /** Called when the whole process resumes after being suspended. */
@@ -26,11 +51,24 @@ export interface LeaseDeps {
   readonly edge?: { onTurn(): void } | undefined
 }
 
+const RENEW_INTERVAL_MS = 100
+/** If the wall clock gains this much on the monotonic clock, the machine may have been suspended. */
+const SUSPENSION_MS = 20
+
 export class ReadLease {
-  /** While true, ordinary reads need a quorum vote. */
+  /** True from a long command until a quorum has confirmed this primary. Meanwhile, all reads need votes. */
   isExpired = false
+  /** Whether the lease of any slot had lapsed at the last check. */
+  hasLapsed = false
   lastCheckMs: number
   readonly #deps: LeaseDeps
+  /** The end of the lease for each group of owners, and the earliest of them. */
+  #untilMsByGroup: readonly number[] = []
+  #untilMs = Number.POSITIVE_INFINITY
+  /** The versions of the inputs from which those were computed. */
+  #graceSerial = -1
+  #roleUpdates = -1
+  #renewAtMs = Number.NEGATIVE_INFINITY
   #pauses = 0
   #lastCheckWallMs: number
 
@@ -46,13 +84,13 @@ export class ReadLease {
    */
   check(): void {
     this.#deps.edge?.onTurn()
-    const { roles } = this.#deps
+    const { node, pool, roles } = this.#deps
     const nowMs = this.#deps.clock.monotonicMs()
     const pauseMs = nowMs - this.lastCheckMs
     this.lastCheckMs = nowMs
     if (pauseMs > PAUSE_MS) {
       this.#pauses++
-      if (this.#deps.wasReportedBusy(pauseMs)) this.#renew(nowMs)
+      if (this.#deps.wasReportedBusy(pauseMs)) this.#confirmAfterPause(nowMs)
       else {
         this.#deps.onProcessResumed()
         this.#recover()
@@ -60,12 +98,71 @@ export class ReadLease {
     }
     // In a suspended virtual machine the monotonic clock stops, and only the wall clock reveals the pause.
     const wallMs = this.#deps.clock.wallMs()
-    if (wallMs - this.#lastCheckWallMs - pauseMs > PAUSE_MS) this.#deps.onProcessResumed()
+    const suspendedMs = wallMs - this.#lastCheckWallMs - pauseMs
+    if (suspendedMs > PAUSE_MS) this.#deps.onProcessResumed()
+    if (suspendedMs > SUSPENSION_MS) {
+      pool.discardGrace()
+      this.#update()
+    }
     this.#lastCheckWallMs = wallMs
     roles.checkQuorums(nowMs)
+    if (nowMs >= this.#renewAtMs && !node.idleMode.isOn) this.#renew()
+    const mayBeExtended = nowMs + LEASE_MS >= this.#untilMs && pool.graceSerial !== this.#graceSerial
+    if (mayBeExtended || roles.counters.updates !== this.#roleUpdates) this.#update()
+    this.hasLapsed = nowMs >= this.#untilMs
   }
 
-  #renew(nowMs: number): void {
+  /** Rule 3. Valid after `check`. */
+  needsVotes(slot: number): boolean {
+    const { groupOf, roles } = this.#deps.roles
+    return roles[slot] === SERVING && this.lastCheckMs >= this.#untilMsByGroup[groupOf[slot]!]!
+  }
+
+  /** Rule 4, for a replica lease that is granted now. */
+  outlastsReplicaLease(): boolean {
+    this.check()
+    return !this.isExpired && this.lastCheckMs + LEASE_MS < this.#untilMs
+  }
+
+  /** Renews the lease with the remaining owners, so that the peer's return does not cause a needless election. */
+  onDisconnected(): void {
+    this.#renew()
+  }
+
+  /** Rule 5. Call before any frame of the new link is handled. */
+  onReconnected(peerId: string): void {
+    const { clock, roles } = this.#deps
+    const nowMs = clock.monotonicMs()
+    this.#update()
+    const lapsed = new Set<number>()
+    for (const [group, { peerIds }] of roles.groups.entries())
+      if (peerIds.includes(peerId) && nowMs >= this.#untilMsByGroup[group]!) lapsed.add(group)
+    if (lapsed.size > 0) roles.recoverGroups(lapsed)
+  }
+
+  get #needsLease(): boolean {
+    const { isSinglePrimary, roles } = this.#deps.roles
+    return !isSinglePrimary || roles[0] !== ELSEWHERE
+  }
+
+  #renew(): void {
+    const { pool, roles } = this.#deps
+    this.#renewAtMs = this.lastCheckMs + RENEW_INTERVAL_MS
+    if (!this.#needsLease) return
+    for (const { peerIds } of roles.groups) for (const id of peerIds) pool.renewGrace(id)
+  }
+
+  #update(): void {
+    const { pool, roles } = this.#deps
+    this.#graceSerial = pool.graceSerial
+    this.#roleUpdates = roles.counters.updates
+    this.#untilMsByGroup = roles.groups.map((group) =>
+      this.#needsLease ? quorumGraceUntilMs(group, pool) : Number.POSITIVE_INFINITY,
+    )
+    this.#untilMs = Math.min(...this.#untilMsByGroup)
+  }
+
+  #confirmAfterPause(nowMs: number): void {
     const { readIndex, roles } = this.#deps
     const pauses = this.#pauses
     this.isExpired = true

@@ -6,7 +6,8 @@
  *   stalled primary       PAUSE_MS                             <  link silence timeout - ping interval
  *   partitioned primary   PRESENCE_MS + PRESENCE_INTERVAL_MS   <  link silence timeout - ping interval
  *
- * The right-hand side comes from `silenceMs` and `pingIdleMs` in transport/link-ports.ts.
+ * The right-hand side comes from `silenceMs` and `pingIdleMs` in transport/link-ports.ts. Peers usually detect a
+ * failure sooner (transport/failure-detector.ts). The read lease covers the time in between (leases/read-lease.ts).
  */
 
 /** An owner not seen for this long may be dead. A primary that needs it for a quorum stops serving. */

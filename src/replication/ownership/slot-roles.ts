@@ -186,7 +186,7 @@ export class SlotRoles {
     this.hasQuorumLoss = hasQuorumLoss
     this.isInTransition = nowMs - this.#topologyChangedMs < TRANSITION_MS
     // The unreachable owners may have followed another primary in the meantime.
-    if (recovered.size > 0) this.#recoverWhere((slot) => recovered.has(this.groupOf[slot]!))
+    if (recovered.size > 0) this.recoverGroups(recovered)
   }
 
   /** Whether a quorum of the owners of every owned slot has been seen since `oldestMs`. */
@@ -274,6 +274,11 @@ export class SlotRoles {
   /** Recovers all replicated slots, which may have had another primary while this node was disconnected or stalled. */
   recoverAll(): void {
     this.#recoverWhere((slot) => this.peersOf(slot).length > 0)
+  }
+
+  /** Like `recoverAll`, for the slots of these indexes into `groups`. */
+  recoverGroups(groups: ReadonlySet<number>): void {
+    this.#recoverWhere((slot) => groups.has(this.groupOf[slot]!))
   }
 
   /** Recovers the slot again: an owner refused this node's writes, or voted in a higher term. */

@@ -147,13 +147,18 @@ export class ReadIndex {
     if (peerIds.length === 0) return
     if (wantsAll)
       this.#deps.readRepair.compare({ database, key: Buffer.from(key.subarray(start, end)) }, peerIds)
-    if (this.#slots.at(-1) !== slot) this.#slots.push(slot)
+    this.noteSlot(slot)
     this.#wantsAll ||= wantsAll
     const hadTouched = batches.hasTouched
     // Only the primary has a term to write under.
     if (roles.roles[slot] === SERVING) this.#ensureCurrentTerm(database, key, start, end, slot, isWrite)
     // The client wrote nothing. Its reply waits for the vote round, which already covers this batch.
     if (!hadTouched) batches.forgetTouched()
+  }
+
+  /** Like `note`, but without condition 3, so that a read at level ONE never rewrites a key. */
+  noteSlot(slot: number): void {
+    if (this.#slots.at(-1) !== slot) this.#slots.push(slot)
   }
 
   /** Makes the barrier wait for votes on all reads recorded since the last reply. */

@@ -17,6 +17,8 @@ export interface RecoveryDeps extends OwnerDeps, Pick<RecoveryQuorumDeps, 'isMem
    */
   takeOver(start: number, end: number, servers: readonly string[]): void
   isYielding(oldPrimary: string): boolean
+  /** The time to allow for a round trip to any peer. */
+  roundTripMs(): number
   /** Whether this node was the last to serve the slot and all its writes are committed. */
   hasOnlyCommitted(slot: number): boolean
   /** Has any client written to this mesh? */

@@ -368,7 +368,7 @@ export class SlotRecovery implements DigestQueryEvents {
     const oldPrimary = this.#deps.claims.holderOf(slot)
     this.#pending.begin(slot, isClaim, oldPrimary, change)
     if (isAlone) return this.#backOff(slot, nowMs, [slot])
-    this.#pending.delayUntil(slot, dueMs > nowMs ? dueMs : nowMs + TAKE_OVER_MS)
+    this.#pending.delayUntil(slot, dueMs > nowMs ? dueMs : nowMs + TAKE_OVER_MS + this.#deps.roundTripMs())
     if (count === SLOT_COUNT) this.#pending.copyFirst()
     if (dueMs <= nowMs)
       this.#deps.takeOver(slot, slot + count, this.#recoveryQuorum.serversOf(slot, oldPrimary))

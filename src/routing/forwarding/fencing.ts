@@ -37,15 +37,16 @@
  *
  * EXAMPLE. A is the primary in generation 4, and C forwards `SET k old`.
  *   C -> A   the frame, with generation 4. A is frozen, so the frame waits in its socket.
- *   C        closes the silent link after 2 s. B takes over. The client still waits.
+ *   C        closes the silent link after 0.4 s. B takes over. The client still waits.
  *   C -> B   confirm-primary. B gets a quorum's confirmation and replies. Only now does C close the client's connection.
  *   client   reconnects, and writes `SET k new`, which B and C acknowledge.
  *   A        thaws, recovers its slots, and serves in generation 5. The frame has generation 4, so `SET k old` is refused.
  */
-import { CLOCK_RATE_MIN } from '../../replication/leases/held-leases.ts'
+
 import type { MeshContext } from '../../replication/ownership/context.ts'
 import { RECOVERING, SERVING } from '../../replication/ownership/slot-roles.ts'
 import type { ReadIndex } from '../../replication/reads/read-index.ts'
+import { CLOCK_RATE_MIN } from '../../scheduling/clock.ts'
 import { ByteReader, ByteWriter } from '../../store/byte-writer.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { NO_GENERATION } from '../../transport/link-fencing.ts'

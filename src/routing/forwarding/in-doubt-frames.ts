@@ -39,6 +39,8 @@ interface Report {
   readonly generation: number
   readonly byCoordinator: Map<string, { readonly generation: number; number: number }>
   hasExited: boolean
+  /** The link timed out, so the primary is frozen or unreachable, and no refused connection will follow. */
+  isSilent: boolean
 }
 
 /** Frames after `lastAccepted` had no surviving effect. Undefined if that could not be established for any frame. */
@@ -93,11 +95,21 @@ export class InDoubtFrames {
     if (known !== undefined) return void known.waiting.push(done)
     const { clock, pool } = this.#deps
     const report = this.#reports.get(primaryId)
-    if (report === undefined || pool.isUp(primaryId)) return done(undefined)
+    if (report === undefined || report.isSilent || pool.isUp(primaryId)) return done(undefined)
     const inquiry: Inquiry = { primaryId, waiting: [done], lastAccepted: 0, pendingCount: undefined }
     this.#inquiries.set(primaryId, inquiry)
-    clock.after(INQUIRY_TIMEOUT_MS, () => this.#end(inquiry, undefined))
+    clock.after(this.#timeoutMs, () => this.#end(inquiry, undefined))
     if (report.hasExited) this.#queryAll(inquiry, report)
+  }
+
+  /** An inquiry takes two round trips: the refused connection and the query. */
+  get #timeoutMs(): number {
+    return INQUIRY_TIMEOUT_MS + 2 * this.#deps.pool.context.slowestRoundTripMs
+  }
+
+  onSilent(primaryId: string): void {
+    const report = this.#reports.get(primaryId)
+    if (report !== undefined) report.isSilent = true
   }
 
   onRefused(primaryId: string): void {
@@ -132,7 +144,7 @@ export class InDoubtFrames {
   ): void {
     let report = this.#reports.get(primaryId)
     if (report?.generation !== primaryGeneration) {
-      report = { generation: primaryGeneration, byCoordinator: new Map(), hasExited: false }
+      report = { generation: primaryGeneration, byCoordinator: new Map(), hasExited: false, isSilent: false }
       this.#reports.set(primaryId, report)
     }
     const { byCoordinator } = report
@@ -169,7 +181,7 @@ export class InDoubtFrames {
       verbs.lastAccepted,
       [inquiry.primaryId, generation],
       EMPTY_BODY,
-      INQUIRY_TIMEOUT_MS,
+      this.#timeoutMs,
       onOutcome,
     )
   }

@@ -8,6 +8,7 @@ import { type Args, ObjectPool } from '../../../resp/index.ts'
 import { READONLY, SCRIPT_MAY_WRITE } from '../../commands/command.ts'
 import type { CommandSpec } from '../../commands/command-spec.ts'
 import { needsWriteQuorum } from '../../commands/scripting/script-lookup.ts'
+import type { ReadLease } from '../../replication/leases/read-lease.ts'
 import { Barrier, type BarrierOwner, isWriteWait, waitOf } from '../../replication/writes/reply-barrier.ts'
 import { empty } from '../../scheduling/reused-lists.ts'
 import type { Session, SessionConnection } from '../../session/session.ts'
@@ -29,7 +30,7 @@ export interface TurnBarriersDeps extends RoutingDeps {
    * Refreshed before each turn. While the lease has expired, even reads at level ONE need confirmation from other
    * owners.
    */
-  readonly lease: { readonly isExpired: boolean; readonly lastCheckMs: number; check(): void }
+  readonly lease: Pick<ReadLease, 'check' | 'hasLapsed' | 'isExpired' | 'lastCheckMs' | 'needsVotes'>
 }
 
 export class TurnBarriers {
@@ -52,12 +53,20 @@ export class TurnBarriers {
     if (spec.actsAsClient) return
     const isWrite = needsWriteQuorum(this.#deps.call.node.scripting, spec, args)
     const level = isWrite ? session.writeLevel : session.readLevel
-    const { lease, readIndex, space } = this.#deps
+    const { lease, readIndex, settings, space } = this.#deps
     // A READONLY client accepts the copy of a replica, which has no lease.
-    if (level === 'one' && (!lease.isExpired || (session.isReadonly && !isWrite))) return
+    if (level === 'one' && session.isReadonly && !isWrite) return
+    const reliesOnLease = level === 'one' && !lease.isExpired
+    if (reliesOnLease && (isWrite || !lease.hasLapsed || settings.allowsStaleReads)) return
     if (!isWrite && (spec.flags & (READONLY | SCRIPT_MAY_WRITE)) === 0) return
     const keys = this.#keys
     keys.read(spec, args)
+    this.#unchanged = keys.count === 0 ? null : args
+    if (reliesOnLease) {
+      for (let i = 0; i < keys.count; i++)
+        if (lease.needsVotes(keys.slots[i]!)) readIndex.noteSlot(keys.slots[i]!)
+      return
+    }
     const database = space.databaseMap[session.database]!
     for (let i = 0; i < keys.count; i++) {
       const at = keys.positions[i]!
@@ -71,7 +80,6 @@ export class TurnBarriers {
         isWrite,
       )
     }
-    this.#unchanged = keys.count === 0 ? null : args
   }
 
   /** Seals the barrier so that it can complete, now that all writes of the turn are known. */

@@ -65,7 +65,13 @@ function makeNode(port: number, name: string): MeshNode {
     randomBytes: (count) => randomBytes(count),
     sendDatagram: (to, bytes) => deliver(address, to, bytes),
     wires: network.wiresOf(address),
-    busyNotifier: { beat() {}, awakeMs: () => 0, configure() {}, notifies: () => false },
+    busyNotifier: {
+      beat() {},
+      awakeMs: () => 0,
+      configure() {},
+      notifies: () => false,
+      isWatching: () => false,
+    },
   })
   node.state.mesh = new MeshStatus(mesh)
   network.listen(address, (wire, remote) => mesh.pool.accept(wire, remote))

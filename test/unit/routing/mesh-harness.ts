@@ -294,8 +294,7 @@ export class HarnessNode extends ProtocolNode {
   }
 
   protected mayBeReplaced(): boolean {
-    this.routing.lease.check()
-    return this.routing.lease.isExpired
+    return !this.routing.lease.outlastsReplicaLease()
   }
 
   protected wake(): void {

@@ -136,3 +136,13 @@ test('an idle node sends few heartbeats, and the thread waits longer before it s
     socket.close()
   }
 })
+
+test('a notice that only shows the peer to be alive neither begins nor ends a busy period', () => {
+  const peers = new BusyPeers()
+  const alive = (sentMs: number) =>
+    decodeBusyNotice(encodeBusyNotice({ ...NOTICE, sentMs, isAliveOnly: true }))!
+  assert.deepEqual([peers.onNotice(alive(1), 1000), peers.isAnyBusy(1000)], [true, false])
+  peers.onNotice({ ...NOTICE, sentMs: 2 }, 1000)
+  assert.deepEqual([peers.onNotice(alive(3), 1000), peers.isAnyBusy(1000)], [true, true])
+  assert.equal(peers.onNotice(alive(3), 1000), false)
+})

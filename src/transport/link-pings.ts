@@ -1,0 +1,42 @@
+/**
+ * The pings of one link, of which one is in flight at a time. Each reply yields a sample of the round-trip time, and a
+ * grace period in which the peer will not declare this node failed (failure-detector.ts).
+ */
+import { CLOCK_RATE_MIN } from '../scheduling/clock.ts'
+import { TIMEOUT_MS_MAX } from './failure-detector.ts'
+import { RoundTrip } from './round-trip.ts'
+
+export class LinkPings {
+  readonly roundTrip = new RoundTrip()
+  isInFlight = false
+  sentMs = Number.NEGATIVE_INFINITY
+  /** When the peer last pinged this node. */
+  receivedMs = Number.NEGATIVE_INFINITY
+  /** The end of the grace period that the peer has granted, on the monotonic clock of this node. */
+  graceUntilMs = Number.NEGATIVE_INFINITY
+  #isTimed = false
+
+  onSent(nowMs: number): void {
+    this.isInFlight = true
+    this.sentMs = nowMs
+    this.#isTimed = true
+  }
+
+  /** The grace period is measured from the ping, because the reply may have spent any amount of time in a buffer. */
+  onReply(nowMs: number, graceMs: number): void {
+    this.isInFlight = false
+    if (!this.#isTimed) return
+    this.roundTrip.add(nowMs - this.sentMs)
+    this.graceUntilMs = this.sentMs + Math.min(graceMs, TIMEOUT_MS_MAX) * CLOCK_RATE_MIN
+  }
+
+  /** Ignores the reply to the ping in flight. A long pause of either node says nothing about later round trips. */
+  skipReply(): void {
+    this.#isTimed = false
+  }
+
+  discardGrace(): void {
+    this.graceUntilMs = Number.NEGATIVE_INFINITY
+    this.skipReply()
+  }
+}

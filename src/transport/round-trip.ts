@@ -1,0 +1,34 @@
+/**
+ * Estimates the round-trip time of a link from its pings, as TCP does (RFC 6298). Pings queue behind other frames, so
+ * the estimate includes event loop lag on both sides and any wait for a WAL sync. All values are 0 before the first
+ * sample.
+ */
+
+const SMOOTHED_WEIGHT = 1 / 8
+const VARIATION_WEIGHT = 1 / 4
+/** Bounds the timeouts that are derived from the estimate. */
+export const ROUND_TRIP_MS_MAX = 2000
+
+export class RoundTrip {
+  smoothedMs = 0
+  variationMs = 0
+  latestMs = 0
+  sampleCount = 0
+
+  /** The time within which nearly all round trips complete. A timeout adds it for each round trip that it covers. */
+  get timeoutMs(): number {
+    return Math.min(ROUND_TRIP_MS_MAX, this.smoothedMs + 4 * this.variationMs)
+  }
+
+  add(elapsedMs: number): void {
+    const sampleMs = Math.min(ROUND_TRIP_MS_MAX, elapsedMs)
+    this.latestMs = sampleMs
+    if (this.sampleCount++ === 0) {
+      this.smoothedMs = sampleMs
+      this.variationMs = sampleMs / 2
+      return
+    }
+    this.variationMs += (Math.abs(this.smoothedMs - sampleMs) - this.variationMs) * VARIATION_WEIGHT
+    this.smoothedMs += (sampleMs - this.smoothedMs) * SMOOTHED_WEIGHT
+  }
+}

@@ -1,0 +1,17 @@
+/*
+ * Mutations that each disable one rule of src/replication/leases/read-lease.ts on a node. fast-failover.test.ts shows
+ * that the rules are needed.
+ */
+import type { DataNode } from './data-node.ts'
+
+export const READ_LEASE_RULES = {
+  'reads-need-a-lease'({ mesh }) {
+    mesh.routing.lease.needsVotes = () => false
+  },
+  'reconnects-need-an-election'({ mesh }) {
+    mesh.routing.lease.onReconnected = () => {}
+  },
+  'suspensions-end-the-lease'({ mesh }) {
+    mesh.pool.discardGrace = () => {}
+  },
+} satisfies Record<string, (node: DataNode) => void>
