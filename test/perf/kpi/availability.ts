@@ -17,7 +17,7 @@ import type { Kpi, KpiResult, Task } from './row.ts'
 
 const [RUNS, RUNS_QUICK] = [5, 1]
 const KILL_GAP_MS = 1000
-const FREEZE_GAP_MS = 3000
+const FREEZE_GAP_MS = 800
 const NODES = 3
 const KEYS = 5000
 const RATE = 2000
@@ -117,7 +117,7 @@ export const rows: readonly Kpi[] = [
   {
     name: 'gap-freeze',
     question: 'Write unavailability after SIGSTOP',
-    target: '< 3 s',
+    target: '< 0.8 s',
     placements: PLACEMENTS,
     measure: (task) => measureGaps(task, FREEZE_GAP_MS, (victim) => victim.freeze()),
   },

@@ -107,6 +107,17 @@ export const TIERS: Readonly<Record<TierName, Tier>> = {
       soak: ['test/perf/soak/run.ts', `--minutes=${sized(5, 30)}`],
       'soak:tls-disk': ['test/perf/soak/run.ts', `--minutes=${sized(2, 30)}`, '--tls', '--disk'],
       'soak:spread': ['test/perf/soak/run.ts', `--minutes=${sized(2, 30)}`, '--placement=spread'],
+      'soak:saturation': [
+        'test/perf/soak/false-failovers.ts',
+        '--mode=saturation',
+        `--minutes=${sized(1, 20)}`,
+      ],
+      'soak:throttling': [
+        'test/perf/soak/false-failovers.ts',
+        '--mode=throttling',
+        `--minutes=${sized(1, 20)}`,
+      ],
+      'soak:loss': ['test/perf/soak/false-failovers.ts', '--mode=loss', `--minutes=${sized(1, 20)}`],
       'soak:bullmq': ['test/perf/soak/bullmq.ts', `--minutes=${sized(3, 10)}`],
       blackouts: ['test/perf/soak/bullmq.ts', `--blackouts=${sized(10, 100)}`],
     }),
@@ -235,6 +246,7 @@ export const TEST_GROUPS: readonly TestGroup[] = [
     paths: [
       'test/simulation/bootstrap.test.ts',
       'test/simulation/disk.test.ts',
+      'test/simulation/fast-failover.test.ts',
       'test/simulation/disk-rules.test.ts',
     ],
   },

@@ -128,9 +128,16 @@ test('an idle node sends few heartbeats, and the thread waits longer before it s
       birth: 42,
       limitMs: 60_000,
     })
+    const startMs = performance.now()
     thread.beat(1000)
     await new Promise((resolve) => socket.once('message', resolve))
-    assert.ok(thread.awakeMs() >= 1000, `it spoke after ${thread.awakeMs()} ms`)
+    const elapsedMs = performance.now() - startMs
+    assert.ok(elapsedMs >= 1000, `the first notice came after ${elapsedMs} ms`)
+    // An earlier tick wakes the thread, however long it had planned to sleep.
+    thread.beat(3_600_000)
+    await new Promise((resolve) => setTimeout(resolve, 200))
+    thread.beat(0)
+    await new Promise((resolve) => socket.once('message', resolve))
   } finally {
     thread.close()
     socket.close()
