@@ -72,7 +72,6 @@ export class MeshBusy {
     this.#after = after
     deps.node.pause.onStart = () => this.#notifySoon()
     deps.node.config.onChange('busy-timeout', () => this.onMembers())
-    if (!isEdge) return
     deps.handlers.bind('busy-notice', (_from, { fields }) => {
       const [id, birth, sentMs] = fields
       this.#onNotice({ id, generation: birth, sentMs })
@@ -94,6 +93,7 @@ export class MeshBusy {
     if (notice.isAliveOnly) return pool.upLink(notice.id)?.detector?.onAlive(clock.monotonicMs())
     membership.onPeerActivity(notice.id)
     pool.onPeerActivity(notice.id)
+    pool.relays.forwardBusyNotice(notice)
     edgeLinks.relayBusyNotice(notice)
   }
 

@@ -147,7 +147,7 @@ export class MeshMembers {
       {
         ...ports,
         sharedTimeMs: () => deps.meshTime.nowMs(),
-        sendDatagram: deps.datagrams.send,
+        sendDatagram: deps.datagrams.sendGossip,
         sendStream: (to, bytes) => {
           // Copy the bytes: all packers share one buffer, and the frame header is packed before the body is read.
           deps.pool.sendToAddress(to, verbs.gossip, [], Buffer.from(bytes))

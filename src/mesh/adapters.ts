@@ -37,6 +37,7 @@ import { SeedNames } from '../transport/seed-names.ts'
 import { type BusListener, StreamWires } from '../transport/stream-wires.ts'
 import { type Listening, TcpWires } from '../transport/tcp.ts'
 import { TlsEncryption } from '../transport/tls-wires.ts'
+import { encryptionLayer } from '../transport/wire-stream.ts'
 import type { AcceptWire } from '../transport/wires.ts'
 import { MeshNode } from './node.ts'
 import { MeshStatus } from './status/status.ts'
@@ -107,6 +108,7 @@ export async function openMesh(
     randomBytes: (count) => randomBytes(count),
     sendDatagram: datagrams === null ? sendDatagram : (to, bytes) => datagrams.send(to, bytes),
     wires: faults?.wrap(wires) ?? wires,
+    relayEncryption: encryption && encryptionLayer(encryption),
     busyNotifier: busyNotifier,
     disk: options.disk,
     zlib: settings.compression === 'no' ? undefined : await import('node:zlib'),

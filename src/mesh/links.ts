@@ -16,7 +16,7 @@ import type { MeshDatagrams } from '../transport/datagrams.ts'
 import type { PoolOptions } from '../transport/pool.ts'
 import { Pool } from '../transport/pool.ts'
 import type { PoolEvents } from '../transport/pool-ports.ts'
-import type { MeshPorts, Wires } from '../transport/wires.ts'
+import type { MeshPorts } from '../transport/wires.ts'
 import type { MeshReadiness } from './control/readiness.ts'
 import type { EdgeLinks } from './edge/edge-links.ts'
 import type { EdgeNode } from './edge/edge-node.ts'
@@ -27,6 +27,10 @@ import type { MeshRouting } from './routing.ts'
 
 export type PoolCallbacks = Required<Pick<PoolOptions, 'events' | 'isBusy' | 'meshes'>> & {
   lastHeartbeatMs(peerId: string): number
+}
+
+interface PoolPorts extends MeshPorts, Pick<PoolOptions, 'relayEncryption' | 'wires'> {
+  readonly zlib?: Zlib | undefined
 }
 
 interface PoolDeps
@@ -53,11 +57,12 @@ interface LinkDeps extends EdgeLinkDeps, Pick<MeshServices, 'batches' | 'members
   readonly replication: MeshReplication
 }
 
-export function makePool(deps: PoolDeps, ports: MeshPorts, wires: Wires, zlib: Zlib | undefined): Pool {
+export function makePool(deps: PoolDeps, ports: PoolPorts): Pool {
   const { cluster, id, isEdge, keys, layout } = deps.settings
   return new Pool({
     ports,
-    wires,
+    wires: ports.wires,
+    relayEncryption: ports.relayEncryption,
     meshes: deps.meshes,
     edgePolicy: edgePolicyOf(deps.node),
     verbs: deps.handlers,
@@ -72,7 +77,7 @@ export function makePool(deps: PoolDeps, ports: MeshPorts, wires: Wires, zlib: Z
       isEdge,
       isTracing: deps.node.spans !== null,
       keys,
-      compression: linkCompression(deps.settings, zlib),
+      compression: linkCompression(deps.settings, ports.zlib),
       layout,
     },
     log: deps.node.log,

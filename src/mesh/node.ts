@@ -62,7 +62,7 @@ import { TICK_MS } from '../transport/failure-detector.ts'
 import type { Pool } from '../transport/pool.ts'
 import type { PoolEvents } from '../transport/pool-ports.ts'
 import type { Verbs } from '../transport/verb-handlers.ts'
-import type { Wires } from '../transport/wires.ts'
+import type { WireLayer, Wires } from '../transport/wires.ts'
 import { ForgottenNodes } from './control/forgotten-nodes.ts'
 import { OtherMeshes } from './control/other-meshes.ts'
 import { PlacementController } from './control/placement-controller.ts'
@@ -82,6 +82,8 @@ import { MeshRouting } from './routing.ts'
 
 export interface MeshNodePorts extends MembersPorts {
   readonly wires: Wires
+  /** Encrypts relayed links end to end. Present if `wires` encrypts. */
+  readonly relayEncryption?: WireLayer | undefined
   readonly busyNotifier: BusyPort
   /** Present with `appendonly yes`. Its contents have not been loaded yet. */
   readonly disk?: Disk | undefined
@@ -164,7 +166,7 @@ export class MeshNode {
     this.meshTime = base.meshTime
     this.tombstones = base.tombstones
 
-    const pool = (this.pool = makePool({ ...base, ...this.#poolCallbacks() }, ports, ports.wires, ports.zlib))
+    const pool = (this.pool = makePool({ ...base, ...this.#poolCallbacks() }, ports))
     this.datagrams = new MeshDatagrams({ ...base, pool, ...this.#datagramCallbacks() }, ports)
     const network = { ...base, pool, datagrams: this.datagrams }
     const members = (this.members = new MeshMembers({ ...network, ...this.#memberCallbacks() }, ports))

@@ -60,6 +60,7 @@ export class MeshDatagrams {
     this.#processKey = settings.hasCertificates ? ports.randomBytes(KEY_BYTES) : undefined
     this.#deriveKeys()
     settings.keys.onChange(() => this.#onKeys())
+    handlers.bind('datagram', ({ peer }, { body }) => deps.onTunneled(peer.address, body))
     if (!settings.hasCertificates) return
     handlers.bind('datagram-key', ({ peer }, { fields }) => {
       if (!deps.pool.isUp(peer.id)) return
@@ -67,7 +68,6 @@ export class MeshDatagrams {
       this.#peerKeys!.set(peer.id, key)
       deps.onDatagramKeys()
     })
-    handlers.bind('datagram', ({ peer }, { body }) => deps.onTunneled(peer.address, body))
   }
 
   get areSealed(): boolean {
@@ -92,6 +92,14 @@ export class MeshDatagrams {
       )
     pool.sendToAddress(to, verbs.datagram, [], Buffer.from(bytes))
     wake()
+  }
+
+  /** Gossip and heartbeats follow a relayed link, so that membership sees the same connectivity as replication. */
+  readonly sendGossip = (to: Address, bytes: Uint8Array): void => {
+    const { pool } = this.#deps
+    const link = pool.upLink(pool.idAt(to) ?? '')
+    if (link?.isRelayed) link.send(verbs.datagram, [], Buffer.from(bytes))
+    else this.send(to, bytes)
   }
 
   /** Decrypts a datagram. If it is invalid, counts it as dropped and returns undefined. */

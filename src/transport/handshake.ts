@@ -30,6 +30,7 @@ import {
   type Refusal,
 } from './link-ports.ts'
 import { derive, edgeIdOf, type MeshKey } from './mesh-keys.ts'
+import { NO_ROUTE } from './relay/route.ts'
 import { areFieldsOf } from './verb-spec.ts'
 import { PROTOCOL, type VerbFields, type VerbSpec, verbs } from './verbs.ts'
 
@@ -52,7 +53,7 @@ export interface HandshakeStep {
 /** Local parameters of one handshake. */
 export interface HandshakeOptions {
   readonly side: Side
-  /** The node the dialer expects to reach; empty for any node. */
+  /** The node expected at the other end; empty for any node. */
   readonly expectedId: string
   /** The local serial number of the link. */
   readonly serial: number
@@ -69,8 +70,12 @@ export class Handshake {
   peer: PeerIdentity | undefined
   /** The key both sides authenticate with: the dialer's first key. */
   key: MeshKey | undefined
-  /** True if the dialer is replacing a working link to switch to a new key. */
+  /** True if the dialer is replacing a working link to switch to a new key or a shorter route. */
   isRenewal = false
+  /** The acceptor's serial number for the last link between the two nodes that the dialer has lost. */
+  lostSerial = 0
+  /** Set if the dialer requests one hop of a relayed link (relay/relays.ts) instead of a link to the acceptor. */
+  tunnelRoute = NO_ROUTE
   isCompressed = false
   /** The other side's protocol if it differs from ours; for the log. */
   theirProtocol: number
@@ -138,6 +143,9 @@ export class Handshake {
     const { edgeUser } = this.peer!
     const refusal = edgeUser === undefined ? undefined : this.#options.edgePolicy.refusalOf(edgeUser)
     if (refusal !== undefined) return { refusal, detail: `The user is '${edgeUser}'.` }
+    // Also after the proof, because the decision reveals which links this node has.
+    const tunnelRefusal = this.tunnelRoute.length > 0 ? this.#admits(this.peer!) : undefined
+    if (tunnelRefusal !== undefined) return { refusal: tunnelRefusal }
     const { layout } = this.#self
     const detail = `That node has ${peerLayout}; this node has ${layout}.`
     let step: HandshakeStep = { isDone: true }
@@ -182,6 +190,9 @@ export class Handshake {
       isTracing,
       isRenewal,
       offer,
+      ,
+      lostSerial,
+      tunnelRoute,
     ] = fields
     if (cluster !== this.#self.cluster) return 'cluster'
     const { expectedId, side } = this.#options
@@ -191,12 +202,16 @@ export class Handshake {
       return 'secret'
     if (id === this.#self.id || (expectedId !== '' && id !== expectedId)) return 'identity'
     if (edgeUser !== undefined && (id.length !== 40 || id !== edgeIdOf(id, edgeUser))) return 'identity'
-    if (side === 'acceptor') this.isRenewal = isRenewal
+    if (side === 'acceptor') {
+      this.isRenewal = isRenewal
+      this.lostSerial = lostSerial
+      this.tunnelRoute = tunnelRoute
+    }
     this.isCompressed = isAgreed(offerOf(this.#self.compression), offer)
     // A peer with an edge key is an edge node, regardless of what it claims.
     const isEdge = claimsEdge || edgeUser !== undefined
     this.peer = { id, generation, address, linkSerial, isEdge, edgeUser, isTracing }
-    return this.#admits(this.peer)
+    return this.tunnelRoute.length > 0 ? undefined : this.#admits(this.peer)
   }
 
   #introduction(): VerbFields<'hello'> {
@@ -216,6 +231,8 @@ export class Handshake {
       this.isRenewal,
       offerOf(this.#self.compression),
       nonce,
+      this.lostSerial,
+      this.tunnelRoute,
     ]
   }
 

@@ -12,9 +12,9 @@ import { PROTOCOL, verbs } from './verbs.ts'
 /**
  * Refusals expected in normal operation. A node dialing its seeds may reach itself or, after a restart, the address of
  * its previous process. A mesh mismatch is logged elsewhere. Edge nodes (proxies that store no data) may dial a
- * restarted node before it can check their credentials (edge keys).
+ * restarted node before it can check their credentials (edge keys). A route may break between its offer and its use.
  */
-const ROUTINE_REFUSALS = ['identity', 'mesh', 'starting']
+const ROUTINE_REFUSALS = ['identity', 'mesh', 'starting', 'route']
 
 export class LinkLog {
   readonly #context: LinkContext
@@ -137,6 +137,7 @@ const REFUSAL_MESSAGES: Readonly<Record<Exclude<Refusal, 'version'>, string>> = 
   capacity: 'this node has no capacity for more nodes.',
   user: `the user of its edge key ${ENABLE_USER}`,
   starting: 'this node has not received the users of its mesh yet, so it cannot check an edge key.',
+  route: 'this node cannot relay its link along the requested route.',
   malformed: 'it does not speak the peer protocol. Does a client or a port check use the bus port?',
 }
 
@@ -149,6 +150,7 @@ const REFUSED_BY_PEER_MESSAGES: Readonly<Record<string, string>> = {
   capacity: 'it has no capacity for more nodes.',
   user: `the user of the edge key of this node ${ENABLE_USER}`,
   starting: 'it has not received the users of its mesh yet.',
+  route: 'it cannot relay a link along the requested route.',
 }
 
 export const NO_SECRET = 'this node has no mesh-secret. Give all nodes the same --mesh-secret.'

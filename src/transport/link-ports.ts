@@ -228,6 +228,8 @@ export type Refusal =
   | 'user'
   /** This node has not received the mesh's ACL users yet, so it cannot verify an edge key. */
   | 'starting'
+  /** This node cannot carry a relayed link along the requested route. */
+  | 'route'
   | 'malformed'
 
 export type CloseReason =
@@ -376,6 +378,7 @@ export function newLinkCounters(): LinkCounters {
       capacity: 0,
       user: 0,
       starting: 0,
+      route: 0,
       malformed: 0,
     },
     turnedAway: 0,

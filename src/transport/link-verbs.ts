@@ -15,6 +15,7 @@ import {
   STAGES,
 } from '../../gossip/index.ts'
 import { longBodyBytesMax } from './frame.ts'
+import { isRoute, type Route } from './relay/route.ts'
 import { empty, isText, long, notice, tuple } from './verb-spec.ts'
 
 export const nonceBytes = 16
@@ -38,6 +39,8 @@ type Introduction = readonly [
   isRenewal: boolean,
   compression: string,
   nonce: Uint8Array,
+  lostSerial: number,
+  tunnelRoute: Route,
 ]
 
 /**
@@ -58,6 +61,8 @@ const introduction = tuple<Introduction>(
   isFlag, // whether this link replaces one that still works
   isText(80), // compression offer (compression.ts)
   isNonce,
+  isCount, // receiver's serial number for the last link to it that the dialer has lost; 0 if none
+  isRoute, // empty, unless the connection is one hop of a relayed link
 )
 /**
  * What a mesh requires of a node from another mesh (other-meshes.ts). `stop`: stop serving. `stop-if-unknown`: stop

@@ -30,6 +30,7 @@ import {
   type Refusal,
 } from './link-ports.ts'
 import { nonceBytes } from './link-verbs.ts'
+import { NO_ROUTE, type Route } from './relay/route.ts'
 import type { RoundTrip } from './round-trip.ts'
 import type { FieldsOf } from './verb-spec.ts'
 import { type ReplyFields, type VerbFields, type VerbSpec, verbs } from './verbs.ts'
@@ -49,6 +50,8 @@ export class Link implements ReceivingLink, WireEvents {
   owner: LinkOwner<Link>
   peer: PeerIdentity
   state: LinkState
+  /** The nodes that relay this link, nearest first (relay/relays.ts). Empty for a direct link. */
+  via = NO_ROUTE
   /** Why the peer has refused the handshake. */
   peerRefusal: string | undefined
   readonly gracefulClose: LinkClose
@@ -64,6 +67,8 @@ export class Link implements ReceivingLink, WireEvents {
   readonly #handshake: Handshake
   readonly #log: LinkLog
   #wire: Wire | undefined
+  /** Receives the events of the connection after `handOver`. */
+  #successor: WireEvents | undefined
   readonly #timeout: LinkTimeout
   #tickedAtMs: number
   #isFirstChunk = true
@@ -135,6 +140,37 @@ export class Link implements ReceivingLink, WireEvents {
 
   set isRenewal(isRenewal: boolean) {
     this.#handshake.isRenewal = isRenewal
+  }
+
+  get isRelayed(): boolean {
+    return this.via.length > 0
+  }
+
+  /** See `Handshake.lostSerial`. */
+  get lostSerial(): number {
+    return this.#handshake.lostSerial
+  }
+
+  set lostSerial(serial: number) {
+    this.#handshake.lostSerial = serial
+  }
+
+  /** If not empty, the link only authenticates a tunnel. It never comes up: its owner calls `handOver` in `onReady`. */
+  get tunnelRoute(): Route {
+    return this.#handshake.tunnelRoute
+  }
+
+  set tunnelRoute(route: Route) {
+    this.#handshake.tunnelRoute = route
+  }
+
+  /** Ends the link without notifying its owner, and leaves the open connection to `successor`. */
+  handOver(successor: WireEvents): Wire {
+    const wire = this.#wire!
+    this.state = 'closed'
+    this.#wire = undefined
+    this.#successor = successor
+    return wire
   }
 
   get holdsOutput(): boolean {
@@ -228,6 +264,8 @@ export class Link implements ReceivingLink, WireEvents {
     const nowMs = ports.monotonicMs()
     if (nowMs - this.pings.receivedMs < limits.idleNodePingMs) this.context.onWatched()
     this.pings.receivedMs = nowMs
+    // A relay may end the link at any time, so no grace can be promised. Probes and notices would take the broken path.
+    if (this.isRelayed) return [0, false]
     return this.detector.onPing(nowMs)
   }
 
@@ -310,6 +348,12 @@ export class Link implements ReceivingLink, WireEvents {
     this.pings.skipReply()
   }
 
+  /** Keeps the link open while one of its relays is busy. That is no evidence that the peer itself is alive. */
+  onRelayBusy(nowMs: number): void {
+    this.#timeout.limitSilence(nowMs, 0)
+    this.pings.skipReply()
+  }
+
   /** Writes the queued output. Called by `LinkContext.flush`. */
   flush(): void {
     this.#exchange.onFlush()
@@ -330,7 +374,8 @@ export class Link implements ReceivingLink, WireEvents {
     // A large reply may take longer than its deadline to arrive, so requests do not time out while one is being
     // received.
     if (!this.#timeout.isReceivingLong(nowMs, pendingBytes, limits.pingIdleMs)) {
-      this.#exchange.onTick(nowMs, hasPaused || this.context.isBusy(this.peer.id))
+      const { isBusy } = this.context
+      this.#exchange.onTick(nowMs, hasPaused || isBusy(this.peer.id) || this.via.some(isBusy))
     }
     if (this.gracefulClose.isGoodbyeSent && this.state === 'up') this.#exchange.scheduleFlush()
     this.#checkKey(nowMs)
@@ -350,7 +395,7 @@ export class Link implements ReceivingLink, WireEvents {
   }
 
   onBytes(chunk: Buffer, length = chunk.length): void {
-    if (this.state === 'closed') return
+    if (this.state === 'closed') return this.#successor?.onBytes(chunk, length)
     this.#timeout.lastReceivedAtMs = this.context.ports.monotonicMs()
     this.deadline.onBytes()
     this.context.counters.bytesIn += length
@@ -373,20 +418,22 @@ export class Link implements ReceivingLink, WireEvents {
   }
 
   onDrain(): void {
-    if (this.state === 'closed') return
+    if (this.state === 'closed') return this.#successor?.onDrain()
     const drainedBytes = this.#exchange.output.onDrain()
     this.#timeout.onDrained(drainedBytes, this.context.ports.monotonicMs())
     this.#write()
   }
 
   onClosed(end: WireCloseReason, detail = ''): void {
-    if (this.state === 'closed') return
+    if (this.state === 'closed') return this.#successor?.onClosed(end, detail)
     if (this.#isCloseDeferred) return this.context.pause.run('data', () => this.onClosed(end, detail))
     this.#wire = undefined
     this.#reportTls(end, detail)
     const isDrained =
       this.gracefulClose.isGoodbyeSent && this.gracefulClose.isGoodbyeReceived && this.waitingCount === 0
-    this.#end(end === 'closed' && isDrained ? 'retired' : end)
+    if (end === 'closed' && isDrained) this.#end('retired')
+    // Any hop may have ended a relayed link. As after a timeout, the peer is lost, but may still be running.
+    else this.#end(this.isRelayed && this.isUp ? 'silent' : end)
   }
 
   #reportTls(end: WireCloseReason, detail: string): void {
@@ -436,6 +483,9 @@ export class Link implements ReceivingLink, WireEvents {
 
   onHandshakeFrame(number: number, fields: readonly unknown[], header: Buffer): void {
     const step = this.#handshake.onFrame(number, fields, () => Buffer.from(header))
+    const { peer } = this.#handshake
+    // Before the reply, so that an injected partition also stops the handshakes that the other side starts.
+    if (peer !== undefined) this.#wire!.onPeerIdentified?.(peer.address)
     if (step.send !== undefined) this.#sendHandshake(step.send)
     if (step.peerRefusal !== undefined) {
       this.peerRefusal = step.peerRefusal
@@ -450,6 +500,7 @@ export class Link implements ReceivingLink, WireEvents {
 
   #onHandshakeDone(): void {
     this.peer = this.#handshake.peer!
+    if (this.tunnelRoute.length > 0) return this.owner.onReady(this)
     this.state = 'up'
     this.#reader.bytesMax = this.peer.isEdge ? this.context.edgePolicy.frameBytesMax() : frameBytesMax
     if (this.#handshake.isCompressed) this.#exchange.compression = this.context.identity.compression
@@ -462,7 +513,6 @@ export class Link implements ReceivingLink, WireEvents {
         Math.floor(Math.abs(this.createdMs)),
       )
     this.context.counters.linksReady++
-    this.#wire!.onPeerIdentified?.(this.peer.address)
     this.#log.ready()
     this.#exchange.scheduleFlush()
     this.owner.onReady(this)

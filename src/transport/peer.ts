@@ -6,20 +6,26 @@
  * the old link get their replies there. The same mechanism renews a link after its dialer rotates keys.
  *
  * After a failed dial, nothing is queued until the peer is reached again, so callers fail fast.
+ *
+ * While the direct path fails, a relayed link is dialed beside it (relay/relays.ts). Renewal later replaces that link
+ * with a direct or a shorter one.
  */
 import { backoffMs } from './backoff.ts'
 import type { Link } from './link.ts'
 import type { CloseReason, GoodbyeReason, LinkOwner, PeerIdentity, Refusal } from './link-ports.ts'
-import type { PoolLimits } from './pool-ports.ts'
-import type { Address, MeshPorts } from './wires.ts'
+import { isPathFailure, type PoolLimits } from './pool-ports.ts'
+import { FlapDamping } from './relay/flap-damping.ts'
+import type { Route } from './relay/route.ts'
+import { RouteSearch, type RouteSearchHost, type RouteTarget } from './relay/route-search.ts'
+import type { Address } from './wires.ts'
 
 /** What a peer needs of its pool. */
-export interface PeerHost {
-  readonly selfId: string
+export interface PeerHost extends RouteSearchHost {
   readonly limits: PoolLimits
-  readonly ports: MeshPorts
   /** Starts dialing `peer.address`. The peer owns the returned link. */
   dial(peer: Peer): Link
+  /** Like `dial`, through relays. Returns undefined if the first of them is no longer a neighbor. */
+  dialThrough(peer: Peer, hops: Route): Link | undefined
   /**
    * Called when a peer known only by address has identified itself. Returns true if no other peer had that ID and it
    * was assigned to this one.
@@ -37,8 +43,12 @@ export interface PeerHost {
 
 /** Time between two attempts to renew a link. The peer may not have the new key yet. */
 const RENEW_MS = 1000
+/** A direct dial that takes this long starts the search for a route. */
+const DIAL_OVERDUE_MS = 300
+/** For this long after a link has timed out, a relay is preferred: a faulty path may still complete handshakes. */
+const PREFER_RELAY_MS = 1000
 
-export class Peer implements LinkOwner<Link> {
+export class Peer implements LinkOwner<Link>, RouteTarget {
   /** Empty until a peer that is known only by its address has identified itself. */
   id: string
   address: Address
@@ -54,9 +64,12 @@ export class Peer implements LinkOwner<Link> {
   sinceMs: number
   /** The link for new frames: either up, or still connecting and queuing frames. */
   current: Link | undefined
+  readonly routes: RouteSearch
   readonly #host: PeerHost
   /** An outgoing link that is connecting while another link is in use. */
   #pending: Link | undefined
+  /** An outgoing relayed link that is connecting. No frames are queued on it. */
+  #pendingRelayed: Link | undefined
   /** Maps each retiring link to the corked link waiting on it. */
   readonly #retiring: Map<Link, Link | undefined>
   #isUp: boolean
@@ -64,6 +77,15 @@ export class Peer implements LinkOwner<Link> {
   #failuresCount: number
   #mayDialAtMs: number
   #mayRenewAtMs = 0
+  #mayRerouteAtMs = 0
+  /** From when on the direct path counts as broken, while the peer is down. */
+  #needsRouteAtMs = Number.POSITIVE_INFINITY
+  #prefersRelayUntilMs = Number.NEGATIVE_INFINITY
+  /** Whether the last link that became current was relayed. */
+  #wasRelayed = false
+  /** The peer's serial number for the last current link that has closed. */
+  #lostSerial = 0
+  readonly #damping = new FlapDamping()
 
   constructor(host: PeerHost, id: string, address: Address, isMember: boolean) {
     this.id = id
@@ -71,6 +93,7 @@ export class Peer implements LinkOwner<Link> {
     this.isMember = isMember
     this.sinceMs = host.ports.monotonicMs()
     this.current = undefined
+    this.routes = new RouteSearch(host, this)
     this.#host = host
     this.#pending = undefined
     this.#retiring = new Map()
@@ -84,8 +107,9 @@ export class Peer implements LinkOwner<Link> {
     return this.#isUp
   }
 
-  /** No link of any kind is left. */
+  /** No link of any kind is left, or about to be dialed. */
   get hasNoLinks(): boolean {
+    if (this.#pendingRelayed !== undefined || this.routes.isWaiting) return false
     return this.current === undefined && this.#pending === undefined && this.#retiring.size === 0
   }
 
@@ -104,8 +128,50 @@ export class Peer implements LinkOwner<Link> {
 
   onTick(nowMs: number): void {
     if (this.isMember && this.#isWanted && this.current === undefined) this.#dialIfDue(nowMs)
-    const isSettled = this.#isUp && this.#pending === undefined && this.#retiring.size === 0
-    if (!isSettled || !this.current?.isOutdated || nowMs < this.#mayRenewAtMs) return
+    const { current } = this
+    if (!current?.isUp) {
+      if (this.isMember || current !== undefined) this.#searchIfNeeded(nowMs)
+    } else if (this.#retiring.size === 0 && !this.isEdge) {
+      if (current.isRelayed ? this.#damping.mayReturn(nowMs) : current.isOutdated) this.#renewDirectly(nowMs)
+      if (current.isRelayed) this.#renewRoute(current, nowMs)
+    }
+  }
+
+  wantsRoute(relaysCount: number): boolean {
+    if (!this.#isWanted || this.isEdge || this.#pendingRelayed !== undefined) return false
+    if (this.current?.isUp) return relaysCount < this.current.via.length && this.#retiring.size === 0
+    return this.#host.ports.monotonicMs() >= this.#needsRouteAtMs
+  }
+
+  onRoute(hops: Route): void {
+    // The peer may just have come back. A direct dial then wins the race, because it needs fewer round trips.
+    const prefersRelay = this.#host.ports.monotonicMs() < this.#prefersRelayUntilMs
+    if (!prefersRelay && this.current === undefined && this.#pending === undefined) this.#dialDirectly()
+    this.#dialThrough(hops)
+  }
+
+  #searchIfNeeded(nowMs: number): void {
+    if (this.wantsRoute(1)) this.routes.poll(nowMs)
+  }
+
+  #dialThrough(hops: Route): void {
+    const link = this.#host.dialThrough(this, hops)
+    if (link === undefined) return
+    link.isRenewal = this.#isUp
+    link.lostSerial = this.#lostSerial
+    this.#pendingRelayed = link
+  }
+
+  /** Moves a relayed link to a new key, or to a shorter route, which other nodes may need to stay within the limit. */
+  #renewRoute(current: Link, nowMs: number): void {
+    if (this.#pendingRelayed !== undefined || nowMs < this.#mayRerouteAtMs) return
+    this.#mayRerouteAtMs = nowMs + RENEW_MS
+    if (current.isOutdated) this.#dialThrough([...current.via, this.id])
+    else this.#searchIfNeeded(nowMs)
+  }
+
+  #renewDirectly(nowMs: number): void {
+    if (this.#pending !== undefined || nowMs < this.#mayRenewAtMs) return
     this.#mayRenewAtMs = nowMs + RENEW_MS
     this.#pending = this.#host.dial(this)
     this.#pending.isRenewal = true
@@ -115,6 +181,7 @@ export class Peer implements LinkOwner<Link> {
   drop(): void {
     this.#isWanted = false
     for (const link of [...this.#retiring.keys()]) link.close('dropped')
+    this.#pendingRelayed?.close('dropped')
     this.#pending?.close('dropped')
     this.current?.close('dropped')
   }
@@ -124,6 +191,7 @@ export class Peer implements LinkOwner<Link> {
     const { current } = this
     this.#isWanted = false
     this.#mayDialAtMs = Number.POSITIVE_INFINITY
+    this.#pendingRelayed?.close('dropped')
     this.#pending?.close('dropped')
     if (current?.isUp) this.#retire(current, 'leaving')
     else current?.close('dropped')
@@ -138,8 +206,10 @@ export class Peer implements LinkOwner<Link> {
   onReady(link: Link): void {
     this.edgeUser = link.peer.edgeUser
     const { current } = this
+    if (link === this.#pendingRelayed) this.#pendingRelayed = undefined
     if (this.id === '' && !this.#host.onIdentified(this, link)) {
       this.current = undefined
+      this.#isWanted = false
       return
     }
     if (link === this.#pending) this.#pending = undefined
@@ -149,19 +219,19 @@ export class Peer implements LinkOwner<Link> {
       link.adopt(current)
       this.#pending = current
       this.#activate(link)
+    } else if (isAbandoned(current, link)) {
+      this.#replace(current, link)
     } else if (!supersedes(link, current, this.#host.selfId)) {
       this.#retiring.set(link, undefined)
       if (link.peer.generation < current.peer.generation) link.close('replaced')
       else link.retire('duplicate')
     } else if (link.peer.generation > current.peer.generation || (this.isEdge && !link.isRenewal)) {
       // Except for renewal, an edge node redials only after abandoning its old link, so a goodbye would get no reply.
-      current.close('replaced')
-      this.#pending = this.current
-      this.#activate(link)
+      this.#replace(current, link)
     } else {
       link.cork()
       this.#retiring.set(current, link)
-      this.current = link
+      this.#setCurrent(link)
       current.retire('duplicate')
       this.#host.onReplaced(this, link)
     }
@@ -187,23 +257,70 @@ export class Peer implements LinkOwner<Link> {
     // If a link is lost mid-renewal, one side would see a switch and the other a disconnect. Make both see a
     // disconnect.
     const isLost = this.#retiring.has(link) && !link.gracefulClose.isGoodbyeReceived
-    this.#retiring.get(link)?.uncork()
+    const successor = this.#retiring.get(link)
     this.#retiring.delete(link)
+    // Frames may have been lost in a relay. Closing the successor while it is corked keeps later ones from arriving.
+    if (link.isRelayed) successor?.close('dropped')
+    else successor?.uncork()
+    if (link === this.#pendingRelayed) {
+      this.#pendingRelayed = undefined
+      if (reason !== 'dropped') this.routes.onRouteFailed(link.via)
+    }
     if (link === this.#pending) this.#pending = undefined
     if (isLost && this.current?.isRenewal) this.current.close('dropped')
-    if (link !== this.current) return
+    if (link === this.current) this.#onCurrentClosed(link, reason)
+  }
+
+  #onCurrentClosed(link: Link, reason: CloseReason): void {
+    const nowMs = this.#host.ports.monotonicMs()
+    if (this.#pendingRelayed?.isRenewal) this.#pendingRelayed.close('dropped')
     if (this.#pending?.isRenewal) this.#pending.close('dropped')
     this.current = this.#pending
     this.#pending = undefined
     // After a silence timeout, queue nothing until the peer is reached again.
     if (!this.#isUp || reason === 'silent') this.#failuresCount++
     this.#waitBeforeDial(reason)
-    if (this.#isUp) this.#onDown(reason)
-    else this.#host.onUnreachable(this, reason)
+    if (this.#isUp) {
+      this.#recordLoss(link, reason, nowMs)
+      this.#onDown(reason)
+    } else {
+      this.#needsRouteAtMs = isPathFailure(reason) ? nowMs : Number.POSITIVE_INFINITY
+      // On a path that needed a relay, a refusal probably comes from a firewall, and the peer may be running.
+      this.#host.onUnreachable(this, this.#wasRelayed && isPathFailure(reason) ? 'unreachable' : reason)
+    }
+    this.#searchIfNeeded(nowMs)
+  }
+
+  #recordLoss(link: Link, reason: CloseReason, nowMs: number): void {
+    this.#lostSerial = link.peer.linkSerial
+    this.routes.resetBackoff()
+    if (link.isRelayed) this.routes.onRouteFailed(link.via)
+    else this.#damping.onDirectLinkLost(nowMs)
+    // After a reset, a direct dial usually succeeds, so it gets the first try.
+    this.#needsRouteAtMs = reason === 'silent' ? nowMs : nowMs + DIAL_OVERDUE_MS
+    if (reason === 'silent') this.#prefersRelayUntilMs = nowMs + PREFER_RELAY_MS
+  }
+
+  /** Switches links without a goodbye, so the peer is reported as down in between. */
+  #replace(current: Link, link: Link): void {
+    current.close('replaced')
+    this.#pending = this.current
+    this.#activate(link)
+  }
+
+  #setCurrent(link: Link): void {
+    if (this.#wasRelayed && !link.isRelayed) this.#damping.onReturned(this.#host.ports.monotonicMs())
+    this.current = link
+    this.#wasRelayed = link.isRelayed
+    this.#needsRouteAtMs = Number.POSITIVE_INFINITY
+    this.#lostSerial = 0
+    // A dial that has sent its hello must run to its end, because the peer may already be using that link.
+    if (this.#pendingRelayed?.state === 'opening') this.#pendingRelayed.close('dropped')
+    if (link.isRelayed && this.#pending?.state === 'opening') this.#pending.close('dropped')
   }
 
   #activate(link: Link): void {
-    this.current = link
+    this.#setCurrent(link)
     this.#failuresCount = 0
     if (this.#isUp) return
     this.#isUp = true
@@ -223,8 +340,15 @@ export class Peer implements LinkOwner<Link> {
   }
 
   #dialIfDue(nowMs: number): void {
-    if (this.isEdge) return
-    if (nowMs >= this.#mayDialAtMs && this.#pending === undefined) this.current = this.#host.dial(this)
+    if (this.isEdge || (this.#pendingRelayed !== undefined && nowMs < this.#prefersRelayUntilMs)) return
+    if (nowMs < this.#mayDialAtMs || this.#pending !== undefined) return
+    this.#needsRouteAtMs = Math.min(this.#needsRouteAtMs, nowMs + DIAL_OVERDUE_MS)
+    this.#dialDirectly()
+  }
+
+  #dialDirectly(): void {
+    this.current = this.#host.dial(this)
+    this.current.lostSerial = this.#lostSerial
   }
 
   /**
@@ -239,7 +363,14 @@ export class Peer implements LinkOwner<Link> {
   }
 }
 
+/** True if the peer has dialed `link` on another path because it has lost `current`, which this node has yet to notice. */
+function isAbandoned(current: Link, link: Link): boolean {
+  if (link.direction === 'to' || !(link.isRelayed || current.isRelayed)) return false
+  return link.lostSerial === current.serial && link.peer.generation === current.peer.generation
+}
+
 interface LinkCandidate {
+  readonly via: Route
   /** `to` if this node dialed, `from` if the peer did. */
   readonly direction: 'to' | 'from'
   /** The local serial number of the link. */
@@ -254,13 +385,15 @@ interface LinkCandidate {
  *
  * 1. A link to a newer generation of the peer wins.
  * 2. A link on which the peer has sent a goodbye loses.
- * 3. If each side dialed one link, the one dialed by the node with the lower ID wins.
- * 4. If one side dialed both, the later dial wins.
+ * 3. The link with fewer relays wins.
+ * 4. If each side dialed one link, the one dialed by the node with the lower ID wins.
+ * 5. If one side dialed both, the later dial wins.
  */
 export function supersedes(candidate: LinkCandidate, current: LinkCandidate, selfId: string): boolean {
   if (candidate.peer.generation !== current.peer.generation)
     return candidate.peer.generation > current.peer.generation
   if (current.gracefulClose.isGoodbyeReceived) return true
+  if (candidate.via.length !== current.via.length) return candidate.via.length < current.via.length
   const isOurs = candidate.direction === 'to'
   if (candidate.direction === current.direction) {
     // Compare the dialer's serial numbers. The order in which the links came up may differ between the two ends.

@@ -6,6 +6,7 @@ import type { BackoffLimits } from './backoff.ts'
 import type { ConnectionLimiterLimits } from './connection-limiter.ts'
 import type { Link } from './link.ts'
 import type { CloseReason } from './link-ports.ts'
+import type { Route } from './relay/route.ts'
 import type { Address } from './wires.ts'
 
 export interface MeshMember {
@@ -61,6 +62,8 @@ export interface LinkDescription {
   readonly id: string
   readonly address: Address
   readonly direction: 'to' | 'from'
+  /** The nodes that relay the link, nearest first. */
+  readonly via: Route
   readonly createdMs: number
   readonly queuedBytes: number
   readonly allocatedBytes: number
@@ -70,6 +73,11 @@ export interface LinkDescription {
 /** True if the other end refused or reset the connection, or is the wrong node (`identity`) or in another `mesh`. */
 export function isRefusal(reason: CloseReason): boolean {
   return reason === 'refused' || reason === 'reset' || reason === 'identity' || reason === 'mesh'
+}
+
+/** True if the network may be the cause, so that another path may work. */
+export function isPathFailure(reason: CloseReason): boolean {
+  return ['silent', 'deadline', 'refused', 'reset', 'unreachable', 'closed', 'damaged'].includes(reason)
 }
 
 /** Requests to this peer cannot succeed until it has been reached again. `silent` is a link timeout. */

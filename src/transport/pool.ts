@@ -30,12 +30,16 @@ import {
   type PoolEvents,
   type PoolLimits,
 } from './pool-ports.ts'
+import { type RelayHost, Relays } from './relay/relays.ts'
+import { NO_ROUTE, type Route } from './relay/route.ts'
 import type { FieldsOf } from './verb-spec.ts'
 import { type VerbSpec, verbs } from './verbs.ts'
-import type { Address, MeshPorts, Wire, WireEvents, Wires } from './wires.ts'
+import type { Address, MeshPorts, Wire, WireEvents, WireLayer, Wires } from './wires.ts'
 
 export interface PoolOptions extends LinkContextOptions {
   readonly wires: Wires
+  /** Encrypts relayed links end to end. Must be set if `wires` encrypts. */
+  readonly relayEncryption?: WireLayer | undefined
   readonly events: PoolEvents
   readonly limits?: Partial<PoolLimits>
 }
@@ -43,11 +47,12 @@ export interface PoolOptions extends LinkContextOptions {
 /** No-op listener for a rejected connection. */
 const NOOP_EVENTS: WireEvents = { onOpen() {}, onBytes() {}, onDrain() {}, onClosed() {} }
 
-export class Pool implements PeerHost, LinkOwner<Link> {
+export class Pool implements PeerHost, RelayHost, LinkOwner<Link> {
   readonly context: LinkContext
   readonly selfId: string
   readonly limits: PoolLimits
   readonly ports: MeshPorts
+  readonly relays: Relays
   readonly counters = { dials: 0, accepted: 0, rejected: 0, dialsFailed: 0, edgesRefused: 0 }
   /** False while the node is loading its data from disk. */
   isAccepting = true
@@ -77,6 +82,7 @@ export class Pool implements PeerHost, LinkOwner<Link> {
       (link) => link.close('capacity'),
     )
     this.#isLeaving = false
+    this.relays = new Relays(this, options.wires, options.relayEncryption)
   }
 
   get linksCount(): number {
@@ -101,9 +107,10 @@ export class Pool implements PeerHost, LinkOwner<Link> {
     }
   }
 
-  /** Handles an incoming connection and returns its event listener. */
-  accept(wire: Wire, remote: string): WireEvents {
-    const host = splitAddress(remote).host
+  /** Handles an incoming connection and returns its event listener. If it is relayed, `hops` leads back to its origin. */
+  accept(wire: Wire, remote: string, hops = NO_ROUTE): WireEvents {
+    // Relayed handshakes must not use up the share of the relay's own connections.
+    const host = hops.length > 0 ? `via ${hops[0]}` : splitAddress(remote).host
     const canAccept = this.isAccepting && !this.#isLeaving && this.#links.size < this.limits.linksCountMax
     if (!canAccept || !this.handshakes.tryAdmit(host, () => this.#isKnownHost(host))) {
       this.counters.rejected++
@@ -111,7 +118,8 @@ export class Pool implements PeerHost, LinkOwner<Link> {
       return NOOP_EVENTS
     }
     this.counters.accepted++
-    const link = new Link(this.context, this, 'from', remote)
+    const link = new Link(this.context, this, 'from', remote, hops.at(-1))
+    link.via = hops.slice(0, -1)
     this.#links.add(link)
     this.handshakes.add(link, host)
     link.start(wire)
@@ -122,6 +130,15 @@ export class Pool implements PeerHost, LinkOwner<Link> {
   to(id: string): Link | undefined {
     const link = this.#linkTo(id)
     return link?.isUp ? link : undefined
+  }
+
+  /** The nodes that relay the link to a peer, nearest first. Empty if the link is direct or down. */
+  viaOf(id: string): Route {
+    return this.upLink(id)?.via ?? NO_ROUTE
+  }
+
+  isMember(id: string): boolean {
+    return this.#peers.get(id)?.isMember === true
   }
 
   isUp(id: string): boolean {
@@ -255,13 +272,18 @@ export class Pool implements PeerHost, LinkOwner<Link> {
 
   /** The peer is alive, though it cannot reply right now. */
   onPeerActivity(id: string): void {
-    for (const link of this.#links) if (link.peer.id === id) link.onPeerActivity(this.ports.monotonicMs())
+    const nowMs = this.ports.monotonicMs()
+    for (const link of this.#links) {
+      if (link.peer.id === id) link.onPeerActivity(nowMs)
+      else if (link.via.includes(id)) link.onRelayBusy(nowMs)
+    }
   }
 
   onTick(nowMs: number): void {
     this.context.isProbing = false
     for (const link of [...this.#links]) link.onTick(nowMs)
     this.#updateSlowestRoundTrip()
+    this.relays.onTick(nowMs)
     for (const peer of [...this.#allPeers()]) {
       if (!this.#isLeaving) peer.onTick(nowMs)
       if (peer.isMember) continue
@@ -333,9 +355,9 @@ export class Pool implements PeerHost, LinkOwner<Link> {
     const descriptions: LinkDescription[] = []
     for (const link of this.#links) {
       if (!link.isUp) continue
-      const { direction, createdMs, queuedBytes, allocatedBytes, waitingCount } = link
+      const { direction, via, createdMs, queuedBytes, allocatedBytes, waitingCount } = link
       const { id, address } = link.peer
-      descriptions.push({ id, address, direction, createdMs, queuedBytes, allocatedBytes, waitingCount })
+      descriptions.push({ id, address, direction, via, createdMs, queuedBytes, allocatedBytes, waitingCount })
     }
     return descriptions
   }
@@ -343,6 +365,7 @@ export class Pool implements PeerHost, LinkOwner<Link> {
   // LinkOwner implementation, for incoming links that have not completed their handshake.
 
   refusalOf(link: Link, peer: PeerIdentity): Refusal | undefined {
+    if (link.tunnelRoute.length > 0) return this.relays.refusalOf(link.tunnelRoute, peer)
     const known = this.#peers.get(peer.id)
     if (known !== undefined) return known.isEdge === peer.isEdge ? known.refusalOf(link, peer) : 'identity'
     if (!peer.isEdge) return this.nonMembersCount >= this.limits.nonMembersCountMax ? 'capacity' : undefined
@@ -353,6 +376,10 @@ export class Pool implements PeerHost, LinkOwner<Link> {
   }
 
   onReady(link: Link): void {
+    if (link.tunnelRoute.length > 0) {
+      this.onClosed(link)
+      return this.relays.accept(link)
+    }
     const { id, address } = link.peer
     // Several links may have been admitted at the same moment.
     if (!this.#peers.has(id) && this.refusalOf(link, link.peer) !== undefined) {
@@ -391,6 +418,19 @@ export class Pool implements PeerHost, LinkOwner<Link> {
     return link
   }
 
+  dialThrough(peer: Peer, hops: Route): Link | undefined {
+    if (this.#isLeaving || !this.relays.canDial(hops[0]!)) return undefined
+    const link = new Link(this.context, peer, 'to', peer.address, hops.at(-1))
+    link.via = hops.slice(0, -1)
+    this.#links.add(link)
+    link.start(this.relays.dial(hops, link))
+    return link
+  }
+
+  neighbors(): Link[] {
+    return [...this.#peers.keys()].filter((id) => this.relays.canDial(id)).map((id) => this.upLink(id)!)
+  }
+
   onIdentified(peer: Peer, link: Link): boolean {
     const { id } = link.peer
     const known = this.#peers.get(id)
@@ -415,6 +455,7 @@ export class Pool implements PeerHost, LinkOwner<Link> {
   }
 
   onUp(peer: Peer, link: Link): void {
+    if (!peer.isEdge) for (const other of this.#peers.values()) other.routes.resetBackoff()
     this.#events.onLinkUp(peer.id, link)
   }
 
@@ -424,6 +465,9 @@ export class Pool implements PeerHost, LinkOwner<Link> {
 
   onDown(peer: Peer, reason: CloseReason): void {
     this.#events.onLinkDown(peer.id, isLoss(reason), reason)
+    this.relays.onLinkDown(peer.id)
+    for (const link of [...this.#links])
+      if (link.via[0] === peer.id) link.close(this.#isLeaving ? 'dropped' : 'silent')
   }
 
   onUnreachable(peer: Peer, reason: CloseReason): void {

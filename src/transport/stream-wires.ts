@@ -11,8 +11,8 @@ import { isAddress, splitAddress } from '../../gossip/index.ts'
 import type { Guard, OnError } from '../assertion.ts'
 import type { Transport, TransportEndpoint } from './custom-transport.ts'
 import { closeReasonOf, type Encryption, type ListenOptions } from './tcp.ts'
-import { WireStream } from './wire-stream.ts'
-import type { Address, Wire, WireCloseReason, WireEvents, Wires } from './wires.ts'
+import { encryptionLayer } from './wire-stream.ts'
+import type { Address, Wire, WireCloseReason, WireEvents, WireLayer, Wires } from './wires.ts'
 
 /** Apply backpressure to the link above this many unwritten bytes. */
 export const UNWRITTEN_BYTES_MAX = 262_144
@@ -103,13 +103,13 @@ export class StreamWires implements Wires {
   readonly #transport: Transport
   readonly #guard: Guard
   readonly #onError: (error: unknown) => void
-  readonly #encryption: Encryption | undefined
+  readonly #encryption: WireLayer | undefined
   readonly #open = new Set<StreamWire>()
   /** Undefined before `open` and after `destroy`. */
   #endpoint: TransportEndpoint | undefined
 
   constructor(transport: Transport, guard: Guard, onError: OnError, encryption?: Encryption) {
-    this.#encryption = encryption
+    this.#encryption = encryption && encryptionLayer(encryption)
     this.#transport = transport
     this.#guard = guard
     this.#onError = (error) => onError('the custom transport', error)
@@ -139,7 +139,7 @@ export class StreamWires implements Wires {
 
   dial(address: Address, events: WireEvents): Wire {
     if (this.#encryption === undefined) return this.#dial(address, events)
-    return this.#encryption.dial(new WireStream((raw) => this.#dial(address, raw)), events)
+    return this.#encryption.dial((raw) => this.#dial(address, raw), events)
   }
 
   #dial(address: Address, events: WireEvents): Wire {
@@ -178,11 +178,7 @@ export class StreamWires implements Wires {
         if (refusal !== undefined) wire.write(refusal)
         wire.close()
       } else if (this.#encryption === undefined) wire.events = listener.accept(wire, from)
-      else {
-        const raw = new WireStream(() => wire)
-        wire.events = raw
-        this.#encryption.accept(raw, (encrypted) => listener.accept(encrypted, from))
-      }
+      else wire.events = this.#encryption.accept(wire, (encrypted) => listener.accept(encrypted, from))
     })()
   }
 }

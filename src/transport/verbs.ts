@@ -12,6 +12,7 @@
 import { isBytes, isCount, isFlag, isId, isName, isOneOf, isU32 } from '../../gossip/index.ts'
 import { bodyBytesMax, longBodyBytesMax } from './frame.ts'
 import { linkVerbs } from './link-verbs.ts'
+import { routeVerbs } from './relay/route.ts'
 import {
   empty,
   type FieldsOf,
@@ -57,6 +58,7 @@ export function isOpenToEdgeKeys({ isForEdgeKeys, number }: VerbSpec): boolean {
 
 export const verbs = {
   ...linkVerbs,
+  ...routeVerbs,
   /** Body: one gossip packet. */
   gossip: {
     number: 16,
@@ -790,15 +792,14 @@ export const verbs = {
     isForEdgeKeys: true,
     fields: [],
   },
-  /** Relays a busy notice (a blocked node's "still alive" datagram) to an edge node, which receives no datagrams. */
+  /** Relays a busy notice (a blocked node's "still alive" datagram) to an edge node, or along a relayed link. */
   busyNotice: {
+    ...notice,
     number: 91,
     name: 'busy-notice',
     fields: tuple<[id: string, generation: number, sentMs: number]>(isId, isCount, isCount),
-    bodyBytesMax: 0,
-    reply: undefined,
   },
-  /** With tls-cluster (transport/datagrams.ts): the key for datagrams to the sender, and gossip for a peer whose key is unknown. */
+  /** The key for datagrams to the sender with tls-cluster, and gossip that cannot use UDP (transport/datagrams.ts). */
   datagramKey: {
     ...notice,
     number: 101,

@@ -1,10 +1,11 @@
 /**
  * Adapts a `Wire` (a byte stream to a peer) to a Node.js Duplex stream, so TLS can run over an application-supplied
- * transport (stream-wires.ts).
+ * transport (stream-wires.ts) or through relays (relay/relays.ts).
  */
 import { Buffer } from 'node:buffer'
 import { Duplex } from 'node:stream'
-import type { Wire, WireCloseReason, WireEvents } from './wires.ts'
+import type { Encryption } from './tcp.ts'
+import type { Wire, WireCloseReason, WireEvents, WireLayer } from './wires.ts'
 
 const CODES: Partial<Record<WireCloseReason, string>> = {
   refused: 'ECONNREFUSED',
@@ -12,7 +13,18 @@ const CODES: Partial<Record<WireCloseReason, string>> = {
   unreachable: 'EHOSTUNREACH',
 }
 
-export class WireStream extends Duplex implements WireEvents {
+export function encryptionLayer(encryption: Encryption): WireLayer {
+  return {
+    dial: (open, events) => encryption.dial(new WireStream(open), events),
+    accept: (wire, accept) => {
+      const raw = new WireStream(() => wire)
+      encryption.accept(raw, accept)
+      return raw
+    },
+  }
+}
+
+class WireStream extends Duplex implements WireEvents {
   readonly #wire: Wire
   #onDrain: (() => void) | undefined
   #hasEnded = false

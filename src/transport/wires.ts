@@ -35,7 +35,7 @@ export interface Wire {
   /** Stops reading until `resume`, applying backpressure to the sender. */
   pause(): void
   resume(): void
-  /** Called once the peer is identified, for implementations with per-peer behavior. */
+  /** Called once the peer has stated its address, for implementations with per-peer behavior. */
   onPeerIdentified?(address: Address): void
   /** TLS channel binding (RFC 9266), known only to the two endpoints. A proof that covers it cannot be relayed. */
   readonly binding?: Buffer | undefined
@@ -55,6 +55,14 @@ export interface WireEvents {
 
 export interface Wires {
   dial(address: Address, events: WireEvents): Wire
+}
+
+/** Runs a protocol, such as TLS, on top of another `Wire`. */
+export interface WireLayer {
+  /** `open` dials the underlying connection. */
+  dial(open: (events: WireEvents) => Wire, events: WireEvents): Wire
+  /** Returns the event listener for the underlying connection. */
+  accept(wire: Wire, accept: (wire: Wire) => WireEvents): WireEvents
 }
 
 /** Returns the event listener for an incoming connection. `remote` is used for logging. */

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { connect, createClientFixture } from './client-fixture.ts'
-import { keyAt, runUntil, runUntilStable } from './data-helpers.ts'
+import { keyAt, runUntil, runUntilStable, withoutRelays } from './data-helpers.ts'
 import { EdgeNodes } from './edge-nodes.ts'
 
 /** A producer at the primary of `key`, and a worker at another node. */
@@ -42,6 +42,7 @@ for (const placement of ['auto', 'spread']) {
 
     test(`an element popped during a short partition reaches its client afterwards (${configuration})`, () => {
       const { cut, heal, key, mesh, producer, worker } = setUp(placement, coordinator)
+      withoutRelays(mesh)
       for (const [request, reply] of [
         [`BLPOP ${key} 0`, `["${key}", "job"]`],
         [`BLPOP ${key} 1`, `["${key}", "job"]`],
@@ -57,6 +58,24 @@ for (const placement of ['auto', 'spread']) {
         runUntilStable(mesh)
         assert.equal(producer.call(`LLEN ${key}`), ':0')
       }
+    })
+
+    test(`a blocked client gets its element over a relay, and after the return from it (${configuration})`, () => {
+      const { cut, heal, key, mesh, producer, worker } = setUp(placement, coordinator)
+      worker.send(`BLPOP ${key} 0`)
+      mesh.world.runFor(200)
+      cut()
+      producer.call(`RPUSH ${key} first`)
+      assert.equal(worker.take(), `["${key}", "first"]`)
+      worker.send(`BLPOP ${key} 0`)
+      mesh.world.runFor(200)
+      heal()
+      runUntil(mesh, 'no node relays', () =>
+        mesh.up.every((node) => node.mesh.pool.relays.splicesCount === 0),
+      )
+      producer.call(`RPUSH ${key} second`)
+      assert.equal(worker.take(), `["${key}", "second"]`)
+      assert.equal(producer.call(`LLEN ${key}`), ':0')
     })
 
     test(`an element is delivered once, whenever the link is reset (${configuration})`, () => {
@@ -78,6 +97,7 @@ for (const placement of ['auto', 'spread']) {
 
 test('if the partition lasts, the outcome is reported as unknown and the primary discards the reply', () => {
   const { cut, key, mesh, producer, undelivered, worker } = setUp('auto', 'edge node')
+  withoutRelays(mesh)
   worker.send(`BLPOP ${key} 1`)
   mesh.world.runFor(200)
   cut()

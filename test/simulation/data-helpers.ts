@@ -6,6 +6,7 @@ import assert from 'node:assert/strict'
 import { slotOf } from '../../src/store/index/hash-slot.ts'
 import { DataClient } from './data-client.ts'
 import { DataMesh } from './data-mesh.ts'
+import type { DataNode } from './data-node.ts'
 import type { Operation } from './history.ts'
 
 const LIMIT_MS = 120_000
@@ -35,6 +36,20 @@ export function threeNodes(directives: Readonly<Record<string, string>> = {}): D
     directivesOf: () => directives,
   })
   runUntilStable(mesh)
+  return mesh
+}
+
+/** Makes all nodes refuse to relay, including those started later, so that a single cut link stays cut. */
+export function withoutRelays(mesh: DataMesh): DataMesh {
+  const { onStart } = mesh
+  const disable = (node: DataNode): void => {
+    node.mesh.pool.relays.limits.splicesCountMax = 0
+  }
+  for (const node of mesh.up) disable(node)
+  mesh.onStart = (node) => {
+    disable(node)
+    onStart?.(node)
+  }
   return mesh
 }
 

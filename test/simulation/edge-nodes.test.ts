@@ -8,7 +8,7 @@ import { decodeMemberList, encodeMembers } from '../../src/membership/member-lis
 import { encodeRequest, ReplyParser, show } from '../support/reply.ts'
 import { seeded } from '../support/seeded.ts'
 import { runData } from './data.ts'
-import { SPREAD } from './data-helpers.ts'
+import { SPREAD, withoutRelays } from './data-helpers.ts'
 import { DataMesh } from './data-mesh.ts'
 import { CLIENTS_PORT, type DataNode } from './data-node.ts'
 import { formatFailure } from './data-report.ts'
@@ -142,6 +142,7 @@ test('an edge node that reaches both sides of a partition follows the majority',
 test('an edge node that cannot reach a data node refuses its keys, but causes no node to be suspected', () => {
   const { atEdge, edge, keyOf, mesh, world } = createScenario(1, 3, SPREAD)
   const [lost, kept] = [keyOf(0), keyOf(1)]
+  withoutRelays(mesh)
   world.cut(edge.address, mesh.addresses[0]!)
   world.runFor(60_000)
   for (const args of [`SET ${lost} v`, 'DBSIZE']) assert.match(atEdge.call(args), /^-CLUSTERDOWN/)

@@ -8,7 +8,7 @@ import type { VerbSpec } from '../../src/transport/verbs.ts'
 import { encodeRequest } from '../support/reply.ts'
 import { connect, createClientFixture, type Directives } from './client-fixture.ts'
 import { runData } from './data.ts'
-import { isPrimary, keyAt, runUntil, runUntilStable } from './data-helpers.ts'
+import { isPrimary, keyAt, runUntil, runUntilStable, withoutRelays } from './data-helpers.ts'
 import type { DataMesh } from './data-mesh.ts'
 import { EdgeNodes } from './edge-nodes.ts'
 import { FENCING_RULES } from './fencing-rules.ts'
@@ -160,6 +160,7 @@ test('a write delayed in the network expires before its isolated coordinator rep
     awaitUnknownOutcome(mesh, client)
     at(primary).call(`SET ${key} new`)
     // A new link would replace the old one, and so fence the write too.
+    withoutRelays(mesh)
     mesh.wires.setRejecting(edge.address, mesh.addresses[primary]!, true)
     mesh.isolate(edge.address, false)
     settle(mesh)
@@ -179,6 +180,7 @@ test('a new term fences a delayed write, even if the monotonic clock of the prim
     mesh.nodes[primary]!.mesh.pool.context.limits.silenceMs = 60_000
     const suspendedAtMs = mesh.world.nowMs
     mesh.world.pause(address)
+    withoutRelays(mesh)
     mesh.world.cut(edge.address, address)
     client.send(`SET ${key} old`)
     awaitUnknownOutcome(mesh, client)
@@ -320,6 +322,7 @@ test('a delivered element is not put back when a firewall refuses connections bu
   const [worker, producer] = [at(replica), at(primary)]
   worker.send(`BLPOP ${key} 0`)
   mesh.world.runFor(10)
+  withoutRelays(mesh)
   // The reply arrives, but its acknowledgement does not.
   mesh.world.cut(from, to)
   producer.call(`RPUSH ${key} job`)

@@ -6,7 +6,7 @@ import test from 'node:test'
 import { LEASE_MS } from '../../src/replication/ownership/failover-timing.ts'
 import { encodeRequest } from '../support/reply.ts'
 import { createClientFixture, type Directives } from './client-fixture.ts'
-import { isPrimary, keyAt, runUntil, SPREAD, threeNodes } from './data-helpers.ts'
+import { isPrimary, keyAt, runUntil, SPREAD, threeNodes, withoutRelays } from './data-helpers.ts'
 import { grantEagerly, runLeases } from './leases.ts'
 
 /** Longer than a client needs for a request and its reply, and shorter than a lease. */
@@ -240,6 +240,7 @@ test('10: with five copies, a new primary waits out a lease that the dead primar
   const { A, at, awaitLocal, C, mesh, P, readersAt, world } = leased({}, 5, 5)
   const [writer, read] = [at(A), readersAt(C)]
   world.setLinks({ latencyMsMin: 0.1, latencyMsMax: 0.2 })
+  withoutRelays(mesh)
   // Only P still reaches C, so the others will not wait for its promise.
   for (const number of [0, 1, 2, 3, 4].filter((other) => other !== P && other !== C)) {
     world.cut(mesh.addresses[number]!, mesh.addresses[C]!)

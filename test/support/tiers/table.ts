@@ -245,6 +245,7 @@ export const TEST_GROUPS: readonly TestGroup[] = [
     slotCount: FEWEST_SLOTS,
     paths: [
       'test/simulation/bootstrap.test.ts',
+      'test/simulation/relays.test.ts',
       'test/simulation/disk.test.ts',
       'test/simulation/fast-failover.test.ts',
       'test/simulation/disk-rules.test.ts',

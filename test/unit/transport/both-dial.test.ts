@@ -132,6 +132,7 @@ test('both nodes keep the same one of two links', () => {
         const [fresh, current] = [one, other].map((link) => ({
           direction: link.dialler === self ? ('to' as const) : ('from' as const),
           serial: link[self],
+          via: [],
           peer: { id: peerId, generation: 1, linkSerial: link[peerId] },
           gracefulClose: farewell,
         }))

@@ -135,7 +135,8 @@ test('no verb is served before the peer has proven the secret', () => {
   const node = world.node('a', { secret: 'open sesame' })
   const served: string[] = []
   const rows = Object.values(verbs).filter(({ number }) => number > linkVerbNumberMax)
-  for (const { name } of rows) node.verbs.bind(name, () => served.push(name))
+  // The pool binds `reach` itself.
+  for (const { name } of rows) if (name !== 'reach') node.verbs.bind(name, () => served.push(name))
   for (const { name, number } of rows) {
     const unknownPeer = dialRaw(world, 'a')
     world.run(1)
@@ -154,6 +155,8 @@ test('no verb is served before the peer has proven the secret', () => {
       false,
       '',
       nonce,
+      0,
+      [],
     ])
     world.run(1)
     assert.ok(!unknownPeer.isClosed(), 'it is asked for a proof')

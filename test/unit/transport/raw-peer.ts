@@ -30,7 +30,23 @@ export class RawPeer {
   }
 
   helloFields(): unknown[] {
-    return [PROTOCOL, 'test', 'stranger', 1, 'x:1', 1, '', '', false, false, false, '', Buffer.alloc(16, 7)]
+    return [
+      PROTOCOL,
+      'test',
+      'stranger',
+      1,
+      'x:1',
+      1,
+      '',
+      '',
+      false,
+      false,
+      false,
+      '',
+      Buffer.alloc(16, 7),
+      0,
+      [],
+    ]
   }
 
   onFrame(bytes: Buffer, start: number, end: number): boolean {

@@ -16,6 +16,7 @@ import { TcpWires } from '../../../src/transport/tcp.ts'
 import { TlsEncryption } from '../../../src/transport/tls-wires.ts'
 import { Verbs } from '../../../src/transport/verb-handlers.ts'
 import { verbs } from '../../../src/transport/verbs.ts'
+import { encryptionLayer } from '../../../src/transport/wire-stream.ts'
 import { Authority, type Identity, selfSigned } from '../../support/certificates.ts'
 import { eventually } from '../../support/eventually.ts'
 import { identityOf, openPoolOptions } from './transport-harness.ts'
@@ -37,10 +38,8 @@ async function startNode(context: TestContext, id: string, proofs: Proofs) {
     current: { options, context: tls.createSecureContext(options) } as Credentials,
   }
   const isPlain = keys.first === undefined && certificates === undefined
-  const wires = new TcpWires(
-    unguarded,
-    isPlain ? undefined : new TlsEncryption(tls, keys, certificates, unguarded),
-  )
+  const encryption = isPlain ? undefined : new TlsEncryption(tls, keys, certificates, unguarded)
+  const wires = new TcpWires(unguarded, encryption)
   const listening = await wires.listen({
     mayEnter: () => true,
     refusalFor: () => undefined,
@@ -57,6 +56,7 @@ async function startNode(context: TestContext, id: string, proofs: Proofs) {
     ...openPoolOptions(() => nowMs),
     identity: { ...identityOf(id, { keys }), address },
     wires,
+    relayEncryption: encryption && encryptionLayer(encryption),
     verbs: handlers,
     ports: { monotonicMs: () => nowMs, wallMs: Date.now, random: Math.random, randomBytes },
     log: new Log({ sink: (line) => void lines.push(line), nowMs: Date.now }),
@@ -81,7 +81,7 @@ async function startNode(context: TestContext, id: string, proofs: Proofs) {
     await eventually('the dial ends', () => events.length > 0)
     return events[0]!
   }
-  return { address, dial, events, keys, lines, listening, pool, tick }
+  return { address, dial, events, keys, lines, listening, pool, tick, wires }
 }
 
 test('requests of every size come back unchanged over TLS, in their order', async (context) => {
@@ -104,6 +104,49 @@ test('requests of every size come back unchanged over TLS, in their order', asyn
   await eventually('all replies come', () => replies.length === bodies.length)
   assert.ok(replies.every((reply, at) => reply.equals(bodies[at]!)))
 })
+
+for (const [name, proofs] of Object.entries({
+  'a secret': { keys: [OLD] },
+  certificates: { certificate: AUTHORITY.issue() },
+})) {
+  test(`with ${name}, a relay sees only ciphertext and cannot alter it`, async (context) => {
+    const start = (id: string) => startNode(context, id, proofs)
+    const [a, b, c] = await Promise.all([start('a'), start('b'), start('c')])
+    await Promise.all([a.dial(b.address), c.dial(b.address)])
+    const seen: Buffer[] = []
+    let isTampering = false
+    const dial = b.wires.dial.bind(b.wires)
+    b.wires.dial = (address, events) => {
+      const wire = dial(address, events)
+      const write = wire.write.bind(wire)
+      wire.write = (bytes) => {
+        seen.push(Buffer.from(bytes))
+        if (isTampering) bytes[bytes.length - 1]! ^= 1
+        return write(bytes)
+      }
+      return wire
+    }
+    // Only the dials of this node end at a closed port, as behind a firewall.
+    const closed = await start('closed')
+    closed.listening.close()
+    a.pool.onMembers([{ id: 'c', address: closed.address }])
+    await eventually('the link is up', () => a.pool.to('c') !== undefined)
+    assert.deepEqual([a.pool.viaOf('c'), c.pool.viaOf('a')], [['b'], ['b']])
+    const echo = (body: Buffer) =>
+      new Promise((resolve) =>
+        a.pool.request('c', verbs.forward, [0, 0, 0, 0], body, 1000, (outcome) =>
+          resolve(outcome.kind === 'reply' && outcome.body.equals(body)),
+        ),
+      )
+    const bodies = [Buffer.from('confidential'), randomBytes(6_000_000), randomBytes(70_000)]
+    assert.deepEqual(await Promise.all(bodies.map(echo)), [true, true, true])
+    const copied = Buffer.concat(seen)
+    assert.ok(copied.length > 6_000_000 && !copied.includes('confidential'))
+    isTampering = true
+    assert.equal(await echo(bodies[0]!), false)
+    await eventually('the receiver reports it', () => /integrity check failed/.test(c.lines.join()))
+  })
+}
 
 test('a TLS link reports output that has not reached the kernel, and flushes it in the same event loop iteration', async (context) => {
   const [a, b] = [

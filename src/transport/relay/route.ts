@@ -1,0 +1,36 @@
+/** The route of a relayed link (relays.ts), and the verb that finds one. */
+import { type FieldCheck, isAddress, isId } from '../../../gossip/index.ts'
+import { tuple } from '../verb-spec.ts'
+
+/** Node IDs in the order in which a connection passes through them. */
+export type Route = readonly string[]
+
+export const NO_ROUTE: Route = []
+
+/** Enough for every connected graph of five nodes. */
+export const RELAYS_MAX = 3
+
+/** Accepts up to two endpoints and their relays. No node may appear twice, which rules out loops. */
+export const isRoute: FieldCheck<Route> = (value) =>
+  Array.isArray(value) &&
+  value.length <= RELAYS_MAX + 2 &&
+  value.every((id) => isId(id)) &&
+  new Set(value).size === value.length
+
+const isIdOrEmpty: FieldCheck<string> = (value) => value === '' || isId(value)
+
+export const routeVerbs = {
+  /**
+   * Asks a neighbor whether it can relay a link to a node. The address identifies the node if the ID is empty. Reply:
+   * the hops after the neighbor, ending with that node, or none.
+   */
+  reach: {
+    number: 105,
+    name: 'reach',
+    isRoutine: true,
+    isForEdgeKeys: true,
+    fields: tuple<[id: string, address: string]>(isIdOrEmpty, isAddress),
+    bodyBytesMax: 0,
+    reply: { fields: tuple<[hops: Route]>(isRoute), bodyBytesMax: 0 },
+  },
+} as const
