@@ -108,7 +108,8 @@ export class MeshCatalogs {
         if (digest !== undefined) acked.add(peerId)
         if (--pendingCount > 0) return
         const { disk, pause } = this.#deps.node
-        if (disk === null || pause.isOn) done(this.isMajority(acked))
+        if (disk?.isWithdrawn) done(this.isMajority(acked, false))
+        else if (disk === null || pause.isOn) done(this.isMajority(acked))
         else disk.whenSynced(() => done(this.isMajority(acked)))
       })
     }
@@ -156,10 +157,11 @@ export class MeshCatalogs {
   }
 
   /** True if this node and these peers are more than half of the nodes that own slots. */
-  isMajority(peerIds: ReadonlySet<string>): boolean {
+  isMajority(peerIds: ReadonlySet<string>, countsSelf = true): boolean {
     const { members } = this.#deps.members.placement
     return (
-      2 * members.filter((id) => id === this.#deps.settings.id || peerIds.has(id)).length > members.length
+      2 * members.filter((id) => (countsSelf && id === this.#deps.settings.id) || peerIds.has(id)).length >
+      members.length
     )
   }
 }

@@ -320,7 +320,9 @@ export class Dispatch {
    */
   ensureCapacity(slot?: number): string | undefined {
     const { disk } = this.#node
-    const isFull = (this.#eviction.isOverLimit() && !this.#tryFreeMemory()) || disk?.isFull === true
+    // A node that has stepped down only forwards writes, and their primary decides.
+    const isDiskFull = disk?.isFull === true && !disk.hasSteppedDown
+    const isFull = (this.#eviction.isOverLimit() && !this.#tryFreeMemory()) || isDiskFull
     const isFullElsewhere = slot !== undefined && this.#node.router?.isFullAt(slot) === true
     return isFull || isFullElsewhere ? outOfSpaceError(this.#node) : undefined
   }

@@ -35,6 +35,8 @@ export interface DataDirectory {
   /** Makes the directory entries durable. Same contract as `DiskFile.sync`. */
   sync(done: () => void): void
   freeBytes(): number
+  /** Returns the longest time that one operation has blocked the event loop since the last call. */
+  takeBlockedMs(): number
 }
 
 /** A fatal disk error. The message states the cause and the remedy. */

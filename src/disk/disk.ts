@@ -13,7 +13,7 @@ import type { Replay } from '../commands/replay.ts'
 import type { Clock } from '../scheduling/clock.ts'
 import { dropFirst } from '../scheduling/reused-lists.ts'
 import type { Catalog } from '../scripting/catalog.ts'
-import type { DiskStats, NodeDisk } from '../session/disk.ts'
+import type { DiskCondition, DiskStats, NodeDisk } from '../session/disk.ts'
 import type { NodeState } from '../session/node-state.ts'
 import type { Session, SessionConnection } from '../session/session.ts'
 import { ByteReader } from '../store/byte-writer.ts'
@@ -71,11 +71,12 @@ export class Disk implements NodeDisk {
     backlogBytesMax: BACKLOG_BYTES_MAX,
     /** Limit on the expired-key list in one record. */
     expiriesBytesMax: 2 ** 23,
-    /** A node with peers exits after its disk has stalled this long, so that they take over. */
-    stalledMsMax: 30_000,
+    /** A primary that no peer can replace refuses writes once a sync takes this long, because they would pile up. */
+    stalledMsMax: 5000,
     /** Retry delay after a failed snapshot. */
     retryMs: 10_000,
   }
+  readonly directory: DataDirectory
   readonly log: WriteAheadLog
   readonly manifest: ManifestCopies
   /** All sections must be registered before `load`. */
@@ -83,6 +84,10 @@ export class Disk implements NodeDisk {
   isLoading = true
   isFull = false
   isPeerFull = false
+  /** Set by disk-failover.ts, which runs only in a mesh. */
+  condition: DiskCondition = 'ok'
+  hasSteppedDown = false
+  isWithdrawn = false
   /** Whether other nodes have copies of the keys. */
   hasPeers: () => boolean = () => false
   onFullChanged: () => void = () => {}
@@ -99,6 +104,8 @@ export class Disk implements NodeDisk {
   /** Number of `requestSnapshot` calls, and how many of them preceded the start of the last completed snapshot. */
   readonly #snapshotRequests = { made: 0, served: 0 }
   #isSnapshotPostponed = false
+  /** The LSN of the sync that was running at the last tick, and for how long ticks have found it running. */
+  readonly #runningSync = { lsn: 0, ms: 0 }
   /** Replies held by `holdReply`, with the LSN each one is waiting for. */
   readonly #held = {
     connections: [] as SessionConnection[],
@@ -110,6 +117,7 @@ export class Disk implements NodeDisk {
     const { config, pause, scripting, space, users } = node.state
     this.#node = node
     this.#ports = ports
+    this.directory = ports.directory
     this.manifest = new ManifestCopies(ports.directory)
     const reclaimSpace = (): boolean => this.#dropReserve()
     const { limits, sections } = this
@@ -311,6 +319,8 @@ export class Disk implements NodeDisk {
   get writeRefusal(): string | undefined {
     const { log } = this
     if (log.isStuck) return 'MISCONF Errors writing to the AOF file: No space left on device'
+    if (this.#runningSync.ms > this.limits.stalledMsMax && log.synced < this.#runningSync.lsn)
+      return 'MISCONF The disk of the primary does not complete writes, and no other node can take over: check the disks'
     if (log.backlogBytes <= this.limits.backlogBytesMax) return undefined
     return 'MISCONF Too many changes are waiting for the disk: write less in one script, or check the disk'
   }
@@ -389,7 +399,8 @@ export class Disk implements NodeDisk {
 
   /** Calls `done` once all changes are synced and a trailing record marks them as synced. */
   finish(done: () => void): void {
-    if (this.isLoading) return done()
+    // The sync of a withdrawn node may never end.
+    if (this.isLoading || this.isWithdrawn) return done()
     this.log.whenSynced(() => {
       this.log.onTick()
       done()
@@ -405,10 +416,12 @@ export class Disk implements NodeDisk {
     after(TICK_MS, this.#tick)
     this.manifest.retry()
     log.onTick()
-    const isDiskFailing = log.stalledMs > limits.stalledMsMax || log.backlogBytes > 2 * limits.backlogBytesMax
-    if (isDiskFailing && this.hasPeers() && !pause.isOn)
+    const isSameSync = log.runningSyncMs > 0 && log.syncing === this.#runningSync.lsn
+    this.#runningSync.ms = isSameSync && this.hasPeers() ? this.#runningSync.ms + TICK_MS : 0
+    this.#runningSync.lsn = log.syncing
+    if (log.backlogBytes > 2 * limits.backlogBytesMax && this.hasPeers() && !pause.isOn)
       throw new DiskFailure(
-        `the disk of ${directory.path} has completed no write for ${Math.round(log.stalledMs / 1000)} s: this node is exiting so that the others can take over. Check the disk and its free space`,
+        `the disk of ${directory.path} has completed no write for ${Math.round(log.stalledMs / 1000)} s: this node is exiting because too many changes are waiting for it. Check the disk and its free space`,
       )
     this.#freeBytes = directory.freeBytes()
     const snapshotBytes = this.#nextSnapshotBytes
@@ -501,6 +514,8 @@ export class Disk implements NodeDisk {
       logBytes: this.#logBytes,
       freeBytes: this.#freeBytes,
       backlogBytes: log.backlogBytes,
+      condition: this.condition,
+      isWithdrawn: this.isWithdrawn,
       isFull: this.isFull,
       isStuck: log.isStuck,
       isSyncPending: log.syncing > log.synced,

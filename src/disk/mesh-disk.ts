@@ -15,9 +15,11 @@ import type { MigratingSlots } from '../replication/rebalance/migrating-slots.ts
 import type { Catalog } from '../scripting/catalog.ts'
 import type { Tombstones } from '../store/tombstones.ts'
 import type { OutputGate } from '../transport/link-ports.ts'
+import { type VerbSpec, verbs } from '../transport/verbs.ts'
 import { type ColdStartRecovery, isReleased, toGossipState } from './cold-start-recovery.ts'
 import { DiskFailure } from './data-directory.ts'
 import type { Disk } from './disk.ts'
+import { DiskFailover, type DiskFailoverDeps } from './disk-failover.ts'
 import type { DiskOwner } from './manifest.ts'
 import type { TermsDeps } from './mesh-sections.ts'
 import { tailsSection, termsSection } from './mesh-sections.ts'
@@ -27,6 +29,7 @@ import { StoredSecrets } from './stored-secrets.ts'
 
 export interface MeshDiskDeps
   extends TermsDeps,
+    DiskFailoverDeps,
     Pick<
       MeshServices,
       | 'batches'
@@ -38,6 +41,7 @@ export interface MeshDiskDeps
       | 'past'
       | 'roles'
       | 'settings'
+      | 'soon'
       | 'wake'
     > {
   readonly tombstones: Tombstones
@@ -52,8 +56,12 @@ export interface MeshDiskDeps
 /** How long a node whose address has changed probes its previous address. */
 const [PROBE_MS, PROBE_POLL_MS] = [1000, 20]
 
+/** How long a withdrawn node lets a sync block its links. A disk that is merely full needs less. */
+const HELD_FRAME_MS_MAX = 200
+
 export class MeshDisk implements OutputGate {
   readonly disk: Disk
+  readonly failover: DiskFailover
   readonly #deps: MeshDiskDeps
   /** Whether this node has joined the mesh since it started. */
   #hasJoined = false
@@ -67,6 +75,7 @@ export class MeshDisk implements OutputGate {
     const { atomic, batches, directives, migrating, node, pool, roles, tombstones } = deps
     this.#deps = deps
     this.disk = disk
+    this.failover = new DiskFailover(deps, disk)
     disk.sections.push(removalsSection(node.space, tombstones))
     disk.sections.push(termsSection(deps))
     disk.sections.push(tailsSection(atomic, node.space))
@@ -86,7 +95,12 @@ export class MeshDisk implements OutputGate {
       secrets,
     )
     disk.hasPeers = () => roles.hasPeers
-    disk.onFullChanged = disk.log.onWake = () => deps.wake()
+    disk.log.onWake = () => deps.wake()
+    disk.onFullChanged = () => {
+      // Deferred, because a failed write reports this from inside the log.
+      deps.soon(() => node.pause.run('data', () => this.#checkDisk()))
+      deps.wake()
+    }
     disk.log.onSynced = () => pool.context.onGateOpen()
     batches.log = disk.log
     pool.context.gate = this
@@ -102,14 +116,22 @@ export class MeshDisk implements OutputGate {
     return this.disk.log.syncing
   }
 
+  get isWithdrawn(): boolean {
+    return this.disk.isWithdrawn
+  }
+
+  onRequest(verb: VerbSpec): void {
+    if (verb === verbs.digests) this.failover.onQueried()
+  }
+
   /**
    * Returns the LSN that a frame must wait for. Without a router, nothing else delays replies to forwarded requests
    * until they are durable, so all frames wait. During a long script (`pause`) no log record can be closed, so no frame
-   * waits.
+   * waits. A withdrawn node sends nothing that the receiver would rely on.
    */
   lsnFor(waitsForDisk: boolean): number {
     const { pause, router } = this.#deps.node
-    if (pause.isOn) return 0
+    if (pause.isOn || this.isWithdrawn) return 0
     return waitsForDisk || router === null ? this.disk.log.requestSync() : this.#recoveredLsn
   }
 
@@ -249,7 +271,20 @@ export class MeshDisk implements OutputGate {
       }))
   }
 
+  /** Applies the disk's condition. After a withdrawal, releases what is still waiting for the disk. */
+  #checkDisk(): void {
+    const { batches, pool } = this.#deps
+    const { isLoading, log, manifest } = this.disk
+    if (isLoading) return
+    this.failover.refresh()
+    if (!this.isWithdrawn) return
+    if (log.synced >= this.#recoveredLsn) batches.commitWithoutLog()
+    // A held frame can be neither sent nor skipped, so its link is replaced.
+    if (log.stalledMs > HELD_FRAME_MS_MAX || manifest.isStuck) pool.context.closeGatedLinks()
+  }
+
   onTick(): void {
+    this.#checkDisk()
     this.refreshRoster()
     const { atomic, members, replication } = this.#deps
     const roster = this.#roster

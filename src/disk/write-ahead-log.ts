@@ -55,6 +55,8 @@ export class WriteAheadLog implements Journal, EffectRoute {
   committed = 0
   synced = 0
   syncing = 0
+  /** Size of the records that the latest sync covers. */
+  syncingBytes = 0
   /** Called after each sync, even during a long script. */
   onSynced: () => void = () => {}
   /**
@@ -79,6 +81,7 @@ export class WriteAheadLog implements Journal, EffectRoute {
   /** Like `synced`, but ignoring `#holds`. */
   #onDisk = 0
   #requestedSyncLsn = 0
+  #bytesAtSyncStart = 0
   #syncStartedMs = NEVER
   #stuckSinceMs = NEVER
   /** When the oldest unsynced record was written, and the oldest one that the running sync does not cover. */
@@ -130,6 +133,11 @@ export class WriteAheadLog implements Journal, EffectRoute {
   /** How long the current sync or failed write has been outstanding. */
   get stalledMs(): number {
     return Math.max(0, this.#deps.monotonicMs() - Math.min(this.#syncStartedMs, this.#stuckSinceMs))
+  }
+
+  /** How long the current sync has been running, or 0. */
+  get runningSyncMs(): number {
+    return Math.max(0, this.#deps.monotonicMs() - this.#syncStartedMs)
   }
 
   // Changes
@@ -367,6 +375,8 @@ export class WriteAheadLog implements Journal, EffectRoute {
       assertionFailed('The synced LSN must not decrease.', { upTo, onDisk: this.#onDisk })
     const [retired, { file }] = [this.#retired, this.#writer!]
     this.syncing = upTo
+    this.syncingBytes = this.counters.bytes - this.#bytesAtSyncStart
+    this.#bytesAtSyncStart = this.counters.bytes
     this.#syncStartedMs = this.#deps.monotonicMs()
     this.#nextOldestMs = NEVER
     if (retired === undefined) return file.sync(this.#onSyncEnd, this.syncsAlways)

@@ -27,6 +27,7 @@ import type { MeshContext } from '../replication/ownership/context.ts'
 import { Decommission } from '../replication/rebalance/decommission.ts'
 import { encodeNodeMeta, type NodeMeta, PeerStatuses } from '../routing/peer-status.ts'
 import { hostOf, portOf } from '../session/announced-address.ts'
+import type { DiskStatus } from '../session/disk.ts'
 import { PLACEMENT_MODES, type PlacementMode } from '../session/mesh-interface.ts'
 import type { Session } from '../session/session.ts'
 import type { MeshDatagrams } from '../transport/datagrams.ts'
@@ -122,6 +123,11 @@ export class MeshMembers {
     this.#ports = ports
     this.#settings = settings
     const { id, membership, roles } = settings
+    this.peerStatuses = new PeerStatuses(
+      id,
+      () => this.isReady,
+      (peerId) => this.#lastSeenMs(peerId),
+    )
     this.membership = new Membership(
       { id, address, roles, meta: this.#nodeMeta() },
       {
@@ -156,11 +162,6 @@ export class MeshMembers {
       },
     )
     handlers.bind('gossip', (from, { body }) => this.membership.onStream(from.peer.address, body))
-    this.peerStatuses = new PeerStatuses(
-      id,
-      () => this.isReady,
-      (peerId) => this.#lastSeenMs(peerId),
-    )
     this.decommission = new Decommission({
       monotonicMs: ports.monotonicMs,
       leave: () => this.membership.leave(true),
@@ -346,6 +347,7 @@ export class MeshMembers {
   /** Announces that this node has caught up with the other owners of its slots. Returns false if it is not a member yet. */
   becomeReady(): boolean {
     if (this.isReady || !this.isUp || this.hasResigned) return this.isReady
+    if (this.#deps.node.disk?.hasSteppedDown) return false
     this.isReady = true
     if (!this.#settings.isEdge) this.membership.updateSelf({ meta: this.#nodeMeta() })
     this.#deps.onMembers(false)
@@ -356,6 +358,14 @@ export class MeshMembers {
   resign(): void {
     this.hasResigned = true
     this.isReady = false
+    this.membership.updateSelf({ meta: this.#nodeMeta() })
+    this.#deps.onMembers(false)
+  }
+
+  /** Announces the status of this node's disk, and whether the node has stepped down because of it. */
+  announceDisk(status: DiskStatus): void {
+    this.peerStatuses.localDisk = status
+    if (this.#deps.node.disk?.hasSteppedDown) this.isReady = false
     this.membership.updateSelf({ meta: this.#nodeMeta() })
     this.#deps.onMembers(false)
   }
@@ -417,6 +427,7 @@ export class MeshMembers {
       tlsPort: client.tlsPort,
       httpsPort,
       isReady: this.isReady,
+      disk: this.peerStatuses.localDisk,
       isSeedless: this.isReady && !this.membership.hasSeeds,
       host: client.host,
       name,

@@ -24,7 +24,7 @@ import type { Log } from '../log/log.ts'
 import type { MeshSettings } from '../membership/settings.ts'
 import type { Node } from '../node/node.ts'
 import type { TimerGroup } from '../scheduling/timers.ts'
-import { BusyThread } from '../transport/busy-thread.ts'
+import { BusyThread, type BusyThreadSettings } from '../transport/busy-thread.ts'
 import type { Certificates } from '../transport/certificates.ts'
 import type { Transport } from '../transport/custom-transport.ts'
 import { DatagramFaults, type SendDatagram } from '../transport/datagram-faults.ts'
@@ -67,6 +67,7 @@ export interface OpenMeshOptions {
   readonly timers: TimerGroup
   readonly certificates?: Certificates | undefined
   readonly disk?: Disk | undefined
+  readonly diskCalls?: BusyThreadSettings['diskCalls']
   readonly onError: OnError
 }
 
@@ -98,7 +99,7 @@ export async function openMesh(
   // Fault injection exists only where enable-debug-command allows it, so other nodes pay nothing for it.
   const faults = node.state.config.text('enable-debug-command') === 'no' ? null : new Faults(timing)
   const datagrams = faults === null ? null : new DatagramFaults(faults, sendDatagram)
-  const busyNotifier = createBusyThread(settings, node.state.log, faults)
+  const busyNotifier = createBusyThread(settings, node.state.log, faults, options)
   // The thread that notifies peers when this event loop is blocked supports only UDP.
   if (transport) void busyNotifier.close()
   const mesh = new MeshNode(node, settings, {
@@ -263,13 +264,19 @@ function canonicalAddress(address: string, ownHost: string): string {
   return host === ownHost || isOwnAddress(host) ? `here:${port}` : address
 }
 
-function createBusyThread({ id }: MeshSettings, log: Log, faults: Faults | null): BusyThread {
+function createBusyThread(
+  { id }: MeshSettings,
+  log: Log,
+  faults: Faults | null,
+  { diskCalls }: OpenMeshOptions,
+): BusyThread {
   const onError = (error: unknown): void =>
     log.warning('busy notices are off: peers may mistake long commands for failures', {
       error: String(error),
     })
   return new BusyThread({
     id,
+    diskCalls,
     sharesLoop: (address) => inProcessAddresses.has(address),
     isSilent: () => faults?.isOn === true,
     onError,

@@ -68,7 +68,8 @@ export function createContext(deps: ContextDeps): MeshContext {
     clock,
     wake,
     fingerprint: () => members.placement.fingerprint,
-    isPeerAlive: (peerId) => members.peerStatuses.mayHold(peerId),
+    isPeerAlive: (peerId) =>
+      members.peerStatuses.mayHold(peerId) && !members.peerStatuses.isWithdrawn(peerId),
     isServing: () => node.statistics.isServing,
   }
 }

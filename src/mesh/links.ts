@@ -140,7 +140,7 @@ function dataNodeEvents(deps: LinkDeps): PoolEvents {
       deps.peerStatuses.onLinkUp(peerId, deps.clock.monotonicMs())
       deps.onMembers(false)
       deps.routing.lease.onReconnected(peerId)
-      deps.replication.hints.onPeerUp(peerId)
+      if (!deps.peerStatuses.isWithdrawn(peerId)) deps.replication.hints.onPeerUp(peerId)
       deps.eviction.onLinkUp(peerId)
       deps.routing.scatterGather.databases.onLinkUp(peerId)
       deps.routing.waits.onLinkUp(peerId, link.peer.generation)

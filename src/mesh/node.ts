@@ -499,6 +499,7 @@ export class MeshNode {
       this.node.effects.isOn = this.roles.hasPeers || this.disk !== undefined
       this.replication.onOwners()
     }
+    for (const status of this.peerStatuses.all()) this.replication.onPeerStatus(status)
     this.replication.repair.antiEntropy.onMembers()
     this.pubsub.onMembers()
     this.edgeLinks.onMembers()

@@ -38,6 +38,7 @@ import { EffectFrames, type EffectFramesDeps } from '../replication/writes/effec
 import { Hints } from '../replication/writes/hinted-handoff.ts'
 import { Transfers } from '../replication/writes/transfers.ts'
 import { UncommittedWrites } from '../replication/writes/uncommitted-writes.ts'
+import type { PeerStatus } from '../routing/peer-status.ts'
 import { verbs } from '../transport/verbs.ts'
 import { MeshAntiEntropy } from './anti-entropy.ts'
 import { FanoutSpans } from './tracing/fanout-spans.ts'
@@ -94,6 +95,8 @@ export class MeshReplication {
   readonly exchange: ExchangeDeps
   readonly exchangeCounters = { pages: 0, keysPulled: 0, keysPushed: 0, bytesPulled: 0 }
   readonly #deps: ReplicationDeps
+  /** The peers that have withdrawn from replication because of their disks. */
+  readonly #withdrawnIds = new Set<string>()
 
   constructor(baseDeps: ReplicationDeps) {
     const { clock, handlers, node, peers, pool, space } = baseDeps
@@ -247,7 +250,9 @@ export class MeshReplication {
       intervalMs: () => (node.config.is('repair') ? node.config.number('repair-interval') * 1000 : 0),
       isAnyBehind: () => isAnyUnreachable() || this.hints.statuses().length > 0,
       followsPrimary: (slot) =>
-        claims.holderOf(slot) === roles.primaryId(slot) && this.atomic.copies.admitRead(slot),
+        !roles.isWithdrawn(deps.selfId) &&
+        claims.holderOf(slot) === roles.primaryId(slot) &&
+        this.atomic.copies.admitRead(slot),
     })
   }
 
@@ -325,8 +330,25 @@ export class MeshReplication {
     this.#deps.space.terms.fill(0)
   }
 
+  /** Treats a peer that has withdrawn like one whose link is down: it gets hints instead of writes. */
+  onPeerStatus({ id, isLinkUp, nodeMeta }: PeerStatus): void {
+    const isWithdrawn = nodeMeta.disk?.isWithdrawn === true
+    if (isWithdrawn) this.writes.batches.onPeerWithdrawn(id)
+    if (isWithdrawn === this.#withdrawnIds.has(id)) return
+    // Its next lease must not rely on comparisons from before the gap.
+    this.leases.revokeAll()
+    if (isWithdrawn) {
+      this.#withdrawnIds.add(id)
+      this.hints.onPeerDown(id)
+    } else {
+      this.#withdrawnIds.delete(id)
+      if (isLinkUp) this.hints.onPeerUp(id)
+    }
+  }
+
   /** Called when a peer is permanently evicted. */
   onGone(id: string): void {
+    this.#withdrawnIds.delete(id)
     this.hints.forget(id)
     this.leases.forget(id)
     this.past.forgetMember(id)

@@ -320,12 +320,14 @@ export const diskMetrics: readonly Metric[] = [
     name: 'disk_trouble',
     kind: 'gauge',
     labelNames: ['kind'],
-    help: '1 while the disk is nearly full, corrupt files are quarantined, or the last snapshot has failed.',
-    read: fromDiskStats(({ damagedFiles, failuresInARow, isFull }) =>
+    help: '1 while the disk is nearly full or slow, the node has withdrawn from replication, corrupt files are quarantined, or the last snapshot has failed.',
+    read: fromDiskStats(({ condition, damagedFiles, failuresInARow, isFull, isWithdrawn }) =>
       labeledSamples(
         'kind',
         Object.entries({
           full: Number(isFull),
+          slow: Number(condition === 'slow' || condition === 'stalled'),
+          withdrawn: Number(isWithdrawn),
           damage: Math.sign(damagedFiles().length),
           snapshot: Math.sign(failuresInARow),
         }),

@@ -5,6 +5,7 @@
  * Reads and writes go through the page cache and run on the main thread. Fsyncs and deletions can be slow, so they run
  * in the thread pool. The exception is a small fsync on a fast disk, which takes less time than the round trip to a
  * pool thread. It runs on the main thread, as with `appendfsync always` in Redis, as long as recent fsyncs were fast.
+ * Any call on the main thread can hang with the disk, so those of a serving node go through `BlockingCalls`.
  */
 import { createHash, randomBytes } from 'node:crypto'
 import * as fs from 'node:fs'
@@ -13,6 +14,7 @@ import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import type { Guard } from '../assertion.ts'
 import { type DataDirectory, DiskFailure, type DiskFile } from '../disk/data-directory.ts'
+import { BlockingCalls } from './blocking-calls.ts'
 
 const NO_SPACE_CODES = ['ENOSPC', 'EDQUOT', 'EFBIG']
 /** Owner-only access, because the files contain all data and the password hashes. */
@@ -26,6 +28,8 @@ const SOCKET_PATH_MAX = 100
 const FREE_STEP_BYTES = 2 ** 20
 /** The main thread only fsyncs up to this many bytes, and only while the average fsync is faster than this. */
 const [INLINE_SYNC_BYTES_MAX, INLINE_SYNC_MS_MAX] = [2 ** 14, 1]
+/** Large records are written in several calls, so that a long call always indicates a bad disk. */
+const WRITE_BYTES_MAX = 2 ** 22
 
 const codeOf = (error: unknown): string => (error as NodeJS.ErrnoException).code ?? String(error)
 
@@ -35,9 +39,9 @@ function failure(operation: string, path: string, error: unknown): DiskFailure {
   )
 }
 
-function syncInline(descriptor: number, onEnd: (error: Error | null) => void): void {
+function syncInline(calls: BlockingCalls, descriptor: number, onEnd: (error: Error | null) => void): void {
   try {
-    fs.fdatasyncSync(descriptor)
+    calls.run(() => fs.fdatasyncSync(descriptor))
   } catch (error) {
     return onEnd(error as Error)
   }
@@ -61,7 +65,7 @@ class RealFile implements DiskFile {
   }
 
   get size(): number {
-    return fs.fstatSync(this.#descriptor).size
+    return this.#directory.calls.run(() => fs.fstatSync(this.#descriptor)).size
   }
 
   read(into: Buffer, length: number, position: number): boolean {
@@ -80,7 +84,9 @@ class RealFile implements DiskFile {
     this.#unsyncedBytes += length
     try {
       for (let at = 0; at < length; )
-        at += fs.writeSync(this.#descriptor, bytes, at, Math.min(length - at, 2 ** 30), position + at)
+        at += this.#directory.calls.run(() =>
+          fs.writeSync(this.#descriptor, bytes, at, Math.min(length - at, WRITE_BYTES_MAX), position + at),
+        )
       return true
     } catch (error) {
       if (NO_SPACE_CODES.includes(codeOf(error))) return false
@@ -90,7 +96,7 @@ class RealFile implements DiskFile {
 
   truncate(size: number): void {
     try {
-      fs.ftruncateSync(this.#descriptor, size)
+      this.#directory.calls.run(() => fs.ftruncateSync(this.#descriptor, size))
     } catch (error) {
       throw failure('shorten', this.#path, error)
     }
@@ -108,7 +114,7 @@ class RealFile implements DiskFile {
     this.#syncCount++
     this.#unsyncedBytes = 0
     if (isUrgent && isSmall && this.#syncMs < INLINE_SYNC_MS_MAX)
-      process.nextTick(syncInline, this.#descriptor, onEnd)
+      process.nextTick(syncInline, this.#directory.calls, this.#descriptor, onEnd)
     else fs.fdatasync(this.#descriptor, onEnd)
   }
 
@@ -124,7 +130,7 @@ class RealFile implements DiskFile {
    */
   #release(): void {
     const descriptor = this.#descriptor
-    const { nlink, size } = fs.fstatSync(descriptor)
+    const { nlink, size } = this.#directory.calls.run(() => fs.fstatSync(descriptor))
     const shrink = (left: number): void => {
       if (left > 0)
         fs.ftruncate(descriptor, left, (error) => shrink(error === null ? left - FREE_STEP_BYTES : 0))
@@ -138,6 +144,7 @@ class RealFile implements DiskFile {
 export class RealDirectory implements DataDirectory {
   readonly path: string
   readonly files = new Set<RealFile>()
+  readonly calls = new BlockingCalls()
   readonly onSynced: (path: string, error: Error | null, done: () => void) => void
   readonly #flags: string
   #lock: { readonly server: Server; readonly path: string } | undefined
@@ -172,7 +179,7 @@ export class RealDirectory implements DataDirectory {
   }
 
   names(): string[] {
-    return fs.readdirSync(this.path)
+    return this.calls.run(() => fs.readdirSync(this.path))
   }
 
   open(name: string): DiskFile | undefined {
@@ -188,7 +195,11 @@ export class RealDirectory implements DataDirectory {
     if (this.#isClosed) return undefined
     const path = join(this.path, name)
     try {
-      const file = new RealFile(this, path, fs.openSync(path, flags, FILE_MODE))
+      const file = new RealFile(
+        this,
+        path,
+        this.calls.run(() => fs.openSync(path, flags, FILE_MODE)),
+      )
       this.files.add(file)
       return file
     } catch (error) {
@@ -200,7 +211,7 @@ export class RealDirectory implements DataDirectory {
   /** Unlinks the file immediately, but holds it open so that its blocks are freed in the background. */
   remove(name: string): void {
     const file = this.open(name)
-    fs.rmSync(join(this.path, name), { force: true })
+    this.calls.run(() => fs.rmSync(join(this.path, name), { force: true }))
     file?.close()
   }
 
@@ -211,7 +222,7 @@ export class RealDirectory implements DataDirectory {
   /** Windows neither supports nor needs a directory fsync. */
   sync(done: () => void): void {
     if (process.platform === 'win32') return void setImmediate(this.onSynced, this.path, null, done)
-    const descriptor = fs.openSync(this.path, 'r')
+    const descriptor = this.calls.run(() => fs.openSync(this.path, 'r'))
     fs.fsync(descriptor, (error) => {
       fs.closeSync(descriptor)
       this.onSynced(this.path, error, done)
@@ -219,8 +230,12 @@ export class RealDirectory implements DataDirectory {
   }
 
   freeBytes(): number {
-    const { bavail, bsize } = fs.statfsSync(this.path)
+    const { bavail, bsize } = this.calls.run(() => fs.statfsSync(this.path))
     return bavail * bsize
+  }
+
+  takeBlockedMs(): number {
+    return this.calls.takeLongestMs()
   }
 
   /**

@@ -111,6 +111,7 @@ export class RunningNode {
         transport,
         certificates: this.certificates,
         disk: this.#disk,
+        diskCalls: this.#directory?.calls.sequence,
       })
     if (config.is('http')) this.http = await serveHttp(node, this.mesh, hosts, this.timers, this.#onError)
     const { httpsPort, tlsPort } = portsOf(config)
@@ -337,7 +338,7 @@ function openBus(
   hosts: readonly string[],
   timers: TimerGroup,
   onError: OnError,
-  overrides: Pick<OpenMeshOptions, 'certificates' | 'transport' | 'disk'>,
+  overrides: Pick<OpenMeshOptions, 'certificates' | 'transport' | 'disk' | 'diskCalls'>,
 ): Promise<RunningMesh> {
   const { config, port, runId } = node.state
   const settings = meshSettings(

@@ -8,6 +8,7 @@
  */
 import type { MemberRecord } from '../../gossip/index.ts'
 import { areFingerprints } from '../config/index.ts'
+import { DISK_CONDITIONS, type DiskStatus } from '../session/disk.ts'
 
 export interface NodeMeta {
   readonly clientPort: number
@@ -17,6 +18,8 @@ export interface NodeMeta {
   readonly isReady: boolean
   /** The node would bootstrap a new mesh after a restart, so the members keep dialing it. */
   readonly isSeedless?: boolean
+  /** Absent if the node has a healthy disk, or none. */
+  readonly disk?: DiskStatus
   readonly host: string
   readonly name: string
   /** Hashes of the config directives that must match on all nodes (config/mesh-wide.ts), if known. */
@@ -28,12 +31,18 @@ export interface NodeMeta {
 }
 
 const [READY, SEEDLESS] = [1, 4]
+/** The flags also hold the disk status: one bit, and above it the index of the condition. */
+const [WITHDRAWN, CONDITION_SHIFT, CONDITION_MASK] = [16, 5, 7]
+const HEALTHY_DISK: DiskStatus = { condition: 'ok', isWithdrawn: false }
 const NO_NODE_META: NodeMeta = { clientPort: 0, httpPort: 0, isReady: false, host: '', name: '' }
 
 /** Encodes a positional array, because the metadata must fit in one datagram with the rest of the member record. */
 export function encodeNodeMeta(nodeMeta: NodeMeta): Buffer {
   const { clientPort, host, hostname = '', httpPort, isReady, listensOnAll = 0, marks, name } = nodeMeta
-  const flags = (isReady ? READY : 0) | (nodeMeta.isSeedless ? SEEDLESS : 0)
+  const flags =
+    (isReady ? READY : 0) |
+    diskFlagsOf(nodeMeta) |
+    (nodeMeta.isSeedless ? SEEDLESS : 0)
   const fields = [1, clientPort, httpPort, flags, host, name, marks ?? '', listensOnAll, hostname]
   fields.push(nodeMeta.tlsPort ?? 0, nodeMeta.httpsPort ?? 0)
   while (fields.length > 7 && (fields.at(-1) === '' || fields.at(-1) === 0)) fields.pop()
@@ -57,6 +66,7 @@ export function decodeNodeMeta(meta: Uint8Array): NodeMeta {
       ...(isPort(httpsPort) && { httpsPort }),
       isReady: (Number(flags) & READY) !== 0,
       isSeedless: (Number(flags) & SEEDLESS) !== 0,
+      ...diskOfFlags(Number(flags)),
       host,
       name,
       marks: areFingerprints(marks) ? marks : undefined,
@@ -66,6 +76,15 @@ export function decodeNodeMeta(meta: Uint8Array): NodeMeta {
   } catch {
     return NO_NODE_META
   }
+}
+
+function diskFlagsOf({ disk = HEALTHY_DISK }: NodeMeta): number {
+  return (DISK_CONDITIONS.indexOf(disk.condition) << CONDITION_SHIFT) | (disk.isWithdrawn ? WITHDRAWN : 0)
+}
+
+function diskOfFlags(flags: number): Pick<NodeMeta, 'disk'> {
+  const condition = DISK_CONDITIONS[(flags >> CONDITION_SHIFT) & CONDITION_MASK] ?? 'ok'
+  return condition === 'ok' ? {} : { disk: { condition, isWithdrawn: (flags & WITHDRAWN) !== 0 } }
 }
 
 function isPort(value: unknown): value is number {
@@ -92,6 +111,7 @@ export interface PeerStatus {
 }
 
 export class PeerStatuses {
+  localDisk = HEALTHY_DISK
   readonly #byId = new Map<string, PeerStatus>()
   readonly #selfId: string
   readonly #isSelfReady: () => boolean
@@ -168,12 +188,23 @@ export class PeerStatuses {
     return known?.isAlive === true && !known.isLost
   }
 
+  diskOf(id: string): DiskStatus {
+    return id === this.#selfId ? this.localDisk : (this.#byId.get(id)?.nodeMeta.disk ?? HEALTHY_DISK)
+  }
+
+  isWithdrawn(id: string): boolean {
+    return this.diskOf(id).isWithdrawn
+  }
+
   mayBePrimary(id: string): boolean {
     if (id === this.#selfId) return this.#isSelfReady()
     if (!this.mayHold(id)) return false
     const { readyRecord, record, nodeMeta } = this.#byId.get(id)!
     const isRecordOld = readyRecord?.birth === record.birth && record.incarnation <= readyRecord.incarnation
-    return nodeMeta.isReady || isRecordOld
+    // The report of a node with a bad disk may have been held up on its link, and predate its stepping down.
+    const isReportValid =
+      isRecordOld && (nodeMeta.disk === undefined || nodeMeta.disk.condition === 'recovering')
+    return nodeMeta.isReady || isReportValid
   }
 
   lastSeenMs(id: string): number {

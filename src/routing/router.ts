@@ -437,6 +437,7 @@ export class Router implements RequestRouter {
       const { call, copies, space } = this.#deps
       const canReadLocally =
         roles.owns(slot) &&
+        call.node.disk?.isWithdrawn !== true &&
         session.tracker === null &&
         !spec.mayWait(args) &&
         !hasExpiredFields(call, space.databaseMap[session.database]!, spec, args)

@@ -3,7 +3,21 @@
  */
 import type { Session } from './session.ts'
 
-export interface DiskStats {
+/**
+ * From best to worst. A `recovering` disk is healthy, but on probation. A `full` disk still has space for deletions.
+ * A `stalled` disk completes no write in time, because it hangs or has no space at all.
+ */
+export const DISK_CONDITIONS = ['ok', 'recovering', 'slow', 'full', 'stalled'] as const
+export type DiskCondition = (typeof DISK_CONDITIONS)[number]
+
+/** What a node announces about its disk (disk/disk-failover.ts). */
+export interface DiskStatus {
+  readonly condition: DiskCondition
+  /** The node stores no writes and casts no votes. */
+  readonly isWithdrawn: boolean
+}
+
+export interface DiskStats extends DiskStatus {
   readonly path: string
   /** Progress while the node is loading from disk, otherwise null. */
   readonly loading: {
@@ -49,6 +63,10 @@ export interface NodeDisk {
   readonly isLoading: boolean
   /** The local disk is low on space. */
   readonly isFull: boolean
+  /** Because of its disk, this node is not a candidate for primary. */
+  readonly hasSteppedDown: boolean
+  /** It is not a replica either: its copies are stale, and nothing may wait for its disk. */
+  readonly isWithdrawn: boolean
   /** Another owner's disk is low on space. */
   isPeerFull: boolean
   /** The error for all writes while the log is unwritable. */

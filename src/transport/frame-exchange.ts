@@ -42,6 +42,8 @@ const LATENCY_EWMA_WEIGHT = 1 / 16
  */
 const FAILURES: readonly FailReason[] = ['refused', 'overload', 'unanswered']
 
+const WITHDRAWN = 'the node has withdrawn from replication because of its disk'
+
 export class Exchange {
   readonly context: LinkContext
   readonly output: Output
@@ -110,6 +112,7 @@ export class Exchange {
     requireShape(verb, fields, true)
     if (this.#hasEdgeKey && !isOpenToEdgeKeys(verb))
       return this.context.fail(callback, 'refused', 'this node has only an edge key')
+    if (this.#needsBadDisk(verb)) return this.context.fail(callback, 'refused', WITHDRAWN)
     this.context.counters.requests++
     if (!this.isAccepting) {
       this.context.fail(callback, 'closed', 'the link is gone')
@@ -139,6 +142,8 @@ export class Exchange {
     const bytes = end - start
     if (bytes > longBodyBytesMax) {
       this.putFailure(correlation, 'unanswered', 'the reply is too long')
+    } else if (this.context.gate?.isWithdrawn === true && request!.waitsForDisk === true) {
+      this.putFailure(correlation, 'unanswered', WITHDRAWN)
     } else if (!hasCapacityFor(bytes, this.output.queuedBytes, this.context.limits.replyBytesMax)) {
       this.context.counters.repliesWithheld++
       this.putFailure(correlation, 'unanswered', 'the peer is not reading its replies')
@@ -282,8 +287,17 @@ export class Exchange {
       this.putFailure(correlation, 'overload', 'too many requests are waiting')
       return false
     }
+    this.context.gate?.onRequest(verb)
+    if (this.#needsBadDisk(verb)) {
+      this.putFailure(correlation, 'refused', WITHDRAWN)
+      return false
+    }
     this.inboundRequests.add(correlation, verb)
     return true
+  }
+
+  #needsBadDisk(verb: VerbSpec): boolean {
+    return this.context.gate?.isWithdrawn === true && verb.waitsForDisk === true && verb.isMetadata !== true
   }
 
   /**

@@ -128,7 +128,7 @@ export class LinkContext {
   /** Holds frames back until the WAL is synced. Null if persistence is disabled. */
   gate: OutputGate | null = null
   /** Links with frames waiting for a WAL sync. */
-  readonly gated = new Set<FlushableLink>()
+  readonly gated = new Set<FlushableLink & { close(reason: 'dropped'): void }>()
   readonly pause: Pause
   readonly pausableMs: LinkContextOptions['pausableMs']
   readonly isBusy: LinkContextOptions['isBusy']
@@ -164,6 +164,11 @@ export class LinkContext {
     this.#dirty = []
     this.#failures = []
     this.#isAwake = false
+  }
+
+  closeGatedLinks(): void {
+    for (const link of this.gated) link.close('dropped')
+    this.gated.clear()
   }
 
   onGateOpen(): void {

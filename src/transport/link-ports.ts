@@ -407,4 +407,8 @@ export interface OutputGate {
   readonly syncing: number
   /** Returns the LSN that the frame being queued must wait for. */
   lsnFor(waitsForDisk: boolean): number
+  /** The disk is bad, so requests and replies that would wait for it fail instead (disk/disk-failover.ts). */
+  readonly isWithdrawn: boolean
+  /** Called for each incoming request. */
+  onRequest(verb: VerbSpec): void
 }

@@ -28,6 +28,11 @@ export interface VerbSpec {
    * receiver relies on them.
    */
   readonly waitsForDisk?: boolean
+  /**
+   * Carries state that a node needs in order to forward requests. A node that has withdrawn because of its disk still
+   * sends and applies it, but does not acknowledge it. It refuses all other requests with `waitsForDisk`.
+   */
+  readonly isMetadata?: boolean
   /** Determines whether the frame is deferred while a long script runs. The default, `data`, is deferred. */
   readonly kind?: InputKind
   /**

@@ -46,6 +46,7 @@ const values = { fields: [], bodyBytesMax: longBodyBytesMax } as const
  */
 const catalog = {
   waitsForDisk: true,
+  isMetadata: true,
   kind: 'control',
   fields: tuple<[flushVersion: number]>(isCount),
   bodyBytesMax: longBodyBytesMax,
@@ -525,6 +526,7 @@ export const verbs = {
     number: 33,
     name: 'database-order',
     waitsForDisk: true,
+    isMetadata: true,
     isPausable: true,
     fields: tuple<[version: number]>(isCount),
     bodyBytesMax: 16,

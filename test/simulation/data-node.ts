@@ -26,7 +26,7 @@ import { Faults } from '../../src/transport/fault-injection.ts'
 import { CIPHERS, SALT_BYTES, sealDatagram } from '../../src/transport/sealed-datagram.ts'
 import { SeedNames } from '../../src/transport/seed-names.ts'
 import type { Wire, WireEvents } from '../../src/transport/wires.ts'
-import type { SimulatedDisk } from '../support/simulated-disk.ts'
+import type { BlockProcess, SimulatedDisk } from '../support/simulated-disk.ts'
 import type { SimulatedWires } from '../support/simulated-wires.ts'
 import type { SimulatedWorld } from '../support/simulated-world.ts'
 
@@ -112,7 +112,9 @@ export class DataNode {
     const log = new Log({ sink, nowMs: () => ports.wallMs(), level })
     const nodePorts = { ...nodePortsOf(ports), openTracer: () => options.tracer! }
     this.node = new Node(config, log, nodePorts, hexIdOf(`run of ${name} ${ports.random()}`))
-    const disk = config.is('appendonly') ? this.#openDisk(options.disk!) : undefined
+    const disk = config.is('appendonly')
+      ? this.#openDisk(options.disk!, blockerOf(world, this.address))
+      : undefined
     const settings = meshSettings(
       config,
       hexIdOf(name),
@@ -171,12 +173,18 @@ export class DataNode {
   }
 
   /** Uses small limits, so that even a few keys take many disk steps. */
-  #openDisk(device: SimulatedDisk): Disk {
+  #openDisk(device: SimulatedDisk, block: BlockProcess): Disk {
     const { monotonicMs, wallMs } = this.#ports
     const after = (delayMs: number, run: () => void): void =>
       this.#ports.after(delayMs, () => this.#guard(run))
     const soon = (run: () => void): void => after(0, run)
-    const disk = new Disk(this.node, { directory: device.directory(after), after, soon, monotonicMs, wallMs })
+    const disk = new Disk(this.node, {
+      directory: device.directory(after, block),
+      after,
+      soon,
+      monotonicMs,
+      wallMs,
+    })
     const limits = {
       stepBytes: 100,
       syncBytes: 100,
@@ -274,6 +282,18 @@ export class DataNode {
     } catch (error) {
       if (error instanceof DiskFailure && this.#onDiskFailure) this.#onDiskFailure(error)
       else this.faults.push(error)
+    }
+  }
+}
+
+function blockerOf(world: SimulatedWorld, address: Address): BlockProcess {
+  const proc = world.processAt(address)
+  return () => {
+    const sinceMs = world.nowMs
+    world.pause(address)
+    return () => {
+      world.at(world.nowMs, () => proc.isEnded || world.resume(address))
+      return world.nowMs - sinceMs
     }
   }
 }

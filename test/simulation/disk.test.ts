@@ -309,18 +309,9 @@ test('a failed sync terminates the node, and the others continue', () => {
   assert.match(scenario.at(replicas[0]!).call('SET a 2'), /OK/)
 })
 
-test('a node whose disk hangs exits, so that the others take over', () => {
-  const scenario = new DiskFixture()
-  const { primary, replicas } = scenario
-  scenario.mesh.disks[primary]!.syncMsMax = 10 ** 7
-  scenario.at(primary).send('SET a 1')
-  runUntil(scenario.mesh, 'the node has ended', () => scenario.failures.length === 1)
-  assert.match(scenario.at(replicas[0]!).call('SET a 2'), /OK/)
-})
-
 for (const where of ['primary', 'replica'])
-  test(`when the disk fills at the ${where}, writes that add data are refused early, and recovery is automatic`, () => {
-    const scenario = new DiskFixture()
+  test(`when the disk fills at the ${where} of two nodes, writes that add data are refused early, and recovery is automatic`, () => {
+    const scenario = new DiskFixture({ size: 2 })
     const number = where === 'primary' ? scenario.primary : scenario.replicas[0]!
     const disk = scenario.mesh.disks[number]!
     disk.capacityBytes = disk.usedBytes + 400_000

@@ -10,6 +10,20 @@ import type { SimulatedRandom } from './simulated-random.ts'
 /** Far smaller than a real sector, so that even short records can be torn. */
 const SECTOR_BYTES = 16
 const SYNC_MS_MAX = 3
+const CAPACITY_BYTES = 2 ** 40
+const SLOW_SYNC_MS: Partial<Record<DiskFault, number>> = { slow: 1200, 'very slow': 5000 }
+
+/**
+ * - `slow`, `very slow`: each sync takes 1.2 s or 5 s.
+ * - `hung`: syncs do not complete.
+ * - `frozen`: the next write blocks the process, as under fsfreeze.
+ * - `full`: another application has taken all free space.
+ */
+export const DISK_FAULTS = ['slow', 'very slow', 'hung', 'frozen', 'full'] as const
+export type DiskFault = (typeof DISK_FAULTS)[number]
+
+/** Blocks the process. The returned function resumes it, and returns how long it was blocked. */
+export type BlockProcess = () => () => number
 
 /** A write or, if `bytes` is absent, a truncation to `position`. */
 interface Change {
@@ -48,7 +62,7 @@ type DirectoryChange = (names: Map<string, Inode>) => void
 export type DiskImage = ReadonlyMap<string, Buffer>
 
 export class SimulatedDisk {
-  capacityBytes = 2 ** 40
+  capacityBytes = CAPACITY_BYTES
   syncMsMax = SYNC_MS_MAX
   /** Syncs of files whose name matches hang until `recover` is called. */
   hangsAt: RegExp | undefined
@@ -61,6 +75,7 @@ export class SimulatedDisk {
   #storedNames = new Map<string, Inode>()
   #unsyncedNames: DirectoryChange[] = []
   readonly #hanging: (() => void)[] = []
+  #fault: DiskFault | undefined
 
   constructor(rng: SimulatedRandom) {
     this.#rng = rng
@@ -87,8 +102,21 @@ export class SimulatedDisk {
     this.#unsyncedNames = []
   }
 
-  /** Restores normal latency and resumes hung syncs. */
+  get isImpaired(): boolean {
+    return this.#fault !== undefined
+  }
+
+  /** Starts a fault that lasts until `recover` is called. */
+  impair(fault: DiskFault): void {
+    this.#fault = fault
+    if (fault === 'hung' || fault === 'frozen') this.hangsAt = /./
+    if (fault === 'full') this.capacityBytes = this.usedBytes
+  }
+
+  /** Ends the fault, restores normal latency and resumes hung calls. */
   recover(): void {
+    if (this.#fault === 'full') this.capacityBytes = CAPACITY_BYTES
+    this.#fault = undefined
     this.syncMsMax = SYNC_MS_MAX
     this.hangsAt = undefined
     for (const resume of this.#hanging.splice(0)) resume()
@@ -115,10 +143,12 @@ export class SimulatedDisk {
   }
 
   /** Returns the file system port for one process. `after` is that process's timer, so pending I/O dies with it. */
-  directory(after: (delayMs: number, run: () => void) => void): DataDirectory {
+  directory(after: (delayMs: number, run: () => void) => void, block?: BlockProcess): DataDirectory {
+    const { onWrite, takeBlockedMs } = this.#blockingOf(block)
     const later = (run: () => void): void => {
       this.onStep?.()
-      after(this.#rng.between(this.syncMsMax / 10, this.syncMsMax), () => {
+      const slowMs = this.#fault && SLOW_SYNC_MS[this.#fault]
+      after(slowMs ?? this.#rng.between(this.syncMsMax / 10, this.syncMsMax), () => {
         if (this.failure !== undefined) throw this.failure
         run()
         this.onStep?.()
@@ -133,7 +163,7 @@ export class SimulatedDisk {
       const inode = this.#names.get(name)
       return (
         inode &&
-        this.#fileOf(inode, (run) =>
+        this.#fileOf(inode, onWrite, (run) =>
           this.hangsAt?.test(name) ? this.#hanging.push(() => later(run)) : later(run),
         )
       )
@@ -159,16 +189,35 @@ export class SimulatedDisk {
           done()
         })
       },
+      takeBlockedMs,
       freeBytes: () => Math.max(0, this.capacityBytes - this.usedBytes),
     }
   }
 
-  #fileOf(inode: Inode, later: (run: () => void) => void): DiskFile {
+  /** A simulated call cannot block, so the process stops at the end of the event in which it writes. */
+  #blockingOf(block: BlockProcess | undefined) {
+    let blockedMs = 0
+    return {
+      onWrite: (): void => {
+        if (this.#fault !== 'frozen' || block === undefined) return
+        const resume = block()
+        this.#hanging.push(() => (blockedMs = resume()))
+      },
+      takeBlockedMs: (): number => {
+        const takenMs = blockedMs
+        blockedMs = 0
+        return takenMs
+      },
+    }
+  }
+
+  #fileOf(inode: Inode, onWrite: () => void, later: (run: () => void) => void): DiskFile {
     let isClosed = false
     const change = (update: Change): void => {
       if (isClosed) throw new Error('the file is closed')
       inode.cached.apply(update)
       inode.unsynced.push(update)
+      onWrite()
       this.onStep?.()
     }
     return {

@@ -63,7 +63,7 @@ function waitForSync(call: Call): void {
     reply.error('ERR WAITAOF cannot be used when numlocal is set but appendonly is disabled.')
   else if (!call.mayBlock || session.isProxied || (disk === null && replicas === null)) {
     let isSynced = false
-    disk?.whenSynced(() => (isSynced = true))
+    if (disk?.isWithdrawn === false) disk.whenSynced(() => (isSynced = true))
     reply.array(2)
     reply.integer(Number(isSynced))
     reply.integer(isSynced && node.config.text('appendfsync') === 'always' ? (replicas?.countNow() ?? 0) : 0)
@@ -124,6 +124,8 @@ export function persistenceLines({ node, nowMs, space }: Call): string[] {
       aof_delayed_fsync: disk.delays,
       disk_free_bytes: disk.freeBytes,
       disk_full: Number(disk.isFull),
+      disk_condition: disk.condition,
+      disk_withdrawn: Number(disk.isWithdrawn),
     }),
     ...(loading && {
       loading_start_time: Math.floor(loading.sinceMs / 1000),

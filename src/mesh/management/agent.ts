@@ -259,7 +259,9 @@ export class Agent implements AgentMethods {
       freeBytes,
       loadedPercent: loading?.percent ?? 100,
       isFull,
-      isSlow: stalledMs > SLOW_SYNC_MS,
+      isSlow: stalledMs > SLOW_SYNC_MS || disk.condition === 'slow' || disk.condition === 'stalled',
+      condition: disk.condition,
+      isWithdrawn: disk.isWithdrawn,
       hasDamaged: damagedFiles().length > 0,
     }
   }

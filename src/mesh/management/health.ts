@@ -8,11 +8,13 @@
  * `down` can be determined from local state alone. The nodes' reports add the causes and most `degraded` conditions.
  * They carry stats (`figures`) and hashes of the slot placement (`fingerprint`) and of the configuration (`marks`).
  */
+
 import { differingDirectives } from '../../config/index.ts'
 import { CLOCK_ADVICE, SKEW_MS_MAX, skewText } from '../../log/clock-messages.ts'
 import { formatList, pluralize } from '../../log/operator-log.ts'
 import type { LocalMeshView, OtherMesh } from '../../session/mesh-interface.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
+import { diskProblem } from './disk-problems.ts'
 import type { HealthProblem, NodeCondition, NodeOverview, Overview } from './reports.ts'
 
 export interface NodeHealthInput extends Pick<NodeOverview, 'name' | 'state' | 'virtualNodes' | 'figures'> {
@@ -39,6 +41,7 @@ const RULES: readonly Rule[] = [
   },
   { state: 'down', check: 'keys', level: 'problem', find: unserved },
   { state: 'degraded', check: 'keys', level: 'problem', find: nodesNotServing },
+  { state: 'degraded', check: 'disk', level: 'problem', find: withdrawnDisks },
   { state: 'degraded', check: 'keys', level: 'warning', find: underReplicated },
   { state: 'degraded', check: 'keys', level: 'warning', find: rebalancing },
   { state: 'degraded', check: 'keys', level: 'problem', find: differingCopies },
@@ -226,8 +229,18 @@ function full({ nodes }: Mesh): Text | undefined {
   }
 }
 
+function withdrawnDisks({ nodes }: Mesh): Text | undefined {
+  const problems = nodes.flatMap((node) => {
+    const { condition = 'ok', isFull, isWithdrawn } = node.figures?.disk ?? {}
+    if (!isWithdrawn) return []
+    return diskProblem(namesOf([node]), { condition: isFull ? 'full' : condition, isWithdrawn }) ?? []
+  })
+  if (problems.length === 0) return undefined
+  return { text: problems.map(({ text }) => text).join(' '), advice: problems[0]!.advice }
+}
+
 function fullDisks({ nodes }: Mesh): Text | undefined {
-  const affected = nodes.filter(({ figures }) => figures?.disk?.isFull)
+  const affected = nodes.filter(({ figures }) => figures?.disk?.isFull && !figures.disk.isWithdrawn)
   if (affected.length === 0) return undefined
   return {
     text: `The disk of ${namesOf(affected)} is nearly full, so writes that need space get -OOM.`,
@@ -236,7 +249,7 @@ function fullDisks({ nodes }: Mesh): Text | undefined {
 }
 
 function slowDisks({ nodes }: Mesh): Text | undefined {
-  const affected = nodes.filter(({ figures }) => figures?.disk?.isSlow)
+  const affected = nodes.filter(({ figures }) => figures?.disk?.isSlow && !figures.disk.isWithdrawn)
   if (affected.length === 0) return undefined
   return {
     text: `The disk of ${namesOf(affected)} takes more than a second for a sync, so writes may wait.`,

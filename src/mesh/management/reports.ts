@@ -5,6 +5,7 @@
  */
 import { PHASES } from '../../placement/epoch.ts'
 import { PLACEMENT_MODES, PROBLEM_CAUSES } from '../../session/mesh-interface.ts'
+import { DISK_CONDITIONS } from '../../session/disk.ts'
 import {
   count,
   flag,
@@ -37,14 +38,20 @@ export const NODE_STATS = object({
   isRebalancePaused: flag(),
   hints: count('Writes that absent nodes have missed.'),
   disk: orNull(
-    object({
-      usedBytes: count('Total size of the snapshot and the log.'),
-      freeBytes: count(),
-      loadedPercent: count('100 when the node has loaded its files.'),
-      isFull: flag('Writes that need space are refused.'),
-      isSlow: flag('A sync has been running for more than a second.'),
-      hasDamaged: flag('Corrupt files are quarantined.'),
-    }),
+    object(
+      {
+        usedBytes: count('Total size of the snapshot and the log.'),
+        freeBytes: count(),
+        loadedPercent: count('100 when the node has loaded its files.'),
+        isFull: flag('The disk is nearly full.'),
+        isSlow: flag('Syncs take more than a second.'),
+        hasDamaged: flag('Corrupt files are quarantined.'),
+      },
+      {
+        condition: oneOf(DISK_CONDITIONS, 'As announced to the other nodes.'),
+        isWithdrawn: flag('The node stores no writes until its disk recovers.'),
+      },
+    ),
     'null: the node has none.',
   ),
   repair: object({

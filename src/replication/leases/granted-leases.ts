@@ -371,7 +371,8 @@ export class GrantedLeases implements LeaseHolders, StableWrites {
       return false
     const nowMs = clock.monotonicMs()
     if (this.count > 0) this.checkClockStep(nowMs, clock.wallMs())
-    const isReplica = roles.groups.some(({ peerIds }) => peerIds.includes(peerId))
+    const isReplica =
+      !roles.isWithdrawn(peerId) && roles.groups.some(({ peerIds }) => peerIds.includes(peerId))
     const isPrimary = roles.isSinglePrimary ? roles.roles[0] === SERVING : roles.roles.includes(SERVING)
     const hasQuorumContact = roles.hasSeenQuorums(nowMs - (PRESENCE_MS - 2 * LEASE_MS))
     return isReplica && isPrimary && hasQuorumContact && !this.#holders.some(({ isRevoked }) => isRevoked)

@@ -37,7 +37,7 @@ export interface MeshContext {
   readonly clock: MeshClock
   /** Hash of the slot-to-owner assignment. Owners compare slots only if their hashes are equal. */
   fingerprint(): number
-  /** Whether the peer is considered alive. */
+  /** Whether the peer is considered alive, and has not withdrawn from replication because of its disk. */
   isPeerAlive(peerId: string): boolean
   /** Whether this node is serving clients that background work could slow down. */
   isServing(): boolean

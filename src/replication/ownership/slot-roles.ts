@@ -31,6 +31,8 @@ export interface MemberLiveness {
   mayBePrimary(id: string): boolean
   /** Alive, though perhaps not ready: the node stores what it is sent. */
   mayHold(id: string): boolean
+  /** The node stores nothing for now, because its disk is bad (disk/disk-failover.ts). */
+  isWithdrawn?(id: string): boolean
   /**
    * The node is still primary of its slots, but unreachable from here. Only edge (forwarding-only) nodes distinguish
    * this from a failure.
@@ -196,8 +198,7 @@ export class SlotRoles {
 
   #hasSeenQuorum({ acksForQuorum, peerIds }: Group, oldestMs: number): boolean {
     let seen = 0
-    for (const id of peerIds)
-      if (this.#liveness.mayHold(id) && this.#liveness.lastSeenMs(id) >= oldestMs) seen++
+    for (const id of peerIds) if (this.#isWritable(id) && this.#liveness.lastSeenMs(id) >= oldestMs) seen++
     return seen >= acksForQuorum
   }
 
@@ -230,7 +231,16 @@ export class SlotRoles {
 
   /** Can each of the slot's other owners be written to now? */
   hasAll(slot: number): boolean {
-    return this.peersOf(slot).every((id) => this.#liveness.mayHold(id))
+    return this.peersOf(slot).every((id) => this.#isWritable(id))
+  }
+
+  #isWritable(id: string): boolean {
+    return this.#liveness.mayHold(id) && !this.isWithdrawn(id)
+  }
+
+  /** Whether the node is reachable, but takes no part in replication because of its disk. */
+  isWithdrawn(id: string): boolean {
+    return this.#liveness.isWithdrawn?.(id) === true && this.#liveness.mayHold(id)
   }
 
   /** Is the node with this id believed alive and ready to serve slots? */
@@ -242,7 +252,7 @@ export class SlotRoles {
   hasCatchingUpOwner(slot: number): boolean {
     const peerIds = this.ownersOf(slot)
     return peerIds.some(
-      (id) => id !== this.#selfId && this.#liveness.mayHold(id) && !this.#liveness.mayBePrimary(id),
+      (id) => id !== this.#selfId && this.#isWritable(id) && !this.#liveness.mayBePrimary(id),
     )
   }
 

@@ -86,11 +86,12 @@ export class LeadershipTransfer {
   /** Sends one yield request per node at the end of an event loop iteration. */
   flush(): void {
     if (this.#slots.size === 0) return
+    const { isPeerAlive, roles, selfId } = this.#deps
     const placement = this.#deps.fingerprint()
     const groups = [...this.#slots]
     this.#slots.clear()
     for (const [servers, slots] of groups) {
-      const ids = servers.filter((id) => id === this.#deps.selfId || this.#deps.isPeerAlive(id))
+      const ids = servers.filter((id) => id === selfId || isPeerAlive(id) || roles.isWithdrawn(id))
       let left = Math.max(1, ids.length)
       const onDone = (): void => {
         if (--left < 0) assertionFailed('Each old primary yields once.')

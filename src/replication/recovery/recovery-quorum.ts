@@ -83,8 +83,10 @@ export class RecoveryQuorum {
   }
 
   #joined(owners: readonly string[], past: readonly string[]): readonly string[] {
-    const { isPeerAlive, selfId } = this.#deps
-    const former = past.filter((id) => id !== selfId && !owners.includes(id) && isPeerAlive(id))
+    const { isPeerAlive, roles, selfId } = this.#deps
+    // A withdrawn node refuses at first, but returns if the queries continue.
+    const isReachable = (id: string): boolean => isPeerAlive(id) || roles.isWithdrawn(id)
+    const former = past.filter((id) => id !== selfId && !owners.includes(id) && isReachable(id))
     return former.length === 0 ? owners : [...owners, ...former]
   }
 
@@ -247,7 +249,7 @@ export class RecoveryQuorum {
   /** Whether a reachable former owner has not replied yet. It may not have seen the ownership change. */
   #isFormerAwaited(slot: number, query: DigestQuery): boolean {
     const former = this.of(slot, false).slice(this.#deps.roles.peersOf(slot).length)
-    return former.some((id) => !query.hasReplyFrom(id))
+    return former.some((id) => this.#deps.isPeerAlive(id) && !query.hasReplyFrom(id))
   }
 
   /** Whether the old primary may still reply. It is the best source for the writes it executed. */

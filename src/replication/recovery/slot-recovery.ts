@@ -187,6 +187,13 @@ export class SlotRecovery implements DigestQueryEvents {
     this.#pump()
   }
 
+  /** Fetches the writes that this replica has missed. Its copies stay complete, because it has lost nothing. */
+  catchUp(): void {
+    for (let slot = 0; slot < SLOT_COUNT; slot++)
+      if (this.completeSlots.isOwned(slot) && !this.#pending.has(slot)) this.#begin(slot, false)
+    this.#pump()
+  }
+
   /** Recovers slots from which this primary dropped keys that may hold committed writes (atomic/script-rollback.ts). */
   forget(slots: readonly number[]): void {
     for (const slot of slots) this.completeSlots.markIncomplete(slot)

@@ -28,6 +28,8 @@ export class Batch {
   onAllReplies: ((acks: number) => void) | null = null
   /** The primary's copy counts toward the quorum only once the batch is on its disk. */
   isLogged = true
+  /** The primary's disk is bad, so a quorum that consists only of replicas is accepted too. */
+  #isLogOptional = false
   #acks = 0
   #nacks = 0
   #quorumBarriers: Barrier[] = []
@@ -57,7 +59,12 @@ export class Batch {
 
   /** Whether the batch is not committed yet but still can be. */
   get isCommitPending(): boolean {
-    return (this.#acks < this.group.acksForQuorum || !this.isLogged) && this.canCommit
+    return !this.#hasQuorum && this.canCommit
+  }
+
+  get #hasQuorum(): boolean {
+    const { acksForQuorum } = this.group
+    return this.isLogged ? this.#acks >= acksForQuorum : this.#isLogOptional && this.#acks > acksForQuorum
   }
 
   /** Whether a reply is waiting for this batch's acks. */
@@ -75,8 +82,7 @@ export class Batch {
 
   /** Makes the barrier wait for this batch. Consecutive joins by the same barrier count once. */
   join(barrier: Barrier): void {
-    const needed = barrier.wantsAll ? this.group.peerIds.length : this.group.acksForQuorum
-    if (this.#acks >= needed && this.isLogged) return
+    if (barrier.wantsAll ? this.#acks >= this.group.peerIds.length && this.isLogged : this.#hasQuorum) return
     const barriers = barrier.wantsAll ? this.#allBarriers : this.#quorumBarriers
     if (barriers.length > 0 && barriers[barriers.length - 1] === barrier) return
     barrier.expectOneMore()
@@ -86,13 +92,26 @@ export class Batch {
   }
 
   onAck(): void {
-    if (++this.#acks === this.group.acksForQuorum && this.isLogged) this.onCommitted?.()
-    this.#settleBarriers()
+    const hadQuorum = this.#hasQuorum
+    this.#acks++
+    this.#onProgress(hadQuorum)
   }
 
   onLogged(): void {
+    const hadQuorum = this.#hasQuorum
     this.isLogged = true
-    if (this.#acks >= this.group.acksForQuorum) this.onCommitted?.()
+    this.#onProgress(hadQuorum)
+  }
+
+  /** Commits the batch as soon as the replicas alone are a quorum. */
+  commitWithoutLog(): void {
+    if (this.isLogged || this.#isLogOptional) return
+    this.#isLogOptional = true
+    this.#onProgress(false)
+  }
+
+  #onProgress(hadQuorum: boolean): void {
+    if (!hadQuorum && this.#hasQuorum) this.onCommitted?.()
     this.#settleBarriers()
   }
 
@@ -120,14 +139,14 @@ export class Batch {
     if (this.#acks + this.#nacks > peers)
       assertionFailed('A peer must be counted only once per batch.', { peers })
     if (this.onAllReplies !== null && this.hasAllReplies) this.onAllReplies(this.#acks)
-    if (this.#acks >= this.group.acksForQuorum && this.isLogged) this.#confirm('quorum')
+    if (this.#hasQuorum) this.#confirm('quorum')
     else if (!this.canCommit) this.#markUncommitted('quorum')
     if (this.#acks >= peers && this.isLogged) this.#confirm('all')
     else if (this.#nacks > 0) this.#markUncommitted('all')
   }
 
   #confirm(level: 'quorum' | 'all'): void {
-    const copies = this.#acks + 1
+    const copies = this.#acks + Number(this.isLogged)
     const owners = this.group.peerIds.length + 1
     if (level === 'all' ? copies < owners : 2 * copies <= owners)
       assertionFailed('A write is committed only when enough owners hold it.', { level, copies, owners })

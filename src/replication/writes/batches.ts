@@ -369,6 +369,19 @@ export class Batches {
     this.#dropFinished()
   }
 
+  /** Stops waiting for a peer whose link stays open. The next frame that it is sent reveals any gap. */
+  onPeerWithdrawn(peerId: string): void {
+    const last = this.lastTo(peerId)
+    this.onPeerGone(peerId)
+    this.#windowOf(peerId).last = last
+  }
+
+  /** Lets the batches in flight commit on the replicas alone, because this node's disk may never store them. */
+  commitWithoutLog(): void {
+    this.#dropCommitted()
+    for (const batch of [...this.#uncommitted]) batch.commitWithoutLog()
+  }
+
   /** Fails barriers that have waited too long. The batches stay: their peers may still acknowledge, or leave. */
   onTick(nowMs: number): void {
     if (this.#openGroups.length === 0)

@@ -228,6 +228,7 @@ export class EffectFrames {
   }
 
   #send(peerId: string, frame: EffectFrame): boolean {
+    if (this.#deps.roles.isWithdrawn(peerId)) return false
     const { bytes, floor, isAwaited, isUrgent, length, marksLength, number, previous } = frame
     const { context } = this.#deps.pool
     const link = this.#deps.pool.to(peerId)

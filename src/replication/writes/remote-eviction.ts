@@ -5,7 +5,8 @@
  * primary, that node is asked to evict the same number of bytes, in small batches, until usage is below the limit.
  *
  * If nothing can be evicted, or the disk is full, peers are notified. Primaries then refuse writes that would grow this
- * node, because a replica that cannot store a write would leave it uncommitted.
+ * node, because a replica that cannot store a write would leave it uncommitted. A full disk has this effect only if
+ * the other owners are not a quorum (disk/disk-failover.ts).
  */
 
 import type { Eviction, RemoteEvictor } from '../../store/eviction/eviction.ts'
@@ -61,7 +62,8 @@ export class MeshEviction implements RemoteEvictor {
 
   request(slot: number, bytes: number): boolean {
     const id = this.#deps.roles.primaryId(slot)
-    if (id === undefined) return false
+    // A withdrawn node receives no deletions, so it would keep asking until the primary is empty.
+    if (id === undefined || this.#deps.node.disk?.isWithdrawn) return false
     const debt = this.#debtOf(id)
     if (this.#deps.clock.monotonicMs() < debt.retryAtMs) return false
     debt.dueBytes += bytes
@@ -79,9 +81,19 @@ export class MeshEviction implements RemoteEvictor {
     return this.#full.size
   }
 
-  /** True if another owner of this slot is full. */
+  /** True if another owner of this slot is out of memory, or if every quorum includes a full disk. */
   isFullAt(slot: number): boolean {
-    return this.#full.size !== 0 && this.#deps.roles.peersOf(slot).some((id) => this.#full.has(id))
+    if (this.#full.size === 0) return false
+    const peerIds = this.#deps.roles.peersOf(slot)
+    let hasFullDisk = false
+    let writableCount = 1
+    for (const id of peerIds) {
+      const isDiskFull = this.#full.get(id)
+      if (isDiskFull === false) return true
+      if (isDiskFull) hasFullDisk = true
+      else if (this.#deps.isPeerAlive(id)) writableCount++
+    }
+    return hasFullDisk && 2 * writableCount <= peerIds.length + 1
   }
 
   onLinkUp(peerId: string): void {
@@ -120,8 +132,11 @@ export class MeshEviction implements RemoteEvictor {
     }
   }
 
-  #setFull(isFull: boolean): void {
-    const isDiskFull = this.#deps.node.disk?.isFull === true
+  #setFull(isOutOfMemory: boolean): void {
+    const { disk } = this.#deps.node
+    const storesWrites = disk?.isWithdrawn !== true
+    const isFull = storesWrites && isOutOfMemory
+    const isDiskFull = storesWrites && disk?.isFull === true
     if (isFull === this.#isFull && isDiskFull === this.#isDiskFull) return
     this.#isFull = isFull
     this.#isDiskFull = isDiskFull

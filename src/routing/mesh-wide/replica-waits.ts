@@ -93,6 +93,7 @@ export class ReplicaWaits implements ReplicaCounter {
       const { disk } = deps.node
       const qualifies = fingerprint === this.#fingerprint && recovery.missingCount === 0
       if (disk === null) from.reply(correlation, [qualifies && !isAof])
+      else if (disk.isWithdrawn) from.reply(correlation, [false])
       else if (isAof) disk.whenSynced(() => from.reply(correlation, [qualifies]))
       else disk.whenCommitted(() => from.reply(correlation, [qualifies]))
     })
@@ -217,7 +218,7 @@ export class ReplicaWaits implements ReplicaCounter {
   #count(wanted: number, needsFsync: boolean, done: (count: number) => void): void {
     const { disk } = this.#deps.node
     if (!needsFsync) this.#countReplicas(wanted, false, done)
-    else if (disk === null) done(0)
+    else if (disk === null || disk.isWithdrawn) done(0)
     else disk.whenSynced(() => this.#countReplicas(wanted - 1, true, (count) => done(count + 1)))
   }
 

@@ -112,7 +112,9 @@ export class FlushAndSwap {
   /** Returns true if the arguments are invalid, so that the command handler writes the error. */
   flush(session: Session, spec: CommandSpec, args: Args): boolean {
     if (!isFlushMode(args)) return true
-    if (this.#deps.isEdge) return this.#delegateFlush(session, args)
+    const isWithdrawn = this.#deps.node.disk?.isWithdrawn === true
+    if (isWithdrawn && session.isProxied) return refuseOrSignal(session, NOT_PRIMARY)
+    if (this.#deps.isEdge || isWithdrawn) return this.#delegateFlush(session, args)
     const { space } = this.#deps
     const logical = session.database
     const peers = this.#begin(session)
@@ -157,7 +159,7 @@ export class FlushAndSwap {
     return false
   }
 
-  /** An edge node could freeze between the phases, so it delegates the flush to a data node. */
+  /** An edge node could freeze between the phases, and a withdrawn node cannot log them, so both delegate the flush. */
   #delegateFlush(session: Session, args: Args): false {
     const { clock, roles } = this.#deps
     const raw = Buffer.from(args.bytes.subarray(args.requestStart, args.requestEnd))
@@ -168,7 +170,7 @@ export class FlushAndSwap {
     placeholder.hold()
     const send = (): void => {
       const decider = roles.primaryId(DECIDING_SLOT)
-      if (decider === undefined) placeholder.fill(errorReply(TOO_FEW_OWNERS))
+      if (decider === undefined || decider === this.#deps.selfId) placeholder.fill(errorReply(TOO_FEW_OWNERS))
       else if (clock.wallMs() > lateWallMs || clock.monotonicMs() > lateMs) placeholder.fill(FLUSH_LATE)
       else this.#forward(session, raw, decider, placeholder)
     }
@@ -188,7 +190,8 @@ export class FlushAndSwap {
   #begin(session: Session): readonly string[] | undefined {
     const { roles, selfId } = this.#deps
     const peers = this.#deps.reachablePeers()
-    if (!hasEnoughOwners(roles.table, new Set([selfId, ...peers]), session.writeLevel)) {
+    const writable = peers.filter((id) => !roles.isWithdrawn(id))
+    if (!hasEnoughOwners(roles.table, new Set([selfId, ...writable]), session.writeLevel)) {
       refuse(session, TOO_FEW_OWNERS)
       return undefined
     }
@@ -234,6 +237,7 @@ export class FlushAndSwap {
       )
     // A replica with a read lease may be among the nodes that were not reached.
     if (node.disk === null) leases.whenStable(reply)
+    else if (node.disk.isWithdrawn) this.#reply(session, UNKNOWN_OUTCOME_ERROR)
     else node.disk.whenSynced(() => leases.whenStable(reply))
   }
 

@@ -244,6 +244,7 @@ export const TEST_GROUPS: readonly TestGroup[] = [
     mode: 'file',
     slotCount: FEWEST_SLOTS,
     paths: [
+      'test/simulation/bad-disks.test.ts',
       'test/simulation/bootstrap.test.ts',
       'test/simulation/relays.test.ts',
       'test/simulation/disk.test.ts',
@@ -256,6 +257,7 @@ export const TEST_GROUPS: readonly TestGroup[] = [
     mode: 'file',
     paths: ['test/system/process/memory-attacks.test.ts', 'test/system/transfer/largest-values.test.ts'],
   },
+  { tier: 'long', mode: 'file', slotCount: 32, paths: ['test/simulation/bad-disks-matrix.test.ts'] },
   // It starts a mesh 1,500 times.
   { tier: 'long', mode: 'file', slotCount: 32, paths: ['test/simulation/disk-bytes.test.ts'] },
   // Fixed-seed runs of simulations that CI already covers with new seeds.

@@ -1,0 +1,188 @@
+/**
+ * Takes a node out of replication while its disk is slow, hung or full, and brings it back afterward.
+ *
+ * PROBLEM. Such a node replies to every ping, so no failure detector replaces it. As a primary it commits nothing. As
+ * a replica it accumulates writes that it cannot store, and a frame that waits for its disk blocks the whole link.
+ * Exiting would not help: the node may be needed for a quorum later, and it would restart on the same disk.
+ *
+ * RULES.
+ *   1. Each node classifies its own disk (disk-monitor.ts), and announces the condition through gossip.
+ *   2. If owners with better disks form a quorum (participation.ts), the node WITHDRAWS. It stops being a candidate for
+ *      primary, is sent no writes, and refuses requests whose replies would wait for its disk. It remains a member and
+ *      forwards its clients' requests. It first waits briefly, in case the other disks have the same problem.
+ *   3. Its log has no gaps: it logs everything that it applies, and acknowledges only what is durable. To recovery it
+ *      is an ordinary lagging replica. Safety therefore never depends on these rules or their timing.
+ *   4. A slow or full disk is better than none. The node is a replica again as soon as a quorum or a recovery needs it.
+ *   5. Once the disk is healthy, a probation begins. Halfway through, the node becomes a replica and catches up, which
+ *      tests the disk under load at no cost to clients. At the end it may be primary again. Each relapse doubles the
+ *      probation.
+ *
+ * EXAMPLE. A is the primary of A, B and C, and its syncs start to take five seconds.
+ *    0.0 s  A client writes. B and C sync the write and acknowledge it. A waits for its own sync.
+ *    1.0 s  A announces a slow disk. B and C announce nothing.
+ *    1.5 s  A withdraws. B and C are a quorum without it, so the client gets OK. B is elected, and keeps hints for A.
+ *   60.0 s  The disk recovers, which A notices by syncing empty records.
+ *   63.0 s  A receives writes again, and fetches those that it missed.
+ *   66.0 s  A is ready, and B hands the primary role back without a client error.
+ */
+import type { MeshEventLog } from '../membership/event-log.ts'
+import type { MeshServices } from '../membership/services.ts'
+import { NO_PRIMARY } from '../replication/ownership/slot-roles.ts'
+import type { MigratingSlots } from '../replication/rebalance/migrating-slots.ts'
+import type { DiskCondition } from '../session/disk.ts'
+import type { Disk } from './disk.ts'
+import { DiskMonitor } from './disk-monitor.ts'
+import {
+  type Participation,
+  participationOf,
+  REPLICA_ONLY,
+  UNRESTRICTED,
+  WITHDRAWN,
+} from './participation.ts'
+
+export interface DiskFailoverDeps
+  extends Pick<MeshServices, 'clock' | 'members' | 'peerStatuses' | 'recovery' | 'roles' | 'selfId'> {
+  readonly eventLog: MeshEventLog
+  readonly migrating: MigratingSlots
+}
+
+/** Time for the announcements of other nodes to arrive (rule 2). */
+const GRACE_MS = 500
+const [PROBATION_MS_MIN, PROBATION_MS_MAX] = [6000, 300_000]
+/** A fault within this time of the last return is a relapse. */
+const RELAPSE_MS = 600_000
+/** Recovery queries that keep arriving for this long, without a gap as long, show that a peer needs this copy. */
+const NEEDED_AFTER_MS = 2000
+const NEVER = Number.POSITIVE_INFINITY
+
+export class DiskFailover {
+  readonly monitor: DiskMonitor
+  readonly #deps: DiskFailoverDeps
+  readonly #disk: Disk
+  #participation: Participation = UNRESTRICTED
+  #graceEndMs = NEVER
+  #lastFaultMs = 0
+  #probationMs = PROBATION_MS_MIN
+  /** When this node returned with a healthy disk, unless it has been restricted again since. */
+  #returnedMs: number | undefined
+  #needsCatchUp = false
+  readonly #queries = { firstMs: -NEVER, lastMs: -NEVER }
+
+  constructor(deps: DiskFailoverDeps, disk: Disk) {
+    this.#deps = deps
+    this.#disk = disk
+    this.monitor = new DiskMonitor(disk)
+  }
+
+  /** Called for each recovery query from a peer, whether or not it is refused. */
+  onQueried(): void {
+    const nowMs = this.#deps.clock.monotonicMs()
+    if (nowMs - this.#queries.lastMs > NEEDED_AFTER_MS) this.#queries.firstMs = nowMs
+    this.#queries.lastMs = nowMs
+  }
+
+  refresh(): void {
+    const nowMs = this.#deps.clock.monotonicMs()
+    this.monitor.poll(nowMs)
+    if (this.monitor.condition !== 'ok') this.#lastFaultMs = nowMs
+    const target = this.#target(nowMs)
+    if (target < this.#participation) this.#restrict(target, nowMs)
+    else {
+      this.#graceEndMs = NEVER
+      if (target !== WITHDRAWN && this.#participation !== UNRESTRICTED) this.#rejoin(target, nowMs)
+    }
+    this.#announce()
+  }
+
+  get #condition(): DiskCondition {
+    const { condition } = this.monitor
+    return condition === 'ok' && this.#participation !== UNRESTRICTED ? 'recovering' : condition
+  }
+
+  #target(nowMs: number): Participation {
+    const condition = this.#condition
+    const healthyMs = nowMs - this.#lastFaultMs
+    if (condition === 'ok' || healthyMs >= this.#probationMs) return UNRESTRICTED
+    const target = this.#compareWithPeers(condition)
+    if (target !== WITHDRAWN || condition === 'stalled') return target
+    const isOnTrial =
+      condition === 'recovering' &&
+      (healthyMs >= this.#probationMs / 2 || this.#participation === REPLICA_ONLY)
+    return isOnTrial || this.#isCopyNeeded(nowMs) ? REPLICA_ONLY : WITHDRAWN
+  }
+
+  #compareWithPeers(condition: DiskCondition): Participation {
+    const { peerStatuses, roles, selfId } = this.#deps
+    return participationOf(
+      {
+        selfId,
+        lists: roles.lists.all,
+        isReachable: (id) => peerStatuses.mayHold(id),
+        isReady: (id) => peerStatuses.mayBePrimary(id),
+        conditionOf: (id) => (id === selfId ? condition : peerStatuses.diskOf(id).condition),
+      },
+      this.#participation,
+    )
+  }
+
+  #isCopyNeeded(nowMs: number): boolean {
+    const { firstMs, lastMs } = this.#queries
+    const isQueried = nowMs - lastMs <= NEEDED_AFTER_MS && lastMs - firstMs >= NEEDED_AFTER_MS
+    return isQueried || this.#deps.migrating.pendingCount > 0
+  }
+
+  #restrict(target: Participation, nowMs: number): void {
+    this.#graceEndMs = Math.min(this.#graceEndMs, nowMs + GRACE_MS)
+    // A full primary is refusing writes. One that was blocked may have been replaced, and must not take over again.
+    const isUrgent = this.#participation === UNRESTRICTED && (this.#disk.isFull || this.monitor.hasBlocked)
+    if (nowMs < this.#graceEndMs && !isUrgent) return
+    if (this.#returnedMs !== undefined) {
+      const isRelapse = nowMs - this.#returnedMs < RELAPSE_MS
+      this.#probationMs = isRelapse ? Math.min(2 * this.#probationMs, PROBATION_MS_MAX) : PROBATION_MS_MIN
+      this.#returnedMs = undefined
+    }
+    this.#participation = target
+    this.#needsCatchUp = true
+    const { directory, isFull } = this.#disk
+    const consequence = target === WITHDRAWN ? 'stores no writes' : 'is not a primary'
+    this.#deps.eventLog.report(
+      'warning',
+      'disk-bad',
+      `the disk of ${directory.path} is ${isFull ? 'full' : this.#condition}, so this node ${consequence} until it recovers. Check the disk and its free space`,
+    )
+  }
+
+  #rejoin(target: Participation, nowMs: number): void {
+    const { eventLog, recovery, roles } = this.#deps
+    const isHealthy = this.monitor.condition === 'ok'
+    this.#participation = REPLICA_ONLY
+    this.#announce()
+    if (isHealthy) this.#returnedMs = nowMs
+    if (this.#needsCatchUp && (isHealthy || target === UNRESTRICTED)) {
+      this.#needsCatchUp = false
+      recovery.catchUp()
+    }
+    // An election would fetch the missed writes too, but clients would have to wait for it.
+    const isBehind = recovery.pendingCount > 0 && !roles.roles.includes(NO_PRIMARY)
+    if (target !== UNRESTRICTED || isBehind) return
+    this.#participation = UNRESTRICTED
+    const reason = isHealthy ? 'its disk has recovered' : 'no other owner has a better disk'
+    eventLog.report('notice', 'disk-rejoined', `this node has rejoined replication: ${reason}`)
+  }
+
+  #announce(): void {
+    const { members, recovery } = this.#deps
+    const disk = this.#disk
+    const condition = this.#condition
+    const isWithdrawn = this.#participation === WITHDRAWN
+    const hasSteppedDown = this.#participation !== UNRESTRICTED
+    const isUnchanged = isWithdrawn === disk.isWithdrawn && hasSteppedDown === disk.hasSteppedDown
+    if (isUnchanged && condition === disk.condition) return
+    const isReturning = disk.hasSteppedDown && !hasSteppedDown
+    disk.condition = condition
+    disk.isWithdrawn = isWithdrawn
+    disk.hasSteppedDown = hasSteppedDown
+    members.announceDisk({ condition, isWithdrawn })
+    if (isReturning && recovery.missingCount === 0) members.becomeReady()
+  }
+}
