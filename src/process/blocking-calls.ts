@@ -2,6 +2,8 @@
  * Tracks the file system calls of the main thread, which block the event loop if the disk hangs. The busy thread must
  * not report such a node as busy, and the node must know afterward that its disk was the cause.
  */
+import { monotonicMs } from '../../gossip/index.ts'
+
 export class BlockingCalls {
   /** Incremented before and after each call, so it is odd during one. Shared with transport/busy-thread.ts. */
   readonly sequence = new Int32Array(new SharedArrayBuffer(4))
@@ -9,13 +11,13 @@ export class BlockingCalls {
 
   /** Calls must not be nested. */
   run<Result>(call: () => Result): Result {
-    const startedMs = performance.now()
+    const startedMs = monotonicMs()
     Atomics.add(this.sequence, 0, 1)
     try {
       return call()
     } finally {
       Atomics.add(this.sequence, 0, 1)
-      this.#longestMs = Math.max(this.#longestMs, performance.now() - startedMs)
+      this.#longestMs = Math.max(this.#longestMs, monotonicMs() - startedMs)
     }
   }
 

@@ -39,10 +39,7 @@ const NO_NODE_META: NodeMeta = { clientPort: 0, httpPort: 0, isReady: false, hos
 /** Encodes a positional array, because the metadata must fit in one datagram with the rest of the member record. */
 export function encodeNodeMeta(nodeMeta: NodeMeta): Buffer {
   const { clientPort, host, hostname = '', httpPort, isReady, listensOnAll = 0, marks, name } = nodeMeta
-  const flags =
-    (isReady ? READY : 0) |
-    diskFlagsOf(nodeMeta) |
-    (nodeMeta.isSeedless ? SEEDLESS : 0)
+  const flags = (isReady ? READY : 0) | diskFlagsOf(nodeMeta) | (nodeMeta.isSeedless ? SEEDLESS : 0)
   const fields = [1, clientPort, httpPort, flags, host, name, marks ?? '', listensOnAll, hostname]
   fields.push(nodeMeta.tlsPort ?? 0, nodeMeta.httpsPort ?? 0)
   while (fields.length > 7 && (fields.at(-1) === '' || fields.at(-1) === 0)) fields.pop()

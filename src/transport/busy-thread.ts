@@ -18,6 +18,8 @@ export interface BusyThreadSettings {
   sharesLoop(address: string): boolean
   /** The thread bypasses fault injection, so it sends nothing while any fault is active. */
   isSilent(): boolean
+  /** Odd while the event loop is in a file system call (process/blocking-calls.ts). A node that hangs in one is not busy. */
+  readonly diskCalls?: Int32Array | undefined
   /** Not fatal, although without the thread a long command may cause this node's slots to fail over. */
   onError(error: unknown): void
 }
@@ -60,6 +62,7 @@ const TIMING = {
 interface WatchdogData {
   readonly id: string
   readonly shared: Int32Array
+  readonly diskCalls: Int32Array
   readonly cells: typeof CELLS
   readonly timing: typeof TIMING
 }
@@ -128,8 +131,8 @@ export class BusyThread {
     const send = `(${createSender.toString()})(require, ${sealDatagram.toString()})`
     const args = `require, ${sharedClockMs.toString()}, ${encodeBusyNotice.toString()}, ${send}`
     const code = `const __name = (f) => f; (${runWatchdog.toString()})(${args})`
-    const { id, onError } = this.#settings
-    const workerData: WatchdogData = { id, shared: this.#shared, cells: CELLS, timing: TIMING }
+    const { diskCalls = new Int32Array(1), id, onError } = this.#settings
+    const workerData: WatchdogData = { id, diskCalls, shared: this.#shared, cells: CELLS, timing: TIMING }
     const { Worker } = process.getBuiltinModule('node:worker_threads')
     const worker = new Worker(code, { eval: true, execArgv: [], resourceLimits: RESOURCES, workerData })
     worker.on('error', onError)
@@ -169,10 +172,11 @@ function runWatchdog(
   send: SendNotice,
 ): void {
   const threads = load('node:worker_threads') as typeof import('node:worker_threads')
-  const { cells, id, shared, timing } = threads.workerData as WatchdogData
+  const { cells, diskCalls, id, shared, timing } = threads.workerData as WatchdogData
   let plan: PostedPlan = { peers: [], birth: 0, limitMs: 0 }
   let wokeMs = performance.now()
   let resumedMs = wokeMs
+  let diskCall = 0
   let reportedBusyMs = Number.NEGATIVE_INFINITY
 
   const elapsedSince = (timeMs: number): number => (clockMs() - timeMs) | 0
@@ -181,7 +185,10 @@ function runWatchdog(
     const sleptMs = performance.now() - wokeMs
     wokeMs += sleptMs
     const sinceBeatMs = elapsedSince(Atomics.load(shared, cells.lastBeatMs))
-    if (sleptMs > expectedMs + timing.pauseMs) resumedMs = wokeMs
+    const previousCall = diskCall
+    diskCall = Atomics.load(diskCalls, 0)
+    const hangsInDisk = diskCall === previousCall && (diskCall & 1) === 1
+    if (hangsInDisk || sleptMs > expectedMs + timing.pauseMs) resumedMs = wokeMs
     else Atomics.add(shared, cells.awakeMs, Math.round(Math.min(sleptMs, sinceBeatMs)))
     for (let posted = receive(); posted !== undefined; posted = receive()) plan = posted.message
   }
@@ -200,7 +207,7 @@ function runWatchdog(
     const lateMs = sleepUntilOverdue()
     // Sockets need this thread's event loop, so the next wait must not block.
     setTimeout(watch, timing.pollMs)
-    // While the whole process was paused, the node's event loop had no chance to run.
+    // Time in which the whole process was paused, or the event loop hung in a disk call, was not spent working.
     const blockedMs = Math.min(lateMs, wokeMs - resumedMs)
     if (blockedMs > plan.limitMs + timing.lingerMs || Atomics.load(shared, cells.isSilent) === 1) return
     const isBusy = blockedMs >= timing.busyAfterMs && blockedMs <= plan.limitMs

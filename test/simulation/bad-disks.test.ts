@@ -18,7 +18,7 @@ function afterWithdrawal(fault: DiskFault, options?: DiskFixtureOptions) {
   const fixture = new BadDiskFixture(options)
   const { primary: victim, replicas: healthy } = fixture
   fixture.call('SET a old', 'WAIT 2 0')
-  fixture.runFor(1000)
+  fixture.runFor(5000)
   fixture.impair(fault, victim)
   const failed = fixture.load(healthy, 3000)
   assert.deepEqual(fixture.withdrawn, [victim])

@@ -4,8 +4,8 @@
  * sharded and to single-primary mode.
  */
 import { PHASES } from '../../placement/epoch.ts'
-import { PLACEMENT_MODES, PROBLEM_CAUSES } from '../../session/mesh-interface.ts'
 import { DISK_CONDITIONS } from '../../session/disk.ts'
+import { PLACEMENT_MODES, PROBLEM_CAUSES } from '../../session/mesh-interface.ts'
 import {
   count,
   flag,
