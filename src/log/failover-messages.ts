@@ -29,3 +29,23 @@ const CAUSES = {
 export function newPreferredPrimary(name: string, reason: keyof typeof CAUSES): string {
   return `${name} is now the preferred primary, because ${CAUSES[reason]}.`
 }
+
+interface Comparison {
+  readonly reason: 'slow' | 'stalled'
+  readonly primaryMs: number
+  readonly ownMs: number
+}
+
+/** The result of an automatic failover, at the node that attempted it. */
+export function takingOver(
+  primary: string,
+  { ownMs, primaryMs, reason }: Comparison,
+  refusal?: string,
+): string {
+  if (refusal !== undefined) return `this node could not replace the ${reason} primary ${primary}: ${refusal}`
+  const cause =
+    reason === 'stalled'
+      ? 'could not commit writes. Check its log'
+      : `needed ${primaryMs} ms for a commit, against ${ownMs} ms here. Check its network, CPU limit and disk`
+  return `this node has taken over from ${primary}, which ${cause}.`
+}

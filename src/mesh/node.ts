@@ -72,6 +72,7 @@ import { createBase, createContext, dataPathOf } from './deps.ts'
 import { EdgeLinks } from './edge/edge-links.ts'
 import type { EdgeCallbacks } from './edge/edge-node.ts'
 import { EdgeNode } from './edge/edge-node.ts'
+import { AutomaticFailover } from './failover/automatic-failover.ts'
 import { Failover } from './failover/failover.ts'
 import type { PoolCallbacks } from './links.ts'
 import { linkEvents, makePool } from './links.ts'
@@ -143,6 +144,7 @@ export class MeshNode {
   readonly handlers: Verbs
   readonly tombstones: Tombstones
   readonly soon: MeshNodePorts['soon']
+  readonly #automaticFailover: AutomaticFailover
   readonly #announcer: PrimaryAnnouncer
   readonly #linkEvents: PoolEvents
   #isStopped = false
@@ -210,7 +212,8 @@ export class MeshNode {
     this.management = new Management(node.state, { ...control, otherMeshes, readiness }, ports)
     this.forgotten = new ForgottenNodes({ ...control, management: this.management, readiness })
     this.placementController = new PlacementController({ ...control, management: this.management, readiness })
-    this.failover = new Failover(control)
+    this.failover = new Failover({ ...control, busy })
+    this.#automaticFailover = new AutomaticFailover({ ...control, failover: this.failover })
     this.#linkEvents = linkEvents({ ...control, detection, edgeLinks, observers, pubsub, readiness, scripts })
     node.snapshotSource = new MeshSnapshots(deps)
     this.#attach()
@@ -375,6 +378,7 @@ export class MeshNode {
     this.members.onTick(nowMs)
     this.disk?.onTick()
     this.placementController.onTick(nowMs)
+    this.#automaticFailover.onTick(nowMs)
     this.otherMeshes.onTick(nowMs)
     this.forgotten.onTick()
     this.pubsub.onTick(nowMs)
@@ -616,6 +620,7 @@ export class MeshNode {
   #controlCallbacks() {
     return {
       hasQuorum: (): boolean => this.readiness.hasQuorum,
+      syncMs: (): number => this.disk?.failover.monitor.syncMs ?? 0,
       returnedAfterForget: (): readonly string[] => this.forgotten.returned,
       onDissolving: (meshId: string): void =>
         this.management.requestAll(this.node.state.mesh.nodes(), 'dissolve', { meshId }, () => {}),

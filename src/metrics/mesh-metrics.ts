@@ -35,6 +35,13 @@ export const metrics = {
     label: 'became',
     help: 'How often this node suspected another node or declared it dead, and how many nodes were removed from the mesh.',
   },
+  primary_moves_total: {
+    label: 'reason',
+    help: 'How often this node became the preferred primary: on request (`manual`), or because the primary was `slow`, could not commit (`stalled`) or failed repeatedly (`unstable`).',
+  },
+  commit_estimate_seconds: {
+    help: 'Estimated time for this owner to commit a write as the single primary, from its round trips to a quorum, scheduling delay and sync time.',
+  },
   hints_total: {
     label: 'result',
     help: 'Hints recorded for unreachable owners, by result. The `dropped` result means that a limit was reached or the owner refused the write.',

@@ -226,7 +226,8 @@ export interface RemoteKey {
  * longer.
  */
 export class WatchList {
-  readonly names = new Set<string>()
+  /** The keys that are watched on this node, each with its version token at that time. */
+  readonly names = new Map<string, string>()
   /** Keys whose primary is another node; that node compares their state at EXEC. */
   readonly remote: RemoteKey[] = []
   bytes = 0

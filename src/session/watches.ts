@@ -6,6 +6,7 @@
  * reads it again. Keys are watched by logical database, so SWAPDB changes the data under a watch. Changes are frequent
  * and watches are rare, so a small counting filter on key length and last byte quickly rules out most changed keys.
  */
+import { KeyState } from '../store/key-state.ts'
 import type { Keyspace } from '../store/keyspace.ts'
 import { type RemoteKey, type Session, WatchList } from './session.ts'
 
@@ -20,8 +21,10 @@ export class Watches {
   /** Name (a character for the database, then the key as latin1) -> sessions. */
   readonly #watchers = new Map<string, Set<Session>>()
   readonly #filter = new Uint32Array(FILTER_SIZE)
+  readonly #keyState: KeyState
 
   constructor(space: Keyspace) {
+    this.#keyState = new KeyState(space)
     this.#space = space
   }
 
@@ -41,10 +44,10 @@ export class Watches {
     if (session.watches === null) session.watches = new WatchList()
     const list = session.watches
     if (list.isTouched) return
-    this.#space.peek(this.#space.databaseMap[session.database]!, key, start, end)
+    this.#keyState.load(this.#space.databaseMap[session.database]!, key, start, end)
     const name = nameOf(session.database, key, start, end)
     if (list.isTouched || list.names.has(name)) return
-    list.names.add(name)
+    list.names.set(name, this.#keyState.token)
     list.bytes += name.length
     this.#filter[filterIndexOf(key, start, end)]!++
     const watchers = this.#watchers.get(name)
@@ -61,9 +64,20 @@ export class Watches {
     session.watches.bytes += watched.key.length
   }
 
+  /** Replaces the session's local watches by the versions that their keys had, for another primary to compare. */
+  makeRemote(session: Session): void {
+    const list = session.watches
+    if (list === null) return
+    for (const [name, token] of list.names) {
+      const [database, key] = parseName(name)
+      list.remote.push({ database, key, token })
+    }
+    this.#release(session, list)
+  }
+
   /** The keys that are watched on this node for the session, with their logical databases. */
   keysOf(session: Session): readonly (readonly [database: number, key: Buffer])[] {
-    return session.watches === null ? [] : [...session.watches.names].map(parseName)
+    return session.watches === null ? [] : [...session.watches.names.keys()].map(parseName)
   }
 
   /** Removes the session's watches and clears its touched flag. */
@@ -77,7 +91,7 @@ export class Watches {
   isTouched(session: Session): boolean {
     const list = session.watches
     if (list === null) return false
-    for (const name of list.names) {
+    for (const name of list.names.keys()) {
       const [database, key] = parseName(name)
       this.#peek(database, key)
       if (list.isTouched) break
@@ -140,7 +154,7 @@ export class Watches {
   }
 
   #release(session: Session, list: WatchList): void {
-    for (const name of list.names) {
+    for (const name of list.names.keys()) {
       const watchers = this.#watchers.get(name)!
       watchers.delete(session)
       if (watchers.size === 0) {

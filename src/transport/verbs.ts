@@ -37,6 +37,7 @@ const COLD_START_STAGES = ['member', 'discovering', 'recovering'] as const
 export type ColdStartStage = (typeof COLD_START_STAGES)[number]
 
 const isFingerprint = isCount
+const commitReport = tuple<[commitMs: number, localMs: number, isStalled: boolean]>(isCount, isCount, isFlag)
 const bytesOnly = { fields: [], bodyBytesMax } as const
 const contexts = { fields: tuple<[number: number]>(isCount), bodyBytesMax, reply: undefined }
 const values = { fields: [], bodyBytesMax: longBodyBytesMax } as const
@@ -406,6 +407,16 @@ export const verbs = {
     fields: [],
     bodyBytesMax: 0,
     reply: { fields: tuple<[isServing: boolean, isBehind: boolean]>(isFlag, isFlag), bodyBytesMax: 0 },
+  },
+  /** Measures a round trip between two owners, and carries their estimates (mesh/failover/commit-times.ts). */
+  commitTime: {
+    ...notice,
+    number: 122,
+    name: 'commit-time',
+    isRoutine: true,
+    isPausable: true,
+    fields: commitReport,
+    reply: { fields: commitReport, bodyBytesMax: 0 },
   },
   /** Pub/sub messages for the receiver's subscribers. */
   publish: {

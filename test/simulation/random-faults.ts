@@ -58,10 +58,23 @@ export type FaultKind =
   | 'leave'
   /** An operator switches the placement. Often the primary fails while the mesh is sealed. */
   | 'switch'
+  /** An operator moves the primary. Often a node fails during the move. */
+  | 'failover'
 
 export const DEFAULT_FAULTS: readonly FaultKind[] = [
   ...(['loss', 'delay', 'split', 'alone', 'one-way', 'bridge', 'flapping'] as const),
-  ...(['kill', 'power', 'freeze', 'clock', 'slow', 'kill', 'freeze', 'reset'] as const),
+  ...([
+    'kill',
+    'power',
+    'freeze',
+    'clock',
+    'slow',
+    'kill',
+    'freeze',
+    'reset',
+    'failover',
+    'failover',
+  ] as const),
 ]
 
 /** The default faults plus joins and leaves, so that slots change owners during other faults. */
@@ -86,6 +99,8 @@ export function withSwitches(kinds: readonly FaultKind[]): FaultKind[] {
 
 const FAULTS_DURING_SWITCH: readonly FaultKind[] = ['kill', 'power', 'alone', 'alone', 'freeze', 'one-way']
 const SEAL_WAIT_MS = 5000
+/** A manual failover on a healthy network ends within this time. */
+const FAILOVER_MS = 40
 
 export function isFaultKind(name: string): name is FaultKind {
   return [...MEMBERSHIP_FAULTS, ...BUSY_FAULTS, ...LINK_STALL_FAULTS, 'switch'].some((kind) => kind === name)
@@ -157,6 +172,7 @@ export class RandomFaults {
     else if (kind === 'bridge') this.#bridge(number)
     else if (kind === 'flapping') this.#flap(number)
     else if (kind === 'switch') this.#switch(number)
+    else if (kind === 'failover') this.#failOver(number)
     else if (kind === 'join') this.#join()
     else if (kind === 'leave') this.#leave(number)
     else this.#partition(kind === 'alone' ? [number] : this.#randomNodes())
@@ -179,6 +195,22 @@ export class RandomFaults {
       this.#inject(FAULTS_DURING_SWITCH[rng.below(FAULTS_DURING_SWITCH.length)]!, victim)
     }
     if (rng.chance(0.6)) injectWhenSealed()
+  }
+
+  #failOver(number: number): void {
+    const { rng } = this.#world
+    const { nodes } = this.#mesh
+    if (!nodes[number]?.mesh.roles.isSinglePrimary || this.#mesh.isPaused(number)) return
+    const target = nodes[rng.below(nodes.length)]
+    const event = `failover at ${nameOf(number)} to ${target?.name ?? 'any node'}`
+    this.#logEvent(event)
+    nodes[number].mesh.failover.request(target?.mesh.settings.id, rng.chance(0.3), (result) =>
+      this.#logEvent(`${event}: ${'refusal' in result ? result.refusal : 'done'}`),
+    )
+    if (rng.chance(0.5)) return
+    this.#world.at(this.#world.nowMs + rng.between(0, FAILOVER_MS), () => {
+      if (!this.#isOver) this.#inject(this.#kinds[rng.below(this.#kinds.length)]!)
+    })
   }
 
   #randomNodes(): number[] {

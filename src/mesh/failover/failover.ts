@@ -30,26 +30,15 @@ import {
   PREFERRED_PRIMARY,
 } from '../../membership/preferred-primary.ts'
 import type { MeshServices } from '../../membership/services.ts'
+import { priorityOf } from '../../membership/settings.ts'
 import { SERVING } from '../../replication/ownership/slot-roles.ts'
 import { EMPTY_BODY } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
+import { CommitTimes, type CommitTimesDeps } from './commit-times.ts'
 
 export interface FailoverDeps
-  extends Pick<
-    MeshServices,
-    | 'clock'
-    | 'handlers'
-    | 'hints'
-    | 'isEdge'
-    | 'members'
-    | 'membership'
-    | 'peers'
-    | 'placementSwitch'
-    | 'recovery'
-    | 'roles'
-    | 'selfId'
-    | 'wake'
-  > {
+  extends CommitTimesDeps,
+    Pick<MeshServices, 'hints' | 'isEdge' | 'members' | 'membership' | 'placementSwitch' | 'recovery'> {
   readonly eventLog: MeshEventLog
 }
 
@@ -71,6 +60,9 @@ interface Takeover extends TakeoverOptions {
   readonly done: (refusal?: string) => void
 }
 
+/** Smaller differences between commit times do not matter for the choice of a primary. */
+export const SIGNIFICANT_MS = 20
+
 const POLL_INTERVAL_MS = 10
 /** Measured from the start of a takeover: the limits for the owners' replies, for hint replay, and for the election. */
 const CHECK_TIMEOUT_MS = 2000
@@ -83,6 +75,7 @@ export class Failover {
   readonly counters: Record<FailoverReason, number> = { manual: 0, slow: 0, stalled: 0, unstable: 0 }
   /** When this node learned of the current preference. */
   changedMs = Number.NEGATIVE_INFINITY
+  readonly commitTimes: CommitTimes
   readonly #deps: FailoverDeps
   #setting: string | undefined
   #isTakingOver = false
@@ -90,6 +83,7 @@ export class Failover {
   constructor(deps: FailoverDeps) {
     const { handlers, hints, selfId } = deps
     this.#deps = deps
+    this.commitTimes = new CommitTimes(deps)
     handlers.bind('failover', (from, { correlation, fields: [isForced] }) =>
       this.request(selfId, isForced, (result) => {
         from.reply(correlation, ['refusal' in result ? result.refusal : ''])
@@ -108,7 +102,7 @@ export class Failover {
    */
   request(targetId: string | undefined, isForced: boolean, done: (result: FailoverResult) => void): void {
     const { peers, selfId, wake } = this.#deps
-    const id = targetId ?? this.#bestReplicaId
+    const id = targetId ?? this.candidateIds[0]
     if (id === undefined) return done({ refusal: this.#meshRefusal ?? REFUSALS.noReplica })
     const finish = (refusal?: string): void => done(refusal ? { refusal } : { primaryId: id })
     if (id === selfId) return this.takeOver({ reason: 'manual', streak: 0, isForced }, finish)
@@ -151,9 +145,20 @@ export class Failover {
     eventLog.report(level, 'failover', newPreferredPrimary(name, reason), { nodes: [name], reason })
   }
 
-  get #bestReplicaId(): string | undefined {
+  /** The replicas that could become the primary, best first: by replica-priority, then commit time, then rank. */
+  get candidateIds(): string[] {
     const { roles } = this.#deps
-    return roles.ownersOf(0).find((id) => id !== roles.primaryId(0) && roles.mayBePrimary(id))
+    const slownessOf = (id: string): number =>
+      Math.floor((this.commitTimes.of(id)?.commitMs ?? 0) / SIGNIFICANT_MS)
+    return roles
+      .ownersOf(0)
+      .filter((id) => id !== roles.primaryId(0) && roles.mayBePrimary(id))
+      .sort((a, b) => this.priorityOf(a) - this.priorityOf(b) || slownessOf(a) - slownessOf(b))
+  }
+
+  /** A member's replica-priority as a sort key, in which 0 comes last. */
+  priorityOf(id: string): number {
+    return priorityOf(this.#deps.members.agreed.get(id)?.roles ?? []) || Number.MAX_SAFE_INTEGER
   }
 
   get #meshRefusal(): string | undefined {

@@ -37,6 +37,7 @@ export function statsOf(mesh: MeshNode, status: MeshInterface): readonly Stat[] 
     ['mesh_slots_unsettled', status.slotsSuspect, metrics.slots, 'unsettled'],
     ...writeStats(mesh),
     ...failureStats(mesh),
+    ...failoverStats(mesh),
     ...rebalanceStats(mesh),
     ...requestStats(mesh),
     ...repairStats(mesh),
@@ -102,6 +103,19 @@ function failureStats({ eventLog, members, membership, pool, replication }: Mesh
       pool.handshakes.counters.displaced,
       metrics.bus_connections_displaced_total,
     ],
+  ]
+}
+
+function failoverStats({ eventLog, failover, members }: MeshNode): Stat[] {
+  const { preferredId } = members
+  return [
+    ['mesh_preferred_primary', preferredId && eventLog.names.of(preferredId)],
+    [
+      'mesh_commit_estimate_seconds',
+      Math.round(failover.commitTimes.own.commitMs) / 1000,
+      metrics.commit_estimate_seconds,
+    ],
+    ...statsByReason('mesh_primary_moves', failover.counters, metrics.primary_moves_total),
   ]
 }
 

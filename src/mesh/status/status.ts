@@ -138,7 +138,10 @@ export class MeshStatus implements MeshInterface {
 
   explainSlot(slot: number): SlotStatus {
     const { placement, roles } = this.#mesh
-    const owners = [...placement.ownersOf(slot)].map((owner) => {
+    const ranked = [...placement.ownersOf(slot)].sort(
+      (a, b) => Number(b === roles.preferred) - Number(a === roles.preferred),
+    )
+    const owners = ranked.map((owner) => {
       const id = placement.members[owner]!
       return { id, name: this.#nameOf(id), health: this.#healthOf(id) }
     })

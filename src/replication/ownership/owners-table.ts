@@ -13,6 +13,12 @@ export interface Group {
   readonly acksForQuorum: number
 }
 
+/**
+ * Writes and quorum reads go first to the peers that replied first last time. That head start would keep a slower peer
+ * in front, so at this interval one request goes to all peers at once.
+ */
+export const RERANK_INTERVAL_MS = 1000
+
 /** Marks an empty cell in an owners table. */
 export const NO_MEMBER = 0xffff
 

@@ -26,7 +26,7 @@ import type { Outcome, PeerReply } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
 import type { OwnerDeps } from '../owner-queries/key-pull.ts'
 import { applyFlushMarks, writeFlushMarks } from '../owner-queries/slot-summary.ts'
-import type { Group } from '../ownership/owners-table.ts'
+import { type Group, RERANK_INTERVAL_MS } from '../ownership/owners-table.ts'
 import { SERVING } from '../ownership/slot-roles.ts'
 import type { KeyName } from '../peer-port.ts'
 import type { Batches } from '../writes/batches.ts'
@@ -81,6 +81,12 @@ interface Round {
   isReplicated: boolean
 }
 
+/** The order in which the owners of a group are queried: those that formed the latest quorum come first. */
+interface Ranking {
+  readonly peerIds: string[]
+  rerankedMs: number
+}
+
 type PendingReads = Map<Group, Map<number, PendingRead>>
 
 /** Backup owners are queried if the others have not replied within this time. */
@@ -104,8 +110,7 @@ export class ReadIndex {
   readonly #nextRequiringAll: PendingReads = new Map()
   /** The in-flight round of each owner group. The group's next round waits for it. */
   readonly #inFlight = new Map<Group, Round>()
-  /** The most recent responder is queried first, since it is likely to respond quickly again. */
-  #lastResponder = ''
+  readonly #rankings = new WeakMap<Group, Ranking>()
   /** Rounds that still have an outstanding request or a waiting reply. */
   readonly #rounds = new Set<Round>()
   /** Reads that got too few votes, to be retried on the next tick. */
@@ -361,11 +366,13 @@ export class ReadIndex {
     if (reads.length === 0) return
     this.counters.rounds++
     const { peerIds } = group
-    const first = peerIds.includes(this.#lastResponder) ? [this.#lastResponder] : []
-    const owners = [...first, ...peerIds.filter((id) => id !== this.#lastResponder)]
-    const needsAll = wantsAll || peerIds.some((id) => this.#lacksFlushMarks(id) && this.#deps.isPeerAlive(id))
-    const backups = owners.splice(needsAll ? owners.length : group.acksForQuorum)
     const sinceMs = this.#deps.clock.monotonicMs()
+    const ranking = this.#rankingOf(group)
+    const isReranking = sinceMs - ranking.rerankedMs >= RERANK_INTERVAL_MS
+    if (isReranking) ranking.rerankedMs = sinceMs
+    const owners = [...ranking.peerIds]
+    const needsAll = wantsAll || peerIds.some((id) => this.#lacksFlushMarks(id) && this.#deps.isPeerAlive(id))
+    const backups = owners.splice(needsAll || isReranking ? owners.length : group.acksForQuorum)
     const round: Round = {
       group,
       wantsAll,
@@ -393,6 +400,21 @@ export class ReadIndex {
     replicated.seal()
   }
 
+  #rankingOf(group: Group): Ranking {
+    let ranking = this.#rankings.get(group)
+    if (ranking === undefined) {
+      ranking = { peerIds: [...group.peerIds], rerankedMs: this.#deps.clock.monotonicMs() }
+      this.#rankings.set(group, ranking)
+    }
+    return ranking
+  }
+
+  #rankFirst(peerId: string, group: Group): void {
+    const { peerIds } = this.#rankingOf(group)
+    for (let at = peerIds.indexOf(peerId); at > 0; at--) peerIds[at] = peerIds[at - 1]!
+    peerIds[0] = peerId
+  }
+
   #queryBackups(round: Round): void {
     const { backups } = round
     round.backups = []
@@ -414,7 +436,7 @@ export class ReadIndex {
       if (isValidReply && hasMarks) this.#flushMarksSent.set(peerId, mark)
       if (isValidReply) {
         round.replyCount++
-        this.#lastResponder = peerId
+        if (round.replyCount <= round.group.acksForQuorum) this.#rankFirst(peerId, round.group)
       } else round.failures++
       this.#tallyVotes(round)
     }

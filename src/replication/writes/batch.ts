@@ -178,6 +178,8 @@ export interface SendWindow {
   /** The last batch number sent on this link, and the last one acknowledged. */
   last: number
   acknowledged: number
+  /** The position of that ack among all acks that this node has received. */
+  arrival: number
   /** Batches acknowledged except for effects that are waiting for a full entry at the peer. */
   readonly late: Map<number, Batch>
   readonly reminder: AcknowledgementReminder

@@ -20,7 +20,7 @@ import type { Clock } from '../../scheduling/clock.ts'
 import { dropFirst, empty } from '../../scheduling/reused-lists.ts'
 import { ByteWriter } from '../../store/byte-writer.ts'
 import { hasCapacityFor, slowestBytesPerMs } from '../../transport/frame.ts'
-import type { Group } from '../ownership/owners-table.ts'
+import { type Group, RERANK_INTERVAL_MS } from '../ownership/owners-table.ts'
 import { AcknowledgementReminder, Batch, floorOf, type SendWindow } from './batch.ts'
 import type { Acknowledgement, Refusal } from './received-batches.ts'
 import type { Barrier } from './reply-barrier.ts'
@@ -139,6 +139,9 @@ export class Batches {
   #lastSent = 0
   #flushExpectedUntilMs = Number.NEGATIVE_INFINITY
   #isUrgent = false
+  #rerankedMs = 0
+  /** When a batch last turned out to be unable to commit, unless another has been acknowledged since. */
+  #lostMs = Number.NEGATIVE_INFINITY
   readonly #frame: EffectFrame = {
     number: 0,
     previous: 0,
@@ -159,6 +162,14 @@ export class Batches {
   /** Number of sent batches for which some peer is still outstanding. */
   get waitingCount(): number {
     return this.#waiting.length
+  }
+
+  /** Whether writes are failing for lack of a quorum: a batch is overdue, or the latest ones were refused or lost. */
+  get isStalled(): boolean {
+    const nowMs = this.#ports.monotonicMs()
+    const oldest = this.#uncommitted.find((batch) => batch.isCommitPending)
+    const isOverdue = oldest !== undefined && nowMs >= this.#deadlineOf(oldest)
+    return isOverdue || nowMs - this.#lostMs < this.limits.confirmMs
   }
 
   get hasOpen(): boolean {
@@ -332,6 +343,7 @@ export class Batches {
     const window = this.#windows.get(peerId)
     if (window === undefined) return
     const { upTo, waiting } = acknowledgement
+    if (upTo !== window.acknowledged) window.arrival = this.counters.acknowledgements
     window.acknowledged = upTo
     const late = window.late.size === 0 ? NO_BATCHES : [...window.late.values()]
     for (const batch of late) {
@@ -446,6 +458,9 @@ export class Batches {
     this.#ports.marker.mark(batch)
     const marksLength = writer.length - length
     writer.length = length
+    const isReranking = isAwaited && nowMs - this.#rerankedMs >= RERANK_INTERVAL_MS
+    if (isReranking) this.#rerankedMs = nowMs
+    const isUrgentForAll = isReranking || batch.wantsAll
     for (const peerId of group.peerIds) {
       const window = this.#windowOf(peerId)
       const hasCapacity = hasCapacityFor(length, window.bytes, this.limits.unconfirmedBytesMax)
@@ -456,7 +471,7 @@ export class Batches {
       frame.floor = floorOf(window, batch)
       const isHolder = this.holders?.awaits(peerId, batch.number) === true
       frame.isAwaited = isAwaited || isHolder
-      frame.isUrgent = isHolder || (isAwaited && (batch.wantsAll || this.#isInFastestQuorum(peerId, group)))
+      frame.isUrgent = isHolder || (isAwaited && (isUrgentForAll || this.#isInFastestQuorum(peerId, group)))
       frame.stable = this.holders?.stableFor(peerId, batch.number) ?? 0
       frame.bytes = writer.bytes
       frame.marksLength = marksLength
@@ -495,18 +510,18 @@ export class Batches {
 
   /**
    * Whether this peer belongs to the fastest quorum. Peers are ranked by their latest ack, so an unresponsive one soon
-   * drops out. The others receive everything slightly later anyway.
+   * drops out, and then by the order in which those acks arrived. The others receive everything slightly later anyway.
    */
   #isInFastestQuorum(peerId: string, { acksForQuorum, peerIds }: Group): boolean {
-    const { acknowledged } = this.#windowOf(peerId)
+    const { acknowledged, arrival } = this.#windowOf(peerId)
     let quickerCount = 0
     let isBefore = true
     for (const other of peerIds) {
       if (other === peerId) isBefore = false
       else {
-        const otherAcknowledged = this.#windowOf(other).acknowledged
-        if (otherAcknowledged > acknowledged || (otherAcknowledged === acknowledged && isBefore))
-          quickerCount++
+        const window = this.#windowOf(other)
+        const lead = window.acknowledged - acknowledged || arrival - window.arrival
+        if (lead > 0 || (lead === 0 && isBefore)) quickerCount++
       }
     }
     return quickerCount < acksForQuorum
@@ -535,6 +550,7 @@ export class Batches {
       this.#miss(peerId, batch)
     } else {
       batch.onAck()
+      if (batch.canCommit) this.#lostMs = Number.NEGATIVE_INFINITY
     }
   }
 
@@ -548,7 +564,10 @@ export class Batches {
     const { canCommit } = batch
     batch.onNack()
     const { bytes, length } = batch.writer
-    if (canCommit && !batch.canCommit) this.#ports.onLost(bytes, length)
+    if (canCommit && !batch.canCommit) {
+      this.#lostMs = this.#ports.monotonicMs()
+      this.#ports.onLost(bytes, length)
+    }
     const uncommitted = batch.takeUncommitted()
     if (uncommitted.length === 0) return
     this.#ports.onUnconfirmed(uncommitted, bytes, length, this.#deadlineOf(batch))
@@ -563,7 +582,16 @@ export class Batches {
     let window = this.#windows.get(peerId)
     if (window === undefined) {
       const reminder = new AcknowledgementReminder()
-      window = { batches: [], next: 0, bytes: 0, last: 0, acknowledged: 0, late: new Map(), reminder }
+      window = {
+        batches: [],
+        next: 0,
+        bytes: 0,
+        last: 0,
+        acknowledged: 0,
+        arrival: 0,
+        late: new Map(),
+        reminder,
+      }
       this.#windows.set(peerId, window)
     }
     return window

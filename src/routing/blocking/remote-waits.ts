@@ -32,6 +32,7 @@ import { NOTHING } from '../forwarding/merge-replies.ts'
 import { errorReply, OUTCOME_UNKNOWN, UNREACHABLE } from '../forwarding/refusals.ts'
 import type { RequestWriter } from '../forwarding/request-writer.ts'
 import type { RoutingDeps } from '../forwarding/routing-deps.ts'
+import { isNotPrimary } from '../forwarding/signals.ts'
 import { LOCAL_PERMIT } from '../forwarding/write-permit.ts'
 import { EVERY_WAIT, type LocalWaits } from './local-waits.ts'
 
@@ -70,6 +71,8 @@ interface Wait {
   acceptedMs: number
   /** When the current series of retries began, or 0 if the wait was never refused. */
   retryingSinceMs: number
+  /** The last node that returned the wait because it is not the primary. */
+  formerPrimaryId: string
 }
 
 const DEADLINE_MS = 4000
@@ -148,6 +151,7 @@ export class RemoteWaits {
       hasFailedOver: false,
       acceptedMs: 0,
       retryingSinceMs: 0,
+      formerPrimaryId: '',
     }
     this.#bySession.set(session, wait)
     this.#scheduleCheck(wait.dueMs)
@@ -294,6 +298,11 @@ export class RemoteWaits {
       return
     }
     this.#unregister(wait)
+    // Each failover starts a new series of retries, or a few in a row would add up to WAIT_MS_MAX.
+    if (isNotPrimary(reply) && peerId !== wait.formerPrimaryId) {
+      wait.formerPrimaryId = peerId
+      wait.retryingSinceMs = 0
+    }
     if (!hasNoResult(reply)) this.#reply(wait, reply, isAckHeld)
     else if (wait.doubt !== 'none') this.#onRefused(wait)
     else if (wait.cancelReply !== null) this.#reply(wait, wait.cancelReply)

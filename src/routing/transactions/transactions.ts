@@ -136,8 +136,8 @@ export class Transactions {
 
   #forward(session: Session, transaction: Transaction, slot: number): boolean {
     const { node, queued } = this.#deps
-    // These keys were watched here until their slots moved: it is unknown whether they have changed since.
-    if (node.watches.keysOf(session).length > 0) return this.#abort(session)
+    // Keys may have been watched here until their slots moved. Only the new primary knows whether they have changed since.
+    node.watches.makeRemote(session)
     const { needsSession } = queued
     new ForwardedTransaction(this.#deps, session, transaction, slot, needsSession)
     this.#drop(session)

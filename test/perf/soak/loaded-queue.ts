@@ -31,6 +31,7 @@ export class LoadedQueue {
   #pendingCount = 0
   readonly #prefix: string
   readonly #producers: BullMQ.Queue[]
+  readonly #consumers: (BullMQ.Worker | BullMQ.QueueEvents)[] = []
   readonly #onError: (error: Error) => void
 
   constructor(
@@ -47,14 +48,25 @@ export class LoadedQueue {
     this.#onError = onError
     this.#producers = nodes.map((connection) => new Queue(name, { connection, prefix }).on('error', onError))
     for (const connection of nodes) {
-      new Worker(name, (job) => this.#work(job), { connection, prefix, concurrency: 4, ...stalls })
+      const worker = new Worker(name, (job) => this.#work(job), {
+        connection,
+        prefix,
+        concurrency: 4,
+        ...stalls,
+      })
         .on('completed', (job) => this.ledger.completed.set(job.id!, job.attemptsStarted))
         .on('error', onError)
+      this.#consumers.push(worker)
     }
-    new QueueEvents(name, { connection: nodes[0]!, prefix, lastEventId: '0' })
+    const events = new QueueEvents(name, { connection: nodes[0]!, prefix, lastEventId: '0' })
       .on('completed', ({ jobId }) => this.ledger.announced.add(jobId))
       .on('stalled', () => this.stalledCount++)
       .on('error', onError)
+    this.#consumers.push(events)
+  }
+
+  async close(): Promise<void> {
+    await Promise.all([...this.#consumers, ...this.#producers].map((client) => client.close()))
   }
 
   get backlog(): number {

@@ -245,6 +245,8 @@ export const TEST_GROUPS: readonly TestGroup[] = [
     slotCount: FEWEST_SLOTS,
     paths: [
       'test/simulation/bad-disks.test.ts',
+      'test/simulation/automatic-failover.test.ts',
+      'test/simulation/failover.test.ts',
       'test/simulation/bootstrap.test.ts',
       'test/simulation/relays.test.ts',
       'test/simulation/disk.test.ts',
@@ -286,6 +288,7 @@ export const TEST_GROUPS: readonly TestGroup[] = [
     paths: [
       'test/system/client/node-failures.test.ts',
       'test/system/frameworks/changes.test.ts',
+      'test/system/process/failovers-long.test.ts',
       'test/system/process/fresh-meshes.test.ts',
       'test/system/process/frozen-primary-long.test.ts',
       'test/system/process/mesh-absence.test.ts',

@@ -11,6 +11,7 @@ import { writeFileSync } from 'node:fs'
 import test from 'node:test'
 import { Config } from '../../../src/config/index.ts'
 import { describeSplitBrainStrategy } from '../../../src/config/split-brain.ts'
+import { newPreferredPrimary, takingOver } from '../../../src/log/failover-messages.ts'
 import type { MemberView, SeenNode } from '../../../src/log/member-texts.ts'
 import * as messages from '../../../src/log/member-texts.ts'
 import { MemoryMessages } from '../../../src/log/memory-messages.ts'
@@ -78,6 +79,8 @@ const SITUATIONS: Readonly<Record<string, string>> = {
   'back-here': messages.selfRejoined(others, 11_000, { keys: 1, ms: 500 }),
   left: messages.left(['node-2'], 2),
   suspected: messages.suspected(['node-3']),
+  'preferred-primary': newPreferredPrimary('node-1', 'slow'),
+  'taken-over': takingOver('node-3', { reason: 'slow', primaryMs: 81, ownMs: 1 }),
   busy: messages.stalled(3100, true),
   paused: messages.stalled(2400, false),
   'memory-nearly-full': memoryNearlyFull!,

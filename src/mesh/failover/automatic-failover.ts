@@ -1,0 +1,156 @@
+/**
+ * Replaces a primary that is alive but serves badly, in single-primary mode. Failure detection never does, because such
+ * a node still replies to pings. The healthy replica acts, since the primary may be too slow to.
+ *
+ * A replica takes over (failover.ts) if the primary is:
+ * - slow: for 5 s, its commit time (commit-times.ts) was more than twice the replica's, plus 20 ms, plus the replica's
+ *   own worst scheduling delay. The last term keeps the role in place when all machines are throttled or contended.
+ * - stalled: for 5 s, it did not serve or its writes did not commit, whatever the cause.
+ * - unstable: the replica has replaced the same process for the second time in ten minutes. It then keeps the role. After
+ *   a single failure the role returns, because the clients of the former primary are usually still connected to it.
+ *
+ * Against flapping:
+ * - The role never moves back merely because the former primary has recovered.
+ * - A primary that was chosen automatically stays for a minute, and twice as long after each further move, up to an
+ *   hour. A stalled one stays for a quarter of that and a minute at most, because nothing is served meanwhile.
+ * - A primary that an operator chose, by a failover or by replica-priority, may be up to 250 ms from a quorum. The
+ *   clients may be next to it.
+ * - Replicas wait longer the worse they rank, so that only the best one acts.
+ *
+ * Example: A and B are 1 ms apart, and C is 80 ms from both. After A and B have restarted, C is the oldest member and
+ * the primary. It reports 80 ms, and the others 1 ms. After 5 s, A takes over. B would have waited 7 s, and now sees a
+ * primary that is as fast as itself.
+ */
+import { takingOver } from '../../log/failover-messages.ts'
+import type { MeshEventLog } from '../../membership/event-log.ts'
+import type { MeshServices } from '../../membership/services.ts'
+import { SERVING } from '../../replication/ownership/slot-roles.ts'
+import type { CommitTimes } from './commit-times.ts'
+import { type Failover, SIGNIFICANT_MS } from './failover.ts'
+
+export interface AutomaticFailoverDeps extends Pick<MeshServices, 'members' | 'node' | 'roles' | 'selfId'> {
+  readonly eventLog: MeshEventLog
+  readonly failover: Failover
+  readonly replication: { readonly hasRecovered: boolean }
+}
+
+type Problem = 'slow' | 'stalled'
+
+const CHECK_INTERVAL_MS = 250
+const PROBLEM_DURATION_MS = 5000
+/** Each replica waits this much longer than the next better one. */
+const STAGGER_MS = 2000
+/** A commit time that not even an operator's choice justifies. */
+const EXCESSIVE_MS = 250
+/** A replica with a longer commit time would do no better than a stalled primary. */
+const USABLE_MS = 1000
+const [COOLDOWN_MS_MIN, COOLDOWN_MS_MAX] = [60_000, 3_600_000]
+const UNSTABLE_WINDOW_MS = 600_000
+
+export class AutomaticFailover {
+  readonly #deps: AutomaticFailoverDeps
+  readonly #times: CommitTimes
+  #primaryId: string | undefined
+  #problemSinceMs: number | undefined
+  #nextCheckMs = Number.NEGATIVE_INFINITY
+  /** The primary may have a problem, so measurements continue in idle mode. */
+  #isWatching = false
+  /** The failed primary that this node is about to replace, and the last process that it did replace. */
+  #failedId: string | undefined
+  #replaced = { process: '', atMs: 0 }
+
+  constructor(deps: AutomaticFailoverDeps) {
+    this.#deps = deps
+    this.#times = deps.failover.commitTimes
+  }
+
+  onTick(nowMs: number): void {
+    const { roles, selfId } = this.#deps
+    this.#times.onTick(nowMs, this.#isWatching)
+    const primaryId = roles.isSinglePrimary && roles.ownsAll ? roles.primaryId(0) : undefined
+    if (primaryId !== this.#primaryId) {
+      const hasFailed = this.#primaryId !== undefined && !roles.mayBePrimary(this.#primaryId)
+      this.#failedId = hasFailed && primaryId === selfId ? this.#primaryId : undefined
+      this.#primaryId = primaryId
+      this.#problemSinceMs = undefined
+      this.#isWatching = false
+    }
+    if (this.#failedId !== undefined && roles.roles[0] === SERVING) this.#onReplaced(this.#failedId, nowMs)
+    if (primaryId === undefined || primaryId === selfId || nowMs < this.#nextCheckMs) return
+    this.#nextCheckMs = nowMs + CHECK_INTERVAL_MS
+    this.#check(primaryId, nowMs)
+  }
+
+  #onReplaced(id: string, nowMs: number): void {
+    const { failover, members } = this.#deps
+    const process = `${id} ${members.agreed.get(id)?.birth}`
+    const isRepeated = process === this.#replaced.process && nowMs - this.#replaced.atMs < UNSTABLE_WINDOW_MS
+    this.#failedId = undefined
+    this.#replaced = { process, atMs: nowMs }
+    // The role does not move, so there is no cooldown: this node may itself be a poor choice.
+    if (isRepeated) failover.takeOver({ reason: 'unstable', streak: 0, isForced: true }, () => {})
+  }
+
+  #check(primaryId: string, nowMs: number): void {
+    const { failover, replication, roles, selfId } = this.#deps
+    const isEligible = roles.mayBePrimary(selfId) && replication.hasRecovered
+    this.#isWatching = isEligible && this.#problemOf(primaryId, 0) !== undefined
+    const isMeasured = this.#isWatching && this.#times.hasRecentReport(primaryId, nowMs)
+    const problem = isMeasured ? this.#problemOf(primaryId, this.#times.noiseMs) : undefined
+    if (problem === undefined) {
+      this.#problemSinceMs = undefined
+      return
+    }
+    this.#problemSinceMs ??= nowMs
+    const streak = this.#streakOf(primaryId, nowMs)
+    const dueMs = Math.max(
+      this.#problemSinceMs + PROBLEM_DURATION_MS,
+      failover.changedMs + cooldownMs(problem, streak),
+    )
+    if (nowMs < dueMs + STAGGER_MS * failover.candidateIds.indexOf(selfId)) return
+    this.#problemSinceMs = undefined
+    this.#takeOver(primaryId, problem, streak + 1)
+  }
+
+  #problemOf(primaryId: string, noiseMs: number): Problem | undefined {
+    const { failover, members, selfId } = this.#deps
+    const primary = this.#times.of(primaryId)
+    if (primary === undefined) return undefined
+    const { commitMs } = this.#times.own
+    if (primary.isStalled) return commitMs < USABLE_MS ? 'stalled' : undefined
+    const limitMs = 2 * commitMs + SIGNIFICANT_MS + noiseMs
+    if (primary.commitMs <= limitMs) return undefined
+    const { preference } = members
+    const wasRequested = preference?.id === primaryId && preference.reason === 'manual'
+    const isChosen = wasRequested || failover.priorityOf(primaryId) < failover.priorityOf(selfId)
+    return !isChosen || primary.commitMs > EXCESSIVE_MS || primary.localMs > limitMs ? 'slow' : undefined
+  }
+
+  /** The number of recent automatic moves that led to this primary. */
+  #streakOf(primaryId: string, nowMs: number): number {
+    const { failover, members } = this.#deps
+    const isRecent = nowMs - failover.changedMs < 2 * COOLDOWN_MS_MAX
+    return isRecent && members.preference?.id === primaryId ? members.preference.streak : 0
+  }
+
+  #takeOver(primaryId: string, reason: Problem, streak: number): void {
+    const { eventLog, failover, node } = this.#deps
+    const name = eventLog.names.of(primaryId)
+    const primaryMs = this.#times.of(primaryId)!.commitMs
+    const ownMs = Math.round(this.#times.own.commitMs)
+    // Such a primary may never finish replaying its hints.
+    const isForced = reason === 'stalled' || primaryMs > EXCESSIVE_MS
+    node.idleMode.end()
+    failover.takeOver({ reason, streak, isForced }, (refusal) => {
+      const fields = { nodes: [name], reason, primaryMs, ownMs }
+      const text = takingOver(name, fields, refusal)
+      eventLog.report(refusal === undefined ? 'notice' : 'verbose', 'automatic-failover', text, fields)
+    })
+  }
+}
+
+function cooldownMs(problem: Problem, streak: number): number {
+  if (streak === 0) return 0
+  const fullMs = Math.min(COOLDOWN_MS_MAX, COOLDOWN_MS_MIN * 2 ** (streak - 1))
+  return problem === 'stalled' ? Math.min(COOLDOWN_MS_MIN, fullMs / 4) : fullMs
+}

@@ -1,0 +1,28 @@
+/* Helpers for tests that move the primary of a simulated mesh. Nodes are identified by number. */
+import type { FailoverResult } from '../../src/mesh/failover/failover.ts'
+import { SERVING } from '../../src/replication/ownership/slot-roles.ts'
+import { runUntil } from './data-helpers.ts'
+import type { DataMesh } from './data-mesh.ts'
+
+/** Returns -1 if no running node serves. */
+export function primaryOf(mesh: DataMesh): number {
+  return mesh.nodes.findIndex(
+    (node, number) => node?.mesh.roles.roles[0] === SERVING && !mesh.isPaused(number),
+  )
+}
+
+/** Requests a failover at a node. Returns `OK` or the refusal. */
+export function failOver(mesh: DataMesh, at: number, target?: number, isForced = false): string {
+  const results: FailoverResult[] = []
+  const targetId = target === undefined ? undefined : mesh.nodes[target]!.mesh.settings.id
+  mesh.nodes[at]!.mesh.failover.request(targetId, isForced, (result) => results.push(result))
+  runUntil(mesh, 'the failover has ended', () => results.length > 0, 1)
+  const result = results[0]!
+  return 'refusal' in result ? result.refusal : 'OK'
+}
+
+/** The reasons of all moves to the running nodes, with one element per move. */
+export function moveReasons(mesh: DataMesh): string[] {
+  const counts = mesh.up.flatMap((node) => Object.entries(node.mesh.failover.counters))
+  return counts.flatMap(([reason, count]) => Array<string>(count).fill(reason))
+}
