@@ -7,9 +7,10 @@ import test from 'node:test'
 import { HEALTH_ROUTES } from '../../src/http/health-routes.ts'
 import type { HttpContext, HttpRequest } from '../../src/http/route.ts'
 import { connect, createClientFixture } from './client-fixture.ts'
-import { runUntil, runUntilStable } from './data-helpers.ts'
+import { runUntil, runUntilStable, withoutRelays } from './data-helpers.ts'
 import type { DataMesh } from './data-mesh.ts'
 import type { DataNode } from './data-node.ts'
+import { DiskFixture } from './disk-fixture.ts'
 import { EdgeNodes } from './edge-nodes.ts'
 import { status, warningsOf } from './operator.ts'
 import { PermanentFaults } from './permanent-faults.ts'
@@ -102,47 +103,94 @@ for (const [role, placement, size] of [
   })
 }
 
-/** Makes a node treat a working peer as lost, as when there is no route to it, not even through a relay. */
-function loseRoute(from: DataNode, to: DataNode): () => void {
-  const { peerStatuses } = from.mesh
-  const { mayHold } = peerStatuses
-  peerStatuses.mayHold = (id) => id !== to.mesh.settings.id && mayHold.call(peerStatuses, id)
-  from.mesh.onMembers(false)
-  return () => {
-    peerStatuses.mayHold = mayHold
-    from.mesh.onMembers(false)
-  }
+for (const [placement, rank] of [
+  ['together', 'replica'],
+  ['together', 'other'],
+  ['spread', 'replica'],
+] as const) {
+  test(`${placement}: a node (${rank}) without a route to a primary is unready, and the link is named`, () => {
+    const { mesh, primary, ...numbers } = createClientFixture(() => ({ placement }))
+    const cutOff = mesh.nodes[numbers[rank]]!
+    const bystander = rank === 'replica' ? numbers.other : numbers.replica
+    // In sharded mode, both ends of the link are primaries.
+    const healthy = (placement === 'spread' ? [bystander] : [bystander, primary]).map((at) => mesh.nodes[at]!)
+    const faults = new PermanentFaults(mesh)
+    withoutRelays(mesh)
+    runUntilIdle(mesh)
+    faults.cut(primary, numbers[rank])
+    assertStayReady(mesh, healthy, DETECTION_MS)
+    assert.ok(healthy.includes(masterNamedBy(mesh, cutOff)!))
+    const link = new RegExp(`${cutOff.name} has no link to n${primary},`)
+    for (const number of [bystander, numbers[rank]]) {
+      const { awaited, state, summary } = status(mesh, number)
+      assert.deepEqual([state, awaited], [number === bystander ? 'degraded' : 'down', []])
+      assert.match(summary, link)
+    }
+    assert.match(warningsOf(mesh, bystander, 'keys').join(), link)
+    for (const node of mesh.up) assertHealth(mesh, node, healthy.includes(node))
+    faults.heal()
+    runUntilIdle(mesh)
+    assertHealth(mesh, cutOff, true)
+  })
 }
 
-for (const placement of ['together', 'spread']) {
-  for (const rank of ['replica', 'other'] as const) {
-    test(`${placement}: only the node (${rank}) without a route to a primary is unready, and the link is named`, () => {
-      const { mesh, primary, ...numbers } = createClientFixture(() => ({ placement }))
-      const cutOff = mesh.nodes[numbers[rank]]!
-      const others = mesh.up.filter((node) => node !== cutOff)
-      runUntilIdle(mesh)
-      const restore = loseRoute(cutOff, mesh.nodes[primary]!)
-      assertStayReady(mesh, others, DETECTION_MS)
-      assertHealth(mesh, cutOff, false)
-      assert.ok(others.includes(masterNamedBy(mesh, cutOff)!))
-      const link = new RegExp(`${cutOff.name} has no link to n${primary},`)
-      for (const number of mesh.nodes.keys()) {
-        const { awaited, state, summary } = status(mesh, number)
-        assert.deepEqual([state, awaited], [number === numbers[rank] ? 'down' : 'degraded', []])
-        assert.match(summary, link)
-      }
-      assert.match(warningsOf(mesh, primary, 'keys').join(), link)
-      restore()
-      runUntilIdle(mesh)
-      assertHealth(mesh, cutOff, true)
-    })
-  }
+test('all nodes stay ready while a broken link is relayed, and when it heals', () => {
+  const { mesh, primary, replica } = createClientFixture()
+  const faults = new PermanentFaults(mesh)
+  runUntilIdle(mesh)
+  faults.cut(primary, replica)
+  assertStayReady(mesh, mesh.up, DETECTION_MS)
+  for (const node of mesh.up) assertHealth(mesh, node, true)
+  faults.heal()
+  assertStayReady(mesh, mesh.up, 20_000)
+})
+
+for (const fault of ['hung', 'full'] as const) {
+  test(`only the node with a ${fault} disk is unready, and it names the disk`, () => {
+    const fixture = new DiskFixture()
+    const { mesh, primary, replicas } = fixture
+    const node = mesh.nodes[primary]!
+    runUntilIdle(mesh)
+    mesh.disks[primary]!.impair(fault)
+    fixture.at(primary).send('SET k v')
+    assertStayReady(
+      mesh,
+      replicas.map((number) => mesh.nodes[number]!),
+      DETECTION_MS,
+    )
+    assert.deepEqual([isReady(node), acceptsWrites(mesh, node)], [false, true])
+    assert.match(problemOf(node), new RegExp(`^The disk of ${node.name} `))
+    assert.match(status(mesh, replicas[0]!).summary, /is not ready\. The disk of .* only 2 copies/)
+    mesh.disks[primary]!.recover()
+    runUntilIdle(mesh)
+    assertHealth(mesh, node, true)
+  })
+}
+
+for (const spared of ['the primary', 'a replica']) {
+  test(`no node is ready while all disks hang except that of ${spared}`, () => {
+    const fixture = new DiskFixture()
+    const { mesh, primary, replicas } = fixture
+    const hung = spared === 'the primary' ? replicas : [primary, replicas[0]!]
+    runUntilIdle(mesh)
+    for (const number of hung) mesh.disks[number]!.impair('hung')
+    fixture.at(primary).send('SET k v')
+    mesh.world.runFor(DETECTION_MS)
+    for (const node of mesh.up) {
+      assertHealth(mesh, node, false)
+      for (const number of hung) assert.match(problemOf(node), new RegExp(`The disk of n${number} `))
+    }
+    for (const number of hung) mesh.disks[number]!.recover()
+    runUntilIdle(mesh)
+    for (const node of mesh.up) assertHealth(mesh, node, true)
+  })
 }
 
 test('an edge node is ready exactly while it reaches a serving primary', () => {
   const { mesh, other, primary, replica } = createClientFixture()
   const edges = new EdgeNodes(mesh, 1)
   const edge = edges.nodes[0]!
+  withoutRelays(mesh)
   runUntil(mesh, 'the edge node is ready', () => edges.areStable)
   for (const number of [replica, other]) mesh.world.cut(edge.address, mesh.addresses[number]!)
   mesh.world.runFor(DETECTION_MS)

@@ -98,14 +98,14 @@ export class MeshReadiness {
 
   /** Why this node is not ready. */
   get #problem(): ServiceProblem {
-    const { members, node, routing, settings } = this.#deps
+    const { members, node, routing, selfId, settings } = this.#deps
     const { name } = settings
     const { refusal } = routing.router
     if (this.#isDraining) return problems.draining(name)
     if (refusal !== undefined) return problems.refusing(name, refusal)
     if (node.scripting.long?.isOverdue) return problems.overdueScript(name)
     if (!members.isUp) return problems.notJoined(name)
-    if (this.isServing) return problems.catchingUp(name)
+    if (this.isServing) return problems.badDisks(this.#deps, [selfId]) ?? problems.catchingUp(name)
     return problems.slotProblem(this.#deps, this.#slots.unavailableSlot, this.#isServedElsewhere)
   }
 
@@ -141,7 +141,8 @@ export class MeshReadiness {
       return absent.map(({ address, id }) => ({ id, name: eventLog.names.of(id, address) }))
     }
     // The nodes that only this one cannot reach are working, and must not be offered to `hypercache forget`.
-    if (members.isReady && this.reports.availableCountMax === SLOT_COUNT) return []
+    const hasCopies = members.isReady || this.#deps.node.disk?.hasSteppedDown === true
+    if (hasCopies && this.reports.availableCountMax === SLOT_COUNT) return []
     const owners = roles.lists.all.filter((list) => this.#slots.quorumMargin(list) < 0).flat()
     const isWaiting = this.#slots.isStalled || !members.isReady
     const recovering = isWaiting ? [...past.awaitedIds, ...roles.table.members] : []
@@ -151,7 +152,7 @@ export class MeshReadiness {
   get localView(): LocalMeshView {
     const { edge, eventLog, members, membership, otherMeshes, peerStatuses, roles } = this.#deps
     const { agreement } = membership.generation
-    const margins = roles.lists.all.map((owners) => this.#slots.quorumMargin(owners))
+    const margins = roles.lists.all.map((owners) => this.#slots.commitMargin(owners))
     const spareOwners = margins.reduce((min, margin) => Math.min(min, margin))
     const lost = agreement.formerMembers.filter(({ hasLeft }) => !hasLeft)
     return {

@@ -21,6 +21,7 @@
  */
 import type { MeshServices } from '../../membership/services.ts'
 import { RECOVERING } from '../../replication/ownership/slot-roles.ts'
+import type { DiskStatus } from '../../session/disk.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { EMPTY_BODY } from '../../transport/link-ports.ts'
 import type { MeshRouting } from '../routing.ts'
@@ -67,7 +68,17 @@ export class ServedSlots {
 
   /** Returns how many more of these owners can fail without losing quorum. */
   quorumMargin(owners: readonly string[]): number {
-    return owners.filter((id) => this.#deps.peerStatuses.mayHold(id)).length - (owners.length >> 1) - 1
+    return marginOf(owners, (id) => this.#deps.peerStatuses.mayHold(id))
+  }
+
+  /** Like `quorumMargin`, but counts only the owners that can store writes. */
+  commitMargin(owners: readonly string[]): number {
+    const { peerStatuses } = this.#deps
+    return marginOf(owners, (id) => peerStatuses.mayHold(id) && this.#storesWrites(id))
+  }
+
+  #storesWrites(id: string): boolean {
+    return storesWrites(this.#deps.peerStatuses.diskOf(id))
   }
 
   update(): void {
@@ -112,12 +123,14 @@ export class ServedSlots {
     // In sharded mode, a slot that a request waits for is recovered ahead of the others.
     const recoversOnDemand = !roles.isSinglePrimary && nowMs - this.#progress.atMs < PROGRESS_MS
     const mayBeBlocked = !recoversOnDemand && roles.recoveringSlot !== -1
+    const margins = roles.lists.all.map((owners) => this.commitMargin(owners))
     let bitmap: Buffer | undefined
     let servesAll = true
-    roles.lists.forEachRange((start, end) => {
+    roles.lists.forEachRange((start, end, list) => {
       if (roles.primaryId(start) !== selfId) return
       const isBlocked = mayBeBlocked && roles.roles.subarray(start, end).includes(RECOVERING)
-      if (isBlocked || roles.isQuorumLost(start) || routing.router.refusal !== undefined) {
+      const hasQuorum = margins[list]! >= 0 && !roles.isQuorumLost(start)
+      if (isBlocked || !hasQuorum || routing.router.refusal !== undefined) {
         servesAll = false
         return
       }
@@ -133,13 +146,16 @@ export class ServedSlots {
     const { roles, routing, selfId } = this.#deps
     const { isClosed, refusal } = routing.router
     const margins = roles.lists.all.map((owners) => this.quorumMargin(owners))
+    // A stalled disk also holds up its node's reports, so use the disk conditions from gossip.
+    const diskMargins = roles.lists.all.map((owners) => marginOf(owners, (id) => this.#storesWrites(id)))
     let failedCount = 0
     this.availableCount = 0
     this.unavailableSlot = -1
     roles.lists.forEachRange((start, end, list) => {
       const id = roles.primaryId(start)
       const bitmap = id === selfId ? this.primarySlots : this.#reports.of(id ?? '')?.primarySlots
-      if (!isClosed && hasBit(bitmap, start)) {
+      const haveDisks = id !== undefined && this.#storesWrites(id) && diskMargins[list]! >= 0
+      if (!isClosed && haveDisks && hasBit(bitmap, start)) {
         this.availableCount += end - start
         return
       }
@@ -149,6 +165,15 @@ export class ServedSlots {
     })
     return failedCount
   }
+}
+
+/** A disk that is merely slow or full counts while its node uses it: writes are late, or get -OOM on every node. */
+export function storesWrites({ condition, isWithdrawn }: DiskStatus): boolean {
+  return condition !== 'stalled' && !isWithdrawn
+}
+
+function marginOf(owners: readonly string[], counts: (id: string) => boolean): number {
+  return owners.filter(counts).length - (owners.length >> 1) - 1
 }
 
 function hasBit(bitmap: Buffer | undefined, slot: number): boolean {

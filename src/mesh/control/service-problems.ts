@@ -5,6 +5,8 @@ import { formatList } from '../../log/operator-log.ts'
 import type { MeshEventLog } from '../../membership/event-log.ts'
 import type { MeshServices } from '../../membership/services.ts'
 import type { ServiceProblem } from '../../session/mesh-interface.ts'
+import { diskProblem } from '../management/disk-problems.ts'
+import { storesWrites } from './served-slots.ts'
 
 interface ProblemDeps extends Pick<MeshServices, 'peerStatuses' | 'pool' | 'roles' | 'selfId' | 'settings'> {
   readonly eventLog: Pick<MeshEventLog, 'names'>
@@ -41,6 +43,16 @@ export function overdueScript(name: string): ServiceProblem {
   }
 }
 
+/** Describes the bad disks among these nodes, if there are any. */
+export function badDisks(
+  { eventLog, peerStatuses }: ProblemDeps,
+  ids: readonly string[],
+): ServiceProblem | undefined {
+  const found = ids.flatMap((id) => diskProblem(eventLog.names.of(id), peerStatuses.diskOf(id)) ?? [])
+  if (found.length === 0) return undefined
+  return { cause: 'disk', text: found.map(({ text }) => text).join(' '), advice: found[0]!.advice }
+}
+
 /** Explains why requests for a slot fail on this node. `isServedElsewhere` means that they succeed on a peer. */
 export function slotProblem(deps: ProblemDeps, slot: number, isServedElsewhere: boolean): ServiceProblem {
   const { eventLog, peerStatuses, pool, roles, selfId, settings } = deps
@@ -61,11 +73,19 @@ export function slotProblem(deps: ProblemDeps, slot: number, isServedElsewhere: 
       text: `${noLink}, and cannot reach a quorum.`,
       advice: 'Start the missing nodes, or fix the network.',
     }
+  const problem =
+    badDisks(
+      deps,
+      owners.filter((id) => !storesWrites(peerStatuses.diskOf(id))),
+    ) ?? noPrimary(deps, slot)
+  return unlinked.length > 0 ? { ...problem, text: `${problem.text} ${noLink}.` } : problem
+}
+
+function noPrimary({ eventLog, roles, settings }: ProblemDeps, slot: number): ServiceProblem {
   const primaryId = roles.primaryId(slot)
   const reason =
     primaryId === undefined
       ? 'no owner of the keys is ready'
       : `${eventLog.names.of(primaryId)} is still recovering, or lacks a quorum`
-  const text = `${settings.name} has no serving primary: ${reason}.`
-  return { cause: 'quorum', text: unlinked.length > 0 ? `${text} ${noLink}.` : text, advice: SEE_STATUS }
+  return { cause: 'quorum', text: `${settings.name} has no serving primary: ${reason}.`, advice: SEE_STATUS }
 }

@@ -133,11 +133,11 @@ function unserved({ awaited, nodes, discovery, problem, unservedSlots }: Mesh): 
   }
 }
 
-/** Reports nodes that cannot serve although the queried node can. */
+/** Reports nodes that cannot serve although the queried node can. Bad disks have their own rules. */
 function nodesNotServing({ nodes }: Mesh): Text | undefined {
   const problems = nodes
     .flatMap(({ condition }) => condition?.problem ?? [])
-    .filter(({ cause }) => cause !== 'starting' && cause !== 'draining')
+    .filter(({ cause }) => cause !== 'starting' && cause !== 'draining' && cause !== 'disk')
   if (problems.length === 0) return undefined
   return {
     text: problems.map(({ text }) => text).join(' '),

@@ -105,8 +105,8 @@ function stateOf({ health, status }: Member, report: Reply<'report'> | undefined
   if (status === 'down' || (nodeState === undefined && isLost && status !== 'exiting')) return 'unreachable'
   if (status in STATE_OF_STATUS) return STATE_OF_STATUS[status]!
   if (report === 'silent' || nodeState === 'busy') return 'slow'
-  if (health === 'loading') return 'catching up'
   const cause = outputOf(report)?.condition.problem?.cause
+  if (health === 'loading' && cause !== 'disk') return 'catching up'
   if (cause === undefined) return 'serving'
   if (cause === 'starting') return 'catching up'
   return cause === 'quorum' ? 'no quorum' : 'not ready'

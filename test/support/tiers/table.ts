@@ -252,6 +252,7 @@ export const TEST_GROUPS: readonly TestGroup[] = [
       'test/simulation/disk.test.ts',
       'test/simulation/fast-failover.test.ts',
       'test/simulation/disk-rules.test.ts',
+      'test/simulation/health.test.ts',
     ],
   },
   {
