@@ -35,6 +35,17 @@ tests:
       - expr: count(ALERTS{alertname="HyperCachePeerUnreachable", alertstate="firing"})
         eval_time: 20m
         exp_samples: [{ labels: '{}', value: 1 }]
+  - name: HyperCacheLinkRelayed
+    interval: 1m
+    input_series:
+      - { series: 'hypercache_dist_links_relayed', values: 0x10 1x30 }
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="HyperCacheLinkRelayed"})
+        eval_time: 10m
+        exp_samples: []
+      - expr: count(ALERTS{alertname="HyperCacheLinkRelayed", alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{}', value: 1 }]
   - name: HyperCacheTooFewNodes
     interval: 1m
     input_series:

@@ -23,6 +23,13 @@ groups:
         annotations:
           summary: The node cannot reach all other nodes.
           runbook: docs/troubleshooting/network-partition.md
+      - alert: HyperCacheLinkRelayed
+        expr: hypercache_dist_links_relayed > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: The node reaches another node only through a relay.
+          runbook: docs/troubleshooting/broken-link.md
       - alert: HyperCacheTooFewNodes
         expr: hypercache_dist_nodes{state="alive"} < ignoring (state) hypercache_dist_replication_factor
         for: 5m

@@ -134,7 +134,8 @@ function dataNodeEvents(deps: LinkDeps): PoolEvents {
         return deps.pubsub.onMembers()
       }
       deps.datagrams.onLinkUp(link)
-      deps.detection.onLinkUp(link.peer)
+      // A peer that returns only through a relay did not stall: its direct path has failed.
+      if (!link.isRelayed) deps.detection.onLinkUp(link.peer)
       deps.routing.requests.inDoubt.onLinkUp(peerId)
       deps.replication.past.onLinkUp(peerId, link.peer.generation)
       deps.peerStatuses.onLinkUp(peerId, deps.clock.monotonicMs())
@@ -146,6 +147,7 @@ function dataNodeEvents(deps: LinkDeps): PoolEvents {
       deps.routing.waits.onLinkUp(peerId, link.peer.generation)
     },
     onLinkReplaced: (peerId, link) => {
+      if (!link.isRelayed) deps.detection.onLinkUp(link.peer)
       if (link.peer.isEdge) deps.edgeLinks.onLinkReplaced(link)
       else if (!link.isRenewal) deps.routing.lease.onReconnected(peerId)
     },

@@ -67,6 +67,7 @@ import { ForgottenNodes } from './control/forgotten-nodes.ts'
 import { OtherMeshes } from './control/other-meshes.ts'
 import { PlacementController } from './control/placement-controller.ts'
 import { MeshReadiness } from './control/readiness.ts'
+import { RelayedLinks } from './control/relayed-links.ts'
 import { SentinelClients } from './control/sentinel-clients.ts'
 import { createBase, createContext, dataPathOf } from './deps.ts'
 import { EdgeLinks } from './edge/edge-links.ts'
@@ -127,6 +128,7 @@ export class MeshNode {
   readonly changedKeys: ChangedKeys
   readonly eventLog: MeshEventLog
   readonly management: Management
+  readonly relayedLinks: RelayedLinks
   readonly udpProbes: UdpProbes
   readonly readiness: MeshReadiness
   readonly sentinelClients: SentinelClients
@@ -201,6 +203,7 @@ export class MeshNode {
 
     const eventLog = (this.eventLog = new MeshEventLog({ ...deps, busy }))
     const clockReports = (this.clockReports = new ClockReports({ ...deps, eventLog }))
+    const relayedLinks = (this.relayedLinks = new RelayedLinks({ ...deps, eventLog }))
     const udpProbes = (this.udpProbes = new UdpProbes(deps))
     const storedRoster = () => ports.disk?.manifest.current?.roll ?? null
     const coldStart = (this.coldStart = new ColdStartRecovery({ ...deps, storedRoster }))
@@ -209,7 +212,7 @@ export class MeshNode {
     const otherMeshes = (this.otherMeshes = new OtherMeshes({ ...control, disk: this.disk }))
     const readiness = (this.readiness = new MeshReadiness({ ...control, otherMeshes }))
     this.sentinelClients = new SentinelClients({ ...deps, readiness })
-    this.management = new Management(node.state, { ...control, otherMeshes, readiness }, ports)
+    this.management = new Management(node.state, { ...control, otherMeshes, readiness, relayedLinks }, ports)
     this.forgotten = new ForgottenNodes({ ...control, management: this.management, readiness })
     this.placementController = new PlacementController({ ...control, management: this.management, readiness })
     this.failover = new Failover({ ...control, busy })
@@ -386,6 +389,7 @@ export class MeshNode {
     this.observers.counts.onTick()
     this.scripts.onTick(nowMs)
     this.eventLog.onTick(nowMs)
+    this.relayedLinks.onTick(nowMs)
     this.users.checkSynced()
     this.directives.onTick()
     this.readiness.onTick(nowMs)

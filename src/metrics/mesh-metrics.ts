@@ -95,6 +95,8 @@ export const metrics = {
   },
   circuits_opened_total: { help: 'How often a circuit breaker opened.' },
   links_silent_total: { help: 'Links closed because the other node was unresponsive.' },
+  links_relayed: { help: 'Links of this node that other nodes relay, because the direct path is broken.' },
+  relay_bytes_total: { help: 'Bytes that this node has relayed between other nodes.' },
   rebalance_keys_total: {
     label: 'direction',
     sequence: ['in', 'out', 'pushed'],

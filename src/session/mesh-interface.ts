@@ -67,6 +67,8 @@ export interface LinkStatus {
   readonly events: string
   readonly sendBufferAllocated: number
   readonly sendBufferUsed: number
+  /** The IDs of the nodes that relay the link, nearest first. */
+  readonly via: readonly string[]
 }
 
 export interface SlotStatus {

@@ -310,6 +310,10 @@ export class Link implements ReceivingLink, WireEvents {
     })
   }
 
+  get isCorked(): boolean {
+    return this.#isCorked
+  }
+
   cork(): void {
     this.#isCorked = true
   }

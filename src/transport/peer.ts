@@ -206,6 +206,8 @@ export class Peer implements LinkOwner<Link>, RouteTarget {
   onReady(link: Link): void {
     this.edgeUser = link.peer.edgeUser
     const { current } = this
+    // The dialer expects a seamless switch, but this node has already lost the link that was to be renewed.
+    if (link.isRenewal && !this.#isUp) return link.close('dropped')
     if (link === this.#pendingRelayed) this.#pendingRelayed = undefined
     if (this.id === '' && !this.#host.onIdentified(this, link)) {
       this.current = undefined
@@ -259,8 +261,8 @@ export class Peer implements LinkOwner<Link>, RouteTarget {
     const isLost = this.#retiring.has(link) && !link.gracefulClose.isGoodbyeReceived
     const successor = this.#retiring.get(link)
     this.#retiring.delete(link)
-    // Frames may have been lost in a relay. Closing the successor while it is corked keeps later ones from arriving.
-    if (link.isRelayed) successor?.close('dropped')
+    // Frames may be lost in a relay, or were never sent. Closing the corked successor keeps later ones from arriving.
+    if (link.isRelayed || link.isCorked) successor?.close('dropped')
     else successor?.uncork()
     if (link === this.#pendingRelayed) {
       this.#pendingRelayed = undefined

@@ -365,7 +365,9 @@ export class Pool implements PeerHost, RelayHost, LinkOwner<Link> {
   // LinkOwner implementation, for incoming links that have not completed their handshake.
 
   refusalOf(link: Link, peer: PeerIdentity): Refusal | undefined {
-    if (link.tunnelRoute.length > 0) return this.relays.refusalOf(link.tunnelRoute, peer)
+    // A tunnel inside a tunnel would evade the limit on relays.
+    if (link.tunnelRoute.length > 0)
+      return link.isRelayed ? 'route' : this.relays.refusalOf(link.tunnelRoute, peer)
     const known = this.#peers.get(peer.id)
     if (known !== undefined) return known.isEdge === peer.isEdge ? known.refusalOf(link, peer) : 'identity'
     if (!peer.isEdge) return this.nonMembersCount >= this.limits.nonMembersCountMax ? 'capacity' : undefined

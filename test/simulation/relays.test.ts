@@ -3,6 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import { connect } from './client-fixture.ts'
 import { isPrimary, runUntil, runUntilStable, SPREAD, send, withoutRelays } from './data-helpers.ts'
 import { EdgeNodes } from './edge-nodes.ts'
 import type { PermanentFaults } from './permanent-faults.ts'
@@ -91,6 +92,23 @@ test('a primary that is killed behind a relay is replaced without waiting for a 
   mesh.world.runFor(300)
   assert.ok(isPrimary(mesh, 1, 'k'))
   assert.equal(send(mesh, 1, 'SET k v'), 'OK')
+})
+
+test('a primary whose quorum is behind a relay serves plain reads, and no stale one after it is replaced', () => {
+  const fixture = new RelayFixture(5, { replicationFactor: 5 })
+  const { faults, mesh } = fixture
+  for (const other of [1, 2, 3]) faults.cut(0, other)
+  for (const other of [1, 2, 3]) fixture.awaitRelay(0, other)
+  runUntilStable(mesh)
+  const reader = connect(mesh, mesh.nodes[0]!)
+  assert.equal(reader.call('SET k old'), '+OK')
+  for (let count = 0; count < 100; count++) assert.equal(reader.call('GET k'), '"old"')
+  // The others see their relayed links end immediately, whereas the primary notices nothing.
+  faults.cut(0, 4)
+  mesh.crash(4, false)
+  mesh.world.runFor(10)
+  runUntil(mesh, 'the successor has written', () => send(mesh, 1, 'SET k new') === 'OK', 1)
+  assert.notEqual(reader.call('GET k'), '"old"')
 })
 
 test('nodes restart and join while they reach only one member', () => {

@@ -381,13 +381,19 @@ function writeLinks(reply: ReplyWriter, mesh: MeshInterface): void {
   const links = mesh.links()
   reply.array(links.length)
   for (const link of links) {
-    reply.map(6)
+    // A direct link has exactly the fields that Redis reports.
+    const isRelayed = link.via.length > 0
+    reply.map(isRelayed ? 7 : 6)
     writeText(reply, 'direction', link.direction)
     writeText(reply, 'node', link.nodeId)
     writeInteger(reply, 'create-time', link.createdMs)
     writeText(reply, 'events', link.events)
     writeInteger(reply, 'send-buffer-allocated', link.sendBufferAllocated)
     writeInteger(reply, 'send-buffer-used', link.sendBufferUsed)
+    if (!isRelayed) continue
+    reply.bulkText('via')
+    reply.array(link.via.length)
+    for (const id of link.via) reply.bulkText(id)
   }
 }
 

@@ -42,6 +42,7 @@ export const CHAOS_HELP: readonly string[] = [
   '    Remove all faults.',
   'CHAOS DEAFEN|MUTE|PARTITION <node> [<node> ...]',
   '    Receive nothing from these nodes, send nothing to them, or both.',
+  '    Other nodes relay the traffic if they can. To isolate this node, name all others.',
   'CHAOS DELAY <least-ms> <most-ms> [<node> ...]',
   '    Delay everything sent to these nodes, or to all.',
   'CHAOS DROP <percent> [<node> ...]',

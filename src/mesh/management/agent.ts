@@ -33,6 +33,7 @@ export interface ManagedMesh
   readonly readiness: MeshReadiness
   readonly eventLog: MeshEventLog
   readonly otherMeshes: { readonly first: OtherMesh | null; dissolve(meshId: string): boolean }
+  readonly relayedLinks: { list(): NodeCondition['relayedLinks'] }
   readonly udpProbes: UdpProbes
   readonly eviction: { readonly isFull: boolean }
   readonly replication: MeshReplication
@@ -106,6 +107,7 @@ export class Agent implements AgentMethods {
       missingBytes: mesh?.replication.importing.missingBytes ?? 0,
       differingKeys: mesh?.replication.scrub.unresolvedCount ?? 0,
       clockSkewMs: mesh?.clockReports.skewMs ?? 0,
+      relayedLinks: mesh?.relayedLinks.list() ?? [],
       hasSeeds: mesh?.membership.hasSeeds !== false,
       marks: meshWideFingerprints(this.#node.config),
       otherMesh: mesh?.otherMeshes.first ?? null,

@@ -50,6 +50,7 @@ const RULES: readonly Rule[] = [
   { state: 'degraded', check: 'memory', level: 'problem', find: unequalLimits },
   { state: 'degraded', check: 'disk', level: 'problem', find: fullDisks },
   { state: 'degraded', check: 'disk', level: 'warning', find: slowDisks },
+  { state: 'degraded', check: 'ports', level: 'problem', find: brokenLinks },
   { state: 'degraded', check: 'clocks', level: 'problem', find: skewedClocks },
   { state: 'degraded', check: 'settings', level: 'problem', find: unequalSettings },
   { state: 'degraded', check: 'settings', level: 'warning', find: withoutSeeds },
@@ -58,6 +59,7 @@ const RULES: readonly Rule[] = [
 
 export const MOVING = 'Slots are being rebalanced.'
 
+const BROKEN_LINKS_SHOWN = 3
 /** Tolerance for limits derived from container memory, which differ slightly. */
 const LIMITS_RATIO_MAX = 1.25
 
@@ -283,6 +285,24 @@ function unequalSettings({ nodes }: Mesh): Text | undefined {
       }
   }
   return undefined
+}
+
+function brokenLinks({ nodes }: Mesh): Text | undefined {
+  // Both ends report a link.
+  const viaByPair = new Map<string, readonly string[]>()
+  for (const { condition, name } of nodes)
+    for (const { to, via } of condition?.relayedLinks ?? [])
+      if (!viaByPair.has(`${to} and ${name}`)) viaByPair.set(`${name} and ${to}`, via)
+  if (viaByPair.size === 0) return undefined
+  const texts = [...viaByPair]
+    .slice(0, BROKEN_LINKS_SHOWN)
+    .map(([pair, via]) => `The link between ${pair} is broken, and is relayed through ${formatList(via)}.`)
+  if (viaByPair.size > texts.length) texts.push(`In total, ${viaByPair.size} links are relayed.`)
+  const relays = [...new Set([...viaByPair.values()].flat())]
+  return {
+    text: texts.join(' '),
+    advice: `Open the bus ports between these nodes in both directions. Until then, do not stop ${formatList(relays)}.`,
+  }
 }
 
 function skewedClocks({ nodes }: Mesh): Text | undefined {

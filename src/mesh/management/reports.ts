@@ -89,6 +89,10 @@ export const NODE_CONDITION = object({
   missingBytes: count('Approximate amount by which its maxmemory falls short of its share of the keys.'),
   differingKeys: count('Keys of this primary whose copies the scrub found different, and has not repaired.'),
   clockSkewMs: number('Its wall clock minus the median of the data nodes.'),
+  relayedLinks: listOf(
+    object({ to: text(), via: listOf(text()) }),
+    'Nodes that it reaches only through others.',
+  ),
   hasSeeds: flag(),
   marks: text('The mesh-wide directives.'),
   otherMesh: OTHER_MESH,

@@ -214,6 +214,15 @@ const LIMITS: readonly LimitDefinition[] = [
     read: ({ pool }) => [pool.linksCount, pool.limits.linksCountMax, pool.counters.rejected],
   },
   {
+    name: 'relayed-links',
+    beyond: 'the two nodes look for another relay',
+    read: ({ pool: { relays } }) => [
+      relays.splicesCount,
+      relays.limits.splicesCountMax,
+      relays.counters.refused,
+    ],
+  },
+  {
     name: 'strangers',
     beyond: 'new connections are refused',
     read: ({ pool }) => [

@@ -185,6 +185,8 @@ function requestStats({ eviction, forwards, pool, pubsub, replication, routing }
     ['mesh_circuits_open', pool.openCircuitsCount, metrics.circuits_open],
     ['mesh_circuits_opened', circuitsOpened, metrics.circuits_opened_total],
     ['mesh_links_silent', silentLinks, metrics.links_silent_total],
+    ['mesh_links_relayed', pool.describe().filter(({ via }) => via.length > 0).length, metrics.links_relayed],
+    ['mesh_relay_bytes', pool.relays.counters.bytesCopied, metrics.relay_bytes_total],
   ]
 }
 

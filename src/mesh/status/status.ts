@@ -113,6 +113,7 @@ export class MeshStatus implements MeshInterface {
       events: link.direction === 'to' ? 'rw' : 'r',
       sendBufferAllocated: link.allocatedBytes,
       sendBufferUsed: link.queuedBytes,
+      via: link.via,
     }))
   }
 

@@ -83,7 +83,11 @@ test('detects weak secrets, mismatched tokens and settings, closed ports and a b
   )
   assert.ok(!found.includes(SECRET) && !found.includes('hunter2'))
   await send(second, ['MESH', 'CHAOS', 'PARTITION', 'node-3'])
-  await finds(flags, 1, /problem ports node-2 has no connection with node-3/)
+  await finds(
+    flags,
+    1,
+    /problem ports The link between node-2 and node-3 is broken, and is relayed through node-1/,
+  )
   await second.kill()
   await finds(flags, 1, /warning ports .* client port of node-2/)
   await Promise.all(mesh.nodes.map((node) => node.kill()))

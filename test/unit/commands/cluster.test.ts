@@ -195,10 +195,11 @@ test('CLUSTER INFO counts slots, nodes and messages', () => {
 
 test('CLUSTER LINKS describes each connection', () => {
   const link = { direction: 'to', nodeId: B, createdMs: 5, events: 'rw' } as const
-  const links = [{ ...link, sendBufferAllocated: 4096, sendBufferUsed: 17 }]
+  const links = [[], [C]].map((via) => ({ ...link, sendBufferAllocated: 4096, sendBufferUsed: 17, via }))
   // biome-ignore format: names beside their values
   assert.deepEqual(plain(new Harness({}, meshOf(THREE, RANGES, { links: () => links })).run('CLUSTER LINKS')), [
     ['direction', 'to', 'node', B, 'create-time', 5, 'events', 'rw', 'send-buffer-allocated', 4096, 'send-buffer-used', 17],
+    ['direction', 'to', 'node', B, 'create-time', 5, 'events', 'rw', 'send-buffer-allocated', 4096, 'send-buffer-used', 17, 'via', [C]],
   ])
 })
 

@@ -24,6 +24,7 @@ export const LIMIT_DESCRIPTIONS: Readonly<Record<string, string>> = {
   'remote-subscriptions-bytes': 'channel names and patterns subscribed to on other nodes',
   'link-asks': 'requests awaiting a reply on one peer connection',
   links: 'peer connections',
+  'relayed-links': 'links between other nodes that pass through this node',
   strangers: 'connections from nodes that are not members',
   'edge-nodes': 'connected edge nodes (proxies that store no data)',
   'edge-input-bytes': 'partially received messages from edge nodes',

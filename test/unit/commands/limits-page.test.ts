@@ -108,6 +108,10 @@ const MESH_LIMIT_TESTS: Readonly<Record<string, TestReference>> = {
   ],
   'link-asks': ['unit/transport/link', 'pending requests are limited in count and bytes'],
   links: ['unit/transport/pool', 'the numbers of unknown nodes and of links are limited'],
+  'relayed-links': [
+    'unit/transport/relays',
+    'relayed links are limited per origin and in total, and non-members get only half',
+  ],
   strangers: ['unit/transport/pool', 'the numbers of unknown nodes and of links are limited'],
   'unconfirmed-bytes-per-peer': [
     'unit/replication/batches',

@@ -15,6 +15,7 @@ import { newPreferredPrimary, takingOver } from '../../../src/log/failover-messa
 import type { MemberView, SeenNode } from '../../../src/log/member-texts.ts'
 import * as messages from '../../../src/log/member-texts.ts'
 import { MemoryMessages } from '../../../src/log/memory-messages.ts'
+import { directAgain, relayed } from '../../../src/log/relay-messages.ts'
 import { NO_SEED } from '../../../src/mesh/adapters.ts'
 import { NOT_SERVING } from '../../../src/mesh/control/readiness.ts'
 import { discoveryText, twoMeshes, waitingFor } from '../../../src/mesh/management/health.ts'
@@ -97,6 +98,8 @@ const SITUATIONS: Readonly<Record<string, string>> = {
   'two-meshes': output(
     twoMeshes('0d65e3f2a41c07', { meshId: '0d65e4a0b3e911', addresses: ['10.0.0.1:16379'] }),
   ),
+  'link-relayed': relayed('node-1', ['node-2']),
+  'link-direct': directAgain('node-1', 45_000),
   'no-seed': NO_SEED,
   'other-secret': `10.0.0.1:16379 has refused this node: ${refusedByPeerText('secret')}`,
   'no-secret': turnedAway(NO_SECRET),

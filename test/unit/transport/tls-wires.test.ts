@@ -109,7 +109,7 @@ for (const [name, proofs] of Object.entries({
   'a secret': { keys: [OLD] },
   certificates: { certificate: AUTHORITY.issue() },
 })) {
-  test(`with ${name}, a relay sees only ciphertext and cannot alter it`, async (context) => {
+  test(`a relay sees only ciphertext and cannot alter it (${name})`, async (context) => {
     const start = (id: string) => startNode(context, id, proofs)
     const [a, b, c] = await Promise.all([start('a'), start('b'), start('c')])
     await Promise.all([a.dial(b.address), c.dial(b.address)])

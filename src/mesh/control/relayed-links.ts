@@ -1,0 +1,73 @@
+/**
+ * Reports this node's relayed links (transport/relay/relays.ts) to the operator, because a relay hides the network
+ * fault from everyone else. A link is often relayed for a moment while a partition heals, which is not reported.
+ */
+import { directAgain, relayed } from '../../log/relay-messages.ts'
+import type { MeshEventLog } from '../../membership/event-log.ts'
+import type { MeshServices } from '../../membership/services.ts'
+
+interface RelayedLinksDeps extends Pick<MeshServices, 'peerStatuses' | 'pool'> {
+  readonly eventLog: MeshEventLog
+}
+
+interface Detour {
+  readonly sinceMs: number
+  isReported: boolean
+}
+
+const POLL_INTERVAL_MS = 500
+const REPORT_AFTER_MS = 1500
+
+export class RelayedLinks {
+  readonly #deps: RelayedLinksDeps
+  /** By member ID. An entry outlasts a change of route. */
+  readonly #detours = new Map<string, Detour>()
+  #nextPollMs = 0
+
+  constructor(deps: RelayedLinksDeps) {
+    this.#deps = deps
+  }
+
+  /** The names of the members that this node reaches only through relays, and those of the relays. */
+  list(): { to: string; via: string[] }[] {
+    return [...this.#detours]
+      .filter(([, { isReported }]) => isReported)
+      .map(([id]) => this.#describe(id))
+      .filter(({ via }) => via.length > 0)
+  }
+
+  onTick(nowMs: number): void {
+    if (nowMs < this.#nextPollMs) return
+    this.#nextPollMs = nowMs + POLL_INTERVAL_MS
+    const { peerStatuses, pool } = this.#deps
+    for (const id of this.#detours.keys()) if (peerStatuses.get(id) === undefined) this.#detours.delete(id)
+    for (const { id } of peerStatuses.all()) {
+      const link = pool.upLink(id)
+      if (link?.isRelayed) this.#onRelayed(id, nowMs)
+      else if (link !== undefined) this.#onDirect(id, nowMs)
+    }
+  }
+
+  #onRelayed(id: string, nowMs: number): void {
+    const detour = this.#detours.get(id) ?? { sinceMs: nowMs, isReported: false }
+    this.#detours.set(id, detour)
+    if (detour.isReported || nowMs - detour.sinceMs < REPORT_AFTER_MS) return
+    detour.isReported = true
+    const { to, via } = this.#describe(id)
+    this.#deps.eventLog.report('warning', 'link-relayed', relayed(to, via), { nodes: [to], via })
+  }
+
+  #onDirect(id: string, nowMs: number): void {
+    const detour = this.#detours.get(id)
+    this.#detours.delete(id)
+    if (!detour?.isReported) return
+    const { to } = this.#describe(id)
+    const ms = Math.round(nowMs - detour.sinceMs)
+    this.#deps.eventLog.report('notice', 'link-direct', directAgain(to, ms), { nodes: [to], ms })
+  }
+
+  #describe(id: string): { to: string; via: string[] } {
+    const { eventLog, pool } = this.#deps
+    return { to: eventLog.names.of(id), via: pool.viaOf(id).map((relayId) => eventLog.names.of(relayId)) }
+  }
+}
