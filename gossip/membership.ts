@@ -308,13 +308,21 @@ export class Membership {
     if (this.self.birth <= birth) this.#generation = this.#newGeneration({ ...this.self, birth: birth + 1 })
   }
 
-  /** Bootstraps the restored mesh again. The caller must know that it is not running anywhere. */
+  /**
+   * Bootstraps the restored mesh again, removing any members that this node is waiting to be admitted by. The caller
+   * must know that the mesh cannot make progress anywhere else.
+   */
   rebootstrap(
     { removals, settings }: Pick<MeshState, 'removals' | 'settings'>,
     oldestIds: readonly string[],
   ): void {
     if (this.#generation.isOver) return
-    this.#generation.agreement.form(settings, limitRemovals(removals), oldestIds)
+    const { agreement } = this.#generation
+    if (agreement.state.members.size === 0) agreement.form(settings, limitRemovals(removals), oldestIds)
+    else {
+      agreement.removeAll({ removals, settings })
+      agreement.form(agreement.state.settings, agreement.state.removals, oldestIds)
+    }
   }
 
   /**

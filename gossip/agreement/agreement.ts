@@ -23,7 +23,9 @@ import { leaderBy } from './leader.ts'
 import { admit, forgetNode, type LeaderSettings, leaderActions, weaklyUpActions } from './leader-actions.ts'
 import { markDown, statusAfterLeave } from './lifecycle.ts'
 import {
+  EMPTY_STATE,
   expireRemovals,
+  removalOf,
   hasGenerationEnded,
   type Merged,
   mergeContent,
@@ -198,6 +200,15 @@ export class Agreement {
     )
     this.#announce()
     return true
+  }
+
+  /** Removes every member and merges `stored` into the state, so that `form` can bootstrap the mesh again. */
+  removeAll(stored: Pick<MeshState, 'removals' | 'settings'>): void {
+    const removals = new Map(stored.removals)
+    for (const member of this.state.members.values())
+      if (member.birth > (removals.get(member.id)?.birth ?? -1))
+        removals.set(member.id, removalOf(member, removalTimeMs(this.#ports)))
+    this.#change(mergeContent(this.state, { ...EMPTY_STATE, settings: stored.settings, removals }))
   }
 
   /**

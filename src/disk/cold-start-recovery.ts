@@ -10,7 +10,7 @@
  *   1. Each node stores a list (`Roster`) of HOLDERS, the nodes whose disks may have data: all members, plus former
  *      members until the node has recovered its slots without them. A new member is persisted before the node
  *      acknowledges any further write. A former member is dropped once the recovery is synced to disk.
- *   2. The mesh is bootstrapped again, with its previous id, settings and member age order, only when every holder is
+ *   2. The mesh is bootstrapped again, with its previous id, settings and member age order, as soon as every holder is
  *      present: those in this node's list, those in their lists, and so on. From any stale disk, this chain leads to
  *      the latest members.
  *   3. No disk is trusted to be complete, since it may be truncated or an old backup. Each slot is therefore recovered
@@ -18,6 +18,9 @@
  *      of every slot (past-owners.ts).
  *   4. A holder with an empty or corrupt disk counts as present. If there are enough of them to form a quorum for some
  *      slot, the mesh waits for the operator, who may have a better disk.
+ *   5. If holders are missing, but the intact disks provably hold every committed write (majority-rule.ts), the mesh is
+ *      bootstrapped without them after a grace period. This also applies if the nodes have learned of a mesh in which
+ *      no reachable member is left to admit them. Slot recovery repeats the proof (disk-majority.ts).
  *
  * `hypercache forget` removes a holder from the lists. Stale values need no special rule: tombstones and their garbage
  * collection watermarks are persisted too, and recovery drops the values they cover, as it does after a long partition.
@@ -34,7 +37,9 @@ import type { MeshState } from '../../gossip/index.ts'
 import { formatList } from '../log/operator-log.ts'
 import type { MeshServices } from '../membership/services.ts'
 import { type ColdStartStage, verbs } from '../transport/verbs.ts'
-import { type Holder, parseRoster, type RemovedMember, type Roster } from './roster.ts'
+import { findWitnesses } from './majority-rule.ts'
+import { type History, isHistoryOrNull, type OwnerHistory } from './owner-history.ts'
+import { type Holder, hasFields, isRoster, parseJson, type RemovedMember, type Roster } from './roster.ts'
 
 export interface ColdStartDeps
   extends Pick<
@@ -49,19 +54,28 @@ export interface ColdStartDeps
     | 'pool'
     | 'settings'
   > {
+  readonly history: OwnerHistory
   /** Returns the membership state stored in the manifest. */
   storedRoster(): Roster | null
 }
 
-interface Reply {
+/** The body of a reply. */
+interface StoredState {
+  /** Null if the node has no persistence or its disk is empty. */
+  readonly roster: Roster | null
+  readonly history: History | null
+}
+
+const isStoredState = hasFields({ roster: (value) => value === null || isRoster(value), history: isHistoryOrNull })
+
+interface Reply extends StoredState {
   /**
-   * - `member`: the node has the state of a running mesh.
+   * - `member`: the node is a member of a running mesh.
+   * - `joining`: it has the state of a mesh, and is waiting to be admitted.
    * - `discovering`: it is in normal discovery, and may bootstrap a mesh or wait for one.
    * - `recovering`: it is in cold-start recovery.
    */
   readonly stage: ColdStartStage
-  /** Null if the node has no persistence or its disk is empty. */
-  readonly roster: Roster | null
   readonly atMs: number
 }
 
@@ -130,6 +144,8 @@ const REPLY_TIMEOUT_MS = 2000
 const [DISCOVERY_DELAY_MS, STAGGER_MS] = [300, 1000]
 /** Requests are parked for this long before being refused, because the other nodes may be about to start. */
 const REFUSE_AFTER_MS = 5000
+/** How long a majority waits for the other nodes. Resuming without a node moves its slots and leaves fewer copies. */
+const GRACE_MS = 10_000
 
 export class ColdStartRecovery {
   /** True from startup with persisted membership until this node is a member again. */
@@ -142,6 +158,8 @@ export class ColdStartRecovery {
   #reported: { readonly names: string; readonly atMs: number } | undefined
   #startedMs = 0
   #completeSinceMs = Number.POSITIVE_INFINITY
+  /** When a majority of intact disks was first present. */
+  #majoritySinceMs = Number.POSITIVE_INFINITY
 
   /** Registers the handler on every data node, even one without persistence. */
   constructor(deps: ColdStartDeps) {
@@ -149,12 +167,15 @@ export class ColdStartRecovery {
     deps.handlers.bind('cold-start', (from, { bytes, correlation, end, start }) => {
       if (end > start)
         this.#reported = { names: bytes.toString('utf8', start, end), atMs: deps.clock.monotonicMs() }
-      from.reply(correlation, [this.#stage], Buffer.from(JSON.stringify(deps.storedRoster())))
+      const stored: StoredState = { roster: deps.storedRoster(), history: deps.history.current }
+      from.reply(correlation, [this.#stage], Buffer.from(JSON.stringify(stored)))
     })
   }
 
   get #stage(): ColdStartStage {
-    if (this.#deps.members.agreed.size > 0) return 'member'
+    const { state, status } = this.#deps.membership.generation.agreement
+    if (status === 'up' || status === 'leaving') return 'member'
+    if (state.members.size > 0) return 'joining'
     return this.isActive ? 'recovering' : 'discovering'
   }
 
@@ -206,8 +227,7 @@ export class ColdStartRecovery {
     if (!this.isActive) return
     const { clock, membership, peerStatuses } = this.#deps
     clock.after(POLL_INTERVAL_MS, this.#poll)
-    if (this.#stage === 'recovering')
-      for (const { id, isAlive } of peerStatuses.all()) if (isAlive) this.#request(id)
+    for (const { id, isAlive } of peerStatuses.all()) if (isAlive) this.#request(id)
     this.#evaluate()
     for (const { address } of this.#presence?.absent ?? []) membership.meet(address)
   }
@@ -221,10 +241,10 @@ export class ColdStartRecovery {
       this.#pending.delete(peerId)
       this.#replies.delete(peerId)
       if (outcome.kind !== 'reply' || !this.isActive) return
-      const text = outcome.body.toString()
-      const roster = text === 'null' ? null : parseRoster(text)
-      if (roster !== undefined)
-        this.#replies.set(peerId, { stage: outcome.fields[0], roster, atMs: clock.monotonicMs() })
+      const stored = parseJson(outcome.body.toString())
+      if (!isStoredState(stored)) return
+      const { history, roster } = stored as StoredState
+      this.#replies.set(peerId, { stage: outcome.fields[0], roster, history, atMs: clock.monotonicMs() })
     })
   }
 
@@ -239,16 +259,31 @@ export class ColdStartRecovery {
       [settings.id, this.#deps.storedRoster()],
     ])
     this.#presence = this.#stage === 'recovering' ? holderPresenceOf(settings.id, rosters) : undefined
-    const isMeshRunning = this.#stage === 'member' || replies.some(([, { stage }]) => stage === 'member')
-    const isComplete = !isMeshRunning && this.awaited.length === 0
+    const stages = new Set([this.#stage, ...replies.map(([, { stage }]) => stage)])
+    const areAllPresent = !stages.has('joining') && this.awaited.length === 0
+    const hasMajority = this.#hasIntactMajority()
+    if (hasMajority) this.#majoritySinceMs = Math.min(this.#majoritySinceMs, nowMs)
+    const isGraceOver = hasMajority && nowMs - this.#majoritySinceMs >= GRACE_MS
+    const isComplete = !stages.has('member') && (areAllPresent || isGraceOver)
     this.#completeSinceMs = isComplete ? Math.min(this.#completeSinceMs, nowMs) : Number.POSITIVE_INFINITY
     // A node that was removed while running also takes precedence: it may bootstrap the mesh by the rules in
     // discovery.ts.
     const precedingNodes = replies.filter(([id, { roster, stage }]) =>
-      stage === 'recovering' ? id < settings.id : roster !== null,
+      stage === 'discovering' ? roster !== null : id < settings.id,
     )
     if (nowMs - this.#completeSinceMs >= DISCOVERY_DELAY_MS + STAGGER_MS * precedingNodes.length)
       this.#bootstrap(rosters)
+  }
+
+  /** Rule 5. A majority of the members is required too, because the others could be running behind a partition. */
+  #hasIntactMajority(): boolean {
+    const { history, settings, storedRoster } = this.#deps
+    const { ended, holders } = storedRoster()!
+    const removedBirths = new Map(ended.map(({ birth, id }) => [id, birth]))
+    const members = holders.filter(({ birth, id }) => birth > (removedBirths.get(id) ?? -1))
+    if (2 * members.filter(({ id }) => this.hasReplied(id)).length <= members.length) return false
+    const histories = new Map(Array.from(this.#replies, ([id, reply]) => [id, reply.history]))
+    return findWitnesses(histories.set(settings.id, history.current)) !== undefined
   }
 
   /**
@@ -257,13 +292,13 @@ export class ColdStartRecovery {
    * is known.
    */
   #bootstrap(rosters: ReadonlyMap<string, Roster | null>): void {
-    const { clock, membership, meshTime, past } = this.#deps
+    const { clock, membership, meshTime, past, settings } = this.#deps
     const removedWallMs = meshTime.nowMs() ?? clock.wallMs()
-    const { ended, holders } = this.#presence!
+    const { ended, holders } = holderPresenceOf(settings.id, rosters)
     const removals = new Map(ended)
     for (const { address, birth, id } of holders) {
       const hasRestarted = birth < (membership.generation.swim.get(id)?.record.birth ?? 0)
-      if (hasRestarted && birth > (removals.get(id)?.birth ?? -1))
+      if ((hasRestarted || !rosters.has(id)) && birth > (removals.get(id)?.birth ?? -1))
         removals.set(id, { id, address, birth, hasLeft: false, removedWallMs })
     }
     const localHolders = this.#deps.storedRoster()!.holders

@@ -97,6 +97,7 @@ export class Disk implements NodeDisk {
   readonly #saves = { count: 0, failuresInARow: 0, lastSeconds: -1, retryMs: 0, changes: 0, sinceMs: 0 }
   #snapshot: Snapshot | undefined
   #loadedKeys = 0
+  #fsyncPolicyChanges = 0
   #freeBytes = 0
   /** Total size of the logs minus the bytes written by this process. */
   #logBaseBytes = 0
@@ -131,14 +132,26 @@ export class Disk implements NodeDisk {
     this.addCatalog('scripts', scripting.cache.catalog)
     this.addCatalog('libraries', scripting.libraries.catalog)
     this.addCatalog('users', users.catalog, () => users.refresh())
-    const applyFsyncPolicy = (): void => {
-      this.log.syncsAlways = config.text('appendfsync') === 'always'
-      if (!this.isLoading) this.log.requestSync()
-    }
-    applyFsyncPolicy()
-    config.onChange('appendfsync', applyFsyncPolicy)
+    this.#applyFsyncPolicy()
+    config.onChange('appendfsync', () => this.#applyFsyncPolicy())
     this.#progress.sinceMs = ports.wallMs()
     node.state.disk = this
+  }
+
+  /**
+   * `everysec` takes effect only after a sync. By then the log records that it may lack acknowledged writes
+   * (owner-history.ts).
+   */
+  #applyFsyncPolicy(): void {
+    const syncsAlways = this.#node.state.config.text('appendfsync') === 'always'
+    const change = ++this.#fsyncPolicyChanges
+    if (syncsAlways || this.isLoading) this.log.syncsAlways = syncsAlways
+    if (this.isLoading) return
+    this.log.whenSynced(() => {
+      if (change !== this.#fsyncPolicyChanges) return
+      this.log.syncsAlways = syncsAlways
+      this.log.requestSync()
+    })
   }
 
   addCatalog(

@@ -23,6 +23,7 @@ import { DiskFailover, type DiskFailoverDeps } from './disk-failover.ts'
 import type { DiskOwner } from './manifest.ts'
 import type { TermsDeps } from './mesh-sections.ts'
 import { tailsSection, termsSection } from './mesh-sections.ts'
+import type { OwnerHistory } from './owner-history.ts'
 import { HOLDERS_MAX, type Holder, REMOVED_MEMBERS_MAX, type Roster } from './roster.ts'
 import { removalsSection } from './sections.ts'
 import { StoredSecrets } from './stored-secrets.ts'
@@ -46,6 +47,7 @@ export interface MeshDiskDeps
     > {
   readonly tombstones: Tombstones
   readonly coldStart: ColdStartRecovery
+  readonly history: OwnerHistory
   readonly eventLog: MeshEventLog
   readonly busAddress: string
   readonly directives: { readonly catalog: Catalog; adopt(cause: string): void }
@@ -79,6 +81,8 @@ export class MeshDisk implements OutputGate {
     disk.sections.push(removalsSection(node.space, tombstones))
     disk.sections.push(termsSection(deps))
     disk.sections.push(tailsSection(atomic, node.space))
+    disk.sections.push(deps.history)
+    deps.past.journal = deps.history
     const { config, log, ports } = node
     const { keys } = deps.settings
     const secrets = new StoredSecrets({
@@ -186,13 +190,15 @@ export class MeshDisk implements OutputGate {
   }
 
   #restore(): void {
-    const { eventLog, membership, node } = this.#deps
+    const { eventLog, history, membership, node } = this.#deps
     const roster = this.#roster
     if (roster === null) {
       // The node stopped before its first roster was saved, so it has acknowledged none of these keys.
       if (node.space.keyCount.some((count) => count > 0)) node.space.reset()
+      history.reset()
       return
     }
+    if (roster.isDamaged) history.onDataDropped()
     for (const { id, name } of roster.holders) eventLog.names.remember(id, name)
     membership.restore(roster, toGossipState(roster.settings, roster.ended))
   }
@@ -216,7 +222,8 @@ export class MeshDisk implements OutputGate {
     if (meshId === NO_MESH_ID || inputs.every((item, at) => item === this.#rosterInputs[at])) return
     this.#rosterInputs = inputs
     const present = this.#membersOf(state)
-    const former = [...(this.#roster?.holders ?? []), ...coldStart.holders].filter(
+    const unknown = this.#hasJoined ? [] : this.#unknownFormerMembers(state)
+    const former = [...unknown, ...(this.#roster?.holders ?? []), ...coldStart.holders].filter(
       (holder) =>
         !present.some(({ id }) => id === holder.id) && !isReleased(holder, state.removals.get(holder.id)),
     )
@@ -256,6 +263,18 @@ export class MeshDisk implements OutputGate {
     coldStart.end()
     membership.mayBootstrap = true
     if (otherIds.length > 0) past.addEarliest([settings.id, ...otherIds])
+  }
+
+  /**
+   * The members that were removed without this disk recording it. The mesh may still be waiting for their data. Unless
+   * they are holders, a node with an empty or old disk would recover from the others and report its copy as complete.
+   */
+  #unknownFormerMembers({ removals }: MeshState): Holder[] {
+    const { names } = this.#deps.eventLog
+    const recorded = new Map(this.#roster?.ended.map(({ birth, id }) => [id, birth]))
+    return [...removals]
+      .filter(([id, { birth }]) => birth > (recorded.get(id) ?? -1))
+      .map(([id, { address, birth }]) => ({ id, name: names.of(id, address), address, birth, upNumber: 0 }))
   }
 
   #membersOf({ members }: MeshState): Holder[] {
@@ -337,6 +356,7 @@ export class MeshDisk implements OutputGate {
     const { membership, coldStart } = this.#deps
     this.#hasJoined = false
     this.#rosterInputs = []
+    this.#deps.history.reset()
     coldStart.end()
     membership.mayBootstrap = true
     this.disk.manifest.save({ roll: null }, this.disk.log.hold())

@@ -39,6 +39,7 @@ const SECTION_NUMBERS = {
   terms: 7,
   tails: 8,
   expiries: 9,
+  owners: 10,
 } as const
 
 /** Persistent node state other than keys. Sections store values rather than deltas, so replay is idempotent. */

@@ -57,7 +57,7 @@ export const REMOVED_MEMBERS_MAX = 256
 
 const isText: FieldCheck = (value) => typeof value === 'string' && value.length <= 512
 
-const hasFields =
+export const hasFields =
   (checks: Record<string, FieldCheck>): FieldCheck =>
   (value) =>
     typeof value === 'object' &&
@@ -74,7 +74,7 @@ const isRemovedMember = hasFields({
   hasLeft: isFlag,
 })
 
-const isRoster = hasFields({
+export const isRoster = hasFields({
   meshId: isCount,
   isWritten: isFlag,
   birth: isCount,
@@ -85,11 +85,10 @@ const isRoster = hasFields({
   settings: isListOf(hasFields({ name: isText, value: isText, version: isCount }), 32),
 })
 
-/** Returns undefined if the text is not a valid roster. */
-export function parseRoster(text: string): Roster | undefined {
+/** Returns undefined if the text is not valid JSON. */
+export function parseJson(text: string): unknown {
   try {
-    const value: unknown = JSON.parse(text)
-    return isRoster(value) ? (value as Roster) : undefined
+    return JSON.parse(text)
   } catch {
     return undefined
   }

@@ -21,6 +21,7 @@ import { UsedSignatures } from '../catalogs/used-signatures.ts'
 import { MeshUsers } from '../catalogs/users.ts'
 import { ColdStartRecovery } from '../disk/cold-start-recovery.ts'
 import type { Disk } from '../disk/disk.ts'
+import { DiskMajority } from '../disk/disk-majority.ts'
 import { MeshDisk } from '../disk/mesh-disk.ts'
 import { type BusyPort, MeshBusy } from '../membership/busy.ts'
 import { MeshEventLog } from '../membership/event-log.ts'
@@ -135,6 +136,7 @@ export class MeshNode {
   readonly placementController: PlacementController
   readonly failover: Failover
   readonly coldStart: ColdStartRecovery
+  readonly diskMajority: DiskMajority
   /**
    * Persists the data and the roster (the nodes that hold data, for cold-start recovery). Undefined if persistence is
    * off.
@@ -206,9 +208,10 @@ export class MeshNode {
     const relayedLinks = (this.relayedLinks = new RelayedLinks({ ...deps, eventLog }))
     const udpProbes = (this.udpProbes = new UdpProbes(deps))
     const storedRoster = () => ports.disk?.manifest.current?.roll ?? null
-    const coldStart = (this.coldStart = new ColdStartRecovery({ ...deps, storedRoster }))
+    const { history } = (this.diskMajority = new DiskMajority({ ...deps, eventLog }, ports.disk?.log))
+    const coldStart = (this.coldStart = new ColdStartRecovery({ ...deps, history, storedRoster }))
     const control = { ...deps, clockReports, coldStart, eventLog, udpProbes, ...this.#controlCallbacks() }
-    this.disk = ports.disk && new MeshDisk({ ...control, directives: this.directives }, ports.disk)
+    this.disk = ports.disk && new MeshDisk({ ...control, directives: this.directives, history }, ports.disk)
     const otherMeshes = (this.otherMeshes = new OtherMeshes({ ...control, disk: this.disk }))
     const readiness = (this.readiness = new MeshReadiness({ ...control, otherMeshes }))
     this.sentinelClients = new SentinelClients({ ...deps, readiness })
@@ -380,6 +383,7 @@ export class MeshNode {
     this.replication.onTick(nowMs, this.node.state.pressure.share)
     this.members.onTick(nowMs)
     this.disk?.onTick()
+    this.diskMajority.onTick(nowMs)
     this.placementController.onTick(nowMs)
     this.#automaticFailover.onTick(nowMs)
     this.otherMeshes.onTick(nowMs)
@@ -493,6 +497,7 @@ export class MeshNode {
     // Any other member may be a former owner, whose old copy would bring deleted keys back.
     if (this.members.hasOthers) this.node.space.tombstones = this.tombstones
     this.disk?.refreshRoster()
+    this.diskMajority.onMembers()
     const isNewPlacement = this.placement !== this.roles.table
     const { changes } = this.roles.counters
     this.roles.update(this.placement, this.clock.monotonicMs(), this.members.preferredId)

@@ -33,7 +33,7 @@ export const verbNumberMax = 127
 /** Verbs up to this number are handled by the link itself. */
 export const linkVerbNumberMax = 15
 
-const COLD_START_STAGES = ['member', 'discovering', 'recovering'] as const
+const COLD_START_STAGES = ['joining', 'member', 'discovering', 'recovering'] as const
 export type ColdStartStage = (typeof COLD_START_STAGES)[number]
 
 const isFingerprint = isCount
@@ -707,6 +707,24 @@ export const verbs = {
     fields: [],
     bodyBytesMax: 1024,
     reply: { fields: tuple<[stage: ColdStartStage]>(isOneOf(...COLD_START_STAGES)), bodyBytesMax },
+  },
+  /** disk/history-checkpoints.ts: has the receiver durably recovered its slots under this configuration? */
+  hasRecovered: {
+    number: 107,
+    name: 'has-recovered',
+    waitsForDisk: true,
+    fields: tuple<[configurationHash: number]>(isCount),
+    bodyBytesMax: 0,
+    reply: { fields: tuple<[hasRecovered: boolean]>(isFlag), bodyBytesMax: 0 },
+  },
+  /** disk/disk-majority.ts. Reply: the receiver's highest term before this configuration. Body: its owner history. */
+  ownerHistory: {
+    number: 108,
+    name: 'owner-history',
+    waitsForDisk: true,
+    fields: tuple<[configurationHash: number]>(isCount),
+    bodyBytesMax: 0,
+    reply: { fields: tuple<[priorTerm: number]>(isU32), bodyBytesMax },
   },
   /**
    * clocks/clock-reports.ts: the sender's wall time, its mesh time (0: unknown), and how far the receiver's wall clock is ahead of

@@ -155,6 +155,7 @@ export class DataMesh {
     }
     const name = nameOf(number)
     this.addresses[number] = address
+    this.#departed.delete(number)
     for (const isolated of this.#isolated) this.#connect(isolated, address)
     const host = this.world.hostAt(address)
     if (host !== undefined) this.wires.onPowerBack(host)
@@ -242,6 +243,12 @@ export class DataMesh {
     if (isPowerLost) this.powerLossesMs.push(this.world.nowMs)
     if (isPowerLost) this.disks[number]!.losePower()
     this.nodes[number] = undefined
+  }
+
+  /** Cuts the node's power. The mesh counts as stable without it, unless it is started again. */
+  abandon(number: number): void {
+    this.crash(number, true)
+    this.#departed.add(number)
   }
 
   isUp(number: number): boolean {

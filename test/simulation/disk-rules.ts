@@ -78,6 +78,15 @@ export const DISK_RULES = {
   'all-holders-are-heard'({ mesh }) {
     mesh.replication.past.addEarliest = () => {}
   },
+  'majority-resumes'({ mesh }) {
+    mesh.diskMajority.history.checkpoint = () => {}
+  },
+  'successors-are-recorded'({ mesh }) {
+    const { history } = mesh.diskMajority
+    const checkpoint = history.checkpoint.bind(history)
+    mesh.replication.past.journal = null
+    history.checkpoint = (configuration) => checkpoint(history.current?.checkpoint?.configuration ?? configuration)
+  },
   'syncs-every-second'(node) {
     const log = logOf(node)
     const requestSync = log.requestSync.bind(log)

@@ -7,7 +7,7 @@
  *                       [--placement auto|together|spread] [--appendonly yes|no]    by default both are drawn from the seed
  *   npm run sim -- data --operator --chaos 40 [the options of data]
  *   npm run sim -- bank|switches|forgetting|leases|tracking [the options of data]
- *   npm run sim -- power [--without RULE] [the options of data]
+ *   npm run sim -- power|lost-machine [--without RULE] [the options of data]
  *   npm run sim -- rules --slots 32
  *   npm run sim -- progress [--from 1] [--seeds 1]
  *
@@ -24,6 +24,7 @@ import { deploymentOf } from './deployments.ts'
 import { hotAndDeletedKeys, runForgetting } from './forgetting.ts'
 import { HOT_KEY_WORKLOADS } from './hot-key-workloads.ts'
 import { runLeases } from './leases.ts'
+import { runLostMachines } from './lost-machines.ts'
 import { type FaultStats, measureLoss, measurePause, measureSize, type SizeStats } from './membership.ts'
 import { runPower } from './power.ts'
 import { type ProgressReport, runHotKey, runJoin } from './progress.ts'
@@ -272,6 +273,7 @@ else if (command === 'bank') runDataMany(args, runBank)
 else if (command === 'switches') runDataMany(args, runSwitchingBank)
 else if (command === 'forgetting') runDataMany(args, runForgetting)
 else if (command === 'power') runDataMany(args, runPower)
+else if (command === 'lost-machine') runDataMany(args, runLostMachines)
 else if (command === 'rules') runRuleSeeds(print)
 else if (command === 'leases') runDataMany(args, runLeases)
 else if (command === 'tracking') runDataMany(args, runTracking)
@@ -287,7 +289,7 @@ else if (command === 'measure') {
       '                      [--scenario swizzle-clog] [--edges 4] [--brief] [--json] [--workers 2] [--slots 1024]\n' +
       '                      [--placement auto|together|spread] [--appendonly yes|no]\n' +
       'npm run sim -- bank|switches|forgetting|leases|tracking [the options of data]\n' +
-      'npm run sim -- power [--without RULE] [the options of data]\n' +
+      'npm run sim -- power|lost-machine [--without RULE] [the options of data]\n' +
       'npm run sim -- rules --slots 32\n' +
       'npm run sim -- progress [--from 1] [--seeds 1]',
   )

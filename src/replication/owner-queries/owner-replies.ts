@@ -93,6 +93,7 @@ export class OwnerReplies {
     const input = new ByteReader(bytes, start, end)
     const flush = (database: number, version: number) => replica.onFlush(database, version, nowMs)
     if (!applyFlushMarks(input, space, flush)) return from.fail(correlation, 'invalid flush marks')
+    this.#deps.past.journal?.onQueried(from.peer.id)
     writeFlushMarks(space, this.#out)
     this.#out.f64(this.#meanSlotBytes())
     this.#owners = null

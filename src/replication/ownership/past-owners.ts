@@ -16,6 +16,9 @@
  *
  * A decommissioned node has handed off its data and counts as having replied, as does a node whose data the operator
  * declared lost. Intervals cover only changes this process has observed, so there are none after a restart.
+ *
+ * With persistence, the disks may prove that certain nodes together hold every committed write
+ * (disk/majority-rule.ts). Replies from all of these witnesses are then sufficient too.
  */
 import { assertionFailed } from '../../assertion.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
@@ -78,7 +81,22 @@ class ReplyCounts {
   }
 }
 
+/** Receives the events that a persistent node must remember across restarts (disk/owner-history.ts). */
+export interface OwnershipJournal {
+  /** This node is about to query other nodes in order to recover slots under the current owners. */
+  onQuerying(): void
+  /** This node is about to answer a peer's digest query. */
+  onQueried(peerId: string): void
+  /** This node has enough replies to recover or hand off a slot under the current owners. */
+  onUsed(): void
+  /** This node has dropped writes that it may have acknowledged. */
+  onDataDropped(): void
+}
+
 export class PastOwners {
+  /** Null without persistence. */
+  journal: OwnershipJournal | null = null
+  #witnesses: readonly string[] | undefined
   #table: OwnersTable = NO_TABLE
   #change = 0
   /** Newest first. */
@@ -104,6 +122,23 @@ export class PastOwners {
   /** Whether past owners must reply before this node serves the slot. */
   areNeeded(slot: number): boolean {
     return this.#open[slot] !== 0
+  }
+
+  /** Nodes that together hold every write committed under past owners, if known. May include this node. */
+  get witnesses(): readonly string[] | undefined {
+    return this.#witnesses
+  }
+
+  setWitnesses(ids: readonly string[]): void {
+    if (ids.length === 0) assertionFailed('A majority has at least one witness.')
+    this.#witnesses = ids
+    this.#cached = null
+  }
+
+  /** Must be called when the owners change. */
+  clearWitnesses(): void {
+    this.#witnesses = undefined
+    this.#cached = null
   }
 
   /** True if no slot has past owners. */
@@ -213,6 +248,8 @@ export class PastOwners {
 
   /** Gossip generations always increase, but a link's start time is wall-clock time and may go backward after a restart. */
   onLinkUp(id: string, startedMs: number): void {
+    // The witness may have restarted with another disk.
+    if (this.#witnesses?.includes(id)) this.clearWitnesses()
     if (startedMs < (this.#linkedStarts.get(id) ?? startedMs)) this.#before.fill(NO_OWNERS)
     this.#linkedStarts.set(id, startedMs)
     this.onGeneration(id, startedMs)
@@ -241,6 +278,7 @@ export class PastOwners {
       if (!all) break
     }
     if (ids.size === 0) assertionFailed('A slot waits only for intervals that exist.', { slot, open })
+    for (const id of this.#witnesses ?? NO_OWNERS) ids.add(id)
     this.#cached = { slot, open, all, ids: [...ids] }
     return this.#cached.ids
   }
@@ -278,6 +316,7 @@ export class PastOwners {
    * that interval must reply.
    */
   haveReplied(slot: number, replyOf: (id: string) => number, selfId: string): boolean {
+    if (this.#witnesses?.every((id) => replyOf(id) !== NO_REPLY)) return true
     const replies = this.#replies
     let isBeginningKnown = true
     for (const interval of this.#intervals) {

@@ -397,6 +397,7 @@ export class MigratingSlots {
       owners.every((id) => agreed.has(id) || !this.#deps.isPeerAlive(id)) &&
       this.#isUnchanged(slot, own)
     if (!isSafe) return this.#backOff(slot)
+    this.#deps.past.journal?.onUsed()
     this.#dequeue(slot)
     this.#dropping.set(slot, own)
   }

@@ -196,6 +196,7 @@ export class SlotRecovery implements DigestQueryEvents {
 
   /** Recovers slots from which this primary dropped keys that may hold committed writes (atomic/script-rollback.ts). */
   forget(slots: readonly number[]): void {
+    this.#deps.past.journal?.onDataDropped()
     for (const slot of slots) this.completeSlots.markIncomplete(slot)
     this.#deps.roles.demoteEach(slots)
   }
@@ -447,6 +448,7 @@ export class SlotRecovery implements DigestQueryEvents {
     const peers = this.#deps.roles.peersOf(slot).length
     if (2 * replyCount < peers)
       assertionFailed('A recovery requires replies from a majority.', { slot, replies: replyCount, peers })
+    this.#deps.past.journal?.onUsed()
     this.#deps.claims.inform(slot)
     this.#pending.setPhase(slot, READY)
     return true
@@ -508,6 +510,7 @@ export class SlotRecovery implements DigestQueryEvents {
     if (!query.isFull) assertionFailed('The count of due slots must match the queue.', { slotsMax })
     this.#queries.add(query)
     this.counters.queries++
+    this.#deps.past.journal?.onQuerying()
     query.start(this.#deps.fingerprint(), nowMs)
   }
 
@@ -748,6 +751,7 @@ export class SlotRecovery implements DigestQueryEvents {
 
   /** `term` is the claim's term, or 0 if this node is not the primary. */
   #noteRecovered(slot: number, term: number): void {
+    this.#deps.past.journal?.onUsed()
     this.#deps.past.forgetSlot(slot)
     if (this.completeSlots.markComplete(slot)) this.counters.madeComplete++
     this.#deps.claims.inform(slot)

@@ -1,0 +1,72 @@
+/*
+ * Decides from the simulator's global view whether a mesh must resume after an outage. It watches only which members
+ * and owners the nodes act on, and shares no code or state with src/disk/majority-rule.ts.
+ */
+import type { DataMesh } from './data-mesh.ts'
+import type { DataNode } from './data-node.ts'
+
+export type Expectation = 'resume' | 'wait' | 'either'
+
+/** Distinct sets of node ids, keyed by their sorted text. */
+type NodeSets = Map<string, readonly string[]>
+
+export class MajorityOracle {
+  readonly #mesh: DataMesh
+  /** Every set that a member has seen since the mesh was last settled. */
+  readonly #memberSets: NodeSets = new Map()
+  readonly #ownerSets: NodeSets = new Map()
+  #settledCount = 0
+
+  constructor(mesh: DataMesh) {
+    this.#mesh = mesh
+    const { onStart } = mesh
+    mesh.onStart = (node) => {
+      onStart?.(node)
+      this.#watch(node)
+    }
+    for (const node of mesh.up) this.#watch(node)
+  }
+
+  /** Whether the owners are the same as when the mesh last settled, and every slot has three or five of them. */
+  get isSteady(): boolean {
+    const sets = [...this.#ownerSets.values()]
+    return sets.length === this.#settledCount && sets.every(({ length }) => length === 3 || length === 5)
+  }
+
+  /** Call when the mesh has been stable for a while. Earlier owners no longer matter then. */
+  onSettled(): void {
+    this.#memberSets.clear()
+    this.#ownerSets.clear()
+    for (const node of this.#mesh.up) this.#record(node)
+    this.#settledCount = this.#ownerSets.size
+  }
+
+  /** Call at the moment of the outage, with the nodes that will be running with intact disks afterward. */
+  expect(intactIds: readonly string[], missingIds: readonly string[]): Expectation {
+    const hasMajority = (ids: readonly string[]): boolean =>
+      2 * ids.filter((id) => intactIds.includes(id)).length > ids.length
+    const ownerSets = [...this.#ownerSets.values()]
+    if ([...this.#memberSets.values(), ...ownerSets].every(hasMajority)) return 'resume'
+    const isBlocked = ownerSets.some((ids) => !hasMajority(ids) && ids.some((id) => missingIds.includes(id)))
+    return this.isSteady && isBlocked ? 'wait' : 'either'
+  }
+
+  #watch(node: DataNode): void {
+    const { roles } = node.mesh
+    const update = roles.update.bind(roles)
+    roles.update = (...args) => {
+      update(...args)
+      this.#record(node)
+    }
+  }
+
+  #record({ mesh }: DataNode): void {
+    const add = (sets: NodeSets, ids: readonly string[]): void => {
+      if (ids.length > 0) sets.set(ids.toSorted().join(), ids)
+    }
+    const members = [...mesh.members.agreed.values()].filter(({ upNumber }) => upNumber > 0)
+    add(this.#memberSets, members.map(({ id }) => id))
+    add(this.#memberSets, mesh.placement.members)
+    for (const ids of mesh.roles.lists.all) add(this.#ownerSets, ids)
+  }
+}
