@@ -25,11 +25,11 @@ import { markDown, statusAfterLeave } from './lifecycle.ts'
 import {
   EMPTY_STATE,
   expireRemovals,
-  removalOf,
   hasGenerationEnded,
   type Merged,
   mergeContent,
   removalExpiryTimeMs,
+  removalOf,
   removalTimeMs,
   withMembers,
 } from './merge.ts'

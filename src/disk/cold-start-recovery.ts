@@ -66,7 +66,10 @@ interface StoredState {
   readonly history: History | null
 }
 
-const isStoredState = hasFields({ roster: (value) => value === null || isRoster(value), history: isHistoryOrNull })
+const isStoredState = hasFields({
+  roster: (value) => value === null || isRoster(value),
+  history: isHistoryOrNull,
+})
 
 interface Reply extends StoredState {
   /**

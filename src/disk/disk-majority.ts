@@ -152,7 +152,8 @@ export class DiskMajority {
         if (outcome.kind === 'reply') {
           const history = parseJson(outcome.body.toString())
           const [priorTerm] = outcome.fields
-          if (isHistoryOrNull(history)) reports.set(id, { history, priorTerm, generation: this.#generationOf(id) })
+          if (isHistoryOrNull(history))
+            reports.set(id, { history, priorTerm, generation: this.#generationOf(id) })
         }
         if (--pendingCount > 0) return
         this.#isCollecting = false

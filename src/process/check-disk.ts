@@ -93,7 +93,9 @@ async function fix(
   // The truncated log will look valid, but it lacks acknowledged writes and must not count toward a majority.
   const { roll } = manifest
   if (roll !== null && canRecoverFromPeers(manifest))
-    await new Promise<void>((done) => new ManifestCopies(directory).save({ roll: { ...roll, isDamaged: true } }, done))
+    await new Promise<void>((done) =>
+      new ManifestCopies(directory).save({ roll: { ...roll, isDamaged: true } }, done),
+    )
   await new Promise<void>((done) => truncateLog(directory, manifest, truncationPoint, done))
   printLine(
     `The log was truncated before the corruption. The original is saved in the files ${DAMAGED_PREFIX}*.`,

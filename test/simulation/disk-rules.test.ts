@@ -174,7 +174,7 @@ const SCENARIOS: Readonly<Record<keyof typeof DISK_RULES, Scenario>> = {
     }
     scenario.call('SET changed new', 'DEL removed')
     scenario.losePower()
-    for (const numbers of [[0, 1], [2], [3]]) {
+    for (const numbers of [[0, 1], [2]]) {
       scenario.start(numbers)
       scenario.runFor(60_000)
       assert.match(
@@ -183,7 +183,9 @@ const SCENARIOS: Readonly<Record<keyof typeof DISK_RULES, Scenario>> = {
         'violation: old disks serve',
       )
     }
-    scenario.start([4])
+    // Nodes 2 and 3 are a majority of the latest members.
+    mesh.abandon(4)
+    scenario.start([3])
     runUntilStable(mesh)
     assert.deepEqual(['GET changed', 'EXISTS removed'].map(scenario.at(0).call), ['"new"', ':0'])
   },

@@ -7,6 +7,7 @@ import { LinkContext } from '../../src/transport/link-context.ts'
 import { CLOCK_RULES } from './clock-rules.ts'
 import type { DataNode } from './data-node.ts'
 import { FENCING_RULES } from './fencing-rules.ts'
+import { MAJORITY_RULES } from './majority-rules.ts'
 
 const logOf = ({ mesh }: DataNode) => mesh.disk!.disk.log
 
@@ -78,15 +79,6 @@ export const DISK_RULES = {
   'all-holders-are-heard'({ mesh }) {
     mesh.replication.past.addEarliest = () => {}
   },
-  'majority-resumes'({ mesh }) {
-    mesh.diskMajority.history.checkpoint = () => {}
-  },
-  'successors-are-recorded'({ mesh }) {
-    const { history } = mesh.diskMajority
-    const checkpoint = history.checkpoint.bind(history)
-    mesh.replication.past.journal = null
-    history.checkpoint = (configuration) => checkpoint(history.current?.checkpoint?.configuration ?? configuration)
-  },
   'syncs-every-second'(node) {
     const log = logOf(node)
     const requestSync = log.requestSync.bind(log)
@@ -94,12 +86,13 @@ export const DISK_RULES = {
   },
 } satisfies Record<string, (node: DataNode) => void>
 
-/** Returns the mutation for a rule from this file, clock-rules.ts or fencing-rules.ts. */
+/** Returns the mutation for a rule from this file or one of the other *-rules.ts files. */
 export function disableRule(rule: string): (node: DataNode) => void {
   const rules: Readonly<Record<string, (node: DataNode) => void>> = {
     ...DISK_RULES,
     ...CLOCK_RULES,
     ...FENCING_RULES,
+    ...MAJORITY_RULES,
   }
   if (!Object.hasOwn(rules, rule))
     throw new Error(`--without: the rules are ${Object.keys(rules).join(', ')}`)

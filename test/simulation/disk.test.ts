@@ -148,9 +148,9 @@ test('a claimant does not pull the long tail of another owner once for each slot
   assert.ok(copies < 5, `the tail was pulled ${copies} times`)
 })
 
-test('while the mesh waits for a machine, errors name it, and forget proceeds without it', () => {
-  const scenario = new DiskFixture()
-  scenario.call('SET a 1', 'WAIT 2 0')
+test('with everysec the mesh waits for a machine, errors name it, and forget proceeds without it', () => {
+  const scenario = new DiskFixture({ directives: { appendfsync: 'everysec' } })
+  scenario.call('SET a 1', 'WAITAOF 1 2 0')
   const { id, name } = scenario.mesh.nodes[2]!.mesh.settings
   scenario.losePower()
   scenario.start([0, 1])
@@ -171,7 +171,7 @@ test('during cold-start recovery, a client with a password immediately sees whic
   const { name } = scenario.mesh.nodes[2]!.mesh.settings
   scenario.losePower()
   scenario.start([0, 1])
-  scenario.runFor(10_000)
+  scenario.runFor(7000)
   const startMs = scenario.mesh.world.nowMs
   for (const login of ['AUTH secret', 'AUTH shop basket', 'HELLO 3 AUTH default secret'])
     assert.match(

@@ -24,7 +24,17 @@ import { drawPlacement } from './run-configuration.ts'
 type Steps = Generator<number, void>
 
 const SETUP_SALT = -21
-const CHANGES = ['join', 'join', 'leave', 'replace', 'shrink', 'restart', 'restart', 'switch', 'factor'] as const
+const CHANGES = [
+  'join',
+  'join',
+  'leave',
+  'replace',
+  'shrink',
+  'restart',
+  'restart',
+  'switch',
+  'factor',
+] as const
 const MACHINES_MAX = 7
 /** From the last start, after all nodes were down. */
 const RESUME_MS = 20_000
@@ -96,7 +106,8 @@ class LostMachines {
   /** Whether every running node is a ready member, and every slot has a serving primary. */
   get #hasResumed(): boolean {
     const nodes = this.#mesh.up.map(({ mesh }) => mesh)
-    if (!nodes.every(({ isReady, members, roles }) => isReady && members.isUp && !roles.hasQuorumLoss)) return false
+    if (!nodes.every(({ isReady, members, roles }) => isReady && members.isUp && !roles.hasQuorumLoss))
+      return false
     return nodes[0]!.roles.roles.every((_, slot) => nodes.some(({ roles }) => roles.roles[slot] === SERVING))
   }
 
@@ -120,6 +131,8 @@ class LostMachines {
       if (left > 1 || rng.chance(0.4)) yield* this.#settle()
     }
     for (let left = this.#pick(1, 1, 2); left > 0; left--) {
+      // With only two machines in all, there would be nothing to decide.
+      if (this.#mesh.size + this.#lost.size < 3) yield* this.#change('join')
       yield* this.#outage()
       if (left > 1 && (this.#spoiled.size > 0 || rng.chance(0.5))) yield* this.#settle()
     }
@@ -135,7 +148,9 @@ class LostMachines {
     const mesh = this.#mesh
     let unstableMs = mesh.world.nowMs
     const isSettled = (): boolean => {
-      const areAgreed = mesh.up.every(({ mesh: { members } }) => members.isUp && members.agreed.size === mesh.size)
+      const areAgreed = mesh.up.every(
+        ({ mesh: { members } }) => members.isUp && members.agreed.size === mesh.size,
+      )
       if (!areAgreed || !mesh.isStable) unstableMs = mesh.world.nowMs
       return mesh.world.nowMs - unstableMs >= 1000
     }
@@ -217,7 +232,9 @@ class LostMachines {
     mesh.isolate(mesh.addresses[diverging]!, false)
     mesh.disks[diverging]!.recover()
     if (wasSettled && this.#oracle.isSteady && rng.chance(0.3)) this.#spoil(restarted)
-    const intact = [...others, ...stale].filter((number) => !this.#spoiled.has(number) && this.#hasJoined(number))
+    const intact = [...others, ...stale].filter(
+      (number) => !this.#spoiled.has(number) && this.#hasJoined(number),
+    )
     const idOf = (number: number): string => this.#ids[number]!
     const expectation = this.#oracle.expect(intact.map(idOf), Array.from(missing, idOf))
     for (const number of [...stale, ...others].filter((each) => !mesh.isUp(each))) {

@@ -27,10 +27,14 @@ export class MajorityOracle {
     for (const node of mesh.up) this.#watch(node)
   }
 
-  /** Whether the owners are the same as when the mesh last settled, and every slot has three or five of them. */
+  /** Whether nothing has changed since the mesh last settled, and every slot has three or five owners. */
   get isSteady(): boolean {
     const sets = [...this.#ownerSets.values()]
-    return sets.length === this.#settledCount && sets.every(({ length }) => length === 3 || length === 5)
+    return this.#setCount === this.#settledCount && sets.every(({ length }) => length === 3 || length === 5)
+  }
+
+  get #setCount(): number {
+    return this.#memberSets.size + this.#ownerSets.size
   }
 
   /** Call when the mesh has been stable for a while. Earlier owners no longer matter then. */
@@ -38,7 +42,7 @@ export class MajorityOracle {
     this.#memberSets.clear()
     this.#ownerSets.clear()
     for (const node of this.#mesh.up) this.#record(node)
-    this.#settledCount = this.#ownerSets.size
+    this.#settledCount = this.#setCount
   }
 
   /** Call at the moment of the outage, with the nodes that will be running with intact disks afterward. */
@@ -65,7 +69,10 @@ export class MajorityOracle {
       if (ids.length > 0) sets.set(ids.toSorted().join(), ids)
     }
     const members = [...mesh.members.agreed.values()].filter(({ upNumber }) => upNumber > 0)
-    add(this.#memberSets, members.map(({ id }) => id))
+    add(
+      this.#memberSets,
+      members.map(({ id }) => id),
+    )
     add(this.#memberSets, mesh.placement.members)
     for (const ids of mesh.roles.lists.all) add(this.#ownerSets, ids)
   }

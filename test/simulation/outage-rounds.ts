@@ -14,7 +14,7 @@ import type { AddClient } from './data.ts'
 import type { DataClient } from './data-client.ts'
 import { type DataMesh, nameOf } from './data-mesh.ts'
 import { HAZARDS, type Hazard, type Theme } from './outage-themes.ts'
-import { acceptEmptyDisks, damageDisk, isFullyRecovered } from './power-losses.ts'
+import { acceptEmptyDisks, damageDisk, excludeFromMajorities, isFullyRecovered } from './power-losses.ts'
 
 /** Yields the milliseconds to wait. */
 type Steps = Generator<number, void>
@@ -202,6 +202,7 @@ export class OutageRounds {
       if (backup !== undefined && rng.chance(hazards.includes('purge') ? 1 : 0.3)) {
         this.#logEvent('an old backup at', [victim])
         mesh.disks[victim]!.image = backup
+        excludeFromMajorities(mesh, victim)
       } else damageDisk(mesh, victim, backup, this.#logEvent)
     }
     yield rng.between(1, 300)

@@ -200,6 +200,20 @@ export function acceptEmptyDisks(all: DataMesh, logEvent: LogEvent): void {
   })
 }
 
+/**
+ * A truncated or restored log may look intact. Together with a missing node, that is outside the guarantees
+ * (docs/internals/disk-majority.md), so the disk no longer counts toward a majority after a restart. lost-machines.ts
+ * covers detectable damage.
+ */
+export function excludeFromMajorities(mesh: DataMesh, number: number): void {
+  const { onStart } = mesh
+  mesh.onStart = (node) => {
+    onStart?.(node)
+    const { history } = node.mesh.diskMajority
+    if (node.name === nameOf(number)) history.onLoaded = () => history.onDataDropped()
+  }
+}
+
 /** Damages the node's disk in a random way. Returns false if the disk was left unchanged. */
 export function damageDisk(
   mesh: DataMesh,
@@ -229,6 +243,7 @@ export function damageDisk(
   if (after === undefined) return false
   logEvent(`the disk of ${nameOf(number)} ${what}`)
   disk.image = after
+  if (after.size > 0) excludeFromMajorities(mesh, number)
   if (after.size === 0 || new ManifestCopies(disk.directory(() => {})).current !== undefined) return true
   // The power loss tore the other manifest copy. The node refuses such a directory (disk-bytes.test.ts), and its error
   // message recommends moving it away.

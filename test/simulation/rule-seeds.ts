@@ -1,12 +1,14 @@
 /*
  * Mutation testing for the simulations. For each rule in disk-rules.ts, searches for a seed of power.ts that passes
- * with the rule and fails without it. Does the same for clock-rules.ts with the data simulator. The faults of a run are
- * not tailored to the disabled rule.
+ * with the rule and fails without it. Does the same for clock-rules.ts and majority-rules.ts with their simulations.
+ * The faults of a run are not tailored to the disabled rule.
  */
 import { CLOCK_RULES } from './clock-rules.ts'
 import { type RunOptions, type RunReport, runData } from './data.ts'
 import { formatFailure } from './data-report.ts'
 import type { DISK_RULES } from './disk-rules.ts'
+import { runLostMachines } from './lost-machines.ts'
+import { MAJORITY_RULES } from './majority-rules.ts'
 import { THEMES } from './outage-themes.ts'
 import { runPower } from './power.ts'
 
@@ -52,6 +54,7 @@ function search(
 export function runRuleSeeds(print: (line: string) => void): void {
   const searches = [
     ...Object.keys(CLOCK_RULES).map((rule) => [runClockSteps, rule, 1] as const),
+    ...Object.keys(MAJORITY_RULES).map((rule) => [runLostMachines, rule, 1] as const),
     ...Object.entries(FIRST_SEEDS).map(([rule, first]) => [runPower, rule, first] as const),
   ]
   for (const [run, rule, first] of searches) {

@@ -53,6 +53,7 @@ const SIMULATIONS: readonly (readonly [name: string, argv: string, seedsCi: numb
   ['tracking', 'tracking', 10, 200],
   ['edges', 'data --edges 4', 4, 60],
   ['power', 'power', 8, 200],
+  ['lost-machine', 'lost-machine', 8, 200],
 ]
 
 /** These KPIs target speeds and slopes at full size, so a quick run cannot evaluate them. */
@@ -261,6 +262,7 @@ export const TEST_GROUPS: readonly TestGroup[] = [
     paths: ['test/system/process/memory-attacks.test.ts', 'test/system/transfer/largest-values.test.ts'],
   },
   { tier: 'long', mode: 'file', slotCount: 32, paths: ['test/simulation/bad-disks-matrix.test.ts'] },
+  { tier: 'system', mode: 'file', slotCount: 32, paths: ['test/simulation/disk-majority.test.ts'] },
   // It starts a mesh 1,500 times.
   { tier: 'long', mode: 'file', slotCount: 32, paths: ['test/simulation/disk-bytes.test.ts'] },
   // Fixed-seed runs of simulations that CI already covers with new seeds.

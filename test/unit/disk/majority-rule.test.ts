@@ -1,0 +1,147 @@
+// Tests the majority rule on hand-written histories, and the limits of a history. Each letter is a node.
+
+import assert from 'node:assert/strict'
+import test from 'node:test'
+import { findWitnesses } from '../../../src/disk/majority-rule.ts'
+import {
+  type Configuration,
+  configurationOf,
+  hasMajorities,
+  OWNER_SETS_MAX,
+} from '../../../src/disk/owner-configuration.ts'
+import {
+  BIRTHS_MAX,
+  coversGeneration,
+  ENTRIES_MAX,
+  type History,
+  type HistoryEntry,
+  isHistoryOrNull,
+  OwnerHistory,
+} from '../../../src/disk/owner-history.ts'
+import { Placement } from '../../../src/placement/placement.ts'
+import { SLOT_COUNT } from '../../../src/store/index/hash-slot.ts'
+
+/** `text` lists the owner sets, separated by spaces. All generations are 1 unless given. */
+function owners(text: string, births: Record<string, number> = {}): Configuration {
+  const letters = [...text.replaceAll(' ', '')]
+  const ids = [...new Set(letters)].sort()
+  const copies = text.split(' ')[0]!.length
+  const table = Uint16Array.from({ length: SLOT_COUNT * copies }, (_, at) =>
+    ids.indexOf(letters[at % letters.length]!),
+  )
+  return configurationOf(new Placement(ids, copies, table), (id) => births[id] ?? 1)
+}
+
+function history(checkpoint: Configuration | null, ...entries: HistoryEntry[]): History {
+  return {
+    checkpoint: checkpoint && { configuration: checkpoint, birth: 1 },
+    entries,
+    births: [1, ...entries.map(({ birth }) => birth)],
+  }
+}
+
+const used = (configuration: Configuration, birth = 1): HistoryEntry => ({
+  configuration,
+  birth,
+  isUsed: true,
+  queriedBy: [],
+})
+const tried = (configuration: Configuration, ...queriedBy: string[]): HistoryEntry => ({
+  configuration,
+  birth: 1,
+  isUsed: false,
+  queriedBy,
+})
+const witnessesOf = (present: Record<string, History | null>) =>
+  findWitnesses(new Map(Object.entries(present)))
+    ?.sort()
+    .join('')
+
+const [ABC, BCD, CDE] = [owners('ABC'), owners('BCD'), owners('CDE')]
+
+test('two of three intact disks are enough, if one has a checkpoint', () => {
+  assert.equal(witnessesOf({ A: history(ABC), B: history(null) }), 'AB')
+  assert.equal(witnessesOf({ A: history(ABC), B: null }), undefined)
+  assert.equal(witnessesOf({ A: history(null, used(ABC)), B: history(null, used(ABC)) }), undefined)
+})
+
+test('owners that were replaced one after the other lead to the latest ones', () => {
+  const [A, B, C, D] = [history(ABC), history(BCD), history(CDE), history(CDE)]
+  assert.equal(witnessesOf({ A, B }), undefined)
+  assert.equal(witnessesOf({ A, B, C }), undefined)
+  assert.equal(witnessesOf({ C, D }), 'CD')
+  assert.match(witnessesOf({ A, C, D })!, /CD/)
+})
+
+test('during a change, both the old and the new owners need a majority', () => {
+  const [A, B, D] = [history(ABC), history(ABC, used(BCD)), history(null, used(BCD))]
+  assert.equal(witnessesOf({ A, B }), undefined)
+  assert.equal(witnessesOf({ B, D }), undefined)
+  assert.equal(witnessesOf({ A, B, D }), 'ABD')
+})
+
+test('a configuration is ignored only if every owner that tried it testifies that it failed', () => {
+  const AC = owners('AC')
+  const B = history(ABC, tried(AC, 'A'))
+  assert.equal(witnessesOf({ A: history(ABC, tried(AC)), B }), 'AB')
+  assert.equal(witnessesOf({ A: history(ABC, used(AC)), B }), undefined)
+  assert.equal(witnessesOf({ A: history(ABC, tried(AC, 'C')), B }), undefined)
+})
+
+test('a disk that lacks a generation of its node does not count', () => {
+  const A = history(owners('ABC', { B: 2 }))
+  assert.equal(witnessesOf({ A, B: { ...history(ABC), births: [3] } }), undefined)
+  assert.equal(witnessesOf({ A, B: { ...history(ABC), births: [2, 3] } }), 'AB')
+})
+
+test('a node that has just rejoined does not require the owners from before its absence', () => {
+  const ADE = owners('ADE', { A: 2 })
+  const D = history(CDE, used(ADE))
+  assert.equal(witnessesOf({ A: history(ABC, used(ADE, 2)), D, E: D }), 'ADE')
+})
+
+test('a whole zone may be missing, but not two owners of one slot', () => {
+  const zoned = owners('ACE BDF ADE BCF')
+  assert.ok(hasMajorities(zoned, (id) => !'AB'.includes(id)))
+  assert.ok(!hasMajorities(zoned, (id) => !'AC'.includes(id)))
+})
+
+test('with too many owner sets, any two nodes are assumed to share a slot', () => {
+  const sets = [...'ABCDEFGHIJK'].flatMap((a) =>
+    [...'LMNOPQRSTU'].flatMap((b) => [...'0123456789'].map((c) => a + b + c)),
+  )
+  const isPresent = (id: string): boolean => !'AB'.includes(id)
+  assert.ok(hasMajorities(owners(sets.slice(0, OWNER_SETS_MAX).join(' ')), isPresent))
+  const large = owners(sets.join(' '))
+  assert.ok(!hasMajorities(large, isPresent))
+  assert.ok(hasMajorities(large, (id) => id !== 'A'))
+})
+
+test('a history that overflows or loses data does not count until the next checkpoint', () => {
+  let configuration = ABC
+  const own = new OwnerHistory({
+    configuration: () => configuration,
+    birth: () => 1,
+    syncsAlways: () => true,
+  })
+  for (let hash = 0; hash <= ENTRIES_MAX; hash++) {
+    assert.ok(own.current !== null && isHistoryOrNull(own.current))
+    configuration = { ...ABC, hash }
+    own.onUsed()
+  }
+  assert.deepEqual([own.current, own.needsCheckpoint], [null, true])
+  own.checkpoint(configuration)
+  assert.equal(own.needsCheckpoint, false)
+  own.onDataDropped()
+  assert.deepEqual([own.current, own.needsCheckpoint], [null, true])
+})
+
+test('a history keeps a limited number of generations', () => {
+  let birth = 0
+  const own = new OwnerHistory({ configuration: () => ABC, birth: () => birth, syncsAlways: () => true })
+  for (; birth <= BIRTHS_MAX; birth++) own.noteGeneration()
+  assert.deepEqual(
+    [0, 1, BIRTHS_MAX].map((each) => coversGeneration(own.current!, each)),
+    [false, true, true],
+  )
+})
