@@ -49,6 +49,7 @@ export interface ColdStartDeps
     | 'members'
     | 'membership'
     | 'meshTime'
+    | 'node'
     | 'past'
     | 'peerStatuses'
     | 'pool'
@@ -153,6 +154,8 @@ const GRACE_MS = 10_000
 export class ColdStartRecovery {
   /** True from startup with persisted membership until this node is a member again. */
   isActive = false
+  /** True while the disks that are present allow the mesh to resume without the others (rule 5). */
+  hasMajority = false
   readonly #deps: ColdStartDeps
   readonly #replies = new Map<string, Reply>()
   readonly #pending = new Set<string>()
@@ -160,6 +163,7 @@ export class ColdStartRecovery {
   /** The missing nodes as reported by a peer. A node with an empty disk cannot determine them itself. */
   #reported: { readonly names: string; readonly atMs: number } | undefined
   #startedMs = 0
+  #hasLoggedMajority = false
   #completeSinceMs = Number.POSITIVE_INFINITY
   /** When a majority of intact disks was first present. */
   #majoritySinceMs = Number.POSITIVE_INFINITY
@@ -222,6 +226,7 @@ export class ColdStartRecovery {
   /** Called when this node is a member again or has abandoned its mesh. */
   end(): void {
     this.isActive = false
+    this.hasMajority = false
     this.#presence = undefined
     this.#replies.clear()
   }
@@ -232,7 +237,18 @@ export class ColdStartRecovery {
     clock.after(POLL_INTERVAL_MS, this.#poll)
     for (const { id, isAlive } of peerStatuses.all()) if (isAlive) this.#request(id)
     this.#evaluate()
+    this.#logMajority()
     for (const { address } of this.#presence?.absent ?? []) membership.meet(address)
+  }
+
+  /** Once errors name the missing nodes, tells the operator that no action is needed. */
+  #logMajority(): void {
+    const names = this.#missingNames
+    if (!this.hasMajority || this.#hasLoggedMajority || names === '') return
+    this.#hasLoggedMajority = true
+    this.#deps.node.log.notice(
+      `a majority of the disks is intact: the mesh will resume without ${names} in a few seconds`,
+    )
   }
 
   #request(peerId: string): void {
@@ -264,9 +280,9 @@ export class ColdStartRecovery {
     this.#presence = this.#stage === 'recovering' ? holderPresenceOf(settings.id, rosters) : undefined
     const stages = new Set([this.#stage, ...replies.map(([, { stage }]) => stage)])
     const areAllPresent = !stages.has('joining') && this.awaited.length === 0
-    const hasMajority = this.#hasIntactMajority()
-    if (hasMajority) this.#majoritySinceMs = Math.min(this.#majoritySinceMs, nowMs)
-    const isGraceOver = hasMajority && nowMs - this.#majoritySinceMs >= GRACE_MS
+    this.hasMajority = this.#hasIntactMajority()
+    if (this.hasMajority) this.#majoritySinceMs = Math.min(this.#majoritySinceMs, nowMs)
+    const isGraceOver = this.hasMajority && nowMs - this.#majoritySinceMs >= GRACE_MS
     const isComplete = !stages.has('member') && (areAllPresent || isGraceOver)
     this.#completeSinceMs = isComplete ? Math.min(this.#completeSinceMs, nowMs) : Number.POSITIVE_INFINITY
     // A node that was removed while running also takes precedence: it may bootstrap the mesh by the rules in

@@ -222,7 +222,8 @@ export class MeshDisk implements OutputGate {
     if (meshId === NO_MESH_ID || inputs.every((item, at) => item === this.#rosterInputs[at])) return
     this.#rosterInputs = inputs
     const present = this.#membersOf(state)
-    const unknown = this.#hasJoined ? [] : this.#unknownFormerMembers(state)
+    const areAllPresent = coldStart.holders.length > 0 && coldStart.awaited.length === 0
+    const unknown = this.#hasJoined || areAllPresent ? [] : this.#unknownFormerMembers(state)
     const former = [...unknown, ...(this.#roster?.holders ?? []), ...coldStart.holders].filter(
       (holder) =>
         !present.some(({ id }) => id === holder.id) && !isReleased(holder, state.removals.get(holder.id)),

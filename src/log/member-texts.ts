@@ -115,7 +115,8 @@ export function lostQuorum(view: MemberView): string {
   const { lostShare, missingCount } = view
   const goneCount = absentCount(view)
   const gone = `${goneCount} of ${membersCount(view)} nodes ${goneCount === 1 ? 'is' : 'are'} gone`
-  const until = missingCount > 1 ? `${missingCount} return` : 'one returns'
+  // A node that returns without its data is not enough.
+  const until = missingCount > 1 ? `at least ${missingCount} return` : 'at least one returns'
   if (lostShare === 1) return `${gone}, no reads or writes until ${until}`
   const percent = Math.max(1, Math.round(lostShare * 100))
   return `${gone}, no reads or writes of ${percent} % of the keys until ${until}`

@@ -34,6 +34,8 @@ function crashWhileLagging(
   scenario.runFor(3500)
   const client = scenario.at((lagging + 1) % 3)
   for (const request of requests) assert.doesNotMatch(client.call(request), /^-/)
+  // `everysec` may lose the last second.
+  scenario.runFor(1000)
   for (const number of crashed) mesh.abandon(number)
   mesh.isolate(mesh.addresses[lagging]!, false)
 }
@@ -69,6 +71,7 @@ for (const placement of ['together', 'spread']) {
       ),
       ['"new"', ':0', '["timeout", "77"]', '+OK', '+OK'],
     )
+    assert.match(scenario.lines.join('\n'), /the mesh will resume without n2 in a few seconds/)
     assert.match(scenario.lines.join('\n'), /recovering without n2: a majority of the disks is intact/)
   })
 }

@@ -5,6 +5,7 @@
  * A node with `virtualNodes` 0 is an edge node: it stores no data and only forwards requests. The reply 'silent' means
  * that a node did not respond. `pause` is on while a long script runs.
  */
+
 import { isAddress, splitAddress } from '../../../gossip/index.ts'
 import {
   AGENT_REQUESTS,
@@ -30,6 +31,7 @@ import {
   text,
   type ValueOf,
 } from '../../mesh/management/schema.ts'
+import type { MeshNode } from '../../mesh/node.ts'
 import { REPLICATION_MAX } from '../../placement/ring.ts'
 import { type NamedNode, PLACEMENT_MODES } from '../../session/mesh-interface.ts'
 import { BUSY, badRequest, outcomeUnknown, type Problem, problem } from '../problem.ts'
@@ -78,6 +80,18 @@ const leave = operation('POST', '/cluster/leave', 'admin', {
   },
 })
 
+/** Describes what `forget` may lose while the mesh is waiting for the node. */
+function possibleLossWithout(name: string, awaitedCount: number, mesh: MeshNode): string {
+  const { coldStart, diskMajority, members } = mesh
+  if (coldStart.hasMajority)
+    return `A majority of the disks is intact, so nothing will be lost. The mesh is about to resume without ${name}, even without this command.`
+  if (coldStart.isActive && awaitedCount === 1 && members.replicationFactor > 1)
+    return `If all nodes stopped at the same time and their disks are intact, nothing will be lost. If ${name} ran longer than the others, the writes from that period may be lost.`
+  const loss = `Writes that only ${name} and other absent or wiped nodes had acknowledged will be lost. Such keys may have an older value, or reappear after deletion.`
+  if (diskMajority.history.current === null) return loss
+  return `If a majority of the nodes is running with intact disks, the mesh resumes by itself within about 20 s and loses nothing. Use this command only if it does not. ${loss}`
+}
+
 const forget = operation('POST', '/cluster/forget', 'admin', {
   summary: 'The whole mesh stops waiting for a node that will not return',
   input: object({ node: text('Name or id.') }, { dryRun: flag('Only report what may be lost.') }),
@@ -92,11 +106,7 @@ const forget = operation('POST', '/cluster/forget', 'admin', {
       const isEmpty = awaited.find(isNamed)?.isEmpty === true
       if (!isEmpty && listed !== undefined && listed.state !== 'unreachable' && listed.state !== 'lost')
         return done(problem(409, 'UNSAFE', `${name} is still responding: stop it with hypercache drain`))
-      const isOnlyMissingNode =
-        mesh.coldStart.isActive && awaited.length === 1 && mesh.members.replicationFactor > 1
-      const loss = isOnlyMissingNode
-        ? `If all nodes stopped at the same time and their disks are intact, nothing will be lost. If ${name} ran longer than the others, the writes from that period may be lost.`
-        : `Writes that only ${name} and other absent or wiped nodes had acknowledged will be lost. Such keys may have an older value, or reappear after deletion.`
+      const loss = possibleLossWithout(name, awaited.length, mesh)
       const partitionWarning = isEmpty
         ? ''
         : ` Make sure that ${name} is powered off. If it is only cut off, both sides of the partition may accept writes, and those of one side are lost when they reconnect.`

@@ -89,7 +89,7 @@ test('a killed, partitioned or frozen node, or a lost majority, produces at most
   ]
   assert.deepEqual(night.read(), {
     n0: [
-      'n1 and n2 do not respond: 2 of 3 nodes are gone, no reads or writes until one returns',
+      'n1 and n2 do not respond: 2 of 3 nodes are gone, no reads or writes until at least one returns',
       waitingFor('n1', 'n2'),
       'this node has reconnected to n1 and n2 after _ s',
     ],
@@ -110,7 +110,7 @@ test('a killed, partitioned or frozen node, or a lost majority, produces at most
   for (const number of [0, 1]) mesh.start(number)
   night.calm()
   assert.deepEqual(night.read().n2, [
-    'n0 and n1 do not respond: 2 of 3 nodes are gone, no reads or writes until one returns',
+    'n0 and n1 do not respond: 2 of 3 nodes are gone, no reads or writes until at least one returns',
     waitingFor('n0', 'n1'),
     'n0 and n1 are back after _ s: all keys can be read and written again',
   ])
