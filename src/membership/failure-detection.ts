@@ -15,7 +15,7 @@ import type { MeshServices } from './services.ts'
 import { dcOf } from './settings.ts'
 
 export interface FailureDetectionDeps
-  extends Pick<MeshServices, 'clock' | 'node' | 'peerStatuses' | 'pool' | 'settings'> {
+  extends Pick<MeshServices, 'clock' | 'membership' | 'node' | 'peerStatuses' | 'pool' | 'settings'> {
   readonly busy: MeshBusy
   readonly datagrams: MeshDatagrams
 }
@@ -68,14 +68,22 @@ export class FailureDetection implements DetectorPorts {
     const { datagrams, settings } = this.#deps
     // Without the peer's key, the datagram would be tunneled through the link that it is meant to bypass.
     if (datagrams.areSealed && datagrams.keyFor(peer.id) === undefined) return
-    datagrams.send(peer.address, encodeProbe({ isReply, sequence, senderId: settings.id }))
+    datagrams.send(
+      peer.address,
+      encodeProbe({ isReply, sequence, senderId: settings.id, receiverId: peer.id }),
+    )
   }
 
   /** Returns false if the datagram is neither a probe nor a reply. */
   onDatagram(bytes: Uint8Array): boolean {
     const probe = decodeProbe(bytes)
     if (probe === undefined) return false
-    const { clock, pool } = this.#deps
+    const { clock, membership, pool, settings } = this.#deps
+    if (probe.receiverId !== settings.id) {
+      // Gossip counts its misdirected packets in the same way.
+      membership.messenger.counters.dropped.sealed++
+      return true
+    }
     const link = pool.upLink(probe.senderId)
     // Without a link, there is no reply: the sender's connection is dead, and the sooner it closes it the better.
     if (link?.detector === undefined) return true

@@ -52,6 +52,9 @@ interface PeerClock {
   readonly actingSlots: Uint8Array | undefined
 }
 
+/** A tick that is this late, added to the usual silence of a link, can reach the lowest `failover-timeout`. */
+const STALL_MS = 150
+
 export class ClockReports implements ExpiryClock {
   /** This node's wall clock minus the median of all linked data nodes, as of the last tick. */
   skewMs = 0
@@ -61,6 +64,7 @@ export class ClockReports implements ExpiryClock {
   readonly #reportedLeads = new Map<string, number | undefined>()
   /** The wall time minus the monotonic time, as last reported. */
   #offsetMs: number
+  #stalledMs = Number.NEGATIVE_INFINITY
   #reportedRoles = ''
   #dueMs = 0
 
@@ -104,6 +108,7 @@ export class ClockReports implements ExpiryClock {
 
   onTick(nowMs: number): void {
     const { lease, meshTime, roles } = this.#deps
+    if (this.#isTickOverdue(nowMs)) this.#stalledMs = nowMs
     meshTime.advance()
     this.reportStep()
     const { changes, recoveries } = roles.counters
@@ -126,7 +131,8 @@ export class ClockReports implements ExpiryClock {
   timeIn(slot: number, wallMs: number, isCommand: boolean): number {
     const { clock, roles } = this.#deps
     // Before a command runs, the router has checked that this node is still the primary.
-    if (roles.roles[slot] === SERVING) return isCommand || this.#isActing(slot) ? wallMs : NO_TIME
+    if (roles.roles[slot] === SERVING)
+      return isCommand || (this.#isActing(slot) && !this.#mayHaveMissedFailover()) ? wallMs : NO_TIME
     const primary = this.#peers.get(roles.primaryId(slot) ?? '')
     if (primary?.actingSlots === undefined || !hasSlot(primary.actingSlots, slot)) return NO_TIME
     const primaryMs = primary.offsetMs + clock.monotonicMs()
@@ -145,6 +151,17 @@ export class ClockReports implements ExpiryClock {
   #isActing(slot: number): boolean {
     const { roles } = this.#deps
     return !roles.isQuorumLost(slot) && (roles.peersOf(slot).length === 0 || !this.#wasPaused())
+  }
+
+  /** True after a stall that was shorter than PAUSE_MS but outlasted the read lease, until the lease is renewed. */
+  #mayHaveMissedFailover(): boolean {
+    const { clock, lease } = this.#deps
+    const nowMs = clock.monotonicMs()
+    return !lease.holdsAt(nowMs) && (this.#isTickOverdue(nowMs) || nowMs - this.#stalledMs < PAUSE_MS)
+  }
+
+  #isTickOverdue(nowMs: number): boolean {
+    return nowMs - this.#deps.pool.context.tickDueMs > STALL_MS
   }
 
   #wasPaused(): boolean {

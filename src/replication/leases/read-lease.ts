@@ -118,6 +118,11 @@ export class ReadLease {
     return roles[slot] === SERVING && this.lastCheckMs >= this.#untilMsByGroup[groupOf[slot]!]!
   }
 
+  /** Whether the lease covers all slots at this time. Unlike `check`, this has no side effects. */
+  holdsAt(nowMs: number): boolean {
+    return nowMs < this.#untilMs
+  }
+
   /** Rule 4, for a replica lease that is granted now. */
   outlastsReplicaLease(): boolean {
     this.check()

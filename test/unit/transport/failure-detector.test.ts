@@ -86,7 +86,7 @@ test('the round-trip estimate follows RFC 6298, up to a limit', () => {
 })
 
 test('truncated probes and invalid sequence numbers are rejected', () => {
-  const probe = { isReply: true, sequence: 2 ** 41, senderId: 'a'.repeat(40) }
+  const probe = { isReply: true, sequence: 2 ** 41, senderId: 'a'.repeat(40), receiverId: 'b'.repeat(40) }
   const bytes = encodeProbe(probe)
   assert.deepEqual(decodeProbe(bytes), probe)
   for (let length = 0; length < bytes.length; length++)
