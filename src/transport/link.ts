@@ -601,7 +601,7 @@ export class Link implements ReceivingLink, WireEvents {
   /** Returns true if the failure detector has declared the peer failed. */
   #pollDetector(nowMs: number, lateMs: number): boolean {
     const { context, detector, lastReceivedAtMs, pings } = this
-    const isOverdue = pings.isInFlight && nowMs - pings.sentMs > pings.roundTrip.smoothedMs
+    const isOverdue = pings.isInFlight && nowMs > pings.sentMs + PING_DUE_MS
     if (context.isIdle || !isOverdue || nowMs - lastReceivedAtMs < PING_AFTER_MS || !detector?.isArmed)
       return false
     context.isProbing = true
@@ -643,6 +643,9 @@ export class Link implements ReceivingLink, WireEvents {
     this.owner.onClosed(this, reason)
   }
 }
+
+/** Keeps a ping that was sent earlier in the same tick from counting as overdue. */
+const PING_DUE_MS = 10
 
 /** More than the kernel buffers between two nodes hold. */
 const longFrameBytes = 16 * 1024 * 1024

@@ -6,6 +6,9 @@
 
 const SMOOTHED_WEIGHT = 1 / 8
 const VARIATION_WEIGHT = 1 / 4
+const RECENT_COUNT = 5
+/** See `timeoutMs`. */
+const MEDIAN_FACTOR = 3
 /** Bounds the timeouts that are derived from the estimate. */
 export const ROUND_TRIP_MS_MAX = 2000
 
@@ -14,15 +17,22 @@ export class RoundTrip {
   variationMs = 0
   latestMs = 0
   sampleCount = 0
+  readonly #recentMs: number[] = []
+  #medianMs = 0
 
-  /** The time within which nearly all round trips complete. A timeout adds it for each round trip that it covers. */
+  /**
+   * What a timeout adds for each round trip that it covers. TCP's formula is capped at a multiple of the recent median,
+   * because a single garbage collection would otherwise delay failovers for several seconds.
+   */
   get timeoutMs(): number {
-    return Math.min(ROUND_TRIP_MS_MAX, this.smoothedMs + 4 * this.variationMs)
+    return Math.min(ROUND_TRIP_MS_MAX, this.smoothedMs + 4 * this.variationMs, MEDIAN_FACTOR * this.#medianMs)
   }
 
   add(elapsedMs: number): void {
     const sampleMs = Math.min(ROUND_TRIP_MS_MAX, elapsedMs)
     this.latestMs = sampleMs
+    this.#recentMs[this.sampleCount % RECENT_COUNT] = sampleMs
+    this.#medianMs = this.#recentMs.toSorted((a, b) => a - b)[this.#recentMs.length >> 1]!
     if (this.sampleCount++ === 0) {
       this.smoothedMs = sampleMs
       this.variationMs = sampleMs / 2

@@ -82,6 +82,8 @@ test('the round-trip estimate follows RFC 6298, up to a limit', () => {
   roundTrip.add(160)
   assert.deepEqual([roundTrip.smoothedMs, roundTrip.variationMs, roundTrip.timeoutMs], [90, 50, 290])
   roundTrip.add(1e9)
+  assert.equal(roundTrip.timeoutMs, 3 * 160, 'one outlier has a limited effect')
+  roundTrip.add(1e9)
   assert.equal(roundTrip.timeoutMs, ROUND_TRIP_MS_MAX)
 })
 
