@@ -137,7 +137,7 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: The disk is nearly full, has corrupt files, or a snapshot has failed.
+          summary: The disk is nearly full or slow, has corrupt files, or a snapshot has failed.
           runbook: docs/operations/persistence.md
       - alert: HyperCacheDiskSlow
         expr: rate(hypercache_dist_disk_sync_seconds_total[2m]) / ignoring (event) rate(hypercache_dist_disk_events_total{event="sync"}[2m]) > 0.1

@@ -7,7 +7,7 @@
  * simulate.
  */
 import { SERVING } from '../../src/replication/ownership/slot-roles.ts'
-import type { DiskImage } from '../support/simulated-disk.ts'
+import { DISK_FAULTS, type DiskImage } from '../support/simulated-disk.ts'
 import { pick } from './bank-accounts.ts'
 import type { ColdKeys } from './cold-keys.ts'
 import type { AddClient } from './data.ts'
@@ -20,7 +20,7 @@ import { acceptEmptyDisks, damageDisk, excludeFromMajorities, isFullyRecovered }
 type Steps = Generator<number, void>
 
 /** Hazards that may be added to any theme. */
-const EXTRAS: readonly Hazard[] = ['snapshot', 'slow', 'hang', 'isolate', 'lag', 'domino']
+const EXTRAS: readonly Hazard[] = ['snapshot', 'slow', 'hang', 'isolate', 'lag', 'domino', 'bad disk']
 const ROUNDS = 3
 const LAG_MS = 35
 /** Time for peers to redial a killed node and detect that it has exited. */
@@ -48,7 +48,7 @@ export class OutageRounds {
     this.#keys = keys
     this.#hazards = new Set([...theme.hazards, ...EXTRAS.filter(() => this.#rng.chance(0.12))])
     // With everysec, a hung fsync would extend the one-second loss window.
-    if (theme.isEverysec) this.#hazards.delete('hang')
+    if (theme.isEverysec) for (const hazard of ['hang', 'bad disk'] as const) this.#hazards.delete(hazard)
     const steps = this.#rounds()
     const step = (): void => {
       const { done, value } = steps.next()
@@ -143,6 +143,7 @@ export class OutageRounds {
       this.#logEvent('snapshots begin')
       for (const node of mesh.up) node.save()
     } else if (hazard === 'slow') this.#slowDown(targets)
+    else if (hazard === 'bad disk') yield* this.#impair(this.#pick(...this.#numbers))
     else if (hazard === 'hang') {
       const names = rng.chance(this.#hazards.has('join') ? 0.7 : 0.1) ? /^manifest/ : this.#pick(/^log/, /./)
       this.#logEvent(`syncs of ${names} hang at`, targets)
@@ -169,6 +170,21 @@ export class OutageRounds {
       this.#logEvent('isolate', [victim])
       mesh.isolate(mesh.addresses[victim]!, true)
     }
+  }
+
+  /** Ends at a random point of the node's withdrawal or of its return. */
+  *#impair(number: number): Steps {
+    const [disk, fault] = [this.#mesh.disks[number]!, this.#pick(...DISK_FAULTS)]
+    this.#logEvent(`a ${fault} disk at`, [number])
+    disk.impair(fault)
+    this.#burst()
+    yield this.#rng.between(1200, 2500)
+    if (this.#rng.chance(0.5)) return
+    this.#burst()
+    yield 500
+    this.#logEvent('the disk recovers at', [number])
+    disk.recover()
+    yield this.#rng.between(0, 7000)
   }
 
   #slowDown(numbers: readonly number[]): void {

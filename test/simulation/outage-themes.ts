@@ -8,6 +8,7 @@ import type { Kind } from './cold-keys.ts'
 /** In injection order. `domino` crashes a second node during the failover from the first. */
 export const HAZARDS = [
   'purge',
+  'bad disk',
   'snapshot',
   'slow',
   'hang',

@@ -4,7 +4,7 @@
  * recover before the next one is.
  */
 import { isDataFile, ManifestCopies } from '../../src/disk/manifest.ts'
-import { type DiskImage, withFlippedBit } from '../support/simulated-disk.ts'
+import { DISK_FAULTS, type DiskImage, withFlippedBit } from '../support/simulated-disk.ts'
 import { type DataMesh, nameOf } from './data-mesh.ts'
 import { type FaultKind, RandomFaults } from './random-faults.ts'
 
@@ -21,6 +21,9 @@ const KINDS = [
   'snapshot',
   'slow',
   'full',
+  'bad disk',
+  'bad disk',
+  'bad disk',
   'backup',
 ] as const
 /** Longer than it takes to remove a member. */
@@ -113,6 +116,7 @@ export class PowerLosses {
     else if (kind === 'some') this.#crash(numbers.filter((other) => other === number || rng.chance(0.4)))
     else if (kind === 'at a step') this.#crashAtDiskStep(number)
     else if (kind === 'uneven') this.#crashWithLaggingDisks(number)
+    else if (kind === 'bad disk') this.#impair(number)
     else if (kind === 'backup') this.#backups.set(number, disk.image)
     else if (kind === 'snapshot') this.#mesh.nodes[number]!.save()
     else if (kind === 'slow') {
@@ -125,6 +129,18 @@ export class PowerLosses {
       this.#logEvent(`the disk of ${nameOf(number)} is full`)
       this.#scheduleUndo(rng.between(300, 8000), () => (disk.capacityBytes = 2 ** 40))
     }
+  }
+
+  /** Makes a node withdraw and rejoin, usually with a power loss somewhere along the way. */
+  #impair(number: number): void {
+    const [disk, rng] = [this.#mesh.disks[number]!, this.#rng]
+    // With everysec, a bad disk would extend the one-second loss window.
+    if (disk.isImpaired || this.#slowMsMax < 1000) return
+    const [fault, forMs] = [DISK_FAULTS[rng.below(DISK_FAULTS.length)]!, rng.between(1000, 8000)]
+    this.#logEvent(`the disk of ${nameOf(number)} is ${fault} for ${forMs.toFixed(0)}`)
+    disk.impair(fault)
+    this.#scheduleUndo(forMs, () => disk.recover())
+    if (rng.chance(0.7)) this.#after(rng.between(1000, forMs + 7000), () => this.#crash(this.#numbers))
   }
 
   /** Lets other disks fall behind this one, then cuts power and damages it. Only writes synced to a second disk survive. */
@@ -181,7 +197,7 @@ type LogEvent = (text: string) => void
 
 export function isFullyRecovered({ disks, isStable, up }: DataMesh): boolean {
   const isStored = up.every(({ mesh }) => mesh.disk!.disk.manifest.current?.roll?.isDamaged === false)
-  return isStable && isStored && disks.every(({ syncMsMax }) => syncMsMax <= 3)
+  return isStable && isStored && disks.every(({ isImpaired, syncMsMax }) => !isImpaired && syncMsMax <= 3)
 }
 
 /**
