@@ -206,7 +206,7 @@ export class MeshEventLog implements OperatorLog {
     const { replication, members, roles } = this.#deps
     const { counters: sent } = replication.transfers
     return {
-      isReady: (members.isReady || members.hasResigned) && members.isUp,
+      isReady: (members.isReady || members.hasResigned || members.hasSteppedDown) && members.isUp,
       isEdge: this.#deps.settings.isEdge,
       others: this.#others(),
       ...this.#unavailableKeys(),

@@ -347,7 +347,7 @@ export class MeshMembers {
   /** Announces that this node has caught up with the other owners of its slots. Returns false if it is not a member yet. */
   becomeReady(): boolean {
     if (this.isReady || !this.isUp || this.hasResigned) return this.isReady
-    if (this.#deps.node.disk?.hasSteppedDown) return false
+    if (this.hasSteppedDown) return false
     this.isReady = true
     if (!this.#settings.isEdge) this.membership.updateSelf({ meta: this.#nodeMeta() })
     this.#deps.onMembers(false)
@@ -362,10 +362,15 @@ export class MeshMembers {
     this.#deps.onMembers(false)
   }
 
+  /** True while a bad disk keeps this node from being ready. */
+  get hasSteppedDown(): boolean {
+    return this.#deps.node.disk?.hasSteppedDown === true
+  }
+
   /** Announces the status of this node's disk, and whether the node has stepped down because of it. */
   announceDisk(status: DiskStatus): void {
     this.peerStatuses.localDisk = status
-    if (this.#deps.node.disk?.hasSteppedDown) this.isReady = false
+    if (this.hasSteppedDown) this.isReady = false
     this.membership.updateSelf({ meta: this.#nodeMeta() })
     this.#deps.onMembers(false)
   }
@@ -428,7 +433,7 @@ export class MeshMembers {
       httpsPort,
       isReady: this.isReady,
       disk: this.peerStatuses.localDisk,
-      isSeedless: this.isReady && !this.membership.hasSeeds,
+      isSeedless: (this.isReady || this.hasSteppedDown) && !this.membership.hasSeeds,
       host: client.host,
       name,
       marks: configHashes,

@@ -82,8 +82,11 @@ export function testOneBadDisk(fault: DiskFault, role: string, appendfsync: stri
     const healthy = fixture.numbers.filter((number) => number !== victim)
     fixture.assertServes(healthy, 1000)
     fixture.impair(fault, victim)
+    const { world } = fixture.mesh
+    const untilMs = world.nowMs + WAIT_MS_MAX
     if (role === 'replica' && placement === 'together') fixture.assertServes(healthy, 3500)
     else fixture.load(healthy, 3500)
+    assert.ok(world.nowMs < untilMs, 'a client waited too long')
 
     const { highestTerm } = fixture
     fixture.assertServes(healthy, 1000)

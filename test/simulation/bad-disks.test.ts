@@ -13,12 +13,15 @@ import type { DiskFixtureOptions } from './disk-fixture.ts'
 testOneBadDisk('very slow', 'primary', 'everysec', 'spread')
 testOneBadDisk('full', 'replica', 'always', 'together')
 
+/** A new mesh runs anti-entropy, whose frames wait for the disk and so block their links. */
+const NO_REPAIR = { repair: 'no' }
+
 /** Returns a mesh whose first primary has withdrawn. */
 function afterWithdrawal(fault: DiskFault, options?: DiskFixtureOptions) {
   const fixture = new BadDiskFixture(options)
   const { primary: victim, replicas: healthy } = fixture
   fixture.call('SET a old', 'WAIT 2 0')
-  fixture.runFor(5000)
+  fixture.runFor(1000)
   fixture.impair(fault, victim)
   const failed = fixture.load(healthy, 3000)
   assert.deepEqual(fixture.withdrawn, [victim])
@@ -26,8 +29,9 @@ function afterWithdrawal(fault: DiskFault, options?: DiskFixtureOptions) {
 }
 
 test('the writes in flight at a hung primary commit on its replicas, and survive a power loss', () => {
-  const { fixture, failed } = afterWithdrawal('hung')
+  const { fixture, failed } = afterWithdrawal('hung', { directives: NO_REPAIR })
   assert.deepEqual(failed, [])
+  assert.doesNotMatch(fixture.lines.join('\n'), /removed this node/)
   fixture.losePower()
   fixture.recover()
   fixture.start()
@@ -138,7 +142,7 @@ for (const size of [1, 3])
   })
 
 test('if all disks hang, writes are refused instead of piling up, and no node exits', () => {
-  const fixture = new BadDiskFixture({ directives: { appendfsync: 'everysec' } })
+  const fixture = new BadDiskFixture({ directives: { ...NO_REPAIR, appendfsync: 'everysec' } })
   fixture.runFor(1000)
   fixture.impair('hung', ...fixture.numbers)
   fixture.load(fixture.numbers, 7000)
@@ -172,6 +176,24 @@ test('a slow node returns when a quorum needs it', () => {
   fixture.runFor(3000)
   fixture.assertServes([fixture.primary], 1000)
 })
+
+for (const event of ['fails', 'is drained'])
+  test(`a nearly full node provides its copy to a standby when an owner ${event}`, () => {
+    const fixture = new BadDiskFixture({ size: 4, directives: { placement: 'together' } })
+    const { mesh, primary } = fixture
+    const [victim, other] = fixture.replicas.filter((number) => mesh.nodes[number]!.mesh.roles.ownsAll)
+    fixture.diskOf(victim!).limits.marginBytes = Number.POSITIVE_INFINITY
+    fixture.assertServes([primary], 2000)
+    assert.deepEqual(fixture.withdrawn, [victim])
+    if (event === 'fails') mesh.crash(other!, false)
+    else mesh.leave(victim!, 60_000)
+    fixture.runFor(40_000)
+    assert.deepEqual(
+      mesh.up.map((node) => node.mesh.roles.ownsAll && node.mesh.replication.recovery.missingCount),
+      [0, 0, 0],
+    )
+    fixture.assertServes([primary], 1000)
+  })
 
 test('with two bad disks in a sharded mesh, the slots with two healthy owners are served', () => {
   const fixture = new BadDiskFixture({ size: 5, directives: { placement: 'spread' } })
