@@ -28,10 +28,10 @@ export { type Liveness, type MemberRecord, ROLES_COUNT_MAX } from './member.ts'
 export {
   type InitialState,
   Membership,
-  type MembershipOptions,
   type MembershipSnapshot,
 } from './membership.ts'
 export type { GossipEvent } from './membership-events.ts'
+export type { MembershipOptions } from './membership-options.ts'
 export { MEMBERSHIP_TIMINGS, type MembershipTimings } from './membership-timings.ts'
 export { type MeshIdentity, meshIdText, NO_IDENTITY, NO_MESH_ID, STAGES } from './mesh-identity.ts'
 export {

@@ -49,6 +49,15 @@ export interface LeftEvent {
   readonly type: 'self_left'
 }
 
+/** `reset`: until the node is invited. `forgotten`: for a limited time, unless it is invited earlier. */
+export type Detachment = 'reset' | 'forgotten'
+
+/** An operator has taken this node out of its mesh. It knows no peers until `self_reborn`. */
+export interface DetachedEvent {
+  readonly type: 'self_detached'
+  readonly detachment: Detachment
+}
+
 export type GossipEvent =
   | MembershipEvent
   | AgreementEvent
@@ -59,3 +68,4 @@ export type GossipEvent =
   | IdConflictEvent
   | KeyExhaustedEvent
   | LeftEvent
+  | DetachedEvent

@@ -28,6 +28,8 @@ export interface MembershipTimings {
   readonly leaveTimeoutMs: number
   /** Delay before a downed or removed node starts a new generation. */
   readonly rejoinDelayMs: number
+  /** How long a running node stays out after an operator has forgotten it. Redis Cluster bans it as long. */
+  readonly forgottenMs: number
   /** How long a majority of removed nodes searches for its mesh before bootstrapping it again. */
   readonly rebootstrapAfterMs: number
   /** How long a mesh may be silent, or without any up member, before nodes stop waiting to join it. */
@@ -44,6 +46,7 @@ export const MEMBERSHIP_TIMINGS: MembershipTimings = {
   discoveryMs: 200,
   leaveTimeoutMs: 10_000,
   rejoinDelayMs: 1000,
+  forgottenMs: 60_000,
   rebootstrapAfterMs: 10_000,
   abandonedMsMax: 20_000,
 }

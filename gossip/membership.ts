@@ -5,6 +5,9 @@
  * mesh id) and starts a new generation when the mesh downs or removes the current one. All I/O goes through ports, and
  * every change is emitted on the event bus.
  *
+ * A node that an operator has reset or forgotten is DETACHED: it holds a placeholder generation that never starts, so it knows
+ * no peers, and it ignores everything except invitations (invitations.ts).
+ *
  * `birth` is a node's generation number, which increases each time it restarts or rejoins.
  */
 
@@ -25,67 +28,26 @@ import {
   type MonitorPeer,
 } from './heartbeats/heartbeat-monitor.ts'
 import { MONITOR_DEFAULTS, type MonitorConfig } from './heartbeats/heartbeat-stages.ts'
+import { INVITATION, INVITATION_MESSAGE_SPECS, Invitations, isAcceptance } from './invitations.ts'
 import type { MemberRecord } from './member.ts'
-import type { GossipEvent } from './membership-events.ts'
+import type { Detachment, GossipEvent } from './membership-events.ts'
+import type { MembershipOptions } from './membership-options.ts'
 import { MEMBERSHIP_TIMINGS, type MembershipTimings } from './membership-timings.ts'
 import { LocalMesh, type MeshIdentity, NO_MESH_ID, newMeshId } from './mesh-identity.ts'
 import type { Message, Sender } from './messages.ts'
 import type { Address, GossipPorts } from './ports.ts'
 import { nextRoundMs } from './rounds.ts'
 import { explain } from './split-brain/explain.ts'
-import { PEKKO_DEFAULTS, type SplitBrainSettings } from './split-brain/settings.ts'
+import { PEKKO_DEFAULTS } from './split-brain/settings.ts'
 import { viewOf } from './split-brain/view.ts'
-import { LAN_CONFIG, type SwimConfig } from './swim/config.ts'
+import { LAN_CONFIG } from './swim/config.ts'
 import type { SelfUpdate } from './swim/local-member.ts'
 import type { MemberView } from './swim/members.ts'
 import { SWIM_MESSAGE_SPECS } from './swim/messages.ts'
-import { type MessageSink, USER, USER_MESSAGE_SPECS, userFrameOf, userMessageOf } from './user-messages.ts'
+import { USER, USER_MESSAGE_SPECS, userFrameOf, userMessageOf } from './user-messages.ts'
 import { Codec } from './wire/codec.ts'
 import { Keyring } from './wire/keyring.ts'
 import { WireMessenger } from './wire/messenger.ts'
-
-export interface MembershipOptions {
-  /** The name of the mesh: packets of other meshes are ignored. */
-  readonly cluster: string
-  readonly swim?: Partial<SwimConfig>
-  readonly agreement?: GenerationSettings['agreement']
-  readonly splitBrain?: SplitBrainSettings
-  readonly lease?: GenerationSettings['lease']
-  /** Direct heartbeats in addition to probes, sent to all peers or to `sampleCount` peers at a time. Default: none. */
-  readonly heartbeats?: Partial<MonitorConfig>
-  /** See MonitorPorts.onMissed. */
-  readonly onHeartbeatMissed?: (id: string) => void
-  /** Keys of 16, 24 or 32 bytes. The first is used to encrypt. Without keys, only the mesh name keeps unknown peers out. */
-  readonly keys?: readonly Uint8Array[]
-  /**
-   * Set this instead of `keys` if the ports encrypt and authenticate every datagram and stream. Packets are still bound
-   * to their receiver and checked for replays.
-   */
-  readonly isTransportSecure?: boolean
-  /** See MessengerHooks. */
-  readonly receiverAt?: (address: Address) => string | undefined
-  readonly sink?: MessageSink
-  /**
-   * Maps an address to a canonical name, so that several addresses of one machine compare equal. Default: the address
-   * itself.
-   */
-  readonly canonicalAddress?: (address: Address) => string
-  /** Minimum number of nodes needed to bootstrap a mesh. Default: 1. */
-  readonly expectedCount?: number
-  /** Bootstrap only when every seed is present. By default a majority is enough. */
-  readonly needsAllSeeds?: boolean
-  /** Initial settings for a mesh that this node bootstraps. */
-  readonly settings?: Readonly<Record<string, string>>
-  /** A mesh in which a member has held data never joins another one (mesh-identity.ts). Default: no data. */
-  readonly holdsData?: () => boolean
-  /** True while the application cannot switch meshes, even if the current one is empty. */
-  readonly isBusy?: () => boolean
-  /** Members without seeds. They get beacons (periodic announcements) to find the mesh after a restart. Default: none. */
-  readonly seedless?: () => readonly Address[]
-  /** Whether to rejoin as a new generation after being downed or removed. Default: true. */
-  readonly isRejoining?: boolean
-  readonly onListenerError?: (error: unknown) => void
-}
 
 /** Eviction delay for nodes that died before being admitted. Members are evicted when the mesh agrees on their removal. */
 const NON_MEMBER_EVICTION_MS = 3_600_000
@@ -123,6 +85,7 @@ const MESSAGE_SPECS = [
   ...USER_MESSAGE_SPECS,
   ...HEARTBEAT_MESSAGE_SPECS,
   ...BEACON_MESSAGE_SPECS,
+  ...INVITATION_MESSAGE_SPECS,
 ]
 
 export class Membership {
@@ -136,6 +99,7 @@ export class Membership {
     userReceived: 0,
     userRefused: 0,
     newGenerations: 0,
+    detachments: 0,
     messagesUnknown: 0,
     messagesFromOtherMeshes: 0,
   }
@@ -146,10 +110,13 @@ export class Membership {
   readonly #options: MembershipOptions
   readonly #mesh: LocalMesh
   readonly #beacons: Beacons
+  readonly #invitations: Invitations
   /** The last mesh state of the previous generation. */
   #formerState = EMPTY_STATE
   #generation: Generation
-  #phase: 'new' | 'running' | 'leaving' | 'stopped'
+  #phase: 'new' | 'running' | 'leaving' | Detachment | 'stopped'
+  /** Set while this node is leaving because of `reset`. */
+  #resetStage: 'handing-over' | 'handed-over' | undefined
   readonly #discovery: Discovery
   /** Members or seeds have changed since the last tick. */
   #hasChanges = true
@@ -185,6 +152,7 @@ export class Membership {
         isKnownAddress: (address) =>
           this.#generation.isKnownAddress(address) ||
           this.#discovery.seeds.includes(address) ||
+          this.#invitations.has(address) ||
           this.#beacons.isBeaconTarget(address),
         receiverAt: (address) => options.receiverAt?.(address),
       },
@@ -198,6 +166,7 @@ export class Membership {
     this.#phase = 'new'
     this.#discovery = this.#makeDiscovery()
     this.#beacons = this.#makeBeacons()
+    this.#invitations = new Invitations(ports, this.messenger)
     const { id, address, roles = [], meta = new Uint8Array(0) } = self
     const birth = Math.floor(ports.wallMs())
     this.#generation = this.#newGeneration({
@@ -229,7 +198,12 @@ export class Membership {
   }
 
   get isRunning(): boolean {
-    return this.#phase === 'running' || this.#phase === 'leaving'
+    return this.#phase !== 'new' && this.#phase !== 'stopped'
+  }
+
+  /** Why this node is detached, or undefined if it is not. */
+  get detachment(): Detachment | undefined {
+    return this.#phase === 'reset' || this.#phase === 'forgotten' ? this.#phase : undefined
   }
 
   get identity(): MeshIdentity {
@@ -333,7 +307,16 @@ export class Membership {
     this.#beacons.add(address, MEET_MS)
   }
 
-  /** Records an operator's declaration that a node will not return. Returns false if the node is unknown. */
+  /** Like `meet`, but also ends the detachment of either node. Returns false if too many invitations are pending. */
+  invite(address: Address): boolean {
+    this.meet(address)
+    return this.#invitations.add(address, MEET_MS)
+  }
+
+  /**
+   * Records an operator's declaration that a node will not return. If that member is running after all, it detaches for
+   * `forgottenMs`. Returns false if the node is unknown.
+   */
   forget(id: string): boolean {
     const wasAwaited = this.#discovery.bootstrap.forget(id)
     return this.#generation.agreement.forget(id) || wasAwaited
@@ -359,6 +342,7 @@ export class Membership {
     const localMesh = this.#mesh
     const { meshId } = identity
     if (meshId === NO_MESH_ID) return true
+    if (this.detachment !== undefined) return !localMesh.isOther(identity)
     const nowMs = this.#ports.monotonicMs()
     const formerMeshId = localMesh.meshId
     if (localMesh.isOther(identity)) {
@@ -385,6 +369,8 @@ export class Membership {
    * the last event. With `defersRemoval`, it stays exiting (reachable but non-voting) until `completeLeave` is called.
    */
   leave(defersRemoval = false): void {
+    this.#resetStage = undefined
+    if (this.detachment !== undefined) return this.#onLeft()
     if (this.#phase !== 'running') return
     this.#phase = 'leaving'
     const { agreement, swim } = this.#generation
@@ -394,11 +380,25 @@ export class Membership {
     else if (!defersRemoval) this.completeLeave()
   }
 
+  /**
+   * Leaves as with `leave(true)`, but then detaches instead of stopping. If the mesh removes this node before
+   * `completeLeave`, it may still need the node's data, so the node rejoins. The node must be up or detached.
+   */
+  reset(): void {
+    if (this.detachment !== undefined) return this.#detach('reset')
+    if (this.#generation.agreement.status !== 'up') assertionFailed('Only a member that is up can be reset.')
+    this.#phase = 'leaving'
+    this.#resetStage = 'handing-over'
+    this.#generation.agreement.leave(true)
+  }
+
   completeLeave(): void {
     if (this.#phase !== 'leaving') return
-    this.#generation.agreement.completeLeave()
+    if (this.#resetStage !== undefined) this.#resetStage = 'handed-over'
+    const generation = this.#generation
+    generation.agreement.completeLeave()
     this.#ports.after(this.timings.leaveTimeoutMs, () => {
-      if (this.#phase === 'leaving' && !this.#generation.isOver) this.#generation.swim.leave()
+      if (this.#phase === 'leaving' && !generation.isOver) generation.swim.leave()
     })
   }
 
@@ -406,6 +406,7 @@ export class Membership {
   stop(): void {
     if (this.#phase === 'stopped') return
     this.#phase = 'stopped'
+    this.#invitations.clear()
     this.#generation.end()
     this.heartbeats?.stop()
   }
@@ -488,6 +489,8 @@ export class Membership {
   }
 
   #receive(sender: Sender, message: Message, identity: MeshIdentity): void {
+    if (message[0] === INVITATION) return this.#onInvitation(sender, message, identity)
+    if (this.detachment !== undefined) return
     const isSameMesh = this.onMeshDiscovered(sender.address, identity)
     if (message[0] === BEACON) this.#onBeacon(sender, message[1] === true, isSameMesh)
     else if (!isSameMesh) this.counters.messagesFromOtherMeshes++
@@ -496,6 +499,23 @@ export class Membership {
       this.counters.userReceived++
       this.#options.sink?.receive(userMessageOf(sender.id, message))
     } else this.#generation.onMessage(sender, message)
+  }
+
+  /** An invitation that cannot take effect yet is ignored, so that its sender repeats it. */
+  #onInvitation(sender: Sender, message: Message, identity: MeshIdentity): void {
+    const { detachment } = this
+    const isOtherMesh = this.#mesh.isOther(identity)
+    // A forgotten node still has its data, so it must not switch meshes.
+    const mayAttach = identity.stage !== 'joining' && !(isOtherMesh && detachment === 'forgotten')
+    if (this.#phase === 'leaving' || (detachment !== undefined && (!mayAttach || this.#options.isBusy?.())))
+      return
+    // A node that was just removed may not know that yet, and needs the invitation again once it has detached.
+    const { agreement, swim } = this.#generation
+    const isRemoved = agreement.state.removals.has(sender.id) && swim.get(sender.id) === undefined
+    if (isRemoved && isAcceptance(message)) return
+    if (!this.#invitations.onMessage(sender, message) || detachment === undefined) return
+    this.#attach([sender.address], identity.meshId)
+    this.meet(sender.address)
   }
 
   /**
@@ -517,6 +537,7 @@ export class Membership {
 
   #onTick(): void {
     if (!this.isRunning) return
+    if (this.detachment !== undefined) return this.#scheduleTick()
     this.#generation.onTick()
     if (!this.#generation.isRecovered || this.#hasChanges) this.#beacons.schedule()
     this.#hasChanges = false
@@ -577,9 +598,16 @@ export class Membership {
 
   #onEnded(generation: Generation): void {
     if (generation !== this.#generation || generation.isOver) return
+    const removal = generation.agreement.state.removals.get(this.self.id)
+    const isForgotten = removal?.address === '' && removal.birth === this.self.birth
+    if (this.#resetStage === 'handing-over' && !isForgotten) {
+      this.#resetStage = undefined
+      this.#phase = 'running'
+    }
     if (this.#phase === 'leaving') {
       // Removed as requested, so send the leave message. This method is called again once it has been sent.
-      return generation.swim.hasLeft ? this.#onLeft() : generation.swim.leave()
+      if (!generation.swim.hasLeft) return generation.swim.leave()
+      return this.#resetStage === undefined ? this.#onLeft() : this.#detach('reset')
     }
     // A node that was never up has no data, and must not re-bootstrap the mesh without the nodes that do.
     if (this.#mesh.isMember) this.#discovery.bootstrap.onSelfRemoved(generation.agreement.state)
@@ -587,7 +615,49 @@ export class Membership {
     const known = generation.addresses
     generation.end()
     if (this.#options.isRejoining === false) return this.stop()
+    if (isForgotten) return this.#onForgotten(known)
     this.#ports.after(this.timings.rejoinDelayMs, () => this.#startNextGeneration(generation, known))
+  }
+
+  #onForgotten(known: readonly Address[]): void {
+    this.#detach('forgotten')
+    const generation = this.#generation
+    this.#ports.after(this.timings.forgottenMs, () => {
+      if (this.#phase === 'forgotten' && this.#generation === generation)
+        this.#attach(known, this.#mesh.meshId)
+    })
+  }
+
+  #detach(detachment: Detachment): void {
+    this.#phase = detachment
+    this.#resetStage = undefined
+    this.counters.detachments++
+    this.#invitations.clear()
+    this.heartbeats?.stop()
+    for (const { record } of this.members()) this.heartbeats?.removePeer(record.id)
+    if (detachment === 'reset') {
+      // From now on the node counts as new: it neither attracts nodes to its former mesh nor bootstraps that again.
+      this.#mesh.isMember = false
+      this.#discovery.bootstrap.forgetMesh()
+    }
+    this.#generation.end()
+    this.#replaceGeneration()
+    this.events.emit({ type: 'self_detached', detachment })
+  }
+
+  #attach(known: readonly Address[], meshId: number): void {
+    const nowMs = this.#ports.monotonicMs()
+    const formerMeshId = this.#mesh.meshId
+    this.#phase = 'running'
+    this.#mesh.lastSeenMs = nowMs
+    this.heartbeats?.start()
+    this.#generation.end()
+    if (meshId === formerMeshId) return this.#startNextGeneration(this.#generation, known)
+    // Neither the beacons of the former mesh nor the seeds may lead this node back there.
+    this.#mesh.dissolve(nowMs)
+    this.#mesh.enter(meshId, nowMs)
+    this.#discovery.seeds = known
+    this.#startOver(formerMeshId, known)
   }
 
   /** Starts a new generation with no prior state after switching meshes. */
@@ -604,17 +674,21 @@ export class Membership {
 
   #startNextGeneration(former: Generation, known: readonly Address[], cause?: GossipEvent): void {
     if (this.#phase !== 'running' || this.#generation !== former) return
+    this.counters.newGenerations++
+    this.#replaceGeneration()
+    if (cause !== undefined) this.events.emit(cause)
+    this.events.emit({ type: 'self_reborn', record: this.self })
+    this.#begin(undefined, known)
+  }
+
+  #replaceGeneration(): void {
+    const former = this.#generation
     if (!former.isOver) assertionFailed('A generation must end before the next one starts.')
     const last = former.swim.self
     // The wall clock may have moved backward since an earlier generation that peers still remember.
     const latest = Math.max(last.birth, latestBirthOf(former.agreement.state, last.id))
     const birth = Math.max(Math.floor(this.#ports.wallMs()), latest + 1)
-    const record: MemberRecord = { ...last, birth, incarnation: 0 }
-    this.counters.newGenerations++
-    this.#generation = this.#newGeneration(record)
-    if (cause !== undefined) this.events.emit(cause)
-    this.events.emit({ type: 'self_reborn', record })
-    this.#begin(undefined, known)
+    this.#generation = this.#newGeneration({ ...last, birth, incarnation: 0 })
   }
 
   #makeDiscovery(): Discovery {

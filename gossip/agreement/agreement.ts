@@ -269,9 +269,12 @@ export class Agreement {
    * false if the node is unknown.
    */
   forget(id: string): boolean {
+    const member = this.state.members.get(id)
     const merged =
       this.#endReason === 'none' ? forgetNode(this.state, id, removalTimeMs(this.#ports)) : undefined
     this.#changeIfAny(merged)
+    // No member gossips to the node any more. If it is still running, it must stop serving now.
+    if (member !== undefined) this.push(member.address)
     return merged !== undefined
   }
 

@@ -333,7 +333,7 @@ export const meshDirectives = [
     pattern: /^[A-Za-z0-9._-]{1,64}$/,
     patternText: 'argument must be a list of names separated by commas',
     isMutable: false,
-    doc: 'Comma-separated labels for this node, which split-brain strategies can refer to. The role `dc-NAME` assigns the node to data center NAME.',
+    doc: 'Comma-separated labels for this node, which split-brain strategies can refer to. The role `dc-NAME` assigns the node to data center NAME, and `zone-NAME` to availability zone NAME.',
   },
   {
     name: 'mesh-secret',

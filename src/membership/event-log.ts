@@ -331,6 +331,7 @@ function gossipText(event: GossipEvent, names: NodeNames): string | undefined {
       return 'the mesh has removed this node'
     case 'self_reborn':
       return 'this node is rejoining'
+    case 'self_detached':
     case 'self_left':
       return 'this node has left the mesh'
     case 'id_conflict':

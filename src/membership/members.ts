@@ -54,6 +54,8 @@ export interface MembersCallbacks {
   hasRecovered(): boolean
   /** The number of slots that this node has yet to hand over. */
   migratingCount(): number
+  /** The number of slots that this node has handed over, but not yet deleted. */
+  droppingCount(): number
   /** True while a conflict with another mesh keeps this node from serving. */
   hasMeshConflict(): boolean
   /** Stops waiting for a node's data. Returns false if no slot was waiting for it. */
@@ -165,9 +167,11 @@ export class MeshMembers {
     this.decommission = new Decommission({
       monotonicMs: ports.monotonicMs,
       leave: () => this.membership.leave(true),
+      reset: () => this.membership.reset(),
       exit: () => this.membership.completeLeave(),
       isOwner: () => this.placement.numberOf(id) >= 0,
       pendingCount: () => deps.migratingCount(),
+      droppingCount: () => deps.droppingCount(),
     })
     // Gossip continues during a long script, but its events must not change ownership until the script ends.
     this.membership.events.subscribe((event) => {
@@ -500,11 +504,22 @@ export class MeshMembers {
         this.isReady = false
         this.#deps.onSelfRemoved()
         return this.onAgreed()
+      case 'self_detached':
+        return this.#onDetached()
       case 'self_reborn':
+        this.decommission.onRejoining()
         this.membership.updateSelf({ meta: this.#nodeMeta() })
         return this.onAgreed()
       default:
     }
+  }
+
+  #onDetached(): void {
+    this.isReady = false
+    this.decommission.onDetached()
+    this.#deps.onSelfRemoved()
+    for (const { id } of [...this.peerStatuses.all()]) this.#onEvicted(id)
+    this.onAgreed()
   }
 
   #forgetMesh(): void {

@@ -14,6 +14,7 @@ import {
 import { type Config, meshWideFingerprints } from '../config/index.ts'
 import { groupPatterns } from '../config/key-groups.ts'
 import { portsOf } from '../config/ports.ts'
+import { DC_ROLE, roleValue, ZONE_ROLE } from '../config/roles.ts'
 import { splitBrainSettings } from '../config/split-brain.ts'
 import { type Announced, hostnameOf, listensOnAllOf } from '../session/announced-address.ts'
 import { hexIdOf } from '../session/hex-id.ts'
@@ -204,13 +205,6 @@ function plainHost(host: string): string {
 
 const WEIGHT_ROLE = 'points-'
 const PRIORITY_ROLE = 'priority-'
-const ZONE_ROLE = 'zone-'
-const DC_ROLE = 'dc-'
-
-/** All nodes agree on the roles of a member, so values read from roles are equal everywhere. */
-function roleValue(roles: readonly string[], prefix: string): string | undefined {
-  return roles.find((role) => role.startsWith(prefix))?.slice(prefix.length)
-}
 
 export function weightOf(roles: readonly string[]): number {
   const virtualNodes = Number(roleValue(roles, WEIGHT_ROLE) ?? DEFAULT_VIRTUAL_NODES)

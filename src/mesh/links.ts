@@ -126,6 +126,7 @@ function dataNodeEvents(deps: LinkDeps): PoolEvents {
     onLinkUp: (peerId, link) => {
       deps.readiness.reports.onLinkUp(peerId)
       deps.clockReports.onLinkUp(peerId)
+      deps.replication.offsets.onLinkUp(peerId)
       // Scripts first: an edge node serves as soon as it has the member list.
       deps.scripts.onLinkUp(peerId, link.peer.isEdge)
       deps.observers.onLinkUp(peerId, link.peer.isEdge === true)
@@ -154,6 +155,7 @@ function dataNodeEvents(deps: LinkDeps): PoolEvents {
     onLinkDown: (peerId, isLost, reason) => {
       deps.readiness.reports.onLinkDown(peerId)
       deps.clockReports.onLinkDown(peerId)
+      deps.replication.offsets.onLinkDown(peerId)
       deps.observers.onLinkDown(peerId)
       if (deps.edgeLinks.has(peerId)) {
         deps.edgeLinks.onLinkDown(peerId)

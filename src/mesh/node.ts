@@ -571,6 +571,7 @@ export class MeshNode {
       epoch: () => this.replication.placementSwitch.epoch,
       hasRecovered: () => this.replication.hasRecovered,
       migratingCount: () => this.replication.migrating.pendingCount,
+      droppingCount: () => this.replication.migrating.droppingCount,
       hasMeshConflict: () => this.otherMeshes.refusal !== undefined,
       markDataLost: (id) => this.replication.markDataLost(id),
       onForget: (id) => {

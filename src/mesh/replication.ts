@@ -36,6 +36,7 @@ import { Scrubber } from '../replication/scrub/scrubber.ts'
 import type { WriteListeners } from '../replication/writes/effect-frames.ts'
 import { EffectFrames, type EffectFramesDeps } from '../replication/writes/effect-frames.ts'
 import { Hints } from '../replication/writes/hinted-handoff.ts'
+import { ReplicationOffsets } from '../replication/writes/replication-offsets.ts'
 import { Transfers } from '../replication/writes/transfers.ts'
 import { UncommittedWrites } from '../replication/writes/uncommitted-writes.ts'
 import type { PeerStatus } from '../routing/peer-status.ts'
@@ -82,6 +83,7 @@ export class MeshReplication {
   readonly recovery: SlotRecovery
   readonly placementSwitch: PlacementSwitch
   readonly hints: Hints
+  readonly offsets: ReplicationOffsets
   readonly readIndex: ReadIndex
   readonly orphans: OrphanedWrites
   readonly leases: GrantedLeases
@@ -152,6 +154,7 @@ export class MeshReplication {
       readIndex: this.readIndex,
       onTakenOver: (slots) => this.recovery.onTakenOver(slots),
     })
+    this.offsets = this.#makeOffsets(baseDeps)
     this.#watchConfig(node.config)
   }
 
@@ -231,6 +234,15 @@ export class MeshReplication {
     return new ReadIndex({
       ...deps,
       resolvePossiblyDeleted: (key, done) => this.repair.zombieCheck.resolve([key], done),
+    })
+  }
+
+  #makeOffsets(deps: ReplicationDeps): ReplicationOffsets {
+    return new ReplicationOffsets({
+      ...deps,
+      streamedBytes: () => this.writes.batches.counters.bytes + this.writes.receivedBytes,
+      isBehind: (peerId) => this.hints.isBehind(peerId),
+      hasRecovered: () => this.hasRecovered,
     })
   }
 
@@ -350,6 +362,7 @@ export class MeshReplication {
   onGone(id: string): void {
     this.#withdrawnIds.delete(id)
     this.hints.forget(id)
+    this.offsets.forget(id)
     this.leases.forget(id)
     this.past.forgetMember(id)
     this.repair.repaired.forget(id)
@@ -379,6 +392,7 @@ export class MeshReplication {
     this.orphans.onTick(nowMs)
     this.atomic.onTick()
     this.held.onTick()
+    this.offsets.onTick(nowMs)
   }
 
   /**

@@ -175,6 +175,17 @@ export interface OtherMesh {
   readonly addresses: readonly string[]
 }
 
+export interface FailoverRequest {
+  /** By default, the best replica. */
+  readonly targetId?: string | undefined
+  /** Do not wait for the primary to confirm that the target has caught up. */
+  readonly isForced: boolean
+  /** Shortens the wait for that confirmation. */
+  readonly timeoutMs?: number | undefined
+}
+
+export type FailoverResult = { readonly primaryId: string } | { readonly refusal: string }
+
 export const PLACEMENT_MODES = ['auto', 'together', 'spread'] as const
 
 export type PlacementMode = (typeof PLACEMENT_MODES)[number]
@@ -258,6 +269,8 @@ export interface MeshInterface {
   links(): readonly LinkStatus[]
   /** Messages by kind, sent and received, for CLUSTER INFO. */
   messageCounts(): readonly { readonly kind: string; readonly sent: number; readonly received: number }[]
+  /** Bytes of writes that the node has replicated (replication/writes/replication-offsets.ts). */
+  replicationOffset(nodeId: string): number
   failureReports(nodeId: string): number | undefined
   explainSlot(slot: number): SlotStatus
   slotState(slot: number): SlotState
@@ -295,11 +308,15 @@ export interface MeshInterface {
   meet(host: string, busPort: number): string | undefined
   forget(nodeId: string): string | undefined
   leave(): string | undefined
+  /** CLUSTER RESET. Calls `done` once, possibly synchronously: with an error reply, or when the node has left. */
+  reset(done: (error: string | undefined) => void): void
   /**
    * Implements MESH PLACEMENT with a mode: `together` (single-primary), `spread` (sharded) or `auto`. May reply
    * asynchronously, after querying the memory of the other nodes.
    */
   setPlacement(session: Session, mode: PlacementMode, isForced: boolean): void
-  /** CLUSTER FAILOVER: always an error. The primary of a slot is the first owner that is ready, so no manual failover exists. */
-  failover(): string | undefined
+  /** Moves the primary role. Calls `done` once, possibly synchronously, when the target serves or the attempt has failed. */
+  failover(request: FailoverRequest, done: (result: FailoverResult) => void): void
+  /** True while a failover that was requested at this node is in progress. */
+  readonly isFailingOver: boolean
 }

@@ -9,6 +9,8 @@ import { SLOT_COUNT } from '../store/index/hash-slot.ts'
 import { hostnameOf } from './announced-address.ts'
 import { hexIdOf } from './hex-id.ts'
 import type {
+  FailoverRequest,
+  FailoverResult,
   LinkStatus,
   LocalMeshView,
   MeshInterface,
@@ -39,6 +41,7 @@ export class SingleNodeMesh implements MeshInterface {
   readonly fingerprint: string
   readonly epoch = 1
   readonly faults = null
+  readonly isFailingOver = false
   readonly #config: Config
   readonly #name: string
   readonly #listeningPort: () => number
@@ -86,6 +89,10 @@ export class SingleNodeMesh implements MeshInterface {
 
   messageCounts(): ReturnType<MeshInterface['messageCounts']> {
     return NOTHING
+  }
+
+  replicationOffset(): number {
+    return 0
   }
 
   failureReports(nodeId: string): number | undefined {
@@ -160,12 +167,16 @@ export class SingleNodeMesh implements MeshInterface {
     return undefined
   }
 
+  reset(done: (error: string) => void): void {
+    done(`ERR ${STANDALONE}, and has no mesh to leave`)
+  }
+
   setPlacement({ writer }: Session): void {
     writer.error(`ERR ${STANDALONE}, and has no placement to change`)
   }
 
-  failover(): string | undefined {
-    return 'ERR You should send CLUSTER FAILOVER to a replica'
+  failover(_request: FailoverRequest, done: (result: FailoverResult) => void): void {
+    done({ refusal: `${STANDALONE}, and has no replica` })
   }
 
   #self(): MeshNode {

@@ -396,7 +396,7 @@ export const verbs = {
   failover: {
     number: 120,
     name: 'failover',
-    fields: tuple<[isForced: boolean]>(isFlag),
+    fields: tuple<[isForced: boolean, timeoutMs: number]>(isFlag, isU32),
     bodyBytesMax: 0,
     reply: { fields: tuple<[refusal: string]>(isText(4096)), bodyBytesMax: 0 },
   },
@@ -737,6 +737,15 @@ export const verbs = {
     isRoutine: true,
     fields: tuple<[wallMs: number, meshTimeMs: number, leadMs: number]>(isCount, isCount, isCount),
     bodyBytesMax: 2 ** 16,
+  },
+  /** The sender's replication offset, and whether the receiver lacks earlier writes (replication-offsets.ts). */
+  offset: {
+    ...notice,
+    number: 109,
+    name: 'offset',
+    kind: 'data',
+    isRoutine: true,
+    fields: tuple<[offset: number, isBehind: boolean]>(isCount, isFlag),
   },
   scripts: { ...catalog, number: 70, name: 'scripts', isForEdgeKeys: true },
   libraries: { ...catalog, number: 71, name: 'libraries', isForEdgeKeys: true },

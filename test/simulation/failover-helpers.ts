@@ -1,6 +1,7 @@
 /* Helpers for tests that move the primary of a simulated mesh. Nodes are identified by number. */
-import type { FailoverResult } from '../../src/mesh/failover/failover.ts'
+
 import { SERVING } from '../../src/replication/ownership/slot-roles.ts'
+import type { FailoverResult } from '../../src/session/mesh-interface.ts'
 import { runUntil } from './data-helpers.ts'
 import type { DataMesh } from './data-mesh.ts'
 

@@ -14,10 +14,10 @@ import {
   type InitialState,
   type MemberRecord,
   Membership,
-  type MembershipOptions,
   type MembershipTimings,
   type MembersPool,
 } from '../../gossip/index.ts'
+import type { MembershipOptions } from '../../gossip/membership-options.ts'
 import { type ClockSkew, type LinkProfile, SimulatedWorld } from './simulated-world.ts'
 
 export interface MeshOptions {

@@ -5,6 +5,7 @@
  */
 
 import type { ReplyWriter } from '../../../resp/index.ts'
+import { availabilityZoneOf } from '../../config/roles.ts'
 import { hostOf, portOf } from '../../session/announced-address.ts'
 import { hexIdOf } from '../../session/hex-id.ts'
 import type { MeshInterface, MeshNode, NodeHealth } from '../../session/mesh-interface.ts'
@@ -14,8 +15,11 @@ import { NOT_AN_INTEGER, SYNTAX_ERROR } from '../arguments.ts'
 import type { Call } from '../call.ts'
 import { ADMIN, type Command, FAST, LOADING, NO_ASYNC_LOADING, NOSCRIPT, STALE } from '../command.ts'
 import { subcommandSyntaxError, writeHelp } from '../help-lines.ts'
+import { replyWhenDone } from './admin-reply.ts'
 import { isJoiningWithoutSlots, layoutOf, NO_NODE, type NodeLayout } from './cluster-layout.ts'
+import { clusterFailover, failoverCommand } from './failover.ts'
 import { rejectIfTopologyHidden } from './server-mode.ts'
+import { slotStats } from './slot-stats.ts'
 
 const BUS_PORT_OFFSET = 10000
 const HOST = /^[A-Za-z0-9._:-]{1,255}$/
@@ -26,9 +30,11 @@ const HELP: readonly string[] = [
   'COUNTKEYSINSLOT <slot>',
   '    Return the number of keys in <slot>.',
   'FAILOVER [FORCE|TAKEOVER]',
-  '    Hand the slots this node is primary of over to their next owners.',
+  '    Promote this replica to primary (single-primary mode only). A quorum is always',
+  '    required, also with FORCE and TAKEOVER.',
   'FORGET <node-id>',
-  '    Remove a node from the cluster.',
+  '    Remove a node from the whole cluster, without a handover of its keys. If it is',
+  '    still running, it stays out for 60 seconds.',
   'GETKEYSINSLOT <slot> <count>',
   '    Return key names stored by current node in a slot.',
   'INFO',
@@ -45,9 +51,15 @@ const HELP: readonly string[] = [
   '    Return cluster configuration seen by node. Output format:',
   '    <id> <ip:port> <flags> <master> <pings> <pongs> <epoch> <link> <slot> ...',
   'RESET [HARD|SOFT]',
-  '    Leave the cluster (default: soft).',
+  '    Hand over all keys and leave the cluster until the next MEET. The node id is',
+  '    kept, also with HARD.',
   'REPLICAS <node-id>',
   '    Return <node-id> replicas.',
+  'SLAVES <node-id>',
+  '    The old name of REPLICAS.',
+  'SLOT-STATS SLOTSRANGE <start-slot> <end-slot>',
+  'SLOT-STATS ORDERBY KEY-COUNT [LIMIT <limit>] [ASC|DESC]',
+  "    Return the number of keys in the slots of this node's shard.",
   'SLOTS',
   '    Return information about slots range mappings. Each range is made of:',
   '    start, end, master and replicas IP addresses, ports and ids',
@@ -161,11 +173,12 @@ function forget(call: Call): void {
 }
 
 function failover(call: Call): void {
-  if (checkOptionalFlag(call, 'FORCE', 'TAKEOVER')) replyOkOrError(call, call.node.mesh.failover())
+  if (checkOptionalFlag(call, 'FORCE', 'TAKEOVER')) clusterFailover(call, call.args.count === 3)
 }
 
+/** HARD equals SOFT, because the node's id is derived from its name or address. */
 function reset(call: Call): void {
-  if (checkOptionalFlag(call, 'HARD', 'SOFT')) replyOkOrError(call, call.node.mesh.leave())
+  if (checkOptionalFlag(call, 'HARD', 'SOFT')) replyWhenDone(call, (done) => call.node.mesh.reset(done))
 }
 
 /** Accepts no option, or exactly one of `first` and `second`. Otherwise writes an error reply and returns false. */
@@ -322,14 +335,14 @@ function isReadable(node: MeshNode): boolean {
 function writeEndpoint(reply: ReplyWriter, node: MeshNode, session: Session): void {
   const host = hostOf(node, session)
   const hasOtherName = node.hostname !== '' && node.hostname !== host
+  const zone = availabilityZoneOf(node.roles)
   reply.array(4)
   reply.bulkText(host)
   reply.integer(portOf(node, session))
   reply.bulkText(node.id)
-  reply.map(hasOtherName ? 1 : 0)
-  if (!hasOtherName) return
-  reply.bulkText('hostname')
-  reply.bulkText(node.hostname)
+  reply.map(Number(hasOtherName) + Number(zone !== ''))
+  if (hasOtherName) writeText(reply, 'hostname', node.hostname)
+  if (zone !== '') writeText(reply, 'availability-zone', zone)
 }
 
 /** One shard per primary, even if the primary has no slots yet. */
@@ -344,8 +357,8 @@ function writeShards(reply: ReplyWriter, mesh: MeshInterface, session: Session):
     for (const slot of primary.slots) reply.integer(slot)
     reply.bulkText('nodes')
     reply.array(1 + primary.replicas.length)
-    writeMember(reply, primary, 'master', session)
-    for (const replica of primary.replicas) writeMember(reply, layouts[replica]!, 'replica', session)
+    writeMember(reply, mesh, primary, 'master', session)
+    for (const replica of primary.replicas) writeMember(reply, mesh, layouts[replica]!, 'replica', session)
   }
 }
 
@@ -359,6 +372,7 @@ const HEALTH_NAMES: Readonly<Record<NodeHealth, string>> = {
 
 function writeMember(
   reply: ReplyWriter,
+  mesh: MeshInterface,
   { node }: NodeLayout,
   role: 'master' | 'replica',
   session: Session,
@@ -366,15 +380,17 @@ function writeMember(
   const host = hostOf(node, session)
   const hasName = node.hostname !== ''
   const ports = Object.entries({ port: node.port, 'tls-port': node.tlsPort }).filter(([, port]) => port !== 0)
-  reply.map(6 + ports.length + Number(hasName))
+  const zone = availabilityZoneOf(node.roles)
+  reply.map(6 + ports.length + Number(hasName) + Number(zone !== ''))
   writeText(reply, 'id', node.id)
   for (const [name, port] of ports) writeInteger(reply, name, port)
   writeText(reply, 'ip', host)
   writeText(reply, 'endpoint', host)
   if (hasName) writeText(reply, 'hostname', node.hostname)
   writeText(reply, 'role', role)
-  writeInteger(reply, 'replication-offset', 0)
+  writeInteger(reply, 'replication-offset', mesh.replicationOffset(node.id))
   writeText(reply, 'health', HEALTH_NAMES[node.health])
+  if (zone !== '') writeText(reply, 'availability-zone', zone)
 }
 
 function writeLinks(reply: ReplyWriter, mesh: MeshInterface): void {
@@ -481,12 +497,12 @@ function isOnlyDatabase(call: Call): boolean {
 // each is rejected with an explanation after the arity check.
 
 const REASON_RING_PLACEMENT =
-  'slots are assigned by the hash ring, based on the known nodes and their weights'
+  'slots are assigned automatically, either all to one primary or by the hash ring'
 const REASON_GOSSIP_EPOCHS = 'the nodes agree on epochs by gossip'
 const REASON_NO_CONFIG_FILE =
-  'membership is not stored in a file: a node rediscovers the mesh through its seeds'
-const REASON_PER_SLOT_ROLES =
-  'every node is the primary of some slots and a replica of others, as assigned by the hash ring'
+  'there is no nodes.conf: a node rediscovers the mesh through its seeds or its data directory'
+const REASON_AUTOMATIC_REPLICAS =
+  'the mesh assigns replicas automatically, according to its replication factor'
 
 function refusal(
   name: string,
@@ -519,7 +535,7 @@ const unsupportedSubcommands: readonly Command[] = [
   refusal('delslotsrange', -4, REASON_RING_PLACEMENT, RANGES, { since: '7.0.0' }),
   refusal('flushslots', 2, REASON_RING_PLACEMENT, '', {}),
   refusal('setslot', -4, REASON_RING_PLACEMENT, SLOT_CHANGE, {}),
-  refusal('replicate', 3, REASON_PER_SLOT_ROLES, 'node-id', {}),
+  refusal('replicate', 3, REASON_AUTOMATIC_REPLICAS, 'node-id', {}),
   refusal('bumpepoch', 2, REASON_GOSSIP_EPOCHS, '', {}),
   refusal('set-config-epoch', 3, REASON_GOSSIP_EPOCHS, 'config-epoch', {}),
   refusal('saveconfig', 2, REASON_NO_CONFIG_FILE, '', {}),
@@ -542,13 +558,14 @@ const subcommands: readonly Command[] = [
   { ...READ_SPEC, name: 'keyslot', arity: 3, serve: keySlot, complexity: 'O(N) where N is the number of bytes in the key', syntax: 'key', summary: 'Returns the slot of a key' },
   { ...READ_SPEC, name: 'countkeysinslot', arity: 3, serve: countKeysInSlot, syntax: 'slot', summary: 'Counts the keys of a slot that this node holds' },
   { ...READ_SPEC, name: 'getkeysinslot', arity: 4, serve: getKeysInSlot, complexity: 'O(N) where N is the number of requested keys', syntax: 'slot count', summary: 'Returns keys of a slot that this node holds' },
+  { ...READ_SPEC, name: 'slot-stats', arity: -4, flags: LOADING | STALE, serve: slotStats, complexity: 'O(N log N) where N is the number of slots', since: '8.2.0', syntax: 'SLOTSRANGE start-slot end-slot|ORDERBY metric [LIMIT limit] [ASC|DESC]', summary: 'Counts the keys in each slot of the shard of this node' },
   { ...READ_SPEC, name: 'replicas', arity: 3, flags: ADMIN | STALE, serve: replicas, complexity: PER_NODE, since: '5.0.0', syntax: 'node-id', summary: 'Returns the replicas of the slots that a node is the primary of' },
   { ...READ_SPEC, name: 'slaves', arity: 3, flags: ADMIN | STALE, serve: replicas, complexity: PER_NODE, syntax: 'node-id', summary: 'Returns the replicas of the slots that a node is the primary of' },
   { ...READ_SPEC, name: 'count-failure-reports', arity: 3, flags: ADMIN | STALE, serve: countFailureReports, complexity: 'O(N) where N is the number of failure reports', syntax: 'node-id', summary: 'Counts the nodes that report a node as failing' },
-  { ...ADMIN_SPEC, name: 'meet', arity: -4, serve: meet, syntax: 'ip port [cluster-bus-port]', summary: 'Joins the mesh of another node' },
-  { ...ADMIN_SPEC, name: 'forget', arity: 3, serve: forget, syntax: 'node-id', summary: 'Removes a node from the mesh' },
-  { ...ADMIN_SPEC, name: 'failover', arity: -2, serve: failover, syntax: '[FORCE|TAKEOVER]', summary: 'Hands over the primary role for the slots of this node to their replicas' },
-  { ...ADMIN_SPEC, name: 'reset', arity: -2, flags: ADMIN | NOSCRIPT | STALE, serve: reset, complexity: 'O(N) where N is the number of keys to hand over', syntax: '[HARD|SOFT]', summary: 'Leaves the mesh' },
+  { ...ADMIN_SPEC, name: 'meet', arity: -4, serve: meet, syntax: 'ip port [cluster-bus-port]', summary: 'Brings this node and another one into the same mesh' },
+  { ...ADMIN_SPEC, name: 'forget', arity: 3, serve: forget, syntax: 'node-id', summary: 'Removes a node from the mesh; a running node stays out for 60 seconds' },
+  { ...ADMIN_SPEC, name: 'failover', arity: -2, serve: failover, syntax: '[FORCE|TAKEOVER]', summary: 'Makes this replica the primary' },
+  { ...ADMIN_SPEC, name: 'reset', arity: -2, flags: ADMIN | NOSCRIPT | STALE, serve: reset, complexity: 'O(N) where N is the number of keys to hand over', syntax: '[HARD|SOFT]', summary: 'Hands over the keys of this node, and leaves the mesh until the next `CLUSTER MEET`' },
   ...unsupportedSubcommands,
 ]
 
@@ -564,6 +581,7 @@ export const clusterCommands: readonly Command[] = [
     summary: 'Returns information about the nodes of the mesh and their slots',
     subcommands,
   },
+  failoverCommand,
   {
     name: 'readonly',
     arity: 1,

@@ -12,7 +12,8 @@ import { hostOf, portOf } from '../../session/announced-address.ts'
 import { isHandoffTarget } from '../../session/client-handoff.ts'
 import type { MeshNode } from '../../session/mesh-interface.ts'
 import type { Call } from '../call.ts'
-import { type Command, LOADING, NOSCRIPT, STALE } from '../command.ts'
+import { ADMIN, type Command, LOADING, NOSCRIPT, STALE } from '../command.ts'
+import { sentinelFailover } from './failover.ts'
 
 /** In Redis, the number of sentinels that must agree on a failure. Here one node is enough. */
 const QUORUM = 1
@@ -154,6 +155,14 @@ const subcommands: readonly Command[] = [
     serve: replicas,
     since: '5.0.0',
     summary: 'Returns an empty list, because every node accepts writes',
+  },
+  {
+    ...COMMON,
+    name: 'failover',
+    flags: ADMIN | NOSCRIPT | STALE,
+    serve: sentinelFailover,
+    since: '2.8.4',
+    summary: 'Moves the primary role to a replica',
   },
   {
     ...COMMON,

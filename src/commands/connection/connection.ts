@@ -2,6 +2,7 @@
  * Connection commands: AUTH, HELLO, SELECT, PING, ECHO, RESET and QUIT.
  */
 import type { Config } from '../../config/index.ts'
+import { availabilityZoneOf } from '../../config/roles.ts'
 import { REDIS_VERSION } from '../../config/version.ts'
 import { useConfiguredLevels } from '../../session/consistency.ts'
 import { beginLogin } from '../../session/logins.ts'
@@ -80,7 +81,8 @@ function runHello(call: Call): void {
 
 function writeHelloReply(call: Call): void {
   const { reply, session } = call
-  reply.map(7)
+  const zone = availabilityZoneOf(call.node.config.list('roles'))
+  reply.map(zone === '' ? 7 : 8)
   reply.bulkText('server')
   reply.bulkText('redis')
   reply.bulkText('version')
@@ -95,6 +97,9 @@ function writeHelloReply(call: Call): void {
   reply.bulkText(call.node.mesh.health.isReady ? 'master' : 'replica')
   reply.bulkText('modules')
   reply.array(0)
+  if (zone === '') return
+  reply.bulkText('availability_zone')
+  reply.bulkText(zone)
 }
 
 /** A subscribed RESP2 client expects only messages, so its PONG has the form of a message. */

@@ -5,7 +5,7 @@ const COMMANDS_BY_TIP: readonly (readonly [tip: string, names: string])[] = [
   [
     'nondeterministic_output',
     'dump migrate client|info client|list cluster|bumpepoch cluster|count-failure-reports cluster|info cluster|links cluster|nodes cluster|replicas cluster|shards ' +
-      'cluster|slaves cluster|slots cluster|getkeysinslot hrandfield hscan info lastsave latency|doctor latency|graph ' +
+      'cluster|slaves cluster|slots cluster|slot-stats cluster|getkeysinslot hrandfield hscan info lastsave latency|doctor latency|graph ' +
       'latency|histogram latency|history latency|latest memory|doctor memory|malloc-stats memory|stats ' +
       'object|encoding object|freq object|idletime object|refcount pttl scan spop ' +
       'srandmember sscan time ttl xadd xautoclaim xclaim xinfo|consumers xpending xtrim zrandmember zscan function|stats',
@@ -21,7 +21,7 @@ const COMMANDS_BY_TIP: readonly (readonly [tip: string, names: string])[] = [
   ],
   [
     'request_policy:all_shards',
-    'dbsize flushall flushdb info keys memory|doctor memory|malloc-stats memory|purge memory|stats ping randomkey wait waitaof ' +
+    'cluster|slot-stats dbsize flushall flushdb info keys memory|doctor memory|malloc-stats memory|purge memory|stats ping randomkey wait waitaof ' +
       'function|delete function|flush function|kill function|load function|restore function|stats script|exists script|kill',
   ],
   ['request_policy:multi_shard', 'del exists mget mset msetex msetnx touch unlink'],

@@ -2,6 +2,7 @@
  * INFO: returns the requested sections, deduplicated and in a fixed order.
  */
 
+import { availabilityZoneOf } from '../../config/roles.ts'
 import { REDIS_VERSION, VERSION } from '../../config/version.ts'
 import type { Scripting } from '../../session/scripting.ts'
 import { DATABASE_COUNT } from '../../store/entry.ts'
@@ -127,6 +128,7 @@ function server(call: Call): string[] {
     `executable:${host.executable}`,
     `config_file:${node.configFile}`,
     'io_threads_active:0',
+    `availability_zone:${availabilityZoneOf(node.config.list('roles'))}`,
   ]
 }
 
@@ -312,10 +314,10 @@ function replication({ node }: Call): string[] {
   return [
     ...(node.mesh.health.isReady ? ['role:master'] : DISCONNECTED_REPLICA),
     'connected_slaves:0',
-    'master_failover_state:no-failover',
+    `master_failover_state:${node.mesh.isFailingOver ? 'failover-in-progress' : 'no-failover'}`,
     `master_replid:${node.runId}`,
     `master_replid2:${'0'.repeat(40)}`,
-    'master_repl_offset:0',
+    `master_repl_offset:${node.mesh.replicationOffset(node.mesh.selfId)}`,
     'second_repl_offset:-1',
     'repl_backlog_active:0',
     `repl_backlog_size:${1024 * 1024}`,

@@ -43,7 +43,7 @@ function role(call: Call): void {
   const { reply } = call
   reply.array(3)
   reply.bulkText('master')
-  reply.integer(0)
+  reply.integer(call.node.mesh.replicationOffset(call.node.mesh.selfId))
   reply.array(0)
 }
 

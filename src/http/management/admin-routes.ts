@@ -18,6 +18,7 @@ import { membersOf, riskOfFactor, riskOfLeaving } from '../../mesh/management/ov
 import {
   DEPARTURE,
   MESSAGE,
+  NEW_PRIMARY,
   type NodeOverview,
   type Overview,
   perNodeResults,
@@ -45,7 +46,11 @@ const TARGET = object(
 type Done = (outcome: ValueOf<typeof DEPARTURE> | Problem) => void
 
 const NO_MESH = problem(409, 'NO_MESH', 'this node was started with --mesh no')
-export const HAS_LEFT = problem(409, 'NO_MESH', 'this node has left its mesh: restart it with --seeds')
+export const HAS_LEFT = problem(
+  409,
+  'NO_MESH',
+  'this node has left its mesh: restart it with --seeds, or use CLUSTER MEET if it was reset',
+)
 const DEPARTURE_IN_PROGRESS = problem(409, 'BUSY', 'another leave request is in progress: wait for it')
 
 const join = operation('POST', '/cluster/join', 'admin', {
@@ -55,9 +60,10 @@ const join = operation('POST', '/cluster/join', 'admin', {
   run: ({ mesh, node }, { address }, done) => {
     if (!isAddress(address)) return done(badRequest('address must be host:busport'))
     if (mesh === undefined) return done(NO_MESH)
-    if (mesh.members.decommission.state !== 'staying') return done(HAS_LEFT)
+    if (mesh.members.decommission.leftMs !== undefined) return done(HAS_LEFT)
     const { host, port } = splitAddress(address)
-    node.state.mesh.meet(host, port)
+    const refusal = node.state.mesh.meet(host, port)
+    if (refusal !== undefined) return done(problem(409, 'BUSY', refusal.replace(/^ERR /, '')))
     done({ message: `This node is contacting ${address}.` })
   },
 })
@@ -177,6 +183,30 @@ const placement = operation('POST', '/cluster/placement', 'admin', {
   },
 })
 
+const failover = operation('POST', '/cluster/failover', 'admin', {
+  summary: 'Moves the primary role to a replica in single-primary mode, and responds once that node serves',
+  input: object(
+    {},
+    {
+      node: text('Name or id. Default: the best replica.'),
+      force: flag(
+        'Do not wait until the replica has caught up. Clients may wait longer, but no write is lost.',
+      ),
+    },
+  ),
+  output: NEW_PRIMARY,
+  run: ({ mesh, node }, { force = false, node: nameOrId }, done) => {
+    if (mesh === undefined) return done(NO_MESH)
+    const target = node.state.mesh.nodes().find(({ id, name }) => nameOrId === name || nameOrId === id)
+    if (nameOrId !== undefined && target === undefined) return done(unknownNode(nameOrId))
+    node.state.mesh.failover({ targetId: target?.id, isForced: force }, (result) => {
+      if ('refusal' in result) return done(problem(409, 'FAILOVER_FAILED', result.refusal))
+      const name = mesh.eventLog.names.of(result.primaryId)
+      done({ id: result.primaryId, name, message: `The primary is now ${name}.` })
+    })
+  },
+})
+
 interface Departure extends ValueOf<typeof TARGET> {
   readonly verb: 'drain' | 'leave'
   readonly from: string
@@ -272,6 +302,7 @@ export const ADMIN_ROUTES: readonly DescribedRoute[] = [
   dissolve,
   replicationFactor,
   placement,
+  failover,
   broadcastRoute('rebalance', 'Resumes, pauses or throttles rebalancing on all nodes'),
   broadcastRoute('repair', 'All nodes compare their keys with the other owners now, and repair differences'),
   broadcastRoute(

@@ -14,6 +14,7 @@ import type { MeshEventLog } from '../../membership/event-log.ts'
 import type { MeshServices } from '../../membership/services.ts'
 import { NO_PRIMARY, type SlotRoles } from '../../replication/ownership/slot-roles.ts'
 import { NO_OWNERS } from '../../routing/forwarding/parking.ts'
+import { WAS_FORGOTTEN, WAS_RESET } from '../../routing/forwarding/refusals.ts'
 import type { LocalMeshView, NamedNode, ServiceHealth, ServiceProblem } from '../../session/mesh-interface.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import { discoveryText, waitingFor } from '../management/health.ts'
@@ -38,6 +39,8 @@ export interface ReadinessDeps
 /** Delay before logging which nodes this node is waiting for. Until then they may still be starting. */
 const WAIT_WARNING_DELAY_MS = 5000
 export const NOT_SERVING = 'this node is not serving'
+
+const DETACHED = { reset: WAS_RESET, forgotten: WAS_FORGOTTEN }
 
 export class MeshReadiness {
   readonly reports: ServiceReports
@@ -101,6 +104,8 @@ export class MeshReadiness {
     const { members, node, routing, selfId, settings } = this.#deps
     const { name } = settings
     const { refusal } = routing.router
+    const { detachment } = members.membership
+    if (detachment !== undefined) return problems.detached(name, detachment)
     if (this.#isDraining) return problems.draining(name)
     if (refusal !== undefined) return problems.refusing(name, refusal)
     if (node.scripting.long?.isOverdue) return problems.overdueScript(name)
@@ -128,6 +133,7 @@ export class MeshReadiness {
     const { edge, eventLog, members, membership, past, peerStatuses, roles } = this.#deps
     const { agreement } = membership.generation
     const named = (id: string): NamedNode => ({ id, name: eventLog.names.of(id) })
+    if (membership.detachment !== undefined) return []
     const { coldStart } = this.#deps
     const formerOwners = coldStart.awaited
     if (formerOwners.length > 0)
@@ -161,7 +167,12 @@ export class MeshReadiness {
       unservedSlots: this.unservedSlots,
       problem: this.health.problem,
       awaited: this.awaited,
-      discovery: members.isUp ? undefined : edge ? { count: 0, seeds: edge.silentSeeds } : membership.awaited,
+      discovery:
+        members.isUp || membership.detachment !== undefined
+          ? undefined
+          : edge
+            ? { count: 0, seeds: edge.silentSeeds }
+            : membership.awaited,
       peerIds: members.isUp ? [] : members.reachableIds,
       replicationFactor: members.replicationFactor,
       copies: spareOwners + (roles.table.copies >> 1) + 1,
@@ -191,7 +202,10 @@ export class MeshReadiness {
     const { router } = routing
     const wasClosed = router.isClosed
     this.#knowsOwners ||= edge === undefined ? areAllServed(roles) : members.isReady
-    router.refusal = otherMeshes.refusal ?? coldStart.refusal
+    const { detachment } = members.membership
+    // Once the node rejoins, it parks requests as at startup.
+    if (detachment !== undefined) this.#knowsOwners = false
+    router.refusal = (detachment && DETACHED[detachment]) ?? otherMeshes.refusal ?? coldStart.refusal
     router.isClosed = !this.#knowsOwners || edge?.isLinking === true || router.refusal !== undefined
     if (wasClosed && !router.isClosed) routing.release([NO_OWNERS])
     this.#update()

@@ -35,6 +35,20 @@ export function refusing(name: string, error: string): ServiceProblem {
   return { cause: 'refusal', text: `${name} refuses requests: -${error}`, advice: SEE_STATUS }
 }
 
+export function detached(name: string, detachment: 'reset' | 'forgotten'): ServiceProblem {
+  if (detachment === 'reset')
+    return {
+      cause: 'refusal',
+      text: `${name} has left its mesh after CLUSTER RESET.`,
+      advice: 'Use CLUSTER MEET to rejoin.',
+    }
+  return {
+    cause: 'refusal',
+    text: `${name} was removed by CLUSTER FORGET.`,
+    advice: 'Stop it, or it rejoins after 60 seconds. CLUSTER MEET brings it back sooner.',
+  }
+}
+
 export function overdueScript(name: string): ServiceProblem {
   return {
     cause: 'script',

@@ -32,6 +32,7 @@ import {
 import type { MeshServices } from '../../membership/services.ts'
 import { priorityOf } from '../../membership/settings.ts'
 import { SERVING } from '../../replication/ownership/slot-roles.ts'
+import type { FailoverResult } from '../../session/mesh-interface.ts'
 import { EMPTY_BODY } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
 import { CommitTimes, type CommitTimesDeps } from './commit-times.ts'
@@ -42,12 +43,12 @@ export interface FailoverDeps
   readonly eventLog: MeshEventLog
 }
 
-export type FailoverResult = { readonly primaryId: string } | { readonly refusal: string }
-
 interface TakeoverOptions {
   readonly reason: FailoverReason
   readonly streak: number
   readonly isForced: boolean
+  /** The attempt is abandoned if the election has not begun by then. */
+  readonly timeoutMs?: number
 }
 
 /** This node's attempt to become the primary. */
@@ -84,12 +85,13 @@ export class Failover {
     const { handlers, hints, selfId } = deps
     this.#deps = deps
     this.commitTimes = new CommitTimes(deps)
-    handlers.bind('failover', (from, { correlation, fields: [isForced] }) =>
-      this.request(selfId, isForced, (result) => {
+    handlers.bind('failover', (from, { correlation, fields: [isForced, timeoutMs] }) => {
+      const reply = (result: FailoverResult): void => {
         from.reply(correlation, ['refusal' in result ? result.refusal : ''])
         deps.wake()
-      }),
-    )
+      }
+      this.request(selfId, isForced, reply, timeoutMs)
+    })
     handlers.bind('failover-check', (from, { correlation }) =>
       from.reply(correlation, [this.#isServing, hints.isBehind(from.peer.id)]),
     )
@@ -100,15 +102,21 @@ export class Failover {
    * synchronously: when the target serves, or with the reason why it does not. Naming the current primary succeeds, and
    * makes it the preferred one.
    */
-  request(targetId: string | undefined, isForced: boolean, done: (result: FailoverResult) => void): void {
+  request(
+    targetId: string | undefined,
+    isForced: boolean,
+    done: (result: FailoverResult) => void,
+    timeoutMsMax = CATCH_UP_TIMEOUT_MS,
+  ): void {
+    const timeoutMs = Math.min(timeoutMsMax, CATCH_UP_TIMEOUT_MS)
     const { peers, selfId, wake } = this.#deps
     const id = targetId ?? this.candidateIds[0]
     if (id === undefined) return done({ refusal: this.#meshRefusal ?? REFUSALS.noReplica })
     const finish = (refusal?: string): void => done(refusal ? { refusal } : { primaryId: id })
-    if (id === selfId) return this.takeOver({ reason: 'manual', streak: 0, isForced }, finish)
+    if (id === selfId) return this.takeOver({ reason: 'manual', streak: 0, isForced, timeoutMs }, finish)
     const refusal = this.#refusalFor(id)
     if (refusal !== undefined) return finish(refusal)
-    peers.request(id, verbs.failover, [isForced], EMPTY_BODY, REQUEST_TIMEOUT_MS, (outcome) =>
+    peers.request(id, verbs.failover, [isForced, timeoutMs], EMPTY_BODY, REQUEST_TIMEOUT_MS, (outcome) =>
       finish(outcome.kind === 'reply' ? outcome.fields[0] : REFUSALS.timedOut(this.#nameOf(id))),
     )
     wake()
@@ -180,7 +188,7 @@ export class Failover {
   /** Applies rules 2 and 3. */
   #prepare(takeover: Takeover): void {
     const { clock, recovery, roles, selfId } = this.#deps
-    const { checks, done, isForced, startedMs } = takeover
+    const { checks, done, isForced, startedMs, timeoutMs = CATCH_UP_TIMEOUT_MS } = takeover
     const name = this.#nameOf(selfId)
     const refusal = this.#refusalFor(selfId)
     if (refusal !== undefined) return done(refusal)
@@ -193,7 +201,7 @@ export class Failover {
     const hasQuorum = 2 * checks.size >= roles.peersOf(0).length
     const primary = checks.get(roles.primaryId(0)!)
     if (!hasQuorum && isOverdue) return done(REFUSALS.noQuorum(name))
-    if (nowMs - startedMs >= CATCH_UP_TIMEOUT_MS)
+    if (nowMs - startedMs >= timeoutMs)
       return done(primary?.isBehind ? REFUSALS.behind(name) : REFUSALS.notReady(name))
 
     const isPrimaryReady = primary?.isServing ? !primary.isBehind : isOverdue || this.#isServing

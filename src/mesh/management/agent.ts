@@ -88,7 +88,7 @@ export class Agent implements AgentMethods {
     if (this.#node.isShuttingDown) return 'draining'
     if (decommission === 'gone') return 'left'
     const { isDraining, isReady } = this.#node.mesh.health
-    if (isDraining) return 'draining'
+    if (isDraining || this.#mesh?.members.decommission.isProposed) return 'draining'
     if (this.#node.pause.isOn) return 'busy'
     return isReady ? 'ready' : 'not ready'
   }

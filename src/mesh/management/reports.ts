@@ -262,6 +262,7 @@ export const TOP = object({
   silent: listOf(text(), 'Nodes that have not reported.'),
 })
 
+export const NEW_PRIMARY = object({ id: text(), name: text(), message: text() })
 export const MESSAGE = object({ message: text() })
 
 export const DEPARTURE = object({

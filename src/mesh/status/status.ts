@@ -12,6 +12,8 @@ import { errorReply } from '../../routing/forwarding/refusals.ts'
 import { SlotRanges } from '../../routing/slot-ranges.ts'
 import { hostnameOf } from '../../session/announced-address.ts'
 import type {
+  FailoverRequest,
+  FailoverResult,
   LinkStatus,
   LocalMeshView,
   MeshInterface,
@@ -30,6 +32,7 @@ import { ReplyPlaceholder } from '../../session/reply-placeholder.ts'
 import type { Session } from '../../session/session.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
 import type { Faults } from '../../transport/fault-injection.ts'
+import { resetNode } from '../control/node-reset.ts'
 import { meshHealthOf } from '../management/health.ts'
 import type { MeshNode as MeshNodeMachine } from '../node.ts'
 import { limitsOf } from './limits.ts'
@@ -44,6 +47,7 @@ export class MeshStatus implements MeshInterface {
   readonly faults: Faults | null
   readonly #mesh: MeshNodeMachine
   readonly #ranges: SlotRanges
+  #pendingFailovers = 0
 
   constructor(mesh: MeshNodeMachine, faults: Faults | null = null) {
     this.#mesh = mesh
@@ -132,6 +136,10 @@ export class MeshStatus implements MeshInterface {
     ]
   }
 
+  replicationOffset(nodeId: string): number {
+    return this.#mesh.replication.offsets.of(nodeId)
+  }
+
   failureReports(nodeId: string): number | undefined {
     const member = this.#mesh.membership.snapshot().members.find(({ id }) => id === nodeId)
     return member?.observedBy.length ?? (this.#mesh.members.agreed.has(nodeId) ? 0 : undefined)
@@ -196,10 +204,13 @@ export class MeshStatus implements MeshInterface {
   }
 
   meet(host: string, busPort: number): string | undefined {
-    const { edge, membership } = this.#mesh
+    const { edge, members, membership } = this.#mesh
     const address = joinAddress(host, busPort)
-    if (edge === undefined) membership.meet(address)
-    else edge.seeds = [...new Set([...edge.seeds, address])]
+    if (members.decommission.state !== 'staying' && membership.detachment === undefined)
+      return 'ERR this node is leaving its mesh: wait until CLUSTER RESET has finished, or restart the node'
+    if (edge !== undefined) edge.seeds = [...new Set([...edge.seeds, address])]
+    else if (!membership.invite(address))
+      return 'ERR too many nodes have not replied to CLUSTER MEET: try again in a minute'
     return undefined
   }
 
@@ -219,6 +230,12 @@ export class MeshStatus implements MeshInterface {
     return undefined
   }
 
+  reset(done: (error: string | undefined) => void): void {
+    const { clock, management, members, membership, node, settings } = this.#mesh
+    if (settings.isEdge) done(`ERR ${NOT_A_MEMBER}: stop it with SHUTDOWN`)
+    else resetNode({ clock, management, members, membership, node: node.state }, done)
+  }
+
   setPlacement(session: Session, mode: PlacementMode, isForced: boolean): void {
     const placeholder = new ReplyPlaceholder(session)
     this.#mesh.placementController.request(mode, isForced, (refusal) =>
@@ -227,8 +244,17 @@ export class MeshStatus implements MeshInterface {
     placeholder.hold()
   }
 
-  failover(): string | undefined {
-    return 'ERR the primary of each slot is its first owner that is ready: there is nothing to fail over manually'
+  get isFailingOver(): boolean {
+    return this.#pendingFailovers > 0
+  }
+
+  failover({ isForced, targetId, timeoutMs }: FailoverRequest, done: (result: FailoverResult) => void): void {
+    const finish = (result: FailoverResult): void => {
+      this.#pendingFailovers--
+      done(result)
+    }
+    this.#pendingFailovers++
+    this.#mesh.failover.request(targetId, isForced, finish, timeoutMs)
   }
 
   #members() {

@@ -3,7 +3,7 @@
  * queries the others.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { KEY_OWNERS, MEMBERS, MESSAGE, TOP } from '../../mesh/management/reports.ts'
+import { KEY_OWNERS, MEMBERS, MESSAGE, NEW_PRIMARY, TOP } from '../../mesh/management/reports.ts'
 import { nodeApiOf, parseRedisUrl } from './connection.ts'
 import { deepRepair } from './deep-repair.ts'
 import { doctor } from './doctor.ts'
@@ -24,6 +24,7 @@ const RUNNERS = {
   explain,
   repair: (invocation) => (invocation.flags.has('deep') ? deepRepair(invocation) : repair(invocation)),
   drain,
+  failover,
   forget,
   dissolve,
   'replication-factor': changeFactor,
@@ -83,6 +84,12 @@ async function explain({ api, flags, operand }: Invocation): Promise<Result> {
   const query = new URLSearchParams({ key: operand, database })
   const json = await api.request(`/dist/owners?${query}`, KEY_OWNERS)
   return { json, text: ownersText(json), isOk: json.isAgreed }
+}
+
+async function failover({ api, flags, operand }: Invocation): Promise<Result> {
+  const input = { node: operand || undefined, force: flags.has('force') }
+  const json = await api.request('/cluster/failover', NEW_PRIMARY, input)
+  return { json, text: json.message, isOk: true }
 }
 
 async function forget({ api, flags, operand, terminal }: Invocation): Promise<Result> {

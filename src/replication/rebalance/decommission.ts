@@ -3,17 +3,23 @@
  * until their new owners have all its data or the timeout expires.
  *
  *   staying -> handing over -> gone
+ *
+ * A reset (CLUSTER RESET) has no timeout, and the node is `staying` again once it rejoins.
  */
 import type { Clock } from '../../scheduling/clock.ts'
 
 export interface DecommissionPorts extends Pick<Clock, 'monotonicMs'> {
   /** Gives up all slots. The node stays reachable until `exit`. */
   leave(): void
+  /** Like `leave`, but the node can rejoin later. */
+  reset(): void
   exit(): void
   /** Whether the local view of the placement still lists this node as an owner. */
   isOwner(): boolean
   /** Number of slots whose new owners may still lack data held here. */
   pendingCount(): number
+  /** Number of slots that have been handed over, but not yet deleted here. */
+  droppingCount(): number
 }
 
 /** Final work that needs the other nodes. Must call `exit` when done. */
@@ -25,33 +31,56 @@ export class Decommission {
   state: 'staying' | 'handing-over' | 'gone' = 'staying'
   /** Number of slots not handed over before the timeout. */
   abandonedCount = 0
+  /** True while the node checks whether it can be reset. */
+  isProposed = false
   readonly #ports: DecommissionPorts
-  #deadlineMs = 0
+  #deadlineMs: number | undefined
   #beforeExit: BeforeExit = exitImmediately
 
   constructor(ports: DecommissionPorts) {
     this.#ports = ports
   }
 
-  /** Time until the deadline, or undefined if decommissioning has not started. */
+  /** Time until the deadline, or undefined if there is none. */
   get leftMs(): number | undefined {
-    return this.state === 'staying' ? undefined : Math.max(0, this.#deadlineMs - this.#ports.monotonicMs())
+    return this.#deadlineMs === undefined
+      ? undefined
+      : Math.max(0, this.#deadlineMs - this.#ports.monotonicMs())
   }
 
-  /** Repeated calls only replace `beforeExit`. */
+  /** Supersedes a reset. Repeated calls only replace `beforeExit`. */
   begin(timeoutMs: number, beforeExit = this.#beforeExit): void {
     this.#beforeExit = beforeExit
-    if (this.state !== 'staying') return
+    if (this.#deadlineMs !== undefined) return
     this.state = 'handing-over'
     this.#deadlineMs = this.#ports.monotonicMs() + timeoutMs
     this.#ports.leave()
   }
 
+  beginReset(): void {
+    this.state = 'handing-over'
+    this.#ports.reset()
+  }
+
+  /** The mesh no longer lists this node, so it has nothing more to hand over. */
+  onDetached(): void {
+    this.state = 'gone'
+  }
+
+  onRejoining(): void {
+    if (this.#deadlineMs === undefined) this.state = 'staying'
+  }
+
   onTick(nowMs: number): void {
     if (this.state !== 'handing-over') return
-    const { exit, isOwner, pendingCount } = this.#ports
+    const { droppingCount, exit, isOwner, pendingCount } = this.#ports
     const isHandedOver = !isOwner() && pendingCount() === 0
-    if (!isHandedOver && nowMs < this.#deadlineMs) return
+    // A node that is reset keeps running, so it also frees its memory first.
+    const isDone =
+      this.#deadlineMs === undefined
+        ? isHandedOver && droppingCount() === 0
+        : isHandedOver || nowMs >= this.#deadlineMs
+    if (!isDone) return
     this.abandonedCount = pendingCount()
     this.state = 'gone'
     this.#beforeExit(exit)

@@ -76,6 +76,8 @@ const PULL_DEADLINE_MS = 1500
 export class EffectFrames {
   readonly batches: Batches
   readonly replica: Replica
+  /** Total length of the effects received. */
+  receivedBytes = 0
   readonly #deps: EffectFramesDeps
   readonly #listeners: WriteListeners
   readonly #names = new ByteWriter()
@@ -131,6 +133,7 @@ export class EffectFrames {
     const end = start + length
     // Skip a malformed batch. The next one reveals the gap.
     if (end > marksEnd) return
+    this.receivedBytes += length
     const batch = {
       sender,
       number,

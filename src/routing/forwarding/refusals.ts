@@ -17,6 +17,10 @@ export const NOT_SERVED = 'CLUSTERDOWN Hash slot not served'
 export const NO_MESH = 'CLUSTERDOWN this node has just started and has not found its mesh yet'
 export const OTHER_MESH =
   'CLUSTERDOWN this node has bootstrapped a second mesh alongside an older one: run hypercache status'
+export const WAS_RESET =
+  'CLUSTERDOWN this node has left its mesh after CLUSTER RESET: use CLUSTER MEET to rejoin'
+export const WAS_FORGOTTEN =
+  'CLUSTERDOWN this node was removed by CLUSTER FORGET: it rejoins after 60 seconds, or on CLUSTER MEET'
 export const UNREACHABLE = errorReply('CLUSTERDOWN the primary of the slot does not respond')
 
 export const SINGLE_PRIMARY_ADVICE = 'run hypercache placement together'

@@ -27,17 +27,26 @@ const EXEMPT: Readonly<Record<string, string>> = {
   ),
   waitaof:
     'has the flags of WAIT in 7.0, which Valkey has changed since: its replies are in scripts/valkey-9.ts',
+  'cluster|slot-stats':
+    'newer than 7.0: in test/unit/commands/cluster.test.ts, with the replies of Valkey 9.1',
   'cluster|myshardid': 'newer than 7.0: clients of 7.2 ask for it',
   'client|setinfo': 'newer than 7.0: ioredis and node-redis send it on connect',
   'client|no-touch': 'newer than 7.0: wanted for scanners that must not disturb LRU',
   'client|maint_notifications': 'known to Redis Cloud alone: in test/system/process/rolling-restart.test.ts',
   ...Object.fromEntries(
-    ['', '|get-master-addr-by-name', '|master', '|masters', '|sentinels', '|replicas', '|slaves'].map(
-      (name) => [
-        `sentinel${name}`,
-        'answered by a sentinel, not by a server: in test/unit/commands/sentinel.test.ts',
-      ],
-    ),
+    [
+      '',
+      '|get-master-addr-by-name',
+      '|master',
+      '|masters',
+      '|sentinels',
+      '|replicas',
+      '|slaves',
+      '|failover',
+    ].map((name) => [
+      `sentinel${name}`,
+      'answered by a sentinel, not by a server: in test/unit/commands/sentinel.test.ts',
+    ]),
   ),
 }
 

@@ -85,6 +85,7 @@ test('every documented operation responds as described', async () => {
     '/pipeline': batch,
     '/multi-exec': batch,
     '/cluster/join': { address: other.busAddress },
+    '/cluster/failover': {},
     '/cluster/replication-factor': { factor: 3 },
     '/cluster/placement': { mode: 'auto' },
     '/cluster/repair': { slot: 1 },

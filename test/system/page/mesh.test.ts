@@ -25,7 +25,7 @@ async function use(member: MeshMember, signal: AbortSignal): Promise<void> {
   client.destroy()
 }
 
-test('the overview of a default mesh shows one primary and two replicas', {
+test('the overview of a default mesh shows one primary and two replicas, and moves the primary', {
   timeout: 600_000,
 }, async (context) => {
   const browser = await browserFor(context)
@@ -43,6 +43,13 @@ test('the overview of a default mesh shows one primary and two replicas', {
     // Let the charts fill before taking the README's screenshot.
     if (process.env.UPDATE_DOCS) await sleep(60_000)
     await screenshot(page, 'page', true)
+    const { name } = replicas[1]!
+    await page.getByRole('button', { name: 'Move the primary' }).click()
+    await page.getByLabel('New primary').selectOption({ label: name })
+    await assertAccessible(page)
+    await page.getByRole('button', { name: 'Fail over' }).click()
+    await shows(page, '#failover-result', `The primary is now ${name}.`)
+    await shows(page, rowOf(name), /1,000 keys100 % of slots\s+1,000 keys100 % of slots/)
   } finally {
     load.abort()
     await Promise.all(clients)

@@ -4,6 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import { clusterCommands } from '../../../src/commands/cluster/cluster.ts'
 import { hexIdOf } from '../../../src/session/hex-id.ts'
 import { Harness, idOf, member, meshOf, plain } from './mesh-double.ts'
 
@@ -210,8 +211,7 @@ test('MEET, FORGET, RESET and FAILOVER forward the request, and return the reaso
     // E is no longer a member, but recovery may still wait for its data.
     forget: (id) =>
       id === B || id === idOf('e') ? void requests.push(`forget ${id}`) : `ERR Unknown node ${id}`,
-    leave: () => void requests.push('leave'),
-    failover: () => 'ERR nobody could take over',
+    reset: (done) => done(void requests.push('reset')),
     failureReports: (id) => (id === B ? 2 : 0),
   })
   const harness = new Harness({}, mesh)
@@ -226,14 +226,14 @@ test('MEET, FORGET, RESET and FAILOVER forward the request, and return the reaso
   assert.equal(harness.text(`CLUSTER FORGET ${idOf('d')}`), `ERR Unknown node ${idOf('d')}`)
   assert.equal(harness.text(`CLUSTER FORGET ${idOf('e')}`), 'OK')
   assert.equal(harness.text('CLUSTER RESET hard'), 'OK')
-  assert.equal(harness.text('CLUSTER FAILOVER FORCE'), 'ERR nobody could take over')
+  assert.equal(harness.text('CLUSTER FAILOVER FORCE'), 'ERR no replica is ready')
   assert.equal(harness.text(`CLUSTER COUNT-FAILURE-REPORTS ${B}`), '2')
   assert.deepEqual(requests, [
     'meet 10.0.0.9 17000',
     'meet nine.example 7009',
     `forget ${B}`,
     `forget ${idOf('e')}`,
-    'leave',
+    'reset',
   ])
 })
 
@@ -246,7 +246,7 @@ test('sub-commands that would set slots or epochs manually are refused with a re
     )
   assert.match(harness.text('CLUSTER BUMPEPOCH'), /^ERR .*gossip/)
   assert.match(harness.text('CLUSTER SAVECONFIG'), /^ERR .*seeds/)
-  assert.match(harness.text(`CLUSTER REPLICATE ${B}`), /^ERR .*every node is the primary/)
+  assert.match(harness.text(`CLUSTER REPLICATE ${B}`), /^ERR .*assigns replicas automatically/)
 })
 
 test('COUNTKEYSINSLOT and GETKEYSINSLOT use the selected database', () => {
@@ -265,6 +265,57 @@ test('COUNTKEYSINSLOT and GETKEYSINSLOT use the selected database', () => {
   assert.deepEqual(plain(harness.run('CLUSTER GETKEYSINSLOT 15891 10')), ['{t}a'])
   harness.run('SELECT 1')
   assert.equal(harness.text('CLUSTER COUNTKEYSINSLOT 15891'), '0')
+})
+
+test('SLOT-STATS counts keys by slot, with the replies and errors of Valkey 9.1', () => {
+  const harness = new Harness()
+  harness.run('MSET a 1 {t}a 1 {t}b 1')
+  const stats = (options: string): unknown => plain(harness.run(`CLUSTER SLOT-STATS ${options}`))
+  const row = (slot: number, count: number) => [slot, ['key-count', count]]
+  assert.deepEqual(stats('SLOTSRANGE 15495 15496'), [row(15495, 1), row(15496, 0)])
+  assert.deepEqual(stats('ORDERBY KEY-COUNT LIMIT 3'), [row(15891, 2), row(15495, 1), row(0, 0)])
+  assert.deepEqual(stats('orderby key-count asc limit 2'), [row(0, 0), row(1, 0)])
+  assert.equal((stats('ORDERBY key-count') as unknown[]).length, 16)
+  const errors = {
+    'SLOTSRANGE 1': "unknown subcommand or wrong number of arguments for 'SLOT-STATS'. Try CLUSTER HELP.",
+    'SLOTSRANGE 2 1': 'Start slot number 2 is greater than end slot number 1',
+    'SLOTSRANGE x 1': 'Invalid or out of range slot',
+    'SLOTSRANGE 0 16384': 'Invalid or out of range slot',
+    'ORDERBY cpu-usec': 'Unrecognized sort metric for ORDERBY.',
+    'ORDERBY key-count LIMIT x': 'Limit has to lie in between 1 and 16384 (maximum number of slots).',
+    'ORDERBY key-count LIMIT': 'syntax error',
+    'ORDERBY key-count ASC DESC': 'Multiple filters of the same type are disallowed.',
+  }
+  for (const [options, error] of Object.entries(errors)) assert.equal(stats(options), `ERR ${error}`)
+})
+
+test('SLOT-STATS lists the slots that a primary serves, or that a replica stores', () => {
+  const slotsOf = (harness: Harness): unknown[] =>
+    (plain(harness.run('CLUSTER SLOT-STATS SLOTSRANGE 8000 8002')) as unknown[][]).map(([slot]) => slot)
+  const withOwners = (owners: number[]) => new Harness({}, meshOf(THREE, [{ first: 0, last: 16383, owners }]))
+  assert.deepEqual(slotsOf(threeNodes()), [8001])
+  assert.deepEqual(slotsOf(withOwners([1, 0])), [8000, 8001, 8002])
+  assert.deepEqual(slotsOf(withOwners([1, 2])), [])
+})
+
+test('the zone, or else the data center, is reported wherever Valkey reports it', () => {
+  const nodes = [member('a', { roles: ['dc-eu', 'zone-eu-1'] }), member('b', { roles: ['dc-us'] })]
+  const harness = new Harness(
+    { roles: 'dc-eu,zone-eu-1' },
+    meshOf(nodes, [{ first: 0, last: 16383, owners: [0, 1] }]),
+  )
+  for (const line of ['CLUSTER SLOTS', 'CLUSTER SHARDS'])
+    assert.match(String(plain(harness.run(line))), /availability-zone,eu-1,.*availability-zone,us$/)
+  assert.match(String(plain(harness.run('HELLO'))), /availability_zone,eu-1$/)
+})
+
+test('CLUSTER HELP lists exactly the subcommands that are supported', () => {
+  const help = (plain(threeNodes().run('CLUSTER HELP')) as string[]).slice(1)
+  const listed = help.filter((line) => !line.startsWith(' ')).map((line) => line.split(' ')[0]!.toLowerCase())
+  const supported = clusterCommands[0]!.subcommands!.filter(
+    ({ summary }) => !summary.startsWith('Not supported'),
+  )
+  assert.deepEqual(new Set(listed), new Set(supported.map(({ name }) => name)))
 })
 
 test('GETKEYSINSLOT returns all keys of a very large slot', () => {

@@ -115,6 +115,7 @@ export function meshOf(
     ranges: () => ranges,
     links: () => [],
     messageCounts: () => [],
+    replicationOffset: () => 0,
     failureReports: () => 0,
     explainSlot: (slot) => ({
       slot,
@@ -134,7 +135,9 @@ export function meshOf(
     meet: () => undefined,
     forget: () => undefined,
     leave: () => undefined,
-    failover: () => undefined,
+    reset: (done) => done(undefined),
+    failover: (_request, done) => done({ refusal: 'no replica is ready' }),
+    isFailingOver: false,
     ...overrides,
   }
 }

@@ -4,6 +4,7 @@
  */
 import { byId, fill, setText, showList } from './dom.js'
 import { confirmDrain } from './drain.js'
+import { showFailover } from './failover.js'
 import { bytes, counted, duration, hostnameOf, milliseconds, NONE, number, percent, time } from './format.js'
 import { showTotals, sum } from './totals.js'
 
@@ -32,6 +33,7 @@ export function showOverview(overview) {
   showTotals(overview)
   assignColors(overview.nodes)
   showShares(overview.nodes)
+  showFailover(overview)
   const hadFocus = byId('nodes').contains(document.activeElement)
   showList(byId('nodes'), 'node', overview.nodes, showNode)
   if (hadFocus && document.activeElement === document.body) byId('nodes-title').focus({ preventScroll: true })

@@ -1,0 +1,87 @@
+/**
+ * Maintains the replication offsets of INFO, ROLE and CLUSTER SHARDS. They are only for monitoring: no protocol depends
+ * on them.
+ *
+ * A node's offset counts the bytes of effects that it has sent as a primary or received as a replica. Nodes report their
+ * offsets to each other when they change. In single-primary mode there is one stream of effects, and two rules make the
+ * offsets positions in it, so that their difference is a replica's lag, as in Redis:
+ *
+ * - A replica gets the writes that it missed from hints or recovery, not from the stream. Once it has them all, it skips
+ *   ahead by the bytes that it missed. It knows their number because a report travels in order with the effects.
+ * - A new primary has recovered the writes of the other owners, and continues from the highest of their offsets.
+ */
+import type { Pool } from '../../transport/pool.ts'
+import { verbs } from '../../transport/verbs.ts'
+import type { MeshContext } from '../ownership/context.ts'
+import { SERVING } from '../ownership/slot-roles.ts'
+
+export interface OffsetsDeps extends Pick<MeshContext, 'handlers' | 'roles' | 'selfId'> {
+  readonly pool: Pool
+  /** The bytes of effects that this process has sent or received. */
+  streamedBytes(): number
+  /** True if the peer still lacks writes that this primary could not deliver. */
+  isBehind(peerId: string): boolean
+  hasRecovered(): boolean
+  isMember(id: string): boolean
+}
+
+const REPORT_INTERVAL_MS = 250
+
+export class ReplicationOffsets {
+  readonly #deps: OffsetsDeps
+  /** The last report from each node, and by how much it exceeded the bytes streamed here when it arrived. */
+  readonly #received = new Map<string, { readonly offset: number; readonly missedBytes: number }>()
+  /** The last report to each linked node. Undefined until the first one on its current link. */
+  readonly #sent = new Map<string, { readonly offset: number; readonly isBehind: boolean } | undefined>()
+  #skippedBytes = 0
+  #dueMs = 0
+
+  constructor(deps: OffsetsDeps) {
+    this.#deps = deps
+    deps.handlers.bind('offset', ({ peer }, { fields: [offset, isBehind] }) => {
+      this.#received.set(peer.id, { offset, missedBytes: isBehind ? 0 : offset - deps.streamedBytes() })
+    })
+  }
+
+  /** This node's offset, or the one that another node last reported. */
+  of(id: string): number {
+    if (id !== this.#deps.selfId) return this.#received.get(id)?.offset ?? 0
+    return Math.min(this.#skippedBytes + this.#deps.streamedBytes(), Number.MAX_SAFE_INTEGER)
+  }
+
+  onLinkUp(peerId: string): void {
+    this.#sent.set(peerId, undefined)
+  }
+
+  /** The last offset of a failed member stays visible until it is removed. */
+  onLinkDown(peerId: string): void {
+    this.#sent.delete(peerId)
+    if (!this.#deps.isMember(peerId)) this.forget(peerId)
+  }
+
+  forget(peerId: string): void {
+    this.#received.delete(peerId)
+  }
+
+  onTick(nowMs: number): void {
+    if (nowMs < this.#dueMs) return
+    this.#dueMs = nowMs + REPORT_INTERVAL_MS
+    this.#skipAhead()
+    const offset = this.of(this.#deps.selfId)
+    for (const [peerId, last] of this.#sent) {
+      const isBehind = this.#deps.isBehind(peerId)
+      if (offset === last?.offset && isBehind === last.isBehind) continue
+      if (this.#deps.pool.send(peerId, verbs.offset, [offset, isBehind]))
+        this.#sent.set(peerId, { offset, isBehind })
+    }
+  }
+
+  #skipAhead(): void {
+    const { hasRecovered, roles } = this.#deps
+    if (!roles.isSinglePrimary || !roles.ownsAll || !hasRecovered()) return
+    for (const id of roles.table.members) {
+      if (roles.roles[0] !== SERVING && id !== roles.primaryId(0)) continue
+      this.#skippedBytes = Math.max(this.#skippedBytes, this.#received.get(id)?.missedBytes ?? 0)
+    }
+  }
+}
