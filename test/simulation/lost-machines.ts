@@ -46,7 +46,10 @@ const PURGE_MS = 200_000
 
 export function runLostMachines(options: RunOptions): RunReport {
   const rng = new SimulatedRandom(options.seed, SETUP_SALT)
-  const keys = new ColdKeys(['transaction', 'change'], false, 0)
+  // Even without faults, the version of a concurrent FLUSHALL can fall between the writes of a transaction. A seed
+  // therefore has one or the other.
+  const hasFlushes = rng.chance(0.15)
+  const keys = new ColdKeys(hasFlushes ? ['change'] : ['transaction', 'change'], false, 0)
   return runData(
     {
       ...options,
@@ -54,7 +57,7 @@ export function runLostMachines(options: RunOptions): RunReport {
       hasSameSeeds: true,
       placement: options.placement ?? drawPlacement(options.seed, 0.5),
       directives: { ...SHORT_RETENTION, ...(rng.chance(0.3) && { 'auto-aof-rewrite-min-size': '4000' }) },
-      createInjector: (mesh, addClient) => new LostMachines(mesh, addClient, keys),
+      createInjector: (mesh, addClient) => new LostMachines(mesh, addClient, keys, hasFlushes),
     },
     keys,
   )
@@ -66,6 +69,7 @@ class LostMachines {
   readonly #mesh: DataMesh
   readonly #addClient: AddClient
   readonly #keys: ColdKeys
+  readonly #hasFlushes: boolean
   readonly #oracle: MajorityOracle
   readonly #clients: DataClient[] = []
   /** By node number. */
@@ -76,10 +80,11 @@ class LostMachines {
   /** Each was taken before a restart of its node, so the peers can tell that it is old. */
   readonly #backups = new Map<number, DiskImage>()
 
-  constructor(mesh: DataMesh, addClient: AddClient, keys: ColdKeys) {
+  constructor(mesh: DataMesh, addClient: AddClient, keys: ColdKeys, hasFlushes: boolean) {
     this.#mesh = mesh
     this.#addClient = addClient
     this.#keys = keys
+    this.#hasFlushes = hasFlushes
     this.#oracle = new MajorityOracle(mesh)
     this.#ids = mesh.up.map((node) => node.mesh.settings.id)
     const steps = this.#run()
@@ -206,7 +211,7 @@ class LostMachines {
     if (fault === 'isolate') mesh.isolate(mesh.addresses[number]!, true)
     else if (fault === 'hang') mesh.disks[number]!.hangsAt = /^log/
     else if (fault === 'slow') mesh.disks[number]!.syncMsMax = 200
-    if (rng.chance(0.08)) this.#send(this.#pick(...this.#running), 1, () => ['FLUSHALL', 'SYNC'])
+    if (this.#hasFlushes) this.#send(this.#pick(...this.#running), 1, () => ['FLUSHALL', 'SYNC'])
     this.#burst()
     yield rng.between(5, this.#pick(40, 300, 300, 3000))
   }
@@ -221,7 +226,7 @@ class LostMachines {
     if (running.length > 3 && rng.chance(0.3)) missing.add(this.#pick(...running))
     const others = running.filter((number) => !missing.has(number))
     // At least one node restarts. Otherwise this would be an ordinary failover.
-    const restarted = this.#pick(...others)
+    const restarted = others.find((number) => this.#backups.has(number)) ?? this.#pick(...others)
     const survivorShare = this.#pick(0, 0, 0.7)
     const survivors = others.filter(
       (number) => number !== restarted && mesh.isActive(number) && rng.chance(survivorShare),
@@ -231,7 +236,8 @@ class LostMachines {
     this.end()
     mesh.isolate(mesh.addresses[diverging]!, false)
     mesh.disks[diverging]!.recover()
-    if (wasSettled && this.#oracle.isSteady && rng.chance(0.3)) this.#spoil(restarted)
+    if (wasSettled && this.#oracle.isSteady && rng.chance(this.#backups.has(restarted) ? 0.9 : 0.3))
+      this.#spoil(restarted)
     const intact = [...others, ...stale].filter(
       (number) => !this.#spoiled.has(number) && this.#hasJoined(number),
     )
