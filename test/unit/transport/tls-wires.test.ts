@@ -105,11 +105,8 @@ test('requests of every size come back unchanged over TLS, in their order', asyn
   assert.ok(replies.every((reply, at) => reply.equals(bodies[at]!)))
 })
 
-for (const [name, proofs] of Object.entries({
-  'a secret': { keys: [OLD] },
-  certificates: { certificate: AUTHORITY.issue() },
-})) {
-  test(`a relay sees only ciphertext and cannot alter it (${name})`, async (context) => {
+test('a relay sees only ciphertext and cannot alter it', async (context) => {
+  for (const proofs of [{ keys: [OLD] }, { certificate: AUTHORITY.issue() }]) {
     const start = (id: string) => startNode(context, id, proofs)
     const [a, b, c] = await Promise.all([start('a'), start('b'), start('c')])
     await Promise.all([a.dial(b.address), c.dial(b.address)])
@@ -145,8 +142,8 @@ for (const [name, proofs] of Object.entries({
     isTampering = true
     assert.equal(await echo(bodies[0]!), false)
     await eventually('the receiver reports it', () => /integrity check failed/.test(c.lines.join()))
-  })
-}
+  }
+})
 
 test('a TLS link reports output that has not reached the kernel, and flushes it in the same event loop iteration', async (context) => {
   const [a, b] = [
