@@ -38,6 +38,7 @@ export interface GenerationHooks {
   /** True if a previous generation of this node abandoned that mesh. */
   isOver(state: MeshState): boolean
   formerState(): MeshState
+  readonly hasStream: ((id: string) => boolean) | undefined
   /** Called when neither the peer nor this node has a mesh state. */
   onPeerEmpty(peerId: string): void
   /** Called when this generation has been downed or removed, or has finished leaving. */
@@ -96,6 +97,8 @@ export class Generation {
     this.agreement = new Agreement(record, settings.agreement, ports, fallbackMessenger, {
       emit: (event) => this.#onAgreementEvent(event),
       isReachable: (id) => this.#unreachable.size === 0 || !this.#unreachable.has(id),
+      hasStream: hooks.hasStream,
+      deadAfterMs: () => this.swim.config.probeTimeoutMs + this.swim.config.suspicionMs,
       pickPeer: () => this.swim.pickAlive(),
       hasAbandoned: (state) => hooks.isOver(state),
       formerState: () => hooks.formerState(),

@@ -49,4 +49,6 @@ export interface MembershipOptions {
   /** Whether to rejoin as a new generation after being downed or removed. Default: true. */
   readonly isRejoining?: boolean
   readonly onListenerError?: (error: unknown) => void
+  /** Whether a stream to the node is open. Set it only if the application keeps one to every live node. */
+  readonly hasStream?: (id: string) => boolean
 }

@@ -560,6 +560,7 @@ export class Membership {
       emit: (event) => this.#emit(event),
       isOver: (state) => this.#discovery.bootstrap.hasEnded(state),
       formerState: () => this.#formerState,
+      hasStream: this.#options.hasStream,
       onPeerEmpty: (id) => this.#discovery.bootstrap.onPeerWithoutMesh(id, this.#ports.monotonicMs()),
       onEnded: () => this.#onEnded(generation),
     })

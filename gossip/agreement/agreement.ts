@@ -40,12 +40,17 @@ import { unreachableSubjects, withRow } from './reachability.ts'
 import { SeenSet } from './seen-set.ts'
 import { type AgreementSnapshot, snapshotOf } from './snapshot.ts'
 import { type Envelope, RECORDS_COUNT_MAX } from './state-codec.ts'
+import { StrandedMembers } from './stranded-members.ts'
 import { generationKey, increment } from './vector-clock.ts'
 
 export interface AgreementHooks {
   emit(event: AgreementEvent): void
   /** The local failure detector's view. True for unknown ids. */
   isReachable(id: string): boolean
+  /** Whether a stream to the node is open, if the application keeps one to every live node. */
+  readonly hasStream?: ((id: string) => boolean) | undefined
+  /** The configured time from a failed probe until a member is declared dead. */
+  deadAfterMs?(): number
   /** Returns a random live peer, never this node. */
   pickPeer(): Peer | undefined
   /**
@@ -83,6 +88,7 @@ export class Agreement {
   readonly #leaveTracker: LeaveTracker
   readonly #handover: LeaderHandover
   readonly #candidates: Candidates
+  readonly #stranded: StrandedMembers | undefined
   readonly #outbox: Outbox
   readonly #disseminator: Disseminator
   #endReason: 'none' | 'downed' | 'removed' = 'none'
@@ -126,6 +132,7 @@ export class Agreement {
     })
     this.#handover = new LeaderHandover((state) => this.#leaderIn(state))
     this.#candidates = new Candidates(this.#config.candidatesCountMax, this.counters)
+    this.#stranded = hooks.hasStream && new StrandedMembers(hooks.hasStream)
     this.#outbox = new Outbox((event) => hooks.emit(event))
     this.#disseminator = new Disseminator(this.#config, { id: self.id, dc: this.#dc }, ports, {
       ...sharedHooks,
@@ -458,6 +465,7 @@ export class Agreement {
 
   #observe(): void {
     const { id } = this.#self
+    this.#stranded?.onTick(this.state, this.#ports.monotonicMs(), this.#hooks.deadAfterMs?.())
     const row = newRow(this.state, id, (subject) => this.#statusOf(subject), this.#config)
     if (row === undefined) return
     const reachability = withRow(this.state.reachability, id, row)
@@ -470,7 +478,7 @@ export class Agreement {
     const next = this.#candidates.byId.get(id)
     if (next !== undefined && next.birth > (this.state.members.get(id)?.birth ?? next.birth))
       return 'terminated'
-    return this.#hooks.isReachable(id) ? 'reachable' : 'unreachable'
+    return this.#hooks.isReachable(id) && !this.#stranded?.has(id) ? 'reachable' : 'unreachable'
   }
 
   /** Runs between ticks while a member is leaving, in case all members have now seen its latest status. */
@@ -504,7 +512,7 @@ export class Agreement {
     const { byId } = this.#candidates
     if (byId.size === 0) return
     const { membersCountMax } = this.#config
-    this.#changeIfAny(admit(this.state, id, byId, membersCountMax))
+    this.#changeIfAny(admit(this.state, id, byId, membersCountMax, this.#hooks.hasStream))
     if (this.state.members.size >= membersCountMax && byId.size > 0) this.counters.refusedFull++
   }
 

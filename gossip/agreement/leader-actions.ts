@@ -159,12 +159,16 @@ function mayAdmit(
   return (leader ?? globalLeader(state, hasRestarted)) === selfId
 }
 
-/** Admits live non-members as `joining`. If a candidate replaces an existing member, that member is downed first. */
+/**
+ * Admits live non-members as `joining`. If a candidate replaces an existing member, that member is downed first. A
+ * candidate without a stream must wait, or it would be admitted and removed in a loop (stranded-members.ts).
+ */
 export function admit(
   state: MeshState,
   selfId: string,
   candidates: ReadonlyMap<string, MemberRecord>,
   membersCountMax: number,
+  hasStream = (_id: string) => true,
 ): Merged | undefined {
   const byAddress = new Map<string, StateMember>()
   for (const member of state.members.values()) byAddress.set(member.address, member)
@@ -183,7 +187,12 @@ export function admit(
     if (former !== undefined) {
       const isReplaced = former.birth < record.birth && canTransition(former.status, 'down')
       if (isReplaced && isResponsibleFor(former)) put.push({ ...former, status: 'down' })
-    } else if (capacity > 0 && !isRemoved(record, state.removals) && isResponsibleFor(record)) {
+    } else if (
+      capacity > 0 &&
+      hasStream(record.id) &&
+      !isRemoved(record, state.removals) &&
+      isResponsibleFor(record)
+    ) {
       const { id, birth, address, roles } = record
       const member: StateMember = { id, birth, address, roles, status: 'joining', upNumber: 0 }
       byAddress.set(address, member)

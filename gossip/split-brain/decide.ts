@@ -10,6 +10,7 @@
 import type { MemberStatus } from '../agreement/mesh-state.ts'
 import { memberDc } from '../datacenter.ts'
 import { atomrSidesOf } from './atomr-sides.ts'
+import { asCleanPartition } from './connected-majority.ts'
 import { type Decision, type DowningAction, NO_PARTITION, type Outcome } from './decision.ts'
 import { hasCleanPartition, indirectlyConnected, withoutIndirectRecords } from './indirect.ts'
 import { isDownable, type Partition, partitionOf } from './partition.ts'
@@ -27,6 +28,12 @@ export function decide(view: PartitionView, settings: SplitBrainSettings): Decis
   const partition = partitionOf(view, settings.role)
   if (partition === undefined || !hasUnreachableMembers(partition)) return NO_PARTITION
   const outcome = strategy.decide(partition, settings)
+  if (settings.protectsMajority && outcome.action === 'down-indirectly-connected') {
+    const clean = asCleanPartition(partition)
+    const { action, reason } = strategy.decide(clean, settings)
+    if (action === 'down-unreachable')
+      return { action, reason, ids: idsFor(clean, action, strategy, settings)! }
+  }
   const ids = idsFor(partition, outcome.action, strategy, settings)
   if (ids === undefined) {
     const reason = 'some members are still indirectly connected after the others were excluded'

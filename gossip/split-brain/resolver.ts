@@ -4,7 +4,7 @@
  * Every node observes the partition, but which nodes decide depends on the rule set:
  * - Pekko: the leader of the reachable side (`shouldAct`, set by the caller). This matters most with a lease, because
  *   two members of one side would compete for it. If a partition stays unstable for too long, every node downs all
- *   members.
+ *   members, unless `protectsMajority` is set.
  * - atomr: each node decides for itself, repeatedly while the partition lasts.
  *
  * A decision waiting for the lease applies only to the members it was computed for. Under Pekko's rules, a decision
@@ -15,13 +15,14 @@
  * Akka) and atomr are the actor frameworks whose cluster rules this library follows.
  */
 import { assertionFailed } from '../assertion.ts'
+import { Absences } from './connected-majority.ts'
 import { decide, decideDownAll } from './decide.ts'
 import type { Decision } from './decision.ts'
 import { dependsOnLaggingMembers } from './lagging-members.ts'
 import type { LeasePort, LeaseResult } from './lease.ts'
 import { decideConservatively } from './lost-observers.ts'
 import type { SplitBrainSettings } from './settings.ts'
-import { type Deadlines, StabilityTracker } from './stability.ts'
+import { type Deadlines, StabilityTracker, stableAfterFor } from './stability.ts'
 import type { PartitionView, ViewedMember } from './view.ts'
 
 /** Maximum time a decision waits for lagging members. The instability limit may end the wait sooner. */
@@ -67,6 +68,7 @@ export class SplitBrainResolver {
   private settings: SplitBrainSettings
   private readonly ports: ResolverPorts
   private readonly stability: StabilityTracker
+  private readonly absences = new Absences()
   private readonly lease: LeaseHolder | undefined
   private leaseWait: LeaseWait | undefined
   private hasLostQuorum: boolean
@@ -141,10 +143,12 @@ export class SplitBrainResolver {
   ): Decision | undefined {
     if (this.leaseWait !== undefined) return this.advanceLeaseWait(view, self, nowMs, shouldAct)
     const { settings, stability } = this
-    if (settings.strategy !== 'none' && stability.isUnstableTooLong(nowMs, settings)) {
+    if (settings.protectsMajority) this.absences.onView(view, nowMs)
+    const isUnstable = settings.strategy !== 'none' && stability.isUnstableTooLong(nowMs, settings)
+    const forced = isUnstable ? this.decideUnstable(view, self, nowMs, shouldAct) : undefined
+    if (forced !== undefined) {
       this.counters.unstableDecisions++
-      const reason = `the partition was still unstable after ${stability.reachabilityChanges} reachability changes`
-      return this.finalize(view, decideDownAll(view, settings, reason), nowMs)
+      return this.finalize(view, forced, nowMs)
     }
     if (!shouldAct || !stability.isDue(nowMs, settings)) return undefined
     const decision = decideConservatively(view, settings)
@@ -157,6 +161,23 @@ export class SplitBrainResolver {
       return undefined
     }
     return this.finalizeOrAwaitLease(view, self, decision, nowMs)
+  }
+
+  private decideUnstable(
+    view: PartitionView,
+    self: ViewedMember,
+    nowMs: number,
+    shouldAct: boolean,
+  ): Decision | undefined {
+    const { settings, stability } = this
+    const reason = `the partition was still unstable after ${stability.reachabilityChanges} reachability changes`
+    if (!settings.protectsMajority) return decideDownAll(view, settings, reason)
+    const lasting = this.absences.lastingView(view, nowMs - stableAfterFor(stability.memberCount, settings))
+    const decision = decide(lasting, settings)
+    if (decision.ids.length === 0 || dependsOnLaggingMembers(lasting, self, settings, decision))
+      return undefined
+    // The members of a losing side do not wait for a leader, which may be one of those that come and go.
+    return shouldAct || decision.ids.includes(self.id) ? decision : undefined
   }
 
   private tickAtomr(

@@ -28,6 +28,8 @@ export interface SplitBrainSettings {
    * 'derived' means 3/4 of `stableAfterMs`, but at least 4 s.
    */
   readonly downAllWhenUnstableMs: number | 'derived'
+  /** keep-majority: a majority whose members reach each other is never downed (connected-majority.ts). */
+  readonly protectsMajority: boolean
   /** If set, only members with this role are counted. Pekko's rules only. */
   readonly role: string | undefined
   /** static-quorum: the minimum number of members of a surviving side. */
@@ -60,6 +62,7 @@ export const PEKKO_DEFAULTS: SplitBrainSettings = {
   compat: 'pekko',
   stableAfterMs: undefined,
   downAllWhenUnstableMs: 'derived',
+  protectsMajority: false,
   role: undefined,
   quorumSize: 0,
   downIfAlone: true,

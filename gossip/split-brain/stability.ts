@@ -127,7 +127,7 @@ export class StabilityTracker {
       return { decidesAtMs: this.partitionedSinceMs! + stableAfterMs, downsAllAtMs: undefined }
     }
     const timeoutMs = unstableLimitFor(stableAfterMs, settings)
-    const canTimeOut = timeoutMs > 0 && this.reachabilityChanges > 0
+    const canTimeOut = timeoutMs > 0 && this.reachabilityChanges > 0 && !settings.protectsMajority
     return {
       decidesAtMs: this.changedMs + stableAfterMs,
       downsAllAtMs: canTimeOut ? this.firstChangeMs + stableAfterMs + timeoutMs : undefined,

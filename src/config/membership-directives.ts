@@ -162,7 +162,7 @@ export const membershipDirectives = [
     default: 'auto',
     isMutable: false,
     isMeshWide: true,
-    doc: 'Whether all nodes are removed and must rejoin if the set of reachable nodes keeps changing during a partition. The value `auto` means `on` if `evict-timeout` is `0`, and `off` otherwise.',
+    doc: 'Whether all nodes are removed and must rejoin if the set of reachable nodes keeps changing during a partition. The value `auto` means `on` if `evict-timeout` is `0`, and `off` otherwise, except that with `keep-majority` it never removes a majority whose nodes reach each other.',
   },
   {
     name: 'split-brain-lease',

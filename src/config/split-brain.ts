@@ -40,9 +40,11 @@ export function splitBrainSettings(config: DirectiveValues): SplitBrainSettings 
   const evictMs = config.number('evict-timeout')
   const unstable = config.text('split-brain-down-all-when-unstable')
   const downsAllWhenUnstable = unstable === 'auto' ? evictMs === 0 : unstable === 'on'
+  const strategy = config.text('split-brain-strategy') as Strategy
   return {
     ...PEKKO_DEFAULTS,
-    strategy: config.text('split-brain-strategy') as Strategy,
+    strategy,
+    protectsMajority: strategy === 'keep-majority' && unstable !== 'on',
     stableAfterMs: evictMs > 0 ? evictMs - config.number('dead-timeout') : undefined,
     downAllWhenUnstableMs: downsAllWhenUnstable ? 'derived' : 0,
     role: config.text('split-brain-role') || undefined,

@@ -147,6 +147,7 @@ export class MeshMembers {
             isAlive && nodeMeta.isSeedless ? record.address : [],
           ),
         receiverAt: (peerAddress) => deps.pool.idAt(peerAddress),
+        hasStream: (peerId) => deps.pool.linkHealth(peerId) !== undefined,
         onListenerError: (error) => ports.onError('a gossip event', error),
         onHeartbeatMissed: () => idleMode.end(),
         ...(ports.canonicalAddress && { canonicalAddress: ports.canonicalAddress }),

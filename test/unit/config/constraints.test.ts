@@ -104,9 +104,10 @@ test('directive defaults match the gossip library defaults', () => {
   assert.deepEqual([strategy, stableAfterMs, downAllWhenUnstableMs], ['keep-majority', undefined, 'derived'])
 })
 
-test('every split-brain directive reaches the resolver, and the defaults are those of Pekko', () => {
+test('every split-brain directive reaches the resolver, and the defaults are those of Pekko with a protected majority', () => {
   const cases: [strategy: SplitBrainSettings['strategy'], flags: string, Partial<SplitBrainSettings>][] = [
-    ['keep-majority', '--role data', { role: 'data' }],
+    ['keep-majority', '--role data', { role: 'data', protectsMajority: true }],
+    ['keep-majority', '--down-all-when-unstable on', {}],
     ['keep-oldest', '--down-if-alone no', { downIfAlone: false }],
     ['keep-referee', '--referee a:1 --down-all-if-less-than 2', { referee: 'a:1', downAllIfLessThan: 2 }],
     ['static-quorum', '--quorum-size 3', { quorumSize: 3 }],
@@ -123,7 +124,10 @@ test('every split-brain directive reaches the resolver, and the defaults are tho
     ['down-all', '--down-all-when-unstable on', {}],
     ['none', '--down-all-when-unstable off', { downAllWhenUnstableMs: 0 }],
   ]
-  assert.deepEqual(membershipSettings(load().config).splitBrain, PEKKO_DEFAULTS)
+  assert.deepEqual(membershipSettings(load().config).splitBrain, {
+    ...PEKKO_DEFAULTS,
+    protectsMajority: true,
+  })
   for (const [strategy, flags, expected] of cases) {
     const argv = `--strategy ${strategy} ${flags}`.replaceAll('--', '--split-brain-').split(' ')
     const { config, errors } = load(...argv)

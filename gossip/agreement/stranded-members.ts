@@ -1,0 +1,37 @@
+/**
+ * Finds members that reply to probes, but cannot receive the agreed state because no stream reaches them.
+ *
+ * A firewall that blocks only TCP leaves a member alive for SWIM. It would never see a new version, so the state would
+ * never converge, and no node could join or rejoin. Such a member is reported as unreachable, which leaves its fate to
+ * the split-brain resolver. A member that gets the state from any other node is not affected.
+ */
+import type { MeshState } from './mesh-state.ts'
+
+/** Much longer than a version takes to spread, or a stream to reconnect. */
+const STRANDED_AFTER_MS_MIN = 5000
+
+export class StrandedMembers {
+  readonly #hasStream: (id: string) => boolean
+  /** Since when each member has had neither a stream to this node nor the current version. */
+  readonly #sinceMs = new Map<string, number>()
+  #cutoffMs = 0
+
+  constructor(hasStream: (id: string) => boolean) {
+    this.#hasStream = hasStream
+  }
+
+  has(id: string): boolean {
+    return (this.#sinceMs.get(id) ?? Number.POSITIVE_INFINITY) <= this.#cutoffMs
+  }
+
+  /** A crashed member has no stream either, and must not be reported before `deadAfterMs`. */
+  onTick({ members, seen }: MeshState, nowMs: number, deadAfterMs = 0): void {
+    this.#cutoffMs = nowMs - Math.max(STRANDED_AFTER_MS_MIN, deadAfterMs)
+    if (seen.size === members.size) return this.#sinceMs.clear()
+    for (const id of this.#sinceMs.keys()) if (!members.has(id)) this.#sinceMs.delete(id)
+    for (const id of members.keys()) {
+      if (seen.has(id) || this.#hasStream(id)) this.#sinceMs.delete(id)
+      else if (!this.#sinceMs.has(id)) this.#sinceMs.set(id, nowMs)
+    }
+  }
+}
