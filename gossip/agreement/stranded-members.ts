@@ -1,8 +1,8 @@
 /**
  * Finds members that reply to probes, but cannot receive the agreed state because no stream reaches them.
  *
- * A firewall that blocks only TCP leaves a member alive for SWIM. It would never see a new version, so the state would
- * never converge, and no node could join or rejoin. Such a member is reported as unreachable, which leaves its fate to
+ * A firewall that blocks only TCP leaves a member alive for SWIM. It cannot request a version that it missed, so the
+ * state would never converge, and no node could join or rejoin. Such a member is reported as unreachable, which leaves its fate to
  * the split-brain resolver. A member that gets the state from any other node is not affected.
  */
 import type { MeshState } from './mesh-state.ts'

@@ -147,7 +147,7 @@ export class MeshMembers {
             isAlive && nodeMeta.isSeedless ? record.address : [],
           ),
         receiverAt: (peerAddress) => deps.pool.idAt(peerAddress),
-        hasStream: (peerId) => deps.pool.linkHealth(peerId) !== undefined,
+        hasStream: (peerId) => deps.pool.upLink(peerId) !== undefined,
         onListenerError: (error) => ports.onError('a gossip event', error),
         onHeartbeatMissed: () => idleMode.end(),
         ...(ports.canonicalAddress && { canonicalAddress: ports.canonicalAddress }),
@@ -372,6 +372,13 @@ export class MeshMembers {
     return this.#deps.node.disk?.hasSteppedDown === true
   }
 
+  /** Announces whether this node ranks after the other owners (mesh/failover/slow-owner.ts). */
+  announceSlow(isSlow: boolean): void {
+    this.peerStatuses.isLocalSlow = isSlow
+    this.membership.updateSelf({ meta: this.#nodeMeta() })
+    this.#deps.onMembers(false)
+  }
+
   /** Announces the status of this node's disk, and whether the node has stepped down because of it. */
   announceDisk(status: DiskStatus): void {
     this.peerStatuses.localDisk = status
@@ -439,6 +446,7 @@ export class MeshMembers {
       isReady: this.isReady,
       disk: this.peerStatuses.localDisk,
       isSeedless: (this.isReady || this.hasSteppedDown) && !this.membership.hasSeeds,
+      isSlow: this.peerStatuses.isLocalSlow,
       host: client.host,
       name,
       marks: configHashes,

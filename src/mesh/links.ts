@@ -187,7 +187,7 @@ function dataNodeEvents(deps: LinkDeps): PoolEvents {
 function onDialFailed(deps: LinkDeps, address: string, peerId: string, wasRefused: boolean): void {
   deps.membership.onStreamFailed(address)
   if (peerId === '') return
-  deps.peerStatuses.onLinkDown(peerId, wasRefused)
+  deps.peerStatuses.onDialFailed(peerId, wasRefused, deps.clock.pausableMs())
   if (wasRefused) {
     deps.membership.onLinkDown(peerId)
     deps.routing.waits.undelivered.onRefused(peerId)

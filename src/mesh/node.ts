@@ -76,6 +76,7 @@ import type { EdgeCallbacks } from './edge/edge-node.ts'
 import { EdgeNode } from './edge/edge-node.ts'
 import { AutomaticFailover } from './failover/automatic-failover.ts'
 import { Failover } from './failover/failover.ts'
+import { SlowOwner } from './failover/slow-owner.ts'
 import type { PoolCallbacks } from './links.ts'
 import { linkEvents, makePool } from './links.ts'
 import { Management } from './management/management.ts'
@@ -149,6 +150,7 @@ export class MeshNode {
   readonly tombstones: Tombstones
   readonly soon: MeshNodePorts['soon']
   readonly #automaticFailover: AutomaticFailover
+  readonly #slowOwner: SlowOwner
   readonly #announcer: PrimaryAnnouncer
   readonly #linkEvents: PoolEvents
   #isStopped = false
@@ -218,6 +220,7 @@ export class MeshNode {
     this.management = new Management(node.state, { ...control, otherMeshes, readiness, relayedLinks }, ports)
     this.forgotten = new ForgottenNodes({ ...control, management: this.management, readiness })
     this.placementController = new PlacementController({ ...control, management: this.management, readiness })
+    this.#slowOwner = new SlowOwner({ ...control, busy })
     this.failover = new Failover({ ...control, busy })
     this.#automaticFailover = new AutomaticFailover({ ...control, failover: this.failover })
     this.#linkEvents = linkEvents({ ...control, detection, edgeLinks, observers, pubsub, readiness, scripts })
@@ -370,6 +373,7 @@ export class MeshNode {
     const nowMs = this.clock.monotonicMs()
     this.#earliestTickMs = Number.POSITIVE_INFINITY
     this.busy.onTick(nowMs)
+    this.#slowOwner.onTick(nowMs)
     this.edge?.refresh()
     this.edgeLinks.onTick(nowMs)
     this.routing.onTick(nowMs)

@@ -16,6 +16,8 @@ export interface NodeMeta {
   readonly tlsPort?: number
   readonly httpsPort?: number
   readonly isReady: boolean
+  /** The node ranks after the other owners of its slots (mesh/failover/slow-owner.ts). */
+  readonly isSlow?: boolean
   /** The node would bootstrap a new mesh after a restart, so the members keep dialing it. */
   readonly isSeedless?: boolean
   /** Absent if the node has a healthy disk, or none. */
@@ -30,7 +32,7 @@ export interface NodeMeta {
   readonly hostname?: string
 }
 
-const [READY, SEEDLESS] = [1, 4]
+const [READY, SLOW, SEEDLESS] = [1, 2, 4]
 /** The flags also hold the disk status: one bit, and above it the index of the condition. */
 const [WITHDRAWN, CONDITION_SHIFT, CONDITION_MASK] = [16, 5, 7]
 const HEALTHY_DISK: DiskStatus = { condition: 'ok', isWithdrawn: false }
@@ -39,7 +41,11 @@ const NO_NODE_META: NodeMeta = { clientPort: 0, httpPort: 0, isReady: false, hos
 /** Encodes a positional array, because the metadata must fit in one datagram with the rest of the member record. */
 export function encodeNodeMeta(nodeMeta: NodeMeta): Buffer {
   const { clientPort, host, hostname = '', httpPort, isReady, listensOnAll = 0, marks, name } = nodeMeta
-  const flags = (isReady ? READY : 0) | diskFlagsOf(nodeMeta) | (nodeMeta.isSeedless ? SEEDLESS : 0)
+  const flags =
+    (isReady ? READY : 0) |
+    (nodeMeta.isSlow ? SLOW : 0) |
+    diskFlagsOf(nodeMeta) |
+    (nodeMeta.isSeedless ? SEEDLESS : 0)
   const fields = [1, clientPort, httpPort, flags, host, name, marks ?? '', listensOnAll, hostname]
   fields.push(nodeMeta.tlsPort ?? 0, nodeMeta.httpsPort ?? 0)
   while (fields.length > 7 && (fields.at(-1) === '' || fields.at(-1) === 0)) fields.pop()
@@ -62,6 +68,7 @@ export function decodeNodeMeta(meta: Uint8Array): NodeMeta {
       ...(isPort(tlsPort) && { tlsPort }),
       ...(isPort(httpsPort) && { httpsPort }),
       isReady: (Number(flags) & READY) !== 0,
+      ...((Number(flags) & SLOW) !== 0 && { isSlow: true }),
       isSeedless: (Number(flags) & SEEDLESS) !== 0,
       ...diskOfFlags(Number(flags)),
       host,
@@ -99,6 +106,8 @@ export interface PeerStatus {
    * again.
    */
   isLost: boolean
+  /** When the first dial failed since the peer's process last had a link. */
+  firstFailedDialMs?: number | undefined
   lastSeenMs: number
   /**
    * The record that was current when the peer directly reported being ready, or null. The report holds until gossip
@@ -107,8 +116,12 @@ export interface PeerStatus {
   readyRecord: MemberRecord | null
 }
 
+/** As long as a link may be silent. */
+const DIALS_FAILING_MS_MAX = 2000
+
 export class PeerStatuses {
   localDisk = HEALTHY_DISK
+  isLocalSlow = false
   readonly #byId = new Map<string, PeerStatus>()
   readonly #selfId: string
   readonly #isSelfReady: () => boolean
@@ -146,7 +159,10 @@ export class PeerStatuses {
       this.#byId.set(record.id, { id: record.id, record, nodeMeta, isAlive, ...initial })
       return
     }
-    if (known.record.birth !== record.birth) known.isLost = false
+    if (known.record.birth !== record.birth) {
+      known.isLost = false
+      known.firstFailedDialMs = undefined
+    }
     known.record = record
     known.nodeMeta = nodeMeta
     known.isAlive = isAlive
@@ -169,6 +185,7 @@ export class PeerStatuses {
     if (known === undefined) return
     known.isLinkUp = true
     known.isLost = false
+    known.firstFailedDialMs = undefined
     known.lastSeenMs = nowMs
   }
 
@@ -179,6 +196,17 @@ export class PeerStatuses {
     known.isLost ||= isLost
   }
 
+  /**
+   * A peer whose dials keep failing is lost even if none is refused. Gossip may still reach it over UDP, so it would
+   * otherwise remain the primary of slots that nobody can send it.
+   */
+  onDialFailed(id: string, wasRefused: boolean, nowMs: number): void {
+    const known = this.#byId.get(id)
+    if (known === undefined) return
+    known.firstFailedDialMs ??= nowMs
+    this.onLinkDown(id, wasRefused || nowMs - known.firstFailedDialMs >= DIALS_FAILING_MS_MAX)
+  }
+
   mayHold(id: string): boolean {
     if (id === this.#selfId) return true
     const known = this.#byId.get(id)
@@ -187,6 +215,10 @@ export class PeerStatuses {
 
   diskOf(id: string): DiskStatus {
     return id === this.#selfId ? this.localDisk : (this.#byId.get(id)?.nodeMeta.disk ?? HEALTHY_DISK)
+  }
+
+  isSlow(id: string): boolean {
+    return id === this.#selfId ? this.isLocalSlow : this.#byId.get(id)?.nodeMeta.isSlow === true
   }
 
   isWithdrawn(id: string): boolean {

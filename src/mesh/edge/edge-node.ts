@@ -103,6 +103,10 @@ export class EdgeNode implements MemberLiveness {
     return this.#currentList?.members.get(id)?.mayBePrimary === true
   }
 
+  isSlow(id: string): boolean {
+    return this.#deps.peerStatuses.isSlow(id)
+  }
+
   isUnreachable(id: string): boolean {
     return this.#unreachable.has(id)
   }

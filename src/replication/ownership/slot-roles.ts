@@ -10,7 +10,8 @@
  * serializes writes). A new primary starts out recovering. A primary serves only while it is in contact with a quorum
  * of owners. That is checked before serving each connection's requests, so a stalled process notices before it replies.
  *
- * In single-primary mode, a preferred primary ranks before all other owners (mesh/failover/failover.ts).
+ * In single-primary mode, a preferred primary ranks before all other owners (mesh/failover/failover.ts). In sharded
+ * mode, slow owners rank after the others (mesh/failover/slow-owner.ts).
  */
 import { assertionFailed } from '../../assertion.ts'
 import { SLOT_COUNT } from '../../store/index/hash-slot.ts'
@@ -31,6 +32,8 @@ export interface MemberLiveness {
   mayBePrimary(id: string): boolean
   /** Alive, though perhaps not ready: the node stores what it is sent. */
   mayHold(id: string): boolean
+  /** The node is the primary only of slots for which no faster owner can be. */
+  isSlow?(id: string): boolean
   /** The node stores nothing for now, because its disk is bad (disk/disk-failover.ts). */
   isWithdrawn?(id: string): boolean
   /**
@@ -85,6 +88,7 @@ export class SlotRoles {
   #quorumLost = new Uint8Array(0)
   /** By member index, as of the last update. */
   #mayBePrimary: readonly boolean[] = []
+  #isFastCandidate: readonly boolean[] = []
   #isUnreachable: readonly boolean[] = []
   #checkedMs = Number.NEGATIVE_INFINITY
   readonly #selfId: string
@@ -121,12 +125,14 @@ export class SlotRoles {
     // With new owners, each slot must be recovered again: the old owners' replies say nothing about the new ones.
     const hasNewOwners = table !== this.table
     if (hasNewOwners) this.#adopt(table)
-    const { members, copies, owners } = table
+    const { members } = table
     const mayBePrimary = members.map((id) => this.#liveness.mayBePrimary(id))
     this.#checkedMs = Number.NEGATIVE_INFINITY
     const isUnreachable = members.map((id) => this.#liveness.isUnreachable?.(id) === true)
+    const isFastCandidate = members.map((id) => this.#isFastAndEligible(id))
     const isSame = (_id: string, member: number): boolean =>
       mayBePrimary[member] === this.#mayBePrimary[member] &&
+      isFastCandidate[member] === this.#isFastCandidate[member] &&
       isUnreachable[member] === this.#isUnreachable[member]
     const preferred = members.indexOf(preferredId)
     if (!hasNewOwners && preferred === this.preferred && members.every(isSame))
@@ -135,6 +141,7 @@ export class SlotRoles {
     const isPreferredEligible = preferred !== -1 && mayBePrimary[preferred]
     this.#isUnreachable = isUnreachable
     this.#mayBePrimary = mayBePrimary
+    this.#isFastCandidate = isFastCandidate
     this.onTopologyChange(nowMs)
     const self = members.indexOf(this.#selfId)
     let recovering: number[] = []
@@ -142,9 +149,7 @@ export class SlotRoles {
     const { primaries, roles } = this
     const wasPrimary = roles.includes(SERVING) || roles.includes(RECOVERING)
     this.lists.forEachRange((start, end) => {
-      const first = isPreferredEligible
-        ? preferred
-        : firstPrimary(owners, start * copies, copies, mayBePrimary)
+      const first = isPreferredEligible ? preferred : this.#firstCandidate(start)
       const primary = first === NO_MEMBER || isUnreachable[first] ? NO_MEMBER : first
       if (!hasNewOwners && primary === primaries[start]) return
       this.counters.changes++
@@ -163,6 +168,16 @@ export class SlotRoles {
     this.checkQuorums(nowMs)
     if (lost.length > 0) this.#events.onLost(lost)
     if (recovering.length > 0) this.#events.onRecovering(recovering)
+  }
+
+  #isFastAndEligible(id: string): boolean {
+    return this.#liveness.mayBePrimary(id) && !this.#liveness.isSlow?.(id)
+  }
+
+  #firstCandidate(slot: number): number {
+    const { copies, owners } = this.table
+    const fast = firstPrimary(owners, slot * copies, copies, this.#isFastCandidate)
+    return fast === NO_MEMBER ? firstPrimary(owners, slot * copies, copies, this.#mayBePrimary) : fast
   }
 
   /** Checks that a quorum of owners is still reachable. Called before serving a connection's requests. */
@@ -353,12 +368,14 @@ export class SlotRoles {
       if (preferredId === senderId) return true
       if (this.#liveness.mayBePrimary(preferredId)) return false
     }
+    const isSenderSlow = this.#liveness.isSlow?.(senderId) === true
+    if (isSenderSlow && this.ownersOf(slot).some((id) => this.#isFastAndEligible(id))) return false
     for (let rank = 0; rank < copies; rank++) {
       const owner = owners[slot * copies + rank]!
       if (owner === NO_MEMBER) return false
       const id = members[owner]!
       if (id === senderId) return true
-      if (this.#liveness.mayBePrimary(id)) return false
+      if (isSenderSlow ? this.#liveness.mayBePrimary(id) : this.#isFastAndEligible(id)) return false
     }
     return false
   }

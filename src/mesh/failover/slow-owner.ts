@@ -1,0 +1,104 @@
+/**
+ * Keeps a slow or unstable node from being a primary in sharded mode, which has no preferred primary
+ * (automatic-failover.ts).
+ *
+ * Problem: such a node replies just often enough to stay a member. Each time it returns, it takes its slots back, and
+ * stalls again. If its round trips exceed the deadlines of an election, it blocks the other owners without ever serving.
+ *
+ * Rules:
+ * 1. A node is slow if its round trip to a majority of the owners stays above half a second for 5 s, or if it has three
+ *    outages less than 20 s apart. An outage is a pause of the process, or the loss of its links to that majority. A long
+ *    command is no outage, because it would follow the role.
+ * 2. The node announces this through gossip, so that all nodes rank it alike: after the other owners of each slot. It
+ *    remains a replica, and is the primary if no other owner can be. If all nodes are slow, nothing changes.
+ * 3. It regains its rank after 20 s without a symptom.
+ *
+ * Example: a CPU quota stops A for 2.5 s at a time. After the first two stops, B hands A's slots back. After the third,
+ * A announces that it is slow, and B keeps them until the quota has been raised.
+ */
+import type { MeshBusy } from '../../membership/busy.ts'
+import type { MeshEventLog } from '../../membership/event-log.ts'
+import type { MeshServices } from '../../membership/services.ts'
+
+export interface SlowOwnerDeps
+  extends Pick<MeshServices, 'members' | 'node' | 'peerStatuses' | 'pool' | 'roles' | 'selfId'> {
+  readonly busy: MeshBusy
+  readonly eventLog: MeshEventLog
+}
+
+/** A forwarded request can take four round trips, and times out after a few seconds. */
+const ROUND_TRIP_MS_MAX = 500
+const SLOW_AFTER_MS = 5000
+const PAUSE_MS_MIN = 700
+const OUTAGES_MAX = 3
+const RECOVERY_MS = 20_000
+
+type Contact = 'fast' | 'slow' | 'lost'
+
+export class SlowOwner {
+  readonly #deps: SlowOwnerDeps
+  #lastFastMs = 0
+  #lastSymptomMs = Number.NEGATIVE_INFINITY
+  #outages = 0
+  #wasLost = false
+  #lastOutageMs = Number.NEGATIVE_INFINITY
+
+  constructor(deps: SlowOwnerDeps) {
+    this.#deps = deps
+  }
+
+  onTick(nowMs: number): void {
+    const { busy, node, peerStatuses, pool, roles, selfId } = this.#deps
+    const isRanked = !roles.isSinglePrimary && roles.table.members.includes(selfId)
+    const contact = isRanked ? this.#contact : 'fast'
+    const lateMs = nowMs - pool.context.tickDueMs
+    const hasPaused = isRanked && lateMs >= PAUSE_MS_MIN && !busy.wasReportedBusy(lateMs)
+    if (hasPaused || (contact === 'lost' && !this.#wasLost)) this.#onOutage(nowMs)
+    this.#wasLost = contact === 'lost'
+    // An idle node rarely pings, so one slow round trip would count for too long.
+    if (contact !== 'slow' || node.idleMode.isOn || lateMs >= PAUSE_MS_MIN) this.#lastFastMs = nowMs
+    if (contact === 'slow') this.#lastSymptomMs = nowMs
+    if (nowMs - this.#lastOutageMs >= RECOVERY_MS) this.#outages = 0
+    const isSlow = peerStatuses.isLocalSlow
+      ? nowMs - this.#lastSymptomMs < RECOVERY_MS
+      : this.#outages >= OUTAGES_MAX || nowMs - this.#lastFastMs >= SLOW_AFTER_MS
+    this.#announce(isSlow && !roles.isSinglePrimary)
+  }
+
+  #onOutage(nowMs: number): void {
+    // Links that close just after a pause belong to the same outage.
+    if (nowMs - this.#lastOutageMs >= PAUSE_MS_MIN) this.#outages++
+    this.#lastOutageMs = nowMs
+    this.#lastSymptomMs = nowMs
+  }
+
+  /** The quality of the links to the nearest majority of the owners. */
+  get #contact(): Contact {
+    const { pool, roles } = this.#deps
+    const { members } = roles.table
+    let linkedCount = 0
+    let fastCount = 0
+    for (const id of members) {
+      const link = pool.upLink(id)
+      if (link === undefined) continue
+      linkedCount++
+      if (link.roundTrip.latestMs <= ROUND_TRIP_MS_MAX) fastCount++
+    }
+    const neededCount = members.length >> 1
+    if (fastCount >= neededCount) return 'fast'
+    return linkedCount >= neededCount ? 'slow' : 'lost'
+  }
+
+  #announce(isSlow: boolean): void {
+    const { eventLog, members, peerStatuses } = this.#deps
+    if (isSlow === peerStatuses.isLocalSlow) return
+    members.announceSlow(isSlow)
+    if (!isSlow)
+      return eventLog.report('notice', 'slow-node-ended', 'this node has regained its rank as a primary')
+    eventLog.report(
+      'warning',
+      'slow-node',
+      'this node keeps stalling or reaches its peers slowly, so other owners become the primaries of its slots. Check its CPU limit, swap and network',
+    )
+  }
+}
