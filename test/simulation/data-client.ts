@@ -25,6 +25,10 @@ export interface ClientOptions {
    * connection closes, and has no request timeout. `redis-py` also drops the connection after a short timeout.
    */
   readonly resendsLike?: 'ioredis' | 'redis-py' | undefined
+  /** Stop after this many writes with an unknown outcome. The linearizability search is exponential in their number. */
+  readonly unknownWritesMax?: number
+  /** While this returns true, the client stays connected but sends nothing. */
+  readonly isPaused?: () => boolean
   readonly thinkMsMin: number
   readonly thinkMsMax: number
   /** Pipeline depth. The default is usually one request, occasionally a few. */
@@ -80,6 +84,8 @@ export class DataClient {
   /** For each outstanding reply, whether it is the last one of its request. */
   #isFinalReply: boolean[] = []
   #connectionId = 0
+  /** Writes that are in flight or have an unknown outcome. */
+  #unansweredWrites = 0
 
   constructor(world: SimulatedWorld, wires: SimulatedWires, history: Operation[], options: ClientOptions) {
     this.#world = world
@@ -170,6 +176,7 @@ export class DataClient {
       try {
         if (operation === undefined) throw new Error('a reply to nothing')
         recordReply(operation, reply, this.#world.nowMs)
+        if (operation.isWrite && operation.outcome !== 'open') this.#unansweredWrites--
       } catch (error) {
         this.errors.push(error)
       }
@@ -192,7 +199,10 @@ export class DataClient {
     // Requests left over from a closed connection are sent on the next one, once its consistency levels are set.
     if (this.isStopped || !this.#isHandshakeDone || this.#wire === undefined || this.#pending.length > 0)
       return
-    const { resendsLike } = this.#options
+    const { isPaused, resendsLike, unknownWritesMax } = this.#options
+    if (isPaused?.()) return this.#after(this.#thinkMs(), () => this.#request())
+    this.isStopped = this.#unansweredWrites >= (unknownWritesMax ?? Number.POSITIVE_INFINITY)
+    if (this.isStopped) return
     const batch = this.#toResend.length > 0 ? this.#toResend.splice(0) : this.#nextRequests()
     const requests = batch.map((args) => this.#begin(args))
     const connectionId = this.#connectionId
@@ -223,6 +233,7 @@ export class DataClient {
       reply: undefined,
       node: this.#address,
     }
+    if (isWrite) this.#unansweredWrites++
     this.history.push(operation)
     this.#pending.push(operation)
     return this.#encode(commandsOf(args))

@@ -274,6 +274,11 @@ export class DataMesh {
     return count
   }
 
+  /** Whether one more node can lose its data without the loss of an acknowledged write. */
+  get canLoseNode(): boolean {
+    return this.unrecoveredCount < Math.floor((Math.min(this.options.replicationFactor, this.size) - 1) / 2)
+  }
+
   /**
    * True if all nodes are ready and agree on owners and primaries, and every primary serves under a term that no
    * owner will refuse.
@@ -287,7 +292,7 @@ export class DataMesh {
       const ownerCount = mesh.roles.isSinglePrimary ? Math.min(replicationFactor, up.length) : up.length
       const { mode, phase } = mesh.placementController.status
       const isSwitching = mesh.replication.placementSwitch.isSealed || (mode !== 'auto' && mode !== phase)
-      if (replicationFactor !== wantedFactor || isSwitching) return false
+      if (replicationFactor !== wantedFactor || isSwitching || mesh.peerStatuses.isLocalSlow) return false
       if (!mesh.isReady || mesh.roles.hasQuorumLoss || mesh.placement.members.length !== ownerCount)
         return false
       if (mesh.placement.fingerprint !== first!.mesh.placement.fingerprint) return false

@@ -219,19 +219,13 @@ export class RandomFaults {
   }
 
   #crash(number: number, isPowerLost: boolean): void {
-    if (!this.#mesh.isUp(number) || !this.#canLoseNode) return
+    if (!this.#mesh.isUp(number) || !this.#mesh.canLoseNode) return
     this.#logEvent(`${isPowerLost ? 'power of' : 'kill'} ${nameOf(number)}`)
     this.#mesh.crash(number, isPowerLost)
     this.#scheduleUndo(this.#pace.durationMsMax, () => {
       this.#logEvent(`restart ${nameOf(number)}`)
       this.#mesh.start(number)
     })
-  }
-
-  /** Whether one more node can lose its data. */
-  get #canLoseNode(): boolean {
-    const { unrecoveredCount, options, size } = this.#mesh
-    return unrecoveredCount < Math.floor((Math.min(options.replicationFactor, size) - 1) / 2)
   }
 
   #join(): void {
@@ -241,7 +235,7 @@ export class RandomFaults {
 
   #leave(number: number): void {
     const active = this.#mesh.addresses.filter((_, other) => this.#mesh.isActive(other))
-    if (!this.#mesh.isActive(number) || active.length <= ACTIVE_NODES_MIN || !this.#canLoseNode) return
+    if (!this.#mesh.isActive(number) || active.length <= ACTIVE_NODES_MIN || !this.#mesh.canLoseNode) return
     const timeoutMs = this.#world.rng.between(5000, 40_000)
     this.#logEvent(`leave ${nameOf(number)} within ${timeoutMs.toFixed(0)}`)
     this.#mesh.leave(number, timeoutMs)

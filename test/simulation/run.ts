@@ -8,6 +8,7 @@
  *   npm run sim -- data --operator --chaos 40 [the options of data]
  *   npm run sim -- bank|switches|forgetting|leases|tracking [the options of data]
  *   npm run sim -- power|lost-machine [--without RULE] [the options of data]
+ *   npm run sim -- liveness|graphs --slots 32 [the options of data]
  *   npm run sim -- rules --slots 32
  *   npm run sim -- progress [--from 1] [--seeds 1]
  *
@@ -24,6 +25,7 @@ import { deploymentOf } from './deployments.ts'
 import { hotAndDeletedKeys, runForgetting } from './forgetting.ts'
 import { HOT_KEY_WORKLOADS } from './hot-key-workloads.ts'
 import { runLeases } from './leases.ts'
+import { runGraph, runLiveness } from './liveness.ts'
 import { runLostMachines } from './lost-machines.ts'
 import { type FaultStats, measureLoss, measurePause, measureSize, type SizeStats } from './membership.ts'
 import { runPower } from './power.ts'
@@ -224,6 +226,12 @@ function runDataMany(args: readonly string[], runOne: (options: RunOptions) => R
   if (summary.failedSeeds.length > 0) process.exitCode = 1
 }
 
+/** Liveness runs have fault kinds of their own. */
+function kindNamesIn(args: string[]): string[] | undefined {
+  const { kinds } = parseArgs({ args, strict: false, options: { kinds: { type: 'string' } } }).values
+  return kinds?.toString().split(',')
+}
+
 /** Prints one table row. Returns the violations to print below the table. */
 function printProgress(workload: string, pipelineDepth: string, report: ProgressReport): string[] {
   const { bytes, violations, errors, frames, operations, seed, slowestMs, undecided } = report
@@ -274,6 +282,8 @@ else if (command === 'switches') runDataMany(args, runSwitchingBank)
 else if (command === 'forgetting') runDataMany(args, runForgetting)
 else if (command === 'power') runDataMany(args, runPower)
 else if (command === 'lost-machine') runDataMany(args, runLostMachines)
+else if (command === 'liveness') runDataMany(args, (options) => runLiveness(options, kindNamesIn(args)))
+else if (command === 'graphs') runDataMany(args, runGraph)
 else if (command === 'rules') runRuleSeeds(print)
 else if (command === 'leases') runDataMany(args, runLeases)
 else if (command === 'tracking') runDataMany(args, runTracking)
@@ -290,6 +300,7 @@ else if (command === 'measure') {
       '                      [--placement auto|together|spread] [--appendonly yes|no]\n' +
       'npm run sim -- bank|switches|forgetting|leases|tracking [the options of data]\n' +
       'npm run sim -- power|lost-machine [--without RULE] [the options of data]\n' +
+      'npm run sim -- liveness|graphs --slots 32 [the options of data]\n' +
       'npm run sim -- rules --slots 32\n' +
       'npm run sim -- progress [--from 1] [--seeds 1]',
   )

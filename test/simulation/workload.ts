@@ -46,14 +46,19 @@ const CLIENTS = [
 
 export class SingleKeys implements Workload {
   readonly directives = {}
-  readonly clients = CLIENTS.map((options) => ({
-    ...options,
-    next: (random: () => number) => this.#request(random),
-  }))
+  readonly clients: Workload['clients']
   readonly firstRequests = LONG_LIVED_KEYS.map((key) => longLivedWrite(key, 'v0'))
   readonly lastRequests = KEYS.map(readOf)
   readonly #earlyExpiry = new EarlyExpiry(LONG_LIVED_KEYS)
   #values = 0
+
+  constructor(overrides: Partial<Pick<ClientOptions, 'isPaused' | 'thinkMsMax' | 'unknownWritesMax'>> = {}) {
+    this.clients = CLIENTS.map((options) => ({
+      ...options,
+      ...overrides,
+      next: (random) => this.#request(random),
+    }))
+  }
 
   watch(mesh: DataMesh): void {
     this.#earlyExpiry.watch(mesh)

@@ -53,6 +53,8 @@ const SIMULATIONS: readonly (readonly [name: string, argv: string, seedsCi: numb
   ['tracking', 'tracking', 10, 200],
   ['edges', 'data --edges 4', 4, 60],
   ['power', 'power', 8, 200],
+  ['liveness', 'liveness --slots 32', 16, 300],
+  ['graphs', 'graphs --slots 32', 4, 244],
   ['lost-machine', 'lost-machine', 8, 200],
 ]
 
@@ -73,7 +75,10 @@ function simulations(firstSeed: number, isLong: boolean): Scripts {
   let from = firstSeed
   for (const [name, argv, seedsCi, seedsLong] of SIMULATIONS) {
     const count = isLong ? sized(seedsLong, 3 * seedsLong) : seedsCi
-    scripts[name] = `test/simulation/many.ts ${argv} ${common} --from ${from} --seeds ${count}`.split(' ')
+    // For a repeated option, the last value wins.
+    const [command, ...options] = argv.split(' ')
+    const defaults = `test/simulation/many.ts ${command} ${common} --from ${from} --seeds ${count}`
+    scripts[name] = [...defaults.split(' '), ...options]
     from += count
   }
   return scripts
@@ -262,7 +267,12 @@ export const TEST_GROUPS: readonly TestGroup[] = [
     paths: ['test/system/process/memory-attacks.test.ts', 'test/system/transfer/largest-values.test.ts'],
   },
   { tier: 'long', mode: 'file', slotCount: 32, paths: ['test/simulation/bad-disks-matrix.test.ts'] },
-  { tier: 'system', mode: 'file', slotCount: 32, paths: ['test/simulation/disk-majority.test.ts'] },
+  {
+    tier: 'system',
+    mode: 'file',
+    slotCount: 32,
+    paths: ['test/simulation/disk-majority.test.ts', 'test/simulation/liveness.test.ts'],
+  },
   // It starts a mesh 1,500 times.
   { tier: 'long', mode: 'file', slotCount: 32, paths: ['test/simulation/disk-bytes.test.ts'] },
   // Fixed-seed runs of simulations that CI already covers with new seeds.

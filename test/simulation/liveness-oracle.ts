@@ -1,0 +1,168 @@
+/*
+ * Decides which slots each node must serve while faults last.
+ *
+ * The rule: a healthy node serves each slot for which it, a majority of the members and a quorum of healthy owners
+ * reach each other over two-way links, through at most three healthy relays. Such a set of nodes is called a core here.
+ *
+ * Links and health come from the fault injector, never from the nodes. Members and owners change during a run, and are
+ * read from the nodes with these precautions:
+ * - The last member list and owners of a removed node stay in force, so a mesh cannot pass by removing its members.
+ * - During a change, the rule must hold for the old and the new members or owners. Old owners count until a quorum of
+ *   the new ones, and all new ones in the core, have recovered the slot.
+ * - An owner that restarted or was removed may lack writes. It counts once it has recovered the slot, or if all owners
+ *   are in the core.
+ */
+import type { StateMember } from '../../gossip/index.ts'
+import { hexIdOf } from '../../src/session/hex-id.ts'
+import { SLOT_COUNT } from '../../src/store/index/hash-slot.ts'
+import { type DataMesh, nameOf } from './data-mesh.ts'
+
+const RELAYS_MAX = 3
+/** A set of nodes fits into a byte. */
+const NUMBERS_BY_ID = new Map(Array.from({ length: 8 }, (_, number) => [hexIdOf(nameOf(number)), number]))
+
+export interface GroundTruth {
+  isHealthy(number: number): boolean
+  hasLink(a: number, b: number): boolean
+}
+
+/** Node numbers as a bit set. */
+type NodeSet = number
+
+export class LivenessOracle {
+  readonly #mesh: DataMesh
+  readonly #truth: GroundTruth
+  /** By node number: the members that the node knew when it was last one of them. */
+  readonly #memberLists: (readonly StateMember[] | undefined)[] = []
+  /** By slot: the current owners, and the earlier ones that may still be needed. */
+  readonly #ownerSets = Array.from({ length: SLOT_COUNT }, () => new Set<NodeSet>())
+  /** By slot: the nodes that must serve it. */
+  readonly #servers = new Uint8Array(SLOT_COUNT)
+  /** Nodes that restarted or were removed, and have not caught up since. */
+  #catchingUp: NodeSet = 0
+  #coreNodes: NodeSet = 0
+
+  constructor(mesh: DataMesh, truth: GroundTruth) {
+    this.#mesh = mesh
+    this.#truth = truth
+    this.update()
+  }
+
+  mustServe(number: number, slot: number): boolean {
+    return has(this.#servers[slot]!, number)
+  }
+
+  /** Whether the node is connected to a majority of the members, and so must not be removed. */
+  isInCore(number: number): boolean {
+    return has(this.#coreNodes, number)
+  }
+
+  /** Call after each fault, and a few times per second. */
+  update(): void {
+    this.#observeMembers()
+    const cores = this.#cores()
+    this.#coreNodes = cores.reduce((all, core) => all | core, 0)
+    const observers = numbersOf(this.#coreNodes).filter((number) => this.#nodeAt(number).members.isUp)
+    for (let slot = 0; slot < SLOT_COUNT; slot++) {
+      this.#observeOwners(slot, observers)
+      const ownerSets = [...this.#ownerSets[slot]!]
+      const serving = cores.filter((core) => ownerSets.every((owners) => this.#hasQuorum(core, owners, slot)))
+      this.#servers[slot] = serving.reduce((all, core) => all | core, 0)
+    }
+  }
+
+  #nodeAt(number: number) {
+    return this.#mesh.nodes[number]!.mesh
+  }
+
+  #observeMembers(): void {
+    for (const [number, node] of this.#mesh.nodes.entries()) {
+      if (node?.mesh.members.isUp) this.#memberLists[number] = [...node.mesh.members.agreed.values()]
+      if (!node?.mesh.members.isUp) this.#catchingUp |= 1 << number
+      else if (node.mesh.isReady) this.#catchingUp &= ~(1 << number)
+    }
+  }
+
+  #observeOwners(slot: number, observers: readonly number[]): void {
+    const current = new Set(observers.map((number) => setOf(this.#nodeAt(number).roles.ownersOf(slot))))
+    const ownerSets = this.#ownerSets[slot]!
+    for (const owners of current) ownerSets.add(owners)
+    if (current.size !== 1 || ownerSets.size === 1) return
+    const [owners] = current
+    const inCore = numbersOf(owners! & this.#coreNodes)
+    if (2 * inCore.length > sizeOf(owners!) && inCore.every((number) => this.#hasRecovered(number, slot)))
+      this.#ownerSets[slot] = current
+  }
+
+  #hasRecovered(number: number, slot: number): boolean {
+    const { past, recovery } = this.#nodeAt(number).replication
+    return recovery.isComplete(slot) && !past.areNeeded(slot)
+  }
+
+  #hasQuorum(core: NodeSet, owners: NodeSet, slot: number): boolean {
+    if ((owners & core) === owners) return true
+    const intact = numbersOf(owners & core).filter(
+      (number) => !has(this.#catchingUp, number) || this.#hasRecovered(number, slot),
+    )
+    return 2 * intact.length > sizeOf(owners)
+  }
+
+  /** Returns the maximal sets of healthy nodes that reach each other, if they contain a majority. */
+  #cores(): NodeSet[] {
+    const healthy = [...this.#mesh.nodes.keys()].filter((number) => this.#truth.isHealthy(number))
+    const reachable = new Map(healthy.map((number) => [number, this.#reachableFrom(number, healthy)]))
+    const sets: NodeSet[] = []
+    // A superset is the larger number, so it comes first.
+    for (let set = (1 << this.#mesh.nodes.length) - 1; set > 0; set--) {
+      if (sets.some((larger) => (larger & set) === set)) continue
+      if (numbersOf(set).every((number) => ((reachable.get(number) ?? 0) & set) === set)) sets.push(set)
+    }
+    return sets.filter((set) => this.#hasMajority(set))
+  }
+
+  #reachableFrom(start: number, healthy: readonly number[]): NodeSet {
+    let reached = 1 << start
+    for (let relays = 0; relays <= RELAYS_MAX; relays++) {
+      for (const from of numbersOf(reached))
+        for (const to of healthy) if (this.#truth.hasLink(from, to)) reached |= 1 << to
+    }
+    return reached
+  }
+
+  #hasMajority(set: NodeSet): boolean {
+    const numbers = numbersOf(set)
+    const members = numbers.filter((number) => this.#nodeAt(number).members.isUp)
+    const lists = (members.length > 0 ? members : numbers)
+      .map((number) => this.#memberLists[number])
+      .filter((list) => list !== undefined)
+    return lists.length > 0 && lists.every((list) => isMajorityOf(list, set))
+  }
+}
+
+/** A member that is joining, leaving or down may or may not count, so it is only ever counted against the set. */
+function isMajorityOf(members: readonly StateMember[], set: NodeSet): boolean {
+  const inside = members.filter(({ id }) => has(set, numberOf(id)))
+  return inside.filter(({ status }) => status === 'up').length > members.length - inside.length
+}
+
+function numberOf(id: string): number {
+  return NUMBERS_BY_ID.get(id)!
+}
+
+function setOf(ids: readonly string[]): NodeSet {
+  return ids.reduce((set, id) => set | (1 << numberOf(id)), 0)
+}
+
+function has(set: NodeSet, number: number): boolean {
+  return (set & (1 << number)) !== 0
+}
+
+function numbersOf(set: NodeSet): number[] {
+  const numbers: number[] = []
+  for (let number = 0; set >> number !== 0; number++) if (has(set, number)) numbers.push(number)
+  return numbers
+}
+
+function sizeOf(set: NodeSet): number {
+  return numbersOf(set).length
+}

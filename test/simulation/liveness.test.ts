@@ -1,0 +1,82 @@
+/*
+ * Scripted cases that the liveness simulation (liveness.ts) has found, and a check that it detects an outage.
+ */
+import assert from 'node:assert/strict'
+import test from 'node:test'
+import type { RunOptions } from './data.ts'
+import { isPrimary, ownerCountAt, runUntil, send, threeNodes, withoutRelays } from './data-helpers.ts'
+import { formatFailure } from './data-report.ts'
+import { CONNECTED_GRAPHS, type FaultScript, runScript } from './liveness.ts'
+import { PermanentFaults } from './permanent-faults.ts'
+
+const DEFAULTS = {
+  seed: 5,
+  size: 3,
+  replicationFactor: 3,
+  placement: 'together',
+  isPersistent: false,
+} as const
+
+function assertAvailable(options: Partial<RunOptions>, serveWithinMs: number, script: FaultScript): void {
+  const report = runScript({ ...DEFAULTS, ...options }, serveWithinMs, script)
+  if (report.violations.length > 0) assert.fail(formatFailure(report))
+}
+
+test('there are 4 connected graphs of three nodes, and 728 of five', () => {
+  const counts = [3, 5].map((count) => CONNECTED_GRAPHS.filter(({ size }) => size === count).length)
+  assert.deepEqual(counts, [4, 728])
+})
+
+test('the checker reports a node that is cut off from the primary if there are no relays', () => {
+  const { violations } = runScript(DEFAULTS, 5000, ({ mesh, network }) => {
+    withoutRelays(mesh)
+    network.cut(0, 1)
+  })
+  assert.match(violations[0]!, /^not served after 5 s: slot \d+ at n1 /)
+})
+
+test('three of five nodes stay up when the others fail a few seconds apart', () => {
+  assertAvailable({ size: 5, replicationFactor: 5 }, 5000, (faults, runFor) => {
+    faults.inject('freeze', 2)
+    runFor(6500)
+    faults.inject('freeze', 4)
+  })
+})
+
+test('a node restarts and rejoins while the former primary is reachable only over UDP', () => {
+  assertAvailable({ size: 5, replicationFactor: 5 }, 30_000, (faults, runFor) => {
+    faults.inject('firewall', 0)
+    runFor(3000)
+    faults.inject('restart', 3)
+  })
+})
+
+test('a node of a sharded mesh that keeps stalling stops taking its slots back', () => {
+  assertAvailable({ placement: 'spread' }, 15_000, (faults) => {
+    faults.network.throttle(faults.markSlow(0), 2500, 200)
+  })
+})
+
+test('a node of a sharded mesh that is too far away to be elected lets other owners serve', () => {
+  assertAvailable({ placement: 'spread' }, 15_000, (faults) => {
+    faults.network.delay(faults.markSlow(0), 800)
+  })
+})
+
+test('an election does not wait for a busy newcomer after the other replica has refused it once', () => {
+  const mesh = threeNodes()
+  mesh.crash(2, false)
+  runUntil(mesh, 'the node is removed', () => mesh.up.every((node) => node.mesh.members.agreed.size === 2))
+  assert.ok(isPrimary(mesh, 0, 'k'))
+  assert.equal(send(mesh, 0, 'SET k old'), 'OK')
+  mesh.start(2)
+  while (ownerCountAt(mesh, 0) < 3) mesh.world.step()
+  // On an overloaded machine, the replica learns of the new owner late, and the newcomer gets no CPU time at all.
+  const [brief, lasting] = [new PermanentFaults(mesh), new PermanentFaults(mesh)]
+  brief.block(1)
+  lasting.block(2)
+  mesh.world.runFor(2000)
+  brief.heal()
+  assert.equal(send(mesh, 0, 'SET k new'), 'OK')
+  assert.equal(send(mesh, 1, 'GET k'), 'new')
+})
