@@ -512,7 +512,8 @@ export class Agreement {
     const { byId } = this.#candidates
     if (byId.size === 0) return
     const { membersCountMax } = this.#config
-    this.#changeIfAny(admit(this.state, id, byId, membersCountMax, this.#hooks.hasStream))
+    const isAdmissible = (candidateId: string) => this.#stranded?.mayAdmit(candidateId, this.state) ?? true
+    this.#changeIfAny(admit(this.state, id, byId, membersCountMax, isAdmissible))
     if (this.state.members.size >= membersCountMax && byId.size > 0) this.counters.refusedFull++
   }
 

@@ -159,16 +159,13 @@ function mayAdmit(
   return (leader ?? globalLeader(state, hasRestarted)) === selfId
 }
 
-/**
- * Admits live non-members as `joining`. If a candidate replaces an existing member, that member is downed first. A
- * candidate without a stream must wait, or it would be admitted and removed in a loop (stranded-members.ts).
- */
+/** Admits live non-members as `joining`. If a candidate replaces an existing member, that member is downed first. */
 export function admit(
   state: MeshState,
   selfId: string,
   candidates: ReadonlyMap<string, MemberRecord>,
   membersCountMax: number,
-  hasStream = (_id: string) => true,
+  isAdmissible = (_id: string) => true,
 ): Merged | undefined {
   const byAddress = new Map<string, StateMember>()
   for (const member of state.members.values()) byAddress.set(member.address, member)
@@ -189,7 +186,7 @@ export function admit(
       if (isReplaced && isResponsibleFor(former)) put.push({ ...former, status: 'down' })
     } else if (
       capacity > 0 &&
-      hasStream(record.id) &&
+      isAdmissible(record.id) &&
       !isRemoved(record, state.removals) &&
       isResponsibleFor(record)
     ) {

@@ -24,6 +24,16 @@ export class StrandedMembers {
     return (this.#sinceMs.get(id) ?? Number.POSITIVE_INFINITY) <= this.#cutoffMs
   }
 
+  /**
+   * A candidate without a stream would be admitted and removed in a loop. If this node lacks streams to most members,
+   * however, the fault is probably its own.
+   */
+  mayAdmit(candidateId: string, { members }: MeshState): boolean {
+    return (
+      this.#hasStream(candidateId) || [...members.keys()].filter(this.#hasStream).length < members.size >> 1
+    )
+  }
+
   /** A crashed member has no stream either, and must not be reported before `deadAfterMs`. */
   onTick({ members, seen }: MeshState, nowMs: number, deadAfterMs = 0): void {
     this.#cutoffMs = nowMs - Math.max(STRANDED_AFTER_MS_MIN, deadAfterMs)

@@ -182,7 +182,6 @@ export class MeshNode {
     this.edge = settings.isEdge ? new EdgeNode({ ...view, ...this.#edgeCallbacks() }) : undefined
     const liveness = this.edge ?? members.peerStatuses
     this.roles = new SlotRoles(settings.id, liveness, this.#roleEvents(), () => PRESENCE_MS, true)
-
     const context = createContext({ ...view, roles: this.roles })
     const eviction = (this.eviction = new MeshEviction(node.eviction, context))
     const replication = (this.replication = this.#makeReplication(node, context, pool, members))
@@ -195,8 +194,7 @@ export class MeshNode {
     const pubsub = (this.pubsub = new MeshPubsub({ ...deps, edgeLinks }))
     const observers = (this.observers = new MeshObservers(deps, ports.after))
     const catalogs = (this.catalogs = new MeshCatalogs(deps))
-    // Catalogs (replicated last-writer-wins maps) are sent in this order: configuration before ACLs, so a peer never
-    // has users without requirepass.
+    // Catalogs are sent in this order: configuration before ACLs, so a peer never has users without requirepass.
     this.directives = new MeshDirectives({ ...deps, catalogs, shareUsers: (acl) => this.users.share(acl) })
     this.users = new MeshUsers({ ...deps, catalogs })
     this.signatures = new UsedSignatures(ports.wallMs, { ...deps, catalogs })

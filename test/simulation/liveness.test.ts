@@ -3,6 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import { SLOT_COUNT } from '../../src/store/index/hash-slot.ts'
 import type { RunOptions } from './data.ts'
 import { isPrimary, ownerCountAt, runUntil, send, threeNodes, withoutRelays } from './data-helpers.ts'
 import { formatFailure } from './data-report.ts'
@@ -51,6 +52,16 @@ test('a node restarts and rejoins while the former primary is reachable only ove
   })
 })
 
+test('a node that restarts behind a TCP firewall keeps no other node from joining', () => {
+  assertAvailable({ size: 4 }, 30_000, (faults, runFor) => {
+    faults.inject('firewall', 3)
+    faults.inject('restart', 3)
+    runFor(20_000)
+    faults.mesh.addNode()
+    faults.network.reject(3, 4, 'tcp')
+  })
+})
+
 test('a node of a sharded mesh that keeps stalling stops taking its slots back', () => {
   assertAvailable({ placement: 'spread' }, 15_000, (faults) => {
     faults.network.throttle(faults.markSlow(0), 2500, 200)
@@ -63,7 +74,7 @@ test('a node of a sharded mesh that is too far away to be elected lets other own
   })
 })
 
-test('an election does not wait for a busy newcomer after the other replica has refused it once', () => {
+test('a primary that learns of a higher term does not wait for a busy newcomer to yield', () => {
   const mesh = threeNodes()
   mesh.crash(2, false)
   runUntil(mesh, 'the node is removed', () => mesh.up.every((node) => node.mesh.members.agreed.size === 2))
@@ -71,12 +82,12 @@ test('an election does not wait for a busy newcomer after the other replica has 
   assert.equal(send(mesh, 0, 'SET k old'), 'OK')
   mesh.start(2)
   while (ownerCountAt(mesh, 0) < 3) mesh.world.step()
-  // On an overloaded machine, the replica learns of the new owner late, and the newcomer gets no CPU time at all.
-  const [brief, lasting] = [new PermanentFaults(mesh), new PermanentFaults(mesh)]
-  brief.block(1)
-  lasting.block(2)
+  // On an overloaded machine, the newcomer reports a high term from its disk, and then gets no CPU time.
+  new PermanentFaults(mesh).block(2)
   mesh.world.runFor(2000)
-  brief.heal()
+  const { claims } = mesh.nodes[1]!.mesh.replication
+  for (let slot = 0; slot < SLOT_COUNT; slot++) claims.learn(slot, claims.termOf(slot) + 50)
+  mesh.world.runFor(1000)
   assert.equal(send(mesh, 0, 'SET k new'), 'OK')
   assert.equal(send(mesh, 1, 'GET k'), 'new')
 })

@@ -77,10 +77,12 @@ export class LeadershipTransfer {
 
   /**
    * Whether this old primary's reply is outstanding. An empty `id` means that the old primary is unknown, and matches
-   * any node.
+   * any ready node. One that is still catching up serves nothing, but could block all clients for as long as it is busy.
    */
   isYielding(id: string): boolean {
-    return id === '' ? this.#pending.size > 0 : this.#pending.has(id)
+    if (id !== '') return this.#pending.has(id)
+    for (const peerId of this.#pending.keys()) if (this.#deps.roles.mayBePrimary(peerId)) return true
+    return false
   }
 
   /** Sends one yield request per node at the end of an event loop iteration. */
