@@ -34,6 +34,14 @@ const WORKLOADS: Record<string, (key: string, n: number) => [request: string, re
     [`RPUSH ${key} ${n}`, exactly(1)],
     [`BLMOVE ${key} done-${key} LEFT LEFT 0`, exactly(n)],
   ],
+  waiter: (key, n) => [
+    [`INCR ${key}`, exactly(n)],
+    ['WAIT 1 0', /^:[12]$/],
+  ],
+  flusher: () => [
+    ['SELECT 1', /OK/],
+    ['FLUSHDB', /OK/],
+  ],
   keyspace: () => [
     ['DBSIZE', /^\W?\d+$/],
     ['KEYS none*', /^\W+$/],

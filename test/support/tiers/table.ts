@@ -251,8 +251,6 @@ export const TEST_GROUPS: readonly TestGroup[] = [
     slotCount: FEWEST_SLOTS,
     paths: [
       'test/simulation/bad-disks.test.ts',
-      'test/simulation/automatic-failover.test.ts',
-      'test/simulation/failover.test.ts',
       'test/simulation/bootstrap.test.ts',
       'test/simulation/relays.test.ts',
       'test/simulation/disk.test.ts',
@@ -280,6 +278,12 @@ export const TEST_GROUPS: readonly TestGroup[] = [
     tier: 'long',
     mode: 'file',
     paths: ['test/simulation/changes.test.ts', 'test/simulation/scenarios.test.ts'],
+  },
+  {
+    tier: 'system',
+    mode: 'file',
+    slotCount: 32,
+    paths: ['test/simulation/automatic-failover.test.ts', 'test/simulation/failover.test.ts'],
   },
   // Partitions and outages that last minutes.
   {
