@@ -15,7 +15,6 @@ import { HTTP_OFFSET } from '../../../src/config/ports.ts'
 import { ChildServer } from '../../support/child-server.ts'
 import { eventually } from '../../support/eventually.ts'
 import { type MeshMember, until, withMesh } from '../../support/mesh-processes.ts'
-import { show } from '../../support/reply.ts'
 import { ROOT } from '../../support/repository.ts'
 import { PYTHON, skipReason } from '../frameworks/frameworks.ts'
 
@@ -146,9 +145,7 @@ async function isolateFirst(context: TestContext, nodes: readonly MeshMember[]):
   await eventually('the node is not ready', async () => (await statusOf(isolated, '/readyz')) === 503)
   assert.deepEqual([await statusOf(isolated, '/primaryz'), await statusOf(isolated, '/healthz')], [503, 200])
   // Until the node has given up on all its peers, it may direct clients to one of them.
-  await until(isolated, ['SENTINEL', 'GET-MASTER-ADDR-BY-NAME', 'mymaster'], (reply) =>
-    others.every(({ port }) => !show(reply).includes(String(port))),
-  )
+  await until(isolated, ['CLUSTER', 'LINKS'], ({ value }) => value.length === 0)
   await Promise.all(
     CLIENTS.map(({ name, open, skip }) =>
       context.test(name, { skip }, async (subtest) => {
