@@ -217,20 +217,26 @@ test('each evicted key is announced once to every subscriber', () => {
   for (const listener of listeners) assert.deepEqual(listener.messages().sort(), keys)
 })
 
-test('a primary that thaws does not announce again what its successor has announced', () => {
+function assertThawAnnouncesNothing(ttlMs: number): void {
   const scenario = new Scenario('together', { 'notify-keyspace-events': 'Ex' })
   const listeners = [scenario.replica, scenario.primary].map((node) =>
     scenario.connect(node, 'SUBSCRIBE __keyevent@0__:expired'),
   )
-  scenario.connect(scenario.replica, 'SET k v PX 3500')
+  scenario.connect(scenario.replica, `SET k v PX ${ttlMs}`)
   scenario.mesh.world.pause(scenario.primary.address)
   scenario.until(() => listeners[0]!.replies.length > 0, 6000)
+  // The old primary may recover from either of the other nodes, and each expires its copy in its own cycle.
+  for (const { node } of scenario.mesh.up) if (node !== scenario.primary.node) node.onCycle()
   // Any timer may be the first to fire after a freeze.
   scenario.primary.node.onCycle()
   scenario.mesh.world.resume(scenario.primary.address)
   scenario.pass(5000)
   assert.deepEqual(listeners[0]!.messages(), ['k'])
   assert.ok(listeners[1]!.messages().length <= 1)
+}
+
+test('a primary that thaws does not announce again what its successor has announced', () => {
+  for (const ttlMs of [3500, 800]) assertThawAnnouncesNothing(ttlMs)
 })
 
 withEitherPlacement('PUBSUB, PUBLISH and SPUBLISH count the subscribers of all nodes', (scenario) => {

@@ -171,6 +171,13 @@ export class PendingSlots {
     this.delayUntil(slot, nowMs + Math.min(maxMs, minMs * 2 ** doublings))
   }
 
+  /** Keeps uniform slots uniform. A failover often needs a second attempt, which must be as cheap as the first. */
+  backOffAll(nowMs: number, minMs: number, maxMs: number): void {
+    const { areUniform } = this
+    for (const slot of areUniform ? [0] : this.slots) this.backOff(slot, nowMs, minMs, maxMs)
+    if (areUniform) this.copyFirst()
+  }
+
   delayUntil(slot: number, dueMs: number): void {
     if (!this.has(slot)) assertionFailed('Only a pending slot pauses.', { slot })
     if (!(dueMs < Number.POSITIVE_INFINITY)) assertionFailed('A pause must be finite.', { slot })
@@ -185,10 +192,12 @@ export class PendingSlots {
   onTick(nowMs: number, mustWait?: (slot: number) => boolean): void {
     if (nowMs < this.#nextDueMs) return
     this.#nextDueMs = Number.POSITIVE_INFINITY
+    const wereUniform = this.areUniform
     for (let slot = this.next(DELAYED, 0); slot >= 0; slot = this.next(DELAYED, slot + 1)) {
       const dueMs = this.#dueMs[slot]!
       if (dueMs <= nowMs && !mustWait?.(slot)) this.setPhase(slot, DUE)
       else if (dueMs < this.#nextDueMs) this.#nextDueMs = dueMs
     }
+    if (this.counts[DUE] === SLOT_COUNT) this.areUniform = wereUniform
   }
 }

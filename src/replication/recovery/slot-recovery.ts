@@ -277,7 +277,9 @@ export class SlotRecovery implements DigestQueryEvents {
 
   onReply(query: DigestQuery, reply: DigestReply): void {
     this.#deps.importing.expect(reply.meanSlotBytes)
+    const isRefused = this.#pending.isClaim[0] === 1 && reply.isOwner(0) && (reply.flags[0]! & GRANTED) === 0
     if (!this.#isUniformForAll(query, reply)) this.#applyReplyPerSlot(query, reply)
+    else if (isRefused) reply.flags.fill(0)
     else if (this.#concludeQuery(0)) {
       if (!query.isPreVote(0)) for (let slot = 1; slot < SLOT_COUNT; slot++) this.#deps.claims.inform(slot)
       this.#pending.copyFirst()
@@ -285,13 +287,12 @@ export class SlotRecovery implements DigestQueryEvents {
     if (!query.isFinished) this.#pump()
   }
 
-  /** Whether the reply has no higher term or refused claim, and its result for slot 0 applies to all slots. */
+  /** Whether the reply has no higher term, and its result for slot 0 applies to all slots. */
   #isUniformForAll(query: DigestQuery, reply: DigestReply): boolean {
-    const { areUniform, isClaim, phases, queries } = this.#pending
+    const { areUniform, phases, queries } = this.#pending
     if (!areUniform || queries[0] !== query || phases[0] !== QUERIED || !this.#areUniform) return false
-    const isRefused = isClaim[0] === 1 && reply.isOwner(0) && (reply.flags[0]! & GRANTED) === 0
     const hasNewTerm = reply.highestTerm > this.#deps.claims.termOf(0)
-    return !isRefused && !hasNewTerm && query.replies.every((each) => each.isUniform)
+    return !hasNewTerm && query.replies.every((each) => each.isUniform)
   }
 
   /** Whether all slots have the same current owners, past owners and local state. False on a standalone node. */
@@ -375,7 +376,7 @@ export class SlotRecovery implements DigestQueryEvents {
     const dueMs = isClaim ? this.#claimedMs[slot]! + this.limits.reclaimMs : 0
     const oldPrimary = this.#deps.claims.holderOf(slot)
     this.#pending.begin(slot, isClaim, oldPrimary, change)
-    if (isAlone) return this.#backOff(slot, nowMs, [slot])
+    if (isAlone) return this.#backOff(slot, nowMs, false)
     this.#pending.delayUntil(slot, dueMs > nowMs ? dueMs : nowMs + TAKE_OVER_MS + this.#deps.roundTripMs())
     if (count === SLOT_COUNT) this.#pending.copyFirst()
     if (dueMs <= nowMs)
@@ -418,14 +419,11 @@ export class SlotRecovery implements DigestQueryEvents {
     return isReplica && nowMs < untilMs && (claims.termOf(0) === term || isWritten())
   }
 
-  #backOff(
-    slot: number,
-    nowMs = this.#deps.clock.monotonicMs(),
-    slots = this.#isClaimingAllSlots ? this.#pending.slots : [slot],
-  ): void {
+  #backOff(slot: number, nowMs = this.#deps.clock.monotonicMs(), isAll = this.#isClaimingAllSlots): void {
     const { backoffMsMax, backoffMsMin } = this.limits
     this.counters.retries++
-    for (const each of slots) this.#pending.backOff(each, nowMs, backoffMsMin, backoffMsMax)
+    if (isAll) this.#pending.backOffAll(nowMs, backoffMsMin, backoffMsMax)
+    else this.#pending.backOff(slot, nowMs, backoffMsMin, backoffMsMax)
   }
 
   /** Sequence number of the latest ownership change. Recoveries that began before it are restarted. */

@@ -5,6 +5,7 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { freePort } from '../../support/child-server.ts'
 import { eventually } from '../../support/eventually.ts'
 import { MeshMember, withMesh } from '../../support/mesh-processes.ts'
@@ -47,6 +48,8 @@ test('for a killed node, a frozen node and a lost majority the log names nodes a
     )
 
     second.freeze()
+    // The failover is over before the pause is long enough to be logged.
+    await sleep(2500)
     for (const other of [first, third]) {
       await logs(other, `${second.name} does not respond: failing over to ${third.name}`)
     }
