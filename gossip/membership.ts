@@ -616,14 +616,18 @@ export class Membership {
     const known = generation.addresses
     generation.end()
     if (this.#options.isRejoining === false) return this.stop()
-    if (isForgotten) return this.#onForgotten(known)
+    // A node that was partitioned or frozen may learn of its ban after it has ended.
+    const banMs = isForgotten
+      ? this.timings.forgottenMs - Math.max(0, removalTimeMs(this.#ports) - removal.removedWallMs)
+      : 0
+    if (banMs > 0) return this.#onForgotten(known, banMs)
     this.#ports.after(this.timings.rejoinDelayMs, () => this.#startNextGeneration(generation, known))
   }
 
-  #onForgotten(known: readonly Address[]): void {
+  #onForgotten(known: readonly Address[], banMs: number): void {
     this.#detach('forgotten')
     const generation = this.#generation
-    this.#ports.after(this.timings.forgottenMs, () => {
+    this.#ports.after(banMs, () => {
       if (this.#phase === 'forgotten' && this.#generation === generation)
         this.#attach(known, this.#mesh.meshId)
     })

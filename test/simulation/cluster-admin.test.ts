@@ -157,6 +157,18 @@ test('FORGET keeps a running node out for 60 seconds, or until MEET', () => {
   assert.equal(send(mesh, primary, 'INCR k'), '3')
 })
 
+test('the 60 seconds count from FORGET, also for a node that learns of it late', () => {
+  const { mesh, primary, replica } = createClientFixture()
+  mesh.world.pause(mesh.addresses[replica]!)
+  assert.equal(call(mesh, primary, `CLUSTER FORGET ${viewAt(mesh, replica).selfId}`), '+OK')
+  mesh.world.runFor(40_000)
+  mesh.world.resume(mesh.addresses[replica]!)
+  mesh.world.runFor(15_000)
+  assertDetached(mesh, replica, /CLUSTER FORGET/)
+  mesh.world.runFor(15_000)
+  assert.ok(mesh.isStable)
+})
+
 test('the number of pending MEET requests is limited', () => {
   const view = viewAt(createClientFixture(() => ({}), 1).mesh, 0)
   for (let port = 1; port <= INVITATIONS_MAX; port++) assert.equal(view.meet('10.9.9.9', port), undefined)

@@ -8,6 +8,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test from 'node:test'
 import { type EmbeddedNode, startMesh } from '../../../src/index.ts'
+import { show } from '../../support/reply.ts'
+import { RespSocket } from '../../support/resp-socket.ts'
 import { fill, hypercache, overviewWhen, send, settled, until } from './operator.ts'
 
 test('hypercache failover moves the primary to the named node or to any replica', async () => {
@@ -44,15 +46,15 @@ test('a persistent node that was reset or forgotten serves no keys until CLUSTER
     assert.deepEqual(await send(a, ['EXISTS', ...keys]), ['100'])
   }
   await settled(a, 3)
-  const [id, reset, read] = await send(a, ['CLUSTER', 'MYID'], ['CLUSTER', 'RESET'], ['GET', keys[0]!])
+  const client = await RespSocket.connect(a.port)
+  t.after(() => client.destroy())
+  const read = async (): Promise<string> => show(await client.call('GET', keys[0]!), 200)
+  const [id, reset] = await send(a, ['CLUSTER', 'MYID'], ['CLUSTER', 'RESET'])
   assert.equal(reset, 'OK')
-  assert.match(read, /^CLUSTERDOWN .*CLUSTER RESET/)
+  assert.match(await read(), /^-CLUSTERDOWN .*CLUSTER RESET/)
   await rejoin(a, b)
 
   assert.deepEqual(await send(b, ['CLUSTER', 'FORGET', id]), ['OK'])
-  await until(
-    () => send(a, ['GET', keys[0]!]),
-    ([reply]) => /^CLUSTERDOWN .*CLUSTER FORGET/.test(reply),
-  )
+  await until(read, (reply) => /^-CLUSTERDOWN .*CLUSTER FORGET/.test(reply))
   await rejoin(b, a)
 })
