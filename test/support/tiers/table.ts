@@ -253,6 +253,7 @@ export const TEST_GROUPS: readonly TestGroup[] = [
       'test/simulation/bad-disks.test.ts',
       'test/simulation/bootstrap.test.ts',
       'test/simulation/relays.test.ts',
+      'test/simulation/cluster-admin.test.ts',
       'test/simulation/disk.test.ts',
       'test/simulation/fast-failover.test.ts',
       'test/simulation/disk-rules.test.ts',

@@ -40,7 +40,7 @@ import { cases as wrongTypes } from './scripts/wrong-types.ts'
  * These cases assume no replicas, like the reference redis-server. test/simulation/single-primary.test.ts covers WAIT with
  * replicas.
  */
-const WITHOUT_REPLICAS = /WAIT (answers at once without|without) replicas/
+const WITHOUT_REPLICAS = /WAIT (answers at once without|without) replicas|no replica to fail over to/
 
 const FAMILIES = {
   arity: [mergeCases('all', arity)],
