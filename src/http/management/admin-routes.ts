@@ -108,7 +108,7 @@ const forget = operation('POST', '/cluster/forget', 'admin', {
       const isNamed = ({ id, name }: NamedNode): boolean => nameOrId === name || nameOrId === id
       const listed = nodes.find(isNamed)
       const { id, name } = awaited.find(isNamed) ?? listed ?? {}
-      if (id === undefined) return done(unknownNode(nameOrId))
+      if (id === undefined || name === undefined) return done(unknownNode(nameOrId))
       const isEmpty = awaited.find(isNamed)?.isEmpty === true
       if (!isEmpty && listed !== undefined && listed.state !== 'unreachable' && listed.state !== 'lost')
         return done(problem(409, 'UNSAFE', `${name} is still responding: stop it with hypercache drain`))
