@@ -116,6 +116,11 @@ export class FailureDetector {
     this.onAlive(nowMs)
   }
 
+  /** Whether the peer has missed a probe, and has shown no sign of life since. */
+  isSuspect(lastReceivedMs: number): boolean {
+    return this.#missedProbes > 0 && Math.max(this.#aliveMs, lastReceivedMs) < this.#probedMs
+  }
+
   onAlive(nowMs: number): void {
     this.#aliveMs = nowMs
   }

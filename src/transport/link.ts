@@ -72,6 +72,8 @@ export class Link implements ReceivingLink, WireEvents {
   readonly #timeout: LinkTimeout
   #tickedAtMs: number
   #isFirstChunk = true
+  #isStandby = false
+  #isConnected = false
   #keyRemovedMs: number | undefined
 
   constructor(
@@ -144,6 +146,21 @@ export class Link implements ReceivingLink, WireEvents {
 
   get isRelayed(): boolean {
     return this.via.length > 0
+  }
+
+  /** True if the link will probably time out soon. */
+  get isSuspect(): boolean {
+    return this.detector?.isSuspect(this.lastReceivedAtMs) === true
+  }
+
+  /** A standby link connects, but withholds its hello, so that it does not affect the link in use. */
+  get isStandby(): boolean {
+    return this.#isStandby
+  }
+
+  setStandby(isStandby: boolean): void {
+    this.#isStandby = isStandby
+    if (this.#isConnected) this.onOpen()
   }
 
   /** See `Handshake.lostSerial`. */
@@ -393,7 +410,8 @@ export class Link implements ReceivingLink, WireEvents {
   }
 
   onOpen(): void {
-    if (this.state !== 'opening') return
+    this.#isConnected = true
+    if (this.state !== 'opening' || this.#isStandby) return
     this.state = 'greeting'
     this.#sendHandshake(this.#handshake.onOpen())
   }

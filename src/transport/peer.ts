@@ -134,11 +134,14 @@ export class Peer implements LinkOwner<Link>, RouteTarget {
     } else if (this.#retiring.size === 0 && !this.isEdge) {
       if (current.isRelayed ? this.#damping.mayReturn(nowMs) : current.isOutdated) this.#renewDirectly(nowMs)
       if (current.isRelayed) this.#renewRoute(current, nowMs)
+      else if (current.isSuspect) this.#searchIfNeeded(nowMs)
+      else if (this.#pendingRelayed?.isStandby) this.#pendingRelayed.close('dropped')
     }
   }
 
   wantsRoute(relaysCount: number): boolean {
     if (!this.#isWanted || this.isEdge || this.#pendingRelayed !== undefined) return false
+    if (this.current?.isSuspect) return true
     if (this.current?.isUp) return relaysCount < this.current.via.length && this.#retiring.size === 0
     return this.#host.ports.monotonicMs() >= this.#needsRouteAtMs
   }
@@ -157,7 +160,9 @@ export class Peer implements LinkOwner<Link>, RouteTarget {
   #dialThrough(hops: Route): void {
     const link = this.#host.dialThrough(this, hops)
     if (link === undefined) return
-    link.isRenewal = this.#isUp
+    // Tunnels take many round trips, so they are prepared while the direct link is still timing out.
+    link.setStandby(this.current?.isSuspect === true)
+    link.isRenewal = this.#isUp && !link.isStandby
     link.lostSerial = this.#lostSerial
     this.#pendingRelayed = link
   }
@@ -283,7 +288,7 @@ export class Peer implements LinkOwner<Link>, RouteTarget {
     if (!this.#isUp || reason === 'silent') this.#failuresCount++
     this.#waitBeforeDial(reason)
     if (this.#isUp) {
-      this.#recordLoss(link, reason, nowMs)
+      this.#onLinkLost(link, reason, nowMs)
       this.#onDown(reason)
     } else {
       this.#needsRouteAtMs = isPathFailure(reason) ? nowMs : Number.POSITIVE_INFINITY
@@ -293,7 +298,7 @@ export class Peer implements LinkOwner<Link>, RouteTarget {
     this.#searchIfNeeded(nowMs)
   }
 
-  #recordLoss(link: Link, reason: CloseReason, nowMs: number): void {
+  #onLinkLost(link: Link, reason: CloseReason, nowMs: number): void {
     this.#lostSerial = link.peer.linkSerial
     this.routes.resetBackoff()
     if (link.isRelayed) this.routes.onRouteFailed(link.via)
@@ -301,6 +306,10 @@ export class Peer implements LinkOwner<Link>, RouteTarget {
     // After a reset, a direct dial usually succeeds, so it gets the first try.
     this.#needsRouteAtMs = reason === 'silent' ? nowMs : nowMs + DIAL_OVERDUE_MS
     if (reason === 'silent') this.#prefersRelayUntilMs = nowMs + PREFER_RELAY_MS
+    if (!this.#pendingRelayed?.isStandby) return
+    this.#pendingRelayed.lostSerial = this.#lostSerial
+    if (reason === 'silent') this.#pendingRelayed.setStandby(false)
+    else this.#pendingRelayed.close('dropped')
   }
 
   /** Switches links without a goodbye, so the peer is reported as down in between. */

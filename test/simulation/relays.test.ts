@@ -42,6 +42,20 @@ for (const [name, size, inject] of FAULTS) {
   })
 }
 
+test('tunnels are prepared while a link times out, and are dropped if it recovers', () => {
+  const fixture = new RelayFixture(3, { directivesOf: () => ({ 'failover-timeout': '1000' }) })
+  const { faults, mesh } = fixture
+  const link = mesh.nodes[0]!.mesh.pool.upLink(mesh.nodes[1]!.mesh.settings.id)!
+  fixture.startClients()
+  mesh.world.runFor(2000)
+  fixture.assertServes(() => {
+    faults.cut(0, 1)
+    runUntil(mesh, 'a standby tunnel', () => mesh.nodes[2]!.mesh.pool.relays.splicesCount > 0, 10)
+    fixture.assertHeals()
+  })
+  assert.ok(link.isUp)
+})
+
 test('without relays, a replica that is cut off from the primary serves nothing', () => {
   const { faults, mesh } = new RelayFixture(3)
   withoutRelays(mesh)
