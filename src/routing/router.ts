@@ -334,8 +334,8 @@ export class Router implements RequestRouter {
 
   /**
    * In single-primary mode, the primary also publishes, so that a message follows the preceding writes on every link.
-   * Publishing needs no quorum, so it waits for a recovering primary only behind other parked requests, and runs
-   * locally if there is no primary.
+   * Publishing needs no quorum, so it waits for a recovering primary only behind other parked requests or during a
+   * planned move, and runs locally if there is no primary.
    */
   #admitPublish(session: Session, spec: CommandSpec, args: Args): boolean {
     const { node, parking, roles } = this.#deps
@@ -350,7 +350,10 @@ export class Router implements RequestRouter {
     }
     const mayOvertake =
       session.isProxied && parking.count > 0 && (roles.isInTransition || !roles.hasQuorumLoss)
-    return !mayOvertake || this.#park(session, args, 0)
+    // After a planned move, the old primary's last messages are still on their way to the subscribers.
+    const isTakingOver =
+      roles.primaries[0] === roles.preferred && roles.isInTransition && !roles.hasQuorumLoss
+    return !(mayOvertake || isTakingOver) || this.#park(session, args, 0)
   }
 
   /** Routes a multi-key request. Its keys may belong to this node, to one other node, or to several primaries. */

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { connect, createClientFixture } from './client-fixture.ts'
-import { runUntil, runUntilStable, SPREAD } from './data-helpers.ts'
+import { repeat, replyOf, runUntil, runUntilStable, SPREAD } from './data-helpers.ts'
 import type { DataMesh } from './data-mesh.ts'
 import type { DataNode } from './data-node.ts'
 import { EdgeNodes } from './edge-nodes.ts'
@@ -54,14 +54,14 @@ function exactly(n: number): RegExp {
 }
 
 /** Starts a client that keeps several rounds in flight. The returned function stops it, checks it and counts the rounds. */
-function startWorkload(mesh: DataMesh, node: DataNode, name: string): () => number {
+function startWorkload(mesh: DataMesh, node: DataNode, name: string, gapMsMax = 30): () => number {
   const client = connect(mesh, node)
   const sent: [string, RegExp][] = []
   let rounds = 0
   let isStopped = false
   const sendRound = (): void => {
     if (isStopped) return
-    mesh.world.at(mesh.world.nowMs + mesh.world.rng.between(1, 30), sendRound)
+    mesh.world.at(mesh.world.nowMs + mesh.world.rng.between(1, gapMsMax), sendRound)
     if (sent.length - client.replies.length > 6) return
     for (const step of WORKLOADS[name]!(`${name}-${node.name}`, ++rounds)) {
       sent.push(step)
@@ -95,7 +95,7 @@ for (const [name, directives, oneWayMs] of [
       Object.keys(WORKLOADS).map((workload) => ({
         node,
         workload,
-        stop: startWorkload(mesh, node, workload),
+        stop: startWorkload(mesh, node, workload, 40 + 8 * oneWayMs),
       })),
     )
     for (const [move, rank] of [1, 0, 1, 2, 0].entries()) {
@@ -116,6 +116,19 @@ for (const [name, directives, oneWayMs] of [
     runUntilStable(mesh)
   })
 }
+
+test('no request waits for a timeout or a long backoff during failovers', () => {
+  const { mesh, replica } = createClientFixture()
+  const clients = [0, 1, 2].map((number) => repeat(mesh, number, `INCR counter-${number}`))
+  for (let move = 0; move < 30; move++) assert.equal(failOver(mesh, move % 2, (replica + move) % 3), 'OK')
+  for (const client of clients) client.isStopped = true
+  runUntil(mesh, 'all replies', () => clients.every(({ isDone }) => isDone))
+  for (const [at, operation] of clients.flatMap(({ history }) => [...history.entries()])) {
+    const waitMs = operation.returnedMs - operation.invokedMs
+    assert.equal(replyOf(operation), String(at + 1))
+    assert.ok(waitMs < 100, `${waitMs} ms of virtual time`)
+  }
+})
 
 test('connection state survives failovers', async (t) => {
   const { mesh, at } = createClientFixture()

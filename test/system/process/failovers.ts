@@ -78,6 +78,8 @@ export async function assertFailoversAreInvisible(mesh: MeshProcesses, count: nu
   const auditor = new Redis(addresses[0]!)
   try {
     await eventually('jobs are running', () => queue.ledger.completed.size > 0, DEADLINE_MS)
+    // Loading BullMQ has blocked this process, which must not count as a wait for the mesh.
+    clients.report('before the first failover')
     for (let failover = 0; failover < count; failover++) await rotatePrimary(mesh, clients)
     clearInterval(producer)
     await clients.stop()
