@@ -700,6 +700,7 @@ export class LinkTimeout {
   /** This process was paused for this long; the pause does not count against the peer. */
   onPause(gapMs: number): void {
     this.lastReceivedAtMs += gapMs
+    this.#silenceSinceMs += gapMs
   }
 
   quietMs(nowMs: number): number {

@@ -48,3 +48,10 @@ test('the queue accepts frames up to its limit, and one oversized frame if it is
     [true, false, false],
   )
 })
+
+test('a long command right after a ping on an idle link does not count against the peer', () => {
+  const timeout = new LinkTimeout(0)
+  timeout.limitSilence(9000, 300)
+  timeout.onPause(3000)
+  assert.equal(timeout.quietMs(12_000), 300)
+})
