@@ -1,0 +1,221 @@
+/** Verbs that operate the mesh: membership, failover, health, catalogs, backups and cold starts. */
+import { isBytes, isCount, isFlag, isId, isName, isOneOf, isU32 } from '../../../gossip/index.ts'
+import { bodyBytesMax, longBodyBytesMax } from '../frame.ts'
+import { empty, isText, notice, tuple } from '../verb-spec.ts'
+
+const COLD_START_STAGES = ['joining', 'member', 'discovering', 'recovering'] as const
+export type ColdStartStage = (typeof COLD_START_STAGES)[number]
+
+const commitReport = tuple<[commitMs: number, localMs: number, isStalled: boolean]>(isCount, isCount, isFlag)
+/**
+ * Entries of a catalog, a replicated last-writer-wins map (catalog-sync.ts). Field: version of the catalog's last
+ * flush. Reply: the receiver's digest.
+ */
+const catalog = {
+  waitsForDisk: true,
+  isMetadata: true,
+  kind: 'control',
+  fields: tuple<[flushVersion: number]>(isCount),
+  bodyBytesMax: longBodyBytesMax,
+  reply: { fields: tuple<[digest: number]>(isU32), bodyBytesMax: 0 },
+} as const
+
+export const controlVerbs = {
+  /** Body: one gossip packet. */
+  gossip: {
+    number: 16,
+    name: 'gossip',
+    kind: 'control',
+    isRoutine: true,
+    fields: [],
+    bodyBytesMax,
+    reply: undefined,
+  },
+  /** Asks the receiver to become the primary (mesh/failover/failover.ts). The refusal is empty if it has. */
+  failover: {
+    number: 120,
+    name: 'failover',
+    fields: tuple<[isForced: boolean, timeoutMs: number]>(isFlag, isU32),
+    bodyBytesMax: 0,
+    reply: { fields: tuple<[refusal: string]>(isText(4096)), bodyBytesMax: 0 },
+  },
+  /** Precedes a failover to the sender. Reply: whether the receiver serves as the primary, and has hints for the sender. */
+  failoverCheck: {
+    number: 121,
+    name: 'failover-check',
+    fields: [],
+    bodyBytesMax: 0,
+    reply: { fields: tuple<[isServing: boolean, isBehind: boolean]>(isFlag, isFlag), bodyBytesMax: 0 },
+  },
+  /** Measures a round trip between two owners, and carries their estimates (mesh/failover/commit-times.ts). */
+  commitTime: {
+    ...notice,
+    number: 122,
+    name: 'commit-time',
+    isRoutine: true,
+    isPausable: true,
+    fields: commitReport,
+    reply: { fields: commitReport, bodyBytesMax: 0 },
+  },
+  /** A management request (mesh/management/). Body and reply are JSON; an empty reply means the receiver is busy. */
+  manage: {
+    number: 100,
+    name: 'manage',
+    kind: 'control',
+    isRoutine: true,
+    isPausable: true,
+    fields: tuple<[name: string]>(isName(32)),
+    bodyBytesMax: 2 ** 18,
+    reply: { fields: [], bodyBytesMax: 2 ** 18 },
+  },
+  /**
+   * Opens a point-in-time snapshot (node/mesh-snapshots.ts). Body: a byte for each slot, 1 if it is wanted. Reply: the id of the snapshot,
+   * and its slots in the same form.
+   */
+  snapshotOpen: {
+    number: 113,
+    name: 'snapshot-open',
+    isForEdgeKeys: true,
+    isPausable: true,
+    fields: [],
+    bodyBytesMax: 2 ** 14,
+    reply: { fields: tuple<[id: number]>(isU32), bodyBytesMax: 2 ** 14 },
+  },
+  /** The id of a snapshot, and the number of bytes read so far. Reply: whether this is the last chunk, and its bytes. */
+  snapshotRead: {
+    number: 114,
+    name: 'snapshot-read',
+    isForEdgeKeys: true,
+    isPausable: true,
+    fields: tuple<[id: number, offset: number]>(isU32, isCount),
+    bodyBytesMax: 0,
+    reply: { fields: tuple<[isLast: boolean]>(isFlag), bodyBytesMax },
+  },
+  snapshotClose: {
+    ...notice,
+    number: 115,
+    name: 'snapshot-close',
+    isForEdgeKeys: true,
+    fields: tuple<[id: number]>(isU32),
+  },
+  /**
+   * Cold-start recovery (disk/cold-start-recovery.ts). Body: names of the missing nodes, once the sender is refusing requests
+   * because of them. Reply: whether the receiver knows of a mesh, and its persisted membership record as JSON.
+   */
+  coldStart: {
+    number: 103,
+    name: 'cold-start',
+    fields: [],
+    bodyBytesMax: 1024,
+    reply: { fields: tuple<[stage: ColdStartStage]>(isOneOf(...COLD_START_STAGES)), bodyBytesMax },
+  },
+  /** disk/history-checkpoints.ts: has the receiver durably recovered its slots under this configuration? */
+  hasRecovered: {
+    number: 107,
+    name: 'has-recovered',
+    waitsForDisk: true,
+    fields: tuple<[configurationHash: number]>(isCount),
+    bodyBytesMax: 0,
+    reply: { fields: tuple<[hasRecovered: boolean]>(isFlag), bodyBytesMax: 0 },
+  },
+  /** disk/disk-majority.ts. Reply: the receiver's highest term before this configuration. Body: its owner history. */
+  ownerHistory: {
+    number: 108,
+    name: 'owner-history',
+    waitsForDisk: true,
+    fields: tuple<[configurationHash: number]>(isCount),
+    bodyBytesMax: 0,
+    reply: { fields: tuple<[priorTerm: number]>(isU32), bodyBytesMax },
+  },
+  /**
+   * clocks/clock-reports.ts: the sender's wall time, its mesh time (0: unknown), and how far the receiver's wall clock is ahead of
+   * its own. Body: the slots for which it is the acting primary.
+   */
+  clock: {
+    ...notice,
+    number: 104,
+    name: 'clock',
+    isRoutine: true,
+    fields: tuple<[wallMs: number, meshTimeMs: number, leadMs: number]>(isCount, isCount, isCount),
+    bodyBytesMax: 2 ** 16,
+  },
+  scripts: { ...catalog, number: 70, name: 'scripts', isForEdgeKeys: true },
+  libraries: { ...catalog, number: 71, name: 'libraries', isForEdgeKeys: true },
+  /**
+   * Asks whether the receiver holds the keys in the body (script-rollback.ts). The confirmation is a separate verb,
+   * because the sender is paused and ordinary replies are deferred during a pause.
+   */
+  holdsKeys: {
+    ...notice,
+    number: 74,
+    name: 'holds-keys',
+    fields: tuple<[queryId: number]>(isCount),
+    bodyBytesMax,
+  },
+  keysHeld: { ...notice, number: 75, name: 'keys-held', fields: tuple<[queryId: number]>(isCount) },
+  /** Membership update for an edge node. Body: the members. */
+  members: {
+    number: 90,
+    name: 'members',
+    fields: tuple<
+      [
+        replicationFactor: number,
+        orderVersion: number,
+        order: Uint8Array,
+        epoch: number,
+        placementMode: string,
+        ringSize: number,
+        preferredId: string,
+      ]
+    >(isU32, isCount, isBytes(16), isU32, isName(16), isU32, isText(256)),
+    bodyBytesMax,
+    reply: empty,
+  },
+  /** What the sender serves (control/service-reports.ts). Body: a bitmap of the slots that it serves as primary. */
+  serviceReport: {
+    number: 83,
+    name: 'service-report',
+    isRoutine: true,
+    fields: tuple<[availableCount: number, isReady: boolean]>(isU32, isFlag),
+    bodyBytesMax: 2 ** 11,
+    reply: undefined,
+  },
+  /** The sender has named the receiver as the master in a SENTINEL reply (control/sentinel-clients.ts). */
+  namedMaster: {
+    ...notice,
+    number: 84,
+    name: 'named-master',
+    isRoutine: true,
+    isForEdgeKeys: true,
+    fields: [],
+  },
+  /** Relays a busy notice (a blocked node's "still alive" datagram) to an edge node, or along a relayed link. */
+  busyNotice: {
+    ...notice,
+    number: 91,
+    name: 'busy-notice',
+    fields: tuple<[id: string, generation: number, sentMs: number]>(isId, isCount, isCount),
+  },
+  /** The key for datagrams to the sender with tls-cluster, and gossip that cannot use UDP (transport/datagrams.ts). */
+  datagramKey: {
+    ...notice,
+    number: 101,
+    name: 'datagram-key',
+    isRoutine: true,
+    fields: tuple<[key: Uint8Array]>(isBytes(32)),
+  },
+  datagram: { ...notice, number: 102, name: 'datagram', isRoutine: true, fields: [], bodyBytesMax: 2 ** 16 },
+  /** Mesh-wide values set with CONFIG SET (catalogs/directives.ts). */
+  directives: { ...catalog, number: 93, name: 'directives' },
+  /** The ACL users (catalogs/users.ts). */
+  users: { ...catalog, number: 94, name: 'users' },
+  /** The time and the signature of a signed HTTP request (catalogs/used-signatures.ts). Reply: whether it is new to the receiver. */
+  signature: {
+    ...notice,
+    number: 95,
+    name: 'signature',
+    isForEdgeKeys: true,
+    fields: tuple<[timeMs: number, signature: Uint8Array]>(isCount, isBytes(32)),
+    reply: { fields: tuple<[isNew: boolean]>(isFlag), bodyBytesMax: 0 },
+  },
+} as const

@@ -1,0 +1,304 @@
+/** Verbs that carry client requests between nodes: forwarding, blocking commands, pub/sub and flushes. */
+import { isCount, isFlag, isId, isName, isU32 } from '../../../gossip/index.ts'
+import { bodyBytesMax, longBodyBytesMax } from '../frame.ts'
+import { empty, isText, long, notice, tuple } from '../verb-spec.ts'
+import { contexts, isFingerprint, values } from './shapes.ts'
+
+export const routingVerbs = {
+  /**
+   * Forwards raw requests to their slots' primary. Fields: placement fingerprint, number of the previous frame (0 =
+   * none), and the write permit: a fencing token generation and a deadline for starting writes (fencing.ts).
+   *
+   * Reply: the raw replies. If the previous frame has not arrived, nothing is executed and the reply identifies the
+   * last frame received. The reply fields are for replicas with a read lease: the last replication batch they must have
+   * applied, and the last stable batch (the newest whose writes they may serve).
+   */
+  forward: {
+    number: 17,
+    name: 'forward',
+    isForEdgeKeys: true,
+    kind: 'request',
+    isPausable: true,
+    fields: tuple<
+      [fingerprint: number, previousFrame: number, permitGeneration: number, permitDeadlineMs: number]
+    >(isFingerprint, isU32, isCount, isCount),
+    bodyBytesMax: longBodyBytesMax,
+    reply: { ...values, fields: tuple<[lastBatch: number, stableBatch: number]>(isCount, isCount) },
+  },
+  /**
+   * Fetches more of the replies that `forward` deferred. Fields: client number, byte count (0 if the client
+   * disconnected), size of the largest reply that may be started, last frame the sender abandoned, and the permit for
+   * deferred writes.
+   *
+   * Reply: reply chunks, or just the length of the next reply. Empty if nothing remains for that client.
+   */
+  fetch: {
+    number: 56,
+    name: 'fetch',
+    isForEdgeKeys: true,
+    isPausable: true,
+    fields: tuple<
+      [
+        client: number,
+        bytes: number,
+        lengthMax: number,
+        abandonedFrame: number,
+        permitGeneration: number,
+        permitDeadlineMs: number,
+      ]
+    >(isU32, isU32, isU32, isU32, isCount, isCount),
+    bodyBytesMax: 0,
+    reply: values,
+  },
+  /** Revokes all write permits that the sender has issued so far (fencing.ts). Refused while it has another link to the receiver. */
+  revokePermits: {
+    number: 125,
+    name: 'revoke-permits',
+    isForEdgeKeys: true,
+    fields: [],
+    bodyBytesMax: 0,
+    reply: empty,
+  },
+  /**
+   * Asks the receiver to confirm with a quorum that it is primary of these slots (fencing.ts). Body: { u16 slot }*, or
+   * empty for all slots.
+   */
+  confirmPrimary: {
+    number: 126,
+    name: 'confirm-primary',
+    isForEdgeKeys: true,
+    fields: [],
+    bodyBytesMax: 2 ** 15,
+    reply: empty,
+  },
+  /**
+   * Queries the outcome of early replies (sent before their writes committed), identified by number. Reply: the final
+   * replies, or empty if the early ones were correct.
+   */
+  outcome: {
+    number: 57,
+    name: 'outcome',
+    isPausable: true,
+    fields: tuple<[earlyNumber: number]>(isCount),
+    bodyBytesMax: 0,
+    reply: values,
+  },
+  /**
+   * Reports the last frame with retryable writes that the sender accepted (in-doubt-frames.ts). Fields: coordinator's
+   * generation, frame number. Body: coordinator's ID.
+   */
+  frameAccepted: {
+    ...notice,
+    number: 60,
+    name: 'frame-accepted',
+    isRoutine: true,
+    fields: tuple<[generation: number, frameNumber: number]>(isCount, isU32),
+    bodyBytesMax: 256,
+  },
+  /** Asks for the last of the sender's frames that a dead primary accepted. Reply: the frame number, or 0 if unknown. */
+  lastAccepted: {
+    number: 61,
+    name: 'last-accepted',
+    fields: tuple<[primaryId: string, generation: number]>(isId, isCount),
+    bodyBytesMax: 0,
+    reply: { fields: tuple<[frameNumber: number]>(isU32), bodyBytesMax: 0 },
+  },
+  /** WAIT, sent to a primary (replica-waits.ts). Reply: how many replicas have the primary's writes. */
+  countReplicas: {
+    number: 58,
+    name: 'count-replicas',
+    isForEdgeKeys: true,
+    fields: tuple<[fingerprint: number, requiredCount: number, isAof: boolean]>(isFingerprint, isU32, isFlag),
+    bodyBytesMax: 0,
+    reply: { fields: tuple<[count: number]>(isU32), bodyBytesMax: 0 },
+  },
+  /**
+   * Polls for changed keys (mesh-wide/changed-keys.ts). Fields: subscription number, whether this starts the subscription,
+   * whether to reply immediately. The reply field says whether there was a gap.
+   */
+  changedKeys: {
+    number: 62,
+    name: 'changed-keys',
+    isForEdgeKeys: true,
+    isPausable: true,
+    isRoutine: true,
+    fields: tuple<[number: number, isFirst: boolean, isUrgent: boolean]>(isCount, isFlag, isFlag),
+    bodyBytesMax: 0,
+    reply: { fields: tuple<[hasGap: boolean]>(isFlag), bodyBytesMax },
+  },
+  /** Invalidation messages for the client with this public ID. Reply: whether that client is connected to the receiver. */
+  invalidate: {
+    number: 63,
+    name: 'invalidate',
+    isPausable: true,
+    fields: tuple<[publicId: number]>(isCount),
+    bodyBytesMax,
+    reply: { fields: tuple<[isConnected: boolean]>(isFlag), bodyBytesMax: 0 },
+  },
+  /** Trace contexts for the `forward` or `effects` frame that follows (frame-contexts.ts). Each has the kind of that frame. */
+  forwardContexts: {
+    ...contexts,
+    number: 110,
+    name: 'forward-contexts',
+    isForEdgeKeys: true,
+    kind: 'request',
+  },
+  /** Pub/sub messages for the receiver's subscribers. */
+  publish: {
+    number: 23,
+    name: 'publish',
+    isForEdgeKeys: true,
+    fields: tuple<[count: number]>(isU32),
+    bodyBytesMax: longBodyBytesMax,
+    reply: undefined,
+  },
+  /**
+   * Flushes a database. Fields: 1-based physical database number (0 = all), version to delete up to (0 = everything
+   * currently present), and a write permit for the latter case (fencing.ts). Reply: the version up to which the
+   * receiver deleted.
+   */
+  flush: {
+    number: 32,
+    name: 'flush',
+    waitsForDisk: true,
+    isPausable: true,
+    fields: tuple<[number: number, version: number, permitGeneration: number, permitDeadlineMs: number]>(
+      isU32,
+      isCount,
+      isCount,
+      isCount,
+    ),
+    bodyBytesMax: 0,
+    reply: { fields: tuple<[version: number]>(isCount), bodyBytesMax: 0 },
+  },
+  /** The logical-to-physical database mapping, one byte per database. Field: version of the mapping. */
+  databaseOrder: {
+    number: 33,
+    name: 'database-order',
+    waitsForDisk: true,
+    isMetadata: true,
+    isPausable: true,
+    fields: tuple<[version: number]>(isCount),
+    bodyBytesMax: 16,
+    reply: empty,
+  },
+  /** The receiver replies once all of its earlier writes have committed or no longer can. */
+  drain: {
+    number: 34,
+    name: 'drain',
+    isForEdgeKeys: true,
+    kind: 'request',
+    isPausable: true,
+    fields: [],
+    bodyBytesMax: 0,
+    reply: empty,
+  },
+  /** The receiver replies once all earlier messages have been delivered to its subscribers. */
+  delivered: {
+    number: 40,
+    name: 'delivered',
+    isForEdgeKeys: true,
+    isPausable: true,
+    fields: [],
+    bodyBytesMax: 0,
+    reply: empty,
+  },
+  /**
+   * The sender's subscriber counts (subscriber-counts.ts). Fields: whether they replace all earlier counts, whether the
+   * receiver should send all of its own, and whether it should include its edge nodes.
+   */
+  subscribers: {
+    ...long,
+    number: 64,
+    name: 'subscribers',
+    isForEdgeKeys: true,
+    kind: 'control',
+    fields: tuple<[isFullSync: boolean, requestsResync: boolean, isRelay: boolean]>(isFlag, isFlag, isFlag),
+    reply: empty,
+  },
+  /**
+   * A command about clients or the slow log (mesh-wide/observers.ts). Fields: whether to use RESP3, whether to include edge
+   * nodes. Reply: raw replies.
+   */
+  nodeCommand: {
+    ...long,
+    number: 65,
+    name: 'node-command',
+    isForEdgeKeys: true,
+    kind: 'control',
+    fields: tuple<[isResp3: boolean, shouldRelay: boolean]>(isFlag, isFlag),
+    reply: values,
+  },
+  /** Looks up one of the receiver's clients by number. Reply: its address and name, empty if it has disconnected. */
+  clientName: {
+    ...notice,
+    number: 66,
+    name: 'client-name',
+    fields: tuple<[clientNumber: number]>(isU32),
+    reply: { fields: tuple<[address: string, name: string]>(isText(256), isText(256)), bodyBytesMax: 0 },
+  },
+  /**
+   * A blocking request with no deadline. Fields: the sender's wait number (increasing), request header, client flags,
+   * write permit. The reply says whether the wait was admitted; the client's reply follows in a `wait-result` frame.
+   */
+  wait: {
+    number: 44,
+    name: 'wait',
+    isForEdgeKeys: true,
+    kind: 'request',
+    isPausable: true,
+    fields: tuple<
+      [waitId: number, head: number, clientFlags: number, permitGeneration: number, permitDeadlineMs: number]
+    >(isCount, isU32, isU32, isCount, isCount),
+    bodyBytesMax: longBodyBytesMax,
+    reply: { fields: tuple<[isAccepted: boolean]>(isFlag), bodyBytesMax: 0 },
+  },
+  /** Cancels the sender's waits in an inclusive range of wait numbers. Those still blocked get a nil reply. */
+  cancelWaits: {
+    number: 45,
+    name: 'cancel-waits',
+    isForEdgeKeys: true,
+    isPausable: true,
+    fields: tuple<[first: number, last: number]>(isCount, isCount),
+    bodyBytesMax: 0,
+    reply: empty,
+  },
+  /**
+   * The result of a wait: its number (0 = all waits) and its reply. Interim frames may precede it: one without a body
+   * means the result is being committed, and one with a body carries the rewritten form in which the request is
+   * blocked. The last field is a batch the receiver must have applied, or 0.
+   */
+  waitResult: {
+    number: 46,
+    name: 'wait-result',
+    isPausable: true,
+    fields: tuple<[waitId: number, isFinal: boolean, batch: number]>(isCount, isFlag, isCount),
+    bodyBytesMax: longBodyBytesMax,
+    reply: empty,
+  },
+  /** A script KILL or STATS command. Reply: the command's reply, or empty if no script is running. */
+  runningScript: {
+    number: 72,
+    name: 'running-script',
+    isForEdgeKeys: true,
+    kind: 'control',
+    fields: tuple<[commandIndex: number, isResp3: boolean]>(isU32, isFlag),
+    bodyBytesMax: 0,
+    reply: values,
+  },
+  /** Makes every node refuse a script (refused-scripts.ts). */
+  refusedScript: {
+    ...notice,
+    number: 73,
+    name: 'refused-script',
+    fields: tuple<[scriptId: string, durationMs: number]>(isName(40), isU32),
+  },
+  /** Pub/sub messages for edge nodes, which a data node only relays. */
+  edgePublish: {
+    ...long,
+    number: 92,
+    name: 'edge-publish',
+    isForEdgeKeys: true,
+    fields: tuple<[count: number]>(isU32),
+  },
+} as const
