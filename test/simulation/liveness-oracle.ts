@@ -38,8 +38,8 @@ export class LivenessOracle {
   readonly #ownerSets = Array.from({ length: SLOT_COUNT }, () => new Set<NodeSet>())
   /** By slot: the nodes that must serve it. */
   readonly #servers = new Uint8Array(SLOT_COUNT)
-  /** Nodes that restarted or were removed, and have not caught up since. */
-  #catchingUp: NodeSet = 0
+  /** By slot: the nodes that restarted or were removed, and have not recovered it since. */
+  readonly #lacking = new Uint8Array(SLOT_COUNT)
   #coreNodes: NodeSet = 0
 
   constructor(mesh: DataMesh, truth: GroundTruth) {
@@ -78,8 +78,10 @@ export class LivenessOracle {
   #observeMembers(): void {
     for (const [number, node] of this.#mesh.nodes.entries()) {
       if (node?.mesh.members.isUp) this.#memberLists[number] = [...node.mesh.members.agreed.values()]
-      if (!node?.mesh.members.isUp) this.#catchingUp |= 1 << number
-      else if (node.mesh.isReady) this.#catchingUp &= ~(1 << number)
+      for (let slot = 0; slot < SLOT_COUNT; slot++) {
+        if (!node?.mesh.members.isUp) this.#lacking[slot]! |= 1 << number
+        else if (this.#hasRecovered(number, slot)) this.#lacking[slot]! &= ~(1 << number)
+      }
     }
   }
 
@@ -101,10 +103,7 @@ export class LivenessOracle {
 
   #hasQuorum(core: NodeSet, owners: NodeSet, slot: number): boolean {
     if ((owners & core) === owners) return true
-    const intact = numbersOf(owners & core).filter(
-      (number) => !has(this.#catchingUp, number) || this.#hasRecovered(number, slot),
-    )
-    return 2 * intact.length > sizeOf(owners)
+    return 2 * sizeOf(owners & core & ~this.#lacking[slot]!) > sizeOf(owners)
   }
 
   /** Returns the maximal sets of healthy nodes that reach each other, if they contain a majority. */

@@ -5,7 +5,17 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { SLOT_COUNT } from '../../src/store/index/hash-slot.ts'
 import type { RunOptions } from './data.ts'
-import { isPrimary, ownerCountAt, runUntil, send, threeNodes, withoutRelays } from './data-helpers.ts'
+import {
+  isPrimary,
+  keyAt,
+  ownerCountAt,
+  runUntil,
+  runUntilStable,
+  SPREAD,
+  send,
+  threeNodes,
+  withoutRelays,
+} from './data-helpers.ts'
 import { formatFailure } from './data-report.ts'
 import { CONNECTED_GRAPHS, type FaultScript, runScript } from './liveness.ts'
 import { PermanentFaults } from './permanent-faults.ts'
@@ -68,10 +78,22 @@ test('a node of a sharded mesh that keeps stalling stops taking its slots back',
   })
 })
 
-test('a node of a sharded mesh that is too far away to be elected lets other owners serve', () => {
-  assertAvailable({ placement: 'spread' }, 15_000, (faults) => {
-    faults.network.delay(faults.markSlow(0), 800)
+test('a node of a sharded mesh is no primary while its round trips outlast an election', () => {
+  const mesh = threeNodes(SPREAD)
+  const key = keyAt(mesh, 0)
+  const faults = new PermanentFaults(mesh)
+  faults.delay(0, 800)
+  runUntil(mesh, 'the node reports that it is slow', () => {
+    send(mesh, 0, `SET ${key} old`)
+    return mesh.nodes[0]!.mesh.peerStatuses.isLocalSlow
   })
+  mesh.world.runFor(6000)
+  assert.ok(!isPrimary(mesh, 0, key))
+  assert.equal(send(mesh, 1, `SET ${key} new`), 'OK')
+  faults.heal()
+  runUntilStable(mesh)
+  assert.ok(isPrimary(mesh, 0, key))
+  assert.equal(send(mesh, 0, `GET ${key}`), 'new')
 })
 
 test('a primary that learns of a higher term does not wait for a busy newcomer to yield', () => {
