@@ -46,7 +46,7 @@ interface EdgeLinkDeps extends Pick<MeshServices, 'clock' | 'peerStatuses'> {
   readonly scripts: MeshScripts
 }
 
-interface LinkDeps extends EdgeLinkDeps, Pick<MeshServices, 'batches' | 'membership' | 'onMembers'> {
+interface LinkDeps extends EdgeLinkDeps, Pick<MeshServices, 'batches' | 'membership' | 'onMembers' | 'pool'> {
   readonly clockReports: ClockReports
   readonly datagrams: MeshDatagrams
   readonly detection: FailureDetection
@@ -122,6 +122,7 @@ function edgeNodeEvents(edge: EdgeNode, deps: EdgeLinkDeps): PoolEvents {
 
 /** A data node's link handlers. Gossip and replication are never notified of edge node links. */
 function dataNodeEvents(deps: LinkDeps): PoolEvents {
+  const isRelayed = (id: string): boolean => deps.pool.upLink(id)?.isRelayed === true
   return {
     onLinkUp: (peerId, link) => {
       deps.readiness.reports.onLinkUp(peerId)
@@ -141,7 +142,7 @@ function dataNodeEvents(deps: LinkDeps): PoolEvents {
       deps.replication.past.onLinkUp(peerId, link.peer.generation)
       deps.peerStatuses.onLinkUp(peerId, deps.clock.monotonicMs())
       deps.onMembers(false)
-      deps.routing.lease.onReconnected(peerId)
+      deps.routing.lease.onReconnected(peerId, isRelayed)
       if (!deps.peerStatuses.isWithdrawn(peerId)) deps.replication.hints.onPeerUp(peerId)
       deps.eviction.onLinkUp(peerId)
       deps.routing.scatterGather.databases.onLinkUp(peerId)
@@ -150,7 +151,7 @@ function dataNodeEvents(deps: LinkDeps): PoolEvents {
     onLinkReplaced: (peerId, link) => {
       if (!link.isRelayed) deps.detection.onLinkUp(link.peer)
       if (link.peer.isEdge) deps.edgeLinks.onLinkReplaced(link)
-      else if (!link.isRenewal) deps.routing.lease.onReconnected(peerId)
+      else if (!link.isRenewal) deps.routing.lease.onReconnected(peerId, isRelayed)
     },
     onLinkDown: (peerId, isLost, reason) => {
       deps.readiness.reports.onLinkDown(peerId)

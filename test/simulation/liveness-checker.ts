@@ -38,6 +38,8 @@ export class LivenessChecker {
   readonly #probes: LivenessProbes
   /** By node number: when the node was last without a majority. */
   readonly #outsideCoreMs: number[] = []
+  /** By node number and slot: when the node was last not required to serve the slot. */
+  readonly #exemptMs: Float64Array[] = []
   #terms = ''
   #termsChangedMs = 0
   #lastFailure = { atMs: 0, text: '' }
@@ -117,8 +119,12 @@ export class LivenessChecker {
 
   #updateOracle(): void {
     this.#oracle.update()
-    for (const number of this.#numbers)
-      if (!this.#oracle.isInCore(number)) this.#outsideCoreMs[number] = this.#mesh.world.nowMs
+    const { nowMs } = this.#mesh.world
+    for (const number of this.#numbers) {
+      if (!this.#oracle.isInCore(number)) this.#outsideCoreMs[number] = nowMs
+      const exemptMs = (this.#exemptMs[number] ??= new Float64Array(SLOT_COUNT))
+      for (const slot of ALL_SLOTS) if (!this.#oracle.mustServe(number, slot)) exemptMs[slot] = nowMs
+    }
   }
 
   #observe(): void {
@@ -139,11 +145,11 @@ export class LivenessChecker {
   #noteFailures(results: readonly ProbeResult[]): void {
     for (const result of results) {
       const atMs = result.failure?.invokedMs ?? this.#mesh.world.nowMs
-      if (
-        !result.isServed &&
+      // A slot can become required long after the last fault, when an owner has caught up from a slow node.
+      const isRequired =
         this.#oracle.mustServe(result.number, result.slot) &&
-        atMs > this.#lastFailure.atMs
-      )
+        atMs > this.#exemptMs[result.number]![result.slot]! + STEP_MS
+      if (!result.isServed && isRequired && atMs > this.#lastFailure.atMs)
         this.#lastFailure = { atMs, text: `${describe(result)} (${this.#viewsOf(result.slot)})` }
     }
   }

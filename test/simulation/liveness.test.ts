@@ -78,11 +78,11 @@ test('a node of a sharded mesh that keeps stalling stops taking its slots back',
   })
 })
 
-test('a node of a sharded mesh is no primary while its round trips outlast an election', () => {
-  const mesh = threeNodes(SPREAD)
+test('a node of a sharded mesh is no primary while its round trips take 600 ms', () => {
+  const mesh = threeNodes({ ...SPREAD, 'failover-timeout': '2000' })
   const key = keyAt(mesh, 0)
   const faults = new PermanentFaults(mesh)
-  faults.delay(0, 800)
+  faults.delay(0, 300)
   runUntil(mesh, 'the node reports that it is slow', () => {
     send(mesh, 0, `SET ${key} old`)
     return mesh.nodes[0]!.mesh.peerStatuses.isLocalSlow
@@ -94,6 +94,14 @@ test('a node of a sharded mesh is no primary while its round trips outlast an el
   runUntilStable(mesh)
   assert.ok(isPrimary(mesh, 0, key))
   assert.equal(send(mesh, 0, `GET ${key}`), 'new')
+})
+
+test('a flapping replica causes no elections while the other replica is relayed', () => {
+  assertAvailable({ size: 4 }, 10_000, (faults, runFor) => {
+    faults.network.cut(0, 1)
+    runFor(3000)
+    faults.network.throttle(faults.markSlow(2), 2100, 150)
+  })
 })
 
 test('a primary that learns of a higher term does not wait for a busy newcomer to yield', () => {

@@ -16,7 +16,9 @@
  *      first read after an idle period therefore costs one round trip.
  *   4. A replica's lease (granted-leases.ts) must end within the primary's.
  *   5. An owner that reconnects may have voted for another primary in the meantime, so its grace periods prove
- *      nothing. Unless the lease holds without that owner, the slots are recovered again.
+ *      nothing. Unless the lease holds without that owner, the slots are recovered again. Relayed owners grant no
+ *      grace, so a flapping replica would then cause endless elections. If the other owners are a quorum with the
+ *      relayed ones, the lease is therefore only suspended until a quorum has confirmed this primary.
  *
  * EXAMPLE. A is an idle primary, and is cut off from B and C.
  *   client -> B   SET k new. B and C declare A failed and elect B, which acknowledges the write.
@@ -33,6 +35,7 @@
 import type { Clock } from '../../scheduling/clock.ts'
 import type { IdleMode } from '../../scheduling/idle-mode.ts'
 import { LEASE_MS, PAUSE_MS } from '../ownership/failover-timing.ts'
+import type { Group } from '../ownership/owners-table.ts'
 import { ELSEWHERE, SERVING, type SlotRoles } from '../ownership/slot-roles.ts'
 import type { ReadIndex } from '../reads/read-index.ts'
 import { type GracePeriods, quorumGraceUntilMs } from './quorum-grace.ts'
@@ -70,6 +73,8 @@ export class ReadLease {
   #roleUpdates = -1
   #renewAtMs = Number.NEGATIVE_INFINITY
   #pauses = 0
+  /** The groups whose lease is suspended under rule 5, once for each confirmation in flight. */
+  readonly #suspended: Group[] = []
   #lastCheckWallMs: number
 
   constructor(deps: LeaseDeps) {
@@ -135,14 +140,36 @@ export class ReadLease {
   }
 
   /** Rule 5. Call before any frame of the new link is handled. */
-  onReconnected(peerId: string): void {
+  onReconnected(peerId: string, isRelayed: (id: string) => boolean): void {
     const { clock, roles } = this.#deps
     const nowMs = clock.monotonicMs()
     this.#update()
     const lapsed = new Set<number>()
-    for (const [group, { peerIds }] of roles.groups.entries())
-      if (peerIds.includes(peerId) && nowMs >= this.#untilMsByGroup[group]!) lapsed.add(group)
+    for (const [group, { acksForQuorum, peerIds }] of roles.groups.entries()) {
+      if (!peerIds.includes(peerId) || nowMs < this.#untilMsByGroup[group]!) continue
+      const others = peerIds.filter((id) => id !== peerId && roles.mayBePrimary(id))
+      if (others.length >= acksForQuorum && others.some(isRelayed)) this.#suspendUntilConfirmed(group)
+      else lapsed.add(group)
+    }
     if (lapsed.size > 0) roles.recoverGroups(lapsed)
+  }
+
+  #suspendUntilConfirmed(index: number): void {
+    const { readIndex, roles } = this.#deps
+    const group = roles.groups[index]!
+    const slots: number[] = []
+    roles.roles.forEach((role, slot) => {
+      if (role === SERVING && roles.groupOf[slot] === index) slots.push(slot)
+    })
+    if (slots.length === 0) return
+    this.#suspended.push(group)
+    this.hasLapsed = true
+    readIndex.confirm(slots, (isConfirmed) => {
+      // A change of owners replaces the groups, and has already started a recovery.
+      if (!isConfirmed && roles.groups[index] === group) roles.recoverGroups(new Set([index]))
+      this.#suspended.splice(this.#suspended.indexOf(group), 1)
+      this.#update()
+    })
   }
 
   get #needsLease(): boolean {
@@ -161,9 +188,10 @@ export class ReadLease {
     const { pool, roles } = this.#deps
     this.#graceSerial = pool.graceSerial
     this.#roleUpdates = roles.counters.updates
-    this.#untilMsByGroup = roles.groups.map((group) =>
-      this.#needsLease ? quorumGraceUntilMs(group, pool) : Number.POSITIVE_INFINITY,
-    )
+    this.#untilMsByGroup = roles.groups.map((group) => {
+      if (!this.#needsLease) return Number.POSITIVE_INFINITY
+      return this.#suspended.includes(group) ? Number.NEGATIVE_INFINITY : quorumGraceUntilMs(group, pool)
+    })
     this.#untilMs = Math.min(...this.#untilMsByGroup)
   }
 
