@@ -8,7 +8,7 @@ export type Route = readonly string[]
 export const NO_ROUTE: Route = []
 
 /** Enough for every connected graph of five nodes. */
-export const RELAYS_MAX = 3
+const RELAYS_MAX = 3
 
 /** Accepts up to two endpoints and their relays. No node may appear twice, which rules out loops. */
 export const isRoute: FieldCheck<Route> = (value) =>
