@@ -64,6 +64,8 @@ interface View {
 /** Also the delay before the first round, because most recoveries finish without witnesses. */
 const ROUND_INTERVAL_MS = 500
 const REPLY_TIMEOUT_MS = 2000
+/** A withdrawn node returns if its disk works at all, and comparing all copies also covers undetectably outdated disks. */
+const WITHDRAWN_GRACE_MS = 10_000
 
 export class DiskMajority {
   readonly history: OwnerHistory
@@ -75,6 +77,7 @@ export class DiskMajority {
   #isCollecting = false
   #nextRoundMs = 0
   #recoveredCount = 0
+  #lastProgressMs = 0
 
   constructor(deps: DiskMajorityDeps, log: WriteAheadLog | undefined) {
     const { handlers, membership, node } = deps
@@ -122,16 +125,19 @@ export class DiskMajority {
 
   onTick(nowMs: number): void {
     if (this.#log === undefined) return
-    const { isPeerAlive, members, past, recovery } = this.#deps
+    const { isPeerAlive, members, past, recovery, roles } = this.#deps
     this.#syncHistory()
     this.#checkpoints.advance()
     const recoveredCount = recovery.counters.recovered + recovery.counters.madeComplete
     const isStalled = members.isUp && recovery.pendingCount > 0 && recoveredCount === this.#recoveredCount
     this.#recoveredCount = recoveredCount
+    if (!isStalled) this.#lastProgressMs = nowMs
     if (isStalled && nowMs < this.#nextRoundMs) return
     this.#nextRoundMs = nowMs + ROUND_INTERVAL_MS
     if (!isStalled || this.#isCollecting || past.witnesses?.every(isPeerAlive)) return
-    if (!past.awaitedIds.every(isPeerAlive)) this.#collectReports()
+    const isInGrace = nowMs - this.#lastProgressMs < WITHDRAWN_GRACE_MS
+    const mayReply = (id: string): boolean => isPeerAlive(id) || (isInGrace && roles.isWithdrawn(id))
+    if (!past.awaitedIds.every(mayReply)) this.#collectReports()
   }
 
   #syncHistory(): void {

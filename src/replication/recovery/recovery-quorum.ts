@@ -10,6 +10,7 @@
  * - all current owners, complete or not, since no other node can have more data
  * - a quorum of current owners, complete or not, if no node has restarted since the change and a majority of the
  *   previous owners have complete copies
+ * - for a replica, a quorum of current owners with intact disks, if the others have withdrawn because of their disks
  *
  * Recovery also waits a bounded time for the old primary and former owners while they are reachable, so that their
  * uncommitted writes get committed instead of being left with an unknown outcome.
@@ -177,7 +178,30 @@ export class RecoveryQuorum {
     const needed = isComplete ? acksForQuorum : peerIds.length - acksForQuorum + 1
     if (this.#repliesWith(slot, query, index, OWNED | COMPLETE) >= Math.max(acksForQuorum, needed))
       return true
-    return owners >= acksForQuorum && this.#hasCompletePastMajority(slot, isComplete, query, index)
+    if (owners < acksForQuorum) return false
+    return (
+      this.#hasCompletePastMajority(slot, isComplete, query, index) ||
+      this.#hasIntactQuorum(slot, query, index)
+    )
+  }
+
+  /**
+   * An owner with a hung disk never replies and is never removed, so a restarted replica would wait for it forever.
+   * Witnesses (past-owners.ts) have lost no write that they acknowledged, so a quorum of them is sufficient.
+   */
+  #hasIntactQuorum(slot: number, query: DigestQuery, index: number): boolean {
+    const { past, pending, roles, selfId } = this.#deps
+    const { witnesses } = past
+    // Once this node has served the slot, a script rollback may have invalidated the proof.
+    if (pending.isClaim[slot] === 1 || !past.areNeeded(slot) || !witnesses?.includes(selfId)) return false
+    const { acksForQuorum, peerIds } = this.#groupOf(slot)
+    let intactCount = 0
+    for (const id of peerIds) {
+      const hasReplied = query.hasRepliedAsOwner(index, id)
+      if (!hasReplied && !roles.isWithdrawn(id)) return false
+      if (hasReplied && witnesses.includes(id)) intactCount++
+    }
+    return intactCount >= acksForQuorum
   }
 
   /** Does a majority of the owners before the latest change have complete copies, and has no node restarted since? */

@@ -251,6 +251,7 @@ export const TEST_GROUPS: readonly TestGroup[] = [
     slotCount: FEWEST_SLOTS,
     paths: [
       'test/simulation/bad-disks.test.ts',
+      'test/simulation/hung-disk-restarts.test.ts',
       'test/simulation/bootstrap.test.ts',
       'test/simulation/relays.test.ts',
       'test/simulation/cluster-admin.test.ts',
