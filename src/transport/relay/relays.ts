@@ -56,6 +56,8 @@ export interface RelayHost {
 
 /** A splice without traffic for a whole interval is closed. Even an idle link pings several times as often. */
 export const SWEEP_INTERVAL_MS = 60_000
+/** The share of the splices and of the waiting queries that non-members, such as edge nodes, may use together. */
+const NON_MEMBER_SHARE = 0.5
 
 const UNENCRYPTED: WireLayer = {
   dial: (open, events) => open(events),
@@ -63,7 +65,6 @@ const UNENCRYPTED: WireLayer = {
 }
 
 export class Relays {
-  /** Origins that are not members, such as edge nodes, may together use half of `splicesCountMax`. */
   readonly limits = { splicesCountMax: 512, perOriginMax: 64 }
   readonly counters = { bytesCopied: 0, refused: 0 }
   readonly #host: RelayHost
@@ -173,14 +174,15 @@ export class Relays {
     if (!isRoute([from.peer.id, this.#selfId, ...hops]) || !this.#admits(from.peer.id))
       return from.reply(correlation, [NO_ROUTE])
     // The link may have failed at the same moment as that of the origin.
-    this.#verify(link, (isAlive) => from.reply(correlation, [isAlive ? hops : NO_ROUTE]))
+    this.#verify(link, from.peer.id, (isAlive) => from.reply(correlation, [isAlive ? hops : NO_ROUTE]))
   }
 
   /** Concurrent queries share one ping, so that a flood of them cannot use up the link's capacity for requests. */
-  #verify(link: Link, callback: (isAlive: boolean) => void): void {
+  #verify(link: Link, originId: string, callback: (isAlive: boolean) => void): void {
     const waiting = this.#verifying.get(link)
     if (waiting !== undefined) {
-      if (waiting.length < this.limits.splicesCountMax) waiting.push(callback)
+      const share = this.#host.isMember(originId) ? 1 : NON_MEMBER_SHARE
+      if (waiting.length < share * this.limits.splicesCountMax) waiting.push(callback)
       else callback(false)
       return
     }
@@ -200,7 +202,8 @@ export class Relays {
       if (route[0] === originId) ownCount++
       if (!this.#host.isMember(route[0]!)) nonMembersCount++
     }
-    const isWithinShare = this.#host.isMember(originId) || nonMembersCount < splicesCountMax / 2
+    const isWithinShare =
+      this.#host.isMember(originId) || nonMembersCount < NON_MEMBER_SHARE * splicesCountMax
     if (isWithinShare && ownCount < perOriginMax && this.#splices.size < splicesCountMax) return true
     this.counters.refused++
     return false

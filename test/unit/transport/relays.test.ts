@@ -293,3 +293,24 @@ test('a tunnel cannot be opened inside another one to exceed the limit of relays
   harness.run(100)
   assert.equal(node('c').pool.context.counters.refusals.route, 1)
 })
+
+test('route queries from a non-member do not crowd out those of a member', () => {
+  const { harness, node } = network('ab bc ac yb')
+  const relay = node('b').pool
+  relay.isMember = (id) => id !== 'y'
+  relay.relays.limits.splicesCountMax = 16
+  const target = relay.upLink('c')!
+  const offers: string[] = []
+  // This holds back the ping for which the queries wait.
+  target.cork()
+  for (const id of `${'y'.repeat(16)}a`) {
+    node(id).pool.request('b', verbs.reach, ['c', target.peer.address], Buffer.alloc(0), 5000, (outcome) => {
+      if (outcome.kind === 'reply' && outcome.fields[0].length > 0) offers.push(id)
+    })
+    node(id).pool.flush()
+    harness.run(10)
+  }
+  target.uncork()
+  harness.run(200)
+  assert.equal(offers.sort().join(''), `a${'y'.repeat(8)}`)
+})
