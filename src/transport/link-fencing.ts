@@ -17,6 +17,10 @@ export class LinkFencing {
   /** Writes that arrived on this link with a lower generation must not start. Infinity once the link has closed. */
   minGeneration = NO_GENERATION + 1
 
+  get isClosed(): boolean {
+    return this.minGeneration === Number.POSITIVE_INFINITY
+  }
+
   onToken(generation: number, clockMs: number, nowMs: number): void {
     this.peerGeneration = generation
     this.peerClockMs = clockMs

@@ -8,8 +8,9 @@
  *
  * Rules:
  * 1. Only the target writes the setting. Other nodes pass the request on, so a frozen node is never made the primary.
- * 2. The target first needs replies from a quorum of owners. A setting written on the minority side of a partition would
- *    take effect when the partition heals, long after the request has failed.
+ *    A request ends with the link on which it arrived, or that node would run it when it thaws.
+ * 2. The target first needs recent replies from a quorum of owners. A setting written on the minority side of a partition
+ *    would take effect when the partition heals, long after the request has failed.
  * 3. Unless the failover is forced, the target waits until the primary serves and has no hints for it, so that clients
  *    do not wait for a long recovery. A primary that does not reply or serve cannot veto its replacement.
  * 4. The target sends the new setting to all members over its links, ahead of its yield request. With gossip alone, the
@@ -33,13 +34,16 @@ import type { MeshServices } from '../../membership/services.ts'
 import { priorityOf } from '../../membership/settings.ts'
 import { SERVING } from '../../replication/ownership/slot-roles.ts'
 import type { FailoverResult } from '../../session/mesh-interface.ts'
-import { EMPTY_BODY } from '../../transport/link-ports.ts'
+import { EMPTY_BODY, type PeerChannel } from '../../transport/link-ports.ts'
 import { verbs } from '../../transport/verbs.ts'
 import { CommitTimes, type CommitTimesDeps } from './commit-times.ts'
 
 export interface FailoverDeps
   extends CommitTimesDeps,
-    Pick<MeshServices, 'hints' | 'isEdge' | 'members' | 'membership' | 'placementSwitch' | 'recovery'> {
+    Pick<
+      MeshServices,
+      'hints' | 'isEdge' | 'members' | 'membership' | 'placementSwitch' | 'pool' | 'recovery'
+    > {
   readonly eventLog: MeshEventLog
 }
 
@@ -49,13 +53,22 @@ interface TakeoverOptions {
   readonly isForced: boolean
   /** The attempt is abandoned if the election has not begun by then. */
   readonly timeoutMs?: number
+  /** The link on which another node has passed the request on. */
+  readonly from?: PeerChannel
+}
+
+/** An owner's reply to `failover-check`. */
+interface Check {
+  readonly isServing: boolean
+  readonly isBehind: boolean
+  readonly receivedMs: number
 }
 
 /** This node's attempt to become the primary. */
 interface Takeover extends TakeoverOptions {
   readonly startedMs: number
-  /** By owner: its latest reply to `failover-check`. */
-  readonly checks: Map<string, { readonly isServing: boolean; readonly isBehind: boolean }>
+  /** By owner: its latest reply. */
+  readonly checks: Map<string, Check>
   /** The owners whose next reply is outstanding. */
   readonly queried: Set<string>
   readonly done: (refusal?: string) => void
@@ -65,6 +78,8 @@ interface Takeover extends TakeoverOptions {
 export const SIGNIFICANT_MS = 20
 
 const POLL_INTERVAL_MS = 10
+/** Shorter than any failover timeout, so an isolated target loses its quorum before it stops waiting for the primary. */
+const CHECK_TTL_MS = 200
 /** Measured from the start of a takeover: the limits for the owners' replies, for hint replay, and for the election. */
 const CHECK_TIMEOUT_MS = 2000
 const CATCH_UP_TIMEOUT_MS = 4000
@@ -82,15 +97,15 @@ export class Failover {
   #isTakingOver = false
 
   constructor(deps: FailoverDeps) {
-    const { handlers, hints, selfId } = deps
+    const { handlers, hints } = deps
     this.#deps = deps
     this.commitTimes = new CommitTimes(deps)
-    handlers.bind('failover', (from, { correlation, fields: [isForced, timeoutMs] }) => {
-      const reply = (result: FailoverResult): void => {
-        from.reply(correlation, ['refusal' in result ? result.refusal : ''])
+    handlers.bind('failover', (from, { correlation, fields: [isForced, timeoutMsMax] }) => {
+      const timeoutMs = Math.min(timeoutMsMax, CATCH_UP_TIMEOUT_MS)
+      this.takeOver({ reason: 'manual', streak: 0, isForced, timeoutMs, from }, (refusal = '') => {
+        from.reply(correlation, [refusal])
         deps.wake()
-      }
-      this.request(selfId, isForced, reply, timeoutMs)
+      })
     })
     handlers.bind('failover-check', (from, { correlation }) =>
       from.reply(correlation, [this.#isServing, hints.isBehind(from.peer.id)]),
@@ -192,13 +207,14 @@ export class Failover {
     const name = this.#nameOf(selfId)
     const refusal = this.#refusalFor(selfId)
     if (refusal !== undefined) return done(refusal)
+    if (takeover.from?.fencing.isClosed) return done(REFUSALS.superseded(name))
     if (this.changedMs > startedMs) return done(REFUSALS.inProgress)
     // A standby that has just become an owner is ready, but has no data yet.
     if (recovery.missingCount > 0) return done(REFUSALS.notReady(name))
 
     const nowMs = clock.monotonicMs()
     const isOverdue = nowMs - startedMs >= CHECK_TIMEOUT_MS
-    const hasQuorum = 2 * checks.size >= roles.peersOf(0).length
+    const hasQuorum = this.#hasQuorum(takeover, nowMs)
     const primary = checks.get(roles.primaryId(0)!)
     if (!hasQuorum && isOverdue) return done(REFUSALS.noQuorum(name))
     if (nowMs - startedMs >= timeoutMs)
@@ -207,10 +223,18 @@ export class Failover {
     const isPrimaryReady = primary?.isServing ? !primary.isBehind : isOverdue || this.#isServing
     // Recovery skips the yield request if it follows this node's last claim too closely.
     const mayClaim = nowMs - this.changedMs > recovery.limits.reclaimMs
-    if (hasQuorum && mayClaim && (isForced || isPrimaryReady)) return this.#preferSelf(takeover)
-    for (const id of roles.peersOf(0))
-      if (id === roles.primaryId(0) || !checks.has(id)) this.#check(id, takeover)
+    // An operator may force a failover while the primary is frozen, and still holds a read lease from another owner.
+    const maySkipWait = isForced && (takeover.reason !== 'manual' || primary?.isServing === true)
+    if (hasQuorum && mayClaim && (maySkipWait || isPrimaryReady)) return this.#preferSelf(takeover)
+    for (const id of roles.peersOf(0)) this.#check(id, takeover)
     clock.after(POLL_INTERVAL_MS, () => this.#prepare(takeover))
+  }
+
+  #hasQuorum({ checks }: Takeover, nowMs: number): boolean {
+    const { pool, roles } = this.#deps
+    const oldestMs = nowMs - CHECK_TTL_MS - pool.context.slowestRoundTripMs
+    const recent = [...checks.values()].filter(({ receivedMs }) => receivedMs >= oldestMs)
+    return 2 * recent.length >= roles.peersOf(0).length
   }
 
   #check(id: string, { checks, queried }: Takeover): void {
@@ -218,9 +242,9 @@ export class Failover {
     queried.add(id)
     this.#deps.peers.request(id, verbs.failoverCheck, [], EMPTY_BODY, CHECK_TIMEOUT_MS, (outcome) => {
       queried.delete(id)
-      if (outcome.kind === 'reply')
-        checks.set(id, { isServing: outcome.fields[0], isBehind: outcome.fields[1] })
-      else checks.delete(id)
+      if (outcome.kind !== 'reply') return void checks.delete(id)
+      const [isServing, isBehind] = outcome.fields
+      checks.set(id, { isServing, isBehind, receivedMs: this.#deps.clock.monotonicMs() })
     })
     this.#deps.wake()
   }

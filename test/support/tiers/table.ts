@@ -285,7 +285,11 @@ export const TEST_GROUPS: readonly TestGroup[] = [
     tier: 'system',
     mode: 'file',
     slotCount: 32,
-    paths: ['test/simulation/automatic-failover.test.ts', 'test/simulation/failover.test.ts'],
+    paths: [
+      'test/simulation/automatic-failover.test.ts',
+      'test/simulation/failover.test.ts',
+      'test/simulation/interrupted-failovers.test.ts',
+    ],
   },
   // Partitions and outages that last minutes.
   {
