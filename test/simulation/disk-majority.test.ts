@@ -3,7 +3,14 @@
  * (docs/internals/disk-majority.md).
  */
 import assert from 'node:assert/strict'
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import test from 'node:test'
+import { ADMIN_ROUTES } from '../../src/http/management/admin-routes.ts'
+import type { HttpContext, HttpRequest } from '../../src/http/route.ts'
+import { OverviewFeed } from '../../src/mesh/management/overview-feed.ts'
+import { checkDisk } from '../../src/process/check-disk.ts'
 import { withFlippedBit } from '../support/simulated-disk.ts'
 import { runUntil, runUntilStable } from './data-helpers.ts'
 import { DiskFixture } from './disk-fixture.ts'
@@ -209,3 +216,50 @@ test('the uncommitted writes of a missing primary lose when it returns', () => {
   runUntil(mesh, 'the copies are equal', () => mesh.isStable && mesh.slotsThatDiffer().length === 0)
   assert.deepEqual(scenario.call('MGET a b c'), ['["new", (nil), (nil)]'])
 })
+
+test('a disk repaired by check --fix does not count', async (context) => {
+  const scenario = createScenario()
+  crashWhileLagging(scenario, 0, [0, 1, 2], ['SET b damaged', 'SET a new', 'SET c after'])
+  const disk = scenario.mesh.disks[1]!
+  const path = mkdtempSync(join(tmpdir(), 'hypercache-fix-'))
+  context.after(() => rmSync(path, { recursive: true }))
+  const image = withFlippedBit(disk.image, 'log.1', disk.image.get('log.1')!.indexOf('damaged'))
+  for (const [name, bytes] of image) writeFileSync(join(path, name), bytes)
+  assert.equal(await checkDisk(path, false), 1)
+  assert.equal(await checkDisk(path, true), 0)
+  assert.equal(await checkDisk(path, false), 0)
+  disk.image = new Map([...image.keys()].map((name) => [name, readFileSync(join(path, name))]))
+  scenario.start([0, 1])
+  assertWaits(scenario)
+})
+
+/** Returns the response of node 0 to `hypercache forget n2 --dry-run`. */
+function dryRunForget(scenario: DiskFixture): string {
+  const { mesh, node } = scenario.mesh.nodes[0]!
+  const context = { mesh, node, overviews: new OverviewFeed(mesh.management) } as HttpContext
+  const request = { body: Buffer.from('{"node":"n2","dryRun":true}'), query: new Map() }
+  const route = ADMIN_ROUTES.find(({ path }) => path === '/cluster/forget')!
+  let text = ''
+  route.serve(context, request as unknown as HttpRequest, (response) => (text = JSON.stringify(response)))
+  runUntil(scenario.mesh, 'the response arrives', () => text !== '', 1)
+  return text
+}
+
+for (const [appendfsync, withOne, withTwo] of [
+  [
+    'always',
+    /"If a majority .* resumes by itself .* Writes that only n2 .* will be lost/,
+    /"A majority of the disks is intact, so nothing will be lost\. .* resume without n2/,
+  ],
+  ['everysec', /"Writes that only n2 .* will be lost/, /"If all nodes stopped .* If n2 ran longer/],
+] as const)
+  test(`forget --dry-run says whether the mesh resumes by itself (appendfsync ${appendfsync})`, () => {
+    const scenario = createScenario({ appendfsync })
+    for (const number of scenario.numbers) scenario.mesh.abandon(number)
+    scenario.start([0])
+    scenario.runFor(3000)
+    assert.match(dryRunForget(scenario), withOne)
+    scenario.start([1])
+    scenario.runFor(3000)
+    assert.match(dryRunForget(scenario), withTwo)
+  })
