@@ -46,10 +46,8 @@ const PURGE_MS = 200_000
 
 export function runLostMachines(options: RunOptions): RunReport {
   const rng = new SimulatedRandom(options.seed, SETUP_SALT)
-  // Even without faults, the version of a concurrent FLUSHALL can fall between the writes of a transaction. A seed
-  // therefore has one or the other.
   const hasFlushes = rng.chance(0.15)
-  const keys = new ColdKeys(hasFlushes ? ['change'] : ['transaction', 'change'], false, 0)
+  const keys = new ColdKeys(['transaction', 'change'], false, 0)
   return runData(
     {
       ...options,

@@ -9,7 +9,8 @@
  *
  * Requests are resumed in the middle of other work, such as a slot recovery. A script must not move to the worker
  * thread at that point, because the other work would continue and see its partial writes. Scripts are therefore
- * postponed to the end of the event loop iteration, and all later requests queue behind them.
+ * postponed to the end of the event loop iteration, and all later requests queue behind them. A flush holds requests in
+ * the same queue (flush-holds.ts).
  */
 import type { Args } from '../../../resp/index.ts'
 import { assertionFailed } from '../../assertion.ts'
@@ -24,7 +25,7 @@ export const NO_CAPACITY = -2
 export const NO_OWNERS = -3
 /** Pseudo-slot: waiting for the client's earlier requests, which have their own deadlines. */
 export const EARLIER = -4
-/** Pseudo-slot: a postponed script, or a request queued behind one. It has no deadline. */
+/** Pseudo-slot: a postponed script, or a request queued behind one or behind a flush. It has no deadline. */
 export const POSTPONED = -5
 
 interface Parked {
@@ -53,6 +54,8 @@ export class Parking {
   /** Schedules `releasePostponed` for the end of the event loop iteration. */
   readonly #onPostponed: () => void
   #hasPostponed = false
+  /** `ending` lasts from `endHold` until the postponed requests run. */
+  #holdStage: 'off' | 'on' | 'ending' = 'off'
   /** The most recently resumed postponed session. The rest of its frame runs ahead of the other sessions. */
   #first: Session | null = null
   readonly #bySession = new Map<Session, Parked>()
@@ -132,6 +135,22 @@ export class Parking {
     return true
   }
 
+  /** Postpones all requests that access keys, until `endHold`. */
+  hold(): void {
+    this.#holdStage = 'on'
+    this.#hasPostponed = true
+    this.#first = null
+  }
+
+  get isHoldEnding(): boolean {
+    return this.#holdStage === 'ending'
+  }
+
+  endHold(): void {
+    this.#holdStage = 'ending'
+    this.#onPostponed()
+  }
+
   /** Whether the session's next request must be parked as POSTPONED. */
   wouldOvertake(session: Session): boolean {
     return this.#hasPostponed && session !== this.#first
@@ -142,7 +161,10 @@ export class Parking {
    * script, `pause` delays the rest until it ends.
    */
   releasePostponed(pause: Pause): void {
+    if (this.#holdStage === 'ending') this.#holdStage = 'off'
     for (const { session, slot } of this.#bySession.values()) {
+      // One of these requests may be another flush.
+      if (this.#holdStage !== 'off') break
       if (slot !== POSTPONED) continue
       if (pause.holds('request')) return pause.run('request', () => this.releasePostponed(pause))
       this.#first = session
@@ -150,7 +172,7 @@ export class Parking {
       this.releaseOne(session)
       session.maySuspend = false
     }
-    this.#hasPostponed = false
+    this.#hasPostponed = this.#holdStage !== 'off'
     this.#first = null
   }
 
@@ -175,8 +197,13 @@ export class Parking {
   /** Resumes the requests for slots that have been recovered or have a new primary. */
   release(slots: ReadonlySet<number>): void {
     if (this.#failFastSlots.size > 0) for (const slot of slots) this.#failFastSlots.delete(slot)
-    for (const parked of [...this.#bySession.values()])
-      if (slots.has(parked.slot)) this.#resume(parked, () => this.#run(parked.session, parked.args))
+    for (const parked of [...this.#bySession.values()]) {
+      const { args, session, slot } = parked
+      if (!slots.has(slot) || this.#bySession.get(session) !== parked) continue
+      // Parking the request anew would put it behind later frames of its client.
+      if (this.#holdStage !== 'off') this.#bySession.set(session, { ...parked, slot: POSTPONED })
+      else this.#resume(parked, () => this.#run(session, args))
+    }
   }
 
   /** Resumes requests parked as NO_CAPACITY, in order, while capacity lasts. */

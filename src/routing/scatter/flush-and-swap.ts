@@ -7,6 +7,8 @@
  * 2. Every node clears its copy and replies with the version up to which everything is deleted.
  * 3. The highest of these versions is sent to all nodes, so that no node can resurrect an older entry.
  *
+ * Nodes run no requests between phases 1 and 3, which makes the flush atomic (flush-holds.ts).
+ *
  * For a swap, the primary of slot 0 decides the new database order (the mapping from logical to physical databases) and
  * assigns it a version. The highest version wins.
  *
@@ -39,6 +41,7 @@ import type { RoutingDeps } from '../forwarding/routing-deps.ts'
 import { refuseOrSignal } from '../forwarding/signals.ts'
 import { populateItem } from '../forwarding/turn-barriers.ts'
 import { WritePermit } from '../forwarding/write-permit.ts'
+import { FlushHolds } from './flush-holds.ts'
 
 const DEADLINE_MS = 4000
 /** How long a node expects the flush after a drain. Less than DEADLINE_MS, after which the flush may go on without this node. */
@@ -59,12 +62,14 @@ type Send = (peerId: string, callback: (version: number) => void) => void
 
 export class FlushAndSwap {
   readonly #deps: RoutingDeps
+  readonly #holds: FlushHolds
   readonly order: DatabaseOrder
   /** The value is false if CLIENT REPLY has turned the reply off. */
   readonly #waiting = new Map<Session, boolean>()
 
   constructor(deps: RoutingDeps) {
     this.#deps = deps
+    this.#holds = new FlushHolds(deps)
     this.order = new DatabaseOrder(deps.node, deps.onDatabasesSwapped)
     deps.handlers.bind('flush', (from, { correlation, fields }) => {
       const [number, version, permitGeneration, permitDeadlineMs] = fields
@@ -74,12 +79,19 @@ export class FlushAndSwap {
       // followed the flush.
       if (version === 0 && !permit.isValidAt(deps.clock.monotonicMs())) return from.fail(correlation, FENCED)
       const flushVersion = this.#flushLocal(number - 1, version)
+      if (version === 0) this.#holds.hold(from.peer.id)
+      else this.#holds.release(from.peer.id)
       deps.leases.whenStable(() => from.reply(correlation, [flushVersion]))
     })
-    deps.handlers.bind('drain', (from, { correlation }) => {
-      const { long } = deps.node.scripting
-      if (long !== null) from.fail(correlation, long.busyError)
-      else this.#drainLocal(() => from.reply(correlation, []))
+    deps.handlers.bind('drain', (from, { correlation, fields }) => {
+      const [holds] = fields
+      this.#holds.afterReleased(() => {
+        const { long } = deps.node.scripting
+        if (holds === 1 && long === null && from.peer.edgeUser === undefined) this.#holds.hold(from.peer.id)
+        else this.#holds.release(from.peer.id)
+        if (long !== null) from.fail(correlation, long.busyError)
+        else this.#drainLocal(() => from.reply(correlation, []))
+      })
     })
     deps.handlers.bind('database-order', (from, { body, correlation, fields }) => {
       const [version] = fields
@@ -119,16 +131,17 @@ export class FlushAndSwap {
     const logical = session.database
     const peers = this.#begin(session)
     if (peers === undefined) return false
+    this.#holds.hold(this.#deps.selfId)
     let busyError: string | undefined
     requestAll(
       [this.#deps.selfId, ...peers],
-      (id, callback) => this.#sendDrain(id, callback, (error) => (busyError = error)),
+      (id, callback) => this.#sendDrain(id, true, callback, (error) => (busyError = error)),
       () => {},
       () => {
-        if (busyError !== undefined) return this.#reply(session, busyError)
+        if (busyError !== undefined) return this.#abortFlush(session, peers, busyError)
         // The edge node that forwarded this flush may have abandoned it during the drain.
         if (writePermitOf(session)?.isValidAt(this.#deps.clock.monotonicMs()) === false)
-          return this.#reply(session, FENCED)
+          return this.#abortFlush(session, peers, FENCED)
         // Read the database map only now, because a peer with a newer database order has sent it ahead of its reply.
         const database = spec.name === 'flushall' ? ALL_DATABASES : space.databaseMap[logical]!
         this.#flushAllNodes(session, database, peers)
@@ -176,7 +189,7 @@ export class FlushAndSwap {
     }
     requestAll(
       this.#deps.reachablePeers(),
-      (id, callback) => this.#sendDrain(id, callback),
+      (id, callback) => this.#sendDrain(id, false, callback),
       () => {},
       send,
     )
@@ -201,8 +214,15 @@ export class FlushAndSwap {
     return peers
   }
 
+  #abortFlush(session: Session, peers: readonly string[], error: string): void {
+    this.#holds.release(this.#deps.selfId)
+    for (const peerId of peers) this.#sendDrain(peerId, false, () => {})
+    this.#reply(session, error)
+  }
+
   #flushAllNodes(session: Session, database: number, peers: readonly string[]): void {
     const flushVersions = new Map([[this.#deps.selfId, this.#flushLocal(database, 0)]])
+    this.#holds.hold(this.#deps.selfId)
     requestAll(
       peers,
       (peerId, callback) => this.#sendFlush(peerId, database, 0, callback),
@@ -226,6 +246,7 @@ export class FlushAndSwap {
       (peerId, flushVersion) => flushVersion >= version && reached.add(peerId),
       () => this.#end(session, reached),
     )
+    this.#holds.release(selfId)
   }
 
   #end(session: Session, reached: ReadonlySet<string>): void {
@@ -285,9 +306,14 @@ export class FlushAndSwap {
   }
 
   /** `onBusy` is called if the node is busy with a long-running script. */
-  #sendDrain(id: string, callback: (version: number) => void, onBusy?: (error: string) => void): void {
+  #sendDrain(
+    id: string,
+    holds: boolean,
+    callback: (version: number) => void,
+    onBusy?: (error: string) => void,
+  ): void {
     if (id === this.#deps.selfId) return this.#drainLocal(() => callback(0))
-    this.#deps.peers.request(id, verbs.drain, [], NOTHING, DEADLINE_MS, (outcome) => {
+    this.#deps.peers.request(id, verbs.drain, [holds ? 1 : 0], NOTHING, DEADLINE_MS, (outcome) => {
       if (outcome.kind === 'failed' && outcome.detail.startsWith('BUSY ')) onBusy?.(outcome.detail)
       callback(0)
     })

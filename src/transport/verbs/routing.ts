@@ -182,14 +182,17 @@ export const routingVerbs = {
     bodyBytesMax: 16,
     reply: empty,
   },
-  /** The receiver replies once all of its earlier writes have committed or no longer can. */
+  /**
+   * The receiver replies once all of its earlier writes have committed or no longer can. Field: 1 to hold requests for
+   * the sender's flush (flush-holds.ts), 0 to end any such hold.
+   */
   drain: {
     number: 34,
     name: 'drain',
     isForEdgeKeys: true,
     kind: 'request',
     isPausable: true,
-    fields: [],
+    fields: tuple<[holds: number]>(isU32),
     bodyBytesMax: 0,
     reply: empty,
   },

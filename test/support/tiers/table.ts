@@ -250,6 +250,7 @@ export const TEST_GROUPS: readonly TestGroup[] = [
     mode: 'file',
     slotCount: FEWEST_SLOTS,
     paths: [
+      'test/simulation/atomic-flushes.test.ts',
       'test/simulation/bad-disks.test.ts',
       'test/simulation/hung-disk-restarts.test.ts',
       'test/simulation/bootstrap.test.ts',

@@ -3,7 +3,8 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Args } from '../../../resp/index.ts'
-import { NO_OWNERS, Parking } from '../../../src/routing/forwarding/parking.ts'
+import { NO_OWNERS, Parking, POSTPONED } from '../../../src/routing/forwarding/parking.ts'
+import { Pause } from '../../../src/scheduling/pause.ts'
 import type { Session } from '../../../src/session/session.ts'
 
 const quiet = { block() {}, unblock() {}, markDirty() {} }
@@ -95,4 +96,25 @@ test('a request is not resumed when an earlier one has closed its session or has
   for (const session of sessions) parking.park(session, Args.from('INCR', 'k'), 1)
   parking.release(new Set([1]))
   assert.deepEqual(run, [0, 2])
+})
+
+test('a request whose slot recovers during a hold runs after the hold, ahead of later requests', () => {
+  const [early, late] = [someone(), someone()]
+  const run: string[] = []
+  const parking = new Parking(
+    (session) => void run.push(session === early ? 'early' : 'late'),
+    () => {},
+    () => 0,
+    () => [],
+    () => {},
+  )
+  parking.park(early, Args.from('GET', 'k'), 1)
+  parking.hold()
+  parking.park(late, Args.from('GET', 'k'), POSTPONED)
+  parking.release(new Set([1]))
+  parking.releasePostponed(new Pause())
+  assert.deepEqual([run, parking.wouldOvertake(late)], [[], true])
+  parking.endHold()
+  parking.releasePostponed(new Pause())
+  assert.deepEqual([run, parking.wouldOvertake(late)], [['early', 'late'], false])
 })

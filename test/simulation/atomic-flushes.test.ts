@@ -1,0 +1,80 @@
+/*
+ * A flush takes effect once, and never between the writes of a transaction or script.
+ */
+import assert from 'node:assert/strict'
+import test from 'node:test'
+import { connect } from './client-fixture.ts'
+import { runUntilStable } from './data-helpers.ts'
+import { DataMesh } from './data-mesh.ts'
+
+const UNITS = 60
+const KEYS = Array.from({ length: UNITS }, (_, at) => `{a}${at}`)
+const SCRIPT = "redis.call('SET', KEYS[1], 1) return redis.call('INCR', KEYS[2])"
+
+function setUp(placement: string, offsetMs = 0) {
+  const mesh = new DataMesh({
+    seed: 1,
+    size: 3,
+    replicationFactor: 3,
+    areDatagramsBlocked: false,
+    directivesOf: () => ({ placement }),
+  })
+  runUntilStable(mesh)
+  mesh.world.setSkew(mesh.addresses[1]!, { offsetMs })
+  return { mesh, at: (number: number) => connect(mesh, mesh.nodes[number % 3]!) }
+}
+
+/** Creates a key and counts it, so the counter always equals the number of keys. */
+function unitOf(key: string, isScript: boolean): (string | string[])[] {
+  return isScript ? [['EVAL', SCRIPT, '2', key, '{a}']] : ['MULTI', `SET ${key} 1`, 'INCR {a}', 'EXEC']
+}
+
+for (const placement of ['together', 'spread'])
+  for (const offsetMs of [0, 700])
+    test(`a flush splits no transaction or script: ${placement}, skew of ${offsetMs} ms`, () => {
+      const { at, mesh } = setUp(placement, offsetMs)
+      const writers = KEYS.map((_, number) => at(number))
+      for (let round = 0; round < 6; round++) {
+        const flushers = round < 3 ? [at(round)] : [at(round), at(round + 1)]
+        const reader = at(round)
+        reader.call('FLUSHALL')
+        for (const [number, writer] of writers.entries()) {
+          if (number === 10) for (const flusher of flushers) flusher.send('FLUSHDB')
+          for (const request of unitOf(KEYS[number]!, number % 4 === 0)) writer.send(request)
+          mesh.world.runFor(0.3)
+        }
+        mesh.world.runFor(50)
+        for (const flusher of flushers) assert.equal(flusher.take(), '+OK')
+        for (const writer of writers) assert.match(writer.replies.splice(0).at(-1)!, /^\[?("?\+OK"?, )?:\d+/)
+        assert.equal(reader.call(['EXISTS', ...KEYS]), reader.call('INCRBY {a} 0'), `round ${round}`)
+      }
+    })
+
+test('requests resume if the coordinator of a flush freezes', () => {
+  const { at, mesh } = setUp('together')
+  const primary = mesh.up.findIndex(({ mesh }) => mesh.roles.primaryId(0) === mesh.settings.id)
+  const coordinator = (primary + 1) % 3
+  const { pool } = mesh.nodes[coordinator]!.mesh
+  const request = pool.request.bind(pool)
+  pool.request = (id, verb, ...rest) => {
+    if (verb.name !== 'flush') request(id, verb, ...rest)
+  }
+  const client = at(primary)
+  at(coordinator).send('FLUSHALL')
+  mesh.world.runFor(20)
+  mesh.world.pause(mesh.addresses[coordinator]!)
+  client.send('SET a 1')
+  mesh.world.runFor(600)
+  assert.deepEqual(client.replies, ['+OK'])
+})
+
+test('back-to-back flushes do not starve other requests', () => {
+  const { at, mesh } = setUp('together')
+  const primary = mesh.up.findIndex(({ mesh }) => mesh.roles.primaryId(0) === mesh.settings.id)
+  const client = at(primary)
+  const flushers = Array.from({ length: 20 }, () => at(primary + 1))
+  for (const flusher of flushers) flusher.send('FLUSHALL')
+  mesh.world.runFor(10)
+  assert.equal(client.call('SET a 1'), '+OK')
+  assert.ok(flushers.filter(({ replies }) => replies.length > 0).length < 10)
+})
