@@ -1,6 +1,6 @@
 /*
- * FLUSHALL while clients write. As with Redis no client gets an error or waits, earlier writes are removed, and later
- * ones stay.
+ * FLUSHALL while clients write. As with Redis no client gets an error or waits for more than the flush, earlier writes
+ * are removed, and later ones stay.
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
@@ -18,7 +18,7 @@ function run(offsetMs: number): (seed: number) => void {
 
 // With these seeds writes in flight were refused because their owners flushed one after the other: their clients
 // waited for half a second, and some got -TIMEOUT.
-seeded('writers get no error and do not wait while databases are flushed', SEEDS, run(0))
+seeded('writers get no error and wait only briefly while databases are flushed', SEEDS, run(0))
 seeded("flushes do not disturb writers when one node's clock is ahead", SEEDS, run(30))
 seeded("flushes do not disturb writers when one node's clock is seconds behind", SEEDS, run(-3000))
 

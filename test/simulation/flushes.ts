@@ -24,6 +24,10 @@ const READ_LAG_MAX = 8
  * that is already in flight.
  */
 const HOPS_MAX = 10
+/** Hops for which a flush holds requests: the drain, its replication round, and the exchange of versions. */
+const HOLD_HOPS = 6
+/** A request may be held by the node that receives it, and again by the primary. */
+const HOLDS_MAX = 2
 /** Time for in-flight peer messages to drain after all clients have their replies. */
 const QUIET_MS = 1000
 
@@ -96,8 +100,12 @@ export function checkFlushes(history: readonly Operation[]): readonly string[] {
   for (const operation of history) {
     const { invokedMs, key, outcome, reply, returnedMs, args } = operation
     const violate = (what: string): void => void violations.push(`${what}: ${formatOperation(operation)}`)
+    const concurrent = flushes.filter(
+      (flush) => flush !== operation && flush.invokedMs < returnedMs && flush.returnedMs > invokedMs,
+    )
+    const hopsMax = HOPS_MAX + HOLD_HOPS * Math.min(concurrent.length, HOLDS_MAX)
     if (outcome !== 'done') violate('no good answer')
-    else if (returnedMs - invokedMs > HOPS_MAX * LAN_PROFILE.latencyMsMax) violate('late')
+    else if (returnedMs - invokedMs > hopsMax * LAN_PROFILE.latencyMsMax) violate('late')
     if (args[0] === 'SET') written.set(key, operation)
     if (args[0] === 'INCR') increments.push(operation)
     if (args[0] !== 'GET' || outcome !== 'done') continue
