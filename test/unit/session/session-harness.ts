@@ -136,8 +136,9 @@ export class Client {
 
 export class SessionHarness {
   nowMs = 1_700_000_000_123
-  readonly settings: Record<string, string | number> = {
+  readonly settings: Record<string, string | number | string[]> = {
     requirepass: '',
+    roles: [],
     user: '',
     aclfile: '',
     databases: 16,
@@ -210,7 +211,7 @@ export class SessionHarness {
     const clients = new Clients()
     const read = (name: string): unknown => settings[name]
     const ports = { monotonicUs: () => this.nowMs * 1000, wallMs: () => this.nowMs, random32: () => 7 }
-    const config = { number: read, text: read, is: read, source: read } as Config
+    const config = { number: read, text: read, is: read, source: read, list: read } as Config
     const node = {
       config,
       users: new Users(config, commandNamesOf(table), () => ''),
