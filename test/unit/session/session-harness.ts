@@ -217,6 +217,7 @@ export class SessionHarness {
       users: new Users(config, commandNamesOf(table), () => ''),
       authenticator: null,
       disk: null,
+      mesh: { health: { isReady: true } },
       log: { warning() {} },
       ports,
       space,
