@@ -165,7 +165,7 @@ export class ColdStartRecovery {
   #startedMs = 0
   #hasLoggedMajority = false
   #completeSinceMs = Number.POSITIVE_INFINITY
-  /** When a majority of intact disks was first present. */
+  /** Since when a majority of intact disks has been present without interruption. */
   #majoritySinceMs = Number.POSITIVE_INFINITY
 
   /** Registers the handler on every data node, even one without persistence. */
@@ -281,8 +281,10 @@ export class ColdStartRecovery {
     const stages = new Set([this.#stage, ...replies.map(([, { stage }]) => stage)])
     const areAllPresent = !stages.has('joining') && this.awaited.length === 0
     this.hasMajority = this.#hasIntactMajority()
-    if (this.hasMajority) this.#majoritySinceMs = Math.min(this.#majoritySinceMs, nowMs)
-    const isGraceOver = this.hasMajority && nowMs - this.#majoritySinceMs >= GRACE_MS
+    this.#majoritySinceMs = this.hasMajority
+      ? Math.min(this.#majoritySinceMs, nowMs)
+      : Number.POSITIVE_INFINITY
+    const isGraceOver = nowMs - this.#majoritySinceMs >= GRACE_MS
     const isComplete = !stages.has('member') && (areAllPresent || isGraceOver)
     this.#completeSinceMs = isComplete ? Math.min(this.#completeSinceMs, nowMs) : Number.POSITIVE_INFINITY
     // A node that was removed while running also takes precedence: it may bootstrap the mesh by the rules in

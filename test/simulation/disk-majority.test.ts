@@ -83,6 +83,20 @@ for (const placement of ['together', 'spread']) {
   })
 }
 
+test('the grace period for a missing node starts again after the majority was lost', () => {
+  const scenario = createScenario()
+  scenario.losePower()
+  scenario.start([0, 1])
+  scenario.runFor(3000)
+  scenario.losePower([1])
+  scenario.runFor(RESUME_MS)
+  scenario.start([1])
+  scenario.runFor(7000)
+  assert.match(scenario.at(0).call('GET a'), /^-LOADING/)
+  scenario.start([2])
+  assertResumes(scenario)
+})
+
 // The survivor wins the split-brain decision only if it has a lower address than the missing node.
 for (const [returning, missing] of [
   [1, 2],
