@@ -213,7 +213,10 @@ export class DataMesh {
     this.terminate(number, onExit, timeoutMs)
   }
 
-  /** Simulates SIGTERM. `onExit` is called once the process has exited on its own. */
+  /**
+   * Simulates a forced drain, or SIGTERM without persistence. `onExit` is called once the process has exited on its
+   * own.
+   */
   terminate(number: number, onExit: () => void, timeoutMs = SHUTDOWN_MS): void {
     const node = this.nodes[number]!
     this.#leaving.add(number)

@@ -1,6 +1,7 @@
 /*
  * Tests restarts while another owner's disk hangs. That owner stays a member, but replies to no recovery query.
  */
+import assert from 'node:assert/strict'
 import test from 'node:test'
 import { BadDiskFixture } from './bad-disk-fixture.ts'
 
@@ -17,6 +18,26 @@ for (const [placement, count] of [
     fixture.losePower(restarted)
     fixture.start(restarted)
     fixture.runFor(20_000)
+    fixture.assertServes([0, 1], 1000)
+    fixture.assertNothingLost()
+  })
+
+for (const fault of ['hung disk', 'dead node'])
+  test(`beside a ${fault}, a node refuses to leave, and the mesh serves after its graceful restart`, () => {
+    const fixture = new BadDiskFixture({ directives: { placement: 'together' } })
+    const { mesh } = fixture
+    fixture.assertServes([0, 1], 1000)
+    if (fault === 'hung disk') fixture.impair('hung', 2)
+    else mesh.abandon(2)
+    fixture.load([0, 1], 3000)
+    assert.match(fixture.at(1).call('CLUSTER RESET'), /n2 is not serving/)
+    assert.equal(mesh.nodes[1]!.mesh.placement.members.length, 3)
+    // This is what SIGTERM does with persistence (src/process/running-node.ts).
+    mesh.nodes[1]!.mesh.members.resign()
+    fixture.runFor(100)
+    mesh.crash(1, false)
+    mesh.start(1)
+    fixture.runFor(60_000)
     fixture.assertServes([0, 1], 1000)
     fixture.assertNothingLost()
   })
