@@ -16,15 +16,21 @@
  *   5. Once the disk is healthy, a probation begins. Halfway through, the node becomes a replica and catches up, which
  *      tests the disk under load at no cost to clients. At the end it may be primary again. Each relapse doubles the
  *      probation.
+ *   6. A stalled disk cannot help under rule 4. After as long as it takes to remove a dead node, the node EXCLUDES
+ *      itself from the placement (membership/excluded-nodes.ts), until it is a replica again under rule 5. Both are
+ *      ordinary changes of owners.
  *
  * EXAMPLE. A is the primary of A, B and C, and its syncs start to take five seconds.
  *    0.0 s  A client writes. B and C sync the write and acknowledge it. A waits for its own sync.
  *    1.0 s  A announces a slow disk. B and C announce nothing.
  *    1.5 s  A withdraws. B and C are a quorum without it, so the client gets OK. B is elected, and keeps hints for A.
+ *   14.0 s  A gives up its slots. A standby, if there is one, copies them from B and C.
  *   60.0 s  The disk recovers, which A notices by syncing empty records.
- *   63.0 s  A receives writes again, and fetches those that it missed.
+ *   63.0 s  A is an owner again, and fetches the writes that it missed.
  *   66.0 s  A is ready, and B hands the primary role back without a client error.
  */
+import { stableAfterFor } from '../../gossip/index.ts'
+import { splitBrainSettings } from '../config/split-brain.ts'
 import type { MeshEventLog } from '../membership/event-log.ts'
 import type { MeshServices } from '../membership/services.ts'
 import { NO_PRIMARY } from '../replication/ownership/slot-roles.ts'
@@ -33,6 +39,7 @@ import type { DiskCondition } from '../session/disk.ts'
 import type { Disk } from './disk.ts'
 import { DiskMonitor } from './disk-monitor.ts'
 import {
+  isQuorum,
   type Participation,
   participationOf,
   REPLICA_ONLY,
@@ -41,7 +48,10 @@ import {
 } from './participation.ts'
 
 export interface DiskFailoverDeps
-  extends Pick<MeshServices, 'clock' | 'members' | 'peerStatuses' | 'recovery' | 'roles' | 'selfId'> {
+  extends Pick<
+    MeshServices,
+    'clock' | 'members' | 'node' | 'peerStatuses' | 'recovery' | 'roles' | 'selfId'
+  > {
   readonly eventLog: MeshEventLog
   readonly migrating: MigratingSlots
 }
@@ -61,6 +71,7 @@ export class DiskFailover {
   readonly #disk: Disk
   #participation: Participation = UNRESTRICTED
   #graceEndMs = NEVER
+  #stalledSinceMs = NEVER
   #lastFaultMs = 0
   #probationMs = PROBATION_MS_MIN
   /** When this node returned with a healthy disk, unless it has been restricted again since. */
@@ -92,6 +103,35 @@ export class DiskFailover {
       if (target !== WITHDRAWN && this.#participation !== UNRESTRICTED) this.#rejoin(target, nowMs)
     }
     this.#announce()
+    this.#updateExclusion(nowMs)
+  }
+
+  /** Rule 6. */
+  #updateExclusion(nowMs: number): void {
+    const { eventLog, members, selfId } = this.#deps
+    const { condition } = this.monitor
+    const isWithdrawn = this.#participation === WITHDRAWN
+    const isStalled = isWithdrawn && condition === 'stalled'
+    this.#stalledSinceMs = isStalled ? Math.min(this.#stalledSinceMs, nowMs) : NEVER
+    if (members.isExcluded(selfId)) {
+      if (condition === 'ok' && !isWithdrawn) members.setExcluded(false)
+    } else if (isStalled && this.#isExclusionDue(nowMs) && members.setExcluded(true))
+      eventLog.report(
+        'warning',
+        'disk-bad',
+        `the disk of ${this.#disk.directory.path} is still stalled, so this node gives up its slots until it recovers. Check the disk and its free space`,
+      )
+  }
+
+  #isExclusionDue(nowMs: number): boolean {
+    const { members, node, peerStatuses, roles, selfId } = this.#deps
+    const evictMs =
+      node.config.number('dead-timeout') +
+      stableAfterFor(members.agreed.size, splitBrainSettings(node.config))
+    if (!members.isUp || nowMs - this.#stalledSinceMs < evictMs) return false
+    // Without a quorum, the new owners could not recover the slots, and this node's copy would no longer be complete.
+    const isReady = (id: string): boolean => peerStatuses.mayBePrimary(id)
+    return roles.lists.all.every((owners) => !owners.includes(selfId) || isQuorum(owners, isReady))
   }
 
   get #condition(): DiskCondition {
@@ -128,7 +168,10 @@ export class DiskFailover {
   #isCopyNeeded(nowMs: number): boolean {
     const { firstMs, lastMs } = this.#queries
     const isQueried = nowMs - lastMs <= NEEDED_AFTER_MS && lastMs - firstMs >= NEEDED_AFTER_MS
-    return isQueried || this.#deps.migrating.pendingCount > 0
+    const { members, migrating, selfId } = this.#deps
+    // An excluded node keeps its data, because it will own the same slots again.
+    const keepsData = members.isUp && members.isExcluded(selfId)
+    return isQueried || (migrating.pendingCount > 0 && !keepsData)
   }
 
   #restrict(target: Participation, nowMs: number): void {

@@ -109,7 +109,7 @@ export class MeshDisk implements OutputGate {
     batches.log = disk.log
     pool.context.gate = this
     pool.isAccepting = false
-    migrating.isJoining = () => !this.#hasJoined
+    migrating.isSuspended = () => !this.#hasJoined || this.isWithdrawn
   }
 
   get synced(): number {

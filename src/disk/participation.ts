@@ -46,6 +46,6 @@ export function participationOf(view: OwnersView, current: Participation): Parti
   return isFailoverUseful || current !== UNRESTRICTED ? REPLICA_ONLY : UNRESTRICTED
 }
 
-function isQuorum(owners: readonly string[], counts: (id: string) => boolean): boolean {
+export function isQuorum(owners: readonly string[], counts: (id: string) => boolean): boolean {
   return 2 * owners.filter(counts).length > owners.length
 }

@@ -21,6 +21,8 @@ export interface ListedMember extends StateMember, MemberRecord {
   /** Whether the sender considers the member reachable and able to accept replicated data (peer-status.ts). */
   readonly mayHold: boolean
   readonly mayBePrimary: boolean
+  /** The member owns no slots (excluded-nodes.ts). */
+  readonly isExcluded: boolean
 }
 
 export interface PlacementRules {
@@ -52,6 +54,7 @@ const CHECKS = {
   meta: (value: unknown) => value === '' || isName(1024)(value),
   mayHold: isFlag,
   mayBePrimary: isFlag,
+  isExcluded: isFlag,
 } satisfies Record<keyof ListedMember, unknown>
 
 /** Encodes as JSON, so that later releases can add fields. The `birth` field is the member's process generation number. */
@@ -73,7 +76,7 @@ export function decodeMemberList(rules: PlacementRules, body: Buffer): MemberLis
     ...encoded,
     meta: Buffer.from(encoded.meta, 'base64'),
   }))
-  const owners = members.filter(({ status }) => status === 'up')
+  const owners = members.filter(({ isExcluded, status }) => status === 'up' && !isExcluded)
   return {
     ...rules,
     members: new Map(members.map((member) => [member.id, member])),

@@ -33,6 +33,7 @@ import type { Session } from '../session/session.ts'
 import type { MeshDatagrams } from '../transport/datagrams.ts'
 import type { Pool } from '../transport/pool.ts'
 import { verbs } from '../transport/verbs.ts'
+import { EXCLUDED_NODES, encodeExcludedNodes, listsProcess } from './excluded-nodes.ts'
 import type { ListedMember, MemberList } from './member-list.ts'
 import { decodePreference, PREFERRED_PRIMARY, type Preference } from './preferred-primary.ts'
 import { dcOf, gossipLabel, type MeshSettings, priorityOf, weightOf, zoneOf } from './settings.ts'
@@ -245,6 +246,23 @@ export class MeshMembers {
     return this.#edgeMemberList?.preferredId ?? this.preference?.id ?? ''
   }
 
+  /** Whether the member has given up its slots because of its disk. */
+  isExcluded(id: string): boolean {
+    if (this.#edgeMemberList !== undefined) return this.#edgeMemberList.members.get(id)?.isExcluded === true
+    const member = this.agreed.get(id)
+    return member !== undefined && listsProcess(this.setting(EXCLUDED_NODES), member)
+  }
+
+  /** Gives up this node's slots, or takes them back. Returns false if the setting cannot be changed now. */
+  setExcluded(isExcluded: boolean): boolean {
+    const value = encodeExcludedNodes(
+      [...this.agreed.values()].filter(({ id }) =>
+        id === this.#settings.id ? isExcluded : this.isExcluded(id),
+      ),
+    )
+    return value !== undefined && this.membership.generation.agreement.set(EXCLUDED_NODES, value)
+  }
+
   setting(name: string): string | undefined {
     return this.membership.generation.agreement.state.settings.get(name)?.value
   }
@@ -284,6 +302,7 @@ export class MeshMembers {
         ...record,
         roles: member.roles,
         ...eligibility,
+        isExcluded: this.isExcluded(id),
       }
     })
   }
@@ -415,12 +434,14 @@ export class MeshMembers {
   }
 
   /**
-   * True if a member is unreachable, or if a node was removed without leaving gracefully and so may return with its
-   * data.
+   * True if a member is unreachable or excluded, or if a node was removed without leaving gracefully. Each may return
+   * with its data.
    */
   get isAnyMissing(): boolean {
-    const isUnreachable = [...this.peerStatuses.all()].some(({ id }) => !this.peerStatuses.mayHold(id))
-    return isUnreachable || this.membership.generation.agreement.formerMembers.some(({ hasLeft }) => !hasLeft)
+    const isAway = [...this.peerStatuses.all()].some(
+      ({ id }) => !this.peerStatuses.mayHold(id) || this.isExcluded(id),
+    )
+    return isAway || this.membership.generation.agreement.formerMembers.some(({ hasLeft }) => !hasLeft)
   }
 
   /** When the last heartbeat of the peer arrived. */
@@ -555,7 +576,7 @@ export class MeshMembers {
     // previous process generation (`birth`) until it is readmitted. Otherwise both the nodes that removed it and those
     // that missed the removal would count it.
     const owning = [...this.agreed.values()].filter(({ birth, id, status }) => {
-      return statuses.includes(status) && (id !== self.id || birth === self.birth)
+      return statuses.includes(status) && (id !== self.id || birth === self.birth) && !this.isExcluded(id)
     })
     const { replicationFactor } = this
     if (isSinglePrimary || ringSize > 0)

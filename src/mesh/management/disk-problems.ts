@@ -34,7 +34,7 @@ export function diskProblem(
   const { advice, effect, symptom } = DESCRIPTIONS[condition]
   if (!isWithdrawn) return { text: `The disk of ${name} ${symptom}, so ${effect}.`, advice }
   return {
-    text: `The disk of ${name} ${symptom}, so it stores no writes, and level ALL is refused.`,
+    text: `The disk of ${name} ${symptom}, so it stores no writes, and level ALL is refused while it owns slots.`,
     advice: `${advice} The node rejoins by itself.`,
   }
 }

@@ -21,7 +21,7 @@ export interface OrphanedWritesDeps {
   timeMs(): number
   /** Has any client written to this mesh? */
   isWritten(): boolean
-  /** Whether a member is unreachable, or a removed member may still return with its data. */
+  /** Whether a member is unreachable or excluded, or a removed member may still return with its data. */
   isAnyMissing(): boolean
   /** Whether the slot has been verified or repaired against every other owner since `ms`. */
   isRepairedSince(slot: number, ms: number): boolean

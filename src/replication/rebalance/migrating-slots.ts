@@ -89,10 +89,10 @@ export class MigratingSlots {
     keysDropped: 0,
   }
   /**
-   * Suspends migration while true: a node that has loaded its disk and awaits admission will regain most of these
-   * slots.
+   * Suspends migration while true. A node that has loaded its disk and awaits admission will regain most of these
+   * slots, and a node that has withdrawn because of its disk cannot send queries.
    */
-  isJoining: () => boolean = () => false
+  isSuspended: () => boolean = () => false
   readonly #deps: OwnerDeps
   readonly #wasComplete = new Uint8Array(SLOT_COUNT)
   readonly #neededPastOwners = new Uint8Array(SLOT_COUNT)
@@ -283,7 +283,7 @@ export class MigratingSlots {
   }
 
   #pump(): void {
-    if (this.isJoining()) return
+    if (this.isSuspended()) return
     const pending = this.#pending
     const { pushesWhileServingMax, pushesMax } = this.limits
     while (this.#queriesInFlight < this.#queriesMax && pending.counts[DUE]! > 0) this.#query()

@@ -186,7 +186,7 @@ export class RecoveryQuorum {
   }
 
   /**
-   * An owner with a hung disk never replies and is never removed, so a restarted replica would wait for it forever.
+   * An owner with a hung disk never replies, and keeps its slots until the others are ready, so both would wait forever.
    * Witnesses (past-owners.ts) have lost no write that they acknowledged, so a quorum of them is sufficient.
    */
   #hasIntactQuorum(slot: number, query: DigestQuery, index: number): boolean {
