@@ -66,7 +66,11 @@ export class CounterClients {
     const goals = indexes.map((index) => this.#acknowledged[index]! + count)
     const deadline = performance.now() + deadlineMs
     while (!indexes.every((index, i) => this.#acknowledged[index]! >= goals[i]!)) {
-      assert.ok(performance.now() < deadline, `no progress within ${deadlineMs} ms: ${this.describe()}`)
+      if (performance.now() >= deadline) {
+        // Running workers would keep the test process alive.
+        await this.stop()
+        assert.fail(`no progress within ${deadlineMs} ms: ${this.describe()}`)
+      }
       await new Promise((resolve) => setTimeout(resolve, 5))
     }
   }
