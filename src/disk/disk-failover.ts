@@ -18,15 +18,15 @@
  *      probation.
  *   6. A stalled disk cannot help under rule 4. After as long as it takes to remove a dead node, the node EXCLUDES
  *      itself from the placement (membership/excluded-nodes.ts), until it is a replica again under rule 5. Both are
- *      ordinary changes of owners.
+ *      ordinary changes of owners. This requires a member that can replace it, so the number of copies never falls.
  *
  * EXAMPLE. A is the primary of A, B and C, and its syncs start to take five seconds.
  *    0.0 s  A client writes. B and C sync the write and acknowledge it. A waits for its own sync.
  *    1.0 s  A announces a slow disk. B and C announce nothing.
  *    1.5 s  A withdraws. B and C are a quorum without it, so the client gets OK. B is elected, and keeps hints for A.
- *   14.0 s  A gives up its slots. A standby, if there is one, copies them from B and C.
+ *   14.0 s  If there is a standby, A gives up its slots, and the standby copies them from B and C.
  *   60.0 s  The disk recovers, which A notices by syncing empty records.
- *   63.0 s  A is an owner again, and fetches the writes that it missed.
+ *   63.0 s  A receives writes again, and fetches those that it missed.
  *   66.0 s  A is ready, and B hands the primary role back without a client error.
  */
 import { stableAfterFor } from '../../gossip/index.ts'
@@ -129,8 +129,9 @@ export class DiskFailover {
       node.config.number('dead-timeout') +
       stableAfterFor(members.agreed.size, splitBrainSettings(node.config))
     if (!members.isUp || nowMs - this.#stalledSinceMs < evictMs) return false
-    // Without a quorum, the new owners could not recover the slots, and this node's copy would no longer be complete.
     const isReady = (id: string): boolean => peerStatuses.mayBePrimary(id)
+    if ([...members.agreed.keys()].filter(isReady).length < members.replicationFactor) return false
+    // Without a quorum, the new owners could not recover the slots, and this node's copy would no longer be complete.
     return roles.lists.all.every((owners) => !owners.includes(selfId) || isQuorum(owners, isReady))
   }
 

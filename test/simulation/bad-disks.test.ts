@@ -73,9 +73,7 @@ test('mesh-wide commands work at every node, and a withdrawn copy is neither cou
 })
 
 test('nothing accumulates while a disk stays hung, and the node catches up without hints', () => {
-  const { fixture, healthy, victim } = afterWithdrawal('hung', {
-    directives: { 'evict-timeout': '600000', 'hints-max-count': '2' },
-  })
+  const { fixture, healthy, victim } = afterWithdrawal('hung', { directives: { 'hints-max-count': '2' } })
   const { batches, replication } = fixture.mesh.nodes[fixture.primary]!.mesh
   const sizes = () => [
     fixture.diskOf(victim).stats.backlogBytes,

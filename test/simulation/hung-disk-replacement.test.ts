@@ -63,13 +63,9 @@ for (const placement of ['together', 'spread']) {
   })
 }
 
-test('with everysec, one of three nodes can restart beside a disk that has hung for long', () => {
-  const { fixture, healthy } = afterLongHang({ directives: { appendfsync: 'everysec' } })
-  fixture.losePower([healthy[0]!])
-  fixture.start([healthy[0]!])
-  fixture.runFor(10_000)
-  fixture.assertServes(healthy, 1000)
-  fixture.assertNothingLost()
+test('without a spare node, a hung disk keeps its slots, so that level ALL still means three copies', () => {
+  const { fixture } = afterLongHang({})
+  assert.deepEqual(ownersOf(fixture), [0, 1, 2])
 })
 
 test('two hung disks of three keep their slots, so that either one restores the quorum', () => {
