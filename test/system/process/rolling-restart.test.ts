@@ -52,7 +52,9 @@ async function underLoad(mesh: MeshProcesses, work: () => Promise<void>): Promis
       assert.equal(await client.get(key), String(round))
     }
   }
-  const loops = Promise.all(Array.from({ length: LOOPS }, write)).catch((error) => errors.push(`${error}`))
+  const loops = Promise.all(Array.from({ length: LOOPS }, write)).catch((error) =>
+    errors.push(`${error} at ${Date.now()}`),
+  )
   try {
     await work()
     isOver = true
