@@ -141,7 +141,7 @@ export class Router implements RequestRouter {
     }
     const { parking } = this.#deps
     if (parking.wouldOvertake(session) && (needsOwners(spec) || isPublishCommand(spec)))
-      return this.#park(session, args, POSTPONED)
+      return this.#postpone(session, args)
     if (this.settings.policy !== null) this.#applyPolicy(this.settings.policy, session, spec, args)
     const { first, last } = spec.keys
     if (first !== 0 && first === last && spec.findKeys === undefined) {
@@ -312,6 +312,11 @@ export class Router implements RequestRouter {
     if (mustFollowEarlierRequests(spec) && this.#parkBehindEarlier(session, args)) return false
     if (spec.crossNode !== 'all-nodes') return true
     return this.#deps.scatterGather.onAllNodes(session, spec, args)
+  }
+
+  /** The primary may change during the wait, and the request must not overtake the retries of forwarded ones. */
+  #postpone(session: Session, args: Args): false {
+    return this.#parkBehindEarlier(session, args) ? false : this.#park(session, args, POSTPONED)
   }
 
   /**

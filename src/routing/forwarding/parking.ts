@@ -161,10 +161,15 @@ export class Parking {
    * script, `pause` delays the rest until it ends.
    */
   releasePostponed(pause: Pause): void {
-    if (this.#holdStage === 'ending') this.#holdStage = 'off'
+    if (this.#holdStage === 'on') return
+    this.#holdStage = 'off'
+    const queued = [...this.#bySession.values()]
     for (const { session, slot } of this.#bySession.values()) {
       // One of these requests may be another flush.
-      if (this.#holdStage !== 'off') break
+      if (this.#holdStage !== 'off') {
+        this.#requeuePostponed(queued)
+        break
+      }
       if (slot !== POSTPONED) continue
       if (pause.holds('request')) return pause.run('request', () => this.releasePostponed(pause))
       this.#first = session
@@ -174,6 +179,15 @@ export class Parking {
     }
     this.#hasPostponed = this.#holdStage !== 'off'
     this.#first = null
+  }
+
+  /** Requests that were resumed and parked again must stay ahead of those that were not resumed yet. */
+  #requeuePostponed(queued: readonly Parked[]): void {
+    for (const parked of queued) {
+      if (parked.slot !== POSTPONED || this.#bySession.get(parked.session) !== parked) continue
+      this.#bySession.delete(parked.session)
+      this.#bySession.set(parked.session, parked)
+    }
   }
 
   /** Discards the session's postponed request. Returns false if it has none. */

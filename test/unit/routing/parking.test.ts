@@ -118,3 +118,29 @@ test('a request whose slot recovers during a hold runs after the hold, ahead of 
   parking.releasePostponed(new Pause())
   assert.deepEqual([run, parking.wouldOvertake(late)], [['early', 'late'], false])
 })
+
+test('requests keep their order if a second hold begins while they are being resumed', () => {
+  const [early, flush, late] = [someone(), someone(), someone()]
+  const run: string[] = []
+  let isRecovering = true
+  const parking: Parking = new Parking(
+    (session, args) => {
+      if (session === flush) parking.hold()
+      else if (isRecovering) parking.park(session, args, 1)
+      else run.push(session === early ? 'early' : 'late')
+    },
+    () => {},
+    () => 0,
+    () => [],
+    () => {},
+  )
+  parking.hold()
+  for (const session of [early, flush, late]) parking.park(session, Args.from('GET', 'k'), POSTPONED)
+  parking.endHold()
+  parking.releasePostponed(new Pause())
+  isRecovering = false
+  parking.release(new Set([1]))
+  parking.endHold()
+  parking.releasePostponed(new Pause())
+  assert.deepEqual(run, ['early', 'late'])
+})
