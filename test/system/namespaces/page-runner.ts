@@ -59,6 +59,7 @@ export const REASONS: Readonly<Record<string, string>> = {
   docker: 'containers need a docker daemon',
   collector: 'needs the OpenTelemetry SDK and a collector',
   prometheus: 'the file of another program',
+  haproxy: 'the file of another program',
   language: 'test/system/frameworks/connection-examples.test.ts runs it',
   log: 'what nodes log; test/unit/log/pages.test.ts knows every sentence',
   packed: 'first-minute.test.ts runs it',

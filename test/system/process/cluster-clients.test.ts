@@ -39,7 +39,7 @@ test('redis-cli --cluster check and info report no problem', { timeout: 60_000 }
 test('redis-cli --cluster cannot assign slots', { timeout: 60_000 }, async (context) => {
   if (!hasRealRedis()) return context.skip()
   await withMonitoredNode({}, async ({ server, witness }) => {
-    assert.match((await cli(server, ['CLUSTER', 'ADDSLOTS', '1'])).out, /slots are assigned by the hash ring/)
+    assert.match((await cli(server, ['CLUSTER', 'ADDSLOTS', '1'])).out, /slots are assigned automatically/)
     assert.equal(
       (await cli(server, ['--cluster', 'fix', `127.0.0.1:${server.port}`])).code,
       0,
