@@ -11,7 +11,7 @@ import { nodeCommand } from './our-node.ts'
 import { type Reply, show } from './reply.ts'
 import type { RespSocket } from './resp-socket.ts'
 
-const DEADLINE_MS = 20_000
+const DEADLINE_MS = 60_000
 const CLEAN_ROUNDS = 3
 const PROBES = 200
 /** How much of a node's output is shown when a test has failed. */

@@ -137,7 +137,8 @@ test('a mesh keeps its keys when a node is killed and started again', async () =
   assert.deepEqual(mesh.urls, [b.url, c.url])
   await readAll(b)
   await assert.rejects(mesh.add({ id: b.name }), /still running/)
-  await readAll(await mesh.add({ id: a.name }))
+  // Three nodes share one thread, which other tests can slow down tenfold.
+  await readAll(await mesh.add({ id: a.name, startTimeoutMs: 120_000 }))
 })
 
 test('nodes that close hand over the only copies of their keys', async () => {

@@ -117,14 +117,15 @@ test('at a node that is cut off, the spans end with the errors that the client g
   const [early, late] = [new Trace(), new Trace()]
   mesh.world.partition(mesh.addresses.slice(1))
   const requests = [`SET ${here} 1`, `STRLEN ${here}`, `INCR ${here}`, `APPEND ${there} v`]
-  assert.deepEqual(send(mesh, requests, early), ['-TIMEOUT', ':1', '-TIMEOUT', '-TIMEOUT'])
+  // An idle primary has no read lease, so the read needs a quorum too.
+  assert.deepEqual(send(mesh, requests, early), ['-TIMEOUT', '-TRYAGAIN', '-TIMEOUT', '-TIMEOUT'])
   assert.deepEqual(send(mesh, [`SET ${here} v`], late), ['-NOREPLICAS'])
   assert.equal(mesh.up[0]!.node.state.statistics.errors.get('NOREPLICAS'), 1, 'the dashboard shows refusals')
   assert.deepEqual(late.tree(), ['Set n0 NOREPLICAS'])
   assert.ok(mesh.world.runUntil(() => !early.isOpen, 30_000))
   assert.deepEqual(early.tree(), [
     ...['Append n0 TIMEOUT', '  Forward n0 no_reply', 'Incr n0 TIMEOUT', '  ReplicaFanout n0 no_quorum'],
-    ...['Set n0 TIMEOUT', '  ReplicaFanout n0 no_quorum', 'Strlen n0'],
+    ...['Set n0 TIMEOUT', '  ReplicaFanout n0 no_quorum', 'Strlen n0 TRYAGAIN'],
   ])
 })
 
