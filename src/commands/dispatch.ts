@@ -257,7 +257,8 @@ export class Dispatch {
   /** Rejects a forwarded write, and returns true, if earlier requests in its frame have exhausted the memory budget. */
   #rejectIfFrameOverBudget(router: RequestRouter, session: Session, spec: CommandSpec, args: Args): boolean {
     const bytesMax = this.#node.requestLimits.memoryBytesMax
-    if (router.turnEffectBytes <= bytesMax && session.writer.length <= bytesMax) return false
+    // Effects count twice, because the log and the links copy them before any is released.
+    if (2 * router.turnEffectBytes <= bytesMax && session.writer.length <= bytesMax) return false
     const isRefused = spec.name === 'exec' || spec.mayWrite(args)
     if (isRefused) this.#reject(session, spec, FRAME_OVER_BUDGET)
     return isRefused

@@ -16,8 +16,8 @@
  *    largest of: store growth, effects (change records awaiting replication), and output (published messages and
  *    replies that rule 2 could not abort). Once one write is refused, so are all later ones, and a mesh rolls the
  *    request back if that is safe (scripting/runaway-script.ts).
- * 5. Requests forwarded in one frame run back to back, with no flush in between. Once their effects or replies exceed
- *    the same limit, the frame's remaining writes get -TRYAGAIN (dispatch.ts).
+ * 5. Requests forwarded in one frame run back to back, with no flush in between. Once their replies exceed the same
+ *    limit, or their effects half of it, the frame's remaining writes get -TRYAGAIN (dispatch.ts).
  * 6. Only the primary enforces limits. Replicas and log replay have none and build no replies (replay.ts).
  *
  * Example with a 32 MB budget: MULTI, ten `COPY big copy:N` of 10 MB each, EXEC. The fourth COPY finds 30 MB used and

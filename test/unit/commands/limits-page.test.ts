@@ -213,7 +213,7 @@ const OTHERS: readonly (readonly [name: string, most: number | string, beyond: s
       'no command exceeds the limits with huge offsets and counts or repeated arguments, alone or repeated',
     ],
     [
-      'replication data or replies produced by one batch of forwarded requests',
+      'replication data (counted twice) or replies produced by one batch of forwarded requests',
       '`request-memory-limit`',
       'the remaining writes in the batch are refused with -TRYAGAIN',
       'unit/routing/long-requests',

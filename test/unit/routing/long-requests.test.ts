@@ -75,6 +75,6 @@ test('writes of a forwarded pipeline are refused once the earlier ones have used
   client.request(`SETRANGE ${B} 399999 x`)
   const copy = `BITOP NOT ${B} ${B}`
   const replies = client.request(copy, copy, copy, copy, `STRLEN ${B}`)
-  assert.match(replies, /^(?::400000\r\n){3}-TRYAGAIN [^\r]*nothing was run\r\n:400000\r\n$/)
+  assert.match(replies, /^(?::400000\r\n){2}(?:-TRYAGAIN [^\r]*nothing was run\r\n){2}:400000\r\n$/)
   assert.equal(client.request(copy), ':400000\r\n')
 })
