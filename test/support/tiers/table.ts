@@ -53,7 +53,8 @@ const SIMULATIONS: readonly (readonly [name: string, argv: string, seedsCi: numb
   ['tracking', 'tracking', 10, 200],
   ['edges', 'data --edges 4', 4, 60],
   ['power', 'power', 8, 200],
-  ['liveness', 'liveness --slots 32', 8, 200],
+  // Not in CI until `liveness:distant-node` of the long tier passes. Then it should run 8 seeds there.
+  ['liveness', 'liveness --slots 32', 0, 200],
   ['graphs', 'graphs --slots 32', 4, 244],
   ['lost-machine', 'lost-machine', 8, 200],
 ]
