@@ -76,6 +76,7 @@ function simulations(firstSeed: number, isLong: boolean): Scripts {
   let from = firstSeed
   for (const [name, argv, seedsCi, seedsLong] of SIMULATIONS) {
     const count = isLong ? sized(seedsLong, 3 * seedsLong) : seedsCi
+    if (count === 0) continue
     // For a repeated option, the last value wins.
     const [command, ...options] = argv.split(' ')
     const defaults = `test/simulation/many.ts ${command} ${common} --from ${from} --seeds ${count}`
@@ -106,6 +107,9 @@ export const TIERS: Readonly<Record<TierName, Tier>> = {
         'disk-bytes': ['test/perf/soak/disk-bytes.ts'],
       }),
       ...simulations(Math.floor(Math.random() * 2 ** 30), true),
+      // Known failure: without UDP, beside a node with a round trip of 2.5 s, two of these seeds take over 45 s to serve.
+      'liveness:distant-node':
+        'test/simulation/many.ts liveness --brief --slots 32 --from 285412032 --seeds 6'.split(' '),
       rules: ['test/simulation/many.ts', 'rules', '--slots', '32'],
       kpi: [
         'test/perf/kpi/run.ts',
