@@ -274,12 +274,6 @@ export const TEST_GROUPS: readonly TestGroup[] = [
     paths: ['test/system/process/memory-attacks.test.ts', 'test/system/transfer/largest-values.test.ts'],
   },
   { tier: 'long', mode: 'file', slotCount: 32, paths: ['test/simulation/bad-disks-matrix.test.ts'] },
-  {
-    tier: 'system',
-    mode: 'file',
-    slotCount: 32,
-    paths: ['test/simulation/disk-majority.test.ts', 'test/simulation/liveness.test.ts'],
-  },
   // It starts a mesh 1,500 times.
   { tier: 'long', mode: 'file', slotCount: 32, paths: ['test/simulation/disk-bytes.test.ts'] },
   // Fixed-seed runs of simulations that CI already covers with new seeds.
@@ -296,6 +290,8 @@ export const TEST_GROUPS: readonly TestGroup[] = [
       'test/simulation/automatic-failover.test.ts',
       'test/simulation/failover.test.ts',
       'test/simulation/interrupted-failovers.test.ts',
+      'test/simulation/disk-majority.test.ts',
+      'test/simulation/liveness.test.ts',
     ],
   },
   // Partitions and outages that last minutes.
