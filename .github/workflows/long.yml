@@ -19,7 +19,7 @@ jobs:
         part: [test/, quick, system, disk-bytes, data, bank, switches, scenarios, changes, busy, operator, forgetting,
           leases, tracking, edges, power, lost-machine, liveness, graphs, rules, kpi, soak,
           'soak:tls-disk', 'soak:spread', 'soak:bullmq', blackouts,
-          'soak:saturation', 'soak:throttling', 'soak:loss', 'liveness:distant-node']
+          'soak:saturation', 'soak:throttling', 'soak:loss']
     runs-on: ubuntu-latest
     container:
       image: node:24-bookworm

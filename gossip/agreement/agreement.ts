@@ -510,10 +510,12 @@ export class Agreement {
       }
     }
     const { byId } = this.#candidates
+    this.#stranded?.onCandidates(byId, this.state, nowMs)
     if (byId.size === 0) return
     const { membersCountMax } = this.#config
-    const isAdmissible = (candidateId: string) => this.#stranded?.mayAdmit(candidateId, this.state) ?? true
-    this.#changeIfAny(admit(this.state, id, byId, membersCountMax, isAdmissible))
+    const shouldAdmit = (candidateId: string, isLeader: boolean) =>
+      this.#stranded?.shouldAdmit(candidateId, isLeader, this.state, nowMs) ?? isLeader
+    this.#changeIfAny(admit(this.state, id, byId, membersCountMax, shouldAdmit))
     if (this.state.members.size >= membersCountMax && byId.size > 0) this.counters.refusedFull++
   }
 

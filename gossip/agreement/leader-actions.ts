@@ -159,13 +159,16 @@ function mayAdmit(
   return (leader ?? globalLeader(state, hasRestarted)) === selfId
 }
 
-/** Admits live non-members as `joining`. If a candidate replaces an existing member, that member is downed first. */
+/**
+ * Admits live non-members as `joining`. If a candidate replaces an existing member, that member is downed first.
+ * `shouldAdmit` can override the rule that exactly the leader admits a candidate.
+ */
 export function admit(
   state: MeshState,
   selfId: string,
   candidates: ReadonlyMap<string, MemberRecord>,
   membersCountMax: number,
-  isAdmissible = (_id: string) => true,
+  shouldAdmit = (_id: string, isLeader: boolean) => isLeader,
 ): Merged | undefined {
   const byAddress = new Map<string, StateMember>()
   for (const member of state.members.values()) byAddress.set(member.address, member)
@@ -186,9 +189,8 @@ export function admit(
       if (isReplaced && isResponsibleFor(former)) put.push({ ...former, status: 'down' })
     } else if (
       capacity > 0 &&
-      isAdmissible(record.id) &&
       !isRemoved(record, state.removals) &&
-      isResponsibleFor(record)
+      shouldAdmit(record.id, isResponsibleFor(record))
     ) {
       const { id, birth, address, roles } = record
       const member: StateMember = { id, birth, address, roles, status: 'joining', upNumber: 0 }

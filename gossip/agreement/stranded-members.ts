@@ -9,11 +9,15 @@ import type { MeshState } from './mesh-state.ts'
 
 /** Much longer than a version takes to spread, or a stream to reconnect. */
 const STRANDED_AFTER_MS_MIN = 5000
+/** Longer than the leader takes to admit a candidate that it can reach. */
+const ADMISSION_OVERDUE_MS = 3000
 
 export class StrandedMembers {
   readonly #hasStream: (id: string) => boolean
   /** Since when each member has had neither a stream to this node nor the current version. */
   readonly #sinceMs = new Map<string, number>()
+  /** Since when each candidate has had a stream to this node, and no earlier generation among the members. */
+  readonly #admissibleSinceMs = new Map<string, number>()
   #cutoffMs = 0
 
   constructor(hasStream: (id: string) => boolean) {
@@ -27,11 +31,24 @@ export class StrandedMembers {
   /**
    * A candidate without a stream would be admitted and removed in a loop. If this node lacks streams to most members,
    * however, the fault is probably its own.
+   *
+   * The leader may also be the only member without a stream to the candidate: its old streams can survive a latency at
+   * which no handshake completes. Any member with a stream therefore admits a candidate that is overdue.
    */
-  mayAdmit(candidateId: string, { members }: MeshState): boolean {
+  shouldAdmit(candidateId: string, isLeader: boolean, { members }: MeshState, nowMs: number): boolean {
+    if (!isLeader) return nowMs - (this.#admissibleSinceMs.get(candidateId) ?? nowMs) >= ADMISSION_OVERDUE_MS
     return (
       this.#hasStream(candidateId) || [...members.keys()].filter(this.#hasStream).length < members.size >> 1
     )
+  }
+
+  onCandidates(candidates: ReadonlyMap<string, unknown>, { members }: MeshState, nowMs: number): void {
+    for (const id of this.#admissibleSinceMs.keys())
+      if (!candidates.has(id)) this.#admissibleSinceMs.delete(id)
+    for (const id of candidates.keys()) {
+      if (members.has(id) || !this.#hasStream(id)) this.#admissibleSinceMs.delete(id)
+      else if (!this.#admissibleSinceMs.has(id)) this.#admissibleSinceMs.set(id, nowMs)
+    }
   }
 
   /** A crashed member has no stream either, and must not be reported before `deadAfterMs`. */

@@ -5,7 +5,8 @@
  * A replica takes over (failover.ts) if the primary is:
  * - slow: for 5 s, its commit time (commit-times.ts) was more than twice the replica's, plus 20 ms, plus the replica's
  *   own worst scheduling delay. The last term keeps the role in place when all machines are throttled or contended.
- * - stalled: for 5 s, it did not serve or its writes did not commit, whatever the cause.
+ * - stalled: for 5 s, it did not serve or its writes did not commit, whatever the cause. This includes a placement
+ *   switch that it cannot finish.
  * - unstable: the replica has replaced the same process for the second time in ten minutes. It then keeps the role. After
  *   a single failure the role returns, because the clients of the former primary are usually still connected to it.
  *
@@ -28,10 +29,10 @@ import { SERVING } from '../../replication/ownership/slot-roles.ts'
 import type { CommitTimes } from './commit-times.ts'
 import { type Failover, SIGNIFICANT_MS } from './failover.ts'
 
-export interface AutomaticFailoverDeps extends Pick<MeshServices, 'members' | 'node' | 'roles' | 'selfId'> {
+export interface AutomaticFailoverDeps
+  extends Pick<MeshServices, 'members' | 'node' | 'recovery' | 'roles' | 'selfId'> {
   readonly eventLog: MeshEventLog
   readonly failover: Failover
-  readonly replication: { readonly hasRecovered: boolean }
 }
 
 type Problem = 'slow' | 'stalled'
@@ -92,8 +93,8 @@ export class AutomaticFailover {
   }
 
   #check(primaryId: string, nowMs: number): void {
-    const { failover, replication, roles, selfId } = this.#deps
-    const isEligible = roles.mayBePrimary(selfId) && replication.hasRecovered
+    const { failover, recovery, roles, selfId } = this.#deps
+    const isEligible = roles.mayBePrimary(selfId) && recovery.pendingCount === 0
     this.#isWatching = isEligible && this.#problemOf(primaryId, 0) !== undefined
     const isMeasured = this.#isWatching && this.#times.hasRecentReport(primaryId, nowMs)
     const problem = isMeasured ? this.#problemOf(primaryId, this.#times.noiseMs) : undefined

@@ -124,7 +124,9 @@ export class Failover {
     timeoutMsMax = CATCH_UP_TIMEOUT_MS,
   ): void {
     const timeoutMs = Math.min(timeoutMsMax, CATCH_UP_TIMEOUT_MS)
-    const { peers, selfId, wake } = this.#deps
+    const { peers, placementSwitch, selfId, wake } = this.#deps
+    // Automatic takeovers remain possible, because nothing is served until some primary finishes the switch.
+    if (placementSwitch.isSealed) return done({ refusal: this.#meshRefusal ?? REFUSALS.sharded })
     const id = targetId ?? this.candidateIds[0]
     if (id === undefined) return done({ refusal: this.#meshRefusal ?? REFUSALS.noReplica })
     const finish = (refusal?: string): void => done(refusal ? { refusal } : { primaryId: id })
@@ -185,9 +187,9 @@ export class Failover {
   }
 
   get #meshRefusal(): string | undefined {
-    const { isEdge, members, placementSwitch, roles } = this.#deps
+    const { isEdge, members, roles } = this.#deps
     if (isEdge || !members.isUp) return REFUSALS.notAMember
-    return roles.isSinglePrimary && !placementSwitch.isSealed ? undefined : REFUSALS.sharded
+    return roles.isSinglePrimary ? undefined : REFUSALS.sharded
   }
 
   #refusalFor(id: string): string | undefined {
@@ -262,8 +264,10 @@ export class Failover {
   }
 
   #awaitElection(takeover: Takeover): void {
-    const { clock, members, selfId } = this.#deps
-    const { done, startedMs } = takeover
+    const { clock, members, roles, selfId } = this.#deps
+    const { done, reason, startedMs } = takeover
+    // The placement switch at which the old primary stalled has finished.
+    if (reason !== 'manual' && !roles.isSinglePrimary) return done()
     const name = this.#nameOf(selfId)
     if (members.preferredId !== selfId || this.#refusalFor(selfId) !== undefined)
       done(REFUSALS.superseded(name))

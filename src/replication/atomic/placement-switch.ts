@@ -15,7 +15,8 @@
  * 1. Seal. The primary of all slots increments the epoch. While sealed, no node runs requests: the slots stay
  *    `recovering`.
  * 2. Claim. The primary recovers all slots under one new term T. A quorum is now sealed, so any later primary learns of
- *    the seal before it can serve. A seal is irreversible: if this primary dies, its successor continues from here.
+ *    the seal before it can serve. A seal is irreversible: if this primary dies or stalls, its successor continues from
+ *    here.
  * 3. Drain. The primary waits until the tails it adopted are committed.
  * 4. Vote. A quorum records that a primary has served in T, so no later primary adopts a tail older than T.
  * 5. Switch. The primary increments the epoch again and attaches T. On receiving it, each node rolls back tails older

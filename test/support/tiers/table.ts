@@ -53,8 +53,7 @@ const SIMULATIONS: readonly (readonly [name: string, argv: string, seedsCi: numb
   ['tracking', 'tracking', 10, 200],
   ['edges', 'data --edges 4', 4, 60],
   ['power', 'power', 8, 200],
-  // Not in CI until `liveness:distant-node` of the long tier passes. Then it should run 8 seeds there.
-  ['liveness', 'liveness --slots 32', 0, 200],
+  ['liveness', 'liveness --slots 32', 8, 200],
   ['graphs', 'graphs --slots 32', 4, 244],
   ['lost-machine', 'lost-machine', 8, 200],
 ]
@@ -76,7 +75,6 @@ function simulations(firstSeed: number, isLong: boolean): Scripts {
   let from = firstSeed
   for (const [name, argv, seedsCi, seedsLong] of SIMULATIONS) {
     const count = isLong ? sized(seedsLong, 3 * seedsLong) : seedsCi
-    if (count === 0) continue
     // For a repeated option, the last value wins.
     const [command, ...options] = argv.split(' ')
     const defaults = `test/simulation/many.ts ${command} ${common} --from ${from} --seeds ${count}`
@@ -107,9 +105,6 @@ export const TIERS: Readonly<Record<TierName, Tier>> = {
         'disk-bytes': ['test/perf/soak/disk-bytes.ts'],
       }),
       ...simulations(Math.floor(Math.random() * 2 ** 30), true),
-      // Known failure: without UDP, beside a node with a round trip of 2.5 s, two of these seeds take over 45 s to serve.
-      'liveness:distant-node':
-        'test/simulation/many.ts liveness --brief --slots 32 --from 285412032 --seeds 6'.split(' '),
       rules: ['test/simulation/many.ts', 'rules', '--slots', '32'],
       kpi: [
         'test/perf/kpi/run.ts',
