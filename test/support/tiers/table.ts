@@ -256,6 +256,7 @@ export const TEST_GROUPS: readonly TestGroup[] = [
       'test/simulation/hung-disk-restarts.test.ts',
       'test/simulation/bootstrap.test.ts',
       'test/simulation/relays.test.ts',
+      'test/simulation/distant-node.test.ts',
       'test/simulation/cluster-admin.test.ts',
       'test/simulation/disk.test.ts',
       'test/simulation/fast-failover.test.ts',

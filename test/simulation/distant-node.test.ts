@@ -1,0 +1,64 @@
+/*
+ * A node whose round trips take seconds keeps its links and stays a member, but finishes no election and no handshake.
+ * The other nodes must not depend on it.
+ */
+import assert from 'node:assert/strict'
+import test from 'node:test'
+import { runUntil, runUntilStable, send } from './data-helpers.ts'
+import { DataMesh } from './data-mesh.ts'
+import { failOver, moveReasons, primaryOf } from './failover-helpers.ts'
+import { PermanentFaults } from './permanent-faults.ts'
+
+/** Node 0 is the primary and the membership leader. */
+function createMesh(areDatagramsBlocked = true): DataMesh {
+  const mesh = new DataMesh({
+    seed: Number(process.env.SEED ?? 1),
+    size: 3,
+    replicationFactor: 3,
+    areDatagramsBlocked,
+    directivesOf: () => ({ placement: 'together', 'failover-timeout': '2000', 'scrub-interval': '0' }),
+  })
+  runUntilStable(mesh)
+  // Gossip takes a few probes to change over to TCP.
+  mesh.world.runFor(15_000)
+  assert.equal(primaryOf(mesh), 0)
+  assert.equal(send(mesh, 1, 'SET k v'), 'OK')
+  return mesh
+}
+
+/** Returns the distinct replies. */
+function readFor(mesh: DataMesh, at: number, durationMs: number): string[] {
+  const replies = new Set<string>()
+  for (const endMs = mesh.world.nowMs + durationMs; mesh.world.nowMs < endMs; mesh.world.runFor(500)) {
+    replies.add(send(mesh, at, 'GET k'))
+  }
+  return [...replies]
+}
+
+test('a primary that is too distant to finish its switch to sharded mode is replaced', () => {
+  const mesh = createMesh()
+  new PermanentFaults(mesh).delay(0, 800)
+  mesh.nodes[0]!.mesh.membership.generation.agreement.set('placement', 'spread')
+  runUntil(mesh, 'the mesh is sharded', () => mesh.up.every((node) => !node.mesh.roles.isSinglePrimary))
+  assert.deepEqual(moveReasons(mesh), ['stalled'])
+  runUntil(mesh, 'the key is served', () => send(mesh, 1, 'GET k') === 'v')
+})
+
+for (const areDatagramsBlocked of [true, false]) {
+  test(`a node joins and stays although it has no link to the distant leader, ${areDatagramsBlocked ? 'without' : 'with'} UDP`, () => {
+    const mesh = createMesh(areDatagramsBlocked)
+    assert.equal(failOver(mesh, 1, 1), 'OK')
+    const number = mesh.addNode()
+    const { members, pool } = mesh.nodes[number]!.mesh
+    // Between idle nodes, the distant node's links would time out.
+    for (const { node } of mesh.up) node.state.idleMode.mayBegin = () => false
+    new PermanentFaults(mesh).delay(0, 1250)
+    readFor(mesh, 1, 20_000)
+    assert.ok(members.isUp)
+    assert.equal(members.agreed.size, 4)
+    assert.equal(pool.upLink(mesh.nodes[0]!.mesh.settings.id), undefined)
+    const { birth } = members.membership.self
+    assert.deepEqual(readFor(mesh, number, 40_000), ['v'])
+    assert.equal(members.membership.self.birth, birth)
+  })
+}
