@@ -289,14 +289,17 @@ export class PastOwners {
     return this.#haveSamePast(slot, other)
   }
 
-  /** Whether `areUniform` holds for all slots. */
+  /** Whether all slots are waiting for the same past owners. */
   get areAllUniform(): boolean {
-    const [before] = this.#before
     const isShared = ({ bit, lists }: Interval): boolean =>
       (this.#open[0]! & bit) === 0 || lists.all.length === 1
-    return (
-      isUniform(this.#open) && this.#intervals.every(isShared) && this.#before.every((ids) => ids === before)
-    )
+    return isUniform(this.#open) && this.#intervals.every(isShared)
+  }
+
+  /** Whether `beforeChange` is the same for all slots. It stays different if the owners changed during an import. */
+  get isLatestChangeUniform(): boolean {
+    const [before] = this.#before
+    return this.#before.every((ids) => ids === before)
   }
 
   /** Did both slots have the same owners in each interval that `slot` waits for? */

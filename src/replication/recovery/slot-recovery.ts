@@ -292,7 +292,10 @@ export class SlotRecovery implements DigestQueryEvents {
     const { areUniform, phases, queries } = this.#pending
     if (!areUniform || queries[0] !== query || phases[0] !== QUERIED || !this.#areUniform) return false
     const hasNewTerm = reply.highestTerm > this.#deps.claims.termOf(0)
-    return !hasNewTerm && query.replies.every((each) => each.isUniform)
+    if (hasNewTerm || !query.replies.every((each) => each.isUniform)) return false
+    // The owners before the latest change matter only if a copy is incomplete (recovery-quorum.ts).
+    const areComplete = this.isComplete(0) && query.countOf(0, OWNED) === query.countOf(0, OWNED | COMPLETE)
+    return areComplete || this.#deps.past.isLatestChangeUniform
   }
 
   /** Whether all slots have the same current owners, past owners and local state. False on a standalone node. */
