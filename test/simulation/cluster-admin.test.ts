@@ -11,6 +11,7 @@ import { repeat, replyOf, runUntil, runUntilStable, SPREAD, send } from './data-
 import { DataMesh } from './data-mesh.ts'
 import { DiskFixture } from './disk-fixture.ts'
 import { status } from './operator.ts'
+import { PermanentFaults } from './permanent-faults.ts'
 
 const viewAt = (mesh: DataMesh, number: number) => mesh.nodes[number]!.node.state.mesh
 const call = (mesh: DataMesh, number: number, request: string) =>
@@ -72,10 +73,14 @@ test('RESET of all nodes at once loses nothing', () => {
   const { at, mesh } = createClientFixture()
   send(mesh, 0, 'SET k v')
   const clients = [0, 1, 2].map(at)
+  // With this latency, all nodes have sent their reports before any of them has finished its check.
+  const faults = new PermanentFaults(mesh)
+  for (const number of [0, 1, 2]) faults.delay(number, 20)
   for (const client of clients) client.send('CLUSTER RESET')
   const refused = clients
     .map((client) => client.take())
     .findIndex((reply) => /cannot be reset now/.test(reply))
+  assert.notEqual(refused, -1, 'one node must refuse')
   assert.equal(send(mesh, refused, 'GET k'), 'v')
 })
 
