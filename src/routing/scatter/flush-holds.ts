@@ -8,7 +8,9 @@
  * and every later one is above it, whatever the clocks say.
  *
  * A hold expires, because a frozen node must not stop the others. The flush then still removes every earlier write, but
- * may remove only some of the concurrent ones.
+ * may remove only some of the concurrent ones. Holding for longer would not close this gap: a stalled node clears its
+ * copy at a version of its own, and recovery spreads that version even if the coordinator has given up. Closing it would
+ * take a flush that each slot's primary replicates like a write, under its term.
  */
 import type { RoutingDeps } from '../forwarding/routing-deps.ts'
 
